@@ -14,9 +14,9 @@ namespace {
 
 using replication::ReplicaInfo;
 
-constexpr uint32_t kPieceBytes = 1u << 20;
+constexpr uint32_t kScrubPieceBytes = 1u << 20;
 // Chunks listed at a time: the list of a disk with millions is not copied whole.
-constexpr size_t kChunksAtATime = 1024;
+constexpr size_t kChunksListedAtATime = 1024;
 // What was read since is read again after a crash. Each time costs a sync of a small file.
 constexpr int64_t kSaveNanos = 60 * kNanosPerSecond;
 constexpr int64_t kAfterFailureMs = 60'000;
@@ -102,7 +102,7 @@ bool Scrubber::Pass(DiskScrub& disk) {
     std::vector<ReplicaInfo> batch;
     const Status listed = disk.store->ForEachAfter(record.last, [&](const ReplicaInfo& info) {
       batch.push_back(info);
-      return batch.size() < kChunksAtATime;
+      return batch.size() < kChunksListedAtATime;
     });
     if (!listed.ok()) {
       CAIRN_LOG(Warning, "{}: scrubbing stopped: {}", disk.path, listed.message());
@@ -159,8 +159,8 @@ bool Scrubber::ScrubChunk(DiskScrub& disk, const ReplicaInfo& listed, ScrubRecor
   // Listed hours ago, perhaps.
   ReplicaInfo info;
   if (!disks_->Query(listed.chunk, &info).ok()) return true;
-  for (uint64_t offset = 0; offset < info.length; offset += kPieceBytes) {
-    const auto length = static_cast<uint32_t>(std::min<uint64_t>(kPieceBytes, info.length - offset));
+  for (uint64_t offset = 0; offset < info.length; offset += kScrubPieceBytes) {
+    const auto length = static_cast<uint32_t>(std::min<uint64_t>(kScrubPieceBytes, info.length - offset));
     if (!disk.limiter.Take(length)) return false;
     const auto again = [&] { return disks_->Read({info.chunk, info.accepted, /*exact=*/false, offset, length}, /*verify=*/true); };
     Result<ReadData> read = again();

@@ -2,11 +2,18 @@
 
 set(CAIRN_SANITIZE "" CACHE STRING "Value for -fsanitize=, for example address,undefined")
 
+# Most of a compilation is its headers, so the sources of a target are compiled in batches (docs/decisions/unity-builds.md).
+# Names in unnamed namespaces must therefore differ within a target.
+option(CMAKE_UNITY_BUILD "Compile the sources of a target in batches" ON)
+string(REPLACE "-O3" "-O2" CMAKE_CXX_FLAGS_RELEASE "${CMAKE_CXX_FLAGS_RELEASE}")
+add_compile_options(-ffile-prefix-map=${CMAKE_SOURCE_DIR}/=)
+
 add_library(cairn_flags INTERFACE)
 target_include_directories(cairn_flags INTERFACE ${CMAKE_SOURCE_DIR})
 target_compile_options(cairn_flags INTERFACE
   -Wall -Wextra -Wpedantic -Wshadow -Wnon-virtual-dtor -Woverloaded-virtual -Wno-unused-parameter
-  -Wno-missing-field-initializers -Wno-restrict -fno-omit-frame-pointer)
+  -Wno-missing-field-initializers -Wno-restrict -fno-omit-frame-pointer
+  $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)  # it takes the sources of a batch for headers
 target_compile_definitions(cairn_flags INTERFACE _GNU_SOURCE _FILE_OFFSET_BITS=64)
 if(CMAKE_BUILD_TYPE STREQUAL "Release")
   target_compile_options(cairn_flags INTERFACE -g1)
@@ -21,7 +28,8 @@ endif()
 
 find_program(CAIRN_CCACHE ccache)
 if(CAIRN_CCACHE)
-  set(CMAKE_CXX_COMPILER_LAUNCHER ${CAIRN_CCACHE})
+  # Objects do not depend on where the sources lie, so a second clone finds those of the first.
+  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1 ${CAIRN_CCACHE})
 endif()
 find_program(CAIRN_MOLD mold)
 if(CAIRN_MOLD)
@@ -50,16 +58,21 @@ function(cairn_daemon name)
   endif()
 endfunction()
 
-# cairn_test(NAME SOURCES a.cc ... DEPS lib ... [TIMEOUT seconds] [LABELS label ...])
+# cairn_test(NAME [NO_UNITY] SOURCES a.cc ... DEPS lib ... [TIMEOUT seconds] [LABELS label ...])
 # One GoogleTest binary, registered with ctest as one test (run it with --gtest_filter for a single case).
+# NO_UNITY: its files use the same names for different things, and are compiled one by one.
 function(cairn_test name)
-  cmake_parse_arguments(ARG "" "TIMEOUT" "SOURCES;DEPS;LABELS" ${ARGN})
+  cmake_parse_arguments(ARG "NO_UNITY" "TIMEOUT" "SOURCES;DEPS;LABELS" ${ARGN})
   if(NOT ARG_TIMEOUT)
     set(ARG_TIMEOUT 120)
   endif()
   add_executable(${name} ${ARG_SOURCES})
   target_link_libraries(${name} PRIVATE cairn_flags ${ARG_DEPS} GTest::gtest GTest::gmock GTest::gtest_main)
+  target_compile_options(${name} PRIVATE -Og)  # the cases only; what they test is linked as it ships
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
+  if(ARG_NO_UNITY)
+    set_target_properties(${name} PROPERTIES UNITY_BUILD OFF)
+  endif()
   add_test(NAME ${name} COMMAND ${name})
   set_tests_properties(${name} PROPERTIES TIMEOUT ${ARG_TIMEOUT} LABELS "${ARG_LABELS}")
   if(CAIRN_SANITIZE)

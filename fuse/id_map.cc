@@ -15,7 +15,7 @@ namespace {
 
 constexpr size_t kMaxRanges = 10'000;
 
-Status Invalid(const std::string& message) { return {StatusCode::kInvalidArgument, message}; }
+Status InvalidMap(const std::string& message) { return {StatusCode::kInvalidArgument, message}; }
 
 bool Overlap(uint32_t a, uint32_t b, uint32_t count_a, uint32_t count_b) {
   return uint64_t{a} < uint64_t{b} + count_b && uint64_t{b} < uint64_t{a} + count_a;
@@ -55,26 +55,26 @@ Status IdMap::AddRange(const std::string& where, std::string text) {
     const bool digits =
         !word.empty() && word.size() <= 10 && word.find_first_not_of("0123456789") == std::string::npos;
     if (!digits || found == numbers.size())
-      return Invalid(where + ": '" + text + "' is not LOCAL:CLUSTER or LOCAL:CLUSTER:COUNT");
+      return InvalidMap(where + ": '" + text + "' is not LOCAL:CLUSTER or LOCAL:CLUSTER:COUNT");
     numbers[found] = std::stoull(word);
   }
   const auto [local, cluster, count] = numbers;
-  if (found < 2) return Invalid(where + ": '" + text + "' is not LOCAL:CLUSTER or LOCAL:CLUSTER:COUNT");
+  if (found < 2) return InvalidMap(where + ": '" + text + "' is not LOCAL:CLUSTER or LOCAL:CLUSTER:COUNT");
   if (count == 0 || std::max(local, cluster) + count > kNoId) {
-    return Invalid(where + ": ids are from 0 to " + std::to_string(kNoId - 1) + ", at least one of them");
+    return InvalidMap(where + ": ids are from 0 to " + std::to_string(kNoId - 1) + ", at least one of them");
   }
   const Range range{static_cast<uint32_t>(local), static_cast<uint32_t>(cluster),
                     static_cast<uint32_t>(count)};
   for (const Range& other : ranges_) {
     if (Overlap(range.local, other.local, range.count, other.count))
-      return Invalid(where + ": an id of this machine from " + std::to_string(local) +
+      return InvalidMap(where + ": an id of this machine from " + std::to_string(local) +
                      " on is mapped already");
     if (Overlap(range.cluster, other.cluster, range.count, other.count))
-      return Invalid(where + ": an id of the cluster from " + std::to_string(cluster) +
+      return InvalidMap(where + ": an id of the cluster from " + std::to_string(cluster) +
                      " on is mapped already");
   }
   if (ranges_.size() >= kMaxRanges)
-    return Invalid(where + ": more than " + std::to_string(kMaxRanges) + " ranges");
+    return InvalidMap(where + ": more than " + std::to_string(kMaxRanges) + " ranges");
   ranges_.push_back(range);
   return Status::Ok();
 }
@@ -82,7 +82,7 @@ Status IdMap::AddRange(const std::string& where, std::string text) {
 Status IdMap::Add(const std::string& option, const std::string& text) {
   if (!text.starts_with('/')) return AddRange("option " + option, text);
   std::ifstream file(text);
-  if (!file) return Invalid("option " + option + ": " + ErrnoStatus(errno, text).message());
+  if (!file) return InvalidMap("option " + option + ": " + ErrnoStatus(errno, text).message());
   const size_t before = ranges_.size();
   size_t number = 0;
   for (std::string line; std::getline(file, line);) {
@@ -92,7 +92,7 @@ Status IdMap::Add(const std::string& option, const std::string& text) {
     CAIRN_RETURN_IF_ERROR(AddRange("option " + option + ": " + text + ":" + std::to_string(number), line));
   }
   // An empty map means that every id is itself, which nobody who writes a file means by it.
-  if (ranges_.size() == before) return Invalid("option " + option + ": " + text + " maps no id");
+  if (ranges_.size() == before) return InvalidMap("option " + option + ": " + text + " maps no id");
   return Status::Ok();
 }
 

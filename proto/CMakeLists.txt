@@ -13,15 +13,15 @@ foreach(name ${cairn_protos})
             ${CMAKE_SOURCE_DIR}/proto/cairn/rebalance.proto
             ${CMAKE_SOURCE_DIR}/proto/cairn/${name}.proto)
   list(APPEND pb_sources ${base}.pb.cc)
-  list(APPEND grpc_sources ${base}.grpc.pb.cc)
 endforeach()
 
 # Messages only; the gRPC stubs (whose headers are expensive to include) are a library of their own.
 add_library(cairn_proto STATIC ${pb_sources})
+set_target_properties(cairn_proto PROPERTIES UNITY_BUILD OFF)  # protoc gives the tables of every file the same names
 target_include_directories(cairn_proto PUBLIC ${CMAKE_BINARY_DIR}/generated)
 target_link_libraries(cairn_proto PUBLIC protobuf::libprotobuf Threads::Threads)
 if(CAIRN_SANITIZE)
   target_link_libraries(cairn_proto PRIVATE cairn_flags)
 endif()
-add_library(cairn_grpc STATIC ${grpc_sources})
+add_library(cairn_grpc STATIC ${CMAKE_BINARY_DIR}/generated/proto/cairn/admin.grpc.pb.cc)  # the only service
 target_link_libraries(cairn_grpc PUBLIC cairn_proto PkgConfig::grpcpp)

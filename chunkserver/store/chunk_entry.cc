@@ -7,9 +7,9 @@
 namespace cairn::chunkserver {
 namespace {
 
-constexpr uint8_t kFlagDamagedBlocks = 1;
-constexpr uint8_t kFlagSyncBase = 2;
-constexpr uint8_t kFlagMissed = 4;
+constexpr uint8_t kEntryDamagedBlocks = 1;
+constexpr uint8_t kEntrySyncBase = 2;
+constexpr uint8_t kEntryMissed = 4;
 
 }  // namespace
 
@@ -58,9 +58,9 @@ ChunkEntry NextEntry(const ChunkEntry* old, const Record& record, const SegmentL
 std::string EncodeEntry(const ChunkEntry& entry) {
   ByteWriter out(192);
   const replication::ReplicaState& state = entry.state;
-  out.U8(static_cast<uint8_t>((entry.damage == Damage::kBlocks ? kFlagDamagedBlocks : 0) |
-                              (entry.damage == Damage::kMissed ? kFlagMissed : 0) |
-                              (state.sync_base ? kFlagSyncBase : 0)));
+  out.U8(static_cast<uint8_t>((entry.damage == Damage::kBlocks ? kEntryDamagedBlocks : 0) |
+                              (entry.damage == Damage::kMissed ? kEntryMissed : 0) |
+                              (state.sync_base ? kEntrySyncBase : 0)));
   out.U64(state.promised.value());
   out.U64(state.accepted.epoch.value());
   out.U64(state.accepted.seq);
@@ -95,15 +95,15 @@ std::optional<ChunkEntry> DecodeEntry(std::string_view text) {
     return value;
   };
   const uint8_t flags = in.U8();
-  if ((flags & kFlagDamagedBlocks) != 0) entry.damage = Damage::kBlocks;
-  if ((flags & kFlagMissed) != 0) entry.damage = Damage::kMissed;
+  if ((flags & kEntryDamagedBlocks) != 0) entry.damage = Damage::kBlocks;
+  if ((flags & kEntryMissed) != 0) entry.damage = Damage::kMissed;
   state.promised = Epoch(in.U64());
   state.accepted = stamp();
   state.length = in.U64();
   state.sealed = Epoch(in.U64());
   state.tombstone = Epoch(in.U64());
   const Stamp sync_base = stamp();
-  if ((flags & kFlagSyncBase) != 0) state.sync_base = sync_base;
+  if ((flags & kEntrySyncBase) != 0) state.sync_base = sync_base;
   entry.quarantine_until = in.U64();
   entry.first_segment = in.U32();
   entry.last_begin = LogPosition::Unpack(in.U64());

@@ -46,7 +46,7 @@ void Print(Context& context, const std::vector<proto::ExplainChunkResponse>& chu
   *context.out << JsonText(as_list ? list : list.at(0)) << std::endl;
 }
 
-Status ExplainFile(Context& context, const ExplainOptions& options) {
+Status ExplainChunksOfFile(Context& context, const ExplainOptions& options) {
   CAIRN_ASSIGN_OR_RETURN(const Location location, ParseTarget(options.target));
   CAIRN_ASSIGN_OR_RETURN(const auto masters, MastersOf(context, location));
   Sessions sessions(context);
@@ -97,7 +97,7 @@ Status ExplainFile(Context& context, const ExplainOptions& options) {
 }
 
 Status Explain(Context& context, const ExplainOptions& options) {
-  if (!LooksLikeChunkId(options.target)) return ExplainFile(context, options);
+  if (!LooksLikeChunkId(options.target)) return ExplainChunksOfFile(context, options);
   CAIRN_ASSIGN_OR_RETURN(const uint64_t id, ParseChunkId(options.target));
   CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
   AdminClient admin(masters);

@@ -22,7 +22,7 @@
 namespace cairn::cli {
 namespace {
 
-constexpr auto kWatchPeriod = std::chrono::seconds(1);
+constexpr auto kDiskWatchPeriod = std::chrono::seconds(1);
 
 struct DiskOptions {
   std::string server;  // empty: all
@@ -122,12 +122,12 @@ Status WaitForDisk(Context& context, AdminClient& admin, const std::string& uuid
                                          found.disk.problem().empty() ? "" : ": ", Printable(found.disk.problem()));
     if (text != last && !context.json) *context.out << text << std::flush;
     last = text;
-    std::this_thread::sleep_for(kWatchPeriod);
+    std::this_thread::sleep_for(kDiskWatchPeriod);
   }
   return {StatusCode::kInterrupted, "interrupted; the drain goes on (cairn disk list tells how far it is)"};
 }
 
-Status Change(Context& context, const DiskOptions& options, proto::DiskAction action) {
+Status ChangeDisk(Context& context, const DiskOptions& options, proto::DiskAction action) {
   CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
   AdminClient admin(context, masters);
   CAIRN_ASSIGN_OR_RETURN(const Found found, FindDisk(admin, options.disk));
@@ -181,7 +181,7 @@ void RegisterDiskCommands(CLI::App& app, Context& context) {
   const auto change = [&](const char* name, const char* help, proto::DiskAction action) {
     CLI::App* command = add(name, help);
     command->add_option("--reason", options->reason, "Kept in the event log");
-    command->callback([&context, options, action] { context.Report(Change(context, *options, action)); });
+    command->callback([&context, options, action] { context.Report(ChangeDisk(context, *options, action)); });
     return command;
   };
   CLI::App* drain = change("drain", "Move its chunks to the other disks of its server", proto::DISK_DRAIN);

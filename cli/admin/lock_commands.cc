@@ -32,13 +32,13 @@ void PrintLock(Context& context, const proto::LockStatus& lock) {
       lock.path().empty() ? fmt::format("inode {}", lock.inode()) : Printable(lock.path()));
 }
 
-struct Target {
+struct LockedFile {
   std::vector<std::string> masters;
   uint64_t inode = 0;
 };
 
-Result<Target> FindTarget(Context& context, const std::string& path) {
-  Target target;
+Result<LockedFile> FindTarget(Context& context, const std::string& path) {
+  LockedFile target;
   if (path.empty()) {
     CAIRN_ASSIGN_OR_RETURN(target.masters, FindMasters(context));
     return target;
@@ -51,8 +51,8 @@ Result<Target> FindTarget(Context& context, const std::string& path) {
   return target;
 }
 
-Status List(Context& context, const std::string& path) {
-  CAIRN_ASSIGN_OR_RETURN(const Target target, FindTarget(context, path));
+Status ListLocks(Context& context, const std::string& path) {
+  CAIRN_ASSIGN_OR_RETURN(const LockedFile target, FindTarget(context, path));
   AdminClient admin(target.masters);
   proto::LocksRequest request;
   request.set_inode(target.inode);
@@ -91,7 +91,7 @@ Status Break(Context& context, const BreakOptions& options) {
       return {StatusCode::kInvalidArgument, "--owner is the hexadecimal number that `cairn lock ls` shows"};
     }
   }
-  CAIRN_ASSIGN_OR_RETURN(const Target target, FindTarget(context, options.path));
+  CAIRN_ASSIGN_OR_RETURN(const LockedFile target, FindTarget(context, options.path));
   request.set_inode(target.inode);
   request.set_session(options.session);
   request.set_operator_(UserName(getuid()));
@@ -119,7 +119,7 @@ void RegisterLockCommands(CLI::App& app, Context& context) {
   list->add_option("path", *path, "One file (default: all)");
   list->add_flag("--json", context.json, "For programs");
   list->callback([&context, path] {
-    if (const Status status = List(context, *path); !status.ok()) context.Fail(status);
+    if (const Status status = ListLocks(context, *path); !status.ok()) context.Fail(status);
   });
   auto options = std::make_shared<BreakOptions>();
   CLI::App* breaking =

@@ -13,7 +13,6 @@ namespace cairn::cli {
 namespace {
 
 constexpr double kMsPerHour = 3'600'000;
-constexpr double kHoursPerYear = 8766;
 
 struct Seen {
   uint64_t since_ms = 0;

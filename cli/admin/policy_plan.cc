@@ -6,7 +6,6 @@
 namespace cairn::cli {
 namespace {
 
-constexpr double kHoursPerYear = 8766;
 constexpr uint32_t kMostReplicas = 5;
 
 double Choose(uint32_t n, uint32_t k) {

@@ -8,6 +8,8 @@
 
 namespace cairn::cli {
 
+inline constexpr double kHoursPerYear = 8766;
+
 struct PlanAssumptions {
   uint32_t servers = 3;
   double failures_per_server_year = 1;  // that lose its data

@@ -155,7 +155,7 @@ Status WaitForDrain(Context& context, AdminClient& admin, uint32_t id) {
   return {StatusCode::kInterrupted, "interrupted; the drain goes on (cairn server show tells how far it is)"};
 }
 
-Status Change(Context& context, const ServerOptions& options, proto::ServerAction action) {
+Status ChangeServer(Context& context, const ServerOptions& options, proto::ServerAction action) {
   CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
   AdminClient admin(context, masters);
   CAIRN_ASSIGN_OR_RETURN(const uint32_t id, FindServer(admin, options.server));
@@ -336,7 +336,7 @@ void RegisterServerCommands(CLI::App& app, Context& context) {
                         "unwritable, unreadable (exit code 1: it would be refused)");
       command->add_flag("--force", options->force, "Do it although it breaks a policy; needs --reason");
     }
-    command->callback([&context, options, action] { context.Report(Change(context, *options, action)); });
+    command->callback([&context, options, action] { context.Report(ChangeServer(context, *options, action)); });
     return command;
   };
   add("drain", "Move all its chunks elsewhere; copy, verify, record, then remove", proto::SERVER_DRAIN)

@@ -44,7 +44,7 @@ std::string UserConfigFile() {
   return home.empty() ? std::string() : home + "/.config/cairn/config";
 }
 
-std::string PortOf(const std::string& address) { return address.substr(address.rfind(':') + 1); }
+std::string PortTextOf(const std::string& address) { return address.substr(address.rfind(':') + 1); }
 
 // Whether an address is one of this machine's: only those can be bound.
 bool SameHost(const sockaddr& a, const sockaddr& b) {
@@ -173,7 +173,7 @@ Result<std::string> FindAdminToken(const Context& context, const std::vector<std
   const auto layout = LocalLayout::Load(LocalDirectory(context));
   const LocalPart* local = layout.ok() ? layout->Find("master") : nullptr;
   if (local != nullptr && std::all_of(masters.begin(), masters.end(), [local](const std::string& master) {
-        return master == local->address || (PortOf(master) == PortOf(local->address) && IsThisMachine(master));
+        return master == local->address || (PortTextOf(master) == PortTextOf(local->address) && IsThisMachine(master));
       }))
     return ReadAdminToken(layout->AdminTokenFile());
   if (std::all_of(masters.begin(), masters.end(), IsThisMachine)) {

@@ -13,7 +13,7 @@ constexpr uint64_t kMaxScatterWidth = 1000;
 constexpr uint64_t kMinChunkBytes = 64 << 10;
 constexpr uint64_t kMaxChunkBytes = 1ull << 30;
 
-Status Invalid(const std::string& message) { return {StatusCode::kInvalidArgument, "policy: " + message}; }
+Status InvalidPolicy(const std::string& message) { return {StatusCode::kInvalidArgument, "policy: " + message}; }
 
 }  // namespace
 
@@ -32,14 +32,14 @@ Result<client::Policy> ParsePolicy(const std::string& text, const client::Policy
   bool any = false;
   while (std::getline(items, item, ',')) {
     const size_t equals = item.find('=');
-    if (equals == std::string::npos) return Invalid("'" + item + "' is not key=value");
+    if (equals == std::string::npos) return InvalidPolicy("'" + item + "' is not key=value");
     const std::string key = item.substr(0, equals);
     std::string value = item.substr(equals + 1);
     if (value == "inherit") value.clear();
     any = true;
     if (key == "failure_domain") {
       if (!value.empty() && value != "server" && value != "rack" && value != "zone") {
-        return Invalid("failure_domain is server, rack or zone, not '" + value + "'");
+        return InvalidPolicy("failure_domain is server, rack or zone, not '" + value + "'");
       }
       policy.failure_domain = value;
       continue;
@@ -54,7 +54,7 @@ Result<client::Policy> ParsePolicy(const std::string& text, const client::Policy
         policy.trash_seconds = 0;
       } else if (!value.empty()) {
         auto seconds = ParseDuration(value);
-        if (!seconds.ok()) return Invalid(seconds.status().message());
+        if (!seconds.ok()) return InvalidPolicy(seconds.status().message());
         policy.trash_seconds = *seconds;
       }
       continue;
@@ -66,7 +66,7 @@ Result<client::Policy> ParsePolicy(const std::string& text, const client::Policy
       } else if (!value.empty()) {
         CAIRN_ASSIGN_OR_RETURN(const uint64_t width, ParseBytes(value));
         if (width > kMaxScatterWidth)
-          return Invalid("scatter_width is at most " + std::to_string(kMaxScatterWidth) + ", or off");
+          return InvalidPolicy("scatter_width is at most " + std::to_string(kMaxScatterWidth) + ", or off");
         policy.scatter_width = static_cast<uint32_t>(width);
       }
       continue;
@@ -76,25 +76,25 @@ Result<client::Policy> ParsePolicy(const std::string& text, const client::Policy
       CAIRN_ASSIGN_OR_RETURN(number, ParseBytes(value));
     }
     if (key == "replicas") {
-      if (number > kMaxReplicas) return Invalid("replicas is at most " + std::to_string(kMaxReplicas));
+      if (number > kMaxReplicas) return InvalidPolicy("replicas is at most " + std::to_string(kMaxReplicas));
       policy.replicas = static_cast<uint32_t>(number);
     } else if (key == "write_quorum") {
-      if (number > kMaxReplicas) return Invalid("write_quorum is at most replicas");
+      if (number > kMaxReplicas) return InvalidPolicy("write_quorum is at most replicas");
       policy.write_quorum = static_cast<uint32_t>(number);
     } else if (key == "chunk_bytes") {
       if (number != 0 &&
           (!std::has_single_bit(number) || number < kMinChunkBytes || number > kMaxChunkBytes)) {
-        return Invalid("chunk_bytes is a power of two from 64KiB to 1GiB");
+        return InvalidPolicy("chunk_bytes is a power of two from 64KiB to 1GiB");
       }
       policy.chunk_bytes = number;
     } else {
-      return Invalid("unknown key '" + key +
+      return InvalidPolicy("unknown key '" + key +
                      "' (replicas, write_quorum, chunk_bytes, failure_domain, storage_class, scatter_width, trash)");
     }
   }
-  if (!any) return Invalid("nothing to set; for example --replicas 3 --write-quorum 2, or replicas=3,write_quorum=2");
+  if (!any) return InvalidPolicy("nothing to set; for example --replicas 3 --write-quorum 2, or replicas=3,write_quorum=2");
   if (policy.replicas != 0 && policy.write_quorum > policy.replicas) {
-    return Invalid("write_quorum " + std::to_string(policy.write_quorum) + " is more than replicas " +
+    return InvalidPolicy("write_quorum " + std::to_string(policy.write_quorum) + " is more than replicas " +
                    std::to_string(policy.replicas));
   }
   return policy;

@@ -16,7 +16,6 @@ namespace {
 
 using replication::MutationKind;
 
-constexpr uint64_t kMaxFileBytes = (uint64_t{1} << 63) - 1;
 constexpr size_t kMaxPieces = 64;    // asked for
 constexpr size_t kMaxWritten = 512;  // and of those that are not on W replicas yet
 constexpr int64_t kLastMemberNanos = 200 * kNanosPerMilli;  // what a copy within one file waits for members that a quorum does without

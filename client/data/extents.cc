@@ -9,7 +9,6 @@
 namespace cairn::client {
 namespace {
 
-constexpr int64_t kAskTimeoutMs = 5000;
 // A replica that says nothing for so long has its turn over while there are others.
 constexpr int64_t kPatienceMs = 1000;
 

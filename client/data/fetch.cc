@@ -20,7 +20,6 @@ constexpr int64_t kHedgeUsualTimes = 8;
 constexpr int64_t kLateAtLeastNanos = 20 * kNanosPerMilli;
 constexpr uint32_t kSmallBytes = 64u << 10;
 constexpr uint32_t kMaxHedges = 2;  // two silent replicas of three must not keep a reader from the third
-constexpr int64_t kAskTimeoutMs = 5000;
 constexpr int64_t kSuspectNanos = 5 * kNanosPerSecond;
 // From here on the copies that a read from files saves are worth a map of the chunk.
 constexpr uint32_t kLocalBytes = 128u << 10;

@@ -43,6 +43,15 @@
 
 namespace cairn::client {
 
+inline constexpr int64_t kAskTimeoutMs = 5000;
+
+// What an off_t can hold, and the master records.
+inline constexpr uint64_t kMaxFileBytes = (uint64_t{1} << 63) - 1;
+
+inline Status Interruption(const char* what) {
+  return Status(StatusCode::kInterrupted, std::string("interrupted while waiting for ") + what);
+}
+
 class FileCore final : public std::enable_shared_from_this<FileCore> {
  public:
   FileCore(const FileDataContext& context, InodeId inode, uint64_t chunk_bytes);

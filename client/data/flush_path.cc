@@ -14,11 +14,7 @@ using replication::MemberProblem;
 using wire::MessageType;
 
 constexpr int64_t kFlushRetryNanos = 100 * kNanosPerMilli;
-constexpr uint64_t kLayoutBatch = 256;
-
-Status Interruption(const char* what) {
-  return Status(StatusCode::kInterrupted, std::string("interrupted while waiting for ") + what);
-}
+constexpr uint64_t kSyncLayoutBatch = 256;
 
 }  // namespace
 

@@ -18,10 +18,6 @@ using replication::ChunkWriter;
 
 constexpr uint32_t kReadsBeforeSeal = 32;
 
-Status Interruption(const char* what) {
-  return Status(StatusCode::kInterrupted, std::string("interrupted while waiting for ") + what);
-}
-
 }  // namespace
 
 // Starts the seals that can be started: of chunks whose mutations have all been handed over, whether they are confirmed or not.

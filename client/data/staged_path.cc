@@ -17,7 +17,6 @@ namespace {
 using replication::ChunkWriter;
 using wire::MessageType;
 
-constexpr int64_t kAskTimeoutMs = 5000;
 constexpr int64_t kFetchAgainNanos = 300 * kNanosPerMilli;
 
 // The carrier is there and says that it has not got the stamp (any more).

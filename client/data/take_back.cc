@@ -22,7 +22,7 @@ using wire::MessageType;
 
 constexpr int64_t kProbeNanos = 200 * kNanosPerMilli;
 constexpr int64_t kRateNanos = 500 * kNanosPerMilli;
-constexpr int64_t kRefusedNanos = 500 * kNanosPerMilli;
+constexpr int64_t kTakeBackRefusedNanos = 500 * kNanosPerMilli;
 constexpr int64_t kAskAgainMs = 300;
 
 // The master may be at it, or begin with it.
@@ -113,7 +113,7 @@ void FileCore::OnTakeBackAnswer(const TakeBackRequest& request, const Result<Chu
   if (chunk->writer != nullptr) {
     ChunkState::LeftOut& member = chunk->left_out[request.server];
     if (place.code() == StatusCode::kBusy) {  // nothing was tried
-      member.probe_at_ns = Now() + kRefusedNanos;
+      member.probe_at_ns = Now() + kTakeBackRefusedNanos;
     } else {
       member.pace.Attempted(Now());
     }

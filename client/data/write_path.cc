@@ -19,8 +19,6 @@ constexpr uint64_t kDirtyWindows = 4;
 constexpr size_t kMaxLogged = 4096;
 
 uint64_t WholeBlocks(uint64_t bytes) { return (bytes + kBlockBytes - 1) / kBlockBytes * kBlockBytes; }
-// What an off_t can hold, and the master records.
-constexpr uint64_t kMaxFileBytes = (uint64_t{1} << 63) - 1;
 // Extents of one chunk that are held back in the hope that they grow.
 constexpr size_t kMaxHeldExtents = 256;
 

@@ -95,6 +95,8 @@ struct ClientParts {
   int64_t burst_gap_us = 100;
 };
 
+inline Status BadHandle() { return Status(StatusCode::kBadHandle, "the handle is not open for this"); }
+
 class ClientImpl final : public Client, private SessionObserver, private MasterPort {
  public:
   static Result<std::unique_ptr<ClientImpl>> Start(ClientParts parts);

@@ -14,8 +14,6 @@ using std::chrono::steady_clock;
 constexpr int kAttempts = 3;
 constexpr int kMostAttempts = 100;
 
-Status BadHandle() { return Status(StatusCode::kBadHandle, "the handle is not open for this"); }
-
 StatusFlags FlagsNow(const OpenHandle& handle, const std::optional<StatusFlags>& now) {
   const OpenFlags& opened = handle.flags;
   return now.value_or(StatusFlags{opened.append, opened.direct, opened.sync, opened.no_atime});

@@ -19,8 +19,6 @@ namespace {
 using std::chrono::milliseconds;
 using std::chrono::steady_clock;
 
-Status BadHandle() { return Status(StatusCode::kBadHandle, "the handle is not open for this"); }
-
 // What fdatasync need not wait for.
 bool OnlyTimes(const PendingCommit& commit) {
   return !commit.size && commit.seals.empty() && commit.durable.empty();

@@ -20,7 +20,7 @@ using std::chrono::milliseconds;
 using std::chrono::steady_clock;
 
 constexpr size_t kMaxDelegated = 4'096;
-constexpr auto kPoll = milliseconds(50);
+constexpr auto kLockPoll = milliseconds(50);
 
 Lock ToLock(InodeId inode, const LockRequest& request) {
   return {.inode = inode,
@@ -384,7 +384,7 @@ Status LockClient::Closed(InodeId inode, Handle handle, uint64_t owner) {
   Run(ticket);
   std::unique_lock lock(waiting->mu);
   while (!waiting->done) {
-    waiting->changed.wait_for(lock, kPoll);
+    waiting->changed.wait_for(lock, kLockPoll);
     if (waiting->done || !ThreadInterrupted()) continue;
     lock.unlock();
     Cancel(ticket, Cancelling::kGiveUp);  // it is given back all the same, when the master can be told

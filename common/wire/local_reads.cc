@@ -12,7 +12,7 @@ constexpr uint8_t kVersion = 1;
 constexpr size_t kExtentBytes = 16;
 
 template <typename Message>
-Result<Message> Finish(Reader& from, Message message) {
+Result<Message> FinishLocal(Reader& from, Message message) {
   CAIRN_RETURN_IF_ERROR(from.Finish());
   return message;
 }
@@ -33,7 +33,7 @@ Result<LocalReply> DecodeLocalReply(std::span<const std::byte> meta) {
   m.status = from.GetStatus();
   m.name = from.GetUuid();
   m.token = from.GetUuid();
-  return Finish(from, std::move(m));
+  return FinishLocal(from, std::move(m));
 }
 
 Bytes Encode(const LocalGreeting& m) {
@@ -47,7 +47,7 @@ Bytes Encode(const LocalGreeting& m) {
 Result<LocalGreeting> DecodeLocalGreeting(std::span<const std::byte> message) {
   Reader from(message, "greeting of local reads");
   if (from.Get<uint32_t>() != kGreetingMagic || from.Get<uint8_t>() != kVersion) from.Fail("another protocol or version");
-  return Finish(from, LocalGreeting{from.GetUuid()});
+  return FinishLocal(from, LocalGreeting{from.GetUuid()});
 }
 
 Bytes Encode(const LocalMapRequest& m) {
@@ -65,7 +65,7 @@ Result<LocalMapRequest> DecodeLocalMapRequest(std::span<const std::byte> message
   m.want = from.GetStamp();
   m.offset = from.Get<uint64_t>();
   if (m.offset % kMapPartBytes != 0) from.Fail("not the offset of a part");
-  return Finish(from, m);
+  return FinishLocal(from, m);
 }
 
 Bytes Encode(const LocalMapReply& m) {
@@ -111,7 +111,7 @@ Result<LocalMapReply> DecodeLocalMapReply(std::span<const std::byte> message) {
   m.checksums.resize(from.GetCount(kMapPartBlocks, sizeof(uint32_t)));
   if (m.checksums.size() != blocks) from.Fail("not one checksum for each block");
   if (!from.failed()) from.GetBytes(m.checksums.data(), m.checksums.size() * sizeof(uint32_t));
-  return Finish(from, std::move(m));
+  return FinishLocal(from, std::move(m));
 }
 
 }  // namespace cairn::wire

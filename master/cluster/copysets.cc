@@ -7,6 +7,8 @@
 #include <string>
 #include <utility>
 
+#include "master/state/contains.h"
+
 namespace cairn::master {
 namespace {
 
@@ -19,10 +21,6 @@ uint64_t Mix(uint64_t a, uint64_t b) {
 }
 
 constexpr int kSearchSteps = 4000;  // for one server and order: racks that do not fit must not make it slow
-
-bool Contains(const std::vector<ServerId>& list, ServerId server) {
-  return std::find(list.begin(), list.end(), server) != list.end();
-}
 
 class Builder {
  public:

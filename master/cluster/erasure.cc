@@ -10,10 +10,10 @@ namespace cairn::master {
 namespace {
 
 constexpr size_t kCapacity = 200'000;
-constexpr size_t kLooksPerTick = 4000;
-constexpr size_t kMaxRunning = 4096;
-constexpr size_t kPage = 2000;
-constexpr int64_t kRetryNanos = 5 * kNanosPerSecond;
+constexpr size_t kEraseLooksPerTick = 4000;
+constexpr size_t kMaxErasures = 4096;
+constexpr size_t kErasePage = 2000;
+constexpr int64_t kEraseRetryNanos = 5 * kNanosPerSecond;
 
 }  // namespace
 
@@ -34,9 +34,9 @@ void Erasure::Tick() {
   Refill();
   const uint64_t durable = core_.durable_index();
   auto it = queue_.upper_bound(cursor_);
-  for (size_t looks = 0; looks < kLooksPerTick && looks <= queue_.size() && !queue_.empty(); ++looks) {
+  for (size_t looks = 0; looks < kEraseLooksPerTick && looks <= queue_.size() && !queue_.empty(); ++looks) {
     if (it == queue_.end()) it = queue_.begin();
-    if (running_ >= kMaxRunning) break;
+    if (running_ >= kMaxErasures) break;
     Entry& entry = it->second;
     cursor_ = it->first;
     const bool waits = core_.options().rules.Hold(ServiceRule::kEraseAfterDurableDelete);
@@ -61,15 +61,15 @@ void Erasure::Refill() {
     overflow_ = false;
     refilled_to_ = {};
   }
-  if (queue_.size() + kPage > kCapacity) return;
-  const auto page = DeletingChunks(core_.txn(), refilled_to_, kPage);
+  if (queue_.size() + kErasePage > kCapacity) return;
+  const auto page = DeletingChunks(core_.txn(), refilled_to_, kErasePage);
   for (ChunkId chunk : page) {
     const auto record = ChunkRecordOf(core_.txn(), chunk);
     const bool somebody = record && std::any_of(record->members().begin(), record->members().end(),
                                                 [this](uint32_t member) { return core_.servers().IsUp(ServerId(member)); });
     if (somebody) Add(chunk, core_.log_index());
   }
-  refilling_ = page.size() == kPage;
+  refilling_ = page.size() == kErasePage;
   if (refilling_) refilled_to_ = page.back();
 }
 
@@ -107,7 +107,7 @@ bool Erasure::Send(ChunkId chunk, Entry& entry) {
                              if (mine.running > 0) return;
                              if (mine.failed) {
                                mine.failed = false;
-                               mine.due_ns = core_.now() + kRetryNanos;
+                               mine.due_ns = core_.now() + kEraseRetryNanos;
                              } else {
                                queue_.erase(it);
                              }

@@ -26,9 +26,6 @@ constexpr uint64_t kLongestLoss = 1 << 26;
 constexpr size_t kMaxOutside = 1'000'000;
 
 bool IsRestored(const std::pair<uint64_t, uint64_t>& epochs) { return epochs.second - epochs.first > kLongestLoss; }
-bool IsMember(const proto::ChunkRecord& record, ServerId server) {
-  return std::find(record.members().begin(), record.members().end(), server.value()) != record.members().end();
-}
 
 }  // namespace
 

@@ -11,7 +11,7 @@
 namespace cairn::master {
 namespace {
 
-constexpr size_t kPage = 2000;
+constexpr size_t kImpactPage = 2000;
 constexpr int kMaxExamples = 10;
 
 // One kind of harm: how many files, and some of them by name.
@@ -33,9 +33,9 @@ class Walk {
     for (ServerId server : gone_) {
       impact->add_servers(server.value());
       for (ChunkId after;;) {
-        const std::vector<ChunkId> page = ChunksOfServer(reader_, server, after, kPage);
+        const std::vector<ChunkId> page = ChunksOfServer(reader_, server, after, kImpactPage);
         for (ChunkId chunk : page) Count(server, chunk);
-        if (page.size() < kPage) break;
+        if (page.size() < kImpactPage) break;
         after = page.back();
       }
     }

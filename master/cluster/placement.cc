@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "master/cluster/copysets.h"
+#include "master/state/contains.h"
 
 namespace cairn::master {
 namespace {
@@ -97,10 +98,6 @@ const std::vector<std::vector<ServerId>>& CopysetsFor(const PlacementRequest& re
   last = {std::move(key), request.domain, request.replicas, request.scatter_width,
           AllCopysets(of_class, request.replicas, request.domain, request.scatter_width, others)};
   return last.sets;
-}
-
-bool Contains(const std::vector<ServerId>& list, ServerId server) {
-  return std::find(list.begin(), list.end(), server) != list.end();
 }
 
 }  // namespace

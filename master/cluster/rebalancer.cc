@@ -14,14 +14,14 @@
 namespace cairn::master {
 namespace {
 
-constexpr int64_t kPeriodNanos = 200 * kNanosPerMilli;
+constexpr int64_t kRebalancePeriodNanos = 200 * kNanosPerMilli;
 constexpr int64_t kAutomaticPeriodNanos = 60 * kNanosPerSecond;
 constexpr int64_t kFutilePeriodNanos = 3600 * kNanosPerSecond;
 constexpr int64_t kSavePeriodNanos = 5 * kNanosPerSecond;
 constexpr size_t kMaxRunning = 8;
-constexpr size_t kPage = 64;
+constexpr size_t kRebalancePage = 64;
 constexpr size_t kLooksPerTick = 512;
-constexpr int kMaxExamples = 10;
+constexpr int kMaxExampleMoves = 10;
 
 std::string Percent(double value) {
   char text[32];
@@ -118,7 +118,7 @@ proto::RebalancePlan PlanRebalance(const MetaReader& reader, const ServerRegistr
   uint32_t fewest = UINT32_MAX;
   while (const auto source = model.Source()) {
     ChunkId& cursor = cursors[*source];
-    const std::vector<ChunkId> page = ChunksOfServer(reader, *source, cursor, kPage);
+    const std::vector<ChunkId> page = ChunksOfServer(reader, *source, cursor, kRebalancePage);
     if (page.empty()) {
       model.Exhausted(*source);
       continue;
@@ -140,7 +140,7 @@ proto::RebalancePlan PlanRebalance(const MetaReader& reader, const ServerRegistr
       fewest = std::min<uint32_t>(fewest, static_cast<uint32_t>(record->carriers_size()));
       plan.set_moves(plan.moves() + 1);
       plan.set_bytes(plan.bytes() + one.bytes);
-      if (plan.examples_size() < kMaxExamples) {
+      if (plan.examples_size() < kMaxExampleMoves) {
         proto::PlannedMove* move = plan.add_examples();
         move->set_chunk(chunk.value());
         move->set_from(source->value());
@@ -303,7 +303,7 @@ std::string Rebalancer::Hindered() {
 
 void Rebalancer::Tick() {
   if (core_.now() < next_ns_) return;
-  next_ns_ = core_.now() + kPeriodNanos;
+  next_ns_ = core_.now() + kRebalancePeriodNanos;
   proto::RebalanceRecord& record = Record();
   if (dirty_ && core_.now() >= next_save_ns_) Save();
   if (record.state() == "paused") return;
@@ -370,7 +370,7 @@ bool Rebalancer::StartOne() {
   const BalanceScope scope = Scope();
   while (const auto source = model_->Source()) {
     ChunkId& cursor = cursors_[*source];
-    const std::vector<ChunkId> page = ChunksOfServer(core_.txn(), *source, cursor, kPage);
+    const std::vector<ChunkId> page = ChunksOfServer(core_.txn(), *source, cursor, kRebalancePage);
     if (page.empty()) {
       model_->Exhausted(*source);
       continue;

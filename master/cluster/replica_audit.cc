@@ -17,7 +17,7 @@
 namespace cairn::master {
 namespace {
 
-constexpr size_t kPage = 500;
+constexpr size_t kAuditPage = 500;
 constexpr size_t kMaxAsked = 2000;  // of one server, without an answer yet
 constexpr size_t kMaxLater = 100'000;
 constexpr uint32_t kListPage = 500;
@@ -26,10 +26,6 @@ constexpr int64_t kSurplusRetryNanos = 5 * kNanosPerSecond;
 constexpr int64_t kSurplusFirstNanos = kNanosPerSecond;
 constexpr int64_t kAskAgainNanos = kNanosPerSecond;
 
-bool IsMember(const proto::ChunkRecord& record, ServerId server) {
-  return std::find(record.members().begin(), record.members().end(), server.value()) !=
-         record.members().end();
-}
 bool IsCarrier(const proto::ChunkRecord& record, ServerId server) {
   return std::find(record.carriers().begin(), record.carriers().end(), server.value()) !=
          record.carriers().end();
@@ -415,14 +411,14 @@ bool ReplicaAudit::FindMissing() {
   if (found == reports_.end()) return false;
   const ServerId server = found->first;
   Report& report = found->second;
-  const std::vector<ChunkId> page = ChunksOfServer(core_.txn(), server, report.cursor, kPage);
+  const std::vector<ChunkId> page = ChunksOfServer(core_.txn(), server, report.cursor, kAuditPage);
   for (ChunkId chunk : page) {
     report.cursor = chunk;
     if (chunk.value() >= report.chunks_below) break;
     // A report is as old as its beginning: the server may have been given the chunk since, by a recovery or by its writer.
     if ((report.outdated || !report.seen.contains(chunk)) && ShouldHave(server, chunk)) Ask(chunk, server);
   }
-  if (page.size() < kPage || report.cursor.value() >= report.chunks_below) {
+  if (page.size() < kAuditPage || report.cursor.value() >= report.chunks_below) {
     report.seen = {};
     report.chunks_below = 0;  // done
     report.outdated = false;

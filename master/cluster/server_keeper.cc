@@ -14,7 +14,7 @@
 namespace cairn::master {
 namespace {
 
-constexpr int64_t kPeriodNanos = kNanosPerSecond / 5;
+constexpr int64_t kServersPeriodNanos = kNanosPerSecond / 5;
 constexpr size_t kForgetPage = 500;
 constexpr int64_t kEmptyNanos = 600 * kNanosPerSecond;  // an empty list stays empty but for a copy that was under way
 
@@ -145,7 +145,7 @@ int64_t ServerKeeper::DrainSeenSince(ServerId server) const {
 
 void ServerKeeper::Tick() {
   if (core_.now() < next_ns_) return;
-  next_ns_ = core_.now() + kPeriodNanos;
+  next_ns_ = core_.now() + kServersPeriodNanos;
   std::vector<ServerId> over;
   for (const auto& [id, server] : core_.servers().all()) {
     if (server.mode == proto::SERVER_DRAINING) {

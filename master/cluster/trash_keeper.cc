@@ -10,7 +10,7 @@
 namespace cairn::master {
 namespace {
 
-constexpr int64_t kPeriodNanos = kNanosPerSecond;
+constexpr int64_t kTrashPeriodNanos = kNanosPerSecond;
 // One step of an early purge; space comes back only after the erase and the store's reclaim, so the next
 // waits for the effect.
 constexpr int64_t kEarlyPeriodNanos = 5 * kNanosPerSecond;
@@ -30,7 +30,7 @@ constexpr uint64_t kShortBytes = 20ull << 30;  // of large disks 5 % would be mu
 
 void TrashKeeper::Tick() {
   if (core_.now() < next_ns_) return;
-  next_ns_ = core_.now() + kPeriodNanos;
+  next_ns_ = core_.now() + kTrashPeriodNanos;
   if (TrashUseOf(core_.txn()).inodes == 0) return;
   PurgeExpired();
   PurgeForSpace();

@@ -27,14 +27,14 @@ namespace {
 using replication::ReplicaInfo;
 
 // What one step of the core looks at: others wait meanwhile.
-constexpr uint32_t kPage = 500;
+constexpr uint32_t kReplicasPage = 500;
 constexpr int64_t kConfirmNanos = kNanosPerSecond;
 
 class ReplicaCheck : public std::enable_shared_from_this<ReplicaCheck> {
  public:
   using Done = std::function<void(proto::FsckReplicasResponse)>;
   ReplicaCheck(Core& core, const proto::FsckReplicasRequest& request, Done done)
-      : core_(core), inode_(request.inode()), max_(request.max_items() == 0 ? kPage : std::min(request.max_items(), kPage)), done_(std::move(done)) {
+      : core_(core), inode_(request.inode()), max_(request.max_items() == 0 ? kReplicasPage : std::min(request.max_items(), kReplicasPage)), done_(std::move(done)) {
     if (inode_ == kRootInode) inode_ = InodeId{};
   }
 

@@ -8,16 +8,13 @@
 #include "master/core/reconfigure_op.h"
 #include "master/core/request_op.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/contains.h"
 #include "master/state/queries.h"
 
 namespace cairn::master {
 namespace {
 
-constexpr int64_t kRetryNanos = 500 * kNanosPerMilli;
-
-bool Contains(const std::vector<ServerId>& list, ServerId server) {
-  return std::find(list.begin(), list.end(), server) != list.end();
-}
+constexpr int64_t kTroubleRetryNanos = 500 * kNanosPerMilli;
 
 }  // namespace
 
@@ -173,7 +170,7 @@ Progress ChunkTroubleRequestOp::Try(Core& core) {
       CAIRN_LOG(Warning, "session {}: {}", session.value(), refusal.message());
       return Fail(core, refusal);
     }
-    WakeAfter(core, std::min(kRetryNanos, std::max<int64_t>(deadline_ns_ - core.now(), kNanosPerMilli)));
+    WakeAfter(core, std::min(kTroubleRetryNanos, std::max<int64_t>(deadline_ns_ - core.now(), kNanosPerMilli)));
     return Progress::kWaiting;
   }
   running_ = true;

@@ -19,7 +19,7 @@
 namespace cairn::master {
 namespace {
 
-constexpr size_t kPage = 1000;
+constexpr size_t kEffectsPage = 1000;
 
 }  // namespace
 
@@ -294,7 +294,7 @@ void Core::LoadState() {
 
   size_t write_leases = 0;
   for (InodeId after;;) {
-    const std::vector<WriteLease> page = AllWriteLeases(txn_, after, kPage);
+    const std::vector<WriteLease> page = AllWriteLeases(txn_, after, kEffectsPage);
     for (const WriteLease& lease : page) {
       after = lease.inode;
       if (lease.vanished || sessions_.Find(lease.session) == nullptr) {
@@ -304,28 +304,28 @@ void Core::LoadState() {
       leases_.Grant(lease.inode, lease.session, LeaseMode::kWrite, lease.lease, now_ns_);
       ++write_leases;
     }
-    if (page.size() < kPage) break;
+    if (page.size() < kEffectsPage) break;
   }
   // Procedures that the stop interrupted: members may have promised or begun their epoch, so each is run
   // again.
   for (ChunkId after;;) {
-    const std::vector<ChunkId> page = ReconfiguringChunks(txn_, after, kPage);
+    const std::vector<ChunkId> page = ReconfiguringChunks(txn_, after, kEffectsPage);
     for (ChunkId chunk : page) repair_->Look(chunk);
-    if (page.size() < kPage) break;
+    if (page.size() < kEffectsPage) break;
     after = page.back();
   }
   for (ChunkId after;;) {
-    const std::vector<ChunkId> page = DeletingChunks(txn_, after, kPage);
+    const std::vector<ChunkId> page = DeletingChunks(txn_, after, kEffectsPage);
     for (ChunkId chunk : page) erasure_->Add(chunk, log_index_);
-    if (page.size() < kPage) break;
+    if (page.size() < kEffectsPage) break;
     after = page.back();
   }
   for (InodeId after;;) {
-    const std::vector<InodeId> page = Orphans(txn_, after, kPage);
+    const std::vector<InodeId> page = Orphans(txn_, after, kEffectsPage);
     for (InodeId orphan : page) {
       if (!IsHeld(txn_, orphan)) ReclaimOp::Ensure(*this, orphan);
     }
-    if (page.size() < kPage) break;
+    if (page.size() < kEffectsPage) break;
     after = page.back();
   }
   repair_->StartScan();

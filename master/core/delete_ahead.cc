@@ -15,7 +15,7 @@
 namespace cairn::master {
 namespace {
 
-constexpr int64_t kPauseNanos = kNanosPerSecond;      // a longer one ends a run
+constexpr int64_t kUnlinkPauseNanos = kNanosPerSecond;      // a longer one ends a run
 constexpr int64_t kKeepNanos = 2 * kNanosPerSecond;   // tombstones that nobody came for
 constexpr int kRunAfterMiss = -64;
 constexpr size_t kMaxWindow = 128;
@@ -45,7 +45,7 @@ void DeleteAhead::OnUnlinked(SessionId session, InodeId directory, uint64_t entr
     if (streams_.size() >= kMaxStreams) return;
   }
   Stream& stream = streams_[session];
-  if (core_.now() - stream.last_ns > kPauseNanos) {
+  if (core_.now() - stream.last_ns > kUnlinkPauseNanos) {
     stream.run = std::min(stream.run, 0);
     stream.window = kFirstWindow;
   }
@@ -75,7 +75,7 @@ void DeleteAhead::PrepareSoon(SessionId session, bool guess) {
 }
 
 bool DeleteAhead::InRun(const Stream& stream) const {
-  return stream.run >= core_.options().delete_ahead_after && core_.now() - stream.last_ns <= kPauseNanos;
+  return stream.run >= core_.options().delete_ahead_after && core_.now() - stream.last_ns <= kUnlinkPauseNanos;
 }
 
 // Whoever removes a tree goes on in the next directory. Not before a second one of the same parent went: the first may have been all.

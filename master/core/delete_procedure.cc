@@ -13,7 +13,7 @@
 namespace cairn::master {
 namespace {
 
-constexpr int64_t kRetryNanos = kNanosPerSecond;
+constexpr int64_t kDeleteRetryNanos = kNanosPerSecond;
 constexpr int64_t kAgainNanos = 100 * kNanosPerMilli;
 
 }  // namespace
@@ -179,7 +179,7 @@ void DeleteProcedure::OnPrepared() {
   }
   if (!decision_->outstanding() && !retry_armed_) {
     retry_armed_ = true;
-    core_.timers().At(core_.now() + kRetryNanos, [weak = weak_from_this()] {
+    core_.timers().At(core_.now() + kDeleteRetryNanos, [weak = weak_from_this()] {
       auto self = weak.lock();
       if (self == nullptr) return;
       self->retry_armed_ = false;
@@ -229,7 +229,7 @@ void DeleteProcedure::RetryAborts() {
     EndIfDone();
     return;
   }
-  core_.timers().At(core_.now() + kRetryNanos, [weak = weak_from_this()] {
+  core_.timers().At(core_.now() + kDeleteRetryNanos, [weak = weak_from_this()] {
     auto self = weak.lock();
     if (self == nullptr) return;
     // A server that is down is not asked in vain: it is asked when it is back, and what it then reports is

@@ -6,6 +6,7 @@
 #include "master/core/reconfigure_op.h"
 #include "master/core/request_op.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/contains.h"
 #include "master/state/records.h"
 
 namespace cairn::master {
@@ -18,10 +19,6 @@ std::vector<ChunkId> Sorted(std::vector<ChunkId> chunks) {
 
 bool Creates(proto::Request::OpCase op) {
   return op == proto::Request::kCreate || op == proto::Request::kMkdir || op == proto::Request::kMknod || op == proto::Request::kSymlink;
-}
-
-bool Contains(const std::vector<InodeId>& list, InodeId inode) {
-  return std::find(list.begin(), list.end(), inode) != list.end();
 }
 
 }  // namespace

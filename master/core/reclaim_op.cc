@@ -13,7 +13,7 @@
 namespace cairn::master {
 namespace {
 
-constexpr int64_t kRetryNanos = 5 * kNanosPerSecond;
+constexpr int64_t kReclaimRetryNanos = 5 * kNanosPerSecond;
 
 }  // namespace
 
@@ -30,7 +30,7 @@ Progress ReclaimOp::RetryLater(Core& core) {
   if (!std::exchange(refused_, true)) ++core.running().reclaims_paused;
   core.inodes().Unlock(inode_, id);
   core.WakeInode(inode_);
-  core.timers().At(core.now() + kRetryNanos, [&core, me = id] {
+  core.timers().At(core.now() + kReclaimRetryNanos, [&core, me = id] {
     if (auto* op = core.FindOperation<ReclaimOp>(me)) op->waiting_ = false;
     core.Wake(me);
   });

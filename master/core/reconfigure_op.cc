@@ -15,7 +15,7 @@
 namespace cairn::master {
 namespace {
 
-constexpr int64_t kRetryNanos = kNanosPerSecond;
+constexpr int64_t kReconfigureRetryNanos = kNanosPerSecond;
 constexpr uint32_t kMaxAttempts = 10;
 
 using replication::Reconfiguration;
@@ -282,7 +282,7 @@ bool ReconfigureOp::WaitedForAll(Core& core) const {
 void ReconfigureOp::ArmRetry(Core& core) {
   if (retry_armed_) return;
   retry_armed_ = true;
-  int64_t when = core.now() + kRetryNanos;
+  int64_t when = core.now() + kReconfigureRetryNanos;
   if (request_.give_up_ns != 0)
     when = std::min(when, std::max(request_.give_up_ns, core.now() + kNanosPerMilli));
   core.timers().At(when, [&core, me = id] {

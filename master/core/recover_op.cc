@@ -12,7 +12,7 @@ namespace {
 
 // Of one file at a time; the rest follows as these end.
 constexpr size_t kConcurrentChunks = 32;
-constexpr int64_t kRetryNanos = kNanosPerSecond;
+constexpr int64_t kRecoverRetryNanos = kNanosPerSecond;
 
 // What a master would believe that had not been told (the simulator breaks this rule).
 void TakeAsUnopened(Core& core, ChunkId chunk) {
@@ -64,7 +64,7 @@ Progress RecoverOp::Step(Core& core) {
       op->running_.erase(chunk);
       if (!status.ok()) {
         CAIRN_LOG(Warning, "recovery of chunk {}: {}", ToString(chunk), status.ToString());
-        core.timers().At(core.now() + kRetryNanos, [&core, me] { core.Wake(me); });
+        core.timers().At(core.now() + kRecoverRetryNanos, [&core, me] { core.Wake(me); });
         return;
       }
       core.Wake(me);

@@ -3,6 +3,7 @@
 // next; a page shorter than `limit` is the last. Thread-safety: one thread at a time per reader.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -25,6 +26,10 @@ replication::Configuration ConfigurationOf(const proto::ChunkRecord& record);
 uint32_t ReadQuorumOf(const proto::ChunkRecord& record);
 // What the chunk counts for the space of its file.
 uint64_t AllocatedBytes(const proto::ChunkRecord& record);
+inline bool IsMember(const proto::ChunkRecord& record, ServerId server) {
+  return std::find(record.members().begin(), record.members().end(), server.value()) != record.members().end();
+}
+
 // Whether the record is that of chunk number `index` of the inode. A file that lists another chunk, or one without a record, is damaged
 // there (fsck: missing-chunk): nothing is read or written at that place.
 inline bool BelongsTo(const proto::ChunkRecord& record, InodeId inode, uint64_t index) {

@@ -24,7 +24,7 @@ namespace {
 
 constexpr char kBootId[] = "/proc/sys/kernel/random/boot_id";
 
-std::string Binary(const std::string& name) { return std::string(CAIRN_BIN_DIR) + "/" + name; }
+std::string ProgramPath(const std::string& name) { return std::string(CAIRN_BIN_DIR) + "/" + name; }
 
 std::string Errno(const std::string& what) { return what + ": " + std::strerror(errno); }
 
@@ -248,7 +248,7 @@ Result<pid_t> Machines::Spawn(const Node& node, const std::vector<std::string>& 
 
 std::vector<std::string> Machines::CommandLine(const Node& node) const {
   const bool master = node.name == "master";
-  std::vector<std::string> line = {Binary(master ? "cairn-master" : "cairn-chunkserver"),
+  std::vector<std::string> line = {ProgramPath(master ? "cairn-master" : "cairn-chunkserver"),
                                    "--data",
                                    DiskOf(node.name) + "/data",
                                    "--listen",
@@ -421,7 +421,7 @@ std::string Machines::Mount(const std::string& name, const std::string& options)
   Node& node = Of(name);
   node.mountpoint = directory_ + "/" + name;
   fs::create_directories(node.mountpoint);
-  std::vector<std::string> line = {Binary("cairn-mount"), AddressOf("master"), node.mountpoint,
+  std::vector<std::string> line = {ProgramPath("cairn-mount"), AddressOf("master"), node.mountpoint,
                                    "--foreground",        "--log-file",        LogOf(name)};
   if (!options.empty()) line.insert(line.end(), {"-o", options});
   std::string why = StartProcess(node, line, false);
@@ -453,7 +453,7 @@ void Machines::KillMount(const std::string& name) {
 }
 
 RunResult Machines::Cairn(std::vector<std::string> arguments, int timeout_s) const {
-  arguments.insert(arguments.begin(), Binary("cairn"));
+  arguments.insert(arguments.begin(), ProgramPath("cairn"));
   return RunProgram(arguments, {"CAIRN_MASTER=" + AddressOf("master"), "CAIRN_ADMIN_TOKEN_FILE=" + DiskOf("master") + "/data/admin-token"}, timeout_s);
 }
 

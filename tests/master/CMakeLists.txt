@@ -1,4 +1,4 @@
-cairn_test(master_cores_test
+cairn_test(master_cores_test NO_UNITY
   SOURCES commander_test.cc copysets_test.cc disk_roster_test.cc latency_watch_test.cc lease_table_test.cc placement_test.cc rebalance_planner_test.cc repair_planner_test.cc session_registry_test.cc slices_test.cc
   DEPS cairn_master_cores)
 cairn_test(master_core_test

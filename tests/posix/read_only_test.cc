@@ -15,23 +15,23 @@ struct Change {
   int64_t (*call)(const std::string& dir);  // "file", "empty" (a directory), "link" exist in it
 };
 
-int64_t CloseAgain(int fd) {
+int64_t CloseIfOpen(int fd) {
   if (fd >= 0) close(fd);
   return fd;
 }
 
 const Change kChanges[] = {
     {"open_write",
-     [](const std::string& d) -> int64_t { return CloseAgain(open((d + "file").c_str(), O_WRONLY)); }},
+     [](const std::string& d) -> int64_t { return CloseIfOpen(open((d + "file").c_str(), O_WRONLY)); }},
     {"open_read_write",
-     [](const std::string& d) -> int64_t { return CloseAgain(open((d + "file").c_str(), O_RDWR)); }},
+     [](const std::string& d) -> int64_t { return CloseIfOpen(open((d + "file").c_str(), O_RDWR)); }},
     {"open_truncate",
      [](const std::string& d) -> int64_t {
-       return CloseAgain(open((d + "file").c_str(), O_RDONLY | O_TRUNC));
+       return CloseIfOpen(open((d + "file").c_str(), O_RDONLY | O_TRUNC));
      }},
     {"open_create",
      [](const std::string& d) -> int64_t {
-       return CloseAgain(open((d + "new").c_str(), O_RDONLY | O_CREAT, 0600));
+       return CloseIfOpen(open((d + "new").c_str(), O_RDONLY | O_CREAT, 0600));
      }},
     {"mkdir", [](const std::string& d) -> int64_t { return mkdir((d + "new").c_str(), 0700); }},
     {"rmdir", [](const std::string& d) -> int64_t { return rmdir((d + "empty").c_str()); }},

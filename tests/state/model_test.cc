@@ -14,8 +14,8 @@
 namespace cairn::master {
 namespace {
 
-constexpr uint32_t kNoReplace = 1;
-constexpr uint32_t kExchange = 2;
+constexpr uint32_t kRenameNoReplace = 1;
+constexpr uint32_t kRenameExchange = 2;
 
 // A file system as one would write it down on a page: what each operation has to answer when root asks.
 class Model {
@@ -58,20 +58,20 @@ class Model {
   }
   StatusCode Rename(uint64_t from, const std::string& name, uint64_t to, const std::string& new_name,
                     uint32_t flags) {
-    if (flags == (kNoReplace | kExchange)) return StatusCode::kInvalidArgument;
+    if (flags == (kRenameNoReplace | kRenameExchange)) return StatusCode::kInvalidArgument;
     if (const StatusCode code = CheckDirectory(from); code != StatusCode::kOk) return code;
     if (const StatusCode code = CheckDirectory(to); code != StatusCode::kOk) return code;
     if (!nodes_[from].entries.contains(name)) return StatusCode::kNotFound;
     const uint64_t source = nodes_[from].entries[name];
     const bool replaces = nodes_[to].entries.contains(new_name);
     const uint64_t target = replaces ? nodes_[to].entries[new_name] : 0;
-    if (replaces && flags == kNoReplace) return StatusCode::kAlreadyExists;
-    if (!replaces && flags == kExchange) return StatusCode::kNotFound;
+    if (replaces && flags == kRenameNoReplace) return StatusCode::kAlreadyExists;
+    if (!replaces && flags == kRenameExchange) return StatusCode::kNotFound;
     if (source == target) return StatusCode::kOk;
     if (IsAbove(source, to)) return StatusCode::kInvalidArgument;
     if (replaces && IsAbove(target, from))
-      return flags == kExchange ? StatusCode::kInvalidArgument : StatusCode::kNotEmpty;
-    if (flags == kExchange) {
+      return flags == kRenameExchange ? StatusCode::kInvalidArgument : StatusCode::kNotEmpty;
+    if (flags == kRenameExchange) {
       Detach(from, name, false);
       Detach(to, new_name, false);
       Attach(from, name, target);

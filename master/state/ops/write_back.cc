@@ -14,7 +14,7 @@
 namespace cairn::master {
 namespace {
 
-Status Refuse(ChunkId chunk, const std::string& why) {
+Status RefuseWriteBack(ChunkId chunk, const std::string& why) {
   return {StatusCode::kFailedPrecondition, "chunk " + ToString(chunk) + ": " + why};
 }
 
@@ -22,7 +22,7 @@ Status Refuse(ChunkId chunk, const std::string& why) {
 Result<proto::ChunkRecord> LoadOwnChunk(Context& c, InodeId inode, ChunkId chunk) {
   std::optional<proto::ChunkRecord> record = LoadChunk(c.txn(), chunk);
   if (!record || record->inode() != inode.value())
-    return Refuse(chunk, "not a chunk of inode " + ToString(inode));
+    return RefuseWriteBack(chunk, "not a chunk of inode " + ToString(inode));
   return *std::move(record);
 }
 
@@ -45,7 +45,7 @@ Status CheckCarriers(const proto::ChunkRecord& record, const proto::ChunkSeal& s
   std::set<uint32_t> carriers;
   for (const uint32_t server : seal.carriers()) {
     if (std::find(record.members().begin(), record.members().end(), server) == record.members().end()) {
-      return Refuse(chunk, "cs" + std::to_string(server) + " confirmed a seal but is no member");
+      return RefuseWriteBack(chunk, "cs" + std::to_string(server) + " confirmed a seal but is no member");
     }
     carriers.insert(server);
   }
@@ -78,7 +78,7 @@ Status SealChunk(Context& c, InodeId inode, const WriteLease& lease, const proto
   if (before.writer_lease() == 0) {
     // A repeat of a seal that was recorded is fine, with perhaps more carriers than were known then.
     if (seal.never_begun() || stamp == sealed) return Status::Ok();
-    return Refuse(chunk, "is sealed at " + ToString(sealed) + ", not open");
+    return RefuseWriteBack(chunk, "is sealed at " + ToString(sealed) + ", not open");
   }
   // The repeat came after the chunk had been opened again on that very seal.
   if (!seal.never_begun() && stamp == sealed && stamp.epoch.value() < before.epoch()) return Status::Ok();
@@ -88,10 +88,10 @@ Status SealChunk(Context& c, InodeId inode, const WriteLease& lease, const proto
   }
   if (seal.never_begun()) {
     if (before.pending_epoch() != 0)
-      return Refuse(chunk, "is being reconfigured; that decides what was begun");
+      return RefuseWriteBack(chunk, "is being reconfigured; that decides what was begun");
     // A configuration that was activated under the writer stands on mutations that the seal on record does not have.
     if (FromProto(before.base()) != sealed)
-      return Refuse(chunk, "was reconfigured at " + ToString(FromProto(before.base())) + "; recovery decides what was begun");
+      return RefuseWriteBack(chunk, "was reconfigured at " + ToString(FromProto(before.base())) + "; recovery decides what was begun");
     Unopen(c, chunk, before);
     return Status::Ok();
   }
@@ -101,9 +101,9 @@ Status SealChunk(Context& c, InodeId inode, const WriteLease& lease, const proto
                                      ToString(stamp.epoch)};
   }
   if (stamp.seq < before.base().seq() || stamp < sealed) {
-    return Refuse(chunk, "a seal at " + ToString(stamp) + " is older than what is recorded");
+    return RefuseWriteBack(chunk, "a seal at " + ToString(stamp) + " is older than what is recorded");
   }
-  if (seal.length() > chunk_bytes) return Refuse(chunk, "is longer than chunks of this file can be");
+  if (seal.length() > chunk_bytes) return RefuseWriteBack(chunk, "is longer than chunks of this file can be");
   CAIRN_RETURN_IF_ERROR(CheckCarriers(before, seal));
   *end = std::max(*end, EndOf(before, seal, chunk_bytes));
   proto::ChunkRecord record = before;
@@ -138,7 +138,7 @@ Status RecordDurable(Context& c, InodeId inode, const proto::ChunkDurable& durab
   const Stamp stamp = FromProto(durable.stamp());
   if (stamp <= FromProto(before.durable())) return Status::Ok();
   if (stamp.epoch.value() > before.epoch())
-    return Refuse(chunk, "a durable stamp of epoch " + ToString(stamp.epoch) + ", which is not open yet");
+    return RefuseWriteBack(chunk, "a durable stamp of epoch " + ToString(stamp.epoch) + ", which is not open yet");
   proto::ChunkRecord record = before;
   *record.mutable_durable() = durable.stamp();
   UpdateChunk(c, chunk, &before, record);

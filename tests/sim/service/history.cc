@@ -9,8 +9,6 @@ namespace {
 // A disk stalls for up to 8 s, a session lives 4 s beyond its client.
 constexpr int64_t kTailMs = 15'000;
 
-std::string Name(InodeId inode) { return "inode " + std::to_string(inode.value()); }
-
 }  // namespace
 
 std::string WriteName(uint64_t token) {

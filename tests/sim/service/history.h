@@ -31,6 +31,8 @@ namespace cairn::sim::service {
 // As traces and failures call it.
 std::string WriteName(uint64_t token);
 
+inline std::string Name(InodeId inode) { return "inode " + std::to_string(inode.value()); }
+
 class History final : public ReplicaObserver {
  public:
   explicit History(World* world) : world_(*world) {}

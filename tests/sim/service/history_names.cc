@@ -4,11 +4,6 @@
 #include "tests/sim/service/history.h"
 
 namespace cairn::sim::service {
-namespace {
-
-std::string Name(InodeId inode) { return "inode " + std::to_string(inode.value()); }
-
-}  // namespace
 
 size_t History::OnCreateStart(const std::string& name, bool moves) {
   names_[name].push_back({.create_start = world_.now(), .moves = moves});

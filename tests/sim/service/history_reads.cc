@@ -5,11 +5,6 @@
 #include "tests/sim/service/history.h"
 
 namespace cairn::sim::service {
-namespace {
-
-std::string Name(InodeId inode) { return "inode " + std::to_string(inode.value()); }
-
-}  // namespace
 
 History::ReadMark History::OnReadStart(InodeId inode) const {
   ReadMark mark{.inode = inode, .start = world_.now()};
