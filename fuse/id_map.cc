@@ -138,8 +138,8 @@ Status Ids::MayCreate(const client::Caller& caller) const {
 }
 
 Status Ids::ToCluster(client::SetAttributes* change) const {
-  const auto map = [](std::optional<uint32_t>* id, const std::optional<uint32_t>& shown, const IdMap& map,
-                      const char* name) -> Status {
+  const auto translate = [](std::optional<uint32_t>* id, const std::optional<uint32_t>& shown, const IdMap& map,
+                            const char* name) -> Status {
     if (!*id) return Status::Ok();
     if (shown) {
       // What is shown is nobody's property that could be changed; a copy with its owner is.
@@ -154,8 +154,8 @@ Status Ids::ToCluster(client::SetAttributes* change) const {
     *id = *mapped;
     return Status::Ok();
   };
-  CAIRN_RETURN_IF_ERROR(map(&change->uid, options_.show_uid, options_.users, "uid"));
-  return map(&change->gid, options_.show_gid, options_.groups, "gid");
+  CAIRN_RETURN_IF_ERROR(translate(&change->uid, options_.show_uid, options_.users, "uid"));
+  return translate(&change->gid, options_.show_gid, options_.groups, "gid");
 }
 
 client::Attributes Ids::ToLocal(client::Attributes attr) const {

@@ -67,7 +67,7 @@ std::string SourcesText(const std::map<std::string, std::string>& sources, const
   return text;
 }
 
-void Print(Context& context, const std::string& path, const client::PolicyPair& policy,
+void PrintPolicy(Context& context, const std::string& path, const client::PolicyPair& policy,
            const std::map<std::string, std::string>& sources) {
   if (context.json) {
     const nlohmann::json json{
@@ -121,7 +121,7 @@ Status RunPolicy(Context& context, const PolicyOptions& options, bool set) {
     CAIRN_ASSIGN_OR_RETURN(policy, session->SetPolicy(caller, entry.attr.inode, wanted));
   }
   CAIRN_ASSIGN_OR_RETURN(const auto origins, PolicyOrigins(*session, location.path));
-  Print(context, location.path, policy, SourcesOf(origins));
+  PrintPolicy(context, location.path, policy, SourcesOf(origins));
   return options.wait ? WaitUntilChanged(context, location) : Status::Ok();
 }
 
@@ -157,7 +157,7 @@ Result<std::string> MeasureHere(AdminClient& admin, const proto::StatusResponse&
 }
 
 // The numbers that the cluster itself measured stand in where the administrator gives none.
-Status ShowPlan(Context& context, PlanAssumptions assumptions, const PlanGiven& given) {
+Status ShowPolicyPlan(Context& context, PlanAssumptions assumptions, const PlanGiven& given) {
   std::vector<std::string> notes;
   auto masters = FindMasters(context);
   auto status =
@@ -294,7 +294,7 @@ void RegisterPolicyCommands(CLI::App& app, Context& context) {
   plan->add_flag("--json", context.json, "For programs");
   const PlanGiven given{servers, losses, outages, outage_hours, repair, width};
   plan->callback([&context, assumptions, given] {
-    if (const Status status = ShowPlan(context, *assumptions, given); !status.ok()) context.Fail(status);
+    if (const Status status = ShowPolicyPlan(context, *assumptions, given); !status.ok()) context.Fail(status);
   });
 }
 

@@ -93,7 +93,7 @@ std::string ParentPath(const std::string& path) {
   const size_t slash = path.rfind('/');
   return slash == 0 || slash == std::string::npos ? "/" : path.substr(0, slash);
 }
-std::string BaseName(const std::string& path) { return path.substr(path.rfind('/') + 1); }
+std::string NameInTrash(const std::string& path) { return path.substr(path.rfind('/') + 1); }
 
 struct Restored {
   size_t entries = 0;
@@ -180,7 +180,7 @@ class Restorer {
       if (inside == by_parent_.end()) continue;
       std::map<std::string, const client::TrashEntry*> newest;
       for (const size_t i : inside->second) {
-        const client::TrashEntry*& one = newest[BaseName(entries_[i].path)];
+        const client::TrashEntry*& one = newest[NameInTrash(entries_[i].path)];
         if (one == nullptr || one->deleted <= entries_[i].deleted) one = &entries_[i];
       }
       for (const auto& [name, entry] : newest) {
@@ -217,7 +217,7 @@ class Restorer {
                              client::ResolveParent(session_, CurrentCaller(), to));
       return Done(entry, session_.Undelete(CurrentCaller(), entry.inode, place.parent, place.name).status());
     }
-    const std::string name = BaseName(entry.path);
+    const std::string name = NameInTrash(entry.path);
     Status status = session_.Undelete(CurrentCaller(), entry.inode, InodeId{}, name).status();
     if (status.code() == StatusCode::kNotFound) {
       // Its directory is gone: in the trash, too, or made again where it was.
@@ -240,7 +240,7 @@ class Restorer {
     if (there.status().code() != StatusCode::kNotFound) return there.status();
     CAIRN_ASSIGN_OR_RETURN(const InodeId above, MakeDirectory(ParentPath(path)));
     CAIRN_ASSIGN_OR_RETURN(const client::Entry made,
-                           session_.Mkdir(CurrentCaller(), above, BaseName(path), 0755));
+                           session_.Mkdir(CurrentCaller(), above, NameInTrash(path), 0755));
     return made.attr.inode;
   }
 
@@ -259,7 +259,7 @@ class Restorer {
   Restored restored_;
 };
 
-void Tell(Context& context, const Restored& restored) {
+void TellRestored(Context& context, const Restored& restored) {
   const auto count = [](size_t n) { return fmt::format("{} {}", n, n == 1 ? "entry" : "entries"); };
   if (context.json) {
     const nlohmann::json json{{"restored", restored.entries}, {"in_use", restored.in_use}, {"earlier", restored.earlier}};
@@ -288,7 +288,7 @@ Status Undelete(Context& context, const TrashOptions& options) {
   CAIRN_ASSIGN_OR_RETURN(Entries entries, ListAll(*session));
   CAIRN_ASSIGN_OR_RETURN(const Restored restored,
                          Restorer(*session, std::move(entries)).RestorePath(location.path, to, options.all));
-  Tell(context, restored);
+  TellRestored(context, restored);
   return Status::Ok();
 }
 
@@ -306,7 +306,7 @@ Status RestoreNumbers(Context& context, const TrashOptions& options) {
     CAIRN_ASSIGN_OR_RETURN(const uint64_t inode, ParseChunkId(number));
     CAIRN_ASSIGN_OR_RETURN(restored, restorer.RestoreNumber(InodeId(inode), to));
   }
-  Tell(context, restored);
+  TellRestored(context, restored);
   return Status::Ok();
 }
 

@@ -67,9 +67,9 @@ bool IsThisMachine(const std::string& address) {
   ifaddrs* interfaces = nullptr;
   if (getifaddrs(&interfaces) != 0) return false;
   const std::unique_ptr<ifaddrs, void (*)(ifaddrs*)> owner(interfaces, freeifaddrs);
-  return !resolved->empty() && std::all_of(resolved->begin(), resolved->end(), [&](const net::SocketAddress& address) {
+  return !resolved->empty() && std::all_of(resolved->begin(), resolved->end(), [&](const net::SocketAddress& each) {
     for (const ifaddrs* one = interfaces; one != nullptr; one = one->ifa_next) {
-      if (one->ifa_addr != nullptr && SameHost(*one->ifa_addr, *address.get())) return true;
+      if (one->ifa_addr != nullptr && SameHost(*one->ifa_addr, *each.get())) return true;
     }
     return false;
   });

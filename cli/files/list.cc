@@ -24,7 +24,7 @@ using client::Entry;
 using client::FileType;
 using nlohmann::json;
 
-json ToJson(const std::string& path, const Attributes& attr, const std::string& target = {}) {
+json EntryJson(const std::string& path, const Attributes& attr, const std::string& target = {}) {
   auto time = [](const client::TimeSpec& t) { return json{{"seconds", t.seconds}, {"nanos", t.nanos}}; };
   json row = {{"path", path},
               {"inode", attr.inode.value()},
@@ -109,7 +109,7 @@ class Lister {
       target = link.ok() ? *link : "?";
     }
     if (context_.json) {
-      rows_.push_back(ToJson(path, attr, target));
+      rows_.push_back(EntryJson(path, attr, target));
       return;
     }
     std::ostream& out = *context_.out;
@@ -159,7 +159,7 @@ void RunStat(Context& context, const std::vector<std::string>& paths) {
       if (link.ok()) target = *link;
     }
     if (context.json) {
-      rows.push_back(ToJson(where->path, attr, target));
+      rows.push_back(EntryJson(where->path, attr, target));
       continue;
     }
     char mode[8];
@@ -190,7 +190,7 @@ class Finder final : public TreeVisitor {
   Result<bool> Enter(const Visited& at) override {
     if (Matches(at.name, at.attr.type)) {
       if (context_.json) {
-        rows_.push_back(ToJson(at.path, at.attr));
+        rows_.push_back(EntryJson(at.path, at.attr));
       } else {
         *context_.out << at.path << (options_.print0 ? '\0' : '\n');
       }

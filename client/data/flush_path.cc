@@ -14,7 +14,6 @@ using replication::MemberProblem;
 using wire::MessageType;
 
 constexpr int64_t kFlushRetryNanos = 100 * kNanosPerMilli;
-constexpr uint64_t kSyncLayoutBatch = 256;
 
 }  // namespace
 

@@ -25,7 +25,7 @@ std::string DiskState(const proto::DiskInfo& disk) {
   return disk.amnesic() ? "amnesic" : "ok";
 }
 
-std::string ModeOf(Core& core, const ServerInfo& server) {
+std::string ServerModeText(Core& core, const ServerInfo& server) {
   if (server.mode == proto::SERVER_REMOVED) return "removed";
   if (server.mode == proto::SERVER_DRAINING)
     return core.server_keeper().Drained(server.id) ? "drained" : "draining";
@@ -49,7 +49,7 @@ void AddMissingDisk(const ServerInfo& server, const proto::DiskRecord& record, p
 void AddServer(Core& core, const ServerInfo& server, proto::StatusResponse* response) {
   const bool removed = server.mode == proto::SERVER_REMOVED;
   proto::ServerStatus* status = removed ? response->add_removed_servers() : response->add_servers();
-  status->set_mode(ModeOf(core, server));
+  status->set_mode(ServerModeText(core, server));
   status->set_mode_reason(server.mode_reason);
   if (server.in_maintenance()) {
     status->set_maintenance_left_ms(static_cast<uint64_t>(

@@ -255,6 +255,14 @@ TEST_F(CommandsTest, ALinkIsNotCopiedOverWhatItLeadsTo) {
   EXPECT_EQ(ReadLocal("back"), "A");
 }
 
+TEST_F(CommandsTest, ASlashBehindADirectoryChangesNothing) {
+  ASSERT_EQ(Run({"mkdir", "/from", "/from/inner", "/copied", "/moved"}), kExitOk) << Err();
+  ASSERT_EQ(Run({"cp", "-r", "cairn:/from/", "cairn:/copied"}), kExitOk) << Err();
+  EXPECT_EQ(Run({"ls", "/copied/from/inner"}), kExitOk) << Err();
+  ASSERT_EQ(Run({"mv", "/from/", "/moved"}), kExitOk) << Err();
+  EXPECT_EQ(Run({"ls", "/moved/from/inner"}), kExitOk) << Err();
+}
+
 TEST_F(CommandsTest, SourcesOfOneNameDoNotReplaceEachOther) {
   ASSERT_EQ(Run({"mkdir", "/a", "/b", "/all"}), kExitOk) << Err();
   WriteLocal("one", "one");

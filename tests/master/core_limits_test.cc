@@ -2,14 +2,11 @@
 #include <gtest/gtest.h>
 
 #include "master/core/core.h"
+#include "tests/master/core_fixture.h"
 #include "tests/master/fakes.h"
 
 namespace cairn::master {
 namespace {
-
-constexpr uint64_t kRoot = 1;
-
-StatusCode CodeOf(const proto::Reply& reply) { return static_cast<StatusCode>(reply.status().code()); }
 
 CoreOptions Small() {
   CoreOptions options = Harness::DefaultOptions();

@@ -23,7 +23,7 @@ Status CheckListSize(Context& c, InodeId inode, const std::string& name) {
           "the attribute names of an inode take at most " + std::to_string(kMaxListBytes) + " bytes"};
 }
 
-void Finish(Context& c, InodeId inode, proto::InodeRecord* record) {
+void FinishXattrChange(Context& c, InodeId inode, proto::InodeRecord* record) {
   c.Touch(record);
   SaveInode(&c.txn(), inode, *record);
   c.effects().inodes.push_back(inode);
@@ -72,7 +72,7 @@ Status SetAcl(Context& c, const proto::SetXattrOp& op, InodeId inode, proto::Ino
       record->set_default_acl(op.value());
     }
   }
-  Finish(c, inode, record);
+  FinishXattrChange(c, inode, record);
   return Status::Ok();
 }
 
@@ -95,7 +95,7 @@ Status ApplySetXattr(Context& c, const proto::SetXattrOp& op) {
     record.set_xattrs(record.xattrs() + 1);
   }
   c.txn().Put(Family::kXattrs, key, op.value());
-  Finish(c, inode, &record);
+  FinishXattrChange(c, inode, &record);
   return Status::Ok();
 }
 
@@ -106,7 +106,7 @@ Status ApplyRemoveXattr(Context& c, const proto::RemoveXattrOp& op) {
   if (IsAcl(op.name())) {
     // Removing one that is not there succeeds, as on Linux.
     op.name() == kAccessAcl ? record.clear_access_acl() : record.clear_default_acl();
-    Finish(c, inode, &record);
+    FinishXattrChange(c, inode, &record);
     return Status::Ok();
   }
   const std::string key = keys::Xattr(inode, op.name());
@@ -115,7 +115,7 @@ Status ApplyRemoveXattr(Context& c, const proto::RemoveXattrOp& op) {
   }
   c.txn().Delete(Family::kXattrs, key);
   record.set_xattrs(record.xattrs() - 1);
-  Finish(c, inode, &record);
+  FinishXattrChange(c, inode, &record);
   return Status::Ok();
 }
 

@@ -18,7 +18,7 @@
 namespace cairn::client {
 namespace {
 
-using Outcome = TimedReads::Outcome;
+using TimedOutcome = TimedReads::Outcome;
 
 constexpr size_t kFileBytes = 1 << 20;
 
@@ -57,16 +57,16 @@ TEST_F(TimedReadsTest, ManyPartsAreReadAtOnce) {
   TimedReads reads;
   std::vector<TimedReads::Part> parts;
   for (size_t at = 0; at < kFileBytes; at += 4096) parts.push_back({fd_, at, bytes_.subspan(at, 4096), 4096});
-  ASSERT_EQ(reads.Read(parts, memory_, 10'000), Outcome::kRead);
+  ASSERT_EQ(reads.Read(parts, memory_, 10'000), TimedOutcome::kRead);
   EXPECT_EQ(std::count(bytes_.begin(), bytes_.end(), std::byte{'x'}), static_cast<ptrdiff_t>(kFileBytes));
 }
 
 TEST_F(TimedReadsTest, AFileThatEndsTooEarlyIsAnError) {
   TimedReads reads;
   TimedReads::Part part = Part(kFileBytes - 4096, 8192);
-  EXPECT_EQ(reads.Read({&part, 1}, memory_, 10'000), Outcome::kFailed);
+  EXPECT_EQ(reads.Read({&part, 1}, memory_, 10'000), TimedOutcome::kFailed);
   part.needed = 4096;
-  EXPECT_EQ(reads.Read({&part, 1}, memory_, 10'000), Outcome::kRead);
+  EXPECT_EQ(reads.Read({&part, 1}, memory_, 10'000), TimedOutcome::kRead);
 }
 
 // One request a second, for this thread: the nearest thing to a disk that hangs.
@@ -106,12 +106,12 @@ TEST_F(TimedReadsTest, ADiskThatDoesNotAnswerIsNotWaitedFor) {
   {
     const SlowDisk slow(path_);
     if (!slow.there()) GTEST_SKIP() << "needs root and the blkio controller of cgroup v1";
-    Outcome outcome = Outcome::kRead;
-    for (int i = 0; i < 10 && outcome == Outcome::kRead; ++i) {
+    TimedOutcome outcome = TimedOutcome::kRead;
+    for (int i = 0; i < 10 && outcome == TimedOutcome::kRead; ++i) {
       const TimedReads::Part part = Part(static_cast<uint64_t>(i) * 4096, 4096);
       outcome = reads.Read({&part, 1}, memory_, 50);
     }
-    EXPECT_EQ(outcome, Outcome::kLate);
+    EXPECT_EQ(outcome, TimedOutcome::kLate);
     EXPECT_EQ(reads.late(), 1u);
     EXPECT_GE(memory_.use_count(), 2) << "the kernel may still write to it";
   }
@@ -119,7 +119,7 @@ TEST_F(TimedReadsTest, ADiskThatDoesNotAnswerIsNotWaitedFor) {
   for (int i = 0; i < 1000 && reads.late() != 0; ++i) {
     usleep(20'000);
     const TimedReads::Part part = Part(0, 4096);
-    EXPECT_EQ(reads.Read({&part, 1}, memory_, 10'000), Outcome::kRead);
+    EXPECT_EQ(reads.Read({&part, 1}, memory_, 10'000), TimedOutcome::kRead);
   }
   EXPECT_EQ(reads.late(), 0u);
   EXPECT_EQ(memory_.use_count(), 1);

@@ -10,11 +10,11 @@ namespace {
 constexpr int64_t kHeartbeatMs = 500;
 constexpr int64_t kSilenceMs = 2'500;
 
-void ToProto(const ReplicaInfo& info, proto::ReplicaInfoProto* to) {
+void Fill(const ReplicaInfo& info, proto::ReplicaInfoProto* to) {
   to->set_chunk(info.chunk.value());
   to->set_promised(info.promised.value());
-  service::ToProto(info.accepted, to->mutable_accepted());
-  service::ToProto(info.durable, to->mutable_durable());
+  ToProto(info.accepted, to->mutable_accepted());
+  ToProto(info.durable, to->mutable_durable());
   to->set_length(info.length);
   to->set_sealed(info.sealed.value());
   to->set_tombstone(info.tombstone.value());
@@ -204,14 +204,14 @@ void ServerNode::Execute(const proto::Command& command) {
       ToProto(status, to->mutable_status());
       ReplicaInfo info = answer.info;
       info.chunk = chunk;
-      ToProto(info, to->mutable_info());
+      Fill(info, to->mutable_info());
       if (--batch->missing == 0 && link == link_) SendUp(batch->answer);
     };
     world_.Trace("master -> " + NodeName(node()) + ": " + each.ShortDebugString());
     if (each.has_list()) {
       proto::ChunkResult* listed = result->mutable_results(i);
       for (const auto& [chunk, info] : server_.Report()) {
-        if (chunk.value() > each.chunk() && listed->listed_size() < static_cast<int>(each.list().max_replicas())) ToProto(info, listed->add_listed());
+        if (chunk.value() > each.chunk() && listed->listed_size() < static_cast<int>(each.list().max_replicas())) Fill(info, listed->add_listed());
       }
       answered({Status::Ok(), {}, {}, {}});
       continue;
@@ -222,7 +222,7 @@ void ServerNode::Execute(const proto::Command& command) {
 
 void ServerNode::SendReport() {
   auto message = std::make_shared<proto::ChunkserverMessage>();
-  for (const auto& [chunk, info] : server_.Report()) ToProto(info, message->mutable_report()->add_replicas());
+  for (const auto& [chunk, info] : server_.Report()) Fill(info, message->mutable_report()->add_replicas());
   message->mutable_report()->set_last(true);
   SendUp(std::move(message));
 }
@@ -232,7 +232,7 @@ void ServerNode::TellWrittenIn(const proto::WrittenInRequest& request) {
   proto::WrittenInReply* reply = message->mutable_written_in();
   for (const auto& [chunk, info] : server_.Report()) {
     for (const proto::EpochRange& range : request.epochs()) {
-      if (range.first() <= info.accepted.epoch.value() && info.accepted.epoch.value() < range.below()) ToProto(info, reply->add_replicas());
+      if (range.first() <= info.accepted.epoch.value() && info.accepted.epoch.value() < range.below()) Fill(info, reply->add_replicas());
     }
   }
   reply->set_last(true);
