@@ -73,6 +73,20 @@ bool IsOurs(pid_t pid, const std::string& pid_file, const std::string& binary) {
   return false;
 }
 
+// A process that was killed loses its command line first, and its ports and locks only with its last thread. Its successor would
+// find them taken, and move to ports that nobody knows.
+void AwaitEndIfDying(pid_t pid, const std::string& binary) {
+  constexpr int kDyingMs = 5000;
+  constexpr size_t kNameBytes = 15;  // that the kernel keeps
+  const std::string directory = "/proc/" + std::to_string(pid);
+  std::string name;
+  std::getline(std::ifstream(directory + "/comm"), name);
+  if (name != binary.substr(0, kNameBytes) || std::ifstream(directory + "/cmdline").peek() != EOF) return;
+  const Descriptor process(PidfdOpen(pid));
+  pollfd ended{.fd = process.get(), .events = POLLIN, .revents = 0};
+  if (process.get() >= 0) poll(&ended, 1, kDyingMs);
+}
+
 // In the child: never returns. Reports a failed exec through `report`.
 [[noreturn]] void ExecChild(char* const* argv, int output, int report) {
   setsid();
@@ -106,7 +120,9 @@ Result<std::string> BinaryDirectory() {
 
 pid_t RunningDaemon(const std::string& pid_file, const std::string& binary) {
   const pid_t pid = ReadPid(pid_file);
-  return pid != 0 && IsOurs(pid, pid_file, binary) ? pid : 0;
+  if (pid == 0 || IsOurs(pid, pid_file, binary)) return pid;
+  AwaitEndIfDying(pid, binary);
+  return 0;
 }
 
 Result<pid_t> Spawn(const std::vector<std::string>& arguments, const std::string& error_file) {
