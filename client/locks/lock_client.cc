@@ -206,6 +206,9 @@ bool LockClient::Cancel(uint64_t ticket, Cancelling how) {
 
 void LockClient::Granted(Ops::iterator op, Finished* finished) {
   const Lock lock = op->second.lock;
+  // Again: its owner may have closed another descriptor while it waited, and nobody would know to release it.
+  if (op->second.done && lock.type != LockType::kUnlock && op->second.handle != Handle::kNone)
+    files_[lock.inode].handles_of[lock.owner.owner].insert(static_cast<uint64_t>(op->second.handle));
   if (op->second.done || lock.type == LockType::kUnlock) {
     table_.Assign(lock);
     Finish(op, Status::Ok(), finished);

@@ -12,7 +12,15 @@ using locks::LockType;
 
 void LockClient::Claims(proto::Hello* hello) const {
   std::lock_guard lock(mu_);
-  for (const Lock& held : table_.Held()) Fill(held, hello->add_locks());
+  // Not what a request without an answer may have given up: somebody else may have it by now, and would lose it to this claim.
+  locks::LockTable kept = table_;
+  for (const auto& [ticket, op] : ops_) {
+    if (op.state != State::kAsking) continue;
+    Lock less = op.lock;
+    if (less.space == locks::LockSpace::kFlock && !kept.Covers(less)) less.type = LockType::kUnlock;  // a conversion lets go first
+    if (less.type == LockType::kUnlock || kept.Covers(less)) kept.Assign(less);
+  }
+  for (const Lock& held : kept.Held()) Fill(held, hello->add_locks());
   for (const auto& [inode, used] : delegated_) hello->add_delegated_locks(inode.value());
 }
 
@@ -43,11 +51,12 @@ void LockClient::OnLost(const proto::FileLockList& lost) {
   LoseHandles(handles);
 }
 
-// An unlock or a conversion whose answer was lost: the master has carried it out, and knows the old lock no more.
+// A conversion to a shared lock whose answer was lost: the master has carried it out, and knows the old lock no more.
 bool LockClient::IsBeingChanged(const Lock& lock) const {
   return std::any_of(ops_.begin(), ops_.end(), [&lock](const auto& entry) {
     const Op& op = entry.second;
-    return op.state == State::kAsking && op.lock.inode == lock.inode && op.lock.space == lock.space && op.lock.owner == lock.owner;
+    return op.state == State::kAsking && op.lock.inode == lock.inode && op.lock.space == lock.space && op.lock.owner == lock.owner &&
+           op.lock.type == LockType::kShared && lock.type == LockType::kExclusive && op.lock.start <= lock.end && lock.start <= op.lock.end;
   });
 }
 

@@ -25,7 +25,7 @@ class MasterStream {
   virtual bool Read(proto::MasterMessage* message) = 0;
 
   // Streams that callers read as well have a turn, which decides who reads. Null: only the session's reader thread does.
-  virtual net::ReadingTurn* turn() { return nullptr; }
+  virtual net::ReadingTurn* turn() = 0;
   // Of such a stream, for who has the turn: the next message, if it is there in time.
   enum class Wait : uint8_t {
     kBriefly,   // for some 50 ms

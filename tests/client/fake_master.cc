@@ -29,6 +29,7 @@ class FakeStream final : public MasterStream {
     channel_->outbox.pop_front();
     return true;
   }
+  net::ReadingTurn* turn() override { return nullptr; }
   void Cancel() override {
     std::lock_guard lock(channel_->mu);
     channel_->broken = true;
@@ -142,6 +143,16 @@ void FakeMaster::BeOlder() {
   std::lock_guard lock(mu_);
   older_ = true;
 }
+void FakeMaster::ContendLocks() {
+  std::lock_guard lock(mu_);
+  locks_contended_ = true;
+}
+
+void FakeMaster::BreakLocks() {
+  std::lock_guard lock(mu_);
+  locks_broken_ = true;
+}
+
 void FakeMaster::BreakStreams() {
   std::lock_guard lock(mu_);
   for (auto& [id, session] : sessions_) Break(session.channel);
@@ -355,6 +366,7 @@ void FakeMaster::HandleHello(const std::shared_ptr<Channel>& channel, const prot
   session.channel = channel;
   channel->session = id;
   reply->set_session(id);
+  if (locks_broken_) *reply->mutable_lost_locks() = hello.locks();
   if (std::exchange(session.missing, false)) {
     for (const proto::LeaseClaim& claim : hello.claims()) {
       session.leases[claim.inode()] = {claim.mode(), claim.number()};
@@ -422,7 +434,8 @@ proto::Reply FakeMaster::Execute(SessionState& session, const proto::Request& re
   Status status(StatusCode::kNotSupported, "");
   if (request.has_lock() || request.has_return_locks() || request.has_cancel_lock()) {
     // Every lock is granted, with the right to decide further ones.
-    if (request.has_lock()) reply.mutable_lock()->set_delegated(request.lock().lock().type() != proto::LOCK_UNLOCK);
+    if (request.has_lock()) reply.mutable_lock()->set_delegated(request.lock().lock().type() != proto::LOCK_UNLOCK && !locks_contended_);
+    if (request.lock().wait() && locks_contended_) reply.mutable_lock()->set_queued(true);
     return reply;
   }
   status = ExecuteNamespace(session, request, &reply);

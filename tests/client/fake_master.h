@@ -43,6 +43,8 @@ class FakeMaster {
   void SilenceRenewals(bool silent);
   // What is carried out from now on is not on its disk until a request asks for that.
   void HoldBackDurability(bool hold);
+  void ContendLocks();  // none is delegated, and who may wait does
+  void BreakLocks();    // what a hello claims is lost
   void BreakStreams();
   void BeOlder();  // from the next session on: a master that does not know InodeCommit.add_mode
   // The next request of this kind waits until ReleaseHeld.
@@ -131,6 +133,8 @@ class FakeMaster {
   bool refuse_ = false;
   bool silent_ = false;
   bool older_ = false;
+  bool locks_contended_ = false;
+  bool locks_broken_ = false;
   proto::Request::OpCase hold_ = proto::Request::OP_NOT_SET;
   std::vector<std::pair<std::shared_ptr<Channel>, proto::Request>> held_;
   std::map<proto::Request::OpCase, int> counts_;

@@ -141,5 +141,40 @@ TEST_F(FileLocksTest, DescriptorsWhoseLockWasLostAnswerEio) {
   EXPECT_EQ(Lock({.handle = second, .kind = LockKind::kShared, .owner = 2}), StatusCode::kOk);
 }
 
+TEST_F(FileLocksTest, ALockGrantedAfterAnotherCloseGoesWithItsProcess) {
+  master.ContendLocks();
+  Outcome outcome;
+  const uint64_t ticket = client->BeginLock({.handle = first, .kind = LockKind::kExclusive, .owner = 1, .wait = true}, outcome.Done());
+  client->RunLock(ticket);
+  while (client->Stats().locks_waiting == 0) std::this_thread::yield();
+  ASSERT_TRUE(client->ReleaseRecordLocks(second, 1).ok());
+  proto::MasterMessage granted;
+  granted.mutable_notice()->mutable_lock_decided()->set_ticket(ticket);
+  master.Broadcast(granted);
+  ASSERT_EQ(outcome.Wait(), StatusCode::kOk);
+  ASSERT_TRUE(client->ReleaseRecordLocks(first, 1).ok());
+  EXPECT_EQ(client->Stats().locks_held, 0u);
+}
+
+TEST_F(FileLocksTest, WhatIsBeingUnlockedIsNotClaimed) {
+  master.ContendLocks();
+  ASSERT_EQ(Lock({.handle = first, .kind = LockKind::kExclusive, .owner = 1}), StatusCode::kOk);
+  master.Hold(Op::kLock);
+  client->RunLock(client->BeginLock({.handle = first, .kind = LockKind::kUnlock, .owner = 1}, [](const Status&) {}));
+  master.Restart();
+  ASSERT_TRUE(master.WaitFor([&] { return master.hellos().size() >= 2; }));
+  EXPECT_EQ(master.hellos().back().locks_size(), 0);
+  master.ReleaseHeld();
+}
+
+TEST_F(FileLocksTest, ARequestForAnotherRangeHidesNoLoss) {
+  master.ContendLocks();
+  ASSERT_EQ(Lock({.handle = first, .kind = LockKind::kExclusive, .owner = 1, .start = 0, .end = 9}), StatusCode::kOk);
+  master.BreakLocks();
+  master.DropNextReplies(1);
+  Lock({.handle = first, .kind = LockKind::kExclusive, .owner = 1, .start = 20, .end = 29});
+  EXPECT_EQ(client->Write(first, 0, Bytes("mine")).code(), StatusCode::kIoError);
+}
+
 }  // namespace
 }  // namespace cairn::client::testing
