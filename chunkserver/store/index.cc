@@ -1,7 +1,6 @@
 #include "chunkserver/store/index.h"
 
 #include <rocksdb/db.h>
-#include <rocksdb/write_batch.h>
 
 #include <algorithm>
 #include <filesystem>
@@ -20,7 +19,6 @@ namespace {
 constexpr uint64_t kMaxExtentBlocks = 64;
 constexpr uint64_t kAllBlocks = std::numeric_limits<uint64_t>::max();
 constexpr uint32_t kIndexFormat = 2;
-constexpr uint64_t kMemoryPerKey = 96;  // of RocksDB's skip list, about
 
 // What a record replaces, as disjoint ranges in order.
 std::vector<BlockRange> ReplacedRanges(const Record& record) {
@@ -52,7 +50,7 @@ struct Index::Change {
   struct Use {
     int64_t bytes = 0, extents = 0;
   };
-  rocksdb::WriteBatch batch;
+  IndexBatch batch;
   std::map<uint32_t, Use> live;      // by segment
   std::vector<Extent> put;
   std::vector<uint64_t> removed;     // by first block; where none was put instead
@@ -77,23 +75,15 @@ Status Index::Destroy(const std::string& directory) {
   return error ? ErrnoStatus(error.value(), "remove the index in " + directory) : Status::Ok();
 }
 
-Result<std::optional<std::string>> Index::Get(const std::string& key) const {
-  std::string value;
-  const rocksdb::Status status = db_->db()->Get(rocksdb::ReadOptions(), key, &value);
-  if (status.IsNotFound()) return std::optional<std::string>();
-  CAIRN_RETURN_IF_ERROR(FromRocks(status, "read the index in " + options_.directory));
-  return std::optional<std::string>(std::move(value));
-}
-
 Status Index::Load() {
-  CAIRN_ASSIGN_OR_RETURN(const auto position, Get(std::string(keys::kPosition)));
+  CAIRN_ASSIGN_OR_RETURN(const auto position, db_->Get(std::string(keys::kPosition)));
   if (!position) return Status::Ok();  // nothing was ever written here: replay begins at the very beginning
-  CAIRN_ASSIGN_OR_RETURN(const auto format, Get(std::string(keys::kFormat)));
+  CAIRN_ASSIGN_OR_RETURN(const auto format, db_->Get(std::string(keys::kFormat)));
   if (!format || ByteReader(*format).U32() != kIndexFormat) {
     return {StatusCode::kCorrupt, "the index in " + options_.directory + " has no known format"};
   }
-  CAIRN_ASSIGN_OR_RETURN(const auto floor, Get(std::string(keys::kFloor)));
-  CAIRN_ASSIGN_OR_RETURN(const auto totals, Get(std::string(keys::kTotals)));
+  CAIRN_ASSIGN_OR_RETURN(const auto floor, db_->Get(std::string(keys::kFloor)));
+  CAIRN_ASSIGN_OR_RETURN(const auto totals, db_->Get(std::string(keys::kTotals)));
   if (position->size() != 8 || !totals || totals->size() != 8 || (floor && floor->size() != 8)) {
     return {StatusCode::kCorrupt, "the index in " + options_.directory + " lacks its own counters"};
   }
@@ -102,7 +92,7 @@ Status Index::Load() {
   chunks_ = ByteReader(*totals).U64();
   rocksdb::ReadOptions read;
   read.total_order_seek = true;
-  std::unique_ptr<rocksdb::Iterator> it(db_->db()->NewIterator(read));
+  CAIRN_ASSIGN_OR_RETURN(const auto it, db_->Scan("", read));
   for (it->Seek("l"); it->Valid() && it->key().starts_with("l"); it->Next()) {
     ByteReader in(Text(it->value()));
     SegmentUse& use = segments_[static_cast<uint32_t>(keys::ReadBigEndian(Text(it->key()).substr(1)))];
@@ -122,7 +112,7 @@ Status Index::Load() {
 }
 
 Result<std::optional<ChunkEntry>> Index::Peek(ChunkId chunk) const {
-  CAIRN_ASSIGN_OR_RETURN(const auto value, Get(keys::Entry(chunk)));
+  CAIRN_ASSIGN_OR_RETURN(const auto value, db_->Get(keys::Entry(chunk)));
   if (!value) return std::optional<ChunkEntry>();
   auto entry = DecodeEntry(*value);
   if (!entry)
@@ -202,7 +192,7 @@ Result<Index::Touched> Index::Touch(ChunkId chunk, std::span<const BlockRange> r
   }
   CAIRN_ASSIGN_OR_RETURN(const auto entry, Find(chunk));
   if (entry && entry->end_block == 1) {  // a small file: a key costs a third of what an iterator does
-    CAIRN_ASSIGN_OR_RETURN(const auto value, Get(keys::ExtentAt(chunk, 0)));
+    CAIRN_ASSIGN_OR_RETURN(const auto value, db_->Get(keys::ExtentAt(chunk, 0)));
     if (!value || begin > 0) return touched;
     auto extent = DecodeExtent(0, *value);
     if (!extent) return Status(StatusCode::kCorrupt, "the index in " + options_.directory + " has a malformed extent of chunk " + ToString(chunk));
@@ -272,7 +262,7 @@ Status Index::Apply(const Record& record, const SegmentLog::Place& place) {
     ByteWriter floor;
     floor.U64(record.state.promised.value());
     change.batch.Put(std::string(keys::kFloor), std::string(floor.view()));
-    CAIRN_RETURN_IF_ERROR(db_->Write(&change.batch));
+    CAIRN_RETURN_IF_ERROR(db_->Write(std::move(change.batch)));
     epoch_floor_ = record.state.promised.value();
     return Status::Ok();
   }
@@ -310,9 +300,9 @@ Status Index::Apply(const Record& record, const SegmentLog::Place& place) {
   } else if (old && old->quarantine_until != 0) {
     change.batch.Delete(keys::Quarantine(chunk));
   }
-  CAIRN_RETURN_IF_ERROR(db_->Write(&change.batch));
+  memory_bytes_ += change.batch.MemoryBytes();
+  CAIRN_RETURN_IF_ERROR(db_->Write(std::move(change.batch)));
 
-  memory_bytes_ += change.batch.GetDataSize() + kMemoryPerKey * change.batch.Count();
   std::optional<uint64_t> blocks;
   if (!old) blocks = 0;
   if (const auto found = cache_index_.find(chunk); found != cache_index_.end()) blocks = found->second->blocks;
@@ -335,7 +325,7 @@ Status Index::Apply(const Record& record, const SegmentLog::Place& place) {
 }
 
 Status Index::ApplyStates(std::span<const Record> records, std::span<const SegmentLog::Place> places) {
-  rocksdb::WriteBatch batch;
+  IndexBatch batch;
   std::vector<ChunkEntry> next;
   for (size_t i = 0; i < records.size(); ++i) {
     CAIRN_ASSIGN_OR_RETURN(const auto old, Find(records[i].chunk));
@@ -343,8 +333,8 @@ Status Index::ApplyStates(std::span<const Record> records, std::span<const Segme
     next.push_back(NextEntry(&*old, records[i], places[i]));
     batch.Put(keys::Entry(records[i].chunk), EncodeEntry(next.back()));
   }
-  CAIRN_RETURN_IF_ERROR(db_->Write(&batch));
-  memory_bytes_ += batch.GetDataSize() + kMemoryPerKey * batch.Count();
+  memory_bytes_ += batch.MemoryBytes();
+  CAIRN_RETURN_IF_ERROR(db_->Write(std::move(batch)));
   for (size_t i = 0; i < records.size(); ++i) {
     const ChunkId chunk = records[i].chunk;
     const auto cached = cache_index_.find(chunk);
@@ -388,7 +378,7 @@ Result<Index::View> Index::LookInDb(ChunkId chunk, uint64_t begin, uint64_t end,
   rocksdb::ReadOptions read;
   read.iterate_upper_bound = &upper_bound;
   if (only_memory) read.read_tier = rocksdb::kBlockCacheTier;
-  std::unique_ptr<rocksdb::Iterator> it(db_->db()->NewIterator(read));
+  CAIRN_ASSIGN_OR_RETURN(const auto it, db_->Scan(keys::WithNumber('c', chunk.value()), read));
   View view;
   const auto malformed = [&](const char* what) {
     return Status(StatusCode::kCorrupt, "the index in " + options_.directory + " has a malformed " + what +
@@ -423,7 +413,7 @@ Result<Index::View> Index::LookInDb(ChunkId chunk, uint64_t begin, uint64_t end,
 Status Index::ForEach(ChunkId after, const std::function<bool(ChunkId, const ChunkEntry&)>& visit) const {
   rocksdb::ReadOptions once;
   once.fill_cache = false;  // what is in use stays there
-  std::unique_ptr<rocksdb::Iterator> it(db_->db()->NewIterator(once));
+  CAIRN_ASSIGN_OR_RETURN(const auto it, db_->Scan("c", once));
   const std::string end = "d";
   // Over the extents to the next chunk.
   const auto behind = [](ChunkId chunk) { return keys::WithNumber('c', chunk.value()) + 'y'; };
@@ -447,7 +437,7 @@ Status Index::ForEach(ChunkId after, const std::function<bool(ChunkId, const Chu
 Result<std::optional<Grave>> Index::FindGrave(ChunkId chunk) {
   if (chunk && chunk == grave_of_) return grave_;
   if (chunk > newest_) return std::optional<Grave>();
-  CAIRN_ASSIGN_OR_RETURN(const auto value, Get(keys::GraveOf(chunk)));
+  CAIRN_ASSIGN_OR_RETURN(const auto value, db_->Get(keys::GraveOf(chunk)));
   grave_of_ = chunk;
   grave_.reset();
   if (value) {
@@ -462,15 +452,15 @@ Result<std::optional<Grave>> Index::FindGrave(ChunkId chunk) {
 
 Status Index::DropGrave(ChunkId chunk) {
   grave_of_ = {};
-  rocksdb::WriteBatch batch;
+  IndexBatch batch;
   batch.Delete(keys::GraveOf(chunk));
-  return db_->Write(&batch);
+  return db_->Write(std::move(batch));
 }
 
 Status Index::ForgetSegment(uint32_t number) {
-  rocksdb::WriteBatch batch;
+  IndexBatch batch;
   batch.Delete(keys::Segment(number));
-  CAIRN_RETURN_IF_ERROR(db_->Write(&batch));
+  CAIRN_RETURN_IF_ERROR(db_->Write(std::move(batch)));
   if (const auto found = segments_.find(number); found != segments_.end()) {
     used_ -= found->second.bytes;
     segments_.erase(found);
@@ -481,7 +471,7 @@ Status Index::ForgetSegment(uint32_t number) {
 
 Result<std::vector<ChunkId>> Index::QuarantinesEndingBy(uint64_t wall_seconds, size_t limit) const {
   std::vector<ChunkId> chunks;
-  std::unique_ptr<rocksdb::Iterator> it(db_->db()->NewIterator(rocksdb::ReadOptions()));
+  CAIRN_ASSIGN_OR_RETURN(const auto it, db_->Scan("q"));
   for (it->Seek("q"); it->Valid() && it->key().starts_with("q") && chunks.size() < limit; it->Next()) {
     if (ByteReader(Text(it->value())).U64() <= wall_seconds) {
       chunks.push_back(keys::ChunkOf(Text(it->key())));
@@ -492,7 +482,7 @@ Result<std::vector<ChunkId>> Index::QuarantinesEndingBy(uint64_t wall_seconds, s
 }
 
 Status Index::Freeze(LogPosition position) {
-  rocksdb::WriteBatch batch;
+  IndexBatch batch;
   const auto number = [](uint64_t value) {
     ByteWriter out;
     out.U64(value);
@@ -508,7 +498,7 @@ Status Index::Freeze(LogPosition position) {
     if (saved == saved_segments_.end() || saved->second != use)
       batch.Put(keys::Segment(segment), number(use.bytes) + number(use.extents) + number(use.payload));
   }
-  CAIRN_RETURN_IF_ERROR(db_->Write(&batch));
+  CAIRN_RETURN_IF_ERROR(db_->Write(std::move(batch)));
   CAIRN_RETURN_IF_ERROR(db_->StartFlush());
   saved_segments_ = segments_;
   memory_bytes_ = 0;

@@ -104,7 +104,6 @@ class Index {
   void UpdateHotExtents(const Record& record, const Change& change);
   static void PutExtent(ChunkId chunk, const Extent& extent, Change* change);
   void Remember(ChunkId chunk, const std::optional<ChunkEntry>& entry, std::optional<uint64_t> blocks);
-  Result<std::optional<std::string>> Get(const std::string& key) const;
 
   const IndexOptions options_;
   const std::unique_ptr<IndexDb> db_;

@@ -4,11 +4,25 @@
 #include <rocksdb/filter_policy.h>
 #include <rocksdb/listener.h>
 #include <rocksdb/table.h>
+#include <rocksdb/write_batch.h>
 
 #include <condition_variable>
 #include <mutex>
 
 namespace cairn::chunkserver {
+namespace {
+
+// Of 300 bytes at most. Whoever brings the last one waits for all of them, a fraction of a millisecond.
+constexpr size_t kMaxGatheredKeys = 256;
+constexpr uint64_t kMemoryPerKey = 100;  // of RocksDB's skip list, about
+
+}  // namespace
+
+uint64_t IndexBatch::MemoryBytes() const {
+  uint64_t bytes = 0;
+  for (const auto& [key, value] : changes) bytes += kMemoryPerKey + key.size() + (value ? value->size() : 0);
+  return bytes;
+}
 
 Status FromRocks(const rocksdb::Status& status, const std::string& what) {
   if (status.ok()) return Status::Ok();
@@ -118,13 +132,49 @@ Result<std::unique_ptr<IndexDb>> IndexDb::Open(const std::string& directory, uin
 
 IndexDb::~IndexDb() = default;
 
-Status IndexDb::Write(rocksdb::WriteBatch* batch) {
+Result<std::optional<std::string>> IndexDb::Get(const std::string& key) {
+  {
+    std::lock_guard lock(mu_);
+    if (const auto found = gathered_.find(key); found != gathered_.end()) return found->second;
+  }
+  std::string value;
+  const rocksdb::Status status = db_->Get(rocksdb::ReadOptions(), key, &value);
+  if (status.IsNotFound()) return std::optional<std::string>();
+  if (!status.ok()) return FromRocks(status, "read the index in " + directory_);
+  return std::optional<std::string>(std::move(value));
+}
+
+Result<std::unique_ptr<rocksdb::Iterator>> IndexDb::Scan(const std::string& prefix, const rocksdb::ReadOptions& options) {
+  {
+    std::lock_guard lock(mu_);
+    const auto first = gathered_.lower_bound(prefix);
+    if (first != gathered_.end() && first->first.starts_with(prefix)) CAIRN_RETURN_IF_ERROR(WriteGathered());
+  }
+  return std::unique_ptr<rocksdb::Iterator>(db_->NewIterator(options));
+}
+
+Status IndexDb::Write(IndexBatch batch) {
+  std::lock_guard lock(mu_);
+  for (auto& [key, value] : batch.changes) gathered_.insert_or_assign(std::move(key), std::move(value));
+  return gathered_.size() < kMaxGatheredKeys ? Status::Ok() : WriteGathered();
+}
+
+Status IndexDb::WriteGathered() {
+  if (gathered_.empty()) return Status::Ok();
+  rocksdb::WriteBatch batch;
+  for (const auto& [key, value] : gathered_) value ? batch.Put(key, *value) : batch.Delete(key);
   rocksdb::WriteOptions options;
   options.disableWAL = true;
-  return FromRocks(db_->Write(options, batch), "change the index in " + directory_);
+  if (const rocksdb::Status written = db_->Write(options, &batch); !written.ok()) return FromRocks(written, "change the index in " + directory_);
+  gathered_.clear();
+  return Status::Ok();
 }
 
 Status IndexDb::StartFlush() {
+  {
+    std::lock_guard lock(mu_);
+    CAIRN_RETURN_IF_ERROR(WriteGathered());
+  }
   flushes_before_ = listener_->completed();
   rocksdb::FlushOptions options;
   options.wait = false;

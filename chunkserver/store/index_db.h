@@ -1,12 +1,21 @@
 // The RocksDB under the index: its tuning, and the proof of when its memory reached the disk.
+//
+// Changes are gathered and go into RocksDB some hundred keys at a time, in order and each key once: one by one they were half of
+// what a small write cost a chunkserver. Nobody can tell: Get and Scan see all that was written, and each Write whole or not at all.
+//
 // Thread-safety: all methods from any thread; Flush by one thread at a time.
 #pragma once
 
 #include <rocksdb/db.h>
 
 #include <cstdint>
+#include <map>
 #include <memory>
+#include <mutex>
+#include <optional>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "common/status.h"
 
@@ -17,16 +26,28 @@ Status FromRocks(const rocksdb::Status& status, const std::string& what);
 
 class FlushListener;
 
+// Changes that belong together; of two to one key the later counts.
+struct IndexBatch {
+  void Put(std::string key, std::string value) { changes.emplace_back(std::move(key), std::move(value)); }
+  void Delete(std::string key) { changes.emplace_back(std::move(key), std::nullopt); }
+  // What they take of RocksDB's memory, about.
+  uint64_t MemoryBytes() const;
+
+  std::vector<std::pair<std::string, std::optional<std::string>>> changes;
+};
+
 class IndexDb {
  public:
   static Result<std::unique_ptr<IndexDb>> Open(const std::string& directory, uint64_t cache_bytes,
                                                bool create);
   ~IndexDb();
 
-  rocksdb::DB* db() { return db_.get(); }
+  Result<std::optional<std::string>> Get(const std::string& key);
+  // An iterator that is good for the keys that begin with `prefix`; others may be missing or old.
+  Result<std::unique_ptr<rocksdb::Iterator>> Scan(const std::string& prefix, const rocksdb::ReadOptions& options = {});
   const std::string& directory() const { return directory_; }
   // To memory only: the segments are the log.
-  Status Write(rocksdb::WriteBatch* batch);
+  Status Write(IndexBatch batch);
   // Freezes what was written so far and starts writing it to disk; what is written later is not part of it.
   Status StartFlush();
   Status WaitForFlush();
@@ -34,10 +55,15 @@ class IndexDb {
 
  private:
   IndexDb() = default;
+  Status WriteGathered();  // mu_ held
+
   std::string directory_;
   std::shared_ptr<FlushListener> listener_;
   std::unique_ptr<rocksdb::DB> db_;
   uint64_t flushes_before_ = 0;
+
+  std::mutex mu_;
+  std::map<std::string, std::optional<std::string>> gathered_;  // guarded by mu_; without a value: deleted
 };
 
 }  // namespace cairn::chunkserver
