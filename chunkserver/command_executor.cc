@@ -161,6 +161,7 @@ proto::ChunkResult CommandExecutor::ExecuteQuick(const proto::ChunkCommand& comm
       case proto::ChunkCommand::kBegin:
         status =
             disks_->Begin(chunk, Epoch{command.begin().epoch()}, FromProto(command.begin().base()), &info);
+        if (status.ok() && command.begin().as_it_is()) status = disks_->TakeAsItIs(chunk);
         *wants_flush = status.ok() && command.begin().durable();
         break;
       case proto::ChunkCommand::kSeal:

@@ -81,9 +81,9 @@ std::vector<DiskStatus> DiskSet::States() const {
   return states;
 }
 
-void DiskSet::RefreshUsage() {
+void DiskSet::RefreshUsage(const ChunkStore* only) {
   for (Slot& slot : slots_) {
-    if (!slot.disk.store) continue;
+    if (!slot.disk.store || (only != nullptr && slot.disk.store.get() != only)) continue;
     uint64_t counted = 0;
     {
       std::lock_guard lock(usage_mu_);
@@ -359,6 +359,12 @@ Status DiskSet::MarkCorrupt(ChunkId chunk, uint64_t offset) {
   const auto held = Hold(chunk);
   CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, Find(chunk));
   return store->MarkCorrupt(chunk, offset);
+}
+
+Status DiskSet::TakeAsItIs(ChunkId chunk) {
+  const auto held = Hold(chunk);
+  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, Find(chunk));
+  return store->TakeAsItIs(chunk);
 }
 
 std::shared_lock<std::shared_mutex> DiskSet::Hold(ChunkId chunk) const {

@@ -97,8 +97,8 @@ class DiskSet {
   void EraseSuperseded(size_t limit);
   // Never waits for a disk: the space is that of the last RefreshUsage.
   std::vector<DiskStatus> States() const;
-  // May wait as long as a disk is busy; called by a thread that has time.
-  void RefreshUsage();
+  // May wait as long as a disk is busy; called by a thread that has time. `only`: null for all disks.
+  void RefreshUsage(const ChunkStore* only = nullptr);
 
   Status Mutate(const wire::MutateRequest& request, std::span<const std::byte> data,
                 replication::ReplicaInfo* info);
@@ -126,6 +126,7 @@ class DiskSet {
   Status SyncFinish(ChunkId chunk, Stamp base, replication::ReplicaInfo* info);
   void SyncAbandon(ChunkId chunk);
   Status MarkCorrupt(ChunkId chunk, uint64_t offset);
+  Status TakeAsItIs(ChunkId chunk);
   // Whether a disk failed or lost what was not synced after epoch `since` was given out.
   bool MayHaveForgottenSince(Epoch since) const;
   // Every replica of the disks that work.

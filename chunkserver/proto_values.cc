@@ -34,6 +34,7 @@ void ToProto(const replication::ReplicaInfo& info, proto::ReplicaInfoProto* to) 
   to->set_amnesic(info.amnesic);
   if (info.floor) to->set_epoch_floor(info.floor->value());
   to->set_corrupt(info.corrupt);
+  to->set_missed(info.missed);
 }
 
 void ToProto(const DiskStatus& disk, proto::DiskInfo* to) {

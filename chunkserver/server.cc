@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <list>
 #include <mutex>
 #include <thread>
 #include <utility>
@@ -35,13 +36,13 @@ Uuid BootUuid() {
 
 }  // namespace
 
-// Asks the disks for their space. Apart from the heartbeats that report it: a disk that is busy for seconds must not make
+// Asks a disk for its space. Apart from the heartbeats that report it: a disk that is busy for seconds must not make
 // its server look dead.
 class UsageThread {
  public:
-  UsageThread(DiskSet* disks, const Clock* clock) : sleeper_(0, clock) {
-    thread_ = std::thread([this, disks] {
-      while (sleeper_.Sleep(kNanosPerSecond / 2)) disks->RefreshUsage();
+  UsageThread(DiskSet* disks, const ChunkStore* store, const Clock* clock) : sleeper_(0, clock) {
+    thread_ = std::thread([this, disks, store] {
+      while (sleeper_.Sleep(kNanosPerSecond / 2)) disks->RefreshUsage(store);
     });
   }
   ~UsageThread() {
@@ -54,23 +55,22 @@ class UsageThread {
   std::thread thread_;
 };
 
-// Reclaims space now and then. Beside clients it rests for a multiple of the time that it worked: what is overwritten all the time is
+// Reclaims space of a disk now and then. Beside clients it rests for a multiple of the time that it worked: what is overwritten all the time is
 // mostly dead a little later, and then hardly anything has to be moved. The less is free, the shorter it rests.
 class MaintenanceThread {
  public:
-  MaintenanceThread(DiskSet* disks, int64_t interval_ms, const Clock* clock, const CopyPace* pace)
-      : sleeper_(0, clock), clock_(*clock), pace_(*pace) {
-    thread_ = std::thread([this, disks, interval_ms] {
-      const std::vector<ChunkStore*> stores = disks->stores();
+  MaintenanceThread(ChunkStore* store, int64_t interval_ms, const Clock* clock, const CopyPace* pace)
+      : store_(*store), sleeper_(0, clock), clock_(*clock), pace_(*pace) {
+    thread_ = std::thread([this, interval_ms] {
       while (sleeper_.Sleep(interval_ms * kNanosPerMilli)) {
         const int64_t began_ns = clock_.NowNanos();
         rested_ns_ = 0;
-        // Each call moves a bounded amount. Writers wait for a disk that is short of space: as long as that gives back much, on any of
-        // the disks, all of them go on without a pause.
-        while (ReclaimAll(stores)) {
+        // Each call moves a bounded amount. Writers wait for a disk that is short of space: as long as that gives back much, it goes
+        // on without a pause.
+        while (Reclaim()) {
         }
         // What moves is spread over time by itself; this is for the rest of the work.
-        Rest(stores, clock_.NowNanos() - began_ns - rested_ns_ * (kLongestRest + 1) / kLongestRest);
+        Rest(clock_.NowNanos() - began_ns - rested_ns_ * (kLongestRest + 1) / kLongestRest);
       }
     });
   }
@@ -87,13 +87,11 @@ class MaintenanceThread {
   static bool IsShortOfSpace(const StoreUsage& usage) { return usage.free_bytes < 2 * usage.reserve_bytes; }
 
   // While clients are served.
-  void Rest(const std::vector<ChunkStore*>& stores, int64_t worked_ns) {
+  void Rest(int64_t worked_ns) {
     const int64_t began_ns = clock_.NowNanos();
     double share = 1;
     while (pace_.Busy(clock_.NowNanos())) {
-      for (const ChunkStore* store : stores) {
-        const StoreUsage usage = store->Usage();
-        if (store->failed() || usage.total_bytes == 0) continue;
+      if (const StoreUsage usage = store_.Usage(); usage.total_bytes != 0) {
         const double free = static_cast<double>(usage.free_bytes) - 2.0 * static_cast<double>(usage.reserve_bytes);
         share = std::min(share, free / (kAmpleShare * static_cast<double>(usage.total_bytes)));
       }
@@ -103,23 +101,19 @@ class MaintenanceThread {
     }
     rested_ns_ += clock_.NowNanos() - began_ns;
   }
-  // Whether a disk that is short of space got much back.
-  bool ReclaimAll(const std::vector<ChunkStore*>& stores) {
-    bool much = false;
-    for (ChunkStore* store : stores) {
-      if (sleeper_.stopped()) return false;
-      if (store->failed()) continue;
-      const Result<uint64_t> freed = store->Reclaim([&](int64_t worked_ns) { Rest(stores, worked_ns); });
-      if (!freed.ok()) {
-        CAIRN_LOG(Warning, "reclaiming space: {}", freed.status().message());
-        continue;
-      }
-      if (*freed > 0) CAIRN_LOG(Debug, "reclaimed {} bytes", *freed);
-      much = much || (*freed >= kMuchBytes && IsShortOfSpace(store->Usage()));
+  // Whether the disk is short of space and got much back.
+  bool Reclaim() {
+    if (sleeper_.stopped() || store_.failed()) return false;
+    const Result<uint64_t> freed = store_.Reclaim([this](int64_t worked_ns) { Rest(worked_ns); });
+    if (!freed.ok()) {
+      CAIRN_LOG(Warning, "reclaiming space: {}", freed.status().message());
+      return false;
     }
-    return much;
+    if (*freed > 0) CAIRN_LOG(Debug, "reclaimed {} bytes", *freed);
+    return *freed >= kMuchBytes && IsShortOfSpace(store_.Usage());
   }
 
+  ChunkStore& store_;
   RateLimiter sleeper_;
   const Clock& clock_;
   const CopyPace& pace_;
@@ -186,9 +180,10 @@ class ChunkServer::Impl {
     scrubber_->Start();
     drainer_ = std::make_unique<DiskDrainer>(disks_.get(), options_.disk_drain_bytes_per_second, clock_);
     drainer_->Start();
-    usage_ = std::make_unique<UsageThread>(disks_.get(), clock_);
-    maintenance_ =
-        std::make_unique<MaintenanceThread>(disks_.get(), options_.maintenance_interval_ms, clock_, &pace_);
+    for (ChunkStore* store : disks_->stores()) {  // each its own: one that hangs must not let the others fill up
+      usage_.emplace_back(disks_.get(), store, clock_);
+      maintenance_.emplace_back(store, options_.maintenance_interval_ms, clock_, &pace_);
+    }
 
     ControlStreamOptions control = options_.control;
     control.data_address = address_;
@@ -220,9 +215,9 @@ class ChunkServer::Impl {
     // First the sources of work, then what does the work, the disks last.
     if (control) control->Stop();
     if (service_) service_->Stop();
-    maintenance_.reset();
+    maintenance_.clear();
     local_reads_.reset();
-    usage_.reset();
+    usage_.clear();
     drainer_.reset();
     if (scrubber_) scrubber_->Stop();
     if (executor_) executor_->Stop();
@@ -288,8 +283,8 @@ class ChunkServer::Impl {
   std::unique_ptr<CommandExecutor> executor_;
   std::unique_ptr<Scrubber> scrubber_;
   std::unique_ptr<DiskDrainer> drainer_;
-  std::unique_ptr<MaintenanceThread> maintenance_;
-  std::unique_ptr<UsageThread> usage_;
+  std::list<MaintenanceThread> maintenance_;
+  std::list<UsageThread> usage_;
   std::string address_;
   bool stopped_ = false;
   int64_t load_at_ns_ = 0;    // of the control stream's writer

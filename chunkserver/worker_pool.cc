@@ -26,7 +26,7 @@ void WorkerPool::Queue(std::function<void()> task, int lane) {
 bool WorkerPool::TrySubmit(std::function<void()> task, int lane) {
   {
     std::lock_guard lock(mu_);
-    if (stopping_ || queued_ >= max_queued_) return false;
+    if (stopping_ || lanes_[lane].queue.size() >= max_queued_) return false;
     Queue(std::move(task), lane);
   }
   wake_.notify_one();

@@ -24,7 +24,7 @@ class WorkerPool {
   WorkerPool(const WorkerPool&) = delete;
   WorkerPool& operator=(const WorkerPool&) = delete;
 
-  // False when the queue is full or the pool was stopped; the task is then not taken.
+  // False when the lane's queue is full or the pool was stopped; the task is then not taken.
   [[nodiscard]] bool TrySubmit(std::function<void()> task, int lane = 0);
   // The same, but only if a thread is free for it now.
   [[nodiscard]] bool TryStart(const std::function<void()>& task);

@@ -84,7 +84,7 @@ Status LogChunkStore::CheckRoom(uint64_t bytes) {
     room_checked_at_ns_ = now;
     // Others write to this file system too: ask again well before the margin is used up. What was set aside and given up is to
     // come back.
-    const uint64_t kept = reserve_bytes_ + spare_.missing_bytes();
+    const uint64_t kept = options_.rules.Hold(StoreRule::kReserveIsKept) ? reserve_bytes_ + spare_.missing_bytes() : 0;
     const int64_t margin = static_cast<int64_t>(space.free_bytes) - static_cast<int64_t>(kept);
     if (margin < static_cast<int64_t>(bytes)) {
       room_left_bytes_ = 0;
@@ -173,6 +173,7 @@ ReplicaInfo LogChunkStore::InfoOf(ChunkId chunk, const ChunkEntry& entry) const 
   info.amnesic = amnesic() || entry.state.accepted.epoch < index_->epoch_floor();
   if (info.amnesic && !amnesic()) info.floor = index_->epoch_floor();
   info.corrupt = entry.damage != Damage::kNone;
+  info.missed = entry.damage == Damage::kMissed;
   return info;
 }
 
@@ -349,6 +350,20 @@ Status LogChunkStore::MarkCorrupt(ChunkId chunk, uint64_t offset) {
     CAIRN_LOG(Error, "{}: chunk {} is damaged at offset {}", options_.directory, ToString(chunk), offset);
   }
   return MarkDamagedLocked(chunk, present, Damage::kBlocks);
+}
+
+Status LogChunkStore::TakeAsItIs(ChunkId chunk) {
+  std::lock_guard lock(mu_);
+  CAIRN_RETURN_IF_ERROR(CheckWritable());
+  CAIRN_ASSIGN_OR_RETURN(const Present present, Load(chunk));
+  if (!present.visible || present.entry->damage != Damage::kMissed) return Status::Ok();
+  CAIRN_LOG(Warning, "{}: chunk {} misses records and is taken as it is, as an operator decided", options_.directory, ToString(chunk));
+  CAIRN_ASSIGN_OR_RETURN(Record record, NewRecord(RecordType::kMap, chunk, present));  // after which a rebuild misses nothing
+  auto view = index_->Look(chunk, 0, UINT64_MAX);
+  if (!view.ok()) return IndexError(view.status());
+  record.extents = std::move(view->extents);
+  record.damage = Damage::kNone;
+  return Commit(&record, {});
 }
 
 }  // namespace cairn::chunkserver

@@ -25,6 +25,7 @@
 #include <variant>
 #include <vector>
 
+#include "chunkserver/store/store_rules.h"
 #include "common/ids.h"
 #include "common/net/shared_bytes.h"
 #include "common/net/socket.h"
@@ -50,6 +51,7 @@ struct StoreOptions {
       512ull << 20;  // of segment data, or as much index memory as 32 MiB, whichever is first
   uint64_t quarantine_seconds = 3600;  // how long Erase with quarantine keeps the bytes
   StoreEnv* env = nullptr;             // null: the real machine; tests provoke failures and boots through it
+  StoreRules rules;
 };
 
 // Written once into the directory (identity file), checked at every start.
@@ -197,6 +199,8 @@ class ChunkStore {
 
   // A reader or the scrubber found a bad block: remembered (ReplicaInfo.corrupt) until a sync replaced it.
   virtual Status MarkCorrupt(ChunkId chunk, uint64_t offset) = 0;
+  // An operator accepted a loss: a replica that misses records (ReplicaInfo.missed) is served again. Others stay as they are.
+  virtual Status TakeAsItIs(ChunkId chunk) { return Status::Ok(); }
 
   // Background work, called by the owner's maintenance thread: reclaims space (punches holes, deletes empty
   // segments, compacts), ends quarantines. Returns bytes given back to the file system.

@@ -51,7 +51,7 @@ LogChunkStore::~LogChunkStore() {
   checkpointer_.join();
   // Without room for a checkpoint the next start reads more segments; what counts is that they are synced.
   const Status checkpoint = Checkpoint();
-  const Status synced = checkpoint.ok() ? checkpoint : log_->Sync();
+  const Status synced = checkpoint.ok() ? checkpoint : log_->Sync(SyncPoint::kClose);
   if (!checkpoint.ok()) {
     CAIRN_LOG(Warning, "{}: closed without a checkpoint: {}", options_.directory, checkpoint.ToString());
   }
@@ -154,7 +154,7 @@ Status LogChunkStore::Start() {
   // A start that ends before the log was replayed is followed by one that has to know of the loss of power, too.
   state.boot = stop == Stop::kPowerLoss ? Uuid{} : boot;
   state.clean = false;
-  state.amnesic = left.amnesic || stop == Stop::kPowerLoss;
+  state.amnesic = left.amnesic || (stop == Stop::kPowerLoss && options_.rules.Hold(StoreRule::kPowerLossIsTold));
   state.rebuild_index = left.rebuild_index;
   state.scrub = left.scrub;
   amnesic_ = state.amnesic;
@@ -295,7 +295,7 @@ Status LogChunkStore::SetEpochFloor(Epoch floor) {
       CAIRN_RETURN_IF_ERROR(Commit(&record, {}));
     }
   }
-  CAIRN_RETURN_IF_ERROR(Flush());
+  CAIRN_RETURN_IF_ERROR(log_->Sync(SyncPoint::kEpochFloor));
   // A failure meanwhile makes the disk amnesic anew; that must not be taken back.
   CAIRN_RETURN_IF_ERROR(UpdateState([&](DiskState* state) {
     if (health_.failed()) return;
@@ -318,7 +318,7 @@ StoreUsage LogChunkStore::Usage() const {
   return usage;
 }
 
-Status LogChunkStore::Flush() { return log_->Sync(); }
+Status LogChunkStore::Flush() { return log_->Sync(SyncPoint::kRecords); }
 
 void LogChunkStore::PrepareFlushes() {
   std::lock_guard lock(mu_);
@@ -339,10 +339,10 @@ Status LogChunkStore::CheckpointLocked() {
     needed = CheckpointNeeds();
   }
   CAIRN_RETURN_IF_ERROR(CheckRoomForCheckpoint(needed));
-  CAIRN_RETURN_IF_ERROR(log_->Sync());  // most of it without holding up changes
+  CAIRN_RETURN_IF_ERROR(log_->Sync(SyncPoint::kBeforeIndex));  // most of it without holding up changes
   {
     std::lock_guard lock(mu_);
-    CAIRN_RETURN_IF_ERROR(log_->Sync());
+    CAIRN_RETURN_IF_ERROR(log_->Sync(SyncPoint::kBeforeIndex));
     if (Status frozen = index_->Freeze(log_->end()); !frozen.ok()) return IndexError(frozen);
     log_bytes_since_checkpoint_ = 0;
     checkpoint_overdue_ = false;

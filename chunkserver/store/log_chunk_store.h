@@ -2,7 +2,7 @@
 //
 // One change: check it against the acceptance rules, append one record, apply the record to the index. Replay
 // after a stop is the last step alone. Split by operation: log_chunk_store.cc (open, close, checkpoints),
-// replay.cc, changes.cc, edit.cc (what a mutation stores), reads.cc, local_maps.cc, syncs.cc, reclaim.cc.
+// replay.cc, changes.cc, edit.cc (what a mutation stores), reads.cc, local_maps.cc, syncs.cc, reclaim.cc, evacuation.cc.
 //
 // Thread-safety: as ChunkStore. Lock order: checkpoint_mu_, then mu_, then what log and index lock inside.
 #pragma once
@@ -85,6 +85,7 @@ class LogChunkStore final : public ChunkStore, private BlockReader {
   void SyncAbandon(ChunkId chunk) override;
 
   Status MarkCorrupt(ChunkId chunk, uint64_t offset) override;
+  Status TakeAsItIs(ChunkId chunk) override;
   using ChunkStore::Reclaim;
   Result<uint64_t> Reclaim(const Rest& rest) override;
 
@@ -203,7 +204,7 @@ class LogChunkStore final : public ChunkStore, private BlockReader {
   // Syncs (syncs.cc).
   Result<std::vector<Extent>> SwappedMap(ChunkId chunk, const Shadow& shadow, const Present& present);
 
-  // Reclaim (reclaim.cc), with checkpoint_mu_ held.
+  // Reclaim (reclaim.cc, evacuation.cc), with checkpoint_mu_ held.
   struct Punch {
     uint32_t number;
     uint64_t live;  // bytes in it at that time
@@ -228,7 +229,17 @@ class LogChunkStore final : public ChunkStore, private BlockReader {
     std::vector<LogPosition> records;
   };
   Status EvacuateWritten(ChunkId chunk, const Written& written);
-  Status MoveLive(ChunkId chunk, const std::vector<Extent>& extents);  // mu_ held
+  // What lived of some extents of one segment when it was read.
+  struct LiveBytes {
+    struct Part {
+      Status status;
+      std::vector<std::byte> bytes;
+    };
+    std::vector<Extent> parts;
+    std::map<uint32_t, Part> by_offset;  // in the segment
+  };
+  Result<LiveBytes> ReadLive(ChunkId chunk, const std::vector<Extent>& extents);
+  Status MoveLive(ChunkId chunk, const LiveBytes& live);  // what still lives of it; mu_ held
   Status SayAgain(Record* record);  // mu_ held
   uint64_t KeptBytesOf(uint32_t number) const;  // mu_ held
   Status CarryErase(const Record& record, LogPosition begin);

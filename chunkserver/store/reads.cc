@@ -24,7 +24,7 @@ Status NotHere(ChunkId chunk) {
 bool Visible(const std::optional<ChunkEntry>& entry) { return entry && entry->quarantine_until == 0; }
 
 // Digests are compared without a wanted stamp: they show what has to be replaced.
-Status CheckRead(ChunkId chunk, const ChunkEntry& entry, Stamp want, bool exact) {
+Status CheckReadable(ChunkId chunk, const ChunkEntry& entry, Stamp want, bool exact) {
   CAIRN_RETURN_IF_ERROR(replication::CheckRead(entry.state, want, exact));
   if (entry.damage != Damage::kMissed) return Status::Ok();
   return {StatusCode::kDamaged, "chunk " + ToString(chunk) +
@@ -141,7 +141,8 @@ Result<std::optional<uint32_t>> LogChunkStore::ReadBlock(ChunkId chunk, uint64_t
   if (!Visible(view->entry) || view->extents.empty()) return std::optional<uint32_t>();
   const Extent extent = view->extents.front().Slice(block, block + 1);
   CAIRN_RETURN_IF_ERROR(log_->Read(extent.at, out.first(extent.bytes)));
-  CAIRN_RETURN_IF_ERROR(FirstDamage(chunk, block * kBlockBytes, out.first(extent.bytes), extent.checksums));
+  if (options_.rules.Hold(StoreRule::kVerifyBeforeMerge))
+    CAIRN_RETURN_IF_ERROR(FirstDamage(chunk, block * kBlockBytes, out.first(extent.bytes), extent.checksums));
   return std::optional<uint32_t>(extent.bytes);
 }
 
@@ -198,7 +199,7 @@ Status LogChunkStore::Plan(const wire::ReadRequest& request, ReadMode mode, Read
   if (!view.ok()) return IndexError(view.status());
   if (!Visible(view->entry)) return NotHere(request.chunk);
   const replication::ReplicaState& state = view->entry->state;
-  CAIRN_RETURN_IF_ERROR(CheckRead(request.chunk, *view->entry, request.want, request.exact));
+  CAIRN_RETURN_IF_ERROR(CheckReadable(request.chunk, *view->entry, request.want, request.exact));
   plan->chunk = request.chunk;
   plan->answer.stamp = state.accepted;
   plan->answer.chunk_length = state.length;
@@ -238,7 +239,7 @@ Result<std::vector<wire::Digest>> LogChunkStore::Digests(const wire::DigestsRequ
     if (!view.ok()) return IndexError(view.status());
     if (!Visible(view->entry)) return NotHere(request.chunk);
     const replication::ReplicaState& state = view->entry->state;
-    if (request.want != Stamp{}) CAIRN_RETURN_IF_ERROR(CheckRead(request.chunk, *view->entry, request.want, true));
+    if (request.want != Stamp{}) CAIRN_RETURN_IF_ERROR(CheckReadable(request.chunk, *view->entry, request.want, true));
     *chunk_length = state.length;
     if (at >= state.length) break;
     std::fill(range.begin(), range.end(), std::byte{0});
@@ -262,7 +263,7 @@ Result<wire::ExtentsReply> LogChunkStore::Extents(const wire::ExtentsRequest& re
   if (!view.ok()) return IndexError(view.status());
   if (!Visible(view->entry)) return NotHere(request.chunk);
   const replication::ReplicaState& state = view->entry->state;
-  CAIRN_RETURN_IF_ERROR(CheckRead(request.chunk, *view->entry, request.want, request.exact));
+  CAIRN_RETURN_IF_ERROR(CheckReadable(request.chunk, *view->entry, request.want, request.exact));
   wire::ExtentsReply reply;
   reply.chunk_length = state.length;
   reply.complete_to = state.length;

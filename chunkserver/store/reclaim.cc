@@ -24,29 +24,12 @@ namespace {
 constexpr uint64_t kMaxMovedPerCall = 128ull << 20;
 constexpr uint64_t kMinActiveBytes = 1ull << 20;  // a smaller active segment is not worth closing
 constexpr size_t kQuarantinesPerCall = 4096;
-constexpr uint64_t kMovePartBytes = 1ull << 20;
-constexpr uint64_t kMoveTogetherBytes = 256ull << 10;  // changes wait meanwhile
-// The file system is asked again for room after so many moved bytes.
 constexpr int64_t kLeastWorkNanos = 2 * kNanosPerMilli;  // before a rest
-constexpr uint64_t kMoveGrant = 4 * kMovePartBytes;
+constexpr uint64_t kMoveGrant = 4ull << 20;  // the file system is asked again for room after so many moved bytes
 constexpr uint64_t kMoveMargin = 64 << 10;
 constexpr uint64_t kLookAgainAfter = 16;  // segments
 constexpr uint64_t kMaxPunchedPerCall = 1ull << 30;  // bytes of segments, whose heads are read; no checkpoint is taken meanwhile
 constexpr uint64_t kMovedHeadBytes = kRecordHeaderBytes + 24;  // of a record with one extent of one block
-
-bool Continues(const Extent& extent, const Extent& next) {
-  return extent.end_block() == next.block && extent.bytes % kBlockBytes == 0;
-}
-
-Record StateOf(ChunkId chunk, const ChunkEntry& entry) {
-  Record record;
-  record.chunk = chunk;
-  record.state = entry.state;
-  record.damage = entry.damage;
-  record.first_segment = entry.first_segment;
-  record.quarantine_until = entry.quarantine_until;
-  return record;
-}
 
 Result<uint64_t> BytesOnDisk(const SegmentFile& file) {
   struct stat stat {};
@@ -84,8 +67,8 @@ Result<uint64_t> LogChunkStore::Reclaim(const Rest& rest) {
   for (const Punch& victim : victims.punch) {
     CAIRN_ASSIGN_OR_RETURN(holes.emplace_back(), DeadRanges(victim.number));
   }
-  CAIRN_RETURN_IF_ERROR(CheckpointLocked());
-  pins_.WaitForEarlier();
+  if (options_.rules.Hold(StoreRule::kCheckpointBeforeSpace)) CAIRN_RETURN_IF_ERROR(CheckpointLocked());
+  if (options_.rules.Hold(StoreRule::kReadersBeforeSpace)) pins_.WaitForEarlier();
   if (warn_) {
     std::vector<uint32_t> concerned = emptied;
     for (const Punch& victim : victims.punch) concerned.push_back(victim.number);
@@ -162,8 +145,14 @@ Result<std::vector<uint32_t>> LogChunkStore::EvacuateAll(Victims* victims, Statu
     if (stopped->ok() || live_bytes == 0) {
       const Status evacuated = Evacuate(number);
       if (evacuated.ok() && !IsDamaged(number)) {
-        emptied.push_back(number);
-        continue;
+        // Decided before the checkpoint: what becomes empty after it, by an overwrite, is not empty on disk.
+        std::lock_guard lock(mu_);
+        const uint64_t left = UseOf(number).bytes;
+        if (left == 0) {
+          emptied.push_back(number);
+          continue;
+        }
+        stuck_live_[number] = left;  // could not be read: not again before something has changed
       }
       if (!evacuated.ok() && evacuated.code() != StatusCode::kNoSpace) return evacuated;
       if (!evacuated.ok()) *stopped = evacuated;
@@ -182,12 +171,7 @@ Result<uint64_t> LogChunkStore::RemoveEmptied(const std::vector<uint32_t>& empti
   std::vector<std::shared_ptr<SegmentFile>> removed;
   for (const uint32_t number : emptied) {
     CAIRN_ASSIGN_OR_RETURN(const bool empty, IsEmpty(number));
-    if (!empty) {
-      // Something in it could not be read, and everybody waited for the disk to say so: not again before something has changed.
-      std::lock_guard lock(mu_);
-      if (const uint64_t left = UseOf(number).bytes; left != 0) stuck_live_[number] = left;
-      continue;
-    }
+    if (!empty) continue;
     CAIRN_ASSIGN_OR_RETURN(const auto file, log_->File(number));
     CAIRN_ASSIGN_OR_RETURN(const uint64_t allocated, BytesOnDisk(*file));
     std::lock_guard lock(mu_);
@@ -301,53 +285,6 @@ Result<LogChunkStore::Victims> LogChunkStore::ChooseVictims() {
   return victims;
 }
 
-Status LogChunkStore::Evacuate(uint32_t number) {
-  CAIRN_ASSIGN_OR_RETURN(const auto file, log_->File(number));
-  CAIRN_ASSIGN_OR_RETURN(const uint64_t size, file->Size());
-  SegmentScanner scanner(file, 0, size);
-  // Small writes of one chunk are moved together, as one record.
-  std::map<ChunkId, Written> waiting;
-  uint64_t waiting_bytes = 0;
-  const auto move_waiting = [&] {
-    for (const auto& [chunk, written] : waiting) {
-      CAIRN_RETURN_IF_ERROR(EvacuateWritten(chunk, written));
-      RestFromMoving();
-    }
-    waiting.clear();
-    waiting_bytes = 0;
-    return Status::Ok();
-  };
-  for (;;) {
-    while (const auto item = scanner.Next()) {
-      const Record& record = item->record;
-      const bool only_adds = record.payload_bytes != 0 && record.drop_begin >= record.drop_end;
-      if (only_adds) {
-        if (waiting_bytes + record.payload_bytes > kMoveTogetherBytes) CAIRN_RETURN_IF_ERROR(move_waiting());
-        Written& written = waiting[record.chunk];
-        written.extents.insert(written.extents.end(), record.extents.begin(), record.extents.end());
-        written.records.push_back(item->begin);
-        waiting_bytes += record.payload_bytes;
-        continue;
-      }
-      if (const auto before = waiting.find(record.chunk); before != waiting.end()) {
-        CAIRN_RETURN_IF_ERROR(EvacuateWritten(record.chunk, before->second));
-        waiting.erase(before);
-      }
-      CAIRN_RETURN_IF_ERROR(EvacuateRecord(record, item->begin));
-      RestFromMoving();
-    }
-    if (scanner.bad().ok()) return move_waiting();
-    // What a damaged head said is in the index; what lies behind it is found again.
-    CAIRN_LOG(Error, "{}: {} is damaged at offset {}: {}", options_.directory, file->path(), scanner.offset(),
-              scanner.bad().message());
-    {
-      std::lock_guard lock(mu_);
-      damaged_segments_.insert(number);
-    }
-    if (!scanner.SkipToNextRecord()) return move_waiting();
-  }
-}
-
 // Moving must not take what the checkpoint behind it needs: nothing would be given back, and what was moved be kept twice.
 Status LogChunkStore::CheckRoomToMove(uint64_t bytes) {
   if (moved_since_asked_ == 0 || moved_since_asked_ + bytes > kMoveGrant) {
@@ -365,63 +302,6 @@ Status LogChunkStore::CheckRoomToMove(uint64_t bytes) {
   return Status::Ok();
 }
 
-Status LogChunkStore::EvacuateRecord(const Record& record, LogPosition begin) {
-  if (record.type == RecordType::kSegmentHeader) return Status::Ok();
-  std::lock_guard lock(mu_);
-  CAIRN_RETURN_IF_ERROR(CheckWritable());
-  if (record.type == RecordType::kEpochFloor) {
-    if (record.state.promised != index_->epoch_floor()) return Status::Ok();
-    Record again;
-    again.type = RecordType::kEpochFloor;
-    again.state.promised = record.state.promised;
-    return SayAgain(&again);
-  }
-  auto entry = index_->Find(record.chunk);
-  if (!entry.ok()) return IndexError(entry.status());
-  if (!*entry) return record.type == RecordType::kErase ? CarryErase(record, begin) : Status::Ok();
-
-  if (record.payload_bytes != 0) CAIRN_RETURN_IF_ERROR(MoveLive(record.chunk, record.extents));
-  entry = index_->Find(record.chunk);
-  if (!entry.ok()) return IndexError(entry.status());
-  const ChunkEntry& now = **entry;
-  const bool drops = record.drop_begin < record.drop_end || record.type == RecordType::kMap ||
-                     record.type == RecordType::kErase;
-  const bool carries_drop = drops && begin >= now.map_at;
-  if (!carries_drop && now.last_begin != begin) return Status::Ok();
-  Record again = StateOf(record.chunk, now);
-  if (carries_drop) {
-    again.type = RecordType::kMap;
-    auto view = index_->Look(record.chunk, 0, UINT64_MAX);
-    if (!view.ok()) return IndexError(view.status());
-    again.extents = std::move(view->extents);
-  }
-  return SayAgain(&again);
-}
-
-Status LogChunkStore::EvacuateWritten(ChunkId chunk, const Written& written) {
-  std::lock_guard lock(mu_);
-  CAIRN_RETURN_IF_ERROR(CheckWritable());
-  auto entry = index_->Find(chunk);
-  if (!entry.ok()) return IndexError(entry.status());
-  if (!*entry) return Status::Ok();
-  CAIRN_RETURN_IF_ERROR(MoveLive(chunk, written.extents));
-  entry = index_->Find(chunk);
-  if (!entry.ok()) return IndexError(entry.status());
-  if (!std::binary_search(written.records.begin(), written.records.end(), (*entry)->last_begin)) return Status::Ok();
-  Record again = StateOf(chunk, **entry);
-  return SayAgain(&again);
-}
-
-Status LogChunkStore::SayAgain(Record* record) {
-  const uint64_t bytes = SizeOf(*record).total_bytes();
-  CAIRN_RETURN_IF_ERROR(CheckRoomToMove(bytes));
-  CAIRN_RETURN_IF_ERROR(Commit(record, {}));
-  SaidAgain& said = said_again_[log_->end().segment];
-  if (said.bytes == 0) said.removed_before = removed_segments_;
-  said.bytes += bytes;
-  return Status::Ok();
-}
-
 // What a segment holds that emptying it would only write once more. Some of what was said again need not be any more when older
 // segments are gone, so it is looked at again after a number of those that keeps the writing small beside what is given back.
 uint64_t LogChunkStore::KeptBytesOf(uint32_t number) const {
@@ -431,88 +311,6 @@ uint64_t LogChunkStore::KeptBytesOf(uint32_t number) const {
   // Tiny chunks are mostly heads, and would be again wherever they are moved.
   const SegmentUse use = UseOf(number);
   return use.bytes + use.extents * kMovedHeadBytes + (holds ? said->second.bytes : 0);
-}
-
-Status LogChunkStore::CarryErase(const Record& record, LogPosition begin) {
-  auto grave = index_->FindGrave(record.chunk);
-  if (!grave.ok()) return IndexError(grave.status());
-  if (!*grave || (*grave)->erased_at != begin) return Status::Ok();
-  // Segments that were begun after the erasure hold nothing of the chunk, however often it was said again. This one is about to go.
-  if (log_->AnyIn((*grave)->first_segment, std::min((*grave)->last_segment, begin.segment - 1))) {
-    Record again;
-    again.type = RecordType::kErase;
-    again.chunk = record.chunk;
-    again.first_segment = (*grave)->first_segment;
-    again.drop_end = (*grave)->last_segment;
-    return SayAgain(&again);
-  }
-  if (Status dropped = index_->DropGrave(record.chunk); !dropped.ok()) return IndexError(dropped);
-  return Status::Ok();
-}
-
-Result<std::vector<Extent>> LogChunkStore::LiveParts(ChunkId chunk, const std::vector<Extent>& extents) {
-  std::vector<Extent> parts;
-  for (const Extent& extent : extents) {
-    const BlockRange range{extent.block, extent.end_block()};
-    const auto touched = index_->Touch(chunk, std::span(&range, 1));
-    if (!touched.ok()) return IndexError(touched.status());
-    for (const Extent* present : touched->extents) {
-      const uint64_t first = std::max(present->block, extent.block);
-      const uint64_t end = std::min(present->end_block(), extent.end_block());
-      // Of this record, and not of another one with the same blocks.
-      const LogPosition here{extent.at.segment, static_cast<uint32_t>(extent.at.offset + (first - extent.block) * kBlockBytes)};
-      const LogPosition there{present->at.segment, static_cast<uint32_t>(present->at.offset + (first - present->block) * kBlockBytes)};
-      if (here == there) parts.push_back(present->Slice(first, end));
-    }
-  }
-  return parts;
-}
-
-Status LogChunkStore::MoveLive(ChunkId chunk, const std::vector<Extent>& extents) {
-  CAIRN_ASSIGN_OR_RETURN(std::vector<Extent> parts, LiveParts(chunk, extents));
-  std::sort(parts.begin(), parts.end(), [](const Extent& a, const Extent& b) { return a.block < b.block; });
-  size_t next = 0;
-  while (next < parts.size()) {
-    CAIRN_ASSIGN_OR_RETURN(const auto entry, index_->Find(chunk));
-    Record moved = StateOf(chunk, *entry);
-    moved.type = RecordType::kMove;
-    std::vector<std::byte> data;
-    while (next < parts.size() && data.size() < kMovePartBytes) {
-      const Extent& part = parts[next++];
-      data.resize(data.size() + part.bytes);
-      const std::span<std::byte> buffer = std::span(data).last(part.bytes);
-      if (Status read = log_->Read(part.at, buffer); !read.ok()) {
-        CAIRN_LOG(Error, "{}: chunk {} cannot be moved: {}", options_.directory, ToString(chunk),
-                  read.message());
-        if (report_damage_) report_damage_(chunk, part.block * kBlockBytes, part.bytes, read.message());
-        moved.damage = std::max(moved.damage, Damage::kBlocks);
-        data.resize(data.size() - part.bytes);
-        continue;  // its segment stays
-      }
-      for (size_t i = 0; i < part.checksums.size(); ++i) {
-        const auto rest = buffer.subspan(i * kBlockBytes);
-        // A damaged block moves with its old checksum, so that it stays known as damaged.
-        if (BlockChecksum(chunk, part.block + i,
-                          rest.first(std::min<size_t>(rest.size(), kBlockBytes))) != part.checksums[i]) {
-          CAIRN_LOG(Error, "{}: block {} of chunk {} is damaged", options_.directory, part.block + i,
-                    ToString(chunk));
-          if (report_damage_) report_damage_(chunk, (part.block + i) * kBlockBytes, kBlockBytes, "a block does not match its checksum");
-          moved.damage = std::max(moved.damage, Damage::kBlocks);
-        }
-      }
-      if (!moved.extents.empty() && Continues(moved.extents.back(), part)) {
-        Extent& before = moved.extents.back();
-        before.bytes += part.bytes;
-        before.checksums.insert(before.checksums.end(), part.checksums.begin(), part.checksums.end());
-      } else {
-        moved.extents.push_back(part);
-      }
-    }
-    const std::span<const std::byte> payload[] = {data};
-    CAIRN_RETURN_IF_ERROR(CheckRoomToMove(SizeOf(moved).total_bytes()));
-    CAIRN_RETURN_IF_ERROR(Commit(&moved, payload));
-  }
-  return Status::Ok();
 }
 
 Result<std::vector<std::pair<uint64_t, uint64_t>>> LogChunkStore::DeadRanges(uint32_t number) {

@@ -69,6 +69,7 @@ Status LogChunkStore::Replay(Stop stop) {
                 options_.directory, number, use.bytes);
     }
   }
+  if (findings.lost_records) CAIRN_RETURN_IF_ERROR(SetAmnesic());  // before the end is cut off: another start would find nothing
   if (end.segment != 0 && end.offset == 0) {
     // Not even the header of the last segment reached the disk: nothing can be in it. The next segment that is begun, in
     // StartAppending, makes that durable with its own name.
@@ -157,6 +158,8 @@ Status LogChunkStore::ReplaySegment(uint32_t number, bool last, Stop stop, LogPo
   *end = {number, begin};
   for (;;) {
     auto item = scanner.Next();
+    // What stands behind the end that the successor names was unreadable at an earlier start, and the log went on without it.
+    if (item && !last && known_end.segment == number && item->begin >= known_end) break;
     if (!item) {
       if (scanner.bad().ok() && LogPosition{number, scanner.offset()} < known_end) {
         amnesic_ = findings->lost_records = true, findings->hole = number;
@@ -168,7 +171,8 @@ Status LogChunkStore::ReplaySegment(uint32_t number, bool last, Stop stop, LogPo
       const Status why = scanner.bad();
       const bool below_mark = LogPosition{number, bad_at} < mark;
       if (!below_mark || !scanner.SkipToNextRecord()) {
-        if (!last || stop == Stop::kClean) {
+        // A process that is killed leaves half a record, but no sector that cannot be read.
+        if (!last || stop == Stop::kClean || (stop == Stop::kProcessCrash && scanner.met_unreadable())) {
           amnesic_ = findings->lost_records = true, findings->hole = number;
           CAIRN_LOG(Error, "{}: {} is damaged from offset {} on: {}", options_.directory, file->path(),
                     bad_at, why.message());
@@ -195,7 +199,7 @@ Status LogChunkStore::ReplaySegment(uint32_t number, bool last, Stop stop, LogPo
     }
     uint64_t bad_block = 0;
     const bool doubtful = (last && stop == Stop::kPowerLoss) || item->begin == half_written;
-    if (doubtful && !scanner.PayloadMatches(record, &bad_block)) {
+    if (doubtful && options_.rules.Hold(StoreRule::kTornTailIsCut) && !scanner.PayloadMatches(record, &bad_block)) {
       if (item->begin == half_written && scanner.IsTorn(record, bad_block)) {
         CAIRN_LOG(Warning, "{}: {} is cut off at {}: the process ended while it wrote the record there",
                   options_.directory, file->path(), item->begin.offset);

@@ -133,6 +133,7 @@ std::span<const std::byte> SegmentScanner::Window(uint64_t offset, uint64_t byte
     if (done < bytes) {
       buffer_.clear();
       bad_ = read;
+      met_unreadable_ = true;
       return {};
     }
   }

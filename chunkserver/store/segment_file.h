@@ -76,6 +76,7 @@ class SegmentScanner {
   // (then bad() says why).
   std::optional<Item> Next();
   const Status& bad() const { return bad_; }
+  bool met_unreadable() const { return met_unreadable_; }  // the drive refused a read, at any time
   uint32_t offset() const { return offset_; }
   // After bad(): moves to the next place behind offset() where a record with a valid head begins. False if
   // there is none.
@@ -97,6 +98,7 @@ class SegmentScanner {
   const uint64_t size_;
   uint32_t offset_;
   Status bad_;
+  bool met_unreadable_ = false;
   std::vector<std::byte> buffer_;
   uint64_t buffer_offset_ = 0;
   uint64_t window_bytes_;  // read at once

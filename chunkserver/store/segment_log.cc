@@ -244,13 +244,12 @@ Status SegmentLog::Roll() {
   if (writer_.file_bytes() > RoundUp(end().offset, kBlockBytes)) {
     if (Status cut = writer_.Cut(); !cut.ok()) return options_.health->Fail(cut);
   }
-  CAIRN_RETURN_IF_ERROR(SyncTo(end()));
+  CAIRN_RETURN_IF_ERROR(Sync(SyncPoint::kSegmentEnd));
   return StartSegment(end().segment + 1);
 }
 
-Status SegmentLog::Sync() { return SyncTo(end()); }
-
-Status SegmentLog::SyncTo(LogPosition want) {
+Status SegmentLog::Sync(SyncPoint point) {
+  const LogPosition want = end();
   std::unique_lock lock(sync_mu_);
   while (synced() < want) {
     if (options_.health->failed()) return options_.health->failure();
@@ -266,7 +265,7 @@ Status SegmentLog::SyncTo(LogPosition want) {
     sync_target_ = target;
     lock.unlock();
     CAIRN_CHECK(file->number() == target.segment);
-    const int failed = options_.env->SyncFile(file->fd(), SyncPoint::kRecords);
+    const int failed = options_.env->SyncFile(file->fd(), point);
     const int error = errno;
     lock.lock();
     syncing_ = false;

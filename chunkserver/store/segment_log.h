@@ -1,7 +1,7 @@
 // The segments of one disk: appending records to the active one, and making them durable by group commit.
 //
 //   log->Append(&record, payload)     the bytes are in the memory of the OS; record.extents know their place
-//   log->Sync()                       everything appended before is on disk; concurrent callers share one
+//   log->Sync(point)                  everything appended before is on disk; concurrent callers share one
 //   fdatasync
 //
 // A segment is synced before its successor takes records, so only the last segment can have a torn tail.
@@ -67,7 +67,7 @@ class SegmentLog {
   Status AppendStates(std::span<Record> records, std::vector<Place>* places);
   // Syncs the active segment and starts the next one.
   Status Roll();
-  Status Sync();
+  Status Sync(SyncPoint point);
   // A log that is synced often, and is about to need new blocks for that, gets some of them.
   void ZeroAhead();
 
@@ -91,7 +91,6 @@ class SegmentLog {
   // What an append that failed means for the disk.
   Status Failed(const Status& error);
   bool SyncedOften(LogPosition end);
-  Status SyncTo(LogPosition want);
 
   // Constant after construction.
   const SegmentLogOptions options_;

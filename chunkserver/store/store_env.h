@@ -22,6 +22,11 @@ enum class SyncPoint : uint8_t {
   kSmallFileName,    // and that it did
   kSegmentName,      // a new segment, in its directory
   kRecords,          // what was appended: everything that is answered as flushed
+  kSegmentEnd,       // a segment, before its successor takes records
+  kBeforeIndex,      // the records that a checkpoint of the index is going to refer to
+  kShadow,           // a replica that was synced from others, before that is answered
+  kEpochFloor,       // before the disk stops saying that it is amnesic
+  kClose,            // before a close without room for a checkpoint is noted as clean
   kRecordsReadBack,  // what a start found behind the last sync, which from then on counts as synced
   kSegmentsRemoved,  // emptied segments: later ones no longer repeat what would contradict them
   kCount,

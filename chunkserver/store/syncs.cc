@@ -155,7 +155,7 @@ Status LogChunkStore::SyncFinish(ChunkId chunk, Stamp base, ReplicaInfo* info) {
     }
     generation = found->second.generation;
   }
-  CAIRN_RETURN_IF_ERROR(Flush());  // the bulk of it without holding up changes
+  CAIRN_RETURN_IF_ERROR(log_->Sync(SyncPoint::kShadow));  // the bulk of it without holding up changes
   {
     std::lock_guard lock(mu_);
     CAIRN_RETURN_IF_ERROR(CheckWritable());
@@ -184,7 +184,7 @@ Status LogChunkStore::SyncFinish(ChunkId chunk, Stamp base, ReplicaInfo* info) {
     }
     DropShadow(chunk);
   }
-  CAIRN_RETURN_IF_ERROR(Flush());
+  CAIRN_RETURN_IF_ERROR(log_->Sync(SyncPoint::kShadow));
   return info == nullptr ? Status::Ok() : Query(chunk, info);
 }
 

@@ -133,7 +133,8 @@ Stamp Reconfiguration::BestSoFar() const {
 void Reconfiguration::TryToChooseBase() {
   if (phase_ != Phase::kFencing) return;
   const auto under_way = [](const Member& member) { return member.fence == Ask::kSent; };
-  if (!input_.outside.empty() && std::any_of(members_.begin(), members_.end(), under_way)) return;
+  // Where the record does not bound the choice from below, a slow answer may be the only good one.
+  if ((input_.accept_loss || !input_.outside.empty()) && std::any_of(members_.begin(), members_.end(), under_way)) return;
   const bool later_ones_speak = LaterOnesSpeak();
   with_outside_ = later_ones_speak || input_.accept_loss;
   uint32_t answers = 0;
@@ -256,6 +257,20 @@ bool Reconfiguration::RecordAllows(Stamp base) {
   return false;
 }
 
+// When all who hold the base miss records, nobody can be read or copied from until an operator accepts the loss. Exactly one is believed
+// then: two such copies may differ although their stamps are equal.
+ServerId Reconfiguration::CopyToTakeAsItIs() const {
+  if (!input_.accept_loss) return {};
+  ServerId taken;
+  for (const Member& member : members_) {
+    if (member.in_old && !member.lost && member.fence != Ask::kAnswered) return {};  // it may be whole
+    if (!Counts(member) || member.info.accepted != base_) continue;
+    if (!member.info.missed) return {};
+    if (!taken && member.in_new) taken = member.server;
+  }
+  return taken;
+}
+
 void Reconfiguration::ChooseBase(const Member& best) {
   const Stamp base = best.info.accepted;
   damaged_ = !RecordAllows(base);
@@ -269,6 +284,7 @@ void Reconfiguration::ChooseBase(const Member& best) {
   base_ = base;
   length_ = best.info.length;
   base_damaged_ = !IntactAt(base);
+  taken_ = CopyToTakeAsItIs();
   // With a seal on record it was written and lost, which the record allowed: that becomes an empty chunk, not
   // no chunk.
   const bool recorded = input_.sealed != Stamp{} || input_.old.base != Stamp{};
@@ -304,8 +320,12 @@ void Reconfiguration::InstallAll() {
 }
 
 void Reconfiguration::SendBegin(Member& member) {
+  if (taken_ && member.server != taken_) {
+    member.install = Install::kNeedsSync;
+    return SendWaitingSyncs();
+  }
   member.install = Install::kBeginSent;
-  actions_.push_back(BeginMember{member.server, input_.epoch, base_});
+  actions_.push_back(BeginMember{member.server, input_.epoch, base_, member.server == taken_});
 }
 
 // The target of a sync is (e', base.seq), held by the new members that have begun. When the base is only on
@@ -313,7 +333,7 @@ void Reconfiguration::SendBegin(Member& member) {
 void Reconfiguration::SendWaitingSyncs() {
   std::vector<ServerId> sources = Carriers();
   const Stamp target = sources.empty() ? base_ : Target();
-  if (sources.empty()) sources = LeavingHolders();
+  if (sources.empty() && !taken_) sources = LeavingHolders();
   if (sources.empty()) return;
   for (Member& member : members_) {
     if (member.install != Install::kNeedsSync) continue;

@@ -95,6 +95,7 @@ struct BeginMember {
   ServerId server;
   Epoch epoch;
   Stamp base;
+  bool as_it_is = false;  // although it misses records: the others are copied from it
   bool operator==(const BeginMember&) const = default;
 };
 // Bring `server` to exactly `base`, which the sources hold, on disk when answered. `base` is (e', base.seq)
@@ -212,6 +213,7 @@ class Reconfiguration {
   bool NothingAcknowledgedAbove(Stamp stamp) const;
   void ChooseBase(const Member& best);
   bool RecordAllows(Stamp base);
+  ServerId CopyToTakeAsItIs() const;
   void InstallAll();
   void SendBegin(Member& member);
   void SendWaitingSyncs();
@@ -230,6 +232,7 @@ class Reconfiguration {
   bool damaged_ = false;
   bool with_outside_ = false;  // what those outside have counts
   bool base_damaged_ = false;  // no intact member answered that it holds the base
+  ServerId taken_;             // see CopyToTakeAsItIs
   std::string damage_;
   Status failure_;
   Epoch highest_promise_;

@@ -54,6 +54,7 @@ struct ReplicaInfo {
   // it may be anything (an older chunkserver, or a disk that waits for its floor). Not in frames of the data plane.
   std::optional<Epoch> floor;
   bool corrupt = false;  // holds at least one block that failed its checksum
+  bool missed = false;   // with corrupt: records of it were lost, any block may be old. Not in frames of the data plane
   bool operator==(const ReplicaInfo&) const = default;
 };
 

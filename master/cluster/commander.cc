@@ -18,6 +18,7 @@ replication::ReplicaInfo FromProto(const proto::ReplicaInfoProto& info) {
   result.amnesic = info.amnesic();
   if (info.has_epoch_floor()) result.floor = Epoch(info.epoch_floor());
   result.corrupt = info.corrupt();
+  result.missed = info.missed();
   return result;
 }
 

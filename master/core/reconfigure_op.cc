@@ -334,6 +334,7 @@ void ReconfigureOp::Perform(Core& core, replication::ReconfigureAction action) {
     command.mutable_begin()->set_epoch(begin->epoch.value());
     *command.mutable_begin()->mutable_base() = ToProto(begin->base);
     command.mutable_begin()->set_durable(true);
+    command.mutable_begin()->set_as_it_is(begin->as_it_is);
     Command(core, begin->server, std::move(command), timeout_ms,
             [server = begin->server](Reconfiguration& procedure, const CommandOutcome& outcome) {
               procedure.OnBeginReply(server, outcome.status, outcome.info);

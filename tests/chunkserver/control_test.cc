@@ -363,5 +363,13 @@ TEST_F(ControlTest, SpaceIsReclaimedInTheBackground) {
   while (server_.stores[0]->reclaims() < 3) std::this_thread::yield();
 }
 
+TEST_F(ControlTest, ADiskThatHangsDoesNotKeepOthersFromReclaiming) {
+  std::promise<void> go;
+  prepare_ = [&] { server_.stores[0]->on_reclaim = [gone = go.get_future().share()] { gone.wait(); }; };
+  StartServer(2);
+  while (server_.stores[1]->reclaims() < 3) std::this_thread::yield();
+  go.set_value();
+}
+
 }  // namespace
 }  // namespace cairn::chunkserver

@@ -401,6 +401,7 @@ Status MemoryStore::MarkCorrupt(ChunkId chunk, uint64_t offset) {
 }
 
 Result<uint64_t> MemoryStore::Reclaim(const Rest&) {
+  if (on_reclaim) on_reclaim();
   ++reclaims_;
   return uint64_t{0};
 }

@@ -702,5 +702,37 @@ TEST(Reconfiguration, BrokenRulesAreSeenToBreak) {
   EXPECT_EQ(early.phase(), Phase::kActivating);
 }
 
+TEST(Reconfiguration, AcceptingALossHearsEverybodyWhoIsUp) {
+  ReconfigureInput input = Input(ReconfigurePurpose::kRepair);
+  input.open = false;
+  input.sealed = S(5, 10);
+  input.accept_loss = true;
+  Reconfiguration r(input);
+  Fenced(r, kA, At({}));
+  Fenced(r, kB, At({}));
+  Fenced(r, kC, At(S(5, 9)));
+  EXPECT_EQ(r.base(), S(5, 9));
+}
+
+TEST(Reconfiguration, OfCopiesThatAllMissRecordsAnOperatorGetsOne) {
+  for (const bool accept_loss : {false, true}) {
+    ReconfigureInput input = Input();
+    input.accept_loss = accept_loss;
+    Reconfiguration r(input);
+    Take<FenceMember>(r);
+    ReplicaInfo info = At(S(5, 10));
+    info.corrupt = info.missed = true;
+    for (ServerId server : {kA, kB, kC}) Fenced(r, server, info);
+    const auto begins = Take<BeginMember>(r);
+    if (!accept_loss) {
+      for (const BeginMember& begin : begins) EXPECT_FALSE(begin.as_it_is);
+      continue;
+    }
+    EXPECT_EQ(begins, (std::vector<BeginMember>{{kA, Epoch{7}, S(5, 10), true}}));
+    Begun(r, kA);
+    EXPECT_EQ(Take<SyncMember>(r).size(), 2u);
+  }
+}
+
 }  // namespace
 }  // namespace cairn::replication

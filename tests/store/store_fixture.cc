@@ -34,6 +34,7 @@ ssize_t TestEnv::Pread(int fd, void* to, size_t bytes, int64_t offset) {
   if (!unreadable_file.empty() && offset < bad + 4096 && offset + static_cast<int64_t>(bytes) > bad &&
       fs::equivalent("/proc/self/fd/" + std::to_string(fd), unreadable_file)) {
     if (offset < bad) return SystemStoreEnv::Pread(fd, to, static_cast<size_t>(bad - offset), offset);
+    if (on_unreadable) on_unreadable();
     errno = EIO;
     return -1;
   }

@@ -41,6 +41,7 @@ class TestEnv final : public SystemStoreEnv {
   std::atomic<uint64_t> syncs{0};
   std::filesystem::path unreadable_file;  // one page of it; to be changed while no store is open
   int64_t unreadable_page = 0;
+  std::function<void()> on_unreadable;  // while the drive tries
 
  private:
   std::mutex mu_;

@@ -1,7 +1,9 @@
 // Every place where the chunk store waits for the disk (SyncPoint), left out one at a time on a disk that forgets what was not synced:
 // each of them must then be missed. A point without a story here, or a sync without a point, fails the test too.
+// The same for its other rules (StoreRule).
 #include <algorithm>
 #include <array>
+#include <future>
 #include <set>
 #include <utility>
 
@@ -26,8 +28,14 @@ class PowerEnv final : public SystemStoreEnv {
   int SyncDirectory(const std::string& directory, SyncPoint point) override {
     return Sync(point, [&] { return SystemStoreEnv::SyncDirectory(directory, point); });
   }
+  Result<FileSystemSpace> Space(const std::string& directory) const override {
+    CAIRN_ASSIGN_OR_RETURN(FileSystemSpace space, SystemStoreEnv::Space(directory));
+    space.free_bytes = std::min<uint64_t>(space.free_bytes, free_bytes);
+    return space;
+  }
 
   Uuid boot{1, 1};
+  std::atomic<uint64_t> free_bytes = UINT64_MAX;
   SyncPoint broken = SyncPoint::kCount;
   std::set<SyncPoint> seen;
 
@@ -57,6 +65,7 @@ class StorePowerTest : public StoreFixture {
     fs::create_directories(root_ + "/a");
     disk_ = std::make_unique<ForgetfulDisk>(root_ + "/a");
     power_env_.seen.clear();
+    power_env_.free_bytes = UINT64_MAX;
     power_env_.broken = broken;
     power_env_.boot = Uuid{1, 1};
     base_options_.env = &power_env_;
@@ -124,10 +133,7 @@ class StorePowerTest : public StoreFixture {
     disk_ = std::move(crashed);
     OpenStore();
     EXPECT_TRUE(store_->Flush().ok());
-    std::string wrong = Boot(seed);
-    if (wrong.empty()) wrong = Holds(ChunkId(8), data);
-    Resume();
-    return wrong;
+    return HoldsAfterBoot(seed, ChunkId(8), data);
   }
 
   // Whose disk it is, and that it may have forgotten something.
@@ -165,6 +171,107 @@ class StorePowerTest : public StoreFixture {
     return wrong;
   }
 
+  // A chunk that is the only thing alive in the first segment, so that Reclaim moves it.
+  void LeaveAlone(ChunkId chunk, const Bytes& bytes) {
+    EXPECT_TRUE(Write(chunk, 0, bytes).ok());
+    EXPECT_TRUE(Write(ChunkId(31), 0, Pattern(40'000, 31)).ok());
+    EXPECT_TRUE(Write(ChunkId(32), 0, Pattern(30'000, 32)).ok());  // begins the second segment
+    EXPECT_TRUE(Erase(ChunkId(31)).ok());
+    EXPECT_TRUE(store_->Flush().ok());
+  }
+  std::string HoldsAfterBoot(uint64_t seed, ChunkId chunk, const Bytes& expected) {
+    std::string wrong = Boot(seed);
+    if (wrong.empty()) wrong = Holds(chunk, expected);
+    Resume();
+    return wrong;
+  }
+
+  // What was flushed is moved, and its old place given back.
+  std::string Moved(uint64_t seed) {
+    const Bytes data = Pattern(9000, 30);
+    LeaveAlone(ChunkId(30), data);
+    EXPECT_TRUE(store_->Reclaim().ok());
+    EXPECT_EQ(Segments(directory_).size(), 1u);
+    return HoldsAfterBoot(seed, ChunkId(30), data);
+  }
+
+  // The same between a reader's look into the index and its read.
+  std::string MovedUnderAReader(uint64_t) {
+    const Bytes data = Pattern(9000, 30);
+    LeaveAlone(ChunkId(30), data);
+    EXPECT_TRUE(store_->Seal(ChunkId(30), Info(ChunkId(30)).accepted, nullptr).ok());
+    const fs::path first = Segments(directory_).front();
+    std::future<Result<uint64_t>> reclaimed;  // ends after the map
+    const Result<LocalMap> map = store_->MapLocally({.chunk = ChunkId(30), .want = Info(ChunkId(30)).accepted});
+    EXPECT_TRUE(map.ok()) << map.status().ToString();
+    reclaimed = std::async(std::launch::async, [this] { return store_->Reclaim(); });
+    reclaimed.wait_for(std::chrono::milliseconds(100));
+    return fs::exists(first) ? "" : "a reader's bytes were given back";
+  }
+
+  // A copy was answered as made.
+  std::string Copied(uint64_t seed) {
+    const ChunkId chunk(40);
+    const Stamp base{Epoch{20}, 5};
+    const Bytes data = Pattern(kBlockBytes, 40);
+    EXPECT_TRUE(store_->SyncStart(chunk, Epoch{21}, base, data.size()).ok());
+    EXPECT_TRUE(store_->SyncWrite(chunk, 0, data, std::array{BlockChecksum(chunk, 0, data)}).ok());
+    EXPECT_TRUE(store_->SyncFinish(chunk, base, nullptr).ok());
+    return HoldsAfterBoot(seed, chunk, data);
+  }
+
+  std::string Floor(uint64_t seed) {
+    EXPECT_TRUE(store_->SetEpochFloor(Epoch{50}).ok());
+    std::string wrong = Boot(seed);
+    if (wrong.empty() && store_->epoch_floor() != Epoch{50}) wrong = "the epoch floor is forgotten";
+    Resume();
+    return wrong;
+  }
+
+  // A store that was closed has everything, also when there was no room for its index.
+  std::string ClosedFull(uint64_t seed) {
+    const Bytes data = Pattern(9000, 60);
+    EXPECT_TRUE(Write(ChunkId(60), 0, data).ok());
+    power_env_.free_bytes = 0;
+    store_.reset();
+    power_env_.free_bytes = UINT64_MAX;
+    return HoldsAfterBoot(seed, ChunkId(60), data);
+  }
+
+  // An overwrite that was not flushed is there whole or not at all.
+  std::string Torn(uint64_t seed) {
+    const ChunkId chunk(70);
+    const Bytes before = Pattern(9000, 70), after = Pattern(9000, 71);
+    EXPECT_TRUE(Write(chunk, 0, before).ok());
+    EXPECT_TRUE(store_->Flush().ok());
+    EXPECT_TRUE(Write(chunk, 0, after).ok());
+    std::string wrong = Boot(seed);
+    if (wrong.empty()) wrong = Holds(chunk, Info(chunk).accepted.seq == 1 ? before : after);
+    Resume();
+    return wrong;
+  }
+
+  // A flipped bit is not served after a write to another part of its block.
+  std::string Merged(uint64_t) {
+    const ChunkId chunk(80);
+    const Bytes data = Pattern(kBlockBytes, 80);
+    EXPECT_TRUE(Write(chunk, 0, data).ok());
+    FlipByte(Segments(directory_).back(), Find(Segments(directory_).back(), data) + 2000);
+    (void)Write(chunk, 0, Bytes(data.begin(), data.begin() + 10));
+    return ReadAll(chunk).ok() ? Holds(chunk, data) : "";
+  }
+
+  // Writes take what they can get; deleting still works.
+  std::string Filled(uint64_t) {
+    uint64_t chunk = 90;
+    for (power_env_.free_bytes = uint64_t{1} << 34; power_env_.free_bytes > 0; power_env_.free_bytes = power_env_.free_bytes / 16) {
+      Reopen();  // it asks for the space anew
+      if (!Write(ChunkId(chunk++), 0, Pattern(100, 90)).ok()) break;
+    }
+    const Status prepared = store_->PrepareDelete(ChunkId(90), Epoch{99}, nullptr);
+    return prepared.ok() ? "" : prepared.ToString();
+  }
+
   using Story = std::string (StorePowerTest::*)(uint64_t seed);
   std::string Tell(Story story, SyncPoint broken, uint64_t seed) {
     Begin(broken);
@@ -180,14 +287,29 @@ class StorePowerTest : public StoreFixture {
 
 class StorePowerCanaries : public StorePowerTest {
  protected:
-  static constexpr std::array<Story, 4> kStories = {&StorePowerCanaries::Flushed, &StorePowerCanaries::ReadBack,
-                                                    &StorePowerCanaries::SmallFiles, &StorePowerCanaries::Removed};
-  static constexpr std::array<std::pair<SyncPoint, Story>, 7> kCanaries = {{
+  static constexpr std::array kStories = {
+      &StorePowerCanaries::Flushed, &StorePowerCanaries::ReadBack, &StorePowerCanaries::SmallFiles,
+      &StorePowerCanaries::Removed, &StorePowerCanaries::Moved, &StorePowerCanaries::Copied,
+      &StorePowerCanaries::Floor, &StorePowerCanaries::ClosedFull, &StorePowerCanaries::Torn};
+  static constexpr std::array<std::pair<StoreRule, Story>, static_cast<size_t>(StoreRule::kCount) - 1> kRules = {{
+      {StoreRule::kTornTailIsCut, &StorePowerCanaries::Torn},
+      {StoreRule::kPowerLossIsTold, &StorePowerCanaries::SmallFiles},
+      {StoreRule::kCheckpointBeforeSpace, &StorePowerCanaries::Moved},
+      {StoreRule::kReadersBeforeSpace, &StorePowerCanaries::MovedUnderAReader},
+      {StoreRule::kVerifyBeforeMerge, &StorePowerCanaries::Merged},
+      {StoreRule::kReserveIsKept, &StorePowerCanaries::Filled},
+  }};
+  static constexpr std::array<std::pair<SyncPoint, Story>, 12> kCanaries = {{
       {SyncPoint::kDirectoryName, &StorePowerCanaries::Flushed},
       {SyncPoint::kSmallFile, &StorePowerCanaries::SmallFiles},
       {SyncPoint::kSmallFileName, &StorePowerCanaries::SmallFiles},
       {SyncPoint::kSegmentName, &StorePowerCanaries::Flushed},
       {SyncPoint::kRecords, &StorePowerCanaries::Flushed},
+      {SyncPoint::kSegmentEnd, &StorePowerCanaries::Flushed},
+      {SyncPoint::kBeforeIndex, &StorePowerCanaries::Moved},
+      {SyncPoint::kShadow, &StorePowerCanaries::Copied},
+      {SyncPoint::kEpochFloor, &StorePowerCanaries::Floor},
+      {SyncPoint::kClose, &StorePowerCanaries::ClosedFull},
       {SyncPoint::kRecordsReadBack, &StorePowerCanaries::ReadBack},
       {SyncPoint::kSegmentsRemoved, &StorePowerCanaries::Removed},
   }};
@@ -210,6 +332,19 @@ TEST_F(StorePowerCanaries, EachSyncThatIsLeftOutIsMissed) {
       EXPECT_TRUE(power_env_.seen.contains(point)) << "its story does not get to sync point " << number;
     }
     EXPECT_NE(wrong, "") << "nothing misses sync point " << number;
+  }
+}
+
+TEST_F(StorePowerCanaries, EachRuleThatIsBrokenIsMissed) {
+  for (const auto& [rule, story] : kRules) {
+    ASSERT_TRUE(story != nullptr) << "a rule has no story that shows what it is for";
+    SCOPED_TRACE(static_cast<int>(rule));
+    base_options_.rules = {};
+    EXPECT_EQ(Tell(story, SyncPoint::kCount, 0), "");
+    base_options_.rules = {rule};
+    std::string wrong;
+    for (uint64_t seed = 0; seed < kCanarySeeds && wrong.empty(); ++seed) wrong = Tell(story, SyncPoint::kCount, seed);
+    EXPECT_NE(wrong, "");
   }
 }
 

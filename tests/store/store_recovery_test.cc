@@ -317,7 +317,12 @@ TEST_F(StoreRecoveryTest, AChunkThatMissesARecordInTheMiddleIsNotRead) {
 
   Reopen();
   EXPECT_EQ(ReadAll(chunk_).code(), StatusCode::kDamaged) << "known for good";
-  // A sync from an intact replica ends it.
+  // An operator's word ends it,
+  EXPECT_TRUE(Info(begun_again).missed);
+  ASSERT_TRUE(store_->TakeAsItIs(begun_again).ok());
+  CrashWith([&] { fs::remove_all(directory_ + "/index"); });
+  EXPECT_TRUE(ReadAll(begun_again).ok());
+  // or a sync from an intact replica.
   const Stamp base = Info(chunk_).accepted;
   const Bytes whole = Pattern(8192, 8);
   ASSERT_TRUE(store_->SyncStart(chunk_, epoch_, base, whole.size()).ok());
@@ -605,6 +610,36 @@ TEST_F(StoreRecoveryTest, DurableAdvancesWhileOthersKeepWriting) {
   }
   stop = true;
   writer.join();
+}
+
+TEST_F(StoreRecoveryTest, WhatWasCutOffInAnUnreadablePageDoesNotComeBack) {
+  OpenStore();
+  ASSERT_TRUE(Write(chunk_, 0, Pattern(100, 1)).ok());
+  ASSERT_TRUE(Write(other_, 0, Pattern(6000, 2)).ok());
+  Reopen();
+  ASSERT_TRUE(Write(chunk_, 0, Pattern(100, 3)).ok());
+  CrashWith([&] {
+    env_.boot.low++;
+    env_.unreadable_file = LastSegment();
+    env_.unreadable_page = 1;
+  });
+  ASSERT_TRUE(store_->SetEpochFloor(Epoch{100}).ok());
+  ASSERT_TRUE(store_->Begin(chunk_, Epoch{101}, Info(chunk_).accepted, nullptr).ok());
+  ASSERT_EQ(*ReadAll(chunk_), Pattern(100, 1));
+  CrashWith([&] { env_.unreadable_file.clear(); });
+  EXPECT_EQ(*ReadAll(chunk_), Pattern(100, 1));
+}
+
+TEST_F(StoreRecoveryTest, AnUnreadableLastHeadIsNoHalfWrittenRecord) {
+  OpenStore();
+  ASSERT_TRUE(Write(chunk_, 0, Pattern(5000, 1)).ok());
+  ASSERT_TRUE(Write(chunk_, 0, Pattern(100'000, 2)).ok());
+  ASSERT_TRUE(store_->Flush().ok());
+  CrashWith([&] {
+    env_.unreadable_file = LastSegment();
+    env_.unreadable_page = static_cast<int64_t>((Find(LastSegment(), Pattern(100'000, 2)) - 1) / 4096);
+  });
+  EXPECT_TRUE(store_->amnesic());
 }
 
 }  // namespace

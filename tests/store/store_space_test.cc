@@ -3,6 +3,7 @@
 #include <sys/stat.h>
 
 #include <fstream>
+#include <future>
 #include <thread>
 
 #include "chunkserver/store/read_pins.h"
@@ -285,31 +286,59 @@ TEST_F(StoreSpaceTest, DamageTravelsWithTheDataWhenASegmentIsEmptied) {
 }
 
 // The disk may try for seconds before it gives up, and changes wait meanwhile.
-TEST_F(StoreSpaceTest, WhatCannotBeReadIsTriedOnceAndTheRestOfItsSegmentGivenBack) {
-  base_options_.segment_bytes = 4 << 20;
-  OpenStore();
-  for (uint64_t id = 1; id <= 9; ++id) ASSERT_TRUE(Write(ChunkId{id}, 0, Pattern(1 << 20, id)).ok());
-  const fs::path first = Segments(directory_).front();
-  const uint64_t bad = Find(first, Pattern(1 << 20, 2)) + 500'000;
-  store_.reset();
-  env_.unreadable_file = first;
-  env_.unreadable_page = static_cast<int64_t>(bad / 4096);
-  OpenStore();
+// All that lives in the first segment is chunk 2, of which the drive cannot read a page.
+class StoreBadSectorTest : public StoreSpaceTest {
+ protected:
+  void SetUp() override {
+    base_options_.segment_bytes = 4 << 20;
+    OpenStore();
+    for (uint64_t id = 1; id <= 9; ++id) ASSERT_TRUE(Write(ChunkId{id}, 0, Pattern(1 << 20, id)).ok());
+    first_ = Segments(directory_).front();
+    const uint64_t bad = Find(first_, Pattern(1 << 20, 2)) + 500'000;
+    store_.reset();
+    env_.unreadable_file = first_;
+    env_.unreadable_page = static_cast<int64_t>(bad / 4096);
+    OpenStore();
+    for (const uint64_t id : {1, 3, 4}) ASSERT_TRUE(Erase(ChunkId{id}).ok());
+  }
+  fs::path first_;
+};
+
+TEST_F(StoreBadSectorTest, WritesGoOnWhileTheDriveTriesAndAreNotUndoneByTheMove) {
+  std::future<Status> written;
+  env_.on_unreadable = [&] {
+    if (written.valid()) return;
+    written = std::async(std::launch::async, [&] { return Write(ChunkId{2}, 4096, Pattern(200 * 4096, 77)); });
+    EXPECT_EQ(written.wait_for(std::chrono::seconds(20)), std::future_status::ready);
+  };
+  ReclaimAll();
+  ASSERT_TRUE(written.valid() && written.get().ok());
+  Bytes expected = Pattern(1 << 20, 2);
+  std::ranges::copy(Pattern(200 * 4096, 77), expected.begin() + 4096);
+  EXPECT_TRUE(*ReadAll(ChunkId{2}) == expected);
+}
+
+TEST_F(StoreBadSectorTest, AnOverwriteThatIsNotOnDiskRemovesNoSegment) {
+  store_->WarnBeforeGivingBack([&](std::span<const uint32_t>) { EXPECT_TRUE(Write(ChunkId{2}, 0, Pattern(1 << 20, 77)).ok()); });
+  ASSERT_TRUE(store_->Reclaim().ok());
+  EXPECT_TRUE(fs::exists(first_));
+}
+
+TEST_F(StoreBadSectorTest, WhatCannotBeReadIsTriedOnceAndTheRestOfItsSegmentGivenBack) {
   std::vector<ChunkId> reported;
   store_->ReportDamageTo([&](ChunkId chunk, uint64_t, uint64_t, const std::string&) { reported.push_back(chunk); });
-  for (const uint64_t id : {1, 3, 4}) ASSERT_TRUE(Erase(ChunkId{id}).ok());
   ReclaimAll();
   ReclaimAll();
-  ASSERT_TRUE(fs::exists(first));
+  ASSERT_TRUE(fs::exists(first_));
   EXPECT_EQ(reported, std::vector{ChunkId{2}});
   EXPECT_TRUE(Info(ChunkId{2}).corrupt);
   struct stat left {};
-  ASSERT_EQ(stat(first.c_str(), &left), 0);
+  ASSERT_EQ(stat(first_.c_str(), &left), 0);
   EXPECT_LT(left.st_blocks * 512, (1 << 20) + 100'000);
   // Repaired, which replaces what it held.
   ASSERT_TRUE(Erase(ChunkId{2}).ok());
   ReclaimAll();
-  EXPECT_FALSE(fs::exists(first));
+  EXPECT_FALSE(fs::exists(first_));
 }
 
 TEST_F(StoreSpaceTest, TheReserveRefusesWritesButNotDeletes) {

@@ -1,0 +1,240 @@
+// Emptying one segment for reclaim.cc: what lives in it is moved, what only its records say is said again.
+#include <algorithm>
+#include <iterator>
+
+#include "chunkserver/store/log_chunk_store.h"
+#include "common/check.h"
+#include "common/log.h"
+
+namespace cairn::chunkserver {
+namespace {
+
+constexpr uint64_t kMoveTogetherBytes = 256ull << 10;  // changes wait meanwhile
+constexpr uint64_t kMovePartBytes = 1ull << 20;
+
+bool Continues(const Extent& extent, const Extent& next) {
+  return extent.end_block() == next.block && extent.bytes % kBlockBytes == 0;
+}
+
+Record StateOf(ChunkId chunk, const ChunkEntry& entry) {
+  Record record;
+  record.chunk = chunk;
+  record.state = entry.state;
+  record.damage = entry.damage;
+  record.first_segment = entry.first_segment;
+  record.quarantine_until = entry.quarantine_until;
+  return record;
+}
+
+}  // namespace
+
+Status LogChunkStore::Evacuate(uint32_t number) {
+  CAIRN_ASSIGN_OR_RETURN(const auto file, log_->File(number));
+  CAIRN_ASSIGN_OR_RETURN(const uint64_t size, file->Size());
+  SegmentScanner scanner(file, 0, size);
+  // Small writes of one chunk are moved together, as one record.
+  std::map<ChunkId, Written> waiting;
+  uint64_t waiting_bytes = 0;
+  const auto move_waiting = [&] {
+    for (const auto& [chunk, written] : waiting) {
+      CAIRN_RETURN_IF_ERROR(EvacuateWritten(chunk, written));
+      RestFromMoving();
+    }
+    waiting.clear();
+    waiting_bytes = 0;
+    return Status::Ok();
+  };
+  for (;;) {
+    while (const auto item = scanner.Next()) {
+      const Record& record = item->record;
+      const bool only_adds = record.payload_bytes != 0 && record.drop_begin >= record.drop_end;
+      if (only_adds) {
+        if (waiting_bytes + record.payload_bytes > kMoveTogetherBytes) CAIRN_RETURN_IF_ERROR(move_waiting());
+        Written& written = waiting[record.chunk];
+        written.extents.insert(written.extents.end(), record.extents.begin(), record.extents.end());
+        written.records.push_back(item->begin);
+        waiting_bytes += record.payload_bytes;
+        continue;
+      }
+      if (const auto before = waiting.find(record.chunk); before != waiting.end()) {
+        CAIRN_RETURN_IF_ERROR(EvacuateWritten(record.chunk, before->second));
+        waiting.erase(before);
+      }
+      CAIRN_RETURN_IF_ERROR(EvacuateRecord(record, item->begin));
+      RestFromMoving();
+    }
+    if (scanner.bad().ok()) return move_waiting();
+    // What a damaged head said is in the index; what lies behind it is found again.
+    CAIRN_LOG(Error, "{}: {} is damaged at offset {}: {}", options_.directory, file->path(), scanner.offset(),
+              scanner.bad().message());
+    {
+      std::lock_guard lock(mu_);
+      damaged_segments_.insert(number);
+    }
+    if (!scanner.SkipToNextRecord()) return move_waiting();
+  }
+}
+
+Status LogChunkStore::EvacuateRecord(const Record& record, LogPosition begin) {
+  if (record.type == RecordType::kSegmentHeader) return Status::Ok();
+  LiveBytes live;
+  if (record.payload_bytes != 0) {
+    CAIRN_ASSIGN_OR_RETURN(live, ReadLive(record.chunk, record.extents));
+  }
+  std::lock_guard lock(mu_);
+  CAIRN_RETURN_IF_ERROR(CheckWritable());
+  if (record.type == RecordType::kEpochFloor) {
+    if (record.state.promised != index_->epoch_floor()) return Status::Ok();
+    Record again;
+    again.type = RecordType::kEpochFloor;
+    again.state.promised = record.state.promised;
+    return SayAgain(&again);
+  }
+  auto entry = index_->Find(record.chunk);
+  if (!entry.ok()) return IndexError(entry.status());
+  if (!*entry) return record.type == RecordType::kErase ? CarryErase(record, begin) : Status::Ok();
+
+  CAIRN_RETURN_IF_ERROR(MoveLive(record.chunk, live));
+  entry = index_->Find(record.chunk);
+  if (!entry.ok()) return IndexError(entry.status());
+  const ChunkEntry& now = **entry;
+  const bool drops = record.drop_begin < record.drop_end || record.type == RecordType::kMap ||
+                     record.type == RecordType::kErase;
+  const bool carries_drop = drops && begin >= now.map_at;
+  if (!carries_drop && now.last_begin != begin) return Status::Ok();
+  Record again = StateOf(record.chunk, now);
+  if (carries_drop) {
+    again.type = RecordType::kMap;
+    auto view = index_->Look(record.chunk, 0, UINT64_MAX);
+    if (!view.ok()) return IndexError(view.status());
+    again.extents = std::move(view->extents);
+  }
+  return SayAgain(&again);
+}
+
+Status LogChunkStore::EvacuateWritten(ChunkId chunk, const Written& written) {
+  CAIRN_ASSIGN_OR_RETURN(const LiveBytes live, ReadLive(chunk, written.extents));
+  std::lock_guard lock(mu_);
+  CAIRN_RETURN_IF_ERROR(CheckWritable());
+  auto entry = index_->Find(chunk);
+  if (!entry.ok()) return IndexError(entry.status());
+  if (!*entry) return Status::Ok();
+  CAIRN_RETURN_IF_ERROR(MoveLive(chunk, live));
+  entry = index_->Find(chunk);
+  if (!entry.ok()) return IndexError(entry.status());
+  if (!std::binary_search(written.records.begin(), written.records.end(), (*entry)->last_begin)) return Status::Ok();
+  Record again = StateOf(chunk, **entry);
+  return SayAgain(&again);
+}
+
+Status LogChunkStore::SayAgain(Record* record) {
+  const uint64_t bytes = SizeOf(*record).total_bytes();
+  CAIRN_RETURN_IF_ERROR(CheckRoomToMove(bytes));
+  CAIRN_RETURN_IF_ERROR(Commit(record, {}));
+  SaidAgain& said = said_again_[log_->end().segment];
+  if (said.bytes == 0) said.removed_before = removed_segments_;
+  said.bytes += bytes;
+  return Status::Ok();
+}
+
+Status LogChunkStore::CarryErase(const Record& record, LogPosition begin) {
+  auto grave = index_->FindGrave(record.chunk);
+  if (!grave.ok()) return IndexError(grave.status());
+  if (!*grave || (*grave)->erased_at != begin) return Status::Ok();
+  // Segments that were begun after the erasure hold nothing of the chunk, however often it was said again. This one is about to go.
+  if (log_->AnyIn((*grave)->first_segment, std::min((*grave)->last_segment, begin.segment - 1))) {
+    Record again;
+    again.type = RecordType::kErase;
+    again.chunk = record.chunk;
+    again.first_segment = (*grave)->first_segment;
+    again.drop_end = (*grave)->last_segment;
+    return SayAgain(&again);
+  }
+  if (Status dropped = index_->DropGrave(record.chunk); !dropped.ok()) return IndexError(dropped);
+  return Status::Ok();
+}
+
+Result<std::vector<Extent>> LogChunkStore::LiveParts(ChunkId chunk, const std::vector<Extent>& extents) {
+  std::vector<Extent> parts;
+  for (const Extent& extent : extents) {
+    const BlockRange range{extent.block, extent.end_block()};
+    const auto touched = index_->Touch(chunk, std::span(&range, 1));
+    if (!touched.ok()) return IndexError(touched.status());
+    for (const Extent* present : touched->extents) {
+      const uint64_t first = std::max(present->block, extent.block);
+      const uint64_t end = std::min(present->end_block(), extent.end_block());
+      // Of this record, and not of another one with the same blocks.
+      const LogPosition here{extent.at.segment, static_cast<uint32_t>(extent.at.offset + (first - extent.block) * kBlockBytes)};
+      const LogPosition there{present->at.segment, static_cast<uint32_t>(present->at.offset + (first - present->block) * kBlockBytes)};
+      if (here == there) parts.push_back(present->Slice(first, end));
+    }
+  }
+  return parts;
+}
+
+// Changes go on while the disk is read, which takes seconds at a bad sector. They can only make less of it live.
+Result<LogChunkStore::LiveBytes> LogChunkStore::ReadLive(ChunkId chunk, const std::vector<Extent>& extents) {
+  LiveBytes live;
+  {
+    std::lock_guard lock(mu_);
+    CAIRN_ASSIGN_OR_RETURN(const Present present, Load(chunk));
+    if (!present.entry) return live;
+    CAIRN_ASSIGN_OR_RETURN(live.parts, LiveParts(chunk, extents));
+  }
+  for (const Extent& part : live.parts) {
+    LiveBytes::Part& read = live.by_offset[part.at.offset];
+    read.bytes.resize(part.bytes);
+    read.status = log_->Read(part.at, read.bytes);
+  }
+  return live;
+}
+
+Status LogChunkStore::MoveLive(ChunkId chunk, const LiveBytes& live) {
+  CAIRN_ASSIGN_OR_RETURN(std::vector<Extent> parts, LiveParts(chunk, live.parts));
+  std::sort(parts.begin(), parts.end(), [](const Extent& a, const Extent& b) { return a.block < b.block; });
+  size_t next = 0;
+  while (next < parts.size()) {
+    CAIRN_ASSIGN_OR_RETURN(const auto entry, index_->Find(chunk));
+    Record moved = StateOf(chunk, *entry);
+    moved.type = RecordType::kMove;
+    std::vector<std::byte> data;
+    while (next < parts.size() && data.size() < kMovePartBytes) {
+      const Extent& part = parts[next++];
+      const auto& [offset, whole] = *std::prev(live.by_offset.upper_bound(part.at.offset));
+      if (const Status& read = whole.status; !read.ok()) {
+        CAIRN_LOG(Error, "{}: chunk {} cannot be moved: {}", options_.directory, ToString(chunk),
+                  read.message());
+        if (report_damage_) report_damage_(chunk, part.block * kBlockBytes, part.bytes, read.message());
+        moved.damage = std::max(moved.damage, Damage::kBlocks);
+        continue;  // its segment stays
+      }
+      CAIRN_CHECK(part.at.offset - offset + part.bytes <= whole.bytes.size());
+      const auto buffer = std::span(whole.bytes).subspan(part.at.offset - offset, part.bytes);
+      data.insert(data.end(), buffer.begin(), buffer.end());
+      for (size_t i = 0; i < part.checksums.size(); ++i) {
+        const auto rest = buffer.subspan(i * kBlockBytes);
+        // A damaged block moves with its old checksum, so that it stays known as damaged.
+        if (BlockChecksum(chunk, part.block + i,
+                          rest.first(std::min<size_t>(rest.size(), kBlockBytes))) != part.checksums[i]) {
+          CAIRN_LOG(Error, "{}: block {} of chunk {} is damaged", options_.directory, part.block + i,
+                    ToString(chunk));
+          if (report_damage_) report_damage_(chunk, (part.block + i) * kBlockBytes, kBlockBytes, "a block does not match its checksum");
+          moved.damage = std::max(moved.damage, Damage::kBlocks);
+        }
+      }
+      if (!moved.extents.empty() && Continues(moved.extents.back(), part)) {
+        Extent& before = moved.extents.back();
+        before.bytes += part.bytes;
+        before.checksums.insert(before.checksums.end(), part.checksums.begin(), part.checksums.end());
+      } else {
+        moved.extents.push_back(part);
+      }
+    }
+    const std::span<const std::byte> payload[] = {data};
+    CAIRN_RETURN_IF_ERROR(CheckRoomToMove(SizeOf(moved).total_bytes()));
+    CAIRN_RETURN_IF_ERROR(Commit(&moved, payload));
+  }
+  return Status::Ok();
+}
+
+}  // namespace cairn::chunkserver
