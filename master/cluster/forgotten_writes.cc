@@ -27,6 +27,18 @@ constexpr size_t kMaxOutside = 1'000'000;
 
 bool IsRestored(const std::pair<uint64_t, uint64_t>& epochs) { return epochs.second - epochs.first > kLongestLoss; }
 
+// A move that was under way while the backup was made came to its end under an epoch that the backup knows already.
+uint64_t LowestPendingEpoch(const MetaReader& reader) {
+  constexpr size_t kAtATime = 1000;
+  uint64_t lowest = UINT64_MAX;
+  for (auto page = ReconfiguringChunks(reader, {}, kAtATime); !page.empty(); page = ReconfiguringChunks(reader, page.back(), kAtATime)) {
+    for (const ChunkId chunk : page) {
+      if (const auto record = ChunkRecordOf(reader, chunk)) lowest = std::min(lowest, record->pending_epoch());
+    }
+  }
+  return lowest;
+}
+
 }  // namespace
 
 void ForgottenWrites::Start(bool may_have_been_lost) {
@@ -38,8 +50,9 @@ void ForgottenWrites::Start(bool may_have_been_lost) {
   if (!may_have_been_lost) return;
   const auto noted = txn.Get(Family::kMeta, kNotedName);
   if (!noted) return;  // new, or of a version that noted nothing: it would be any epoch
-  const Range lost{keys::NumberAt(*noted, 0), core_.ids().epochs_below().value()};
+  Range lost{keys::NumberAt(*noted, 0), core_.ids().epochs_below().value()};
   if (lost.first >= lost.second) return;
+  if (IsRestored(lost)) lost.first = std::min(lost.first, LowestPendingEpoch(txn));
   epochs_.push_back(lost);
   while (epochs_.size() > kMaxRanges) {
     epochs_[1].first = epochs_[0].first;

@@ -229,7 +229,7 @@ class OpenInBackupTest : public LogTailTest {
     h_.Settle();
     h_.KeepDisk();
   }
-  void WriteAndMove() {
+  void WriteAndMove(const std::function<void()>& meanwhile = [] {}) {
     h_.Write(created_.entry().layout(0), 3, 3000);
     proto::Request seal;
     *seal.mutable_write_back()->add_commits() = h_.SealCommit(created_.entry().attr().inode(), created_.leases(0).number(),
@@ -241,6 +241,7 @@ class OpenInBackupTest : public LogTailTest {
     move.min_carriers = 3;
     for (uint32_t i : others_) move.members.emplace_back(h_.server(i).id);
     ReconfigureOp::Start(h_.core(), std::move(move), nullptr);
+    meanwhile();
     h_.Advance(10'000);
     for (uint32_t i : members_) ASSERT_EQ(h_.replicas(i).Find(chunk_), nullptr);
   }
@@ -266,6 +267,18 @@ class OpenInBackupTest : public LogTailTest {
   ChunkId chunk_;
   std::vector<uint32_t> members_, others_;
 };
+
+TEST_F(OpenInBackupTest, AMoveThatWasUnderWayIsFound) {
+  WriteAndMove([this] {
+    for (uint32_t i : others_) h_.server(i).mute = true;
+    h_.Advance(100);
+    h_.KeepDisk();
+    for (uint32_t i : others_) h_.server(i).AnswerHeld();
+  });
+  h_.LosePower();
+  Start({1, 2, 3, 4, 5, 6});
+  ExpectTheCopy();
+}
 
 TEST_F(OpenInBackupTest, ItIsFoundWhereItIsNow) {
   WriteAndMove();
