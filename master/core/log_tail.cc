@@ -1,14 +1,15 @@
 #include "master/core/log_tail.h"
 
+#include <openssl/core_names.h>
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
-#include <openssl/hmac.h>
 #include <openssl/rand.h>
 
 #include <algorithm>
 #include <bit>
 #include <cstring>
 
+#include "common/check.h"
 #include "common/log.h"
 #include "master/core/core.h"
 #include "master/state/keys.h"
@@ -37,6 +38,24 @@ std::vector<uint64_t> InodesOf(const proto::Reply& reply) {
   if (reply.has_entry()) return {reply.entry().attr().inode()};
   if (!reply.has_remove()) return {};
   return {reply.remove().inode_attr().inode(), reply.remove().replaced_attr().inode()};
+}
+
+// OpenSSL's HMAC() looks its algorithms up by name at every call, which takes longer than the digest of a command.
+std::string HmacSha256(std::string_view key, std::string_view text) {
+  thread_local const auto context = [] {
+    const std::unique_ptr<EVP_MAC, decltype(&EVP_MAC_free)> hmac(EVP_MAC_fetch(nullptr, "HMAC", nullptr), EVP_MAC_free);
+    std::unique_ptr<EVP_MAC_CTX, decltype(&EVP_MAC_CTX_free)> made(hmac ? EVP_MAC_CTX_new(hmac.get()) : nullptr, EVP_MAC_CTX_free);
+    char digest[] = "SHA256";
+    const OSSL_PARAM parameters[] = {OSSL_PARAM_construct_utf8_string(OSSL_MAC_PARAM_DIGEST, digest, 0), OSSL_PARAM_construct_end()};
+    CAIRN_CHECK(made != nullptr && EVP_MAC_CTX_set_params(made.get(), parameters) == 1, "OpenSSL has no HMAC with SHA-256");
+    return made;
+  }();
+  const auto bytes = [](std::string_view of) { return reinterpret_cast<const unsigned char*>(of.data()); };
+  unsigned char mac[EVP_MAX_MD_SIZE];
+  size_t size = 0;
+  CAIRN_CHECK(EVP_MAC_init(context.get(), bytes(key), key.size(), nullptr) == 1 && EVP_MAC_update(context.get(), bytes(text), text.size()) == 1 &&
+              EVP_MAC_final(context.get(), mac, &size, sizeof mac) == 1);
+  return {reinterpret_cast<const char*>(mac), size};
 }
 
 }  // namespace
@@ -98,11 +117,7 @@ std::string LogTail::Mac(const proto::KeptCommand& kept) const {
   for (uint64_t inode : kept.inodes()) PutNumber(inode, &text);
   text += kept.refusal();
   text += kept.command();
-  unsigned char digest[EVP_MAX_MD_SIZE];
-  unsigned int size = 0;
-  HMAC(EVP_sha256(), key_.data(), static_cast<int>(key_.size()),
-       reinterpret_cast<const unsigned char*>(text.data()), text.size(), digest, &size);
-  return std::string(reinterpret_cast<char*>(digest), kMacBytes);
+  return HmacSha256(key_, text).substr(0, kMacBytes);
 }
 
 void LogTail::Keep(uint64_t log_index, const proto::LogCommand& command, const proto::Reply& reply) {
