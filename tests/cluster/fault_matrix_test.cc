@@ -1,8 +1,8 @@
 // Faults while work is going on: what the work notices, what is lost (nothing), and how long until all is
 // well.
 //
-//   CAIRN_FAULTS=all tests/cluster_fault_matrix_test         the whole table of docs/fault-matrix.md
-//   (minutes) CAIRN_FAULTS="disk" tests/cluster_fault_matrix_test      the rows whose name contains that
+//   CAIRN_FAULTS=all tests/cluster_fault_matrix_test         the whole table of docs/testing.md (minutes)
+//   CAIRN_FAULTS="disk" tests/cluster_fault_matrix_test      the rows whose name contains that
 //
 // Without it, a row of each kind. The figures are printed, not asserted: other programs run beside this.
 // Asserted: no error where a quorum stays, nothing synced is lost, no stale read, and health without an
@@ -48,7 +48,11 @@ struct Fault {
   std::function<void(Machines&)> end;
   bool quorum_stays = true;  // then no operation may fail
   bool in_ci = false;
+  int64_t hold_ms = 1500;
 };
+
+// Longer than a lease, and than the silence after which a server counts as down.
+constexpr int64_t kLongMs = 15'000;
 
 void Both(Machines& m, const std::string& one, const std::vector<std::string>& others) {
   for (const std::string& other : others) {
@@ -119,6 +123,11 @@ std::vector<Fault> Faults() {
          Both(m, "m1", {"master", "cs1", "cs2", "cs3"});
        },
        heal},
+      {"cs1: kill -9, 15 s", [](M m) { m.Kill("cs1"); }, [](M m) { Restart(m, "cs1"); }, true, false, kLongMs},
+      {"cs2: SIGSTOP, 15 s", [](M m) { m.Signal("cs2", SIGSTOP); }, [](M m) { m.Signal("cs2", SIGCONT); }, true, false, kLongMs},
+      {"master: kill -9, 15 s", [](M m) { m.Kill("master"); }, [](M m) { Restart(m, "master"); }, false, false, kLongMs},
+      {"client m2: SIGSTOP, 15 s", [](M m) { m.Signal("m2", SIGSTOP); }, [](M m) { m.Signal("m2", SIGCONT); }, false, false, kLongMs},
+      {"client m1: cut off, 15 s", [](M m) { Both(m, "m1", {"master", "cs1", "cs2", "cs3"}); }, heal, false, false, kLongMs},
   };
 }
 
@@ -139,7 +148,6 @@ TEST(FaultMatrix, NothingIsLostAndLittleIsNoticed) {
   Figure(
       "fault                     | write | fsync |  read | names | shared w | shared r |  (longest, ms; "
       "without fault)              | errors | healthy after ms");
-  const int64_t hold_ms = 1500;
   for (const Fault& fault : Faults()) {
     if (!runs(fault)) continue;
     SCOPED_TRACE(fault.name);
@@ -150,7 +158,7 @@ TEST(FaultMatrix, NothingIsLostAndLittleIsNoticed) {
     std::this_thread::sleep_for(std::chrono::milliseconds(800));
     auto before = ParseLap(load.Say("lap"));
     fault.begin(*machines);
-    std::this_thread::sleep_for(std::chrono::milliseconds(hold_ms));
+    std::this_thread::sleep_for(std::chrono::milliseconds(fault.hold_ms));
     auto during = ParseLap(load.Say("lap"));
     fault.end(*machines);
     const int64_t ended = NowMillis();

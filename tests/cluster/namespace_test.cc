@@ -31,6 +31,7 @@ std::vector<Fault> Faults() {
   return {
       {"nothing", [](Machines&) {}, [](Machines&) {}, true},
       {"master kill -9", [](Machines& m) { m.Kill("master"); }, start("master"), true},
+      {"master power", [](Machines& m) { m.CutPower({"master"}); }, start("master")},
       {"master frozen", [](Machines& m) { m.Signal("master", SIGSTOP); }, [](Machines& m) { m.Signal("master", SIGCONT); }},
       {"cs1 kill -9", [](Machines& m) { m.Kill("cs1"); }, start("cs1")},
       {"cs2 frozen", [](Machines& m) { m.Signal("cs2", SIGSTOP); }, [](Machines& m) { m.Signal("cs2", SIGCONT); }},
@@ -73,9 +74,7 @@ TEST(Namespace, WhatSeveralMountsSeeFitsOneOrder) {
       if (!runs) continue;
       ++rows;
       SCOPED_TRACE(fault.name);
-      std::string verdict = run(fault);
-      // What does not fit is printed above. The long run fails for each, this one for two in a row.
-      if (wanted == nullptr && !fits(verdict)) verdict = run(fault);
+      const std::string verdict = run(fault);
       EXPECT_TRUE(fits(verdict)) << verdict;
     }
   }

@@ -23,6 +23,7 @@
 #include "common/wire/frame.h"
 #include "common/wire/local_reads.h"
 #include "common/wire/messages.h"
+#include "fuse/options.h"
 
 namespace cairn::fuzz {
 namespace {
@@ -96,6 +97,14 @@ auto ParsePolicy(const std::string& text) { return cli::ParsePolicy(text, {}); }
 auto ParseAddress(const std::string& text) { return net::ParseHostPort(text, 9400); }
 auto ParseMode(const std::string& text) { return cli::ParseMode(text, 0644, false, 022); }
 
+template <auto parse>
+Result<fuse::MountOptions> MountArgument(const std::string& text) {
+  fuse::MountOptions options;
+  if (text.find("map=") != std::string::npos && text.find('/') != std::string::npos) return options;  // would read files of this machine
+  CAIRN_RETURN_IF_ERROR(parse(text, options));
+  return options;
+}
+
 // New ones at the end: the corpus names them by their place.
 constexpr Decoder kDecoders[] = {
     FrameHeader,
@@ -130,6 +139,8 @@ constexpr Decoder kDecoders[] = {
     Message<&wire::DecodeLocalGreeting>,
     Message<&wire::DecodeLocalMapRequest>,
     Message<&wire::DecodeLocalMapReply>,
+    Text<&MountArgument<&fuse::ParseSource>>,
+    Text<&MountArgument<&fuse::ParseOptionList>>,
 };
 
 void Try(std::span<const std::byte> input) {

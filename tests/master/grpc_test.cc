@@ -201,6 +201,17 @@ TEST_F(GrpcTest, ABusyPortIsAnError) {
   EXPECT_EQ(second.status().code(), StatusCode::kBusy);
 }
 
+TEST_F(GrpcTest, AMessageBeyondTheLimitIsRefusedAndTheNextOneAnswered) {
+  StartMaster();
+  auto stub = proto::AdminService::NewStub(Connect(master_->port()));
+  proto::FsckRequest huge;
+  huge.set_cursor(std::string(17 << 20, 'x'));
+  proto::FsckResponse response;
+  grpc::ClientContext refused, answered;
+  EXPECT_EQ(stub->Fsck(&refused, huge, &response).error_code(), grpc::StatusCode::RESOURCE_EXHAUSTED);
+  EXPECT_TRUE(stub->Fsck(&answered, {}, &response).ok());
+}
+
 TEST_F(GrpcTest, AdministratorsAreAnswered) {
   StartMaster();
   StartServers(2);

@@ -43,6 +43,7 @@ struct SimulationOptions {
   bool trace = false;
   std::string broken;  // rule
   cairn::sim::service::Focus focus = cairn::sim::service::Focus::kAny;
+  int64_t away_ms = 0;
 };
 
 SimulationResult Simulate(const SimulationOptions& options) {
@@ -51,7 +52,7 @@ SimulationResult Simulate(const SimulationOptions& options) {
                                  .rules = {cairn::sim::RuleByName(options.broken)},
                                  .trace = options.trace});
   }
-  cairn::sim::service::ServiceOptions service{.seed = options.seed, .trace = options.trace, .focus = options.focus};
+  cairn::sim::service::ServiceOptions service{.seed = options.seed, .trace = options.trace, .focus = options.focus, .away_ms = options.away_ms};
   for (const auto& canary : cairn::sim::service::ServiceCanaries()) {
     if (options.broken != canary.name) continue;
     service.service_rules.broken = canary.rule;
@@ -73,7 +74,7 @@ constexpr double kDayMs = 24.0 * 3600 * 1000;
 int Usage() {
   std::fprintf(stderr,
                "usage: cairn-sim [--service] [--seed S | --seeds N | --days D | --canaries | --list] [--from S] "
-               "[--canary RULE] [--focus 0..%d] [--log debug|info|warning|error]\n",
+               "[--canary RULE] [--focus 0..%d] [--away-days D] [--log debug|info|warning|error]\n",
                static_cast<int>(cairn::sim::service::kLastFocus));
   return 2;
 }
@@ -279,6 +280,8 @@ int main(int argc, char** argv) {
       const unsigned long focus = std::strtoul(value, nullptr, 10);
       if (focus > static_cast<unsigned long>(cairn::sim::service::kLastFocus)) return Usage();
       options.focus = static_cast<cairn::sim::service::Focus>(focus);
+    } else if (flag == "--away-days") {
+      options.away_ms = static_cast<int64_t>(std::max(0.0, std::strtod(value, nullptr)) * kDayMs);
     } else if (flag == "--log") {
       if (!cairn::SetLogLevel(value)) return Usage();
     } else if (flag == "--canary") {

@@ -35,6 +35,10 @@ void Server::LosePower() {
     const bool written_by_chance = world_.Chance(300);
     if (written_by_chance) {
       ++it;
+    } else if (const auto torn = between_.find(it->first); torn != between_.end() && world_.Chance(600)) {
+      world_.Mark("power loss left a part of what was not synced");
+      it->second = torn->second[world_.Random(torn->second.size())];
+      ++it;
     } else if (synced != disk_.end()) {
       if (synced->second.state != it->second.state) world_.Mark("power loss forgot changes");
       it->second = synced->second;
@@ -54,6 +58,7 @@ void Server::LoseDisk() {
   observer_.OnMemoryLoss(id_);
   live_.clear();
   disk_.clear();
+  between_.clear();
   needs_floor_ = true;
 }
 
@@ -117,6 +122,7 @@ void Server::Settle(ChunkId chunk, const Verdict& verdict, std::optional<Content
     const auto found = live_.find(chunk);
     std::optional<Replica> before;
     if (found != live_.end()) before = found->second;
+    if (before && tears_) between_[chunk].push_back(*before);
     Replica& replica = live_[chunk];
     replica.state = verdict.next;
     if (content) replica.content = std::move(*content);
@@ -132,6 +138,7 @@ Answer Server::Refused(StatusCode code, const std::string& why, ChunkId chunk) c
 void Server::FlushAll() {
   for (auto& [chunk, replica] : live_) replica.durable = replica.state.accepted;
   disk_ = live_;
+  between_.clear();
 }
 
 void Server::FlushNowAndThen() {
@@ -239,6 +246,7 @@ void Server::Erase(ChunkId chunk, Epoch epoch, const ReplyFn& reply) {
     world_.Trace(NodeName(node()) + " erases chunk " + std::to_string(chunk.value()));
     live_.erase(chunk);
     disk_.erase(chunk);
+    between_.erase(chunk);
     observer_.OnReplicaChanged(id_, chunk, nullptr, nullptr);
   } else {
     world_.Mark("an erase was refused by a higher promise");

@@ -56,6 +56,8 @@ class Server {
 
   const Replica* Find(ChunkId chunk, bool on_disk) const;
 
+  // From now on a loss of power may also leave a replica as it was after any change since the last sync.
+  void TearWrites() { tears_ = true; }
   // Until then it takes no data; deletes and promises have their reserve.
   void FillDisk(int64_t until_ms) { full_until_ = until_ms; }
   // Until then what it writes is confirmed so much later.
@@ -85,6 +87,8 @@ class Server {
   const std::function<Server*(ServerId)> peers_;
   std::map<ChunkId, Replica> live_;
   std::map<ChunkId, Replica> disk_;
+  bool tears_ = false;
+  std::map<ChunkId, std::vector<Replica>> between_;  // the two, if it tears
   Epoch floor_;
   Epoch first_floor_;  // for a canary
   bool needs_floor_ = false;

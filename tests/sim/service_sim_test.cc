@@ -107,6 +107,22 @@ TEST_F(ServiceSimulator, AdministratorsAndApplicationsChangeWhatIsInUse) {
   for (const char* fault : {"a disk lost", "a policy changed", "a server drained", "a server lost for good"}) EXPECT_GT(sums.faults[fault], 0u) << fault;
 }
 
+TEST_F(ServiceSimulator, AllKindsOfFaultsMeet) {
+  Sums sums = Run(Focus::kEverything, 100);
+  EXPECT_GT(sums.marks["power loss left a part of what was not synced"], 0u);
+  for (const char* fault : {"any set of machines lost power at once", "a chunkserver's disk full", "a policy changed"}) EXPECT_GT(sums.faults[fault], 0u) << fault;
+}
+
+TEST_F(ServiceSimulator, AServerComesBackAfterEveryTimerOfTheMasterHasRunOut) {
+  uint64_t returns = 0;
+  for (uint64_t seed = 1; seed <= 3; ++seed) {
+    SimulationResult result = SimulateService({.seed = seed, .away_ms = 2 * 3'600'000});
+    EXPECT_EQ(result.failure, "") << seed;
+    returns += result.faults["a chunkserver came back after a long time"];
+  }
+  EXPECT_GT(returns, 0u);
+}
+
 TEST_F(ServiceSimulator, SeedsThatFoundSomethingStaySound) {
   // 11, 17, 159: a write lease that was given back to a master that had just died was granted again under its number.
   // 215: the same, and nobody asked for it any more. 221: a report came while a chunk was being erased elsewhere.

@@ -120,7 +120,11 @@ class NameLoad {
         under_way_[by] = call;
       }
       Carry(folder, &call, &open);
+      // It changes nothing that anybody sees, so the history has no call for it; but it meets the recalls, and has to succeed.
+      const bool unsynced = call.kind == NameCall::kWrite && random() % 4 == 0 && fsync(open.fd) != 0;
+      if (unsynced) std::cerr << "error: fsync: " << std::strerror(errno) << ", after " << call.Text() << std::endl;
       std::lock_guard lock(mu_);
+      if (unsynced) ++errors_;
       under_way_.erase(by);
       if (call.error != 0 && call.error != ENOENT && call.error != EEXIST) ++errors_;
       calls_.push_back(std::move(call));

@@ -69,6 +69,10 @@ class StreamLoad {
  public:
   std::string Start(const std::string& one, const std::string& two) {
     directory_ = one;
+    other_ = two;
+    // A run before this one wrote the same bytes, which would stand in for lost ones.
+    if (unlink((one + "/stream").c_str()) != 0 && errno != ENOENT) return Say("unlink", errno);
+    synced_.clear();
     if (const int error = MakeStatic(one + "/static"); error != 0) return Say("static file", error);
     if (mkdir((one + "/names").c_str(), 0755) != 0 && errno != EEXIST) return Say("mkdir", errno);
     if (RegisterWrite(one, ++register_value_) != 0) return Say("register", errno);
@@ -199,11 +203,14 @@ class StreamLoad {
         std::lock_guard lock(mu_);
         attempted_[block] = value;
       }
-      Timed("write", [&] {
+      const int refused = Timed("write", [&] {
         const ssize_t n = pwrite(fd, data.data(), data.size(), static_cast<off_t>(block * kWriteBytes));
         return n == static_cast<ssize_t>(data.size()) ? 0 : n < 0 ? errno : EIO;
       });
-      if (value % 64 == 0 && Timed("fsync", [&] { return fsync(fd) == 0 ? 0 : errno; }) == 0) {
+      const bool syncs = value % 64 == 0;
+      if (refused != 0 || (syncs && Timed("fsync", [&] { return fsync(fd) == 0 ? 0 : errno; }) != 0)) {
+        since_sync.clear();  // their loss was told, and is not told again
+      } else if (syncs) {
         std::lock_guard lock(mu_);
         for (const auto& [synced, at] : since_sync) synced_[synced] = at;
         since_sync.clear();
@@ -265,8 +272,9 @@ class StreamLoad {
     }
   }
 
+  // On the other mount: the writer's own would answer from its cache.
   void Verify() {
-    const int fd = open((directory_ + "/stream").c_str(), O_RDONLY | O_CLOEXEC);
+    const int fd = open((other_ + "/stream").c_str(), O_RDONLY | O_CLOEXEC);
     std::string data(kWriteBytes, '\0');
     for (const auto& [block, value] : synced_) {
       const ssize_t n = pread(fd, data.data(), data.size(), static_cast<off_t>(block * kWriteBytes));
@@ -287,6 +295,7 @@ class StreamLoad {
   }
 
   std::string directory_;
+  std::string other_;
   std::atomic<bool> stop_{false};
   std::atomic<uint64_t> register_value_{0};
   std::vector<std::thread> threads_;

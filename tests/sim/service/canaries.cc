@@ -2,6 +2,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <csignal>
 #include <cstring>
 
 #include "common/check.h"
@@ -73,7 +74,7 @@ CanaryCatch CatchCanary(const ServiceCanary& canary) {
   int status = 0;
   waitpid(child, &status, 0);
   if (WIFEXITED(status) && WEXITSTATUS(status) == 0) caught = {seed, said.substr(at)};
-  if (WIFSIGNALED(status)) caught = {seed, "a check of the program stopped it"};
+  if (WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT) caught = {seed, "a check of the program stopped it"};
   return caught;
 }
 

@@ -51,18 +51,23 @@ class Simulation {
       servers.push_back(&servers_.back()->server());
     }
     small_chunks_ = world_.Chance(500);
+    const bool everything = options.focus == Focus::kEverything;
+    const auto with = [&](Focus focus) { return options.focus == focus || (everything && world_.Chance(500)); };
+    const bool take_back = with(Focus::kTakeBack);
+    const bool administrators = with(Focus::kAdministrators);
+    if (everything) std::ranges::for_each(servers, &Server::TearWrites);
     const int client_count = 2 + static_cast<int>(world_.Random(2));
     for (int i = 0; i < client_count; ++i) {
       clocks_.push_back(NewClock());
       clients_.push_back(std::make_unique<ClientNode>(&world_, &network_, master_.get(), &history_,
                                                       clocks_.back().get(), kFirstClient + i, servers, options.rules,
                                                       options.service_rules));
-      if (options.focus == Focus::kTakeBack) clients_.back()->TakeMembersBack();
-      if (options.focus == Focus::kAdministrators) clients_.back()->RenameAndTruncate();
+      if (take_back) clients_.back()->TakeMembersBack();
+      if (administrators) clients_.back()->RenameAndTruncate();
       if (small_chunks_) clients_.back()->TruncateFiles();
     }
     wholeness_ = std::make_unique<Wholeness>(&world_, master_.get(), &history_, &servers_, &clients_);
-    if (options.focus == Focus::kAdministrators) administrator_ = std::make_unique<Administrator>(&world_, master_.get(), &servers_);
+    if (administrators) administrator_ = std::make_unique<Administrator>(&world_, master_.get(), &servers_);
   }
 
   SimulationResult Run() {
@@ -79,6 +84,7 @@ class Simulation {
     RunUntil(hostile_until_);
     world_.Trace("the faults end");
     world_.HealAll();
+    if (long_away_ != nullptr) ComeBackLate();
     const int64_t quiet_from = world_.now() + 6'000;
     const int64_t until = world_.now() + options_.peace_ms;
     std::string why = "not looked at";
@@ -116,6 +122,16 @@ class Simulation {
     if (options_.focus == Focus::kPartition) ppm = ppm < 0 ? -kMaxPpm / 2 : kMaxPpm / 2;  // where a term that is short by little matters
     const int64_t origin = static_cast<int64_t>(1 + world_.Random(1'000'000)) * kNanosPerSecond;
     return std::make_unique<NodeClock>(&world_, origin, ppm);
+  }
+
+  // Applications work for a while without it, rest, and are at work again when it is back.
+  void ComeBackLate() {
+    RunUntil(world_.now() + 20'000);
+    for (const auto& client : clients_) client->set_quiet(true);
+    RunUntil(world_.now() + options_.away_ms);
+    for (const auto& client : clients_) client->set_quiet(false);
+    world_.CountFault("a chunkserver came back after a long time");
+    long_away_->Boot();
   }
 
   // What the policy says before there are files.
@@ -225,6 +241,13 @@ class Simulation {
       master_power_ = true;
       clients_crash_ = world_.Chance(500);
     }
+    if (focus_ == Focus::kEverything) {
+      mix_ = {Focus::kEverything};
+      for (Focus focus : {Focus::kMasterPower, Focus::kPartition, Focus::kHungClient, Focus::kDisks, Focus::kLostSession, Focus::kForgottenLease,
+                          Focus::kLostAnswer, Focus::kForgetfulServer}) {
+        if (world_.Chance(400) && (focus != Focus::kForgetfulServer || server_power_)) mix_.push_back(focus);
+      }
+    }
     NextFault();
   }
 
@@ -248,7 +271,9 @@ class Simulation {
 
   // The ends of several rules have to meet in one moment: these runs try for that.
   void FocusedFault() {
-    switch (focus_) {
+    switch (mix_.empty() ? focus_ : mix_[world_.Random(mix_.size())]) {
+      case Focus::kEverything:
+        return Blackout();
       case Focus::kMasterPower: {  // much is unsynced when the power goes, perhaps with that of a client
         world_.CountFault("the master's disk stalled");
         const int64_t when = world_.now() + 50 + static_cast<int64_t>(world_.Random(2'000));
@@ -312,6 +337,21 @@ class Simulation {
       default:
         return;
     }
+  }
+
+  void Blackout() {
+    world_.CountFault("any set of machines lost power at once");
+    const int permille = world_.Chance(250) ? 1000 : 400;
+    for (const auto& client : clients_) {
+      if (clients_crash_ && world_.Chance(permille)) CrashClient(*client);
+    }
+    for (const auto& server : servers_) {
+      if (!server_power_ || !world_.IsUp(server->node()) || !world_.Chance(permille)) continue;
+      world_.CountFault("chunkserver lost power");
+      server->LosePower();
+      world_.At(world_.now() + Briefly(), [&server] { server->Boot(); });
+    }
+    if (master_power_ && world_.Chance(permille)) StopMaster(true);
   }
 
   // Of the two that confirmed a write one forgets it and the other is silent, while the third never heard of it and the writer is gone.
@@ -391,6 +431,10 @@ class Simulation {
   }
 
   void OneFault() {
+    if (options_.away_ms != 0 && long_away_ == nullptr && world_.IsUp(servers_[0]->node()) && world_.Chance(300)) {
+      long_away_ = servers_[0].get();
+      return long_away_->Crash();
+    }
     if (administrator_ && world_.Chance(300)) return administrator_->Act(!server_power_ && !corrupted_);
     if (focus_ != Focus::kNone && world_.Chance(focus_ == Focus::kHungClient ? 100 : 500)) return FocusedFault();
     switch (world_.Random(12)) {
@@ -475,6 +519,8 @@ class Simulation {
   uint64_t fault_every_ms_ = 1'000;
   std::map<std::pair<SessionId, uint64_t>, int64_t> recalls_;  // by session and lease: seen unanswered since
   Focus focus_ = Focus::kNone;
+  std::vector<Focus> mix_;  // of kEverything: those that this seed has
+  ServerNode* long_away_ = nullptr;
   bool small_chunks_ = false;  // files have several of them
   bool server_power_ = false;
   bool master_power_ = false;

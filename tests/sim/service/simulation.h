@@ -21,8 +21,9 @@ namespace cairn::sim::service {
 // kForgetfulServer: one chunkserver forgets what it confirmed to a writer that is gone.
 // kAdministrators: faults as they come, while servers are drained, removed and lose their disks and the policy changes; and applications that
 // also rename and truncate. At the end everything is as the policy says, and can be deleted.
-enum class Focus : uint8_t { kNone, kMasterPower, kPartition, kHungClient, kAny, kTakeBack, kDisks, kLostSession, kForgottenLease, kLostAnswer, kAdministrators, kForgetfulServer };
-inline constexpr Focus kLastFocus = Focus::kForgetfulServer;
+// kEverything: any of all these together, as the seed chooses; and any set of machines loses power at once, with torn writes.
+enum class Focus : uint8_t { kNone, kMasterPower, kPartition, kHungClient, kAny, kTakeBack, kDisks, kLostSession, kForgottenLease, kLostAnswer, kAdministrators, kForgetfulServer, kEverything };
+inline constexpr Focus kLastFocus = Focus::kEverything;
 
 struct ServiceOptions {
   uint64_t seed = 1;
@@ -32,6 +33,7 @@ struct ServiceOptions {
   Focus focus = Focus::kAny;
   int64_t hostile_ms = 20'000;
   int64_t peace_ms = 90'000;  // at most; ends as soon as everything is whole
+  int64_t away_ms = 0;        // not 0: a chunkserver goes during the faults, and comes back so long after their end
 };
 
 SimulationResult SimulateService(const ServiceOptions& options);
