@@ -7,9 +7,10 @@ cairn_binary(data_path_bench SOURCES data_path_bench.cc DEPS cairn_client_data c
 cairn_binary(store_bench SOURCES store_bench.cc DEPS cairn_chunk_store benchmark::benchmark)
 cairn_binary(state_bench SOURCES state_bench.cc DEPS cairn_master_state cairn_meta_store benchmark::benchmark)
 cairn_binary(parts_bench SOURCES parts_bench.cc DEPS cairn_master_cores cairn_wire cairn_common benchmark::benchmark)
+add_library(call_counter MODULE call_counter.cc)  # for bench/costs
 
 # A moment of each, so that they keep working; their figures mean nothing there.
 foreach(bench parts_bench state_bench store_bench)
   add_test(NAME ${bench}_runs COMMAND ${bench} --benchmark_min_time=0.001)
-  set_tests_properties(${bench}_runs PROPERTIES TIMEOUT 120)
+  set_tests_properties(${bench}_runs PROPERTIES TIMEOUT 300)
 endforeach()

@@ -3,14 +3,14 @@
 //   mount_bench --dir cairn=/mnt/cairn --dir local=/var/tmp/x [--run-dir cairn=D/run] [--stats
 //   cairn=/mnt/cairn]
 //               [--mib 1024] [--files 2000] [--rounds 3] [--json FILE] [--drop-cache cairn='COMMAND']
-//               [--only stream,random,append,small,copy] [--cpu-of-all]
+//               [--only stream,random,append,small,copy] [--cpu-of-all] [--settle cairn='COMMAND']
 //
 // Every row is the median of the rounds, the directories taking turns. CPU is user + system time of the named
 // processes (with
 // --cpu-of-all: of every process that /proc shows, for a run in a process namespace of its own) and of this
 // one. Round trips come from the mount itself (extended attribute user.cairn.stats of its root). The cold
 // rows run after the --drop-cache command of the directory (for a mount: unmount and mount again), or after
-// POSIX_FADV_DONTNEED without one.
+// POSIX_FADV_DONTNEED without one. The --settle command runs after each row that writes, while its files are still there.
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <sys/times.h>
@@ -42,6 +42,7 @@ struct Target {
   std::string pid_directory;
   std::string stats_path;
   std::string drop_cache;
+  std::string settle;
 };
 
 struct Sample {
@@ -50,6 +51,7 @@ struct Sample {
   double master_trips = -1;  // per operation; -1: unknown
   double data_requests = -1;
   double p99_ms = -1;  // of one operation; -1: not taken
+  double settle_s = -1;  // what the --settle command took; -1: there was none
 };
 
 double Now() {
@@ -205,6 +207,7 @@ class Bench {
         std::vector<double> all;
         for (const Sample& sample : samples_.at({workload, target.name})) all.push_back(sample.rate);
         row["all"] = all;
+        if (median.settle_s >= 0) row["settle_s"] = median.settle_s;
         if (median.p99_ms >= 0) row["p99_ms"] = median.p99_ms;
         if (median.master_trips >= 0) {
           row["master_round_trips_per_op"] = median.master_trips;
@@ -242,7 +245,15 @@ class Bench {
     if (std::none_of(order_.begin(), order_.end(), [&](const auto& row) { return row.first == workload; })) {
       order_.emplace_back(workload, unit);
     }
-    samples_[{workload, target.name}].push_back(sample);
+    last_ = &samples_[{workload, target.name}].emplace_back(sample);
+  }
+
+  // After a row that wrote.
+  void Settle(const Target& target) {
+    if (target.settle.empty()) return;
+    const double start = Now();
+    if (std::system(target.settle.c_str()) != 0) Die("settle command: " + target.settle);
+    last_->settle_s = Now() - start;
   }
 
   Sample Median(const std::string& workload, const std::string& target) const {
@@ -281,6 +292,7 @@ class Bench {
     const double megabytes = static_cast<double>(mib_) * kMiB / 1e6;
     Add(target, "write stream + fsync", "MB/s",
         Measure(target, static_cast<double>(mib_), megabytes, [&] { WriteStream(big, mib_, true); }));
+    Settle(target);
     DropCache(target, {big});
     Add(target, "read stream, cold", "MB/s",
         Measure(target, static_cast<double>(mib_), megabytes, [&] { ReadStream(big); }));
@@ -290,6 +302,7 @@ class Bench {
     Add(target, "4 writers, a quarter each + fsync", "MB/s",
         Measure(target, static_cast<double>(mib_), megabytes,
                 [&] { Parallel(4, [&](int i) { WriteStream(big + std::to_string(i), mib_ / 4, true); }); }));
+    Settle(target);
     for (int i = 0; i < 4; ++i) unlink((big + std::to_string(i)).c_str());
   }
 
@@ -339,8 +352,9 @@ class Bench {
             std::string("random ") + (writes ? "write" : "read") + " 4 KiB direct, " + std::to_string(jobs) +
                 " jobs",
             "IOPS", Measure(target, count * jobs, count * jobs, [&] {
-              Parallel(jobs, [&](int job) { RandomAccess(path, job, count, writes); });
+              Parallel(jobs, [&](int job) { RandomAccess(path, 8 * jobs + job, count, writes); });  // no row repeats another's places
             }));
+        if (writes) Settle(target);
       }
     }
     if (unlink(path.c_str()) != 0) Die("unlink " + path);
@@ -355,13 +369,13 @@ class Bench {
     return moved == sizeof block;
   }
 
-  void RandomAccess(const std::string& path, int job, int count, bool writes) const {
+  void RandomAccess(const std::string& path, int seed, int count, bool writes) const {
     const int fd = open(path.c_str(), (writes ? O_WRONLY : O_RDONLY) | O_DIRECT);
     if (fd < 0) Die("open direct " + path);
     void* memory = nullptr;
     if (posix_memalign(&memory, 4096, 4096) != 0) Die("posix_memalign");
     std::memset(memory, 'r', 4096);
-    std::mt19937_64 random(static_cast<unsigned>(job) + 7);
+    std::mt19937_64 random(static_cast<unsigned>(seed));
     for (int i = 0; i < count; ++i) {
       const off_t at = static_cast<off_t>(random() % (mib_ * 256)) * 4096;
       if ((writes ? pwrite(fd, memory, 4096, at) : pread(fd, memory, 4096, at)) != 4096)
@@ -388,6 +402,7 @@ class Bench {
     sample.p99_ms = latencies[latencies.size() * 99 / 100] * 1e3;
     Add(target, "append 4 KiB + fsync", "per s", sample);
     close(fd);
+    Settle(target);
     unlink(path.c_str());
   }
 
@@ -396,6 +411,7 @@ class Bench {
     if (mkdir(one.c_str(), 0755) != 0) Die("mkdir " + one);
     Add(target, "create+write 4 KiB+close, 1 job", "files/s",
         Measure(target, files_, files_, [&] { CreateSmall(one, 0, files_); }));
+    Settle(target);
     const std::string four = root + "/four";
     for (int job = 0; job < 4; ++job) {
       if (job == 0 && mkdir(four.c_str(), 0755) != 0) Die("mkdir " + four);
@@ -404,6 +420,7 @@ class Bench {
     Add(target, "create+write 4 KiB+close, 4 jobs", "files/s", Measure(target, files_, files_, [&] {
           Parallel(4, [&](int job) { CreateSmall(four + "/" + std::to_string(job), 0, files_ / 4); });
         }));
+    Settle(target);
     std::vector<std::string> names;
     for (int i = 0; i < files_; ++i) names.push_back(SmallName(one, i));
     DropCache(target, names);
@@ -444,6 +461,7 @@ class Bench {
   const bool cpu_of_all_;
   std::vector<std::pair<std::string, std::string>> order_;
   std::map<std::pair<std::string, std::string>, std::vector<Sample>> samples_;
+  Sample* last_ = nullptr;  // of them
 };
 
 std::pair<std::string, std::string> SplitOption(const std::string& text) {
@@ -459,7 +477,7 @@ std::pair<std::string, std::string> SplitOption(const std::string& text) {
 
 int main(int argc, char** argv) {
   CLI::App app("What file system calls cost, on directories side by side");
-  std::vector<std::string> directories, run_directories, stats, drops;
+  std::vector<std::string> directories, run_directories, stats, drops, settles;
   size_t mib = 1024;
   int files = 2000, rounds = 3;
   std::string json_file;
@@ -470,6 +488,7 @@ int main(int argc, char** argv) {
                  "NAME=DIRECTORY with the pid files of the daemons whose CPU time counts");
   app.add_option("--stats", stats, "NAME=PATH whose user.cairn.stats counts requests");
   app.add_option("--drop-cache", drops, "NAME=COMMAND that empties the caches of a directory's client");
+  app.add_option("--settle", settles, "NAME=COMMAND that returns when all copies of what was written are there");
   app.add_option("--mib", mib, "Size of the stream in MiB")->check(CLI::Range(4, 1 << 20));
   app.add_option("--files", files, "Number of small files")->check(CLI::Range(4, 1'000'000));
   app.add_option("--rounds", rounds, "Rounds; the median is printed")->check(CLI::Range(1, 100));
@@ -496,6 +515,7 @@ int main(int argc, char** argv) {
   };
   set(run_directories, &Target::pid_directory);
   set(stats, &Target::stats_path);
+  set(settles, &Target::settle);
   set(drops, &Target::drop_cache);
 
   Bench bench(targets, mib, files, {groups.begin(), groups.end()}, cpu_of_all);

@@ -14,6 +14,8 @@ import report
 import systems
 import workloads
 
+MOST_REPLICATION_S = 5  # leaving the third copy for later is no speed
+
 
 def main():
     parser = argparse.ArgumentParser(prog="bench/compare", description="Compares Cairn with other file systems, side by side in one run.")
@@ -36,7 +38,7 @@ def main():
     if arguments.work:
         pathlib.Path(arguments.work).mkdir(parents=True, exist_ok=True)
     work = pathlib.Path(tempfile.mkdtemp(prefix="cairn-compare-", dir=arguments.work or "/var/tmp"))
-    rows, failed = [], {}
+    rows, failed, settings = [], {}, {}
     try:
         inputs = workloads.Inputs(work, arguments.files)
         for round_number in range(1, arguments.rounds + 1):
@@ -49,6 +51,7 @@ def main():
                 before = len(rows)
                 try:
                     system.start()
+                    settings[name] = system.settings
                     recorder = workloads.Recorder(system, rows)
                     workloads.calls(system, recorder, arguments.mib, arguments.files, place / "rows.json")
                     workloads.programs(system, recorder, inputs)
@@ -61,17 +64,20 @@ def main():
                     stop(system)
                 shutil.rmtree(place, ignore_errors=True)
             # After each round: a run takes an hour, and what is there when it ends early is good for something.
-            facts = facts_of(arguments, round_number, wanted, failed)
+            facts = facts_of(arguments, round_number, settings, failed)
             report.write(pathlib.Path(arguments.out), rows, wanted, facts)
     finally:
         shutil.rmtree(work, ignore_errors=True)
     print(report.markdown(rows, wanted, facts))
-    return 1 if failed else 0
+    late = [row for row in rows if row.get("replicated_s", 0) > MOST_REPLICATION_S]
+    for row in late:
+        print(f"{row['system']}: all copies only {row['replicated_s']:.1f} s after \"{row['workload']}\"; at most {MOST_REPLICATION_S} s count", file=sys.stderr)
+    return 1 if failed or late else 0
 
 
-def facts_of(arguments, rounds, wanted, failed):
+def facts_of(arguments, rounds, settings, failed):
     facts = [f"{datetime.date.today()}, {os.cpu_count()} cores, Linux {platform.release()}, everything on one machine; {rounds} round{'s' * (rounds > 1)}, streams of {arguments.mib} MiB, {arguments.files} files"]
-    facts += [f"{name}: {systems.ALL[name].settings}" for name in wanted if name not in failed]
+    facts += [f"{name}: {text}" for name, text in settings.items() if name not in failed]
     facts += [f"{name}: not measured, it failed: {why.splitlines()[0]}" for name, why in failed.items()]
     return facts
 

@@ -4,6 +4,7 @@ import json
 import statistics
 
 LESS_IS_BETTER = ("s", "MiB")
+PEERS = ("moosefs", "glusterfs", "cephfs")
 
 
 def collect(rows):
@@ -33,6 +34,20 @@ def cpu_cell(entries):
     return f"{statistics.median(values):.2f}" if values else "–"
 
 
+def advantage(unit, by_system):
+    """How many times better than the best peer Cairn is, by the medians."""
+    medians = {name: statistics.median(entry["value"] for entry in entries) for name, entries in by_system.items()}
+    peers = [medians[name] for name in PEERS if name in medians]
+    if "cairn" not in medians or not peers:
+        return "–"
+    return f"{min(peers) / medians['cairn'] if unit in LESS_IS_BETTER else medians['cairn'] / max(peers):.1f}×"
+
+
+def replicated(by_system):
+    times = [entry["replicated_s"] for entry in by_system.get("cairn", []) if "replicated_s" in entry]
+    return f"{max(times):.1f}" if times else "–"
+
+
 def markdown(rows, systems, facts):
     names = [system for system in systems if any(row["system"] == system for row in rows)]
     table = collect(rows)
@@ -40,13 +55,17 @@ def markdown(rows, systems, facts):
              "MB = 10⁶ bytes. Cold: a new client mount, the servers' caches warm.", ""]
     lines += [f"- {fact}" for fact in facts] + [""]
 
-    def block(title, make):
-        lines.extend([f"## {title}", "", "| workload | unit | " + " | ".join(names) + " |", "| --- | --- |" + " --- |" * len(names)])
-        for workload, (unit, by_system) in table.items():
-            lines.append(f"| {workload} | {unit} | " + " | ".join(make(by_system[name]) if name in by_system else "–" for name in names) + " |")
-        lines.append("")
-    block("Results", cell)
-    block("CPU seconds of all processes, client and servers", cpu_cell)
+    def block(title, text, head, body):
+        lines.extend([f"## {title}", "", text, ""] + ["| " + " | ".join(cells) + " |" for cells in [head, ["---"] * len(head), *body]] + [""])
+
+    def cells(by_system, make):
+        return [make(by_system[name]) if name in by_system else "–" for name in names]
+    block("Results", "All copies: seconds from the end of the work until every replica of Cairn had confirmed its seal, the longest of the rounds. "
+          "A mount waits for one idle second before it seals.", ["workload", "unit", *names, "against the best peer", "all copies"],
+          [[workload, unit, *cells(by_system, cell), advantage(unit, by_system), replicated(by_system)] for workload, (unit, by_system) in table.items()])
+    cpu = [[workload, *cells(by_system, cpu_cell)] for workload, (_, by_system) in table.items()]
+    block("CPU seconds", "Of program, client and servers together, while the workload ran at the sizes above.", ["workload", *names],
+          [row for row in cpu if set(row[1:]) != {"–"}])
     return "\n".join(lines)
 
 
@@ -54,7 +73,7 @@ def chart(rows, systems):
     """One group of bars a workload, each relative to the best of its row."""
     colours = {"local": "#9aa5b1", "mergerfs": "#c3cad2", "moosefs": "#d9a441", "glusterfs": "#7a9e5f", "cephfs": "#b5654a", "cairn": "#2b6cb0"}
     table = {workload: content for workload, content in collect(rows).items()
-             if not workload.startswith(("fully replicated", "resident"))}
+             if not workload.startswith("resident")}
     names = [system for system in systems if any(row["system"] == system for row in rows)]
     bar, gap, left, width = 9, 12, 260, 420
     height = 50 + len(table) * (len(names) * bar + gap)

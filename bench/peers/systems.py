@@ -51,6 +51,7 @@ class System:
     name = ""
     settings = ""       # what the report says of how it was run
     client = ()         # names of the client's processes (as in /proc/PID/status, 15 characters)
+    tells_replication = False  # it has fully_replicated()
 
     def __init__(self, work):
         self.work = work / self.name
@@ -72,9 +73,8 @@ class System:
         self.unmount()
         self.mount()
 
-    def fully_replicated(self):
-        """Whether all copies are there; None where the system does not tell."""
-        return None
+    def verify(self):
+        """Raises if the system finds that what was written is not as it should be."""
 
     def stop(self):
         """Leaves nothing running and nothing mounted."""
@@ -102,7 +102,7 @@ class System:
 class Ext4(System):
     """The local file system below the work directory."""
     name = "local"
-    settings = "one copy, no server"
+    settings = "one copy, no server; cold after dropping all caches of the machine"
 
     def remount(self):
         run("sync")
@@ -127,7 +127,7 @@ class Mergerfs(System):
 
 class MooseFs(System):
     name = "moosefs"
-    settings = "goal 3, trash time 0 (its default keeps deleted data for a day), otherwise defaults"
+    settings = "goal 3, trash time 0 (its default keeps deleted data for a day), otherwise defaults: its daemons run at nice −19, and its fsync does not reach the disk"
     client = ("mfsmount",)
 
     def start(self):
@@ -276,7 +276,7 @@ mgr data = {self.work}/mgr
 
 class Cairn(System):
     name = "cairn"
-    settings = "three replicas, write quorum two, defaults (the binaries and settings that the tests use)"
+    tells_replication = True
     client = ("cairn-mount",)
 
     def __init__(self, work):
@@ -286,6 +286,14 @@ class Cairn(System):
 
     def start(self):
         run(self.binary, "up", "--dir", self.directory, "--mount", self.mount_point)
+        status = self.ask("status")
+        policy = status["root_policy"]
+        self.settings = (f"version {status['version']} as `cairn up` starts it, the binaries and settings of the tests; the cluster says: "
+                         f"{len(status['servers'])} chunkservers, {policy['replicas']} replicas, write quorum {policy['write_quorum']}, "
+                         f"chunks of {int(policy['chunk_bytes']) >> 20} MiB. Sealed chunks are read from the files of a chunkserver on the same machine")
+
+    def ask(self, command):
+        return json.loads(run(self.binary, command, "--dir", self.directory, "--json"))
 
     def mount(self):
         run(self.binary, "up", "--dir", self.directory)
@@ -294,9 +302,14 @@ class Cairn(System):
         run(self.binary, "down", "--dir", self.directory, "--only", "mount")
 
     def fully_replicated(self):
-        """No chunk is below its policy: every copy carries the stamp."""
-        status = json.loads(run(self.binary, "status", "--dir", self.directory, "--json"))
+        """Every chunk is sealed, a second after its last write, and none is below its policy: all replicas confirmed the last stamp."""
+        if any(int(session["write_leases"]) for session in self.ask("sessions")["sessions"]):
+            return False
+        status = self.ask("status")
         return status["health"] == "healthy" and int(status["chunks_below_policy"]) == 0
+
+    def verify(self):
+        run(self.binary, "fsck", "--dir", self.directory)  # asks the replicas themselves
 
     def stop(self):
         run(self.binary, "down", "--dir", self.directory)

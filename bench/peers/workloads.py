@@ -11,9 +11,10 @@ import tarfile
 import threading
 import time
 
-from systems import REPOSITORY, processes
+from systems import REPOSITORY, processes, wait_for
 
 TICK = os.sysconf("SC_CLK_TCK")
+REST_S = 1.5  # about what the others take to say that all copies are there
 
 
 def cpu_seconds():
@@ -67,28 +68,27 @@ class Recorder:
         self.rows.append({"system": self.system.name, "workload": workload, "unit": unit, "value": value, **more})
         print(f"    {self.system.name:10} {workload:36} {value:12.2f} {unit}", flush=True)
 
-    def timed(self, workload, unit, work, count=None):
+    def timed(self, workload, unit, work, count=None, writes=False):
         """Seconds of `work`, or `count` per second."""
         cpu, start = cpu_seconds(), time.monotonic()
         work()
         took = time.monotonic() - start
         used = cpu_seconds() - cpu
         # A client mount that ended within the work took its own seconds along: then there is no figure.
-        self.add(workload, unit, took if count is None else count / took, **({"cpu_s": used} if used >= 0 else {}))
+        more = {"cpu_s": used} if used >= 0 else {}
+        if writes:
+            settle(self.system)
+            if self.system.tells_replication:
+                more["replicated_s"] = time.monotonic() - start - took
+        self.add(workload, unit, took if count is None else count / took, **more)
 
 
-def settle(system, recorder, after):
-    """How long until all copies are there, for systems that tell."""
-    start = time.monotonic()
-    state = system.fully_replicated()
-    if state is None:
-        return
-    while not state:
-        if time.monotonic() - start > 120:
-            raise RuntimeError(f"{system.name}: not fully replicated 120 s after: {after}")
-        time.sleep(0.1)
-        state = system.fully_replicated()
-    recorder.add(f"fully replicated after: {after}", "s", time.monotonic() - start)
+def settle(system):
+    """Returns when all copies are there; a system that does not tell gets a rest instead."""
+    if system.tells_replication:
+        wait_for(f"{system.name} has all copies", system.fully_replicated)
+    else:
+        time.sleep(REST_S)
 
 
 def three_copies(system, recorder, mib):
@@ -115,25 +115,29 @@ def three_copies(system, recorder, mib):
 
 def calls(system, recorder, mib, files, report):
     """The rows of mount_bench, by group."""
+    # It asks for these by making a file, and goes on when that is gone.
+    hooks = {report.parent / "drop-cache": system.remount, report.parent / "settle": lambda: settle(system)}
     for group in ("stream", "random", "append", "small"):
-        remount = report.parent / "remount"
         command = [REPOSITORY / "build/release/bin/mount_bench", "--dir", f"{system.name}={system.mount_point}",
-                   "--only", group, "--mib", mib, "--files", files, "--rounds", 1, "--json", report, "--cpu-of-all",
-                   "--drop-cache", f"{system.name}=touch '{remount}' && while [ -e '{remount}' ]; do sleep 0.02; done"]
+                   "--only", group, "--mib", mib, "--files", files, "--rounds", 1, "--json", report, "--cpu-of-all"]
+        for file in hooks:
+            command += [f"--{file.name}", f"{system.name}=touch '{file}' && while [ -e '{file}' ]; do sleep 0.02; done"]
         bench = subprocess.Popen([str(part) for part in command], stdout=subprocess.DEVNULL)
-        while bench.poll() is None:  # the cold rows ask for a new client through a file
-            if remount.exists():
-                system.remount()
-                remount.unlink()
+        while bench.poll() is None:
+            for file, action in hooks.items():
+                if file.exists():
+                    action()
+                    file.unlink()
             time.sleep(0.02)
         if bench.returncode != 0:
             raise RuntimeError(f"mount_bench on {system.name}: exit {bench.returncode}")
         for row in json.loads(report.read_text()):
             more = {"p99_ms": row["p99_ms"]} if "p99_ms" in row else {}
+            if system.tells_replication and "settle_s" in row:
+                more["replicated_s"] = row["settle_s"]
             recorder.add(row["workload"], row["unit"], row["median"], cpu_s=row["cpu_s"], **more)
         if group == "stream" and not system.client:
             three_copies(system, recorder, mib)
-        settle(system, recorder, group)
 
 
 def sqlite_inserts(path, count):
@@ -152,9 +156,8 @@ def programs(system, recorder, inputs):
     def sh(*command):
         subprocess.run([str(part) for part in command], check=True, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
-    recorder.timed("untar", "s", lambda: sh("tar", "-xf", inputs.tar, "-C", root))
-    settle(system, recorder, "untar")
-    recorder.timed("cp -r", "s", lambda: sh("cp", "-r", root / "tree", root / "copy"))
+    recorder.timed("untar", "s", lambda: sh("tar", "-xf", inputs.tar, "-C", root), writes=True)
+    recorder.timed("cp -r", "s", lambda: sh("cp", "-r", root / "tree", root / "copy"), writes=True)
     system.remount()
     # The pattern is nowhere: grep reads everything and exits with 1.
     recorder.timed("grep -r, cold", "s", lambda: subprocess.run(["grep", "-rq", "no such words", str(root / "tree")], check=False))
@@ -162,7 +165,8 @@ def programs(system, recorder, inputs):
     recorder.add("resident after the tree, client", "MiB", client)
     recorder.add("resident after the tree, servers", "MiB", servers)
     recorder.timed("rm -rf", "s", lambda: sh("rm", "-rf", root / "copy"))
-    recorder.timed("git clone", "s", lambda: sh("git", "clone", "-q", "--no-hardlinks", inputs.repository, root / "clone"))
+    recorder.timed("git clone", "s", lambda: sh("git", "clone", "-q", "--no-hardlinks", inputs.repository, root / "clone"), writes=True)
     recorder.timed("git status", "s", lambda: sh("git", "-C", root / "clone", "status"))
-    recorder.timed("sqlite, one insert a transaction", "per s", lambda: sqlite_inserts(root / "db", 200), count=200)
+    recorder.timed("sqlite, one insert a transaction", "per s", lambda: sqlite_inserts(root / "db", 200), count=200, writes=True)
+    system.verify()
     shutil.rmtree(root)
