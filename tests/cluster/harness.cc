@@ -67,12 +67,16 @@ int64_t NowMillis() {
 
 bool ProcessStopped(pid_t pid) {
   std::error_code gone;
+  bool any = false;
   for (const auto& task :
        std::filesystem::directory_iterator("/proc/" + std::to_string(pid) + "/task", gone)) {
     const char state = StateIn(task.path() / "stat");
-    if (state != 'T' && state != 't' && state != 0) return false;
+    const bool stopped = state == 'T' || state == 't';
+    // A thread of a mount may wait in the kernel for a page that only its stopped fellows can release. It stops before it runs again.
+    if (!stopped && state != 'D' && state != 0) return false;
+    any = any || stopped;
   }
-  return !gone;
+  return any && !gone;
 }
 
 bool WaitUntil(const std::function<bool()>& condition, int64_t timeout_ms, int64_t poll_ms) {
