@@ -292,8 +292,8 @@ class Cairn(System):
                          f"{len(status['servers'])} chunkservers, {policy['replicas']} replicas, write quorum {policy['write_quorum']}, "
                          f"chunks of {int(policy['chunk_bytes']) >> 20} MiB. Sealed chunks are read from the files of a chunkserver on the same machine")
 
-    def ask(self, command):
-        return json.loads(run(self.binary, command, "--dir", self.directory, "--json"))
+    def ask(self, *command):
+        return json.loads(run(self.binary, *command, "--dir", self.directory, "--json"))
 
     def mount(self):
         run(self.binary, "up", "--dir", self.directory)
@@ -303,7 +303,7 @@ class Cairn(System):
 
     def fully_replicated(self):
         """Every chunk is sealed, a second after its last write, and none is below its policy: all replicas confirmed the last stamp."""
-        if any(int(session["write_leases"]) for session in self.ask("sessions")["sessions"]):
+        if any(int(session["write_leases"]) for session in self.ask("session", "list")):
             return False
         status = self.ask("status")
         return status["health"] == "healthy" and int(status["chunks_below_policy"]) == 0
