@@ -147,6 +147,8 @@ class LogChunkStore final : public ChunkStore, private BlockReader {
   Result<LogPosition> LastRecord(uint32_t number, uint32_t offset) const;
   // Where the segment ended when the next one was begun; {0, 0} when that is not known.
   LogPosition EndNamedBySuccessor(uint32_t number) const;
+  // Whether records may stand behind the end that this segment names: without it a rebuild of the index would believe them.
+  Result<bool> CutsOffPredecessor(uint32_t number) const;
 
   // Changes, all with mu_ held (changes.cc).
   Status CheckWritable() const;

@@ -145,14 +145,15 @@ Result<std::vector<uint32_t>> LogChunkStore::EvacuateAll(Victims* victims, Statu
     if (stopped->ok() || live_bytes == 0) {
       const Status evacuated = Evacuate(number);
       if (evacuated.ok() && !IsDamaged(number)) {
+        CAIRN_ASSIGN_OR_RETURN(const bool header_needed, CutsOffPredecessor(number));
         // Decided before the checkpoint: what becomes empty after it, by an overwrite, is not empty on disk.
         std::lock_guard lock(mu_);
         const uint64_t left = UseOf(number).bytes;
-        if (left == 0) {
+        if (left == 0 && !header_needed) {
           emptied.push_back(number);
           continue;
         }
-        stuck_live_[number] = left;  // could not be read: not again before something has changed
+        stuck_live_[number] = left;  // not again before something has changed
       }
       if (!evacuated.ok() && evacuated.code() != StatusCode::kNoSpace) return evacuated;
       if (!evacuated.ok()) *stopped = evacuated;
@@ -180,6 +181,7 @@ Result<uint64_t> LogChunkStore::RemoveEmptied(const std::vector<uint32_t>& empti
     closed_bytes_.erase(number);
     punched_live_.erase(number);
     stuck_live_.erase(number);
+    stuck_live_.erase(number + 1);  // it may have stayed to name the end of this one
     said_again_.erase(number);
     ++removed_segments_;
     given_back += allocated;
@@ -257,7 +259,7 @@ Result<LogChunkStore::Victims> LogChunkStore::ChooseVictims() {
     const auto stuck = stuck_live_.find(number);
     if (damaged_segments_.contains(number) || (stuck != stuck_live_.end() && stuck->second == UseOf(number).bytes)) {
       // Stays: what its damaged heads said can be said again by nobody, and a rebuild of the index must find the hole. Or data in it cannot
-      // be read; it goes when that was repaired.
+      // be read; it goes when that was repaired. Or it cuts off its predecessor, and goes after that.
     } else if (live == 0 || live * (short_of_space ? 4 : 2) < size * (short_of_space ? 3 : 1)) {
       // Besides what lives, what has to be said again is written; how much that is, is known only of what this process said.
       const auto said = said_again_.find(number);

@@ -14,6 +14,7 @@ constexpr uint8_t kFlagSyncBase = 2;
 constexpr uint8_t kFlagAligned = 4;
 constexpr uint8_t kFlagMissed = 8;
 constexpr uint32_t kExtentBytes = 20;
+constexpr uint32_t kExtentCountAt = 20;  // in the header
 constexpr uint32_t kUuidBytes = 16;
 
 bool HasPayload(RecordType type) { return type != RecordType::kMap; }
@@ -136,6 +137,20 @@ Result<RecordSize> PeekSize(std::span<const std::byte> header, LogPosition at) {
   if (at.offset % size.alignment() != 0) return Malformed(at, "an aligned record at an odd place");
   size.type = static_cast<RecordType>(type);
   return size;
+}
+
+uint64_t PeekExtentsEnd(std::span<const std::byte> header) {
+  return kRecordHeaderBytes + uint64_t{kExtentBytes} * ByteReader(header.subspan(kExtentCountAt)).U32();
+}
+
+uint64_t TableBytesByExtents(std::span<const std::byte> header_and_extents) {
+  uint64_t table = 0;
+  for (ByteReader in(header_and_extents.subspan(kRecordHeaderBytes)); in.left() >= kExtentBytes;) {
+    in.U64();
+    table += kExtentBytes + 4 * BlocksTouched(0, in.U32());
+    in.U64();
+  }
+  return table;
 }
 
 Result<Record> DecodeHead(std::span<const std::byte> head, LogPosition at) {

@@ -125,6 +125,10 @@ RecordSize SizeOf(const Record& record);
 std::vector<std::byte> EncodeHead(const Record& record, LogPosition at);
 // Reads the sizes out of the first kRecordHeaderBytes; kMalformed when they cannot be a record's at `at`.
 Result<RecordSize> PeekSize(std::span<const std::byte> header, LogPosition at);
+// For a head whose CRC cannot be checked: where its list of extents ends, by the first kRecordHeaderBytes; and, given the bytes up to
+// there, how long a table with these extents is.
+uint64_t PeekExtentsEnd(std::span<const std::byte> header);
+uint64_t TableBytesByExtents(std::span<const std::byte> header_and_extents);
 // Precondition: head.size() == size.head_bytes(). Checks the CRC; places the extents behind the head.
 Result<Record> DecodeHead(std::span<const std::byte> head, LogPosition at);
 // Sets `at` of each extent of a record with payload that lies at `at`.

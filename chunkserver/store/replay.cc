@@ -49,6 +49,18 @@ LogPosition LogChunkStore::EndNamedBySuccessor(uint32_t number) const {
   return header && header->record.synced.segment == number ? header->record.synced : LogPosition{};
 }
 
+Result<bool> LogChunkStore::CutsOffPredecessor(uint32_t number) const {
+  if (!log_->Exists(number - 1)) return false;
+  const LogPosition end = EndNamedBySuccessor(number - 1);
+  if (end.segment == 0) return false;
+  const auto file = log_->File(end.segment);
+  if (file.code() == StatusCode::kCorrupt) return false;  // missing
+  CAIRN_RETURN_IF_ERROR(file.status());
+  CAIRN_ASSIGN_OR_RETURN(const uint64_t size, (*file)->Size());
+  SegmentScanner scanner(*file, end.offset, size);
+  return scanner.Next().has_value() || !scanner.bad().ok();
+}
+
 Status LogChunkStore::Replay(Stop stop) {
   const LogPosition from = index_->checkpoint();
   const std::vector<uint32_t> segments = log_->Segments();
@@ -171,8 +183,8 @@ Status LogChunkStore::ReplaySegment(uint32_t number, bool last, Stop stop, LogPo
       const Status why = scanner.bad();
       const bool below_mark = LogPosition{number, bad_at} < mark;
       if (!below_mark || !scanner.SkipToNextRecord()) {
-        // A process that is killed leaves half a record, but no sector that cannot be read.
-        if (!last || stop == Stop::kClean || (stop == Stop::kProcessCrash && scanner.met_unreadable())) {
+        // A process that is killed leaves half a record, but no wrong byte and no sector that cannot be read.
+        if (!last || stop == Stop::kClean || (stop == Stop::kProcessCrash && (!scanner.EndsInHalfRecord() || scanner.met_unreadable()))) {
           amnesic_ = findings->lost_records = true, findings->hole = number;
           CAIRN_LOG(Error, "{}: {} is damaged from offset {} on: {}", options_.directory, file->path(),
                     bad_at, why.message());

@@ -244,9 +244,36 @@ bool SegmentScanner::PayloadMatches(const Record& record, uint64_t* bad_block) c
 bool SegmentScanner::IsTorn(const Record& record, uint64_t bad_block) {
   for (const Extent& extent : record.extents) {
     if (bad_block < extent.block || bad_block >= extent.end_block()) continue;
-    return OnlyZerosFollow(RoundUp(extent.at.offset + (bad_block - extent.block) * kBlockBytes, kBlockBytes));
+    const Extent block = extent.Slice(bad_block, bad_block + 1);
+    return WritingStoppedBefore(uint64_t{block.at.offset} + block.bytes);
   }
   return false;
+}
+
+bool SegmentScanner::WritingStoppedBefore(uint64_t end) {
+  return end > size_ || OnlyZerosFollow((end - 1) / kBlockBytes * kBlockBytes);
+}
+
+bool SegmentScanner::EndsInHalfRecord() {
+  const auto gap = Window(offset_, RoundUp(offset_, kBlockBytes) - offset_);
+  const bool behind_gap = std::all_of(gap.begin(), gap.end(), [](std::byte b) { return b == std::byte{0}; });
+  const uint64_t begin = offset_ + (behind_gap ? gap.size() : 0);
+  const LogPosition at{file_->number(), static_cast<uint32_t>(begin)};
+  if (WritingStoppedBefore(begin + kRecordHeaderBytes)) return true;
+  const auto header = Window(begin, kRecordHeaderBytes);
+  if (header.empty()) return false;
+  const auto size = PeekSize(header, at);
+  if (!size.ok()) return false;
+  const uint64_t extents_end = PeekExtentsEnd(header);
+  if (extents_end > size->head_bytes()) return false;
+  if (!WritingStoppedBefore(begin + size->head_bytes())) {
+    // Only payload may be missing. Next has gone over a gap that a whole head vouches for.
+    return begin == offset_ && DecodeHead(Window(begin, size->head_bytes()), at).ok();
+  }
+  // A whole head seems unfinished, too, when the damage is in its size. Then its extents tell another one.
+  if (WritingStoppedBefore(begin + extents_end)) return true;
+  const auto extents = Window(begin, extents_end);
+  return !extents.empty() && TableBytesByExtents(extents) == size->table_bytes;
 }
 
 }  // namespace cairn::chunkserver

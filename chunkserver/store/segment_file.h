@@ -86,11 +86,15 @@ class SegmentScanner {
   // Whether `record`, the last one, ends in a write that went no further than into `bad_block`: a write of whole pages to where
   // nothing but zeros was.
   bool IsTorn(const Record& record, uint64_t bad_block);
+  // After bad(): whether what stands at offset() is the first pages of a record and nothing else, as a killed process leaves them.
+  bool EndsInHalfRecord();
 
  private:
   // The aligned record behind the gap that begins at offset_, if there is one.
   std::optional<uint32_t> BehindGap();
   bool OnlyZerosFollow(uint64_t offset);
+  // Whether the page with the last byte before `end` was never written, nor any behind it.
+  bool WritingStoppedBefore(uint64_t end);
   // A view of at least `bytes` bytes at `offset`, empty when they cannot be had.
   std::span<const std::byte> Window(uint64_t offset, uint64_t bytes);
 

@@ -51,12 +51,24 @@ TEST_F(StoreBasicTest, HolesReadAsZeros) {
   EXPECT_EQ(*ReadAll(chunk_), expected);
 }
 
+// Fresh memory is zero by itself; buffers for reads are used again.
+TEST_F(StoreBasicTest, AHoleShowsNothingOfAnEarlierRead) {
+  ASSERT_TRUE(Write(ChunkId{43}, 0, Pattern(300'100, 2)).ok());
+  ASSERT_TRUE(Write(chunk_, 300'000, Pattern(100, 3)).ok());
+  ASSERT_TRUE(ReadAll(ChunkId{43}).ok());
+  const auto read = ReadAll(chunk_);
+  ASSERT_TRUE(read.ok()) << read.status().ToString();
+  EXPECT_EQ(std::count(read->begin(), read->end() - 100, std::byte{0}), 300'000);
+}
+
 TEST_F(StoreBasicTest, TruncateZeroesThePartialLastBlock) {
   ASSERT_TRUE(Write(chunk_, 0, Pattern(10'000, 4)).ok());
   ASSERT_TRUE(Truncate(chunk_, 5000).ok());
   Bytes expected = Pattern(10'000, 4);
   expected.resize(5000);
-  EXPECT_EQ(*ReadAll(chunk_), expected);
+  const auto cut = ReadAll(chunk_);
+  ASSERT_TRUE(cut.ok()) << cut.status().ToString();
+  EXPECT_EQ(*cut, expected);
   ASSERT_TRUE(Truncate(chunk_, 9000).ok());
   expected.resize(9000);
   EXPECT_EQ(*ReadAll(chunk_), expected);
@@ -313,6 +325,23 @@ TEST_F(StoreBasicTest, ExtentsTellDataFromHoles) {
             StatusCode::kUnknownChunk);
   EXPECT_EQ(store_->Extents({.chunk = chunk_, .want = {epoch_, 1}, .exact = true, .offset = 0}).code(),
             StatusCode::kStaleReplica);
+}
+
+TEST_F(StoreBasicTest, DigestsDifferWhereChecksumsCollide) {
+  const Bytes data = Pattern(kBlockBytes, 22);
+  Bytes twin = data;
+  size_t at = 100;
+  // Adding its generator polynomial leaves a CRC32C as it is, whatever the seed.
+  for (const int byte : {0xF1, 0x76, 0xEC, 0x05, 0x01}) twin[at++] ^= static_cast<std::byte>(byte);
+  ASSERT_EQ(BlockChecksum(chunk_, 0, data), BlockChecksum(chunk_, 0, twin));
+  const wire::DigestsRequest request{chunk_, Stamp{}, 0, wire::kDigestRangeBytes};
+  uint64_t length = 0;
+  ASSERT_TRUE(Write(chunk_, 0, data).ok());
+  const auto before = store_->Digests(request, &length);
+  ASSERT_TRUE(Write(chunk_, 0, twin).ok());
+  const auto after = store_->Digests(request, &length);
+  ASSERT_TRUE(before.ok() && after.ok());
+  EXPECT_NE(*before, *after);
 }
 
 TEST_F(StoreBasicTest, DigestsTellRangesApart) {

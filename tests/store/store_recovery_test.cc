@@ -592,6 +592,23 @@ TEST_F(StoreRecoveryTest, ConcurrentWritersReadersAndFlushesAgree) {
   EXPECT_EQ(errors, 0);
 }
 
+// A crash cannot show an index that changes in two steps, since the log is replayed. A reader can: it takes no lock.
+TEST_F(StoreRecoveryTest, AReaderSeesBytesLengthAndStampOfOneMutation) {
+  OpenStore();
+  const auto content = [](uint64_t seq) { return Pattern(5000 + seq, seq); };
+  ASSERT_TRUE(Write(chunk_, 0, content(1)).ok());
+  std::atomic<bool> done{false};
+  std::jthread writer([&] {
+    for (uint64_t seq = 2; seq <= 1000; ++seq) EXPECT_TRUE(Write(chunk_, 0, content(seq)).ok());
+    done = true;
+  });
+  while (!done) {
+    const auto read = store_->Read({chunk_, Stamp{epoch_, 1}, /*exact=*/false, 0, 8192}, /*verify=*/true);
+    ASSERT_TRUE(read.ok()) << read.status().ToString();
+    ASSERT_TRUE(Bytes(read->data.bytes.begin(), read->data.bytes.end()) == content(read->stamp.seq)) << read->stamp.seq;
+  }
+}
+
 TEST_F(StoreRecoveryTest, DurableAdvancesWhileOthersKeepWriting) {
   OpenStore();
   std::atomic<bool> stop{false};
@@ -628,6 +645,82 @@ TEST_F(StoreRecoveryTest, WhatWasCutOffInAnUnreadablePageDoesNotComeBack) {
   ASSERT_EQ(*ReadAll(chunk_), Pattern(100, 1));
   CrashWith([&] { env_.unreadable_file.clear(); });
   EXPECT_EQ(*ReadAll(chunk_), Pattern(100, 1));
+}
+
+TEST_F(StoreRecoveryTest, WhatWasCutOffStaysAwayWhenTheNextSegmentIsDead) {
+  base_options_.segment_bytes = 256 * 1024;
+  OpenStore();
+  ASSERT_TRUE(Write(chunk_, 0, Pattern(100, 1)).ok());
+  ASSERT_TRUE(Write(other_, 0, Pattern(6000, 2)).ok());
+  Reopen();
+  ASSERT_TRUE(Write(chunk_, 0, Pattern(100, 3)).ok());
+  CrashWith([&] {
+    env_.unreadable_file = LastSegment();
+    env_.unreadable_page = 1;
+  });
+  const fs::path successor = LastSegment().filename();
+  ASSERT_TRUE(store_->SetEpochFloor(Epoch{100}).ok());
+  epoch_ = Epoch{101};
+  ASSERT_TRUE(store_->Begin(chunk_, epoch_, Info(chunk_).accepted, nullptr).ok());
+  for (uint64_t i = 0; i < 8; ++i) ASSERT_TRUE(Write(ChunkId{99}, 0, Pattern(50'000, i)).ok());
+  ASSERT_TRUE(store_->Reclaim().ok());
+  for (int rebuilds = 0; rebuilds < 2; ++rebuilds) {
+    CrashWith([&] {
+      env_.unreadable_file.clear();
+      fs::remove_all(directory_ + "/index");
+    });
+    EXPECT_TRUE(*ReadAll(chunk_) == Pattern(100, 1));
+    ASSERT_TRUE(store_->Reclaim().ok());
+  }
+  // It goes after the segment whose end it names.
+  ASSERT_TRUE(Erase(other_).ok());
+  for (int i = 0; i < 2; ++i) ASSERT_TRUE(store_->Reclaim().ok());
+  EXPECT_GT(Segments(directory_).front().filename(), successor);
+}
+
+TEST_F(StoreRecoveryTest, AFlippedByteInTheLastHeadIsAmnesia) {
+  for (const size_t bytes : {100, 100'000}) {
+    // Magic, CRC, size of the table (twice), of the payload, number of extents, chunk, size of the extent.
+    for (const uint64_t at : {0, 4, 12, 13, 18, 21, 40, 153}) {
+      ContinueWith(root_ + "/disk" + std::to_string(bytes + at));
+      OpenStore();
+      ASSERT_TRUE(Write(chunk_, 0, Pattern(bytes, 1)).ok());
+      const uint64_t payload = Find(LastSegment(), Pattern(bytes, 1));
+      const uint64_t head_bytes = payload % kBlockBytes == 0 ? kBlockBytes : 144 + 20 + 4 * BlocksTouched(0, bytes);
+      CrashWith([&] { FlipByte(LastSegment(), payload - head_bytes + at); });
+      EXPECT_TRUE(store_->amnesic()) << "byte " << at << " of the head of a write of " << bytes;
+    }
+  }
+}
+
+TEST_F(StoreRecoveryTest, AFlippedByteInAShortLastBlockIsDamage) {
+  OpenStore();
+  ASSERT_TRUE(Write(chunk_, 0, Pattern(100, 1)).ok());
+  ASSERT_TRUE(Write(chunk_, 0, Pattern(100, 2)).ok());
+  CrashWith([&] { FlipByte(LastSegment(), Find(LastSegment(), Pattern(100, 2)) + 50); });
+  EXPECT_EQ(Info(chunk_).accepted.seq, 2u);
+  EXPECT_TRUE(Info(chunk_).corrupt);
+}
+
+TEST_F(StoreRecoveryTest, AHalfWrittenHeadIsNoAmnesia) {
+  constexpr uint64_t kBeforeFirstPayload = 160 + 168;
+  for (const uint64_t zeros_ahead : {0, 65'536}) {
+    // The first page ends in the header, behind it, in the extent, in the checksums, behind the head.
+    for (const uint64_t written : {8, 16, 136, 144, 152, 168, 184}) {
+      ContinueWith(root_ + "/disk" + std::to_string(zeros_ahead + written));
+      OpenStore();
+      ASSERT_TRUE(Write(chunk_, 0, Pattern(kBlockBytes - kBeforeFirstPayload - written, 1)).ok());
+      ASSERT_TRUE(Write(other_, 0, Pattern(20'000, 2)).ok());
+      ASSERT_EQ(Find(LastSegment(), Pattern(20'000, 2)), kBlockBytes - written + 184);
+      CrashWith([&] {
+        fs::resize_file(LastSegment(), kBlockBytes);
+        fs::resize_file(LastSegment(), kBlockBytes + zeros_ahead);
+      });
+      EXPECT_FALSE(store_->amnesic()) << written << " bytes, then " << zeros_ahead << " zeros";
+      EXPECT_TRUE(Known(chunk_));
+      EXPECT_FALSE(Known(other_));
+    }
+  }
 }
 
 TEST_F(StoreRecoveryTest, AnUnreadableLastHeadIsNoHalfWrittenRecord) {
