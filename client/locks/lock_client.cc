@@ -46,10 +46,18 @@ void LockClient::Finish(Finished finished) {
 }
 
 void LockClient::Finish(Ops::iterator op, const Status& status, Finished* finished) {
-  if (op->second.done) finished->emplace_back(std::move(op->second.done), status);
-  const InodeId inode = op->second.lock.inode;
+  const uint64_t ticket = op->first;
+  Op ended = std::move(op->second);
   ops_.erase(op);
-  DropIfIdle(inode);
+  const bool failed = !status.ok() && !stopped_;
+  const bool lost = failed && ended.takes_back;
+  if (lost) {
+    LoseExclusive(ended.lock);
+  } else if (failed && ended.claimed_less) {
+    TakeBack(ticket, &ended, status, finished);
+  }
+  if (ended.done) finished->emplace_back(std::move(ended.done), lost ? LostHandle() : status);
+  DropIfIdle(ended.lock.inode);
 }
 
 void LockClient::DropIfIdle(InodeId inode) {
@@ -154,7 +162,7 @@ void LockClient::TryAgain(Ops::iterator op, bool reader, Finished* finished) {
   --held_back_;
   op->second.state = State::kNew;
   if (stopped_ || !op->second.done) {
-    Finish(op, stop_status_, finished);
+    Finish(op, stopped_ ? stop_status_ : Status(StatusCode::kInterrupted, "interrupted"), finished);
   } else if (!DecideHere(op, finished)) {
     Ask(op, reader);
   }
@@ -450,6 +458,8 @@ void LockClient::Expire() {
     for (auto& [ticket, op] : ops_) {
       if (op.state != State::kAsking || !op.done || op.since > before) continue;
       op.cancel = true;
+      // Its caller goes on as the only holder, and the master may let readers in at any moment.
+      if (op.MayHaveDowngraded()) LoseExclusive(op.lock);
       finished.emplace_back(std::exchange(op.done, nullptr),
                             Status(StatusCode::kTimeout, "the master did not answer a lock request within " +
                                                              std::to_string(request_timeout_ms_) + " ms"));

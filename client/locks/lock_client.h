@@ -92,7 +92,13 @@ class LockClient {
     bool cancel = false;  // as soon as it waits
     bool cancel_sent = false;
     bool refused_before = false;  // held back once
+    bool claimed_less = false;    // the master may have been told of a shared lock where its owner has an exclusive one
+    bool takes_back = false;      // asks for that exclusive lock again
     SteadyTime since{};
+    // Whether the master may have a shared lock in this range where table_ has an exclusive one.
+    bool MayHaveDowngraded() const {
+      return state != State::kNew && lock.space == locks::LockSpace::kRecord && (takes_back || lock.type == locks::LockType::kShared);
+    }
   };
   struct FileState {
     int asking = 0;  // requests on their way
@@ -117,6 +123,12 @@ class LockClient {
   void TakeDelegation(InodeId inode);
   void GiveBack(InodeId inode, bool reader);
   void ReturnUnused(InodeId inode);
+  // What is held whatever became of the requests without an answer.
+  locks::LockTable SurelyHeld() const;
+  void NoteLesserClaims();
+  // Asks again for what was not claimed because of `failed`, whose ticket and `done` it takes over if there is anything.
+  void TakeBack(uint64_t ticket, Op* failed, const Status& status, Finished* finished);
+  void LoseExclusive(const locks::Lock& lock);
   bool IsBeingChanged(const locks::Lock& lock) const;
   void Lose(const locks::Lock& lock, std::set<uint64_t>* handles);
   void DropIfIdle(InodeId inode);

@@ -1,5 +1,6 @@
 // What a broken stream, another master or the end of the session does to locks, and what the master is told of them when it is back.
 #include <algorithm>
+#include <utility>
 
 #include "client/locks/lock_client.h"
 #include "client/locks/lock_values.h"
@@ -10,18 +11,77 @@ namespace cairn::client {
 using locks::Lock;
 using locks::LockType;
 
+namespace {
+
+// The parts of `range` that its owner holds exclusively.
+std::vector<Lock> ExclusivePartsOf(const Lock& range, const locks::LockTable& table) {
+  std::vector<Lock> parts;
+  if (!table.HoldsOverlapping(range)) return parts;
+  for (Lock held : table.HeldOn(range.inode)) {
+    if (held.space != range.space || held.owner != range.owner || held.type != LockType::kExclusive) continue;
+    held.start = std::max(held.start, range.start);
+    held.end = std::min(held.end, range.end);
+    if (held.start <= held.end) parts.push_back(held);
+  }
+  return parts;
+}
+
+Lock AsSharedLock(Lock lock) {
+  lock.type = LockType::kShared;
+  return lock;
+}
+
+}  // namespace
+
+locks::LockTable LockClient::SurelyHeld() const {
+  locks::LockTable kept = table_;
+  for (const auto& [ticket, op] : ops_) {
+    if (op.MayHaveDowngraded()) {
+      for (const Lock& part : ExclusivePartsOf(op.lock, kept)) kept.Assign(AsSharedLock(part));
+    } else if (op.state == State::kAsking) {
+      Lock less = op.lock;
+      if (less.space == locks::LockSpace::kFlock && !kept.Covers(less)) less.type = LockType::kUnlock;  // a conversion lets go first
+      if (less.type == LockType::kUnlock || kept.Covers(less)) kept.Assign(less);
+    }
+  }
+  return kept;
+}
+
 void LockClient::Claims(proto::Hello* hello) const {
   std::lock_guard lock(mu_);
   // Not what a request without an answer may have given up: somebody else may have it by now, and would lose it to this claim.
-  locks::LockTable kept = table_;
-  for (const auto& [ticket, op] : ops_) {
-    if (op.state != State::kAsking) continue;
-    Lock less = op.lock;
-    if (less.space == locks::LockSpace::kFlock && !kept.Covers(less)) less.type = LockType::kUnlock;  // a conversion lets go first
-    if (less.type == LockType::kUnlock || kept.Covers(less)) kept.Assign(less);
-  }
-  for (const Lock& held : kept.Held()) Fill(held, hello->add_locks());
+  for (const Lock& held : SurelyHeld().Held()) Fill(held, hello->add_locks());
   for (const auto& [inode, used] : delegated_) hello->add_delegated_locks(inode.value());
+}
+
+void LockClient::NoteLesserClaims() {
+  for (auto& [ticket, op] : ops_) op.claimed_less |= op.MayHaveDowngraded();
+}
+
+// A request that fails changes nothing: its caller goes on as the holder of an exclusive lock, so it is told only when that is true again.
+void LockClient::TakeBack(uint64_t ticket, Op* failed, const Status& status, Finished* finished) {
+  if (ExclusivePartsOf(failed->lock, table_).empty()) return;
+  // What other requests are giving up is left to them.
+  const std::vector<Lock> parts = ExclusivePartsOf(failed->lock, SurelyHeld());
+  NoteLesserClaims();
+  for (const Lock& part : parts) {
+    const bool last = &part == &parts.back();  // the answers come in order
+    const auto op = ops_.emplace(last ? ticket : next_ticket_++, Op{.lock = part, .refused_before = true, .takes_back = true}).first;
+    if (last && failed->done) {
+      op->second.done = [done = std::exchange(failed->done, nullptr), status](const Status& taken) { done(taken.ok() ? status : taken); };
+    }
+    if (!DecideHere(op, finished)) Ask(op, true);
+  }
+}
+
+void LockClient::LoseExclusive(const Lock& lock) {
+  std::set<uint64_t> handles;
+  for (const Lock& part : ExclusivePartsOf(lock, table_)) {
+    CAIRN_LOG(Warning, "an exclusive lock on inode {} (process {}) may have become a shared one while the master was away", part.inode.value(), part.pid);
+    Lose(part, &handles);
+    table_.Assign(AsSharedLock(part));  // the master has that one, and closing the file must give it back
+  }
+  LoseHandles(handles);
 }
 
 void LockClient::Lose(const Lock& lock, std::set<uint64_t>* handles) {
@@ -71,6 +131,7 @@ void LockClient::OnResumed(const proto::HelloReply& reply, bool restarted) {
     Lose(FromProto(one), &handles);
   }
   LoseHandles(handles);
+  NoteLesserClaims();
   // What the master decided while it could not tell, or forgot, is asked for again.
   for (auto it = ops_.begin(); it != ops_.end(); ++it) {
     if (it->second.state == State::kWaiting) Ask(it, true);

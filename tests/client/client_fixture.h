@@ -56,7 +56,7 @@ class ClientTest : public ::testing::Test {
     ClientParts parts;
     parts.options.masters = {"fake:1"};
     parts.options.max_leases = max_leases;
-    parts.options.request_timeout_ms = 20'000;
+    parts.options.request_timeout_ms = request_timeout_ms;
     parts.options.access_times = access_times;
     parts.options.access_times_ms = access_times_ms;
     parts.connector = master.Connector();
@@ -80,6 +80,7 @@ class ClientTest : public ::testing::Test {
   }
 
   static constexpr InodeId kRoot = kRootInode;
+  int64_t request_timeout_ms = 20'000;  // before Connect
   int64_t lock_hold_back_ms = 3'000;  // before Connect
   int64_t burst_us = 0;                // likewise; leases go when they are recalled
   int64_t burst_gap_us = 0;

@@ -135,6 +135,30 @@ void FakeMaster::HoldBackDurability(bool hold) {
   hold_durability_ = hold;
 }
 
+void FakeMaster::SyncLog() {
+  durable_index_ = log_index_;
+  for (auto& [id, inode] : inodes_) {
+    inode.size_on_disk = inode.attr.size();
+    inode.writer_on_disk = false;
+    for (const auto& [number, session] : sessions_) {
+      const auto held = session.leases.find(id);
+      inode.writer_on_disk |= held != session.leases.end() && held->second.mode == proto::LEASE_WRITE;
+    }
+  }
+}
+
+uint64_t FakeMaster::SizeAfterPowerLoss(uint64_t inode, uint64_t replica_bytes) {
+  std::lock_guard lock(mu_);
+  const Inode& file = inodes_.at(inode);
+  return file.writer_on_disk ? std::max(file.size_on_disk, replica_bytes) : file.size_on_disk;
+}
+
+void FakeMaster::RecoverSize(uint64_t inode, uint64_t replica_bytes) {
+  std::lock_guard lock(mu_);
+  proto::Attr& attr = inodes_.at(inode).attr;
+  attr.set_size(std::max(attr.size(), replica_bytes));
+}
+
 void FakeMaster::SilenceRenewals(bool silent) {
   std::lock_guard lock(mu_);
   silent_ = silent;
@@ -146,6 +170,11 @@ void FakeMaster::BeOlder() {
 void FakeMaster::ContendLocks() {
   std::lock_guard lock(mu_);
   locks_contended_ = true;
+}
+
+void FakeMaster::RefuseLocks() {
+  std::lock_guard lock(mu_);
+  locks_refused_ = true;
 }
 
 void FakeMaster::BreakLocks() {
@@ -432,6 +461,10 @@ proto::Reply FakeMaster::Execute(SessionState& session, const proto::Request& re
   proto::Reply reply;
   reply.set_number(request.number());
   Status status(StatusCode::kNotSupported, "");
+  if (locks_refused_ && request.has_lock() && request.lock().lock().type() != proto::LOCK_UNLOCK) {
+    *reply.mutable_status() = ToProto(Status(StatusCode::kWouldBlock, "the test refuses locks"));
+    return reply;
+  }
   if (request.has_lock() || request.has_return_locks() || request.has_cancel_lock()) {
     // Every lock is granted, with the right to decide further ones.
     if (request.has_lock()) reply.mutable_lock()->set_delegated(request.lock().lock().type() != proto::LOCK_UNLOCK && !locks_contended_);
@@ -441,7 +474,7 @@ proto::Reply FakeMaster::Execute(SessionState& session, const proto::Request& re
   status = ExecuteNamespace(session, request, &reply);
   if (status.code() == StatusCode::kNotSupported) status = ExecuteFile(session, request, &reply);
   if (status.ok() && IsMutation(request)) reply.set_log_index(++log_index_);
-  if (request.has_sync() || request.write_back().durable()) durable_index_ = log_index_;
+  if (request.has_sync() || request.write_back().durable()) SyncLog();
   if (!status.ok()) *reply.mutable_status() = ToProto(status);
   return reply;
 }

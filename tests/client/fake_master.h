@@ -43,8 +43,12 @@ class FakeMaster {
   void SilenceRenewals(bool silent);
   // What is carried out from now on is not on its disk until a request asks for that.
   void HoldBackDurability(bool hold);
+  // With that: how long the file would be if everybody lost power now, and so many bytes were left on its replicas.
+  uint64_t SizeAfterPowerLoss(uint64_t inode, uint64_t replica_bytes);
+  void RecoverSize(uint64_t inode, uint64_t replica_bytes);  // as after a writer that vanished
   void ContendLocks();  // none is delegated, and who may wait does
   void BreakLocks();    // what a hello claims is lost
+  void RefuseLocks();  // all from now on
   void BreakStreams();
   void BeOlder();  // from the next session on: a master that does not know InodeCommit.add_mode
   // The next request of this kind waits until ReleaseHeld.
@@ -84,6 +88,8 @@ class FakeMaster {
     std::string target;
     std::vector<proto::ChunkLayout> layout;
     bool orphan = false;
+    uint64_t size_on_disk = 0;
+    bool writer_on_disk = false;  // a recovery would ask its replicas
   };
   struct Held {
     proto::LeaseMode mode = proto::LEASE_NONE;
@@ -114,6 +120,7 @@ class FakeMaster {
   void Grant(SessionState& session, uint64_t inode, proto::LeaseMode mode, proto::Reply* reply);
   Status CheckSearch(uint64_t directory, const proto::Credentials& caller);
   void Send(const std::shared_ptr<Channel>& channel, proto::MasterMessage message);
+  void SyncLog();
   void Break(const std::shared_ptr<Channel>& channel);
 
   std::recursive_mutex mu_;
@@ -135,6 +142,7 @@ class FakeMaster {
   bool older_ = false;
   bool locks_contended_ = false;
   bool locks_broken_ = false;
+  bool locks_refused_ = false;
   proto::Request::OpCase hold_ = proto::Request::OP_NOT_SET;
   std::vector<std::pair<std::shared_ptr<Channel>, proto::Request>> held_;
   std::map<proto::Request::OpCase, int> counts_;

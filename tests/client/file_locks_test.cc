@@ -40,7 +40,7 @@ class Outcome {
 class FileLocksTest : public ClientTest {
  protected:
   void SetUp() override {
-    client = Connect();
+    client = Connect(nullptr, 10'000, 3'600'000, rounds_ms);
     auto created = client->Create(root, kRoot, "a", {}, {.write = true});
     ASSERT_TRUE(created.ok());
     first = created->handle;
@@ -53,7 +53,31 @@ class FileLocksTest : public ClientTest {
     client->RunLock(client->BeginLock(request, outcome.Done()));
     return outcome.Wait();
   }
+  // Holds 0-9 exclusively, and asks for 5-19 shared.
+  uint64_t BeginDowngrade(bool wait) {
+    master.ContendLocks();
+    EXPECT_EQ(Lock({.handle = first, .kind = LockKind::kExclusive, .owner = 1, .start = 0, .end = 9}), StatusCode::kOk);
+    if (!wait) master.Hold(Op::kLock);
+    const uint64_t ticket =
+        client->BeginLock({.handle = first, .kind = LockKind::kShared, .owner = 1, .start = 5, .end = 19, .wait = wait}, downgrade.Done());
+    client->RunLock(ticket);
+    while (wait && client->Stats().locks_waiting == 0) std::this_thread::yield();
+    return ticket;
+  }
+  std::string ClaimsAfterRestart() {
+    const size_t before = master.hellos().size();
+    master.Restart();
+    EXPECT_TRUE(master.WaitFor([&] { return master.hellos().size() > before; }));
+    const proto::Hello hello = master.hellos().back();
+    std::string claims;
+    for (const proto::FileLock& lock : hello.locks()) {
+      claims += (lock.type() == proto::LOCK_SHARED ? "[r " : "[w ") + std::to_string(lock.start()) + "-" + std::to_string(lock.end()) + "]";
+    }
+    return claims;
+  }
 
+  int64_t rounds_ms = 3'600'000;  // in which requests expire
+  Outcome downgrade;
   std::unique_ptr<ClientImpl> client;
   Handle first{}, second{};
 };
@@ -164,6 +188,49 @@ TEST_F(FileLocksTest, WhatIsBeingUnlockedIsNotClaimed) {
   master.Restart();
   ASSERT_TRUE(master.WaitFor([&] { return master.hellos().size() >= 2; }));
   EXPECT_EQ(master.hellos().back().locks_size(), 0);
+  master.ReleaseHeld();
+}
+
+TEST_F(FileLocksTest, WhatIsBeingDowngradedIsClaimedAsShared) {
+  BeginDowngrade(/*wait=*/false);
+  EXPECT_EQ(ClaimsAfterRestart(), "[w 0-4][r 5-9]");
+  master.ReleaseHeld();
+  EXPECT_EQ(downgrade.Wait(), StatusCode::kOk);
+  EXPECT_EQ(ClaimsAfterRestart(), "[w 0-4][r 5-19]");
+}
+
+TEST_F(FileLocksTest, ADowngradeThatFailsAfterARestartTakesTheExclusiveLockBack) {
+  const uint64_t ticket = BeginDowngrade(/*wait=*/true);
+  EXPECT_EQ(ClaimsAfterRestart(), "[w 0-4][r 5-9]");
+  ASSERT_TRUE(master.WaitFor([&] { return master.Count(Op::kLock) == 3; }));
+  client->CancelLock(ticket, Cancelling::kAsk);
+  EXPECT_EQ(downgrade.Wait(), StatusCode::kInterrupted);
+  EXPECT_EQ(master.Count(Op::kLock), 4);
+  EXPECT_EQ(ClaimsAfterRestart(), "[w 0-9]");
+  EXPECT_TRUE(client->Write(first, 0, Bytes("mine")).ok());
+}
+
+TEST_F(FileLocksTest, AnExclusiveLockThatCannotBeTakenBackIsLost) {
+  BeginDowngrade(/*wait=*/true);
+  master.RefuseLocks();
+  master.Restart();
+  EXPECT_EQ(downgrade.Wait(), StatusCode::kIoError);
+  EXPECT_EQ(client->Write(first, 0, Bytes("mine")).code(), StatusCode::kIoError);
+  EXPECT_EQ(ClaimsAfterRestart(), "[w 0-4][r 5-9]") << "as the master has them, until the file is closed";
+}
+
+class ImpatientFileLocksTest : public FileLocksTest {
+ protected:
+  ImpatientFileLocksTest() {
+    request_timeout_ms = 2'000;
+    rounds_ms = 20;
+  }
+};
+
+TEST_F(ImpatientFileLocksTest, ADowngradeThatTimesOutCostsTheExclusiveLock) {
+  BeginDowngrade(/*wait=*/false);
+  EXPECT_EQ(downgrade.Wait(), StatusCode::kTimeout);
+  EXPECT_EQ(client->Write(first, 0, Bytes("mine")).code(), StatusCode::kIoError) << "the master may let readers in at any moment";
   master.ReleaseHeld();
 }
 
