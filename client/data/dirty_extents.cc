@@ -9,13 +9,13 @@ namespace cairn::client {
 namespace {
 
 constexpr size_t kSmallestBuffer = 4096;
-// An extent that outgrows this is taken for a stream and gets the memory of a whole slot at once.
+// An extent that follows a full slot and outgrows this is a stream's, and gets the memory of a whole slot at once. All of that is
+// resident (common/net/buffer_pool.cc), which would be too much for scattered writes and for many files of this size.
 constexpr size_t kStreamBytes = 64u << 10;
 
 uint64_t SlotEnd(uint64_t offset) { return (offset / kSlotBytes + 1) * kSlotBytes; }
 
 size_t CapacityFor(size_t needed) {
-  if (needed > kStreamBytes) return kSlotBytes;
   size_t capacity = kSmallestBuffer;
   while (capacity < needed) capacity *= 4;
   return capacity;
@@ -41,12 +41,14 @@ DirtyExtents::Extent* DirtyExtents::LastTouching(uint64_t offset) {
 void DirtyExtents::Append(Extent& extent, std::span<const std::byte> data) {
   const size_t needed = extent.length + data.size();
   if (needed > extent.buffer.bytes.size()) {
-    net::PooledBuffer larger = pool_->Acquire(CapacityFor(needed));
+    const bool streams = needed > kStreamBytes && extent.offset == filled_until_;
+    net::PooledBuffer larger = pool_->Acquire(streams ? kSlotBytes : CapacityFor(needed));
     if (extent.length != 0) std::memcpy(larger.bytes.data(), extent.buffer.bytes.data(), extent.length);
     extent.buffer = std::move(larger);
   }
   std::memcpy(extent.buffer.bytes.data() + extent.length, data.data(), data.size());
   extent.length = needed;
+  if (needed == kSlotBytes) filled_until_ = extent.end();
   bytes_ += data.size();
 }
 

@@ -77,6 +77,7 @@ class DirtyExtents {
   net::BufferPool* const pool_;
   Map extents_;
   uint64_t bytes_ = 0;
+  uint64_t filled_until_ = UINT64_MAX;  // the end of the slot that was filled last
 };
 
 }  // namespace cairn::client

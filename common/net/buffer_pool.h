@@ -32,10 +32,16 @@ class BufferPool {
   // A buffer of exactly `bytes` bytes, aligned to 4096, content undefined.
   PooledBuffer Acquire(size_t bytes);
 
+  // Whether `bytes` lie in a buffer of some pool that has pages of its own, as the large ones do.
+  static bool CanRetire(const SharedBytes& bytes);
+  // The buffer is never handed out again, and nobody writes to its pages any more: the kernel may still read them. Precondition: CanRetire.
+  static void Retire(const SharedBytes& bytes);
+
   size_t idle_bytes() const;
 
  private:
   struct State;
+  struct GiveBack;
   std::shared_ptr<State> state_;
 };
 

@@ -78,6 +78,7 @@ void FrameConnection::Close(const Status& why) {
   closed_ = true;
   loop_->Unwatch(watch_);
   socket_.Close();
+  zero_copy_.reset();
   queue_.clear();
   queued_bytes_ = 0;
   data_ = {};
@@ -239,6 +240,7 @@ bool FrameConnection::TakeMeta() {
 
 bool FrameConnection::Dispatch(std::span<const std::byte> meta, SharedBytes data) {
   have_header_ = false;
+  if ((header_.type & wire::kReplyBit) != 0) zero_copy_->Release(header_.request_id);
   owner_->OnFrame(*this, Frame{header_, meta, std::move(data)});
   return !closed_ && !failing_;
 }
@@ -254,7 +256,9 @@ void FrameConnection::Send(uint8_t type, uint64_t request_id, SharedBytes meta, 
   CAIRN_CHECK(meta.size() <= wire::kMaxMetaBytes && data.size() <= wire::kMaxDataBytes,
               "a frame beyond the limits");
   if (queue_.empty()) send_progress_ns_ = loop_->clock()->NowNanos();
-  queue_.push_back({wire::EncodeHeader(header), std::move(meta), std::move(data)});
+  // Of an answer nobody tells when it has arrived.
+  const bool zero_copy = (type & wire::kReplyBit) == 0 && zero_copy_->Hold(request_id, data);
+  queue_.push_back({wire::EncodeHeader(header), std::move(meta), std::move(data), zero_copy});
   queued_bytes_ += queue_.back().bytes();
   if (queued_bytes_ > options_.notify_below) was_long_ = true;
   hold_ns_ = 0;
@@ -266,21 +270,30 @@ void FrameConnection::Send(uint8_t type, uint64_t request_id, SharedBytes meta, 
   });
 }
 
-size_t FrameConnection::GatherQueue(std::span<iovec> into) const {
-  size_t count = 0;
+ssize_t FrameConnection::SendSome() {
+  const Outgoing& first = queue_.front();
+  if (const size_t left = first.bytes() - front_sent_; first.zero_copy && left <= first.data.size())
+    return zero_copy_->Send(socket_, first.data.bytes.last(left));
+  std::array<iovec, kGatherParts> parts;
+  msghdr message{.msg_iov = parts.data()};
+  int flags = MSG_NOSIGNAL;
   size_t skip = front_sent_;
   const auto add = [&](const std::byte* bytes, size_t size) {
     const size_t skipped = std::min(skip, size);
     skip -= skipped;
-    if (size > skipped) into[count++] = {const_cast<std::byte*>(bytes) + skipped, size - skipped};
+    if (size > skipped) parts[message.msg_iovlen++] = {const_cast<std::byte*>(bytes) + skipped, size - skipped};
   };
   for (const Outgoing& frame : queue_) {
-    if (count + 3 > into.size()) break;
+    if (message.msg_iovlen + 3 > parts.size()) break;
     add(frame.header.data(), frame.header.size());
     add(frame.meta.data(), frame.meta.size());
+    if (frame.zero_copy) {
+      flags |= MSG_MORE;
+      break;
+    }
     add(frame.data.data(), frame.data.size());
   }
-  return count;
+  return sendmsg(socket_.fd(), &message, flags);
 }
 
 void FrameConnection::DropSent(size_t bytes) {
@@ -297,11 +310,7 @@ void FrameConnection::Flush() {
   if (hold_timer_ != 0) loop_->CancelTimer(std::exchange(hold_timer_, 0));
   if (closed_ || failing_ || send_blocked_) return;
   while (!queue_.empty()) {
-    std::array<iovec, kGatherParts> parts;
-    msghdr message{};
-    message.msg_iov = parts.data();
-    message.msg_iovlen = GatherQueue(parts);
-    const ssize_t sent = sendmsg(socket_.fd(), &message, MSG_NOSIGNAL);
+    const ssize_t sent = SendSome();
     if (sent < 0 && errno == EINTR) continue;
     if (sent < 0 && errno == EAGAIN) {
       send_blocked_ = true;

@@ -1,6 +1,7 @@
 // One TCP connection that carries frames (common/wire/frame.h), driven by an event loop.
 //
-// Sending gathers header, meta and payload straight from where they lie; nothing is copied in user space.
+// Sending gathers header, meta and payload straight from where they lie; nothing is copied in user space, and large
+// payloads of requests not by the kernel either: those are kept until their answer is here (zero_copy_sender.h).
 // Frames queued within one round of the loop leave together. Receiving puts the data part directly into a
 // pooled buffer.
 //
@@ -20,6 +21,7 @@
 #include <cstdint>
 #include <deque>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <vector>
@@ -28,6 +30,7 @@
 #include "common/net/event_loop.h"
 #include "common/net/shared_bytes.h"
 #include "common/net/socket.h"
+#include "common/net/zero_copy_sender.h"
 #include "common/status.h"
 #include "common/wire/frame.h"
 
@@ -92,6 +95,7 @@ class FrameConnection final : public FdHandler, public std::enable_shared_from_t
     std::array<std::byte, wire::kHeaderBytes> header;
     SharedBytes meta;
     SharedBytes data;
+    bool zero_copy = false;  // the data is sent by zero_copy_
     size_t bytes() const { return header.size() + meta.size() + data.size(); }
   };
 
@@ -104,7 +108,7 @@ class FrameConnection final : public FdHandler, public std::enable_shared_from_t
 
   void Flush();
   void StartHold();
-  size_t GatherQueue(std::span<iovec> into) const;
+  ssize_t SendSome();  // as sendmsg(2)
   void DropSent(size_t bytes);
   void UpdateEvents();
   std::span<const std::byte> Unparsed() const { return {staging_.data() + begin_, end_ - begin_}; }
@@ -137,6 +141,7 @@ class FrameConnection final : public FdHandler, public std::enable_shared_from_t
 
   // Sending.
   std::deque<Outgoing> queue_;
+  std::optional<ZeroCopySender> zero_copy_{std::in_place};  // until the connection is closed
   size_t front_sent_ = 0;  // bytes of the first frame that are gone
   int64_t send_progress_ns_ = 0;
   size_t queued_bytes_ = 0;

@@ -132,6 +132,7 @@ void FrameServer::Accept(EventLoop* accepting, Socket socket, const SocketAddres
     return;
   }
   SetStreamOptions(socket, options_.socket_buffer_bytes);
+  AvoidPacingWithinMachine(socket, from);
   state_->connections.fetch_add(1);
   std::shared_ptr<void> slot(state_.get(), [state = state_, host](void*) {
     state->connections.fetch_sub(1);

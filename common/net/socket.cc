@@ -8,6 +8,7 @@
 #include <cstring>
 #include <fstream>
 #include <string>
+#include <string_view>
 
 namespace cairn::net {
 namespace {
@@ -57,6 +58,14 @@ void SetStreamOptions(const Socket& socket, int buffer_bytes) {
   SetBuffers(fd, buffer_bytes);
 }
 
+void AvoidPacingWithinMachine(const Socket& socket, const SocketAddress& peer) {
+  const Result<SocketAddress> own = LocalAddress(socket);
+  const std::string host = HostOf(peer.ToString());
+  if (!host.starts_with("127.") && (!own.ok() || HostOf(own->ToString()) != host)) return;
+  constexpr std::string_view kReno = "reno";  // is in every kernel, and allowed to everybody
+  setsockopt(socket.fd(), IPPROTO_TCP, TCP_CONGESTION, kReno.data(), kReno.size());
+}
+
 Status MakeBlocking(const Socket& socket) {
   const int flags = fcntl(socket.fd(), F_GETFL);
   if (flags < 0 || fcntl(socket.fd(), F_SETFL, flags & ~O_NONBLOCK) != 0) return ErrnoStatus(errno, "socket");
@@ -70,6 +79,7 @@ Result<Socket> StartConnect(const SocketAddress& to, int buffer_bytes) {
   if (connect(socket.fd(), to.get(), to.length) != 0 && errno != EINPROGRESS) {
     return Status(StatusCode::kUnavailable, std::strerror(errno));
   }
+  AvoidPacingWithinMachine(socket, to);
   return socket;
 }
 

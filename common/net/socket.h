@@ -54,5 +54,8 @@ Result<SocketAddress> LocalAddress(const Socket& socket);
 // Non-blocking, no delay, keep-alive with a bound on silence, buffers of `buffer_bytes` where the system's
 // limits allow that much (0, or beyond the limits: autotuned).
 void SetStreamOptions(const Socket& socket, int buffer_bytes);
+// Between two processes of one machine there is no network to protect, and a congestion control that paces (BBR) spends more on its timers
+// than the transfer costs. Connections to other machines keep the system's choice. Precondition: connected, or connecting, to `peer`.
+void AvoidPacingWithinMachine(const Socket& socket, const SocketAddress& peer);
 
 }  // namespace cairn::net

@@ -51,5 +51,33 @@ TEST(BufferPoolTest, OddSizesAreServed) {
   EXPECT_LE(pool.idle_bytes(), 1u << 20);
 }
 
+TEST(BufferPoolTest, LargeBuffersShareAHugePageAndOutliveEachOther) {
+  constexpr size_t kBytes = 1 << 20;
+  std::optional<BufferPool> pool(8 * kBytes);
+  PooledBuffer first = pool->Acquire(kBytes);
+  const PooledBuffer second = pool->Acquire(kBytes);
+  EXPECT_EQ(reinterpret_cast<uintptr_t>(first.bytes.data()) % (2 * kBytes), 0u);
+  EXPECT_EQ(second.bytes.data(), first.bytes.data() + kBytes);
+  std::memset(second.bytes.data(), 2, kBytes);
+  std::memset(first.bytes.data(), 1, kBytes);
+  first = {};
+  pool->Acquire(8 * kBytes);  // displaces the first one
+  pool.reset();
+  EXPECT_EQ(second.bytes.front(), std::byte{2});
+  EXPECT_EQ(second.bytes.back(), std::byte{2});
+}
+
+TEST(BufferPoolTest, SizesOfThePastMakeRoom) {
+  BufferPool pool(1 << 20);
+  {
+    std::vector<PooledBuffer> many;
+    for (int i = 0; i < 256; ++i) many.push_back(pool.Acquire(4096));
+  }
+  pool.Acquire(512 << 10);
+  EXPECT_EQ(pool.idle_bytes(), 1u << 20);
+  const PooledBuffer reused = pool.Acquire(512 << 10);
+  EXPECT_EQ(pool.idle_bytes(), 512u << 10);
+}
+
 }  // namespace
 }  // namespace cairn::net

@@ -381,7 +381,7 @@ TEST_F(DataClientTest, ReceiveBuffersAreReused) {
   std::promise<void> settled;
   thread_.loop()->Post([&] { settled.set_value(); });
   settled.get_future().wait();
-  EXPECT_EQ(client().pool().idle_bytes(), 1u << 20);
+  EXPECT_EQ(client().pool().idle_bytes(), 2u << 20) << "one huge page";
 }
 
 }  // namespace

@@ -134,5 +134,17 @@ TEST(DirtyExtents, RandomWritesTruncationsAndTakesAgreeWithAModel) {
   }
 }
 
+TEST(DirtyExtents, OnlyAStreamGetsTheMemoryOfWholeSlotsAhead) {
+  net::BufferPool pool(64 * kSlotBytes);
+  const std::vector<std::byte> piece(128 << 10);
+  DirtyExtents extents(&pool);
+  for (uint64_t slot = 1; slot <= 8; ++slot) extents.Write(slot * kSlotBytes, piece);
+  extents.Take(true);
+  EXPECT_LE(pool.idle_bytes(), 4 * 8 * piece.size());
+
+  for (uint64_t at = 0; at <= kSlotBytes; at += piece.size()) extents.Write(at, piece);
+  EXPECT_TRUE(net::BufferPool::CanRetire(extents.Take(true).back().data)) << "the second slot begins in a large buffer";
+}
+
 }  // namespace
 }  // namespace cairn::client
