@@ -22,8 +22,9 @@ bool HotExtents::WorthLoading(ChunkId chunk) {
 
 void HotExtents::Insert(ChunkId chunk, const std::vector<Extent>& extents) {
   Forget(chunk);
-  // To look for one extent costs as much as to read some 16 of many.
-  asked_[chunk.value() % kRemembered] = {.chunk = chunk.value(), .needed = std::max<uint32_t>(2, static_cast<uint32_t>(extents.size() / 16))};
+  // Not before looking for single extents has cost a few times as much as reading all: when more is overwritten than fits, most
+  // of what is loaded is dropped again unused.
+  asked_[chunk.value() % kRemembered] = {.chunk = chunk.value(), .needed = std::max<uint32_t>(2, static_cast<uint32_t>(extents.size() / 2))};
   if (extents.size() > kMaxExtentsOfOne) return;
   cached_.push_front({chunk, {}});
   Extents& map = cached_.front().extents;

@@ -103,21 +103,29 @@ Status Index::Load() {
     }
     used_ += use.bytes;
   }
+  // After each walk: the next seek forgets an error.
+  const auto walked = [&] { return FromRocks(it->status(), "read the index in " + options_.directory); };
+  CAIRN_RETURN_IF_ERROR(walked());
   saved_segments_ = segments_;
+  ChunkId highest;
   for (const char kind : {'c', 'g'}) {
     it->SeekForPrev(keys::WithNumber(kind, std::numeric_limits<uint64_t>::max()));
-    if (it->Valid() && it->key()[0] == kind) newest_ = std::max(newest_, keys::ChunkOf(Text(it->key())));
+    CAIRN_RETURN_IF_ERROR(walked());
+    if (it->Valid() && it->key()[0] == kind) highest = std::max(highest, keys::ChunkOf(Text(it->key())));
   }
-  return FromRocks(it->status(), "read the index in " + options_.directory);
+  seen_ = SeenChunks(highest);
+  return Status::Ok();
+}
+
+Status Index::Malformed(const char* what, ChunkId chunk) const {
+  return {StatusCode::kCorrupt, "the index in " + options_.directory + " has a malformed " + what + " of chunk " + ToString(chunk)};
 }
 
 Result<std::optional<ChunkEntry>> Index::Peek(ChunkId chunk) const {
   CAIRN_ASSIGN_OR_RETURN(const auto value, db_->Get(keys::Entry(chunk)));
   if (!value) return std::optional<ChunkEntry>();
   auto entry = DecodeEntry(*value);
-  if (!entry)
-    return Status(StatusCode::kCorrupt, "the index in " + options_.directory +
-                                            " has a malformed entry of chunk " + ToString(chunk));
+  if (!entry) return Malformed("entry", chunk);
   return entry;
 }
 
@@ -126,7 +134,7 @@ Result<std::optional<ChunkEntry>> Index::Find(ChunkId chunk) {
     cached_.splice(cached_.begin(), cached_, found->second);
     return std::optional<ChunkEntry>(found->second->entry);
   }
-  if (chunk == absent_ || chunk > newest_) return std::optional<ChunkEntry>();
+  if (chunk == absent_ || seen_.Never(chunk)) return std::optional<ChunkEntry>();
   CAIRN_ASSIGN_OR_RETURN(auto entry, Peek(chunk));
   if (entry) {
     Remember(chunk, entry, std::nullopt);
@@ -182,28 +190,46 @@ void Index::PutExtent(ChunkId chunk, const Extent& extent, Change* change) {
   }
 }
 
+// In a small file, and in a chunk that was overwritten all over, it begins at that block: a key costs a third of what an iterator does.
+Result<std::optional<Extent>> Index::ExtentAround(ChunkId chunk, uint64_t block) {
+  const std::string key = keys::ExtentAt(chunk, block);
+  CAIRN_ASSIGN_OR_RETURN(std::optional<std::string> value, db_->Get(key));
+  uint64_t first = block;
+  if (!value && block > 0) {
+    CAIRN_ASSIGN_OR_RETURN(const auto it, db_->Scan(keys::WithNumber('c', chunk.value())));
+    it->SeekForPrev(key);
+    if (!it->status().ok()) return FromRocks(it->status(), "read the index in " + options_.directory);
+    if (it->Valid() && keys::IsExtentOf(Text(it->key()), key)) {
+      first = keys::BlockOf(Text(it->key()));
+      value = Text(it->value());
+    }
+  }
+  if (!value) return std::optional<Extent>();
+  std::optional<Extent> extent = DecodeExtent(first, *value);
+  if (!extent) return Malformed("extent", chunk);
+  if (extent->end_block() <= block) extent.reset();
+  return extent;
+}
+
 Result<Index::Touched> Index::Touch(ChunkId chunk, std::span<const BlockRange> ranges) {
   Touched touched;
-  const uint64_t begin = ranges.front().begin;
-  const uint64_t end = ranges.back().end;
   if (const HotExtents::Extents* hot = hot_extents_.Find(chunk)) {
     touched.extents = ExtentsIn(*hot, ranges);
     return touched;
   }
   CAIRN_ASSIGN_OR_RETURN(const auto entry, Find(chunk));
-  if (entry && entry->end_block == 1) {  // a small file: a key costs a third of what an iterator does
-    CAIRN_ASSIGN_OR_RETURN(const auto value, db_->Get(keys::ExtentAt(chunk, 0)));
-    if (!value || begin > 0) return touched;
-    auto extent = DecodeExtent(0, *value);
-    if (!extent) return Status(StatusCode::kCorrupt, "the index in " + options_.directory + " has a malformed extent of chunk " + ToString(chunk));
-    touched.kept.push_back(std::move(*extent));
-    touched.extents.push_back(&touched.kept.front());
-    return touched;
+  const uint64_t begin = ranges.front().begin;
+  const uint64_t end = std::min(ranges.back().end, entry ? entry->end_block : 0);
+  if (begin >= end) return touched;
+  const bool load = entry->end_block > 1 && ranges.back().end != kAllBlocks && hot_extents_.WorthLoading(chunk);
+  if (!load && end - begin == 1) {
+    CAIRN_ASSIGN_OR_RETURN(std::optional<Extent> extent, ExtentAround(chunk, begin));
+    if (extent) touched.kept.push_back(*std::move(extent));
+  } else {
+    CAIRN_ASSIGN_OR_RETURN(View present, Look(chunk, load ? 0 : begin, load ? kAllBlocks : end));
+    if (load) hot_extents_.Insert(chunk, present.extents);
+    touched.kept = std::move(present.extents);
   }
-  const bool load = end != kAllBlocks && hot_extents_.WorthLoading(chunk);
-  CAIRN_ASSIGN_OR_RETURN(View present, Look(chunk, load ? 0 : begin, load ? kAllBlocks : end));
-  if (load) hot_extents_.Insert(chunk, present.extents);
-  touched.kept = std::move(present.extents);
   for (const Extent& extent : touched.kept) {
     if (extent.end_block() > begin && extent.block < end) touched.extents.push_back(&extent);
   }
@@ -269,8 +295,8 @@ Status Index::Apply(const Record& record, const SegmentLog::Place& place) {
   const ChunkId chunk = record.chunk;
   CAIRN_ASSIGN_OR_RETURN(const auto old, Find(chunk));
   if (chunk == absent_) absent_ = {};
-  const bool never_here = chunk > newest_;
-  newest_ = std::max(newest_, chunk);
+  const bool never_here = seen_.Never(chunk);
+  seen_.Add(chunk);
   const bool was_visible = old && old->quarantine_until == 0;
   const bool gone = record.type == RecordType::kErase && record.quarantine_until == 0;
   if (old || !record.extents.empty()) {
@@ -380,14 +406,10 @@ Result<Index::View> Index::LookInDb(ChunkId chunk, uint64_t begin, uint64_t end,
   if (only_memory) read.read_tier = rocksdb::kBlockCacheTier;
   CAIRN_ASSIGN_OR_RETURN(const auto it, db_->Scan(keys::WithNumber('c', chunk.value()), read));
   View view;
-  const auto malformed = [&](const char* what) {
-    return Status(StatusCode::kCorrupt, "the index in " + options_.directory + " has a malformed " + what +
-                                            " of chunk " + ToString(chunk));
-  };
   it->Seek(entry_key);
   if (it->Valid() && Text(it->key()) == entry_key) {
     view.entry = DecodeEntry(Text(it->value()));
-    if (!view.entry) return malformed("entry");
+    if (!view.entry) return Malformed("entry", chunk);
   }
   if (view.entry && begin < end && begin < view.entry->end_block) {
     // Extents are disjoint: of those that begin before `begin` only the last one can reach into the range.
@@ -401,7 +423,7 @@ Result<Index::View> Index::LookInDb(ChunkId chunk, uint64_t begin, uint64_t end,
       const uint64_t block = keys::BlockOf(Text(it->key()));
       if (block >= end) break;
       auto extent = DecodeExtent(block, Text(it->value()));
-      if (!extent) return malformed("extent");
+      if (!extent) return Malformed("extent", chunk);
       if (extent->end_block() > begin) view.extents.push_back(std::move(*extent));
     }
   }
@@ -423,10 +445,7 @@ Status Index::ForEach(ChunkId after, const std::function<bool(ChunkId, const Chu
     const ChunkId chunk = keys::ChunkOf(key);
     if (keys::IsEntry(key)) {
       const auto entry = DecodeEntry(Text(it->value()));
-      if (!entry) {
-        return {StatusCode::kCorrupt,
-                "the index in " + options_.directory + " has a malformed entry of chunk " + ToString(chunk)};
-      }
+      if (!entry) return Malformed("entry", chunk);
       if (!visit(chunk, *entry)) return Status::Ok();
     }
     it->Seek(behind(chunk));
@@ -436,7 +455,7 @@ Status Index::ForEach(ChunkId after, const std::function<bool(ChunkId, const Chu
 
 Result<std::optional<Grave>> Index::FindGrave(ChunkId chunk) {
   if (chunk && chunk == grave_of_) return grave_;
-  if (chunk > newest_) return std::optional<Grave>();
+  if (seen_.Never(chunk)) return std::optional<Grave>();
   CAIRN_ASSIGN_OR_RETURN(const auto value, db_->Get(keys::GraveOf(chunk)));
   grave_of_ = chunk;
   grave_.reset();

@@ -27,6 +27,7 @@
 
 #include "chunkserver/store/chunk_entry.h"
 #include "chunkserver/store/hot_extents.h"
+#include "chunkserver/store/seen_chunks.h"
 #include "chunkserver/store/segment_log.h"
 #include "chunkserver/store/view_cache.h"
 #include "common/status.h"
@@ -97,6 +98,8 @@ class Index {
 
  private:
   Result<View> LookInDb(ChunkId chunk, uint64_t begin, uint64_t end, bool only_memory, size_t max_extents = SIZE_MAX) const;
+  Result<std::optional<Extent>> ExtentAround(ChunkId chunk, uint64_t block);
+  Status Malformed(const char* what, ChunkId chunk) const;
   struct Change;  // of one record: the batch, and what it does to the accounting
   Index(const IndexOptions& options, std::unique_ptr<IndexDb> db);
   Status Load();
@@ -117,8 +120,7 @@ class Index {
   uint64_t chunks_ = 0;
   uint64_t used_ = 0;
   uint64_t memory_bytes_ = 0;
-  // No chunk above it was ever in the index, alive or in a grave. The master gives ascending ids, so a new chunk needs no look.
-  ChunkId newest_;
+  SeenChunks seen_;
   // A new chunk is looked for by who checks it, who makes its record and who applies that: known to be absent
   // since, and its grave.
   ChunkId absent_;

@@ -2,6 +2,7 @@
 #include "chunkserver/store/hot_extents.h"
 
 #include <random>
+#include <set>
 
 #include "tests/store/store_fixture.h"
 
@@ -55,6 +56,30 @@ TEST(HotExtentsTest, StaysWithinItsBounds) {
 
 class HotExtentsStoreTest : public StoreFixture {};
 
+// The first overwrite after a start asks the index for one block.
+TEST_F(HotExtentsStoreTest, OneBlockIsReplacedWhereverItLies) {
+  OpenStore();
+  ASSERT_TRUE(Write(ChunkId(6), 0, Pattern(16 * kBlockBytes, 6)).ok());  // its extent is the key before those of the next one
+  const ChunkId chunk(7);
+  Bytes expected(12 * kBlockBytes);
+  std::set<uint64_t> held;
+  const auto write = [&](uint64_t block, uint64_t blocks) {
+    const Bytes patch = Pattern(blocks * kBlockBytes, block + 100 * blocks);
+    ASSERT_TRUE(Write(chunk, block * kBlockBytes, patch).ok());
+    std::copy(patch.begin(), patch.end(), expected.begin() + static_cast<ptrdiff_t>(block * kBlockBytes));
+    for (uint64_t i = 0; i < blocks; ++i) held.insert(block + i);
+  };
+  write(2, 5);
+  write(10, 2);
+  // A hole before all extents, the middle, begin and end of one, a hole behind one, the last block, the first.
+  for (const uint64_t block : {1, 4, 2, 6, 7, 11, 0}) {
+    Reopen();
+    write(block, 1);
+    ASSERT_EQ(*ReadAll(chunk), expected) << block;
+    ASSERT_EQ(store_->Usage().used_bytes, (16 + held.size()) * kBlockBytes) << block;
+  }
+}
+
 // Many overwrites of few chunks, so that all but the first are looked up there, with everything that changes extents in between.
 TEST_F(HotExtentsStoreTest, OverwritesAgainAndAgainLeaveTheNewestBytes) {
   OpenStore();
@@ -64,7 +89,7 @@ TEST_F(HotExtentsStoreTest, OverwritesAgainAndAgainLeaveTheNewestBytes) {
     Bytes expected = Pattern(kBytes, chunk.value());
     ASSERT_TRUE(Write(chunk, 0, expected).ok());
     for (int i = 0; i < 400; ++i) {
-      if (i == 100) ASSERT_TRUE(store_->AllocatedBytes(chunk).ok());  // counted once, followed from then on
+      ASSERT_TRUE(i != 100 || store_->AllocatedBytes(chunk).ok());  // counted once, followed from then on
       const uint64_t offset = random() % (expected.size() - 1);
       const uint64_t length = std::min<uint64_t>(1 + random() % 40'000, expected.size() - offset);
       const auto at = expected.begin() + static_cast<ptrdiff_t>(offset);

@@ -126,7 +126,7 @@ TEST_F(StoreBasicTest, ManyAreSealedAtOnceAndEachHasItsOwnAnswer) {
   Reopen();
   std::vector<wire::SealItem> items;
   for (uint64_t id = 1; id <= 600; ++id) {
-    if (id % 100 != 0) ASSERT_TRUE(Write(ChunkId{id}, 0, Pattern(100, id)).ok());
+    ASSERT_TRUE(id % 100 == 0 || Write(ChunkId{id}, 0, Pattern(100, id)).ok());
     items.push_back({ChunkId{id}, Stamp{epoch_, id % 70 == 0 ? 2u : 1u}});
   }
   items.push_back(items.front());
