@@ -12,6 +12,7 @@ import tempfile
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 import report
 import systems
+import targets
 import workloads
 
 MOST_REPLICATION_S = 5  # leaving the third copy for later is no speed
@@ -21,8 +22,8 @@ def main():
     parser = argparse.ArgumentParser(prog="bench/compare", description="Compares Cairn with other file systems, side by side in one run.")
     parser.add_argument("--systems", default=",".join(systems.ALL), help="which ones (default: %(default)s)")
     parser.add_argument("--rounds", type=int, default=3, help="rounds; the systems take turns in each (default: 3)")
-    parser.add_argument("--mib", type=int, default=1024, help="MiB of the streams (default: 1024)")
-    parser.add_argument("--files", type=int, default=6000, help="files of the tree (default: 6000)")
+    parser.add_argument("--mib", type=int, default=targets.MIB, help="MiB of the streams (default: 1024)")
+    parser.add_argument("--files", type=int, default=targets.FILES, help="files of the tree (default: 6000)")
     parser.add_argument("--out", default=str(systems.REPOSITORY / "docs" / "benchmarks"), help="where the tables go (default: docs/benchmarks)")
     parser.add_argument("--work", help="where the systems keep their data (default: a new directory in /var/tmp, removed at the end)")
     arguments = parser.parse_args()
@@ -38,6 +39,7 @@ def main():
     if arguments.work:
         pathlib.Path(arguments.work).mkdir(parents=True, exist_ok=True)
     work = pathlib.Path(tempfile.mkdtemp(prefix="cairn-compare-", dir=arguments.work or "/var/tmp"))
+    full_size = (arguments.mib, arguments.files) == (targets.MIB, targets.FILES)
     rows, failed, settings = [], {}, {}
     try:
         inputs = workloads.Inputs(work, arguments.files)
@@ -65,10 +67,10 @@ def main():
                 shutil.rmtree(place, ignore_errors=True)
             # After each round: a run takes an hour, and what is there when it ends early is good for something.
             facts = facts_of(arguments, round_number, settings, failed)
-            report.write(pathlib.Path(arguments.out), rows, wanted, facts)
+            report.write(pathlib.Path(arguments.out), rows, wanted, facts, full_size)
     finally:
         shutil.rmtree(work, ignore_errors=True)
-    print(report.markdown(rows, wanted, facts))
+    print(report.markdown(rows, wanted, facts, full_size))
     late = [row for row in rows if row.get("replicated_s", 0) > MOST_REPLICATION_S]
     for row in late:
         print(f"{row['system']}: all copies only {row['replicated_s']:.1f} s after \"{row['workload']}\"; at most {MOST_REPLICATION_S} s count", file=sys.stderr)

@@ -3,6 +3,8 @@
 import json
 import statistics
 
+import targets
+
 LESS_IS_BETTER = ("s", "MiB")
 PEERS = ("moosefs", "glusterfs", "cephfs")
 
@@ -34,13 +36,41 @@ def cpu_cell(entries):
     return f"{statistics.median(values):.2f}" if values else "–"
 
 
+def medians_of(by_system, field="value"):
+    values = {name: [entry[field] for entry in entries if field in entry] for name, entries in by_system.items()}
+    return {name: statistics.median(each) for name, each in values.items() if each}
+
+
+def times_better(unit, one, other):
+    return other / max(one, 1e-9) if unit in LESS_IS_BETTER else one / other
+
+
+def lead(unit, medians):
+    """How many times better than the best peer Cairn is; None without both."""
+    return min((times_better(unit, medians["cairn"], medians[name]) for name in PEERS if name in medians and "cairn" in medians), default=None)
+
+
 def advantage(unit, by_system):
-    """How many times better than the best peer Cairn is, by the medians."""
-    medians = {name: statistics.median(entry["value"] for entry in entries) for name, entries in by_system.items()}
-    peers = [medians[name] for name in PEERS if name in medians]
-    if "cairn" not in medians or not peers:
-        return "–"
-    return f"{min(peers) / medians['cairn'] if unit in LESS_IS_BETTER else medians['cairn'] / max(peers):.1f}×"
+    times = lead(unit, medians_of(by_system))
+    return "–" if times is None else f"{times:.1f}×"
+
+
+def against_targets(table):
+    def verdict(reached):
+        return "yes" if reached else "**no**"
+    for wanted, field in ((targets.RESULTS, "value"), (targets.CPU_SECONDS, "cpu_s")):
+        for workload, (target, peer) in wanted.items():
+            unit, by_system = table.get(workload, ("", {}))
+            name, unit = (workload, unit) if field == "value" else (f"CPU of {workload}", "s")
+            medians = medians_of(by_system, field)
+            if "cairn" not in medians:
+                continue
+            row = [name, unit, *(cell([{"value": value}]) for value in (medians["cairn"], target)), verdict(times_better(unit, medians["cairn"], target) >= 1)]
+            if peer is None or any(each not in medians for each in PEERS):
+                yield row + ["–"] * 3
+            else:
+                has, needs = lead(unit, medians), times_better(unit, target, peer)
+                yield row + [f"{has:.2f}×", f"{needs:.2f}×", verdict(has >= needs)]
 
 
 def replicated(by_system):
@@ -48,7 +78,7 @@ def replicated(by_system):
     return f"{max(times):.1f}" if times else "–"
 
 
-def markdown(rows, systems, facts):
+def markdown(rows, systems, facts, full_size):
     names = [system for system in systems if any(row["system"] == system for row in rows)]
     table = collect(rows)
     lines = ["# Cairn beside other file systems", "", "Made by `bench/compare`; medians, in brackets the least and the greatest of the rounds. "
@@ -66,6 +96,10 @@ def markdown(rows, systems, facts):
     cpu = [[workload, *cells(by_system, cpu_cell)] for workload, (_, by_system) in table.items()]
     block("CPU seconds", "Of program, client and servers together, while the workload ran at the sizes above.", ["workload", *names],
           [row for row in cpu if set(row[1:]) != {"–"}])
+    if full_size:
+        block("Targets", "As figures, which were set on another machine, and as the ratios to the best peer that they meant there. "
+              "What bounds the rest: [profile.md](profile.md).", ["workload", "unit", "cairn", "target", "reached", "against the best peer", "target", "reached"],
+              against_targets(table))
     return "\n".join(lines)
 
 
@@ -83,7 +117,7 @@ def chart(rows, systems):
         out.append(f'<rect x="{20 + n * 110}" y="12" width="10" height="10" fill="{colours[name]}"/><text x="{35 + n * 110}" y="21">{name}</text>')
     y = 40
     for workload, (unit, by_system) in table.items():
-        medians = {name: statistics.median(entry["value"] for entry in by_system[name]) for name in names if name in by_system}
+        medians = medians_of(by_system)
         good = {name: (1 / max(value, 1e-9) if unit in LESS_IS_BETTER else value) for name, value in medians.items()}
         best = max(good.values())
         out.append(f'<text x="{left - 8}" y="{y + len(names) * bar / 2 + 3}" text-anchor="end">{workload}</text>')
@@ -96,8 +130,8 @@ def chart(rows, systems):
     return "\n".join(out + ["</svg>", ""])
 
 
-def write(directory, rows, systems, facts):
+def write(directory, rows, systems, facts, full_size):
     directory.mkdir(parents=True, exist_ok=True)
     (directory / "compare.json").write_text(json.dumps({"facts": facts, "rows": rows}, indent=1) + "\n")
-    (directory / "compare.md").write_text(markdown(rows, systems, facts))
+    (directory / "compare.md").write_text(markdown(rows, systems, facts, full_size))
     (directory / "compare.svg").write_text(chart(rows, systems))
