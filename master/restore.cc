@@ -85,7 +85,7 @@ Status RestoreBackup(const std::string& backup, const std::string& store_directo
   }
   fs::rename(unfinished, store_directory, error);
   if (error) return Status(StatusCode::kIoError, "rename " + unfinished + " to " + store_directory + ": " + error.message());
-  return SyncTree(store_directory);
+  return SyncDirectory(fs::absolute(unfinished).parent_path());
 }
 
 }  // namespace cairn::master

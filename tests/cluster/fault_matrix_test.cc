@@ -9,7 +9,6 @@
 // operator.
 #include <gtest/gtest.h>
 
-#include <cstdio>
 #include <cstdlib>
 #include <functional>
 #include <map>
@@ -69,6 +68,10 @@ std::vector<Fault> Faults() {
       {"cs1: kill -9", [](M m) { m.Kill("cs1"); }, [](M m) { Restart(m, "cs1"); }, true, true},
       {"cs2: SIGSTOP", [](M m) { m.Signal("cs2", SIGSTOP); }, [](M m) { m.Signal("cs2", SIGCONT); }, true,
        true},
+      {"cs2: kill -9", [](M m) { m.Kill("cs2"); }, [](M m) { Restart(m, "cs2"); }},
+      {"cs3: SIGSTOP", [](M m) { m.Signal("cs3", SIGSTOP); }, [](M m) { m.Signal("cs3", SIGCONT); }},
+      {"cs3: kill -9", [](M m) { m.Kill("cs3"); }, [](M m) { Restart(m, "cs3"); }},
+      {"cs1: SIGSTOP", [](M m) { m.Signal("cs1", SIGSTOP); }, [](M m) { m.Signal("cs1", SIGCONT); }},
       {"cs3: cut off",
        [](M m) {
          Both(m, "cs3", {"master", "cs1", "cs2", "m1", "m2"});
@@ -145,9 +148,8 @@ TEST(FaultMatrix, NothingIsLostAndLittleIsNoticed) {
   const std::string one = machines->Mount("m1", "cache=1M,read_ahead=0");
   const std::string two = machines->Mount("m2");
   ASSERT_FALSE(one.empty() || two.empty());
-  Figure(
-      "fault                     | write | fsync |  read | names | shared w | shared r |  (longest, ms; "
-      "without fault)              | errors | healthy after ms");
+  Figure("| fault | write | fsync | read | names | shared write | shared read | the same without fault | errors | lost, stale | "
+         "healthy after | operator actions |");
   for (const Fault& fault : Faults()) {
     if (!runs(fault)) continue;
     SCOPED_TRACE(fault.name);
@@ -168,21 +170,16 @@ TEST(FaultMatrix, NothingIsLostAndLittleIsNoticed) {
     auto after = ParseLap(load.Say("lap"));
     const std::string verdict = load.Say("stop");
     EXPECT_TRUE(verdict.starts_with("ok")) << verdict;
-    std::string row = fault.name;
-    row.resize(25, ' ');
+    std::string row = "| " + fault.name;
     int64_t errors = 0;
     std::string calm;
     for (const char* kind : {"write", "fsync", "read", "names", "shared-write", "shared-read"}) {
-      char cell[64];
-      std::snprintf(cell, sizeof cell, " | %5lld",
-                    static_cast<long long>(std::max(during[kind].longest_ms, after[kind].longest_ms)));
-      row += cell;
-      calm += " " + std::to_string(before[kind].longest_ms);
+      row += " | " + std::to_string(std::max(during[kind].longest_ms, after[kind].longest_ms));
+      calm += (calm.empty() ? "" : " / ") + std::to_string(before[kind].longest_ms);
       errors += before[kind].errors + during[kind].errors + after[kind].errors;
     }
-    Figure(row + " | " + calm + " | " + std::to_string(errors) + " | " +
-           (why.empty() ? std::to_string(healthy_ms) : why) +
-           (verdict.starts_with("ok") ? "" : " | " + verdict));
+    Figure(row + " | " + calm + " | " + std::to_string(errors) + " | " + (verdict.starts_with("ok") ? "0, 0" : verdict) + " | " +
+           (why.empty() ? std::to_string(healthy_ms) + " | 0 |" : why + " | needed |"));
     if (fault.quorum_stays) {
       EXPECT_EQ(errors, 0);
     }

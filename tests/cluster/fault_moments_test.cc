@@ -252,15 +252,22 @@ std::vector<Moment> Moments() {
 
 struct Fault {
   std::string name;
-  std::function<void(Machines&)> begin;
-  std::string restart;
+  std::function<void(Machines&)> begin = [](Machines&) {};
+  std::function<void(Machines&)> end = [](Machines&) {};
+  int64_t lasts_ms = 0;  // after the operation was let go
 };
 
 std::vector<Fault> Faults() {
-  return {{"nothing", [](Machines&) {}, ""},
-          {"master kill -9", [](Machines& m) { m.Kill("master"); }, "master"},
-          {"cs1 kill -9", [](Machines& m) { m.Kill("cs1"); }, "cs1"},
-          {"master power", [](Machines& m) { m.CutPower({"master"}); }, "master"}};
+  using M = Machines&;
+  const auto restart = [](std::string node) { return [node](M m) { EXPECT_EQ(m.StartServers({node}), ""); }; };
+  return {{"nothing"},
+          {"master kill -9", [](M m) { m.Kill("master"); }, restart("master")},
+          {"cs1 kill -9", [](M m) { m.Kill("cs1"); }, restart("cs1")},
+          {"master power", [](M m) { m.CutPower({"master"}); }, restart("master")},
+          {"cs1 SIGSTOP", [](M m) { m.Signal("cs1", SIGSTOP); }, [](M m) { m.Signal("cs1", SIGCONT); }, 1'000},
+          {"cs1 link down", [](M m) { m.SetLink("cs1", false); }, [](M m) { m.SetLink("cs1", true); }, 1'000},
+          {"cs1 disk stalls", [](M m) { m.FreezeDisk("cs1", true); }, [](M m) { m.FreezeDisk("cs1", false); }, 1'000},
+          {"its mount's link down", [](M m) { m.SetLink("m3", false); }, [](M m) { m.SetLink("m3", true); }, 1'000}};
 }
 
 struct Lap {
@@ -304,9 +311,8 @@ void RunRow(Machines& machines, LoadProcess& calls, const std::vector<std::strin
   EXPECT_TRUE(reached) << "the moment was never seen";
   fault.begin(machines);
   moment.release(stage);
-  if (!fault.restart.empty()) {
-    EXPECT_EQ(machines.StartServers({fault.restart}), "");
-  }
+  std::this_thread::sleep_for(std::chrono::milliseconds(fault.lasts_ms));
+  fault.end(machines);
   const int64_t ended = NowMillis();
   const std::string why = machines.WaitHealthy(90'000, true);
   const int64_t healthy_ms = NowMillis() - ended;

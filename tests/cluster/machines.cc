@@ -378,6 +378,10 @@ void Machines::HealNetwork() {
   }
 }
 
+void Machines::SetLink(const std::string& node, bool up) {
+  ASSERT_EQ(RunAll({{"ip", "link", "set", "v-" + node, up ? "up" : "down"}}), "");
+}
+
 void Machines::Limit(const std::string& node, int mbit) {
   // The bridge's end of its link sends what it receives.
   const std::vector<std::string> ends[] = {{"tc", "qdisc", "replace", "dev", "v-" + node, "root"},

@@ -72,6 +72,8 @@ class Machines {
   // Of the packets that reach `node`, so many in a hundred are lost.
   void Lose(const std::string& node, int percent);
   void HealNetwork();
+  // Pulls its cable, or plugs it in again. Not part of HealNetwork.
+  void SetLink(const std::string& node, bool up);
   // What reaches `node` and what it sends, so many million bits per second each; 0: as fast as it goes again. Not part of HealNetwork.
   void Limit(const std::string& node, int mbit);
 

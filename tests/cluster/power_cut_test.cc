@@ -129,7 +129,12 @@ class PowerCut : public ::testing::Test {
 TEST_F(PowerCut, OfEverythingKeepsWhatWasSynced) {
   const int64_t cuts = FromEnvironment("CAIRN_POWER_CUTS", 3);
   for (int64_t i = 0; i < cuts && !HasFailure(); ++i)
-    CutOnce(machines_->servers(), Coin(), random_() % 4 == 0, false);
+    CutOnce(machines_->servers(), true, true, false);  // a mount that stays would bring back what the master did not sync
+}
+
+TEST_F(PowerCut, OfAllServersKeepsWhatWasSynced) {
+  const int64_t cuts = FromEnvironment("CAIRN_POWER_CUTS", 2);
+  for (int64_t i = 0; i < cuts && !HasFailure(); ++i) CutOnce(machines_->servers(), false, Coin(), false);
 }
 
 TEST_F(PowerCut, OfTheMasterKeepsWhatClientsCanRepeat) {

@@ -1,6 +1,6 @@
 // A chunkserver that is slow, not dead: behind a link of 100 Mbit/s, while programs write faster than that.
 //
-// Asserted: no error, what was written is what is read, and in the end the slow server has its copies. The longest write() is printed: other
+// Asserted: no error, what was written is what is read, and in the end the slow server has its copies. The longest calls are printed: other
 // programs run beside this.
 #include <gtest/gtest.h>
 
@@ -37,6 +37,18 @@ TEST(SlowServer, HoldsNobodyUpAndGetsItsCopiesInTheEnd) {
   };
   const int rounds = LongTests() ? 40 : 8;
   run("all-fast", 240, rounds);
+  // Each time by a mount that knows neither the bytes nor who is slow.
+  for (int slow = 0; slow <= 3; ++slow) {
+    const std::string server = "cs" + std::to_string(slow);
+    const std::string reader = machines->Mount("m" + std::to_string(2 + slow));
+    ASSERT_FALSE(reader.empty());
+    if (slow != 0) machines->Limit(server, 100);
+    EXPECT_EQ(load.Say("begin timed timed " + reader + "/all-fast " + bytes + " 7"), "begun");
+    const std::string result = ResultOf(load, "timed");
+    EXPECT_TRUE(result.starts_with("ok ")) << result;
+    Figure((slow == 0 ? "nobody" : server) + " slow: longest read() in ms, MB/s: " + result);
+    if (slow != 0) machines->Limit(server, 0);
+  }
   machines->Limit("cs3", 100);
   run("one-slow", 0, rounds);
   run("one-slow-steady", 240, rounds);  // 31 MB/s, two and a half times what the link takes

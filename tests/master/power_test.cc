@@ -9,6 +9,7 @@
 #include <map>
 #include <vector>
 
+#include "common/daemon.h"
 #include "master/restore.h"
 #include "master/service/master_server.h"
 #include "master/state/chunk_queries.h"
@@ -232,6 +233,27 @@ TEST_F(StoreFilesTest, ANewStoreAndWhatItWasAskedToSyncAreThere) {
     const bool kept = after.ok() && (*after)->cluster() == cluster && (*after)->Latest()->Get(Family::kMeta, "key") == "value";
     EXPECT_EQ(kept, ignored.path == nullptr) << ignored.what << ": " << after.status().ToString();
     store->reset();
+    disk_.reset();
+  }
+}
+
+TEST_F(StoreFilesTest, ANewStoreKeepsItsClusterWithoutBeingAskedToSync) {
+  Watch();
+  const auto store = Open(root_ + "/disk/store", true);
+  ASSERT_TRUE(store.ok()) << store.status().ToString();
+  const auto after = Open(Left() + "/store", false);
+  ASSERT_TRUE(after.ok()) << after.status().ToString();
+  EXPECT_EQ((*after)->cluster(), (*store)->cluster());
+}
+
+TEST_F(StoreFilesTest, ASmallFileIsThereWhenItsWriteHasReturned) {
+  for (const char* ignored : {"", "the file", "its directory"}) {
+    fs::remove(root_ + "/disk/identity");
+    Watch();
+    disk_->Ignore([what = std::string(ignored)](const std::string& path) { return what == (IsParent(path) ? "its directory" : "the file"); });
+    ASSERT_TRUE(WriteFileAtomically(root_ + "/disk/identity", "content").ok());
+    const Result<std::string> after = ReadSmallFile(Left() + "/identity", 100);
+    EXPECT_EQ(after.ok() && *after == "content", *ignored == '\0') << ignored;
     disk_.reset();
   }
 }

@@ -7,6 +7,7 @@
 //   begin ID stream PATH BYTES SEED PACE ROUNDS   the same in pieces of 128 KiB, at most PACE of them a second (0: as fast as it goes),
 //                                    so many times over itself; the result is "ok LONGEST RATE": the longest write() in ms, and MB/s  -> begun
 //   begin ID read PATH BYTES SEED    whether it holds just that                           -> begun
+//   begin ID timed PATH BYTES SEED   the same, with the result of `stream`                -> begun
 //   begin ID rename FROM TO | unlink PATH | stat PATH                                     -> begun
 //   result ID                        -> pending | ok | errno N | wrong content
 //   drop                             closes what is held                                  -> dropped
@@ -31,6 +32,10 @@
 
 namespace cairn::cluster_test {
 namespace {
+
+using std::chrono::steady_clock;
+
+constexpr size_t kPieceBytes = 128 << 10;
 
 std::mutex mu;
 std::map<std::string, std::string> results;  // guarded by mu
@@ -62,9 +67,13 @@ std::string Write(const std::string& path, const std::string& content, bool hold
   return close(fd) == 0 ? "ok" : Errno();
 }
 
+std::string Timing(steady_clock::duration longest, size_t bytes, steady_clock::time_point began) {
+  const double seconds = std::chrono::duration<double>(steady_clock::now() - began).count();
+  return "ok " + std::to_string(std::chrono::duration_cast<std::chrono::milliseconds>(longest).count()) + " " +
+         std::to_string(static_cast<int64_t>(static_cast<double>(bytes) / 1e6 / seconds));
+}
+
 std::string Stream(const std::string& path, const std::string& content, int pace, int rounds) {
-  using std::chrono::steady_clock;
-  constexpr size_t kPieceBytes = 128 << 10;
   const int fd = open(path.c_str(), O_CREAT | O_WRONLY | O_CLOEXEC, 0644);
   if (fd < 0) return Errno();
   const auto began = steady_clock::now();
@@ -79,25 +88,28 @@ std::string Stream(const std::string& path, const std::string& content, int pace
     written += static_cast<size_t>(n);
     if (pace > 0) std::this_thread::sleep_until(began + std::chrono::microseconds(pieces * 1'000'000 / static_cast<size_t>(pace)));
   }
-  const double seconds = std::chrono::duration<double>(steady_clock::now() - began).count();
-  if (fsync(fd) != 0 || close(fd) != 0) return Errno();
-  return "ok " + std::to_string(std::chrono::duration_cast<std::chrono::milliseconds>(longest).count()) + " " +
-         std::to_string(static_cast<int64_t>(static_cast<double>(total) / 1e6 / seconds));
+  const std::string timing = Timing(longest, total, began);
+  return fsync(fd) != 0 || close(fd) != 0 ? Errno() : timing;
 }
 
-std::string Read(const std::string& path, const std::string& content) {
+std::string Read(const std::string& path, const std::string& content, bool timed) {
   const int fd = open(path.c_str(), O_RDONLY | O_CLOEXEC);
   if (fd < 0) return Errno();
   std::string data(content.size() + 1, '\0');
   size_t at = 0;
+  const auto began = steady_clock::now();
+  steady_clock::duration longest{};
   for (;;) {
-    const ssize_t n = read(fd, data.data() + at, data.size() - at);
+    const auto before = steady_clock::now();
+    const ssize_t n = read(fd, data.data() + at, std::min(kPieceBytes, data.size() - at));
     if (n < 0) return Errno();
+    longest = std::max(longest, steady_clock::now() - before);
     if (n == 0 || (at += static_cast<size_t>(n)) == data.size()) break;
   }
+  const std::string ok = timed ? Timing(longest, at, began) : "ok";
   close(fd);
   data.resize(at);
-  return data == content ? "ok" : "wrong content";
+  return data == content ? ok : "wrong content";
 }
 
 std::string Call(std::istringstream& words) {
@@ -117,7 +129,7 @@ std::string Call(std::istringstream& words) {
   struct stat attributes {};
   if (kind == "stat") return stat(path.c_str(), &attributes) == 0 ? "ok" : Errno();
   words >> bytes >> seed;
-  if (kind == "read") return Read(path, Content(bytes, seed));
+  if (kind == "read" || kind == "timed") return Read(path, Content(bytes, seed), kind == "timed");
   if (kind == "stream") {
     int pace = 0, rounds = 1;
     words >> pace >> rounds;
