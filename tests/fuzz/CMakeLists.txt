@@ -2,16 +2,21 @@
 cairn_test(parser_fuzz_test SOURCES parser_fuzz_test.cc DEPS cairn_wire cairn_net cairn_chunk_store cairn_cli)
 cairn_test(store_fuzz_test SOURCES store_fuzz_test.cc DEPS cairn_store_testing)
 
-# Coverage-guided, with clang's libFuzzer: preset `fuzz`, which builds what the decoders need and nothing else. scripts/fuzz does all of it.
+# Coverage-guided, with clang's libFuzzer: preset `fuzz`, which builds what these two need and nothing else. scripts/fuzz does all of it.
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CAIRN_SANITIZE MATCHES "fuzzer-no-link")
   add_executable(cairn-fuzz
     coverage_fuzz.cc
     ${CMAKE_SOURCE_DIR}/chunkserver/store/chunk_entry.cc ${CMAKE_SOURCE_DIR}/chunkserver/store/record.cc
-    ${CMAKE_SOURCE_DIR}/cli/core/format.cc ${CMAKE_SOURCE_DIR}/cli/core/parse.cc ${CMAKE_SOURCE_DIR}/cli/core/policy_text.cc ${CMAKE_SOURCE_DIR}/common/net/address.cc
+    ${CMAKE_SOURCE_DIR}/cli/core/format.cc ${CMAKE_SOURCE_DIR}/cli/core/parse.cc ${CMAKE_SOURCE_DIR}/cli/core/policy_text.cc
+    ${CMAKE_SOURCE_DIR}/cli/core/config.cc ${CMAKE_SOURCE_DIR}/cli/files/location.cc
     ${CMAKE_SOURCE_DIR}/fuse/id_map.cc ${CMAKE_SOURCE_DIR}/fuse/options.cc)
   set_target_properties(cairn-fuzz PROPERTIES UNITY_BUILD OFF)  # sources of several targets
-  target_link_libraries(cairn-fuzz PRIVATE cairn_flags cairn_wire cairn_replication cairn_common fmt::fmt)
-  target_link_options(cairn-fuzz PRIVATE -fsanitize=fuzzer)
+  target_link_libraries(cairn-fuzz PRIVATE cairn_flags cairn_net cairn_wire cairn_replication cairn_common fmt::fmt)
+  # Of those sources only the parsers are used: the rest goes, with what it calls.
+  target_compile_options(cairn-fuzz PRIVATE -ffunction-sections)
+  target_link_options(cairn-fuzz PRIVATE -fsanitize=fuzzer -Wl,--gc-sections)
+  cairn_binary(cairn-fuzz-master SOURCES master_fuzz.cc ../master/fake_replicas.cc ../master/fakes.cc DEPS cairn_master_core GTest::gtest)
+  target_link_options(cairn-fuzz-master PRIVATE -fsanitize=fuzzer)
 endif()
 add_test(NAME coverage_fuzz_test COMMAND ${CMAKE_SOURCE_DIR}/scripts/fuzz --seconds 10)
-set_tests_properties(coverage_fuzz_test PROPERTIES TIMEOUT 900 SKIP_RETURN_CODE 77 LABELS fuzz)
+set_tests_properties(coverage_fuzz_test PROPERTIES TIMEOUT 1800 SKIP_RETURN_CODE 77 LABELS fuzz)

@@ -1,15 +1,17 @@
 // Composes messages of any type that are well formed and senseless: for each field nothing, a number at the edge of something, or one that
 // was seen before (an inode, a lease, a chunk), because most nonsense is refused by the first look at an id.
 //
-// A run is decided by its seed alone. Thread-safety: none.
+// A run is decided by its seed alone, or by the bytes that a coverage-guided fuzzer gives for its choices. Thread-safety: none.
 #pragma once
 
 #include <google/protobuf/descriptor.h>
 #include <google/protobuf/message.h>
 
+#include <algorithm>
 #include <cstdint>
 #include <iterator>
 #include <random>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -19,7 +21,23 @@ class Composer {
  public:
   explicit Composer(uint64_t seed) : random_(seed) {}
 
-  uint64_t Below(uint64_t bound) { return bound == 0 ? 0 : random_() % bound; }
+  // Each choice takes a byte or two; when they are used up, the choices are those of a seed.
+  explicit Composer(std::span<const uint8_t> choices) : choices_(choices), random_(0) {}
+
+  uint64_t Below(uint64_t bound) {
+    if (bound == 0) return 0;
+    if (choices_.empty()) return random_() % bound;
+    uint64_t value = 0;
+    for (const uint8_t byte : Take(bound > 256 ? 2 : 1)) value = value << 8 | byte;
+    return value % bound;
+  }
+  // The next of the given bytes, at most so many.
+  std::span<const uint8_t> Take(size_t count) {
+    const auto taken = choices_.first(std::min(count, choices_.size()));
+    choices_ = choices_.subspan(taken.size());
+    return taken;
+  }
+  bool used_up() const { return choices_.empty(); }
 
   // Numbers and bytes of this message are used in later ones.
   void Learn(const google::protobuf::Message& message) {
@@ -139,6 +157,7 @@ class Composer {
     }
   }
 
+  std::span<const uint8_t> choices_;
   std::mt19937_64 random_;
   std::vector<uint64_t> numbers_;
   std::vector<std::string> texts_;

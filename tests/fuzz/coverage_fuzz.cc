@@ -16,10 +16,13 @@
 
 #include "chunkserver/store/chunk_entry.h"
 #include "chunkserver/store/record.h"
+#include "cli/core/config.h"
 #include "cli/core/format.h"
 #include "cli/core/policy_text.h"
+#include "cli/files/location.h"
 #include "common/checksum.h"
 #include "common/net/address.h"
+#include "common/net/control_connection.h"
 #include "common/wire/frame.h"
 #include "common/wire/local_reads.h"
 #include "common/wire/messages.h"
@@ -96,6 +99,12 @@ std::optional<Bytes> Text(Bytes input) {
 auto ParsePolicy(const std::string& text) { return cli::ParsePolicy(text, {}); }
 auto ParseAddress(const std::string& text) { return net::ParseHostPort(text, 9400); }
 auto ParseMode(const std::string& text) { return cli::ParseMode(text, 0644, false, 022); }
+auto ParseLocation(const std::string& text) { return cli::ParseLocation(text, text.size() % 2 == 0); }
+
+std::optional<Bytes> ControlEnd(Bytes input) {
+  (void)net::DecodeControlEnd(input);
+  return std::nullopt;
+}
 
 template <auto parse>
 Result<fuse::MountOptions> MountArgument(const std::string& text) {
@@ -141,11 +150,15 @@ constexpr Decoder kDecoders[] = {
     Message<&wire::DecodeLocalMapReply>,
     Text<&MountArgument<&fuse::ParseSource>>,
     Text<&MountArgument<&fuse::ParseOptionList>>,
+    Text<&ParseLocation>,
+    Text<&cli::ParseMasters>,
+    ControlEnd,
 };
 
 void Try(std::span<const std::byte> input) {
   if (input.empty()) return;
-  const size_t which = static_cast<size_t>(input.front()) % std::size(kDecoders);
+  const auto which = static_cast<size_t>(input.front());
+  if (which >= std::size(kDecoders)) return;
   // An allocation of exactly that size: a read beyond it is found.
   const std::optional<Bytes> once = kDecoders[which](Bytes(input.begin() + 1, input.end()));
   if (!once) return;
