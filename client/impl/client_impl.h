@@ -57,6 +57,7 @@
 #include "client/client.h"
 #include "client/data/file_data.h"
 #include "client/data/scheduler.h"
+#include "client/impl/client_rules.h"
 #include "client/impl/open_file.h"
 #include "client/impl/removed_inodes.h"
 #include "client/locks/lock_client.h"
@@ -93,6 +94,7 @@ struct ClientParts {
   // operations.
   int64_t burst_us = 2'000;
   int64_t burst_gap_us = 100;
+  ClientRules rules;
 };
 
 inline Status BadHandle() { return Status(StatusCode::kBadHandle, "the handle is not open for this"); }
@@ -420,6 +422,7 @@ class ClientImpl final : public Client, private SessionObserver, private MasterP
   // Constant after construction.
   const std::shared_ptr<void> keep_alive_;  // first, so that it goes last
   const ClientOptions options_;
+  const ClientRules rules_;
   CacheListener* const listener_;
   const Clock* const clock_;
   ServerDirectory* const servers_;

@@ -30,8 +30,8 @@ bool MayBeCarriedOut(StatusCode code) {
 Status ClientImpl::TakeError(OpenHandle& handle) {
   const WriteError error = handle.file->data->LastWriteError();
   std::lock_guard lock(handle.mu);
-  if (error.number <= handle.errors_seen) return Status::Ok();
-  handle.errors_seen = error.number;
+  if (error.number <= handle.errors_seen || !rules_.Hold(ClientRule::kLossIsTold)) return Status::Ok();
+  if (rules_.Hold(ClientRule::kLossIsToldOnce)) handle.errors_seen = error.number;
   return error.status;
 }
 
@@ -141,6 +141,7 @@ Status ClientImpl::WriteFile(OpenHandle& handle, uint64_t* offset, std::span<con
 }
 
 Status ClientImpl::AfterWrite(OpenHandle& handle, Status status, const StatusFlags& flags) {
+  if (!rules_.Hold(ClientRule::kSyncWriteWaits)) return status;
   if (status.ok() && flags.direct && !flags.sync) status = FlushFile(handle.file);
   if (status.ok() && flags.sync) status = SyncFile(handle.file, handle.caller, false);
   if (status.ok() && !flags.direct && !flags.sync) return status;
@@ -206,7 +207,7 @@ Status ClientImpl::TruncateFile(const Caller& caller, const FilePtr& file, uint6
     const TimeSpec now = Now();
     std::unique_lock exclusive(file->write_mu);
     // Also where the truncation came with the lease: another thread may have had the lease first, and told the master its size since.
-    if (size < file->data->Size()) {
+    if (size < file->data->Size() && rules_.Hold(ClientRule::kShrinkIsLoggedFirst)) {
       // Logged at the master first: a writer that vanishes must not leave a size beyond bytes that are gone.
       // The order lock keeps commits with the old size from overtaking this. Inside the gate: the master
       // answers a lease holder at once.
@@ -270,7 +271,7 @@ Status ClientImpl::Flush(Handle number) {
   const HandlePtr handle = FindHandle(number);
   if (!handle) return BadHandle();
   if (!handle->flags.write) return Status::Ok();
-  const Status status = FlushFile(handle->file);
+  const Status status = rules_.Hold(ClientRule::kCloseWaitsForQuorum) ? FlushFile(handle->file) : Status::Ok();
   const Status pending = TakeError(*handle);
   return pending.ok() ? status : pending;
 }

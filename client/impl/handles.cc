@@ -208,7 +208,7 @@ Status ClientImpl::Close(Handle handle) {
   }
   Status status;
   if (open->flags.write) {  // also when the last name is gone: another mount may have the file open
-    status = FlushFile(open->file);
+    if (rules_.Hold(ClientRule::kCloseWaitsForQuorum)) status = FlushFile(open->file);
     const Status pending = TakeError(*open);
     if (!pending.ok()) status = pending;
   }

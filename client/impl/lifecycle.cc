@@ -17,6 +17,7 @@ constexpr size_t kMaxClaims = 100'000;  // more than a mount keeps by default; s
 ClientImpl::ClientImpl(ClientParts parts)
     : keep_alive_(std::move(parts.keep_alive)),
       options_(std::move(parts.options)),
+      rules_(parts.rules),
       listener_(parts.listener),
       clock_(parts.clock),
       servers_(parts.servers),

@@ -24,6 +24,11 @@ Status Denied(InodeId directory) {
   return Status(StatusCode::kAccessDenied, "no permission to search directory " + ToString(directory));
 }
 
+// How long the kernel may keep what the lease covers for `covered_ns`. Without the rule: the fixed second that is usual with FUSE.
+int64_t KernelTimeout(ClientRules rules, ClientRule rule, int64_t covered_ns) {
+  return rules.Hold(rule) || covered_ns == 0 ? covered_ns : kNanosPerSecond;
+}
+
 }  // namespace
 
 Verdict ClientImpl::CheckCached(InodeId inode, const Caller& caller, uint32_t mask) {
@@ -40,7 +45,7 @@ Entry ClientImpl::EntryOf(InodeId inode, const proto::Attr* fallback) {
   Entry entry;
   if (const auto view = cache_->Find(inode)) {
     entry.attr = view->attr;
-    entry.valid_ns = view->valid_ns;
+    entry.valid_ns = KernelTimeout(rules_, ClientRule::kAttributesEndWithLease, view->valid_ns);
   } else if (fallback != nullptr) {
     entry.attr = FromProto(*fallback);
   }
@@ -69,7 +74,7 @@ Entry ClientImpl::EntryAfter(const Caller& caller, InodeId inode, const proto::A
 Entry ClientImpl::NamedEntry(InodeId parent, const std::string& name, InodeId inode,
                              const proto::Attr* fallback) {
   Entry entry = EntryOf(inode, fallback);
-  entry.entry_valid_ns = cache_->ExposeName(parent, name, inode);
+  entry.entry_valid_ns = KernelTimeout(rules_, ClientRule::kNamesEndWithLease, cache_->ExposeName(parent, name, inode));
   return entry;
 }
 
@@ -127,11 +132,13 @@ Result<Entry> ClientImpl::Lookup(const Caller& caller, InodeId parent, const std
   const InodeId inode(reply.entry().attr().inode());
   // Without a lease the answer may have been given before the file was recovered: its size is asked for by itself then.
   Entry entry = EntryAfter(caller, inode, reply.entry().attr(), kNotSure);
-  entry.entry_valid_ns = cache_->ExposeName(parent, name, inode);
+  entry.entry_valid_ns = KernelTimeout(rules_, ClientRule::kNamesEndWithLease, cache_->ExposeName(parent, name, inode));
   return entry;
 }
 
-int64_t ClientImpl::NegativeValidNanos(InodeId parent) { return cache_->ExposeAbsence(parent); }
+int64_t ClientImpl::NegativeValidNanos(InodeId parent) {
+  return KernelTimeout(rules_, ClientRule::kAbsenceEndsWithLease, cache_->ExposeAbsence(parent));
+}
 
 Result<std::string> ClientImpl::ReadLink(const Caller& caller, InodeId inode) {
   if (auto target = cache_->SymlinkTarget(inode)) return *std::move(target);
@@ -198,7 +205,7 @@ Result<Entry> ClientImpl::MakeEntry(const Caller& caller, proto::Request request
   CAIRN_ASSIGN_OR_RETURN(const proto::Reply reply, CallAs(caller, std::move(request)));
   const InodeId inode(reply.entry().attr().inode());
   Entry entry = EntryAfter(caller, inode, reply.entry().attr(), before);
-  entry.entry_valid_ns = cache_->ExposeName(parent, name, inode);
+  entry.entry_valid_ns = KernelTimeout(rules_, ClientRule::kNamesEndWithLease, cache_->ExposeName(parent, name, inode));
   return entry;
 }
 

@@ -207,7 +207,8 @@ std::shared_ptr<const void> ClientImpl::ReturnLease(const FilePtr& file, const p
       // Also when the last name is going: others may have the file open, and the removal may still fail. Whoever only looks at the file
       // does not wait for chunkservers.
       lock.unlock();
-      auto sealed = file->data->FlushAndSeal(progress);
+      auto sealed = rules_.Hold(ClientRule::kFlushBeforeAnswer) ? file->data->FlushAndSeal(progress)
+                                                                : Result<PendingCommit>(file->data->TakeCommit());
       lock.lock();
       if (sealed.ok()) {
         commit = *std::move(sealed);
@@ -263,7 +264,7 @@ void ClientImpl::InvalidateInodeBounded(InodeId inode, const FilePtr& file) {
   if (listener_ == nullptr) return;
   auto work = std::make_shared<Invalidation>();
   invalidators_->Run([this, inode, work] {
-    listener_->InvalidateInode(inode, true);
+    listener_->InvalidateInode(inode, /*data=*/rules_.Hold(ClientRule::kPagesBeforeAnswer));
     work->Finish();
   });
   const auto give_up = steady_clock::now() + kPagesWait;
@@ -318,7 +319,7 @@ void ClientImpl::InvalidateExposure(const Exposure& exposure) {
 }
 
 void ClientImpl::InvalidateNamesBounded(const Exposure& exposure) {
-  if (exposure.names_until_ns == 0) return;
+  if (exposure.names_until_ns == 0 || !rules_.Hold(ClientRule::kNamesBeforeAnswer)) return;
   auto work = std::make_shared<Invalidation>();
   invalidators_->Run([this, exposure, work] {
     listener_->InvalidateNames(exposure.inode);
@@ -332,6 +333,7 @@ void ClientImpl::InvalidateNamesBounded(const Exposure& exposure) {
 }
 
 void ClientImpl::DropLost(std::vector<Exposure> exposures) {
+  if (!rules_.Hold(ClientRule::kLostSessionPurges)) exposures.clear();
   // Others may be writing already. Once more below: who was inside meanwhile may have brought pages back. What is open first: its pages are
   // read without asking.
   std::stable_partition(exposures.begin(), exposures.end(), [this](const Exposure& exposure) { return FindFile(exposure.inode) != nullptr; });

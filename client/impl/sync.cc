@@ -47,6 +47,7 @@ Status ClientImpl::EndSync(const Result<Session::Ticket>& sync) {
 Status ClientImpl::SyncMaster() { return EndSync(BeginSync()); }
 
 bool ClientImpl::MetadataDurable(OpenFile& file, uint64_t tenure) {
+  if (!rules_.Hold(ClientRule::kFsyncWaitsForMaster)) return true;
   std::lock_guard lock(file.mu);
   return tenure != 0 && file.synced_tenure == tenure && session_->Durable(file.changed_index);
 }
@@ -142,7 +143,7 @@ Status ClientImpl::SyncUnderLease(const FilePtr& file, bool data_only) {
   const uint64_t tenure = Attached(*file).tenure;
   std::optional<Result<Session::Ticket>> early;
   if (!MetadataDurable(*file, tenure)) early = BeginSync();
-  Status status = file->data->FlushDurable();
+  Status status = rules_.Hold(ClientRule::kFsyncReachesDisks) ? file->data->FlushDurable() : file->data->Flush();
   if (early) {
     const Status synced = EndSync(*early);
     if (synced.ok()) NoteSynced(*file, tenure);
@@ -165,7 +166,7 @@ Status ClientImpl::SyncFile(const FilePtr& file, const Caller& caller, bool data
     // Written before by this or another mount: the chunks are sealed on W replicas, perhaps only in their memory.
     if (!use) {
       AwaitReturned(*file);  // before that no chunk of it would be known to be sealed, and none be synced
-      if (!DataDurable(*file)) {
+      if (!DataDurable(*file) && rules_.Hold(ClientRule::kFsyncWithoutLease)) {
         CAIRN_ASSIGN_OR_RETURN(use, Enter(file, {.kind = LeaseKind::kRead}, caller));
       }
     }

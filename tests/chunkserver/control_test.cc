@@ -1,6 +1,7 @@
 // The control stream against a master that only listens: registration, reports, heartbeats, commands.
 #include <gtest/gtest.h>
 
+#include <chrono>
 #include <future>
 #include <thread>
 
@@ -360,7 +361,9 @@ TEST_F(ControlTest, DamageFoundByTheScrubberReachesTheMaster) {
 
 TEST_F(ControlTest, SpaceIsReclaimedInTheBackground) {
   StartServer();
-  while (server_.stores[0]->reclaims() < 3) std::this_thread::yield();
+  const auto reclaims = [&] { return server_.stores[0]->reclaims() >= 3; };
+  for (int i = 0; i < 1000 && !reclaims(); ++i) std::this_thread::sleep_for(std::chrono::milliseconds(10));
+  EXPECT_TRUE(reclaims());
 }
 
 TEST_F(ControlTest, ADiskThatHangsDoesNotKeepOthersFromReclaiming) {

@@ -18,6 +18,7 @@ namespace cairn::client::testing {
 struct Replicas {
   std::mutex mu;
   std::map<uint64_t, std::string> files;  // guarded by mu
+  std::map<uint64_t, std::string> on_disk;  // guarded by mu: what a loss of power would leave of them
   std::vector<std::string> log;  // guarded by mu: "flush 7", "seal 7", "durable 7", "detach 7", "discard 7"
   std::function<void(uint64_t inode)> before_seal;  // set before use; called without mu
   std::function<void(uint64_t inode)> after_read;   // likewise
@@ -154,6 +155,8 @@ class FakeFileData final : public FileData {
     const bool news = dirty_;
     CAIRN_RETURN_IF_ERROR(FlushLocked("durable"));
     if (news) commit_.durable.push_back({ChunkId(inode_), {Epoch(1), ++durable_seq_}});
+    std::lock_guard shared(replicas_->mu);
+    replicas_->on_disk[inode_] = replicas_->files[inode_];
     return Status::Ok();
   }
   PendingCommit TakeCommit() override {
@@ -199,7 +202,7 @@ class FakeFileData final : public FileData {
   void ChangedLocked(TimeSpec now) {
     dirty_ = true;
     mtime_ = now;
-    if (told_ != size_) commit_.size = size_;
+    if (told_ != size_ || commit_.size) commit_.size = size_;
     commit_.mtime = now;
   }
   Status FlushLocked(const std::string& what) {

@@ -82,6 +82,8 @@ TEST_F(CoreAuditTest, AServerThatDoesNotAnswerIsAskedAgainForWhatItDidNotReport)
   EXPECT_EQ(h_.core().repair().counters().below_policy, 0u);
 }
 
+// Found by the simulator of the whole service (seed 720). A report is not compared while a writer has the chunk open; when that writer
+// never begins, the seal on record stands with carriers of before.
 TEST_F(CoreAuditTest, WhatServersReportedOfAnOpenChunkCountsWhenItsWriterNeverBegan) {
   const auto lost_end = [](FakeReplicas& replicas, ChunkId chunk) { --replicas.all().at(chunk).state.accepted.seq; };
   const auto lost_all = [](FakeReplicas& replicas, ChunkId chunk) { replicas.all().erase(chunk); };

@@ -67,6 +67,7 @@ TEST_F(CoreFailuresTest, AnAnnouncedChunkThatWasNeverBegunIsDropped) {
   a_->Disconnect();
   h_.Advance(12'000);
   EXPECT_FALSE(ChunkRecordOf(h_.core().txn(), ChunkId(chunk)));
+  h_.Advance(1'000 + h_.core().options().delete_grace_ms);  // what belongs to no file is erased by now
   EXPECT_TRUE(h_.replicas(1).Find(ChunkId(chunk))) << "its promise keeps out what the writer may still send";
   EXPECT_EQ(b_->Lookup(kRoot, "f").entry().attr().size(), 0u);
 }
@@ -527,8 +528,6 @@ TEST_F(CoreFailuresTest, ADiskThatRefusesCopiesIsNotAskedAgainAndAgain) {
 
 // After a loss of power of everything a writer begins its chunks anew while the servers are still reporting.
 // The question after the report is lost: it is asked again, and the replica is missed all the same.
-// Found by the simulator of the whole service (seed 720). A report is not compared while a writer has the chunk open; when that writer
-// never begins, the seal on record stands with carriers of before.
 TEST_F(CoreFailuresTest, AChunkPlacedOnTwoServersIsRaisedToThree) {
   h_.StopServer(3);
   const auto [inode, layout] = h_.SealedFile(*a_, "f");

@@ -138,11 +138,13 @@ TEST_F(CoreRacesTest, AnOrphanThatIsOpenAfterAllIsNotLeftHalfDeleted) {
 
 // Found by the simulator: it came back after the master had lost power, and wrote on under the lease that another one was given.
 TEST_F(CoreRacesTest, WhatALostSessionHeldIsFreeWhenItsEndIsOnDisk) {
-  const proto::Reply created = a_->Create(kRoot, "f");
+  // No chunk is open: its recovery would wait for the disk anyway.
+  const uint64_t inode = h_.SealedFile(*a_, "f").first;
+  ASSERT_EQ(CodeOf(a_->Wait(a_->SendLease(inode, proto::LEASE_WRITE))), StatusCode::kOk);
   h_.SyncLog();
   h_.publish_durable = false;
   a_->Disconnect();
-  const uint64_t wants = b_->SendLease(created.entry().attr().inode(), proto::LEASE_READ);
+  const uint64_t wants = b_->SendLease(inode, proto::LEASE_READ);
   h_.Advance(15'000);
   EXPECT_EQ(h_.core().sessions().Find(SessionId(a_->session)), nullptr);
   EXPECT_FALSE(b_->HasReply(wants));

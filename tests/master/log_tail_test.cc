@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <map>
 
 #include "master/state/chunk_queries.h"
@@ -201,6 +202,31 @@ TEST_F(LogTailTest, AReadLeaseThatTheRecordContradictsIsRecalledAndWaitedFor) {
   b->AnswerRecall(b->recalls.front());
   h_.Settle();
   EXPECT_EQ(CodeOf(a->Wait(wants)), StatusCode::kOk);
+}
+
+TEST_F(LogTailTest, AReadClaimIsRecalledOnlyForAWriteClaimWithAHigherNumber) {
+  std::vector<proto::LeaseClaim> claims;
+  for (const char* name : {"written later", "written earlier"}) {
+    proto::LeaseClaim& claim = claims.emplace_back();
+    claim.set_inode(a_->Create(kRoot, name, false).entry().attr().inode());
+    const proto::Reply read = b_->Wait(b_->SendLease(claim.inode(), proto::LEASE_READ));
+    ASSERT_EQ(CodeOf(read), StatusCode::kOk);
+    claim.set_number(read.leases(0).number());
+    claim.set_mode(proto::LEASE_READ);
+  }
+  h_.RestartMaster();
+  auto b = h_.NewClient();
+  b->answer_recalls = false;
+  ASSERT_EQ(b->Hello(b_->session, claims).rejected_claims_size(), 0);
+  ASSERT_TRUE(b->recalls.empty());
+  for (proto::LeaseClaim& claim : claims) claim.set_mode(proto::LEASE_WRITE);
+  claims[0].set_number(claims[0].number() + 1);
+  claims[1].set_number(claims[1].number() - 1);
+  auto a = h_.NewClient();
+  const auto rejected = a->Hello(a_->session, claims).rejected_claims();
+  EXPECT_EQ(std::count(rejected.begin(), rejected.end(), claims[1].inode()), 1);
+  ASSERT_EQ(b->recalls.size(), 1u);
+  EXPECT_EQ(b->recalls[0].inode(), claims[0].inode());
 }
 
 TEST_F(LogTailTest, WhoDoesNotComeBackIsWaitedForUntilTheGracePeriodEnds) {

@@ -311,6 +311,17 @@ TEST(RepairPlannerTest, ALowerNumberOfReplicasDropsTheWorstMembersAtOnce) {
       << "with one good copy nothing is dropped";
 }
 
+TEST(RepairPlannerTest, TheOnlyCopyInAFailureDomainIsNotTheSurplusOne) {
+  ChunkFacts facts = Chunk({kCurrent, kCurrent, kCurrent});
+  facts.replicas = 2;
+  facts.domain = FailureDomain::kRack;
+  auto servers = Servers(3);
+  servers[0].rack = servers[1].rack = "A";
+  servers[2].rack = "B";
+  servers[2].free_bytes /= 2;  // the fullest would go otherwise
+  EXPECT_EQ(PlanRepair(facts, servers, {}, 1, 0).members, (std::vector<ServerId>{ServerId(1), ServerId(3)}));
+}
+
 TEST(RepairPlannerTest, AHigherNumberOfReplicasAddsOneAndAQuorumFollowsWhenItCanBeReached) {
   ChunkFacts facts = Placed({1, 2});
   facts.replicas = 3;

@@ -8,7 +8,7 @@ cairn_library(cairn_service_sim
           service/client_reads.cc service/client_sync.cc service/client_truncate.cc service/file_bytes.cc service/history.cc service/history_names.cc service/history_reads.cc service/link.cc service/master_node.cc
           service/server_node.cc service/session.cc service/simulation.cc service/wholeness.cc
   DEPS cairn_sim cairn_master_core cairn_meta_txn cairn_client_cache)
-cairn_binary(cairn-sim SOURCES main.cc DEPS cairn_sim cairn_service_sim)
+cairn_daemon(cairn-sim SOURCES main.cc DEPS cairn_sim cairn_service_sim)
 cairn_test(sim_test SOURCES sim_test.cc DEPS cairn_sim)
 cairn_test(service_sim_test SOURCES service_sim_test.cc DEPS cairn_service_sim TIMEOUT 900)
 # The list of canaries as a person sees it, and some of the soak: five minutes of CPU.

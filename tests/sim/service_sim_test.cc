@@ -7,6 +7,7 @@
 #include <string>
 
 #include "common/log.h"
+#include "tests/sim/rule_count.h"
 #include "tests/sim/service/simulation.h"
 
 namespace cairn::sim::service {
@@ -146,6 +147,14 @@ TEST_F(ServiceSimulator, ASeedReplaysExactly) {
     EXPECT_EQ(once.trace, again.trace);
     EXPECT_EQ(once.events, again.events);
     EXPECT_GT(once.trace.size(), 20u);
+  }
+}
+
+TEST(ServiceRegistry, ThereIsACanaryForEveryRule) {
+  EXPECT_EQ(ServiceCanaries().size(), RuleCount<ServiceRule>());
+  for (size_t number = 1; number <= RuleCount<ServiceRule>(); ++number) {
+    EXPECT_EQ(std::ranges::count(ServiceCanaries(), static_cast<ServiceRule>(number), &ServiceCanary::rule), 1)
+        << "rule " << number << " needs a canary";
   }
 }
 

@@ -7,6 +7,7 @@
 #include <string>
 
 #include "tests/sim/canaries.h"
+#include "tests/sim/rule_count.h"
 #include "tests/sim/simulation.h"
 
 namespace cairn::sim {
@@ -105,8 +106,11 @@ TEST(Canaries, ThereIsOneForEveryRule) {
       return name == canary.rule;
     })) << name;
   }
-  EXPECT_EQ(RuleNames().size(), static_cast<size_t>(Rule::kDeleteAtQuorum))
-      << "a rule without a name has no canary";
+  EXPECT_EQ(RuleNames().size(), RuleCount<Rule>());
+  for (size_t number = 1; number <= RuleCount<Rule>(); ++number) {
+    EXPECT_EQ(std::ranges::count(RuleNames(), static_cast<Rule>(number), &std::pair<std::string, Rule>::second), 1)
+        << "rule " << number << " needs a name and a canary";
+  }
   EXPECT_GE(std::size(kCanaries), 20u);
 }
 

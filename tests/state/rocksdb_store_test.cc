@@ -230,6 +230,25 @@ TEST(RocksdbStore, RecoveryStopsAtTheFirstBadRecord) {
   for (int i = present; i < 100; ++i) EXPECT_FALSE(reader->Get(Family::kInodes, NumberKey(i))) << i;
 }
 
+// What makes a rename atomic in a crash. A kill seldom falls inside a commit; this cut always does.
+TEST(RocksdbStore, ACommitWithATornEndIsLostWhole) {
+  TempDir dir;
+  Writer writer(dir.Sub("m"), 0, 2);
+  while (writer.Next() >= 0) {
+  }
+  ASSERT_EQ(writer.Wait(), 0);
+  const fs::path log = NewestLog(dir.Sub("m"));
+  ASSERT_FALSE(log.empty());
+  fs::resize_file(log, fs::file_size(log) - 1);
+  auto store = OpenRocksdbStore(At(dir.Sub("m")));
+  ASSERT_TRUE(store.ok()) << store.status().ToString();
+  const auto reader = (*store)->Latest();
+  for (const Family family : {Family::kInodes, Family::kDentries}) {
+    EXPECT_TRUE(reader->Get(family, NumberKey(0)));
+    EXPECT_FALSE(reader->Get(family, NumberKey(1)));
+  }
+}
+
 // kill -9 in the middle of commits: every batch that was acknowledged is there, whole.
 TEST(RocksdbStore, EveryAcknowledgedBatchSurvivesAKill) {
   TempDir dir;

@@ -157,6 +157,23 @@ TEST(FileDataRead, HolesAndWhatLiesBeyondAChunksLengthAreZeros) {
   EXPECT_TRUE(got == expected);
 }
 
+TEST(FileDataRead, AMissingReplicaIsNeverAHole) {
+  FakeCluster cluster({.data = testing::ShortTimeouts()});
+  const auto data = Pattern(300'000, 14);
+  Store(cluster, data);
+  for (int missing = 1; missing <= 3; ++missing) {
+    cluster.server(missing).Refuse(MessageType::kRead, Status(StatusCode::kUnknownChunk, "no such chunk here"));
+    for (const size_t bytes : {size_t{4096}, data.size()}) {  // small reads have a path of their own
+      auto file = cluster.NewFile();
+      file->AttachRead(data.size(), cluster.master().Chunks());
+      std::vector<std::byte> got(bytes);
+      const Result<size_t> read = file->Read(0, got);
+      ASSERT_EQ(read.ok(), missing < 3) << missing << " missing: " << read.status().ToString();
+      EXPECT_TRUE(!read.ok() || std::equal(got.begin(), got.end(), data.begin())) << missing << " missing";
+    }
+  }
+}
+
 TEST(FileDataRead, ACorruptReplicaIsSkippedAndReported) {
   FakeCluster cluster;
   const auto data = Pattern(kMiB, 7);
