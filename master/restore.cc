@@ -85,7 +85,7 @@ Status RestoreBackup(const std::string& backup, const std::string& store_directo
   }
   fs::rename(unfinished, store_directory, error);
   if (error) return Status(StatusCode::kIoError, "rename " + unfinished + " to " + store_directory + ": " + error.message());
-  return SyncDirectory(fs::absolute(unfinished).parent_path());
+  return SyncTree(store_directory);
 }
 
 }  // namespace cairn::master
