@@ -366,6 +366,8 @@ void Reconfiguration::OnBeginReply(ServerId server, const Status& status, const 
   if (!stale) return OnInstallError(*member, status, info);
   member->install = Install::kNeedsSync;
   member->problem = status;
+  member->refused_base = true;
+  if (phase_ == Phase::kInstalling && Holders().empty()) return FailForLostBase(server, status);
   SendWaitingSyncs();
 }
 
@@ -374,6 +376,8 @@ void Reconfiguration::OnSyncReply(ServerId server, const Status& status, const R
   if (member == nullptr) return;
   highest_promise_ = std::max(highest_promise_, info.promised);
   if (member->install != Install::kSyncSent) return;
+  const bool sources_lack_it = status.code() == StatusCode::kUnknownChunk || status.code() == StatusCode::kStaleReplica;
+  if (sources_lack_it && phase_ == Phase::kInstalling) return FailForLostBase(server, status);
   if (!status.ok()) return OnInstallError(*member, status, info);
   if (info.accepted.epoch == input_.epoch && info.accepted >= Target()) return OnInstalled(*member);
   if (info.accepted == base_) return SendBegin(*member);
@@ -428,6 +432,11 @@ void Reconfiguration::RequireQuorumOnly() {
   CAIRN_CHECK(input_.purpose == ReconfigurePurpose::kLiveWriter, "other changes may remove copies that are still needed");
   input_.min_carriers = 0;
   TryToActivate();
+}
+
+// Those who had it lost their disks or their power since the fence. Asking again would not end.
+void Reconfiguration::FailForLostBase(ServerId told_by, const Status& status) {
+  Fail(Status(StatusCode::kUnavailable, "the base " + ToString(base_) + " is no longer where it was (" + ToString(told_by) + ": " + status.message() + ")"));
 }
 
 void Reconfiguration::Fail(Status status) {
@@ -492,6 +501,15 @@ std::vector<ServerId> Reconfiguration::Carriers() const {
     }
   }
   return carriers;
+}
+
+std::vector<ServerId> Reconfiguration::Holders() const {
+  std::vector<ServerId> holders;
+  for (const Member& member : members_) {
+    const bool said_so = member.fence == Ask::kAnswered && member.info.accepted == base_ && !member.refused_base;
+    if (said_so || member.install == Install::kDone) holders.push_back(member.server);
+  }
+  return holders;
 }
 
 std::string Reconfiguration::WaitReason() const {

@@ -178,6 +178,9 @@ class Reconfiguration {
   uint64_t length() const { return length_; }
   // The new members at (e', base.seq).
   std::vector<ServerId> Carriers() const;
+  // From kInstalling on: who is known to have the base, new member or not. Without one of them this attempt cannot go on; another one may
+  // find a lower base, if nothing above that was acknowledged.
+  std::vector<ServerId> Holders() const;
 
  private:
   enum class Ask : uint8_t { kNone, kSent, kAnswered, kError };
@@ -187,6 +190,7 @@ class Reconfiguration {
     bool in_old = false;
     bool in_new = false;
     bool lost = false;
+    bool refused_base = false;  // at its begin, whatever it had said at the fence
     bool outside = false;  // ReconfigureInput::outside
     Ask fence = Ask::kNone;
     Install install = Install::kNone;
@@ -221,6 +225,7 @@ class Reconfiguration {
   void OnInstalled(Member& member);
   void OnInstallError(Member& member, const Status& status, const ReplicaInfo& info);
   void TryToActivate();
+  void FailForLostBase(ServerId told_by, const Status& status);
   void Fail(Status status);
   Stamp Target() const { return {input_.epoch, base_.seq}; }
   uint32_t Required() const;

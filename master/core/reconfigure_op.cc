@@ -262,9 +262,14 @@ Progress ReconfigureOp::Step(Core& core) {
   return Progress::kWaiting;
 }
 
-// An administrator removed a server that it waits for, or there is one now to take the place of such a server.
+// All who have its base are down, an administrator removed a server that it waits for, or there is one now to take the place of such a server.
 bool ReconfigureOp::Outdated(Core& core) const {
   const replication::ReconfigureInput& input = procedure_->input();
+  // Not where no record and no quorum bound the next choice from below: it would give up what those servers have.
+  if (procedure_->phase() == Reconfiguration::Phase::kInstalling && !input.accept_loss && input.outside.empty()) {
+    const std::vector<ServerId> holders = procedure_->Holders();
+    if (std::none_of(holders.begin(), holders.end(), [&core](ServerId server) { return core.servers().IsUp(server); })) return true;
+  }
   const auto removed = [&core](ServerId server) { return IsRemoved(core, server); };
   const auto gone = std::count_if(input.old.members.begin(), input.old.members.end(), removed);
   if (gone > static_cast<std::ptrdiff_t>(input.lost.size())) return true;

@@ -67,6 +67,31 @@ TEST_F(SimulatorFindingsTest, AnAnswerToAnEarlierRecallDoesNotCountForAStricterO
   EXPECT_EQ(CodeOf(b_->Wait(writes)), StatusCode::kOk);
 }
 
+// Seed 1008093, focus 12, with a server that stays away: the other two are a quorum, and know all that was acknowledged.
+TEST_F(SimulatorFindingsTest, RecoveryGoesOnWithoutTheOnlyHolderOfItsBase) {
+  const proto::ChunkLayout layout = a_->Create(kRoot, "f").entry().layout(0);
+  h_.Write(layout, 3, 3000);
+  ASSERT_TRUE(h_.replicas(1).Mutate(ChunkId(layout.chunk()), Epoch(layout.epoch()), 4, std::nullopt, 4000).ok());
+  h_.server(2).copies_slowly = h_.server(3).copies_slowly = true;
+  h_.server(3).mute = true;  // so that the first one is among those who decide
+  a_->Disconnect();
+  const auto copies = [&] {
+    const std::vector<proto::Command>& commands = h_.server(2).commands;
+    return !commands.empty() && commands.back().chunks(0).has_sync();
+  };
+  for (int i = 0; i < 300 && !copies(); ++i) h_.Advance(100);
+  ASSERT_TRUE(copies());
+
+  h_.StopServer(1);
+  for (uint32_t index : {2, 3}) {
+    h_.server(index).copies_slowly = false;
+    h_.server(index).AnswerHeld();
+  }
+  h_.Advance(10'000);
+  EXPECT_EQ(Record(layout.chunk()).state(), proto::CHUNK_SEALED);
+  EXPECT_EQ(Record(layout.chunk()).sealed().seq(), 3u);
+}
+
 // Seed 302523. The answer to the lowering is lost with the master, so a claims the write lease and repeats its request.
 TEST_F(SimulatorFindingsTest, ALoweredLeaseThatCameBackIsNotRaisedBesideAReader) {
   const proto::Reply created = a_->Create(kRoot, "f");

@@ -617,6 +617,27 @@ TEST(Reconfiguration, TheBaseIsFetchedFromLeavingMembersWhenNoNewOneHasIt) {
   EXPECT_EQ(Take<Activate>(r).size(), 1u);
 }
 
+// Seed 1008093 of the service, focus 12. Only B has the base, and its disk is replaced before or after its begin.
+TEST(Reconfiguration, AnAttemptWhoseBaseNobodyHasAnyMoreEnds) {
+  const Status gone(StatusCode::kUnknownChunk, "nothing of this chunk is here");
+  for (const bool begun : {false, true}) {
+    Reconfiguration r(Input());
+    Fenced(r, kA, At(S(5, 10)));
+    Fenced(r, kB, At(S(5, 12)));
+    r.OnBeginReply(kC, Status(StatusCode::kStaleReplica, "at 5.10"), At(S(5, 10)));
+    EXPECT_EQ(r.Holders(), std::vector{kB});
+    if (begun) {
+      Begun(r, kB);
+      r.OnSyncReply(kC, kDown, {});
+      ASSERT_EQ(r.phase(), Phase::kInstalling) << "that may pass";
+      r.OnSyncReply(kA, gone, {});
+    } else {
+      r.OnBeginReply(kB, gone, {});
+    }
+    EXPECT_EQ(r.phase(), Phase::kFailed) << begun;
+  }
+}
+
 TEST(Reconfiguration, AnswersThatDoNotShowTheTargetDoNotCount) {
   Reconfiguration r(Input());
   Fenced(r, kA, At(S(5, 10)));

@@ -156,7 +156,8 @@ void Master::FinishChange(ChunkId chunk) {
   Work& work = work_[chunk];
   const Reconfiguration& change = *work.change;
   if (change.phase() == Reconfiguration::Phase::kFailed) {
-    world_.Mark("a configuration change met a higher promise");
+    world_.Mark(change.failure().code() == StatusCode::kUnavailable ? "the base of a configuration change could not be had"
+                                                                    : "a configuration change met a higher promise");
     world_.Trace("the change of " + Number(chunk) + " failed: " + change.failure().ToString());
     if (change.failure().code() == StatusCode::kLeaseLost) {  // recovered without its writer
       world_.Mark("a live writer met what another one had left");
