@@ -8,13 +8,11 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CAIRN_SANITIZE MATCHES "fuzzer-no-
     coverage_fuzz.cc
     ${CMAKE_SOURCE_DIR}/chunkserver/store/chunk_entry.cc ${CMAKE_SOURCE_DIR}/chunkserver/store/record.cc
     ${CMAKE_SOURCE_DIR}/cli/core/format.cc ${CMAKE_SOURCE_DIR}/cli/core/parse.cc ${CMAKE_SOURCE_DIR}/cli/core/policy_text.cc
-    ${CMAKE_SOURCE_DIR}/cli/core/config.cc ${CMAKE_SOURCE_DIR}/cli/files/location.cc
+    ${CMAKE_SOURCE_DIR}/cli/core/config_text.cc ${CMAKE_SOURCE_DIR}/cli/files/location_text.cc
     ${CMAKE_SOURCE_DIR}/fuse/id_map.cc ${CMAKE_SOURCE_DIR}/fuse/options.cc)
   set_target_properties(cairn-fuzz PROPERTIES UNITY_BUILD OFF)  # sources of several targets
   target_link_libraries(cairn-fuzz PRIVATE cairn_flags cairn_net cairn_wire cairn_replication cairn_common fmt::fmt)
-  # Of those sources only the parsers are used: the rest goes, with what it calls.
-  target_compile_options(cairn-fuzz PRIVATE -ffunction-sections)
-  target_link_options(cairn-fuzz PRIVATE -fsanitize=fuzzer -Wl,--gc-sections)
+  target_link_options(cairn-fuzz PRIVATE -fsanitize=fuzzer)
   cairn_binary(cairn-fuzz-master SOURCES master_fuzz.cc ../master/fake_replicas.cc ../master/fakes.cc DEPS cairn_master_core GTest::gtest)
   target_link_options(cairn-fuzz-master PRIVATE -fsanitize=fuzzer)
 endif()

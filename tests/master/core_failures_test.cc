@@ -246,12 +246,12 @@ TEST_F(CoreFailuresTest, AClientsNameThatEndsInsideACharacterIsNoReasonNotToStar
   std::vector<std::shared_ptr<FakeClient>> clients;
   for (const std::string start : {"", "x"}) {  // one of the two is cut inside a character, wherever the limit is
     clients.push_back(h_.NewClient());
-    clients.back()->name = start;
-    for (int i = 0; i < 2'000; ++i) clients.back()->name += "\u00e4";
+    clients.back()->client_name = start;
+    for (int i = 0; i < 2'000; ++i) clients.back()->client_name += "\u00e4";
     clients.back()->Hello();
   }
   clients.push_back(h_.NewClient());
-  clients.back()->name = "\xff\xfe";
+  clients.back()->client_name = "\xff\xfe";
   clients.back()->Hello();
   h_.RestartMaster();
   for (const auto& client : clients) EXPECT_EQ(client->Hello(client->session).session(), client->session);

@@ -126,7 +126,7 @@ void FakeClient::SendHello(uint64_t id, std::vector<proto::LeaseClaim> claims,
   auto message = std::make_shared<proto::ClientMessage>();
   message->mutable_hello()->set_wire_version(wire::kWireVersion);
   message->mutable_hello()->set_session(id);
-  message->mutable_hello()->set_client_name(name);
+  message->mutable_hello()->set_client_name(client_name);
   for (proto::LeaseClaim& claim : claims) *message->mutable_hello()->add_claims() = std::move(claim);
   for (proto::KeptCommand& one : brought) *message->mutable_hello()->add_kept() = std::move(one);
   hello.reset();

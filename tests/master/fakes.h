@@ -126,7 +126,7 @@ class FakeClient final : public SessionChannel, public std::enable_shared_from_t
   std::string host() const override { return machine; }
 
   std::string machine;  // empty: not known
-  std::string name = "test";
+  std::string client_name = "test";
   uint64_t session = 0;
   uint64_t next_number = 1;
   bool answer_recalls = true;  // gives leases back at once
