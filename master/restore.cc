@@ -8,6 +8,7 @@
 #include "common/durable_files.h"
 #include "master/core/log_tail.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/lost_disks.h"
 #include "master/state/state_machine.h"
 #include "master/store/meta_txn.h"
 #include "master/store/rocksdb_store.h"
@@ -49,6 +50,7 @@ Status MoveIdsAhead(MetaStore* store) {
     return Status(StatusCode::kCorrupt,
                   "the backup refuses new id ranges: " + result.reply.status().message());
   SetAppliedIndex(index, &txn);
+  NoteLostDisk(&txn, ServerId{}, Epoch(reserve->epochs_below()));
   txn.Put(Family::kMeta, kTailBootKey, kRestored);
   CAIRN_RETURN_IF_ERROR(store->Commit(&txn));
   return store->SyncLog();

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/log.h"
+#include "master/cluster/power_loss.h"
 #include "master/cluster/replica_audit.h"
 #include "master/core/core.h"
 #include "master/core/delete_procedure.h"
@@ -311,6 +312,7 @@ void RepairManager::Evaluate(ChunkId chunk, bool may_start) {
                     .stuck = plan.valid_copies < facts.replicas && plan.stuck,
                     .damaged = record->state() == proto::CHUNK_DAMAGED,
                     .misplaced = plan.wish});
+  if (plan.valid_copies == 0) RecoverFromPowerLoss(core_, facts, *record);
   if (plan.action == RepairAction::kNothing || (plan.action == RepairAction::kWait && !open)) {
     reserved_until_.erase(InodeId(record->inode()));
   }

@@ -41,6 +41,7 @@ Status ServerKeeper::SetLabels(ServerId server, const proto::SetServerLabelsCmd&
 Status ServerKeeper::SetDisks(ServerId server, const std::vector<proto::DiskRecord>& disks) {
   proto::LogCommand command;
   command.mutable_set_server_disks()->set_server(server.value());
+  command.set_new_epoch(core_.ids().epochs_below().value());  // only noted, see lost_disks.h
   for (const proto::DiskRecord& disk : disks) *command.mutable_set_server_disks()->add_disks() = disk;
   return Apply(server, command);
 }

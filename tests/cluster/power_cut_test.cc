@@ -182,6 +182,34 @@ TEST_F(PowerCut, OfLongAgoCostsNoVote) {
   Figure("read " + std::to_string(NowMillis() - start) + " ms after a member was back that had lost power before");
 }
 
+// The load's fsyncs take along whatever else a disk has. Here nothing does: the master has seals on its disk that no chunkserver has.
+TEST_F(PowerCut, OfFilesThatWereOnlyClosedLeavesThemReadable) {
+  ASSERT_EQ(WriteFile(writer_ + "/log", "one ", /*sync=*/true), 0);
+  ASSERT_EQ(ReadFile(reader_ + "/log"), "one ");
+  const int log = open((writer_ + "/log").c_str(), O_APPEND | O_WRONLY | O_CLOEXEC);
+  ASSERT_EQ(WriteWhole(log, "two"), 0);
+  ASSERT_EQ(close(log), 0);
+  ASSERT_EQ(WriteFile(writer_ + "/new", "new"), 0);
+  ASSERT_EQ(ReadFile(reader_ + "/log"), "one two");
+  ASSERT_EQ(ReadFile(reader_ + "/new"), "new");
+  const int directory = open(writer_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  ASSERT_EQ(fsync(directory), 0);
+  close(directory);
+
+  machines_->CutPower(machines_->servers());
+  const int64_t start = NowMillis();
+  ASSERT_EQ(machines_->StartServers(machines_->servers()), "");
+  const std::string fresh = machines_->Mount("m3");
+  const std::string after = ReadFile(fresh + "/log");
+  EXPECT_TRUE(after == "one two" || after == std::string("one \0\0\0", 7)) << after << "\n" << Explanations();
+  const std::string made = ReadFile(fresh + "/new");
+  EXPECT_TRUE(made == "new" || made == std::string(3, '\0')) << made;
+  ASSERT_EQ(machines_->WaitHealthy(30'000), "");
+  Figure(std::string(made == "new" ? "nothing" : "what was not synced") + " is lost; healthy after " + std::to_string(NowMillis() - start) + " ms");
+  EXPECT_TRUE(WaitUntil([&] { return ReadFile(reader_ + "/log") == after; }, 20'000)) << "a mount goes on showing what is gone";
+  EXPECT_EQ(machines_->Cairn({"fsck"}).exit_code, 0);
+}
+
 TEST_F(PowerCut, OfAnySetKeepsWhatWasSynced) {
   const int64_t cuts = FromEnvironment("CAIRN_POWER_CUTS", 3);
   for (int64_t i = 0; i < cuts && !HasFailure(); ++i) {

@@ -92,6 +92,33 @@ TEST_F(SimulatorFindingsTest, RecoveryGoesOnWithoutTheOnlyHolderOfItsBase) {
   EXPECT_EQ(Record(layout.chunk()).sealed().seq(), 3u);
 }
 
+// Seed 1001704, focus 12. What becomes of the chunk is in tests/cluster/power_cut_test.cc: these replicas know no amnesia.
+TEST_F(SimulatorFindingsTest, ASealThatNobodyHasIsRecoveredOnlyIfNoBetterCopyCanTurnUp) {
+  enum class Third { kAway, kNewDisk, kDiskMissing, kBack };
+  for (const Third third : {Third::kAway, Third::kNewDisk, Third::kDiskMissing, Third::kBack}) {
+    Harness h;
+    for (uint32_t i = 1; i <= 3; ++i) h.StartServer(i);
+    const auto client = h.NewClient();
+    client->Hello();
+    const ChunkId chunk(h.SealedFile(*client, "f").second.chunk());
+    for (uint32_t i = 1; i <= 3; ++i) {
+      h.StopServer(i);
+      h.replicas(i).all().clear();
+    }
+    h.on_register = [third](uint32_t index, proto::Register* request) {
+      proto::DiskInfo* disk = request->mutable_disks(0);
+      disk->set_amnesic(true);
+      if (index != 3 || third == Third::kBack) return;
+      disk->set_disk_uuid(Uuid{7, 7}.ToString());
+      if (third == Third::kDiskMissing) disk->set_path("/another");
+    };
+    for (uint32_t i = 1; i <= (third == Third::kAway ? 2u : 3u); ++i) h.StartServer(i);
+    h.Advance(30'000);
+    const bool fenced = h.replicas(1).Find(chunk) != nullptr;
+    EXPECT_EQ(fenced, third == Third::kBack) << static_cast<int>(third);
+  }
+}
+
 // Seed 302523. The answer to the lowering is lost with the master, so a claims the write lease and repeats its request.
 TEST_F(SimulatorFindingsTest, ALoweredLeaseThatCameBackIsNotRaisedBesideAReader) {
   const proto::Reply created = a_->Create(kRoot, "f");

@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "master/state/chunk_queries.h"
+#include "master/state/lost_disks.h"
 #include "master/state/ops/ops.h"
 
 namespace cairn::master {
@@ -74,6 +75,8 @@ Status ApplySetServerDisks(Context& c, const proto::SetServerDisksCmd& op) {
   const std::string key = keys::Server(server);
   std::optional<proto::ServerRecord> record = Load<proto::ServerRecord>(c.txn(), Family::kServers, key);
   if (!record) return {StatusCode::kNotFound, "there is no server " + ToString(server)};
+  const auto stays = [&op](const proto::DiskRecord& disk) { return std::ranges::count(op.disks(), disk.disk_uuid(), &proto::DiskRecord::disk_uuid) > 0; };
+  if (!std::ranges::all_of(record->disks(), stays)) NoteLostDisk(&c.txn(), server, c.NewEpoch());
   *record->mutable_disks() = op.disks();
   Save(&c.txn(), Family::kServers, key, *record);
   c.effects().servers_changed.push_back(server);
