@@ -4,6 +4,7 @@
 
 #include "common/log.h"
 #include "master/cluster/commander.h"
+#include "master/cluster/event_log.h"
 #include "master/cluster/forgotten_writes.h"
 #include "master/cluster/repair_manager.h"
 #include "master/cluster/replica_audit.h"
@@ -11,6 +12,8 @@
 #include "master/core/delete_procedure.h"
 #include "master/core/next_members.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/contains.h"
+#include "master/state/queries.h"
 
 namespace cairn::master {
 namespace {
@@ -55,7 +58,12 @@ void ReconfigureOp::OnServerUp(Core& core, ServerId server) {
   for (const auto& [chunk, id] : core.running().reconfigurations) {
     auto* op = core.FindOperation<ReconfigureOp>(id);
     if (op == nullptr || op->procedure_ == nullptr) continue;
-    op->procedure_->OnMemberBack(server);
+    // What a member has answered is not asked again in one attempt, and it may have come back with the disk that was missed.
+    if (op->procedure_->damaged() && Contains(op->procedure_->input().old.members, server)) {
+      op->procedure_.reset();
+    } else {
+      op->procedure_->OnMemberBack(server);
+    }
     core.Wake(id);
   }
 }
@@ -403,13 +411,19 @@ void ReconfigureOp::OnActivate(Core& core, const replication::Activate& activate
                      "configuration " + ToString(activate.config.epoch) + " of " +
                          Names(activate.config.members) + " is active at " + ToString(activate.stamp) +
                          ", carried by " + Names(activate.carriers));
+  const InodeId inode(record->inode());
+  if (activate.config.base.seq < record->sealed().seq() && !procedure_->input().accept_loss) {
+    core.events().Add(Severity::kWarning, "chunk.rolled-back",
+                      PathOf(core.txn(), inode) + ": the last changes of chunk " + ToString(request_.chunk) +
+                          " are gone: its servers lost power before they had synced them",
+                      {.chunk = request_.chunk, .inode = inode});
+  }
   // Whoever holds the base in the new epoch is current, whatever its writer said of it before. A seal tells the same of others.
   if (request_.purpose == ReconfigurePurpose::kLiveWriter) {
     for (ServerId carrier : activate.carriers) core.audit().Clear(request_.chunk, carrier);
   }
   activated_ = true;
   final_index_ = core.log_index();
-  const InodeId inode(record->inode());
   core.running().activations[inode] = final_index_;
   core.WhenDurable(final_index_, [&core, me = id, inode, index = final_index_] {
     auto& activations = core.running().activations;

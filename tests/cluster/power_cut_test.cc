@@ -206,6 +206,7 @@ TEST_F(PowerCut, OfFilesThatWereOnlyClosedLeavesThemReadable) {
   EXPECT_TRUE(made == "new" || made == std::string(3, '\0')) << made;
   ASSERT_EQ(machines_->WaitHealthy(30'000), "");
   Figure(std::string(made == "new" ? "nothing" : "what was not synced") + " is lost; healthy after " + std::to_string(NowMillis() - start) + " ms");
+  EXPECT_EQ(machines_->Cairn({"events", "--json"}).out.find("chunk.rolled-back") != std::string::npos, made != "new" || after != "one two");
   EXPECT_TRUE(WaitUntil([&] { return ReadFile(reader_ + "/log") == after; }, 20'000)) << "a mount goes on showing what is gone";
   EXPECT_EQ(machines_->Cairn({"fsck"}).exit_code, 0);
 }

@@ -100,7 +100,8 @@ TEST_F(SimulatorFindingsTest, ASealThatNobodyHasIsRecoveredOnlyIfNoBetterCopyCan
     for (uint32_t i = 1; i <= 3; ++i) h.StartServer(i);
     const auto client = h.NewClient();
     client->Hello();
-    const ChunkId chunk(h.SealedFile(*client, "f").second.chunk());
+    const auto [inode, layout] = h.SealedFile(*client, "f");
+    const ChunkId chunk(layout.chunk());
     for (uint32_t i = 1; i <= 3; ++i) {
       h.StopServer(i);
       h.replicas(i).all().clear();
@@ -113,10 +114,42 @@ TEST_F(SimulatorFindingsTest, ASealThatNobodyHasIsRecoveredOnlyIfNoBetterCopyCan
       if (third == Third::kDiskMissing) disk->set_path("/another");
     };
     for (uint32_t i = 1; i <= (third == Third::kAway ? 2u : 3u); ++i) h.StartServer(i);
+    if (third == Third::kNewDisk) {  // opened and never begun, its epoch is above the loss of the disk
+      const proto::Reply opened = client->Wait(client->SendLease(inode, proto::LEASE_WRITE));
+      ASSERT_EQ(CodeOf(client->Wait(client->SendAnnounce(inode, opened.leases(0).number()))), StatusCode::kOk);
+      proto::Request request;
+      proto::InodeCommit* commit = request.mutable_write_back()->add_commits();
+      commit->set_inode(inode);
+      commit->set_lease(opened.leases(0).number());
+      proto::ChunkSeal* unused = commit->add_seals();
+      unused->set_chunk(chunk.value());
+      unused->set_never_begun(true);
+      ASSERT_EQ(CodeOf(client->Call(std::move(request))), StatusCode::kOk);
+    }
     h.Advance(30'000);
     const bool fenced = h.replicas(1).Find(chunk) != nullptr;
     EXPECT_EQ(fenced, third == Third::kBack) << static_cast<int>(third);
   }
+}
+
+// All members were started on an older copy of their directories.
+TEST_F(SimulatorFindingsTest, AChunkThatWaitsAsDamagedIsWholeWhenItsMembersBringItBack) {
+  const uint64_t chunk = h_.SealedFile(*a_, "f").second.chunk();
+  std::map<ChunkId, FakeReplicas::Replica> copies[4];
+  const auto swap_directories = [&] {
+    for (uint32_t i = 1; i <= 3; ++i) {
+      h_.StopServer(i);
+      h_.replicas(i).all().swap(copies[i]);
+    }
+    StartServers();
+    h_.Advance(30'000);
+  };
+  swap_directories();
+  ASSERT_EQ(Record(chunk).state(), proto::CHUNK_DAMAGED) << "nobody lost power";
+  const uint64_t seq = Record(chunk).sealed().seq();
+  swap_directories();
+  EXPECT_EQ(Record(chunk).state(), proto::CHUNK_SEALED);
+  EXPECT_EQ(Record(chunk).sealed().seq(), seq);
 }
 
 // Seed 302523. The answer to the lowering is lost with the master, so a claims the write lease and repeats its request.
