@@ -72,9 +72,9 @@ void ClientNode::CheckTombstones(InodeId inode) const {
       const Replica* replica = servers_[member - 1]->Find(chunk, false);
       if (replica != nullptr && replica->state.tombstone) ++deleted;
     }
-    // Of one that was never sealed R are enough.
+    // Of one that was never sealed R are enough, too; with W = 2 of 4 that is more than W.
     const int write_quorum = static_cast<int>(record.write_quorum());
-    const int enough = record.sealed().epoch() != 0 ? write_quorum : record.members_size() - write_quorum + 1;
+    const int enough = record.sealed().epoch() != 0 ? write_quorum : std::min(write_quorum, record.members_size() - write_quorum + 1);
     if (deleted >= enough) continue;
     return world_.Fail("promise 5: inode " + ToString(inode) + " was deleted, and only " + std::to_string(deleted) + " members of its chunk " +
                        std::to_string(record.index()) + " have a tombstone");
