@@ -7,6 +7,7 @@
 #include "master/cluster/event_log.h"
 #include "master/cluster/repair_manager.h"
 #include "master/core/core.h"
+#include "master/core/log_tail.h"
 #include "master/core/messages.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/events.h"
@@ -139,6 +140,8 @@ ChunkId ServerKeeper::FirstChunk(ServerId server) {
   return list.first;
 }
 
+bool ServerKeeper::Drained(ServerId server) { return !core_.tail().MayBeMissing() && !FirstChunk(server); }
+
 int64_t ServerKeeper::DrainSeenSince(ServerId server) const {
   auto it = drains_.find(server);
   return it == drains_.end() ? core_.now() : it->second.since_ns;
@@ -191,6 +194,7 @@ void ServerKeeper::TickDrain(ServerId server, Drain& drain) {
 
 // A deleted chunk waits until each member erased its copy. One that was removed never will.
 void ServerKeeper::ForgetDeleted(ServerId server) {
+  if (core_.tail().MayBeMissing()) return;  // a list that is empty now may not stay so
   ChunkId& cursor = lists_[server].forgotten_to;
   if (!cursor) {
     const ChunkId first = FirstChunk(server);

@@ -36,8 +36,8 @@ class ServerKeeper {
   void OnRegistered(ServerId server, const proto::Register& request, proto::RegisterReply* reply);
   // A heartbeat says that it took what the reply told of missing disks.
   void OnHeartbeat(const ServerInfo& server, const proto::Heartbeat& heartbeat, proto::HeartbeatReply* reply);
-  // A draining server that no chunk lists any more.
-  bool Drained(ServerId server) { return !FirstChunk(server); }
+  // A draining server that no chunk lists any more, nor can once clients have brought back the end of the log.
+  bool Drained(ServerId server);
   void Tick();
   // Since the drain began or the master started, whichever is later: for the expected duration.
   int64_t DrainSeenSince(ServerId server) const;

@@ -270,7 +270,8 @@ Progress ReconfigureOp::Step(Core& core) {
   return Progress::kWaiting;
 }
 
-// All who have its base are down, an administrator removed a server that it waits for, or there is one now to take the place of such a server.
+// All who have its base are down, an administrator removed a server that it waits for or lowered the write quorum, or there is a server now to
+// take the place of a removed one.
 bool ReconfigureOp::Outdated(Core& core) const {
   const replication::ReconfigureInput& input = procedure_->input();
   // Not where no record and no quorum bound the next choice from below: it would give up what those servers have.
@@ -281,9 +282,11 @@ bool ReconfigureOp::Outdated(Core& core) const {
   const auto removed = [&core](ServerId server) { return IsRemoved(core, server); };
   const auto gone = std::count_if(input.old.members.begin(), input.old.members.end(), removed);
   if (gone > static_cast<std::ptrdiff_t>(input.lost.size())) return true;
-  if (!request_.members.empty() || std::none_of(input.members.begin(), input.members.end(), removed)) return false;
   const auto record = ChunkRecordOf(core.txn(), request_.chunk);
-  return record && MembersAgain(core, *record) != input.members;
+  if (!record) return false;
+  if (request_.write_quorum == 0 && NextWriteQuorum(core, *record) < input.write_quorum) return true;
+  if (!request_.members.empty() || std::none_of(input.members.begin(), input.members.end(), removed)) return false;
+  return MembersAgain(core, *record) != input.members;
 }
 
 // The writer waits meanwhile: one member that is slow, or that failed again, is not worth that.

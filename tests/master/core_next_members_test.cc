@@ -92,6 +92,25 @@ TEST_F(NextMembersTest, ARecoveryAsksForTheWriteQuorumThatIsInForce) {
   EXPECT_EQ(Record(layout.chunk()).write_quorum(), 2u);
 }
 
+// Which is what an administrator does about a recovery that waits for the third of three.
+TEST_F(NextMembersTest, ARecoveryThatWaitsGoesOnWhenTheWriteQuorumIsLowered) {
+  StartServers(3);
+  auto client = h_.NewClient();
+  client->Hello();
+  SetPolicy(*client, 3, 3);
+  const proto::ChunkLayout layout = OpenFile(*client);
+  h_.StopServer(3);
+  client->Disconnect();
+  AdvanceSeconds(30);
+  ASSERT_EQ(Record(layout.chunk()).state(), proto::CHUNK_OPEN);
+  auto other = h_.NewClient();
+  other->Hello();
+  SetPolicy(*other, 3, 2);
+  AdvanceSeconds(5);
+  EXPECT_EQ(Record(layout.chunk()).state(), proto::CHUNK_SEALED);
+  EXPECT_EQ(Record(layout.chunk()).sealed().seq(), 3u);
+}
+
 TEST_F(NextMembersTest, AWriterGoesOnWithTheWriteQuorumThatIsInForce) {
   StartServers(3);
   auto client = h_.NewClient();

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <map>
 
+#include "master/cluster/server_keeper.h"
 #include "master/state/chunk_queries.h"
 #include "tests/master/log_tail_fixture.h"
 
@@ -103,6 +104,21 @@ TEST_F(LogTailTest, WhoseStreamBreaksBeforeItIsAnsweredIsMissingAgain) {
   ASSERT_EQ(b->recalls.size(), 1u);
   b->AnswerRecall(b->recalls[0]);
   EXPECT_EQ(CodeOf(a->Wait(made)), StatusCode::kOk);
+}
+
+// Found by the simulator (seed 1019458): the list of its chunks had been empty, and counted as such for ten minutes.
+TEST_F(LogTailTest, AServerIsNotDrainedWhileItsChunksMayComeBackWithTheLog) {
+  for (uint32_t server = 1; server <= 3; ++server) h_.StartServer(server);
+  h_.KeepDisk();
+  ASSERT_EQ(a_->Create(kRoot, "f").entry().layout_size(), 1);
+  h_.LosePower();
+  ServerKeeper& keeper = h_.core().server_keeper();
+  ASSERT_TRUE(keeper.SetMode(ServerId(1), proto::SERVER_DRAINING, 0, "", "", 0).ok());
+  EXPECT_FALSE(keeper.Drained(ServerId(1)));
+  auto a = Back(*a_);
+  auto b = Back(*b_);
+  ASSERT_TRUE(a->hello && b->hello);
+  EXPECT_FALSE(keeper.Drained(ServerId(1)));
 }
 
 // What it brought was acknowledged, and others have built on it.

@@ -116,11 +116,12 @@ void ClientNode::TruncateWithLease() {
   op_->phase = Phase::kWait;
   op_->request = session_.Call(std::move(request), [this, number = op_->number, inode = op_->inode,
                                                     truncation = history_.OnTruncateStart(op_->inode, 0)](const Status& status,
-                                                                                                          const proto::Reply&) {
-    if (status.ok()) {
+                                                                                                          const proto::Reply& reply) {
+    if (status.ok()) FileOf(inode).cached.reset();
+    // The master leaves it to a session that got the lease from an earlier request meanwhile: with another size, it may or may not have been done.
+    if (status.ok() && reply.layout().attr().size() == 0) {
       history_.OnTruncated(inode, truncation);
       world_.Mark("a file was truncated with its lease");
-      FileOf(inode).cached.reset();
     }
     if (!Is(number)) return;
     // The cache may know the size of before, if the answer is a repeated one: then once more, under the lease.

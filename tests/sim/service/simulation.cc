@@ -100,7 +100,12 @@ class Simulation {
       why = !returned ? "a client does not get rid of its leases or operations" : wholeness_->WhyNot();
       if (why.empty() && administrator_) why = wholeness_->WhyNotAsPolicySays();
     }
-    if (world_.failure().empty() && why.empty() && administrator_) WaitUntilGone([this] { return wholeness_->WhatIsLeftOver(); });
+    if (world_.failure().empty() && why.empty() && administrator_) {
+      WaitUntilGone([this] {  // and whole at that moment, too: the master goes on moving chunks meanwhile
+        const std::string left_over = wholeness_->WhatIsLeftOver();
+        return left_over.empty() ? wholeness_->WhyNot() : left_over;
+      });
+    }
     if (world_.failure().empty() && !why.empty())
       world_.Fail("promise 4: not whole again after the faults ended: " + why);
     if (world_.failure().empty()) wholeness_->CheckContents();

@@ -36,6 +36,8 @@ std::string Wholeness::WhyNot() const {
 
 std::string Wholeness::WhyNotClosed(const proto::ChunkRecord& record) const {
   std::string why = "it is " + master::ChunkStateName(record) + " " + record.detail() + record.pending_reason();
+  why += ", members";
+  for (uint32_t member : record.members()) why += " " + ToString(ServerId(member));
   if (record.writer_lease() != 0) {
     why += ", lease " + std::to_string(record.writer_lease()) + " of session " + std::to_string(record.writer_session());
     const auto lease = master::WriteLeaseOf(master_.core()->txn(), InodeId(record.inode()));
