@@ -6,6 +6,7 @@
 
 #include "common/checksum.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/pending_shrinks.h"
 #include "master/state/queries.h"
 #include "master/state/trash.h"
 
@@ -145,6 +146,7 @@ Status OpenChunk(Context& c, InodeId inode, uint64_t index, ChunkId chunk, Epoch
             "opening chunk " + ToString(chunk) + " needs an epoch above " + ToString(taken)};
   }
   const proto::ChunkRecord before = *record;
+  AdoptShrinks(&*record, lease);
   record->set_state(proto::CHUNK_OPEN);
   record->set_epoch(epoch.value());
   *record->mutable_base() = record->sealed();
@@ -215,7 +217,7 @@ void DeleteChunk(Context& c, ChunkId chunk, const proto::ChunkRecord& before, bo
   record.clear_writer_session();
   record.clear_pending_epoch();
   record.clear_pending_reason();
-  record.clear_shrink_pending();
+  ClearShrinks(&record);
   *record.mutable_deleting_since() = c.now();
   record.set_deleted_by_quorum(deleted_by_quorum);
   UpdateChunk(c, chunk, &before, record);

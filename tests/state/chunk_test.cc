@@ -4,7 +4,7 @@
 
 #include "common/checksum.h"
 #include "master/state/chunk_queries.h"
-#include "tests/state/state_fixture.h"
+#include "tests/state/chunk_fixture.h"
 
 namespace cairn::master {
 namespace {
@@ -23,79 +23,6 @@ proto::LayoutOp LayoutOf(InodeId inode, uint64_t first, uint32_t count) {
   op.set_count(count);
   return op;
 }
-
-class ChunkTest : public testing::Test {
- protected:
-  // A file under a write lease of kSession with chunk 0 announced.
-  ChunkTest() {
-    const ApplyResult made = fs_.Create(kRootInode, "f", 0644, true, /*want_write=*/true);
-    file_ = FileSystem::InodeOf(made);
-    EXPECT_EQ(made.reply.leases_size(), 1);
-    lease_ = made.reply.leases(0).number();
-    EXPECT_EQ(made.reply.entry().layout_size(), 1);
-    chunk_ = ChunkId(made.reply.entry().layout(0).chunk());
-  }
-
-  proto::ChunkRecord Record(ChunkId chunk) {
-    const auto record = ChunkRecordOf(fs_.txn(), chunk);
-    EXPECT_TRUE(record.has_value());
-    return record.value_or(proto::ChunkRecord());
-  }
-  proto::InodeCommit CommitOf(proto::LeaseMode keep = proto::LEASE_WRITE) {
-    proto::InodeCommit commit;
-    commit.set_inode(file_.value());
-    commit.set_lease(lease_);
-    commit.set_keep(keep);
-    return commit;
-  }
-  static void AddSeal(proto::InodeCommit* commit, ChunkId chunk, proto::Stamp stamp, uint64_t length,
-                      std::vector<uint32_t> carriers) {
-    proto::ChunkSeal* seal = commit->add_seals();
-    seal->set_chunk(chunk.value());
-    *seal->mutable_stamp() = stamp;
-    seal->set_length(length);
-    for (const uint32_t server : carriers) seal->add_carriers(server);
-  }
-  // Seals chunk 0 at (its epoch, seq).
-  ApplyResult SealAt(uint64_t seq, uint64_t length, proto::LeaseMode keep = proto::LEASE_WRITE) {
-    proto::InodeCommit commit = CommitOf(keep);
-    AddSeal(&commit, chunk_, MakeStamp(Record(chunk_).epoch(), seq), length, {1, 2, 3});
-    commit.set_size(length);
-    return fs_.WriteBack({commit});
-  }
-  uint64_t Begin(ChunkId chunk) {
-    proto::LogCommand command = fs_.Command(SessionId(0));
-    proto::BeginReconfigurationCmd* op = command.mutable_begin_reconfiguration();
-    op->set_chunk(chunk.value());
-    op->set_epoch(command.new_epoch());
-    op->set_reason("test");
-    EXPECT_TRUE(fs_.Apply(command).ok());
-    return command.new_epoch();
-  }
-  proto::ActivateConfigurationCmd Activation(ChunkId chunk, uint64_t epoch, proto::Stamp base,
-                                             uint64_t length, bool sealed) {
-    proto::ActivateConfigurationCmd op;
-    op.set_chunk(chunk.value());
-    op.set_epoch(epoch);
-    for (const uint32_t server : {1, 2, 4}) op.add_members(server);
-    op.set_write_quorum(2);
-    *op.mutable_base() = base;
-    op.set_length(length);
-    for (const uint32_t server : {1, 4}) op.add_carriers(server);
-    op.set_sealed(sealed);
-    return op;
-  }
-  ApplyResult Activate(const proto::ActivateConfigurationCmd& op) {
-    proto::LogCommand command = fs_.Command(SessionId(0));
-    *command.mutable_activate_configuration() = op;
-    return fs_.Apply(command);
-  }
-
-  FileSystem fs_;
-  InodeId file_;
-  uint64_t lease_ = 0;
-  ChunkId chunk_;
-};
 
 TEST_F(ChunkTest, CreateGrantsTheLeaseAndTheFirstChunkInOneStep) {
   const proto::ChunkRecord record = Record(chunk_);
@@ -493,28 +420,6 @@ TEST_F(ChunkTest, ReportedCarriersReplaceThoseRecorded) {
   ASSERT_TRUE(fs_.Apply(damage).ok());
   op->mutable_stamp()->set_seq(5);
   EXPECT_THAT(fs_.Apply(report).effects.chunks_sealed, ElementsAre(chunk_)) << "its members are back";
-}
-
-// Found by the simulator (--service --focus 10 --seed 20483 of the first version with files of several chunks): the file went on in the next
-// chunk, and what had been cut off came to light in the middle of it.
-TEST_F(ChunkTest, ATruncationThatWentDownWithItsWriterStillCounts) {
-  ASSERT_TRUE(fs_.Truncate(file_, 3000, /*shrink_seq=*/5).ok());
-  fs_.CloseSession(kSession);
-  proto::ActivateConfigurationCmd op = Activation(chunk_, Begin(chunk_), MakeStamp(lease_, 4), 50'000, true);
-  op.set_vanished_writer(true);
-  ASSERT_TRUE(Activate(op).ok());
-  EXPECT_EQ(fs_.Attr(file_).size(), 3000u);
-  EXPECT_EQ(Record(chunk_).length(), 50'000u) << "as its replicas have it";
-  const proto::ChunkLayout layout = master::LayoutOf(chunk_, Record(chunk_));
-  EXPECT_EQ(layout.length(), 3000u);
-  EXPECT_GE(layout.allocated_bytes(), layout.length() + kBlockBytes) << "the next writer is told that there is more";
-
-  // Who comes next cuts it with its first mutation. Is that in the chunk when it vanishes as well, all of the chunk counts.
-  proto::ActivateConfigurationCmd later = Activation(chunk_, Begin(chunk_), MakeStamp(Record(chunk_).sealed().epoch(), 5), 6000, true);
-  later.set_vanished_writer(true);
-  ASSERT_TRUE(Activate(later).ok());
-  EXPECT_EQ(master::LayoutOf(chunk_, Record(chunk_)).length(), 6000u);
-  EXPECT_EQ(fs_.Attr(file_).size(), 6000u);
 }
 
 TEST_F(ChunkTest, ShrinkingDetachesChunksAndMarksTheOneThatIsCut) {

@@ -6,6 +6,7 @@
 #include "master/state/chunk_ops.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/ops/ops.h"
+#include "master/state/pending_shrinks.h"
 #include "master/state/queries.h"
 
 namespace cairn::master {
@@ -80,13 +81,6 @@ void ClearWriter(proto::ChunkRecord* record) {
   record->clear_writer_session();
 }
 
-// Up to which length the chunk is part of the file: not beyond a truncation that did not get through.
-uint64_t LengthInFile(const proto::ChunkRecord& record, const proto::ActivateConfigurationCmd& op) {
-  const bool applied = record.shrink_seq() != 0 && op.base().seq() >= record.shrink_seq();
-  if (!record.shrink_pending() || applied) return op.length();
-  return std::min(op.length(), record.shrink_length());
-}
-
 void GrowFile(Context& c, const proto::ChunkRecord& record, uint64_t length) {
   const InodeId inode(record.inode());
   Result<proto::InodeRecord> file = LoadInode(c.txn(), inode);
@@ -120,16 +114,8 @@ void Seal(Context& c, ChunkId chunk, const proto::ChunkRecord& before,
   *record->mutable_sealed() = ToProto({Epoch(op.epoch()), op.base().seq()});
   *record->mutable_carriers() = op.carriers();
   record->set_length(op.length());
-  const uint64_t length_in_file = LengthInFile(before, op);
-  if (length_in_file < op.length()) {
-    // The file may go on in the next chunk, so that its size does not hide what was cut off. The next writer's first mutation cuts again.
-    record->set_shrink_length(length_in_file);
-    record->set_shrink_seq(op.base().seq() + 1);
-  } else {
-    record->clear_shrink_pending();
-    record->clear_shrink_length();
-    record->clear_shrink_seq();
-  }
+  const uint64_t length_in_file = LengthInFile(before, op.base().seq(), op.length());
+  SettleShrinks(record);
   // A durable stamp above the base (its loss was accepted) would refuse every later recovery.
   if (FromProto(record->durable()) > FromProto(record->sealed()))
     *record->mutable_durable() = record->sealed();

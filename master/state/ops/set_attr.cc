@@ -5,6 +5,7 @@
 #include "master/state/chunk_ops.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/ops/ops.h"
+#include "master/state/pending_shrinks.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
 #include "master/state/xattrs.h"
@@ -89,9 +90,8 @@ void ShrinkChunks(Context& c, const proto::SetAttrOp& op, InodeId inode, proto::
   const bool open = cut->writer_lease() != 0;
   if (!open && cut->length() <= rest) return;
   const proto::ChunkRecord before = *cut;
-  cut->set_shrink_length(cut->shrink_pending() ? std::min(cut->shrink_length(), rest) : rest);
-  cut->set_shrink_pending(true);
-  cut->set_shrink_seq(op.shrink_seq());
+  const std::optional<WriteLease> lease = WriteLeaseOf(c.txn(), inode);
+  AddShrink(&*cut, lease ? lease->lease : Epoch{}, rest, op.shrink_seq());
   UpdateChunk(c, *chunk, &before, *cut);
 }
 

@@ -10,6 +10,7 @@
 #include "master/state/effects.h"
 #include "master/state/namespace_ops.h"
 #include "master/state/ops/ops.h"
+#include "master/state/pending_shrinks.h"
 
 namespace cairn::master {
 namespace {
@@ -59,8 +60,8 @@ Status CheckCarriers(const proto::ChunkRecord& record, const proto::ChunkSeal& s
 
 // Where the file ends at least, as the seal says. A truncation that was logged since counts more.
 uint64_t EndOf(const proto::ChunkRecord& record, const proto::ChunkSeal& seal, uint64_t chunk_bytes) {
-  const bool cut_since = record.shrink_pending() && seal.stamp().seq() < record.shrink_seq();
-  const uint64_t length = cut_since ? std::min(seal.length(), record.shrink_length()) : seal.length();
+  const bool told = record.shrink_seq() != 0;  // otherwise the writer has sent it before it sealed
+  const uint64_t length = told ? LengthInFile(record, seal.stamp().seq(), seal.length()) : seal.length();
   return length == 0 ? 0 : record.index() * chunk_bytes + length;
 }
 
@@ -120,9 +121,7 @@ Status SealChunk(Context& c, InodeId inode, const WriteLease& lease, const proto
   record.clear_writer_session();
   record.clear_detail();
   // The writer sends its truncation before it seals.
-  record.clear_shrink_pending();
-  record.clear_shrink_length();
-  record.clear_shrink_seq();
+  ClearShrinks(&record);
   UpdateChunk(c, chunk, &before, record);
   ChangeAllocation(c, inode, before, record);
   c.effects().chunks_sealed.push_back(chunk);
