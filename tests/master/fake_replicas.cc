@@ -92,7 +92,8 @@ proto::ChunkResult FakeReplicas::Execute(const proto::ChunkCommand& command, con
       Status last(StatusCode::kUnavailable, "no source");
       for (const proto::ServerAddress& source : command.sync().sources()) {
         FakeReplicas* from = others(source.server());
-        const Replica* original = from == nullptr ? nullptr : from->Find(chunk);
+        if (from == nullptr) continue;  // it is down, and says nothing about what it has
+        const Replica* original = from->Find(chunk);
         if (original == nullptr || original->state.accepted != base || original->corrupt) {
           last = Status(StatusCode::kStaleReplica, "the source does not have " + ToString(base));
           continue;

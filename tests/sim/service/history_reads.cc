@@ -117,7 +117,9 @@ size_t History::OnTruncateStart(InodeId inode, uint64_t size) {
 }
 void History::OnTruncated(InodeId inode, size_t truncation) {
   world_.Trace(Name(inode) + " is truncated to " + std::to_string(files_[inode].truncations[truncation].size));
-  files_[inode].truncations[truncation].done = world_.now();
+  Truncation& done = files_[inode].truncations[truncation];
+  done.done = world_.now();
+  done.high = std::min(done.high, std::max<size_t>(files_[inode].writes.size(), 1));  // excuses nothing written later; 0 means refused
 }
 void History::OnTruncateFailed(InodeId inode, size_t truncation) {
   Truncation& failed = files_[inode].truncations[truncation];
