@@ -226,8 +226,7 @@ Result<uint64_t> FileCore::TruncationSeq(uint64_t size) {
   ChunkState& chunk = ChunkLocked(size / chunk_bytes_);
   LogDirtyLocked(chunk, true);
   PumpLocked(chunk);
-  if (!chunk.place.chunk && chunk.writer == nullptr && chunk.length <= size % chunk_bytes_) return uint64_t{0};
-  // Also where there is nothing to cut: from the next mutation on the master may believe the length of the chunk again.
+  // Also where there is nothing to cut, or no chunk yet (its announcement may be on the way): from the next mutation on the master may believe the length of the chunk again.
   const uint64_t last = chunk.writer != nullptr              ? chunk.writer->last_seq()
                         : chunk.writable_under(lease_)       ? chunk.place.config.base.seq
                                                              : chunk.place.sealed.seq;

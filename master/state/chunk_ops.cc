@@ -147,6 +147,7 @@ Status OpenChunk(Context& c, InodeId inode, uint64_t index, ChunkId chunk, Epoch
   }
   const proto::ChunkRecord before = *record;
   AdoptShrinks(&*record, lease);
+  record->clear_went_back();
   record->set_state(proto::CHUNK_OPEN);
   record->set_epoch(epoch.value());
   *record->mutable_base() = record->sealed();

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/checksum.h"
+#include "master/state/pending_shrinks.h"
 #include "master/state/records.h"
 
 namespace cairn::master {
@@ -93,9 +94,9 @@ proto::ChunkLayout LayoutOf(ChunkId chunk, const proto::ChunkRecord& record) {
   }
   layout.set_length(record.length());
   layout.set_allocated_bytes(AllocatedBytes(record));
-  if (record.shrink_pending() && record.shrink_length() < record.length()) {
+  if (const uint64_t in_file = LengthInFile(record, layout.base().seq(), record.length()); in_file < record.length()) {
     // Readers see nothing beyond it. That more is allocated tells the next writer to cut it off first (FileCore::CutLocked).
-    layout.set_length(record.shrink_length());
+    layout.set_length(in_file);
     layout.set_allocated_bytes((record.length() / kBlockBytes + 2) * kBlockBytes);
   }
   layout.set_damaged(record.state() == proto::CHUNK_DAMAGED);

@@ -51,7 +51,7 @@ void SettleShrinks(proto::ChunkRecord* record) {
 }
 
 void AdoptShrinks(proto::ChunkRecord* record, Epoch lease) {
-  if (record->writer_lease() == 0 && record->shrink_lease() != lease.value()) SettleShrinks(record);
+  if (record->writer_lease() == 0 && (record->shrink_lease() != lease.value() || record->went_back())) SettleShrinks(record);
 }
 
 void ClearShrinks(proto::ChunkRecord* record) {

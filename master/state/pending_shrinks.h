@@ -20,7 +20,8 @@ uint64_t LengthInFile(const proto::ChunkRecord& record, uint64_t seq, uint64_t l
 
 // For a sealed chunk whose writer will send nothing more. What is still to be cut off, the next writer's first mutation cuts.
 void SettleShrinks(proto::ChunkRecord* record);
-// The same, if they were told under another lease than `lease`, whose holder is about to give the numbers out anew.
+// The same, if they were told under another lease than `lease`, whose holder is about to give the numbers out anew, or counted from a
+// seal that was given up.
 void AdoptShrinks(proto::ChunkRecord* record, Epoch lease);
 
 void ClearShrinks(proto::ChunkRecord* record);

@@ -89,6 +89,25 @@ TEST_F(ShrinkTest, NumbersOfAnEarlierLeaseDoNotHideWhatTheNextWriterWrites) {
   EXPECT_EQ(Recover(6, 7000), 7000u) << "it cut with 5 and wrote with 6";
 }
 
+TEST_F(ShrinkTest, NumbersCountedFromASealThatWasGivenUpDoNotHideAWrite) {
+  ASSERT_TRUE(SealAt(10, 9000).ok());
+  proto::ActivateConfigurationCmd back = Activation(chunk_, Begin(chunk_), MakeStamp(Record(chunk_).epoch(), 6), 8000, true);
+  back.set_below_seal(true);
+  ASSERT_TRUE(Activate(back).ok());
+  ASSERT_TRUE(fs_.Truncate(file_, 3000, 11).ok());  // its writer has not heard of that
+  ASSERT_TRUE(fs_.Announce(file_, lease_, 0, 1).ok());
+  EXPECT_EQ(Recover(9, 7000), 7000u);
+}
+
+TEST_F(ShrinkTest, AWriterIsNotToldToCutAgainWhatItsBaseHasCut) {
+  ASSERT_TRUE(SealAt(4, 9000).ok());
+  ASSERT_TRUE(fs_.Announce(file_, lease_, 0, 1).ok());
+  ASSERT_TRUE(fs_.Truncate(file_, 3000, 5).ok());
+  ASSERT_TRUE(Activate(Activation(chunk_, Begin(chunk_), MakeStamp(Record(chunk_).epoch(), 6), 7000, false)).ok());
+  const proto::ChunkLayout layout = master::LayoutOf(chunk_, Record(chunk_));
+  EXPECT_LT(layout.allocated_bytes(), layout.length() + kBlockBytes);
+}
+
 TEST_F(ShrinkTest, NumbersStayWhenTheChunkIsOpenedUnderTheSameLease) {
   ASSERT_TRUE(SealAt(4, 9000).ok());
   ASSERT_TRUE(fs_.Truncate(file_, 3000, 20).ok());

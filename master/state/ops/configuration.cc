@@ -116,6 +116,7 @@ void Seal(Context& c, ChunkId chunk, const proto::ChunkRecord& before,
   record->set_length(op.length());
   const uint64_t length_in_file = LengthInFile(before, op.base().seq(), op.length());
   SettleShrinks(record);
+  if (op.base().seq() < before.sealed().seq()) record->set_went_back(true);
   // A durable stamp above the base (its loss was accepted) would refuse every later recovery.
   if (FromProto(record->durable()) > FromProto(record->sealed()))
     *record->mutable_durable() = record->sealed();

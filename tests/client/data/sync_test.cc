@@ -97,6 +97,20 @@ TEST(FileDataSync, AShrinkThatCutsNothingEndsWithTheNextMutation) {
   ASSERT_TRUE(file->Truncate(5000, kNow).ok());
 }
 
+// The master has the chunk by the time it hears of the truncation. Without a number it would never believe a length above it.
+TEST(TruncationNumber, IsToldAlsoOfAChunkThatIsOnlyBeingAnnounced) {
+  FakeCluster cluster;
+  auto file = cluster.NewFile();
+  cluster.OpenForWriting(*file);
+  const uint64_t far = uint64_t{1} << 30;
+  ASSERT_TRUE(file->Truncate(far + 9000, kNow).ok());
+  ASSERT_TRUE(file->Write(far, Pattern(10, 15), kNow).ok());
+  const Result<uint64_t> seq = file->TruncationSeq(far + 100);
+  ASSERT_TRUE(seq.ok());
+  EXPECT_EQ(*seq, 2u);
+  ASSERT_TRUE(file->Truncate(far + 100, kNow).ok());
+}
+
 // Who only has a file open is not told when its replicas move.
 TEST(FileDataSync, ReplicasThatHaveMovedAreFoundThroughANewLayout) {
   FakeCluster cluster({.servers = 4});

@@ -63,7 +63,6 @@ bool ClientNode::TruncationSeq(OpenFile& file, uint64_t size, uint64_t* seq) {
   if (rest == 0) return true;
   if (!KnowPlaces(file, boundary, boundary)) return false;
   const OpenChunk& chunk = file.Chunk(boundary);
-  if (!chunk.place.chunk && chunk.writer == nullptr && chunk.length <= rest) return true;
   const uint64_t last = chunk.writer != nullptr            ? chunk.writer->last_seq()
                         : chunk.WritableUnder(file.lease) ? chunk.place.config.base.seq
                                                           : chunk.place.sealed.seq;
