@@ -418,7 +418,7 @@ void ReconfigureOp::OnActivate(Core& core, const replication::Activate& activate
   if (activate.config.base.seq < record->sealed().seq() && !procedure_->input().accept_loss) {
     core.events().Add(Severity::kWarning, "chunk.rolled-back",
                       PathOf(core.txn(), inode) + ": the last changes of chunk " + ToString(request_.chunk) +
-                          " are gone: its servers lost power before they had synced them",
+                          " are gone: its servers lost power before they had synced them. Check the file, and write them again",
                       {.chunk = request_.chunk, .inode = inode});
   }
   // Whoever holds the base in the new epoch is current, whatever its writer said of it before. A seal tells the same of others.

@@ -4,6 +4,7 @@
 
 #include "master/state/chunk_queries.h"
 #include "master/state/ops/repair.h"
+#include "master/state/pending_shrinks.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
 #include "master/state/trash.h"
@@ -92,8 +93,7 @@ Result<std::string> RepairChunkBeyondSize(Context& c, const RepairSubject& subje
   for (const ChunkAt& at : ChunksOfInode(c.txn(), InodeId(keys::NumberAt(subject.key, 0)), 0, SIZE_MAX)) {
     const auto chunk = ChunkRecordOf(c.txn(), at.chunk);
     if (!chunk || chunk->state() != proto::CHUNK_SEALED || chunk->length() == 0) continue;
-    const uint64_t length =
-        chunk->shrink_pending() ? std::min(chunk->length(), chunk->shrink_length()) : chunk->length();
+    const uint64_t length = LengthInFile(*chunk, chunk->sealed().seq(), chunk->length());
     size = std::max(size, at.index * record.chunk_bytes() + length);
   }
   std::string done = FromTo("the size of the file", record.size(), size);
