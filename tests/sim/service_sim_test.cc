@@ -114,6 +114,10 @@ TEST_F(ServiceSimulator, AllKindsOfFaultsMeet) {
   for (const char* fault : {"any set of machines lost power at once", "a chunkserver's disk full", "a policy changed"}) EXPECT_GT(sums.faults[fault], 0u) << fault;
 }
 
+TEST_F(ServiceSimulator, WritersDieBetweenTruncationsOfOneChunk) {
+  EXPECT_GT(Run(Focus::kTruncations, 100).faults["a writer crashed in its truncation"], 0u);
+}
+
 TEST_F(ServiceSimulator, AServerComesBackAfterEveryTimerOfTheMasterHasRunOut) {
   uint64_t returns = 0;
   for (uint64_t seed = 1; seed <= 3; ++seed) {

@@ -33,6 +33,7 @@ void ClientNode::Boot() {
   files_.clear();
   answered_.clear();
   op_.reset();
+  plan_.clear();
   hung_ = false;
   names_mostly_ = world_.Chance(300);
   session_.Boot();
@@ -52,7 +53,7 @@ void ClientNode::TickForever() {
   Peek();
   if (op_) {
     Step();
-  } else if (!quiet_ && session_.id() != 0 && world_.Chance(250)) {
+  } else if (!quiet_ && session_.id() != 0 && (!plan_.empty() || world_.Chance(250))) {
     StartOperation();
   }
   world_.AfterOn(node_, 15 + static_cast<int64_t>(world_.Random(30)), [this] { TickForever(); });
@@ -75,9 +76,23 @@ void ClientNode::StartOperation() {
   op_->writes_left = 1 + static_cast<int>(world_.Random(world_.Chance(100) ? 40 : 4));
   if (renames_and_truncates_ && world_.Chance(150)) op_->kind = world_.Chance(500) ? Kind::kRename : Kind::kTruncate;
   if (truncates_ && world_.Chance(60)) op_->kind = Kind::kTruncate;
+  if (second_truncation_logged_) FollowPlan();
   if (op_->kind == Kind::kCreate) return DoCreate();
   if (op_->kind == Kind::kRename) return DoRename(kNames[world_.Random(std::size(kNames))]);
   Resolve();
+}
+
+void ClientNode::FollowPlan() {
+  if (plan_.empty()) {
+    if (!world_.Chance(200)) return;
+    plan_ = {Kind::kTruncate, Kind::kFsync, Kind::kWrite, Kind::kTruncate, Kind::kWrite};
+    planned_name_ = op_->name;
+  }
+  op_->kind = plan_.back();
+  plan_.pop_back();
+  op_->name = planned_name_;
+  op_->writes_left = 3 + static_cast<int>(world_.Random(3));
+  op_->planned = true;
 }
 
 void ClientNode::Step() {

@@ -54,6 +54,9 @@ class ClientNode final : public SessionUser {
   void RenameAndTruncate() { renames_and_truncates_ = true; }
   // From now on files are truncated now and then.
   void TruncateFiles() { truncates_ = true; }
+  // From now on a file is often written, truncated, written, synced and truncated less, without a pause in which its chunk would be sealed.
+  // `logged` is told when the master has answered the second truncation.
+  void TruncateInSteps(std::function<void()> logged) { second_truncation_logged_ = std::move(logged); }
   uint64_t finished_operations() const { return finished_; }
   uint64_t session_id() const { return session_.id(); }
 
@@ -95,6 +98,7 @@ class ClientNode final : public SessionUser {
     bool own = false;     // what it writes itself
     // kTruncate: to so many cells.
     std::optional<uint64_t> cut;
+    bool planned = false;  // one of TruncateInSteps
     // kFsync.
     std::optional<std::vector<uint64_t>> covers;  // what has to be on disk
     bool committing = false;
@@ -103,6 +107,7 @@ class ClientNode final : public SessionUser {
   // client_node.cc
   void TickForever();
   void StartOperation();
+  void FollowPlan();
   void Step();
   void Finish();
   void Peek();
@@ -205,6 +210,9 @@ class ClientNode final : public SessionUser {
   bool names_mostly_ = false;
   bool renames_and_truncates_ = false;
   bool truncates_ = false;
+  std::function<void()> second_truncation_logged_;
+  std::vector<Kind> plan_;  // the next one last
+  std::string planned_name_;
   std::map<InodeId, std::shared_ptr<OpenFile>> files_;
   std::map<InodeId, proto::RecallReply> answered_;
   std::unique_ptr<Operation> op_;

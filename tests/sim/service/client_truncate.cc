@@ -12,11 +12,12 @@ using client::LeaseKind;
 void ClientNode::DoTruncate() {
   OpenFile& file = FileOf(op_->inode);
   if (!file.truncating && (file.recall || file.lowering)) file.shrinking_from = UINT64_MAX;  // others go first
-  if (!op_->cut && world_.Chance(150)) op_->cut = 0;
+  if (!op_->cut && !op_->planned && world_.Chance(150)) op_->cut = 0;
   if (op_->cut == 0 && session_.cache().Lease(op_->inode).kind != LeaseKind::kWrite && !file.recall && !file.lowering) return TruncateWithLease();
   const auto view = session_.cache().Peek(op_->inode);
   if (!HoldsWriteLease(file, view && view->attr.size != 0 ? std::optional(world_.Random(view->attr.size / kCellBytes)) : std::nullopt)) return;
   UseLease(op_->inode, LeaseKind::kWrite);
+  if (!op_->cut && op_->planned) op_->cut = file.size - std::min(file.size, 1 + world_.Random(2));  // less than is written between two
   if (!op_->cut) op_->cut = world_.Random(file.size + (world_.Chance(300) ? 4 : 0) + 1);
   const uint64_t size = *op_->cut;
   if (size >= file.size) {
@@ -49,7 +50,9 @@ void ClientNode::DoTruncate() {
           if (status.ok()) Truncate(mine, size);
           if (status.code() == StatusCode::kLeaseLost) LoseLease(mine);
         }
-        if (Is(number)) Finish();
+        if (!Is(number)) return;
+        if (status.ok() && op_->planned && plan_.empty()) second_truncation_logged_();
+        Finish();
       });
 }
 

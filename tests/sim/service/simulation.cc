@@ -65,6 +65,7 @@ class Simulation {
       if (take_back) clients_.back()->TakeMembersBack();
       if (administrators) clients_.back()->RenameAndTruncate();
       if (small_chunks_) clients_.back()->TruncateFiles();
+      if (options.focus == Focus::kTruncations) clients_.back()->TruncateInSteps([this, i] { CrashTruncating(*clients_[i]); });
     }
     wholeness_ = std::make_unique<Wholeness>(&world_, master_.get(), &history_, &servers_, &clients_);
     if (administrators) administrator_ = std::make_unique<Administrator>(&world_, master_.get(), &servers_);
@@ -238,7 +239,8 @@ class Simulation {
     master_power_ = world_.Chance(400);
     clients_crash_ = world_.Chance(500);
     focus_ = static_cast<Focus>(world_.Random(4));
-    const bool any = options_.focus == Focus::kAny || options_.focus == Focus::kTakeBack || options_.focus == Focus::kAdministrators;
+    const bool any = options_.focus == Focus::kAny || options_.focus == Focus::kTakeBack || options_.focus == Focus::kAdministrators ||
+                     options_.focus == Focus::kTruncations;
     if (!any) focus_ = options_.focus;
     if (focus_ == Focus::kForgetfulServer) server_power_ = master_power_ = false;
     if (focus_ == Focus::kMasterPower) {
@@ -433,6 +435,15 @@ class Simulation {
     network_.ProcessGone(client.node());
     client.Crash();
     world_.At(world_.now() + Briefly(), [&client] { client.Boot(); });
+  }
+
+  // Before any replica has the truncation, or when some may.
+  void CrashTruncating(ClientNode& client) {
+    if (world_.now() >= hostile_until_ || world_.Chance(400)) return;
+    world_.At(world_.now() + static_cast<int64_t>(world_.Chance(500) ? 0 : world_.Random(50)), [this, &client] {
+      world_.CountFault("a writer crashed in its truncation");
+      CrashClient(client);
+    });
   }
 
   void OneFault() {

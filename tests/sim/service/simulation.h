@@ -22,8 +22,9 @@ namespace cairn::sim::service {
 // kAdministrators: faults as they come, while servers are drained, removed and lose their disks and the policy changes; and applications that
 // also rename and truncate. At the end everything is as the policy says, and can be deleted.
 // kEverything: any of all these together, as the seed chooses; and any set of machines loses power at once, with torn writes.
-enum class Focus : uint8_t { kNone, kMasterPower, kPartition, kHungClient, kAny, kTakeBack, kDisks, kLostSession, kForgottenLease, kLostAnswer, kAdministrators, kForgetfulServer, kEverything };
-inline constexpr Focus kLastFocus = Focus::kEverything;
+// kTruncations: applications truncate, write, sync and truncate one open chunk, and die between the master's answer and the replicas'.
+enum class Focus : uint8_t { kNone, kMasterPower, kPartition, kHungClient, kAny, kTakeBack, kDisks, kLostSession, kForgottenLease, kLostAnswer, kAdministrators, kForgetfulServer, kEverything, kTruncations };
+inline constexpr Focus kLastFocus = Focus::kTruncations;
 
 struct ServiceOptions {
   uint64_t seed = 1;
