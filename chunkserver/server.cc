@@ -59,8 +59,8 @@ class UsageThread {
 // mostly dead a little later, and then hardly anything has to be moved. The less is free, the shorter it rests.
 class MaintenanceThread {
  public:
-  MaintenanceThread(ChunkStore* store, int64_t interval_ms, const Clock* clock, const CopyPace* pace)
-      : store_(*store), sleeper_(0, clock), clock_(*clock), pace_(*pace) {
+  MaintenanceThread(ChunkStore* store, int64_t interval_ms, const Clock* clock, std::function<bool()> serving)
+      : store_(*store), sleeper_(0, clock), clock_(*clock), serving_(std::move(serving)) {
     thread_ = std::thread([this, interval_ms] {
       while (sleeper_.Sleep(interval_ms * kNanosPerMilli)) {
         const int64_t began_ns = clock_.NowNanos();
@@ -90,7 +90,7 @@ class MaintenanceThread {
   void Rest(int64_t worked_ns) {
     const int64_t began_ns = clock_.NowNanos();
     double share = 1;
-    while (pace_.Busy(clock_.NowNanos())) {
+    while (serving_()) {
       if (const StoreUsage usage = store_.Usage(); usage.total_bytes != 0) {
         const double free = static_cast<double>(usage.free_bytes) - 2.0 * static_cast<double>(usage.reserve_bytes);
         share = std::min(share, free / (kAmpleShare * static_cast<double>(usage.total_bytes)));
@@ -116,7 +116,7 @@ class MaintenanceThread {
   ChunkStore& store_;
   RateLimiter sleeper_;
   const Clock& clock_;
-  const CopyPace& pace_;
+  const std::function<bool()> serving_;
   int64_t rested_ns_ = 0;  // of this round; of the thread
   std::thread thread_;
 };
@@ -182,7 +182,10 @@ class ChunkServer::Impl {
     drainer_->Start();
     for (ChunkStore* store : disks_->stores()) {  // each its own: one that hangs must not let the others fill up
       usage_.emplace_back(disks_.get(), store, clock_);
-      maintenance_.emplace_back(store, options_.maintenance_interval_ms, clock_, &pace_);
+      maintenance_.emplace_back(store, options_.maintenance_interval_ms, clock_, [this] {
+        // Who reads from the files asks for nothing; he hangs up after ten seconds without a read.
+        return pace_.Busy(clock_->NowNanos()) || (local_reads_ != nullptr && local_reads_->connections() > 0);
+      });
     }
 
     ControlStreamOptions control = options_.control;

@@ -219,6 +219,8 @@ class LogChunkStore final : public ChunkStore, private BlockReader {
   Result<Victims> ChooseVictims();
   void MakeRoomForReclaim(bool something_to_give);
   void RestFromMoving();
+  void RestFromGivingBack(uint64_t bytes);
+  Status CutToNothing(const SegmentFile& file);
   // The segments that can be removed after a checkpoint. *stopped: there was no room to empty the others, which are to be punched now.
   Result<std::vector<uint32_t>> EvacuateAll(Victims* victims, Status* stopped);
   Result<uint64_t> RemoveEmptied(const std::vector<uint32_t>& emptied);

@@ -11,7 +11,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <cstring>
 
 #include "chunkserver/store/log_chunk_store.h"
 #include "common/check.h"
@@ -25,6 +24,9 @@ constexpr uint64_t kMaxMovedPerCall = 128ull << 20;
 constexpr uint64_t kMinActiveBytes = 1ull << 20;  // a smaller active segment is not worth closing
 constexpr size_t kQuarantinesPerCall = 4096;
 constexpr int64_t kLeastWorkNanos = 2 * kNanosPerMilli;  // before a rest
+// A file system that is mounted with `discard` tells the disk of freed space a little later, and reads wait behind that: it counts as work.
+constexpr uint64_t kGiveBackStep = 16ull << 20;
+constexpr int64_t kDiscardNanosPerMib = 250'000;  // measured on a virtual disk: 3 GiB in 0.8 s
 constexpr uint64_t kMoveGrant = 4ull << 20;  // the file system is asked again for room after so many moved bytes
 constexpr uint64_t kMoveMargin = 64 << 10;
 constexpr uint64_t kLookAgainAfter = 16;  // segments
@@ -87,6 +89,7 @@ Result<uint64_t> LogChunkStore::Reclaim(const Rest& rest) {
     }
     CAIRN_ASSIGN_OR_RETURN(const uint64_t after, BytesOnDisk(*file));
     given_back += before - std::min(before, after);
+    RestFromGivingBack(before - std::min(before, after));
     if (punched.code() == StatusCode::kNoSpace) continue;  // a hole takes a block at times: once more, when there is one
     CAIRN_RETURN_IF_ERROR(punched);
     std::lock_guard lock(mu_);
@@ -123,6 +126,11 @@ void LogChunkStore::RestFromMoving() {
   }
   if (!due) (*rest_)(worked_ns);
   moving_since_ns_ = SystemClock::Get()->NowNanos();
+}
+
+void LogChunkStore::RestFromGivingBack(uint64_t bytes) {
+  moving_since_ns_ -= static_cast<int64_t>(bytes >> 20) * kDiscardNanosPerMib;
+  RestFromMoving();
 }
 
 Result<std::vector<uint32_t>> LogChunkStore::EvacuateAll(Victims* victims, Status* stopped) {
@@ -192,9 +200,21 @@ Result<uint64_t> LogChunkStore::RemoveEmptied(const std::vector<uint32_t>& empti
   // A client that reads by itself and hangs may hold it open for as long as it likes. Not earlier: an empty segment that is still there
   // after a loss of power would be taken for a damaged one.
   for (const auto& file : removed) {
-    if (ftruncate(file->fd(), 0) != 0) CAIRN_LOG(Warning, "empty {}: {}", file->path(), std::strerror(errno));
+    if (const Status cut = CutToNothing(*file); !cut.ok()) CAIRN_LOG(Warning, "{}", cut.ToString());
   }
   return given_back;
+}
+
+Status LogChunkStore::CutToNothing(const SegmentFile& file) {
+  CAIRN_ASSIGN_OR_RETURN(uint64_t size, file.Size());
+  while (size > 0) {
+    CAIRN_ASSIGN_OR_RETURN(const uint64_t before, BytesOnDisk(file));
+    size -= std::min(size, kGiveBackStep);
+    if (ftruncate(file.fd(), static_cast<off_t>(size)) != 0) return ErrnoStatus(errno, "empty " + file.path());
+    CAIRN_ASSIGN_OR_RETURN(const uint64_t after, BytesOnDisk(file));
+    RestFromGivingBack(before - std::min(before, after));
+  }
+  return Status::Ok();
 }
 
 Status LogChunkStore::EndQuarantines() {

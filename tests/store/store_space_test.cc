@@ -1,6 +1,8 @@
 // Space: a full disk, the reserve, giving space back, and what a rebuild may never bring back.
+#include <fcntl.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <fstream>
 #include <future>
@@ -47,6 +49,26 @@ TEST_F(StoreSpaceTest, ErasedChunksGiveTheirSpaceBack) {
   EXPECT_LT(AllocatedBytes(directory_), 1'500'000u);
   EXPECT_EQ(*ReadAll(ChunkId{20}), Pattern(500'000, 20));
   EXPECT_EQ(store_->Usage().used_bytes, 500'000u);
+}
+
+// File systems pass freed space on to their disk later, when no clock of the store runs.
+TEST_F(StoreSpaceTest, SpaceIsGivenBackInStepsWithRestsBetween) {
+  base_options_.segment_bytes = 128 << 20;
+  OpenStore();
+  for (uint64_t id = 1; id <= 100; ++id) ASSERT_TRUE(Write(ChunkId{id}, 0, Pattern(1 << 20, id)).ok());
+  for (uint64_t id = 1; id <= 100; ++id) ASSERT_TRUE(Erase(ChunkId{id}).ok());
+  const int segment = open(Segments(directory_).front().c_str(), O_RDONLY | O_CLOEXEC);
+  ASSERT_GE(segment, 0);
+  off_t size = lseek(segment, 0, SEEK_END);
+  ASSERT_GT(size, 100 << 20);
+  const auto step = [&](int64_t) {
+    const off_t before = std::exchange(size, lseek(segment, 0, SEEK_END));
+    EXPECT_LE(before - size, 16 << 20);
+  };
+  ASSERT_TRUE(store_->Reclaim(step).ok());
+  step(0);
+  EXPECT_EQ(size, 0);
+  close(segment);
 }
 
 // A chunk of one byte is mostly the heads of its records: moved it would be as large, and be moved again, and again.
