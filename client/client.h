@@ -51,7 +51,8 @@ class CacheListener {
   virtual void InvalidateInode(InodeId inode, bool data) = 0;
   // Pages of [begin, end) alone.
   virtual void InvalidatePages(InodeId inode, uint64_t begin, uint64_t end) = 0;
-  // The names of a directory, also those that were known not to exist.
+  // The names of a directory, also those that were known not to exist. May wait for seconds to pass, but for no request: that may be waiting
+  // for this recall.
   virtual void InvalidateNames(InodeId directory) = 0;
 };
 

@@ -5,6 +5,7 @@
 
 #include "client/client.h"
 #include "client/data/file_data.h"
+#include "client/data/files_ahead.h"
 #include "client/data/local_reader.h"
 #include "client/data/scheduler.h"
 #include "client/data/seal_gatherer.h"
@@ -39,6 +40,7 @@ struct DataPath {
   std::unique_ptr<LocalReader> local;
   net::EventLoopThread loop{"data", SystemClock::Get(), net::EventLoop::Lending::kLends};
   FileDataContext context;
+  FilesAhead ahead{&context};
 };
 
 std::string DefaultName() {
@@ -59,6 +61,7 @@ Result<std::unique_ptr<Client>> Client::Connect(const ClientOptions& options, Ca
   parts.connector = MakeFrameConnector();
   parts.servers = &path->servers;
   parts.counters = &path->counters;
+  parts.files_ahead = &path->ahead;
   parts.gather_seals = [raw = path.get()](const std::function<void()>& work) {
     const SealGatherer::Hold hold(raw->seals.get());
     work();
@@ -85,6 +88,7 @@ Result<std::unique_ptr<Client>> Client::Connect(const ClientOptions& options, Ca
                     .seals = raw->seals.get(),
                     .local = raw->local.get(),
                     .written = &raw->written,
+                    .ahead = &raw->ahead,
                     .counters = &raw->counters};
     raw->context.options.window_bytes = options.window_bytes;
     raw->context.options.read_ahead_bytes = options.read_ahead_bytes;

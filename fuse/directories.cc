@@ -36,8 +36,7 @@ class Listing {
     used_ += need;
     return true;
   }
-  int Reply() { return fuse_reply_buf(req_, buffer_.data(), used_); }
-  bool plus() const { return plus_; }
+  void Reply() { fuse_reply_buf(req_, buffer_.data(), used_); }
 
  private:
   fuse_req_t req_;
@@ -74,33 +73,19 @@ void ReadDirectory(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, co
   const client::Caller caller = CallerOf(req);
   const InodeId directory = fs.ToInode(ino);
   Listing listing(req, size, plus);
-  if (!AddDots(fs, caller, directory, offset, listing)) {
-    listing.Reply();
-    return;
-  }
+  if (!AddDots(fs, caller, directory, offset, listing)) return listing.Reply();
   const uint64_t cursor = offset <= kAfterDotDot ? 0 : static_cast<uint64_t>(offset - kAfterDotDot);
   const size_t max = std::clamp<size_t>(size / (plus ? kPlusEntryBytes : kPlainEntryBytes), 4, kMaxEntries);
-  const uint64_t moment = fs.kernel_cache().Moment();
   const auto entries = fs.client().ReadDirectory(caller, directory, cursor, max, plus);
   if (!entries.ok()) return fs.ReplyError(req, "readdir", directory, entries.status());
   if (file->fh != kNoAccessTime && fs.options().directory_access_times) fs.client().NoteAccess(directory);
-  std::vector<InodeId> counted;
+  // Names alone. The kernel dates those of a listing when it takes them out of the answer, not when it asked: an invalidation in between would
+  // be without effect. Given without a time to be kept they would displace those that it has. So it looks up the ones that it does not know,
+  // and the client has their attributes by then.
   for (const client::DirectoryEntry& entry : *entries) {
-    const bool whole = plus && entry.entry.has_value();
-    fuse_entry_param param = whole ? fs.TellEntry(*entry.entry, moment) : NameOnly(fs.ToIno(entry.inode), entry.type);
-    // The kernel dates names of a listing when it takes them out of the answer, not when it asked: an invalidation in between would be
-    // without effect. So it looks each up once more.
-    param.entry_timeout = 0;
-    const bool fits = listing.Add(entry.name.c_str(), param, static_cast<off_t>(entry.cursor) + kAfterDotDot);
-    if (whole && fits) counted.push_back(entry.inode);
-    if (whole && !fits) (void)fs.counts().Remove(entry.inode, 1);  // it was not told after all
-    if (!fits) break;
+    if (!listing.Add(entry.name.c_str(), NameOnly(fs.ToIno(entry.inode), entry.type), static_cast<off_t>(entry.cursor) + kAfterDotDot)) break;
   }
-  if (listing.Reply() != 0) {
-    for (const InodeId inode : counted) {
-      if (fs.counts().Remove(inode, 1)) fs.client().Forget(inode);
-    }
-  }
+  listing.Reply();
 }
 
 void OpenDir(fuse_req_t req, fuse_ino_t, fuse_file_info* file) {

@@ -101,8 +101,7 @@ fuse_entry_param FileSystem::TellEntry(const client::Entry& entry, std::optional
   param.generation = 0;  // inode numbers are never used twice
   param.attr = StatOf(entry.attr, param.ino);
   param.attr_timeout = moment && !kernel_cache_.ChangedSince(inode, *moment) ? ToSeconds(entry.valid_ns) : 0;
-  const bool names = options_.cache_names && kernel_cache_.name_timeouts();
-  param.entry_timeout = names ? ToSeconds(entry.entry_valid_ns) : 0;
+  param.entry_timeout = ToSeconds(kernel_cache_.NameTimeoutNanos(entry.entry_valid_ns));
   return param;
 }
 

@@ -7,11 +7,14 @@
 #pragma once
 
 #include <atomic>
+#include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 
 #include "client/client.h"
 #include "fuse/convert.h"
+#include "fuse/device_turns.h"
 #include "fuse/error_log.h"
 #include "fuse/failed_direct_writes.h"
 #include "fuse/id_map.h"
@@ -27,7 +30,6 @@ namespace cairn::fuse {
 
 struct FileSystemOptions {
   InodeId root = kRootInode;  // directory shown as the root of the mount
-  bool cache_names = true;    // false: every path component is looked up again
   bool directory_access_times = true;
   const Ids* ids = &Ids::Same();  // outlives the client
 };
@@ -58,6 +60,9 @@ class FileSystem {
   FailedDirectWrites& failed_direct_writes() { return failed_direct_writes_; }
   SharedMappings& shared_mappings() { return shared_mappings_; }
   StalePages& stale_pages() { return stale_pages_; }
+  // Set before the session's threads begin.
+  DeviceTurns& device_turns() { return *device_turns_; }
+  void SetDeviceTurns(std::unique_ptr<DeviceTurns> turns) { device_turns_ = std::move(turns); }
   const FileSystemOptions& options() const { return options_; }
   // INIT was answered: the kernel sends requests.
   bool initialized() const { return initialized_.load(); }
@@ -96,6 +101,7 @@ class FileSystem {
   FailedDirectWrites failed_direct_writes_;
   SharedMappings shared_mappings_;
   StalePages stale_pages_;
+  std::unique_ptr<DeviceTurns> device_turns_;
 };
 
 FileSystem& FileSystemOf(fuse_req_t req);

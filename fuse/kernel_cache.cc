@@ -22,15 +22,19 @@ constexpr int kNotifyIncrementEpoch = 8;
 
 // A thread that got its answer this long ago has made the inode; if there is none, the kernel dropped it and its forget is on the way.
 constexpr auto kAnswerTaken = std::chrono::seconds(1);
+// The kernel counts the time of a name from when it takes up the answer, in ticks.
+constexpr auto kNameSlack = std::chrono::milliseconds(250);
 constexpr auto kFirstPause = std::chrono::microseconds(20);
 constexpr auto kLongestPause = std::chrono::milliseconds(2);
 
 }  // namespace
 
-void KernelCache::Attach(fuse_session* session, InodeId root) {
+void KernelCache::Attach(fuse_session* session, InodeId root, const std::string& device) {
   const std::unique_lock lock(mu_);
   session_ = session;
   root_ = root;
+  device_ = device;
+  epochs_ = name_timeouts_ = false;
 }
 
 void KernelCache::Detach() {
@@ -45,11 +49,11 @@ bool KernelCache::RaiseEpoch() {
   return write(fuse_session_fd(session_), &header, sizeof header) == static_cast<ssize_t>(sizeof header);
 }
 
-void KernelCache::ProbeEpochs() {
+void KernelCache::CacheNames() {
   const std::shared_lock lock(mu_);
   if (session_ == nullptr) return;
   const bool known = RaiseEpoch();
-  name_timeouts_.store(known, std::memory_order_relaxed);
+  epochs_ = name_timeouts_ = known;
   CAIRN_LOG(Info, "the kernel {}",
             known ? "caches names under leases"
                   : "has no notification to drop all names: they are not cached in it (Linux 6.16 can)");
@@ -88,13 +92,33 @@ void KernelCache::InvalidatePages(InodeId inode, uint64_t begin, uint64_t end) {
   (void)fuse_lowlevel_notify_inval_inode(session_, inode.value(), static_cast<off_t>(begin), length);  // unknown there: nothing to drop
 }
 
+int64_t KernelCache::NameTimeoutNanos(int64_t valid_ns) {
+  if (valid_ns <= 0 || !name_timeouts()) return 0;
+  const auto timeout = std::min<std::chrono::nanoseconds>(std::chrono::nanoseconds(valid_ns), kLongestNameTimeout);
+  const Time until = std::chrono::steady_clock::now() + timeout + kNameSlack;
+  for (Time known = names_until_.load(); known < until && !names_until_.compare_exchange_weak(known, until);) {
+  }
+  return name_timeouts() ? timeout.count() : 0;  // once more: DropNames looks at the two in the other order
+}
+
 void KernelCache::InvalidateNames(InodeId) {
+  if (epochs_) std::this_thread::sleep_until(DropNames());
+}
+
+KernelCache::Time KernelCache::DropNames() {
   const std::shared_lock lock(mu_);
-  if (session_ == nullptr || !name_timeouts()) return;
+  if (session_ == nullptr) return {};
   invalidations_.fetch_add(1, std::memory_order_relaxed);
+  const std::lock_guard one(names_mu_);
+  if (const auto place = submounts_.Any(device_)) {
+    if (name_timeouts_.exchange(false)) CAIRN_LOG(Info, "the kernel caches no names while something is mounted at {}", *place);
+    return names_until_.load();
+  }
+  if (!name_timeouts_.exchange(true)) CAIRN_LOG(Info, "the kernel caches names again: nothing is mounted on one any more");
   if (!RaiseEpoch() && errno != ENODEV && errno != ENOTCONN) {
     CAIRN_LOG(Warning, "the kernel did not drop its names: errno {}", errno);
   }
+  return {};
 }
 
 }  // namespace cairn::fuse

@@ -5,7 +5,8 @@
 // another mount whose own invalidation waits for a request of its kind: a deadlock across two mounts. So
 // names are invalidated by raising the mount's epoch (Linux 6.16), which takes no lock: every name is looked
 // up again, from the client's own cache. Where the kernel cannot do that, names are not cached in the kernel
-// at all (name_timeouts() is false).
+// at all (name_timeouts() is false). Nor while something is mounted on one of them, which the kernel would
+// unmount for an epoch: who finds that out waits until the names that it has are too old.
 //
 // An answer that is on its way while its inode is invalidated must not bring back what was true before. For an inode that the kernel has, it
 // sees to that itself: it compares versions taken before the request. For one that it is only about to make from the answer it cannot, and
@@ -22,10 +23,14 @@
 
 #include <array>
 #include <atomic>
+#include <chrono>
+#include <mutex>
 #include <shared_mutex>
+#include <string>
 
 #include "client/client.h"
 #include "fuse/lookup_counts.h"
+#include "fuse/submounts.h"
 
 struct fuse_session;
 
@@ -33,12 +38,17 @@ namespace cairn::fuse {
 
 class KernelCache final : public client::CacheListener {
  public:
-  // `root`: the inode that the kernel knows as the root of the mount.
-  void Attach(fuse_session* session, InodeId root);
+  // Well below the time that a recall may take.
+  static constexpr std::chrono::seconds kLongestNameTimeout{4};
+
+  // `root`: the inode that the kernel knows as the root of the mount. `device`: "0:53".
+  void Attach(fuse_session* session, InodeId root, const std::string& device);
   void Detach();  // after it no call reaches the session
-  // After INIT: asks the kernel whether it knows epochs.
-  void ProbeEpochs();
-  bool name_timeouts() const { return name_timeouts_.load(std::memory_order_relaxed); }
+  // After INIT: names are cached from now on, if the kernel knows epochs.
+  void CacheNames();
+  bool name_timeouts() const { return name_timeouts_.load(); }
+  // How long the kernel may keep a name that it is given now, and that the lease covers for `valid_ns`.
+  int64_t NameTimeoutNanos(int64_t valid_ns);
   uint64_t invalidations() const { return invalidations_.load(std::memory_order_relaxed); }
 
   LookupCounts& counts() { return counts_; }
@@ -54,12 +64,19 @@ class KernelCache final : public client::CacheListener {
  private:
   static constexpr size_t kSlots = 4096;
   static size_t SlotOf(InodeId inode) { return inode.value() % kSlots; }
+  using Time = std::chrono::steady_clock::time_point;
   bool RaiseEpoch();  // with mu_ held (shared)
+  Time DropNames();   // when they will be gone
 
   std::shared_mutex mu_;
   fuse_session* session_ = nullptr;  // guarded by mu_
   InodeId root_ = kRootInode;        // guarded by mu_
+  std::string device_;               // guarded by mu_
+  std::atomic<bool> epochs_{false};
   std::atomic<bool> name_timeouts_{false};
+  std::atomic<Time> names_until_{};  // of all that the kernel was given
+  std::mutex names_mu_;              // one DropNames at a time
+  Submounts submounts_;
   std::atomic<uint64_t> invalidations_{0};
   LookupCounts counts_;
   std::atomic<uint64_t> changes_{0};

@@ -9,9 +9,9 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
+#include <utility>
 
-#include "common/log.h"
-#include "fuse/convert.h"  // libfuse
+#include "fuse/file_system.h"
 
 namespace cairn::fuse {
 namespace {
@@ -20,6 +20,11 @@ namespace {
 thread_local uint64_t offered_in = 0;  // the number of an INIT; 0: it is another request
 thread_local fuse_init_in offered{};
 thread_local bool drops_set_id = false;
+thread_local uint64_t serving = 0;  // its number, until it is answered
+thread_local bool large = false;    // it, or its answer
+
+// From here on copying takes longer than waking a thread.
+constexpr size_t kLargeBytes = 64u << 10;
 
 // FUSE_DIRECT_IO_ALLOW_MMAP of Linux 6.6, among the upper 32 flags; the headers of Debian 12 do not have it.
 constexpr uint32_t kDirectIoAllowMmap = 1u << 4;
@@ -32,13 +37,30 @@ bool Follows(const void* request, ssize_t size, Body* body) {
   return true;
 }
 
-ssize_t ReadRequest(int fd, void* buffer, size_t size, void* /*user_data*/) {
-  const ssize_t got = read(fd, buffer, size);
+DeviceTurns& TurnsOf(void* user_data) { return static_cast<FileSystem*>(user_data)->device_turns(); }
+
+// The program does not wait for these and sends its next request at once; they are done in less time than another thread takes to wake.
+bool InPassing(uint32_t opcode) {
+  return opcode == FUSE_RELEASE || opcode == FUSE_RELEASEDIR || opcode == FUSE_FORGET || opcode == FUSE_BATCH_FORGET;
+}
+
+ssize_t ReadRequest(int fd, void* buffer, size_t size, void* user_data) {
+  DeviceTurns& turns = TurnsOf(user_data);
+  const ssize_t got = turns.Read([&] { return read(fd, buffer, size); },
+                                 large ? DeviceTurns::Company::kBesideOthers : DeviceTurns::Company::kAlone);
   offered_in = 0;
   drops_set_id = false;
-  if (got < static_cast<ssize_t>(sizeof(fuse_in_header))) return got;
+  serving = 0;
+  large = got >= static_cast<ssize_t>(kLargeBytes);
+  if (got < static_cast<ssize_t>(sizeof(fuse_in_header))) return got;  // it reads again at once, or the session is over
   fuse_in_header header{};
   std::memcpy(&header, buffer, sizeof header);
+  serving = header.unique;
+  if (InPassing(header.opcode)) {
+    turns.BackSoon();
+  } else {
+    turns.MayWait();
+  }
   if (header.opcode == FUSE_WRITE) {
     fuse_write_in write{};
     drops_set_id = Follows(buffer, got, &write) && (write.write_flags & FUSE_WRITE_KILL_SUIDGID) != 0;
@@ -49,33 +71,42 @@ ssize_t ReadRequest(int fd, void* buffer, size_t size, void* /*user_data*/) {
   return got;
 }
 
-ssize_t WriteReply(int fd, iovec* parts, int count, void* /*user_data*/) {
-  if (offered_in != 0 && count == 2 && parts[1].iov_len >= offsetof(fuse_init_out, flags2) + sizeof(fuse_init_out::flags2)) {
-    fuse_out_header header{};
-    std::memcpy(&header, parts[0].iov_base, sizeof header);
-    fuse_init_out answer{};
-    const size_t size = std::min(parts[1].iov_len, sizeof answer);
-    std::memcpy(&answer, parts[1].iov_base, size);
-    if (header.unique == offered_in && header.error == 0) {
-      answer.flags |= offered.flags & FUSE_HANDLE_KILLPRIV_V2;
-      if ((offered.flags & FUSE_INIT_EXT) != 0 && (offered.flags2 & kDirectIoAllowMmap) != 0) {
-        answer.flags |= FUSE_INIT_EXT;
-        answer.flags2 |= kDirectIoAllowMmap;
-        direct_may_be_mapped = true;
-      }
-      std::memcpy(parts[1].iov_base, &answer, size);
-    }
+void ExtendInit(iovec& body) {
+  if (body.iov_len < offsetof(fuse_init_out, flags2) + sizeof(fuse_init_out::flags2)) return;
+  fuse_init_out answer{};
+  const size_t size = std::min(body.iov_len, sizeof answer);
+  std::memcpy(&answer, body.iov_base, size);
+  answer.flags |= offered.flags & FUSE_HANDLE_KILLPRIV_V2;
+  if ((offered.flags & FUSE_INIT_EXT) != 0 && (offered.flags2 & kDirectIoAllowMmap) != 0) {
+    answer.flags |= FUSE_INIT_EXT;
+    answer.flags2 |= kDirectIoAllowMmap;
+    direct_may_be_mapped = true;
+  }
+  std::memcpy(body.iov_base, &answer, size);
+}
+
+// Also notifications, and answers to what another thread has read.
+ssize_t WriteReply(int fd, iovec* parts, int count, void* user_data) {
+  fuse_out_header header{};
+  std::memcpy(&header, parts[0].iov_base, sizeof header);
+  if (serving != 0 && header.unique == serving) {
+    serving = 0;
+    if (header.unique == offered_in && header.error == 0 && count == 2) ExtendInit(parts[1]);
+    large = large || header.len >= kLargeBytes;
+    if (header.len < kLargeBytes) TurnsOf(user_data).BackSoon();
   }
   return writev(fd, parts, count);
 }
 
 }  // namespace
 
-void ExtendProtocol(fuse_session* session) {
+Status ExtendProtocol(fuse_session* session, FileSystem& fs) {
+  CAIRN_ASSIGN_OR_RETURN(auto turns, DeviceTurns::Make(fuse_session_fd(session)));
+  fs.SetDeviceTurns(std::move(turns));
   // It is made for sessions that are not mounted by the library, and changes nothing but how the device is read and written.
   const fuse_custom_io io = {.writev = WriteReply, .read = ReadRequest, .splice_receive = nullptr, .splice_send = nullptr};
   const int error = fuse_session_custom_io(session, &io, fuse_session_fd(session));
-  if (error != 0) CAIRN_LOG(Warning, "small writes will be slower: the session's device cannot be read by the mount itself (errno {})", -error);
+  return error == 0 ? Status::Ok() : ErrnoStatus(-error, "reading the session's device by the mount itself");
 }
 
 bool WriteDropsSetId() { return drops_set_id; }

@@ -8,15 +8,21 @@
 // A file that is read and written past the kernel's pages could not be mapped with MAP_SHARED; since Linux 6.6 it can when the file system
 // allows that (FUSE_DIRECT_IO_ALLOW_MMAP), which goes into the same answer.
 //
+// Threads take turns at reading the device (device_turns.h).
+//
 // Thread-safety: the session's threads; what is said of a write holds in the thread that serves it.
 #pragma once
+
+#include "common/status.h"
 
 struct fuse_session;
 
 namespace cairn::fuse {
 
-// Once, between mounting the session and its loop. Where it cannot be done the kernel goes on asking.
-void ExtendProtocol(fuse_session* session);
+class FileSystem;
+
+// Once, between mounting the session and its loop; `fs` is the session's user data. After an error the session works, more slowly.
+Status ExtendProtocol(fuse_session* session, FileSystem& fs);
 
 // Of the write request that this thread serves: set-id bits are to be taken away.
 bool WriteDropsSetId();

@@ -120,7 +120,7 @@ int Serve(const Flags& flags, const MountOptions& options) {
 
   metrics::Registry registry;
   OperationMetrics operations(registry);
-  FileSystem fs(**client, cache, {.root = *root, .cache_names = options.cache_names, .directory_access_times = options.directory_access_times,
+  FileSystem fs(**client, cache, {.root = *root, .directory_access_times = options.directory_access_times,
                  .ids = &ids}, SystemClock::Get(),
                 flags.metrics.address.empty() ? nullptr : &operations);
   Daemon& process = **daemon;

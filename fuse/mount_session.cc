@@ -64,12 +64,13 @@ Status MountSession::Begin() {
     return {StatusCode::kIoError,
             "mounting at " + options_.mountpoint + " failed (the reason was printed above or logged)"};
   }
-  ExtendProtocol(session_);
+  if (const Status extended = ExtendProtocol(session_, fs_); !extended.ok())
+    CAIRN_LOG(Warning, "small requests will be slower: {}", extended.ToString());
   if (const auto mounted = FindMount(options_.mountpoint); mounted) device_ = mounted->device;
   if (const size_t colon = device_.find(':'); colon != std::string::npos)
     abort_fd_ = open(("/sys/fs/fuse/connections/" + device_.substr(colon + 1) + "/abort").c_str(), O_WRONLY | O_CLOEXEC);
   fs_.shared_mappings().SetDevice(device_);
-  cache_.Attach(session_, fs_.options().root);
+  cache_.Attach(session_, fs_.options().root, device_);
 
   // Interrupts the loop's wait when the session is to end without the kernel's help; see Stop. Not one that the daemon blocks to receive it.
   struct sigaction action {};
@@ -96,7 +97,7 @@ Status MountSession::Begin() {
     Stop();
     return {StatusCode::kIoError, "mounted at " + options_.mountpoint + ", but it does not answer"};
   }
-  cache_.ProbeEpochs();
+  if (options_.cache_names) cache_.CacheNames();
   RaiseReadAhead();
   return Status::Ok();
 }

@@ -15,9 +15,8 @@ void Lookup(fuse_req_t req, fuse_ino_t parent, const char* name) {
   const auto entry = retried ? fs.retried_paths().LookupAndHold(CallerOf(req), directory, name)
                              : fs.client().Lookup(CallerOf(req), directory, name);
   if (entry.ok()) return fs.ReplyEntry(req, *entry, moment);
-  if (entry.code() == StatusCode::kNotFound && fs.options().cache_names &&
-      fs.kernel_cache().name_timeouts()) {
-    const int64_t valid_ns = fs.client().NegativeValidNanos(directory);
+  if (entry.code() == StatusCode::kNotFound && fs.kernel_cache().name_timeouts()) {
+    const int64_t valid_ns = fs.kernel_cache().NameTimeoutNanos(fs.client().NegativeValidNanos(directory));
     if (valid_ns > 0) {
       fuse_entry_param absent{};  // ino 0: the name does not exist, and that may be remembered
       absent.entry_timeout = ToSeconds(valid_ns);

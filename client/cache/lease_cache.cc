@@ -91,6 +91,20 @@ std::vector<ChunkPlace> LeaseCache::Layout(InodeId inode, uint64_t number) {
   return node->layout;
 }
 
+std::vector<SmallFile> LeaseCache::UnreadSmallFiles(InodeId after, InodeId through) {
+  std::lock_guard lock(mu_);
+  std::vector<SmallFile> files;
+  for (uint64_t number = after.value(); number < through.value(); ++number) {
+    const InodeId inode(number + 1);
+    const Node* node = HeldLocked(inode);
+    if (node == nullptr || node->lease.kind != LeaseKind::kRead || node->may_have_pages) continue;
+    if (node->layout_lease != node->lease.number || node->layout.empty()) continue;
+    const ChunkPlace& first = node->layout.front();
+    if (first.index == 0 && first.length == node->attr.size) files.push_back({inode, first});
+  }
+  return files;
+}
+
 std::optional<LeaseCache::Ahead> LeaseCache::BeginAhead(InodeId directory) {
   std::lock_guard lock(mu_);
   const Node* node = UsableLocked(directory);
@@ -155,7 +169,7 @@ int64_t LeaseCache::ExposeAbsence(InodeId parent) {
 int64_t LeaseCache::ExposeLocked(Directory& directory) const {
   const int64_t now = clock_->NowNanos();
   if (now < directory.quiet_from_ns) return 0;
-  const int64_t valid_ns = std::min(valid_until_ns_() - now, kNameExposureNanos);
+  const int64_t valid_ns = valid_until_ns_() - now;
   if (valid_ns <= 0) return 0;
   directory.kernel_until_ns = std::max(directory.kernel_until_ns, now + valid_ns);
   return valid_ns;

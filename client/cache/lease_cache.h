@@ -6,11 +6,8 @@
 // the threads of callers; emptied by recalls, evictions and the loss of the session. Nothing is ever answered
 // after the leases' time is over on the client's own clock.
 //
-// The kernel may be given what is cached here for a while. Attributes: until the leases' time is over,
-// because their invalidation never waits for anybody. Names: at most kNameExposureNanos, because invalidating
-// a name waits for the directory's lock in the kernel, and whoever holds that may be waiting for the master,
-// who waits for us: a recall then waits for the time to pass instead (see impl/recall.h). A directory whose
-// lease was recalled a moment ago exposes no names at all for a while.
+// The kernel may be given attributes and names until the leases' time is over: their invalidation waits for no request. It costs the kernel
+// all its names, though, so a directory whose lease was recalled a moment ago exposes none for a while.
 //
 // Thread-safety: all methods may be called from any thread; none blocks or calls out.
 #pragma once
@@ -33,8 +30,6 @@
 #include "common/service_rules.h"
 
 namespace cairn::client {
-
-inline constexpr int64_t kNameExposureNanos = kNanosPerSecond;
 
 enum class LeaseKind : uint8_t { kNone = 0, kRead = 1, kWrite = 2 };
 
@@ -90,6 +85,8 @@ class LeaseCache {
   std::optional<std::string> SymlinkTarget(InodeId inode);
   // The layout that came with the lease `number`; empty when none did.
   std::vector<ChunkPlace> Layout(InodeId inode, uint64_t number);
+  // Files of one chunk among the inodes in (after, through], of which the kernel has no pages. For guesses: whatever the clock says.
+  std::vector<SmallFile> UnreadSmallFiles(InodeId after, InodeId through);
   // A name of the directory was asked for and is not known. A part of the directory that is worth fetching
   // before the master is asked for the name alone: from the second such name on, and then so rarely that what
   // is fetched in vain costs no more than the names that were asked for

@@ -32,15 +32,9 @@ std::vector<ServerId> FileCore::RankLocked(const std::vector<ServerId>& servers,
   candidates.reserve(servers.size());
   const int64_t now = Now();
   for (ServerId server : servers) {
-    ReadCandidate candidate{.server = server};
-    if (const std::optional<ServerEntry> entry = context_.servers->Find(server)) {
-      candidate.same_host = !entry->host_id.empty() && entry->host_id == context_.options.host_id;
-      candidate.same_zone = !entry->zone.empty() && entry->zone == context_.options.zone;
-      candidate.alive = entry->alive;
-      candidate.load = entry->load;
-    }
-    auto suspect = suspect_until_ns_.find(server);
-    candidate.suspect = (suspect != suspect_until_ns_.end() && now < suspect->second) || context_.servers->trust().Distrusted(server, now);
+    ReadCandidate candidate = context_.servers->AsCandidate(server, context_.options.host_id, context_.options.zone, now);
+    const auto suspect = suspect_until_ns_.find(server);
+    candidate.suspect |= suspect != suspect_until_ns_.end() && now < suspect->second;
     candidates.push_back(candidate);
   }
   return replication::RankReplicas(std::move(candidates), chunk.value() ^ inode_.value());

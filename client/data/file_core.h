@@ -323,6 +323,7 @@ class FileCore final : public std::enable_shared_from_this<FileCore> {
   bool ReadTailLocked(uint64_t offset, std::span<std::byte> out) const;
 
   // small_read.cc
+  bool ReadFileAheadLocked(Lock& lock, uint64_t offset, std::span<std::byte> out);
   std::optional<Status> ReadSmallLocked(Lock& lock, uint64_t offset, std::span<std::byte> out);
   net::DataClient::Outcome ReadSmallFile(const ServerEntry& server, const wire::ReadRequest& request, std::span<std::byte> out);
 

@@ -46,6 +46,12 @@ struct ChunkPlace {
   std::string detail;
 };
 
+// A file and its only chunk.
+struct SmallFile {
+  InodeId inode;
+  ChunkPlace place;
+};
+
 struct SealedChunk {
   ChunkId chunk;
   Stamp stamp;
@@ -154,6 +160,7 @@ struct FileDataOptions {
   std::string zone;
 };
 
+class FilesAhead;    // client/data/files_ahead.h
 class LocalReader;   // client/data/local_reader.h
 class Scheduler;     // client/data/scheduler.h
 class SealGatherer;  // client/data/seal_gatherer.h
@@ -171,6 +178,7 @@ struct FileDataContext {
   SealGatherer* seals = nullptr;
   LocalReader* local = nullptr;  // may be null: everything is read over the network
   WrittenTails* written = nullptr;  // may be null: what was written here is read again like everything else
+  FilesAhead* ahead = nullptr;      // may be null: each file is asked for when it is read
   DataCounters* counters = nullptr;
   FileDataOptions options;
 };

@@ -88,6 +88,9 @@ Status FileCore::ReadOnceLocked(Lock& lock, uint64_t offset, std::span<std::byte
   const uint64_t end = offset + buffer.size();
   CAIRN_RETURN_IF_ERROR(EnsureLayoutLocked(lock, offset / chunk_bytes_, (end - 1) / chunk_bytes_));
   if (ReadTailLocked(offset, buffer)) return Status::Ok();
+  const bool was_ahead = ReadFileAheadLocked(lock, offset, buffer);
+  if (attachment != attachment_) return Status(StatusCode::kLeaseLost, "the lease was given back meanwhile");
+  if (was_ahead) return Status::Ok();
   const ReadAhead::Range ahead = read_ahead_.OnRead(offset, buffer.size(), size_);
   if (ahead.empty()) {
     if (const std::optional<Status> read = ReadSmallLocked(lock, offset, buffer)) return *read;

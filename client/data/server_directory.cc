@@ -34,4 +34,19 @@ std::string ServerDirectory::Describe(ServerId server) const {
   return ToString(server) + " (" + entry->address + ")";
 }
 
+replication::ReadCandidate ServerDirectory::AsCandidate(ServerId server, const std::string& host_id, const std::string& zone,
+                                                        int64_t now_ns) const {
+  replication::ReadCandidate candidate{.server = server};
+  candidate.suspect = trust_.Distrusted(server, now_ns);
+  std::lock_guard lock(mu_);
+  const auto found = servers_.find(server);
+  if (found == servers_.end()) return candidate;
+  const ServerEntry& entry = found->second;
+  candidate.same_host = !entry.host_id.empty() && entry.host_id == host_id;
+  candidate.same_zone = !entry.zone.empty() && entry.zone == zone;
+  candidate.alive = entry.alive;
+  candidate.load = entry.load;
+  return candidate;
+}
+
 }  // namespace cairn::client

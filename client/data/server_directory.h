@@ -12,6 +12,7 @@
 #include "client/data/laggards.h"
 #include "client/data/server_trust.h"
 #include "common/ids.h"
+#include "common/replication/reader.h"
 
 namespace cairn::client {
 
@@ -34,6 +35,8 @@ class ServerDirectory {
   std::vector<ServerEntry> All() const;
   // "cs3 (10.0.0.3:9410)", or "cs3" when nothing else is known: for messages to people.
   std::string Describe(ServerId server) const;
+  // What speaks for and against reading from it, for a client on that machine and in that zone.
+  replication::ReadCandidate AsCandidate(ServerId server, const std::string& host_id, const std::string& zone, int64_t now_ns) const;
   // What this client's own reads found out about them.
   ServerTrust& trust() const { return trust_; }
   // And its writes.

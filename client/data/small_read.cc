@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "client/data/file_core.h"
+#include "client/data/files_ahead.h"
 #include "common/wire/read_reply.h"
 
 namespace cairn::client {
@@ -15,6 +16,21 @@ constexpr size_t kSmallReadBytes = 64u << 10;
 constexpr int64_t kSmallReadMs = 100;
 
 }  // namespace
+
+// May release the lock meanwhile.
+bool FileCore::ReadFileAheadLocked(Lock& lock, uint64_t offset, std::span<std::byte> out) {
+  if (context_.ahead == nullptr || mode_ != Mode::kRead || size_ > FilesAhead::kMaxFileBytes) return false;
+  const auto found = chunks_.find(0);
+  if (found == chunks_.end() || offset + out.size() > found->second->place.length) return false;
+  const FilesAhead::FileRef file = context_.ahead->Find(found->second->place.chunk, found->second->place.sealed);
+  if (file == nullptr) return false;
+  ++background_;  // Shutdown waits
+  lock.unlock();
+  const bool read = context_.ahead->Await(file, offset, out);
+  lock.lock();
+  if (--background_ == 0 && shut_down_) changed_.notify_all();
+  return read;
+}
 
 // Nothing: to be read the usual way, which asks every carrier and reports those that are not as they should
 // be.

@@ -29,9 +29,7 @@
 //   - It waits for the kernel with a bound. Invalidating pages waits for locked pages, and a page may be
 //   locked by a write of
 //     this very mount that waits for the master (then 20 ms; its page is written under the new lease, and
-//     dropped after it); invalidating names waits for the directory's lock, which a create of this very mount
-//     may hold while the master lets it wait for our recall reply; then the names' own time in the kernel
-//     passes, at most kNameExposureNanos.
+//     dropped after it). Names are dropped without a lock.
 //   - Names are invalidated after they left the cache, pages before the lease is given back and, if an
 //   operation entered
 //     since, once more.
@@ -79,6 +77,7 @@ struct ClientParts {
       make_data_path;
   ServerDirectory* servers = nullptr;      // kept up to date; outlives the client
   const DataCounters* counters = nullptr;  // for Stats
+  FilesAhead* files_ahead = nullptr;       // may be null; outlives the client
   // Runs `work`, whose seals leave together at its end. Empty: they leave as they come.
   std::function<void(const std::function<void()>& work)> gather_seals;
   std::function<Status(int64_t timeout_ms)> sync_servers;  // client/data/server_sync.h; empty: there are none
@@ -181,6 +180,7 @@ class ClientImpl final : public Client, private SessionObserver, private MasterP
   // SessionObserver (lifecycle.cc, recall.cc).
   ResumeClaims Claims(bool resuming) override;
   void OnReply(const proto::Request& request, const proto::Reply& reply, bool sent_again) override;
+  void OnUnawaited(const proto::Reply& reply) override;
   void OnRecall(const proto::Recall& recall) override;
   void OnReconfigured(const proto::Reconfigured& notice) override;
   void OnServers(const google::protobuf::RepeatedPtrField<proto::ServerAddress>& servers) override;
@@ -368,7 +368,6 @@ class ClientImpl final : public Client, private SessionObserver, private MasterP
                                                         proto::RecallReply* answer);
   // What the kernel may have of an inode whose lease ends.
   void InvalidateExposure(const Exposure& exposure);
-  void InvalidateNamesBounded(const Exposure& exposure);
   bool InvalidateAround(InodeId inode, OpenFile& file);
   void InvalidateInodeBounded(InodeId inode, const FilePtr& file);
   void DropLost(std::vector<Exposure> exposures);
@@ -427,6 +426,7 @@ class ClientImpl final : public Client, private SessionObserver, private MasterP
   const Clock* const clock_;
   ServerDirectory* const servers_;
   const DataCounters* const counters_;
+  FilesAhead* const files_ahead_;
   std::atomic<uint64_t> copied_here_{0};  // by CopyHere
   const int64_t write_back_ms_;
   const size_t write_back_files_;

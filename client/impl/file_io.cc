@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/data/files_ahead.h"
 #include "client/impl/client_impl.h"
 
 namespace cairn::client {
@@ -54,6 +55,9 @@ Result<size_t> ClientImpl::Read(Handle number, uint64_t offset, std::span<std::b
                                 const std::optional<StatusFlags>& now) {
   const HandlePtr handle = FindHandle(number);
   if (!handle || !handle->flags.read) return BadHandle();
+  if (offset == 0 && files_ahead_ != nullptr) {
+    files_ahead_->OnRead(handle->file->inode, [this](InodeId after, InodeId through) { return cache_->UnreadSmallFiles(after, through); });
+  }
   return ReadFile(*handle, offset, buffer, FlagsNow(*handle, now).no_atime);
 }
 

@@ -22,6 +22,7 @@ ClientImpl::ClientImpl(ClientParts parts)
       clock_(parts.clock),
       servers_(parts.servers),
       counters_(parts.counters),
+      files_ahead_(parts.files_ahead),
       write_back_ms_(parts.write_back_ms),
       write_back_files_(parts.write_back_files),
       idle_lease_ms_(parts.idle_lease_ms),

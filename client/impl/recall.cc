@@ -309,7 +309,7 @@ bool ClientImpl::InvalidateAround(InodeId inode, OpenFile& file) {
 
 void ClientImpl::InvalidateExposure(const Exposure& exposure) {
   if (listener_ == nullptr) return;
-  InvalidateNamesBounded(exposure);
+  if (exposure.names_until_ns != 0 && rules_.Hold(ClientRule::kNamesBeforeAnswer)) listener_->InvalidateNames(exposure.inode);
   if (exposure.pages) {
     InvalidateInodeBounded(exposure.inode, FindFile(exposure.inode));
   } else {
@@ -318,18 +318,20 @@ void ClientImpl::InvalidateExposure(const Exposure& exposure) {
   }
 }
 
-void ClientImpl::InvalidateNamesBounded(const Exposure& exposure) {
-  if (exposure.names_until_ns == 0 || !rules_.Hold(ClientRule::kNamesBeforeAnswer)) return;
-  auto work = std::make_shared<Invalidation>();
-  invalidators_->Run([this, exposure, work] {
-    listener_->InvalidateNames(exposure.inode);
-    work->Finish();
-  });
-  // At the latest when the names are invalid by themselves.
-  const auto give_up = steady_clock::now() + std::chrono::nanoseconds(kNameExposureNanos);
-  while (!work->WaitFor(kPagesWaitContended)) {
-    if (clock_->NowNanos() >= exposure.names_until_ns || steady_clock::now() >= give_up) return;
+// The kernel follows the changes that it asks for by itself, but of this one it believes that it failed.
+void ClientImpl::OnUnawaited(const proto::Reply& reply) {
+  if (listener_ == nullptr || reply.log_index() == 0 || (!reply.has_entry() && !reply.has_remove())) return;
+  const proto::RemoveResult& removed = reply.remove();
+  std::vector<Exposure> exposures;
+  for (const proto::Attr* attr : {&reply.entry().parent_attr(), &reply.entry().attr(), &removed.parent_attr(), &removed.new_parent_attr(),
+                                  &removed.inode_attr(), &removed.replaced_attr()}) {
+    if (attr->inode() == 0) continue;
+    exposures.push_back(cache_->ExposureOf(InodeId(attr->inode())));
+    exposures.back().pages = false;
   }
+  invalidators_->Run([this, exposures = std::move(exposures)] {
+    for (const Exposure& exposure : exposures) InvalidateExposure(exposure);
+  });
 }
 
 void ClientImpl::DropLost(std::vector<Exposure> exposures) {

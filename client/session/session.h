@@ -69,6 +69,8 @@ class SessionObserver {
   virtual ResumeClaims Claims(bool resuming) = 0;
   // `sent_again`: on another stream; what it says may be old (LeaseCache::ApplyReply).
   virtual void OnReply(const proto::Request& request, const proto::Reply& reply, bool sent_again) = 0;
+  // After OnReply: its caller had given up, and has told his own of a failure.
+  virtual void OnUnawaited(const proto::Reply& reply) {}
   virtual void OnRecall(const proto::Recall& recall) = 0;
   virtual void OnReconfigured(const proto::Reconfigured& notice) = 0;
   virtual void OnServers(const google::protobuf::RepeatedPtrField<proto::ServerAddress>& servers) = 0;

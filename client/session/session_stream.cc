@@ -363,6 +363,7 @@ void Session::HandleReply(proto::Reply& reply) {
     newest_index_.store(reply.log_index(), std::memory_order_relaxed);
   }
   observer_->OnReply(call->message->request(), reply, call->sent_again);
+  if (!wanted) observer_->OnUnawaited(reply);
   if (wanted && call->on_reply && reply.status().code() == 0) call->on_reply(reply);
   {
     std::lock_guard lock(mu_);

@@ -159,7 +159,7 @@ TEST_F(CommandsTest, ZerosAreWrittenWhereNothingReadsAsZeros) {
   WriteLocal("a", content);
   ASSERT_EQ(Run({"cp", Local("a"), "cairn:/a"}), kExitOk) << Err();
   ASSERT_EQ(mkfifo(Local("pipe").c_str(), 0600), 0);
-  for (const std::string source : {std::string("cairn:/a"), Local("a")}) {
+  for (const std::string& source : {std::string("cairn:/a"), Local("a")}) {
     std::string got;
     std::thread reader([&] { got = ReadLocal("pipe"); });
     EXPECT_EQ(Run({"cp", source, Local("pipe")}), kExitOk) << Err();

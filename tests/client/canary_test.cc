@@ -227,7 +227,7 @@ class TwoMountStory {
 
   // A mount waits for its kernel with a bound in real time. If this machine stood still for so long, it has rightly gone on.
   void ExcuseStall(std::chrono::steady_clock::time_point since) {
-    if (std::chrono::steady_clock::now() - since >= std::chrono::nanoseconds(kNameExposureNanos)) kernel().Set({});
+    if (std::chrono::steady_clock::now() - since >= std::chrono::seconds(1)) kernel().Set({});
   }
 
   void Lower() { Recall(file_, proto::LEASE_READ); }

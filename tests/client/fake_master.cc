@@ -537,6 +537,7 @@ Status FakeMaster::ExecuteNamespace(SessionState& session, const proto::Request&
       const uint64_t id =
           Add(op.parent(), op.name(), proto::DIRECTORY, op.mode(), request.credentials().uid(), 0);
       *reply->mutable_entry()->mutable_attr() = inodes_[id].attr;
+      *reply->mutable_entry()->mutable_parent_attr() = inodes_[op.parent()].attr;
       Grant(session, id, proto::LEASE_READ, reply);
       return Status::Ok();
     }

@@ -2,6 +2,7 @@
 // deadlocks.
 #include <thread>
 
+#include "client/interrupt.h"
 #include "tests/client/client_fixture.h"
 
 namespace cairn::client::testing {
@@ -111,24 +112,21 @@ TEST_F(RecallTest, AContendedDirectoryGivesTheKernelNoNames) {
   EXPECT_EQ(client->Lookup(root, kRoot, "a")->entry_valid_ns, 0);
 }
 
-TEST_F(RecallTest, AnInvalidationThatBlocksInTheKernelDoesNotHoldTheAnswerBackForEver) {
+TEST_F(RecallTest, NamesThatChangeAfterTheirCallerGaveUpAreTakenFromTheKernel) {
   master.AddFile(1, "a");
   auto client = Connect(&listener);
-  ASSERT_TRUE(client->Lookup(root, kRoot, "a").ok());
-  // A create of this mount holds the directory's lock in the kernel and waits for the master, which waits for
-  // our answer.
-  std::mutex mu;
-  std::condition_variable changed;
-  bool answered = false;
-  listener.on_names = [&] {
-    std::unique_lock lock(mu);
-    EXPECT_TRUE(changed.wait_for(lock, std::chrono::seconds(20), [&] { return answered; }));
-  };
-  ASSERT_TRUE(master.Recall(1, proto::LEASE_NONE));
-  EXPECT_EQ(master.AwaitRecallReply(1).inode(), 1u);
-  std::lock_guard lock(mu);
-  answered = true;
-  changed.notify_all();
+  ASSERT_GT(client->Lookup(root, kRoot, "a")->entry_valid_ns, 0);
+  ASSERT_TRUE(client->Mkdir(root, kRoot, "awaited", 0755).ok());
+  master.Hold(Op::kMkdir);
+  {
+    const InterruptScope scope([&] { return master.WaitFor([&] { return master.held_requests() == 1; }); });
+    ASSERT_EQ(client->Mkdir(root, kRoot, "late", 0755).code(), StatusCode::kInterrupted);
+  }
+  EXPECT_EQ(listener.events(), std::vector<std::string>());
+  master.ReleaseHeld();
+  for (int i = 0; i < 2000 && !listener.Saw("inode 1"); ++i) std::this_thread::sleep_for(std::chrono::milliseconds(10));
+  EXPECT_TRUE(listener.Saw("names 1"));
+  EXPECT_TRUE(listener.Saw("inode 1")) << "its times and its count of links";
 }
 
 TEST_F(RecallTest, AnOperationThatWaitsForTheLeaseDoesNotBlockTheRecallOfTheOldOne) {

@@ -1,6 +1,9 @@
 // The mount's life, its errors, interruption, and the kernel's caches.
 #include <fcntl.h>
+#include <sched.h>
 #include <sys/file.h>
+#include <sys/mount.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <sys/xattr.h>
@@ -9,7 +12,9 @@
 #include <cerrno>
 #include <csignal>
 #include <cstring>
+#include <filesystem>
 #include <thread>
+#include <utility>
 
 #include "fuse/mountpoint.h"
 #include "tests/fuse/mounted_test.h"
@@ -254,6 +259,88 @@ TEST_F(MountTest, NamesAreInvalidatedWhileTheirDirectoryIsLocked) {
   cache_.InvalidateInode(kRootInode, true);
   cluster_->Release("mkdir");
   maker.join();
+}
+
+TEST_F(MountTest, AListingLeavesTheKernelTheNamesThatItHas) {
+  if (!cache_.name_timeouts()) GTEST_SKIP() << "this kernel cannot drop all names at once";
+  cluster_->valid_ns = kAMinute;
+  const auto began = std::chrono::steady_clock::now();
+  WriteFile("file", "x");
+  ASSERT_EQ(std::distance(std::filesystem::directory_iterator(mountpoint_), {}), 1);
+  const int lookups = cluster_->Calls("lookup");
+  EXPECT_EQ(access(Path("file").c_str(), F_OK), 0);
+  if (std::chrono::steady_clock::now() - began > KernelCache::kLongestNameTimeout / 2) GTEST_SKIP() << "this machine stood still";
+  EXPECT_EQ(cluster_->Calls("lookup"), lookups);
+}
+
+// With something mounted on a directory, by a process that has a mount namespace of its own, as containers do.
+class SubmountTest : public MountTest {
+ protected:
+  void MountInContainer() {
+    if (geteuid() != 0) GTEST_SKIP() << "only root mounts";
+    ASSERT_EQ(mkdir(Path("volume").c_str(), 0755), 0);
+    int ends[2];
+    ASSERT_EQ(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends), 0);
+    const std::string place = Path("volume"), inside = Path("volume/inside");
+    container_ = fork();
+    if (container_ == 0) {
+      close(ends[0]);
+      char there = unshare(CLONE_NEWNS) == 0 && mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) == 0 &&
+                   mount("none", place.c_str(), "tmpfs", 0, nullptr) == 0 && mkdir(inside.c_str(), 0755) == 0;
+      while (write(ends[1], &there, 1) == 1 && read(ends[1], &there, 1) == 1) there = access(inside.c_str(), F_OK) == 0;
+      _exit(0);
+    }
+    close(ends[1]);
+    line_ = ends[0];
+    char there = 0;
+    ASSERT_EQ(read(line_, &there, 1), 1);
+    if (!there) GTEST_SKIP() << "no mount namespace can be made here";
+  }
+  bool StillMounted() const {
+    char there = 0;
+    return write(line_, &there, 1) == 1 && read(line_, &there, 1) == 1 && there;
+  }
+  void EndContainer() {
+    if (container_ <= 0) return;
+    close(line_);
+    waitpid(std::exchange(container_, 0), nullptr, 0);
+  }
+  void TearDown() override {
+    EndContainer();
+    MountTest::TearDown();
+  }
+
+ private:
+  pid_t container_ = 0;
+  int line_ = -1;
+};
+
+TEST_F(SubmountTest, ItStaysWhenNamesGoAndNoNameIsStale) {
+  if (!cache_.name_timeouts()) GTEST_SKIP() << "this kernel cannot drop all names at once";
+  cluster_->valid_ns = cluster_->negative_ns = kNanosPerSecond;
+  MountInContainer();
+  if (IsSkipped() || HasFatalFailure()) return;
+  FakeClient other(cluster_);
+  for (const char* name : {"first", "second"}) {
+    EXPECT_NE(access(Path(name).c_str(), F_OK), 0);
+    ASSERT_TRUE(other.Mknod({}, kRootInode, name, client::FileType::kRegular, 0644, 0).ok());
+    cache_.InvalidateNames(kRootInode);
+    EXPECT_EQ(access(Path(name).c_str(), F_OK), 0) << name;
+    EXPECT_TRUE(StillMounted()) << name;
+    EXPECT_FALSE(cache_.name_timeouts()) << "or each recall would wait";
+  }
+  EndContainer();
+  for (int i = 0; i < 2000 && !cache_.name_timeouts(); ++i) {
+    std::this_thread::sleep_for(std::chrono::milliseconds(10));
+    cache_.InvalidateNames(kRootInode);
+  }
+  EXPECT_TRUE(cache_.name_timeouts());
+}
+
+TEST_F(SubmountTest, UncachedNamesAreNeverDropped) {
+  MountWith("names=uncached");
+  cache_.InvalidateNames(kRootInode);
+  EXPECT_EQ(cache_.invalidations(), 0u);
 }
 
 TEST_F(MountTest, UncachedNamesAreLookedUpEachTime) {

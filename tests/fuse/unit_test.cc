@@ -7,6 +7,7 @@
 #include "fuse/lookup_counts.h"
 #include "fuse/mountpoint.h"
 #include "fuse/options.h"
+#include "fuse/submounts.h"
 
 namespace cairn::fuse {
 namespace {
@@ -21,6 +22,17 @@ TEST(MountOptionsTest, SourcesNameMastersAndADirectory) {
   for (const char* bad : {"", "cairn://", ":9400", "host:", "host:0", "host:70000", "host:port", "/path"}) {
     EXPECT_FALSE(ParseSource(bad, options).ok()) << bad;
   }
+}
+
+TEST(SubmountsTest, OnlyWhatStandsOnTheDeviceCounts) {
+  const std::string table =
+      "20 20 8:1 / / rw - ext4 /dev/sda1 rw\n"
+      "31 20 0:53 / /mnt/cairn rw - fuse.cairn cairn://h:9400 rw\n"
+      "32 20 0:53 /home /home rw - fuse.cairn cairn://h:9400 rw\n"
+      "33 20 0:54 / /mnt/cairn2 rw - tmpfs none rw\n";
+  EXPECT_EQ(SubmountIn(table, "0:53"), std::nullopt);
+  EXPECT_EQ(SubmountIn("19 32 0:60 / /home/me/tmp rw - tmpfs none rw\n" + table, "0:53"), "/home/me/tmp");
+  EXPECT_EQ(SubmountIn("7 7 0:53 / / rw - fuse.cairn cairn://h:9400 rw\n", "0:53"), std::nullopt) << "the root is its own parent";
 }
 
 TEST(MountOptionsTest, OptionsOfFstabAreUnderstood) {

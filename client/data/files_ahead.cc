@@ -1,0 +1,105 @@
+#include "client/data/files_ahead.h"
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+#include "common/net/data_client.h"
+#include "common/wire/read_reply.h"
+
+namespace cairn::client {
+namespace {
+
+constexpr int64_t kGiveUpNanos = 10 * kNanosPerSecond;
+
+std::vector<std::byte> Verified(const wire::ReadRequest& request, std::span<const std::byte> meta, std::span<const std::byte> data) {
+  const Result<wire::ReadReply> reply = wire::DecodeReadReply(meta);
+  if (!reply.ok() || !wire::CheckReadReply(request.chunk, 0, request.length, *reply, data).ok()) return {};
+  return {data.begin(), data.end()};
+}
+
+}  // namespace
+
+void FilesAhead::OnRead(InodeId inode, const Known& known) {
+  const net::DataClient::Gather gather(context_.data_client);  // ends after the lock
+  const std::lock_guard lock(mu_);
+  Run* const run = ContinueLocked(inode.value());
+  // When half is used up, so that requests leave together.
+  if (run == nullptr || run->asked_to - run->last > run->window / 2) return;
+  run->window = std::clamp(2 * run->window, kFirstWindow, kWindow);
+  for (const SmallFile& file : known(InodeId(run->asked_to), InodeId(run->last + run->window))) {
+    // Not to the end of the window: of the next directory nothing is known before it is listed.
+    run->asked_to = file.inode.value();
+    AskLocked(file.place, /*spread=*/inode.value());
+  }
+}
+
+// Null: no run goes on; one may begin here.
+FilesAhead::Run* FilesAhead::ContinueLocked(uint64_t inode) {
+  for (Run& run : runs_) {
+    if (run.used == 0 || inode < run.last || inode - run.last > kGap) continue;
+    run.used = ++reads_;
+    if (std::exchange(run.last, inode) == inode) return nullptr;
+    run.asked_to = std::max(run.asked_to, inode);
+    return &run;
+  }
+  *std::ranges::min_element(runs_, {}, &Run::used) = {.last = inode, .asked_to = inode, .window = 0, .used = ++reads_};
+  return nullptr;
+}
+
+// With the same `spread` files that have the same carriers go to the same one, in one piece.
+void FilesAhead::AskLocked(const ChunkPlace& place, uint64_t spread) {
+  if (!place.sealed.epoch || place.carriers.empty() || place.length == 0 || place.length > kMaxFileBytes) return;
+  if (std::ranges::any_of(files_, [&](const FileRef& file) { return file->chunk == place.chunk && file->stamp == place.sealed; })) return;
+  const int64_t now_ns = context_.clock->NowNanos();
+  std::vector<replication::ReadCandidate> candidates;
+  for (const ServerId server : place.carriers)
+    candidates.push_back(context_.servers->AsCandidate(server, context_.options.host_id, context_.options.zone, now_ns));
+  const ServerId server = replication::RankReplicas(std::move(candidates), spread).front();
+  const std::optional<ServerEntry> entry = context_.servers->Find(server);
+  if (!entry || !entry->alive || context_.servers->trust().Distrusted(server, now_ns)) return;
+
+  auto bytes = std::make_shared<std::promise<std::vector<std::byte>>>();
+  if (files_.size() == kMaxFiles) files_.pop_front();
+  files_.push_back(std::make_shared<const File>(
+      File{place.chunk, place.sealed, server, std::chrono::steady_clock::now() + patience_, bytes->get_future()}));
+  const wire::ReadRequest request{
+      .chunk = place.chunk, .want = place.sealed, .exact = true, .offset = 0, .length = static_cast<uint32_t>(place.length)};
+  ++context_.counters->requests;
+  context_.counters->read_ahead_bytes += place.length;
+  context_.data_client->Call({server, entry->address}, wire::MessageType::kRead, net::SharedBytes::Own(wire::Encode(request)), {},
+                             now_ns + kGiveUpNanos,
+                             [request, bytes](const Status& transport, std::span<const std::byte> meta, net::SharedBytes data) {
+                               bytes->set_value(transport.ok() ? Verified(request, meta, data.bytes) : std::vector<std::byte>());
+                             });
+}
+
+FilesAhead::FileRef FilesAhead::Find(ChunkId chunk, Stamp stamp) const {
+  const std::lock_guard lock(mu_);
+  const auto found = std::ranges::find_if(files_, [&](const FileRef& file) { return file->chunk == chunk && file->stamp == stamp; });
+  return found == files_.end() ? nullptr : *found;
+}
+
+bool FilesAhead::Await(const FileRef& file, uint64_t offset, std::span<std::byte> out) {
+  std::span<const std::byte> bytes;
+  if (file->bytes.wait_until(file->late) == std::future_status::ready) {
+    bytes = file->bytes.get();
+  } else {
+    context_.servers->trust().Disappointed(file->server, context_.clock->NowNanos());
+  }
+  const uint64_t end = offset + out.size();
+  if (end >= bytes.size()) {
+    const std::lock_guard lock(mu_);
+    std::erase(files_, file);
+  }
+  if (end > bytes.size()) return false;
+  std::ranges::copy(bytes.subspan(offset, out.size()), out.begin());
+  return true;
+}
+
+size_t FilesAhead::files() const {
+  const std::lock_guard lock(mu_);
+  return files_.size();
+}
+
+}  // namespace cairn::client

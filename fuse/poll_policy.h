@@ -1,0 +1,46 @@
+// When it pays to look for the next request for a moment instead of going to sleep (docs/decisions/one-thread-at-the-device.md).
+//
+//   if (policy.ShouldPoll(now)) { ...look until one is there or kPollTime is over, yielding...; policy.Polled(began, now, found); }
+//
+// It does not when programs think between their calls, nor when others want the processor: who yields to them stays away for their whole
+// slice of time, while who sleeps is put before them.
+// Thread-safety: one thread at a time.
+#pragma once
+
+#include <algorithm>
+#include <chrono>
+
+namespace cairn::fuse {
+
+class PollPolicy {
+ public:
+  using Time = std::chrono::steady_clock::time_point;
+  // A program that was answered is back by then, unless it has work of its own.
+  static constexpr std::chrono::microseconds kPollTime{80};
+
+  bool ShouldPoll(Time now) {
+    if (skip_ == 0) return now >= rest_until_;
+    --skip_;
+    return false;
+  }
+
+  void Polled(Time began, Time ended, bool found) {
+    if (const auto took = ended - began; took >= kDisplaced) rest_until_ = ended + std::min<Time::duration>(took * kRestFactor, kLongestRest);
+    // One pause among many quick calls, as between two files, is no reason to stop.
+    misses_ = found ? misses_ / 2 : std::min(misses_ + 1, kMostMisses);
+    if (!found && misses_ > kFreeMisses) skip_ = 1 << (misses_ - kFreeMisses);
+  }
+
+ private:
+  static constexpr std::chrono::milliseconds kDisplaced{1};
+  static constexpr int kRestFactor = 50;  // so being displaced costs a fiftieth of the time
+  static constexpr std::chrono::seconds kLongestRest{1};
+  static constexpr int kFreeMisses = 2;
+  static constexpr int kMostMisses = 8;  // then one in 65 requests is followed by a look
+
+  Time rest_until_;
+  int misses_ = 0;
+  int skip_ = 0;
+};
+
+}  // namespace cairn::fuse

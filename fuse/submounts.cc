@@ -1,0 +1,63 @@
+#include "fuse/submounts.h"
+
+#include <cctype>
+#include <filesystem>
+#include <fstream>
+#include <set>
+#include <sstream>
+#include <utility>
+#include <vector>
+
+namespace cairn::fuse {
+namespace {
+
+constexpr int kReuseFactor = 10;
+
+std::optional<std::string> SubmountOf(const std::filesystem::path& process, const std::string& device) {
+  std::stringstream text;
+  text << std::ifstream(process / "mountinfo").rdbuf();
+  return SubmountIn(text.str(), device);
+}
+
+std::optional<std::string> SubmountAnywhere(const std::string& device) {
+  std::set<std::filesystem::path> namespaces;
+  std::error_code error;
+  for (std::filesystem::directory_iterator it("/proc", error), end; !error && it != end; it.increment(error)) {
+    if (!std::isdigit(static_cast<unsigned char>(it->path().filename().native().front()))) continue;
+    std::error_code hidden;  // or gone
+    auto name = std::filesystem::read_symlink(it->path() / "ns/mnt", hidden);
+    if (hidden || !namespaces.insert(std::move(name)).second) continue;
+    if (auto found = SubmountOf(it->path(), device)) return found;
+  }
+  return SubmountOf("/proc/self", device);  // the first process of this namespace may be in a chroot, and see only a part
+}
+
+}  // namespace
+
+std::optional<std::string> SubmountIn(const std::string& mountinfo, const std::string& device) {
+  std::set<std::string> own;
+  std::vector<std::pair<std::string, std::string>> places;  // behind the id of the mount that each stands on
+  std::stringstream lines(mountinfo);
+  for (std::string line; std::getline(lines, line);) {
+    std::string id, parent, its_device, root, place;
+    std::stringstream(line) >> id >> parent >> its_device >> root >> place;
+    if (its_device == device) own.insert(id);
+    if (parent != id) places.emplace_back(parent, place);
+  }
+  for (const auto& [parent, place] : places) {
+    if (own.contains(parent)) return place;
+  }
+  return std::nullopt;
+}
+
+std::optional<std::string> Submounts::Any(const std::string& device) {
+  const std::lock_guard lock(mu_);
+  const auto began = std::chrono::steady_clock::now();
+  if (began < good_until_) return found_;
+  found_ = SubmountAnywhere(device);
+  const auto ended = std::chrono::steady_clock::now();
+  good_until_ = ended + kReuseFactor * (ended - began);
+  return found_;
+}
+
+}  // namespace cairn::fuse

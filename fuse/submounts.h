@@ -1,0 +1,31 @@
+// Whether anything is mounted on a name of this file system: a volume of a container in another, /proc in a chroot. The kernel takes such
+// mounts away when it is told to drop its names (kernel_cache.h), and tells nobody that they are there.
+//
+// Looks at every mount namespace that has a process which this one may see. That takes a millisecond for some hundred processes, so an
+// answer is given again for ten times as long as it took.
+// Thread-safety: any thread.
+#pragma once
+
+#include <chrono>
+#include <mutex>
+#include <optional>
+#include <string>
+
+namespace cairn::fuse {
+
+// Text of /proc/PID/mountinfo -> the place of a mount that stands on one of `device` ("0:53").
+std::optional<std::string> SubmountIn(const std::string& mountinfo, const std::string& device);
+
+class Submounts {
+ public:
+  // The place of one of them, as its own namespace calls it.
+  std::optional<std::string> Any(const std::string& device);
+
+ private:
+  std::mutex mu_;
+  // Guarded by mu_:
+  std::optional<std::string> found_;
+  std::chrono::steady_clock::time_point good_until_;
+};
+
+}  // namespace cairn::fuse

@@ -1,0 +1,133 @@
+// Threads that take turns at a device, which is a pipe here.
+#include "fuse/device_turns.h"
+
+#include <fcntl.h>
+#include <gtest/gtest.h>
+#include <unistd.h>
+
+#include <condition_variable>
+#include <thread>
+#include <utility>
+#include <vector>
+
+namespace cairn::fuse {
+namespace {
+
+using namespace std::chrono_literals;
+
+// A request is a letter: a is answered at once; W may wait, and does until it is let go; S is said to be done soon, and waits as well; q ends
+// the thread.
+class DeviceTurnsTest : public ::testing::Test {
+ protected:
+  void Start(std::chrono::milliseconds patience, int threads) {
+    int ends[2];
+    ASSERT_EQ(pipe2(ends, O_CLOEXEC), 0);
+    device_ = net::Socket(ends[0]);
+    kernel_ = net::Socket(ends[1]);
+    turns_ = *DeviceTurns::Make(device_.fd(), patience);
+    for (int i = 0; i < threads; ++i) threads_.emplace_back([this] { Serve(); });
+  }
+  void TearDown() override {
+    {
+      const std::lock_guard lock(mu_);
+      let_go_ = true;
+    }
+    changed_.notify_all();
+    for (size_t i = 0; i < threads_.size(); ++i) EXPECT_EQ(write(kernel_.fd(), "q", 1), 1);
+    for (std::thread& thread : threads_) thread.join();
+  }
+  // True once a thread has it.
+  bool Ask(char request) {
+    std::unique_lock lock(mu_);
+    const size_t before = taken_;
+    EXPECT_EQ(write(kernel_.fd(), &request, 1), 1);
+    return changed_.wait_for(lock, 20s, [&] { return taken_ > before; });
+  }
+  // Of the thread, from one request to the next.
+  size_t Changes() {
+    const std::lock_guard lock(mu_);
+    return changes_;
+  }
+
+ private:
+  void Serve() {
+    for (char request = 0; request != 'q';) {
+      ASSERT_EQ(turns_->Read([&] { return read(device_.fd(), &request, 1); }), 1);
+      if (request != 'S') turns_->MayWait();
+      if (request == 'S' || request == 'a') turns_->BackSoon();
+      std::unique_lock lock(mu_);
+      ++taken_;
+      if (std::exchange(server_, std::this_thread::get_id()) != std::this_thread::get_id()) ++changes_;
+      changed_.notify_all();
+      if (request == 'W' || request == 'S') changed_.wait(lock, [this] { return let_go_; });
+    }
+  }
+
+  net::Socket device_, kernel_;
+  std::unique_ptr<DeviceTurns> turns_;
+  std::vector<std::thread> threads_;
+  std::mutex mu_;
+  std::condition_variable changed_;
+  size_t taken_ = 0;
+  size_t changes_ = 0;
+  std::thread::id server_;
+  bool let_go_ = false;
+};
+
+TEST_F(DeviceTurnsTest, RequestsThatFollowEachOtherMeetOneThread) {
+  Start(1h, 8);
+  for (int i = 0; i < 2000; ++i) ASSERT_TRUE(Ask('a'));
+  EXPECT_LE(Changes(), 8u) << "a thread that starts late may find the device free, once";
+}
+
+TEST_F(DeviceTurnsTest, NobodyWaitsBehindARequestThatMayWait) {
+  Start(1h, 8);
+  for (int i = 0; i < 7; ++i) {
+    ASSERT_TRUE(Ask('W'));
+    ASSERT_TRUE(Ask('a'));
+  }
+}
+
+TEST_F(DeviceTurnsTest, AThreadThatDoesNotComeBackIsReplaced) {
+  Start(DeviceTurns::kPatience, 8);
+  for (int i = 0; i < 7; ++i) {
+    ASSERT_TRUE(Ask('S'));
+    ASSERT_TRUE(Ask('a'));
+  }
+}
+
+// How many of so many requests are followed by a look.
+int Looks(PollPolicy& policy, PollPolicy::Time& now, int requests, bool found, std::chrono::microseconds took = PollPolicy::kPollTime) {
+  int looks = 0;
+  for (int i = 0; i < requests; ++i, now += 100us) {
+    if (!policy.ShouldPoll(now)) continue;
+    policy.Polled(now, now + took, found);
+    now += took;
+    ++looks;
+  }
+  return looks;
+}
+
+TEST(PollPolicyTest, ProgramsThatThinkBetweenTheirCallsAreHardlyEverLookedFor) {
+  PollPolicy policy;
+  PollPolicy::Time now;
+  EXPECT_LT(Looks(policy, now, 10'000, false), 200);
+  EXPECT_GT(Looks(policy, now, 1000, true), 930) << "and quick ones again at once";
+}
+
+TEST(PollPolicyTest, APauseAmongQuickCallsChangesNothing) {
+  PollPolicy policy;
+  PollPolicy::Time now;
+  for (int file = 0; file < 100; ++file) ASSERT_EQ(Looks(policy, now, 3, true) + Looks(policy, now, 1, false), 4);
+}
+
+TEST(PollPolicyTest, OnABusyProcessorLittleTimeIsLostToOthers) {
+  PollPolicy policy;
+  PollPolicy::Time now;
+  const auto lost = Looks(policy, now, 100'000, true, 3ms) * 3ms;
+  EXPECT_LT(lost, now.time_since_epoch() / 40);
+  EXPECT_GT(lost, 3ms) << "it is tried again";
+}
+
+}  // namespace
+}  // namespace cairn::fuse
