@@ -22,8 +22,6 @@ constexpr int kNotifyIncrementEpoch = 8;
 
 // A thread that got its answer this long ago has made the inode; if there is none, the kernel dropped it and its forget is on the way.
 constexpr auto kAnswerTaken = std::chrono::seconds(1);
-// The kernel counts the time of a name from when it takes up the answer, in ticks.
-constexpr auto kNameSlack = std::chrono::milliseconds(250);
 constexpr auto kFirstPause = std::chrono::microseconds(20);
 constexpr auto kLongestPause = std::chrono::milliseconds(2);
 
@@ -95,7 +93,7 @@ void KernelCache::InvalidatePages(InodeId inode, uint64_t begin, uint64_t end) {
 int64_t KernelCache::NameTimeoutNanos(int64_t valid_ns) {
   if (valid_ns <= 0 || !name_timeouts()) return 0;
   const auto timeout = std::min<std::chrono::nanoseconds>(std::chrono::nanoseconds(valid_ns), kLongestNameTimeout);
-  const Time until = std::chrono::steady_clock::now() + timeout + kNameSlack;
+  const Time until = std::chrono::steady_clock::now() + timeout + kAnswerTaken;  // the kernel counts from then
   for (Time known = names_until_.load(); known < until && !names_until_.compare_exchange_weak(known, until);) {
   }
   return name_timeouts() ? timeout.count() : 0;  // once more: DropNames looks at the two in the other order

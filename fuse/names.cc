@@ -1,6 +1,8 @@
 // lookup, forget, and everything that makes, moves or removes names.
 #include <sys/stat.h>
 
+#include <cstdio>  // RENAME_EXCHANGE
+
 #include "fuse/file_system.h"
 
 namespace cairn::fuse {
@@ -122,7 +124,9 @@ void Rename(fuse_req_t req, fuse_ino_t parent, const char* name, fuse_ino_t new_
   const Status status = fs.client().Rename(CallerOf(req), directory, name, new_directory, new_name, flags);
   // The kernel keeps what it knows of the old name for the new one, for as long as it was valid. Nobody would tell it of a change where no
   // lease says that names of this directory are known here.
-  if (status.ok() && new_directory != directory && fs.client().NegativeValidNanos(new_directory) <= 0) fs.kernel_cache().InvalidateNames(new_directory);
+  const auto unleased = [&](InodeId to) { return fs.client().NegativeValidNanos(to) <= 0; };
+  if (status.ok() && new_directory != directory && (unleased(new_directory) || ((flags & RENAME_EXCHANGE) != 0 && unleased(directory))))
+    fs.kernel_cache().InvalidateNames(new_directory);
   if (!status.ok()) return fs.ReplyNameError(req, "rename", directory, status);
   fuse_reply_err(req, 0);
 }

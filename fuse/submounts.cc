@@ -1,5 +1,6 @@
 #include "fuse/submounts.h"
 
+#include <algorithm>
 #include <cctype>
 #include <filesystem>
 #include <fstream>
@@ -12,24 +13,23 @@ namespace cairn::fuse {
 namespace {
 
 constexpr int kReuseFactor = 10;
-
-std::optional<std::string> SubmountOf(const std::filesystem::path& process, const std::string& device) {
-  std::stringstream text;
-  text << std::ifstream(process / "mountinfo").rdbuf();
-  return SubmountIn(text.str(), device);
-}
+constexpr std::chrono::milliseconds kLongestReuse{20};  // what is mounted meanwhile may be lost
 
 std::optional<std::string> SubmountAnywhere(const std::string& device) {
-  std::set<std::filesystem::path> namespaces;
+  // A process sees the mounts of its namespace that are below its root.
+  std::set<std::pair<std::filesystem::path, std::filesystem::path>> views;
   std::error_code error;
   for (std::filesystem::directory_iterator it("/proc", error), end; !error && it != end; it.increment(error)) {
     if (!std::isdigit(static_cast<unsigned char>(it->path().filename().native().front()))) continue;
     std::error_code hidden;  // or gone
-    auto name = std::filesystem::read_symlink(it->path() / "ns/mnt", hidden);
-    if (hidden || !namespaces.insert(std::move(name)).second) continue;
-    if (auto found = SubmountOf(it->path(), device)) return found;
+    auto view = std::pair(std::filesystem::read_symlink(it->path() / "ns/mnt", hidden), std::filesystem::read_symlink(it->path() / "root", hidden));
+    if (view.first.empty() || views.contains(view)) continue;
+    std::stringstream text;
+    if (!(text << std::ifstream(it->path() / "mountinfo").rdbuf())) continue;
+    views.insert(std::move(view));
+    if (auto found = SubmountIn(text.str(), device)) return found;
   }
-  return SubmountOf("/proc/self", device);  // the first process of this namespace may be in a chroot, and see only a part
+  return std::nullopt;
 }
 
 }  // namespace
@@ -56,7 +56,7 @@ std::optional<std::string> Submounts::Any(const std::string& device) {
   if (began < good_until_) return found_;
   found_ = SubmountAnywhere(device);
   const auto ended = std::chrono::steady_clock::now();
-  good_until_ = ended + kReuseFactor * (ended - began);
+  good_until_ = ended + std::min<std::chrono::nanoseconds>(kReuseFactor * (ended - began), kLongestReuse);
   return found_;
 }
 

@@ -18,6 +18,17 @@ import workloads
 MOST_REPLICATION_S = 5  # leaving the third copy for later is no speed
 
 
+def ticks():
+    """Of all cores: how long they worked, and how long they wanted to while the host of a virtual machine ran something else."""
+    user, nice, system, _, _, irq, softirq, steal = map(int, pathlib.Path("/proc/stat").read_text().split()[1:9])
+    return user + nice + system + irq + softirq, steal
+
+
+def stolen_since(before):
+    worked, stolen = (now - then for now, then in zip(ticks(), before))
+    return stolen / max(1, worked + stolen)
+
+
 def main():
     parser = argparse.ArgumentParser(prog="bench/compare", description="Compares Cairn with other file systems, side by side in one run.")
     parser.add_argument("--systems", default=",".join(systems.ALL), help="which ones (default: %(default)s)")
@@ -40,7 +51,7 @@ def main():
         pathlib.Path(arguments.work).mkdir(parents=True, exist_ok=True)
     work = pathlib.Path(tempfile.mkdtemp(prefix="cairn-compare-", dir=arguments.work or "/var/tmp"))
     full_size = (arguments.mib, arguments.files) == (targets.MIB, targets.FILES)
-    rows, failed, settings = [], {}, {}
+    rows, failed, settings, stolen = [], {}, {}, {}
     try:
         inputs = workloads.Inputs(work, arguments.files)
         for round_number in range(1, arguments.rounds + 1):
@@ -50,7 +61,7 @@ def main():
                 print(f"round {round_number}: {name}", flush=True)
                 place = work / f"round{round_number}"
                 system = systems.ALL[name](place)
-                before = len(rows)
+                before, ticks_before = len(rows), ticks()
                 try:
                     system.start()
                     settings[name] = system.settings
@@ -58,6 +69,7 @@ def main():
                     workloads.calls(system, recorder, arguments.mib, arguments.files, place / "rows.json")
                     workloads.programs(system, recorder, inputs)
                     system.unmount()
+                    stolen.setdefault(name, []).append(stolen_since(ticks_before))
                 except (RuntimeError, OSError, systems.subprocess.SubprocessError) as error:
                     del rows[before:]
                     failed[name] = str(error)
@@ -66,7 +78,7 @@ def main():
                     stop(system)
                 shutil.rmtree(place, ignore_errors=True)
             # After each round: a run takes an hour, and what is there when it ends early is good for something.
-            facts = facts_of(arguments, round_number, settings, failed)
+            facts = facts_of(arguments, round_number, settings, failed, stolen)
             report.write(pathlib.Path(arguments.out), rows, wanted, facts, full_size)
     finally:
         shutil.rmtree(work, ignore_errors=True)
@@ -77,10 +89,13 @@ def main():
     return 1 if failed or late else 0
 
 
-def facts_of(arguments, rounds, settings, failed):
+def facts_of(arguments, rounds, settings, failed, stolen):
     facts = [f"{datetime.date.today()}, {os.cpu_count()} cores, Linux {platform.release()}, everything on one machine; {rounds} round{'s' * (rounds > 1)}, streams of {arguments.mib} MiB, {arguments.files} files"]
     facts += [f"{name}: {text}" for name, text in settings.items() if name not in failed]
     facts += [f"{name}: not measured, it failed: {why.splitlines()[0]}" for name, why in failed.items()]
+    if any(share >= 0.005 for shares in stolen.values() for share in shares):
+        each = (name + " " + ", ".join(f"{share:.0%}" for share in shares) for name, shares in stolen.items())
+        facts.append("CPU time that the host kept from this virtual machine (steal), round by round: " + "; ".join(each))
     return facts
 
 

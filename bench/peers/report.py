@@ -7,6 +7,7 @@ import targets
 
 LESS_IS_BETTER = ("s", "MiB")
 PEERS = ("moosefs", "glusterfs", "cephfs")
+LIMIT = "mergerfs"
 
 
 def collect(rows):
@@ -66,6 +67,7 @@ def against_targets(table):
             if "cairn" not in medians:
                 continue
             row = [name, unit, *(cell([{"value": value}]) for value in (medians["cairn"], target)), verdict(times_better(unit, medians["cairn"], target) >= 1)]
+            row.append(cell([{"value": medians[LIMIT]}]) if LIMIT in medians else "–")
             if peer is None or any(each not in medians for each in PEERS):
                 yield row + ["–"] * 3
             else:
@@ -98,7 +100,8 @@ def markdown(rows, systems, facts, full_size):
           [row for row in cpu if set(row[1:]) != {"–"}])
     if full_size:
         block("Targets", "As figures, which were set on another machine, and as the ratios to the best peer that they meant there. "
-              "What bounds the rest: [profile.md](profile.md).", ["workload", "unit", "cairn", "target", "reached", "against the best peer", "target", "reached"],
+              "The pass-through keeps one copy and asks no server: a figure that it misses says more about the machine than about Cairn. "
+              "What bounds the rest: [profile.md](profile.md).", ["workload", "unit", "cairn", "target", "reached", "pass-through", "against the best peer", "target", "reached"],
               against_targets(table))
     return "\n".join(lines)
 

@@ -128,8 +128,9 @@ void LogChunkStore::RestFromMoving() {
   moving_since_ns_ = SystemClock::Get()->NowNanos();
 }
 
+// For these bytes alone: checkpoints wait meanwhile, and the one that came before may have taken seconds.
 void LogChunkStore::RestFromGivingBack(uint64_t bytes) {
-  moving_since_ns_ -= static_cast<int64_t>(bytes >> 20) * kDiscardNanosPerMib;
+  moving_since_ns_ = SystemClock::Get()->NowNanos() - static_cast<int64_t>(bytes >> 20) * kDiscardNanosPerMib;
   RestFromMoving();
 }
 

@@ -59,10 +59,9 @@ void FilesAhead::AskLocked(const ChunkPlace& place, uint64_t spread) {
   const std::optional<ServerEntry> entry = context_.servers->Find(server);
   if (!entry || !entry->alive || context_.servers->trust().Distrusted(server, now_ns)) return;
 
-  auto bytes = std::make_shared<std::promise<std::vector<std::byte>>>();
+  auto bytes = std::make_shared<std::promise<Bytes>>();
   if (files_.size() == kMaxFiles) files_.pop_front();
-  files_.push_back(std::make_shared<const File>(
-      File{place.chunk, place.sealed, server, std::chrono::steady_clock::now() + patience_, bytes->get_future()}));
+  files_.push_back(std::make_shared<const File>(File{place.chunk, place.sealed, server, bytes->get_future()}));
   const wire::ReadRequest request{
       .chunk = place.chunk, .want = place.sealed, .exact = true, .offset = 0, .length = static_cast<uint32_t>(place.length)};
   ++context_.counters->requests;
@@ -70,7 +69,7 @@ void FilesAhead::AskLocked(const ChunkPlace& place, uint64_t spread) {
   context_.data_client->Call({server, entry->address}, wire::MessageType::kRead, net::SharedBytes::Own(wire::Encode(request)), {},
                              now_ns + kGiveUpNanos,
                              [request, bytes](const Status& transport, std::span<const std::byte> meta, net::SharedBytes data) {
-                               bytes->set_value(transport.ok() ? Verified(request, meta, data.bytes) : std::vector<std::byte>());
+                               bytes->set_value(transport.ok() ? Bytes(Verified(request, meta, data.bytes)) : std::nullopt);
                              });
 }
 
@@ -80,21 +79,22 @@ FilesAhead::FileRef FilesAhead::Find(ChunkId chunk, Stamp stamp) const {
   return found == files_.end() ? nullptr : *found;
 }
 
-bool FilesAhead::Await(const FileRef& file, uint64_t offset, std::span<std::byte> out) {
-  std::span<const std::byte> bytes;
-  if (file->bytes.wait_until(file->late) == std::future_status::ready) {
-    bytes = file->bytes.get();
-  } else {
-    context_.servers->trust().Disappointed(file->server, context_.clock->NowNanos());
-  }
+FilesAhead::Outcome FilesAhead::Await(const FileRef& file, uint64_t offset, std::span<std::byte> out) {
+  // Counted from now, not from the request: those in front of it were waited for already. For a server that is silent only once.
+  ServerTrust& trust = context_.servers->trust();
+  const bool trusted = !trust.Distrusted(file->server, context_.clock->NowNanos());
+  const bool came = file->bytes.wait_for(trusted ? patience_ : std::chrono::milliseconds(0)) == std::future_status::ready;
+  if (!came && trusted) trust.Disappointed(file->server, context_.clock->NowNanos());
+  const bool answered = came && file->bytes.get().has_value();
+  const auto bytes = answered ? std::span<const std::byte>(*file->bytes.get()) : std::span<const std::byte>();
   const uint64_t end = offset + out.size();
   if (end >= bytes.size()) {
     const std::lock_guard lock(mu_);
     std::erase(files_, file);
   }
-  if (end > bytes.size()) return false;
+  if (end > bytes.size()) return answered ? Outcome::kBadAnswer : Outcome::kNoAnswer;
   std::ranges::copy(bytes.subspan(offset, out.size()), out.begin());
-  return true;
+  return Outcome::kRead;
 }
 
 size_t FilesAhead::files() const {

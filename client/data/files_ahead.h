@@ -19,6 +19,7 @@
 #include <future>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <span>
 #include <vector>
 
@@ -31,12 +32,12 @@ class FilesAhead {
   static constexpr uint64_t kMaxFileBytes = 64u << 10;
   static constexpr size_t kMaxFiles = 160;
 
+  using Bytes = std::optional<std::vector<std::byte>>;  // nothing: no answer; empty: a bad one
   struct File {
     ChunkId chunk;
     Stamp stamp;
     ServerId server;
-    std::chrono::steady_clock::time_point late;
-    std::shared_future<std::vector<std::byte>> bytes;  // empty: they did not come
+    std::shared_future<Bytes> bytes;
   };
   using FileRef = std::shared_ptr<const File>;
   // Of the inodes in (after, through], in their order, the files of one chunk that are worth reading and whose place is known.
@@ -50,9 +51,9 @@ class FilesAhead {
   void OnRead(InodeId inode, const Known& known);
   // Null: it was not asked for.
   FileRef Find(ChunkId chunk, Stamp stamp) const;
-  // Fills `out` from `offset` of the chunk on, waiting until the file is late. False: to be read the usual way. The file is forgotten then, and
-  // when its end was read.
-  bool Await(const FileRef& file, uint64_t offset, std::span<std::byte> out);
+  // Fills `out` from `offset` of the chunk on. The file is forgotten when its end was read, and when it is to be read the usual way.
+  enum class Outcome : uint8_t { kRead, kNoAnswer, kBadAnswer };
+  Outcome Await(const FileRef& file, uint64_t offset, std::span<std::byte> out);
 
   size_t files() const;
 

@@ -24,12 +24,17 @@ bool FileCore::ReadFileAheadLocked(Lock& lock, uint64_t offset, std::span<std::b
   if (found == chunks_.end() || offset + out.size() > found->second->place.length) return false;
   const FilesAhead::FileRef file = context_.ahead->Find(found->second->place.chunk, found->second->place.sealed);
   if (file == nullptr) return false;
+  const std::vector<ServerId> carriers = found->second->place.carriers;
   ++background_;  // Shutdown waits
   lock.unlock();
-  const bool read = context_.ahead->Await(file, offset, out);
+  const FilesAhead::Outcome outcome = context_.ahead->Await(file, offset, out);
   lock.lock();
   if (--background_ == 0 && shut_down_) changed_.notify_all();
-  return read;
+  // The usual read reports only carriers that it asks: so this one comes first.
+  for (const ServerId other : carriers) {
+    if (outcome == FilesAhead::Outcome::kBadAnswer && other != file->server) SuspectLocked(other);
+  }
+  return outcome == FilesAhead::Outcome::kRead;
 }
 
 // Nothing: to be read the usual way, which asks every carrier and reports those that are not as they should

@@ -368,6 +368,7 @@ class ClientImpl final : public Client, private SessionObserver, private MasterP
                                                         proto::RecallReply* answer);
   // What the kernel may have of an inode whose lease ends.
   void InvalidateExposure(const Exposure& exposure);
+  void InvalidateNames(const Exposure& exposure);
   bool InvalidateAround(InodeId inode, OpenFile& file);
   void InvalidateInodeBounded(InodeId inode, const FilePtr& file);
   void DropLost(std::vector<Exposure> exposures);

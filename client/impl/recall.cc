@@ -309,13 +309,17 @@ bool ClientImpl::InvalidateAround(InodeId inode, OpenFile& file) {
 
 void ClientImpl::InvalidateExposure(const Exposure& exposure) {
   if (listener_ == nullptr) return;
-  if (exposure.names_until_ns != 0 && rules_.Hold(ClientRule::kNamesBeforeAnswer)) listener_->InvalidateNames(exposure.inode);
+  InvalidateNames(exposure);
   if (exposure.pages) {
     InvalidateInodeBounded(exposure.inode, FindFile(exposure.inode));
   } else {
     // Attributes alone wait for nobody in the kernel. Many thousand such leases a second are given back while a large tree is listed.
     listener_->InvalidateInode(exposure.inode, false);
   }
+}
+
+void ClientImpl::InvalidateNames(const Exposure& exposure) {
+  if (listener_ != nullptr && exposure.names_until_ns != 0 && rules_.Hold(ClientRule::kNamesBeforeAnswer)) listener_->InvalidateNames(exposure.inode);
 }
 
 // The kernel follows the changes that it asks for by itself, but of this one it believes that it failed.
@@ -339,7 +343,12 @@ void ClientImpl::DropLost(std::vector<Exposure> exposures) {
   // Others may be writing already. Once more below: who was inside meanwhile may have brought pages back. What is open first: its pages are
   // read without asking.
   std::stable_partition(exposures.begin(), exposures.end(), [this](const Exposure& exposure) { return FindFile(exposure.inode) != nullptr; });
-  for (const Exposure& exposure : exposures) InvalidateExposure(exposure);
+  // Names last: they may have to be waited out.
+  for (Exposure exposure : exposures) {
+    exposure.names_until_ns = 0;
+    InvalidateExposure(exposure);
+  }
+  for (const Exposure& exposure : exposures) InvalidateNames(exposure);
   std::vector<FilePtr> files;
   {
     std::lock_guard lock(files_mu_);

@@ -54,6 +54,7 @@ class FakeCluster {
   uint64_t copied_bytes();
   int64_t valid_ns = 0;  // what entries carry as their validity
   int64_t negative_ns = 0;
+  InodeId unleased_directory;  // whose absent names may not be kept all the same
   bool attributes_in_listings = true;  // false: as for files that another session writes
   bool squash_root = false;            // what uid 0 makes belongs to nobody
 

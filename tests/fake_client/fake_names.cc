@@ -24,9 +24,9 @@ Result<client::Entry> FakeClient::Lookup(const Caller&, InodeId parent, const st
   return cluster_->EntryOf(cluster_->inodes_.at(it->second));
 }
 
-int64_t FakeClient::NegativeValidNanos(InodeId) {
+int64_t FakeClient::NegativeValidNanos(InodeId parent) {
   const std::lock_guard lock(cluster_->mu_);
-  return cluster_->negative_ns;
+  return parent == cluster_->unleased_directory ? 0 : int64_t{cluster_->negative_ns};
 }
 
 Result<client::Entry> FakeClient::GetAttr(const Caller&, InodeId id) {

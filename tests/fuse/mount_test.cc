@@ -261,6 +261,21 @@ TEST_F(MountTest, NamesAreInvalidatedWhileTheirDirectoryIsLocked) {
   maker.join();
 }
 
+// The kernel moves names with the time that they have left.
+TEST_F(MountTest, AnExchangeCarriesNoNameIntoADirectoryWithoutALease) {
+  if (!cache_.name_timeouts()) GTEST_SKIP() << "this kernel cannot drop all names at once";
+  cluster_->valid_ns = cluster_->negative_ns = kAMinute;
+  ASSERT_EQ(mkdir(Path("leased").c_str(), 0755), 0);
+  WriteFile("leased/y", "y");
+  WriteFile("x", "x");
+  cluster_->unleased_directory = kRootInode;
+  ASSERT_EQ(renameat2(AT_FDCWD, Path("x").c_str(), AT_FDCWD, Path("leased/y").c_str(), RENAME_EXCHANGE), 0);
+  ASSERT_TRUE(FakeClient(cluster_).Unlink({}, kRootInode, "x").ok());
+  const int lookups = cluster_->Calls("lookup");
+  EXPECT_NE(access(Path("x").c_str(), F_OK), 0);
+  EXPECT_GT(cluster_->Calls("lookup"), lookups);
+}
+
 TEST_F(MountTest, AListingLeavesTheKernelTheNamesThatItHas) {
   if (!cache_.name_timeouts()) GTEST_SKIP() << "this kernel cannot drop all names at once";
   cluster_->valid_ns = kAMinute;

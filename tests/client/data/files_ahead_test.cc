@@ -121,15 +121,27 @@ TEST_F(FilesAheadTest, AFileThatWasWrittenSinceIsReadAnew) {
   Read(3);
 }
 
-TEST_F(FilesAheadTest, WhatFailsItsChecksumIsReadTheUsualWay) {
-  Make(1, 3);
-  const auto good = *cluster_.server(1).Find(PlaceOf(3).chunk);
-  for (int number : {1, 2, 3}) cluster_.server(number).Corrupt(PlaceOf(3).chunk, 10);
+TEST_F(FilesAheadTest, WhatFailsItsChecksumIsReadElsewhereAndReported) {
+  Make(1, 20);
   Read(1);
-  Read(2);
-  ASSERT_NE(Arrived(3), nullptr);
-  cluster_.server(1).Put(PlaceOf(3).chunk, good);
-  Read(3);
+  for (uint64_t inode = 3; inode <= 20; ++inode) {
+    const ChunkPlace place = PlaceOf(inode);
+    const auto good = *cluster_.server(1).Find(place.chunk);
+    for (int number : {1, 2, 3}) cluster_.server(number).Corrupt(place.chunk, 10);
+    ahead_->OnRead(InodeId(inode - 1), [&](InodeId, InodeId) { return std::vector<SmallFile>{{InodeId(inode), place}}; });
+    const FilesAhead::FileRef asked = Arrived(inode);
+    ASSERT_NE(asked, nullptr);
+    for (int number : {1, 2, 3}) {
+      if (cluster_.server(number).id() != asked->server) cluster_.server(number).Put(place.chunk, good);
+    }
+    auto file = MakeFileData(context_, InodeId(inode), kChunkBytes);
+    file->AttachRead(place.length, {place});
+    std::vector<std::byte> got(place.length);
+    ASSERT_TRUE(file->Read(0, got).ok());
+    EXPECT_TRUE(got == content_[inode]);
+    ASSERT_TRUE(FakeCluster::Eventually([&] { return cluster_.master().Reports().size() == inode - 2; })) << inode;
+    EXPECT_EQ(cluster_.master().Reports().back().server, asked->server);
+  }
 }
 
 TEST_F(FilesAheadTest, ACarrierThatIsSilentHoldsNobodyUp) {
