@@ -156,11 +156,10 @@ CANARIES = [
            'if (Broken("recall_passes_locked_page")) continue;\n'
            "if (steady_clock::now() >= give_up) {",
            "client_test", "RecallTest.AnOperationThatWaitsForTheLeaseDoesNotBlockTheRecallOfTheOldOne"),
-    Canary("recall_passes_locked_names", "client/impl/recall.cc",
-           "if (clock_->NowNanos() >= exposure.names_until_ns",
-           'if (Broken("recall_passes_locked_names")) continue;\n'
-           "if (clock_->NowNanos() >= exposure.names_until_ns",
-           "client_test", "RecallTest.AnInvalidationThatBlocksInTheKernelDoesNotHoldTheAnswerBackForEver"),
+    Canary("read_ahead_is_of_its_stamp", "client/data/files_ahead.cc",
+           "return file->chunk == chunk && file->stamp == stamp;",
+           'return file->chunk == chunk && (Broken("read_ahead_is_of_its_stamp") || file->stamp == stamp);',
+           "client_data_test", "FilesAheadTest.AFileThatWasWrittenSinceIsReadAnew"),
     Canary("writeback_cache_off", "fuse/file_system.cc",
            "want(FUSE_CAP_WRITEBACK_CACHE, false);",
            'want(FUSE_CAP_WRITEBACK_CACHE, Broken("writeback_cache_off"));',

@@ -57,9 +57,9 @@ class Socket {
     return all;
   }
   // Whether the other side ended it before our patience did.
-  bool IsEnded() const {
+  bool IsEnded(std::chrono::milliseconds patience = kPatience) const {
     pollfd waiter{.fd = fd_, .events = POLLIN | POLLRDHUP, .revents = 0};
-    return poll(&waiter, 1, static_cast<int>(std::chrono::milliseconds(kPatience).count())) > 0 && (waiter.revents & (POLLRDHUP | POLLHUP | POLLERR)) != 0;
+    return poll(&waiter, 1, static_cast<int>(patience.count())) > 0 && (waiter.revents & (POLLRDHUP | POLLHUP | POLLERR)) != 0;
   }
 
  private:
@@ -221,6 +221,11 @@ TEST_F(ConsoleConnections, WhenAllThreadsAreTakenWhoeverKeptOneWaitingLongestGiv
     ASSERT_TRUE(slow.back().Send(Begin()));
   }
   for (int i = 0; i < 5; ++i) EXPECT_EQ(GetStatus(), 200);
+  // Its thread may have been the last to begin waiting: then it is the longest only after some more have come.
+  for (int i = 0; i < 200 && !slow.front().IsEnded(50ms); ++i) {
+    slow.push_back(Connect());
+    ASSERT_TRUE(slow.back().Send(Begin()));
+  }
   EXPECT_TRUE(slow.front().IsEnded());
 }
 
