@@ -424,8 +424,7 @@ Exposure LeaseCache::ExposureLocked(InodeId inode, const Node& node) const {
   Exposure exposure{.inode = inode, .type = node.attr.type, .pages = node.may_have_pages || !regular};
   if (node.directory == nullptr) return exposure;
   exposure.type = FileType::kDirectory;
-  if (node.directory->kernel_until_ns > clock_->NowNanos())
-    exposure.names_until_ns = node.directory->kernel_until_ns;
+  exposure.names = node.directory->kernel_until_ns > clock_->NowNanos();
   return exposure;
 }
 

@@ -55,9 +55,7 @@ struct NodeView {
 struct Exposure {
   InodeId inode;
   FileType type = FileType::kRegular;
-  // Names of a directory, present or absent, that are still valid in the kernel: the last becomes invalid by
-  // itself then. 0: none are.
-  int64_t names_until_ns = 0;
+  bool names = false;  // of a directory, present or absent, may still be valid in the kernel
   bool pages = true;  // it may have pages; otherwise only attributes
   std::optional<TimeSpec> accessed;  // the master was not told yet
 };

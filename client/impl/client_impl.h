@@ -29,7 +29,7 @@
 //   - It waits for the kernel with a bound. Invalidating pages waits for locked pages, and a page may be
 //   locked by a write of
 //     this very mount that waits for the master (then 20 ms; its page is written under the new lease, and
-//     dropped after it). Names are dropped without a lock.
+//     dropped after it). Names are dropped without a lock, or waited out (fuse/kernel_cache.h).
 //   - Names are invalidated after they left the cache, pages before the lease is given back and, if an
 //   operation entered
 //     since, once more.
@@ -368,6 +368,7 @@ class ClientImpl final : public Client, private SessionObserver, private MasterP
                                                         proto::RecallReply* answer);
   // What the kernel may have of an inode whose lease ends.
   void InvalidateExposure(const Exposure& exposure);
+  void InvalidateInode(const Exposure& exposure);
   void InvalidateNames(const Exposure& exposure);
   bool InvalidateAround(InodeId inode, OpenFile& file);
   void InvalidateInodeBounded(InodeId inode, const FilePtr& file);

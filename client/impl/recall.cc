@@ -308,8 +308,12 @@ bool ClientImpl::InvalidateAround(InodeId inode, OpenFile& file) {
 }
 
 void ClientImpl::InvalidateExposure(const Exposure& exposure) {
-  if (listener_ == nullptr) return;
   InvalidateNames(exposure);
+  InvalidateInode(exposure);
+}
+
+void ClientImpl::InvalidateInode(const Exposure& exposure) {
+  if (listener_ == nullptr) return;
   if (exposure.pages) {
     InvalidateInodeBounded(exposure.inode, FindFile(exposure.inode));
   } else {
@@ -319,7 +323,7 @@ void ClientImpl::InvalidateExposure(const Exposure& exposure) {
 }
 
 void ClientImpl::InvalidateNames(const Exposure& exposure) {
-  if (listener_ != nullptr && exposure.names_until_ns != 0 && rules_.Hold(ClientRule::kNamesBeforeAnswer)) listener_->InvalidateNames(exposure.inode);
+  if (listener_ != nullptr && exposure.names && rules_.Hold(ClientRule::kNamesBeforeAnswer)) listener_->InvalidateNames(exposure.inode);
 }
 
 // The kernel follows the changes that it asks for by itself, but of this one it believes that it failed.
@@ -343,12 +347,8 @@ void ClientImpl::DropLost(std::vector<Exposure> exposures) {
   // Others may be writing already. Once more below: who was inside meanwhile may have brought pages back. What is open first: its pages are
   // read without asking.
   std::stable_partition(exposures.begin(), exposures.end(), [this](const Exposure& exposure) { return FindFile(exposure.inode) != nullptr; });
-  // Names last: they may have to be waited out.
-  for (Exposure exposure : exposures) {
-    exposure.names_until_ns = 0;
-    InvalidateExposure(exposure);
-  }
-  for (const Exposure& exposure : exposures) InvalidateNames(exposure);
+  for (const Exposure& exposure : exposures) InvalidateInode(exposure);
+  for (const Exposure& exposure : exposures) InvalidateNames(exposure);  // last: they may have to be waited out
   std::vector<FilePtr> files;
   {
     std::lock_guard lock(files_mu_);
