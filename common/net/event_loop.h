@@ -81,6 +81,8 @@ class EventLoop {
   void Defer(Task task) { deferred_.push_back(std::move(task)); }
   // The same for tasks that send and call nobody back.
   void DeferSend(Task task) { sends_.push_back(std::move(task)); }
+  // Runs those now.
+  void RunSends();
 
   // Level-triggered. The events are EPOLLIN and so on; errors and hang-ups are always reported.
   WatchId Watch(int fd, uint32_t epoll_events, std::shared_ptr<FdHandler> handler);
@@ -132,7 +134,6 @@ class EventLoop {
   void RunPosted();
   void RunTimers();
   void RunDeferred();
-  void RunSends();
   void Wake();
   int WaitMillis() const;
 

@@ -87,6 +87,8 @@ Status Core::Start() {
   log_index_ = AppliedIndex(txn_);
   CAIRN_ASSIGN_OR_RETURN(incarnation_, tail_->Start(incarnation_, log_index_));
   ids_.emplace(ReservedIds(txn_), IdAllocator::Blocks{});
+  txn_.ExpectNoneFrom(Family::kInodes, keys::Key(ReservedIds(txn_).inodes_below()));
+  txn_.ExpectNoneFrom(Family::kChunks, keys::Key(ReservedIds(txn_).chunks_below()));
   forgotten_->Start(tail_->MayHaveBeenLost());
   free_bytes_ = store_->free_bytes();
   CAIRN_RETURN_IF_ERROR(ReserveIds(true));
@@ -387,7 +389,12 @@ Status Core::CommitRound() {
     CAIRN_RETURN_IF_ERROR(txn_.status());
     SetAppliedIndex(log_index_, &txn_);
     forgotten_->NoteEpochs();
-    Status status = store_->Commit(&txn_);
+    Status status = store_->CommitAndTell(&txn_, [this] {
+      committed_index_.store(log_index_, std::memory_order_release);
+      if (options_.metadata_sync_always) return;
+      FlushOutbox();
+      if (send_now_) send_now_();
+    });
     if (!status.ok()) {
       // The transaction is as it was and everything that depends on it is still held back, so with a full
       // disk the round can be committed as soon as there is space; nothing else can be done meanwhile.
@@ -398,19 +405,22 @@ Status Core::CommitRound() {
       }
       return status;
     }
-    committed_index_.store(log_index_, std::memory_order_release);
     if (options_.metadata_sync_always) {
       CAIRN_RETURN_IF_ERROR(store_->SyncLog());
       PublishDurable(log_index_);
     }
   }
-  // Every waiter's index is committed by now, so one sync that starts after this covers them all.
-  if (std::exchange(sync_wanted_, false) && request_sync_ && committed_index() > durable_index()) request_sync_();
   FlushOutbox();
+  auto calls = std::move(after_commit_);
+  after_commit_.clear();
+  for (auto& call : calls) call();
   return Status::Ok();
 }
 
+// Uses neither the store nor the transaction.
 void Core::FlushOutbox() {
+  // Every waiter's index is committed by now, so one sync that starts after this covers them all.
+  if (std::exchange(sync_wanted_, false) && request_sync_ && committed_index() > durable_index()) request_sync_();
   for (auto& [session, orders] : recall_outbox_) {
     Session* holder = sessions_.Find(session);
     if (holder == nullptr || holder->channel == nullptr) continue;  // sent again when it is back
@@ -436,9 +446,6 @@ void Core::FlushOutbox() {
   session_outbox_.clear();
   for (auto& [channel, message] : server_outbox_) channel->Send(std::move(message));
   server_outbox_.clear();
-  auto calls = std::move(after_commit_);
-  after_commit_.clear();
-  for (auto& call : calls) call();
 }
 
 void Core::Send(SessionId id, proto::MasterMessage message) {

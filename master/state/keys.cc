@@ -31,11 +31,4 @@ KeyBuilder& KeyBuilder::Add(ServerId server) {
 uint64_t NumberAt(std::string_view key, size_t offset) { return ReadBigEndian<uint64_t>(key, offset); }
 uint32_t SmallNumberAt(std::string_view key, size_t offset) { return ReadBigEndian<uint32_t>(key, offset); }
 
-std::string After(std::string_view prefix) {
-  std::string upper(prefix);
-  while (!upper.empty() && static_cast<uint8_t>(upper.back()) == 0xff) upper.pop_back();
-  if (!upper.empty()) upper.back() = static_cast<char>(static_cast<uint8_t>(upper.back()) + 1);
-  return upper;
-}
-
 }  // namespace cairn::master::keys

@@ -21,6 +21,7 @@
 #include <string_view>
 
 #include "common/ids.h"
+#include "master/store/meta_store.h"
 
 namespace cairn::master::keys {
 
@@ -92,7 +93,6 @@ inline constexpr std::string_view kRebalance = "state/rebalance";
 // The number at byte `offset` of a key. Precondition: the key is long enough.
 uint64_t NumberAt(std::string_view key, size_t offset);
 uint32_t SmallNumberAt(std::string_view key, size_t offset);
-// The smallest key above all keys that begin with `prefix`; empty (no bound) if there is none.
-std::string After(std::string_view prefix);
+inline std::string After(std::string_view prefix) { return KeyAfter(prefix); }
 
 }  // namespace cairn::master::keys

@@ -1,10 +1,10 @@
 # The interface, transactions and the in-memory store: all that the state machine needs.
 cairn_library(cairn_meta_txn
-  SOURCES memory_store.cc meta_store.cc meta_txn.cc
+  SOURCES memory_store.cc meta_store.cc meta_txn.cc read_cache.cc
   DEPS cairn_common)
 
 # The store on disk. RocksDB's headers are included in its .cc files only.
 cairn_library(cairn_meta_store
-  SOURCES rocksdb_open.cc rocksdb_store.cc
+  SOURCES log_watch.cc rocksdb_open.cc rocksdb_store.cc
   DEPS cairn_meta_txn)
 target_link_libraries(cairn_meta_store PRIVATE RocksDB::rocksdb-shared)

@@ -16,4 +16,17 @@ std::string_view FamilyName(Family family) {
   return kNames[index];
 }
 
+std::string KeyAfter(std::string_view prefix) {
+  std::string key(prefix);
+  while (!key.empty() && static_cast<uint8_t>(key.back()) == 0xff) key.pop_back();
+  if (!key.empty()) key.back() = static_cast<char>(static_cast<uint8_t>(key.back()) + 1);
+  return key;
+}
+
+Status MetaStore::CommitAndTell(MetaTxn* txn, const std::function<void()>& logged) {
+  CAIRN_RETURN_IF_ERROR(Commit(txn));
+  logged();
+  return Status::Ok();
+}
+
 }  // namespace cairn::master

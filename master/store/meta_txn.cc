@@ -13,6 +13,63 @@ constexpr bool IsReadAgain(Family family) {
          family != Family::kSessionRefs;
 }
 
+// Families of which each removal of a file scans a range that is empty or nearly so. An iterator of RocksDB costs as much as ten reads,
+// so keys that begin with the same so many bytes are kept together, as a group.
+constexpr size_t GroupBytes(Family family) {
+  if (family == Family::kInodeChunks) return 8;  // an inode
+  if (family == Family::kHolds) return 7;        // 256 of them: few are held
+  return 0;
+}
+// Of its keys and values, each with a byte for its length in front. Of a larger group only that is kept.
+constexpr size_t kMaxGroupBytes = 255;
+
+uint8_t KeysOf(Family family) { return static_cast<uint8_t>(family); }
+uint8_t GroupsOf(Family family) { return static_cast<uint8_t>(kFamilyCount + KeysOf(family)); }
+
+std::optional<std::string> ReadGroup(MetaIterator& it) {
+  std::string group;
+  for (; it.Valid(); it.Next()) {
+    for (const std::string_view part : {it.key(), it.value()}) {
+      if (group.size() + 1 + part.size() > kMaxGroupBytes) return std::nullopt;
+      group.push_back(static_cast<char>(part.size()));
+      group.append(part);
+    }
+  }
+  return group;
+}
+
+class GroupIterator final : public MetaIterator {
+ public:
+  GroupIterator(std::string group, std::string_view lower, std::string_view upper) : group_(std::move(group)), rest_(group_), upper_(upper) {
+    do Next();
+    while (valid_ && key_ < lower);
+  }
+
+  bool Valid() const override { return valid_; }
+  void Next() override {
+    valid_ = !rest_.empty();
+    if (!valid_) return;
+    key_ = TakePart();
+    value_ = TakePart();
+    valid_ = key_ < upper_;
+  }
+  std::string_view key() const override { return key_; }
+  std::string_view value() const override { return value_; }
+
+ private:
+  std::string_view TakePart() {
+    const std::string_view part = rest_.substr(1, static_cast<uint8_t>(rest_.front()));
+    rest_.remove_prefix(1 + part.size());
+    return part;
+  }
+
+  const std::string group_;
+  std::string_view rest_;
+  const std::string upper_;
+  std::string_view key_, value_;
+  bool valid_ = false;
+};
+
 size_t BytesOf(const std::optional<std::string>& change) { return change ? change->size() : 0; }
 
 // The base with the changes of the transaction on top; where both have a key, the change wins.
@@ -68,22 +125,39 @@ MetaTxn::MetaTxn(std::unique_ptr<MetaReader> base, size_t cache_bytes)
 std::optional<std::string> MetaTxn::Get(Family family, std::string_view key) const {
   const Changes& changes = changes_[static_cast<size_t>(family)];
   if (auto it = changes.find(key); it != changes.end()) return it->second;
-  if (!cache_.enabled()) return base_->Get(family, key);
-  if (const std::optional<std::string>* kept = cache_.Find(family, key)) return *kept;
-  std::optional<std::string> value = base_->Get(family, key);
+  if (const std::string& end = ends_[static_cast<size_t>(family)]; !end.empty() && key >= end) return std::nullopt;
+  std::optional<std::string> value;
+  if (cache_.Find(KeysOf(family), key, &value)) return value;
+  value = base_->Get(family, key);
   // After an error nothing is known about the key.
-  if (value || base_->status().ok()) cache_.Keep(family, key, value);
+  if (value || base_->status().ok()) cache_.Keep(KeysOf(family), key, value);
   return value;
 }
 
-void MetaTxn::NoteAbsent(Family family, std::string_view key) {
-  if (cache_.enabled()) cache_.Keep(family, key, std::nullopt);
+void MetaTxn::NoteAbsent(Family family, std::string_view key) { cache_.Keep(KeysOf(family), key, std::nullopt); }
+
+void MetaTxn::ExpectNoneFrom(Family family, std::string_view key) {
+  if (cache_.enabled() && !base_->Scan(family, key, "")->Valid() && base_->status().ok()) ends_[static_cast<size_t>(family)] = key;
+}
+
+std::unique_ptr<MetaIterator> MetaTxn::ScanBase(Family family, std::string_view lower, std::string_view upper) const {
+  const size_t bytes = cache_.enabled() ? GroupBytes(family) : 0;
+  if (bytes == 0 || lower.size() < bytes || upper.empty()) return base_->Scan(family, lower, upper);
+  const std::string_view prefix = lower.substr(0, bytes);
+  const std::string behind = KeyAfter(prefix);
+  if (behind.empty() || upper > behind) return base_->Scan(family, lower, upper);
+  std::optional<std::string> group;
+  if (!cache_.Find(GroupsOf(family), prefix, &group)) {
+    group = ReadGroup(*base_->Scan(family, prefix, behind));
+    if (base_->status().ok()) cache_.Keep(GroupsOf(family), prefix, group);
+  }
+  return group ? std::make_unique<GroupIterator>(*std::move(group), lower, upper) : base_->Scan(family, lower, upper);
 }
 
 std::unique_ptr<MetaIterator> MetaTxn::Scan(Family family, std::string_view lower,
                                             std::string_view upper) const {
   const Changes& changes = changes_[static_cast<size_t>(family)];
-  auto base = base_->Scan(family, lower, upper);
+  auto base = ScanBase(family, lower, upper);
   if (changes.empty() || (!upper.empty() && upper <= lower)) return base;
   return std::make_unique<MergedIterator>(std::move(base), changes.lower_bound(lower),
                                           upper.empty() ? changes.end() : changes.lower_bound(upper));
@@ -145,10 +219,12 @@ void MetaTxn::Committed() {
       const Family family = static_cast<Family>(i);
       for (const auto& [key, value] : changes_[i]) {
         if (IsReadAgain(family)) {
-          cache_.Keep(family, key, value);
+          cache_.Keep(KeysOf(family), key, value);
         } else {
-          cache_.Forget(family, key);
+          cache_.Forget(KeysOf(family), key);
         }
+        if (GroupBytes(family) != 0) cache_.Forget(GroupsOf(family), std::string_view(key).substr(0, GroupBytes(family)));
+        if (!ends_[i].empty() && key >= ends_[i]) ends_[i] = key + '\0';
       }
     }
   }

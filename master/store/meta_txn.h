@@ -46,6 +46,9 @@ class MetaTxn final : public MetaReader {
 
   // Whoever calls this knows that the store has no such key: it will not be looked for there.
   void NoteAbsent(Family family, std::string_view key);
+  // For families whose keys are numbers that are given out in order. Looks whether the store has none from `key` on; if so, keys behind the
+  // last one committed are never looked for there. Does nothing without a cache.
+  void ExpectNoneFrom(Family family, std::string_view key);
 
   // Forgets all changes and savepoints.
   void Clear();
@@ -64,9 +67,11 @@ class MetaTxn final : public MetaReader {
     std::optional<std::string> old_change;  // its former entry there
   };
   void Change(Family family, std::string_view key, std::optional<std::string> value);
+  std::unique_ptr<MetaIterator> ScanBase(Family family, std::string_view lower, std::string_view upper) const;
 
   const std::unique_ptr<MetaReader> base_;
   mutable ReadCache cache_;
+  std::array<std::string, kFamilyCount> ends_;  // the base has no key from there on; empty: not known
   std::array<Changes, kFamilyCount> changes_;
   std::vector<Undo> undo_;
   std::vector<size_t> savepoints_;  // sizes of undo_

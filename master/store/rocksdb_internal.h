@@ -3,6 +3,7 @@
 #pragma once
 
 #include <rocksdb/db.h>
+#include <rocksdb/env.h>
 
 #include <array>
 #include <memory>
@@ -18,6 +19,7 @@ using ColumnFamilies = std::array<rocksdb::ColumnFamilyHandle*, kFamilyCount>;
 
 // Closes column families and database when it goes.
 struct OpenDatabase {
+  std::unique_ptr<rocksdb::Env> env;  // log_watch.h
   std::unique_ptr<rocksdb::DB> db;
   ColumnFamilies families{};
   rocksdb::ColumnFamilyHandle* default_family = nullptr;  // unused, but RocksDB insists on it

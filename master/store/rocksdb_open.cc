@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "common/durable_files.h"
+#include "master/store/log_watch.h"
 #include "master/store/rocksdb_internal.h"
 
 namespace cairn::master {
@@ -261,7 +262,10 @@ Status CheckWritable(const std::string& directory) {
 Result<std::unique_ptr<MetaStore>> OpenRocksdbStore(const RocksdbStoreOptions& options) {
   CAIRN_ASSIGN_OR_RETURN(const DirectoryState state, InspectDirectory(options));
   CAIRN_RETURN_IF_ERROR(CheckWritable(options.directory));
-  const rocksdb::DBOptions db_options = DatabaseOptions(options);
+  OpenDatabase database;
+  database.env = internal::NewLogWatchingEnv();
+  rocksdb::DBOptions db_options = DatabaseOptions(options);
+  db_options.env = database.env.get();
   if (state == DirectoryState::kDatabase) {
     std::vector<std::string> names;
     CAIRN_RETURN_IF_ERROR(ToStatus(rocksdb::DB::ListColumnFamilies(db_options, options.directory, &names),
@@ -277,8 +281,11 @@ Result<std::unique_ptr<MetaStore>> OpenRocksdbStore(const RocksdbStoreOptions& o
       {rocksdb::kDefaultColumnFamilyName, family_options}};
   for (size_t i = 0; i < kFamilyCount; ++i) {
     descriptors.emplace_back(std::string(FamilyName(static_cast<Family>(i))), family_options);
+    if (static_cast<Family>(i) != Family::kDentries) continue;
+    // Each create looks for a name that is not there.
+    descriptors.back().options.memtable_whole_key_filtering = true;
+    descriptors.back().options.memtable_prefix_bloom_size_ratio = 0.01;
   }
-  OpenDatabase database;
   std::vector<rocksdb::ColumnFamilyHandle*> handles;
   rocksdb::DB* raw = nullptr;
   CAIRN_RETURN_IF_ERROR(

@@ -6,9 +6,11 @@
 
 #include <atomic>
 #include <filesystem>
+#include <mutex>
 #include <utility>
 #include <vector>
 
+#include "master/store/log_watch.h"
 #include "master/store/meta_txn.h"
 #include "master/store/rocksdb_internal.h"
 
@@ -112,12 +114,20 @@ class RocksdbStore final : public MetaStore {
     return std::make_unique<RocksdbReader>(&database_, nullptr, directory_);
   }
   std::unique_ptr<MetaReader> Snapshot() const override {
+    const std::lock_guard lock(told_mu_);
     return std::make_unique<RocksdbReader>(&database_, database_.db->GetSnapshot(), directory_);
   }
 
   Status Commit(MetaTxn* txn) override {
+    return CommitAndTell(txn, [] {});
+  }
+
+  Status CommitAndTell(MetaTxn* txn, const std::function<void()>& logged) override {
     CAIRN_RETURN_IF_ERROR(txn->status());
-    if (txn->empty()) return Status::Ok();
+    if (txn->empty()) {
+      logged();
+      return Status::Ok();
+    }
     if (disk_was_full_) {
       // After a failed write RocksDB refuses everything until it is told to look again. Busy: it looks
       // already, every few seconds; the write below tells whether it found space.
@@ -133,13 +143,20 @@ class RocksdbStore final : public MetaStore {
         CAIRN_RETURN_IF_ERROR(ToStatus(added, "collect changes for", directory_));
       }
     }
+    std::unique_lock told(told_mu_, std::defer_lock);
+    const LogWatch watch(batch.GetDataSize(), [&] {
+      told.lock();
+      logged();
+    });
     const rocksdb::Status written = database_.db->Write(rocksdb::WriteOptions(), &batch);
+    if (told && !written.ok()) return {StatusCode::kIoError, ToStatus(written, "apply what is in the log of", directory_).message()};
     if (!written.ok()) {
       Status status = ToStatus(written, "write to", directory_);
       disk_was_full_ = status.code() == StatusCode::kNoSpace;
       return status;
     }
     disk_was_full_ = false;
+    if (!told) logged();
     txn->Committed();
     return Status::Ok();
   }
@@ -190,6 +207,7 @@ class RocksdbStore final : public MetaStore {
   const std::string directory_;
   const Uuid cluster_;
   const OpenDatabase database_;
+  mutable std::mutex told_mu_;  // held from when a commit was told of until it can be read
   // Owned by the committing thread.
   bool disk_was_full_ = false;
 };

@@ -118,24 +118,26 @@ TEST_P(MetaStoreTest, KeysAreOrderedAsBytesAndMayHoldAnyByte) {
   EXPECT_EQ(txn.Get(Family::kDentries, "m"), "");
 }
 
-TEST_P(MetaStoreTest, TheCommittersReadsAreKeptAndFollowItsCommits) {
-  class Counting final : public MetaReader {
-   public:
-    Counting(std::unique_ptr<MetaReader> base, int* reads) : base_(std::move(base)), reads_(reads) {}
-    std::optional<std::string> Get(Family family, std::string_view key) const override {
-      ++*reads_;
-      return base_->Get(family, key);
-    }
-    std::unique_ptr<MetaIterator> Scan(Family family, std::string_view lower,
-                                       std::string_view upper) const override {
-      return base_->Scan(family, lower, upper);
-    }
-    Status status() const override { return base_->status(); }
+// Counts reads and scans.
+class Counting final : public MetaReader {
+ public:
+  Counting(std::unique_ptr<MetaReader> base, int* reads) : base_(std::move(base)), reads_(reads) {}
+  std::optional<std::string> Get(Family family, std::string_view key) const override {
+    ++*reads_;
+    return base_->Get(family, key);
+  }
+  std::unique_ptr<MetaIterator> Scan(Family family, std::string_view lower, std::string_view upper) const override {
+    ++*reads_;
+    return base_->Scan(family, lower, upper);
+  }
+  Status status() const override { return base_->status(); }
 
-   private:
-    const std::unique_ptr<MetaReader> base_;
-    int* const reads_;
-  };
+ private:
+  const std::unique_ptr<MetaReader> base_;
+  int* const reads_;
+};
+
+TEST_P(MetaStoreTest, TheCommittersReadsAreKeptAndFollowItsCommits) {
   int reads = 0;
   MetaTxn txn(std::make_unique<Counting>(store_->Latest(), &reads), /*cache_bytes=*/1 << 20);
   for (int i = 0; i < 3; ++i) EXPECT_EQ(txn.Get(Family::kInodes, "a"), std::nullopt);
@@ -155,17 +157,92 @@ TEST_P(MetaStoreTest, TheCommittersReadsAreKeptAndFollowItsCommits) {
   EXPECT_EQ(reads, 2);
 }
 
-TEST(ReadCacheTest, HoldsNoMoreThanItsBytesAndKeepsWhatIsUsed) {
-  constexpr size_t kBytes = 100'000;
-  ReadCache cache(kBytes);
-  cache.Keep(Family::kInodes, "hot", "value");
-  for (int i = 0; i < 10'000; ++i) {
-    cache.Keep(Family::kInodes, "k" + std::to_string(i), std::string(100, 'v'));
-    ASSERT_NE(cache.Find(Family::kInodes, "hot"), nullptr) << i;
-    ASSERT_LE(cache.young_bytes(), kBytes / 2 + 1'000);
+TEST_P(MetaStoreTest, KeysBehindTheLastOneAreNotLookedFor) {
+  int reads = 0;
+  MetaTxn txn(std::make_unique<Counting>(store_->Latest(), &reads), /*cache_bytes=*/1 << 20);
+  const std::string large(ReadCache::kMaxEntryBytes, 'v');
+  txn.Put(Family::kInodes, "5", large);
+  ASSERT_TRUE(store_->Commit(&txn).ok());
+  txn.ExpectNoneFrom(Family::kInodes, "4");
+  EXPECT_EQ(txn.Get(Family::kInodes, "5"), large) << "what was expected is looked at first";
+  txn.ExpectNoneFrom(Family::kInodes, "6");
+  reads = 0;
+  EXPECT_EQ(txn.Get(Family::kInodes, "7"), std::nullopt);
+  txn.Put(Family::kInodes, "7", large);
+  ASSERT_TRUE(store_->Commit(&txn).ok());
+  EXPECT_EQ(txn.Get(Family::kInodes, "8"), std::nullopt);
+  EXPECT_EQ(reads, 0);
+  EXPECT_EQ(txn.Get(Family::kInodes, "7"), large);
+}
+
+TEST_P(MetaStoreTest, TheFewChunksOfAFileAreScannedForOnce) {
+  int reads = 0;
+  MetaTxn txn(std::make_unique<Counting>(store_->Latest(), &reads), /*cache_bytes=*/1 << 20);
+  txn.Put(Family::kInodeChunks, "inode--1a", "1");
+  ASSERT_TRUE(store_->Commit(&txn).ok());
+  for (int i = 0; i < 3; ++i) EXPECT_EQ(Keys(txn, Family::kInodeChunks, "inode--1", "inode--2"), Strings{"inode--1a=1"});
+  EXPECT_EQ(reads, 1);
+}
+
+// Keys of few bytes, among them the highest, so that groups are small and large and ranges end at and beyond their edges.
+TEST_P(MetaStoreTest, WithACacheScansFindTheSame) {
+  MetaTxn txn(store_->Latest(), /*cache_bytes=*/1 << 20);
+  std::mt19937 random(3);
+  const auto key = [&](size_t bytes) {
+    std::string text(6, 'k');
+    while (text.size() < bytes) text.push_back("ab\xff"[random() % 3]);
+    return text;
+  };
+  for (int step = 0; step < 5000; ++step) {
+    const Family family = random() % 2 == 0 ? Family::kHolds : Family::kInodeChunks;
+    if (random() % 3 == 0) {
+      txn.Put(family, key(10), std::string(random() % 80, 'v'));
+    } else {
+      txn.Delete(family, key(10));
+    }
+    ASSERT_TRUE(store_->Commit(&txn).ok());
+    const std::string lower = key(7 + random() % 4);
+    const std::string upper = random() % 2 == 0 ? KeyAfter(lower.substr(0, 7 + random() % 3)) : key(7 + random() % 4);
+    ASSERT_EQ(Keys(txn, family, lower, upper), Keys(*store_->Latest(), family, lower, upper)) << step;
   }
-  EXPECT_EQ(cache.Find(Family::kInodes, "k0"), nullptr);
-  EXPECT_EQ(**cache.Find(Family::kInodes, "k9999"), std::string(100, 'v'));
+}
+
+TEST(ReadCacheTest, HoldsNoMoreThanItsBytesAndKeepsWhatIsUsed) {
+  ReadCache cache(100'000);
+  std::optional<std::string> value;
+  cache.Keep(0, "hot", "value");
+  for (int i = 0; i < 10'000; ++i) {
+    cache.Keep(0, "k" + std::to_string(i), std::string(400, 'v'));
+    ASSERT_TRUE(cache.Find(0, "hot", &value)) << i;
+    ASSERT_EQ(value, "value");
+  }
+  EXPECT_FALSE(cache.Find(0, "k9700", &value));
+  ASSERT_TRUE(cache.Find(0, "k9999", &value));
+  EXPECT_EQ(value, std::string(400, 'v'));
+}
+
+TEST(ReadCacheTest, WhatItFindsIsWhatWasKeptLast) {
+  ReadCache cache(20'000);
+  std::map<std::pair<uint8_t, std::string>, std::optional<std::string>> kept;
+  std::mt19937 random(4);
+  int found = 0;
+  for (int step = 0; step < 200'000; ++step) {
+    const std::pair name(static_cast<uint8_t>(random() % 2), std::to_string(random() % 150));
+    std::optional<std::string> value;
+    if (const auto dice = random() % 10; dice == 0) {
+      cache.Forget(name.first, name.second);
+      kept.erase(name);
+    } else if (dice < 5) {
+      if (dice > 1) value = std::string(random() % (step % 50 == 0 ? 3000 : 200), static_cast<char>(step));
+      cache.Keep(name.first, name.second, value);
+      kept[name] = value;
+    } else if (cache.Find(name.first, name.second, &value)) {
+      ASSERT_TRUE(kept.contains(name)) << step;
+      ASSERT_EQ(value, kept[name]) << step;
+      ++found;
+    }
+  }
+  EXPECT_GT(found, 20'000);
 }
 
 TEST_P(MetaStoreTest, RollbackLeavesNoTraceOfTheCommandThatFailed) {

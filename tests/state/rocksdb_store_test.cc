@@ -14,6 +14,7 @@
 #include <chrono>
 #include <filesystem>
 #include <fstream>
+#include <future>
 #include <random>
 #include <string>
 #include <thread>
@@ -247,6 +248,32 @@ TEST(RocksdbStore, ACommitWithATornEndIsLostWhole) {
     EXPECT_TRUE(reader->Get(family, NumberKey(0)));
     EXPECT_FALSE(reader->Get(family, NumberKey(1)));
   }
+}
+
+// Of all sizes, and across the blocks of the log and the change to the next one: when it is told, nothing more of it is written.
+TEST(RocksdbStore, ACommitIsToldOfWhenTheLogHasAllOfIt) {
+  TempDir dir;
+  RocksdbStoreOptions options = At(dir.Sub("m"));
+  options.write_buffer_bytes = 4 << 20;
+  auto store = OpenRocksdbStore(options);
+  ASSERT_TRUE(store.ok()) << store.status().ToString();
+  const auto reader = (*store)->Latest();
+  int before_the_tables = 0;
+  for (int i = 0; i < 400; ++i) {
+    MetaTxn txn((*store)->Latest());
+    txn.Put(Family::kInodes, NumberKey(i), std::string(i % 10 == 9 ? 4001 * i : 43 * i, 'v'));
+    std::vector<uintmax_t> sizes;
+    std::future<bool> in_snapshot;
+    ASSERT_TRUE((*store)->CommitAndTell(&txn, [&] {
+      sizes.push_back(fs::file_size(NewestLog(dir.Sub("m"))));
+      in_snapshot = std::async(std::launch::async, [&] { return (*store)->Snapshot()->Get(Family::kInodes, NumberKey(i)).has_value(); });
+      in_snapshot.wait_for(std::chrono::milliseconds(1));
+      if (!std::async(std::launch::async, [&] { return reader->Get(Family::kInodes, NumberKey(i)); }).get()) ++before_the_tables;
+    }).ok());
+    ASSERT_THAT(sizes, testing::ElementsAre(fs::file_size(NewestLog(dir.Sub("m"))))) << i;
+    ASSERT_TRUE(in_snapshot.get()) << i;
+  }
+  EXPECT_GT(before_the_tables, 300);
 }
 
 // kill -9 in the middle of commits: every batch that was acknowledged is there, whole.
