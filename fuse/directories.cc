@@ -6,7 +6,9 @@
 #include <fcntl.h>
 
 #include <algorithm>
+#include <atomic>
 #include <cstring>
+#include <memory>
 #include <vector>
 
 #include "fuse/file_system.h"
@@ -19,29 +21,31 @@ constexpr off_t kAfterDotDot = 2;
 constexpr size_t kPlainEntryBytes = 24 + 16;  // fuse_dirent and a usual name
 constexpr size_t kPlusEntryBytes = 152 + 16;  // fuse_direntplus and a usual name
 constexpr size_t kMaxEntries = 4096;
-constexpr uint64_t kNoAccessTime = 1;  // fuse_file_info::fh of a directory opened with O_NOATIME
+constexpr uint64_t kNoAccessTime = 1;  // in fuse_file_info::fh: opened with O_NOATIME; the bits above tell handles apart
 
 // The answer under construction.
 class Listing {
  public:
-  Listing(fuse_req_t req, size_t size, bool plus) : req_(req), plus_(plus), buffer_(size) {}
+  Listing(fuse_req_t req, size_t size, bool plus) : req_(req), plus_(plus), size_(size), buffer_(std::make_unique_for_overwrite<char[]>(size)) {}
 
   // False if it does not fit any more.
   bool Add(const char* name, const fuse_entry_param& param, off_t next) {
-    char* at = buffer_.data() + used_;
-    const size_t left = buffer_.size() - used_;
+    char* at = buffer_.get() + used_;
+    const size_t left = size_ - used_;
     const size_t need = plus_ ? fuse_add_direntry_plus(req_, at, left, name, &param, next)
                               : fuse_add_direntry(req_, at, left, name, &param.attr, next);
     if (need > left) return false;
     used_ += need;
     return true;
   }
-  void Reply() { fuse_reply_buf(req_, buffer_.data(), used_); }
+  // False: the kernel did not take it.
+  bool Reply() { return fuse_reply_buf(req_, buffer_.get(), used_) == 0; }
 
  private:
   fuse_req_t req_;
   const bool plus_;
-  std::vector<char> buffer_;
+  const size_t size_;
+  const std::unique_ptr<char[]> buffer_;
   size_t used_ = 0;
 };
 
@@ -67,30 +71,54 @@ bool AddDots(FileSystem& fs, const client::Caller& caller, InodeId directory, of
   return listing.Add("..", NameOnly(above, client::FileType::kDirectory), kAfterDotDot);
 }
 
+// Given without a time to be kept, a name would displace the one that the kernel has.
+bool WorthKeeping(FileSystem& fs, const client::DirectoryEntry& entry) {
+  return entry.entry && entry.entry->entry_valid_ns > 0 && entry.entry->valid_ns > 0 && fs.kernel_cache().name_timeouts();
+}
+
+// `moment`: as for TellEntry; without one names alone, which the kernel has to look up. Ends the request.
+void ReplyEntries(FileSystem& fs, const std::vector<client::DirectoryEntry>& entries, std::optional<uint64_t> moment, Listing& listing) {
+  const auto untell = [&fs](InodeId inode) {
+    if (fs.counts().Remove(inode, 1)) fs.client().Forget(inode);
+  };
+  std::vector<InodeId> told;
+  for (const client::DirectoryEntry& entry : entries) {
+    const bool whole = moment && WorthKeeping(fs, entry);
+    const fuse_entry_param param = whole ? fs.TellEntry(*entry.entry, moment) : NameOnly(fs.ToIno(entry.inode), entry.type);
+    if (!listing.Add(entry.name.c_str(), param, static_cast<off_t>(entry.cursor) + kAfterDotDot)) {
+      if (whole) (void)fs.counts().Remove(entry.inode, 1);  // it comes first in the next answer
+      break;
+    }
+    if (whole) told.push_back(entry.inode);
+  }
+  if (!listing.Reply()) std::ranges::for_each(told, untell);
+}
+
 void ReadDirectory(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, const fuse_file_info* file, bool plus) {
   FileSystem& fs = FileSystemOf(req);
   const RequestScope scope(req);
   const client::Caller caller = CallerOf(req);
   const InodeId directory = fs.ToInode(ino);
   Listing listing(req, size, plus);
-  if (!AddDots(fs, caller, directory, offset, listing)) return listing.Reply();
+  Listings& listings = fs.kernel_cache().listings();
+  listings.HandleWentOn(file->fh);
+  if (!AddDots(fs, caller, directory, offset, listing)) return ReplyEntries(fs, {}, FileSystem::kNotKept, listing);
+  const uint64_t names_moment = listings.Moment();
+  const uint64_t moment = fs.kernel_cache().Moment();
   const uint64_t cursor = offset <= kAfterDotDot ? 0 : static_cast<uint64_t>(offset - kAfterDotDot);
   const size_t max = std::clamp<size_t>(size / (plus ? kPlusEntryBytes : kPlainEntryBytes), 4, kMaxEntries);
   const auto entries = fs.client().ReadDirectory(caller, directory, cursor, max, plus);
   if (!entries.ok()) return fs.ReplyError(req, "readdir", directory, entries.status());
-  if (file->fh != kNoAccessTime && fs.options().directory_access_times) fs.client().NoteAccess(directory);
-  // Names alone. The kernel dates those of a listing when it takes them out of the answer, not when it asked: an invalidation in between would
-  // be without effect. Given without a time to be kept they would displace those that it has. So it looks up the ones that it does not know,
-  // and the client has their attributes by then.
-  for (const client::DirectoryEntry& entry : *entries) {
-    if (!listing.Add(entry.name.c_str(), NameOnly(fs.ToIno(entry.inode), entry.type), static_cast<off_t>(entry.cursor) + kAfterDotDot)) break;
-  }
-  listing.Reply();
+  if ((file->fh & kNoAccessTime) == 0 && fs.options().directory_access_times) fs.client().NoteAccess(directory);
+  const bool kept = plus && std::ranges::any_of(*entries, [&fs](const client::DirectoryEntry& entry) { return WorthKeeping(fs, entry); }) &&
+                    listings.Begin(directory, file->fh, static_cast<uint32_t>(fuse_req_ctx(req)->pid), names_moment);
+  ReplyEntries(fs, *entries, kept ? moment : FileSystem::kNotKept, listing);
 }
 
 void OpenDir(fuse_req_t req, fuse_ino_t, fuse_file_info* file) {
   // Permissions were checked by the kernel (default_permissions), and by the master when entries are read.
-  file->fh = (file->flags & O_NOATIME) != 0 ? kNoAccessTime : 0;
+  static std::atomic<uint64_t> opened{0};
+  file->fh = ++opened << 1 | ((file->flags & O_NOATIME) != 0 ? kNoAccessTime : 0);
   fuse_reply_open(req, file);
 }
 
@@ -102,7 +130,10 @@ void ReadDirPlus(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, fuse
   ReadDirectory(req, ino, size, offset, file, true);
 }
 
-void ReleaseDir(fuse_req_t req, fuse_ino_t, fuse_file_info*) { fuse_reply_err(req, 0); }
+void ReleaseDir(fuse_req_t req, fuse_ino_t, fuse_file_info* file) {
+  FileSystemOf(req).kernel_cache().listings().HandleWentOn(file->fh);
+  fuse_reply_err(req, 0);
+}
 
 void FsyncDir(fuse_req_t req, fuse_ino_t ino, int, fuse_file_info*) {
   FileSystem& fs = FileSystemOf(req);

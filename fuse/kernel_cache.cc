@@ -20,8 +20,6 @@ namespace {
 // enum fuse_notify_code of Linux 6.16; the headers of Debian 12 do not have it yet.
 constexpr int kNotifyIncrementEpoch = 8;
 
-// A thread that got its answer this long ago has made the inode; if there is none, the kernel dropped it and its forget is on the way.
-constexpr auto kAnswerTaken = std::chrono::seconds(1);
 constexpr auto kFirstPause = std::chrono::microseconds(20);
 constexpr auto kLongestPause = std::chrono::milliseconds(2);
 
@@ -69,6 +67,7 @@ void KernelCache::InvalidateInode(InodeId inode, bool data) {
   // A negative offset means attributes only; length 0 means to the end of the file.
   const auto drop = [&] { return fuse_lowlevel_notify_inval_inode(session_, ino, data ? 0 : -1, 0); };
   int error = drop();
+  // If there is no inode after that time, the kernel dropped it and its forget is on the way.
   for (std::chrono::microseconds pause = kFirstPause; error == -ENOENT && counts_.ToldWithin(inode, kAnswerTaken);
        pause = std::min<std::chrono::microseconds>(2 * pause, kLongestPause)) {
     std::this_thread::sleep_for(pause);
@@ -99,8 +98,10 @@ int64_t KernelCache::NameTimeoutNanos(int64_t valid_ns) {
   return name_timeouts() ? timeout.count() : 0;  // once more: DropNames looks at the two in the other order
 }
 
-void KernelCache::InvalidateNames(InodeId) {
-  if (epochs_) std::this_thread::sleep_until(DropNames());
+void KernelCache::InvalidateNames(InodeId directory) {
+  if (!epochs_) return;
+  listings_.AwaitTaken(directory);
+  std::this_thread::sleep_until(DropNames());
 }
 
 KernelCache::Time KernelCache::DropNames() {

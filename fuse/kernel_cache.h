@@ -29,6 +29,7 @@
 #include <string>
 
 #include "client/client.h"
+#include "fuse/listings.h"
 #include "fuse/lookup_counts.h"
 #include "fuse/submounts.h"
 
@@ -40,6 +41,8 @@ class KernelCache final : public client::CacheListener {
  public:
   // Well below the time that a recall may take.
   static constexpr std::chrono::seconds kLongestNameTimeout{4};
+  // A thread that got its answer this long ago has taken it up.
+  static constexpr std::chrono::seconds kAnswerTaken{1};
 
   // `root`: the inode that the kernel knows as the root of the mount. `device`: "0:53".
   void Attach(fuse_session* session, InodeId root, const std::string& device);
@@ -52,6 +55,7 @@ class KernelCache final : public client::CacheListener {
   uint64_t invalidations() const { return invalidations_.load(std::memory_order_relaxed); }
 
   LookupCounts& counts() { return counts_; }
+  Listings& listings() { return listings_; }
   uint64_t Moment() const { return changes_.load(); }
   // Also true, at times, because of another inode.
   bool ChangedSince(InodeId inode, uint64_t moment) const { return changed_[SlotOf(inode)].load() > moment; }
@@ -79,6 +83,7 @@ class KernelCache final : public client::CacheListener {
   Submounts submounts_;
   std::atomic<uint64_t> invalidations_{0};
   LookupCounts counts_;
+  Listings listings_{kAnswerTaken};
   std::atomic<uint64_t> changes_{0};
   std::array<std::atomic<uint64_t>, kSlots> changed_{};  // the last change of an inode of each slot
 };

@@ -44,6 +44,12 @@ bool InPassing(uint32_t opcode) {
   return opcode == FUSE_RELEASE || opcode == FUSE_RELEASEDIR || opcode == FUSE_FORGET || opcode == FUSE_BATCH_FORGET;
 }
 
+// Who sends one of these waits for its answer, and is in no other call: reads and writes may also come from a fault in one.
+bool BeginsCall(uint32_t opcode) {
+  return opcode == FUSE_LOOKUP || opcode == FUSE_OPEN || opcode == FUSE_OPENDIR || opcode == FUSE_CREATE || opcode == FUSE_UNLINK ||
+         opcode == FUSE_RENAME;
+}
+
 ssize_t ReadRequest(int fd, void* buffer, size_t size, void* user_data) {
   DeviceTurns& turns = TurnsOf(user_data);
   const ssize_t got = turns.Read([&] { return read(fd, buffer, size); },
@@ -61,6 +67,7 @@ ssize_t ReadRequest(int fd, void* buffer, size_t size, void* user_data) {
   } else {
     turns.MayWait();
   }
+  if (BeginsCall(header.opcode)) static_cast<FileSystem*>(user_data)->kernel_cache().listings().ThreadWentOn(header.pid);
   if (header.opcode == FUSE_WRITE) {
     fuse_write_in write{};
     drops_set_id = Follows(buffer, got, &write) && (write.write_flags & FUSE_WRITE_KILL_SUIDGID) != 0;

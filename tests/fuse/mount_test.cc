@@ -1,4 +1,5 @@
 // The mount's life, its errors, interruption, and the kernel's caches.
+#include <dirent.h>
 #include <fcntl.h>
 #include <sched.h>
 #include <sys/file.h>
@@ -286,6 +287,27 @@ TEST_F(MountTest, AListingLeavesTheKernelTheNamesThatItHas) {
   EXPECT_EQ(access(Path("file").c_str(), F_OK), 0);
   if (std::chrono::steady_clock::now() - began > KernelCache::kLongestNameTimeout / 2) GTEST_SKIP() << "this machine stood still";
   EXPECT_EQ(cluster_->Calls("lookup"), lookups);
+}
+
+TEST_F(MountTest, WhatWasListedIsNotLookedUpUntilNamesAreDropped) {
+  if (!cache_.name_timeouts()) GTEST_SKIP() << "this kernel cannot drop all names at once";
+  cluster_->valid_ns = kAMinute;
+  FakeClient other(cluster_);
+  ASSERT_TRUE(other.Mknod({}, kRootInode, "file", client::FileType::kRegular, 0644, 0).ok());
+  DIR* const directory = opendir(mountpoint_.c_str());
+  ASSERT_NE(directory, nullptr);
+  const auto began = std::chrono::steady_clock::now();
+  ASSERT_NE(readdir(directory), nullptr);
+  const int lookups = cluster_->Calls("lookup");
+  struct stat info {};
+  EXPECT_EQ(stat(Path("file").c_str(), &info), 0);
+  EXPECT_TRUE(cluster_->Calls("lookup") == lookups || std::chrono::steady_clock::now() - began > KernelCache::kLongestNameTimeout / 2);
+
+  ASSERT_TRUE(other.Unlink({}, kRootInode, "file").ok());
+  cache_.InvalidateNames(kRootInode);
+  EXPECT_GE(std::chrono::steady_clock::now() - began, KernelCache::kAnswerTaken) << "nothing told the mount that the kernel has the listing";
+  EXPECT_NE(stat(Path("file").c_str(), &info), 0);
+  closedir(directory);
 }
 
 // With something mounted on a directory, by a process that has a mount namespace of its own, as containers do.

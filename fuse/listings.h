@@ -1,0 +1,55 @@
+// Listings whose names the kernel may keep, from their answer until the kernel is known to have taken them out of it.
+//
+// It dates those names when it takes them, not when it asked: dropping all names in between would leave them valid. So who drops names
+// waits for the listings of that directory first. Taken is one whose handle is read on or closed, or whose thread has made another call.
+//
+//   const uint64_t moment = listings.Moment();     // before the client is asked
+//   if (listings.Begin(..., moment)) ... names to be kept ... else ... names alone ...
+//
+// Thread-safety: any thread.
+#pragma once
+
+#include <atomic>
+#include <chrono>
+#include <condition_variable>
+#include <cstdint>
+#include <functional>
+#include <mutex>
+#include <vector>
+
+#include "common/ids.h"
+
+namespace cairn::fuse {
+
+class Listings {
+ public:
+  // `taken_after`: a listing of which nothing more is heard counts as taken then.
+  explicit Listings(std::chrono::steady_clock::duration taken_after) : taken_after_(taken_after) {}
+
+  uint64_t Moment() const { return drops_.load(); }
+  // `thread`: 0 if it has no number here. False: names were dropped since `moment`.
+  bool Begin(InodeId directory, uint64_t handle, uint32_t thread, uint64_t moment);
+  void HandleWentOn(uint64_t handle);
+  void ThreadWentOn(uint32_t thread);
+  // Before names are dropped.
+  void AwaitTaken(InodeId directory);
+
+ private:
+  struct Given {
+    InodeId directory;
+    uint64_t handle = 0;
+    uint32_t thread = 0;
+    uint64_t moment = 0;
+    std::chrono::steady_clock::time_point until;
+  };
+  void Remove(const std::function<bool(const Given&)>& taken);
+
+  const std::chrono::steady_clock::duration taken_after_;
+  std::atomic<uint64_t> drops_{0};  // changed under mu_
+  std::atomic<bool> any_{false};    // likewise
+  std::mutex mu_;
+  std::condition_variable changed_;
+  std::vector<Given> given_;  // guarded by mu_
+};
+
+}  // namespace cairn::fuse
