@@ -97,7 +97,7 @@ std::vector<SmallFile> LeaseCache::UnreadSmallFiles(InodeId after, InodeId throu
   for (uint64_t number = after.value(); number < through.value(); ++number) {
     const InodeId inode(number + 1);
     const Node* node = HeldLocked(inode);
-    if (node == nullptr || node->lease.kind != LeaseKind::kRead || node->may_have_pages) continue;
+    if (node == nullptr || node->lease.kind != LeaseKind::kRead || node->was_read) continue;
     if (node->layout_lease != node->lease.number || node->layout.empty()) continue;
     const ChunkPlace& first = node->layout.front();
     if (first.index == 0 && first.length == node->attr.size) files.push_back({inode, first});
@@ -230,7 +230,10 @@ bool LeaseCache::NoteAccess(InodeId inode, TimeSpec now, TimeSpec written, Acces
 
 void LeaseCache::NoteData(InodeId inode) {
   std::lock_guard lock(mu_);
-  if (Node* node = HeldLocked(inode)) node->may_have_pages = true;
+  Node* node = HeldLocked(inode);
+  if (node == nullptr) return;
+  node->may_have_pages = true;
+  node->was_read = node->lease.kind == LeaseKind::kRead;
 }
 
 bool LeaseCache::MayHavePages(InodeId inode) {

@@ -83,7 +83,7 @@ class LeaseCache {
   std::optional<std::string> SymlinkTarget(InodeId inode);
   // The layout that came with the lease `number`; empty when none did.
   std::vector<ChunkPlace> Layout(InodeId inode, uint64_t number);
-  // Files of one chunk among the inodes in (after, through], of which the kernel has no pages. For guesses: whatever the clock says.
+  // Files of one chunk among the inodes in (after, through], that were not read here. For guesses: whatever the clock says.
   std::vector<SmallFile> UnreadSmallFiles(InodeId after, InodeId through);
   // A name of the directory was asked for and is not known. A part of the directory that is worth fetching
   // before the master is asked for the name alone: from the second such name on, and then so rarely that what
@@ -201,6 +201,7 @@ class LeaseCache {
     uint64_t layout_lease = 0;
     std::unique_ptr<Directory> directory;
     bool may_have_pages = false;
+    bool was_read = false;  // under a read lease
     // Read here last, as far as the master has not confirmed that it knows; told: it is on its way.
     std::optional<TimeSpec> accessed;
     bool accessed_told = false;

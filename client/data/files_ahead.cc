@@ -12,6 +12,8 @@ namespace {
 
 constexpr int64_t kGiveUpNanos = 10 * kNanosPerSecond;
 
+uint64_t Distance(uint64_t a, uint64_t b) { return std::max(a, b) - std::min(a, b); }
+
 std::vector<std::byte> Verified(const wire::ReadRequest& request, std::span<const std::byte> meta, std::span<const std::byte> data) {
   const Result<wire::ReadReply> reply = wire::DecodeReadReply(meta);
   if (!reply.ok() || !wire::CheckReadReply(request.chunk, 0, request.length, *reply, data).ok()) return {};
@@ -25,9 +27,12 @@ void FilesAhead::OnRead(InodeId inode, const Known& known) {
   const std::lock_guard lock(mu_);
   Run* const run = ContinueLocked(inode.value());
   // When half is used up, so that requests leave together.
-  if (run == nullptr || run->asked_to - run->last > run->window / 2) return;
+  if (run == nullptr || Distance(run->asked_to, run->last) > run->window / 2) return;
   run->window = std::clamp(2 * run->window, kFirstWindow, kWindow);
-  for (const SmallFile& file : known(InodeId(run->asked_to), InodeId(run->last + run->window))) {
+  std::vector<SmallFile> files = run->downwards ? known(InodeId(run->last - std::min(run->last, run->window + 1)), InodeId(run->asked_to - 1))
+                                                : known(InodeId(run->asked_to), InodeId(run->last + run->window));
+  if (run->downwards) std::ranges::reverse(files);
+  for (const SmallFile& file : files) {
     // Not to the end of the window: of the next directory nothing is known before it is listed.
     run->asked_to = file.inode.value();
     AskLocked(file.place, /*spread=*/inode.value());
@@ -37,10 +42,15 @@ void FilesAhead::OnRead(InodeId inode, const Known& known) {
 // Null: no run goes on; one may begin here.
 FilesAhead::Run* FilesAhead::ContinueLocked(uint64_t inode) {
   for (Run& run : runs_) {
-    if (run.used == 0 || inode < run.last || inode - run.last > kGap) continue;
+    if (run.used == 0 || Distance(inode, run.last) > kGap) continue;
     run.used = ++reads_;
-    if (std::exchange(run.last, inode) == inode) return nullptr;
-    run.asked_to = std::max(run.asked_to, inode);
+    if (inode == run.last) return nullptr;
+    const bool downwards = inode < std::exchange(run.last, inode);
+    if (std::exchange(run.downwards, downwards) != downwards) {
+      run.asked_to = inode;
+      run.window = 0;
+    }
+    run.asked_to = downwards ? std::min(run.asked_to, inode) : std::max(run.asked_to, inode);
     return &run;
   }
   *std::ranges::min_element(runs_, {}, &Run::used) = {.last = inode, .asked_to = inode, .window = 0, .used = ++reads_};

@@ -1,8 +1,9 @@
 // Read-ahead from file to file (docs/decisions/small-files-are-read-ahead.md).
 //
-// Programs that go through a tree read its files in the order in which they were made, which is that of their inode numbers.
+// Programs that go through a tree read its files in the order of their inode numbers (cp, tar --sort=inode) or in that of the listing,
+// which is the reverse (grep, tar, find).
 //
-//   OnRead(inode, known)   a file is read from its beginning; if that continues a run, the small files behind it are asked for
+//   OnRead(inode, known)   a file is read near its beginning; if that continues a run, the small files behind it are asked for
 //   Find(chunk, stamp)     by the reader of one of those, then Await
 //
 // What is kept is what a carrier answered for a stamp, verified, and equal stamps mean equal bytes. So nothing here has to follow leases: a
@@ -68,6 +69,7 @@ class FilesAhead {
     uint64_t asked_to = 0;  // likewise
     uint64_t window = 0;
     uint64_t used = 0;
+    bool downwards = false;
   };
 
   Run* ContinueLocked(uint64_t inode);

@@ -55,7 +55,8 @@ Result<size_t> ClientImpl::Read(Handle number, uint64_t offset, std::span<std::b
                                 const std::optional<StatusFlags>& now) {
   const HandlePtr handle = FindHandle(number);
   if (!handle || !handle->flags.read) return BadHandle();
-  if (offset == 0 && files_ahead_ != nullptr) {
+  // Not only at its beginning: of a file that was written here the kernel may lack the last page alone.
+  if (offset < FilesAhead::kMaxFileBytes && files_ahead_ != nullptr) {
     files_ahead_->OnRead(handle->file->inode, [this](InodeId after, InodeId through) { return cache_->UnreadSmallFiles(after, through); });
   }
   return ReadFile(*handle, offset, buffer, FlagsNow(*handle, now).no_atime);

@@ -83,9 +83,22 @@ TEST_F(FilesAheadTest, FromTheThirdFileInARowOnEachIsThereAndAskedForOnce) {
   EXPECT_EQ(ahead_->files(), 0u) << "what was read is not kept";
 }
 
-TEST_F(FilesAheadTest, NothingIsGuessedForWhoJumpsOrGoesBack) {
+TEST_F(FilesAheadTest, TheSameInTheOrderOfAListingWhichHasTheNewestFirst) {
   Make(1, kFiles);
-  for (const uint64_t inode : {100, 20, 180, 60, 140, 139, 138, 137, 137}) Read(inode);
+  Read(kFiles);
+  Read(kFiles - 1);
+  const uint64_t before = cluster_.counters().requests - ahead_->files();
+  for (uint64_t inode = kFiles - 2; inode >= 1; --inode) {
+    ASSERT_TRUE(AskedFor(inode)) << inode;
+    Read(inode);
+  }
+  EXPECT_EQ(cluster_.counters().requests - before, kFiles - 2);
+  EXPECT_EQ(ahead_->files(), 0u);
+}
+
+TEST_F(FilesAheadTest, NothingIsGuessedForWhoJumps) {
+  Make(1, kFiles);
+  for (const uint64_t inode : {100, 20, 180, 60, 140, 140, 130}) Read(inode);
   EXPECT_EQ(ahead_->files(), 0u);
 }
 
