@@ -107,7 +107,7 @@ void AddFlags(CLI::App& app, Flags& f) {
                  "writes of at least so many KiB go to disk past the page cache; 0: none do")
       ->capture_default_str();
   app.add_option("--scrub-rate", f.scrub_mib,
-                 "MiB per second read to find damaged blocks; 0 switches scrubbing off")
+                 "MiB per second read to find damaged blocks, each read counting as 64 KiB or more; 0 switches scrubbing off")
       ->capture_default_str();
   app.add_option("--scrub-interval-hours", f.scrub_interval_hours, "a scrub starts at most this often")
       ->capture_default_str()

@@ -15,6 +15,9 @@ namespace {
 using replication::ReplicaInfo;
 
 constexpr uint32_t kScrubPieceBytes = 1u << 20;
+// What the rate is charged for each place that is read. By their bytes alone small files, and chunks that were overwritten here and there,
+// would be 2,000 reads a second: more than a spinning disk can do, and a tenth of a core.
+constexpr uint64_t kLeastBytesPerRead = 64u << 10;
 // Chunks listed at a time: the list of a disk with millions is not copied whole.
 constexpr size_t kChunksListedAtATime = 1024;
 // What was read since is read again after a crash. Each time costs a sync of a small file.
@@ -170,6 +173,8 @@ bool Scrubber::ScrubChunk(DiskScrub& disk, const ReplicaInfo& listed, ScrubRecor
     }
     if (read.ok()) {
       record->bytes += length;
+      const uint64_t cost = read->extents * kLeastBytesPerRead;
+      if (cost > length && !disk.limiter.Take(cost - length)) return false;
     } else if (read.code() == StatusCode::kCorrupt) {
       record->bytes += length;
       FindBadBlocks(info, offset, length, record);

@@ -110,9 +110,11 @@ void ReadDirectory(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, co
   const auto entries = fs.client().ReadDirectory(caller, directory, cursor, max, plus);
   if (!entries.ok()) return fs.ReplyError(req, "readdir", directory, entries.status());
   if ((file->fh & kNoAccessTime) == 0 && fs.options().directory_access_times) fs.client().NoteAccess(directory);
-  const bool kept = plus && std::ranges::any_of(*entries, [&fs](const client::DirectoryEntry& entry) { return WorthKeeping(fs, entry); }) &&
-                    listings.Begin(directory, file->fh, static_cast<uint32_t>(fuse_req_ctx(req)->pid), names_moment);
+  std::optional<uint64_t> kept;
+  if (plus && std::ranges::any_of(*entries, [&fs](const client::DirectoryEntry& entry) { return WorthKeeping(fs, entry); }))
+    kept = listings.Begin(directory, file->fh, static_cast<uint32_t>(fuse_req_ctx(req)->pid), names_moment);
   ReplyEntries(fs, *entries, kept ? moment : FileSystem::kNotKept, listing);
+  if (kept) listings.Answered(*kept);
 }
 
 void OpenDir(fuse_req_t req, fuse_ino_t, fuse_file_info* file) {

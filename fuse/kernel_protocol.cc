@@ -44,10 +44,11 @@ bool InPassing(uint32_t opcode) {
   return opcode == FUSE_RELEASE || opcode == FUSE_RELEASEDIR || opcode == FUSE_FORGET || opcode == FUSE_BATCH_FORGET;
 }
 
-// Who sends one of these waits for its answer, and is in no other call: reads and writes may also come from a fault in one.
+// Who sends one of these waits for its answer, and is in no other call: read, write and getattr may also come from a page fault in one.
 bool BeginsCall(uint32_t opcode) {
-  return opcode == FUSE_LOOKUP || opcode == FUSE_OPEN || opcode == FUSE_OPENDIR || opcode == FUSE_CREATE || opcode == FUSE_UNLINK ||
-         opcode == FUSE_RENAME;
+  constexpr uint32_t kCalls[] = {FUSE_LOOKUP, FUSE_OPEN,  FUSE_OPENDIR, FUSE_CREATE,  FUSE_UNLINK, FUSE_RENAME,  FUSE_RENAME2,
+                                 FUSE_RMDIR,  FUSE_MKDIR, FUSE_MKNOD,   FUSE_SYMLINK, FUSE_LINK,   FUSE_SETATTR, FUSE_SETXATTR};
+  return std::ranges::find(kCalls, opcode) != std::end(kCalls);
 }
 
 ssize_t ReadRequest(int fd, void* buffer, size_t size, void* user_data) {

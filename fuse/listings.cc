@@ -4,12 +4,20 @@
 
 namespace cairn::fuse {
 
-bool Listings::Begin(InodeId directory, uint64_t handle, uint32_t thread, uint64_t moment) {
+std::optional<uint64_t> Listings::Begin(InodeId directory, uint64_t handle, uint32_t thread, uint64_t moment) {
   const std::lock_guard lock(mu_);
-  if (drops_.load() != moment) return false;
-  given_.push_back({directory, handle, thread, moment, std::chrono::steady_clock::now() + taken_after_});
+  if (drops_.load() != moment) return std::nullopt;
+  given_.push_back({directory, handle, thread, ++begun_});
   any_ = true;
-  return true;
+  return begun_;
+}
+
+void Listings::Answered(uint64_t number) {
+  const std::lock_guard lock(mu_);
+  const auto given = std::ranges::find(given_, number, &Given::number);
+  if (given == given_.end()) return;
+  given->until = std::chrono::steady_clock::now() + taken_after_;
+  changed_.notify_all();
 }
 
 void Listings::HandleWentOn(uint64_t handle) {
@@ -28,15 +36,19 @@ void Listings::Remove(const std::function<bool(const Given&)>& taken) {
   any_ = !given_.empty();
 }
 
-void Listings::AwaitTaken(InodeId directory) {
+void Listings::AwaitTaken(InodeId directory, const std::function<void()>& before_waiting) {
   std::unique_lock lock(mu_);
-  const uint64_t moment = drops_.fetch_add(1);
-  for (;;) {
+  ++drops_;
+  const auto pending = [this, directory, last = begun_] {
     const auto now = std::chrono::steady_clock::now();
-    const auto given = std::ranges::find_if(
-        given_, [&](const Given& each) { return each.directory == directory && each.moment <= moment && each.until > now; });
-    if (given == given_.end()) return;
-    const auto until = given->until;
+    return std::ranges::find_if(given_, [&](const Given& each) { return each.directory == directory && each.number <= last && each.until > now; });
+  };
+  if (pending() == given_.end()) return;
+  lock.unlock();
+  before_waiting();
+  lock.lock();
+  for (auto given = pending(); given != given_.end(); given = pending()) {
+    const auto until = given->until;  // the vector changes meanwhile
     changed_.wait_until(lock, until);
   }
 }

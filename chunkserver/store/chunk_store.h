@@ -91,6 +91,7 @@ struct ReadData {
   uint64_t offset = 0;
   std::vector<uint32_t> checksums;
   net::SharedBytes data;
+  size_t extents = 0;  // from which it was put together
 };
 
 // A stored block cannot be read, or does not match its checksum.

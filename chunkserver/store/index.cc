@@ -196,12 +196,10 @@ Result<std::optional<Extent>> Index::ExtentAround(ChunkId chunk, uint64_t block)
   CAIRN_ASSIGN_OR_RETURN(std::optional<std::string> value, db_->Get(key));
   uint64_t first = block;
   if (!value && block > 0) {
-    CAIRN_ASSIGN_OR_RETURN(const auto it, db_->Scan(keys::WithNumber('c', chunk.value())));
-    it->SeekForPrev(key);
-    if (!it->status().ok()) return FromRocks(it->status(), "read the index in " + options_.directory);
-    if (it->Valid() && keys::IsExtentOf(Text(it->key()), key)) {
-      first = keys::BlockOf(Text(it->key()));
-      value = Text(it->value());
+    CAIRN_ASSIGN_OR_RETURN(auto before, db_->AtOrBefore(keys::WithNumber('c', chunk.value()), key));
+    if (before && keys::IsExtentOf(before->first, key)) {
+      first = keys::BlockOf(before->first);
+      value = std::move(before->second);
     }
   }
   if (!value) return std::optional<Extent>();

@@ -6,6 +6,7 @@
 #include <rocksdb/table.h>
 #include <rocksdb/write_batch.h>
 
+#include <algorithm>
 #include <condition_variable>
 #include <mutex>
 
@@ -142,6 +143,31 @@ Result<std::optional<std::string>> IndexDb::Get(const std::string& key) {
   if (status.IsNotFound()) return std::optional<std::string>();
   if (!status.ok()) return FromRocks(status, "read the index in " + directory_);
   return std::optional<std::string>(std::move(value));
+}
+
+Result<std::optional<std::pair<std::string, std::string>>> IndexDb::AtOrBefore(const std::string& prefix, const std::string& key) {
+  std::optional<std::pair<std::string, std::string>> found;
+  std::vector<std::string> deleted;  // between that and `key`
+  {
+    std::lock_guard lock(mu_);
+    for (auto it = std::make_reverse_iterator(gathered_.upper_bound(key)); !found && it != gathered_.rend() && it->first.starts_with(prefix); ++it) {
+      if (it->second) {
+        found.emplace(it->first, *it->second);
+      } else {
+        deleted.push_back(it->first);
+      }
+    }
+  }
+  const std::unique_ptr<rocksdb::Iterator> it(db_->NewIterator(rocksdb::ReadOptions()));
+  for (it->SeekForPrev(key); it->Valid() && it->key().starts_with(prefix); it->Prev()) {
+    std::string stored = it->key().ToString();
+    if (found && stored <= found->first) break;
+    if (std::ranges::find(deleted, stored) != deleted.end()) continue;
+    found.emplace(std::move(stored), it->value().ToString());
+    break;
+  }
+  if (!it->status().ok()) return FromRocks(it->status(), "read the index in " + directory_);
+  return found;
 }
 
 Result<std::unique_ptr<rocksdb::Iterator>> IndexDb::Scan(const std::string& prefix, const rocksdb::ReadOptions& options) {

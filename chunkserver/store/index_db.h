@@ -43,6 +43,9 @@ class IndexDb {
   ~IndexDb();
 
   Result<std::optional<std::string>> Get(const std::string& key);
+  // The last key that begins with `prefix` and is not behind `key`, with its value. Unlike Scan it leaves what is gathered where it is. Not
+  // beside a Write.
+  Result<std::optional<std::pair<std::string, std::string>>> AtOrBefore(const std::string& prefix, const std::string& key);
   // An iterator that is good for the keys that begin with `prefix`; others may be missing or old.
   Result<std::unique_ptr<rocksdb::Iterator>> Scan(const std::string& prefix, const rocksdb::ReadOptions& options = {});
   const std::string& directory() const { return directory_; }

@@ -206,6 +206,7 @@ Status LogChunkStore::Plan(const wire::ReadRequest& request, ReadMode mode, Read
   plan->answer.offset = begin;
   const uint64_t end = std::min(wanted_end, state.length);
   if (request.offset < state.length && begin < end) plan->bytes = end - begin;
+  plan->answer.extents = view->extents.size();
   plan->extents = std::move(view->extents);
   return Status::Ok();
 }

@@ -45,7 +45,10 @@ FilesAhead::Run* FilesAhead::ContinueLocked(uint64_t inode) {
     if (run.used == 0 || Distance(inode, run.last) > kGap) continue;
     run.used = ++reads_;
     if (inode == run.last) return nullptr;
-    const bool downwards = inode < std::exchange(run.last, inode);
+    const bool downwards = inode < run.last;
+    // Of several threads that share the files one is late. Who has turned round gets beyond the gap, and begins a new run.
+    if (downwards != run.downwards && run.window > kFirstWindow) return nullptr;
+    run.last = inode;
     if (std::exchange(run.downwards, downwards) != downwards) {
       run.asked_to = inode;
       run.window = 0;

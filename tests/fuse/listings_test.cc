@@ -14,7 +14,7 @@ class ListingsTest : public testing::Test {
   static constexpr uint32_t kThread = 7;
 
   std::future<void> Drop() {
-    return std::async(std::launch::async, [this] { listings_.AwaitTaken(kDirectory); });
+    return std::async(std::launch::async, [this] { listings_.AwaitTaken(kDirectory, [] {}); });
   }
   static bool Waits(const std::future<void>& drop) { return drop.wait_for(std::chrono::milliseconds(30)) == std::future_status::timeout; }
 
@@ -50,6 +50,17 @@ TEST_F(ListingsTest, OneThatWasMadeWhileNamesWereDroppedIsNotToBeKept) {
   Drop().wait();
   EXPECT_FALSE(listings_.Begin(kDirectory, kHandle, kThread, moment));
   Drop().wait();
+}
+
+TEST(ListingsTimeTest, CountsFromTheAnswer) {
+  Listings listings(std::chrono::milliseconds(1));
+  const auto given = listings.Begin(InodeId(5), 6, 7, listings.Moment());
+  std::promise<void> waits;
+  const auto drop = std::async(std::launch::async, [&] { listings.AwaitTaken(InodeId(5), [&] { waits.set_value(); }); });
+  EXPECT_EQ(drop.wait_for(std::chrono::milliseconds(30)), std::future_status::timeout);
+  EXPECT_EQ(waits.get_future().wait_for(std::chrono::seconds(60)), std::future_status::ready);
+  listings.Answered(*given);
+  drop.wait();
 }
 
 }  // namespace

@@ -96,6 +96,16 @@ TEST_F(FilesAheadTest, TheSameInTheOrderOfAListingWhichHasTheNewestFirst) {
   EXPECT_EQ(ahead_->files(), 0u);
 }
 
+TEST_F(FilesAheadTest, ThreadsThatOvertakeEachOtherKeepTheirRun) {
+  Make(1, kFiles);
+  for (uint64_t inode = 1; inode <= 10; ++inode) Read(inode);
+  for (uint64_t inode = 11; inode < 100; inode += 2) {
+    Read(inode + 1);
+    Read(inode);
+  }
+  EXPECT_TRUE(AskedFor(115));
+}
+
 TEST_F(FilesAheadTest, NothingIsGuessedForWhoJumps) {
   Make(1, kFiles);
   for (const uint64_t inode : {100, 20, 180, 60, 140, 140, 130}) Read(inode);
