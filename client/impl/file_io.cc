@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "client/data/files_ahead.h"
+#include "client/data/written_tails.h"
 #include "client/impl/client_impl.h"
 
 namespace cairn::client {
@@ -55,8 +56,9 @@ Result<size_t> ClientImpl::Read(Handle number, uint64_t offset, std::span<std::b
                                 const std::optional<StatusFlags>& now) {
   const HandlePtr handle = FindHandle(number);
   if (!handle || !handle->flags.read) return BadHandle();
-  // Not only at its beginning: of a file that was written here the kernel may lack the last page alone.
-  if (offset < FilesAhead::kMaxFileBytes && files_ahead_ != nullptr) {
+  // Of a file that was written here the kernel lacks the pages that were written in parts. If that is the last alone, it is here, too.
+  const auto only_tail = [&] { return buffer.size() <= WrittenTails::kPageBytes && cache_->MayHavePages(handle->file->inode); };
+  if (files_ahead_ != nullptr && offset < FilesAhead::kMaxFileBytes && !only_tail()) {
     files_ahead_->OnRead(handle->file->inode, [this](InodeId after, InodeId through) { return cache_->UnreadSmallFiles(after, through); });
   }
   return ReadFile(*handle, offset, buffer, FlagsNow(*handle, now).no_atime);

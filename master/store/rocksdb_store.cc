@@ -144,7 +144,7 @@ class RocksdbStore final : public MetaStore {
       }
     }
     std::unique_lock told(told_mu_, std::defer_lock);
-    const LogWatch watch(batch.GetDataSize(), [&] {
+    LogWatch watch(batch.GetDataSize(), [&] {
       told.lock();
       logged();
     });

@@ -202,7 +202,7 @@ TEST(ScrubberTest, APassKeepsToItsRate) {
     ASSERT_TRUE(disks->Mutate(WriteRequest(ChunkId{i}, {Epoch{5}, 1}, Stamp{}, 0, data), data, &info).ok());
   }
   Scrubber scrubber(disks.get(), SystemClock::Get(), [](ChunkId, uint64_t, uint64_t, const std::string&) {},
-                    {.rate_bytes_per_second = 10 * 4096});
+                    {.rate_bytes_per_second = 10 * (64 << 10)});  // what a small one counts as
   const int64_t began_ns = SystemClock::Get()->NowNanos();
   EXPECT_EQ(scrubber.ScrubOnce().chunks, 4u);
   EXPECT_GE(SystemClock::Get()->NowNanos() - began_ns, 250 * kNanosPerMilli) << "100 ms for each chunk but the last";

@@ -41,5 +41,20 @@ TEST(FilesAheadTest, TheNextFilesAreAskedForAndOnesThatChangeAreReadAnew) {
   for (int i = 10; i < kFiles; ++i) EXPECT_EQ(ContentOf(reader + name(i)), (i % 2 == 0 ? "new " : "old ") + std::to_string(i));
 }
 
+TEST(FilesAheadTest, SoTheyAreInTheOrderOfTheListingButNotWhereTheyWereWrittenWhole) {
+  const auto cluster = LocalCluster::Start({});
+  ASSERT_NE(cluster, nullptr);
+  for (int i = 0; i < 60; ++i) std::ofstream(cluster->mount() + "/f" + std::to_string(i)) << "text";
+  const auto requests_for = [](const std::string& mount, size_t files) {
+    const std::vector<std::filesystem::path> listed(std::filesystem::directory_iterator(mount), {});
+    const int64_t before = DataRequests(mount);
+    for (size_t i = 0; i < files; ++i) EXPECT_EQ(ContentOf(listed.at(i)), "text");
+    return DataRequests(mount) - before;
+  };
+  requests_for(cluster->AddMount(), 60);  // has them sealed
+  EXPECT_GT(requests_for(cluster->AddMount(), 10), 15);
+  EXPECT_EQ(requests_for(cluster->mount(), 60), 0);
+}
+
 }  // namespace
 }  // namespace cairn::cluster_test

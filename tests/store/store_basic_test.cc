@@ -61,6 +61,14 @@ TEST_F(StoreBasicTest, AHoleShowsNothingOfAnEarlierRead) {
   EXPECT_EQ(std::count(read->begin(), read->end() - 100, std::byte{0}), 300'000);
 }
 
+TEST_F(StoreBasicTest, AReadSaysFromHowManyPlacesItCame) {
+  ASSERT_TRUE(Write(chunk_, 0, Pattern(5 * 4096, 2)).ok());
+  ASSERT_TRUE(Write(chunk_, 4096, Pattern(4096, 3)).ok());
+  const auto read = store_->Read({chunk_, Info(chunk_).accepted, /*exact=*/false, 0, 5 * 4096}, /*verify=*/true);
+  ASSERT_TRUE(read.ok()) << read.status().ToString();
+  EXPECT_EQ(read->extents, 3u);
+}
+
 TEST_F(StoreBasicTest, TruncateZeroesThePartialLastBlock) {
   ASSERT_TRUE(Write(chunk_, 0, Pattern(10'000, 4)).ok());
   ASSERT_TRUE(Truncate(chunk_, 5000).ok());
