@@ -5,6 +5,7 @@
 
 #include "master/state/chunk_ops.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/contains.h"
 #include "master/state/ops/ops.h"
 #include "master/state/pending_shrinks.h"
 #include "master/state/queries.h"
@@ -22,11 +23,6 @@ Result<proto::ChunkRecord> LoadLiveChunk(Context& c, ChunkId chunk) {
 
 Status Refuse(ChunkId chunk, const std::string& why) {
   return {StatusCode::kFailedPrecondition, "chunk " + ToString(chunk) + ": " + why};
-}
-
-template <typename Servers>
-bool Contains(const Servers& servers, uint32_t server) {
-  return std::find(servers.begin(), servers.end(), server) != servers.end();
 }
 
 Status CheckMembers(ChunkId chunk, const proto::ActivateConfigurationCmd& op) {
