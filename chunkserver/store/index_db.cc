@@ -10,6 +10,8 @@
 #include <condition_variable>
 #include <mutex>
 
+#include "common/rocksdb_log.h"
+
 namespace cairn::chunkserver {
 namespace {
 
@@ -118,9 +120,7 @@ Result<std::unique_ptr<IndexDb>> IndexDb::Open(const std::string& directory, uin
   options.allow_concurrent_memtable_write = false;
   options.stats_dump_period_sec = 0;
   options.stats_persist_period_sec = 0;
-  options.info_log_level = rocksdb::WARN_LEVEL;
-  options.max_log_file_size = 1 << 20;
-  options.keep_log_file_num = 2;
+  options.info_log = std::make_shared<RocksdbLog>(directory);
   options.max_manifest_file_size = 4 << 20;
   options.manifest_preallocation_size = 64 << 10;
 

@@ -2,7 +2,7 @@
 // and the return of the write, in the tables in memory (docs/decisions/answers-leave-from-the-log.md).
 //
 //   options.env = env.get();   // NewLogWatchingEnv
-//   { const LogWatch watch(batch.GetDataSize(), logged); db->Write(options, &batch); }
+//   { LogWatch watch(batch.GetDataSize(), logged); db->Write(options, &batch); }
 //
 // Thread-safety: a watch concerns its own thread only; nobody else may write to the database meanwhile.
 #pragma once

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "common/durable_files.h"
+#include "common/rocksdb_log.h"
 #include "master/store/log_watch.h"
 #include "master/store/rocksdb_internal.h"
 
@@ -115,8 +116,7 @@ rocksdb::DBOptions DatabaseOptions(const RocksdbStoreOptions& options) {
   db.max_open_files = options.max_open_files;
   db.bytes_per_sync = 1 << 20;
   db.wal_bytes_per_sync = 1 << 20;
-  db.keep_log_file_num = 4;
-  db.max_log_file_size = 8 << 20;
+  db.info_log = std::make_shared<RocksdbLog>(options.directory);
   db.stats_dump_period_sec = 0;
   db.stats_persist_period_sec = 0;
   db.avoid_unnecessary_blocking_io = true;

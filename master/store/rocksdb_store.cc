@@ -149,7 +149,10 @@ class RocksdbStore final : public MetaStore {
       logged();
     });
     const rocksdb::Status written = database_.db->Write(rocksdb::WriteOptions(), &batch);
-    if (told && !written.ok()) return {StatusCode::kIoError, ToStatus(written, "apply what is in the log of", directory_).message()};
+    if (told && !written.ok()) {
+      return {StatusCode::kIoError, "apply what is in the log of the metadata store in " + directory_ + ": " + written.ToString() +
+                                        "; check that disk and start the master again, which reads the log"};
+    }
     if (!written.ok()) {
       Status status = ToStatus(written, "write to", directory_);
       disk_was_full_ = status.code() == StatusCode::kNoSpace;

@@ -17,6 +17,7 @@
 #include "master/store/rocksdb_store.h"
 #include "tests/master/grpc_peers.h"
 #include "tests/master/power_store.h"
+#include "tests/master/watched_store.h"
 #include "tests/power/forgetful_disk.h"
 
 namespace cairn::master {
@@ -107,6 +108,24 @@ std::string EveryRound(const std::shared_ptr<PowerDisk>& disk) {
   EXPECT_EQ(client->Call(Mkdir("d")).status().code(), 0u);
   h.LosePower(OpenPowerStore(disk));
   return Exists(h.core().txn(), "d") ? "" : "what was answered under --metadata-sync=always is lost";
+}
+
+TEST(SyncAlwaysTest, NoAnswerLeavesBeforeTheSync) {
+  CoreOptions options = Harness::DefaultOptions();
+  options.metadata_sync_always = true;
+  auto owned = std::make_unique<WatchedStore>();
+  WatchedStore& store = *owned;
+  Harness h(options, std::move(owned));
+  h.publish_durable = false;
+  auto client = h.NewClient();
+  client->Hello();
+  const uint64_t number = client->Enqueue(Mkdir("d"));
+  std::optional<bool> answered_at_sync;
+  store.on_sync = [&] { answered_at_sync = answered_at_sync.value_or(client->HasReply(number)); };
+  EXPECT_EQ(client->Call(Mkdir("e")).status().code(), 0u);
+  store.on_sync = nullptr;
+  EXPECT_TRUE(client->HasReply(number));
+  EXPECT_EQ(answered_at_sync, false);
 }
 
 // A master with its threads and sockets, of which a client wants a directory, synced or not.

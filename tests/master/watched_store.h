@@ -1,6 +1,6 @@
 // A metadata store in memory that tells where it is read from the front, and how many snapshots are held.
 //
-// Thread-safety: as MetaStore, but for on_scan: set it before the store is used.
+// Thread-safety: as MetaStore, but for on_scan and on_sync: set them before the store is used.
 #pragma once
 
 #include <atomic>
@@ -17,6 +17,7 @@ namespace cairn::master {
 class WatchedStore final : public MetaStore {
  public:
   std::function<void(Family family, std::string_view lower)> on_scan;
+  std::function<void()> on_sync;
   mutable std::atomic<int> snapshots{0};
 
   std::unique_ptr<MetaReader> Latest() const override { return std::make_unique<Reader>(memory_->Latest(), this, nullptr); }
@@ -24,7 +25,10 @@ class WatchedStore final : public MetaStore {
     return std::make_unique<Reader>(memory_->Snapshot(), this, &snapshots);
   }
   Status Commit(MetaTxn* txn) override { return memory_->Commit(txn); }
-  Status SyncLog() override { return memory_->SyncLog(); }
+  Status SyncLog() override {
+    if (on_sync) on_sync();
+    return memory_->SyncLog();
+  }
   Status Checkpoint(const std::string& directory) override { return memory_->Checkpoint(directory); }
   Uuid cluster() const override { return memory_->cluster(); }
   uint64_t used_bytes() const override { return memory_->used_bytes(); }

@@ -322,6 +322,27 @@ class SmallDisk {
   bool mounted_ = false;
 };
 
+// Small ones, which are told of from within the write.
+TEST(RocksdbStore, ACommitThatAFullDiskRefusesIsNotToldOf) {
+  TempDir dir;
+  SmallDisk disk(dir.Sub("disk"));
+  if (!disk.mounted()) GTEST_SKIP() << "needs the right to mount a file system";
+  auto store = OpenRocksdbStore(At(dir.Sub("disk/m")));
+  ASSERT_TRUE(store.ok()) << store.status().ToString();
+  const uint64_t room = fs::space(dir.Sub("disk")).available;
+  std::ofstream(dir.Sub("disk/ballast")) << std::string(room - (1 << 20), 'b');
+  MetaTxn txn((*store)->Latest());
+  Status status;
+  int commits = 0;
+  int told = 0;
+  for (; status.ok() && commits < 5000; ++commits) {
+    txn.Put(Family::kInodes, NumberKey(commits), std::string(10'000, 'v'));
+    status = (*store)->CommitAndTell(&txn, [&] { ++told; });
+  }
+  EXPECT_EQ(status.code(), StatusCode::kNoSpace) << status.ToString();
+  EXPECT_EQ(told, commits - 1);
+}
+
 TEST(RocksdbStore, AFullDiskRefusesCommitsUntilThereIsSpaceAgain) {
   TempDir dir;
   SmallDisk disk(dir.Sub("disk"));
