@@ -7,6 +7,7 @@ cairn_binary(data_path_bench SOURCES data_path_bench.cc DEPS cairn_client_data c
 cairn_binary(store_bench SOURCES store_bench.cc DEPS cairn_chunk_store benchmark::benchmark)
 cairn_binary(state_bench SOURCES state_bench.cc DEPS cairn_master_state cairn_meta_store benchmark::benchmark)
 cairn_binary(parts_bench SOURCES parts_bench.cc DEPS cairn_master_cores cairn_wire cairn_common benchmark::benchmark)
+cairn_binary(skeleton SOURCES skeleton/main.cc skeleton/servers.cc DEPS PkgConfig::fuse3)  # a limit for bench/compare and bench/profile
 add_library(call_counter MODULE call_counter.cc)  # for bench/costs
 
 # A moment of each, so that they keep working; their figures mean nothing there.

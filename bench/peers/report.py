@@ -7,7 +7,7 @@ import targets
 
 LESS_IS_BETTER = ("s", "MiB")
 PEERS = ("moosefs", "glusterfs", "cephfs")
-LIMIT = "mergerfs"
+LIMITS = ("mergerfs", "skeleton")
 
 
 def collect(rows):
@@ -67,7 +67,7 @@ def against_targets(table):
             if "cairn" not in medians:
                 continue
             row = [name, unit, *(cell([{"value": value}]) for value in (medians["cairn"], target)), verdict(times_better(unit, medians["cairn"], target) >= 1)]
-            row.append(cell([{"value": medians[LIMIT]}]) if LIMIT in medians else "–")
+            row += [cell([{"value": medians[limit]}]) if limit in medians else "–" for limit in LIMITS]
             if peer is None or any(each not in medians for each in PEERS):
                 yield row + ["–"] * 3
             else:
@@ -100,15 +100,15 @@ def markdown(rows, systems, facts, full_size):
           [row for row in cpu if set(row[1:]) != {"–"}])
     if full_size:
         block("Targets", "As figures, which were set on another machine, and as the ratios to the best peer that they meant there. "
-              "The pass-through keeps one copy and asks no server: a figure that it misses says more about the machine than about Cairn. "
-              "What bounds the rest: [profile.md](profile.md).", ["workload", "unit", "cairn", "target", "reached", "pass-through", "against the best peer", "target", "reached"],
+              "The pass-through keeps one copy and asks no server; the skeleton waits where Cairn must, and does no work. A figure that the skeleton misses says more about the machine than about Cairn. "
+              "What bounds the rest: [profile.md](profile.md).", ["workload", "unit", "cairn", "target", "reached", "pass-through", "skeleton", "against the best peer", "target", "reached"],
               against_targets(table))
     return "\n".join(lines)
 
 
 def chart(rows, systems):
     """One group of bars a workload, each relative to the best of its row."""
-    colours = {"local": "#9aa5b1", "mergerfs": "#c3cad2", "moosefs": "#d9a441", "glusterfs": "#7a9e5f", "cephfs": "#b5654a", "cairn": "#2b6cb0"}
+    colours = {"local": "#9aa5b1", "mergerfs": "#c3cad2", "moosefs": "#d9a441", "glusterfs": "#7a9e5f", "cephfs": "#b5654a", "skeleton": "#9dbfe3", "cairn": "#2b6cb0"}
     table = {workload: content for workload, content in collect(rows).items()
              if not workload.startswith("resident")}
     names = [system for system in systems if any(row["system"] == system for row in rows)]

@@ -73,6 +73,10 @@ class System:
         self.unmount()
         self.mount()
 
+    def counts(self, workload):
+        """Whether its figure for the workload means something."""
+        return True
+
     def verify(self):
         """Raises if the system finds that what was written is not as it should be."""
 
@@ -123,6 +127,23 @@ class Mergerfs(System):
 
     def mount(self):
         run("mergerfs", self.work / "branch", self.mount_point)
+
+
+class Skeleton(System):
+    name = "skeleton"
+    settings = "the kernel's requests, the messages and the syncs that Cairn's promises need, and no other work (`bench/skeleton`); small changes only, never cold"
+    client = ("skeleton",)
+    workloads = ("random write", "append", "create", "rename", "unlink", "untar", "cp -r", "rm -rf", "git clone", "sqlite")
+
+    def start(self):
+        self.spawn(REPOSITORY / "build/release/bin/skeleton", self.mount_point, self.work, log="skeleton.out")
+        wait_for("the skeleton is mounted", lambda: os.path.ismount(self.mount_point))
+
+    def remount(self):
+        """Its files are in the memory of the mount."""
+
+    def counts(self, workload):
+        return workload.startswith(self.workloads)
 
 
 class MooseFs(System):
@@ -315,4 +336,4 @@ class Cairn(System):
         run(self.binary, "down", "--dir", self.directory)
 
 
-ALL = {kind.name: kind for kind in (Ext4, Mergerfs, MooseFs, GlusterFs, CephFs, Cairn)}
+ALL = {kind.name: kind for kind in (Ext4, Mergerfs, MooseFs, GlusterFs, CephFs, Skeleton, Cairn)}

@@ -65,6 +65,8 @@ class Recorder:
         self.system, self.rows = system, rows
 
     def add(self, workload, unit, value, **more):
+        if not self.system.counts(workload):
+            return
         self.rows.append({"system": self.system.name, "workload": workload, "unit": unit, "value": value, **more})
         print(f"    {self.system.name:10} {workload:36} {value:12.2f} {unit}", flush=True)
 
@@ -118,6 +120,8 @@ def calls(system, recorder, mib, files, report):
     # It asks for these by making a file, and goes on when that is gone.
     hooks = {report.parent / "drop-cache": system.remount, report.parent / "settle": lambda: settle(system)}
     for group in ("stream", "random", "append", "small"):
+        if group == "stream" and not system.counts("write stream"):
+            continue
         command = [REPOSITORY / "build/release/bin/mount_bench", "--dir", f"{system.name}={system.mount_point}",
                    "--only", group, "--mib", mib, "--files", files, "--rounds", 1, "--json", report, "--cpu-of-all"]
         for file in hooks:
