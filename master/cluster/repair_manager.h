@@ -97,6 +97,9 @@ class RepairManager {
   bool Reserved(InodeId inode) const;
 
  private:
+  static constexpr int64_t kRetryBaseNanos = kNanosPerSecond;
+  static constexpr int64_t kElsewhereNanos = 100 * kNanosPerMilli;
+
   struct Scanning {
     ServerId server;  // zero: all chunks
     ChunkId cursor;
