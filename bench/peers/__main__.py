@@ -35,7 +35,8 @@ def main():
     parser.add_argument("--rounds", type=int, default=3, help="rounds; the systems take turns in each (default: 3)")
     parser.add_argument("--mib", type=int, default=targets.MIB, help="MiB of the streams (default: 1024)")
     parser.add_argument("--files", type=int, default=targets.FILES, help="files of the tree (default: 6000)")
-    parser.add_argument("--out", default=str(systems.REPOSITORY / "docs" / "benchmarks"), help="where the tables go (default: docs/benchmarks)")
+    parser.add_argument("--one-core", action="store_true", help=systems.ONE_CORE_HELP)
+    parser.add_argument("--out", help="where the tables go (default: docs/benchmarks, with --one-core docs/benchmarks/one-core)")
     parser.add_argument("--work", help="where the systems keep their data (default: a new directory in /var/tmp, removed at the end)")
     arguments = parser.parse_args()
     wanted = arguments.systems.split(",")
@@ -44,6 +45,9 @@ def main():
         parser.error(f"unknown system {unknown[0]}; there are {', '.join(systems.ALL)}")
     if arguments.rounds < 1 or arguments.mib < 4 or arguments.files < 100:
         parser.error("at least 1 round, 4 MiB and 100 files")
+    out = pathlib.Path(arguments.out or systems.REPOSITORY / "docs" / "benchmarks" / ("one-core" if arguments.one_core else ""))
+    if arguments.one_core:
+        systems.keep_to_one_core()
 
     systems.run("ip", "link", "set", "lo", "up")
     systems.run("ip", "address", "add", f"{systems.ADDRESS}/24", "dev", "lo")
@@ -79,7 +83,7 @@ def main():
                 shutil.rmtree(place, ignore_errors=True)
             # After each round: a run takes an hour, and what is there when it ends early is good for something.
             facts = facts_of(arguments, round_number, settings, failed, stolen)
-            report.write(pathlib.Path(arguments.out), rows, wanted, facts, full_size)
+            report.write(out, rows, wanted, facts, full_size)
     finally:
         shutil.rmtree(work, ignore_errors=True)
     print(report.markdown(rows, wanted, facts, full_size))
@@ -90,7 +94,7 @@ def main():
 
 
 def facts_of(arguments, rounds, settings, failed, stolen):
-    facts = [f"{datetime.date.today()}, {os.cpu_count()} cores, Linux {platform.release()}, everything on one machine; {rounds} round{'s' * (rounds > 1)}, streams of {arguments.mib} MiB, {arguments.files} files"]
+    facts = [f"{datetime.date.today()}, {'one of ' * arguments.one_core}{os.cpu_count()} cores, Linux {platform.release()}, everything on one machine; {rounds} round{'s' * (rounds > 1)}, streams of {arguments.mib} MiB, {arguments.files} files"]
     facts += [f"{name}: {text}" for name, text in settings.items() if name not in failed]
     facts += [f"{name}: not measured, it failed: {why.splitlines()[0]}" for name, why in failed.items()]
     if any(share >= 0.005 for shares in stolen.values() for share in shares):

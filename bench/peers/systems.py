@@ -47,6 +47,14 @@ def processes():
     return found
 
 
+ONE_CORE_HELP = "run everything on one core: steadier on a virtual machine whose host is busy, where waking another core may take a millisecond"
+
+
+def keep_to_one_core():
+    """This process and all that it starts."""
+    os.sched_setaffinity(0, {max(os.sched_getaffinity(0))})
+
+
 class System:
     name = ""
     settings = ""       # what the report says of how it was run

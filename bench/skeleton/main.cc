@@ -30,6 +30,7 @@ namespace {
 
 using Sync = Servers::Sync;
 constexpr double kForever = 1e6;  // seconds
+constexpr int kLongestSleepMillis = 200;
 
 struct Node {
   struct stat attr {};
@@ -204,7 +205,10 @@ void Run(fuse_session* session) {
   fuse_buf request{};
   while (fuse_session_exited(session) == 0) {
     const auto until = std::chrono::steady_clock::now() + fuse::PollPolicy::kPollTime;
-    while (poll(events.data(), events.size(), std::chrono::steady_clock::now() < until ? 0 : -1) == 0) sched_yield();
+    int ready = 0;
+    while ((ready = poll(events.data(), events.size(), 0)) == 0 && std::chrono::steady_clock::now() < until) sched_yield();
+    // With a bound: the signal to end may have come while it looked.
+    if (ready <= 0 && poll(events.data(), events.size(), kLongestSleepMillis) <= 0) continue;
     servers->Receive(&events[1]);
     while (events[0].revents != 0 && fuse_session_receive_buf(session, &request) > 0) fuse_session_process_buf(session, &request);
     servers->SendQueued();
