@@ -4,7 +4,7 @@
 //   close after a write, a direct write             for two of three replicas
 //   fsync                                           for the disks of two replicas and, of a new file or a changed directory, the master's
 //
-// It has no checksums, index, database, leases, permissions or threads; names and bytes are in the memory of the mount, and gone with it.
+// It has no checksums, index, database, leases, extended attributes or threads; names and bytes are in the memory of the mount.
 // What it takes is the machine's price for those requests, messages and syncs. It says nothing about reads and streams, and it has the
 // calls that the benchmarks make and no others (docs/decisions/a-skeleton-is-the-limit.md).
 #define FUSE_USE_VERSION 314
@@ -16,9 +16,11 @@
 #include <cerrno>
 #include <chrono>
 #include <cstdio>
+#include <cstdlib>
 #include <deque>
 #include <map>
 #include <optional>
+#include <span>
 #include <utility>
 #include <vector>
 
@@ -187,8 +189,7 @@ fuse_lowlevel_ops Operations() {
     delete reinterpret_cast<Listing*>(file->fh);
     fuse_reply_err(req, 0);
   };
-  // Answered, not refused: the kernel would stop asking, which a file system with extended attributes and shared locks cannot have.
-  ops.getxattr = [](fuse_req_t req, fuse_ino_t, const char*, size_t) { fuse_reply_err(req, ENODATA); };
+  // Without these the kernel would keep the locks to itself, which a shared file system cannot have.
   ops.getlk = [](fuse_req_t req, fuse_ino_t, fuse_file_info*, flock* lock) {
     lock->l_type = F_UNLCK;
     fuse_reply_lock(req, lock);
@@ -197,22 +198,32 @@ fuse_lowlevel_ops Operations() {
   return ops;
 }
 
-// Looks for the next event as long as Cairn's mount does before it sleeps. The requests that have come are sent on together.
+// Looks for a moment before it sleeps, when Cairn's mount would. False: nothing yet; the signal to end may have come while it looked.
+bool Await(std::span<pollfd> events, fuse::PollPolicy& policy) {
+  using Clock = std::chrono::steady_clock;
+  if (const auto began = Clock::now(); policy.ShouldPoll(began)) {
+    int ready = 0;
+    while ((ready = poll(events.data(), events.size(), 0)) == 0 && Clock::now() < began + fuse::PollPolicy::kPollTime) sched_yield();
+    policy.Polled(began, Clock::now(), ready > 0);
+    if (ready > 0) return true;
+  }
+  return poll(events.data(), events.size(), kLongestSleepMillis) > 0;
+}
+
+// The requests that have come are sent on together.
 void Run(fuse_session* session) {
   std::array<pollfd, 1 + Servers::kCount> events{{{.fd = fuse_session_fd(session), .events = POLLIN, .revents = 0}}};
   fcntl(events[0].fd, F_SETFL, O_NONBLOCK);
   servers->Watch(&events[1]);
   fuse_buf request{};
+  fuse::PollPolicy policy;
   while (fuse_session_exited(session) == 0) {
-    const auto until = std::chrono::steady_clock::now() + fuse::PollPolicy::kPollTime;
-    int ready = 0;
-    while ((ready = poll(events.data(), events.size(), 0)) == 0 && std::chrono::steady_clock::now() < until) sched_yield();
-    // With a bound: the signal to end may have come while it looked.
-    if (ready <= 0 && poll(events.data(), events.size(), kLongestSleepMillis) <= 0) continue;
+    if (!Await(events, policy)) continue;
     servers->Receive(&events[1]);
     while (events[0].revents != 0 && fuse_session_receive_buf(session, &request) > 0) fuse_session_process_buf(session, &request);
     servers->SendQueued();
   }
+  std::free(request.mem);
 }
 
 int Main(int argc, char** argv) {
@@ -222,12 +233,16 @@ int Main(int argc, char** argv) {
   }
   servers.emplace(argv[2]);
   AddNode(S_IFDIR | 0755, {});
-  fuse_args arguments = FUSE_ARGS_INIT(1, argv);
+  char as_cairn[] = "-odefault_permissions";
+  char* options[] = {argv[0], as_cairn};
+  fuse_args arguments = FUSE_ARGS_INIT(2, options);
   const fuse_lowlevel_ops ops = Operations();
   fuse_session* session = fuse_session_new(&arguments, &ops, sizeof ops, nullptr);
   if (session == nullptr || fuse_set_signal_handlers(session) != 0 || fuse_session_mount(session, argv[1]) != 0) return 1;  // the library said why
   Run(session);
   fuse_session_unmount(session);
+  fuse_session_destroy(session);
+  fuse_opt_free_args(&arguments);
   return 0;
 }
 

@@ -33,7 +33,9 @@ class SkeletonTest(unittest.TestCase):
         self.root = work / "mnt"
         self.root.mkdir()
         self.caller = self.enterContext(concurrent.futures.ThreadPoolExecutor(1))
-        mount = self.enterContext(subprocess.Popen([PROGRAM, self.root, work]))
+        self.addCleanup(subprocess.run, ["fusermount3", "-uzq", self.root])  # if it died
+        mount = subprocess.Popen([PROGRAM, self.root, work])
+        self.addCleanup(lambda: self.assertEqual(mount.wait(PATIENCE_S), 0))
         self.addCleanup(mount.terminate)
         while not os.path.ismount(self.root):
             self.assertIsNone(mount.poll())
