@@ -41,6 +41,10 @@ foreach(component server client common)
   install(FILES LICENSE DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/cairn-${component} COMPONENT ${component} RENAME copyright)
 endforeach()
 
+# The servers contain RocksDB.
+install(FILES /usr/share/doc/librocksdb-dev/copyright DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/cairn-server COMPONENT server
+        RENAME copyright.rocksdb OPTIONAL)
+
 set(CPACK_GENERATOR DEB)
 set(CPACK_PACKAGE_NAME cairn)
 set(CPACK_PACKAGE_VENDOR "Cairn")

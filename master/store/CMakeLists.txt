@@ -7,4 +7,4 @@ cairn_library(cairn_meta_txn
 cairn_library(cairn_meta_store
   SOURCES log_watch.cc rocksdb_open.cc rocksdb_store.cc
   DEPS cairn_daemon cairn_meta_txn)
-target_link_libraries(cairn_meta_store PRIVATE RocksDB::rocksdb-shared)
+target_link_libraries(cairn_meta_store PRIVATE cairn_rocksdb)

@@ -3,7 +3,7 @@ cairn_binary(meta_store_writer SOURCES meta_store_writer.cc DEPS cairn_meta_stor
 set_target_properties(meta_store_writer PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
 cairn_test(meta_store_test
   SOURCES meta_store_test.cc rocksdb_store_test.cc
-  DEPS cairn_meta_store RocksDB::rocksdb-shared
+  DEPS cairn_meta_store cairn_rocksdb
   TIMEOUT 600)
 add_dependencies(meta_store_test meta_store_writer)
 cairn_test(state_test
