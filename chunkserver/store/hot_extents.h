@@ -61,6 +61,8 @@ class HotExtents {
   std::vector<Asked> asked_ = std::vector<Asked>(kRemembered);
 };
 
+inline constexpr uint64_t kAllBlocks = UINT64_MAX;  // as the end of a range
+
 struct BlockRange {
   uint64_t begin;
   uint64_t end;

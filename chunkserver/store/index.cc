@@ -15,9 +15,6 @@
 namespace cairn::chunkserver {
 namespace {
 
-// Longer extents are stored in parts: overwriting one block then rewrites at most this many checksums.
-constexpr uint64_t kMaxExtentBlocks = 64;
-constexpr uint64_t kAllBlocks = std::numeric_limits<uint64_t>::max();
 constexpr uint32_t kIndexFormat = 2;
 
 // What a record replaces, as disjoint ranges in order.
@@ -41,8 +38,6 @@ std::vector<BlockRange> ReplacedRanges(const Record& record) {
   }
   return merged;
 }
-
-std::string_view Text(const rocksdb::Slice& slice) { return {slice.data(), slice.size()}; }
 
 }  // namespace
 
@@ -94,8 +89,8 @@ Status Index::Load() {
   read.total_order_seek = true;
   CAIRN_ASSIGN_OR_RETURN(const auto it, db_->Scan("", read));
   for (it->Seek("l"); it->Valid() && it->key().starts_with("l"); it->Next()) {
-    ByteReader in(Text(it->value()));
-    SegmentUse& use = segments_[static_cast<uint32_t>(keys::ReadBigEndian(Text(it->key()).substr(1)))];
+    ByteReader in(it->value().ToStringView());
+    SegmentUse& use = segments_[static_cast<uint32_t>(keys::ReadBigEndian(it->key().ToStringView().substr(1)))];
     use.bytes = in.U64();
     if (it->value().size() > sizeof use.bytes) {  // older versions said no more
       use.extents = in.U64();
@@ -111,33 +106,18 @@ Status Index::Load() {
   for (const char kind : {'c', 'g'}) {
     it->SeekForPrev(keys::WithNumber(kind, std::numeric_limits<uint64_t>::max()));
     CAIRN_RETURN_IF_ERROR(walked());
-    if (it->Valid() && it->key()[0] == kind) highest = std::max(highest, keys::ChunkOf(Text(it->key())));
+    if (it->Valid() && it->key()[0] == kind) highest = std::max(highest, keys::ChunkOf(it->key().ToStringView()));
   }
   seen_ = SeenChunks(highest);
   return Status::Ok();
 }
 
-Status Index::Malformed(const char* what, ChunkId chunk) const {
-  return {StatusCode::kCorrupt, "the index in " + options_.directory + " has a malformed " + what + " of chunk " + ToString(chunk)};
-}
-
-Result<std::optional<ChunkEntry>> Index::Peek(ChunkId chunk) const {
-  CAIRN_ASSIGN_OR_RETURN(const auto value, db_->Get(keys::Entry(chunk)));
-  if (!value) return std::optional<ChunkEntry>();
-  auto entry = DecodeEntry(*value);
-  if (!entry) return Malformed("entry", chunk);
-  return entry;
-}
-
 Result<std::optional<ChunkEntry>> Index::Find(ChunkId chunk) {
-  if (const auto found = cache_index_.find(chunk); found != cache_index_.end()) {
-    cached_.splice(cached_.begin(), cached_, found->second);
-    return std::optional<ChunkEntry>(found->second->entry);
-  }
+  if (const EntryCache::Cached* cached = entries_.Find(chunk)) return std::optional(cached->entry);
   if (chunk == absent_ || seen_.Never(chunk)) return std::optional<ChunkEntry>();
   CAIRN_ASSIGN_OR_RETURN(auto entry, Peek(chunk));
   if (entry) {
-    Remember(chunk, entry, std::nullopt);
+    entries_.Put(chunk, {.entry = *entry});
   } else {
     absent_ = chunk;
   }
@@ -147,35 +127,21 @@ Result<std::optional<ChunkEntry>> Index::Find(ChunkId chunk) {
 Result<uint64_t> Index::AllocatedBlocks(ChunkId chunk) {
   CAIRN_ASSIGN_OR_RETURN(const auto entry, Find(chunk));
   if (!entry) return uint64_t{0};
-  if (const auto& known = cached_.front().blocks) return *known;  // Find made it the most recent one
+  std::optional<uint64_t>& known = entries_.Find(chunk)->blocks;
+  if (known) return *known;
   CAIRN_ASSIGN_OR_RETURN(const View view, LookInDb(chunk, 0, kAllBlocks, /*only_memory=*/false));
   uint64_t blocks = 0;
   for (const Extent& extent : view.extents) blocks += extent.end_block() - extent.block;
-  cached_.front().blocks = blocks;
+  known = blocks;
   return blocks;
 }
 
-void Index::Remember(ChunkId chunk, const std::optional<ChunkEntry>& entry, std::optional<uint64_t> blocks) {
-  const auto found = cache_index_.find(chunk);
-  if (!entry) {
-    if (found != cache_index_.end()) {
-      cached_.erase(found->second);
-      cache_index_.erase(found);
-    }
-    return;
-  }
-  if (found != cache_index_.end()) {
-    found->second->entry = *entry;
-    found->second->blocks = blocks;
-    cached_.splice(cached_.begin(), cached_, found->second);
-    return;
-  }
-  cached_.push_front({chunk, *entry, blocks});
-  cache_index_[chunk] = cached_.begin();
-  if (cached_.size() > options_.max_cached_entries) {
-    cache_index_.erase(cached_.back().chunk);
-    cached_.pop_back();
-  }
+void Index::Remember(ChunkId chunk, const ChunkEntry& entry, bool is_new, int64_t more_blocks) {
+  std::optional<uint64_t> blocks;
+  if (is_new) blocks = 0;
+  if (const EntryCache::Cached* cached = entries_.Find(chunk)) blocks = cached->blocks;
+  if (blocks) *blocks += static_cast<uint64_t>(more_blocks);
+  entries_.Put(chunk, {entry, blocks});
 }
 
 void Index::PutExtent(ChunkId chunk, const Extent& extent, Change* change) {
@@ -188,50 +154,6 @@ void Index::PutExtent(ChunkId chunk, const Extent& extent, Change* change) {
     change->blocks += static_cast<int64_t>(part.end_block() - part.block);
     change->put.push_back(std::move(part));
   }
-}
-
-// In a small file, and in a chunk that was overwritten all over, it begins at that block: a key costs a third of what an iterator does.
-Result<std::optional<Extent>> Index::ExtentAround(ChunkId chunk, uint64_t block) {
-  const std::string key = keys::ExtentAt(chunk, block);
-  CAIRN_ASSIGN_OR_RETURN(std::optional<std::string> value, db_->Get(key));
-  uint64_t first = block;
-  if (!value && block > 0) {
-    CAIRN_ASSIGN_OR_RETURN(auto before, db_->AtOrBefore(keys::WithNumber('c', chunk.value()), key));
-    if (before && keys::IsExtentOf(before->first, key)) {
-      first = keys::BlockOf(before->first);
-      value = std::move(before->second);
-    }
-  }
-  if (!value) return std::optional<Extent>();
-  std::optional<Extent> extent = DecodeExtent(first, *value);
-  if (!extent) return Malformed("extent", chunk);
-  if (extent->end_block() <= block) extent.reset();
-  return extent;
-}
-
-Result<Index::Touched> Index::Touch(ChunkId chunk, std::span<const BlockRange> ranges) {
-  Touched touched;
-  if (const HotExtents::Extents* hot = hot_extents_.Find(chunk)) {
-    touched.extents = ExtentsIn(*hot, ranges);
-    return touched;
-  }
-  CAIRN_ASSIGN_OR_RETURN(const auto entry, Find(chunk));
-  const uint64_t begin = ranges.front().begin;
-  const uint64_t end = std::min(ranges.back().end, entry ? entry->end_block : 0);
-  if (begin >= end) return touched;
-  const bool load = entry->end_block > 1 && ranges.back().end != kAllBlocks && hot_extents_.WorthLoading(chunk);
-  if (!load && end - begin == 1) {
-    CAIRN_ASSIGN_OR_RETURN(std::optional<Extent> extent, ExtentAround(chunk, begin));
-    if (extent) touched.kept.push_back(*std::move(extent));
-  } else {
-    CAIRN_ASSIGN_OR_RETURN(View present, Look(chunk, load ? 0 : begin, load ? kAllBlocks : end));
-    if (load) hot_extents_.Insert(chunk, present.extents);
-    touched.kept = std::move(present.extents);
-  }
-  for (const Extent& extent : touched.kept) {
-    if (extent.end_block() > begin && extent.block < end) touched.extents.push_back(&extent);
-  }
-  return touched;
 }
 
 Status Index::ReplaceExtents(const Record& record, const ChunkEntry& old, Change* change) {
@@ -286,7 +208,7 @@ Status Index::Apply(const Record& record, const SegmentLog::Place& place) {
     ByteWriter floor;
     floor.U64(record.state.promised.value());
     change.batch.Put(std::string(keys::kFloor), std::string(floor.view()));
-    CAIRN_RETURN_IF_ERROR(db_->Write(std::move(change.batch)));
+    CAIRN_RETURN_IF_ERROR(db_->Write(change.batch));
     epoch_floor_ = record.state.promised.value();
     return Status::Ok();
   }
@@ -325,13 +247,13 @@ Status Index::Apply(const Record& record, const SegmentLog::Place& place) {
     change.batch.Delete(keys::Quarantine(chunk));
   }
   memory_bytes_ += change.batch.MemoryBytes();
-  CAIRN_RETURN_IF_ERROR(db_->Write(std::move(change.batch)));
+  CAIRN_RETURN_IF_ERROR(db_->Write(change.batch));
 
-  std::optional<uint64_t> blocks;
-  if (!old) blocks = 0;
-  if (const auto found = cache_index_.find(chunk); found != cache_index_.end()) blocks = found->second->blocks;
-  if (blocks) *blocks = static_cast<uint64_t>(static_cast<int64_t>(*blocks) + change.blocks);
-  Remember(chunk, change.next, blocks);
+  if (change.next) {
+    Remember(chunk, *change.next, /*is_new=*/!old, change.blocks);
+  } else {
+    entries_.Forget(chunk);
+  }
   UpdateHotExtents(record, change);
   views_.Forget(chunk);
   const bool is_visible = change.next && change.next->quarantine_until == 0;
@@ -358,97 +280,13 @@ Status Index::ApplyStates(std::span<const Record> records, std::span<const Segme
     batch.Put(keys::Entry(records[i].chunk), EncodeEntry(next.back()));
   }
   memory_bytes_ += batch.MemoryBytes();
-  CAIRN_RETURN_IF_ERROR(db_->Write(std::move(batch)));
+  CAIRN_RETURN_IF_ERROR(db_->Write(batch));
   for (size_t i = 0; i < records.size(); ++i) {
     const ChunkId chunk = records[i].chunk;
-    const auto cached = cache_index_.find(chunk);
-    Remember(chunk, next[i], cached == cache_index_.end() ? std::nullopt : cached->second->blocks);
+    Remember(chunk, next[i], /*is_new=*/false, 0);
     views_.Forget(chunk);
   }
   return Status::Ok();
-}
-
-Result<Index::View> Index::Look(ChunkId chunk, uint64_t begin, uint64_t end, bool only_memory) const {
-  std::shared_ptr<const ViewCache::View> whole = views_.Find(chunk);
-  if (whole == nullptr) {
-    const uint64_t generation = views_.generation();
-    CAIRN_ASSIGN_OR_RETURN(View view, LookInDb(chunk, begin, end, only_memory));
-    // A chunk that is written would be forgotten at once; one that is read once would not be asked for again.
-    const bool sealed = view.entry && view.entry->state.sealed == view.entry->state.accepted.epoch;
-    if (!sealed || !views_.WorthLoading(chunk)) return view;
-    Result<View> all = LookInDb(chunk, 0, kAllBlocks, only_memory, ViewCache::kMaxExtentsOfOne + 1);
-    if (!all.ok() || !all->entry) return view;
-    if (all->extents.size() > ViewCache::kMaxExtentsOfOne) {
-      views_.TooLarge(chunk);
-      return view;
-    }
-    whole = std::make_shared<ViewCache::View>(ViewCache::View{*all->entry, std::move(all->extents)});
-    views_.Insert(chunk, whole, generation);
-    return view;
-  }
-  View view;
-  view.entry = whole->entry;
-  auto extent = std::upper_bound(whole->extents.begin(), whole->extents.end(), begin,
-                                 [](uint64_t block, const Extent& e) { return block < e.end_block(); });
-  for (; extent != whole->extents.end() && extent->block < end; ++extent) view.extents.push_back(*extent);
-  return view;
-}
-
-Result<Index::View> Index::LookInDb(ChunkId chunk, uint64_t begin, uint64_t end, bool only_memory, size_t max_extents) const {
-  // One iterator: entry and extents of the same moment.
-  const std::string entry_key = keys::Entry(chunk);
-  const std::string last_key = keys::WithNumber('c', chunk.value()) + 'y';
-  const rocksdb::Slice upper_bound(last_key);
-  rocksdb::ReadOptions read;
-  read.iterate_upper_bound = &upper_bound;
-  if (only_memory) read.read_tier = rocksdb::kBlockCacheTier;
-  CAIRN_ASSIGN_OR_RETURN(const auto it, db_->Scan(keys::WithNumber('c', chunk.value()), read));
-  View view;
-  it->Seek(entry_key);
-  if (it->Valid() && Text(it->key()) == entry_key) {
-    view.entry = DecodeEntry(Text(it->value()));
-    if (!view.entry) return Malformed("entry", chunk);
-  }
-  if (view.entry && begin < end && begin < view.entry->end_block) {
-    // Extents are disjoint: of those that begin before `begin` only the last one can reach into the range.
-    const std::string first = keys::ExtentAt(chunk, begin);
-    it->Seek(first);
-    if (!it->Valid() || Text(it->key()) != first) {
-      it->SeekForPrev(first);
-      if (it->Valid() && Text(it->key()) == entry_key) it->Next();
-    }
-    for (; it->Valid() && view.extents.size() < max_extents; it->Next()) {
-      const uint64_t block = keys::BlockOf(Text(it->key()));
-      if (block >= end) break;
-      auto extent = DecodeExtent(block, Text(it->value()));
-      if (!extent) return Malformed("extent", chunk);
-      if (extent->end_block() > begin) view.extents.push_back(std::move(*extent));
-    }
-  }
-  if (it->status().IsIncomplete()) return Status(StatusCode::kBusy, "the index has to be read from disk");
-  if (!it->status().ok()) return FromRocks(it->status(), "read the index in " + options_.directory);
-  return view;
-}
-
-Status Index::ForEach(ChunkId after, const std::function<bool(ChunkId, const ChunkEntry&)>& visit) const {
-  rocksdb::ReadOptions once;
-  once.fill_cache = false;  // what is in use stays there
-  CAIRN_ASSIGN_OR_RETURN(const auto it, db_->Scan("c", once));
-  const std::string end = "d";
-  // Over the extents to the next chunk.
-  const auto behind = [](ChunkId chunk) { return keys::WithNumber('c', chunk.value()) + 'y'; };
-  it->Seek(after ? behind(after) : "c");
-  while (it->Valid() && it->key().compare(end) < 0) {
-    const std::string_view key = Text(it->key());
-    const ChunkId chunk = keys::ChunkOf(key);
-    if (keys::IsEntry(key)) {
-      const auto entry = DecodeEntry(Text(it->value()));
-      if (!entry) return Malformed("entry", chunk);
-      if (!visit(chunk, *entry)) return Status::Ok();
-    }
-    it->Seek(behind(chunk));
-  }
-  return FromRocks(it->status(), "read the index in " + options_.directory);
 }
 
 Result<std::optional<Grave>> Index::FindGrave(ChunkId chunk) {
@@ -471,13 +309,13 @@ Status Index::DropGrave(ChunkId chunk) {
   grave_of_ = {};
   IndexBatch batch;
   batch.Delete(keys::GraveOf(chunk));
-  return db_->Write(std::move(batch));
+  return db_->Write(batch);
 }
 
 Status Index::ForgetSegment(uint32_t number) {
   IndexBatch batch;
   batch.Delete(keys::Segment(number));
-  CAIRN_RETURN_IF_ERROR(db_->Write(std::move(batch)));
+  CAIRN_RETURN_IF_ERROR(db_->Write(batch));
   if (const auto found = segments_.find(number); found != segments_.end()) {
     used_ -= found->second.bytes;
     segments_.erase(found);
@@ -490,8 +328,8 @@ Result<std::vector<ChunkId>> Index::QuarantinesEndingBy(uint64_t wall_seconds, s
   std::vector<ChunkId> chunks;
   CAIRN_ASSIGN_OR_RETURN(const auto it, db_->Scan("q"));
   for (it->Seek("q"); it->Valid() && it->key().starts_with("q") && chunks.size() < limit; it->Next()) {
-    if (ByteReader(Text(it->value())).U64() <= wall_seconds) {
-      chunks.push_back(keys::ChunkOf(Text(it->key())));
+    if (ByteReader(it->value().ToStringView()).U64() <= wall_seconds) {
+      chunks.push_back(keys::ChunkOf(it->key().ToStringView()));
     }
   }
   CAIRN_RETURN_IF_ERROR(FromRocks(it->status(), "read the index in " + options_.directory));
@@ -515,7 +353,7 @@ Status Index::Freeze(LogPosition position) {
     if (saved == saved_segments_.end() || saved->second != use)
       batch.Put(keys::Segment(segment), number(use.bytes) + number(use.extents) + number(use.payload));
   }
-  CAIRN_RETURN_IF_ERROR(db_->Write(std::move(batch)));
+  CAIRN_RETURN_IF_ERROR(db_->Write(batch));
   CAIRN_RETURN_IF_ERROR(db_->StartFlush());
   saved_segments_ = segments_;
   memory_bytes_ = 0;

@@ -16,16 +16,15 @@
 #include <atomic>
 #include <cstdint>
 #include <functional>
-#include <list>
 #include <memory>
 #include <mutex>
 #include <optional>
 #include <span>
 #include <string>
-#include <unordered_map>
 #include <vector>
 
 #include "chunkserver/store/chunk_entry.h"
+#include "chunkserver/store/entry_cache.h"
 #include "chunkserver/store/hot_extents.h"
 #include "chunkserver/store/seen_chunks.h"
 #include "chunkserver/store/segment_log.h"
@@ -39,7 +38,6 @@ class IndexDb;
 struct IndexOptions {
   std::string directory;
   uint64_t cache_bytes = 32ull << 20;
-  size_t max_cached_entries = 8192;
 };
 
 class Index {
@@ -69,7 +67,8 @@ class Index {
     std::vector<const Extent*> extents;  // good until the next change
     std::vector<Extent> kept;            // what they point to, unless that is in memory anyway
   };
-  Result<Touched> Touch(ChunkId chunk, std::span<const BlockRange> ranges);
+  enum class Heat : bool { kCounts, kUnchanged };  // kUnchanged: the change that it is for will ask again
+  Result<Touched> Touch(ChunkId chunk, std::span<const BlockRange> ranges, Heat heat = Heat::kCounts);
   const SegmentUses& segments() const { return segments_; }
   uint64_t chunks() const { return chunks_; }
   uint64_t used_bytes() const { return used_; }
@@ -97,8 +96,13 @@ class Index {
   Status ForEach(ChunkId after, const std::function<bool(ChunkId, const ChunkEntry&)>& visit) const;
 
  private:
+  // Longer extents are stored in parts: overwriting one block then rewrites at most this many checksums.
+  static constexpr uint64_t kMaxExtentBlocks = 64;
   Result<View> LookInDb(ChunkId chunk, uint64_t begin, uint64_t end, bool only_memory, size_t max_extents = SIZE_MAX) const;
   Result<std::optional<Extent>> ExtentAround(ChunkId chunk, uint64_t block);
+  Result<std::optional<Extent>> ExtentFrom(ChunkId chunk, uint64_t block);  // that begins there
+  // Those that touch the range, of a chunk that is not among the hot ones, and perhaps others.
+  Result<std::vector<Extent>> ReadExtents(ChunkId chunk, const ChunkEntry& entry, BlockRange range, bool may_load);
   Status Malformed(const char* what, ChunkId chunk) const;
   struct Change;  // of one record: the batch, and what it does to the accounting
   Index(const IndexOptions& options, std::unique_ptr<IndexDb> db);
@@ -106,7 +110,7 @@ class Index {
   Status ReplaceExtents(const Record& record, const ChunkEntry& old, Change* change);
   void UpdateHotExtents(const Record& record, const Change& change);
   static void PutExtent(ChunkId chunk, const Extent& extent, Change* change);
-  void Remember(ChunkId chunk, const std::optional<ChunkEntry>& entry, std::optional<uint64_t> blocks);
+  void Remember(ChunkId chunk, const ChunkEntry& entry, bool is_new, int64_t more_blocks);
 
   const IndexOptions options_;
   const std::unique_ptr<IndexDb> db_;
@@ -126,13 +130,7 @@ class Index {
   ChunkId absent_;
   ChunkId grave_of_;
   std::optional<Grave> grave_;
-  struct Cached {
-    ChunkId chunk;
-    ChunkEntry entry;
-    std::optional<uint64_t> blocks;  // that extents hold, if they were counted
-  };
-  std::list<Cached> cached_;  // most recent first
-  std::unordered_map<ChunkId, std::list<Cached>::iterator> cache_index_;
+  EntryCache entries_;
   HotExtents hot_extents_;
 };
 

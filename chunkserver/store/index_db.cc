@@ -136,7 +136,7 @@ IndexDb::~IndexDb() = default;
 Result<std::optional<std::string>> IndexDb::Get(const std::string& key) {
   {
     std::lock_guard lock(mu_);
-    if (const auto found = gathered_.find(key); found != gathered_.end()) return found->second;
+    if (const auto found = gathered_.find(key); found != gathered_.end()) return std::optional<std::string>(found->second);
   }
   std::string value;
   const rocksdb::Status status = db_->Get(rocksdb::ReadOptions(), key, &value);
@@ -154,7 +154,7 @@ Result<std::optional<std::pair<std::string, std::string>>> IndexDb::AtOrBefore(c
       if (it->second) {
         found.emplace(it->first, *it->second);
       } else {
-        deleted.push_back(it->first);
+        deleted.emplace_back(it->first);
       }
     }
   }
@@ -179,10 +179,21 @@ Result<std::unique_ptr<rocksdb::Iterator>> IndexDb::Scan(const std::string& pref
   return std::unique_ptr<rocksdb::Iterator>(db_->NewIterator(options));
 }
 
-Status IndexDb::Write(IndexBatch batch) {
+std::string_view IndexDb::Gather(std::string_view text) {
+  auto* const copy = static_cast<char*>(arena_.allocate(text.size() + 1, 1));
+  gathered_bytes_ += text.size() + 1;
+  return {copy, text.copy(copy, text.size())};
+}
+
+Status IndexDb::Write(const IndexBatch& batch) {
   std::lock_guard lock(mu_);
-  for (auto& [key, value] : batch.changes) gathered_.insert_or_assign(std::move(key), std::move(value));
-  return gathered_.size() < kMaxGatheredKeys ? Status::Ok() : WriteGathered();
+  for (const auto& [key, value] : batch.changes) {
+    auto place = gathered_.lower_bound(key);
+    if (place == gathered_.end() || place->first != key) place = gathered_.emplace_hint(place, Gather(key), std::nullopt);
+    place->second = value ? std::optional(Gather(*value)) : std::nullopt;
+  }
+  // The rest of the room is for the map, and for the batch that comes last.
+  return gathered_.size() < kMaxGatheredKeys && gathered_bytes_ < kMaxGatheredBytes * 3 / 4 ? Status::Ok() : WriteGathered();
 }
 
 Status IndexDb::WriteGathered() {
@@ -193,6 +204,8 @@ Status IndexDb::WriteGathered() {
   options.disableWAL = true;
   if (const rocksdb::Status written = db_->Write(options, &batch); !written.ok()) return FromRocks(written, "change the index in " + directory_);
   gathered_.clear();
+  arena_.release();
+  gathered_bytes_ = 0;
   return Status::Ok();
 }
 

@@ -11,9 +11,11 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <memory_resource>
 #include <mutex>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -50,7 +52,7 @@ class IndexDb {
   Result<std::unique_ptr<rocksdb::Iterator>> Scan(const std::string& prefix, const rocksdb::ReadOptions& options = {});
   const std::string& directory() const { return directory_; }
   // To memory only: the segments are the log.
-  Status Write(IndexBatch batch);
+  Status Write(const IndexBatch& batch);
   // Freezes what was written so far and starts writing it to disk; what is written later is not part of it.
   Status StartFlush();
   Status WaitForFlush();
@@ -58,7 +60,9 @@ class IndexDb {
 
  private:
   IndexDb() = default;
-  Status WriteGathered();  // mu_ held
+  // With mu_ held.
+  Status WriteGathered();
+  std::string_view Gather(std::string_view text);
 
   std::string directory_;
   std::shared_ptr<FlushListener> listener_;
@@ -66,7 +70,12 @@ class IndexDb {
   uint64_t flushes_before_ = 0;
 
   std::mutex mu_;
-  std::map<std::string, std::optional<std::string>> gathered_;  // guarded by mu_; without a value: deleted
+  // Guarded by mu_. What is gathered lies in the same piece of memory each time, in the order of its coming.
+  static constexpr size_t kMaxGatheredBytes = 128u << 10;
+  std::vector<std::byte> room_ = std::vector<std::byte>(kMaxGatheredBytes);
+  std::pmr::monotonic_buffer_resource arena_{room_.data(), room_.size()};
+  std::pmr::map<std::string_view, std::optional<std::string_view>> gathered_{&arena_};  // without a value: deleted
+  size_t gathered_bytes_ = 0;  // also of values that were replaced
 };
 
 }  // namespace cairn::chunkserver

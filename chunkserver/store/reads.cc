@@ -136,10 +136,14 @@ Status LogChunkStore::ReadPiece(const Piece& piece, std::span<std::byte> data, R
 
 Result<std::optional<uint32_t>> LogChunkStore::ReadBlock(ChunkId chunk, uint64_t block,
                                                          std::span<std::byte> out) const {
-  auto view = index_->Look(chunk, block, block + 1);
-  if (!view.ok()) return IndexError(view.status());
-  if (!Visible(view->entry) || view->extents.empty()) return std::optional<uint32_t>();
-  const Extent extent = view->extents.front().Slice(block, block + 1);
+  const auto entry = index_->Find(chunk);
+  if (!entry.ok()) return IndexError(entry.status());
+  if (!Visible(*entry)) return std::optional<uint32_t>();
+  const BlockRange range{block, block + 1};
+  const auto touched = index_->Touch(chunk, std::span(&range, 1), Index::Heat::kUnchanged);
+  if (!touched.ok()) return IndexError(touched.status());
+  if (touched->extents.empty()) return std::optional<uint32_t>();
+  const Extent extent = touched->extents.front()->Slice(block, block + 1);
   CAIRN_RETURN_IF_ERROR(log_->Read(extent.at, out.first(extent.bytes)));
   if (options_.rules.Hold(StoreRule::kVerifyBeforeMerge))
     CAIRN_RETURN_IF_ERROR(FirstDamage(chunk, block * kBlockBytes, out.first(extent.bytes), extent.checksums));

@@ -25,7 +25,7 @@ TEST(IndexDbTest, TheKeyBeforeIsFoundAmongWhatIsGatheredAndWhatIsStored) {
       batch.Delete(key);
       model.erase(key);
     }
-    ASSERT_TRUE((*db)->Write(std::move(batch)).ok());
+    ASSERT_TRUE((*db)->Write(batch).ok());
     ASSERT_TRUE(random() % 20 != 0 || (*db)->Scan("").ok());  // stores what is gathered
 
     const std::string key = any_key();
@@ -34,6 +34,23 @@ TEST(IndexDbTest, TheKeyBeforeIsFoundAmongWhatIsGatheredAndWhatIsStored) {
     const auto found = (*db)->AtOrBefore(key.substr(0, 1), key);
     ASSERT_TRUE(found.ok());
     ASSERT_EQ(*found, expected) << step;
+  }
+}
+
+TEST(IndexDbTest, WhatIsGatheredIsReadBackWhateverItsSize) {
+  const master::TempDir dir;
+  const auto db = IndexDb::Open(dir.Sub("index"), 1 << 20, /*create=*/true);
+  ASSERT_TRUE(db.ok()) << db.status().ToString();
+  std::map<std::string, std::string> model;
+  std::mt19937 random(2);
+  for (int step = 0; step < 400; ++step) {
+    IndexBatch batch;
+    for (int i = 0, count = step % 100 == 50 ? 3000 : 5; i < count; ++i) {
+      const std::string key = std::to_string(random() % 20);
+      batch.Put(key, model[key] = std::string(random() % 300, static_cast<char>(random())));
+    }
+    ASSERT_TRUE((*db)->Write(batch).ok());
+    for (const auto& [key, value] : model) ASSERT_EQ(*(*db)->Get(key), value) << step;
   }
 }
 
