@@ -14,7 +14,7 @@ cairn_library(cairn_master_core
   SOURCES
     cluster/erasure.cc cluster/event_log.cc cluster/forgotten_writes.cc cluster/impact.cc cluster/power_loss.cc cluster/rebalancer.cc cluster/repair_manager.cc cluster/repair_steps.cc cluster/repair_writers.cc cluster/replica_audit.cc cluster/replica_patrol.cc cluster/server_keeper.cc cluster/trash_keeper.cc
     core/admin_browse.cc core/admin_chunk.cc core/admin_replicas.cc core/admin_server.cc core/admin_status.cc core/admin_topology.cc core/chunk_trouble_op.cc core/core.cc core/core_effects.cc
-    core/delete_ahead.cc core/delete_procedure.cc core/file_locks.cc core/lease_request_op.cc core/lock_op.cc core/log_tail.cc core/mutation_op.cc core/next_members.cc core/read_op.cc core/reclaim_op.cc
+    core/delete_ahead.cc core/delete_procedure.cc core/file_locks.cc core/hmac.cc core/lease_request_op.cc core/lock_op.cc core/log_tail.cc core/mutation_op.cc core/next_members.cc core/read_op.cc core/reclaim_op.cc
     core/reconfigure_op.cc core/recover_op.cc core/repair_metadata_op.cc core/request_metrics.cc core/request_op.cc core/server_messages.cc core/session_messages.cc
     core/writer_op.cc
   DEPS cairn_metrics cairn_master_cores cairn_locks cairn_replication cairn_daemon cairn_meta_txn cairn_master_state

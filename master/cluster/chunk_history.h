@@ -5,7 +5,6 @@
 #pragma once
 
 #include <cstdint>
-#include <deque>
 #include <list>
 #include <string>
 #include <unordered_map>
@@ -25,8 +24,12 @@ class ChunkHistory {
   std::vector<std::string> Of(ChunkId chunk) const;
 
  private:
+  struct Happened {
+    int64_t wall_ns = 0;
+    std::string text;
+  };
   struct Ring {
-    std::deque<std::string> events;
+    std::vector<Happened> events;  // most chunks have one
     std::list<ChunkId>::iterator position;
   };
   const size_t max_chunks_;

@@ -87,7 +87,8 @@ Status Core::Start() {
   log_index_ = AppliedIndex(txn_);
   CAIRN_ASSIGN_OR_RETURN(incarnation_, tail_->Start(incarnation_, log_index_));
   ids_.emplace(ReservedIds(txn_), IdAllocator::Blocks{});
-  txn_.ExpectNoneFrom(Family::kInodes, keys::Key(ReservedIds(txn_).inodes_below()));
+  for (const Family family : {Family::kInodes, Family::kInodeChunks, Family::kWriteLeases})
+    txn_.ExpectNoneFrom(family, keys::Key(ReservedIds(txn_).inodes_below()));
   txn_.ExpectNoneFrom(Family::kChunks, keys::Key(ReservedIds(txn_).chunks_below()));
   forgotten_->Start(tail_->MayHaveBeenLost());
   free_bytes_ = store_->free_bytes();

@@ -1,8 +1,6 @@
 #include "master/core/log_tail.h"
 
-#include <openssl/core_names.h>
 #include <openssl/crypto.h>
-#include <openssl/evp.h>
 #include <openssl/rand.h>
 
 #include <algorithm>
@@ -40,24 +38,6 @@ std::vector<uint64_t> InodesOf(const proto::Reply& reply) {
   return {reply.remove().inode_attr().inode(), reply.remove().replaced_attr().inode()};
 }
 
-// OpenSSL's HMAC() looks its algorithms up by name at every call, which takes longer than the digest of a command.
-std::string HmacSha256(std::string_view key, std::string_view text) {
-  thread_local const auto context = [] {
-    const std::unique_ptr<EVP_MAC, decltype(&EVP_MAC_free)> hmac(EVP_MAC_fetch(nullptr, "HMAC", nullptr), EVP_MAC_free);
-    std::unique_ptr<EVP_MAC_CTX, decltype(&EVP_MAC_CTX_free)> made(hmac ? EVP_MAC_CTX_new(hmac.get()) : nullptr, EVP_MAC_CTX_free);
-    char digest[] = "SHA256";
-    const OSSL_PARAM parameters[] = {OSSL_PARAM_construct_utf8_string(OSSL_MAC_PARAM_DIGEST, digest, 0), OSSL_PARAM_construct_end()};
-    CAIRN_CHECK(made != nullptr && EVP_MAC_CTX_set_params(made.get(), parameters) == 1, "OpenSSL has no HMAC with SHA-256");
-    return made;
-  }();
-  const auto bytes = [](std::string_view of) { return reinterpret_cast<const unsigned char*>(of.data()); };
-  unsigned char mac[EVP_MAX_MD_SIZE];
-  size_t size = 0;
-  CAIRN_CHECK(EVP_MAC_init(context.get(), bytes(key), key.size(), nullptr) == 1 && EVP_MAC_update(context.get(), bytes(text), text.size()) == 1 &&
-              EVP_MAC_final(context.get(), mac, &size, sizeof mac) == 1);
-  return {reinterpret_cast<const char*>(mac), size};
-}
-
 }  // namespace
 
 SessionId SessionOf(const proto::LogCommand& command) {
@@ -70,15 +50,15 @@ SessionId SessionOf(const proto::LogCommand& command) {
 
 Result<uint64_t> LogTail::Start(uint64_t wanted, uint64_t recovered_index) {
   MetaTxn& txn = core_.txn();
-  if (auto key = txn.Get(Family::kMeta, kKeyName)) {
-    key_ = *key;
-  } else {
-    key_.resize(32);
-    if (RAND_bytes(reinterpret_cast<unsigned char*>(key_.data()), static_cast<int>(key_.size())) != 1) {
+  std::string key = txn.Get(Family::kMeta, kKeyName).value_or("");
+  if (key.empty()) {
+    key.resize(32);
+    if (RAND_bytes(reinterpret_cast<unsigned char*>(key.data()), static_cast<int>(key.size())) != 1) {
       return Status(StatusCode::kIoError, "no random numbers for the key of kept commands");
     }
-    txn.Put(Family::kMeta, kKeyName, key_);
+    txn.Put(Family::kMeta, kKeyName, key);
   }
+  hmac_.emplace(key);
   // Pairs of (incarnation, index at which it found the log to end), oldest first.
   const std::string starts = txn.Get(Family::kMeta, kStartsName).value_or("");
   for (size_t at = 0; at + 16 <= starts.size(); at += 16)
@@ -117,11 +97,11 @@ std::string LogTail::Mac(const proto::KeptCommand& kept) const {
   for (uint64_t inode : kept.inodes()) PutNumber(inode, &text);
   text += kept.refusal();
   text += kept.command();
-  return HmacSha256(key_, text).substr(0, kMacBytes);
+  return hmac_->Of(text).substr(0, kMacBytes);
 }
 
 void LogTail::Keep(uint64_t log_index, const proto::LogCommand& command, const proto::Reply& reply) {
-  if (core_.options().metadata_sync_always || key_.empty()) return;  // answered only when it is on disk
+  if (core_.options().metadata_sync_always || !hmac_) return;  // answered only when it is on disk
   if (!core_.options().rules.Hold(ServiceRule::kTailKept)) return;
   const SessionId session = SessionOf(command);
   if (!session || command.has_open_session()) return;  // that is answered when it is on disk

@@ -18,6 +18,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -26,6 +27,7 @@
 #include "common/ids.h"
 #include "common/status.h"
 #include "master/core/channels.h"
+#include "master/core/hmac.h"
 #include "proto/cairn/log.pb.h"
 #include "proto/cairn/session.pb.h"
 
@@ -92,7 +94,7 @@ class LogTail {
   uint64_t forgetful_ = 0;  // the last one that began with a log whose end may have been lost
   bool may_be_missing_ = false;
   bool may_have_been_lost_ = false;
-  std::string key_;
+  mutable std::optional<HmacSha256> hmac_;  // from Start on
   std::map<uint64_t, uint64_t> recovered_;  // incarnation -> index at which its log was found to end
   std::map<SessionId, std::vector<proto::KeptCommand>> outbox_;
   // Ends of write leases that are not on disk. Whoever gets the next lease on the inode brings them, too: the one who gave it back may

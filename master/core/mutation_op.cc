@@ -21,6 +21,11 @@ bool Creates(proto::Request::OpCase op) {
   return op == proto::Request::kCreate || op == proto::Request::kMkdir || op == proto::Request::kMknod || op == proto::Request::kSymlink;
 }
 
+bool RemovesNoFile(const MetaReader& reader, const proto::Request& request) {
+  if (request.has_rename()) return !LoadDentry(reader, InodeId(request.rename().new_parent()), request.rename().new_name());
+  return request.has_link() || request.has_set_xattr() || request.has_remove_xattr() || (request.has_set_attr() && !request.set_attr().has_size());
+}
+
 }  // namespace
 
 bool MutationOp::BuildCommand(proto::LogCommand* command) const {
@@ -223,6 +228,7 @@ Progress MutationOp::Try(Core& core) {
     std::optional<Progress> done;
     if (Creates(request_.op_case())) done = CreateAtOnce(core, command);
     if (request_.has_unlink()) done = UnlinkAtOnce(core, command);
+    if (RemovesNoFile(core.txn(), request_)) done = ChangeAtOnce(core, command);
     if (done) return *done;
   }
   ApplyResult preview = core.Preview(command);
@@ -299,17 +305,15 @@ std::optional<Progress> MutationOp::CreateAtOnce(Core& core, const proto::LogCom
   });
   if (!result) return std::nullopt;
   if (result->repeated) return Reply(core, std::move(result->reply));
-  const Effects touched = result->effects;
-  return Applied(core, touched, *std::move(result));
+  return Applied(core, result->effects, *result);
 }
 
-std::optional<Progress> MutationOp::UnlinkAtOnce(Core& core, const proto::LogCommand& asked) {
+std::optional<Progress> MutationOp::UnlinkAtOnce(Core& core, proto::LogCommand& command) {
   const InodeId parent(request_.unlink().parent());
   const auto dentry = LoadDentry(core.txn(), parent, request_.unlink().name());
   const InodeId victim(dentry ? dentry->inode() : 0);
   const DeleteProcedure* ready = core.delete_ahead().Ready(victim);
   if (ready == nullptr || core.inodes().LockedByOther(victim, id)) return std::nullopt;
-  proto::LogCommand command = asked;
   std::optional<ApplyResult> result = core.ApplyIf(command, [&](const ApplyResult& outcome) {
     if (!outcome.ok() || outcome.repeated || Sorted(outcome.effects.chunks_deleting) != ready->chunks()) return false;
     return core.OthersAtMost(parent, session, LeaseMode::kNone, false, id) && core.OthersAtMost(victim, session, LeaseMode::kNone, true, id);
@@ -317,8 +321,16 @@ std::optional<Progress> MutationOp::UnlinkAtOnce(Core& core, const proto::LogCom
   if (!result) return std::nullopt;
   core.delete_ahead().Take(victim, ready->chunks())->Committed();
   core.delete_ahead().OnUnlinked(session, parent, dentry->entry());
-  const Effects touched = result->effects;
-  return Applied(core, touched, *std::move(result));
+  return Applied(core, result->effects, *result);
+}
+
+std::optional<Progress> MutationOp::ChangeAtOnce(Core& core, proto::LogCommand& command) {
+  std::optional<ApplyResult> result = core.ApplyIf(command, [&](const ApplyResult& outcome) {
+    Status failure;
+    return outcome.ok() && !outcome.repeated && Unimpeded(core, outcome.effects, &failure);
+  });
+  if (!result) return std::nullopt;
+  return Applied(core, result->effects, *result);
 }
 
 Progress MutationOp::ApplyNow(Core& core, const Effects& preview, proto::LogCommand command) {
@@ -341,10 +353,10 @@ Progress MutationOp::ApplyNow(Core& core, const Effects& preview, proto::LogComm
   }
   if (request_.has_rmdir() && dentry && result.ok()) core.delete_ahead().OnDirectoryRemoved(session, parent, dentry->entry());
   UnlockVictims(core);
-  return Applied(core, preview, std::move(result));
+  return Applied(core, preview, result);
 }
 
-Progress MutationOp::Applied(Core& core, const Effects& touched, ApplyResult result) {
+Progress MutationOp::Applied(Core& core, const Effects& touched, ApplyResult& result) {
   for (InodeId directory : touched.directories) core.WakeInode(directory);
   for (InodeId inode : touched.inodes) core.WakeInode(inode);
   proto::Reply reply = std::move(result.reply);

@@ -115,10 +115,12 @@ class MutationOp final : public RequestOp {
   // What makes a new inode rarely has to wait for anybody: nullopt if it has to, and everything is as before.
   std::optional<Progress> CreateAtOnce(Core& core, const proto::LogCommand& command);
   // The same for the unlink of a file whose tombstones are there already.
-  std::optional<Progress> UnlinkAtOnce(Core& core, const proto::LogCommand& command);
+  std::optional<Progress> UnlinkAtOnce(Core& core, proto::LogCommand& command);
+  // And for what removes no file.
+  std::optional<Progress> ChangeAtOnce(Core& core, proto::LogCommand& command);
   Progress ApplyNow(Core& core, const Effects& preview, proto::LogCommand command);
-  // `touched`: whose waiters may go on.
-  Progress Applied(Core& core, const Effects& touched, ApplyResult result);
+  // `touched`: whose waiters may go on. Takes the reply out of `result`.
+  Progress Applied(Core& core, const Effects& touched, ApplyResult& result);
 
   std::shared_ptr<DeleteProcedure> procedure_;
   std::map<InodeId, bool> impeded_;  // where others held what was in the way; whether the file is being deleted

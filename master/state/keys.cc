@@ -18,16 +18,6 @@ Int ReadBigEndian(std::string_view key, size_t offset) {
 
 }  // namespace
 
-KeyBuilder& KeyBuilder::Add(uint64_t value) {
-  for (int shift = 56; shift >= 0; shift -= 8) key_.push_back(static_cast<char>(value >> shift));
-  return *this;
-}
-
-KeyBuilder& KeyBuilder::Add(ServerId server) {
-  for (int shift = 24; shift >= 0; shift -= 8) key_.push_back(static_cast<char>(server.value() >> shift));
-  return *this;
-}
-
 uint64_t NumberAt(std::string_view key, size_t offset) { return ReadBigEndian<uint64_t>(key, offset); }
 uint32_t SmallNumberAt(std::string_view key, size_t offset) { return ReadBigEndian<uint32_t>(key, offset); }
 

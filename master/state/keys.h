@@ -16,6 +16,8 @@
 // Thread-safety: pure functions.
 #pragma once
 
+#include <endian.h>
+
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -33,8 +35,8 @@ enum class TrashList : char { kDeleted = 'D', kExpiry = 'E', kInode = 'I' };
 // Appends fixed-width numbers and bytes.
 class KeyBuilder {
  public:
-  KeyBuilder& Add(uint64_t value);
-  KeyBuilder& Add(ServerId server);
+  KeyBuilder& Add(uint64_t value) { return AddBytesOf(htobe64(value)); }
+  KeyBuilder& Add(ServerId server) { return AddBytesOf(htobe32(server.value())); }
   KeyBuilder& Add(char tag) {
     key_.push_back(tag);
     return *this;
@@ -49,6 +51,11 @@ class KeyBuilder {
   std::string Take() { return std::move(key_); }
 
  private:
+  template <typename Int>
+  KeyBuilder& AddBytesOf(Int value) {
+    return Add(std::string_view(reinterpret_cast<const char*>(&value), sizeof value));
+  }
+
   std::string key_;
 };
 

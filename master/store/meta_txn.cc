@@ -10,7 +10,7 @@ namespace {
 // Written with nearly every change, and looked at again hardly ever: kept they would displace what is.
 constexpr bool IsReadAgain(Family family) {
   return family != Family::kResults && family != Family::kServerChunks && family != Family::kChunkLists &&
-         family != Family::kSessionRefs;
+         family != Family::kSessionRefs && family != Family::kDirIndex;
 }
 
 // Families of which each removal of a file scans a range that is empty or nearly so. An iterator of RocksDB costs as much as ten reads,
@@ -26,14 +26,20 @@ constexpr size_t kMaxGroupBytes = 255;
 uint8_t KeysOf(Family family) { return static_cast<uint8_t>(family); }
 uint8_t GroupsOf(Family family) { return static_cast<uint8_t>(kFamilyCount + KeysOf(family)); }
 
+// False: the group is too large with it.
+bool AddToGroup(std::string_view key, std::string_view value, std::string* group) {
+  if (group->size() + 2 + key.size() + value.size() > kMaxGroupBytes) return false;
+  for (const std::string_view part : {key, value}) {
+    group->push_back(static_cast<char>(part.size()));
+    group->append(part);
+  }
+  return true;
+}
+
 std::optional<std::string> ReadGroup(MetaIterator& it) {
   std::string group;
   for (; it.Valid(); it.Next()) {
-    for (const std::string_view part : {it.key(), it.value()}) {
-      if (group.size() + 1 + part.size() > kMaxGroupBytes) return std::nullopt;
-      group.push_back(static_cast<char>(part.size()));
-      group.append(part);
-    }
+    if (!AddToGroup(it.key(), it.value(), &group)) return std::nullopt;
   }
   return group;
 }
@@ -126,6 +132,8 @@ std::optional<std::string> MetaTxn::Get(Family family, std::string_view key) con
   const Changes& changes = changes_[static_cast<size_t>(family)];
   if (auto it = changes.find(key); it != changes.end()) return it->second;
   if (const std::string& end = ends_[static_cast<size_t>(family)]; !end.empty() && key >= end) return std::nullopt;
+  if (absent_ && absent_->first == family && absent_->second == key) return std::nullopt;
+  if (!IsReadAgain(family)) return base_->Get(family, key);
   std::optional<std::string> value;
   if (cache_.Find(KeysOf(family), key, &value)) return value;
   value = base_->Get(family, key);
@@ -134,7 +142,7 @@ std::optional<std::string> MetaTxn::Get(Family family, std::string_view key) con
   return value;
 }
 
-void MetaTxn::NoteAbsent(Family family, std::string_view key) { cache_.Keep(KeysOf(family), key, std::nullopt); }
+void MetaTxn::NoteAbsent(Family family, std::string_view key) { absent_.emplace(family, key); }
 
 void MetaTxn::ExpectNoneFrom(Family family, std::string_view key) {
   if (cache_.enabled() && !base_->Scan(family, key, "")->Valid() && base_->status().ok()) ends_[static_cast<size_t>(family)] = key;
@@ -163,10 +171,6 @@ std::unique_ptr<MetaIterator> MetaTxn::Scan(Family family, std::string_view lowe
                                           upper.empty() ? changes.end() : changes.lower_bound(upper));
 }
 
-void MetaTxn::Put(Family family, std::string_view key, std::string_view value) {
-  Change(family, key, std::string(value));
-}
-
 void MetaTxn::Delete(Family family, std::string_view key) { Change(family, key, std::nullopt); }
 
 void MetaTxn::Change(Family family, std::string_view key, std::optional<std::string> value) {
@@ -181,7 +185,7 @@ void MetaTxn::Change(Family family, std::string_view key, std::optional<std::str
   change_bytes_ += BytesOf(value);
   change_bytes_ -= BytesOf(it->second);
   std::swap(it->second, value);
-  if (!savepoints_.empty()) undo_.push_back({family, std::string(key), was_changed, std::move(value)});
+  if (!savepoints_.empty()) undo_.push_back({family, it, was_changed, std::move(value)});
 }
 
 void MetaTxn::SetSavepoint() { savepoints_.push_back(undo_.size()); }
@@ -191,14 +195,13 @@ void MetaTxn::RollbackToSavepoint() {
   while (undo_.size() > savepoints_.back()) {
     Undo& undo = undo_.back();
     Changes& changes = changes_[static_cast<size_t>(undo.family)];
-    const auto it = changes.find(undo.key);
-    CAIRN_CHECK(it != changes.end(), "the change to undo is gone");
+    const auto it = undo.change;
     change_bytes_ -= BytesOf(it->second);
     if (undo.was_changed) {
       change_bytes_ += BytesOf(undo.old_change);
       it->second = std::move(undo.old_change);
     } else {
-      change_bytes_ -= undo.key.size();
+      change_bytes_ -= it->first.size();
       --change_count_;
       changes.erase(it);
     }
@@ -213,20 +216,33 @@ void MetaTxn::DropSavepoint() {
   if (savepoints_.empty()) undo_.clear();
 }
 
+void MetaTxn::KeepChanges(Family family) {
+  std::string& end = ends_[static_cast<size_t>(family)];
+  for (const auto& [key, value] : changes(family)) {
+    if (IsReadAgain(family)) cache_.Keep(KeysOf(family), key, value);
+    if (GroupBytes(family) != 0) {
+      // The first chunk of a new file is all that its group has.
+      const std::string_view prefix = std::string_view(key).substr(0, GroupBytes(family));
+      std::string group;
+      if (value && !end.empty() && prefix >= end && AddToGroup(key, *value, &group)) {
+        cache_.Keep(GroupsOf(family), prefix, group);
+      } else {
+        cache_.Forget(GroupsOf(family), prefix);
+      }
+    }
+    if (!end.empty() && key >= end) end.assign(key).push_back('\0');
+  }
+}
+
 void MetaTxn::Committed() {
+  if (absent_ && changes(absent_->first).contains(absent_->second)) absent_.reset();
   if (cache_.enabled()) {
     for (size_t i = 0; i < kFamilyCount; ++i) {
       const Family family = static_cast<Family>(i);
-      for (const auto& [key, value] : changes_[i]) {
-        if (IsReadAgain(family)) {
-          cache_.Keep(KeysOf(family), key, value);
-        } else {
-          cache_.Forget(KeysOf(family), key);
-        }
-        if (GroupBytes(family) != 0) cache_.Forget(GroupsOf(family), std::string_view(key).substr(0, GroupBytes(family)));
-        if (!ends_[i].empty() && key >= ends_[i]) ends_[i] = key + '\0';
-      }
+      if (!IsReadAgain(family)) continue;
+      for (const auto& [key, value] : changes(family)) cache_.Prefetch(KeysOf(family), key);
     }
+    for (size_t i = 0; i < kFamilyCount; ++i) KeepChanges(static_cast<Family>(i));
   }
   Clear();
 }

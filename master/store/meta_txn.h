@@ -11,6 +11,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "master/store/meta_store.h"
@@ -35,7 +36,11 @@ class MetaTxn final : public MetaReader {
                                      std::string_view upper) const override;
   Status status() const override { return base_->status(); }
 
-  void Put(Family family, std::string_view key, std::string_view value);
+  // `value`: any kind of string; one that is given up is not copied.
+  template <typename Value>
+  void Put(Family family, std::string_view key, Value&& value) {
+    Change(family, key, std::string(std::forward<Value>(value)));
+  }
   void Delete(Family family, std::string_view key);
 
   void SetSavepoint();
@@ -44,7 +49,7 @@ class MetaTxn final : public MetaReader {
   // Keeps what was done since the newest savepoint, and removes it. Precondition: there is one.
   void DropSavepoint();
 
-  // Whoever calls this knows that the store has no such key: it will not be looked for there.
+  // Whoever calls this knows that the store has no such key: it will not be looked for there. Only the last such key is remembered.
   void NoteAbsent(Family family, std::string_view key);
   // For families whose keys are numbers that are given out in order. Looks whether the store has none from `key` on; if so, keys behind the
   // last one committed are never looked for there. Does nothing without a cache.
@@ -62,15 +67,17 @@ class MetaTxn final : public MetaReader {
  private:
   struct Undo {
     Family family;
-    std::string key;
+    Changes::iterator change;
     bool was_changed;                       // false: the key was not in changes_ before
     std::optional<std::string> old_change;  // its former entry there
   };
   void Change(Family family, std::string_view key, std::optional<std::string> value);
   std::unique_ptr<MetaIterator> ScanBase(Family family, std::string_view lower, std::string_view upper) const;
+  void KeepChanges(Family family);
 
   const std::unique_ptr<MetaReader> base_;
   mutable ReadCache cache_;
+  std::optional<std::pair<Family, std::string>> absent_;  // from the base
   std::array<std::string, kFamilyCount> ends_;  // the base has no key from there on; empty: not known
   std::array<Changes, kFamilyCount> changes_;
   std::vector<Undo> undo_;

@@ -17,6 +17,8 @@ struct EntryHead {
   uint16_t value_bytes;
 };
 
+uint64_t HashOf(uint8_t space, std::string_view key) { return std::hash<std::string_view>{}(key) + space * 0x9e3779b97f4a7c15ull; }
+
 EntryHead HeadOf(const char* entry) {
   EntryHead head;
   std::memcpy(&head, entry, sizeof head);
@@ -38,10 +40,16 @@ ReadCache::ReadCache(size_t max_bytes)
       buckets_(ring_bytes_ / kRingBytesPerBucket),
       written_(ring_bytes_) {}
 
+ReadCache::Bucket& ReadCache::BucketOf(uint64_t hash) { return buckets_[(hash & kPositionMask) % buckets_.size()]; }
+
+void ReadCache::Prefetch(uint8_t space, std::string_view key) {
+  if (enabled()) __builtin_prefetch(&BucketOf(HashOf(space, key)));
+}
+
 ReadCache::Place ReadCache::PlaceOf(uint8_t space, std::string_view key) {
-  const uint64_t hash = std::hash<std::string_view>{}(key) + space * 0x9e3779b97f4a7c15ull;
+  const uint64_t hash = HashOf(space, key);
   const uint64_t tag = hash & ~kPositionMask;
-  auto& slots = buckets_[(hash & kPositionMask) % buckets_.size()].slots;
+  auto& slots = BucketOf(hash).slots;
   Slot* oldest = &slots.front();
   for (Slot& slot : slots) {
     if (slot != 0 && (slot & ~kPositionMask) == tag) return {&slot, tag, written_ - (slot & kPositionMask) <= ring_bytes_};

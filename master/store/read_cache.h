@@ -32,6 +32,8 @@ class ReadCache {
   bool Find(uint8_t space, std::string_view key, std::optional<std::string>* value);
   void Keep(uint8_t space, std::string_view key, std::optional<std::string_view> value);
   void Forget(uint8_t space, std::string_view key);
+  // Says that the key comes soon: the processor fetches the lines of several in the time of one.
+  void Prefetch(uint8_t space, std::string_view key);
 
  private:
   // Bits of the hash above, the count of bytes written before the entry below; 0: free. Keys with the same bucket and bits displace each other.
@@ -44,6 +46,7 @@ class ReadCache {
     uint64_t tag;  // those bits
     bool taken;    // it has them, and its entry is not overwritten
   };
+  Bucket& BucketOf(uint64_t hash);
   Place PlaceOf(uint8_t space, std::string_view key);
   char* EntryOf(Slot slot) const;
   void Append(const Place& place, uint8_t space, std::string_view key, std::optional<std::string_view> value);

@@ -86,10 +86,10 @@ rocksdb::ColumnFamilyOptions FamilyOptions(const RocksdbStoreOptions& options,
   // The sum over all families is bounded by db_write_buffer_size; a small arena keeps eighteen of them cheap.
   family.write_buffer_size = options.write_buffer_bytes / 2;
   family.arena_block_size = 64 << 10;
-  // Most keys follow the one inserted last with the same first bytes (of an inode, a directory, a server): looked for from there, a
-  // create with its chunk costs 32 us of CPU instead of 37, an unlink 39 instead of 48 (bench/state_bench). One hint of 250 bytes for
-  // each of the prefixes, of which there are few: numbers are given out from 1 on.
-  family.memtable_insert_with_hint_prefix_extractor.reset(rocksdb::NewCappedPrefixTransform(4));
+  // Most keys follow the one inserted last with the same first bytes, and are looked for from there. Seven bytes tell apart the runs
+  // that one command takes turns at: a directory's inode from that of its new file, the counters from the applied index. One hint of 250
+  // bytes for each prefix, which 256 inodes or chunks share; changes all over a large namespace pay one each, and fill the tables sooner.
+  family.memtable_insert_with_hint_prefix_extractor.reset(rocksdb::NewCappedPrefixTransform(7));
   family.level_compaction_dynamic_level_bytes = true;
   family.target_file_size_base = 32 << 20;
   family.max_bytes_for_level_base = 128 << 20;

@@ -4,6 +4,7 @@
 #include "master/core/admin.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
+#include "master/state/records.h"
 #include "tests/master/core_fixture.h"
 
 namespace cairn::master {
@@ -337,6 +338,40 @@ TEST_F(CoreFilesTest, RenameOverAFileDeletesTheTargetByQuorum) {
   EXPECT_EQ(b_->Lookup(kRoot, "target").entry().attr().size(), 42u);
   EXPECT_TRUE(
       h_.replicas(h_.IndexOf(old_layout.members(0))).Find(ChunkId(old_layout.chunk()))->state.tombstone);
+}
+
+// They are tried at once, and have to leave no trace of that.
+TEST_F(CoreFilesTest, ChangesThatRemoveNoFileWaitForOtherReadersAndHappenOnce) {
+  const uint64_t inode = a_->Create(kRoot, "f", false).entry().attr().inode();
+  std::vector<proto::Request> changes(5);
+  proto::RenameOp* rename = changes[0].mutable_rename();
+  rename->set_parent(kRoot);
+  rename->set_name("f");
+  rename->set_new_parent(kRoot);
+  rename->set_new_name("g");
+  changes[1].mutable_link()->set_inode(inode);
+  changes[1].mutable_link()->set_new_parent(kRoot);
+  changes[1].mutable_link()->set_new_name("h");
+  changes[2].mutable_set_attr()->set_inode(inode);
+  changes[2].mutable_set_attr()->set_mode(0600);
+  changes[3].mutable_set_xattr()->set_inode(inode);
+  changes[3].mutable_set_xattr()->set_name("user.a");
+  changes[4].mutable_remove_xattr()->set_inode(inode);
+  changes[4].mutable_remove_xattr()->set_name("user.a");
+  const auto generation = [&] { return LoadInode(h_.core().txn(), InodeId(inode))->generation(); };
+  b_->answer_recalls = false;
+  for (const proto::Request& change : changes) {
+    SCOPED_TRACE(change.ShortDebugString());
+    const uint64_t before = b_->GetAttr(inode, /*want_lease=*/true).entry().attr().generation();
+    b_->recalls.clear();
+    const uint64_t number = a_->Send(change);
+    ASSERT_FALSE(a_->HasReply(number));
+    EXPECT_EQ(generation(), before);
+    ASSERT_EQ(b_->recalls.size(), 1u);
+    b_->AnswerRecall(b_->recalls.front());
+    EXPECT_EQ(CodeOf(a_->Wait(number)), StatusCode::kOk);
+    EXPECT_EQ(generation(), before + 1);
+  }
 }
 
 TEST_F(CoreFilesTest, EmptyFilesNeedNoTombstones) {

@@ -184,6 +184,44 @@ TEST_P(MetaStoreTest, TheFewChunksOfAFileAreScannedForOnce) {
   EXPECT_EQ(reads, 1);
 }
 
+TEST_P(MetaStoreTest, TheFirstChunkOfANewFileIsNotScannedFor) {
+  int reads = 0;
+  MetaTxn txn(std::make_unique<Counting>(store_->Latest(), &reads), /*cache_bytes=*/1 << 20);
+  txn.Put(Family::kInodeChunks, "inode--1a", "old");
+  ASSERT_TRUE(store_->Commit(&txn).ok());
+  txn.ExpectNoneFrom(Family::kInodeChunks, "inode--2");
+  for (const char* key : {"inode--1b", "inode--2a", "inode--3a", "inode--3b", "inode--4b"}) txn.Put(Family::kInodeChunks, key, "");
+  ASSERT_TRUE(store_->Commit(&txn).ok());
+  txn.Put(Family::kInodeChunks, "inode--4c", "");
+  txn.Delete(Family::kInodeChunks, "inode--5a");
+  ASSERT_TRUE(store_->Commit(&txn).ok());
+  reads = 0;
+  EXPECT_EQ(Keys(txn, Family::kInodeChunks, "inode--2", "inode--3"), Strings{"inode--2a="});
+  EXPECT_EQ(reads, 0);
+  EXPECT_EQ(Keys(txn, Family::kInodeChunks, "inode--1", "inode--2"), (Strings{"inode--1a=old", "inode--1b="}));
+  EXPECT_EQ(Keys(txn, Family::kInodeChunks, "inode--3", "inode--4"), (Strings{"inode--3a=", "inode--3b="}));
+  EXPECT_EQ(Keys(txn, Family::kInodeChunks, "inode--4", "inode--5"), (Strings{"inode--4b=", "inode--4c="}));
+  EXPECT_EQ(Keys(txn, Family::kInodeChunks, "inode--5", "inode--6"), Strings{});
+}
+
+TEST_P(MetaStoreTest, AKeyThatIsSaidToBeAbsentIsNotLookedForUntilItIsCommitted) {
+  int reads = 0;
+  MetaTxn txn(std::make_unique<Counting>(store_->Latest(), &reads), /*cache_bytes=*/1 << 20);
+  txn.NoteAbsent(Family::kResults, "a");
+  txn.Put(Family::kResults, "b", "2");
+  txn.Put(Family::kLinks, "a", "3");
+  ASSERT_TRUE(store_->Commit(&txn).ok());
+  EXPECT_EQ(txn.Get(Family::kResults, "a"), std::nullopt);
+  EXPECT_EQ(reads, 0);
+  EXPECT_EQ(txn.Get(Family::kResults, "b"), "2");
+  EXPECT_EQ(txn.Get(Family::kLinks, "a"), "3");
+  txn.Put(Family::kResults, "a", "1");
+  txn.Delete(Family::kResults, "b");
+  ASSERT_TRUE(store_->Commit(&txn).ok());
+  EXPECT_EQ(txn.Get(Family::kResults, "a"), "1");
+  EXPECT_EQ(txn.Get(Family::kResults, "b"), std::nullopt);
+}
+
 // Keys of few bytes, among them the highest, so that groups are small and large and ranges end at and beyond their edges.
 TEST_P(MetaStoreTest, WithACacheScansFindTheSame) {
   MetaTxn txn(store_->Latest(), /*cache_bytes=*/1 << 20);
