@@ -5,6 +5,7 @@
 #include <sys/epoll.h>
 #include <sys/timerfd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <utility>
 
@@ -64,18 +65,41 @@ void DeviceTurns::End() {
   --readers_;
 }
 
-void DeviceTurns::MayWait() {
+void DeviceTurns::MayWait(uint32_t thread) {
   const KeptErrno kept;
   const std::lock_guard lock(mu_);
+  (void)AloneLocked(thread);
+  WatchLocked();
+}
+
+void DeviceTurns::BackSoon() {
+  const KeptErrno kept;
+  const std::lock_guard lock(mu_);
+  BackSoonLocked();
+}
+
+bool DeviceTurns::SenderWaits(uint32_t thread) {
+  const KeptErrno kept;
+  const std::lock_guard lock(mu_);
+  const bool alone = AloneLocked(thread);
+  alone ? BackSoonLocked() : WatchLocked();
+  return alone;
+}
+
+bool DeviceTurns::AloneLocked(uint32_t thread) {
+  const bool same = std::exchange(sender_, thread) == thread && thread != 0;
+  in_a_row_ = same ? std::min(in_a_row_ + 1, kAloneAfter) : 1;
+  return in_a_row_ == kAloneAfter;
+}
+
+void DeviceTurns::WatchLocked() {
   if (readers_ > 0 || watched_) return;
   epoll_event event{.events = EPOLLIN | EPOLLONESHOT, .data = {.fd = device_}};
   watched_ = epoll_ctl(bench_.fd(), EPOLL_CTL_ADD, device_, &event) == 0;
   if (!watched_) SetTimerLocked();  // out of memory: slower, but nothing is left lying
 }
 
-void DeviceTurns::BackSoon() {
-  const KeptErrno kept;
-  const std::lock_guard lock(mu_);
+void DeviceTurns::BackSoonLocked() {
   if (readers_ > 0) return;
   UnwatchLocked();
   SetTimerLocked();

@@ -5,7 +5,8 @@
 // request comes while that one is busy. While requests follow each other closely the reader does not go to sleep between them.
 //
 //   turns.Read([&] { return read(device, ...); })   by each idle thread; returns what it read
-//   turns.MayWait() or turns.BackSoon()              at once, by what the request is
+//   turns.MayWait(thread) or turns.BackSoon()        at once, by what the request is
+//   turns.SenderWaits(thread)                        in their place, for what a thread asks and waits for
 //   turns.BackSoon()                                 before a small answer, which may make the program run in the thread's place
 //
 // No request is left lying: after MayWait another thread takes it when it comes, after BackSoon within `patience` if the thread does not
@@ -27,6 +28,7 @@ class DeviceTurns {
  public:
   // A timer that ends before the scheduler's next tick has to be told to the processor, which costs what a wake-up does.
   static constexpr std::chrono::milliseconds kPatience{4};
+  static constexpr int kAloneAfter = 32;
   enum class Company : bool { kAlone, kBesideOthers };
 
   // `device` can be polled, and outlives the object.
@@ -40,15 +42,20 @@ class DeviceTurns {
     End();
     return got;
   }
-  // Both leave errno as it is, as does Read with that of `read`.
-  void MayWait();
+  // These leave errno as it is, as does Read with that of `read`. `thread`: who sent the request; 0: not known.
+  void MayWait(uint32_t thread);
   void BackSoon();
+  // As MayWait. From the kAloneAfter-th request in a row of that thread on as BackSoon, since nobody else seems to be there: true then.
+  bool SenderWaits(uint32_t thread);
 
  private:
   DeviceTurns(int device, std::chrono::milliseconds patience, net::Socket bench, net::Socket timer);
   void Begin(Company company);
   bool Poll(PollPolicy::Time until) const;
   void End();
+  bool AloneLocked(uint32_t thread);  // counts the request
+  void WatchLocked();
+  void BackSoonLocked();
   void UnwatchLocked();
   void SetTimerLocked();
 
@@ -62,6 +69,8 @@ class DeviceTurns {
   int readers_ = 0;
   bool watched_ = false;  // the device is in bench_
   bool timer_set_ = false;
+  uint32_t sender_ = 0;
+  int in_a_row_ = 0;
   PollPolicy polls_;
 };
 

@@ -1,5 +1,6 @@
 #include "fuse/kernel_protocol.h"
 
+#include <fcntl.h>
 #include <linux/fuse.h>
 #include <sys/uio.h>
 #include <unistd.h>
@@ -51,6 +52,13 @@ bool BeginsCall(uint32_t opcode) {
   return std::ranges::find(kCalls, opcode) != std::end(kCalls);
 }
 
+// The sender has no other request under way, and is usually answered within a millisecond. Reads and direct writes may come many at once.
+bool OneAtATime(const fuse_in_header& header, const fuse_write_in& write) {
+  if (header.opcode == FUSE_WRITE) return (write.write_flags & FUSE_WRITE_CACHE) == 0 && (write.flags & O_DIRECT) == 0 && !large;
+  return BeginsCall(header.opcode) || header.opcode == FUSE_FLUSH || header.opcode == FUSE_GETATTR || header.opcode == FUSE_GETXATTR ||
+         header.opcode == FUSE_SETLK || header.opcode == FUSE_IOCTL;
+}
+
 ssize_t ReadRequest(int fd, void* buffer, size_t size, void* user_data) {
   DeviceTurns& turns = TurnsOf(user_data);
   const ssize_t got = turns.Read([&] { return read(fd, buffer, size); },
@@ -63,16 +71,17 @@ ssize_t ReadRequest(int fd, void* buffer, size_t size, void* user_data) {
   fuse_in_header header{};
   std::memcpy(&header, buffer, sizeof header);
   serving = header.unique;
+  fuse_write_in write{};
+  if (header.opcode == FUSE_WRITE) drops_set_id = Follows(buffer, got, &write) && (write.write_flags & FUSE_WRITE_KILL_SUIDGID) != 0;
   if (InPassing(header.opcode)) {
     turns.BackSoon();
+  } else if (OneAtATime(header, write)) {
+    turns.SenderWaits(header.pid);
   } else {
-    turns.MayWait();
+    turns.MayWait(header.pid);
   }
   if (BeginsCall(header.opcode)) static_cast<FileSystem*>(user_data)->kernel_cache().listings().ThreadWentOn(header.pid);
-  if (header.opcode == FUSE_WRITE) {
-    fuse_write_in write{};
-    drops_set_id = Follows(buffer, got, &write) && (write.write_flags & FUSE_WRITE_KILL_SUIDGID) != 0;
-  } else if (header.opcode == FUSE_INIT) {
+  if (header.opcode == FUSE_INIT) {
     offered = {};
     if (Follows(buffer, got, &offered)) offered_in = header.unique;
   }

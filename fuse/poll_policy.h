@@ -3,9 +3,11 @@
 //   if (policy.ShouldPoll(now)) { ...look until one is there or kPollTime is over, yielding...; policy.Polled(began, now, found); }
 //
 // It does not when programs think between their calls, nor when others want the processor: who yields to them stays away for their whole
-// slice of time, while who sleeps is put before them.
+// slice of time, while who sleeps is put before them. Nor with one processor, where the program cannot be at work meanwhile.
 // Thread-safety: one thread at a time.
 #pragma once
+
+#include <sched.h>
 
 #include <algorithm>
 #include <chrono>
@@ -17,6 +19,8 @@ class PollPolicy {
   using Time = std::chrono::steady_clock::time_point;
   // A program that was answered is back by then, unless it has work of its own.
   static constexpr std::chrono::microseconds kPollTime{80};
+
+  explicit PollPolicy(int processors = UsableProcessors()) : rest_until_(processors > 1 ? Time{} : Time::max()) {}
 
   bool ShouldPoll(Time now) {
     if (skip_ == 0) return now >= rest_until_;
@@ -32,6 +36,11 @@ class PollPolicy {
   }
 
  private:
+  static int UsableProcessors() {
+    cpu_set_t set;
+    return sched_getaffinity(0, sizeof set, &set) == 0 ? CPU_COUNT(&set) : CPU_SETSIZE;  // it fails where there are more than that
+  }
+
   static constexpr std::chrono::milliseconds kDisplaced{1};
   static constexpr int kRestFactor = 50;  // so being displaced costs a fiftieth of the time
   static constexpr std::chrono::seconds kLongestRest{1};

@@ -3,9 +3,11 @@
 
 #include <fcntl.h>
 #include <gtest/gtest.h>
+#include <sys/eventfd.h>
 #include <unistd.h>
 
 #include <condition_variable>
+#include <string_view>
 #include <thread>
 #include <utility>
 #include <vector>
@@ -16,7 +18,7 @@ namespace {
 using namespace std::chrono_literals;
 
 // A request is a letter: a is answered at once; W may wait, and does until it is let go; S is said to be done soon, and waits as well; q ends
-// the thread.
+// the thread. b is as a, of the program's thread 1; B is as W, of its thread 1, C of its thread 2, and U of one that is not known, as is u.
 class DeviceTurnsTest : public ::testing::Test {
  protected:
   void Start(std::chrono::milliseconds patience, int threads) {
@@ -53,13 +55,15 @@ class DeviceTurnsTest : public ::testing::Test {
   void Serve() {
     for (char request = 0; request != 'q';) {
       ASSERT_EQ(turns_->Read([&] { return read(device_.fd(), &request, 1); }), 1);
-      if (request != 'S') turns_->MayWait();
-      if (request == 'S' || request == 'a') turns_->BackSoon();
+      const auto is = [request](std::string_view letters) { return letters.find(request) != letters.npos; };
+      if (is("aWq")) turns_->MayWait(3);
+      if (is("bBCuU")) turns_->SenderWaits(is("bB") ? 1 : is("C") ? 2 : 0);
+      if (is("Sabu")) turns_->BackSoon();
       std::unique_lock lock(mu_);
       ++taken_;
       if (std::exchange(server_, std::this_thread::get_id()) != std::this_thread::get_id()) ++changes_;
       changed_.notify_all();
-      if (request == 'W' || request == 'S') changed_.wait(lock, [this] { return let_go_; });
+      if (is("WSBCU")) changed_.wait(lock, [this] { return let_go_; });
     }
   }
 
@@ -96,6 +100,38 @@ TEST_F(DeviceTurnsTest, AThreadThatDoesNotComeBackIsReplaced) {
   }
 }
 
+TEST_F(DeviceTurnsTest, NobodyWaitsBehindAThreadThatIsNotKnownToBeAlone) {
+  Start(1h, 8);
+  const auto after = [this](int count, char quick, char waiting) {
+    for (int i = 0; i < count; ++i) {
+      if (!Ask(quick)) return false;
+    }
+    return Ask(waiting) && Ask('a');
+  };
+  EXPECT_TRUE(after(DeviceTurns::kAloneAfter - 2, 'b', 'B')) << "too few";
+  EXPECT_TRUE(after(100, 'b', 'C')) << "another one";
+  EXPECT_TRUE(after(100, 'u', 'U')) << "whose they are is not known";
+}
+
+TEST(DeviceTurnsAloneTest, AThreadIsAloneUntilAnyRequestOfAnotherComes) {
+  const net::Socket device(eventfd(0, EFD_CLOEXEC));
+  const auto turns = *DeviceTurns::Make(device.fd());
+  for (int round = 0; round < 2; ++round) {
+    for (int i = 1; i < DeviceTurns::kAloneAfter; ++i) ASSERT_FALSE(turns->SenderWaits(1)) << i;
+    EXPECT_TRUE(turns->SenderWaits(1));
+    turns->MayWait(1);
+    EXPECT_TRUE(turns->SenderWaits(1));
+    turns->MayWait(2);
+  }
+}
+
+TEST_F(DeviceTurnsTest, WhoComesWhileAThreadThatWasAloneWaitsIsServed) {
+  Start(DeviceTurns::kPatience, 8);
+  for (int i = 0; i < 100; ++i) ASSERT_TRUE(Ask('b'));
+  ASSERT_TRUE(Ask('B'));
+  EXPECT_TRUE(Ask('a'));
+}
+
 // How many of so many requests are followed by a look.
 int Looks(PollPolicy& policy, PollPolicy::Time& now, int requests, bool found, std::chrono::microseconds took = PollPolicy::kPollTime) {
   int looks = 0;
@@ -109,20 +145,26 @@ int Looks(PollPolicy& policy, PollPolicy::Time& now, int requests, bool found, s
 }
 
 TEST(PollPolicyTest, ProgramsThatThinkBetweenTheirCallsAreHardlyEverLookedFor) {
-  PollPolicy policy;
+  PollPolicy policy(/*processors=*/2);
   PollPolicy::Time now;
   EXPECT_LT(Looks(policy, now, 10'000, false), 200);
   EXPECT_GT(Looks(policy, now, 1000, true), 930) << "and quick ones again at once";
 }
 
+TEST(PollPolicyTest, WithOneProcessorNobodyLooks) {
+  PollPolicy policy(/*processors=*/1);
+  PollPolicy::Time now;
+  EXPECT_EQ(Looks(policy, now, 1000, true), 0);
+}
+
 TEST(PollPolicyTest, APauseAmongQuickCallsChangesNothing) {
-  PollPolicy policy;
+  PollPolicy policy(/*processors=*/2);
   PollPolicy::Time now;
   for (int file = 0; file < 100; ++file) ASSERT_EQ(Looks(policy, now, 3, true) + Looks(policy, now, 1, false), 4);
 }
 
 TEST(PollPolicyTest, OnABusyProcessorLittleTimeIsLostToOthers) {
-  PollPolicy policy;
+  PollPolicy policy(/*processors=*/2);
   PollPolicy::Time now;
   const auto lost = Looks(policy, now, 100'000, true, 3ms) * 3ms;
   EXPECT_LT(lost, now.time_since_epoch() / 40);
