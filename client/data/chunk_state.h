@@ -8,6 +8,7 @@
 #include <memory>
 #include <optional>
 
+#include "client/data/by_server.h"
 #include "client/data/dirty_extents.h"
 #include "client/data/file_data.h"
 #include "client/data/mutation_log.h"
@@ -85,13 +86,13 @@ struct ChunkState {
   std::map<ServerId, Broken> broken;
   // Members from which nothing was heard although they were asked: time of the last answer (or of the first
   // question).
-  std::map<ServerId, int64_t> heard_ns;
+  ByServer<int64_t> heard_ns;
 
   // What is to be sent to a member and waits until it is known whether it staged the bytes of the first one, or until they were
   // fetched for it; everything behind that waits, too, since a member takes mutations in order.
   std::map<ServerId, std::deque<replication::ChunkWriter::Send>> held_sends;
   // Counts, for each member, how often what was sent to it was taken back. Of the answers to what was sent before only the good ones count.
-  std::map<ServerId, uint64_t> sends_taken_back;
+  ByServer<uint64_t> sends_taken_back;
 
   // Durability. Of a sealed chunk: W carriers are known to have the sealed stamp on disk.
   bool sealed_durable = false;

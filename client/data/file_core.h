@@ -385,7 +385,7 @@ class FileCore final : public std::enable_shared_from_this<FileCore> {
   uint64_t in_flight_bytes_ = 0;  // submitted, not done
   uint64_t retained_bytes_ = 0;   // done, kept for slow members
   // When a member last answered a mutation of any chunk, or was first sent one.
-  std::map<ServerId, int64_t> answered_ns_;
+  ByServer<int64_t> answered_ns_;
   int64_t paced_since_ns_ = 0;    // sending is held back for them; 0: it is not
   int64_t pace_earned_ns_ = 0;    // since when the allowance grows
   int64_t pace_allowance_ns_ = 0; // so much longer may it be held back

@@ -256,6 +256,7 @@ class FileData {
     bool closed = false;   // nothing written under the lease is open any more: giving it back needs no chunkserver
     bool to_tell = false;  // there are seals that the master was not told about
     bool failed = false;   // something cannot be written, and whoever wrote it was told
+    bool unfinished = false;  // a FlushAndSeal failed: the next one may have to wait, closed or not
   };
   virtual IdleSeals SealIdle(int64_t idle_ms) = 0;
   // Drops buffered data without writing it (the file is being deleted and is not open).

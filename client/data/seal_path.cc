@@ -60,8 +60,8 @@ void FileCore::SendSealsLocked() {
   }
   const int64_t deadline = Now() + context_.options.laggard_timeout_ms * kNanosPerMilli;
   for (auto& [server, items] : by_server) {
-    const std::optional<ServerEntry> entry = context_.servers->Find(server);
-    if (!entry || entry->address.empty()) {
+    const std::string address = context_.servers->AddressOf(server);
+    if (address.empty()) {
       RunLocked([self = shared_from_this(), server = server, items = items] {
         self->OnSealReply(server, items,
                           Status(StatusCode::kUnavailable, "the address of " + ToString(server) + " is not known"), {});
@@ -76,7 +76,7 @@ void FileCore::SendSealsLocked() {
                                                                     std::span<const wire::ReplicaItem> replies) {
         self->OnSealReply(server, part, status, replies);
       };
-      context_.seals->Send({server, entry->address}, std::move(part), deadline, std::move(done));
+      context_.seals->Send({server, address}, std::move(part), deadline, std::move(done));
     }
   }
 }
@@ -113,7 +113,7 @@ FileData::IdleSeals FileCore::SealIdle(int64_t idle_ms) {
       open |= !chunk->clean();
       failed |= chunk->failed && !chunk->clean();
     }
-    return {.closed = !open && flushes_ == 0, .to_tell = false, .failed = failed};
+    return {.closed = !open && flushes_ == 0, .to_tell = false, .failed = failed, .unfinished = true};
   }
   for (auto& [index, chunk] : chunks_) {
     if (!chunk->clean()) open = true;

@@ -104,8 +104,9 @@ void FileCore::SendMutationLocked(ChunkState& chunk, const ChunkWriter::Send& se
                       .offset = logged.offset,
                       .length = logged.length};
   request.checksums = logged.checksums;
-  chunk.heard_ns.try_emplace(send.server, Now());
-  answered_ns_.try_emplace(send.server, Now());
+  const int64_t now = Now();
+  chunk.heard_ns.Ensure(send.server, now);
+  answered_ns_.Ensure(send.server, now);
   // chunk, epoch and seq name the mutation everywhere: the members log them too (chunkserver/data_session.cc).
   CAIRN_LOG(Debug, "inode={} chunk={} epoch={} seq={} mutate offset={} length={} to={}", ToString(inode_),
             request.mutation.chunk.value(), send.epoch.value(), send.seq, logged.offset, logged.length, ToString(send.server));
@@ -113,7 +114,8 @@ void FileCore::SendMutationLocked(ChunkState& chunk, const ChunkWriter::Send& se
   wire::Bytes meta = staged ? wire::Encode(wire::MutateStagedRequest{token, std::move(request)}) : wire::Encode(request);
   CallLocked(send.server, staged ? MessageType::kMutateStaged : MessageType::kMutate, net::SharedBytes::Own(std::move(meta)),
              std::move(data), context_.options.laggard_timeout_ms,
-             [self = shared_from_this(), id = chunk.place.chunk, send, staged, taken_back = chunk.sends_taken_back[send.server]](
+             [self = shared_from_this(), id = chunk.place.chunk, send, staged,
+              taken_back = chunk.sends_taken_back.Find(send.server).value_or(0)](
                  const Status& transport, std::span<const std::byte> reply, const net::SharedBytes&) {
                self->OnMutateDone(id, send, taken_back, staged, transport, reply);
              });
@@ -121,15 +123,15 @@ void FileCore::SendMutationLocked(ChunkState& chunk, const ChunkWriter::Send& se
 
 void FileCore::CallLocked(ServerId server, MessageType type, net::SharedBytes meta, net::SharedBytes data,
                           int64_t timeout_ms, net::DataClient::Callback done) {
-  std::optional<ServerEntry> entry = context_.servers->Find(server);
-  if (!entry || entry->address.empty()) {
+  std::string address = context_.servers->AddressOf(server);
+  if (address.empty()) {
     RunLocked([server, done = std::move(done)] {
       done(Status(StatusCode::kUnavailable, "the address of " + ToString(server) + " is not known"), {}, {});
     });
     return;
   }
   ++context_.counters->requests;
-  context_.data_client->Call({server, std::move(entry->address)}, type, std::move(meta), std::move(data),
+  context_.data_client->Call({server, std::move(address)}, type, std::move(meta), std::move(data),
                              Now() + timeout_ms * kNanosPerMilli, std::move(done));
 }
 
@@ -151,7 +153,7 @@ void FileCore::OnMutateDone(ChunkId id, const ChunkWriter::Send& send, uint64_t 
   if (chunk == nullptr || chunk->writer == nullptr || chunk->writer->config().epoch != epoch) return;
   // Refusals of what was sent before it was taken back mean nothing: something in front of it may have been lost.
   const bool applied = reply.ok() && reply->status.ok();
-  if (!applied && chunk->sends_taken_back[server] != taken_back) return;
+  if (!applied && chunk->sends_taken_back.Find(server).value_or(0) != taken_back) return;
   const int64_t now = Now();
   if (staged && reply.ok() && reply->status.code() == StatusCode::kNotFound) {
     // It does not have the bytes any more, and refuses what was sent behind: from here on once more, with the bytes.
@@ -159,10 +161,10 @@ void FileCore::OnMutateDone(ChunkId id, const ChunkWriter::Send& send, uint64_t 
       auto& members = chunk->log.Submitted(seq).staged->members;
       members[server].state = StagedPiece::Member::kNeedsBytes;
     }
-    chunk->heard_ns[server] = answered_ns_[server] = now;
+    chunk->heard_ns.Ensure(server) = answered_ns_.Ensure(server) = now;
     TakeBackSendsLocked(*chunk, server);
   } else if (reply.ok()) {
-    chunk->heard_ns[server] = answered_ns_[server] = now;
+    chunk->heard_ns.Ensure(server) = answered_ns_.Ensure(server) = now;
     chunk->writer->OnMutateReply(server, epoch, seq, reply->status, reply->info);
     // Answers to what had been sent before go on to arrive; what was lost is sent again by the tick all the same.
     const auto broken = chunk->broken.find(server);
@@ -178,7 +180,7 @@ void FileCore::OnMutateDone(ChunkId id, const ChunkWriter::Send& send, uint64_t 
     broken->second.retrying = false;
     broken->second.status = transport;
     chunk->held_sends.erase(server);
-    ++chunk->sends_taken_back[server];
+    ++chunk->sends_taken_back.Ensure(server);
     chunk->writer->OnDisconnect(server);
   } else {
     chunk->writer->OnError(server, reply.status());
@@ -263,8 +265,7 @@ bool FileCore::LaggardGoesOnLocked(int64_t since_ns) const {
     for (ServerId server : chunk.place.config.members) {
       if (!chunk.writer->is_live(server) || chunk.broken.contains(server) || laggards.Slow(server, now)) continue;
       if (chunk.writer->acked_seq(server).value_or(0) >= chunk.writer->done_seq()) continue;
-      const auto answered = answered_ns_.find(server);
-      if (answered != answered_ns_.end() && answered->second > since_ns) return true;
+      if (answered_ns_.Find(server) > since_ns) return true;
     }
   }
   return false;

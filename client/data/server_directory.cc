@@ -16,6 +16,12 @@ std::optional<ServerEntry> ServerDirectory::Find(ServerId server) const {
   return it->second;
 }
 
+std::string ServerDirectory::AddressOf(ServerId server) const {
+  std::lock_guard lock(mu_);
+  const auto found = servers_.find(server);
+  return found == servers_.end() ? "" : found->second.address;
+}
+
 std::vector<ServerEntry> ServerDirectory::All() const {
   std::vector<ServerEntry> all;
   {
@@ -29,9 +35,8 @@ std::vector<ServerEntry> ServerDirectory::All() const {
 }
 
 std::string ServerDirectory::Describe(ServerId server) const {
-  std::optional<ServerEntry> entry = Find(server);
-  if (!entry || entry->address.empty()) return ToString(server);
-  return ToString(server) + " (" + entry->address + ")";
+  const std::string address = AddressOf(server);
+  return address.empty() ? ToString(server) : ToString(server) + " (" + address + ")";
 }
 
 replication::ReadCandidate ServerDirectory::AsCandidate(ServerId server, const std::string& host_id, const std::string& zone,

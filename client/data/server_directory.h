@@ -32,6 +32,7 @@ class ServerDirectory {
   // Adds servers or replaces what was known of them; servers that are not named stay as they are.
   void Update(const std::vector<ServerEntry>& servers);
   std::optional<ServerEntry> Find(ServerId server) const;
+  std::string AddressOf(ServerId server) const;  // empty: not known
   std::vector<ServerEntry> All() const;
   // "cs3 (10.0.0.3:9410)", or "cs3" when nothing else is known: for messages to people.
   std::string Describe(ServerId server) const;

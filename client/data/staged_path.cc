@@ -129,7 +129,7 @@ void FileCore::SendAllHeldLocked(ChunkState& chunk) {
 
 // What was sent to the member and is not confirmed counts as unsent.
 void FileCore::TakeBackSendsLocked(ChunkState& chunk, ServerId server) {
-  ++chunk.sends_taken_back[server];
+  ++chunk.sends_taken_back.Ensure(server);
   chunk.held_sends.erase(server);
   chunk.writer->OnDisconnect(server);
   chunk.writer->OnConnect(server);

@@ -117,8 +117,7 @@ void FileCore::ReportDropsLocked(ChunkState& chunk) {
   context_.counters->dropped_members += drops.size();
   for (const MemberProblem& drop : drops) {
     // One that says nothing is not slow but away, and taken back as soon as it answers.
-    const auto answered = answered_ns_.find(drop.server);
-    const bool goes_on = answered != answered_ns_.end() && Now() - answered->second < kAwayNanos;
+    const bool goes_on = answered_ns_.Find(drop.server) > Now() - kAwayNanos;
     if (drop.status.code() == StatusCode::kResourceExhausted && goes_on) context_.servers->laggards().LeftOut(drop.server, Now());
   }
   chunk.last_drop = drops.back().status.WithContext(ToString(drops.back().server));
@@ -253,10 +252,7 @@ void FileCore::DropSilentLocked(ChunkState& chunk, int64_t now) {
       drop_silent(server, heard);
     }
   } else if (chunk.writer->sealing() && chunk.has_unsent()) {  // waits for the seal, which began while the chunk was idle
-    for (const ServerId server : chunk.writer->seal_missing()) {
-      const auto heard = chunk.heard_ns.find(server);
-      drop_silent(server, heard == chunk.heard_ns.end() ? 0 : heard->second);
-    }
+    for (const ServerId server : chunk.writer->seal_missing()) drop_silent(server, chunk.heard_ns.Find(server).value_or(0));
   }
 }
 

@@ -307,9 +307,18 @@ void ClientImpl::LowerIdle(std::vector<FilePtr> files, LeaseKind keep, bool only
     for (const CommitItem& item : items) {
       if (item.keep == LeaseKind::kNone) PostAccess(item.file->inode, cache_->TakeAccess(item.file->inode));
     }
-    InParallel(*workers_, items.size(), [&](size_t i) {
+    std::vector<CommitItem*> unsealed;  // others are done sooner than a thread is woken
+    for (CommitItem& item : items) {
+      const auto seals = keep == LeaseKind::kRead ? item.file->data->SealIdle(0) : FileData::IdleSeals{};
+      if (seals.closed && !seals.unfinished) {
+        SealForCommit(item);
+      } else {
+        unsealed.push_back(&item);
+      }
+    }
+    InParallel(*workers_, unsealed.size(), [&](size_t i) {
       const InterruptScope scope([this] { return GaveUp(); });
-      SealForCommit(items[i]);
+      SealForCommit(*unsealed[i]);
     });
     SendCommits(items);
     bool unreachable = false;

@@ -17,6 +17,7 @@ ChunkWriter::ChunkWriter(ChunkId chunk, WriterOptions options)
 
 void ChunkWriter::StartEpoch() {
   members_.clear();
+  members_.reserve(options_.config.members.size());
   for (ServerId server : options_.config.members) {
     Member member;
     member.server = server;
