@@ -261,6 +261,10 @@ CANARIES = [
            "disk.limiter.Take(length)",
            'disk.limiter.Take(Broken("scrub_keeps_rate") ? 0 : length)',
            "chunkserver_test", "ScrubberTest.APassKeepsToItsRate"),
+    Canary("scrub_charges_small_reads", "chunkserver/scrubber.cc",
+           "if (cost > length &&",
+           'if (!Broken("scrub_charges_small_reads") && cost > length &&',
+           "chunkserver_test", "ScrubberTest.APassKeepsToItsRate"),
     # Beyond the design's rules
     Canary("lost_base_ends_attempt", "common/replication/recovery.cc",
            "if (sources_lack_it &&",

@@ -194,18 +194,22 @@ TEST(ScrubberTest, EveryBadBlockIsFoundMarkedAndReported) {
 }
 
 TEST(ScrubberTest, APassKeepsToItsRate) {
-  std::vector<MemoryStore*> stores;
-  const auto disks = MemoryDisks(1, &stores);
-  const auto data = Pattern(4096, 1);
-  replication::ReplicaInfo info;
-  for (uint64_t i = 1; i <= 4; ++i) {
-    ASSERT_TRUE(disks->Mutate(WriteRequest(ChunkId{i}, {Epoch{5}, 1}, Stamp{}, 0, data), data, &info).ok());
+  constexpr size_t kCharged = 64 << 10;  // also what a smaller one counts as
+  for (const size_t bytes : {size_t{4096}, kCharged}) {
+    SCOPED_TRACE(bytes);
+    std::vector<MemoryStore*> stores;
+    const auto disks = MemoryDisks(1, &stores);
+    const auto data = Pattern(bytes, 1);
+    replication::ReplicaInfo info;
+    for (uint64_t i = 1; i <= 4; ++i) {
+      ASSERT_TRUE(disks->Mutate(WriteRequest(ChunkId{i}, {Epoch{5}, 1}, Stamp{}, 0, data), data, &info).ok());
+    }
+    Scrubber scrubber(disks.get(), SystemClock::Get(), [](ChunkId, uint64_t, uint64_t, const std::string&) {},
+                      {.rate_bytes_per_second = 10 * kCharged});
+    const int64_t began_ns = SystemClock::Get()->NowNanos();
+    EXPECT_EQ(scrubber.ScrubOnce().chunks, 4u);
+    EXPECT_GE(SystemClock::Get()->NowNanos() - began_ns, 250 * kNanosPerMilli) << "100 ms for each chunk but the last";
   }
-  Scrubber scrubber(disks.get(), SystemClock::Get(), [](ChunkId, uint64_t, uint64_t, const std::string&) {},
-                    {.rate_bytes_per_second = 10 * (64 << 10)});  // what a small one counts as
-  const int64_t began_ns = SystemClock::Get()->NowNanos();
-  EXPECT_EQ(scrubber.ScrubOnce().chunks, 4u);
-  EXPECT_GE(SystemClock::Get()->NowNanos() - began_ns, 250 * kNanosPerMilli) << "100 ms for each chunk but the last";
 }
 
 TEST(ScrubberTest, StoppingCutsAPassShort) {
