@@ -134,6 +134,7 @@ Status LogChunkStore::ReadPiece(const Piece& piece, std::span<std::byte> data, R
   return file->Read(piece.at.offset, data);
 }
 
+// With mu_ held, unlike the other reads here: it goes through the caches of changes.
 Result<std::optional<uint32_t>> LogChunkStore::ReadBlock(ChunkId chunk, uint64_t block,
                                                          std::span<std::byte> out) const {
   const auto entry = index_->Find(chunk);
