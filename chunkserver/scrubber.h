@@ -23,7 +23,7 @@ namespace cairn::chunkserver {
 
 struct ScrubberOptions {
   uint64_t rate_bytes_per_second = 8u << 20;  // of each disk; 0: no scrubbing in the background
-  int64_t first_pass_after_ms = 60'000;       // of the start of the process
+  int64_t first_pass_after_ms = 60'000;       // of the start of the process; at once for an empty disk
   int64_t pass_interval_ms =
       24 * 3600 * 1000ll;  // from the start of one pass to the start of the next, at least
 };

@@ -265,6 +265,20 @@ TEST(ScrubberTest, APassGoesOnBehindWhatWasReadBeforeARestart) {
   EXPECT_EQ(complete.bytes, 3u << 20);
 }
 
+TEST(ScrubberTest, OnlyAnEmptyDiskHasItsFirstPassAtOnce) {
+  std::vector<MemoryStore*> stores;
+  const auto disks = MemoryDisks(2, &stores);
+  const auto data = Pattern(4096, 1);
+  replication::ReplicaInfo info;
+  ASSERT_TRUE(stores[0]->Mutate(WriteRequest(ChunkId{1}, {Epoch{5}, 1}, Stamp{}, 0, data), data, &info).ok());
+  Scrubber scrubber(disks.get(), SystemClock::Get(), [](ChunkId, uint64_t, uint64_t, const std::string&) {}, {.first_pass_after_ms = 3'600'000});
+  scrubber.Start();
+  for (int i = 0; i < 3000 && stores[1]->scrub_record().last_complete_unix_ms == 0; ++i) std::this_thread::sleep_for(std::chrono::milliseconds(10));
+  scrubber.Stop();
+  EXPECT_NE(stores[1]->scrub_record().last_complete_unix_ms, 0);
+  EXPECT_EQ(stores[0]->scrub_record(), ScrubRecord{});
+}
+
 TEST(ScrubberTest, WhatWasCompleteBeforeARestartIsNotReadAgainAtOnce) {
   constexpr int64_t kDay = 24 * 3600 * 1000;
   EXPECT_EQ(Scrubber::DueInMs({}, kDay, 5 * kDay), 0);

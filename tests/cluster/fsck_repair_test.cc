@@ -134,8 +134,9 @@ TEST(FsckReplicas, WhatChunkserversHaveIsComparedWithTheMetadata) {
   EXPECT_EQ(checked.exit_code, 0);
 
   // How far each disk is read is shown, too.
-  const std::string server = cluster->Cairn({"server", "show", "cs3"}).out;
-  EXPECT_NE(server.find("no bad blocks; never complete yet"), std::string::npos) << server;
+  std::string server;
+  EXPECT_TRUE(WaitUntil([&] { return (server = cluster->Cairn({"server", "show", "cs3"}).out).find("no bad blocks; last complete") != std::string::npos; }, 30'000, 500))
+      << server;
   const auto json = nlohmann::json::parse(cluster->Cairn({"disk", "list", "--json"}).out);
   EXPECT_EQ(json[0]["scrub"].value("rate_bytes_per_s", ""), std::to_string(8 << 20)) << json.dump(1);
 
