@@ -9,6 +9,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <atomic>
 #include <chrono>
 #include <future>
@@ -239,7 +240,10 @@ TEST_F(ConsoleConnections, APeerWithManyConnectionsTakesNoneFromAnother) {
     slow.push_back(Connect());
     ASSERT_TRUE(slow.back().Send(Begin()));
   }
-  EXPECT_TRUE(slow.front().IsEnded());
+  // Three find a thread beside it. Which ones depends on when their threads began to wait.
+  const auto ended = [&] { return std::ranges::count_if(slow, [](const Socket& socket) { return socket.IsEnded(0ms); }); };
+  for (int i = 0; i < 2000 && ended() < 9; ++i) std::this_thread::sleep_for(10ms);
+  EXPECT_GE(ended(), 9);
   ASSERT_TRUE(honest.Send("Connection: close\r\n\r\n"));
   EXPECT_THAT(honest.ReadAll(), testing::StartsWith("HTTP/1.1 200"));
 }
