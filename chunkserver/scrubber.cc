@@ -24,15 +24,6 @@ constexpr size_t kChunksListedAtATime = 1024;
 constexpr int64_t kSaveNanos = 60 * kNanosPerSecond;
 constexpr int64_t kAfterFailureMs = 60'000;
 
-bool IsEmpty(ChunkStore& store) {
-  bool empty = true;
-  const Status listed = store.ForEach([&](const ReplicaInfo&) {
-    empty = false;
-    return false;
-  });
-  return listed.ok() && empty;
-}
-
 }  // namespace
 
 Scrubber::Scrubber(DiskSet* disks, const Clock* clock, DamageSink damage, ScrubberOptions options)
@@ -71,7 +62,7 @@ int64_t Scrubber::DueInMs(const ScrubRecord& record, int64_t pass_interval_ms, i
 
 void Scrubber::Run(DiskScrub& disk) {
   // A new disk has its first pass while that costs nothing. Later it would read what was checked on arrival a moment ago, beside those who fill it.
-  int64_t least_ms = IsEmpty(*disk.store) ? 0 : options_.first_pass_after_ms;
+  int64_t least_ms = disk.store->Usage().chunks == 0 ? 0 : options_.first_pass_after_ms;
   while (disk.limiter.Sleep(std::max(least_ms, DueInMs(RecordOf(disk), options_.pass_interval_ms, UnixMs())) * kNanosPerMilli)) {
     const bool complete = Pass(disk);
     if (disk.limiter.stopped()) return;

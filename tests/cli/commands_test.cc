@@ -12,6 +12,7 @@
 #include <sstream>
 
 #include "cli/admin/admin.h"
+#include "cli/admin/status_text.h"
 #include "tests/cli/commands_fixture.h"
 
 namespace cairn::cli {
@@ -211,6 +212,12 @@ TEST_F(CommandsTest, AnUnknownClusterIsUnreachable) {
   const char* argv[] = {"cairn", "ls", "cairn://nowhere:1/"};
   EXPECT_EQ(RunCommandLine(context, 3, argv), kExitUnavailable);
   EXPECT_NE(Err().find("nobody listens"), std::string::npos);
+}
+
+TEST(ScrubTextTest, ADiskThatWasNeverReadToItsEndSaysSo) {
+  proto::ScrubStatus scrub;
+  scrub.set_rate_bytes_per_s(8 << 20);
+  EXPECT_EQ(ScrubText(scrub), "no bad blocks; never complete yet");
 }
 
 TEST(ChunkCommandTest, IdsAreDecimalOrHexadecimal) {
