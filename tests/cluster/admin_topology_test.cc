@@ -107,13 +107,6 @@ TEST(AdminTopology, ServersAreNamedMovedToAnotherRackAndEvenedOutWithinIt) {
     EXPECT_EQ(result.exit_code, 0) << result.Both();
     return result.out;
   };
-  run({"server", "set", "cs1", "--name", "alpha", "--rack", "A"});
-  run({"server", "set", "cs3", "--rack", "A"});
-  EXPECT_NE(run({"server", "show", "alpha"}).find("its place was set here"), std::string::npos);
-  EXPECT_EQ(cluster->Cairn({"server", "set", "cs2", "--name", "alpha"}).exit_code, 1);
-  EXPECT_EQ(cluster->Cairn({"rebalance", "plan", "--only", "cs2"}).exit_code, 1);
-  EXPECT_EQ(cluster->Cairn({"rebalance", "plan", "--only", "rack:Z"}).exit_code, 1);
-
   const auto chunks_of = [&](uint32_t server) {
     const auto status = cluster->Status();
     if (!status.is_object()) return UINT64_MAX;
@@ -124,20 +117,33 @@ TEST(AdminTopology, ServersAreNamedMovedToAnotherRackAndEvenedOutWithinIt) {
   };
   // What heartbeats tell comes late.
   ASSERT_TRUE(WaitUntil([&] { return chunks_of(1) + chunks_of(2) == kFiles; }, 20'000));
-  const uint64_t of_two = chunks_of(2);
+  // Placement is random: only the fuller server is sure to have enough to give.
+  const uint32_t outsider = chunks_of(1) >= chunks_of(2) ? 2 : 1;
+  const std::string fuller = "cs" + std::to_string(3 - outsider);
+  const std::string other = "cs" + std::to_string(outsider);
+  const uint64_t of_other = chunks_of(outsider);
+
+  run({"server", "set", fuller, "--name", "alpha", "--rack", "A"});
+  run({"server", "set", "cs3", "--rack", "A"});
+  EXPECT_NE(run({"server", "show", "alpha"}).find("its place was set here"), std::string::npos);
+  EXPECT_EQ(cluster->Cairn({"server", "set", other, "--name", "alpha"}).exit_code, 1);
+  EXPECT_EQ(cluster->Cairn({"rebalance", "plan", "--only", other}).exit_code, 1);
+  EXPECT_EQ(cluster->Cairn({"rebalance", "plan", "--only", "rack:Z"}).exit_code, 1);
+
   ASSERT_TRUE(WaitUntil(
       [&] {
         const RunResult plan =
             cluster->Cairn({"rebalance", "plan", "--only", "rack:A", "--threshold", "0.00001", "--json"});
         return plan.exit_code == 0 && Count(nlohmann::json::parse(plan.out)["plan"], "moves") > kFiles / 6u;
       },
-      20'000, 500));
+      20'000, 500))
+      << run({"server", "list"});
   const RunResult applied = cluster->Cairn(
       {"rebalance", "apply", "--only", "alpha,cs3", "--path", cluster->mount(), "--threshold", "0.00001", "--watch"}, 120);
   ASSERT_EQ(applied.exit_code, 0) << applied.Both();
-  EXPECT_NE(applied.out.find("Only between cs1, cs3; files below /"), std::string::npos) << applied.out;
+  EXPECT_NE(applied.out.find("Only between " + fuller + ", cs3; files below /"), std::string::npos) << applied.out;
   EXPECT_TRUE(WaitUntil([&] { return chunks_of(3) >= kFiles / 6u; }, 30'000)) << run({"server", "list"});
-  EXPECT_EQ(chunks_of(2), of_two) << "cs2 is not in the scope";
+  EXPECT_EQ(chunks_of(outsider), of_other) << other << " is not in the scope";
 
   // The log level changes at run time, and a request can be followed.
   EXPECT_EQ(ReadFile(cluster->LogOf("master")).find(" op=mkdir "), std::string::npos);
