@@ -118,8 +118,14 @@ int DiskSet::Locate(ChunkId chunk) const {
 
 StoreUsage DiskSet::ExpectedUsage(uint32_t disk) const {
   std::lock_guard lock(usage_mu_);
+  // One size for all disks: one whose chunks happen to be small, or that has none, would else get nearly all new ones.
+  uint64_t bytes = 0, chunks = 0;
+  for (const Slot& slot : slots_) {
+    bytes += slot.usage.used_bytes;
+    chunks += slot.usage.chunks;
+  }
+  const uint64_t usual_bytes = std::max<uint64_t>(kBlockBytes, bytes / std::max<uint64_t>(1, chunks));
   StoreUsage usage = slots_[disk].usage;
-  const uint64_t usual_bytes = std::max<uint64_t>(kBlockBytes, usage.used_bytes / std::max<uint64_t>(1, usage.chunks));
   const uint64_t placed_bytes = slots_[disk].placed * usual_bytes;
   usage.used_bytes += placed_bytes;
   usage.free_bytes -= std::min(usage.free_bytes, placed_bytes);

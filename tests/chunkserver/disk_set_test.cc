@@ -38,6 +38,13 @@ TEST_F(DiskSetTest, NewChunksGoWhereMostSpaceIs) {
   for (MemoryStore* store : stores_) EXPECT_EQ(store->Usage().chunks, 10u);
 }
 
+TEST_F(DiskSetTest, ChunksAreNotTakenForSmallerOnADiskThatHasNoneYet) {
+  ASSERT_TRUE(Write(ChunkId{1}, 1 << 20).ok());
+  disks_->RefreshUsage();
+  for (uint64_t i = 2; i <= 30; ++i) ASSERT_TRUE(Write(ChunkId{i}, 1 << 20).ok());
+  for (MemoryStore* store : stores_) EXPECT_EQ(store->Usage().chunks, 10u);
+}
+
 // A disk may be busy for seconds, and whoever places a chunk is the event loop.
 TEST_F(DiskSetTest, PlacingAsksNoDiskForItsSpace) {
   stores_[1]->SetFree(1 << 20);
@@ -144,7 +151,9 @@ TEST(MissingDiskTest, WhatItHeldIsNotTakenForAbsent) {
       if (joined && (i == 0 || second == Second::kJoined || second == Second::kForgetful)) {
         EXPECT_TRUE(store->SetIdentity(Uuid{1, 2}, Uuid{3, 4}, ServerId{5}).ok());
       }
-      if (i == 1 && second == Second::kForgetful) EXPECT_TRUE(store->SetAmnesic().ok());
+      if (i == 1 && second == Second::kForgetful) {
+        EXPECT_TRUE(store->SetAmnesic().ok());
+      }
       disks[i].store = std::move(store);
     }
     if (second == Second::kBroken) {
@@ -276,7 +285,9 @@ class ReturnedDiskTest : public testing::Test {
     }
     ASSERT_TRUE(stores_[0]->Mutate(WriteRequest(kChunk, kWritten, Stamp{}, 0, data), data, &info_).ok());
     ASSERT_TRUE(stores_[0]->Flush().ok());
-    if (sealed_) ASSERT_TRUE(stores_[0]->Seal(kChunk, kWritten, &info_).ok());
+    if (sealed_) {
+      ASSERT_TRUE(stores_[0]->Seal(kChunk, kWritten, &info_).ok());
+    }
     ASSERT_TRUE(other(*stores_[1]).ok());
     auto made = DiskSet::Make(std::move(disks));
     ASSERT_TRUE(made.ok()) << made.status().ToString();
