@@ -9,7 +9,7 @@
 namespace cairn::master {
 namespace {
 
-constexpr int64_t kWindowNanos = kNanosPerSecond;
+constexpr int64_t kWindowNanos = kNanosPerSecond * 9 / 10;  // less than between two heartbeats, or each that is early would be left out
 constexpr int64_t kSilenceNanos = 10 * kNanosPerSecond;
 constexpr uint64_t kLeastRequests = 5;  // fewer tell nothing about a mean
 constexpr double kNewShare = 0.5;       // of the last window in the recent mean

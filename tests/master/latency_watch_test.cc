@@ -37,6 +37,14 @@ TEST(LatencyWatchTest, ALoadThatWaitsLongerThanUsualIsNoticedWithinSeconds) {
   EXPECT_LT(server.watch.Now().times, 1) << server.watch.Now().text;
 }
 
+TEST(LatencyWatchTest, AHeartbeatThatComesALittleEarlyCounts) {
+  Server server;
+  server.Run(1, 6);
+  server.now_ns -= kNanosPerSecond / 100;
+  server.Run(1, 6);
+  EXPECT_NEAR(server.watch.RecentMs(LatencyWatch::kSync), 6, 0.1);
+}
+
 TEST(LatencyWatchTest, WhatStaysSlowBecomesUsualWithinMinutes) {
   Server server;
   server.Run(60, 6);
