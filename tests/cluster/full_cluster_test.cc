@@ -7,6 +7,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <filesystem>
 
@@ -110,12 +111,18 @@ TEST_F(FullClusterTest, TwoEmptyServersHelpAtOnceAndAreFilledUp) {
   const RunResult balanced = cluster_->Cairn({"rebalance", "apply", "--threshold", "5", "--rate", "1GiB", "--watch"}, 120);
   EXPECT_EQ(balanced.exit_code, 0) << balanced.Both();
   EXPECT_TRUE(cluster_->WaitHealthy(60'000)) << cluster_->Cairn({"status"}).out << cluster_->Cairn({"file", "explain", "cairn:/b0"}).out;
-  const auto status = cluster_->Status();
-  EXPECT_EQ(status.value("health", ""), "healthy") << cluster_->Cairn({"status"}).out;
-  for (const auto& server : status["servers"]) {
-    EXPECT_EQ(server["disks"][0]["state"], "ok") << server.dump(1);
-    EXPECT_GT(std::stoull(server["chunks"].get<std::string>()), static_cast<uint64_t>(files) / 3) << server.dump(1);
-  }
+  // Each server reclaims what it gave away in its own time, and tells with its next heartbeat.
+  const auto has_room_and_its_share = [&](const nlohmann::json& server) {
+    return server["disks"][0]["state"] == "ok" && std::stoi(server.value("chunks", "0")) > files / 3;
+  };
+  nlohmann::json status;
+  EXPECT_TRUE(WaitUntil(
+      [&] {
+        status = cluster_->Status();
+        return status.is_object() && status.value("health", "") == "healthy" && std::ranges::all_of(status["servers"], has_room_and_its_share);
+      },
+      30'000))
+      << status.dump(1);
   Figure("every chunk has three copies on five servers after " + std::to_string(NowMillis() - start) + " ms");
   for (int i = 0; i < files; ++i) ASSERT_EQ(ReadFile(cluster_->Path("a" + std::to_string(i))), Pattern(7, 4 << 20)) << i;
   for (int i = 0; i < 4; ++i) ASSERT_EQ(ReadFile(cluster_->Path("b" + std::to_string(i))), Pattern(8, 4 << 20)) << i;

@@ -2,6 +2,7 @@
 // do, while files are written, with a kill of the master in the middle, and never a chunk below its policy.
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <atomic>
 #include <cstdlib>
 #include <thread>
@@ -194,7 +195,16 @@ TEST(Insight, StatusEventsExplainTopAndSupportBundleTellWhatTheClusterDoes) {
   std::thread load([&] {
     for (int i = 0; !stop.load(); ++i) (void)WriteFile(cluster->Path("t" + std::to_string(i % 10)), "x");
   });
-  const RunResult top = cluster->Cairn({"top", "--rounds", "1", "--seconds", "1", "--json"});
+  RunResult top;
+  // Latencies come with heartbeats.
+  const bool shows_latency = WaitUntil(
+      [&] {
+        top = cluster->Cairn({"top", "--rounds", "1", "--seconds", "1", "--json"});
+        if (top.exit_code != 0) return false;
+        const nlohmann::json servers = nlohmann::json::parse(top.out)["servers"];
+        return std::ranges::any_of(servers, [](const nlohmann::json& server) { return server.value("write_ms", 0.0) > 0; });
+      },
+      20'000);
   stop.store(true);
   load.join();
   ASSERT_EQ(top.exit_code, 0) << top.Both();
@@ -202,7 +212,7 @@ TEST(Insight, StatusEventsExplainTopAndSupportBundleTellWhatTheClusterDoes) {
   EXPECT_EQ(look["servers"].size(), 3u);
   EXPECT_FALSE(look["operations"].empty());
   EXPECT_FALSE(look["clients"].empty());
-  EXPECT_GT(look["servers"][0].value("write_ms", 0.0) + look["servers"][1].value("write_ms", 0.0) + look["servers"][2].value("write_ms", 0.0), 0) << look.dump(1);
+  EXPECT_TRUE(shows_latency) << look.dump(1);
 
   const std::string bundle = cluster->directory() + "/bundle";
   const RunResult made = cluster->Cairn({"support-bundle", bundle, "--dir", cluster->directory()});
