@@ -15,7 +15,6 @@ using replication::ReadCandidate;
 using wire::MessageType;
 
 // Asking a second carrier costs a whole transfer: only for answers far outside of what is usual.
-constexpr int64_t kHedgeAtLeastNanos = 100 * kNanosPerMilli;
 constexpr int64_t kHedgeUsualTimes = 8;
 constexpr int64_t kLateAtLeastNanos = 20 * kNanosPerMilli;
 constexpr uint32_t kSmallBytes = 64u << 10;
@@ -58,7 +57,7 @@ FileCore::FetchRef FileCore::StartFetchLocked(const ChunkState& chunk, const Sou
   fetch->began_ns = Now();
   const int64_t usual = UsualNanos(order, ServerId{});
   fetch->reader.emplace(order, replication::ReaderOptions{
-                                   .hedge_after_ns = std::max(kHedgeAtLeastNanos, kHedgeUsualTimes * usual),
+                                   .hedge_after_ns = std::max(context_.options.hedge_after_ms * kNanosPerMilli, kHedgeUsualTimes * usual),
                                    .max_hedges = kMaxHedges});
   PollFetchLocked(fetch);
   return fetch;

@@ -151,6 +151,7 @@ struct FileDataOptions {
   uint64_t read_ahead_bytes = 8ull << 20;  // per sequential stream
   int64_t write_timeout_ms = 10'000;       // below the write quorum before an error
   int64_t read_timeout_ms = 10'000;        // no carrier answered before an error
+  int64_t hedge_after_ms = 100;            // at least, before a read asks a second carrier
   int64_t laggard_timeout_ms = 10'000;     // a member that answers nothing for so long is dropped
   int64_t seal_grace_ms = 200;             // after W replicas confirmed a seal, for the others to be listed as carriers
   int64_t report_again_ms = 2'000;         // while a member is left out of a chunk that is being written

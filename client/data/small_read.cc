@@ -12,8 +12,6 @@ namespace cairn::client {
 namespace {
 
 constexpr size_t kSmallReadBytes = 64u << 10;
-// As long as the other way waits before it asks a second carrier.
-constexpr int64_t kSmallReadMs = 100;
 
 }  // namespace
 
@@ -84,7 +82,7 @@ std::optional<Status> FileCore::ReadSmallLocked(Lock& lock, uint64_t offset, std
   if (outcome == net::DataClient::Outcome::kNotTried) {
     ++context_.counters->requests;
     outcome = context_.data_client->CallBlocking({server, std::move(entry->address)}, wire::MessageType::kRead,
-                                                 wire::Encode(request), kSmallReadMs, use);
+                                                 wire::Encode(request), context_.options.hedge_after_ms, use);
     if (outcome == net::DataClient::Outcome::kNotTried) --context_.counters->requests;
   }
   lock.lock();
@@ -104,7 +102,7 @@ std::optional<Status> FileCore::ReadSmallLocked(Lock& lock, uint64_t offset, std
 net::DataClient::Outcome FileCore::ReadSmallFile(const ServerEntry& server, const wire::ReadRequest& request,
                                                  std::span<std::byte> out) {
   LocalReader::Data data;
-  switch (ReadLocally(server, request, kSmallReadMs, &data)) {
+  switch (ReadLocally(server, request, context_.options.hedge_after_ms, &data)) {
     case LocalReader::Outcome::kRead:
       std::memcpy(out.data(), data.buffer.bytes.data() + (request.offset - data.offset), out.size());
       return net::DataClient::Outcome::kAnswered;
