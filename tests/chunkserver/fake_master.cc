@@ -205,10 +205,10 @@ std::vector<proto::ReplicaInfoProto> FakeMaster::WaitForReport(ServerId server) 
   return s.Wait([&] { return s.servers_[server].reported; }, [&] { return s.servers_[server].report; });
 }
 
-proto::Heartbeat FakeMaster::WaitForHeartbeat(ServerId server, size_t at_least) {
+proto::Heartbeat FakeMaster::WaitForHeartbeat(ServerId server, size_t number) {
   auto& s = *service_;
-  return s.Wait([&] { return s.servers_[server].heartbeats.size() >= at_least; },
-                [&] { return s.servers_[server].heartbeats.back(); });
+  return s.Wait([&] { return s.servers_[server].heartbeats.size() >= number; },
+                [&] { return s.servers_[server].heartbeats[number - 1]; });
 }
 
 proto::DamageReport FakeMaster::WaitForDamage(ServerId server) {

@@ -35,7 +35,7 @@ class FakeMaster {
   // Each waits until there is something to return. Server ids are given in the order of first registration.
   proto::Register WaitForRegistration(size_t number = 1);               // the number-th since the start
   std::vector<proto::ReplicaInfoProto> WaitForReport(ServerId server);  // the whole of the last registration
-  proto::Heartbeat WaitForHeartbeat(ServerId server, size_t at_least = 1);
+  proto::Heartbeat WaitForHeartbeat(ServerId server, size_t number = 1);
   proto::DamageReport WaitForDamage(ServerId server);
   // What it accepted in epochs [first, below).
   std::vector<proto::ReplicaInfoProto> AskWrittenIn(ServerId server, uint64_t first, uint64_t below);

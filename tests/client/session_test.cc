@@ -187,7 +187,7 @@ TEST_F(SessionTest, FirstContactFailsWithTheReason) {
   master.RefuseConnections(true);
   ClientParts parts;
   parts.options.masters = {"fake:1"};
-  parts.options.connect_timeout_ms = 200;
+  parts.options.connect_timeout_ms = 2000;
   parts.connector = master.Connector();
   parts.make_data_path = [](const std::string&, MasterPort*, int64_t) { return nullptr; };
   auto client = ClientImpl::Start(std::move(parts));

@@ -1,6 +1,7 @@
 // File locks between two mounts of one cluster, each rule with real processes.
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <csignal>
 
@@ -32,6 +33,17 @@ class LocksTest : public ::testing::Test {
   }
   std::string OnA() const { return cluster_->Path(name_); }
   std::string OnB() const { return second_ + "/" + name_; }
+  // Whether so many requests come to wait at the master. A process blocks before its request is there.
+  bool Queued(long waiters) const {
+    return cluster_test::WaitUntil(
+        [&] {
+          const auto listed = cluster_->Cairn({"lock", "ls", "/" + name_, "--json"});
+          if (listed.exit_code != 0) return false;
+          const nlohmann::json locks = nlohmann::json::parse(listed.out)["locks"];
+          return std::ranges::count_if(locks, [](const nlohmann::json& lock) { return lock.value("waiting", false); }) == waiters;
+        },
+        20'000);
+  }
 
   static std::unique_ptr<LocalCluster> cluster_;
   static std::string second_;
@@ -124,11 +136,9 @@ TEST_F(LocksTest, WaitersGetTheLockInTheirOrder) {
   Worker c;
   c.Must("open f " + OnA() + " rw");
   b.Send("lock f w 0 0 wait posix");
-  ASSERT_TRUE(b.Blocks());
-  EXPECT_FALSE(b.HasAnswer(100));
+  ASSERT_TRUE(Queued(1));
   c.Send("lock f w 0 0 wait posix");
-  ASSERT_TRUE(c.Blocks());
-  EXPECT_FALSE(c.HasAnswer(100));
+  ASSERT_TRUE(Queued(2));
   a.Must("lock f u 0 0 try posix");
   EXPECT_EQ(b.Receive(), "ok");
   EXPECT_FALSE(c.HasAnswer(100));
@@ -140,8 +150,7 @@ TEST_F(LocksTest, ACircleOfProcessesOnTwoMountsIsRefused) {
   a.Must("lock f w 0 1 try posix");
   b.Must("lock f w 1 1 try posix");
   a.Send("lock f w 1 1 wait posix");
-  ASSERT_TRUE(a.Blocks());
-  EXPECT_FALSE(a.HasAnswer(200));
+  ASSERT_TRUE(Queued(1));
   EXPECT_EQ(b.Ask("lock f w 0 1 wait posix"), Err(EDEADLK));
   b.Must("lock f u 1 1 try posix");
   EXPECT_EQ(a.Receive(), "ok");
@@ -161,8 +170,11 @@ TEST_F(LocksTest, OpenFileDescriptionsThatWaitInACircleWait) {
 
 TEST_F(LocksTest, ASignalEndsAWaitAndTheLockGoesToTheNextOne) {
   a.Must("lock f w 0 0 try posix");
-  b.Must("alarm 300");
-  EXPECT_EQ(b.Ask("lock f w 0 0 wait posix"), Err(EINTR));
+  b.Must("alarm 0");  // only the handler
+  b.Send("lock f w 0 0 wait posix");
+  ASSERT_TRUE(Queued(1));
+  b.Signal(SIGALRM);
+  EXPECT_EQ(b.Receive(), Err(EINTR));
   Worker c;
   c.Must("open f " + OnB() + " rw");
   c.Send("lock f w 0 0 wait posix");
@@ -202,8 +214,7 @@ TEST_F(LocksTest, KilledWaitersLeaveNothingBehind) {
 TEST_F(LocksTest, ALockIsListedAndBroken) {
   a.Must("lock f w 100 50 try posix");
   b.Send("lock f w 0 0 wait posix");
-  ASSERT_TRUE(b.Blocks());
-  EXPECT_FALSE(b.HasAnswer(200));
+  ASSERT_TRUE(Queued(1));
   const auto listed = cluster_->Cairn({"lock", "ls", "/" + name_, "--json"});
   ASSERT_EQ(listed.exit_code, 0) << listed.Both();
   const auto json = nlohmann::json::parse(listed.out);

@@ -1,14 +1,34 @@
 // The administrators' calls over a real connection, around a core that moves only when it is told to.
+#include <grpcpp/support/server_interceptor.h>
 #include <gtest/gtest.h>
 
 #include <chrono>
 #include <future>
+#include <semaphore>
 
 #include "master/service/services.h"
 #include "tests/master/grpc_peers.h"
 
 namespace cairn::master {
 namespace {
+
+// Tells when the server has learnt that a call is over, which may be well after its caller knows.
+class CallEnds : public grpc::experimental::ServerInterceptorFactoryInterface {
+ public:
+  explicit CallEnds(std::counting_semaphore<>& ended) : ended_(ended) {}
+  grpc::experimental::Interceptor* CreateServerInterceptor(grpc::experimental::ServerRpcInfo*) override { return new OfCall(ended_); }
+
+ private:
+  struct OfCall : grpc::experimental::Interceptor {
+    explicit OfCall(std::counting_semaphore<>& semaphore) : ended(semaphore) {}
+    void Intercept(grpc::experimental::InterceptorBatchMethods* batch) override {
+      if (batch->QueryInterceptionHookPoint(grpc::experimental::InterceptionHookPoints::POST_RECV_CLOSE)) ended.release();
+      batch->Proceed();
+    }
+    std::counting_semaphore<>& ended;
+  };
+  std::counting_semaphore<>& ended_;
+};
 
 class AdminServiceTest : public testing::Test {
  protected:
@@ -19,6 +39,9 @@ class AdminServiceTest : public testing::Test {
     grpc::ServerBuilder builder;
     builder.AddListeningPort("127.0.0.1:0", grpc::InsecureServerCredentials(), &port);
     builder.RegisterService(service_.get());
+    std::vector<std::unique_ptr<grpc::experimental::ServerInterceptorFactoryInterface>> interceptors;
+    interceptors.push_back(std::make_unique<CallEnds>(calls_ended_));
+    builder.experimental().SetInterceptorCreators(std::move(interceptors));
     server_ = builder.BuildAndStart();
     stub_ = proto::AdminService::NewStub(Connect(port));
   }
@@ -35,6 +58,7 @@ class AdminServiceTest : public testing::Test {
     return stub_->ChangeServer(&context, request, &response);
   }
 
+  std::counting_semaphore<> calls_ended_{0};
   Harness h_;
   std::unique_ptr<grpc::Service> service_ = MakeAdminService(&h_.core(), "");
   std::unique_ptr<grpc::Server> server_;
@@ -43,6 +67,7 @@ class AdminServiceTest : public testing::Test {
 
 TEST_F(AdminServiceTest, AChangeWhoseCallerGaveUpIsNotMade) {
   EXPECT_EQ(Drain(false, std::chrono::milliseconds(200)).error_code(), grpc::StatusCode::DEADLINE_EXCEEDED);
+  (void)calls_ended_.try_acquire_for(kPatience);  // in vain only if the call never arrived
   // Goes the same way behind it.
   auto later = std::async(std::launch::async, [&] { return Drain(true, kPatience); });
   while (later.wait_for(std::chrono::milliseconds(1)) != std::future_status::ready) h_.Settle();

@@ -250,7 +250,11 @@ TEST_F(CopyTest, WithinOneFileTheSlowestMemberIsWaitedForALittle) {
     if (answers) {
       cluster_->server(3).Release();
     } else {
-      clock.Advance(200 * kNanosPerMilli);
+      // Its patience counts from when the others have staged, which may be later than now.
+      EXPECT_TRUE(FakeCluster::Eventually([&] {
+        clock.Advance(10 * kNanosPerMilli);
+        return copied.load();
+      }));
     }
     copy.join();
   }

@@ -93,6 +93,11 @@ class FakeMaster final : public MasterPort {
 // For tests that wait for a refusal.
 inline FileDataOptions ShortTimeouts() { return {.write_timeout_ms = 1200, .read_timeout_ms = 600}; }
 
+// For tests that count requests or carriers, and in which every server answers: a machine that stalls must not look like a slow server.
+inline FileDataOptions Patient() {
+  return {.write_timeout_ms = 30'000, .read_timeout_ms = 30'000, .hedge_after_ms = 30'000, .seal_grace_ms = 30'000};
+}
+
 struct ClusterOptions {
   int servers = 3;
   uint32_t replicas = 3;

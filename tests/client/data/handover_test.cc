@@ -25,15 +25,15 @@ std::vector<std::byte> ReadAll(FileData& file, size_t size) {
 
 // Counted while nobody answers, so a step that waited for another one would never come.
 TEST(FileDataHandover, WhatIsBufferedAndTheSealLeaveTogether) {
-  FakeCluster cluster;
+  FakeCluster cluster({.data = testing::Patient()});
   auto file = cluster.NewFile();
   cluster.OpenForWriting(*file);
   ASSERT_TRUE(file->Write(0, Pattern(100, 1), kNow).ok());
   ASSERT_TRUE(file->Flush().ok());
-  const std::vector<std::byte> data = Pattern(300, 2);
-  ASSERT_TRUE(file->Write(0, data, kNow).ok());
   ASSERT_TRUE(FakeCluster::Eventually([&] { return cluster.requests(MessageType::kMutate) == 3; }));
   for (int number : {1, 2, 3}) cluster.server(number).Hold();
+  const std::vector<std::byte> data = Pattern(300, 2);
+  ASSERT_TRUE(file->Write(0, data, kNow).ok());
   std::thread answers([&] {
     EXPECT_TRUE(FakeCluster::Eventually([&] {
       return cluster.requests(MessageType::kMutate) == 6 && cluster.requests(MessageType::kSeal) == 3;
@@ -85,10 +85,10 @@ TEST(FileDataHandover, ABrokenConnectionInTheMiddleOfItLosesNothing) {
   cluster.OpenForWriting(*file);
   ASSERT_TRUE(file->Write(0, Pattern(100, 1), kNow).ok());
   ASSERT_TRUE(file->Flush().ok());
-  const std::vector<std::byte> data = Pattern(5000, 3);
-  ASSERT_TRUE(file->Write(0, data, kNow).ok());
   ASSERT_TRUE(FakeCluster::Eventually([&] { return cluster.requests(MessageType::kMutate) == 3; }));
   for (int number : {1, 2, 3}) cluster.server(number).Hold();
+  const std::vector<std::byte> data = Pattern(5000, 3);
+  ASSERT_TRUE(file->Write(0, data, kNow).ok());
   std::thread breaks([&] {
     EXPECT_TRUE(FakeCluster::Eventually([&] { return cluster.requests(MessageType::kSeal) >= 3; }));
     for (int number : {1, 2}) cluster.server(number).BreakConnections();

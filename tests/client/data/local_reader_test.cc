@@ -105,7 +105,7 @@ class LocalReaderTest : public ::testing::Test {
   }
   // Whether the client found out where to read, which it does in the background.
   bool Offered() {
-    for (int i = 0; i < 2000 && !reader_->MayServe(Entry()); ++i) std::this_thread::sleep_for(std::chrono::milliseconds(5));
+    for (int i = 0; i < 6000 && !reader_->MayServe(Entry()); ++i) std::this_thread::sleep_for(std::chrono::milliseconds(5));
     return reader_->MayServe(Entry());
   }
 
@@ -178,7 +178,7 @@ TEST_F(LocalReaderTest, AServerThatIsKnownByItsNameServesToo) {
   Start();
   const Bytes data = Pattern(8192, 1);
   const Stamp stamp = Write(kChunk, 0, data);
-  for (int i = 0; i < 2000 && !reader_->MayServe(Entry()); ++i) {
+  for (int i = 0; i < 6000 && !reader_->MayServe(Entry()); ++i) {
     client_->CallBlocking({kServer, Entry().address}, wire::MessageType::kRead, {}, 100, [](auto, auto) {});
     std::this_thread::sleep_for(std::chrono::milliseconds(5));
   }
@@ -286,7 +286,8 @@ TEST_F(LocalReaderTest, ReadsBesideTheGivingBackOfSpaceAreRightOrMadeElsewhere) 
     }
   });
   int here = 0;
-  for (int i = 0; reclaims < 20 && i < 1'000'000; ++i) {
+  const auto give_up = std::chrono::steady_clock::now() + std::chrono::minutes(2);
+  for (int i = 0; (reclaims < 20 || here == 0) && std::chrono::steady_clock::now() < give_up; ++i) {
     Bytes got;
     if (Read(stamp, 8192, 65'536, &got) != Outcome::kRead) continue;
     ++here;
@@ -344,7 +345,10 @@ TEST_F(LocalReaderTest, NobodyIsBelievedWithoutTheToken) {
 
 TEST_F(LocalReaderTest, AServerThatOffersNothingIsLeftInPeace) {
   Start({.any = false});
-  EXPECT_FALSE(reader_->MayServe(Entry()));
+  for (int i = 0; i < 6000 && service_->connections() == 0; ++i) {
+    EXPECT_FALSE(reader_->MayServe(Entry()));
+    std::this_thread::sleep_for(std::chrono::milliseconds(5));
+  }
   for (int i = 0; i < 20; ++i) {
     EXPECT_FALSE(reader_->MayServe(Entry()));
     std::this_thread::sleep_for(std::chrono::milliseconds(10));

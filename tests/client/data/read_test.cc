@@ -28,7 +28,7 @@ void Store(FakeCluster& cluster, const std::vector<std::byte>& data) {
 }
 
 TEST(FileDataRead, ASequentialStreamIsReadAheadOnceAndOverAllChunks) {
-  FakeCluster cluster;
+  FakeCluster cluster({.data = testing::Patient()});
   const auto data = Pattern(19 * kMiB + 777, 1);
   Store(cluster, data);
   auto file = cluster.NewFile();
@@ -75,7 +75,7 @@ TEST(FileDataRead, RandomSeeksWithStretchesOfSequentialReadsAreCorrect) {
 }
 
 TEST(FileDataRead, ARandomBlockCostsOneRequestOfThatBlock) {
-  FakeCluster cluster;
+  FakeCluster cluster({.data = testing::Patient()});
   const auto data = Pattern(4 * kMiB, 4);
   Store(cluster, data);
   auto file = cluster.NewFile();
@@ -98,7 +98,7 @@ size_t AllConnections(FakeCluster& cluster) {
 
 // Connections of the caller's threads beside those of the event loop show who carried a read out.
 TEST(FileDataRead, ASmallReadIsCarriedOutByItsCaller) {
-  FakeCluster cluster;
+  FakeCluster cluster({.data = testing::Patient()});
   const auto data = Pattern(4 * kMiB, 5);
   Store(cluster, data);
   const size_t before = AllConnections(cluster);
@@ -219,6 +219,7 @@ TEST(FileDataRead, WhenNoReplicaIsGoodTheErrorNamesThemAll) {
 TEST(FileDataRead, TheLastCarrierServesAndWithoutAnyTheReadIsRefused) {
   ClusterOptions options;
   options.data = testing::ShortTimeouts();
+  options.data.seal_grace_ms = testing::Patient().seal_grace_ms;  // all three are carriers
   FakeCluster cluster(options);
   const auto data = Pattern(100'000, 9);
   Store(cluster, data);

@@ -25,7 +25,8 @@ constexpr uint64_t kMiB = 1 << 20;
 constexpr TimeSpec kNow{.seconds = 1000};
 
 TEST(FileDataWrite, SequentialWritesOverSeveralChunksArriveOnAllReplicas) {
-  FakeCluster cluster;
+  const ManualClock clock(SystemClock::Get()->NowNanos());  // stands: nothing leaves because the writer seems idle
+  FakeCluster cluster({.clock = &clock, .data = testing::Patient()});
   auto file = cluster.NewFile();
   cluster.OpenForWriting(*file);
   const auto data = Pattern(11 * kMiB + 12345, 1);
@@ -55,7 +56,8 @@ TEST(FileDataWrite, SequentialWritesOverSeveralChunksArriveOnAllReplicas) {
 }
 
 TEST(FileDataWrite, ASmallFileCostsOneMutationAndOneSealPerReplica) {
-  FakeCluster cluster;
+  const ManualClock clock(SystemClock::Get()->NowNanos());  // stands: nothing leaves because the writer seems idle
+  FakeCluster cluster({.clock = &clock, .data = testing::Patient()});
   auto file = cluster.NewFile();
   cluster.OpenForWriting(*file);
   const auto data = Pattern(5000, 2);
