@@ -18,17 +18,6 @@ import workloads
 MOST_REPLICATION_S = 5  # leaving the third copy for later is no speed
 
 
-def ticks():
-    """Of all cores: how long they worked, and how long they wanted to while the host of a virtual machine ran something else."""
-    user, nice, system, _, _, irq, softirq, steal = map(int, pathlib.Path("/proc/stat").read_text().split()[1:9])
-    return user + nice + system + irq + softirq, steal
-
-
-def stolen_since(before):
-    worked, stolen = (now - then for now, then in zip(ticks(), before))
-    return stolen / max(1, worked + stolen)
-
-
 def main():
     parser = argparse.ArgumentParser(prog="bench/compare", description="Compares Cairn with other file systems, side by side in one run.")
     parser.add_argument("--systems", default=",".join(systems.ALL), help="which ones (default: %(default)s)")
@@ -49,8 +38,7 @@ def main():
     if arguments.one_core:
         systems.keep_to_one_core()
 
-    systems.run("ip", "link", "set", "lo", "up")
-    systems.run("ip", "address", "add", f"{systems.ADDRESS}/24", "dev", "lo")
+    systems.set_up_network()
     if arguments.work:
         pathlib.Path(arguments.work).mkdir(parents=True, exist_ok=True)
     work = pathlib.Path(tempfile.mkdtemp(prefix="cairn-compare-", dir=arguments.work or "/var/tmp"))
@@ -65,7 +53,7 @@ def main():
                 print(f"round {round_number}: {name}", flush=True)
                 place = work / f"round{round_number}"
                 system = systems.ALL[name](place)
-                before, ticks_before = len(rows), ticks()
+                before, ticks_before = len(rows), systems.ticks()
                 try:
                     system.start()
                     settings[name] = system.settings
@@ -73,7 +61,7 @@ def main():
                     workloads.calls(system, recorder, arguments.mib, arguments.files, place / "rows.json")
                     workloads.programs(system, recorder, inputs)
                     system.unmount()
-                    stolen.setdefault(name, []).append(stolen_since(ticks_before))
+                    stolen.setdefault(name, []).append(systems.stolen_since(ticks_before))
                 except (RuntimeError, OSError, systems.subprocess.SubprocessError) as error:
                     del rows[before:]
                     failed[name] = str(error)

@@ -47,6 +47,23 @@ def processes():
     return found
 
 
+def ticks():
+    """Of all cores: how long they worked, and how long they wanted to while the host of a virtual machine ran something else."""
+    user, nice, system, _, _, irq, softirq, steal = map(int, pathlib.Path("/proc/stat").read_text().split()[1:9])
+    return user + nice + system + irq + softirq, steal
+
+
+def stolen_since(before):
+    worked, stolen = (now - then for now, then in zip(ticks(), before))
+    return stolen / max(1, worked + stolen)
+
+
+def set_up_network():
+    """In a new network namespace."""
+    run("ip", "link", "set", "lo", "up")
+    run("ip", "address", "add", f"{ADDRESS}/24", "dev", "lo")
+
+
 ONE_CORE_HELP = "run everything on one core: steadier on a virtual machine whose host is busy, where waking another core may take a millisecond"
 
 
