@@ -116,15 +116,18 @@ int DiskSet::Locate(ChunkId chunk) const {
   return found == shard.disk_of.end() ? -1 : static_cast<int>(found->second);
 }
 
-StoreUsage DiskSet::ExpectedUsage(uint32_t disk) const {
+uint64_t DiskSet::UsualChunkBytes() const {
   std::lock_guard lock(usage_mu_);
-  // One size for all disks: one whose chunks happen to be small, or that has none, would else get nearly all new ones.
   uint64_t bytes = 0, chunks = 0;
   for (const Slot& slot : slots_) {
     bytes += slot.usage.used_bytes;
     chunks += slot.usage.chunks;
   }
-  const uint64_t usual_bytes = std::max<uint64_t>(kBlockBytes, bytes / std::max<uint64_t>(1, chunks));
+  return std::max<uint64_t>(kBlockBytes, bytes / std::max<uint64_t>(1, chunks));
+}
+
+StoreUsage DiskSet::ExpectedUsage(uint32_t disk, uint64_t usual_bytes) const {
+  std::lock_guard lock(usage_mu_);
   StoreUsage usage = slots_[disk].usage;
   const uint64_t placed_bytes = slots_[disk].placed * usual_bytes;
   usage.used_bytes += placed_bytes;
@@ -133,13 +136,14 @@ StoreUsage DiskSet::ExpectedUsage(uint32_t disk) const {
 }
 
 Result<uint32_t> DiskSet::EmptiestDisk() const {
+  const uint64_t usual_bytes = UsualChunkBytes();
   int best = -1;
   StoreUsage best_usage;
   bool best_drains = false;
   Status failure;
   for (uint32_t i = 0; i < slots_.size(); ++i) {
     if (failure = FailureOf(i); !failure.ok()) continue;
-    const StoreUsage usage = ExpectedUsage(i);
+    const StoreUsage usage = ExpectedUsage(i, usual_bytes);
     const bool drains = draining(i);  // better than nowhere
     bool better = best < 0;
     if (!better && drains != best_drains) {

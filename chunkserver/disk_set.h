@@ -187,7 +187,9 @@ class DiskSet {
   // As Locate; a chunk without a disk gets one. replace_failed: also when its disk has failed (kBusy while it is copied from there).
   Result<uint32_t> LocateOrPlace(ChunkId chunk, bool replace_failed);
   // Never waits for a disk: that of the last RefreshUsage, and what was placed since as if it were of the usual size.
-  StoreUsage ExpectedUsage(uint32_t disk) const;
+  StoreUsage ExpectedUsage(uint32_t disk, uint64_t usual_bytes) const;
+  // Over all disks: one whose chunks happen to be small, or that has none, would else get nearly all new ones.
+  uint64_t UsualChunkBytes() const;
   Result<uint32_t> EmptiestDisk() const;
   // The disk with most room that may take what is on `from`.
   Result<uint32_t> DiskBeside(size_t from, uint64_t bytes) const;

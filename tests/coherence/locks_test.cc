@@ -170,7 +170,7 @@ TEST_F(LocksTest, OpenFileDescriptionsThatWaitInACircleWait) {
 
 TEST_F(LocksTest, ASignalEndsAWaitAndTheLockGoesToTheNextOne) {
   a.Must("lock f w 0 0 try posix");
-  b.Must("alarm 0");  // only the handler
+  b.Must("catch");
   b.Send("lock f w 0 0 wait posix");
   ASSERT_TRUE(Queued(1));
   b.Signal(SIGALRM);

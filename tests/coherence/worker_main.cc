@@ -13,7 +13,7 @@
 //   rename FROM TO / unlink PATH / create PATH (O_EXCL)
 //   map NAME LENGTH / peek OFFSET LENGTH / poke OFFSET TEXT / msync / unmap
 //   mkdir, rmdir, chmod, truncate, symlink, setxattr, getxattr, statfs, ls, each with a PATH
-//   alarm MS                  a handled signal, without SA_RESTART
+//   catch                     handles SIGALRM, without SA_RESTART
 //   fork                      "ok PID" of a child that shares everything and sleeps
 //   pid
 #include <dirent.h>
@@ -107,15 +107,10 @@ std::string Handle(const std::string& line) {
   if (command == "flock") return Flock(in);
   if (command == "getlk") return GetLock(in);
   if (command == "pid") return "ok " + std::to_string(getpid());
-  if (command == "alarm") {
-    int64_t ms = 0;
-    in >> ms;
+  if (command == "catch") {
     struct sigaction action {};
     action.sa_handler = OnAlarm;
-    sigaction(SIGALRM, &action, nullptr);
-    itimerval timer{};
-    timer.it_value = {ms / 1000, ms % 1000 * 1000};
-    return Outcome(setitimer(ITIMER_REAL, &timer, nullptr) == 0);
+    return Outcome(sigaction(SIGALRM, &action, nullptr) == 0);
   }
   if (command == "fork") {
     const pid_t child = fork();

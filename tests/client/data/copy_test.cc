@@ -250,9 +250,10 @@ TEST_F(CopyTest, WithinOneFileTheSlowestMemberIsWaitedForALittle) {
     if (answers) {
       cluster_->server(3).Release();
     } else {
-      // Its patience counts from when the others have staged, which may be later than now.
+      // Its patience counts from when the others have staged, which may be later than now. It must end within a second.
+      int steps = 0;
       EXPECT_TRUE(FakeCluster::Eventually([&] {
-        clock.Advance(10 * kNanosPerMilli);
+        if (steps++ < 100) clock.Advance(10 * kNanosPerMilli);
         return copied.load();
       }));
     }
