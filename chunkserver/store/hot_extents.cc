@@ -5,7 +5,7 @@
 
 namespace cairn::chunkserver {
 
-const HotExtents::Extents* HotExtents::Find(ChunkId chunk) {
+const ExtentMap* HotExtents::Find(ChunkId chunk) {
   const auto found = index_.find(chunk);
   if (found == index_.end()) return nullptr;
   cached_.splice(cached_.begin(), cached_, found->second);
@@ -27,8 +27,8 @@ void HotExtents::Insert(ChunkId chunk, const std::vector<Extent>& extents) {
   asked_[chunk.value() % kRemembered] = {.chunk = chunk.value(), .needed = std::max<uint32_t>(2, static_cast<uint32_t>(extents.size() / 2))};
   if (extents.size() > kMaxExtentsOfOne) return;
   cached_.push_front({chunk, {}});
-  Extents& map = cached_.front().extents;
-  for (const Extent& extent : extents) map.emplace_hint(map.end(), extent.block, extent);
+  ExtentMap& map = cached_.front().extents;
+  for (const Extent& extent : extents) map.Put(extent);
   index_[chunk] = cached_.begin();
   count_ += map.size();
   Trim(chunk);
@@ -36,13 +36,20 @@ void HotExtents::Insert(ChunkId chunk, const std::vector<Extent>& extents) {
 
 void HotExtents::Erase(ChunkId chunk, uint64_t block) {
   const auto found = index_.find(chunk);
-  if (found != index_.end()) count_ -= found->second->extents.erase(block);
+  if (found == index_.end()) return;
+  ExtentMap& extents = found->second->extents;
+  count_ -= extents.size();
+  extents.Erase(block);
+  count_ += extents.size();
 }
 
 void HotExtents::Put(ChunkId chunk, const Extent& extent) {
   const auto found = index_.find(chunk);
   if (found == index_.end()) return;
-  count_ += found->second->extents.insert_or_assign(extent.block, extent).second ? 1 : 0;
+  ExtentMap& extents = found->second->extents;
+  count_ -= extents.size();
+  extents.Put(extent);
+  count_ += extents.size();
 }
 
 void HotExtents::Forget(ChunkId chunk) {
@@ -59,18 +66,6 @@ void HotExtents::Trim(ChunkId chunk) {
   const auto found = index_.find(chunk);
   if (found != index_.end() && found->second->extents.size() > kMaxExtentsOfOne) Drop(found->second);
   while (count_ > kMaxExtents) Drop(std::prev(cached_.end()));
-}
-
-std::vector<const Extent*> ExtentsIn(const HotExtents::Extents& extents, std::span<const BlockRange> ranges) {
-  std::vector<const Extent*> touched;
-  for (const BlockRange& range : ranges) {
-    auto extent = extents.upper_bound(range.begin);
-    if (extent != extents.begin() && std::prev(extent)->second.end_block() > range.begin) --extent;
-    // The first one may reach here from the range before.
-    if (extent != extents.end() && !touched.empty() && touched.back() == &extent->second) ++extent;
-    for (; extent != extents.end() && extent->first < range.end; ++extent) touched.push_back(&extent->second);
-  }
-  return touched;
 }
 
 }  // namespace cairn::chunkserver

@@ -11,23 +11,20 @@
 
 #include <cstdint>
 #include <list>
-#include <map>
-#include <span>
 #include <unordered_map>
 #include <vector>
 
-#include "chunkserver/store/record.h"
+#include "chunkserver/store/extent_map.h"
 
 namespace cairn::chunkserver {
 
 class HotExtents {
  public:
-  using Extents = std::map<uint64_t, Extent>;  // by first block, disjoint
   static constexpr size_t kMaxExtents = 65'536;
   static constexpr size_t kMaxExtentsOfOne = kMaxExtents / 2;
 
   // Makes the chunk the most recent one. The pointer is good until the next call.
-  const Extents* Find(ChunkId chunk);
+  const ExtentMap* Find(ChunkId chunk);
   // One that is overwritten once is not worth reading whole: true from the second time on that a chunk is asked about, as far as is
   // remembered. One that was read whole and dropped again, as happens when more are overwritten than fit, has to be asked about so often
   // first that reading it is a small part of the work.
@@ -45,7 +42,7 @@ class HotExtents {
   static constexpr size_t kRemembered = 1024;
   struct Cached {
     ChunkId chunk;
-    Extents extents;
+    ExtentMap extents;
   };
   using Position = std::list<Cached>::iterator;
   void Drop(Position cached);
@@ -60,15 +57,5 @@ class HotExtents {
   };
   std::vector<Asked> asked_ = std::vector<Asked>(kRemembered);
 };
-
-inline constexpr uint64_t kAllBlocks = UINT64_MAX;  // as the end of a range
-
-struct BlockRange {
-  uint64_t begin;
-  uint64_t end;
-};
-
-// The extents that touch one of the ranges, which are disjoint and in order. Costs nothing for what lies between them.
-std::vector<const Extent*> ExtentsIn(const HotExtents::Extents& extents, std::span<const BlockRange> ranges);
 
 }  // namespace cairn::chunkserver

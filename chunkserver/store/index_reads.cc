@@ -79,8 +79,8 @@ Result<std::vector<Extent>> Index::ReadExtents(ChunkId chunk, const ChunkEntry& 
 
 Result<Index::Touched> Index::Touch(ChunkId chunk, std::span<const BlockRange> ranges, Heat heat) {
   Touched touched;
-  if (const HotExtents::Extents* hot = hot_extents_.Find(chunk)) {
-    touched.extents = ExtentsIn(*hot, ranges);
+  if (const ExtentMap* hot = hot_extents_.Find(chunk)) {
+    touched.extents = hot->In(ranges);
     return touched;
   }
   CAIRN_ASSIGN_OR_RETURN(const auto entry, Find(chunk));

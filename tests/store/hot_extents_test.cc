@@ -1,6 +1,8 @@
 // Extents of chunks that are overwritten, kept beside the index: they must say what the index says, and stay bounded.
 #include "chunkserver/store/hot_extents.h"
 
+#include <algorithm>
+#include <map>
 #include <random>
 #include <set>
 
@@ -18,12 +20,12 @@ Extent ExtentOf(uint64_t block, uint64_t blocks) {
   return extent;
 }
 
-size_t Touched(const HotExtents::Extents& extents, std::vector<BlockRange> ranges) { return ExtentsIn(extents, ranges).size(); }
+size_t Touched(const ExtentMap& extents, std::vector<BlockRange> ranges) { return extents.In(ranges).size(); }
 
 TEST(HotExtentsTest, FindsWhatTouchesARange) {
   HotExtents hot;
   hot.Insert(ChunkId(1), {ExtentOf(0, 10), ExtentOf(10, 5), ExtentOf(20, 1)});
-  const HotExtents::Extents* extents = hot.Find(ChunkId(1));
+  const ExtentMap* extents = hot.Find(ChunkId(1));
   ASSERT_NE(extents, nullptr);
   EXPECT_EQ(Touched(*extents, {{3, 4}}), 1u);
   EXPECT_EQ(Touched(*extents, {{9, 11}}), 2u);
@@ -31,6 +33,46 @@ TEST(HotExtentsTest, FindsWhatTouchesARange) {
   EXPECT_EQ(Touched(*extents, {{20, 30}}), 1u);
   EXPECT_EQ(Touched(*extents, {{0, 100}}), 3u);
   EXPECT_EQ(Touched(*extents, {{3, 4}, {5, 6}, {20, 26}}), 2u) << "one that two ranges touch counts once";
+}
+
+TEST(ExtentMapTest, AgreesWithLookingAtEachExtent) {
+  std::mt19937_64 random(7);
+  for (const uint64_t longest : {1, 10, 200}) {
+    ExtentMap map;
+    std::map<uint64_t, uint64_t> ends;  // by first block
+    const auto touching = [&](const std::vector<BlockRange>& ranges) {
+      std::vector<uint64_t> blocks;
+      for (const auto& extent : ends) {
+        const auto touches = [&](const BlockRange& range) { return extent.first < range.end && extent.second > range.begin; };
+        if (std::ranges::any_of(ranges, touches)) blocks.push_back(extent.first);
+      }
+      return blocks;
+    };
+    for (int step = 0; step < 3000; ++step) {
+      const uint64_t block = random() % 1000, blocks = 1 + random() % (step % 50 == 0 ? 300 : longest);
+      const bool put = step % 50 != 0;
+      for (const uint64_t replaced : touching({{block, block + blocks}})) {
+        if (replaced != block || !put) map.Erase(replaced);
+        ends.erase(replaced);
+      }
+      if (put) {
+        map.Put(ExtentOf(block, blocks));
+        ends[block] = block + blocks;
+      } else {
+        map.Erase(block);  // there is none
+      }
+      std::vector<BlockRange> ranges;
+      for (uint64_t at = random() % 1100; ranges.size() < 3; at = ranges.back().end + random() % 70) ranges.push_back({at, at + 1 + random() % 70});
+      if (step % 7 == 0) ranges.back().end = kAllBlocks;
+      std::vector<uint64_t> found;
+      for (const Extent* extent : map.In(ranges)) {
+        found.push_back(extent->block);
+        ASSERT_EQ(extent->end_block(), ends.at(extent->block));
+      }
+      ASSERT_EQ(found, touching(ranges)) << "step " << step;
+      ASSERT_EQ(map.size(), ends.size());
+    }
+  }
 }
 
 TEST(HotExtentsTest, OneOverwriteIsNotWorthLoadingTheChunk) {
