@@ -168,6 +168,7 @@ proto::ChunkResult CommandExecutor::ExecuteQuick(const proto::ChunkCommand& comm
         status = disks_->Seal(chunk, FromProto(command.seal().stamp()), &info);
         break;
       case proto::ChunkCommand::kPrepareDelete:
+        if (options_.on_delete) options_.on_delete();
         status = disks_->PrepareDelete(chunk, Epoch{command.prepare_delete().epoch()}, &info);
         break;
       case proto::ChunkCommand::kAbortDelete:

@@ -24,6 +24,7 @@ struct CommandExecutorOptions {
   size_t flush_threads = 8;           // wait for disks, of which one may be slow
   size_t syncs = 4;                   // at the same time; as many again while somebody waits for those
   size_t max_queued_chunks = 65'536;  // chunk commands taken and not answered
+  std::function<void()> on_delete;    // told of each tombstone, by any thread; may be empty
 };
 
 class CommandExecutor {

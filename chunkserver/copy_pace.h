@@ -34,7 +34,8 @@ class CopyPace {
   static constexpr int64_t kLongestRestNanos = kNanosPerSecond;  // one piece that took very long says little about the next
 
   void ClientServed(int64_t now_ns) { client_ns_.store(now_ns, std::memory_order_relaxed); }
-  bool Busy(int64_t now_ns) const { return now_ns - client_ns_.load(std::memory_order_relaxed) < kQuietNanos; }
+  int64_t QuietNanos(int64_t now_ns) const { return now_ns - client_ns_.load(std::memory_order_relaxed); }
+  bool Busy(int64_t now_ns) const { return QuietNanos(now_ns) < kQuietNanos; }
 
   // 0: a piece may be copied, which must be followed by Ended. Otherwise: after how long to ask again; soon enough to notice that it became quiet.
   int64_t Begin(CopyUrgency urgency, int64_t now_ns);

@@ -63,6 +63,7 @@ struct Flags {
   uint64_t direct_kib = StoreOptions{}.direct_bytes / 1024;
   uint64_t scrub_mib = 8;
   uint64_t scrub_interval_hours = 24;
+  int64_t reclaim_patience_s = ReclaimOptions{}.patience_ms / 1000;
   uint64_t sync_mib = 0;
   size_t max_syncs = 4;
   size_t max_connections = 4096;
@@ -112,6 +113,10 @@ void AddFlags(CLI::App& app, Flags& f) {
   app.add_option("--scrub-interval-hours", f.scrub_interval_hours, "a scrub starts at most this often")
       ->capture_default_str()
       ->check(CLI::Range(1, 24 * 365));
+  app.add_option("--reclaim-patience-s", f.reclaim_patience_s,
+                 "a disk with ample room waits so long at most for clients to pause before it gives space back; 0: not at all")
+      ->capture_default_str()
+      ->check(CLI::Range(0, 86'400));
   app.add_option("--sync-rate", f.sync_mib,
                  "MiB per second fetched for repair, all syncs together; 0: no limit")
       ->capture_default_str();
@@ -243,6 +248,7 @@ Status FillOptions(const Flags& flags, ServerOptions* options) {
   options->copier.rate_bytes_per_second = flags.sync_mib * kMiB;
   options->scrubber.rate_bytes_per_second = flags.scrub_mib * kMiB;
   options->scrubber.pass_interval_ms = static_cast<int64_t>(flags.scrub_interval_hours) * 3600 * 1000;
+  options->reclaim.patience_ms = flags.reclaim_patience_s * 1000;
   options->control.zone = flags.zone;
   options->control.rack = flags.rack;
   options->control.host_id = HostIdentity();

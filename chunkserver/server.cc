@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <atomic>
 #include <list>
 #include <mutex>
 #include <thread>
@@ -52,72 +53,6 @@ class UsageThread {
 
  private:
   RateLimiter sleeper_;
-  std::thread thread_;
-};
-
-// Reclaims space of a disk now and then. Beside clients it rests for a multiple of the time that it worked: what is overwritten all the time is
-// mostly dead a little later, and then hardly anything has to be moved. The less is free, the shorter it rests.
-class MaintenanceThread {
- public:
-  MaintenanceThread(ChunkStore* store, int64_t interval_ms, const Clock* clock, std::function<bool()> serving)
-      : store_(*store), sleeper_(0, clock), clock_(*clock), serving_(std::move(serving)) {
-    thread_ = std::thread([this, interval_ms] {
-      while (sleeper_.Sleep(interval_ms * kNanosPerMilli)) {
-        const int64_t began_ns = clock_.NowNanos();
-        rested_ns_ = 0;
-        // Each call moves a bounded amount. Writers wait for a disk that is short of space: as long as that gives back much, it goes
-        // on without a pause.
-        while (Reclaim()) {
-        }
-        // What moves is spread over time by itself; this is for the rest of the work.
-        Rest(clock_.NowNanos() - began_ns - rested_ns_ * (kLongestRest + 1) / kLongestRest);
-      }
-    });
-  }
-  ~MaintenanceThread() {
-    sleeper_.Stop();
-    thread_.join();
-  }
-
- private:
-  static constexpr uint64_t kMuchBytes = 1 << 20;
-  static constexpr int64_t kLongestRest = 9;  // times what the work took
-  static constexpr double kAmpleShare = 0.25;  // of a disk; with more free than that the rest is the longest
-  static constexpr int64_t kLookAgainNanos = 100 * kNanosPerMilli;
-  static bool IsShortOfSpace(const StoreUsage& usage) { return usage.free_bytes < 2 * usage.reserve_bytes; }
-
-  // While clients are served.
-  void Rest(int64_t worked_ns) {
-    const int64_t began_ns = clock_.NowNanos();
-    double share = 1;
-    while (serving_()) {
-      if (const StoreUsage usage = store_.Usage(); usage.total_bytes != 0) {
-        const double free = static_cast<double>(usage.free_bytes) - 2.0 * static_cast<double>(usage.reserve_bytes);
-        share = std::min(share, free / (kAmpleShare * static_cast<double>(usage.total_bytes)));
-      }
-      const int64_t rested_ns = clock_.NowNanos() - began_ns;
-      const auto left_ns = static_cast<int64_t>(share * static_cast<double>(kLongestRest * worked_ns)) - rested_ns;
-      if (left_ns <= 0 || !sleeper_.Sleep(std::min(left_ns, kLookAgainNanos))) break;
-    }
-    rested_ns_ += clock_.NowNanos() - began_ns;
-  }
-  // Whether the disk is short of space and got much back.
-  bool Reclaim() {
-    if (sleeper_.stopped() || store_.failed()) return false;
-    const Result<uint64_t> freed = store_.Reclaim([this](int64_t worked_ns) { Rest(worked_ns); });
-    if (!freed.ok()) {
-      CAIRN_LOG(Warning, "reclaiming space: {}", freed.status().message());
-      return false;
-    }
-    if (*freed > 0) CAIRN_LOG(Debug, "reclaimed {} bytes", *freed);
-    return *freed >= kMuchBytes && IsShortOfSpace(store_.Usage());
-  }
-
-  ChunkStore& store_;
-  RateLimiter sleeper_;
-  const Clock& clock_;
-  const std::function<bool()> serving_;
-  int64_t rested_ns_ = 0;  // of this round; of the thread
   std::thread thread_;
 };
 
@@ -175,6 +110,7 @@ class ChunkServer::Impl {
     peers.name = "chunkserver " + address_;
     peers_ = std::make_unique<net::DataClient>(peer_loop_->loop(), peers);
     copier_ = std::make_unique<Copier>(disks_.get(), peers_.get(), clock_, options_.copier);
+    options_.commands.on_delete = [this] { delete_ns_.store(clock_->NowNanos(), std::memory_order_relaxed); };
     executor_ = std::make_unique<CommandExecutor>(disks_.get(), copier_.get(), options_.commands);
     scrubber_ = std::make_unique<Scrubber>(disks_.get(), clock_, damage, options_.scrubber);
     scrubber_->Start();
@@ -182,10 +118,7 @@ class ChunkServer::Impl {
     drainer_->Start();
     for (ChunkStore* store : disks_->stores()) {  // each its own: one that hangs must not let the others fill up
       usage_.emplace_back(disks_.get(), store, clock_);
-      maintenance_.emplace_back(store, options_.maintenance_interval_ms, clock_, [this] {
-        // Who reads from the files asks for nothing; he hangs up after ten seconds without a read.
-        return pace_.Busy(clock_->NowNanos()) || (local_reads_ != nullptr && local_reads_->connections() > 0);
-      });
+      reclaimers_.emplace_back(store, options_.reclaim, clock_, [this] { return QuietNanos(); });
     }
 
     ControlStreamOptions control = options_.control;
@@ -218,7 +151,7 @@ class ChunkServer::Impl {
     // First the sources of work, then what does the work, the disks last.
     if (control) control->Stop();
     if (service_) service_->Stop();
-    maintenance_.clear();
+    reclaimers_.clear();
     local_reads_.reset();
     usage_.clear();
     drainer_.reset();
@@ -249,6 +182,14 @@ class ChunkServer::Impl {
   }
 
  private:
+  // Since a program last waited for this server. One that deletes does so through the master.
+  int64_t QuietNanos() const {
+    // Who reads from the files asks for nothing; he hangs up after ten seconds without a read.
+    if (local_reads_ != nullptr && local_reads_->connections() > 0) return 0;
+    const int64_t now_ns = clock_->NowNanos();
+    return std::min(pace_.QuietNanos(now_ns), now_ns - delete_ns_.load(std::memory_order_relaxed));
+  }
+
   void ReportDamage(ChunkId chunk, uint64_t offset, uint64_t length, const std::string& detail) {
     std::shared_ptr<ControlStream> control;
     {
@@ -273,6 +214,7 @@ class ChunkServer::Impl {
   ServerOptions options_;
   const Clock* const clock_;
   CopyPace pace_;
+  std::atomic<int64_t> delete_ns_{0};  // when the last tombstone was asked for
   std::vector<std::unique_ptr<net::EventLoopThread>> loops_;
   std::unique_ptr<DiskSet> disks_;
   std::unique_ptr<ServerIdentity> identity_;
@@ -286,7 +228,7 @@ class ChunkServer::Impl {
   std::unique_ptr<CommandExecutor> executor_;
   std::unique_ptr<Scrubber> scrubber_;
   std::unique_ptr<DiskDrainer> drainer_;
-  std::list<MaintenanceThread> maintenance_;
+  std::list<Reclaimer> reclaimers_;
   std::list<UsageThread> usage_;
   std::string address_;
   bool stopped_ = false;

@@ -1,4 +1,4 @@
-// A whole chunkserver: disks, data plane, control stream, copier, scrubber, maintenance; started and stopped
+// A whole chunkserver: disks, data plane, control stream, copier, scrubber, reclaimers; started and stopped
 // in the right order.
 //
 //   auto server = ChunkServer::Start(options, std::move(disks), [&](const Status& why) { ... give up ... });
@@ -20,6 +20,7 @@
 #include "chunkserver/data_service.h"
 #include "chunkserver/disk_drainer.h"
 #include "chunkserver/disk_set.h"
+#include "chunkserver/reclaimer.h"
 #include "chunkserver/scrubber.h"
 #include "common/clock.h"
 #include "common/net/address.h"
@@ -38,7 +39,7 @@ struct ServerOptions {
   CopierOptions copier;
   ScrubberOptions scrubber;
   ControlStreamOptions control;  // data_address is filled in
-  int64_t maintenance_interval_ms = 5000;
+  ReclaimOptions reclaim;
   uint64_t disk_drain_bytes_per_second = 64u << 20;  // 0: no limit
 };
 

@@ -203,7 +203,7 @@ class ChunkStore {
   // An operator accepted a loss: a replica that misses records (ReplicaInfo.missed) is served again. Others stay as they are.
   virtual Status TakeAsItIs(ChunkId chunk) { return Status::Ok(); }
 
-  // Background work, called by the owner's maintenance thread: reclaims space (punches holes, deletes empty
+  // Background work, called by one thread of the owner: reclaims space (punches holes, deletes empty
   // segments, compacts), ends quarantines. Returns bytes given back to the file system.
   // `rest` (may be empty) is told how long the last bit of work took, and may sleep; no lock that requests take is held then.
   using Rest = std::function<void(int64_t worked_ns)>;

@@ -359,6 +359,23 @@ TEST_F(ControlTest, DamageFoundByTheScrubberReachesTheMaster) {
   EXPECT_EQ(damage.offset(), 3u * 4096);
 }
 
+TEST_F(ControlTest, SpaceWaitsUntilDeletesPause) {
+  static ManualClock clock;  // outlives the server
+  auto disks = server_.MemoryDisksFor(1);
+  MemoryStore& store = *server_.stores[0];
+  store.SetFree(1ull << 40);
+  server_.Start(TestChunkServer::Options(master().address()), std::move(disks), &clock);
+  auto prepare = On(kChunk);
+  prepare.mutable_prepare_delete()->set_epoch(9);
+  ASSERT_EQ(master().Execute(kFirst, prepare).info().tombstone(), 9u);
+  const auto at_most = store.reclaims() + 1;  // one may have begun
+  std::this_thread::sleep_for(std::chrono::milliseconds(200));
+  EXPECT_LE(store.reclaims(), at_most) << "by the server's clock no time has passed";
+  clock.Advance(10 * kNanosPerMilli);
+  for (int i = 0; i < 3000 && store.reclaims() <= at_most; ++i) std::this_thread::sleep_for(std::chrono::milliseconds(10));
+  EXPECT_GT(store.reclaims(), at_most);
+}
+
 TEST_F(ControlTest, SpaceIsReclaimedInTheBackground) {
   StartServer();
   const auto reclaims = [&] { return server_.stores[0]->reclaims() >= 3; };

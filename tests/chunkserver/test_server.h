@@ -49,14 +49,14 @@ struct TestChunkServer {
     options.control.backoff_min_ms = 10;
     options.control.backoff_max_ms = 50;
     options.scrubber.rate_bytes_per_second = 0;
-    options.maintenance_interval_ms = 10;
+    options.reclaim.interval_ms = 10;
     return options;
   }
 
-  void Start(const ServerOptions& options, std::vector<Disk> disks) {
+  void Start(const ServerOptions& options, std::vector<Disk> disks, const Clock* clock = SystemClock::Get()) {
     auto started = ChunkServer::Start(options, std::move(disks), [this](const Status& why) {
       if (refusals++ == 0) refused.set_value(why);
-    });
+    }, clock);
     CAIRN_CHECK(started.ok(), started.status().ToString());
     server = *std::move(started);
   }

@@ -101,7 +101,7 @@ TEST(LocalReads, AreMadeAndFollowWhatAnotherMountWrites) {
 }
 
 TEST(LocalReads, GoOnWhileChunkserversDieAndSpaceIsGivenBack) {
-  auto cluster = LocalCluster::Start();
+  auto cluster = LocalCluster::Start({.up_arguments = {"--chunkserver-flag=--reclaim-patience-s=0"}});
   ASSERT_NE(cluster, nullptr);
   const std::string other = cluster->AddMount();
   const std::string content = Pattern(1, 8 * kMiB);

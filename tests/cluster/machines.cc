@@ -261,7 +261,8 @@ std::vector<std::string> Machines::CommandLine(const Node& node) const {
     line.insert(line.end(), {"--min-free-mib", "8"});
     line.insert(line.end(), options_.master_flags.begin(), options_.master_flags.end());
   } else {
-    line.insert(line.end(), {"--master", AddressOf("master"), "--reserve-mib", "8"});
+    // Faults are to meet disks that give space back, too, which tests are too short for otherwise.
+    line.insert(line.end(), {"--master", AddressOf("master"), "--reserve-mib", "8", "--reclaim-patience-s", "0"});
     line.insert(line.end(), options_.chunkserver_flags.begin(), options_.chunkserver_flags.end());
   }
   return line;
