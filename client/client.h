@@ -65,10 +65,17 @@ struct CreateMode {
   bool exclusive = false;
 };
 
-// While an InterruptScope lives, waits of this thread end with kInterrupted soon after `interrupted` returns true.
+// What is left of a call that did not wait. Empty: it has succeeded. Otherwise a thread that may wait has to run it for the result.
+using Remainder = std::function<Status()>;
+// Called once, from any thread, perhaps before the call returns; must not block.
+using Confirmed = std::function<void(Remainder)>;
+enum class Sender : bool { kThisThread, kAnother };
+
+// While an InterruptScope lives, waits of this thread end with kInterrupted soon after `interrupted` returns true. `waiting` (may be empty) is
+// called before the usual waits, for a server, a lease or room; locks may be held then, so of the client it may call SendHeld(kAnother) alone.
 class InterruptScope {
  public:
-  explicit InterruptScope(std::function<bool()> interrupted);
+  explicit InterruptScope(std::function<bool()> interrupted, std::function<void()> waiting = nullptr);
   ~InterruptScope();
   InterruptScope(const InterruptScope&) = delete;
   InterruptScope& operator=(const InterruptScope&) = delete;
@@ -160,6 +167,11 @@ class Client {
   virtual Result<std::optional<uint64_t>> Seek(Handle, uint64_t offset, bool data) = 0;
   // Everything written through this handle is on W replicas (memory); returns and clears the handle's pending error.
   virtual Status Flush(Handle) = 0;
+  // Flush, and Write with the flag `direct` alone, for callers that serve many: no thread waits for the quorum. The handle stays open until
+  // `done`. What these hand over leaves with SendHeld, so that several go in one message, or with anything else that is sent.
+  virtual void FlushThen(Handle, Confirmed done) = 0;
+  virtual void WriteThen(Handle, uint64_t offset, std::span<const std::byte> data, Confirmed done) = 0;
+  virtual void SendHeld(Sender) = 0;
   // As Flush, and durable on W replicas and at the master (data_only: the size too, other attributes not).
   virtual Status Fsync(Handle, bool data_only) = 0;
   virtual Status FsyncInode(InodeId inode) = 0;       // directories: durable at the master
@@ -178,6 +190,8 @@ class Client {
   virtual Result<std::optional<LockHolder>> TestLock(const Caller&, const LockRequest&) = 0;
   // A process (`owner`) closed a descriptor of the handle: its record locks on the file go.
   virtual Status ReleaseRecordLocks(Handle, uint64_t owner) = 0;
+  // False: nobody here has a lock on the handle's file or asks for one, so ReleaseRecordLocks has nothing to do.
+  virtual bool MayBeLocked(Handle) = 0;
   // Before Close: what the open file owns itself goes. flock_owner: 0 if it has no flock.
   virtual void ReleaseHandleLocks(Handle, uint64_t flock_owner) = 0;
   // Every lock request ends with kCancelled, and none is begun any more: nobody is there for the answers.

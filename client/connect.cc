@@ -66,6 +66,10 @@ Result<std::unique_ptr<Client>> Client::Connect(const ClientOptions& options, Ca
     const SealGatherer::Hold hold(raw->seals.get());
     work();
   };
+  parts.send_held = [raw = path.get()](Sender sender) {
+    using Gather = net::DataClient::Gather;
+    const Gather nothing_more(raw->client.get(), sender == Sender::kThisThread ? Gather::Leaving::kAtTheEnd : Gather::Leaving::kByTheLoop);
+  };
   parts.sync_servers = [raw = path.get()](int64_t timeout_ms) { return SyncServers(raw->context, timeout_ms); };
   parts.listener = listener;
   parts.clock = clock;

@@ -8,12 +8,16 @@
 
 namespace cairn::client {
 namespace {
+struct Scope {
+  std::function<bool()> interrupted;
+  std::function<void()> waiting;
+};
 // Scopes nest (a command inside a command); any of them interrupts.
-thread_local std::vector<std::function<bool()>> scopes;
+thread_local std::vector<Scope> scopes;
 }  // namespace
 
-InterruptScope::InterruptScope(std::function<bool()> interrupted) {
-  scopes.push_back(std::move(interrupted));
+InterruptScope::InterruptScope(std::function<bool()> interrupted, std::function<void()> waiting) {
+  scopes.push_back({std::move(interrupted), std::move(waiting)});
 }
 
 InterruptScope::~InterruptScope() {
@@ -22,10 +26,16 @@ InterruptScope::~InterruptScope() {
 }
 
 bool ThreadInterrupted() {
-  for (const auto& interrupted : scopes) {
-    if (interrupted && interrupted()) return true;
+  for (const Scope& scope : scopes) {
+    if (scope.interrupted && scope.interrupted()) return true;
   }
   return false;
+}
+
+void AboutToWait() {
+  for (const Scope& scope : scopes) {
+    if (scope.waiting) scope.waiting();
+  }
 }
 
 }  // namespace cairn::client

@@ -8,4 +8,7 @@ namespace cairn::client {
 // each wake-up of a wait; a wait should wake at least every 100 ms to ask.
 bool ThreadInterrupted();
 
+// Tells the scopes of this thread, so that others can do what it would have done meanwhile. A matter of speed only.
+void AboutToWait();
+
 }  // namespace cairn::client

@@ -51,9 +51,13 @@ void DeviceTurns::Begin(Company company) {
   polls_.Polled(began, std::chrono::steady_clock::now(), found);
 }
 
-bool DeviceTurns::Poll(PollPolicy::Time until) const {
+bool DeviceTurns::RequestIsThere() const {
   pollfd device{.fd = device_, .events = POLLIN, .revents = 0};
-  while (poll(&device, 1, 0) == 0) {
+  return poll(&device, 1, 0) != 0;
+}
+
+bool DeviceTurns::Poll(PollPolicy::Time until) const {
+  while (!RequestIsThere()) {
     if (std::chrono::steady_clock::now() >= until) return false;
     sched_yield();  // the program may be waiting for this very processor
   }
@@ -81,9 +85,14 @@ void DeviceTurns::BackSoon() {
 bool DeviceTurns::SenderWaits(uint32_t thread) {
   const KeptErrno kept;
   const std::lock_guard lock(mu_);
-  const bool alone = AloneLocked(thread);
-  alone ? BackSoonLocked() : WatchLocked();
-  return alone;
+  BackSoonLocked();
+  return AloneLocked(thread);
+}
+
+void DeviceTurns::WaitsNow() {
+  const KeptErrno kept;
+  const std::lock_guard lock(mu_);
+  WatchLocked();
 }
 
 bool DeviceTurns::AloneLocked(uint32_t thread) {

@@ -7,9 +7,10 @@
 //   turns.Read([&] { return read(device, ...); })   by each idle thread; returns what it read
 //   turns.MayWait(thread) or turns.BackSoon()        at once, by what the request is
 //   turns.SenderWaits(thread)                        in their place, for what a thread asks and waits for
+//   turns.WaitsNow()                                 after that, if the sender is not alone, before this thread waits for something
 //   turns.BackSoon()                                 before a small answer, which may make the program run in the thread's place
 //
-// No request is left lying: after MayWait another thread takes it when it comes, after BackSoon within `patience` if the thread does not
+// No request is left lying: after MayWait or WaitsNow another thread takes it when it comes, after BackSoon within `patience` if the thread does not
 // come back after all. There has to be another thread in Read for that.
 // Thread-safety: any thread. Threads may be cancelled in Read, after which the object is good for nothing but its end.
 #pragma once
@@ -45,8 +46,10 @@ class DeviceTurns {
   // These leave errno as it is, as does Read with that of `read`. `thread`: who sent the request; 0: not known.
   void MayWait(uint32_t thread);
   void BackSoon();
-  // As MayWait. From the kAloneAfter-th request in a row of that thread on as BackSoon, since nobody else seems to be there: true then.
+  // As BackSoon. True from the kAloneAfter-th request in a row of that thread on: nobody else seems to be there.
   bool SenderWaits(uint32_t thread);
+  void WaitsNow();
+  bool RequestIsThere() const;
 
  private:
   DeviceTurns(int device, std::chrono::milliseconds patience, net::Socket bench, net::Socket timer);

@@ -3,6 +3,7 @@
 #include <cerrno>
 
 #include "fuse/interruption.h"
+#include "fuse/kernel_protocol.h"
 
 namespace cairn::fuse {
 namespace {
@@ -72,9 +73,11 @@ struct stat FileSystem::StatOf(const client::Attributes& attr, fuse_ino_t ino) c
   return ToStat(ids().ToLocal(attr), ino);
 }
 
+bool ProcessIsDying(fuse_req_t req) { return fuse_req_interrupted(req) != 0 && FatalSignalPending(fuse_req_ctx(req)->pid); }
+
 RequestScope::RequestScope(fuse_req_t req, const char* operation)
     : progress_(FileSystemOf(req).requests(), operation, fuse_req_ctx(req)->pid),
-      scope_([req] { return fuse_req_interrupted(req) != 0 && FatalSignalPending(fuse_req_ctx(req)->pid); }) {}
+      scope_([req] { return ProcessIsDying(req); }, LetOthersRead) {}
 
 const fuse_lowlevel_ops& FileSystem::Operations() {
   static const fuse_lowlevel_ops kOperations = [] {

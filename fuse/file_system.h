@@ -14,6 +14,7 @@
 
 #include "client/client.h"
 #include "fuse/convert.h"
+#include "fuse/deferred_answers.h"
 #include "fuse/device_turns.h"
 #include "fuse/error_log.h"
 #include "fuse/failed_direct_writes.h"
@@ -46,7 +47,8 @@ class FileSystem {
         interrupted_locks_(client),
         retried_paths_(client),
         shared_mappings_(kernel_cache),
-        stale_pages_(kernel_cache) {}
+        stale_pages_(kernel_cache),
+        deferred_(client) {}
 
   static const fuse_lowlevel_ops& Operations();
 
@@ -60,6 +62,7 @@ class FileSystem {
   FailedDirectWrites& failed_direct_writes() { return failed_direct_writes_; }
   SharedMappings& shared_mappings() { return shared_mappings_; }
   StalePages& stale_pages() { return stale_pages_; }
+  DeferredAnswers& deferred() { return deferred_; }
   // Set before the session's threads begin.
   DeviceTurns& device_turns() { return *device_turns_; }
   void SetDeviceTurns(std::unique_ptr<DeviceTurns> turns) { device_turns_ = std::move(turns); }
@@ -101,6 +104,7 @@ class FileSystem {
   FailedDirectWrites failed_direct_writes_;
   SharedMappings shared_mappings_;
   StalePages stale_pages_;
+  DeferredAnswers deferred_;
   std::unique_ptr<DeviceTurns> device_turns_;
 };
 
@@ -114,12 +118,17 @@ client::Caller CallerOf(fuse_req_t req);
 // The same for what is made in their name; an error when it would have no owner.
 Result<client::Caller> CreatorOf(fuse_req_t req);
 
+// The request was interrupted by a signal that ends its process.
+bool ProcessIsDying(fuse_req_t req);
+
 // The context in which a request calls the client: waits end when its process dies, and `cairn mount status`
 // shows it.
 class RequestScope {
  public:
   // The name of the function that serves the request is the operation's.
   explicit RequestScope(fuse_req_t req, const char* operation = __builtin_FUNCTION());
+  // For who answers in the place of this thread: the request is shown until that ends.
+  RequestsInProgress::Scope HandOn() { return std::move(progress_); }
 
  private:
   RequestsInProgress::Scope progress_;

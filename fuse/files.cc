@@ -126,32 +126,64 @@ void Read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, fuse_file_i
   fuse_reply_buf(req, reinterpret_cast<const char*>(buffer.data()), *got);
 }
 
+// What a write is answered by, and has to be known for that.
+struct WriteAnswer {
+  fuse_req_t req;
+  InodeId inode;
+  size_t size;
+  uint64_t handle;
+  bool direct;
+  std::shared_ptr<StalePages::Write> past_pages;
+
+  bool operator()(const Status& written, bool may_wait) const {
+    FileSystem& fs = FileSystemOf(req);
+    if (past_pages != nullptr && !past_pages->End(may_wait)) return false;
+    if (written.ok()) {
+      fuse_reply_write(req, size);
+      return true;
+    }
+    if (direct) fs.failed_direct_writes().Note(fuse_req_ctx(req)->pid, handle);
+    fs.ReplyError(req, "write", inode, written);
+    return true;
+  }
+};
+
 void Write(fuse_req_t req, fuse_ino_t ino, const char* data, size_t size, off_t offset,
            fuse_file_info* file) {
   FileSystem& fs = FileSystemOf(req);
-  const RequestScope scope(req);
-  std::optional<StalePages::Write> past_pages;
+  RequestScope scope(req);
+  const InodeId inode = fs.ToInode(ino);
+  const auto at = static_cast<uint64_t>(offset);
+  const std::span bytes(reinterpret_cast<const std::byte*>(data), size);
+  const client::StatusFlags flags = ToStatusFlags(file->flags);
   // What the kernel writes back is no older than its pages, and waits for them.
-  if (PastPages(file) && file->writepage == 0) past_pages.emplace(fs.stale_pages(), fs.ToInode(ino), static_cast<uint64_t>(offset));
-  if (const Status dropped = DropPrivileges(fs, CallerOf(req), fs.ToInode(ino), WriteDropsSetId()); !dropped.ok())
-    return fs.ReplyError(req, "write", fs.ToInode(ino), dropped);
-  const auto written = fs.client().Write(HandleOf(file), static_cast<uint64_t>(offset),
-                                         {reinterpret_cast<const std::byte*>(data), size}, ToStatusFlags(file->flags));
-  if (!written.ok()) {
-    if ((file->flags & O_DIRECT) != 0) fs.failed_direct_writes().Note(fuse_req_ctx(req)->pid, file->fh);
-    return fs.ReplyError(req, "write", fs.ToInode(ino), written.status());
+  const bool past_pages = PastPages(file) && file->writepage == 0;
+  const WriteAnswer answer{req, inode, size, file->fh, flags.direct,
+                           past_pages ? std::make_shared<StalePages::Write>(fs.stale_pages(), inode, at) : nullptr};
+  if (const Status dropped = DropPrivileges(fs, CallerOf(req), inode, WriteDropsSetId()); !dropped.ok())
+    return fs.ReplyError(req, "write", inode, dropped);
+  if (flags.direct && !flags.sync && !flags.append && OthersAreAtWork()) {
+    const auto hand_over = [&](client::Confirmed done) { fs.client().WriteThen(HandleOf(file), at, bytes, std::move(done)); };
+    if (fs.deferred().Defer(req, scope, hand_over, answer)) return;
   }
-  past_pages.reset();
-  fuse_reply_write(req, size);
+  answer(fs.client().Write(HandleOf(file), at, bytes, flags).status(), /*may_wait=*/true);
 }
 
 void Flush(fuse_req_t req, fuse_ino_t ino, fuse_file_info* file) {
   FileSystem& fs = FileSystemOf(req);
-  const RequestScope scope(req);
+  RequestScope scope(req);
+  const auto answer = [&fs, req, inode = fs.ToInode(ino)](const Status& status, bool /*may_wait*/) {
+    fs.ReplyStatus(req, "close", inode, status);
+    return true;
+  };
+  if (OthersAreAtWork() && !fs.client().MayBeLocked(HandleOf(file))) {
+    const auto hand_over = [&](client::Confirmed done) { fs.client().FlushThen(HandleOf(file), std::move(done)); };
+    if (fs.deferred().Defer(req, scope, hand_over, answer)) return;
+  }
   // What the process wrote goes first, then whoever waits for its locks may have them.
   const Status flushed = fs.client().Flush(HandleOf(file));
   const Status released = fs.client().ReleaseRecordLocks(HandleOf(file), file->lock_owner);
-  fs.ReplyStatus(req, "close", fs.ToInode(ino), flushed.ok() ? released : flushed);
+  answer(flushed.ok() ? released : flushed, true);
 }
 
 void Release(fuse_req_t req, fuse_ino_t ino, fuse_file_info* file) {

@@ -23,6 +23,8 @@ thread_local fuse_init_in offered{};
 thread_local bool drops_set_id = false;
 thread_local uint64_t serving = 0;  // its number, until it is answered
 thread_local bool large = false;    // it, or its answer
+thread_local bool beside_others = false;
+thread_local FileSystem* keeps_turn = nullptr;  // at the device of that one, though beside others: until it waits
 
 // From here on copying takes longer than waking a thread.
 constexpr size_t kLargeBytes = 64u << 10;
@@ -38,8 +40,6 @@ bool Follows(const void* request, ssize_t size, Body* body) {
   return true;
 }
 
-DeviceTurns& TurnsOf(void* user_data) { return static_cast<FileSystem*>(user_data)->device_turns(); }
-
 // The program does not wait for these and sends its next request at once; they are done in less time than another thread takes to wake.
 bool InPassing(uint32_t opcode) {
   return opcode == FUSE_RELEASE || opcode == FUSE_RELEASEDIR || opcode == FUSE_FORGET || opcode == FUSE_BATCH_FORGET;
@@ -52,20 +52,25 @@ bool BeginsCall(uint32_t opcode) {
   return std::ranges::find(kCalls, opcode) != std::end(kCalls);
 }
 
-// The sender has no other request under way, and is usually answered within a millisecond. Reads and direct writes may come many at once.
+// The sender has no other request under way, and is usually answered within a millisecond. Reads may come many at once.
 bool OneAtATime(const fuse_in_header& header, const fuse_write_in& write) {
-  if (header.opcode == FUSE_WRITE) return (write.write_flags & FUSE_WRITE_CACHE) == 0 && (write.flags & O_DIRECT) == 0 && !large;
+  if (header.opcode == FUSE_WRITE) return (write.write_flags & FUSE_WRITE_CACHE) == 0 && !large;
   return BeginsCall(header.opcode) || header.opcode == FUSE_FLUSH || header.opcode == FUSE_GETATTR || header.opcode == FUSE_GETXATTR ||
          header.opcode == FUSE_SETLK || header.opcode == FUSE_IOCTL;
 }
 
 ssize_t ReadRequest(int fd, void* buffer, size_t size, void* user_data) {
-  DeviceTurns& turns = TurnsOf(user_data);
+  FileSystem& fs = *static_cast<FileSystem*>(user_data);
+  DeviceTurns& turns = fs.device_turns();
+  DeferredAnswers& deferred = fs.deferred();
+  deferred.SendUnless([&] { return turns.RequestIsThere(); });
   const ssize_t got = turns.Read([&] { return read(fd, buffer, size); },
                                  large ? DeviceTurns::Company::kBesideOthers : DeviceTurns::Company::kAlone);
   offered_in = 0;
   drops_set_id = false;
   serving = 0;
+  beside_others = false;
+  keeps_turn = nullptr;
   large = got >= static_cast<ssize_t>(kLargeBytes);
   if (got < static_cast<ssize_t>(sizeof(fuse_in_header))) return got;  // it reads again at once, or the session is over
   fuse_in_header header{};
@@ -76,11 +81,14 @@ ssize_t ReadRequest(int fd, void* buffer, size_t size, void* user_data) {
   if (InPassing(header.opcode)) {
     turns.BackSoon();
   } else if (OneAtATime(header, write)) {
-    turns.SenderWaits(header.pid);
+    beside_others = !turns.SenderWaits(header.pid);
+    if (beside_others) keeps_turn = &fs;
   } else {
     turns.MayWait(header.pid);
   }
-  if (BeginsCall(header.opcode)) static_cast<FileSystem*>(user_data)->kernel_cache().listings().ThreadWentOn(header.pid);
+  // Messages are held only for a small direct write, which adds to them, until it has to wait for something.
+  if (!beside_others || header.opcode != FUSE_WRITE || (write.flags & O_DIRECT) == 0) deferred.Send();
+  if (BeginsCall(header.opcode)) fs.kernel_cache().listings().ThreadWentOn(header.pid);
   if (header.opcode == FUSE_INIT) {
     offered = {};
     if (Follows(buffer, got, &offered)) offered_in = header.unique;
@@ -110,7 +118,7 @@ ssize_t WriteReply(int fd, iovec* parts, int count, void* user_data) {
     serving = 0;
     if (header.unique == offered_in && header.error == 0 && count == 2) ExtendInit(parts[1]);
     large = large || header.len >= kLargeBytes;
-    if (header.len < kLargeBytes) TurnsOf(user_data).BackSoon();
+    if (header.len < kLargeBytes) static_cast<FileSystem*>(user_data)->device_turns().BackSoon();
   }
   return writev(fd, parts, count);
 }
@@ -127,6 +135,15 @@ Status ExtendProtocol(fuse_session* session, FileSystem& fs) {
 }
 
 bool WriteDropsSetId() { return drops_set_id; }
+
+bool OthersAreAtWork() { return beside_others; }
+
+void LetOthersRead() {
+  FileSystem* const fs = std::exchange(keeps_turn, nullptr);
+  if (fs == nullptr) return;
+  fs->deferred().Send(client::Sender::kAnother);
+  fs->device_turns().WaitsNow();
+}
 
 bool DirectMayBeMapped() { return direct_may_be_mapped.load(std::memory_order_relaxed); }
 

@@ -27,6 +27,12 @@ Status ExtendProtocol(fuse_session* session, FileSystem& fs);
 // Of the write request that this thread serves: set-id bits are to be taken away.
 bool WriteDropsSetId();
 
+// Of the request that this thread serves: it is small, and other programs have sent some lately.
+bool OthersAreAtWork();
+
+// This thread is going to wait in its request: if others are at work, another one takes over at the device.
+void LetOthersRead();
+
 // After INIT: files opened with FOPEN_DIRECT_IO can be mapped like others.
 bool DirectMayBeMapped();
 

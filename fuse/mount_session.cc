@@ -138,6 +138,7 @@ void MountSession::Stop() {
     }
   }
   loop_.join();
+  fs_.deferred().Finish();  // as the threads have finished theirs
   // Those who still wait for a lock are answered while there is a session to answer on.
   fs_.client().AbandonLocks();
   // Nobody else is answered. Who waits for a page of a detached mount would keep it locked, and an invalidation of it waiting.

@@ -43,7 +43,9 @@ class RequestsInProgress {
       shard_.requests.push_back({operation, thread, all.clock_->NowNanos()});
       entry_ = std::prev(shard_.requests.end());
     }
+    Scope(Scope&& other) noexcept : all_(other.all_), shard_(other.shard_), entry_(other.entry_) { other.moved_ = true; }
     ~Scope() {
+      if (moved_) return;
       if (all_.metrics_ != nullptr)
         all_.metrics_->Served(entry_->operation, all_.clock_->NowNanos() - entry_->since_ns);
       const std::lock_guard lock(shard_.mu);
@@ -56,6 +58,7 @@ class RequestsInProgress {
     RequestsInProgress& all_;
     Shard& shard_;
     Entry entry_;
+    bool moved_ = false;
   };
 
   // All of them, those that wait longest first.

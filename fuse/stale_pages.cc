@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <memory>
 
+#include "fuse/kernel_protocol.h"
+
 namespace cairn::fuse {
 namespace {
 
@@ -44,11 +46,15 @@ void StalePages::Begin(InodeId inode, uint64_t offset) {
   ++writes_;
 }
 
-void StalePages::End(InodeId inode, uint64_t offset) {
+bool StalePages::End(InodeId inode, uint64_t offset, bool may_wait) {
   std::unique_lock lock(mu_);
-  if (ReadSince(inode, under_way_.at(inode).since)) Drop(lock, inode, offset);
+  if (ReadSince(inode, under_way_.at(inode).since)) {
+    if (!may_wait) return false;
+    Drop(lock, inode, offset);
+  }
   if (--under_way_.at(inode).writes == 0) under_way_.erase(inode);
   --writes_;
+  return true;
 }
 
 void StalePages::BeforeAttributes(InodeId inode) {
@@ -66,6 +72,7 @@ void StalePages::Drop(std::unique_lock<std::mutex>& lock, InodeId inode, uint64_
     *dropped = true;
     done_.notify_all();
   });
+  LetOthersRead();
   done_.wait_for(lock, kPatience, [&] { return *dropped; });
 }
 

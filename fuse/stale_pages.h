@@ -47,7 +47,11 @@ class StalePages {
   class Write {
    public:
     Write(StalePages& pages, InodeId inode, uint64_t offset) : pages_(pages), inode_(inode), offset_(offset) { pages_.Begin(inode, offset); }
-    ~Write() { pages_.End(inode_, offset_); }
+    ~Write() {
+      if (!ended_) pages_.End(inode_, offset_, /*may_wait=*/true);
+    }
+    // Before the destructor would. False: not without waiting.
+    bool End(bool may_wait) { return ended_ = pages_.End(inode_, offset_, may_wait); }
     Write(const Write&) = delete;
     Write& operator=(const Write&) = delete;
 
@@ -55,6 +59,7 @@ class StalePages {
     StalePages& pages_;
     const InodeId inode_;
     const uint64_t offset_;
+    bool ended_ = false;
   };
 
  private:
@@ -66,7 +71,7 @@ class StalePages {
   static constexpr size_t kSlots = 1024;
   std::atomic<int64_t>& SlotOf(InodeId inode) { return last_read_[inode.value() % kSlots]; }
   void Begin(InodeId inode, uint64_t offset);
-  void End(InodeId inode, uint64_t offset);
+  bool End(InodeId inode, uint64_t offset, bool may_wait);
   bool ReadSince(InodeId inode, Clock::time_point time);
   void Drop(std::unique_lock<std::mutex>& lock, InodeId inode, uint64_t offset);
 

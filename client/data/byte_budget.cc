@@ -23,6 +23,7 @@ Status ByteBudget::Acquire(uint64_t bytes, int64_t timeout_ms) {
                                               std::to_string(limit_bytes_) + " bytes are not yet confirmed");
     }
     lock.unlock();
+    AboutToWait();
     const bool interrupted = ThreadInterrupted();
     lock.lock();
     if (interrupted) return Status(StatusCode::kInterrupted, "interrupted while waiting to buffer a write");

@@ -315,6 +315,7 @@ void FileCore::ReleaseBudgetLocked(uint64_t bytes) {
 
 bool FileCore::WaitLocked(Lock& lock, int64_t deadline_ns) {
   const int64_t wait_ns = std::clamp<int64_t>(deadline_ns - Now(), 0, kPollNanos);
+  AboutToWait();
   ++waits_;
   changed_.wait_for(lock, std::chrono::nanoseconds(wait_ns));
   --waits_;
@@ -336,6 +337,7 @@ bool FileCore::WaitLocked(Lock& lock, int64_t deadline_ns, Helper& helper) {
     return interrupted;
   }
   lock.unlock();
+  AboutToWait();
   // Nothing for a while: something else than an answer may be what comes next, and that is told by `changed_`.
   helper.willing = helper.turn.Run(std::min(kHelpNanos, deadline_ns - Now()));
   if (!helper.willing) helper.turn.Give();
@@ -365,7 +367,7 @@ void FileCore::RunLocked(std::function<void()> work) {
 }
 
 void FileCore::ArmTickLocked() {
-  if (tick_armed_ || shut_down_ || active_.empty()) return;
+  if (tick_armed_ || shut_down_ || (active_.empty() && open_flushes_.empty())) return;
   tick_armed_ = true;
   context_.scheduler->RunAfter(kTickMs, [weak = weak_from_this()] {
     if (auto self = weak.lock()) self->Tick();
@@ -373,8 +375,11 @@ void FileCore::ArmTickLocked() {
 }
 
 void FileCore::Tick() {
+  EndedFlushes ended;
   std::lock_guard lock(mu_);
   tick_armed_ = false;
+  EndOpenFlushesLocked(&ended, /*tick=*/true);
+  if (!open_flushes_.empty()) ArmTickLocked();
   if (shut_down_ || mode_ != Mode::kWrite) return;
   const int64_t now = Now();
   MeasureRateLocked(now);

@@ -78,6 +78,7 @@ class FileCore final : public std::enable_shared_from_this<FileCore> {
   Result<uint64_t> TruncationSeq(uint64_t size);
   void CancelTruncation();
   Status Flush();
+  void FlushThen(std::function<void(bool)> done);
   Status FlushDurable();
   PendingCommit TakeCommit();
   void RestoreCommit(PendingCommit commit);
@@ -221,6 +222,28 @@ class FileCore final : public std::enable_shared_from_this<FileCore> {
   void OnTakeBackAnswer(const TakeBackRequest& request, const Result<ChunkPlace>& place);
 
   // flush_path.cc and seal_path.cc
+  // What a flush waits for.
+  struct FlushGoal {
+    uint64_t attachment = 0;
+    uint64_t number = 0;  // of the last mutation
+    uint64_t size = 0;
+    uint64_t shrinks = 0;
+  };
+  FlushGoal BeginFlushLocked();  // counted in flushes_ until EndFlushLocked
+  void EndFlushLocked(const FlushGoal& goal, bool reached);
+  // Of FlushThen.
+  struct OpenFlush {
+    FlushGoal goal;
+    std::function<void(bool)> done;
+    bool saw_tick = false;
+  };
+  // Those that are over are told when this ends: declare it before the lock.
+  struct EndedFlushes {
+    ~EndedFlushes();
+    std::vector<std::pair<std::function<void(bool)>, bool>> all;
+  };
+  bool ReachedLocked(const FlushGoal& goal) const;
+  void EndOpenFlushesLocked(EndedFlushes* ended, bool tick);
   Status WaitDoneLocked(Lock& lock, uint64_t number, Helper& helper);
   // One kFlush to every member concerned; the answers arrive in `replies`.
   struct FlushRound {
@@ -390,6 +413,7 @@ class FileCore final : public std::enable_shared_from_this<FileCore> {
   int64_t pace_earned_ns_ = 0;    // since when the allowance grows
   int64_t pace_allowance_ns_ = 0; // so much longer may it be held back
   uint32_t flushes_ = 0;          // callers that wait for the quorum
+  std::vector<OpenFlush> open_flushes_;  // of these, those without a thread; oldest first
   uint32_t waits_ = 0;            // threads in WaitLocked
   uint32_t disk_waits_ = 0;       // of these, those that want to hear of disks only
   // How fast the file is written, as of the last second or so.

@@ -47,6 +47,7 @@ class FileDataHandle final : public FileData {
   void CancelTruncation() override { core_->CancelTruncation(); }
   Status Truncate(uint64_t size, TimeSpec now) override { return core_->Truncate(size, now); }
   Status Flush() override { return core_->Flush(); }
+  void FlushThen(std::function<void(bool)> done) override { core_->FlushThen(std::move(done)); }
   Status FlushDurable() override { return core_->FlushDurable(); }
   PendingCommit TakeCommit() override { return core_->TakeCommit(); }
   void RestoreCommit(PendingCommit commit) override { core_->RestoreCommit(std::move(commit)); }

@@ -236,6 +236,9 @@ class FileData {
   virtual Status Truncate(uint64_t size, TimeSpec now) = 0;
 
   virtual Status Flush() = 0;         // on W replicas, in memory
+  // Begins a Flush and does not wait; the requests are held (DataClient::Gather). `done` is called once, without a lock, from any
+  // thread. False, after about a tenth of a second: not yet, or something is wrong; Flush waits on and tells what.
+  virtual void FlushThen(std::function<void(bool confirmed)> done) = 0;
   // On W replicas, on disk, every chunk up to what was written. The stamps reached are part of the next commit.
   virtual Status FlushDurable() = 0;
   // The commit that the master must apply (size, times, durable stamps, seals so far); taken once, put back

@@ -48,15 +48,58 @@ Status FileCore::Flush() {
   return FlushAllLocked(lock);
 }
 
-Status FileCore::FlushAllLocked(Lock& lock, EarlyFlush* early) {
-  const uint64_t attachment = attachment_;
-  std::optional<net::DataClient::Gather> gather(context_.data_client);
+FileCore::FlushGoal FileCore::BeginFlushLocked() {
   LogAllLocked();
-  const uint64_t size = size_;
-  const uint64_t shrinks = shrinks_;
-  const uint64_t last = next_number_ - 1;
+  const FlushGoal goal{.attachment = attachment_, .number = next_number_ - 1, .size = size_, .shrinks = shrinks_};
   ++flushes_;
   PumpWindowLocked();
+  return goal;
+}
+
+void FileCore::EndFlushLocked(const FlushGoal& goal, bool reached) {
+  --flushes_;
+  if (reached && goal.shrinks == shrinks_) confirmed_size_ = std::max(confirmed_size_, goal.size);
+}
+
+bool FileCore::ReachedLocked(const FlushGoal& goal) const {
+  if (shut_down_ || !lost_.ok() || goal.attachment != attachment_) return false;
+  return std::ranges::all_of(active_, [&](uint64_t index) {
+    const MutationLog& log = chunks_.at(index)->log;
+    return log.all_done() || log.oldest_undone() > goal.number;
+  });
+}
+
+void FileCore::FlushThen(std::function<void(bool)> done) {
+  EndedFlushes ended;
+  const net::DataClient::Gather gather(context_.data_client, net::DataClient::Gather::Leaving::kHeld);
+  const std::lock_guard lock(mu_);
+  if (mode_ != Mode::kWrite || shut_down_) return void(ended.all.emplace_back(std::move(done), false));
+  open_flushes_.push_back({BeginFlushLocked(), std::move(done)});
+  EndOpenFlushesLocked(&ended, /*tick=*/false);
+  ArmTickLocked();
+}
+
+// Only answers to mutations and the tick look: whatever else happens to a flush is rare, and left to Flush.
+void FileCore::EndOpenFlushesLocked(EndedFlushes* ended, bool tick) {
+  auto flush = open_flushes_.begin();
+  for (; flush != open_flushes_.end(); ++flush) {
+    const bool reached = ReachedLocked(flush->goal);
+    if (!reached && !(tick && flush->saw_tick)) break;
+    EndFlushLocked(flush->goal, reached);
+    ended->all.emplace_back(std::move(flush->done), reached);
+  }
+  open_flushes_.erase(open_flushes_.begin(), flush);
+  if (!tick) return;
+  for (OpenFlush& left : open_flushes_) left.saw_tick = true;
+}
+
+FileCore::EndedFlushes::~EndedFlushes() {
+  for (const auto& [done, reached] : all) done(reached);
+}
+
+Status FileCore::FlushAllLocked(Lock& lock, EarlyFlush* early) {
+  std::optional<net::DataClient::Gather> gather(context_.data_client);
+  const FlushGoal goal = BeginFlushLocked();
   if (early != nullptr) early->round = SendEarlyFlushesLocked(&early->targets);
   // Before anything is sent: the first answers are often there before all is.
   Helper helper(*this);
@@ -67,12 +110,10 @@ Status FileCore::FlushAllLocked(Lock& lock, EarlyFlush* early) {
   lock.lock();
   if (--background_ == 0 && shut_down_) changed_.notify_all();
   if (early != nullptr && early->round != nullptr) WaitEarlyLocked(lock, *early, helper);
-  Status done = WaitDoneLocked(lock, last, helper);
-  if (done.ok() && attachment != attachment_) done = Status(StatusCode::kLeaseLost, "the lease was given back meanwhile");
-  --flushes_;
-  CAIRN_RETURN_IF_ERROR(done);
-  if (shrinks == shrinks_) confirmed_size_ = std::max(confirmed_size_, size);
-  return Status::Ok();
+  Status done = WaitDoneLocked(lock, goal.number, helper);
+  if (done.ok() && goal.attachment != attachment_) done = Status(StatusCode::kLeaseLost, "the lease was given back meanwhile");
+  EndFlushLocked(goal, done.ok());
+  return done;
 }
 
 // What is on the disks of a quorum has been applied by it: usually nothing is left to wait for behind this.

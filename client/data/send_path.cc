@@ -147,6 +147,7 @@ void FileCore::OnMutateDone(ChunkId id, const ChunkWriter::Send& send, uint64_t 
       if (wanted) changed.notify_all();
     }
   } wake{changed_};
+  EndedFlushes ended;
   std::lock_guard lock(mu_);
   if (shut_down_) return;
   ChunkState* chunk = FindByIdLocked(id);
@@ -186,6 +187,7 @@ void FileCore::OnMutateDone(ChunkId id, const ChunkWriter::Send& send, uint64_t 
     chunk->writer->OnError(server, reply.status());
   }
   wake.wanted = AdvanceLocked(*chunk);
+  EndOpenFlushesLocked(&ended, /*tick=*/false);
 }
 
 void FileCore::SettleLocked(ChunkState& chunk) {

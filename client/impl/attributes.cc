@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "client/impl/client_impl.h"
+#include "client/interrupt.h"
 
 namespace cairn::client {
 namespace {
@@ -36,6 +37,7 @@ void ClientImpl::AddBuffered(OpenFile& file, Attributes* attr) {
 
 void ClientImpl::AwaitReturned(OpenFile& file) {
   std::unique_lock lock(file.mu);
+  if (file.returning) AboutToWait();
   file.changed.wait_for(lock, kReturnWait, [&] { return !file.returning; });
 }
 

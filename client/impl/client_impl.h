@@ -80,6 +80,7 @@ struct ClientParts {
   FilesAhead* files_ahead = nullptr;       // may be null; outlives the client
   // Runs `work`, whose seals leave together at its end. Empty: they leave as they come.
   std::function<void(const std::function<void()>& work)> gather_seals;
+  std::function<void(Sender)> send_held;  // what FileData::FlushThen left; may be empty
   std::function<Status(int64_t timeout_ms)> sync_servers;  // client/data/server_sync.h; empty: there are none
   std::shared_ptr<void> keep_alive;  // outlives everything that make_data_path's files use
   CacheListener* listener = nullptr;
@@ -150,6 +151,10 @@ class ClientImpl final : public Client, private SessionObserver, private MasterP
   Result<std::optional<uint64_t>> Seek(Handle number, uint64_t offset, bool data) override;
   Status Zero(Handle handle, uint64_t offset, uint64_t length, bool keep_size) override;
   Status Flush(Handle handle) override;
+  void FlushThen(Handle handle, Confirmed done) override;
+  void WriteThen(Handle handle, uint64_t offset, std::span<const std::byte> data, Confirmed done) override;
+  void SendHeld(Sender sender) override;
+  bool MayBeLocked(Handle handle) override;
   Status Fsync(Handle handle, bool data_only) override;
   Status FsyncInode(InodeId inode) override;
   Status Close(Handle handle) override;
@@ -299,7 +304,9 @@ class ClientImpl final : public Client, private SessionObserver, private MasterP
   // Moves *offset to the end for a handle that appends.
   Status WriteFile(OpenHandle& handle, uint64_t* offset, std::span<const std::byte> data, bool append);
   // What O_DIRECT and O_SYNC add to a write; the file's error, if it has one by now, in place of `status`.
-  Status AfterWrite(OpenHandle& handle, Status status, const StatusFlags& flags);
+  // `errors`: the file's WriteError::number before the write.
+  Status AfterWrite(OpenHandle& handle, Status status, const StatusFlags& flags, uint64_t errors);
+  Status OutcomeOfWrite(OpenHandle& handle, Status status, uint64_t errors);
   // What the end of a lease interrupts is tried again: for (Attempts attempts; Again(file, &attempts);)
   struct Attempts {
     int made = 0;
@@ -437,6 +444,7 @@ class ClientImpl final : public Client, private SessionObserver, private MasterP
   const std::chrono::microseconds burst_;
   const std::chrono::microseconds burst_gap_;
   const std::function<void(const std::function<void()>& work)> gather_seals_;
+  const std::function<void(Sender)> send_held_;
   const std::function<Status(int64_t timeout_ms)> sync_servers_;
   std::unique_ptr<MasterConnector> connector_;
   std::function<std::unique_ptr<FileData>(InodeId, uint64_t)> make_file_data_;

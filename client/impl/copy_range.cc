@@ -73,6 +73,7 @@ Result<uint64_t> ClientImpl::CopyRange(Handle from, uint64_t from_offset, Handle
   const bool same = source->file == target->file;
   if (same && from_offset < to_offset + length && to_offset < from_offset + length)
     return Status(StatusCode::kInvalidArgument, "the ranges of a copy within one file overlap");
+  const uint64_t errors = target->file->data->LastWriteError().number;
   CAIRN_RETURN_IF_ERROR(TakeError(*target));
   uint64_t done = 0;
   uint64_t moved = 0;  // without holes
@@ -103,7 +104,7 @@ Result<uint64_t> ClientImpl::CopyRange(Handle from, uint64_t from_offset, Handle
   }
   // What was copied counts; the error of what follows is met by the next call, or by close.
   if (done != 0) status = Status::Ok();
-  CAIRN_RETURN_IF_ERROR(AfterWrite(*target, status, {.direct = target->flags.direct, .sync = target->flags.sync}));
+  CAIRN_RETURN_IF_ERROR(AfterWrite(*target, status, {.direct = target->flags.direct, .sync = target->flags.sync}, errors));
   return done;
 }
 

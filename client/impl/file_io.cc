@@ -5,6 +5,7 @@
 #include "client/data/files_ahead.h"
 #include "client/data/written_tails.h"
 #include "client/impl/client_impl.h"
+#include "client/interrupt.h"
 
 namespace cairn::client {
 namespace {
@@ -25,6 +26,20 @@ StatusFlags FlagsNow(const OpenHandle& handle, const std::optional<StatusFlags>&
 bool MayBeCarriedOut(StatusCode code) {
   return code == StatusCode::kInterrupted || code == StatusCode::kTimeout || code == StatusCode::kMayHaveCommitted ||
          code == StatusCode::kUnavailable;
+}
+
+// Of a mutex that others hold while they ask the master.
+template <typename Lock>
+Lock Acquired(Lock tried) {
+  if (tried.owns_lock()) return tried;
+  AboutToWait();
+  tried.lock();
+  return tried;
+}
+
+Remainder RemainderOf(Status status) {
+  if (status.ok()) return nullptr;
+  return [status = std::move(status)] { return status; };
 }
 
 }  // namespace
@@ -109,15 +124,16 @@ Result<uint64_t> ClientImpl::Write(Handle number, uint64_t offset, std::span<con
                                    const std::optional<StatusFlags>& now) {
   const HandlePtr handle = FindHandle(number);
   if (!handle || !handle->flags.write) return BadHandle();
-  CAIRN_RETURN_IF_ERROR(TakeError(*handle));
   const StatusFlags flags = FlagsNow(*handle, now);
+  const uint64_t errors = flags.direct || flags.sync ? handle->file->data->LastWriteError().number : 0;
+  CAIRN_RETURN_IF_ERROR(TakeError(*handle));
   const uint64_t asked = offset;
   const Status written = WriteFile(*handle, &offset, data, flags.append);
   // A kernel that believed the end to be elsewhere has put the bytes into its pages there.
   if (offset != asked && listener_ != nullptr) {
     invalidators_->Run([this, inode = handle->file->inode] { listener_->InvalidateInode(inode, true); });
   }
-  CAIRN_RETURN_IF_ERROR(AfterWrite(*handle, written, flags));
+  CAIRN_RETURN_IF_ERROR(AfterWrite(*handle, written, flags, errors));
   return offset;
 }
 
@@ -133,10 +149,10 @@ Status ClientImpl::WriteFile(OpenHandle& handle, uint64_t* offset, std::span<con
     // Appends of one mount follow one another; those of several mounts do because only one holds the lease.
     std::unique_lock<std::mutex> order;
     if (append) {
-      order = std::unique_lock(file->order_mu);
+      order = Acquired(std::unique_lock(file->order_mu, std::try_to_lock));
       *offset = file->data->Size();
     }
-    std::shared_lock shared(file->write_mu);
+    auto shared = Acquired(std::shared_lock(file->write_mu, std::try_to_lock));
     status = file->data->Write(*offset, data, Now());
     shared.unlock();
     if (status.code() == StatusCode::kLeaseLost) continue;
@@ -147,13 +163,34 @@ Status ClientImpl::WriteFile(OpenHandle& handle, uint64_t* offset, std::span<con
   return status;
 }
 
-Status ClientImpl::AfterWrite(OpenHandle& handle, Status status, const StatusFlags& flags) {
+Status ClientImpl::AfterWrite(OpenHandle& handle, Status status, const StatusFlags& flags, uint64_t errors) {
   if (!rules_.Hold(ClientRule::kSyncWriteWaits)) return status;
   if (status.ok() && flags.direct && !flags.sync) status = FlushFile(handle.file);
   if (status.ok() && flags.sync) status = SyncFile(handle.file, handle.caller, false);
   if (status.ok() && !flags.direct && !flags.sync) return status;
-  const Status pending = TakeError(handle);  // reported now, not once more at close
-  return pending.ok() ? status : pending;
+  return OutcomeOfWrite(handle, std::move(status), errors);
+}
+
+Status ClientImpl::OutcomeOfWrite(OpenHandle& handle, Status status, uint64_t errors) {
+  CAIRN_RETURN_IF_ERROR(TakeError(handle));  // reported now, not once more at close
+  if (!status.ok() || !rules_.Hold(ClientRule::kLossIsTold)) return status;
+  // The handle is told once, and that may have been to another write, which was lost together with this one.
+  const WriteError last = handle.file->data->LastWriteError();
+  return last.number > errors ? last.status : status;
+}
+
+void ClientImpl::WriteThen(Handle number, uint64_t offset, std::span<const std::byte> data, Confirmed done) {
+  const HandlePtr handle = FindHandle(number);
+  if (!handle || !handle->flags.write) return done(RemainderOf(BadHandle()));
+  const uint64_t errors = handle->file->data->LastWriteError().number;
+  if (const Status earlier = TakeError(*handle); !earlier.ok()) return done(RemainderOf(earlier));
+  if (const Status written = WriteFile(*handle, &offset, data, /*append=*/false); !written.ok())
+    return done(RemainderOf(OutcomeOfWrite(*handle, written, errors)));
+  // The handle is not kept: whoever lets go of a file last may wait, which the data plane's thread must not.
+  handle->file->data->FlushThen([this, open = handle.get(), errors, done = std::move(done)](bool confirmed) {
+    if (confirmed) return done(RemainderOf(OutcomeOfWrite(*open, Status::Ok(), errors)));
+    done([this, open, errors] { return AfterWrite(*open, Status::Ok(), {.direct = true}, errors); });
+  });
 }
 
 Status ClientImpl::Zero(Handle number, uint64_t offset, uint64_t length, bool keep_size) {
@@ -281,6 +318,21 @@ Status ClientImpl::Flush(Handle number) {
   const Status status = rules_.Hold(ClientRule::kCloseWaitsForQuorum) ? FlushFile(handle->file) : Status::Ok();
   const Status pending = TakeError(*handle);
   return pending.ok() ? status : pending;
+}
+
+// Outside of the gate: whatever ends the lease meanwhile flushes first, or leaves this flush unconfirmed.
+void ClientImpl::FlushThen(Handle number, Confirmed done) {
+  const HandlePtr handle = FindHandle(number);
+  if (!handle) return done(RemainderOf(BadHandle()));
+  if (!handle->flags.write) return done(nullptr);
+  if (handle->file->data->Clean()) return done(RemainderOf(TakeError(*handle)));
+  handle->file->data->FlushThen([this, number, open = handle.get(), done = std::move(done)](bool confirmed) {
+    done(confirmed ? RemainderOf(TakeError(*open)) : [this, number] { return Flush(number); });
+  });
+}
+
+void ClientImpl::SendHeld(Sender sender) {
+  if (send_held_) send_held_(sender);
 }
 
 }  // namespace cairn::client

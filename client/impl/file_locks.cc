@@ -25,6 +25,11 @@ Status ClientImpl::ReleaseRecordLocks(Handle number, uint64_t owner) {
   return handle ? locks_->Closed(handle->file->inode, number, owner) : Status::Ok();
 }
 
+bool ClientImpl::MayBeLocked(Handle number) {
+  const HandlePtr handle = FindHandle(number);
+  return handle && locks_->Knows(handle->file->inode);
+}
+
 void ClientImpl::ReleaseHandleLocks(Handle number, uint64_t flock_owner) {
   if (const HandlePtr handle = FindHandle(number)) locks_->Released(handle->file->inode, number, flock_owner);
 }

@@ -90,6 +90,7 @@ Result<Attributes> ClientImpl::LeasedAttributes(const Caller& caller, const File
   {
     std::unique_lock lock(files_mu_);
     while (leaving_.contains(file->inode)) {
+      AboutToWait();
       left_.wait_for(lock, milliseconds(50));
       if (ThreadInterrupted()) return Status(StatusCode::kInterrupted, "interrupted while the file is removed");
       if (steady_clock::now() >= deadline)

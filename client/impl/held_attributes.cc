@@ -84,6 +84,7 @@ Result<std::optional<Entry>> ClientImpl::HoldAttributes(const Caller& caller, co
 // What is given and then taken away must arrive in this order: nothing overtakes rights that have left already.
 Status ClientImpl::AwaitRights(std::unique_lock<std::mutex>& lock, OpenFile& file, Deadline deadline) {
   while (file.rights_under_way > 0) {
+    AboutToWait();
     file.changed.wait_for(lock, milliseconds(50));
     if (file.rights_under_way == 0) break;
     if (ThreadInterrupted()) return Status(StatusCode::kInterrupted, "interrupted while earlier rights are told to the master");

@@ -28,6 +28,7 @@ bool Grants(const proto::Reply& reply, InodeId inode, LeaseKind kind) {
 
 Status ClientImpl::WaitGate(std::unique_lock<std::mutex>& lock, OpenFile& file, Deadline deadline) {
   while (file.transition) {
+    AboutToWait();
     file.changed.wait_for(lock, kPoll);
     if (!file.transition) break;
     if (ThreadInterrupted())
@@ -136,6 +137,7 @@ bool ClientImpl::AttachEntered(OpenFile& file, const HeldLease& held) {
   std::unique_lock lock(file.attach_mu);
   if (file.taking_lease) {
     const Acquiring waiting(file, 0, 0);
+    AboutToWait();
     file.lease_taken.wait(lock, [&file] { return !file.taking_lease; });
   }
   HeldLease& attached = file.attached;
@@ -195,6 +197,7 @@ bool ClientImpl::BeginTransition(OpenFile& file, bool only_if_idle, const std::f
   std::unique_lock lock(file.mu);
   if (only_if_idle && (file.transition || file.users > 0)) return false;
   const auto wait = [&] {
+    AboutToWait();
     if (file.changed.wait_for(lock, std::chrono::seconds(1)) == std::cv_status::no_timeout) return;
     lock.unlock();
     waiting();

@@ -30,6 +30,7 @@ ClientImpl::ClientImpl(ClientParts parts)
       burst_(parts.burst_us),
       burst_gap_(parts.burst_gap_us),
       gather_seals_(std::move(parts.gather_seals)),
+      send_held_(std::move(parts.send_held)),
       sync_servers_(std::move(parts.sync_servers)),
       connector_(std::move(parts.connector)) {
   workers_ = std::make_unique<Scheduler>(kRecallThreads);

@@ -395,6 +395,7 @@ Status LockClient::Closed(InodeId inode, Handle handle, uint64_t owner) {
   Run(ticket);
   std::unique_lock lock(waiting->mu);
   while (!waiting->done) {
+    AboutToWait();
     waiting->changed.wait_for(lock, kLockPoll);
     if (waiting->done || !ThreadInterrupted()) continue;
     lock.unlock();

@@ -61,6 +61,11 @@ class LockClient {
   Result<std::optional<LockHolder>> Test(InodeId inode, const LockRequest& request);
   // A process closed a descriptor: its record locks on the file go.
   Status Closed(InodeId inode, Handle handle, uint64_t owner);
+  // False: Closed has nothing to do.
+  bool Knows(InodeId inode) {
+    const std::lock_guard lock(mu_);
+    return files_.contains(inode);
+  }
   // The open file is gone: what it owned itself goes (flock, open file descriptions). Does not wait.
   void Released(InodeId inode, Handle handle, uint64_t flock_owner);
   // Ends requests that the master has not answered for too long. Now and then.

@@ -85,6 +85,7 @@ Result<proto::Reply> Session::Call(proto::Request request, const CallOptions& op
 }
 
 Result<proto::Reply> Session::Wait(const Ticket& ticket) {
+  AboutToWait();
   if (ticket.reads_ != nullptr) ReadOwnReply(ticket.reads_, *ticket.call_, steady_clock::now() + kPoll);
   std::unique_lock lock(mu_);
   return Await(lock, ticket.call_, ticket.deadline_, /*may_read=*/ticket.reads_ == nullptr);
@@ -117,6 +118,7 @@ Result<Session::Ticket> Session::Begin(proto::Request request, const CallOptions
       return Status(StatusCode::kResourceExhausted,
                     std::to_string(options_.max_outstanding) + " requests to the master are unanswered");
     }
+    AboutToWait();
     changed_.wait_for(lock, kPoll);
   }
   if (stopping_) return Status(StatusCode::kCancelled, "the client is shutting down");
@@ -244,6 +246,7 @@ Status Session::WaitLeasesValid(int64_t timeout_ms) {
     }
     renew_now_ = true;
     keeper_wake_.notify_all();
+    AboutToWait();
     changed_.wait_for(lock, kPoll);
   }
   return Status::Ok();

@@ -63,14 +63,14 @@ class DataClient::Impl : public std::enable_shared_from_this<Impl> {
     }
   }
 
-  void SendGathered() {
+  void SendGathered(bool may_send_here) {
     bool small = false;
     {
       std::lock_guard lock(queue_mu_);
       if (queue_.empty() || drain_posted_) return;  // gone with somebody else's calls, or about to
       small = queued_bytes_ <= kMaxGatheredBytes;
     }
-    if (small && loop_->TryRun([this] { Drain(); })) return;
+    if (small && may_send_here && loop_->TryRun([this] { Drain(); })) return;
     {
       std::lock_guard lock(queue_mu_);
       if (std::exchange(drain_posted_, true)) return;
@@ -242,12 +242,12 @@ DataClient::~DataClient() {
   closed.get_future().wait();
 }
 
-DataClient::Gather::Gather(DataClient* client)
-    : client_(client), outer_(std::exchange(gathering, client->impl_.get())) {}
+DataClient::Gather::Gather(DataClient* client, Leaving leaving)
+    : client_(client), outer_(std::exchange(gathering, client->impl_.get())), leaving_(leaving) {}
 
 DataClient::Gather::~Gather() {
   gathering = outer_;
-  if (outer_ != client_->impl_.get()) client_->impl_->SendGathered();
+  if (leaving_ != Leaving::kHeld && outer_ != client_->impl_.get()) client_->impl_->SendGathered(leaving_ == Leaving::kAtTheEnd);
 }
 
 void DataClient::Call(const Peer& peer, wire::MessageType type, SharedBytes meta, SharedBytes data,

@@ -79,7 +79,12 @@ class DataClient {
   // end, and wait for nothing in the scope.
   class Gather {
    public:
-    explicit Gather(DataClient* client);
+    enum class Leaving : uint8_t {
+      kAtTheEnd,
+      kByTheLoop,  // at the end, never by this thread: any lock may be held
+      kHeld,       // not at the end, but with the next calls that do leave, of any thread; an empty Gather sends them
+    };
+    explicit Gather(DataClient* client, Leaving leaving = Leaving::kAtTheEnd);
     ~Gather();
     Gather(const Gather&) = delete;
     Gather& operator=(const Gather&) = delete;
@@ -87,6 +92,7 @@ class DataClient {
    private:
     DataClient* const client_;
     void* const outer_;
+    const Leaving leaving_;
   };
 
   // Carries out a small request on the calling thread, over a connection that is its own meanwhile (blocking_calls.h): one thread

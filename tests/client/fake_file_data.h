@@ -150,6 +150,7 @@ class FakeFileData final : public FileData {
     std::lock_guard lock(mu_);
     return FlushLocked("flush");
   }
+  void FlushThen(std::function<void(bool)> done) override { done(false); }
   Status FlushDurable() override {
     std::lock_guard lock(mu_);
     const bool news = dirty_;

@@ -417,6 +417,27 @@ TEST_F(FileTest, AFailedFlushIsReportedOncePerHandle) {
   EXPECT_TRUE(client->Close(created->handle).ok());
 }
 
+// A handle hears of a loss once, but a direct write must not be acknowledged for that.
+TEST_F(FileTest, DirectWritesThatAreLostTogetherAllFail) {
+  auto client = Connect();
+  auto created = client->Create(root, kRoot, "a", {}, {.write = true, .direct = true});
+  ASSERT_TRUE(created.ok());
+  const auto set_flush_error = [&](Status error) {
+    std::lock_guard lock(replicas.mu);
+    replicas.flush_error = std::move(error);
+  };
+  Remainder first, second;
+  client->WriteThen(created->handle, 0, Bytes("one"), [&](Remainder rest) { first = std::move(rest); });
+  client->WriteThen(created->handle, 3, Bytes("two"), [&](Remainder rest) { second = std::move(rest); });
+  ASSERT_TRUE(first && second);
+  set_flush_error(Status(StatusCode::kNoQuorum, "1 of the 2 confirmations required"));
+  EXPECT_EQ(first().code(), StatusCode::kNoQuorum);
+  set_flush_error(Status::Ok());
+  EXPECT_EQ(second().code(), StatusCode::kNoQuorum);
+  EXPECT_TRUE(client->Write(created->handle, 0, Bytes("again")).ok());
+  EXPECT_TRUE(client->Close(created->handle).ok());
+}
+
 TEST_F(FileTest, AFileUnlinkedWhileOpenStaysUsableAndIsGivenUpAtTheLastClose) {
   auto client = Connect();
   auto created = client->Create(root, kRoot, "a", {}, {.write = true});

@@ -22,7 +22,7 @@ set_target_properties(cairn-late-link cairn-power-load cairn-stream-load cairn-c
 
 foreach(name tree chunkserver_kill quorum_loss master_kill mount_kill damage bad_input commit power_cut minority
         full_cluster server_admin drain_failure policy_change rebalance recovery_commands trash metrics fault_matrix admin_day admin_topology copy_range
-        console fsck_repair misbehaving_client fault_moments skewed local_reads rolling_restart namespace slow_server repair_pace far_away files_ahead restore)
+        console fsck_repair misbehaving_client fault_moments skewed local_reads rolling_restart namespace slow_server repair_pace far_away files_ahead restore many_writers)
   cairn_test(cluster_${name}_test SOURCES ${name}_test.cc DEPS cairn_cluster_harness TIMEOUT 300 LABELS cluster)
   # One at a time: each starts its own cluster, and what they measure should not be each other.
   set_tests_properties(cluster_${name}_test PROPERTIES RUN_SERIAL TRUE)

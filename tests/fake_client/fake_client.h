@@ -69,6 +69,14 @@ class FakeClient final : public client::Client {
   Result<uint64_t> CopyRange(Handle from, uint64_t from_offset, Handle to, uint64_t to_offset, uint64_t length) override;
   Result<std::optional<uint64_t>> Seek(Handle, uint64_t offset, bool data) override;
   Status Flush(Handle) override;
+  void FlushThen(Handle handle, client::Confirmed done) override {
+    done([this, handle] { return Flush(handle); });
+  }
+  void WriteThen(Handle handle, uint64_t offset, std::span<const std::byte> data, client::Confirmed done) override {
+    done([status = Write(handle, offset, data, client::StatusFlags{.direct = true}).status()] { return status; });
+  }
+  void SendHeld(client::Sender) override {}
+  bool MayBeLocked(Handle) override { return true; }
   Status Fsync(Handle, bool data_only) override;
   Status FsyncInode(InodeId inode) override;
   Status Close(Handle) override;

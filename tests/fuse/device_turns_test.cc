@@ -57,7 +57,8 @@ class DeviceTurnsTest : public ::testing::Test {
       ASSERT_EQ(turns_->Read([&] { return read(device_.fd(), &request, 1); }), 1);
       const auto is = [request](std::string_view letters) { return letters.find(request) != letters.npos; };
       if (is("aWq")) turns_->MayWait(3);
-      if (is("bBCuU")) turns_->SenderWaits(is("bB") ? 1 : is("C") ? 2 : 0);
+      const bool beside_others = is("bBCuU") && !turns_->SenderWaits(is("bB") ? 1 : is("C") ? 2 : 0);
+      if (beside_others && is("BCU")) turns_->WaitsNow();
       if (is("Sabu")) turns_->BackSoon();
       std::unique_lock lock(mu_);
       ++taken_;
