@@ -234,7 +234,7 @@ bool FileCore::OpenForCopyLocked(uint64_t index, bool* refused) {
 
 bool FileCore::NumberDoneLocked(uint64_t index, uint64_t number) const {
   const auto found = chunks_.find(index);
-  return found == chunks_.end() || found->second->log.all_done() || found->second->log.oldest_undone() > number;
+  return found == chunks_.end() || found->second->log.DoneThrough(number);
 }
 
 }  // namespace cairn::client

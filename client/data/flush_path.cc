@@ -26,7 +26,7 @@ Status FileCore::WaitDoneLocked(Lock& lock, uint64_t number, Helper& helper) {
     const int64_t now = Now();
     for (uint64_t index : active_) {
       ChunkState& chunk = *chunks_.at(index);
-      if (chunk.log.all_done() || chunk.log.oldest_undone() > number) continue;
+      if (chunk.log.DoneThrough(number)) continue;
       if (std::optional<Status> stalled = StalledLocked(chunk, now)) {
         NoteFailureLocked(chunk, *stalled);
         return *stalled;
@@ -63,10 +63,7 @@ void FileCore::EndFlushLocked(const FlushGoal& goal, bool reached) {
 
 bool FileCore::ReachedLocked(const FlushGoal& goal) const {
   if (shut_down_ || !lost_.ok() || goal.attachment != attachment_) return false;
-  return std::ranges::all_of(active_, [&](uint64_t index) {
-    const MutationLog& log = chunks_.at(index)->log;
-    return log.all_done() || log.oldest_undone() > goal.number;
-  });
+  return std::ranges::all_of(active_, [&](uint64_t index) { return NumberDoneLocked(index, goal.number); });
 }
 
 void FileCore::FlushThen(std::function<void(bool)> done) {

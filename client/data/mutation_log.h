@@ -63,8 +63,8 @@ class MutationLog {
   uint64_t undone_bytes() const { return undone_bytes_; }
   uint64_t in_flight_bytes() const { return in_flight_bytes_; }  // submitted, not done
   uint64_t done_bytes() const { return done_bytes_; }            // done, not released
-  // Number of the oldest mutation that is not done. Precondition: !all_done().
-  uint64_t oldest_undone() const { return entries_[done_].number; }
+  // Whether every mutation up to this number is done.
+  bool DoneThrough(uint64_t number) const { return all_done() || entries_[done_].number > number; }
 
   // Copies what the log knows about the gaps into `out` (whose first byte is at `base`), newest first, and
   // returns the gaps that are left for the replicas, in order: also those of staged mutations, which must be done.

@@ -22,6 +22,7 @@ struct Replicas {
   std::vector<std::string> log;  // guarded by mu: "flush 7", "seal 7", "durable 7", "detach 7", "discard 7"
   std::function<void(uint64_t inode)> before_seal;  // set before use; called without mu
   std::function<void(uint64_t inode)> after_read;   // likewise
+  std::function<void(FileData&, std::function<void(bool)> done)> flush_then;  // likewise; empty: nothing is confirmed so
   Status flush_error;                               // guarded by mu: given to the next flushes
 
   void Note(const std::string& what, uint64_t inode) {
@@ -150,7 +151,10 @@ class FakeFileData final : public FileData {
     std::lock_guard lock(mu_);
     return FlushLocked("flush");
   }
-  void FlushThen(std::function<void(bool)> done) override { done(false); }
+  void FlushThen(std::function<void(bool)> done) override {
+    if (replicas_->flush_then) return replicas_->flush_then(*this, std::move(done));
+    done(false);
+  }
   Status FlushDurable() override {
     std::lock_guard lock(mu_);
     const bool news = dirty_;

@@ -417,6 +417,42 @@ TEST_F(FileTest, AFailedFlushIsReportedOncePerHandle) {
   EXPECT_TRUE(client->Close(created->handle).ok());
 }
 
+// The status that a call without a waiting thread comes to.
+Status AwaitConfirmed(const std::function<void(Confirmed)>& call) {
+  Status status(StatusCode::kTimeout, "never told");
+  call([&](const Remainder& rest) { status = rest ? rest() : Status::Ok(); });
+  return status;
+}
+
+TEST_F(FileTest, AConfirmationDoesNotHideALossBeforeIt) {
+  bool lose = false;
+  replicas.flush_then = [&](FileData& data, const std::function<void(bool)>& done) {
+    if (lose) {  // and the quorum has what was written under the next lease: nothing
+      data.Detach();
+      data.AttachWrite(Epoch(1), 0, {});
+    }
+    done(data.Flush().ok());
+  };
+  auto client = Connect();
+  auto created = client->Create(root, kRoot, "a", {}, {.write = true});
+  ASSERT_TRUE(created.ok());
+  const Handle handle = created->handle;
+  auto other = client->Open(root, created->entry.attr.inode, {.write = true});
+  ASSERT_TRUE(other.ok());
+  const auto flush = [&](Handle which) { return AwaitConfirmed([&](Confirmed done) { client->FlushThen(which, std::move(done)); }).code(); };
+  const auto write = [&] { return AwaitConfirmed([&](Confirmed done) { client->WriteThen(handle, 0, Bytes("direct"), std::move(done)); }).code(); };
+  for (const StatusCode expected : {StatusCode::kOk, StatusCode::kIoError}) {
+    lose = expected != StatusCode::kOk;
+    EXPECT_EQ(write(), expected);
+    ASSERT_TRUE(client->Write(handle, 0, Bytes("buffered")).ok());
+    EXPECT_EQ(flush(handle), expected);
+    EXPECT_EQ(flush(*other), expected) << "nothing is buffered any more";
+    EXPECT_EQ(flush(*other), StatusCode::kOk) << "told once";
+  }
+  EXPECT_TRUE(client->Close(*other).ok());
+  EXPECT_TRUE(client->Close(handle).ok());
+}
+
 // A handle hears of a loss once, but a direct write must not be acknowledged for that.
 TEST_F(FileTest, DirectWritesThatAreLostTogetherAllFail) {
   auto client = Connect();

@@ -188,6 +188,27 @@ TEST_F(DataClientTest, GatheredRequestsLeaveInOrderAtTheEnd) {
   for (size_t i = 1; i < arrived.size(); ++i) EXPECT_EQ(arrived[i], std::string(1, static_cast<char>('a' + (i - 1) % 3)));
 }
 
+TEST_F(DataClientTest, HeldRequestsLeaveWithAnEmptyGather) {
+  TestServer server([&](FrameConnection& connection, const Frame& frame) {
+    if (frame.header.type == static_cast<uint8_t>(MessageType::kHello)) {
+      return TestServer::AnswerHello(connection, frame, kCluster, kServer);
+    }
+    connection.Send(frame.header.type | wire::kReplyBit, frame.header.request_id, {}, {});
+  });
+  using Leaving = DataClient::Gather::Leaving;
+  for (const Leaving leaving : {Leaving::kAtTheEnd, Leaving::kByTheLoop}) {
+    std::future<Answer> answer;
+    {
+      const DataClient::Gather held(&client(), Leaving::kHeld);
+      answer = Ask(server.address(), Text("held"));
+    }
+    EXPECT_EQ(answer.wait_for(std::chrono::milliseconds(50)), std::future_status::timeout);
+    { const DataClient::Gather empty(&client(), leaving); }
+    ASSERT_EQ(answer.wait_for(std::chrono::seconds(30)), std::future_status::ready);
+    EXPECT_TRUE(answer.get().status.ok());
+  }
+}
+
 TEST_F(DataClientTest, AnswersMayComeInAnyOrder) {
   std::vector<uint64_t> held;
   TestServer server([&](FrameConnection& connection, const Frame& frame) {
