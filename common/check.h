@@ -5,7 +5,7 @@
 #include <string_view>
 
 namespace cairn::internal {
-[[noreturn]] void CheckFailed(const char* file, int line, const char* condition, std::string_view message);
+[[noreturn, gnu::cold]] void CheckFailed(const char* file, int line, const char* condition, std::string_view message);
 }  // namespace cairn::internal
 
 #define CAIRN_CHECK(condition, ...)                                                                    \

@@ -32,7 +32,7 @@ Status SetUpLogging(const LogOptions& options);
 // Changes the level of the running process. False for an unknown name.
 bool SetLogLevel(std::string_view name);
 bool LogEnabled(LogLevel level);
-void LogLine(LogLevel level, std::string_view text);
+[[gnu::cold]] void LogLine(LogLevel level, std::string_view text);
 void FlushLog();
 
 }  // namespace cairn

@@ -86,6 +86,10 @@ int StatusCodeToErrno(StatusCode code) {
 
 bool IsKnownStatusCode(uint32_t value) { return FindRow(value) != nullptr; }
 
+Status::Status(StatusCode code, std::string message) : code_(code), message_(std::move(message)) {}
+
+void internal::NoValue(const Status& error) { CheckFailed(__FILE__, __LINE__, "ok()", error.ToString()); }
+
 std::string Status::ToString() const {
   if (ok()) return "ok";
   std::string text(StatusCodeName(code_));

@@ -86,16 +86,17 @@ bool IsKnownStatusCode(uint32_t value);
 class [[nodiscard]] Status {
  public:
   Status() = default;
-  Status(StatusCode code, std::string message) : code_(code), message_(std::move(message)) {}
+  // Cold: the compiler moves the code that words an error out of the way of the rest (docs/decisions/rare-code-lies-apart.md).
+  [[gnu::cold]] Status(StatusCode code, std::string message);
   static Status Ok() { return {}; }
 
   bool ok() const { return code_ == StatusCode::kOk; }
   StatusCode code() const { return code_; }
   const std::string& message() const { return message_; }
   // "no_quorum: write refused: ..." or "ok".
-  std::string ToString() const;
+  [[gnu::cold]] std::string ToString() const;
   // The same status with `context + ": "` before its message.
-  Status WithContext(std::string_view context) const;
+  [[gnu::cold]] Status WithContext(std::string_view context) const;
 
  private:
   StatusCode code_ = StatusCode::kOk;
@@ -104,13 +105,17 @@ class [[nodiscard]] Status {
 
 // A Status from errno: "open /data/x: No space left on device"; ENOSPC, ENOENT, EACCES, EEXIST, EPERM keep
 // their code, everything else becomes kIoError.
-Status ErrnoStatus(int error, std::string_view what);
+[[gnu::cold]] Status ErrnoStatus(int error, std::string_view what);
+
+namespace internal {
+[[noreturn, gnu::cold]] void NoValue(const Status& error);
+}  // namespace internal
 
 template <typename T>
 class [[nodiscard]] Result {
  public:
   Result(T value) : state_(std::move(value)) {}        // NOLINT(google-explicit-constructor)
-  Result(Status status) : state_(std::move(status)) {  // NOLINT(google-explicit-constructor)
+  [[gnu::cold]] Result(Status status) : state_(std::move(status)) {  // NOLINT(google-explicit-constructor)
     CAIRN_CHECK(!std::get<Status>(state_).ok(), "a Result made from a Status needs an error");
   }
 
@@ -118,18 +123,10 @@ class [[nodiscard]] Result {
   Status status() const { return ok() ? Status::Ok() : std::get<Status>(state_); }
   StatusCode code() const { return ok() ? StatusCode::kOk : std::get<Status>(state_).code(); }
 
-  T& value() & {
-    CAIRN_CHECK(ok(), status().ToString());
-    return std::get<T>(state_);
-  }
-  const T& value() const& {
-    CAIRN_CHECK(ok(), status().ToString());
-    return std::get<T>(state_);
-  }
-  T&& value() && {
-    CAIRN_CHECK(ok(), status().ToString());
-    return std::get<T>(std::move(state_));
-  }
+  // Precondition: ok().
+  T& value() & { return ValueOf(state_); }
+  const T& value() const& { return ValueOf(state_); }
+  T&& value() && { return std::move(ValueOf(state_)); }
   T& operator*() & { return value(); }
   const T& operator*() const& { return value(); }
   T&& operator*() && { return std::move(*this).value(); }
@@ -137,6 +134,12 @@ class [[nodiscard]] Result {
   const T* operator->() const { return &value(); }
 
  private:
+  static auto& ValueOf(auto& state) {
+    auto* const value = std::get_if<T>(&state);
+    if (value == nullptr) internal::NoValue(*std::get_if<Status>(&state));
+    return *value;
+  }
+
   std::variant<T, Status> state_;
 };
 
