@@ -164,6 +164,12 @@ TEST(PollPolicyTest, APauseAmongQuickCallsChangesNothing) {
   for (int file = 0; file < 100; ++file) ASSERT_EQ(Looks(policy, now, 3, true) + Looks(policy, now, 1, false), 4);
 }
 
+TEST(PollPolicyTest, BeingDisplacedNowAndThenChangesNothing) {
+  PollPolicy policy(/*processors=*/2);
+  PollPolicy::Time now;
+  for (int burst = 0; burst < 20; ++burst) ASSERT_EQ(Looks(policy, now, 2, true, 3ms) + Looks(policy, now, 3000, true), 3002);
+}
+
 TEST(PollPolicyTest, OnABusyProcessorLittleTimeIsLostToOthers) {
   PollPolicy policy(/*processors=*/2);
   PollPolicy::Time now;
