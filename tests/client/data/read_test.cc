@@ -20,6 +20,13 @@ using wire::MessageType;
 constexpr uint64_t kMiB = 1 << 20;
 constexpr TimeSpec kNow{.seconds = 1000};
 
+// For tests that count hedges: only a server that is held causes one, not a machine that stalls for a moment.
+FileDataOptions LateHedges() {
+  FileDataOptions options = testing::Patient();
+  options.hedge_after_ms = 1500;
+  return options;
+}
+
 void Store(FakeCluster& cluster, const std::vector<std::byte>& data) {
   auto file = cluster.NewFile();
   cluster.OpenForWriting(*file);
@@ -118,7 +125,7 @@ TEST(FileDataRead, ASmallReadIsCarriedOutByItsCaller) {
 }
 
 TEST(FileDataRead, AfterASmallReadThatWasNotAnsweredOthersAreAsked) {
-  FakeCluster cluster;
+  FakeCluster cluster({.data = LateHedges()});
   const auto data = Pattern(2 * kMiB, 6);
   Store(cluster, data);
   auto file = cluster.NewFile();
@@ -282,7 +289,7 @@ TEST(FileDataRead, ASlowCarrierIsHedged) {
 
 // One that is slow costs one hedge, not one for each file.
 TEST(FileDataRead, AServerThatWasOvertakenIsAskedLastByAllFiles) {
-  FakeCluster cluster;
+  FakeCluster cluster({.data = LateHedges()});
   const auto data = Pattern(2 * kMiB, 12);
   Store(cluster, data);
   std::vector<std::byte> large(300'000), small(4096);

@@ -57,7 +57,7 @@ class TakeBackTest : public ::testing::Test {
     EXPECT_EQ(file_->LastWriteError().number, 0u);
   }
 
-  FakeCluster cluster_{{.chunk_bytes = 64 << 20}};
+  FakeCluster cluster_{{.chunk_bytes = 64 << 20, .data = testing::Patient()}};
   std::unique_ptr<FileData> file_;
   uint64_t written_ = 0;
 };
