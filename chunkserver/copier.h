@@ -1,12 +1,10 @@
 // Brings a replica to an exact stamp by fetching what differs from other carriers.
 //
 //   1. The store pins the sync: from now on older mutations are refused, the present bytes stay as they are.
-//   2. Digests of 64 KiB ranges, own and of a source, say what differs. A range that cannot be read here (a
-//   bad block)
+//   2. Digests of 64 KiB ranges, own and of a source, say what differs. A range that cannot be read here (a bad block)
 //      counts as different; without a replica every range that is not zero does.
 //      If they do not fit on the disk, the sync is refused here: nothing was fetched yet.
-//   3. The differing ranges are read from a source at exactly the stamp and verified; when a source fails,
-//   the next one
+//   3. The differing ranges are read from a source at exactly the stamp and verified; when a source fails, the next one
 //      goes on where it stopped: equal stamps mean equal bytes.
 //   4. The store makes the result durable and swaps it in together with the stamp.
 //

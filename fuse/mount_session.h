@@ -1,7 +1,6 @@
 // A mounted file system: the session with the kernel and the threads that serve it.
 //
-//   CAIRN_ASSIGN_OR_RETURN(auto mount, MountSession::Mount(fs, cache, options));   // visible, threads run,
-//   it answers
+//   CAIRN_ASSIGN_OR_RETURN(auto mount, MountSession::Mount(fs, cache, options));   // visible, threads run, it answers
 //   ... mount->WaitEnded() returns when somebody unmounts it ...
 //   mount->Stop();                                                        // unmounts, even with files open
 // Thread-safety: WaitEnded from any thread; Mount and Stop from one.

@@ -5,9 +5,9 @@
 // first, so the index on disk is never ahead of the segments. Nothing else makes RocksDB write its memory to
 // disk (docs/decisions/chunk-store.md).
 //
-//   index->Apply(record, place)    after the record was appended; replay after a stop calls the very same
-//   function index->Freeze(position)        under the store's lock, everything up to `position` synced and
-//   applied index->FinishCheckpoint()      outside the lock: waits until it is on disk
+//   index->Apply(record, place)    after the record was appended; replay after a stop calls the very same function
+//   index->Freeze(position)        under the store's lock, everything up to `position` synced and applied
+//   index->FinishCheckpoint()      outside the lock: waits until it is on disk
 //
 // Thread-safety: Apply, Freeze and the methods named "serialised" under the caller's lock; the others from
 // any thread.

@@ -1,8 +1,7 @@
 // The segments of one disk: appending records to the active one, and making them durable by group commit.
 //
 //   log->Append(&record, payload)     the bytes are in the memory of the OS; record.extents know their place
-//   log->Sync(point)                  everything appended before is on disk; concurrent callers share one
-//   fdatasync
+//   log->Sync(point)                  everything appended before is on disk; concurrent callers share one fdatasync
 //
 // A segment is synced before its successor takes records, so only the last segment can have a torn tail.
 //

@@ -1,9 +1,8 @@
 // The file locks of one client: requests to the master, what is held, and files whose locks are decided here.
 //
 //   const uint64_t ticket = locks.Begin(request, done);   // `done` is called exactly once, from any thread
-//   locks.Run(ticket);                                    // returns at once, also when the lock has to be
-//   waited for locks.Cancel(ticket, Cancelling::kAsk);               // a signal came: done(kInterrupted), or
-//   the lock after all
+//   locks.Run(ticket);                                    // returns at once, also when the lock has to be waited for
+//   locks.Cancel(ticket, Cancelling::kAsk);               // a signal came: done(kInterrupted), or the lock after all
 //
 // No thread waits for a lock: a request is posted, its answer (or the decision that follows when it had to
 // wait) is handled by the session's reader, which calls `done`.

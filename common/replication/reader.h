@@ -5,11 +5,10 @@
 //
 //   ReplicaReader read(RankReplicas(candidates, spread), options);
 //   Poll(now) -> {ask cs2}                       // send the read
-//   Poll(now + hedge) -> {ask cs1}               // cs2 is slower than usual: ask the next one too, keep
-//   listening OnSuccess(cs1)                               // after the *shell* verified the checksums:
-//   done() is cs1 OnFailure(cs2, Status(kCorrupt, ...))        // next one at once; remembered for the report
-//   failed() -> Failure()                        // nobody is left: the verdict with the reason of each
-//   member
+//   Poll(now + hedge) -> {ask cs1}               // cs2 is slower than usual: ask the next one too, keep listening
+//   OnSuccess(cs1)                               // after the *shell* verified the checksums: done() is cs1
+//   OnFailure(cs2, Status(kCorrupt, ...))        // next one at once; remembered for the report
+//   failed() -> Failure()                        // nobody is left: the verdict with the reason of each member
 //
 // Only members that carry the wanted stamp may be candidates: the carriers of a sealed chunk, or for the
 // writer's own read those that acknowledged the seq.

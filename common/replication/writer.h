@@ -6,14 +6,14 @@
 //
 //   ChunkWriter writer(chunk, {.config = config, .begin_needed = true});
 //   seq = *writer.Submit(bytes)            // kResourceExhausted: wait until done_seq() advances
-//   for (send : writer.TakeSends()) ...    // {cs1, seq, begin}, {cs2, seq, begin}, {cs3, seq, begin}; one
-//   frame each writer.OnMutateReply(cs1, epoch, seq, reply.status, reply.info); writer.OnMutateReply(cs3,
-//   epoch, seq, ...);          // done_seq() == seq: complete the application's write
-//   writer.OnMutateReply(cs2, epoch, seq, ...);          // released_seq() == seq: drop the payload
-//   writer.OnError(cs2, Status(kTimeout, ...));           // dropped for good; TakeDrops() -> report with
-//   ChunkTrouble writer.below_quorum()                                 // ask ChunkTrouble(need_replacement)
-//   -> new configuration writer.Reconfigure(place.config);                     // (e', base): everything
-//   beyond base is sent again writer.StartSeal(); TakeSealSends(); OnSealReply(...); sealed() -> carriers()
+//   for (send : writer.TakeSends()) ...    // {cs1, seq, begin}, {cs2, seq, begin}, {cs3, seq, begin}; one frame each
+//   writer.OnMutateReply(cs1, epoch, seq, reply.status, reply.info);
+//   writer.OnMutateReply(cs3, epoch, seq, ...);   // done_seq() == seq: complete the application's write
+//   writer.OnMutateReply(cs2, epoch, seq, ...);   // released_seq() == seq: drop the payload
+//   writer.OnError(cs2, Status(kTimeout, ...));   // dropped for good; TakeDrops() -> report with ChunkTrouble
+//   writer.below_quorum()                         // ask ChunkTrouble(need_replacement) -> new configuration
+//   writer.Reconfigure(place.config);             // (e', base): everything beyond base is sent again
+//   writer.StartSeal(); TakeSealSends(); OnSealReply(...); sealed() -> carriers()
 //
 // After every call the shell drains TakeSends() (and TakeSealSends()) and looks at done_seq(), released_seq()
 // and below_quorum(). Sends to one member are in order of seq and must reach it in that order on one

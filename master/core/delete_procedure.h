@@ -2,9 +2,9 @@
 // all members, and after a refusal takes the tombstones back until every member that can be reached
 // acknowledged it.
 //
-//   auto procedure = DeleteProcedure::Start(core, chunks, timeout_ns, wake);   // wake: an operation to step
-//   on news procedure->state() == kReady -> apply the command, procedure->Committed() procedure->state() ==
-//   kRefused -> procedure->refusal() names who did not confirm; the abort goes on by itself
+//   auto procedure = DeleteProcedure::Start(core, chunks, timeout_ns, wake);   // wake: an operation to step on news
+//   procedure->state() == kReady   -> apply the command, procedure->Committed()
+//   procedure->state() == kRefused -> procedure->refusal() names who did not confirm; the abort goes on by itself
 //
 // Thread-safety: core thread only.
 #pragma once

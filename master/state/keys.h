@@ -9,9 +9,14 @@
 //   chunks                                    chunk:8
 //   inode-chunks                              inode:8 index:8
 //   server-chunks                             server:4 chunk:8
-//   chunk-lists                               list:1 inode:8 chunk:8      (inode 0 except in the list of open
-//   chunks) sessions                                  session:8 results session:8 request:8 session-refs
-//   session:8 kind:1 inode:8 events event:8 trash 'I' inode:8 | 'E' or 'D' seconds:8 inode:8 servers                                   server:4 holds inode:8 session:8
+//   chunk-lists                               list:1 inode:8 chunk:8      (inode 0 except in the list of open chunks)
+//   sessions                                  session:8
+//   results                                   session:8 request:8
+//   session-refs                              session:8 kind:1 inode:8
+//   events                                    event:8
+//   trash                                     'I' inode:8 | 'E' or 'D' seconds:8 inode:8
+//   servers                                   server:4
+//   holds                                     inode:8 session:8
 //
 // Thread-safety: pure functions.
 #pragma once

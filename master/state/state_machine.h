@@ -6,12 +6,11 @@
 // tombstones, choose placements) and after it (erase, notify) is told by Effects. A Preview gives reply and
 // effects without changing anything:
 //
-//   ApplyResult plan = machine.Preview(command, &txn);     // errors can be answered at once; plan.effects
-//   says whose leases to
+//   ApplyResult plan = machine.Preview(command, &txn);     // errors can be answered at once; plan.effects says whose leases to
 //                                                          // recall and which chunks would be deleted
-//   ... recalls, quorum delete, placements ...             // asynchronous; other commands may be applied
-//   meanwhile ApplyResult done = machine.Apply(command, index, &txn); store->Commit(&txn); // together with
-//   the others of the group
+//   ... recalls, quorum delete, placements ...             // asynchronous; other commands may be applied meanwhile
+//   ApplyResult done = machine.Apply(command, index, &txn);
+//   store->Commit(&txn);                                   // together with the others of the group
 //   ... send done.reply, act on done.effects
 //
 // A command that fails leaves nothing behind but its stored reply. Exactly once: a mutation of a session is

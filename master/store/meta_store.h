@@ -10,8 +10,7 @@
 //     if (!apply(command, txn)) txn.RollbackToSavepoint(); else txn.DropSavepoint();
 //   }
 //   store->Commit(txn);      // in the log: survives a crash of the process; txn is empty again
-//   store->SyncLog();        // on disk: survives a loss of power (from a thread of its own, as often as
-//   wanted)
+//   store->SyncLog();        // on disk: survives a loss of power (from a thread of its own, as often as wanted)
 //
 // Reads answer "absent" after an I/O error and remember the error in status(): what was computed from them
 // must not be used or committed (Commit refuses). The state machine stays free of error paths that cannot be

@@ -2,9 +2,9 @@
 // (joined by a bridge), every server a disk of its own (ext4 in a loop-mounted file) and a boot id of its
 // own.
 //
-//   CutPower({"cs1", "master"})   kills the processes, forgets what their disks were not told to keep,
-//   "boots" Drop("cs1", "m1")             nothing that cs1 sends reaches m1 BreakDisk("cs2") every later
-//   access to that disk is an I/O error, until CutPower mends it
+//   CutPower({"cs1", "master"})   kills the processes, forgets what their disks were not told to keep, "boots"
+//   Drop("cs1", "m1")             nothing that cs1 sends reaches m1
+//   BreakDisk("cs2")              every later access to that disk is an I/O error, until CutPower mends it
 //
 // How: the test program moves into private mount and network namespaces, so that everything disappears with
 // it, however it ends. Power is cut by SIGKILL, `xfs_io -x -c shutdown` (drops unsynced data, creates and
