@@ -89,6 +89,7 @@ Status Core::Start() {
   ids_.emplace(ReservedIds(txn_), IdAllocator::Blocks{});
   for (const Family family : {Family::kInodes, Family::kInodeChunks, Family::kWriteLeases})
     txn_.ExpectNoneFrom(family, keys::Key(ReservedIds(txn_).inodes_below()));
+  txn_.ExpectNoNamesFrom(keys::Key(ReservedIds(txn_).inodes_below()));
   txn_.ExpectNoneFrom(Family::kChunks, keys::Key(ReservedIds(txn_).chunks_below()));
   forgotten_->Start(tail_->MayHaveBeenLost());
   free_bytes_ = store_->free_bytes();

@@ -133,6 +133,7 @@ std::optional<std::string> MetaTxn::Get(Family family, std::string_view key) con
   if (auto it = changes.find(key); it != changes.end()) return it->second;
   if (const std::string& end = ends_[static_cast<size_t>(family)]; !end.empty() && key >= end) return std::nullopt;
   if (absent_ && absent_->first == family && absent_->second == key) return std::nullopt;
+  if (family == Family::kDentries && new_names_ && new_names_->Never(key)) return std::nullopt;
   if (!IsReadAgain(family)) return base_->Get(family, key);
   std::optional<std::string> value;
   if (cache_.Find(KeysOf(family), key, &value)) return value;
@@ -144,8 +145,16 @@ std::optional<std::string> MetaTxn::Get(Family family, std::string_view key) con
 
 void MetaTxn::NoteAbsent(Family family, std::string_view key) { absent_.emplace(family, key); }
 
+bool MetaTxn::HasNoneFrom(Family family, std::string_view key) const {
+  return cache_.enabled() && !base_->Scan(family, key, "")->Valid() && base_->status().ok();
+}
+
 void MetaTxn::ExpectNoneFrom(Family family, std::string_view key) {
-  if (cache_.enabled() && !base_->Scan(family, key, "")->Valid() && base_->status().ok()) ends_[static_cast<size_t>(family)] = key;
+  if (HasNoneFrom(family, key)) ends_[static_cast<size_t>(family)] = key;
+}
+
+void MetaTxn::ExpectNoNamesFrom(std::string_view key) {
+  if (HasNoneFrom(Family::kDentries, key)) new_names_.emplace(key, cache_.bytes() / 16);
 }
 
 std::unique_ptr<MetaIterator> MetaTxn::ScanBase(Family family, std::string_view lower, std::string_view upper) const {
@@ -220,6 +229,7 @@ void MetaTxn::KeepChanges(Family family) {
   std::string& end = ends_[static_cast<size_t>(family)];
   for (const auto& [key, value] : changes(family)) {
     if (IsReadAgain(family)) cache_.Keep(KeysOf(family), key, value);
+    if (family == Family::kDentries && new_names_ && value) new_names_->Add(key);
     if (GroupBytes(family) != 0) {
       // The first chunk of a new file is all that its group has.
       const std::string_view prefix = std::string_view(key).substr(0, GroupBytes(family));

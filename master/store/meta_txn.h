@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "master/store/meta_store.h"
+#include "master/store/new_keys.h"
 #include "master/store/read_cache.h"
 
 namespace cairn::master {
@@ -54,6 +55,8 @@ class MetaTxn final : public MetaReader {
   // For families whose keys are numbers that are given out in order. Looks whether the store has none from `key` on; if so, keys behind the
   // last one committed are never looked for there. Does nothing without a cache.
   void ExpectNoneFrom(Family family, std::string_view key);
+  // The same for Family::kDentries, whose keys come in any order: of those from `key` on hardly any is looked for that was never committed.
+  void ExpectNoNamesFrom(std::string_view key);
 
   // Forgets all changes and savepoints.
   void Clear();
@@ -73,12 +76,14 @@ class MetaTxn final : public MetaReader {
   };
   void Change(Family family, std::string_view key, std::optional<std::string> value);
   std::unique_ptr<MetaIterator> ScanBase(Family family, std::string_view lower, std::string_view upper) const;
+  bool HasNoneFrom(Family family, std::string_view key) const;
   void KeepChanges(Family family);
 
   const std::unique_ptr<MetaReader> base_;
   mutable ReadCache cache_;
   std::optional<std::pair<Family, std::string>> absent_;  // from the base
   std::array<std::string, kFamilyCount> ends_;  // the base has no key from there on; empty: not known
+  std::optional<NewKeys> new_names_;
   std::array<Changes, kFamilyCount> changes_;
   std::vector<Undo> undo_;
   std::vector<size_t> savepoints_;  // sizes of undo_

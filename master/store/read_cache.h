@@ -27,6 +27,7 @@ class ReadCache {
   // Of the ring; the table of where things are takes an eighth as much again. Too few for some entries: nothing is kept.
   explicit ReadCache(size_t max_bytes);
 
+  size_t bytes() const { return ring_bytes_; }
   bool enabled() const { return ring_bytes_ != 0; }
   // The same key means different things in different `space`s. False: not known; otherwise `value` is what was kept.
   bool Find(uint8_t space, std::string_view key, std::optional<std::string>* value);

@@ -175,6 +175,29 @@ TEST_P(MetaStoreTest, KeysBehindTheLastOneAreNotLookedFor) {
   EXPECT_EQ(txn.Get(Family::kInodes, "7"), large);
 }
 
+TEST_P(MetaStoreTest, NamesInNewDirectoriesAreHardlyLookedForUnlessTheyExist) {
+  int reads = 0;
+  // The cache keeps some hundred of them, and the filter is full after 512.
+  MetaTxn txn(std::make_unique<Counting>(store_->Latest(), &reads), /*cache_bytes=*/16 << 10);
+  const std::string record(100, 'v');
+  const auto name = [](int number) { return std::to_string(200 + number / 30) + "/" + std::to_string(number * 7 % 30); };
+  txn.Put(Family::kDentries, "100/old", std::string(ReadCache::kMaxEntryBytes, 'v'));
+  ASSERT_TRUE(store_->Commit(&txn).ok());
+  txn.ExpectNoNamesFrom("100");
+  EXPECT_TRUE(txn.Get(Family::kDentries, "100/old")) << "what was expected is looked at first";
+  txn.ExpectNoNamesFrom("200");
+  EXPECT_TRUE(txn.Get(Family::kDentries, "100/old"));
+  constexpr int kNames = 3000;
+  reads = 0;
+  for (int i = 0; i < kNames; ++i) {
+    ASSERT_EQ(txn.Get(Family::kDentries, name(i)), std::nullopt);
+    txn.Put(Family::kDentries, name(i), record);
+    ASSERT_TRUE(store_->Commit(&txn).ok());
+  }
+  EXPECT_LT(reads, kNames / 20);
+  for (int i = 0; i < kNames; ++i) ASSERT_EQ(txn.Get(Family::kDentries, name(i)), record) << name(i);
+}
+
 TEST_P(MetaStoreTest, TheFewChunksOfAFileAreScannedForOnce) {
   int reads = 0;
   MetaTxn txn(std::make_unique<Counting>(store_->Latest(), &reads), /*cache_bytes=*/1 << 20);
