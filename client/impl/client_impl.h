@@ -2,7 +2,7 @@
 //   lifecycle.cc    construction, end, what the session reports, requests on behalf of a caller
 //   namespace.cc    names: lookup, create, remove, rename, listings
 //   attributes.cc   attributes, permissions, extended attributes, policies
-//   held_times.cc   times that the holder of a write lease sets alone
+//   held_attributes.cc  what the holder of a write lease sets alone
 //   handles.cc      open and close, the table of open files
 //   file_io.cc      read, write, truncate, flush
 //   copy_range.cc   copies from file to file
@@ -20,23 +20,19 @@
 //
 // Why a recall cannot deadlock (see also open_file.h):
 //   - It runs in a worker, never in a request's thread and never in the session's reader, which a request's thread may be.
-//   - It waits for operations *inside* the gate. These hold the lease; they wait for chunkservers, and for
-//   answers that the
+//   - It waits for operations *inside* the gate. These hold the lease; they wait for chunkservers, and for answers that the
 //     master gives to a lease holder without recalling anything (announce, layout, chunk_trouble, write_back,
 //     truncation).
-//   - It does not wait for operations outside the gate, which may wait for the master to finish what the
-//   recall is for.
-//   - It waits for the kernel with a bound. Invalidating pages waits for locked pages, and a page may be
-//   locked by a write of
+//   - It does not wait for operations outside the gate, which may wait for the master to finish what the recall is for.
+//   - It waits for the kernel with a bound. Invalidating pages waits for locked pages, and a page may be locked by a write of
 //     this very mount that waits for the master (then 20 ms; its page is written under the new lease, and
 //     dropped after it). Names are dropped without a lock, or waited out (fuse/kernel_cache.h).
-//   - Names are invalidated after they left the cache, pages before the lease is given back and, if an
-//   operation entered
-//     since, once more.
+//   - Names are invalidated after they left the cache, pages before the lease is given back and, if an operation entered since, once more.
 //
 // Thread-safety: as Client.
 #pragma once
 
+#include <array>
 #include <atomic>
 #include <condition_variable>
 #include <deque>
@@ -392,16 +388,21 @@ class ClientImpl final : public Client, private SessionObserver, private MasterP
     Status result;
   };
   void WriteBackMain(int64_t started_ns);
-  void WriteBackRound(bool everything);
+  // Whose changes are told: of closed files, of open ones too, or all of them now, waiting for files that are busy.
+  enum class Round : uint8_t { kClosed, kOpenToo, kEverything };
+  std::vector<FilePtr> WrittenFiles();
+  std::vector<FilePtr> WrittenFiles(const std::vector<InodeId>& among);
+  // Returns those whose seals are under way.
+  std::vector<InodeId> WriteBackRound(const std::vector<FilePtr>& files, Round round);
   // Seals what is idle; sorts the files into those whose lease can be lowered, those to be committed, and
   // those not yet.
   struct Due {
     std::vector<FilePtr> lower;
     std::vector<FilePtr> commit;
     std::vector<FilePtr> give_up;  // closed, and not written for as long as a write may take
-    bool sealing = false;  // answers are expected any moment
+    std::vector<InodeId> sealing;  // answers are expected any moment
   };
-  Due FindDue(const std::vector<FilePtr>& files, bool everything);
+  Due FindDue(const std::vector<FilePtr>& files, Round round);
   void TakeCommit(const FilePtr& file, PendingCommit* commit);
   // What the file's commit is besides what its data says. To be called with every commit that is taken of it.
   void CompleteCommit(const FilePtr& file, PendingCommit* commit);
@@ -420,7 +421,6 @@ class ClientImpl final : public Client, private SessionObserver, private MasterP
   void PostRelease(OpenFile& file, uint64_t lease);
   // The last write-back (last_write_back.cc). With nothing heard of any server for give_up_ms the waits for it end.
   void SealAll();
-  std::vector<FilePtr> WrittenFiles();
   void FlushWritten(const std::vector<FilePtr>& files, std::vector<Status>* results);
   void LimitWaits(int64_t give_up_ms);
   void NoteProgress();
@@ -487,6 +487,9 @@ class ClientImpl final : public Client, private SessionObserver, private MasterP
   std::unordered_map<uint64_t, AnsweredRecall> answered_recalls_;  // newest per inode; bounded
   std::deque<uint64_t> answered_order_;
 
+  // Tenures under which directories were synced, by inode number; no two leases have the same.
+  std::array<std::atomic<uint64_t>, 16> synced_directories_{};
+
   std::mutex write_back_mu_;
   std::condition_variable write_back_wake_;
   // Guarded by write_back_mu_:
@@ -495,8 +498,6 @@ class ClientImpl final : public Client, private SessionObserver, private MasterP
   std::vector<InodeId> holds_to_close_;  // the master was told that they are open, and they are not any more
   bool write_back_stop_ = false;
 
-  std::atomic<uint64_t> write_back_rounds_{0};
-  std::atomic<bool> seals_under_way_{false};
   std::thread write_back_;
 };
 

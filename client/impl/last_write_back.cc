@@ -41,14 +41,6 @@ void ClientImpl::NoteProgress() {
   if (give_up_ms > 0) give_up_at_ = steady_clock::now() + milliseconds(give_up_ms);
 }
 
-std::vector<ClientImpl::FilePtr> ClientImpl::WrittenFiles() {
-  std::vector<FilePtr> files;
-  std::lock_guard lock(write_back_mu_);
-  files.reserve(written_.size());
-  for (const auto& [inode, file] : written_) files.push_back(file);
-  return files;
-}
-
 void ClientImpl::SealAll() {
   if (!GaveUp()) LowerIdle(WrittenFiles(), LeaseKind::kNone);
 }
@@ -93,7 +85,7 @@ Status ClientImpl::SyncAll() {
   Status told;
   {
     const InterruptScope scope([this] { return GaveUp(); });
-    WriteBackRound(true);
+    WriteBackRound(WrittenFiles(), Round::kEverything);
     PostAccessTimes();
     told = SyncMaster();
   }

@@ -200,7 +200,15 @@ Status ClientImpl::Fsync(Handle number, bool data_only) {
 
 Status ClientImpl::FsyncInode(InodeId inode) {
   if (const FilePtr file = FindFile(inode)) return SyncFile(file, Caller{}, false);
-  return SyncMaster();
+  // Databases sync the directory behind their new journal, whose sync has just taken the master's log along. While the lease lasts under
+  // which it was synced before, only this client has changed it.
+  const auto cached = cache_->Find(inode);
+  const uint64_t tenure = cached && cached->attr.type == FileType::kDirectory ? cache_->Lease(inode).tenure : 0;
+  std::atomic<uint64_t>& synced = synced_directories_[inode.value() % synced_directories_.size()];
+  if (tenure != 0 && synced == tenure && session_->Durable(session_->newest_index())) return TellLostCommands();
+  CAIRN_RETURN_IF_ERROR(SyncMaster());
+  synced = tenure;
+  return Status::Ok();
 }
 
 }  // namespace cairn::client

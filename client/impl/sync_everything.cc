@@ -9,7 +9,7 @@ constexpr int64_t kDisksMs = 120'000;  // for all that a machine may have in its
 }  // namespace
 
 Status ClientImpl::SyncEverything() {
-  WriteBackRound(true);
+  WriteBackRound(WrittenFiles(), Round::kEverything);
   const auto master = BeginSync();  // its disk and those of the chunkservers are busy at the same time
   const Status servers = sync_servers_ ? sync_servers_(kDisksMs) : Status::Ok();
   const Status told = EndSync(master);

@@ -116,14 +116,21 @@ void ClientImpl::CommitAnswered(const Result<proto::Reply>& reply, std::vector<C
 void ClientImpl::WriteBackMain(int64_t started_ns) {
   const InterruptScope scope([this] { return GaveUp(); });
   int64_t access_times_due_ns = started_ns + options_.access_times_ms * kNanosPerMilli;
+  auto full_round_due = steady_clock::now() + milliseconds(write_back_ms_);
+  uint64_t full_rounds = 0;
+  std::vector<InodeId> sealing;
   std::unique_lock lock(write_back_mu_);
   while (!write_back_stop_) {
-    // Answers to seals come within milliseconds; then the leases can go.
-    const int64_t wait_ms = seals_under_way_ ? std::min(write_back_ms_, kSealAnswersMs) : write_back_ms_;
-    write_back_wake_.wait_for(lock, milliseconds(wait_ms), [&] { return write_back_stop_; });
-    if (write_back_stop_) break;
+    // Answers to seals come within milliseconds; then the leases can go. The many files that were closed since are not looked at for that.
+    const auto until = sealing.empty() ? full_round_due : std::min(full_round_due, steady_clock::now() + milliseconds(kSealAnswersMs));
+    if (write_back_wake_.wait_until(lock, until, [&] { return write_back_stop_; })) break;
     lock.unlock();
-    WriteBackRound(false);
+    if (until == full_round_due) {
+      full_round_due = steady_clock::now() + milliseconds(write_back_ms_);
+      sealing = WriteBackRound(WrittenFiles(), ++full_rounds % kOpenFileRounds == 0 ? Round::kOpenToo : Round::kClosed);
+    } else {
+      sealing = WriteBackRound(WrittenFiles(sealing), Round::kClosed);
+    }
     CloseHolds();
     locks_->Expire();
     if (clock_->NowNanos() >= access_times_due_ns) {
@@ -134,21 +141,32 @@ void ClientImpl::WriteBackMain(int64_t started_ns) {
   }
 }
 
-void ClientImpl::WriteBackRound(bool everything) {
+std::vector<ClientImpl::FilePtr> ClientImpl::WrittenFiles() {
   std::vector<FilePtr> files;
-  {
-    std::lock_guard lock(write_back_mu_);
-    files.reserve(written_.size());
-    for (const auto& [inode, file] : written_) files.push_back(file);
+  std::lock_guard lock(write_back_mu_);
+  files.reserve(written_.size());
+  for (const auto& [inode, file] : written_) files.push_back(file);
+  return files;
+}
+
+std::vector<ClientImpl::FilePtr> ClientImpl::WrittenFiles(const std::vector<InodeId>& among) {
+  std::vector<FilePtr> files;
+  std::lock_guard lock(write_back_mu_);
+  for (const InodeId inode : among) {
+    if (const auto found = written_.find(inode); found != written_.end()) files.push_back(found->second);
   }
+  return files;
+}
+
+std::vector<InodeId> ClientImpl::WriteBackRound(const std::vector<FilePtr>& files, Round round) {
+  const bool everything = round == Round::kEverything;
   Due due_now;
-  const auto find = [&] { due_now = FindDue(files, everything); };
+  const auto find = [&] { due_now = FindDue(files, round); };
   if (gather_seals_) {
     gather_seals_(find);
   } else {
     find();
   }
-  seals_under_way_ = due_now.sealing;
   std::vector<FilePtr>& due = due_now.commit;
   struct Taken {
     FileUse use;
@@ -200,11 +218,12 @@ void ClientImpl::WriteBackRound(bool everything) {
     });
   }
   if (!everything) LowerIdle(std::move(due_now.lower), LeaseKind::kRead);
+  return std::move(due_now.sealing);
 }
 
-ClientImpl::Due ClientImpl::FindDue(const std::vector<FilePtr>& files, bool everything) {
-  static_assert(kOpenFileRounds > 0);
-  const bool open_too = everything || ++write_back_rounds_ % kOpenFileRounds == 0;
+ClientImpl::Due ClientImpl::FindDue(const std::vector<FilePtr>& files, Round round) {
+  const bool everything = round == Round::kEverything;
+  const bool open_too = round != Round::kClosed;
   const int64_t now = clock_->NowNanos();
   Due due;
   for (const FilePtr& file : files) {
@@ -230,7 +249,7 @@ ClientImpl::Due ClientImpl::FindDue(const std::vector<FilePtr>& files, bool ever
         due.give_up.push_back(file);
       }
     }
-    due.sealing |= closed;
+    if (closed) due.sealing.push_back(file->inode);
     if (seals.to_tell || (written && (open_too || closed))) due.commit.push_back(file);
   }
   return due;

@@ -1,9 +1,8 @@
 // One client's session with the master: numbered requests and replies, recalls and renewals on one stream.
 //
 //   Session session(options, connector, observer, clock);
-//   session.Start();                                    // first contact; kUnavailable with the reason after
-//   connect_timeout_ms auto reply = session.Call(request);                 // blocks until the reply, an
-//   interruption or the time limit
+//   session.Start();                                    // first contact; kUnavailable with the reason after connect_timeout_ms
+//   auto reply = session.Call(request);                 // blocks until the reply, an interruption or the time limit
 //
 // Exactly once. A request keeps its number until its reply has arrived. When the stream breaks the session is
 // resumed, at the same master or the next address, and every request without a reply is sent again under its
@@ -125,7 +124,7 @@ class Session {
   // Whether every mutation answered up to `log_index` is on the master's disk.
   bool Durable(uint64_t log_index) const { return log_index <= durable_index(); }
   // The newest mutation answered to this session.
-  uint64_t newest_index() const { return newest_index_.load(std::memory_order_relaxed); }
+  uint64_t newest_index() const { return newest_index_.load(); }
 
   // Until when leases may be used, on the clock given.
   int64_t ValidUntilNanos() const { return term_.valid_until_ns(); }
@@ -137,7 +136,7 @@ class Session {
   bool TakeLostCommands() { return lost_commands_.exchange(0) != 0; }
 
   uint64_t requests() const { return requests_.load(std::memory_order_relaxed); }
-  uint64_t durable_index() const { return durable_index_.load(std::memory_order_relaxed); }
+  uint64_t durable_index() const { return durable_index_.load(); }
   int64_t write_timeout_ms() const { return write_timeout_ms_.load(std::memory_order_relaxed); }
   bool squash_root() const { return squash_root_.load(std::memory_order_relaxed); }
   bool takes_modes() const { return takes_modes_.load(std::memory_order_relaxed); }

@@ -233,16 +233,16 @@ Status Session::Handshake(const std::shared_ptr<MasterStream>& stream, const std
     restarted = incarnation_ != 0 && incarnation_ != reply.incarnation();
   }
   const bool lost_tail = restarted && (reply.forgot() || answer.durable_index() < newest_index_.load(std::memory_order_relaxed));
-  if (restarted) {
-    newest_index_.store(answer.durable_index(), std::memory_order_relaxed);
-    durable_index_.store(answer.durable_index(), std::memory_order_relaxed);
-    kept_.clear();  // in its log, and on disk
-    kept_bytes_ = 0;
-  }
   if (reply.lost_commands() > 0) {
     CAIRN_LOG(Error, "the master lost power, and {} changes of this client with it; the next sync fails",
               reply.lost_commands());
     lost_commands_.fetch_add(reply.lost_commands());
+  }
+  if (restarted) {  // after the loss is counted: from now on the indexes say that nothing is left to be synced
+    newest_index_.store(answer.durable_index());
+    durable_index_.store(answer.durable_index());
+    kept_.clear();  // in its log, and on disk
+    kept_bytes_ = 0;
   }
   Keep(answer);
   squash_root_.store(reply.squash_root(), std::memory_order_relaxed);

@@ -120,6 +120,30 @@ TEST_F(RoundTrips, AChownOfANewFileToItsOwnerIsNone) {
   EXPECT_EQ(Cost([&] { EXPECT_TRUE(client->SetAttr(root, created->entry.attr.inode, {.uid = 0, .gid = 0}).ok()); }), 0);
 }
 
+TEST_F(RoundTrips, FsyncOfADirectoryAsksTheMasterUnlessItsDiskIsKnownToHaveIt) {
+  auto client = Connect();
+  const auto syncs = [&] {
+    const int before = master.Count(Op::kSync);
+    EXPECT_TRUE(client->FsyncInode(kRoot).ok());
+    return master.Count(Op::kSync) - before;
+  };
+  EXPECT_EQ(syncs() + syncs(), 2) << "without a lease anybody may change it";
+  ASSERT_TRUE(client->GetAttr(root, kRoot).ok());
+  EXPECT_EQ(syncs(), 1) << "what others did before the lease";
+  EXPECT_EQ(syncs(), 0);
+
+  master.HoldBackDurability(true);
+  ASSERT_TRUE(client->Mkdir(root, kRoot, "d", 0755).ok());
+  master.HoldBackDurability(false);
+  EXPECT_EQ(syncs(), 1) << "its own change";
+  EXPECT_EQ(syncs(), 0);
+
+  ASSERT_TRUE(master.Recall(kRoot.value(), proto::LEASE_NONE));
+  master.AwaitRecallReply(kRoot.value());
+  ASSERT_TRUE(client->GetAttr(root, kRoot).ok());
+  EXPECT_EQ(syncs(), 1) << "what others did between two leases";
+}
+
 // Of a file whose lease and chunks are on the master's disk, a recovery finds the rest.
 TEST_F(RoundTrips, FsyncAsksTheMasterOnlyForWhatARecoveryWouldNotFind) {
   auto client = Connect();

@@ -192,6 +192,7 @@ TEST_F(PowerCut, OfFilesThatWereOnlyClosedLeavesThemReadable) {
   ASSERT_EQ(WriteFile(writer_ + "/new", "new"), 0);
   ASSERT_EQ(ReadFile(reader_ + "/log"), "one two");
   ASSERT_EQ(ReadFile(reader_ + "/new"), "new");
+  // The mount's first sync of it, which asks the master: the seals get to its disk.
   const int directory = open(writer_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   ASSERT_EQ(fsync(directory), 0);
   close(directory);
