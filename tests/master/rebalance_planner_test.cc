@@ -112,7 +112,9 @@ TEST(BalanceModelTest, CopiesDoNotMeetOnANewMachineOrInANewRack) {
       for (BalanceChunk& chunk : f.chunks) chunk.scatter_width = scatter_width;
       BalanceModel model(f.servers, 1);
       EXPECT_GT(f.Run(&model), 0u);
-      if (scatter_width == 0) EXPECT_TRUE(model.Balanced());
+      if (scatter_width == 0) {
+        EXPECT_TRUE(model.Balanced());
+      }
       for (const BalanceChunk& chunk : f.chunks) {
         std::set<std::string> places;
         for (ServerId member : chunk.members) places.insert(place(member));
