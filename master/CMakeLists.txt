@@ -20,6 +20,7 @@ cairn_library(cairn_master_core
   DEPS cairn_metrics cairn_master_cores cairn_locks cairn_replication cairn_daemon cairn_meta_txn cairn_master_state
        OpenSSL::Crypto)
 
+add_subdirectory(repair)
 add_subdirectory(console)
 
 # With gRPC around it.

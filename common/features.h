@@ -1,0 +1,49 @@
+// How programs of different releases work together (docs/operations/upgrades.md).
+//
+// Feature bits say what one peer understands. Each side names its own in its greeting, and a connection uses
+// those that both have. The cluster's feature level says what may be stored. It rises only when an
+// administrator asks for it; until then the previous release can read everything.
+//
+// Thread-safety: values only.
+#pragma once
+
+#include <cstdint>
+
+namespace cairn {
+
+// Sent between processes: do not change the values.
+enum class Feature : uint64_t {
+  kHistoryMarks = 1 << 0,        // a chunkserver keeps the master's HistoryMark
+  kQuarantineCommands = 1 << 1,  // a chunkserver lists and restores replicas in quarantine
+};
+
+class Features {
+ public:
+  constexpr Features() = default;
+
+  // Everything that this program has.
+  static constexpr Features Own() {
+    return Features(static_cast<uint64_t>(Feature::kHistoryMarks) |
+                    static_cast<uint64_t>(Feature::kQuarantineCommands));
+  }
+  // What may be used with a peer that greeted with these bits. Bits of later releases are dropped.
+  static constexpr Features SharedWith(uint64_t peer_bits) { return Features(Own().bits_ & peer_bits); }
+
+  constexpr bool Has(Feature feature) const { return (bits_ & static_cast<uint64_t>(feature)) != 0; }
+  constexpr uint64_t bits() const { return bits_; }
+
+ private:
+  explicit constexpr Features(uint64_t bits) : bits_(bits) {}
+
+  uint64_t bits_ = 0;
+};
+
+// Stored: do not change the values.
+inline constexpr uint32_t kFirstFeatureLevel = 1;
+inline constexpr uint32_t kHostDomainFeatureLevel = 2;  // policies may name the failure domain "host"
+inline constexpr uint32_t kMaxFeatureLevel = 2;
+
+// The level in a greeting. The first release sends none.
+constexpr uint32_t FeatureLevelFromWire(uint32_t level) { return level == 0 ? kFirstFeatureLevel : level; }
+
+}  // namespace cairn
