@@ -28,8 +28,6 @@ namespace fs = std::filesystem;
 
 namespace {
 
-std::string Binary(const std::string& name) { return std::string(CAIRN_BIN_DIR) + "/" + name; }
-
 pid_t ReadPid(const std::string& path) {
   auto text = ReadSmallFile(path, 64);
   if (!text.ok()) return 0;
@@ -58,6 +56,11 @@ void LazyUnmount(const std::string& mountpoint) {
 }
 
 }  // namespace
+
+std::string ProgramPath(const std::string& name) {
+  const char* chosen = std::getenv("CAIRN_BIN_DIR");
+  return (fs::absolute(chosen != nullptr && *chosen != '\0' ? chosen : CAIRN_BIN_DIR) / name).string();
+}
 
 int64_t NowMillis() {
   return std::chrono::duration_cast<std::chrono::milliseconds>(
@@ -245,7 +248,7 @@ LocalCluster::~LocalCluster() {
   for (int fd : {shell_in_, shell_out_}) {
     if (fd >= 0) close(fd);
   }
-  RunProgram({Binary("cairn"), "down", "--dir", directory_}, {}, 60);
+  RunProgram({ProgramPath("cairn"), "down", "--dir", directory_}, {}, 60);
   LazyUnmount(mount_);
   std::error_code error;
   fs::remove_all(directory_, error);
@@ -312,26 +315,26 @@ RunResult LocalCluster::InShell(const std::vector<std::string>& command) {
 }
 
 void LocalCluster::Up(const std::vector<std::string>& arguments) {
-  std::vector<std::string> command = {options_.binaries.empty() ? Binary("cairn") : options_.binaries + "/cairn", "up", "--dir", directory_};
+  std::vector<std::string> command = {options_.binaries.empty() ? ProgramPath("cairn") : options_.binaries + "/cairn", "up", "--dir", directory_};
   command.insert(command.end(), arguments.begin(), arguments.end());
   const RunResult result = InShell(command);
   ASSERT_EQ(result.exit_code, 0) << result.Both();
 }
 
 void LocalCluster::Down(const std::vector<std::string>& arguments) {
-  std::vector<std::string> command = {Binary("cairn"), "down", "--dir", directory_};
+  std::vector<std::string> command = {ProgramPath("cairn"), "down", "--dir", directory_};
   command.insert(command.end(), arguments.begin(), arguments.end());
   const RunResult result = RunProgram(command, {}, 90);
   ASSERT_EQ(result.exit_code, 0) << result.Both();
 }
 
 RunResult LocalCluster::Cairn(std::vector<std::string> arguments, int timeout_s) const {
-  arguments.insert(arguments.begin(), Binary("cairn"));
+  arguments.insert(arguments.begin(), ProgramPath("cairn"));
   return RunProgram(arguments, {"CAIRN_MASTER=" + MasterAddress(), "CAIRN_ADMIN_TOKEN_FILE=" + DataOf("master") + "/admin-token"}, timeout_s);
 }
 
 nlohmann::json LocalCluster::Status() const {
-  const RunResult result = RunProgram({Binary("cairn"), "status", "--dir", directory_, "--json"}, {}, 30);
+  const RunResult result = RunProgram({ProgramPath("cairn"), "status", "--dir", directory_, "--json"}, {}, 30);
   return nlohmann::json::parse(result.out, nullptr, false);
 }
 
@@ -370,7 +373,7 @@ std::string LocalCluster::AddMount(const std::string& options) {
   fs::create_directories(mountpoint);
   const std::string pid_file = mountpoint + ".pid";
   std::vector<std::string> command = {
-      Binary("cairn-mount"),
+      ProgramPath("cairn-mount"),
       MasterAddress(),
       mountpoint,
       "--pid-file",

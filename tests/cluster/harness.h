@@ -29,6 +29,10 @@ struct RunResult {
 RunResult RunProgram(const std::vector<std::string>& arguments,
                      const std::vector<std::string>& environment = {}, int timeout_s = 120);
 
+// The path of one of Cairn's programs ("cairn-master"): in the directory that the environment variable
+// CAIRN_BIN_DIR names, or else in this build.
+std::string ProgramPath(const std::string& name);
+
 int64_t NowMillis();
 // Polls `condition` until it holds or the time is over; answers whether it held.
 bool WaitUntil(const std::function<bool()>& condition, int64_t timeout_ms, int64_t poll_ms = 50);

@@ -24,8 +24,6 @@ namespace {
 
 constexpr char kBootId[] = "/proc/sys/kernel/random/boot_id";
 
-std::string ProgramPath(const std::string& name) { return std::string(CAIRN_BIN_DIR) + "/" + name; }
-
 std::string Errno(const std::string& what) { return what + ": " + std::strerror(errno); }
 
 // Runs commands until one fails; what failed.
