@@ -1,0 +1,89 @@
+"""Changes files through one mount, and compares what another mount shows with a local copy."""
+
+import multiprocessing
+import os
+import random
+import time
+from pathlib import Path
+
+from cluster import require, wait_until
+
+FILES = 12
+MAX_WRITE_BYTES = 150_000
+
+
+def change(directory: Path, name: str, seed: float) -> None:
+    """One operation on a file. The same seed does the same to equal directories."""
+    dice = random.Random(seed)
+    path = directory / name
+    data = dice.randbytes(dice.randrange(1, MAX_WRITE_BYTES))
+    kind = dice.choice(["replace", "overwrite", "append", "cut", "remove"]) if path.exists() else "replace"
+    if kind == "replace":
+        (directory / "next").write_bytes(data)
+        os.rename(directory / "next", path)
+    elif kind == "cut":
+        os.truncate(path, len(data))
+    elif kind == "remove":
+        path.unlink()
+    else:
+        with open(path, "r+b", buffering=0) as file:
+            file.seek(path.stat().st_size if kind == "append" else dice.randrange(2 * MAX_WRITE_BYTES))
+            file.write(data)
+            if dice.random() < 0.5:
+                os.fsync(file)
+
+
+def contents(path: Path) -> bytes | None:
+    try:
+        return path.read_bytes()
+    except FileNotFoundError:
+        return None
+
+
+class Load:
+    """Runs in a process of its own: one with open files on a mount could not start the stopped master."""
+
+    def __init__(self, name: str, writer: Path, reader: Path, model: Path) -> None:
+        self.name = name
+        self._writer, self._reader, self._model = writer / name, reader / name, model / name
+        self._writer.mkdir()
+        self._model.mkdir(parents=True)
+        self._stop = multiprocessing.Event()
+        self._figures = multiprocessing.Array("q", 2)  # rounds, longest round in ms
+        self._process = multiprocessing.Process(target=self._work, name=name, daemon=True)
+        self._process.start()
+
+    def _work(self) -> None:
+        dice = random.Random(self.name)
+        # The journal stays open, under its write lease, through all restarts.
+        with open(self._writer / "journal", "wb", 0) as journal, open(self._model / "journal", "wb") as copy:
+            while not self._stop.wait(0.02):
+                start = time.monotonic()
+                name, seed, record = str(dice.randrange(FILES)), dice.random(), dice.randbytes(1000)
+                change(self._writer, name, seed)
+                change(self._model, name, seed)
+                self._compare(self._reader / name)
+                journal.write(record)
+                copy.write(record)
+                os.fsync(journal)
+                self._figures[0] += 1
+                self._figures[1] = max(self._figures[1], int((time.monotonic() - start) * 1000))
+
+    def _compare(self, path: Path) -> None:
+        require(contents(path) == contents(self._model / path.name), f"{path} is not what was written")
+
+    def require_progress(self) -> None:
+        goal = self._figures[0] + 15
+        advanced = wait_until(lambda: self._figures[0] >= goal or not self._process.is_alive())
+        require(self._process.is_alive(), f"the load {self.name} failed; its error is above")
+        require(advanced, f"the load {self.name} stands still")
+
+    def finish(self) -> str:
+        self._stop.set()
+        self._process.join(90)
+        require(self._process.exitcode == 0, f"the load {self.name} failed or hangs")
+        return f"{self.name}: {self._figures[0]} verified changes, longest {self._figures[1]} ms"
+
+    def verify(self, mount: Path) -> None:
+        for name in {*os.listdir(self._model), *os.listdir(mount / self.name)}:
+            self._compare(mount / self.name / name)

@@ -1,0 +1,129 @@
+#!/usr/bin/env python3
+"""rolling_upgrade.py OLD_BIN_DIR NEW_BIN_DIR: the test that scripts/upgrade-test runs."""
+
+import os
+import shutil
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+from cluster import Cluster, enter_namespaces, require, run
+from load import Load
+
+CHUNKSERVERS = ["cs1", "cs2", "cs3", "cs4"]
+
+
+class RollingUpgrade:
+    def __init__(self, directory: Path, old: Path, new: Path) -> None:
+        self.directory = directory
+        self.old, self.new = Cluster(directory, old), Cluster(directory, new)
+        self.model = directory / "model"
+        self.mounts: list[Path] = []
+        self.loads: list[Load] = []
+        self.steps = 0
+        self.started = time.monotonic()
+
+    def say(self, text: str) -> None:
+        print(f"{time.monotonic() - self.started:5.0f} s  {text}", flush=True)
+
+    def require_progress(self) -> None:
+        for load in self.loads:
+            load.require_progress()
+
+    def check_service(self) -> None:
+        """The mounts go on, and the commands of both releases work."""
+        self.old.wait_healthy()
+        self.require_progress()
+        for writer, reader in ((self.old, self.new), (self.new, self.old)):
+            self.steps += 1
+            source, back = self.model / "copies" / str(self.steps), self.directory / f"back{self.steps}"
+            source.write_bytes(os.urandom(300_000))
+            writer.cairn("cp", source, f"cairn:/copies/{self.steps}")
+            reader.cairn("cp", f"cairn:/copies/{self.steps}", back)
+            run("cmp", source, back)
+            writer.cairn("server", "set", "cs1", "--name", f"step-{self.steps}")
+            require(reader.json("status")["servers"][0]["name"] == f"step-{self.steps}", "cs1 kept its name")
+        self.old.cairn("fsck", "--metadata-only")
+
+    def replace(self, parts: list[str], release: Cluster) -> None:
+        for part in parts:
+            self.say(f"  {part}")
+            if part == "cs2":  # so that each release also recovers from a crash of the other
+                release.kill(part)
+            else:
+                release.cairn("down", "--only", part)
+            if part != "master":
+                self.require_progress()  # leaves the server something to catch up on
+            release.cairn("up", "--only", part)
+            program = Path(f"/proc/{release.pid(part)}/exe").resolve()
+            require(program.parent == release.binaries, f"{part} runs {program}")
+            self.check_service()
+
+    def start(self) -> None:
+        self.say("the old release, with two mounts that stay to the end")
+        self.old.cairn("up", "--chunkservers", str(len(CHUNKSERVERS)), "--policy", "chunk_bytes=256KiB")
+        self.old.cairn("mkdir", "/copies")
+        (self.model / "copies").mkdir(parents=True)
+        self.mounts += [self.old.mount("old1"), self.old.mount("old2")]
+        self.loads.append(Load("old-to-old", self.mounts[0], self.mounts[1], self.model))
+        self.check_service()
+
+    def upgrade_and_roll_back(self) -> None:
+        self.say("upgrade, master first")
+        self.replace(["master", *CHUNKSERVERS[:-1]], self.new)
+        self.new.require_refusal(CHUNKSERVERS[-1], "feature-level", "raise")
+        self.replace(CHUNKSERVERS[-1:], self.new)
+        self.mounts.append(self.new.mount("new"))
+        self.loads.append(Load("new-to-old", self.mounts[2], self.mounts[0], self.model))
+        self.loads.append(Load("old-to-new", self.mounts[1], self.mounts[2], self.model))
+        self.check_service()
+        self.say("rollback, master first")
+        self.replace(["master", *CHUNKSERVERS], self.old)
+
+    def upgrade_for_good(self) -> None:
+        self.say("upgrade again, master last")
+        self.replace([*CHUNKSERVERS, "master"], self.new)
+        require(self.new.feature_level() == 1, "the feature level rose by itself")
+        self.say("raise the feature level")
+        self.new.cairn("feature-level", "raise")
+        self.check_service()
+        for load in self.loads:
+            self.say(load.finish())
+        run("umount", *self.mounts)
+
+    def verify_after_restart(self) -> None:
+        self.say("the old master refuses the metadata")
+        self.new.cairn("down")
+        self.old.require_refusal("reads format 1", "up", "--only", "master")
+        self.say("every file is compared on fresh mounts")
+        self.new.cairn("up")
+        self.new.wait_healthy()
+        require(self.new.feature_level() == int(self.new.json("feature-level")["max_feature_level"]) > 1,
+                "the feature level is not the highest")
+        for mount in (self.old.mount("fresh-old"), self.new.mount("fresh-new")):
+            for load in self.loads:
+                load.verify(mount)
+            run("diff", "-r", self.model / "copies", mount / "copies")
+            run("umount", mount)
+        self.new.cairn("fsck")
+        self.new.cairn("down")
+
+
+def main(old: Path, new: Path) -> None:
+    directory = Path(tempfile.mkdtemp(prefix="cairn-upgrade-"))
+    print(f"Data and logs are in {directory}, and stay there if the test fails.", flush=True)
+    test = RollingUpgrade(directory, old, new)
+    test.start()
+    test.upgrade_and_roll_back()
+    test.upgrade_for_good()
+    test.verify_after_restart()
+    test.say("passed")
+    shutil.rmtree(directory)
+
+
+if __name__ == "__main__":
+    if len(sys.argv) != 3:
+        sys.exit(__doc__)
+    enter_namespaces()
+    main(Path(sys.argv[1]).resolve(), Path(sys.argv[2]).resolve())
