@@ -2,7 +2,7 @@
 cairn_library(cairn_cli_local
   SOURCES core/config.cc core/config_text.cc core/context.cc core/format.cc core/parse.cc core/policy_text.cc
           local/cluster.cc local/down.cc local/layout.cc local/mount_status.cc local/process.cc local/status.cc local/up.cc
-          admin/admin_client.cc admin/status_text.cc
+          admin/admin_client.cc admin/status_text.cc admin/status_check.cc
   DEPS cairn_admin_token cairn_client_base cairn_daemon cairn_mountpoint cairn_grpc cairn_net fmt::fmt)
 
 # Command families (each parses its own options).
@@ -12,6 +12,7 @@ cairn_library(cairn_cli
           admin/last_removal.cc admin/measured_failures.cc admin/policy_plan.cc admin/rebalance_commands.cc admin/server_commands.cc admin/target.cc admin/trash_commands.cc
           files/attributes.cc files/change.cc files/list.cc files/location.cc files/location_text.cc files/walk.cc
           copy/cluster_tree.cc copy/commands.cc copy/copier.cc copy/local_tree.cc copy/progress.cc copy/verify.cc
+          admin/evict_command.cc admin/policy_preview.cc
   DEPS cairn_cli_local cairn_command_pages OpenSSL::Crypto nlohmann_json::nlohmann_json)
 target_compile_definitions(cairn_cli PRIVATE CAIRN_VERSION="${PROJECT_VERSION}")
 

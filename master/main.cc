@@ -88,6 +88,11 @@ void AddFlags(CLI::App* app, Flags* flags) {
                   "Between a durable delete and the erasure of its chunks")
       ->check(CLI::Range(0, 86'400'000))
       ->capture_default_str();
+  flags->server.address_probe_ms = 5'000;
+  app->add_option("--address-probe-ms", flags->server.address_probe_ms,
+                  "How often the master checks that each chunkserver answers at its advertised address; 0: never")
+      ->check(CLI::Range(0, 3'600'000))
+      ->capture_default_str();
   app->add_option("--server-silence-ms", core.server_silence_ms,
                   "A chunkserver without heartbeat for so long is down")
       ->check(CLI::Range(1'000, 600'000))

@@ -15,6 +15,7 @@ void RegisterLockCommands(CLI::App& app, Context& context);   // lock ls, lock b
 void RegisterMasterCommands(CLI::App& app,
                             Context& context);  // session list, master backup, master restore
 
+void RegisterEvictCommand(CLI::App& session, Context& context);  // session evict
 void RegisterFsckCommand(CLI::App& app, Context& context);      // fsck
 void RegisterServerCommands(CLI::App& app, Context& context);  // server ..., whatif
 void RegisterEventCommands(CLI::App& app, Context& context);   // events

@@ -143,6 +143,21 @@ Result<proto::FsckResponse> AdminClient::Fsck(const proto::FsckRequest& request)
                                                                      request);
 }
 
+Result<proto::FsckPolicyResponse> AdminClient::FsckPolicy(const proto::FsckPolicyRequest& request) {
+  return impl_->Call<proto::FsckPolicyRequest, proto::FsckPolicyResponse>(
+      &proto::AdminService::Stub::FsckPolicy, request, kCallTimeoutMs);
+}
+
+Result<proto::PreviewPolicyResponse> AdminClient::PreviewPolicy(const proto::PreviewPolicyRequest& request) {
+  return impl_->CallChecked<proto::PreviewPolicyRequest, proto::PreviewPolicyResponse>(
+      &proto::AdminService::Stub::PreviewPolicy, request, request.count_chunks() ? kLongCallTimeoutMs : kCallTimeoutMs);
+}
+
+Result<proto::EvictSessionResponse> AdminClient::EvictSession(const proto::EvictSessionRequest& request) {
+  return impl_->CallChecked<proto::EvictSessionRequest, proto::EvictSessionResponse>(
+      &proto::AdminService::Stub::EvictSession, request);
+}
+
 Result<proto::FsckReplicasResponse> AdminClient::FsckReplicas(const proto::FsckReplicasRequest& request) {
   return impl_->CallChecked<proto::FsckReplicasRequest, proto::FsckReplicasResponse>(&proto::AdminService::Stub::FsckReplicas, request);
 }

@@ -33,6 +33,9 @@ class AdminClient {
   Result<proto::StatusResponse> ClusterStatus(int64_t timeout_ms = 5'000);
   Result<proto::ExplainChunkResponse> ExplainChunk(const proto::ExplainChunkRequest& request);
   Result<proto::FsckResponse> Fsck(const proto::FsckRequest& request);
+  Result<proto::FsckPolicyResponse> FsckPolicy(const proto::FsckPolicyRequest& request);
+  Result<proto::PreviewPolicyResponse> PreviewPolicy(const proto::PreviewPolicyRequest& request);
+  Result<proto::EvictSessionResponse> EvictSession(const proto::EvictSessionRequest& request);
   Result<proto::FsckReplicasResponse> FsckReplicas(const proto::FsckReplicasRequest& request);
   Result<proto::AcceptLossResponse> AcceptLoss(const proto::AcceptLossRequest& request);
   Result<proto::BackupResponse> Backup(const proto::BackupRequest& request);

@@ -69,7 +69,7 @@ void Tell(Context& context, const proto::FsckProblem& problem, Pass* pass) {
     pass->list.back().erase("record");  // bytes of the store's keys
     return;
   }
-  *context.out << Subject(problem) << ": " << problem.detail() << "\n";
+  *context.out << Subject(problem) << ": " << Printable(problem.detail()) << "\n";
   if (problem.outcome() != proto::FSCK_UNTRIED)
     *context.out << "    " << OutcomeText(problem.outcome()) << ": " << problem.repair() << "\n";
 }
@@ -109,6 +109,29 @@ Status CompareReplicas(Context& context, AdminClient& admin, uint64_t inode, Pas
     request.set_cursor(page->cursor());
     if (Interrupted()) return {StatusCode::kInterrupted, "interrupted"};
   } while (!request.cursor().empty());
+  return Status::Ok();
+}
+
+Status CheckPolicies(Context& context, AdminClient& admin, uint64_t inode, Pass* pass) {
+  proto::FsckPolicyRequest request;
+  request.set_inode(inode);
+  uint64_t chunks = 0;
+  do {
+    if (context.err_is_terminal) *context.err << "checking policies: " << chunks << " chunks" << std::flush;
+    const auto page = admin.FsckPolicy(request);
+    if (context.err_is_terminal) *context.err << "\r\x1b[K" << std::flush;
+    if (page.code() == StatusCode::kNotSupported) {
+      pass->not_checked.emplace_back("this master is too old to compare chunks with their policies");
+      return Status::Ok();
+    }
+    if (!page.ok()) return page.status();
+    chunks += page->chunks_read();
+    pass->problems += static_cast<uint64_t>(page->problems_size());
+    for (const auto& problem : page->problems()) Tell(context, problem, pass);
+    request.set_after(page->next());
+    request.set_waited_ms(page->waited_ms());
+    if (Interrupted()) return {StatusCode::kInterrupted, "interrupted"};
+  } while (request.after() != 0);
   return Status::Ok();
 }
 
@@ -163,6 +186,11 @@ Status Fsck(Context& context, const FsckOptions& options) {
       break;
     }
   }
+  if (!options.metadata_only) {
+    pass.list.clear();
+    CAIRN_RETURN_IF_ERROR(CheckPolicies(context, admin, request.inode(), &pass));
+    for (auto& problem : pass.list) list.push_back(std::move(problem));
+  }
   FsckOptions shown = options;
   shown.path = location.path;
   Summarize(context, shown, pass, repaired, list);
@@ -175,7 +203,7 @@ Status Fsck(Context& context, const FsckOptions& options) {
 void RegisterFsckCommand(CLI::App& app, Context& context) {
   auto options = std::make_shared<FsckOptions>();
   CLI::App* fsck = app.add_subcommand(
-      "fsck", "Check names, inodes, chunks and replicas below a path while the cluster runs (exit code 6: problems are left)");
+      "fsck", "Check names, inodes, chunks, replicas and policies below a path while the cluster runs (exit code 6: problems are left)");
   fsck->add_option("path", options->path, "Path of the cluster, or below a mount (default /; only / can be repaired)");
   CLI::Option* repair = fsck->add_flag("--repair", options->repair, "Say for each problem what a repair would do, or why it cannot be decided");
   fsck->add_flag("--yes", options->yes, "With --repair: do it, and check until nothing more can be repaired")->needs(repair);

@@ -42,6 +42,7 @@ Status ListSessions(Context& context, bool with_leases) {
     *context.out << fmt::format("{:>10} {:>9} ms {:>12} {:>12} {:>8}  {}\n", session.session(),
                                 session.last_renewal_ms(), session.read_leases(), session.write_leases(),
                                 session.open_orphans(), Printable(session.client_name()));
+    if (!session.ending().empty()) *context.out << fmt::format("{:>10} is ending: {}\n", "", Printable(session.ending()));
     for (const uint64_t inode : session.write_lease_inodes())
       *context.out << fmt::format("{:>10} writes inode {}\n", "", inode);
   }
@@ -125,6 +126,7 @@ Status Restore(Context& context, RestoreOptions options) {
 void RegisterMasterCommands(CLI::App& app, Context& context) {
   CLI::App* session = app.add_subcommand("session", "Sessions of clients");
   session->require_subcommand(1);
+  RegisterEvictCommand(*session, context);
   auto with_leases = std::make_shared<bool>(false);
   CLI::App* list = session->add_subcommand("list", "Who is connected, and what they hold");
   list->add_flag("--leases", *with_leases, "Also which inodes they write");

@@ -14,6 +14,7 @@
 #include "cli/admin/admin_client.h"
 #include "cli/admin/measured_failures.h"
 #include "cli/admin/policy_plan.h"
+#include "cli/admin/policy_preview.h"
 #include "cli/admin/status_text.h"
 #include "cli/admin/target.h"
 #include "cli/core/config.h"
@@ -29,6 +30,7 @@ struct PolicyOptions {
   std::string path;
   std::string policy;  // key=value,...
   bool wait = false;
+  bool preview = false;
 };
 
 // The same as options, for those who remember them so.
@@ -40,7 +42,7 @@ struct PolicyFlag {
 constexpr PolicyFlag kPolicyFlags[] = {
     {"--replicas", "replicas", "Copies of each chunk"},
     {"--write-quorum", "write_quorum", "Copies that confirm a write (default: the majority)"},
-    {"--domain", "failure_domain", "No two copies in one server, rack or zone"},
+    {"--domain", "failure_domain", "No two copies in one server, host, rack or zone"},
     {"--class", "storage_class", "Only disks that carry this tag"},
     {"--chunk-size", "chunk_bytes", "Of new files: 64KiB to 1GiB"},
     {"--scatter-width", "scatter_width", "Copysets: with how many others a server shares chunks; off: all"},
@@ -118,10 +120,12 @@ Status RunPolicy(Context& context, const PolicyOptions& options, bool set) {
   CAIRN_ASSIGN_OR_RETURN(client::PolicyPair policy, session->GetPolicy(caller, entry.attr.inode));
   if (set) {
     CAIRN_ASSIGN_OR_RETURN(const client::Policy wanted, ParsePolicy(options.policy, policy.own));
+    if (options.preview) return ShowPolicyPreview(context, location, entry.attr.inode, wanted);
     CAIRN_ASSIGN_OR_RETURN(policy, session->SetPolicy(caller, entry.attr.inode, wanted));
   }
   CAIRN_ASSIGN_OR_RETURN(const auto origins, PolicyOrigins(*session, location.path));
   PrintPolicy(context, location.path, policy, SourcesOf(origins));
+  if (set) WarnOfUnmetPolicy(context, location, entry.attr.inode, policy.own);
   return options.wait ? WaitUntilChanged(context, location) : Status::Ok();
 }
 
@@ -250,7 +254,7 @@ void RegisterPolicyCommands(CLI::App& app, Context& context) {
   CLI::App* set = policy->add_subcommand("set", "Change it; only the administrator (uid 0) may");
   set->add_option("path", options->path, "Directory")->required();
   set->add_option("policy", options->policy,
-                  "replicas=N,write_quorum=W,chunk_bytes=64MiB,failure_domain=server|rack|zone,storage_class="
+                  "replicas=N,write_quorum=W,chunk_bytes=64MiB,failure_domain=server|host|rack|zone,storage_class="
                   "TAG,scatter_width=4|off,trash=24h|off; "
                   "KEY=inherit clears one; or with the options below");
   for (const PolicyFlag& flag : kPolicyFlags) {
@@ -262,6 +266,8 @@ void RegisterPolicyCommands(CLI::App& app, Context& context) {
         std::string(flag.help) + "; inherit: as the directory above");
   }
   set->add_flag("--wait", options->wait, "Show what is left to change of existing files, until it is done");
+  set->add_flag("--preview", options->preview, "Change nothing; say what would be copied, and whether the servers can meet it (exit code 1: no)")
+      ->excludes("--wait");
   set->add_flag("--json", context.json, "For programs");
   set->callback([&context, options] {
     context.Report(RunPolicy(context, *options, true));

@@ -29,7 +29,8 @@ std::string Cut(const std::string& text) {
 }
 
 bool NeedsAttention(const proto::ServerStatus& server) {
-  return server.state() != "up" || server.mode() != "in service" || !server.slow().empty() || server.downs_last_hour() >= kFlapping ||
+  return server.state() != "up" || server.mode() != "in service" || !server.slow().empty() || !server.unreachable().empty() ||
+         server.downs_last_hour() >= kFlapping ||
          std::any_of(server.disks().begin(), server.disks().end(), [](const auto& disk) { return disk.state() != "ok" && !disk.state().empty(); });
 }
 
@@ -47,6 +48,7 @@ std::string ServerLine(const proto::ServerStatus& server) {
   if (!server.mode().empty() && server.mode() != "in service")
     line += fmt::format("         {}{}{}\n", server.mode(), server.mode_reason().empty() ? "" : ": ",
                         server.mode_reason());
+  if (!server.unreachable().empty()) line += "         unreachable at this address\n";
   if (server.state() != "up" && server.last_heartbeat_ms() != 0) {
     line += fmt::format("         last heard of {} ago\n",
                         HumanDuration(static_cast<int64_t>(server.last_heartbeat_ms() / 1000)));
@@ -62,7 +64,7 @@ std::string ServerLine(const proto::ServerStatus& server) {
 
 template <typename Notes>
 void AddNotes(const Notes& notes, const char* mark, std::string* text) {
-  for (int i = 0; i < std::min<int>(notes.size(), kMostNotes); ++i) *text += std::string("          ") + mark + " " + notes[i] + "\n";
+  for (int i = 0; i < std::min<int>(notes.size(), kMostNotes); ++i) *text += std::string("          ") + mark + " " + Printable(notes[i]) + "\n";
   if (notes.size() > kMostNotes) *text += fmt::format("          {} and {} more (--json has all)\n", mark, notes.size() - kMostNotes);
 }
 
@@ -137,6 +139,7 @@ std::string StatusText(const proto::StatusResponse& status) {
   std::string text = fmt::format("Health:   {}\n", status.health());
   AddNotes(status.reasons(), "-", &text);
   AddNotes(status.warnings(), "!", &text);
+  AddNotes(status.notes(), "i", &text);
   text += fmt::format("Cluster:  {}, version {}\n", status.cluster_id(), status.version());
   text += fmt::format("Space:    {} usable, {} free (raw {}, {} free)\n", HumanBytes(status.usable_bytes()),
                       HumanBytes(status.usable_free_bytes()), HumanBytes(status.raw_bytes()),

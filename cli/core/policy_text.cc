@@ -38,8 +38,8 @@ Result<client::Policy> ParsePolicy(const std::string& text, const client::Policy
     if (value == "inherit") value.clear();
     any = true;
     if (key == "failure_domain") {
-      if (!value.empty() && value != "server" && value != "rack" && value != "zone") {
-        return InvalidPolicy("failure_domain is server, rack or zone, not '" + value + "'");
+      if (!value.empty() && value != "host" && value != "server" && value != "rack" && value != "zone") {
+        return InvalidPolicy("failure_domain is host, server, rack or zone, not '" + value + "'");
       }
       policy.failure_domain = value;
       continue;

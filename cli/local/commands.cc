@@ -2,6 +2,7 @@
 #include <CLI/CLI.hpp>
 #include <memory>
 
+#include "cli/admin/status_check.h"
 #include "cli/core/context.h"
 #include "cli/local/up.h"
 
@@ -47,8 +48,14 @@ void RegisterLocalCommands(CLI::App& app, Context& context) {
   status->add_option("--dir", context.directory, "A local cluster's directory");
   status->add_flag("--json", context.json, "For programs");
   auto watch = std::make_shared<bool>(false);
-  status->add_flag("--watch", *watch, "Again every two seconds, until Ctrl-C");
-  status->callback([&context, watch] { context.Report(*watch ? WatchStatus(context) : RunStatus(context)); });
+  CLI::Option* watching = status->add_flag("--watch", *watch, "Again every two seconds, until Ctrl-C");
+  auto check = std::make_shared<bool>(false);
+  status->add_flag("--check", *check, "For monitoring: one line, and exit code 0 (ok), 1 (warning), 2 (critical) or 3 (no master answers)")
+      ->excludes(watching);
+  status->callback([&context, watch, check] {
+    if (*check) return RunStatusCheck(context);
+    context.Report(*watch ? WatchStatus(context) : RunStatus(context));
+  });
 
   CLI::App* mount = app.add_subcommand("mount", "Mounts of this machine");
   mount->require_subcommand(1);

@@ -5,6 +5,7 @@
 #include <unordered_set>
 
 #include "common/clock.h"
+#include "master/health/usable_space.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
 
@@ -51,6 +52,7 @@ class Walk {
     auto [it, inserted] = candidates_.try_emplace(storage_class);
     if (inserted) {
       it->second = servers_.ForPlacement(storage_class);
+      for (PlacementServer& server : it->second) server.accepting = server.accepting && server.reachable;
       std::erase_if(it->second, [&](const PlacementServer& server) { return gone_.contains(server.server); });
     }
     return it->second;
@@ -88,9 +90,9 @@ class Walk {
       request.keep.push_back(member);
       const bool carries = open || std::find(record->carriers().begin(), record->carriers().end(), value) !=
                                        record->carriers().end();
-      members_up += info->up;
+      members_up += info->dependable();
       copies += carries;
-      copies_up += carries && info->up;
+      copies_up += carries && info->dependable();
     }
     const InodeId inode(record->inode());
     const proto::Policy& policy = PolicyOf(inode);
@@ -147,11 +149,7 @@ proto::Impact ComputeImpact(const MetaReader& reader, const ServerRegistry& serv
                             const std::set<ServerId>& gone, uint64_t bytes_per_second) {
   proto::Impact impact;
   Walk(reader, servers, gone).Run(&impact);
-  uint64_t free = 0;
-  for (const PlacementServer& server : servers.ForPlacement("")) {
-    if (server.up && server.accepting && !gone.contains(server.server)) free += server.free_bytes;
-  }
-  impact.set_free_bytes_elsewhere(free);
+  impact.set_free_bytes_elsewhere(RoomForCopies(servers, "", gone));
   if (bytes_per_second > 0 && impact.bytes_to_copy() > 0)
     impact.set_eta_seconds(std::max<uint64_t>(1, impact.bytes_to_copy() / bytes_per_second));
   return impact;

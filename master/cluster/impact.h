@@ -15,7 +15,7 @@
 
 namespace cairn::master {
 
-// `gone`: servers counted as absent; the others are as `servers` says. bytes_per_second: expected speed of
+// `gone`: servers counted as absent; of the others only dependable ones count as up. bytes_per_second: expected speed of
 // copying, 0: not known.
 proto::Impact ComputeImpact(const MetaReader& reader, const ServerRegistry& servers,
                             const std::set<ServerId>& gone, uint64_t bytes_per_second);

@@ -10,6 +10,8 @@
 namespace cairn::master {
 namespace {
 
+constexpr int kUnreachableCost = 1 << 20;  // above anything that Shared returns
+
 // splitmix64: small, seeded, the same everywhere (std:: distributions differ between libraries).
 uint64_t NextRandom(uint64_t* state) {
   *state += 0x9E3779B97F4A7C15ull;
@@ -40,7 +42,9 @@ const std::vector<ServerId>* PickCopyset(const std::vector<std::vector<ServerId>
     uint64_t sets = 0;
   };
   std::unordered_map<ServerId, Member> members;
-  for (const PlacementServer* server : open) members[server->server].free_mib = (server->free_bytes >> 20) + 1;
+  for (const PlacementServer* server : open) {
+    if (server->reachable) members[server->server].free_mib = (server->free_bytes >> 20) + 1;
+  }
   for (const auto& set : sets) {
     for (ServerId member : set) ++members[member].sets;
   }
@@ -106,6 +110,9 @@ std::string FailureDomainKey(const PlacementServer& server, FailureDomain domain
   switch (domain) {
     case FailureDomain::kServer:
       break;
+    case FailureDomain::kHost:
+      if (!server.host_id.empty()) return "host/" + server.host_id;
+      break;
     case FailureDomain::kRack:
       if (!server.rack.empty()) return "rack/" + server.zone + "/" + server.rack;
       break;
@@ -128,10 +135,11 @@ int Shared(const PlacementServer& candidate, const std::vector<const PlacementSe
 
 Result<FailureDomain> ParseFailureDomain(const std::string& text) {
   if (text.empty() || text == "server") return FailureDomain::kServer;
+  if (text == "host") return FailureDomain::kHost;
   if (text == "rack") return FailureDomain::kRack;
   if (text == "zone") return FailureDomain::kZone;
   return Status(StatusCode::kInvalidArgument,
-                "failure domain \"" + text + "\" is none of server, rack and zone");
+                "failure domain \"" + text + "\" is none of host, server, rack and zone");
 }
 
 Result<std::vector<ServerId>> Place(const PlacementRequest& request,
@@ -148,9 +156,11 @@ Result<std::vector<ServerId>> Place(const PlacementRequest& request,
   uint32_t up = 0;
   uint32_t full = 0;
   uint32_t closed = 0;
+  uint32_t in_class = 0;
   std::vector<const PlacementServer*> open;
   for (const PlacementServer& server : servers) {
     if (server.up) ++up;
+    if (server.in_class) ++in_class;
     if (server.up && server.full) ++full;
     if (server.up && !server.accepting) ++closed;
     if (!server.up || server.full || !server.accepting || server.refuses_until_ns != 0 || Contains(request.exclude, server.server) ||
@@ -176,7 +186,7 @@ Result<std::vector<ServerId>> Place(const PlacementRequest& request,
     for (const PlacementServer* candidate : open) {
       const std::string key = FailureDomainKey(*candidate, request.domain);
       if (std::find(used_domains.begin(), used_domains.end(), key) != used_domains.end()) continue;
-      const int cost = Shared(*candidate, chosen);
+      const int cost = Shared(*candidate, chosen) + (candidate->reachable ? 0 : kUnreachableCost);
       if (best.empty() || cost < best_cost) {
         best = {candidate};
         best_cost = cost;
@@ -204,9 +214,18 @@ Result<std::vector<ServerId>> Place(const PlacementRequest& request,
       std::to_string(result.size()) + " of the " + std::to_string(request.write_quorum) +
       " servers required (" + std::to_string(servers.size()) + " known, " + std::to_string(up) + " up, " +
       std::to_string(full) + " of those full" +
-      (closed == 0 ? std::string() : ", " + std::to_string(closed) + " drained or in maintenance") + ")";
+      (closed == 0 ? std::string() : ", " + std::to_string(closed) + " hung, drained or in maintenance") + ")";
   if (full > 0 && up >= request.write_quorum) {
+    if (in_class < request.write_quorum) {
+      return Status(StatusCode::kNoSpace, "no place for a new chunk: " + std::to_string(in_class) + " of the " +
+                                              std::to_string(request.write_quorum) +
+                                              " servers required have a disk of the policy's storage class; tag disks or change the policy");
+    }
     return Status(StatusCode::kNoSpace, "no place for a new chunk: " + numbers + "; add space or servers");
+  }
+  if (!open.empty()) {
+    return Status(StatusCode::kNoQuorum, "no place for a new chunk: " + numbers +
+                                             "; start more chunkservers in other failure domains, or change the policy");
   }
   return Status(StatusCode::kNoQuorum, "no place for a new chunk: " + numbers + "; start more chunkservers");
 }

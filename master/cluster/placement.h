@@ -17,16 +17,16 @@
 
 namespace cairn::master {
 
-enum class FailureDomain : uint8_t { kServer, kRack, kZone };
+enum class FailureDomain : uint8_t { kServer, kRack, kZone, kHost };
 
-// "server", "rack", "zone"; empty means server. kInvalidArgument otherwise.
+// "server", "host", "rack", "zone"; empty means server. kInvalidArgument otherwise.
 Result<FailureDomain> ParseFailureDomain(const std::string& text);
 
 struct PlacementServer {
   ServerId server;
   bool up = false;
   bool full = false;        // its reserve is reached: takes no new data
-  bool accepting = true;    // false: being drained, in maintenance or removed; keeps what it has, takes nothing new
+  bool accepting = true;    // false: being drained, in maintenance, hung or removed; keeps what it has, takes nothing new
   // Refused copies lately; none is sent there before that time (0: at any time). Only repairs know, new chunks are placed all the same.
   int64_t refuses_until_ns = 0;
   std::string refusal;
@@ -35,6 +35,8 @@ struct PlacementServer {
   std::string host_id;
   std::string rack;
   std::string zone;
+  // False: the master cannot connect to its address. Clients may, so it is chosen last instead of never.
+  bool reachable = true;
 };
 
 // Two servers with equal keys are in one failure domain. A server without a rack (zone) is a domain of its own: an unset label

@@ -77,7 +77,7 @@ class BalanceModel {
   std::string LimitedBy() const;
   // One that is down or is emptied anyway neither gives nor takes, and its bytes are not there to be shared out.
   static bool TakesPart(const BalanceServer& server) {
-    return server.in_scope && server.place.up && server.place.accepting && server.capacity_bytes > 0;
+    return server.in_scope && server.place.up && server.place.reachable && server.place.accepting && server.capacity_bytes > 0;
   }
 
  private:

@@ -9,6 +9,7 @@
 #include "master/core/delete_procedure.h"
 #include "master/core/reconfigure_op.h"
 #include "master/core/recover_op.h"
+#include "master/health/chunk_policy.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
 
@@ -244,6 +245,7 @@ void RepairManager::SetHealth(ChunkId chunk, const Health& health) {
     counters_.stuck += one.stuck * by;
     counters_.damaged += one.damaged * by;
     counters_.misplaced += one.misplaced * by;
+    counters_.against_policy += one.against_policy * by;
   };
   if (const auto known = unhealthy_.find(chunk); known != unhealthy_.end()) {
     count(known->second, uint64_t{0} - 1);
@@ -271,7 +273,8 @@ void RepairManager::Evaluate(ChunkId chunk, bool may_start) {
                     .below_policy = plan.valid_copies < facts.replicas,
                     .stuck = plan.valid_copies < facts.replicas && plan.stuck,
                     .damaged = record->state() == proto::CHUNK_DAMAGED,
-                    .misplaced = plan.wish});
+                    .misplaced = plan.wish,
+                    .against_policy = plan.wish && !PlacementViolation(facts, core_.servers()).empty()});
   if (plan.valid_copies == 0) RecoverFromPowerLoss(core_, facts, *record);
   if (plan.action == RepairAction::kNothing || (plan.action == RepairAction::kWait && !open)) {
     reserved_until_.erase(InodeId(record->inode()));

@@ -38,6 +38,7 @@ class RepairManager {
     uint64_t stuck = 0;         // of those below policy: nothing can be done for them before servers come back or are added
     uint64_t damaged = 0;
     uint64_t misplaced = 0;   // all copies there, but the policy or a drain wants them elsewhere, fewer, or with another W
+    uint64_t against_policy = 0;  // of the misplaced ones: see PlacementViolation
     uint64_t moved_chunks = 0;  // since the master started, of those
     uint64_t moved_bytes = 0;
     uint64_t bytes_per_second = 0;  // copied while at least one copy ran, recently
@@ -111,6 +112,7 @@ class RepairManager {
     bool stuck = false;
     bool damaged = false;
     bool misplaced = false;
+    bool against_policy = false;
   };
   struct Places {
     std::vector<ServerId> servers;

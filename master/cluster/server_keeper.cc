@@ -9,6 +9,7 @@
 #include "master/core/core.h"
 #include "master/core/log_tail.h"
 #include "master/core/messages.h"
+#include "master/health/health_watch.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/events.h"
 
@@ -35,6 +36,7 @@ Status ServerKeeper::SetLabels(ServerId server, const proto::SetServerLabelsCmd&
   *command.mutable_set_server_labels() = labels;
   CAIRN_RETURN_IF_ERROR(Apply(server, command));
   core_.repair().OnServerReported(server);  // what is in one failure domain may be another matter now
+  core_.health().AwaitScan();
   core_.TellServers();
   return Status::Ok();
 }
@@ -127,6 +129,15 @@ Status ServerKeeper::SetMode(ServerId server, proto::ServerMode mode, int64_t un
   lists_.erase(server);
   core_.repair().OnServerReported(server);  // a scan over its chunks
   return Status::Ok();
+}
+
+void ServerKeeper::OnClockJump(int64_t jump_seconds) {
+  for (const ServerEntry& entry : AllServers(core_.txn())) {
+    const ServerInfo* server = core_.servers().Find(entry.server);
+    if (server == nullptr || !server->in_maintenance()) continue;
+    (void)SetMode(entry.server, server->mode, server->maintenance_until_wall_ns + jump_seconds * kNanosPerSecond,
+                  entry.record.mode_reason(), entry.record.mode_operator(), 0);
+  }
 }
 
 ChunkId ServerKeeper::FirstChunk(ServerId server) {

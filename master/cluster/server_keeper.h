@@ -38,6 +38,8 @@ class ServerKeeper {
   void OnHeartbeat(const ServerInfo& server, const proto::Heartbeat& heartbeat, proto::HeartbeatReply* reply);
   // A draining server that no chunk lists any more, nor can once clients have brought back the end of the log.
   bool Drained(ServerId server);
+  // Maintenances keep their remaining time.
+  void OnClockJump(int64_t jump_seconds);
   void Tick();
   // Since the drain began or the master started, whichever is later: for the expected duration.
   int64_t DrainSeenSince(ServerId server) const;

@@ -18,16 +18,30 @@ constexpr uint32_t kMaxJoinedSince = 10'000;  // numbers of new servers follow t
 
 bool Usable(const proto::DiskInfo& disk) { return !disk.failed(); }
 
-uint64_t FreeAboveReserve(const proto::DiskInfo& disk) {
-  return disk.free_bytes() > disk.reserve_bytes() ? disk.free_bytes() - disk.reserve_bytes() : 0;
-}
-
 void PlaceInTopology(ServerInfo& server) {
   server.zone = server.zone_set.value_or(server.own_zone);
   server.rack = server.rack_set.value_or(server.own_rack);
 }
 
 }  // namespace
+
+uint64_t FreeAboveReserve(const proto::DiskInfo& disk) {
+  return disk.free_bytes() > disk.reserve_bytes() ? disk.free_bytes() - disk.reserve_bytes() : 0;
+}
+
+std::string HungText(const proto::DiskInfo& disk) {
+  return "an operation has not returned for " + std::to_string(disk.hung_ms() / 1000) +
+         " s; it gets no new chunks. Check the device and the kernel log";
+}
+
+std::string UnreachableText(const ServerInfo& server) {
+  return ToString(server.id) + " is unreachable at its advertised address (" + server.unreachable +
+         "); check its --listen and --advertise, the name service and firewalls";
+}
+
+std::string FileSystemKey(const ServerInfo& server, const proto::DiskInfo& disk) {
+  return disk.file_system_id().empty() ? "disk/" + disk.disk_uuid() : server.host_id + "/" + disk.file_system_id();
+}
 
 bool HasTag(const std::string& tags, const std::string& tag) {
   if (tag.empty()) return true;
@@ -40,7 +54,7 @@ bool HasTag(const std::string& tags, const std::string& tag) {
 }
 
 bool TakesNewChunks(const proto::DiskInfo& disk) {
-  return Usable(disk) && !disk.draining() && FreeAboveReserve(disk) > disk.reserve_bytes() / 4;
+  return Usable(disk) && !IsHung(disk) && !disk.draining() && FreeAboveReserve(disk) > disk.reserve_bytes() / 4;
 }
 
 std::string FormatSeconds(int64_t nanos) {
@@ -70,6 +84,17 @@ bool ServerInfo::in_class(const std::string& storage_class) const {
                      [&](const proto::DiskInfo& disk) { return HasTag(disk.storage_class(), storage_class); });
 }
 
+bool ServerInfo::hung(const std::string& storage_class) const {
+  return std::any_of(disks.begin(), disks.end(),
+                     [&](const proto::DiskInfo& disk) { return IsHung(disk) && HasTag(disk.storage_class(), storage_class); }) &&
+         full(storage_class);
+}
+
+bool ServerInfo::dependable() const {
+  return up && unreachable.empty() && !in_maintenance() && std::any_of(disks.begin(), disks.end(), Usable) &&
+         std::none_of(disks.begin(), disks.end(), [](const proto::DiskInfo& disk) { return IsHung(disk); });
+}
+
 uint64_t ServerInfo::chunks() const {
   uint64_t count = 0;
   for (const proto::DiskInfo& disk : disks) count += disk.chunks();
@@ -94,6 +119,7 @@ void ServerRegistry::TakeRecord(ServerId id, const proto::ServerRecord& record) 
   const auto nanos = [](const proto::Time& time) {
     return time.seconds() * kNanosPerSecond + static_cast<int64_t>(time.nanos());
   };
+  ++records_version_;
   server->mode = record.mode();
   server->mode_since_wall_ns = nanos(record.mode_since());
   server->maintenance_until_wall_ns = record.has_maintenance_until() ? nanos(record.maintenance_until()) : 0;
@@ -186,6 +212,8 @@ std::shared_ptr<ServerChannel> ServerRegistry::Accept(ServerId id, const proto::
   server.incarnation = request.incarnation();
   server.disks.assign(request.disks().begin(), request.disks().end());
   server.up = true;
+  server.reached = false;
+  server.unreachable.clear();
   server.reported = false;
   server.heard_ns = now_ns;
   server.registered_ns = now_ns;
@@ -289,15 +317,17 @@ std::vector<PlacementServer> ServerRegistry::ForPlacement(const std::string& sto
   std::vector<PlacementServer> result;
   for (const auto& [id, server] : servers_) {
     if (server.mode == proto::SERVER_REMOVED) continue;
+    const bool hung = server.hung(storage_class);  // not "full": writers must not get ENOSPC for it
     result.push_back({.server = id,
                       .up = server.up,
-                      .full = server.full(storage_class),
-                      .accepting = server.mode == proto::SERVER_IN_SERVICE && !server.in_maintenance(),
+                      .full = !hung && server.full(storage_class),
+                      .accepting = !hung && server.mode == proto::SERVER_IN_SERVICE && !server.in_maintenance(),
                       .in_class = server.in_class(storage_class),
                       .free_bytes = server.free_bytes(storage_class),
                       .host_id = server.host_id,
                       .rack = server.rack,
-                      .zone = server.zone});
+                      .zone = server.zone,
+                      .reachable = server.unreachable.empty()});
   }
   return result;
 }
@@ -323,15 +353,12 @@ std::vector<proto::ServerAddress> ServerRegistry::Addresses() const {
 }
 
 ClusterSpace ServerRegistry::Space() const {
-  // Disks are keyed by machine and file system; without a file system id each disk counts by itself.
   std::map<std::string, ClusterSpace> by_file_system;
   for (const auto& [id, server] : servers_) {
     if (server.mode == proto::SERVER_REMOVED) continue;
     for (const proto::DiskInfo& disk : server.disks) {
       if (disk.failed()) continue;
-      const std::string key = disk.file_system_id().empty() ? "disk/" + disk.disk_uuid()
-                                                            : server.host_id + "/" + disk.file_system_id();
-      by_file_system[key] = {disk.total_bytes(), FreeAboveReserve(disk)};
+      by_file_system[FileSystemKey(server, disk)] = {disk.total_bytes(), FreeAboveReserve(disk)};
     }
   }
   ClusterSpace space;

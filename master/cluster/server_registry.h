@@ -29,6 +29,10 @@ class ServerChannel;
 // A disk is left to the chunks that it has while less than a quarter of its reserve is free above the reserve: they
 // grow, heartbeats tell of it late, and the store refuses everybody at the reserve itself.
 bool TakesNewChunks(const proto::DiskInfo& disk);
+uint64_t FreeAboveReserve(const proto::DiskInfo& disk);
+inline bool IsHung(const proto::DiskInfo& disk) { return disk.hung_ms() != 0 && !disk.failed(); }
+// For how long, and what to do.
+std::string HungText(const proto::DiskInfo& disk);
 
 // Whether `tags` ("ssd,fast") contain `tag`; every disk carries the empty one.
 bool HasTag(const std::string& tags, const std::string& tag);
@@ -52,6 +56,8 @@ struct ServerInfo {
   uint32_t load = 0;          // 0..1000
   proto::Traffic traffic;     // at the last heartbeat
   LatencyWatch latency;
+  bool reached = false;       // the last probe of `address` succeeded (service/address_prober.h)
+  std::string unreachable;    // why several probes in a row failed; empty: they did not
   std::vector<proto::DiskInfo> disks;
   std::shared_ptr<ServerChannel> channel;
   // What an administrator decided (recorded).
@@ -70,8 +76,16 @@ struct ServerInfo {
   bool full(const std::string& storage_class) const;            // no disk of it takes new chunks
   uint64_t free_bytes(const std::string& storage_class) const;  // above the reserve, of disks that work
   bool in_class(const std::string& storage_class) const;         // some disk of it carries the tag
+  bool hung(const std::string& storage_class) const;            // a disk is hung, and no other takes new chunks
+  // Can be counted on while another server is away: up, reachable, not in maintenance, with a disk that works and none that is hung.
+  bool dependable() const;
   uint64_t chunks() const;
 };
+
+// Equal for disks on one file system of one machine. Without a file system id each disk counts by itself.
+std::string FileSystemKey(const ServerInfo& server, const proto::DiskInfo& disk);
+// ServerInfo::unreachable as a sentence, with what to do.
+std::string UnreachableText(const ServerInfo& server);
 
 // Space of the cluster with every host file system counted once.
 struct ClusterSpace {
@@ -130,11 +144,14 @@ class ServerRegistry {
   std::vector<proto::ServerAddress> Addresses() const;
   // Grows with every change that clients should hear of.
   uint64_t version() const { return version_; }
+  // Grows with every TakeRecord.
+  uint64_t records_version() const { return records_version_; }
   ClusterSpace Space() const;
 
  private:
   const Options options_;
   uint64_t version_ = 1;
+  uint64_t records_version_ = 0;
   std::map<ServerId, ServerInfo> servers_;
   std::unordered_map<const ServerChannel*, ServerId> by_channel_;
 };

@@ -6,6 +6,7 @@
 #include "master/core/core.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
+#include "master/state/trash_clock.h"
 
 namespace cairn::master {
 namespace {
@@ -16,6 +17,8 @@ constexpr int64_t kTrashPeriodNanos = kNanosPerSecond;
 constexpr int64_t kEarlyPeriodNanos = 5 * kNanosPerSecond;
 // But not for ever: a member that is down, or whose disk has failed, erases nothing.
 constexpr int64_t kPatienceNanos = 60 * kNanosPerSecond;
+constexpr int64_t kTrashClockSeconds = 30;  // between two records of the wall clock
+constexpr size_t kTrashSweepPage = 512;
 constexpr size_t kPurgePage = 256;
 constexpr size_t kMaxReclaims = 1024;  // deletes under way
 constexpr size_t kMaxPaused = 8192;    // that lack their quorum: they must not keep the others from being deleted
@@ -28,11 +31,32 @@ constexpr uint64_t kShortBytes = 20ull << 30;  // of large disks 5 % would be mu
 
 }  // namespace
 
+void TrashKeeper::Start() {
+  const auto seen = TrashClockSeen(core_.txn());
+  if (!seen) return;
+  if (TrashUseOf(core_.txn()).inodes == 0) return DropTrashClock(&core_.txn());  // an older release emptied it
+  const int64_t gap_seconds = core_.wall() / kNanosPerSecond - *seen;
+  if (gap_seconds >= 0 && gap_seconds <= 2 * kTrashClockSeconds) return;
+  OnClockJump(gap_seconds);
+  core_.events().Add(Severity::kWarning, "trash.expiry-moved",
+                     "the clock has moved by " + std::to_string(gap_seconds) +
+                         " s since the master last ran; files in the trash keep the time that they had left then");
+}
+
+void TrashKeeper::OnClockJump(int64_t jump_seconds) {
+  if (TrashUseOf(core_.txn()).inodes > 0) RecordTrashClock(&core_.txn(), core_.wall() / kNanosPerSecond, jump_seconds);
+}
+
 void TrashKeeper::Tick() {
+  if (TrashUseOf(core_.txn()).inodes == 0) return;
+  const bool swept = SweepTrashClock(&core_.txn(), kTrashSweepPage);
   if (core_.now() < next_ns_) return;
   next_ns_ = core_.now() + kTrashPeriodNanos;
-  if (TrashUseOf(core_.txn()).inodes == 0) return;
-  PurgeExpired();
+  if (core_.now() >= next_clock_ns_) {
+    next_clock_ns_ = core_.now() + kTrashClockSeconds * kNanosPerSecond;
+    RecordTrashClock(&core_.txn(), core_.wall() / kNanosPerSecond, 0);
+  }
+  if (swept) PurgeExpired();
   PurgeForSpace();
 }
 

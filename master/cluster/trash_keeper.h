@@ -17,6 +17,9 @@ class Core;
 class TrashKeeper {
  public:
   explicit TrashKeeper(Core& core) : core_(core) {}
+  // A master that starts cannot tell downtime from a wrong clock, so neither counts against the time in the trash.
+  void Start();
+  void OnClockJump(int64_t jump_seconds);
   void Tick();
 
  private:
@@ -28,6 +31,7 @@ class TrashKeeper {
 
   Core& core_;
   int64_t next_ns_ = 0;
+  int64_t next_clock_ns_ = 0;
   int64_t next_early_ns_ = 0;
   int64_t short_since_ns_ = 0;  // of space, or since the last early purge; 0: not short
   TrashPlace looked_at_;        // up to there nothing (more) helps the servers that are short

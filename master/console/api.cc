@@ -239,6 +239,15 @@ const std::vector<Api::Route>& Api::Routes() {
          if (status = FromProto(changed->status()); !status.ok()) return ErrorResponse(status);
          return Answer(*changed);
        }},
+      {"POST", "/api/evict",
+       [](Api& api, const Request& request) {
+         proto::EvictSessionRequest evict;
+         Status status = api.Authorize(request);
+         if (status.ok()) status = FromJson(request.body, &evict);
+         if (!status.ok()) return ErrorResponse(status);
+         evict.set_operator_(kOperator);
+         return CAIRN_ASK(*api.calls_, EvictSession, evict);
+       }},
       {"POST", "/api/rebalance",
        [](Api& api, const Request& request) {
          proto::RebalanceRequest change;

@@ -14,6 +14,7 @@ namespace cairn::master {
 void FillStatus(Core& core, proto::StatusResponse* response);
 proto::Event ToProto(const NumberedEvent& event);
 void FillSessions(Core& core, bool with_leases, proto::SessionsResponse* response);
+proto::EvictSessionResponse EvictSession(Core& core, const proto::EvictSessionRequest& request);
 // Servers. The check and the change run on the core thread, the impact is computed beside it
 // (cluster/impact.h).
 Status CheckServerChange(const Core& core, const proto::ChangeServerRequest& request);

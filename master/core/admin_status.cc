@@ -6,6 +6,9 @@
 #include "master/cluster/repair_manager.h"
 #include "master/cluster/server_keeper.h"
 #include "master/core/admin.h"
+#include "master/health/findings.h"
+#include "master/health/health_watch.h"
+#include "master/health/policy_preview.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/events.h"
 #include "master/state/queries.h"
@@ -20,6 +23,7 @@ constexpr uint32_t kRecentEvents = 8;
 
 std::string DiskState(const proto::DiskInfo& disk) {
   if (disk.failed()) return "failed";
+  if (IsHung(disk)) return "hung";
   if (disk.draining()) return disk.chunks() == 0 ? "drained" : "draining";
   if (!TakesNewChunks(disk)) return "full";
   return disk.amnesic() ? "amnesic" : "ok";
@@ -97,6 +101,12 @@ void AddServer(Core& core, const ServerInfo& server, proto::StatusResponse* resp
     one->set_storage_class(disk.storage_class());
     one->set_chunks(disk.chunks());
     if (disk.has_scrub()) *one->mutable_scrub() = disk.scrub();
+    if (IsHung(disk)) {
+      one->set_hung_ms(disk.hung_ms());
+      one->set_problem(HungText(disk));
+      continue;  // a reason, not a warning
+    }
+    if (removed) continue;
     const std::string where = ToString(server.id) + " disk " + disk.path();
     if (disk.failed()) {
       response->add_warnings(where + " failed: " + disk.problem());
@@ -143,13 +153,13 @@ void FillStatus(Core& core, proto::StatusResponse* response) {
   for (const auto& [id, server] : core.servers().all()) AddServer(core, server, response);
   AddSlowServers(core, response);
   const ClusterSpace space = core.servers().Space();
-  auto policy = EffectivePolicy(core.txn(), kRootInode);
-  const uint64_t replicas = policy.ok() ? std::max<uint64_t>(1, policy->replicas()) : 1;
-  if (policy.ok()) *response->mutable_root_policy() = *policy;
+  for (const PolicyUse& use : core.health().Policies()) *response->add_policies() = PolicyStatusOf(core.txn(), core.servers(), use);
+  const proto::PolicyStatus& root = response->policies(0);
+  *response->mutable_root_policy() = root.policy();
   response->set_raw_bytes(space.total_bytes);
   response->set_raw_free_bytes(space.free_bytes);
-  response->set_usable_bytes(space.total_bytes / replicas);
-  response->set_usable_free_bytes(space.free_bytes / replicas);
+  response->set_usable_bytes(root.usable_bytes());
+  response->set_usable_free_bytes(root.usable_free_bytes());
   const NamespaceCounters counters = CountersOf(core.txn());
   response->set_inodes(counters.inodes);
   response->set_chunks(counters.chunks);
@@ -175,6 +185,7 @@ void FillStatus(Core& core, proto::StatusResponse* response) {
   response->set_trash_files(trash.inodes);
   response->set_trash_bytes(trash.bytes);
   response->set_chunks_misplaced(repair.misplaced);
+  response->set_chunks_against_policy(repair.against_policy);
   response->set_moved_chunks(repair.moved_chunks);
   response->set_moved_bytes(repair.moved_bytes);
   response->set_copy_bytes_per_second(repair.bytes_per_second);
@@ -191,39 +202,36 @@ void FillStatus(Core& core, proto::StatusResponse* response) {
   response->set_log_index(core.log_index());
   response->set_durable_index(core.durable_index());
 
-  const uint32_t up = core.servers().up();
-  const uint32_t quorum = policy.ok() ? policy->write_quorum() : 1;
-  bool degraded = false;
   for (const auto& [id, server] : core.servers().all()) {
     if (server.up || server.mode == proto::SERVER_REMOVED) continue;
-    degraded = true;
     response->add_reasons(core.servers().DownReason(id, core.now()) + " (" + server.address + ")" +
                           (server.in_maintenance() ? ", in maintenance" : ""));
   }
+  AddServerFindings(core.servers(), core.sessions(), response);
+  AddPolicyFindings(response);
   auto reason = [&](uint64_t count, const std::string& text) {
     if (count == 0) return;
-    degraded = true;
     response->add_reasons(std::to_string(count) + text);
   };
   reason(repair.damaged, " chunks are damaged and wait for members that hold their data");
   reason(repair.below_quorum, " chunks have fewer current copies than their write quorum");
   reason(repair.below_policy, " chunks have fewer current copies than their policy asks for");
-  if (policy.ok() && core.servers().known() < replicas) {
-    degraded = true;
-    response->add_reasons("only " + std::to_string(core.servers().known()) +
-                          " chunkservers are known, the policy asks for " + std::to_string(replicas) +
-                          " replicas");
+  reason(repair.against_policy, " chunks violate their policy's failure domain, storage class or write quorum (cairn fsck lists them)");
+  if (core.health().awaiting_scan()) response->add_reasons("chunks are still being checked against their policies");
+  if (response->grace_left_ms() > 0) response->add_reasons("the master restarted: writes wait for its earlier clients to reconnect");
+  if (const std::string jump = core.health().ClockWarning(); !jump.empty()) {
+    response->set_clock_jumped(true);
+    response->add_warnings(jump);
   }
   const Status mutations = core.MutationsAllowed();
-  if (!mutations.ok()) response->add_warnings(mutations.message());
-  if (up < quorum || !mutations.ok()) {
+  if (!mutations.ok()) {
+    response->add_warnings(mutations.message());
+    response->add_reasons("the master refuses changes");
+  }
+  if (!root.writable() || !mutations.ok()) {
     response->set_health("unavailable");
-    if (up < quorum) {
-      response->add_reasons("writes need " + std::to_string(quorum) + " chunkservers, " + std::to_string(up) +
-                            " are up");
-    }
   } else {
-    response->set_health(degraded ? "degraded" : "healthy");
+    response->set_health(response->reasons().empty() ? "healthy" : "degraded");
   }
 }
 
@@ -253,6 +261,7 @@ void FillSessions(Core& core, bool with_leases, proto::SessionsResponse* respons
     const std::vector<InodeId> writes = core.leases().WriteLeases(id);
     status->set_write_leases(writes.size());
     status->set_requests(session.requests);
+    status->set_ending(session.doomed);
     status->set_open_orphans(HoldsOfSession(core.txn(), id).size());
     if (!with_leases) continue;
     for (InodeId inode : writes) status->add_write_lease_inodes(inode.value());

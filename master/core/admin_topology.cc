@@ -77,7 +77,7 @@ Status CheckDrain(const FoundDisk& disk, proto::ChangeDiskResponse* response) {
   }
   size_t others = 0;
   for (const proto::DiskInfo& other : disk.server->disks) {
-    if (other.disk_uuid() == disk.info->disk_uuid() || other.failed() || other.draining() ||
+    if (other.disk_uuid() == disk.info->disk_uuid() || other.failed() || IsHung(other) || other.draining() ||
         other.storage_class() != disk.info->storage_class()) {
       continue;
     }

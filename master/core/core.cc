@@ -1,6 +1,7 @@
 #include "master/core/core.h"
 
 #include <algorithm>
+#include <cstdlib>
 #include <limits>
 #include <utility>
 
@@ -17,6 +18,7 @@
 #include "master/cluster/server_keeper.h"
 #include "master/cluster/trash_keeper.h"
 #include "master/core/messages.h"
+#include "master/health/health_watch.h"
 #include "master/state/chunk_queries.h"
 
 namespace cairn::master {
@@ -27,6 +29,7 @@ constexpr size_t kMaxEventsPerRound = 4096;
 constexpr int64_t kReportsNanos = 2 * kNanosPerMilli;
 constexpr int64_t kPeriodNanos = 200 * kNanosPerMilli;
 constexpr int64_t kPauseNanos = kNanosPerSecond;  // between two rounds: this process did not run, or its disk stood still
+constexpr int64_t kClockJumpSeconds = 2;  // a leap second is none
 constexpr int64_t kMaxLeasesBehind = 6;
 constexpr int64_t kFullDiskRetryNanos = 200 * kNanosPerMilli;
 constexpr size_t kMaxRefusals = 4096;
@@ -70,6 +73,7 @@ Core::Core(const CoreOptions& options, MetaStore* store, const Clock* clock)
   delete_ahead_ = std::make_unique<DeleteAhead>(*this);
   tail_ = std::make_unique<LogTail>(*this);
   events_ = std::make_unique<EventLog>(*this);
+  health_ = std::make_unique<HealthWatch>(*this);
   server_keeper_ = std::make_unique<ServerKeeper>(*this);
   trash_keeper_ = std::make_unique<TrashKeeper>(*this);
   rebalancer_ = std::make_unique<Rebalancer>(*this);
@@ -100,6 +104,8 @@ Status Core::Start() {
                "the master started (version " + options_.version + ", " +
                    std::to_string(servers_.all().size()) + " servers and " +
                    std::to_string(sessions_.all().size()) + " sessions on record)");
+  trash_keeper_->Start();
+  health_->AwaitScan();
   return CommitRound();
 }
 
@@ -170,7 +176,8 @@ Status Core::RunOnce(int64_t max_wait_ns) {
   const int64_t wait = std::clamp<int64_t>(until - clock_->NowNanos(), 0, max_wait_ns);
   std::deque<Event> events = inbox_.Drain(kMaxEventsPerRound, std::chrono::nanoseconds(wait));
   const int64_t round_before_ns = std::exchange(now_ns_, clock_->NowNanos());
-  wall_ns_ = clock_->WallNanos();
+  const int64_t wall_before_ns = std::exchange(wall_ns_, clock_->WallNanos());
+  NoteClockStep((wall_ns_ - wall_before_ns) - (now_ns_ - round_before_ns));
   NoteHeard(round_before_ns, events.size());
   if (in_grace_ && !sessions_.InGrace(now_ns_)) {  // whoever waited for that goes before what comes now
     EnsureIds();
@@ -201,6 +208,14 @@ Status Core::RunOnce(int64_t max_wait_ns) {
   }
   if (!failed_.ok()) return failed_;
   return CommitRound();
+}
+
+void Core::NoteClockStep(int64_t step_ns) {
+  const int64_t seconds = (step_ns + (step_ns < 0 ? -kNanosPerSecond : kNanosPerSecond) / 2) / kNanosPerSecond;
+  if (std::abs(seconds) < kClockJumpSeconds) return;
+  trash_keeper_->OnClockJump(seconds);
+  server_keeper_->OnClockJump(seconds);
+  health_->OnClockJump(seconds);
 }
 
 // Silence counts only while somebody listens: what waits in the inbox has arrived, and after a pause of this process much may still be in the
@@ -352,6 +367,7 @@ void Core::RunPeriodic() {
   erasure_->Tick();
   server_keeper_->Tick();  // sees a drain before the last of it is moved
   repair_->Tick();
+  health_->Tick();
   trash_keeper_->Tick();
   rebalancer_->Tick();
   events_->Tick();

@@ -51,6 +51,7 @@ class Erasure;
 class FileLocks;
 class ForgottenWrites;
 class EventLog;
+class HealthWatch;
 class Rebalancer;
 class RepairManager;
 class ReplicaAudit;
@@ -126,6 +127,7 @@ class Core {
   FileLocks& file_locks() { return *file_locks_; }
   DeleteAhead& delete_ahead() { return *delete_ahead_; }
   EventLog& events() { return *events_; }
+  HealthWatch& health() { return *health_; }
   ServerKeeper& server_keeper() { return *server_keeper_; }
   Rebalancer& rebalancer() { return *rebalancer_; }
   const std::string& cluster_id() const { return cluster_id_; }
@@ -207,6 +209,8 @@ class Core {
   void RunOperations();
   void RunPeriodic();
   void NoteHeard(int64_t round_before_ns, size_t events);
+  // `step_ns`: how much further the wall clock moved than the monotonic one since the last round.
+  void NoteClockStep(int64_t step_ns);
   void LookAtGrace();
   void EndExpiredSessions();
   Status CommitRound();
@@ -275,6 +279,7 @@ class Core {
   std::unique_ptr<DeleteAhead> delete_ahead_;
   std::unique_ptr<LogTail> tail_;
   std::unique_ptr<EventLog> events_;
+  std::unique_ptr<HealthWatch> health_;
   std::unique_ptr<ServerKeeper> server_keeper_;
   std::unique_ptr<TrashKeeper> trash_keeper_;
   std::unique_ptr<Rebalancer> rebalancer_;

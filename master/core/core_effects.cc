@@ -12,6 +12,7 @@
 #include "master/core/file_locks.h"
 #include "master/core/reclaim_op.h"
 #include "master/core/recover_op.h"
+#include "master/health/health_watch.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
 #include "master/state/trash.h"
@@ -179,7 +180,10 @@ void Core::ActOnEffects(const Effects& effects, const proto::LogCommand& command
                                   : policy.status().message()),
                  {.inode = changed, .by = "uid " + std::to_string(command.credentials().uid())});
   }
-  if (!effects.policies_changed.empty()) repair_->StartScan();
+  if (!effects.policies_changed.empty()) {
+    repair_->StartScan();
+    health_->AwaitScan();
+  }
 }
 
 bool Core::OthersAtMost(InodeId inode, SessionId session, LeaseMode leave, bool deleting,

@@ -2,6 +2,7 @@
 
 #include "master/cluster/placement.h"
 #include "master/core/request_op.h"
+#include "master/health/usable_space.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
 #include "master/state/trash.h"
@@ -193,13 +194,12 @@ Progress ReadOp::TryStatFs(Core& core) {
   if (!inode) inode = kRootInode;
   auto policy = EffectivePolicy(core.txn(), inode);
   if (!policy.ok()) return Fail(core, policy.status());
-  const uint64_t replicas = std::max<uint64_t>(1, policy->replicas());
-  const ClusterSpace space = core.servers().Space();
+  const ClusterSpace space = UsableSpace(core.servers(), *policy);
   proto::Reply reply;
   proto::StatFsResult* result = reply.mutable_stat_fs();
-  result->set_total_bytes(space.total_bytes / replicas);
-  result->set_free_bytes(space.free_bytes / replicas);
-  result->set_available_bytes(space.free_bytes / replicas);
+  result->set_total_bytes(space.total_bytes);
+  result->set_free_bytes(space.free_bytes);
+  result->set_available_bytes(space.free_bytes);
   result->set_trash_bytes(TrashUseOf(core.txn()).bytes);
   const uint64_t inodes = CountersOf(core.txn()).inodes;
   // Inodes cost metadata only; what is left of the master's disk, at a generous kilobyte each, bounds them.

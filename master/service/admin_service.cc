@@ -12,6 +12,8 @@
 #include "master/core/admin.h"
 #include "master/core/core.h"
 #include "master/core/file_locks.h"
+#include "master/health/policy_check.h"
+#include "master/health/policy_preview.h"
 #include "master/service/admin_worker.h"
 #include "master/service/metadata_checks.h"
 #include "master/service/services.h"
@@ -94,6 +96,30 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
     return AskFor(context, &CheckReplicas, request, response);
   }
 
+  grpc::ServerUnaryReactor* FsckPolicy(grpc::CallbackServerContext* context, const proto::FsckPolicyRequest* request,
+                                       proto::FsckPolicyResponse* response) override {
+    return AskFor(context, &CheckChunkPolicies, request, response);
+  }
+
+  grpc::ServerUnaryReactor* PreviewPolicy(grpc::CallbackServerContext* context, const proto::PreviewPolicyRequest* request,
+                                          proto::PreviewPolicyResponse* response) override {
+    return Ask(context, [this, context, request, response](Core& core, auto finish) {
+      auto servers = std::make_shared<const ServerRegistry>(core.servers());
+      const bool taken = worker_.Post([this, context, request, response, servers, finish] {
+        if (!context->IsCancelled())
+          *response->mutable_status() = ToProto(master::PreviewPolicy(core_->store().Snapshot(), *servers, *request, response));
+        finish();
+      });
+      if (!taken) finish(Busy());
+    });
+  }
+
+  grpc::ServerUnaryReactor* EvictSession(grpc::CallbackServerContext* context, const proto::EvictSessionRequest* request,
+                                         proto::EvictSessionResponse* response) override {
+    if (auto* refused = Refused(context)) return refused;
+    return AskNow(context, &master::EvictSession, request, response);
+  }
+
   grpc::ServerUnaryReactor* ChangeServer(grpc::CallbackServerContext* context,
                                          const proto::ChangeServerRequest* request,
                                          proto::ChangeServerResponse* response) override {
@@ -109,12 +135,15 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
           return status.ok();
         },
         response->mutable_impact(),
-        [context, request, response](Core& core) {
+        [request, response](const MetaReader& reader, const ServerRegistry& servers) {
           const ServerId id(request->server());
-          for (std::string& refusal :
-               Refusals(request->action(), id, core.servers().IsUp(id), response->impact())) {
+          response->clear_refusals();
+          for (std::string& refusal : Refusals(request->action(), id, servers.IsUp(id), response->impact()))
             response->add_refusals(std::move(refusal));
-          }
+          for (std::string& refusal : WritesStoppedBy(request->action(), id, reader, servers))
+            response->add_refusals(std::move(refusal));
+        },
+        [context, request, response](Core& core) {
           // Who asked was told that it failed.
           if (request->preview() || context->IsCancelled()) return;
           if (response->refusals_size() > 0 && !request->force()) {
@@ -156,7 +185,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
           *response->mutable_status() = ToProto(status);
           return status.ok();
         },
-        response->mutable_impact(), [](Core&) {});
+        response->mutable_impact(), [](const MetaReader&, const ServerRegistry&) {}, [](Core&) {});
   }
 
   grpc::ServerUnaryReactor* ServerChunks(grpc::CallbackServerContext* context,
@@ -291,29 +320,46 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
     return cairn::Status::Ok();
   }
 
-  // On the core: `choose` says which servers; beside it, if there are any: the impact of their absence; on the core again: `then`.
-  template <typename Choose, typename Then>
+  struct ImpactJob {
+    grpc::CallbackServerContext* context;
+    std::set<ServerId> gone;
+    proto::Impact* impact;
+    std::function<void(const MetaReader&, const ServerRegistry&)> judge;
+    std::function<void(Core&)> then;
+    std::function<void(const grpc::Status&)> finish;
+  };
+
+  // On the core: `choose` says which servers; beside it, if there are any: the impact of their absence, and `judge`; on the core again: `then`.
+  template <typename Choose, typename Judge, typename Then>
   grpc::ServerUnaryReactor* AskImpact(grpc::CallbackServerContext* context, Choose choose,
-                                      proto::Impact* impact, Then then) {
-    return Ask(context, [this, context, choose, impact, then](Core& core, auto finish) {
-      auto gone = std::make_shared<std::set<ServerId>>();
-      if (!choose(core, gone.get())) return finish();
-      if (gone->empty()) {
+                                      proto::Impact* impact, Judge judge, Then then) {
+    return Ask(context, [this, context, choose, impact, judge, then](Core& core, auto finish) {
+      std::set<ServerId> gone;
+      if (!choose(core, &gone)) return finish();
+      if (gone.empty()) {
         then(core);
         return finish();
       }
-      auto servers = std::make_shared<const ServerRegistry>(core.servers());
-      const bool taken = worker_.Post([this, context, gone, servers, impact, then, finish, speed = CopySpeed(core)] {
-        if (context->IsCancelled()) return finish();
-        *impact = ComputeImpact(*core_->store().Snapshot(), *servers, *gone, speed);
-        const bool posted = core_->Post([then, finish](Core& back) {
-          then(back);
-          finish();
-        });
-        if (!posted) finish(Busy());
-      });
-      if (!taken) finish(Busy());
+      RunImpact(core, {context, std::move(gone), impact, judge, then, finish});
     });
+  }
+
+  void RunImpact(Core& core, const ImpactJob& job) {
+    auto servers = std::make_shared<const ServerRegistry>(core.servers());
+    const bool taken = worker_.Post([this, job, servers, speed = CopySpeed(core)] {
+      if (job.context->IsCancelled()) return job.finish(grpc::Status::OK);
+      const auto snapshot = core_->store().Snapshot();
+      *job.impact = ComputeImpact(*snapshot, *servers, job.gone, speed);
+      job.judge(*snapshot, *servers);
+      const bool posted = core_->Post([this, job, version = servers->records_version()](Core& back) {
+        // Two maintenances that are requested together must not each count on the other's server.
+        if (back.servers().records_version() != version) return RunImpact(back, job);
+        job.then(back);
+        job.finish(grpc::Status::OK);
+      });
+      if (!posted) job.finish(Busy());
+    });
+    if (!taken) job.finish(Busy());
   }
 
   // For functions of the core that answer through a callback.

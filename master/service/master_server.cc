@@ -17,6 +17,7 @@
 #include "common/net/event_loop.h"
 #include "master/core/core.h"
 #include "master/core/log_tail.h"
+#include "master/service/address_prober.h"
 #include "master/service/connections.h"
 #include "master/service/frame_service.h"
 #include "master/service/service_port.h"
@@ -50,6 +51,7 @@ struct MasterServer::State {
   // without changing threads.
   std::unique_ptr<net::EventLoopThread> core_loop;
   std::unique_ptr<ServicePort> port;
+  std::unique_ptr<AddressProber> prober;
   std::unique_ptr<StatusMetrics> status_metrics;
   std::unique_ptr<metrics::Endpoint> endpoint;
   std::unique_ptr<console::Console> console;
@@ -212,6 +214,10 @@ Result<std::unique_ptr<MasterServer>> MasterServer::Start(const MasterServerOpti
   state.core->SetSyncRequest([&state] { state.RequestSync(); });
   state.StartLoop(clock);
   CAIRN_RETURN_IF_ERROR(state.Listen(options));
+  if (options.address_probe_ms > 0) {
+    state.prober = std::make_unique<AddressProber>(state.core_loop->loop(), &state.core->servers(), state.store->cluster(),
+                                                   options.address_probe_ms);
+  }
   state.sync_thread =
       std::thread([&state, period_ms = options.core.metadata_sync_ms] { state.RunSync(period_ms); });
   state.status_metrics = std::make_unique<StatusMetrics>(state.registry, state.core.get());
@@ -260,6 +266,7 @@ void MasterServer::Stop() {
   }
   const Status status = state.store->SyncLog();
   if (!status.ok()) CAIRN_LOG(Error, "sync of the metadata log at the end failed: {}", status.ToString());
+  state.prober.reset();
   state.core.reset();
   state.core_loop.reset();  // with the sessions' connections
   if (status.ok()) state.store->Settle();

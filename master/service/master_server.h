@@ -19,6 +19,7 @@ namespace cairn::master {
 struct MasterServerOptions {
   CoreOptions core;
   std::string listen = "127.0.0.1:9400";  // port 0: any free one
+  int64_t address_probe_ms = 0;           // between checks of each chunkserver's advertised address; 0: none
   metrics::EndpointOptions metrics;
   console::ConsoleOptions console;
   std::string admin_token;  // whoever changes the cluster must show it; empty: nobody has to, and there is no console

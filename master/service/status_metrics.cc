@@ -34,6 +34,24 @@ std::vector<Sample> OfServers(const proto::StatusResponse& status, Read read) {
   return samples;
 }
 
+template <typename Read>
+std::vector<Sample> OfPolicies(const proto::StatusResponse& status, Read read) {
+  std::vector<Sample> samples;
+  for (const auto& policy : status.policies()) samples.push_back(Of("path", policy.path().c_str(), Number((policy.*read)())));
+  return samples;
+}
+
+std::vector<Sample> HungSeconds(const proto::StatusResponse& status) {
+  std::vector<Sample> samples;
+  for (const auto& server : status.servers()) {
+    for (const auto& disk : server.disks()) {
+      if (server.state() != "up" || disk.state() == "missing") continue;
+      samples.push_back({{{"server", "cs" + std::to_string(server.server())}, {"path", disk.path()}}, Number(disk.hung_ms()) / 1000});
+    }
+  }
+  return samples;
+}
+
 }  // namespace
 
 struct StatusMetrics::State {
@@ -88,7 +106,7 @@ StatusMetrics::StatusMetrics(metrics::Registry& registry, Core* core)
   gauge("cairn_master_warnings", "Warnings that cairn status shows",
         [](const StatusResponse& status) { return Values{One(status.warnings_size())}; });
   gauge("cairn_master_capacity_bytes",
-        "Space of the cluster: usable is raw divided by the replicas of the root's policy",
+        "Space of the cluster: usable is the file data that fits under the root's policy",
         [](const StatusResponse& status) {
           return Values{Of("kind", "raw", Number(status.raw_bytes())),
                         Of("kind", "usable", Number(status.usable_bytes()))};
@@ -106,6 +124,7 @@ StatusMetrics::StatusMetrics(metrics::Registry& registry, Core* core)
           return Values{Of("state", "below_quorum", Number(status.chunks_below_quorum())),
                         Of("state", "below_policy", Number(status.chunks_below_policy())),
                         Of("state", "damaged", Number(status.chunks_damaged())),
+                        Of("state", "against_policy", Number(status.chunks_against_policy())),
                         Of("state", "misplaced", Number(status.chunks_misplaced())),
                         Of("state", "deleting", Number(status.chunks_deleting()))};
         });
@@ -138,6 +157,23 @@ StatusMetrics::StatusMetrics(metrics::Registry& registry, Core* core)
         });
   gauge("cairn_master_server_up", "1: this chunkserver is up", [](const StatusResponse& status) {
     return OfServers(status, [](const auto& server) { return server.state() == "up" ? 1.0 : 0.0; });
+  });
+  gauge("cairn_master_policy_satisfiable", "0: the servers in service cannot hold all copies that this policy asks for",
+        [](const StatusResponse& status) { return OfPolicies(status, &proto::PolicyStatus::satisfiable); });
+  gauge("cairn_master_policy_writable", "0: new data cannot be written under this policy",
+        [](const StatusResponse& status) { return OfPolicies(status, &proto::PolicyStatus::writable); });
+  gauge("cairn_master_policy_capacity_bytes", "File data that fits under this policy",
+        [](const StatusResponse& status) { return OfPolicies(status, &proto::PolicyStatus::usable_bytes); });
+  gauge("cairn_master_policy_free_bytes", "What is free of the policy's capacity",
+        [](const StatusResponse& status) { return OfPolicies(status, &proto::PolicyStatus::usable_free_bytes); });
+  gauge("cairn_master_disk_hung_seconds", "For how long an operation on a hung disk has not returned; 0: it is not hung", &HungSeconds);
+  gauge("cairn_master_clock_jumped", "1: the master's clock jumped within the last hour",
+        [](const StatusResponse& status) { return Values{One(status.clock_jumped() ? 1 : 0)}; });
+  gauge("cairn_master_server_unreachable", "1: it is up, but its advertised address does not work", [](const StatusResponse& status) {
+    return OfServers(status, [](const auto& server) { return server.unreachable().empty() ? 0.0 : 1.0; });
+  });
+  gauge("cairn_master_server_shares_storage", "1: another chunkserver uses one of its file systems", [](const StatusResponse& status) {
+    return OfServers(status, [](const auto& server) { return server.shares_storage() ? 1.0 : 0.0; });
   });
   gauge("cairn_master_server_in_service", "0: in maintenance, draining or drained",
         [](const StatusResponse& status) {

@@ -7,6 +7,7 @@
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
+#include "master/state/trash_clock.h"
 
 namespace cairn::master {
 namespace {
@@ -28,6 +29,7 @@ void ChangeTrashCounters(Context& c, int64_t inodes, uint64_t bytes) {
   } else {
     counters.set_trash_inodes(counters.trash_inodes() - 1);
     counters.set_trash_bytes(counters.trash_bytes() - bytes);
+    if (counters.trash_inodes() == 0) DropTrashClock(&c.txn());
   }
   Save(&c.txn(), Family::kMeta, keys::kCounters, counters);
 }
@@ -76,7 +78,7 @@ bool KeepInTrash(Context& c, InodeId inode, const proto::InodeRecord& record, In
   trash.set_bytes(record.allocated_bytes());
   Save(&c.txn(), Family::kTrash, keys::Trash(inode), trash);
   c.txn().Put(Family::kTrash, keys::TrashListed(keys::TrashList::kExpiry, Sortable(trash.expires()), inode),
-              "");
+              NewExpiryValue(&c.txn(), c.now().seconds()));
   c.txn().Put(Family::kTrash, keys::TrashListed(keys::TrashList::kDeleted, Sortable(trash.deleted()), inode),
               "");
   c.txn().Put(Family::kOrphans, keys::Inode(inode), "");

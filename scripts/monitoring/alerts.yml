@@ -8,7 +8,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Writes are refused
-          description: "The master at {{ $labels.instance }} cannot serve changes: too few chunkservers are up, or its own disk is full. `cairn status` names the reason."
+          description: "The master at {{ $labels.instance }} cannot serve changes: too few chunkservers are up, reachable and not full, or its own disk is full. `cairn status` names the reason."
 
       - alert: CairnChunksBelowQuorum
         expr: cairn_master_chunks_in_state{state="below_quorum"} > 0
@@ -48,6 +48,68 @@ groups:
           summary: "Disk {{ $labels.path }} failed"
           description: "The disk {{ $labels.path }} of the chunkserver at {{ $labels.instance }} failed; its copies are replaced. Its log says why."
 
+      - alert: CairnServerUnreachable
+        expr: cairn_master_server_unreachable == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.server }} is unreachable"
+          description: "{{ $labels.server }} is up, but its address {{ $labels.address }} does not work. `cairn status` says why."
+
+      - alert: CairnDiskHung
+        expr: cairn_master_disk_hung_seconds > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Disk {{ $labels.path }} of {{ $labels.server }} is hung"
+          description: "An operation on it does not return. Check the device and the kernel log."
+
+      - alert: CairnPolicyUnwritable
+        expr: cairn_master_policy_writable{path!="/"} == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Nothing can be written below {{ $labels.path }}"
+          description: "Too few servers can take data under its policy. `cairn status` says why."
+
+      - alert: CairnPolicyUnsatisfiable
+        expr: cairn_master_policy_satisfiable == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The policy of {{ $labels.path }} cannot be met"
+          description: "It asks for more failure domains than the servers offer. Add servers or change it."
+
+      - alert: CairnPolicySpaceLow
+        expr: cairn_master_policy_free_bytes{path!="/"} / cairn_master_policy_capacity_bytes < 0.15
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Less than 15 % is free below {{ $labels.path }}"
+          description: "Add disks of its storage class to the smallest failure domains."
+
+      - alert: CairnChunksAgainstPolicy
+        expr: cairn_master_chunks_in_state{state="against_policy"} > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "Copies are not where their policy asks"
+          description: "`cairn fsck` names the files."
+
+      - alert: CairnSharedStorage
+        expr: cairn_master_server_shares_storage == 1
+        for: 10m
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $labels.server }} shares a file system with another server"
+          description: "Their copies fail together. Give each its own disks, or use the failure domain host."
+
+      - alert: CairnClockJumped
+        expr: cairn_master_clock_jumped == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "The master's clock jumped"
+          description: "Times of files and events may be wrong. Check its time service."
+
       - alert: CairnRepairStalls
         expr: (cairn_master_chunks_in_state{state="below_policy"} > 0) and on (instance) (rate(cairn_master_repaired_chunks_total[10m]) == 0)
         for: 10m
@@ -57,20 +119,20 @@ groups:
           description: "{{ $value }} chunks have fewer copies than their policy asks for, and none was repaired in ten minutes. `cairn status` and `cairn chunk explain` say what they wait for."
 
       - alert: CairnSpaceLow
-        expr: cairn_master_free_bytes{kind="raw"} / cairn_master_capacity_bytes{kind="raw"} < 0.15
+        expr: cairn_master_free_bytes{kind="usable"} / cairn_master_capacity_bytes{kind="usable"} < 0.15
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: Less than 15 % of the space is free
-          description: "{{ $value | humanizePercentage }} of the raw space is free. Add servers or disks, or purge the trash."
+          description: "{{ $value | humanizePercentage }} of the usable space is free. Add servers or disks, or purge the trash."
 
       - alert: CairnSpaceVeryLow
-        expr: cairn_master_free_bytes{kind="raw"} / cairn_master_capacity_bytes{kind="raw"} < 0.05
+        expr: cairn_master_free_bytes{kind="usable"} / cairn_master_capacity_bytes{kind="usable"} < 0.05
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: The cluster is nearly full
-          description: "{{ $value | humanizePercentage }} of the raw space is free: writes will soon fail with ENOSPC. Deleting works."
+          description: "{{ $value | humanizePercentage }} of the usable space is free: writes will soon fail with ENOSPC. Deleting works."
 
       - alert: CairnMetadataNotDurable
         expr: (cairn_master_log_index{kind="committed"} - on (instance) cairn_master_log_index{kind="durable"}) > 0 and on (instance) changes(cairn_master_log_index{kind="durable"}[1m]) == 0

@@ -49,12 +49,150 @@ tests:
               summary: Copies are missing and are not being restored
               description: 7 chunks have fewer copies than their policy asks for, and none was repaired in ten minutes. `cairn status` and `cairn chunk explain` say what they wait for.
 
+  - name: CairnServerUnreachable
+    interval: 1m
+    input_series:
+      - series: cairn_master_server_unreachable{instance="m1:9401", server="cs2", address="s2:9410"}
+        values: 0x39 1x40
+    alert_rule_test:
+      - eval_time: 39m
+        alertname: CairnServerUnreachable
+        exp_alerts: []
+      - eval_time: 42m
+        alertname: CairnServerUnreachable
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "m1:9401", server: "cs2", address: "s2:9410"}
+            exp_annotations:
+              summary: "cs2 is unreachable"
+              description: "cs2 is up, but its address s2:9410 does not work. `cairn status` says why."
+
+  - name: CairnDiskHung
+    interval: 1m
+    input_series:
+      - series: cairn_master_disk_hung_seconds{instance="m1:9401", server="cs2", path="/srv/1"}
+        values: 0x39 25x40
+    alert_rule_test:
+      - eval_time: 39m
+        alertname: CairnDiskHung
+        exp_alerts: []
+      - eval_time: 41m
+        alertname: CairnDiskHung
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "m1:9401", server: "cs2", path: "/srv/1"}
+            exp_annotations:
+              summary: "Disk /srv/1 of cs2 is hung"
+              description: "An operation on it does not return. Check the device and the kernel log."
+
+  - name: CairnPolicyUnwritable
+    interval: 1m
+    input_series:
+      - series: cairn_master_policy_writable{instance="m1:9401", path="/d"}
+        values: 1x39 0x40
+    alert_rule_test:
+      - eval_time: 39m
+        alertname: CairnPolicyUnwritable
+        exp_alerts: []
+      - eval_time: 42m
+        alertname: CairnPolicyUnwritable
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: "m1:9401", path: "/d"}
+            exp_annotations:
+              summary: "Nothing can be written below /d"
+              description: "Too few servers can take data under its policy. `cairn status` says why."
+
+  - name: CairnPolicyUnsatisfiable
+    interval: 1m
+    input_series:
+      - series: cairn_master_policy_satisfiable{instance="m1:9401", path="/d"}
+        values: 1x39 0x40
+    alert_rule_test:
+      - eval_time: 39m
+        alertname: CairnPolicyUnsatisfiable
+        exp_alerts: []
+      - eval_time: 51m
+        alertname: CairnPolicyUnsatisfiable
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "m1:9401", path: "/d"}
+            exp_annotations:
+              summary: "The policy of /d cannot be met"
+              description: "It asks for more failure domains than the servers offer. Add servers or change it."
+
+  - name: CairnPolicySpaceLow
+    interval: 1m
+    input_series:
+      - series: cairn_master_policy_free_bytes{instance="m1:9401", path="/d"}
+        values: 50x39 10x40
+      - series: cairn_master_policy_capacity_bytes{instance="m1:9401", path="/d"}
+        values: 100x80
+    alert_rule_test:
+      - eval_time: 39m
+        alertname: CairnPolicySpaceLow
+        exp_alerts: []
+      - eval_time: 51m
+        alertname: CairnPolicySpaceLow
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "m1:9401", path: "/d"}
+            exp_annotations:
+              summary: "Less than 15 % is free below /d"
+              description: "Add disks of its storage class to the smallest failure domains."
+
+  - name: CairnChunksAgainstPolicy
+    interval: 1m
+    input_series:
+      - series: cairn_master_chunks_in_state{instance="m1:9401", state="against_policy"}
+        values: 0x39 4x40
+    alert_rule_test:
+      - eval_time: 39m
+        alertname: CairnChunksAgainstPolicy
+        exp_alerts: []
+      - eval_time: 71m
+        alertname: CairnChunksAgainstPolicy
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "m1:9401", state: "against_policy"}
+            exp_annotations:
+              summary: "Copies are not where their policy asks"
+              description: "`cairn fsck` names the files."
+
+  - name: CairnSharedStorage
+    interval: 1m
+    input_series:
+      - series: cairn_master_server_shares_storage{instance="m1:9401", server="cs2", address="s2:9410"}
+        values: 0x39 1x40
+    alert_rule_test:
+      - eval_time: 39m
+        alertname: CairnSharedStorage
+        exp_alerts: []
+      - eval_time: 51m
+        alertname: CairnSharedStorage
+        exp_alerts:
+          - exp_labels: {severity: info, instance: "m1:9401", server: "cs2", address: "s2:9410"}
+            exp_annotations:
+              summary: "cs2 shares a file system with another server"
+              description: "Their copies fail together. Give each its own disks, or use the failure domain host."
+
+  - name: CairnClockJumped
+    interval: 1m
+    input_series:
+      - series: cairn_master_clock_jumped{instance="m1:9401"}
+        values: 0x39 1x40
+    alert_rule_test:
+      - eval_time: 39m
+        alertname: CairnClockJumped
+        exp_alerts: []
+      - eval_time: 41m
+        alertname: CairnClockJumped
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "m1:9401"}
+            exp_annotations:
+              summary: "The master's clock jumped"
+              description: "Times of files and events may be wrong. Check its time service."
+
   - name: space
     interval: 1m
     input_series:
-      - series: cairn_master_free_bytes{instance="m1:9401", kind="raw"}
+      - series: cairn_master_free_bytes{instance="m1:9401", kind="usable"}
         values: 16 14x14 4x10
-      - series: cairn_master_capacity_bytes{instance="m1:9401", kind="raw"}
+      - series: cairn_master_capacity_bytes{instance="m1:9401", kind="usable"}
         values: 100x30
     alert_rule_test:
       - eval_time: 10m
@@ -63,20 +201,20 @@ tests:
       - eval_time: 12m
         alertname: CairnSpaceLow
         exp_alerts:
-          - exp_labels: {severity: warning, instance: "m1:9401", kind: raw}
+          - exp_labels: {severity: warning, instance: "m1:9401", kind: usable}
             exp_annotations:
               summary: Less than 15 % of the space is free
-              description: 14% of the raw space is free. Add servers or disks, or purge the trash.
+              description: 14% of the usable space is free. Add servers or disks, or purge the trash.
       - eval_time: 12m
         alertname: CairnSpaceVeryLow
         exp_alerts: []
       - eval_time: 17m
         alertname: CairnSpaceVeryLow
         exp_alerts:
-          - exp_labels: {severity: critical, instance: "m1:9401", kind: raw}
+          - exp_labels: {severity: critical, instance: "m1:9401", kind: usable}
             exp_annotations:
               summary: The cluster is nearly full
-              description: "4% of the raw space is free: writes will soon fail with ENOSPC. Deleting works."
+              description: "4% of the usable space is free: writes will soon fail with ENOSPC. Deleting works."
 
   - name: the metadata log does not reach the disk
     interval: 15s

@@ -10,6 +10,7 @@
 
 #include "cli/core/app.h"
 #include "cli/files/location.h"
+#include "common/net/socket.h"
 #include "tests/fake_client/fake_client.h"
 
 namespace cairn::cli {
@@ -20,6 +21,10 @@ class CommandsTest : public ::testing::Test {
     char pattern[] = "/tmp/cairn-commands-test.XXXXXX";
     ASSERT_NE(mkdtemp(pattern), nullptr);
     local_ = pattern;
+    net::SocketAddress any_port;
+    ASSERT_TRUE(net::ParseNumeric({"127.0.0.1", 0}, &any_port));
+    ASSERT_EQ(bind(no_master_.fd(), any_port.get(), any_port.length), 0);
+    master_ = net::LocalAddress(no_master_)->ToString();
   }
   void TearDown() override { std::filesystem::remove_all(local_); }
 
@@ -34,7 +39,7 @@ class CommandsTest : public ::testing::Test {
     context.out = &out_;
     context.err = &err_;
     context.progress_line_ms = progress_line_ms_;
-    std::vector<const char*> argv{"cairn", "--master", "fake:1"};
+    std::vector<const char*> argv{"cairn", "--master", master_.c_str()};
     for (const std::string& argument : arguments) argv.push_back(argument.c_str());
     return RunCommandLine(context, static_cast<int>(argv.size()), argv.data());
   }
@@ -64,6 +69,9 @@ class CommandsTest : public ::testing::Test {
 
   const std::shared_ptr<cairn::testing::FakeCluster> cluster_ = std::make_shared<cairn::testing::FakeCluster>();
   std::string local_;
+  // Bound but not listening, so that administrative calls are refused at once.
+  net::Socket no_master_{socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)};
+  std::string master_;
   std::stringstream out_, err_;
   int sessions_ = 0;
   int64_t progress_line_ms_ = 5'000;

@@ -300,6 +300,23 @@ TEST_F(ConsoleTest, ChangesShowWhatTheyWouldDoAndNeedTheToken) {
   EXPECT_TRUE(browser_->Wait(Has("#login", "Log in")));
 }
 
+TEST_F(ConsoleTest, AnUnmetPolicyIsShownAndASessionIsEvicted) {
+  ASSERT_EQ(cluster_->Cairn({"policy", "set", "cairn:/", "storage_class=<b>"}).exit_code, 0);
+  Visit("#/overview");
+  EXPECT_TRUE(browser_->Wait(Has("#page .reasons", "storage class '<b>'")));
+  ExpectWhole("overview with an unmet policy");
+  Visit("#/policy");
+  EXPECT_TRUE(browser_->Wait(Has("#page", "not writable")));
+  Visit("#/sessions");
+  browser_->Run(Click("#login"));
+  LogIn();
+  browser_->Run(Click("[data-evict]"));
+  browser_->Run(Click("#dialog button.danger"));
+  EXPECT_TRUE(browser_->Wait(Has("#toast", "is evicted")));
+  EXPECT_TRUE(browser_->Wait(Has("#page .tag", "ending")));
+  ExpectQuiet("an eviction");
+}
+
 TEST_F(ConsoleTest, APlanMovesNothingBeforeItIsApplied) {
   WriteFiles();
   cluster_->Up({"--chunkservers", "4", "--only", "cs4"});  // empty

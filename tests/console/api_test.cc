@@ -196,6 +196,8 @@ TEST_F(ConsoleApi, ProgramsShowTheTokenItself) {
   StartServers(4);
   const httplib::Headers token = {{"Authorization", "Bearer " + kToken}};
   EXPECT_EQ(Post("/api/server", Drain(3), token)->status, 200);
+  EXPECT_EQ(Post("/api/evict", {{"session", 77}})->status, 401);
+  EXPECT_EQ(Post("/api/evict", {{"session", 77}}, token)->status, 404);
   EXPECT_EQ(Post("/api/server", Drain(4), {{"Authorization", "Bearer " + std::string(64, '0')}})->status, 401);
   EXPECT_EQ(ModeOf(4), "in service");
 }

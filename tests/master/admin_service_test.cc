@@ -5,6 +5,7 @@
 #include <chrono>
 #include <future>
 #include <semaphore>
+#include <thread>
 
 #include "master/service/services.h"
 #include "tests/master/grpc_peers.h"
@@ -73,6 +74,27 @@ TEST_F(AdminServiceTest, AChangeWhoseCallerGaveUpIsNotMade) {
   while (later.wait_for(std::chrono::milliseconds(1)) != std::future_status::ready) h_.Settle();
   EXPECT_TRUE(later.get().ok());
   EXPECT_EQ(h_.core().servers().Find(ServerId(1))->mode, proto::SERVER_IN_SERVICE);
+}
+
+TEST_F(AdminServiceTest, TwoMaintenancesInOneRoundDoNotCountOnEachOther) {
+  for (const uint32_t index : {2, 3}) h_.StartServer(index);
+  const auto granted = [this](uint32_t server) {
+    grpc::ClientContext context;
+    proto::ChangeServerRequest request;
+    request.set_server(server);
+    request.set_action(proto::SERVER_MAINTENANCE);
+    request.set_seconds(3600);
+    proto::ChangeServerResponse response;
+    EXPECT_TRUE(stub_->ChangeServer(&context, request, &response).ok());
+    return response.status().code() == 0;
+  };
+  auto first = std::async(std::launch::async, granted, 1);
+  auto second = std::async(std::launch::async, granted, 2);
+  while (h_.core().inbox().size() < 2) std::this_thread::sleep_for(std::chrono::milliseconds(1));
+  for (auto* call : {&first, &second}) {
+    while (call->wait_for(std::chrono::milliseconds(1)) != std::future_status::ready) h_.Settle();
+  }
+  EXPECT_NE(first.get(), second.get());
 }
 
 }  // namespace

@@ -5,6 +5,7 @@
 #include "master/state/ops/ops.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
+#include "master/store/feature_level.h"
 
 namespace cairn::master {
 namespace {
@@ -36,8 +37,8 @@ Status CheckPolicy(const proto::Policy& policy) {
                                               ", at most " + std::to_string(kMaxScatterWidth) + " is possible"};
   }
   const std::string& domain = policy.failure_domain();
-  if (!domain.empty() && domain != "server" && domain != "rack" && domain != "zone") {
-    return {StatusCode::kInvalidArgument, "failure domain '" + domain + "': server, rack or zone are known"};
+  if (!domain.empty() && domain != "host" && domain != "server" && domain != "rack" && domain != "zone") {
+    return {StatusCode::kInvalidArgument, "failure domain '" + domain + "': host, server, rack or zone are known"};
   }
   return Status::Ok();
 }
@@ -54,6 +55,11 @@ Status ApplySetPolicy(Context& c, const proto::SetPolicyOp& op) {
   CAIRN_ASSIGN_OR_RETURN(proto::InodeRecord record, LoadDirectory(c.txn(), inode));
   if (!IsRoot(c.caller())) return {StatusCode::kNotPermitted, "only root sets policies"};
   CAIRN_RETURN_IF_ERROR(CheckPolicy(op.policy()));
+  if (op.policy().failure_domain() == "host" && FeatureLevel(c.txn()) < kHostDomainFeatureLevel) {
+    return {StatusCode::kFailedPrecondition,
+            "the failure domain 'host' needs feature level " + std::to_string(kHostDomainFeatureLevel) + ", and the cluster is at " +
+                std::to_string(FeatureLevel(c.txn())) + ": upgrade all servers, then run `cairn feature-level raise`"};
+  }
   const std::string key = keys::Inode(inode);
   const bool had = c.txn().Get(Family::kPolicies, key).has_value();
   if (IsEmpty(op.policy())) {

@@ -68,11 +68,11 @@ export function spaceBar(disks, options = {}) {
 
 export const healthKind = (health) => ({ healthy: "ok", degraded: "warn", unavailable: "bad" }[health] || "idle");
 export const diskKind = (state) => ({ ok: "ok", full: "warn", amnesic: "warn", draining: "info", drained: "info",
-                                        missing: "bad", failed: "bad" }[state] || "idle");
+                                        missing: "bad", failed: "bad", hung: "bad" }[state] || "idle");
 export function serverKind(server) {
   if (server.state !== "up") return server.mode === "maintenance" ? "warn" : "bad";
-  const disk = server.disks.some((one) => one.state === "failed" || one.state === "missing");
-  return disk ? "bad" : server.mode !== "in service" || server.downs_last_hour >= 3 || server.slow ? "warn" : "ok";
+  const disk = server.disks.some((one) => diskKind(one.state) === "bad");
+  return disk || server.unreachable ? "bad" : server.mode !== "in service" || server.downs_last_hour >= 3 || server.slow ? "warn" : "ok";
 }
 export const stateTag = (server) => tag(server.state === "up" ? "ok" : serverKind(server), server.state);
 export function modeText(server) {

@@ -15,6 +15,7 @@ function health(status) {
     notes.length
       ? h("ul", { class: "list reasons" }, notes.map(([kind, text]) => h("li", { class: `note ${kind}` }, text)))
       : h("p", { class: "muted" }, "All servers are up, every chunk has the copies that its policy asks for."),
+    status.notes.map((text) => h("p", { class: "muted small" }, text)),
     f.n(status.grace_left_ms) > 0 &&
       h("p", { class: "note warn" }, `The master restarted: new leases are granted in ${f.about(f.n(status.grace_left_ms) / 1000)} at the latest.`)));
 }
@@ -42,6 +43,7 @@ function chunks(status) {
       ["damaged", status.chunks_damaged, "bad"],
       ["below quorum", status.chunks_below_quorum, "bad"],
       ["below policy", status.chunks_below_policy, "warn"],
+      ["placed against policy", status.chunks_against_policy, "warn"],
       ["to move or reconfigure", status.chunks_misplaced],
       ["being deleted", status.chunks_deleting],
     ]));
@@ -67,9 +69,10 @@ function attention(status) {
     if (kind === "ok") continue;
     const why = server.state !== "up"
       ? `down, last heard of ${f.about(f.n(server.last_heartbeat_ms) / 1000)} ago${server.mode === "maintenance" ? ", in maintenance" : ""}`
+      : server.unreachable ? `unreachable at ${server.address}`
       : server.mode !== "in service" ? server.mode
       : server.downs_last_hour >= 3 ? `went down ${server.downs_last_hour} times within the hour`
-      : server.slow ? `slow: ${server.slow}` : "has a failed or missing disk";
+      : server.slow ? `slow: ${server.slow}` : "has a failed, hung or missing disk";
     rows.push(h("li", { class: "row", "data-key": server.server }, dot(kind), serverLink(server.server), h("span", { class: "muted" }, why)));
   }
   const up = status.servers.filter((server) => server.state === "up").length;

@@ -2,7 +2,7 @@
 import { get } from "../js/api.js";
 import { h } from "../js/dom.js";
 import * as f from "../js/format.js";
-import { flushCard, head, table } from "../js/parts.js";
+import { flushCard, head, table, tag } from "../js/parts.js";
 import { crumbs, fileHref, pathForm, policyHref } from "../js/paths.js";
 
 const kFields = [
@@ -22,6 +22,14 @@ export function policyText(policy) {
   return parts.join(", ");
 }
 
+function inUse(policies) {
+  const state = (one) => (!one.writable ? tag("bad", "not writable") : one.problem ? tag("warn", "too few copies") : tag("ok", "met"));
+  return flushCard("Policies in use", null, table(
+    [{ title: "Directory", text: true }, { title: "State" }, { title: "Free", num: true }, { title: "Details", text: true }],
+    policies.map((one) => [h("a", { href: policyHref(one.path) }, one.path), state(one), f.bytes(one.usable_free_bytes),
+      one.problem || policyText(one.policy)])));
+}
+
 export default {
   title: "Policy",
   period: 10000,
@@ -30,7 +38,7 @@ export default {
     head("Policy", pathForm(`/${route.argument}`, policyHref)),
     h("p", { class: "note bad", role: "alert" }, error), h("p", {}, h("a", { href: "#/policy" }, "Policy of /")),
   ],
-  view({ data: browse }) {
+  view({ data: browse, status }) {
     const origin = (field) => browse.policy_origins.find((one) => isSet(one.own, field));
     return [
       head("Policy", pathForm(browse.path, policyHref)),
@@ -44,6 +52,7 @@ export default {
             from ? (from.path === browse.path ? "set here" : h("span", {}, "inherited from ", h("a", { href: policyHref(from.path) }, from.path))) : h("span", { class: "muted" }, "built in")];
         }))),
       h("p", { class: "muted small" }, "To change it: ", h("code", {}, `cairn policy set ${browse.path} replicas=3,write_quorum=2`), ". Existing files follow by themselves."),
+      inUse(status.policies),
     ];
   },
 };

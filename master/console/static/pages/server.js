@@ -116,6 +116,7 @@ export default {
           ["Chunks", `${server.chunks} (${f.bytes(data.chunks.bytes)})`],
           ["Clients wait", [["a read", server.read_ms], ["a write", server.write_ms], ["a sync", server.sync_ms]]
             .filter(([, took]) => took > 0).map(([what, took]) => `${f.ms(took)} for ${what}`).join(", ") || "nobody asked lately"],
+          ["Unreachable", server.unreachable],
           ["Slow", server.slow],
           ["Went down", `${f.plural(server.downs_last_hour, "time")} within the last hour`],
           ["Clock", `${f.n(server.clock_skew_ms)} ms off the master's`],

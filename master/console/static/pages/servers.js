@@ -9,6 +9,7 @@ function note(server) {
   const notes = [];
   if (server.mode_reason) notes.push(server.mode_reason);
   if (server.downs_last_hour) notes.push(`${server.downs_last_hour} × down within the hour`);
+  if (server.unreachable) notes.push("unreachable at its address");
   if (server.slow) notes.push(`slow: ${server.slow}`);
   for (const disk of server.disks) if (disk.state !== "ok") notes.push(`disk ${disk.path} is ${disk.state}`);
   return notes.join("; ");

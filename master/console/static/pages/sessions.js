@@ -1,5 +1,6 @@
 // Clients: their sessions, leases and locks.
-import { get } from "../js/api.js";
+import { get, post } from "../js/api.js";
+import { confirmChange } from "../js/dialogs.js";
 import { h } from "../js/dom.js";
 import * as f from "../js/format.js";
 import { flushCard, head, table, tag } from "../js/parts.js";
@@ -25,6 +26,14 @@ const inodeLinks = (inodes) => h("span", {}, inodes.slice(0, kMostInodes).map((i
 
 const range = (lock) => (lock.to_end ? (f.n(lock.start) === 0 ? "whole file" : `${lock.start} to the end`) : `${lock.start}–${lock.end}`);
 
+const evict = (one) => confirmChange({
+  title: `Evict session ${one.session}`,
+  text: `${one.client_name} loses its leases, its locks and writes that it has not flushed. It may connect again.`,
+  apply: async () => (await post("evict", { session: one.session })).outcome,
+  label: "Evict",
+  danger: true,
+});
+
 export default {
   title: "Sessions",
   enter() { before = null; },
@@ -37,11 +46,12 @@ export default {
       head("Sessions"),
       flushCard("Clients", f.plural(data.sessions.length, "session"), table(
         [{ title: "Session" }, { title: "Client", text: true }, { title: "Renewed", num: true }, { title: "Requests", num: true }, { title: "Read leases", num: true },
-         { title: "Write leases", num: true }, { title: "Deleted, open", num: true, wide: true }, { title: "Writes inodes", text: true }],
+         { title: "Write leases", num: true }, { title: "Deleted, open", num: true, wide: true }, { title: "Writes inodes", text: true }, { title: "Action" }],
         data.sessions.map((one) => {
           const rate = data.rates.get(one.session);
           return [one.session, one.client_name, `${f.about(f.n(one.last_renewal_ms) / 1000)} ago`, rate === null ? "–" : f.perSecond(rate),
-            one.read_leases, one.write_leases, one.open_orphans, inodeLinks(one.write_lease_inodes)];
+            one.read_leases, one.write_leases, one.open_orphans, inodeLinks(one.write_lease_inodes),
+            one.ending ? tag("warn", "ending") : h("button", { type: "button", "data-evict": one.session, onclick: () => evict(one) }, "Evict…")];
         }), "No client is connected")),
       flushCard("File locks", f.plural(data.locks.length, "lock"), table(
         [{ title: "File", text: true }, { title: "Kind" }, { title: "State" }, { title: "Bytes" }, { title: "Session", num: true }, { title: "Client", text: true, wide: true }, { title: "Process", num: true }],

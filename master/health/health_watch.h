@@ -1,0 +1,51 @@
+// The part of the cluster's health that needs memory: faults that get one event when they begin and one when
+// they end, the last clock jump, the policies in use, and whether the chunk counts can be trusted yet.
+//
+// Thread-safety: none; owned by the core thread.
+#pragma once
+
+#include <cstdint>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "common/ids.h"
+#include "master/health/policy_census.h"
+
+namespace cairn::master {
+
+class Core;
+struct ServerInfo;
+
+class HealthWatch {
+ public:
+  explicit HealthWatch(Core& core) : core_(core) {}
+
+  void Tick();
+
+  // Chunks may violate their policy without being counted until the repair loop has scanned them.
+  void AwaitScan();
+  bool awaiting_scan() const { return awaiting_scan_; }
+
+  void OnClockJump(int64_t jump_seconds);
+  // Empty unless the clock jumped within the last hour.
+  std::string ClockWarning() const;
+
+  // The root's comes first.
+  std::vector<PolicyUse> Policies();
+
+ private:
+  void WatchAddress(const ServerInfo& server);
+  void WatchDisks(const ServerInfo& server);
+
+  Core& core_;
+  PolicyCensus census_;
+  bool awaiting_scan_ = false;
+  std::set<ServerId> unreachable_;
+  std::set<std::pair<ServerId, std::string>> hung_disks_;  // by path
+  std::string clock_warning_;
+  int64_t clock_warning_until_ns_ = 0;
+};
+
+}  // namespace cairn::master

@@ -1,0 +1,147 @@
+#include "master/health/policy_preview.h"
+
+#include <algorithm>
+#include <map>
+#include <utility>
+
+#include "master/cluster/commander.h"
+#include "master/health/chunk_policy.h"
+#include "master/health/policy_fit.h"
+#include "master/health/usable_space.h"
+#include "master/state/chunk_queries.h"
+#include "master/state/queries.h"
+#include "master/state/state_machine.h"
+
+namespace cairn::master {
+namespace {
+
+constexpr size_t kPreviewPage = 2000;
+
+// Adds up what existing chunks need under the policies that `reader` shows.
+class PolicyChangeCount {
+ public:
+  PolicyChangeCount(const MetaReader& reader, const ServerRegistry& servers,
+                    proto::PreviewPolicyResponse* response)
+      : reader_(reader), servers_(servers), response_(response) {}
+
+  void Run(InodeId top) {
+    for (ChunkId after;;) {
+      const std::vector<ChunkId> page = AllChunks(reader_, after, kPreviewPage);
+      for (const ChunkId chunk : page) {
+        const auto record = ChunkRecordOf(reader_, chunk);
+        if (!record || record->state() == proto::CHUNK_DELETING) continue;
+        if (IsBelow(reader_, InodeId(record->inode()), top)) Add(*record);
+      }
+      if (page.size() < kPreviewPage) break;
+      after = page.back();
+    }
+    if (response_->problems().empty()) CheckSpace();
+  }
+
+ private:
+  struct Demand {
+    proto::Policy policy;
+    uint64_t data_bytes = 0;
+    uint64_t copy_bytes = 0;
+  };
+
+  void Add(const proto::ChunkRecord& record) {
+    const auto policy = EffectivePolicy(reader_, InodeId(record.inode()));
+    if (!policy.ok()) return;
+    ChunkFacts facts;
+    facts.domain = FailureDomainOf(*policy);
+    facts.storage_class = policy->storage_class();
+    for (const uint32_t member : record.members()) facts.members.push_back({.server = ServerId(member)});
+    const uint64_t kept = std::min(CompliantMembers(facts, servers_), policy->replicas());
+    const uint64_t added = policy->replicas() - kept;
+    const uint64_t dropped = facts.members.size() - kept;
+    const uint64_t bytes = record.has_allocated_bytes() ? record.allocated_bytes() : record.length();
+    response_->set_chunks(response_->chunks() + 1);
+    if (added != 0 || dropped != 0 || record.write_quorum() != policy->write_quorum()) {
+      response_->set_chunks_to_change(response_->chunks_to_change() + 1);
+    }
+    response_->set_bytes_to_copy(response_->bytes_to_copy() + added * bytes);
+    response_->set_bytes_to_free(response_->bytes_to_free() + dropped * bytes);
+    Demand& demand = demands_[policy->SerializeAsString()];
+    demand.policy = *policy;
+    demand.data_bytes += bytes;
+    demand.copy_bytes += added * bytes;
+  }
+
+  void CheckSpace() {
+    for (const auto& [key, demand] : demands_) {
+      if (demand.copy_bytes == 0) continue;
+      const uint64_t capacity = UsableSpace(servers_, demand.policy).total_bytes;
+      const uint64_t room = RoomForCopies(servers_, demand.policy.storage_class(), {});
+      if (demand.data_bytes <= capacity && demand.copy_bytes <= room) continue;
+      response_->add_problems("the files do not fit: " + std::to_string(demand.data_bytes >> 20) +
+                              " MiB of data for a usable capacity of " + std::to_string(capacity >> 20) +
+                              " MiB, " + std::to_string(demand.copy_bytes >> 20) + " MiB to copy into " +
+                              std::to_string(room >> 20) + " MiB free; add disks or servers");
+    }
+  }
+
+  const MetaReader& reader_;
+  const ServerRegistry& servers_;
+  proto::PreviewPolicyResponse* const response_;
+  std::map<std::string, Demand> demands_;  // by policy
+};
+
+}  // namespace
+
+proto::PolicyStatus PolicyStatusOf(const MetaReader& reader, const ServerRegistry& servers,
+                                   const PolicyUse& use) {
+  const PolicyFit fit = FitOf(use.policy, servers);
+  const ClusterSpace space = UsableSpace(servers, use.policy);
+  proto::PolicyStatus status;
+  status.set_path(PathOf(reader, use.directory));
+  status.set_directories(use.directories);
+  *status.mutable_policy() = use.policy;
+  status.set_domains(fit.domains);
+  status.set_writable_domains(fit.writable_domains);
+  status.set_satisfiable(fit.satisfiable);
+  status.set_writable(fit.writable);
+  status.set_problem(fit.problem);
+  status.set_usable_bytes(space.total_bytes);
+  status.set_usable_free_bytes(space.free_bytes);
+  return status;
+}
+
+Status PreviewPolicy(std::unique_ptr<MetaReader> snapshot, const ServerRegistry& servers,
+                     const proto::PreviewPolicyRequest& request, proto::PreviewPolicyResponse* response) {
+  MetaTxn trial(std::move(snapshot));
+  proto::LogCommand command;
+  command.mutable_set_policy()->set_inode(request.inode());
+  *command.mutable_set_policy()->mutable_policy() = request.policy();
+  const ApplyResult result = StateMachine().Apply(command, 0, &trial);
+  if (!result.ok()) return FromProto(result.reply.status());
+  const InodeId top(request.inode());
+  for (const PolicyUse& use : PoliciesBelow(trial, top)) {
+    proto::PolicyStatus status = PolicyStatusOf(trial, servers, use);
+    if (!status.satisfiable() || !status.writable()) {
+      response->add_problems(status.path() + ": " + status.problem());
+    }
+    *response->add_policies() = std::move(status);
+  }
+  if (request.count_chunks()) PolicyChangeCount(trial, servers, response).Run(top);
+  return trial.status();
+}
+
+std::vector<std::string> WritesStoppedBy(proto::ServerAction action, ServerId server,
+                                         const MetaReader& reader, const ServerRegistry& servers) {
+  const bool beside_maintenance = std::ranges::any_of(servers.all(), [&](const auto& entry) {
+    return entry.first != server && entry.second.in_maintenance();
+  });
+  const bool leaves = action == proto::SERVER_DRAIN || action == proto::SERVER_REMOVE;
+  if (action != proto::SERVER_MAINTENANCE && !(leaves && beside_maintenance)) return {};
+  std::vector<std::string> stopped;
+  for (const PolicyUse& use : PoliciesBelow(reader, kRootInode)) {
+    const PolicyFit after = FitOf(use.policy, servers, server);
+    if (after.writable || !FitOf(use.policy, servers).writable) continue;
+    stopped.push_back("without " + ToString(server) + ", below " + PathOf(reader, use.directory) + " " +
+                      after.problem);
+  }
+  return stopped;
+}
+
+}  // namespace cairn::master
