@@ -1,6 +1,7 @@
 #include "chunkserver/command_executor.h"
 
 #include <algorithm>
+#include <map>
 #include <mutex>
 #include <set>
 #include <utility>
@@ -41,6 +42,34 @@ Result<SyncTask> CheckSync(ChunkId chunk, const proto::SyncCommand& command) {
   return task;
 }
 
+// The places of a command's syncs, in the groups that run together: small ones of one urgency, every other one alone.
+std::vector<std::vector<int>> GroupSyncs(const proto::Command& command) {
+  struct Open {
+    size_t group = 0;
+    size_t syncs = 0;
+    uint64_t bytes = 0;
+  };
+  std::vector<std::vector<int>> groups;
+  std::map<int, Open> by_urgency;
+  for (int i = 0; i < command.chunks_size(); ++i) {
+    if (!command.chunks(i).has_sync()) continue;
+    const proto::SyncCommand& sync = command.chunks(i).sync();
+    if (sync.length() > Copier::kSmallBytes) {
+      groups.push_back({i});
+      continue;
+    }
+    Open& open = by_urgency[sync.urgency()];
+    if (open.syncs == 0 || open.syncs == Copier::kMaxGroupSyncs || open.bytes + sync.length() > Copier::kMaxGroupBytes) {
+      open = {.group = groups.size()};
+      groups.emplace_back();
+    }
+    groups[open.group].push_back(i);
+    ++open.syncs;
+    open.bytes += sync.length();
+  }
+  return groups;
+}
+
 }  // namespace
 
 struct CommandExecutor::Batch {
@@ -70,7 +99,12 @@ void CommandExecutor::Stop() {
   awaited_syncs_.Stop();
 }
 
+void CommandExecutor::ReplaceBusyThreads() {
+  for (WorkerPool* pool : {&quick_, &flushes_, &syncs_, &awaited_syncs_}) pool->ReplaceBusyThreads();
+}
+
 bool CommandExecutor::ExecuteNow(const proto::Command& command, proto::CommandResult* result) const {
+  if (!options_.execute_now) return false;
   for (const proto::ChunkCommand& chunk : command.chunks()) {
     if (!chunk.has_prepare_delete() && !chunk.has_abort_delete()) return false;
   }
@@ -98,24 +132,22 @@ void CommandExecutor::Execute(proto::Command command, Done done) {
     batch->left = 1;
     return Finish(batch);
   }
-  std::vector<int> syncs;
-  for (int i = 0; i < batch->command.chunks_size(); ++i) {
-    if (batch->command.chunks(i).has_sync()) syncs.push_back(i);
-  }
-  const bool any_quick = syncs.size() < chunks;
+  const std::vector<std::vector<int>> syncs = GroupSyncs(batch->command);
+  const bool any_quick = std::any_of(batch->command.chunks().begin(), batch->command.chunks().end(),
+                                     [](const proto::ChunkCommand& one) { return !one.has_sync(); });
   batch->left = syncs.size() + (any_quick ? 1 : 0);
   if (batch->left == 0) {
     batch->left = 1;
     return Finish(batch);
   }
-  for (int index : syncs) {
-    const auto sync = [this, batch, index] { RunSync(batch, index); };
-    const bool awaited = batch->command.chunks(index).sync().urgency() == proto::COPY_NOW;
+  for (const std::vector<int>& group : syncs) {
+    const auto sync = [this, batch, group] { RunSyncs(batch, group); };
+    const bool awaited = batch->command.chunks(group.front()).sync().urgency() == proto::COPY_NOW;
     // The rebalancer says that of its long copies, too: these leave the second pool free as long as the first one has room.
     if (!(awaited ? syncs_.TryStart(sync) || awaited_syncs_.TrySubmit(sync) : syncs_.TrySubmit(sync))) {
       {
         std::lock_guard lock(batch->mu);
-        refuse(batch->result.mutable_results(index));
+        for (int index : group) refuse(batch->result.mutable_results(index));
       }
       Finish(batch);
     }
@@ -140,9 +172,22 @@ proto::ChunkResult CommandExecutor::List(const proto::ChunkCommand& command) con
   return result;
 }
 
+proto::ChunkResult CommandExecutor::ListQuarantine(const proto::ChunkCommand& command) const {
+  proto::ChunkResult result;
+  const auto list = disks_->ListQuarantine(ChunkId{command.chunk()}, std::min(command.list_quarantine().max_replicas(), kMaxListed));
+  ToProto(list.status(), result.mutable_status());
+  if (!list.ok()) return result;
+  for (const QuarantinedReplica& replica : *list) {
+    ToProto(replica.info, result.add_listed());
+    result.add_quarantine_until(replica.until_unix_s);
+  }
+  return result;
+}
+
 proto::ChunkResult CommandExecutor::ExecuteQuick(const proto::ChunkCommand& command,
                                                  bool* wants_flush) const {
   if (command.has_list()) return List(command);
+  if (command.has_list_quarantine()) return ListQuarantine(command);
   const ChunkId chunk{command.chunk()};
   replication::ReplicaInfo info;
   info.chunk = chunk;
@@ -150,7 +195,7 @@ proto::ChunkResult CommandExecutor::ExecuteQuick(const proto::ChunkCommand& comm
   bool gone = false;
   if (!chunk) {
     status = Status(StatusCode::kInvalidArgument, "a command names no chunk");
-  } else {
+  } else if (status = disks_->CheckResponsive(chunk); status.ok()) {
     switch (command.kind_case()) {
       case proto::ChunkCommand::kQuery:
         status = disks_->Query(chunk, &info);
@@ -180,6 +225,11 @@ proto::ChunkResult CommandExecutor::ExecuteQuick(const proto::ChunkCommand& comm
         if (status.code() == StatusCode::kUnknownChunk) status = Status::Ok();
         gone = status.ok();
         break;
+      case proto::ChunkCommand::kUnquarantine:
+        status = disks_->Unquarantine(chunk);
+        *wants_flush = status.ok();
+        break;
+      case proto::ChunkCommand::kListQuarantine:
       case proto::ChunkCommand::kList:
       case proto::ChunkCommand::kSync:
       case proto::ChunkCommand::KIND_NOT_SET:
@@ -188,10 +238,14 @@ proto::ChunkResult CommandExecutor::ExecuteQuick(const proto::ChunkCommand& comm
         break;
     }
   }
-  if (!gone && !status.ok() && chunk) (void)disks_->Query(chunk, &info);
-  info.chunk = chunk;
   proto::ChunkResult result;
   ToProto(status, result.mutable_status());
+  if (!status.ok() && !disks_->CheckResponsive(chunk).ok()) {
+    result.set_refused_here(true);
+    return result;  // without a state: looking it up might block
+  }
+  if (!gone && !status.ok() && chunk) (void)disks_->Query(chunk, &info);
+  info.chunk = chunk;
   ToProto(info, result.mutable_info());
   return result;
 }
@@ -227,17 +281,9 @@ void CommandExecutor::RunQuick(const std::shared_ptr<Batch>& batch) {
   if (!flushes_.TrySubmit(flush)) flush();
 }
 
-void CommandExecutor::RunSync(const std::shared_ptr<Batch>& batch, int index) {
-  const proto::ChunkCommand& command = batch->command.chunks(index);
-  SyncOutcome outcome;
-  const Result<SyncTask> task = CheckSync(ChunkId{command.chunk()}, command.sync());
-  if (task.ok()) {
-    outcome = copier_->Sync(*task);
-  } else {
-    outcome.status = task.status();
-  }
-  outcome.info.chunk = ChunkId{command.chunk()};
-  {
+void CommandExecutor::RunSyncs(const std::shared_ptr<Batch>& batch, const std::vector<int>& group) {
+  const auto answer = [&batch](int index, SyncOutcome outcome) {
+    outcome.info.chunk = ChunkId{batch->command.chunks(index).chunk()};
     std::lock_guard lock(batch->mu);
     proto::ChunkResult* result = batch->result.mutable_results(index);
     ToProto(outcome.status, result->mutable_status());
@@ -245,7 +291,23 @@ void CommandExecutor::RunSync(const std::shared_ptr<Batch>& batch, int index) {
     result->set_bytes_transferred(outcome.bytes_transferred);
     result->set_bytes_differing(outcome.bytes_differing);
     result->set_refused_here(outcome.refused_here);
+  };
+  std::vector<SyncTask> tasks;
+  std::vector<int> places;
+  for (int index : group) {
+    const proto::ChunkCommand& command = batch->command.chunks(index);
+    Result<SyncTask> task = CheckSync(ChunkId{command.chunk()}, command.sync());
+    if (!task.ok()) {
+      answer(index, {.status = task.status()});
+    } else if (const Status hang = disks_->CheckResponsive(task->chunk); !hang.ok()) {
+      answer(index, {.status = hang, .refused_here = true});
+    } else {
+      tasks.push_back(*std::move(task));
+      places.push_back(index);
+    }
   }
+  std::vector<SyncOutcome> outcomes = copier_->SyncGroup(tasks);
+  for (size_t i = 0; i < places.size(); ++i) answer(places[i], std::move(outcomes[i]));
   Finish(batch);
 }
 

@@ -25,6 +25,7 @@ struct CommandExecutorOptions {
   size_t syncs = 4;                   // at the same time; as many again while somebody waits for those
   size_t max_queued_chunks = 65'536;  // chunk commands taken and not answered
   std::function<void()> on_delete;    // told of each tombstone, by any thread; may be empty
+  bool execute_now = true;            // false: ExecuteNow declines, so that a hung disk cannot block its caller
 };
 
 class CommandExecutor {
@@ -40,14 +41,17 @@ class CommandExecutor {
   bool ExecuteNow(const proto::Command& command, proto::CommandResult* result) const;
   // `done` runs once, on some thread, with one result per chunk command, in order.
   void Execute(proto::Command command, Done done);
+  // A disk hangs: commands for other disks must not wait for the threads that are stuck on it.
+  void ReplaceBusyThreads();
   void Stop();  // finishes the quick ones, cuts the syncs short
 
  private:
   struct Batch;
   proto::ChunkResult List(const proto::ChunkCommand& command) const;
+  proto::ChunkResult ListQuarantine(const proto::ChunkCommand& command) const;
   proto::ChunkResult ExecuteQuick(const proto::ChunkCommand& command, bool* wants_flush) const;
   void RunQuick(const std::shared_ptr<Batch>& batch);
-  void RunSync(const std::shared_ptr<Batch>& batch, int index);
+  void RunSyncs(const std::shared_ptr<Batch>& batch, const std::vector<int>& group);
   void Finish(const std::shared_ptr<Batch>& batch);
 
   DiskSet* const disks_;

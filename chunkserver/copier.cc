@@ -5,10 +5,12 @@
 #include <algorithm>
 #include <deque>
 #include <future>
+#include <map>
 #include <memory>
 #include <optional>
 #include <utility>
 
+#include "chunkserver/block_salvage.h"
 #include "common/checksum.h"
 #include "common/wire/messages.h"
 
@@ -23,9 +25,9 @@ using wire::kDigestRangeBytes;
 constexpr uint64_t kRangesPerRequest = 64;
 // Own digests are computed in such steps, too; a shutdown is noticed between them.
 constexpr uint64_t kOwnRangesPerStep = 64;
-// A chunk of so many bytes costs what a client's write of them does, and the master has few copied at a time. If each of them rested, a server with
-// ten thousand small files would take minutes longer to drain, and nobody would notice the difference.
-constexpr uint64_t kSmallBytes = 256u << 10;
+// Fewer small chunks cost what a client's write of them does, and do not rest.
+constexpr size_t kMinPacedGroup = 16;
+constexpr size_t kMaxFailureText = 2000;
 // A copy that takes so long does not rest as long, and then not at all.
 constexpr int64_t kOverdueNanos = 120 * kNanosPerSecond;
 constexpr int64_t kPressingNanos = 240 * kNanosPerSecond;
@@ -51,32 +53,53 @@ struct Reply {
 // One sync: what it found out so far.
 class Copier::Run {
  public:
-  Run(Copier* copier, const SyncTask& task, const std::atomic<bool>& replaced)
+  // Sources that did not answer. The runs of a group share them, so that a timeout is waited for once.
+  using SilentSources = std::map<ServerId, Status>;
+
+  Run(Copier* copier, const SyncTask& task, const std::atomic<bool>& replaced, SilentSources* silent = nullptr)
       : copier_(copier),
+        silent_(silent),
         task_(task),
         replaced_(replaced),
         started_ns_(copier->clock_->NowNanos()),
         limiter_(task.rate_bytes_per_second, copier->clock_) {}
 
   SyncOutcome Execute() {
-    outcome_.info.chunk = task_.chunk;
+    if (Start() && Copy()) outcome_.status = Here(copier_->disks_->SyncFinish(task_.chunk, task_.base, &outcome_.info));
+    return End();
+  }
+
+  // The steps of a sync. Each returns whether it goes on; End follows in any case.
+  bool Start() {
     outcome_.status = Check();
-    if (!outcome_.status.ok()) return outcome_;
-    outcome_.status = Here(copier_->disks_->SyncStart(task_.chunk, task_.epoch, task_.base, task_.length));
-    if (outcome_.status.ok()) {
-      outcome_.status = CopyDifferences();
-      if (outcome_.status.ok()) {
-        outcome_.status = Here(copier_->disks_->SyncFinish(task_.chunk, task_.base, &outcome_.info));
-      } else {
-        copier_->disks_->SyncAbandon(task_.chunk);
-      }
-    }
-    if (!outcome_.status.ok()) {
-      // What the replica is now, for the master's decision. An unknown chunk leaves the empty state.
-      (void)copier_->disks_->Query(task_.chunk, &outcome_.info);
-    }
+    if (outcome_.status.ok()) outcome_.status = Here(copier_->disks_->SyncStart(task_.chunk, task_.epoch, task_.base, task_.length));
+    started_ = outcome_.status.ok();
+    return started_;
+  }
+  // Asks for all of a small chunk where digests could save nothing.
+  void Prefetch() {
+    ReplicaInfo own;
+    const Status known = copier_->disks_->Query(task_.chunk, &own);
+    const bool empty = known.ok() ? own.length == 0 : known.code() == StatusCode::kUnknownChunk;
+    if (task_.length == 0 || !empty || !copier_->limiter_.Take(task_.length)) return;
+    whole_ = Ask(wire::MessageType::kRead, ReadMeta({0, task_.length}), source_);
+  }
+  bool Copy() {
+    if (started_) outcome_.status = whole_.valid() ? CopyWhole() : CopyDifferences();
+    return outcome_.status.ok();
+  }
+  bool Install() { return Note(copier_->disks_->SyncInstall(task_.chunk, task_.base)); }
+  bool Note(Status of_own_disk) {
+    outcome_.status = Here(std::move(of_own_disk));
+    return outcome_.status.ok();
+  }
+  SyncOutcome End() {
+    if (started_ && !outcome_.status.ok()) copier_->disks_->SyncAbandon(task_.chunk);
+    // What the replica is now, for the master's decision. An unknown chunk leaves the empty state.
+    if (!outcome_.status.ok() || !outcome_.info.chunk) (void)copier_->disks_->Query(task_.chunk, &outcome_.info);
     return outcome_;
   }
+  const SyncTask& task() const { return task_; }
 
  private:
   struct Piece {
@@ -120,8 +143,62 @@ class Copier::Run {
 
   // Notes whether this server's own disk says no. A protocol's refusal (a higher promise) says nothing against the disk.
   Status Here(Status status) {
-    outcome_.refused_here = status.code() == StatusCode::kNoSpace || status.code() == StatusCode::kIoError;
+    outcome_.refused_here = status.code() == StatusCode::kNoSpace || status.code() == StatusCode::kIoError ||
+                            (!status.ok() && !copier_->disks_->CheckResponsive(task_.chunk).ok());
     return status;
+  }
+
+  Status CopyWhole() {
+    const Reply reply = whole_.get();
+    if (Over()) return Cancelled();
+    const Result<wire::ReadReply> read = Verify({0, task_.length}, reply);
+    if (!read.ok()) {
+      NoteFailure(source_, read.status());
+      NextSource(source_);
+    }
+    if (!read.ok() || read->chunk_length != task_.length) return CopyDifferences();
+    outcome_.bytes_transferred += reply.data.size();
+    std::deque<Piece> pieces;
+    for (uint64_t at = 0; at < task_.length; at += kDigestRangeBytes) {
+      const auto range = reply.data.bytes.subspan(at, std::min<uint64_t>(kDigestRangeBytes, task_.length - at));
+      const bool hole = std::all_of(range.begin(), range.end(), [](std::byte b) { return b == std::byte{0}; });
+      if (!hole) AddRange(at / kDigestRangeBytes, &pieces);
+    }
+    for (const Piece& piece : pieces) {
+      const auto checksums = std::span(read->checksums).subspan(piece.offset / kBlockBytes, BlocksTouched(0, piece.length));
+      CAIRN_RETURN_IF_ERROR(
+          Here(copier_->disks_->SyncWrite(task_.chunk, piece.offset, reply.data.bytes.subspan(piece.offset, piece.length), checksums)));
+    }
+    return Status::Ok();
+  }
+
+  // No source has all of the piece: each block comes from whoever has it intact, this replica included.
+  Status Salvage(const Piece& piece) {
+    BlockSalvage salvage(task_.chunk, piece.offset, piece.length);
+    salvage.TakeFrom([&](uint64_t offset, uint32_t length) {
+      return copier_->disks_->Read({task_.chunk, task_.base, /*exact=*/true, offset, length}, /*verify=*/false);
+    });
+    for (size_t source = 0; source < task_.sources.size(); ++source) {
+      salvage.TakeFrom([&](uint64_t offset, uint32_t length) -> Result<ReadData> {
+        if (Over() || !copier_->limiter_.Take(length)) return Cancelled();
+        const Reply reply = Ask(wire::MessageType::kRead, ReadMeta({offset, length}), source).get();
+        CAIRN_ASSIGN_OR_RETURN(wire::ReadReply read, DecodeRead({offset, length}, reply));
+        outcome_.bytes_transferred += reply.data.size();
+        return ReadData{.offset = read.offset, .checksums = std::move(read.checksums), .data = reply.data};
+      });
+    }
+    if (Over()) return Cancelled();
+    if (!salvage.complete()) {
+      ReplicaInfo own;
+      CAIRN_RETURN_IF_ERROR(copier_->disks_->Query(task_.chunk, &own));
+      // Only a replica at the base can go without a block: its own one still fails the checksum.
+      if (own.accepted != task_.base || own.length != task_.length || own.missed) return NoSource();
+      lost_offset_ = piece.offset;
+    }
+    for (const BlockSalvage::Part& part : salvage.FoundParts()) {
+      CAIRN_RETURN_IF_ERROR(Here(copier_->disks_->SyncWrite(task_.chunk, part.offset, part.data, part.checksums)));
+    }
+    return Status::Ok();
   }
 
   Status CopyDifferences() {
@@ -138,8 +215,13 @@ class Copier::Run {
       }
     }
     // A disk that fills up in the middle would have cost the transfer, and every attempt after it again.
-    CAIRN_RETURN_IF_ERROR(Here(copier_->disks_->SyncRoom(task_.chunk, outcome_.bytes_differing)));
-    return FetchPieces(std::move(pieces));
+    CAIRN_RETURN_IF_ERROR(Here(copier_->disks_->SyncRoom(task_.chunk, outcome_.bytes_differing, task_.urgency)));
+    CAIRN_RETURN_IF_ERROR(FetchPieces(std::move(pieces)));
+    if (!lost_offset_) return Status::Ok();
+    // The blocks that were mended are kept, so that accepting the loss costs only the others.
+    CAIRN_RETURN_IF_ERROR(Here(copier_->disks_->SyncInstall(task_.chunk, task_.base)));
+    CAIRN_RETURN_IF_ERROR(Here(copier_->disks_->MarkCorrupt(task_.chunk, *lost_offset_)));
+    return NoSource();
   }
 
   // How long to wait for a turn; 0: it is there (none is needed without a pace).
@@ -270,8 +352,11 @@ class Copier::Run {
       if (!read.ok()) {
         NoteFailure(fetch.source, read.status());
         NextSource(fetch.source);
-        if (++fetch.piece.attempts >= task_.sources.size()) return NoSource();
-        pieces.push_front(fetch.piece);
+        if (++fetch.piece.attempts < task_.sources.size()) {
+          pieces.push_front(fetch.piece);
+        } else {
+          CAIRN_RETURN_IF_ERROR(met_damage_ ? Salvage(fetch.piece) : NoSource());
+        }
         continue;
       }
       outcome_.bytes_transferred += reply.data.size();
@@ -286,7 +371,7 @@ class Copier::Run {
                                           static_cast<uint32_t>(piece.length)});
   }
 
-  Result<wire::ReadReply> Verify(const Piece& piece, const Reply& reply) const {
+  Result<wire::ReadReply> DecodeRead(const Piece& piece, const Reply& reply) const {
     CAIRN_RETURN_IF_ERROR(reply.status);
     CAIRN_ASSIGN_OR_RETURN(wire::ReadReply read, wire::DecodeReadReply(reply.meta));
     CAIRN_RETURN_IF_ERROR(read.status);
@@ -294,6 +379,11 @@ class Copier::Run {
         read.checksums.size() != BlocksTouched(read.offset, reply.data.size())) {
       return Status(StatusCode::kMalformed, "it answered a read with other bytes than those asked for");
     }
+    return read;
+  }
+
+  Result<wire::ReadReply> Verify(const Piece& piece, const Reply& reply) const {
+    CAIRN_ASSIGN_OR_RETURN(wire::ReadReply read, DecodeRead(piece, reply));
     const int64_t bad = FirstBadBlockOf(read, reply.data.bytes);
     if (bad >= 0) {
       return Status(StatusCode::kCorrupt,
@@ -319,6 +409,10 @@ class Copier::Run {
   std::future<Reply> Ask(wire::MessageType type, wire::Bytes meta, size_t source) {
     auto promise = std::make_shared<std::promise<Reply>>();
     std::future<Reply> future = promise->get_future();
+    if (silent_ != nullptr && silent_->contains(task_.sources[source].server)) {
+      promise->set_value({.status = silent_->at(task_.sources[source].server)});
+      return future;
+    }
     const int64_t deadline =
         copier_->clock_->NowNanos() + copier_->options_.request_timeout_ms * kNanosPerMilli;
     copier_->peers_->Call(
@@ -334,9 +428,13 @@ class Copier::Run {
     if (source_ == failed) source_ = (failed + 1) % task_.sources.size();
   }
   void NoteFailure(size_t source, const Status& why) {
+    last_code_ = why.code();
+    met_damage_ = met_damage_ || last_code_ == StatusCode::kCorrupt;
+    const bool silent = last_code_ == StatusCode::kTimeout || last_code_ == StatusCode::kUnavailable;
+    if (silent && silent_ != nullptr) silent_->emplace(task_.sources[source].server, why);
+    if (failures_.size() > kMaxFailureText) return;
     if (!failures_.empty()) failures_ += "; ";
     failures_ += ToString(task_.sources[source].server) + ": " + why.message();
-    last_code_ = why.code();
   }
   Status NoSource() const {
     const StatusCode code = last_code_ == StatusCode::kOk ? StatusCode::kUnavailable : last_code_;
@@ -348,12 +446,17 @@ class Copier::Run {
   }
 
   Copier* const copier_;
+  SilentSources* const silent_;  // may be null
   const SyncTask& task_;
   const std::atomic<bool>& replaced_;
   const int64_t started_ns_;
   RateLimiter limiter_;
   SyncOutcome outcome_;
   size_t source_ = 0;
+  bool started_ = false;
+  bool met_damage_ = false;
+  std::optional<uint64_t> lost_offset_;  // of a piece with a block that nobody has
+  std::future<Reply> whole_;  // valid after Prefetch asked
   std::string failures_;
   StatusCode last_code_ = StatusCode::kOk;
 };
@@ -384,6 +487,57 @@ SyncOutcome Copier::Sync(const SyncTask& task) {
   running_.erase(task.chunk);
   ended_.notify_all();
   return outcome;
+}
+
+void Copier::RunTogether(std::span<Run* const> runs) {
+  for (Run* run : runs) {
+    if (run->Start()) run->Prefetch();
+  }
+  std::vector<Run*> installed;
+  std::vector<ChunkId> chunks;
+  for (Run* run : runs) {
+    if (!run->Copy() || !run->Install()) continue;
+    installed.push_back(run);
+    chunks.push_back(run->task().chunk);
+  }
+  const std::vector<Status> flushed = disks_->FlushAndWait(chunks);
+  for (size_t i = 0; i < installed.size(); ++i) installed[i]->Note(flushed[i]);
+}
+
+std::vector<SyncOutcome> Copier::SyncGroup(std::span<const SyncTask> tasks) {
+  // Beside clients groups take turns and use half of the time. A tenth would be slower than single, unpaced copies.
+  bool paced = options_.pace != nullptr && tasks.size() >= kMinPacedGroup && tasks.front().urgency != CopyUrgency::kSomebodyWaits;
+  int64_t began_ns = 0;
+  while (paced) {
+    began_ns = clock_->NowNanos();
+    const int64_t wait_ns = options_.pace->Begin(CopyUrgency::kLastCopy, began_ns);
+    if (wait_ns == 0) break;
+    paced = limiter_.Sleep(wait_ns);
+  }
+  Run::SilentSources silent;
+  std::vector<std::atomic<bool>> replaced(tasks.size());
+  std::vector<std::optional<Run>> runs(tasks.size());
+  std::vector<Run*> together;
+  for (size_t i = 0; i < tasks.size(); ++i) {
+    std::lock_guard lock(mu_);
+    if (tasks[i].length > kSmallBytes || !running_.emplace(tasks[i].chunk, &replaced[i]).second) continue;
+    together.push_back(&runs[i].emplace(this, tasks[i], replaced[i], &silent));
+  }
+  RunTogether(together);
+  if (paced) options_.pace->Ended(CopyUrgency::kLastCopy, began_ns, clock_->NowNanos());
+  std::vector<SyncOutcome> outcomes(tasks.size());
+  for (size_t i = 0; i < tasks.size(); ++i) {
+    if (!runs[i]) continue;
+    outcomes[i] = runs[i]->End();
+    std::lock_guard lock(mu_);
+    running_.erase(tasks[i].chunk);
+    ended_.notify_all();
+  }
+  // Last, because waiting for an earlier sync of a chunk while holding other chunks could deadlock.
+  for (size_t i = 0; i < tasks.size(); ++i) {
+    if (!runs[i]) outcomes[i] = Sync(tasks[i]);
+  }
+  return outcomes;
 }
 
 void Copier::Stop() { limiter_.Stop(); }

@@ -6,6 +6,7 @@
 //      If they do not fit on the disk, the sync is refused here: nothing was fetched yet.
 //   3. The differing ranges are read from a source at exactly the stamp and verified; when a source fails, the next one
 //      goes on where it stopped: equal stamps mean equal bytes.
+//      A range that is damaged at every source is put together block by block (block_salvage.h).
 //   4. The store makes the result durable and swaps it in together with the stamp.
 //
 // One at a time for each chunk: both would write into one shadow, and the bytes that the first one had brought would be missing in what the
@@ -59,13 +60,22 @@ struct CopierOptions {
 
 class Copier {
  public:
+  // Chunks up to this size are copied in groups, which have these bounds.
+  static constexpr uint64_t kSmallBytes = 256u << 10;
+  static constexpr size_t kMaxGroupSyncs = 64;
+  static constexpr uint64_t kMaxGroupBytes = 4u << 20;
+
   Copier(DiskSet* disks, net::DataClient* peers, const Clock* clock, CopierOptions options);
 
   SyncOutcome Sync(const SyncTask& task);
+  // One outcome per task. Small chunks are read all at once and without digests, and share one data sync.
+  std::vector<SyncOutcome> SyncGroup(std::span<const SyncTask> tasks);
   void Stop();
 
  private:
   class Run;
+  // The chunks of these runs are in running_.
+  void RunTogether(std::span<Run* const> runs);
 
   DiskSet* const disks_;
   net::DataClient* const peers_;

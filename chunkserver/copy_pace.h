@@ -15,6 +15,8 @@
 #include <atomic>
 #include <cstdint>
 #include <mutex>
+#include <set>
+#include <utility>
 
 #include "common/clock.h"
 
@@ -32,6 +34,7 @@ class CopyPace {
   static constexpr int64_t kBackgroundRest = 9;  // times what the piece took
   static constexpr int64_t kLastCopyRest = 1;
   static constexpr int64_t kLongestRestNanos = kNanosPerSecond;  // one piece that took very long says little about the next
+  static constexpr int64_t kStuckNanos = 15 * kNanosPerSecond;   // pieces under way for so long hold nobody up: their disk hangs
 
   void ClientServed(int64_t now_ns) { client_ns_.store(now_ns, std::memory_order_relaxed); }
   int64_t QuietNanos(int64_t now_ns) const { return now_ns - client_ns_.load(std::memory_order_relaxed); }
@@ -45,10 +48,9 @@ class CopyPace {
   std::atomic<int64_t> client_ns_{-kQuietNanos};
   std::mutex mu_;
   // guarded by mu_:
-  uint32_t under_way_ = 0;       // pieces of copies that nobody waits for
-  uint32_t last_copies_under_way_ = 0;  // of these; background copies do not hold them up
   int64_t background_at_ns_ = 0;  // when the next one may begin while clients are served
   int64_t last_copy_at_ns_ = 0;
+  std::multiset<std::pair<int64_t, CopyUrgency>> under_way_;  // pieces of copies that nobody waits for, by when they began
 };
 
 }  // namespace cairn::chunkserver

@@ -68,6 +68,16 @@ Status DiskSet::LoadChunks() {
     CAIRN_LOG(Error, "{} fails already while it is read, the other disks go on without it: {}", slots_[i].disk.path, listed.message());
   }
   for (const auto& [chunk, disk] : again) CAIRN_RETURN_IF_ERROR(SettleDuplicate(chunk, disk));
+  // Promises for a chunk in quarantine are kept with it, so it stays bound to its disk.
+  constexpr size_t kPage = 4096;
+  for (uint32_t i = 0; i < slots_.size(); ++i) {
+    for (ChunkId after; FailureOf(i).ok();) {
+      const auto page = slots_[i].disk.store->ListQuarantine(after, kPage);
+      if (!page.ok() || page->empty()) break;  // an error has failed the disk
+      for (const QuarantinedReplica& replica : *page) ShardOf(replica.info.chunk).disk_of.emplace(replica.info.chunk, i);
+      after = page->back().info.chunk;
+    }
+  }
   if (!superseded_.empty()) {
     CAIRN_LOG(Warning, "{} chunks are on two disks of this server, of which one was away or was being drained: the newer copy of each is "
                        "served, the other one will be erased", superseded_.size());

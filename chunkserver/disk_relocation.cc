@@ -46,7 +46,7 @@ Result<uint32_t> DiskSet::DiskBeside(size_t from, uint64_t bytes) const {
   int best = -1;
   uint64_t best_room = 0;
   for (uint32_t i = 0; i < slots_.size(); ++i) {
-    if (i == from || !FailureOf(i).ok() || draining(i) ||
+    if (i == from || !FailureOf(i).ok() || !HangOf(i).ok() || draining(i) ||
         slots_[i].disk.storage_class != slots_[from].disk.storage_class) {
       continue;
     }
@@ -103,7 +103,7 @@ class DiskSet::Moving {
 
 Status DiskSet::EraseOld(ChunkId chunk, size_t disk, const ReplicaInfo& old) {
   // Without one that is served the chunk was erased, and this copy has to follow.
-  if (const int serving = Locate(chunk); serving >= 0) {
+  if (const int serving = Locate(chunk); serving >= 0 && !slots_[static_cast<size_t>(serving)].disk.store->InQuarantine(chunk)) {
     CAIRN_RETURN_IF_ERROR(FailureOf(static_cast<uint32_t>(serving)));
     const ChunkStore& store = *slots_[static_cast<size_t>(serving)].disk.store;
     ReplicaInfo now;
@@ -126,6 +126,7 @@ void DiskSet::EraseSuperseded(size_t limit) {
 }
 
 Status DiskSet::Relocate(ChunkId chunk, size_t from, RateLimiter* limiter) {
+  CAIRN_RETURN_IF_ERROR(HangOf(static_cast<uint32_t>(from)));
   const Moving moving(&ShardOf(chunk), chunk);
   if (std::shared_mutex& listing = listing_; listing.try_lock()) {
     listing.unlock();

@@ -67,6 +67,7 @@ std::vector<DiskStatus> DiskSet::States() const {
     if (disk.store) {
       state.disk = disk.store->identity().disk;
       state.amnesic = disk.store->amnesic();
+      state.hung_ms = disk.store->hung_ms();
     }
     {
       std::lock_guard lock(usage_mu_);
@@ -108,6 +109,26 @@ Status DiskSet::FailureOf(uint32_t index) const {
   return Status(StatusCode::kIoError, "disk " + disk.path + " has failed: " + failure.message());
 }
 
+// Not kIoError, which tells the master that the replica is gone.
+Status DiskSet::HangOf(uint32_t index) const {
+  const Disk& disk = slots_[index].disk;
+  const uint64_t hung_ms = disk.store && !disk.store->failed() ? disk.store->hung_ms() : 0;
+  if (hung_ms == 0) return Status::Ok();
+  return Status(StatusCode::kUnavailable, "disk " + disk.path + " is hung: a write has not returned for " +
+                                              std::to_string(hung_ms / 1000) + " s; check the device");
+}
+
+Status DiskSet::CheckResponsive(ChunkId chunk) const {
+  const int disk = Locate(chunk);
+  return disk < 0 ? Status::Ok() : HangOf(static_cast<uint32_t>(disk));
+}
+
+Result<ChunkStore*> DiskSet::FindResponsive(ChunkId chunk) const {
+  Result<ChunkStore*> store = Find(chunk);
+  if (store.ok() && (*store)->hung_ms() != 0) CAIRN_RETURN_IF_ERROR(CheckResponsive(chunk));
+  return store;
+}
+
 int DiskSet::Locate(ChunkId chunk) const {
   if (slots_.size() == 1) return 0;
   Shard& shard = ShardOf(chunk);
@@ -143,6 +164,7 @@ Result<uint32_t> DiskSet::EmptiestDisk() const {
   Status failure;
   for (uint32_t i = 0; i < slots_.size(); ++i) {
     if (failure = FailureOf(i); !failure.ok()) continue;
+    if (failure = HangOf(i); !failure.ok()) continue;
     const StoreUsage usage = ExpectedUsage(i, usual_bytes);
     const bool drains = draining(i);  // better than nowhere
     bool better = best < 0;
@@ -201,6 +223,7 @@ Result<ChunkStore*> DiskSet::FindOrPlace(ChunkId chunk, bool replace_failed) {
   }
   CAIRN_ASSIGN_OR_RETURN(const uint32_t disk, LocateOrPlace(chunk, replace_failed));
   CAIRN_RETURN_IF_ERROR(FailureOf(disk));
+  CAIRN_RETURN_IF_ERROR(HangOf(disk));
   return slots_[disk].disk.store.get();
 }
 
@@ -209,7 +232,7 @@ Status DiskSet::Mutate(const wire::MutateRequest& request, std::span<const std::
   const ChunkId chunk = request.mutation.chunk;
   const auto held = Hold(chunk);
   // Without a begin an absent replica refuses: no disk needs to be chosen for that.
-  Result<ChunkStore*> store = request.mutation.begin ? FindOrPlace(chunk) : Find(chunk);
+  Result<ChunkStore*> store = request.mutation.begin ? FindOrPlace(chunk) : FindResponsive(chunk);
   if (!store.ok()) {
     info->chunk = chunk;
     return store.status();
@@ -231,13 +254,13 @@ Status DiskSet::Fence(ChunkId chunk, Epoch epoch, ReplicaInfo* info) {
 
 Status DiskSet::Seal(ChunkId chunk, Stamp stamp, ReplicaInfo* info) {
   const auto held = Hold(chunk);
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, Find(chunk));
+  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));
   return store->Seal(chunk, stamp, info);
 }
 
 void DiskSet::SealAll(std::span<const wire::SealItem> items, std::span<wire::ReplicaItem> results) {
   if (slots_.size() == 1) {
-    const Status failure = FailureOf(0);
+    const Status failure = HangOf(0).ok() ? FailureOf(0) : HangOf(0);
     if (failure.ok()) return slots_[0].disk.store->SealAll(items, results);
     for (wire::ReplicaItem& result : results) result.status = failure;
     return;
@@ -248,7 +271,7 @@ void DiskSet::SealAll(std::span<const wire::SealItem> items, std::span<wire::Rep
   for (Shard* shard : shards) held.emplace_back(shard->switching);
   std::map<ChunkStore*, std::vector<size_t>> by_store;
   for (size_t i = 0; i < items.size(); ++i) {
-    const Result<ChunkStore*> store = Find(items[i].chunk);
+    const Result<ChunkStore*> store = FindResponsive(items[i].chunk);
     if (store.ok()) {
       by_store[*store].push_back(i);
     } else {
@@ -278,16 +301,35 @@ Status DiskSet::AbortDelete(ChunkId chunk, Epoch epoch, ReplicaInfo* info) {
 
 Status DiskSet::Erase(ChunkId chunk, Epoch epoch, bool quarantine) {
   const auto held = Hold(chunk);
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, Find(chunk));
+  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));
   CAIRN_RETURN_IF_ERROR(store->Erase(chunk, epoch, quarantine));
   if (slots_.size() > 1) {
     Shard& shard = ShardOf(chunk);
     std::lock_guard lock(shard.mu);
     // Whoever begins it anew meanwhile is served by the disk that is recorded here: only forget what is gone.
     ReplicaInfo info;
-    if (store->Query(chunk, &info).code() == StatusCode::kUnknownChunk) shard.disk_of.erase(chunk);
+    if (store->Query(chunk, &info).code() == StatusCode::kUnknownChunk && !store->InQuarantine(chunk)) shard.disk_of.erase(chunk);
   }
   return Status::Ok();
+}
+
+Status DiskSet::Unquarantine(ChunkId chunk) {
+  const auto held = Hold(chunk);
+  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));
+  return store->Unquarantine(chunk);
+}
+
+Result<std::vector<QuarantinedReplica>> DiskSet::ListQuarantine(ChunkId after, size_t limit) const {
+  std::vector<QuarantinedReplica> list;
+  for (uint32_t i = 0; i < slots_.size(); ++i) {
+    if (!FailureOf(i).ok()) continue;
+    CAIRN_RETURN_IF_ERROR(HangOf(i));
+    CAIRN_ASSIGN_OR_RETURN(const auto of_disk, slots_[i].disk.store->ListQuarantine(after, limit));
+    list.insert(list.end(), of_disk.begin(), of_disk.end());
+  }
+  std::sort(list.begin(), list.end(), [](const auto& a, const auto& b) { return a.info.chunk < b.info.chunk; });
+  list.resize(std::min(list.size(), limit));
+  return list;
 }
 
 Status DiskSet::Query(ChunkId chunk, ReplicaInfo* info) const {
@@ -322,7 +364,7 @@ Result<wire::ExtentsReply> DiskSet::Extents(const wire::ExtentsRequest& request)
 }
 
 Result<uint64_t> DiskSet::AllocatedBytes(ChunkId chunk) const {
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, Find(chunk));
+  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));
   return store->AllocatedBytes(chunk);
 }
 
@@ -340,14 +382,19 @@ Status DiskSet::SyncStart(ChunkId chunk, Epoch epoch, Stamp base, uint64_t lengt
 
 Status DiskSet::SyncWrite(ChunkId chunk, uint64_t offset, std::span<const std::byte> data,
                           std::span<const uint32_t> checksums) {
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, Find(chunk));
+  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));
   return store->SyncWrite(chunk, offset, data, checksums);
 }
 
-Status DiskSet::SyncRoom(ChunkId chunk, uint64_t bytes) const {
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, Find(chunk));
+Status DiskSet::SyncRoom(ChunkId chunk, uint64_t bytes, CopyUrgency urgency) const {
+  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));
   const StoreUsage usage = store->Usage();
-  const uint64_t room = usage.free_bytes > usage.reserve_bytes ? usage.free_bytes - usage.reserve_bytes : 0;
+  uint64_t available = usage.free_bytes + usage.reclaimable_bytes;
+  if (ReplicaInfo info; store->Query(chunk, &info).ok() && info.accepted != Stamp{}) {
+    // Background repair leaves most of it to recoveries, on which a delete may depend.
+    available += usage.reserve_bytes / kRepairPartOfReserve / (urgency == CopyUrgency::kSomebodyWaits ? 1 : 4);
+  }
+  const uint64_t room = available - std::min(available, usage.reserve_bytes);
   if (bytes <= room) return Status::Ok();
   return Status(StatusCode::kNoSpace, "chunk " + ToString(chunk) + " needs " + std::to_string(bytes) +
                                           " bytes here, and its disk has " + std::to_string(room) +
@@ -356,8 +403,14 @@ Status DiskSet::SyncRoom(ChunkId chunk, uint64_t bytes) const {
 
 Status DiskSet::SyncFinish(ChunkId chunk, Stamp base, ReplicaInfo* info) {
   const auto held = Hold(chunk);
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, Find(chunk));
+  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));
   return store->SyncFinish(chunk, base, info);
+}
+
+Status DiskSet::SyncInstall(ChunkId chunk, Stamp base) {
+  const auto held = Hold(chunk);
+  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));
+  return store->SyncInstall(chunk, base);
 }
 
 void DiskSet::SyncAbandon(ChunkId chunk) {
@@ -367,13 +420,13 @@ void DiskSet::SyncAbandon(ChunkId chunk) {
 
 Status DiskSet::MarkCorrupt(ChunkId chunk, uint64_t offset) {
   const auto held = Hold(chunk);
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, Find(chunk));
+  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));
   return store->MarkCorrupt(chunk, offset);
 }
 
 Status DiskSet::TakeAsItIs(ChunkId chunk) {
   const auto held = Hold(chunk);
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, Find(chunk));
+  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));
   return store->TakeAsItIs(chunk);
 }
 
@@ -438,6 +491,7 @@ Result<std::vector<ReplicaInfo>> DiskSet::List(ChunkId after, size_t limit) cons
   std::vector<ReplicaInfo> list;
   for (uint32_t i = 0; i < slots_.size(); ++i) {
     if (!FailureOf(i).ok()) continue;
+    CAIRN_RETURN_IF_ERROR(HangOf(i));
     size_t left = limit;
     if (left == 0) break;
     CAIRN_RETURN_IF_ERROR(slots_[i].disk.store->ForEachAfter(after, [&](const ReplicaInfo& info) {
@@ -477,8 +531,13 @@ void DiskSet::FlushDisks(std::map<uint32_t, std::vector<size_t>> by_disk, size_t
     FlushDone done;
   };
   auto join = std::make_shared<Join>();
-  join->left = by_disk.size();
   join->results.resize(results);
+  std::erase_if(by_disk, [&](const auto& item) {
+    const Status hang = HangOf(item.first);
+    for (size_t i : item.second) join->results[i] = hang;
+    return !hang.ok();
+  });
+  join->left = by_disk.size();
   join->done = std::move(done);
   if (by_disk.empty()) return join->done(join->results);
   for (auto& [disk, places] : by_disk) {

@@ -29,6 +29,7 @@
 #include <unordered_set>
 #include <vector>
 
+#include "chunkserver/copy_pace.h"
 #include "chunkserver/group_flusher.h"
 #include "chunkserver/rate_limiter.h"
 #include "chunkserver/store/chunk_store.h"
@@ -57,6 +58,7 @@ struct DiskStatus {
   std::string drain_note;  // what keeps its last chunks there
   ScrubRecord scrub;
   uint64_t scrub_bytes_per_second = 0;  // 0: it is not scrubbed
+  uint64_t hung_ms = 0;                 // 0: it is not hung
 };
 
 class DiskSet {
@@ -109,6 +111,11 @@ class DiskSet {
   Status PrepareDelete(ChunkId chunk, Epoch epoch, replication::ReplicaInfo* info);
   Status AbortDelete(ChunkId chunk, Epoch epoch, replication::ReplicaInfo* info);
   Status Erase(ChunkId chunk, Epoch epoch, bool quarantine);
+  Status Unquarantine(ChunkId chunk);
+  // As List, for the replicas in quarantine.
+  Result<std::vector<QuarantinedReplica>> ListQuarantine(ChunkId after, size_t limit) const;
+  // kUnavailable when the chunk's disk is hung. Changes and flushes then fail at once; reads are still tried.
+  Status CheckResponsive(ChunkId chunk) const;
   Status Query(ChunkId chunk, replication::ReplicaInfo* info) const;
   Result<ReadData> Read(const wire::ReadRequest& request, bool verify) const;
   StartedRead StartRead(const wire::ReadRequest& request) const;
@@ -122,8 +129,9 @@ class DiskSet {
   Status SyncWrite(ChunkId chunk, uint64_t offset, std::span<const std::byte> data,
                    std::span<const uint32_t> checksums);
   // Is there room for `bytes` of sync data on the chunk's disk? kNoSpace, with the numbers, before anything is fetched.
-  Status SyncRoom(ChunkId chunk, uint64_t bytes) const;
+  Status SyncRoom(ChunkId chunk, uint64_t bytes, CopyUrgency urgency) const;
   Status SyncFinish(ChunkId chunk, Stamp base, replication::ReplicaInfo* info);
+  Status SyncInstall(ChunkId chunk, Stamp base);
   void SyncAbandon(ChunkId chunk);
   Status MarkCorrupt(ChunkId chunk, uint64_t offset);
   Status TakeAsItIs(ChunkId chunk);
@@ -199,10 +207,12 @@ class DiskSet {
   Status CopyReplica(ChunkStore& from, ChunkStore& to, const replication::ReplicaInfo& info, RateLimiter* limiter) const;
   std::shared_lock<std::shared_mutex> Hold(ChunkId chunk) const;
   Status FailureOf(uint32_t disk) const;
+  Status HangOf(uint32_t disk) const;
   // by_disk: the places of each disk's result among the `results`.
   void FlushDisks(std::map<uint32_t, std::vector<size_t>> by_disk, size_t results, FlushDone done);
   // The working store that has the chunk; kUnknownChunk or the failure of its disk.
   Result<ChunkStore*> Find(ChunkId chunk) const;
+  Result<ChunkStore*> FindResponsive(ChunkId chunk) const;  // as Find, and not hung
   Result<ChunkStore*> FindOrPlace(ChunkId chunk, bool replace_failed = false);
 
   std::atomic<bool> awaits_master_{false};

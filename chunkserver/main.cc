@@ -1,7 +1,5 @@
 // cairn-chunkserver: flags, start and end of the process.
 #include <malloc.h>
-#include <sys/stat.h>
-#include <sys/statvfs.h>
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
@@ -15,10 +13,12 @@
 #include "chunkserver/server.h"
 #include "chunkserver/server_metrics.h"
 #include "chunkserver/store/chunk_store.h"
+#include "chunkserver/store/file_system.h"
 #include "common/command_pages.h"
 #include "common/daemon.h"
 #include "common/log.h"
 #include "common/metrics/endpoint.h"
+#include "common/mount_guard.h"
 #include "common/net/address.h"
 
 namespace cairn::chunkserver {
@@ -58,6 +58,9 @@ struct Flags {
   std::string address_file;
   metrics::EndpointOptions metrics{.program = "cairn-chunkserver", .version = CAIRN_VERSION};
   bool must_exist = false;
+  MountGuard mounts;
+  uint64_t quarantine_s = StoreOptions{}.quarantine_seconds;
+  int64_t hung_disk_s = DiskMonitorOptions{}.hung_after_ms / 1000;
   uint64_t reserve_mib = 0;
   uint64_t index_cache_mib = 32;
   uint64_t direct_kib = StoreOptions{}.direct_bytes / 1024;
@@ -100,6 +103,15 @@ void AddFlags(CLI::App& app, Flags& f) {
                  "write the advertised address to this file once it is listening");
   app.add_flag("--data-must-exist", f.must_exist,
                "refuse an empty data directory (its disk may not be mounted)");
+  app.add_option("--mount-records", f.mounts.records, MountGuard::kRecordsHelp);
+  app.add_option("--mount-wait-s", f.mounts.wait_s, MountGuard::kWaitHelp)->capture_default_str()->check(CLI::Range(0, 86'400));
+  app.add_option("--quarantine-s", f.quarantine_s,
+                 "how long replicas that the master does not know stay restorable; 0 also destroys those now in quarantine")
+      ->capture_default_str()
+      ->check(CLI::Range(0, 365 * 86'400));
+  app.add_option("--hung-disk-s", f.hung_disk_s, "a disk that completes no write for this long is hung; 0: disks are not probed")
+      ->capture_default_str()
+      ->check(CLI::Range(0, 3600));
   app.add_option("--reserve-mib", f.reserve_mib,
                  "space of each disk kept for deletes and repair (default: 1 % between 64 MiB and 8 GiB)");
   app.add_option("--index-cache-mib", f.index_cache_mib, "memory for the index of each disk")
@@ -161,16 +173,6 @@ int ExitCodeOf(const Status& status) {
   }
 }
 
-// Equal for directories on one file system of this host, across restarts where the file system has an id of
-// its own.
-std::string FileSystemId(const std::string& path) {
-  struct statvfs fs {};
-  struct stat info {};
-  if (statvfs(path.c_str(), &fs) == 0 && fs.f_fsid != 0) return "fs-" + std::to_string(fs.f_fsid);
-  if (stat(path.c_str(), &info) == 0) return "dev-" + std::to_string(info.st_dev);
-  return "";
-}
-
 std::string TagsOf(const Flags& flags, const std::string& directory) {
   for (const std::string& one : flags.disk_tags) {
     if (one.substr(0, one.rfind('=')) == directory) return one.substr(one.rfind('=') + 1);
@@ -204,11 +206,14 @@ Result<std::vector<Disk>> OpenDisks(const Flags& flags) {
     options.reserve_bytes = flags.reserve_mib * kMiB;
     options.index_cache_bytes = flags.index_cache_mib * kMiB;
     options.direct_bytes = flags.direct_kib * 1024;
+    options.quarantine_seconds = flags.quarantine_s;
     Disk disk;
     disk.path = path;
     disk.storage_class = TagsOf(flags, given);
-    Result<std::unique_ptr<ChunkStore>> store = ChunkStore::Open(options);
+    const Status mounted = flags.mounts.Check(path);
+    Result<std::unique_ptr<ChunkStore>> store = mounted.ok() ? ChunkStore::Open(options) : mounted;
     if (store.ok()) {
+      flags.mounts.Remember(path);
       disk.store = *std::move(store);
     } else if ((store.code() == StatusCode::kIoError || store.code() == StatusCode::kCorrupt) && flags.data.size() > 1) {
       disk.open_error = store.status();
@@ -249,6 +254,7 @@ Status FillOptions(const Flags& flags, ServerOptions* options) {
   options->scrubber.rate_bytes_per_second = flags.scrub_mib * kMiB;
   options->scrubber.pass_interval_ms = static_cast<int64_t>(flags.scrub_interval_hours) * 3600 * 1000;
   options->reclaim.patience_ms = flags.reclaim_patience_s * 1000;
+  options->monitor.hung_after_ms = flags.hung_disk_s * 1000;
   options->control.zone = flags.zone;
   options->control.rack = flags.rack;
   options->control.host_id = HostIdentity();
@@ -294,6 +300,7 @@ int Main(int argc, char** argv) {
   mallopt(M_TRIM_THRESHOLD, 128 << 20);
   mallopt(M_ARENA_MAX, 4);
 
+  flags.mounts.Await(flags.data);
   Result<std::unique_ptr<Daemon>> daemon = Daemon::Start(flags.daemon);
   if (!daemon.ok()) {
     std::cerr << "cairn-chunkserver: " << daemon.status().message() << std::endl;

@@ -43,7 +43,11 @@ void ToProto(const DiskStatus& disk, proto::DiskInfo* to) {
   to->set_file_system_id(disk.file_system_id);
   to->set_storage_class(disk.storage_class);
   to->set_total_bytes(disk.usage.total_bytes);
-  to->set_free_bytes(disk.usage.free_bytes);
+  // Steady overwriting keeps the free space near the reserve. The disk is not full while writes can wait for dead space.
+  const StoreUsage& usage = disk.usage;
+  to->set_free_bytes(std::max(usage.free_bytes, std::min(usage.free_bytes + usage.reclaimable_bytes, 2 * usage.reserve_bytes)));
+  to->set_hung_ms(disk.hung_ms);
+  to->set_quarantined_chunks(usage.quarantined_chunks);
   to->set_used_bytes(disk.usage.used_bytes);
   to->set_reserve_bytes(disk.usage.reserve_bytes);
   to->set_chunks(disk.usage.chunks);

@@ -9,12 +9,9 @@
 namespace cairn::chunkserver {
 namespace {
 
-constexpr uint64_t kMuchBytes = 1 << 20;
 constexpr int64_t kLongestRest = 9;       // times what the work took
 constexpr double kFullRestShare = 0.25;   // of a disk; with more free than that the rest is the longest
 constexpr int64_t kRestStepNanos = 100 * kNanosPerMilli;
-
-bool IsShortOfSpace(const StoreUsage& usage) { return usage.free_bytes < 2 * usage.reserve_bytes; }
 
 }  // namespace
 
@@ -42,7 +39,7 @@ void Reclaimer::Run(const ReclaimOptions& options) {
     const int64_t began_ns = clock_.NowNanos();
     if (!patience.MayBegin(began_ns, quiet_ns_(), store_.Usage())) continue;
     rested_ns_ = 0;
-    // Each call moves a bounded amount. Writers wait for a disk that is short of space: as long as that gives back much, it goes
+    // Each call moves a bounded amount. Writers wait for a disk that is short of space: as long as that makes progress, it goes
     // on without a pause.
     while (Reclaim()) {
     }
@@ -74,7 +71,7 @@ bool Reclaimer::Reclaim() {
     return false;
   }
   if (*freed > 0) CAIRN_LOG(Debug, "reclaimed {} bytes", *freed);
-  return *freed >= kMuchBytes && IsShortOfSpace(store_.Usage());
+  return store_.Usage().reclaim_again;
 }
 
 }  // namespace cairn::chunkserver

@@ -47,7 +47,7 @@ class Reclaimer {
  private:
   void Run(const ReclaimOptions& options);
   void Rest(int64_t worked_ns);  // while clients are served
-  bool Reclaim();                // whether the disk is short of space and got much back
+  bool Reclaim();                // whether the disk is short of space and another round may help
 
   ChunkStore& store_;
   RateLimiter sleeper_;

@@ -111,6 +111,7 @@ class ChunkServer::Impl {
     peers_ = std::make_unique<net::DataClient>(peer_loop_->loop(), peers);
     copier_ = std::make_unique<Copier>(disks_.get(), peers_.get(), clock_, options_.copier);
     options_.commands.on_delete = [this] { delete_ns_.store(clock_->NowNanos(), std::memory_order_relaxed); };
+    options_.commands.execute_now = disks_->count() == 1;
     executor_ = std::make_unique<CommandExecutor>(disks_.get(), copier_.get(), options_.commands);
     scrubber_ = std::make_unique<Scrubber>(disks_.get(), clock_, damage, options_.scrubber);
     scrubber_->Start();
@@ -119,6 +120,9 @@ class ChunkServer::Impl {
     for (ChunkStore* store : disks_->stores()) {  // each its own: one that hangs must not let the others fill up
       usage_.emplace_back(disks_.get(), store, clock_);
       reclaimers_.emplace_back(store, options_.reclaim, clock_, [this] { return QuietNanos(); });
+    }
+    for (const auto& [path, store] : disks_->named_stores()) {
+      monitors_.emplace_back(path, store, options_.monitor, damage, [this] { executor_->ReplaceBusyThreads(); });
     }
 
     ControlStreamOptions control = options_.control;
@@ -152,6 +156,7 @@ class ChunkServer::Impl {
     if (control) control->Stop();
     if (service_) service_->Stop();
     reclaimers_.clear();
+    monitors_.clear();
     local_reads_.reset();
     usage_.clear();
     drainer_.reset();
@@ -230,6 +235,7 @@ class ChunkServer::Impl {
   std::unique_ptr<DiskDrainer> drainer_;
   std::list<Reclaimer> reclaimers_;
   std::list<UsageThread> usage_;
+  std::list<DiskMonitor> monitors_;
   std::string address_;
   bool stopped_ = false;
   int64_t load_at_ns_ = 0;    // of the control stream's writer

@@ -19,6 +19,7 @@
 #include "chunkserver/copier.h"
 #include "chunkserver/data_service.h"
 #include "chunkserver/disk_drainer.h"
+#include "chunkserver/disk_monitor.h"
 #include "chunkserver/disk_set.h"
 #include "chunkserver/reclaimer.h"
 #include "chunkserver/scrubber.h"
@@ -40,6 +41,7 @@ struct ServerOptions {
   ScrubberOptions scrubber;
   ControlStreamOptions control;  // data_address is filled in
   ReclaimOptions reclaim;
+  DiskMonitorOptions monitor;
   uint64_t disk_drain_bytes_per_second = 64u << 20;  // 0: no limit
 };
 

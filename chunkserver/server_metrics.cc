@@ -23,6 +23,10 @@ std::vector<std::unique_ptr<metrics::Registry::Handle>> AddServerMetrics(metrics
         [](const DiskStatus& disk) { return static_cast<double>(disk.usage.chunks); });
   gauge("cairn_chunkserver_disk_failed", "1: the disk failed, the log says why",
         [](const DiskStatus& disk) { return disk.failure.ok() ? 0.0 : 1.0; });
+  gauge("cairn_chunkserver_disk_hung_seconds", "How long a hung disk has not completed a write; 0: it is not hung",
+        [](const DiskStatus& disk) { return static_cast<double>(disk.hung_ms) / 1000; });
+  gauge("cairn_chunkserver_disk_quarantined_chunks", "Erased replicas that can still be restored",
+        [](const DiskStatus& disk) { return static_cast<double>(disk.usage.quarantined_chunks); });
   const auto scrub = [&](const char* name, const char* help, double (*read)(const ScrubProgress&)) {
     handles.push_back(registry.AddGauge(name, help, [&server, read] {
       std::vector<metrics::Sample> samples;

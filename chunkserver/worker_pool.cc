@@ -7,13 +7,25 @@
 namespace cairn::chunkserver {
 
 WorkerPool::WorkerPool(const std::string& name, size_t threads, size_t max_queued, size_t threads_of_lane)
-    : max_queued_(max_queued), threads_of_lane_(threads_of_lane) {
-  for (size_t i = 0; i < threads; ++i) {
-    threads_.emplace_back([this, name] {
-      pthread_setname_np(pthread_self(), name.substr(0, 15).c_str());
-      Run();
-    });
-  }
+    : name_(name), max_running_(threads), max_queued_(max_queued), threads_of_lane_(threads_of_lane) {
+  std::lock_guard lock(mu_);
+  for (size_t i = 0; i < threads; ++i) AddThread();
+}
+
+void WorkerPool::AddThread() {
+  threads_.emplace_back([this] {
+    pthread_setname_np(pthread_self(), name_.substr(0, 15).c_str());
+    Run();
+  });
+}
+
+void WorkerPool::ReplaceBusyThreads() {
+  std::lock_guard lock(mu_);
+  if (stopping_) return;
+  ++replacements_;
+  written_off_ += std::exchange(running_, 0);
+  while (threads_.size() < max_running_ + written_off_) AddThread();
+  wake_.notify_all();
 }
 
 WorkerPool::~WorkerPool() { Stop(); }
@@ -36,7 +48,7 @@ bool WorkerPool::TrySubmit(std::function<void()> task, int lane) {
 bool WorkerPool::TryStart(const std::function<void()>& task) {
   {
     std::lock_guard lock(mu_);
-    if (stopping_ || queued_ >= free_threads_) return false;
+    if (stopping_ || queued_ >= free_threads_ || queued_ + running_ >= max_running_) return false;
     Queue(task, 0);
   }
   wake_.notify_one();
@@ -60,6 +72,7 @@ size_t WorkerPool::queued() const {
 }
 
 WorkerPool::Lane* WorkerPool::NextLane() {
+  if (running_ >= max_running_) return nullptr;
   Lane* next = nullptr;
   for (auto& [number, lane] : lanes_) {
     if (lane.queue.empty() || (lane.running >= threads_of_lane_ && !stopping_)) continue;
@@ -80,11 +93,14 @@ void WorkerPool::Run() {
     lane->queue.pop_front();
     --queued_;
     ++lane->running;
+    ++running_;
+    const uint64_t replacements = replacements_;
     lock.unlock();
     task();
     task = nullptr;
     lock.lock();
     --lane->running;
+    --(replacements == replacements_ ? running_ : written_off_);
   }
 }
 

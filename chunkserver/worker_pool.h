@@ -28,6 +28,8 @@ class WorkerPool {
   [[nodiscard]] bool TrySubmit(std::function<void()> task, int lane = 0);
   // The same, but only if a thread is free for it now.
   [[nodiscard]] bool TryStart(const std::function<void()>& task);
+  // The tasks that run now may be stuck on a hung disk: they no longer count against the number of threads.
+  void ReplaceBusyThreads();
   // Runs what is queued, then ends the threads.
   void Stop();
   size_t queued() const;
@@ -41,11 +43,14 @@ class WorkerPool {
     std::deque<Task> queue;
     size_t running = 0;
   };
+  void AddThread();  // mu_ held
   void Run();
   void Queue(std::function<void()> task, int lane);  // mu_ held
   // That of the oldest task that may run now; null: there is none. mu_ held.
   Lane* NextLane();
 
+  const std::string name_;
+  const size_t max_running_;
   const size_t max_queued_;
   const size_t threads_of_lane_;
   mutable std::mutex mu_;
@@ -54,6 +59,9 @@ class WorkerPool {
   size_t queued_ = 0;          // guarded by mu_; in all of them
   uint64_t next_number_ = 0;   // guarded by mu_
   size_t free_threads_ = 0;    // guarded by mu_
+  size_t running_ = 0;         // guarded by mu_; tasks begun since the last ReplaceBusyThreads
+  size_t written_off_ = 0;     // guarded by mu_; earlier ones that still run
+  uint64_t replacements_ = 0;  // guarded by mu_
   bool stopping_ = false;      // guarded by mu_
   std::vector<std::thread> threads_;
 };

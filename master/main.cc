@@ -9,6 +9,7 @@
 #include "common/command_pages.h"
 #include "common/daemon.h"
 #include "common/log.h"
+#include "common/mount_guard.h"
 #include "master/restore.h"
 #include "master/service/master_server.h"
 #include "master/store/rocksdb_store.h"
@@ -20,6 +21,7 @@ using cairn::StatusCode;
 
 struct Flags {
   std::string data;
+  cairn::MountGuard mounts;
   std::string advertise;
   std::string address_file;
   std::string restore;
@@ -45,6 +47,8 @@ void AddFlags(CLI::App* app, Flags* flags) {
   app->set_config("--config", "", "Read flags from this TOML or INI file (names as on the command line)");
   app->allow_config_extras(CLI::config_extras_mode::error);  // a misspelt name must not pass for the default
   app->add_option("--data", flags->data, "Data directory; holds the metadata store")->required();
+  app->add_option("--mount-records", flags->mounts.records, cairn::MountGuard::kRecordsHelp);
+  app->add_option("--mount-wait-s", flags->mounts.wait_s, cairn::MountGuard::kWaitHelp)->capture_default_str()->check(CLI::Range(0, 86'400));
   app->add_option("--listen", flags->server.listen,
                   "Address to listen on, host:port; port 0 takes a free one")
       ->check(CheckAddress)
@@ -180,14 +184,17 @@ std::string ActualAddress(const Flags& flags, int port) {
 }
 
 int Run(Flags& flags) {
+  flags.mounts.Await({flags.data});
   auto daemon = cairn::Daemon::Start(flags.daemon);
   if (!daemon.ok()) {
     std::fprintf(stderr, "cairn-master: %s\n", daemon.status().ToString().c_str());
     return ExitCodeOf(daemon.status());
   }
+  if (const Status mounted = flags.mounts.Check(flags.data); !mounted.ok()) return Fail(mounted);
   std::error_code error;
   std::filesystem::create_directories(flags.data, error);
   if (error) return Fail(Status(StatusCode::kIoError, "create " + flags.data + ": " + error.message()));
+  flags.mounts.Remember(flags.data);
   if (const Status ours = CheckDataDirectory(flags.data, !flags.restore.empty()); !ours.ok()) return Fail(ours);
   const std::string store_directory = flags.data + "/meta";
   if (!flags.restore.empty()) {

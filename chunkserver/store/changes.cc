@@ -78,6 +78,7 @@ Status LogChunkStore::CheckTrusted() const {
 }
 
 Status LogChunkStore::CheckRoom(uint64_t bytes) {
+  written_at_s_ = env_->SteadySeconds();
   const int64_t now = SystemClock::Get()->NowNanos();
   if (room_left_bytes_ < static_cast<int64_t>(bytes) || now - room_checked_at_ns_ > kAskForSpaceEvery) {
     CAIRN_ASSIGN_OR_RETURN(const FileSystemSpace space, env_->Space(options_.directory));
@@ -88,7 +89,7 @@ Status LogChunkStore::CheckRoom(uint64_t bytes) {
     const int64_t margin = static_cast<int64_t>(space.free_bytes) - static_cast<int64_t>(kept);
     if (margin < static_cast<int64_t>(bytes)) {
       room_left_bytes_ = 0;
-      if (!room_full_) {
+      if (!room_full_ && reclaimable_bytes_ == 0) {
         CAIRN_LOG(Warning, "{}: full: {} bytes free, {} are kept in reserve; writes are refused",
                   options_.directory, space.free_bytes, kept);
       }
@@ -130,6 +131,11 @@ Result<LogChunkStore::Present> LogChunkStore::Load(ChunkId chunk) {
   present.entry = *found;
   present.visible = present.entry && present.entry->quarantine_until == 0;
   if (present.visible) present.state = present.entry->state;
+  if (present.entry && !present.visible) {
+    present.state.promised = present.entry->state.promised;
+    present.state.tombstone = present.entry->state.tombstone;
+    present.state.sync_base = present.entry->state.sync_base;
+  }
   present.state.promised = std::max(present.state.promised, index_->epoch_floor());
   return present;
 }
@@ -138,7 +144,7 @@ Result<Record> LogChunkStore::NewRecord(RecordType type, ChunkId chunk, const Pr
   Record record;
   record.type = type;
   record.chunk = chunk;
-  record.state = present.state;
+  SetNextState(present, present.state, &record);
   if (present.entry) {
     if (present.visible) record.damage = present.entry->damage;
     record.first_segment = present.entry->first_segment;
@@ -155,6 +161,8 @@ Status LogChunkStore::MakeAbsent(ChunkId chunk, Present* present) {
   if (!present->entry || present->visible) return Status::Ok();
   CAIRN_ASSIGN_OR_RETURN(Record record, NewRecord(RecordType::kErase, chunk, *present));
   record.state = ReplicaState{};
+  record.damage = Damage::kNone;
+  record.quarantine_until = 0;
   CAIRN_RETURN_IF_ERROR(Commit(&record, {}));
   present->entry.reset();
   return Status::Ok();
@@ -179,10 +187,16 @@ ReplicaInfo LogChunkStore::InfoOf(ChunkId chunk, const ChunkEntry& entry) const 
 
 Status LogChunkStore::Mutate(const wire::MutateRequest& request, std::span<const std::byte> data,
                              ReplicaInfo* info) {
-  const Mutation& mutation = request.mutation;
   CAIRN_RETURN_IF_ERROR(Validate(request, data));
+  const auto attempt = [&] { return TryMutate(request, data, info); };
+  if (Status status = attempt(); status.code() != StatusCode::kNoSpace) return status;
+  return RetryWithRoom(attempt);
+}
+
+Status LogChunkStore::TryMutate(const wire::MutateRequest& request, std::span<const std::byte> data, ReplicaInfo* info) {
+  const Mutation& mutation = request.mutation;
   if (checkpoint_overdue_) CAIRN_RETURN_IF_ERROR(Checkpoint());  // bounds the index's memory
-  std::lock_guard lock(mu_);
+  CAIRN_ASSIGN_OR_RETURN(const auto lock, LockUnlessHung());
   CAIRN_ASSIGN_OR_RETURN(Present present, Load(mutation.chunk));
   if (present.visible && info != nullptr) *info = InfoOf(mutation.chunk, *present.entry);
   CAIRN_RETURN_IF_ERROR(CheckWritable());
@@ -190,7 +204,8 @@ Status LogChunkStore::Mutate(const wire::MutateRequest& request, std::span<const
   Verdict verdict = CheckMutation(present.state, mutation);
   if (verdict.action == Action::kRefuse) return verdict.status;
   if (verdict.action == Action::kDuplicate) return Status::Ok();
-  CAIRN_RETURN_IF_ERROR(CheckRoom(data.size() + kStateRecordBytes));
+  CAIRN_RETURN_IF_ERROR(mutation.kind == MutationKind::kWrite ? CheckRoom(data.size() + kStateRecordBytes)
+                                                              : CheckRoomToDelete(room_to_move_bytes_));
   CAIRN_RETURN_IF_ERROR(MakeAbsent(mutation.chunk, &present));
 
   CAIRN_ASSIGN_OR_RETURN(Record record, NewRecord(RecordType::kWrite, mutation.chunk, present));
@@ -235,20 +250,20 @@ Result<std::optional<Record>> LogChunkStore::PrepareChange(ChunkId chunk, Unknow
   const Verdict verdict = check(present.state);
   if (verdict.action == Action::kRefuse) return verdict.status;
   if (verdict.action == Action::kDuplicate && present.visible) return std::optional<Record>();
-  CAIRN_RETURN_IF_ERROR(MakeAbsent(chunk, &present));
+  if (verdict.next.accepted != Stamp{}) CAIRN_RETURN_IF_ERROR(MakeAbsent(chunk, &present));
   CAIRN_ASSIGN_OR_RETURN(Record record, NewRecord(RecordType::kState, chunk, present));
-  record.state = verdict.next;
+  SetNextState(present, verdict.next, &record);
   return std::optional<Record>(std::move(record));
 }
 
 Status LogChunkStore::ChangeState(ChunkId chunk, Unknown unknown, ReplicaInfo* info, const Check& check) {
-  std::lock_guard lock(mu_);
+  CAIRN_ASSIGN_OR_RETURN(const auto lock, LockUnlessHung());
   CAIRN_ASSIGN_OR_RETURN(std::optional<Record> record, PrepareChange(chunk, unknown, info, check));
   if (!record) return Status::Ok();
   CAIRN_RETURN_IF_ERROR(Commit(&*record, {}));
   if (info != nullptr) {
     CAIRN_ASSIGN_OR_RETURN(const Present present, Load(chunk));
-    *info = InfoOf(chunk, *present.entry);
+    *info = InfoOf(chunk, present.visible ? *present.entry : ChunkEntry{.state = present.state});
   }
   return Status::Ok();
 }
@@ -279,7 +294,11 @@ void LogChunkStore::SealAll(std::span<const wire::SealItem> items, std::span<wir
     SealAll(items.first(before), results.first(before));
     return SealAll(items.subspan(before), results.subspan(before));
   }
-  std::lock_guard lock(mu_);
+  const auto lock = LockUnlessHung();
+  if (!lock.ok()) {
+    for (wire::ReplicaItem& result : results) result.status = lock.status();
+    return;
+  }
   std::vector<Record> records;
   std::vector<size_t> changed;
   for (size_t i = 0; i < items.size(); ++i) {
@@ -314,11 +333,10 @@ Status LogChunkStore::AbortDelete(ChunkId chunk, Epoch epoch, ReplicaInfo* info)
 }
 
 Status LogChunkStore::Erase(ChunkId chunk, Epoch epoch, bool quarantine) {
-  std::lock_guard lock(mu_);
+  CAIRN_ASSIGN_OR_RETURN(const auto lock, LockUnlessHung());
   CAIRN_RETURN_IF_ERROR(CheckWritable());
   CAIRN_ASSIGN_OR_RETURN(Present present, Load(chunk));
-  if (!present.entry || (!present.visible && quarantine)) return Status::Ok();  // done before
-  if (!present.visible) return MakeAbsent(chunk, &present);
+  if (!present.visible) return Status::Ok();  // done before
   const Verdict verdict = CheckErase(present.state, epoch);
   if (verdict.action == Action::kRefuse) return verdict.status;
   // Prepared deletes must leave room for the erasures, which are what makes something dead.
@@ -326,6 +344,7 @@ Status LogChunkStore::Erase(ChunkId chunk, Epoch epoch, bool quarantine) {
   DropShadow(chunk);
   CAIRN_ASSIGN_OR_RETURN(Record record, NewRecord(RecordType::kErase, chunk, present));
   if (quarantine) {
+    record.state.sync_base.reset();
     record.quarantine_until = env_->WallSeconds() + std::max<uint64_t>(options_.quarantine_seconds, 1);
   } else {
     record.state = verdict.next;
@@ -341,7 +360,7 @@ Status LogChunkStore::MarkDamagedLocked(ChunkId chunk, const Present& present, D
 }
 
 Status LogChunkStore::MarkCorrupt(ChunkId chunk, uint64_t offset) {
-  std::lock_guard lock(mu_);
+  CAIRN_ASSIGN_OR_RETURN(const auto lock, LockUnlessHung());
   CAIRN_RETURN_IF_ERROR(CheckWritable());
   CAIRN_ASSIGN_OR_RETURN(const Present present, Load(chunk));
   if (!present.visible)
@@ -353,15 +372,26 @@ Status LogChunkStore::MarkCorrupt(ChunkId chunk, uint64_t offset) {
 }
 
 Status LogChunkStore::TakeAsItIs(ChunkId chunk) {
-  std::lock_guard lock(mu_);
+  CAIRN_ASSIGN_OR_RETURN(const auto lock, LockUnlessHung());
   CAIRN_RETURN_IF_ERROR(CheckWritable());
   CAIRN_ASSIGN_OR_RETURN(const Present present, Load(chunk));
-  if (!present.visible || present.entry->damage != Damage::kMissed) return Status::Ok();
-  CAIRN_LOG(Warning, "{}: chunk {} misses records and is taken as it is, as an operator decided", options_.directory, ToString(chunk));
+  if (!present.visible || present.entry->damage == Damage::kNone) return Status::Ok();
+  CAIRN_LOG(Warning, "{}: chunk {} is damaged and is taken as it is, with zeros for bad blocks, as an operator decided", options_.directory, ToString(chunk));
   CAIRN_ASSIGN_OR_RETURN(Record record, NewRecord(RecordType::kMap, chunk, present));  // after which a rebuild misses nothing
   auto view = index_->Look(chunk, 0, UINT64_MAX);
   if (!view.ok()) return IndexError(view.status());
-  record.extents = std::move(view->extents);
+  std::vector<std::byte> bytes(kBlockBytes);
+  for (const Extent& extent : view->extents) {
+    uint64_t good_from = extent.block;
+    for (uint64_t block = extent.block; block < extent.end_block(); ++block) {
+      const Status read = ReadBlock(chunk, block, bytes).status();
+      if (read.ok()) continue;
+      if (read.code() != StatusCode::kCorrupt) return read;
+      if (good_from < block) record.extents.push_back(extent.Slice(good_from, block));
+      good_from = block + 1;
+    }
+    if (good_from < extent.end_block()) record.extents.push_back(extent.Slice(good_from, extent.end_block()));
+  }
   record.damage = Damage::kNone;
   return Commit(&record, {});
 }

@@ -55,6 +55,7 @@ struct SegmentUse {
   uint64_t bytes = 0;    // that extents refer to; the rest of its payload is dead
   uint64_t extents = 0;  // that refer to them. Each needs the head of a record, wherever its bytes are
   uint64_t payload = 0;  // written to it, dead or alive
+  uint64_t end = 0;      // the file is at least this long; 0 from older versions
   bool operator==(const SegmentUse&) const = default;
 };
 using SegmentUses = std::map<uint32_t, SegmentUse>;

@@ -11,15 +11,17 @@
 //   store->Flush();                                    // everything applied so far is on disk (group commit)
 //   store->Read(...);                                  // bytes with their stored checksums
 //
-// Errors: kNoSpace (reserve reached: mutations and syncs are refused, deletes go on), kIoError (the disk
+// Errors: kNoSpace (reserve reached: writes and syncs are refused, deletes and truncations go on), kIoError (the disk
 // failed; failed() becomes true and all later changes are refused), kUnknownChunk, kCorrupt, and what the
 // acceptance rules answer. Thread-safety: all methods may be called from any thread; changes of one store are
 // serialised inside, reads run beside them, Flush waits without blocking either.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <set>
 #include <span>
 #include <string>
 #include <variant>
@@ -49,7 +51,7 @@ struct StoreOptions {
   uint64_t index_cache_bytes = 32ull << 20;
   uint64_t checkpoint_bytes =
       512ull << 20;  // of segment data, or as much index memory as 32 MiB, whichever is first
-  uint64_t quarantine_seconds = 3600;  // how long Erase with quarantine keeps the bytes
+  uint64_t quarantine_seconds = 86'400;  // how long Erase with quarantine keeps the bytes; 0 also ends earlier quarantines
   StoreEnv* env = nullptr;             // null: the real machine; tests provoke failures and boots through it
   StoreRules rules;
 };
@@ -69,6 +71,23 @@ struct StoreUsage {
   uint64_t used_bytes = 0;  // by live chunk data
   uint64_t reserve_bytes = 0;
   uint64_t chunks = 0;
+  uint64_t quarantined_chunks = 0;  // not counted in `chunks`
+  uint64_t reclaimable_bytes = 0;   // dead space that a write would wait for; known only when space is short
+  bool reclaim_again = false;       // space is short, and the last Reclaim made progress
+};
+
+// A sync onto an existing replica may use up to this part of the reserve.
+inline constexpr uint64_t kRepairPartOfReserve = 2;
+
+struct QuarantinedReplica {
+  replication::ReplicaInfo info;
+  uint64_t until_unix_s = 0;
+};
+
+// Each value changes whenever the disk completes work of its kind.
+struct DiskProgress {
+  uint64_t appended = 0;
+  uint64_t synced = 0;
 };
 
 // How far the disk has been read to find damaged blocks (scrubber.h).
@@ -128,6 +147,15 @@ class ChunkStore {
   virtual Status failure() const = 0;
   virtual StoreUsage Usage() const = 0;
 
+  // For disk_monitor.h. Probe makes a small durable write; the other three never wait for the disk.
+  virtual void Probe() {}
+  virtual DiskProgress progress() const { return {}; }
+  // While this is not 0, changes do not wait behind one that is stuck: they fail with kUnavailable.
+  uint64_t hung_ms() const { return hung_ms_.load(std::memory_order_relaxed); }
+  void set_hung_ms(uint64_t hung_ms) { hung_ms_.store(hung_ms, std::memory_order_relaxed); }
+  // Looks for missing and truncated segment files. Returns the replicas marked as corrupt for that reason since the last call.
+  virtual Result<std::set<ChunkId>> FindLostReplicas() { return std::set<ChunkId>(); }
+
   // Protocol changes. On refusal the present ReplicaInfo is in `info` when the chunk is known.
   // Mutate: checks the data against the checksums that came with it (kCorrupt) before anything is changed.
   virtual Status Mutate(const wire::MutateRequest& request, std::span<const std::byte> data,
@@ -144,6 +172,17 @@ class ChunkStore {
   // Removes the chunk. With quarantine it keeps the bytes aside, invisible, for quarantine_seconds before
   // they go.
   virtual Status Erase(ChunkId chunk, Epoch epoch, bool quarantine) = 0;
+  // Only expiry, a begin from nothing or a finished sync destroys a replica in quarantine.
+  virtual bool InQuarantine(ChunkId chunk) const { return false; }
+  // Those behind `after` in order of chunk id, at most `limit`.
+  virtual Result<std::vector<QuarantinedReplica>> ListQuarantine(ChunkId after, size_t limit) const {
+    return std::vector<QuarantinedReplica>();
+  }
+  // Makes it visible again; durable after Flush. Ok for a visible replica, kUnknownChunk when there is none.
+  virtual Status Unquarantine(ChunkId chunk) {
+    replication::ReplicaInfo info;
+    return Query(chunk, &info);
+  }
 
   // kUnknownChunk when there is nothing.
   virtual Status Query(ChunkId chunk, replication::ReplicaInfo* info) const = 0;
@@ -196,11 +235,16 @@ class ChunkStore {
   virtual Status SyncWrite(ChunkId chunk, uint64_t offset, std::span<const std::byte> data,
                            std::span<const uint32_t> checksums) = 0;
   virtual Status SyncFinish(ChunkId chunk, Stamp base, replication::ReplicaInfo* info) = 0;
+  // As SyncFinish, but durable only after Flush, which many syncs can share.
+  virtual Status SyncInstall(ChunkId chunk, Stamp base) {
+    replication::ReplicaInfo info;
+    return SyncFinish(chunk, base, &info);
+  }
   virtual void SyncAbandon(ChunkId chunk) = 0;
 
   // A reader or the scrubber found a bad block: remembered (ReplicaInfo.corrupt) until a sync replaced it.
   virtual Status MarkCorrupt(ChunkId chunk, uint64_t offset) = 0;
-  // An operator accepted a loss: a replica that misses records (ReplicaInfo.missed) is served again. Others stay as they are.
+  // An operator accepted a loss: a corrupt replica is served again, with holes for its bad blocks. Others stay as they are.
   virtual Status TakeAsItIs(ChunkId chunk) { return Status::Ok(); }
 
   // Background work, called by one thread of the owner: reclaims space (punches holes, deletes empty
@@ -209,6 +253,9 @@ class ChunkStore {
   using Rest = std::function<void(int64_t worked_ns)>;
   virtual Result<uint64_t> Reclaim(const Rest& rest) = 0;
   Result<uint64_t> Reclaim() { return Reclaim(nullptr); }
+
+ private:
+  std::atomic<uint64_t> hung_ms_{0};
 };
 
 }  // namespace cairn::chunkserver

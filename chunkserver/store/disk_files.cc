@@ -17,6 +17,7 @@
 #include <sstream>
 #include <vector>
 
+#include "chunkserver/store/segment_list.h"
 #include "common/checksum.h"
 
 namespace cairn::chunkserver {
@@ -164,6 +165,11 @@ Result<DiskState> ReadState(const std::string& directory) {
       !ParseFlag(fields, "rebuild_index", &state.rebuild_index)) {
     return Incomplete(directory, kState);
   }
+  if (const auto listed = fields.find("segments"); listed != fields.end()) {
+    auto segments = ParseSegmentList(listed->second);
+    if (!segments) return Status(StatusCode::kCorrupt, directory + "/" + kState + " has a malformed list of segments");
+    state.segments = *std::move(segments);
+  }
   state.scrub = {.started_unix_ms = ParseNumber<int64_t>(fields, "scrub_started"),
                  .last_complete_unix_ms = ParseNumber<int64_t>(fields, "scrub_complete"),
                  .running = ParseNumber<uint64_t>(fields, "scrub_running") != 0,
@@ -182,6 +188,7 @@ Status WriteState(const std::string& directory, const DiskState& state, StoreEnv
                       {"clean", state.clean ? "1" : "0"},
                       {"amnesic", state.amnesic ? "1" : "0"},
                       {"rebuild_index", state.rebuild_index ? "1" : "0"},
+                      {"segments", FormatSegmentList(state.segments)},
                       {"scrub_started", std::to_string(state.scrub.started_unix_ms)},
                       {"scrub_complete", std::to_string(state.scrub.last_complete_unix_ms)},
                       {"scrub_running", state.scrub.running ? "1" : "0"},
@@ -251,10 +258,16 @@ Status DirectoryLock::Take(const std::string& directory) {
     return {StatusCode::kBusy, "data directory " + directory + " is in use by another process (pid " + pid +
                                    "): stop it, or use another directory"};
   }
-  const std::string pid = std::to_string(getpid());
-  if (ftruncate(fd_, 0) != 0 || pwrite(fd_, pid.data(), pid.size(), 0) < 0)
-    return ErrnoStatus(errno, "write " + path);
-  return Status::Ok();
+  const int error = ftruncate(fd_, 0) != 0 ? errno : Rewrite();
+  // The process id only improves a message: a full disk must open without it.
+  return error == 0 || error == ENOSPC ? Status::Ok() : ErrnoStatus(error, "write " + path);
 }
+
+int DirectoryLock::Rewrite() const {
+  const std::string pid = std::to_string(getpid());
+  return pwrite(fd_, pid.data(), pid.size(), 0) < 0 ? errno : 0;
+}
+
+int DirectoryLock::Sync() const { return fdatasync(fd_) != 0 ? errno : 0; }
 
 }  // namespace cairn::chunkserver

@@ -3,6 +3,7 @@
 // functions may run in any thread; the caller serialises writers of one file.
 #pragma once
 
+#include <set>
 #include <string>
 
 #include "chunkserver/store/chunk_store.h"
@@ -20,6 +21,7 @@ struct DiskState {
   bool amnesic = false;  // stays until the master knows
   bool rebuild_index = false;
   ScrubRecord scrub;  // older versions leave it out, and forget it
+  std::set<uint32_t> segments;  // files that must exist; the newest may not be listed yet. Older versions drop the list
 };
 
 // Made with their parents, durably.
@@ -43,6 +45,9 @@ class DirectoryLock {
   DirectoryLock& operator=(const DirectoryLock&) = delete;
   // kBusy when another process has it.
   Status Take(const std::string& directory);
+  // Write the process id into the file again, and sync it. Both return 0 or an errno.
+  int Rewrite() const;
+  int Sync() const;
 
  private:
   int fd_ = -1;

@@ -64,6 +64,7 @@ Status LogChunkStore::Evacuate(uint32_t number) {
       RestFromMoving();
     }
     if (scanner.bad().ok()) return move_waiting();
+    if (truncated_to_.contains(number) && unrecorded_losses_.empty()) return move_waiting();  // its replicas have newer maps
     // What a damaged head said is in the index; what lies behind it is found again.
     CAIRN_LOG(Error, "{}: {} is damaged at offset {}: {}", options_.directory, file->path(), scanner.offset(),
               scanner.bad().message());

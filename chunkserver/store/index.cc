@@ -95,11 +95,14 @@ Status Index::Load() {
     if (it->value().size() > sizeof use.bytes) {  // older versions said no more
       use.extents = in.U64();
       use.payload = in.U64();
+      if (in.left() > 0) use.end = in.U64();
     }
     used_ += use.bytes;
   }
   // After each walk: the next seek forgets an error.
   const auto walked = [&] { return FromRocks(it->status(), "read the index in " + options_.directory); };
+  CAIRN_RETURN_IF_ERROR(walked());
+  for (it->Seek("q"); it->Valid() && it->key().starts_with("q"); it->Next()) ++quarantined_;
   CAIRN_RETURN_IF_ERROR(walked());
   saved_segments_ = segments_;
   ChunkId highest;
@@ -259,6 +262,8 @@ Status Index::Apply(const Record& record, const SegmentLog::Place& place) {
   const bool is_visible = change.next && change.next->quarantine_until == 0;
   chunks_ += is_visible && !was_visible ? 1 : 0;
   chunks_ -= !is_visible && was_visible ? 1 : 0;
+  quarantined_ += change.next && !is_visible ? 1 : 0;
+  quarantined_ -= old && !was_visible ? 1 : 0;
   for (const auto& [segment, delta] : change.live) {
     SegmentUse& use = segments_[segment];
     use.bytes = static_cast<uint64_t>(static_cast<int64_t>(use.bytes) + delta.bytes);
@@ -266,7 +271,9 @@ Status Index::Apply(const Record& record, const SegmentLog::Place& place) {
     use.extents = static_cast<uint64_t>(std::max<int64_t>(0, static_cast<int64_t>(use.extents) + delta.extents));
     used_ = static_cast<uint64_t>(static_cast<int64_t>(used_) + delta.bytes);
   }
-  if (record.payload_bytes != 0) segments_[place.begin.segment].payload += record.payload_bytes;
+  SegmentUse& written = segments_[place.begin.segment];
+  written.payload += record.payload_bytes;
+  written.end = place.end.offset;
   return Status::Ok();
 }
 
@@ -324,10 +331,10 @@ Status Index::ForgetSegment(uint32_t number) {
   return Status::Ok();
 }
 
-Result<std::vector<ChunkId>> Index::QuarantinesEndingBy(uint64_t wall_seconds, size_t limit) const {
+Result<std::vector<ChunkId>> Index::QuarantinesEndingBy(uint64_t wall_seconds, size_t limit, ChunkId after) const {
   std::vector<ChunkId> chunks;
   CAIRN_ASSIGN_OR_RETURN(const auto it, db_->Scan("q"));
-  for (it->Seek("q"); it->Valid() && it->key().starts_with("q") && chunks.size() < limit; it->Next()) {
+  for (it->Seek(keys::Quarantine(after) + '\0'); it->Valid() && it->key().starts_with("q") && chunks.size() < limit; it->Next()) {
     if (ByteReader(it->value().ToStringView()).U64() <= wall_seconds) {
       chunks.push_back(keys::ChunkOf(it->key().ToStringView()));
     }
@@ -351,7 +358,7 @@ Status Index::Freeze(LogPosition position) {
   for (const auto& [segment, use] : segments_) {
     const auto saved = saved_segments_.find(segment);
     if (saved == saved_segments_.end() || saved->second != use)
-      batch.Put(keys::Segment(segment), number(use.bytes) + number(use.extents) + number(use.payload));
+      batch.Put(keys::Segment(segment), number(use.bytes) + number(use.extents) + number(use.payload) + number(use.end));
   }
   CAIRN_RETURN_IF_ERROR(db_->Write(batch));
   CAIRN_RETURN_IF_ERROR(db_->StartFlush());

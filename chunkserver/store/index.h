@@ -71,11 +71,12 @@ class Index {
   Result<Touched> Touch(ChunkId chunk, std::span<const BlockRange> ranges, Heat heat = Heat::kCounts);
   const SegmentUses& segments() const { return segments_; }
   uint64_t chunks() const { return chunks_; }
+  uint64_t quarantined_chunks() const { return quarantined_; }
   uint64_t used_bytes() const { return used_; }
   Result<std::optional<Grave>> FindGrave(ChunkId chunk);
   Status DropGrave(ChunkId chunk);
   Status ForgetSegment(uint32_t number);
-  Result<std::vector<ChunkId>> QuarantinesEndingBy(uint64_t wall_seconds, size_t limit) const;
+  Result<std::vector<ChunkId>> QuarantinesEndingBy(uint64_t wall_seconds, size_t limit, ChunkId after = {}) const;
   // Bytes of memory that the next checkpoint will write.
   uint64_t memory_bytes() const { return memory_bytes_; }
   Status Freeze(LogPosition position);
@@ -122,6 +123,7 @@ class Index {
   SegmentUses segments_;
   SegmentUses saved_segments_;  // as in the last Freeze, so that only what changed is written
   uint64_t chunks_ = 0;
+  uint64_t quarantined_ = 0;
   uint64_t used_ = 0;
   uint64_t memory_bytes_ = 0;
   SeenChunks seen_;

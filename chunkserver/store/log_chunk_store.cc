@@ -1,9 +1,11 @@
 // Opening, closing, identity, health and checkpoints of the chunk store.
+#include "chunkserver/store/file_system.h"
 #include "chunkserver/store/log_chunk_store.h"
 
 #include <sys/stat.h>
 
 #include <algorithm>
+#include <chrono>
 
 #include "common/check.h"
 #include "common/log.h"
@@ -20,6 +22,7 @@ constexpr uint64_t kMaxSpare = 56ull << 20;
 // Left to Reclaim by deletes.
 constexpr uint64_t kMaxRoomToMove = 1ull << 20;
 constexpr uint64_t kMinSegmentBytes = 4ull << 20;
+constexpr uint64_t kMinAlignedMove = 768ull << 10;
 constexpr uint64_t kMinCheckpointMemory = 1ull << 20;
 // Opening writes a few small files.
 constexpr uint64_t kOpenBytes = 4ull << 20;
@@ -56,6 +59,7 @@ LogChunkStore::~LogChunkStore() {
     CAIRN_LOG(Warning, "{}: closed without a checkpoint: {}", options_.directory, checkpoint.ToString());
   }
   if (!synced.ok() || failed()) return;
+  (void)SaveSegmentList({});  // an older list only lacks the newest segments
   const Status saved = UpdateState([](DiskState* state) { state->clean = true; });
   if (!saved.ok()) {
     CAIRN_LOG(Error, "{}: the clean close could not be recorded: {}", options_.directory, saved.ToString());
@@ -118,6 +122,7 @@ Status LogChunkStore::Start() {
   room_to_move_bytes_ = std::min(kMaxRoomToMove, reserve_bytes_ / 16);
   checkpoint_memory_bytes_ = std::clamp((spare_bytes - checkpoint_slack_bytes_ - room_to_move_bytes_) / 4 * 3,
                                         kMinCheckpointMemory, kCheckpointMemoryBytes);
+  btrfs_ = IsBtrfs(options_.directory);
   spare_.Init(options_.directory + "/SPARE", spare_bytes);
   if (space.free_bytes < kOpenBytes && spare_.Give()) {
     CAIRN_LOG(Warning, "{}: full: {} bytes free; the space that was kept for this is used to open it", options_.directory,
@@ -143,7 +148,10 @@ Status LogChunkStore::Start() {
   log_options.directory = options_.directory + "/segments";
   log_options.disk = identity_.disk;
   // Space is given back by segments: a small disk needs small ones.
-  log_options.segment_bytes = std::min(options_.segment_bytes, std::max(kMinSegmentBytes, space.total_bytes / 32));
+  // Compacting one that is almost all live must fit into the reserve.
+  const uint64_t fitting_bytes = std::min(space.total_bytes / 32, std::max(reserve_bytes_, DefaultReserve(space.total_bytes)) / 4);
+  log_options.segment_bytes = std::min(options_.segment_bytes, std::max(kMinSegmentBytes, fitting_bytes));
+  log_options.make_room = [this] { return spare_.Give(); };
   log_options.direct_bytes = options_.direct_bytes;
   log_options.env = env_;
   log_options.health = &health_;
@@ -157,6 +165,7 @@ Status LogChunkStore::Start() {
   state.amnesic = left.amnesic || (stop == Stop::kPowerLoss && options_.rules.Hold(StoreRule::kPowerLossIsTold));
   state.rebuild_index = left.rebuild_index;
   state.scrub = left.scrub;
+  state.segments = left.segments;
   amnesic_ = state.amnesic;
   CAIRN_RETURN_IF_ERROR(UpdateState([&](DiskState* saved) { *saved = state; }));
 
@@ -183,6 +192,7 @@ Status LogChunkStore::Start() {
       saved->amnesic = amnesic_;
     }));
   }
+  CAIRN_RETURN_IF_ERROR(CheckSegmentsAtStart());
 
   if (amnesic_) {
     CAIRN_LOG(
@@ -315,7 +325,28 @@ StoreUsage LogChunkStore::Usage() const {
   std::lock_guard lock(mu_);
   usage.used_bytes = index_->used_bytes();
   usage.chunks = index_->chunks();
+  usage.quarantined_chunks = index_->quarantined_chunks();
+  usage.reclaimable_bytes = reclaimable_bytes_ + moved_bytes_;
+  usage.reclaim_again = reclaim_again_;
   return usage;
+}
+
+Result<std::unique_lock<std::timed_mutex>> LogChunkStore::LockUnlessHung() const {
+  std::unique_lock lock(mu_, std::try_to_lock);
+  // By the system clock, because ThreadSanitizer does not know the call behind try_lock_for.
+  while (!lock && !lock.try_lock_until(std::chrono::system_clock::now() + std::chrono::milliseconds(100))) {
+    if (hung_ms() != 0) return Status(StatusCode::kUnavailable, "disk " + options_.directory + " is hung; check the device");
+  }
+  return lock;
+}
+
+void LogChunkStore::Probe() {
+  // Under the lock: requests then queue behind a stuck probe, where they can give up, and not in the kernel.
+  std::unique_lock lock(mu_);
+  int error = lock_.Rewrite();
+  lock.unlock();
+  if (error == 0) error = lock_.Sync();
+  if (error == EIO || error == EROFS) (void)health_.Fail(ErrnoStatus(error, "write " + options_.directory + "/LOCK"));
 }
 
 Status LogChunkStore::Flush() { return log_->Sync(SyncPoint::kRecords); }
@@ -405,7 +436,9 @@ Status LogChunkStore::CountRecord(Record* record) {
 Status LogChunkStore::Commit(Record* record, std::span<const std::span<const std::byte>> payload) {
   CAIRN_RETURN_IF_ERROR(CountRecord(record));
   SegmentLog::Place place;
-  Status appended = log_->Append(record, payload, &place);
+  // Alignment costs up to three blocks a record, which can be more than compaction gains.
+  const bool packed = record->type == RecordType::kMove && under_pressure_ && SizeOf(*record).payload_bytes < kMinAlignedMove;
+  Status appended = log_->Append(record, payload, &place, packed ? SegmentLog::Layout::kPacked : SegmentLog::Layout::kFastest);
   // Changes without data are what makes room: deletes, above all.
   if (appended.code() == StatusCode::kNoSpace && payload.empty() && spare_.Give()) {
     CAIRN_LOG(Warning, "{}: full: the space that was kept for deletes is used", options_.directory);

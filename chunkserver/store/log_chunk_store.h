@@ -2,7 +2,8 @@
 //
 // One change: check it against the acceptance rules, append one record, apply the record to the index. Replay
 // after a stop is the last step alone. Split by operation: log_chunk_store.cc (open, close, checkpoints),
-// replay.cc, changes.cc, edit.cc (what a mutation stores), reads.cc, local_maps.cc, syncs.cc, reclaim.cc, evacuation.cc.
+// replay.cc, changes.cc, edit.cc (what a mutation stores), reads.cc, local_maps.cc, syncs.cc, reclaim.cc, evacuation.cc,
+// space_pressure.cc, quarantine.cc, lost_segments.cc.
 //
 // Thread-safety: as ChunkStore. Lock order: checkpoint_mu_, then mu_, then what log and index lock inside.
 #pragma once
@@ -24,6 +25,7 @@
 #include "chunkserver/store/disk_health.h"
 #include "chunkserver/store/edit.h"
 #include "chunkserver/store/index.h"
+#include "chunkserver/store/quarantine_clock.h"
 #include "chunkserver/store/read_history.h"
 #include "chunkserver/store/read_pins.h"
 #include "chunkserver/store/segment_log.h"
@@ -48,6 +50,9 @@ class LogChunkStore final : public ChunkStore, private BlockReader {
   bool failed() const override { return health_.failed(); }
   Status failure() const override { return health_.failure(); }
   StoreUsage Usage() const override;
+  void Probe() override;
+  DiskProgress progress() const override { return {log_->end().Pack(), log_->synced().Pack()}; }
+  Result<std::set<ChunkId>> FindLostReplicas() override;
 
   Status Mutate(const wire::MutateRequest& request, std::span<const std::byte> data,
                 replication::ReplicaInfo* info) override;
@@ -58,6 +63,9 @@ class LogChunkStore final : public ChunkStore, private BlockReader {
   Status PrepareDelete(ChunkId chunk, Epoch epoch, replication::ReplicaInfo* info) override;
   Status AbortDelete(ChunkId chunk, Epoch epoch, replication::ReplicaInfo* info) override;
   Status Erase(ChunkId chunk, Epoch epoch, bool quarantine) override;
+  bool InQuarantine(ChunkId chunk) const override;
+  Result<std::vector<QuarantinedReplica>> ListQuarantine(ChunkId after, size_t limit) const override;
+  Status Unquarantine(ChunkId chunk) override;
 
   Status Query(ChunkId chunk, replication::ReplicaInfo* info) const override;
   Status ForEach(const std::function<bool(const replication::ReplicaInfo&)>& visit) const override {
@@ -82,6 +90,7 @@ class LogChunkStore final : public ChunkStore, private BlockReader {
   Status SyncWrite(ChunkId chunk, uint64_t offset, std::span<const std::byte> data,
                    std::span<const uint32_t> checksums) override;
   Status SyncFinish(ChunkId chunk, Stamp base, replication::ReplicaInfo* info) override;
+  Status SyncInstall(ChunkId chunk, Stamp base) override;
   void SyncAbandon(ChunkId chunk) override;
 
   Status MarkCorrupt(ChunkId chunk, uint64_t offset) override;
@@ -141,7 +150,7 @@ class LogChunkStore final : public ChunkStore, private BlockReader {
   Status SaveFindings(Findings* findings);
   Status ReplaySegment(uint32_t number, bool last, Stop stop, LogPosition* end, Findings* findings);
   Result<bool> FollowsWhatIsKnown(const Record& record, uint32_t hole);
-  Status DoubtWhatWasSaidAgain(Findings* findings);
+  Status DoubtWhatWasSaidAgain(const std::vector<uint32_t>& segments, Findings* findings);
   Result<LogPosition> SyncedMark(uint32_t number, uint32_t offset) const;
   // Where the last record begins that can be reached from `offset`; {0, 0}: there is none.
   Result<LogPosition> LastRecord(uint32_t number, uint32_t offset) const;
@@ -150,10 +159,29 @@ class LogChunkStore final : public ChunkStore, private BlockReader {
   // Whether records may stand behind the end that this segment names: without it a rebuild of the index would believe them.
   Result<bool> CutsOffPredecessor(uint32_t number) const;
 
+  // Missing and truncated segment files (lost_segments.cc).
+  Status CheckSegmentsAtStart();
+  std::set<uint32_t> ListedSegments() const;
+  // These with checkpoint_mu_ held.
+  Status SaveSegmentList(std::span<const uint32_t> leaving);
+  Status CheckSegments(const std::set<uint32_t>& numbers);
+  Status CheckSegment(uint32_t number);
+  Status RecordLosses();
+  Status RecordLossOf(ChunkId chunk);
+
+  // Takes mu_; kUnavailable when its holder is stuck on a hung disk.
+  Result<std::unique_lock<std::timed_mutex>> LockUnlessHung() const;
+  Status TryMutate(const wire::MutateRequest& request, std::span<const std::byte> data, replication::ReplicaInfo* info);
+  // Repeats a write that failed with kNoSpace for as long as reclaiming makes progress. No lock is held.
+  Status RetryWithRoom(const std::function<Status()>& write);
+
   // Changes, all with mu_ held (changes.cc).
   Status CheckWritable() const;
   Status CheckTrusted() const;
   Status CheckRoom(uint64_t bytes);
+  Status CheckRoomToSync(const Present& present, uint64_t bytes);
+  // Sets the record's state. A replica in quarantine stays there, and takes only the promises of `next`.
+  void SetNextState(const Present& present, const replication::ReplicaState& next, Record* record) const;
   // Deletes go on behind the reserve, until what giving their space back takes would be touched.
   Status CheckRoomToDelete(uint64_t leave_bytes);
   Result<Present> Load(ChunkId chunk);
@@ -204,6 +232,8 @@ class LogChunkStore final : public ChunkStore, private BlockReader {
   Status ReadPiece(const Piece& piece, std::span<std::byte> data, ReadMode mode) const;
 
   // Syncs (syncs.cc).
+  Status TrySyncWrite(ChunkId chunk, uint64_t offset, std::span<const std::byte> data, std::span<const uint32_t> checksums);
+  Status SwapIn(ChunkId chunk, Stamp base, std::optional<uint64_t> generation);
   Result<std::vector<Extent>> SwappedMap(ChunkId chunk, const Shadow& shadow, const Present& present);
 
   // Reclaim (reclaim.cc, evacuation.cc), with checkpoint_mu_ held.
@@ -214,10 +244,15 @@ class LogChunkStore final : public ChunkStore, private BlockReader {
   struct Victims {
     std::vector<uint32_t> empty;  // to be removed, after what is live was moved
     std::vector<Punch> punch;
+    uint64_t move_bytes = UINT64_MAX;  // once a segment is emptied, the round moves no more than this
   };
   Status EndQuarantines();
   Result<Victims> ChooseVictims();
-  void MakeRoomForReclaim(bool something_to_give);
+  Status AddVictimsUnderPressure(const FileSystemSpace& space, const std::vector<uint32_t>& movable, Victims* victims);  // mu_ held
+  Result<uint64_t> OccupiedBytes(uint32_t number);  // what removing the segment would free; mu_ held
+  Result<uint64_t> ReclaimLocked(const Rest& rest);
+  Result<uint64_t> ReclaimRound();
+  void MakeRoomForReclaim(const Victims& victims);
   void RestFromMoving();
   void RestFromGivingBack(uint64_t bytes);
   Status CutToNothing(const SegmentFile& file);
@@ -265,6 +300,7 @@ class LogChunkStore final : public ChunkStore, private BlockReader {
   uint64_t checkpoint_memory_bytes_ = 0;  // so much of the index in memory asks for a checkpoint
   uint64_t checkpoint_slack_bytes_ = 0;   // free beside what a checkpoint writes
   uint64_t room_to_move_bytes_ = 0;       // that deletes leave free for Reclaim
+  bool btrfs_ = false;                    // see file_system.h
 
   SpareSpace spare_;
 
@@ -281,8 +317,22 @@ class LogChunkStore final : public ChunkStore, private BlockReader {
   std::mutex checkpoint_mu_;  // one checkpoint or reclaim at a time
   std::function<void(std::span<const uint32_t>)> warn_;  // guarded by checkpoint_mu_
   DamageSink report_damage_;                             // guarded by checkpoint_mu_
-  mutable std::mutex mu_;
+  // Guarded by checkpoint_mu_.
+  QuarantineClock quarantine_clock_{options_.quarantine_seconds, env_->WallSeconds(), env_->SteadySeconds()};
+  std::map<uint32_t, uint64_t> unrecorded_losses_;  // bytes left of segments whose replicas are not all marked yet
+  std::map<uint32_t, uint64_t> truncated_to_;       // sizes of segments that were found truncated
+  std::set<ChunkId> lost_replicas_;                 // not returned by FindLostReplicas yet
+  size_t segments_checked_ = 0;
+
+  std::atomic<bool> reclaim_again_{false};
+  std::atomic<uint64_t> nothing_to_reclaim_at_{0};  // the end of the log when a writer last reclaimed in vain
+
+  mutable std::timed_mutex mu_;
   // Guarded by mu_.
+  uint64_t written_at_s_ = env_->SteadySeconds();
+  bool under_pressure_ = false;  // changed with checkpoint_mu_ held too
+  uint64_t reclaimable_bytes_ = 0;
+  std::map<uint32_t, uint64_t> occupied_bytes_;  // cache of OccupiedBytes
   std::unordered_map<ChunkId, Shadow> shadows_;
   uint64_t next_generation_ = 1;
   uint64_t log_bytes_since_checkpoint_ = 0;
@@ -309,7 +359,7 @@ class LogChunkStore final : public ChunkStore, private BlockReader {
   std::map<uint32_t, uint64_t> stuck_live_;    // live bytes that could not be read when a segment was to be emptied
 
   std::atomic<bool> checkpoint_overdue_{false};
-  std::condition_variable wake_checkpointer_;
+  std::condition_variable_any wake_checkpointer_;
   bool checkpoint_wanted_ = false;  // guarded by mu_
   bool stopping_ = false;           // guarded by mu_
   std::thread checkpointer_;

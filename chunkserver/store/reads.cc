@@ -290,7 +290,7 @@ Result<wire::ExtentsReply> LogChunkStore::Extents(const wire::ExtentsRequest& re
 }
 
 Result<uint64_t> LogChunkStore::AllocatedBytes(ChunkId chunk) const {
-  std::lock_guard lock(mu_);
+  CAIRN_ASSIGN_OR_RETURN(const auto lock, LockUnlessHung());
   const auto entry = index_->Find(chunk);
   if (!entry.ok()) return IndexError(entry.status());
   if (!Visible(*entry)) return NotHere(chunk);

@@ -12,6 +12,7 @@
 #include <algorithm>
 #include <cerrno>
 
+#include "chunkserver/store/file_system.h"
 #include "chunkserver/store/log_chunk_store.h"
 #include "common/check.h"
 #include "common/clock.h"
@@ -48,7 +49,21 @@ void LogChunkStore::ReportDamageTo(DamageSink report) {
 
 Result<uint64_t> LogChunkStore::Reclaim(const Rest& rest) {
   std::lock_guard one(checkpoint_mu_);
+  return ReclaimLocked(rest);
+}
+
+Result<uint64_t> LogChunkStore::ReclaimLocked(const Rest& rest) {
   rest_ = rest ? &rest : nullptr;
+  reclaim_again_ = false;
+  nothing_to_reclaim_at_ = 0;
+  Result<uint64_t> freed = ReclaimRound();
+  std::lock_guard lock(mu_);
+  reclaimable_bytes_ -= freed.ok() ? std::min(*freed, reclaimable_bytes_) : reclaimable_bytes_;
+  moved_bytes_ = 0;
+  return freed;
+}
+
+Result<uint64_t> LogChunkStore::ReclaimRound() {
   moving_since_ns_ = SystemClock::Get()->NowNanos();
   {
     std::lock_guard lock(mu_);
@@ -57,7 +72,7 @@ Result<uint64_t> LogChunkStore::Reclaim(const Rest& rest) {
   }
   if (const Status ended = EndQuarantines(); !ended.ok() && ended.code() != StatusCode::kNoSpace) return ended;
   CAIRN_ASSIGN_OR_RETURN(Victims victims, ChooseVictims());
-  MakeRoomForReclaim(!victims.empty.empty() || !victims.punch.empty());
+  MakeRoomForReclaim(victims);
   if (victims.empty.empty() && victims.punch.empty()) {
     TakeSpareSpace();
     return uint64_t{0};
@@ -78,6 +93,8 @@ Result<uint64_t> LogChunkStore::Reclaim(const Rest& rest) {
   }
 
   CAIRN_ASSIGN_OR_RETURN(uint64_t given_back, RemoveEmptied(emptied));
+  if (given_back > 0 && under_pressure_) SettleFreeSpace(options_.directory);
+  bool punched_any = false;
   for (size_t i = 0; i < holes.size(); ++i) {
     const auto [number, live] = victims.punch[i];
     CAIRN_ASSIGN_OR_RETURN(const auto file, log_->File(number));
@@ -94,21 +111,26 @@ Result<uint64_t> LogChunkStore::Reclaim(const Rest& rest) {
     CAIRN_RETURN_IF_ERROR(punched);
     std::lock_guard lock(mu_);
     punched_live_[number] = live;
+    occupied_bytes_.erase(number);
+    punched_any = true;
   }
   TakeSpareSpace();
   given_back -= std::min(given_back, moved_bytes_);
+  reclaim_again_ = under_pressure_ && (given_back > 0 || punched_any);
   if (!stopped.ok() && given_back == 0) return stopped;
   return given_back;
 }
 
 // On a full disk what is set aside for giving back is used now, if there is something to give back; and what the index holds in memory
 // does not stay room that cannot be used. Is even that too little, nothing is moved.
-void LogChunkStore::MakeRoomForReclaim(bool something_to_give) {
+void LogChunkStore::MakeRoomForReclaim(const Victims& victims) {
+  const bool something_to_give = !victims.empty.empty() || !victims.punch.empty();
   uint64_t needed = kMoveGrant;
   bool much_in_memory = false;
   {
     std::lock_guard lock(mu_);
     much_in_memory = index_->memory_bytes() > checkpoint_memory_bytes_ / 4;
+    if (!victims.empty.empty()) needed = std::max(needed, KeptBytesOf(victims.empty.front()) + room_to_move_bytes_);
     needed += CheckpointNeeds();
   }
   if (!something_to_give && !much_in_memory) return;
@@ -142,6 +164,8 @@ Result<std::vector<uint32_t>> LogChunkStore::EvacuateAll(Victims* victims, Statu
     {
       std::lock_guard lock(mu_);
       live_bytes = UseOf(number).bytes;
+      // Nothing is freed before the round ends, and writers may be waiting for that.
+      if (!emptied.empty() && live_bytes > 0 && moved_bytes_ + live_bytes > victims->move_bytes) continue;
       much_in_memory = index_->memory_bytes() > checkpoint_memory_bytes_;
     }
     // What is said again fills the index's memory, and changes wait for a checkpoint when that is far over its bound.
@@ -179,15 +203,18 @@ Result<std::vector<uint32_t>> LogChunkStore::EvacuateAll(Victims* victims, Statu
 Result<uint64_t> LogChunkStore::RemoveEmptied(const std::vector<uint32_t>& emptied) {
   uint64_t given_back = 0;
   std::vector<std::shared_ptr<SegmentFile>> removed;
+  if (!emptied.empty()) CAIRN_RETURN_IF_ERROR(SaveSegmentList(emptied));  // first, or a crash would make them look lost
   for (const uint32_t number : emptied) {
     CAIRN_ASSIGN_OR_RETURN(const bool empty, IsEmpty(number));
     if (!empty) continue;
     CAIRN_ASSIGN_OR_RETURN(const auto file, log_->File(number));
-    CAIRN_ASSIGN_OR_RETURN(const uint64_t allocated, BytesOnDisk(*file));
+    CAIRN_ASSIGN_OR_RETURN(const uint64_t allocated, btrfs_ ? file->Size() : BytesOnDisk(*file));
     std::lock_guard lock(mu_);
     CAIRN_RETURN_IF_ERROR(log_->Remove(number));
     if (Status forgotten = index_->ForgetSegment(number); !forgotten.ok()) return IndexError(forgotten);
     closed_bytes_.erase(number);
+    occupied_bytes_.erase(number);
+    truncated_to_.erase(number);
     punched_live_.erase(number);
     stuck_live_.erase(number);
     stuck_live_.erase(number + 1);  // it may have stayed to name the end of this one
@@ -219,11 +246,13 @@ Status LogChunkStore::CutToNothing(const SegmentFile& file) {
 }
 
 Status LogChunkStore::EndQuarantines() {
-  auto ended = index_->QuarantinesEndingBy(env_->WallSeconds(), kQuarantinesPerCall);
+  const uint64_t expired = quarantine_clock_.ExpiredUpTo(env_->WallSeconds(), env_->SteadySeconds());
+  auto ended = index_->QuarantinesEndingBy(expired, kQuarantinesPerCall);
   if (!ended.ok()) return IndexError(ended.status());
   for (const ChunkId chunk : *ended) {
     std::lock_guard lock(mu_);
     CAIRN_ASSIGN_OR_RETURN(Present present, Load(chunk));
+    if (!present.entry || present.entry->quarantine_until > expired) continue;  // renewed meanwhile
     CAIRN_RETURN_IF_ERROR(MakeAbsent(chunk, &present));
   }
   return Status::Ok();
@@ -265,6 +294,7 @@ Result<LogChunkStore::Victims> LogChunkStore::ChooseVictims() {
   };
   std::vector<Candidate> mostly_dead;  // oldest first
   uint64_t punch_bytes = 0;
+  std::vector<uint32_t> movable;
   Victims victims;
   for (const uint32_t number : log_->Segments()) {
     if (number == log_->end().segment) continue;
@@ -287,7 +317,11 @@ Result<LogChunkStore::Victims> LogChunkStore::ChooseVictims() {
       const SegmentUse use = UseOf(number);
       const uint64_t to_move = use.bytes + use.extents * kMovedHeadBytes;
       mostly_dead.push_back({to_move + (said == said_again_.end() ? size / 16 : said->second.bytes), number});
+      movable.push_back(number);
       continue;
+    } else {
+      movable.push_back(number);
+      if (btrfs_) continue;  // holes would free nothing
     }
     // Heads stay. An older version did not count what was written to a segment.
     const SegmentUse use = UseOf(number);
@@ -305,6 +339,7 @@ Result<LogChunkStore::Victims> LogChunkStore::ChooseVictims() {
     moved += candidate.to_write;
     victims.empty.push_back(candidate.number);
   }
+  CAIRN_RETURN_IF_ERROR(AddVictimsUnderPressure(space, movable, &victims));
   return victims;
 }
 
@@ -313,6 +348,10 @@ Status LogChunkStore::CheckRoomToMove(uint64_t bytes) {
   if (moved_since_asked_ == 0 || moved_since_asked_ + bytes > kMoveGrant) {
     CAIRN_ASSIGN_OR_RETURN(const FileSystemSpace space, env_->Space(options_.directory));
     free_for_moves_ = space.free_bytes;
+    if (btrfs_) {  // which does not count unsynced writes
+      const LogPosition synced = log_->synced(), end = log_->end();
+      free_for_moves_ -= std::min<uint64_t>(free_for_moves_, end.offset - (synced.segment == end.segment ? synced.offset : 0));
+    }
     moved_since_asked_ = 0;
   }
   // The index grows with each record, too.

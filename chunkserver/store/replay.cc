@@ -69,17 +69,22 @@ Status LogChunkStore::Replay(Stop stop) {
     CAIRN_LOG(Info, "{}: reading {} segments from the beginning", options_.directory, segments.size());
   Findings findings;
   LogPosition end;
-  for (const uint32_t number : segments) {
-    if (number < from.segment) continue;
-    CAIRN_RETURN_IF_ERROR(ReplaySegment(number, number == segments.back(), stop, &end, &findings));
-  }
-  for (const auto& [number, use] : index_->segments()) {
-    if (use.bytes > 0 && !log_->Exists(number)) {
-      CAIRN_LOG(Error,
-                "{}: segment {} with {} bytes of chunk data is missing: the chunks in it must be synced from "
-                "other replicas",
-                options_.directory, number, use.bytes);
+  std::set<uint32_t> expected = ListedSegments();
+  expected.insert(segments.begin(), segments.end());
+  if (from.segment != 0) {  // reclaim removes only segments before the checkpoint
+    expected.insert(from.segment);
+    for (const uint32_t number : segments) {
+      if (number > from.segment) expected.insert(number - 1);
     }
+  }
+  for (const uint32_t number : expected) {
+    if (number < from.segment) continue;
+    if (log_->Exists(number)) {
+      CAIRN_RETURN_IF_ERROR(ReplaySegment(number, number == segments.back(), stop, &end, &findings));
+      continue;
+    }
+    CAIRN_LOG(Error, "{}: segment {} is missing, and may have held changes that the index does not know", options_.directory, number);
+    amnesic_ = findings.lost_records = true, findings.hole = number;
   }
   if (findings.lost_records) CAIRN_RETURN_IF_ERROR(SetAmnesic());  // before the end is cut off: another start would find nothing
   if (end.segment != 0 && end.offset == 0) {
@@ -89,8 +94,8 @@ Status LogChunkStore::Replay(Stop stop) {
     end = {};
   }
   const uint32_t newest = index_->segments().empty() ? 0 : index_->segments().rbegin()->first;
-  CAIRN_RETURN_IF_ERROR(log_->StartAppending(end, std::max(newest, from.segment)));
-  if (rebuild && findings.lost_records) CAIRN_RETURN_IF_ERROR(DoubtWhatWasSaidAgain(&findings));
+  CAIRN_RETURN_IF_ERROR(log_->StartAppending(end, std::max({newest, from.segment, findings.hole})));
+  if (rebuild && findings.lost_records) CAIRN_RETURN_IF_ERROR(DoubtWhatWasSaidAgain(std::vector(expected.begin(), expected.end()), &findings));
   for (const auto& [chunk, damage] : findings.damaged) {
     std::lock_guard lock(mu_);
     CAIRN_ASSIGN_OR_RETURN(const Present present, Load(chunk));
@@ -114,8 +119,7 @@ Result<bool> LogChunkStore::FollowsWhatIsKnown(const Record& record, uint32_t ho
 // record of a chunk, no later one shows that it is missing, and the replica would have its newest stamp, with zeros or old bytes in the place of
 // what was moved. Only an index that was built anew depends on these records, so this is asked rarely, and then of every chunk from
 // which a segment is gone.
-Status LogChunkStore::DoubtWhatWasSaidAgain(Findings* findings) {
-  const std::vector<uint32_t> segments = log_->Segments();
+Status LogChunkStore::DoubtWhatWasSaidAgain(const std::vector<uint32_t>& segments, Findings* findings) {
   const auto behind = std::upper_bound(segments.begin(), segments.end(), findings->hole);
   return index_->ForEach(ChunkId{}, [&](ChunkId chunk, const ChunkEntry& entry) {
     if (entry.last_begin.segment > findings->hole) return true;  // its ordinals have told

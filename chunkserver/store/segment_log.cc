@@ -142,11 +142,11 @@ Status SegmentLog::Failed(const Status& error) {
   return error.code() == StatusCode::kNoSpace ? error : options_.health->Fail(error);
 }
 
-Status SegmentLog::Append(Record* record, std::span<const std::span<const std::byte>> payload, Place* place) {
+Status SegmentLog::Append(Record* record, std::span<const std::span<const std::byte>> payload, Place* place, Layout layout) {
   if (options_.health->failed()) return options_.health->failure();
   uint64_t payload_bytes = 0;
   for (const auto& part : payload) payload_bytes += part.size();
-  record->aligned = options_.direct_bytes > 0 && payload_bytes >= options_.direct_bytes && writer_.direct();
+  record->aligned = layout == Layout::kFastest && options_.direct_bytes > 0 && payload_bytes >= options_.direct_bytes && writer_.direct();
   const RecordSize size = SizeOf(*record);
   LogPosition before = end();
   if (RoundUp(before.offset, size.alignment()) + size.total_bytes() > options_.segment_bytes &&
@@ -172,7 +172,11 @@ Status SegmentLog::Write(const RecordSize& size, std::span<const std::byte> head
   const LogPosition behind = places.back().end;
   if (Status written = writer_.Append(places.front().begin.offset, size, head, payload); !written.ok()) {
     // Half a record must not stand where the next one will be looked for.
-    if (Status cut = writer_.Cut(); !cut.ok()) return options_.health->Fail(cut);
+    Status cut = writer_.Cut();
+    // On a copy-on-write file system cutting takes space itself.
+    if (cut.code() == StatusCode::kNoSpace && !writer_.wrote_part()) return Failed(written);
+    if (cut.code() == StatusCode::kNoSpace && options_.make_room && options_.make_room()) cut = writer_.Cut();
+    if (!cut.ok()) return options_.health->Fail(cut);
     return Failed(written);
   }
   {
@@ -240,10 +244,7 @@ void SegmentLog::ZeroAhead() {
 }
 
 Status SegmentLog::Roll() {
-  // Zeros ahead of the end are of no use any more.
-  if (writer_.file_bytes() > RoundUp(end().offset, kBlockBytes)) {
-    if (Status cut = writer_.Cut(); !cut.ok()) return options_.health->Fail(cut);
-  }
+  writer_.Trim();
   CAIRN_RETURN_IF_ERROR(Sync(SyncPoint::kSegmentEnd));
   return StartSegment(end().segment + 1);
 }
@@ -303,15 +304,19 @@ Result<uint64_t> SegmentLog::Punch(uint32_t number, uint64_t begin, uint64_t end
 
 Status SegmentLog::Remove(uint32_t number) {
   CAIRN_CHECK(number != end().segment, "the active segment is never removed");
-  std::lock_guard lock(files_mu_);
   const std::string path = options_.directory + "/" + SegmentFileName(number);
   if (unlink(path.c_str()) != 0 && errno != ENOENT) return ErrnoStatus(errno, "remove " + path);
+  Forget(number);
+  return Status::Ok();
+}
+
+void SegmentLog::Forget(uint32_t number) {
+  std::lock_guard lock(files_mu_);
   numbers_.erase(number);
   if (const auto found = open_index_.find(number); found != open_index_.end()) {
     open_files_.erase(found->second);
     open_index_.erase(found);
   }
-  return Status::Ok();
 }
 
 }  // namespace cairn::chunkserver

@@ -37,6 +37,7 @@ struct SegmentLogOptions {
   uint64_t direct_bytes = 64ull << 10;
   StoreEnv* env = nullptr;
   DiskHealth* health = nullptr;
+  std::function<bool()> make_room;  // frees emergency space, if there is any; may be empty
 };
 
 class SegmentLog {
@@ -60,8 +61,9 @@ class SegmentLog {
     LogPosition synced;
     LogPosition target;  // of the data sync that runs (or ran last): it does not cover this record
   };
+  enum class Layout : uint8_t { kFastest, kPacked };  // kPacked: not aligned, however large
   // Appends and sets the extents' places. kNoSpace leaves the log as it was; other errors fail the disk.
-  Status Append(Record* record, std::span<const std::span<const std::byte>> payload, Place* place);
+  Status Append(Record* record, std::span<const std::span<const std::byte>> payload, Place* place, Layout layout = Layout::kFastest);
   // Records without data, written together. (*places)[i] is that of records[i]; after an error those without a place are not in the log.
   Status AppendStates(std::span<Record> records, std::vector<Place>* places);
   // Syncs the active segment and starts the next one.
@@ -77,6 +79,7 @@ class SegmentLog {
   // Gives [begin, end) of the segment back to the file system, shrunk to whole blocks. Returns the bytes.
   Result<uint64_t> Punch(uint32_t number, uint64_t begin, uint64_t end);
   static bool CanPunch(uint64_t begin, uint64_t end);  // is there a whole block in it?
+  void Forget(uint32_t number);  // a file that is gone
   Status Remove(uint32_t number);
   // After Remove: the removal survives a loss of power.
   Status SyncDirectory(SyncPoint point);

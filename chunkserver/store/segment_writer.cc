@@ -69,6 +69,7 @@ int SegmentWriter::WriteAll(int fd, uint64_t offset) {
     const ssize_t wrote = env_->Pwritev(fd, parts_.data() + first, count, static_cast<int64_t>(offset));
     if (wrote < 0 && errno == EINTR) continue;
     if (wrote <= 0) return wrote == 0 ? EIO : errno;
+    wrote_part_ = true;
     offset += static_cast<uint64_t>(wrote);
     file_bytes_ = std::max(file_bytes_, offset);
     auto left = static_cast<size_t>(wrote);
@@ -92,6 +93,7 @@ Status SegmentWriter::Append(uint32_t begin, const RecordSize& size, std::span<c
   uint64_t bytes = 0;
   for (const auto& part : payload) bytes += part.size();
   CAIRN_CHECK(bytes == size.payload_bytes, "payload and extents differ in size");
+  wrote_part_ = false;
   Status written;
   if (size.aligned) {
     written = AppendDirect(begin, size, head, payload);
@@ -188,6 +190,13 @@ Status SegmentWriter::Cut() {
   }
   file_bytes_ = end_;
   return Status::Ok();
+}
+
+void SegmentWriter::Trim() {
+  const uint64_t bytes = std::min(file_bytes_, RoundUp(end_, kPage));
+  const Result<uint64_t> size = file_->Size();
+  if (!size.ok() || *size < bytes) return;  // extending the file would hide that somebody truncated it
+  if (ftruncate(file_->fd(), static_cast<off_t>(bytes)) == 0) file_bytes_ = bytes;
 }
 
 void SegmentWriter::ZeroAhead(uint64_t limit) {

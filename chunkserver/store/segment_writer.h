@@ -47,6 +47,10 @@ class SegmentWriter {
                 std::span<const std::span<const std::byte>> payload);
   // Removes what stands behind the last whole record.
   Status Cut();
+  // Whether the last Append put any bytes into the file.
+  bool wrote_part() const { return wrote_part_; }
+  // Frees the zeros written ahead, and what XFS preallocated behind the end of the file. Best effort.
+  void Trim();
   // Writes zeros up to `limit` at most, so far ahead that many small records fit. Only a help: errors are
   // left to the next record.
   void ZeroAhead(uint64_t limit);
@@ -74,6 +78,7 @@ class SegmentWriter {
   int direct_fd_ = -1;  // of file_
   uint64_t file_bytes_ = 0;
   bool cannot_zero_ = false;
+  bool wrote_part_ = false;
   uint32_t end_ = 0;   // of the last whole record
   AlignedBytes tail_;  // the page in which it ends
   AlignedBytes scratch_;

@@ -8,6 +8,7 @@
 #include <cerrno>
 #include <utility>
 
+#include "chunkserver/store/file_system.h"
 #include "common/log.h"
 
 namespace cairn::chunkserver {
@@ -40,14 +41,18 @@ Status SpareSpace::Take() {
   } else if (error != 0) {
     return ErrnoStatus(error, "allocate " + std::to_string(bytes_) + " bytes for " + path_);
   }
+  SettleFreeSpace(path_.substr(0, path_.rfind('/')));
   missing_bytes_ = 0;
   return Status::Ok();
 }
 
 bool SpareSpace::Give() {
   std::lock_guard lock(mu_);
+  // XFS frees the blocks of an unlinked file in the background, those of a truncated one at once.
+  if (truncate(path_.c_str(), 0) != 0 && errno == ENOENT) return false;
   if (unlink(path_.c_str()) != 0) return false;
   missing_bytes_ = bytes_;
+  SettleFreeSpace(path_.substr(0, path_.rfind('/')));
   return true;
 }
 

@@ -27,6 +27,7 @@ class SpareSpace {
   bool Give();
   // What is not held of what should be.
   uint64_t missing_bytes() const { return missing_bytes_.load(std::memory_order_relaxed); }
+  uint64_t held_bytes() const { return bytes_ - missing_bytes(); }
 
  private:
   std::mutex mu_;

@@ -29,6 +29,11 @@ uint64_t SystemStoreEnv::WallSeconds() const {
   return static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::seconds>(now).count());
 }
 
+uint64_t SystemStoreEnv::SteadySeconds() const {
+  const auto now = std::chrono::steady_clock::now().time_since_epoch();
+  return static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::seconds>(now).count());
+}
+
 Result<FileSystemSpace> SystemStoreEnv::Space(const std::string& directory) const {
   struct statvfs stat {};
   if (statvfs(directory.c_str(), &stat) != 0) return ErrnoStatus(errno, "statvfs " + directory);

@@ -44,6 +44,8 @@ class StoreEnv {
   virtual Uuid BootId() const = 0;
   // Seconds since 1970-01-01 UTC: only for ending quarantines.
   virtual uint64_t WallSeconds() const = 0;
+  // Seconds of a clock that never jumps.
+  virtual uint64_t SteadySeconds() const = 0;
   virtual Result<FileSystemSpace> Space(const std::string& directory) const = 0;
   // As pread(2), pwritev(2), fdatasync(2), and fsync(2) of a directory: -1 and errno on failure. Pread: of segments.
   virtual ssize_t Pread(int fd, void* to, size_t bytes, int64_t offset) = 0;
@@ -59,6 +61,7 @@ class SystemStoreEnv : public StoreEnv {
  public:
   Uuid BootId() const override;
   uint64_t WallSeconds() const override;
+  uint64_t SteadySeconds() const override;
   Result<FileSystemSpace> Space(const std::string& directory) const override;
   ssize_t Pread(int fd, void* to, size_t bytes, int64_t offset) override;
   ssize_t Pwritev(int fd, const iovec* parts, int count, int64_t offset) override;

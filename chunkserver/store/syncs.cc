@@ -33,19 +33,28 @@ void Clear(std::map<uint64_t, Extent>* extents, uint64_t begin, uint64_t end) {
 
 }  // namespace
 
+// A damaged or lagging replica has to be repairable on a full disk.
+Status LogChunkStore::CheckRoomToSync(const Present& present, uint64_t bytes) {
+  Status room = CheckRoom(bytes);
+  if (room.code() != StatusCode::kNoSpace || present.state.accepted == Stamp{}) return room;
+  CAIRN_ASSIGN_OR_RETURN(const FileSystemSpace space, env_->Space(options_.directory));
+  const uint64_t kept = reserve_bytes_ - reserve_bytes_ / kRepairPartOfReserve + spare_.missing_bytes();
+  return space.free_bytes >= kept + bytes ? Status::Ok() : room;
+}
+
 Status LogChunkStore::SyncStart(ChunkId chunk, Epoch epoch, Stamp base, uint64_t length) {
   if (!chunk) return {StatusCode::kInvalidArgument, "chunk 0 does not exist"};
-  std::lock_guard lock(mu_);
+  CAIRN_ASSIGN_OR_RETURN(const auto lock, LockUnlessHung());
   CAIRN_RETURN_IF_ERROR(CheckWritable());
   CAIRN_ASSIGN_OR_RETURN(Present present, Load(chunk));
   const Verdict verdict = CheckSyncStart(present.state, epoch, base);
   if (verdict.action == Action::kRefuse) return verdict.status;
-  CAIRN_RETURN_IF_ERROR(CheckRoom(length / 16));  // an obviously full disk refuses before anything is copied
+  // An obviously full disk refuses a new replica before anything is copied.
+  if (present.state.accepted == Stamp{} && reclaimable_bytes_ <= length) CAIRN_RETURN_IF_ERROR(CheckRoom(length / 16));
   DropShadow(chunk);
-  CAIRN_RETURN_IF_ERROR(MakeAbsent(chunk, &present));
   if (verdict.action == Action::kApply) {
     CAIRN_ASSIGN_OR_RETURN(Record record, NewRecord(RecordType::kState, chunk, present));
-    record.state = verdict.next;
+    SetNextState(present, verdict.next, &record);
     CAIRN_RETURN_IF_ERROR(Commit(&record, {}));
   }
   Shadow& shadow = shadows_[chunk];
@@ -73,8 +82,15 @@ Status LogChunkStore::SyncWrite(ChunkId chunk, uint64_t offset, std::span<const 
                                         " arrived damaged (its checksum does not match)"};
     }
   }
+  const auto attempt = [&] { return TrySyncWrite(chunk, offset, data, checksums); };
+  if (Status status = attempt(); status.code() != StatusCode::kNoSpace) return status;
+  return RetryWithRoom(attempt);
+}
+
+Status LogChunkStore::TrySyncWrite(ChunkId chunk, uint64_t offset, std::span<const std::byte> data,
+                                   std::span<const uint32_t> checksums) {
   if (checkpoint_overdue_) CAIRN_RETURN_IF_ERROR(Checkpoint());
-  std::lock_guard lock(mu_);
+  CAIRN_ASSIGN_OR_RETURN(const auto lock, LockUnlessHung());
   CAIRN_RETURN_IF_ERROR(CheckWritable());
   const auto found = shadows_.find(chunk);
   if (found == shadows_.end()) {
@@ -88,11 +104,11 @@ Status LogChunkStore::SyncWrite(ChunkId chunk, uint64_t offset, std::span<const 
             "sync data of chunk " + ToString(chunk) + " ends at " + std::to_string(end) +
                 ", which is neither a block's end nor the length " + std::to_string(shadow.length)};
   }
-  CAIRN_RETURN_IF_ERROR(CheckRoom(data.size() + kRecordHeaderBytes));
   CAIRN_ASSIGN_OR_RETURN(const Present present, Load(chunk));
+  CAIRN_RETURN_IF_ERROR(CheckRoomToSync(present, data.size() + kRecordHeaderBytes));
   CAIRN_ASSIGN_OR_RETURN(Record record, NewRecord(RecordType::kShadow, chunk, present));
   Extent extent;
-  extent.block = first;
+  extent.block = offset / kBlockBytes;
   extent.bytes = static_cast<uint32_t>(data.size());
   extent.checksums.assign(checksums.begin(), checksums.end());
   record.extents.push_back(std::move(extent));
@@ -141,7 +157,7 @@ Result<std::vector<Extent>> LogChunkStore::SwappedMap(ChunkId chunk, const Shado
 Status LogChunkStore::SyncFinish(ChunkId chunk, Stamp base, ReplicaInfo* info) {
   uint64_t generation = 0;
   {
-    std::lock_guard lock(mu_);
+    CAIRN_ASSIGN_OR_RETURN(const auto lock, LockUnlessHung());
     const auto found = shadows_.find(chunk);
     if (found == shadows_.end()) {
       CAIRN_ASSIGN_OR_RETURN(const Present present, Load(chunk));
@@ -156,36 +172,43 @@ Status LogChunkStore::SyncFinish(ChunkId chunk, Stamp base, ReplicaInfo* info) {
     generation = found->second.generation;
   }
   CAIRN_RETURN_IF_ERROR(log_->Sync(SyncPoint::kShadow));  // the bulk of it without holding up changes
-  {
-    std::lock_guard lock(mu_);
-    CAIRN_RETURN_IF_ERROR(CheckWritable());
-    const auto found = shadows_.find(chunk);
-    if (found == shadows_.end() || found->second.generation != generation) {
-      return {StatusCode::kFailedPrecondition,
-              "the sync of chunk " + ToString(chunk) + " was replaced by a newer one"};
-    }
-    CAIRN_ASSIGN_OR_RETURN(const Present present, Load(chunk));
-    const Verdict verdict = CheckSyncFinish(present.state, base, found->second.length);
-    if (verdict.action == Action::kRefuse) {
-      if (found->second.base == base) DropShadow(chunk);  // its segments could not be given back
-      return verdict.status;
-    }
-    if (found->second.base != base) {
-      return {StatusCode::kFailedPrecondition,
-              "the sync of chunk " + ToString(chunk) + " that is running leads to " +
-                  ToString(found->second.base) + ", not to " + ToString(base)};
-    }
-    if (verdict.action == Action::kApply) {
-      CAIRN_ASSIGN_OR_RETURN(Record record, NewRecord(RecordType::kMap, chunk, present));
-      CAIRN_ASSIGN_OR_RETURN(record.extents, SwappedMap(chunk, found->second, present));
-      record.state = verdict.next;
-      record.damage = Damage::kNone;
-      CAIRN_RETURN_IF_ERROR(Commit(&record, {}));
-    }
-    DropShadow(chunk);
-  }
+  CAIRN_RETURN_IF_ERROR(SwapIn(chunk, base, generation));
   CAIRN_RETURN_IF_ERROR(log_->Sync(SyncPoint::kShadow));
   return info == nullptr ? Status::Ok() : Query(chunk, info);
+}
+
+// Safe without a data sync before it: replay stops at a torn shadow record, and never reaches the map behind it.
+Status LogChunkStore::SyncInstall(ChunkId chunk, Stamp base) { return SwapIn(chunk, base, std::nullopt); }
+
+Status LogChunkStore::SwapIn(ChunkId chunk, Stamp base, std::optional<uint64_t> generation) {
+  CAIRN_ASSIGN_OR_RETURN(const auto lock, LockUnlessHung());
+  CAIRN_RETURN_IF_ERROR(CheckWritable());
+  const auto found = shadows_.find(chunk);
+  if (found == shadows_.end() || (generation && found->second.generation != *generation)) {
+    return {StatusCode::kFailedPrecondition,
+            "the sync of chunk " + ToString(chunk) + " was replaced by a newer one"};
+  }
+  CAIRN_ASSIGN_OR_RETURN(Present present, Load(chunk));
+  const Verdict verdict = CheckSyncFinish(present.state, base, found->second.length);
+  if (verdict.action == Action::kRefuse) {
+    if (found->second.base == base) DropShadow(chunk);  // its segments could not be given back
+    return verdict.status;
+  }
+  if (found->second.base != base) {
+    return {StatusCode::kFailedPrecondition,
+            "the sync of chunk " + ToString(chunk) + " that is running leads to " +
+                ToString(found->second.base) + ", not to " + ToString(base)};
+  }
+  if (verdict.action == Action::kApply) {
+    CAIRN_RETURN_IF_ERROR(MakeAbsent(chunk, &present));
+    CAIRN_ASSIGN_OR_RETURN(Record record, NewRecord(RecordType::kMap, chunk, present));
+    CAIRN_ASSIGN_OR_RETURN(record.extents, SwappedMap(chunk, found->second, present));
+    record.state = verdict.next;
+    record.damage = Damage::kNone;
+    CAIRN_RETURN_IF_ERROR(Commit(&record, {}));
+  }
+  DropShadow(chunk);
+  return Status::Ok();
 }
 
 void LogChunkStore::SyncAbandon(ChunkId chunk) {

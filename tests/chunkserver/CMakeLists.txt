@@ -8,3 +8,7 @@ cairn_test(chunkserver_test NO_UNITY
 cairn_test(chunkserver_control_test NO_UNITY
   SOURCES control_test.cc data_node.cc fake_master.cc sync_test.cc
   DEPS cairn_memory_store cairn_chunkserver cairn_chunk_store)
+
+cairn_test(chunkserver_disk_faults_test
+  SOURCES data_node.cc disk_faults_test.cc fake_master.cc
+  DEPS cairn_memory_store cairn_chunkserver cairn_chunk_store)

@@ -11,6 +11,7 @@
 #include "chunkserver/store/chunk_entry.h"
 #include "chunkserver/store/record.h"
 #include "chunkserver/store/segment_file.h"
+#include "chunkserver/store/segment_list.h"
 #include "cli/core/policy_text.h"
 #include "common/checksum.h"
 #include "common/net/address.h"
@@ -326,6 +327,14 @@ TEST(ParserFuzz, Texts) {
     const std::string printed = cli::PolicyText(*policy);
     EXPECT_FALSE(printed.empty() && policy->replicas != 0) << text;
   }
+}
+
+TEST(ParserFuzz, SegmentList) {
+  Fuzz({FromText("-"), FromText("1-5,7,9-12"), FromText("4294967295")}, [](const Bytes& input) -> std::optional<Bytes> {
+    const auto numbers = chunkserver::ParseSegmentList(ToText(input));
+    if (!numbers) return std::nullopt;
+    return FromText(chunkserver::FormatSegmentList(*numbers));
+  });
 }
 
 }  // namespace

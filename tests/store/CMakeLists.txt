@@ -13,3 +13,7 @@ cairn_test(store_power_test
   SOURCES store_power_test.cc
   DEPS cairn_store_testing cairn_power_testing
   TIMEOUT 300)
+cairn_test(store_accident_test
+  SOURCES full_disk_test.cc lost_segments_test.cc mount_guard_test.cc quarantine_test.cc
+  DEPS cairn_store_testing
+  TIMEOUT 400)

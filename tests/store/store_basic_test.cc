@@ -206,7 +206,7 @@ TEST_F(StoreBasicTest, QuarantineHidesTheChunkAndEndsAfterItsTime) {
   Reopen();
   EXPECT_FALSE(Known(chunk_));
   EXPECT_EQ(store_->Usage().used_bytes, 5000u);
-  env_.wall_seconds += 3601;
+  env_.wall_seconds += 86'401;
   ASSERT_TRUE(store_->Reclaim().ok());
   EXPECT_EQ(store_->Usage().used_bytes, 0u);
 }

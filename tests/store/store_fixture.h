@@ -23,7 +23,8 @@ namespace cairn::chunkserver {
 class TestEnv final : public SystemStoreEnv {
  public:
   Uuid BootId() const override { return boot; }
-  uint64_t WallSeconds() const override { return wall_seconds; }
+  uint64_t WallSeconds() const override { return wall_seconds + wall_jump; }
+  uint64_t SteadySeconds() const override { return wall_seconds; }
   Result<FileSystemSpace> Space(const std::string& directory) const override;
   ssize_t Pread(int fd, void* to, size_t bytes, int64_t offset) override;
   ssize_t Pwritev(int fd, const iovec* parts, int count, int64_t offset) override;
@@ -34,6 +35,7 @@ class TestEnv final : public SystemStoreEnv {
 
   Uuid boot{1, 1};
   std::atomic<uint64_t> wall_seconds{1'700'000'000};
+  std::atomic<uint64_t> wall_jump{0};    // moves the wall clock alone
   std::atomic<int64_t> free_bytes{-1};   // -1: the real value
   std::atomic<int> write_error{0};       // errno of every write while not 0
   std::atomic<int64_t> write_limit{-1};  // bytes that may still be written before ENOSPC

@@ -1,0 +1,45 @@
+#include "chunkserver/store/file_system.h"
+
+#include <fcntl.h>
+#include <linux/btrfs.h>
+#include <linux/magic.h>
+#include <sys/ioctl.h>
+#include <sys/stat.h>
+#include <sys/statfs.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include "common/log.h"
+#include "common/net/socket.h"
+
+namespace cairn::chunkserver {
+
+bool IsBtrfs(const std::string& directory) {
+  struct statfs info {};
+  return statfs(directory.c_str(), &info) == 0 && info.f_type == BTRFS_SUPER_MAGIC;
+}
+
+std::string FileSystemId(const std::string& directory) {
+  if (IsBtrfs(directory)) {  // f_fsid and st_dev differ between its subvolumes
+    const net::Socket opened(open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    btrfs_ioctl_fs_info_args info{};
+    if (opened && ioctl(opened.fd(), BTRFS_IOC_FS_INFO, &info) == 0) {
+      std::string id = "btrfs-";
+      for (const unsigned byte : info.fsid) id += fmt::format("{:02x}", byte);
+      return id;
+    }
+  }
+  struct statvfs space {};
+  if (statvfs(directory.c_str(), &space) == 0 && space.f_fsid != 0)
+    return "fs-" + std::to_string(space.f_fsid);
+  struct stat info {};
+  return stat(directory.c_str(), &info) == 0 ? "dev-" + std::to_string(info.st_dev) : "";
+}
+
+void SettleFreeSpace(const std::string& directory) {
+  if (!IsBtrfs(directory)) return;
+  const net::Socket opened(open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  if (opened) (void)syncfs(opened.fd());
+}
+
+}  // namespace cairn::chunkserver

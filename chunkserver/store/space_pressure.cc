@@ -1,0 +1,107 @@
+// A disk that is short of space: mostly live segments are compacted too (compaction_policy.h), and a write
+// that finds no room waits for that instead of failing.
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <chrono>
+#include <thread>
+
+#include "chunkserver/store/compaction_policy.h"
+#include "chunkserver/store/log_chunk_store.h"
+#include "common/clock.h"
+
+namespace cairn::chunkserver {
+namespace {
+
+constexpr uint64_t kIdleAfterSeconds = 3;
+constexpr int64_t kLongestWaitForRoomNanos = 8 * kNanosPerSecond;  // clients give up after 10 s
+constexpr uint64_t kMaxCompactedPerRound = uint64_t{128} << 20;
+// Dead space that is spread more thinly comes back too slowly to be offered for new chunks.
+constexpr double kOfferedDeadShare = 1.0 / 32;
+
+}  // namespace
+
+Result<uint64_t> LogChunkStore::OccupiedBytes(uint32_t number) {
+  uint64_t& bytes = occupied_bytes_[number];
+  if (bytes != 0) return bytes;
+  CAIRN_ASSIGN_OR_RETURN(const auto file, log_->File(number));
+  struct stat info {};
+  if (fstat(file->fd(), &info) != 0) return ErrnoStatus(errno, "stat " + file->path());
+  bytes = static_cast<uint64_t>(btrfs_ ? info.st_size : std::min(info.st_size, info.st_blocks * 512));
+  return bytes;
+}
+
+Status LogChunkStore::AddVictimsUnderPressure(const FileSystemSpace& space,
+                                              const std::vector<uint32_t>& movable, Victims* victims) {
+  const auto less = [](uint64_t a, uint64_t b) { return a - std::min(a, b); };
+  const uint64_t room = less(space.free_bytes, reserve_bytes_ + spare_.missing_bytes());
+  const bool idle = env_->SteadySeconds() - written_at_s_ >= kIdleAfterSeconds;
+  const double required =
+      RequiredDeadShare(room_full_ && room < wire::kMaxTransferBytes + kBlockBytes ? 0 : room,
+                        space.total_bytes, idle ? DiskActivity::kIdle : DiskActivity::kWriting);
+  under_pressure_ = required < kMaxDeadShare || room < reserve_bytes_;
+  reclaimable_bytes_ = 0;
+  if (!under_pressure_) return Status::Ok();
+  victims->move_bytes = std::min(kMaxCompactedPerRound, less(space.free_bytes, CheckpointNeeds()) / 2);
+  const uint64_t workspace =
+      less(space.free_bytes + spare_.held_bytes(), CheckpointNeeds() + room_to_move_bytes_);
+
+  struct Candidate {
+    double dead_share;
+    uint64_t cost_bytes;
+    uint32_t number;
+  };
+  std::vector<Candidate> candidates;
+  std::set<uint32_t> chosen(victims->empty.begin(), victims->empty.end());
+  for (const Punch& punch : victims->punch) chosen.insert(punch.number);  // cheaper, so it is tried first
+  for (const uint32_t number : movable) {
+    const SegmentUse use = UseOf(number);
+    const uint64_t cost = std::max(CompactedBytes(use, closed_bytes_[number]), KeptBytesOf(number));
+    if (cost >= closed_bytes_[number]) continue;
+    CAIRN_ASSIGN_OR_RETURN(const uint64_t occupied, OccupiedBytes(number));
+    if (cost >= occupied) continue;
+    const double dead_share = static_cast<double>(occupied - cost) / static_cast<double>(occupied);
+    if (cost <= workspace && dead_share >= kOfferedDeadShare) reclaimable_bytes_ += occupied - cost;
+    if (dead_share >= required && !chosen.contains(number)) candidates.push_back({dead_share, cost, number});
+  }
+  std::sort(candidates.begin(), candidates.end(),
+            [](const Candidate& a, const Candidate& b) { return a.dead_share > b.dead_share; });
+  uint64_t planned = 0;
+  for (const Candidate& candidate : candidates) {
+    if (planned > victims->move_bytes) break;
+    const uint64_t live = UseOf(candidate.number).bytes;
+    const auto punched = punched_live_.find(candidate.number);
+    if (candidate.cost_bytes <= workspace) {
+      victims->empty.push_back(candidate.number);
+    } else if (!btrfs_ && (punched == punched_live_.end() || punched->second != live)) {
+      victims->punch.push_back({candidate.number, live});
+    } else {
+      continue;
+    }
+    planned += candidate.cost_bytes;
+  }
+  return Status::Ok();
+}
+
+Status LogChunkStore::RetryWithRoom(const std::function<Status()>& write) {
+  const int64_t deadline_ns = SystemClock::Get()->NowNanos() + kLongestWaitForRoomNanos;
+  for (;;) {
+    bool hopeless = nothing_to_reclaim_at_ == log_->end().Pack();
+    if (!hopeless) {
+      if (const std::unique_lock one(checkpoint_mu_, std::try_to_lock); one) {
+        hopeless = !ReclaimLocked(nullptr).ok() || !reclaim_again_;
+        if (hopeless) nothing_to_reclaim_at_ = log_->end().Pack();
+      } else {
+        // The reclaimer may run round after round, and any of them may make the room.
+        std::this_thread::sleep_for(std::chrono::milliseconds(2));
+      }
+    }
+    Status status = write();
+    if (status.code() != StatusCode::kNoSpace || hopeless || SystemClock::Get()->NowNanos() > deadline_ns) {
+      return status;
+    }
+  }
+}
+
+}  // namespace cairn::chunkserver
