@@ -1,5 +1,6 @@
 #include "chunkserver/data_service.h"
 
+#include <atomic>
 #include <future>
 #include <memory>
 #include <unordered_map>
@@ -17,6 +18,7 @@ using net::EventLoop;
 using net::FrameConnection;
 
 constexpr int64_t kSweepNanos = kNanosPerSecond;
+constexpr int64_t kStuckLoopNanos = 2 * kSweepNanos;
 
 // Runs a task on a loop and waits for it. Not from the loop itself.
 void RunOn(EventLoop* loop, const std::function<void()>& task) {
@@ -42,19 +44,21 @@ class DataService::Impl : public std::enable_shared_from_this<Impl> {
         staging_(std::make_shared<StagingBudget>(options.staging.bytes)),
         pool_(options.pooled_receive_bytes),
         server_(
-            loops_,
+            {acceptor_.loop()},
             {.max_connections = options.max_connections,
              .max_connections_per_host = options.max_connections_per_host,
              .socket_buffer_bytes = options.socket_buffer_bytes},
-            [this](EventLoop* loop, net::Socket socket, std::string peer, std::shared_ptr<void> slot) {
-              Accept(loop, std::move(socket), std::move(peer), std::move(slot));
+            [this](EventLoop*, net::Socket socket, std::string peer, std::shared_ptr<void> slot) {
+              EventLoop* const loop = NextResponsiveLoop();
+              loop->Post([this, loop, moved = std::make_shared<net::Socket>(std::move(socket)), peer = std::move(peer),
+                          slot = std::move(slot)]() mutable { Accept(loop, std::move(*moved), std::move(peer), std::move(slot)); });
             }) {
     for (EventLoop* loop : loops_) sessions_[loop];
   }
 
   Status Start(const net::HostPort& where) {
     Status status;
-    RunOn(loops_.front(), [&] { status = server_.Start(where); });
+    RunOn(acceptor_.loop(), [&] { status = server_.Start(where); });
     if (!status.ok()) return status;
     for (EventLoop* loop : loops_) {
       RunOn(loop, [&] { ArmSweep(loop); });
@@ -64,7 +68,7 @@ class DataService::Impl : public std::enable_shared_from_this<Impl> {
 
   void Stop() {
     if (std::exchange(stopped_, true)) return;
-    RunOn(loops_.front(), [&] { server_.Stop(); });
+    RunOn(acceptor_.loop(), [&] { server_.Stop(); });
     for (EventLoop* loop : loops_) {
       RunOn(loop, [&] {
         PerLoop& own = sessions_.at(loop);
@@ -87,7 +91,16 @@ class DataService::Impl : public std::enable_shared_from_this<Impl> {
     std::unordered_map<std::shared_ptr<FrameConnection>, std::shared_ptr<DataSession>> connections;
     EventLoop::TimerId sweep = 0;
     bool stopped = false;
+    std::atomic<int64_t> swept_ns{0};  // also read by the acceptor
   };
+
+  // Round robin, past loops that are stuck in a write to a hung disk: their clients reconnect to reach the other disks.
+  EventLoop* NextResponsiveLoop() {
+    for (size_t skipped = 0;; ++skipped) {
+      EventLoop* const loop = loops_[next_loop_++ % loops_.size()];
+      if (skipped == loops_.size() || loop->clock()->NowNanos() - sessions_.at(loop).swept_ns < kStuckLoopNanos) return loop;
+    }
+  }
 
   void Accept(EventLoop* loop, net::Socket socket, std::string peer, std::shared_ptr<void> slot) {
     PerLoop& own = sessions_.at(loop);
@@ -107,6 +120,7 @@ class DataService::Impl : public std::enable_shared_from_this<Impl> {
   }
 
   void ArmSweep(EventLoop* loop) {
+    sessions_.at(loop).swept_ns = loop->clock()->NowNanos();
     sessions_.at(loop).sweep = loop->AddTimer(loop->clock()->NowNanos() + kSweepNanos, [this, loop] {
       Sweep(loop);
       ArmSweep(loop);
@@ -166,6 +180,8 @@ class DataService::Impl : public std::enable_shared_from_this<Impl> {
   net::BufferPool pool_;
   std::unordered_map<EventLoop*, PerLoop>
       sessions_;  // each entry is of its loop's thread; the map does not change
+  size_t next_loop_ = 0;  // of the acceptor
+  net::EventLoopThread acceptor_{"accept"};
   net::FrameServer server_;
   uint64_t refused_told_ = 0;
   bool stopped_ = false;

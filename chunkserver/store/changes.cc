@@ -81,7 +81,7 @@ Status LogChunkStore::CheckRoom(uint64_t bytes) {
   written_at_s_ = env_->SteadySeconds();
   const int64_t now = SystemClock::Get()->NowNanos();
   if (room_left_bytes_ < static_cast<int64_t>(bytes) || now - room_checked_at_ns_ > kAskForSpaceEvery) {
-    CAIRN_ASSIGN_OR_RETURN(const FileSystemSpace space, env_->Space(options_.directory));
+    CAIRN_ASSIGN_OR_RETURN(const FileSystemSpace space, CurrentSpace());
     room_checked_at_ns_ = now;
     // Others write to this file system too: ask again well before the margin is used up. What was set aside and given up is to
     // come back.

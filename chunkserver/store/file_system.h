@@ -12,7 +12,7 @@ namespace cairn::chunkserver {
 std::string FileSystemId(const std::string& directory);
 
 // btrfs frees an extent only when all of it is unused, so holes between record heads free nothing. Its free
-// space does not reflect unsynced writes, nor deletions before the next commit (30 s).
+// space may not reflect writes, even synced ones, or deletions before the next commit (30 s).
 bool IsBtrfs(const std::string& directory);
 
 // Makes recent allocations and deletions show in the free space. Best effort.

@@ -393,7 +393,7 @@ uint64_t LogChunkStore::CheckpointNeeds() const {
 }
 
 Result<uint64_t> LogChunkStore::FreeFor(uint64_t needed, const char* use) {
-  CAIRN_ASSIGN_OR_RETURN(FileSystemSpace space, env_->Space(options_.directory));
+  CAIRN_ASSIGN_OR_RETURN(FileSystemSpace space, CurrentSpace());
   if (space.free_bytes >= needed) return space.free_bytes;
   index_->RemoveOldFiles();
   CAIRN_ASSIGN_OR_RETURN(space, env_->Space(options_.directory));
@@ -475,6 +475,7 @@ bool LogChunkStore::CheckpointDue() const {
 
 void LogChunkStore::CountAppended(uint64_t bytes) {
   log_bytes_since_checkpoint_ += bytes;
+  if (btrfs_) unsettled_bytes_ += bytes;
   room_left_bytes_ -= static_cast<int64_t>(bytes);
   if (CheckpointDue()) WantCheckpoint();
   if (index_->memory_bytes() >= 4 * checkpoint_memory_bytes_) checkpoint_overdue_ = true;

@@ -128,6 +128,7 @@ class LogChunkStore final : public ChunkStore, private BlockReader {
   void WantCheckpoint();  // soon, by the thread for it; mu_ held
   // What must be free for a checkpoint; mu_ held.
   uint64_t CheckpointNeeds() const;
+  Result<FileSystemSpace> CurrentSpace();  // exact enough to decide whether something fits
   // Bytes that are free. Are they less than `needed`, index files that were replaced go first, then the space that is kept for `use`.
   Result<uint64_t> FreeFor(uint64_t needed, const char* use);
   // kNoSpace: not that much is free, not even without the space that is kept for this. checkpoint_mu_ held.
@@ -324,6 +325,7 @@ class LogChunkStore final : public ChunkStore, private BlockReader {
   std::set<ChunkId> lost_replicas_;                 // not returned by FindLostReplicas yet
   size_t segments_checked_ = 0;
 
+  std::atomic<uint64_t> unsettled_bytes_{0};  // appended, and perhaps not yet taken off the free space
   std::atomic<bool> reclaim_again_{false};
   std::atomic<uint64_t> nothing_to_reclaim_at_{0};  // the end of the log when a writer last reclaimed in vain
 

@@ -277,7 +277,7 @@ SegmentUse LogChunkStore::UseOf(uint32_t number) const {
 }
 
 Result<LogChunkStore::Victims> LogChunkStore::ChooseVictims() {
-  CAIRN_ASSIGN_OR_RETURN(const FileSystemSpace space, env_->Space(options_.directory));
+  CAIRN_ASSIGN_OR_RETURN(const FileSystemSpace space, CurrentSpace());
   std::lock_guard lock(mu_);
   // Short of space, more is moved for less gain.
   const bool short_of_space = space.free_bytes < 2 * reserve_bytes_;
@@ -346,12 +346,8 @@ Result<LogChunkStore::Victims> LogChunkStore::ChooseVictims() {
 // Moving must not take what the checkpoint behind it needs: nothing would be given back, and what was moved be kept twice.
 Status LogChunkStore::CheckRoomToMove(uint64_t bytes) {
   if (moved_since_asked_ == 0 || moved_since_asked_ + bytes > kMoveGrant) {
-    CAIRN_ASSIGN_OR_RETURN(const FileSystemSpace space, env_->Space(options_.directory));
+    CAIRN_ASSIGN_OR_RETURN(const FileSystemSpace space, CurrentSpace());
     free_for_moves_ = space.free_bytes;
-    if (btrfs_) {  // which does not count unsynced writes
-      const LogPosition synced = log_->synced(), end = log_->end();
-      free_for_moves_ -= std::min<uint64_t>(free_for_moves_, end.offset - (synced.segment == end.segment ? synced.offset : 0));
-    }
     moved_since_asked_ = 0;
   }
   // The index grows with each record, too.

@@ -8,6 +8,7 @@
 #include <thread>
 
 #include "chunkserver/store/compaction_policy.h"
+#include "chunkserver/store/file_system.h"
 #include "chunkserver/store/log_chunk_store.h"
 #include "common/clock.h"
 
@@ -16,11 +17,22 @@ namespace {
 
 constexpr uint64_t kIdleAfterSeconds = 3;
 constexpr int64_t kLongestWaitForRoomNanos = 8 * kNanosPerSecond;  // clients give up after 10 s
+constexpr int kMaxFutileRounds = 4;
 constexpr uint64_t kMaxCompactedPerRound = uint64_t{128} << 20;
 // Dead space that is spread more thinly comes back too slowly to be offered for new chunks.
 constexpr double kOfferedDeadShare = 1.0 / 32;
 
 }  // namespace
+
+// Settling commits the whole file system, so it is done only when the error could matter.
+Result<FileSystemSpace> LogChunkStore::CurrentSpace() {
+  CAIRN_ASSIGN_OR_RETURN(const FileSystemSpace space, env_->Space(options_.directory));
+  const uint64_t of_reserve = std::min(space.free_bytes, reserve_bytes_);
+  if (unsettled_bytes_ <= (space.free_bytes - of_reserve) / 2 + of_reserve / 8) return space;
+  unsettled_bytes_ = 0;
+  SettleFreeSpace(options_.directory);
+  return env_->Space(options_.directory);
+}
 
 Result<uint64_t> LogChunkStore::OccupiedBytes(uint32_t number) {
   uint64_t& bytes = occupied_bytes_[number];
@@ -86,18 +98,19 @@ Status LogChunkStore::AddVictimsUnderPressure(const FileSystemSpace& space,
 
 Status LogChunkStore::RetryWithRoom(const std::function<Status()>& write) {
   const int64_t deadline_ns = SystemClock::Get()->NowNanos() + kLongestWaitForRoomNanos;
-  for (;;) {
-    bool hopeless = nothing_to_reclaim_at_ == log_->end().Pack();
-    if (!hopeless) {
-      if (const std::unique_lock one(checkpoint_mu_, std::try_to_lock); one) {
-        hopeless = !ReclaimLocked(nullptr).ok() || !reclaim_again_;
-        if (hopeless) nothing_to_reclaim_at_ = log_->end().Pack();
-      } else {
+  for (int futile_rounds = 0;;) {
+    if (const uint64_t end = log_->end().Pack(); nothing_to_reclaim_at_ != end) {
+      if (const std::unique_lock one(checkpoint_mu_, std::try_to_lock); !one) {
         // The reclaimer may run round after round, and any of them may make the room.
         std::this_thread::sleep_for(std::chrono::milliseconds(2));
+      } else if (!ReclaimLocked(nullptr).ok() || !reclaim_again_) {
+        nothing_to_reclaim_at_ = end;
+        ++futile_rounds;
       }
     }
     Status status = write();
+    // If the log has grown, another writer may have taken the room that made the round needless.
+    const bool hopeless = nothing_to_reclaim_at_ == log_->end().Pack() || futile_rounds == kMaxFutileRounds;
     if (status.code() != StatusCode::kNoSpace || hopeless || SystemClock::Get()->NowNanos() > deadline_ns) {
       return status;
     }

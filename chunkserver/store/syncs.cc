@@ -37,7 +37,7 @@ void Clear(std::map<uint64_t, Extent>* extents, uint64_t begin, uint64_t end) {
 Status LogChunkStore::CheckRoomToSync(const Present& present, uint64_t bytes) {
   Status room = CheckRoom(bytes);
   if (room.code() != StatusCode::kNoSpace || present.state.accepted == Stamp{}) return room;
-  CAIRN_ASSIGN_OR_RETURN(const FileSystemSpace space, env_->Space(options_.directory));
+  CAIRN_ASSIGN_OR_RETURN(const FileSystemSpace space, CurrentSpace());
   const uint64_t kept = reserve_bytes_ - reserve_bytes_ / kRepairPartOfReserve + spare_.missing_bytes();
   return space.free_bytes >= kept + bytes ? Status::Ok() : room;
 }

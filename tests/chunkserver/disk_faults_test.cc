@@ -232,10 +232,16 @@ TEST_F(DiskFaultsTest, AFrozenDiskIsNamedRefusesAndRecoversWhileTheOtherGoesOn) 
   Start(1, 2);
   Put(1, 1);
   ASSERT_EQ(Disks(1).Locate(ChunkId{1}), 0);
-  for (const bool idle : {true, false}) {
+  const net::Peer peer{ServerId{1}, servers_[1].server->data_address()};
+  Caller writer(peer);
+  for (const std::string_view first : {"probe", "client", "master"}) {  // whose write gets stuck
+    SCOPED_TRACE(first);
     ASSERT_TRUE(loop_->Freeze());
     std::future<StatusCode> stuck;  // takes the only command thread
-    if (!idle) stuck = std::async(std::launch::async, [&] { return Code(1, Fence(1, 30)); });
+    if (first == "client") {
+      writer.Send(wire::MessageType::kSeal, wire::Encode(wire::SealRequest{{{ChunkId{1}, kStamp}}}));
+    }
+    if (first == "master") stuck = std::async(std::launch::async, [&] { return Code(1, Fence(1, 30)); });
     auto checks = std::async(std::launch::async, [&] {
       ASSERT_TRUE(Eventually([&] { return Reported(1, 0).hung_ms() >= 2000; }));
       EXPECT_FALSE(Reported(1, 0).failed());
@@ -243,6 +249,11 @@ TEST_F(DiskFaultsTest, AFrozenDiskIsNamedRefusesAndRecoversWhileTheOtherGoesOn) 
       EXPECT_TRUE(Ask(1, Fence(1, 20)).refused_here());
       EXPECT_TRUE(Ask(1, Sync(1, {1})).refused_here());
       EXPECT_TRUE(Holds(1, 1));
+      int served = 0;  // new connections in a row: more than there are event loops
+      EXPECT_TRUE(Eventually([&] {
+        served = Caller(peer).Query({{ChunkId{2}}}).ok() ? served + 1 : 0;
+        return served == 4;
+      }));
       for (uint64_t chunk = 2; chunk < 10; ++chunk) {
         EXPECT_TRUE(Eventually([&] { return Code(1, Fence(chunk, 20)) == StatusCode::kOk; }));
       }
