@@ -74,9 +74,10 @@ class StorePowerTest : public StoreFixture {
     OpenStore();
   }
   // Power is lost and the machine boots. What is wrong with the store then, or nothing.
-  std::string Boot(uint64_t seed) {
+  std::string Boot(uint64_t seed, bool without_index = false) {
     const std::string left = root_ + "/left" + std::to_string(++cuts_);
     disk_->Cut(left, seed);
+    if (without_index) fs::remove_all(left + "/data/disk1/index");
     for (const std::string& path : disk_->Unnamed()) {
       if (path.find("/index") == std::string::npos)  // RocksDB looks after its own
         ADD_FAILURE() << path << " is synced at a place that SyncPoint does not name";
@@ -164,7 +165,7 @@ class StorePowerTest : public StoreFixture {
     EXPECT_TRUE(Erase(large).ok());
     EXPECT_TRUE(store_->Reclaim().ok());
     EXPECT_EQ(Segments(directory_).size(), 1u);
-    std::string wrong = Boot(seed);
+    std::string wrong = Boot(seed, /*without_index=*/seed % 2 == 0);
     if (wrong.empty() && Known(gone)) wrong = "a chunk that was erased is back";
     if (wrong.empty()) wrong = Holds(stays, kept);
     Resume();
