@@ -40,6 +40,9 @@ enum class ServiceRule : uint8_t {
   kSizeFollowsBytes,    // what a vanished writer had appended counts towards the file's size (reconfigure_op.cc)
   // Master: files of several chunks.
   kDeleteAsksAllChunks, // a delete is committed when W members of each chunk have a tombstone (delete_procedure.cc)
+  // Master: repair always finishes.
+  kLastCopyIsEnough,    // one copy of a seal that is known to be the last is enough to repair the chunk (repair_manager.cc)
+  kFullDisksRecover,    // recovery on full disks takes the lowest safe base, which needs no room (reconfigure_op.cc)
 };
 
 struct ServiceRules {

@@ -367,6 +367,8 @@ class FileCore final : public std::enable_shared_from_this<FileCore> {
                        net::SharedBytes data, uint64_t data_offset);
   void SettleFetchLocked(const FetchRef& fetch);
   Status WaitFetchLocked(Lock& lock, const FetchRef& fetch, int64_t deadline_ns);
+  // For a part whose fetch met bad blocks at every carrier: adds smaller parts in its place. False if that cannot help.
+  bool SplitPartLocked(const ReadPart& part, std::vector<ReadPart>* parts);
   std::vector<ServerId> RankLocked(const std::vector<ServerId>& servers, ChunkId chunk) const;
 
   // Constant after construction.

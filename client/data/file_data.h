@@ -109,6 +109,7 @@ inline int64_t AllocatedChange(const PendingCommit& commit) {
 struct MemberFailure {
   ServerId server;
   Status status;
+  std::optional<uint64_t> confirmed_seq = std::nullopt;  // as in replication::MemberProblem
 };
 
 // What FileData needs from the master; implemented over the session. Calls block; bounded by the client's

@@ -7,6 +7,7 @@
 
 #include "client/data/file_core.h"
 #include "common/check.h"
+#include "common/checksum.h"
 
 namespace cairn::client {
 namespace {
@@ -103,12 +104,16 @@ Status FileCore::ReadOnceLocked(Lock& lock, uint64_t offset, std::span<std::byte
     at += n;
   }
   ReadAheadLocked(ahead);
-  for (const ReadPart& part : parts) {
+  std::reverse(parts.begin(), parts.end());
+  while (!parts.empty()) {
+    const ReadPart part = std::move(parts.back());
+    parts.pop_back();
     const Status status = WaitFetchLocked(lock, part.fetch, deadline);
     if (attachment != attachment_)
       return Status(StatusCode::kLeaseLost, "the lease was given back meanwhile");
     if (!status.ok()) {
       context_.clean_budget->Release(cache_.Invalidate(part.offset, part.offset + part.out.size()));
+      if (SplitPartLocked(part, &parts)) continue;
       return status;
     }
     lock.unlock();
@@ -125,6 +130,28 @@ Status FileCore::ReadOnceLocked(Lock& lock, uint64_t offset, std::span<std::byte
     context_.clean_budget->Release(cache_.Consume(part.offset, part.out.size()));
   }
   return Status::Ok();
+}
+
+// Replicas with different bad blocks each fail a large read. Halving ends at single blocks, of which one good copy is enough.
+bool FileCore::SplitPartLocked(const ReadPart& part, std::vector<ReadPart>* parts) {
+  const Fetch& failed = *part.fetch;
+  const auto corrupt = [](const replication::MemberProblem& problem) { return problem.status.code() == StatusCode::kCorrupt; };
+  if (!failed.finished || BlocksTouched(failed.offset, failed.length) < 2 || std::ranges::none_of(failed.reader->problems(), corrupt)) return false;
+  const auto chunk = chunks_.find(part.offset / chunk_bytes_);
+  if (chunk == chunks_.end() || chunk->second->place.chunk != failed.chunk) return false;
+  Source source;
+  source.want = failed.want;
+  source.exact = failed.exact;
+  source.servers = failed.servers;
+  const auto add = [&](uint64_t offset, std::span<std::byte> out) {
+    if (out.empty()) return;
+    parts->push_back({offset, out, StartFetchLocked(*chunk->second, source, offset % chunk_bytes_, static_cast<uint32_t>(out.size()))});
+  };
+  const uint64_t blocks = BlocksTouched(part.offset, part.out.size());
+  const uint64_t head = blocks < 2 ? 0 : blocks / 2 * kBlockBytes - part.offset % kBlockBytes;
+  add(part.offset + head, part.out.subspan(head));
+  add(part.offset, part.out.first(head));
+  return true;
 }
 
 // Asks the master for the places of chunks that are not known. May release the lock meanwhile.

@@ -31,7 +31,7 @@ bool FailsAtOnce(StatusCode code) {
 std::vector<MemberFailure> ToFailures(const std::vector<MemberProblem>& problems) {
   std::vector<MemberFailure> failures;
   failures.reserve(problems.size());
-  for (const MemberProblem& problem : problems) failures.push_back({problem.server, problem.status});
+  for (const MemberProblem& problem : problems) failures.push_back({problem.server, problem.status, problem.confirmed_seq});
   return failures;
 }
 

@@ -106,6 +106,7 @@ Status ClientImpl::Access(const Caller& caller, InodeId inode, uint32_t mask) {
 
 Result<Entry> ClientImpl::SetAttr(const Caller& caller, InodeId inode, const SetAttributes& change) {
   if (change.size) {
+    if (*change.size != 0) GiveUpRefusedWrites(inode);
     CAIRN_ASSIGN_OR_RETURN(const Entry entry, CachedOrFetched(caller, inode));
     if (entry.attr.type == FileType::kDirectory)
       return Status(StatusCode::kIsDirectory, "a directory has no size to set");

@@ -417,6 +417,7 @@ class ClientImpl final : public Client, private SessionObserver, private MasterP
   bool BeginLowering(const FilePtr& file, LeaseKind keep, bool only_if_idle, CommitItem* item);
   void SealForCommit(CommitItem& item);
   void LowerIdle(std::vector<FilePtr> files, LeaseKind keep, bool only_if_idle = true);
+  void GiveUpRefusedWrites(InodeId inode);
   // What is left of a lease that this client does not use any more.
   void PostRelease(OpenFile& file, uint64_t lease);
   // The last write-back (last_write_back.cc). With nothing heard of any server for give_up_ms the waits for it end.

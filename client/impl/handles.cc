@@ -131,6 +131,7 @@ Result<Attributes> ClientImpl::LeasedAttributes(const Caller& caller, const File
 }
 
 Result<Handle> ClientImpl::Open(const Caller& caller, InodeId inode, OpenFlags flags) {
+  if (flags.write && !flags.truncate) GiveUpRefusedWrites(inode);
   CAIRN_ASSIGN_OR_RETURN(const Entry entry, CachedOrFetched(caller, inode));
   if (entry.attr.type == FileType::kDirectory) {
     return Status(StatusCode::kIsDirectory, "inode " + ToString(inode) + " is a directory");

@@ -229,6 +229,7 @@ Result<ChunkPlace> ClientImpl::ChunkTrouble(InodeId inode, ChunkId chunk, Epoch 
     proto::MemberTrouble* member = op->add_members();
     member->set_server(failure.server.value());
     *member->mutable_status() = ToProto(failure.status);
+    if (failure.confirmed_seq) member->set_confirmed_seq(*failure.confirmed_seq);
   }
   CAIRN_ASSIGN_OR_RETURN(const proto::Reply reply, CallSystem(std::move(request)));
   for (const proto::ChunkLayout& layout : reply.layout().chunks()) {

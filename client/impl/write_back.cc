@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "client/impl/client_impl.h"
+#include "client/interrupt.h"
 #include "common/log.h"
 
 namespace cairn::client {
@@ -271,6 +272,19 @@ void ClientImpl::SealForCommit(CommitItem& item) {
   CompleteCommit(file, &item.commit);
   std::lock_guard lock(file->mu);
   file->written = false;
+}
+
+// Writes that full disks refused stay buffered for a while after their file was closed with that error. A truncation would queue behind
+// them and fail as well.
+void ClientImpl::GiveUpRefusedWrites(InodeId inode) {
+  const FilePtr file = FindFile(inode);
+  if (!file || file->data->LastWriteError().status.code() != StatusCode::kNoSpace || file->data->Clean()) return;
+  {
+    std::lock_guard lock(file->mu);
+    if (file->handles > 0) return;
+  }
+  AboutToWait();
+  LowerIdle({file}, LeaseKind::kNone);
 }
 
 void ClientImpl::ForgetWritten(OpenFile& file) {

@@ -13,6 +13,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
 #include <vector>
@@ -54,6 +55,7 @@ Stamp ReachedByQuorum(std::vector<Stamp> values, uint32_t quorum);
 struct MemberProblem {
   ServerId server;
   Status status;
+  std::optional<uint64_t> confirmed_seq = std::nullopt;  // dropped by a writer, which counts no confirmation of it above this
 };
 std::string DescribeProblems(std::span<const MemberProblem> problems);
 

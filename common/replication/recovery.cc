@@ -82,6 +82,7 @@ void Reconfiguration::OnFenceReply(ServerId server, const Status& status, const 
   if (!status.ok()) {
     member->fence = Ask::kError;
     member->problem = status;
+    if (input_.accept_loss && status.code() == StatusCode::kIoError) member->lost = true;  // its disk failed
     return TryToChooseBase();
   }
   member->fence = Ask::kAnswered;
@@ -130,11 +131,53 @@ Stamp Reconfiguration::BestSoFar() const {
   return best == nullptr ? Stamp{} : best->info.accepted;
 }
 
+// An interrupted attempt may have begun a newer epoch on the seal; the bytes are the same.
+const Reconfiguration::Member* Reconfiguration::HolderOfLastSeal() const {
+  if (!input_.seal_is_last) return nullptr;
+  const Member* holder = nullptr;
+  for (const Member& member : members_) {
+    const Stamp has = member.info.accepted;
+    if (member.fence != Ask::kAnswered || has < input_.sealed) continue;
+    if (has.seq != input_.sealed.seq) return nullptr;  // contradicts the record: the full rule decides
+    if (!member.info.corrupt && (holder == nullptr || has > holder->info.accepted)) holder = &member;
+  }
+  return holder;
+}
+
+uint32_t Reconfiguration::VotesOfDropped(Stamp base) const {
+  if (base.epoch < input_.old.epoch && base != input_.old.base) return 0;  // its seq does not count the writer's mutations
+  uint32_t votes = 0;
+  for (const Member& member : members_) {
+    const auto dropped = input_.dropped.find(member.server);
+    if (!member.in_old || dropped == input_.dropped.end() || dropped->second > base.seq) continue;
+    if (member.fence != Ask::kAnswered || !Votes(member, base)) ++votes;
+  }
+  return votes;
+}
+
+// Its holder must stay a member: those that are ahead can only go back to a stamp of the new epoch.
+const Reconfiguration::Member& Reconfiguration::LowestSafe(const Member& best) const {
+  const Member* lowest = &best;
+  for (const Member& member : members_) {
+    const Stamp has = member.info.accepted;
+    if (!Counts(member) || !member.in_new || member.info.corrupt || DecidedAgainst(has)) continue;
+    if (has < std::max(OnRecord(), input_.durable) || !NothingAcknowledgedAbove(has)) continue;
+    if (has.seq < lowest->info.accepted.seq) lowest = &member;
+  }
+  return *lowest;
+}
+
 void Reconfiguration::TryToChooseBase() {
   if (phase_ != Phase::kFencing) return;
   const auto under_way = [](const Member& member) { return member.fence == Ask::kSent; };
   // Where the record does not bound the choice from below, a slow answer may be the only good one.
-  if ((input_.accept_loss || !input_.outside.empty()) && std::any_of(members_.begin(), members_.end(), under_way)) return;
+  const bool more_to_come = std::any_of(members_.begin(), members_.end(), under_way);
+  if (input_.accept_loss && more_to_come) return;
+  if (const Member* holder = HolderOfLastSeal()) {
+    with_outside_ = true;
+    return ChooseBase(*holder);
+  }
+  if ((input_.lowest_base || !input_.outside.empty()) && more_to_come) return;
   const bool later_ones_speak = LaterOnesSpeak();
   with_outside_ = later_ones_speak || input_.accept_loss;
   uint32_t answers = 0;
@@ -154,9 +197,10 @@ void Reconfiguration::TryToChooseBase() {
   if (!input_.rules.Hold(Rule::kFenceQuorum)) read_quorum = 1;
   if (!input_.rules.Hold(Rule::kOldConfigGoverns))
     read_quorum = ReadQuorum({input_.epoch, input_.members, input_.write_quorum, {}});
+  if (answers > 0 && !more_to_come) votes += VotesOfDropped(reached);
   const bool quorum_voted = votes >= read_quorum;
   const bool everybody_answered = unheard == 0 && answers >= read_quorum;
-  const bool operator_decides = input_.accept_loss && unheard == 0 && (answers >= 1 || reached != Stamp{});
+  const bool operator_decides = input_.accept_loss && unheard == 0;
   if (!quorum_voted && !everybody_answered && !operator_decides && !later_ones_speak) return;
   if (const Member* later = LaterThan(reached); later != nullptr && !with_outside_) {
     damaged_ = true;
@@ -173,7 +217,8 @@ void Reconfiguration::TryToChooseBase() {
       best = with_more;
     }
   }
-  if (IntactAt(best->info.accepted)) return ChooseBase(*best);
+  if (best == nullptr) return ChooseBase(Member{});  // an operator gave up every copy: the chunk becomes empty
+  if (IntactAt(best->info.accepted)) return ChooseBase(input_.lowest_base ? LowestSafe(*best) : *best);
   // Only damaged members have it. A lower one will do if nothing above it can have been acknowledged; answers under way may
   // prove that, or bring an intact copy.
   if (const Member* lower = BestIntact(); lower != nullptr && NothingAcknowledgedAbove(lower->info.accepted))
@@ -257,18 +302,18 @@ bool Reconfiguration::RecordAllows(Stamp base) {
   return false;
 }
 
-// When all who hold the base miss records, nobody can be read or copied from until an operator accepts the loss. Exactly one is believed
+// When all who hold the base miss records or have bad blocks, nobody can be copied from until an operator accepts the loss. Exactly one is believed
 // then: two such copies may differ although their stamps are equal.
 ServerId Reconfiguration::CopyToTakeAsItIs() const {
   if (!input_.accept_loss) return {};
-  ServerId taken;
+  const Member* taken = nullptr;
   for (const Member& member : members_) {
     if (member.in_old && !member.lost && member.fence != Ask::kAnswered) return {};  // it may be whole
     if (!Counts(member) || member.info.accepted != base_) continue;
-    if (!member.info.missed) return {};
-    if (!taken && member.in_new) taken = member.server;
+    if (!member.info.corrupt && !member.info.missed) return {};
+    if (member.in_new && (taken == nullptr || (taken->info.missed && !member.info.missed))) taken = &member;
   }
-  return taken;
+  return taken == nullptr ? ServerId{} : taken->server;
 }
 
 void Reconfiguration::ChooseBase(const Member& best) {
@@ -510,6 +555,24 @@ std::vector<ServerId> Reconfiguration::Holders() const {
     if (said_so || member.install == Install::kDone) holders.push_back(member.server);
   }
   return holders;
+}
+
+std::vector<ServerId> Reconfiguration::Failed() const {
+  std::vector<ServerId> failed;
+  for (const Member& member : members_) {
+    if (member.install == Install::kError) failed.push_back(member.server);
+  }
+  return failed;
+}
+
+Copies Reconfiguration::BestCopies() const {
+  const Member* best = BestIntact();
+  if (best == nullptr || best->info.accepted == Stamp{}) return {};
+  Copies copies{best->info.accepted, best->info.length, {}};
+  for (const Member& member : members_) {
+    if (Counts(member) && !member.info.corrupt && member.info.accepted == copies.stamp) copies.servers.push_back(member.server);
+  }
+  return copies;
 }
 
 std::string Reconfiguration::WaitReason() const {

@@ -37,10 +37,14 @@
 // that answered have more than the record, from later epochs: they speak for the configuration that came after, of which the record knows
 // nothing. With accept_loss it always does. While fewer have come, and one of them has more than the old members, nobody decides.
 //
+// R answers are needed to find acknowledged writes that the record lacks. Fewer do where those are known otherwise: see
+// ReconfigureInput::seal_is_last and ::dropped.
+//
 // Thread-safety: none; one owner.
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <variant>
@@ -78,6 +82,13 @@ struct ReconfigureInput {
   Epoch decided_below;
   // Others that say they have something newer: members of a configuration that the record has forgotten (a restored backup). They are asked, too.
   std::vector<ServerId> outside;
+  // No write epoch was granted since `sealed`, and the master cannot have forgotten one: one intact copy of the seal decides, also outside.
+  bool seal_is_last = false;
+  // Members that the writer of old.epoch dropped, each with the highest seq for which it counts. Such a member is as good as fenced there, so
+  // it votes for any base that reaches that seq, even if it does not answer.
+  std::map<ServerId, uint64_t> dropped;
+  // Disks are full: take the lowest base that has everything acknowledged, so that members go back instead of storing more.
+  bool lowest_base = false;
   // An operator's explicit, audited command: take the best of what answers, whatever the record says.
   bool accept_loss = false;
   Rules rules;
@@ -124,6 +135,13 @@ struct AddCarrier {
   bool operator==(const AddCarrier&) const = default;
 };
 using ReconfigureAction = std::variant<FenceMember, BeginMember, SyncMember, Activate, AddCarrier>;
+
+// Intact copies of one stamp.
+struct Copies {
+  Stamp stamp;
+  uint64_t length = 0;
+  std::vector<ServerId> servers;
+};
 
 class Reconfiguration {
  public:
@@ -181,6 +199,10 @@ class Reconfiguration {
   // From kInstalling on: who is known to have the base, new member or not. Without one of them this attempt cannot go on; another one may
   // find a lower base, if nothing above that was acknowledged.
   std::vector<ServerId> Holders() const;
+  // The new members whose begin or sync failed.
+  std::vector<ServerId> Failed() const;
+  // The newest intact copies among the answers so far; no servers if nobody has any bytes.
+  Copies BestCopies() const;
 
  private:
   enum class Ask : uint8_t { kNone, kSent, kAnswered, kError };
@@ -209,6 +231,9 @@ class Reconfiguration {
   Stamp BestSoFar() const;
   void SendFence(Member& member);
   void TryToChooseBase();
+  const Member* HolderOfLastSeal() const;
+  uint32_t VotesOfDropped(Stamp base) const;
+  const Member& LowestSafe(const Member& best) const;
   bool DecidedAgainst(Stamp stamp) const;  // ReconfigureInput::decided_below, or:
   bool FromBelowTheRecord(Stamp stamp) const;
   const Member* Best(bool with_decided_against) const;

@@ -218,10 +218,20 @@ bool ChunkWriter::fenced_by_quorum() const {
   return static_cast<uint32_t>(fenced) >= ReadQuorum(options_.config);
 }
 
+// The highest seq for which the member can ever count in this epoch. A late confirmation of the seal still covers everything.
+uint64_t ChunkWriter::CountedThrough(const Member& dropped) const {
+  return dropped.seal_asked ? last_seq_ : std::max(AckedOrBase(dropped), dropped.durable.value_or(0));
+}
+
+MemberProblem ChunkWriter::DropOf(const Member& dropped) const {
+  if (had_by_another_) return {dropped.server, dropped.problem};
+  return {dropped.server, dropped.problem, CountedThrough(dropped)};
+}
+
 std::vector<MemberProblem> ChunkWriter::dropped() const {
   std::vector<MemberProblem> problems;
   for (const Member& member : members_) {
-    if (!member.live) problems.push_back({member.server, member.problem});
+    if (!member.live) problems.push_back(DropOf(member));
   }
   return problems;
 }
@@ -230,7 +240,7 @@ std::vector<MemberProblem> ChunkWriter::TakeDrops() {
   std::vector<MemberProblem> problems;
   for (Member& member : members_) {
     if (member.live || std::exchange(member.drop_taken, true)) continue;
-    problems.push_back({member.server, member.problem});
+    problems.push_back(DropOf(member));
   }
   return problems;
 }
@@ -292,7 +302,7 @@ Status ChunkWriter::Reconfigure(Configuration config) {
 void ChunkWriter::OnDurable(ServerId server, const ReplicaInfo& info) {
   Member* member = Find(server);
   if (member == nullptr || info.durable.epoch != options_.config.epoch) return;
-  member->durable = std::max(member->durable.value_or(0), std::min(info.durable.seq, last_seq_));
+  member->durable = std::max(member->durable.value_or(0), std::min(info.durable.seq, member->live ? last_seq_ : CountedThrough(*member)));
   std::vector<uint64_t> durable;
   for (const Member& each : members_) {
     if (each.durable) durable.push_back(*each.durable);

@@ -196,6 +196,8 @@ class ChunkWriter {
   // Payload bytes of all mutations up to and including `seq`. Precondition: released_seq_ <= seq <=
   // last_seq_.
   uint64_t BytesThrough(uint64_t seq) const;
+  uint64_t CountedThrough(const Member& dropped) const;
+  MemberProblem DropOf(const Member& dropped) const;
   uint64_t AckedOrBase(const Member& member) const;
 
   const ChunkId chunk_;

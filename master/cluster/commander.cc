@@ -36,44 +36,59 @@ proto::StatusProto ToProto(const Status& status) {
   return result;
 }
 
-void Commander::Send(ServerId server, proto::ChunkCommand command, int64_t deadline_ns, Done done) {
+uint64_t Commander::Send(ServerId server, proto::ChunkCommand command, int64_t deadline_ns, Done done) {
   const uint64_t id = next_call_++;
-  calls_[id] = Call{server, 0, deadline_ns, std::move(done)};
+  calls_[id] = Call{server, 0, deadline_ns, std::move(done), command.has_sync() || command.has_begin() || command.has_fence()};
   deadlines_[{deadline_ns, id}] = id;
   servers_[server].waiting.push_back({id, std::move(command)});
+  return id;
 }
 
 void Commander::Flush() {
   for (auto& [server, state] : servers_) {
+    std::vector<Waiting> quick;
+    std::vector<Waiting> small_syncs;
     while (!state.waiting.empty() && state.outstanding < options_.max_outstanding) {
-      proto::MasterToChunkserver message;
-      proto::Command* batch = message.mutable_command();
-      const uint64_t number = next_batch_++;
-      batch->set_number(number);
-      std::vector<uint64_t>& members = state.batches[number];
-      while (!state.waiting.empty() && members.size() < options_.max_batch) {
-        Waiting& next = state.waiting.front();
-        auto call = calls_.find(next.call);
-        if (call == calls_.end()) {  // its deadline passed before it was sent
-          state.waiting.pop_front();
-          continue;
-        }
-        const bool alone = next.command.has_sync();
-        if (alone && !members.empty()) break;
-        call->second.batch = number;
-        members.push_back(next.call);
-        *batch->add_chunks() = std::move(next.command);
-        state.waiting.pop_front();
-        ++state.outstanding;
-        if (alone) break;
+      Waiting next = std::move(state.waiting.front());
+      state.waiting.pop_front();
+      if (!calls_.contains(next.call)) continue;  // its deadline passed before it was sent
+      ++state.outstanding;
+      const proto::SyncCommand& sync = next.command.sync();
+      if (!next.command.has_sync()) {
+        quick.push_back(std::move(next));
+        if (quick.size() == options_.max_batch) SendBatch(server, state, &quick);
+      } else if (sync.length() <= kSmallChunkBytes && sync.rate_bytes_per_s() == 0 && sync.urgency() != proto::COPY_NOW) {
+        small_syncs.push_back(std::move(next));
+        if (small_syncs.size() == options_.max_sync_batch) SendBatch(server, state, &small_syncs);
+      } else {
+        SendBatch(server, state, &quick);
+        std::vector<Waiting> alone{std::move(next)};
+        SendBatch(server, state, &alone);
       }
-      if (members.empty()) {
-        state.batches.erase(number);
-        continue;
-      }
-      send_(server, std::move(message));
     }
+    SendBatch(server, state, &quick);
+    SendBatch(server, state, &small_syncs);
   }
+}
+
+void Commander::SendBatch(ServerId server, PerServer& state, std::vector<Waiting>* commands) {
+  if (commands->empty()) return;
+  proto::MasterToChunkserver message;
+  proto::Command* batch = message.mutable_command();
+  batch->set_number(next_batch_++);
+  std::vector<uint64_t>& members = state.batches[batch->number()];
+  for (Waiting& next : *commands) {
+    calls_.at(next.call).batch = batch->number();
+    members.push_back(next.call);
+    *batch->add_chunks() = std::move(next.command);
+  }
+  commands->clear();
+  send_(server, std::move(message));
+}
+
+bool Commander::Overdue(ServerId server) const {
+  const auto state = servers_.find(server);
+  return state != servers_.end() && !state->second.overdue.empty();
 }
 
 void Commander::Finish(uint64_t id, const CommandOutcome& outcome) {
@@ -92,6 +107,7 @@ void Commander::OnResult(ServerId server, const proto::CommandResult& result) {
   if (batch == state->second.batches.end()) return;
   const std::vector<uint64_t> members = std::move(batch->second);
   state->second.batches.erase(batch);
+  state->second.overdue.erase(result.number());
   state->second.outstanding -= members.size();
   for (size_t i = 0; i < members.size(); ++i) {
     CommandOutcome outcome;
@@ -128,6 +144,7 @@ void Commander::Expire(int64_t now_ns) {
   while (!deadlines_.empty() && deadlines_.begin()->first.first <= now_ns) {
     const uint64_t id = deadlines_.begin()->second;
     const ServerId server = calls_.at(id).server;
+    if (const Call& call = calls_.at(id); call.changes && call.batch != 0) servers_[server].overdue.insert(call.batch);
     Finish(id, CommandOutcome{
                    .status = Status(StatusCode::kTimeout, ToString(server) + " did not answer in time")});
   }

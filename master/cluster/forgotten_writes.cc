@@ -186,6 +186,23 @@ std::vector<ServerId> ForgottenWrites::NextMembers(ChunkId chunk, const proto::C
   return MembersAround(core_, record, std::move(holders));
 }
 
+bool ForgottenWrites::KnowsLastEpoch(ChunkId chunk, const proto::ChunkRecord& record) const {
+  if (core_.tail().MayBeMissing() || !Outside(chunk, record).empty()) return false;
+  if (const auto newer = newer_.find(chunk); newer != newer_.end()) {
+    // An interrupted repair leaves the sealed bytes under a newer epoch. Anything else is a write.
+    const auto written = [&](const auto& has) { return has.second > FromProto(record.sealed()) && has.second.seq != record.sealed().seq(); };
+    if (std::ranges::any_of(newer->second.accepted, written)) return false;
+  }
+  if (epochs_.empty() || std::max(record.epoch(), record.decided_below()) >= epochs_.back().second) return true;
+  const bool plain = record.state() == proto::CHUNK_SEALED && record.pending_epoch() == 0 && !newer_.contains(chunk);
+  if (!plain || std::ranges::any_of(epochs_, IsRestored)) return false;
+  const auto certain = [this](uint32_t member) {
+    const auto answer = answered_.find(ServerId(member));
+    return answer != answered_.end() && answer->second;
+  };
+  return std::ranges::count_if(record.members(), certain) >= static_cast<std::ptrdiff_t>(ReadQuorumOf(record));
+}
+
 std::string ForgottenWrites::NotAsked(const proto::ChunkRecord& record, bool also_down) {
   const auto may_be_behind = [&](const Range& each) { return IsRestored(each) && record.epoch() < each.second; };
   if (std::none_of(epochs_.begin(), epochs_.end(), may_be_behind)) return {};

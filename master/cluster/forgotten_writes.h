@@ -58,6 +58,8 @@ class ForgottenWrites {
 
   // Nothing can be undecided, as it is nearly always.
   bool None() const { return epochs_.empty() && newer_.empty(); }
+  // No write epoch of the chunk can have been lost with the end of the log or with a restore.
+  bool KnowsLastEpoch(ChunkId chunk, const proto::ChunkRecord& record) const;
   // Copies that are newer than the record are kept: it may have to follow them.
   bool MayGoBehind(ChunkId chunk) const { return !None() || outside_.contains(chunk); }
   // After a restore the members on record may have nothing of a chunk any more, or something old. Nothing is decided about it before all servers

@@ -28,6 +28,7 @@ void RecoverFromPowerLoss(Core& core, const ChunkFacts& facts, const proto::Chun
   const Stamp sealed = FromProto(record.sealed());
   if (record.state() != proto::CHUNK_SEALED || facts.recovering || FromProto(record.durable()) >= sealed) return;
   if (!std::ranges::all_of(facts.members, [&](const MemberFacts& member) { return LacksItForGood(core, member, record); })) return;
+  if (!facts.spares.empty()) return;  // the seal survives elsewhere
   if (facts.members.size() < 2) return;  // damage to one disk looks just the same
   const bool busy = core.running().reconfigurations.size() >= kMostProceduresAtOnce + core.repair().counters().damaged;  // those only wait
   if (busy || DeleteProcedure::Concerns(core, facts.chunk)) return;

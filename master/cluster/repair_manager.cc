@@ -1,8 +1,10 @@
 #include "master/cluster/repair_manager.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "common/log.h"
+#include "master/cluster/forgotten_writes.h"
 #include "master/cluster/power_loss.h"
 #include "master/cluster/replica_audit.h"
 #include "master/core/core.h"
@@ -16,13 +18,13 @@
 namespace cairn::master {
 namespace {
 
-constexpr int64_t kReserveNanos = 10 * kNanosPerSecond;  // clients buffer what is written meanwhile
 constexpr size_t kStep = 16;  // chunks that are looked at in one step of LookOn, of each kind
 constexpr size_t kMaxLooks = 100'000;
 constexpr int64_t kScanPeriodNanos = 60 * kNanosPerSecond;
 constexpr int64_t kWishRetryNanos = 10 * kNanosPerSecond;
 constexpr int64_t kWaitPerChunkNanos = kNanosPerMilli;  // no more than a thousand are looked at again in a second
 constexpr size_t kDuePerPump = 64;
+constexpr int kPassesPerPump = 4;  // then clients have their turn
 
 bool Carries(const proto::ChunkRecord& record, ServerId server) {
   return std::find(record.carriers().begin(), record.carriers().end(), server.value()) !=
@@ -37,6 +39,7 @@ RepairManager::RepairManager(Core& core)
       limits_(static_cast<uint32_t>(core.options().max_repairs_per_server),
               static_cast<uint32_t>(core.options().max_repairs)),
       writers_limits_(1, static_cast<uint32_t>(core.options().max_repairs)),
+      evidence_(core.options().repair_queue_capacity),
       looking_on_(core.clock(), core.timers(), [this] { return LookOn(); }) {}
 
 void RepairManager::Look(ChunkId chunk) {
@@ -52,6 +55,7 @@ void RepairManager::Forget(ChunkId chunk) {
   SetHealth(chunk, {});
   attempts_.erase(chunk);
   lower_since_.erase(chunk);
+  evidence_.Forget(chunk);
   core_.audit().ForgetChunk(chunk);
 }
 
@@ -114,6 +118,7 @@ void RepairManager::MeasureSpeed() {
 }
 
 void RepairManager::Tick() {
+  AbandonHungCopies();
   MeasureSpeed();
   const bool held = !hold_.over();
   if (!hold_.Over(core_.now(), CountServers().away)) return;
@@ -138,6 +143,7 @@ bool RepairManager::LookOn() {
   for (ChunkId chunk : waited) Evaluate(chunk, false);
   RunScan(down_scans_.empty() ? &server_scans_ : &down_scans_);
   RunScan(&whole_scan_);
+  if (!pumping_ && queue_.size() > queue_.waiting()) PumpAt(core_.now());
   return scanning() || waited.size() == kStep;
 }
 
@@ -212,7 +218,27 @@ ChunkFacts RepairManager::FactsOf(ChunkId chunk, const proto::ChunkRecord& recor
     }
     facts.members.push_back(member);
   }
+  facts.seal_is_last = SealIsLast(chunk, record);
+  for (const auto& [server, stamp] : evidence_.Spares(chunk)) {
+    if (stamp == FromProto(record.sealed()) && !IsMember(record, server) && core_.servers().IsUp(server)) facts.spares.push_back(server);
+  }
   return facts;
+}
+
+bool RepairManager::SealIsLast(ChunkId chunk, const proto::ChunkRecord& record) const {
+  const bool closed = record.sealed().epoch() != 0 && record.writer_lease() == 0 && record.state() != proto::CHUNK_OPEN;
+  return closed && core_.forgotten().KnowsLastEpoch(chunk, record) && core_.options().rules.Hold(ServiceRule::kLastCopyIsEnough);
+}
+
+void RepairManager::OnCopyOutside(ServerId server, const replication::ReplicaInfo& info, const proto::ChunkRecord& record) {
+  if (info.corrupt || info.accepted == Stamp{} || info.accepted < FromProto(record.sealed())) return;
+  evidence_.AddSpare(info.chunk, server, info.accepted);
+  Look(info.chunk);
+}
+
+bool RepairManager::HealingFailed(ChunkId chunk) const {
+  const auto tried = attempts_.find(chunk);
+  return tried != attempts_.end() && tried->second.corrupt;
 }
 
 RepairPlan RepairManager::PlanOf(const ChunkFacts& facts) const {
@@ -224,6 +250,9 @@ RepairPlan RepairManager::PlanOf(const ChunkFacts& facts) const {
     if (const TargetBackoff::Pause* pause = refusing_.Waiting(server.server, core_.now())) {
       server.refuses_until_ns = pause->until_ns;
       server.refusal = pause->why;
+    } else if (Hung(server.server)) {
+      server.refuses_until_ns = core_.now() + options.retry_ns;
+      server.refusal = "its disk does not respond";
     }
   }
   return PlanRepair(facts, servers, options, facts.chunk.value(), core_.now());
@@ -271,15 +300,14 @@ void RepairManager::Evaluate(ChunkId chunk, bool may_start) {
   const bool open = record->state() == proto::CHUNK_OPEN;
   SetHealth(chunk, {.below_quorum = plan.valid_copies < facts.write_quorum,
                     .below_policy = plan.valid_copies < facts.replicas,
-                    .stuck = plan.valid_copies < facts.replicas && plan.stuck,
+                    .stuck = plan.valid_copies < facts.replicas && (plan.stuck || (plan.valid_copies == 0 && HealingFailed(chunk))),
                     .damaged = record->state() == proto::CHUNK_DAMAGED,
                     .misplaced = plan.wish,
                     .against_policy = plan.wish && !PlacementViolation(facts, core_.servers()).empty()});
   if (plan.valid_copies == 0) RecoverFromPowerLoss(core_, facts, *record);
-  if (plan.action == RepairAction::kNothing || (plan.action == RepairAction::kWait && !open)) {
-    reserved_until_.erase(InodeId(record->inode()));
-  }
+  if (facts.recovering && Preserve(chunk, *record)) return;
   if (plan.action == RepairAction::kNothing) {
+    if (!open) evidence_.Forget(chunk);
     queue_.Remove(chunk);
     attempts_.erase(chunk);
     lower_since_.erase(chunk);
@@ -308,17 +336,16 @@ void RepairManager::Evaluate(ChunkId chunk, bool may_start) {
     queue_.Add(chunk, rank, plan.not_before_ns);
     return;
   }
-  if (may_start && core_.now() >= PauseOf(chunk) && Execute(chunk, *record, plan, lowered)) return;
+  if (may_start && core_.now() >= PauseOf(chunk) && Execute(chunk, *record, plan, lowered ? Waiter::kLoweredWriter : Waiter::kNobody)) return;
   // What it waited for may just have come; only the pause after a failed attempt is kept. One that was tried in vain (its servers are busy,
-  // its file is) goes behind the others: they may have other servers. Not one whose writer was sent away for it.
+  // its file is) goes behind the others: they may have other servers.
   if (may_start || !attempts_.contains(chunk) || queue_.Waits(chunk)) queue_.Remove(chunk);
   const InodeId inode(record->inode());
-  const bool reserved = Reserved(inode);
-  if (!queue_.Contains(chunk) && !reserved && InUse(chunk, inode)) {
+  if (!queue_.Contains(chunk) && (InUse(chunk, inode) || (may_start && NeedsHungServer(plan)))) {
     queue_.Add(chunk, RepairQueue::kWaits + rank, std::max(core_.now() + WaitNanos(kElsewhereNanos), PauseOf(chunk)));
     return;
   }
-  if (!queue_.Contains(chunk)) queue_.Add(chunk, rank, std::max(core_.now(), PauseOf(chunk)), reserved);
+  if (!queue_.Contains(chunk)) queue_.Add(chunk, rank, std::max(core_.now(), PauseOf(chunk)), lowered);
   const Places places = PlacesFor(plan, record->length());
   queue_.Park(chunk, limits_.Full(places.servers, places.weight), places.weight);
 }
@@ -352,15 +379,14 @@ bool RepairManager::WorthLowering(ChunkId chunk, const proto::ChunkRecord& recor
   as_sealed.clear_carriers();
   for (uint32_t member : record.members()) as_sealed.add_carriers(member);
   const RepairPlan plan = PlanOf(chunk, as_sealed);
-  if (plan.action == RepairAction::kNothing || plan.action == RepairAction::kWait) return false;
+  if (plan.action == RepairAction::kNothing || plan.action == RepairAction::kWait || NeedsHungServer(plan)) return false;
   return plan.action == RepairAction::kConfigure || !TooSlow(plan.target);  // that one when its writer is behind it
 }
 
 void RepairManager::LowerWriter(const proto::ChunkRecord& record) {
   const InodeId inode(record.inode());
   const SessionId writer = core_.leases().Writer(inode);
-  if (!writer) return;
-  reserved_until_[inode] = core_.now() + kReserveNanos;
+  if (!writer || awaited_ >= core_.options().max_repairs) return;
   core_.SendRecalls(core_.leases().RecallOne(inode, writer, LeaseMode::kNone, false, core_.now()));
 }
 
@@ -376,17 +402,34 @@ void RepairManager::Pump() {
   if (pumping_ || !hold_.over()) return;
   pumping_ = true;
   const auto has_room = [this](ServerId server, uint32_t weight) { return limits_.HasRoom(server, weight); };
-  for (ChunkId chunk : queue_.Due(core_.now(), kDuePerPump, has_room)) {
-    if (!limits_.HasRoom()) break;
-    Evaluate(chunk, true);
+  bool more = true;
+  for (int pass = 0; more && pass < kPassesPerPump; ++pass) {
+    const size_t running = busy_.size();
+    for (ChunkId chunk : queue_.Due(core_.now(), kDuePerPump, has_room)) {
+      if (!limits_.HasRoom()) break;
+      Evaluate(chunk, true);
+    }
+    more = busy_.size() > running;
+    // Batches finish faster than background slices find work, so look at as many chunks as were started.
+    for (size_t looked = 0, started = more ? busy_.size() - running : 0; looked + kStep <= started && LookOn();) looked += kStep;
   }
+  if (more) PumpAt(core_.now() + kNanosPerMilli);
   pumping_ = false;
+}
+
+// Timers run at the end of a round, so the slots of a whole batch are given out together, and form a batch again.
+void RepairManager::PumpAt(int64_t when_ns) {
+  if (std::exchange(pump_armed_, true)) return;
+  core_.timers().At(when_ns, [this] {
+    pump_armed_ = false;
+    Pump();
+  });
 }
 
 RepairManager::Counters RepairManager::counters() const {
   Counters result = counters_;
   if (busy_seconds_ > 0) result.bytes_per_second = static_cast<uint64_t>(busy_bytes_ / busy_seconds_);
-  result.running = limits_.running();
+  result.running = limits_.running() + hung_limits_.running() + awaited_;
   result.queued = queue_.size();
   return result;
 }

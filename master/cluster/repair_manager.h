@@ -10,16 +10,19 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <map>
 #include <optional>
 #include <string>
 #include <unordered_map>
 #include <unordered_set>
 
 #include "common/ids.h"
+#include "common/replication/types.h"
 #include "master/cluster/outage_hold.h"
 #include "master/cluster/repair_planner.h"
 #include "master/cluster/slices.h"
 #include "master/cluster/target_backoff.h"
+#include "master/repair/chunk_evidence.h"
 #include "proto/cairn/state.pb.h"
 
 namespace cairn::master {
@@ -90,11 +93,21 @@ class RepairManager {
   // "in 12.3 s: cs3 is down ...", or empty when nothing is planned.
   std::string NextAttempt(ChunkId chunk);
 
-  // The file's writer was asked to step back so that a chunk can be repaired, which has not happened yet: a
-  // write lease given out now would open the chunk again, and a file that is written all the time would never be
-  // whole. This guard covers the time from the recall until the chunk is in hand, which a place for the copy may take a while
-  // to become free for; it keeps off write leases only, and another chunk of the file that turns out healthy ends it. While the
-  // copy runs, HoldInodeOp (repair_steps.cc) keeps everybody off, for a much shorter time.
+  // As in replication::ReconfigureInput.
+  bool SealIsLast(ChunkId chunk, const proto::ChunkRecord& record) const;
+  ChunkEvidence& evidence() { return evidence_; }
+  // A server that is no member reported a copy.
+  void OnCopyOutside(ServerId server, const replication::ReplicaInfo& info, const proto::ChunkRecord& record);
+  // The last copy failed because some block was bad in every source.
+  bool HealingFailed(ChunkId chunk) const;
+
+  // Whether a sealed chunk may be opened for writing. With too few members a write could only fail, and would leave the last copies in a
+  // state that nobody can prove current. Then the answer is kNoQuorum, and the chunk's repair starts at once.
+  Status AdmitWriter(ChunkId chunk);
+
+  // A chunk that the file's writer gave up is being copied: a write lease given out now would open it again, and a file that is written
+  // all the time would never be whole. This keeps off write leases only, and never while the copy waits for a slot. HoldInodeOp
+  // (repair_steps.cc) keeps everybody off, for a shorter time.
   bool Reserved(InodeId inode) const;
 
  private:
@@ -118,6 +131,17 @@ class RepairManager {
     std::vector<ServerId> servers;
     uint32_t weight = 0;
     uint64_t hold = 0;  // operation that keeps the writer from opening the chunk again; 0: none
+    RepairLimits* limits = nullptr;  // whose slots it takes; none if a writer waits for it
+  };
+  struct RunningCopy {
+    uint64_t call = 0;  // of the commander
+    uint64_t bytes = 0;
+    Places places;
+  };
+  enum class Waiter : uint8_t {
+    kNobody,
+    kLoweredWriter,  // gave the chunk up for this, and would open it again at once
+    kBlockedWriter,  // see AdmitWriter
   };
 
   struct Present {
@@ -135,8 +159,15 @@ class RepairManager {
   int64_t WaitNanos(int64_t least_ns) const;
   void Pump();
   void Evaluate(ChunkId chunk, bool may_start);
-  // lowered: its writer gave the chunk up for this, and would open it again at once.
-  bool Execute(ChunkId chunk, const proto::ChunkRecord& record, const RepairPlan& plan, bool lowered = false);
+  void PumpAt(int64_t when_ns);
+  bool Execute(ChunkId chunk, const proto::ChunkRecord& record, const RepairPlan& plan, Waiter waiter = Waiter::kNobody);
+  // While a recovery waits for members, copies the best that is left. True if a copy was started.
+  bool Preserve(ChunkId chunk, const proto::ChunkRecord& record);
+  bool Hung(ServerId server) const;
+  bool NeedsHungServer(const RepairPlan& plan) const;
+  void AbandonHungCopies();
+  int64_t CopyTimeoutNanos(ServerId target, uint64_t bytes_per_second);
+  void OnCopied(ChunkId chunk, Stamp stamp, const RepairPlan& plan, const Places& places, const CommandOutcome& outcome);
   void SyncMember(ChunkId chunk, const proto::ChunkRecord& record, const RepairPlan& plan, const Places& places);
   void Replace(ChunkId chunk, const RepairPlan& plan, const Places& places);
   Places PlacesFor(const RepairPlan& plan, uint64_t length) const;
@@ -163,6 +194,12 @@ class RepairManager {
   RepairQueue queue_;
   RepairLimits limits_;
   RepairLimits writers_limits_;  // TakeBack has places of its own: a writer with a copy less does not queue behind a thousand sealed chunks
+  RepairLimits hung_limits_{1, 1};  // for repairs that cannot do without a hung server
+  uint32_t awaited_ = 0;            // running repairs for which a writer waits
+  std::map<ChunkId, RunningCopy> copies_;
+  std::unordered_map<ServerId, uint64_t> incoming_bytes_;   // of these, by target
+  std::unordered_map<ServerId, int64_t> suspect_until_ns_;  // sources of copies that timed out
+  ChunkEvidence evidence_;
   std::deque<ChunkId> looks_;
   std::unordered_set<ChunkId> looking_;
   // The chunks of these servers, in turns. What one that is down had lacks a copy, so they come first.
@@ -176,6 +213,7 @@ class RepairManager {
     uint32_t failed = 0;        // in a row
     int64_t not_before_ns = 0;  // the pause after the last one, which holds even when a writer has the chunk open meanwhile
     bool overtaken = false;  // the last one failed because a writer opened the chunk meanwhile
+    bool corrupt = false;    // the last one found a block that no source could give
     ServerId target;         // of the last one, if it was not overtaken
   };
   std::unordered_map<ChunkId, Attempts> attempts_;
@@ -186,6 +224,7 @@ class RepairManager {
   std::unordered_map<ChunkId, Health> unhealthy_;
   Counters counters_;
   bool pumping_ = false;
+  bool pump_armed_ = false;
   OutageHold hold_;
   Slices looking_on_;
 };

@@ -55,7 +55,8 @@ class Planner {
       plan_.wish = !lacks;
       return plan_;
     }
-    if (plan_.valid_copies == 0) {
+    if (plan_.sources.empty()) {
+      if (HealBlocks()) return plan_;
       plan_.stuck = true;
       return Wait(durable_copies_ == 0 ? "no current copy is known on any server"
                                        : "every current copy is on a server that is down",
@@ -65,7 +66,7 @@ class Planner {
       return DropSurplus();
     if (syncable_ != nullptr) {
       const RepairPlan synced = SyncMember();
-      if (synced.action != RepairAction::kWait || down_.empty() || plan_.valid_copies < AnswersNeeded()) return synced;
+      if (synced.action != RepairAction::kWait || down_.empty()) return synced;
       plan_.stuck = false;
       const RepairPlan replaced = ReplaceDown();
       if (replaced.action != RepairAction::kWait) return replaced;
@@ -73,9 +74,10 @@ class Planner {
       plan_.not_before_ns = std::min(synced.not_before_ns, replaced.not_before_ns);
       return plan_;
     }
-    // Whatever else is to be done takes a new configuration.
-    if (plan_.valid_copies < AnswersNeeded()) return WaitForAnswers();
-    if (!down_.empty()) return ReplaceDown();
+    if (!down_.empty()) {
+      const RepairPlan replaced = ReplaceDown();
+      return replaced.action == RepairAction::kWait && !MayReconfigure() ? WaitForAnswers() : replaced;
+    }
     if (short_of_members) {
       const RepairPlan added = Add("the policy asks for " + std::to_string(chunk_.replicas) + " replicas, it has " +
                                    std::to_string(chunk_.members.size()));
@@ -108,6 +110,7 @@ class Planner {
     const size_t members = chunk_.members.size();
     return members < chunk_.write_quorum ? 1 : members - chunk_.write_quorum + 1;
   }
+  bool MayReconfigure() const { return chunk_.seal_is_last || plan_.valid_copies >= AnswersNeeded(); }
   RepairPlan WaitForAnswers() {
     plan_.stuck = true;
     std::string who;
@@ -137,6 +140,37 @@ class Planner {
       }
     }
     std::stable_sort(down_.begin(), down_.end(), [this](const auto* a, const auto* b) { return DueTime(*a) < DueTime(*b); });
+    if (plan_.valid_copies < chunk_.write_quorum || !MayReconfigure()) CountSpares();
+  }
+
+  // Any spare can be copied from. It can become a member if its failure domain has no other copy.
+  void CountSpares() {
+    if (chunk_.spares.empty()) return;
+    std::set<std::string> domains;
+    for (ServerId id : plan_.sources) {
+      if (const PlacementServer* server = Server(id)) domains.insert(FailureDomainKey(*server, chunk_.domain));
+    }
+    for (ServerId id : chunk_.spares) {
+      plan_.sources.push_back(id);
+      const PlacementServer* server = Server(id);
+      if (server != nullptr && domains.insert(FailureDomainKey(*server, chunk_.domain)).second) spares_.push_back(id);
+    }
+  }
+
+  // No copy is whole, but those with bad blocks may complete one another. They take turns as the target.
+  bool HealBlocks() {
+    std::vector<const MemberFacts*> corrupt;
+    for (const MemberFacts& member : chunk_.members) {
+      if (member.condition == ReplicaCondition::kCorrupt) corrupt.push_back(&member);
+    }
+    if (corrupt.size() < 2) return false;
+    std::stable_sort(corrupt.begin(), corrupt.end(), [this](const auto* a, const auto* b) { return SyncOrder(*a) < SyncOrder(*b); });
+    if (std::get<0>(SyncOrder(*corrupt.front())) != 0) return false;  // all of them refuse copies
+    plan_.action = RepairAction::kSyncMember;
+    plan_.target = corrupt.front()->server;
+    for (size_t i = 1; i < corrupt.size(); ++i) plan_.sources.push_back(corrupt[i]->server);
+    plan_.reason = "every copy has bad blocks; " + ToString(plan_.target) + " takes good ones from the others";
+    return true;
   }
 
   // One that refuses copies, or just failed to take this one, must not keep the others from theirs. One that leaves anyway is replaced
@@ -273,19 +307,51 @@ class Planner {
       if (graceful && now_ns_ < DueTime(*member)) break;
       if (Exchange(*member, away(*member))) return plan_;
     }
+    if (!graceful && WantedQuorum() <= plan_.valid_copies && MayReconfigure()) {
+      std::vector<ServerId> members;
+      for (const MemberFacts& member : chunk_.members) members.push_back(member.server);
+      Configure(std::move(members), plan_.valid_copies, away(first) + ", and the policy's write quorum was lowered");
+      return plan_;
+    }
     return NoPlace(away(first), options_.retry_ns);
   }
 
-  // Replaces `out` by a new server, if there is one.
+  void Configure(std::vector<ServerId> members, size_t copies, const std::string& reason) {
+    plan_.action = RepairAction::kConfigure;
+    plan_.write_quorum = QuorumFor(members.size(), copies);
+    plan_.members = std::move(members);
+    plan_.reason = reason;
+  }
+
+  // Replaces `out` by a new server, if there is one. Spares take the places of further members that lack the seal.
   bool Exchange(const MemberFacts& out, const std::string& reason) {
     PlacementRequest request;
     request.replicas = static_cast<uint32_t>(chunk_.members.size());
     request.exclude.push_back(out.server);
-    for (const MemberFacts& member : chunk_.members) {
-      if (&member != &out) request.keep.push_back(member.server);
+    size_t copies = plan_.valid_copies + (out.condition == ReplicaCondition::kCurrent ? 0 : 1);
+    std::vector<ServerId> spares = spares_;
+    const size_t without_copying = std::min<size_t>(plan_.valid_copies + spares.size(), request.replicas);
+    const bool spares_suffice = !spares.empty() && MayReconfigure() && without_copying >= QuorumFor(request.replicas, without_copying);
+    if (spares_suffice) {
+      request.keep.push_back(spares.back());
+      spares.pop_back();
     }
-    const bool valid = out.condition == ReplicaCondition::kCurrent;
-    return PlaceOne(std::move(request), reason, plan_.valid_copies + 1 - (valid ? 1 : 0));
+    for (const MemberFacts& member : chunk_.members) {
+      if (&member == &out) continue;
+      if (member.condition == ReplicaCondition::kCurrent || spares.empty()) {
+        request.keep.push_back(member.server);
+        continue;
+      }
+      request.exclude.push_back(member.server);
+      request.keep.push_back(spares.back());
+      spares.pop_back();
+      ++copies;
+    }
+    if (spares_suffice) {
+      Configure(std::move(request.keep), copies, reason);
+      return true;
+    }
+    return spares.empty() && PlaceOne(std::move(request), reason, copies);
   }
 
   RepairPlan Add(const std::string& reason) {
@@ -303,10 +369,11 @@ class Planner {
     auto placed = Place(request, servers_, seed_);
     CAIRN_CHECK(placed.ok(), "a placement that requires nothing cannot fail");
     if (placed->size() < request.replicas) return false;
-    plan_.action = RepairAction::kReplace;
     plan_.members = *placed;
     plan_.target = placed->back();
     plan_.write_quorum = QuorumFor(placed->size(), copies);
+    // A procedure that cannot be activated would move the last copies to a stamp that no reader asks for.
+    plan_.action = MayReconfigure() && copies >= plan_.write_quorum ? RepairAction::kReplace : RepairAction::kCopySpare;
     plan_.reason = reason;
     return true;
   }
@@ -347,6 +414,7 @@ class Planner {
   uint32_t durable_copies_ = 0;  // valid, counting those on servers that are down
   const MemberFacts* syncable_ = nullptr;
   std::vector<const MemberFacts*> down_;  // the one that is due first first
+  std::vector<ServerId> spares_;          // that may become members
   std::string wish_reason_;
 };
 

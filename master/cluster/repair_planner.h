@@ -7,6 +7,7 @@
 // Thread-safety: pure functions and values; RepairQueue is owned by one thread.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -54,6 +55,8 @@ struct ChunkFacts {
   FailureDomain domain = FailureDomain::kServer;
   std::string storage_class;  // of the policy; for whoever lists the servers
   std::vector<MemberFacts> members;
+  bool seal_is_last = false;     // as in replication::ReconfigureInput: one current copy is enough to change the configuration
+  std::vector<ServerId> spares;  // servers that are up and hold the seal without being members
 };
 
 enum class RepairAction : uint8_t {
@@ -63,12 +66,13 @@ enum class RepairAction : uint8_t {
   kReplace,      // copy to `target`, then make `members` the configuration
   kConfigure,    // nothing to copy: make `members` and `write_quorum` the configuration
   kLowerWriter,  // open with a dropped member: recall the write lease so that it can be sealed and repaired
+  kCopySpare,    // copy to `target`, which becomes no member yet: a new configuration lacks answers or further copies
 };
 
 struct RepairPlan {
   RepairAction action = RepairAction::kNothing;
   ServerId target;
-  std::vector<ServerId> sources;  // valid copies on servers that are up
+  std::vector<ServerId> sources;  // valid copies on servers that are up; failing those, copies with bad blocks
   std::vector<ServerId> members;  // kReplace, kConfigure: the configuration afterwards
   uint32_t write_quorum = 0;      // kReplace, kConfigure: W afterwards; 0: as now
   bool wish = false;  // the chunk has all the copies it is entitled to; this only moves or renames them
@@ -145,12 +149,14 @@ class RepairQueue {
 };
 
 // Concurrency limits of repair: per server (as source or target) and for the cluster. A small chunk costs
-// round trips and syncs rather than bandwidth, so several of them take the place of a large one.
+// round trips and syncs rather than bandwidth, so a batch of them takes the place of a large one.
 class RepairLimits {
  public:
-  static constexpr uint32_t kFull = 4;  // what one large chunk takes
+  static constexpr uint32_t kFull = 128;           // what one large chunk takes
+  static constexpr uint32_t kAlone = kFull / 4;    // the least that a copy outside a batch takes
   static uint32_t WeightOf(uint64_t chunk_bytes) {
-    return chunk_bytes >= (4u << 20) ? kFull : chunk_bytes >= (1u << 20) ? 2 : 1;
+    if (chunk_bytes >= (1u << 20)) return chunk_bytes >= (4u << 20) ? kFull : kFull / 2;
+    return std::min(kAlone, 1 + static_cast<uint32_t>(chunk_bytes >> 14));
   }
 
   RepairLimits(uint32_t per_server, uint32_t cluster)

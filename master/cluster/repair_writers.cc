@@ -14,8 +14,10 @@
 
 #include "common/log.h"
 #include "master/cluster/repair_manager.h"
+#include "master/cluster/replica_audit.h"
 #include "master/core/core.h"
 #include "master/core/delete_procedure.h"
+#include "master/core/next_members.h"
 #include "master/core/reconfigure_op.h"
 #include "master/state/chunk_queries.h"
 
@@ -37,6 +39,34 @@ void RepairManager::OnTooSlow(ServerId server) {
 bool RepairManager::TooSlow(ServerId server) const {
   const auto found = slow_until_.find(server);
   return found != slow_until_.end() && core_.now() < found->second;
+}
+
+Status RepairManager::AdmitWriter(ChunkId chunk) {
+  const auto record = ChunkRecordOf(core_.txn(), chunk);
+  if (!record) return Status::Ok();
+  uint32_t up = 0;
+  uint32_t current = 0;
+  std::string down;
+  for (const uint32_t value : record->members()) {
+    const ServerId member(value);
+    if (!core_.servers().IsUp(member)) {
+      down += (down.empty() ? "" : ", ") + core_.servers().DownReason(member, core_.now());
+      continue;
+    }
+    ++up;
+    if (std::ranges::count(record->carriers(), value) > 0 && core_.audit().Find(chunk, member) == nullptr) ++current;
+  }
+  if (current >= record->write_quorum()) return Status::Ok();
+  if (up >= std::max(ReadQuorumOf(*record), NextWriteQuorum(core_, *record))) return Status::Ok();  // the writer can have it reconfigured
+
+  if (const auto copy = copies_.find(chunk); copy != copies_.end() && copy->second.places.limits == &limits_)
+    core_.commander().Abandon(copy->second.call, Status(StatusCode::kCancelled, "a writer waits for it, so it starts again at full speed"));
+  if (hold_.over() && !busy_.contains(chunk) && core_.now() >= PauseOf(chunk)) {
+    const RepairPlan plan = PlanOf(chunk, *record);
+    if (plan.action != RepairAction::kWait && plan.action != RepairAction::kNothing) Execute(chunk, *record, plan, Waiter::kBlockedWriter);
+  }
+  return {StatusCode::kNoQuorum, "write refused: " + std::to_string(current) + " of the " + std::to_string(record->write_quorum()) +
+                                     " confirmations required for chunk " + ToString(chunk) + " (" + down + "); start those servers or add others"};
 }
 
 Status RepairManager::TakeBack(ChunkId chunk, uint32_t expected, const std::vector<ServerId>& back,

@@ -106,6 +106,7 @@ void ReplicaAudit::Compare(ServerId server, const replication::ReplicaInfo& info
     return;
   }
   if (!IsMember(*record, server)) {  // also of a chunk that is being deleted: only its members are told to erase it
+    core_.repair().OnCopyOutside(server, info, *record);
     Postpone(server, info, kSurplusFirstNanos);
     return;
   }

@@ -21,7 +21,11 @@ constexpr int64_t kTroubleRetryNanos = 500 * kNanosPerMilli;
 void ChunkTroubleRequestOp::NoteTroubles(Core& core) {
   const proto::ChunkTroubleOp& op = request_.chunk_trouble();
   const ChunkId chunk(op.chunk());
+  const auto record = ChunkRecordOf(core.txn(), chunk);
+  const bool from_writer = record && record->writer_session() == session.value() && record->epoch() == op.epoch();
   for (const proto::MemberTrouble& member : op.members()) {
+    if (from_writer && member.has_confirmed_seq() && IsMember(*record, ServerId(member.server())))
+      core.repair().evidence().AddDropped(chunk, Epoch(op.epoch()), ServerId(member.server()), member.confirmed_seq());
     const Status status = FromProto(member.status());
     core.history().Add(chunk, core.wall(),
                        "session " + ToString(session) + " reports " + ToString(ServerId(member.server())) +
@@ -179,6 +183,8 @@ Progress ChunkTroubleRequestOp::Try(Core& core) {
   request.purpose = replication::ReconfigurePurpose::kLiveWriter;
   request.members = std::move(members);
   request.reason = "its writer is below the quorum";
+  request.disks_full = std::ranges::any_of(
+      op.members(), [](const proto::MemberTrouble& member) { return FromProto(member.status()).code() == StatusCode::kNoSpace; });
   request.give_up_ns = deadline_ns_;
   ReconfigureOp::Start(core, std::move(request), done);
   return Progress::kWaiting;

@@ -195,7 +195,7 @@ void DeleteProcedure::OnPrepared() {
 void DeleteProcedure::PrepareAgain() {
   for (ChunkId chunk : chunks_) {
     if (!ChunkRecordOf(core_.txn(), chunk)) return Refuse();
-    if (ReconfigureOp::Running(core_, chunk) != nullptr) return OnPrepared();  // looked at again a little later
+    if (!ReconfigureOp::YieldsToDelete(core_, chunk)) return OnPrepared();  // looked at again a little later
   }
   Prepare();
 }

@@ -1,4 +1,5 @@
 #include "master/cluster/repair_manager.h"
+#include "master/core/recover_op.h"
 #include "master/core/request_op.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
@@ -33,8 +34,15 @@ Progress LeaseRequestOp::Try(Core& core) {
       core.WaitForGrace(id);
       return Progress::kWaiting;
     }
+    const bool without_room = RecoverOp::EndWithoutRoom(core, inode).has_value();
+    if (without_room && mode == LeaseMode::kWrite && op.truncate_to_zero() && !StoredReply(core.txn(), session, request_.number())) {
+      if (!core.OthersAtMost(inode, session, LeaseMode::kNone, false, id)) return Progress::kWaiting;
+      if (const Status emptied = EmptyWithoutRoom(core, inode); !emptied.ok()) return Fail(core, emptied);
+    }
+    if (core.durable_index() < emptied_index_) return Progress::kWaiting;
     Status failure;
-    if (!Available(core, inode, &failure)) {
+    // Opening takes a read lease, also in order to truncate.
+    if (!(without_room && mode == LeaseMode::kRead) && !Available(core, inode, &failure)) {
       return failure.ok() ? Progress::kWaiting : Fail(core, failure);
     }
     if (mode == LeaseMode::kWrite && core.repair().Reserved(inode)) {
@@ -68,10 +76,25 @@ Progress LeaseRequestOp::Try(Core& core) {
   return Answer(core, inode);
 }
 
+// No lease can be granted before the recovery ends, so the master truncates in its own name, which ends the recovery. No client could bring
+// that command back after a loss of power, so the request waits until it is on disk.
+Status LeaseRequestOp::EmptyWithoutRoom(Core& core, InodeId inode) {
+  proto::LogCommand command;
+  *command.mutable_credentials() = request_.credentials();
+  command.set_new_epoch(core.ids().NextEpoch().value());
+  command.mutable_set_attr()->set_inode(inode.value());
+  command.mutable_set_attr()->set_size(0);
+  command.mutable_set_attr()->set_open_for_write(request_.lease().open_for_write());
+  CAIRN_RETURN_IF_ERROR(FromProto(core.Apply(command).reply.status()));
+  emptied_index_ = core.log_index();
+  core.WhenDurable(emptied_index_, [&core, me = id] { core.Wake(me); });
+  return Status::Ok();
+}
+
 Progress LeaseRequestOp::GrantWrite(Core& core, InodeId inode) {
   const proto::LeaseOp& op = request_.lease();
-  const Status allowed = core.MutationsAllowed();
-  if (!allowed.ok()) return Fail(core, allowed);
+  // Truncating takes a lease, and has to work when the master's disk is nearly full. Opening chunks is refused then.
+  const uint32_t count = core.MutationsAllowed().ok() ? op.count() : 0;
   if (const auto held_up = WaitForRecord(core, inode, op.first(), op.count())) return *held_up;
   const HeldLease* held = core.leases().Find(inode, session);
   const bool has_it = held != nullptr && held->mode == LeaseMode::kWrite;
@@ -102,7 +125,7 @@ Progress LeaseRequestOp::GrantWrite(Core& core, InodeId inode) {
     grant->set_inode(inode.value());
     grant->set_session(session.value());
     grant->set_first(op.first());
-    grant->set_count(truncating ? 0 : op.count());
+    grant->set_count(truncating ? 0 : count);
     if (const auto stopped = ApplyPlaced(core, inode, std::move(command))) return *stopped;
   }
   if (truncating) {
@@ -112,7 +135,7 @@ Progress LeaseRequestOp::GrantWrite(Core& core, InodeId inode) {
     truncated_ = true;
   }
   // Who has the lease announces by itself: it knows what it has sealed meanwhile.
-  if (truncating && op.count() > 0) {
+  if (truncating && count > 0) {
     proto::LogCommand command;
     auto* announce = command.mutable_announce();
     announce->set_inode(inode.value());
@@ -144,6 +167,7 @@ std::optional<Progress> LeaseRequestOp::ApplyPlaced(Core& core, InodeId inode, p
   if (WaitsForProcedure(core, preview.reply)) return Progress::kWaiting;
   if (!preview.ok()) return Reply(core, std::move(preview.reply));
   const Status placed = AddPlacements(core, preview.effects, inode, &command);
+  if (placed.code() == StatusCode::kNoSpace && truncated_) return std::nullopt;  // the truncation stands; a write hears of the lack of space
   if (!placed.ok()) return WaitsForServers(core, placed) ? Progress::kWaiting : Fail(core, placed);
   ApplyResult result = core.Apply(command);
   if (!result.ok()) return Reply(core, std::move(result.reply));
@@ -176,6 +200,8 @@ Progress LeaseRequestOp::Answer(Core& core, InodeId inode) {
     if (!attributes.ok()) return Fail(core, attributes.status());
     *reply.mutable_layout()->mutable_attr() = *std::move(attributes);
   }
+  if (const auto end = RecoverOp::EndWithoutRoom(core, inode); end && *end > reply.layout().attr().size())
+    reply.mutable_layout()->mutable_attr()->set_size(*end);
   reply.set_log_index(core.log_index());
   core.WakeInode(inode);
   return Reply(core, std::move(reply));

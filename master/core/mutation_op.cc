@@ -4,6 +4,7 @@
 #include "common/log.h"
 #include "master/core/delete_ahead.h"
 #include "master/core/reconfigure_op.h"
+#include "master/core/recover_op.h"
 #include "master/core/request_op.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/contains.h"
@@ -121,6 +122,8 @@ bool MutationOp::Unimpeded(Core& core, const Effects& effects, Status* failure) 
   for (InodeId inode : touched) {
     if (!inode) continue;  // the one that the command makes
     const bool directory = Contains(effects.directories, inode);
+    const bool removes = request_.has_unlink() || request_.has_trash_purge() || Contains(effects.last_name_gone, inode);
+    if (removes && RecoverOp::EndWithoutRoom(core, inode)) continue;
     if (!directory && !Available(core, inode, failure)) {
       free = false;
       if (!failure->ok()) return false;
@@ -163,10 +166,12 @@ void MutationOp::TakePrepared(Core& core, const Effects& effects) {
 std::string MutationOp::StartDelete(Core& core, const Effects& effects) {
   for (ChunkId chunk : effects.chunks_deleting) {
     if (!DeleteProcedure::MayStart(core, chunk)) return "chunk " + ToString(chunk) + " is being deleted";
-    if (const ReconfigureOp* running = ReconfigureOp::Running(core, chunk)) return "chunk " + ToString(chunk) + ": " + running->WaitReason();
+    if (!ReconfigureOp::YieldsToDelete(core, chunk)) return "chunk " + ToString(chunk) + ": " + ReconfigureOp::Running(core, chunk)->WaitReason();
   }
   victims_ = effects.last_name_gone;
-  for (InodeId victim : victims_) core.inodes().Lock(victim, id);
+  for (InodeId victim : victims_) {
+    if (!core.inodes().LockedByOther(victim, id)) core.inodes().Lock(victim, id);  // otherwise its recovery keeps others off
+  }
   procedure_ = DeleteProcedure::Start(core, effects.chunks_deleting,
                                       core.options().write_timeout_ms * kNanosPerMilli, id);
   if (procedure_->state() != DeleteProcedure::State::kPreparing) core.Wake(id);

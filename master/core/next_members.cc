@@ -18,8 +18,9 @@ uint32_t NextWriteQuorum(Core& core, const proto::ChunkRecord& record) {
   return policy.ok() ? std::min(record.write_quorum(), policy->write_quorum()) : record.write_quorum();
 }
 
-std::vector<ServerId> MembersAround(Core& core, const proto::ChunkRecord& record, std::vector<ServerId> keep) {
+std::vector<ServerId> MembersAround(Core& core, const proto::ChunkRecord& record, std::vector<ServerId> keep, std::vector<ServerId> avoid) {
   PlacementRequest request;
+  request.exclude = std::move(avoid);
   request.replicas = std::max<uint32_t>(record.replicas(), record.write_quorum());
   request.write_quorum = 0;
   for (uint32_t value : record.members()) {

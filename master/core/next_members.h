@@ -18,7 +18,8 @@ class Core;
 uint32_t NextWriteQuorum(Core& core, const proto::ChunkRecord& record);
 
 // `keep` and others up to the N on record; empty when that makes fewer than W. `keep` are members of the chunk.
-std::vector<ServerId> MembersAround(Core& core, const proto::ChunkRecord& record, std::vector<ServerId> keep);
+std::vector<ServerId> MembersAround(Core& core, const proto::ChunkRecord& record, std::vector<ServerId> keep,
+                                    std::vector<ServerId> avoid = {});
 
 // The present members; when too few of them are left for W because servers were removed, others take their places if there are any.
 std::vector<ServerId> MembersAgain(Core& core, const proto::ChunkRecord& record);

@@ -1,11 +1,13 @@
 #include <limits>
 
 #include "master/cluster/placement.h"
+#include "master/core/recover_op.h"
 #include "master/core/request_op.h"
 #include "master/health/usable_space.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
 #include "master/state/trash.h"
+#include <algorithm>
 
 namespace cairn::master {
 namespace {
@@ -26,6 +28,15 @@ std::string DescribeLayout(Core& core, InodeId inode) {
     text += "\n";
   }
   return text;
+}
+
+// The size of a file is known before there is room to finish its recovery. True if that is the case; the entry has no layout then.
+bool ShowWithoutRoom(Core& core, proto::EntryResult* entry) {
+  const std::optional<uint64_t> end = RecoverOp::EndWithoutRoom(core, InodeId(entry->attr().inode()));
+  if (!end) return false;
+  entry->mutable_attr()->set_size(std::max(entry->attr().size(), *end));
+  entry->clear_layout();
+  return true;
 }
 
 }  // namespace
@@ -92,7 +103,7 @@ Progress ReadOp::TryLookup(Core& core) {
   if (!core.OthersAtMost(inode, session, LeaseMode::kRead, false, id)) return Progress::kWaiting;
   // When that takes too long the name is told all the same: whoever decides about the file has to find it.
   // Its size and data are asked for separately, because no lease goes with this answer.
-  if (Status failure; !Recovered(core, inode, &failure) && failure.ok()) return Progress::kWaiting;
+  if (Status failure; !ShowWithoutRoom(core, &*entry) && !Recovered(core, inode, &failure) && failure.ok()) return Progress::kWaiting;
   Status undecided;
   if (!Decided(core, inode, core.forgotten().About(inode, entry->layout()), &undecided)) {
     if (undecided.ok()) return Progress::kWaiting;
@@ -109,11 +120,11 @@ Progress ReadOp::TryLookup(Core& core) {
 Progress ReadOp::TryGetAttr(Core& core) {
   const InodeId inode(request_.get_attr().inode());
   if (!core.OthersAtMost(inode, session, LeaseMode::kRead, false, id)) return Progress::kWaiting;
-  if (Status failure; !Recovered(core, inode, &failure)) {
-    return failure.ok() ? Progress::kWaiting : Fail(core, failure);
-  }
   auto entry = GetAttr(core.txn(), inode, request_.get_attr().want_layout());
   if (!entry.ok()) return Fail(core, entry.status());
+  if (Status failure; !ShowWithoutRoom(core, &*entry) && !Recovered(core, inode, &failure)) {
+    return failure.ok() ? Progress::kWaiting : Fail(core, failure);
+  }
   if (Status failure; !Decided(core, inode, core.forgotten().About(inode, entry->layout()), &failure)) {
     return failure.ok() ? Progress::kWaiting : Fail(core, failure);
   }

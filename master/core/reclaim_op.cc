@@ -6,6 +6,7 @@
 #include "common/log.h"
 #include "master/core/core.h"
 #include "master/core/reconfigure_op.h"
+#include "master/core/recover_op.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
 #include "master/state/trash.h"
@@ -73,7 +74,8 @@ Progress ReclaimOp::Step(Core& core) {
       }
     }
   }
-  if (core.inodes().LockedByOther(inode_, id)) {  // recovered first
+  const bool locked = core.inodes().LockedByOther(inode_, id);
+  if (locked && !RecoverOp::EndWithoutRoom(core, inode_)) {  // recovered first
     core.inodes().Wait(inode_, id);
     return Progress::kWaiting;
   }
@@ -84,7 +86,7 @@ Progress ReclaimOp::Step(Core& core) {
     if (chunk && BelongsTo(*chunk, inode_, at.index)) chunks.push_back(at.chunk);
   }
   for (ChunkId chunk : chunks) {
-    if (!DeleteProcedure::MayStart(core, chunk) || ReconfigureOp::Running(core, chunk) != nullptr)
+    if (!DeleteProcedure::MayStart(core, chunk) || !ReconfigureOp::YieldsToDelete(core, chunk))
       return RetryLater(core);
   }
   if (chunks.empty()) {  // a directory, a symbolic link, an empty file: nothing that needs a quorum
@@ -93,7 +95,7 @@ Progress ReclaimOp::Step(Core& core) {
     command.mutable_reclaim_inode()->set_inode(inode_.value());
     return core.Apply(command).ok() ? finish() : RetryLater(core);
   }
-  core.inodes().Lock(inode_, id);
+  if (!locked) core.inodes().Lock(inode_, id);
   procedure_ = DeleteProcedure::Start(core, chunks, core.options().write_timeout_ms * kNanosPerMilli, id);
   if (procedure_->state() != DeleteProcedure::State::kPreparing) core.Wake(id);
   return Progress::kWaiting;

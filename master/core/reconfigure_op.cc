@@ -1,6 +1,7 @@
 #include "master/core/reconfigure_op.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "common/log.h"
 #include "master/cluster/commander.h"
@@ -11,8 +12,10 @@
 #include "master/core/core.h"
 #include "master/core/delete_procedure.h"
 #include "master/core/next_members.h"
+#include "master/repair/hung_servers.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/contains.h"
+#include "master/state/pending_shrinks.h"
 #include "master/state/queries.h"
 
 namespace cairn::master {
@@ -70,6 +73,7 @@ void ReconfigureOp::OnServerUp(Core& core, ServerId server) {
 
 void ReconfigureOp::DeclareLossAccepted(Core& core, std::vector<ServerId> members, std::vector<ServerId> outside) {
   request_.accept_loss = true;
+  given_up_.reset();
   request_.outside = std::move(outside);
   if (!members.empty()) request_.members = std::move(members);
   if (activated_) return;
@@ -92,6 +96,96 @@ bool ReconfigureOp::MustWaitForOthers(Core& core, const proto::ChunkRecord& reco
   others_ = knows ? "" : core.forgotten().NotAsked(record, also_down);
   if (!others_.empty()) ArmRetry(core);
   return !others_.empty();
+}
+
+bool ReconfigureOp::Undecided() const {
+  return procedure_ != nullptr && procedure_->phase() == Reconfiguration::Phase::kFencing && all_asked_;
+}
+
+replication::Copies ReconfigureOp::Survivors() const {
+  return Undecided() && request_.give_up_ns == 0 ? procedure_->BestCopies() : replication::Copies{};
+}
+
+bool ReconfigureOp::YieldsToDelete(Core& core, ChunkId chunk) {
+  ReconfigureOp* op = Running(core, chunk);
+  if (op == nullptr || op->procedure_ == nullptr) return true;
+  if (!op->length_without_room() && !op->source_is_corrupt() && !op->Undecided()) return false;
+  op->procedure_.reset();
+  core.Wake(op->id);
+  return true;
+}
+
+// Asks for other servers in place of those of `members` that are down or failed. False if W are left, or if there are no others.
+bool ReconfigureOp::ReplaceUnusable(Core& core, const proto::ChunkRecord& record, std::vector<ServerId> members,
+                                    const std::vector<ServerId>& failed) {
+  std::erase_if(members, [&](ServerId server) { return !core.servers().IsUp(server) || Contains(failed, server); });
+  if (members.size() >= NextWriteQuorum(core, record) || !core.repair().settled()) return false;
+  members = MembersAround(core, record, std::move(members), failed);
+  if (members.empty()) return false;
+  request_.members = std::move(members);
+  request_.write_quorum = 0;
+  return true;
+}
+
+// A move is simply given up, and a live writer asks for other members itself.
+bool ReconfigureOp::ReplaceFailed(Core& core) {
+  if (request_.purpose == ReconfigurePurpose::kMove || request_.purpose == ReconfigurePurpose::kLiveWriter) return false;
+  if (procedure_->phase() != Reconfiguration::Phase::kInstalling || source_is_corrupt()) return false;
+  // The next attempt has to find the same base.
+  if (!std::ranges::all_of(procedure_->Holders(), [&core](ServerId server) { return core.servers().IsUp(server); }) &&
+      (procedure_->input().accept_loss || !procedure_->input().outside.empty()) && !procedure_->input().seal_is_last) {
+    return false;
+  }
+  const auto record = ChunkRecordOf(core.txn(), request_.chunk);
+  return record && ReplaceUnusable(core, *record, procedure_->input().members, procedure_->Failed());
+}
+
+// An attempt on a readable chunk that cannot reach W would move the last copies to a stamp that no reader asks for.
+bool ReconfigureOp::MustWaitForServers(Core& core, const proto::ChunkRecord& record) {
+  if (request_.purpose != ReconfigurePurpose::kRepair || !core.repair().SealIsLast(request_.chunk, record)) return false;
+  const std::vector<ServerId> members = request_.members.empty() ? ConfigurationOf(record).members : request_.members;
+  const auto up = static_cast<uint32_t>(std::ranges::count_if(members, [&core](ServerId server) { return core.servers().IsUp(server); }));
+  if (up == 0 || up >= record.write_quorum()) return false;
+  const uint32_t needed = NextWriteQuorum(core, record);
+  if (up >= needed || ReplaceUnusable(core, record, members, {})) return false;
+  others_ = std::to_string(up) + " of the " + std::to_string(needed) + " members required are up, and no other server can take a copy";
+  ArmRetry(core);
+  return true;
+}
+
+void ReconfigureOp::AddEvidence(Core& core, const proto::ChunkRecord& record, replication::ReconfigureInput* input) {
+  const ChunkEvidence& evidence = core.repair().evidence();
+  if (input->open) {
+    if (core.forgotten().KnowsLastEpoch(request_.chunk, record)) input->dropped = evidence.Dropped(request_.chunk, input->old.epoch);
+    input->lowest_base = request_.disks_full && core.options().rules.Hold(ServiceRule::kFullDisksRecover);
+    return;
+  }
+  if (core.repair().SealIsLast(request_.chunk, record)) last_seal_ = input->sealed;
+  input->seal_is_last = last_seal_ != Stamp{} && last_seal_ == input->sealed && input->outside.empty();
+  if (!input->seal_is_last) return;
+  for (const auto& [server, stamp] : evidence.Spares(request_.chunk)) {
+    if (stamp >= input->sealed && stamp.seq == input->sealed.seq && core.servers().IsUp(server)) input->outside.push_back(server);
+  }
+}
+
+// The attempt came to a halt because members are full. True: it starts again, for a base that needs less room.
+bool ReconfigureOp::RestartsForRoom(Core& core, const proto::ChunkRecord& record) {
+  if (sync_error_ != StatusCode::kNoSpace || procedure_->outstanding()) return false;
+  if (std::exchange(request_.disks_full, true) || !procedure_->input().open) {
+    length_without_room_ = LengthInFile(record, procedure_->base().seq, procedure_->length());
+    core.WakeInode(InodeId(record.inode()));
+    return false;
+  }
+  procedure_.reset();
+  core.Wake(id);
+  return true;
+}
+
+bool ReconfigureOp::OnlyHungOnesAreLeft(Core& core) const {
+  const std::vector<ServerId> carriers = procedure_->Carriers();
+  return std::ranges::all_of(procedure_->input().members, [&](ServerId server) {
+    return Contains(carriers, server) || !core.servers().IsUp(server) || IsHung(core.servers(), core.commander(), server);
+  });
 }
 
 std::string ReconfigureOp::WaitReason() const {
@@ -124,6 +218,8 @@ bool ReconfigureOp::Begin(Core& core) {
     return false;
   }
   ++attempts_;
+  all_asked_ = false;
+  sync_error_ = StatusCode::kOk;
   replication::ReconfigureInput input;
   input.chunk = request_.chunk;
   input.old = ConfigurationOf(*record);
@@ -151,9 +247,15 @@ bool ReconfigureOp::Begin(Core& core) {
   const auto is_up = [&core](ServerId server) { return core.servers().IsUp(server); };
   const bool somebody_up = std::any_of(input.old.members.begin(), input.old.members.end(), is_up) ||
                            std::any_of(input.outside.begin(), input.outside.end(), is_up);
-  for (ServerId member : input.old.members) {
-    if (IsRemoved(core, member) || (request_.accept_loss && somebody_up && !core.servers().IsUp(member))) input.lost.push_back(member);
+  const bool others_go_on = core.repair().settled() && std::any_of(input.members.begin(), input.members.end(), is_up);
+  if (request_.accept_loss && !given_up_ && (somebody_up || others_go_on)) {
+    given_up_ = input.old.members;
+    std::erase_if(*given_up_, is_up);
   }
+  for (ServerId member : input.old.members) {
+    if (IsRemoved(core, member) || (given_up_ && Contains(*given_up_, member) && !is_up(member))) input.lost.push_back(member);
+  }
+  AddEvidence(core, *record, &input);
 
   proto::LogCommand command;
   auto* begin = command.mutable_begin_reconfiguration();
@@ -192,7 +294,7 @@ Progress ReconfigureOp::Step(Core& core) {
     if (dropped_) return Finish(core, Status::Ok());
     for (auto& action : procedure_->TakeActions()) Perform(core, action);
     // What failed after the activation is left to repair.
-    if (procedure_->finished() || !procedure_->outstanding()) return Finish(core, Status::Ok());
+    if (procedure_->finished() || !procedure_->outstanding() || OnlyHungOnesAreLeft(core)) return Finish(core, Status::Ok());
     return Progress::kWaiting;
   }
 
@@ -203,7 +305,7 @@ Progress ReconfigureOp::Step(Core& core) {
       core.timers().At(core.now() + kBusyNanos, [&core, me = id] { core.Wake(me); });
       return Progress::kWaiting;
     }
-    if (MustWaitForOthers(core, *record, false)) {
+    if (MustWaitForOthers(core, *record, false) || MustWaitForServers(core, *record)) {
       if (request_.give_up_ns == 0 || core.now() < request_.give_up_ns) return Progress::kWaiting;
       return Finish(core, Status(StatusCode::kNoQuorum, WaitReason()));
     }
@@ -253,7 +355,8 @@ Progress ReconfigureOp::Step(Core& core) {
     default:
       break;
   }
-  if (activated_) return Progress::kWaiting;
+  if (activated_ || RestartsForRoom(core, *record)) return Progress::kWaiting;
+  all_asked_ = all_asked_ || !procedure_->outstanding();
   if (procedure_->damaged() && !procedure_->outstanding() && !reported_damaged_) {
     reported_damaged_ = true;
     proto::LogCommand command;
@@ -275,7 +378,7 @@ Progress ReconfigureOp::Step(Core& core) {
 bool ReconfigureOp::Outdated(Core& core) const {
   const replication::ReconfigureInput& input = procedure_->input();
   // Not where no record and no quorum bound the next choice from below: it would give up what those servers have.
-  if (procedure_->phase() == Reconfiguration::Phase::kInstalling && !input.accept_loss && input.outside.empty()) {
+  if (procedure_->phase() == Reconfiguration::Phase::kInstalling && !input.accept_loss && (input.outside.empty() || input.seal_is_last)) {
     const std::vector<ServerId> holders = procedure_->Holders();
     if (std::none_of(holders.begin(), holders.end(), [&core](ServerId server) { return core.servers().IsUp(server); })) return true;
   }
@@ -284,6 +387,14 @@ bool ReconfigureOp::Outdated(Core& core) const {
   if (gone > static_cast<std::ptrdiff_t>(input.lost.size())) return true;
   const auto record = ChunkRecordOf(core.txn(), request_.chunk);
   if (!record) return false;
+  if (input.accept_loss && source_is_corrupt() && attempts_ < kMaxAttempts) return true;  // the source knows of its bad blocks only now
+  if (Undecided() && !input.accept_loss) {  // more may be known by now
+    if (!input.seal_is_last && input.outside.empty() && core.repair().SealIsLast(request_.chunk, *record)) return true;
+    const auto unasked = [&](const auto& spare) {
+      return spare.second >= input.sealed && spare.second.seq == input.sealed.seq && core.servers().IsUp(spare.first) && !Contains(input.outside, spare.first);
+    };
+    if (input.seal_is_last && std::ranges::any_of(core.repair().evidence().Spares(request_.chunk), unasked)) return true;
+  }
   if (request_.write_quorum == 0 && NextWriteQuorum(core, *record) < input.write_quorum) return true;
   if (!request_.members.empty() || std::none_of(input.members.begin(), input.members.end(), removed)) return false;
   return MembersAgain(core, *record) != input.members;
@@ -306,7 +417,7 @@ void ReconfigureOp::ArmRetry(Core& core) {
     if (op == nullptr) return;
     op->retry_armed_ = false;
     if (op->procedure_ != nullptr && !op->activated_) {
-      if (op->Outdated(core)) {
+      if (op->ReplaceFailed(core) || op->Outdated(core)) {
         op->procedure_.reset();  // starts again
       } else {
         op->procedure_->Retry();
@@ -352,7 +463,8 @@ void ReconfigureOp::Perform(Core& core, replication::ReconfigureAction action) {
     command.mutable_begin()->set_durable(true);
     command.mutable_begin()->set_as_it_is(begin->as_it_is);
     Command(core, begin->server, std::move(command), timeout_ms,
-            [server = begin->server](Reconfiguration& procedure, const CommandOutcome& outcome) {
+            [this, server = begin->server](Reconfiguration& procedure, const CommandOutcome& outcome) {
+              if (outcome.info.corrupt) corrupt_.insert(server);
               procedure.OnBeginReply(server, outcome.status, outcome.info);
             });
   } else if (const auto* sync = std::get_if<replication::SyncMember>(&action)) {
@@ -362,15 +474,16 @@ void ReconfigureOp::Perform(Core& core, replication::ReconfigureAction action) {
     order->set_epoch(sync->epoch.value());
     *order->mutable_base() = ToProto(sync->base);
     order->set_length(sync->length);
-    order->set_rate_bytes_per_s(core.options().repair_bytes_per_second);
+    const bool awaited = procedure_->input().open && !activated_;  // nobody can use the file meanwhile
+    order->set_rate_bytes_per_s(awaited ? 0 : core.options().repair_bytes_per_second);
     for (ServerId source : sync->sources) {
       if (const ServerInfo* info = core.servers().Find(source))
         *order->add_sources() = core.servers().Address(*info);
     }
     Command(core, sync->server, std::move(command), core.options().sync_timeout_ms,
-            [&core, chunk = request_.chunk, server = sync->server](Reconfiguration& procedure,
-                                                                   const CommandOutcome& outcome) {
-              core.repair().CountTransfer(chunk, server, outcome);
+            [this, &core, server = sync->server](Reconfiguration& procedure, const CommandOutcome& outcome) {
+              core.repair().CountTransfer(request_.chunk, server, outcome);
+              if (outcome.answered && !outcome.status.ok()) sync_error_ = outcome.status.code();
               procedure.OnSyncReply(server, outcome.status, outcome.info);
             });
   } else if (const auto* activate = std::get_if<replication::Activate>(&action)) {
@@ -458,6 +571,8 @@ Progress ReconfigureOp::Finish(Core& core, const Status& status) {
   for (ServerId server : concerned_) {
     if (dropped_) {
       core.audit().LookForBytes(request_.chunk, server);
+    } else if (corrupt_.contains(server)) {
+      core.audit().Query(request_.chunk, server);  // the new seal made it count as whole
     } else {
       core.audit().LookForSurplus(request_.chunk, server);
     }

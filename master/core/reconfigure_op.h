@@ -32,6 +32,7 @@ struct ReconfigureRequest {
   // With min_carriers under a live writer: from then on, or when nothing more can come, W members are enough.
   int64_t wait_for_all_until_ns = 0;
   bool accept_loss = false;
+  bool disks_full = false;  // members refused data for lack of space (replication::ReconfigureInput::lowest_base)
   std::string reason;      // for people: in the record, log and history
   int64_t give_up_ns = 0;  // 0: never; otherwise the time after which it fails with its wait reason
 };
@@ -58,6 +59,16 @@ class ReconfigureOp final : public Operation {
   void DeclareLossAccepted(Core& core, std::vector<ServerId> members, std::vector<ServerId> outside);
   // It came to light that this one, too, has what came after the backup that was restored.
   void AskToo(Core& core, ServerId server);
+  // Everybody who can has answered the fence, and that allows no base.
+  bool Undecided() const;
+  // While it is undecided and has no time limit: the best copies that are left.
+  replication::Copies Survivors() const;
+  // Set if it has a base but no room for W copies of it: the chunk's length in its file at that base.
+  std::optional<uint64_t> length_without_room() const { return activated_ ? std::nullopt : length_without_room_; }
+  // Its last copy failed because some block is bad in every source.
+  bool source_is_corrupt() const { return !activated_ && sync_error_ == StatusCode::kCorrupt; }
+  // Whether a delete of the chunk may start now. A procedure that is stuck drops its attempt for that, and begins anew if the delete fails.
+  static bool YieldsToDelete(Core& core, ChunkId chunk);
   // Also called when it ended.
   void AddListener(ReconfigureDone done) { done_.push_back(std::move(done)); }
 
@@ -74,15 +85,27 @@ class ReconfigureOp final : public Operation {
   void ArmRetry(Core& core);
   bool WaitedForAll(Core& core) const;
   bool Outdated(Core& core) const;
+  bool ReplaceUnusable(Core& core, const proto::ChunkRecord& record, std::vector<ServerId> members, const std::vector<ServerId>& failed);
+  bool ReplaceFailed(Core& core);
+  bool MustWaitForServers(Core& core, const proto::ChunkRecord& record);
+  void AddEvidence(Core& core, const proto::ChunkRecord& record, replication::ReconfigureInput* input);
+  bool RestartsForRoom(Core& core, const proto::ChunkRecord& record);
+  bool OnlyHungOnesAreLeft(Core& core) const;
 
   ReconfigureRequest request_;
   std::vector<ReconfigureDone> done_;
   std::unique_ptr<replication::Reconfiguration> procedure_;
   std::set<ServerId> concerned_;  // by any attempt
+  std::set<ServerId> corrupt_;    // began with bad blocks
+  std::optional<std::vector<ServerId>> given_up_;  // down when the loss was accepted
+  std::optional<uint64_t> length_without_room_;
+  StatusCode sync_error_ = StatusCode::kOk;  // of the last sync that failed in this attempt
+  Stamp last_seal_;                          // an earlier attempt knew this seal to be the last
   int64_t started_ns_ = 0;
   bool activated_ = false;  // logged; waits for the disk
   bool decided_ = false;    // and is on it
   bool dropped_ = false;
+  bool all_asked_ = false;  // every fence of this attempt was answered or failed at least once
   bool retry_armed_ = false;
   bool reported_damaged_ = false;
   std::string others_;  // why it waits for them

@@ -1,11 +1,13 @@
 #include "master/core/recover_op.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "common/log.h"
 #include "master/core/core.h"
 #include "master/core/reconfigure_op.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/queries.h"
 
 namespace cairn::master {
 namespace {
@@ -36,6 +38,22 @@ void RecoverOp::Ensure(Core& core, InodeId inode) {
     return;
   }
   core.running().recoveries[inode] = core.StartOperation(std::make_unique<RecoverOp>(inode));
+}
+
+std::optional<uint64_t> RecoverOp::EndWithoutRoom(Core& core, InodeId inode) {
+  const auto found = core.running().recoveries.find(inode);
+  const auto* op = found == core.running().recoveries.end() ? nullptr : core.FindOperation<RecoverOp>(found->second);
+  if (op == nullptr || op->running_.empty()) return std::nullopt;
+  const auto file = InodeRecordOf(core.txn(), inode);
+  uint64_t end = 0;
+  for (ChunkId chunk : op->running_) {
+    const ReconfigureOp* procedure = ReconfigureOp::Running(core, chunk);
+    const auto length = procedure == nullptr ? std::nullopt : procedure->length_without_room();
+    const auto record = ChunkRecordOf(core.txn(), chunk);
+    if (!length || !file || !record || record->state() == proto::CHUNK_DELETING) return std::nullopt;
+    if (*length != 0) end = std::max(end, record->index() * file->chunk_bytes() + *length);
+  }
+  return end;
 }
 
 Progress RecoverOp::Step(Core& core) {
@@ -88,6 +106,8 @@ Progress RecoverOp::Step(Core& core) {
     command.mutable_end_write_lease()->set_lease(lease->lease.value());
     core.Apply(command);
   }
+  // Read leases that were granted while there was no room rest on a size that was not final.
+  if (!lease || lease->vanished) core.SendRecalls(core.leases().RecallOthers(inode_, SessionId{}, LeaseMode::kNone, false, core.now()));
   core.running().recoveries.erase(inode_);
   core.inodes().Unlock(inode_, id);
   core.WakeInode(inode_);

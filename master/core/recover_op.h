@@ -5,6 +5,7 @@
 // Thread-safety: core thread only.
 #pragma once
 
+#include <optional>
 #include <set>
 #include <string>
 
@@ -16,6 +17,9 @@ class RecoverOp final : public Operation {
  public:
   // Starts the recovery of the inode unless it is under way.
   static void Ensure(Core& core, InodeId inode);
+  // Set if the recovery only waits for room on full disks: where the chunks concerned end in the file. Such a file can still be listed,
+  // opened, emptied and deleted, which is how room is made.
+  static std::optional<uint64_t> EndWithoutRoom(Core& core, InodeId inode);
 
   explicit RecoverOp(InodeId inode) : inode_(inode) {}
   Progress Step(Core& core) override;

@@ -4,6 +4,7 @@
 
 #include "common/log.h"
 #include "master/cluster/placement.h"
+#include "master/cluster/repair_manager.h"
 #include "master/core/delete_ahead.h"
 #include "master/core/reconfigure_op.h"
 #include "master/state/chunk_queries.h"
@@ -190,6 +191,14 @@ bool RequestOp::Decided(Core& core, InodeId inode, const std::optional<Forgotten
 
 Status RequestOp::AddPlacements(Core& core, const Effects& effects, InodeId parent,
                                 proto::LogCommand* command) {
+  Status admitted;
+  for (ChunkId chunk : effects.chunks_opened) {  // all of them, so that their repairs run side by side
+    if (Status status = core.repair().AdmitWriter(chunk); !status.ok()) admitted = std::move(status);
+  }
+  if (!admitted.ok()) {
+    core.RememberRefusal(request_.has_announce() ? InodeId(request_.announce().inode()) : parent, admitted);
+    return admitted;
+  }
   for (const InodeChunk& needed : effects.placements_needed) {
     const InodeId owner = needed.inode ? needed.inode : parent;
     CAIRN_ASSIGN_OR_RETURN(const proto::Policy policy, EffectivePolicy(core.txn(), owner));

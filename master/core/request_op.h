@@ -52,6 +52,7 @@ class RequestOp : public Operation {
   // the write timeout, *failure says why.
   bool Decided(Core& core, InodeId inode, const std::optional<ForgottenWrites::Doubt>& doubt, Status* failure);
   // Places the chunks that the preview asked for; `parent` stands for an inode that does not exist yet.
+  // kNoQuorum also if a chunk that it opens has too few members up.
   Status AddPlacements(Core& core, const Effects& effects, InodeId parent, proto::LogCommand* command);
   proto::LogCommand NewCommand() const;
   void WakeAfter(Core& core, int64_t nanos);
@@ -144,8 +145,10 @@ class LeaseRequestOp final : public RequestOp {
   std::optional<Progress> ApplyPlaced(Core& core, InodeId inode, proto::LogCommand command);
   Result<proto::LayoutResult> WantedLayout(Core& core, InodeId inode) const;
   Progress Answer(Core& core, InodeId inode);
+  Status EmptyWithoutRoom(Core& core, InodeId inode);
 
   bool truncated_ = false;
+  uint64_t emptied_index_ = 0;  // log index of EmptyWithoutRoom
 };
 
 // LockOp, TestLockOp, CancelLockOp, ReturnLocksOp.

@@ -88,6 +88,7 @@ void ServerMessages::OnRegister(Core& core, const std::shared_ptr<ServerChannel>
   }
   const bool was_up = !is_new && known->up;
   if (was_up) Down(core, *core.servers_.Find(id), "it registered again");
+  core.commander_.OnServerUp(id);
   core.servers_.Accept(id, request, channel, core.now());
   core.request_metrics().LeftBehind(id.value(), 0);
   core.events().Add(Severity::kInfo, is_new ? "server.new" : "server.up",

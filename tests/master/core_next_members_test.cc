@@ -46,7 +46,7 @@ TEST_F(NextMembersTest, AnotherServerTakesThePlaceOfARemovedOneInARecovery) {
     client->Disconnect();
     AdvanceSeconds(30);
     if (!removed_first) {
-      EXPECT_EQ(Record(layout.chunk()).state(), proto::CHUNK_OPEN) << "it may come back";
+      EXPECT_EQ(Record(layout.chunk()).state(), proto::CHUNK_SEALED) << "no operator is needed";
       ASSERT_TRUE(Change(proto::SERVER_REMOVE, layout.members(0)).ok());
       AdvanceSeconds(5);
     }

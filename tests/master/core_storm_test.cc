@@ -12,9 +12,9 @@ namespace {
 
 class CoreStormTest : public CoreFixture {
  protected:
-  void MakeFiles(uint32_t servers, int files) {
+  void MakeFiles(uint32_t servers, int files, uint64_t bytes = 1000) {
     for (uint32_t i = 4; i <= servers; ++i) h_.StartServer(i);
-    for (int i = 0; i < files; ++i) chunks_.push_back(h_.SealedFile(*a_, "f" + std::to_string(i)).second);
+    for (int i = 0; i < files; ++i) chunks_.push_back(h_.SealedFile(*a_, "f" + std::to_string(i), bytes).second);
     h_.Advance(2'000);
     ASSERT_EQ(h_.core().repair().counters().below_policy, 0u);
     servers_ = servers;
@@ -68,7 +68,7 @@ TEST_F(CoreStormTest, ServersThatReturnTogetherCauseNoCopying) {
 // A second server comes back with an empty disk while the copies of a first one, which is down, are being made again: what has one copy left
 // is brought back to it first.
 TEST_F(CoreStormTest, WhatHasTheFewestCopiesIsRepairedFirst) {
-  MakeFiles(6, 2'000);
+  MakeFiles(6, 2'000, 2 * kSmallChunkBytes);
   const uint32_t first = h_.server(1).id, second = h_.server(2).id;
   Stop(1);
   while (h_.copied.size() < 200) AdvanceSlowly(100);
@@ -95,10 +95,10 @@ TEST_F(CoreStormTest, WhatHasTheFewestCopiesIsRepairedFirst) {
   }
   EXPECT_GE(to_second, on_second * 9 / 10);
   // Only what had begun before all was known.
-  EXPECT_LE(passed_over, 2 * RepairLimits::kFull * h_.core().options().max_repairs_per_server) << to_second << " copies, " << endangered.size() << " urgent";
+  EXPECT_LE(passed_over, 2 * RepairLimits::kFull / RepairLimits::kAlone * h_.core().options().max_repairs_per_server) << to_second << " copies, " << endangered.size() << " urgent";
 }
 
-// Two of three members are down: no copy helps, for the configuration cannot change without them. Others are not kept waiting for it.
+// Two of three members are down and the third has lost its copy. Others are not kept waiting for it.
 TEST_F(CoreStormTest, WhatCannotBeRepairedTakesNobodysPlace) {
   MakeFiles(6, 2'500);
   const uint32_t first = h_.server(1).id, second = h_.server(2).id;
@@ -109,6 +109,10 @@ TEST_F(CoreStormTest, WhatCannotBeRepairedTakesNobodysPlace) {
     one += gone == 1 ? 1 : 0;
   }
   ASSERT_GE(both, 400u);
+  for (const proto::ChunkLayout& chunk : chunks_) {
+    if (!IsMember(chunk.chunk(), first) || !IsMember(chunk.chunk(), second)) continue;
+    for (uint32_t i = 3; i <= servers_; ++i) h_.replicas(i).all().erase(ChunkId(chunk.chunk()));
+  }
   Stop(1);
   Stop(2);
   AdvanceSlowly(50'000);  // before the next scan of everything, which puts all of them off for a moment

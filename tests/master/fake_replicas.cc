@@ -53,6 +53,7 @@ proto::ChunkResult FakeReplicas::Execute(const proto::ChunkCommand& command, con
       apply(replication::CheckFence(state, Epoch(command.fence().epoch())), false);
       break;
     case proto::ChunkCommand::kBegin:
+      if (command.begin().as_it_is()) replicas_[chunk].corrupt = false;
       apply(replication::CheckBegin(state, Epoch(command.begin().epoch()), FromProto(command.begin().base())),
             true);
       break;
@@ -81,9 +82,9 @@ proto::ChunkResult FakeReplicas::Execute(const proto::ChunkCommand& command, con
       break;
     }
     case proto::ChunkCommand::kSync: {
-      if (refuse_syncs) {
+      if (refuse_syncs || (full && command.sync().length() > state.length)) {
         ++refused_syncs;
-        *result.mutable_status() = ToProto(*refuse_syncs);
+        *result.mutable_status() = ToProto(refuse_syncs.value_or(Status(StatusCode::kNoSpace, "the disk is full")));
         *result.mutable_info() = Info(chunk);
         result.set_refused_here(true);
         break;
@@ -94,8 +95,13 @@ proto::ChunkResult FakeReplicas::Execute(const proto::ChunkCommand& command, con
         FakeReplicas* from = others(source.server());
         if (from == nullptr) continue;  // it is down, and says nothing about what it has
         const Replica* original = from->Find(chunk);
-        if (original == nullptr || original->state.accepted != base || original->corrupt) {
+        if (original == nullptr || original->state.accepted != base) {
           last = Status(StatusCode::kStaleReplica, "the source does not have " + ToString(base));
+          continue;
+        }
+        const bool has_that_block = original->bad_block != 0 && state.accepted == base && replicas_[chunk].bad_block != original->bad_block;
+        if (original->corrupt && !has_that_block) {
+          last = Status(StatusCode::kCorrupt, "the source has a bad block");
           continue;
         }
         const Verdict start = replication::CheckSyncStart(state, Epoch(command.sync().epoch()), base);

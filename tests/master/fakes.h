@@ -27,6 +27,7 @@ class FakeReplicas {
     replication::ReplicaState state;
     Stamp durable;
     bool corrupt = false;
+    int bad_block = 0;  // with corrupt: which one; 0: all
   };
   using Lookup = std::function<FakeReplicas*(uint32_t server)>;
 
@@ -45,6 +46,7 @@ class FakeReplicas {
   std::set<ChunkId> not_yet_there;  // when reports are made: they come between the report and what the master looks at
   uint64_t syncs = 0;
   std::optional<Status> refuse_syncs;  // its disk says no
+  bool full = false;                   // refuses syncs that make a replica longer
   std::optional<Status> refuse_queries;
   std::optional<Status> refuse_erasures;
   uint64_t refused_syncs = 0;

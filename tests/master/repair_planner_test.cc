@@ -75,14 +75,16 @@ TEST(RepairPlannerTest, BelowTheWriteQuorumThereIsNoGrace) {
 }
 
 TEST(RepairPlannerTest, WithoutThoseWhoMustAgreeItWaitsAndSaysForWhom) {
-  const RepairPlan plan = Plan(Chunk({kCurrent, kDown, kDown}), 4, 60 * kSecond, {2, 3});
+  ChunkFacts facts = Chunk({kCurrent, kDown, kDown});
+  EXPECT_EQ(Plan(facts, 4, 60 * kSecond, {2, 3}).action, RepairAction::kCopySpare);
+  facts.spares = {ServerId(4)};
+  const RepairPlan plan = Plan(facts, 4, 60 * kSecond, {2, 3});
   EXPECT_EQ(plan.action, RepairAction::kWait);
   EXPECT_NE(plan.reason.find("waiting for cs2, cs3"), std::string::npos) << plan.reason;
   EXPECT_EQ(plan.valid_copies, 1u);
   // W = N: any one member may answer for all.
-  ChunkFacts facts = Chunk({kCurrent, kDown, kDown});
   facts.write_quorum = 3;
-  EXPECT_EQ(Plan(facts, 4, 1 * kSecond, {2, 3}).action, RepairAction::kReplace);
+  EXPECT_EQ(Plan(facts, 5, 1 * kSecond, {2, 3}).action, RepairAction::kReplace);
 }
 
 TEST(RepairPlannerTest, WithoutASpareServerItWaitsAndSaysWhy) {
@@ -254,7 +256,7 @@ TEST(RepairQueueTest, AFullQueueKeepsTheMostEndangered) {
 
 TEST(RepairQueueTest, WhatWaitsIsNotTriedAndMakesRoomForWhatCanBeRepaired) {
   const ChunkFacts facts = Chunk({kCurrent, kDown, kDown});
-  const RepairPlan waits = Plan(facts, 4, 60 * kSecond, {2, 3});
+  const RepairPlan waits = Plan(facts, 3, 60 * kSecond, {2, 3});
   ASSERT_EQ(waits.action, RepairAction::kWait);
   const uint32_t last = RepairQueue::RankOf(waits, facts);
   RepairQueue queue(3);

@@ -179,7 +179,7 @@ void Server::Begin(ChunkId chunk, Epoch epoch, Stamp base, const ReplyFn& reply)
 void Server::Sync(ChunkId chunk, Epoch epoch, Stamp base, std::vector<ServerId> sources,
                   const ReplyFn& reply) {
   REFUSE_WITHOUT_FLOOR(chunk);
-  if (Full()) return reply(Refused(StatusCode::kNoSpace, "the disk is full", chunk));
+  if (base.seq > StateOf(chunk).accepted.seq && Full()) return reply(Refused(StatusCode::kNoSpace, "the disk is full", chunk));
   const Verdict verdict = CheckSyncStart(StateOf(chunk), epoch, base, rules_);
   if (verdict.action == Action::kRefuse) return Settle(chunk, verdict, std::nullopt, reply);
   Settle(chunk, verdict, std::nullopt, nullptr);

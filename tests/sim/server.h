@@ -58,7 +58,7 @@ class Server {
 
   // From now on a loss of power may also leave a replica as it was after any change since the last sync.
   void TearWrites() { tears_ = true; }
-  // Until then it takes no data; deletes and promises have their reserve.
+  // Until then it takes no data; deletes, promises and syncs that only take mutations back have their reserve.
   void FillDisk(int64_t until_ms) { full_until_ = until_ms; }
   // Until then what it writes is confirmed so much later.
   void SlowDisk(int64_t until_ms, int64_t by_ms) {

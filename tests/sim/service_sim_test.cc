@@ -118,6 +118,14 @@ TEST_F(ServiceSimulator, WritersDieBetweenTruncationsOfOneChunk) {
   EXPECT_GT(Run(Focus::kTruncations, 100).faults["a writer crashed in its truncation"], 0u);
 }
 
+TEST_F(ServiceSimulator, EveryChunkReachesItsPolicyAfterAllMembersButOneAreDestroyed) {
+  EXPECT_GT(Run(Focus::kDestroyedServers, 100).marks["one copy of a chunk was left"], 30u);
+}
+
+TEST_F(ServiceSimulator, FilesAreRecoveredAndDeletedOnDisksThatStayFull) {
+  EXPECT_GT(Run(Focus::kFullCluster, 60).marks["a full disk refused data"], 60u);
+}
+
 TEST_F(ServiceSimulator, AServerComesBackAfterEveryTimerOfTheMasterHasRunOut) {
   uint64_t returns = 0;
   for (uint64_t seed = 1; seed <= 3; ++seed) {

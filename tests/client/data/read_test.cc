@@ -181,6 +181,24 @@ TEST(FileDataRead, AMissingReplicaIsNeverAHole) {
   }
 }
 
+TEST(FileDataRead, ReplicasWithDifferentBadBlocksAreReadTogether) {
+  FakeCluster cluster;
+  const auto data = Pattern(kMiB, 7);
+  Store(cluster, data);
+  const ChunkId chunk = cluster.master().Chunk(0).chunk;
+  for (uint32_t server = 1; server <= 3; ++server) {  // each of three neighbouring blocks is good once
+    cluster.server(server).Corrupt(chunk, 4096 * server);
+    cluster.server(server).Corrupt(chunk, 4096 * (server % 3 + 1));
+  }
+  auto file = cluster.NewFile();
+  file->AttachRead(data.size(), {});
+  for (const auto& [offset, length] : {std::pair<size_t, size_t>{0, kMiB}, {0, 100}, {8191, 2}, {5000, 70'000}}) {
+    std::vector<std::byte> got(length);
+    ASSERT_TRUE(file->Read(offset, got).ok()) << offset;
+    EXPECT_TRUE(std::equal(got.begin(), got.end(), data.data() + offset)) << offset;
+  }
+}
+
 TEST(FileDataRead, ACorruptReplicaIsSkippedAndReported) {
   FakeCluster cluster;
   const auto data = Pattern(kMiB, 7);

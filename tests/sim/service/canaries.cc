@@ -35,6 +35,8 @@ const std::vector<ServiceCanary>& ServiceCanaries() {
       {"opened_is_recovered", ServiceRule::kOpenedIsRecovered, Focus::kAny, 300},
       {"size_follows_bytes", ServiceRule::kSizeFollowsBytes, Focus::kAny, 300},
       {"delete_asks_all_chunks", ServiceRule::kDeleteAsksAllChunks, Focus::kAny, 300},
+      {"last_copy_is_enough", ServiceRule::kLastCopyIsEnough, Focus::kDestroyedServers, 300},
+      {"full_disks_recover", ServiceRule::kFullDisksRecover, Focus::kFullCluster, 300},
   };
   return canaries;
 }

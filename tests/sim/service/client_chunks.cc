@@ -311,6 +311,7 @@ void ClientNode::ReportTrouble(OpenFile& file, OpenChunk& chunk) {
   for (const replication::MemberProblem& problem : writer.dropped()) {
     proto::MemberTrouble* member = op->add_members();
     member->set_server(problem.server.value());
+    if (problem.confirmed_seq) member->set_confirmed_seq(*problem.confirmed_seq);
     if (!take_back || world_.Chance(300)) ToProto(problem.status, member->mutable_status());
   }
   chunk.asking = stuck;

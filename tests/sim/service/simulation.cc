@@ -6,6 +6,7 @@
 #include "master/state/state_machine.h"
 #include "tests/sim/service/administrator.h"
 #include "tests/sim/service/client_node.h"
+#include "tests/sim/service/disaster.h"
 #include "tests/sim/service/history.h"
 #include "tests/sim/service/master_node.h"
 #include "tests/sim/service/server_node.h"
@@ -42,7 +43,8 @@ class Simulation {
       : options_(options), world_(options.seed ^ 0x5EC7ull << 40, options.trace), network_(&world_), history_(&world_) {
     clocks_.push_back(NewClock());
     master_ = std::make_unique<MasterNode>(&world_, clocks_.back().get(), MasterOptions(options.service_rules));
-    const uint32_t server_count = 3 + static_cast<uint32_t>(world_.Random(3));
+    const uint32_t server_count =
+        options.focus == Focus::kDestroyedServers ? Disaster::kServersToDestroyFrom : 3 + static_cast<uint32_t>(world_.Random(3));
     std::vector<Server*> servers;
     for (uint32_t i = 1; i <= server_count; ++i) {
       servers_.push_back(std::make_unique<ServerNode>(&world_, &network_, master_.get(), &history_, ServerId{i},
@@ -110,6 +112,7 @@ class Simulation {
     if (world_.failure().empty() && !why.empty())
       world_.Fail("promise 4: not whole again after the faults ended: " + why);
     if (world_.failure().empty()) wholeness_->CheckContents();
+    if (world_.failure().empty() && EndsInDisaster()) Strike();
     if (world_.failure().empty() && administrator_) RemoveEverything();
     SimulationResult result;
     result.failure = world_.failure();
@@ -128,6 +131,15 @@ class Simulation {
     if (options_.focus == Focus::kPartition) ppm = ppm < 0 ? -kMaxPpm / 2 : kMaxPpm / 2;  // where a term that is short by little matters
     const int64_t origin = static_cast<int64_t>(1 + world_.Random(1'000'000)) * kNanosPerSecond;
     return std::make_unique<NodeClock>(&world_, origin, ppm);
+  }
+
+  bool EndsInDisaster() const { return options_.focus == Focus::kDestroyedServers || options_.focus == Focus::kFullCluster; }
+  void Strike() {
+    Disaster disaster({&world_, master_.get(), &servers_, &clients_, wholeness_.get(),
+                       [this](int64_t duration_ms) { RunUntil(world_.now() + duration_ms); }, [this] { StopMaster(false); }});
+    if (options_.focus == Focus::kFullCluster) return disaster.FillDisks();
+    disaster.DestroyServers();
+    if (world_.failure().empty()) wholeness_->CheckContents();
   }
 
   // Applications work for a while without it, rest, and are at work again when it is back.
@@ -240,7 +252,7 @@ class Simulation {
     clients_crash_ = world_.Chance(500);
     focus_ = static_cast<Focus>(world_.Random(4));
     const bool any = options_.focus == Focus::kAny || options_.focus == Focus::kTakeBack || options_.focus == Focus::kAdministrators ||
-                     options_.focus == Focus::kTruncations;
+                     options_.focus == Focus::kTruncations || EndsInDisaster();
     if (!any) focus_ = options_.focus;
     if (focus_ == Focus::kForgetfulServer) server_power_ = master_power_ = false;
     if (focus_ == Focus::kMasterPower) {

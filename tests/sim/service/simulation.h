@@ -23,8 +23,9 @@ namespace cairn::sim::service {
 // also rename and truncate. At the end everything is as the policy says, and can be deleted.
 // kEverything: any of all these together, as the seed chooses; and any set of machines loses power at once, with torn writes.
 // kTruncations: applications truncate, write, sync and truncate one open chunk, and die between the master's answer and the replicas'.
-enum class Focus : uint8_t { kNone, kMasterPower, kPartition, kHungClient, kAny, kTakeBack, kDisks, kLostSession, kForgottenLease, kLostAnswer, kAdministrators, kForgetfulServer, kEverything, kTruncations };
-inline constexpr Focus kLastFocus = Focus::kTruncations;
+// kDestroyedServers, kFullCluster: faults as they come, and then one that does not heal (disaster.h).
+enum class Focus : uint8_t { kNone, kMasterPower, kPartition, kHungClient, kAny, kTakeBack, kDisks, kLostSession, kForgottenLease, kLostAnswer, kAdministrators, kForgetfulServer, kEverything, kTruncations, kDestroyedServers, kFullCluster };
+inline constexpr Focus kLastFocus = Focus::kFullCluster;
 
 struct ServiceOptions {
   uint64_t seed = 1;

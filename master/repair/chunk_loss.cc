@@ -1,0 +1,62 @@
+#include "master/repair/chunk_loss.h"
+
+#include <algorithm>
+
+#include "master/cluster/repair_manager.h"
+#include "master/core/core.h"
+#include "master/core/reconfigure_op.h"
+#include "master/state/chunk_queries.h"
+
+namespace cairn::master {
+
+std::string_view LossKindName(LossKind kind) {
+  switch (kind) {
+    case LossKind::kNoCopy:
+      return "no-copy";
+    case LossKind::kStaleCopies:
+      return "stale-copies";
+    case LossKind::kUndecided:
+      return "undecided";
+    case LossKind::kBadBlocks:
+      return "bad-blocks";
+  }
+  return "unknown";
+}
+
+std::optional<ChunkLoss> LossOf(Core& core, ChunkId chunk, const proto::ChunkRecord& record) {
+  if (!core.repair().settled() || record.state() == proto::CHUNK_DELETING) return std::nullopt;
+  const bool report_pending = std::ranges::any_of(record.members(), [&core](uint32_t member) {
+    const ServerInfo* server = core.servers().Find(ServerId(member));
+    return server != nullptr && server->up && !server->reported;
+  });
+  if (report_pending) return std::nullopt;
+  if (record.state() == proto::CHUNK_DAMAGED) return ChunkLoss{LossKind::kStaleCopies, record.detail()};
+
+  const ChunkFacts facts = core.repair().FactsOf(chunk, record);
+  const auto count = [&facts](ReplicaCondition condition) {
+    return static_cast<size_t>(std::ranges::count(facts.members, condition, &MemberFacts::condition));
+  };
+  const size_t up = facts.members.size() - count(ReplicaCondition::kDown);
+  if (const ReconfigureOp* procedure = ReconfigureOp::Running(core, chunk)) {
+    if (procedure->source_is_corrupt()) return ChunkLoss{LossKind::kBadBlocks, procedure->WaitReason()};
+    if (!procedure->Undecided()) return std::nullopt;
+    return ChunkLoss{up == 0 ? LossKind::kNoCopy : LossKind::kUndecided, procedure->WaitReason()};
+  }
+  if (facts.open || facts.recovering) return std::nullopt;
+
+  if (count(ReplicaCondition::kCurrent) + facts.spares.size() > 0) {
+    if (facts.seal_is_last || up >= ReadQuorumOf(record)) return std::nullopt;
+    return ChunkLoss{LossKind::kUndecided,
+                     "the master's metadata may lack the last writes, and too few members are up to tell"};
+  }
+  if (const size_t corrupt = count(ReplicaCondition::kCorrupt); corrupt > 0) {
+    if (corrupt > 1 && !core.repair().HealingFailed(chunk)) return std::nullopt;
+    return ChunkLoss{LossKind::kBadBlocks, "a block is bad in every copy that can be reached"};
+  }
+  if (count(ReplicaCondition::kStale) > 0) {
+    return ChunkLoss{LossKind::kStaleCopies, "every copy that can be reached lacks the last writes"};
+  }
+  return ChunkLoss{LossKind::kNoCopy, "no member that is up has a copy"};
+}
+
+}  // namespace cairn::master
