@@ -37,6 +37,7 @@ install(DIRECTORY ${CMAKE_SOURCE_DIR}/scripts/monitoring/ DESTINATION ${CMAKE_IN
 install(PROGRAMS ${CMAKE_SOURCE_DIR}/scripts/mount.fuse.cairn DESTINATION /sbin COMPONENT client)
 install(FILES README.md docs/operations.md docs/console.md docs/architecture.md docs/protocol.md docs/formats.md
         DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/cairn COMPONENT common)
+install(DIRECTORY docs/operations DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/cairn COMPONENT common)
 foreach(component server client common)
   install(FILES LICENSE DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/cairn-${component} COMPONENT ${component} RENAME copyright)
 endforeach()
