@@ -15,6 +15,9 @@ int main(int, char** argv) {
     delete memory;
     value = *memory;
   }
+  if (fault == "leak") {
+    for (int i = 0; i < 100; ++i) [[maybe_unused]] int* volatile memory = new int(1);
+  }
   if (fault == "index") {
     std::vector<int> numbers(1);
     numbers.reserve(2);
