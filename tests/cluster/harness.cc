@@ -164,14 +164,15 @@ RunResult RunProgram(const std::vector<std::string>& arguments, const std::vecto
 
 std::string Sha256OfFile(const std::string& path) {
   const int fd = open(path.c_str(), O_RDONLY | O_CLOEXEC);
-  if (fd < 0) return std::string("cannot open: ") + std::strerror(errno);
+  // Errors name the file, so that two unreadable files do not compare equal.
+  if (fd < 0) return "cannot open " + path + ": " + std::strerror(errno);
   EVP_MD_CTX* context = EVP_MD_CTX_new();
   EVP_DigestInit_ex(context, EVP_sha256(), nullptr);
   std::vector<char> buffer(1 << 20);
   std::string error;
   for (;;) {
     const ssize_t n = read(fd, buffer.data(), buffer.size());
-    if (n < 0) error = std::string("cannot read: ") + std::strerror(errno);
+    if (n < 0) error = "cannot read " + path + ": " + std::strerror(errno);
     if (n <= 0) break;
     EVP_DigestUpdate(context, buffer.data(), static_cast<size_t>(n));
   }

@@ -41,11 +41,12 @@ void MakeOddTree(const std::string& root) {
 // Names, types, modes, owners, sizes, link counts, mtimes and targets, one line each, sorted.
 std::string Listing(const std::string& root) {
   const RunResult result =
-      RunProgram({"sh", "-c",
+      RunProgram({"bash", "-o", "pipefail", "-c",
                   "cd '" + root +
                       "' && find . -mindepth 1 \\( -type d -printf '%P|%y|%m|%U:%G|%T@\\0' -o "
                       "-printf '%P|%y|%m|%U:%G|%s|%n|%T@|%l\\0' \\) | sort -z | tr '\\0' '\\n'"});
-  return result.exit_code == 0 ? result.out : "listing failed: " + result.err;
+  EXPECT_EQ(result.exit_code, 0) << root << ": " << result.err;
+  return result.out;
 }
 
 TEST(Tree, SurvivesCopyNewMountAndRestartOfEverything) {

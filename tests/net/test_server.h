@@ -1,6 +1,8 @@
 // A server of frames whose answers are given by the test.
 #pragma once
 
+#include <gtest/gtest.h>
+
 #include <algorithm>
 #include <atomic>
 #include <functional>
@@ -154,11 +156,18 @@ class RawClient {
     while (::recv(socket_.fd(), buffer, sizeof(buffer), 0) > 0) {
     }
   }
-  // Without shutting down our side: the peer must close by itself.
+  // Without shutting down our side: the peer must close by itself. The limit is below the server's default
+  // timeouts (10 s for a greeting), which would otherwise end the connection whatever the test is about.
   void WaitUntilDropped() {
+    const timeval limit{.tv_sec = 8, .tv_usec = 0};
+    ASSERT_TRUE(connected_);
+    ASSERT_EQ(::setsockopt(socket_.fd(), SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit), 0);
     char buffer[4096];
-    while (::recv(socket_.fd(), buffer, sizeof(buffer), 0) > 0) {
-    }
+    ssize_t got = 0;
+    do {
+      got = ::recv(socket_.fd(), buffer, sizeof(buffer), 0);
+    } while (got > 0 || (got < 0 && errno == EINTR));
+    EXPECT_TRUE(got == 0 || errno == ECONNRESET) << "the peer kept the connection open";
   }
   std::vector<std::byte> Receive(size_t bytes) {
     std::vector<std::byte> got(bytes);

@@ -147,8 +147,9 @@ class PackagesTest : public ::testing::Test {
     Works("for f in /etc/cairn/master.conf /etc/cairn/chunkserver.conf; do test \"$(stat -c '%U %a' $f)\" = 'root 644'; done");
     Works(std::string("told=$(dpkg --verify ") + kPackages + "); test -z \"$told\" || { echo \"$told\"; exit 1; }; dpkg --audit");
     Works("test \"$(cairn --version)\" = \"cairn $(dpkg-query -W -f '${Version}' cairn-common)\"");
-    Works("for p in cairn cairn-master cairn-chunkserver cairn-mount; do ! ldd /usr/bin/$p | grep 'not found'; done");
+    Works("for p in cairn cairn-master cairn-chunkserver cairn-mount; do ldd /usr/bin/$p > /tmp/ldd; ! grep 'not found' /tmp/ldd || exit 1; done");
     Works("test -x /sbin/mount.fuse.cairn; test -s /usr/share/doc/cairn/operations.md; test -s /usr/share/doc/cairn-server/examples/alerts.yml");
+    Works("test -s /usr/share/doc/cairn/operations/upgrades.md");
     Works("for p in cairn-common cairn-server cairn-client; do test -s /usr/share/doc/$p/copyright; done");
     if (In("command -v systemd-analyze").exit_code == 0) {
       Works("told=$(systemd-analyze verify /lib/systemd/system/cairn-*.service 2>&1 | grep -i cairn || true); test -z \"$told\" || { echo \"$told\"; exit 1; }");
@@ -215,12 +216,14 @@ class PackagesTest : public ::testing::Test {
     ASSERT_TRUE(WaitUntil([&] { return Healthy(); }, 60'000, 200)) << In("cairn status").Both() << Shell("tail -n 5 " + directory_ + "/*.log").Both();
     Works("cairn mkdir /d && cairn cp /debs/*.deb cairn:/d && cairn cp -r cairn:/d /tmp/back && diff -r /debs /tmp/back && rm -r /tmp/back");
     Works("cairn server maintenance cs2 --for 1m && cairn server undrain cs2");
-    Works("curl -sf http://127.0.0.1:9480/ | grep -qi '<title>.*cairn' || { command -v curl && exit 1; true; }");
+    Works(R"sh(
+      exec 3<> /dev/tcp/127.0.0.1/9480; printf 'GET / HTTP/1.1\r\nHost: 127.0.0.1:9480\r\nConnection: close\r\n\r\n' >&3
+      cat <&3 > /tmp/console; grep -qi '<title>.*cairn' /tmp/console)sh");
     Works(R"sh(
       mkdir -p /mnt/cairn; mount -t fuse.cairn 127.0.0.1:9400 /mnt/cairn -o allow_other
       cp /bin/ls /mnt/cairn/ls; cmp /bin/ls /mnt/cairn/ls; diff -r /debs /mnt/cairn/d
       setpriv --reuid=65534 --regid=65534 --clear-groups cat /mnt/cairn/ls > /dev/null
-      umount /mnt/cairn; ! mountpoint -q /mnt/cairn; cairn fsck)sh");
+      umount /mnt/cairn; ! mountpoint -q /mnt/cairn || exit 1; cairn fsck)sh");
   }
   void StartAll() {
     StartUnit("master", "cairn-master.service");
@@ -245,9 +248,9 @@ class PackagesTest : public ::testing::Test {
     const pid_t master = units_.at("master");
     Works("apt-get install -y -qq -o Dpkg::Options::=--force-confold /debs/*-newer.deb >/tmp/upgrade.log 2>&1 || { tail -20 /tmp/upgrade.log; exit 1; }");
     Works("dpkg-query -W -f '${Version}\\n' cairn-server | grep -q +1");
-    Works("grep -q '^listen = \"127.0.0.1:9400\"' /etc/cairn/master.conf; ! grep -q 'newer package' /etc/cairn/master.conf");
+    Works("grep -q '^listen = \"127.0.0.1:9400\"' /etc/cairn/master.conf; ! grep -q 'newer package' /etc/cairn/master.conf || exit 1");
     Works("grep -q 'newer package' /etc/cairn/chunkserver.conf");
-    EXPECT_EQ(kill(master, 0), 0);
+    EXPECT_EQ(waitpid(master, nullptr, WNOHANG), 0) << "the master ended";
     EXPECT_TRUE(Healthy()) << "an upgrade leaves the daemons running";
     for (const std::string name : {"s1", "s2", "s3", "master"}) {  // one at a time, as docs/operations.md says
       StopUnit(name);
@@ -260,7 +263,7 @@ class PackagesTest : public ::testing::Test {
 
   void CheckRemoval() {
     while (!units_.empty()) StopUnit(units_.begin()->first);
-    Works(std::string("apt-get remove -y -qq ") + kPackages + " >/dev/null 2>&1; ! command -v cairn; ! command -v cairn-master");
+    Works(std::string("apt-get remove -y -qq ") + kPackages + " >/dev/null 2>&1; for p in cairn cairn-master cairn-chunkserver cairn-mount; do test ! -e /usr/bin/$p; done");
     Works("test -s /etc/cairn/master.conf; test -d /var/lib/cairn/master; test -n \"$(ls /srv/cairn/disk1)\"");
     Works("apt-get install -y -qq --no-install-recommends /debs/*.deb >/dev/null 2>&1; grep -q '^listen' /etc/cairn/master.conf");
     StartAll();
@@ -269,7 +272,7 @@ class PackagesTest : public ::testing::Test {
     while (!units_.empty()) StopUnit(units_.begin()->first);
     Works(std::string("apt-get purge -y -qq ") + kPackages + " >/dev/null 2>&1; test ! -e /etc/cairn/master.conf; test ! -e /etc/cairn/chunkserver.conf");
     Works("test -d /var/lib/cairn/master; test -n \"$(ls /srv/cairn/disk1)\"");  // data is never removed with a package
-    Works("test -z \"$(find /usr /sbin /lib -xdev \\( -name 'cairn*' -o -name '*fuse.cairn' \\) 2>/dev/null | head -1)\"");
+    Works("left=$(find /usr /sbin /lib -xdev \\( -name 'cairn*' -o -name '*fuse.cairn' \\)); test -z \"$left\" || { echo \"$left\"; exit 1; }");
   }
 
   std::string directory_, root_;

@@ -152,6 +152,7 @@ TEST_F(LockTest, AWaitInACircleIsEDEADLK) {
   OK(Set(fd, F_UNLCK, 0, 0));
   int status = -1;
   IS(other, waitpid(other, &status, 0));
+  HOLDS(WIFEXITED(status));
   IS(got ? EDEADLK : 0, WEXITSTATUS(status));
   close(pipes[0]);
   close(pipes[1]);

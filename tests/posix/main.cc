@@ -79,11 +79,11 @@ int RunLocal(const std::string& given) {
 int RunOnCairn() {
   if (geteuid() != 0) {
     std::puts("skipped: the suite changes users and makes devices: run it as root");
-    return 0;
+    return 77;
   }
   if (access("/dev/fuse", R_OK | W_OK) != 0) {
     std::puts("skipped: /dev/fuse is not accessible");
-    return 0;
+    return 77;
   }
   const auto cluster = cluster_test::LocalCluster::Start();
   if (cluster == nullptr) return 1;

@@ -1,10 +1,14 @@
 // FIFOs, sockets, devices; stat and statx; flags that file systems may lack.
 #include <linux/fs.h>
+#include <spawn.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/sysmacros.h>
 #include <sys/un.h>
+#include <sys/wait.h>
 
+#include <csignal>
+#include <filesystem>
 #include <thread>
 
 #include "tests/posix/posix_test.h"
@@ -184,12 +188,18 @@ TEST_F(SpecialTest, ImmutableFilesAreEPERMOrCleanlyUnsupported) {
 }
 
 TEST_F(SpecialTest, AFileInUseAsAProgramIsETXTBSY) {
-  // A program that waits on its standard input would need exec from here; the mapping rule is what file
-  // systems see of it.
-  MakeFile("f", "x", 0755);
-  const int fd = Open("f", O_RDWR);
-  IS(1, pwrite(fd, "y", 1, 0));
-  IS("y", Content("f"));
+  std::filesystem::copy_file("/bin/sleep", P("sleep"));
+  char name[] = "sleep", seconds[] = "60";
+  char* const arguments[] = {name, seconds, nullptr};
+  pid_t program = 0;
+  const int error = posix_spawn(&program, P("sleep"), nullptr, nullptr, arguments, environ);
+  if (error == EACCES && TheTarget().local) GTEST_SKIP() << "the local file system is mounted noexec";
+  ASSERT_EQ(error, 0);
+  FAILS(ETXTBSY, open(P("sleep"), O_WRONLY));
+  FAILS(ETXTBSY, truncate(P("sleep"), 0));
+  OK(kill(program, SIGKILL));
+  IS(program, waitpid(program, nullptr, 0));
+  OK(truncate(P("sleep"), 0));
 }
 
 TEST_F(SpecialTest, IoctlsThatAreUnknownAreENOTTY) {

@@ -35,7 +35,7 @@ TEST_F(MountHelperTest, MountsByTypeWithOptions) {
     mount -t fuse.cairn "$A" "$L/x" -o ro,noatime,allow_other
     test "$(cat "$L/x/file")" = content
     grep " $L/x " /proc/self/mounts | grep -q 'fuse.cairn ro,.*noatime'
-    ! touch "$L/x/new" 2>/dev/null
+    ! LC_ALL=C touch "$L/x/new" 2> "$L/errors" || exit 1; grep -q 'Read-only file system' "$L/errors"
     df "$L/x" | grep -q cairn
     umount "$L/x"
     mount -t fuse.cairn "cairn://$A/m" "$L/x"; touch "$L/x/in-m"; test -e "$M/in-m"
@@ -61,7 +61,7 @@ TEST_F(MountHelperTest, MountingAllAgainLeavesWhatIsMounted) {
   std::ofstream(local_ + "/fstab") << cluster_->MasterAddress() << " " << local_ << "/x fuse.cairn subdir=/m 0 0\n";
   const RunResult result = InNamespace(R"sh(
     mount -a -T "$L/fstab"; mount -a -T "$L/fstab"; test "$(grep -c " $L/x " /proc/self/mounts)" = 1
-    ! mount -t fuse.cairn "$A" "$L/x" 2> "$L/errors"  # another directory of the cluster
+    ! mount -t fuse.cairn "$A" "$L/x" 2> "$L/errors" || exit 1  # another directory of the cluster
     grep -q 'already mounted' "$L/errors"; umount "$L/x")sh");
   if (result.exit_code == 77) GTEST_SKIP() << "no overlay file system here: " << result.Both();
   EXPECT_EQ(result.exit_code, 0) << result.Both();
@@ -83,7 +83,7 @@ TEST_F(MountHelperTest, AnEndedMountInUseIsDetached) {
     set -eu; mkdir "$X"; ")sh" CAIRN_BIN_DIR R"sh(/cairn-mount" "$A" "$X" --pid-file "$L/pid"
     (cd "$X" && exec sleep 60) & user=$!
     kill "$(cat "$L/pid")"; while [ -e "$L/pid" ]; do sleep 0.1; done
-    kill $user; ! grep " $X " /proc/self/mounts)sh"},
+    kill $user; ! grep " $X " /proc/self/mounts || exit 1)sh"},
                                       {"X=" + mount, "A=" + cluster_->MasterAddress(), "L=" + local_}, 30);
   EXPECT_EQ(result.exit_code, 0) << result.Both();
 }
@@ -109,7 +109,7 @@ TEST_F(MountHelperTest, ASubdirectoryIsAWholeFileSystem) {
   const RunResult result = RunProgram({"bash", "-c", R"sh(
     set -eu; cd "$X"; echo hello > f; test "$(cat "$M/a/f")" = hello; echo more >> "$M/a/f"; test "$(wc -l < f)" = 2
     test "$(stat -c %i .)" = 1; test "$(ls -a . | head -2 | tr '\n' ' ')" = '. .. '
-    test "$(stat -c %i b/..)" = "$(stat -c %i .)"; mv f b/g; test -e "$M/a/b/g"; df . >/dev/null; rm -r b)sh"},
+    test "$(stat -c %i b/..)" = 1; mv f b/g; test -e "$M/a/b/g"; df . >/dev/null; rm -r b)sh"},
                                       {"X=" + mount, "M=" + mount_directory()});
   EXPECT_EQ(result.exit_code, 0) << result.Both();
 }

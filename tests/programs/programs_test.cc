@@ -8,17 +8,18 @@ TEST_F(ProgramTest, GitClonesCollectsAndFindsNothingChanged) {
   NEEDS("git");
   Succeeds(R"sh(
     git config --global user.email test@example; git config --global user.name test; git config --global gc.auto 0
+    unchanged() { changes=$(git status --porcelain); test -z "$changes" || { echo "$changes"; exit 1; }; }
     git init -q "$L/origin"; cd "$L/origin"
     for i in $(seq 150); do mkdir -p d$((i % 10)); seq $i $((i + 200)) > d$((i % 10))/f$i; done
     ln -s d1/f1 link; printf '#!/bin/sh\n' > run; chmod +x run
     git add -A; git commit -qm one
     for round in 1 2 3; do for i in $(seq 20); do echo $round >> d$((i % 10))/f$i; done; git commit -qam "round $round"; done
     cd "$M"; git clone -q "$L/origin" clone; cd clone
-    test -z "$(git status --porcelain)"
+    unchanged
     git gc -q --aggressive --prune=now; git fsck --strict --no-progress
-    test -z "$(git status --porcelain)"
+    unchanged
     git checkout -qb other HEAD~2; echo more > new; git add new; git commit -qm new; git checkout -q -
-    git merge -q -m merged other; git stash list; test -z "$(git status --porcelain)"
+    git merge -q -m merged other; git stash list; unchanged
     diff -r "$L/origin/d1" d1
     git clone -q . "$M/second"; cd "$M/second"; git fsck --no-progress; test "$(git log --oneline | wc -l)" -eq 6)sh");
 }
@@ -50,9 +51,12 @@ TEST_F(ProgramTest, TarKeepsAclsAttributesAndHoles) {
     test "$(stat -c %s "$L/t.tar")" -lt 2000000
     mkdir x; tar --acls --xattrs --xattrs-include='*' -xpf "$L/t.tar" -C x
     diff -r t x/t
-    diff <(cd t; find . ! -type l | sort | getfacl -n -) <(cd x/t; find . ! -type l | sort | getfacl -n -)
-    diff <(cd t; find . ! -type l | sort | xargs getfattr -dm-) <(cd x/t; find . ! -type l | sort | xargs getfattr -dm-)
-    diff <(cd t; find . -printf '%P %m %U:%G %n %T@ %l\n' | sort) <(cd x/t; find . -printf '%P %m %U:%G %n %T@ %l\n' | sort)
+    describe() (
+      cd "$1"; find . ! -type l | sort | getfacl -n -; find . ! -type l | sort | xargs getfattr -dm-
+      find . -printf '%P %m %U:%G %n %T@ %l\n' | sort
+    )
+    describe t > "$L/packed"; describe x/t > "$L/unpacked"; diff "$L/packed" "$L/unpacked"
+    grep -q '^user:4321:rw-' "$L/unpacked"; grep -q '^user.note="hello"' "$L/unpacked"
     test "$(du -k x/t/sparse | cut -f1)" -lt 1000
     cp -a --sparse=always t y; diff -r t y; cp --reflink=never -a t z; diff -r t z
     test "$(du -k z/sparse | cut -f1)" -lt 1000)sh");
@@ -146,7 +150,7 @@ TEST_F(ProgramTest, DpkgInstallsUpgradesAndRemoves) {
     echo changed >> root/etc/cairn-test.conf
     dpkg --root="$M/root" -i "$L/p2.deb" >/dev/null; test "$(cat root/usr/share/cairn-test/link)" = "version 2 file 1"
     test "$(tail -1 root/etc/cairn-test.conf)" = changed
-    dpkg --root="$M/root" --verify cairn-test | grep -v conf && exit 1
+    dpkg --root="$M/root" --verify cairn-test > "$L/changed"; test "$(awk '{ print $NF }' "$L/changed")" = /etc/cairn-test.conf
     dpkg --root="$M/root" -r cairn-test >/dev/null; test ! -e root/usr/share/cairn-test; test -e root/etc/cairn-test.conf
     dpkg --root="$M/root" -P cairn-test >/dev/null; test ! -e root/etc/cairn-test.conf)sh");
 }

@@ -55,9 +55,9 @@ TEST_F(SystemsTest, DebootstrapMakesASystemThatRuns) {
   if (made.exit_code == 77) GTEST_SKIP() << "the mirror does not answer: " << mirror.out;
   ASSERT_EQ(made.exit_code, 0) << made.Both();
   SucceedsAndTells(R"sh(
-    chroot root dpkg --audit; chroot root dpkg --verify
+    told=$(chroot root dpkg --audit && chroot root dpkg --verify); test -z "$told" || { echo "$told"; exit 1; }
     test "$(chroot root dpkg-query -W | wc -l)" -gt 70
-    chroot root /bin/bash -c 'test "$(id -u)" = 0; perl -e "print 6*7" | grep -q 42; apt-get check -qq'
+    chroot root /bin/bash -ec 'test "$(id -u)" = 0; perl -e "print 6*7" | grep -q 42; apt-get check -qq'
     test -u root/usr/bin/passwd; test "$(stat -c %a root/tmp)" = 1777
     told="debootstrap: $(find root | wc -l) files, $(du -sm root | cut -f1) MiB; checked and removed"
     rm -rf --one-file-system root; test ! -e root; echo "$told")sh",
