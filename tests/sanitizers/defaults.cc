@@ -33,6 +33,11 @@ const char* __tsan_default_suppressions() {
       "mutex:std::timed_mutex::unlock\n";
 }
 
+const char* __lsan_default_options() {
+  // The list of used suppressions would be taken for a report.
+  return "print_suppressions=0";
+}
+
 const char* __lsan_default_suppressions() {
   // libfuse frees its copy of the mount point's path only in fuse_session_unmount, which MountSession::Stop must not call.
   return "leak:fuse_session_mount\n";
