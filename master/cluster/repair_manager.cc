@@ -24,7 +24,7 @@ constexpr int64_t kScanPeriodNanos = 60 * kNanosPerSecond;
 constexpr int64_t kWishRetryNanos = 10 * kNanosPerSecond;
 constexpr int64_t kWaitPerChunkNanos = kNanosPerMilli;  // no more than a thousand are looked at again in a second
 constexpr size_t kDuePerPump = 64;
-constexpr int kPassesPerPump = 4;  // then clients have their turn
+constexpr size_t kTriesPerPump = 256;  // then clients have their turn
 
 bool Carries(const proto::ChunkRecord& record, ServerId server) {
   return std::find(record.carriers().begin(), record.carriers().end(), server.value()) !=
@@ -402,18 +402,19 @@ void RepairManager::Pump() {
   if (pumping_ || !hold_.over()) return;
   pumping_ = true;
   const auto has_room = [this](ServerId server, uint32_t weight) { return limits_.HasRoom(server, weight); };
-  bool more = true;
-  for (int pass = 0; more && pass < kPassesPerPump; ++pass) {
-    const size_t running = busy_.size();
-    for (ChunkId chunk : queue_.Due(core_.now(), kDuePerPump, has_room)) {
-      if (!limits_.HasRoom()) break;
-      Evaluate(chunk, true);
+  const size_t running = busy_.size();
+  for (size_t tried = 0; tried < kTriesPerPump && limits_.HasRoom();) {
+    const std::vector<ChunkId> due = queue_.Due(core_.now(), kDuePerPump, has_room);
+    if (due.empty()) break;
+    tried += std::max(due.size(), kStep);
+    for (ChunkId chunk : due) {
+      if (limits_.HasRoom()) Evaluate(chunk, true);
     }
-    more = busy_.size() > running;
-    // Batches finish faster than background slices find work, so look at as many chunks as were started.
-    for (size_t looked = 0, started = more ? busy_.size() - running : 0; looked + kStep <= started && LookOn();) looked += kStep;
   }
-  if (more) PumpAt(core_.now() + kNanosPerMilli);
+  // Batches finish faster than background slices find work, so look at as many chunks as were started.
+  const size_t now_running = busy_.size();
+  for (size_t looked = kStep; running + looked <= now_running && LookOn();) looked += kStep;
+  if (now_running > running) PumpAt(core_.now() + kNanosPerMilli);
   pumping_ = false;
 }
 

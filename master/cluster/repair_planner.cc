@@ -483,15 +483,18 @@ std::vector<ChunkId> RepairQueue::Due(int64_t now_ns, size_t count, const HasRoo
     later_.erase(later_.begin());
   }
   ByRank due;
+  uint32_t last_rank = kWaits;  // nothing less urgent overtakes a chunk that is held back
   for (const auto& [place, chunks] : ready_) {
     const bool parked = static_cast<bool>(place.first);
     if (parked && has_room && !has_room(place.first, place.second)) continue;
     // The first few take the place; were all of them offered, the others of this round would be passed over for nothing.
     size_t left = parked ? kOffers : count;
-    for (auto it = chunks.begin(); it != chunks.end() && left > 0; ++it, --left) due.insert(*it);
+    auto it = chunks.begin();
+    for (; it != chunks.end() && left > 0; ++it, --left) due.insert(*it);
+    if (it != chunks.end()) last_rank = std::min(last_rank, it->first.first);
   }
   std::vector<ChunkId> first;
-  for (auto it = due.begin(); it != due.end() && first.size() < count; ++it) first.push_back(it->second);
+  for (auto it = due.begin(); it != due.end() && first.size() < count && it->first.first <= last_rank; ++it) first.push_back(it->second);
   return first;
 }
 

@@ -333,6 +333,7 @@ void RepairManager::Finish(ChunkId chunk, const Places& places, bool ok, bool ov
     }
     queue_.Add(chunk, 0, attempts.not_before_ns);
   }
+  if (places.weight >= RepairLimits::kAlone && ok) return Pump();
   PumpAt(core_.now());
 }
 

@@ -534,6 +534,8 @@ void ReconfigureOp::OnActivate(Core& core, const replication::Activate& activate
                           " are gone: its servers lost power before they had synced them. Check the file, and write them again",
                       {.chunk = request_.chunk, .inode = inode});
   }
+  // Mounts may have cached the bytes that were just given up.
+  if (procedure_->input().accept_loss) core.SendRecalls(core.leases().RecallOthers(inode, SessionId{}, LeaseMode::kNone, false, core.now()));
   // Whoever holds the base in the new epoch is current, whatever its writer said of it before. A seal tells the same of others.
   if (request_.purpose == ReconfigurePurpose::kLiveWriter) {
     for (ServerId carrier : activate.carriers) core.audit().Clear(request_.chunk, carrier);

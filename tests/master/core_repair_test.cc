@@ -238,7 +238,9 @@ TEST_F(RepairTest, AChunkWithoutAnyCopyBecomesZerosWhenTheLossIsAccepted) {
   Down({1, 2, 3});
   AdvanceSeconds(40);
   EXPECT_EQ(Loss(), "no-copy");
+  ASSERT_EQ(client_->GetAttr(inode_, /*want_lease=*/true).leases_size(), 1);
   AcceptAndExpectWhole(1000);
+  EXPECT_EQ(client_->recalls.size(), 1U) << "cached bytes are no longer true";
   EXPECT_EQ(Record().length(), 0U);
 }
 

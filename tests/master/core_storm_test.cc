@@ -91,7 +91,8 @@ TEST_F(CoreStormTest, WhatHasTheFewestCopiesIsRepairedFirst) {
     if (server != 2) continue;
     ++to_second;
     if (endangered.contains(chunk)) ++urgent;
-    if (!endangered.contains(chunk) && urgent + 10 < endangered.size()) ++passed_over;
+    // The last of them may all wait for one of the four sources; others rightly use the free slots then.
+    if (!endangered.contains(chunk) && urgent < endangered.size() * 3 / 4) ++passed_over;
   }
   EXPECT_GE(to_second, on_second * 9 / 10);
   // Only what had begun before all was known.

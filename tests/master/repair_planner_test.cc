@@ -284,7 +284,7 @@ TEST(RepairQueueTest, ChunksOfABusyServerStandInNobodysWay) {
   const std::vector<ChunkId> due = queue.Due(0, 64, has_room);
   ASSERT_GE(due.size(), 2u);
   EXPECT_EQ(due.front(), ChunkId(1)) << "they are as urgent as before";
-  EXPECT_EQ(due.back(), ChunkId(2'000));
+  EXPECT_LE(due.back(), ChunkId(1'000)) << "nothing less urgent takes the place that has become free";
   queue.Remove(ChunkId(1));
   queue.Park(ChunkId(2), ServerId{}, 0);
   room = 0;
