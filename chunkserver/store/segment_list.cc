@@ -28,7 +28,7 @@ std::string FormatSegmentList(const std::set<uint32_t>& numbers) {
   for (auto next = numbers.begin(); next != numbers.end();) {
     const uint32_t first = *next;
     uint32_t last = first;
-    while (++next != numbers.end() && *next == last + 1) ++last;
+    for (++next; next != numbers.end() && *next == last + 1; ++next) ++last;
     if (!text.empty()) text += ',';
     text += std::to_string(first);
     if (last != first) text.append("-").append(std::to_string(last));

@@ -33,6 +33,7 @@ class LoopDisk {
   const std::string& path() const { return path_; }
   // Runs a shell command in which $d is the mount point.
   bool Run(const std::string& command) const {
+    // NOLINTNEXTLINE(bugprone-command-processor): the commands are fixed text of the tests
     return std::system(("d='" + path_ + "'; " + command).c_str()) == 0;
   }
   bool Freeze() {
