@@ -7,6 +7,7 @@ cairn_library(cairn_chunkserver
           disk_opening.cc disk_set.cc group_flusher.cc local_read_server.cc proto_values.cc rate_limiter.cc reclaimer.cc request_handler.cc scrubber.cc server.cc server_metrics.cc stager.cc
           staging_area.cc worker_pool.cc block_salvage.cc disk_monitor.cc
   DEPS cairn_metrics cairn_net cairn_wire cairn_replication cairn_daemon cairn_common cairn_proto OpenSSL::Crypto)
+target_sources(cairn_chunkserver PRIVATE history_keeper.cc)
 
 cairn_daemon(cairn-chunkserver
   SOURCES main.cc

@@ -11,8 +11,10 @@
 #include <unordered_map>
 #include <utility>
 
+#include "chunkserver/history_keeper.h"
 #include "chunkserver/outbox.h"
 #include "chunkserver/proto_values.h"
+#include "common/features.h"
 #include "common/log.h"
 #include "common/net/message_socket.h"
 #include "common/wire/frame.h"
@@ -31,6 +33,14 @@ constexpr size_t kMaxDamageRemembered = 4096;
 // A refusal that trying again cannot change.
 bool IsFinal(StatusCode code) {
   return code == StatusCode::kWrongCluster || code == StatusCode::kVersionMismatch;
+}
+
+std::vector<std::string> WorkingDirectories(const DiskSet& disks) {
+  std::vector<std::string> directories;
+  for (const DiskStatus& disk : disks.States()) {
+    if (disk.failure.ok()) directories.push_back(disk.path);
+  }
+  return directories;
 }
 
 // Messages on one connection. The reader answers quick commands itself, beside the writer of everything else.
@@ -74,7 +84,8 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
         executor_(executor),
         clock_(clock),
         options_(std::move(options)),
-        callbacks_(std::move(callbacks)) {}
+        callbacks_(std::move(callbacks)),
+        history_(WorkingDirectories(*disks)) {}
 
   void Start() {
     thread_ = std::thread([this] {
@@ -204,6 +215,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
       if (message.has_written_in() && !answerer.joinable()) {
         answerer = std::thread([this, outbox, epochs = message.written_in().epochs()] { TellWrittenIn(epochs, outbox.get()); });
       }
+      if (message.has_history()) history_.Set(message.history());
       if (message.has_set_log_level()) TakeLogLevel(message.set_log_level().level());
     }
     const Status why = stream->Why();
@@ -244,6 +256,9 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
     request->set_incarnation(own.incarnation);
     request->set_version(options_.version);
     request->set_answers_written_in(true);
+    request->set_features(Features::Own().bits());
+    request->set_max_feature_level(kMaxFeatureLevel);
+    if (const auto mark = history_.Get()) *request->mutable_history() = *mark;
     for (const DiskStatus& disk : disks_->States()) ToProto(disk, request->add_disks());
     return message;
   }
@@ -378,6 +393,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
   const Clock* const clock_;
   const ControlStreamOptions options_;
   const Callbacks callbacks_;
+  HistoryKeeper history_;
 
   // Of the control thread.
   bool ever_registered_ = false;

@@ -13,6 +13,7 @@ cairn_library(cairn_cli
           files/attributes.cc files/change.cc files/list.cc files/location.cc files/location_text.cc files/walk.cc
           copy/cluster_tree.cc copy/commands.cc copy/copier.cc copy/local_tree.cc copy/progress.cc copy/verify.cc
           admin/evict_command.cc admin/policy_preview.cc
+          admin/loss_commands.cc admin/metadata_commands.cc admin/quarantine_commands.cc
   DEPS cairn_cli_local cairn_command_pages OpenSSL::Crypto nlohmann_json::nlohmann_json)
 target_compile_definitions(cairn_cli PRIVATE CAIRN_VERSION="${PROJECT_VERSION}")
 

@@ -35,6 +35,7 @@ enum class ServiceRule : uint8_t {
   kActivationDurable,        // a configuration is told to nobody before it is on disk (reconfigure_op.cc)
   // Master: what it must not forget of others.
   kFloorAboveAll,       // a disk that may have forgotten promises gets an epoch floor above all that were given (server_messages.cc)
+  kHistoryIsWitnessed,  // chunkservers keep how far the metadata had come, which stops a master that is behind (history_gate.cc)
   kUnknownIsKept,       // a chunk that nobody knows is not erased while clients may bring its record back (replica_audit.cc)
   kOpenedIsRecovered,   // chunks are on record before their writer begins in them: when it is gone, its writes are looked for (recover_op.cc)
   kSizeFollowsBytes,    // what a vanished writer had appended counts towards the file's size (reconfigure_op.cc)

@@ -32,5 +32,7 @@ cairn_library(cairn_master
     service/status_metrics.cc service/address_prober.cc
   DEPS cairn_console cairn_metrics_endpoint cairn_master_core cairn_meta_store cairn_grpc cairn_net)
 
+add_subdirectory(recovery)
+
 cairn_daemon(cairn-master SOURCES main.cc DEPS cairn_master cairn_admin_token cairn_command_pages)
 target_compile_definitions(cairn-master PRIVATE CAIRN_VERSION="${PROJECT_VERSION}")

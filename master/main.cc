@@ -25,6 +25,7 @@ struct Flags {
   std::string advertise;
   std::string address_file;
   std::string restore;
+  bool accept_rollback = false;
   std::string admin_token_file;
   std::string metadata_sync = "periodic";
   uint64_t cache_mib = 64;
@@ -126,6 +127,24 @@ void AddFlags(CLI::App* app, Flags* flags) {
                   "Free space of the data directory below which changes are refused")
       ->capture_default_str();
   app->add_option("--restore", flags->restore, "Put this backup into the (empty) data directory, then exit");
+  app->add_flag("--accept-rollback", flags->accept_rollback,
+                "Give up the changes that this out-of-date or damaged data directory lacks, as a restore does, then exit")
+      ->excludes("--restore")
+      ->configurable(false);
+  app->add_option("--backup-dir", flags->server.backups.directory, "Back the metadata up into this directory on a schedule")
+      ->check([](const std::string& path) { return path.empty() || path.starts_with('/') ? "" : "needs an absolute path"; });
+  app->add_option("--backup-interval-seconds", flags->server.backups.interval_seconds, "Between two scheduled backups")
+      ->check(CLI::Range(1, 31 * 86'400))
+      ->needs("--backup-dir")
+      ->capture_default_str();
+  app->add_option("--backup-keep", flags->server.backups.keep, "Scheduled backups to keep")
+      ->check(CLI::Range(1, 10'000))
+      ->needs("--backup-dir")
+      ->capture_default_str();
+  app->add_option("--max-unknown-replicas", core.max_unknown_replicas,
+                  "Replicas of no file that one server may lose in an hour without `cairn quarantine approve`")
+      ->check(CLI::Range(0, 1'000'000'000))
+      ->capture_default_str();
   app->add_option("--log-file", flags->daemon.log.file, "Log to this file, rotated; default: stderr");
   app->add_option("--log-level", flags->daemon.log.level, "debug, info, warning or error")
       ->capture_default_str();
@@ -144,6 +163,7 @@ Status CheckDataDirectory(const std::string& directory, bool restore) {
   for (const auto& entry : std::filesystem::directory_iterator(directory, error)) {
     // The token stays when the metadata is restored from a backup, which does not contain it.
     if (entry.path().filename() == "lost+found" || entry.path().filename() == "admin-token" || entry.path() == unfinished) continue;
+    if (restore && entry.path().filename().string().starts_with("meta.")) continue;  // metadata that was moved aside
     return {StatusCode::kWrongCluster, directory + " holds " + entry.path().filename().string() +
                                            ", which is not a master's: give --data an empty directory or a master's own"};
   }
@@ -191,6 +211,13 @@ int Run(Flags& flags) {
     return ExitCodeOf(daemon.status());
   }
   if (const Status mounted = flags.mounts.Check(flags.data); !mounted.ok()) return Fail(mounted);
+  if (flags.accept_rollback) {
+    const auto kept = cairn::master::AcceptRollback(flags.data + "/meta");
+    if (!kept.ok()) return Fail(kept.status());
+    CAIRN_LOG(Info, "the rollback is accepted, and the metadata as it was is kept in {}; start the master, then see `cairn master changes`", *kept);
+    cairn::FlushLog();
+    return cairn::kExitOk;
+  }
   std::error_code error;
   std::filesystem::create_directories(flags.data, error);
   if (error) return Fail(Status(StatusCode::kIoError, "create " + flags.data + ": " + error.message()));

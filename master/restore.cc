@@ -1,12 +1,19 @@
 #include "master/restore.h"
 
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
 #include <algorithm>
 #include <filesystem>
 #include <system_error>
 
 #include "common/clock.h"
 #include "common/durable_files.h"
+#include "master/core/id_allocator.h"
 #include "master/core/log_tail.h"
+#include "master/recovery/lineage.h"
+#include "master/recovery/restore_report.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/lost_disks.h"
 #include "master/state/state_machine.h"
@@ -19,9 +26,6 @@ namespace {
 // More than any cluster uses up between two backups.
 constexpr uint64_t kIdJump = 1ull << 40;
 
-// Files and chunks, 2 million a second: until 2116 that stays below 2^53, above which programs that hold numbers as doubles cannot tell neighbouring
-// inodes apart.
-constexpr int kObjectShift = 9;
 constexpr int kShift = 5;  // 31 million a second; 63 bits last for thousands of years
 
 // Where a range goes on. By the clock: the next restore, of this backup or another, has to begin above what is handed out after this one. A clock
@@ -34,7 +38,10 @@ uint64_t Ahead(uint64_t limit, int64_t wall_ns, int shift) {
 Status MoveIdsAhead(MetaStore* store) {
   MetaTxn txn(store->Latest());
   if (!IsInitialized(txn)) return Status(StatusCode::kFailedPrecondition, "the backup holds no file system");
-  const proto::IdLimits limits = ReservedIds(txn);
+  proto::IdLimits limits = ReservedIds(txn);
+  const proto::HistoryMark foreign = ForeignLimits(txn);
+  limits.set_epochs_below(std::max(limits.epochs_below(), foreign.epochs_below()));
+  limits.set_chunks_below(std::max(limits.chunks_below(), foreign.chunks_below()));
   proto::LogCommand command;
   const int64_t wall = SystemClock::Get()->WallNanos();
   command.mutable_now()->set_seconds(wall / kNanosPerSecond);
@@ -52,8 +59,46 @@ Status MoveIdsAhead(MetaStore* store) {
   SetAppliedIndex(index, &txn);
   NoteLostDisk(&txn, ServerId{}, Epoch(reserve->epochs_below()));
   txn.Put(Family::kMeta, kTailBootKey, kRestored);
+  // Nobody is waited for at the next start: the operator knows that the metadata is old, and may want to look at it first.
+  for (const ServerEntry& entry : AllServers(txn)) RecordAbilities(&txn, entry.server, {});
   CAIRN_RETURN_IF_ERROR(store->Commit(&txn));
+  CAIRN_RETURN_IF_ERROR(RestoreReport::Begin(store, Epoch(reserve->epochs_below())));
   return store->SyncLog();
+}
+
+// Makes a store that may serve out of a copy of `backup`.
+Status PrepareCopy(const std::string& backup, const RocksdbStoreOptions& options) {
+  namespace fs = std::filesystem;
+  const std::string& unfinished = options.directory;
+  std::error_code error;
+  fs::remove_all(unfinished, error);
+  if (error) return Status(StatusCode::kIoError, "remove " + unfinished + ": " + error.message());
+  CAIRN_RETURN_IF_ERROR(MakeDirectoriesDurably(unfinished));
+  fs::copy(backup, unfinished, fs::copy_options::recursive, error);
+  if (error) return Status(StatusCode::kIoError, "copy " + backup + " to " + unfinished + ": " + error.message());
+  // RocksDB syncs what it writes, and takes what it finds for synced.
+  CAIRN_RETURN_IF_ERROR(SyncTree(unfinished));
+  {
+    CAIRN_ASSIGN_OR_RETURN(std::unique_ptr<MetaStore> store, OpenRocksdbStore(options));
+    CAIRN_RETURN_IF_ERROR(MoveIdsAhead(store.get()));
+  }
+  return VerifyRocksdbStore(unfinished);
+}
+
+// With the store's lock held.
+Result<std::string> ReplaceByRestoredCopy(const std::string& store_directory) {
+  const std::string unfinished = UnfinishedRestore(store_directory);
+  CAIRN_RETURN_IF_ERROR(PrepareCopy(store_directory, {.directory = unfinished, .create_if_missing = false, .accept_short_log = true}));
+  const std::string kept = store_directory + ".before-rollback-" + std::to_string(SystemClock::Get()->WallNanos() / kNanosPerMilli);
+  // An exchange, so that there is a store at every moment.
+  if (rename(unfinished.c_str(), kept.c_str()) != 0 ||
+      renameat2(AT_FDCWD, kept.c_str(), AT_FDCWD, store_directory.c_str(), RENAME_EXCHANGE) != 0) {
+    if (errno != EINVAL) return ErrnoStatus(errno, "put " + kept + " in the place of " + store_directory);
+    return Status(StatusCode::kNotSupported, "this file system cannot exchange directories: move " + store_directory +
+                                                 " away, rename " + kept + " to that name, and start the master");
+  }
+  CAIRN_RETURN_IF_ERROR(SyncTree(store_directory));
+  return kept;
 }
 
 }  // namespace
@@ -71,23 +116,28 @@ Status RestoreBackup(const std::string& backup, const std::string& store_directo
                   store_directory + " is not empty; a backup is restored into an empty data directory only");
   }
   const std::string unfinished = UnfinishedRestore(store_directory);
-  fs::remove_all(unfinished, error);
-  if (error) return Status(StatusCode::kIoError, "remove " + unfinished + ": " + error.message());
-  CAIRN_RETURN_IF_ERROR(MakeDirectoriesDurably(unfinished));
-  fs::copy(backup, unfinished, fs::copy_options::recursive, error);
-  if (error) return Status(StatusCode::kIoError, "copy " + backup + " to " + unfinished + ": " + error.message());
-  // RocksDB syncs what it writes, and takes what it finds for synced.
-  CAIRN_RETURN_IF_ERROR(SyncTree(unfinished));
-  {
-    RocksdbStoreOptions options;
-    options.directory = unfinished;
-    options.create_if_missing = false;
-    CAIRN_ASSIGN_OR_RETURN(std::unique_ptr<MetaStore> store, OpenRocksdbStore(options));
-    CAIRN_RETURN_IF_ERROR(MoveIdsAhead(store.get()));
-  }
+  CAIRN_RETURN_IF_ERROR(PrepareCopy(backup, {.directory = unfinished, .create_if_missing = false}));
   fs::rename(unfinished, store_directory, error);
   if (error) return Status(StatusCode::kIoError, "rename " + unfinished + " to " + store_directory + ": " + error.message());
   return SyncTree(store_directory);
+}
+
+Result<std::string> AcceptRollback(const std::string& store_directory) {
+  struct stat owner {};
+  if (stat(store_directory.c_str(), &owner) != 0) return ErrnoStatus(errno, "look for the metadata in " + store_directory);
+  if (owner.st_uid != geteuid()) {
+    return Status(StatusCode::kAccessDenied, store_directory + " belongs to uid " + std::to_string(owner.st_uid) +
+                                                 ": run this as that user (runuser -u cairn -- ...), or the master could not open the result");
+  }
+  const int fd = open((store_directory + "/LOCK").c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
+  if (fd < 0) return ErrnoStatus(errno, "open the lock of " + store_directory);
+  // Conflicts with RocksDB's lock, and unlike that one it lasts when the copy closes the file.
+  struct flock whole {};
+  whole.l_type = F_WRLCK;
+  Result<std::string> kept = Status(StatusCode::kBusy, "a master runs on " + store_directory + ": stop it first");
+  if (fcntl(fd, F_OFD_SETLK, &whole) == 0) kept = ReplaceByRestoredCopy(store_directory);
+  close(fd);
+  return kept;
 }
 
 }  // namespace cairn::master

@@ -15,6 +15,10 @@ namespace cairn::master {
 // kFailedPrecondition: the target is not empty.
 Status RestoreBackup(const std::string& backup, const std::string& store_directory);
 
+// Treats the store as its own backup: for one that is older than the data, or whose log is damaged. Returns
+// where it is kept as it was. kBusy: its master runs.
+Result<std::string> AcceptRollback(const std::string& store_directory);
+
 // No master may start beside it: it would find an empty data directory, or metadata whose ids were handed out before.
 std::string UnfinishedRestore(const std::string& store_directory);
 

@@ -1,4 +1,4 @@
-set(cairn_protos types session cluster rebalance admin log state)
+set(cairn_protos types session cluster rebalance recovery admin log state)
 set(generated)
 foreach(name ${cairn_protos})
   set(base ${CMAKE_BINARY_DIR}/generated/proto/cairn/${name})
@@ -10,7 +10,7 @@ foreach(name ${cairn_protos})
             ${CMAKE_SOURCE_DIR}/proto/cairn/${name}.proto
     DEPENDS ${CMAKE_SOURCE_DIR}/proto/cairn/types.proto ${CMAKE_SOURCE_DIR}/proto/cairn/session.proto
             ${CMAKE_SOURCE_DIR}/proto/cairn/state.proto ${CMAKE_SOURCE_DIR}/proto/cairn/cluster.proto
-            ${CMAKE_SOURCE_DIR}/proto/cairn/rebalance.proto
+            ${CMAKE_SOURCE_DIR}/proto/cairn/rebalance.proto ${CMAKE_SOURCE_DIR}/proto/cairn/recovery.proto
             ${CMAKE_SOURCE_DIR}/proto/cairn/${name}.proto)
   list(APPEND pb_sources ${base}.pb.cc)
 endforeach()

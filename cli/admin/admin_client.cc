@@ -38,6 +38,8 @@ Status FromGrpc(const grpc::Status& status, const std::string& master) {
     case grpc::StatusCode::UNIMPLEMENTED:
       return {StatusCode::kNotSupported,
               who + " does not offer this operation: it is of another version, or no master"};
+    case grpc::StatusCode::FAILED_PRECONDITION:
+      return {StatusCode::kFailedPrecondition, who + ": " + status.error_message()};
     case grpc::StatusCode::PERMISSION_DENIED:
     case grpc::StatusCode::UNAUTHENTICATED:
       return {StatusCode::kNotPermitted, who + ": " + status.error_message()};
@@ -165,6 +167,26 @@ Result<proto::FsckReplicasResponse> AdminClient::FsckReplicas(const proto::FsckR
 Result<proto::AcceptLossResponse> AdminClient::AcceptLoss(const proto::AcceptLossRequest& request) {
   return impl_->CallChecked<proto::AcceptLossRequest, proto::AcceptLossResponse>(
       &proto::AdminService::Stub::AcceptLoss, request);
+}
+
+Result<proto::LossesResponse> AdminClient::Losses(const proto::LossesRequest& request) {
+  return impl_->CallChecked<proto::LossesRequest, proto::LossesResponse>(
+      &proto::AdminService::Stub::Losses, request);
+}
+
+Result<proto::QuarantineResponse> AdminClient::Quarantine(const proto::QuarantineRequest& request) {
+  return impl_->CallChecked<proto::QuarantineRequest, proto::QuarantineResponse>(
+      &proto::AdminService::Stub::Quarantine, request);
+}
+
+Result<proto::RestoreChangesResponse> AdminClient::RestoreChanges(const proto::RestoreChangesRequest& request) {
+  return impl_->CallChecked<proto::RestoreChangesRequest, proto::RestoreChangesResponse>(
+      &proto::AdminService::Stub::RestoreChanges, request);
+}
+
+Result<proto::FeatureLevelResponse> AdminClient::FeatureLevel(const proto::FeatureLevelRequest& request) {
+  return impl_->CallChecked<proto::FeatureLevelRequest, proto::FeatureLevelResponse>(
+      &proto::AdminService::Stub::FeatureLevel, request);
 }
 
 Result<proto::BackupResponse> AdminClient::Backup(const proto::BackupRequest& request) {

@@ -38,6 +38,10 @@ class AdminClient {
   Result<proto::EvictSessionResponse> EvictSession(const proto::EvictSessionRequest& request);
   Result<proto::FsckReplicasResponse> FsckReplicas(const proto::FsckReplicasRequest& request);
   Result<proto::AcceptLossResponse> AcceptLoss(const proto::AcceptLossRequest& request);
+  Result<proto::LossesResponse> Losses(const proto::LossesRequest& request);
+  Result<proto::QuarantineResponse> Quarantine(const proto::QuarantineRequest& request);
+  Result<proto::RestoreChangesResponse> RestoreChanges(const proto::RestoreChangesRequest& request);
+  Result<proto::FeatureLevelResponse> FeatureLevel(const proto::FeatureLevelRequest& request);
   Result<proto::BackupResponse> Backup(const proto::BackupRequest& request);
   Result<proto::SessionsResponse> Sessions(const proto::SessionsRequest& request);
   Result<proto::LocksResponse> Locks(const proto::LocksRequest& request);

@@ -13,6 +13,7 @@
 #include "cli/admin/admin.h"
 #include "cli/admin/admin_client.h"
 #include "cli/admin/disk_commands.h"
+#include "cli/admin/recovery_commands.h"
 #include "cli/admin/status_text.h"
 #include "cli/admin/target.h"
 #include "cli/core/config.h"
@@ -115,7 +116,7 @@ Status Restore(Context& context, RestoreOptions options) {
     }
     return restored;
   }
-  *context.out << "Restored into " << options.data << "; start the master as usual";
+  *context.out << "Restored into " << options.data << "; start the master as usual, then see `cairn master changes`";
   if (!aside.empty()) *context.out << " (its previous data is in " << aside << ")";
   *context.out << std::endl;
   return Status::Ok();
@@ -137,6 +138,7 @@ void RegisterMasterCommands(CLI::App& app, Context& context) {
 
   CLI::App* master = app.add_subcommand("master", "The master's metadata");
   master->require_subcommand(1);
+  RegisterMetadataCommands(app, *master, context);
   auto directory = std::make_shared<std::string>();
   CLI::App* backup =
       master->add_subcommand("backup", "Write a consistent copy of the metadata while the cluster runs");
@@ -160,6 +162,8 @@ void RegisterMasterCommands(CLI::App& app, Context& context) {
 
 void RegisterAdminCommands(CLI::App& app, Context& context) {
   RegisterChunkCommands(app, context);
+  RegisterLossCommands(app, context);
+  RegisterQuarantineCommands(app, context);
   RegisterFsckCommand(app, context);
   RegisterLockCommands(app, context);
   RegisterMasterCommands(app, context);

@@ -163,6 +163,15 @@ std::string StatusText(const proto::StatusResponse& status) {
     text += fmt::format("Trash:    {} in {} deleted files, given back early when space runs out\n",
                         HumanBytes(status.trash_bytes()), status.trash_files());
   }
+  if (status.has_metadata()) {
+    const proto::MetadataStatus& metadata = status.metadata();
+    text += fmt::format("Metadata: feature level {} of {}; {}", metadata.feature_level(), metadata.max_feature_level(),
+                        metadata.backup_interval_seconds() == 0    ? "no backups are scheduled"
+                        : metadata.last_backup_unix_seconds() == 0 ? "no backup yet"
+                                                                   : "last backup " + IsoTime({.seconds = metadata.last_backup_unix_seconds()}));
+    if (metadata.quarantined_replicas() != 0) text += fmt::format("; {} replicas in quarantine", metadata.quarantined_replicas());
+    text += "\n";
+  }
   text += fmt::format("Sessions: {}\n", status.sessions());
   if (status.grace_left_ms() != 0) {
     text += fmt::format("Restart:  new leases are granted in {} ms at the latest\n", status.grace_left_ms());

@@ -203,9 +203,14 @@ Status LocalCluster::AwaitChunkservers() {
   AdminClient admin({master->address});
   std::vector<std::string> missing;
   Status last;
+  Status conflict;
   const bool all = WaitUntil(kStartTimeoutMs, [&] {
     const auto status = admin.ClusterStatus(2'000);
     last = status.status();
+    if (status.ok() && status->metadata().history() == "conflict") {
+      conflict = {StatusCode::kFailedPrecondition, status->metadata().history_detail()};
+      return true;
+    }
     missing.clear();
     for (const LocalPart& part : layout_.parts()) {
       if (part.kind != PartKind::kChunkserver || Running(part) == 0) continue;
@@ -217,7 +222,7 @@ Status LocalCluster::AwaitChunkservers() {
     }
     return missing.empty() && status.ok();
   });
-  if (all) return Status::Ok();
+  if (all) return conflict;
   if (!last.ok()) return last.WithContext("the master stopped answering");
   for (const std::string& name : missing)
     return StartFailed(*layout_.Find(name), "did not register with the master");

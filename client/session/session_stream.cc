@@ -6,6 +6,7 @@
 
 #include "client/session/convert.h"
 #include "client/session/session.h"
+#include "common/features.h"
 #include "common/log.h"
 #include "common/wire/frame.h"
 
@@ -182,6 +183,7 @@ Status Session::Handshake(const std::shared_ptr<MasterStream>& stream, const std
     resuming = session_ != 0;
   }
   hello->set_wire_version(wire::kWireVersion);
+  hello->set_features(Features::Own().bits());
   hello->set_client_name(options_.name);
   hello->set_host_id(options_.host_id);
   // Files stay open when their session was lost.

@@ -121,6 +121,7 @@ void Commander::OnResult(ServerId server, const proto::CommandResult& result) {
       outcome.bytes_differing = one.bytes_differing();
       outcome.refused_here = one.refused_here();
       for (const proto::ReplicaInfoProto& replica : one.listed()) outcome.listed.push_back(FromProto(replica));
+      outcome.quarantine_until.assign(one.quarantine_until().begin(), one.quarantine_until().end());
     } else {
       outcome.status =
           Status(StatusCode::kMalformed, ToString(server) + " answered fewer commands than it was sent");

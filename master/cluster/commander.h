@@ -33,6 +33,7 @@ struct CommandOutcome {
   uint64_t bytes_differing = 0;
   bool refused_here = false;  // a sync: the target's own disk said no
   std::vector<replication::ReplicaInfo> listed;
+  std::vector<uint64_t> quarantine_until;  // for each of `listed`, of a quarantine
 };
 
 // Copying a chunk of up to this size costs round trips and disk syncs rather than bandwidth.

@@ -7,6 +7,7 @@
 #include "master/core/log_tail.h"
 #include "master/core/next_members.h"
 #include "master/core/reconfigure_op.h"
+#include "master/recovery/restore_report.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/keys.h"
 #include "master/state/queries.h"
@@ -141,6 +142,7 @@ void ForgottenWrites::OnReported(ServerId server) {
 }
 
 void ForgottenWrites::OnReplica(ServerId server, const replication::ReplicaInfo& info, const proto::ChunkRecord& record) {
+  core_.restore_report().OnReplica(info, record);
   // The end of an open chunk's lease may still come back, with a seal that is older than what is here.
   const bool sealed = record.state() == proto::CHUNK_SEALED;
   const Range* range = RangeOf(info.accepted.epoch);

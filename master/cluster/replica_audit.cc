@@ -4,12 +4,14 @@
 
 #include "common/log.h"
 #include "master/cluster/erasure.h"
+#include "master/cluster/event_log.h"
 #include "master/cluster/forgotten_writes.h"
 #include "master/cluster/repair_manager.h"
 #include "master/core/core.h"
 #include "master/core/delete_procedure.h"
 #include "master/core/reconfigure_op.h"
 #include "master/core/recover_op.h"
+#include "master/recovery/restore_report.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/keys.h"
 #include "master/state/queries.h"
@@ -31,13 +33,18 @@ bool IsCarrier(const proto::ChunkRecord& record, ServerId server) {
          record.carriers().end();
 }
 
+// A tombstone shows that its file was deleted, and a promise alone holds nothing.
+bool MayBeWanted(const replication::ReplicaInfo& info) { return !info.tombstone && info.length != 0; }
+
 }  // namespace
 
-ReplicaAudit::ReplicaAudit(Core& core) : core_(core), finding_(core.clock(), core.timers(), [this] { return FindMissing(); }) {}
+ReplicaAudit::ReplicaAudit(Core& core)
+    : core_(core), strays_(core.options().max_unknown_replicas), finding_(core.clock(), core.timers(), [this] { return FindMissing(); }) {}
 
 void ReplicaAudit::ForgetAnswers(ServerId server) {
   differences_.erase(server);
   unknown_.erase(server);
+  strays_.ForgetServer(server);
 }
 
 void ReplicaAudit::OnRegistered(ServerId server) {
@@ -87,6 +94,7 @@ void ReplicaAudit::Compare(ServerId server, const replication::ReplicaInfo& info
   const ChunkId chunk = info.chunk;
   auto record = ChunkRecordOf(core_.txn(), chunk);
   if (!record) {
+    core_.restore_report().OnUnknownReplica(info);
     if (chunk.value() >= core_.ids().chunks_reserved_below()) {
       CAIRN_LOG(Error, "{} holds chunk {}, which this cluster never allocated; it is left alone",
                 ToString(server), ToString(chunk));
@@ -98,6 +106,7 @@ void ReplicaAudit::Compare(ServerId server, const replication::ReplicaInfo& info
                 ToString(chunk));
       return;
     }
+    if (MayBeWanted(info)) strays_.Found(server, chunk);
     // A session that is still missing may bring its unrecorded tail back, so wait for the end of the grace
     // period.
     const bool waits = core_.options().rules.Hold(ServiceRule::kUnknownIsKept);
@@ -153,7 +162,25 @@ void ReplicaAudit::Note(ChunkId chunk, ServerId server, ReplicaCondition conditi
                         ToString(server) + " is " + ConditionName(condition) + ": " + detail);
   }
   it->second = {condition, std::move(detail)};
+  if (core_.restore_report().active()) NoteIfGoneSinceBackup(chunk);
   core_.repair().Look(chunk);
+}
+
+void ReplicaAudit::NoteIfGoneSinceBackup(ChunkId chunk) {
+  const auto record = ChunkRecordOf(core_.txn(), chunk);
+  if (!record) return;
+  const auto without = std::count_if(record->members().begin(), record->members().end(), [&](uint32_t member) {
+    const ReplicaDifference* difference = Find(chunk, ServerId(member));
+    return difference != nullptr && difference->condition != ReplicaCondition::kCorrupt;
+  });
+  if (2 * without > record->members_size()) core_.restore_report().OnChunkGone(*record);
+}
+
+bool ReplicaAudit::Audited(ServerId server) const {
+  const auto report = reports_.find(server);
+  const auto asked = unknown_.find(server);
+  return report != reports_.end() && report->second.complete && report->second.chunks_below == 0 &&
+         (asked == unknown_.end() || asked->second.empty());
 }
 
 const ReplicaDifference* ReplicaAudit::Find(ChunkId chunk, ServerId server) const {
@@ -332,6 +359,17 @@ void ReplicaAudit::Erase(const Later& copy, Epoch epoch, bool quarantine, const 
                          });
 }
 
+void ReplicaAudit::EraseStray(const Later& copy) {
+  const bool none_held = strays_.Held(copy.server).empty();
+  if (!MayBeWanted(copy.info) || strays_.MayErase(copy.server, copy.info.chunk, copy.info.length, core_.now())) {
+    Erase(copy, core_.ids().NextEpoch(), !copy.info.tombstone, "it belongs to no file");
+  } else if (none_held) {
+    core_.events().Add(Severity::kWarning, "quarantine.held",
+                       ToString(copy.server) + " has many replicas that belong to no file; they are kept until `cairn quarantine approve`",
+                       {.server = copy.server});
+  }
+}
+
 std::unordered_set<ChunkId> ReplicaAudit::ToBeErased(ServerId server) const {
   std::unordered_set<ChunkId> chunks;
   for (const Later& later : later_) {
@@ -377,6 +415,7 @@ void ReplicaAudit::Tick() {
     postponed_.erase({later.server, chunk});
     if (!up) continue;
     auto record = ChunkRecordOf(core_.txn(), chunk);
+    if (record) strays_.Forget(later.server, chunk);
     if (!record) {
       // A delete that is not on disk yet could come back, and so could the record with what clients still have of the log.
       const bool may_return = core_.durable_index() < core_.committed_index() || core_.tail().MayBeMissing();
@@ -384,7 +423,7 @@ void ReplicaAudit::Tick() {
         Postpone(later.server, later.info, 0);
         continue;
       }
-      Erase(later, core_.ids().NextEpoch(), !later.info.tombstone, "it belongs to no file");
+      EraseStray(later);
     } else if (IsMember(*record, later.server)) {
       if (record->state() == proto::CHUNK_DELETING) core_.erasure().Add(chunk, core_.log_index());
     } else {

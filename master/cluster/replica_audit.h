@@ -2,7 +2,8 @@
 // listed replica is not what the record says. Agreement costs no memory.
 //
 //   not recorded, but listed for the server     -> the record was lost (fsck): kept
-//   not recorded, id below the allocation limit -> deleted long ago: erased (into quarantine) after the grace period
+//   not recorded, id below the allocation limit -> deleted long ago: erased (into quarantine) after the grace period;
+//                                                  many of them only when an operator approves
 //   being deleted                               -> erased
 //   not a member (any more)                     -> surplus: erased when the chunk has all its copies, by complete reports;
 //                                                  into quarantine when it is newer than the record
@@ -27,6 +28,7 @@
 #include "common/status.h"
 #include "master/cluster/repair_planner.h"
 #include "master/cluster/slices.h"
+#include "master/recovery/unknown_replicas.h"
 #include "proto/cairn/cluster.pb.h"
 
 namespace cairn::master {
@@ -78,6 +80,10 @@ class ReplicaAudit {
   void ForgetChunk(ChunkId chunk);
   // What belongs to nothing there, and is erased when that is certain.
   std::unordered_set<ChunkId> ToBeErased(ServerId server) const;
+  // Replicas that belong to no file.
+  UnknownReplicas& strays() { return strays_; }
+  // Its report is complete, and everything that it left out was asked for.
+  bool Audited(ServerId server) const;
 
  private:
   struct Report {
@@ -100,6 +106,8 @@ class ReplicaAudit {
   bool Unknown(ChunkId chunk, ServerId server) const;
   void ForgetAnswers(ServerId server);
   void Postpone(ServerId server, const replication::ReplicaInfo& info, int64_t delay_ns);
+  void EraseStray(const Later& copy);
+  void NoteIfGoneSinceBackup(ChunkId chunk);
   void ListLeftOut();
   // Whether the record says so. A chunk that is being deleted has one server less to be erased from.
   bool ShouldHave(ServerId server, ChunkId chunk);
@@ -116,6 +124,7 @@ class ReplicaAudit {
   bool listing_ = false;
   int64_t list_again_ns_ = 0;
   std::set<std::pair<ServerId, ChunkId>> postponed_;  // what is in it
+  UnknownReplicas strays_;
   Slices finding_;
 };
 

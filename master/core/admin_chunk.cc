@@ -9,6 +9,8 @@
 #include "master/core/delete_procedure.h"
 #include "master/core/next_members.h"
 #include "master/core/reconfigure_op.h"
+#include "master/recovery/history_gate.h"
+#include "master/repair/chunk_loss.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
 
@@ -199,6 +201,11 @@ void AcceptLoss(Core& core, const proto::AcceptLossRequest& request,
   } else if (request.reason().empty() || request.operator_().empty()) {
     status =
         Status(StatusCode::kInvalidArgument, "accepting a loss needs a reason and the name of who decides");
+  } else if (!core.gate().open()) {
+    status = Status(StatusCode::kUnavailable, core.gate().Reason());
+  } else if (request.only_if_lost() && !LossOf(core, chunk, *record)) {
+    response.set_outcome("not lost any more; nothing was given up");
+    return done(std::move(response));
   }
   if (status.ok()) {
     proto::LogCommand command;

@@ -166,6 +166,7 @@ class ReplicaCheck : public std::enable_shared_from_this<ReplicaCheck> {
     const std::string who = ToString(server_);
     if (!record) {
       if (!info || info->accepted == Stamp{} || inode_ || erased_.contains(chunk)) return std::nullopt;  // a promise alone is no copy
+      if (core_.audit().strays().Held(server_).contains(chunk)) return std::nullopt;  // the status tells
       // One that is listed for this server has lost its record: the check of the metadata tells.
       if (core_.txn().Get(Family::kServerChunks, keys::ServerChunk(server_, chunk))) return std::nullopt;
       return Problem("unknown-replica", chunk, nullptr,

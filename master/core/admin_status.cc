@@ -9,6 +9,7 @@
 #include "master/health/findings.h"
 #include "master/health/health_watch.h"
 #include "master/health/policy_preview.h"
+#include "master/recovery/admin.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/events.h"
 #include "master/state/queries.h"
@@ -233,6 +234,7 @@ void FillStatus(Core& core, proto::StatusResponse* response) {
   } else {
     response->set_health(response->reasons().empty() ? "healthy" : "degraded");
   }
+  AddMetadataStatus(core, response);
 }
 
 proto::Event ToProto(const NumberedEvent& event) {

@@ -19,7 +19,10 @@
 #include "master/cluster/trash_keeper.h"
 #include "master/core/messages.h"
 #include "master/health/health_watch.h"
+#include "master/recovery/history_gate.h"
+#include "master/recovery/restore_report.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/queries.h"
 
 namespace cairn::master {
 namespace {
@@ -90,7 +93,17 @@ Status Core::Start() {
   if (!IsInitialized(txn_)) Initialize(TimeNow(), &txn_);
   log_index_ = AppliedIndex(txn_);
   CAIRN_ASSIGN_OR_RETURN(incarnation_, tail_->Start(incarnation_, log_index_));
-  ids_.emplace(ReservedIds(txn_), IdAllocator::Blocks{});
+  for (const ServerEntry& server : AllServers(txn_)) {
+    servers_.AddKnown(server.server, server.record, now_ns_);
+  }
+  gate_ = std::make_unique<HistoryGate>(&txn_, &servers_, cluster_id_, now_ns_, options_.rules);
+  restore_report_ = std::make_unique<RestoreReport>(&txn_, [this](InodeId inode, FileChange change) {
+    events_->Add(Severity::kWarning, "restore.changed", PathOf(txn_, inode) + ": " + ChangeDetail(change), {.inode = inode});
+  });
+  proto::IdLimits used = ReservedIds(txn_);
+  // This may be a copy whose witnesses are all away. Chunk ids by the clock are none that the original gave out.
+  if (!gate_->open()) used.set_chunks_below(std::max(used.chunks_below(), static_cast<uint64_t>(wall_ns_) >> kObjectShift));
+  ids_.emplace(used, IdAllocator::Blocks{});
   for (const Family family : {Family::kInodes, Family::kInodeChunks, Family::kWriteLeases})
     txn_.ExpectNoneFrom(family, keys::Key(ReservedIds(txn_).inodes_below()));
   txn_.ExpectNoNamesFrom(keys::Key(ReservedIds(txn_).inodes_below()));
@@ -179,6 +192,7 @@ Status Core::RunOnce(int64_t max_wait_ns) {
   const int64_t wall_before_ns = std::exchange(wall_ns_, clock_->WallNanos());
   NoteClockStep((wall_ns_ - wall_before_ns) - (now_ns_ - round_before_ns));
   NoteHeard(round_before_ns, events.size());
+  if (!gate_->open()) sessions_.StartGrace(now_ns_);  // clients cannot come back yet
   if (in_grace_ && !sessions_.InGrace(now_ns_)) {  // whoever waited for that goes before what comes now
     EnsureIds();
     EndExpiredSessions();
@@ -188,9 +202,10 @@ Status Core::RunOnce(int64_t max_wait_ns) {
   for (Event& event : events) {
     EnsureIds();
     if (!failed_.ok()) return failed_;
-    Handle(event);
+    if (gate_->Admit(event, now_ns_)) Handle(event);
     RunOperations();
   }
+  if (!gate_->open()) RunGate();
   sessions_.HeardUntil(heard_ns_);
   RunReports();
   RunDurable();
@@ -198,7 +213,7 @@ Status Core::RunOnce(int64_t max_wait_ns) {
   timers_.Run(now_ns_);
   if (now_ns_ >= next_periodic_ns_) {
     next_periodic_ns_ = now_ns_ + kPeriodNanos;
-    RunPeriodic();
+    if (gate_->open()) RunPeriodic();
   }
   RunOperations();
   if (tell_servers_ && now_ns_ >= tell_servers_at_ns_) {
@@ -256,6 +271,29 @@ void Core::Handle(Event& event) {
   } else if (auto* call = std::get_if<CallEvent>(&event)) {
     call->call(*this);
   }
+}
+
+void Core::RunGate() {
+  for (Event& event : gate_->Advance(now_ns_)) {
+    EnsureIds();
+    if (!failed_.ok()) return;
+    Handle(event);
+    RunOperations();
+  }
+  if (gate_->state() == HistoryGate::State::kConflict && !std::exchange(halted_, true)) Halt();
+}
+
+// Sessions are not ended: they go on with the right master.
+void Core::Halt() {
+  const Status why(StatusCode::kUnavailable, gate_->Reason());
+  for (const auto& [id, server] : servers_.all()) ServerMessages::Down(*this, *servers_.Find(id), "the master stopped serving");
+  for (const auto& [id, session] : sessions_.all()) {
+    if (session.channel != nullptr) after_commit_.push_back([channel = session.channel, why] { channel->Close(why); });
+    sessions_.Detach(*sessions_.Find(id));
+  }
+  session_outbox_.clear();
+  server_outbox_.clear();
+  events_->Add(Severity::kError, "master.out-of-date", why.message());
 }
 
 bool Core::WaitsWithReports(const ServerMessageEvent& event) const {
@@ -360,6 +398,11 @@ void Core::RunPeriodic() {
   EndExpiredSessions();
   LookAtGrace();
   free_bytes_ = store_->free_bytes();
+  for (auto& [server, mark] : gate_->DueMarks(durable_index(), wall_ns_)) {
+    proto::MasterToChunkserver message;
+    *message.mutable_history() = std::move(mark);
+    SendToServer(server, std::move(message));
+  }
   file_locks_->Tick();
   audit_->Tick();
   patrol_->Tick();

@@ -39,6 +39,7 @@
 #include "master/core/timers.h"
 #include "master/leases/lease_table.h"
 #include "master/leases/session_registry.h"
+#include "master/recovery/backup_schedule.h"
 #include "master/state/state_machine.h"
 #include "master/store/meta_store.h"
 #include "master/store/meta_txn.h"
@@ -52,10 +53,12 @@ class FileLocks;
 class ForgottenWrites;
 class EventLog;
 class HealthWatch;
+class HistoryGate;
 class Rebalancer;
 class RepairManager;
 class ReplicaAudit;
 class ReplicaPatrol;
+class RestoreReport;
 class ServerKeeper;
 class TrashKeeper;
 
@@ -101,6 +104,7 @@ class Core {
   uint64_t committed_index() const { return committed_index_.load(std::memory_order_acquire); }
   uint64_t durable_index() const { return durable_index_.load(std::memory_order_acquire); }
   MetaStore& store() { return *store_; }
+  const HistoryGate& gate() const { return *gate_; }
 
   // --- For operations and the managers; core thread only. ---
   const CoreOptions& options() const { return options_; }
@@ -124,6 +128,8 @@ class Core {
   Erasure& erasure() { return *erasure_; }
   ReplicaAudit& audit() { return *audit_; }
   ForgottenWrites& forgotten() { return *forgotten_; }
+  RestoreReport& restore_report() { return *restore_report_; }
+  BackupState& backups() { return backups_; }
   FileLocks& file_locks() { return *file_locks_; }
   DeleteAhead& delete_ahead() { return *delete_ahead_; }
   EventLog& events() { return *events_; }
@@ -206,6 +212,8 @@ class Core {
   friend class ServerMessages;
 
   void Handle(Event& event);
+  void RunGate();
+  void Halt();
   void RunOperations();
   void RunPeriodic();
   void NoteHeard(int64_t round_before_ns, size_t events);
@@ -275,6 +283,10 @@ class Core {
   std::unique_ptr<ReplicaAudit> audit_;
   std::unique_ptr<ReplicaPatrol> patrol_;
   std::unique_ptr<ForgottenWrites> forgotten_;
+  std::unique_ptr<HistoryGate> gate_;
+  bool halted_ = false;
+  std::unique_ptr<RestoreReport> restore_report_;
+  BackupState backups_;
   std::unique_ptr<FileLocks> file_locks_;
   std::unique_ptr<DeleteAhead> delete_ahead_;
   std::unique_ptr<LogTail> tail_;

@@ -287,9 +287,6 @@ void Core::EndSession(Session& session, SessionEnd end, const std::string& reaso
 }
 
 void Core::LoadState() {
-  for (const ServerEntry& server : AllServers(txn_)) {
-    servers_.AddKnown(server.server, server.record, now_ns_);
-  }
   for (const SessionEntry& entry : AllSessions(txn_)) {
     sessions_.AddMissing(entry.session, entry.record.client_name(), entry.record.host_id());
   }

@@ -15,6 +15,11 @@
 
 namespace cairn::master {
 
+// Ids by the clock are wall nanoseconds shifted right by this.
+// Files and chunks, 2 million a second: until 2116 that stays below 2^53, above which programs that hold numbers as doubles cannot tell neighbouring
+// inodes apart.
+inline constexpr int kObjectShift = 9;
+
 class IdAllocator {
  public:
   struct Blocks {

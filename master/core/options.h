@@ -36,6 +36,7 @@ struct CoreOptions {
   size_t max_repairs_per_server = 4;
   size_t max_repairs = 16;
   size_t repair_queue_capacity = 100'000;
+  size_t max_unknown_replicas = 100;       // of one server in an hour; more are erased only when an operator approves
   uint64_t repair_bytes_per_second = 0;    // per sync; 0: no limit
   uint64_t min_free_bytes = 256ull << 20;  // of the master's disk: below this mutations get kNoSpace
   int64_t clock_skew_warning_ms = 2'000;

@@ -7,7 +7,9 @@
 #include "master/core/delete_procedure.h"
 #include "master/core/messages.h"
 #include "master/core/reconfigure_op.h"
+#include "master/recovery/lineage.h"
 #include "master/state/chunk_queries.h"
+#include "master/store/feature_level.h"
 
 namespace cairn::master {
 
@@ -57,7 +59,13 @@ void TellFailedDisk(Core& core, ServerId server, const proto::DiskInfo& disk) {
 void ServerMessages::OnRegister(Core& core, const std::shared_ptr<ServerChannel>& channel,
                                 const proto::Register& request) {
   const ServerInfo* known = nullptr;
-  const Status check = core.servers_.CheckRegister(request, core.cluster_id(), core.now(), &known);
+  Status check = core.servers_.CheckRegister(request, core.cluster_id(), core.now(), &known);
+  const ServerAbilities abilities{Features::SharedWith(request.features()), FeatureLevelFromWire(request.max_feature_level())};
+  const uint32_t level = FeatureLevel(core.txn());
+  if (check.ok() && abilities.max_feature_level < level) {
+    check = Status(StatusCode::kVersionMismatch, "the cluster is at feature level " + std::to_string(level) + ", this chunkserver supports up to " +
+                                                     std::to_string(abilities.max_feature_level) + ": upgrade it");
+  }
   if (!check.ok()) {
     CAIRN_LOG(Warning, "registration of {} refused: {}", request.data_address(), check.ToString());
     proto::MasterToChunkserver message;
@@ -86,6 +94,7 @@ void ServerMessages::OnRegister(Core& core, const std::shared_ptr<ServerChannel>
       return;
     }
   }
+  RecordAbilities(&core.txn(), id, abilities);
   const bool was_up = !is_new && known->up;
   if (was_up) Down(core, *core.servers_.Find(id), "it registered again");
   core.commander_.OnServerUp(id);
@@ -106,6 +115,8 @@ void ServerMessages::OnRegister(Core& core, const std::shared_ptr<ServerChannel>
   reply->set_server(id.value());
   reply->set_heartbeat_ms(core.options().heartbeat_ms);
   reply->set_incarnation(core.incarnation());
+  reply->set_features(abilities.features.bits());
+  reply->set_feature_level(level);
   // Above everything handed out so far: what a forgetful disk once promised can be no higher.
   for (const proto::DiskInfo& disk : request.disks()) {
     if (!disk.amnesic() || reply->epoch_floor() != 0) continue;

@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <map>
 
+#include "common/features.h"
 #include "common/log.h"
 #include "common/wire/frame.h"
 #include "master/core/delete_ahead.h"
@@ -193,6 +194,7 @@ void SessionMessages::Answer(Core& core, const std::shared_ptr<SessionChannel>& 
   reply->set_write_timeout_ms(static_cast<uint32_t>(core.options().write_timeout_ms));
   reply->set_squash_root(core.options().root_squash);
   reply->set_takes_modes(true);
+  reply->set_features(Features::SharedWith(hello.features()).bits());
   auto send = [&] { core.session_outbox_.emplace_back(channel, std::move(message)); };
 
   Session* session = nullptr;

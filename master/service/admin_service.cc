@@ -14,6 +14,8 @@
 #include "master/core/file_locks.h"
 #include "master/health/policy_check.h"
 #include "master/health/policy_preview.h"
+#include "master/recovery/admin.h"
+#include "master/recovery/history_gate.h"
 #include "master/service/admin_worker.h"
 #include "master/service/metadata_checks.h"
 #include "master/service/services.h"
@@ -63,6 +65,35 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
                                        proto::AcceptLossResponse* response) override {
     if (auto* refused = Refused(context)) return refused;
     return AskFor(context, &master::AcceptLoss, request, response);
+  }
+
+  grpc::ServerUnaryReactor* Losses(grpc::CallbackServerContext* context, const proto::LossesRequest* request,
+                                   proto::LossesResponse* response) override {
+    return AskNow(context, &AnswerLosses, request, response);
+  }
+
+  grpc::ServerUnaryReactor* Quarantine(grpc::CallbackServerContext* context, const proto::QuarantineRequest* request,
+                                       proto::QuarantineResponse* response) override {
+    if (request->action() != proto::QUARANTINE_LIST && request->action() != proto::QUARANTINE_LIST_HELD) {
+      if (auto* refused = Refused(context)) return refused;
+    }
+    return AskFor(context, &AnswerQuarantine, request, response);
+  }
+
+  grpc::ServerUnaryReactor* RestoreChanges(grpc::CallbackServerContext* context, const proto::RestoreChangesRequest* request,
+                                           proto::RestoreChangesResponse* response) override {
+    if (request->dismiss()) {
+      if (auto* refused = Refused(context)) return refused;
+    }
+    return AskNow(context, &AnswerRestoreChanges, request, response);
+  }
+
+  grpc::ServerUnaryReactor* FeatureLevel(grpc::CallbackServerContext* context, const proto::FeatureLevelRequest* request,
+                                         proto::FeatureLevelResponse* response) override {
+    if (request->raise()) {
+      if (auto* refused = Refused(context)) return refused;
+    }
+    return AskFor(context, &AnswerFeatureLevel, request, response);
   }
 
   grpc::ServerUnaryReactor* Locks(grpc::CallbackServerContext* context, const proto::LocksRequest* request,
@@ -297,18 +328,22 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
   grpc::ServerUnaryReactor* Backup(grpc::CallbackServerContext* context, const proto::BackupRequest* request,
                                    proto::BackupResponse* response) override {
     if (auto* refused = Refused(context)) return refused;
-    cairn::Status status;
     if (request->directory().empty() || request->directory().front() != '/') {
-      status = cairn::Status(
+      *response->mutable_status() = ToProto(cairn::Status(
           StatusCode::kInvalidArgument,
-          "a backup needs an absolute directory on the master's machine that does not exist yet");
-    } else {
-      status = core_->store().Checkpoint(request->directory());
+          "a backup needs an absolute directory on the master's machine that does not exist yet"));
+      return Answered(context);
     }
-    *response->mutable_status() = ToProto(status);
-    response->set_log_index(core_->committed_index());
-    response->set_bytes(status.ok() ? core_->store().used_bytes() : 0);
-    return Answered(context);
+    auto* reactor = context->DefaultReactor();
+    const bool taken = backups_.Post([this, request, response, reactor] {
+      response->set_log_index(core_->committed_index());
+      const cairn::Status status = core_->store().Checkpoint(request->directory());
+      *response->mutable_status() = ToProto(status);
+      response->set_bytes(status.ok() ? core_->store().used_bytes() : 0);
+      reactor->Finish(grpc::Status::OK);
+    });
+    if (!taken) reactor->Finish(Busy());
+    return reactor;
   }
 
  private:
@@ -377,6 +412,12 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
 
   // An answer for whoever may not change anything; null: they may.
   grpc::ServerUnaryReactor* Refused(grpc::CallbackServerContext* context) const {
+    if (core_->gate().state() == HistoryGate::State::kConflict) {
+      auto* reactor = context->DefaultReactor();
+      reactor->Finish({grpc::StatusCode::FAILED_PRECONDITION,
+                       "its metadata is out of date or a diverged copy, so it changes nothing; `cairn status` says what to do"});
+      return reactor;
+    }
     if (token_.empty()) return nullptr;
     const auto& metadata = context->client_metadata();
     const auto shown = metadata.find(kAdminTokenMetadata);
@@ -421,6 +462,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
   const std::string token_;
   MetadataChecks checks_;
   AdminWorker worker_;
+  AdminWorker backups_;  // copying the store takes long
 };
 
 }  // namespace

@@ -15,8 +15,10 @@
 #include "common/net/address.h"
 #include "common/net/buffer_pool.h"
 #include "common/net/event_loop.h"
+#include "master/cluster/event_log.h"
 #include "master/core/core.h"
 #include "master/core/log_tail.h"
+#include "master/recovery/history_gate.h"
 #include "master/service/address_prober.h"
 #include "master/service/connections.h"
 #include "master/service/frame_service.h"
@@ -55,6 +57,7 @@ struct MasterServer::State {
   std::unique_ptr<StatusMetrics> status_metrics;
   std::unique_ptr<metrics::Endpoint> endpoint;
   std::unique_ptr<console::Console> console;
+  std::unique_ptr<BackupSchedule> backups;
   std::unique_ptr<grpc::experimental::ExternalConnectionAcceptor> acceptor;
   std::atomic<bool> round_due{false};
   // Of the core's thread:
@@ -137,6 +140,18 @@ struct MasterServer::State {
       closed.set_value();
     });
     closed.get_future().wait();
+  }
+
+  void ScheduleBackups(const BackupOptions& options, const Clock* clock) {
+    const auto changed = [this](const BackupState& now) {
+      core->Post([now](Core& own) {
+        if (!now.error.empty() && own.backups().error.empty())
+          own.events().Add(Severity::kError, "backup.failed", "the scheduled backup failed: " + now.error);
+        own.backups() = now;
+      });
+    };
+    backups = std::make_unique<BackupSchedule>(options, store.get(), clock,
+                                               BackupSchedule::Callbacks{[this] { return core->gate().open(); }, changed});
   }
 
   void RequestSync() {
@@ -226,6 +241,7 @@ Result<std::unique_ptr<MasterServer>> MasterServer::Start(const MasterServerOpti
                          console::Console::Start(options.console, options.admin_token,
                                                  state.server->InProcessChannel(grpc::ChannelArguments()),
                                                  state.registry, clock));
+  if (!options.backups.directory.empty()) state.ScheduleBackups(options.backups, clock);
   return master;
 }
 
@@ -239,6 +255,7 @@ void MasterServer::Stop() {
   State& state = *state_;
   if (state.stopped) return;
   state.stopped = true;
+  state.backups.reset();
   state.console.reset();
   state.endpoint.reset();
   state.status_metrics.reset();

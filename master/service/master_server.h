@@ -12,6 +12,7 @@
 #include "common/status.h"
 #include "master/console/console.h"
 #include "master/core/options.h"
+#include "master/recovery/backup_schedule.h"
 #include "master/store/meta_store.h"
 
 namespace cairn::master {
@@ -22,6 +23,7 @@ struct MasterServerOptions {
   int64_t address_probe_ms = 0;           // between checks of each chunkserver's advertised address; 0: none
   metrics::EndpointOptions metrics;
   console::ConsoleOptions console;
+  BackupOptions backups;
   std::string admin_token;  // whoever changes the cluster must show it; empty: nobody has to, and there is no console
 };
 

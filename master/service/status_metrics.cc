@@ -150,6 +150,26 @@ StatusMetrics::StatusMetrics(metrics::Registry& registry, Core* core)
         [](const StatusResponse& status) { return Values{One(Number(status.trash_bytes()))}; });
   gauge("cairn_master_sessions", "Clients connected",
         [](const StatusResponse& status) { return Values{One(Number(status.sessions()))}; });
+  gauge("cairn_master_history", "1 for what the chunkservers say of the metadata; only confirmed metadata is served",
+        [](const StatusResponse& status) {
+          Values values;
+          for (const char* state : {"confirmed", "waiting", "conflict"})
+            values.push_back(Of("state", state, status.metadata().history() == state ? 1 : 0));
+          return values;
+        });
+  gauge("cairn_master_feature_level", "The cluster's feature level",
+        [](const StatusResponse& status) { return Values{One(status.metadata().feature_level())}; });
+  gauge("cairn_master_replicas_set_aside", "Replicas in quarantine, and replicas of no file that are held for approval",
+        [](const StatusResponse& status) {
+          return Values{Of("state", "quarantined", Number(status.metadata().quarantined_replicas())),
+                        Of("state", "held", Number(status.metadata().held_replicas()))};
+        });
+  gauge("cairn_master_restore_changed_files", "Files that cairn master changes lists",
+        [](const StatusResponse& status) { return Values{One(Number(status.metadata().changed_files()))}; });
+  gauge("cairn_master_backup_interval_seconds", "Between scheduled backups; 0: there is no schedule",
+        [](const StatusResponse& status) { return Values{One(Number(status.metadata().backup_interval_seconds()))}; });
+  gauge("cairn_master_last_backup_timestamp_seconds", "When the newest scheduled backup was made; 0: there is none",
+        [](const StatusResponse& status) { return Values{One(Number(status.metadata().last_backup_unix_seconds()))}; });
   gauge("cairn_master_log_index", "The metadata log: the last entry, and the last one on disk",
         [](const StatusResponse& status) {
           return Values{Of("kind", "committed", Number(status.log_index())),

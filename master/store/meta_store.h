@@ -120,7 +120,4 @@ class MetaStore {
   virtual uint64_t free_bytes() const = 0;
 };
 
-// Version of the key and value formats; stored, and checked at every start.
-inline constexpr uint32_t kMetaFormatVersion = 1;
-
 }  // namespace cairn::master

@@ -17,7 +17,9 @@
 
 #include "common/durable_files.h"
 #include "common/rocksdb_log.h"
+#include "master/store/feature_level.h"
 #include "master/store/log_watch.h"
+#include "master/store/rocksdb_integrity.h"
 #include "master/store/rocksdb_internal.h"
 
 namespace cairn::master {
@@ -215,13 +217,13 @@ Result<Uuid> CheckIdentity(const RocksdbStoreOptions& options, const OpenDatabas
   const auto get = [&](std::string_view key, std::string* value) {
     return database.db->Get(rocksdb::ReadOptions(), meta, rocksdb::Slice(key.data(), key.size()), value);
   };
-  const rocksdb::Status found_format = get(internal::kFormatKey, &format);
+  const rocksdb::Status found_format = get(kFeatureLevelKey, &format);
   const rocksdb::Status found_cluster = get(internal::kClusterKey, &cluster_text);
   if (found_format.IsNotFound() && found_cluster.IsNotFound()) {
     const Uuid cluster = options.cluster ? options.cluster : Uuid::Random();
     rocksdb::WriteBatch batch;
-    (void)batch.Put(meta, rocksdb::Slice(internal::kFormatKey.data(), internal::kFormatKey.size()),
-                    std::to_string(kMetaFormatVersion));
+    (void)batch.Put(meta, rocksdb::Slice(kFeatureLevelKey.data(), kFeatureLevelKey.size()),
+                    std::to_string(kMaxFeatureLevel));
     (void)batch.Put(meta, rocksdb::Slice(internal::kClusterKey.data(), internal::kClusterKey.size()),
                     cluster.ToString());
     rocksdb::WriteOptions write;
@@ -231,10 +233,10 @@ Result<Uuid> CheckIdentity(const RocksdbStoreOptions& options, const OpenDatabas
   }
   CAIRN_RETURN_IF_ERROR(ToStatus(found_format, "read the format of", options.directory));
   CAIRN_RETURN_IF_ERROR(ToStatus(found_cluster, "read the cluster of", options.directory));
-  if (format != std::to_string(kMetaFormatVersion)) {
+  if (!ParseFeatureLevel(format)) {
     return Status(StatusCode::kVersionMismatch, "the metadata store in " + options.directory +
-                                                    " has format " + format + ", this version reads format " +
-                                                    std::to_string(kMetaFormatVersion));
+                                                    " has format " + format + ", this version reads up to format " +
+                                                    std::to_string(kMaxFeatureLevel) + ": its feature level was raised by a newer release; start that one");
   }
   Uuid cluster;
   if (!Uuid::Parse(cluster_text, &cluster)) {
@@ -263,7 +265,7 @@ Result<std::unique_ptr<MetaStore>> OpenRocksdbStore(const RocksdbStoreOptions& o
   CAIRN_ASSIGN_OR_RETURN(const DirectoryState state, InspectDirectory(options));
   CAIRN_RETURN_IF_ERROR(CheckWritable(options.directory));
   OpenDatabase database;
-  database.env = internal::NewLogWatchingEnv();
+  database.env = internal::NewEnvWithoutLinks(*internal::NewLogWatchingEnv());
   rocksdb::DBOptions db_options = DatabaseOptions(options);
   db_options.env = database.env.get();
   if (state == DirectoryState::kDatabase) {
@@ -271,6 +273,7 @@ Result<std::unique_ptr<MetaStore>> OpenRocksdbStore(const RocksdbStoreOptions& o
     CAIRN_RETURN_IF_ERROR(ToStatus(rocksdb::DB::ListColumnFamilies(db_options, options.directory, &names),
                                    "open", options.directory));
     CAIRN_RETURN_IF_ERROR(CheckForeign(options, names));
+    if (!options.accept_short_log) CAIRN_RETURN_IF_ERROR(internal::CheckSyncedMark(options.directory));
   }
 
   const auto cache =

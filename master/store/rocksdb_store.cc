@@ -4,14 +4,19 @@
 #include <rocksdb/write_batch.h>
 #include <sys/statvfs.h>
 
+#include <array>
 #include <atomic>
 #include <filesystem>
 #include <mutex>
 #include <utility>
 #include <vector>
 
+#include "common/durable_files.h"
+#include "common/mark_file.h"
+#include "common/mutex.h"
 #include "master/store/log_watch.h"
 #include "master/store/meta_txn.h"
+#include "master/store/rocksdb_integrity.h"
 #include "master/store/rocksdb_internal.h"
 
 namespace cairn::master::internal {
@@ -164,7 +169,14 @@ class RocksdbStore final : public MetaStore {
     return Status::Ok();
   }
 
-  Status SyncLog() override { return ToStatus(database_.db->SyncWAL(), "sync the log of", directory_); }
+  Status SyncLog() override {
+    const uint64_t sequence = LoggedSequence();
+    CAIRN_RETURN_IF_ERROR(ToStatus(database_.db->SyncWAL(), "sync the log of", directory_));
+    // Left to the kernel's writeback: a mark that lags, or that a full disk refuses, is still true.
+    MutexLock lock(mark_mu_);
+    if (sequence > marked_ && mark_.Write(std::array{sequence}).ok()) marked_ = sequence;
+    return Status::Ok();
+  }
 
   void Settle() override {
     std::vector<rocksdb::ColumnFamilyHandle*> families(database_.families.begin(), database_.families.end());
@@ -179,11 +191,24 @@ class RocksdbStore final : public MetaStore {
       return {StatusCode::kAlreadyExists,
               "backup refused: " + directory + " exists already; name a new directory"};
     }
+    const auto above = std::filesystem::path(directory + "/..").lexically_normal();
+    const uint64_t room = std::filesystem::space(above, error).available;
+    if (error) return ErrnoStatus(error.value(), "backup refused: " + above.string());
+    if (room / 2 < used_bytes()) {  // the disk may be the store's own, which must not fill
+      return {StatusCode::kNoSpace, "backup refused: " + above.string() + " has " + std::to_string(room >> 10) + " KiB free, less than twice the " +
+                                        std::to_string(used_bytes() >> 10) + " KiB of the metadata; make room there"};
+    }
+    const uint64_t sequence = LoggedSequence();
     rocksdb::Checkpoint* raw = nullptr;
     CAIRN_RETURN_IF_ERROR(
         ToStatus(rocksdb::Checkpoint::Create(database_.db.get(), &raw), "back up", directory_));
     const std::unique_ptr<rocksdb::Checkpoint> checkpoint(raw);
-    return ToStatus(checkpoint->CreateCheckpoint(directory), "back up to " + directory + " from", directory_);
+    CAIRN_RETURN_IF_ERROR(ToStatus(checkpoint->CreateCheckpoint(directory), "back up to " + directory + " from", directory_));
+    Status status = MarkFile(SyncedMarkPath(directory)).Write(std::array{sequence});
+    if (status.ok()) status = VerifyRocksdbStore(directory);
+    if (status.ok()) status = SyncTree(directory);
+    if (!status.ok()) std::filesystem::remove_all(directory, error);
+    return status;
   }
 
   Uuid cluster() const override { return cluster_; }
@@ -206,11 +231,19 @@ class RocksdbStore final : public MetaStore {
   }
 
  private:
+  uint64_t LoggedSequence() const {
+    const std::lock_guard lock(told_mu_);
+    return database_.db->GetLatestSequenceNumber();
+  }
+
   // Constant after construction.
   const std::string directory_;
   const Uuid cluster_;
   const OpenDatabase database_;
   mutable std::mutex told_mu_;  // held from when a commit was told of until it can be read
+  Mutex mark_mu_;
+  MarkFile mark_ CAIRN_GUARDED_BY(mark_mu_){SyncedMarkPath(directory_)};
+  uint64_t marked_ CAIRN_GUARDED_BY(mark_mu_) = 0;
   // Owned by the committing thread.
   bool disk_was_full_ = false;
 };

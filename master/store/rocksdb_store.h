@@ -14,6 +14,7 @@ struct RocksdbStoreOptions {
   // Zero: take the one in the directory. A new directory gets this one, or a random one if it is zero.
   Uuid cluster;
   bool create_if_missing = true;
+  bool accept_short_log = false;  // open although the log ends before what was synced
   // Of data, index and filter blocks. Index and filters are partitioned and their top level is pinned, so
   // that a cache smaller than they are costs a block read per access and not the reading of a whole filter.
   uint64_t cache_bytes = 64ull << 20;
@@ -27,5 +28,8 @@ struct RocksdbStoreOptions {
 // kVersionMismatch, kFailedPrecondition (not an empty directory and not a metadata store, or missing with
 // !create_if_missing), kCorrupt, kNoSpace, kAccessDenied, kIoError.
 Result<std::unique_ptr<MetaStore>> OpenRocksdbStore(const RocksdbStoreOptions& options);
+
+// Reads every table of a store that is not open, and checks its checksums.
+Status VerifyRocksdbStore(const std::string& directory);
 
 }  // namespace cairn::master

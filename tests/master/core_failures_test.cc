@@ -1,6 +1,7 @@
 // Vanished clients, lost and returning chunkservers, with clients and chunkservers in memory.
 #include <gtest/gtest.h>
 
+#include "common/features.h"
 #include "master/cluster/repair_manager.h"
 #include "master/core/admin.h"
 #include "master/state/chunk_queries.h"
@@ -453,6 +454,7 @@ TEST_F(CoreFailuresTest, StrangersAreNotRegistered) {
   auto refused = [&](auto change) {
     auto message = std::make_shared<proto::ChunkserverMessage>();
     proto::Register* request = message->mutable_register_();
+    request->set_max_feature_level(kMaxFeatureLevel);
     request->set_wire_version(wire::kWireVersion);
     request->set_server_uuid(Uuid{1, 99}.ToString());
     request->set_data_address("10.0.0.99:9410");

@@ -1,5 +1,6 @@
 #include "tests/master/fakes.h"
 
+#include "common/features.h"
 #include <algorithm>
 #include <utility>
 
@@ -16,6 +17,7 @@ proto::Credentials Root() {
 void FakeServer::Register(uint32_t known_id) {
   auto message = std::make_shared<proto::ChunkserverMessage>();
   proto::Register* request = message->mutable_register_();
+  request->set_max_feature_level(kMaxFeatureLevel);
   request->set_wire_version(wire::kWireVersion);
   if (known_id != 0) request->set_cluster_id(harness_->core().cluster_id());
   request->set_server_uuid(Uuid{1, index_}.ToString());

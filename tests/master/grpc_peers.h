@@ -16,6 +16,7 @@
 #pragma GCC diagnostic ignored "-Woverloaded-virtual"
 #include <grpcpp/grpcpp.h>
 
+#include "common/features.h"
 #include "proto/cairn/admin.grpc.pb.h"
 #pragma GCC diagnostic pop
 #include "client/session/stream.h"
@@ -150,6 +151,7 @@ class ChunkserverPeer {
     socket_ = *std::move(connected);
     proto::ChunkserverMessage message;
     proto::Register* request = message.mutable_register_();
+    request->set_max_feature_level(kMaxFeatureLevel);
     request->set_wire_version(wire::kWireVersion);
     request->set_server_uuid(Uuid{3, index}.ToString());
     request->set_data_address("127.0.0.1:" + std::to_string(10'000 + index));

@@ -3,6 +3,7 @@
 // Thread-safety: none.
 #pragma once
 
+#include "common/features.h"
 #include "common/log.h"
 #include "master/core/admin.h"
 #include "master/state/fsck.h"
@@ -190,6 +191,7 @@ class HostilePeers {
     server_ = std::make_shared<HostileServer>(&composer_);
     auto message = std::make_shared<proto::ChunkserverMessage>();
     proto::Register* request = message->mutable_register_();
+    request->set_max_feature_level(kMaxFeatureLevel);
     request->set_wire_version(wire::kWireVersion);
     request->set_server_uuid(Uuid{1, 1000}.ToString());
     request->set_data_address("10.0.0.99:9410");

@@ -6,7 +6,7 @@ cairn_library(cairn_sim
 cairn_library(cairn_service_sim
   SOURCES service/administrator.cc service/canaries.cc service/client_changes.cc service/client_chunks.cc service/client_files.cc service/client_node.cc
           service/client_reads.cc service/client_sync.cc service/client_truncate.cc service/disaster.cc service/file_bytes.cc service/history.cc service/history_names.cc service/history_reads.cc service/link.cc service/master_node.cc
-          service/server_node.cc service/session.cc service/simulation.cc service/wholeness.cc
+          service/server_node.cc service/session.cc service/simulation.cc service/stale_master.cc service/wholeness.cc
   DEPS cairn_sim cairn_master_core cairn_meta_txn cairn_client_cache)
 cairn_daemon(cairn-sim SOURCES main.cc DEPS cairn_sim cairn_service_sim)
 cairn_test(sim_test SOURCES sim_test.cc DEPS cairn_sim)

@@ -108,6 +108,11 @@ TEST_F(ServiceSimulator, AdministratorsAndApplicationsChangeWhatIsInUse) {
   for (const char* fault : {"a disk lost", "a policy changed", "a server drained", "a server lost for good"}) EXPECT_GT(sums.faults[fault], 0u) << fault;
 }
 
+TEST_F(ServiceSimulator, RolledBackAndClonedMastersDoNoHarm) {
+  Sums sums = Run(Focus::kStaleMaster, 100);
+  for (const char* fault : {"a rolled-back master ran", "a clone of the master ran"}) EXPECT_GT(sums.faults[fault], 0u) << fault;
+}
+
 TEST_F(ServiceSimulator, AllKindsOfFaultsMeet) {
   Sums sums = Run(Focus::kEverything, 100);
   EXPECT_GT(sums.marks["power loss left a part of what was not synced"], 0u);

@@ -31,6 +31,7 @@ const std::vector<ServiceCanary>& ServiceCanaries() {
       {"forgotten_is_asked_for", ServiceRule::kForgottenIsAskedFor, Focus::kForgottenLease, 3000},
       {"activation_durable", ServiceRule::kActivationDurable, Focus::kMasterPower, 3000},
       {"floor_above_all", ServiceRule::kFloorAboveAll, Focus::kForgetfulServer, 1000},
+      {"history_is_witnessed", ServiceRule::kHistoryIsWitnessed, Focus::kStaleMaster, 300},
       {"unknown_is_kept", ServiceRule::kUnknownIsKept, Focus::kMasterPower, 1000},
       {"opened_is_recovered", ServiceRule::kOpenedIsRecovered, Focus::kAny, 300},
       {"size_follows_bytes", ServiceRule::kSizeFollowsBytes, Focus::kAny, 300},

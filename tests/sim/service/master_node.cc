@@ -48,14 +48,24 @@ Status ForgetfulStore::SyncLog() {
 void ForgetfulStore::LosePower(size_t more) {
   Sync(synced_ + more);
   unsynced_.clear();
+  live_ = CopyOf(*disk_);
+}
+
+void ForgetfulStore::CopyDiskOf(const ForgetfulStore& other) {
+  disk_ = CopyOf(*other.disk_);
+  LosePower(0);
+}
+
+std::unique_ptr<master::MetaStore> ForgetfulStore::CopyOf(const master::MetaStore& store) {
   std::vector<Change> all;
-  const std::unique_ptr<master::MetaReader> disk = disk_->Latest();
+  const std::unique_ptr<master::MetaReader> disk = store.Latest();
   for (size_t i = 0; i < master::kFamilyCount; ++i) {
     for (auto it = disk->Scan(static_cast<Family>(i), "", ""); it->Valid(); it->Next())
       all.push_back({static_cast<Family>(i), std::string(it->key()), std::string(it->value())});
   }
-  live_ = master::NewMemoryStore(disk_->cluster());
-  Write(all, live_.get());
+  auto copy = master::NewMemoryStore(store.cluster());
+  Write(all, copy.get());
+  return copy;
 }
 
 MasterNode::MasterNode(World* world, const Clock* clock, master::CoreOptions options)
@@ -93,7 +103,13 @@ bool MasterNode::HasOnDisk(InodeId inode) const {
   return master::InodeExists(master::MetaTxn(store_.Latest()), inode);
 }
 
+uint64_t MasterNode::CopyDiskOf(const MasterNode& other) {
+  store_.CopyDiskOf(other.store_);
+  return master::AppliedIndex(*store_.Latest());
+}
+
 void MasterNode::Push(master::Event event) {
+  if (stand_in_ != nullptr) return stand_in_->Push(std::move(event));
   if (core_ == nullptr) return;
   core_->inbox().Push(std::move(event));
   if (std::exchange(round_due_, true)) return;

@@ -48,6 +48,8 @@ class ForgetfulStore final : public master::MetaStore {
   void Sync(size_t commits);
   // Keeps what was synced and the next `more` commits.
   void LosePower(size_t more);
+  // From now on it has what `other` has on disk.
+  void CopyDiskOf(const ForgetfulStore& other);
   size_t unsynced() const { return unsynced_.size(); }
 
  private:
@@ -56,6 +58,7 @@ class ForgetfulStore final : public master::MetaStore {
     std::string key;
     std::optional<std::string> value;
   };
+  static std::unique_ptr<master::MetaStore> CopyOf(const master::MetaStore& store);
   static void Write(const std::vector<Change>& changes, master::MetaStore* store);
 
   std::unique_ptr<master::MetaStore> live_;
@@ -77,6 +80,11 @@ class MasterNode {
   // The disk takes until then for a sync.
   void StallDisk(int64_t until) { stalled_until_ = until; }
   bool up() const { return core_ != nullptr; }
+  // While this one is down. Returns the log index of the copy.
+  uint64_t CopyDiskOf(const MasterNode& other);
+  // Another master answers at this one's address while it is down; null: none does.
+  void SetStandIn(MasterNode* other) { stand_in_ = other; }
+  bool listens() const { return up() || stand_in_ != nullptr; }
   // What arrives; null while the process is down.
   void Push(master::Event event);
   master::Core* core() { return core_.get(); }
@@ -92,6 +100,7 @@ class MasterNode {
   const master::CoreOptions options_;
   ForgetfulStore store_;
   std::unique_ptr<master::Core> core_;
+  MasterNode* stand_in_ = nullptr;
   bool round_due_ = false;
   uint64_t boot_ = 1;  // of the machine
   bool syncing_ = false;

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "common/features.h"
 #include "common/wire/frame.h"
 
 namespace cairn::sim::service {
@@ -82,7 +83,7 @@ void ServerNode::LoseDisk() {
 void ServerNode::Connect() {
   registered_ = false;
   heard_at_ = world_.now();
-  if (!master_.up()) {
+  if (!master_.listens()) {
     world_.AfterOn(node(), 100 + static_cast<int64_t>(world_.Random(200)), [this] { Connect(); });
     return;
   }
@@ -116,6 +117,7 @@ void ServerNode::SendUp(std::shared_ptr<proto::ChunkserverMessage> message) {
 void ServerNode::Register() {
   auto message = std::make_shared<proto::ChunkserverMessage>();
   proto::Register* request = message->mutable_register_();
+  request->set_max_feature_level(kMaxFeatureLevel);
   request->set_wire_version(wire::kWireVersion);
   const std::string name = std::to_string(server_.id().value());
   request->set_server_uuid(Uuid{1, server_.id().value()}.ToString());
@@ -127,6 +129,8 @@ void ServerNode::Register() {
   request->set_host_id("host" + name);
   request->set_incarnation(world_.Incarnation(node()));
   request->set_answers_written_in(true);
+  if (keeps_history_) request->set_features(static_cast<uint64_t>(Feature::kHistoryMarks));
+  if (history_.log_index() != 0) *request->mutable_history() = history_;
   *request->add_disks() = Disk();
   SendUp(std::move(message));
 }
@@ -152,6 +156,7 @@ void ServerNode::OnMessage(const proto::MasterToChunkserver& message) {
     SendReport();
     return;
   }
+  if (message.has_history()) history_ = message.history();
   if (message.has_written_in()) TellWrittenIn(message.written_in());
   if (message.has_command()) Execute(message.command());
 }

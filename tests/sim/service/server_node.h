@@ -25,6 +25,9 @@ class ServerNode {
   void LosePower();
   void LoseDisk();
   bool registered() const { return registered_; }
+  // Otherwise it is of a release that keeps no history marks. Before Boot.
+  void KeepHistory() { keeps_history_ = true; }
+  const proto::HistoryMark& history() const { return history_; }
 
  private:
   class Channel;
@@ -47,6 +50,8 @@ class ServerNode {
   std::shared_ptr<Channel> channel_;
   bool known_ = false;  // the master gave it its id
   bool registered_ = false;
+  bool keeps_history_ = false;
+  proto::HistoryMark history_;
   uint64_t disk_number_ = 1;
   bool missing_disks_taken_ = false;
   uint64_t floor_ = 0;  // the last one that it was given

@@ -58,7 +58,7 @@ void ClientSession::ConnectLater() {
 
 void ClientSession::Connect() {
   ready_ = false;
-  if (!master_.up()) return ConnectLater();
+  if (!master_.listens()) return ConnectLater();
   link_ = network_.Connect(node_, kMaster);
   channel_ = std::make_shared<Channel>(link_, this);
   stream_since_ = world_.now();

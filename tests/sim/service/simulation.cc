@@ -10,6 +10,7 @@
 #include "tests/sim/service/history.h"
 #include "tests/sim/service/master_node.h"
 #include "tests/sim/service/server_node.h"
+#include "tests/sim/service/stale_master.h"
 #include "tests/sim/service/wholeness.h"
 
 namespace cairn::sim::service {
@@ -58,6 +59,8 @@ class Simulation {
     const bool take_back = with(Focus::kTakeBack);
     const bool administrators = with(Focus::kAdministrators);
     if (everything) std::ranges::for_each(servers, &Server::TearWrites);
+    if (options.focus == Focus::kStaleMaster) stale_master_.emplace(&world_, &network_, clocks_[0].get(), master_.get(), &servers_);
+    if (stale_master_ || (everything && options.seed % 2 == 0)) std::ranges::for_each(servers_, &ServerNode::KeepHistory);
     const int client_count = 2 + static_cast<int>(world_.Random(2));
     for (int i = 0; i < client_count; ++i) {
       clocks_.push_back(NewClock());
@@ -253,7 +256,7 @@ class Simulation {
     focus_ = static_cast<Focus>(world_.Random(4));
     const bool any = options_.focus == Focus::kAny || options_.focus == Focus::kTakeBack || options_.focus == Focus::kAdministrators ||
                      options_.focus == Focus::kTruncations || EndsInDisaster();
-    if (!any) focus_ = options_.focus;
+    if (!any && !stale_master_) focus_ = options_.focus;
     if (focus_ == Focus::kForgetfulServer) server_power_ = master_power_ = false;
     if (focus_ == Focus::kMasterPower) {
       server_power_ = false;
@@ -459,6 +462,7 @@ class Simulation {
   }
 
   void OneFault() {
+    if (stale_master_ && world_.Chance(400)) return stale_master_->Act();
     if (options_.away_ms != 0 && long_away_ == nullptr && world_.IsUp(servers_[0]->node()) && world_.Chance(300)) {
       long_away_ = servers_[0].get();
       return long_away_->Crash();
@@ -542,6 +546,7 @@ class Simulation {
   std::vector<std::unique_ptr<ClientNode>> clients_;
   std::unique_ptr<Administrator> administrator_;  // none: nobody changes anything
   std::unique_ptr<Wholeness> wholeness_;
+  std::optional<StaleMaster> stale_master_;
   std::set<SessionId> seen_ended_;
   int64_t hostile_until_ = 0;
   uint64_t fault_every_ms_ = 1'000;

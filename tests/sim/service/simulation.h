@@ -24,8 +24,9 @@ namespace cairn::sim::service {
 // kEverything: any of all these together, as the seed chooses; and any set of machines loses power at once, with torn writes.
 // kTruncations: applications truncate, write, sync and truncate one open chunk, and die between the master's answer and the replicas'.
 // kDestroyedServers, kFullCluster: faults as they come, and then one that does not heal (disaster.h).
-enum class Focus : uint8_t { kNone, kMasterPower, kPartition, kHungClient, kAny, kTakeBack, kDisks, kLostSession, kForgottenLease, kLostAnswer, kAdministrators, kForgetfulServer, kEverything, kTruncations, kDestroyedServers, kFullCluster };
-inline constexpr Focus kLastFocus = Focus::kFullCluster;
+// kStaleMaster: faults as they come, and masters that are started on a rolled-back or cloned disk.
+enum class Focus : uint8_t { kNone, kMasterPower, kPartition, kHungClient, kAny, kTakeBack, kDisks, kLostSession, kForgottenLease, kLostAnswer, kAdministrators, kForgetfulServer, kEverything, kTruncations, kDestroyedServers, kFullCluster, kStaleMaster };
+inline constexpr Focus kLastFocus = Focus::kStaleMaster;
 
 struct ServiceOptions {
   uint64_t seed = 1;

@@ -80,6 +80,12 @@ function attention(status) {
     rows.length ? h("ul", { class: "list" }, rows) : h("p", { class: "muted" }, "None needs attention."));
 }
 
+function lastBackup(metadata) {
+  if (!f.n(metadata.backup_interval_seconds)) return "not scheduled";
+  const seconds = f.n(metadata.last_backup_unix_seconds);
+  return seconds ? new Date(seconds * 1000).toLocaleString() : "none yet";
+}
+
 function charts() {
   const { t, ...columns } = history.last(state.seconds);
   const common = { times: t, seconds: state.seconds };
@@ -110,6 +116,9 @@ export default {
           ["Log", `entry ${status.log_index}`],
           ["On disk", `up to ${status.durable_index}`],
           ["Version", status.version],
+          ["Feature level", `${status.metadata.feature_level} of ${status.metadata.max_feature_level}`],
+          ["Last backup", lastBackup(status.metadata)],
+          ["Quarantine", `${f.plural(status.metadata.quarantined_replicas, "replica")}, ${status.metadata.held_replicas} held`],
         ]))),
       head("Load", segments("Range", kRanges, state.seconds, (seconds) => { state.seconds = seconds; render(); })),
       charts(),

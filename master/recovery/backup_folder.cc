@@ -1,0 +1,73 @@
+#include "master/recovery/backup_folder.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <charconv>
+#include <ctime>
+#include <filesystem>
+
+#include "common/durable_files.h"
+
+namespace cairn::master {
+namespace {
+
+constexpr const char* kBackupTimeFormat = "-%Y%m%dT%H%M%SZ";
+constexpr const char* kUnfinishedSuffix = ".tmp";  // RocksDB's, for a checkpoint that is being made
+
+}  // namespace
+
+BackupFolder::BackupFolder(MetaStore* store, std::string directory, size_t keep)
+    : store_(store),
+      directory_(std::move(directory)),
+      prefix_(store->cluster().ToString().substr(0, 8) + "-"),
+      keep_(keep) {}
+
+std::string BackupFolder::Name(uint64_t number, int64_t unix_seconds) const {
+  const time_t seconds = unix_seconds;
+  tm parts{};
+  gmtime_r(&seconds, &parts);
+  char time[64] = {};
+  strftime(time, sizeof(time), kBackupTimeFormat, &parts);
+  return fmt::format("{}{:06}{}", prefix_, number, time);
+}
+
+std::vector<BackupFolder::Backup> BackupFolder::WithSuffix(const std::string& suffix) const {
+  std::vector<Backup> backups;
+  std::error_code error;
+  for (std::filesystem::directory_iterator it(directory_, error), end; !error && it != end;
+       it.increment(error)) {
+    const std::string name = it->path().filename();
+    if (!name.starts_with(prefix_)) continue;
+    Backup backup{.path = it->path()};
+    const char* time =
+        std::from_chars(name.data() + prefix_.size(), name.data() + name.size(), backup.number).ptr;
+    tm parts{};
+    if (strptime(time, kBackupTimeFormat, &parts) == nullptr) continue;
+    backup.unix_seconds = timegm(&parts);
+    if (name == Name(backup.number, backup.unix_seconds) + suffix) backups.push_back(std::move(backup));
+  }
+  std::sort(backups.begin(), backups.end(),
+            [](const Backup& a, const Backup& b) { return a.number < b.number; });
+  return backups;
+}
+
+Status BackupFolder::Add(int64_t unix_seconds) {
+  CAIRN_RETURN_IF_ERROR(MakeDirectoriesDurably(directory_));
+  std::error_code error;
+  for (const Backup& unfinished : WithSuffix(kUnfinishedSuffix))
+    std::filesystem::remove_all(unfinished.path, error);
+  const std::vector<Backup> older = List();
+  CAIRN_RETURN_IF_ERROR(
+      store_->Checkpoint(directory_ + "/" + Name(older.empty() ? 1 : older.back().number + 1, unix_seconds)));
+  for (size_t i = 0; i + keep_ <= older.size(); ++i) {
+    // Half a backup must not keep its name.
+    const std::string doomed = older[i].path + kUnfinishedSuffix;
+    std::filesystem::rename(older[i].path, doomed, error);
+    if (!error) std::filesystem::remove_all(doomed, error);
+    if (error) return ErrnoStatus(error.value(), "remove the old backup " + older[i].path);
+  }
+  return Status::Ok();
+}
+
+}  // namespace cairn::master

@@ -1,0 +1,158 @@
+#include "master/recovery/restore_report.h"
+
+#include "master/state/chunk_queries.h"
+#include "master/state/records.h"
+
+namespace cairn::master {
+namespace {
+
+// In family kMeta.
+constexpr std::string_view kRestoreReportKey =
+    "restore/report";  // floor:8 certain:8 uncertain:8 new_chunks:8
+constexpr std::string_view kChangedFilePrefix = "restore/file/";  // inode:8 -> FileChange
+constexpr size_t kChangedFilesPage = 1000;
+
+bool HasPlaceForUnseenChunk(const MetaReader& reader, InodeId inode, const proto::InodeRecord& file) {
+  if (file.size() % file.chunk_bytes() == 0) return true;
+  if (file.allocated_bytes() >= file.size()) return false;
+  const uint64_t chunks = file.size() / file.chunk_bytes() + 1;
+  return ChunksOfInode(reader, inode, 0, chunks).size() < chunks;
+}
+
+}  // namespace
+
+const char* ChangeName(FileChange change) {
+  switch (change) {
+    case FileChange::kUncertain:
+      return "uncertain";
+    case FileChange::kOpen:
+      return "open";
+    case FileChange::kModified:
+      return "modified";
+    case FileChange::kTruncated:
+      return "truncated";
+    case FileChange::kGone:
+      return "gone";
+  }
+  return "unknown";
+}
+
+const char* ChangeDetail(FileChange change) {
+  switch (change) {
+    case FileChange::kUncertain:
+      return "reads as at the backup; data added since, at its end or in a hole, would be missing";
+    case FileChange::kOpen:
+      return "was open for writing during the backup; its end may be missing";
+    case FileChange::kModified:
+      return "was written after the backup; parts that went into new chunks are missing";
+    case FileChange::kTruncated:
+      return "was shortened after the backup; it has its old size, with zeros after its new end";
+    case FileChange::kGone:
+      return "a chunk has left its servers: the file was deleted, replaced or shortened, or the chunk was "
+             "moved";
+  }
+  return "";
+}
+
+Status RestoreReport::Begin(MetaStore* store, Epoch floor) {
+  MetaTxn txn(store->Latest());
+  RestoreReport report(&txn, [](InodeId, FileChange) {});
+  report.floor_ = floor;
+  report.Store();
+  const auto backup = store->Snapshot();
+  for (auto it = backup->Scan(Family::kInodes, "", ""); it->Valid(); it->Next()) {
+    proto::InodeRecord file;
+    if (!file.ParseFromString(std::string(it->value())) || !IsRegular(file) || file.chunk_bytes() == 0)
+      continue;
+    const InodeId inode(keys::NumberAt(it->key(), 0));
+    if (WriteLeaseOf(*backup, inode)) {
+      report.Note(inode, FileChange::kOpen);
+    } else if (HasPlaceForUnseenChunk(*backup, inode, file)) {
+      report.Note(inode, FileChange::kUncertain);
+    }
+    if (txn.change_count() >= kChangedFilesPage) CAIRN_RETURN_IF_ERROR(store->Commit(&txn));
+  }
+  CAIRN_RETURN_IF_ERROR(backup->status());
+  return store->Commit(&txn);
+}
+
+RestoreReport::RestoreReport(MetaTxn* txn, Listed listed) : txn_(*txn), listed_(std::move(listed)) {
+  const auto stored = txn_.Get(Family::kMeta, kRestoreReportKey);
+  if (!stored) return;
+  floor_ = Epoch(keys::NumberAt(*stored, 0));
+  certain_ = keys::NumberAt(*stored, 8);
+  uncertain_ = keys::NumberAt(*stored, 16);
+  new_chunks_ = keys::NumberAt(*stored, 24) != 0;
+}
+
+void RestoreReport::Store() {
+  txn_.Put(Family::kMeta, kRestoreReportKey,
+           keys::Key(floor_.value(), certain_, uncertain_, uint64_t{new_chunks_}));
+}
+
+void RestoreReport::Note(InodeId inode, FileChange change) {
+  const std::string key = keys::Key(kChangedFilePrefix, inode);
+  if (const auto stored = txn_.Get(Family::kMeta, key)) {
+    const auto before = static_cast<FileChange>(stored->front());
+    if (before >= change) return;
+    --CountOf(before);
+  }
+  ++CountOf(change);
+  txn_.Put(Family::kMeta, key, keys::Key(static_cast<char>(change)));
+  Store();
+  listed_(inode, change);
+}
+
+void RestoreReport::OnReplica(const replication::ReplicaInfo& info, const proto::ChunkRecord& record) {
+  // A repair or a move changes the epoch only; the number counts mutations.
+  if (info.accepted.epoch >= floor_ || info.accepted.seq <= record.sealed().seq()) return;
+  if (record.state() == proto::CHUNK_DELETING) return;
+  Note(InodeId(record.inode()),
+       info.length < record.length() ? FileChange::kTruncated : FileChange::kModified);
+}
+
+void RestoreReport::OnUnknownReplica(const replication::ReplicaInfo& info) {
+  if (new_chunks_ || info.accepted.epoch >= floor_ || info.length == 0) return;
+  new_chunks_ = true;
+  Store();
+}
+
+void RestoreReport::OnChunkGone(const proto::ChunkRecord& record) {
+  if (Epoch(record.epoch()) < floor_) Note(InodeId(record.inode()), FileChange::kGone);
+}
+
+RestoreReport::Page RestoreReport::Stored(InodeId after) const {
+  Page page;
+  auto it =
+      txn_.Scan(Family::kMeta, keys::Key(kChangedFilePrefix, after, '\0'), keys::After(kChangedFilePrefix));
+  for (; it->Valid() && page.files.size() < kChangedFilesPage; it->Next()) {
+    page.files.emplace_back(InodeId(keys::NumberAt(it->key(), kChangedFilePrefix.size())),
+                            static_cast<FileChange>(it->value().front()));
+  }
+  if (it->Valid()) page.next = page.files.back().first;
+  return page;
+}
+
+RestoreReport::Page RestoreReport::List(InodeId after) const {
+  Page page = Stored(after);
+  if (!new_chunks_)
+    std::erase_if(page.files, [](const auto& file) { return file.second == FileChange::kUncertain; });
+  return page;
+}
+
+InodeId RestoreReport::Dismiss(InodeId after) {
+  const Page page = Stored(after);
+  for (const auto& [inode, change] : page.files) {
+    txn_.Delete(Family::kMeta, keys::Key(kChangedFilePrefix, inode));
+    --CountOf(change);
+  }
+  if (certain_ + uncertain_ > 0) {
+    Store();
+  } else {
+    txn_.Delete(Family::kMeta, kRestoreReportKey);
+    floor_ = Epoch{};
+  }
+  return page.next;
+}
+
+}  // namespace cairn::master

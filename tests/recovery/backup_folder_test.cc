@@ -1,0 +1,33 @@
+#include "master/recovery/backup_folder.h"
+
+#include <gtest/gtest.h>
+
+#include "master/store/rocksdb_store.h"
+#include "tests/state/temp_dir.h"
+
+namespace cairn::master {
+namespace {
+
+TEST(BackupFolder, KeepsTheLastOnesWhateverTheClockSaysAndRemovesNothingElse) {
+  const TempDir dir;
+  const auto store = *OpenRocksdbStore({.directory = dir.Sub("m")});
+  BackupFolder folder(store.get(), dir.Sub("backups"), 2);
+  ASSERT_TRUE(folder.Add(4'000'000'000).ok());
+  const std::string first = folder.List().at(0).path;
+  const std::vector<std::string> others = {first + "-keep", dir.Sub("backups/photos"),
+                                           dir.Sub("backups/00000000-000001-20200101T000000Z")};
+  for (const std::string& other : others) std::filesystem::create_directory(other);
+  std::filesystem::create_directory(first + ".tmp");
+  ASSERT_TRUE(folder.Add(2'000).ok());
+  EXPECT_FALSE(std::filesystem::exists(first + ".tmp"));
+  ASSERT_TRUE(folder.Add(1'000).ok());
+
+  const auto kept = folder.List();
+  ASSERT_EQ(kept.size(), 2u);
+  EXPECT_EQ(kept[0].unix_seconds, 2'000);
+  EXPECT_EQ(kept[1].unix_seconds, 1'000);
+  for (const std::string& other : others) EXPECT_TRUE(std::filesystem::exists(other)) << other;
+}
+
+}  // namespace
+}  // namespace cairn::master
