@@ -123,7 +123,7 @@ struct Policy {
   uint32_t replicas = 0;       // N
   uint32_t write_quorum = 0;   // W, 1 <= W <= N; 0 with replicas set means majority
   uint64_t chunk_bytes = 0;    // power of two, for files created from now on
-  std::string failure_domain;  // "server", "rack" or "zone"
+  std::string failure_domain;  // "server", "host", "rack" or "zone"
   std::string storage_class;   // tag that disks must carry
   std::optional<uint32_t> scatter_width;  // copysets: how many others a server shares chunks with; 0: any; absent: inherited
   std::optional<uint64_t> trash_seconds;  // how long deleted files are kept; 0: not at all; absent: inherited

@@ -142,6 +142,30 @@ groups:
           summary: The metadata log does not reach the disk
           description: "{{ $value }} entries of the metadata log are not on disk, and none was written for a minute: look at the master's disk."
 
+      - alert: CairnMetadataOutOfDate
+        expr: cairn_master_history{state="conflict"} == 1
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: The master's metadata is out of date
+          description: "A chunkserver has seen newer or other metadata, so the master serves nothing. `cairn status` says what to do."
+
+      - alert: CairnBackupOverdue
+        expr: time() - cairn_master_last_backup_timestamp_seconds > 2 * (cairn_master_backup_interval_seconds > 0)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Scheduled backups are overdue
+          description: "No backup of the metadata succeeded for two intervals. `cairn status` says why."
+
+      - alert: CairnReplicasHeld
+        expr: cairn_master_replicas_set_aside{state="held"} > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Replicas of no file wait for approval
+          description: "They take space until their erasure is approved. See `cairn quarantine list`."
+
       - alert: CairnSlowWrites
         expr: histogram_quantile(0.99, sum by (le, instance) (rate(cairn_chunkserver_request_seconds_bucket{request="mutate"}[5m]))) > 1
         for: 5m

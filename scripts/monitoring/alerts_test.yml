@@ -235,3 +235,41 @@ tests:
             exp_annotations:
               summary: The metadata log does not reach the disk
               description: "9 entries of the metadata log are not on disk, and none was written for a minute: look at the master's disk."
+
+  - name: the metadata needs an operator
+    interval: 1m
+    input_series:
+      - series: cairn_master_history{instance="m1:9401", state="conflict"}
+        values: 1x20
+      - series: cairn_master_replicas_set_aside{instance="m1:9401", state="held"}
+        values: 500x20
+      - series: cairn_master_last_backup_timestamp_seconds{instance="m1:9401"}
+        values: 1x20
+      - series: cairn_master_backup_interval_seconds{instance="m1:9401"}
+        values: 60x20
+      - series: cairn_master_last_backup_timestamp_seconds{instance="unscheduled:9401"}
+        values: 0x20
+      - series: cairn_master_backup_interval_seconds{instance="unscheduled:9401"}
+        values: 0x20
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: CairnMetadataOutOfDate
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: "m1:9401", state: conflict}
+            exp_annotations:
+              summary: The master's metadata is out of date
+              description: "A chunkserver has seen newer or other metadata, so the master serves nothing. `cairn status` says what to do."
+      - eval_time: 15m
+        alertname: CairnBackupOverdue
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "m1:9401"}
+            exp_annotations:
+              summary: Scheduled backups are overdue
+              description: "No backup of the metadata succeeded for two intervals. `cairn status` says why."
+      - eval_time: 15m
+        alertname: CairnReplicasHeld
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "m1:9401", state: held}
+            exp_annotations:
+              summary: Replicas of no file wait for approval
+              description: "They take space until their erasure is approved. See `cairn quarantine list`."

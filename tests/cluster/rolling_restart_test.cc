@@ -1,4 +1,4 @@
-// "Versions" of docs/operations.md: every part but the mount is restarted, one after the other, while programs work on the mount. With
+// docs/operations/upgrades.md: every part but the mount is restarted, one after the other, while programs work on the mount. With
 // CAIRN_OLD_BIN_DIR the cluster was started with the binaries there (an older version of the release line) and the mount keeps them.
 #include <gtest/gtest.h>
 

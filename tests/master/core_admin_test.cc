@@ -343,7 +343,7 @@ TEST_F(CoreAdminTest, ADiskShortlyAboveItsReserveGetsNoNewChunks) {
   EXPECT_EQ(server.free_bytes(""), 257u << 20) << "it is space all the same";
 }
 
-// Peers of another version of the same release line (docs/operations.md, "Versions").
+// Peers of another version of the same release line (docs/operations/upgrades.md).
 void AddUnknown(google::protobuf::Message* message) {
   message->GetReflection()->MutableUnknownFields(message)->AddLengthDelimited(1234, "of a later version");
 }
