@@ -115,8 +115,13 @@ Status RestoreBackup(const std::string& backup, const std::string& store_directo
     return Status(StatusCode::kFailedPrecondition,
                   store_directory + " is not empty; a backup is restored into an empty data directory only");
   }
+  if (!fs::exists(backup + "/CURRENT", error)) {
+    return Status(StatusCode::kFailedPrecondition, backup + " is not a backup, or cannot be read (no file CURRENT): name one that `cairn master backup` or the schedule wrote");
+  }
   const std::string unfinished = UnfinishedRestore(store_directory);
-  CAIRN_RETURN_IF_ERROR(PrepareCopy(backup, {.directory = unfinished, .create_if_missing = false}));
+  const Status prepared = PrepareCopy(backup, {.directory = unfinished, .create_if_missing = false});
+  if (prepared.code() == StatusCode::kCorrupt) return prepared.WithContext("the backup " + backup + " is damaged; use another one");
+  CAIRN_RETURN_IF_ERROR(prepared);
   fs::rename(unfinished, store_directory, error);
   if (error) return Status(StatusCode::kIoError, "rename " + unfinished + " to " + store_directory + ": " + error.message());
   return SyncTree(store_directory);

@@ -21,6 +21,7 @@
 #include "cli/core/json_text.h"
 #include "cli/local/layout.h"
 #include "cli/local/process.h"
+#include "fuse/mountpoint.h"
 
 extern char** environ;
 
@@ -58,6 +59,8 @@ Status Backup(Context& context, const std::string& directory) {
   request.set_directory(std::filesystem::absolute(directory, error).lexically_normal().string());
   AdminClient admin(context, masters);
   CAIRN_ASSIGN_OR_RETURN(const auto response, admin.Backup(request));
+  if (const auto mount = fuse::FindMountAbove(request.directory()); mount && mount->type == fuse::kMountType)
+    *context.err << "cairn: warning: the backup is on a Cairn mount and cannot be read without that cluster's master; copy it elsewhere" << std::endl;
   if (context.json) {
     *context.out << JsonText(ToJson(response)) << std::endl;
   } else {

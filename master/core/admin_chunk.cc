@@ -235,7 +235,9 @@ void AcceptLoss(Core& core, const proto::AcceptLossRequest& request,
     (*answer)(std::move(result));
     *answer = nullptr;
   };
-  auto finished = [respond](const Status& outcome) {
+  auto finished = [&core, chunk, respond](const Status& outcome) {
+    const auto left = ChunkRecordOf(core.txn(), chunk);
+    if (outcome.ok() && (!left || left->length() == 0)) return respond(outcome, "nothing was left of the chunk; it reads as zeros");
     respond(outcome,
             outcome.ok() ? "the chunk goes on with the newest data that was left" : outcome.message());
   };

@@ -215,7 +215,7 @@ void FillStatus(Core& core, proto::StatusResponse* response) {
     response->add_reasons(std::to_string(count) + text);
   };
   reason(repair.damaged, " chunks are damaged and wait for members that hold their data");
-  reason(repair.below_quorum, " chunks have fewer current copies than their write quorum");
+  reason(repair.below_quorum, " chunks have fewer current copies than their write quorum (cairn loss list names what cannot be repaired)");
   reason(repair.below_policy, " chunks have fewer current copies than their policy asks for");
   reason(repair.against_policy, " chunks violate their policy's failure domain, storage class or write quorum (cairn fsck lists them)");
   if (core.health().awaiting_scan()) response->add_reasons("chunks are still being checked against their policies");

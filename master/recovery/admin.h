@@ -18,6 +18,9 @@ void AnswerFeatureLevel(Core& core, const proto::FeatureLevelRequest& request,
                         std::function<void(proto::FeatureLevelResponse)> done);
 void AnswerQuarantine(Core& core, const proto::QuarantineRequest& request,
                       std::function<void(proto::QuarantineResponse)> done);
+// AcceptLoss, unless a server has a copy in quarantine, which accepting would destroy.
+void AnswerAcceptLoss(Core& core, const proto::AcceptLossRequest& request,
+                      std::function<void(proto::AcceptLossResponse)> done);
 proto::RestoreChangesResponse AnswerRestoreChanges(Core& core, const proto::RestoreChangesRequest& request);
 proto::LossesResponse AnswerLosses(Core& core, const proto::LossesRequest& request);
 

@@ -1,4 +1,7 @@
-// Finds the chunks that repair cannot bring back, a page for each call.
+// Finds the chunks that repair cannot bring back, a page for each call, and gives them up.
+#include <algorithm>
+#include <memory>
+
 #include "master/cluster/repair_manager.h"
 #include "master/core/admin.h"
 #include "master/recovery/admin.h"
@@ -11,6 +14,17 @@ namespace cairn::master {
 namespace {
 
 constexpr size_t kLossesPage = 1000;  // clients wait meanwhile
+
+std::vector<ServerId> ServersWithQuarantine(const ServerRegistry& servers) {
+  std::vector<ServerId> found;
+  const auto has_some = [](const proto::DiskInfo& disk) {
+    return !disk.failed() && disk.quarantined_chunks() != 0;
+  };
+  for (const auto& [id, server] : servers.all()) {
+    if (server.up && std::ranges::any_of(server.disks, has_some)) found.push_back(id);
+  }
+  return found;
+}
 
 Status FillLosses(Core& core, const proto::LossesRequest& request, proto::LossesResponse* response) {
   // An empty list would pass for "nothing is lost".
@@ -27,6 +41,9 @@ Status FillLosses(Core& core, const proto::LossesRequest& request, proto::Losses
   const std::vector<ChunkId> page = AllChunks(core.txn(), ChunkId(request.after()), kLossesPage);
   response->set_chunks_checked(page.size());
   if (page.size() == kLossesPage) response->set_next(page.back().value());
+  const char* hint = ServersWithQuarantine(core.servers()).empty()
+                         ? ""
+                         : "; a copy may be in quarantine: try `cairn quarantine restore`";
   for (const ChunkId chunk : page) {
     const auto record = ChunkRecordOf(core.txn(), chunk);
     const auto loss = record ? LossOf(core, chunk, *record) : std::nullopt;
@@ -41,7 +58,7 @@ Status FillLosses(Core& core, const proto::LossesRequest& request, proto::Losses
     range->set_offset(record->index() * file->chunk_bytes());
     range->set_length(record->length());
     range->set_kind(std::string(LossKindName(loss->kind)));
-    range->set_reason(ReadableName(loss->reason));
+    range->set_reason(ReadableName(loss->reason) + hint);
   }
   return Status::Ok();
 }
@@ -52,6 +69,44 @@ proto::LossesResponse AnswerLosses(Core& core, const proto::LossesRequest& reque
   proto::LossesResponse response;
   *response.mutable_status() = ToProto(FillLosses(core, request, &response));
   return response;
+}
+
+void AnswerAcceptLoss(Core& core, const proto::AcceptLossRequest& request,
+                      std::function<void(proto::AcceptLossResponse)> done) {
+  struct Search {
+    size_t waiting = 1;
+    Status refusal;
+  };
+  const auto search = std::make_shared<Search>();
+  const auto finish_one = [&core, request, search, done = std::move(done)] {
+    if (--search->waiting > 0) return;
+    if (search->refusal.ok()) return AcceptLoss(core, request, done);
+    proto::AcceptLossResponse response;
+    *response.mutable_status() = ToProto(search->refusal);
+    done(response);
+  };
+  const ChunkId chunk(request.chunk());
+  for (const ServerId server : ServersWithQuarantine(core.servers())) {
+    proto::ChunkCommand command;
+    command.set_chunk(chunk.value() - 1);  // the first one after it
+    command.mutable_list_quarantine()->set_max_replicas(1);
+    const auto answered = [search, finish_one, server, chunk](const CommandOutcome& outcome) {
+      if (!outcome.status.ok()) {
+        search->refusal =
+            outcome.status.WithContext("nothing was given up, because the quarantine of " + ToString(server) +
+                                       " cannot be read; try again, or stop that server");
+      } else if (!outcome.listed.empty() && outcome.listed.front().chunk == chunk) {
+        search->refusal = {
+            StatusCode::kFailedPrecondition,
+            ToString(server) + " has a copy in quarantine: run `cairn quarantine restore` first"};
+      }
+      finish_one();
+    };
+    ++search->waiting;
+    core.commander().Send(server, std::move(command),
+                          core.now() + core.options().command_timeout_ms * kNanosPerMilli, answered);
+  }
+  finish_one();
 }
 
 }  // namespace cairn::master

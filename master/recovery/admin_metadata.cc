@@ -61,6 +61,20 @@ void AddMetadataStatus(Core& core, proto::StatusResponse* response) {
   status->set_last_backup_unix_seconds(core.backups().last_unix_seconds);
   status->set_backup_error(ReadableName(core.backups().error));
   AddMetadataWarnings(response);
+  if (core.restore_report().active() && core.backups().interval_seconds != 0) {
+    response->add_warnings(
+        "old backups are kept until you confirm the restore with `cairn master changes --dismiss`");
+  }
+  if (status->quarantined_replicas() != 0 && response->usable_free_bytes() < response->usable_bytes() / 10) {
+    response->add_warnings(
+        "replicas in quarantine take space until they expire: see `cairn quarantine list` and the "
+        "chunkserver's --quarantine-s");
+  }
+  if (gate.other_cluster() && core.servers().all().empty()) {
+    response->add_reasons("chunkservers of cluster " + gate.other_cluster().ToString() +
+                          " were refused, because this master began a new cluster on an empty data "
+                          "directory: start it on the right one, or restore a backup");
+  }
   if (gate.open()) return;
   // That the servers are down and chunks lack copies only follows from it.
   response->set_health("unavailable");

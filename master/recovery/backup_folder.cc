@@ -8,6 +8,7 @@
 #include <filesystem>
 
 #include "common/durable_files.h"
+#include "master/recovery/restore_report.h"
 
 namespace cairn::master {
 namespace {
@@ -60,6 +61,8 @@ Status BackupFolder::Add(int64_t unix_seconds) {
   const std::vector<Backup> older = List();
   CAIRN_RETURN_IF_ERROR(
       store_->Checkpoint(directory_ + "/" + Name(older.empty() ? 1 : older.back().number + 1, unix_seconds)));
+  // The wrong backup may have been restored, and the right one may be among these.
+  if (MetaTxn now(store_->Snapshot()); RestoreReport(&now, nullptr).active()) return Status::Ok();
   for (size_t i = 0; i + keep_ <= older.size(); ++i) {
     // Half a backup must not keep its name.
     const std::string doomed = older[i].path + kUnfinishedSuffix;

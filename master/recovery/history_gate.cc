@@ -51,6 +51,12 @@ std::vector<ServerId> HistoryGate::Unheard() const {
 
 std::string HistoryGate::Reason() const {
   if (state_ != State::kWaiting) return conflict_;
+  if (!heard_.empty()) {
+    return fmt::format(
+        "the master waits up to 10 s for {} more chunkservers to confirm its metadata, and then goes on by "
+        "itself; all show as down until then",
+        Unheard().size());
+  }
   return fmt::format(
       "the master waits for its chunkservers to confirm that its metadata is current ({} of {} have). Start "
       "them; "
@@ -59,7 +65,10 @@ std::string HistoryGate::Reason() const {
 }
 
 void HistoryGate::Examine(const proto::Register& request, int64_t now_ns) {
-  if (request.cluster_id() != cluster_id_) return;
+  if (request.cluster_id() != cluster_id_) {
+    if (Uuid other; Uuid::Parse(request.cluster_id(), &other)) other_cluster_ = other;
+    return;
+  }
   const ServerId id(request.server());
   const ServerInfo* server = servers_.Find(id);
   const bool known = server != nullptr && server->uuid == request.server_uuid();

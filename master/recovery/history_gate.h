@@ -36,6 +36,8 @@ class HistoryGate {
   bool open() const { return state_ == State::kConfirmed; }
   // Why it is not open, and what to do.
   std::string Reason() const;
+  // The last other cluster of which a chunkserver came; zero: none did.
+  Uuid other_cluster() const { return other_cluster_; }
 
   // True: the core handles the event now. Otherwise the gate has taken it.
   bool Admit(Event& event, int64_t now_ns);
@@ -62,6 +64,7 @@ class HistoryGate {
   const int64_t hold_until_ns_;
   std::atomic<State> state_{State::kWaiting};
   std::string conflict_;
+  Uuid other_cluster_;
   std::set<ServerId> heard_;
   int64_t first_heard_ns_ = 0;
   std::vector<Event> held_;  // bounded by each stream's window

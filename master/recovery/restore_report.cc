@@ -48,8 +48,8 @@ const char* ChangeDetail(FileChange change) {
     case FileChange::kTruncated:
       return "was shortened after the backup; it has its old size, with zeros after its new end";
     case FileChange::kGone:
-      return "a chunk has left its servers: the file was deleted, replaced or shortened, or the chunk was "
-             "moved";
+      return "a chunk was not on its servers, as after a delete or a truncation; `cairn loss list` shows "
+             "whether it is still missing";
   }
   return "";
 }

@@ -64,7 +64,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
                                        const proto::AcceptLossRequest* request,
                                        proto::AcceptLossResponse* response) override {
     if (auto* refused = Refused(context)) return refused;
-    return AskFor(context, &master::AcceptLoss, request, response);
+    return AskFor(context, &AnswerAcceptLoss, request, response);
   }
 
   grpc::ServerUnaryReactor* Losses(grpc::CallbackServerContext* context, const proto::LossesRequest* request,

@@ -192,6 +192,11 @@ class RocksdbStore final : public MetaStore {
               "backup refused: " + directory + " exists already; name a new directory"};
     }
     const auto above = std::filesystem::path(directory + "/..").lexically_normal();
+    for (auto at = std::filesystem::weakly_canonical(above, error); at.has_relative_path(); at = at.parent_path()) {
+      // This store, or a chunkserver's, which would not start with a foreign directory in it.
+      if (std::filesystem::exists(at / "IDENTITY", error) && std::filesystem::exists(at / "LOCK", error))
+        return {StatusCode::kFailedPrecondition, "backup refused: " + at.string() + " is a server's store; name a directory outside it"};
+    }
     const uint64_t room = std::filesystem::space(above, error).available;
     if (error) return ErrnoStatus(error.value(), "backup refused: " + above.string());
     if (room / 2 < used_bytes()) {  // the disk may be the store's own, which must not fill

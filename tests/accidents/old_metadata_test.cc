@@ -106,8 +106,10 @@ TEST_F(OldMetadataTest, ARollbackThatWasAcceptedAndApprovedByMistakeCanBeUndone)
   ASSERT_EQ(AcceptRollback().exit_code, 0);
   cluster_->Up();
   ASSERT_TRUE(WaitUntil([&] { return Json({"loss", "list"}).size() == 10; }, 30'000, 200));
+  EXPECT_THAT(cluster_->Cairn({"loss", "accept", "--all", "--reason", "test", "--yes"}).err,
+              HasSubstr("has a copy in quarantine"));
   EXPECT_THAT(cluster_->Cairn({"quarantine", "list"}).out, HasSubstr(" /7\n"));
-  EXPECT_THAT(cluster_->Cairn({"quarantine", "restore"}).out, HasSubstr("30 replicas (146"));
+  EXPECT_THAT(cluster_->Cairn({"quarantine", "restore"}).out, HasSubstr("restored; 0 replicas"));
   ASSERT_TRUE(cluster_->WaitHealthy(30'000)) << cluster_->Status().dump(1);
   for (int i = 0; i < 10; ++i) EXPECT_TRUE(Reads(std::to_string(i), 5000 + i)) << i;
   WriteAt("0", 10);
@@ -162,6 +164,24 @@ TEST_F(OldMetadataTest, ARestoreListsWhatChangedAndLossesAreAcceptedByPathOrForA
   EXPECT_EQ(cluster_->Cairn({"master", "changes", "--dismiss"}).exit_code, 0);
   EXPECT_TRUE(MetadataSays("changed_files", "0"));
   EXPECT_TRUE(cluster_->WaitHealthy(30'000));
+}
+
+TEST_F(OldMetadataTest, WrongDirectoriesAreNamedAsSuch) {
+  ASSERT_NO_FATAL_FAILURE(Start());
+  for (const char* store : {"cs1", "master/meta"}) {
+    EXPECT_THAT(cluster_->Cairn({"master", "backup", cluster_->DataOf(store) + "/b"}).err,
+                HasSubstr("a server's store"));
+  }
+  EXPECT_THAT(
+      RunProgram({ProgramPath("cairn-master"), "--data", Aside("new"), "--restore", Aside("log")}).err,
+      HasSubstr("is not a backup"));
+  cluster_->Down({"--only", "mount"});
+  cluster_->Down({"--only", "master"});
+  fs::rename(cluster_->DataOf("master"), Aside("right"));
+  cluster_->Up({"--only", "master"});
+  EXPECT_TRUE(WaitUntil(
+      [&] { return cluster_->Cairn({"status"}).out.find("on an empty data directory") != std::string::npos; },
+      10'000));
 }
 
 TEST_F(OldMetadataTest, ScheduledBackupsTellOfFailureAndCanBeRestored) {

@@ -6,6 +6,7 @@
 #include "common/features.h"
 #include "common/log.h"
 #include "master/core/admin.h"
+#include "master/recovery/admin.h"
 #include "master/state/fsck.h"
 #include "tests/fuzz/composer.h"
 #include "tests/master/core_fixture.h"
@@ -77,6 +78,8 @@ class HostilePeers {
   }
 
   void ServerSays(proto::ChunkserverMessage message) {
+    // A foreign history mark is meant to stop the master (tests/recovery/history_gate_test.cc).
+    if (message.has_register_()) message.mutable_register_()->clear_history();
     ConnectServer();
     h_.core().inbox().Push(ServerMessageEvent{server_, std::make_shared<proto::ChunkserverMessage>(std::move(message))});
     h_.Settle();
@@ -124,6 +127,11 @@ class HostilePeers {
     proto::ExplainChunkRequest chunk;
     composer_.Fill(&chunk);
     ExplainChunk(core, chunk, later);
+    ask(proto::LossesRequest(), [&](const auto& request) { return AnswerLosses(core, request); });
+    ask(proto::RestoreChangesRequest(), [&](const auto& request) { return AnswerRestoreChanges(core, request); });
+    proto::QuarantineRequest quarantine;
+    composer_.Fill(&quarantine);
+    AnswerQuarantine(core, quarantine, later);
     proto::AcceptLossRequest loss;
     composer_.Fill(&loss);
     AcceptLoss(core, loss, later);

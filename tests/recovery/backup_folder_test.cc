@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include "master/recovery/restore_report.h"
 #include "master/store/rocksdb_store.h"
 #include "tests/state/temp_dir.h"
 
@@ -27,6 +28,10 @@ TEST(BackupFolder, KeepsTheLastOnesWhateverTheClockSaysAndRemovesNothingElse) {
   EXPECT_EQ(kept[0].unix_seconds, 2'000);
   EXPECT_EQ(kept[1].unix_seconds, 1'000);
   for (const std::string& other : others) EXPECT_TRUE(std::filesystem::exists(other)) << other;
+
+  ASSERT_TRUE(RestoreReport::Begin(store.get(), Epoch(1)).ok());
+  ASSERT_TRUE(folder.Add(3'000).ok());
+  EXPECT_EQ(folder.List().size(), 3u) << "none goes while a restore is unconfirmed";
 }
 
 }  // namespace
