@@ -98,9 +98,9 @@ Status AcceptLosses(Context& context, const LossSelection& options) {
   if (options.reason.empty()) return {StatusCode::kInvalidArgument, "--reason must not be empty"};
   CAIRN_ASSIGN_OR_RETURN(const auto found, FindLosses(context, options.paths));
   if (!options.yes && !found.ranges.empty()) {
-    CAIRN_RETURN_IF_ERROR(Confirm(
-        context, LossesText(found.ranges) + ".\nEach goes on from the best copy that is left, or reads as "
-                                            "zeros. This cannot be undone, even if a server comes back."));
+    CAIRN_RETURN_IF_ERROR(Confirm(context, LossesText(found.ranges) +
+                                               ".\nEach goes on from the best copy that is left, or reads as "
+                                               "zeros. This cannot be undone, even if a server comes back."));
   }
   AdminClient admin(context, found.masters);
   proto::AcceptLossRequest request;

@@ -193,7 +193,7 @@ TEST_F(OldMetadataTest, ScheduledBackupsTellOfFailureAndCanBeRestored) {
                 "--master-flag=--backup-keep=1"});
   ASSERT_TRUE(WaitUntil(
       [&] {
-        return cluster_->Cairn({"status"}).out.find("! the scheduled backup failed") != std::string::npos;
+        return cluster_->Status()["warnings"].dump().find("the scheduled backup failed") != std::string::npos;
       },
       30'000));
   fs::remove(Aside("backups"));
