@@ -38,6 +38,8 @@ std::string PolicyPreviewText(const proto::PreviewPolicyResponse& preview) {
                         one.domains(), one.writable_domains());
     text += fmt::format("  space      {} usable, {} free\n", HumanBytes(one.usable_bytes()),
                         HumanBytes(one.usable_free_bytes()));
+    if (one.satisfiable() && one.writable() && !one.problem().empty())
+      text += "  warning    " + Printable(one.problem()) + "\n";
   }
   text +=
       fmt::format("{} of {} chunks would change: {} to copy, {} to free\n", preview.chunks_to_change(),

@@ -31,6 +31,12 @@ bool Carries(const proto::ChunkRecord& record, ServerId server) {
          record.carriers().end();
 }
 
+// Of a chunk without a valid copy: the corrupt ones cannot complete one another.
+bool OnlyBadCopies(const ChunkFacts& facts, bool healing_failed) {
+  const auto corrupt = std::ranges::count(facts.members, ReplicaCondition::kCorrupt, &MemberFacts::condition);
+  return facts.spares.empty() && (corrupt == 1 || (corrupt > 1 && healing_failed));
+}
+
 }  // namespace
 
 RepairManager::RepairManager(Core& core)
@@ -301,7 +307,7 @@ void RepairManager::Evaluate(ChunkId chunk, bool may_start) {
   SetHealth(chunk, {.below_quorum = plan.valid_copies < facts.write_quorum,
                     .below_policy = plan.valid_copies < facts.replicas,
                     .stuck = plan.valid_copies < facts.replicas && (plan.stuck || (plan.valid_copies == 0 && HealingFailed(chunk))),
-                    .damaged = record->state() == proto::CHUNK_DAMAGED,
+                    .damaged = record->state() == proto::CHUNK_DAMAGED || (plan.valid_copies == 0 && OnlyBadCopies(facts, HealingFailed(chunk))),
                     .misplaced = plan.wish,
                     .against_policy = plan.wish && !PlacementViolation(facts, core_.servers()).empty()});
   if (plan.valid_copies == 0) RecoverFromPowerLoss(core_, facts, *record);

@@ -23,6 +23,7 @@
 #include "master/cluster/slices.h"
 #include "master/cluster/target_backoff.h"
 #include "master/repair/chunk_evidence.h"
+#include "master/repair/roll_call.h"
 #include "proto/cairn/state.pb.h"
 
 namespace cairn::master {
@@ -103,7 +104,9 @@ class RepairManager {
 
   // Whether a sealed chunk may be opened for writing. With too few members a write could only fail, and would leave the last copies in a
   // state that nobody can prove current. Then the answer is kNoQuorum, and the chunk's repair starts at once.
-  Status AdmitWriter(ChunkId chunk);
+  Status AdmitWriter(ChunkId chunk, const RollCall& roll);
+  // The same question without starting a repair. With `roll`, only members that answered it count.
+  Status EnoughToWrite(ChunkId chunk, const proto::ChunkRecord& record, const RollCall* roll) const;
 
   // A chunk that the file's writer gave up is being copied: a write lease given out now would open it again, and a file that is written
   // all the time would never be whole. This keeps off write leases only, and never while the copy waits for a slot. HoldInodeOp

@@ -41,23 +41,31 @@ bool RepairManager::TooSlow(ServerId server) const {
   return found != slow_until_.end() && core_.now() < found->second;
 }
 
-Status RepairManager::AdmitWriter(ChunkId chunk) {
-  const auto record = ChunkRecordOf(core_.txn(), chunk);
-  if (!record) return Status::Ok();
+Status RepairManager::EnoughToWrite(ChunkId chunk, const proto::ChunkRecord& record, const RollCall* roll) const {
   uint32_t up = 0;
   uint32_t current = 0;
-  std::string down;
-  for (const uint32_t value : record->members()) {
+  std::string away;
+  for (const uint32_t value : record.members()) {
     const ServerId member(value);
-    if (!core_.servers().IsUp(member)) {
-      down += (down.empty() ? "" : ", ") + core_.servers().DownReason(member, core_.now());
+    const bool down = !core_.servers().IsUp(member);
+    if (down || (roll != nullptr && !roll->Answered(member))) {
+      away += (away.empty() ? "" : ", ") + (down ? core_.servers().DownReason(member, core_.now()) : ToString(member) + " does not answer");
       continue;
     }
     ++up;
-    if (std::ranges::count(record->carriers(), value) > 0 && core_.audit().Find(chunk, member) == nullptr) ++current;
+    if (std::ranges::count(record.carriers(), value) > 0 && core_.audit().Find(chunk, member) == nullptr) ++current;
   }
-  if (current >= record->write_quorum()) return Status::Ok();
-  if (up >= std::max(ReadQuorumOf(*record), NextWriteQuorum(core_, *record))) return Status::Ok();  // the writer can have it reconfigured
+  if (current >= record.write_quorum()) return Status::Ok();
+  if (up >= std::max(ReadQuorumOf(record), NextWriteQuorum(core_, record))) return Status::Ok();  // the writer can have it reconfigured
+  return {StatusCode::kNoQuorum, "write refused: " + std::to_string(current) + " of the " + std::to_string(record.write_quorum()) +
+                                     " confirmations required for chunk " + ToString(chunk) + " (" + away + "); start those servers or add others"};
+}
+
+Status RepairManager::AdmitWriter(ChunkId chunk, const RollCall& roll) {
+  const auto record = ChunkRecordOf(core_.txn(), chunk);
+  if (!record) return Status::Ok();
+  const Status enough_up = EnoughToWrite(chunk, *record, nullptr);
+  if (enough_up.ok()) return EnoughToWrite(chunk, *record, &roll);
 
   if (const auto copy = copies_.find(chunk); copy != copies_.end() && copy->second.places.limits == &limits_)
     core_.commander().Abandon(copy->second.call, Status(StatusCode::kCancelled, "a writer waits for it, so it starts again at full speed"));
@@ -65,8 +73,7 @@ Status RepairManager::AdmitWriter(ChunkId chunk) {
     const RepairPlan plan = PlanOf(chunk, *record);
     if (plan.action != RepairAction::kWait && plan.action != RepairAction::kNothing) Execute(chunk, *record, plan, Waiter::kBlockedWriter);
   }
-  return {StatusCode::kNoQuorum, "write refused: " + std::to_string(current) + " of the " + std::to_string(record->write_quorum()) +
-                                     " confirmations required for chunk " + ToString(chunk) + " (" + down + "); start those servers or add others"};
+  return enough_up;
 }
 
 Status RepairManager::TakeBack(ChunkId chunk, uint32_t expected, const std::vector<ServerId>& back,

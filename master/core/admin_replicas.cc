@@ -108,7 +108,8 @@ class ReplicaCheck : public std::enable_shared_from_this<ReplicaCheck> {
       seen.insert(info.chunk);
       if (Differs(info.chunk, info)) candidates.push_back({info.chunk, info});
     }
-    response_.set_replicas_checked(outcome.listed.size());
+    const auto is_copy = [](const ReplicaInfo& info) { return info.accepted != Stamp{}; };  // not a promise alone
+    response_.set_replicas_checked(static_cast<uint64_t>(std::ranges::count_if(outcome.listed, is_copy)));
     // What should be there and is not, up to where the list reaches. Many: the rest comes with the next page.
     const std::vector<ChunkId> expected = ChunksOfServer(core_.txn(), server_, after_, 2 * max_);
     ChunkId reached = end;

@@ -8,6 +8,7 @@ namespace cairn::master {
 namespace {
 
 constexpr int64_t kReservedPollNanos = 20 * kNanosPerMilli;
+constexpr int64_t kRollNanos = 20 * kNanosPerMilli;  // then the lease is granted without its chunks
 
 LeaseMode ModeOf(proto::LeaseMode mode) {
   return mode == proto::LEASE_WRITE  ? LeaseMode::kWrite
@@ -54,7 +55,12 @@ Progress LeaseRequestOp::Try(Core& core) {
       return Progress::kWaiting;
     }
     const LeaseMode leave = mode == LeaseMode::kWrite ? LeaseMode::kNone : LeaseMode::kRead;
+    const bool awaits_roll = mode == LeaseMode::kWrite && AwaitsRoll(core, inode);  // runs beside the recalls
     if (!core.OthersAtMost(inode, session, leave, false, id)) return Progress::kWaiting;
+    if (awaits_roll) {
+      core.inodes().Wait(inode, id);
+      return Progress::kWaiting;
+    }
     if (held != nullptr && held->mode == LeaseMode::kWrite && held->recalled) {
       // It is giving this very lease back; what it asks for now comes after that.
       core.inodes().Wait(inode, id);
@@ -74,6 +80,20 @@ Progress LeaseRequestOp::Try(Core& core) {
         core.leases().Grant(inode, session, LeaseMode::kRead, core.ids().NextEpoch(), core.now()));
   }
   return Answer(core, inode);
+}
+
+bool LeaseRequestOp::AwaitsRoll(Core& core, InodeId inode) {
+  const proto::LeaseOp& op = request_.lease();
+  if (op.count() == 0 || op.truncate_to_zero()) return false;
+  bool awaits = false;
+  for (const ChunkAt& at : ChunksOfInode(core.txn(), inode, op.first(), std::min(op.count(), kMaxAnnounce))) {
+    if (at.index - op.first() < op.count()) awaits |= CallRoll(core, at.chunk);
+  }
+  if (awaits && roll_until_ns_ == 0) {
+    roll_until_ns_ = core.now() + kRollNanos;
+    WakeAfter(core, kRollNanos);
+  }
+  return awaits && core.now() < roll_until_ns_;
 }
 
 // No lease can be granted before the recovery ends, so the master truncates in its own name, which ends the recovery. No client could bring

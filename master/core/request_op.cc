@@ -189,14 +189,26 @@ bool RequestOp::Decided(Core& core, InodeId inode, const std::optional<Forgotten
   return false;
 }
 
+bool RequestOp::CallRoll(Core& core, ChunkId chunk) {
+  const auto record = ChunkRecordOf(core.txn(), chunk);
+  if (!record || !core.repair().EnoughToWrite(chunk, *record, nullptr).ok()) return false;
+  const int64_t deadline_ns = core.now() + core.options().command_timeout_ms * kNanosPerMilli;
+  for (const uint32_t member : record->members()) {
+    if (core.servers().IsUp(ServerId(member))) roll_.Ask(core.commander(), ServerId(member), chunk, deadline_ns, [&core, me = id] { core.Wake(me); });
+  }
+  return !core.repair().EnoughToWrite(chunk, *record, &roll_).ok();
+}
+
 Status RequestOp::AddPlacements(Core& core, const Effects& effects, InodeId parent,
                                 proto::LogCommand* command) {
   Status admitted;
+  bool asking = false;
   for (ChunkId chunk : effects.chunks_opened) {  // all of them, so that their repairs run side by side
-    if (Status status = core.repair().AdmitWriter(chunk); !status.ok()) admitted = std::move(status);
+    asking |= CallRoll(core, chunk);
+    if (Status status = core.repair().AdmitWriter(chunk, roll_); !status.ok()) admitted = std::move(status);
   }
   if (!admitted.ok()) {
-    core.RememberRefusal(request_.has_announce() ? InodeId(request_.announce().inode()) : parent, admitted);
+    if (!asking) core.RememberRefusal(request_.has_announce() ? InodeId(request_.announce().inode()) : parent, admitted);
     return admitted;
   }
   for (const InodeChunk& needed : effects.placements_needed) {

@@ -13,6 +13,7 @@
 #include "master/core/core.h"
 #include "master/core/delete_procedure.h"
 #include "master/core/operation.h"
+#include "master/repair/roll_call.h"
 #include "proto/cairn/log.pb.h"
 #include "proto/cairn/session.pb.h"
 
@@ -52,8 +53,10 @@ class RequestOp : public Operation {
   // the write timeout, *failure says why.
   bool Decided(Core& core, InodeId inode, const std::optional<ForgottenWrites::Doubt>& doubt, Status* failure);
   // Places the chunks that the preview asked for; `parent` stands for an inode that does not exist yet.
-  // kNoQuorum also if a chunk that it opens has too few members up.
+  // kNoQuorum also if a chunk that it opens has too few members that answer.
   Status AddPlacements(Core& core, const Effects& effects, InodeId parent, proto::LogCommand* command);
+  // Asks the chunk's members whether they are there; their answers wake `this`. True while answers that would let it be opened are missing.
+  bool CallRoll(Core& core, ChunkId chunk);
   proto::LogCommand NewCommand() const;
   void WakeAfter(Core& core, int64_t nanos);
 
@@ -69,6 +72,7 @@ class RequestOp : public Operation {
   int64_t busy_since_ns_ = 0;  // a procedure for a chunk
   int64_t undecided_since_ns_ = 0;
   int64_t unplaced_since_ns_ = 0;
+  RollCall roll_;
 };
 
 // Reads: answered from the metadata; where attributes or layout are shown, a writer elsewhere is lowered
@@ -146,8 +150,10 @@ class LeaseRequestOp final : public RequestOp {
   Result<proto::LayoutResult> WantedLayout(Core& core, InodeId inode) const;
   Progress Answer(Core& core, InodeId inode);
   Status EmptyWithoutRoom(Core& core, InodeId inode);
+  bool AwaitsRoll(Core& core, InodeId inode);
 
   bool truncated_ = false;
+  int64_t roll_until_ns_ = 0;
   uint64_t emptied_index_ = 0;  // log index of EmptyWithoutRoom
 };
 

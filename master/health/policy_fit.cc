@@ -56,6 +56,7 @@ PolicyFit FitOf(const proto::Policy& policy, const ServerRegistry& servers, Serv
   std::set<std::string> domains;
   std::set<std::string> writable;
   std::map<std::string, int> obstacles;
+  int unlabelled = 0;
   for (const auto& [id, server] : servers.all()) {
     if (server.mode == proto::SERVER_REMOVED || !server.in_class(policy.storage_class())) continue;
     if (server.mode == proto::SERVER_DRAINING) {
@@ -68,6 +69,8 @@ PolicyFit FitOf(const proto::Policy& policy, const ServerRegistry& servers, Serv
     }
     const std::string domain = DomainKeyOf(server, FailureDomainOf(policy));
     domains.insert(domain);
+    if (FailureDomainOf(policy) == FailureDomain::kRack && server.rack.empty()) ++unlabelled;
+    if (FailureDomainOf(policy) == FailureDomain::kZone && server.zone.empty()) ++unlabelled;
     if (id == absent) continue;
     if (const std::string obstacle = ObstacleOf(server, policy.storage_class()); obstacle.empty()) {
       writable.insert(domain);
@@ -80,6 +83,11 @@ PolicyFit FitOf(const proto::Policy& policy, const ServerRegistry& servers, Serv
                 .satisfiable = domains.size() >= policy.replicas(),
                 .writable = writable.size() >= policy.write_quorum()};
   if (fit.writable_domains < policy.replicas()) fit.problem = DescribeShortfall(policy, fit, obstacles);
+  if (fit.problem.empty() && unlabelled > 0) {
+    const std::string& unit = policy.failure_domain();
+    fit.problem = "copies may share a " + unit + ": " + std::to_string(unlabelled) + " servers name no " +
+                  unit + " and count as one each; use cairn server set --" + unit;
+  }
   return fit;
 }
 

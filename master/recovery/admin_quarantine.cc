@@ -98,6 +98,10 @@ class QuarantineCall : public std::enable_shared_from_this<QuarantineCall> {
       if (i < outcome.quarantine_until.size()) replica->set_erased_unix_seconds(outcome.quarantine_until[i]);
       const bool of_a_file = request_.action() == proto::QUARANTINE_RESTORE && !replica->path().empty();
       if (!of_a_file && request_.action() != proto::QUARANTINE_RESTORE_ALL) continue;
+      if (Superseded(info)) {
+        replica->set_error("its file has gone on without these writes, after a restore or an accepted loss");
+        continue;
+      }
       proto::ChunkCommand command;
       command.set_chunk(info.chunk.value());
       command.mutable_unquarantine();
@@ -108,6 +112,13 @@ class QuarantineCall : public std::enable_shared_from_this<QuarantineCall> {
       });
     }
     FinishOne();
+  }
+
+  // The audit would set it aside again at once.
+  bool Superseded(const replication::ReplicaInfo& info) {
+    const auto record = ChunkRecordOf(core_.txn(), info.chunk);
+    return record && record->state() == proto::CHUNK_SEALED && !IsMember(*record, server_) &&
+           info.accepted < FromProto(record->sealed()) && info.accepted.seq > record->sealed().seq();
   }
 
   void OnRestored(const CommandOutcome& outcome, proto::QuarantinedReplica* replica) {

@@ -166,6 +166,22 @@ TEST_F(OldMetadataTest, ARestoreListsWhatChangedAndLossesAreAcceptedByPathOrForA
   EXPECT_TRUE(cluster_->WaitHealthy(30'000));
 }
 
+TEST_F(OldMetadataTest, CopiesThatReturnAfterTheirLossWasAcceptedAreNotCalledRestored) {
+  ASSERT_NO_FATAL_FAILURE(Start());
+  Write("f", 5000);
+  Remount();
+  ASSERT_EQ(cluster_->Cairn({"rebalance", "auto", "off"}).exit_code, 0);
+  cluster_->Up({"--chunkservers", "7"});
+  for (const char* name : {"cs1", "cs2", "cs3"}) cluster_->Kill(name);
+  ASSERT_TRUE(WaitUntil([&] { return Json({"loss", "list"}).size() == 1; }, 30'000, 200));
+  ASSERT_EQ(Json({"loss", "accept", "--all", "--reason", "test", "--yes"}).size(), 1u);
+  cluster_->Up();
+  ASSERT_TRUE(MetadataSays("quarantined_replicas", "3"));
+  const std::string said = cluster_->Cairn({"quarantine", "restore"}).Both();
+  EXPECT_THAT(said, HasSubstr("has gone on without"));
+  EXPECT_THAT(said, HasSubstr("0 replicas (0 B) restored"));
+}
+
 TEST_F(OldMetadataTest, WrongDirectoriesAreNamedAsSuch) {
   ASSERT_NO_FATAL_FAILURE(Start());
   for (const char* store : {"cs1", "master/meta"}) {

@@ -64,12 +64,12 @@ TEST(LostServers, ARefusedWriteLeavesTheFileReadable) {
   Remount(*cluster);
   ASSERT_TRUE(cluster->WaitHealthy(30'000));
   const std::string other = cluster->AddMount();
-  cluster->Kill("cs1");
-  cluster->Kill("cs2");
-  ASSERT_TRUE(WaitForCount(*cluster, "chunks_below_quorum", 1));
+  cluster->Signal("cs1", SIGSTOP);  // the master notices only while the write waits
+  cluster->Signal("cs2", SIGSTOP);
   EXPECT_EQ(AppendTo(cluster->Path("f"), " refused"), EIO);
   EXPECT_EQ(ReadFile(other + "/f"), "kept");
-  cluster->Up();  // unmounting would wait for the servers
+  cluster->Signal("cs1", SIGCONT);
+  cluster->Signal("cs2", SIGCONT);
 }
 
 // Two of three disks are small, so the third replica runs ahead of the quorum.

@@ -100,6 +100,17 @@ TEST_F(HealthTest, APolicyThatNoServersCanMeetIsNamedUntilTheyCan) {
   EXPECT_EQ(Shown().health(), "unavailable");
 }
 
+TEST_F(HealthTest, ARackPolicyWarnsOfServersWithoutARack) {
+  Start(3);
+  Server(1).rack = "a";
+  Server(2).rack = Server(3).rack = "";
+  Directory("d", "failure_domain: 'rack'");
+  EXPECT_THAT(Shown().warnings(), testing::Contains(HasSubstr("2 servers name no rack")));
+  Server(2).rack = "b";
+  Server(3).rack = "c";
+  EXPECT_THAT(Shown().warnings(), testing::IsEmpty());
+}
+
 TEST_F(HealthTest, OneBadPolicyIsFoundAmongMany) {
   Start(3);
   for (size_t i = 0; i < 3 * PolicyCensus::kPage; ++i) Directory(std::to_string(i), "replicas: 2");

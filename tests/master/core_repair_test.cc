@@ -208,6 +208,19 @@ TEST_F(RepairTest, AWriteThatMustFailLeavesTheChunkSealed) {
   EXPECT_EQ(Loss(), "");
 }
 
+TEST_F(RepairTest, AChunkIsOpenedOnlyWhenAQuorumAnswersAlthoughAllCountAsUp) {
+  Start(3);
+  MakeSealed();
+  h_.server(1).mute = h_.server(2).mute = true;
+  const proto::Reply lease = After(1, client_->SendLease(inode_, proto::LEASE_WRITE, 0, 1));
+  const proto::Reply refused = After(11, client_->SendAnnounce(inode_, lease.leases(0).number()));
+  EXPECT_NE(refused.status().message().find("cs2 does not answer"), std::string::npos);
+  EXPECT_EQ(Record().state(), proto::CHUNK_SEALED);
+  h_.server(2).AnswerHeld();
+  EXPECT_EQ(client_->Wait(client_->SendAnnounce(inode_, lease.leases(0).number())).status().code(), 0U);
+  EXPECT_EQ(Record().state(), proto::CHUNK_OPEN);
+}
+
 TEST_F(RepairTest, AWriterProvesTheLastCopyCurrent) {
   Start(3);
   MakeOpen({3, 3, 4});
@@ -269,7 +282,9 @@ TEST_F(RepairTest, ABlockThatIsBadEverywhereIsALoss) {
   MakeSealed();
   Damage({2, 2, 2});
   EXPECT_EQ(Loss(), "bad-blocks");
+  EXPECT_EQ(h_.core().repair().counters().damaged, 1U);
   AcceptAndExpectWhole(1000);
+  EXPECT_EQ(h_.core().repair().counters().damaged, 0U);
 }
 
 TEST_F(RepairTest, ADiskThatIsReportedHungHoldsNoSlot) {

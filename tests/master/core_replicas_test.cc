@@ -59,6 +59,7 @@ TEST_F(CoreReplicasTest, EachKindOfDamageIsNamedAndThenRepaired) {
   replicas[stale].state.accepted.seq -= 1;
   replicas[corrupt].corrupt = true;
   replicas[never].state.accepted = {Epoch(3), 1};
+  replicas[ChunkId(never.value() + 1)].state.promised = Epoch(3);  // a promise alone is not counted
   const Found expected{.problems = {{{"missing-replica", missing.value()}, server},
                                     {{"wrong-stamp", stale.value()}, server},
                                     {{"corrupt-replica", corrupt.value()}, server},

@@ -29,6 +29,9 @@ const char* __tsan_default_suppressions() {
       // The console asks its own master over gRPC: bytes that one thread wrote are parsed by another. (Templates are named with their result
       // in front, which the line above does not match.)
       "race:google::protobuf::internal::MergeFromImpl*ZeroCopyInputStream\n"
+      // remove_all opens directories with openat, which gcc 12 does not know. So closing one seems to race with the accept that had the same
+      // descriptor number before, if gRPC closed that connection.
+      "race:closedir$\n"
       // gcc 12 does not know pthread_mutex_clocklock, by which a timed_mutex is taken.
       "mutex:std::timed_mutex::unlock\n";
 }
