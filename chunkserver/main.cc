@@ -19,6 +19,7 @@
 #include "common/log.h"
 #include "common/metrics/endpoint.h"
 #include "common/mount_guard.h"
+#include "common/mount_watch.h"
 #include "common/net/address.h"
 
 namespace cairn::chunkserver {
@@ -113,7 +114,7 @@ void AddFlags(CLI::App& app, Flags& f) {
       ->capture_default_str()
       ->check(CLI::Range(0, 3600));
   app.add_option("--reserve-mib", f.reserve_mib,
-                 "space of each disk kept for deletes and repair (default: 1 % between 64 MiB and 8 GiB)");
+                 "space of each disk kept for deletes and repair (default: 1 % between 64 MiB and 8 GiB, at most 10 %)");
   app.add_option("--index-cache-mib", f.index_cache_mib, "memory for the index of each disk")
       ->capture_default_str();
   app.add_option("--direct-kib", f.direct_kib,
@@ -214,6 +215,7 @@ Result<std::vector<Disk>> OpenDisks(const Flags& flags) {
     Result<std::unique_ptr<ChunkStore>> store = mounted.ok() ? ChunkStore::Open(options) : mounted;
     if (store.ok()) {
       flags.mounts.Remember(path);
+      ExitWhenMountedOver(path);
       disk.store = *std::move(store);
     } else if ((store.code() == StatusCode::kIoError || store.code() == StatusCode::kCorrupt) && flags.data.size() > 1) {
       disk.open_error = store.status();

@@ -10,6 +10,7 @@
 #include "common/daemon.h"
 #include "common/log.h"
 #include "common/mount_guard.h"
+#include "common/mount_watch.h"
 #include "master/restore.h"
 #include "master/service/master_server.h"
 #include "master/store/rocksdb_store.h"
@@ -222,6 +223,7 @@ int Run(Flags& flags) {
   std::filesystem::create_directories(flags.data, error);
   if (error) return Fail(Status(StatusCode::kIoError, "create " + flags.data + ": " + error.message()));
   flags.mounts.Remember(flags.data);
+  cairn::ExitWhenMountedOver(flags.data);
   if (const Status ours = CheckDataDirectory(flags.data, !flags.restore.empty()); !ours.ok()) return Fail(ours);
   const std::string store_directory = flags.data + "/meta";
   if (!flags.restore.empty()) {

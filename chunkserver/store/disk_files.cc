@@ -225,7 +225,7 @@ Status InspectDirectory(const std::string& directory, bool create_if_missing, bo
   if (!foreign.empty()) {
     return {StatusCode::kFailedPrecondition,
             "data directory " + directory + " contains '" + foreign +
-                "', which no chunk store made: give the chunkserver a directory of its own"};
+                "', which no chunk store made: " + (identity ? "move it elsewhere and start again" : "give the chunkserver a directory of its own")};
   }
   if (identity) return Status::Ok();
   if (data) {

@@ -73,14 +73,16 @@ std::string LossesText(const std::vector<proto::LostRange>& ranges) {
   uint64_t bytes = 0;
   for (const proto::LostRange& range : ranges) {
     if (files.insert(range.inode()).second) text += Printable(range.path()) + "\n";
-    text += fmt::format("  {} bytes at offset {}: {}\n", range.length(), range.offset(),
-                        Printable(range.reason()));
+    text += fmt::format("  {} bytes at offset {}: {}\n",
+                        range.length() == 0 ? "an unknown number of" : std::to_string(range.length()),
+                        range.offset(), Printable(range.reason()));
     bytes += range.length();
   }
   if (ranges.empty()) return "No data is lost";
-  return text +
-         fmt::format("{} files have {} chunks ({}) that cannot be repaired from the servers that are up",
-                     files.size(), ranges.size(), HumanBytes(bytes));
+  return text + fmt::format(
+                    "{} files have {} chunks ({}) that cannot be repaired from the servers that are "
+                    "up.\nStart the missing servers, or use `cairn loss accept` if they are gone for good",
+                    files.size(), ranges.size(), HumanBytes(bytes));
 }
 
 Status ListLosses(Context& context, const LossSelection& options) {

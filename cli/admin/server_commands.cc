@@ -107,6 +107,7 @@ Status Show(Context& context, const std::string& name) {
       "  {} at {}, zone '{}', rack '{}', version {}, went down {} times within the last hour\n",
       found->state(), found->address(), found->zone(), found->rack(), found->version(),
       found->downs_last_hour());
+  if (!found->host_id().empty()) *context.out << "  host: " << Printable(found->host_id()) << "\n";
   if (!found->name().empty()) *context.out << "  name: " << found->name() << "\n";
   if (found->zone_set() || found->rack_set()) {
     *context.out << fmt::format("  its place was set here; itself it says zone '{}', rack '{}'\n", found->own_zone(),
@@ -341,7 +342,7 @@ void RegisterServerCommands(CLI::App& app, Context& context) {
   };
   add("drain", "Move all its chunks elsewhere; copy, verify, record, then remove", proto::SERVER_DRAIN)
       ->add_flag("--wait", options->wait, "Show the progress until it is empty");
-  add("undrain", "Back into service; ends a drain or a maintenance", proto::SERVER_UNDRAIN);
+  add("undrain", "Back into service; ends a drain or a maintenance, and undoes a removal while chunks still need the server", proto::SERVER_UNDRAIN);
   add("maintenance", "It will be away for a while: its copies are not replaced meanwhile",
       proto::SERVER_MAINTENANCE)
       ->add_option("--for", options->duration, "How long: 90s, 30m, 2h, 1d")

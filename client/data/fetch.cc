@@ -196,8 +196,10 @@ void FileCore::SettleFetchLocked(const FetchRef& fetch) {
   }
   const std::vector<MemberProblem> problems = fetch->reader->Reportable();
   if (!problems.empty()) {
-    CAIRN_LOG(Warning, "inode {}: chunk {} at {} is not as it should be on {}", ToString(inode_),
-              ToString(fetch->chunk), ToString(fetch->want), replication::DescribeProblems(problems));
+    std::string text = fmt::format("inode {}: chunk {} at {} is not as it should be on {}", ToString(inode_),
+                                   ToString(fetch->chunk), ToString(fetch->want), replication::DescribeProblems(problems));
+    if (text != last_warning_) CAIRN_LOG(Warning, "{}", text);
+    last_warning_ = std::move(text);
     ReportReplicasLocked(fetch->chunk, fetch->epoch, problems);
   }
   changed_.notify_all();

@@ -434,6 +434,7 @@ class FileCore final : public std::enable_shared_from_this<FileCore> {
   bool cache_expiry_armed_ = false;
   int64_t last_read_ns_ = 0;
   std::map<ServerId, int64_t> suspect_until_ns_;
+  std::string last_warning_;  // a read that is retried meets the same bad replicas again
 };
 
 }  // namespace cairn::client

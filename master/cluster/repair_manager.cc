@@ -304,10 +304,12 @@ void RepairManager::Evaluate(ChunkId chunk, bool may_start) {
   const ChunkFacts facts = FactsOf(chunk, *record);
   const RepairPlan plan = PlanOf(facts);
   const bool open = record->state() == proto::CHUNK_OPEN;
+  const ReconfigureOp* procedure = ReconfigureOp::Running(core_, chunk);
+  const bool undecided = procedure != nullptr && procedure->Undecided() && procedure->request().give_up_ns == 0;
   SetHealth(chunk, {.below_quorum = plan.valid_copies < facts.write_quorum,
                     .below_policy = plan.valid_copies < facts.replicas,
                     .stuck = plan.valid_copies < facts.replicas && (plan.stuck || (plan.valid_copies == 0 && HealingFailed(chunk))),
-                    .damaged = record->state() == proto::CHUNK_DAMAGED || (plan.valid_copies == 0 && OnlyBadCopies(facts, HealingFailed(chunk))),
+                    .damaged = record->state() == proto::CHUNK_DAMAGED || undecided || (plan.valid_copies == 0 && OnlyBadCopies(facts, HealingFailed(chunk))),
                     .misplaced = plan.wish,
                     .against_policy = plan.wish && !PlacementViolation(facts, core_.servers()).empty()});
   if (plan.valid_copies == 0) RecoverFromPowerLoss(core_, facts, *record);

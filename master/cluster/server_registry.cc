@@ -183,7 +183,8 @@ Status ServerRegistry::CheckRegister(const proto::Register& request, const std::
         StatusCode::kWrongCluster,
         ToString((*known)->id) + " was removed from the cluster" +
             ((*known)->mode_reason.empty() ? "" : " (" + (*known)->mode_reason + ")") +
-            "; to use the machine again, start it with empty data directories: it joins as a new server");
+            "; if `cairn loss list` names files, keep its data and take it back with `cairn server undrain " + ToString((*known)->id) +
+            "`. Otherwise, to use the machine again, start it with empty data directories: it joins as a new server");
   }
   if (*known != nullptr && (*known)->up && (*known)->incarnation != request.incarnation() &&
       now_ns - (*known)->heard_ns < options_.silence_ns) {

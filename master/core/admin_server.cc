@@ -24,11 +24,11 @@ Status CheckServerChange(const Core& core, const proto::ChangeServerRequest& req
   const ServerInfo* server = core.servers().Find(ServerId(request.server()));
   const std::string name = ToString(ServerId(request.server()));
   if (server == nullptr) return Status(StatusCode::kNotFound, "there is no server " + name);
-  if (server->mode == proto::SERVER_REMOVED) {
+  if (server->mode == proto::SERVER_REMOVED && request.action() != proto::SERVER_UNDRAIN) {
     return Status(StatusCode::kFailedPrecondition,
                   name + " was removed already" + Because(server->mode_reason));
   }
-  if (request.force() && request.reason().empty()) {
+  if (request.force() && request.reason().empty() && !request.preview()) {
     return Status(StatusCode::kInvalidArgument, "--force needs --reason: it is kept in the event log");
   }
   switch (request.action()) {
@@ -63,6 +63,7 @@ Status ApplyServerChange(Core& core, const proto::ChangeServerRequest& request, 
     case proto::SERVER_UNDRAIN:
       CAIRN_RETURN_IF_ERROR(
           keeper.SetMode(id, proto::SERVER_IN_SERVICE, 0, request.reason(), request.operator_(), 0));
+      core.TellServers();
       kind = "server.in-service";
       *outcome = name + " is in service again";
       break;
@@ -88,6 +89,10 @@ Status ApplyServerChange(Core& core, const proto::ChangeServerRequest& request, 
                  (impact.chunks() > 0 ? "; the " + std::to_string(impact.chunks()) +
                                             " copies it had are replaced from the others now"
                                       : std::string());
+      if (impact.chunks_lost() > 0) {
+        *outcome += ", except " + std::to_string(impact.chunks_lost()) + " that have no other copy (cairn loss list). Keep its disks: `cairn server undrain " +
+                    name + "` takes it back";
+      }
       ServerInfo* server = core.servers().Find(id);
       if (server->up) ServerMessages::Down(core, *server, "it was removed by an administrator");
       break;

@@ -227,7 +227,7 @@ void FillStatus(Core& core, proto::StatusResponse* response) {
   const Status mutations = core.MutationsAllowed();
   if (!mutations.ok()) {
     response->add_warnings(mutations.message());
-    response->add_reasons("the master refuses changes");
+    response->add_reasons("the master refuses changes: its disk is nearly full");
   }
   if (!root.writable() || !mutations.ok()) {
     response->set_health("unavailable");

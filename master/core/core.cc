@@ -239,6 +239,8 @@ void Core::NoteHeard(int64_t round_before_ns, size_t events) {
   const int64_t lease_ns = options_.session_lease_ms * kNanosPerMilli;
   const int64_t pause_ns = now_ns_ - round_before_ns;
   if (pause_ns > kPauseNanos) listens_again_ns_ = now_ns_ + std::min(pause_ns, lease_ns);
+  if (pause_ns > options_.server_silence_ms * kNanosPerMilli && gate_->open())
+    events_->Add(Severity::kWarning, "master.stalled", "the master stood still for " + FormatSeconds(pause_ns) + ": check its disk and its machine");
   events_taken_ += events;
   const uint64_t arrived = inbox_.pushed();
   int64_t heard_ns = events_taken_ == arrived ? now_ns_ : heard_ns_;

@@ -122,7 +122,7 @@ void DeleteProcedure::Perform() {
       command.set_chunk(chunk.value());
       const ServerInfo* info = core_.servers().Find(server);
       if (info != nullptr && info->mode == proto::SERVER_REMOVED) {
-        // It never takes part again, so nothing can come back from it: as good as a tombstone. Otherwise a file whose copies all were on
+        // Declared lost. Should it be taken back, the record decides, so nothing can come back from it: as good as a tombstone. Otherwise a file whose copies all were on
         // such servers could never be deleted.
         replication::ReplicaInfo gone;
         gone.amnesic = true;

@@ -259,6 +259,12 @@ Progress MutationOp::Try(Core& core) {
       return Fail(core, failure);
     }
   }
+  // The writer itself is deleting the file. A new epoch would lift tombstones that the delete has counted.
+  if (std::ranges::any_of(preview.effects.chunks_opened, [&core](ChunkId chunk) { return !DeleteProcedure::MayStart(core, chunk); })) {
+    core.delete_ahead().GiveWay(InodeId(announce.inode()));
+    WakeAfter(core, kBusyNanos);
+    return Progress::kWaiting;
+  }
 
   const bool removes =
       request_.op_case() == proto::Request::kUnlink || request_.op_case() == proto::Request::kRename;

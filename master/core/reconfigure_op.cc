@@ -356,7 +356,7 @@ Progress ReconfigureOp::Step(Core& core) {
       break;
   }
   if (activated_ || RestartsForRoom(core, *record)) return Progress::kWaiting;
-  all_asked_ = all_asked_ || !procedure_->outstanding();
+  if (!procedure_->outstanding() && !std::exchange(all_asked_, true) && Undecided()) core.repair().Look(request_.chunk);
   if (procedure_->damaged() && !procedure_->outstanding() && !reported_damaged_) {
     reported_damaged_ = true;
     proto::LogCommand command;

@@ -166,6 +166,7 @@ void ServerMessages::Down(Core& core, ServerInfo& server, const std::string& rea
     });
   }
   core.servers_.MarkDown(server, core.now());
+  if (core.now() < core.listens_again_ns_) server.downs_ns.pop_back();  // it gave up on a master that stood still
   core.commander_.OnServerDown(
       id, Status(StatusCode::kUnavailable, ToString(id) + " went down (" + reason + ")"));
   core.audit().OnDown(id);

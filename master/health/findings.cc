@@ -67,6 +67,11 @@ void AddServerFindings(const ServerRegistry& servers, const SessionRegistry& ses
     if (server == nullptr || !server->up) continue;
     shown.set_unreachable(ReadableName(AddressProblem(*server, servers, sessions)));
     if (!shown.unreachable().empty()) status->add_reasons(shown.unreachable());
+    for (const auto& [id, old] : servers.all()) {
+      if (old.up || old.mode == proto::SERVER_REMOVED || old.address != server->address) continue;
+      status->add_warnings(ToString(server->id) + " has the address of " + ToString(id) +
+                           ", which is down: check that its disks are mounted, or remove " + ToString(id));
+    }
     for (const proto::DiskInfo& disk : server->disks) {
       if (!IsHung(disk)) continue;
       status->add_reasons(ToString(server->id) + " disk " + disk.path() + " is hung: " + HungText(disk));

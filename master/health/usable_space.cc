@@ -104,7 +104,9 @@ ClusterSpace UsableSpace(const ServerRegistry& servers, const proto::Policy& pol
   if (free.domains() >= policy.write_quorum()) space.free_bytes = free.Fit(policy.replicas());
   // Space on a server that is down cannot be used. A lost quorum, however, must not look like a full disk.
   if (free_and_up.domains() >= policy.write_quorum()) {
-    space.free_bytes = std::min(space.free_bytes, free_and_up.Fit(policy.replicas()));
+    // Nor must a server that was full when it went down: writes go on without it.
+    const uint64_t bound = space.free_bytes == 0 ? space.total_bytes : space.free_bytes;
+    space.free_bytes = std::min(bound, free_and_up.Fit(policy.replicas()));
   }
   return space;
 }

@@ -43,7 +43,7 @@ Status FillLosses(Core& core, const proto::LossesRequest& request, proto::Losses
   if (page.size() == kLossesPage) response->set_next(page.back().value());
   const char* hint = ServersWithQuarantine(core.servers()).empty()
                          ? ""
-                         : "; a copy may be in quarantine: try `cairn quarantine restore`";
+                         : "; `cairn quarantine list` names the file if a copy is there";
   for (const ChunkId chunk : page) {
     const auto record = ChunkRecordOf(core.txn(), chunk);
     const auto loss = record ? LossOf(core, chunk, *record) : std::nullopt;

@@ -12,7 +12,7 @@ constexpr const char* kScript = R"sh(
   d=$(mktemp -d); mkdir "$d/disk"
   stop() {
     for file in "$d"/*.pid; do if [ -f "$file" ]; then kill -9 "$(cat "$file")" || true; rm "$file"; fi; done
-    umount -l "$d/disk" || true
+    while umount -l "$d/disk"; do :; done
   }
   trap 'stop; rm -rf "$d"' EXIT
   start() {
@@ -37,6 +37,13 @@ constexpr const char* kScript = R"sh(
   wait $!
   server
   test -s "$d/disk/server/IDENTITY"
+
+  mkdir -p "$d/other/master" "$d/other/server"; touch "$d/other/master/kept" "$d/other/server/kept"
+  mount --bind "$d/other" "$d/disk"
+  for daemon in master server; do
+    timeout 20 sh -c "until grep -q 'another disk is now mounted' $d/$daemon.log; do sleep 0.1; done"
+    test "$(ls "$d/other/$daemon")" = kept
+  done
 )sh";
 
 TEST(LateMountTest, DaemonsRefuseTheEmptyMountPointAndWaitForTheDisk) {

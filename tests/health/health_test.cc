@@ -111,6 +111,13 @@ TEST_F(HealthTest, ARackPolicyWarnsOfServersWithoutARack) {
   EXPECT_THAT(Shown().warnings(), testing::IsEmpty());
 }
 
+TEST_F(HealthTest, ANewServerAtTheAddressOfAMissingOneIsNamed) {
+  Start(4);
+  h_.StopServer(2);
+  Server(4).address = Server(2).address;
+  EXPECT_THAT(Shown().warnings(), testing::Contains(HasSubstr("cs4 has the address of cs2")));
+}
+
 TEST_F(HealthTest, OneBadPolicyIsFoundAmongMany) {
   Start(3);
   for (size_t i = 0; i < 3 * PolicyCensus::kPage; ++i) Directory(std::to_string(i), "replicas: 2");

@@ -74,6 +74,13 @@ TEST_F(UsableSpaceTest, ServersThatAreAwayAddNothingButALostQuorumIsNotFull) {
   EXPECT_EQ(Free(), 150u);
 }
 
+TEST_F(UsableSpaceTest, AServerThatWentDownFullDoesNotMakeTheClusterFull) {
+  for (int i = 0; i < 3; ++i) Add(servers_, 100);
+  servers_.Find(ServerId(1))->disks[0].set_free_bytes(0);
+  servers_.Find(ServerId(1))->up = false;
+  EXPECT_EQ(Free(), 100u);
+}
+
 TEST_F(UsableSpaceTest, EqualsWhatFillingTheEmptiestServersAchieves) {
   for (uint32_t seed = 0; seed < 300; ++seed) {
     std::mt19937 random(seed);

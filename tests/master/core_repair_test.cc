@@ -221,6 +221,53 @@ TEST_F(RepairTest, AChunkIsOpenedOnlyWhenAQuorumAnswersAlthoughAllCountAsUp) {
   EXPECT_EQ(Record().state(), proto::CHUNK_OPEN);
 }
 
+TEST_F(RepairTest, ARemovedServerWithTheOnlyCopyCanBeTakenBack) {
+  Start(1, 1, 1);
+  MakeSealed();
+  Up({2, 3});
+  Down({1});
+  ASSERT_TRUE(Change(proto::SERVER_REMOVE, 1).ok());
+  AdvanceSeconds(40);
+  ASSERT_EQ(Loss(), "no-copy");
+  ASSERT_TRUE(Change(proto::SERVER_UNDRAIN, 1).ok());
+  Up({1});
+  AdvanceSeconds(5);
+  EXPECT_EQ(Loss(), "");
+  EXPECT_EQ(Copies(), 1U);
+}
+
+TEST_F(RepairTest, AWriterDoesNotOpenAChunkWhoseDeleteIsBeingPrepared) {
+  Start(3);
+  MakeSealed();
+  const proto::Reply lease = client_->Wait(client_->SendLease(inode_, proto::LEASE_WRITE));
+  h_.server(1).mute = h_.server(2).mute = true;
+  const uint64_t announce = client_->SendAnnounce(inode_, lease.leases(0).number());
+  const uint64_t unlink = client_->SendUnlink(kRootInode.value(), "f");
+  h_.server(2).AnswerHeld();
+  EXPECT_EQ(After(1, unlink).status().code(), 0U);
+  EXPECT_NE(client_->Wait(announce).status().code(), 0U);
+}
+
+TEST_F(RepairTest, AnUndecidedChunkCountsAsDamagedAlthoughItHasAWriteQuorum) {
+  Start(3, 3, 1);
+  MakeOpen({2, 2, 2});
+  Down({1});
+  LoseWriter();
+  EXPECT_EQ(h_.core().repair().counters().damaged, 1U);
+  Up({1});
+  AdvanceSeconds(5);
+  EXPECT_EQ(h_.core().repair().counters().damaged, 0U);
+}
+
+TEST_F(RepairTest, AStalledMasterIsNamedAndItsServersAreNotBlamed) {
+  Start(3);
+  h_.clock().Advance(60 * kNanosPerSecond);
+  Down({1});
+  Up({1});
+  EXPECT_TRUE(HasEvent("master.stalled"));
+  EXPECT_TRUE(h_.core().servers().Find(ServerId(1))->downs_ns.empty());
+}
+
 TEST_F(RepairTest, AWriterProvesTheLastCopyCurrent) {
   Start(3);
   MakeOpen({3, 3, 4});

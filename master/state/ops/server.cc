@@ -39,7 +39,7 @@ Status ApplySetServerMode(Context& c, const proto::SetServerModeCmd& op) {
   const std::string key = keys::Server(server);
   std::optional<proto::ServerRecord> record = Load<proto::ServerRecord>(c.txn(), Family::kServers, key);
   if (!record) return {StatusCode::kNotFound, "there is no server " + ToString(server)};
-  if (record->mode() == proto::SERVER_REMOVED && op.mode() != proto::SERVER_REMOVED) {
+  if (record->mode() == proto::SERVER_REMOVED && op.mode() != proto::SERVER_REMOVED && ChunksOfServer(c.txn(), server, ChunkId{}, 1).empty()) {
     return {StatusCode::kFailedPrecondition,
             ToString(server) + " was removed for good; its machine can join again as a new server"};
   }
