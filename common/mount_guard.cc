@@ -82,7 +82,11 @@ Path RecordedMount(const std::string& record) {
 Status MountGuard::Check(const std::string& directory) const {
   if (records.empty()) return Status::Ok();
   std::error_code error;
-  if (!std::filesystem::is_empty(directory, error) && !error) return Status::Ok();
+  for (std::filesystem::directory_iterator it(directory, error), end; !error && it != end;
+       it.increment(error)) {
+    // A chunkserver whose disk was unmounted under it leaves this file in the mount point when it stops.
+    if (it->path().filename() != "STATE") return Status::Ok();
+  }
   const auto refuse = [&](const Path& point, const std::string& source) {
     return Status(
         StatusCode::kIoError,

@@ -1,7 +1,7 @@
 // Keeps a daemon from creating a new store in the empty mount point of a disk that is not mounted yet.
 //
 // A data directory belongs on a mount when fstab names one at or above it, or when it was on one at the last
-// start. Directories that hold anything are never refused.
+// start. Directories that hold data are never refused.
 //
 //   guard.Await(directories);     before signals are blocked, so that SIGTERM ends the wait
 //   guard.Check(directory);       before anything is created

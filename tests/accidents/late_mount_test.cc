@@ -29,7 +29,9 @@ constexpr const char* kScript = R"sh(
     test $code = 1
     grep -q 'disk is not mounted' "$d/$daemon.log"
   done
-  rmdir "$d/disk"; mkdir "$d/disk"
+  rmdir "$d/disk"; mkdir -p "$d/disk/server"; touch "$d/disk/server/STATE"; rm "$d/server.log"
+  server --mount-wait-s 0 || true
+  grep -q 'disk is not mounted' "$d/server.log"
 
   master 2>"$d/waiting" &
   until grep -q 'waiting up to' "$d/waiting"; do kill -0 $!; sleep 0.1; done
