@@ -1,4 +1,4 @@
-// Gives the space of one disk back, in rounds, so that clients notice little of it (docs/decisions/space-waits-for-a-pause.md).
+// Gives the space of one disk back, in rounds, so that clients notice little of it (docs/design/chunkserver.md).
 //
 // While space is ample a round waits until clients have paused, or have been at work for a long time. Beside clients it rests for a multiple
 // of the time that it worked: what is overwritten all the time is mostly dead a little later, and then hardly anything has to be moved. The

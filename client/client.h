@@ -81,7 +81,7 @@ class InterruptScope {
   InterruptScope& operator=(const InterruptScope&) = delete;
 };
 
-// Counters since the start; see docs/operations.md.
+// Counters since the start; see docs/reference/metrics.md.
 struct ClientStats {
   std::string cluster_id;              // 32 hex digits
   uint64_t master_requests = 0;        // round trips on the session, without renewals and times of last access

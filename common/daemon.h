@@ -26,7 +26,7 @@
 
 namespace cairn {
 
-// Exit codes of all binaries (documented in docs/operations.md).
+// Exit codes of all binaries (documented in docs/reference/cli.md).
 inline constexpr int kExitOk = 0;
 inline constexpr int kExitFailure = 1;      // the operation failed; the message says why
 inline constexpr int kExitUsage = 2;        // wrong flags or configuration

@@ -2,7 +2,7 @@
 // exactly one and prove that it is needed (tests/sim/service/). As replication/rules.h is for single chunks.
 //
 // Production never names this type: options carry a `ServiceRules` whose default is "all rules hold".
-// docs/protocol.md says for each rule what happens without it.
+// docs/design/leases.md says for each rule what happens without it.
 //
 // Thread-safety: values.
 #pragma once

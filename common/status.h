@@ -86,7 +86,7 @@ bool IsKnownStatusCode(uint32_t value);
 class [[nodiscard]] Status {
  public:
   Status() = default;
-  // Cold: the compiler moves the code that words an error out of the way of the rest (docs/decisions/rare-code-lies-apart.md).
+  // Cold: the compiler moves the code that words an error out of the way of the rest (docs/development/building.md).
   [[gnu::cold]] Status(StatusCode code, std::string message);
   static Status Ok() { return {}; }
 

@@ -1,5 +1,5 @@
 // Requests that wait for the write quorum without a thread: close and small direct writes, while several programs are at work
-// (docs/decisions/no-thread-waits-for-a-quorum.md).
+// (docs/design/mount.md).
 //
 // The thread at the device hands the bytes over and reads on. Whoever receives the confirmation answers the kernel. What does not simply
 // succeed, and soon, goes on in a helper thread as any request does, with its errors, time limits and interruption.

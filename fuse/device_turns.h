@@ -1,4 +1,4 @@
-// Which of the mount's threads waits for the kernel's next request (docs/decisions/one-thread-at-the-device.md).
+// Which of the mount's threads waits for the kernel's next request (docs/design/mount.md).
 //
 // The kernel wakes those who read its device in rotation, so each request of a program would meet another thread, with nothing in the
 // processor's caches, and requests that nobody waits for would wake one more. Here one thread reads, and the others are woken only when a

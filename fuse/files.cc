@@ -82,7 +82,7 @@ void Create(fuse_req_t req, fuse_ino_t parent, const char* name, mode_t mode, fu
 
 // Writers of a file opened with O_DIRECT need not take turns in the kernel: each waits for its own replicas, and ranges that overlap
 // are ordered by the client. The library of this system has no name for that flag, so the reply is made by hand (linux/fuse.h).
-// Before Linux 6.6 the kernel refuses shared mappings of such a descriptor (docs/posix.md).
+// Before Linux 6.6 the kernel refuses shared mappings of such a descriptor (docs/reference/posix.md).
 int ReplyOpen(FileSystem& fs, fuse_req_t req, const fuse_file_info* file) {
   const bool direct_writer = (file->flags & O_DIRECT) != 0 && (file->flags & O_ACCMODE) != O_RDONLY &&
                              fs.direct_drops_pages();
@@ -248,7 +248,7 @@ void Seek(fuse_req_t req, fuse_ino_t ino, off_t offset, int whence, fuse_file_in
     fuse_reply_err(req, ENXIO);
     return;
   }
-  // The kernel does not write them back, and they would be taken for holes. Those of other processes may be (docs/posix.md).
+  // The kernel does not write them back, and they would be taken for holes. Those of other processes may be (docs/reference/posix.md).
   fs.shared_mappings().WriteBack(fs.ToInode(ino), ino, fuse_req_ctx(req)->pid);
   const auto found = fs.client().Seek(HandleOf(file), static_cast<uint64_t>(offset), whence == SEEK_DATA);
   if (!found.ok()) return fs.ReplyError(req, "lseek", fs.ToInode(ino), found.status());

@@ -1,4 +1,4 @@
-// When it pays to look for the next request for a moment instead of going to sleep (docs/decisions/one-thread-at-the-device.md).
+// When it pays to look for the next request for a moment instead of going to sleep (docs/design/mount.md).
 //
 //   if (policy.ShouldPoll(now)) { ...look until one is there or kPollTime is over, yielding...; policy.Polled(began, now, found); }
 //

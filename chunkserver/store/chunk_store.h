@@ -1,4 +1,4 @@
-// The chunks of one disk (data directory): a log of segments plus an index (docs/formats.md).
+// The chunks of one disk (data directory): a log of segments plus an index (docs/reference/formats.md).
 //
 // Every change is a record appended to the active segment: data, or a change of the replica's protocol state.
 // The segment log is the write-ahead log of the index: after any stop the index is brought up to date from

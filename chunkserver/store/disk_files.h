@@ -1,5 +1,5 @@
 // The small files of a data directory: IDENTITY (whose disk this is), STATE (how it was left), LOCK (one
-// process). Both text files end in a checksum and are replaced atomically (docs/formats.md). Thread-safety:
+// process). Both text files end in a checksum and are replaced atomically (docs/reference/formats.md). Thread-safety:
 // functions may run in any thread; the caller serialises writers of one file.
 #pragma once
 

@@ -1,4 +1,4 @@
-// The records of the segment log (docs/formats.md, "Chunk store on disk").
+// The records of the segment log (docs/reference/formats.md, "Chunk store on disk").
 //
 // A record says everything that is true of its chunk after it: the replica's whole protocol state, which
 // blocks were dropped, which were added. So the newest record of a chunk carries its state, and any index can

@@ -19,7 +19,7 @@ constexpr size_t kAlignment = 4096;
 constexpr size_t kSmallestBits = 12;  // 4 KiB
 constexpr size_t kLargestBits = 23;   // 8 MiB; larger ones are not kept
 constexpr size_t kClasses = kLargestBits - kSmallestBits + 1;
-// From this size on buffers lie in huge pages (docs/decisions/payloads-are-not-copied.md). One that is in use keeps its whole page.
+// From this size on buffers lie in huge pages (docs/design/client.md). One that is in use keeps its whole page.
 constexpr size_t kContiguousBytes = 1u << 20;
 constexpr size_t kHugePageBytes = 2u << 20;
 

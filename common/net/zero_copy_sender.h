@@ -1,5 +1,5 @@
 // Sends large payloads of requests without copying them: the socket gets references to their pages, through a pipe (vmsplice(2),
-// splice(2); docs/decisions/payloads-are-not-copied.md).
+// splice(2); docs/design/client.md).
 //
 //   if (sender.Hold(request_id, payload)) {
 //     while (some of it is left) sender.Send(socket, what is left);

@@ -17,7 +17,7 @@
 //   master's log has it, durably; only now may anybody act under epoch 7 OnSyncReply(cs4, ok, ...) ->
 //   AddCarrier cs4 (not under a live writer)
 //
-// Rules (docs/protocol.md): a base needs R answers without amnesia of the old configuration, or answers of
+// Rules (docs/design/replication.md): a base needs R answers without amnesia of the old configuration, or answers of
 // every member not declared lost and at least R; the highest accepted stamp of all answers is the base; it is
 // never below the recorded durable stamp, and below the recorded seal (or the base of the old configuration)
 // only when at least W old members are amnesic or declared lost; a stamp that only damaged members hold is passed

@@ -28,7 +28,7 @@
 
 namespace cairn::replication {
 
-// The protocol state of a replica. Persisted with the chunk (docs/formats.md).
+// The protocol state of a replica. Persisted with the chunk (docs/reference/formats.md).
 struct ReplicaState {
   Epoch promised;
   Stamp accepted;

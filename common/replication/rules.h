@@ -2,7 +2,7 @@
 //
 // Production never names this type: every core takes a `Rules` whose default is "all rules hold". A canary
 // test passes `Rules{.broken = Rule::k...}` and the simulator's checkers must then see a promise broken
-// (tests/sim/canary_test.cc). docs/protocol.md says for each rule which interleaving it closes.
+// (tests/sim/canary_test.cc). docs/design/replication.md says for each rule which interleaving it closes.
 //
 // Thread-safety: values.
 #pragma once

@@ -1,4 +1,4 @@
-// Plain values of the replication protocol (docs/protocol.md). The data plane, the control plane and the
+// Plain values of the replication protocol (docs/design/replication.md). The data plane, the control plane and the
 // simulator carry these between the same pure cores; nothing here does I/O. Thread-safety: values.
 #pragma once
 

@@ -1,4 +1,4 @@
-// The frame of the data plane (docs/formats.md holds the grammar and a worked example).
+// The frame of the data plane (docs/reference/formats.md holds the grammar and a worked example).
 //
 //   frame  = header meta data
 //   header = 32 bytes, little endian:

@@ -1,5 +1,5 @@
 // What a client and a chunkserver of the same machine say to each other so that the client reads chunks from the segment files by
-// itself (docs/formats.md, "Local reads"): plain structs, each with an encoder and a decoder that trusts nothing.
+// itself (docs/reference/formats.md, "Local reads"): plain structs, each with an encoder and a decoder that trusts nothing.
 //
 //   client, over the data plane   kLocal                        -> LocalReply: the socket's name, and a token
 //   server, over that socket      LocalGreeting                 -- the same token: it is the server that was asked

@@ -32,7 +32,7 @@ struct NameCall {
     kRead,    // an open `file` holds `value`
     kFstat,   // an open `file` has `links` and is empty or not
   };
-  // Read where there are bytes that nobody wrote: right only while the file is truncated (docs/posix.md).
+  // Read where there are bytes that nobody wrote: right only while the file is truncated (docs/reference/posix.md).
   static constexpr uint64_t kZeros = UINT64_MAX;
   Kind kind = kOpen;
   int from = 0;
