@@ -55,7 +55,7 @@ struct Child {
   CAIRN_CHECK(set.ok(), set.status().ToString());
   chunkserver::ServerIdentity identity({kCluster, id, Uuid::Random(), Uuid::Random(), 1});
   net::EventLoopThread first("data0"), second("data1");
-  chunkserver::WorkerPool readers("read", 4, 16'384);
+  WorkerPool readers("read", 4, 16'384);
   chunkserver::DataService service({first.loop(), second.loop()}, set->get(), &identity, &readers,
                                    [](ChunkId, uint64_t, uint64_t, const std::string&) {}, {});
   const Status started = service.Start({"127.0.0.1", 0});

@@ -14,7 +14,7 @@
 
 #include "chunkserver/copier.h"
 #include "chunkserver/disk_set.h"
-#include "chunkserver/worker_pool.h"
+#include "common/worker_pool.h"
 #include "proto/cairn/cluster.pb.h"
 
 namespace cairn::chunkserver {

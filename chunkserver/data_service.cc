@@ -115,7 +115,7 @@ class DataService::Impl : public std::enable_shared_from_this<Impl> {
                                           .max_data_bytes = 0,
                                           .notify_below = options_.max_answer_bytes / 2};
     auto connection =
-        FrameConnection::Start(loop, std::move(socket), std::move(peer), limits, &pool_, session);
+        FrameConnection::Start(loop, net::MakeTcpStream(std::move(socket)), std::move(peer), limits, &pool_, session);
     own.connections.emplace(std::move(connection), std::move(session));
   }
 

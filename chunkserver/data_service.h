@@ -23,13 +23,13 @@
 #include "chunkserver/request_handler.h"
 #include "chunkserver/server_identity.h"
 #include "chunkserver/staging_area.h"
-#include "chunkserver/worker_pool.h"
 #include "common/net/address.h"
 #include "common/net/data_client.h"
 #include "common/net/event_loop.h"
 #include "common/net/slow_readers.h"
 #include "common/status.h"
 #include "common/wire/local_reads.h"
+#include "common/worker_pool.h"
 
 namespace cairn::chunkserver {
 

@@ -14,10 +14,10 @@
 #include "chunkserver/request_handler.h"
 #include "chunkserver/stager.h"
 #include "chunkserver/staging_area.h"
-#include "chunkserver/worker_pool.h"
 #include "common/net/event_loop.h"
 #include "common/net/frame_connection.h"
 #include "common/wire/local_reads.h"
+#include "common/worker_pool.h"
 
 namespace cairn::chunkserver {
 

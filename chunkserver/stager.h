@@ -15,9 +15,9 @@
 
 #include "chunkserver/disk_set.h"
 #include "chunkserver/request_handler.h"
-#include "chunkserver/worker_pool.h"
 #include "common/clock.h"
 #include "common/net/data_client.h"
+#include "common/worker_pool.h"
 
 namespace cairn::chunkserver {
 

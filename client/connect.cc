@@ -38,7 +38,7 @@ struct DataPath {
   std::unique_ptr<SealGatherer> seals;
   std::unique_ptr<net::DataClient> client;  // destroyed after the loop has stopped
   std::unique_ptr<LocalReader> local;
-  net::EventLoopThread loop{"data", SystemClock::Get(), net::EventLoop::Lending::kLends};
+  net::EventLoopThread loop{"data"};
   FileDataContext context;
   FilesAhead ahead{&context};
 };

@@ -1,7 +1,7 @@
 # What two or more processes need, under names that say what it is.
 cairn_library(cairn_common
-  SOURCES check.cc checksum.cc clock.cc durable_files.cc ids.cc mark_file.cc status.cc
-  DEPS PkgConfig::isal)
+  SOURCES check.cc checksum.cc clock.cc durable_files.cc ids.cc mark_file.cc status.cc worker_pool.cc
+  DEPS PkgConfig::isal Threads::Threads)
 
 # Logging and process life of the daemons. spdlog is seen only by log.cc.
 cairn_library(cairn_daemon

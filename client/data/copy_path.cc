@@ -47,8 +47,7 @@ class FileCore::PartsCopy {
       if (core_->Now() - progress_ns >= patience) break;  // what is missing is the other way's to wait for, and to tell
       if (core_->WaitLocked(lock, core_->Now() + kNanosPerSecond)) return Interrupted(offset);
     }
-    FileCore::Helper helper(*core_);
-    const Status done = core_->WaitDoneLocked(lock, core_->next_number_ - 1, helper);
+    const Status done = core_->WaitDoneLocked(lock, core_->next_number_ - 1);
     if (done.code() == StatusCode::kInterrupted) return Interrupted(offset);
     CAIRN_RETURN_IF_ERROR(done);
     return written_to_ - offset;

@@ -13,7 +13,6 @@ namespace cairn::client {
 namespace {
 constexpr int64_t kPollNanos = 50 * kNanosPerMilli;
 // So long without any answer a caller that helps goes on.
-constexpr int64_t kHelpNanos = 2 * kNanosPerMilli;
 constexpr int64_t kRetryNanos = 100 * kNanosPerMilli;
 constexpr int64_t kTickMs = 50;
 }  // namespace
@@ -325,24 +324,10 @@ bool FileCore::WaitLocked(Lock& lock, int64_t deadline_ns) {
   return interrupted;
 }
 
-bool FileCore::WaitLocked(Lock& lock, int64_t deadline_ns, Helper& helper) {
-  if (helper.willing) {
-    if (!helper.turn.held() && helper.turn.Take()) return false;  // what is waited for may have happened before
-    helper.willing = helper.turn.held();
-  }
-  if (!helper.willing) {
-    disk_waits_ += helper.disks_only ? 1 : 0;
-    const bool interrupted = WaitLocked(lock, deadline_ns);
-    disk_waits_ -= helper.disks_only ? 1 : 0;
-    return interrupted;
-  }
-  lock.unlock();
-  AboutToWait();
-  // Nothing for a while: something else than an answer may be what comes next, and that is told by `changed_`.
-  helper.willing = helper.turn.Run(std::min(kHelpNanos, deadline_ns - Now()));
-  if (!helper.willing) helper.turn.Give();
-  const bool interrupted = ThreadInterrupted();
-  lock.lock();
+bool FileCore::WaitForDisksLocked(Lock& lock, int64_t deadline_ns) {
+  ++disk_waits_;
+  const bool interrupted = WaitLocked(lock, deadline_ns);
+  --disk_waits_;
   return interrupted;
 }
 

@@ -38,7 +38,6 @@
 #include "client/data/read_cache.h"
 #include "client/data/scheduler.h"
 #include "common/net/data_client.h"
-#include "common/net/event_loop.h"
 #include "common/replication/reader.h"
 
 namespace cairn::client {
@@ -141,14 +140,8 @@ class FileCore final : public std::enable_shared_from_this<FileCore> {
   // Waits for progress or until `deadline_ns` (at most kPollMs), then tells whether the thread was
   // interrupted.
   bool WaitLocked(Lock& lock, int64_t deadline_ns);
-  // Who waits for answers of chunkservers takes part in receiving them, as long as they come.
-  struct Helper {
-    explicit Helper(const FileCore& file) : turn(file.context_.data_client->loop()) {}
-    net::EventLoop::Turn turn;
-    bool willing = true;
-    bool disks_only = false;  // wants to hear of disks only
-  };
-  bool WaitLocked(Lock& lock, int64_t deadline_ns, Helper& helper);
+  // The same for a thread that only needs to hear of answers to flushes.
+  bool WaitForDisksLocked(Lock& lock, int64_t deadline_ns);
   // Between two tries of a read: lets time pass, whatever happens to other requests meanwhile (the report of a bad replica
   // alone is answered at once, and would start the next try). True: the thread was interrupted.
   bool PauseLocked(Lock& lock, int64_t deadline_ns);
@@ -244,7 +237,7 @@ class FileCore final : public std::enable_shared_from_this<FileCore> {
   };
   bool ReachedLocked(const FlushGoal& goal) const;
   void EndOpenFlushesLocked(EndedFlushes* ended, bool tick);
-  Status WaitDoneLocked(Lock& lock, uint64_t number, Helper& helper);
+  Status WaitDoneLocked(Lock& lock, uint64_t number);
   // One kFlush to every member concerned; the answers arrive in `replies`.
   struct FlushRound {
     size_t outstanding = 0;
@@ -267,7 +260,7 @@ class FileCore final : public std::enable_shared_from_this<FileCore> {
   };
   // Sends what is buffered and waits until it is on W replicas. `early`: the disks are to follow, and are asked at once.
   Status FlushAllLocked(Lock& lock, EarlyFlush* early = nullptr);
-  void WaitEarlyLocked(Lock& lock, const EarlyFlush& early, Helper& helper);
+  void WaitEarlyLocked(Lock& lock, const EarlyFlush& early);
   // Nothing if something written still waits for its turn to be sent.
   std::shared_ptr<FlushRound> SendEarlyFlushesLocked(FlushTargets* targets);
   void StartSealsLocked();

@@ -18,7 +18,7 @@ constexpr int64_t kFlushRetryNanos = 100 * kNanosPerMilli;
 }  // namespace
 
 // Waits until every mutation up to `number` is on W replicas.
-Status FileCore::WaitDoneLocked(Lock& lock, uint64_t number, Helper& helper) {
+Status FileCore::WaitDoneLocked(Lock& lock, uint64_t number) {
   for (;;) {
     if (shut_down_) return Status(StatusCode::kCancelled, "the client is shutting down");
     if (!lost_.ok()) return lost_;
@@ -35,7 +35,7 @@ Status FileCore::WaitDoneLocked(Lock& lock, uint64_t number, Helper& helper) {
     }
     if (!waiting) return Status::Ok();
     const uint64_t attachment = attachment_;
-    if (WaitLocked(lock, now + kNanosPerSecond, helper)) return Interruption("the write quorum");
+    if (WaitLocked(lock, now + kNanosPerSecond)) return Interruption("the write quorum");
     if (attachment != attachment_)
       return Status(StatusCode::kLeaseLost, "the lease was given back meanwhile");
   }
@@ -98,31 +98,26 @@ Status FileCore::FlushAllLocked(Lock& lock, EarlyFlush* early) {
   std::optional<net::DataClient::Gather> gather(context_.data_client);
   const FlushGoal goal = BeginFlushLocked();
   if (early != nullptr) early->round = SendEarlyFlushesLocked(&early->targets);
-  // Before anything is sent: the first answers are often there before all is.
-  Helper helper(*this);
-  if (in_flight_bytes_ > 0) helper.turn.Take();
   ++background_;  // Shutdown waits
   lock.unlock();
   gather.reset();  // sends; answers are not held up meanwhile
   lock.lock();
   if (--background_ == 0 && shut_down_) changed_.notify_all();
-  if (early != nullptr && early->round != nullptr) WaitEarlyLocked(lock, *early, helper);
-  Status done = WaitDoneLocked(lock, goal.number, helper);
+  if (early != nullptr && early->round != nullptr) WaitEarlyLocked(lock, *early);
+  Status done = WaitDoneLocked(lock, goal.number);
   if (done.ok() && goal.attachment != attachment_) done = Status(StatusCode::kLeaseLost, "the lease was given back meanwhile");
   EndFlushLocked(goal, done.ok());
   return done;
 }
 
 // What is on the disks of a quorum has been applied by it: usually nothing is left to wait for behind this.
-void FileCore::WaitEarlyLocked(Lock& lock, const EarlyFlush& early, Helper& helper) {
+void FileCore::WaitEarlyLocked(Lock& lock, const EarlyFlush& early) {
   const uint64_t attachment = attachment_;
   const int64_t until = Now() + kFlushRetryNanos;
-  helper.disks_only = true;
   while (attachment == attachment_ && !shut_down_ && lost_.ok() && Now() < until && early.round->outstanding != 0 &&
          !NotDurableLocked(early.targets, early.round.get()).empty()) {
-    if (WaitLocked(lock, until, helper)) break;
+    if (WaitForDisksLocked(lock, until)) break;
   }
-  helper.disks_only = false;
 }
 
 // The places of all chunks of the file.
@@ -261,8 +256,6 @@ Status FileCore::FlushDurableLocked(Lock& lock, FlushTargets targets, std::share
       if (chunk->writer != nullptr && !chunk->writer->never_begun()) targets[chunk->place.chunk] = chunk->writer->done_seq();
     }
   }
-  Helper helper(*this);
-  helper.disks_only = true;
   std::map<ServerId, int64_t> failing_since;
   std::map<ServerId, Status> failures;  // the last one of each member
   for (;;) {
@@ -271,7 +264,7 @@ Status FileCore::FlushDurableLocked(Lock& lock, FlushTargets targets, std::share
     const uint64_t attachment = attachment_;
     if (round == nullptr) round = SendFlushesLocked(left);
     while (!NotDurableLocked(targets, round.get()).empty() && round->outstanding != 0) {
-      if (WaitLocked(lock, deadline, helper)) return Interruption("the disks of the write quorum");
+      if (WaitForDisksLocked(lock, deadline)) return Interruption("the disks of the write quorum");
       if (shut_down_) return Status(StatusCode::kCancelled, "the client is shutting down");
       if (!lost_.ok()) return lost_;
       if (attachment != attachment_)
@@ -314,7 +307,6 @@ Status FileCore::FlushDurableLocked(Lock& lock, FlushTargets targets, std::share
       ReportDropsLocked(*chunk);
       if (chunk->writer->below_quorum() || chunk->writer->fenced_by_quorum()) ReconfigureLocked(*chunk);
     }
-    helper.turn.Give();  // others need the loop while this thread sleeps and asks the master
     if (WaitLocked(lock, std::min(deadline, Now() + kFlushRetryNanos)))
       return Interruption("the disks of the write quorum");
     if (attachment != attachment_)

@@ -10,12 +10,12 @@
 #include <condition_variable>
 #include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <map>
 #include <mutex>
 #include <thread>
-#include <unordered_map>
+
+#include "common/worker_pool.h"
 
 namespace cairn::client {
 
@@ -33,22 +33,15 @@ class Scheduler {
   void RunAfter(int64_t delay_ms, Work work);
 
  private:
-  void WorkerLoop(uint64_t worker);
-  void StartWorkerLocked();
+  void RetryThreadLater();
   void TimerLoop();
 
-  const size_t max_threads_;  // constant after construction
+  WorkerPool workers_;
 
   std::mutex mu_;
-  std::condition_variable work_ready_;
   std::condition_variable timer_changed_;
   // guarded by mu_:
-  std::deque<Work> queue_;
   std::multimap<std::chrono::steady_clock::time_point, Work> due_;
-  std::unordered_map<uint64_t, std::thread> workers_;
-  std::deque<std::thread> ended_;
-  uint64_t next_worker_ = 0;
-  size_t idle_ = 0;
   bool stopping_ = false;
 
   std::thread timer_;

@@ -19,7 +19,6 @@ std::string OpName(const proto::Request& request) {
 }
 
 constexpr auto kPoll = milliseconds(50);  // how soon an interruption is noticed
-constexpr size_t kSmallMessageBytes = 1024;
 
 }  // namespace
 
@@ -80,29 +79,17 @@ void Session::Stop(bool goodbye) {
 }
 
 Result<proto::Reply> Session::Call(proto::Request request, const CallOptions& options) {
-  CAIRN_ASSIGN_OR_RETURN(const Ticket ticket, Begin(std::move(request), options, /*waits=*/true));
+  CAIRN_ASSIGN_OR_RETURN(const Ticket ticket, Begin(std::move(request), options));
   return Wait(ticket);
 }
 
 Result<proto::Reply> Session::Wait(const Ticket& ticket) {
   AboutToWait();
-  if (ticket.reads_ != nullptr) ReadOwnReply(ticket.reads_, *ticket.call_, steady_clock::now() + kPoll);
   std::unique_lock lock(mu_);
-  return Await(lock, ticket.call_, ticket.deadline_, /*may_read=*/ticket.reads_ == nullptr);
-}
-
-// On the same machine the answer is often there before this thread runs again: who takes the turn only then finds that the session's
-// thread was woken for it. Never while a write may block: the master may wait for this side to read.
-std::shared_ptr<MasterStream> Session::TakeTurnLocked(const proto::ClientMessage& next) {
-  if (writing_ || queue_.size() != 1 || stream_->turn() == nullptr || next.ByteSizeLong() > kSmallMessageBytes) return nullptr;
-  return stream_->HasRoom() && stream_->turn()->TryTake() ? stream_ : nullptr;
+  return Await(lock, ticket.call_, ticket.deadline_);
 }
 
 Result<Session::Ticket> Session::Begin(proto::Request request, const CallOptions& options) {
-  return Begin(std::move(request), options, /*waits=*/false);
-}
-
-Result<Session::Ticket> Session::Begin(proto::Request request, const CallOptions& options, bool waits) {
   const int64_t timeout_ms = options.timeout_ms > 0 ? options.timeout_ms : options_.request_timeout_ms;
   const SteadyTime deadline = steady_clock::now() + milliseconds(timeout_ms);
   auto call = std::make_shared<Pending>();
@@ -135,8 +122,7 @@ Result<Session::Ticket> Session::Begin(proto::Request request, const CallOptions
   ticket.call_ = call;
   if (ready_) {
     queue_.push_back({call->message, call});
-    if (waits && steady_clock::now() + kPoll < deadline) ticket.reads_ = TakeTurnLocked(*call->message);
-    Drain(lock, &ticket);
+    Drain(lock);
   }
   ticket.deadline_ = deadline;
   return ticket;
@@ -165,19 +151,9 @@ void Session::Post(proto::Request request, bool elsewhere) {
 }
 
 Result<proto::Reply> Session::Await(std::unique_lock<std::mutex>& lock, const std::shared_ptr<Pending>& call,
-                                    SteadyTime deadline, bool may_read) {
-  // Only at first: who waits for longer would keep the turn from those who are answered at once.
+                                    SteadyTime deadline) {
   while (!call->done) {
     const auto now = steady_clock::now();
-    if (std::exchange(may_read, false) && ready_ && now + kPoll < deadline) {
-      const std::shared_ptr<MasterStream> stream = stream_;
-      if (stream->turn() != nullptr && stream->turn()->TryTake()) {
-        lock.unlock();
-        ReadOwnReply(stream, *call, now + kPoll);
-        lock.lock();
-        continue;
-      }
-    }
     call->done_cv.wait_until(lock, now < deadline ? std::min(deadline, now + kPoll) : now + kPoll);
     if (call->done || call->applying) continue;
     const bool interrupted = ThreadInterrupted();
@@ -209,7 +185,7 @@ void Session::SendRecallReply(proto::RecallReply reply) {
   Drain(lock);
 }
 
-void Session::Drain(std::unique_lock<std::mutex>& lock, Ticket* own) {
+void Session::Drain(std::unique_lock<std::mutex>& lock) {
   if (writing_) return;  // that thread takes what was just queued along
   writing_ = true;
   while (ready_ && !queue_.empty()) {
@@ -219,7 +195,6 @@ void Session::Drain(std::unique_lock<std::mutex>& lock, Ticket* own) {
       if (out.call->done) continue;
       out.call->written = true;
     }
-    if (own != nullptr && out.call != own->call_ && own->reads_ != nullptr) std::exchange(own->reads_, nullptr)->turn()->Give();
     const std::shared_ptr<MasterStream> stream = stream_;
     lock.unlock();
     const bool written = stream->Write(*out.message);

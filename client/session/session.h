@@ -11,10 +11,9 @@
 // answered but has not synced yet is kept here as the commands that it sent along, and handed to its next
 // incarnation: a loss of its power takes nothing away that a living client was told (master/core/log_tail.h).
 //
-// Order. Everything the master sends is handled by one thread at a time, in order: the observer hears of a reply
+// Order. Everything the master sends is handled by one thread, in order: the observer hears of a reply
 // (and of the leases in it) before the caller goes on and before a recall that came after it. This is what makes
-// a recall of a lease that was granted a moment ago meaningful. That thread is the session's reader thread, or a caller
-// that waits for its answer (common/net/reading_turn.h); it is called the reader.
+// a recall of a lease that was granted a moment ago meaningful. That thread is the session's reader.
 //
 // Time. All leases live lease_ms from the moment the last answered renewal was *sent*, by CLOCK_BOOTTIME;
 // ValidUntilNanos is earlier by a margin of 5 %, so that the client stops using them before the master gives
@@ -175,10 +174,6 @@ class Session {
                    bool* established);
   void Established(const std::shared_ptr<MasterStream>& stream, const proto::HelloReply& reply,
                    int64_t sent_ns);
-  // Of the reader thread: reads while no caller does.
-  void ReadUntilTheEnd(MasterStream& stream);
-  // Of a caller that took the turn: reads until its answer was handled or, roughly, the time is over, and gives the turn back.
-  void ReadOwnReply(const std::shared_ptr<MasterStream>& stream, const Pending& call, SteadyTime until);
   void HandleMessage(proto::MasterMessage& message);
   // Takes over the commands that are not on the master's disk yet, and forgets those that are.
   void Keep(proto::MasterMessage& message);
@@ -186,16 +181,11 @@ class Session {
   void HandleRenewed(const proto::RenewReply& reply);
   void FailForLostSession();
   void EnqueueRenew(SteadyTime now);
-  // `may_read`: this thread has not read the stream for this call yet.
   Result<proto::Reply> Await(std::unique_lock<std::mutex>& lock, const std::shared_ptr<Pending>& call,
-                             SteadyTime deadline, bool may_read);
+                             SteadyTime deadline);
   // Writes what is queued, unless another thread is doing so. Called with the lock held; releases it while
   // writing.
-  // `own`: of the request that was just queued; nothing else is written while its reading turn is taken.
-  void Drain(std::unique_lock<std::mutex>& lock, Ticket* own = nullptr);
-  // `waits`: this thread does nothing else until the answer is there.
-  Result<Ticket> Begin(proto::Request request, const CallOptions& options, bool waits);
-  std::shared_ptr<MasterStream> TakeTurnLocked(const proto::ClientMessage& next);
+  void Drain(std::unique_lock<std::mutex>& lock);
 
   // Constant after construction.
   const SessionOptions options_;
@@ -213,7 +203,7 @@ class Session {
 
   std::atomic<uint32_t> lost_commands_{0};
 
-  // Owned by the reader, whoever it is:
+  // Owned by the reader:
   proto::MasterMessage incoming_;
   std::deque<proto::KeptCommand> kept_;  // in order of the master's log, oldest first
   size_t kept_bytes_ = 0;
@@ -250,7 +240,6 @@ class Session::Ticket {
   friend class Session;
   std::shared_ptr<Pending> call_;
   SteadyTime deadline_;
-  std::shared_ptr<MasterStream> reads_;  // of this one the caller has the reading turn already
 };
 
 }  // namespace cairn::client

@@ -105,7 +105,7 @@ Status Session::RunStream(const std::string& address) {
   Status status = Handshake(stream, address, &established);
   if (established) {
     CAIRN_LOG(Debug, "session established at master {}", address);
-    ReadUntilTheEnd(*stream);
+    while (stream->Read(&incoming_)) HandleMessage(incoming_);
   } else {
     // Either the master ended it (and Finish has its reason), or Handshake cancelled it.
     proto::MasterMessage ignored;
@@ -131,43 +131,6 @@ Status Session::RunStream(const std::string& address) {
     CAIRN_LOG(Info, "connection to the master was lost, resuming the session: {}", finish.message());
   last_error_ = finish;
   return Status::Ok();
-}
-
-void Session::ReadUntilTheEnd(MasterStream& stream) {
-  net::ReadingTurn* const turn = stream.turn();
-  if (turn == nullptr) {
-    while (stream.Read(&incoming_)) HandleMessage(incoming_);
-    return;
-  }
-  for (;;) {
-    auto got = stream.Next(MasterStream::Wait::kNot, &incoming_);
-    for (; got == MasterStream::Got::kMessage; got = stream.Next(MasterStream::Wait::kBuffered, &incoming_)) {
-      HandleMessage(incoming_);
-    }
-    if (got == MasterStream::Got::kEnd) return;
-    turn->Give();
-    turn->Await();
-  }
-}
-
-void Session::ReadOwnReply(const std::shared_ptr<MasterStream>& stream, const Pending& call, SteadyTime until) {
-  const uint64_t number = call.message->request().number();
-  auto got = stream->Next(MasterStream::Wait::kBriefly, &incoming_);
-  for (bool leave = false; got == MasterStream::Got::kMessage;) {
-    const bool own = incoming_.has_reply() && incoming_.reply().number() == number;
-    HandleMessage(incoming_);
-    leave = leave || own || steady_clock::now() >= until;
-    // What came together with the answer is handled here, too: nobody else would be told of it.
-    got = stream->Next(leave ? MasterStream::Wait::kBuffered : MasterStream::Wait::kBriefly, &incoming_);
-  }
-  if (got == MasterStream::Got::kEnd) {
-    {
-      std::lock_guard lock(mu_);
-      if (stream == stream_) ready_ = false;
-    }
-    stream->Cancel();
-  }
-  stream->turn()->Give();
 }
 
 Status Session::Handshake(const std::shared_ptr<MasterStream>& stream, const std::string& address,

@@ -6,7 +6,6 @@
 #include <memory>
 #include <string>
 
-#include "common/net/reading_turn.h"
 #include "common/status.h"
 #include "proto/cairn/session.pb.h"
 
@@ -23,20 +22,6 @@ class MasterStream {
   virtual void WritesDone() = 0;
   // Blocks for the next message. False: the stream has ended; Finish says why.
   virtual bool Read(proto::MasterMessage* message) = 0;
-
-  // Streams that callers read as well have a turn, which decides who reads. Null: only the session's reader thread does.
-  virtual net::ReadingTurn* turn() = 0;
-  // Of such a stream, for who has the turn: the next message, if it is there in time.
-  enum class Wait : uint8_t {
-    kBriefly,   // for some 50 ms
-    kNot,       // it has arrived
-    kBuffered,  // it was received together with earlier ones
-  };
-  enum class Got : uint8_t { kMessage, kNothing, kEnd };
-  // A small Write would not block now. For the writer.
-  virtual bool HasRoom() { return false; }
-  virtual Got Next(Wait, proto::MasterMessage*) { return Got::kEnd; }
-
   // Ends Read and Write soon.
   virtual void Cancel() = 0;
   // After Read answered false. kWrongCluster and kVersionMismatch are final, everything else is worth another

@@ -1,5 +1,6 @@
 #include "common/http/bounded_server.h"
 
+#include <fcntl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -117,18 +118,20 @@ void BoundedServer::Work() {
     connections_.Run(job.ticket);
     wake_.notify_all();
     lock.unlock();
-    Serve(job);
+    fcntl(job.socket, F_SETFL, O_NONBLOCK);
+    auto connection = net::MakeTcpStream(net::Socket(job.socket));
+    Serve(job, connection.get());
     connections_.Leave(job.ticket);
-    shutdown(job.socket, SHUT_RDWR);
-    close(job.socket);
+    connection->Shutdown(net::Stream::Direction::kBoth);
+    connection.reset();
     lock.lock();
   }
 }
 
-void BoundedServer::Serve(const Job& job) {
+void BoundedServer::Serve(const Job& job, net::Stream* connection) {
   ConnectionLimits limits = options_.limits;
   limits.max_request_bytes += options_.max_body_bytes;
-  ConnectionStream stream(job.socket, limits, &connections_, job.ticket);
+  ConnectionStream stream(connection, limits, &connections_, job.ticket);
   const auto old = Now() + std::chrono::milliseconds(options_.limits.lifetime_ms);
   for (size_t left = options_.limits.max_requests; left > 0 && stream.AwaitRequest(); --left) {
     bool last = left == 1 || Now() >= old, closed = false;

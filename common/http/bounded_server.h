@@ -54,7 +54,7 @@ class BoundedServer final : public httplib::Server {
   // By the listening thread: hands the socket to a thread of ours.
   bool process_and_close_socket(socket_t socket) override;
   void Work();
-  void Serve(const Job& job);
+  void Serve(const Job& job, net::Stream* connection);
 
   const ServerOptions options_;
   Connections connections_;

@@ -96,9 +96,9 @@ void Connections::EndAll() {
   }
 }
 
-ConnectionStream::ConnectionStream(int socket, const ConnectionLimits& limits, Connections* connections,
+ConnectionStream::ConnectionStream(net::Stream* stream, const ConnectionLimits& limits, Connections* connections,
                                    Connections::Ticket ticket)
-    : socket_(socket), limits_(limits), connections_(connections), ticket_(ticket) {}
+    : stream_(stream), socket_(stream->fd()), limits_(limits), connections_(connections), ticket_(ticket) {}
 
 void ConnectionStream::Begin(Phase phase, int64_t limit_ms) {
   phase_ = phase;
@@ -107,6 +107,7 @@ void ConnectionStream::Begin(Phase phase, int64_t limit_ms) {
 }
 
 bool ConnectionStream::Wait(short events) const {
+  if (events == POLLIN && stream_->HasBuffered()) return true;
   connections_->WaitsSince(ticket_, since_ms_);
   bool ready = false;
   for (;;) {
@@ -143,7 +144,7 @@ ssize_t ConnectionStream::read(char* data, size_t size) {
   while (begin_ == end_) {
     // Checked before each read: what always has a byte more would never be waited for.
     if (NowMs() >= until_ms_) return -1;
-    const ssize_t got = recv(socket_, buffer_.data(), buffer_.size(), MSG_DONTWAIT);
+    const ssize_t got = stream_->ReadBytes(std::as_writable_bytes(std::span(buffer_)));
     if (got == 0) return 0;
     if (got > 0) {
       begin_ = 0;
@@ -166,7 +167,7 @@ ssize_t ConnectionStream::write(const char* data, size_t size) {
   size_t done = 0;
   while (done < size) {
     if (NowMs() >= until_ms_) return -1;
-    const ssize_t sent = send(socket_, data + done, size - done, MSG_DONTWAIT | MSG_NOSIGNAL);
+    const ssize_t sent = stream_->WriteBytes(std::as_bytes(std::span(data + done, size - done)));
     if (sent >= 0) {
       done += static_cast<size_t>(sent);
     } else if (errno == EAGAIN || errno == EWOULDBLOCK) {

@@ -19,6 +19,7 @@
 #include <string>
 
 #include "common/http/connection_limits.h"
+#include "common/net/stream.h"
 
 namespace cairn::http {
 
@@ -54,10 +55,10 @@ class Connections {
   bool ending_ = false;       // guarded by mu_
 };
 
-// A socket with deadlines. Does not own the socket.
+// A non-blocking stream with deadlines. Does not own the stream.
 class ConnectionStream final : public httplib::Stream {
  public:
-  ConnectionStream(int socket, const ConnectionLimits& limits, Connections* connections, Connections::Ticket ticket);
+  ConnectionStream(net::Stream* stream, const ConnectionLimits& limits, Connections* connections, Connections::Ticket ticket);
 
   // Whether a request begins before `idle_ms` are over.
   bool AwaitRequest();
@@ -76,6 +77,7 @@ class ConnectionStream final : public httplib::Stream {
   // Until the socket is ready for `events`, or the phase's time is over.
   bool Wait(short events) const;
 
+  net::Stream* const stream_;
   const int socket_;
   const ConnectionLimits limits_;
   Connections* const connections_;

@@ -120,7 +120,7 @@ std::unique_ptr<BlockingCalls::Channel> BlockingCalls::Connect(const Peer& peer,
   if (poll(&wait, 1, static_cast<int>(timeout_ms)) != 1 || ConnectError(*socket) != 0) return nullptr;
   if (!MakeBlocking(*socket).ok()) return nullptr;
   auto channel = std::make_unique<Channel>();
-  channel->socket = *std::move(socket);
+  channel->stream = MakeTcpStream(*std::move(socket));
   channel->address = peer.address;
   SetTimeout(channel.get(), timeout_ms);
   wire::HelloRequest hello;
@@ -147,8 +147,8 @@ void BlockingCalls::SetTimeout(Channel* channel, int64_t timeout_ms) {
   if (channel->timeout_ms == timeout_ms) return;
   channel->timeout_ms = timeout_ms;
   const timeval time{.tv_sec = timeout_ms / 1000, .tv_usec = timeout_ms % 1000 * 1000};
-  setsockopt(channel->socket.fd(), SOL_SOCKET, SO_RCVTIMEO, &time, sizeof time);
-  setsockopt(channel->socket.fd(), SOL_SOCKET, SO_SNDTIMEO, &time, sizeof time);
+  setsockopt(channel->stream->fd(), SOL_SOCKET, SO_RCVTIMEO, &time, sizeof time);
+  setsockopt(channel->stream->fd(), SOL_SOCKET, SO_SNDTIMEO, &time, sizeof time);
 }
 
 bool BlockingCalls::Send(Channel* channel, wire::MessageType type, std::span<const std::byte> meta) {
@@ -160,11 +160,8 @@ bool BlockingCalls::Send(Channel* channel, wire::MessageType type, std::span<con
   const auto head = wire::EncodeHeader(header);
   const std::array<iovec, 2> parts = {iovec{const_cast<std::byte*>(head.data()), head.size()},
                                       iovec{const_cast<std::byte*>(meta.data()), meta.size()}};
-  msghdr message{};
-  message.msg_iov = const_cast<iovec*>(parts.data());
-  message.msg_iovlen = parts.size();
   // A request fits into an empty send buffer; a part of one means that something is wrong.
-  return sendmsg(channel->socket.fd(), &message, MSG_NOSIGNAL) ==
+  return channel->stream->Write(parts, Stream::More::kNo) ==
          static_cast<ssize_t>(head.size() + meta.size());
 }
 
@@ -189,7 +186,7 @@ bool BlockingCalls::Receive(Channel* channel, wire::MessageType type, Answer* an
       if (buffer.size() < need) buffer.resize(need);
       continue;
     }
-    const ssize_t got = recv(channel->socket.fd(), buffer.data() + have, buffer.size() - have, 0);
+    const ssize_t got = channel->stream->ReadBytes(std::span(buffer).subspan(have));
     if (got < 0 && errno == EINTR) continue;
     if (got <= 0) return false;  // too late, or gone
     have += static_cast<size_t>(got);

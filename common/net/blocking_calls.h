@@ -25,7 +25,7 @@
 #include "common/clock.h"
 #include "common/ids.h"
 #include "common/net/data_client.h"
-#include "common/net/socket.h"
+#include "common/net/stream.h"
 #include "common/wire/frame.h"
 
 namespace cairn::net {
@@ -55,7 +55,7 @@ class BlockingCalls {
 
  private:
   struct Channel {
-    Socket socket;
+    std::unique_ptr<Stream> stream;
     std::string address;
     int64_t timeout_ms = 0;  // set on the socket
     uint64_t next_id = 1;

@@ -38,12 +38,12 @@ ControlConnection::ControlConnection(EventLoop* loop, const Limits& limits, Hand
       slot_(std::move(slot)),
       opened_ns_(loop->clock()->NowNanos()) {}
 
-std::shared_ptr<ControlConnection> ControlConnection::Start(EventLoop* loop, Socket socket, std::string peer,
+std::shared_ptr<ControlConnection> ControlConnection::Start(EventLoop* loop, std::unique_ptr<Stream> stream, std::string peer,
                                                             BufferPool* pool, const Limits& limits,
                                                             Handler handler, std::shared_ptr<void> slot) {
   auto self = std::make_shared<ControlConnection>(loop, limits, std::move(handler), std::move(slot));
   self->connection_ =
-      FrameConnection::Start(loop, std::move(socket), std::move(peer), {.max_data_bytes = 0}, pool, self);
+      FrameConnection::Start(loop, std::move(stream), std::move(peer), {.max_data_bytes = 0}, pool, self);
   return self;
 }
 

@@ -67,7 +67,7 @@ class ControlConnection final : public FrameConnection::Owner,
     int64_t half_message_timeout_ns = 60 * kNanosPerSecond;
   };
 
-  static std::shared_ptr<ControlConnection> Start(EventLoop* loop, Socket socket, std::string peer,
+  static std::shared_ptr<ControlConnection> Start(EventLoop* loop, std::unique_ptr<Stream> stream, std::string peer,
                                                   BufferPool* pool, const Limits& limits, Handler handler,
                                                   std::shared_ptr<void> slot);
   ControlConnection(EventLoop* loop, const Limits& limits, Handler handler, std::shared_ptr<void> slot);

@@ -272,8 +272,6 @@ void DataClient::Disconnect(ServerId server, std::string reason) {
 
 DataClient::Load DataClient::Outstanding(ServerId server) const { return impl_->OutstandingAt(server); }
 
-EventLoop* DataClient::loop() const { return impl_->loop(); }
-
 BufferPool& DataClient::pool() { return impl_->pool(); }
 
 }  // namespace cairn::net

@@ -122,9 +122,6 @@ class DataClient {
   };
   Load Outstanding(ServerId server) const;
 
-  // Where callbacks run; who waits for one may lend a hand (EventLoop::Turn).
-  EventLoop* loop() const;
-
   // Receive buffers; also usable for buffers to send.
   BufferPool& pool();
 

@@ -23,7 +23,7 @@ constexpr int64_t kLongestWaitNanos = kNanosPerSecond;
 
 }  // namespace
 
-EventLoop::EventLoop(const Clock* clock, Lending lending)
+EventLoop::EventLoop(const Clock* clock)
     : clock_(clock),
       epoll_fd_(epoll_create1(EPOLL_CLOEXEC)),
       wake_fd_(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
@@ -32,8 +32,6 @@ EventLoop::EventLoop(const Clock* clock, Lending lending)
   event.events = EPOLLIN;
   event.data.u64 = kWakeWatch;
   CAIRN_CHECK(epoll_ctl(epoll_fd_, EPOLL_CTL_ADD, wake_fd_, &event) == 0, std::strerror(errno));
-  if (lending == Lending::kLends) turn_ = std::make_unique<ReadingTurn>(epoll_fd_);
-  if (turn_ != nullptr && !turn_->usable()) turn_.reset();
 }
 
 EventLoop::~EventLoop() {
@@ -57,7 +55,6 @@ EventLoop::~EventLoop() {
     posted.swap(posted_);
   }
   posted.clear();
-  turn_.reset();
   close(wake_fd_);
   close(epoll_fd_);
 }
@@ -196,8 +193,9 @@ int EventLoop::WaitMillis() const {
   return static_cast<int>((std::min(left, kLongestWaitNanos) + kNanosPerMilli - 1) / kNanosPerMilli);
 }
 
-int EventLoop::Round(std::unique_lock<std::mutex>& lock, int wait_ms) {
-  waits_until_ns_ = wait_ms < 0 ? INT64_MAX : clock_->NowNanos() + wait_ms * kNanosPerMilli;
+void EventLoop::Round(std::unique_lock<std::mutex>& lock) {
+  const int wait_ms = WaitMillis();
+  waits_until_ns_ = clock_->NowNanos() + wait_ms * kNanosPerMilli;
   SetRunner({});
   lock.unlock();
   std::array<epoll_event, kEventsPerWait> events;
@@ -226,71 +224,20 @@ int EventLoop::Round(std::unique_lock<std::mutex>& lock, int wait_ms) {
   RunTimers();
   RunDeferred();
   busy_ns_.fetch_add(clock_->NowNanos() - started, std::memory_order_relaxed);
-  return count;
-}
-
-// The turn is taken whenever this thread runs something.
-void EventLoop::RunLending(std::unique_lock<std::mutex>& lock) {
-  for (;;) {
-    do {
-      Round(lock, Contended() ? WaitMillis() : 0);
-      if (stopping_.load(std::memory_order_acquire)) return;
-    } while (Contended());
-    bool mine = true;
-    do {
-      // With a timer that is due while a caller runs the loop: he runs the timer, too.
-      const int wait_ms = mine ? WaitMillis() : std::max(1, WaitMillis());
-      sleeps_until_ns_ = waits_until_ns_ = wait_ms < 0 ? INT64_MAX : clock_->NowNanos() + wait_ms * kNanosPerMilli;
-      SetRunner({});
-      lock.unlock();
-      if (mine) turn_->Give();
-      mine = turn_->Await(wait_ms) || turn_->TryTake();
-      lock.lock();
-    } while (!mine);
-    SetRunner(std::this_thread::get_id());
-  }
 }
 
 void EventLoop::Run() {
   std::unique_lock lock(run_mu_);
   SetRunner(std::this_thread::get_id());
   running_.store(true, std::memory_order_release);
-  if (turn_ != nullptr) {
-    RunLending(lock);
-  } else {
-    while (!stopping_.load(std::memory_order_acquire)) Round(lock, WaitMillis());
-  }
+  while (!stopping_.load(std::memory_order_acquire)) Round(lock);
   RunPosted();
   RunDeferred();
   running_.store(false, std::memory_order_release);
   SetRunner({});
 }
 
-bool EventLoop::Turn::Take() {
-  if (!held_) held_ = loop_->turn_ != nullptr && !loop_->Contended() && loop_->Running() && loop_->turn_->TryTake();
-  return held_;
-}
-
-bool EventLoop::Turn::Run(int64_t max_wait_ns) {
-  std::unique_lock lock(loop_->run_mu_);
-  const int most = static_cast<int>(std::max<int64_t>(1, max_wait_ns / kNanosPerMilli));
-  const int due = loop_->WaitMillis();
-  const int events = loop_->Round(lock, due < 0 ? most : std::min(due, most));
-  loop_->SetRunner({});
-  // From here on the loop's thread is the next to look.
-  loop_->waits_until_ns_ = loop_->sleeps_until_ns_;
-  wake_ = loop_->stopping_.load(std::memory_order_acquire) ||
-          (!loop_->timers_.empty() && loop_->timers_.begin()->first.first < loop_->sleeps_until_ns_);
-  return events > 0;
-}
-
-void EventLoop::Turn::Give() {
-  if (!std::exchange(held_, false)) return;
-  loop_->turn_->Give();
-  if (std::exchange(wake_, false)) loop_->Wake();
-}
-
-EventLoopThread::EventLoopThread(const std::string& name, const Clock* clock, EventLoop::Lending lending) : loop_(clock, lending) {
+EventLoopThread::EventLoopThread(const std::string& name, const Clock* clock) : loop_(clock) {
   thread_ = std::thread([this, name] {
     pthread_setname_np(pthread_self(), name.substr(0, 15).c_str());
     loop_.Run();

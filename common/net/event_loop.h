@@ -8,16 +8,6 @@
 // While the loop's thread waits for events, another thread may run a task in its place (TryRun): that saves waking it for work that
 // needs no event, such as sending. "On the loop's thread" below means: by whoever runs it at the moment; only one does.
 //
-// A loop that lends itself (kLends) is also run by callers who wait for something that it does, with what arrives for others
-// meanwhile: their own thread is woken instead of the loop's, which would wake them:
-//
-//   EventLoop::Turn turn(loop);
-//   while (!done) {                    // whatever handlers do to it: they take the same locks as ever, so let go of them
-//     if (!turn.held() && !turn.Take()) { wait as usual; continue; }
-//     if (done) break;                 // it may have happened before
-//     turn.Run(2 * kNanosPerMilli);
-//   }
-//
 // Thread-safety: Post, TryRun, RunOrPost, Stop, InLoopThread, clock and BusyNanos may be called from any thread, the rest only
 // on the loop's thread (or before Run).
 #pragma once
@@ -35,7 +25,6 @@
 #include <vector>
 
 #include "common/clock.h"
-#include "common/net/reading_turn.h"
 
 namespace cairn::net {
 
@@ -52,9 +41,7 @@ class EventLoop {
   using WatchId = uint64_t;
   using TimerId = uint64_t;  // 0: none
 
-  enum class Lending : uint8_t { kKeeps, kLends };
-
-  explicit EventLoop(const Clock* clock = SystemClock::Get(), Lending lending = Lending::kKeeps);
+  explicit EventLoop(const Clock* clock = SystemClock::Get());
   ~EventLoop();
   EventLoop(const EventLoop&) = delete;
   EventLoop& operator=(const EventLoop&) = delete;
@@ -93,30 +80,6 @@ class EventLoop {
   TimerId AddTimer(int64_t deadline_ns, Task task);
   void CancelTimer(TimerId id);
 
-  // See above. From any thread but the loop's, by one thread.
-  class Turn {
-   public:
-    explicit Turn(EventLoop* loop) : loop_(loop) { loop_->callers_.fetch_add(1, std::memory_order_relaxed); }
-    ~Turn() {
-      Give();
-      loop_->callers_.fetch_sub(1, std::memory_order_relaxed);
-    }
-    Turn(const Turn&) = delete;
-    Turn& operator=(const Turn&) = delete;
-
-    // False: somebody else runs the loop, or several have a use for it: then its own thread serves them better.
-    bool Take();
-    bool held() const { return held_; }
-    // Waits for events, at most so long, and handles them. False: there were none.
-    bool Run(int64_t max_wait_ns);
-    void Give();
-
-   private:
-    EventLoop* const loop_;
-    bool held_ = false;
-    bool wake_ = false;  // the loop's thread has something to do earlier than it thinks
-  };
-
   // Time spent working instead of waiting, since the start.
   int64_t BusyNanos() const { return busy_ns_.load(std::memory_order_relaxed); }
 
@@ -125,11 +88,8 @@ class EventLoop {
     int fd;
     std::shared_ptr<FdHandler> handler;
   };
-  // Waits for events for at most `wait_ms` (-1: without end), and handles them and what is due. Returns how many there were. `lock` is that
-  // of run_mu_.
-  int Round(std::unique_lock<std::mutex>& lock, int wait_ms);
-  void RunLending(std::unique_lock<std::mutex>& lock);
-  bool Contended() const { return callers_.load(std::memory_order_relaxed) > 1; }
+  // Waits for events, and handles them and what is due. `lock` is that of run_mu_.
+  void Round(std::unique_lock<std::mutex>& lock);
   void SetRunner(std::thread::id id) { runner_.store(id, std::memory_order_release); }
   void RunPosted();
   void RunTimers();
@@ -140,8 +100,6 @@ class EventLoop {
   const Clock* const clock_;
   const int epoll_fd_;
   const int wake_fd_;
-  std::unique_ptr<ReadingTurn> turn_;  // null: the loop is not lent
-  std::atomic<int> callers_{0};        // that have a Turn, taken or not
   std::atomic<bool> running_{false};
   std::mutex run_mu_;  // held by whoever runs something: what is "of the loop's thread" is guarded by it
   std::atomic<std::thread::id> runner_{};  // who that is; set under run_mu_
@@ -157,7 +115,6 @@ class EventLoop {
   std::vector<Task> deferred_;
   std::vector<Task> sends_;
   int64_t waits_until_ns_ = 0;  // whoever waits for events; what is due earlier must wake somebody
-  int64_t sleeps_until_ns_ = 0;  // the loop's thread, while others may run the loop
 
   std::mutex mu_;
   std::vector<Task> posted_;  // guarded by mu_
@@ -166,8 +123,7 @@ class EventLoop {
 // A thread that runs a loop. The destructor stops the loop and joins.
 class EventLoopThread {
  public:
-  explicit EventLoopThread(const std::string& name = "loop", const Clock* clock = SystemClock::Get(),
-                           EventLoop::Lending lending = EventLoop::Lending::kKeeps);
+  explicit EventLoopThread(const std::string& name = "loop", const Clock* clock = SystemClock::Get());
   ~EventLoopThread();
   EventLoop* loop() { return &loop_; }
   void Stop();  // and join

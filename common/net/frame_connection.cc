@@ -1,7 +1,6 @@
 #include "common/net/frame_connection.h"
 
 #include <sys/epoll.h>
-#include <sys/socket.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -23,23 +22,24 @@ constexpr size_t kGatherParts = 96;
 
 }  // namespace
 
-FrameConnection::FrameConnection(EventLoop* loop, Socket socket, std::string peer, Options options,
+FrameConnection::FrameConnection(EventLoop* loop, std::unique_ptr<Stream> stream, std::string peer, Options options,
                                  BufferPool* pool)
-    : loop_(loop), socket_(std::move(socket)), peer_(std::move(peer)), options_(options), pool_(pool) {
+    : loop_(loop), stream_(std::move(stream)), peer_(std::move(peer)), options_(options), pool_(pool) {
   staging_.resize(kStagingBytes);
 }
 
 FrameConnection::~FrameConnection() = default;
 
-std::shared_ptr<FrameConnection> FrameConnection::Start(EventLoop* loop, Socket socket, std::string peer,
+std::shared_ptr<FrameConnection> FrameConnection::Start(EventLoop* loop, std::unique_ptr<Stream> stream, std::string peer,
                                                         Options options, BufferPool* pool,
                                                         std::shared_ptr<Owner> owner) {
   auto connection =
-      std::make_shared<FrameConnection>(loop, std::move(socket), std::move(peer), options, pool);
+      std::make_shared<FrameConnection>(loop, std::move(stream), std::move(peer), options, pool);
   connection->owner_ = std::move(owner);
   connection->events_ = EPOLLIN;
   connection->last_received_ns_ = loop->clock()->NowNanos();
-  connection->watch_ = loop->Watch(connection->socket_.fd(), EPOLLIN, connection);
+  connection->watch_ = loop->Watch(connection->stream_->fd(), EPOLLIN, connection);
+  connection->ReadBufferedLater();
   return connection;
 }
 
@@ -69,6 +69,12 @@ void FrameConnection::ResumeReading() {
   if (in_the_middle_of_a_frame() && !handling_events_) {
     loop_->Defer([self = shared_from_this()] { self->OnEvents(0); });
   }
+  if (!handling_events_) ReadBufferedLater();
+}
+
+// Bytes that wait inside the stream cause no event.
+void FrameConnection::ReadBufferedLater() {
+  if (!paused_ && stream_->HasBuffered()) loop_->Post([self = shared_from_this()] { self->OnEvents(EPOLLIN); });
 }
 
 void FrameConnection::Close(const Status& why) {
@@ -77,8 +83,7 @@ void FrameConnection::Close(const Status& why) {
   if (!failing_) Flush();
   closed_ = true;
   loop_->Unwatch(watch_);
-  socket_.Close();
-  zero_copy_.reset();
+  stream_.reset();
   queue_.clear();
   queued_bytes_ = 0;
   data_ = {};
@@ -117,6 +122,7 @@ void FrameConnection::OnEvents(uint32_t epoll_events) {
   }
   handling_events_ = false;
   if (closed_ || failing_) return;
+  ReadBufferedLater();
   if (hold_ns_ != 0) return StartHold();
   Flush();
 }
@@ -154,7 +160,7 @@ bool FrameConnection::ReadSome() {
   }
   const size_t tail = data_room > kStagingBytes ? kTailBytes : staging_.size();
   parts[count++] = {staging_.data() + end_, std::min(tail, staging_.size() - end_)};
-  const ssize_t bytes = readv(socket_.fd(), parts.data(), count);
+  const ssize_t bytes = stream_->Read(std::span(parts).first(count));
   if (bytes < 0) {
     if (errno == EAGAIN || errno == EINTR) {
       drained_ = true;
@@ -171,7 +177,7 @@ bool FrameConnection::ReadSome() {
   }
   last_received_ns_ = loop_->clock()->NowNanos();
   // A short read means that the socket is empty: asking again would cost a system call for nothing.
-  drained_ = static_cast<size_t>(bytes) < data_room + parts[count - 1].iov_len;
+  drained_ = static_cast<size_t>(bytes) < data_room + parts[count - 1].iov_len && !stream_->HasBuffered();
   const size_t into_data = std::min(static_cast<size_t>(bytes), data_room);
   data_filled_ += into_data;
   end_ += static_cast<size_t>(bytes) - into_data;
@@ -240,7 +246,7 @@ bool FrameConnection::TakeMeta() {
 
 bool FrameConnection::Dispatch(std::span<const std::byte> meta, SharedBytes data) {
   have_header_ = false;
-  if ((header_.type & wire::kReplyBit) != 0) zero_copy_->Release(header_.request_id);
+  if ((header_.type & wire::kReplyBit) != 0) stream_->Release(header_.request_id);
   owner_->OnFrame(*this, Frame{header_, meta, std::move(data)});
   return !closed_ && !failing_;
 }
@@ -257,7 +263,7 @@ void FrameConnection::Send(uint8_t type, uint64_t request_id, SharedBytes meta, 
               "a frame beyond the limits");
   if (queue_.empty()) send_progress_ns_ = loop_->clock()->NowNanos();
   // Of an answer nobody tells when it has arrived.
-  const bool zero_copy = (type & wire::kReplyBit) == 0 && zero_copy_->Hold(request_id, data);
+  const bool zero_copy = (type & wire::kReplyBit) == 0 && stream_->Hold(request_id, data);
   queue_.push_back({wire::EncodeHeader(header), std::move(meta), std::move(data), zero_copy});
   queued_bytes_ += queue_.back().bytes();
   if (queued_bytes_ > options_.notify_below) was_long_ = true;
@@ -273,27 +279,27 @@ void FrameConnection::Send(uint8_t type, uint64_t request_id, SharedBytes meta, 
 ssize_t FrameConnection::SendSome() {
   const Outgoing& first = queue_.front();
   if (const size_t left = first.bytes() - front_sent_; first.zero_copy && left <= first.data.size())
-    return zero_copy_->Send(socket_, first.data.bytes.last(left));
+    return stream_->WriteHeld(first.data.bytes.last(left));
   std::array<iovec, kGatherParts> parts;
-  msghdr message{.msg_iov = parts.data()};
-  int flags = MSG_NOSIGNAL;
+  size_t count = 0;
+  Stream::More more = Stream::More::kNo;
   size_t skip = front_sent_;
   const auto add = [&](const std::byte* bytes, size_t size) {
     const size_t skipped = std::min(skip, size);
     skip -= skipped;
-    if (size > skipped) parts[message.msg_iovlen++] = {const_cast<std::byte*>(bytes) + skipped, size - skipped};
+    if (size > skipped) parts[count++] = {const_cast<std::byte*>(bytes) + skipped, size - skipped};
   };
   for (const Outgoing& frame : queue_) {
-    if (message.msg_iovlen + 3 > parts.size()) break;
+    if (count + 3 > parts.size()) break;
     add(frame.header.data(), frame.header.size());
     add(frame.meta.data(), frame.meta.size());
     if (frame.zero_copy) {
-      flags |= MSG_MORE;
+      more = Stream::More::kFollows;
       break;
     }
     add(frame.data.data(), frame.data.size());
   }
-  return sendmsg(socket_.fd(), &message, flags);
+  return stream_->Write(std::span(parts).first(count), more);
 }
 
 void FrameConnection::DropSent(size_t bytes) {

@@ -5,7 +5,7 @@
 // Frames queued within one round of the loop leave together. Receiving puts the data part directly into a
 // pooled buffer.
 //
-//   auto connection = FrameConnection::Start(loop, std::move(socket), "127.0.0.1:9410", options, owner);
+//   auto connection = FrameConnection::Start(loop, std::move(stream), "127.0.0.1:9410", options, owner);
 //   connection->Send(type, request_id, meta, data);
 //   ... owner->OnFrame(...) per frame, in the order of the peer; owner->OnClosed(...) once, last
 //
@@ -21,7 +21,6 @@
 #include <cstdint>
 #include <deque>
 #include <memory>
-#include <optional>
 #include <span>
 #include <string>
 #include <vector>
@@ -29,8 +28,7 @@
 #include "common/net/buffer_pool.h"
 #include "common/net/event_loop.h"
 #include "common/net/shared_bytes.h"
-#include "common/net/socket.h"
-#include "common/net/zero_copy_sender.h"
+#include "common/net/stream.h"
 #include "common/status.h"
 #include "common/wire/frame.h"
 
@@ -60,10 +58,10 @@ class FrameConnection final : public FdHandler, public std::enable_shared_from_t
   };
 
   // The connection keeps the owner alive until OnClosed has returned.
-  static std::shared_ptr<FrameConnection> Start(EventLoop* loop, Socket socket, std::string peer,
+  static std::shared_ptr<FrameConnection> Start(EventLoop* loop, std::unique_ptr<Stream> stream, std::string peer,
                                                 Options options, BufferPool* pool,
                                                 std::shared_ptr<Owner> owner);
-  FrameConnection(EventLoop* loop, Socket socket, std::string peer, Options options, BufferPool* pool);
+  FrameConnection(EventLoop* loop, std::unique_ptr<Stream> stream, std::string peer, Options options, BufferPool* pool);
   ~FrameConnection() override;
 
   void Send(uint8_t type, uint64_t request_id, SharedBytes meta, SharedBytes data);
@@ -95,7 +93,7 @@ class FrameConnection final : public FdHandler, public std::enable_shared_from_t
     std::array<std::byte, wire::kHeaderBytes> header;
     SharedBytes meta;
     SharedBytes data;
-    bool zero_copy = false;  // the data is sent by zero_copy_
+    bool zero_copy = false;  // the data is held by the stream
     size_t bytes() const { return header.size() + meta.size() + data.size(); }
   };
 
@@ -106,6 +104,7 @@ class FrameConnection final : public FdHandler, public std::enable_shared_from_t
   bool Dispatch(std::span<const std::byte> meta, SharedBytes data);
   void Fail(Status why);  // Close at the end of the round: safe within calls of the owner
 
+  void ReadBufferedLater();
   void Flush();
   void StartHold();
   ssize_t SendSome();  // as sendmsg(2)
@@ -114,7 +113,7 @@ class FrameConnection final : public FdHandler, public std::enable_shared_from_t
   std::span<const std::byte> Unparsed() const { return {staging_.data() + begin_, end_ - begin_}; }
 
   EventLoop* const loop_;
-  Socket socket_;
+  std::unique_ptr<Stream> stream_;  // until the connection is closed
   const std::string peer_;
   Options options_;
   BufferPool* const pool_;
@@ -141,7 +140,6 @@ class FrameConnection final : public FdHandler, public std::enable_shared_from_t
 
   // Sending.
   std::deque<Outgoing> queue_;
-  std::optional<ZeroCopySender> zero_copy_{std::in_place};  // until the connection is closed
   size_t front_sent_ = 0;  // bytes of the first frame that are gone
   int64_t send_progress_ns_ = 0;
   size_t queued_bytes_ = 0;

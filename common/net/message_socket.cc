@@ -45,8 +45,8 @@ Status LimitWaits(const Socket& socket, int option, int64_t limit_ms) {
 
 }  // namespace
 
-MessageSocket::MessageSocket(Socket socket, int64_t silence_ms)
-    : socket_(std::move(socket)), silence_ms_(silence_ms), received_(kReceiveBytes) {}
+MessageSocket::MessageSocket(std::unique_ptr<Stream> stream, int64_t silence_ms)
+    : stream_(std::move(stream)), silence_ms_(silence_ms), received_(kReceiveBytes) {}
 
 Result<std::unique_ptr<MessageSocket>> MessageSocket::Connect(const std::string& address,
                                                               const Options& options) {
@@ -71,8 +71,8 @@ Result<std::unique_ptr<MessageSocket>> MessageSocket::Connect(const std::string&
     if (!why.empty()) continue;
     CAIRN_RETURN_IF_ERROR(MakeBlocking(*socket));
     CAIRN_RETURN_IF_ERROR(LimitWaits(*socket, SO_SNDTIMEO, options.silence_ms));
-    CAIRN_RETURN_IF_ERROR(LimitWaits(*socket, SO_RCVTIMEO, std::max(options.silence_ms, options.patience_ms)));
-    auto connected = std::make_unique<MessageSocket>(*std::move(socket), options.silence_ms);
+    CAIRN_RETURN_IF_ERROR(LimitWaits(*socket, SO_RCVTIMEO, options.silence_ms));
+    auto connected = std::make_unique<MessageSocket>(MakeTcpStream(*std::move(socket)), options.silence_ms);
     if (options.chunkserver) connected->SendFrame(ControlFrame::kChunkserver, {});
     return connected;
   }
@@ -86,9 +86,9 @@ bool MessageSocket::Write(std::span<const std::byte> message) {
   return SendFrame(ControlFrame::kMessage, message);
 }
 
-void MessageSocket::WritesDone() { shutdown(socket_.fd(), SHUT_WR); }
+void MessageSocket::WritesDone() { stream_->Shutdown(Stream::Direction::kWrite); }
 
-void MessageSocket::Cancel() { shutdown(socket_.fd(), SHUT_RDWR); }
+void MessageSocket::Cancel() { stream_->Shutdown(Stream::Direction::kBoth); }
 
 Status MessageSocket::end() const {
   std::lock_guard lock(mu_);
@@ -102,22 +102,14 @@ void MessageSocket::Break(Status why) {
 }
 
 std::optional<std::span<const std::byte>> MessageSocket::Read() {
-  std::span<const std::byte> message;
-  if (Next(Wait::kForever, &message) != Got::kMessage) return std::nullopt;
-  return message;
-}
-
-MessageSocket::Got MessageSocket::Next(Wait wait, std::span<const std::byte>* message) {
-  if (parts_given_) parts_.clear();
-  parts_given_ = false;
+  parts_.clear();
   const auto broken = [&](Status why) {
     Break(std::move(why));
-    return Got::kEnd;
+    return std::nullopt;
   };
   for (;;) {
-    if (ended_.load(std::memory_order_relaxed)) return Got::kEnd;  // what follows the reason does not count
-    // A frame is taken out when it is whole, so that a wait can be given up at any byte.
-    if (const Got got = Receive(wait, wire::kHeaderBytes); got != Got::kMessage) return got;
+    if (ended_.load(std::memory_order_relaxed)) return std::nullopt;  // what follows the reason does not count
+    if (!Receive(wire::kHeaderBytes)) return std::nullopt;
     const auto header = wire::DecodeHeader(Unparsed().first<wire::kHeaderBytes>());
     if (!header.ok()) {
       return broken(header.code() == StatusCode::kVersionMismatch
@@ -126,7 +118,7 @@ MessageSocket::Got MessageSocket::Next(Wait wait, std::span<const std::byte>* me
     }
     if (header->data_bytes != 0) return broken(Status(StatusCode::kMalformed, "a message with foreign data"));
     const size_t whole = wire::kHeaderBytes + header->meta_bytes;
-    if (const Got got = Receive(wait, whole); got != Got::kMessage) return got;
+    if (!Receive(whole)) return std::nullopt;
     const std::span<const std::byte> meta = Unparsed().subspan(wire::kHeaderBytes, header->meta_bytes);
     begin_ += whole;
     if (Crc32c(meta) != header->meta_crc) {
@@ -142,12 +134,9 @@ MessageSocket::Got MessageSocket::Next(Wait wait, std::span<const std::byte>* me
         parts_.insert(parts_.end(), meta.begin(), meta.end());
         continue;
       case ControlFrame::kMessage:
-        *message = meta;
-        if (parts_.empty()) return Got::kMessage;
+        if (parts_.empty()) return meta;
         parts_.insert(parts_.end(), meta.begin(), meta.end());
-        *message = parts_;
-        parts_given_ = true;
-        return Got::kMessage;
+        return parts_;
       default:
         return broken(
             Status(StatusCode::kMalformed, "unknown type of message " + std::to_string(header->type)));
@@ -155,9 +144,8 @@ MessageSocket::Got MessageSocket::Next(Wait wait, std::span<const std::byte>* me
   }
 }
 
-MessageSocket::Got MessageSocket::Receive(Wait wait, size_t bytes) {
-  if (end_of_received_ - begin_ >= bytes) return Got::kMessage;
-  if (wait == Wait::kBuffered) return Got::kNothing;
+bool MessageSocket::Receive(size_t bytes) {
+  if (end_of_received_ - begin_ >= bytes) return true;
   if (begin_ == end_of_received_) begin_ = end_of_received_ = 0;
   if (begin_ + bytes > received_.size()) {
     std::memmove(received_.data(), received_.data() + begin_, end_of_received_ - begin_);
@@ -166,22 +154,19 @@ MessageSocket::Got MessageSocket::Receive(Wait wait, size_t bytes) {
     if (bytes > received_.size()) received_.resize(bytes);
   }
   while (end_of_received_ - begin_ < bytes) {
-    const ssize_t n = recv(socket_.fd(), received_.data() + end_of_received_, received_.size() - end_of_received_,
-                           wait == Wait::kNot ? MSG_DONTWAIT : 0);
+    const ssize_t n = stream_->ReadBytes(std::span(received_).subspan(end_of_received_));
     if (n < 0 && errno == EINTR) continue;
     if (n <= 0) {
       const bool silent = n < 0 && (errno == EAGAIN || errno == EWOULDBLOCK);
-      if (silent && wait != Wait::kForever) return Got::kNothing;
-      if (silent && silence_ms_ == 0) continue;  // only patience was at its end
       Break(Status(StatusCode::kUnavailable, n == 0 ? "the connection was closed"
                                              : silent
                                                  ? "it was silent for " + std::to_string(silence_ms_) + " ms"
                                                  : std::string("connection lost: ") + std::strerror(errno)));
-      return Got::kEnd;
+      return false;
     }
     end_of_received_ += static_cast<size_t>(n);
   }
-  return Got::kMessage;
+  return true;
 }
 
 bool MessageSocket::SendFrame(ControlFrame type, std::span<const std::byte> bytes) {
@@ -192,25 +177,20 @@ bool MessageSocket::SendFrame(ControlFrame type, std::span<const std::byte> byte
   auto head = wire::EncodeHeader(header);
   std::array<iovec, 2> parts{iovec{head.data(), head.size()},
                              iovec{const_cast<std::byte*>(bytes.data()), bytes.size()}};
-  msghdr out{};
-  out.msg_iov = parts.data();
-  out.msg_iovlen = parts.size();
+  std::span<iovec> out = parts;
   size_t left = head.size() + bytes.size();
   while (left > 0) {
-    ssize_t n = sendmsg(socket_.fd(), &out, MSG_NOSIGNAL);
+    ssize_t n = stream_->Write(out, Stream::More::kNo);
     if (n < 0 && errno == EINTR) continue;
     if (n <= 0) return false;
     left -= static_cast<size_t>(n);
     while (n > 0) {  // what is gone
-      iovec& first = *out.msg_iov;
+      iovec& first = out.front();
       const size_t take = std::min(first.iov_len, static_cast<size_t>(n));
       first.iov_base = static_cast<std::byte*>(first.iov_base) + take;
       first.iov_len -= take;
       n -= static_cast<ssize_t>(take);
-      if (first.iov_len == 0 && out.msg_iovlen > 1) {
-        ++out.msg_iov;
-        --out.msg_iovlen;
-      }
+      if (first.iov_len == 0 && out.size() > 1) out = out.subspan(1);
     }
   }
   return true;

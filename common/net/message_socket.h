@@ -19,7 +19,7 @@
 #include <vector>
 
 #include "common/net/control_connection.h"
-#include "common/net/socket.h"
+#include "common/net/stream.h"
 #include "common/status.h"
 
 namespace cairn::net {
@@ -30,8 +30,6 @@ class MessageSocket {
     int64_t connect_timeout_ms = 3'000;  // all addresses together, once the name service has told them
     // A peer that says nothing, or takes nothing, for so long is given up; 0: never.
     int64_t silence_ms = 0;
-    // How long Next(kBriefly) waits; 0: it is not used. Not together with silence_ms.
-    int64_t patience_ms = 0;
     bool chunkserver = false;                 // tells the master that a chunkserver speaks here
     std::function<bool()> give_up = nullptr;  // asked now and then while connecting
   };
@@ -39,7 +37,7 @@ class MessageSocket {
   // kUnavailable with the reason when there is no connection in time.
   static Result<std::unique_ptr<MessageSocket>> Connect(const std::string& address, const Options& options);
 
-  MessageSocket(Socket socket, int64_t silence_ms);
+  MessageSocket(std::unique_ptr<Stream> stream, int64_t silence_ms);
 
   // False: the stream is broken, Read will say so too.
   bool Write(std::span<const std::byte> message);
@@ -47,17 +45,6 @@ class MessageSocket {
   void WritesDone();
   // Blocks for the next message, which is valid until the next Read. Empty: the stream has ended.
   std::optional<std::span<const std::byte>> Read();
-  // The same with a bound. What has arrived of a message stays for the next call, also on another thread.
-  enum class Wait : uint8_t {
-    kForever,
-    kBriefly,   // patience_ms
-    kNot,       // takes what has arrived
-    kBuffered,  // only what was received with earlier messages: no system call
-  };
-  enum class Got : uint8_t { kMessage, kNothing, kEnd };
-  Got Next(Wait wait, std::span<const std::byte>* message);
-  // For waiting until something arrives, with poll or epoll. Valid as long as this object.
-  int fd() const { return socket_.fd(); }
   // Ends Read and Write soon.
   void Cancel();
   // Why the stream ended: as the peer said (ok: without a reason), otherwise kUnavailable, kMalformed or
@@ -67,20 +54,19 @@ class MessageSocket {
 
  private:
   bool SendFrame(ControlFrame type, std::span<const std::byte> bytes);
-  Got Receive(Wait wait, size_t bytes);  // kMessage: so many wait to be parsed
+  bool Receive(size_t bytes);  // true: so many wait to be parsed
   std::span<const std::byte> Unparsed() const {
     return {received_.data() + begin_, end_of_received_ - begin_};
   }
 
   // Constant after construction.
-  const Socket socket_;
+  const std::unique_ptr<Stream> stream_;
   const int64_t silence_ms_;
   // Of the reader. Bytes [begin_, end_of_received_) are not parsed yet.
   std::vector<std::byte> received_;
   size_t begin_ = 0;
   size_t end_of_received_ = 0;
   std::vector<std::byte> parts_;
-  bool parts_given_ = false;  // they were the last message
 
   mutable std::mutex mu_;
   std::atomic<bool> ended_{false};  // changes under mu_

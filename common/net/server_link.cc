@@ -190,7 +190,7 @@ void ServerLink::OnConnected(uint64_t attempt, int error) {
   }
   state_ = State::kHello;
   connection_ =
-      FrameConnection::Start(loop_, std::move(socket), peer_.address, {}, pool_.get(), shared_from_this());
+      FrameConnection::Start(loop_, MakeTcpStream(std::move(socket)), peer_.address, {}, pool_.get(), shared_from_this());
   wire::HelloRequest hello;
   hello.cluster = options_.cluster;
   hello.expected_server = peer_.server;

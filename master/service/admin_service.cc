@@ -5,6 +5,7 @@
 #include <set>
 
 #include "common/admin_token.h"
+#include "common/worker_pool.h"
 #include "master/cluster/commander.h"
 #include "master/cluster/impact.h"
 #include "master/cluster/rebalancer.h"
@@ -16,7 +17,6 @@
 #include "master/health/policy_preview.h"
 #include "master/recovery/admin.h"
 #include "master/recovery/history_gate.h"
-#include "master/service/admin_worker.h"
 #include "master/service/metadata_checks.h"
 #include "master/service/services.h"
 #include "master/state/chunk_queries.h"
@@ -136,7 +136,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
                                           proto::PreviewPolicyResponse* response) override {
     return Ask(context, [this, context, request, response](Core& core, auto finish) {
       auto servers = std::make_shared<const ServerRegistry>(core.servers());
-      const bool taken = worker_.Post([this, context, request, response, servers, finish] {
+      const bool taken = worker_.TrySubmit([this, context, request, response, servers, finish] {
         if (!context->IsCancelled())
           *response->mutable_status() = ToProto(master::PreviewPolicy(core_->store().Snapshot(), *servers, *request, response));
         finish();
@@ -225,7 +225,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
     return Ask(context, [this, context, request, response](Core& core, auto finish) {
       ExplainServerChunks(core, *request, response);
       if (response->status().code() != 0) return finish();
-      const bool taken = worker_.Post([this, context, request, response, finish] {
+      const bool taken = worker_.TrySubmit([this, context, request, response, finish] {
         const auto snapshot = core_->store().Snapshot();
         const ServerId server(request->server());
         constexpr size_t kPage = 2000;
@@ -273,7 +273,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
       }
       auto servers = std::make_shared<const ServerRegistry>(core.servers());
       const bool taken =
-          worker_.Post([this, request, response, answer, scope, servers, finish, speed = CopySpeed(core)] {
+          worker_.TrySubmit([this, request, response, answer, scope, servers, finish, speed = CopySpeed(core)] {
             *response->mutable_plan() = PlanRebalance(
                 *core_->store().Snapshot(), *servers, scope,
                 request->has_threshold_percent() ? request->threshold_percent() : kPlanThresholdPercent,
@@ -294,7 +294,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
   grpc::ServerUnaryReactor* Browse(grpc::CallbackServerContext* context, const proto::BrowseRequest* request,
                                    proto::BrowseResponse* response) override {
     auto* reactor = context->DefaultReactor();
-    const bool taken = worker_.Post([this, request, response, reactor] {
+    const bool taken = worker_.TrySubmit([this, request, response, reactor] {
       const cairn::Status status = BrowseSnapshot(*core_->store().Snapshot(), *request, response);
       *response->mutable_status() = ToProto(status);
       if (!status.ok()) return reactor->Finish(grpc::Status::OK);
@@ -335,7 +335,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
       return Answered(context);
     }
     auto* reactor = context->DefaultReactor();
-    const bool taken = backups_.Post([this, request, response, reactor] {
+    const bool taken = backups_.TrySubmit([this, request, response, reactor] {
       response->set_log_index(core_->committed_index());
       const cairn::Status status = core_->store().Checkpoint(request->directory());
       *response->mutable_status() = ToProto(status);
@@ -381,7 +381,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
 
   void RunImpact(Core& core, const ImpactJob& job) {
     auto servers = std::make_shared<const ServerRegistry>(core.servers());
-    const bool taken = worker_.Post([this, job, servers, speed = CopySpeed(core)] {
+    const bool taken = worker_.TrySubmit([this, job, servers, speed = CopySpeed(core)] {
       if (job.context->IsCancelled()) return job.finish(grpc::Status::OK);
       const auto snapshot = core_->store().Snapshot();
       *job.impact = ComputeImpact(*snapshot, *servers, job.gone, speed);
@@ -461,8 +461,9 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
   Core* const core_;
   const std::string token_;
   MetadataChecks checks_;
-  AdminWorker worker_;
-  AdminWorker backups_;  // copying the store takes long
+  static constexpr size_t kMaxJobs = 64;
+  WorkerPool worker_{"admin", 1, kMaxJobs};  // walks over a snapshot: neither the core nor gRPC's threads wait
+  WorkerPool backups_{"backup", 1, kMaxJobs};  // copying the store takes long
 };
 
 }  // namespace

@@ -87,7 +87,7 @@ std::shared_ptr<net::ControlConnection> ServeFrames(Core* core, net::EventLoop* 
   limits.max_message_bytes = kMaxSessionMessageBytes;
   limits.unfinished = std::move(unfinished);
   auto connection =
-      net::ControlConnection::Start(loop, std::move(socket), peer_name, pool, limits, std::move(handler), std::move(slot));
+      net::ControlConnection::Start(loop, net::MakeTcpStream(std::move(socket)), peer_name, pool, limits, std::move(handler), std::move(slot));
   peer->client = std::make_shared<ClientChannel>(connection, net::HostOf(peer_name));
   return connection;
 }

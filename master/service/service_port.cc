@@ -1,13 +1,13 @@
 #include "master/service/service_port.h"
 
 #include <sys/epoll.h>
-#include <sys/socket.h>
 
 #include <cerrno>
 #include <future>
 #include <utility>
 
 #include "common/net/address.h"
+#include "common/net/stream.h"
 #include "common/wire/frame.h"
 
 namespace cairn::master {
@@ -49,7 +49,7 @@ class ServicePort::FirstByte final : public net::FdHandler, public std::enable_s
 
   void OnEvents(uint32_t) override {
     uint8_t first = 0;
-    const ssize_t n = recv(socket_.fd(), &first, 1, MSG_PEEK | MSG_DONTWAIT);
+    const ssize_t n = net::PeekFirstByte(socket_, &first);
     if (n < 0 && (errno == EAGAIN || errno == EINTR)) return;
     const auto self = shared_from_this();
     Leave();

@@ -135,7 +135,7 @@ class FakeMaster::Service final {
       changed_.notify_all();
     };
     streams_.insert(stream);
-    stream->connection = net::ControlConnection::Start(loop, std::move(socket), std::move(peer), &pool_, {},
+    stream->connection = net::ControlConnection::Start(loop, net::MakeTcpStream(std::move(socket)), std::move(peer), &pool_, {},
                                                        std::move(handler), std::move(slot));
   }
 

@@ -10,7 +10,7 @@
 #include "chunkserver/group_flusher.h"
 #include "chunkserver/rate_limiter.h"
 #include "chunkserver/scrubber.h"
-#include "chunkserver/worker_pool.h"
+#include "common/worker_pool.h"
 #include "tests/chunkserver/data_node.h"
 
 namespace cairn::chunkserver {

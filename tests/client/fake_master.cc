@@ -29,7 +29,6 @@ class FakeStream final : public MasterStream {
     channel_->outbox.pop_front();
     return true;
   }
-  net::ReadingTurn* turn() override { return nullptr; }
   void Cancel() override {
     std::lock_guard lock(channel_->mu);
     channel_->broken = true;

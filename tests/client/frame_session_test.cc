@@ -81,7 +81,7 @@ class EchoMaster {
     };
     handler.closed = [peer] { peer->connection.reset(); };
     peer->connection =
-        net::ControlConnection::Start(loop, std::move(socket), std::move(name), &pool_, {}, std::move(handler), slot);
+        net::ControlConnection::Start(loop, net::MakeTcpStream(std::move(socket)), std::move(name), &pool_, {}, std::move(handler), slot);
     peers_.push_back(peer);
   }
 
@@ -125,7 +125,6 @@ class Observer final : public SessionObserver {
   ResumeClaims Claims(bool) override { return {}; }
   void OnReply(const proto::Request&, const proto::Reply&, bool) override {
     std::lock_guard lock(mu_);
-    heard_by_ = std::this_thread::get_id();
   }
   void OnRecall(const proto::Recall& recall) override {
     std::lock_guard lock(mu_);
@@ -138,10 +137,6 @@ class Observer final : public SessionObserver {
   void OnSessionLost() override {}
 
   // Which thread handled the last reply.
-  std::thread::id heard_by() {
-    std::lock_guard lock(mu_);
-    return heard_by_;
-  }
   bool AwaitRecall(uint64_t inode) {
     std::unique_lock lock(mu_);
     return changed_.wait_for(lock, std::chrono::seconds(20), [&] { return recalled_.contains(inode); });
@@ -150,7 +145,6 @@ class Observer final : public SessionObserver {
  private:
   std::mutex mu_;
   std::condition_variable changed_;
-  std::thread::id heard_by_;
   std::set<uint64_t> recalled_;
 };
 
@@ -233,8 +227,7 @@ TEST_F(FrameSession, SomethingElseThatListensIsNoMaster) {
   loop.Stop();
 }
 
-// The callers of a real master's session read their answers themselves (common/net/reading_turn.h).
-class ReadingCallers : public FrameSession {
+class WaitingCallers : public FrameSession {
  protected:
   void SetUp() override {
     session = std::make_unique<Session>(SessionOptions{.masters = {StartServer()}, .name = "test"}, connector.get(),
@@ -253,16 +246,7 @@ class ReadingCallers : public FrameSession {
   std::unique_ptr<Session> session;
 };
 
-TEST_F(ReadingCallers, ALoneCallerHandlesItsAnswerItself) {
-  bool itself = false;  // not where the session's thread was still busy with the one before
-  for (int i = 0; i < 1'000'000 && !itself; ++i) {
-    ASSERT_TRUE(session->Call(Sync()).ok());
-    itself = observer.heard_by() == std::this_thread::get_id();
-  }
-  EXPECT_TRUE(itself);
-}
-
-TEST_F(ReadingCallers, RecallsAreHeardWhoeverReads) {
+TEST_F(WaitingCallers, RecallsAreHeardWhoeverWaits) {
   service.SendRecall(1'000'001);  // nobody waits
   EXPECT_TRUE(observer.AwaitRecall(1'000'001));
   service.recall_follows = true;
@@ -278,7 +262,7 @@ TEST_F(ReadingCallers, RecallsAreHeardWhoeverReads) {
   EXPECT_EQ(held.get().status().code(), StatusCode::kCancelled);
 }
 
-TEST_F(ReadingCallers, WhatIsUnderWayIsAskedAgainWhenTheStreamBreaks) {
+TEST_F(WaitingCallers, WhatIsUnderWayIsAskedAgainWhenTheStreamBreaks) {
   for (int i = 0; i < 20; ++i) {
     auto held = Ask();
     service.hold = false;
@@ -290,14 +274,14 @@ TEST_F(ReadingCallers, WhatIsUnderWayIsAskedAgainWhenTheStreamBreaks) {
   EXPECT_EQ(service.hellos, 21);
 }
 
-TEST_F(ReadingCallers, AnInterruptionOrTheTimeLimitEndsTheWait) {
+TEST_F(WaitingCallers, AnInterruptionOrTheTimeLimitEndsTheWait) {
   service.hold = true;
   EXPECT_EQ(session->Call(Sync(), {.timeout_ms = 120}).status().code(), StatusCode::kTimeout);
   const InterruptScope scope([this] { return service.held == 2; });
   EXPECT_EQ(session->Call(Sync()).status().code(), StatusCode::kInterrupted);
 }
 
-TEST_F(ReadingCallers, OneThatWaitsForLongDoesNotKeepOthersFromTheirAnswers) {
+TEST_F(WaitingCallers, OneThatWaitsForLongDoesNotKeepOthersFromTheirAnswers) {
   auto held = Ask();
   service.hold = false;
   for (int i = 0; i < 1'000; ++i) ASSERT_TRUE(session->Call(Sync()).ok());
@@ -306,7 +290,7 @@ TEST_F(ReadingCallers, OneThatWaitsForLongDoesNotKeepOthersFromTheirAnswers) {
   EXPECT_EQ(held.get().status().code(), StatusCode::kCancelled);
 }
 
-TEST_F(ReadingCallers, BreaksAndRecallsAmongManyCallersLoseNothing) {
+TEST_F(WaitingCallers, BreaksAndRecallsAmongManyCallersLoseNothing) {
   service.recall_follows = true;
   std::atomic<int> answered{0};
   std::atomic<bool> over{false};

@@ -67,7 +67,7 @@ class Echo {
     };
     handler.closed = [self] { self->reset(); };
     if (takes_chunkservers) handler.chunkserver = [this](const auto&) { ++chunkservers; };
-    *self = ControlConnection::Start(loop, std::move(socket), std::move(peer), &pool_, {}, std::move(handler),
+    *self = ControlConnection::Start(loop, MakeTcpStream(std::move(socket)), std::move(peer), &pool_, {}, std::move(handler),
                                      std::move(slot));
     connections_.push_back(*self);
   }
@@ -92,36 +92,6 @@ TEST(MessageSocketTest, MessagesOfAllSizesComeBackWholeAndInOrder) {
     EXPECT_TRUE(std::equal(back->begin(), back->end(), expected.begin(), expected.end())) << size;
   }
   EXPECT_EQ(echo.chunkservers, 0);
-}
-
-TEST(MessageSocketTest, AWaitMayBeGivenUpInTheMiddleOfAMessage) {
-  int ends[2];
-  ASSERT_EQ(socketpair(AF_UNIX, SOCK_STREAM, 0, ends), 0);
-  MessageSocket writer(Socket{ends[0]}, 0);
-  const auto sent = Bytes(kControlPartBytes / 4, 3);
-  ASSERT_TRUE(writer.Write(sent));
-  ASSERT_TRUE(writer.Write(Bytes(5, 4)));
-  std::vector<std::byte> stream(sent.size() + 5 + 2 * wire::kHeaderBytes);
-  ASSERT_EQ(recv(ends[1], stream.data(), stream.size(), MSG_WAITALL), static_cast<ssize_t>(stream.size()));
-
-  int again[2];
-  ASSERT_EQ(socketpair(AF_UNIX, SOCK_STREAM, 0, again), 0);
-  const Socket slow(again[0]);
-  MessageSocket reader(Socket{again[1]}, 0);
-  std::span<const std::byte> message;
-  size_t at = 0;
-  for (const size_t until : {size_t{1}, wire::kHeaderBytes, wire::kHeaderBytes + 7, sent.size()}) {
-    ASSERT_EQ(send(slow.fd(), stream.data() + at, until - at, 0), static_cast<ssize_t>(until - at));
-    at = until;
-    EXPECT_EQ(reader.Next(MessageSocket::Wait::kNot, &message), MessageSocket::Got::kNothing);
-  }
-  ASSERT_EQ(send(slow.fd(), stream.data() + at, stream.size() - at, 0), static_cast<ssize_t>(stream.size() - at));
-  ASSERT_EQ(reader.Next(MessageSocket::Wait::kNot, &message), MessageSocket::Got::kMessage);
-  EXPECT_TRUE(std::equal(message.begin(), message.end(), sent.begin(), sent.end()));
-  ASSERT_EQ(reader.Next(MessageSocket::Wait::kNot, &message), MessageSocket::Got::kMessage);
-  EXPECT_EQ(message.size(), 5u);
-  EXPECT_EQ(reader.Next(MessageSocket::Wait::kBuffered, &message), MessageSocket::Got::kNothing);
-  EXPECT_EQ(reader.Next(MessageSocket::Wait::kNot, &message), MessageSocket::Got::kNothing);
 }
 
 TEST(MessageSocketTest, AChunkserverIsKnownBeforeItsFirstMessage) {

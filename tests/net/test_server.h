@@ -30,7 +30,7 @@ class TestServer {
         server_({thread_.loop()}, options,
                 [this](EventLoop* loop, Socket socket, std::string peer, auto slot) {
                   auto owner = std::make_shared<Connection>(this, std::move(slot));
-                  auto connection = FrameConnection::Start(loop, std::move(socket), std::move(peer), {},
+                  auto connection = FrameConnection::Start(loop, MakeTcpStream(std::move(socket)), std::move(peer), {},
                                                            &pool_, std::move(owner));
                   connections_.insert(connection);
                 }) {

@@ -249,7 +249,7 @@ FakeCluster::FakeCluster(ClusterOptions options)
       other_master_(&servers_, options.replicas, options.quorum, 5000),
       dirty_(options.dirty_limit_bytes),
       written_(options.written_bytes),
-      loop_("test-data", SystemClock::Get(), options.lending) {
+      loop_("test-data") {
   for (int i = 1; i <= options_.servers; ++i) {
     servers_.push_back(std::make_unique<FakeChunkserver>(ServerId(static_cast<uint32_t>(i))));
   }

@@ -106,7 +106,6 @@ struct ClusterOptions {
   uint64_t dirty_limit_bytes = 64 << 20;
   const Clock* clock = nullptr;  // of the files; null: the system's
   size_t written_bytes = 0;      // kept of what is written (WrittenTails); 0: nothing is
-  net::EventLoop::Lending lending = net::EventLoop::Lending::kKeeps;
   size_t max_outstanding_requests = net::DataClientOptions{}.max_outstanding_requests;
   FileDataOptions data = {.write_timeout_ms = 30'000,
                           .read_timeout_ms = 30'000};  // generous: loaded machines

@@ -161,7 +161,7 @@ class LocalReaderTest : public ::testing::Test {
   std::string host_ = "127.0.0.1";
   chunkserver::ServerIdentity identity_{{kCluster, kServer, Uuid{3, 4}, Uuid{5, 6}, 1}};
   net::EventLoopThread server_loop_{"server"}, client_loop_{"client"};
-  chunkserver::WorkerPool workers_{"read", 2, 1000};
+  WorkerPool workers_{"read", 2, 1000};
   ChunkStore* store_ = nullptr;
   std::unique_ptr<chunkserver::DiskSet> disks_;
   std::unique_ptr<chunkserver::LocalReadServer> local_;

@@ -148,9 +148,8 @@ TEST(FileDataSync, ACarrierThatCameAfterTheSealIsFoundUnderTheWriteLeaseToo) {
   EXPECT_TRUE(synced.ok()) << synced.ToString();
 }
 
-// Whoever waits for answers runs the loop that all files share.
 TEST(FileDataSync, WhileItLooksForOtherDisksOtherFilesGoOn) {
-  FakeCluster cluster({.lending = net::EventLoop::Lending::kLends, .data = {.write_timeout_ms = 5000}});
+  FakeCluster cluster({.data = {.write_timeout_ms = 5000}});
   auto file = cluster.NewFile();
   cluster.OpenForWriting(*file);
   ASSERT_TRUE(file->Write(0, Pattern(1000, 16), kNow).ok());

@@ -15,11 +15,16 @@
 #include <thread>
 #include <vector>
 
-namespace cairn::chunkserver {
+namespace cairn {
 
 class WorkerPool {
  public:
   WorkerPool(const std::string& name, size_t threads, size_t max_queued, size_t threads_of_lane = SIZE_MAX);
+  // Starts threads as work arrives, and ends those that were idle for ten seconds. Its users bound the queue.
+  struct OnDemand {
+    size_t max_threads = 0;
+  };
+  WorkerPool(const std::string& name, OnDemand threads);
   ~WorkerPool();  // as Stop
   WorkerPool(const WorkerPool&) = delete;
   WorkerPool& operator=(const WorkerPool&) = delete;
@@ -28,6 +33,10 @@ class WorkerPool {
   [[nodiscard]] bool TrySubmit(std::function<void()> task, int lane = 0);
   // The same, but only if a thread is free for it now.
   [[nodiscard]] bool TryStart(const std::function<void()>& task);
+  // Takes the task whatever is queued, also from a task that runs during Stop. False: no thread exists and the system refused one, so
+  // call RetryThread later.
+  [[nodiscard]] bool Submit(std::function<void()> task);
+  [[nodiscard]] bool RetryThread();
   // The tasks that run now may be stuck on a hung disk: they no longer count against the number of threads.
   void ReplaceBusyThreads();
   // Runs what is queued, then ends the threads.
@@ -44,6 +53,8 @@ class WorkerPool {
     size_t running = 0;
   };
   void AddThread();  // mu_ held
+  bool Staff();      // mu_ held
+  void Retire();     // mu_ held; the calling thread
   void Run();
   void Queue(std::function<void()> task, int lane);  // mu_ held
   // That of the oldest task that may run now; null: there is none. mu_ held.
@@ -53,6 +64,7 @@ class WorkerPool {
   const size_t max_running_;
   const size_t max_queued_;
   const size_t threads_of_lane_;
+  const bool on_demand_ = false;
   mutable std::mutex mu_;
   std::condition_variable wake_;
   std::map<int, Lane> lanes_;  // guarded by mu_
@@ -63,7 +75,8 @@ class WorkerPool {
   size_t written_off_ = 0;     // guarded by mu_; earlier ones that still run
   uint64_t replacements_ = 0;  // guarded by mu_
   bool stopping_ = false;      // guarded by mu_
-  std::vector<std::thread> threads_;
+  std::vector<std::thread> threads_;  // guarded by mu_, and unchanged once stopping_
+  std::thread retired_;               // likewise; the last one that ended
 };
 
-}  // namespace cairn::chunkserver
+}  // namespace cairn

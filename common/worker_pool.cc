@@ -1,15 +1,50 @@
-#include "chunkserver/worker_pool.h"
+#include "common/worker_pool.h"
 
 #include <pthread.h>
 
+#include <algorithm>
+#include <chrono>
+#include <system_error>
 #include <utility>
 
-namespace cairn::chunkserver {
+namespace cairn {
 
 WorkerPool::WorkerPool(const std::string& name, size_t threads, size_t max_queued, size_t threads_of_lane)
     : name_(name), max_running_(threads), max_queued_(max_queued), threads_of_lane_(threads_of_lane) {
   std::lock_guard lock(mu_);
   for (size_t i = 0; i < threads; ++i) AddThread();
+}
+
+WorkerPool::WorkerPool(const std::string& name, OnDemand threads)
+    : name_(name), max_running_(threads.max_threads), max_queued_(SIZE_MAX), threads_of_lane_(SIZE_MAX), on_demand_(true) {}
+
+bool WorkerPool::Staff() {
+  if (stopping_ || free_threads_ >= queued_ || threads_.size() >= max_running_) return true;
+  try {
+    AddThread();
+  } catch (const std::system_error&) {
+    return !threads_.empty();  // those will come to it
+  }
+  return true;
+}
+
+void WorkerPool::Retire() {
+  if (retired_.joinable()) retired_.join();  // it has released mu_ for the last time already
+  const auto self = std::ranges::find(threads_, std::this_thread::get_id(), &std::thread::get_id);
+  retired_ = std::move(*self);
+  threads_.erase(self);
+}
+
+bool WorkerPool::Submit(std::function<void()> task) {
+  std::lock_guard lock(mu_);
+  Queue(std::move(task), 0);
+  wake_.notify_one();
+  return Staff();
+}
+
+bool WorkerPool::RetryThread() {
+  std::lock_guard lock(mu_);
+  return Staff();
 }
 
 void WorkerPool::AddThread() {
@@ -40,6 +75,7 @@ bool WorkerPool::TrySubmit(std::function<void()> task, int lane) {
     std::lock_guard lock(mu_);
     if (stopping_ || lanes_[lane].queue.size() >= max_queued_) return false;
     Queue(std::move(task), lane);
+    Staff();
   }
   wake_.notify_one();
   return true;
@@ -64,6 +100,7 @@ void WorkerPool::Stop() {
   for (std::thread& thread : threads_) {
     if (thread.joinable()) thread.join();
   }
+  if (retired_.joinable()) retired_.join();
 }
 
 size_t WorkerPool::queued() const {
@@ -86,7 +123,12 @@ void WorkerPool::Run() {
   while (true) {
     ++free_threads_;
     Lane* lane = nullptr;
-    wake_.wait(lock, [&] { return (lane = NextLane()) != nullptr || stopping_; });
+    const auto has_work = [&] { return (lane = NextLane()) != nullptr || stopping_; };
+    if (on_demand_) {
+      if (!wake_.wait_for(lock, std::chrono::seconds(10), has_work)) Retire();
+    } else {
+      wake_.wait(lock, has_work);
+    }
     --free_threads_;
     if (lane == nullptr) return;
     std::function<void()> task = std::move(lane->queue.front().run);
@@ -104,4 +146,4 @@ void WorkerPool::Run() {
   }
 }
 
-}  // namespace cairn::chunkserver
+}  // namespace cairn
