@@ -21,9 +21,9 @@
 #include "chunkserver/disk_set.h"
 #include "chunkserver/store/chunk_store.h"
 #include "client/data/file_data.h"
-#include "client/data/seal_gatherer.h"
-#include "client/data/scheduler.h"
-#include "client/data/seal_gatherer.h"
+#include "client/write/seal_gatherer.h"
+#include "client/io/scheduler.h"
+#include "client/write/seal_gatherer.h"
 #include "common/net/data_client.h"
 #include "common/net/event_loop.h"
 
@@ -167,14 +167,15 @@ int Main(int argc, char** argv) {
     BenchMaster master(replicas, replicas / 2 + 1);
     client::ByteBudget dirty(128 * kMiB), clean(64 * kMiB);
     client::DataCounters counters;
-    client::SealGatherer seals(&data_client, &counters.requests);
-    const client::FileDataContext context{.data_client = &data_client,
+    client::NetTransport transport(&data_client);
+    client::SealGatherer seals(&transport, &counters.requests);
+    const client::FileDataContext context{.transport = &transport,
                                           .servers = &directory,
                                           .master = &master,
                                           .clock = SystemClock::Get(),
                                           .dirty_budget = &dirty,
                                           .clean_budget = &clean,
-                                          .scheduler = &scheduler,
+                                          .executor = &scheduler,
                                           .seals = &seals,
                                           .counters = &counters,
                                           .options = {}};

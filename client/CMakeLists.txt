@@ -43,5 +43,5 @@ cairn_library(cairn_client_core
   DEPS cairn_client_cache cairn_client_session cairn_locks)
 # What the mount and the CLI link.
 cairn_library(cairn_client
-  SOURCES connect.cc
+  SOURCES connect/connect.cc
   DEPS cairn_client_core cairn_client_frames cairn_client_data cairn_net)

@@ -8,11 +8,11 @@
 #include <memory>
 #include <optional>
 
-#include "client/data/by_server.h"
-#include "client/data/dirty_extents.h"
+#include "client/write/by_server.h"
+#include "client/write/dirty_extents.h"
 #include "client/data/file_data.h"
-#include "client/data/mutation_log.h"
-#include "client/data/take_back_pace.h"
+#include "client/write/mutation_log.h"
+#include "client/write/take_back_pace.h"
 #include "common/replication/writer.h"
 
 namespace cairn::client {

@@ -133,7 +133,7 @@ Result<wire::ExtentsReply> FileCore::ExtentsLocked(Lock& lock, const ChunkState&
           std::lock_guard guard(self->mu_);
           answer->reply = std::move(reply);
           answer->done = true;
-          self->changed_.notify_all();
+          self->context_.waiter->NotifyAll(self->changed_);
         });
     const int64_t deadline = Now() + (server == order.back() ? kAskTimeoutMs : kPatienceMs) * kNanosPerMilli;
     while (!answer->done && Now() < deadline) {

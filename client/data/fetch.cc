@@ -75,7 +75,7 @@ int64_t FileCore::UsualNanos(const std::vector<ServerId>& servers, ServerId with
   int64_t usual = 0;
   for (ServerId server : servers) {
     if (server == without) continue;
-    const int64_t rtt = context_.data_client->Outstanding(server).smoothed_rtt_ns;
+    const int64_t rtt = context_.transport->Outstanding(server).smoothed_rtt_ns;
     if (rtt != 0 && (usual == 0 || rtt < usual)) usual = rtt;
   }
   return usual;
@@ -202,7 +202,7 @@ void FileCore::SettleFetchLocked(const FetchRef& fetch) {
     last_warning_ = std::move(text);
     ReportReplicasLocked(fetch->chunk, fetch->epoch, problems);
   }
-  changed_.notify_all();
+  context_.waiter->NotifyAll(changed_);
 }
 
 Status FileCore::WaitFetchLocked(Lock& lock, const FetchRef& fetch, int64_t deadline_ns) {

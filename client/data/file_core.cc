@@ -21,7 +21,7 @@ FileCore::FileCore(const FileDataContext& context, InodeId inode, uint64_t chunk
     : context_(context),
       inode_(inode),
       chunk_bytes_(chunk_bytes),
-      pool_(&context.data_client->pool()),
+      pool_(&context.transport->pool()),
       read_ahead_(context.options.read_ahead_bytes) {
   CAIRN_CHECK(chunk_bytes_ >= kBlockBytes && (chunk_bytes_ & (chunk_bytes_ - 1)) == 0,
               "chunks have a size that is a power of two");
@@ -33,7 +33,7 @@ void FileCore::AttachRead(uint64_t size, std::vector<ChunkPlace> known) {
   mode_ = Mode::kRead;
   SetRecordedSizeLocked(size);
   for (ChunkPlace& place : known) InstallPlaceLocked(std::move(place));
-  changed_.notify_all();
+  context_.waiter->NotifyAll(changed_);
 }
 
 void FileCore::AttachWrite(Epoch lease, uint64_t size, std::vector<ChunkPlace> known) {
@@ -44,7 +44,7 @@ void FileCore::AttachWrite(Epoch lease, uint64_t size, std::vector<ChunkPlace> k
   SetRecordedSizeLocked(size);
   uncut_size_ = size % chunk_bytes_ == 0 ? 0 : size;
   for (ChunkPlace& place : known) InstallPlaceLocked(std::move(place));
-  changed_.notify_all();
+  context_.waiter->NotifyAll(changed_);
 }
 
 bool FileCore::CleanLocked() const {
@@ -64,15 +64,15 @@ void FileCore::Detach() {
     ++write_error_.number;
   }
   ResetLocked();
-  changed_.notify_all();
+  context_.waiter->NotifyAll(changed_);
 }
 
 void FileCore::Shutdown() {
   Lock lock(mu_);
   ResetLocked();
   shut_down_ = true;
-  changed_.notify_all();
-  changed_.wait(lock, [&] { return background_ == 0; });
+  context_.waiter->NotifyAll(changed_);
+  while (background_ != 0) context_.waiter->WaitFor(changed_, mu_, kNanosPerSecond);
 }
 
 uint64_t FileCore::Size() const {
@@ -149,7 +149,7 @@ void FileCore::Discard() {
   active_.clear();
   reported_size_ = size_;
   mtime_changed_ = false;
-  changed_.notify_all();
+  context_.waiter->NotifyAll(changed_);
 }
 
 void FileCore::OnReconfigured(ChunkPlace place) {
@@ -165,7 +165,7 @@ void FileCore::OnReconfigured(ChunkPlace place) {
   } else if (place.config.epoch > std::max(chunk.place.config.epoch, chunk.place.sealed.epoch)) {
     InstallPlaceLocked(std::move(place));  // a notice may come late: what is known here is newer then
   }
-  changed_.notify_all();
+  context_.waiter->NotifyAll(changed_);
 }
 
 ChunkState& FileCore::ChunkLocked(uint64_t index) {
@@ -292,7 +292,7 @@ void FileCore::SetRecordedSizeLocked(uint64_t size) {
 // owner to Detach.
 void FileCore::LoseLeaseLocked(const Status& why) {
   if (lost_.ok()) lost_ = Status(StatusCode::kLeaseLost, why.message());
-  changed_.notify_all();
+  context_.waiter->NotifyAll(changed_);
 }
 
 Status FileCore::CheckWritableLocked() const {
@@ -316,10 +316,10 @@ bool FileCore::WaitLocked(Lock& lock, int64_t deadline_ns) {
   const int64_t wait_ns = std::clamp<int64_t>(deadline_ns - Now(), 0, kPollNanos);
   AboutToWait();
   ++waits_;
-  changed_.wait_for(lock, std::chrono::nanoseconds(wait_ns));
+  context_.waiter->WaitFor(changed_, mu_, wait_ns);
   --waits_;
   lock.unlock();
-  const bool interrupted = ThreadInterrupted();
+  const bool interrupted = context_.waiter->Interrupted();
   lock.lock();
   return interrupted;
 }
@@ -343,18 +343,18 @@ bool FileCore::PauseLocked(Lock& lock, int64_t deadline_ns) {
 void FileCore::RunLocked(std::function<void()> work) {
   if (shut_down_) return;
   ++background_;
-  context_.scheduler->Run([self = shared_from_this(), work = std::move(work)] {
+  context_.executor->Run([self = shared_from_this(), work = std::move(work)] {
     work();
     std::lock_guard lock(self->mu_);
     --self->background_;
-    self->changed_.notify_all();
+    self->context_.waiter->NotifyAll(self->changed_);
   });
 }
 
 void FileCore::ArmTickLocked() {
   if (tick_armed_ || shut_down_ || (active_.empty() && open_flushes_.empty())) return;
   tick_armed_ = true;
-  context_.scheduler->RunAfter(kTickMs, [weak = weak_from_this()] {
+  context_.executor->RunAfter(kTickMs, [weak = weak_from_this()] {
     if (auto self = weak.lock()) self->Tick();
   });
 }

@@ -33,11 +33,11 @@
 
 #include "client/data/chunk_state.h"
 #include "client/data/file_data.h"
-#include "client/data/local_reader.h"
-#include "client/data/read_ahead.h"
-#include "client/data/read_cache.h"
-#include "client/data/scheduler.h"
-#include "common/net/data_client.h"
+#include "client/read/local_reader.h"
+#include "client/read/read_ahead.h"
+#include "client/read/read_cache.h"
+#include "client/io/scheduler.h"
+#include "client/io/transport.h"
 #include "common/replication/reader.h"
 
 namespace cairn::client {
@@ -90,7 +90,7 @@ class FileCore final : public std::enable_shared_from_this<FileCore> {
 
  private:
   enum class Mode : uint8_t { kDetached, kRead, kWrite };
-  using Lock = std::unique_lock<std::mutex>;
+  using Lock = std::unique_lock<Mutex>;
   static constexpr uint64_t kNoIndex = std::numeric_limits<uint64_t>::max();
 
   // One read of a range of one chunk, from whichever carrier delivers it. Guarded by mu_.
@@ -170,7 +170,7 @@ class FileCore final : public std::enable_shared_from_this<FileCore> {
   void SendMutationLocked(ChunkState& chunk, const replication::ChunkWriter::Send& send, const LoggedMutation& logged,
                           net::SharedBytes data, uint64_t token);
   void CallLocked(ServerId server, wire::MessageType type, net::SharedBytes meta, net::SharedBytes data,
-                  int64_t timeout_ms, net::DataClient::Callback done);
+                  int64_t timeout_ms, Transport::Callback done);
   void OnMutateDone(ChunkId chunk, const replication::ChunkWriter::Send& send, uint64_t taken_back, bool staged,
                     const Status& transport, std::span<const std::byte> meta);
   void SettleLocked(ChunkState& chunk);  // after any event at the writer
@@ -341,7 +341,7 @@ class FileCore final : public std::enable_shared_from_this<FileCore> {
   // small_read.cc
   bool ReadFileAheadLocked(Lock& lock, uint64_t offset, std::span<std::byte> out);
   std::optional<Status> ReadSmallLocked(Lock& lock, uint64_t offset, std::span<std::byte> out);
-  net::DataClient::Outcome ReadSmallFile(const ServerEntry& server, const wire::ReadRequest& request, std::span<std::byte> out);
+  Transport::Outcome ReadSmallFile(const ServerEntry& server, const wire::ReadRequest& request, std::span<std::byte> out);
 
   // fetch.cc
   void SuspectLocked(ServerId server);
@@ -370,8 +370,8 @@ class FileCore final : public std::enable_shared_from_this<FileCore> {
   const uint64_t chunk_bytes_;
   net::BufferPool* const pool_;
 
-  mutable std::mutex mu_;
-  std::condition_variable changed_;
+  mutable Mutex mu_;
+  CondVar changed_;
   // All below: guarded by mu_.
   Mode mode_ = Mode::kDetached;
   bool shut_down_ = false;

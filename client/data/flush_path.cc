@@ -68,7 +68,7 @@ bool FileCore::ReachedLocked(const FlushGoal& goal) const {
 
 void FileCore::FlushThen(std::function<void(bool)> done) {
   EndedFlushes ended;
-  const net::DataClient::Gather gather(context_.data_client, net::DataClient::Gather::Leaving::kHeld);
+  const Transport::Gather gather(context_.transport, Transport::Leaving::kHeld);
   const std::lock_guard lock(mu_);
   if (mode_ != Mode::kWrite || shut_down_) return void(ended.all.emplace_back(std::move(done), false));
   open_flushes_.push_back({BeginFlushLocked(), std::move(done)});
@@ -95,14 +95,14 @@ FileCore::EndedFlushes::~EndedFlushes() {
 }
 
 Status FileCore::FlushAllLocked(Lock& lock, EarlyFlush* early) {
-  std::optional<net::DataClient::Gather> gather(context_.data_client);
+  std::optional<Transport::Gather> gather(context_.transport);
   const FlushGoal goal = BeginFlushLocked();
   if (early != nullptr) early->round = SendEarlyFlushesLocked(&early->targets);
   ++background_;  // Shutdown waits
   lock.unlock();
   gather.reset();  // sends; answers are not held up meanwhile
   lock.lock();
-  if (--background_ == 0 && shut_down_) changed_.notify_all();
+  if (--background_ == 0 && shut_down_) context_.waiter->NotifyAll(changed_);
   if (early != nullptr && early->round != nullptr) WaitEarlyLocked(lock, *early);
   Status done = WaitDoneLocked(lock, goal.number);
   if (done.ok() && goal.attachment != attachment_) done = Status(StatusCode::kLeaseLost, "the lease was given back meanwhile");
@@ -226,7 +226,7 @@ void FileCore::OnFlushReply(const std::shared_ptr<FlushRound>& round, ServerId s
     }
   }
   // Waking those who wait for a quorum at every single answer costs more than the answer.
-  if (news) changed_.notify_all();
+  if (news) context_.waiter->NotifyAll(changed_);
 }
 
 // A member handles the frames of one connection in order: a flush right behind the mutations covers them, and saves waiting for

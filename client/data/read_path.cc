@@ -170,7 +170,7 @@ Status FileCore::EnsureLayoutLocked(Lock& lock, uint64_t first, uint64_t last) {
         context_.master->Layout(inode_, index, static_cast<uint32_t>(count));
     lock.lock();
     --background_;
-    changed_.notify_all();
+    context_.waiter->NotifyAll(changed_);
     if (!places.ok()) return places.status();
     if (attachment != attachment_)
       return Status(StatusCode::kLeaseLost, "the lease was given back meanwhile");
@@ -203,7 +203,7 @@ Result<uint64_t> FileCore::LoadExistingLocked(Lock& lock, uint64_t first, uint64
     Result<std::vector<ChunkPlace>> places = context_.master->ExistingChunks(inode_, first, kPage);
     lock.lock();
     --background_;
-    changed_.notify_all();
+    context_.waiter->NotifyAll(changed_);
     if (!places.ok()) return places.status();
     if (attachment != attachment_)
       return Status(StatusCode::kLeaseLost, "the lease was given back meanwhile");
@@ -399,7 +399,7 @@ void FileCore::LoadLayoutAheadLocked(uint64_t index) {
     if (auto found = self->chunks_.find(index); found != self->chunks_.end())
       found->second->layout_loading = false;
     if (places.ok() && shrinks == self->shrinks_) self->InstallLayoutLocked(index, kLayoutBatch, *places);
-    self->changed_.notify_all();
+    self->context_.waiter->NotifyAll(self->changed_);
   });
 }
 
@@ -407,7 +407,7 @@ void FileCore::LoadLayoutAheadLocked(uint64_t index) {
 void FileCore::ArmCacheExpiryLocked() {
   if (cache_expiry_armed_ || cache_.empty() || shut_down_) return;
   cache_expiry_armed_ = true;
-  context_.scheduler->RunAfter(kCacheIdleMs, [weak = weak_from_this()] {
+  context_.executor->RunAfter(kCacheIdleMs, [weak = weak_from_this()] {
     if (auto self = weak.lock()) self->ExpireCache();
   });
 }

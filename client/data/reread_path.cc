@@ -2,7 +2,7 @@
 #include <utility>
 
 #include "client/data/file_core.h"
-#include "client/data/written_tails.h"
+#include "client/write/written_tails.h"
 
 namespace cairn::client {
 namespace {

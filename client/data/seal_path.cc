@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "client/data/file_core.h"
-#include "client/data/seal_gatherer.h"
+#include "client/write/seal_gatherer.h"
 
 namespace cairn::client {
 namespace {
@@ -98,7 +98,7 @@ void FileCore::OnSealReply(ServerId server, const std::vector<wire::SealItem>& i
     ReportDropsLocked(*chunk);
     if (chunk->writer->seal_settled() && SealOverdueLocked(*chunk)) FinishIdleSealLocked(*chunk);
   }
-  if (news || AllSealedLocked(true)) changed_.notify_all();
+  if (news || AllSealedLocked(true)) context_.waiter->NotifyAll(changed_);
 }
 
 FileData::IdleSeals FileCore::SealIdle(int64_t idle_ms) {
@@ -242,7 +242,7 @@ Result<PendingCommit> FileCore::FlushAndSeal(const std::function<void(uint64_t d
   closing_ = true;
   ++flushes_;
   {
-    std::optional<net::DataClient::Gather> gather(context_.data_client);
+    std::optional<Transport::Gather> gather(context_.transport);
     LogAllLocked();
     PumpWindowLocked();
     StartSealsLocked();
@@ -250,7 +250,7 @@ Result<PendingCommit> FileCore::FlushAndSeal(const std::function<void(uint64_t d
     lock.unlock();
     gather.reset();  // sends; answers are not held up meanwhile
     lock.lock();
-    if (--background_ == 0 && shut_down_) changed_.notify_all();
+    if (--background_ == 0 && shut_down_) context_.waiter->NotifyAll(changed_);
   }
   const Status sealed = WaitSealedLocked(lock, attachment, progress);
   --flushes_;

@@ -122,7 +122,7 @@ void FileCore::SendMutationLocked(ChunkState& chunk, const ChunkWriter::Send& se
 }
 
 void FileCore::CallLocked(ServerId server, MessageType type, net::SharedBytes meta, net::SharedBytes data,
-                          int64_t timeout_ms, net::DataClient::Callback done) {
+                          int64_t timeout_ms, Transport::Callback done) {
   std::string address = context_.servers->AddressOf(server);
   if (address.empty()) {
     RunLocked([server, done = std::move(done)] {
@@ -131,7 +131,7 @@ void FileCore::CallLocked(ServerId server, MessageType type, net::SharedBytes me
     return;
   }
   ++context_.counters->requests;
-  context_.data_client->Call({server, std::move(address)}, type, std::move(meta), std::move(data),
+  context_.transport->Call({server, std::move(address)}, type, std::move(meta), std::move(data),
                              Now() + timeout_ms * kNanosPerMilli, std::move(done));
 }
 
@@ -141,12 +141,13 @@ void FileCore::OnMutateDone(ChunkId id, const ChunkWriter::Send& send, uint64_t 
   Result<wire::MutateReply> reply = transport.ok() ? wire::DecodeMutateReply(meta) : transport;
   // Those who wait are woken without the lock, which they take first. (The caller keeps this file alive.)
   struct Wake {
-    std::condition_variable& changed;
+    Waiter* waiter;
+    CondVar& changed;
     bool wanted = false;
     ~Wake() {
-      if (wanted) changed.notify_all();
+      if (wanted) waiter->NotifyAll(changed);
     }
-  } wake{changed_};
+  } wake{context_.waiter, changed_};
   EndedFlushes ended;
   std::lock_guard lock(mu_);
   if (shut_down_) return;
@@ -191,7 +192,7 @@ void FileCore::OnMutateDone(ChunkId id, const ChunkWriter::Send& send, uint64_t 
 }
 
 void FileCore::SettleLocked(ChunkState& chunk) {
-  if (AdvanceLocked(chunk)) changed_.notify_all();
+  if (AdvanceLocked(chunk)) context_.waiter->NotifyAll(changed_);
 }
 
 // After anything that happened to a chunk's writer: counts what is done, frees what is not needed, asks for
@@ -302,7 +303,7 @@ void FileCore::LeaveOutSlowLocked(ChunkState& chunk) {
     if (!laggards.Slow(server, now) || !chunk.writer->is_live(server)) continue;
     if (chunk.writer->live_members() <= chunk.place.config.write_quorum) return;
     const bool owes = chunk.writer->acked_seq(server).value_or(0) < chunk.writer->last_seq() || chunk.writer->never_begun();
-    const uint64_t unconfirmed = std::max(context_.data_client->Outstanding(server).bytes, chunk.writer->behind_bytes(server));
+    const uint64_t unconfirmed = std::max(context_.transport->Outstanding(server).bytes, chunk.writer->behind_bytes(server));
     if (!owes || unconfirmed <= laggards.ShareOf(server, context_.options.laggard_bytes, now)) continue;
     chunk.writer->OnError(server, Status(StatusCode::kResourceExhausted,
                                          "too slow: " + std::to_string(unconfirmed >> 20) + " MiB are on their way to it"));

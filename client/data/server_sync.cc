@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "client/interrupt.h"
-#include "common/net/data_client.h"
+#include "client/io/transport.h"
 
 namespace cairn::client {
 namespace {
@@ -38,7 +38,7 @@ Status SyncServers(const FileDataContext& context, int64_t timeout_ms) {
     const auto answer = std::make_shared<std::promise<Status>>();
     asked.push_back({server.server, answer->get_future()});
     context.counters->requests.fetch_add(1, std::memory_order_relaxed);
-    context.data_client->Call({server.server, server.address}, wire::MessageType::kFlush, net::SharedBytes::Own(wire::Encode(wire::FlushRequest{})), {},
+    context.transport->Call({server.server, server.address}, wire::MessageType::kFlush, net::SharedBytes::Own(wire::Encode(wire::FlushRequest{})), {},
                               deadline_ns, [answer](const Status& transport, std::span<const std::byte> meta, const net::SharedBytes&) {
                                 answer->set_value(Outcome(transport, meta));
                               });

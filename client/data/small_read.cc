@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "client/data/file_core.h"
-#include "client/data/files_ahead.h"
+#include "client/read/files_ahead.h"
 #include "common/wire/read_reply.h"
 
 namespace cairn::client {
@@ -27,7 +27,7 @@ bool FileCore::ReadFileAheadLocked(Lock& lock, uint64_t offset, std::span<std::b
   lock.unlock();
   const FilesAhead::Outcome outcome = context_.ahead->Await(file, offset, out);
   lock.lock();
-  if (--background_ == 0 && shut_down_) changed_.notify_all();
+  if (--background_ == 0 && shut_down_) context_.waiter->NotifyAll(changed_);
   // The usual read reports only carriers that it asks: so this one comes first.
   for (const ServerId other : carriers) {
     if (outcome == FilesAhead::Outcome::kBadAnswer && other != file->server) SuspectLocked(other);
@@ -78,40 +78,40 @@ std::optional<Status> FileCore::ReadSmallLocked(Lock& lock, uint64_t offset, std
     std::memset(out.data() + have, 0, out.size() - have);
   };
   const int64_t began_ns = Now();
-  auto outcome = again && request.exact ? ReadSmallFile(*entry, request, out) : net::DataClient::Outcome::kNotTried;
-  if (outcome == net::DataClient::Outcome::kNotTried) {
+  auto outcome = again && request.exact ? ReadSmallFile(*entry, request, out) : Transport::Outcome::kNotTried;
+  if (outcome == Transport::Outcome::kNotTried) {
     ++context_.counters->requests;
-    outcome = context_.data_client->CallBlocking({server, std::move(entry->address)}, wire::MessageType::kRead,
+    outcome = context_.transport->CallBlocking({server, std::move(entry->address)}, wire::MessageType::kRead,
                                                  wire::Encode(request), context_.options.hedge_after_ms, use);
-    if (outcome == net::DataClient::Outcome::kNotTried) --context_.counters->requests;
+    if (outcome == Transport::Outcome::kNotTried) --context_.counters->requests;
   }
   lock.lock();
-  if (--background_ == 0 && shut_down_) changed_.notify_all();
-  if (outcome == net::DataClient::Outcome::kFailed) {
+  if (--background_ == 0 && shut_down_) context_.waiter->NotifyAll(changed_);
+  if (outcome == Transport::Outcome::kFailed) {
     SuspectLocked(server);
     context_.servers->trust().Disappointed(server, Now());
-  } else if (outcome == net::DataClient::Outcome::kAnswered) {
+  } else if (outcome == Transport::Outcome::kAnswered) {
     NoteAnswer(server, servers, Now() - began_ns);
   }
-  if (outcome != net::DataClient::Outcome::kAnswered || !status.ok()) return std::nullopt;
+  if (outcome != Transport::Outcome::kAnswered || !status.ok()) return std::nullopt;
   if (attachment != attachment_) return Status(StatusCode::kLeaseLost, "the lease was given back meanwhile");
   return Status::Ok();
 }
 
 // The same from the files of a chunkserver of this machine.
-net::DataClient::Outcome FileCore::ReadSmallFile(const ServerEntry& server, const wire::ReadRequest& request,
+Transport::Outcome FileCore::ReadSmallFile(const ServerEntry& server, const wire::ReadRequest& request,
                                                  std::span<std::byte> out) {
   LocalReader::Data data;
   switch (ReadLocally(server, request, context_.options.hedge_after_ms, &data)) {
     case LocalReader::Outcome::kRead:
       std::memcpy(out.data(), data.buffer.bytes.data() + (request.offset - data.offset), out.size());
-      return net::DataClient::Outcome::kAnswered;
+      return Transport::Outcome::kAnswered;
     case LocalReader::Outcome::kLate:
-      return net::DataClient::Outcome::kFailed;
+      return Transport::Outcome::kFailed;
     case LocalReader::Outcome::kElsewhere:
       break;
   }
-  return net::DataClient::Outcome::kNotTried;
+  return Transport::Outcome::kNotTried;
 }
 
 }  // namespace cairn::client

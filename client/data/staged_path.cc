@@ -81,7 +81,7 @@ void FileCore::OnStaged(const std::shared_ptr<StagedPiece>& piece, ServerId serv
     piece->Answered(server, status, 0, {});
   }
   if (ChunkState* chunk = FindByIdLocked(piece->chunk); chunk != nullptr && chunk->writer != nullptr) SendHeldLocked(*chunk, server);
-  changed_.notify_all();
+  context_.waiter->NotifyAll(changed_);
 }
 
 void FileCore::SendHeldLocked(ChunkState& chunk, ServerId server) {

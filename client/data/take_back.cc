@@ -101,7 +101,7 @@ void FileCore::OnTakeBackAnswer(const TakeBackRequest& request, const Result<Chu
   ChunkState* chunk = FindByIdLocked(request.chunk);
   if (chunk == nullptr || !chunk->taking_back) return;
   if (!place.ok() && OutcomeUnknown(place.code())) {
-    context_.scheduler->RunAfter(kAskAgainMs, [weak = weak_from_this(), request] {
+    context_.executor->RunAfter(kAskAgainMs, [weak = weak_from_this(), request] {
       const auto self = weak.lock();
       if (!self) return;
       std::lock_guard again(self->mu_);
@@ -126,7 +126,7 @@ void FileCore::OnTakeBackAnswer(const TakeBackRequest& request, const Result<Chu
     // An attempt that was given up may have fenced everybody: then this asks for help.
     if (chunk->writer != nullptr) SettleLocked(*chunk);
   }
-  changed_.notify_all();
+  context_.waiter->NotifyAll(changed_);
 }
 
 }  // namespace cairn::client

@@ -80,7 +80,7 @@ void FileCore::OnAnnounced(Epoch lease, uint64_t shrinks, uint64_t first, uint32
   std::lock_guard lock(mu_);
   if (shut_down_ || mode_ != Mode::kWrite || lease_ != lease) return;
   --announces_;
-  changed_.notify_all();
+  context_.waiter->NotifyAll(changed_);
   if (!places.ok() && EndsLease(places.code())) return LoseLeaseLocked(places.status());
   // The file shrank meanwhile: these chunks may be gone at the master, or may have been placed after it.
   // Asking again settles it: what the master holds open under this lease has to be known here when it is
@@ -173,7 +173,7 @@ void FileCore::OnReconfigureAnswer(ChunkId id, Epoch asked, const Result<ChunkPl
   } else {
     ApplyConfigurationLocked(*chunk, *place);
   }
-  changed_.notify_all();
+  context_.waiter->NotifyAll(changed_);
 }
 
 // The master activated a new configuration for a chunk that is being written: what lies beyond its base is
@@ -304,7 +304,7 @@ void FileCore::NoteFailureLocked(ChunkState& chunk, const Status& status) {
   CAIRN_LOG(Error, "inode {}: {}", ToString(inode_), status.ToString());
   ++write_error_.number;
   write_error_.status = status;
-  changed_.notify_all();
+  context_.waiter->NotifyAll(changed_);
 }
 
 }  // namespace cairn::client

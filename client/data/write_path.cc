@@ -283,7 +283,7 @@ Status FileCore::Truncate(uint64_t size, TimeSpec now) {
   context_.clean_budget->Release(cache_.Clear());
   read_ahead_.Reset();
   ArmTickLocked();
-  changed_.notify_all();
+  context_.waiter->NotifyAll(changed_);
   return Status::Ok();
 }
 

@@ -50,7 +50,7 @@
 #include "client/cache/lease_cache.h"
 #include "client/client.h"
 #include "client/data/file_data.h"
-#include "client/data/scheduler.h"
+#include "client/io/scheduler.h"
 #include "client/impl/client_rules.h"
 #include "client/impl/open_file.h"
 #include "client/impl/removed_inodes.h"

@@ -1,4 +1,4 @@
-// Copies from file to file: by the chunkservers as far as the source's bytes have an exact name (client/data/copy_part.h), otherwise
+// Copies from file to file: by the chunkservers as far as the source's bytes have an exact name (client/copy/copy_part.h), otherwise
 // through this client.
 //
 // The two files are never used at the same time. An operation inside one file's gate must not wait for the lease of another one: two

@@ -2,8 +2,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "client/data/files_ahead.h"
-#include "client/data/written_tails.h"
+#include "client/read/files_ahead.h"
+#include "client/write/written_tails.h"
 #include "client/impl/client_impl.h"
 #include "client/interrupt.h"
 

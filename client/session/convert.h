@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "client/data/file_data.h"
-#include "client/data/server_directory.h"
+#include "client/io/server_directory.h"
 #include "client/types.h"
 #include "common/status.h"
 #include "proto/cairn/session.pb.h"

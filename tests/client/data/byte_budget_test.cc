@@ -1,4 +1,4 @@
-#include "client/data/byte_budget.h"
+#include "client/io/byte_budget.h"
 
 #include <gtest/gtest.h>
 

@@ -259,15 +259,16 @@ FakeCluster::FakeCluster(ClusterOptions options)
   client_options.max_outstanding_requests = options.max_outstanding_requests;
   client_.emplace(loop_.loop(), client_options);
   scheduler_.emplace();
-  seals_.emplace(&*client_, &counters_.requests);
+  transport_.emplace(&*client_);
+  seals_.emplace(&*transport_, &counters_.requests);
   PublishAddresses();
-  context_ = {.data_client = &*client_,
+  context_ = {.transport = &*transport_,
               .servers = &directory_,
               .master = &master_,
               .clock = options.clock != nullptr ? options.clock : SystemClock::Get(),
               .dirty_budget = &dirty_,
               .clean_budget = &clean_,
-              .scheduler = &*scheduler_,
+              .executor = &*scheduler_,
               .seals = &*seals_,
               .written = options.written_bytes == 0 ? nullptr : &written_,
               .counters = &counters_,

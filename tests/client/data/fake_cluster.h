@@ -12,9 +12,9 @@
 #include <vector>
 
 #include "client/data/file_data.h"
-#include "client/data/scheduler.h"
-#include "client/data/seal_gatherer.h"
-#include "client/data/written_tails.h"
+#include "client/io/scheduler.h"
+#include "client/write/seal_gatherer.h"
+#include "client/write/written_tails.h"
 #include "common/net/data_client.h"
 #include "common/net/event_loop.h"
 #include "tests/client/data/fake_chunkserver.h"
@@ -163,6 +163,7 @@ class FakeCluster {
   DataCounters counters_;
   net::EventLoopThread loop_;
   std::optional<net::DataClient> client_;
+  std::optional<NetTransport> transport_;
   std::optional<Scheduler> scheduler_;
   std::optional<SealGatherer> seals_;
   FileDataContext context_;

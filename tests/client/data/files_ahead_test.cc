@@ -1,5 +1,5 @@
 // Read-ahead from file to file.
-#include "client/data/files_ahead.h"
+#include "client/read/files_ahead.h"
 
 #include <gtest/gtest.h>
 

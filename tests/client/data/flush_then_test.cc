@@ -23,7 +23,7 @@ class FlushThenTest : public ::testing::Test {
     EXPECT_TRUE(file_->Write(block * 4096, Pattern(4096, block), {}).ok());
     auto told = std::make_shared<std::promise<bool>>();
     file_->FlushThen([told](bool confirmed) { told->set_value(confirmed); });
-    const net::DataClient::Gather send(cluster_.context().data_client);
+    const Transport::Gather send(cluster_.context().transport);
     return told->get_future();
   }
 

@@ -1,5 +1,5 @@
 // LocalReader against the real store and the real server of local reads.
-#include "client/data/local_reader.h"
+#include "client/read/local_reader.h"
 
 #include <gtest/gtest.h>
 #include <sys/stat.h>
@@ -14,7 +14,7 @@
 
 #include "chunkserver/data_service.h"
 #include "chunkserver/local_read_server.h"
-#include "client/data/scheduler.h"
+#include "client/io/scheduler.h"
 #include "common/checksum.h"
 #include "common/net/data_client.h"
 #include "common/net/event_loop.h"

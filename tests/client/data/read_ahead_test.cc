@@ -1,4 +1,4 @@
-#include "client/data/read_ahead.h"
+#include "client/read/read_ahead.h"
 
 #include <gtest/gtest.h>
 

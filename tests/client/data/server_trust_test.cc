@@ -1,4 +1,4 @@
-#include "client/data/server_trust.h"
+#include "client/io/server_trust.h"
 
 #include <gtest/gtest.h>
 

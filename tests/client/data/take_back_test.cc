@@ -1,7 +1,7 @@
 // Members that were left out, answer again, and are taken back while their chunk is written.
 #include <gtest/gtest.h>
 
-#include "client/data/take_back_pace.h"
+#include "client/write/take_back_pace.h"
 #include "tests/client/data/fake_cluster.h"
 
 namespace cairn::client {

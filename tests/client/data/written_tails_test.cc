@@ -1,5 +1,5 @@
 // The ends of files that are read again by who wrote them.
-#include "client/data/written_tails.h"
+#include "client/write/written_tails.h"
 
 #include <gtest/gtest.h>
 

@@ -5,12 +5,12 @@
 
 #include "client/client.h"
 #include "client/data/file_data.h"
-#include "client/data/files_ahead.h"
-#include "client/data/local_reader.h"
-#include "client/data/scheduler.h"
-#include "client/data/seal_gatherer.h"
+#include "client/read/files_ahead.h"
+#include "client/read/local_reader.h"
+#include "client/io/scheduler.h"
+#include "client/write/seal_gatherer.h"
 #include "client/data/server_sync.h"
-#include "client/data/written_tails.h"
+#include "client/write/written_tails.h"
 #include "client/impl/client_impl.h"
 #include "common/daemon.h"
 #include "common/net/data_client.h"
@@ -37,6 +37,7 @@ struct DataPath {
   Scheduler scheduler;
   std::unique_ptr<SealGatherer> seals;
   std::unique_ptr<net::DataClient> client;  // destroyed after the loop has stopped
+  std::unique_ptr<NetTransport> transport;
   std::unique_ptr<LocalReader> local;
   net::EventLoopThread loop{"data"};
   FileDataContext context;
@@ -80,15 +81,16 @@ Result<std::unique_ptr<Client>> Client::Connect(const ClientOptions& options, Ca
     Uuid::Parse(cluster_id, &data_options.cluster);
     data_options.name = options.name;
     raw->client = std::make_unique<net::DataClient>(raw->loop.loop(), data_options);
-    raw->seals = std::make_unique<SealGatherer>(raw->client.get(), &raw->counters.requests);
+    raw->transport = std::make_unique<NetTransport>(raw->client.get());
+    raw->seals = std::make_unique<SealGatherer>(raw->transport.get(), &raw->counters.requests);
     raw->local = std::make_unique<LocalReader>(raw->client.get(), &raw->scheduler, clock, host_id);
-    raw->context = {.data_client = raw->client.get(),
+    raw->context = {.transport = raw->transport.get(),
                     .servers = &raw->servers,
                     .master = master,
                     .clock = clock,
                     .dirty_budget = &raw->dirty,
                     .clean_budget = &raw->clean,
-                    .scheduler = &raw->scheduler,
+                    .executor = &raw->scheduler,
                     .seals = raw->seals.get(),
                     .local = raw->local.get(),
                     .written = &raw->written,

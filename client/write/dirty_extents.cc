@@ -1,4 +1,4 @@
-#include "client/data/dirty_extents.h"
+#include "client/write/dirty_extents.h"
 
 #include <algorithm>
 #include <cstring>

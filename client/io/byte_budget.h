@@ -4,17 +4,19 @@
 // bounds clean data that was read ahead. Thread-safety: all methods may be called from any thread.
 #pragma once
 
-#include <condition_variable>
 #include <cstdint>
-#include <mutex>
 
+#include "client/io/waiter.h"
+#include "common/clock.h"
+#include "common/mutex.h"
 #include "common/status.h"
 
 namespace cairn::client {
 
 class ByteBudget {
  public:
-  explicit ByteBudget(uint64_t limit_bytes) : limit_bytes_(limit_bytes) {}
+  explicit ByteBudget(uint64_t limit_bytes, const Clock* clock = SystemClock::Get(), Waiter* waiter = Waiter::ForThreads())
+      : limit_bytes_(limit_bytes), clock_(clock), waiter_(waiter) {}
   ByteBudget(const ByteBudget&) = delete;
   ByteBudget& operator=(const ByteBudget&) = delete;
 
@@ -37,10 +39,12 @@ class ByteBudget {
 
   static constexpr uint64_t kAsideLimits = 4;
 
-  const uint64_t limit_bytes_;  // constant after construction
+  const uint64_t limit_bytes_;
+  const Clock* const clock_;
+  Waiter* const waiter_;
 
-  mutable std::mutex mu_;
-  std::condition_variable released_;
+  mutable Mutex mu_;
+  CondVar released_;
   // guarded by mu_:
   uint64_t used_bytes_ = 0;
   uint64_t aside_bytes_ = 0;  // not in used_bytes_

@@ -15,22 +15,21 @@
 #include <mutex>
 #include <thread>
 
+#include "client/io/executor.h"
 #include "common/worker_pool.h"
 
 namespace cairn::client {
 
-class Scheduler {
+class Scheduler final : public Executor {
  public:
-  using Work = std::function<void()>;
-
   explicit Scheduler(size_t max_threads = 32);
-  ~Scheduler();  // runs what is queued, forgets what is only due later, joins
+  ~Scheduler() override;  // runs what is queued, forgets what is only due later, joins
   Scheduler(const Scheduler&) = delete;
   Scheduler& operator=(const Scheduler&) = delete;
 
-  void Run(Work work);
+  void Run(Work work) override;
   // On the thread of the timer, after up to a quarter more than the delay: must not block. What may, is handed to Run.
-  void RunAfter(int64_t delay_ms, Work work);
+  void RunAfter(int64_t delay_ms, Work work) override;
 
  private:
   void RetryThreadLater();

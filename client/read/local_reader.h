@@ -27,8 +27,8 @@
 #include <utility>
 #include <vector>
 
-#include "client/data/server_directory.h"
-#include "client/data/timed_reads.h"
+#include "client/io/server_directory.h"
+#include "client/read/timed_reads.h"
 #include "common/clock.h"
 #include "common/ids.h"
 #include "common/net/buffer_pool.h"

@@ -1,4 +1,4 @@
-#include "client/data/timed_reads.h"
+#include "client/read/timed_reads.h"
 
 #include <sys/syscall.h>
 #include <sys/uio.h>

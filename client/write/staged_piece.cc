@@ -1,4 +1,4 @@
-#include "client/data/staged_piece.h"
+#include "client/write/staged_piece.h"
 
 #include <algorithm>
 #include <utility>

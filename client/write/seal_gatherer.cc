@@ -1,4 +1,4 @@
-#include "client/data/seal_gatherer.h"
+#include "client/write/seal_gatherer.h"
 
 #include <algorithm>
 #include <string>

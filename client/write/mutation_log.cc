@@ -1,4 +1,4 @@
-#include "client/data/mutation_log.h"
+#include "client/write/mutation_log.h"
 
 #include <algorithm>
 #include <cstring>

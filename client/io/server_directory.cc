@@ -1,4 +1,4 @@
-#include "client/data/server_directory.h"
+#include "client/io/server_directory.h"
 
 #include <algorithm>
 

@@ -1,10 +1,10 @@
-#include "client/data/files_ahead.h"
+#include "client/read/files_ahead.h"
 
 #include <algorithm>
 #include <optional>
 #include <utility>
 
-#include "common/net/data_client.h"
+#include "client/io/transport.h"
 #include "common/wire/read_reply.h"
 
 namespace cairn::client {
@@ -23,7 +23,7 @@ std::vector<std::byte> Verified(const wire::ReadRequest& request, std::span<cons
 }  // namespace
 
 void FilesAhead::OnRead(InodeId inode, const Known& known) {
-  const net::DataClient::Gather gather(context_.data_client);  // ends after the lock
+  const Transport::Gather gather(context_.transport);  // ends after the lock
   const std::lock_guard lock(mu_);
   Run* const run = ContinueLocked(inode.value());
   // When half is used up, so that requests leave together.
@@ -79,7 +79,7 @@ void FilesAhead::AskLocked(const ChunkPlace& place, uint64_t spread) {
       .chunk = place.chunk, .want = place.sealed, .exact = true, .offset = 0, .length = static_cast<uint32_t>(place.length)};
   ++context_.counters->requests;
   context_.counters->read_ahead_bytes += place.length;
-  context_.data_client->Call({server, entry->address}, wire::MessageType::kRead, net::SharedBytes::Own(wire::Encode(request)), {},
+  context_.transport->Call({server, entry->address}, wire::MessageType::kRead, net::SharedBytes::Own(wire::Encode(request)), {},
                              now_ns + kGiveUpNanos,
                              [request, bytes](const Status& transport, std::span<const std::byte> meta, net::SharedBytes data) {
                                bytes->set_value(transport.ok() ? Bytes(Verified(request, meta, data.bytes)) : std::nullopt);

@@ -13,9 +13,9 @@
 #include <span>
 #include <vector>
 
-#include "client/data/server_directory.h"
+#include "client/io/server_directory.h"
 #include "common/clock.h"
-#include "common/net/data_client.h"
+#include "client/io/transport.h"
 #include "common/wire/messages.h"
 
 namespace cairn::client {
@@ -26,7 +26,7 @@ class SealGatherer {
   using Done = std::function<void(const Status& status, std::span<const wire::ReplicaItem> replies)>;
 
   // `requests` counts the frames.
-  SealGatherer(net::DataClient* client, std::atomic<uint64_t>* requests) : client_(client), requests_(requests) {}
+  SealGatherer(Transport* client, std::atomic<uint64_t>* requests) : client_(client), requests_(requests) {}
 
   void Send(const net::Peer& peer, std::vector<wire::SealItem> items, int64_t deadline_ns, Done done);
 
@@ -62,7 +62,7 @@ class SealGatherer {
   void Leave(Batch batch);
   static void Answer(const std::vector<Part>& parts, const Status& transport, std::span<const std::byte> meta);
 
-  net::DataClient* const client_;
+  Transport* const client_;
   std::atomic<uint64_t>* const requests_;
   mutable std::mutex mu_;
   int holds_ = 0;                           // guarded by mu_

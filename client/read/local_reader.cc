@@ -1,4 +1,4 @@
-#include "client/data/local_reader.h"
+#include "client/read/local_reader.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -8,7 +8,7 @@
 #include <cstring>
 #include <optional>
 
-#include "client/data/scheduler.h"
+#include "client/io/scheduler.h"
 #include "common/checksum.h"
 #include "common/log.h"
 #include "common/net/address.h"

@@ -23,4 +23,10 @@ struct CopyPart {
   std::vector<ServerId> carriers;
 };
 
+// See FileData::CopyParts.
+struct CopyMode { bool at_once = false; };
+
+// Staged at the members and not written yet, of one copy.
+inline constexpr uint64_t kStageWindowBytes = 8ull << 20;
+
 }  // namespace cairn::client

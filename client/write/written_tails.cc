@@ -1,4 +1,4 @@
-#include "client/data/written_tails.h"
+#include "client/write/written_tails.h"
 
 #include <algorithm>
 #include <cstring>

@@ -9,8 +9,8 @@
 #include <unordered_map>
 #include <vector>
 
-#include "client/data/laggards.h"
-#include "client/data/server_trust.h"
+#include "client/io/laggards.h"
+#include "client/io/server_trust.h"
 #include "common/ids.h"
 #include "common/replication/reader.h"
 

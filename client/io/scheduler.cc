@@ -1,4 +1,4 @@
-#include "client/data/scheduler.h"
+#include "client/io/scheduler.h"
 
 #include <utility>
 

@@ -15,8 +15,8 @@
 #include <span>
 #include <vector>
 
-#include "client/data/dirty_extents.h"
-#include "client/data/staged_piece.h"
+#include "client/write/dirty_extents.h"
+#include "client/write/staged_piece.h"
 #include "common/net/shared_bytes.h"
 #include "common/replication/types.h"
 

@@ -1,4 +1,4 @@
-#include "client/data/laggards.h"
+#include "client/io/laggards.h"
 
 #include <algorithm>
 
