@@ -2,7 +2,7 @@
 
 set(CAIRN_SANITIZE "" CACHE STRING "Value for -fsanitize=, for example address,undefined")
 
-# Most of a compilation is its headers, so the sources of a target are compiled in batches (docs/decisions/unity-builds.md).
+# Most of a compilation is its headers, so the sources of a target are compiled in batches (docs/development/building.md).
 # Names in unnamed namespaces must therefore differ within a target.
 option(CMAKE_UNITY_BUILD "Compile the sources of a target in batches" ON)
 string(REPLACE "-O3" "-O2" CMAKE_CXX_FLAGS_RELEASE "${CMAKE_CXX_FLAGS_RELEASE}")
@@ -50,7 +50,7 @@ function(cairn_binary name)
   target_link_libraries(${name} PRIVATE cairn_flags ${ARG_DEPS})
 endfunction()
 
-# The same for a process that serves requests: with an allocator for many small objects from many threads (docs/decisions/allocator.md).
+# The same for a process that serves requests: with an allocator for many small objects from many threads (docs/development/building.md).
 function(cairn_daemon name)
   cairn_binary(${name} ${ARGN})
   if(NOT CAIRN_SANITIZE)

@@ -14,7 +14,7 @@ if(CAIRN_SANITIZE)
   # What they are not to report of it is told by the name of its library.
   target_link_libraries(cairn_rocksdb INTERFACE RocksDB::rocksdb-shared)
 else()
-  # Its archive (docs/decisions/rocksdb-is-linked-in.md). RocksDB::rocksdb itself names targets that Debian does not have.
+  # Its archive (docs/development/building.md). RocksDB::rocksdb itself names targets that Debian does not have.
   get_target_property(rocksdb_archive RocksDB::rocksdb LOCATION)
   target_link_libraries(cairn_rocksdb INTERFACE ${rocksdb_archive} snappy z bz2 lz4 zstd Threads::Threads)
 endif()

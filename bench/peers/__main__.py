@@ -25,7 +25,7 @@ def main():
     parser.add_argument("--mib", type=int, default=targets.MIB, help="MiB of the streams (default: 1024)")
     parser.add_argument("--files", type=int, default=targets.FILES, help="files of the tree (default: 6000)")
     parser.add_argument("--one-core", action="store_true", help=systems.ONE_CORE_HELP)
-    parser.add_argument("--out", help="where the tables go (default: docs/benchmarks, with --one-core docs/benchmarks/one-core)")
+    parser.add_argument("--out", help="where the tables go (default: docs/benchmarks, with --one-core build/one-core)")
     parser.add_argument("--work", help="where the systems keep their data (default: a new directory in /var/tmp, removed at the end)")
     arguments = parser.parse_args()
     wanted = arguments.systems.split(",")
@@ -34,7 +34,7 @@ def main():
         parser.error(f"unknown system {unknown[0]}; there are {', '.join(systems.ALL)}")
     if arguments.rounds < 1 or arguments.mib < 4 or arguments.files < 100:
         parser.error("at least 1 round, 4 MiB and 100 files")
-    out = pathlib.Path(arguments.out or systems.REPOSITORY / "docs" / "benchmarks" / ("one-core" if arguments.one_core else ""))
+    out = pathlib.Path(arguments.out or systems.REPOSITORY / ("build/one-core" if arguments.one_core else "docs/benchmarks"))
     if arguments.one_core:
         systems.keep_to_one_core()
 

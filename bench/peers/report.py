@@ -101,7 +101,7 @@ def markdown(rows, systems, facts, full_size):
     if full_size:
         block("Targets", "As figures, which were set on another machine, and as the ratios to the best peer that they meant there. "
               "The pass-through keeps one copy and asks no server; the skeleton waits where Cairn must, and does no work. A figure that the skeleton misses says more about the machine than about Cairn. "
-              "What bounds the rest: [profile.md](profile.md).", ["workload", "unit", "cairn", "target", "reached", "pass-through", "skeleton", "against the best peer", "target", "reached"],
+              "What bounds the rest: `docs/performance.md`.", ["workload", "unit", "cairn", "target", "reached", "pass-through", "skeleton", "against the best peer", "target", "reached"],
               against_targets(table))
     return "\n".join(lines)
 

@@ -6,7 +6,7 @@
 //
 // It has no checksums, index, database, leases, extended attributes or threads; names and bytes are in the memory of the mount.
 // What it takes is the machine's price for those requests, messages and syncs. It says nothing about reads and streams, and it has the
-// calls that the benchmarks make and no others (docs/decisions/a-skeleton-is-the-limit.md).
+// calls that the benchmarks make and no others (docs/performance.md).
 #define FUSE_USE_VERSION 314
 #include <fcntl.h>
 #include <fuse_lowlevel.h>

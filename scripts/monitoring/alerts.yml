@@ -1,4 +1,4 @@
-# Alerts of a Cairn cluster. What to do for each is in docs/operations.md, "Read an alert".
+# Alerts of a Cairn cluster. What to do for each is in docs/operations/monitoring.md.
 groups:
   - name: cairn
     rules:

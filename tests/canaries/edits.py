@@ -1,4 +1,4 @@
-"""Canaries that are edits of the sources: scripts/canaries applies them to a copy. See docs/canaries.md.
+"""Canaries that are edits of the sources: scripts/canaries applies them to a copy. See docs/development/canaries.md.
 
 An edit is a mistake that somebody could make, and changes nothing unless Broken() is true for its name.
 """

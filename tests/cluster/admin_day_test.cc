@@ -1,4 +1,4 @@
-// "An administrator's day" of docs/operations.md, the steps that no other test runs: a rack is drained and
+// The tasks of docs/operations/, the steps that no other test runs: a rack is drained and
 // removed, a disk is replaced, a full cluster recovers, rebalancing is planned for a part of the cluster,
 // saved, and applied later.
 #include <gtest/gtest.h>
@@ -60,7 +60,7 @@ TEST(AdminDay, TheStatusForProgramsIsAsDocumented) {
   ASSERT_NE(cluster, nullptr);
   const auto status = cluster->Status();
   ASSERT_TRUE(status.is_object());
-  std::string page = ReadFile(CAIRN_SOURCE_DIR "/docs/operations.md");
+  std::string page = ReadFile(CAIRN_SOURCE_DIR "/docs/reference/cli.md");
   const size_t begin = page.find("## Status for programs");
   ASSERT_NE(begin, std::string::npos);
   page = page.substr(begin, page.find("\n## ", begin + 1) - begin);

@@ -1,7 +1,7 @@
 // Faults while work is going on: what the work notices, what is lost (nothing), and how long until all is
 // well.
 //
-//   CAIRN_FAULTS=all tests/cluster_fault_matrix_test         the whole table of docs/testing.md (minutes)
+//   CAIRN_FAULTS=all tests/cluster_fault_matrix_test         every fault (minutes)
 //   CAIRN_FAULTS="disk" tests/cluster_fault_matrix_test      the rows whose name contains that
 //
 // Without it, a row of each kind. The figures are printed, not asserted: other programs run beside this.

@@ -1,7 +1,7 @@
 // Faults in the middle of an operation: it is held at a moment that can be seen from outside (a server that is stopped, an answer that
 // is dropped), the test waits until it sees that moment, and only then something fails. Nothing is left to timing.
 //
-//   CAIRN_FAULTS=all tests/cluster_fault_moments_test    every moment with every fault, the table of docs/testing.md
+//   CAIRN_FAULTS=all tests/cluster_fault_moments_test    every moment with every fault
 //   CAIRN_FAULTS="rename" …                              the rows whose name contains that
 //
 // Without it, two rows. Beside each runs the load of the fault matrix on two other mounts, whose pauses are printed with those of the

@@ -150,7 +150,7 @@ TEST_F(ProgramsTest, PingPongOfCtdb) {
       Figure(std::string("ping_pong ") + kind +
              " on two mounts: " + output.substr(output.rfind('\r', output.size() - 2) + 1));
       // Through mappings, bytes of one page that are locked by two mounts at once are excused
-      // (docs/posix.md).
+      // (docs/reference/posix.md).
       if (kind != std::string("-rw")) continue;
       // 1 while the other one has not begun yet or was stopped before; only changes are printed.
       size_t twos = 0;

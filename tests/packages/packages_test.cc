@@ -148,8 +148,8 @@ class PackagesTest : public ::testing::Test {
     Works(std::string("told=$(dpkg --verify ") + kPackages + "); test -z \"$told\" || { echo \"$told\"; exit 1; }; dpkg --audit");
     Works("test \"$(cairn --version)\" = \"cairn $(dpkg-query -W -f '${Version}' cairn-common)\"");
     Works("for p in cairn cairn-master cairn-chunkserver cairn-mount; do ldd /usr/bin/$p > /tmp/ldd; ! grep 'not found' /tmp/ldd || exit 1; done");
-    Works("test -x /sbin/mount.fuse.cairn; test -s /usr/share/doc/cairn/operations.md; test -s /usr/share/doc/cairn-server/examples/alerts.yml");
-    Works("test -s /usr/share/doc/cairn/operations/upgrades.md");
+    Works("test -x /sbin/mount.fuse.cairn; test -s /usr/share/doc/cairn/docs/operations/install.md; test -s /usr/share/doc/cairn-server/examples/alerts.yml");
+    Works("test -s /usr/share/doc/cairn/README.md; test -s /usr/share/doc/cairn/docs/operations/upgrades.md");
     Works("for p in cairn-common cairn-server cairn-client; do test -s /usr/share/doc/$p/copyright; done");
     if (In("command -v systemd-analyze").exit_code == 0) {
       Works("told=$(systemd-analyze verify /lib/systemd/system/cairn-*.service 2>&1 | grep -i cairn || true); test -z \"$told\" || { echo \"$told\"; exit 1; }");
@@ -252,7 +252,7 @@ class PackagesTest : public ::testing::Test {
     Works("grep -q 'newer package' /etc/cairn/chunkserver.conf");
     EXPECT_EQ(waitpid(master, nullptr, WNOHANG), 0) << "the master ended";
     EXPECT_TRUE(Healthy()) << "an upgrade leaves the daemons running";
-    for (const std::string name : {"s1", "s2", "s3", "master"}) {  // one at a time, as docs/operations.md says
+    for (const std::string name : {"s1", "s2", "s3", "master"}) {  // one at a time, as docs/operations/upgrades.md says
       StopUnit(name);
       StartUnit(name, name == "master" ? "cairn-master.service" : "cairn-chunkserver.service",
                 name == "s2" || name == "s3" ? "/etc/cairn/" + name + ".conf" : "");

@@ -1,4 +1,4 @@
-// The record format, byte for byte as docs/formats.md shows it, and what a decoder refuses.
+// The record format, byte for byte as docs/reference/formats.md shows it, and what a decoder refuses.
 #include "chunkserver/store/record.h"
 
 #include <gtest/gtest.h>

@@ -2,7 +2,7 @@
 """check_names.py SOURCE_DIR BUILD_DIR: fails if compiling a target in batches could change what a name means.
 
 In a batch a file sees the unnamed namespaces of the files before it. Two equal definitions are an error of the compiler, but a helper that
-hides or overloads a function of a header, or of another file, is called in its place without a word (docs/decisions/unity-builds.md).
+hides or overloads a function of a header, or of another file, is called in its place without a word (docs/development/building.md).
 Whole targets are looked at, since a new source shifts the batches. Declarations of a namespace begin in the first column here.
 """
 

@@ -46,7 +46,7 @@ TEST(FrameTest, LayoutIsTheDocumentedOne) {
   EXPECT_EQ(bytes[21], std::byte{0x10});
 }
 
-// The worked example of docs/formats.md.
+// The worked example of docs/reference/formats.md.
 TEST(FrameTest, TheDocumentedExampleIsWhatIsSent) {
   const Bytes meta = Encode(QueryRequest{{ChunkId{42}}});
   const auto header = EncodeHeader({.type = static_cast<uint8_t>(MessageType::kQuery),

@@ -111,7 +111,7 @@ class Checker {
     std::vector<State> all;
     if (call.kind == NameCall::kRename && call.error == 0) {
       // The kernel looks up one name after the other, and has nothing to do if both lead to one file: so two renames of one file to
-      // one name, at one time on two mounts, may both succeed (docs/posix.md).
+      // one name, at one time on two mounts, may both succeed (docs/reference/posix.md).
       State found = state;
       const uint64_t from = state.names[static_cast<size_t>(call.from)];
       if (steps == 0 && from != kNoFile) {

@@ -165,7 +165,7 @@ class NameLoad {
         return;
       case NameCall::kRename: end(rename(from.c_str(), to.c_str()) == 0); return;
       case NameCall::kLink:
-        // The kernel counts names of other mounts only when it is asked for the attributes (docs/posix.md).
+        // The kernel counts names of other mounts only when it is asked for the attributes (docs/reference/posix.md).
         (void)fstat(open->fd, &attributes);
         end(linkat(open->fd, "", AT_FDCWD, to.c_str(), AT_EMPTY_PATH) == 0);
         return;
@@ -174,7 +174,7 @@ class NameLoad {
         end(call->value == 0 ? ftruncate(open->fd, 0) == 0 : pwrite(open->fd, &call->value, sizeof call->value, 0) == sizeof call->value);
         return;
       case NameCall::kRead: {
-        // Opened for this read: who has had the file open since before others began to change it may see its previous end (docs/posix.md).
+        // Opened for this read: who has had the file open since before others began to change it may see its previous end (docs/reference/posix.md).
         uint64_t value = 0;
         const int fd = ::open(("/proc/self/fd/" + std::to_string(open->fd)).c_str(), O_RDONLY | O_CLOEXEC);
         const ssize_t bytes = fd < 0 ? -1 : pread(fd, &value, sizeof value, 0);
