@@ -27,8 +27,16 @@ def main():
     parser.add_argument("--one-core", action="store_true", help=systems.ONE_CORE_HELP)
     parser.add_argument("--out", help="where the tables go (default: docs/benchmarks, with --one-core build/one-core)")
     parser.add_argument("--work", help="where the systems keep their data (default: a new directory in /var/tmp, removed at the end)")
+    parser.add_argument("--against", metavar="BIN", help="run only Cairn, in turns with the programs of another build, and print the ratios")
     arguments = parser.parse_args()
     wanted = arguments.systems.split(",")
+    if arguments.against:
+        other = pathlib.Path(arguments.against).resolve()
+        if not (other / "cairn").is_file():
+            parser.error(f"{other} has no program `cairn`; give the bin directory of a build")
+        systems.ALL["other"] = lambda work: systems.Cairn(work, "other", other)
+        wanted = ["other", "cairn"]
+        arguments.out = arguments.out or systems.REPOSITORY / "build" / "paired"
     unknown = [name for name in wanted if name not in systems.ALL]
     if unknown:
         parser.error(f"unknown system {unknown[0]}; there are {', '.join(systems.ALL)}")
@@ -42,12 +50,12 @@ def main():
     if arguments.work:
         pathlib.Path(arguments.work).mkdir(parents=True, exist_ok=True)
     work = pathlib.Path(tempfile.mkdtemp(prefix="cairn-compare-", dir=arguments.work or "/var/tmp"))
-    full_size = (arguments.mib, arguments.files) == (targets.MIB, targets.FILES)
+    full_size = (arguments.mib, arguments.files) == (targets.MIB, targets.FILES) and not arguments.against
     rows, failed, settings, stolen = [], {}, {}, {}
     try:
         inputs = workloads.Inputs(work, arguments.files)
         for round_number in range(1, arguments.rounds + 1):
-            for name in wanted:
+            for name in wanted[::-1] if arguments.against and round_number % 2 == 0 else wanted:
                 if name in failed:
                     continue
                 print(f"round {round_number}: {name}", flush=True)

@@ -48,12 +48,12 @@ def times_better(unit, one, other):
 
 def lead(unit, medians):
     """How many times better than the best peer Cairn is; None without both."""
-    return min((times_better(unit, medians["cairn"], medians[name]) for name in PEERS if name in medians and "cairn" in medians), default=None)
+    return min((times_better(unit, medians["cairn"], medians[name]) for name in (*PEERS, "other") if name in medians and "cairn" in medians), default=None)
 
 
 def advantage(unit, by_system):
     times = lead(unit, medians_of(by_system))
-    return "–" if times is None else f"{times:.1f}×"
+    return "–" if times is None else f"{times:.{2 if 'other' in by_system else 1}f}×"
 
 
 def against_targets(table):
@@ -93,7 +93,7 @@ def markdown(rows, systems, facts, full_size):
     def cells(by_system, make):
         return [make(by_system[name]) if name in by_system else "–" for name in names]
     block("Results", "All copies: seconds from the end of the work until every replica of Cairn had confirmed its seal, the longest of the rounds. "
-          "A mount waits for one idle second before it seals.", ["workload", "unit", *names, "against the best peer", "all copies"],
+          "A mount waits for one idle second before it seals.", ["workload", "unit", *names, "against the other build" if "other" in names else "against the best peer", "all copies"],
           [[workload, unit, *cells(by_system, cell), advantage(unit, by_system), replicated(by_system)] for workload, (unit, by_system) in table.items()])
     cpu = [[workload, *cells(by_system, cpu_cell)] for workload, (_, by_system) in table.items()]
     block("CPU seconds", "Of program, client and servers together, while the workload ran at the sizes above.", ["workload", *names],
@@ -108,7 +108,7 @@ def markdown(rows, systems, facts, full_size):
 
 def chart(rows, systems):
     """One group of bars a workload, each relative to the best of its row."""
-    colours = {"local": "#9aa5b1", "mergerfs": "#c3cad2", "moosefs": "#d9a441", "glusterfs": "#7a9e5f", "cephfs": "#b5654a", "skeleton": "#9dbfe3", "cairn": "#2b6cb0"}
+    colours = {"local": "#9aa5b1", "mergerfs": "#c3cad2", "moosefs": "#d9a441", "glusterfs": "#7a9e5f", "cephfs": "#b5654a", "skeleton": "#9dbfe3", "other": "#9aa5b1", "cairn": "#2b6cb0"}
     table = {workload: content for workload, content in collect(rows).items()
              if not workload.startswith("resident")}
     names = [system for system in systems if any(row["system"] == system for row in rows)]

@@ -325,9 +325,10 @@ class Cairn(System):
     tells_replication = True
     client = ("cairn-mount",)
 
-    def __init__(self, work):
+    def __init__(self, work, name="cairn", programs=REPOSITORY / "build/release/bin"):
+        self.name = name
         super().__init__(work)
-        self.binary = REPOSITORY / "build/release/bin/cairn"
+        self.binary = programs / "cairn"
         self.directory = self.work / "cluster"
 
     def start(self):
