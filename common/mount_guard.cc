@@ -34,8 +34,8 @@ Path ResolvedPath(const Path& path) {
 
 // By device, not by the mount table: systemd's sandbox turns every writable path into a bind mount.
 bool BeginsFileSystem(const Path& path) {
-  struct stat own {};
-  struct stat parent {};
+  struct stat own{};
+  struct stat parent{};
   if (!path.has_relative_path()) return true;
   // The dot triggers an automount.
   return stat((path / ".").c_str(), &own) == 0 && stat(path.parent_path().c_str(), &parent) == 0 &&

@@ -17,7 +17,7 @@ namespace cairn {
 namespace {
 
 bool LeadsToOtherData(const std::string& directory, const struct stat& own) {
-  struct stat now {};
+  struct stat now{};
   if (stat(directory.c_str(), &now) != 0 || (now.st_dev == own.st_dev && now.st_ino == own.st_ino))
     return false;
   std::error_code error;
@@ -45,7 +45,7 @@ void WatchMountTable(int table, const std::string& directory, const struct stat&
 }  // namespace
 
 void ExitWhenMountedOver(const std::string& directory) {
-  struct stat own {};
+  struct stat own{};
   if (stat(directory.c_str(), &own) != 0) return;
   const int table = open("/proc/self/mountinfo", O_RDONLY | O_CLOEXEC);
   if (table >= 0) std::thread(WatchMountTable, table, directory, own).detach();

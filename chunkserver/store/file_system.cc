@@ -15,7 +15,7 @@
 namespace cairn::chunkserver {
 
 bool IsBtrfs(const std::string& directory) {
-  struct statfs info {};
+  struct statfs info{};
   return statfs(directory.c_str(), &info) == 0 && info.f_type == BTRFS_SUPER_MAGIC;
 }
 
@@ -29,10 +29,10 @@ std::string FileSystemId(const std::string& directory) {
       return id;
     }
   }
-  struct statvfs space {};
+  struct statvfs space{};
   if (statvfs(directory.c_str(), &space) == 0 && space.f_fsid != 0)
     return "fs-" + std::to_string(space.f_fsid);
-  struct stat info {};
+  struct stat info{};
   return stat(directory.c_str(), &info) == 0 ? "dev-" + std::to_string(info.st_dev) : "";
 }
 

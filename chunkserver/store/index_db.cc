@@ -4,6 +4,7 @@
 #include <rocksdb/filter_policy.h>
 #include <rocksdb/listener.h>
 #include <rocksdb/table.h>
+#include <rocksdb/version.h>
 #include <rocksdb/write_batch.h>
 
 #include <algorithm>
@@ -79,6 +80,7 @@ Result<std::unique_ptr<IndexDb>> IndexDb::Open(const std::string& directory, uin
   index->listener_ = std::make_shared<FlushListener>();
 
   rocksdb::BlockBasedTableOptions table;
+  table.format_version = 5;  // RocksDB 9 would write tables that a build with RocksDB 7 cannot read
   table.block_cache = rocksdb::NewLRUCache(cache_bytes);
   table.block_size = 8 * 1024;
   // A cache smaller than monolithic index and filter blocks was measured at 580 us per read instead of 2.8
@@ -223,7 +225,12 @@ Status IndexDb::StartFlush() {
 
 void IndexDb::RemoveOldFiles() {
   // Enabling is what looks for them.
-  if (db_->DisableFileDeletions().ok()) (void)db_->EnableFileDeletions(/*force=*/false);
+  if (!db_->DisableFileDeletions().ok()) return;
+#if ROCKSDB_MAJOR >= 9
+  (void)db_->EnableFileDeletions();
+#else
+  (void)db_->EnableFileDeletions(/*force=*/false);
+#endif
 }
 
 Status IndexDb::WaitForFlush() {

@@ -40,7 +40,7 @@ Status LogChunkStore::CheckSegment(uint32_t number) {
   lock.unlock();
   const std::string directory = options_.directory + "/segments";
   const std::string path = directory + "/" + SegmentFileName(number);
-  struct stat info {};
+  struct stat info{};
   const bool missing = stat(path.c_str(), &info) != 0;
   if (missing && errno != ENOENT) return Status::Ok();  // no proof of a loss
   const auto size = static_cast<uint64_t>(info.st_size);

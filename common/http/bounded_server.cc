@@ -20,7 +20,11 @@ constexpr size_t kMaxQueued = 24;  // then the listening thread waits, and with 
 // The library would hand over a function that hides its socket.
 class ListeningThread final : public httplib::TaskQueue {
  public:
-  void enqueue(std::function<void()> job) override { job(); }
+  using Taken = decltype(std::declval<httplib::TaskQueue>().enqueue({}));  // void in cpp-httplib 0.11, bool in 0.18
+  Taken enqueue(std::function<void()> job) override {
+    job();
+    return static_cast<Taken>(true);
+  }
   void shutdown() override {}
 };
 
@@ -141,7 +145,18 @@ void BoundedServer::Serve(const Job& job, net::Stream* connection) {
       request.headers.erase("Connection");
       request.set_header("Connection", "close");  // the library repeats it in the answer
     };
-    if (!process_request(stream, last, closed, look) || closed || last) return;
+    const auto process = [&](auto* server) {
+      if constexpr (requires { server->process_request(stream, last, closed, look); }) {
+        return server->process_request(stream, last, closed, look);
+      } else {  // cpp-httplib 0.18 no longer asks the stream for the addresses
+        std::string remote, local;
+        int remote_port = 0, local_port = 0;
+        stream.get_remote_ip_and_port(remote, remote_port);
+        stream.get_local_ip_and_port(local, local_port);
+        return server->process_request(stream, remote, remote_port, local, local_port, last, closed, look);
+      }
+    };
+    if (!process(this) || closed || last) return;
   }
 }
 

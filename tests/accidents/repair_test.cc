@@ -104,7 +104,7 @@ TEST_F(RunawayFile, IsListedReadTruncatedAndDeletedFromAnotherMount) {
   const std::string path = cluster_->AddMount() + "/runaway";
   const std::string data = Pattern(3, size_t{62} << 20U);
   ASSERT_EQ(WriteFile(cluster_->Path("runaway"), data, true), ENOSPC);
-  struct stat info {};
+  struct stat info{};
   ASSERT_EQ(stat(path.c_str(), &info), 0);
   ASSERT_GT(info.st_size, 5000);
   const std::string stored = ReadFile(path);

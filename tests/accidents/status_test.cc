@@ -32,7 +32,7 @@ TEST(HonestStatus, AnImpossiblePolicyShowsInPreviewWarningCheckAndDf) {
 
   ExpectRun(cluster->Cairn({"policy", "set", path, "storage_class=sdd"}), 0, "warning");
   ExpectRun(cluster->Cairn({"status", "--check"}), 2, "CAIRN CRITICAL - degraded: below /a/b\\012 new data");
-  struct statvfs space {};
+  struct statvfs space{};
   ASSERT_EQ(statvfs(cluster->Path("a|b\n").c_str(), &space), 0);
   EXPECT_EQ(space.f_bavail, 0u);
 }
@@ -121,10 +121,7 @@ TEST_F(HonestStatusOfMachines, CheckAndFsckFollowAFirewallAndLostServers) {
   ASSERT_EQ(machines_->RunAt("cs2", {"nft", "add rule inet chaos in tcp flags == syn drop"}).exit_code, 0);
   ExpectCheck(1, machines_->ServerName("cs2") + " is unreachable");
   ASSERT_TRUE(WaitUntil(
-      [&] {
-        return !machines_->Cairn({"events", "--kind", "server.unreachable"}).out.empty();
-      },
-      10'000));
+      [&] { return !machines_->Cairn({"events", "--kind", "server.unreachable"}).out.empty(); }, 10'000));
   machines_->HealNetwork();
   ExpectCheck(0, "healthy");
 
