@@ -1,0 +1,86 @@
+#!/usr/bin/env python3
+"""Checks the shape of the source tree: which folder includes which, and who touches sockets."""
+
+import graphlib
+import posixpath
+import re
+import unittest
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+# What each top-level folder may include besides itself and proto.
+LAYERS = {
+    "common": set(),
+    "master": {"common"},
+    "chunkserver": {"common"},
+    "client": {"common"},
+    "fuse": {"common", "client"},
+    "cli": {"common", "client", "fuse"},  # fuse: to recognize mount points
+}
+SOCKET_CALL = re.compile(r"(?<![\w.>])(?:send|recv)(?:msg|to|from|file)?\([^)]|(?<![\w.>])(?:readv|writev|splice)\(")
+MAY_CALL_SOCKETS = {
+    "common/net/stream.cc",
+    "common/net/zero_copy_sender.cc",  # part of the TCP stream
+    "common/net/local_socket.cc",  # Unix socket
+    "fuse/mount_status.cc",  # Unix socket
+    "fuse/kernel_protocol.cc",  # /dev/fuse
+}
+
+
+def product_sources():
+    paths = (path for top in LAYERS for path in (ROOT / top).rglob("*") if path.suffix in (".cc", ".h"))
+    return {str(path.relative_to(ROOT)): re.sub(r"//.*", "", path.read_text()) for path in sorted(paths)}
+
+
+def includes(sources):
+    for path, text in sources.items():
+        for header in re.findall(r'^#include "([^"]+)"', text, re.MULTILINE):
+            yield path, header
+
+
+def folder_cycle(sources):
+    """One include for each step of a cycle between folders; empty if there is none."""
+    graph = {}
+    for path, header in includes(sources):
+        user, used = posixpath.dirname(path), posixpath.dirname(header)
+        if user != used and posixpath.basename(path) != "main.cc":  # nothing can include a main.cc
+            graph.setdefault(user, {})[used] = f"{path} includes {header}"
+    try:
+        graphlib.TopologicalSorter(graph).prepare()
+    except graphlib.CycleError as error:
+        cycle = error.args[1]
+        return [graph[user][used] for used, user in zip(cycle, cycle[1:])]
+    return []
+
+
+def layer_violations(sources):
+    found = []
+    for path, header in includes(sources):
+        user, used = path.split("/")[0], header.split("/")[0]
+        if used not in LAYERS[user] | {user, "proto"}:
+            found.append(f"{path} includes {header}")
+    return found
+
+
+class StructureTest(unittest.TestCase):
+    maxDiff = None
+    sources = product_sources()
+
+    def test_folders_depend_on_one_another_one_way(self):
+        self.assertEqual(folder_cycle(self.sources), [])
+
+    def test_a_cycle_through_three_folders_is_found(self):
+        ring = {f"m/{user}/x.h": f'#include "m/{used}/x.h"' for user, used in ("ab", "bc", "ca")}
+        self.assertEqual(len(folder_cycle(ring)), 3)
+
+    def test_programs_do_not_include_one_another(self):
+        self.assertEqual(layer_violations(self.sources), [])
+        self.assertTrue(layer_violations({"client/x.cc": '#include "master/x.h"'}))
+
+    def test_only_the_stream_does_tcp_io(self):
+        callers = {path for path, text in self.sources.items() if SOCKET_CALL.search(text)}
+        self.assertEqual(callers, MAY_CALL_SOCKETS)
+
+
+if __name__ == "__main__":
+    unittest.main()
