@@ -17,8 +17,8 @@
 #include <string>
 #include <vector>
 
-#include "chunkserver/data_service.h"
-#include "chunkserver/disk_set.h"
+#include "chunkserver/service/data_service.h"
+#include "chunkserver/disks/disk_set.h"
 #include "chunkserver/store/chunk_store.h"
 #include "client/data/file_data.h"
 #include "client/write/seal_gatherer.h"

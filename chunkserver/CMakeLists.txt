@@ -3,11 +3,11 @@ add_subdirectory(store)
 
 # Everything but the disks' store (store/) and main: works on any ChunkStore, so that tests bring their own.
 cairn_library(cairn_chunkserver
-  SOURCES command_executor.cc control_stream.cc copier.cc copy_pace.cc data_metrics.cc data_service.cc data_session.cc disk_drainer.cc disk_relocation.cc
-          disk_opening.cc disk_set.cc group_flusher.cc local_read_server.cc proto_values.cc rate_limiter.cc reclaimer.cc request_handler.cc scrubber.cc server.cc server_metrics.cc stager.cc
-          staging_area.cc block_salvage.cc disk_monitor.cc
+  SOURCES control/command_executor.cc control/control_stream.cc transfer/copier.cc disks/copy_pace.cc service/data_metrics.cc service/data_service.cc service/data_session.cc disks/disk_drainer.cc disks/disk_relocation.cc
+          disks/disk_opening.cc disks/disk_set.cc disks/group_flusher.cc service/local_read_server.cc control/proto_values.cc disks/rate_limiter.cc disks/reclaimer.cc service/request_handler.cc disks/scrubber.cc server.cc server_metrics.cc service/stager.cc
+          service/staging_area.cc transfer/block_salvage.cc disks/disk_monitor.cc
   DEPS cairn_metrics cairn_net cairn_wire cairn_replication cairn_daemon cairn_common cairn_proto OpenSSL::Crypto)
-target_sources(cairn_chunkserver PRIVATE history_keeper.cc)
+target_sources(cairn_chunkserver PRIVATE control/history_keeper.cc)
 
 cairn_daemon(cairn-chunkserver
   SOURCES main.cc

@@ -9,8 +9,8 @@
 #include <thread>
 #include <utility>
 
-#include "chunkserver/data_metrics.h"
-#include "chunkserver/local_read_server.h"
+#include "chunkserver/service/data_metrics.h"
+#include "chunkserver/service/local_read_server.h"
 #include "common/daemon.h"
 #include "common/log.h"
 #include "common/net/data_client.h"

@@ -22,7 +22,7 @@
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
 #include "cli/core/policy_text.h"
-#include "cli/local/layout.h"
+#include "cli/core/layout.h"
 
 namespace cairn::cli {
 namespace {

@@ -19,8 +19,8 @@
 #include "cli/core/config.h"
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
-#include "cli/local/layout.h"
-#include "cli/local/process.h"
+#include "cli/core/layout.h"
+#include "cli/core/process.h"
 #include "fuse/mountpoint.h"
 
 extern char** environ;

@@ -12,7 +12,7 @@
 #include <memory>
 #include <sstream>
 
-#include "cli/local/layout.h"
+#include "cli/core/layout.h"
 #include "common/admin_token.h"
 #include "common/net/address.h"
 

@@ -15,7 +15,7 @@
 
 #include "cli/admin/admin_client.h"
 #include "cli/core/policy_text.h"
-#include "cli/local/process.h"
+#include "cli/core/process.h"
 #include "common/clock.h"
 #include "fuse/mountpoint.h"
 

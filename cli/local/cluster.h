@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "cli/core/context.h"
-#include "cli/local/layout.h"
+#include "cli/core/layout.h"
 
 namespace cairn::cli {
 

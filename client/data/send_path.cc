@@ -107,7 +107,7 @@ void FileCore::SendMutationLocked(ChunkState& chunk, const ChunkWriter::Send& se
   const int64_t now = Now();
   chunk.heard_ns.Ensure(send.server, now);
   answered_ns_.Ensure(send.server, now);
-  // chunk, epoch and seq name the mutation everywhere: the members log them too (chunkserver/data_session.cc).
+  // chunk, epoch and seq name the mutation everywhere: the members log them too (chunkserver/service/data_session.cc).
   CAIRN_LOG(Debug, "inode={} chunk={} epoch={} seq={} mutate offset={} length={} to={}", ToString(inode_),
             request.mutation.chunk.value(), send.epoch.value(), send.seq, logged.offset, logged.length, ToString(send.server));
   const bool staged = token != 0;

@@ -1,4 +1,4 @@
-#include "chunkserver/copy_pace.h"
+#include "chunkserver/disks/copy_pace.h"
 
 #include <gtest/gtest.h>
 

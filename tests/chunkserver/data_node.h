@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "chunkserver/data_service.h"
+#include "chunkserver/service/data_service.h"
 #include "common/net/data_client.h"
 #include "common/net/event_loop.h"
 #include "tests/chunkserver/memory_store.h"

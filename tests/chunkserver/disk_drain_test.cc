@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <set>
 
-#include "chunkserver/disk_drainer.h"
+#include "chunkserver/disks/disk_drainer.h"
 #include "tests/chunkserver/data_node.h"
 
 namespace cairn::chunkserver {

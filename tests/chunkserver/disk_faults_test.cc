@@ -9,8 +9,8 @@
 #include <sstream>
 #include <thread>
 
-#include "chunkserver/hang_detector.h"
-#include "chunkserver/proto_values.h"
+#include "chunkserver/control/proto_values.h"
+#include "chunkserver/disks/hang_detector.h"
 #include "chunkserver/store/store_env.h"
 #include "tests/chunkserver/fake_master.h"
 #include "tests/chunkserver/test_server.h"

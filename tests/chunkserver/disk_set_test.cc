@@ -1,10 +1,10 @@
-#include "chunkserver/disk_set.h"
+#include "chunkserver/disks/disk_set.h"
 
 #include <gtest/gtest.h>
 
 #include <set>
 
-#include "chunkserver/disk_drainer.h"
+#include "chunkserver/disks/disk_drainer.h"
 #include "tests/chunkserver/data_node.h"
 
 namespace cairn::chunkserver {

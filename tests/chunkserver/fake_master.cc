@@ -6,7 +6,7 @@
 #include <mutex>
 #include <set>
 
-#include "chunkserver/proto_values.h"
+#include "chunkserver/control/proto_values.h"
 #include "common/check.h"
 #include "common/net/buffer_pool.h"
 #include "common/net/control_connection.h"

@@ -1,5 +1,5 @@
 // When a disk begins to give space back.
-#include "chunkserver/reclaimer.h"
+#include "chunkserver/disks/reclaimer.h"
 
 #include <gtest/gtest.h>
 

@@ -4,7 +4,7 @@
 #include <memory>
 #include <thread>
 
-#include "chunkserver/staging_area.h"
+#include "chunkserver/service/staging_area.h"
 #include "common/checksum.h"
 #include "tests/chunkserver/data_node.h"
 

@@ -6,7 +6,7 @@
 #include <map>
 #include <thread>
 
-#include "chunkserver/copier.h"
+#include "chunkserver/transfer/copier.h"
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "tests/chunkserver/data_node.h"

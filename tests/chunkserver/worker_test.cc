@@ -5,11 +5,11 @@
 #include <future>
 #include <thread>
 
-#include "chunkserver/command_executor.h"
-#include "chunkserver/copier.h"
-#include "chunkserver/group_flusher.h"
-#include "chunkserver/rate_limiter.h"
-#include "chunkserver/scrubber.h"
+#include "chunkserver/control/command_executor.h"
+#include "chunkserver/transfer/copier.h"
+#include "chunkserver/disks/group_flusher.h"
+#include "chunkserver/disks/rate_limiter.h"
+#include "chunkserver/disks/scrubber.h"
 #include "common/worker_pool.h"
 #include "tests/chunkserver/data_node.h"
 

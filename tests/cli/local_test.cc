@@ -10,8 +10,8 @@
 #include <filesystem>
 #include <fstream>
 
-#include "cli/local/layout.h"
-#include "cli/local/process.h"
+#include "cli/core/layout.h"
+#include "cli/core/process.h"
 #include "cli/local/up.h"
 
 namespace cairn::cli {

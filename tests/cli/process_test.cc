@@ -1,5 +1,5 @@
 // How the commands of a local cluster tell whether one of its daemons runs.
-#include "cli/local/process.h"
+#include "cli/core/process.h"
 
 #include <gtest/gtest.h>
 #include <sys/prctl.h>

@@ -5,7 +5,7 @@
 #include <fstream>
 #include <random>
 
-#include "chunkserver/history_keeper.h"
+#include "chunkserver/control/history_keeper.h"
 #include "common/daemon.h"
 #include "tests/state/temp_dir.h"
 

@@ -12,8 +12,8 @@
 #include <random>
 #include <thread>
 
-#include "chunkserver/data_service.h"
-#include "chunkserver/local_read_server.h"
+#include "chunkserver/service/data_service.h"
+#include "chunkserver/service/local_read_server.h"
 #include "client/io/scheduler.h"
 #include "common/checksum.h"
 #include "common/net/data_client.h"

@@ -1,0 +1,323 @@
+#include "chunkserver/control/command_executor.h"
+
+#include <algorithm>
+#include <map>
+#include <mutex>
+#include <set>
+#include <utility>
+#include <vector>
+
+#include "chunkserver/control/proto_values.h"
+#include "chunkserver/service/request_handler.h"
+#include "common/net/address.h"
+
+namespace cairn::chunkserver {
+namespace {
+
+constexpr int kMaxSources = 64;
+constexpr uint32_t kMaxListed = 2000;  // in one answer
+
+Result<SyncTask> CheckSync(ChunkId chunk, const proto::SyncCommand& command) {
+  SyncTask task;
+  task.chunk = chunk;
+  task.epoch = Epoch{command.epoch()};
+  task.base = FromProto(command.base());
+  task.length = command.length();
+  task.rate_bytes_per_second = command.rate_bytes_per_s();
+  if (command.urgency() == proto::COPY_BACKGROUND) task.urgency = CopyUrgency::kBackground;
+  if (command.urgency() == proto::COPY_ENDANGERED) task.urgency = CopyUrgency::kLastCopy;
+  if (task.length > kMaxChunkBytes) {
+    return Status(StatusCode::kInvalidArgument,
+                  "a sync to a length of " + std::to_string(task.length) + " bytes");
+  }
+  if (command.sources_size() > kMaxSources) {
+    return Status(StatusCode::kInvalidArgument,
+                  "a sync names " + std::to_string(command.sources_size()) + " sources");
+  }
+  for (const proto::ServerAddress& source : command.sources()) {
+    const Result<net::HostPort> address = net::ParseHostPort(source.address());
+    if (!address.ok()) return address.status();
+    task.sources.push_back({ServerId{source.server()}, source.address()});
+  }
+  return task;
+}
+
+// The places of a command's syncs, in the groups that run together: small ones of one urgency, every other one alone.
+std::vector<std::vector<int>> GroupSyncs(const proto::Command& command) {
+  struct Open {
+    size_t group = 0;
+    size_t syncs = 0;
+    uint64_t bytes = 0;
+  };
+  std::vector<std::vector<int>> groups;
+  std::map<int, Open> by_urgency;
+  for (int i = 0; i < command.chunks_size(); ++i) {
+    if (!command.chunks(i).has_sync()) continue;
+    const proto::SyncCommand& sync = command.chunks(i).sync();
+    if (sync.length() > Copier::kSmallBytes) {
+      groups.push_back({i});
+      continue;
+    }
+    Open& open = by_urgency[sync.urgency()];
+    if (open.syncs == 0 || open.syncs == Copier::kMaxGroupSyncs || open.bytes + sync.length() > Copier::kMaxGroupBytes) {
+      open = {.group = groups.size()};
+      groups.emplace_back();
+    }
+    groups[open.group].push_back(i);
+    ++open.syncs;
+    open.bytes += sync.length();
+  }
+  return groups;
+}
+
+}  // namespace
+
+struct CommandExecutor::Batch {
+  proto::Command command;
+  Done done;
+  std::mutex mu;
+  proto::CommandResult result;  // guarded by mu
+  size_t left = 0;              // guarded by mu; parts of the work that are not finished
+};
+
+CommandExecutor::CommandExecutor(DiskSet* disks, Copier* copier, CommandExecutorOptions options)
+    : disks_(disks),
+      copier_(copier),
+      options_(options),
+      flushes_("flushes", options.flush_threads, options.max_queued_chunks),
+      quick_("commands", options.quick_threads, options.max_queued_chunks),
+      syncs_("sync", options.syncs, options.max_queued_chunks),
+      awaited_syncs_("awaited-sync", options.syncs, options.max_queued_chunks) {}
+
+CommandExecutor::~CommandExecutor() { Stop(); }
+
+void CommandExecutor::Stop() {
+  copier_->Stop();
+  quick_.Stop();
+  flushes_.Stop();
+  syncs_.Stop();
+  awaited_syncs_.Stop();
+}
+
+void CommandExecutor::ReplaceBusyThreads() {
+  for (WorkerPool* pool : {&quick_, &flushes_, &syncs_, &awaited_syncs_}) pool->ReplaceBusyThreads();
+}
+
+bool CommandExecutor::ExecuteNow(const proto::Command& command, proto::CommandResult* result) const {
+  if (!options_.execute_now) return false;
+  for (const proto::ChunkCommand& chunk : command.chunks()) {
+    if (!chunk.has_prepare_delete() && !chunk.has_abort_delete()) return false;
+  }
+  result->set_number(command.number());
+  for (const proto::ChunkCommand& chunk : command.chunks()) {
+    bool wants_flush = false;
+    *result->add_results() = ExecuteQuick(chunk, &wants_flush);
+  }
+  return true;
+}
+
+void CommandExecutor::Execute(proto::Command command, Done done) {
+  auto batch = std::make_shared<Batch>();
+  const auto chunks = static_cast<size_t>(command.chunks_size());
+  batch->command = std::move(command);
+  batch->done = std::move(done);
+  batch->result.set_number(batch->command.number());
+  const auto refuse = [](proto::ChunkResult* result) {
+    ToProto(Status(StatusCode::kResourceExhausted, "too many commands are queued at this chunkserver"),
+            result->mutable_status());
+  };
+  for (size_t i = 0; i < chunks; ++i) batch->result.add_results();
+  if (queued_chunks_.fetch_add(chunks) + chunks > options_.max_queued_chunks) {
+    for (auto& result : *batch->result.mutable_results()) refuse(&result);
+    batch->left = 1;
+    return Finish(batch);
+  }
+  const std::vector<std::vector<int>> syncs = GroupSyncs(batch->command);
+  const bool any_quick = std::any_of(batch->command.chunks().begin(), batch->command.chunks().end(),
+                                     [](const proto::ChunkCommand& one) { return !one.has_sync(); });
+  batch->left = syncs.size() + (any_quick ? 1 : 0);
+  if (batch->left == 0) {
+    batch->left = 1;
+    return Finish(batch);
+  }
+  for (const std::vector<int>& group : syncs) {
+    const auto sync = [this, batch, group] { RunSyncs(batch, group); };
+    const bool awaited = batch->command.chunks(group.front()).sync().urgency() == proto::COPY_NOW;
+    // The rebalancer says that of its long copies, too: these leave the second pool free as long as the first one has room.
+    if (!(awaited ? syncs_.TryStart(sync) || awaited_syncs_.TrySubmit(sync) : syncs_.TrySubmit(sync))) {
+      {
+        std::lock_guard lock(batch->mu);
+        for (int index : group) refuse(batch->result.mutable_results(index));
+      }
+      Finish(batch);
+    }
+  }
+  if (any_quick && !quick_.TrySubmit([this, batch] { RunQuick(batch); })) {
+    {
+      std::lock_guard lock(batch->mu);
+      for (int i = 0; i < batch->command.chunks_size(); ++i) {
+        if (!batch->command.chunks(i).has_sync()) refuse(batch->result.mutable_results(i));
+      }
+    }
+    Finish(batch);
+  }
+}
+
+proto::ChunkResult CommandExecutor::List(const proto::ChunkCommand& command) const {
+  proto::ChunkResult result;
+  const auto list = disks_->List(ChunkId{command.chunk()}, std::min(command.list().max_replicas(), kMaxListed));
+  ToProto(list.status(), result.mutable_status());
+  if (!list.ok()) return result;
+  for (const replication::ReplicaInfo& info : *list) ToProto(info, result.add_listed());
+  return result;
+}
+
+proto::ChunkResult CommandExecutor::ListQuarantine(const proto::ChunkCommand& command) const {
+  proto::ChunkResult result;
+  const auto list = disks_->ListQuarantine(ChunkId{command.chunk()}, std::min(command.list_quarantine().max_replicas(), kMaxListed));
+  ToProto(list.status(), result.mutable_status());
+  if (!list.ok()) return result;
+  for (const QuarantinedReplica& replica : *list) {
+    ToProto(replica.info, result.add_listed());
+    result.add_quarantine_until(replica.until_unix_s);
+  }
+  return result;
+}
+
+proto::ChunkResult CommandExecutor::ExecuteQuick(const proto::ChunkCommand& command,
+                                                 bool* wants_flush) const {
+  if (command.has_list()) return List(command);
+  if (command.has_list_quarantine()) return ListQuarantine(command);
+  const ChunkId chunk{command.chunk()};
+  replication::ReplicaInfo info;
+  info.chunk = chunk;
+  Status status;
+  bool gone = false;
+  if (!chunk) {
+    status = Status(StatusCode::kInvalidArgument, "a command names no chunk");
+  } else if (status = disks_->CheckResponsive(chunk); status.ok()) {
+    switch (command.kind_case()) {
+      case proto::ChunkCommand::kQuery:
+        status = disks_->Query(chunk, &info);
+        break;
+      case proto::ChunkCommand::kFence:
+        status = disks_->Fence(chunk, Epoch{command.fence().epoch()}, &info);
+        break;
+      case proto::ChunkCommand::kBegin:
+        status =
+            disks_->Begin(chunk, Epoch{command.begin().epoch()}, FromProto(command.begin().base()), &info);
+        if (status.ok() && command.begin().as_it_is()) status = disks_->TakeAsItIs(chunk);
+        *wants_flush = status.ok() && command.begin().durable();
+        break;
+      case proto::ChunkCommand::kSeal:
+        status = disks_->Seal(chunk, FromProto(command.seal().stamp()), &info);
+        break;
+      case proto::ChunkCommand::kPrepareDelete:
+        if (options_.on_delete) options_.on_delete();
+        status = disks_->PrepareDelete(chunk, Epoch{command.prepare_delete().epoch()}, &info);
+        break;
+      case proto::ChunkCommand::kAbortDelete:
+        status = disks_->AbortDelete(chunk, Epoch{command.abort_delete().epoch()}, &info);
+        break;
+      case proto::ChunkCommand::kErase:
+        status = disks_->Erase(chunk, Epoch{command.erase().epoch()}, command.erase().quarantine());
+        // Already gone: the command was carried out before.
+        if (status.code() == StatusCode::kUnknownChunk) status = Status::Ok();
+        gone = status.ok();
+        break;
+      case proto::ChunkCommand::kUnquarantine:
+        status = disks_->Unquarantine(chunk);
+        *wants_flush = status.ok();
+        break;
+      case proto::ChunkCommand::kListQuarantine:
+      case proto::ChunkCommand::kList:
+      case proto::ChunkCommand::kSync:
+      case proto::ChunkCommand::KIND_NOT_SET:
+        status = Status(StatusCode::kNotSupported,
+                        "this chunkserver does not know the command; it may be too old");
+        break;
+    }
+  }
+  proto::ChunkResult result;
+  ToProto(status, result.mutable_status());
+  if (!status.ok() && !disks_->CheckResponsive(chunk).ok()) {
+    result.set_refused_here(true);
+    return result;  // without a state: looking it up might block
+  }
+  if (!gone && !status.ok() && chunk) (void)disks_->Query(chunk, &info);
+  info.chunk = chunk;
+  ToProto(info, result.mutable_info());
+  return result;
+}
+
+void CommandExecutor::RunQuick(const std::shared_ptr<Batch>& batch) {
+  std::vector<ChunkId> to_flush;
+  std::vector<int> flushed;
+  for (int i = 0; i < batch->command.chunks_size(); ++i) {
+    const proto::ChunkCommand& command = batch->command.chunks(i);
+    if (command.has_sync()) continue;
+    bool wants_flush = false;
+    proto::ChunkResult result = ExecuteQuick(command, &wants_flush);
+    if (wants_flush) {
+      to_flush.push_back(ChunkId{command.chunk()});
+      flushed.push_back(i);
+    }
+    std::lock_guard lock(batch->mu);
+    *batch->result.mutable_results(i) = std::move(result);
+  }
+  if (to_flush.empty()) return Finish(batch);
+  const auto flush = [this, batch, to_flush, flushed] {
+    const std::vector<Status> on_disk = disks_->FlushAndWait(to_flush);
+    for (size_t i = 0; i < flushed.size(); ++i) {
+      replication::ReplicaInfo info;
+      const Status known = disks_->Query(to_flush[i], &info);
+      std::lock_guard lock(batch->mu);
+      proto::ChunkResult* result = batch->result.mutable_results(flushed[i]);
+      if (!on_disk[i].ok()) ToProto(on_disk[i], result->mutable_status());
+      if (known.ok()) ToProto(info, result->mutable_info());
+    }
+    Finish(batch);
+  };
+  if (!flushes_.TrySubmit(flush)) flush();
+}
+
+void CommandExecutor::RunSyncs(const std::shared_ptr<Batch>& batch, const std::vector<int>& group) {
+  const auto answer = [&batch](int index, SyncOutcome outcome) {
+    outcome.info.chunk = ChunkId{batch->command.chunks(index).chunk()};
+    std::lock_guard lock(batch->mu);
+    proto::ChunkResult* result = batch->result.mutable_results(index);
+    ToProto(outcome.status, result->mutable_status());
+    ToProto(outcome.info, result->mutable_info());
+    result->set_bytes_transferred(outcome.bytes_transferred);
+    result->set_bytes_differing(outcome.bytes_differing);
+    result->set_refused_here(outcome.refused_here);
+  };
+  std::vector<SyncTask> tasks;
+  std::vector<int> places;
+  for (int index : group) {
+    const proto::ChunkCommand& command = batch->command.chunks(index);
+    Result<SyncTask> task = CheckSync(ChunkId{command.chunk()}, command.sync());
+    if (!task.ok()) {
+      answer(index, {.status = task.status()});
+    } else if (const Status hang = disks_->CheckResponsive(task->chunk); !hang.ok()) {
+      answer(index, {.status = hang, .refused_here = true});
+    } else {
+      tasks.push_back(*std::move(task));
+      places.push_back(index);
+    }
+  }
+  std::vector<SyncOutcome> outcomes = copier_->SyncGroup(tasks);
+  for (size_t i = 0; i < places.size(); ++i) answer(places[i], std::move(outcomes[i]));
+  Finish(batch);
+}
+
+void CommandExecutor::Finish(const std::shared_ptr<Batch>& batch) {
+  {
+    std::lock_guard lock(batch->mu);
+    if (--batch->left > 0) return;
+  }
+  queued_chunks_.fetch_sub(static_cast<size_t>(batch->command.chunks_size()));
+  batch->done(std::move(batch->result));
+}
+
+}  // namespace cairn::chunkserver

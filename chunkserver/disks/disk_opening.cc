@@ -1,0 +1,144 @@
+// The disks of a server when it starts: whose they are, which chunks they have, and what was promised while one of them was away.
+#include <tuple>
+#include <utility>
+
+#include "chunkserver/disks/disk_set.h"
+#include "common/log.h"
+
+namespace cairn::chunkserver {
+
+using replication::ReplicaInfo;
+
+Result<std::unique_ptr<DiskSet>> DiskSet::Make(std::vector<Disk> disks) {
+  std::unique_ptr<DiskSet> set(new DiskSet(std::move(disks)));
+  if (set->stores().empty()) {
+    if (set->slots_.empty()) return Status(StatusCode::kInvalidArgument, "no data directory was given");
+    return set->slots_.front().disk.open_error.WithContext("no data directory works");
+  }
+  CAIRN_RETURN_IF_ERROR(set->CheckIdentities());
+  CAIRN_RETURN_IF_ERROR(set->LoadChunks());
+  CAIRN_RETURN_IF_ERROR(set->DistrustAbsence());
+  set->RefreshUsage();
+  return set;
+}
+
+Status DiskSet::CheckIdentities() const {
+  const Slot* first = nullptr;
+  for (const Slot& slot : slots_) {
+    if (!slot.disk.store) continue;
+    const DiskIdentity& own = slot.disk.store->identity();
+    if (!own.cluster && !own.server) continue;
+    if (first == nullptr) {
+      first = &slot;
+      continue;
+    }
+    const DiskIdentity& other = first->disk.store->identity();
+    if (own.cluster != other.cluster || own.server != other.server || own.server_uuid != other.server_uuid) {
+      return Status(StatusCode::kWrongCluster, slot.disk.path + " belongs to " + ToString(own.server) +
+                                                   " of cluster " + own.cluster.ToString() + ", but " +
+                                                   first->disk.path + " to " + ToString(other.server) +
+                                                   " of cluster " + other.cluster.ToString() +
+                                                   ": the directories of one chunkserver belong together");
+    }
+  }
+  for (size_t i = 0; i < slots_.size(); ++i) {
+    for (size_t j = 0; j < i; ++j) {
+      if (!slots_[i].disk.store || !slots_[j].disk.store) continue;
+      if (slots_[i].disk.store->identity().disk == slots_[j].disk.store->identity().disk) {
+        return Status(StatusCode::kWrongCluster, slots_[i].disk.path + " and " + slots_[j].disk.path +
+                                                     " carry the same disk id: one is a copy of the other");
+      }
+    }
+  }
+  return Status::Ok();
+}
+
+Status DiskSet::LoadChunks() {
+  if (slots_.size() == 1) return Status::Ok();
+  std::vector<Superseded> again;
+  for (uint32_t i = 0; i < slots_.size(); ++i) {
+    if (!slots_[i].disk.store) continue;
+    const ChunkStore& store = *slots_[i].disk.store;
+    const Status listed = store.ForEach([&](const ReplicaInfo& info) {
+      if (!ShardOf(info.chunk).disk_of.emplace(info.chunk, i).second) again.push_back({info.chunk, i});
+      return true;
+    });
+    if (listed.ok()) continue;
+    if (!store.failed()) return listed;
+    CAIRN_LOG(Error, "{} fails already while it is read, the other disks go on without it: {}", slots_[i].disk.path, listed.message());
+  }
+  for (const auto& [chunk, disk] : again) CAIRN_RETURN_IF_ERROR(SettleDuplicate(chunk, disk));
+  // Promises for a chunk in quarantine are kept with it, so it stays bound to its disk.
+  constexpr size_t kPage = 4096;
+  for (uint32_t i = 0; i < slots_.size(); ++i) {
+    for (ChunkId after; FailureOf(i).ok();) {
+      const auto page = slots_[i].disk.store->ListQuarantine(after, kPage);
+      if (!page.ok() || page->empty()) break;  // an error has failed the disk
+      for (const QuarantinedReplica& replica : *page) ShardOf(replica.info.chunk).disk_of.emplace(replica.info.chunk, i);
+      after = page->back().info.chunk;
+    }
+  }
+  if (!superseded_.empty()) {
+    CAIRN_LOG(Warning, "{} chunks are on two disks of this server, of which one was away or was being drained: the newer copy of each is "
+                       "served, the other one will be erased", superseded_.size());
+  }
+  return Status::Ok();
+}
+
+Status DiskSet::DistrustAbsence() {
+  if (!identity().cluster) return Status::Ok();  // not joined: nothing was promised
+  // A disk without identity beside others that have one is new; or it stands where another one was. One that may have forgotten changes
+  // may have forgotten whole replicas: another disk would say of them that it never had any.
+  for (const Slot& slot : slots_) {
+    const ChunkStore* store = slot.disk.store.get();
+    if (store == nullptr || store->failed()) return Distrust(slot.disk.path + " cannot be read");
+    if (!store->identity().cluster) return Distrust(slot.disk.path + " is new");
+    if (store->amnesic()) return Distrust(slot.disk.path + " may have forgotten changes");
+  }
+  return Status::Ok();
+}
+
+Status DiskSet::Distrust(const std::string& why) {
+  CAIRN_LOG(Warning, "{}: chunks that this server held may be missing; its disks begin as after a loss of power", why);
+  for (const Slot& slot : slots_) {
+    if (slot.disk.store && !slot.disk.store->failed() && !slot.disk.store->amnesic())
+      CAIRN_RETURN_IF_ERROR(slot.disk.store->SetAmnesic());
+  }
+  return Status::Ok();
+}
+
+// A disk failed, the chunk was placed on another one, then the disk came back. What counts is what the copies hold: the other one may be no
+// more than the promise of a sync that never brought anything. Of two that hold the same the one that was made since is believed: it is known
+// to be on its disk, and promised more.
+Status DiskSet::SettleDuplicate(ChunkId chunk, uint32_t disk) {
+  uint32_t& serving = ShardOf(chunk).disk_of[chunk];
+  ReplicaInfo kept;
+  ReplicaInfo other;
+  if (!slots_[disk].disk.store->Query(chunk, &other).ok()) return Status::Ok();
+  if (slots_[serving].disk.store->failed() || !slots_[serving].disk.store->Query(chunk, &kept).ok()) {
+    serving = disk;  // that disk listed it before it failed
+    return Status::Ok();
+  }
+  const auto rank = [](const ReplicaInfo& info) { return std::tuple(info.accepted, !info.corrupt, info.promised, info.sealed); };
+  if (rank(kept) < rank(other)) {
+    std::swap(kept, other);
+    std::swap(serving, disk);
+  }
+  superseded_.push_back({chunk, disk});
+  // What the server promised while the disk was away binds this copy, too. An amnesic disk gets a floor above all that.
+  ChunkStore& store = *slots_[serving].disk.store;
+  Status bound;
+  // What was sealed does not open again; a promise beyond the seal's epoch sees to that by itself.
+  if (other.accepted == kept.accepted && other.sealed > kept.sealed && kept.promised <= kept.accepted.epoch) {
+    bound = store.Seal(chunk, kept.accepted, &kept);
+    if (!bound.ok()) return store.failed() || store.amnesic() ? Status::Ok() : store.SetAmnesic();
+  }
+  if (other.tombstone > kept.promised) {
+    bound = store.PrepareDelete(chunk, other.tombstone, &kept);
+  } else if (other.promised > kept.promised) {
+    bound = store.Fence(chunk, other.promised, &kept);
+  }
+  return bound.ok() || store.failed() || store.amnesic() ? Status::Ok() : store.SetAmnesic();
+}
+
+}  // namespace cairn::chunkserver
