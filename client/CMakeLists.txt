@@ -1,11 +1,11 @@
-# What is the same for every Client, also for test doubles: path resolution and interruption of waits.
+# What is the same for every Client, also for test doubles: path resolution, permission checks and interruption of waits.
 cairn_library(cairn_client_base
-  SOURCES interrupt.cc path.cc
+  SOURCES interrupt.cc path.cc permission.cc
   DEPS cairn_common)
 
 add_subdirectory(data)
 
-# The session with the master (session/), what is cached under leases (cache/), and the Client on top of both (impl/).
+# The session with the master (session/) and what is cached under leases (cache/).
 cairn_library(cairn_client_convert
   SOURCES session/convert.cc
   DEPS cairn_proto cairn_common)
@@ -20,28 +20,49 @@ cairn_library(cairn_client_frames
 cairn_library(cairn_client_cache
   SOURCES cache/apply_reply.cc cache/lease_cache.cc
   DEPS cairn_client_convert)
-cairn_library(cairn_client_core
+# Open files and their leases (files/), the operations on them (ops/), and the Client that composes both (impl/).
+cairn_library(cairn_client_files
   SOURCES
-    impl/access_times.cc
-    impl/attributes.cc
-    impl/copy_range.cc
-    impl/file_locks.cc
-    impl/file_io.cc
-    impl/sync.cc
-    impl/handles.cc
-    impl/held_attributes.cc
-    impl/last_write_back.cc impl/lease_use.cc
-    impl/lifecycle.cc
-    impl/namespace.cc
-    impl/recall.cc
-    impl/sync_everything.cc
-    impl/trash.cc
-    impl/write_back.cc
+    files/access_times.cc
+    files/commit_sender.cc
+    files/handle_table.cc
+    files/kernel_invalidator.cc
+    files/lease_evictor.cc
+    files/lease_gate.cc
+    files/lease_lowering.cc
+    files/lease_purger.cc
+    files/master_calls.cc
+    files/open_file.cc
+    files/open_file_table.cc
+    files/open_holds.cc
+    files/recall_handler.cc
+    files/shutdown_state.cc
+    files/write_back.cc
+    files/written_file_set.cc
+  DEPS cairn_client_cache cairn_client_session)
+cairn_library(cairn_client_ops
+  SOURCES
     locks/lock_client.cc
     locks/lock_losses.cc
-    permission.cc
-  DEPS cairn_client_cache cairn_client_session cairn_locks)
+    ops/attribute_reader.cc
+    ops/attribute_writer.cc
+    ops/copy_ops.cc
+    ops/lock_ops.cc
+    ops/lookup_ops.cc
+    ops/mount_sync.cc
+    ops/namespace_ops.cc
+    ops/open_ops.cc
+    ops/policy_ops.cc
+    ops/read_ops.cc
+    ops/sync_ops.cc
+    ops/trash_ops.cc
+    ops/write_ops.cc
+    ops/xattr_ops.cc
+  DEPS cairn_client_files cairn_locks)
+cairn_library(cairn_client_core
+  SOURCES impl/client_impl.cc impl/session_events.cc
+  DEPS cairn_client_ops)
 # What the mount and the CLI link.
 cairn_library(cairn_client
-  SOURCES connect/connect.cc
+  SOURCES impl/connect.cc
   DEPS cairn_client_core cairn_client_frames cairn_client_data cairn_net)

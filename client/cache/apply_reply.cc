@@ -122,15 +122,13 @@ void LeaseCache::GrantLocked(const proto::Lease& lease) {
   if (lease.mode() == proto::LEASE_READ) kind = LeaseKind::kRead;
   const InodeId inode(lease.inode());
   if (kind == LeaseKind::kNone || !inode) return;
-  const auto returned = returned_.find(inode);
-  const bool given_back = returned != returned_.end() && returned->second.number >= lease.number();
+  const uint64_t* returned = returned_.Peek(inode);
+  const bool given_back = returned != nullptr && *returned >= lease.number();
   if (given_back && rules_.Hold(ServiceRule::kReturnedStaysReturned)) return;
-  auto [it, fresh] = nodes_.try_emplace(inode);
-  Node& node = it->second;
-  if (fresh) {
-    node.age = ages_.insert(ages_.end(), inode);
-    node.lease.tenure = next_tenure_++;
-  }
+  Node* held = HeldLocked(inode);
+  const bool fresh = held == nullptr;
+  Node& node = fresh ? nodes_.Put(inode) : *held;
+  if (fresh) node.lease.tenure = next_tenure_++;
   // A write lease covers what a read lease granted beside it would.
   if (!fresh && node.lease.kind == LeaseKind::kWrite && kind == LeaseKind::kRead &&
       lease.number() <= node.lease.number)
@@ -283,8 +281,7 @@ void LeaseCache::ApplyRemoveLocked(const proto::Request& request, const proto::R
   // here).
   for (const proto::Attr* attr : {&result.inode_attr(), &result.replaced_attr()}) {
     if (attr->inode() == 0 || attr->nlink() != 0 || result.orphaned() || result.in_trash()) continue;
-    const auto it = nodes_.find(InodeId(attr->inode()));
-    if (it != nodes_.end()) EraseLocked(it);
+    EraseLocked(InodeId(attr->inode()));
   }
 }
 

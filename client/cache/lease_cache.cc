@@ -26,16 +26,11 @@ LeaseCache::LeaseCache(size_t max_leases, const Clock* clock, std::function<int6
       valid_until_ns_(std::move(valid_until_ns)),
       rules_(rules) {}
 
-LeaseCache::Node* LeaseCache::HeldLocked(InodeId inode) {
-  const auto it = nodes_.find(inode);
-  return it == nodes_.end() ? nullptr : &it->second;
-}
+LeaseCache::Node* LeaseCache::HeldLocked(InodeId inode) { return nodes_.Peek(inode); }
 
 LeaseCache::Node* LeaseCache::UsableLocked(InodeId inode) {
   if (!ValidLocked()) return nullptr;
-  Node* node = HeldLocked(inode);
-  if (node != nullptr) ages_.splice(ages_.end(), ages_, node->age);
-  return node;
+  return nodes_.Touch(inode);
 }
 
 std::optional<NodeView> LeaseCache::Find(InodeId inode) {
@@ -253,7 +248,7 @@ std::vector<std::pair<InodeId, TimeSpec>> LeaseCache::TakeAccessed(size_t max) {
   std::vector<std::pair<InodeId, TimeSpec>> taken;
   while (!accessed_.empty() && taken.size() < max) {
     const InodeId inode = *accessed_.begin();
-    if (const auto time = TakeAccessLocked(inode, nodes_.at(inode))) taken.emplace_back(inode, *time);
+    if (const auto time = TakeAccessLocked(inode, *HeldLocked(inode))) taken.emplace_back(inode, *time);
   }
   return taken;
 }
@@ -321,32 +316,30 @@ bool LeaseCache::Contended(InodeId inode) {
 Exposure LeaseCache::Remove(InodeId inode, uint64_t number) {
   std::lock_guard lock(mu_);
   RememberReturnedLocked(inode, number);
-  const auto it = nodes_.find(inode);
-  if (it == nodes_.end() || it->second.lease.number > number) return {.inode = inode};
-  Exposure exposure = ExposureLocked(inode, it->second);
-  exposure.accessed = TakeAccessLocked(inode, it->second);
+  Node* node = HeldLocked(inode);
+  if (node == nullptr || node->lease.number > number) return {.inode = inode};
+  Exposure exposure = ExposureLocked(inode, *node);
+  exposure.accessed = TakeAccessLocked(inode, *node);
   if (!rules_.Hold(ServiceRule::kRecallDropsCache)) return exposure;
-  if (it->second.directory) contended_until_ns_[inode] = clock_->NowNanos() + kContendedNanos;
-  EraseLocked(it);
+  if (node->directory) contended_until_ns_[inode] = clock_->NowNanos() + kContendedNanos;
+  EraseLocked(inode);
   return exposure;
 }
 
 Exposure LeaseCache::ExposureOf(InodeId inode) {
   std::lock_guard lock(mu_);
-  const auto it = nodes_.find(inode);
-  return it == nodes_.end() ? Exposure{.inode = inode} : ExposureLocked(inode, it->second);
+  const Node* node = HeldLocked(inode);
+  return node == nullptr ? Exposure{.inode = inode} : ExposureLocked(inode, *node);
 }
 
 void LeaseCache::Forget(InodeId inode) {
   std::lock_guard lock(mu_);
-  const auto it = nodes_.find(inode);
-  if (it != nodes_.end()) EraseLocked(it);
+  EraseLocked(inode);
 }
 
 void LeaseCache::MakeCold(InodeId inode) {
   std::lock_guard lock(mu_);
-  Node* node = HeldLocked(inode);
-  if (node != nullptr) ages_.splice(ages_.begin(), ages_, node->age);
+  nodes_.Demote(inode);
 }
 
 bool LeaseCache::OverBound() {
@@ -359,9 +352,8 @@ std::vector<std::pair<InodeId, uint64_t>> LeaseCache::Coldest(size_t max,
   std::lock_guard lock(mu_);
   std::vector<std::pair<InodeId, uint64_t>> out;
   size_t names = names_;
-  for (const InodeId inode : ages_) {
+  for (const auto& [inode, node] : nodes_) {
     if (out.size() >= max) break;
-    const Node& node = nodes_.at(inode);
     const bool too_many_nodes = nodes_.size() - out.size() > max_leases_ - max_leases_ / 16;
     const bool too_many_names = names > max_leases_ * kNamesPerLease;
     if (!too_many_nodes && !(too_many_names && node.directory)) continue;
@@ -387,9 +379,9 @@ std::vector<proto::LeaseClaim> LeaseCache::Claims(size_t max) {
     node.claimed = false;
     if (node.lease.kind == LeaseKind::kWrite) add(inode, node);
   }
-  for (auto it = ages_.rbegin(); it != ages_.rend() && claims.size() < max; ++it) {
-    Node& node = nodes_.at(*it);
-    if (!node.claimed) add(*it, node);
+  for (auto it = nodes_.end(); it != nodes_.begin() && claims.size() < max;) {
+    auto& [inode, node] = *--it;
+    if (!node.claimed) add(inode, node);
   }
   return claims;
 }
@@ -405,15 +397,12 @@ std::vector<Exposure> LeaseCache::DropExcept(Keep keep, const std::unordered_set
                        (keep == Keep::kClaimed || node.lease.kind == LeaseKind::kWrite);
     if (!stays) {
       dropped.push_back(ExposureLocked(it->first, node));
-      EraseLocked(it);
+      EraseLocked(it->first);
     }
     it = next;
   }
   // Another life of the master may still have on record what was given back: the answer is on its way again (recall_answers.h).
-  if (keep == Keep::kNothing) {
-    returned_.clear();
-    returned_order_.clear();
-  }
+  if (keep == Keep::kNothing) returned_.Clear();
   return dropped;
 }
 
@@ -431,24 +420,18 @@ Exposure LeaseCache::ExposureLocked(InodeId inode, const Node& node) const {
   return exposure;
 }
 
-void LeaseCache::EraseLocked(NodeMap::iterator it) {
-  if (it->second.directory)
-    names_ -= it->second.directory->names.size() + it->second.directory->listing.size();
-  accessed_.erase(it->first);
-  ages_.erase(it->second.age);
-  nodes_.erase(it);
+void LeaseCache::EraseLocked(InodeId inode) {
+  const Node* node = HeldLocked(inode);
+  if (node == nullptr) return;
+  if (node->directory) names_ -= node->directory->names.size() + node->directory->listing.size();
+  accessed_.erase(inode);
+  nodes_.Erase(inode);
 }
 
 void LeaseCache::RememberReturnedLocked(InodeId inode, uint64_t number) {
-  const auto [it, fresh] = returned_.try_emplace(inode);
-  it->second.number = std::max(it->second.number, number);
-  if (!fresh) return returned_order_.splice(returned_order_.end(), returned_order_, it->second.place);
-  it->second.place = returned_order_.insert(returned_order_.end(), inode);
-  if (returned_order_.size() > kReturnedKept) {
-    returned_.erase(returned_order_.front());
-    contended_until_ns_.erase(returned_order_.front());
-    returned_order_.pop_front();
-  }
+  const uint64_t* before = returned_.Peek(inode);
+  returned_.Put(inode, before == nullptr ? number : std::max(*before, number));
+  if (returned_.size() > kReturnedKept) contended_until_ns_.erase(returned_.PopOldest().first);
 }
 
 }  // namespace cairn::client

@@ -14,7 +14,6 @@
 
 #include <cstdint>
 #include <functional>
-#include <list>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -27,6 +26,7 @@
 #include "client/session/session.h"
 #include "client/types.h"
 #include "common/clock.h"
+#include "common/lru.h"
 #include "common/service_rules.h"
 
 namespace cairn::client {
@@ -88,7 +88,7 @@ class LeaseCache {
   // A name of the directory was asked for and is not known. A part of the directory that is worth fetching
   // before the master is asked for the name alone: from the second such name on, and then so rarely that what
   // is fetched in vain costs no more than the names that were asked for
-  // (docs/decisions/directories-are-fetched-ahead.md). The caller fetches it and calls EndAhead.
+  // (docs/design/client.md). The caller fetches it and calls EndAhead.
   struct Ahead {
     uint64_t cursor = 0;
     uint32_t max_entries = 0;
@@ -205,9 +205,7 @@ class LeaseCache {
     // Read here last, as far as the master has not confirmed that it knows; told: it is on its way.
     std::optional<TimeSpec> accessed;
     bool accessed_told = false;
-    std::list<InodeId>::iterator age;
   };
-  using NodeMap = std::unordered_map<InodeId, Node>;
 
   bool ValidLocked() const { return clock_->NowNanos() < valid_until_ns_(); }
   NodeView ViewLocked(const Node& node) const;
@@ -228,7 +226,7 @@ class LeaseCache {
   int64_t ExposeLocked(Directory& directory) const;
   Exposure ExposureLocked(InodeId inode, const Node& node) const;
   std::optional<TimeSpec> TakeAccessLocked(InodeId inode, Node& node);
-  void EraseLocked(NodeMap::iterator it);
+  void EraseLocked(InodeId inode);
   void RememberReturnedLocked(InodeId inode, uint64_t number);
 
   // Constant after construction.
@@ -239,19 +237,13 @@ class LeaseCache {
 
   std::mutex mu_;
   // Guarded by mu_:
-  NodeMap nodes_;
-  std::list<InodeId> ages_;  // coldest first
+  Lru<InodeId, Node> nodes_;
   uint64_t next_tenure_ = 1;
   size_t names_ = 0;  // of all directories, with listings
   std::unordered_set<InodeId> accessed_;  // to be told to the master
   // Leases given back: a grant of the same number that was sent before the master knew must not come to life
   // again. Bounded.
-  struct Returned {
-    uint64_t number = 0;
-    std::list<InodeId>::iterator place;
-  };
-  std::unordered_map<InodeId, Returned> returned_;
-  std::list<InodeId> returned_order_;  // the last one at the end
+  Lru<InodeId, uint64_t> returned_;
   // Recalled lately: directories expose no names, files are read past the kernel's pages (bounded with returned_).
   std::unordered_map<InodeId, int64_t> contended_until_ns_;
 };

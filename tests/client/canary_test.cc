@@ -1,4 +1,4 @@
-// The canaries of the threaded client (client/impl/client_rules.h). A seed makes a story: two mounts take turns at one file, each behind a
+// The canaries of the threaded client (client/files/client_rules.h). A seed makes a story: two mounts take turns at one file, each behind a
 // model of its kernel, while leases are recalled, run out and are lost. The checkers know the promises, and not which rule is broken.
 //
 // The threads are real, but a step begins when the one before has ended and the clock moves only when the story says so: a seed replays.

@@ -1,0 +1,176 @@
+#include "client/files/commit_sender.h"
+
+#include <algorithm>
+#include <chrono>
+#include <memory>
+#include <utility>
+
+#include "client/interrupt.h"
+#include "client/session/convert.h"
+#include "common/mutex.h"
+
+namespace cairn::client {
+namespace {
+
+using std::chrono::milliseconds;
+using std::chrono::steady_clock;
+
+constexpr int64_t kCommitTimeoutMs = 10'000;
+
+// What is given and then taken away must arrive in this order: nothing overtakes rights that have left
+// already.
+Status AwaitRights(OpenFile& file, Deadline deadline) CAIRN_REQUIRES(file.mu) {
+  while (file.rights_under_way > 0) {
+    AboutToWait();
+    file.changed.WaitFor(file.mu, milliseconds(50));
+    if (file.rights_under_way == 0) break;
+    if (ThreadInterrupted())
+      return Status(StatusCode::kInterrupted, "interrupted while earlier rights are told to the master");
+    if (steady_clock::now() >= deadline)
+      return Status(StatusCode::kTimeout, "inode " + ToString(file.inode) +
+                                              ": the master does not answer an earlier change of its mode");
+  }
+  return Status::Ok();
+}
+
+}  // namespace
+
+CommitSender::CommitSender(Session* session, LeaseCache* cache, ShutdownState* shutdown,
+                           WrittenFileSet* written, OpenFileTable* files, int64_t request_timeout_ms)
+    : session_(session),
+      cache_(cache),
+      shutdown_(shutdown),
+      written_(written),
+      files_(files),
+      request_timeout_ms_(request_timeout_ms) {}
+
+void CommitSender::Take(const FilePtr& file, PendingCommit* commit) {
+  {
+    MutexLock lock(file->mu);
+    file->written = false;  // before it is taken: a write after this is committed by the next round
+  }
+  *commit = file->data->TakeCommit();
+  Complete(file, commit);
+}
+
+void CommitSender::Complete(const FilePtr& file, PendingCommit* commit) {
+  const auto view = cache_->Peek(file->inode);
+  MutexLock lock(file->mu);
+  if (commit->mtime && file->ignored_mtime == commit->mtime) commit->mtime.reset();
+  commit->held = std::exchange(file->held, std::nullopt);
+  if (commit->held && commit->held->add_mode != 0) {
+    ++file->rights_under_way;
+    commit->rights_under_way = std::shared_ptr<const void>(file.get(), [file](const void*) {
+      MutexLock done(file->mu);
+      --file->rights_under_way;
+      file->changed.NotifyAll();
+    });
+  }
+  // Read since: the master may have been told of that already.
+  if (commit->held && commit->held->atime && view)
+    commit->held->atime = std::max(*commit->held->atime, view->attr.atime);
+}
+
+void CommitSender::Restore(OpenFile& file, PendingCommit commit) {
+  if (commit.held) {
+    HeldAttributes held = *commit.held;
+    MutexLock lock(file.mu);
+    if (file.held) held.Merge(*file.held);  // set since
+    file.held = held;
+  }
+  file.data->RestoreCommit(std::move(commit));
+}
+
+void CommitSender::Send(std::vector<CommitItem>& items) {
+  CommitAnswered(session_->Call(CommitRequest(items), {.timeout_ms = kCommitTimeoutMs, .raw = true}), items);
+}
+
+void CommitSender::SendDurable(std::vector<CommitItem>& items) {
+  proto::Request request = CommitRequest(items);
+  request.mutable_write_back()->set_durable(true);
+  CommitAnswered(session_->Call(std::move(request), {.raw = true}), items);
+}
+
+Status CommitSender::TellHeld(const FilePtr& file) {
+  const Deadline deadline = DeadlineAfter(request_timeout_ms_);
+  AwaitReturned(*file);
+  {
+    MutexLock lock(file->mu);
+    CAIRN_RETURN_IF_ERROR(AwaitRights(*file, deadline));
+    if (!file->held) return Status::Ok();
+  }
+  CAIRN_ASSIGN_OR_RETURN(const FileUse use, EnterIfWriting(file, deadline));
+  if (!use) return Status::Ok();  // they went with the lease
+  MutexLock order(file->order_mu);
+  std::vector<CommitItem> items(1);
+  CommitItem& item = items.front();
+  item.file = file;
+  {
+    MutexLock lock(file->attach_mu);
+    item.lease = file->attached.number;
+  }
+  Take(file, &item.commit);
+  if (item.commit.empty()) return Status::Ok();
+  Send(items);
+  if (IsOver(item.result)) return Status::Ok();  // they went with the lease
+  if (!item.result.ok()) {
+    Restore(*file, std::move(item.commit));
+    written_->Mark(file);
+  }
+  return item.result;
+}
+
+Status CommitSender::TellRights(InodeId inode) {
+  const FilePtr file = files_->Find(inode);
+  if (!file) return Status::Ok();
+  {
+    MutexLock lock(file->mu);
+    const bool given = file->rights_under_way > 0 || (file->held && file->held->add_mode != 0);
+    if (!given) return Status::Ok();
+  }
+  return TellHeld(file);
+}
+
+proto::Request CommitSender::CommitRequest(const std::vector<CommitItem>& items) {
+  proto::Request request;
+  proto::WriteBackOp* op = request.mutable_write_back();
+  for (const CommitItem& item : items) {
+    proto::InodeCommit* commit = op->add_commits();
+    commit->set_inode(item.file->inode.value());
+    commit->set_lease(item.lease);
+    FillCommit(item.commit, commit);
+    // What is cached here is used until the answer comes, if it comes soon: the rest is released after that
+    // (LowerIdle).
+    commit->set_keep(item.keep == LeaseKind::kWrite                            ? proto::LEASE_WRITE
+                     : item.keep == LeaseKind::kRead || !shutdown_->stopping() ? proto::LEASE_READ
+                                                                               : proto::LEASE_NONE);
+    commit->set_still_open(item.still_open);
+    cache_->SetWritten(item.file->inode, item.file->data->Size(), item.commit.mtime,
+                       AllocatedChange(item.commit));
+  }
+  request.mutable_credentials()->set_groups_known(true);
+  return request;
+}
+
+void CommitSender::CommitAnswered(const Result<proto::Reply>& reply, std::vector<CommitItem>& items) {
+  if (!reply.ok()) {
+    for (CommitItem& item : items) item.result = reply.status();
+    return;
+  }
+  const Status status = FromProto(reply->status());
+  const auto& failures = reply->write_back().failures();
+  if (!status.ok() && failures.empty()) {
+    for (CommitItem& item : items) item.result = status;
+    return;
+  }
+  for (const proto::CommitFailure& failure : failures) {
+    for (CommitItem& item : items) {
+      if (item.file->inode.value() == failure.inode()) item.result = FromProto(failure.status());
+    }
+  }
+  for (const CommitItem& item : items) {
+    if (item.commit.held && item.result.ok()) cache_->HeldTold(item.file->inode);
+  }
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,65 @@
+// Builds and sends commits: the size, times, seals and held attributes of a written file.
+//
+//   commits.Take(file, &item.commit);
+//   commits.Send(items);
+//   if (!item.result.ok()) commits.Restore(*file, std::move(item.commit));
+//
+// Thread-safety: any thread; from Take to the reply the caller holds the file's order_mu or has closed its
+// gate, so that commits stay in order.
+#pragma once
+
+#include <cstdint>
+#include <vector>
+
+#include "client/cache/lease_cache.h"
+#include "client/files/open_file.h"
+#include "client/files/open_file_table.h"
+#include "client/files/shutdown_state.h"
+#include "client/files/written_file_set.h"
+#include "client/session/session.h"
+
+namespace cairn::client {
+
+struct CommitItem {
+  FilePtr file;
+  uint64_t lease = 0;
+  PendingCommit commit;
+  LeaseKind keep = LeaseKind::kWrite;
+  bool still_open = false;
+  Status result;
+};
+
+class CommitSender {
+ public:
+  CommitSender(Session* session, LeaseCache* cache, ShutdownState* shutdown, WrittenFileSet* written,
+               OpenFileTable* files, int64_t request_timeout_ms);
+
+  // Takes everything that is pending for the file.
+  void Take(const FilePtr& file, PendingCommit* commit);
+  // Adds the held attributes. Call it for every commit that was taken from FileData directly.
+  void Complete(const FilePtr& file, PendingCommit* commit);
+  // Puts back what the master did not get.
+  void Restore(OpenFile& file, PendingCommit commit);
+  // Sends the commits in one request; sets each item's result.
+  void Send(std::vector<CommitItem>& items);
+  // The same, and waits for the master's disk.
+  void SendDurable(std::vector<CommitItem>& items);
+
+  // Commits held attributes before the master sets others. Enters the gate and takes order_mu itself.
+  Status TellHeld(const FilePtr& file);
+  // The same before the master checks a permission on the inode: it must know what was given.
+  Status TellRights(InodeId inode);
+
+ private:
+  proto::Request CommitRequest(const std::vector<CommitItem>& items);
+  void CommitAnswered(const Result<proto::Reply>& reply, std::vector<CommitItem>& items);
+
+  Session* const session_;
+  LeaseCache* const cache_;
+  ShutdownState* const shutdown_;
+  WrittenFileSet* const written_;
+  OpenFileTable* const files_;
+  const int64_t request_timeout_ms_;
+};
+
+}  // namespace cairn::client

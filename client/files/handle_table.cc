@@ -1,0 +1,67 @@
+#include "client/files/handle_table.h"
+
+#include <utility>
+
+namespace cairn::client {
+
+Status CheckLockKept(const OpenHandle& handle) {
+  if (!handle.lock_lost.load(std::memory_order_relaxed)) return Status::Ok();
+  return {StatusCode::kIoError,
+          "a lock held through this descriptor was lost (the session with the master ended, or an "
+          "administrator broke "
+          "it), and the file may have changed since; close it and open it again"};
+}
+
+StatusFlags FlagsNow(const OpenHandle& handle, const std::optional<StatusFlags>& now) {
+  const OpenFlags& opened = handle.flags;
+  return now.value_or(StatusFlags{opened.append, opened.direct, opened.sync, opened.no_atime});
+}
+
+HandleTable::HandleTable(ClientRules rules) : rules_(rules) {}
+
+Handle HandleTable::Add(HandlePtr handle) {
+  MutexLock lock(mu_);
+  const uint64_t number = next_handle_++;
+  by_number_.emplace(number, std::move(handle));
+  return static_cast<Handle>(number);
+}
+
+HandlePtr HandleTable::Find(Handle handle) {
+  MutexLock lock(mu_);
+  const auto it = by_number_.find(static_cast<uint64_t>(handle));
+  return it == by_number_.end() ? nullptr : it->second;
+}
+
+HandlePtr HandleTable::Remove(Handle handle) {
+  MutexLock lock(mu_);
+  const auto it = by_number_.find(static_cast<uint64_t>(handle));
+  if (it == by_number_.end()) return nullptr;
+  HandlePtr open = std::move(it->second);
+  by_number_.erase(it);
+  return open;
+}
+
+void HandleTable::Clear() {
+  MutexLock lock(mu_);
+  by_number_.clear();
+}
+
+bool HandleTable::MayKeepCache(Handle handle) {
+  const HandlePtr open = Find(handle);
+  return open && open->may_keep_cache;
+}
+
+bool HandleTable::OpenedShared(Handle handle) {
+  const HandlePtr open = Find(handle);
+  return open && open->opened_shared;
+}
+
+Status HandleTable::TakeError(OpenHandle& handle) {
+  const WriteError error = handle.file->data->LastWriteError();
+  MutexLock lock(handle.mu);
+  if (error.number <= handle.errors_seen || !rules_.Hold(ClientRule::kLossIsTold)) return Status::Ok();
+  if (rules_.Hold(ClientRule::kLossIsToldOnce)) handle.errors_seen = error.number;
+  return error.status;
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,45 @@
+// The open handles by number, and the errors that each of them has yet to report. Numbers are never reused.
+//
+// Thread-safety: any thread.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <unordered_map>
+
+#include "client/files/client_rules.h"
+#include "client/files/open_file.h"
+#include "common/mutex.h"
+
+namespace cairn::client {
+
+inline Status BadHandle() { return Status(StatusCode::kBadHandle, "the handle is not open for this"); }
+// kIoError once a file lock held through the handle was lost.
+Status CheckLockKept(const OpenHandle& handle);
+// The flags of one read or write: `now` if given, otherwise those of the open.
+StatusFlags FlagsNow(const OpenHandle& handle, const std::optional<StatusFlags>& now);
+
+class HandleTable {
+ public:
+  explicit HandleTable(ClientRules rules);
+
+  Handle Add(HandlePtr handle);
+  // Both return null if the handle is not open.
+  HandlePtr Find(Handle handle);
+  HandlePtr Remove(Handle handle);
+  void Clear();
+
+  bool MayKeepCache(Handle handle);
+  bool OpenedShared(Handle handle);
+  // The file's latest write-behind failure, once per handle.
+  Status TakeError(OpenHandle& handle);
+
+ private:
+  const ClientRules rules_;
+
+  Mutex mu_;
+  std::unordered_map<uint64_t, HandlePtr> by_number_ CAIRN_GUARDED_BY(mu_);
+  uint64_t next_handle_ CAIRN_GUARDED_BY(mu_) = 1;
+};
+
+}  // namespace cairn::client

@@ -1,0 +1,153 @@
+#include "client/files/kernel_invalidator.h"
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+#include <utility>
+#include <vector>
+
+#include "common/log.h"
+#include "common/mutex.h"
+
+namespace cairn::client {
+namespace {
+
+using std::chrono::milliseconds;
+using std::chrono::steady_clock;
+
+constexpr size_t kInvalidationThreads = 16;
+constexpr auto kPagesWait = milliseconds(2'000);   // for the kernel to drop pages
+constexpr uint64_t kPageBytesPerMilli = 4u << 20;  // of a large file they take longer
+constexpr auto kMostForPages = milliseconds(200);
+constexpr auto kPagesWaitContended =
+    milliseconds(20);  // when an operation of this mount waits for the same lease
+constexpr uint64_t kPageBytes = 4096;
+
+// Work in the kernel that is waited for with a bound.
+struct Invalidation {
+  Mutex mu;
+  CondVar changed;
+  bool done CAIRN_GUARDED_BY(mu) = false;
+
+  void Finish() {
+    MutexLock lock(mu);
+    done = true;
+    changed.NotifyAll();
+  }
+  bool WaitFor(steady_clock::duration time) {
+    const Deadline deadline = steady_clock::now() + time;
+    MutexLock lock(mu);
+    while (!done) {
+      if (!changed.WaitFor(mu, deadline - steady_clock::now())) break;
+    }
+    return done;
+  }
+};
+
+}  // namespace
+
+KernelInvalidator::KernelInvalidator(LeaseCache* cache, OpenFileTable* files, CacheListener* listener,
+                                     ClientRules rules)
+    : cache_(cache),
+      files_(files),
+      listener_(listener),
+      rules_(rules),
+      invalidators_(std::make_unique<Scheduler>(kInvalidationThreads)) {}
+
+void KernelInvalidator::Stop() { invalidators_.reset(); }
+
+void KernelInvalidator::InvalidateExposure(const Exposure& exposure) {
+  InvalidateNames(exposure);
+  InvalidateInode(exposure);
+}
+
+void KernelInvalidator::InvalidateNames(const Exposure& exposure) {
+  if (listener_ != nullptr && exposure.names && rules_.Hold(ClientRule::kNamesBeforeAnswer))
+    listener_->InvalidateNames(exposure.inode);
+}
+
+void KernelInvalidator::InvalidateInode(const Exposure& exposure) {
+  if (listener_ == nullptr) return;
+  if (exposure.pages) {
+    InvalidateInodeBounded(exposure.inode, files_->Find(exposure.inode));
+  } else {
+    // Attributes alone wait for nobody in the kernel. Many thousand such leases a second are given back while
+    // a large tree is listed.
+    listener_->InvalidateInode(exposure.inode, false);
+  }
+}
+
+void KernelInvalidator::InvalidateInodeBounded(InodeId inode, const FilePtr& file) {
+  if (listener_ == nullptr) return;
+  auto work = std::make_shared<Invalidation>();
+  invalidators_->Run([this, inode, work] {
+    listener_->InvalidateInode(inode, /*data=*/rules_.Hold(ClientRule::kPagesBeforeAnswer));
+    work->Finish();
+  });
+  const auto give_up = steady_clock::now() + kPagesWait;
+  // To drop many pages takes a while without anybody in the way.
+  const auto for_pages = file ? milliseconds(file->data->Size() / kPageBytesPerMilli) : milliseconds(0);
+  while (!work->WaitFor(kPagesWaitContended + std::min(for_pages, kMostForPages))) {
+    if (steady_clock::now() >= give_up) {
+      CAIRN_LOG(Warning, "the kernel has not dropped the pages of inode {} yet", ToString(inode));
+      return;
+    }
+    if (!file) continue;
+    // A write of this mount may hold the very page, and wait for the lease that this recall is to give away.
+    if (InvalidateAround(inode, *file)) return;
+  }
+}
+
+void KernelInvalidator::InvalidateAttributes(InodeId inode) {
+  if (listener_ != nullptr) listener_->InvalidateInode(inode, /*data=*/false);
+}
+
+void KernelInvalidator::InvalidateLater(InodeId inode) {
+  if (listener_ == nullptr) return;
+  invalidators_->Run([this, inode] { listener_->InvalidateInode(inode, /*data=*/true); });
+}
+
+// The kernel follows the changes that it asks for by itself, but of this one it believes that it failed.
+void KernelInvalidator::InvalidateUnawaited(const proto::Reply& reply) {
+  if (listener_ == nullptr || reply.log_index() == 0 || (!reply.has_entry() && !reply.has_remove())) return;
+  const proto::RemoveResult& removed = reply.remove();
+  std::vector<Exposure> exposures;
+  for (const proto::Attr* attr :
+       {&reply.entry().parent_attr(), &reply.entry().attr(), &removed.parent_attr(),
+        &removed.new_parent_attr(), &removed.inode_attr(), &removed.replaced_attr()}) {
+    if (attr->inode() == 0) continue;
+    exposures.push_back(cache_->ExposureOf(InodeId(attr->inode())));
+    exposures.back().pages = false;
+  }
+  invalidators_->Run([this, exposures = std::move(exposures)] {
+    for (const Exposure& exposure : exposures) InvalidateExposure(exposure);
+  });
+}
+
+// The kernel drops pages in their order, and stops at one that is locked. If that is for operations which
+// wait for the lease, the others go without it. False: nobody waits.
+bool KernelInvalidator::InvalidateAround(InodeId inode, OpenFile& file) {
+  std::vector<std::pair<uint64_t, uint64_t>> awaited;
+  {
+    MutexLock lock(file.mu);
+    if (file.acquiring == 0) return false;
+    awaited = file.awaited;
+  }
+  std::sort(awaited.begin(), awaited.end());
+  auto work = std::make_shared<Invalidation>();
+  invalidators_->Run([this, inode, awaited = std::move(awaited), work] {
+    uint64_t begin = 0;
+    for (const auto& [offset, end] : awaited) {
+      if (offset == end) continue;
+      const uint64_t locked = offset / kPageBytes * kPageBytes;
+      if (locked > begin) listener_->InvalidatePages(inode, begin, locked);
+      begin = std::max(begin, (end + kPageBytes - 1) / kPageBytes * kPageBytes);
+    }
+    listener_->InvalidatePages(inode, begin, UINT64_MAX);
+    work->Finish();
+  });
+  (void)work->WaitFor(kMostForPages);  // one more operation may have come, and locked others
+  return true;
+}
+
+}  // namespace cairn::client

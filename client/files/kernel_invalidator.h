@@ -1,0 +1,49 @@
+// Tells the CacheListener what the kernel must drop. Dropping pages can block in the kernel on a page that an
+// operation of this mount has locked, so it runs on threads of its own and is waited for with a bound (see
+// recall_handler.h).
+//
+// Thread-safety: any thread, until Stop.
+#pragma once
+
+#include <memory>
+
+#include "client/cache/lease_cache.h"
+#include "client/client.h"
+#include "client/files/client_rules.h"
+#include "client/files/open_file.h"
+#include "client/files/open_file_table.h"
+#include "client/io/scheduler.h"
+
+namespace cairn::client {
+
+class KernelInvalidator {
+ public:
+  // Without a listener every method does nothing.
+  KernelInvalidator(LeaseCache* cache, OpenFileTable* files, CacheListener* listener, ClientRules rules);
+  // Finishes what is queued and ends the threads.
+  void Stop();
+
+  // What the kernel may have of an inode whose lease ends: its names, then its attributes and pages.
+  void InvalidateExposure(const Exposure& exposure);
+  void InvalidateNames(const Exposure& exposure);
+  void InvalidateInode(const Exposure& exposure);
+  // Attributes and pages. Waits about two seconds at most. `file` may be null.
+  void InvalidateInodeBounded(InodeId inode, const FilePtr& file);
+  void InvalidateAttributes(InodeId inode);
+
+  // Attributes and pages, without waiting.
+  void InvalidateLater(InodeId inode);
+  // What a mutation changed whose caller had given up, without waiting.
+  void InvalidateUnawaited(const proto::Reply& reply);
+
+ private:
+  bool InvalidateAround(InodeId inode, OpenFile& file);
+
+  LeaseCache* const cache_;
+  OpenFileTable* const files_;
+  CacheListener* const listener_;
+  const ClientRules rules_;
+  std::unique_ptr<Scheduler> invalidators_;
+};
+
+}  // namespace cairn::client

@@ -1,0 +1,65 @@
+#include "client/files/lease_evictor.h"
+
+#include <unordered_set>
+#include <utility>
+#include <vector>
+
+#include "client/files/open_file.h"
+#include "common/log.h"
+#include "common/mutex.h"
+
+namespace cairn::client {
+namespace {
+
+constexpr size_t kEvictBatch = 256;
+
+}  // namespace
+
+LeaseEvictor::LeaseEvictor(LeaseCache* cache, ShutdownState* shutdown, MasterCalls* master,
+                           OpenFileTable* files, KernelInvalidator* kernel, AccessTimeTracker* access_times,
+                           Scheduler* workers)
+    : cache_(cache),
+      shutdown_(shutdown),
+      master_(master),
+      files_(files),
+      kernel_(kernel),
+      access_times_(access_times),
+      workers_(workers) {}
+
+void LeaseEvictor::EvictIfOverBound() {
+  if (cache_->OverBound() && !evicting_.exchange(true)) workers_->Run([this] { Evict(); });
+}
+
+void LeaseEvictor::Evict() {
+  while (cache_->OverBound() && !shutdown_->stopping()) {
+    std::unordered_set<InodeId> in_use;
+    files_->ForEach([&](const OpenFile& file) { in_use.insert(file.inode); });
+    const auto cold = cache_->Coldest(kEvictBatch, [&](InodeId inode) { return in_use.contains(inode); });
+    if (cold.empty()) break;  // everything is in use
+    std::vector<Exposure> exposures;
+    proto::Request request;
+    for (const auto& [inode, number] : cold) {
+      cache_->MarkRecalled(inode, number);
+      exposures.push_back(access_times_->DropLease(inode, number));
+      exposures.back().pages |= files_->Find(inode) != nullptr;  // opened in the meantime
+    }
+    for (const Exposure& exposure : exposures) {
+      kernel_->InvalidateExposure(exposure);
+    }
+    for (const auto& [inode, number] : cold) {
+      proto::ReleaseItem* item = request.mutable_release()->add_items();
+      item->set_inode(inode.value());
+      item->set_number(number);
+      if (const FilePtr file = files_->Find(inode)) {  // opened in the meantime
+        MutexLock lock(file->mu);
+        item->set_still_open(file->handles > 0);
+        file->held_at_master |= file->handles > 0;
+      }
+    }
+    const Status status = master_->CallSystem(std::move(request)).status();
+    if (!status.ok()) CAIRN_LOG(Debug, "releasing leases: {}", status.ToString());
+  }
+  evicting_ = false;
+}
+
+}  // namespace cairn::client

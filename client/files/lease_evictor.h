@@ -1,0 +1,39 @@
+// Keeps the LeaseCache within its bound by giving back the coldest read leases of inodes that are not in use.
+//
+// Thread-safety: any thread; one eviction runs at a time, on a worker.
+#pragma once
+
+#include <atomic>
+
+#include "client/cache/lease_cache.h"
+#include "client/files/access_times.h"
+#include "client/files/kernel_invalidator.h"
+#include "client/files/master_calls.h"
+#include "client/files/open_file_table.h"
+#include "client/files/shutdown_state.h"
+#include "client/io/scheduler.h"
+
+namespace cairn::client {
+
+class LeaseEvictor {
+ public:
+  LeaseEvictor(LeaseCache* cache, ShutdownState* shutdown, MasterCalls* master, OpenFileTable* files,
+               KernelInvalidator* kernel, AccessTimeTracker* access_times, Scheduler* workers);
+
+  // Does not block.
+  void EvictIfOverBound();
+
+ private:
+  void Evict();
+
+  LeaseCache* const cache_;
+  ShutdownState* const shutdown_;
+  MasterCalls* const master_;
+  OpenFileTable* const files_;
+  KernelInvalidator* const kernel_;
+  AccessTimeTracker* const access_times_;
+  Scheduler* const workers_;
+  std::atomic<bool> evicting_{false};
+};
+
+}  // namespace cairn::client

@@ -1,0 +1,206 @@
+#include "client/files/lease_gate.h"
+
+#include <algorithm>
+#include <chrono>
+#include <string>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include "client/interrupt.h"
+#include "common/mutex.h"
+
+namespace cairn::client {
+namespace {
+
+using std::chrono::milliseconds;
+using std::chrono::steady_clock;
+
+// Whoever wrote a file so short a time ago does so again when the kernel looks for what a write takes away.
+constexpr int64_t kStillWritingNanos = kNanosPerSecond;
+constexpr uint32_t kLayoutChunks = 16;  // asked for with a lease
+// A write that comes so soon after the read for which a lease was asked belongs to it.
+constexpr int64_t kReadBeforeWriteNanos = 20 * kNanosPerMilli;
+
+bool Grants(const proto::Reply& reply, InodeId inode, LeaseKind kind) {
+  return std::any_of(reply.leases().begin(), reply.leases().end(), [&](const proto::Lease& lease) {
+    if (lease.inode() != inode.value()) return false;
+    return lease.mode() == proto::LEASE_WRITE ||
+           (kind == LeaseKind::kRead && lease.mode() == proto::LEASE_READ);
+  });
+}
+
+}  // namespace
+
+LeaseGate::LeaseGate(Session* session, LeaseCache* cache, MasterCalls* master, OpenFileTable* files,
+                     const Clock* clock, int64_t request_timeout_ms)
+    : session_(session),
+      cache_(cache),
+      master_(master),
+      files_(files),
+      clock_(clock),
+      request_timeout_ms_(request_timeout_ms) {}
+
+Result<FileUse> LeaseGate::Enter(const FilePtr& file, const LeaseNeed& need, const Caller& caller) {
+  const Deadline deadline = DeadlineAfter(request_timeout_ms_);
+  bool must_ask = need.truncate_to_zero;
+  while (true) {
+    if (!session_->LeasesValid()) {
+      const auto left = std::chrono::duration_cast<milliseconds>(deadline - steady_clock::now()).count();
+      CAIRN_RETURN_IF_ERROR(session_->WaitLeasesValid(left));
+    }
+    if (!must_ask) {
+      CAIRN_ASSIGN_OR_RETURN(FileUse use, EnterGate(file, deadline));
+      const HeldLease held = cache_->Lease(file->inode);
+      if (held.kind >= need.kind && cache_->Peek(file->inode) && session_->LeasesValid()) {
+        if (AttachEntered(*file, held)) return use;
+        continue;
+      }
+    }
+    if (steady_clock::now() >= deadline) {
+      return Status(StatusCode::kTimeout, "no lease on inode " + ToString(file->inode) + " after " +
+                                              std::to_string(request_timeout_ms_) +
+                                              " ms: others keep using it");
+    }
+    Status acquired = Acquire(file, need, caller);
+    if (!acquired.ok() && need.ask > need.kind && acquired.code() != StatusCode::kInterrupted) {
+      // More was asked for than is needed (the master's disk may be too full for writers).
+      acquired = Acquire(file, {.kind = need.kind, .offset = need.offset}, caller);
+    }
+    if (acquired.code() == StatusCode::kLeaseLost && !need.truncate_to_zero) {  // the session was lost meanwhile: the next one is asked
+      std::this_thread::sleep_for(milliseconds(1));
+      continue;
+    }
+    CAIRN_RETURN_IF_ERROR(acquired);
+    must_ask = false;
+    FileUse use(file);  // entered by the session's reader
+    const HeldLease held = cache_->Lease(file->inode);
+    if (held.kind >= need.kind && cache_->Peek(file->inode)) {
+      if (AttachEntered(*file, held)) return use;
+    }
+    use.Leave();
+    std::this_thread::sleep_for(milliseconds(1));  // what was granted is just being given back
+  }
+}
+
+void LeaseGate::NoteGrant(OpenFile& file, const LeaseNeed& need, LeaseKind held_before) {
+  const int64_t now = clock_->NowNanos();
+  MutexLock lock(file.mu);
+  const bool write = need.kind == LeaseKind::kWrite;
+  if (!write) file.read_granted_ns = now;
+  file.taken_by_read = !write && need.ask == LeaseKind::kWrite;
+  if (write && held_before == LeaseKind::kRead && now - file.read_granted_ns < kReadBeforeWriteNanos)
+    file.reads_before_writes = true;
+}
+
+Status LeaseGate::Acquire(const FilePtr& file, const LeaseNeed& need, const Caller& caller) {
+  const LeaseKind kind = std::max(need.kind, need.ask);
+  const LeaseKind held_before = cache_->Lease(file->inode).kind;
+  std::optional<Acquiring> waiting(std::in_place, *file, need.offset.value_or(0), need.length);
+  bool entered = false;
+  const auto on_reply = [&](const proto::Reply& reply) {
+    if (!Grants(reply, file->inode, kind)) return;
+    // A transition under way ends a lease that came before this one, and waits for nobody who enters now: it
+    // has counted the users already, or will wait for this one, too, which is short.
+    MutexLock lock(file->mu);
+    ++file->users;
+    ++file->entered;
+    file->granted = steady_clock::now();
+    entered = true;
+  };
+  const auto make = [&] {
+    proto::Request request;
+    proto::LeaseOp* op = request.mutable_lease();
+    op->set_inode(file->inode.value());
+    op->set_mode(kind == LeaseKind::kWrite ? proto::LEASE_WRITE : proto::LEASE_READ);
+    // The chunk that will be written is announced with the lease: one round trip. Every chunk that is announced in vain has to be
+    // given back.
+    op->set_count(kind == LeaseKind::kRead ? kLayoutChunks : need.truncate_to_zero || need.offset ? 1 : 0);
+    if (need.offset && file->chunk_bytes != 0) op->set_first(*need.offset / file->chunk_bytes);
+    op->set_truncate_to_zero(need.truncate_to_zero);
+    op->set_open_for_write(need.open_for_write);
+    return request;
+  };
+  auto reply = master_->CallAs(caller, make(), on_reply);
+  // Permission was checked when the file was opened, and stays with the descriptor.
+  if (reply.code() == StatusCode::kAccessDenied) reply = master_->CallSystem(make(), on_reply);
+  waiting.reset();
+  if (!reply.ok()) return reply.status();
+  if (!entered) {
+    return Status(StatusCode::kUnavailable, "the master granted no lease on inode " + ToString(file->inode));
+  }
+  NoteGrant(*file, need, held_before);
+  return Status::Ok();
+}
+
+bool LeaseGate::AttachEntered(OpenFile& file, const HeldLease& held) {
+  MutexLock lock(file.attach_mu);
+  if (file.taking_lease) {
+    const Acquiring waiting(file, 0, 0);
+    AboutToWait();
+    while (file.taking_lease) file.lease_taken.Wait(file.attach_mu);
+  }
+  HeldLease& attached = file.attached;
+  if (attached == held) return true;
+  // This thread looked before another one was granted a newer lease, under which something may be written already, or before it was given back.
+  if (cache_->Lease(file.inode) != held) return false;
+  const bool continuous = attached.kind != LeaseKind::kNone && attached.tenure == held.tenure;
+  // What was buffered or read under a lease that was lost in between is not to be believed.
+  if (attached.kind != LeaseKind::kNone && !continuous) {
+    file.data->Detach();
+    LoseHeld(file);
+  }
+  const auto view = cache_->Peek(file.inode);
+  uint64_t size = view ? view->attr.size : 0;
+  if (continuous && attached.kind == LeaseKind::kWrite) size = std::max(size, file.data->Size());
+  std::vector<ChunkPlace> known = cache_->Layout(file.inode, held.number);
+  if (held.kind == LeaseKind::kWrite) {
+    file.data->AttachWrite(Epoch(held.number), size, std::move(known));
+  } else {
+    file.data->AttachRead(size, std::move(known));
+  }
+  attached = held;
+  file.access_noted_until_ns.store(0, std::memory_order_relaxed);
+  cache_->NoteData(file.inode);
+  return true;
+}
+
+Result<FileUse> LeaseGate::EnterIfHolding(const FilePtr& file, Deadline deadline) {
+  CAIRN_ASSIGN_OR_RETURN(FileUse use, EnterGate(file, deadline));
+  // Found by who did not keep it open, it may have been dropped, and opened anew since. Who is inside keeps it.
+  if (files_->Find(file->inode) != file) return FileUse();
+  const HeldLease held = cache_->Lease(file->inode);
+  if (held.kind != LeaseKind::kWrite || !cache_->Peek(file->inode) || !session_->LeasesValid()) return FileUse();
+  if (!AttachEntered(*file, held)) return FileUse();
+  return use;
+}
+
+// Where a write follows, the lease for it is taken now: what the kernel asks for before it is answered from that.
+bool LeaseGate::TakenForWriting(const Caller& caller, InodeId inode, bool before_write) {
+  const FilePtr file = files_->Find(inode);
+  if (!file) return false;
+  LeaseNeed need{.kind = LeaseKind::kRead, .ask = LeaseKind::kWrite};
+  {
+    MutexLock lock(file->mu);
+    const bool writes = clock_->NowNanos() - file->last_write_ns < kStillWritingNanos;
+    if (file->handles == 0 || !(before_write ? writes : file->reads_before_writes)) return false;
+    need.offset = file->last_write;
+  }
+  return Enter(file, need, caller).ok();
+}
+
+void LeaseGate::NoteWrite(OpenFile& file, uint64_t offset) {
+  MutexLock lock(file.mu);
+  file.taken_by_read = false;
+  file.last_write = offset;
+  file.last_write_ns = clock_->NowNanos();
+}
+
+void LeaseGate::NoteReadGrant(InodeId inode) {
+  files_->Visit(inode, [this](OpenFile& file) {
+    MutexLock lock(file.mu);
+    file.read_granted_ns = clock_->NowNanos();
+  });
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,71 @@
+// Lets an operation into a file under the lease that it needs: acquires the lease if necessary, and attaches
+// the file's data to it. open_file.h explains the gate.
+//
+//   CAIRN_ASSIGN_OR_RETURN(const FileUse use, gate.Enter(file, {.kind = LeaseKind::kWrite}, caller));
+//   file->data->Write(...);  // a recall waits until `use` is gone
+//
+// It also learns which files are read just before they are written, so that a read can ask for the write
+// lease at once.
+//
+// Thread-safety: any thread; its state is in each OpenFile, under that file's locks.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+
+#include "client/cache/lease_cache.h"
+#include "client/files/master_calls.h"
+#include "client/files/open_file.h"
+#include "client/files/open_file_table.h"
+#include "client/session/session.h"
+#include "common/clock.h"
+
+namespace cairn::client {
+
+// What an operation needs of a lease.
+struct LeaseNeed {
+  LeaseKind kind = LeaseKind::kRead;
+  LeaseKind ask = LeaseKind::kNone;  // what is asked for when it is not held; kNone: the same
+  // Where in the file it works, for the layout that comes with the lease and the chunk that is announced with
+  // it.
+  std::optional<uint64_t> offset;
+  // Of what is read or written there: the kernel may have these pages locked until it is answered.
+  uint64_t length = 0;
+  bool truncate_to_zero = false;
+  bool open_for_write = false;  // truncate_to_zero: through a descriptor
+};
+
+class LeaseGate {
+ public:
+  LeaseGate(Session* session, LeaseCache* cache, MasterCalls* master, OpenFileTable* files,
+            const Clock* clock, int64_t request_timeout_ms);
+
+  // Fails with kTimeout if no lease could be had within the request timeout.
+  Result<FileUse> Enter(const FilePtr& file, const LeaseNeed& need, const Caller& caller);
+  // Enters if the write lease is held, whether its data is attached already or not; otherwise as
+  // EnterIfWriting.
+  Result<FileUse> EnterIfHolding(const FilePtr& file, Deadline deadline);
+  // Makes sure of a lease if a write is likely to follow. False if none is likely, or on failure.
+  bool TakenForWriting(const Caller& caller, InodeId inode, bool before_write);
+
+  // Observations for OpenFile::reads_before_writes. Neither blocks.
+  void NoteWrite(OpenFile& file, uint64_t offset);
+  void NoteReadGrant(InodeId inode);
+
+ private:
+  // On success the caller is inside the gate.
+  Status Acquire(const FilePtr& file, const LeaseNeed& need, const Caller& caller);
+  // Notes what read and write leases are asked for in turn (OpenFile::reads_before_writes).
+  void NoteGrant(OpenFile& file, const LeaseNeed& need, LeaseKind held_before);
+  // False: there is another lease by now.
+  bool AttachEntered(OpenFile& file, const HeldLease& held);
+
+  Session* const session_;
+  LeaseCache* const cache_;
+  MasterCalls* const master_;
+  OpenFileTable* const files_;
+  const Clock* const clock_;
+  const int64_t request_timeout_ms_;
+};
+
+}  // namespace cairn::client

@@ -1,0 +1,237 @@
+#include "client/files/lease_lowering.h"
+
+#include <algorithm>
+#include <atomic>
+#include <functional>
+#include <memory>
+#include <utility>
+
+#include "client/client.h"
+#include "client/files/master_calls.h"
+#include "client/interrupt.h"
+#include "common/log.h"
+#include "common/mutex.h"
+
+namespace cairn::client {
+namespace {
+
+constexpr size_t kSealThreads = 8;
+// An operation that finds its data detached begins again under a new lease.
+constexpr int kAttempts = 3;
+constexpr int kMostAttempts = 100;
+
+// Calls work(0) .. work(count - 1) from this thread and some of the scheduler's, and waits for all of them.
+// Never waits for a thread that is not there: this one does what nobody else has begun.
+void InParallel(Scheduler& scheduler, size_t count, const std::function<void(size_t)>& work) {
+  struct Shared {
+    std::atomic<size_t> next{0};
+    Mutex mu;
+    CondVar changed;
+    size_t done CAIRN_GUARDED_BY(mu) = 0;
+  };
+  auto shared = std::make_shared<Shared>();
+  const auto run = [shared, count](const std::function<void(size_t)>* each) {
+    for (size_t i = shared->next++; i < count; i = shared->next++) {
+      (*each)(i);
+      MutexLock lock(shared->mu);
+      ++shared->done;
+      shared->changed.NotifyAll();
+    }
+  };
+  const auto* each =
+      &work;  // a helper touches it only after it got an index, and then this function has not returned
+  for (size_t i = 1; i < std::min<size_t>(count, kSealThreads); ++i) {
+    scheduler.Run([run, each] { run(each); });
+  }
+  run(each);
+  MutexLock lock(shared->mu);
+  while (shared->done != count) shared->changed.Wait(shared->mu);
+}
+
+}  // namespace
+
+LeaseLowering::LeaseLowering(Session* session, LeaseCache* cache, ShutdownState* shutdown,
+                             WrittenFileSet* written, OpenFileTable* files, KernelInvalidator* kernel,
+                             AccessTimeTracker* access_times, CommitSender* commits, Scheduler* workers,
+                             const Clock* clock, size_t batch_files)
+    : session_(session),
+      cache_(cache),
+      shutdown_(shutdown),
+      written_(written),
+      files_(files),
+      kernel_(kernel),
+      access_times_(access_times),
+      commits_(commits),
+      workers_(workers),
+      clock_(clock),
+      batch_files_(batch_files) {}
+
+void LeaseLowering::LowerIdle(std::vector<FilePtr> files, LeaseKind keep, bool only_if_idle) {
+  for (size_t at = 0; at < files.size(); at += batch_files_) {
+    std::vector<CommitItem> items;
+    for (size_t i = at; i < std::min(files.size(), at + batch_files_); ++i) {
+      CommitItem item;
+      if (BeginLowering(files[i], keep, only_if_idle, &item)) items.push_back(std::move(item));
+    }
+    if (items.empty()) continue;
+    for (const CommitItem& item : items) {
+      if (item.keep == LeaseKind::kNone)
+        access_times_->PostAccess(item.file->inode, cache_->TakeAccess(item.file->inode));
+    }
+    std::vector<CommitItem*> unsealed;  // others are done sooner than a thread is woken
+    for (CommitItem& item : items) {
+      const auto seals = keep == LeaseKind::kRead ? item.file->data->SealIdle(0) : FileData::IdleSeals{};
+      if (seals.closed && !seals.unfinished) {
+        SealForCommit(item);
+      } else {
+        unsealed.push_back(&item);
+      }
+    }
+    InParallel(*workers_, unsealed.size(), [&](size_t i) {
+      const InterruptScope scope([this] { return shutdown_->GaveUp(); });
+      SealForCommit(*unsealed[i]);
+    });
+    commits_->Send(items);
+    bool unreachable = false;
+    for (CommitItem& item : items) {
+      unreachable |= WorthAnotherTry(item.result);
+      FinishLowering(item);
+    }
+    // A client that ends does not wait once per batch for a master that is not there: it recovers what stays.
+    if (unreachable && shutdown_->stopping()) return;
+    shutdown_->NoteProgress();
+  }
+}
+
+// Writes that full disks refused stay buffered for a while after their file was closed with that error. A
+// truncation would queue behind them and fail as well.
+void LeaseLowering::GiveUpRefusedWrites(InodeId inode) {
+  const FilePtr file = files_->Find(inode);
+  if (!file || file->data->LastWriteError().status.code() != StatusCode::kNoSpace || file->data->Clean())
+    return;
+  {
+    MutexLock lock(file->mu);
+    if (file->handles > 0) return;
+  }
+  AboutToWait();
+  LowerIdle({file}, LeaseKind::kNone);
+}
+
+bool LeaseLowering::Again(const FilePtr& file, Attempts* attempts, uint64_t offset, uint64_t length) {
+  if (attempts->made++ == 0) return true;
+  const HeldLease attached = Attached(*file);
+  const bool closed =
+      attempts->made > 2 && attached.kind == LeaseKind::kWrite && attached.number == attempts->lease;
+  attempts->lease = attached.number;
+  // A transition that came in between, or another thread that was given more: under the next lease it works.
+  if (!closed) return attempts->made <= kMostAttempts;
+  if (++attempts->in_vain > kAttempts) return false;
+  // The chunks of this lease are closed: giving it back was begun and could not be told to the master. Only a
+  // new one helps, whoever reads here meanwhile.
+  const Acquiring waiting(*file, offset, length);
+  LowerIdle({file}, LeaseKind::kNone, /*only_if_idle=*/false);
+  return true;
+}
+
+bool LeaseLowering::BeginLowering(const FilePtr& file, LeaseKind keep, bool only_if_idle, CommitItem* item) {
+  if (!BeginTransition(*file, only_if_idle, [] {})) return false;
+  item->file = file;
+  item->keep = keep;
+  {
+    MutexLock lock(file->mu);
+    item->still_open = file->handles > 0;
+  }
+  if (item->still_open && keep != LeaseKind::kNone) {  // opened again just now
+    EndTransition(*file);
+    return false;
+  }
+  HeldLease held;
+  {
+    MutexLock lock(file->attach_mu);
+    file->taking_lease = true;
+    held = cache_->Lease(file->inode);
+    if (held.kind == LeaseKind::kWrite && file->attached.kind == LeaseKind::kNone) {
+      // Created and never written: the chunk announced with it is given back as never begun.
+      const auto view = cache_->Peek(file->inode);
+      file->data->AttachWrite(Epoch(held.number), view ? view->attr.size : 0,
+                              cache_->Layout(file->inode, held.number));
+      file->attached = held;
+    }
+    held = file->attached;
+  }
+  item->lease = held.number;
+  if (held.kind == LeaseKind::kWrite) return true;
+  written_->Forget(*file);
+  EndTransition(*file);
+  files_->DropIfUnused(file);
+  return false;
+}
+
+void LeaseLowering::SealForCommit(CommitItem& item) {
+  const FilePtr& file = item.file;
+  auto commit = file->data->FlushAndSeal([](uint64_t) {});
+  if (commit.ok()) {
+    item.commit = *std::move(commit);
+  } else {
+    // Replicas may be sealed already, so nothing more can be written under this lease: it is given back with
+    // what could be sealed, and the master brings the rest to an end when enough members are there.
+    CAIRN_LOG(Warning, "inode {}: giving back a lease with unresolved writes: {}", ToString(file->inode),
+              commit.status().ToString());
+    item.commit = file->data->TakeCommit();
+    item.keep = LeaseKind::kNone;
+  }
+  commits_->Complete(file, &item.commit);
+  MutexLock lock(file->mu);
+  file->written = false;
+}
+
+void LeaseLowering::FinishLowering(CommitItem& item) {
+  const FilePtr& file = item.file;
+  bool dropped = false;
+  if (item.result.ok() || !WorthAnotherTry(item.result)) {
+    MutexLock lock(file->attach_mu);
+    std::vector<ChunkPlace> layout = file->data->SealedLayout();
+    files_->NoteDetached();
+    file->data->Detach();
+    file->attached = {};
+    if (item.result.ok() && item.keep == LeaseKind::kRead) {
+      cache_->Lower(file->inode, item.lease, std::move(layout));
+    } else {
+      (void)access_times_->DropLease(file->inode, item.lease);  // a file exposes no names
+      // Also when the commit was refused: on record as the holder, this client would be given the very lease
+      // that it has dropped.
+      if (!shutdown_->stopping()) PostRelease(*file, item.lease);
+      dropped = true;
+    }
+  } else {
+    commits_->Restore(*file, std::move(item.commit));
+    MutexLock lock(file->mu);
+    file->written = true;
+    file->idle_since_ns = clock_->NowNanos();
+  }
+  const bool done = item.result.ok() || !WorthAnotherTry(item.result);
+  // The kernel may hold pages of writes that were refused, and would show them under the next lease: before
+  // anybody enters again, and once more for a reader that had one locked meanwhile.
+  if (dropped && !shutdown_->stopping()) kernel_->InvalidateInodeBounded(file->inode, file);
+  EndTransition(*file);
+  if (dropped && !shutdown_->stopping()) kernel_->InvalidateInodeBounded(file->inode, file);
+  if (!done) return;
+  written_->ForgetIfCommitted(*file);
+  files_->DropIfUnused(file);
+}
+
+void LeaseLowering::PostRelease(OpenFile& file, uint64_t lease) {
+  proto::Request request;
+  proto::ReleaseItem* item = request.mutable_release()->add_items();
+  item->set_inode(file.inode.value());
+  item->set_number(lease);
+  request.mutable_credentials()->set_groups_known(true);
+  {
+    MutexLock lock(file.mu);
+    item->set_still_open(file.handles > 0);
+    file.held_at_master |= file.handles > 0;
+  }
+  session_->Post(std::move(request), true);  // locks are held here
+}
+
+}  // namespace cairn::client

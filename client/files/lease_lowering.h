@@ -1,0 +1,72 @@
+// Ends write leases without a recall: because they are idle, because nothing can be written under them any
+// more, or at shutdown. It closes each file's gate, seals its chunks, commits, and then keeps a read lease or
+// none.
+//
+// Thread-safety: any thread that is outside the gates of the files concerned.
+#pragma once
+
+#include <cstdint>
+#include <vector>
+
+#include "client/cache/lease_cache.h"
+#include "client/files/access_times.h"
+#include "client/files/commit_sender.h"
+#include "client/files/kernel_invalidator.h"
+#include "client/files/open_file.h"
+#include "client/files/open_file_table.h"
+#include "client/files/shutdown_state.h"
+#include "client/files/written_file_set.h"
+#include "client/io/scheduler.h"
+#include "client/session/session.h"
+#include "common/clock.h"
+
+namespace cairn::client {
+
+// An operation that the end of a lease interrupts is tried again:
+//
+//   for (Attempts attempts; lowering.Again(file, &attempts);)
+struct Attempts {
+  int made = 0;
+  int in_vain = 0;     // under a write lease that nothing can be written under any more
+  uint64_t lease = 0;  // attached before the last one
+};
+
+class LeaseLowering {
+ public:
+  // One request commits at most `batch_files` files.
+  LeaseLowering(Session* session, LeaseCache* cache, ShutdownState* shutdown, WrittenFileSet* written,
+                OpenFileTable* files, KernelInvalidator* kernel, AccessTimeTracker* access_times,
+                CommitSender* commits, Scheduler* workers, const Clock* clock, size_t batch_files);
+
+  // Lowers the files' write leases to `keep`. Busy files are skipped if `only_if_idle`, and waited for
+  // otherwise.
+  void LowerIdle(std::vector<FilePtr> files, LeaseKind keep, bool only_if_idle = true);
+  // Drops the buffered writes of a closed file that failed for lack of space.
+  void GiveUpRefusedWrites(InodeId inode);
+  // Whether an operation should make another attempt. Gives back a write lease under which it keeps failing.
+  // The range is that of the pages which the kernel has locked for the operation.
+  bool Again(const FilePtr& file, Attempts* attempts, uint64_t offset = 0, uint64_t length = 0);
+
+ private:
+  // Closes the file's gate for the end of its write lease; false: not now, or there is none.
+  bool BeginLowering(const FilePtr& file, LeaseKind keep, bool only_if_idle, CommitItem* item);
+  void SealForCommit(CommitItem& item);
+  // Acts on the master's answer and opens the gate.
+  void FinishLowering(CommitItem& item);
+  // What is left of a lease that this client does not use any more.
+  void PostRelease(OpenFile& file, uint64_t lease);
+
+  Session* const session_;
+  LeaseCache* const cache_;
+  ShutdownState* const shutdown_;
+  WrittenFileSet* const written_;
+  OpenFileTable* const files_;
+  KernelInvalidator* const kernel_;
+  AccessTimeTracker* const access_times_;
+  CommitSender* const commits_;
+  Scheduler* const workers_;
+  const Clock* const clock_;
+  const size_t batch_files_;
+};
+
+}  // namespace cairn::client

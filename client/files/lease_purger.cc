@@ -1,0 +1,73 @@
+#include "client/files/lease_purger.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <unordered_set>
+#include <utility>
+
+#include "client/files/open_file.h"
+#include "common/log.h"
+#include "common/mutex.h"
+
+namespace cairn::client {
+
+LeasePurger::LeasePurger(LeaseCache* cache, OpenFileTable* files, KernelInvalidator* kernel,
+                         Scheduler* workers, ClientRules rules)
+    : cache_(cache), files_(files), kernel_(kernel), workers_(workers), rules_(rules) {}
+
+void LeasePurger::PurgeRejected(const proto::HelloReply& reply, bool restarted, bool lost_tail) {
+  const std::unordered_set<uint64_t> rejected(reply.rejected_claims().begin(), reply.rejected_claims().end());
+  // A master that forgot answered mutations may contradict anything cached; what is being written is told to
+  // it again.
+  const auto keep = lost_tail ? LeaseCache::Keep::kClaimedWrite : LeaseCache::Keep::kClaimed;
+  auto dropped = cache_->DropExcept(keep, rejected);
+  if (dropped.empty()) return;
+  CAIRN_LOG(Info, "{}: {} leases were not kept",
+            restarted ? "the master has restarted" : "connected to the master again", dropped.size());
+  ++purges_;
+  workers_->Run([this, dropped = std::move(dropped)]() mutable { DropLost(std::move(dropped)); });
+}
+
+void LeasePurger::PurgeAll() {
+  auto dropped = cache_->DropExcept(LeaseCache::Keep::kNothing, {});
+  CAIRN_LOG(Warning,
+            "the session was lost, and {} leases with it; writes that no chunkserver confirmed are lost",
+            dropped.size());
+  ++purges_;
+  workers_->Run([this, dropped = std::move(dropped)]() mutable { DropLost(std::move(dropped)); });
+}
+
+void LeasePurger::DropLost(std::vector<Exposure> exposures) {
+  if (!rules_.Hold(ClientRule::kLostSessionPurges)) exposures.clear();
+  // Others may be writing already. Once more below: who was inside meanwhile may have brought pages back.
+  // What is open first: its pages are read without asking.
+  std::stable_partition(exposures.begin(), exposures.end(),
+                        [this](const Exposure& exposure) { return files_->Find(exposure.inode) != nullptr; });
+  for (const Exposure& exposure : exposures) kernel_->InvalidateInode(exposure);
+  // Last: they may have to be waited out.
+  for (const Exposure& exposure : exposures) kernel_->InvalidateNames(exposure);
+  const std::vector<FilePtr> files = files_->All();
+  for (const FilePtr& file : files) {
+    BeginTransition(*file, false, [] {});
+    {
+      MutexLock lock(file->attach_mu);
+      // Whatever was attached under a lease that is gone; one granted since then has another tenure.
+      if (file->attached.kind != LeaseKind::kNone &&
+          cache_->Lease(file->inode).tenure != file->attached.tenure) {
+        file->data->Detach();
+        file->attached = {};
+        LoseHeld(*file);
+      }
+    }
+    EndTransition(*file);
+    files_->DropIfUnused(file);
+  }
+  std::unordered_set<InodeId> open;
+  for (const FilePtr& file : files) open.insert(file->inode);
+  for (const Exposure& exposure : exposures) {
+    if (open.contains(exposure.inode)) kernel_->InvalidateExposure(exposure);
+  }
+  --purges_;
+}
+
+}  // namespace cairn::client

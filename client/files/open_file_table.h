@@ -1,0 +1,119 @@
+// The one OpenFile of each regular file that is in use here.
+//
+// The table also orders opens against removals. A request that tells the master "this file is not open here"
+// holds a Leaving guard, taken under the same lock as the check. An open that arrives meanwhile waits for the
+// guard, and then finds out whether the file still exists.
+//
+// Thread-safety: any thread; mu_ comes before OpenFile::mu.
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <unordered_map>
+#include <unordered_set>
+#include <utility>
+#include <vector>
+
+#include "client/files/open_file.h"
+#include "client/files/written_file_set.h"
+#include "common/clock.h"
+#include "common/mutex.h"
+
+namespace cairn::client {
+
+class OpenFileTable {
+ public:
+  using DataFactory = std::function<std::unique_ptr<FileData>(InodeId inode, uint64_t chunk_bytes)>;
+
+  // Holds back opens of its inodes while it lives. False if it has none.
+  class [[nodiscard]] Leaving {
+   public:
+    Leaving() = default;
+    ~Leaving() {
+      if (!inodes_.empty()) table_->EndLeaving(inodes_);
+    }
+    Leaving(const Leaving&) = delete;
+    Leaving& operator=(const Leaving&) = delete;
+
+    explicit operator bool() const { return !inodes_.empty(); }
+    const std::vector<InodeId>& inodes() const { return inodes_; }
+
+   private:
+    friend class OpenFileTable;
+    Leaving(OpenFileTable* table, std::vector<InodeId> inodes) : table_(table), inodes_(std::move(inodes)) {}
+
+    OpenFileTable* table_ = nullptr;
+    std::vector<InodeId> inodes_;
+  };
+
+  struct Released {
+    bool last = false;            // no handle is left; the other fields are set only then
+    bool held_at_master = false;  // the master still believes that the file is open here
+    Leaving orphan;               // set if the file has no name any more
+  };
+
+  OpenFileTable(WrittenFileSet* written, const Clock* clock);
+  // Call once, before the first Open: the data path can be built only after the session began.
+  void SetDataFactory(DataFactory factory) { make_file_data_ = std::move(factory); }
+
+  // The file's entry, made when missing, with one more handle.
+  FilePtr Open(InodeId inode, uint64_t chunk_bytes);
+  // Counts one handle less. Operations call OpenHolds::ReleaseFile, which acts on the result.
+  Released Release(OpenFile& file);
+  // Removes the entry unless a handle, an operation, a transition or write-back still needs it.
+  void DropIfUnused(const FilePtr& file);
+  // Empties the table. The caller destroys the files, which may block.
+  std::unordered_map<InodeId, FilePtr> TakeAll();
+
+  // Null if the file is not in use.
+  FilePtr Find(InodeId inode) const;
+  std::vector<FilePtr> All() const;
+  // These call `visit(OpenFile&)` under the table's lock and take no reference. The session's reader must use
+  // them: dropping the last reference waits for the file's work, which may be waiting for the reader.
+  template <typename Visitor>
+  void Visit(InodeId inode, const Visitor& visit) const {
+    MutexLock lock(mu_);
+    if (OpenFile* file = FindLocked(inode)) visit(*file);
+  }
+  template <typename Visitor>
+  void ForEach(const Visitor& visit) const {
+    MutexLock lock(mu_);
+    for (const auto& [inode, file] : by_inode_) visit(*file);
+  }
+
+  // The guard is empty if the file is open.
+  Leaving LeaveIfClosed(InodeId inode);
+  // The same, and notes in `file` (which may be null) that its last name is gone.
+  Leaving MarkOrphan(InodeId inode, OpenFile* file);
+  // Guards those of `inodes` that are closed. The others were opened again and keep their hold.
+  Leaving LeaveOrHold(const std::vector<InodeId>& inodes);
+  // Notes that the master holds the file for this session. False if it is not open.
+  bool HoldIfOpen(InodeId inode);
+  // Fails with kInterrupted or kTimeout.
+  Status AwaitNotLeaving(InodeId inode, Deadline deadline);
+
+  // Raised when a write lease is taken from its file's data, and when the master was told of that. Attributes
+  // that were requested before a change of this count may lack writes of this client.
+  uint64_t detach_count() const { return detach_count_.load(); }
+  void NoteDetached() { ++detach_count_; }
+
+ private:
+  OpenFile* FindLocked(InodeId inode) const CAIRN_REQUIRES(mu_);
+  bool HoldIfOpenLocked(InodeId inode) CAIRN_REQUIRES(mu_);
+  Leaving BeginLeaving(std::vector<InodeId> inodes) CAIRN_REQUIRES(mu_);
+  void EndLeaving(const std::vector<InodeId>& inodes) CAIRN_EXCLUDES(mu_);
+
+  WrittenFileSet* const written_;
+  const Clock* const clock_;
+  DataFactory make_file_data_;
+  std::atomic<uint64_t> detach_count_{0};
+
+  mutable Mutex mu_;
+  CondVar left_;
+  std::unordered_map<InodeId, FilePtr> by_inode_ CAIRN_GUARDED_BY(mu_);
+  std::unordered_multiset<InodeId> leaving_ CAIRN_GUARDED_BY(mu_);
+};
+
+}  // namespace cairn::client

@@ -1,0 +1,268 @@
+#include "client/files/recall_handler.h"
+
+#include <algorithm>
+#include <thread>
+#include <utility>
+
+#include "client/session/convert.h"
+#include "common/log.h"
+
+namespace cairn::client {
+namespace {
+
+using std::chrono::milliseconds;
+using std::chrono::steady_clock;
+
+constexpr int kInvalidatePasses = 3;
+constexpr auto kReturningWait = milliseconds(2'000);  // another recall may wait this long for the kernel
+constexpr size_t kAnswersKept = 4'096;
+constexpr int64_t kProgressMs = 1'000;
+
+}  // namespace
+
+RecallHandler::RecallHandler(Session* session, LeaseCache* cache, ShutdownState* shutdown,
+                             OpenFileTable* files, OpenHolds* holds, KernelInvalidator* kernel,
+                             AccessTimeTracker* access_times, CommitSender* commits, Scheduler* workers,
+                             ClientRules rules, Options options)
+    : session_(session),
+      cache_(cache),
+      shutdown_(shutdown),
+      files_(files),
+      holds_(holds),
+      kernel_(kernel),
+      access_times_(access_times),
+      commits_(commits),
+      workers_(workers),
+      rules_(rules),
+      options_(options) {}
+
+void RecallHandler::OnRecall(const proto::Recall& recall) {
+  for (const proto::RecallItem& item : recall.items()) {
+    if (!BeginRecall(item)) continue;
+    count_.fetch_add(1, std::memory_order_relaxed);
+    // At once: what is answered from the cache from now on must not outlive the recall in the kernel.
+    cache_->MarkRecalled(InodeId(item.inode()), item.number(),
+                         item.keep() == proto::LEASE_READ ? LeaseKind::kRead : LeaseKind::kNone);
+    if (item.keep() == proto::LEASE_NONE && !item.deleting()) cache_->NoteContended(InodeId(item.inode()));
+    workers_->Run([this, item] { HandleRecall(item); });
+  }
+}
+
+bool RecallHandler::BeginRecall(const proto::RecallItem& item) {
+  MutexLock lock(mu_);
+  if (!running_recalls_.emplace(item.inode(), item.number(), item.keep()).second) return false;
+  const auto it = answered_recalls_.find(item.inode());
+  if (it == answered_recalls_.end() || it->second.answer.number() != item.number() ||
+      it->second.keep != item.keep()) {
+    return true;
+  }
+  running_recalls_.erase({item.inode(), item.number(), item.keep()});
+  workers_->Run([this, answer = it->second.answer] { session_->SendRecallReply(answer); });
+  return false;
+}
+
+void RecallHandler::FinishRecall(const proto::RecallItem& item, proto::RecallReply answer) {
+  {
+    MutexLock lock(mu_);
+    running_recalls_.erase({item.inode(), item.number(), item.keep()});
+    const auto [it, fresh] = answered_recalls_.try_emplace(item.inode());
+    // Lowered first and given back now: if the answer to the lowering did not arrive, its commit is needed
+    // here.
+    if (!fresh && !answer.has_commit() && it->second.answer.number() == item.number() &&
+        it->second.answer.has_commit()) {
+      *answer.mutable_commit() = it->second.answer.commit();
+      answer.mutable_commit()->set_keep(answer.keep());
+      answer.mutable_commit()->set_still_open(answer.still_open());
+    }
+    it->second = {item.keep(), answer};
+    if (fresh) answered_order_.push_back(item.inode());
+    if (answered_order_.size() > kAnswersKept) {
+      answered_recalls_.erase(answered_order_.front());
+      answered_order_.pop_front();
+    }
+  }
+  session_->SendRecallReply(std::move(answer));
+}
+
+void RecallHandler::HandleRecall(const proto::RecallItem& item) {
+  const InodeId inode(item.inode());
+  proto::RecallReply answer;
+  answer.set_inode(item.inode());
+  answer.set_number(item.number());
+  answer.set_keep(proto::LEASE_NONE);
+  const FilePtr file = files_->Find(inode);
+  std::shared_ptr<const void> until_answered;
+  if (file) {
+    until_answered = ReturnLease(file, item, &answer);
+  } else if (MayReadOn(item) && cache_->Lease(inode).kind == LeaseKind::kRead) {
+    cache_->Lower(inode, item.number());  // it is lowered already
+    answer.set_keep(proto::LEASE_READ);
+  } else {
+    // Also a write lease that nobody used (its caller gave up): the master has to recover what it announced.
+    Exposure exposure = access_times_->DropLease(inode, item.number());
+    exposure.pages |= files_->Find(inode) != nullptr;  // opened in the meantime
+    kernel_->InvalidateExposure(exposure);
+  }
+  answer.set_done(true);
+  const bool told_open = answer.still_open() && answer.keep() == proto::LEASE_NONE;
+  FinishRecall(item, std::move(answer));
+  if (!file) return;
+  bool closed_since = false;
+  {
+    MutexLock lock(file->mu);
+    closed_since = told_open && file->handles == 0;
+    // Not an orphan: the name that is being removed may stay after all.
+    file->held_at_master |= told_open && !closed_since;
+    if (std::exchange(file->returning, false)) files_->NoteDetached();
+    file->changed.NotifyAll();
+  }
+  if (closed_since) holds_->CloseLater(inode);
+  files_->DropIfUnused(file);
+}
+
+// The grant of the lease that is meant may still be on its way. What is cached is of an older one then, and
+// the master may have truncated the file with the new one.
+bool RecallHandler::MayReadOn(const proto::RecallItem& item) {
+  return item.keep() == proto::LEASE_READ && cache_->Lease(InodeId(item.inode())).number >= item.number();
+}
+
+// A lease that changed hands for every record of a burst would cost each of them a hand-over. So it stays for
+// a moment after it was granted, while one operation closely follows the other. Who takes turns with another
+// mount is not at it any more when the recall comes, and gives it back at once.
+void RecallHandler::LetBurstGoOn(OpenFile& file) {
+  MutexLock lock(file.mu);
+  const auto end = file.granted + options_.burst;
+  for (auto now = steady_clock::now(); now < end && !shutdown_->stopping(); now = steady_clock::now()) {
+    const bool inside = file.users > 0;
+    if (!inside && now - file.left >= options_.burst_gap) return;
+    const steady_clock::duration pause = inside ? options_.burst_gap : options_.burst_gap - (now - file.left);
+    file.mu.unlock();
+    std::this_thread::sleep_for(std::min({pause, end - now, steady_clock::duration(milliseconds(10))}));
+    file.mu.lock();
+  }
+}
+
+std::shared_ptr<const void> RecallHandler::ReturnLease(const FilePtr& file, const proto::RecallItem& item,
+                                                       proto::RecallReply* answer) {
+  std::shared_ptr<const void> until_answered;
+  bool keep_read = MayReadOn(item);
+  auto last_progress = steady_clock::now();
+  const auto progress = [&](uint64_t dirty) {
+    const auto now = steady_clock::now();
+    if (now - last_progress < milliseconds(kProgressMs)) return;
+    last_progress = now;
+    proto::RecallReply partial;
+    partial.set_inode(item.inode());
+    partial.set_number(item.number());
+    partial.set_dirty_bytes(dirty);
+    session_->SendRecallReply(std::move(partial));
+  };
+  if (!item.deleting() && cache_->Lease(file->inode).kind == LeaseKind::kWrite) LetBurstGoOn(*file);
+  const uint64_t entered_before = keep_read ? 0 : DropPagesUnderLease(file);
+  BeginTransition(*file, false, [&] { progress(file->data->DirtyBytes()); });
+  {
+    // Another recall of the same lease has taken what was written, and has not told the master yet. An answer
+    // without it would end the lease.
+    MutexLock lock(file->mu);
+    WaitWhileReturning(*file, kReturningWait);
+  }
+  bool late = false;
+  bool still_open = false;
+  {
+    MutexLock lock(file->mu);
+    late = file->entered != entered_before;
+    still_open = file->handles > 0;
+  }
+  {
+    MutexLock lock(file->attach_mu);
+    file->taking_lease = true;
+    const HeldLease held = cache_->Lease(file->inode);
+    // Created and not written yet: the chunk announced with it is given back as never begun.
+    if (file->attached.kind == LeaseKind::kNone && held.kind == LeaseKind::kWrite &&
+        held.number <= item.number()) {
+      const auto view = cache_->Peek(file->inode);
+      file->data->AttachWrite(Epoch(held.number), view ? view->attr.size : 0,
+                              cache_->Layout(file->inode, held.number));
+      file->attached = held;
+    }
+    const bool covered = file->attached.kind != LeaseKind::kNone && file->attached.number <= item.number();
+    if (covered && file->attached.kind == LeaseKind::kWrite) {
+      const PendingCommit commit = FlushForRecall(file, progress, &keep_read);
+      until_answered = commit.rights_under_way;
+      proto::InodeCommit* out = answer->mutable_commit();
+      out->set_inode(item.inode());
+      out->set_lease(file->attached.number);
+      FillCommit(commit, out);
+      out->set_keep(keep_read ? proto::LEASE_READ : proto::LEASE_NONE);
+      out->set_still_open(still_open);
+      cache_->SetWritten(file->inode, file->data->Size(), commit.mtime, AllocatedChange(commit));
+    }
+    if (covered) {
+      {
+        MutexLock lock2(file->mu);
+        file->returning = true;
+        file->synced_tenure = 0;  // the master has yet to bring to its disk what it is told now
+      }
+      files_->NoteDetached();
+      file->data->Detach();
+      file->attached = {};
+    }
+  }
+  answer->set_still_open(still_open);
+  answer->set_keep(keep_read ? proto::LEASE_READ : proto::LEASE_NONE);
+  if (keep_read) {
+    cache_->Lower(file->inode, item.number());
+  } else {
+    (void)access_times_->DropLease(file->inode, item.number());  // a file exposes no names
+  }
+  EndTransition(*file);
+  const bool failed_to_keep = item.keep() == proto::LEASE_READ;
+  // Operations that entered after the pages were dropped may have brought some back.
+  if ((late || failed_to_keep) && !keep_read) kernel_->InvalidateInodeBounded(file->inode, file);
+  return until_answered;
+}
+
+// Pages go while operations still run under the lease: whoever has one locked can finish.
+uint64_t RecallHandler::DropPagesUnderLease(const FilePtr& file) {
+  uint64_t entered_before = 0;
+  for (int pass = 0; pass < kInvalidatePasses; ++pass) {
+    {
+      MutexLock lock(file->mu);
+      entered_before = file->entered;
+    }
+    kernel_->InvalidateInodeBounded(file->inode, file);
+    MutexLock lock(file->mu);
+    if (file->users == 0 && file->entered == entered_before) break;
+  }
+  return entered_before;
+}
+
+PendingCommit RecallHandler::FlushForRecall(const FilePtr& file,
+                                            const std::function<void(uint64_t)>& progress, bool* keep_read) {
+  PendingCommit commit;
+  // Also when the last name is going: others may have the file open, and the removal may still fail. Whoever
+  // only looks at the file does not wait for chunkservers.
+  file->attach_mu.unlock();
+  auto sealed = rules_.Hold(ClientRule::kFlushBeforeAnswer) ? file->data->FlushAndSeal(progress)
+                                                            : Result<PendingCommit>(file->data->TakeCommit());
+  file->attach_mu.lock();
+  if (sealed.ok()) {
+    commit = *std::move(sealed);
+  } else {
+    // Given back all the same; the master recovers the chunks that stay unsealed, and handles hear of
+    // what is lost.
+    CAIRN_LOG(Warning, "inode {}: giving back a lease with unresolved writes: {}", ToString(file->inode),
+              sealed.status().ToString());
+    commit = file->data->TakeCommit();
+    *keep_read = false;  // what is read after the recovery may be something else
+  }
+  commits_->Complete(file, &commit);
+  {
+    MutexLock lock(file->mu);
+    file->written = false;
+    if (std::exchange(file->taken_by_read, false)) file->reads_before_writes = false;
+  }
+  return commit;
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,108 @@
+// Answers the master's recalls: drops the kernel's caches, closes the file's gate, flushes and seals, and
+// returns the lease together with the last commit.
+//
+// Why a recall cannot deadlock (see also open_file.h):
+//   - It runs in a worker, never in a request's thread and never in the session's reader.
+//   - It waits for operations *inside* the gate. These hold the lease; they wait for chunkservers, and for
+//     answers that the master gives to a lease holder without recalling anything (announce, layout,
+//     chunk_trouble, write_back, truncation).
+//   - It does not wait for operations outside the gate, which may wait for the master to finish what the
+//     recall is for.
+//   - It waits for the kernel with a bound. Invalidating pages waits for locked pages, and a page may be
+//     locked by a write of this very mount that waits for the master (then 20 ms; its page is written under
+//     the new lease, and dropped after it). Names are dropped without a lock, or waited out
+//     (fuse/kernel_cache.h).
+//   - Names are invalidated after they left the cache, pages before the lease is given back and, if an
+//     operation entered since, once more.
+//
+// Thread-safety: any thread; no lock of a file is taken under mu_.
+#pragma once
+
+#include <atomic>
+#include <chrono>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <memory>
+#include <set>
+#include <tuple>
+#include <unordered_map>
+
+#include "client/cache/lease_cache.h"
+#include "client/files/access_times.h"
+#include "client/files/client_rules.h"
+#include "client/files/commit_sender.h"
+#include "client/files/kernel_invalidator.h"
+#include "client/files/open_file.h"
+#include "client/files/open_file_table.h"
+#include "client/files/open_holds.h"
+#include "client/files/shutdown_state.h"
+#include "client/io/scheduler.h"
+#include "client/session/session.h"
+#include "common/mutex.h"
+
+namespace cairn::client {
+
+class RecallHandler {
+ public:
+  // A recalled write lease that is in use stays until `burst` after its grant, as long as operations are less
+  // than `burst_gap` apart.
+  struct Options {
+    std::chrono::microseconds burst{};
+    std::chrono::microseconds burst_gap{};
+  };
+
+  RecallHandler(Session* session, LeaseCache* cache, ShutdownState* shutdown, OpenFileTable* files,
+                OpenHolds* holds, KernelInvalidator* kernel, AccessTimeTracker* access_times,
+                CommitSender* commits, Scheduler* workers, ClientRules rules, Options options);
+
+  // Marks the leases as recalled and hands them to the workers. Does not block.
+  void OnRecall(const proto::Recall& recall);
+  // Recalls so far, without repeats.
+  uint64_t count() const { return count_.load(std::memory_order_relaxed); }
+
+ private:
+  struct AnsweredRecall {
+    proto::LeaseMode keep;
+    proto::RecallReply answer;
+  };
+
+  // False when the same recall is under way already, or was answered (then it is answered again).
+  bool BeginRecall(const proto::RecallItem& item) CAIRN_EXCLUDES(mu_);
+  void FinishRecall(const proto::RecallItem& item, proto::RecallReply answer) CAIRN_EXCLUDES(mu_);
+  void HandleRecall(const proto::RecallItem& item);
+  // Whether the cache stays valid under the lease once it is lowered.
+  bool MayReadOn(const proto::RecallItem& item);
+  void LetBurstGoOn(OpenFile& file);
+  // What is returned lives until the answer is on its way.
+  [[nodiscard]] std::shared_ptr<const void> ReturnLease(const FilePtr& file, const proto::RecallItem& item,
+                                                        proto::RecallReply* answer);
+  // Returns OpenFile::entered as it was before the last pass.
+  uint64_t DropPagesUnderLease(const FilePtr& file);
+  // Releases attach_mu while it flushes. Clears *keep_read if writes stay unresolved.
+  PendingCommit FlushForRecall(const FilePtr& file, const std::function<void(uint64_t)>& progress,
+                               bool* keep_read) CAIRN_REQUIRES(file->attach_mu);
+
+  Session* const session_;
+  LeaseCache* const cache_;
+  ShutdownState* const shutdown_;
+  OpenFileTable* const files_;
+  OpenHolds* const holds_;
+  KernelInvalidator* const kernel_;
+  AccessTimeTracker* const access_times_;
+  CommitSender* const commits_;
+  Scheduler* const workers_;
+  const ClientRules rules_;
+  const Options options_;
+  std::atomic<uint64_t> count_{0};
+
+  Mutex mu_;
+  // By inode, lease number and mode to keep.
+  std::set<std::tuple<uint64_t, uint64_t, int>> running_recalls_ CAIRN_GUARDED_BY(mu_);
+  // The newest per inode; bounded. A broken stream may swallow an answer; the master then asks again, and the
+  // commit that went with the lease must be in every answer until one has arrived.
+  std::unordered_map<uint64_t, AnsweredRecall> answered_recalls_ CAIRN_GUARDED_BY(mu_);
+  std::deque<uint64_t> answered_order_ CAIRN_GUARDED_BY(mu_);
+};
+
+}  // namespace cairn::client

@@ -1,0 +1,58 @@
+#include "client/files/written_file_set.h"
+
+#include <utility>
+
+namespace cairn::client {
+
+void WrittenFileSet::Mark(const FilePtr& file, bool unsynced) {
+  file->access_noted_until_ns.store(0, std::memory_order_relaxed);
+  {
+    MutexLock lock(file->mu);
+    if (unsynced) ++file->data_changes;
+    if (std::exchange(file->written, true)) return;
+  }
+  MutexLock lock(mu_);
+  by_inode_.emplace(file->inode, file);
+}
+
+void WrittenFileSet::Forget(OpenFile& file) {
+  MutexLock lock(mu_);
+  MutexLock file_lock(file.mu);
+  by_inode_.erase(file.inode);
+  file.written = false;
+}
+
+void WrittenFileSet::ForgetIfCommitted(OpenFile& file) {
+  MutexLock lock(mu_);
+  MutexLock file_lock(file.mu);
+  if (!file.written) by_inode_.erase(file.inode);
+}
+
+void WrittenFileSet::Clear() {
+  MutexLock lock(mu_);
+  by_inode_.clear();
+}
+
+bool WrittenFileSet::Contains(InodeId inode) {
+  MutexLock lock(mu_);
+  return by_inode_.contains(inode);
+}
+
+std::vector<FilePtr> WrittenFileSet::Files() {
+  std::vector<FilePtr> files;
+  MutexLock lock(mu_);
+  files.reserve(by_inode_.size());
+  for (const auto& [inode, file] : by_inode_) files.push_back(file);
+  return files;
+}
+
+std::vector<FilePtr> WrittenFileSet::Files(const std::vector<InodeId>& among) {
+  std::vector<FilePtr> files;
+  MutexLock lock(mu_);
+  for (const InodeId inode : among) {
+    if (const auto found = by_inode_.find(inode); found != by_inode_.end()) files.push_back(found->second);
+  }
+  return files;
+}
+
+}  // namespace cairn::client

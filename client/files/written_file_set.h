@@ -1,0 +1,34 @@
+// The files that were written under a write lease: write-back has yet to commit them or to lower the lease.
+// The set keeps them alive after their last close.
+//
+// Thread-safety: any thread; mu_ comes before OpenFile::mu.
+#pragma once
+
+#include <unordered_map>
+#include <vector>
+
+#include "client/files/open_file.h"
+#include "common/mutex.h"
+
+namespace cairn::client {
+
+class WrittenFileSet {
+ public:
+  // Something is to be committed; `unsynced`: and to be synced by the next fsync.
+  void Mark(const FilePtr& file, bool unsynced = true);
+  // Removes a file that has nothing left to commit.
+  void Forget(OpenFile& file);
+  // Removes the file unless it was written again since its last commit.
+  void ForgetIfCommitted(OpenFile& file);
+  void Clear();
+
+  bool Contains(InodeId inode);
+  std::vector<FilePtr> Files();
+  std::vector<FilePtr> Files(const std::vector<InodeId>& among);
+
+ private:
+  Mutex mu_;
+  std::unordered_map<InodeId, FilePtr> by_inode_ CAIRN_GUARDED_BY(mu_);
+};
+
+}  // namespace cairn::client

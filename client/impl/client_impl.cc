@@ -1,0 +1,153 @@
+#include "client/impl/client_impl.h"
+
+#include <chrono>
+#include <functional>
+
+#include "client/files/open_file.h"
+
+namespace cairn::client {
+namespace {
+
+constexpr size_t kRecallThreads = 32;
+
+SessionOptions SessionOptionsOf(const ClientParts& parts) {
+  return {.masters = parts.options.masters,
+          .name = parts.options.name,
+          .host_id = parts.host_id,
+          .request_timeout_ms = parts.options.request_timeout_ms,
+          .connect_timeout_ms = parts.options.connect_timeout_ms};
+}
+
+WriteBack::Options WriteBackOptions(const ClientParts& parts) {
+  return {.interval_ms = parts.write_back_ms,
+          .batch_files = parts.write_back_files,
+          .idle_lease_ms = parts.idle_lease_ms,
+          .idle_chunk_ms = parts.idle_chunk_ms,
+          .write_timeout_ms = parts.options.write_timeout_ms,
+          .access_times_ms = parts.options.access_times_ms};
+}
+
+RecallHandler::Options RecallOptions(const ClientParts& parts) {
+  return {.burst = std::chrono::microseconds(parts.burst_us),
+          .burst_gap = std::chrono::microseconds(parts.burst_gap_us)};
+}
+
+LockClient::RunLater RunLaterOn(Scheduler* workers) {
+  return [workers](int64_t delay_ms, std::function<void()> work) {
+    workers->RunAfter(delay_ms,
+                      [workers, work = std::move(work)]() mutable { workers->Run(std::move(work)); });
+  };
+}
+
+}  // namespace
+
+ClientImpl::ClientImpl(ClientParts parts)
+    : keep_alive_(std::move(parts.keep_alive)),
+      connector_(std::move(parts.connector)),
+      servers_(parts.servers),
+      counters_(parts.counters),
+      write_timeout_ms_(parts.options.write_timeout_ms),
+      workers_(std::make_unique<Scheduler>(kRecallThreads)),
+      events_(&cache_, &locks_, &files_, &holds_, &gate_, &kernel_, &recalls_, &purger_, &evictor_, &syncs_,
+              workers_.get(), parts.servers),
+      cache_(parts.options.max_leases, parts.clock, [this] { return session_.ValidUntilNanos(); }),
+      session_(SessionOptionsOf(parts), connector_.get(), &events_, parts.clock),
+      locks_(
+          &session_, parts.options.request_timeout_ms,
+          [this](Handle handle) {
+            if (const HandlePtr open = handles_.Find(handle)) open->lock_lost = true;
+          },
+          RunLaterOn(workers_.get()), parts.lock_hold_back_ms),
+      master_(&session_),
+      files_(&written_, parts.clock),
+      handles_(parts.rules),
+      holds_(&master_, &files_),
+      gate_(&session_, &cache_, &master_, &files_, parts.clock, parts.options.request_timeout_ms),
+      kernel_(&cache_, &files_, parts.listener, parts.rules),
+      access_times_(&session_, &cache_, &kernel_, parts.clock, parts.options.access_times),
+      commits_(&session_, &cache_, &shutdown_, &written_, &files_, parts.options.request_timeout_ms),
+      lowering_(&session_, &cache_, &shutdown_, &written_, &files_, &kernel_, &access_times_, &commits_,
+                workers_.get(), parts.clock, parts.write_back_files),
+      write_back_(&shutdown_, &written_, &holds_, &access_times_, &commits_, &lowering_, workers_.get(),
+                  parts.clock, WriteBackOptions(parts), std::move(parts.gather_seals),
+                  [this] { locks_.Expire(); }),
+      recalls_(&session_, &cache_, &shutdown_, &files_, &holds_, &kernel_, &access_times_, &commits_,
+               workers_.get(), parts.rules, RecallOptions(parts)),
+      purger_(&cache_, &files_, &kernel_, workers_.get(), parts.rules),
+      evictor_(&cache_, &shutdown_, &master_, &files_, &kernel_, &access_times_, workers_.get()),
+      attributes_(&session_, &cache_, &master_, &files_, &gate_, &commits_, &removed_, parts.rules),
+      lookups_(&session_, &cache_, &master_, &attributes_),
+      names_(&cache_, &master_, &written_, &files_, &attributes_, &lookups_, &removed_),
+      xattrs_(&cache_, &master_, &files_, &gate_, &commits_),
+      reads_(&session_, &cache_, &handles_, &gate_, &access_times_, &lowering_, parts.files_ahead),
+      syncs_(&session_, &cache_, &master_, &written_, &files_, &handles_, &gate_, &commits_, &lowering_,
+             parts.rules, parts.options.request_timeout_ms),
+      writes_(&session_, &cache_, &master_, &written_, &handles_, &gate_, &kernel_, &lowering_, &syncs_,
+              parts.clock, parts.rules, parts.options.request_timeout_ms, std::move(parts.send_held)),
+      copies_(&written_, &handles_, &gate_, &access_times_, &lowering_, &reads_, &writes_, parts.clock),
+      attribute_writer_(&session_, &cache_, &master_, &written_, &files_, &handles_, &holds_, &gate_,
+                        &access_times_, &commits_, &lowering_, &attributes_, &writes_, parts.clock,
+                        parts.options.request_timeout_ms),
+      opens_(&session_, &cache_, &master_, &written_, &files_, &handles_, &holds_, &access_times_, &lowering_,
+             &purger_, &attributes_, &lookups_, &writes_, parts.rules, parts.options.request_timeout_ms),
+      mount_sync_(&shutdown_, &master_, &written_, &access_times_, &write_back_, parts.counters,
+                  parts.options.write_timeout_ms, std::move(parts.sync_servers)),
+      lock_ops_(&locks_, &handles_),
+      trash_(&master_),
+      policies_(&master_) {}
+
+Result<std::unique_ptr<ClientImpl>> ClientImpl::Start(ClientParts parts) {
+  auto make_data_path = std::move(parts.make_data_path);
+  std::unique_ptr<ClientImpl> client(new ClientImpl(std::move(parts)));
+  CAIRN_RETURN_IF_ERROR(client->session_.Start());
+  client->files_.SetDataFactory(
+      make_data_path(client->session_.cluster_id(), &client->master_, client->session_.write_timeout_ms()));
+  client->write_back_.Start();
+  return client;
+}
+
+ClientImpl::~ClientImpl() {
+  shutdown_.BeginStopping();
+  shutdown_.LimitWaits(write_timeout_ms_);
+  const InterruptScope scope([this] { return shutdown_.GaveUp(); });
+  lock_ops_.AbandonLocks();
+  write_back_.Stop();
+  // The session's reader feeds the workers, and both feed the invalidator.
+  session_.Stop(true);
+  workers_.reset();
+  kernel_.Stop();
+  handles_.Clear();
+  // The files go last, under no lock, while everything that their data may call still exists.
+  const auto files = files_.TakeAll();
+  written_.Clear();
+}
+
+ClientStats ClientImpl::Stats() {
+  ClientStats stats;
+  stats.cluster_id = session_.cluster_id();
+  stats.master_requests = session_.requests();
+  stats.lease_recalls = recalls_.count();
+  stats.leases = cache_.leases();
+  stats.locks_decided_here = locks_.decided_here();
+  locks_.Count(&stats.locks_held, &stats.locks_waiting);
+  if (servers_ != nullptr) {
+    for (const ServerEntry& server : servers_->All()) {
+      if (!server.alive) stats.servers_down.push_back(servers_->Describe(server.server));
+    }
+  }
+  stats.state = session_.State();
+  if (counters_ != nullptr) {
+    stats.data_requests = counters_->requests.load(std::memory_order_relaxed);
+    stats.bytes_read = counters_->bytes_read.load(std::memory_order_relaxed);
+    stats.bytes_written = counters_->bytes_written.load(std::memory_order_relaxed);
+    stats.local_reads = counters_->local_reads.load(std::memory_order_relaxed);
+    stats.local_read_bytes = counters_->local_read_bytes.load(std::memory_order_relaxed);
+    stats.bytes_copied = counters_->bytes_copied.load(std::memory_order_relaxed);
+    stats.bytes_copied_here = counters_->bytes_copied_here.load(std::memory_order_relaxed);
+  }
+  stats.bytes_copied_here += copies_.copied_here_bytes();
+  files_.ForEach([&](const OpenFile& file) { stats.dirty_bytes += file.data->DirtyBytes(); });
+  return stats;
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,97 @@
+#include "client/impl/session_events.h"
+
+#include <utility>
+#include <vector>
+
+#include "client/files/open_file.h"
+#include "client/session/convert.h"
+#include "common/mutex.h"
+
+namespace cairn::client {
+namespace {
+
+// More than a mount keeps by default; some 2 MiB of a Hello, of which 32 are taken.
+constexpr size_t kMaxClaims = 100'000;
+
+}  // namespace
+
+SessionEvents::SessionEvents(LeaseCache* cache, LockClient* locks, OpenFileTable* files, OpenHolds* holds,
+                             LeaseGate* gate, KernelInvalidator* kernel, RecallHandler* recalls,
+                             LeasePurger* purger, LeaseEvictor* evictor, SyncOps* syncs, Scheduler* workers,
+                             ServerDirectory* servers)
+    : cache_(cache),
+      locks_(locks),
+      files_(files),
+      holds_(holds),
+      gate_(gate),
+      kernel_(kernel),
+      recalls_(recalls),
+      purger_(purger),
+      evictor_(evictor),
+      syncs_(syncs),
+      workers_(workers),
+      servers_(servers) {}
+
+ResumeClaims SessionEvents::Claims(bool resuming) {
+  ResumeClaims claims;
+  if (resuming) claims.leases = cache_->Claims(kMaxClaims);
+  files_->ForEach([&](OpenFile& file) {
+    MutexLock file_lock(file.mu);
+    // Under a lease that it knows of the master asks whether the file is open. Any other one has to be named.
+    if (file.handles == 0 || (resuming && !file.held_at_master && cache_->Claimed(file.inode))) return;
+    file.held_at_master = true;
+    claims.open_inodes.push_back(file.inode.value());
+  });
+  return claims;
+}
+
+void SessionEvents::OnReply(const proto::Request& request, const proto::Reply& reply, bool sent_again) {
+  if (request.has_lock() || request.has_cancel_lock() || request.has_return_locks())
+    return locks_->OnReply(request, reply);
+  cache_->ApplyReply(request, reply, sent_again);
+  syncs_->NoteChanges(request, reply);
+  if (request.has_get_attr() && reply.leases_size() > 0)
+    gate_->NoteReadGrant(InodeId(request.get_attr().inode()));
+  if (reply.remove().orphaned()) holds_->NoteOrphan(reply.remove());
+  if (reply.leases_size() > 0) evictor_->EvictIfOverBound();
+}
+
+void SessionEvents::OnUnawaited(const proto::Reply& reply) { kernel_->InvalidateUnawaited(reply); }
+
+void SessionEvents::OnRecall(const proto::Recall& recall) { recalls_->OnRecall(recall); }
+
+void SessionEvents::OnReconfigured(const proto::Reconfigured& notice) {
+  workers_->Run([this, inode = InodeId(notice.inode()), place = FromProto(notice.layout())]() mutable {
+    if (const FilePtr file = files_->Find(inode)) file->data->OnReconfigured(std::move(place));
+  });
+}
+
+void SessionEvents::OnServers(const google::protobuf::RepeatedPtrField<proto::ServerAddress>& servers) {
+  if (servers_ == nullptr) return;
+  std::vector<ServerEntry> entries;
+  entries.reserve(servers.size());
+  for (const auto& server : servers) entries.push_back(FromProto(server));
+  servers_->Update(entries);
+}
+
+void SessionEvents::OnResumed(const proto::HelloReply& reply, bool restarted, bool lost_tail) {
+  locks_->OnResumed(reply, restarted);
+  purger_->PurgeRejected(reply, restarted, lost_tail);
+}
+
+void SessionEvents::OnSessionLost() {
+  locks_->OnSessionLost();
+  purger_->PurgeAll();
+}
+
+void SessionEvents::OnAccessed(const proto::AccessedOp& accessed) { cache_->ApplyAccessed(accessed); }
+
+void SessionEvents::OnLockNotice(const proto::Notice& notice) {
+  if (notice.has_lock_decided()) locks_->OnDecided(notice.lock_decided());
+  if (notice.has_locks_lost()) locks_->OnLost(notice.locks_lost());
+  if (notice.return_locks() != 0) locks_->OnReturn(InodeId(notice.return_locks()));
+}
+
+void SessionEvents::AddLockClaims(proto::Hello* hello) { locks_->Claims(hello); }
+
+}  // namespace cairn::client

@@ -1,0 +1,117 @@
+#include "client/ops/copy_ops.h"
+
+#include <algorithm>
+#include <shared_mutex>
+
+#include "client/interrupt.h"
+
+namespace cairn::client {
+namespace {
+
+// Between two looks at the source; so long does a recall of the target wait at most.
+constexpr uint64_t kPlanBytes = 32u << 20;
+// Enough for one call: the kernel holds the target's lock meanwhile.
+constexpr uint64_t kCallBytes = 128u << 20;
+constexpr uint64_t kHereBytes = 1u << 20;
+
+}  // namespace
+
+CopyOps::CopyOps(WrittenFileSet* written, HandleTable* handles, LeaseGate* gate,
+                 AccessTimeTracker* access_times, LeaseLowering* lowering, ReadOps* reads, WriteOps* writes,
+                 const Clock* clock)
+    : written_(written),
+      handles_(handles),
+      gate_(gate),
+      access_times_(access_times),
+      lowering_(lowering),
+      reads_(reads),
+      writes_(writes),
+      clock_(clock) {}
+
+Result<std::vector<CopyPart>> CopyOps::PlanCopy(OpenHandle& from, uint64_t offset, uint64_t length, uint64_t max_bytes) {
+  const FilePtr& file = from.file;
+  Result<std::vector<CopyPart>> result = std::vector<CopyPart>();
+  for (Attempts attempts; lowering_->Again(file, &attempts);) {
+    CAIRN_ASSIGN_OR_RETURN(const FileUse use, gate_->Enter(file, {.kind = LeaseKind::kRead, .offset = offset}, from.caller));
+    CAIRN_RETURN_IF_ERROR(CheckLockKept(from));
+    result = file->data->PlanCopy(offset, length, max_bytes);
+    if (result.ok()) access_times_->NoteRead(from, from.flags.no_atime);  // a copy reads, whoever moves the bytes
+    if (result.code() != StatusCode::kLeaseLost) return result;
+  }
+  return result;
+}
+
+Result<uint64_t> CopyOps::CopyParts(OpenHandle& to, uint64_t offset, std::span<const CopyPart> parts,
+                                    FileData::CopyMode mode) {
+  const FilePtr& file = to.file;
+  Result<uint64_t> result = uint64_t{0};
+  for (Attempts attempts; lowering_->Again(file, &attempts);) {
+    CAIRN_ASSIGN_OR_RETURN(const FileUse use, gate_->Enter(file, {.kind = LeaseKind::kWrite, .offset = offset}, to.caller));
+    CAIRN_RETURN_IF_ERROR(CheckLockKept(to));
+    std::shared_lock shared(file->write_mu);
+    result = file->data->CopyParts(offset, parts, WallTime(*clock_), mode);
+    shared.unlock();
+    if (result.code() == StatusCode::kLeaseLost) continue;
+    gate_->NoteWrite(*file, offset);
+    written_->Mark(file);
+    break;
+  }
+  return result;
+}
+
+Result<uint64_t> CopyOps::CopyHere(OpenHandle& from, uint64_t from_offset, OpenHandle& to, uint64_t to_offset,
+                                   uint64_t length) {
+  std::vector<std::byte> buffer(std::min(length, kHereBytes));
+  CAIRN_ASSIGN_OR_RETURN(const size_t got, reads_->ReadFile(from, from_offset, buffer, from.flags.no_atime));
+  if (got == 0) return uint64_t{0};
+  CAIRN_RETURN_IF_ERROR(writes_->WriteFile(to, &to_offset, std::span(buffer).first(got), false));
+  copied_here_.fetch_add(got, std::memory_order_relaxed);
+  return uint64_t{got};
+}
+
+Result<uint64_t> CopyOps::CopyRange(Handle from, uint64_t from_offset, Handle to, uint64_t to_offset, uint64_t length) {
+  const HandlePtr source = handles_->Find(from);
+  const HandlePtr target = handles_->Find(to);
+  if (!source || !source->flags.read || !target || !target->flags.write)
+    return Status(StatusCode::kBadHandle, "the handles are not open for a copy");
+  if (from_offset + length < from_offset || to_offset + length < to_offset)
+    return Status(StatusCode::kOverflow, "the range to copy ends beyond the largest offset");
+  const bool same = source->file == target->file;
+  if (same && from_offset < to_offset + length && to_offset < from_offset + length)
+    return Status(StatusCode::kInvalidArgument, "the ranges of a copy within one file overlap");
+  const uint64_t errors = target->file->data->LastWriteError().number;
+  CAIRN_RETURN_IF_ERROR(handles_->TakeError(*target));
+  uint64_t done = 0;
+  uint64_t moved = 0;  // without holes
+  Status status;
+  while (done < length && moved < kCallBytes) {
+    if (ThreadInterrupted()) {
+      status = Status(StatusCode::kInterrupted, "interrupted while copying");
+      break;
+    }
+    const auto parts = PlanCopy(*source, from_offset + done, length - done, same ? kStageWindowBytes : kPlanBytes);
+    status = parts.status();
+    if (!status.ok() || parts->empty()) break;
+    auto copied = CopyParts(*target, to_offset + done, *parts, {.at_once = same});
+    if (copied.ok() && *copied == 0) {
+      const uint64_t n = std::min(length - done, parts->front().length);
+      copied = CopyHere(*source, from_offset + done, *target, to_offset + done, n);
+      if (copied.ok() && *copied == 0) break;  // the source was shortened
+    }
+    status = copied.status();
+    if (!status.ok()) break;
+    uint64_t left = *copied;
+    for (const CopyPart& part : *parts) {
+      const uint64_t n = std::min(left, part.length);
+      if (part.kind != CopyPart::kHole) moved += n;
+      left -= n;
+    }
+    done += *copied;
+  }
+  // What was copied counts; the error of what follows is met by the next call, or by close.
+  if (done != 0) status = Status::Ok();
+  CAIRN_RETURN_IF_ERROR(writes_->AfterWrite(*target, status, {.direct = target->flags.direct, .sync = target->flags.sync}, errors));
+  return done;
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,125 @@
+#include "client/ops/mount_sync.h"
+
+#include <algorithm>
+#include <atomic>
+#include <chrono>
+#include <string>
+#include <thread>
+#include <utility>
+
+#include "client/client.h"
+#include "common/log.h"
+
+namespace cairn::client {
+namespace {
+
+using std::chrono::milliseconds;
+using std::chrono::steady_clock;
+
+constexpr size_t kFlushThreads = 8;
+constexpr auto kLook = milliseconds(50);
+constexpr size_t kFilesNamed = 20;
+constexpr int64_t kReasonMs = 500;  // an error of the last write says who did not confirm: it comes first
+constexpr int64_t kDisksMs = 120'000;  // for all that a machine may have in its memory
+
+}  // namespace
+
+MountSync::MountSync(ShutdownState* shutdown, MasterCalls* master, WrittenFileSet* written,
+                     AccessTimeTracker* access_times, WriteBack* write_back, const DataCounters* counters,
+                     int64_t write_timeout_ms, SyncServersFn sync_servers)
+    : shutdown_(shutdown),
+      master_(master),
+      written_(written),
+      access_times_(access_times),
+      write_back_(write_back),
+      counters_(counters),
+      write_timeout_ms_(write_timeout_ms),
+      sync_servers_(std::move(sync_servers)) {}
+
+// The results are in the order of the files.
+void MountSync::FlushWritten(const std::vector<FilePtr>& files, std::vector<Status>* results) {
+  results->assign(files.size(), Status::Ok());
+  std::atomic<size_t> next{0};
+  std::atomic<size_t> done{0};
+  const auto flush = [&] {
+    const InterruptScope scope([this] { return shutdown_->GaveUp(); });
+    for (size_t i = next++; i < files.size(); i = next++) {
+      auto use = EnterIfWriting(files[i], steady_clock::time_point::max());
+      if (!use.ok()) {
+        (*results)[i] = use.status();
+      } else if (*use) {
+        (*results)[i] = files[i]->data->FlushDurable();
+      }
+      if ((*results)[i].ok()) shutdown_->NoteProgress();
+      ++done;
+    }
+  };
+  std::vector<std::thread> threads;
+  for (size_t i = 0; i < std::min(files.size(), kFlushThreads); ++i) threads.emplace_back(flush);
+  // A large file makes progress before it is done.
+  uint64_t least = UINT64_MAX;
+  while (done < files.size() && !shutdown_->GaveUp()) {
+    std::this_thread::sleep_for(kLook);
+    uint64_t dirty = 0;
+    for (const FilePtr& file : files) dirty += file->data->DirtyBytes();
+    if (dirty < least && least != UINT64_MAX) shutdown_->NoteProgress();
+    least = std::min(least, dirty);
+  }
+  for (std::thread& thread : threads) thread.join();
+}
+
+Status MountSync::SyncAll() {
+  shutdown_->LimitWaits(write_timeout_ms_ + kReasonMs);
+  const std::vector<FilePtr> files = written_->Files();
+  std::vector<Status> flushed;
+  FlushWritten(files, &flushed);
+  Status told;
+  {
+    const InterruptScope scope([this] { return shutdown_->GaveUp(); });
+    write_back_->CommitEverything();
+    access_times_->PostAccessTimes();
+    told = master_->Sync();
+  }
+  const bool gave_up = shutdown_->EndLimit();
+  // What was closed a while ago is sealed, and perhaps in the memory of its replicas only.
+  if (!gave_up && sync_servers_ && (counters_ == nullptr || counters_->mutations != 0)) {
+    if (const Status synced = sync_servers_(write_timeout_ms_); !synced.ok()) CAIRN_LOG(Warning, "{}", synced.ToString());
+  }
+
+  Status first;
+  size_t lost_files = 0;
+  uint64_t lost_bytes = 0;
+  for (size_t i = 0; i < files.size(); ++i) {
+    if (flushed[i].ok()) continue;
+    const uint64_t bytes = files[i]->data->DirtyBytes();
+    if (first.ok()) first = flushed[i];
+    lost_bytes += bytes;
+    if (++lost_files > kFilesNamed) continue;
+    CAIRN_LOG(Error, "inode {}: {} bytes written last did not reach the disks of a write quorum: {}",
+              ToString(files[i]->inode), bytes, flushed[i].ToString());
+  }
+  if (lost_files > 0) {
+    return Status(first.code(), std::to_string(lost_bytes) + " bytes of " + std::to_string(lost_files) +
+                                    " files were not written back" +
+                                    (gave_up ? " (given up " + std::to_string(write_timeout_ms_) +
+                                                   " ms after the last progress)"
+                                             : "") +
+                                    ": " + first.message());
+  }
+  if (!told.ok()) {
+    return told.WithContext(
+        "all data is written back, but the master was not told of the last sizes and times; "
+        "it asks the chunkservers when this session is over");
+  }
+  return Status::Ok();
+}
+
+Status MountSync::SyncEverything() {
+  write_back_->CommitEverything();
+  const auto master = master_->BeginSync();  // its disk and those of the chunkservers are busy at the same time
+  const Status servers = sync_servers_ ? sync_servers_(kDisksMs) : Status::Ok();
+  const Status told = master_->EndSync(master);
+  return servers.ok() ? told : servers;
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,183 @@
+#include "client/ops/namespace_ops.h"
+
+#include <utility>
+
+#include "client/files/open_file.h"
+#include "client/session/convert.h"
+#include "common/mutex.h"
+
+namespace cairn::client {
+namespace {
+
+constexpr uint64_t kNoInode = UINT64_MAX;  // UnlinkOp.checked_inode: the name led to none
+constexpr int kRemovalAttempts = 8;
+
+}  // namespace
+
+NamespaceOps::NamespaceOps(LeaseCache* cache, MasterCalls* master, WrittenFileSet* written,
+                           OpenFileTable* files, AttributeReader* attributes, LookupOps* lookups,
+                           RemovedInodes* removed)
+    : cache_(cache),
+      master_(master),
+      written_(written),
+      files_(files),
+      attributes_(attributes),
+      lookups_(lookups),
+      removed_(removed) {}
+
+Result<Entry> NamespaceOps::Mkdir(const Caller& caller, InodeId parent, const std::string& name,
+                                  uint32_t mode) {
+  proto::Request request;
+  proto::MkdirOp* op = request.mutable_mkdir();
+  op->set_parent(parent.value());
+  op->set_name(name);
+  op->set_mode(mode);
+  return MakeEntry(caller, std::move(request), parent, name);
+}
+
+Result<Entry> NamespaceOps::Mknod(const Caller& caller, InodeId parent, const std::string& name,
+                                  FileType type, uint32_t mode, uint64_t rdev) {
+  proto::Request request;
+  proto::MknodOp* op = request.mutable_mknod();
+  op->set_parent(parent.value());
+  op->set_name(name);
+  op->set_mode(mode);
+  op->set_type(ToProto(type));
+  op->set_rdev(rdev);
+  return MakeEntry(caller, std::move(request), parent, name);
+}
+
+Result<Entry> NamespaceOps::Symlink(const Caller& caller, InodeId parent, const std::string& name,
+                                    const std::string& target) {
+  proto::Request request;
+  proto::SymlinkOp* op = request.mutable_symlink();
+  op->set_parent(parent.value());
+  op->set_name(name);
+  op->set_target(target);
+  return MakeEntry(caller, std::move(request), parent, name);
+}
+
+Result<Entry> NamespaceOps::Link(const Caller& caller, InodeId inode, InodeId new_parent,
+                                 const std::string& new_name) {
+  proto::Request request;
+  proto::LinkOp* op = request.mutable_link();
+  op->set_inode(inode.value());
+  op->set_new_parent(new_parent.value());
+  op->set_new_name(new_name);
+  return MakeEntry(caller, std::move(request), new_parent, new_name);
+}
+
+Status NamespaceOps::Unlink(const Caller& caller, InodeId parent, const std::string& name) {
+  return RemoveName(caller, parent, name, /*mostly_new=*/false,
+                    [&](InodeId checked, bool open_here) {
+                      proto::Request request;
+                      proto::UnlinkOp* op = request.mutable_unlink();
+                      op->set_parent(parent.value());
+                      op->set_name(name);
+                      op->set_open_here(open_here);
+                      op->set_checked_inode(checked.value());
+                      return request;
+                    })
+      .status();
+}
+
+Status NamespaceOps::Rmdir(const Caller& caller, InodeId parent, const std::string& name) {
+  proto::Request request;
+  proto::RmdirOp* op = request.mutable_rmdir();
+  op->set_parent(parent.value());
+  op->set_name(name);
+  const auto reply = master_->CallAs(caller, std::move(request));
+  if (reply.ok()) removed_->Add(FromProto(reply->remove().inode_attr()));
+  return reply.status();
+}
+
+Status NamespaceOps::Rename(const Caller& caller, InodeId parent, const std::string& name, InodeId new_parent,
+                            const std::string& new_name, uint32_t flags) {
+  CAIRN_RETURN_IF_ERROR(CheckName(new_name));
+  const auto request = [&](InodeId replaced, bool open_here) {
+    proto::Request whole;
+    proto::RenameOp* op = whole.mutable_rename();
+    op->set_parent(parent.value());
+    op->set_name(name);
+    op->set_new_parent(new_parent.value());
+    op->set_new_name(new_name);
+    op->set_flags(flags);
+    op->set_target_open_here(open_here);
+    op->set_target_checked_inode(replaced.value());
+    return whole;
+  };
+  if (flags != 0) return master_->CallAs(caller, request(InodeId(), false)).status();  // replaces nothing
+  return RemoveName(caller, new_parent, new_name, /*mostly_new=*/true, request).status();
+}
+
+Result<Entry> NamespaceOps::MakeEntry(const Caller& caller, proto::Request request, InodeId parent,
+                                      const std::string& name) {
+  CAIRN_RETURN_IF_ERROR(CheckName(name));
+  const uint64_t before = files_->detach_count();
+  CAIRN_ASSIGN_OR_RETURN(const proto::Reply reply, master_->CallAs(caller, std::move(request)));
+  const InodeId inode(reply.entry().attr().inode());
+  Entry entry = attributes_->EntryAfter(caller, inode, reply.entry().attr(), before);
+  entry.entry_valid_ns = attributes_->ExposeName(parent, name, inode);
+  return entry;
+}
+
+Result<proto::Reply> NamespaceOps::RemoveName(const Caller& caller, InodeId parent, const std::string& name,
+                                              bool mostly_new, const RemovalRequest& request) {
+  for (int attempt = 1;; ++attempt) {
+    // Whether the file is open here decides if its chunks survive. So the master is told which file that was
+    // found out of: others may have put another one under the name.
+    InodeId child(kNoInode);
+    const LeaseCache::Name known =
+        attempt == 1 ? cache_->FindName(parent, name, &child) : LeaseCache::Name::kUnknown;
+    // Worth the round trip, which callers that looked it up do not pay. What something is renamed to is
+    // mostly a new name.
+    if (known == LeaseCache::Name::kUnknown && (attempt > 1 || !mostly_new)) {
+      const auto found = lookups_->Lookup(caller, parent, name);
+      child = found.ok() ? found->attr.inode : InodeId(kNoInode);
+    }
+    // The last attempt claims that it is open: then it is kept until the answer is here, whichever it is.
+    const OpenFileTable::Leaving leaving =
+        attempt == kRemovalAttempts ? OpenFileTable::Leaving() : files_->LeaveIfClosed(child);
+    const bool open_here = !leaving;
+    Result<proto::Reply> reply = master_->CallAs(caller, request(child, open_here));
+    if (reply.code() == StatusCode::kFailedPrecondition && attempt < kRemovalAttempts) continue;
+    if (reply.ok()) NameRemoved(reply->remove());
+    return reply;
+  }
+}
+
+void NamespaceOps::NameRemoved(const proto::RemoveResult& result) {
+  // Rename: the inode that was replaced; unlink: the inode that was removed.
+  const proto::Attr& gone = result.has_replaced_attr() ? result.replaced_attr() : result.inode_attr();
+  const bool directory = result.has_replaced_attr() && gone.type() == proto::DIRECTORY;
+  if (gone.inode() == 0 || (gone.nlink() != 0 && !directory)) return;
+  if (gone.type() == proto::SYMLINK) return;  // whoever followed it meanwhile looks again
+  if (gone.type() != proto::REGULAR) return removed_->Add(FromProto(gone));
+  const InodeId inode(gone.inode());
+  const FilePtr file = files_->Find(inode);
+  if (result.orphaned()) {
+    const OpenFileTable::Leaving leaving = files_->MarkOrphan(inode, file.get());
+    if (!leaving) return;
+    // Closed while the request was under way: nobody else will say so. (Nothing to do about an error: the
+    // session's end says it too.)
+    proto::Request request;
+    request.mutable_close_orphans()->add_inodes(inode.value());
+    (void)master_->CallSystem(std::move(request));
+  }
+  // What is in the trash may be wanted back, and what others have open is read: it is written back as for any
+  // other file.
+  if (!file || result.in_trash() || result.orphaned()) return;
+  BeginTransition(*file, false, [] {});
+  {
+    MutexLock lock(file->attach_mu);
+    file->data->Discard();
+    file->data->Detach();
+    file->attached = {};
+    DropHeld(*file);
+  }
+  EndTransition(*file);
+  written_->Forget(*file);
+  files_->DropIfUnused(file);
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,194 @@
+#include "client/ops/open_ops.h"
+
+#include <chrono>
+#include <memory>
+#include <thread>
+#include <utility>
+
+#include "client/permission.h"
+#include "client/session/convert.h"
+#include "common/mutex.h"
+
+namespace cairn::client {
+namespace {
+
+using std::chrono::milliseconds;
+using std::chrono::steady_clock;
+
+}  // namespace
+
+OpenOps::OpenOps(Session* session, LeaseCache* cache, MasterCalls* master, WrittenFileSet* written,
+                 OpenFileTable* files, HandleTable* handles, OpenHolds* holds,
+                 AccessTimeTracker* access_times, LeaseLowering* lowering, LeasePurger* purger,
+                 AttributeReader* attributes, LookupOps* lookups, WriteOps* writes, ClientRules rules,
+                 int64_t request_timeout_ms)
+    : session_(session),
+      cache_(cache),
+      master_(master),
+      written_(written),
+      files_(files),
+      handles_(handles),
+      holds_(holds),
+      access_times_(access_times),
+      lowering_(lowering),
+      purger_(purger),
+      attributes_(attributes),
+      lookups_(lookups),
+      writes_(writes),
+      rules_(rules),
+      request_timeout_ms_(request_timeout_ms) {}
+
+Result<Created> OpenOps::Create(const Caller& caller, InodeId parent, const std::string& name,
+                                CreateMode mode, OpenFlags flags) {
+  CAIRN_RETURN_IF_ERROR(CheckName(name));
+  for (int attempt = 0;; ++attempt) {
+    proto::Request request;
+    proto::CreateOp* op = request.mutable_create();
+    op->set_parent(parent.value());
+    op->set_name(name);
+    op->set_mode(mode.mode);
+    // Always exclusive on the wire: only so is it certain that permissions of an existing file are not
+    // bypassed. A name that exists is opened like any other file then.
+    op->set_exclusive(true);
+    op->set_want_write(flags.write);
+    auto opened = std::make_shared<OpenHandle>();
+    // The open file is there before a recall of the lease that the reply grants, which would report the file
+    // as not open.
+    const auto on_reply = [this, opened](const proto::Reply& reply) {
+      opened->file = files_->Open(InodeId(reply.entry().attr().inode()), reply.entry().attr().chunk_bytes());
+    };
+    auto reply = master_->CallAs(caller, std::move(request), on_reply);
+    if (reply.ok()) {
+      opened->caller = caller;
+      opened->flags = flags;
+      opened->errors_seen = opened->file->data->LastWriteError().number;
+      if (flags.write) written_->Mark(opened->file);
+      const proto::Attr& attr = reply->entry().attr();
+      Created created;
+      created.entry = attributes_->NamedEntry(parent, name, InodeId(attr.inode()), &attr);
+      created.handle = handles_->Add(std::move(opened));
+      return created;
+    }
+    if (reply.code() != StatusCode::kAlreadyExists || mode.exclusive || attempt >= 8) return reply.status();
+    auto found = lookups_->Lookup(caller, parent, name);
+    if (found.code() == StatusCode::kNotFound) continue;  // removed in between
+    if (!found.ok()) return found.status();
+    if (found->attr.type == FileType::kSymlink) return reply.status();
+    auto handle = Open(caller, found->attr.inode, flags);
+    if (handle.code() == StatusCode::kStaleHandle) continue;
+    if (!handle.ok()) return handle.status();
+    // Its lease may be gone again already: who else opens it writes as well.
+    auto entry = attributes_->CachedOrFetched(caller, found->attr.inode);
+    if (!entry.ok()) {
+      (void)Close(*handle);  // nothing was written
+      return entry.status();
+    }
+    entry->entry_valid_ns = cache_->ExposeName(parent, name, found->attr.inode);
+    return Created{.entry = *std::move(entry), .handle = *handle};
+  }
+}
+
+Result<Handle> OpenOps::Open(const Caller& caller, InodeId inode, OpenFlags flags) {
+  if (flags.write && !flags.truncate) lowering_->GiveUpRefusedWrites(inode);
+  CAIRN_ASSIGN_OR_RETURN(const Entry entry, attributes_->CachedOrFetched(caller, inode));
+  if (entry.attr.type == FileType::kDirectory) {
+    return Status(StatusCode::kIsDirectory, "inode " + ToString(inode) + " is a directory");
+  }
+  if (entry.attr.type != FileType::kRegular) {
+    return Status(StatusCode::kInvalidArgument, "inode " + ToString(inode) + " is not a regular file");
+  }
+  auto handle = std::make_shared<OpenHandle>();
+  handle->file = files_->Open(inode, entry.attr.chunk_bytes);
+  handle->caller = caller;
+  handle->flags = flags;
+  const auto open = [&]() -> Status {
+    CAIRN_ASSIGN_OR_RETURN(const Attributes attr, LeasedAttributes(caller, handle->file));
+    {
+      MutexLock lock(handle->file->mu);
+      handle->file->read_granted_ns = OpenFile::kNever;  // opening is no reading
+    }
+    const uint32_t mask = (flags.read ? kMayRead : 0) | (flags.write || flags.truncate ? kMayWrite : 0);
+    switch (CheckPermission(attr, caller, mask, session_->squash_root())) {
+      case Verdict::kAllowed:
+        break;
+      case Verdict::kDenied:
+        return Status(StatusCode::kAccessDenied, "permission denied for inode " + ToString(inode));
+      case Verdict::kAskMaster:
+        CAIRN_RETURN_IF_ERROR(attributes_->Access(caller, inode, mask));
+        break;
+    }
+    if (flags.truncate) CAIRN_RETURN_IF_ERROR(writes_->TruncateFile(caller, handle->file, 0, true));
+    return Status::Ok();
+  };
+  const Status status = open();
+  if (!status.ok()) {
+    (void)holds_->ReleaseFile(handle->file);  // the reason above is the one to report
+    return status;
+  }
+  handle->errors_seen = handle->file->data->LastWriteError().number;
+  // Pages from an earlier open are as good as the lease: they are invalidated whenever one ends.
+  const auto view = cache_->Find(inode);
+  handle->may_keep_cache = view && view->valid_ns > 0 && !flags.truncate && !purger_->purging();
+  handle->opened_shared = cache_->Contended(inode);
+  access_times_->NoteOpened(*handle);
+  return handles_->Add(std::move(handle));
+}
+
+Status OpenOps::Close(Handle handle) {
+  const HandlePtr open = handles_->Remove(handle);
+  if (!open) return Status(StatusCode::kBadHandle, "the handle is not open");
+  Status status;
+  if (open->flags.write) {  // also when the last name is gone: another mount may have the file open
+    if (rules_.Hold(ClientRule::kCloseWaitsForQuorum)) status = writes_->FlushFile(open->file);
+    const Status pending = handles_->TakeError(*open);
+    if (!pending.ok()) status = pending;
+  }
+  const Status released = holds_->ReleaseFile(open->file);
+  // The file is closed and gone; that the master could not be told about an orphan is no failure of the
+  // file's data.
+  (void)released;
+  return status;
+}
+
+Result<Attributes> OpenOps::LeasedAttributes(const Caller& caller, const FilePtr& file) {
+  const Deadline deadline = DeadlineAfter(request_timeout_ms_);
+  CAIRN_RETURN_IF_ERROR(files_->AwaitNotLeaving(file->inode, deadline));
+  for (bool first = true;; first = false) {
+    if (!first && !session_->LeasesValid()) {
+      const auto left = std::chrono::duration_cast<milliseconds>(deadline - steady_clock::now()).count();
+      CAIRN_RETURN_IF_ERROR(session_->WaitLeasesValid(left));
+    }
+    // Under a lease a recall asks whether the file is open here, and its handle is counted already. One that
+    // has come may have asked before that.
+    const Entry cached = attributes_->EntryOf(file->inode, nullptr);
+    if (cached.attr.inode == file->inode && cached.valid_ns > 0) return cached.attr;
+    if (!first) std::this_thread::sleep_for(milliseconds(1));
+    proto::Request request;
+    if (first) {
+      request.mutable_get_attr()->set_inode(file->inode.value());
+      request.mutable_get_attr()->set_want_lease(true);
+      request.mutable_get_attr()->set_want_layout(true);
+    } else {
+      request.mutable_lease()->set_inode(file->inode.value());
+      request.mutable_lease()->set_mode(proto::LEASE_READ);
+    }
+    const Result<proto::Reply> asked =
+        first ? master_->CallAs(caller, std::move(request)) : master_->CallSystem(std::move(request));
+    // The session was lost meanwhile: the next one is asked.
+    if (asked.code() == StatusCode::kLeaseLost && steady_clock::now() < deadline) continue;
+    CAIRN_ASSIGN_OR_RETURN(const proto::Reply reply, asked);
+    const Entry granted = attributes_->EntryOf(file->inode, nullptr);
+    if (granted.attr.inode == file->inode && granted.valid_ns > 0) return granted.attr;
+    {
+      MutexLock lock(file->mu);
+      // Recalled already, and the master was told that it is open.
+      if (file->held_at_master)
+        return FromProto(reply.has_entry() ? reply.entry().attr() : reply.layout().attr());
+    }
+    if (steady_clock::now() >= deadline)
+      return Status(StatusCode::kTimeout,
+                    "inode " + ToString(file->inode) + ": no lease to open it; others keep using it");
+  }
+}
+
+}  // namespace cairn::client

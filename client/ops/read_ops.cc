@@ -1,0 +1,73 @@
+#include "client/ops/read_ops.h"
+
+#include "client/write/written_tails.h"
+#include "common/mutex.h"
+
+namespace cairn::client {
+
+ReadOps::ReadOps(Session* session, LeaseCache* cache, HandleTable* handles, LeaseGate* gate,
+                 AccessTimeTracker* access_times, LeaseLowering* lowering, FilesAhead* files_ahead)
+    : session_(session),
+      cache_(cache),
+      handles_(handles),
+      gate_(gate),
+      access_times_(access_times),
+      lowering_(lowering),
+      files_ahead_(files_ahead) {}
+
+Result<size_t> ReadOps::Read(Handle number, uint64_t offset, std::span<std::byte> buffer,
+                             const std::optional<StatusFlags>& now) {
+  const HandlePtr handle = handles_->Find(number);
+  if (!handle || !handle->flags.read) return BadHandle();
+  // Of a file that was written here the kernel lacks the pages that were written in parts. If that is the
+  // last alone, it is here, too.
+  const auto only_tail = [&] {
+    return buffer.size() <= WrittenTails::kPageBytes && cache_->MayHavePages(handle->file->inode);
+  };
+  if (files_ahead_ != nullptr && offset < FilesAhead::kMaxFileBytes && !only_tail()) {
+    files_ahead_->OnRead(handle->file->inode, [this](InodeId after, InodeId through) {
+      return cache_->UnreadSmallFiles(after, through);
+    });
+  }
+  return ReadFile(*handle, offset, buffer, FlagsNow(*handle, now).no_atime);
+}
+
+Result<std::optional<uint64_t>> ReadOps::Seek(Handle number, uint64_t offset, bool data) {
+  const HandlePtr handle = handles_->Find(number);
+  if (!handle) return BadHandle();
+  const FilePtr& file = handle->file;
+  Result<std::optional<uint64_t>> result = std::optional<uint64_t>();
+  for (Attempts attempts; lowering_->Again(file, &attempts);) {
+    CAIRN_ASSIGN_OR_RETURN(const FileUse use,
+                           gate_->Enter(file, {.kind = LeaseKind::kRead, .offset = offset}, handle->caller));
+    result = file->data->Seek(offset, data);
+    if (result.code() != StatusCode::kLeaseLost) return result;
+  }
+  return result;
+}
+
+Result<size_t> ReadOps::ReadFile(OpenHandle& handle, uint64_t offset, std::span<std::byte> buffer,
+                                 bool no_atime) {
+  const FilePtr& file = handle.file;
+  Result<size_t> result = size_t{0};
+  for (Attempts attempts; lowering_->Again(file, &attempts, offset, buffer.size());) {
+    LeaseNeed need{.kind = LeaseKind::kRead, .offset = offset, .length = buffer.size()};
+    if (handle.flags.write) {
+      MutexLock lock(file->mu);
+      if (file->reads_before_writes) need.ask = LeaseKind::kWrite;
+    }
+    CAIRN_ASSIGN_OR_RETURN(const FileUse use, gate_->Enter(file, need, handle.caller));
+    CAIRN_RETURN_IF_ERROR(CheckLockKept(handle));
+    const uint64_t tenure = Attached(*file).tenure;
+    result = file->data->Read(offset, buffer);
+    // Not everything that is read is looked at by a chunkserver, which would know of a newer stamp: who was
+    // stopped since he entered may have read under a lease that was over meanwhile.
+    if (result.ok() && (!session_->LeasesValid() || cache_->Lease(file->inode).tenure != tenure))
+      result = Status(StatusCode::kLeaseLost, "the lease ended while the file was read");
+    if (result.ok()) access_times_->NoteRead(handle, no_atime);  // under the lease
+    if (result.code() != StatusCode::kLeaseLost) return result;
+  }
+  return result;
+}
+
+}  // namespace cairn::client

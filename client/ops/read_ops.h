@@ -1,0 +1,45 @@
+// Reads from open files under a lease, and starts over if the lease ends meanwhile.
+//
+// Thread-safety: any thread; it has no mutable state of its own.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+
+#include "client/cache/lease_cache.h"
+#include "client/files/access_times.h"
+#include "client/files/handle_table.h"
+#include "client/files/lease_gate.h"
+#include "client/files/lease_lowering.h"
+#include "client/files/open_file.h"
+#include "client/read/files_ahead.h"
+#include "client/session/session.h"
+
+namespace cairn::client {
+
+class ReadOps {
+ public:
+  // `files_ahead` may be null.
+  ReadOps(Session* session, LeaseCache* cache, HandleTable* handles, LeaseGate* gate,
+          AccessTimeTracker* access_times, LeaseLowering* lowering, FilesAhead* files_ahead);
+
+  // As in Client.
+  Result<size_t> Read(Handle number, uint64_t offset, std::span<std::byte> buffer,
+                      const std::optional<StatusFlags>& now);
+  Result<std::optional<uint64_t>> Seek(Handle number, uint64_t offset, bool data);
+
+  // Read for a handle that was found and checked.
+  Result<size_t> ReadFile(OpenHandle& handle, uint64_t offset, std::span<std::byte> buffer, bool no_atime);
+
+ private:
+  Session* const session_;
+  LeaseCache* const cache_;
+  HandleTable* const handles_;
+  LeaseGate* const gate_;
+  AccessTimeTracker* const access_times_;
+  LeaseLowering* const lowering_;
+  FilesAhead* const files_ahead_;
+};
+
+}  // namespace cairn::client

@@ -1,0 +1,79 @@
+// fsync: data on the disks of W replicas, and what the master knows of the file on the master's.
+//
+//   1. Written bytes go to all members, a flush right behind them (FileData::FlushDurable).
+//   2. Meanwhile the master syncs the file, its write lease and its open chunks, unless its disk has them.
+//   3. If there is something that recovery could not find out, one durable commit follows (SyncMasterFor).
+//
+// With the lease and the open chunks on its disk the master recovers the file from its replicas whoever loses
+// power: they have the bytes, and the length of the last chunk is the size. So an append or a write of data
+// needs no round trip to the master; size and stamps follow with the ordinary commits
+// (docs/decisions/fsync-leaves-the-size-to-recovery.md). Stamps are told after they are true: recovery never
+// goes below a recorded one, so one that is recorded too early could not be recovered.
+//
+// Thread-safety: any thread.
+#pragma once
+
+#include <array>
+#include <atomic>
+#include <cstdint>
+
+#include "client/cache/lease_cache.h"
+#include "client/files/client_rules.h"
+#include "client/files/commit_sender.h"
+#include "client/files/handle_table.h"
+#include "client/files/lease_gate.h"
+#include "client/files/lease_lowering.h"
+#include "client/files/master_calls.h"
+#include "client/files/open_file.h"
+#include "client/files/open_file_table.h"
+#include "client/files/written_file_set.h"
+#include "client/session/session.h"
+
+namespace cairn::client {
+
+class SyncOps {
+ public:
+  SyncOps(Session* session, LeaseCache* cache, MasterCalls* master, WrittenFileSet* written,
+          OpenFileTable* files, HandleTable* handles, LeaseGate* gate, CommitSender* commits,
+          LeaseLowering* lowering, ClientRules rules, int64_t request_timeout_ms);
+
+  // As in Client.
+  Status Fsync(Handle number, bool data_only);
+  Status FsyncInode(InodeId inode);
+
+  // Fsync without the handle's pending error.
+  Status SyncFile(const FilePtr& file, const Caller& caller, bool data_only);
+  // Remembers which files a mutation that was answered has changed. Does not block.
+  void NoteChanges(const proto::Request& request, const proto::Reply& reply);
+
+ private:
+  Status SyncUnderLease(const FilePtr& file, bool data_only);
+  // The part of a sync that concerns the master: tells it what there is to tell, and waits for its disk where
+  // that is needed.
+  Status SyncMasterFor(const FilePtr& file, bool data_only);
+  // On the disks of W replicas, as far as it is known here.
+  bool DataDurable(OpenFile& file);
+  // Everything that this client knows to be recorded of the file, its lease and its open chunks is on the
+  // master's disk.
+  bool MetadataDurable(OpenFile& file, uint64_t tenure);
+  // What the master was not told yet is found by a recovery, too.
+  bool CommitCanWait(OpenFile& file, bool data_only);
+  void NoteSynced(OpenFile& file, uint64_t tenure);
+
+  Session* const session_;
+  LeaseCache* const cache_;
+  MasterCalls* const master_;
+  WrittenFileSet* const written_;
+  OpenFileTable* const files_;
+  HandleTable* const handles_;
+  LeaseGate* const gate_;
+  CommitSender* const commits_;
+  LeaseLowering* const lowering_;
+  const ClientRules rules_;
+  const int64_t request_timeout_ms_;
+
+  // Tenures under which directories were synced, by inode number; no two leases have the same.
+  std::array<std::atomic<uint64_t>, 16> synced_directories_{};
+};
+
+}  // namespace cairn::client

@@ -1,0 +1,254 @@
+#include "client/ops/write_ops.h"
+
+#include <algorithm>
+#include <mutex>
+#include <shared_mutex>
+#include <utility>
+
+#include "client/interrupt.h"
+#include "common/mutex.h"
+
+namespace cairn::client {
+namespace {
+
+// A request that got no answer.
+bool MayBeCarriedOut(StatusCode code) {
+  return code == StatusCode::kInterrupted || code == StatusCode::kTimeout || code == StatusCode::kMayHaveCommitted ||
+         code == StatusCode::kUnavailable;
+}
+
+// Of a mutex that others hold while they ask the master.
+template <typename Lock>
+Lock Acquired(Lock tried) {
+  if (tried.owns_lock()) return tried;
+  AboutToWait();
+  tried.lock();
+  return tried;
+}
+
+Remainder RemainderOf(Status status) {
+  if (status.ok()) return nullptr;
+  return [status = std::move(status)] { return status; };
+}
+
+}  // namespace
+
+WriteOps::WriteOps(Session* session, LeaseCache* cache, MasterCalls* master, WrittenFileSet* written,
+                   HandleTable* handles, LeaseGate* gate, KernelInvalidator* kernel, LeaseLowering* lowering,
+                   SyncOps* syncs, const Clock* clock, ClientRules rules, int64_t request_timeout_ms,
+                   std::function<void(Sender)> send_held)
+    : session_(session),
+      cache_(cache),
+      master_(master),
+      written_(written),
+      handles_(handles),
+      gate_(gate),
+      kernel_(kernel),
+      lowering_(lowering),
+      syncs_(syncs),
+      clock_(clock),
+      rules_(rules),
+      request_timeout_ms_(request_timeout_ms),
+      send_held_(std::move(send_held)) {}
+
+Result<uint64_t> WriteOps::Write(Handle number, uint64_t offset, std::span<const std::byte> data,
+                                 const std::optional<StatusFlags>& now) {
+  const HandlePtr handle = handles_->Find(number);
+  if (!handle || !handle->flags.write) return BadHandle();
+  const StatusFlags flags = FlagsNow(*handle, now);
+  const uint64_t errors = flags.direct || flags.sync ? handle->file->data->LastWriteError().number : 0;
+  CAIRN_RETURN_IF_ERROR(handles_->TakeError(*handle));
+  const uint64_t asked = offset;
+  const Status written = WriteFile(*handle, &offset, data, flags.append);
+  // A kernel that believed the end to be elsewhere has put the bytes into its pages there.
+  if (offset != asked) kernel_->InvalidateLater(handle->file->inode);
+  CAIRN_RETURN_IF_ERROR(AfterWrite(*handle, written, flags, errors));
+  return offset;
+}
+
+Status WriteOps::WriteFile(OpenHandle& handle, uint64_t* offset, std::span<const std::byte> data, bool append) {
+  const FilePtr& file = handle.file;
+  Status status;
+  for (Attempts attempts; lowering_->Again(file, &attempts, *offset, data.size());) {
+    // Where an append will end up is a guess: others may have gone on to the next chunk.
+    const uint64_t around = append ? std::max(*offset, file->data->Size()) : *offset;
+    CAIRN_ASSIGN_OR_RETURN(const FileUse use,
+                           gate_->Enter(file, {.kind = LeaseKind::kWrite, .offset = around, .length = data.size()}, handle.caller));
+    CAIRN_RETURN_IF_ERROR(CheckLockKept(handle));
+    // Appends of one mount follow one another; those of several mounts do because only one holds the lease.
+    std::unique_lock<Mutex> order;
+    if (append) {
+      order = Acquired(std::unique_lock(file->order_mu, std::try_to_lock));
+      *offset = file->data->Size();
+    }
+    auto shared = Acquired(std::shared_lock(file->write_mu, std::try_to_lock));
+    status = file->data->Write(*offset, data, WallTime(*clock_));
+    shared.unlock();
+    if (status.code() == StatusCode::kLeaseLost) continue;
+    gate_->NoteWrite(*file, *offset);
+    written_->Mark(file);
+    break;
+  }
+  return status;
+}
+
+Status WriteOps::AfterWrite(OpenHandle& handle, Status status, const StatusFlags& flags, uint64_t errors) {
+  if (!rules_.Hold(ClientRule::kSyncWriteWaits)) return status;
+  if (status.ok() && flags.direct && !flags.sync) status = FlushFile(handle.file);
+  if (status.ok() && flags.sync) status = syncs_->SyncFile(handle.file, handle.caller, false);
+  if (status.ok() && !flags.direct && !flags.sync) return status;
+  return OutcomeOfWrite(handle, std::move(status), errors);
+}
+
+Status WriteOps::OutcomeOfWrite(OpenHandle& handle, Status status, uint64_t errors) {
+  CAIRN_RETURN_IF_ERROR(handles_->TakeError(handle));  // reported now, not once more at close
+  if (!status.ok() || !rules_.Hold(ClientRule::kLossIsTold)) return status;
+  // The handle is told once, and that may have been to another write, which was lost together with this one.
+  const WriteError last = handle.file->data->LastWriteError();
+  return last.number > errors ? last.status : status;
+}
+
+void WriteOps::WriteThen(Handle number, uint64_t offset, std::span<const std::byte> data, Confirmed done) {
+  const HandlePtr handle = handles_->Find(number);
+  if (!handle || !handle->flags.write) return done(RemainderOf(BadHandle()));
+  const uint64_t errors = handle->file->data->LastWriteError().number;
+  if (const Status earlier = handles_->TakeError(*handle); !earlier.ok()) return done(RemainderOf(earlier));
+  if (const Status written = WriteFile(*handle, &offset, data, /*append=*/false); !written.ok())
+    return done(RemainderOf(OutcomeOfWrite(*handle, written, errors)));
+  // The handle is not kept: whoever lets go of a file last may wait, which the data plane's thread must not.
+  handle->file->data->FlushThen([this, open = handle.get(), errors, done = std::move(done)](bool confirmed) {
+    if (confirmed) return done(RemainderOf(OutcomeOfWrite(*open, Status::Ok(), errors)));
+    done([this, open, errors] { return AfterWrite(*open, Status::Ok(), {.direct = true}, errors); });
+  });
+}
+
+Status WriteOps::Zero(Handle number, uint64_t offset, uint64_t length, bool keep_size) {
+  const HandlePtr handle = handles_->Find(number);
+  if (!handle || !handle->flags.write) return BadHandle();
+  if (length == 0 || offset + length < offset)
+    return Status(StatusCode::kInvalidArgument, "empty or endless range");
+  CAIRN_RETURN_IF_ERROR(handles_->TakeError(*handle));
+  const FilePtr& file = handle->file;
+  Status status;
+  for (Attempts attempts; lowering_->Again(file, &attempts);) {
+    LeaseNeed need{.kind = LeaseKind::kWrite};
+    if (offset < file->data->Size()) need.offset = offset;
+    CAIRN_ASSIGN_OR_RETURN(const FileUse use, gate_->Enter(file, need, handle->caller));
+    CAIRN_RETURN_IF_ERROR(CheckLockKept(*handle));
+    MutexLock order(file->order_mu);
+    std::unique_lock exclusive(file->write_mu);
+    const uint64_t size = file->data->Size();
+    status = Status::Ok();
+    if (offset < size) status = file->data->Zero(offset, std::min(length, size - offset), WallTime(*clock_));
+    // What grows is a hole, which reads as zeros.
+    if (status.ok() && !keep_size && offset + length > size)
+      status = file->data->Truncate(offset + length, WallTime(*clock_));
+    if (status.code() == StatusCode::kLeaseLost) continue;
+    written_->Mark(file);
+    break;
+  }
+  return status;
+}
+
+Status WriteOps::TruncateFile(const Caller& caller, const FilePtr& file, uint64_t size, bool open_for_write,
+                              bool only_grow) {
+  Status status;
+  for (Attempts attempts; lowering_->Again(file, &attempts);) {
+    bool truncate_with_lease = false;
+    if (size == 0) {
+      // Without the write lease, truncation comes with the request for it: one round trip.
+      truncate_with_lease = cache_->Lease(file->inode).kind != LeaseKind::kWrite;
+    }
+    LeaseNeed need{.kind = LeaseKind::kWrite, .truncate_to_zero = truncate_with_lease, .open_for_write = open_for_write};
+    if (size != 0 && size < file->data->Size()) need.offset = size;  // the chunk that is cut off
+    CAIRN_ASSIGN_OR_RETURN(const FileUse use, gate_->Enter(file, need, caller));
+    MutexLock order(file->order_mu);
+    if (only_grow && size <= file->data->Size()) return Status::Ok();
+    const TimeSpec now = WallTime(*clock_);
+    std::unique_lock exclusive(file->write_mu);
+    // Also where the truncation came with the lease: another thread may have had the lease first, and told the master its size since.
+    if (size < file->data->Size() && rules_.Hold(ClientRule::kShrinkIsLoggedFirst)) {
+      // Logged at the master first: a writer that vanishes must not leave a size beyond bytes that are gone.
+      // The order lock keeps commits with the old size from overtaking this. Inside the gate: the master
+      // answers a lease holder at once.
+      proto::Request request;
+      proto::SetAttrOp* op = request.mutable_set_attr();
+      op->set_inode(file->inode.value());
+      op->set_size(size);
+      op->set_open_for_write(open_for_write);
+      auto seq = file->data->TruncationSeq(size);
+      if (seq.code() == StatusCode::kLeaseLost) {
+        status = seq.status();
+        continue;
+      }
+      if (!seq.ok()) return seq.status();
+      op->set_shrink_seq(*seq);
+      proto::Request again = request;
+      if (const Status logged = master_->CallAs(caller, std::move(request)).status(); !logged.ok()) {
+        if (!MayBeCarriedOut(logged.code())) {
+          file->data->CancelTruncation();
+          return logged;
+        }
+        // Nobody waits for it any more, and the master may still do it: then both sides do, lest what is written here now lies beyond an
+        // end that only the master knows. Told once more, ahead of whatever follows, in case it was never sent.
+        again.mutable_credentials()->set_groups_known(true);
+        again.mutable_credentials()->set_uid(caller.uid);
+        again.mutable_credentials()->set_gid(caller.gid);
+        again.mutable_set_attr()->set_open_for_write(true);  // whether the caller may was asked when the lease was
+        session_->Post(std::move(again), true);  // locks are held here
+        if (file->data->Truncate(size, now).ok()) {
+          PendingCommit cut;
+          cut.size = size;
+          file->data->RestoreCommit(std::move(cut));  // told again behind it, and waited for by whoever syncs
+          written_->Mark(file);
+        }
+        return logged;
+      }
+    }
+    status = file->data->Truncate(size, now);
+    if (status.code() == StatusCode::kLeaseLost) continue;
+    written_->Mark(file);
+    break;
+  }
+  return status;
+}
+
+Status WriteOps::FlushFile(const FilePtr& file) {
+  const Deadline deadline = DeadlineAfter(request_timeout_ms_);
+  Status status;
+  for (Attempts attempts; lowering_->Again(file, &attempts);) {
+    CAIRN_ASSIGN_OR_RETURN(const FileUse use, EnterIfWriting(file, deadline));
+    if (!use) return Status::Ok();  // the lease was given back, which flushed everything, or what was lost is in LastWriteError
+    status = file->data->Flush();
+    if (status.code() != StatusCode::kLeaseLost) return status;
+    // What was not flushed is counted as lost when the data is taken from the lease, which waits for this operation to leave.
+    if (file->data->Clean()) return Status::Ok();
+  }
+  return status;
+}
+
+Status WriteOps::Flush(Handle number) {
+  const HandlePtr handle = handles_->Find(number);
+  if (!handle) return BadHandle();
+  if (!handle->flags.write) return Status::Ok();
+  const Status status = rules_.Hold(ClientRule::kCloseWaitsForQuorum) ? FlushFile(handle->file) : Status::Ok();
+  const Status pending = handles_->TakeError(*handle);
+  return pending.ok() ? status : pending;
+}
+
+// Outside of the gate: whatever ends the lease meanwhile flushes first, or leaves this flush unconfirmed.
+void WriteOps::FlushThen(Handle number, Confirmed done) {
+  const HandlePtr handle = handles_->Find(number);
+  if (!handle) return done(RemainderOf(BadHandle()));
+  if (!handle->flags.write) return done(nullptr);
+  if (handle->file->data->Clean()) return done(RemainderOf(handles_->TakeError(*handle)));
+  handle->file->data->FlushThen([this, number, open = handle.get(), done = std::move(done)](bool confirmed) {
+    done(confirmed ? RemainderOf(handles_->TakeError(*open)) : [this, number] { return Flush(number); });
+  });
+}
+
+void WriteOps::SendHeld(Sender sender) {
+  if (send_held_) send_held_(sender);
+}
+
+}  // namespace cairn::client
