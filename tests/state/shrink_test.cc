@@ -89,6 +89,14 @@ TEST_F(ShrinkTest, NumbersOfAnEarlierLeaseDoNotHideWhatTheNextWriterWrites) {
   EXPECT_EQ(Recover(6, 7000), 7000u) << "it cut with 5 and wrote with 6";
 }
 
+TEST_F(ShrinkTest, ASealFromBeforeATruncationDoesNotUndoIt) {
+  ASSERT_TRUE(fs_.Truncate(file_, 3000, 5).ok());
+  ASSERT_TRUE(SealAt(4, 9000).ok());
+  EXPECT_EQ(master::LayoutOf(chunk_, Record(chunk_)).length(), 3000u);
+  ASSERT_TRUE(fs_.Announce(file_, lease_, 0, 1).ok());
+  EXPECT_EQ(Recover(4, 9000), 3000u);
+}
+
 TEST_F(ShrinkTest, NumbersCountedFromASealThatWasGivenUpDoNotHideAWrite) {
   ASSERT_TRUE(SealAt(10, 9000).ok());
   proto::ActivateConfigurationCmd back = Activation(chunk_, Begin(chunk_), MakeStamp(Record(chunk_).epoch(), 6), 8000, true);

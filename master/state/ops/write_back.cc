@@ -120,8 +120,8 @@ Status SealChunk(Context& c, InodeId inode, const WriteLease& lease, const proto
   record.clear_writer_lease();
   record.clear_writer_session();
   record.clear_detail();
-  // The writer sends its truncation before it seals.
-  ClearShrinks(&record);
+  // A chunk that was sealed while idle may be truncated before its seal is told. That truncation is still to be sent.
+  if (before.shrink_seq() == 0 || LengthInFile(before, stamp.seq, seal.length()) == seal.length()) ClearShrinks(&record);
   UpdateChunk(c, chunk, &before, record);
   ChangeAllocation(c, inode, before, record);
   c.effects().chunks_sealed.push_back(chunk);
