@@ -99,6 +99,7 @@ void History::OnLookedUp(const std::string& name, int64_t start, InodeId inode, 
     if (!binding.removed || *binding.removed >= start) return;
     removed = true;
   }
+  if (removed && MayLose()) return;  // the removal may be lost, whether or not a rename to that name is under way
   // Made by somebody whose answer did not arrive. What was removed can only have been moved back.
   Binding found{.inode = inode, .create_start = start};
   for (size_t i = 0; i < bindings.size(); ++i) {
@@ -108,7 +109,6 @@ void History::OnLookedUp(const std::string& name, int64_t start, InodeId inode, 
     if (attempt.remove_start) found.remove_start = attempt.remove_start;
   }
   if (found.makers.empty()) {
-    if (removed && MayLose()) return;
     return Fail(removed ? "promise 5: " + who + " finds " + Name(inode) + " under name " + name + ", which was removed"
                         : "promise 7: " + who + " finds " + Name(inode) + " under name " + name + ", made by nobody");
   }
