@@ -1,15 +1,17 @@
-# The deterministic simulator of the replication protocol: library, command and tests (docs/protocol.md).
+# The deterministic simulator of the replication protocol: library, command and tests (docs/development/simulator.md).
 cairn_library(cairn_sim
   SOURCES checker.cc client.cc master.cc master_changes.cc server.cc simulation.cc world.cc
   DEPS cairn_replication)
-# The same with the production master and the client's leases (docs/testing.md).
+# The same with the production master and the client's leases and data path (docs/development/testing.md).
 cairn_library(cairn_service_sim
-  SOURCES service/administrator.cc service/canaries.cc service/client_changes.cc service/client_chunks.cc service/client_files.cc service/client_node.cc
+  SOURCES service/administrator.cc service/canaries.cc service/client_changes.cc service/client_files.cc service/client_node.cc
           service/client_reads.cc service/client_sync.cc service/client_truncate.cc service/disaster.cc service/file_bytes.cc service/history.cc service/history_names.cc service/history_reads.cc service/link.cc service/master_node.cc
           service/server_node.cc service/session.cc service/simulation.cc service/stale_master.cc service/wholeness.cc
-  DEPS cairn_sim cairn_master_core cairn_meta_txn cairn_client_cache)
+          service/chunk_watch.cc service/data_path.cc service/data_server.cc service/data_transport.cc service/fiber.cc service/fiber_executor.cc service/session_port.cc
+  DEPS cairn_sim cairn_master_core cairn_meta_txn cairn_client_cache cairn_client_data)
 cairn_daemon(cairn-sim SOURCES main.cc DEPS cairn_sim cairn_service_sim)
 cairn_test(sim_test SOURCES sim_test.cc DEPS cairn_sim)
+cairn_test(fiber_executor_test SOURCES fiber_executor_test.cc DEPS cairn_service_sim)
 cairn_test(service_sim_test SOURCES service_sim_test.cc DEPS cairn_service_sim TIMEOUT 900)
 # The list of canaries as a person sees it, and some of the soak: five minutes of CPU.
 add_test(NAME sim_list_test COMMAND cairn-sim --list)

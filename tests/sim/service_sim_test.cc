@@ -41,10 +41,14 @@ TEST_F(ServiceSimulator, EveryPromiseIsKeptAndRarePathsAreReached) {
   EXPECT_GT(sums.operations, 10'000u);
   for (const char* path : {
            "a client met a master that forgot",
+           "a file was read ahead",
            "a file was removed",
+           "a flush returned",
            "a lease was given back unasked",
            "a lease was recalled",
            "a name was answered from the cache",
+           "a read failed over",
+           "a read was hedged",
            "a session was lost",
            "a stream without answers was given up",
            "a writer asked for a replacement",

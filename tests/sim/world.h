@@ -87,6 +87,7 @@ class World {
   void SendOrdered(NodeId from, NodeId to, std::function<void()> deliver, std::function<void()> lost);
 
   void Trace(const std::string& line);
+  bool tracing() const { return tracing_; }
   const std::vector<std::string>& trace() const { return trace_; }
   // Rare paths are marked, so that a run shows that it reached them.
   void Mark(const std::string& path) { ++marks_[path]; }

@@ -1,10 +1,10 @@
-// ClientNode: files under their leases: write-behind, what the master is told, recalls.
+// ClientNode: files under their leases: calls into their data, what the master is told, recalls.
 #include <algorithm>
 #include <utility>
 
 #include "client/session/convert.h"
+#include "common/check.h"
 #include "tests/sim/service/client_node.h"
-#include "tests/sim/service/server_node.h"
 
 namespace cairn::sim::service {
 
@@ -13,7 +13,6 @@ using client::LeaseKind;
 namespace {
 
 constexpr int64_t kIdleMs = 1'200;   // then a chunk is sealed while the lease stays
-constexpr int64_t kFlushMs = 4'000;  // then a recall is answered although not everything could be flushed
 
 }  // namespace
 
@@ -29,38 +28,86 @@ OpenFile& ClientNode::FileOf(InodeId inode) {
 bool ClientNode::Attach(OpenFile& file) {
   const client::HeldLease held = session_.cache().Lease(file.inode);
   const auto view = session_.cache().Peek(file.inode);
-  if (held.kind != LeaseKind::kWrite || !view) return false;  // asked for again
-  if (file.lease == held.number) return true;
+  if (held.kind == LeaseKind::kNone) return false;
+  if (file.attached == held) return true;
+  if (!view || file.in_call) return false;  // asked for again
   if (file.lease != 0) history_.OnLeaseLost(file.inode, node_);
-  DropWriting(file);
+  Detach(file);
+  if (file.data == nullptr) file.data = data_->MakeFile(file.inode, view->attr.chunk_bytes);
+  file.attached = held;
+  file.chunk_cells = view->attr.chunk_bytes / kCellBytes;
+  std::vector<client::ChunkPlace> known = session_.cache().Layout(file.inode, held.number);
+  if (held.kind == LeaseKind::kRead) {
+    file.data->AttachRead(view->attr.size, std::move(known));
+    return true;
+  }
   world_.Trace(NodeName(node_) + " writes inode " + ToString(file.inode) + " of " + std::to_string(view->attr.size / kCellBytes) +
                " cells under lease " + std::to_string(held.number));
   file.lease = held.number;
-  file.tenure = held.tenure;
-  file.chunk_cells = view->attr.chunk_bytes / kCellBytes;
-  file.size = file.confirmed_size = view->attr.size / kCellBytes;
-  file.reported_size = file.size;
-  file.uncut_size = file.size % file.chunk_cells == 0 ? 0 : file.size;
-  file.last_write = world_.now();
-  for (const client::ChunkPlace& place : session_.cache().Layout(file.inode, held.number)) InstallPlace(file, place);
+  file.cached.reset();
+  data_->watch().OnPlaces(file.inode, known);
+  file.data->AttachWrite(Epoch(held.number), view->attr.size, std::move(known));
   return true;
 }
 
-void ClientNode::DropWriting(OpenFile& file) {
-  OpenFile fresh;
-  fresh.inode = file.inode;
-  fresh.chunk_cells = file.chunk_cells;
-  fresh.synced_lease = file.synced_lease;
-  fresh.recall = std::move(file.recall);
-  fresh.recalled_at = file.recalled_at;
-  file = std::move(fresh);
+void ClientNode::Detach(OpenFile& file) {
+  if (file.attached.kind == LeaseKind::kNone) return;
+  file.data->Detach();
+  data_->watch().OnDetached(file.inode);
+  file.write_errors = file.data->LastWriteError().number;
+  ++file.attachment;
+  file.attached = {};
+  file.lease = 0;
+  file.unconfirmed.clear();
+  file.extensions.clear();
+  file.closed.reset();
+  file.seals_untold = file.committing = file.truncating = file.lowering = false;
+}
+
+void ClientNode::CallData(OpenFile& file, std::function<Status()> call, Then then) {
+  CAIRN_CHECK(!file.in_call);
+  file.in_call = true;
+  data_->fibers().Start([this, &file, call = std::move(call), then = std::move(then)] {
+    const uint64_t attachment = file.attachment;
+    const Status status = call();
+    if (data_->fibers().stopped()) return;
+    file.in_call = false;
+    if (file.attachment != attachment) return then(Status(StatusCode::kLeaseLost, "the lease ended meanwhile"));
+    if (!status.ok()) world_.Trace(NodeName(node_) + ", " + Name(file.inode) + ": " + status.ToString());
+    if (status.code() == StatusCode::kLeaseLost && file.lease != 0) {
+      world_.Mark("a writer learned that its lease is over");
+      GiveUpLease(file);
+    }
+    then(status);
+  });
+}
+
+// Acknowledged: close would return now. Only while the lease is good: afterwards nobody is told anything.
+void ClientNode::Acknowledge(OpenFile& file) {
+  if (!session_.LeasesValid()) return;
+  for (const uint64_t token : std::exchange(file.unconfirmed, {})) history_.OnAcknowledged(file.inode, token);
+}
+
+void ClientNode::AcknowledgeClean() {
+  for (const auto& [inode, file] : files_) {
+    if (!file->unconfirmed.empty() && file->data->Clean()) Acknowledge(*file);
+  }
+}
+
+void ClientNode::OnReconfigured(const proto::Reconfigured& notice) {
+  OpenFile& file = FileOf(InodeId(notice.inode()));
+  if (file.data != nullptr) file.data->OnReconfigured(client::FromProto(notice.layout()));
+}
+
+void ClientNode::OnServers(const google::protobuf::RepeatedPtrField<proto::ServerAddress>& servers) {
+  for (const proto::ServerAddress& server : servers) data_->servers().Update({client::FromProto(server)});
 }
 
 // The master or a quorum of replicas said that this client may not write any more.
 void ClientNode::LoseLease(OpenFile& file) {
   const uint64_t lease = file.lease;
   history_.OnLeaseLost(file.inode, node_);
-  DropWriting(file);
+  Detach(file);
   session_.cache().Remove(file.inode, lease);
 }
 
@@ -76,90 +123,81 @@ void ClientNode::GiveUpLease(OpenFile& file) {
 }
 
 void ClientNode::TickFile(OpenFile& file) {
+  if (file.attached.kind != LeaseKind::kNone && session_.cache().Lease(file.inode) != file.attached) {
+    if (file.lease != 0) history_.OnLeaseLost(file.inode, node_);
+    Detach(file);
+  }
   if (file.lease != 0) {
-    const client::HeldLease held = session_.cache().Lease(file.inode);
-    if (held.kind != LeaseKind::kWrite || held.number != file.lease) {
-      history_.OnLeaseLost(file.inode, node_);
-      DropWriting(file);
+    const client::WriteError error = file.data->LastWriteError();
+    if (std::exchange(file.write_errors, error.number) != error.number) {
+      world_.Trace(NodeName(node_) + ", " + Name(file.inode) + ": " + error.status.ToString());
+      world_.Mark(error.status.code() == StatusCode::kIoError ? "a writer learned that acknowledged writes are lost" : "write-behind failed");
     }
   }
-  for (auto& [index, chunk] : file.chunks) {
-    Submit(file, chunk);
-    if (chunk.writer == nullptr) continue;
-    DropSilent(chunk);
-    Pump(file, chunk);
-    ReportTrouble(file, chunk);
-  }
   if (file.recall) return TickRecall(file);
-  if (file.lease != 0 && !file.lowering && !file.truncating) SealIdle(file);
+  if (file.lease != 0 && !file.lowering && !file.closed) SealIdle(file);
 }
 
 void ClientNode::SealIdle(OpenFile& file) {
-  bool sealed = false;
-  for (auto& [index, chunk] : file.chunks) {
-    if (!chunk.Begun() || !chunk.Clean() || world_.now() - chunk.last_write <= kIdleMs) continue;
-    sealed = CloseChunk(file, chunk, false) || sealed;
+  const client::FileData::IdleSeals seals = file.data->SealIdle(kIdleMs);
+  if (file.committing || file.truncating) return;  // sizes reach the master in order
+  const bool sealed = !std::exchange(file.seals_untold, seals.to_tell) && seals.to_tell;
+  if (sealed) {
+    world_.Mark("an idle chunk was sealed under its lease");
+    if (!seals.closed) world_.Mark("an idle chunk was sealed while another one was written");
+    if (seals.closed && !op_ && !file.in_call && world_.Chance(400)) return LowerLease(file);
   }
-  if (!sealed) return;
-  world_.Mark("an idle chunk was sealed under its lease");
-  if (file.Writing() || file.announces != 0) world_.Mark("an idle chunk was sealed while another one was written");
-  if (!file.Writing() && file.announces == 0 && !op_ && world_.Chance(400)) return LowerLease(file);
-  if (world_.Chance(500)) SendSeals(file);
+  if (!world_.Chance(sealed ? 500 : 10)) return;  // now and then also while the file is written
+  const client::PendingCommit pending = file.data->TakeCommit();
+  if (!pending.empty()) SendCommit(file, pending, {}, [](const Status&) {});
 }
 
-// The master is not told of a length whose bytes may still be lost: others would read zeros there.
-proto::InodeCommit ClientNode::TakeCommit(OpenFile& file) {
+proto::InodeCommit ClientNode::CommitOf(OpenFile& file, const client::PendingCommit& pending) {
   proto::InodeCommit commit;
   commit.set_inode(file.inode.value());
   commit.set_lease(file.lease);
-  if (file.Clean()) file.confirmed_size = file.size;
-  const uint64_t size = std::min(file.size, file.confirmed_size);
-  if (size != file.reported_size) commit.set_size(size * kCellBytes);
-  file.reported_size = size;
-  for (const proto::ChunkSeal& seal : std::exchange(file.seals, {})) *commit.add_seals() = seal;
-  session_.cache().SetWritten(file.inode, file.size * kCellBytes, std::nullopt, 0);
+  client::FillCommit(pending, &commit);
+  if (std::ranges::count(pending.seals, false, &client::SealedChunk::never_begun) > 1) world_.Mark("several chunks were sealed in one commit");
+  session_.cache().SetWritten(file.inode, file.data->Size(), pending.mtime, client::AllocatedChange(pending));
   return commit;
 }
 
-// What has to be acknowledged when the master has the commit.
-std::vector<uint64_t> ClientNode::TakeExtensions(OpenFile& file) {
-  if (file.reported_size != file.size) return {};
-  return std::exchange(file.extensions, {});
-}
-
-void ClientNode::SendSeals(OpenFile& file) {
+void ClientNode::SendCommit(OpenFile& file, const client::PendingCommit& pending, CommitOptions options, Then then) {
   proto::Request request;
+  request.mutable_write_back()->set_durable(options.durable);
   proto::InodeCommit* commit = request.mutable_write_back()->add_commits();
-  *commit = TakeCommit(file);
-  commit->set_keep(proto::LEASE_WRITE);
-  session_.Call(std::move(request), [this, inode = file.inode, extensions = TakeExtensions(file)](const Status& status, const proto::Reply&) {
-    if (!status.ok()) return;
-    for (const uint64_t token : extensions) history_.OnAcknowledged(inode, token);
+  *commit = CommitOf(file, pending);
+  commit->set_keep(options.keep);
+  std::vector<uint64_t> extensions;  // acknowledged when the master has the commit
+  if (pending.size == file.data->Size()) extensions.swap(file.extensions);
+  file.committing = true;
+  session_.Call(std::move(request), [this, &file, attachment = file.attachment, pending, extensions, then = std::move(then)](
+                                        const Status& answered, const proto::Reply& reply) {
+    const Status status = reply.write_back().failures().empty() ? answered : client::FromProto(reply.write_back().failures(0).status());
+    if (status.ok()) {
+      for (const uint64_t token : extensions) history_.OnAcknowledged(file.inode, token);
+    }
+    if (file.attachment == attachment) {
+      file.committing = false;
+      if (!status.ok()) file.data->RestoreCommit(pending);
+    }
+    then(status);
   });
 }
 
 // As a mount whose programs have closed the file: it goes on reading under the same lease.
 void ClientNode::LowerLease(OpenFile& file) {
-  for (auto& [index, chunk] : file.chunks) {
-    if (!CloseChunk(file, chunk, true)) return;
-  }
   file.lowering = true;
-  proto::Request request;
-  proto::InodeCommit* commit = request.mutable_write_back()->add_commits();
-  *commit = TakeCommit(file);
-  commit->set_keep(proto::LEASE_READ);
-  session_.Call(std::move(request), [this, inode = file.inode, lease = file.lease, extensions = TakeExtensions(file)](const Status& status,
-                                                                                                                       const proto::Reply& reply) {
-    OpenFile& mine = FileOf(inode);
-    const bool told = status.ok() && reply.write_back().failures().empty();
-    if (told) {
-      for (const uint64_t token : extensions) history_.OnAcknowledged(inode, token);
-    }
-    if (mine.lease != lease) return;
-    if (!told) return LoseLease(mine);
-    DropWriting(mine);
-    world_.Mark("a write lease was lowered unasked");
-    session_.cache().Lower(inode, lease);
+  CloseFile(file, [this, &file] {
+    if (!file.closed->ok()) return GiveUpLease(file);
+    SendCommit(file, **file.closed, {.keep = proto::LEASE_READ}, [this, &file, lease = file.lease](const Status& status) {
+      if (file.lease != lease) return;
+      if (!status.ok()) return LoseLease(file);
+      std::vector<client::ChunkPlace> layout = file.data->SealedLayout();
+      Detach(file);
+      world_.Mark("a write lease was lowered unasked");
+      session_.cache().Lower(file.inode, lease, std::move(layout));
+    });
   });
 }
 
@@ -176,17 +214,22 @@ void ClientNode::OnRecall(const proto::RecallItem& item) {
   }
   session_.cache().MarkRecalled(inode, item.number());
   OpenFile& file = FileOf(inode);
-  if (!file.recall || file.recall->number() != item.number()) file.recalled_at = world_.now();
   file.recall = item;
   world_.Mark("a lease was recalled");
 }
 
-// True when nothing is open any more; the seals are in file.seals.
-bool ClientNode::CloseFile(OpenFile& file) {
-  if (file.truncating || file.announces != 0) return false;
-  bool closed = true;
-  for (auto& [index, chunk] : file.chunks) closed = CloseChunk(file, chunk, true) && closed;
-  return closed;
+void ClientNode::CloseFile(OpenFile& file, std::function<void()> then) {
+  const auto close = [this, &file, attachment = file.attachment] {
+    Result<client::PendingCommit> sealed = file.data->FlushAndSeal(nullptr);
+    if (!sealed.ok()) world_.Trace(NodeName(node_) + " cannot seal " + Name(file.inode) + ": " + sealed.status().ToString());
+    if (file.attachment == attachment) file.closed = std::move(sealed);
+    return Status::Ok();
+  };
+  CallData(file, close, [this, &file, then = std::move(then)](const Status& status) {
+    if (!status.ok()) return;
+    if (file.closed->ok()) Acknowledge(file);
+    then();
+  });
 }
 
 void ClientNode::TickRecall(OpenFile& file) {
@@ -195,19 +238,18 @@ void ClientNode::TickRecall(OpenFile& file) {
   const client::HeldLease held = session_.cache().Lease(file.inode);
   if (file.lease == 0 && held.kind == LeaseKind::kWrite && held.number == file.recall->number() && world_.Chance(500)) Attach(file);
   if (file.lease == 0 || file.lease != file.recall->number()) return AnswerRecall(file, true);
-  if (CloseFile(file)) return AnswerRecall(file, true);
-  // Who changes the size is waited for, as by ClientImpl::BeginTransition: told now, the size of before would come after the smaller one.
-  if (file.truncating) file.recalled_at = world_.now();
-  if (world_.now() - file.recalled_at < kFlushMs) {
+  // Operations finish under the lease, as in a mount: told now, the size of before a truncation would come after the smaller one.
+  if (file.in_call || file.truncating || file.committing) {
     proto::RecallReply progress;
     progress.set_inode(file.inode.value());
     progress.set_number(file.lease);
-    progress.set_dirty_bytes(file.Unsent());
+    progress.set_dirty_bytes(file.data->DirtyBytes());
     if (world_.Chance(20)) session_.SendRecallReply(progress);
     return;
   }
-  world_.Mark("a recall was answered although not everything was flushed");
-  AnswerRecall(file, false);
+  if (!file.closed) return CloseFile(file, [this, &file] { TickFile(file); });
+  if (!file.closed->ok()) world_.Mark("a recall was answered although not everything was flushed");
+  AnswerRecall(file, file.closed->ok());
 }
 
 void ClientNode::AnswerRecall(OpenFile& file, bool sealed) {
@@ -222,13 +264,13 @@ void ClientNode::AnswerRecall(OpenFile& file, bool sealed) {
   bool keep_read = item.keep() == proto::LEASE_READ;
   if (writing) {
     keep_read = keep_read && sealed;
-    *reply.mutable_commit() = TakeCommit(file);
+    *reply.mutable_commit() = CommitOf(file, sealed ? **file.closed : file.data->TakeCommit());
     reply.mutable_commit()->set_keep(keep_read ? proto::LEASE_READ : proto::LEASE_NONE);
     if (!sealed) history_.OnLeaseLost(file.inode, node_);
-    DropWriting(file);
+    Detach(file);
   }
   const client::HeldLease held = session_.cache().Lease(file.inode);
-  if (keep_read && (writing || (held.kind == LeaseKind::kRead && held.number >= item.number()))) {  // as ClientImpl::MayReadOn
+  if (keep_read && (writing || (held.kind == LeaseKind::kRead && held.number >= item.number()))) {  // as RecallHandler::MayReadOn
     session_.cache().Lower(file.inode, item.number());
     reply.set_keep(proto::LEASE_READ);
   } else {
@@ -252,15 +294,16 @@ void ClientNode::OnLeasesDropped() {
     const client::HeldLease held = session_.cache().Lease(inode);
     if (file->lease == 0 || (held.kind == LeaseKind::kWrite && held.number == file->lease)) continue;
     history_.OnLeaseLost(inode, node_);
-    DropWriting(*file);
+    Detach(*file);
   }
 }
 
 void ClientNode::OnSessionLost() {
   history_.OnClientLost(node_);
   for (const auto& [inode, file] : files_) {
-    DropWriting(*file);
+    Detach(*file);
     file->recall.reset();
+    file->cached.reset();
   }
   answered_.clear();
   hung_ = false;
@@ -279,7 +322,6 @@ bool ClientNode::GiveEverythingBack() {
     file.recall.emplace();
     file.recall->set_inode(claim.inode());
     file.recall->set_number(claim.number());
-    file.recalled_at = world_.now();
   }
   for (const auto& [inode, file] : files_) {
     if (file->lease == 0) continue;
@@ -289,7 +331,6 @@ bool ClientNode::GiveEverythingBack() {
     item.set_inode(inode.value());
     item.set_number(file->lease);
     file->recall = item;
-    file->recalled_at = world_.now();
   }
   return all;
 }

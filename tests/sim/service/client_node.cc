@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/session/convert.h"
 #include "master/state/queries.h"
 
 namespace cairn::sim::service {
@@ -18,19 +19,22 @@ constexpr uint64_t kSmallChunks = 4;  // so many of them are written
 }  // namespace
 
 ClientNode::ClientNode(World* world, Network* network, MasterNode* master, History* history, const Clock* clock,
-                       NodeId node, std::vector<Server*> servers, replication::Rules rules, ServiceRules service_rules)
+                       NodeId node, std::vector<Server*> servers, ServiceRules service_rules)
     : world_(*world),
       master_(*master),
       history_(*history),
+      clock_(*clock),
       node_(node),
       servers_(std::move(servers)),
-      rules_(rules),
       service_rules_(service_rules),
       session_(world, network, master, clock, node, service_rules, this) {}
 
 void ClientNode::Boot() {
   world_.Start(node_);
-  files_.clear();
+  EndProcess();
+  DataPath::Options options{.after_reply = [this] { AcknowledgeClean(); }, .impatient = takes_back_};
+  for (Server* server : servers_) options.servers.emplace_back(&world_, server, &history_.mutations());
+  data_ = std::make_unique<DataPath>(&world_, node_, &clock_, &session_, std::move(options));
   answered_.clear();
   op_.reset();
   plan_.clear();
@@ -44,12 +48,22 @@ void ClientNode::Crash() {
   world_.Trace(NodeName(node_) + " crashes");
   history_.OnClientLost(node_);
   world_.Crash(node_);
+  EndProcess();
 }
+
+void ClientNode::EndProcess() {
+  if (data_ != nullptr) data_->fibers().Stop();
+  files_.clear();
+  data_.reset();
+}
+
+client::TimeSpec ClientNode::WallTime() const { return client::TimeFromNanos(clock_.WallNanos()); }
 
 // --- Operations ---
 
 void ClientNode::TickForever() {
   for (const auto& [inode, file] : std::map(files_)) TickFile(*file);
+  data_->MarkCounted();
   Peek();
   if (op_) {
     Step();
@@ -98,9 +112,7 @@ void ClientNode::FollowPlan() {
 void ClientNode::Step() {
   if (world_.now() - op_->started > kOperationMs) {
     world_.Mark("an operation took too long for its application");
-    const bool truncating = op_->kind == Kind::kTruncate && FileOf(op_->inode).truncating;
-    if (!truncating) session_.Abandon(op_->request);  // the file stays closed to others until the master has answered
-    if (op_->kind == Kind::kTruncate && !truncating) FileOf(op_->inode).shrinking_from = UINT64_MAX;
+    session_.Abandon(op_->request);
     return Finish();
   }
   if (op_->phase == Phase::kAct) Act();
@@ -167,7 +179,7 @@ void ClientNode::PeekData() {
   if (held.kind == LeaseKind::kNone || !session_.LeasesValid() || file.recall) return;
   UseLease(file.inode, LeaseKind::kRead);  // its attributes are answered from the cache
   if (!file.cached) return;
-  if (file.cached_tenure != held.tenure || file.Writing()) return;
+  if (file.cached_tenure != held.tenure) return;
   history_.OnReadDone(history_.OnReadStart(file.inode), *file.cached, NodeName(node_) + " (cached)");
 }
 
@@ -240,9 +252,9 @@ void ClientNode::Act() {
 // --- Writing ---
 
 bool ClientNode::HoldsWriteLease(OpenFile& file, std::optional<uint64_t> cell) {
-  if (file.recall || file.lowering || file.truncating) return false;  // the lease is on its way back, or somebody changes the size
+  if (file.Busy()) return false;
   const client::HeldLease held = session_.cache().Lease(file.inode);
-  if (held.kind == LeaseKind::kWrite && (file.lease == held.number || Attach(file))) return session_.LeasesValid();
+  if (held.kind == LeaseKind::kWrite && Attach(file)) return session_.LeasesValid();
   proto::Request request;
   request.mutable_lease()->set_inode(file.inode.value());
   request.mutable_lease()->set_mode(proto::LEASE_WRITE);
@@ -264,26 +276,17 @@ void ClientNode::DoWrite() {
   const auto view = session_.cache().Peek(op_->inode);
   if (!HoldsWriteLease(file, view ? view->attr.size / kCellBytes : 0)) return;
   WriteOnce(file);
-  if (op_->writes_left <= 0) Finish();
-}
-
-bool ClientNode::KnowTail(OpenFile& file) {
-  if (file.uncut_size == 0) return true;
-  const uint64_t index = file.uncut_size / file.chunk_cells;
-  if (!KnowPlaces(file, index, index)) return false;
-  file.uncut_size = 0;
-  return true;
 }
 
 // First cell and end of the next write. A file of one large chunk is appended to; in one of small chunks anything happens, in the first few.
 std::pair<uint64_t, uint64_t> ClientNode::ChooseRange(const OpenFile& file) {
-  if (file.chunk_cells > kSmallChunkCells) return {file.size, file.size + 1};
+  if (file.chunk_cells > kSmallChunkCells) return {file.size(), file.size() + 1};
   const uint64_t limit = kSmallChunks * file.chunk_cells;
-  uint64_t first = file.size;
-  if (file.size >= limit || world_.Chance(350)) {
-    first = world_.Random(std::min(file.size, limit - 1) + 1);
-  } else if (file.size + 1 < limit && world_.Chance(250)) {
-    first = file.size + 1 + world_.Random(limit - file.size - 1);
+  uint64_t first = file.size();
+  if (file.size() >= limit || world_.Chance(350)) {
+    first = world_.Random(std::min(file.size(), limit - 1) + 1);
+  } else if (file.size() + 1 < limit && world_.Chance(250)) {
+    first = file.size() + 1 + world_.Random(limit - file.size() - 1);
   }
   return {first, std::min(limit, first + 1 + world_.Random(world_.Chance(100) ? limit : 3))};
 }
@@ -291,23 +294,47 @@ std::pair<uint64_t, uint64_t> ClientNode::ChooseRange(const OpenFile& file) {
 void ClientNode::WriteOnce(OpenFile& file) {
   UseLease(file.inode, LeaseKind::kWrite);
   const auto [first, end] = ChooseRange(file);
-  if (end > file.size && !KnowTail(file)) return;
-  --op_->writes_left;
-  if (first > file.size) world_.Mark("a write left a hole");
+  if (first > file.size()) world_.Mark("a write left a hole");
   if (first / file.chunk_cells != (end - 1) / file.chunk_cells) world_.Mark("a write went into several chunks");
+  Cells written;
+  std::vector<uint64_t> tokens;
   for (uint64_t at = first; at < end;) {
-    OpenChunk& chunk = file.Chunk(at / file.chunk_cells);
     const uint64_t cells = std::min(end - at, file.chunk_cells - at % file.chunk_cells);
     const uint64_t token = ToToken({.client = node_, .number = next_number_++, .first = at % file.chunk_cells, .cells = cells});
-    chunk.log.push_back(token);
-    chunk.length = LengthAfter(chunk.length, token);
-    chunk.last_write = world_.now();
-    history_.OnWritten(file.inode, token, at);
+    written.insert(written.end(), cells, token);
+    tokens.push_back(token);
+    history_.OnWritten(file.inode, token, at);  // ahead of the call: a part may reach the replicas although it never returns
     at += cells;
   }
-  file.size = std::max(file.size, end);
-  file.last_write = world_.now();
   file.cached.reset();
+  op_->phase = Phase::kWait;
+  const auto write = [this, &file, written, offset = first * kCellBytes] {
+    return file.data->Write(offset, BytesOf(written, 0, written.size() * kCellBytes), WallTime());
+  };
+  CallData(file, write, [this, &file, tokens, index = first / file.chunk_cells, number = op_->number](const Status& status) {
+    if (status.ok()) {
+      file.unconfirmed.insert(file.unconfirmed.end(), tokens.begin(), tokens.end());
+      for (size_t i = 0; i < tokens.size(); ++i) data_->watch().OnWritten(file.inode, index + i, tokens[i]);
+    } else {
+      world_.Mark("a write was refused");
+      for (const uint64_t token : tokens) history_.OnToldLost(file.inode, token);
+    }
+    if (!Is(number)) return;
+    op_->phase = Phase::kAct;
+    if (status.ok() && world_.Chance(400)) Flush(file);
+    if (!status.ok() || --op_->writes_left <= 0) Finish();
+  });
+}
+
+// As close(2), with or without a thread that waits: what was written before is acknowledged.
+void ClientNode::Flush(OpenFile& file) {
+  const auto done = [this, inode = file.inode, tokens = file.unconfirmed](bool confirmed) {
+    if (!confirmed || !session_.LeasesValid()) return;
+    world_.Mark("a flush returned");
+    for (const uint64_t token : tokens) history_.OnAcknowledged(inode, token);
+  };
+  if (world_.Chance(700)) return file.data->FlushThen(done);
+  CallData(file, [&file] { return file.data->Flush(); }, [done](const Status& status) { done(status.ok()); });
 }
 
 // --- Giving back ---

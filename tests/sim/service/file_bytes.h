@@ -2,13 +2,18 @@
 // write that filled it last. So a chunk of 64 KiB has four cells, a file of several chunks is judged as one, and one of a single large
 // chunk (64 MiB) is as cheap to simulate.
 //
-// Replicas keep the list of mutations that they applied (`Content`, one token each). A token says what its mutation did, so that the
-// bytes can be had from the list alone: CellsAfter({write 0..2, write 2..4, truncate 3}) is {first, first, second}.
+// Clients write and read real bytes: a cell repeats the token of its write. Replicas keep only the list of mutations that they applied
+// (`Content`, one token each). A client may join several writes in one mutation, so a table says what each did, and the cells can be had
+// from the list: CellsAfter({write 0..2, write 2..4, truncate 3}) is {first, first, second}.
 //
-// Thread-safety: functions without state.
+// Thread-safety: none.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
+#include <map>
+#include <optional>
+#include <span>
 #include <vector>
 
 #include "tests/sim/checker.h"
@@ -17,11 +22,10 @@ namespace cairn::sim::service {
 
 inline constexpr uint64_t kCellBytes = 16ull << 10;
 
-// One mutation of a chunk. Writes that reach into another chunk are two of them.
+// One write of an application. Writes that reach into another chunk are two of them.
 struct Piece {
   NodeId client = 0;
   uint64_t number = 0;     // of the client's writes
-  bool truncates = false;  // to `first` cells
   uint64_t first = 0;      // cell in the chunk
   uint64_t cells = 0;
 };
@@ -30,10 +34,28 @@ Piece FromToken(uint64_t token);
 
 // By cell: the token of the write that it shows; 0: zeros.
 using Cells = std::vector<uint64_t>;
-// What the chunk shows, and how long it is, after these mutations.
-Cells CellsAfter(const Content& mutations, Cells before = {});
-// In cells, of a chunk that had `length` before.
-uint64_t LengthAfter(uint64_t length, uint64_t token);
+// The bytes [offset, offset + length) of a row of cells; both are multiples of 8.
+std::vector<std::byte> BytesOf(const Cells& cells, uint64_t offset, uint64_t length);
+// nullopt: some cell is incomplete or does not repeat one token.
+std::optional<Cells> CellsOf(std::span<const std::byte> bytes);
+
+// The mutations of one run. Equal ones have equal tokens, so lists of tokens can be compared in place of bytes.
+class MutationTable {
+ public:
+  struct Change {
+    bool truncates = false;  // to `first` cells
+    uint64_t first = 0;      // cell in the chunk
+    Cells cells;
+    auto operator<=>(const Change&) const = default;
+  };
+  uint64_t TokenOf(Change change);
+  // What the chunk shows, and how long it is, after these mutations.
+  Cells CellsAfter(const Content& mutations) const;
+
+ private:
+  std::map<Change, uint64_t> tokens_;
+  std::vector<Change> changes_{1};  // by token; 0, a mutation that is missing, changes nothing
+};
 
 // What a program that reads the whole file is shown.
 struct FileView {

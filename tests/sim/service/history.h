@@ -41,6 +41,7 @@ class History final : public ReplicaObserver {
   void OnReplicaChanged(ServerId server, ChunkId chunk, const Replica* before, const Replica* after) override;
   void OnMutationApplied(ChunkId chunk, Epoch epoch, NodeId writer) override;
   void OnMemoryLoss(ServerId server) override;
+  MutationTable& mutations() { return mutations_; }
 
   // --- Files ---
   // One write, or its part in one chunk; `at` is its first cell in the file.
@@ -155,6 +156,7 @@ class History final : public ReplicaObserver {
   static bool CutOff(File& file, size_t place, uint64_t cell, const Shown& shown, bool settle, int64_t now);
 
   World& world_;
+  MutationTable mutations_;
   std::map<InodeId, File> files_;
   std::map<std::string, std::vector<Binding>> names_;
   std::map<std::string, int> removes_open_;

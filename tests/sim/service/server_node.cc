@@ -212,7 +212,7 @@ void ServerNode::Execute(const proto::Command& command) {
       Fill(info, to->mutable_info());
       if (--batch->missing == 0 && link == link_) SendUp(batch->answer);
     };
-    world_.Trace("master -> " + NodeName(node()) + ": " + each.ShortDebugString());
+    if (world_.tracing()) world_.Trace("master -> " + NodeName(node()) + ": " + each.ShortDebugString());
     if (each.has_list()) {
       proto::ChunkResult* listed = result->mutable_results(i);
       for (const auto& [chunk, info] : server_.Report()) {

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "client/session/convert.h"
+#include "common/log.h"
 #include "common/wire/frame.h"
 
 namespace cairn::sim::service {
@@ -107,6 +108,7 @@ void ClientSession::OnMessage(proto::MasterMessage& message) {
   if (message.has_reply()) {
     OnReply(message.reply());
   } else if (message.has_renew_reply()) {
+    user_.OnServers(message.renew_reply().servers());
     if (!term_->Renewed(message.renew_reply().number(), clock_.NowNanos())) return;
     answers_.Confirmed(message.renew_reply().number());
     oldest_renewal_ = world_.now();
@@ -114,6 +116,8 @@ void ClientSession::OnMessage(proto::MasterMessage& message) {
     for (const proto::RecallItem& item : message.recall().items()) user_.OnRecall(item);
   } else if (message.notice().has_reconfigured()) {
     user_.OnReconfigured(message.notice().reconfigured());
+  } else if (message.notice().has_servers()) {
+    user_.OnServers(message.notice().servers().servers());
   }
 }
 
@@ -147,6 +151,7 @@ void ClientSession::OnHelloReply(const proto::MasterMessage& message) {
     link_->Close(node_);
     return ConnectLater();
   }
+  user_.OnServers(reply.servers());
   const bool resuming = session_ != 0;
   const bool restarted = incarnation_ != 0 && incarnation_ != reply.incarnation();
   const bool lost_tail = restarted && (reply.forgot() || message.durable_index() < newest_index_);
@@ -185,6 +190,8 @@ void ClientSession::OnReply(const proto::Reply& reply) {
   const Pending call = std::move(found->second);
   pending_.erase(found);
   newest_index_ = std::max(newest_index_, reply.log_index());
+  if (world_.tracing() && LogEnabled(LogLevel::kDebug))
+    world_.Trace(NodeName(node_) + " asked " + call.message->request().ShortDebugString() + " and hears " + reply.ShortDebugString());
   cache_->ApplyReply(call.message->request(), reply, call.sent_again);
   if (call.done) call.done(client::FromProto(reply.status()), reply);
 }
@@ -216,6 +223,7 @@ void ClientSession::Abandon(uint64_t number) {
 void ClientSession::SendRecallReply(const proto::RecallReply& reply) {
   auto message = std::make_shared<proto::ClientMessage>();
   *message->mutable_recall_reply() = reply;
+  if (world_.tracing() && LogEnabled(LogLevel::kDebug)) world_.Trace(NodeName(node_) + " answers a recall: " + reply.ShortDebugString());
   if (reply.done()) answers_.Sent(message, next_number_, term_->last_sent());
   if (!ready_) return;
   Write(std::move(message));

@@ -25,6 +25,7 @@ class SessionUser {
   virtual ~SessionUser() = default;
   virtual void OnRecall(const proto::RecallItem& item) = 0;
   virtual void OnReconfigured(const proto::Reconfigured& notice) = 0;
+  virtual void OnServers(const google::protobuf::RepeatedPtrField<proto::ServerAddress>& servers) = 0;
   // Leases that did not survive a restart of the master are out of the cache already.
   virtual void OnLeasesDropped() = 0;
   virtual void OnSessionLost() = 0;

@@ -65,8 +65,7 @@ class Simulation {
     for (int i = 0; i < client_count; ++i) {
       clocks_.push_back(NewClock());
       clients_.push_back(std::make_unique<ClientNode>(&world_, &network_, master_.get(), &history_,
-                                                      clocks_.back().get(), kFirstClient + i, servers, options.rules,
-                                                      options.service_rules));
+                                                      clocks_.back().get(), kFirstClient + i, servers, options.service_rules));
       if (take_back) clients_.back()->TakeMembersBack();
       if (administrators) clients_.back()->RenameAndTruncate();
       if (small_chunks_) clients_.back()->TruncateFiles();

@@ -1,5 +1,5 @@
 // One run of the whole service: the production master over a disk that forgets, chunkservers with the production
-// replica rules, clients with the production lease cache, lease term, quorum writer and reader; clocks of different
+// replica rules, clients with the production lease cache, lease term, write pipeline and reader; clocks of different
 // speed; a hostile while, then peace, in which everything must become whole again.
 //
 // Where the simulation of single chunks (tests/sim/simulation.h) has a master of its own and many chunks' worth of
@@ -13,8 +13,8 @@
 
 namespace cairn::sim::service {
 
-// Which faults have to meet in one moment; kAny: the seed chooses one of those before it. kTakeBack: faults as they come, and writers that ask
-// for members back that they had left out.
+// Which faults have to meet in one moment; kAny: the seed chooses one of those before it. kTakeBack: faults as they come, and writers that leave
+// members out early, and so ask for them back.
 // kDisks: disks that are full or slow, and servers that come back when their copies were replaced long ago.
 // kForgottenLease: a writer and the master go in one moment, and chunkservers find the new master late.
 // kLostAnswer: the master goes while the answer to a recall is on its way.

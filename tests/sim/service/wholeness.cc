@@ -140,7 +140,7 @@ void Wholeness::CheckContents() const {
       FileView view{.size = size};
       for (const auto& [chunk, record] : chunks) {
         const uint32_t member = record.members(std::min(i, record.members_size() - 1));
-        Cells cells = CellsAfter(servers_[member - 1]->server().Find(chunk, false)->content);
+        Cells cells = history_.mutations().CellsAfter(servers_[member - 1]->server().Find(chunk, false)->content);
         cells.resize(std::min<uint64_t>(cells.size(), master::LayoutOf(chunk, record).length() / kCellBytes));  // as readers do
         if (file.ok()) view.Put(record.index() * (file->chunk_bytes() / kCellBytes), cells);
       }
