@@ -3,6 +3,12 @@ cairn_library(cairn_client_base
   SOURCES interrupt.cc path.cc permission.cc
   DEPS cairn_common)
 
+# The data of one file. Each folder uses only those before it.
+add_subdirectory(io)
+add_subdirectory(layout)
+add_subdirectory(write)
+add_subdirectory(read)
+add_subdirectory(copy)
 add_subdirectory(data)
 
 # The session with the master (session/) and what is cached under leases (cache/).

@@ -268,7 +268,7 @@ void DataSession::LogMutation(const wire::MutateRequest& request, uint64_t reque
   const int64_t took_ns = loop_->clock()->NowNanos() - frame_began_ns_;
   const bool slow = took_ns >= kSlowNanos;
   if (!slow && !LogEnabled(LogLevel::kDebug)) return;
-  // The client that sent it logs the same chunk, epoch and seq (client/data/send_path.cc).
+  // The client that sent it logs the same chunk, epoch and seq (client/write/mutation_sender.cc).
   LogLine(slow ? LogLevel::kInfo : LogLevel::kDebug,
           fmt::format("{}client={} id={} chunk={} epoch={} seq={} mutate offset={} length={} took_ms={} {}",
                       slow ? "slow: " : "", name_, request_id, request.mutation.chunk.value(),

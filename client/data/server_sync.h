@@ -1,5 +1,5 @@
 // "Put all that you have on your disks", said to all chunkservers at once: what a copy, `cairn sync` and the end of a mount wait for.
-// Unlike the flush of a file (flush_path.cc) it also reaches what was closed and sealed since.
+// Unlike the flush of a file (DiskSyncer) it also reaches what was closed and sealed since.
 //
 // Thread-safety: may be called from any thread but the data plane's loop; blocks.
 #pragma once

@@ -41,7 +41,8 @@ struct DataPath {
   std::unique_ptr<LocalReader> local;
   net::EventLoopThread loop{"data"};
   FileDataContext context;
-  FilesAhead ahead{&context};
+  FilesAhead::Context ahead_context;
+  FilesAhead ahead{&ahead_context};
 };
 
 std::string DefaultName() {
@@ -101,6 +102,7 @@ Result<std::unique_ptr<Client>> Client::Connect(const ClientOptions& options, Ca
     raw->context.options.write_timeout_ms =
         write_timeout_ms > 0 ? write_timeout_ms : options.write_timeout_ms;
     raw->context.options.host_id = host_id;
+    raw->ahead_context = {raw->transport.get(), &raw->servers, clock, &raw->counters, raw->context.options};
     return
         [raw](InodeId inode, uint64_t chunk_bytes) { return MakeFileData(raw->context, inode, chunk_bytes); };
   };

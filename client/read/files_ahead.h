@@ -1,4 +1,4 @@
-// Read-ahead from file to file (docs/decisions/small-files-are-read-ahead.md).
+// Read-ahead from file to file (docs/design/client.md).
 //
 // Programs that go through a tree read its files in the order of their inode numbers (cp, tar --sort=inode) or in that of the listing,
 // which is the reverse (grep, tar, find).
@@ -24,7 +24,11 @@
 #include <span>
 #include <vector>
 
-#include "client/data/file_data.h"
+#include "client/io/data_options.h"
+#include "client/io/server_directory.h"
+#include "client/io/transport.h"
+#include "client/layout/chunk_place.h"
+#include "common/clock.h"
 
 namespace cairn::client {
 
@@ -44,8 +48,16 @@ class FilesAhead {
   // Of the inodes in (after, through], in their order, the files of one chunk that are worth reading and whose place is known.
   using Known = std::function<std::vector<SmallFile>(InodeId after, InodeId through)>;
 
+  struct Context {
+    Transport* transport = nullptr;
+    const ServerDirectory* servers = nullptr;
+    const Clock* clock = nullptr;
+    DataCounters* counters = nullptr;
+    FileDataOptions options;
+  };
+
   // `context` outlives the object; it is first used by OnRead. `patience`: as long as a small read waits for one carrier.
-  explicit FilesAhead(const FileDataContext* context, std::chrono::milliseconds patience = std::chrono::milliseconds(100))
+  explicit FilesAhead(const Context* context, std::chrono::milliseconds patience = std::chrono::milliseconds(100))
       : context_(*context), patience_(patience) {}
 
   // Waits for nobody.
@@ -75,7 +87,7 @@ class FilesAhead {
   Run* ContinueLocked(uint64_t inode);
   void AskLocked(const ChunkPlace& place, uint64_t spread);
 
-  const FileDataContext& context_;
+  const Context& context_;
   const std::chrono::milliseconds patience_;
 
   mutable std::mutex mu_;

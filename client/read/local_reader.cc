@@ -222,14 +222,13 @@ bool LocalReader::ReadCached(const File& file, uint64_t offset, std::span<std::b
 }
 
 LocalReader::MapRef LocalReader::FindLocked(const Key& key, Stamp want) {
-  const auto found = maps_.find(key);
-  if (found == maps_.end()) return nullptr;
-  const MapRef& map = found->second->second;
+  const MapRef* found = maps_.Touch(key);
+  if (found == nullptr) return nullptr;
+  const MapRef& map = *found;
   if (map->stamp != want || (map->connection == nullptr && clock_->NowNanos() >= map->refused_until_ns)) {
-    Erase(found->second);
+    Erase(key);
     return nullptr;
   }
-  lru_.splice(lru_.begin(), lru_, found->second);
   return map;
 }
 
@@ -345,27 +344,27 @@ std::shared_ptr<LocalReader::File> LocalReader::Share(net::Socket direct, net::S
 
 void LocalReader::Insert(const Key& key, MapRef map) {
   std::lock_guard lock(mu_);
-  if (const auto found = maps_.find(key); found != maps_.end()) Erase(found->second);
+  Erase(key);
   map_bytes_ += map->bytes();
-  lru_.emplace_front(key, std::move(map));
-  maps_[key] = lru_.begin();
-  while (lru_.size() > 1 && (map_bytes_ > kMaxMapBytes || *open_files_ > kMaxFiles)) {
-    Erase(std::prev(lru_.end()));
+  maps_.Put(key, std::move(map));
+  while (maps_.size() > 1 && (map_bytes_ > kMaxMapBytes || *open_files_ > kMaxFiles)) {
+    Erase(maps_.begin()->first);
   }
   if (!std::exchange(sweep_armed_, true)) ArmSweep();
 }
 
-void LocalReader::Erase(Lru::iterator item) {
-  map_bytes_ -= item->second->bytes();
-  maps_.erase(item->first);
-  lru_.erase(item);
+void LocalReader::Erase(Key key) {
+  const MapRef* map = maps_.Peek(key);
+  if (map == nullptr) return;
+  map_bytes_ -= (*map)->bytes();
+  maps_.Erase(key);
 }
 
 void LocalReader::Lose(ServerId id, const std::shared_ptr<Connection>& connection) {
   std::lock_guard lock(mu_);
-  for (auto it = lru_.begin(); it != lru_.end();) {
+  for (auto it = maps_.begin(); it != maps_.end();) {
     const auto item = it++;
-    if (item->second->connection == connection) Erase(item);
+    if (item->second->connection == connection) Erase(item->first);
   }
   const auto server = servers_.find(id);
   if (server != servers_.end() && server->second->connection == connection) server->second->connection = nullptr;
@@ -401,9 +400,9 @@ void LocalReader::Sweep() {
   }
   for (const auto& [id, connection] : over) Lose(id, connection);
   std::lock_guard lock(mu_);
-  while (idle && !lru_.empty()) Erase(lru_.begin());  // refusals
+  while (idle && !maps_.empty()) Erase(maps_.begin()->first);  // refusals
   std::erase_if(files_, [](const auto& item) { return item.second.expired(); });
-  sweep_armed_ = !lru_.empty();
+  sweep_armed_ = !maps_.empty();
   if (sweep_armed_) ArmSweep();
 }
 

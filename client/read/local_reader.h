@@ -18,7 +18,6 @@
 #include <atomic>
 #include <cstdint>
 #include <functional>
-#include <list>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -31,6 +30,7 @@
 #include "client/read/timed_reads.h"
 #include "common/clock.h"
 #include "common/ids.h"
+#include "common/lru.h"
 #include "common/net/buffer_pool.h"
 #include "common/net/socket.h"
 #include "common/wire/local_reads.h"
@@ -125,7 +125,6 @@ class LocalReader {
     size_t bytes() const { return sizeof(Map) + places.extents.size() * 24 + places.checksums.size() * 4; }
   };
   using MapRef = std::shared_ptr<const Map>;
-  using Lru = std::list<std::pair<Key, MapRef>>;
   struct Plan;
 
   // Work for the scheduler that is not begun when the reader is gone, and for which its destructor waits.
@@ -137,7 +136,7 @@ class LocalReader {
   MapRef Find(const Key& key, Stamp want);
   MapRef FindOrAsk(const ServerEntry& server, const Key& key, Stamp want);
   void Insert(const Key& key, MapRef map);
-  void Erase(Lru::iterator item);
+  void Erase(Key key);
   std::shared_ptr<Connection> Connect(ServerId id, Server& server);
   Result<std::shared_ptr<Map>> Ask(const Key& key, Stamp want, const std::shared_ptr<Connection>& connection);
   std::shared_ptr<File> Share(net::Socket direct, net::Socket cached);
@@ -166,8 +165,7 @@ class LocalReader {
   mutable std::mutex mu_;
   // Guarded by mu_:
   std::unordered_map<ServerId, std::unique_ptr<Server>> servers_;
-  Lru lru_;  // the most recently used first
-  std::unordered_map<Key, Lru::iterator, KeyHash> maps_;
+  Lru<Key, MapRef, KeyHash> maps_;
   size_t map_bytes_ = 0;
   std::unordered_map<uint64_t, std::weak_ptr<File>> files_;  // by inode
   bool sweep_armed_ = false;

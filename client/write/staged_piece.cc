@@ -28,7 +28,7 @@ void StagedPiece::Settle() {
   for (const auto& [id, candidate] : members) {
     if (candidate.state == Member::kAsked) ++asked;
     if (candidate.state != Member::kStaged) continue;
-    const size_t votes = static_cast<size_t>(std::count_if(members.begin(), members.end(), [&](const auto& entry) {
+    const size_t votes = static_cast<size_t>(std::count_if(members.begin(), members.end(), [&candidate = candidate](const auto& entry) {
       return entry.second.state == Member::kStaged && entry.second.checksums == candidate.checksums;
     }));
     best = std::max(best, votes);

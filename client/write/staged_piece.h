@@ -5,7 +5,7 @@
 // answers otherwise, late, or lost what it had staged gets the bytes from here; they are fetched from the source, at the same exact
 // stamp, when that happens.
 //
-// Thread-safety: constant after construction, or guarded by the lock of the target's FileCore, as marked.
+// Thread-safety: constant after construction, or guarded by the target's file lock, as marked.
 #pragma once
 
 #include <cstdint>
@@ -29,7 +29,7 @@ struct StagedPiece {
   uint32_t length = 0;
   uint32_t quorum = 0;
 
-  // Guarded by FileCore::mu_.
+  // Guarded by the file lock.
   struct Member {
     enum : uint8_t { kAsked, kStaged, kNeedsBytes } state = kAsked;
     uint64_t token = 0;

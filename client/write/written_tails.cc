@@ -17,29 +17,29 @@ void WrittenTails::Put(ChunkId chunk, uint64_t offset, std::span<const std::byte
   CAIRN_CHECK(bytes.size() < kPageBytes, "only the incomplete page is kept");
   std::string copy(reinterpret_cast<const char*>(bytes.data()), bytes.size());
   std::lock_guard lock(mu_);
-  if (const auto found = by_chunk_.find(chunk); found != by_chunk_.end()) EraseLocked(found->second);
-  by_chunk_[chunk] = entries_.insert(entries_.end(), {.chunk = chunk, .offset = offset, .bytes = std::move(copy)});
+  EraseLocked(chunk);
+  entries_.Put(chunk, {.offset = offset, .bytes = std::move(copy)});
   bytes_ += bytes.size() + kEntryBytes;
-  while (bytes_ > limit_bytes_) EraseLocked(entries_.begin());
+  while (bytes_ > limit_bytes_) EraseLocked(entries_.begin()->first);
 }
 
 void WrittenTails::Seal(ChunkId chunk, Stamp stamp) {
   std::lock_guard lock(mu_);
-  if (const auto found = by_chunk_.find(chunk); found != by_chunk_.end()) found->second->stamp = stamp;
+  if (Entry* entry = entries_.Peek(chunk)) entry->stamp = stamp;
 }
 
 void WrittenTails::Erase(ChunkId chunk) {
   std::lock_guard lock(mu_);
-  if (const auto found = by_chunk_.find(chunk); found != by_chunk_.end()) EraseLocked(found->second);
+  EraseLocked(chunk);
 }
 
 bool WrittenTails::Read(ChunkId chunk, Stamp stamp, uint64_t offset, std::span<std::byte> out) {
   std::lock_guard lock(mu_);
-  const auto found = by_chunk_.find(chunk);
-  if (found == by_chunk_.end() || found->second->stamp != stamp || offset < found->second->offset) return false;
-  entries_.splice(entries_.end(), entries_, found->second);
-  const std::string& bytes = found->second->bytes;
-  const uint64_t from = offset - found->second->offset;
+  const Entry* entry = entries_.Peek(chunk);
+  if (entry == nullptr || entry->stamp != stamp || offset < entry->offset) return false;
+  entries_.Touch(chunk);
+  const std::string& bytes = entry->bytes;
+  const uint64_t from = offset - entry->offset;
   const size_t have = from < bytes.size() ? std::min<size_t>(out.size(), bytes.size() - from) : 0;
   if (have != 0) std::memcpy(out.data(), bytes.data() + from, have);
   std::fill(out.begin() + static_cast<ptrdiff_t>(have), out.end(), std::byte{0});
@@ -51,10 +51,11 @@ size_t WrittenTails::bytes() const {
   return bytes_;
 }
 
-void WrittenTails::EraseLocked(Entries::iterator entry) {
+void WrittenTails::EraseLocked(ChunkId chunk) {
+  const Entry* entry = entries_.Peek(chunk);
+  if (entry == nullptr) return;
   bytes_ -= entry->bytes.size() + kEntryBytes;
-  by_chunk_.erase(entry->chunk);
-  entries_.erase(entry);
+  entries_.Erase(chunk);
 }
 
 }  // namespace cairn::client

@@ -11,13 +11,12 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <list>
 #include <mutex>
 #include <span>
 #include <string>
-#include <unordered_map>
 
 #include "common/ids.h"
+#include "common/lru.h"
 
 namespace cairn::client {
 
@@ -38,21 +37,18 @@ class WrittenTails {
 
  private:
   struct Entry {
-    ChunkId chunk;
     Stamp stamp;
     uint64_t offset = 0;
     std::string bytes;
   };
-  using Entries = std::list<Entry>;  // least recently used first
 
-  void EraseLocked(Entries::iterator entry);
+  void EraseLocked(ChunkId chunk);
 
   const size_t limit_bytes_;  // constant after construction
 
   mutable std::mutex mu_;
   // Guarded by mu_:
-  Entries entries_;
-  std::unordered_map<ChunkId, Entries::iterator> by_chunk_;
+  Lru<ChunkId, Entry> entries_;
   size_t bytes_ = 0;
 };
 

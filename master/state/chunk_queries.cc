@@ -95,7 +95,7 @@ proto::ChunkLayout LayoutOf(ChunkId chunk, const proto::ChunkRecord& record) {
   layout.set_length(record.length());
   layout.set_allocated_bytes(AllocatedBytes(record));
   if (const uint64_t in_file = LengthInFile(record, layout.base().seq(), record.length()); in_file < record.length()) {
-    // Readers see nothing beyond it. That more is allocated tells the next writer to cut it off first (FileCore::CutLocked).
+    // Readers see nothing beyond it. That more is allocated tells the next writer to cut it off first (PlaceTracker::Cut).
     layout.set_length(in_file);
     layout.set_allocated_bytes((record.length() / kBlockBytes + 2) * kBlockBytes);
   }

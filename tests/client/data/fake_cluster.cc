@@ -145,7 +145,7 @@ std::vector<ServerId> FakeMaster::TakenBack() {
   return taken_back_;
 }
 
-// The configuration procedure of docs/protocol.md, on stores that can be reached.
+// The configuration procedure of docs/design/replication.md, on stores that can be reached.
 Result<ChunkPlace> FakeMaster::ReconfigureLocked(ChunkPlace& place) {
   const uint32_t read_quorum =
       static_cast<uint32_t>(place.config.members.size()) - place.config.write_quorum + 1;

@@ -21,7 +21,7 @@ class FilesAheadTest : public ::testing::Test {
   // The fake master knows one file. Each of its chunks stands for a small one here, with its index as the inode.
   void SetUp() override { Start(std::chrono::hours(1)); }
   void Start(std::chrono::milliseconds patience) {
-    ahead_.emplace(&context_, patience);
+    ahead_.emplace(&ahead_context_, patience);
     context_.ahead = &*ahead_;
   }
   void Make(uint64_t first, uint64_t last, size_t bytes = 5000) {
@@ -64,6 +64,7 @@ class FilesAheadTest : public ::testing::Test {
 
   FakeCluster cluster_;
   FileDataContext context_ = cluster_.context();
+  const FilesAhead::Context ahead_context_{context_.transport, context_.servers, context_.clock, context_.counters, context_.options};
   std::optional<FilesAhead> ahead_;
   std::map<uint64_t, std::vector<std::byte>> content_;
   uint64_t written_ = 0;

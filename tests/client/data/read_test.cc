@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <atomic>
 #include <random>
 #include <thread>
@@ -387,6 +388,37 @@ TEST(FileDataRead, TheWriterReadsItsOwnBytesWhereverTheyAre) {
   ASSERT_EQ(cluster.Release(*file).ToString(), "ok");
   file->AttachRead(model.size(), {});
   expect_all();
+}
+
+// Read-ahead and the write pipeline have a lock each: a range fetched before a write must never be served after it.
+TEST(FileDataRead, StreamsNeverSeeBytesOlderThanAConcurrentWriteThatReturned) {
+  constexpr size_t kPiece = 128 << 10;
+  constexpr size_t kPieces = 48;
+  FakeCluster cluster({.data = testing::Patient()});
+  Store(cluster, std::vector<std::byte>(kPieces * kPiece));
+  auto file = cluster.NewFile();
+  cluster.OpenForWriting(*file, kPieces * kPiece);
+  std::vector<std::atomic<int>> written(kPieces);
+  std::atomic<bool> done{false};
+  const auto stream = [&] {
+    std::vector<std::byte> got(kPiece);
+    for (size_t i = 0; !done || i < kPieces; ++i) {
+      const int at_least = written[i % kPieces];
+      ASSERT_TRUE(file->Read(i % kPieces * kPiece, got).ok());
+      ASSERT_GE(static_cast<int>(*std::min_element(got.begin(), got.end())), at_least) << "piece " << i % kPieces;
+    }
+  };
+  std::thread first(stream), second(stream);
+  for (int version = 1; version <= 250; ++version) {
+    const size_t piece = static_cast<size_t>(version) * 7 % kPieces;
+    EXPECT_TRUE(file->Write(piece * kPiece, std::vector(kPiece, static_cast<std::byte>(version)), kNow).ok());
+    written[piece] = version;
+    EXPECT_TRUE(file->Flush().ok());
+  }
+  done = true;
+  first.join();
+  second.join();
+  EXPECT_GT(cluster.counters().read_ahead_bytes, 0u);
 }
 
 TEST(FileDataRead, AReadBehindTheFirstMutationOfAnOldChunkWaitsForIt) {

@@ -1,0 +1,54 @@
+#include "client/layout/lease_state.h"
+
+#include <algorithm>
+
+namespace cairn::client {
+namespace {
+
+constexpr int64_t kRetryNanos = 100 * kNanosPerMilli;
+
+}  // namespace
+
+void LeaseState::AttachWrite(Epoch epoch) {
+  mode_ = Mode::kWrite;
+  epoch_ = epoch;
+}
+
+void LeaseState::Detach() {
+  mode_ = Mode::kDetached;
+  epoch_ = {};
+  lost_ = Status::Ok();
+  closing_ = false;
+  ++attachment_;
+}
+
+void LeaseState::Lose(const Status& why) {
+  if (lost_.ok()) lost_ = Status(StatusCode::kLeaseLost, why.message());
+  monitor_.NotifyAll();
+}
+
+Status LeaseState::CheckReadable() const {
+  if (monitor_.shut_down()) return ShuttingDown();
+  if (mode_ == Mode::kDetached) return Status(StatusCode::kLeaseLost, "no lease is held");
+  if (!lost_.ok()) return lost_;
+  return Status::Ok();
+}
+
+Status LeaseState::CheckWritable() const {
+  if (monitor_.shut_down()) return ShuttingDown();
+  if (mode_ != Mode::kWrite) return Status(StatusCode::kLeaseLost, "the write lease is not held");
+  if (!lost_.ok()) return lost_;
+  if (closing_) return Status(StatusCode::kLeaseLost, "the write lease is being given back");
+  return Status::Ok();
+}
+
+bool LeaseState::Pause(int64_t deadline_ns) const {
+  const int64_t until = std::min(deadline_ns, monitor_.Now() + kRetryNanos);
+  const uint64_t attachment = attachment_;
+  while (monitor_.Now() < until && !monitor_.shut_down() && lost_.ok() && attachment == attachment_) {
+    if (monitor_.Wait(until)) return true;
+  }
+  return false;
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,206 @@
+#include "client/read/fetcher.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "client/layout/master_trouble.h"
+#include "common/log.h"
+#include "common/wire/read_reply.h"
+
+namespace cairn::client {
+namespace {
+
+using replication::MemberProblem;
+using wire::MessageType;
+
+constexpr uint32_t kSmallBytes = 64u << 10;
+constexpr uint32_t kMaxHedges = 2;  // two silent replicas of three must not keep a reader from the third
+// From here on the copies that a read from files saves are worth a map of the chunk.
+constexpr uint32_t kLocalBytes = 128u << 10;
+constexpr int64_t kLocalTimeoutMs = 1000;  // others are asked before that
+
+}  // namespace
+
+Fetcher::Fetcher(InodeId inode, const FileDataOptions& options, DataCounters& counters,
+                 const ServerDirectory& servers, MasterPort& master, LocalReader* local,
+                 ReadMonitor& read_monitor, const ServerCaller& caller, ReplicaRanker& ranker)
+    : inode_(inode),
+      options_(options),
+      counters_(counters),
+      servers_(servers),
+      master_(master),
+      local_(local),
+      read_monitor_(read_monitor),
+      caller_(caller),
+      ranker_(ranker) {}
+
+FetchRef Fetcher::Start(const ReadSource& source, uint64_t offset, uint32_t length) {
+  auto fetch = std::make_shared<Fetch>();
+  fetch->chunk = source.chunk;
+  fetch->epoch = source.epoch;
+  fetch->want = source.want;
+  fetch->exact = source.exact;
+  fetch->offset = offset;
+  fetch->length = length;
+  const std::vector<ServerId> order = ranker_.Rank(source.servers, fetch->chunk);
+  fetch->servers = order;
+  fetch->first = order.empty() ? ServerId{} : order.front();
+  fetch->began_ns = read_monitor_.Now();
+  const int64_t usual = ranker_.UsualNanos(order, ServerId{});
+  fetch->reader.emplace(
+      order, replication::ReaderOptions{.hedge_after_ns = std::max(options_.hedge_after_ms * kNanosPerMilli,
+                                                                   kHedgeUsualTimes * usual),
+                                        .max_hedges = kMaxHedges});
+  Poll(fetch);
+  return fetch;
+}
+
+Status Fetcher::Wait(const FetchRef& fetch, int64_t deadline_ns) {
+  while (!fetch->finished) {
+    if (read_monitor_.shut_down()) return ShuttingDown();
+    const int64_t now = read_monitor_.Now();
+    if (now >= deadline_ns) {
+      return Status(StatusCode::kTimeout, "read refused: no replica of chunk " + ToString(fetch->chunk) +
+                                              " answered within " + std::to_string(options_.read_timeout_ms) +
+                                              " ms (" +
+                                              replication::DescribeProblems(fetch->reader->problems()) + ")");
+    }
+    Poll(fetch);  // hedges, when it takes unusually long
+    const int64_t poll = fetch->reader->NextPollNanos().value_or(deadline_ns);
+    if (read_monitor_.Wait(std::min(deadline_ns, poll))) {
+      return Status(StatusCode::kInterrupted, "interrupted while reading");
+    }
+  }
+  return fetch->status;
+}
+
+LocalReader::Outcome Fetcher::ReadLocally(const ServerEntry& server, const wire::ReadRequest& request,
+                                          int64_t timeout_ms, LocalReader::Data* data) {
+  if (local_ == nullptr || !local_->MayServe(server)) return LocalReader::Outcome::kElsewhere;
+  const LocalReader::Outcome outcome =
+      local_->Read(server, request.chunk, request.want, request.offset, request.length, timeout_ms, data);
+  if (outcome == LocalReader::Outcome::kRead) {
+    ++counters_.local_reads;
+    counters_.local_read_bytes += request.length;
+  }
+  return outcome;
+}
+
+void Fetcher::Poll(const FetchRef& fetch) {
+  for (ServerId server : fetch->reader->Poll(read_monitor_.Now())) {
+    if (fetch->asked > fetch->answered) ++counters_.hedged_reads;
+    Ask(fetch, server);
+  }
+}
+
+void Fetcher::Ask(const FetchRef& fetch, ServerId server) {
+  ++fetch->asked;
+  if (fetch->exact && fetch->length >= kLocalBytes && local_ != nullptr) {
+    std::optional<ServerEntry> entry = servers_.Find(server);
+    if (entry && !read_monitor_.shut_down() && local_->MayServe(*entry) && local_->BeginFetch()) {
+      read_monitor_.Run([this, fetch, entry = *std::move(entry)] { FetchLocally(fetch, entry); });
+      return;
+    }
+  }
+  AskRemotely(fetch, server);
+}
+
+// On a thread that may wait for the disk.
+void Fetcher::FetchLocally(const FetchRef& fetch, const ServerEntry& server) {
+  const wire::ReadRequest request{
+      .chunk = fetch->chunk, .want = fetch->want, .offset = fetch->offset, .length = fetch->length};
+  LocalReader::Data data;
+  const LocalReader::Outcome outcome = ReadLocally(server, request, kLocalTimeoutMs, &data);
+  local_->EndFetch();
+  const ReadLock lock(read_monitor_);
+  if (outcome == LocalReader::Outcome::kElsewhere) {
+    if (!read_monitor_.shut_down() && !fetch->finished) AskRemotely(fetch, server.server);
+    return;
+  }
+  const Status status = outcome == LocalReader::Outcome::kRead
+                            ? Status::Ok()
+                            : Status(StatusCode::kTimeout,
+                                     "the disk of " + ToString(server.server) + " did not answer in time");
+  FinishAsk(fetch, server.server, status, status, data.buffer.Share(), data.offset);
+}
+
+void Fetcher::AskRemotely(const FetchRef& fetch, ServerId server) {
+  const wire::ReadRequest request{.chunk = fetch->chunk,
+                                  .want = fetch->want,
+                                  .exact = fetch->exact,
+                                  .offset = fetch->offset,
+                                  .length = fetch->length};
+  caller_.Call(server, MessageType::kRead, net::SharedBytes::Own(wire::Encode(request)), {}, kAskTimeoutMs,
+               [self = read_monitor_.Pin(this), fetch, server](
+                   const Status& transport, std::span<const std::byte> meta, net::SharedBytes data) {
+                 self->OnFetchReply(fetch, server, transport, meta, std::move(data));
+               });
+}
+
+void Fetcher::OnFetchReply(const FetchRef& fetch, ServerId server, const Status& transport,
+                           std::span<const std::byte> meta, net::SharedBytes data) {
+  Status status = transport;
+  uint64_t data_offset = 0;
+  if (status.ok()) {
+    Result<wire::ReadReply> reply = wire::DecodeReadReply(meta);
+    status = reply.status();
+    if (reply.ok()) {
+      status = wire::CheckReadReply(fetch->chunk, fetch->offset, fetch->length, *reply, data.bytes);
+      data_offset = reply->offset;
+      if (status.code() == StatusCode::kCorrupt && reply->status.ok()) ++counters_.corrupt_replies;
+    }
+  }
+  const ReadLock lock(read_monitor_);
+  FinishAsk(fetch, server, transport, status, std::move(data), data_offset);
+}
+
+void Fetcher::FinishAsk(const FetchRef& fetch, ServerId server, const Status& transport, const Status& status,
+                        net::SharedBytes data, uint64_t data_offset) {
+  ++fetch->answered;
+  if (read_monitor_.shut_down() || fetch->finished) return;
+  if (status.ok()) {
+    fetch->data = std::move(data);
+    fetch->data_offset = data_offset;
+    fetch->reader->OnSuccess(server);
+    if (server != fetch->first && !fetch->first_answered) {
+      servers_.trust().Disappointed(fetch->first, read_monitor_.Now());
+    } else if (server == fetch->first && fetch->length <= kSmallBytes) {
+      ranker_.NoteAnswer(server, fetch->servers, read_monitor_.Now() - fetch->began_ns);
+    }
+  } else {
+    ++counters_.read_failovers;
+    ranker_.Suspect(server);
+    if (!transport.ok()) servers_.trust().Disappointed(server, read_monitor_.Now());
+    if (server == fetch->first) fetch->first_answered = true;
+    fetch->reader->OnFailure(server, status);
+  }
+  Settle(fetch);
+}
+
+void Fetcher::Settle(const FetchRef& fetch) {
+  if (fetch->reader->done()) {
+    fetch->finished = true;
+  } else if (fetch->reader->failed()) {
+    fetch->finished = true;
+    fetch->status =
+        fetch->reader->Failure("chunk " + ToString(fetch->chunk) + " at " + ToString(fetch->want));
+  } else {
+    Poll(fetch);
+    return;
+  }
+  const std::vector<MemberProblem> problems = fetch->reader->Reportable();
+  if (!problems.empty()) {
+    std::string text =
+        fmt::format("inode {}: chunk {} at {} is not as it should be on {}", ToString(inode_),
+                    ToString(fetch->chunk), ToString(fetch->want), replication::DescribeProblems(problems));
+    if (text != last_warning_) CAIRN_LOG(Warning, "{}", text);
+    last_warning_ = std::move(text);
+    read_monitor_.Run([this, chunk = fetch->chunk, epoch = fetch->epoch, failures = ToFailures(problems)] {
+      // Only a report: the master also finds out by itself, later.
+      (void)master_.ChunkTrouble(inode_, chunk, epoch, failures, /*need_replacement=*/false);
+    });
+  }
+  read_monitor_.NotifyAll();
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,198 @@
+#include "client/read/file_reader.h"
+
+#include <algorithm>
+#include <cstring>
+#include <optional>
+#include <utility>
+
+#include "client/layout/read_source.h"
+#include "client/read/read_ahead.h"
+#include "common/checksum.h"
+
+namespace cairn::client {
+namespace {
+
+// More gaps than this between buffered writes are read in one piece.
+constexpr size_t kMaxGaps = 4;
+
+// What another look at the layout, or a little patience, may cure.
+bool MayRetry(StatusCode code) {
+  switch (code) {
+    case StatusCode::kStaleReplica:
+    case StatusCode::kUnknownChunk:
+    case StatusCode::kFenced:
+    case StatusCode::kDeleted:
+    case StatusCode::kCorrupt:
+    case StatusCode::kUnavailable:
+    case StatusCode::kTimeout:
+    case StatusCode::kResourceExhausted:
+    case StatusCode::kDamaged:
+    case StatusCode::kIoError:
+      return true;
+    default:
+      return false;
+  }
+}
+
+// What the caller is told when retrying did not help.
+Status FinalError(const Status& status) {
+  switch (status.code()) {
+    case StatusCode::kUnavailable:
+    case StatusCode::kTimeout:
+    case StatusCode::kResourceExhausted:
+      return Status(StatusCode::kNoQuorum, status.message());
+    case StatusCode::kStaleReplica:
+    case StatusCode::kUnknownChunk:
+    case StatusCode::kFenced:
+    case StatusCode::kDeleted:
+    case StatusCode::kCorrupt:
+      return Status(StatusCode::kDamaged, status.message());
+    default:
+      return status;
+  }
+}
+
+}  // namespace
+
+FileReader::FileReader(const FileDataOptions& options, DataCounters& counters, FileMonitor& monitor,
+                       ReadMonitor& read_monitor, const FileShape& shape, const LeaseState& lease,
+                       LayoutCache& layout, WriteView& view, Fetcher& fetcher, Prefetcher& prefetcher,
+                       SmallReader& small_reader)
+    : options_(options),
+      counters_(counters),
+      monitor_(monitor),
+      read_monitor_(read_monitor),
+      shape_(shape),
+      lease_(lease),
+      layout_(layout),
+      view_(view),
+      fetcher_(fetcher),
+      prefetcher_(prefetcher),
+      small_reader_(small_reader) {}
+
+Result<size_t> FileReader::Read(uint64_t offset, std::span<std::byte> buffer) {
+  const int64_t deadline = monitor_.Now() + options_.read_timeout_ms * kNanosPerMilli;
+  for (;;) {
+    CAIRN_RETURN_IF_ERROR(lease_.CheckReadable());
+    if (offset >= shape_.size()) return size_t{0};
+    const size_t n = std::min<uint64_t>(buffer.size(), shape_.size() - offset);
+    if (n == 0) return size_t{0};
+    const Status status = ReadOnce(offset, buffer.first(n));
+    if (status.ok()) {
+      counters_.bytes_read += n;
+      return n;
+    }
+    if (!MayRetry(status.code()) || monitor_.Now() >= deadline) return FinalError(status);
+    layout_.Forget(offset / shape_.chunk_bytes(), (offset + n - 1) / shape_.chunk_bytes());
+    if (lease_.Pause(deadline)) {
+      return Status(StatusCode::kInterrupted, "interrupted while reading");
+    }
+  }
+}
+
+Status FileReader::ReadOnce(uint64_t offset, std::span<std::byte> buffer) {
+  const uint64_t attachment = lease_.attachment();
+  const int64_t deadline = monitor_.Now() + options_.read_timeout_ms * kNanosPerMilli;
+  const uint64_t end = offset + buffer.size();
+  CAIRN_RETURN_IF_ERROR(layout_.Load(offset / shape_.chunk_bytes(), (end - 1) / shape_.chunk_bytes()));
+  if (view_.ReadTail(offset, buffer)) return Status::Ok();
+  const bool was_ahead = small_reader_.ReadFileAhead(offset, buffer);
+  if (attachment != lease_.attachment()) return LeaseGivenBack();
+  if (was_ahead) return Status::Ok();
+  const ReadAhead::Range ahead = prefetcher_.OnRead(offset, buffer.size());
+  if (ahead.empty()) {
+    if (const std::optional<Status> read = small_reader_.Read(offset, buffer)) return *read;
+    if (attachment != lease_.attachment()) return LeaseGivenBack();
+  }
+  std::vector<ReadPart> parts;
+  for (uint64_t at = offset; at < end;) {
+    const uint64_t n = std::min(end - at, shape_.chunk_bytes() - at % shape_.chunk_bytes());
+    CAIRN_RETURN_IF_ERROR(PlanChunk(at, buffer.subspan(at - offset, n), &parts));
+    at += n;
+  }
+  prefetcher_.Prefetch(ahead, view_);
+  std::reverse(parts.begin(), parts.end());
+  while (!parts.empty()) {
+    const ReadPart part = std::move(parts.back());
+    parts.pop_back();
+    Status status = monitor_.Unlocked([&] { return Collect(part, deadline); });
+    if (attachment != lease_.attachment()) return LeaseGivenBack();
+    if (!status.ok()) {
+      prefetcher_.OnChanged(part.offset, part.offset + part.out.size());
+      if (SplitPart(part, &parts)) continue;
+      return status;
+    }
+    prefetcher_.Consume(part.offset, part.out.size());
+  }
+  return Status::Ok();
+}
+
+Status FileReader::PlanChunk(uint64_t offset, std::span<std::byte> out, std::vector<ReadPart>* parts) {
+  const uint64_t index = offset / shape_.chunk_bytes();
+  const uint64_t in_chunk = offset % shape_.chunk_bytes();
+  CAIRN_ASSIGN_OR_RETURN(const ReadSnapshot snapshot, view_.Snapshot(offset, out));
+  const auto& [source, gaps] = snapshot;
+  const ReadLock lock(read_monitor_);
+  if (gaps.size() > kMaxGaps &&
+      gaps.back().offset + gaps.back().length - gaps.front().offset <= kFetchBytes) {
+    const uint64_t from = gaps.front().offset;
+    const FetchRef fetch =
+        fetcher_.Start(source, from, static_cast<uint32_t>(gaps.back().offset + gaps.back().length - from));
+    for (const Gap& gap : gaps) {
+      parts->push_back(
+          {index * shape_.chunk_bytes() + gap.offset, out.subspan(gap.offset - in_chunk, gap.length), fetch});
+    }
+    return Status::Ok();
+  }
+  for (const Gap& gap : gaps) prefetcher_.PlanGap(index, source, gap, in_chunk, out, parts);
+  return Status::Ok();
+}
+
+Status FileReader::Collect(const ReadPart& part, int64_t deadline_ns) {
+  {
+    const ReadLock lock(read_monitor_);
+    CAIRN_RETURN_IF_ERROR(fetcher_.Wait(part.fetch, deadline_ns));
+  }
+  // The data of the fetch does not change any more.
+  const Fetch& fetch = *part.fetch;
+  const uint64_t in_chunk = part.offset % shape_.chunk_bytes();
+  const uint64_t data_end = fetch.data_offset + fetch.data.size();
+  const uint64_t have = in_chunk < data_end ? std::min<uint64_t>(part.out.size(), data_end - in_chunk) : 0;
+  if (have != 0) std::memcpy(part.out.data(), fetch.data.data() + (in_chunk - fetch.data_offset), have);
+  if (have < part.out.size()) std::memset(part.out.data() + have, 0, part.out.size() - have);
+  return Status::Ok();
+}
+
+// Replicas with different bad blocks each fail a large read. Halving ends at single blocks, of which one good
+// copy is enough.
+bool FileReader::SplitPart(const ReadPart& part, std::vector<ReadPart>* parts) {
+  const ReadLock lock(read_monitor_);
+  const Fetch& failed = *part.fetch;
+  const auto corrupt = [](const replication::MemberProblem& problem) {
+    return problem.status.code() == StatusCode::kCorrupt;
+  };
+  if (!failed.finished || BlocksTouched(failed.offset, failed.length) < 2 ||
+      std::ranges::none_of(failed.reader->problems(), corrupt))
+    return false;
+  const uint64_t index = part.offset / shape_.chunk_bytes();
+  if (layout_.IndexOf(failed.chunk) != index) return false;
+  const ChunkPlace& place = layout_.Entry(index).place;
+  if (place.chunk != failed.chunk) return false;
+  ReadSource source{.chunk = place.chunk, .epoch = place.config.epoch};
+  source.want = failed.want;
+  source.exact = failed.exact;
+  source.servers = failed.servers;
+  const auto add = [&](uint64_t offset, std::span<std::byte> out) CAIRN_REQUIRES(ReadRole::kLock) {
+    if (out.empty()) return;
+    parts->push_back(
+        {offset, out,
+         fetcher_.Start(source, offset % shape_.chunk_bytes(), static_cast<uint32_t>(out.size()))});
+  };
+  const uint64_t blocks = BlocksTouched(part.offset, part.out.size());
+  const uint64_t head = blocks < 2 ? 0 : blocks / 2 * kBlockBytes - part.offset % kBlockBytes;
+  add(part.offset + head, part.out.subspan(head));
+  add(part.offset, part.out.first(head));
+  return true;
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,89 @@
+#include "client/write/commit_tracker.h"
+
+#include "client/write/chunk_state.h"
+
+namespace cairn::client {
+
+CommitTracker::CommitTracker(FileShape& shape, const LeaseState& lease, const LayoutCache& layout,
+                             ChunkTable& chunks)
+    : shape_(shape), lease_(lease), layout_(layout), chunks_(chunks) {}
+
+void CommitTracker::Reset() {
+  SetRecordedSize(shape_.size());
+  mtime_ = {};  // the cache knows it
+  mtime_changed_ = false;
+  commit_ = {};
+}
+
+void CommitTracker::SetRecordedSize(uint64_t size) {
+  shape_.set_size(size);
+  confirmed_size_ = size;
+  reported_size_ = size;
+}
+
+void CommitTracker::SetMtime(TimeSpec now) {
+  mtime_ = now;
+  mtime_changed_ = true;
+}
+
+void CommitTracker::DiscardAttributes() {
+  reported_size_ = shape_.size();
+  mtime_changed_ = false;
+}
+
+void CommitTracker::SetDurable(const DurableChunk& reached) {
+  const auto known = std::find_if(commit_.durable.begin(), commit_.durable.end(),
+                                  [&](const DurableChunk& each) { return each.chunk == reached.chunk; });
+  if (known == commit_.durable.end()) {
+    commit_.durable.push_back(reached);
+  } else {
+    *known = reached;
+  }
+}
+
+void CommitTracker::ForgetChunk(ChunkId chunk) {
+  const auto of_it = [chunk](const auto& told) { return told.chunk == chunk; };
+  std::erase_if(commit_.seals, of_it);
+  std::erase_if(commit_.durable, of_it);
+}
+
+PendingCommit CommitTracker::Take() {
+  PendingCommit commit = std::exchange(commit_, {});
+  // The master is not told of a length whose bytes may still be lost: others would read zeros there.
+  const bool clean = chunks_.AllClean();
+  const uint64_t size = clean ? shape_.size() : std::min(shape_.size(), confirmed_size_);
+  if (size != reported_size_) {
+    commit.size = size;
+    reported_size_ = size;
+  }
+  if (std::exchange(mtime_changed_, false)) commit.mtime = mtime_;
+  return commit;
+}
+
+void CommitTracker::Restore(PendingCommit commit) {
+  // The present size and time are at least as new as those that are put back.
+  if (commit.size) reported_size_.reset();
+  mtime_changed_ = mtime_changed_ || commit.mtime.has_value();
+  // Chunks that were cut off meanwhile are not spoken of any more.
+  const auto gone = [&](const auto& told)
+                        CAIRN_REQUIRES(FileRole::kLock) { return !layout_.Contains(told.chunk); };
+  std::erase_if(commit.seals, gone);
+  std::erase_if(commit.durable, gone);
+  commit_.seals.insert(commit_.seals.begin(), commit.seals.begin(), commit.seals.end());
+  commit_.durable.insert(commit_.durable.begin(), commit.durable.begin(), commit.durable.end());
+}
+
+// A writer that vanishes leaves the write lease and its open chunks on record. Their recovery gives the file
+// the length that its last chunk has, and the present time if it grew (master/state/ops/configuration.cc).
+bool CommitTracker::IsRecoverable(bool times_too) const {
+  if (!lease_.writing() || !lease_.lost().ok()) return false;
+  if (shape_.size() == reported_size_) return !times_too || !mtime_changed_;
+  if (shape_.size() == 0) return false;
+  const ChunkState* last = chunks_.Find((shape_.size() - 1) / shape_.chunk_bytes());
+  if (last == nullptr) return false;  // a hole at the end
+  const ChunkState& chunk = *last;
+  const bool open = chunk.writer != nullptr && !chunk.writer->never_begun();
+  return open && chunk.index * shape_.chunk_bytes() + chunk.length == shape_.size();
+}
+
+}  // namespace cairn::client

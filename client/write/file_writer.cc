@@ -1,0 +1,253 @@
+#include "client/write/file_writer.h"
+
+#include <algorithm>
+#include <cstring>
+#include <vector>
+
+#include "client/write/chunk_state.h"
+
+namespace cairn::client {
+namespace {
+
+using replication::MutationKind;
+
+// Dirty data of one file, in windows: enough to keep sending while the caller fills the next buffers, little
+// enough that the memory stays in the processor's cache.
+constexpr uint64_t kDirtyWindows = 4;
+constexpr size_t kMaxLogged = 4096;
+
+}  // namespace
+
+FileWriter::FileWriter(const FileDataOptions& options, DataCounters& counters, net::BufferPool* pool,
+                       FileMonitor& monitor, FileShape& shape, ChangeListener& changes,
+                       const LeaseState& lease, LayoutCache& layout, ChunkTable& chunks, WriteBudget& budget,
+                       CommitTracker& commits, WriteTicker& ticker, WriteBuffer& buffer, PlaceTracker& places,
+                       WriteFailures& failures, Announcer& announcer, SendWindow& window)
+    : options_(options),
+      counters_(counters),
+      pool_(pool),
+      monitor_(monitor),
+      shape_(shape),
+      changes_(changes),
+      lease_(lease),
+      layout_(layout),
+      chunks_(chunks),
+      budget_(budget),
+      commits_(commits),
+      ticker_(ticker),
+      buffer_(buffer),
+      places_(places),
+      failures_(failures),
+      announcer_(announcer),
+      window_(window) {}
+
+Status FileWriter::Write(uint64_t offset, std::span<const std::byte> data, TimeSpec now) {
+  if (data.empty()) return Status::Ok();
+  if (offset + data.size() < offset || offset + data.size() > kMaxFileBytes) {
+    return Status(StatusCode::kFileTooLarge, "the write ends beyond the largest file size");
+  }
+  counters_.bytes_written += data.size();
+  const uint64_t slot_bytes = std::min(kSlotBytes, shape_.chunk_bytes());
+  while (!data.empty()) {
+    const size_t n = std::min<uint64_t>(data.size(), slot_bytes - offset % slot_bytes);
+    const std::span<const std::byte> piece = data.first(n);
+    const uint64_t in_chunk = offset % shape_.chunk_bytes();
+    net::PooledBuffer whole_slot;
+    const FileLock lock(monitor_);
+    if (offset + n > shape_.size()) CAIRN_RETURN_IF_ERROR(places_.KnowTail());
+    CAIRN_RETURN_IF_ERROR(AdmitWrite(n));
+    if (n == slot_bytes) {  // large: copied without the lock, becomes a mutation as it is
+      monitor_.Unlocked([&] {
+        whole_slot = pool_->Acquire(n);
+        std::memcpy(whole_slot.bytes.data(), piece.data(), n);
+      });
+      if (const Status writable = lease_.CheckWritable(); !writable.ok()) {
+        budget_.Release(n);  // no chunk owns this charge yet
+        return writable;
+      }
+    }
+    ChunkState& chunk = chunks_.Ensure(offset / shape_.chunk_bytes());
+    chunks_.MarkActive(chunk);
+    if (n == slot_bytes) {
+      if (chunk.dirty.Overlaps(in_chunk, n)) buffer_.LogDirty(chunk, true);
+      buffer_.Log(chunk, MutationKind::kWrite, in_chunk, n, whole_slot.Share());
+    } else {
+      buffer_.Add(chunk, in_chunk, piece, slot_bytes);
+    }
+    shape_.GrowTo(offset + n);
+    Touch(now);
+    changes_.OnChanged(offset, offset + n);
+    window_.Pump(chunk);
+    ticker_.ArmIfActive();
+    data = data.subspan(n);
+    offset += n;
+  }
+  return Status::Ok();
+}
+
+Status FileWriter::Zero(uint64_t offset, uint64_t length, TimeSpec now) {
+  CAIRN_RETURN_IF_ERROR(lease_.CheckWritable());
+  if (offset >= shape_.size()) return Status::Ok();
+  CAIRN_RETURN_IF_ERROR(ZeroRange(offset, length));
+  Touch(now);
+  ticker_.ArmIfActive();
+  return Status::Ok();
+}
+
+Result<uint64_t> FileWriter::TruncationSeq(uint64_t size) {
+  CAIRN_RETURN_IF_ERROR(lease_.CheckWritable());
+  if (size >= shape_.size()) return uint64_t{0};
+  shape_.BeginShrink((size + shape_.chunk_bytes() - 1) / shape_.chunk_bytes());
+  const int64_t deadline = monitor_.Now() + options_.write_timeout_ms * kNanosPerMilli;
+  Status ready;
+  while (ready.ok() && announcer_.busy() &&
+         monitor_.Now() < deadline) {  // those come before the truncation at the master
+    if (monitor_.Wait(deadline)) ready = Status(StatusCode::kInterrupted, "interrupted before a truncation");
+    if (ready.ok()) ready = lease_.CheckWritable();
+  }
+  if (ready.ok() && size % shape_.chunk_bytes() == 0) return uint64_t{0};
+  if (ready.ok()) ready = places_.PlaceForChange(size / shape_.chunk_bytes());
+  if (!ready.ok()) {
+    shape_.EndShrink();
+    return ready;
+  }
+  ChunkState& chunk = chunks_.Ensure(size / shape_.chunk_bytes());
+  buffer_.LogDirty(chunk, true);
+  window_.Pump(chunk);
+  // Also where there is nothing to cut, or no chunk yet (its announcement may be on the way): from the next
+  // mutation on the master may believe the length of the chunk again.
+  const uint64_t last = chunk.writer != nullptr                ? chunk.writer->last_seq()
+                        : chunk.writable_under(lease_.epoch()) ? chunk.place.config.base.seq
+                                                               : chunk.place.sealed.seq;
+  return last + chunk.log.not_submitted() + 1;
+}
+
+void FileWriter::CancelTruncation() {
+  shape_.EndShrink();
+  window_.LogAndPumpAll();
+}
+
+Status FileWriter::Truncate(uint64_t size, TimeSpec now) {
+  CAIRN_RETURN_IF_ERROR(lease_.CheckWritable());
+  if (size >= shape_.size()) {
+    shape_.EndShrink();
+    if (size > shape_.size()) CAIRN_RETURN_IF_ERROR(places_.KnowTail());
+    shape_.GrowTo(size);
+    Touch(now);
+    return Status::Ok();
+  }
+  const uint64_t boundary = size / shape_.chunk_bytes();
+  const uint64_t rest = size % shape_.chunk_bytes();
+  shape_.CountShrink();
+  shape_.BeginShrink(boundary + (rest != 0 ? 1 : 0));  // also while the layout is asked for
+  if (rest != 0) {
+    if (const Status known = places_.PlaceForChange(boundary); !known.ok()) {
+      shape_.EndShrink();
+      return known;
+    }
+  }
+  const uint64_t first_gone = rest == 0 ? boundary : boundary + 1;
+  for (auto it = chunks_.lower_bound(first_gone); it != chunks_.end(); ++it) {
+    buffer_.Drop(it->second);
+    commits_.ForgetChunk(it->second.place.chunk);
+  }
+  chunks_.EraseFrom(first_gone);
+  if (rest != 0) {
+    ChunkState& chunk = chunks_.Ensure(boundary);
+    budget_.Release(chunk.dirty.TruncateTo(rest));
+    buffer_.LogDirty(chunk, true);
+    if (chunk.length > rest) buffer_.Log(chunk, MutationKind::kTruncate, rest, 0, {});
+    window_.Pump(chunk);
+  }
+  shape_.EndShrink();
+  places_.OnShrunk();
+  commits_.SetRecordedSize(size);  // the master has logged it
+  Touch(now);
+  changes_.OnAllChanged();
+  ticker_.ArmIfActive();
+  monitor_.NotifyAll();
+  return Status::Ok();
+}
+
+uint64_t FileWriter::WriteStaged(uint64_t offset, const std::shared_ptr<StagedPiece>& piece, TimeSpec now) {
+  ChunkState& chunk = chunks_.Ensure(offset / shape_.chunk_bytes());
+  if (chunk.dirty.Overlaps(piece->offset, piece->length)) buffer_.LogDirty(chunk, true);
+  buffer_.Log(chunk, MutationKind::kWrite, piece->offset, piece->length, {}, piece);
+  const uint64_t number = buffer_.last_number();
+  counters_.bytes_copied += piece->length;
+  NoteCopied(offset, piece->length, now);
+  window_.Pump(chunk);
+  return number;
+}
+
+Status FileWriter::WriteHole(uint64_t offset, uint64_t length, TimeSpec now) {
+  if (offset < shape_.size()) CAIRN_RETURN_IF_ERROR(ZeroRange(offset, length));
+  CAIRN_RETURN_IF_ERROR(lease_.CheckWritable());
+  NoteCopied(offset, length, now);
+  return Status::Ok();
+}
+
+// Waits until the file may buffer `bytes` more, and charges them to the budget of all files.
+Status FileWriter::AdmitWrite(uint64_t bytes) {
+  const uint64_t limit = std::max(kDirtyWindows * options_.window_bytes, bytes);
+  for (;;) {
+    CAIRN_RETURN_IF_ERROR(lease_.CheckWritable());
+    size_t logged = 0;
+    const int64_t now = monitor_.Now();
+    for (uint64_t index : chunks_.active()) {
+      ChunkState& chunk = chunks_.at(index);
+      CAIRN_RETURN_IF_ERROR(failures_.Check(chunk, now));
+      logged += chunk.log.not_submitted();
+    }
+    if (budget_.dirty_bytes() + bytes <= limit && logged < kMaxLogged) break;
+    window_.LogAndPumpAll();
+    if (monitor_.Wait(now + kNanosPerSecond)) {
+      return Status(StatusCode::kInterrupted, "interrupted while waiting to buffer a write");
+    }
+  }
+  CAIRN_RETURN_IF_ERROR(budget_.Acquire(bytes, options_.write_timeout_ms));
+  if (const Status writable = lease_.CheckWritable(); !writable.ok()) {  // things changed meanwhile
+    budget_.Release(bytes);
+    return writable;
+  }
+  return Status::Ok();
+}
+
+Status FileWriter::ZeroRange(uint64_t offset, uint64_t length) {
+  const uint64_t end = offset + std::min(length, shape_.size() - offset);
+  const uint64_t last = (end - 1) / shape_.chunk_bytes();
+  CAIRN_RETURN_IF_ERROR(layout_.LoadExisting(offset / shape_.chunk_bytes(), last));
+  // A hole may span more chunks than can be counted: only those that are there matter.
+  std::vector<uint64_t> indexes;
+  for (auto it = chunks_.lower_bound(offset / shape_.chunk_bytes()); it != chunks_.end() && it->first <= last;
+       ++it)
+    indexes.push_back(it->first);
+  for (const uint64_t index : indexes) {
+    const uint64_t chunk_begin = index * shape_.chunk_bytes();
+    const uint64_t in_chunk = std::max(offset, chunk_begin) - chunk_begin;
+    const uint64_t n = std::min(end - chunk_begin, shape_.chunk_bytes()) - in_chunk;
+    CAIRN_RETURN_IF_ERROR(places_.PlaceForChange(index));
+    ChunkState& chunk = chunks_.Ensure(index);
+    buffer_.LogDirty(chunk, true);
+    if (in_chunk < chunk.length) {
+      buffer_.Log(chunk, MutationKind::kZero, in_chunk, std::min(n, chunk.length - in_chunk), {});
+    }
+    changes_.OnChanged(chunk_begin + in_chunk, chunk_begin + in_chunk + n);
+    window_.Pump(chunk);
+  }
+  return Status::Ok();
+}
+
+void FileWriter::Touch(TimeSpec now) {
+  commits_.SetMtime(now);
+  last_write_ns_ = monitor_.Now();
+}
+
+void FileWriter::NoteCopied(uint64_t offset, uint64_t length, TimeSpec now) {
+  shape_.GrowTo(offset + length);
+  Touch(now);
+  changes_.OnChanged(offset, offset + length);
+  ticker_.ArmIfActive();
+}
+
+}  // namespace cairn::client

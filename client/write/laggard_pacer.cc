@@ -1,0 +1,110 @@
+#include "client/write/laggard_pacer.h"
+
+#include <algorithm>
+#include <string>
+#include <vector>
+
+namespace cairn::client {
+namespace {
+
+// Sending is held back for members that lag but go on: at first at most for this part of the write timeout (a
+// second of ten), then for a quarter of the time, saved up to twice that.
+constexpr int64_t kPaceFirstPart = 10;
+constexpr int64_t kPaceShare = 4;
+// A member that answered nothing for this part of the write timeout stands still (78 ms of ten seconds): a
+// writer that waited for it would notice.
+constexpr int64_t kStandstillPart = 128;
+
+}  // namespace
+
+LaggardPacer::LaggardPacer(const FileDataOptions& options, const ServerDirectory& servers,
+                           Transport& transport, FileMonitor& monitor, ChunkTable& chunks,
+                           WriteBudget& budget, Membership& membership)
+    : options_(options),
+      servers_(servers),
+      transport_(transport),
+      monitor_(monitor),
+      chunks_(chunks),
+      budget_(budget),
+      membership_(membership) {}
+
+bool LaggardPacer::Paced() {
+  const int64_t now = monitor_.Now();
+  const int64_t timeout = options_.write_timeout_ms * kNanosPerMilli;
+  const int64_t first = timeout / kPaceFirstPart;
+  if (pace_earned_ns_ == 0) {
+    pace_earned_ns_ = now;
+    pace_allowance_ns_ = first;
+  }
+  const bool wanted = budget_.retained_bytes() > options_.laggard_bytes / 2 && flushes_ == 0 &&
+                      LaggardGoesOn(now - timeout / kStandstillPart);
+  if (wanted && paced_since_ns_ == 0) {
+    pace_allowance_ns_ = std::min(2 * first, pace_allowance_ns_ + (now - pace_earned_ns_) / kPaceShare);
+    pace_earned_ns_ = paced_since_ns_ = now;
+  }
+  if (wanted && now - paced_since_ns_ < pace_allowance_ns_) return true;
+  if (paced_since_ns_ != 0) {
+    pace_allowance_ns_ = std::max<int64_t>(0, pace_allowance_ns_ - (now - paced_since_ns_));
+    pace_earned_ns_ = now;
+    paced_since_ns_ = 0;
+  }
+  return false;
+}
+
+void LaggardPacer::DropLaggards() {
+  const std::vector<uint64_t> active(chunks_.active().begin(), chunks_.active().end());
+  for (uint64_t index : active) {
+    if (budget_.retained_bytes() <= options_.laggard_bytes) return;
+    ChunkState& chunk = chunks_.at(index);
+    if (chunk.writer == nullptr || chunk.log.done_bytes() == 0) continue;
+    const uint64_t kept = chunk.log.done_bytes();
+    for (ServerId server : chunk.place.config.members) {
+      if (!chunk.writer->is_live(server)) continue;
+      if (chunk.writer->acked_seq(server).value_or(0) >= chunk.writer->done_seq()) continue;
+      chunk.writer->OnError(
+          server, Status(StatusCode::kResourceExhausted,
+                         "too slow: " + std::to_string(kept >> 20) + " MiB behind the write quorum"));
+    }
+    budget_.FreeThrough(chunk.log, chunk.writer->released_seq());
+    membership_.ReportDrops(chunk);
+  }
+}
+
+void LaggardPacer::LeaveOutSlow(ChunkState& chunk) {
+  const Laggards& laggards = servers_.laggards();
+  const int64_t now = monitor_.Now();
+  for (ServerId server : chunk.place.config.members) {
+    if (!laggards.Slow(server, now) || !chunk.writer->is_live(server)) continue;
+    if (chunk.writer->live_members() <= chunk.place.config.write_quorum) return;
+    const bool owes =
+        chunk.writer->acked_seq(server).value_or(0) < chunk.writer->last_seq() || chunk.writer->never_begun();
+    const uint64_t unconfirmed =
+        std::max(transport_.Outstanding(server).bytes, chunk.writer->behind_bytes(server));
+    if (!owes || unconfirmed <= laggards.ShareOf(server, options_.laggard_bytes, now)) continue;
+    chunk.writer->OnError(
+        server, Status(StatusCode::kResourceExhausted,
+                       "too slow: " + std::to_string(unconfirmed >> 20) + " MiB are on their way to it"));
+    budget_.FreeThrough(chunk.log, chunk.writer->released_seq());
+    membership_.ReportDrops(chunk);
+  }
+}
+
+// Whether some member that is behind the quorum answered since `since_ns`. A connection that is broken does
+// not count: what that member lacks may have to be sent again from the start.
+bool LaggardPacer::LaggardGoesOn(int64_t since_ns) const {
+  const Laggards& laggards = servers_.laggards();
+  const int64_t now = monitor_.Now();
+  for (uint64_t index : chunks_.active()) {
+    const ChunkState& chunk = chunks_.at(index);
+    if (chunk.writer == nullptr || chunk.log.done_bytes() == 0) continue;
+    for (ServerId server : chunk.place.config.members) {
+      if (!chunk.writer->is_live(server) || chunk.broken.contains(server) || laggards.Slow(server, now))
+        continue;
+      if (chunk.writer->acked_seq(server).value_or(0) >= chunk.writer->done_seq()) continue;
+      if (membership_.AnsweredSince(server, since_ns)) return true;
+    }
+  }
+  return false;
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,211 @@
+#include "client/write/sealer.h"
+
+#include <algorithm>
+#include <map>
+#include <string>
+#include <utility>
+
+namespace cairn::client {
+namespace {
+
+using replication::ChunkWriter;
+
+constexpr uint32_t kReadsBeforeSeal = 32;
+
+}  // namespace
+
+Sealer::Sealer(const FileDataOptions& options, const ServerDirectory& servers, SealGatherer& gatherer,
+               FileMonitor& monitor, WriteEvents& events, const LeaseState& lease, LayoutCache& layout,
+               ChunkTable& chunks, WriteBudget& budget, CommitTracker& commits, TailKeeper& tails,
+               Announcer& announcer, Membership& membership, TakeBack& take_back, LaggardPacer& pacer,
+               SendWindow& window)
+    : options_(options),
+      servers_(servers),
+      gatherer_(gatherer),
+      monitor_(monitor),
+      events_(events),
+      lease_(lease),
+      layout_(layout),
+      chunks_(chunks),
+      budget_(budget),
+      commits_(commits),
+      tails_(tails),
+      announcer_(announcer),
+      membership_(membership),
+      take_back_(take_back),
+      pacer_(pacer),
+      window_(window) {}
+
+IdleSeals Sealer::SealIdle(int64_t idle_ms) {
+  if (lease_.detached()) return {.closed = true};
+  if (!lease_.writing() || !lease_.lost().ok() || monitor_.shut_down()) return {};
+  const int64_t now = monitor_.Now();
+  bool open = announcer_.busy();
+  bool failed = false;
+  if (lease_.closing()) {  // to give the lease back was begun, and the master could not be told or a quorum
+                           // was missing: it may be tried again
+    for (const auto& [index, chunk] : chunks_) {
+      open |= !chunk.clean();
+      failed |= chunk.failed && !chunk.clean();
+    }
+    return {.closed = !open && !pacer_.flushing(), .to_tell = false, .failed = failed, .unfinished = true};
+  }
+  for (auto& [index, chunk] : chunks_) {
+    if (!chunk.clean()) open = true;
+    failed |= chunk.failed && !chunk.clean();
+    ChunkWriter* writer = chunk.writer.get();
+    if (writer == nullptr || writer->never_begun()) continue;  // given back with the lease as never begun
+    if (!chunk.clean() || now - chunk.last_logged_ns < idle_ms * kNanosPerMilli || chunk.taking_back) {
+      open = true;
+      if (idle_ms != 0) take_back_.ProbeLeftOut(chunk, now);
+      continue;
+    }
+    if (!SealChunk(chunk)) open = true;
+  }
+  SendSeals();
+  return {.closed = !open, .to_tell = commits_.has_seals(), .failed = failed};
+}
+
+// An open chunk is read over the network, a closed one from the files of this machine. To open it again takes
+// as long as some ten reads are faster by.
+void Sealer::SealForReads(ChunkState& chunk) {
+  if (++chunk.reads_since < kReadsBeforeSeal || !lease_.writing() || !lease_.lost().ok() ||
+      lease_.closing() || monitor_.shut_down())
+    return;
+  const ChunkWriter* writer = chunk.writer.get();
+  if (writer == nullptr || writer->never_begun() || writer->sealing() || !chunk.clean() || chunk.taking_back)
+    return;
+  (void)SealChunk(chunk);
+  SendSeals();
+}
+
+void Sealer::SendSeals() {
+  std::map<ServerId, std::vector<wire::SealItem>> by_server;
+  for (auto& [index, chunk] : chunks_) {
+    if (chunk.writer == nullptr || !chunk.writer->sealing()) continue;
+    for (const ChunkWriter::SealSend& send : chunk.writer->TakeSealSends()) {
+      by_server[send.server].push_back({chunk.place.chunk, send.stamp});
+    }
+  }
+  const int64_t deadline = monitor_.Now() + options_.laggard_timeout_ms * kNanosPerMilli;
+  for (auto& [server, items] : by_server) {
+    const std::string address = servers_.AddressOf(server);
+    if (address.empty()) {
+      monitor_.Run([this, server = server, items = items] {
+        OnSealReply(server, items,
+                    Status(StatusCode::kUnavailable, "the address of " + ToString(server) + " is not known"),
+                    {});
+      });
+      continue;
+    }
+    for (size_t at = 0; at < items.size(); at += wire::kMaxBatchItems) {
+      const size_t n = std::min<size_t>(wire::kMaxBatchItems, items.size() - at);
+      std::vector<wire::SealItem> part(items.begin() + static_cast<ptrdiff_t>(at),
+                                       items.begin() + static_cast<ptrdiff_t>(at + n));
+      auto done = [self = monitor_.Pin(this), server = server, part](
+                      const Status& status, std::span<const wire::ReplicaItem> replies) {
+        self->OnSealReply(server, part, status, replies);
+      };
+      gatherer_.Send({server, address}, std::move(part), deadline, std::move(done));
+    }
+  }
+}
+
+void Sealer::FinishIfOverdue(ChunkState& chunk) {
+  if (SealOverdue(chunk)) FinishIdleSeal(chunk);
+}
+
+bool Sealer::AllSealed(bool settled) const {
+  const int64_t now = monitor_.Now();
+  for (const auto& [index, chunk] : chunks_) {
+    if (!chunk.clean() || chunk.taking_back) return false;
+    const ChunkWriter* writer = chunk.writer.get();
+    if (writer == nullptr || writer->never_begun()) continue;
+    if (!writer->sealed()) return false;
+    if (!settled) continue;
+    for (const ServerId server : writer->seal_missing()) {
+      if (!gatherer_.IsLate(server, now)) return false;
+    }
+  }
+  return true;
+}
+
+void Sealer::NoteSealed(ChunkState& chunk, SealedChunk* seal) {
+  seal->allocated_bytes = chunk.allocated;
+  seal->allocated_change =
+      static_cast<int64_t>(chunk.allocated) - static_cast<int64_t>(chunk.place.allocated_bytes);
+  layout_.RecordSeal(chunk.index, *seal);
+}
+
+void Sealer::OnSealReply(ServerId server, const std::vector<wire::SealItem>& items, const Status& status,
+                         std::span<const wire::ReplicaItem> replies) {
+  const FileLock lock(monitor_);
+  if (monitor_.shut_down()) return;
+  // Who gives the lease back waits for the last of them, and need not wake at each.
+  bool news = !lease_.closing() || !status.ok();
+  for (size_t i = 0; i < items.size(); ++i) {
+    ChunkState* chunk = chunks_.FindById(items[i].chunk);
+    if (chunk == nullptr || chunk->writer == nullptr) continue;
+    const Status& item = status.ok() ? replies[i].status : status;
+    news = news || !item.ok();
+    chunk->writer->OnSealReply(server, items[i].stamp, item);
+    if (item.ok()) chunk->NoteAllocated(replies[i].allocated_bytes);
+    if (chunk->writer->done_seq() != chunk->last_done_seq) events_.Settle(*chunk);
+    membership_.ReportDrops(*chunk);
+    if (chunk->writer->seal_settled() && SealOverdue(*chunk)) FinishIdleSeal(*chunk);
+  }
+  if (news || AllSealed(true)) monitor_.NotifyAll();
+}
+
+bool Sealer::SealChunk(ChunkState& chunk) {
+  ChunkWriter& writer = *chunk.writer;
+  if (!writer.sealing()) {
+    chunk.sealing_since_ns = monitor_.Now();
+    chunk.sealed_length = chunk.length;
+  }
+  if (!writer.sealed() && (writer.below_quorum() || writer.fenced_by_quorum())) {
+    membership_.Reconfigure(chunk);
+    return false;
+  }
+  if (!writer.StartSeal().ok() || !SealOverdue(chunk)) return false;
+  FinishIdleSeal(chunk);
+  return true;
+}
+
+// Sealed, and whoever did not confirm it had time enough to. When the lease is given back this is left to
+// FlushAndSeal, unless there is something that has to be written first.
+bool Sealer::SealOverdue(const ChunkState& chunk) const {
+  if (lease_.closing() && !chunk.has_unsent()) return false;
+  if (chunk.sealing_since_ns == 0 || chunk.writer == nullptr || !chunk.writer->sealed()) return false;
+  return chunk.writer->seal_settled() ||
+         monitor_.Now() - chunk.sealing_since_ns >= options_.seal_grace_ms * kNanosPerMilli;
+}
+
+void Sealer::FinishIdleSeal(ChunkState& chunk) {
+  const ChunkWriter& writer = *chunk.writer;
+  SealedChunk seal{.chunk = chunk.place.chunk, .stamp = writer.seal_stamp(), .carriers = writer.carriers()};
+  // Without what was written since and waits for the chunk to be opened again.
+  budget_.FreeThrough(chunk.log, writer.last_seq());
+  seal.length = chunk.sealed_length;
+  NoteSealed(chunk, &seal);
+  chunk.sealed_durable = writer.durable_seq() >= writer.last_seq();
+  if (chunk.log.empty()) tails_.Seal(chunk, seal.stamp);
+  chunk.writer.reset();
+  chunk.sealing_since_ns = 0;
+  chunk.last_done_seq = 0;
+  chunk.committed_durable_seq = 0;
+  chunk.activated = false;
+  chunk.retry_at_ns = 0;
+  chunk.broken.clear();
+  chunk.heard_ns.clear();
+  chunk.held_sends.clear();
+  commits_.AddSeal(std::move(seal));
+  if (chunk.log.empty() && chunk.dirty.empty()) {
+    chunk.waiting_since_ns = 0;
+    chunks_.MarkIdle(chunk);
+  } else {
+    window_.Pump(chunk);
+  }
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,50 @@
+// Bounds the bytes that one file has in flight. Opens a chunk when its first mutation is due, and submits
+// logged mutations to its ChunkWriter as room allows.
+//
+// Thread-safety: guarded by the file lock (client/io/monitor.h).
+#pragma once
+
+#include "client/io/data_options.h"
+#include "client/io/monitor.h"
+#include "client/layout/file_shape.h"
+#include "client/layout/lease_state.h"
+#include "client/write/announcer.h"
+#include "client/write/chunk_state.h"
+#include "client/write/chunk_table.h"
+#include "client/write/laggard_pacer.h"
+#include "client/write/mutation_sender.h"
+#include "client/write/write_budget.h"
+#include "client/write/write_buffer.h"
+
+namespace cairn::client {
+
+class SendWindow {
+ public:
+  SendWindow(const FileDataOptions& options, DataCounters& counters, FileMonitor& monitor,
+             const FileShape& shape, const LeaseState& lease, ChunkTable& chunks, WriteBudget& budget,
+             WriteBuffer& buffer, Announcer& announcer, LaggardPacer& pacer, MutationSender& sender);
+
+  // Submits what the window allows and sends what the writer wants sent.
+  void Pump(ChunkState& chunk) CAIRN_REQUIRES(FileRole::kLock);
+  // Pumps the chunks that were waiting for room.
+  void PumpBlocked() CAIRN_REQUIRES(FileRole::kLock);
+  // Starts sending all dirty data.
+  void LogAndPumpAll() CAIRN_REQUIRES(FileRole::kLock);
+
+ private:
+  const FileDataOptions& options_;
+  DataCounters& counters_;
+  FileMonitor& monitor_;
+  const FileShape& shape_;
+  const LeaseState& lease_;
+  ChunkTable& chunks_;
+  WriteBudget& budget_;
+  WriteBuffer& buffer_;
+  Announcer& announcer_;
+  LaggardPacer& pacer_;
+  MutationSender& sender_;
+
+  bool window_blocked_ CAIRN_GUARDED_BY(FileRole::kLock) = false;  // some chunk waits for room
+};
+
+}  // namespace cairn::client

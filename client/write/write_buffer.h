@@ -1,0 +1,53 @@
+// Turns changes into mutations in the chunks' logs. Mutations are numbered across the whole file, so that a
+// flush can wait for one number. Sends nothing.
+//
+// Thread-safety: guarded by the file lock (client/io/monitor.h).
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <span>
+
+#include "client/io/monitor.h"
+#include "client/write/chunk_state.h"
+#include "client/write/chunk_table.h"
+#include "client/write/tail_keeper.h"
+#include "client/write/write_budget.h"
+
+namespace cairn::client {
+
+class WriteBuffer {
+ public:
+  WriteBuffer(FileMonitor& monitor, ChunkTable& chunks, WriteBudget& budget, TailKeeper& tails);
+
+  // Buffers less than a slot, already charged to the budget, and logs what is unlikely to grow further.
+  void Add(ChunkState& chunk, uint64_t in_chunk, std::span<const std::byte> piece, uint64_t slot_bytes)
+      CAIRN_REQUIRES(FileRole::kLock);
+  // Logs all dirty extents, or only those that reach the end of their slot.
+  void LogDirty(ChunkState& chunk, bool all) CAIRN_REQUIRES(FileRole::kLock);
+  // Appends one mutation.
+  void Log(ChunkState& chunk, replication::MutationKind kind, uint64_t offset, uint64_t length,
+           net::SharedBytes data, std::shared_ptr<StagedPiece> staged = nullptr)
+      CAIRN_REQUIRES(FileRole::kLock);
+  // Precondition: nothing of the chunk is submitted.
+  void LogTruncationFirst(ChunkState& chunk, uint64_t length) CAIRN_REQUIRES(FileRole::kLock);
+  // Takes the chunk out of writing and forgets what was buffered for it.
+  void Drop(ChunkState& chunk) CAIRN_REQUIRES(FileRole::kLock);
+  void MeasureRate(int64_t now) CAIRN_REQUIRES(FileRole::kLock);
+  // How fast the file was written in about the last second.
+  uint64_t bytes_per_second() const CAIRN_REQUIRES(FileRole::kLock) { return bytes_per_second_; }
+  uint64_t last_number() const CAIRN_REQUIRES(FileRole::kLock) { return next_number_ - 1; }
+
+ private:
+  FileMonitor& monitor_;
+  ChunkTable& chunks_;
+  WriteBudget& budget_;
+  TailKeeper& tails_;
+
+  uint64_t next_number_ CAIRN_GUARDED_BY(FileRole::kLock) = 1;
+  uint64_t logged_bytes_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;  // since rate_since_ns_
+  int64_t rate_since_ns_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;
+  uint64_t bytes_per_second_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;
+};
+
+}  // namespace cairn::client

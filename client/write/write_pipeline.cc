@@ -1,0 +1,144 @@
+#include "client/write/write_pipeline.h"
+
+#include <vector>
+
+namespace cairn::client {
+namespace {
+
+using replication::ChunkWriter;
+
+}  // namespace
+
+WritePipeline::WritePipeline(const Ports& ports)
+    : options_(ports.options),
+      monitor_(ports.monitor),
+      shape_(ports.shape),
+      lease_(ports.lease),
+      chunks_(ports.pool, ports.layout),
+      budget_(ports.dirty_budget, ports.monitor),
+      commits_(ports.shape, ports.lease, ports.layout, chunks_),
+      tails_(ports.written),
+      ticker_(ports.monitor, *this, chunks_),
+      buffer_(ports.monitor, chunks_, budget_, tails_),
+      places_(ports.shape, ports.lease, ports.layout, chunks_, tails_, ticker_, buffer_),
+      failures_(ports.inode, ports.options, ports.monitor, chunks_, budget_),
+      announcer_(ports.inode, ports.master, ports.monitor, ports.shape, *this, ports.lease, ports.layout,
+                 chunks_, commits_),
+      membership_(ports.inode, ports.options, ports.counters, ports.servers, ports.master, ports.monitor,
+                  ports.shape, *this, ports.lease, ports.layout, chunks_, failures_),
+      take_back_(ports.inode, ports.options, ports.servers, ports.master, ports.monitor, ports.shape, *this,
+                 ports.caller, ports.lease, chunks_, buffer_, membership_),
+      pacer_(ports.options, ports.servers, ports.transport, ports.monitor, chunks_, budget_, membership_),
+      sender_(ports.inode, ports.options, ports.counters, ports.monitor, *this, ports.caller, ports.lease,
+              chunks_, failures_, membership_),
+      window_(ports.options, ports.counters, ports.monitor, ports.shape, ports.lease, chunks_, budget_,
+              buffer_, announcer_, pacer_, sender_),
+      flusher_(ports.transport, ports.monitor, ports.shape, ports.lease, chunks_, commits_, ticker_, buffer_,
+               failures_, pacer_, window_),
+      syncer_(ports.options, ports.transport, ports.monitor, *this, ports.caller, ports.lease, ports.layout,
+              chunks_, commits_, membership_, flusher_),
+      sealer_(ports.options, ports.servers, ports.gatherer, ports.monitor, *this, ports.lease, ports.layout,
+              chunks_, budget_, commits_, tails_, announcer_, membership_, take_back_, pacer_, window_),
+      closer_(ports.options, ports.transport, ports.gatherer, ports.monitor, ports.lease, chunks_, budget_,
+              commits_, tails_, buffer_, failures_, announcer_, membership_, pacer_, window_, sealer_),
+      writer_(ports.options, ports.counters, ports.pool, ports.monitor, ports.shape, ports.changes,
+              ports.lease, ports.layout, chunks_, budget_, commits_, ticker_, buffer_, places_, failures_,
+              announcer_, window_),
+      view_(ports.monitor, ports.shape, ports.lease, chunks_, tails_, failures_, sealer_) {
+  ports.layout.set_listener(&places_);
+}
+
+void WritePipeline::OnAttached(uint64_t size) {
+  commits_.SetRecordedSize(size);
+  if (lease_.writing()) places_.OnWriteLease();
+}
+
+void WritePipeline::Reset() {
+  for (auto& [index, chunk] : chunks_) buffer_.Drop(chunk);
+  chunks_.EraseFrom(0);
+  commits_.Reset();
+  announcer_.Reset();
+  shape_.EndShrink();
+}
+
+void WritePipeline::Discard() {
+  lease_.set_closing(true);
+  for (auto& [index, chunk] : chunks_) buffer_.Drop(chunk);
+  chunks_.MarkAllIdle();
+  commits_.DiscardAttributes();
+  monitor_.NotifyAll();
+}
+
+void WritePipeline::Settle(ChunkState& chunk) {
+  if (Advance(chunk)) monitor_.NotifyAll();
+}
+
+bool WritePipeline::OnMutationAnswered(ChunkState& chunk, EndedFlushes* ended) {
+  const bool news = Advance(chunk);
+  flusher_.EndOpenFlushes(ended, /*tick=*/false);
+  return news;
+}
+
+void WritePipeline::OnTick(EndedFlushes* ended) {
+  flusher_.EndOpenFlushes(ended, /*tick=*/true);
+  if (flusher_.has_open_flushes()) ticker_.Arm();
+  if (monitor_.shut_down() || !lease_.writing()) return;
+  const int64_t now = monitor_.Now();
+  buffer_.MeasureRate(now);
+  if (now - writer_.last_write_ns() >= WriteTicker::kTickMs * kNanosPerMilli)
+    window_.LogAndPumpAll();  // do not hold data for long
+  const std::vector<uint64_t> active(chunks_.active().begin(), chunks_.active().end());
+  for (uint64_t index : active) {
+    ChunkState* found = chunks_.Find(index);
+    if (found != nullptr) TickChunk(*found, now);
+  }
+  ticker_.ArmIfActive();
+}
+
+// After anything that happened to a chunk's writer: counts what is done, frees what is not needed, asks for
+// help, goes on. True: there is news for those who wait.
+bool WritePipeline::Advance(ChunkState& chunk) {
+  ChunkWriter& writer = *chunk.writer;
+  const bool progress = writer.done_seq() != chunk.last_done_seq;
+  chunk.last_done_seq = writer.done_seq();
+  budget_.ConfirmThrough(chunk.log, writer.done_seq());
+  budget_.FreeThrough(chunk.log, writer.released_seq());
+  if (progress || chunk.log.all_done()) {
+    chunk.failed = false;
+    chunk.last_drop = Status::Ok();
+    chunk.time_extended = false;
+    chunk.retry_at_ns = 0;
+    chunk.waiting_since_ns = chunk.log.all_done() ? 0 : monitor_.Now();
+  }
+  membership_.ReportDrops(chunk);
+  if (!chunk.log.all_done() && (writer.below_quorum() || writer.fenced_by_quorum()))
+    membership_.Reconfigure(chunk);
+  window_.Pump(chunk);
+  sender_.SendReady(chunk);
+  window_.PumpBlocked();
+  if (budget_.retained_bytes() > options_.laggard_bytes) pacer_.DropLaggards();
+  pacer_.LeaveOutSlow(chunk);
+  if (chunk.log.empty() && chunk.dirty.empty()) chunks_.MarkIdle(chunk);
+  if (writer.sealing()) sealer_.SendSeals();
+  // Those who wait want a quorum, room, or to hear that there is none: an answer that changes nothing of that
+  // wakes nobody.
+  // Whoever gives the lease back waits for the seal behind it, and whoever syncs for the disks.
+  const bool wanted =
+      progress && monitor_.waiters() > syncer_.disk_waits() && !(lease_.closing() && writer.sealing());
+  return wanted || writer.below_quorum() || writer.fenced_by_quorum();
+}
+
+void WritePipeline::TickChunk(ChunkState& chunk, int64_t now) {
+  if (chunk.writer == nullptr) {
+    window_.Pump(chunk);
+  } else {
+    membership_.CheckMembers(chunk, now);
+    sender_.SendAllHeld(chunk);
+    Settle(chunk);
+    sealer_.FinishIfOverdue(chunk);
+    take_back_.ProbeLeftOut(chunk, now);
+  }
+  (void)failures_.Check(chunk, now);  // noted for the open handles
+}
+
+}  // namespace cairn::client
