@@ -52,10 +52,7 @@ Status DiskSyncer::FlushWithEarlyRound(EarlyFlush* early) {
 }
 
 bool DiskSyncer::WaitForDisks(int64_t deadline_ns) {
-  ++disk_waits_;
-  const bool interrupted = monitor_.Wait(deadline_ns);
-  --disk_waits_;
-  return interrupted;
+  return monitor_.Wait(deadline_ns, FileMonitor::Interest::kDisksOnly);
 }
 
 // What is on the disks of a quorum has been applied by it: usually nothing is left to wait for behind this.

@@ -33,8 +33,6 @@ class DiskSyncer {
 
   // See FileData::FlushDurable.
   Status FlushDurable() CAIRN_REQUIRES(FileRole::kLock);
-  // How many of the monitor's waiters need no wake-up for a confirmed mutation.
-  uint32_t disk_waits() const CAIRN_REQUIRES(FileRole::kLock) { return disk_waits_; }
 
  private:
   // One kFlush to every member concerned.
@@ -78,8 +76,6 @@ class DiskSyncer {
   CommitTracker& commits_;
   Membership& membership_;
   Flusher& flusher_;
-
-  uint32_t disk_waits_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;
 };
 
 }  // namespace cairn::client

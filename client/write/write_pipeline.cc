@@ -123,8 +123,7 @@ bool WritePipeline::Advance(ChunkState& chunk) {
   // Those who wait want a quorum, room, or to hear that there is none: an answer that changes nothing of that
   // wakes nobody.
   // Whoever gives the lease back waits for the seal behind it, and whoever syncs for the disks.
-  const bool wanted =
-      progress && monitor_.waiters() > syncer_.disk_waits() && !(lease_.closing() && writer.sealing());
+  const bool wanted = progress && monitor_.waiters() != 0 && !(lease_.closing() && writer.sealing());
   return wanted || writer.below_quorum() || writer.fenced_by_quorum();
 }
 

@@ -2,6 +2,10 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <atomic>
+#include <chrono>
+#include <thread>
+
 #include "client/client.h"
 #include "tests/client/data/fake_cluster.h"
 
@@ -15,6 +19,50 @@ using wire::MessageType;
 
 constexpr uint64_t kMiB = 1 << 20;
 constexpr TimeSpec kNow{.seconds = 1000};
+
+// Parks the first caller between two waits. Later callers do not poll, so that a missed wake-up shows.
+struct ParkingWaiter final : Waiter {
+  void WaitFor(CondVar& changed, Mutex& mu, int64_t timeout_ns) override {
+    if (!parked || released) return ForThreads()->WaitFor(changed, mu, timeout_ns);
+    other_waits = true;
+    if (!changed.WaitFor(mu, std::chrono::seconds(10))) missed = true;
+  }
+  void NotifyAll(CondVar& changed) override { changed.NotifyAll(); }
+  bool Interrupted() override {
+    if (armed && !parked.exchange(true)) released.wait(false);
+    return false;
+  }
+  std::atomic<bool> armed{false}, parked{false}, released{false}, other_waits{false}, missed{false};
+};
+
+TEST(FileDataSync, AFlushIsWokenWhileASyncIsBetweenTwoWaits) {
+  ParkingWaiter waiter;
+  FakeCluster cluster({.servers = 1, .replicas = 1, .quorum = 1});
+  FileDataContext context = cluster.context();
+  context.waiter = &waiter;
+  auto file = MakeFileData(context, InodeId(7), 4 * kMiB);
+  cluster.OpenForWriting(*file);
+  ASSERT_TRUE(file->Write(0, Pattern(100, 1), kNow).ok());
+  ASSERT_TRUE(file->Flush().ok());
+
+  cluster.server(1).Hold();
+  waiter.armed = true;
+  std::thread sync([&] { EXPECT_TRUE(file->FlushDurable().ok()); });
+  EXPECT_TRUE(FakeCluster::Eventually([&] { return waiter.parked.load(); }));
+  cluster.server(1).Release();
+  EXPECT_TRUE(FakeCluster::Eventually([&] { return context.transport->Outstanding(ServerId(1)).requests == 0; }));
+
+  cluster.server(1).Hold();
+  EXPECT_TRUE(file->Write(0, Pattern(100, 2), kNow).ok());
+  std::thread flush([&] { EXPECT_TRUE(file->Flush().ok()); });
+  EXPECT_TRUE(FakeCluster::Eventually([&] { return waiter.other_waits.load(); }));
+  cluster.server(1).Release();
+  flush.join();
+  EXPECT_FALSE(waiter.missed);
+  waiter.released = true;
+  waiter.released.notify_all();
+  sync.join();
+}
 
 TEST(FileDataSync, DurableMeansOnTheDisksOfTheQuorum) {
   FakeCluster cluster;
