@@ -1,10 +1,13 @@
 #include "tests/sim/service/chunk_watch.h"
 
+#include <algorithm>
+
 namespace cairn::sim::service {
 
 void ChunkWatch::OnPlaces(InodeId inode, const std::vector<client::ChunkPlace>& places) {
   for (const client::ChunkPlace& place : places) {
     places_[place.chunk] = {inode, place.index, place.allocated_bytes > place.length};
+    if (place.chunk) lowest_write_quorum_ = std::min(lowest_write_quorum_, place.config.write_quorum);
   }
 }
 

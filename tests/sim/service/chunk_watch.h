@@ -29,6 +29,8 @@ class ChunkWatch {
   void OnShrink(InodeId inode, uint64_t chunks);
   void OnDetached(InodeId inode) { files_.erase(inode); }
 
+  // Of all configurations that the client has heard of.
+  uint32_t lowest_write_quorum() const { return lowest_write_quorum_; }
   // Under the present lease.
   uint64_t Shrinks(InodeId inode) { return files_[inode].shrinks; }
   // The writes to chunks that were not sealed since: their writer hears of it if they are lost.
@@ -52,6 +54,7 @@ class ChunkWatch {
   World& world_;
   std::map<ChunkId, Place> places_;
   std::map<InodeId, File> files_;
+  uint32_t lowest_write_quorum_ = UINT32_MAX;
 };
 
 }  // namespace cairn::sim::service

@@ -96,7 +96,9 @@ void ClientNode::AcknowledgeClean() {
 
 void ClientNode::OnReconfigured(const proto::Reconfigured& notice) {
   OpenFile& file = FileOf(InodeId(notice.inode()));
-  if (file.data != nullptr) file.data->OnReconfigured(client::FromProto(notice.layout()));
+  const client::ChunkPlace place = client::FromProto(notice.layout());
+  data_->watch().OnPlaces(file.inode, {place});
+  if (file.data != nullptr) file.data->OnReconfigured(place);
 }
 
 void ClientNode::OnServers(const google::protobuf::RepeatedPtrField<proto::ServerAddress>& servers) {

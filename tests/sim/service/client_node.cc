@@ -328,9 +328,10 @@ void ClientNode::WriteOnce(OpenFile& file) {
 
 // As close(2), with or without a thread that waits: what was written before is acknowledged.
 void ClientNode::Flush(OpenFile& file) {
-  const auto done = [this, inode = file.inode, tokens = file.unconfirmed](bool confirmed) {
+  const auto done = [this, inode = file.inode, tokens = file.unconfirmed, shrinks = data_->watch().Shrinks(file.inode)](bool confirmed) {
     if (!confirmed || !session_.LeasesValid()) return;
     world_.Mark("a flush returned");
+    if (data_->watch().Shrinks(inode) == shrinks) history_.OnFlushed(inode, tokens.back(), data_->watch().lowest_write_quorum());
     for (const uint64_t token : tokens) history_.OnAcknowledged(inode, token);
   };
   if (world_.Chance(700)) return file.data->FlushThen(done);

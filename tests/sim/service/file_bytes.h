@@ -49,6 +49,7 @@ class MutationTable {
     auto operator<=>(const Change&) const = default;
   };
   uint64_t TokenOf(Change change);
+  const Change& ChangeOf(uint64_t token) const { return changes_[token]; }
   // What the chunk shows, and how long it is, after these mutations.
   Cells CellsAfter(const Content& mutations) const;
 

@@ -20,6 +20,10 @@ std::string WriteName(uint64_t token) {
 
 void History::OnReplicaChanged(ServerId server, ChunkId chunk, const Replica* before, const Replica* after) {
   if (after == nullptr) return;
+  const bool grew = before != nullptr && IsPrefix(before->content, after->content);
+  for (size_t i = grew ? before->content.size() : 0; i < after->content.size(); ++i) {
+    for (const uint64_t write : mutations_.ChangeOf(after->content[i]).cells) applied_by_[write].insert(server);
+  }
   Chunk& each = chunks_[chunk];
   const Stamp stamp = after->state.accepted;
   const auto [at, fresh] = each.at.try_emplace(stamp, after->content);
@@ -68,6 +72,11 @@ void History::OnAcknowledged(InodeId inode, uint64_t token) {
 }
 void History::OnFsynced(InodeId inode, const std::vector<uint64_t>& tokens) {
   for (const uint64_t token : tokens) WriteOf(inode, token).acknowledged = WriteOf(inode, token).fsynced = true;
+}
+void History::OnFlushed(InodeId inode, uint64_t token, uint32_t write_quorum) {
+  const size_t replicas = applied_by_[token].size();
+  if (replicas >= write_quorum) return;
+  Fail("promise 1: a flush of " + Name(inode) + " returned when " + std::to_string(replicas) + " replicas had " + WriteName(token));
 }
 void History::OnToldLost(InodeId inode, uint64_t token) { WriteOf(inode, token).told_lost = true; }
 void History::OnClientLost(NodeId client) {

@@ -51,6 +51,8 @@ class History final : public ReplicaObserver {
   // On W replicas; on W disks and in the master's log.
   void OnAcknowledged(InodeId inode, uint64_t token);
   void OnFsynced(InodeId inode, const std::vector<uint64_t>& tokens);
+  // A flush that began right after this write has returned, and no truncation came between: a quorum must have applied the write itself.
+  void OnFlushed(InodeId inode, uint64_t token, uint32_t write_quorum);
   // Its application heard an error for it.
   void OnToldLost(InodeId inode, uint64_t token);
   // The client died, lost its session or a lease: what it had not got to W replicas may be lost.
@@ -157,6 +159,7 @@ class History final : public ReplicaObserver {
 
   World& world_;
   MutationTable mutations_;
+  std::map<uint64_t, std::set<ServerId>> applied_by_;  // by the token of a write: who ever had it
   std::map<InodeId, File> files_;
   std::map<std::string, std::vector<Binding>> names_;
   std::map<std::string, int> removes_open_;
