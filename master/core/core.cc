@@ -452,12 +452,7 @@ Status Core::CommitRound() {
     CAIRN_RETURN_IF_ERROR(txn_.status());
     SetAppliedIndex(log_index_, &txn_);
     forgotten_->NoteEpochs();
-    Status status = store_->CommitAndTell(&txn_, [this] {
-      committed_index_.store(log_index_, std::memory_order_release);
-      if (options_.metadata_sync_always) return;
-      FlushOutbox();
-      if (send_now_) send_now_();
-    });
+    Status status = store_->Commit(&txn_);
     if (!status.ok()) {
       // The transaction is as it was and everything that depends on it is still held back, so with a full
       // disk the round can be committed as soon as there is space; nothing else can be done meanwhile.
@@ -468,6 +463,7 @@ Status Core::CommitRound() {
       }
       return status;
     }
+    committed_index_.store(log_index_, std::memory_order_release);
     if (options_.metadata_sync_always) {
       CAIRN_RETURN_IF_ERROR(store_->SyncLog());
       PublishDurable(log_index_);
@@ -480,7 +476,6 @@ Status Core::CommitRound() {
   return Status::Ok();
 }
 
-// Uses neither the store nor the transaction.
 void Core::FlushOutbox() {
   // Every waiter's index is committed by now, so one sync that starts after this covers them all.
   if (std::exchange(sync_wanted_, false) && request_sync_ && committed_index() > durable_index()) request_sync_();

@@ -99,8 +99,6 @@ class Core {
   // `request` is called by the core thread after a commit for whose durability somebody waits: the log is to be
   // synced at once. Set before the first RunOnce; without it waiters wait for whoever syncs the log.
   void SetSyncRequest(std::function<void()> request) { request_sync_ = std::move(request); }
-  // For channels that gather: called when what they were given is to leave before the round is over. It must not call the core.
-  void SetSendNow(std::function<void()> send) { send_now_ = std::move(send); }
   uint64_t committed_index() const { return committed_index_.load(std::memory_order_acquire); }
   uint64_t durable_index() const { return durable_index_.load(std::memory_order_acquire); }
   MetaStore& store() { return *store_; }
@@ -303,7 +301,6 @@ class Core {
   std::multimap<uint64_t, std::function<void()>> when_durable_;
   bool sync_wanted_ = false;  // somebody waits for durability since the last request for a sync
   std::function<void()> request_sync_;
-  std::function<void()> send_now_;
 
   std::vector<std::pair<std::shared_ptr<SessionChannel>, proto::MasterMessage>> session_outbox_;
   std::vector<std::pair<std::shared_ptr<ServerChannel>, proto::MasterToChunkserver>> server_outbox_;

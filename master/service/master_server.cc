@@ -102,7 +102,6 @@ struct MasterServer::State {
   // The loop's wake-ups are in the core's time.
   void StartLoop(const Clock* clock) {
     core_loop = std::make_unique<net::EventLoopThread>("core", clock);
-    core->SetSendNow([loop = core_loop->loop()] { loop->RunSends(); });
     core->inbox().SetWaker([this] { WakeCore(); });
     WakeCore();
   }

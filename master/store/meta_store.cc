@@ -23,10 +23,4 @@ std::string KeyAfter(std::string_view prefix) {
   return key;
 }
 
-Status MetaStore::CommitAndTell(MetaTxn* txn, const std::function<void()>& logged) {
-  CAIRN_RETURN_IF_ERROR(Commit(txn));
-  logged();
-  return Status::Ok();
-}
-
 }  // namespace cairn::master

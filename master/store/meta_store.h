@@ -100,9 +100,6 @@ class MetaStore {
   // stays as it is, on an error: kNoSpace (the disk is full; may be tried again) or kIoError (stop the
   // process: its memory and the disk may differ).
   virtual Status Commit(MetaTxn* txn) = 0;
-  // The same, and calls `logged` once as soon as the entry is in the log, which may be before the store can be read with it: `logged` must
-  // use neither the store nor `txn`. Snapshots that others take from then on have the changes. No kNoSpace follows it.
-  virtual Status CommitAndTell(MetaTxn* txn, const std::function<void()>& logged);
   // Everything that was committed before the call is on disk when it returns. From any thread, beside
   // commits.
   virtual Status SyncLog() = 0;

@@ -19,7 +19,7 @@ using ColumnFamilies = std::array<rocksdb::ColumnFamilyHandle*, kFamilyCount>;
 
 // Closes column families and database when it goes.
 struct OpenDatabase {
-  std::unique_ptr<rocksdb::Env> env;  // log_watch.h
+  std::unique_ptr<rocksdb::Env> env;  // rocksdb_integrity.h
   std::unique_ptr<rocksdb::DB> db;
   ColumnFamilies families{};
   rocksdb::ColumnFamilyHandle* default_family = nullptr;  // unused, but RocksDB insists on it

@@ -7,14 +7,12 @@
 #include <array>
 #include <atomic>
 #include <filesystem>
-#include <mutex>
 #include <utility>
 #include <vector>
 
 #include "common/durable_files.h"
 #include "common/mark_file.h"
 #include "common/mutex.h"
-#include "master/store/log_watch.h"
 #include "master/store/meta_txn.h"
 #include "master/store/rocksdb_integrity.h"
 #include "master/store/rocksdb_internal.h"
@@ -119,20 +117,12 @@ class RocksdbStore final : public MetaStore {
     return std::make_unique<RocksdbReader>(&database_, nullptr, directory_);
   }
   std::unique_ptr<MetaReader> Snapshot() const override {
-    const std::lock_guard lock(told_mu_);
     return std::make_unique<RocksdbReader>(&database_, database_.db->GetSnapshot(), directory_);
   }
 
   Status Commit(MetaTxn* txn) override {
-    return CommitAndTell(txn, [] {});
-  }
-
-  Status CommitAndTell(MetaTxn* txn, const std::function<void()>& logged) override {
     CAIRN_RETURN_IF_ERROR(txn->status());
-    if (txn->empty()) {
-      logged();
-      return Status::Ok();
-    }
+    if (txn->empty()) return Status::Ok();
     if (disk_was_full_) {
       // After a failed write RocksDB refuses everything until it is told to look again. Busy: it looks
       // already, every few seconds; the write below tells whether it found space.
@@ -148,29 +138,19 @@ class RocksdbStore final : public MetaStore {
         CAIRN_RETURN_IF_ERROR(ToStatus(added, "collect changes for", directory_));
       }
     }
-    std::unique_lock told(told_mu_, std::defer_lock);
-    LogWatch watch(batch.GetDataSize(), [&] {
-      told.lock();
-      logged();
-    });
     const rocksdb::Status written = database_.db->Write(rocksdb::WriteOptions(), &batch);
-    if (told && !written.ok()) {
-      return {StatusCode::kIoError, "apply what is in the log of the metadata store in " + directory_ + ": " + written.ToString() +
-                                        "; check that disk and start the master again, which reads the log"};
-    }
     if (!written.ok()) {
       Status status = ToStatus(written, "write to", directory_);
       disk_was_full_ = status.code() == StatusCode::kNoSpace;
       return status;
     }
     disk_was_full_ = false;
-    if (!told) logged();
     txn->Committed();
     return Status::Ok();
   }
 
   Status SyncLog() override {
-    const uint64_t sequence = LoggedSequence();
+    const uint64_t sequence = database_.db->GetLatestSequenceNumber();
     CAIRN_RETURN_IF_ERROR(ToStatus(database_.db->SyncWAL(), "sync the log of", directory_));
     // Left to the kernel's writeback: a mark that lags, or that a full disk refuses, is still true.
     MutexLock lock(mark_mu_);
@@ -203,7 +183,7 @@ class RocksdbStore final : public MetaStore {
       return {StatusCode::kNoSpace, "backup refused: " + above.string() + " has " + std::to_string(room >> 10) + " KiB free, less than twice the " +
                                         std::to_string(used_bytes() >> 10) + " KiB of the metadata; make room there"};
     }
-    const uint64_t sequence = LoggedSequence();
+    const uint64_t sequence = database_.db->GetLatestSequenceNumber();
     rocksdb::Checkpoint* raw = nullptr;
     CAIRN_RETURN_IF_ERROR(
         ToStatus(rocksdb::Checkpoint::Create(database_.db.get(), &raw), "back up", directory_));
@@ -236,16 +216,10 @@ class RocksdbStore final : public MetaStore {
   }
 
  private:
-  uint64_t LoggedSequence() const {
-    const std::lock_guard lock(told_mu_);
-    return database_.db->GetLatestSequenceNumber();
-  }
-
   // Constant after construction.
   const std::string directory_;
   const Uuid cluster_;
   const OpenDatabase database_;
-  mutable std::mutex told_mu_;  // held from when a commit was told of until it can be read
   Mutex mark_mu_;
   MarkFile mark_ CAIRN_GUARDED_BY(mark_mu_){SyncedMarkPath(directory_)};
   uint64_t marked_ CAIRN_GUARDED_BY(mark_mu_) = 0;

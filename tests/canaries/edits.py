@@ -176,11 +176,6 @@ CANARIES = [
            "listings_.AwaitTaken(directory,",
            'if (!Broken("names_wait_for_listings")) listings_.AwaitTaken(directory,',
            "fuse_mount_test", "MountTest.WhatWasListedIsNotLookedUpUntilNamesAreDropped"),
-    Canary("answer_follows_log", "master/store/rocksdb_store.cc",
-           "const rocksdb::Status written = database_.db->Write(",
-           'if (Broken("answer_follows_log")) watch.OnFlushed(SIZE_MAX);\n'
-           "const rocksdb::Status written = database_.db->Write(",
-           "meta_store_test", "RocksdbStore.ACommitIsToldOfWhenTheLogHasAllOfIt"),
     Canary("kept_scans_follow_commits", "master/store/meta_txn.cc",
            "cache_.Forget(GroupsOf(family), prefix);",
            'if (!Broken("kept_scans_follow_commits")) cache_.Forget(GroupsOf(family), prefix);',

@@ -14,7 +14,6 @@
 #include <chrono>
 #include <filesystem>
 #include <fstream>
-#include <future>
 #include <random>
 #include <string>
 #include <thread>
@@ -250,32 +249,6 @@ TEST(RocksdbStore, ACommitWithATornEndIsLostWhole) {
   }
 }
 
-// Of all sizes, and across the blocks of the log and the change to the next one: when it is told, nothing more of it is written.
-TEST(RocksdbStore, ACommitIsToldOfWhenTheLogHasAllOfIt) {
-  TempDir dir;
-  RocksdbStoreOptions options = At(dir.Sub("m"));
-  options.write_buffer_bytes = 4 << 20;
-  auto store = OpenRocksdbStore(options);
-  ASSERT_TRUE(store.ok()) << store.status().ToString();
-  const auto reader = (*store)->Latest();
-  int before_the_tables = 0;
-  for (int i = 0; i < 400; ++i) {
-    MetaTxn txn((*store)->Latest());
-    txn.Put(Family::kInodes, NumberKey(i), std::string(i % 10 == 9 ? 4001 * i : 43 * i, 'v'));
-    std::vector<uintmax_t> sizes;
-    std::future<bool> in_snapshot;
-    ASSERT_TRUE((*store)->CommitAndTell(&txn, [&] {
-      sizes.push_back(fs::file_size(NewestLog(dir.Sub("m"))));
-      in_snapshot = std::async(std::launch::async, [&] { return (*store)->Snapshot()->Get(Family::kInodes, NumberKey(i)).has_value(); });
-      in_snapshot.wait_for(std::chrono::milliseconds(1));
-      if (!std::async(std::launch::async, [&] { return reader->Get(Family::kInodes, NumberKey(i)); }).get()) ++before_the_tables;
-    }).ok());
-    ASSERT_THAT(sizes, testing::ElementsAre(fs::file_size(NewestLog(dir.Sub("m"))))) << i;
-    ASSERT_TRUE(in_snapshot.get()) << i;
-  }
-  EXPECT_GT(before_the_tables, 300);
-}
-
 // kill -9 in the middle of commits: every batch that was acknowledged is there, whole.
 TEST(RocksdbStore, EveryAcknowledgedBatchSurvivesAKill) {
   TempDir dir;
@@ -321,27 +294,6 @@ class SmallDisk {
   const std::string directory_;
   bool mounted_ = false;
 };
-
-// Small ones, which are told of from within the write.
-TEST(RocksdbStore, ACommitThatAFullDiskRefusesIsNotToldOf) {
-  TempDir dir;
-  SmallDisk disk(dir.Sub("disk"));
-  if (!disk.mounted()) GTEST_SKIP() << "needs the right to mount a file system";
-  auto store = OpenRocksdbStore(At(dir.Sub("disk/m")));
-  ASSERT_TRUE(store.ok()) << store.status().ToString();
-  const uint64_t room = fs::space(dir.Sub("disk")).available;
-  std::ofstream(dir.Sub("disk/ballast")) << std::string(room - (1 << 20), 'b');
-  MetaTxn txn((*store)->Latest());
-  Status status;
-  int commits = 0;
-  int told = 0;
-  for (; status.ok() && commits < 5000; ++commits) {
-    txn.Put(Family::kInodes, NumberKey(commits), std::string(10'000, 'v'));
-    status = (*store)->CommitAndTell(&txn, [&] { ++told; });
-  }
-  EXPECT_EQ(status.code(), StatusCode::kNoSpace) << status.ToString();
-  EXPECT_EQ(told, commits - 1);
-}
 
 TEST(RocksdbStore, AFullDiskRefusesCommitsUntilThereIsSpaceAgain) {
   TempDir dir;
