@@ -21,9 +21,6 @@ constexpr int kRunAfterMiss = -64;
 constexpr size_t kMaxWindow = 128;
 constexpr size_t kMaxPrepared = 4096;
 constexpr size_t kMaxStreams = 1024;
-constexpr size_t kMaxEmptied = 8;
-constexpr int kMaxDescent = 8;
-constexpr uint64_t kLookAhead = 256;  // entry numbers in which the next directory is looked for
 constexpr size_t kMaxChunks = 4;  // of a file: larger ones are worth their own round trip
 
 proto::DirIndexRecord ParseEntry(const std::string_view value) {
@@ -33,11 +30,6 @@ proto::DirIndexRecord ParseEntry(const std::string_view value) {
 }
 
 }  // namespace
-
-void DeleteAhead::Stream::NoteEmptied(InodeId parent) {
-  emptied.push_back(parent);
-  if (emptied.size() > kMaxEmptied) emptied.erase(emptied.begin());
-}
 
 void DeleteAhead::OnUnlinked(SessionId session, InodeId directory, uint64_t entry) {
   if (streams_.size() >= kMaxStreams && !streams_.contains(session)) {
@@ -59,64 +51,19 @@ void DeleteAhead::OnUnlinked(SessionId session, InodeId directory, uint64_t entr
   stream.last_entry = entry;
   if (stream.run < core_.options().delete_ahead_after || stream.waiting > stream.window / 2) return;
   stream.through = listed_order ? std::max(stream.through, entry) : std::min(stream.through, entry);
-  PrepareSoon(session, /*guess=*/false);
+  PrepareSoon(session);
 }
 
 // In the next round: the answer that is due now goes first. Without room for that nothing is lost.
-void DeleteAhead::PrepareSoon(SessionId session, bool guess) {
+void DeleteAhead::PrepareSoon(SessionId session) {
   Stream& stream = streams_.at(session);
   if (stream.due) return;  // several unlinks may be answered together
-  stream.due = core_.Post([this, session, guess](Core&) {
+  stream.due = core_.Post([this, session](Core&) {
     const auto found = streams_.find(session);
     if (found == streams_.end()) return;
     found->second.due = false;
-    Prepare(session, found->second, guess);
+    Prepare(session, found->second);
   });
-}
-
-bool DeleteAhead::InRun(const Stream& stream) const {
-  return stream.run >= core_.options().delete_ahead_after && core_.now() - stream.last_ns <= kUnlinkPauseNanos;
-}
-
-// Whoever removes a tree goes on in the next directory. Not before a second one of the same parent went: the first may have been all.
-void DeleteAhead::OnDirectoryRemoved(SessionId session, InodeId parent, uint64_t entry) {
-  const auto found = streams_.find(session);
-  if (found == streams_.end() || !InRun(found->second)) return;
-  Stream& stream = found->second;
-  stream.last_ns = core_.now();
-  if (std::find(stream.emptied.begin(), stream.emptied.end(), parent) == stream.emptied.end()) {
-    stream.NoteEmptied(parent);
-    return;
-  }
-  const std::optional<InodeId> next = NextWithFiles(stream, parent, entry);
-  if (!next) return;
-  const Result<proto::InodeRecord> directory = LoadInode(core_.txn(), *next);
-  if (!directory.ok() || directory->last_entry() == 0) return;
-  stream.directory = *next;
-  stream.listed_order = true;
-  stream.last_entry = stream.through = directory->last_entry() - 1;
-  PrepareSoon(session, /*guess=*/true);
-}
-
-std::optional<InodeId> DeleteAhead::NextWithFiles(Stream& stream, InodeId parent, uint64_t entry) {
-  InodeId directory = parent;
-  uint64_t begin = entry + 1;
-  for (int depth = 0; depth < kMaxDescent; ++depth) {
-    const auto it = core_.txn().Scan(Family::kDirIndex, keys::DirIndex(directory, begin), keys::DirIndex(directory, begin + kLookAhead));
-    std::optional<InodeId> inner;
-    for (; it->Valid() && !inner; it->Next()) {
-      const proto::DirIndexRecord next = ParseEntry(it->value());
-      if (next.type() == proto::DIRECTORY) inner = InodeId(next.inode());
-      if (next.type() == proto::REGULAR && depth > 0) return directory;
-    }
-    if (!inner) return std::nullopt;
-    const Result<proto::InodeRecord> record = LoadInode(core_.txn(), *inner);
-    if (!record.ok() || record->last_entry() == 0) return std::nullopt;
-    if (depth > 0) stream.NoteEmptied(directory);
-    directory = *inner;
-    begin = record->last_entry();
-  }
-  return std::nullopt;
 }
 
 std::vector<InodeId> DeleteAhead::Next(Stream& stream) {
@@ -141,7 +88,7 @@ std::vector<InodeId> DeleteAhead::Next(Stream& stream) {
   return files;
 }
 
-void DeleteAhead::Prepare(SessionId session, Stream& stream, bool guess) {
+void DeleteAhead::Prepare(SessionId session, Stream& stream) {
   const std::vector<InodeId> next = Next(stream);
   stream.window = std::min(stream.window * 2, kMaxWindow);
   std::vector<std::pair<InodeId, std::weak_ptr<DeleteProcedure>>> batch;
@@ -152,7 +99,7 @@ void DeleteAhead::Prepare(SessionId session, Stream& stream, bool guess) {
     batch.emplace_back(file, prepared_.at(file).procedure);
   }
   if (batch.empty()) return;
-  core_.timers().At(core_.now() + kKeepNanos, [this, batch = std::move(batch), guess] { Expire(batch, guess); });
+  core_.timers().At(core_.now() + kKeepNanos, [this, batch = std::move(batch)] { Expire(batch); });
 }
 
 // Only what an unlink would delete as it is now: the last name, closed chunks, nobody who writes.
@@ -202,12 +149,12 @@ bool DeleteAhead::GiveWay(InodeId inode) {
   return true;
 }
 
-void DeleteAhead::Expire(const std::vector<std::pair<InodeId, std::weak_ptr<DeleteProcedure>>>& batch, bool guess) {
+void DeleteAhead::Expire(const std::vector<std::pair<InodeId, std::weak_ptr<DeleteProcedure>>>& batch) {
   for (const auto& [inode, weak] : batch) {
     const auto it = prepared_.find(inode);
     if (it == prepared_.end() || it->second.procedure != weak.lock()) continue;
     // Not the order in which this session removes files.
-    if (const auto stream = streams_.find(it->second.session); stream != streams_.end() && !guess) {
+    if (const auto stream = streams_.find(it->second.session); stream != streams_.end()) {
       stream->second.run = kRunAfterMiss;
       stream->second.window = kFirstWindow;
     }

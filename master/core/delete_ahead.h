@@ -5,7 +5,6 @@
 //
 //   an unlink was committed -> OnUnlinked: a window of the files behind it gets tombstones
 //   the next unlink         -> Take: the tombstones are its own now; it is committed as any other delete
-//   the directory is gone   -> OnDirectoryRemoved: the first files of the one behind it get theirs
 //   anybody else wants the file, or nobody came for two seconds -> the tombstones are taken back
 //
 // A tombstone of a file that stays does no harm: the bytes are there, are read, and still count. But an abort fences every epoch
@@ -35,8 +34,6 @@ class DeleteAhead {
 
   // The session removed a file with its chunks, which had the number `entry` in its directory.
   void OnUnlinked(SessionId session, InodeId directory, uint64_t entry);
-  // The session removed a directory, which had the number `entry` in `parent`.
-  void OnDirectoryRemoved(SessionId session, InodeId parent, uint64_t entry);
   // What is prepared and confirmed for the file; null: nothing.
   const DeleteProcedure* Ready(InodeId inode) const;
   // The tombstones of exactly these chunks (sorted) of the file; null: none are prepared.
@@ -57,8 +54,6 @@ class DeleteAhead {
     size_t window = kFirstWindow;
     size_t waiting = 0;    // prepared and not taken
     bool due = false;      // Prepare is about to run
-    std::vector<InodeId> emptied;  // directories that lose their subdirectories; the last ones
-    void NoteEmptied(InodeId parent);
   };
   struct Prepared {
     std::shared_ptr<DeleteProcedure> procedure;
@@ -67,14 +62,10 @@ class DeleteAhead {
 
   // The files of the next window.
   std::vector<InodeId> Next(Stream& stream);
-  // `guess`: it says nothing about the session if the files stay.
-  void Prepare(SessionId session, Stream& stream, bool guess);
-  void PrepareSoon(SessionId session, bool guess);
-  bool InRun(const Stream& stream) const;
-  // The first directory behind `entry` of `parent`, or in it, that begins with a file.
-  std::optional<InodeId> NextWithFiles(Stream& stream, InodeId parent, uint64_t entry);
+  void Prepare(SessionId session, Stream& stream);
+  void PrepareSoon(SessionId session);
   bool Start(SessionId session, InodeId inode);
-  void Expire(const std::vector<std::pair<InodeId, std::weak_ptr<DeleteProcedure>>>& batch, bool guess);
+  void Expire(const std::vector<std::pair<InodeId, std::weak_ptr<DeleteProcedure>>>& batch);
   void Forget(std::unordered_map<InodeId, Prepared>::iterator it);
 
   Core& core_;

@@ -349,10 +349,8 @@ Progress MutationOp::ApplyNow(Core& core, const Effects& preview, proto::LogComm
   if (!placed.ok()) return WaitsForServers(core, placed) ? Progress::kWaiting : Fail(core, placed);
   if (Creates(request_.op_case())) command.set_new_inode(core.ids().NextInode().value());
   const bool deletes = request_.has_unlink() && procedure_ != nullptr;
-  const InodeId parent(deletes ? request_.unlink().parent() : request_.rmdir().parent());
-  const auto dentry = deletes                ? LoadDentry(core.txn(), parent, request_.unlink().name())
-                      : request_.has_rmdir() ? LoadDentry(core.txn(), parent, request_.rmdir().name())
-                                             : std::nullopt;
+  const InodeId parent(request_.unlink().parent());
+  const auto dentry = deletes ? LoadDentry(core.txn(), parent, request_.unlink().name()) : std::nullopt;
   ApplyResult result = core.Apply(command);
   if (procedure_ != nullptr) {
     if (result.ok()) {
@@ -362,7 +360,6 @@ Progress MutationOp::ApplyNow(Core& core, const Effects& preview, proto::LogComm
       procedure_->Refuse();
     }
   }
-  if (request_.has_rmdir() && dentry && result.ok()) core.delete_ahead().OnDirectoryRemoved(session, parent, dentry->entry());
   UnlockVictims(core);
   return Applied(core, preview, result);
 }
