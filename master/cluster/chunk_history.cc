@@ -7,26 +7,18 @@
 namespace cairn::master {
 
 void ChunkHistory::Add(ChunkId chunk, int64_t wall_ns, std::string text) {
-  auto [it, inserted] = rings_.try_emplace(chunk);
-  if (inserted) {
-    it->second.position = order_.insert(order_.end(), chunk);
-  } else {
-    order_.splice(order_.end(), order_, it->second.position);
-  }
-  std::vector<Happened>& events = it->second.events;
+  std::vector<Happened>* known = rings_.Touch(chunk);
+  std::vector<Happened>& events = known != nullptr ? *known : rings_.Put(chunk);
   events.push_back({wall_ns, std::move(text)});
   if (events.size() > max_events_) events.erase(events.begin());
-  if (rings_.size() > max_chunks_) {
-    rings_.erase(order_.front());
-    order_.pop_front();
-  }
+  if (rings_.size() > max_chunks_) rings_.PopOldest();
 }
 
 std::vector<std::string> ChunkHistory::Of(ChunkId chunk) const {
-  auto it = rings_.find(chunk);
-  if (it == rings_.end()) return {};
+  const std::vector<Happened>* events = rings_.Peek(chunk);
+  if (events == nullptr) return {};
   std::vector<std::string> lines;
-  for (const Happened& event : it->second.events) {
+  for (const Happened& event : *events) {
     const std::time_t seconds = event.wall_ns / kNanosPerSecond;
     std::tm utc{};
     gmtime_r(&seconds, &utc);

@@ -5,12 +5,11 @@
 #pragma once
 
 #include <cstdint>
-#include <list>
 #include <string>
-#include <unordered_map>
 #include <vector>
 
 #include "common/ids.h"
+#include "common/lru.h"
 
 namespace cairn::master {
 
@@ -28,14 +27,10 @@ class ChunkHistory {
     int64_t wall_ns = 0;
     std::string text;
   };
-  struct Ring {
-    std::vector<Happened> events;  // most chunks have one
-    std::list<ChunkId>::iterator position;
-  };
+
   const size_t max_chunks_;
   const size_t max_events_;
-  std::unordered_map<ChunkId, Ring> rings_;
-  std::list<ChunkId> order_;  // touched longest ago first
+  Lru<ChunkId, std::vector<Happened>> rings_;  // most chunks have one event
 };
 
 }  // namespace cairn::master

@@ -58,8 +58,7 @@ void LeaseTable::Index(InodeId inode, const HeldLease& lease) {
   if (lease.mode == LeaseMode::kWrite) {
     session.writes.insert(inode);
   } else {
-    session.reads.push_back(inode);
-    session.read_position[inode] = std::prev(session.reads.end());
+    session.reads.Put(inode);
   }
   if (lease.recalled) {
     recalls_.emplace(lease.recall_deadline_ns, inode, lease.session);
@@ -76,10 +75,7 @@ void LeaseTable::Unindex(InodeId inode, const HeldLease& lease) {
   if (lease.mode == LeaseMode::kWrite) {
     session.writes.erase(inode);
   } else {
-    auto position = session.read_position.find(inode);
-    CAIRN_CHECK(position != session.read_position.end());
-    session.reads.erase(position->second);
-    session.read_position.erase(position);
+    CAIRN_CHECK(session.reads.Erase(inode));
   }
   if (session.reads.empty() && session.writes.empty()) by_session_.erase(it);
 }
@@ -113,9 +109,9 @@ std::vector<RecallOrder> LeaseTable::Grant(InodeId inode, SessionId session, Lea
   // exceeded by.
   size_t excess = mine.reads.size() - options_.max_read_leases_per_session;
   for (auto it = mine.reads.begin(); it != mine.reads.end() && excess > 0; ++it, --excess) {
-    HeldLease* victim = FindMutable(*it, session);
+    HeldLease* victim = FindMutable(it->first, session);
     CAIRN_CHECK(victim != nullptr);
-    StartRecall(*it, *victim, LeaseMode::kNone, false, now_ns, &orders);
+    StartRecall(it->first, *victim, LeaseMode::kNone, false, now_ns, &orders);
   }
   return orders;
 }
@@ -131,9 +127,7 @@ std::vector<RecallOrder> LeaseTable::HoldForRecall(InodeId inode, SessionId sess
 void LeaseTable::Touch(InodeId inode, SessionId session) {
   auto it = by_session_.find(session);
   if (it == by_session_.end()) return;
-  auto position = it->second.read_position.find(inode);
-  if (position == it->second.read_position.end()) return;
-  it->second.reads.splice(it->second.reads.end(), it->second.reads, position->second);
+  it->second.reads.Touch(inode);
 }
 
 void LeaseTable::StartRecall(InodeId inode, HeldLease& lease, LeaseMode leave, bool deleting, int64_t now_ns,
@@ -250,7 +244,10 @@ std::vector<InodeId> LeaseTable::WriteLeases(SessionId session) const {
 std::vector<InodeId> LeaseTable::ReadLeases(SessionId session) const {
   auto it = by_session_.find(session);
   if (it == by_session_.end()) return {};
-  return {it->second.reads.begin(), it->second.reads.end()};
+  std::vector<InodeId> inodes;
+  inodes.reserve(it->second.reads.size());
+  for (const auto& read : it->second.reads) inodes.push_back(read.first);
+  return inodes;
 }
 
 size_t LeaseTable::WriteLeaseCount(SessionId session) const {

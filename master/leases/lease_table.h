@@ -14,7 +14,6 @@
 #pragma once
 
 #include <cstdint>
-#include <list>
 #include <set>
 #include <tuple>
 #include <unordered_map>
@@ -22,6 +21,7 @@
 #include <vector>
 
 #include "common/ids.h"
+#include "common/lru.h"
 
 namespace cairn::master {
 
@@ -111,8 +111,7 @@ class LeaseTable {
 
  private:
   struct PerSession {
-    std::list<InodeId> reads;  // least recently used first
-    std::unordered_map<InodeId, std::list<InodeId>::iterator> read_position;
+    Lru<InodeId> reads;  // least recently used first
     std::unordered_set<InodeId> writes;
     std::set<InodeId> recalled;  // of both
   };
