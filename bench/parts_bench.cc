@@ -9,8 +9,8 @@
 #include "common/checksum.h"
 #include "common/wire/frame.h"
 #include "common/wire/messages.h"
-#include "master/cluster/placement.h"
-#include "master/leases/lease_table.h"
+#include "master/placement/placement.h"
+#include "master/sessions/lease_table.h"
 
 namespace cairn {
 namespace {

@@ -5,34 +5,56 @@ add_subdirectory(state)
 # Leases, sessions, placement, repair plans: no gRPC, no RocksDB, no threads.
 cairn_library(cairn_master_cores
   SOURCES
-    cluster/chunk_history.cc cluster/commander.cc cluster/copysets.cc cluster/disk_roster.cc cluster/latency_watch.cc cluster/placement.cc cluster/rebalance_planner.cc cluster/rebalance_scope.cc cluster/repair_planner.cc
-    cluster/server_registry.cc leases/lease_table.cc leases/session_registry.cc
-    health/chunk_policy.cc health/policy_census.cc health/policy_fit.cc health/usable_space.cc
+    runtime/conversions.cc
+    placement/copysets.cc placement/placement.cc
+    servers/commander.cc servers/disk_roster.cc servers/latency_watch.cc servers/policy_fit.cc
+    servers/server_registry.cc servers/usable_space.cc
+    sessions/lease_table.cc sessions/session_registry.cc
+    chunks/chunk_history.cc
+    repair/chunk_policy.cc repair/repair_planner.cc
+    rebalance/rebalance_planner.cc rebalance/rebalance_scope.cc
+    health/policy_census.cc
   DEPS cairn_common cairn_proto cairn_master_state)
 
-# The core thread with its operations and managers; talks through channels (core/channels.h) and a MetaStore.
+# The leader and its components, from the lowest folder up. They talk through channels (runtime/channels.h) and a MetadataLog.
 cairn_library(cairn_master_core
   SOURCES
-    cluster/erasure.cc cluster/event_log.cc cluster/forgotten_writes.cc cluster/impact.cc cluster/power_loss.cc cluster/rebalancer.cc cluster/repair_manager.cc cluster/repair_steps.cc cluster/repair_writers.cc cluster/replica_audit.cc cluster/replica_patrol.cc cluster/server_keeper.cc cluster/trash_keeper.cc
-    core/admin_browse.cc core/admin_chunk.cc core/admin_replicas.cc core/admin_server.cc core/admin_status.cc core/admin_topology.cc core/chunk_trouble_op.cc core/core.cc core/core_effects.cc
-    core/delete_ahead.cc core/delete_procedure.cc core/file_locks.cc core/hmac.cc core/lease_request_op.cc core/lock_op.cc core/log_tail.cc core/mutation_op.cc core/next_members.cc core/read_op.cc core/reclaim_op.cc
-    core/reconfigure_op.cc core/recover_op.cc core/repair_metadata_op.cc core/request_metrics.cc core/request_op.cc core/server_messages.cc core/session_messages.cc
-    core/writer_op.cc
-    core/admin_session.cc health/findings.cc health/health_watch.cc health/policy_check.cc health/policy_preview.cc
+    runtime/request_metrics.cc runtime/scheduler.cc runtime/silence_clock.cc
+    log/commit_pipeline.cc log/event_log.cc log/id_reserver.cc log/local_log.cc log/log_syncer.cc
+    log/outbox.cc log/space_guard.cc
+    servers/hung_servers.cc servers/server_sender.cc
+    sessions/file_locks.cc sessions/hmac.cc sessions/lease_broker.cc sessions/log_tail.cc
+    sessions/session_lifecycle.cc sessions/session_sender.cc
+    recovery/history_gate.cc recovery/lineage.cc recovery/restore_report.cc recovery/unknown_replicas.cc
+    chunks/delete_procedure.cc chunks/forgotten_writes.cc chunks/next_members.cc chunks/reconfigurations.cc
+    chunks/reconfigure_op.cc chunks/recover_op.cc
+    gc/erasure.cc gc/reclaim_op.cc gc/trash_keeper.cc
+    repair/chunk_loss.cc repair/copy_peers.cc repair/power_loss.cc repair/repair_manager.cc
+    repair/repair_scanner.cc repair/repair_stats.cc repair/repair_steps.cc repair/repair_writers.cc
+    repair/replica_audit.cc repair/replica_check.cc repair/replica_patrol.cc
+    rebalance/rebalancer.cc
+    health/findings.cc health/health_watch.cc health/policy_check.cc health/policy_preview.cc
+    control/server_announcer.cc control/server_keeper.cc control/server_membership.cc
+    control/server_messages.cc
+    requests/chunk_opener.cc requests/chunk_trouble_op.cc requests/delete_ahead.cc requests/inode_waits.cc
+    requests/lease_claims.cc requests/lease_request_op.cc requests/lease_returns.cc requests/lock_op.cc
+    requests/mutation_op.cc requests/read_op.cc requests/refusal_log.cc requests/request_factory.cc
+    requests/request_op.cc requests/session_handshake.cc requests/session_messages.cc requests/writer_op.cc
+    admin/admin_browse.cc admin/admin_chunk.cc admin/admin_locks.cc admin/admin_losses.cc
+    admin/admin_metadata.cc admin/admin_quarantine.cc admin/admin_server.cc admin/admin_session.cc
+    admin/admin_status.cc admin/admin_topology.cc admin/impact.cc admin/repair_metadata_op.cc
+    leader/components.cc leader/effect_dispatcher.cc leader/leader.cc
   DEPS cairn_metrics cairn_master_cores cairn_locks cairn_replication cairn_daemon cairn_meta_txn cairn_master_state
        OpenSSL::Crypto)
 
-add_subdirectory(repair)
 add_subdirectory(console)
 
 # With gRPC around it.
 cairn_library(cairn_master
   SOURCES
     restore.cc service/admin_service.cc service/connections.cc service/frame_service.cc service/master_server.cc service/metadata_checks.cc service/service_port.cc
-    service/status_metrics.cc service/address_prober.cc
+    service/status_metrics.cc service/address_prober.cc recovery/backup_folder.cc recovery/backup_schedule.cc
   DEPS cairn_console cairn_metrics_endpoint cairn_master_core cairn_meta_store cairn_grpc cairn_net)
-
-add_subdirectory(recovery)
 
 cairn_daemon(cairn-master SOURCES main.cc DEPS cairn_master cairn_admin_token cairn_command_pages)
 target_compile_definitions(cairn-master PRIVATE CAIRN_VERSION="${PROJECT_VERSION}")

@@ -10,8 +10,8 @@
 
 #include "common/clock.h"
 #include "common/durable_files.h"
-#include "master/core/id_allocator.h"
-#include "master/core/log_tail.h"
+#include "master/log/id_allocator.h"
+#include "master/log/local_log.h"
 #include "master/recovery/lineage.h"
 #include "master/recovery/restore_report.h"
 #include "master/state/chunk_queries.h"

@@ -33,7 +33,7 @@ struct PlanLine {
 // At least k of n independent ones, each available with probability p.
 double AtLeast(uint32_t k, uint32_t n, double p);
 // How many different sets of N servers hold all copies of some chunk: all of them when chunks are placed at random (and are many),
-// otherwise each of the P = ceil(scatter width / (N - 1)) orders of the servers is cut into n/N sets (master/cluster/copysets.h).
+// otherwise each of the P = ceil(scatter width / (N - 1)) orders of the servers is cut into n/N sets (master/placement/copysets.h).
 double CopysetCount(uint32_t servers, uint32_t replicas, uint32_t scatter_width);
 PlanLine PlanFor(uint32_t replicas, uint32_t write_quorum, const PlanAssumptions& assumptions);
 std::vector<PlanLine> PlanAll(const PlanAssumptions& assumptions);

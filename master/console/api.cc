@@ -21,7 +21,7 @@ constexpr size_t kMaxPathBytes = 4096;
 constexpr char kBearer[] = "Bearer ";
 constexpr char kOperator[] = "console";
 
-// As `cairn --json` prints it (docs/operations.md).
+// As `cairn --json` prints it (docs/reference/cli.md).
 std::string ToJson(const google::protobuf::Message& message) {
   google::protobuf::util::JsonPrintOptions options;
   options.always_print_primitive_fields = true;

@@ -5,7 +5,7 @@
 #include <string_view>
 
 #include "master/health/policy_census.h"
-#include "master/health/usable_space.h"
+#include "master/servers/usable_space.h"
 #include "master/state/queries.h"
 
 namespace cairn::master {

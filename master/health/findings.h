@@ -4,8 +4,8 @@
 // Thread-safety: pure functions.
 #pragma once
 
-#include "master/cluster/server_registry.h"
-#include "master/leases/session_registry.h"
+#include "master/servers/server_registry.h"
+#include "master/sessions/session_registry.h"
 #include "proto/cairn/admin.pb.h"
 
 namespace cairn::master {

@@ -2,34 +2,35 @@
 
 #include <cstdlib>
 
-#include "master/cluster/event_log.h"
-#include "master/cluster/repair_manager.h"
-#include "master/core/core.h"
+#include "master/log/event_log.h"
+#include "master/repair/repair_manager.h"
+#include "master/runtime/round_clock.h"
+#include "master/servers/server_registry.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
+#include "master/store/meta_store.h"
 
 namespace cairn::master {
 
 void HealthWatch::Tick() {
-  if (core_.repair().settled() && !core_.repair().scanning()) awaiting_scan_ = false;
-  for (const auto& [id, server] : core_.servers().all()) {
+  if (deps_.repair.settled() && !deps_.repair.scanning()) awaiting_scan_ = false;
+  for (const auto& [id, server] : deps_.servers.all()) {
     if (!server.up) continue;
     if (!server.reported && !server.downs_ns.empty()) AwaitScan();  // it may be back with fewer replicas
     WatchAddress(server);
     WatchDisks(server);
   }
-  if (LoadCounters(core_.txn()).policies() > PolicyCensus::kPage) census_.Step(core_.txn());
+  if (LoadCounters(deps_.meta).policies() > PolicyCensus::kPage) census_.Step(deps_.meta);
 }
 
-void HealthWatch::AwaitScan() { awaiting_scan_ = CountersOf(core_.txn()).chunks > 0; }
+void HealthWatch::AwaitScan() { awaiting_scan_ = CountersOf(deps_.meta).chunks > 0; }
 
 void HealthWatch::WatchAddress(const ServerInfo& server) {
   if (!server.unreachable.empty() && unreachable_.insert(server.id).second) {
-    core_.events().Add(Severity::kError, "server.unreachable", UnreachableText(server),
-                       {.server = server.id});
+    deps_.events.Add(Severity::kError, "server.unreachable", UnreachableText(server), {.server = server.id});
   } else if (server.reached && unreachable_.erase(server.id) > 0) {
-    core_.events().Add(Severity::kInfo, "server.reachable",
-                       ToString(server.id) + " answers at " + server.address, {.server = server.id});
+    deps_.events.Add(Severity::kInfo, "server.reachable",
+                     ToString(server.id) + " answers at " + server.address, {.server = server.id});
   }
 }
 
@@ -37,13 +38,13 @@ void HealthWatch::WatchDisks(const ServerInfo& server) {
   for (const proto::DiskInfo& disk : server.disks) {
     if (IsHung(disk)) {
       if (!hung_disks_.emplace(server.id, disk.path()).second) continue;
-      core_.events().Add(Severity::kError, "disk.hung",
-                         ToString(server.id) + ": disk " + disk.path() + " is hung: " + HungText(disk),
-                         {.server = server.id});
+      deps_.events.Add(Severity::kError, "disk.hung",
+                       ToString(server.id) + ": disk " + disk.path() + " is hung: " + HungText(disk),
+                       {.server = server.id});
     } else if (hung_disks_.erase({server.id, disk.path()}) > 0 && !disk.failed()) {
-      core_.events().Add(Severity::kInfo, "disk.responding",
-                         ToString(server.id) + ": disk " + disk.path() + " responds again",
-                         {.server = server.id});
+      deps_.events.Add(Severity::kInfo, "disk.responding",
+                       ToString(server.id) + ": disk " + disk.path() + " responds again",
+                       {.server = server.id});
     }
   }
 }
@@ -52,20 +53,20 @@ void HealthWatch::OnClockJump(int64_t jump_seconds) {
   clock_warning_ = "the master's clock jumped " + std::to_string(std::abs(jump_seconds)) + " s " +
                    (jump_seconds > 0 ? "forward" : "back") +
                    "; the trash and maintenances keep their remaining time. Check its time service";
-  clock_warning_until_ns_ = core_.now() + 3600 * kNanosPerSecond;
-  core_.events().Add(Severity::kWarning, "clock.jumped", clock_warning_);
+  clock_warning_until_ns_ = deps_.time.now() + 3600 * kNanosPerSecond;
+  deps_.events.Add(Severity::kWarning, "clock.jumped", clock_warning_);
 }
 
 std::string HealthWatch::ClockWarning() const {
-  return core_.now() < clock_warning_until_ns_ ? clock_warning_ : std::string();
+  return deps_.time.now() < clock_warning_until_ns_ ? clock_warning_ : std::string();
 }
 
 std::vector<PolicyUse> HealthWatch::Policies() {
-  census_.Step(core_.txn());
+  census_.Step(deps_.meta);
   std::vector<PolicyUse> uses = census_.uses();
   // A pass over many policies takes a while, and the root's must always be current.
   if (uses.empty()) uses.push_back({.directory = kRootInode, .directories = 1});
-  if (const auto root = EffectivePolicy(core_.txn(), kRootInode); root.ok()) uses.front().policy = *root;
+  if (const auto root = EffectivePolicy(deps_.meta, kRootInode); root.ok()) uses.front().policy = *root;
   return uses;
 }
 

@@ -15,12 +15,24 @@
 
 namespace cairn::master {
 
-class Core;
+class EventLog;
+class MetaReader;
+class RepairManager;
+class RoundClock;
+class ServerRegistry;
 struct ServerInfo;
 
 class HealthWatch {
  public:
-  explicit HealthWatch(Core& core) : core_(core) {}
+  struct Deps {
+    const RoundClock& time;
+    const MetaReader& meta;
+    EventLog& events;
+    const ServerRegistry& servers;
+    const RepairManager& repair;
+  };
+
+  explicit HealthWatch(const Deps& deps) : deps_(deps) {}
 
   void Tick();
 
@@ -39,7 +51,7 @@ class HealthWatch {
   void WatchAddress(const ServerInfo& server);
   void WatchDisks(const ServerInfo& server);
 
-  Core& core_;
+  const Deps deps_;
   PolicyCensus census_;
   bool awaiting_scan_ = false;
   std::set<ServerId> unreachable_;

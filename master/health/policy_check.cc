@@ -5,11 +5,14 @@
 #include <utility>
 #include <vector>
 
-#include "master/cluster/repair_manager.h"
-#include "master/core/core.h"
-#include "master/health/chunk_policy.h"
+#include "master/repair/chunk_policy.h"
+#include "master/repair/repair_manager.h"
+#include "master/runtime/round_clock.h"
+#include "master/runtime/timers.h"
+#include "master/servers/server_registry.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
+#include "master/store/meta_store.h"
 
 namespace cairn::master {
 namespace {
@@ -24,19 +27,19 @@ bool MayCatchUp(const ChunkFacts& facts, const ServerRegistry& servers) {
          PlacementViolation(facts, servers).empty();
 }
 
-void JudgeChunks(Core& core, InodeId top, const std::vector<ChunkId>& chunks,
+void JudgeChunks(const PolicyChecker::Deps& deps, InodeId top, const std::vector<ChunkId>& chunks,
                  proto::FsckPolicyResponse response, std::function<void(proto::FsckPolicyResponse)> done) {
   std::vector<ChunkId> lagging;
   for (const ChunkId chunk : chunks) {
-    const auto record = ChunkRecordOf(core.txn(), chunk);
+    const auto record = ChunkRecordOf(deps.meta, chunk);
     if (!record || record->state() == proto::CHUNK_DELETING) continue;
     const InodeId inode(record->inode());
-    if (top != kRootInode && !IsBelow(core.txn(), inode, top)) continue;
+    if (top != kRootInode && !IsBelow(deps.meta, inode, top)) continue;
     const bool damaged = record->state() == proto::CHUNK_DAMAGED;
-    const ChunkFacts facts = core.repair().FactsOf(chunk, *record);
-    const std::string detail = damaged ? record->detail() : PolicyViolation(facts, core.servers());
+    const ChunkFacts facts = deps.repair.FactsOf(chunk, *record);
+    const std::string detail = damaged ? record->detail() : PolicyViolation(facts, deps.servers);
     if (!damaged && detail.empty()) continue;
-    if (!damaged && response.waited_ms() < kCatchUpLimitMs && MayCatchUp(facts, core.servers())) {
+    if (!damaged && response.waited_ms() < kCatchUpLimitMs && MayCatchUp(facts, deps.servers)) {
       lagging.push_back(chunk);
       continue;
     }
@@ -44,29 +47,29 @@ void JudgeChunks(Core& core, InodeId top, const std::vector<ChunkId>& chunks,
     problem->set_kind(damaged ? "damaged-chunk" : "below-policy");
     problem->set_inode(inode.value());
     problem->set_chunk(chunk.value());
-    problem->set_path(PathOf(core.txn(), inode));
+    problem->set_path(PathOf(deps.meta, inode));
     problem->set_detail(ReadableName(detail) + " (cairn chunk explain " + std::to_string(chunk.value()) +
                         ")");
   }
   if (lagging.empty()) return done(std::move(response));
   response.set_waited_ms(response.waited_ms() + kCatchUpStepMs);
-  core.timers().At(core.now() + kCatchUpStepMs * kNanosPerMilli,
-                   [&core, top, lagging, response, done = std::move(done)] {
-                     JudgeChunks(core, top, lagging, response, done);
-                   });
+  deps.timers.At(deps.time.now() + kCatchUpStepMs * kNanosPerMilli,
+                 [&deps, top, lagging, response, done = std::move(done)] {
+                   JudgeChunks(deps, top, lagging, response, done);
+                 });
 }
 
 }  // namespace
 
-void CheckChunkPolicies(Core& core, const proto::FsckPolicyRequest& request,
-                        std::function<void(proto::FsckPolicyResponse)> done) {
-  const std::vector<ChunkId> page = AllChunks(core.txn(), ChunkId(request.after()), kPolicyCheckPage);
+void PolicyChecker::CheckChunkPolicies(const proto::FsckPolicyRequest& request,
+                                       std::function<void(proto::FsckPolicyResponse)> done) {
+  const std::vector<ChunkId> page = AllChunks(deps_.meta, ChunkId(request.after()), kPolicyCheckPage);
   proto::FsckPolicyResponse response;
   response.set_chunks_read(page.size());
   response.set_waited_ms(request.waited_ms());
   if (page.size() == kPolicyCheckPage) response.set_next(page.back().value());
   const InodeId top = request.inode() == 0 ? kRootInode : InodeId(request.inode());
-  JudgeChunks(core, top, page, std::move(response), std::move(done));
+  JudgeChunks(deps_, top, page, std::move(response), std::move(done));
 }
 
 }  // namespace cairn::master

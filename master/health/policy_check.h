@@ -9,11 +9,31 @@
 
 namespace cairn::master {
 
-class Core;
+class MetaReader;
+class RepairManager;
+class RoundClock;
+class ServerRegistry;
+class Timers;
 
-// One page. A replica that lags behind a writer is normal and catches up, so the check waits for such chunks,
-// ten seconds at most over all its pages.
-void CheckChunkPolicies(Core& core, const proto::FsckPolicyRequest& request,
-                        std::function<void(proto::FsckPolicyResponse)> done);
+class PolicyChecker {
+ public:
+  struct Deps {
+    const RoundClock& time;
+    Timers& timers;
+    const MetaReader& meta;
+    const ServerRegistry& servers;
+    const RepairManager& repair;
+  };
+
+  explicit PolicyChecker(const Deps& deps) : deps_(deps) {}
+
+  // One page. A replica that lags behind a writer is normal and catches up, so the check waits for such
+  // chunks, ten seconds at most over all its pages.
+  void CheckChunkPolicies(const proto::FsckPolicyRequest& request,
+                          std::function<void(proto::FsckPolicyResponse)> done);
+
+ private:
+  const Deps deps_;
+};
 
 }  // namespace cairn::master

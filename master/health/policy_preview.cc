@@ -4,10 +4,10 @@
 #include <map>
 #include <utility>
 
-#include "master/cluster/commander.h"
-#include "master/health/chunk_policy.h"
-#include "master/health/policy_fit.h"
-#include "master/health/usable_space.h"
+#include "master/repair/chunk_policy.h"
+#include "master/servers/commander.h"
+#include "master/servers/policy_fit.h"
+#include "master/servers/usable_space.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
 #include "master/state/state_machine.h"

@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
-#include "master/cluster/server_registry.h"
 #include "master/health/policy_census.h"
+#include "master/servers/server_registry.h"
 #include "proto/cairn/admin.pb.h"
 
 namespace cairn::master {

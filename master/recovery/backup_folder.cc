@@ -62,7 +62,7 @@ Status BackupFolder::Add(int64_t unix_seconds) {
   CAIRN_RETURN_IF_ERROR(
       store_->Checkpoint(directory_ + "/" + Name(older.empty() ? 1 : older.back().number + 1, unix_seconds)));
   // The wrong backup may have been restored, and the right one may be among these.
-  if (MetaTxn now(store_->Snapshot()); RestoreReport(&now, nullptr).active()) return Status::Ok();
+  if (RestoreReport::ActiveIn(*store_->Snapshot())) return Status::Ok();
   for (size_t i = 0; i + keep_ <= older.size(); ++i) {
     // Half a backup must not keep its name.
     const std::string doomed = older[i].path + kUnfinishedSuffix;

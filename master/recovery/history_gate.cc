@@ -28,15 +28,17 @@ std::string MarkTime(const proto::HistoryMark& mark) {
 
 }  // namespace
 
-HistoryGate::HistoryGate(MetaTxn* txn, const ServerRegistry* servers, std::string cluster_id, int64_t now_ns,
+HistoryGate::HistoryGate(BatchWriter* writer, const ServerRegistry* servers, std::string cluster_id,
                          ServiceRules rules)
-    : txn_(*txn),
+    : writer_(*writer),
       servers_(*servers),
       cluster_id_(std::move(cluster_id)),
       rules_(rules),
-      run_(Uuid::Random().low),
-      hold_until_ns_(now_ns + kWaitForAllNanos) {
-  BeginRun(txn, run_, AppliedIndex(*txn));
+      run_(Uuid::Random().low) {}
+
+void HistoryGate::Start(int64_t now_ns) {
+  hold_until_ns_ = now_ns + kWaitForAllNanos;
+  writer_.Write([this](MetaTxn* txn) { BeginRun(txn, run_, AppliedIndex(*txn)); });
   if (Unheard().empty()) state_ = State::kConfirmed;
 }
 
@@ -44,7 +46,7 @@ std::vector<ServerId> HistoryGate::Unheard() const {
   std::vector<ServerId> unheard;
   for (const auto& [id, server] : servers_.all()) {
     if (server.mode == proto::SERVER_REMOVED || heard_.contains(id)) continue;
-    if (AbilitiesOf(txn_, id).features.Has(Feature::kHistoryMarks)) unheard.push_back(id);
+    if (AbilitiesOf(writer_.reader(), id).features.Has(Feature::kHistoryMarks)) unheard.push_back(id);
   }
   return unheard;
 }
@@ -77,13 +79,13 @@ void HistoryGate::Examine(const proto::Register& request, int64_t now_ns) {
   const auto sent = sent_.find(id);
   const bool sent_here =
       mark.run() == run_ && sent != sent_.end() && mark.log_index() <= sent->second.log_index;
-  if (!request.has_history() || sent_here || ContainsPastMark(txn_, mark) ||
+  if (!request.has_history() || sent_here || ContainsPastMark(writer_.reader(), mark) ||
       !rules_.Hold(ServiceRule::kHistoryIsWitnessed)) {
     if (heard_.empty()) first_heard_ns_ = now_ns;
     if (known) heard_.insert(id);
     return;
   }
-  NoteForeignMark(&txn_, mark);
+  writer_.Write([&](MetaTxn* txn) { NoteForeignMark(txn, mark); });
   if (state_.exchange(State::kConflict) == State::kConflict) return;
   conflict_ = fmt::format(
       "this master's metadata is out of date or a diverged copy: {0} has seen metadata of {1} (log index "
@@ -141,13 +143,14 @@ std::vector<std::pair<ServerId, proto::HistoryMark>> HistoryGate::DueMarks(uint6
     if (!server.up || server.heard_ns == server.registered_ns) continue;
     const Sent& sent = sent_[id];
     if (sent.log_index == durable_index && sent.registered_ns == server.registered_ns) continue;
-    if (AbilitiesOf(txn_, id).features.Has(Feature::kHistoryMarks)) behind.emplace_back(sent.log_index, id);
+    if (AbilitiesOf(writer_.reader(), id).features.Has(Feature::kHistoryMarks))
+      behind.emplace_back(sent.log_index, id);
   }
   if (behind.empty()) return {};
   std::sort(behind.begin(), behind.end());
   behind.resize(std::min(behind.size(), kMarksAtATime));
 
-  const proto::IdLimits limits = ReservedIds(txn_);
+  const proto::IdLimits limits = ReservedIds(writer_.reader());
   proto::HistoryMark mark;
   mark.set_run(run_);
   mark.set_log_index(durable_index);

@@ -18,9 +18,9 @@
 #include <vector>
 
 #include "common/service_rules.h"
-#include "master/cluster/server_registry.h"
-#include "master/core/channels.h"
-#include "master/store/meta_txn.h"
+#include "master/log/batch_writer.h"
+#include "master/runtime/channels.h"
+#include "master/servers/server_registry.h"
 
 namespace cairn::master {
 
@@ -28,9 +28,12 @@ class HistoryGate {
  public:
   enum class State : uint8_t { kWaiting, kConfirmed, kConflict };
 
-  // Begins a run in `txn`. `servers` has those on record; both outlive the gate.
-  HistoryGate(MetaTxn* txn, const ServerRegistry* servers, std::string cluster_id, int64_t now_ns,
+  // `writer` and `servers` outlive the gate.
+  HistoryGate(BatchWriter* writer, const ServerRegistry* servers, std::string cluster_id,
               ServiceRules rules = {});
+
+  // Begins a run. Call once, when `servers` has those on record.
+  void Start(int64_t now_ns);
 
   State state() const { return state_; }
   bool open() const { return state_ == State::kConfirmed; }
@@ -56,12 +59,12 @@ class HistoryGate {
   std::vector<ServerId> Unheard() const;
   void Refuse(const Event& event) const;
 
-  MetaTxn& txn_;
+  BatchWriter& writer_;
   const ServerRegistry& servers_;
   const std::string cluster_id_;
   const ServiceRules rules_;
   const uint64_t run_;
-  const int64_t hold_until_ns_;
+  int64_t hold_until_ns_ = 0;
   std::atomic<State> state_{State::kWaiting};
   std::string conflict_;
   Uuid other_cluster_;

@@ -56,7 +56,8 @@ const char* ChangeDetail(FileChange change) {
 
 Status RestoreReport::Begin(MetaStore* store, Epoch floor) {
   MetaTxn txn(store->Latest());
-  RestoreReport report(&txn, [](InodeId, FileChange) {});
+  OfflineWriter writer(&txn);
+  RestoreReport report(&writer, [](InodeId, FileChange) {});
   report.floor_ = floor;
   report.Store();
   const auto backup = store->Snapshot();
@@ -76,8 +77,9 @@ Status RestoreReport::Begin(MetaStore* store, Epoch floor) {
   return store->Commit(&txn);
 }
 
-RestoreReport::RestoreReport(MetaTxn* txn, Listed listed) : txn_(*txn), listed_(std::move(listed)) {
-  const auto stored = txn_.Get(Family::kMeta, kRestoreReportKey);
+RestoreReport::RestoreReport(BatchWriter* writer, Listed listed)
+    : writer_(*writer), listed_(std::move(listed)) {
+  const auto stored = writer_.reader().Get(Family::kMeta, kRestoreReportKey);
   if (!stored) return;
   floor_ = Epoch(keys::NumberAt(*stored, 0));
   certain_ = keys::NumberAt(*stored, 8);
@@ -85,20 +87,24 @@ RestoreReport::RestoreReport(MetaTxn* txn, Listed listed) : txn_(*txn), listed_(
   new_chunks_ = keys::NumberAt(*stored, 24) != 0;
 }
 
+bool RestoreReport::ActiveIn(const MetaReader& reader) {
+  return reader.Get(Family::kMeta, kRestoreReportKey).has_value();
+}
+
 void RestoreReport::Store() {
-  txn_.Put(Family::kMeta, kRestoreReportKey,
-           keys::Key(floor_.value(), certain_, uncertain_, uint64_t{new_chunks_}));
+  writer_.Put(Family::kMeta, kRestoreReportKey,
+              keys::Key(floor_.value(), certain_, uncertain_, uint64_t{new_chunks_}));
 }
 
 void RestoreReport::Note(InodeId inode, FileChange change) {
   const std::string key = keys::Key(kChangedFilePrefix, inode);
-  if (const auto stored = txn_.Get(Family::kMeta, key)) {
+  if (const auto stored = writer_.reader().Get(Family::kMeta, key)) {
     const auto before = static_cast<FileChange>(stored->front());
     if (before >= change) return;
     --CountOf(before);
   }
   ++CountOf(change);
-  txn_.Put(Family::kMeta, key, keys::Key(static_cast<char>(change)));
+  writer_.Put(Family::kMeta, key, keys::Key(static_cast<char>(change)));
   Store();
   listed_(inode, change);
 }
@@ -123,8 +129,8 @@ void RestoreReport::OnChunkGone(const proto::ChunkRecord& record) {
 
 RestoreReport::Page RestoreReport::Stored(InodeId after) const {
   Page page;
-  auto it =
-      txn_.Scan(Family::kMeta, keys::Key(kChangedFilePrefix, after, '\0'), keys::After(kChangedFilePrefix));
+  auto it = writer_.reader().Scan(Family::kMeta, keys::Key(kChangedFilePrefix, after, '\0'),
+                                  keys::After(kChangedFilePrefix));
   for (; it->Valid() && page.files.size() < kChangedFilesPage; it->Next()) {
     page.files.emplace_back(InodeId(keys::NumberAt(it->key(), kChangedFilePrefix.size())),
                             static_cast<FileChange>(it->value().front()));
@@ -143,13 +149,13 @@ RestoreReport::Page RestoreReport::List(InodeId after) const {
 InodeId RestoreReport::Dismiss(InodeId after) {
   const Page page = Stored(after);
   for (const auto& [inode, change] : page.files) {
-    txn_.Delete(Family::kMeta, keys::Key(kChangedFilePrefix, inode));
+    writer_.Delete(Family::kMeta, keys::Key(kChangedFilePrefix, inode));
     --CountOf(change);
   }
   if (certain_ + uncertain_ > 0) {
     Store();
   } else {
-    txn_.Delete(Family::kMeta, kRestoreReportKey);
+    writer_.Delete(Family::kMeta, kRestoreReportKey);
     floor_ = Epoch{};
   }
   return page.next;

@@ -11,7 +11,8 @@
 #include <vector>
 
 #include "common/replication/types.h"
-#include "master/store/meta_txn.h"
+#include "master/log/batch_writer.h"
+#include "master/store/meta_store.h"
 #include "proto/cairn/state.pb.h"
 
 namespace cairn::master {
@@ -39,9 +40,11 @@ class RestoreReport {
   // Part of a restore: lists what the backup itself shows to be at risk. All epochs from before the restore
   // are below `floor`.
   static Status Begin(MetaStore* store, Epoch floor);
+  // Whether `reader` has a report that was not dismissed.
+  static bool ActiveIn(const MetaReader& reader);
 
   // `listed` hears of each change that replicas bring to light.
-  RestoreReport(MetaTxn* txn, Listed listed);
+  RestoreReport(BatchWriter* writer, Listed listed);
 
   bool active() const { return static_cast<bool>(floor_); }
   uint64_t files() const { return certain_ + (new_chunks_ ? uncertain_ : 0); }
@@ -61,7 +64,7 @@ class RestoreReport {
   uint64_t& CountOf(FileChange change) { return change == FileChange::kUncertain ? uncertain_ : certain_; }
   void Store();
 
-  MetaTxn& txn_;
+  BatchWriter& writer_;
   const Listed listed_;
   Epoch floor_;
   uint64_t certain_ = 0;

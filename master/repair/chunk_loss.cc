@@ -2,9 +2,10 @@
 
 #include <algorithm>
 
-#include "master/cluster/repair_manager.h"
-#include "master/core/core.h"
-#include "master/core/reconfigure_op.h"
+#include "master/chunks/reconfigurations.h"
+#include "master/chunks/reconfigure_op.h"
+#include "master/repair/repair_manager.h"
+#include "master/servers/server_registry.h"
 #include "master/state/chunk_queries.h"
 
 namespace cairn::master {
@@ -23,21 +24,21 @@ std::string_view LossKindName(LossKind kind) {
   return "unknown";
 }
 
-std::optional<ChunkLoss> LossOf(Core& core, ChunkId chunk, const proto::ChunkRecord& record) {
-  if (!core.repair().settled() || record.state() == proto::CHUNK_DELETING) return std::nullopt;
-  const bool report_pending = std::ranges::any_of(record.members(), [&core](uint32_t member) {
-    const ServerInfo* server = core.servers().Find(ServerId(member));
+std::optional<ChunkLoss> LossFinder::LossOf(ChunkId chunk, const proto::ChunkRecord& record) {
+  if (!deps_.repair.settled() || record.state() == proto::CHUNK_DELETING) return std::nullopt;
+  const bool report_pending = std::ranges::any_of(record.members(), [this](uint32_t member) {
+    const ServerInfo* server = deps_.servers.Find(ServerId(member));
     return server != nullptr && server->up && !server->reported;
   });
   if (report_pending) return std::nullopt;
   if (record.state() == proto::CHUNK_DAMAGED) return ChunkLoss{LossKind::kStaleCopies, record.detail()};
 
-  const ChunkFacts facts = core.repair().FactsOf(chunk, record);
+  const ChunkFacts facts = deps_.repair.FactsOf(chunk, record);
   const auto count = [&facts](ReplicaCondition condition) {
     return static_cast<size_t>(std::ranges::count(facts.members, condition, &MemberFacts::condition));
   };
   const size_t up = facts.members.size() - count(ReplicaCondition::kDown);
-  if (const ReconfigureOp* procedure = ReconfigureOp::Running(core, chunk)) {
+  if (const ReconfigureOp* procedure = deps_.reconfigurations.Running(chunk)) {
     if (procedure->source_is_corrupt()) return ChunkLoss{LossKind::kBadBlocks, procedure->WaitReason()};
     if (!procedure->Undecided()) return std::nullopt;
     return ChunkLoss{up == 0 ? LossKind::kNoCopy : LossKind::kUndecided, procedure->WaitReason()};
@@ -50,7 +51,7 @@ std::optional<ChunkLoss> LossOf(Core& core, ChunkId chunk, const proto::ChunkRec
                      "the master's metadata may lack the last writes, and too few members are up to tell"};
   }
   if (const size_t corrupt = count(ReplicaCondition::kCorrupt); corrupt > 0) {
-    if (corrupt > 1 && !core.repair().HealingFailed(chunk)) return std::nullopt;
+    if (corrupt > 1 && !deps_.repair.HealingFailed(chunk)) return std::nullopt;
     return ChunkLoss{LossKind::kBadBlocks, "a block is bad in every copy that can be reached"};
   }
   if (count(ReplicaCondition::kStale) > 0) {

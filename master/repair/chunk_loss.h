@@ -1,5 +1,5 @@
 // Tells whether a chunk is beyond automatic repair: it stays as it is until a server returns or an operator
-// accepts the loss (AcceptLoss in master/core/admin.h).
+// accepts the loss (AcceptLoss in master/admin/admin_chunk.h).
 //
 // Thread-safety: core thread only.
 #pragma once
@@ -14,7 +14,9 @@
 
 namespace cairn::master {
 
-class Core;
+class Reconfigurations;
+class RepairManager;
+class ServerRegistry;
 
 enum class LossKind : uint8_t {
   kNoCopy,       // no member that is up has any of it; accepting leaves zeros
@@ -30,8 +32,22 @@ struct ChunkLoss {
   std::string reason;  // for people
 };
 
-// Nothing if the chunk is whole, can be repaired or only lacks room, and while repair is waiting for servers
-// after an outage. Changes nothing.
-std::optional<ChunkLoss> LossOf(Core& core, ChunkId chunk, const proto::ChunkRecord& record);
+class LossFinder {
+ public:
+  struct Deps {
+    const ServerRegistry& servers;
+    Reconfigurations& reconfigurations;
+    const RepairManager& repair;
+  };
+
+  explicit LossFinder(const Deps& deps) : deps_(deps) {}
+
+  // Nothing if the chunk is whole, can be repaired or only lacks room, and while repair is waiting for
+  // servers after an outage. Changes nothing.
+  std::optional<ChunkLoss> LossOf(ChunkId chunk, const proto::ChunkRecord& record);
+
+ private:
+  const Deps deps_;
+};
 
 }  // namespace cairn::master

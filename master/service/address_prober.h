@@ -11,7 +11,7 @@
 #include <map>
 
 #include "common/net/data_client.h"
-#include "master/cluster/server_registry.h"
+#include "master/servers/server_registry.h"
 
 namespace cairn::master {
 

@@ -6,22 +6,35 @@
 
 #include "common/admin_token.h"
 #include "common/worker_pool.h"
-#include "master/cluster/commander.h"
-#include "master/cluster/impact.h"
-#include "master/cluster/rebalancer.h"
-#include "master/cluster/server_selection.h"
-#include "master/core/admin.h"
-#include "master/core/core.h"
-#include "master/core/file_locks.h"
+#include "master/admin/admin_browse.h"
+#include "master/admin/admin_chunk.h"
+#include "master/admin/admin_locks.h"
+#include "master/admin/admin_losses.h"
+#include "master/admin/admin_metadata.h"
+#include "master/admin/admin_quarantine.h"
+#include "master/admin/admin_server.h"
+#include "master/admin/admin_session.h"
+#include "master/admin/admin_status.h"
+#include "master/admin/admin_topology.h"
+#include "master/admin/impact.h"
 #include "master/health/policy_check.h"
 #include "master/health/policy_preview.h"
-#include "master/recovery/admin.h"
+#include "master/log/commit_pipeline.h"
+#include "master/rebalance/rebalancer.h"
 #include "master/recovery/history_gate.h"
+#include "master/repair/replica_check.h"
+#include "master/requests/refusal_log.h"
+#include "master/runtime/event_queue.h"
+#include "master/servers/commander.h"
+#include "master/servers/server_registry.h"
+#include "master/servers/server_selection.h"
 #include "master/service/metadata_checks.h"
 #include "master/service/services.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/events.h"
 #include "master/state/queries.h"
 #include "master/state/state_machine.h"
+#include "master/store/meta_store.h"
 // The generated services hide methods of their own bases.
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Woverloaded-virtual"
@@ -35,41 +48,42 @@ grpc::Status Busy() { return {grpc::StatusCode::RESOURCE_EXHAUSTED, "too many ca
 
 class AdminServiceImpl final : public proto::AdminService::CallbackService {
  public:
-  AdminServiceImpl(Core* core, std::string token) : core_(core), token_(std::move(token)), checks_(core) {}
+  AdminServiceImpl(const AdminRoutes& routes, const MetadataChecks::Deps& checks, std::string token)
+      : deps_(routes), token_(std::move(token)), checks_(checks) {}
 
   grpc::ServerUnaryReactor* Status(grpc::CallbackServerContext* context, const proto::StatusRequest* request,
                                    proto::StatusResponse* response) override {
-    return Ask(context, [response](Core& core, auto finish) {
-      FillStatus(core, response);
-      finish();
+    return Ask(context, [this, response](auto finish) {
+      deps_.status_admin.FillStatus(response);
+      FinishAfterCommit(finish);
     });
   }
 
   grpc::ServerUnaryReactor* Sessions(grpc::CallbackServerContext* context,
                                      const proto::SessionsRequest* request,
                                      proto::SessionsResponse* response) override {
-    return Ask(context, [request, response](Core& core, auto finish) {
-      FillSessions(core, request->with_leases(), response);
-      finish();
+    return Ask(context, [this, request, response](auto finish) {
+      deps_.session_admin.FillSessions(request->with_leases(), response);
+      FinishAfterCommit(finish);
     });
   }
 
   grpc::ServerUnaryReactor* ExplainChunk(grpc::CallbackServerContext* context,
                                          const proto::ExplainChunkRequest* request,
                                          proto::ExplainChunkResponse* response) override {
-    return AskFor(context, &master::ExplainChunk, request, response);
+    return AskFor(context, deps_.chunk_admin, &ChunkAdmin::ExplainChunk, request, response);
   }
 
   grpc::ServerUnaryReactor* AcceptLoss(grpc::CallbackServerContext* context,
                                        const proto::AcceptLossRequest* request,
                                        proto::AcceptLossResponse* response) override {
     if (auto* refused = Refused(context)) return refused;
-    return AskFor(context, &AnswerAcceptLoss, request, response);
+    return AskFor(context, deps_.loss_admin, &LossAdmin::AnswerAcceptLoss, request, response);
   }
 
   grpc::ServerUnaryReactor* Losses(grpc::CallbackServerContext* context, const proto::LossesRequest* request,
                                    proto::LossesResponse* response) override {
-    return AskNow(context, &AnswerLosses, request, response);
+    return AskNow(context, deps_.loss_admin, &LossAdmin::AnswerLosses, request, response);
   }
 
   grpc::ServerUnaryReactor* Quarantine(grpc::CallbackServerContext* context, const proto::QuarantineRequest* request,
@@ -77,7 +91,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
     if (request->action() != proto::QUARANTINE_LIST && request->action() != proto::QUARANTINE_LIST_HELD) {
       if (auto* refused = Refused(context)) return refused;
     }
-    return AskFor(context, &AnswerQuarantine, request, response);
+    return AskFor(context, deps_.quarantine_admin, &QuarantineAdmin::AnswerQuarantine, request, response);
   }
 
   grpc::ServerUnaryReactor* RestoreChanges(grpc::CallbackServerContext* context, const proto::RestoreChangesRequest* request,
@@ -85,7 +99,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
     if (request->dismiss()) {
       if (auto* refused = Refused(context)) return refused;
     }
-    return AskNow(context, &AnswerRestoreChanges, request, response);
+    return AskNow(context, deps_.metadata_admin, &MetadataAdmin::AnswerRestoreChanges, request, response);
   }
 
   grpc::ServerUnaryReactor* FeatureLevel(grpc::CallbackServerContext* context, const proto::FeatureLevelRequest* request,
@@ -93,19 +107,19 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
     if (request->raise()) {
       if (auto* refused = Refused(context)) return refused;
     }
-    return AskFor(context, &AnswerFeatureLevel, request, response);
+    return AskFor(context, deps_.metadata_admin, &MetadataAdmin::AnswerFeatureLevel, request, response);
   }
 
   grpc::ServerUnaryReactor* Locks(grpc::CallbackServerContext* context, const proto::LocksRequest* request,
                                   proto::LocksResponse* response) override {
-    return AskFor(context, &ListLocks, request, response);
+    return AskFor(context, deps_.lock_admin, &LockAdmin::ListLocks, request, response);
   }
 
   grpc::ServerUnaryReactor* BreakLocks(grpc::CallbackServerContext* context,
                                        const proto::BreakLocksRequest* request,
                                        proto::BreakLocksResponse* response) override {
     if (auto* refused = Refused(context)) return refused;
-    return AskFor(context, &master::BreakLocks, request, response);
+    return AskFor(context, deps_.lock_admin, &LockAdmin::BreakLocks, request, response);
   }
 
   grpc::ServerUnaryReactor* Fsck(grpc::CallbackServerContext* context, const proto::FsckRequest* request,
@@ -124,21 +138,21 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
 
   grpc::ServerUnaryReactor* FsckReplicas(grpc::CallbackServerContext* context, const proto::FsckReplicasRequest* request,
                                          proto::FsckReplicasResponse* response) override {
-    return AskFor(context, &CheckReplicas, request, response);
+    return AskFor(context, deps_.replica_checker, &ReplicaChecker::CheckReplicas, request, response);
   }
 
   grpc::ServerUnaryReactor* FsckPolicy(grpc::CallbackServerContext* context, const proto::FsckPolicyRequest* request,
                                        proto::FsckPolicyResponse* response) override {
-    return AskFor(context, &CheckChunkPolicies, request, response);
+    return AskFor(context, deps_.policy_checker, &PolicyChecker::CheckChunkPolicies, request, response);
   }
 
   grpc::ServerUnaryReactor* PreviewPolicy(grpc::CallbackServerContext* context, const proto::PreviewPolicyRequest* request,
                                           proto::PreviewPolicyResponse* response) override {
-    return Ask(context, [this, context, request, response](Core& core, auto finish) {
-      auto servers = std::make_shared<const ServerRegistry>(core.servers());
+    return Ask(context, [this, context, request, response](auto finish) {
+      auto servers = std::make_shared<const ServerRegistry>(deps_.servers);
       const bool taken = worker_.TrySubmit([this, context, request, response, servers, finish] {
         if (!context->IsCancelled())
-          *response->mutable_status() = ToProto(master::PreviewPolicy(core_->store().Snapshot(), *servers, *request, response));
+          *response->mutable_status() = ToProto(master::PreviewPolicy(deps_.store.Snapshot(), *servers, *request, response));
         finish();
       });
       if (!taken) finish(Busy());
@@ -148,7 +162,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
   grpc::ServerUnaryReactor* EvictSession(grpc::CallbackServerContext* context, const proto::EvictSessionRequest* request,
                                          proto::EvictSessionResponse* response) override {
     if (auto* refused = Refused(context)) return refused;
-    return AskNow(context, &master::EvictSession, request, response);
+    return AskNow(context, deps_.session_admin, &SessionAdmin::EvictSession, request, response);
   }
 
   grpc::ServerUnaryReactor* ChangeServer(grpc::CallbackServerContext* context,
@@ -159,8 +173,8 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
     }
     return AskImpact(
         context,
-        [request, response](Core& core, std::set<ServerId>* gone) {
-          const cairn::Status status = CheckServerChange(core, *request);
+        [this, request, response](std::set<ServerId>* gone) {
+          const cairn::Status status = deps_.server_admin.CheckServerChange(*request);
           *response->mutable_status() = ToProto(status);
           if (request->action() != proto::SERVER_UNDRAIN) gone->insert(ServerId(request->server()));
           return status.ok();
@@ -174,7 +188,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
           for (std::string& refusal : WritesStoppedBy(request->action(), id, reader, servers))
             response->add_refusals(std::move(refusal));
         },
-        [context, request, response](Core& core) {
+        [this, context, request, response] {
           // Who asked was told that it failed.
           if (request->preview() || context->IsCancelled()) return;
           if (response->refusals_size() > 0 && !request->force()) {
@@ -183,14 +197,14 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
             return;
           }
           *response->mutable_status() =
-              ToProto(ApplyServerChange(core, *request, response->impact(), response->mutable_outcome()));
+              ToProto(deps_.server_admin.ApplyServerChange(*request, response->impact(), response->mutable_outcome()));
         });
   }
 
   grpc::ServerUnaryReactor* SetServer(grpc::CallbackServerContext* context, const proto::SetServerRequest* request,
                                       proto::SetServerResponse* response) override {
     if (auto* refused = Refused(context)) return refused;
-    return AskNow(context, &master::SetServer, request, response);
+    return AskNow(context, deps_.topology_admin, &TopologyAdmin::SetServer, request, response);
   }
 
   grpc::ServerUnaryReactor* ChangeDisk(grpc::CallbackServerContext* context, const proto::ChangeDiskRequest* request,
@@ -198,35 +212,35 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
     if (!request->preview()) {
       if (auto* refused = Refused(context)) return refused;
     }
-    return AskNow(context, &master::ChangeDisk, request, response);
+    return AskNow(context, deps_.topology_admin, &TopologyAdmin::ChangeDisk, request, response);
   }
 
   grpc::ServerUnaryReactor* LogLevel(grpc::CallbackServerContext* context, const proto::LogLevelRequest* request,
                                      proto::LogLevelResponse* response) override {
     if (auto* refused = Refused(context)) return refused;
-    return AskNow(context, &ChangeLogLevel, request, response);
+    return AskNow(context, deps_.topology_admin, &TopologyAdmin::ChangeLogLevel, request, response);
   }
 
   grpc::ServerUnaryReactor* WhatIf(grpc::CallbackServerContext* context, const proto::WhatIfRequest* request,
                                    proto::WhatIfResponse* response) override {
     return AskImpact(
         context,
-        [request, response](Core& core, std::set<ServerId>* gone) {
-          const cairn::Status status = ChooseServers(core.servers(), *request, gone);
+        [this, request, response](std::set<ServerId>* gone) {
+          const cairn::Status status = ChooseServers(deps_.servers, *request, gone);
           *response->mutable_status() = ToProto(status);
           return status.ok();
         },
-        response->mutable_impact(), [](const MetaReader&, const ServerRegistry&) {}, [](Core&) {});
+        response->mutable_impact(), [](const MetaReader&, const ServerRegistry&) {}, [] {});
   }
 
   grpc::ServerUnaryReactor* ServerChunks(grpc::CallbackServerContext* context,
                                          const proto::ServerChunksRequest* request,
                                          proto::ServerChunksResponse* response) override {
-    return Ask(context, [this, context, request, response](Core& core, auto finish) {
-      ExplainServerChunks(core, *request, response);
+    return Ask(context, [this, context, request, response](auto finish) {
+      deps_.server_admin.ExplainServerChunks(*request, response);
       if (response->status().code() != 0) return finish();
       const bool taken = worker_.TrySubmit([this, context, request, response, finish] {
-        const auto snapshot = core_->store().Snapshot();
+        const auto snapshot = deps_.store.Snapshot();
         const ServerId server(request->server());
         constexpr size_t kPage = 2000;
         for (ChunkId after; !context->IsCancelled();) {
@@ -239,9 +253,9 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
           if (page.size() < kPage) break;
           after = page.back();
         }
-        const bool posted = core_->Post([response, finish, server](Core& back) {
-          FinishServerChunks(back, server, response);
-          finish();
+        const bool posted = deps_.inbox.Post([this, response, finish, server] {
+          deps_.server_admin.FinishServerChunks(server, response);
+          FinishAfterCommit(finish);
         });
         if (!posted) finish(Busy());
       });
@@ -255,35 +269,35 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
     if (request->action() != proto::REBALANCE_PLAN && request->action() != proto::REBALANCE_STATUS) {
       if (auto* refused = Refused(context)) return refused;
     }
-    return Ask(context, [this, context, request, response](Core& core, auto finish) {
-      const auto answer = [context, request, response](Core& back) {
+    return Ask(context, [this, context, request, response](auto finish) {
+      const auto answer = [this, context, request, response] {
         if (context->IsCancelled()) return;
-        *response->mutable_status() = ToProto(back.rebalancer().Change(*request, response->plan().bytes()));
-        back.rebalancer().FillStatus(response->mutable_state());
+        *response->mutable_status() = ToProto(deps_.rebalancer.Change(*request, response->plan().bytes()));
+        deps_.rebalancer.FillStatus(response->mutable_state());
       };
       if (request->action() != proto::REBALANCE_PLAN && request->action() != proto::REBALANCE_APPLY) {
-        answer(core);
-        return finish();
+        answer();
+        return FinishAfterCommit(finish);
       }
-      core.rebalancer().FillStatus(response->mutable_state());
+      deps_.rebalancer.FillStatus(response->mutable_state());
       const BalanceScope scope(request->scope());
-      if (const cairn::Status checked = scope.Check(core.txn(), core.servers()); !checked.ok()) {
+      if (const cairn::Status checked = scope.Check(deps_.meta, deps_.servers); !checked.ok()) {
         *response->mutable_status() = ToProto(checked);
         return finish();
       }
-      auto servers = std::make_shared<const ServerRegistry>(core.servers());
+      auto servers = std::make_shared<const ServerRegistry>(deps_.servers);
       const bool taken =
-          worker_.TrySubmit([this, request, response, answer, scope, servers, finish, speed = CopySpeed(core)] {
+          worker_.TrySubmit([this, request, response, answer, scope, servers, finish, speed = deps_.server_admin.CopySpeed()] {
             *response->mutable_plan() = PlanRebalance(
-                *core_->store().Snapshot(), *servers, scope,
+                *deps_.store.Snapshot(), *servers, scope,
                 request->has_threshold_percent() ? request->threshold_percent() : kPlanThresholdPercent,
                 request->has_bytes_per_second() ? request->bytes_per_second()
                                                 : response->state().bytes_per_second(),
                 speed);
             if (request->action() == proto::REBALANCE_PLAN) return finish();
-            const bool posted = core_->Post([answer, finish](Core& back) {
-              answer(back);
-              finish();
+            const bool posted = deps_.inbox.Post([this, answer, finish] {
+              answer();
+              FinishAfterCommit(finish);
             });
             if (!posted) finish(Busy());
           });
@@ -295,11 +309,11 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
                                    proto::BrowseResponse* response) override {
     auto* reactor = context->DefaultReactor();
     const bool taken = worker_.TrySubmit([this, request, response, reactor] {
-      const cairn::Status status = BrowseSnapshot(*core_->store().Snapshot(), *request, response);
+      const cairn::Status status = BrowseSnapshot(*deps_.store.Snapshot(), *request, response);
       *response->mutable_status() = ToProto(status);
       if (!status.ok()) return reactor->Finish(grpc::Status::OK);
-      const bool posted = core_->Post([response, reactor](Core& core) {
-        if (const auto refusal = core.RefusalOf(InodeId(response->attr().inode())))
+      const bool posted = deps_.inbox.Post([this, response, reactor] {
+        if (const auto refusal = deps_.refusals.RefusalOf(InodeId(response->attr().inode())))
           response->set_last_refusal(ReadableName(*refusal));
         reactor->Finish(grpc::Status::OK);
       });
@@ -311,7 +325,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
 
   grpc::ServerUnaryReactor* Events(grpc::CallbackServerContext* context, const proto::EventsRequest* request,
                                    proto::EventsResponse* response) override {
-    const auto snapshot = core_->store().Snapshot();
+    const auto snapshot = deps_.store.Snapshot();
     const EventRange range = EventRangeOf(*snapshot);
     uint64_t after = request->after();
     if (request->newest() > 0 && range.next > request->newest() + 1)
@@ -336,10 +350,10 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
     }
     auto* reactor = context->DefaultReactor();
     const bool taken = backups_.TrySubmit([this, request, response, reactor] {
-      response->set_log_index(core_->committed_index());
-      const cairn::Status status = core_->store().Checkpoint(request->directory());
+      response->set_log_index(deps_.pipeline.committed_index());
+      const cairn::Status status = deps_.store.Checkpoint(request->directory());
       *response->mutable_status() = ToProto(status);
-      response->set_bytes(status.ok() ? core_->store().used_bytes() : 0);
+      response->set_bytes(status.ok() ? deps_.store.used_bytes() : 0);
       reactor->Finish(grpc::Status::OK);
     });
     if (!taken) reactor->Finish(Busy());
@@ -360,7 +374,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
     std::set<ServerId> gone;
     proto::Impact* impact;
     std::function<void(const MetaReader&, const ServerRegistry&)> judge;
-    std::function<void(Core&)> then;
+    std::function<void()> then;
     std::function<void(const grpc::Status&)> finish;
   };
 
@@ -368,29 +382,29 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
   template <typename Choose, typename Judge, typename Then>
   grpc::ServerUnaryReactor* AskImpact(grpc::CallbackServerContext* context, Choose choose,
                                       proto::Impact* impact, Judge judge, Then then) {
-    return Ask(context, [this, context, choose, impact, judge, then](Core& core, auto finish) {
+    return Ask(context, [this, context, choose, impact, judge, then](auto finish) {
       std::set<ServerId> gone;
-      if (!choose(core, &gone)) return finish();
+      if (!choose(&gone)) return finish();
       if (gone.empty()) {
-        then(core);
-        return finish();
+        then();
+        return FinishAfterCommit(finish);
       }
-      RunImpact(core, {context, std::move(gone), impact, judge, then, finish});
+      RunImpact({context, std::move(gone), impact, judge, then, finish});
     });
   }
 
-  void RunImpact(Core& core, const ImpactJob& job) {
-    auto servers = std::make_shared<const ServerRegistry>(core.servers());
-    const bool taken = worker_.TrySubmit([this, job, servers, speed = CopySpeed(core)] {
+  void RunImpact(const ImpactJob& job) {
+    auto servers = std::make_shared<const ServerRegistry>(deps_.servers);
+    const bool taken = worker_.TrySubmit([this, job, servers, speed = deps_.server_admin.CopySpeed()] {
       if (job.context->IsCancelled()) return job.finish(grpc::Status::OK);
-      const auto snapshot = core_->store().Snapshot();
+      const auto snapshot = deps_.store.Snapshot();
       *job.impact = ComputeImpact(*snapshot, *servers, job.gone, speed);
       job.judge(*snapshot, *servers);
-      const bool posted = core_->Post([this, job, version = servers->records_version()](Core& back) {
+      const bool posted = deps_.inbox.Post([this, job, version = servers->records_version()] {
         // Two maintenances that are requested together must not each count on the other's server.
-        if (back.servers().records_version() != version) return RunImpact(back, job);
-        job.then(back);
-        job.finish(grpc::Status::OK);
+        if (deps_.servers.records_version() != version) return RunImpact(job);
+        job.then();
+        FinishAfterCommit(job.finish);
       });
       if (!posted) job.finish(Busy());
     });
@@ -398,21 +412,21 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
   }
 
   // For functions of the core that answer through a callback.
-  template <typename Request, typename Response>
+  template <typename Handler, typename Request, typename Response>
   grpc::ServerUnaryReactor* AskFor(grpc::CallbackServerContext* context,
-                                   void (*ask)(Core&, const Request&, std::function<void(Response)>),
+                                   Handler& handler, void (Handler::*ask)(const Request&, std::function<void(Response)>),
                                    const Request* request, Response* response) {
-    return Ask(context, [ask, request, response](Core& core, auto finish) {
-      ask(core, *request, [response, finish](Response result) {
+    return Ask(context, [this, &handler, ask, request, response](auto finish) {
+      (handler.*ask)(*request, [this, response, finish](Response result) {
         *response = std::move(result);
-        finish();
+        FinishAfterCommit(finish);
       });
     });
   }
 
   // An answer for whoever may not change anything; null: they may.
   grpc::ServerUnaryReactor* Refused(grpc::CallbackServerContext* context) const {
-    if (core_->gate().state() == HistoryGate::State::kConflict) {
+    if (deps_.gate.state() == HistoryGate::State::kConflict) {
       auto* reactor = context->DefaultReactor();
       reactor->Finish({grpc::StatusCode::FAILED_PRECONDITION,
                        "its metadata is out of date or a diverged copy, so it changes nothing; `cairn status` says what to do"});
@@ -432,12 +446,19 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
   }
 
   // For functions of the core that answer at once.
-  template <typename Request, typename Response>
-  grpc::ServerUnaryReactor* AskNow(grpc::CallbackServerContext* context, Response (*ask)(Core&, const Request&),
-                                   const Request* request, Response* response) {
-    return Ask(context, [ask, request, response](Core& core, auto finish) {
-      *response = ask(core, *request);
-      finish();
+  template <typename Handler, typename Request, typename Response>
+  grpc::ServerUnaryReactor* AskNow(grpc::CallbackServerContext* context, Handler& handler,
+                                   Response (Handler::*ask)(const Request&), const Request* request, Response* response) {
+    return Ask(context, [this, &handler, ask, request, response](auto finish) {
+      *response = (handler.*ask)(*request);
+      FinishAfterCommit(finish);
+    });
+  }
+
+  // On the core thread: the response may show changes of this round, so it waits for their commit.
+  void FinishAfterCommit(std::function<void(const grpc::Status&)> finish) {
+    deps_.pipeline.HoldAnswer([finish = std::move(finish)](const cairn::Status& round) {
+      finish(round.ok() ? grpc::Status::OK : grpc::Status(grpc::StatusCode::UNAVAILABLE, round.message()));
     });
   }
 
@@ -454,11 +475,11 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
   grpc::ServerUnaryReactor* Ask(grpc::CallbackServerContext* context, Call call) {
     auto* reactor = context->DefaultReactor();
     auto finish = [reactor](const grpc::Status& status = grpc::Status::OK) { reactor->Finish(status); };
-    if (!core_->Post([call, finish](Core& core) { call(core, finish); })) reactor->Finish(Busy());
+    if (!deps_.inbox.Post([call, finish] { call(finish); })) reactor->Finish(Busy());
     return reactor;
   }
 
-  Core* const core_;
+  const AdminRoutes deps_;
   const std::string token_;
   MetadataChecks checks_;
   static constexpr size_t kMaxJobs = 64;
@@ -468,8 +489,8 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
 
 }  // namespace
 
-std::unique_ptr<grpc::Service> MakeAdminService(Core* core, std::string token) {
-  return std::make_unique<AdminServiceImpl>(core, std::move(token));
+std::unique_ptr<grpc::Service> MakeAdminService(const AdminRoutes& routes, const MetadataChecks::Deps& checks, std::string token) {
+  return std::make_unique<AdminServiceImpl>(routes, checks, std::move(token));
 }
 
 }  // namespace cairn::master

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/clock.h"
 #include "common/log.h"
 #include "master/service/frame_service.h"
 
@@ -32,7 +33,7 @@ std::shared_ptr<net::UnfinishedBudget> SessionConnections::BudgetOf(const std::s
 void SessionConnections::Serve(net::Socket socket, std::string peer, std::shared_ptr<void> slot) {
   auto budget = BudgetOf(net::HostOf(peer));
   connections_.push_back(
-      ServeFrames(core_, loop_, pool_, std::move(socket), std::move(peer), std::move(slot), std::move(budget)));
+      ServeFrames(inbox_, loop_, pool_, std::move(socket), std::move(peer), std::move(slot), std::move(budget)));
 }
 
 void SessionConnections::StartSweep(std::function<std::string()> told) {

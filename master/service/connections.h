@@ -16,17 +16,16 @@
 #include "common/net/event_loop.h"
 #include "common/net/slow_readers.h"
 #include "common/net/socket.h"
+#include "master/runtime/event_queue.h"
 
 namespace cairn::master {
-
-class Core;
 
 // Sessions and control streams. Once a second it ends those that only occupy a place: that say nothing, stop in the middle of a
 // message, or do not read what is sent to them.
 class SessionConnections {
  public:
   // Everything outlives it.
-  SessionConnections(Core* core, net::EventLoop* loop, net::BufferPool* pool) : core_(core), loop_(loop), pool_(pool) {}
+  SessionConnections(EventQueue* inbox, net::EventLoop* loop, net::BufferPool* pool) : inbox_(inbox), loop_(loop), pool_(pool) {}
   void Serve(net::Socket socket, std::string peer, std::shared_ptr<void> slot);
   // `told`: what was refused at the port since the last call, for the log.
   void StartSweep(std::function<std::string()> told);
@@ -37,7 +36,7 @@ class SessionConnections {
   void Sweep();
   std::shared_ptr<net::UnfinishedBudget> BudgetOf(const std::string& host);
 
-  Core* const core_;
+  EventQueue* const inbox_;
   net::EventLoop* const loop_;
   net::BufferPool* const pool_;
   std::function<std::string()> told_;

@@ -5,7 +5,6 @@
 
 #include "common/net/address.h"
 #include "common/net/control_connection.h"
-#include "master/core/core.h"
 
 namespace cairn::master {
 namespace {
@@ -47,12 +46,12 @@ struct Peer {
 };
 
 template <typename Event, typename Message, typename ChannelPtr>
-void Pass(Core* core, const ChannelPtr& channel, std::span<const std::byte> bytes) {
+void Pass(EventQueue* inbox, const ChannelPtr& channel, std::span<const std::byte> bytes) {
   auto message = std::make_shared<Message>();
   if (!message->ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
     return channel->Close(Status(StatusCode::kMalformed, "a message does not decode"));
   }
-  core->inbox().Push(Event{channel, std::move(message)});
+  inbox->Push(Event{channel, std::move(message)});
 }
 
 // A Hello after a restart of the master carries what the client keeps of the log (16 MiB) and its claims. Chunkservers send less.
@@ -60,27 +59,26 @@ constexpr size_t kMaxSessionMessageBytes = 32u << 20;
 
 }  // namespace
 
-std::shared_ptr<net::ControlConnection> ServeFrames(Core* core, net::EventLoop* loop, net::BufferPool* pool,
-                                                    net::Socket socket, std::string peer_name,
-                                                    std::shared_ptr<void> slot,
+std::shared_ptr<net::ControlConnection> ServeFrames(EventQueue* inbox, net::EventLoop* loop, net::BufferPool* pool,
+                                                    net::Socket socket, std::string peer_name, std::shared_ptr<void> slot,
                                                     std::shared_ptr<net::UnfinishedBudget> unfinished) {
   auto peer = std::make_shared<Peer>();
   net::ControlConnection::Handler handler;
   handler.chunkserver = [peer](const std::shared_ptr<net::ControlConnection>& connection) {
     peer->chunkserver = std::make_shared<ChunkserverChannel>(connection);
   };
-  handler.message = [core, peer](std::span<const std::byte> bytes) {
+  handler.message = [inbox, peer](std::span<const std::byte> bytes) {
     if (peer->chunkserver != nullptr) {
-      Pass<ServerMessageEvent, proto::ChunkserverMessage>(core, peer->chunkserver, bytes);
+      Pass<ServerMessageEvent, proto::ChunkserverMessage>(inbox, peer->chunkserver, bytes);
     } else {
-      Pass<SessionMessageEvent, proto::ClientMessage>(core, peer->client, bytes);
+      Pass<SessionMessageEvent, proto::ClientMessage>(inbox, peer->client, bytes);
     }
   };
-  handler.closed = [core, peer] {
+  handler.closed = [inbox, peer] {
     if (peer->chunkserver != nullptr) {
-      core->inbox().Push(ServerClosedEvent{peer->chunkserver});
+      inbox->Push(ServerClosedEvent{peer->chunkserver});
     } else {
-      core->inbox().Push(SessionClosedEvent{peer->client});
+      inbox->Push(SessionClosedEvent{peer->client});
     }
   };
   net::ControlConnection::Limits limits;

@@ -10,6 +10,7 @@
 #include "common/net/buffer_pool.h"
 #include "common/net/event_loop.h"
 #include "common/net/socket.h"
+#include "master/runtime/event_queue.h"
 
 namespace cairn::net {
 class ControlConnection;
@@ -18,12 +19,9 @@ struct UnfinishedBudget;
 
 namespace cairn::master {
 
-class Core;
-
-// Serves one connection until it ends. `core`, `loop` and `pool` outlive it. `unfinished`: shared by the connections of its host.
-std::shared_ptr<net::ControlConnection> ServeFrames(Core* core, net::EventLoop* loop, net::BufferPool* pool,
-                                                    net::Socket socket, std::string peer,
-                                                    std::shared_ptr<void> slot,
+// Serves one connection until it ends. `inbox`, `loop` and `pool` outlive it. `unfinished`: shared by the connections of its host.
+std::shared_ptr<net::ControlConnection> ServeFrames(EventQueue* inbox, net::EventLoop* loop, net::BufferPool* pool,
+                                                    net::Socket socket, std::string peer, std::shared_ptr<void> slot,
                                                     std::shared_ptr<net::UnfinishedBudget> unfinished);
 
 }  // namespace cairn::master

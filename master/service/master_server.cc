@@ -5,27 +5,24 @@
 
 #include <atomic>
 #include <chrono>
-#include <condition_variable>
 #include <future>
-#include <mutex>
-#include <thread>
 
 #include "common/daemon.h"
 #include "common/log.h"
 #include "common/net/address.h"
 #include "common/net/buffer_pool.h"
 #include "common/net/event_loop.h"
-#include "master/cluster/event_log.h"
-#include "master/core/core.h"
-#include "master/core/log_tail.h"
-#include "master/recovery/history_gate.h"
+#include "master/leader/components.h"
+#include "master/leader/leader.h"
+#include "master/log/event_log.h"
+#include "master/log/local_log.h"
+#include "master/log/log_syncer.h"
 #include "master/service/address_prober.h"
+#include "master/service/admin_wiring.h"
 #include "master/service/connections.h"
-#include "master/service/frame_service.h"
 #include "master/service/service_port.h"
 #include "master/service/services.h"
 #include "master/service/status_metrics.h"
-#include "master/store/meta_txn.h"
 
 namespace cairn::master {
 namespace {
@@ -42,12 +39,13 @@ constexpr int kGrpcHandshakeMs = 10'000;
 struct MasterServer::State {
   metrics::Registry registry;  // outlives what counts
   std::unique_ptr<MetaStore> store;
-  std::unique_ptr<Core> core;
+  std::unique_ptr<LocalLog> log;
+  std::unique_ptr<Leader> leader;
   std::unique_ptr<grpc::Service> admin;
   std::unique_ptr<grpc::Server> server;
   std::function<void(const Status&)> on_failure;
   std::string cluster_id;
-  std::thread sync_thread;
+  std::unique_ptr<LogSyncer> syncer;
   net::BufferPool pool{kIdleReceiveBytes};
   // The core's thread. It also serves the sessions' sockets: a request is received, carried out and answered
   // without changing threads.
@@ -66,9 +64,6 @@ struct MasterServer::State {
   bool failed = false;
   net::EventLoop::TimerId next_round = 0;
   std::atomic<bool> stopping{false};
-  std::mutex mu;
-  std::condition_variable sync_wake;  // with stopping and sync_wanted, guarded by mu
-  bool sync_wanted = false;
   bool stopped = false;
 
   // Any thread: something waits for the core.
@@ -86,24 +81,23 @@ struct MasterServer::State {
   void Round() {
     round_due = false;
     if (failed || stopping.load(std::memory_order_relaxed)) return;
-    const Status status = core->RunOnce(0);
+    const Status status = leader->RunOnce(0);
     if (!status.ok()) {
       failed = true;
       CAIRN_LOG(Error, "the master cannot go on: {}", status.ToString());
       if (on_failure) on_failure(status);
       return;
     }
-    if (!core->inbox().empty()) WakeCore();
+    if (!leader->inbox().empty()) WakeCore();
     net::EventLoop* loop = core_loop->loop();
     loop->CancelTimer(next_round);
-    next_round = loop->AddTimer(core->NextWakeup(), [this] { Round(); });
+    next_round = loop->AddTimer(leader->NextWakeup(), [this] { Round(); });
   }
 
   // The loop's wake-ups are in the core's time.
   void StartLoop(const Clock* clock) {
     core_loop = std::make_unique<net::EventLoopThread>("core", clock);
-    core->inbox().SetWaker([this] { WakeCore(); });
-    WakeCore();
+    leader->inbox().SetWaker([this] { WakeCore(); });
   }
 
   Status Listen(const MasterServerOptions& options) {
@@ -120,7 +114,7 @@ struct MasterServer::State {
       connection.fd = socket.Release();
       acceptor->HandleNewConnection(&connection);
     };
-    sessions = std::make_unique<SessionConnections>(core.get(), core_loop->loop(), &pool);
+    sessions = std::make_unique<SessionConnections>(&leader->inbox(), core_loop->loop(), &pool);
     port = std::make_unique<ServicePort>(core_loop->loop(), options.core.max_sessions + kOtherConnections,
                                          options.core.max_sessions_per_host + kOtherConnectionsOfHost, std::move(handlers));
     CAIRN_RETURN_IF_ERROR(port->Start(options.listen));
@@ -143,49 +137,24 @@ struct MasterServer::State {
 
   void ScheduleBackups(const BackupOptions& options, const Clock* clock) {
     const auto changed = [this](const BackupState& now) {
-      core->Post([now](Core& own) {
-        if (!now.error.empty() && own.backups().error.empty())
-          own.events().Add(Severity::kError, "backup.failed", "the scheduled backup failed: " + now.error);
-        own.backups() = now;
+      leader->inbox().Post([now, &own = leader->parts()] {
+        if (!now.error.empty() && own.backups.error.empty())
+          own.events.Add(Severity::kError, "backup.failed", "the scheduled backup failed: " + now.error);
+        own.backups = now;
       });
     };
     backups = std::make_unique<BackupSchedule>(options, store.get(), clock,
-                                               BackupSchedule::Callbacks{[this] { return core->gate().open(); }, changed});
+                                               BackupSchedule::Callbacks{[this] { return leader->parts().gate.open(); }, changed});
   }
 
-  void RequestSync() {
-    {
-      std::lock_guard lock(mu);
-      sync_wanted = true;
-    }
-    sync_wake.notify_one();
-  }
-
-  // Everything in the log is on disk at most one period later, and at once when somebody waits for it.
-  // Requests that come while a sync runs share the next one.
-  void RunSync(int64_t period_ms) {
-    std::unique_lock lock(mu);
-    while (!stopping) {
-      sync_wake.wait_for(lock, std::chrono::milliseconds(period_ms),
-                         [&] { return stopping.load() || sync_wanted; });
-      if (stopping) return;  // the end is synced by Stop, when nothing is committed any more
-      sync_wanted = false;
-      const uint64_t committed = core->committed_index();
-      if (committed <= core->durable_index()) continue;
-      lock.unlock();
-      const Status status = store->SyncLog();
-      if (status.ok()) {
-        core->PublishDurable(committed);
-        core->inbox().Wake();
-      } else {
-        CAIRN_LOG(Error, "sync of the metadata log failed: {}", status.ToString());
-        // After a failed sync nothing is known of what the disk has: only a fresh start reads it again.
-        if (on_failure) on_failure(status);
-        stopping = true;
-        return;
-      }
-      lock.lock();
-    }
+  void StartSyncer(int64_t period_ms) {
+    syncer = std::make_unique<LogSyncer>(log.get(), period_ms, [this](const Status& status) {
+      if (status.ok()) return leader->inbox().Wake();
+      CAIRN_LOG(Error, "sync of the metadata log failed: {}", status.ToString());
+      if (on_failure) on_failure(status);
+      stopping = true;
+    });
+    log->SetSyncRequest([this] { syncer->Request(); });
   }
 };
 
@@ -201,10 +170,13 @@ Result<std::unique_ptr<MasterServer>> MasterServer::Start(const MasterServerOpti
   CoreOptions core_options = options.core;
   if (core_options.boot_id.empty()) core_options.boot_id = BootIdentity();
   if (!options.metrics.address.empty() || !options.console.address.empty()) core_options.metrics = &state.registry;
-  state.core = std::make_unique<Core>(core_options, state.store.get(), clock);
-  CAIRN_RETURN_IF_ERROR(state.core->Start());
-  state.cluster_id = state.core->cluster_id();
-  state.admin = MakeAdminService(state.core.get(), options.admin_token);
+  state.log = std::make_unique<LocalLog>(
+      state.store.get(), LocalLog::Options{.sync_always = core_options.metadata_sync_always, .boot_id = core_options.boot_id});
+  state.leader = std::make_unique<Leader>(core_options, state.log.get(), clock);
+  Components& parts = state.leader->parts();
+  CAIRN_RETURN_IF_ERROR(state.leader->Start());
+  state.cluster_id = parts.identity.cluster_id;
+  state.admin = MakeAdminService(AdminRoutesOf(parts, *state.store), MetadataCheckDepsOf(parts, *state.store), options.admin_token);
 
   grpc::ServerBuilder builder;
   // Connections come from the port that gRPC shares with the sessions.
@@ -225,16 +197,15 @@ Result<std::unique_ptr<MasterServer>> MasterServer::Start(const MasterServerOpti
   builder.AddChannelArgument(GRPC_ARG_HTTP2_MAX_PING_STRIKES, 0);
   state.server = builder.BuildAndStart();
   if (state.server == nullptr) return Status(StatusCode::kIoError, "gRPC does not start");
-  state.core->SetSyncRequest([&state] { state.RequestSync(); });
   state.StartLoop(clock);
+  state.StartSyncer(options.core.metadata_sync_ms);
+  state.WakeCore();
   CAIRN_RETURN_IF_ERROR(state.Listen(options));
   if (options.address_probe_ms > 0) {
-    state.prober = std::make_unique<AddressProber>(state.core_loop->loop(), &state.core->servers(), state.store->cluster(),
+    state.prober = std::make_unique<AddressProber>(state.core_loop->loop(), &parts.servers, state.store->cluster(),
                                                    options.address_probe_ms);
   }
-  state.sync_thread =
-      std::thread([&state, period_ms = options.core.metadata_sync_ms] { state.RunSync(period_ms); });
-  state.status_metrics = std::make_unique<StatusMetrics>(state.registry, state.core.get());
+  state.status_metrics = std::make_unique<StatusMetrics>(state.registry, &parts.inbox, &parts.status_admin);
   CAIRN_ASSIGN_OR_RETURN(state.endpoint, metrics::Endpoint::Start(options.metrics, state.registry));
   CAIRN_ASSIGN_OR_RETURN(state.console,
                          console::Console::Start(options.console, options.admin_token,
@@ -263,27 +234,19 @@ void MasterServer::Stop() {
     // Streams never end by themselves: give answers under way a moment, then cancel.
     state.server->Shutdown(std::chrono::system_clock::now() + std::chrono::milliseconds(300));
   }
-  {
-    std::lock_guard lock(state.mu);
-    state.stopping = true;
-  }
-  state.sync_wake.notify_all();
+  state.stopping = true;
   if (state.core_loop != nullptr) state.CloseSessions();
-  state.core->inbox().Close();
+  state.leader->inbox().Close();
   if (state.core_loop != nullptr) state.core_loop->Stop();
-  if (state.sync_thread.joinable()) state.sync_thread.join();
+  state.syncer.reset();
   state.server.reset();
   state.admin.reset();
   state.port.reset();
-  if (!state.core->tail().MayBeMissing()) {
-    MetaTxn txn(state.store->Latest());
-    txn.Put(Family::kMeta, kTailBootKey, kStoppedWhole);
-    (void)state.store->Commit(&txn);  // without it the next start is as after a loss of power
-  }
-  const Status status = state.store->SyncLog();
+  const Status status = state.log->Close();
   if (!status.ok()) CAIRN_LOG(Error, "sync of the metadata log at the end failed: {}", status.ToString());
   state.prober.reset();
-  state.core.reset();
+  state.leader.reset();
+  state.log.reset();
   state.core_loop.reset();  // with the sessions' connections
   if (status.ok()) state.store->Settle();
   state.store.reset();

@@ -11,8 +11,8 @@
 #include "common/metrics/endpoint.h"
 #include "common/status.h"
 #include "master/console/console.h"
-#include "master/core/options.h"
 #include "master/recovery/backup_schedule.h"
+#include "master/runtime/options.h"
 #include "master/store/meta_store.h"
 
 namespace cairn::master {

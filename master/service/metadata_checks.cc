@@ -5,9 +5,11 @@
 #include <iterator>
 #include <utility>
 
-#include "master/cluster/commander.h"
-#include "master/core/core.h"
-#include "master/core/repair_metadata_op.h"
+#include "master/admin/repair_metadata_op.h"
+#include "master/runtime/event_queue.h"
+#include "master/runtime/round_clock.h"
+#include "master/runtime/timers.h"
+#include "master/servers/commander.h"
 #include "master/state/fsck.h"
 #include "master/state/state_machine.h"
 
@@ -28,11 +30,11 @@ constexpr size_t kRepairsPerPage = 64;
 void MetadataChecks::Expire() {
   // Whoever checks a page holds it for long.
   if (const std::unique_lock lock(mu_, std::try_to_lock); lock.owns_lock()) {
-    std::erase_if(checks_, [this](const auto& entry) { return core_->now() - entry.second.used_ns > kExpiryNanos; });
+    std::erase_if(checks_, [this](const auto& entry) { return deps_.time.now() - entry.second.used_ns > kExpiryNanos; });
     expiring_ = !checks_.empty();
     if (!expiring_) return;
   }
-  core_->timers().At(core_->now() + kExpirePeriodNanos, [this] { Expire(); });
+  deps_.timers.At(deps_.time.now() + kExpirePeriodNanos, [this] { Expire(); });
 }
 
 Status MetadataChecks::Find(const proto::FsckRequest& request, uint64_t* id, std::string* inner) {
@@ -40,11 +42,11 @@ Status MetadataChecks::Find(const proto::FsckRequest& request, uint64_t* id, std
     if (checks_.size() >= kMaxChecks) return {StatusCode::kResourceExhausted, "other checks are running"};
     if (request.mode() != proto::FSCK_CHECK && request.inode() != 0 && InodeId(request.inode()) != kRootInode)
       return {StatusCode::kInvalidArgument, "only a check of everything can repair: what a part is missing may be elsewhere"};
-    if (!expiring_ && !core_->Post([this](Core&) { Expire(); })) return {StatusCode::kResourceExhausted, "too many calls wait; check again"};
+    if (!expiring_ && !deps_.inbox.Post([this] { Expire(); })) return {StatusCode::kResourceExhausted, "too many calls wait; check again"};
     expiring_ = true;
     *id = next_++;
     Check& check = checks_[*id];
-    check.reader = core_->store().Snapshot();
+    check.reader = deps_.store.Snapshot();
     check.mode = request.mode();
   } else if (request.cursor().size() >= sizeof(*id)) {
     std::memcpy(id, request.cursor().data(), sizeof(*id));
@@ -55,7 +57,7 @@ Status MetadataChecks::Find(const proto::FsckRequest& request, uint64_t* id, std
     return {StatusCode::kInvalidArgument, "this check of the metadata has ended; start it again"};
   if (it->second.mode != request.mode())
     return {StatusCode::kInvalidArgument, "a check goes on in the mode in which it was begun"};
-  it->second.used_ns = core_->clock().NowNanos();
+  it->second.used_ns = deps_.time.clock().NowNanos();
   return Status::Ok();
 }
 
@@ -112,8 +114,8 @@ void MetadataChecks::Repair(uint64_t id, std::vector<PlannedRepair> repairs, con
     }
     answer(std::move(response));
   };
-  const bool posted = core_->Post([shared, by, done](Core& core) {
-    core.StartOperation(std::make_unique<RepairMetadataOp>(std::move(*shared), by, done));
+  const bool posted = deps_.inbox.Post([this, shared, by, done] {
+    deps_.metadata_repairer.Start(std::move(*shared), by, done);
   });
   if (posted) return;
   proto::FsckResponse response;

@@ -13,19 +13,31 @@
 #include <vector>
 
 #include "master/state/fsck_plan.h"
+#include "master/store/meta_store.h"
 #include "master/store/meta_txn.h"
 #include "proto/cairn/admin.pb.h"
 
 namespace cairn::master {
 
-class Core;
+class EventQueue;
+class MetadataRepairer;
+class RoundClock;
+class Timers;
 
 class MetadataChecks {
  public:
   using Answer = std::function<void(proto::FsckResponse)>;
 
-  // Must not outlive `core`, and must outlive its last round.
-  explicit MetadataChecks(Core* core) : core_(core) {}
+  struct Deps {
+    const RoundClock& time;
+    EventQueue& inbox;
+    Timers& timers;
+    MetadataRepairer& metadata_repairer;
+    MetaStore& store;
+  };
+
+  // Must not outlive the leader, and must outlive its last round.
+  explicit MetadataChecks(const Deps& deps) : deps_(deps) {}
   void Page(const proto::FsckRequest& request, Answer answer);
 
  private:
@@ -50,7 +62,7 @@ class MetadataChecks {
   // Sets the cursor, or forgets a check that is done.
   void GoOn(uint64_t id, bool done, const std::string& inner, proto::FsckResponse* response);
 
-  Core* const core_;
+  const Deps deps_;
   std::mutex mu_;
   std::map<uint64_t, Check> checks_;  // guarded by mu_
   uint64_t next_ = 1;                 // guarded by mu_

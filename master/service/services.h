@@ -8,16 +8,59 @@
 #include <string>
 #include <vector>
 
+#include "master/service/metadata_checks.h"
+
 namespace grpc {
 class Service;
 }
 
 namespace cairn::master {
 
-class Core;
+class ChunkAdmin;
+class CommitPipeline;
+class EventQueue;
+class HistoryGate;
+class LockAdmin;
+class LossAdmin;
+class MetaReader;
+class MetaStore;
+class MetadataAdmin;
+class PolicyChecker;
+class QuarantineAdmin;
+class Rebalancer;
+class RefusalLog;
+class ReplicaChecker;
+class ServerAdmin;
+class ServerRegistry;
+class SessionAdmin;
+class StatusAdmin;
+class TopologyAdmin;
 
-// For this core. It must outlive the gRPC server, and the core must outlive it. Calls that change something need
+// The components that answer the calls.
+struct AdminRoutes {
+  EventQueue& inbox;
+  CommitPipeline& pipeline;
+  const MetaReader& meta;
+  const ServerRegistry& servers;
+  const HistoryGate& gate;
+  ReplicaChecker& replica_checker;
+  Rebalancer& rebalancer;
+  PolicyChecker& policy_checker;
+  const RefusalLog& refusals;
+  MetadataAdmin& metadata_admin;
+  StatusAdmin& status_admin;
+  SessionAdmin& session_admin;
+  LockAdmin& lock_admin;
+  ServerAdmin& server_admin;
+  TopologyAdmin& topology_admin;
+  ChunkAdmin& chunk_admin;
+  LossAdmin& loss_admin;
+  QuarantineAdmin& quarantine_admin;
+  MetaStore& store;
+};
+
+// For one leader. It must outlive the gRPC server, and the leader must outlive it. Calls that change something need
 // `token` in their metadata (common/admin_token.h); when it is empty, nobody has to show one.
-std::unique_ptr<grpc::Service> MakeAdminService(Core* core, std::string token);
+std::unique_ptr<grpc::Service> MakeAdminService(const AdminRoutes& routes, const MetadataChecks::Deps& checks, std::string token);
 
 }  // namespace cairn::master

@@ -7,8 +7,6 @@
 #include <vector>
 
 #include "common/metrics/metrics.h"
-#include "master/core/admin.h"
-#include "master/core/core.h"
 #include "proto/cairn/admin.pb.h"
 
 namespace cairn::master {
@@ -55,7 +53,7 @@ std::vector<Sample> HungSeconds(const proto::StatusResponse& status) {
 }  // namespace
 
 struct StatusMetrics::State {
-  explicit State(Core* asked) : core(asked) {}
+  State(EventQueue* queue, StatusAdmin* asked) : inbox(queue), admin(asked) {}
 
   // Null when the core is too busy to answer; that, too, is remembered, so that one scrape waits once and not for every gauge.
   std::shared_ptr<const proto::StatusResponse> Status() {
@@ -63,9 +61,9 @@ struct StatusMetrics::State {
     if (taken && steady_clock::now() - *taken < kFreshFor) return status;
     auto promise = std::make_shared<std::promise<std::shared_ptr<const proto::StatusResponse>>>();
     auto answer = promise->get_future();
-    const bool posted = core->Post([promise](Core& own) {
+    const bool posted = inbox->Post([promise, asked = admin] {
       auto response = std::make_shared<proto::StatusResponse>();
-      FillStatus(own, response.get());
+      asked->FillStatus(response.get());
       promise->set_value(std::move(response));
     });
     status = posted && answer.wait_for(kPatience) == std::future_status::ready ? answer.get() : nullptr;
@@ -73,15 +71,16 @@ struct StatusMetrics::State {
     return status;
   }
 
-  Core* const core;
+  EventQueue* const inbox;
+  StatusAdmin* const admin;
   std::mutex mu;
   std::shared_ptr<const proto::StatusResponse> status;  // guarded by mu
   std::optional<steady_clock::time_point> taken;        // guarded by mu
   std::vector<std::unique_ptr<metrics::Registry::Handle>> handles;
 };
 
-StatusMetrics::StatusMetrics(metrics::Registry& registry, Core* core)
-    : state_(std::make_unique<State>(core)) {
+StatusMetrics::StatusMetrics(metrics::Registry& registry, EventQueue* inbox, StatusAdmin* admin)
+    : state_(std::make_unique<State>(inbox, admin)) {
   using proto::StatusResponse;
   using Values = std::vector<Sample>;
   const auto reader = [state = state_.get()](auto read) {
@@ -133,7 +132,7 @@ StatusMetrics::StatusMetrics(metrics::Registry& registry, Core* core)
                   Of("state", "queued", Number(status.repairs_queued()))};
   });
   state_->handles.push_back(registry.AddGauge("cairn_master_queue_length", "Messages that came in and were not looked at yet",
-                                              [core] { return Values{One(Number(core->inbox().size()))}; }));
+                                              [inbox] { return Values{One(Number(inbox->size()))}; }));
   gauge("cairn_master_requests_in_work", "Requests of clients under way, those included that wait for others",
         [](const StatusResponse& status) { return Values{One(Number(status.requests_in_work()))}; });
   total("cairn_master_repaired_bytes_total", "Sent between chunkservers for repair",

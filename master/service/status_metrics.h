@@ -3,18 +3,19 @@
 
 #include <memory>
 
+#include "master/admin/admin_status.h"
+#include "master/runtime/event_queue.h"
+
 namespace cairn::metrics {
 class Registry;
 }
 
 namespace cairn::master {
 
-class Core;
-
 class StatusMetrics {
  public:
-  // The core must outlive this; it is asked at most once a second.
-  StatusMetrics(metrics::Registry& registry, Core* core);
+  // `inbox` and `admin` must outlive this; the core is asked at most once a second.
+  StatusMetrics(metrics::Registry& registry, EventQueue* inbox, StatusAdmin* admin);
   ~StatusMetrics();
 
  private:

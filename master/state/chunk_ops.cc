@@ -138,7 +138,7 @@ Status OpenChunk(Context& c, InodeId inode, uint64_t index, ChunkId chunk, Epoch
     return Status::Ok();
   }
   // A fresh one, also under a lease that is older. Replicas refuse the sealed epoch for good, and an epoch that was given out long ago is
-  // not among those that a loss of power makes the master ask for (master/cluster/forgotten_writes.h).
+  // not among those that a loss of power makes the master ask for (master/chunks/forgotten_writes.h).
   const Epoch taken(std::max(record->epoch(), record->sealed().epoch()));
   const Epoch epoch = std::max(lease, c.NewEpoch());
   if (epoch <= taken) {

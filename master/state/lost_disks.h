@@ -1,5 +1,5 @@
 // Up to when copies may have left a server together with a disk, which the roster has forgotten since it was replaced or given up. Such a
-// disk may still be plugged in again, so its copies must not be taken for ones that a loss of power took (master/cluster/power_loss.h).
+// disk may still be plugged in again, so its copies must not be taken for ones that a loss of power took (master/repair/power_loss.h).
 // Server 0 stands for all: a restored backup names copies that were moved or erased since.
 //
 // Thread-safety: as the transaction.

@@ -14,7 +14,7 @@
 #include <thread>
 
 #include "client/client.h"
-#include "master/core/options.h"
+#include "master/runtime/options.h"
 
 extern char** environ;
 

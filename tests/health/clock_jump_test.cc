@@ -1,8 +1,7 @@
 // The trash and maintenances last as long as promised, whatever the master's wall clock does.
 #include <gtest/gtest.h>
 
-#include "master/cluster/server_keeper.h"
-#include "master/core/admin.h"
+#include "master/control/server_keeper.h"
 #include "master/state/fsck.h"
 #include "master/state/trash.h"
 #include "tests/master/fakes.h"
@@ -30,14 +29,14 @@ class ClockJumpTest : public testing::TestWithParam<int64_t> {
   }
   void Restart() {
     core_.reset();
-    core_ = std::make_unique<Core>(Harness::DefaultOptions(), store_.get(), &clock_);
+    core_ = std::make_unique<TestMaster>(Harness::DefaultOptions(), store_.get(), &clock_);
     ASSERT_TRUE(core_->Start().ok());
   }
   void Pass(int seconds) {
     for (int i = 0; i < seconds; ++i) {
       ++clock_.seconds;
       ASSERT_TRUE(core_->RunOnce(0).ok());
-      core_->PublishDurable(core_->committed_index());
+      core_->log().PublishDurable(core_->committed_index());
     }
   }
   void Delete(int entries) {
@@ -58,13 +57,13 @@ class ClockJumpTest : public testing::TestWithParam<int64_t> {
   }
   proto::StatusResponse Shown() {
     proto::StatusResponse status;
-    FillStatus(*core_, &status);
+    core_->parts().status_admin.FillStatus(&status);
     return status;
   }
 
   JumpingClock clock_;
   std::unique_ptr<MetaStore> store_ = NewMemoryStore(Uuid{7, 7});
-  std::unique_ptr<Core> core_;
+  std::unique_ptr<TestMaster> core_;
 };
 
 TEST_P(ClockJumpTest, TheTrashKeepsItsTimeWhileTheMasterRuns) {

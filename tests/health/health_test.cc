@@ -41,7 +41,7 @@ class HealthTest : public CoreAdminTest {
   }
   proto::StatusResponse Shown() {
     proto::StatusResponse status;
-    FillStatus(h_.core(), &status);
+    h_.core().parts().status_admin.FillStatus(&status);
     return status;
   }
   // "degraded: reason: reason"
@@ -57,12 +57,13 @@ class HealthTest : public CoreAdminTest {
     request.set_inode(inode);
     do {
       bool answered = false;
-      CheckChunkPolicies(h_.core(), request, [&](const proto::FsckPolicyResponse& page) {
-        for (const auto& one : page.problems()) found.push_back(one.path() + ": " + one.detail());
-        request.set_after(page.next());
-        request.set_waited_ms(page.waited_ms());
-        answered = true;
-      });
+      h_.core().parts().policy_checker.CheckChunkPolicies(
+          request, [&](const proto::FsckPolicyResponse& page) {
+            for (const auto& one : page.problems()) found.push_back(one.path() + ": " + one.detail());
+            request.set_after(page.next());
+            request.set_waited_ms(page.waited_ms());
+            answered = true;
+          });
       while (!answered) h_.Advance(100);
     } while (request.after() != 0);
     return found;
@@ -205,9 +206,9 @@ TEST_F(HealthTest, CopiesOnOneHostAreReportedUntilTheyHaveMoved) {
 
 TEST_F(HealthTest, TheHostDomainNeedsItsFeatureLevel) {
   Start(3);
-  SetFeatureLevel(&h_.core().txn(), kFirstFeatureLevel);
+  h_.core().parts().pipeline.Write([](MetaTxn* txn) { SetFeatureLevel(txn, kFirstFeatureLevel); });
   EXPECT_THAT(SetPolicy(1, "failure_domain: 'host'"), HasSubstr("cairn feature-level raise"));
-  SetFeatureLevel(&h_.core().txn(), kHostDomainFeatureLevel);
+  h_.core().parts().pipeline.Write([](MetaTxn* txn) { SetFeatureLevel(txn, kHostDomainFeatureLevel); });
   EXPECT_EQ(SetPolicy(1, "failure_domain: 'host'"), "");
 }
 
@@ -304,12 +305,13 @@ TEST_F(HealthTest, AnEvictedSessionKeepsItsLeasesUntilItsTermEnds) {
   const InodeId inode(client_->Create(1, "f").entry().attr().inode());
   proto::EvictSessionRequest request;
   request.set_session(client_->session);
-  EXPECT_EQ(EvictSession(h_.core(), request).write_leases(), 1u);
+  EXPECT_EQ(h_.core().parts().session_admin.EvictSession(request).write_leases(), 1u);
   AdvanceSeconds(9);
   EXPECT_EQ(h_.core().leases().Writer(inode).value(), client_->session);
   AdvanceSeconds(2);
   EXPECT_EQ(h_.core().leases().Writer(inode).value(), 0u);
-  EXPECT_EQ(FromProto(EvictSession(h_.core(), request).status()).code(), StatusCode::kNotFound);
+  EXPECT_EQ(FromProto(h_.core().parts().session_admin.EvictSession(request).status()).code(),
+            StatusCode::kNotFound);
   EXPECT_TRUE(HasEvent("session.evicted"));
 }
 

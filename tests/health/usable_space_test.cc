@@ -1,4 +1,4 @@
-#include "master/health/usable_space.h"
+#include "master/servers/usable_space.h"
 
 #include <gtest/gtest.h>
 

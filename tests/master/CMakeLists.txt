@@ -3,7 +3,7 @@ cairn_test(master_cores_test NO_UNITY
   DEPS cairn_master_cores)
 cairn_test(master_core_test
   SOURCES core_admin_test.cc core_audit_test.cc core_failures_test.cc core_files_test.cc core_limits_test.cc core_next_members_test.cc core_pauses_test.cc core_races_test.cc core_restarts_test.cc core_rebalance_scope_test.cc core_replicas_test.cc core_storm_test.cc core_take_back_test.cc core_topology_test.cc delete_ahead_test.cc
-          fake_replicas.cc fakes.cc forgotten_writes_test.cc hmac_test.cc log_tail_test.cc core_repair_test.cc simulator_findings_test.cc
+          fake_replicas.cc fakes.cc forgotten_writes_test.cc hmac_test.cc leader_test.cc log_tail_test.cc core_repair_test.cc simulator_findings_test.cc
   DEPS cairn_master_core)
 # The files of these are watched at fsync: a program of its own.
 cairn_test(master_power_test

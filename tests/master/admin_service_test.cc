@@ -7,6 +7,7 @@
 #include <semaphore>
 #include <thread>
 
+#include "master/service/admin_wiring.h"
 #include "master/service/services.h"
 #include "tests/master/grpc_peers.h"
 
@@ -61,7 +62,7 @@ class AdminServiceTest : public testing::Test {
 
   std::counting_semaphore<> calls_ended_{0};
   Harness h_;
-  std::unique_ptr<grpc::Service> service_ = MakeAdminService(&h_.core(), "");
+  std::unique_ptr<grpc::Service> service_ = MakeAdminService(AdminRoutesOf(h_.core().parts(), h_.core().store()), MetadataCheckDepsOf(h_.core().parts(), h_.core().store()), "");
   std::unique_ptr<grpc::Server> server_;
   std::unique_ptr<proto::AdminService::Stub> stub_;
 };

@@ -1,4 +1,4 @@
-#include "master/cluster/chunk_history.h"
+#include "master/chunks/chunk_history.h"
 
 #include <gtest/gtest.h>
 

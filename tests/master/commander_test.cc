@@ -1,4 +1,4 @@
-#include "master/cluster/commander.h"
+#include "master/servers/commander.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "master/cluster/copysets.h"
+#include "master/placement/copysets.h"
 
 #include <gtest/gtest.h>
 

@@ -9,8 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "master/cluster/impact.h"
-#include "master/core/admin.h"
+#include "master/admin/impact.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/events.h"
 #include "tests/master/fakes.h"
@@ -31,7 +30,7 @@ class CoreAdminTest : public testing::Test {
     request.set_reason("test");
     request.set_operator_("tester");
     std::string outcome;
-    return ApplyServerChange(h_.core(), request, Impact({server}), &outcome);
+    return h_.core().parts().server_admin.ApplyServerChange(request, Impact({server}), &outcome);
   }
   proto::Impact Impact(std::set<uint32_t> servers) {
     std::set<ServerId> gone;

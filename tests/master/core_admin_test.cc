@@ -4,12 +4,11 @@
 
 #include <algorithm>
 
-#include "master/cluster/event_log.h"
-#include "master/cluster/impact.h"
-#include "master/cluster/rebalancer.h"
-#include "master/cluster/repair_manager.h"
-#include "master/cluster/server_keeper.h"
-#include "master/core/admin.h"
+#include "master/admin/impact.h"
+#include "master/control/server_keeper.h"
+#include "master/log/event_log.h"
+#include "master/rebalance/rebalancer.h"
+#include "master/repair/repair_manager.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/events.h"
 #include "master/state/keys.h"
@@ -84,7 +83,7 @@ TEST_F(CoreAdminTest, ADrainThatCannotGoOnIsRefusedAndSaysWhyWhenForced) {
   proto::ServerChunksRequest request;
   request.set_server(1);
   proto::ServerChunksResponse response;
-  ExplainServerChunks(h_.core(), request, &response);
+  h_.core().parts().server_admin.ExplainServerChunks(request, &response);
   ASSERT_EQ(response.groups_size(), 1);
   EXPECT_NE(response.groups(0).reason().find("cs1 is being drained; no other server"), std::string::npos)
       << response.groups(0).reason();
@@ -329,7 +328,7 @@ TEST_F(CoreAdminTest, ADiskShortlyAboveItsReserveGetsNoNewChunks) {
       disk.set_free_bytes(disk.reserve_bytes() + above);  // of 1 GiB
     EXPECT_TRUE(full()) << above;
     proto::StatusResponse status;
-    FillStatus(h_.core(), &status);
+    h_.core().parts().status_admin.FillStatus(&status);
     const auto& disk = status.servers(1).disks(0);
     EXPECT_EQ(disk.state(), "full") << above;
     EXPECT_TRUE(

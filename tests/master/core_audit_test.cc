@@ -3,11 +3,10 @@
 
 #include <algorithm>
 
-#include "master/cluster/erasure.h"
-#include "master/cluster/event_log.h"
-#include "master/cluster/repair_manager.h"
-#include "master/cluster/replica_audit.h"
-#include "master/core/admin.h"
+#include "master/gc/erasure.h"
+#include "master/log/event_log.h"
+#include "master/repair/repair_manager.h"
+#include "master/repair/replica_audit.h"
 #include "tests/master/core_fixture.h"
 
 namespace cairn::master {
@@ -157,7 +156,7 @@ TEST_F(CoreAuditTest, ALostReplicaAndADamagedOneAreRepairedAtOnce) {
   proto::ExplainChunkRequest ask;
   ask.set_chunk(layout.chunk());
   proto::ExplainChunkResponse story;
-  ExplainChunk(h_.core(), ask, [&](proto::ExplainChunkResponse response) { story = std::move(response); });
+  h_.core().parts().chunk_admin.ExplainChunk(ask, [&](proto::ExplainChunkResponse response) { story = std::move(response); });
   h_.Settle();
   EXPECT_EQ(story.path(), "/f");
   EXPECT_EQ(story.members_size(), 3);

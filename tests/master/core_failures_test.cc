@@ -2,8 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "common/features.h"
-#include "master/cluster/repair_manager.h"
-#include "master/core/admin.h"
+#include "master/repair/repair_manager.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
 #include "tests/master/core_fixture.h"
@@ -156,8 +155,8 @@ TEST_F(CoreFailuresTest, NobodyWritesInAConfigurationThatIsNotOnTheMastersDisk) 
   h_.Advance(3'000);
   h_.publish_durable = false;
   h_.StopServer(h_.IndexOf(layout.members(0)));
-  for (int i = 0; i < 600 && h_.core().running().activations.empty(); ++i) h_.Advance(100);
-  ASSERT_TRUE(h_.core().running().activations.contains(InodeId(inode)));
+  for (int i = 0; i < 600 && h_.core().parts().reconfigurations.activations().empty(); ++i) h_.Advance(100);
+  ASSERT_TRUE(h_.core().parts().reconfigurations.activations().contains(InodeId(inode)));
   const uint64_t lease = b_->SendLease(inode, proto::LEASE_WRITE, 0, 1);
   h_.Advance(500);
   EXPECT_FALSE(b_->HasReply(lease));
@@ -166,7 +165,7 @@ TEST_F(CoreFailuresTest, NobodyWritesInAConfigurationThatIsNotOnTheMastersDisk) 
   const proto::Reply granted = b_->Wait(lease);
   ASSERT_EQ(granted.layout().chunks_size(), 1);
   EXPECT_GT(granted.layout().chunks(0).base().epoch(), layout.epoch());
-  EXPECT_TRUE(h_.core().running().activations.empty());
+  EXPECT_TRUE(h_.core().parts().reconfigurations.activations().empty());
 }
 
 TEST_F(CoreFailuresTest, AWriterWhoCannotBeHelpedIsToldWhoIsMissing) {
@@ -396,17 +395,17 @@ TEST_F(CoreFailuresTest, AChunkPlacedOnTwoServersIsRaisedToThree) {
 
 TEST_F(CoreFailuresTest, StatusSaysWhatIsWrong) {
   proto::StatusResponse healthy;
-  FillStatus(h_.core(), &healthy);
+  h_.core().parts().status_admin.FillStatus(&healthy);
   EXPECT_EQ(healthy.health(), "healthy");
   h_.StopServer(1);
   proto::StatusResponse degraded;
-  FillStatus(h_.core(), &degraded);
+  h_.core().parts().status_admin.FillStatus(&degraded);
   EXPECT_EQ(degraded.health(), "degraded");
   ASSERT_GE(degraded.reasons_size(), 1);
   EXPECT_NE(degraded.reasons(0).find("down since"), std::string::npos);
   h_.StopServer(2);
   proto::StatusResponse unavailable;
-  FillStatus(h_.core(), &unavailable);
+  h_.core().parts().status_admin.FillStatus(&unavailable);
   EXPECT_EQ(unavailable.health(), "unavailable");
 }
 

@@ -1,7 +1,6 @@
 // Names, leases and chunks through the core, with clients and chunkservers in memory.
 #include <gtest/gtest.h>
 
-#include "master/core/admin.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
@@ -408,7 +407,7 @@ TEST_F(CoreFilesTest, ACommitThatAsksForDurabilityIsAnsweredAfterASyncThatItBrin
   const proto::Reply created = a_->Create(kRoot, "f");
   ASSERT_EQ(CodeOf(created), StatusCode::kOk);
   uint64_t asked_at = 0;
-  h_.core().SetSyncRequest([&] { asked_at = h_.core().committed_index(); });
+  h_.core().log().SetSyncRequest([&] { asked_at = h_.core().committed_index(); });
   proto::Request request;
   proto::InodeCommit* commit = request.mutable_write_back()->add_commits();
   commit->set_inode(created.entry().attr().inode());
@@ -441,12 +440,12 @@ TEST(CoreSyncAlwaysTest, WhoWaitsForTheDiskGoesOnInTheNextRoundWhichIsDueAtOnce)
   Harness h(options);
   h.Settle();
   bool called = false;
-  h.core().inbox().Push(CallEvent{[&](Core& core) {
+  h.core().Post([&](TestMaster& core) {
     proto::LogCommand command;
     command.mutable_reserve_ids();
     core.Apply(command);
-    core.WhenDurable(core.log_index(), [&] { called = true; });
-  }});
+    core.parts().pipeline.WhenDurable(core.log_index(), [&] { called = true; });
+  });
   ASSERT_TRUE(h.core().RunOnce(0).ok());
   EXPECT_FALSE(called) << "it was not on disk before the end of the round";
   EXPECT_LE(h.core().NextWakeup(), h.clock().NowNanos());

@@ -1,9 +1,9 @@
 // What one client, or one machine full of them, may take from the master, and that the others do not notice.
 #include <gtest/gtest.h>
 
-#include "master/core/core.h"
 #include "tests/master/core_fixture.h"
 #include "tests/master/fakes.h"
+#include "tests/master/test_master.h"
 
 namespace cairn::master {
 namespace {

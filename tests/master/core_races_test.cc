@@ -2,8 +2,8 @@
 // was under way.
 #include <gtest/gtest.h>
 
-#include "master/core/delete_procedure.h"
-#include "master/core/reconfigure_op.h"
+#include "master/chunks/delete_procedure.h"
+#include "master/chunks/reconfigure_op.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
 #include "tests/master/core_fixture.h"
@@ -58,15 +58,15 @@ TEST_F(CoreRacesTest, ARepairGivesWayToAWriterWhoOpensTheChunkFirst) {
   ASSERT_FALSE(a_->HasReply(wants));
   // In one round: what the writer waits for comes, and somebody finds that the chunk needs the procedure.
   std::optional<Status> outcome;
-  h_.core().Post([&, inode = inode, layout = layout](Core& core) {
+  h_.core().Post([&, inode = inode, layout = layout](TestMaster& core) {
     const HeldLease* held = core.leases().Find(InodeId(inode), SessionId(b_->session));
     ASSERT_NE(held, nullptr);
-    core.LeaseReturned(InodeId(inode), SessionId(b_->session), held->number, LeaseMode::kNone);
+    core.parts().broker.LeaseReturned(InodeId(inode), SessionId(b_->session), held->number, LeaseMode::kNone);
     ReconfigureRequest request;
     request.chunk = ChunkId(layout.chunk());
     request.purpose = replication::ReconfigurePurpose::kRepair;
     request.reason = "test";
-    ReconfigureOp::Start(core, std::move(request), [&](const Status& status) { outcome = status; });
+    core.parts().reconfigurations.Start(std::move(request), [&](const Status& status) { outcome = status; });
   });
   const proto::Reply granted = a_->Wait(wants);
   ASSERT_EQ(CodeOf(granted), StatusCode::kOk) << granted.status().message();
@@ -115,7 +115,7 @@ TEST_F(CoreRacesTest, AnOrphanThatIsOpenAfterAllIsNotLeftHalfDeleted) {
   proto::Request close;
   close.mutable_close_orphans()->add_inodes(inode);
   ASSERT_EQ(CodeOf(a_->Call(close)), StatusCode::kOk);
-  ASSERT_TRUE(DeleteProcedure::Concerns(h_.core(), ChunkId(layout.chunk())));
+  ASSERT_TRUE(h_.core().parts().deletes.Concerns(ChunkId(layout.chunk())));
   // The session comes back on another stream and has it open.
   auto again = std::make_shared<proto::ClientMessage>();
   again->mutable_hello()->set_wire_version(wire::kWireVersion);
@@ -129,7 +129,7 @@ TEST_F(CoreRacesTest, AnOrphanThatIsOpenAfterAllIsNotLeftHalfDeleted) {
   }
   h_.Advance(3'000);
   EXPECT_TRUE(InodeExists(h_.core().txn(), InodeId(inode)));
-  EXPECT_FALSE(DeleteProcedure::Concerns(h_.core(), ChunkId(layout.chunk())));
+  EXPECT_FALSE(h_.core().parts().deletes.Concerns(ChunkId(layout.chunk())));
   ASSERT_EQ(CodeOf(a_->Call(close)), StatusCode::kOk);
   h_.Advance(8'000);
   EXPECT_FALSE(InodeExists(h_.core().txn(), InodeId(inode)));
@@ -207,7 +207,7 @@ TEST_F(CoreRacesTest, WhatAClientBringsBackIsAppliedAfterTheEndOfThoseWhoDoNotCo
   h_.Advance(10'200);
   ASSERT_FALSE(again->hello.has_value()) << "the writer may still come back";
   // The first thing that happens after the grace period.
-  h_.core().Post([](Core&) {});
+  h_.core().Post([](TestMaster&) {});
   h_.clock().Advance(200 * kNanosPerMilli);
   h_.Settle();
   ASSERT_TRUE(again->hello.has_value());

@@ -2,7 +2,7 @@
 #include <functional>
 #include <map>
 
-#include "master/cluster/rebalancer.h"
+#include "master/rebalance/rebalancer.h"
 #include "tests/master/core_admin_fixture.h"
 
 namespace cairn::master {

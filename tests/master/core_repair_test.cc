@@ -1,8 +1,8 @@
 // Repair finishes without an operator wherever a current copy is left, and nothing waits behind it.
 #include <algorithm>
 
-#include "master/cluster/repair_manager.h"
 #include "master/repair/chunk_loss.h"
+#include "master/repair/repair_manager.h"
 #include "tests/master/core_admin_fixture.h"
 
 namespace cairn::master {
@@ -90,7 +90,7 @@ class RepairTest : public CoreAdminTest {
   }
   uint32_t Copies() { return CopiesAt(FromProto(Record().sealed())); }
   std::string_view Loss() {
-    const auto loss = LossOf(h_.core(), Chunk(), Record());
+    const auto loss = h_.core().parts().losses.LossOf(Chunk(), Record());
     return loss ? LossKindName(loss->kind) : "";
   }
   void Damage(const std::vector<int>& blocks) {
@@ -107,7 +107,7 @@ class RepairTest : public CoreAdminTest {
     request.set_chunk(layout_.chunk());
     request.set_reason("test");
     request.set_operator_("tester");
-    AcceptLoss(h_.core(), request, [](const proto::AcceptLossResponse&) {});
+    h_.core().parts().chunk_admin.AcceptLoss(request, [](const proto::AcceptLossResponse&) {});
     AdvanceSeconds(5);
     EXPECT_EQ(Loss(), "");
     EXPECT_EQ(Copies(), 3U);
@@ -396,7 +396,7 @@ TEST_F(RepairTest, AFileWithoutRoomForItsRecoveryIsListedAndDeleted) {
   EXPECT_EQ(client_->GetAttr(inode_).entry().attr().size(), 5000U);
   EXPECT_EQ(After(5, client_->SendUnlink(kRootInode.value(), "f")).status().message(), "");
   EXPECT_EQ(h_.replicas(2).Find(Chunk()), nullptr);
-  EXPECT_TRUE(h_.core().running().recoveries.empty());
+  EXPECT_TRUE(h_.core().parts().recoveries.empty());
 }
 
 TEST_F(RepairTest, AFileWithoutRoomForItsRecoveryIsOpenedAndEmptied) {

@@ -3,8 +3,7 @@
 
 #include <map>
 
-#include "master/cluster/repair_manager.h"
-#include "master/core/admin.h"
+#include "master/repair/repair_manager.h"
 #include "tests/master/core_fixture.h"
 
 namespace cairn::master {
@@ -25,7 +24,7 @@ class CoreReplicasTest : public CoreFixture {
     request.set_max_items(page);
     do {
       std::optional<proto::FsckReplicasResponse> answer;
-      CheckReplicas(h_.core(), request, [&](proto::FsckReplicasResponse response) { answer = std::move(response); });
+      h_.core().parts().replica_checker.CheckReplicas(request, [&](proto::FsckReplicasResponse response) { answer = std::move(response); });
       h_.Settle();
       for (int i = 0; i < 20 && !answer; ++i) h_.Advance(100);
       EXPECT_TRUE(answer.has_value());

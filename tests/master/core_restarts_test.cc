@@ -1,8 +1,7 @@
 // A restarted master and the leases of its sessions, with clients and chunkservers in memory.
 #include <gtest/gtest.h>
 
-#include "master/cluster/repair_manager.h"
-#include "master/core/admin.h"
+#include "master/repair/repair_manager.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
 #include "tests/master/core_fixture.h"

@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <set>
 
-#include "master/cluster/repair_manager.h"
+#include "master/repair/repair_manager.h"
 #include "tests/master/core_fixture.h"
 
 namespace cairn::master {

@@ -1,7 +1,7 @@
 // A member that was away is taken back into a chunk that is being written: its writer asks for it, and goes on.
 #include <gtest/gtest.h>
 
-#include "master/cluster/repair_manager.h"
+#include "master/repair/repair_manager.h"
 #include "tests/master/core_fixture.h"
 
 namespace cairn::master {

@@ -17,19 +17,19 @@ class TopologyTest : public CoreAdminTest {
     if (name) request.set_name(*name);
     if (zone) request.set_zone(*zone);
     if (rack) request.set_rack(*rack);
-    return FromProto(SetServer(h_.core(), request).status());
+    return FromProto(h_.core().parts().topology_admin.SetServer(request).status());
   }
   proto::ChangeDiskResponse Disk(proto::DiskAction action, const std::string& uuid, bool preview = false) {
     proto::ChangeDiskRequest request;
     request.set_action(action);
     request.set_disk_uuid(uuid);
     request.set_preview(preview);
-    return ChangeDisk(h_.core(), request);
+    return h_.core().parts().topology_admin.ChangeDisk(request);
   }
   const ServerInfo& Server(uint32_t server) { return *h_.core().servers().Find(ServerId(server)); }
   std::string DiskState(uint32_t server, int disk) {
     proto::StatusResponse status;
-    FillStatus(h_.core(), &status);
+    h_.core().parts().status_admin.FillStatus(&status);
     for (const auto& one : status.servers()) {
       if (one.server() == server && disk < one.disks_size()) return one.disks(disk).state();
     }
@@ -229,15 +229,15 @@ TEST_F(TopologyTest, LogLevelsReachTheServersThatAreNamed) {
   proto::LogLevelRequest request;
   request.set_level("debug");
   request.add_servers(2);
-  EXPECT_EQ(ChangeLogLevel(h_.core(), request).status().code(), 0u);
+  EXPECT_EQ(h_.core().parts().topology_admin.ChangeLogLevel(request).status().code(), 0u);
   h_.Settle();
   EXPECT_EQ(h_.server(h_.IndexOf(2)).log_level, "debug");
   EXPECT_EQ(h_.server(h_.IndexOf(1)).log_level, "");
   request.set_level("loud");
-  EXPECT_EQ(ChangeLogLevel(h_.core(), request).status().code(), static_cast<uint32_t>(StatusCode::kInvalidArgument));
+  EXPECT_EQ(h_.core().parts().topology_admin.ChangeLogLevel(request).status().code(), static_cast<uint32_t>(StatusCode::kInvalidArgument));
   request.set_level("info");
   request.add_servers(9);
-  EXPECT_EQ(ChangeLogLevel(h_.core(), request).status().code(), static_cast<uint32_t>(StatusCode::kNotFound));
+  EXPECT_EQ(h_.core().parts().topology_admin.ChangeLogLevel(request).status().code(), static_cast<uint32_t>(StatusCode::kNotFound));
 }
 
 }  // namespace

@@ -1,7 +1,7 @@
 // Tombstones that are prepared before anybody asks for them: fewer commands, and nothing else is different.
 #include <gtest/gtest.h>
 
-#include "master/core/delete_ahead.h"
+#include "master/requests/delete_ahead.h"
 #include "master/state/chunk_queries.h"
 #include "tests/master/core_fixture.h"
 

@@ -1,8 +1,8 @@
-#include "master/cluster/disk_roster.h"
+#include "master/servers/disk_roster.h"
 
 #include <gtest/gtest.h>
 
-#include "master/cluster/server_registry.h"
+#include "master/servers/server_registry.h"
 
 namespace cairn::master {
 namespace {

@@ -266,11 +266,11 @@ CoreOptions Harness::DefaultOptions() {
 
 Harness::Harness(CoreOptions options, std::unique_ptr<MetaStore> store)
     : options_(options), store_(store != nullptr ? std::move(store) : NewMemoryStore(Uuid{7, 7})) {
-  core_ = std::make_unique<Core>(options_, store_.get(), &clock_);
+  core_ = std::make_unique<TestMaster>(options_, store_.get(), &clock_);
   EXPECT_TRUE(core_->Start().ok());
 }
 
-void Harness::SyncLog() { core_->PublishDurable(core_->committed_index()); }
+void Harness::SyncLog() { core_->log().PublishDurable(core_->committed_index()); }
 
 void Harness::Settle() {
   // Answers of the fakes arrive in the inbox during a round; a few quiet rounds mean that nothing is under
@@ -298,8 +298,14 @@ void Harness::RestartMaster() {
   clients_.clear();
   servers_.clear();
   core_.reset();
-  core_ = std::make_unique<Core>(options_, store_.get(), &clock_);
+  core_ = std::make_unique<TestMaster>(options_, store_.get(), &clock_);
   ASSERT_TRUE(core_->Start().ok());
+}
+
+void Harness::NewTerm(MetadataLog* log) {
+  clients_.clear();
+  servers_.clear();
+  ASSERT_TRUE(core_->NewTerm(log).ok());
 }
 
 void Harness::KeepDisk() {
@@ -324,7 +330,7 @@ void Harness::LosePower(std::unique_ptr<MetaStore> left) {
   core_.reset();
   store_ = std::move(left);
   options_.boot_id += ", then another";
-  core_ = std::make_unique<Core>(options_, store_.get(), &clock_);
+  core_ = std::make_unique<TestMaster>(options_, store_.get(), &clock_);
   ASSERT_TRUE(core_->Start().ok());
 }
 

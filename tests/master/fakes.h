@@ -15,8 +15,8 @@
 #include "common/clock.h"
 #include "common/replication/replica.h"
 #include "common/wire/frame.h"
-#include "master/core/core.h"
 #include "master/store/memory_store.h"
+#include "tests/master/test_master.h"
 
 namespace cairn::master {
 
@@ -164,6 +164,8 @@ class Harness {
   void SyncLog();
   // The same with what is left on the disk of another kind of store.
   void LosePower(std::unique_ptr<MetaStore> left);
+  // Replaces only the leader, by one that writes to `log`; everybody is disconnected.
+  void NewTerm(MetadataLog* log);
   // Whether what is committed counts as being on disk at once (default), or only what the core itself syncs.
   bool publish_durable = true;
 
@@ -190,7 +192,7 @@ class Harness {
                                                      uint64_t length = 1000,
                                                      std::vector<uint32_t> carriers = {});
 
-  Core& core() { return *core_; }
+  TestMaster& core() { return *core_; }
   ManualClock& clock() { return clock_; }
   FakeReplicas* ReplicasOf(uint32_t server_id);
   void ForgetClient(FakeClient* client);
@@ -200,7 +202,7 @@ class Harness {
   ManualClock clock_;
   std::unique_ptr<MetaStore> store_;
   std::unique_ptr<MetaStore> disk_;
-  std::unique_ptr<Core> core_;
+  std::unique_ptr<TestMaster> core_;
   std::map<uint32_t, std::shared_ptr<FakeReplicas>> stores_;
   std::map<uint32_t, std::shared_ptr<FakeServer>> servers_;
   std::map<uint32_t, uint32_t> ids_;       // index -> server id

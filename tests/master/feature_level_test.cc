@@ -3,7 +3,6 @@
 
 #include <gmock/gmock.h>
 
-#include "master/recovery/admin.h"
 #include "tests/master/fakes.h"
 
 namespace cairn::master {
@@ -15,15 +14,15 @@ Status RaiseFeatureLevel(Harness& harness) {
   proto::FeatureLevelRequest request;
   request.set_raise(true);
   Status status(StatusCode::kTimeout, "no answer");
-  AnswerFeatureLevel(harness.core(), request,
-                     [&](const auto& response) { status = FromProto(response.status()); });
+  harness.core().parts().metadata_admin.AnswerFeatureLevel(
+      request, [&](const auto& response) { status = FromProto(response.status()); });
   harness.Settle();
   return status;
 }
 
 TEST(FeatureLevelTest, IsNotRaisedWhileAnOlderServerIsOnRecordAndKeepsOlderOnesOutAfterwards) {
   Harness harness;
-  SetFeatureLevel(&harness.core().txn(), kFirstFeatureLevel);
+  harness.core().parts().pipeline.Write([](MetaTxn* txn) { SetFeatureLevel(txn, kFirstFeatureLevel); });
   harness.StartServer(1);
   harness.on_register = RegisterAsFirstRelease;
   harness.StartServer(2);

@@ -1,12 +1,11 @@
 // What was written under leases that the master forgot with its power: nobody reads or writes on an older seal before the members were asked.
-#include "master/cluster/forgotten_writes.h"
+#include "master/chunks/forgotten_writes.h"
 
 #include <gtest/gtest.h>
 
 #include <algorithm>
 
-#include "master/core/admin.h"
-#include "master/core/reconfigure_op.h"
+#include "master/chunks/reconfigure_op.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
 #include "tests/master/log_tail_fixture.h"
@@ -104,7 +103,7 @@ class RestoredTest : public LogTailTest {
     move.purpose = replication::ReconfigurePurpose::kMove;
     move.min_carriers = 3;
     for (uint32_t i = 4; i <= 6; ++i) move.members.emplace_back(h_.server(i).id);
-    ReconfigureOp::Start(h_.core(), std::move(move), nullptr);
+    h_.core().parts().reconfigurations.Start(std::move(move), nullptr);
     h_.Advance(10'000);
     leftover_ = *h_.replicas(4).Find(chunk_);
     const proto::Reply opened = b_->Wait(b_->SendLease(inode_, proto::LEASE_WRITE, 0, 1));
@@ -123,7 +122,7 @@ class RestoredTest : public LogTailTest {
     request.set_reason("the others burnt");
     request.set_operator_("test");
     std::optional<proto::AcceptLossResponse> answer;
-    AcceptLoss(h_.core(), request, [&](proto::AcceptLossResponse response) { answer = std::move(response); });
+    h_.core().parts().chunk_admin.AcceptLoss(request, [&](proto::AcceptLossResponse response) { answer = std::move(response); });
     h_.Advance(5'000);
     ASSERT_TRUE(answer);
     EXPECT_EQ(answer->status().code(), 0u) << answer->status().message();
@@ -177,7 +176,7 @@ TEST_F(RestoredTest, ServersThatComeWhileMembersAreWaitedForTakeTheirPlaces) {
   h_.replicas(1).all()[chunk_] = leftover_;
   h_.StartServer(1);
   h_.Advance(20'000);
-  ASSERT_NE(ReconfigureOp::Running(h_.core(), chunk_), nullptr);
+  ASSERT_NE(h_.core().parts().reconfigurations.Running(chunk_), nullptr);
   for (uint32_t i = 4; i <= 5; ++i) h_.StartServer(i);
   h_.Advance(20'000);
   ExpectTheNewestCopy();
@@ -240,7 +239,7 @@ class OpenInBackupTest : public LogTailTest {
     move.purpose = replication::ReconfigurePurpose::kMove;
     move.min_carriers = 3;
     for (uint32_t i : others_) move.members.emplace_back(h_.server(i).id);
-    ReconfigureOp::Start(h_.core(), std::move(move), nullptr);
+    h_.core().parts().reconfigurations.Start(std::move(move), nullptr);
     meanwhile();
     h_.Advance(10'000);
     for (uint32_t i : members_) ASSERT_EQ(h_.replicas(i).Find(chunk_), nullptr);

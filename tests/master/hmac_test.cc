@@ -1,4 +1,4 @@
-#include "master/core/hmac.h"
+#include "master/sessions/hmac.h"
 
 #include <fmt/ranges.h>
 #include <gtest/gtest.h>

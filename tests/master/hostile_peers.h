@@ -5,8 +5,7 @@
 
 #include "common/features.h"
 #include "common/log.h"
-#include "master/core/admin.h"
-#include "master/recovery/admin.h"
+#include "master/admin/admin_browse.h"
 #include "master/state/fsck.h"
 #include "tests/fuzz/composer.h"
 #include "tests/master/core_fixture.h"
@@ -92,23 +91,23 @@ class HostilePeers {
   }
 
   void AdministratorTalks() {
-    Core& core = h_.core();
+    TestMaster& core = h_.core();
     const auto ask = [&](auto request, auto answer) {
       composer_.Fill(&request);
       composer_.Learn(answer(request));
     };
-    ask(proto::SetServerRequest(), [&](const auto& request) { return SetServer(core, request); });
-    ask(proto::ChangeDiskRequest(), [&](const auto& request) { return ChangeDisk(core, request); });
-    ask(proto::LogLevelRequest(), [&](const auto& request) { return ChangeLogLevel(core, request); });
+    ask(proto::SetServerRequest(), [&](const auto& request) { return core.parts().topology_admin.SetServer(request); });
+    ask(proto::ChangeDiskRequest(), [&](const auto& request) { return core.parts().topology_admin.ChangeDisk(request); });
+    ask(proto::LogLevelRequest(), [&](const auto& request) { return core.parts().topology_admin.ChangeLogLevel(request); });
     ask(proto::ChangeServerRequest(), [&](const auto& request) {
       proto::ChangeServerResponse response;
       std::string outcome;
-      if (CheckServerChange(core, request).ok()) (void)ApplyServerChange(core, request, {}, &outcome);
+      if (core.parts().server_admin.CheckServerChange(request).ok()) (void)core.parts().server_admin.ApplyServerChange(request, {}, &outcome);
       return response;
     });
     ask(proto::ServerChunksRequest(), [&](const auto& request) {
       proto::ServerChunksResponse response;
-      ExplainServerChunks(core, request, &response);
+      core.parts().server_admin.ExplainServerChunks(request, &response);
       return response;
     });
     ask(proto::BrowseRequest(), [&](const auto& request) {
@@ -123,18 +122,18 @@ class HostilePeers {
     const auto later = [this](const google::protobuf::Message& response) { composer_.Learn(response); };
     proto::FsckReplicasRequest replicas;
     composer_.Fill(&replicas);
-    CheckReplicas(core, replicas, later);
+    core.parts().replica_checker.CheckReplicas(replicas, later);
     proto::ExplainChunkRequest chunk;
     composer_.Fill(&chunk);
-    ExplainChunk(core, chunk, later);
-    ask(proto::LossesRequest(), [&](const auto& request) { return AnswerLosses(core, request); });
-    ask(proto::RestoreChangesRequest(), [&](const auto& request) { return AnswerRestoreChanges(core, request); });
+    core.parts().chunk_admin.ExplainChunk(chunk, later);
+    ask(proto::LossesRequest(), [&](const auto& request) { return core.parts().loss_admin.AnswerLosses(request); });
+    ask(proto::RestoreChangesRequest(), [&](const auto& request) { return core.parts().metadata_admin.AnswerRestoreChanges(request); });
     proto::QuarantineRequest quarantine;
     composer_.Fill(&quarantine);
-    AnswerQuarantine(core, quarantine, later);
+    core.parts().quarantine_admin.AnswerQuarantine(quarantine, later);
     proto::AcceptLossRequest loss;
     composer_.Fill(&loss);
-    AcceptLoss(core, loss, later);
+    core.parts().chunk_admin.AcceptLoss(loss, later);
     h_.Settle();
   }
 

@@ -1,4 +1,4 @@
-#include "master/cluster/latency_watch.h"
+#include "master/servers/latency_watch.h"
 
 #include <gtest/gtest.h>
 

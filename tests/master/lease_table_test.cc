@@ -1,4 +1,4 @@
-#include "master/leases/lease_table.h"
+#include "master/sessions/lease_table.h"
 
 #include <gtest/gtest.h>
 

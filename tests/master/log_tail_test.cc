@@ -1,12 +1,12 @@
 // Power is lost at the master: the end of its log comes back from the clients that caused it.
-#include "master/core/log_tail.h"
+#include "master/sessions/log_tail.h"
 
 #include <gtest/gtest.h>
 
 #include <algorithm>
 #include <map>
 
-#include "master/cluster/server_keeper.h"
+#include "master/control/server_keeper.h"
 #include "master/state/chunk_queries.h"
 #include "tests/master/log_tail_fixture.h"
 
@@ -507,10 +507,10 @@ TEST_F(LogTailTest, ACleanStopIsBelievedOnce) {
   ASSERT_TRUE(h_.core().store().Commit(&txn).ok());
   h_.KeepDisk();
   h_.LosePower();
-  EXPECT_FALSE(h_.core().tail().MayBeMissing());
+  EXPECT_FALSE(h_.core().log().tail_may_be_missing());
   h_.KeepDisk();
   h_.LosePower();
-  EXPECT_TRUE(h_.core().tail().MayBeMissing()) << "it ran since, and nobody stopped it";
+  EXPECT_TRUE(h_.core().log().tail_may_be_missing()) << "it ran since, and nobody stopped it";
 }
 
 TEST_F(LogTailTest, ARequestThatIsRepeatedAfterwardsIsAnsweredAsBefore) {

@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include "master/service/admin_wiring.h"
 #include "tests/master/fakes.h"
 #include "tests/master/watched_store.h"
 
@@ -18,7 +19,7 @@ TEST(MetadataChecksTest, TheSnapshotOfACheckThatNobodyGoesOnWithIsLetGo) {
   client->Hello();
   for (const char* name : {"a", "b", "c"}) h.SealedFile(*client, name);
   const int before = store.snapshots;
-  MetadataChecks checks(&h.core());
+  MetadataChecks checks(MetadataCheckDepsOf(h.core().parts(), h.core().store()));
   proto::FsckRequest request;
   request.set_max_items(1);
   const auto next = [&] {

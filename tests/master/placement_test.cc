@@ -1,4 +1,4 @@
-#include "master/cluster/placement.h"
+#include "master/placement/placement.h"
 
 #include <gtest/gtest.h>
 

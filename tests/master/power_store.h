@@ -1,5 +1,5 @@
-// A metadata store in memory whose "disk" is what it held at its last SyncLog. The places from which SyncLog is called are told apart
-// by their return addresses, so that each of them can be left out.
+// A metadata store in memory whose "disk" is what it held at its last SyncLog. The syncs during a watched step are numbered,
+// so that each of them can be left out.
 //
 //   auto disk = std::make_shared<PowerDisk>();
 //   OpenPowerStore(disk)            // what is on it; a new cluster if nothing is
@@ -10,7 +10,6 @@
 #include <map>
 #include <memory>
 #include <mutex>
-#include <set>
 #include <string>
 #include <utility>
 
@@ -20,9 +19,16 @@
 namespace cairn::master {
 
 struct PowerDisk {
-  const void* broken = nullptr;  // the place that is left out
+  // Begins the watched step; it ends when the disk is opened again.
+  void Watch(bool on = true) {
+    std::lock_guard lock(mu);
+    watched = on;
+  }
+
+  int broken = 0;  // the sync that is left out, counted from 1
   std::mutex mu;
-  std::set<const void*> places;                                   // guarded by mu
+  bool watched = false;                                           // guarded by mu
+  int syncs = 0;                                                  // guarded by mu
   std::map<std::pair<Family, std::string>, std::string> content;  // guarded by mu
 };
 
@@ -34,10 +40,8 @@ class PowerStore final : public MetaStore {
   std::unique_ptr<MetaReader> Snapshot() const override { return memory_->Snapshot(); }
   Status Commit(MetaTxn* txn) override { return memory_->Commit(txn); }
   Status SyncLog() override {
-    const void* const place = __builtin_return_address(0);
     std::lock_guard lock(disk_->mu);
-    disk_->places.insert(place);
-    if (place == disk_->broken) return Status::Ok();
+    if (disk_->watched && ++disk_->syncs == disk_->broken) return Status::Ok();
     const std::unique_ptr<MetaReader> now = memory_->Snapshot();
     disk_->content.clear();
     for (size_t family = 0; family < kFamilyCount; ++family) {
@@ -57,6 +61,7 @@ class PowerStore final : public MetaStore {
 };
 
 inline std::unique_ptr<MetaStore> OpenPowerStore(const std::shared_ptr<PowerDisk>& disk) {
+  disk->Watch(false);
   std::unique_ptr<MetaStore> memory = NewMemoryStore(Uuid{7, 7});
   MetaTxn txn(memory->Latest());
   for (const auto& [key, value] : disk->content) txn.Put(key.first, key.second, value);

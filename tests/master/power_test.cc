@@ -1,6 +1,6 @@
-// Every place where the master syncs its log, left out one at a time: each of them must then be missed after a loss of power. The places
-// are found by what calls SyncLog while the stories run, so a new one is asked the same question by itself, as long as a story gets
-// there. And the same with the files of the real store, on a disk that forgets what was not synced.
+// Every place where the master syncs its log, left out one at a time: each of them must then be missed after a loss of power. Each story
+// watches one step of the master, and every sync during that step is left out in turn, so a new one there is asked the same
+// question. And the same with the files of the real store, on a disk that forgets what was not synced.
 #include <gtest/gtest.h>
 
 #include <array>
@@ -41,7 +41,9 @@ bool Exists(const MetaReader& reader, const std::string& name) {
 using Story = std::string (*)(const std::shared_ptr<PowerDisk>& disk);
 
 std::string FirstIds(const std::shared_ptr<PowerDisk>& disk) {
-  Harness h(Harness::DefaultOptions(), OpenPowerStore(disk));
+  auto store = OpenPowerStore(disk);
+  disk->Watch();
+  Harness h(Harness::DefaultOptions(), std::move(store));
   h.publish_durable = false;
   const uint64_t before = h.NewClient()->Hello().session();
   h.LosePower(OpenPowerStore(disk));
@@ -64,13 +66,13 @@ std::string ExhaustedIds(const std::shared_ptr<PowerDisk>& disk) {
     h.Settle();
     return h.core().sessions().all().rbegin()->first.value();  // answered only when it is on disk
   };
-  const auto places = [&] {
+  const auto syncs = [&] {
     std::lock_guard lock(disk->mu);
-    return disk->places.size();
+    return disk->syncs;
   };
-  const size_t at_start = places();
-  for (int i = 0; i < 200 && places() == at_start; ++i) open(32);
-  EXPECT_GT(places(), at_start) << "the ids were not used up";
+  disk->Watch();
+  for (int i = 0; i < 200 && syncs() == 0; ++i) open(32);
+  EXPECT_GT(syncs(), 0) << "the ids were not used up";
   uint64_t before = 0;
   for (int i = 0; i < 4; ++i) before = open(32);  // out of the new range
   h.LosePower(OpenPowerStore(disk));
@@ -90,6 +92,7 @@ std::string LogTail(const std::shared_ptr<PowerDisk>& disk) {
   const uint64_t session = client->session;
   const std::vector<proto::KeptCommand> kept = client->kept;
   h.LosePower(OpenPowerStore(disk));
+  disk->Watch();
   auto back = h.NewClient();
   back->SendHello(session, {}, kept);
   if (!back->hello || !Exists(h.core().txn(), "d")) return "what the client brought back was not taken";
@@ -105,6 +108,7 @@ std::string EveryRound(const std::shared_ptr<PowerDisk>& disk) {
   h.publish_durable = false;
   auto client = h.NewClient();
   client->Hello();
+  disk->Watch();
   EXPECT_EQ(client->Call(Mkdir("d")).status().code(), 0u);
   h.LosePower(OpenPowerStore(disk));
   return Exists(h.core().txn(), "d") ? "" : "what was answered under --metadata-sync=always is lost";
@@ -133,7 +137,7 @@ std::string OfServer(const std::shared_ptr<PowerDisk>& disk, bool sync, bool sto
   MasterServerOptions options;
   options.listen = "127.0.0.1:0";
   options.core.min_free_bytes = 0;
-  if (stop) options.core.metadata_sync_ms = 3'600'000;
+  options.core.metadata_sync_ms = 3'600'000;
   auto master = MasterServer::Start(options, OpenPowerStore(disk));
   EXPECT_TRUE(master.ok()) << master.status().ToString();
   if (!master.ok()) return "";
@@ -148,6 +152,7 @@ std::string OfServer(const std::shared_ptr<PowerDisk>& disk, bool sync, bool sto
     }
     EXPECT_EQ(client.Call(Mkdir("d")).status().code(), 0u);
     if (sync) {
+      disk->Watch();
       EXPECT_EQ(client.Call(request).status().code(), 0u);
     }
   }
@@ -157,10 +162,11 @@ std::string OfServer(const std::shared_ptr<PowerDisk>& disk, bool sync, bool sto
     left->content = disk->content;
   };
   if (!stop) keep();
+  disk->Watch(stop);
   (*master)->Stop();
   if (stop) keep();
   const auto store = OpenPowerStore(left);
-  if (stop && disk->broken == nullptr) {
+  if (stop && disk->broken == 0) {
     EXPECT_EQ(store->Latest()->Get(Family::kMeta, kTailBootKey), kStoppedWhole);
   }
   return Exists(*store->Latest(), "d") ? "" : "a directory is lost";
@@ -176,23 +182,15 @@ constexpr std::array<std::pair<const char*, Story>, 6> kStories = {{{"the first 
                                                                     {"a clean stop", AtTheEnd}}};
 
 TEST(MasterPowerTest, EachSyncOfTheLogThatIsLeftOutIsMissed) {
-  std::map<const void*, std::vector<std::pair<const char*, Story>>> places;
   for (const auto& [name, story] : kStories) {
-    auto disk = std::make_shared<PowerDisk>();
-    EXPECT_EQ(story(disk), "") << name;
-    for (const void* place : disk->places) places[place].push_back({name, story});
-  }
-  // The first ids, used up ids, the tail, every round, the thread that syncs, the stop.
-  EXPECT_GE(places.size(), 6u);
-  for (const auto& [place, stories] : places) {
-    std::string missed, names;
-    for (const auto& [name, story] : stories) {
-      names += std::string(names.empty() ? "" : ", ") + name;
+    auto whole = std::make_shared<PowerDisk>();
+    EXPECT_EQ(story(whole), "") << name;
+    EXPECT_GE(whole->syncs, 1) << name;
+    for (int sync = 1; sync <= whole->syncs; ++sync) {
       auto disk = std::make_shared<PowerDisk>();
-      disk->broken = place;
-      if (missed.empty()) missed = story(disk);
+      disk->broken = sync;
+      EXPECT_NE(story(disk), "") << "nothing misses sync " << sync << " of: " << name;
     }
-    EXPECT_NE(missed, "") << "nothing misses a sync of the log that these stories get to: " << names;
   }
 }
 
@@ -283,7 +281,7 @@ TEST_F(StoreFilesTest, ARestoredBackupIsThereWithItsIdsMovedAhead) {
     auto store = Open(root_ + "/original", true);
     ASSERT_TRUE(store.ok());
     ManualClock clock;
-    Core core({}, store->get(), &clock);
+    TestMaster core({}, store->get(), &clock);
     ASSERT_TRUE(core.Start().ok());
     epochs = ReservedIds(core.txn()).epochs_below();
     ASSERT_TRUE((*store)->Checkpoint(root_ + "/backup").ok());

@@ -1,4 +1,4 @@
-#include "master/cluster/rebalance_planner.h"
+#include "master/rebalance/rebalance_planner.h"
 
 #include <gtest/gtest.h>
 

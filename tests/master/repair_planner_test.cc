@@ -1,8 +1,8 @@
-#include "master/cluster/repair_planner.h"
-
-#include "master/cluster/target_backoff.h"
+#include "master/repair/repair_planner.h"
 
 #include <gtest/gtest.h>
+
+#include "master/repair/target_backoff.h"
 
 namespace cairn::master {
 namespace {

@@ -6,9 +6,9 @@
 #include <filesystem>
 #include <fstream>
 
-#include "master/core/core.h"
 #include "master/state/chunk_queries.h"
 #include "master/store/rocksdb_store.h"
+#include "tests/master/test_master.h"
 
 namespace cairn::master {
 namespace {
@@ -35,7 +35,7 @@ class RestoreTest : public ::testing::Test {
   std::string Backup() {
     auto store = Open("original", true);
     ManualClock clock;
-    Core core({}, store.get(), &clock);
+    TestMaster core({}, store.get(), &clock);
     EXPECT_TRUE(core.Start().ok());
     EXPECT_TRUE(store->Checkpoint(directory_ + "/backup").ok());
     return directory_ + "/backup";
@@ -52,7 +52,7 @@ TEST_F(RestoreTest, ABackupComesBackWithIdsFarAheadOfEverythingHandedOut) {
     ASSERT_NE(store, nullptr);
     cluster = store->cluster();
     ManualClock clock;
-    Core core({}, store.get(), &clock);
+    TestMaster core({}, store.get(), &clock);
     ASSERT_TRUE(core.Start().ok());
     before = ReservedIds(core.txn());
     ASSERT_GT(before.epochs_below(), 0u);
@@ -63,7 +63,7 @@ TEST_F(RestoreTest, ABackupComesBackWithIdsFarAheadOfEverythingHandedOut) {
   ASSERT_NE(store, nullptr);
   EXPECT_EQ(store->cluster(), cluster);
   ManualClock clock;
-  Core core({}, store.get(), &clock);
+  TestMaster core({}, store.get(), &clock);
   ASSERT_TRUE(core.Start().ok());
   EXPECT_GT(core.ids().NextEpoch().value(), before.epochs_below() + (1ull << 39));
   EXPECT_GT(core.ids().NextChunk().value(), before.chunks_below() + (1ull << 39));
@@ -104,7 +104,7 @@ TEST_F(RestoreTest, WhatCameAfterTheBackupIsMissingHoweverTheLogIsSynced) {
   ManualClock clock;
   CoreOptions options;
   options.metadata_sync_always = true;
-  Core core(options, store.get(), &clock);
+  TestMaster core(options, store.get(), &clock);
   ASSERT_TRUE(core.Start().ok());
   EXPECT_TRUE(core.tail().MayHaveBeenLost());
 }

@@ -1,9 +1,9 @@
-#include "master/leases/session_registry.h"
+#include "master/sessions/session_registry.h"
 
 #include <gtest/gtest.h>
 
 #include "common/clock.h"
-#include "master/core/channels.h"
+#include "master/runtime/channels.h"
 
 namespace cairn::master {
 namespace {

@@ -1,5 +1,5 @@
 // Orders of events that the simulator found, played step by step: a seed stops replaying its bug when the simulator changes.
-// docs/simulator-findings.md lists every finding with its test.
+// docs/development/simulator.md says why findings are kept as directed tests.
 #include <gtest/gtest.h>
 
 #include <memory>
@@ -221,7 +221,7 @@ TEST_F(SimulatorFindingsTest, AMasterThatLostNothingTellsOfALossThatAClientMisse
   Resume(*b_);
   h_.Advance(500);
   h_.RestartMaster();
-  ASSERT_FALSE(h_.core().tail().MayBeMissing());
+  ASSERT_FALSE(h_.core().log().tail_may_be_missing());
   auto message = std::make_shared<proto::ClientMessage>();
   message->mutable_hello()->set_wire_version(wire::kWireVersion);
   message->mutable_hello()->set_session(b_->session);

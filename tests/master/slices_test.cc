@@ -1,4 +1,4 @@
-#include "master/cluster/slices.h"
+#include "master/runtime/slices.h"
 
 #include <gtest/gtest.h>
 

@@ -12,7 +12,7 @@ namespace {
 TEST(StatusMetricsTest, ABusyCoreIsAskedOncePerScrape) {
   Harness h;
   metrics::Registry registry;
-  const StatusMetrics status(registry, &h.core());
+  const StatusMetrics status(registry, &h.core().inbox(), &h.core().parts().status_admin);
   const size_t before = h.core().inbox().size();
   (void)registry.Text();
   EXPECT_EQ(h.core().inbox().size(), before + 1);

@@ -38,7 +38,7 @@ class HistoryGateTest : public testing::Test {
   }
   void StartAt(uint64_t log_index) {
     SetAppliedIndex(log_index, &txn_);
-    gate_.emplace(&txn_, &servers_, "ours", 0);
+    gate_.emplace(&writer_, &servers_, "ours").Start(0);
   }
   bool Register(uint32_t id, const std::string& cluster = "ours") {
     auto message = std::make_shared<proto::ChunkserverMessage>();
@@ -55,6 +55,7 @@ class HistoryGateTest : public testing::Test {
 
   std::unique_ptr<MetaStore> store_ = NewMemoryStore(Uuid{7, 7});
   MetaTxn txn_{store_->Latest()};
+  OfflineWriter writer_{&txn_};
   ServerRegistry servers_{ServerRegistry::Options{}};
   std::optional<HistoryGate> gate_;
   proto::HistoryMark mark_;

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <string>
 
-#include "master/core/admin.h"
 #include "master/state/queries.h"
 #include "master/state/state_machine.h"
 
@@ -38,7 +37,7 @@ void Administrator::Act(bool may_lose) {
 
 void Administrator::Change(proto::ServerAction action, ServerId server) {
   if (!master_.up()) return;
-  master_.Push(master::CallEvent{[action, server](master::Core& core) {
+  master_.Post([action, server](master::TestMaster& core) {
     const master::ServerInfo* info = core.servers().Find(server);
     if (info == nullptr || (action == proto::SERVER_UNDRAIN && info->mode != proto::SERVER_DRAINING)) return;
     proto::ChangeServerRequest request;
@@ -46,8 +45,8 @@ void Administrator::Change(proto::ServerAction action, ServerId server) {
     request.set_server(server.value());
     request.set_reason("simulated");
     std::string outcome;
-    (void)master::ApplyServerChange(core, request, {}, &outcome);  // refused: it is so already
-  }});
+    (void)core.parts().server_admin.ApplyServerChange(request, {}, &outcome);  // refused: it is so already
+  });
 }
 
 void Administrator::ReturnServers() {
@@ -66,7 +65,7 @@ void Administrator::SetPolicy(uint32_t replicas, uint32_t write_quorum) {
   replicas_ = replicas;
   // New files have chunks of another size now and then.
   const uint64_t chunk_bytes = world_.Chance(700) ? master::kMinChunkBytes : master::DefaultPolicy().chunk_bytes();
-  master_.Push(master::CallEvent{[replicas, write_quorum, chunk_bytes](master::Core& core) {
+  master_.Post([replicas, write_quorum, chunk_bytes](master::TestMaster& core) {
     proto::LogCommand command;
     command.mutable_credentials()->set_groups_known(true);
     command.mutable_set_policy()->set_inode(kRootInode.value());
@@ -76,7 +75,7 @@ void Administrator::SetPolicy(uint32_t replicas, uint32_t write_quorum) {
     policy->set_write_quorum(write_quorum);
     policy->set_chunk_bytes(chunk_bytes);
     core.Apply(command);
-  }});
+  });
 }
 
 void Administrator::LoseDisk() {

@@ -312,7 +312,7 @@ void ClientNode::OnSessionLost() {
 }
 
 bool ClientNode::GiveEverythingBack() {
-  master::Core* core = master_.core();
+  master::TestMaster* core = master_.core();
   if (core != nullptr && core->leases().PendingRecalls(SessionId(session_.id())).empty()) hung_ = false;
   bool all = !op_ && session_.requests_open() == 0;
   // Also write leases whose application gave up waiting for them.

@@ -124,7 +124,7 @@ void ClientNode::Finish() {
 }
 
 void ClientNode::UseLease(InodeId inode, LeaseKind kind) {
-  master::Core* core = master_.core();
+  master::TestMaster* core = master_.core();
   // Before the end of its log is back, a master does not know what it gave.
   if (core == nullptr || core->sessions().InGrace(core->now()) || core->tail().HasHeld()) return;
   // Recalled after a restart: whoever has the write lease on record gave it back before this one was granted, and waits.
@@ -155,7 +155,7 @@ void ClientNode::PeekName(const std::string& name) {
   const InodeId cached = known == LeaseCache::Name::kAbsent ? InodeId{} : child;
   history_.OnLookedUp(name, world_.now(), cached, NodeName(node_) + " (cached)");
   // Nothing of its own is under way, and nobody else may change the directory: it is as the master has it.
-  master::Core* core = master_.core();
+  master::TestMaster* core = master_.core();
   if (core == nullptr || core->sessions().InGrace(core->now()) || core->tail().HasHeld()) return;
   if (session_.ChangesNames()) return;
   const master::HeldLease* held = core->leases().Find(InodeId(kRoot), SessionId(session_.id()));

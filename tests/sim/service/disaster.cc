@@ -7,7 +7,7 @@
 namespace cairn::sim::service {
 
 void Disaster::SetPolicy(uint32_t replicas, uint32_t write_quorum) const {
-  stage_.master->Push(master::CallEvent{[replicas, write_quorum](master::Core& core) {
+  stage_.master->Post([replicas, write_quorum](master::TestMaster& core) {
     proto::LogCommand command;
     command.mutable_credentials()->set_groups_known(true);
     command.mutable_set_policy()->set_inode(kRootInode.value());
@@ -16,7 +16,7 @@ void Disaster::SetPolicy(uint32_t replicas, uint32_t write_quorum) const {
     policy->set_replicas(replicas);
     policy->set_write_quorum(write_quorum);
     core.Apply(command);
-  }});
+  });
 }
 
 void Disaster::SetQuiet(bool quiet) const {
@@ -42,7 +42,7 @@ bool Disaster::Await(const std::string& goal, const std::function<std::string()>
 
 bool Disaster::AwaitPolicy() const {
   return Await("every chunk reaches its policy", [this]() -> std::string {
-    const master::MetaTxn& txn = stage_.master->core()->txn();
+    const master::MetaReader& txn = stage_.master->core()->txn();
     for (const auto& server : *stage_.servers) {
       const ServerId id = server->server().id();
       if (!stage_.world->IsUp(server->node()) && !master::ChunksOfServer(txn, id, {}, 1).empty()) {
@@ -60,7 +60,7 @@ void Disaster::DestroyServers() {
   const auto replicas = static_cast<uint32_t>(2 + Random(kMaxReplicas - 1));
   SetPolicy(replicas, static_cast<uint32_t>(1 + Random(replicas)));
   if (!AwaitPolicy()) return;
-  const master::MetaTxn& txn = stage_.master->core()->txn();
+  const master::MetaReader& txn = stage_.master->core()->txn();
   const std::vector<ChunkId> chunks = master::AllChunks(txn, {}, 1);
   const auto record = chunks.empty() ? std::nullopt : master::ChunkRecordOf(txn, chunks.front());
   if (!record) return;

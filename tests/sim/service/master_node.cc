@@ -7,7 +7,7 @@
 
 namespace cairn::sim::service {
 
-using master::Core;
+using master::TestMaster;
 using master::Family;
 
 void ForgetfulStore::Write(const std::vector<Change>& changes, master::MetaStore* store) {
@@ -75,8 +75,8 @@ void MasterNode::Boot() {
   world_.Start(kMaster);
   master::CoreOptions options = options_;
   options.boot_id = std::to_string(boot_);
-  core_ = std::make_unique<Core>(options, &store_, clock_);
-  core_->SetSyncRequest([this] { StartSync(); });
+  core_ = std::make_unique<TestMaster>(options, &store_, clock_);
+  core_->log().SetSyncRequest([this] { StartSync(); });
   if (!core_->Start().ok()) return world_.Fail("the master did not start");
   round_due_ = syncing_ = sync_again_ = false;
   TickForever(world_.Incarnation(kMaster));
@@ -116,6 +116,11 @@ void MasterNode::Push(master::Event event) {
   world_.AfterOn(kMaster, 0, [this] { Round(); });
 }
 
+void MasterNode::Post(std::function<void(TestMaster&)> call) {
+  if (stand_in_ != nullptr) return stand_in_->Post(std::move(call));
+  Push(master::CallEvent{[this, call = std::move(call)] { call(*core_); }});
+}
+
 void MasterNode::Round() {
   round_due_ = false;
   const Status status = core_->RunOnce(0);
@@ -139,7 +144,7 @@ void MasterNode::StartSync() {
     const int64_t stall = std::max<int64_t>(stalled_until_ - world_.now(), 0);
     world_.AfterOn(kMaster, stall + 1 + static_cast<int64_t>(world_.Random(10)), [this, commits, index] {
       store_.Sync(commits);
-      core_->PublishDurable(index);
+      core_->log().PublishDurable(index);
       syncing_ = false;
       if (sync_again_) StartSync();
       Round();

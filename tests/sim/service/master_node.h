@@ -1,4 +1,4 @@
-// The production master (master/core/core.h with its state machine, leases, repair, deletes and log tail) as a
+// The production master (master/leader/leader.h with its state machine, leases, repair, deletes and log tail) as a
 // simulated process: a clock of its own, connections, and a disk whose log forgets what was not synced.
 //
 // A crash of the process keeps what was committed; a loss of power keeps what was synced, and some of what followed.
@@ -9,8 +9,8 @@
 #include <memory>
 #include <vector>
 
-#include "master/core/core.h"
 #include "master/store/memory_store.h"
+#include "tests/master/test_master.h"
 #include "tests/sim/world.h"
 
 namespace cairn::sim::service {
@@ -87,7 +87,9 @@ class MasterNode {
   bool listens() const { return up() || stand_in_ != nullptr; }
   // What arrives; null while the process is down.
   void Push(master::Event event);
-  master::Core* core() { return core_.get(); }
+  // Runs `call` in the next round of whichever master answers at this address.
+  void Post(std::function<void(master::TestMaster&)> call);
+  master::TestMaster* core() { return core_.get(); }
   const master::CoreOptions& options() const { return options_; }
 
  private:
@@ -99,7 +101,7 @@ class MasterNode {
   const Clock* const clock_;
   const master::CoreOptions options_;
   ForgetfulStore store_;
-  std::unique_ptr<master::Core> core_;
+  std::unique_ptr<master::TestMaster> core_;
   MasterNode* stand_in_ = nullptr;
   bool round_due_ = false;
   uint64_t boot_ = 1;  // of the machine

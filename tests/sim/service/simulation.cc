@@ -156,14 +156,14 @@ class Simulation {
 
   // What the policy says before there are files.
   void MakeChunksSmall() {
-    master_->Push(master::CallEvent{[](master::Core& core) {
+    master_->Post([](master::TestMaster& core) {
       proto::LogCommand command;
       command.mutable_credentials()->set_groups_known(true);
       command.mutable_set_policy()->set_inode(kRootInode.value());
       *command.mutable_set_policy()->mutable_policy() = master::DefaultPolicy();
       command.mutable_set_policy()->mutable_policy()->set_chunk_bytes(master::kMinChunkBytes);
       core.Apply(command);
-    }});
+    });
     RunUntil(world_.now() + 200);  // on disk
   }
 
@@ -212,7 +212,7 @@ class Simulation {
   void LookAtRecalls() {
     std::map<std::pair<SessionId, uint64_t>, int64_t> waiting;
     if (master_->up()) {
-      master::Core& core = *master_->core();
+      master::TestMaster& core = *master_->core();
       for (const auto& [id, session] : core.sessions().all()) {
         for (const master::RecallOrder& order : core.leases().PendingRecalls(id)) {
           const auto key = std::make_pair(id, order.number.value());
@@ -229,8 +229,8 @@ class Simulation {
 
   // A session that the master has ended is over for the checker from then on, whenever its client hears of it.
   void LookAtSessions() {
-    master::Core* core = master_->core();
-    if (core != nullptr && core->tail().MayBeMissing()) history_.OnMasterForgetful();
+    master::TestMaster* core = master_->core();
+    if (core != nullptr && core->log().tail_may_be_missing()) history_.OnMasterForgetful();
     if (core == nullptr) return;  // in its grace period it knows them already: they are answered when they are on disk
     for (const auto& client : clients_) {
       const SessionId id(client->session_id());

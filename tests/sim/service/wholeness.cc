@@ -5,8 +5,8 @@
 #include <utility>
 #include <vector>
 
-#include "master/cluster/repair_manager.h"
-#include "master/cluster/replica_audit.h"
+#include "master/repair/repair_manager.h"
+#include "master/repair/replica_audit.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/fsck.h"
 #include "master/state/queries.h"
@@ -14,7 +14,7 @@
 namespace cairn::sim::service {
 
 void Wholeness::ForEachChunk(const EachChunk& fn) const {
-  const master::MetaTxn& txn = master_.core()->txn();
+  const master::MetaReader& txn = master_.core()->txn();
   for (auto it = txn.Scan(master::Family::kChunks, "", ""); it->Valid(); it->Next()) {
     proto::ChunkRecord record;
     uint64_t chunk = 0;
@@ -76,7 +76,7 @@ bool Wholeness::InService(ServerId server) const {
 
 std::string Wholeness::WhyNotAsPolicySays() const {
   std::string why;
-  const master::MetaTxn& txn = master_.core()->txn();
+  const master::MetaReader& txn = master_.core()->txn();
   ForEachChunk([&](ChunkId chunk, const proto::ChunkRecord& record) {
     const auto policy = master::EffectivePolicy(txn, InodeId(record.inode()));
     if (!why.empty() || !policy.ok()) return;
@@ -148,7 +148,7 @@ void Wholeness::CheckContents() const {
     }
   }
   if (world_.failure().empty()) CheckMetadata();
-  const master::MetaTxn& txn = master_.core()->txn();
+  const master::MetaReader& txn = master_.core()->txn();
   for (const char* name : {"a", "b", "c", "d"}) {
     proto::LookupOp op;
     op.set_parent(kRoot);

@@ -1,0 +1,60 @@
+// Explains the state of one chunk, and accepts its loss.
+//
+// Thread-safety: core thread only.
+#pragma once
+
+#include <functional>
+
+#include "proto/cairn/admin.pb.h"
+
+namespace cairn::master {
+
+class ChunkHistory;
+class Commander;
+class CommitPipeline;
+class Deletes;
+class EventLog;
+class HistoryGate;
+class LossFinder;
+class MemberChooser;
+class MetaReader;
+class Reconfigurations;
+class RepairManager;
+class ReplicaAudit;
+class RoundClock;
+class ServerRegistry;
+class Timers;
+
+class ChunkAdmin {
+ public:
+  struct Deps {
+    const RoundClock& time;
+    Timers& timers;
+    CommitPipeline& pipeline;
+    const MetaReader& meta;
+    EventLog& events;
+    const ServerRegistry& servers;
+    Commander& commander;
+    const HistoryGate& gate;
+    ChunkHistory& history;
+    MemberChooser& chooser;
+    Reconfigurations& reconfigurations;
+    Deletes& deletes;
+    const ReplicaAudit& audit;
+    RepairManager& repair;
+    LossFinder& losses;
+  };
+
+  explicit ChunkAdmin(const Deps& deps) : deps_(deps) {}
+
+  // Asks every member what it has, then answers.
+  void ExplainChunk(const proto::ExplainChunkRequest& request,
+                    std::function<void(proto::ExplainChunkResponse)> done);
+  void AcceptLoss(const proto::AcceptLossRequest& request,
+                  std::function<void(proto::AcceptLossResponse)> done);
+
+ private:
+  const Deps deps_;
+};
+
+}  // namespace cairn::master

@@ -1,0 +1,120 @@
+// Finds the chunks that repair cannot bring back, a page for each call, and gives them up.
+#include "master/admin/admin_losses.h"
+
+#include <algorithm>
+#include <memory>
+
+#include "master/admin/admin_browse.h"
+#include "master/admin/admin_chunk.h"
+#include "master/recovery/history_gate.h"
+#include "master/repair/chunk_loss.h"
+#include "master/repair/repair_manager.h"
+#include "master/runtime/options.h"
+#include "master/runtime/round_clock.h"
+#include "master/servers/commander.h"
+#include "master/servers/server_registry.h"
+#include "master/state/chunk_queries.h"
+#include "master/state/queries.h"
+#include "master/store/meta_store.h"
+
+namespace cairn::master {
+namespace {
+
+constexpr size_t kLossesPage = 1000;  // clients wait meanwhile
+
+std::vector<ServerId> ServersWithQuarantine(const ServerRegistry& servers) {
+  std::vector<ServerId> found;
+  const auto has_some = [](const proto::DiskInfo& disk) {
+    return !disk.failed() && disk.quarantined_chunks() != 0;
+  };
+  for (const auto& [id, server] : servers.all()) {
+    if (server.up && std::ranges::any_of(server.disks, has_some)) found.push_back(id);
+  }
+  return found;
+}
+
+Status FillLosses(const LossAdmin::Deps& deps, const proto::LossesRequest& request,
+                  proto::LossesResponse* response) {
+  // An empty list would pass for "nothing is lost".
+  if (!deps.gate.open()) return {StatusCode::kUnavailable, deps.gate.Reason()};
+  if (!deps.repair.settled())
+    return {StatusCode::kUnavailable,
+            "the master has just started and waits for its chunkservers' reports; try again shortly"};
+  proto::BrowseRequest browse;
+  browse.set_path(request.path().empty() ? "/" : request.path());
+  proto::BrowseResponse found;
+  CAIRN_RETURN_IF_ERROR(BrowseSnapshot(deps.meta, browse, &found));
+  const InodeId top(found.attr().inode());
+
+  const std::vector<ChunkId> page = AllChunks(deps.meta, ChunkId(request.after()), kLossesPage);
+  response->set_chunks_checked(page.size());
+  if (page.size() == kLossesPage) response->set_next(page.back().value());
+  const char* hint = ServersWithQuarantine(deps.servers).empty()
+                         ? ""
+                         : "; `cairn quarantine list` names the file if a copy is there";
+  for (const ChunkId chunk : page) {
+    const auto record = ChunkRecordOf(deps.meta, chunk);
+    const auto loss = record ? deps.losses.LossOf(chunk, *record) : std::nullopt;
+    if (!loss) continue;
+    const InodeId inode(record->inode());
+    const auto file = InodeRecordOf(deps.meta, inode);
+    if (!file || (top != kRootInode && !IsBelow(deps.meta, inode, top))) continue;
+    proto::LostRange* range = response->add_ranges();
+    range->set_inode(inode.value());
+    range->set_path(PathOf(deps.meta, inode));
+    range->set_chunk(chunk.value());
+    range->set_offset(record->index() * file->chunk_bytes());
+    range->set_length(record->length());
+    range->set_kind(std::string(LossKindName(loss->kind)));
+    range->set_reason(ReadableName(loss->reason) + hint);
+  }
+  return Status::Ok();
+}
+
+}  // namespace
+
+proto::LossesResponse LossAdmin::AnswerLosses(const proto::LossesRequest& request) {
+  proto::LossesResponse response;
+  *response.mutable_status() = ToProto(FillLosses(deps_, request, &response));
+  return response;
+}
+
+void LossAdmin::AnswerAcceptLoss(const proto::AcceptLossRequest& request,
+                                 std::function<void(proto::AcceptLossResponse)> done) {
+  struct Search {
+    size_t waiting = 1;
+    Status refusal;
+  };
+  const auto search = std::make_shared<Search>();
+  const auto finish_one = [this, request, search, done = std::move(done)] {
+    if (--search->waiting > 0) return;
+    if (search->refusal.ok()) return deps_.chunk_admin.AcceptLoss(request, done);
+    proto::AcceptLossResponse response;
+    *response.mutable_status() = ToProto(search->refusal);
+    done(response);
+  };
+  const ChunkId chunk(request.chunk());
+  for (const ServerId server : ServersWithQuarantine(deps_.servers)) {
+    proto::ChunkCommand command;
+    command.set_chunk(chunk.value() - 1);  // the first one after it
+    command.mutable_list_quarantine()->set_max_replicas(1);
+    const auto answered = [search, finish_one, server, chunk](const CommandOutcome& outcome) {
+      if (!outcome.status.ok()) {
+        search->refusal =
+            outcome.status.WithContext("nothing was given up, because the quarantine of " + ToString(server) +
+                                       " cannot be read; try again, or stop that server");
+      } else if (!outcome.listed.empty() && outcome.listed.front().chunk == chunk) {
+        search->refusal = {
+            StatusCode::kFailedPrecondition,
+            ToString(server) + " has a copy in quarantine: run `cairn quarantine restore` first"};
+      }
+      finish_one();
+    };
+    ++search->waiting;
+    deps_.commander.Send(server, std::move(command),
+                         deps_.time.now() + deps_.options.command_timeout_ms * kNanosPerMilli, answered);
+  }
+  finish_one();
+}
+
+}  // namespace cairn::master

@@ -1,0 +1,62 @@
+#include "master/admin/admin_session.h"
+
+#include <algorithm>
+#include <string>
+#include <vector>
+
+#include "master/log/event_log.h"
+#include "master/runtime/conversions.h"
+#include "master/runtime/round_clock.h"
+#include "master/sessions/lease_table.h"
+#include "master/sessions/session_lifecycle.h"
+#include "master/sessions/session_registry.h"
+#include "master/state/chunk_queries.h"
+#include "master/state/queries.h"
+#include "master/store/meta_store.h"
+
+namespace cairn::master {
+
+// The session is not ended at once: a client that is cut off would go on using leases that others hold by
+// then.
+proto::EvictSessionResponse SessionAdmin::EvictSession(const proto::EvictSessionRequest& request) {
+  proto::EvictSessionResponse response;
+  const std::string name = "session " + std::to_string(request.session());
+  Session* session = deps_.sessions.Find(SessionId(request.session()));
+  if (session == nullptr) {
+    *response.mutable_status() =
+        ToProto(Status(StatusCode::kNotFound, "there is no " + name + " (see cairn session list)"));
+    return response;
+  }
+  const int64_t left_ns =
+      std::max(session->expires_ns - deps_.time.now(), deps_.sessions.GraceLeft(deps_.time.now()));
+  response.set_ends_in_ms(static_cast<uint64_t>(left_ns / kNanosPerMilli));
+  response.set_write_leases(deps_.leases.WriteLeaseCount(session->id));
+  const std::string evicted = name + " (" + ReadableName(session->client_name) + ") is evicted";
+  response.set_outcome(evicted + "; its leases and locks end in " + FormatSeconds(left_ns));
+  if (!session->doomed.empty()) return response;
+  const std::string because = request.reason().empty() ? "" : ": " + request.reason();
+  deps_.events.Add(Severity::kWarning, "session.evicted", evicted + because, {.by = request.operator_()});
+  deps_.lifecycle.StopRenewing(*session, "an administrator evicted it");
+  return response;
+}
+
+void SessionAdmin::FillSessions(bool with_leases, proto::SessionsResponse* response) {
+  for (const auto& [id, session] : deps_.sessions.all()) {
+    proto::SessionStatus* status = response->add_sessions();
+    status->set_session(id.value());
+    status->set_client_name(ReadableName(session.client_name));
+    status->set_last_renewal_ms(
+        session.missing ? 0
+                        : static_cast<uint64_t>((deps_.time.now() - session.renewed_ns) / kNanosPerMilli));
+    status->set_read_leases(deps_.leases.ReadLeaseCount(id));
+    const std::vector<InodeId> writes = deps_.leases.WriteLeases(id);
+    status->set_write_leases(writes.size());
+    status->set_requests(session.requests);
+    status->set_ending(session.doomed);
+    status->set_open_orphans(HoldsOfSession(deps_.meta, id).size());
+    if (!with_leases) continue;
+    for (InodeId inode : writes) status->add_write_lease_inodes(inode.value());
+  }
+}
+
+}  // namespace cairn::master

@@ -1,0 +1,55 @@
+// Collects the answer to `cairn status`.
+//
+// Thread-safety: core thread only.
+#pragma once
+
+#include "master/state/events.h"
+#include "proto/cairn/admin.pb.h"
+
+namespace cairn::master {
+
+class CommitPipeline;
+class HealthWatch;
+class MetaReader;
+class MetadataAdmin;
+class Rebalancer;
+class RepairManager;
+class RequestMetrics;
+class RoundClock;
+class ServerKeeper;
+class ServerRegistry;
+class SessionRegistry;
+class SpaceGuard;
+struct CoreOptions;
+struct TermIdentity;
+
+class StatusAdmin {
+ public:
+  struct Deps {
+    const CoreOptions& options;
+    const TermIdentity& identity;
+    const RoundClock& time;
+    const RequestMetrics& metrics;
+    const CommitPipeline& pipeline;
+    const MetaReader& meta;
+    const SpaceGuard& space;
+    const ServerRegistry& servers;
+    SessionRegistry& sessions;
+    const RepairManager& repair;
+    Rebalancer& rebalancer;
+    HealthWatch& health;
+    ServerKeeper& server_keeper;
+    MetadataAdmin& metadata_admin;
+  };
+
+  explicit StatusAdmin(const Deps& deps) : deps_(deps) {}
+
+  void FillStatus(proto::StatusResponse* response);
+
+ private:
+  const Deps deps_;
+};
+
+proto::Event ToProto(const NumberedEvent& event);
+
+}  // namespace cairn::master

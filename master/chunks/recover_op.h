@@ -1,0 +1,79 @@
+// Recovers a file whose writer is gone: every chunk open under its lease goes through the configuration
+// procedure and ends sealed; then the lease ends. The inode is locked meanwhile, so that nobody gets a lease
+// on it or deletes it.
+//
+// Thread-safety: core thread only.
+#pragma once
+
+#include <optional>
+#include <set>
+#include <string>
+#include <unordered_map>
+
+#include "master/runtime/operation.h"
+
+namespace cairn::master {
+
+class CommitPipeline;
+class IdAllocator;
+class LeaseBroker;
+class LeaseTable;
+class MetaReader;
+class Reconfigurations;
+class RecoverOp;
+class RoundClock;
+class Scheduler;
+struct CoreOptions;
+
+// The recoveries under way, at most one per file.
+class Recoveries {
+ public:
+  struct Deps {
+    const CoreOptions& options;
+    const RoundClock& time;
+    Scheduler& scheduler;
+    CommitPipeline& pipeline;
+    const MetaReader& meta;
+    IdAllocator& ids;
+    LeaseTable& leases;
+    LeaseBroker& broker;
+    Reconfigurations& reconfigurations;
+  };
+
+  explicit Recoveries(const Deps& deps) : deps_(deps) {}
+
+  // Starts the recovery of the inode unless it is under way.
+  void Ensure(InodeId inode);
+  // Set if the recovery only waits for room on full disks: where the chunks concerned end in the file. Such a
+  // file can still be listed, opened, emptied and deleted, which is how room is made.
+  std::optional<uint64_t> EndWithoutRoom(InodeId inode);
+  // Null if the file is not being recovered.
+  const RecoverOp* Running(InodeId inode) const;
+  bool empty() const { return running_.empty(); }
+
+  // Called by the operation.
+  void OnFinished(InodeId inode) { running_.erase(inode); }
+
+ private:
+  const Deps deps_;
+  std::unordered_map<InodeId, OperationId> running_;
+};
+
+class RecoverOp final : public Operation {
+ public:
+  RecoverOp(Recoveries& owner, const Recoveries::Deps& deps, InodeId inode) : owner_(owner), deps_(deps), inode_(inode) {}
+  Progress Step() override;
+  std::string WaitReason() const override;
+  // The chunks whose procedures have started and not ended.
+  const std::set<ChunkId>& chunks() const { return running_; }
+
+ private:
+  Recoveries& owner_;
+  const Recoveries::Deps& deps_;
+  const InodeId inode_;
+  bool locked_ = false;
+  std::set<ChunkId> running_;
+  int64_t started_ns_ = 0;
+};
+
+}  // namespace cairn::master

@@ -1,0 +1,169 @@
+#include "master/control/server_membership.h"
+
+#include <vector>
+
+#include "common/log.h"
+#include "master/chunks/forgotten_writes.h"
+#include "master/control/server_announcer.h"
+#include "master/control/server_keeper.h"
+#include "master/log/commit_pipeline.h"
+#include "master/log/event_log.h"
+#include "master/log/id_allocator.h"
+#include "master/log/outbox.h"
+#include "master/recovery/lineage.h"
+#include "master/repair/repair_manager.h"
+#include "master/repair/replica_audit.h"
+#include "master/runtime/options.h"
+#include "master/runtime/request_metrics.h"
+#include "master/runtime/round_clock.h"
+#include "master/runtime/silence_clock.h"
+#include "master/runtime/term.h"
+#include "master/servers/commander.h"
+#include "master/servers/server_sender.h"
+#include "master/state/chunk_queries.h"
+#include "master/state/state_machine.h"
+#include "master/store/feature_level.h"
+#include "master/store/meta_store.h"
+#include "master/store/meta_txn.h"
+
+namespace cairn::master {
+namespace {
+
+void TellFailedDisk(EventLog& events, ServerId server, const proto::DiskInfo& disk) {
+  events.Add(Severity::kError, "disk.failed",
+             ToString(server) + ": disk " + disk.path() +
+                 " failed; what it held is copied from other servers: " + disk.problem(),
+             {.server = server});
+}
+
+}  // namespace
+
+void ServerMembership::OnRegister(const std::shared_ptr<ServerChannel>& channel,
+                                  const proto::Register& request) {
+  const ServerInfo* known = nullptr;
+  Status check = deps_.servers.CheckRegister(request, deps_.identity.cluster_id, deps_.time.now(), &known);
+  const ServerAbilities abilities{Features::SharedWith(request.features()),
+                                  FeatureLevelFromWire(request.max_feature_level())};
+  const uint32_t level = FeatureLevel(deps_.meta);
+  if (check.ok() && abilities.max_feature_level < level) {
+    check = Status(StatusCode::kVersionMismatch, "the cluster is at feature level " + std::to_string(level) +
+                                                     ", this chunkserver supports up to " +
+                                                     std::to_string(abilities.max_feature_level) +
+                                                     ": upgrade it");
+  }
+  if (!check.ok()) {
+    CAIRN_LOG(Warning, "registration of {} refused: {}", request.data_address(), check.ToString());
+    proto::MasterToChunkserver message;
+    *message.mutable_register_reply()->mutable_status() = ToProto(check);
+    deps_.outbox.ToServer(channel, std::move(message));
+    deps_.outbox.AfterCommit([channel, check] { channel->Close(check); });
+    return;
+  }
+  const bool is_new = known == nullptr;
+  const bool joined_since = is_new && request.server() != 0;  // after the backup that was restored
+  const ServerId id = joined_since ? ServerId(request.server())
+                      : is_new     ? NextServerId(deps_.meta)
+                                   : known->id;
+  const bool changed = is_new || known->address != request.data_address() ||
+                       known->own_zone != request.zone() || known->own_rack != request.rack() ||
+                       known->host_id != request.host_id();
+  if (changed) {
+    proto::LogCommand command;
+    auto* record = command.mutable_register_server();
+    record->set_server(id.value());
+    record->set_server_uuid(request.server_uuid());
+    record->set_address(request.data_address());
+    record->set_zone(request.zone());
+    record->set_rack(request.rack());
+    record->set_host_id(request.host_id());
+    const ApplyResult result = deps_.pipeline.Apply(command);
+    if (!result.ok()) {
+      channel->Close(FromProto(result.reply.status()));
+      return;
+    }
+  }
+  deps_.pipeline.Write([&](MetaTxn* txn) { RecordAbilities(txn, id, abilities); });
+  const bool was_up = !is_new && known->up;
+  if (was_up) Down(*deps_.servers.Find(id), "it registered again");
+  deps_.commander.OnServerUp(id);
+  deps_.servers.Accept(id, request, channel, deps_.time.now());
+  deps_.metrics.LeftBehind(id.value(), 0);
+  deps_.events.Add(Severity::kInfo, is_new ? "server.new" : "server.up",
+                   ToString(id) +
+                       (joined_since ? ", which joined after the backup that was restored, is up at "
+                        : is_new     ? " joined at "
+                                     : " is up at ") +
+                       request.data_address() + " (" + std::to_string(request.disks_size()) +
+                       (request.disks_size() == 1 ? " disk)" : " disks)"),
+                   {.server = id});
+  for (const proto::DiskInfo& disk : request.disks()) {
+    if (disk.failed()) TellFailedDisk(deps_.events, id, disk);
+  }
+
+  proto::MasterToChunkserver message;
+  proto::RegisterReply* reply = message.mutable_register_reply();
+  reply->set_cluster_id(deps_.identity.cluster_id);
+  reply->set_server(id.value());
+  reply->set_heartbeat_ms(deps_.options.heartbeat_ms);
+  reply->set_incarnation(deps_.identity.incarnation);
+  reply->set_features(abilities.features.bits());
+  reply->set_feature_level(level);
+  // Above everything handed out so far: what a forgetful disk once promised can be no higher.
+  for (const proto::DiskInfo& disk : request.disks()) {
+    if (!disk.amnesic() || reply->epoch_floor() != 0) continue;
+    const uint64_t above_all = deps_.ids.NextEpoch().value();
+    reply->set_epoch_floor(deps_.options.rules.Hold(ServiceRule::kFloorAboveAll) ? above_all : above_all / 2);
+  }
+  deps_.server_keeper.OnRegistered(id, request, reply);
+  deps_.audit.OnRegistered(id);
+  deps_.repair.OnServerUp();
+  if (is_new) {
+    // A new server must not learn an id that a loss of power could take back.
+    deps_.pipeline.WhenDurable(deps_.pipeline.log_index(),
+                               [this, channel, message] { deps_.outbox.ToServer(channel, message); });
+  } else {
+    deps_.outbox.ToServer(channel, std::move(message));
+  }
+  if (joined_since) deps_.forgotten.OnJoinedSince(id);
+  deps_.forgotten.OnRegistered(id, is_new && !joined_since, request.answers_written_in());
+  deps_.resume_procedures(id);
+  deps_.announcer.TellServers();
+}
+
+void ServerMembership::OnHeartbeat(ServerInfo& server, const proto::Heartbeat& heartbeat) {
+  const std::vector<proto::DiskInfo> failed =
+      deps_.servers.Heartbeat(server, heartbeat, deps_.time.now(), deps_.time.wall());
+  for (const proto::DiskInfo& disk : failed) TellFailedDisk(deps_.events, server.id, disk);
+  if (!failed.empty()) deps_.audit.OnDiskFailed(server.id);
+  proto::MasterToChunkserver message;
+  message.mutable_heartbeat_reply()->set_number(heartbeat.number());
+  deps_.server_keeper.OnHeartbeat(server, heartbeat, message.mutable_heartbeat_reply());
+  deps_.to_servers.SendToServer(server.id, std::move(message));
+}
+
+void ServerMembership::Closed(const std::shared_ptr<ServerChannel>& channel, const std::string& reason) {
+  if (ServerInfo* server = deps_.servers.FindByChannel(channel.get())) Down(*server, reason);
+}
+
+void ServerMembership::Down(ServerInfo& server, const std::string& reason) {
+  if (!server.up) return;
+  const ServerId id = server.id;
+  deps_.events.Add(Severity::kWarning, "server.down", deps_.servers.Describe(id) + " is down: " + reason,
+                   {.server = id});
+  if (server.channel != nullptr) {
+    deps_.outbox.AfterCommit([channel = server.channel, reason] {
+      channel->Close(Status(StatusCode::kUnavailable, "counted as down: " + reason));
+    });
+  }
+  deps_.servers.MarkDown(server, deps_.time.now());
+  if (deps_.silence.CatchingUp(deps_.time.now()))
+    server.downs_ns.pop_back();  // it gave up on a master that stood still
+  deps_.commander.OnServerDown(
+      id, Status(StatusCode::kUnavailable, ToString(id) + " went down (" + reason + ")"));
+  deps_.audit.OnDown(id);
+  deps_.forgotten.OnDown(id);
+  deps_.repair.OnServerDown(id);
+  deps_.announcer.TellServers();
+}
+
+}  // namespace cairn::master

@@ -1,0 +1,73 @@
+// Registers chunkservers, takes their heartbeats and marks them as down, and informs the components that keep
+// state about a server.
+//
+// Thread-safety: core thread only.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "master/runtime/channels.h"
+#include "master/servers/server_registry.h"
+
+namespace cairn::master {
+
+class Commander;
+class CommitPipeline;
+class EventLog;
+class ForgottenWrites;
+class IdAllocator;
+class MetaReader;
+class Outbox;
+class RepairManager;
+class ReplicaAudit;
+class RequestMetrics;
+class RoundClock;
+class ServerAnnouncer;
+class ServerKeeper;
+class ServerSender;
+class SilenceClock;
+struct CoreOptions;
+struct TermIdentity;
+
+class ServerMembership {
+ public:
+  struct Deps {
+    const CoreOptions& options;
+    const TermIdentity& identity;
+    const RoundClock& time;
+    const SilenceClock& silence;
+    RequestMetrics& metrics;
+    Outbox& outbox;
+    CommitPipeline& pipeline;
+    const MetaReader& meta;
+    IdAllocator& ids;
+    EventLog& events;
+    ServerRegistry& servers;
+    ServerSender& to_servers;
+    Commander& commander;
+    ForgottenWrites& forgotten;
+    ReplicaAudit& audit;
+    RepairManager& repair;
+    ServerAnnouncer& announcer;
+    ServerKeeper& server_keeper;
+    // Lets the chunk procedures that wait for this server continue.
+    std::function<void(ServerId)> resume_procedures;
+  };
+
+  explicit ServerMembership(Deps deps) : deps_(std::move(deps)) {}
+
+  void OnRegister(const std::shared_ptr<ServerChannel>& channel, const proto::Register& request);
+  void OnHeartbeat(ServerInfo& server, const proto::Heartbeat& heartbeat);
+  // The stream has ended.
+  void Closed(const std::shared_ptr<ServerChannel>& channel, const std::string& reason);
+  // Closes its stream and fails its commands. Does nothing if it is down already.
+  void Down(ServerInfo& server, const std::string& reason);
+
+ private:
+  const Deps deps_;
+};
+
+}  // namespace cairn::master

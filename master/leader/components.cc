@@ -1,0 +1,180 @@
+#include "master/leader/components.h"
+
+#include <functional>
+#include <utility>
+
+#include "master/state/queries.h"
+
+namespace cairn::master {
+namespace {
+
+LeaseTable::Options LeaseOptionsOf(const CoreOptions& options) {
+  // A holder below its quorum learns that only after the write timeout, and then still has to answer: it must
+  // not lose its session for that. One that is gone is found sooner, because it does not renew.
+  return {.max_read_leases_per_session = options.max_read_leases_per_session,
+          .recall_timeout_ns = (options.session_lease_ms + options.write_timeout_ms) * kNanosPerMilli};
+}
+
+SessionRegistry::Options SessionOptionsOf(const CoreOptions& options) {
+  // Clocks may differ by 1 %, and a wake-up may be late: 3 % of the lease covers both.
+  const int64_t lease_ns = options.session_lease_ms * kNanosPerMilli;
+  const bool margin = options.rules.Hold(ServiceRule::kLeaseMargin);
+  return {.lease_ns = lease_ns, .rules = options.rules, .drift_ns = margin ? lease_ns * 3 / 100 : 0};
+}
+
+Reconfigurations::RepairHooks RepairHooksOf(RepairManager* repair) {
+  return {.settled = std::bind_front(&RepairManager::settled, repair),
+          .look = std::bind_front(&RepairManager::Look, repair),
+          .count_transfer = std::bind_front(&RepairManager::CountTransfer, repair)};
+}
+
+Reconfigurations::AuditHooks AuditHooksOf(ReplicaAudit* audit) {
+  return {.add_carrier = std::bind_front(&ReplicaAudit::AddCarrier, audit),
+          .clear = std::bind_front(&ReplicaAudit::Clear, audit),
+          .query = std::bind_front(&ReplicaAudit::Query, audit),
+          .look_for_bytes = std::bind_front(&ReplicaAudit::LookForBytes, audit),
+          .look_for_surplus = std::bind_front(&ReplicaAudit::LookForSurplus, audit)};
+}
+
+}  // namespace
+
+// The references in a Deps struct all differ in type, so the compiler checks their order.
+Components::Components(CoreOptions core_options, MetadataLog& metadata_log, const Clock& clock)
+    : options(std::move(core_options)),
+      log(metadata_log),
+      identity{.cluster_id = log.store().cluster().ToString()},
+      time(clock),
+      silence(options.session_lease_ms * kNanosPerMilli),
+      metrics(options.metrics, &clock),
+      scheduler(timers),
+      pipeline(metadata_log, outbox, time, timers, PipelineHooks()),
+      meta(pipeline.reader()),
+      ids({}, {}),
+      id_reserver({options, pipeline, ids}),
+      space({options, log}),
+      events({time, pipeline}),
+      servers({.silence_ns = options.server_silence_ms * kNanosPerMilli}),
+      to_servers({outbox, servers}),
+      commander({}, std::bind_front(&ServerSender::SendToServer, &to_servers)),
+      sessions(SessionOptionsOf(options)),
+      leases(LeaseOptionsOf(options)),
+      to_sessions({outbox, sessions}),
+      broker({options, time, metrics, scheduler, outbox, meta, ids, sessions, leases,
+              [this](InodeId inode) { return forgotten.About(inode).has_value(); }}),
+      file_locks({options, time, scheduler, meta, sessions, to_sessions}),
+      tail({options, log, time, pipeline, meta, sessions}),
+      lifecycle(
+          {options, time, scheduler, outbox, pipeline, meta, events, sessions, leases, file_locks, tail}),
+      gate(&pipeline, &servers, identity.cluster_id, options.rules),
+      restore_report(&pipeline,
+                     [this](InodeId inode, FileChange change) {
+                       events.Add(Severity::kWarning, "restore.changed",
+                                  PathOf(meta, inode) + ": " + ChangeDetail(change), {.inode = inode});
+                     }),
+      evidence(options.repair_queue_capacity),
+      chooser({seeds, meta, servers}),
+      forgotten({options, log, time, pipeline, meta, ids, servers, to_servers, sessions, leases, broker,
+                 restore_report, chooser, reconfigurations}),
+      reconfigurations({options,
+                        time,
+                        timers,
+                        scheduler,
+                        pipeline,
+                        meta,
+                        ids,
+                        events,
+                        servers,
+                        commander,
+                        leases,
+                        to_sessions,
+                        broker,
+                        history,
+                        evidence,
+                        chooser,
+                        forgotten,
+                        deletes,
+                        RepairHooksOf(&repair),
+                        AuditHooksOf(&audit)}),
+      deletes({options, time, timers, scheduler, meta, ids, servers, commander, history, reconfigurations}),
+      recoveries({options, time, scheduler, pipeline, meta, ids, leases, broker, reconfigurations}),
+      erasure({options, time, pipeline, meta, ids, servers, commander}),
+      reclaims({options, time, timers, scheduler, pipeline, meta, ids, broker, reconfigurations, deletes,
+                recoveries}),
+      trash_keeper({time, pipeline, meta, events, servers, reclaims}),
+      power_loss({time, meta, servers, sessions, leases, broker, reconfigurations, deletes}),
+      audit({options, log, time, timers, pipeline, meta, ids, events, servers, commander, sessions,
+             restore_report, history, forgotten, reconfigurations, deletes, erasure, repair}),
+      repair({options, time, timers, scheduler, meta, ids, servers, commander, leases, broker, history,
+              evidence, chooser, forgotten, reconfigurations, deletes, recoveries, power_loss, audit}),
+      replica_checker(
+          {options, time, timers, meta, ids, servers, commander, reconfigurations, audit, repair}),
+      patrol({time, replica_checker}),
+      losses({servers, reconfigurations, repair}),
+      rebalancer({time, pipeline, meta, events, servers, repair}),
+      health({time, meta, events, servers, repair}),
+      policy_checker({time, timers, meta, servers, repair}),
+      announcer({time, servers, sessions, to_sessions}),
+      server_keeper({log, time, pipeline, meta, ids, events, servers, repair, health, announcer}),
+      membership({options, identity, time, silence, metrics, outbox, pipeline, meta, ids, events, servers,
+                  to_servers, commander, forgotten, audit, repair, announcer, server_keeper,
+                  [this](ServerId server) {
+                    reconfigurations.OnServerUp(server);
+                    deletes.OnServerUp(server);
+                  }}),
+      server_messages({options, time, outbox, servers, commander, forgotten, audit, membership}),
+      delete_ahead({options, time, inbox, timers, scheduler, meta, reconfigurations, deletes, repair}),
+      lease_returns(
+          {options, time, timers, pipeline, meta, sessions, leases, broker, recoveries, size_changes}),
+      requests{.base = {options, log, time, metrics, scheduler, sessions, to_sessions},
+               .waits = {options, time, scheduler, pipeline, meta, sessions, forgotten, reconfigurations,
+                         recoveries, refusals, delete_ahead},
+               .opener = {options, time, seeds, scheduler, meta, ids, servers, commander, repair, refusals},
+               .read = {log, meta, servers, broker, forgotten, recoveries, refusals},
+               .mutation = {options, time, scheduler, pipeline, meta, ids, space, sessions, broker,
+                            reconfigurations, deletes, recoveries, refusals, size_changes, delete_ahead},
+               .lease_request = {time, scheduler, pipeline, meta, ids, space, sessions, leases, broker,
+                                 forgotten, recoveries, repair},
+               .lock = {time, scheduler, meta, sessions, file_locks},
+               .writer = {scheduler, pipeline, meta, space, leases, to_sessions, broker, size_changes,
+                          lease_returns},
+               .chunk_trouble = {options, time, seeds, metrics, scheduler, pipeline, meta, servers, history,
+                                 evidence, chooser, reconfigurations, audit, repair, refusals}},
+      claims({time, pipeline, meta, ids, leases, broker, delete_ahead}),
+      handshake({options, identity, time, scheduler, outbox, pipeline, meta, ids, servers, sessions, leases,
+                 to_sessions, broker, file_locks, tail, lifecycle, claims}),
+      session_messages({options, time, metrics, scheduler, pipeline, meta, servers, sessions, leases,
+                        to_sessions, lifecycle, lease_returns, requests, handshake}),
+      metadata_admin({pipeline, meta, events, servers, gate, restore_report, backups, audit}),
+      status_admin({options, identity, time, metrics, pipeline, meta, space, servers, sessions, repair,
+                    rebalancer, health, server_keeper, metadata_admin}),
+      session_admin({time, meta, events, sessions, leases, lifecycle}),
+      lock_admin({time, scheduler, sessions, file_locks}),
+      server_admin({time, meta, events, servers, repair, announcer, server_keeper, membership}),
+      topology_admin({time, events, servers, to_servers, server_keeper}),
+      chunk_admin({time, timers, pipeline, meta, events, servers, commander, gate, history, chooser,
+                   reconfigurations, deletes, audit, repair, losses}),
+      loss_admin({options, time, meta, servers, commander, gate, repair, losses, chunk_admin}),
+      quarantine_admin(
+          {options, time, meta, ids, events, servers, commander, forgotten, reconfigurations, audit, repair}),
+      metadata_repairer(
+          {time, scheduler, pipeline, ids, events, sessions, broker, reconfigurations, deletes}),
+      effects({identity, time, scheduler, pipeline, meta, events, servers, sessions, leases, broker,
+               file_locks, history, recoveries, erasure, reclaims, audit, repair, health}) {}
+
+Components::~Components() = default;
+
+CommitPipeline::Hooks Components::PipelineHooks() {
+  return {
+      .applied = std::bind_front(&LogTail::Keep, &tail),
+      .effects = std::bind_front(&EffectDispatcher::Dispatch, &effects),
+      .before_commit = [this] { commander.Flush(); },
+      .before_append = [this] { forgotten.NoteEpochs(); },
+      .before_release =
+          [this] {
+            broker.FlushRecalls();
+            tail.Attach(&outbox);
+          },
+  };
+}
+
+}  // namespace cairn::master

@@ -1,0 +1,195 @@
+// All volatile state of one term, and the one place where its components are wired together.
+//
+// Each component names what it uses in a Deps struct and receives only that. Members are listed by folder,
+// from the bottom up: a folder includes only those before it, and calls upward through hooks set here. A
+// constructor may store a reference to a later member, but must not use it.
+//
+// Thread-safety: as each component; in general, core thread only.
+#pragma once
+
+#include "master/admin/admin_chunk.h"
+#include "master/admin/admin_locks.h"
+#include "master/admin/admin_losses.h"
+#include "master/admin/admin_metadata.h"
+#include "master/admin/admin_quarantine.h"
+#include "master/admin/admin_server.h"
+#include "master/admin/admin_session.h"
+#include "master/admin/admin_status.h"
+#include "master/admin/admin_topology.h"
+#include "master/admin/repair_metadata_op.h"
+#include "master/chunks/chunk_evidence.h"
+#include "master/chunks/chunk_history.h"
+#include "master/chunks/delete_procedure.h"
+#include "master/chunks/forgotten_writes.h"
+#include "master/chunks/next_members.h"
+#include "master/chunks/reconfigurations.h"
+#include "master/chunks/recover_op.h"
+#include "master/control/server_announcer.h"
+#include "master/control/server_keeper.h"
+#include "master/control/server_membership.h"
+#include "master/control/server_messages.h"
+#include "master/gc/erasure.h"
+#include "master/gc/reclaim_op.h"
+#include "master/gc/trash_keeper.h"
+#include "master/health/health_watch.h"
+#include "master/health/policy_check.h"
+#include "master/leader/effect_dispatcher.h"
+#include "master/log/commit_pipeline.h"
+#include "master/log/event_log.h"
+#include "master/log/id_allocator.h"
+#include "master/log/id_reserver.h"
+#include "master/log/metadata_log.h"
+#include "master/log/outbox.h"
+#include "master/log/space_guard.h"
+#include "master/rebalance/rebalancer.h"
+#include "master/recovery/backup_schedule.h"
+#include "master/recovery/history_gate.h"
+#include "master/recovery/restore_report.h"
+#include "master/repair/chunk_loss.h"
+#include "master/repair/power_loss.h"
+#include "master/repair/repair_manager.h"
+#include "master/repair/replica_audit.h"
+#include "master/repair/replica_check.h"
+#include "master/repair/replica_patrol.h"
+#include "master/requests/delete_ahead.h"
+#include "master/requests/lease_claims.h"
+#include "master/requests/lease_returns.h"
+#include "master/requests/refusal_log.h"
+#include "master/requests/request_factory.h"
+#include "master/requests/session_handshake.h"
+#include "master/requests/session_messages.h"
+#include "master/requests/size_changes.h"
+#include "master/runtime/event_queue.h"
+#include "master/runtime/options.h"
+#include "master/runtime/request_metrics.h"
+#include "master/runtime/round_clock.h"
+#include "master/runtime/scheduler.h"
+#include "master/runtime/silence_clock.h"
+#include "master/runtime/term.h"
+#include "master/runtime/timers.h"
+#include "master/servers/commander.h"
+#include "master/servers/server_registry.h"
+#include "master/servers/server_sender.h"
+#include "master/sessions/file_locks.h"
+#include "master/sessions/lease_broker.h"
+#include "master/sessions/lease_table.h"
+#include "master/sessions/log_tail.h"
+#include "master/sessions/session_lifecycle.h"
+#include "master/sessions/session_registry.h"
+#include "master/sessions/session_sender.h"
+#include "master/store/meta_store.h"
+
+namespace cairn::master {
+
+struct Components {
+  Components(CoreOptions core_options, MetadataLog& metadata_log, const Clock& clock);
+  ~Components();
+  Components(const Components&) = delete;
+  Components& operator=(const Components&) = delete;
+
+  const CoreOptions options;
+  const MetadataLog& log;
+
+  // runtime/
+  TermIdentity identity;
+  RoundClock time;
+  SeedSequence seeds;
+  SilenceClock silence;
+  EventQueue inbox;
+  RequestMetrics metrics;
+  Timers timers;
+  Scheduler scheduler;
+
+  // log/
+  Outbox outbox;
+  CommitPipeline pipeline;
+  const MetaReader& meta;
+  IdAllocator ids;
+  IdReserver id_reserver;
+  SpaceGuard space;
+  EventLog events;
+
+  // servers/
+  ServerRegistry servers;
+  ServerSender to_servers;
+  Commander commander;
+
+  // sessions/
+  SessionRegistry sessions;
+  LeaseTable leases;
+  SessionSender to_sessions;
+  LeaseBroker broker;
+  FileLocks file_locks;
+  LogTail tail;
+  SessionLifecycle lifecycle;
+
+  // recovery/
+  HistoryGate gate;
+  RestoreReport restore_report;
+  BackupState backups;
+
+  // chunks/
+  ChunkHistory history;
+  ChunkEvidence evidence;
+  MemberChooser chooser;
+  ForgottenWrites forgotten;
+  Reconfigurations reconfigurations;
+  Deletes deletes;
+  Recoveries recoveries;
+
+  // gc/
+  Erasure erasure;
+  Reclaims reclaims;
+  TrashKeeper trash_keeper;
+
+  // repair/
+  PowerLossRecovery power_loss;
+  ReplicaAudit audit;
+  RepairManager repair;
+  ReplicaChecker replica_checker;
+  ReplicaPatrol patrol;
+  LossFinder losses;
+
+  // rebalance/
+  Rebalancer rebalancer;
+
+  // health/
+  HealthWatch health;
+  PolicyChecker policy_checker;
+
+  // control/
+  ServerAnnouncer announcer;
+  ServerKeeper server_keeper;
+  ServerMembership membership;
+  ServerMessages server_messages;
+
+  // requests/
+  RefusalLog refusals;
+  SizeChanges size_changes;
+  DeleteAhead delete_ahead;
+  LeaseReturns lease_returns;
+  RequestFactory requests;
+  LeaseClaims claims;
+  SessionHandshake handshake;
+  SessionMessages session_messages;
+
+  // admin/
+  MetadataAdmin metadata_admin;
+  StatusAdmin status_admin;
+  SessionAdmin session_admin;
+  LockAdmin lock_admin;
+  ServerAdmin server_admin;
+  TopologyAdmin topology_admin;
+  ChunkAdmin chunk_admin;
+  LossAdmin loss_admin;
+  QuarantineAdmin quarantine_admin;
+  MetadataRepairer metadata_repairer;
+
+  // leader/
+  EffectDispatcher effects;
+
+ private:
+  CommitPipeline::Hooks PipelineHooks();
+};
+
+}  // namespace cairn::master

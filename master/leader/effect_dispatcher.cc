@@ -1,0 +1,172 @@
+#include "master/leader/effect_dispatcher.h"
+
+#include <algorithm>
+#include <string>
+#include <vector>
+
+#include "common/log.h"
+#include "master/chunks/chunk_history.h"
+#include "master/chunks/recover_op.h"
+#include "master/gc/erasure.h"
+#include "master/gc/reclaim_op.h"
+#include "master/health/health_watch.h"
+#include "master/log/commit_pipeline.h"
+#include "master/log/event_log.h"
+#include "master/repair/repair_manager.h"
+#include "master/repair/replica_audit.h"
+#include "master/runtime/conversions.h"
+#include "master/runtime/round_clock.h"
+#include "master/runtime/scheduler.h"
+#include "master/runtime/term.h"
+#include "master/servers/server_registry.h"
+#include "master/sessions/file_locks.h"
+#include "master/sessions/lease_broker.h"
+#include "master/sessions/lease_table.h"
+#include "master/sessions/session_registry.h"
+#include "master/state/chunk_queries.h"
+#include "master/state/queries.h"
+#include "master/state/trash.h"
+#include "master/store/meta_store.h"
+
+namespace cairn::master {
+namespace {
+
+constexpr size_t kEffectsPage = 1000;
+
+}  // namespace
+
+void EffectDispatcher::Dispatch(const Effects& effects, const proto::LogCommand& command) {
+  UpdateLeases(effects);
+  StartRecoveries(effects);
+  UpdateChunks(effects);
+  for (InodeId orphan : effects.orphans_released) deps_.reclaims.Ensure(orphan);
+  UpdatePolicies(effects, command);
+}
+
+void EffectDispatcher::UpdateLeases(const Effects& effects) {
+  for (const LeaseChange& ended : effects.leases_ended) {
+    deps_.broker.OnWriteLeaseEnded(ended);
+  }
+  for (InodeId gone : effects.inodes_removed) {
+    for (const HeldLease& held : deps_.leases.Holders(gone)) {
+      deps_.leases.Returned(gone, held.session, held.number, LeaseMode::kNone);
+    }
+    deps_.file_locks.InodeGone(gone);
+    deps_.scheduler.WakeInode(gone);
+  }
+  for (const LeaseChange& granted : effects.leases_granted) {
+    deps_.broker.OnWriteLeaseGranted(granted);
+  }
+}
+
+void EffectDispatcher::StartRecoveries(const Effects& effects) {
+  std::vector<InodeId> to_recover;
+  for (ChunkId chunk : effects.chunks_to_recover) {
+    auto record = ChunkRecordOf(deps_.meta, chunk);
+    if (!record) continue;
+    const InodeId inode(record->inode());
+    if (std::find(to_recover.begin(), to_recover.end(), inode) == to_recover.end())
+      to_recover.push_back(inode);
+    deps_.history.Add(
+        chunk, deps_.time.wall(),
+        "its writer (session " + std::to_string(record->writer_session()) + ") is gone: recovery starts");
+  }
+  for (InodeId inode : to_recover) deps_.recoveries.Ensure(inode);
+}
+
+void EffectDispatcher::UpdateChunks(const Effects& effects) {
+  for (ChunkId chunk : effects.chunks_deleting) {
+    deps_.history.Add(chunk, deps_.time.wall(), "its delete was committed");
+    deps_.erasure.Add(chunk, deps_.pipeline.log_index());
+    deps_.repair.Forget(chunk);
+  }
+  for (ChunkId chunk : effects.chunks_dropped) deps_.repair.Forget(chunk);
+  for (ChunkId chunk : effects.chunks_damaged) {
+    auto record = ChunkRecordOf(deps_.meta, chunk);
+    deps_.history.Add(chunk, deps_.time.wall(), "damaged: " + (record ? record->detail() : std::string()));
+    deps_.events.Add(
+        Severity::kError, "chunk.damaged",
+        "chunk " + ToString(chunk) + " waits for its members: " + (record ? record->detail() : ""),
+        {.chunk = chunk, .inode = InodeId(record ? record->inode() : 0)});
+  }
+  for (ChunkId chunk : effects.chunks_sealed) {
+    if (auto record = ChunkRecordOf(deps_.meta, chunk)) {
+      if (record->sealed().epoch() == record->epoch()) {
+        for (uint32_t carrier : record->carriers())
+          deps_.audit.OnSealed(chunk, ServerId(carrier), Epoch(record->epoch()));
+      } else {
+        // The writer never began: the older seal stands, and nobody confirmed it now. What its members
+        // reported while the chunk was open was not compared.
+        for (uint32_t member : record->members()) deps_.audit.Ask(chunk, ServerId(member));
+      }
+      if (record->carriers_size() >= record->members_size() &&
+          record->members_size() >= static_cast<int>(record->replicas()) && !deps_.repair.Lowering(chunk)) {
+        continue;  // all there: nothing to look at
+      }
+    }
+    deps_.repair.OnSealed(chunk);
+  }
+  for (ChunkId chunk : effects.chunks_configured) deps_.repair.Look(chunk);
+}
+
+void EffectDispatcher::UpdatePolicies(const Effects& effects, const proto::LogCommand& command) {
+  for (InodeId changed : effects.policies_changed) {
+    auto policy = EffectivePolicy(deps_.meta, changed);
+    deps_.events.Add(Severity::kInfo, "policy.changed",
+                     "the policy of " + PathOf(deps_.meta, changed) + " is now " +
+                         (policy.ok() ? std::to_string(policy->replicas()) + " replicas, write quorum " +
+                                            std::to_string(policy->write_quorum())
+                                      : policy.status().message()),
+                     {.inode = changed, .by = "uid " + std::to_string(command.credentials().uid())});
+  }
+  if (!effects.policies_changed.empty()) {
+    deps_.repair.StartScan();
+    deps_.health.AwaitScan();
+  }
+}
+
+void EffectDispatcher::LoadState() {
+  size_t write_leases = 0;
+  for (InodeId after;;) {
+    const std::vector<WriteLease> page = AllWriteLeases(deps_.meta, after, kEffectsPage);
+    for (const WriteLease& lease : page) {
+      after = lease.inode;
+      if (lease.vanished || deps_.sessions.Find(lease.session) == nullptr) {
+        deps_.recoveries.Ensure(lease.inode);
+        continue;
+      }
+      deps_.leases.Grant(lease.inode, lease.session, LeaseMode::kWrite, lease.lease, deps_.time.now());
+      ++write_leases;
+    }
+    if (page.size() < kEffectsPage) break;
+  }
+  // Procedures that the stop interrupted: members may have promised or begun their epoch, so each is run
+  // again.
+  for (ChunkId after;;) {
+    const std::vector<ChunkId> page = ReconfiguringChunks(deps_.meta, after, kEffectsPage);
+    for (ChunkId chunk : page) deps_.repair.Look(chunk);
+    if (page.size() < kEffectsPage) break;
+    after = page.back();
+  }
+  for (ChunkId after;;) {
+    const std::vector<ChunkId> page = DeletingChunks(deps_.meta, after, kEffectsPage);
+    for (ChunkId chunk : page) deps_.erasure.Add(chunk, deps_.pipeline.log_index());
+    if (page.size() < kEffectsPage) break;
+    after = page.back();
+  }
+  for (InodeId after;;) {
+    const std::vector<InodeId> page = Orphans(deps_.meta, after, kEffectsPage);
+    for (InodeId orphan : page) {
+      if (!IsHeld(deps_.meta, orphan)) deps_.reclaims.Ensure(orphan);
+    }
+    if (page.size() < kEffectsPage) break;
+    after = page.back();
+  }
+  deps_.repair.StartScan();
+  CAIRN_LOG(Info, "cluster {}: log index {}, {} servers, {} sessions and {} write leases recorded, grace {}",
+            deps_.identity.cluster_id, deps_.pipeline.log_index(), deps_.servers.all().size(),
+            deps_.sessions.all().size(), write_leases,
+            FormatSeconds(deps_.sessions.GraceLeft(deps_.time.now())));
+}
+
+}  // namespace cairn::master

@@ -1,0 +1,194 @@
+#include "master/leader/leader.h"
+
+#include <algorithm>
+#include <chrono>
+#include <cstdlib>
+#include <utility>
+
+#include "master/leader/components.h"
+#include "master/runtime/conversions.h"
+#include "master/state/chunk_queries.h"
+
+namespace cairn::master {
+namespace {
+
+constexpr size_t kMaxEventsPerRound = 4096;
+constexpr int64_t kPeriodNanos = 200 * kNanosPerMilli;
+constexpr int64_t kClockJumpSeconds = 2;  // a leap second is none
+
+}  // namespace
+
+Leader::Leader(const CoreOptions& options, MetadataLog* log, const Clock* clock)
+    : parts_(std::make_unique<Components>(options, *log, *clock)) {}
+
+Leader::~Leader() = default;
+
+EventQueue& Leader::inbox() { return parts_->inbox; }
+
+Status Leader::Start() {
+  parts_->time.BeginRound();
+  const int64_t now_ns = parts_->time.now();
+  const auto wall_ns = static_cast<uint64_t>(parts_->time.wall());
+  parts_->silence.Start(now_ns);
+  parts_->seeds.Reset(wall_ns);
+  parts_->pipeline.Start();
+  CAIRN_ASSIGN_OR_RETURN(parts_->identity.incarnation,
+                         parts_->tail.Start(wall_ns, parts_->pipeline.log_index()));
+  for (const ServerEntry& server : AllServers(parts_->meta))
+    parts_->servers.AddKnown(server.server, server.record, now_ns);
+  parts_->gate.Start(now_ns);
+
+  proto::IdLimits used = ReservedIds(parts_->meta);
+  // This may be a copy whose witnesses are all away. Chunk ids by the clock are none that the original gave
+  // out.
+  if (!parts_->gate.open()) used.set_chunks_below(std::max(used.chunks_below(), wall_ns >> kObjectShift));
+  parts_->ids = IdAllocator(used, {});
+  parts_->forgotten.Start(parts_->tail.MayHaveBeenLost());
+  parts_->space.Measure();
+  CAIRN_RETURN_IF_ERROR(parts_->id_reserver.ReserveNow());
+
+  parts_->lifecycle.Start();
+  parts_->effects.LoadState();
+  parts_->metrics.Recalled(0);
+  parts_->events.Add(Severity::kInfo, "master.started",
+                     "the master started (version " + parts_->options.version + ", " +
+                         std::to_string(parts_->servers.all().size()) + " servers and " +
+                         std::to_string(parts_->sessions.all().size()) + " sessions on record)");
+  parts_->trash_keeper.Start();
+  parts_->health.AwaitScan();
+  return parts_->pipeline.Commit();
+}
+
+int64_t Leader::NextWakeup() const {
+  // If the round's own commit made the log durable, nobody else wakes those who waited for that.
+  if (parts_->server_messages.has_reports() || parts_->pipeline.HasDurableCalls()) return parts_->time.now();
+  return std::min({next_periodic_ns_, parts_->timers.NextTime(), parts_->commander.NextDeadline()});
+}
+
+Status Leader::RunOnce(int64_t max_wait_ns) {
+  const int64_t wait = std::clamp<int64_t>(NextWakeup() - parts_->time.clock().NowNanos(), 0, max_wait_ns);
+  std::deque<Event> events = parts_->inbox.Drain(kMaxEventsPerRound, std::chrono::nanoseconds(wait));
+  BeginRound(events.size());
+  RunRound(events);
+  return parts_->pipeline.EndRound();
+}
+
+void Leader::BeginRound(size_t events) {
+  const RoundClock before = parts_->time;
+  parts_->time.BeginRound();
+  const int64_t pause_ns = parts_->time.now() - before.now();
+  NoteClockStep(parts_->time.wall() - before.wall() - pause_ns);
+  if (pause_ns > parts_->options.server_silence_ms * kNanosPerMilli && parts_->gate.open())
+    parts_->events.Add(
+        Severity::kWarning, "master.stalled",
+        "the master stood still for " + FormatSeconds(pause_ns) + ": check its disk and its machine");
+  parts_->silence.OnRound(parts_->time.now(), pause_ns, events, parts_->inbox.pushed());
+}
+
+void Leader::RunRound(std::deque<Event>& events) {
+  const int64_t now_ns = parts_->time.now();
+  if (!parts_->gate.open()) parts_->sessions.StartGrace(now_ns);  // clients cannot come back yet
+  if (parts_->lifecycle.GraceJustEnded()) {  // whoever waited for that goes before what comes now
+    parts_->id_reserver.EnsureIds();
+    parts_->lifecycle.EndExpiredSessions();
+    parts_->lifecycle.LookAtGrace();
+    RunOperations();
+  }
+  for (Event& event : events) {
+    parts_->id_reserver.EnsureIds();
+    if (!parts_->pipeline.status().ok()) return;
+    if (parts_->gate.Admit(event, now_ns)) Handle(event);
+    RunOperations();
+  }
+  if (!parts_->gate.open()) RunGate();
+  parts_->sessions.HeardUntil(parts_->silence.heard_ns());
+  parts_->server_messages.RunReports();
+  parts_->pipeline.RunDurable();
+  parts_->commander.Expire(now_ns);
+  parts_->timers.Run(now_ns);
+  if (now_ns >= next_periodic_ns_) {
+    next_periodic_ns_ = now_ns + kPeriodNanos;
+    if (parts_->gate.open()) RunPeriodic();
+  }
+  RunOperations();
+  parts_->announcer.Run();
+}
+
+void Leader::Handle(Event& event) {
+  if (auto* message = std::get_if<SessionMessageEvent>(&event)) {
+    parts_->session_messages.Handle(message->channel, *message->message);
+    parts_->outbox.AfterCommit([channel = message->channel] { channel->Consumed(); });
+  } else if (auto* closed = std::get_if<SessionClosedEvent>(&event)) {
+    parts_->handshake.OnClosed(closed->channel.get());
+  } else if (auto* server_message = std::get_if<ServerMessageEvent>(&event)) {
+    parts_->server_messages.Receive(std::move(*server_message));
+  } else if (auto* server_closed = std::get_if<ServerClosedEvent>(&event)) {
+    parts_->membership.Closed(server_closed->channel, "its stream broke");
+  } else if (auto* call = std::get_if<CallEvent>(&event)) {
+    call->call();
+  }
+}
+
+void Leader::RunOperations() {
+  parts_->handshake.RunTail();
+  while (parts_->scheduler.runnable() && parts_->pipeline.status().ok()) parts_->scheduler.StepOldest();
+}
+
+void Leader::NoteClockStep(int64_t step_ns) {
+  const int64_t seconds =
+      (step_ns + (step_ns < 0 ? -kNanosPerSecond : kNanosPerSecond) / 2) / kNanosPerSecond;
+  if (std::abs(seconds) < kClockJumpSeconds) return;
+  parts_->trash_keeper.OnClockJump(seconds);
+  parts_->server_keeper.OnClockJump(seconds);
+  parts_->health.OnClockJump(seconds);
+}
+
+void Leader::RunGate() {
+  for (Event& event : parts_->gate.Advance(parts_->time.now())) {
+    parts_->id_reserver.EnsureIds();
+    if (!parts_->pipeline.status().ok()) return;
+    Handle(event);
+    RunOperations();
+  }
+  if (parts_->gate.state() == HistoryGate::State::kConflict && !std::exchange(halted_, true)) Halt();
+}
+
+// Sessions are not ended: they go on with the right master.
+void Leader::Halt() {
+  const Status why(StatusCode::kUnavailable, parts_->gate.Reason());
+  for (const auto& [id, server] : parts_->servers.all())
+    parts_->membership.Down(*parts_->servers.Find(id), "the master stopped serving");
+  for (const auto& [id, session] : parts_->sessions.all()) {
+    if (session.channel != nullptr)
+      parts_->outbox.AfterCommit([channel = session.channel, why] { channel->Close(why); });
+    parts_->sessions.Detach(*parts_->sessions.Find(id));
+  }
+  parts_->outbox.DiscardMessages();
+  parts_->events.Add(Severity::kError, "master.out-of-date", why.message());
+}
+
+void Leader::RunPeriodic() {
+  parts_->server_messages.ExpireSilent(parts_->silence.heard_ns());
+  parts_->lifecycle.ExpireLeaseRecalls(parts_->silence.heard_ns());
+  parts_->lifecycle.EndExpiredSessions();
+  parts_->lifecycle.LookAtGrace();
+  parts_->space.Measure();
+  for (auto& [server, mark] : parts_->gate.DueMarks(parts_->pipeline.durable_index(), parts_->time.wall())) {
+    proto::MasterToChunkserver message;
+    *message.mutable_history() = std::move(mark);
+    parts_->to_servers.SendToServer(server, std::move(message));
+  }
+  parts_->lifecycle.ExpireLockRecalls();
+  parts_->audit.Tick();
+  parts_->patrol.Tick();
+  parts_->forgotten.Tick();
+  parts_->erasure.Tick();
+  parts_->server_keeper.Tick();  // sees a drain before the last of it is moved
+  parts_->repair.Tick();
+  parts_->health.Tick();
+  parts_->trash_keeper.Tick();
+  parts_->rebalancer.Tick();
+  parts_->events.Tick();
+}
+
+}  // namespace cairn::master

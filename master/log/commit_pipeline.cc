@@ -1,0 +1,155 @@
+#include "master/log/commit_pipeline.h"
+
+#include "common/log.h"
+#include "master/runtime/conversions.h"
+#include "master/state/chunk_queries.h"
+#include "master/state/keys.h"
+
+namespace cairn::master {
+namespace {
+
+constexpr int64_t kFullDiskRetryNanos = 200 * kNanosPerMilli;
+// What a command reads it reads again when it is applied, and much of it (the directory, the session) the
+// next command too.
+constexpr size_t kReadCacheBytes = 8u << 20;
+
+}  // namespace
+
+CommitPipeline::CommitPipeline(MetadataLog& log, Outbox& outbox, const RoundClock& time, Timers& timers,
+                               Hooks hooks)
+    : log_(log),
+      outbox_(outbox),
+      time_(time),
+      timers_(timers),
+      hooks_(std::move(hooks)),
+      txn_(log.store().Latest(), kReadCacheBytes) {}
+
+void CommitPipeline::Start() {
+  if (!IsInitialized(txn_)) Initialize(time_.TimeNow(), &txn_);
+  log_index_ = AppliedIndex(txn_);
+  log_.BeginTerm(&txn_);
+  const proto::IdLimits reserved = ReservedIds(txn_);
+  for (const Family family : {Family::kInodes, Family::kInodeChunks, Family::kWriteLeases})
+    txn_.ExpectNoneFrom(family, keys::Key(reserved.inodes_below()));
+  txn_.ExpectNoNamesFrom(keys::Key(reserved.inodes_below()));
+  txn_.ExpectNoneFrom(Family::kChunks, keys::Key(reserved.chunks_below()));
+}
+
+ApplyResult CommitPipeline::ApplyDeferred(proto::LogCommand& command) {
+  *command.mutable_now() = time_.TimeNow();
+  ApplyResult result = machine_.Apply(command, ++log_index_, &txn_);
+  if (!txn_.status().ok()) failed_ = txn_.status().WithContext("reading the metadata");
+  return result;
+}
+
+ApplyResult CommitPipeline::Apply(proto::LogCommand& command) {
+  ApplyResult result = ApplyDeferred(command);
+  if (!txn_.status().ok() || result.repeated) return result;
+  hooks_.applied(log_index_, command, result.reply);
+  DispatchEffects(result.effects, command);
+  return result;
+}
+
+std::optional<ApplyResult> CommitPipeline::ApplyIf(proto::LogCommand& command,
+                                                   const std::function<bool(const ApplyResult&)>& accept) {
+  *command.mutable_now() = time_.TimeNow();
+  txn_.SetSavepoint();
+  ApplyResult result = machine_.Apply(command, log_index_ + 1, &txn_);
+  if (!txn_.status().ok()) failed_ = txn_.status().WithContext("reading the metadata");
+  if (!txn_.status().ok() || !accept(result)) {
+    txn_.RollbackToSavepoint();
+    return std::nullopt;
+  }
+  txn_.DropSavepoint();
+  ++log_index_;
+  if (result.repeated) return result;
+  hooks_.applied(log_index_, command, result.reply);
+  DispatchEffects(result.effects, command);
+  return result;
+}
+
+ApplyResult CommitPipeline::ApplyAgain(const proto::LogCommand& command,
+                                       const std::function<bool(const proto::Reply&)>& as_before) {
+  txn_.SetSavepoint();
+  ApplyResult result = machine_.Apply(command, log_index_ + 1, &txn_);
+  if (!txn_.status().ok()) {
+    failed_ = txn_.status().WithContext("reading the metadata");
+    txn_.RollbackToSavepoint();
+    return result;
+  }
+  if (result.ok() && !result.repeated && !as_before(result.reply)) {
+    txn_.RollbackToSavepoint();
+    result = {};
+    *result.reply.mutable_status() =
+        ToProto(Status(StatusCode::kNotFound, "its name leads to another file since the master lost power"));
+    RefuseAgain(command, result.reply);
+    return result;
+  }
+  txn_.DropSavepoint();
+  ++log_index_;
+  if (result.repeated) return result;
+  DispatchEffects(result.effects, command);
+  return result;
+}
+
+void CommitPipeline::RefuseAgain(const proto::LogCommand& command, proto::Reply refusal) {
+  refusal.set_log_index(++log_index_);
+  machine_.Remember(command, refusal, &txn_);
+}
+
+ApplyResult CommitPipeline::Preview(proto::LogCommand& command) {
+  *command.mutable_now() = time_.TimeNow();
+  ApplyResult result = machine_.Preview(command, &txn_);
+  if (!txn_.status().ok()) failed_ = txn_.status().WithContext("reading the metadata");
+  return result;
+}
+
+void CommitPipeline::WhenDurable(uint64_t log_index, std::function<void()> call) {
+  when_durable_.emplace(log_index, std::move(call));
+  sync_wanted_ = true;
+}
+
+void CommitPipeline::RunDurable() {
+  const uint64_t durable = durable_index();
+  while (!when_durable_.empty() && when_durable_.begin()->first <= durable) {
+    auto call = std::move(when_durable_.begin()->second);
+    when_durable_.erase(when_durable_.begin());
+    call();
+  }
+}
+
+Status CommitPipeline::Commit() {
+  hooks_.before_commit();
+  if (!txn_.empty()) {
+    CAIRN_RETURN_IF_ERROR(txn_.status());
+    SetAppliedIndex(log_index_, &txn_);
+    hooks_.before_append();
+    if (Status status = log_.Append(&txn_, log_index_); !status.ok()) {
+      CAIRN_LOG(Error, "commit of the metadata failed: {}", status.ToString());
+      if (status.code() != StatusCode::kNoSpace) return status;
+      // The batch is unchanged and its output is still held, so a later round can commit it.
+      timers_.At(time_.now() + kFullDiskRetryNanos, [] {});
+      return Status::Ok();
+    }
+  }
+  // Every waiter's index is committed by now, so one sync that starts after this covers them all.
+  if (std::exchange(sync_wanted_, false)) log_.RequestSync();
+  hooks_.before_release();
+  outbox_.Release(durable_index());
+  return Status::Ok();
+}
+
+bool CommitPipeline::CommitAndSync() {
+  Status status = Commit();
+  if (status.ok()) status = Sync();
+  if (!status.ok()) failed_ = status;
+  return status.ok();
+}
+
+Status CommitPipeline::EndRound() {
+  if (failed_.ok()) failed_ = Commit();
+  for (const auto& answer : std::exchange(answers_, {})) answer(failed_);
+  return failed_;
+}
+
+}  // namespace cairn::master

@@ -1,0 +1,129 @@
+// The one path from a leader to its log. It owns the only writable transaction, applies commands to it,
+// commits it as one batch per round, and only then releases the round's output:
+//
+//   Apply, Write, ... -> Commit: MetadataLog::Append -> the Outbox is released
+//                                later, once the batch is durable -> WhenDurable calls run
+//
+// A reply that was sent therefore survives a crash of the process. One that must also survive a loss of power
+// is put into the outbox by a WhenDurable call.
+//
+// Thread-safety: core thread only, except committed_index() and durable_index().
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "master/log/batch_writer.h"
+#include "master/log/metadata_log.h"
+#include "master/log/outbox.h"
+#include "master/runtime/round_clock.h"
+#include "master/runtime/timers.h"
+#include "master/state/state_machine.h"
+#include "master/store/meta_store.h"
+#include "master/store/meta_txn.h"
+
+namespace cairn::master {
+
+class CommitPipeline final : public BatchWriter {
+ public:
+  // Calls into the layers above, in the order in which they happen. All must be set.
+  struct Hooks {
+    // A command was applied for the first time.
+    std::function<void(uint64_t log_index, const proto::LogCommand&, const proto::Reply&)> applied;
+    // Updates volatile state after a command. May apply further commands.
+    std::function<void(const Effects&, const proto::LogCommand&)> effects;
+    // A commit begins, even one with an empty batch.
+    std::function<void()> before_commit;
+    // The last chance to write to a batch that is not empty.
+    std::function<void()> before_append;
+    // The last chance to add to the outbox. Must not write.
+    std::function<void()> before_release;
+  };
+
+  CommitPipeline(MetadataLog& log, Outbox& outbox, const RoundClock& time, Timers& timers, Hooks hooks);
+
+  // Begins the term, and initializes an empty store. Call once, before any write.
+  void Start();
+  void TailRecovered() { log_.TailRecovered(&txn_); }
+
+  const MetaReader& reader() const override { return txn_; }
+  void Write(const std::function<void(MetaTxn*)>& write) override { write(&txn_); }
+  // Saves the lookup of a key that the caller knows to be absent.
+  void NoteAbsent(Family family, std::string_view key) { txn_.NoteAbsent(family, key); }
+
+  // Applies a command to the state machine and acts on its effects (leases, recoveries, deletions, repair).
+  // Fills in the time.
+  ApplyResult Apply(proto::LogCommand& command);
+  ApplyResult Preview(proto::LogCommand& command);
+  // As Apply, but nothing happens (nullopt) unless `accept` agrees to the outcome: one execution where a
+  // preview needs two.
+  std::optional<ApplyResult> ApplyIf(proto::LogCommand& command,
+                                     const std::function<bool(const ApplyResult&)>& accept);
+  // A command that was applied before and lost with the end of the log: as it was, with its time and ids. It
+  // is refused if its outcome is another one, as `as_before` finds.
+  ApplyResult ApplyAgain(const proto::LogCommand& command,
+                         const std::function<bool(const proto::Reply&)>& as_before);
+  // One that was refused then: only the refusal is remembered.
+  void RefuseAgain(const proto::LogCommand& command, proto::Reply refusal);
+  // As Apply, but no hook runs: the caller dispatches the effects when it is safe to act on them.
+  ApplyResult ApplyDeferred(proto::LogCommand& command);
+  void DispatchEffects(const Effects& effects, const proto::LogCommand& command) {
+    hooks_.effects(effects, command);
+  }
+
+  // Appends the batch and releases the outbox. If the log is full, both are kept for the next call and the
+  // result is ok.
+  Status Commit();
+  Status Sync() { return log_.Sync(); }
+  // Both, for the rare steps that cannot continue before the disk has their writes. False: see status().
+  bool CommitAndSync();
+
+  // Holds an administrator's answer until EndRound, and passes it the outcome of the round. Unlike the
+  // outbox, it does not wait while the log is full: `cairn status` has to work then.
+  void HoldAnswer(std::function<void(const Status&)> answer) { answers_.push_back(std::move(answer)); }
+  // Commits unless the term has failed, then releases those answers. An error ends the term.
+  Status EndRound();
+
+  // Runs `call` once `log_index` is on disk, and asks for the log to be synced right after this round's
+  // commit.
+  void WhenDurable(uint64_t log_index, std::function<void()> call);
+  // The same without asking for a sync.
+  void WhenEventuallyDurable(uint64_t log_index, std::function<void()> call) {
+    when_durable_.emplace(log_index, std::move(call));
+  }
+  bool HasDurableCalls() const {
+    return !when_durable_.empty() && when_durable_.begin()->first <= durable_index();
+  }
+  void RunDurable();
+
+  // The index of the last command applied, which may not be committed yet.
+  uint64_t log_index() const { return log_index_; }
+  uint64_t committed_index() const { return log_.committed_index(); }
+  uint64_t durable_index() const { return log_.durable_index(); }
+
+  // Not ok after an I/O error: memory and log may differ, so the term cannot continue.
+  const Status& status() const { return failed_; }
+  void Fail(Status status) { failed_ = std::move(status); }
+
+ private:
+  MetadataLog& log_;
+  Outbox& outbox_;
+  const RoundClock& time_;
+  Timers& timers_;
+  const Hooks hooks_;
+
+  StateMachine machine_;
+  MetaTxn txn_;
+  uint64_t log_index_ = 0;
+  Status failed_;
+  std::vector<std::function<void(const Status&)>> answers_;
+  std::multimap<uint64_t, std::function<void()>> when_durable_;
+  bool sync_wanted_ = false;  // WhenDurable was called since the last request for a sync
+};
+
+}  // namespace cairn::master

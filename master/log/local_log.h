@@ -1,0 +1,66 @@
+// The log of a single master: the write-ahead log of its own store.
+//
+// Batches are synced some time after their commit (log_syncer.h), so a loss of power can take the last ones.
+// The log detects that by the machine's boot id; clients then replay what they kept (sessions/log_tail.h).
+//
+// Thread-safety: as MetadataLog; PublishDurable may be called from any thread.
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "master/log/metadata_log.h"
+#include "master/store/meta_store.h"
+#include "master/store/meta_txn.h"
+
+namespace cairn::master {
+
+// Under it lies in which boot of the machine the log was last known to be whole.
+inline constexpr std::string_view kTailBootKey = "master/tail_boot";
+// What stands there after a clean stop, which synced everything: another boot has lost nothing then.
+inline constexpr std::string_view kStoppedWhole = "stopped whole";
+// In a restored backup: what came after it is missing, however the log is synced.
+inline constexpr std::string_view kRestored = "restored";
+
+class LocalLog final : public MetadataLog {
+ public:
+  struct Options {
+    bool sync_always = false;  // every Append waits for the disk
+    std::string boot_id;       // empty: unknown, so every unclean stop counts as a loss of power
+  };
+
+  // `store` must be initialized or empty, and outlive the log.
+  LocalLog(MetaStore* store, Options options) : store_(*store), options_(std::move(options)) {}
+
+  const MetaStore& store() const override { return store_; }
+  Status Append(MetaTxn* batch, uint64_t last_index) override;
+  Status Sync() override;
+  void RequestSync() override;
+  uint64_t committed_index() const override { return committed_index_.load(std::memory_order_acquire); }
+  uint64_t durable_index() const override { return durable_index_.load(std::memory_order_acquire); }
+  bool durable_on_commit() const override { return options_.sync_always; }
+  void BeginTerm(MetaTxn* batch) override;
+  bool tail_may_be_missing() const override { return tail_may_be_missing_; }
+  void TailRecovered(MetaTxn* batch) override;
+
+  // Sets what RequestSync calls when there is something to sync.
+  void SetSyncRequest(std::function<void()> request) { request_sync_ = std::move(request); }
+  // Reports a sync of the store that did not go through Sync.
+  void PublishDurable(uint64_t log_index);
+  // After the last round: records a clean stop and syncs.
+  Status Close();
+
+ private:
+  MetaStore& store_;
+  const Options options_;
+  std::function<void()> request_sync_;
+  bool tail_may_be_missing_ = true;
+  std::atomic<uint64_t> committed_index_{0};
+  std::atomic<uint64_t> durable_index_{0};
+};
+
+}  // namespace cairn::master

@@ -1,0 +1,204 @@
+#include "master/rebalance/rebalance_planner.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "master/placement/copysets.h"
+
+namespace cairn::master {
+namespace {
+
+// Up to the first moves go at full rate, from the second on at a tenth.
+constexpr double kQuietBusy = 300, kBusy = 900;
+constexpr double kQuietSlowdown = 2, kSlowdown = 6;
+constexpr double kLeastShare = 0.1;
+constexpr double kBurstSeconds = 1.0;
+
+double ShareAt(double value, double quiet, double most) {
+  return 1 - std::clamp((value - quiet) / (most - quiet), 0.0, 1.0) * (1 - kLeastShare);
+}
+
+}  // namespace
+
+BalanceModel::BalanceModel(const std::vector<BalanceServer>& servers, double threshold_percent)
+    : threshold_(threshold_percent / 100) {
+  for (const BalanceServer& server : servers) {
+    const ServerId id = server.place.server;
+    places_[id] = server.place;
+    if (!TakesPart(server)) continue;
+    use_[id] = {.capacity = server.capacity_bytes, .before = server.used_bytes, .used = server.used_bytes};
+    capacity_ += server.capacity_bytes;
+    total_ += server.used_bytes;
+  }
+}
+
+double BalanceModel::Ratio(ServerId server) const {
+  const Use& use = use_.at(server);
+  return static_cast<double>(use.used) / static_cast<double>(use.capacity);
+}
+
+bool BalanceModel::Balanced() const {
+  const double mean = Mean();
+  return std::all_of(use_.begin(), use_.end(), [&](const auto& entry) {
+    const double ratio = Ratio(entry.first);
+    return ratio <= mean + threshold_ && ratio >= mean - threshold_;
+  });
+}
+
+std::optional<ServerId> BalanceModel::Source() const {
+  if (Balanced()) return std::nullopt;
+  std::optional<ServerId> fullest;
+  for (const auto& [id, use] : use_) {
+    if (exhausted_.contains(id) || Ratio(id) <= Mean()) continue;
+    if (!fullest || Ratio(id) > Ratio(*fullest)) fullest = id;
+  }
+  return fullest;
+}
+
+bool BalanceModel::Apart(const PlacementServer& target, ServerId source, const BalanceChunk& chunk) const {
+  std::vector<const PlacementServer*> others;
+  for (ServerId member : chunk.members) {
+    const auto place = places_.find(member);
+    if (member == source || place == places_.end()) continue;
+    if (FailureDomainKey(place->second, chunk.domain) == FailureDomainKey(target, chunk.domain)) return false;
+    others.push_back(&place->second);
+  }
+  return Shared(target, others) <= Shared(places_.at(source), others);
+}
+
+std::optional<ServerId> BalanceModel::CopysetTarget(ServerId source, const BalanceChunk& chunk) const {
+  const auto [sets, fresh] = copysets_.try_emplace({chunk.scatter_width, chunk.members.size(), chunk.domain, chunk.in_class});
+  if (fresh) {
+    std::vector<PlacementServer> all;
+    std::vector<ServerId> outside;
+    for (const auto& [id, place] : places_) {
+      if (!chunk.in_class || chunk.in_class->contains(id)) {
+        all.push_back(place);
+      } else {
+        outside.push_back(id);
+      }
+    }
+    sets->second = AllCopysets(all, static_cast<uint32_t>(chunk.members.size()), chunk.domain, chunk.scatter_width,
+                               outside);
+  }
+  std::vector<ServerId> keep;
+  std::vector<ServerId> others;
+  for (ServerId member : chunk.members) {
+    if (member != source) keep.push_back(member);
+  }
+  for (const auto& [id, place] : places_) {
+    const bool member = std::find(chunk.members.begin(), chunk.members.end(), id) != chunk.members.end();
+    const bool may = place.accepting && (!chunk.may_take || chunk.may_take->contains(id));
+    if (!member && may && Apart(place, source, chunk)) others.push_back(id);
+  }
+  return CopysetSuccessor(keep, others, sets->second);
+}
+
+std::optional<ServerId> BalanceModel::Target(ServerId source, const BalanceChunk& chunk) const {
+  if (std::find(chunk.members.begin(), chunk.members.end(), source) == chunk.members.end())
+    return std::nullopt;
+  std::optional<ServerId> best;
+  std::optional<ServerId> only;
+  if (chunk.scatter_width > 0) {
+    only = CopysetTarget(source, chunk);
+    if (!only) return std::nullopt;
+  }
+  for (const auto& [id, use] : use_) {
+    if (only && id != *only) continue;
+    const PlacementServer& place = places_.at(id);
+    // Its free space is that of the beginning.
+    if (place.full || place.free_bytes < chunk.bytes + use.used - std::min(use.used, use.before)) continue;
+    if (std::find(chunk.members.begin(), chunk.members.end(), id) != chunk.members.end()) continue;
+    if (chunk.may_take && !chunk.may_take->contains(id)) continue;
+    if (!Apart(place, source, chunk)) continue;
+    // Only forward: after the move the target is still no fuller than the source is then.
+    const Use& from = use_.at(source);
+    const double target_after =
+        static_cast<double>(use.used + chunk.bytes) / static_cast<double>(use.capacity);
+    const double source_after = static_cast<double>(from.used - std::min(from.used, chunk.bytes)) /
+                                static_cast<double>(from.capacity);
+    if (target_after > source_after || target_after > Mean() + threshold_) continue;
+    if (!best || Ratio(id) < Ratio(*best)) best = id;
+  }
+  return best;
+}
+
+void BalanceModel::Move(ServerId source, ServerId target, uint64_t bytes) {
+  Use& from = use_.at(source);
+  Use& to = use_.at(target);
+  from.used -= std::min(from.used, bytes);
+  to.used += bytes;
+  ++from.moves_out;
+  ++to.moves_in;
+}
+
+void BalanceModel::Undo(ServerId source, ServerId target, uint64_t bytes) {
+  Use& from = use_.at(source);
+  Use& to = use_.at(target);
+  from.used += bytes;
+  to.used -= std::min(to.used, bytes);
+  --from.moves_out;
+  --to.moves_in;
+}
+
+bool BalanceModel::SameServers(const std::vector<BalanceServer>& servers) const {
+  size_t taking_part = 0;
+  for (const BalanceServer& server : servers) {
+    if (!TakesPart(server)) continue;
+    ++taking_part;
+    if (!use_.contains(server.place.server)) return false;
+  }
+  return taking_part == use_.size();
+}
+
+double BalanceModel::SpreadPercent() const {
+  if (use_.empty()) return 0;
+  double low = 2;
+  double high = 0;
+  for (const auto& [id, use] : use_) {
+    low = std::min(low, Ratio(id));
+    high = std::max(high, Ratio(id));
+  }
+  return (high - low) * 100;
+}
+
+std::string BalanceModel::LimitedBy() const {
+  if (Balanced() || Source()) return {};
+  if (use_.size() < 2) return "fewer than two servers that may take part are up and in service";
+  return "no further chunk of the fuller servers may go to an emptier one (each already has a copy there, or "
+         "in its failure domain, on its machine or in its rack, or the storage class, the space or the scope does not fit)";
+}
+
+std::vector<uint64_t> UseAfter(std::vector<DiskUse> disks, int64_t change) {
+  constexpr uint64_t kSteps = 256;
+  uint64_t held = 0;
+  for (const DiskUse& disk : disks) held += disk.used_bytes;
+  if (change < 0 && held > 0) {
+    const double stays = 1 - std::min(1.0, static_cast<double>(-change) / static_cast<double>(held));
+    for (DiskUse& disk : disks) disk.used_bytes = static_cast<uint64_t>(static_cast<double>(disk.used_bytes) * stays);
+  }
+  for (uint64_t left = change > 0 ? static_cast<uint64_t>(change) : 0; left > 0 && !disks.empty();) {
+    const uint64_t step = std::min(left, static_cast<uint64_t>(change) / kSteps + 1);
+    const auto emptiest = std::max_element(disks.begin(), disks.end(), [](const DiskUse& a, const DiskUse& b) {
+      return std::pair(a.accepting, a.free_bytes) < std::pair(b.accepting, b.free_bytes);
+    });
+    emptiest->used_bytes += step;
+    emptiest->free_bytes -= std::min(emptiest->free_bytes, step);
+    left -= step;
+  }
+  std::vector<uint64_t> after;
+  for (const DiskUse& disk : disks) after.push_back(disk.used_bytes);
+  return after;
+}
+
+uint64_t MoveGovernor::Update(uint64_t bytes_per_second, const ForegroundLoad& load, int64_t now_ns) {
+  const double share =
+      std::min(ShareAt(load.busy, kQuietBusy, kBusy), ShareAt(load.slowdown, kQuietSlowdown, kSlowdown));
+  const double rate = static_cast<double>(bytes_per_second) * share;
+  const double passed = updated_ns_ == 0 ? 0 : static_cast<double>(now_ns - updated_ns_) / 1e9;
+  updated_ns_ = now_ns;
+  tokens_ = std::min(tokens_ + rate * passed, rate * kBurstSeconds);
+  return static_cast<uint64_t>(rate);
+}
+
+}  // namespace cairn::master

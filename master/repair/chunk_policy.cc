@@ -1,0 +1,46 @@
+#include "master/repair/chunk_policy.h"
+
+#include <algorithm>
+#include <set>
+
+#include "master/servers/policy_fit.h"
+
+namespace cairn::master {
+
+uint32_t CompliantMembers(const ChunkFacts& chunk, const ServerRegistry& servers) {
+  std::set<std::string> domains;
+  for (const MemberFacts& member : chunk.members) {
+    const ServerInfo* server = servers.Find(member.server);
+    if (server == nullptr || server->mode == proto::SERVER_REMOVED) continue;
+    if (server->in_class(chunk.storage_class)) domains.insert(DomainKeyOf(*server, chunk.domain));
+  }
+  return static_cast<uint32_t>(domains.size());
+}
+
+std::string PlacementViolation(const ChunkFacts& chunk, const ServerRegistry& servers) {
+  const uint32_t compliant = CompliantMembers(chunk, servers);
+  if (compliant < std::min<size_t>(chunk.replicas, chunk.members.size())) {
+    return "its copies are in " + std::to_string(compliant) + " of " + std::to_string(chunk.replicas) +
+           " failure domains" +
+           (chunk.storage_class.empty() ? "" : " with storage class '" + chunk.storage_class + "'");
+  }
+  if (chunk.write_quorum >= chunk.wanted_quorum) return {};
+  return "its write quorum is " + std::to_string(chunk.write_quorum) + ", the policy asks for " +
+         std::to_string(chunk.wanted_quorum);
+}
+
+std::string PolicyViolation(const ChunkFacts& chunk, const ServerRegistry& servers) {
+  uint32_t current = 0;
+  std::string others;
+  for (const MemberFacts& member : chunk.members) {
+    if (member.condition == ReplicaCondition::kCurrent) {
+      ++current;
+    } else {
+      others += ", " + ToString(member.server) + " is " + ConditionName(member.condition);
+    }
+  }
+  if (current >= chunk.replicas) return PlacementViolation(chunk, servers);
+  return std::to_string(current) + " of " + std::to_string(chunk.replicas) + " copies are current" + others;
+}
+
+}  // namespace cairn::master

@@ -1,0 +1,383 @@
+#include "master/repair/repair_manager.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/log.h"
+#include "master/chunks/chunk_evidence.h"
+#include "master/chunks/delete_procedure.h"
+#include "master/chunks/forgotten_writes.h"
+#include "master/chunks/reconfigurations.h"
+#include "master/chunks/reconfigure_op.h"
+#include "master/chunks/recover_op.h"
+#include "master/repair/chunk_policy.h"
+#include "master/repair/power_loss.h"
+#include "master/repair/replica_audit.h"
+#include "master/runtime/options.h"
+#include "master/runtime/round_clock.h"
+#include "master/runtime/timers.h"
+#include "master/servers/commander.h"
+#include "master/servers/server_registry.h"
+#include "master/sessions/lease_broker.h"
+#include "master/sessions/lease_table.h"
+#include "master/state/chunk_queries.h"
+#include "master/state/queries.h"
+#include "master/store/meta_store.h"
+
+namespace cairn::master {
+namespace {
+
+constexpr int64_t kScanPeriodNanos = 60 * kNanosPerSecond;
+constexpr int64_t kWishRetryNanos = 10 * kNanosPerSecond;
+constexpr int64_t kWaitPerChunkNanos = kNanosPerMilli;  // no more than a thousand are looked at again in a second
+constexpr size_t kDuePerPump = 64;
+constexpr size_t kTriesPerPump = 256;  // then clients have their turn
+
+bool Carries(const proto::ChunkRecord& record, ServerId server) {
+  return std::find(record.carriers().begin(), record.carriers().end(), server.value()) !=
+         record.carriers().end();
+}
+
+struct Present {
+  uint32_t away = 0;  // down, or up without having said what it has
+  uint32_t in_service = 0;
+};
+
+Present CountServers(const ServerRegistry& servers) {
+  Present present;
+  for (const auto& [id, server] : servers.all()) {
+    if (server.mode == proto::SERVER_REMOVED) continue;
+    ++present.in_service;
+    if (!server.reported) ++present.away;
+  }
+  return present;
+}
+
+// Of a chunk without a valid copy: the corrupt ones cannot complete one another.
+bool OnlyBadCopies(const ChunkFacts& facts, bool healing_failed) {
+  const auto corrupt = std::ranges::count(facts.members, ReplicaCondition::kCorrupt, &MemberFacts::condition);
+  return facts.spares.empty() && (corrupt == 1 || (corrupt > 1 && healing_failed));
+}
+
+}  // namespace
+
+RepairManager::RepairManager(const Deps& deps)
+    : deps_(deps),
+      queue_(deps_.options.repair_queue_capacity),
+      limits_(static_cast<uint32_t>(deps_.options.max_repairs_per_server),
+              static_cast<uint32_t>(deps_.options.max_repairs)),
+      writers_limits_(1, static_cast<uint32_t>(deps_.options.max_repairs)),
+      peers_({deps_.options, deps_.time, deps_.servers, deps_.commander}),
+      scanner_(deps_.meta, deps_.servers, [this](ChunkId chunk) { Evaluate(chunk, false); }),
+      stats_(deps_.options.repair_queue_capacity),
+      looking_on_(deps_.time.clock(), deps_.timers, [this] { return LookOn(); }) {}
+
+void RepairManager::Forget(ChunkId chunk) {
+  queue_.Remove(chunk);
+  stats_.SetHealth(chunk, {});
+  attempts_.erase(chunk);
+  lower_since_.erase(chunk);
+  deps_.evidence.Forget(chunk);
+  deps_.audit.ForgetChunk(chunk);
+}
+
+void RepairManager::OnServerUp() {
+  const Present present = CountServers(deps_.servers);
+  hold_.OnChange(deps_.time.now(), present.away, present.in_service);
+}
+
+void RepairManager::OnServerDown(ServerId server) {
+  const Present present = CountServers(deps_.servers);
+  hold_.OnChange(deps_.time.now(), present.away, present.in_service);
+  scanner_.Scan(server);
+}
+
+void RepairManager::OnServerReported(ServerId server) {
+  refusing_.Forget(server);
+  scanner_.Scan(server);
+  Pump();
+}
+
+void RepairManager::StartScan() { scanner_.Scan(ServerId{}); }
+
+void RepairManager::Tick() {
+  AbandonHungCopies();
+  stats_.MeasureSpeed(deps_.time.now(), limits_.running() > 0);
+  const bool held = !hold_.over();
+  if (!hold_.Over(deps_.time.now(), CountServers(deps_.servers).away)) return;
+  if (held) {  // who is missing since the master started never went down
+    for (const auto& [id, server] : deps_.servers.all()) {
+      if (!server.up) scanner_.Scan(id);
+    }
+  }
+  std::erase_if(reserved_until_,
+                [&](const auto& entry) { return entry.second <= deps_.time.now(); });  // of files that are gone
+  if (deps_.time.now() >= next_scan_ns_) StartScan();
+  if (scanner_.scanning_all()) next_scan_ns_ = deps_.time.now() + kScanPeriodNanos;  // from its end: a small one ends before the next look here
+  looking_on_.Run();
+  Pump();
+}
+
+bool RepairManager::LookOn() {
+  if (!hold_.over()) return false;
+  // What is known to have changed does not wait for the rest.
+  scanner_.RunLooks();
+  const std::vector<ChunkId> waited = queue_.Waited(deps_.time.now(), RepairScanner::kStep);
+  for (ChunkId chunk : waited) Evaluate(chunk, false);
+  scanner_.RunScans();
+  if (!pumping_ && queue_.size() > queue_.waiting()) PumpAt(deps_.time.now());
+  return scanning() || waited.size() == RepairScanner::kStep;
+}
+
+ChunkFacts RepairManager::FactsOf(ChunkId chunk, const proto::ChunkRecord& record) const {
+  ChunkFacts facts;
+  facts.chunk = chunk;
+  facts.open = record.state() == proto::CHUNK_OPEN;
+  const auto tried = attempts_.find(chunk);
+  facts.recovering =
+      deps_.reconfigurations.AtWork(chunk) || record.state() == proto::CHUNK_DAMAGED;
+  facts.replicas = record.replicas();
+  facts.write_quorum = record.write_quorum();
+  auto policy = EffectivePolicy(deps_.meta, InodeId(record.inode()));
+  if (policy.ok()) {
+    facts.replicas = policy->replicas();
+    facts.wanted_quorum = policy->write_quorum();
+    facts.scatter_width = policy->scatter_width();
+    facts.storage_class = policy->storage_class();
+    auto domain = ParseFailureDomain(policy->failure_domain());
+    if (domain.ok()) facts.domain = *domain;
+  }
+  for (uint32_t value : record.members()) {
+    MemberFacts member;
+    member.server = ServerId(value);
+    const ServerInfo* server = deps_.servers.Find(member.server);
+    const ReplicaDifference* difference = deps_.audit.Find(chunk, member.server);
+    member.carried = Carries(record, member.server);
+    member.failed_last = tried != attempts_.end() && tried->second.target == member.server;
+    if (server != nullptr) {
+      member.removed = server->mode == proto::SERVER_REMOVED;
+      member.leaving = member.removed || server->mode == proto::SERVER_DRAINING;
+      if (server->in_maintenance())
+        member.away_until_ns = deps_.time.now() + server->maintenance_until_wall_ns - deps_.time.wall();
+    }
+    if (server == nullptr || !server->up) {
+      member.condition = ReplicaCondition::kDown;
+      member.down_since_ns = server == nullptr ? 0 : server->down_since_ns;
+    } else if (difference != nullptr) {
+      member.condition = difference->condition;
+    } else if (!server->reported) {
+      // Just back: what it has is known when its report is complete, which is not waited for without end.
+      member.condition = ReplicaCondition::kDown;
+      member.down_since_ns = server->registered_ns;
+    } else if (!facts.open && !member.carried) {
+      member.condition = ReplicaCondition::kStale;
+    }
+    facts.members.push_back(member);
+  }
+  facts.seal_is_last = deps_.forgotten.SealIsLast(chunk, record);
+  for (const auto& [server, stamp] : deps_.evidence.Spares(chunk)) {
+    if (stamp == FromProto(record.sealed()) && !IsMember(record, server) && deps_.servers.IsUp(server)) facts.spares.push_back(server);
+  }
+  return facts;
+}
+
+void RepairManager::OnCopyOutside(ServerId server, const replication::ReplicaInfo& info, const proto::ChunkRecord& record) {
+  if (info.corrupt || info.accepted == Stamp{} || info.accepted < FromProto(record.sealed())) return;
+  deps_.evidence.AddSpare(info.chunk, server, info.accepted);
+  Look(info.chunk);
+}
+
+bool RepairManager::HealingFailed(ChunkId chunk) const {
+  const auto tried = attempts_.find(chunk);
+  return tried != attempts_.end() && tried->second.corrupt;
+}
+
+RepairPlan RepairManager::PlanOf(const ChunkFacts& facts) const {
+  const RepairOptions options{.grace_ns = deps_.options.repair_grace_ms * kNanosPerMilli,
+                              .retry_ns = WaitNanos(kRetryBaseNanos),
+                              .wish_retry_ns = WaitNanos(kWishRetryNanos)};
+  auto servers = deps_.servers.ForPlacement(facts.storage_class);
+  for (PlacementServer& server : servers) {
+    if (const TargetBackoff::Pause* pause = refusing_.Waiting(server.server, deps_.time.now())) {
+      server.refuses_until_ns = pause->until_ns;
+      server.refusal = pause->why;
+    } else if (peers_.Hung(server.server)) {
+      server.refuses_until_ns = deps_.time.now() + options.retry_ns;
+      server.refusal = "its disk does not respond";
+    }
+  }
+  return PlanRepair(facts, servers, options, facts.chunk.value(), deps_.time.now());
+}
+
+int64_t RepairManager::WaitNanos(int64_t least_ns) const {
+  return std::max(least_ns, static_cast<int64_t>(queue_.waiting()) * kWaitPerChunkNanos);
+}
+
+bool RepairManager::Reserved(InodeId inode) const {
+  const auto found = reserved_until_.find(inode);
+  return found != reserved_until_.end() && deps_.time.now() < found->second;
+}
+
+void RepairManager::Evaluate(ChunkId chunk, bool may_start) {
+  auto record = ChunkRecordOf(deps_.meta, chunk);
+  if (!record || record->state() == proto::CHUNK_DELETING) {
+    Forget(chunk);
+    return;
+  }
+  if (busy_.contains(chunk)) return;
+  if (ResumeProcedure(chunk, *record)) return;
+  const ChunkFacts facts = FactsOf(chunk, *record);
+  const RepairPlan plan = PlanOf(facts);
+  const bool open = record->state() == proto::CHUNK_OPEN;
+  const ReconfigureOp* procedure = deps_.reconfigurations.Running(chunk);
+  const bool undecided = procedure != nullptr && procedure->Undecided() && procedure->request().give_up_ns == 0;
+  stats_.SetHealth(
+      chunk, {.below_quorum = plan.valid_copies < facts.write_quorum,
+              .below_policy = plan.valid_copies < facts.replicas,
+              .stuck = plan.valid_copies < facts.replicas && (plan.stuck || (plan.valid_copies == 0 && HealingFailed(chunk))),
+              .damaged = record->state() == proto::CHUNK_DAMAGED || undecided ||
+                         (plan.valid_copies == 0 && OnlyBadCopies(facts, HealingFailed(chunk))),
+              .misplaced = plan.wish,
+              .against_policy = plan.wish && !PlacementViolation(facts, deps_.servers).empty()});
+  if (plan.valid_copies == 0) deps_.power_loss.RecoverFromPowerLoss(facts, *record, stats_.counters().damaged);
+  if (facts.recovering && Preserve(chunk, *record)) return;
+  if (plan.action == RepairAction::kNothing) {
+    if (!open) deps_.evidence.Forget(chunk);
+    queue_.Remove(chunk);
+    attempts_.erase(chunk);
+    lower_since_.erase(chunk);
+    return;
+  }
+  const uint32_t rank = RepairQueue::RankOf(plan, facts);
+  if (open) {
+    auto [since, first] = lower_since_.try_emplace(chunk, deps_.time.now());
+    const int64_t due = std::max(since->second + deps_.options.lower_writer_after_ms * kNanosPerMilli, PauseOf(chunk));
+    queue_.Remove(chunk);
+    // Worth a recall of the writer's lease only if there is something to repair it with.
+    if (plan.action == RepairAction::kWait || !WorthLowering(chunk, *record)) {
+      queue_.Add(chunk, std::max(rank, RepairQueue::kWaits), std::max(due, deps_.time.now() + WaitNanos(kRetryBaseNanos)));
+      return;
+    }
+    queue_.Add(chunk, rank, std::max(due, deps_.time.now() + (may_start ? kRetryBaseNanos : 0)));
+    if (may_start && deps_.time.now() >= due) LowerWriter(*record);
+    return;
+  }
+  // A chunk that is sealed and opened all the time, as by two mounts in turn, would win every race against its repair.
+  const auto tried = attempts_.find(chunk);
+  const bool lowered = lower_since_.erase(chunk) > 0 || (tried != attempts_.end() && tried->second.overtaken);
+  if (plan.action == RepairAction::kWait) {
+    queue_.Remove(chunk);
+    queue_.Add(chunk, rank, plan.not_before_ns);
+    return;
+  }
+  if (may_start && deps_.time.now() >= PauseOf(chunk) && Execute(chunk, *record, plan, lowered ? Waiter::kLoweredWriter : Waiter::kNobody)) return;
+  // What it waited for may just have come; only the pause after a failed attempt is kept. One that was tried in vain (its servers are busy,
+  // its file is) goes behind the others: they may have other servers.
+  if (may_start || !attempts_.contains(chunk) || queue_.Waits(chunk)) queue_.Remove(chunk);
+  const InodeId inode(record->inode());
+  if (!queue_.Contains(chunk) && (InUse(chunk, inode) || (may_start && peers_.NeedsHungServer(plan)))) {
+    queue_.Add(chunk, RepairQueue::kWaits + rank, std::max(deps_.time.now() + WaitNanos(kElsewhereNanos), PauseOf(chunk)));
+    return;
+  }
+  if (!queue_.Contains(chunk)) queue_.Add(chunk, rank, std::max(deps_.time.now(), PauseOf(chunk)), lowered);
+  const Places places = PlacesFor(plan, record->length());
+  queue_.Park(chunk, limits_.Full(places.servers, places.weight), places.weight);
+}
+
+int64_t RepairManager::PauseOf(ChunkId chunk) const {
+  const auto tried = attempts_.find(chunk);
+  return tried == attempts_.end() || tried->second.overtaken ? 0 : tried->second.not_before_ns;
+}
+
+bool RepairManager::ResumeProcedure(ChunkId chunk, const proto::ChunkRecord& record) {
+  if (deps_.reconfigurations.AtWork(chunk) || deps_.deletes.Concerns(chunk))
+    return false;
+  if (record.writer_lease() != 0 || record.state() == proto::CHUNK_OPEN) {
+    const auto lease = WriteLeaseOf(deps_.meta, InodeId(record.inode()));
+    if (!lease || lease->vanished) deps_.recoveries.Ensure(InodeId(record.inode()));
+    return false;
+  }
+  if (record.state() != proto::CHUNK_DAMAGED && record.pending_epoch() == 0) return false;
+  ReconfigureRequest request;
+  request.chunk = chunk;
+  request.purpose = replication::ReconfigurePurpose::kRepair;
+  request.reason = record.state() == proto::CHUNK_DAMAGED ? "damaged: waits for members that hold its data"
+                                                          : "a procedure that was interrupted is run again";
+  deps_.reconfigurations.Start(std::move(request), nullptr);
+  return true;
+}
+
+bool RepairManager::WorthLowering(ChunkId chunk, const proto::ChunkRecord& record) {
+  proto::ChunkRecord as_sealed = record;
+  as_sealed.set_state(proto::CHUNK_SEALED);
+  as_sealed.clear_carriers();
+  for (uint32_t member : record.members()) as_sealed.add_carriers(member);
+  const RepairPlan plan = PlanOf(chunk, as_sealed);
+  if (plan.action == RepairAction::kNothing || plan.action == RepairAction::kWait || peers_.NeedsHungServer(plan)) return false;
+  return plan.action == RepairAction::kConfigure || !peers_.TooSlow(plan.target);  // that one when its writer is behind it
+}
+
+void RepairManager::LowerWriter(const proto::ChunkRecord& record) {
+  const InodeId inode(record.inode());
+  const SessionId writer = deps_.leases.Writer(inode);
+  if (!writer || awaited_ >= deps_.options.max_repairs) return;
+  deps_.broker.SendRecalls(deps_.leases.RecallOne(inode, writer, LeaseMode::kNone, false, deps_.time.now()));
+}
+
+void RepairManager::OnSealed(ChunkId chunk) {
+  if (!hold_.over() || !lower_since_.contains(chunk)) {
+    Look(chunk);
+    return;
+  }
+  Evaluate(chunk, true);
+}
+
+void RepairManager::Pump() {
+  if (pumping_ || !hold_.over()) return;
+  pumping_ = true;
+  const auto has_room = [this](ServerId server, uint32_t weight) { return limits_.HasRoom(server, weight); };
+  const size_t running = busy_.size();
+  for (size_t tried = 0; tried < kTriesPerPump && limits_.HasRoom();) {
+    const std::vector<ChunkId> due = queue_.Due(deps_.time.now(), kDuePerPump, has_room);
+    if (due.empty()) break;
+    tried += std::max(due.size(), RepairScanner::kStep);
+    for (ChunkId chunk : due) {
+      if (limits_.HasRoom()) Evaluate(chunk, true);
+    }
+  }
+  // Batches finish faster than background slices find work, so look at as many chunks as were started.
+  const size_t now_running = busy_.size();
+  for (size_t looked = RepairScanner::kStep; running + looked <= now_running && LookOn();) looked += RepairScanner::kStep;
+  if (now_running > running) PumpAt(deps_.time.now() + kNanosPerMilli);
+  pumping_ = false;
+}
+
+// Timers run at the end of a round, so the slots of a whole batch are given out together, and form a batch again.
+void RepairManager::PumpAt(int64_t when_ns) {
+  if (std::exchange(pump_armed_, true)) return;
+  deps_.timers.At(when_ns, [this] {
+    pump_armed_ = false;
+    Pump();
+  });
+}
+
+RepairManager::Counters RepairManager::counters() const {
+  Counters result = stats_.counters();
+  result.running = limits_.running() + hung_limits_.running() + awaited_;
+  result.queued = queue_.size();
+  return result;
+}
+
+std::string RepairManager::NextAttempt(ChunkId chunk) {
+  if (busy_.contains(chunk)) return "a repair is running";
+  if (const ReconfigureOp* running = deps_.reconfigurations.Running(chunk)) return running->WaitReason();
+  const auto when = queue_.NotBefore(chunk);
+  if (!when) return "";
+  auto record = ChunkRecordOf(deps_.meta, chunk);
+  const std::string reason = record ? PlanOf(chunk, *record).reason : "";
+  return (*when <= deps_.time.now() ? std::string("as soon as a place is free")
+                                    : "in " + FormatSeconds(*when - deps_.time.now())) +
+         (reason.empty() ? "" : ": " + reason);
+}
+
+}  // namespace cairn::master

@@ -1,0 +1,58 @@
+// Decides which chunks the repair loop evaluates next: single chunks that changed, the chunks of a server,
+// and a pass over all chunks.
+//
+// Thread-safety: core thread only.
+#pragma once
+
+#include <deque>
+#include <functional>
+#include <unordered_set>
+#include <utility>
+
+#include "master/servers/server_registry.h"
+#include "master/store/meta_store.h"
+
+namespace cairn::master {
+
+class RepairScanner {
+ public:
+  static constexpr size_t kStep = 16;  // chunks of each kind that one step evaluates
+
+  RepairScanner(const MetaReader& meta, const ServerRegistry& servers, std::function<void(ChunkId)> evaluate)
+      : meta_(meta), servers_(servers), evaluate_(std::move(evaluate)) {}
+
+  // Queues one chunk. If too many are queued, all chunks are scanned instead.
+  void Look(ChunkId chunk);
+  // Queues the chunks of a server; zero: all chunks.
+  void Scan(ServerId server);
+
+  // One step each.
+  void RunLooks();
+  void RunScans();
+
+  bool scanning() const {
+    return !down_scans_.empty() || !server_scans_.empty() || scanning_all() || !looks_.empty();
+  }
+  bool scanning_all() const { return !whole_scan_.empty(); }
+
+ private:
+  struct Scanning {
+    ServerId server;  // zero: all chunks
+    ChunkId cursor;
+    bool again = false;  // something changed behind the cursor
+  };
+
+  void RunScan(std::deque<Scanning>* scans);
+
+  const MetaReader& meta_;
+  const ServerRegistry& servers_;
+  const std::function<void(ChunkId)> evaluate_;
+  std::deque<ChunkId> looks_;
+  std::unordered_set<ChunkId> looking_;
+  // The chunks of these servers, in turns. What one that is down had lacks a copy, so they come first.
+  std::deque<Scanning> down_scans_;
+  std::deque<Scanning> server_scans_;
+  std::deque<Scanning> whole_scan_;  // all chunks; at most one
+};
+
+}  // namespace cairn::master

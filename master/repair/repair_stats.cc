@@ -1,0 +1,47 @@
+#include "master/repair/repair_stats.h"
+
+namespace cairn::master {
+
+void RepairStats::SetHealth(ChunkId chunk, const Health& health) {
+  const auto count = [this](const Health& one, uint64_t by) {
+    counters_.below_quorum += one.below_quorum * by;
+    counters_.below_policy += one.below_policy * by;
+    counters_.stuck += one.stuck * by;
+    counters_.damaged += one.damaged * by;
+    counters_.misplaced += one.misplaced * by;
+    counters_.against_policy += one.against_policy * by;
+  };
+  if (const auto known = unhealthy_.find(chunk); known != unhealthy_.end()) {
+    count(known->second, uint64_t{0} - 1);
+    unhealthy_.erase(known);
+  }
+  const bool endangered = health.below_quorum || health.below_policy || health.damaged;
+  // A large drain must not hide those that are in danger.
+  if (!endangered && (!health.misplaced || unhealthy_.size() >= max_misplaced_)) return;
+  unhealthy_[chunk] = health;
+  count(health, 1);
+}
+
+void RepairStats::MeasureSpeed(int64_t now_ns, bool copying) {
+  constexpr double kFollowSeconds = 30;
+  const double passed = static_cast<double>(now_ns - measured_ns_) / 1e9;
+  const uint64_t bytes = counters_.repaired_bytes - measured_bytes_;
+  measured_bytes_ = counters_.repaired_bytes;
+  if (measured_ns_ != 0 && (bytes > 0 || copying)) {
+    busy_seconds_ += passed;
+    busy_bytes_ += static_cast<double>(bytes);
+    if (busy_seconds_ > kFollowSeconds) {
+      busy_seconds_ /= 2;
+      busy_bytes_ /= 2;
+    }
+  }
+  measured_ns_ = now_ns;
+}
+
+RepairCounters RepairStats::counters() const {
+  RepairCounters result = counters_;
+  if (busy_seconds_ > 0) result.bytes_per_second = static_cast<uint64_t>(busy_bytes_ / busy_seconds_);
+  return result;
+}
+
+}  // namespace cairn::master

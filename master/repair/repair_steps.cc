@@ -1,0 +1,337 @@
+// RepairManager: carrying out one plan, from taking its places to giving them back.
+#include <algorithm>
+#include <tuple>
+
+#include "common/log.h"
+#include "master/chunks/chunk_evidence.h"
+#include "master/chunks/chunk_history.h"
+#include "master/chunks/delete_procedure.h"
+#include "master/chunks/forgotten_writes.h"
+#include "master/chunks/reconfigurations.h"
+#include "master/chunks/reconfigure_op.h"
+#include "master/log/id_allocator.h"
+#include "master/repair/repair_manager.h"
+#include "master/repair/replica_audit.h"
+#include "master/runtime/operation.h"
+#include "master/runtime/options.h"
+#include "master/runtime/round_clock.h"
+#include "master/runtime/scheduler.h"
+#include "master/runtime/timers.h"
+#include "master/servers/commander.h"
+#include "master/servers/server_registry.h"
+#include "master/state/chunk_queries.h"
+#include "master/store/meta_store.h"
+
+namespace cairn::master {
+namespace {
+
+constexpr int64_t kRetryMaxNanos = 60 * kNanosPerSecond;
+constexpr uint64_t kLongestMoveSeconds = 120;
+constexpr int64_t kReserveNanos = 10 * kNanosPerSecond;  // clients buffer what is written meanwhile
+
+// Has an inode to itself while a chunk of it is copied that its writer would open again at once: without
+// that, a file that is written all the time would never be moved. Short, because the writer waits. Taken in
+// the very step that seals the chunk, before those who wait for the lease are looked at.
+class HoldInodeOp final : public Operation {
+ public:
+  static OperationId Start(Scheduler& scheduler, Timers& timers, int64_t now_ns, InodeId inode) {
+    auto op = std::make_unique<HoldInodeOp>(inode);
+    const OperationId id = scheduler.StartOperation(std::move(op));
+    scheduler.inodes().Lock(inode, id);
+    timers.At(now_ns + kHoldNanos, [&scheduler, id] { Release(scheduler, id); });
+    return id;
+  }
+  static void Release(Scheduler& scheduler, OperationId id) {
+    auto* op = scheduler.FindOperation<HoldInodeOp>(id);
+    if (op == nullptr || op->released_) return;
+    op->released_ = true;
+    scheduler.inodes().Unlock(op->inode_, id);
+    scheduler.WakeInode(op->inode_);
+    scheduler.Wake(id);
+  }
+  explicit HoldInodeOp(InodeId inode) : inode_(inode) {}
+  Progress Step() override { return released_ ? Progress::kFinished : Progress::kWaiting; }
+  std::string WaitReason() const override {
+    return "a chunk of inode " + ToString(inode_) + " is being copied elsewhere";
+  }
+
+ private:
+  static constexpr int64_t kHoldNanos = 3 * kNanosPerSecond;
+  const InodeId inode_;
+  bool released_ = false;
+};
+
+}  // namespace
+
+RepairManager::Places RepairManager::PlacesFor(const RepairPlan& plan, uint64_t length) const {
+  Places places{.servers = {}, .weight = RepairLimits::WeightOf(length)};
+  if (plan.action == RepairAction::kConfigure) {
+    places.weight = 1;
+  } else {
+    // The least busy source; a server that is being emptied should not have to send everything itself.
+    const auto cost = [this](ServerId source) {
+      return std::tuple(peers_.Hung(source), peers_.Suspect(source), limits_.Taken(source));
+    };
+    const auto least = [&](ServerId a, ServerId b) { return cost(a) < cost(b); };
+    const bool batched = length <= kSmallChunkBytes && plan.bytes_per_second == 0 && deps_.options.repair_bytes_per_second == 0;
+    if (!batched) places.weight = std::max(places.weight, RepairLimits::kAlone);
+    places.servers = {plan.target, *std::min_element(plan.sources.begin(), plan.sources.end(), least)};
+  }
+  return places;
+}
+
+bool RepairManager::InUse(ChunkId chunk, InodeId inode) { return deps_.scheduler.inodes().Locked(inode) || deps_.deletes.Concerns(chunk); }
+
+void RepairManager::AbandonHungCopies() {
+  std::vector<std::pair<uint64_t, ServerId>> calls;
+  for (const auto& [chunk, copy] : copies_) {
+    const ServerId target = copy.places.servers.front();
+    const ServerId source = copy.places.servers.back();
+    if (peers_.Hung(target)) {
+      calls.emplace_back(copy.call, target);
+    } else if (copy.places.limits != &hung_limits_ && peers_.Hung(source)) {
+      calls.emplace_back(copy.call, source);
+    }
+  }
+  for (const auto& [call, server] : calls)
+    deps_.commander.Abandon(call, Status(StatusCode::kCancelled, "the disk of " + ToString(server) + " does not respond"));
+}
+
+bool RepairManager::Preserve(ChunkId chunk, const proto::ChunkRecord& record) {
+  const ReconfigureOp* procedure = deps_.reconfigurations.Running(chunk);
+  if (procedure == nullptr || deps_.time.now() < PauseOf(chunk)) return false;
+  const replication::Copies best = procedure->Survivors();
+  // After a restore, copies outside the configuration vote on what came later. One made here would vote a second time.
+  const bool later = best.stamp.epoch.value() > record.epoch() && !deps_.forgotten.KnowsLastEpoch(chunk, record);
+  if (best.servers.empty() || later) return false;
+  proto::ChunkRecord as_sealed = record;
+  as_sealed.set_state(proto::CHUNK_SEALED);
+  *as_sealed.mutable_sealed() = ToProto(best.stamp);
+  as_sealed.set_length(best.length);
+  ChunkFacts facts = FactsOf(chunk, as_sealed);
+  facts.recovering = facts.seal_is_last = false;
+  for (MemberFacts& member : facts.members) {  // members are left alone: their stamps decide the recovery
+    const bool holds = deps_.servers.IsUp(member.server) && std::ranges::count(best.servers, member.server) > 0;
+    member.condition = holds ? ReplicaCondition::kCurrent : ReplicaCondition::kDown;
+  }
+  RepairPlan plan = PlanOf(facts);
+  if ((plan.action != RepairAction::kCopySpare && plan.action != RepairAction::kReplace) || plan.wish) return false;
+  if (std::ranges::count(facts.spares, plan.target) > 0 || plan.valid_copies + facts.spares.size() >= facts.replicas) return false;
+  plan.action = RepairAction::kCopySpare;
+  return Execute(chunk, as_sealed, plan);
+}
+
+bool RepairManager::Execute(ChunkId chunk, const proto::ChunkRecord& record, const RepairPlan& plan, Waiter waiter) {
+  const InodeId inode(record.inode());
+  const bool spare = plan.action == RepairAction::kCopySpare;  // changes nothing that others rely on
+  if (record.state() != proto::CHUNK_SEALED || (InUse(chunk, inode) && !spare) || plan.sources.empty()) return false;
+  Places places = PlacesFor(plan, record.length());
+  const bool slow = plan.action != RepairAction::kConfigure && peers_.TooSlow(plan.target);
+  const bool hold = waiter == Waiter::kLoweredWriter && !slow && !spare && awaited_ < deps_.options.max_repairs;
+  if (peers_.NeedsHungServer(plan)) {
+    places.limits = &hung_limits_;
+    places.weight = std::max(places.weight, RepairLimits::kAlone);
+  } else if (hold) {
+    places.hold = HoldInodeOp::Start(deps_.scheduler, deps_.timers, deps_.time.now(), inode);
+    reserved_until_[inode] = deps_.time.now() + kReserveNanos;
+  } else if (waiter != Waiter::kBlockedWriter) {
+    places.limits = &limits_;
+  }
+  if (places.limits == nullptr) {
+    ++awaited_;
+  } else if (!places.limits->Start(places.servers, places.weight)) {
+    return false;
+  }
+  busy_.insert(chunk);
+  queue_.Remove(chunk);
+  if (plan.action == RepairAction::kConfigure) {
+    Replace(chunk, plan, places);
+  } else {
+    SyncMember(chunk, record, plan, places);
+  }
+  return true;
+}
+
+RepairManager::MoveStart RepairManager::Move(ChunkId chunk, ServerId from, ServerId to,
+                                             const std::string& reason, uint64_t bytes_per_second,
+                                             std::function<void(bool)> done) {
+  auto record = ChunkRecordOf(deps_.meta, chunk);
+  if (!record || busy_.contains(chunk) || record->pending_epoch() != 0 ||
+      deps_.reconfigurations.AtWork(chunk) ||
+      refusing_.Waiting(to, deps_.time.now()) != nullptr || peers_.Hung(to) || PlanOf(chunk, *record).action != RepairAction::kNothing) {
+    return MoveStart::kNotNow;
+  }
+  RepairPlan plan;
+  plan.action = RepairAction::kReplace;
+  plan.wish = true;
+  plan.target = to;
+  plan.reason = reason;
+  plan.bytes_per_second = std::max<uint64_t>(bytes_per_second, record->length() / kLongestMoveSeconds + 1);
+  plan.write_quorum = record->write_quorum();
+  for (uint32_t member : record->members()) {
+    plan.sources.push_back(ServerId(member));
+    if (ServerId(member) != from) plan.members.push_back(ServerId(member));
+  }
+  plan.members.push_back(to);
+  plan.valid_copies = static_cast<uint32_t>(plan.sources.size());
+  if (!limits_.HasRoom() || !limits_.HasRoom(to, PlacesFor(plan, record->length()).weight))
+    return MoveStart::kNoPlace;
+  if (!Execute(chunk, *record, plan)) return MoveStart::kNotNow;
+  move_done_[chunk] = std::move(done);
+  return MoveStart::kStarted;
+}
+
+void RepairManager::SyncMember(ChunkId chunk, const proto::ChunkRecord& record, const RepairPlan& plan,
+                               const Places& places) {
+  proto::ChunkCommand command;
+  command.set_chunk(chunk.value());
+  auto* sync = command.mutable_sync();
+  // A fresh one: the replica may have promised more than the record's epoch (a floor after a power loss, or
+  // an attempt to change the configuration that was given up), and would refuse that.
+  sync->set_epoch(deps_.ids.NextEpoch().value());
+  *sync->mutable_base() = record.sealed();
+  sync->set_length(record.length());
+  const bool awaited = places.limits == nullptr;
+  const uint64_t limit = awaited ? 0 : deps_.options.repair_bytes_per_second;
+  sync->set_rate_bytes_per_s(limit == 0 || plan.bytes_per_second == 0 ? std::max(limit, plan.bytes_per_second)
+                                                                      : std::min(limit, plan.bytes_per_second));
+  const bool endangered = plan.valid_copies <= 1 && !plan.wish;
+  const bool own_rate = plan.bytes_per_second != 0;  // of the rebalancer, which looks after clients itself
+  sync->set_urgency(awaited || own_rate ? proto::COPY_NOW : endangered ? proto::COPY_ENDANGERED : proto::COPY_BACKGROUND);
+  const ServerId first = places.servers.back();
+  *sync->add_sources() = deps_.servers.Address(*deps_.servers.Find(first));
+  for (ServerId source : plan.sources) {
+    if (source != first) *sync->add_sources() = deps_.servers.Address(*deps_.servers.Find(source));
+  }
+  deps_.history.Add(chunk, deps_.time.wall(),
+                    "sync of " + ToString(plan.target) + " to " + ToString(FromProto(record.sealed())) + " from " +
+                        ToString(first) + ": " + plan.reason);
+  peers_.OnCopyStarted(plan.target, record.length());
+  const int64_t deadline_ns = deps_.time.now() + peers_.CopyTimeoutNanos(plan.target, sync->rate_bytes_per_s());
+  const uint64_t call = deps_.commander.Send(
+      plan.target, std::move(command), deadline_ns,
+      [this, chunk, plan, sealed = FromProto(record.sealed())](const CommandOutcome& outcome) {
+        const RunningCopy copy = std::move(copies_.extract(chunk).mapped());
+        peers_.OnCopyEnded(plan.target, copy.bytes);
+        OnCopied(chunk, sealed, plan, copy.places, outcome);
+      });
+  copies_[chunk] = {call, record.length(), places};
+}
+
+void RepairManager::OnCopied(ChunkId chunk, Stamp stamp, const RepairPlan& plan, const Places& places, const CommandOutcome& outcome) {
+  CountTransfer(chunk, plan.target, outcome);
+  if (plan.wish) stats_.CountMovedBytes(outcome.bytes_transferred);
+  if (outcome.refused_here) refusing_.Refused(plan.target, outcome.status.message(), deps_.time.now());
+  if (!outcome.status.ok()) {
+    CAIRN_LOG(Warning, "sync of chunk {} to {} failed: {}", ToString(chunk), ToString(plan.target), outcome.status.ToString());
+    const StatusCode code = outcome.status.code();
+    if (code == StatusCode::kTimeout) peers_.OnTimeout(places.servers.back());
+    // A source that could not give the bytes may be the one that is wrong.
+    if (code == StatusCode::kCorrupt || code == StatusCode::kStaleReplica || code == StatusCode::kUnknownChunk) {
+      deps_.evidence.ForgetSpares(chunk);
+      for (ServerId source : plan.sources) deps_.audit.Query(chunk, source);
+    }
+    const auto now = ChunkRecordOf(deps_.meta, chunk);
+    const bool changed = now && (now->state() == proto::CHUNK_OPEN || FromProto(now->sealed()) != stamp);
+    Finish(chunk, places, false, changed && plan.action != RepairAction::kCopySpare);
+    if (const auto tried = attempts_.find(chunk); tried != attempts_.end()) {
+      tried->second.corrupt = code == StatusCode::kCorrupt;
+      if (code == StatusCode::kCancelled && !outcome.answered) tried->second.not_before_ns = 0;  // abandoned here
+    }
+    return;
+  }
+  refusing_.Forget(plan.target);
+  if (plan.action == RepairAction::kReplace) return Replace(chunk, plan, places);
+  if (plan.action == RepairAction::kCopySpare) {
+    deps_.evidence.AddSpare(chunk, plan.target, stamp);
+    deps_.audit.LookForSurplus(chunk, plan.target);  // it is erased if the chunk becomes whole without it
+    return Finish(chunk, places, deps_.evidence.Spares(chunk).contains(plan.target));
+  }
+  deps_.audit.Clear(chunk, plan.target);
+  const bool recorded = deps_.audit.AddCarrier(chunk, stamp, plan.target);
+  if (recorded) stats_.CountRepairedChunk();
+  Finish(chunk, places, recorded);
+}
+
+void RepairManager::Replace(ChunkId chunk, const RepairPlan& plan, const Places& places) {
+  auto record = ChunkRecordOf(deps_.meta, chunk);
+  if (!record || record->state() != proto::CHUNK_SEALED || deps_.reconfigurations.AtWork(chunk)) {
+    Finish(chunk, places, false);  // changed meanwhile; the copy is surplus, and erased as such
+    return;
+  }
+  // It would wait for all of them, and who writes to the chunk would wait for it.
+  const auto down = [this](ServerId server) { return !deps_.servers.IsUp(server); };
+  if (plan.wish && std::any_of(plan.members.begin(), plan.members.end(), down)) {
+    Finish(chunk, places, false);
+    return;
+  }
+  ReconfigureRequest request;
+  request.chunk = chunk;
+  request.purpose =
+      plan.wish ? replication::ReconfigurePurpose::kMove : replication::ReconfigurePurpose::kRepair;
+  request.members = plan.members;
+  request.write_quorum = plan.write_quorum;
+  // A copy that is still good is given up only when all the others are there.
+  if (plan.wish) request.min_carriers = static_cast<uint32_t>(plan.members.size());
+  request.reason = plan.reason;
+  request.give_up_ns = deps_.time.now() + deps_.options.write_timeout_ms * kNanosPerMilli;
+  deps_.reconfigurations.Start(std::move(request), [this, chunk, plan, places](const Status& status) {
+    if (status.ok()) {
+      plan.wish ? stats_.CountMovedChunk() : stats_.CountRepairedChunk();
+    } else {
+      CAIRN_LOG(Warning, "replacement of a member of chunk {} failed: {}", ToString(chunk),
+                status.ToString());
+    }
+    Finish(chunk, places, status.ok());
+  });
+}
+
+void RepairManager::Finish(ChunkId chunk, const Places& places, bool ok, bool overtaken) {
+  busy_.erase(chunk);
+  if (places.limits == nullptr) {
+    --awaited_;
+  } else {
+    places.limits->Finish(places.servers, places.weight);
+  }
+  HoldInodeOp::Release(deps_.scheduler, places.hold);
+  if (places.hold != 0) {
+    if (auto record = ChunkRecordOf(deps_.meta, chunk)) reserved_until_.erase(InodeId(record->inode()));
+  }
+  if (!ok && !places.servers.empty()) deps_.audit.LookForSurplus(chunk, places.servers.front());  // a copy that was made for nothing
+  if (auto move = move_done_.find(chunk); move != move_done_.end()) {
+    auto done = std::move(move->second);
+    move_done_.erase(move);
+    done(ok);
+    Look(chunk);
+    PumpAt(deps_.time.now());
+    return;  // nothing to retry: the chunk lacks nothing
+  }
+  if (ok) {
+    attempts_.erase(chunk);
+    Look(chunk);
+  } else {
+    Attempts& attempts = attempts_[chunk];
+    attempts.overtaken = overtaken;
+    attempts.target = overtaken || places.servers.empty() ? ServerId{} : places.servers.front();
+    if (!places.servers.empty() && refusing_.Waiting(places.servers.front(), deps_.time.now()) != nullptr) {
+      // Another one may take it. Not when the target's pause is over: the pauses of both double, and could end together again and again.
+      attempts.not_before_ns = deps_.time.now() + kElsewhereNanos;
+    } else {
+      const uint32_t attempt = std::min<uint32_t>(attempts.failed++, 6);
+      attempts.not_before_ns = deps_.time.now() + std::min(kRetryMaxNanos, kRetryBaseNanos << attempt);
+    }
+    queue_.Add(chunk, 0, attempts.not_before_ns);
+  }
+  if (places.weight >= RepairLimits::kAlone && ok) return Pump();
+  PumpAt(deps_.time.now());
+}
+
+void RepairManager::CountTransfer(ChunkId chunk, ServerId server, const CommandOutcome& outcome) {
+  stats_.CountTransfer(outcome.bytes_transferred, outcome.bytes_differing);
+  deps_.history.Add(chunk, deps_.time.wall(),
+                    "sync of " + ToString(server) + ": " + outcome.status.ToString() + ", " +
+                        std::to_string(outcome.bytes_transferred) + " bytes sent, " + std::to_string(outcome.bytes_differing) +
+                        " differed");
+}
+
+}  // namespace cairn::master

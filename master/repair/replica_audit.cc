@@ -1,0 +1,480 @@
+#include "master/repair/replica_audit.h"
+
+#include <algorithm>
+
+#include "common/log.h"
+#include "master/chunks/chunk_history.h"
+#include "master/chunks/delete_procedure.h"
+#include "master/chunks/forgotten_writes.h"
+#include "master/chunks/reconfigurations.h"
+#include "master/gc/erasure.h"
+#include "master/log/commit_pipeline.h"
+#include "master/log/event_log.h"
+#include "master/log/id_allocator.h"
+#include "master/log/metadata_log.h"
+#include "master/recovery/restore_report.h"
+#include "master/repair/repair_manager.h"
+#include "master/runtime/options.h"
+#include "master/runtime/round_clock.h"
+#include "master/runtime/timers.h"
+#include "master/servers/commander.h"
+#include "master/servers/server_registry.h"
+#include "master/sessions/session_registry.h"
+#include "master/state/chunk_queries.h"
+#include "master/state/keys.h"
+#include "master/state/queries.h"
+#include "master/store/meta_store.h"
+
+namespace cairn::master {
+namespace {
+
+constexpr size_t kAuditPage = 500;
+constexpr size_t kMaxAsked = 2000;  // of one server, without an answer yet
+constexpr size_t kMaxLater = 100'000;
+constexpr uint32_t kListPage = 500;
+constexpr size_t kLaterPerTick = 500;
+constexpr int64_t kSurplusRetryNanos = 5 * kNanosPerSecond;
+constexpr int64_t kSurplusFirstNanos = kNanosPerSecond;
+constexpr int64_t kAskAgainNanos = kNanosPerSecond;
+
+bool IsCarrier(const proto::ChunkRecord& record, ServerId server) {
+  return std::find(record.carriers().begin(), record.carriers().end(), server.value()) !=
+         record.carriers().end();
+}
+
+// A tombstone shows that its file was deleted, and a promise alone holds nothing.
+bool MayBeWanted(const replication::ReplicaInfo& info) { return !info.tombstone && info.length != 0; }
+
+}  // namespace
+
+ReplicaAudit::ReplicaAudit(const Deps& deps)
+    : deps_(deps), strays_(deps_.options.max_unknown_replicas), finding_(deps_.time.clock(), deps_.timers, [this] { return FindMissing(); }) {}
+
+void ReplicaAudit::ForgetAnswers(ServerId server) {
+  differences_.erase(server);
+  unknown_.erase(server);
+  strays_.ForgetServer(server);
+}
+
+void ReplicaAudit::OnRegistered(ServerId server) {
+  ForgetAnswers(server);
+  Report& report = reports_[server];
+  report = Report{};
+  report.registered = deps_.ids.NextEpoch();
+  report.chunks_below = deps_.ids.chunks_next().value();
+}
+
+void ReplicaAudit::OnDown(ServerId server) {
+  ForgetAnswers(server);
+  reports_.erase(server);
+}
+
+void ReplicaAudit::OnDiskFailed(ServerId server) {
+  const auto it = reports_.find(server);
+  if (it == reports_.end()) return;
+  it->second.outdated = true;
+  if (!it->second.complete) return;
+  it->second.chunks_below = deps_.ids.chunks_next().value();
+  it->second.cursor = ChunkId{};
+}
+
+void ReplicaAudit::OnSealed(ChunkId chunk, ServerId server, Epoch epoch) {
+  Clear(chunk, server);
+  const auto report = reports_.find(server);
+  if (report != reports_.end() && epoch < report->second.registered) Ask(chunk, server);
+}
+
+void ReplicaAudit::OnReport(ServerId server, const proto::ReplicaReport& report) {
+  auto it = reports_.find(server);
+  if (it == reports_.end() || it->second.complete) return;
+  for (const proto::ReplicaInfoProto& replica : report.replicas()) {
+    const replication::ReplicaInfo info = FromProto(replica);
+    it->second.seen.insert(info.chunk);
+    Compare(server, info, /*reported=*/true);
+  }
+  if (!report.last()) return;
+  it->second.complete = true;
+  deps_.servers.Find(server)->reported = true;
+  deps_.forgotten.OnReported(server);
+  CAIRN_LOG(Info, "{} reported {} replicas", ToString(server), it->second.seen.size());
+}
+
+void ReplicaAudit::Compare(ServerId server, const replication::ReplicaInfo& info, bool reported) {
+  const ChunkId chunk = info.chunk;
+  auto record = ChunkRecordOf(deps_.meta, chunk);
+  if (!record) {
+    deps_.restore_report.OnUnknownReplica(info);
+    if (chunk.value() >= deps_.ids.chunks_reserved_below()) {
+      CAIRN_LOG(Error, "{} holds chunk {}, which this cluster never allocated; it is left alone",
+                ToString(server), ToString(chunk));
+      return;
+    }
+    if (deps_.meta.Get(Family::kServerChunks, keys::ServerChunk(server, chunk))) {
+      // Deleting a chunk takes it from this list, too: the record was lost, and what is here may be acknowledged data.
+      CAIRN_LOG(Error, "{} holds chunk {}, whose record is lost; it is kept, see cairn fsck --repair", ToString(server),
+                ToString(chunk));
+      return;
+    }
+    if (MayBeWanted(info)) strays_.Found(server, chunk);
+    // A session that is still missing may bring its unrecorded tail back, so wait for the end of the grace
+    // period.
+    const bool waits = deps_.options.rules.Hold(ServiceRule::kUnknownIsKept);
+    Postpone(server, info,
+             waits ? deps_.sessions.GraceLeft(deps_.time.now()) + deps_.options.delete_grace_ms * kNanosPerMilli : 0);
+    return;
+  }
+  if (!IsMember(*record, server)) {  // also of a chunk that is being deleted: only its members are told to erase it
+    deps_.repair.OnCopyOutside(server, info, *record);
+    Postpone(server, info, kSurplusFirstNanos);
+    return;
+  }
+  if (record->state() == proto::CHUNK_DELETING) {
+    deps_.erasure.Add(chunk, deps_.pipeline.log_index());
+    return;
+  }
+  deps_.forgotten.OnReplica(server, info, *record);
+  // Its writer or its recovery looks after it, in an epoch above any tombstone; an abort would fence them.
+  if (record->state() != proto::CHUNK_SEALED) return;
+  const Stamp sealed = FromProto(record->sealed());
+  // A report is as old as its beginning, and answers to commands overtake it: what it says against a copy is asked again.
+  if (reported && (info.accepted < sealed || Find(chunk, server) != nullptr)) return Ask(chunk, server);
+  if (info.tombstone) deps_.deletes.AbortStray(chunk, server);
+  if (info.corrupt) {
+    Note(chunk, server, ReplicaCondition::kCorrupt, "holds a block that failed its checksum");
+  } else if (info.accepted == sealed) {
+    Clear(chunk, server);
+    if (!IsCarrier(*record, server)) AddCarrier(chunk, sealed, server);
+  } else if (info.accepted < sealed) {
+    Note(chunk, server, ReplicaCondition::kStale,
+         "accepted " + ToString(info.accepted) + ", sealed is " + ToString(sealed));
+  }
+}
+
+bool ReplicaAudit::ShouldHave(ServerId server, ChunkId chunk) {
+  auto record = ChunkRecordOf(deps_.meta, chunk);
+  if (!record) return false;
+  if (record->state() == proto::CHUNK_DELETING) {  // nothing there to erase any more
+    deps_.erasure.Add(chunk, deps_.pipeline.log_index());
+    return false;
+  }
+  return record->state() == proto::CHUNK_SEALED && IsMember(*record, server);
+}
+
+void ReplicaAudit::Missing(ServerId server, ChunkId chunk) {
+  if (ShouldHave(server, chunk)) Note(chunk, server, ReplicaCondition::kMissing, "the server does not have it");
+}
+
+void ReplicaAudit::Note(ChunkId chunk, ServerId server, ReplicaCondition condition, std::string detail) {
+  auto [it, inserted] = differences_[server].try_emplace(chunk);
+  if (inserted || it->second.condition != condition) {
+    deps_.history.Add(chunk, deps_.time.wall(), ToString(server) + " is " + ConditionName(condition) + ": " + detail);
+  }
+  it->second = {condition, std::move(detail)};
+  if (deps_.restore_report.active()) NoteIfGoneSinceBackup(chunk);
+  deps_.repair.Look(chunk);
+}
+
+void ReplicaAudit::NoteIfGoneSinceBackup(ChunkId chunk) {
+  const auto record = ChunkRecordOf(deps_.meta, chunk);
+  if (!record) return;
+  const auto without = std::count_if(record->members().begin(), record->members().end(), [&](uint32_t member) {
+    const ReplicaDifference* difference = Find(chunk, ServerId(member));
+    return difference != nullptr && difference->condition != ReplicaCondition::kCorrupt;
+  });
+  if (2 * without > record->members_size()) deps_.restore_report.OnChunkGone(*record);
+}
+
+bool ReplicaAudit::Audited(ServerId server) const {
+  const auto report = reports_.find(server);
+  const auto asked = unknown_.find(server);
+  return report != reports_.end() && report->second.complete && report->second.chunks_below == 0 &&
+         (asked == unknown_.end() || asked->second.empty());
+}
+
+const ReplicaDifference* ReplicaAudit::Find(ChunkId chunk, ServerId server) const {
+  auto it = differences_.find(server);
+  if (it == differences_.end()) return nullptr;
+  auto difference = it->second.find(chunk);
+  return difference == it->second.end() ? nullptr : &difference->second;
+}
+
+void ReplicaAudit::Clear(ChunkId chunk, ServerId server) {
+  auto it = differences_.find(server);
+  if (it != differences_.end()) it->second.erase(chunk);
+}
+
+bool ReplicaAudit::AddCarrier(ChunkId chunk, Stamp stamp, ServerId server) {
+  auto record = ChunkRecordOf(deps_.meta, chunk);
+  if (!record) return false;
+  proto::LogCommand command;
+  auto* report = command.mutable_report_carriers();
+  report->set_chunk(chunk.value());
+  *report->mutable_stamp() = ToProto(stamp);
+  for (uint32_t carrier : record->carriers()) {
+    if (ServerId(carrier) != server && Find(chunk, ServerId(carrier)) == nullptr)
+      report->add_carriers(carrier);
+  }
+  report->add_carriers(server.value());
+  return deps_.pipeline.Apply(command).ok();
+}
+
+void ReplicaAudit::ForgetChunk(ChunkId chunk) {
+  for (auto& [server, differences] : differences_) differences.erase(chunk);
+}
+
+void ReplicaAudit::OnDamage(ServerId server, const proto::DamageReport& damage) {
+  auto record = ChunkRecordOf(deps_.meta, ChunkId(damage.chunk()));
+  if (!record || !IsMember(*record, server)) return;
+  CAIRN_LOG(Warning, "{}: chunk {} is damaged at byte {}: {}", ToString(server),
+            ToString(ChunkId(damage.chunk())), damage.offset(), damage.detail());
+  Note(ChunkId(damage.chunk()), server, ReplicaCondition::kCorrupt,
+       "block at byte " + std::to_string(damage.offset()) + " failed its checksum: " + damage.detail());
+}
+
+void ReplicaAudit::OnTrouble(ChunkId chunk, ServerId server, Epoch epoch, const Status& status) {
+  auto record = ChunkRecordOf(deps_.meta, chunk);
+  if (!record || !IsMember(*record, server) || status.ok()) return;
+  if (status.code() == StatusCode::kCorrupt) {
+    Note(chunk, server, ReplicaCondition::kCorrupt, "a reader found: " + status.message());
+  } else if (record->state() == proto::CHUNK_OPEN) {
+    // Its writer goes on without it: out of this epoch until a sync. What was said of an earlier epoch is settled.
+    if (epoch != Epoch(record->epoch())) return;
+    if (deps_.servers.IsUp(server)) {
+      Note(chunk, server, ReplicaCondition::kStale, "dropped by its writer: " + status.ToString());
+    }
+  } else {
+    Query(chunk, server);
+  }
+}
+
+void ReplicaAudit::LookForSurplus(ChunkId chunk, ServerId server) {
+  const auto record = ChunkRecordOf(deps_.meta, chunk);
+  if (!record || !IsMember(*record, server)) Query(chunk, server);
+}
+
+void ReplicaAudit::LookForBytes(ChunkId chunk, ServerId server) {
+  if (!deps_.servers.IsUp(server)) return;  // it reports what it has when it is back
+  proto::ChunkCommand command;
+  command.set_chunk(chunk.value());
+  command.mutable_query();
+  deps_.commander.Send(server, std::move(command), deps_.time.now() + deps_.options.command_timeout_ms * kNanosPerMilli,
+                       [this, chunk, server](const CommandOutcome& outcome) {
+                         if (!outcome.answered) {
+                           deps_.timers.At(deps_.time.now() + kAskAgainNanos,
+                                           [this, chunk, server] { LookForBytes(chunk, server); });
+                         } else if (outcome.has_info && outcome.info.accepted != Stamp{}) {
+                           OnAnswer(chunk, server, outcome);
+                         }
+                       });
+}
+
+void ReplicaAudit::Ask(ChunkId chunk, ServerId server) {
+  if (deps_.servers.IsUp(server) && unknown_[server].insert(chunk).second) Query(chunk, server);
+}
+
+bool ReplicaAudit::Unknown(ChunkId chunk, ServerId server) const {
+  const auto it = unknown_.find(server);
+  return it != unknown_.end() && it->second.contains(chunk);
+}
+
+void ReplicaAudit::Query(ChunkId chunk, ServerId server) {
+  if (!deps_.servers.IsUp(server)) return;
+  proto::ChunkCommand command;
+  command.set_chunk(chunk.value());
+  command.mutable_query();
+  deps_.commander.Send(server, std::move(command), deps_.time.now() + deps_.options.command_timeout_ms * kNanosPerMilli,
+                       [this, chunk, server](const CommandOutcome& outcome) { OnAnswer(chunk, server, outcome); });
+}
+
+void ReplicaAudit::OnAnswer(ChunkId chunk, ServerId server, const CommandOutcome& outcome) {
+  const bool unknown = Unknown(chunk, server);
+  const StatusCode code = outcome.status.code();
+  const bool has = outcome.answered && outcome.status.ok() && outcome.has_info;
+  const bool has_not = outcome.answered && code == StatusCode::kUnknownChunk;
+  const bool disk_failed = outcome.answered && code == StatusCode::kIoError && unknown;  // nor did it report the chunk
+  if (has || has_not || disk_failed) {
+    if (unknown) unknown_[server].erase(chunk);
+    if (!has) return Missing(server, chunk);
+    replication::ReplicaInfo info = outcome.info;
+    info.chunk = chunk;
+    return Compare(server, info);
+  }
+  if (!unknown) return;
+  // Too busy, or its answer was lost: nothing is known yet, and no report will say it.
+  deps_.timers.At(deps_.time.now() + kAskAgainNanos, [this, chunk, server] {
+    if (!Unknown(chunk, server)) return;
+    if (ShouldHave(server, chunk)) return Query(chunk, server);
+    unknown_[server].erase(chunk);
+  });
+}
+
+void ReplicaAudit::Postpone(ServerId server, const replication::ReplicaInfo& info, int64_t delay_ns) {
+  if (!postponed_.emplace(server, info.chunk).second) return;
+  later_.push_back({server, info, deps_.time.now() + delay_ns});
+  if (later_.size() <= kMaxLater) return;
+  const Later& oldest = later_.front();
+  const auto first = left_out_.try_emplace(oldest.server, oldest.info.chunk).first;
+  first->second = std::min(first->second, oldest.info.chunk);
+  postponed_.erase({oldest.server, oldest.info.chunk});
+  later_.pop_front();
+}
+
+// A server that was away for long brings back more than can be kept in mind.
+void ReplicaAudit::ListLeftOut() {
+  if (listing_ || left_out_.empty() || later_.size() > kMaxLater / 2 || deps_.time.now() < list_again_ns_) return;
+  const auto [server, from] = *left_out_.begin();
+  proto::ChunkCommand command;
+  command.set_chunk(from.value() - 1);  // those after it
+  command.mutable_list()->set_max_replicas(kListPage);
+  listing_ = true;
+  deps_.commander.Send(server, std::move(command), deps_.time.now() + deps_.options.command_timeout_ms * kNanosPerMilli,
+                       [this, server = server, from = from](const CommandOutcome& outcome) {
+                         listing_ = false;
+                         const auto left = left_out_.find(server);
+                         if (left == left_out_.end() || left->second < from) return;  // more fell out meanwhile: from there again
+                         if (!outcome.status.ok() && deps_.servers.IsUp(server)) {
+                           list_again_ns_ = deps_.time.now() + kSurplusRetryNanos;
+                           return;
+                         }
+                         // One that is down reports everything when it is back.
+                         if (!outcome.status.ok() || outcome.listed.size() < kListPage) {
+                           left_out_.erase(left);
+                         } else {
+                           left->second = ChunkId(outcome.listed.back().chunk.value() + 1);
+                         }
+                         for (const replication::ReplicaInfo& info : outcome.listed) {
+                           const auto record = ChunkRecordOf(deps_.meta, info.chunk);
+                           if (!record || !IsMember(*record, server)) Compare(server, info, /*reported=*/true);
+                         }
+                       });
+}
+
+void ReplicaAudit::Erase(const Later& copy, Epoch epoch, bool quarantine, const std::string& why) {
+  const ChunkId chunk = copy.info.chunk;
+  CAIRN_LOG(Info, "{} erases chunk {}: {}", ToString(copy.server), ToString(chunk), why);
+  deps_.history.Add(chunk, deps_.time.wall(), ToString(copy.server) + " erases its copy: " + why);
+  proto::ChunkCommand command;
+  command.set_chunk(chunk.value());
+  command.mutable_erase()->set_epoch(epoch.value());
+  command.mutable_erase()->set_quarantine(quarantine);
+  deps_.commander.Send(copy.server, std::move(command), deps_.time.now() + deps_.options.command_timeout_ms * kNanosPerMilli,
+                       [this, copy](const CommandOutcome& outcome) {
+                         if (outcome.status.ok() || outcome.status.code() == StatusCode::kUnknownChunk) return;
+                         if (outcome.answered && outcome.status.code() == StatusCode::kIoError)
+                           return;  // its disk failed: until it reports again
+                         CAIRN_LOG(Warning, "{} did not erase chunk {}: {}", ToString(copy.server), ToString(copy.info.chunk),
+                                   outcome.status.ToString());
+                         Postpone(copy.server, copy.info, kSurplusRetryNanos);
+                       });
+}
+
+void ReplicaAudit::EraseStray(const Later& copy) {
+  const bool none_held = strays_.Held(copy.server).empty();
+  if (!MayBeWanted(copy.info) || strays_.MayErase(copy.server, copy.info.chunk, copy.info.length, deps_.time.now())) {
+    Erase(copy, deps_.ids.NextEpoch(), !copy.info.tombstone, "it belongs to no file");
+  } else if (none_held) {
+    deps_.events.Add(
+        Severity::kWarning, "quarantine.held",
+        ToString(copy.server) + " has many replicas that belong to no file; they are kept until `cairn quarantine approve`",
+        {.server = copy.server});
+  }
+}
+
+std::unordered_set<ChunkId> ReplicaAudit::ToBeErased(ServerId server) const {
+  std::unordered_set<ChunkId> chunks;
+  for (const Later& later : later_) {
+    if (later.server == server) chunks.insert(later.info.chunk);
+  }
+  return chunks;
+}
+
+bool ReplicaAudit::IsSurplusErasable(ChunkId chunk, bool newer) const {
+  auto record = ChunkRecordOf(deps_.meta, chunk);
+  if (!record || record->state() != proto::CHUNK_SEALED) return false;
+  if (deps_.reconfigurations.AtWork(chunk) || deps_.repair.Busy(chunk)) return false;
+  if (newer && deps_.forgotten.MayGoBehind(chunk)) return false;
+  // Only when the copies that stay are all there now, on servers that are up.
+  uint32_t current = 0;
+  for (uint32_t member : record->members()) {
+    const ServerId id(member);
+    const auto report = reports_.find(id);
+    if (report == reports_.end() || !report->second.complete || report->second.chunks_below != 0) continue;
+    if (IsCarrier(*record, id) && deps_.servers.IsUp(id) && Find(chunk, id) == nullptr && !Unknown(chunk, id)) ++current;
+  }
+  // A chunk that had no more members than a lower N asks for needed no new configuration, and has the old N on record.
+  const auto policy = EffectivePolicy(deps_.meta, InodeId(record->inode()));
+  const uint32_t replicas = policy.ok() ? std::min(record->replicas(), policy->replicas()) : record->replicas();
+  // Newer than what W members have: from a configuration that never was active. No copy can be made to it, nor from it, so it must not
+  // take the place of the one that is missing.
+  return current >= (newer ? std::min(replicas, record->write_quorum()) : replicas);
+}
+
+void ReplicaAudit::Tick() {
+  finding_.Run();
+  ListLeftOut();
+  const size_t count = std::min(later_.size(), kLaterPerTick);
+  for (size_t i = 0; i < count; ++i) {
+    Later later = std::move(later_.front());
+    later_.pop_front();
+    const ChunkId chunk = later.info.chunk;
+    const bool up = deps_.servers.IsUp(later.server);  // it reports again when it is back
+    if (up && later.not_before_ns > deps_.time.now()) {
+      later_.push_back(std::move(later));
+      continue;
+    }
+    postponed_.erase({later.server, chunk});
+    if (!up) continue;
+    auto record = ChunkRecordOf(deps_.meta, chunk);
+    if (record) strays_.Forget(later.server, chunk);
+    if (!record) {
+      // A delete that is not on disk yet could come back, and so could the record with what clients still have of the log.
+      const bool may_return = deps_.pipeline.durable_index() < deps_.pipeline.committed_index() || deps_.log.tail_may_be_missing();
+      if (may_return && deps_.options.rules.Hold(ServiceRule::kUnknownIsKept)) {
+        Postpone(later.server, later.info, 0);
+        continue;
+      }
+      EraseStray(later);
+    } else if (IsMember(*record, later.server)) {
+      if (record->state() == proto::CHUNK_DELETING) deps_.erasure.Add(chunk, deps_.pipeline.log_index());
+    } else {
+      const Stamp sealed = FromProto(record->sealed());
+      const bool newer = later.info.accepted > sealed;
+      if (IsSurplusErasable(chunk, newer)) {
+        // Its space is wanted (a full disk is being emptied). What is newer than the record should not be; it is not thrown away.
+        // A fresh epoch: a copy that was made, or an attempt that was given up, had it promise more than the record's. Whoever makes it a
+        // member again does so in a higher one.
+        // One with a higher number in an older epoch has come too late after a restore, when others had gone on from less.
+        Erase(later, deps_.ids.NextEpoch(), newer || later.info.accepted.seq > sealed.seq,
+              newer ? "it is newer than the record, which others confirm" : "surplus: the chunk has all its copies elsewhere");
+      } else {
+        Postpone(later.server, later.info, kSurplusRetryNanos);
+      }
+    }
+  }
+}
+
+bool ReplicaAudit::FindMissing() {
+  const auto found = std::find_if(reports_.begin(), reports_.end(), [this](const auto& entry) {
+    const auto asked = unknown_.find(entry.first);
+    return entry.second.complete && entry.second.chunks_below != 0 && (asked == unknown_.end() || asked->second.size() < kMaxAsked);
+  });
+  if (found == reports_.end()) return false;
+  const ServerId server = found->first;
+  Report& report = found->second;
+  const std::vector<ChunkId> page = ChunksOfServer(deps_.meta, server, report.cursor, kAuditPage);
+  for (ChunkId chunk : page) {
+    report.cursor = chunk;
+    if (chunk.value() >= report.chunks_below) break;
+    // A report is as old as its beginning: the server may have been given the chunk since, by a recovery or by its writer.
+    if ((report.outdated || !report.seen.contains(chunk)) && ShouldHave(server, chunk)) Ask(chunk, server);
+  }
+  if (page.size() < kAuditPage || report.cursor.value() >= report.chunks_below) {
+    report.seen = {};
+    report.chunks_below = 0;  // done
+    report.outdated = false;
+    deps_.repair.OnServerReported(server);
+  }
+  return true;
+}
+
+}  // namespace cairn::master

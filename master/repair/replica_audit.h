@@ -1,0 +1,169 @@
+// Compares what chunkservers report with the record of each chunk, and remembers only the differences: which
+// listed replica is not what the record says. Agreement costs no memory.
+//
+//   not recorded, but listed for the server     -> the record was lost (fsck): kept
+//   not recorded, id below the allocation limit -> deleted long ago: erased (into quarantine) after the grace period;
+//                                                  many of them only when an operator approves
+//   being deleted                               -> erased
+//   not a member (any more)                     -> surplus: erased when the chunk has all its copies, by complete reports;
+//                                                  into quarantine when it is newer than the record
+//   a tombstone, although referenced            -> taken back
+//   accepted above the seal                     -> the record lost its tail: ForgottenWrites has it decided
+//   accepted below the seal, corrupt, missing   -> repaired
+//   accepted == seal, not listed as carrier     -> recorded as carrier
+//
+// Thread-safety: none; owned by the core thread.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <set>
+#include <string>
+#include <unordered_map>
+#include <unordered_set>
+
+#include "common/ids.h"
+#include "common/replication/types.h"
+#include "common/status.h"
+#include "master/recovery/unknown_replicas.h"
+#include "master/repair/repair_planner.h"
+#include "master/runtime/slices.h"
+#include "proto/cairn/cluster.pb.h"
+
+namespace cairn::master {
+
+class ChunkHistory;
+class Commander;
+class CommitPipeline;
+class Deletes;
+class Erasure;
+class EventLog;
+class ForgottenWrites;
+class IdAllocator;
+class MetaReader;
+class MetadataLog;
+class Reconfigurations;
+class RepairManager;
+class RestoreReport;
+class RoundClock;
+class ServerRegistry;
+class SessionRegistry;
+class Timers;
+struct CommandOutcome;
+struct CoreOptions;
+
+struct ReplicaDifference {
+  ReplicaCondition condition = ReplicaCondition::kStale;
+  std::string detail;
+};
+
+class ReplicaAudit {
+ public:
+  struct Deps {
+    const CoreOptions& options;
+    const MetadataLog& log;
+    const RoundClock& time;
+    Timers& timers;
+    CommitPipeline& pipeline;
+    const MetaReader& meta;
+    IdAllocator& ids;
+    EventLog& events;
+    ServerRegistry& servers;
+    Commander& commander;
+    const SessionRegistry& sessions;
+    RestoreReport& restore_report;
+    ChunkHistory& history;
+    ForgottenWrites& forgotten;
+    const Reconfigurations& reconfigurations;
+    Deletes& deletes;
+    Erasure& erasure;
+    RepairManager& repair;
+  };
+
+  explicit ReplicaAudit(const Deps& deps);
+
+  void OnRegistered(ServerId server);
+  void OnReport(ServerId server, const proto::ReplicaReport& report);
+  void OnDown(ServerId server);
+  // Which chunks one of its disks had, only the server knows: it is asked about all of them.
+  void OnDiskFailed(ServerId server);
+  void OnDamage(ServerId server, const proto::DamageReport& damage);
+  // A client could not use this replica.
+  void OnTrouble(ChunkId chunk, ServerId server, Epoch epoch, const Status& status);
+  // `server` confirmed the seal of this epoch, as its writer says: current, whatever was noted before. But the writer may tell long after
+  // the server confirmed, and what it confirmed may be gone: one that registered since the epoch began is asked.
+  void OnSealed(ChunkId chunk, ServerId server, Epoch epoch);
+  // A live answer of the replica (query): compared like a report. *status not ok and unknown_chunk: it is
+  // missing.
+  // reported: from a report of all replicas, not an answer of just now.
+  void Compare(ServerId server, const replication::ReplicaInfo& info, bool reported = false);
+  void Missing(ServerId server, ChunkId chunk);
+  // Asks the replica itself and compares its answer, if there is one.
+  void Query(ChunkId chunk, ServerId server);
+  // The same for a listed replica of which no report tells anything: asked until it is answered.
+  void Ask(ChunkId chunk, ServerId server);
+  // It may have a copy although it is no member: asked, and the copy is erased once the others are verified.
+  void LookForSurplus(ChunkId chunk, ServerId server);
+  // Of a chunk that was dropped as never begun: who was not heard may have bytes, which nobody asks for. Where there is only a promise it
+  // stays, since it keeps out what the writer may still send.
+  void LookForBytes(ChunkId chunk, ServerId server);
+  void Tick();
+
+  const ReplicaDifference* Find(ChunkId chunk, ServerId server) const;
+  void Clear(ChunkId chunk, ServerId server);
+  // Records `server` as one more carrier of the seal; carriers known to differ are left out. False when the
+  // record changed.
+  bool AddCarrier(ChunkId chunk, Stamp stamp, ServerId server);
+  void ForgetChunk(ChunkId chunk);
+  // What belongs to nothing there, and is erased when that is certain.
+  std::unordered_set<ChunkId> ToBeErased(ServerId server) const;
+  // Replicas that belong to no file.
+  UnknownReplicas& strays() { return strays_; }
+  // Its report is complete, and everything that it left out was asked for.
+  bool Audited(ServerId server) const;
+
+ private:
+  struct Report {
+    std::unordered_set<ChunkId> seen;
+    Epoch registered;           // all that were given out before are lower
+    uint64_t chunks_below = 0;  // allocated before the report began
+    bool complete = false;
+    bool outdated = false;  // a disk failed since: what it says is there may be gone
+    ChunkId cursor;  // of the search for missing ones
+  };
+  struct Later {
+    ServerId server;
+    replication::ReplicaInfo info;
+    int64_t not_before_ns = 0;
+  };
+
+  void Note(ChunkId chunk, ServerId server, ReplicaCondition condition, std::string detail);
+  void Erase(const Later& copy, Epoch epoch, bool quarantine, const std::string& why);
+  void OnAnswer(ChunkId chunk, ServerId server, const CommandOutcome& outcome);
+  bool Unknown(ChunkId chunk, ServerId server) const;
+  void ForgetAnswers(ServerId server);
+  void Postpone(ServerId server, const replication::ReplicaInfo& info, int64_t delay_ns);
+  void EraseStray(const Later& copy);
+  void NoteIfGoneSinceBackup(ChunkId chunk);
+  void ListLeftOut();
+  // Whether the record says so. A chunk that is being deleted has one server less to be erased from.
+  bool ShouldHave(ServerId server, ChunkId chunk);
+  // Some of what one server should have; false when nothing is left to look for.
+  bool FindMissing();
+  bool IsSurplusErasable(ChunkId chunk, bool newer) const;
+
+  const Deps deps_;
+  std::map<ServerId, std::unordered_map<ChunkId, ReplicaDifference>> differences_;
+  std::map<ServerId, Report> reports_;
+  std::map<ServerId, std::unordered_set<ChunkId>> unknown_;  // being asked about
+  std::deque<Later> later_;  // bounded
+  std::map<ServerId, ChunkId> left_out_;  // what fell out: asked for again from this chunk on, when there is room
+  bool listing_ = false;
+  int64_t list_again_ns_ = 0;
+  std::set<std::pair<ServerId, ChunkId>> postponed_;  // what is in it
+  UnknownReplicas strays_;
+  Slices finding_;
+};
+
+}  // namespace cairn::master

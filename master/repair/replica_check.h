@@ -1,0 +1,49 @@
+// Compares what chunkservers hold with the records, for `cairn fsck` and the replica patrol.
+//
+// Thread-safety: core thread only.
+#pragma once
+
+#include <functional>
+
+#include "proto/cairn/admin.pb.h"
+
+namespace cairn::master {
+
+class Commander;
+class IdAllocator;
+class MetaReader;
+class Reconfigurations;
+class RepairManager;
+class ReplicaAudit;
+class RoundClock;
+class ServerRegistry;
+class Timers;
+struct CoreOptions;
+
+class ReplicaChecker {
+ public:
+  struct Deps {
+    const CoreOptions& options;
+    const RoundClock& time;
+    Timers& timers;
+    const MetaReader& meta;
+    const IdAllocator& ids;
+    const ServerRegistry& servers;
+    Commander& commander;
+    const Reconfigurations& reconfigurations;
+    ReplicaAudit& audit;
+    const RepairManager& repair;
+  };
+
+  explicit ReplicaChecker(const Deps& deps) : deps_(deps) {}
+
+  // Which replicas are not what the metadata says, a page at a time. Changes nothing itself; what it finds is
+  // repaired like anything that a chunkserver reports.
+  void CheckReplicas(const proto::FsckReplicasRequest& request,
+                     std::function<void(proto::FsckReplicasResponse)> done);
+
+ private:
+  const Deps deps_;
+};
+
+}  // namespace cairn::master

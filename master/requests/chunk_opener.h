@@ -1,0 +1,66 @@
+// Prepares the chunks that one request opens for writing: places new ones, and checks that enough members of
+// existing ones answer.
+//
+// Thread-safety: core thread only.
+#pragma once
+
+#include <cstdint>
+
+#include "master/runtime/operation.h"
+#include "master/servers/roll_call.h"
+#include "master/state/state_machine.h"
+
+namespace cairn::master {
+
+class Commander;
+class IdAllocator;
+class MetaReader;
+class RefusalLog;
+class RepairManager;
+class RoundClock;
+class Scheduler;
+class SeedSequence;
+class ServerRegistry;
+struct CoreOptions;
+
+class ChunkOpener {
+ public:
+  struct Deps {
+    const CoreOptions& options;
+    const RoundClock& time;
+    SeedSequence& seeds;
+    Scheduler& scheduler;
+    const MetaReader& meta;
+    IdAllocator& ids;
+    const ServerRegistry& servers;
+    Commander& commander;
+    RepairManager& repair;
+    RefusalLog& refusals;
+  };
+
+  ChunkOpener(const Deps& deps, const Operation& operation, const proto::Request& request)
+      : deps_(deps), operation_(operation), request_(request) {}
+
+  // Places the chunks that the preview asked for; `parent` stands for an inode that does not exist yet.
+  // kNoQuorum also if a chunk that it opens has too few members that answer.
+  Status AddPlacements(const Effects& effects, InodeId parent, proto::LogCommand* command);
+  // Asks the chunk's members whether they are there; their answers wake the request. True while answers that
+  // would let it be opened are missing.
+  bool CallRoll(ChunkId chunk);
+  // No place for a chunk because too few servers are up: true while it is worth waiting for them (they may
+  // just restart).
+  bool WaitsForServers(const Status& placement);
+  // A chunk's configuration is just being changed (kBusy): true while it is worth waiting for the end of
+  // that.
+  bool WaitsForProcedure(const proto::Reply& reply);
+
+ private:
+  const Deps& deps_;
+  const Operation& operation_;
+  const proto::Request& request_;
+  int64_t busy_since_ns_ = 0;
+  int64_t unplaced_since_ns_ = 0;
+  RollCall roll_;
+};
+
+}  // namespace cairn::master

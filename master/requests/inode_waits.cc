@@ -1,0 +1,105 @@
+#include "master/requests/inode_waits.h"
+
+#include <algorithm>
+#include <string>
+#include <vector>
+
+#include "master/chunks/reconfigurations.h"
+#include "master/chunks/recover_op.h"
+#include "master/log/commit_pipeline.h"
+#include "master/requests/delete_ahead.h"
+#include "master/requests/refusal_log.h"
+#include "master/runtime/conversions.h"
+#include "master/runtime/options.h"
+#include "master/runtime/round_clock.h"
+#include "master/runtime/scheduler.h"
+#include "master/sessions/session_registry.h"
+#include "master/state/chunk_queries.h"
+#include "master/store/meta_store.h"
+
+namespace cairn::master {
+namespace {
+
+constexpr int64_t kUndecidedNanos = 20 * kNanosPerMilli;
+
+bool WriterVanished(const MetaReader& meta, InodeId inode) {
+  const auto lease = WriteLeaseOf(meta, inode);
+  return lease && lease->vanished;
+}
+
+}  // namespace
+
+bool InodeWaits::Available(InodeId inode, Status* failure) {
+  if (deps_.delete_ahead.GiveWay(inode)) {
+    deps_.scheduler.Wake(operation_.id);  // from the start: the epoch that it has is below that of the abort
+    return false;
+  }
+  const bool blocked =
+      deps_.scheduler.inodes().LockedByOther(inode, operation_.id) || WriterVanished(deps_.meta, inode);
+  return Unblocked(inode, blocked, failure);
+}
+
+bool InodeWaits::Recovered(InodeId inode, Status* failure) {
+  return Unblocked(inode, WriterVanished(deps_.meta, inode), failure);
+}
+
+bool InodeWaits::Unblocked(InodeId inode, bool blocked, Status* failure) {
+  if (!blocked) {
+    if (blocked_by_ == inode) blocked_since_ns_ = 0;  // what it waits for next has a time of its own
+    return true;
+  }
+  const int64_t timeout_ns = deps_.options.write_timeout_ms * kNanosPerMilli;
+  if (blocked_since_ns_ == 0) {
+    blocked_by_ = inode;
+    blocked_since_ns_ = deps_.time.now();
+    deps_.scheduler.WakeAt(deps_.time.now() + timeout_ns, operation_.id);
+  }
+  if (deps_.time.now() - blocked_since_ns_ >= timeout_ns) {
+    std::string reason = "inode " + ToString(inode) + " is busy";
+    if (const RecoverOp* recovery = deps_.recoveries.Running(inode)) reason = recovery->WaitReason();
+    *failure = Status(StatusCode::kNoQuorum, "gave up after " + FormatSeconds(timeout_ns) + ": " + reason);
+    deps_.refusals.RememberRefusal(inode, *failure);
+    return false;
+  }
+  deps_.scheduler.inodes().Wait(inode, operation_.id);
+  return false;
+}
+
+bool InodeWaits::RecordSettled(InodeId inode, uint64_t first, uint32_t count, Status* failure) {
+  const auto& activations = deps_.reconfigurations.activations();
+  const auto it = activations.find(inode);
+  if (it != activations.end() && deps_.options.rules.Hold(ServiceRule::kActivationDurable)) {
+    deps_.pipeline.WhenDurable(it->second, deps_.scheduler.Waker(operation_.id));
+    return false;
+  }
+  if (deps_.forgotten.None()) return true;
+  std::vector<ChunkId> chunks;
+  for (const ChunkAt& at : ChunksOfInode(deps_.meta, inode, first, count)) {
+    if (at.index - first < count) chunks.push_back(at.chunk);
+  }
+  return Decided(inode, deps_.forgotten.About(chunks), failure);
+}
+
+bool InodeWaits::Decided(InodeId inode, const std::optional<ForgottenWrites::Doubt>& doubt, Status* failure) {
+  if (!doubt) return true;
+  if (doubt->log_index != 0) {
+    deps_.pipeline.WhenDurable(doubt->log_index, deps_.scheduler.Waker(operation_.id));
+    return false;
+  }
+  if (undecided_since_ns_ == 0 || deps_.sessions.InGrace(deps_.time.now()))
+    undecided_since_ns_ = deps_.time.now();
+  // Not longer than the write timeout in any case; and at once when that is over for others.
+  const int64_t waited_ns = deps_.time.now() - std::min(doubt->since_ns, undecided_since_ns_);
+  const int64_t timeout_ns = deps_.options.write_timeout_ms * kNanosPerMilli;
+  if (deps_.time.now() - doubt->since_ns < timeout_ns &&
+      deps_.time.now() - undecided_since_ns_ < timeout_ns) {
+    deps_.scheduler.WakeAt(deps_.time.now() + kUndecidedNanos, operation_.id);
+    return false;
+  }
+  *failure =
+      Status(StatusCode::kNoQuorum, "gave up after " + FormatSeconds(waited_ns) + ": " + doubt->reason);
+  deps_.refusals.RememberRefusal(inode, *failure);
+  return false;
+}
+
+}  // namespace cairn::master

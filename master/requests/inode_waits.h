@@ -1,0 +1,68 @@
+// Makes one request wait, for at most the write timeout, until a file may be used. A check that returns false
+// has either arranged to wake the request or set *failure.
+//
+// Thread-safety: core thread only.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+
+#include "master/chunks/forgotten_writes.h"
+#include "master/runtime/operation.h"
+
+namespace cairn::master {
+
+class CommitPipeline;
+class DeleteAhead;
+class MetaReader;
+class Reconfigurations;
+class Recoveries;
+class RefusalLog;
+class RoundClock;
+class Scheduler;
+class SessionRegistry;
+struct CoreOptions;
+
+class InodeWaits {
+ public:
+  struct Deps {
+    const CoreOptions& options;
+    const RoundClock& time;
+    Scheduler& scheduler;
+    CommitPipeline& pipeline;
+    const MetaReader& meta;
+    const SessionRegistry& sessions;
+    ForgottenWrites& forgotten;
+    const Reconfigurations& reconfigurations;
+    const Recoveries& recoveries;
+    RefusalLog& refusals;
+    DeleteAhead& delete_ahead;
+  };
+
+  InodeWaits(const Deps& deps, const Operation& operation) : deps_(deps), operation_(operation) {}
+
+  // False while another operation has the inode to itself, or its last writer is being recovered: the request
+  // waits for it. When that takes longer than the write timeout, *failure says what it waited for.
+  bool Available(InodeId inode, Status* failure);
+  // The same for those who only look at it: what a writer that vanished had acknowledged is known after its
+  // recovery.
+  bool Recovered(InodeId inode, Status* failure);
+  // Whoever is given chunks [first, first + count) of the file to write to has to wait: what a configuration
+  // says of one is not on disk yet, so that nobody may be told; or a loss of power may have hidden what its
+  // members have. True: it need not.
+  bool RecordSettled(InodeId inode, uint64_t first, uint32_t count, Status* failure);
+  // False while there is a doubt whether what the record says is the last that was written: the request is
+  // woken. When that takes longer than the write timeout, *failure says why.
+  bool Decided(InodeId inode, const std::optional<ForgottenWrites::Doubt>& doubt, Status* failure);
+
+ private:
+  bool Unblocked(InodeId inode, bool blocked, Status* failure);
+
+  const Deps& deps_;
+  const Operation& operation_;
+  int64_t blocked_since_ns_ = 0;
+  InodeId blocked_by_;
+  int64_t undecided_since_ns_ = 0;
+};
+
+}  // namespace cairn::master

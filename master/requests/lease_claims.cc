@@ -1,0 +1,105 @@
+#include "master/requests/lease_claims.h"
+
+#include <algorithm>
+#include <map>
+#include <vector>
+
+#include "master/log/commit_pipeline.h"
+#include "master/log/id_allocator.h"
+#include "master/requests/delete_ahead.h"
+#include "master/runtime/round_clock.h"
+#include "master/sessions/lease_broker.h"
+#include "master/sessions/lease_table.h"
+#include "master/state/chunk_queries.h"
+#include "master/state/queries.h"
+#include "master/store/meta_store.h"
+
+namespace cairn::master {
+namespace {
+
+// A client that gave a write lease back (or lowered it) to the master before, and whose answer was lost,
+// holds it on record still. It must not be granted the same lease again: its epoch has mutations of the
+// client's that the record knows nothing of, and new ones under the same numbers would be taken for repeats.
+// The client repeats its answer when it is asked.
+void RecallUnclaimed(const LeaseClaims::Deps& deps, const Session& session, const proto::Hello& hello) {
+  std::map<InodeId, LeaseMode> claimed;
+  for (const proto::LeaseClaim& claim : hello.claims())
+    claimed[InodeId(claim.inode())] =
+        claim.mode() == proto::LEASE_WRITE ? LeaseMode::kWrite : LeaseMode::kRead;
+  for (InodeId inode : deps.leases.WriteLeases(session.id)) {
+    const auto found = claimed.find(inode);
+    const LeaseMode leave = found == claimed.end() ? LeaseMode::kNone : found->second;
+    // Told with everything that is still to be given back, after the answer to the Hello.
+    if (leave != LeaseMode::kWrite)
+      (void)deps.leases.RecallOne(inode, session.id, leave, false, deps.time.now());
+  }
+}
+
+}  // namespace
+
+void LeaseClaims::TakeClaims(Session& session, const proto::Hello& hello, bool after_restart,
+                             proto::HelloReply* reply) {
+  std::vector<InodeId> claimed;
+  for (const proto::LeaseClaim& claim : hello.claims()) {
+    const InodeId inode(claim.inode());
+    const Epoch number(claim.number());
+    const LeaseMode mode = claim.mode() == proto::LEASE_WRITE ? LeaseMode::kWrite : LeaseMode::kRead;
+    claimed.push_back(inode);
+    const HeldLease* held = deps_.leases.Find(inode, session.id);
+    if (held != nullptr && held->number == number && held->mode >= mode) continue;
+    bool accepted = false;
+    if (after_restart && held == nullptr && InodeExists(deps_.meta, inode)) {
+      // A claim that contradicts what another session holds under a higher number loses; one with a higher
+      // number wins.
+      for (const HeldLease& other : deps_.leases.Holders(inode)) {
+        if (other.mode == LeaseMode::kRead && other.number < number && mode == LeaseMode::kWrite) {
+          deps_.broker.SendRecalls(
+              deps_.leases.RecallOne(inode, other.session, LeaseMode::kNone, false, deps_.time.now()));
+        }
+      }
+      const auto recorded = WriteLeaseOf(deps_.meta, inode);
+      const bool free = !recorded && deps_.leases.Compatible(inode, session.id, mode);
+      if (!free && mode == LeaseMode::kRead) {
+        // The write lease on record came back before this one was given out, and the log lost that. A refusal
+        // would not be waited for.
+        (void)deps_.leases.HoldForRecall(inode, session.id, number,
+                                         deps_.time.now());  // sent with all that is to be given back
+        accepted = true;
+      } else if (free && mode == LeaseMode::kRead) {
+        deps_.broker.SendRecalls(deps_.leases.Grant(inode, session.id, mode, number, deps_.time.now()));
+        accepted = true;
+        // What was read may be forgotten with the end of the log. Recalled and not refused: its holder goes
+        // on until it hears.
+        if (reply->forgot())
+          deps_.leases.RecallOne(inode, session.id, LeaseMode::kNone, false,
+                                 deps_.time.now());  // sent by Answer
+      } else if (free && number < deps_.ids.epochs_below()) {
+        deps_.delete_ahead.GiveWay(inode);
+        proto::LogCommand command;
+        command.set_new_epoch(number.value());
+        command.mutable_grant_write_lease()->set_inode(inode.value());
+        command.mutable_grant_write_lease()->set_session(session.id.value());
+        accepted = deps_.pipeline.Apply(command).ok();
+      }
+    }
+    if (!accepted) reply->add_rejected_claims(inode.value());
+  }
+  // Read leases that the client does not claim any more. Unclaimed write leases stay until their return:
+  // their grant may be in a reply that is still to be repeated; a client that does not know one says so when
+  // it is recalled.
+  if (after_restart) RecallUnclaimed(deps_, session, hello);
+  std::sort(claimed.begin(), claimed.end());
+  for (InodeId inode : deps_.leases.ReadLeases(session.id)) {
+    if (std::binary_search(claimed.begin(), claimed.end(), inode)) continue;
+    const HeldLease* held = deps_.leases.Find(inode, session.id);
+    deps_.broker.LeaseReturned(inode, session.id, held->number, LeaseMode::kNone);
+  }
+  proto::LogCommand command;
+  command.mutable_hold_open()->set_session(session.id.value());
+  for (uint64_t inode : hello.open_inodes()) {
+    if (InodeExists(deps_.meta, InodeId(inode))) command.mutable_hold_open()->add_inodes(inode);
+  }
+  if (command.hold_open().inodes_size() > 0) deps_.pipeline.Apply(command);
+}
+
+}  // namespace cairn::master

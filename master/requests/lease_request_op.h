@@ -1,0 +1,74 @@
+// Grants a read or write lease (LeaseOp), after recalling those that conflict with it.
+//
+// Thread-safety: core thread only.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <utility>
+
+#include "master/requests/chunk_opener.h"
+#include "master/requests/inode_waits.h"
+#include "master/requests/request_op.h"
+#include "master/runtime/operation.h"
+
+namespace cairn::master {
+
+class CommitPipeline;
+class ForgottenWrites;
+class IdAllocator;
+class LeaseBroker;
+class LeaseTable;
+class MetaReader;
+class Recoveries;
+class RepairManager;
+class RoundClock;
+class Scheduler;
+class SessionRegistry;
+class SpaceGuard;
+
+class LeaseRequestOp final : public RequestOp {
+ public:
+  struct Deps {
+    const RoundClock& time;
+    Scheduler& scheduler;
+    CommitPipeline& pipeline;
+    const MetaReader& meta;
+    IdAllocator& ids;
+    const SpaceGuard& space;
+    const SessionRegistry& sessions;
+    LeaseTable& leases;
+    LeaseBroker& broker;
+    ForgottenWrites& forgotten;
+    Recoveries& recoveries;
+    const RepairManager& repair;
+  };
+
+  LeaseRequestOp(const Deps& deps, const RequestOp::Deps& base, const InodeWaits::Deps& waits,
+                 const ChunkOpener::Deps& opener, SessionId asking, proto::Request request)
+      : RequestOp(base, asking, std::move(request)),
+        deps_(deps),
+        waits_(waits, *this),
+        opener_(opener, *this, request_) {}
+
+ protected:
+  Progress Try() override;
+
+ private:
+  Progress GrantWrite(InodeId inode);
+  // Places what the command needs and applies it; nullopt: it was applied.
+  std::optional<Progress> ApplyPlaced(InodeId inode, proto::LogCommand command);
+  Result<proto::LayoutResult> WantedLayout(InodeId inode) const;
+  Progress Answer(InodeId inode);
+  Status EmptyWithoutRoom(InodeId inode);
+  bool AwaitsRoll(InodeId inode);
+
+  const Deps& deps_;
+  InodeWaits waits_;
+  ChunkOpener opener_;
+  bool truncated_ = false;
+  int64_t roll_until_ns_ = 0;
+  uint64_t emptied_index_ = 0;  // log index of EmptyWithoutRoom
+};
+
+}  // namespace cairn::master

@@ -1,0 +1,104 @@
+#include "master/requests/lease_returns.h"
+
+#include <algorithm>
+#include <vector>
+
+#include "common/log.h"
+#include "master/chunks/recover_op.h"
+#include "master/log/commit_pipeline.h"
+#include "master/requests/size_changes.h"
+#include "master/runtime/operation.h"
+#include "master/runtime/options.h"
+#include "master/runtime/round_clock.h"
+#include "master/runtime/timers.h"
+#include "master/sessions/lease_broker.h"
+#include "master/state/chunk_queries.h"
+#include "master/state/state_machine.h"
+#include "master/store/meta_store.h"
+
+namespace cairn::master {
+
+void LeaseReturns::OnRecallReply(Session& session, const proto::RecallReply& reply) {
+  const InodeId inode(reply.inode());
+  const Epoch number(reply.number());
+  const HeldLease* held = deps_.leases.Find(inode, session.id);
+  if (held == nullptr || held->number != number) return;  // returned before; a later lease is not meant
+  if (!reply.done()) {
+    deps_.leases.Progress(inode, session.id, number, reply.dirty_bytes(), deps_.time.now());
+    return;
+  }
+  // What the client says, whatever it was asked for: it may have answered an earlier recall, or one of the
+  // master before.
+  LeaseMode keep = reply.keep() == proto::LEASE_READ ? LeaseMode::kRead : LeaseMode::kNone;
+  if (!reply.has_keep() || !deps_.options.rules.Hold(ServiceRule::kKeptIsHeld)) {
+    // A client of before this was said.
+    const bool reads = !reply.has_commit() || reply.commit().keep() == proto::LEASE_READ;
+    keep = held->recalled && reads ? held->recall_to : LeaseMode::kNone;
+  }
+  if (keep >= held->mode) return;  // lowered before: an answer that was sent twice
+  if (held->mode == LeaseMode::kWrite && deps_.size_changes.Pending(session.id, inode)) {
+    // As for a write-back: the file was cut before what this tells of. The truncation is on its way, and
+    // nobody waits for its answer.
+    deps_.timers.At(deps_.time.now() + kBusyNanos, [this, id = session.id, reply] {
+      if (Session* sender = deps_.sessions.Find(id)) OnRecallReply(*sender, reply);
+    });
+    return;
+  }
+  if (keep == LeaseMode::kNone) NoteOpen(session.id, inode, reply.still_open());
+  if (held->mode == LeaseMode::kWrite) {
+    TakeBackWriteLease(inode, session.id, number, keep, reply.has_commit() ? &reply.commit() : nullptr);
+  } else {
+    deps_.broker.LeaseReturned(inode, session.id, number, LeaseMode::kNone);
+  }
+}
+
+void LeaseReturns::NoteOpen(SessionId session, InodeId inode, bool still_open) {
+  const std::vector<SessionId> holders = HoldersOf(deps_.meta, inode);
+  const bool noted = std::find(holders.begin(), holders.end(), session) != holders.end();
+  if (noted == still_open) return;
+  proto::LogCommand command;
+  if (still_open) {
+    command.mutable_hold_open()->set_session(session.value());
+    command.mutable_hold_open()->add_inodes(inode.value());
+  } else {
+    command.set_session(session.value());
+    command.mutable_close_orphans()->add_inodes(inode.value());
+  }
+  deps_.pipeline.Apply(command);
+}
+
+void LeaseReturns::TakeBackWriteLease(InodeId inode, SessionId session, Epoch number, LeaseMode keep,
+                                      const proto::InodeCommit* commit) {
+  if (commit != nullptr) {
+    proto::LogCommand command;
+    command.set_session(session.value());
+    *command.mutable_write_back()->add_commits() = *commit;
+    const ApplyResult result = deps_.pipeline.Apply(command);
+    if (!result.ok()) {
+      CAIRN_LOG(Warning, "session {}, inode {}: last commit under lease {} refused: {}", session.value(),
+                inode.value(), number.value(), result.reply.status().message());
+    }
+  }
+  // Whatever the commit did not resolve is recovered; without one the lease just ends.
+  auto recorded = WriteLeaseOf(deps_.meta, inode);
+  if (recorded && recorded->lease == number && !recorded->vanished) {
+    proto::LogCommand command;
+    command.set_session(session.value());
+    command.mutable_end_write_lease()->set_inode(inode.value());
+    command.mutable_end_write_lease()->set_lease(number.value());
+    deps_.pipeline.Apply(command);
+  }
+  deps_.broker.LeaseReturned(inode, session, number, LeaseMode::kNone);
+  recorded = WriteLeaseOf(deps_.meta, inode);
+  const bool vanished = recorded && recorded->vanished;
+  if (vanished) deps_.recoveries.Ensure(inode);
+  if (keep != LeaseMode::kRead || deps_.leases.Find(inode, session) != nullptr) return;
+  if (!vanished && deps_.leases.Compatible(inode, session, LeaseMode::kRead)) {
+    deps_.broker.SendRecalls(deps_.leases.Grant(inode, session, LeaseMode::kRead, number, deps_.time.now()));
+  } else {
+    // The holder goes on reading, but does not know the outcome of its own writes: it must ask again.
+    deps_.broker.SendRecalls(deps_.leases.HoldForRecall(inode, session, number, deps_.time.now()));
+  }
+}
+
+}  // namespace cairn::master

@@ -1,0 +1,50 @@
+// Takes leases back from their holders, and records what they wrote and still have open.
+//
+// Thread-safety: core thread only.
+#pragma once
+
+#include "master/sessions/lease_table.h"
+#include "master/sessions/session_registry.h"
+
+namespace cairn::master {
+
+class CommitPipeline;
+class LeaseBroker;
+class MetaReader;
+class Recoveries;
+class RoundClock;
+class SizeChanges;
+class Timers;
+struct CoreOptions;
+
+class LeaseReturns {
+ public:
+  struct Deps {
+    const CoreOptions& options;
+    const RoundClock& time;
+    Timers& timers;
+    CommitPipeline& pipeline;
+    const MetaReader& meta;
+    SessionRegistry& sessions;
+    LeaseTable& leases;
+    LeaseBroker& broker;
+    Recoveries& recoveries;
+    const SizeChanges& size_changes;
+  };
+
+  explicit LeaseReturns(const Deps& deps) : deps_(deps) {}
+
+  void OnRecallReply(Session& session, const proto::RecallReply& reply);
+  // A holder gave its write lease back (recall answered, released) with or without a last commit: applies
+  // what it says, lets the lease end, and starts the recovery of chunks that it left unresolved. `keep` is
+  // what the holder goes on with.
+  void TakeBackWriteLease(InodeId inode, SessionId session, Epoch number, LeaseMode keep,
+                          const proto::InodeCommit* commit);
+  // Remembers, or forgets, that a session without a lease has the inode open.
+  void NoteOpen(SessionId session, InodeId inode, bool still_open);
+
+ private:
+  const Deps deps_;
+};
+
+}  // namespace cairn::master

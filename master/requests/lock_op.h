@@ -1,0 +1,42 @@
+// Requests about file locks: LockOp, TestLockOp, CancelLockOp and ReturnLocksOp.
+//
+// Thread-safety: core thread only.
+#pragma once
+
+#include <utility>
+
+#include "master/requests/request_op.h"
+#include "master/runtime/operation.h"
+
+namespace cairn::master {
+
+class FileLocks;
+class MetaReader;
+class RoundClock;
+class Scheduler;
+class SessionRegistry;
+
+class FileLockOp final : public RequestOp {
+ public:
+  struct Deps {
+    const RoundClock& time;
+    Scheduler& scheduler;
+    const MetaReader& meta;
+    const SessionRegistry& sessions;
+    FileLocks& file_locks;
+  };
+
+  FileLockOp(const Deps& deps, const RequestOp::Deps& base, SessionId asking, proto::Request request)
+      : RequestOp(base, asking, std::move(request)), deps_(deps) {}
+
+ protected:
+  Progress Try() override;
+
+ private:
+  Progress Lock();
+  Progress Test();
+
+  const Deps& deps_;
+};
+
+}  // namespace cairn::master

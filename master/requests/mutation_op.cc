@@ -1,0 +1,400 @@
+#include "master/requests/mutation_op.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/log.h"
+#include "master/chunks/reconfigurations.h"
+#include "master/chunks/reconfigure_op.h"
+#include "master/chunks/recover_op.h"
+#include "master/log/commit_pipeline.h"
+#include "master/log/id_allocator.h"
+#include "master/log/space_guard.h"
+#include "master/requests/delete_ahead.h"
+#include "master/requests/refusal_log.h"
+#include "master/requests/request_op.h"
+#include "master/requests/size_changes.h"
+#include "master/runtime/options.h"
+#include "master/runtime/round_clock.h"
+#include "master/runtime/scheduler.h"
+#include "master/sessions/lease_broker.h"
+#include "master/sessions/lease_table.h"
+#include "master/sessions/session_registry.h"
+#include "master/state/chunk_queries.h"
+#include "master/state/contains.h"
+#include "master/state/records.h"
+#include "master/store/meta_store.h"
+
+namespace cairn::master {
+namespace {
+
+std::vector<ChunkId> Sorted(std::vector<ChunkId> chunks) {
+  std::sort(chunks.begin(), chunks.end());
+  return chunks;
+}
+
+bool Creates(proto::Request::OpCase op) {
+  return op == proto::Request::kCreate || op == proto::Request::kMkdir || op == proto::Request::kMknod || op == proto::Request::kSymlink;
+}
+
+bool RemovesNoFile(const MetaReader& reader, const proto::Request& request) {
+  if (request.has_rename()) return !LoadDentry(reader, InodeId(request.rename().new_parent()), request.rename().new_name());
+  return request.has_link() || request.has_set_xattr() || request.has_remove_xattr() || (request.has_set_attr() && !request.set_attr().has_size());
+}
+
+}  // namespace
+
+bool MutationOp::BuildCommand(proto::LogCommand* command) const {
+  *command = NewCommand();
+  switch (request_.op_case()) {
+    case proto::Request::kCreate:
+      *command->mutable_create() = request_.create();
+      return true;
+    case proto::Request::kMkdir:
+      *command->mutable_mkdir() = request_.mkdir();
+      return true;
+    case proto::Request::kMknod:
+      *command->mutable_mknod() = request_.mknod();
+      return true;
+    case proto::Request::kSymlink:
+      *command->mutable_symlink() = request_.symlink();
+      return true;
+    case proto::Request::kLink:
+      *command->mutable_link() = request_.link();
+      return true;
+    case proto::Request::kUnlink:
+      *command->mutable_unlink() = request_.unlink();
+      return true;
+    case proto::Request::kRmdir:
+      *command->mutable_rmdir() = request_.rmdir();
+      return true;
+    case proto::Request::kRename:
+      *command->mutable_rename() = request_.rename();
+      return true;
+    case proto::Request::kSetAttr:
+      *command->mutable_set_attr() = request_.set_attr();
+      return true;
+    case proto::Request::kSetXattr:
+      *command->mutable_set_xattr() = request_.set_xattr();
+      return true;
+    case proto::Request::kRemoveXattr:
+      *command->mutable_remove_xattr() = request_.remove_xattr();
+      return true;
+    case proto::Request::kAnnounce:
+      *command->mutable_announce() = request_.announce();
+      return true;
+    case proto::Request::kSetPolicy:
+      *command->mutable_set_policy() = request_.set_policy();
+      return true;
+    case proto::Request::kUndelete:
+      *command->mutable_undelete() = request_.undelete();
+      return true;
+    case proto::Request::kTrashPurge:
+      *command->mutable_trash_purge() = request_.trash_purge();
+      return true;
+    default:
+      return false;
+  }
+}
+
+// The holder of a write lease announces under it; nobody else can hold anything on that inode.
+bool MutationOp::NeedsRecalls() const { return request_.op_case() != proto::Request::kAnnounce; }
+
+// Allowed although the master's disk is nearly full: what makes room again.
+bool MutationOp::FreesSpace() const {
+  return request_.op_case() == proto::Request::kUnlink || request_.op_case() == proto::Request::kRmdir ||
+         request_.op_case() == proto::Request::kRemoveXattr ||
+         request_.op_case() == proto::Request::kTrashPurge || (request_.has_set_attr() && request_.set_attr().has_size());
+}
+
+InodeId MutationOp::ParentForPlacement() const {
+  return request_.op_case() == proto::Request::kCreate ? InodeId(request_.create().parent()) : InodeId{};
+}
+
+std::string MutationOp::WaitReason() const {
+  return procedure_ != nullptr ? "a delete waits for its confirmations" : "a change waits for recalls";
+}
+
+void MutationOp::UnlockVictims() {
+  for (InodeId victim : victims_) {
+    deps_.scheduler.inodes().Unlock(victim, id);
+    deps_.scheduler.WakeInode(victim);
+  }
+  victims_.clear();
+}
+
+void MutationOp::Abandon() {
+  if (procedure_ != nullptr) procedure_->Refuse();
+  UnlockVictims();
+}
+
+bool MutationOp::Unimpeded(const Effects& effects, Status* failure) {
+  std::vector<InodeId> touched = effects.inodes;
+  for (InodeId inode : effects.directories) touched.push_back(inode);
+  for (InodeId inode : effects.last_name_gone) touched.push_back(inode);
+  for (const LeaseChange& granted : effects.leases_granted) touched.push_back(granted.inode);
+  bool free = true;
+  for (InodeId inode : touched) {
+    if (!inode) continue;  // the one that the command makes
+    const bool directory = Contains(effects.directories, inode);
+    const bool removes = request_.has_unlink() || request_.has_trash_purge() || Contains(effects.last_name_gone, inode);
+    if (removes && deps_.recoveries.EndWithoutRoom(inode)) continue;
+    if (!directory && !waits_.Available(inode, failure)) {
+      free = false;
+      if (!failure->ok()) return false;
+    }
+  }
+  if (!free) return false;
+  std::erase_if(impeded_, [&touched](const auto& entry) { return !Contains(touched, entry.first); });  // it leads to another file now
+  for (InodeId inode : touched) {
+    if (!inode) continue;
+    const bool deleting = Contains(effects.last_name_gone, inode);
+    if (deps_.broker.OthersAtMost(inode, session, LeaseMode::kNone, deleting, id)) continue;
+    free = false;
+    impeded_[inode] = deleting;
+  }
+  return free || !StillImpeded();
+}
+
+// Whether others have not given back yet what was in the way. It waits at all of these: who reads there all the time would have the one again
+// when the other is given back.
+bool MutationOp::StillImpeded() {
+  bool impeded = false;
+  for (const auto& [inode, deleting] : impeded_) impeded |= !deps_.broker.OthersAtMost(inode, session, LeaseMode::kNone, deleting, id);
+  if (!impeded) return false;
+  for (const auto& [inode, deleting] : impeded_) deps_.scheduler.inodes().Wait(inode, id);
+  return true;
+}
+
+// The tombstones may be there already.
+void MutationOp::TakePrepared(const Effects& effects) {
+  if (procedure_ != nullptr || effects.chunks_deleting.empty() || effects.last_name_gone.size() != 1) return;
+  const InodeId victim = effects.last_name_gone.front();
+  if (deps_.scheduler.inodes().LockedByOther(victim, id)) return;
+  procedure_ = deps_.delete_ahead.Take(victim, Sorted(effects.chunks_deleting));
+  if (procedure_ == nullptr) return;
+  procedure_->TakeOver(deps_.options.write_timeout_ms * kNanosPerMilli, id);
+  victims_ = effects.last_name_gone;
+  deps_.scheduler.inodes().Lock(victim, id);
+}
+
+std::string MutationOp::StartDelete(const Effects& effects) {
+  for (ChunkId chunk : effects.chunks_deleting) {
+    if (!deps_.deletes.MayStart(chunk)) return "chunk " + ToString(chunk) + " is being deleted";
+    if (!deps_.reconfigurations.YieldsToDelete(chunk)) return "chunk " + ToString(chunk) + ": " + deps_.reconfigurations.Running(chunk)->WaitReason();
+  }
+  victims_ = effects.last_name_gone;
+  for (InodeId victim : victims_) {
+    if (!deps_.scheduler.inodes().LockedByOther(victim, id)) deps_.scheduler.inodes().Lock(victim, id);  // otherwise its recovery keeps others off
+  }
+  procedure_ = deps_.deletes.Start(effects.chunks_deleting, deps_.options.write_timeout_ms * kNanosPerMilli, id);
+  if (procedure_->state() != DeleteProcedure::State::kPreparing) deps_.scheduler.Wake(id);
+  return {};
+}
+
+Progress MutationOp::Step() {
+  const Progress progress = RequestOp::Step();
+  if (!request_.has_set_attr() || !request_.set_attr().has_size()) return progress;
+  const InodeId inode(request_.set_attr().inode());
+  if (progress == Progress::kWaiting) {
+    deps_.size_changes.Add(session, inode, id);
+  } else {
+    deps_.size_changes.Remove(session, inode, id);
+  }
+  return progress;
+}
+
+Progress MutationOp::Try() {
+  if (procedure_ != nullptr && procedure_->state() == DeleteProcedure::State::kRefused) {
+    const Status refusal = procedure_->refusal();
+    for (InodeId victim : victims_) deps_.refusals.RememberRefusal(victim, refusal);
+    CAIRN_LOG(Warning, "session {}: {}", session.value(), refusal.message());
+    UnlockVictims();
+    return Fail(refusal);
+  }
+  if (procedure_ != nullptr && procedure_->state() == DeleteProcedure::State::kPreparing && !directories_.empty()) {
+    // Each change in the directory comes by here; what became of the file is looked at when its chunks are prepared.
+    for (InodeId directory : directories_) deps_.scheduler.inodes().Wait(directory, id);
+    return Progress::kWaiting;
+  }
+  if (!FreesSpace()) {
+    const Status allowed = deps_.space.MutationsAllowed();
+    if (!allowed.ok()) return Fail(allowed);
+  }
+  if (!impeded_.empty() && !deps_.sessions.InGrace(deps_.time.now()) && StillImpeded()) return Progress::kWaiting;
+  const proto::AnnounceOp& announce = request_.announce();
+  if (request_.has_announce()) {
+    // The writer asked for a truncation before, and did not wait for the answer (its program was killed). It takes the chunks for gone: given
+    // the old ones, it would number its mutations as those that they have already, and replicas would confirm them without storing anything.
+    if (deps_.size_changes.Pending(session, InodeId(announce.inode()))) {
+      WakeAfter(kBusyNanos);
+      return Progress::kWaiting;
+    }
+    if (Status failure; !waits_.RecordSettled(InodeId(announce.inode()), announce.first(), announce.count(), &failure))
+      return failure.ok() ? Progress::kWaiting : Fail(failure);
+  }
+  proto::LogCommand command;
+  if (!BuildCommand(&command)) {
+    return Fail(Status(StatusCode::kNotSupported, "this master does not know the request"));
+  }
+  // Without a lease the file is made all the same; who wants to write to it asks again, and is told why not.
+  if (command.has_create() && command.create().want_write() && !deps_.broker.RoomForWriteLease(session).ok())
+    command.mutable_create()->set_want_write(false);
+  // Opening a chunk again and erasing deleted ones may need an epoch above every one before.
+  command.set_new_epoch(deps_.ids.NextEpoch().value());
+  if (!std::exchange(tried_at_once_, true) && !deps_.sessions.InGrace(deps_.time.now())) {
+    std::optional<Progress> done;
+    if (Creates(request_.op_case())) done = CreateAtOnce(command);
+    if (request_.has_unlink()) done = UnlinkAtOnce(command);
+    if (RemovesNoFile(deps_.meta, request_)) done = ChangeAtOnce(command);
+    if (done) return *done;
+  }
+  ApplyResult preview = deps_.pipeline.Preview(command);
+  if (!preview.repeated && opener_.WaitsForProcedure(preview.reply)) return Progress::kWaiting;
+  if (!preview.ok() || preview.repeated) {
+    if (procedure_ != nullptr) procedure_->Refuse();
+    UnlockVictims();
+    if (preview.repeated || preview.reply.status().code() == static_cast<uint32_t>(StatusCode::kNeedGroups)) {
+      return Reply(std::move(preview.reply));
+    }
+    return Reply(deps_.pipeline.Apply(command).reply);  // stores the outcome for a repeat
+  }
+  if (NeedsRecalls()) {
+    if (deps_.sessions.InGrace(deps_.time.now())) {
+      deps_.scheduler.WaitForGrace(id);
+      return Progress::kWaiting;
+    }
+    TakePrepared(preview.effects);
+    Status failure;
+    if (!Unimpeded(preview.effects, &failure)) {
+      if (failure.ok()) return Progress::kWaiting;
+      Abandon();
+      return Fail(failure);
+    }
+  }
+  // The writer itself is deleting the file. A new epoch would lift tombstones that the delete has counted.
+  if (std::ranges::any_of(preview.effects.chunks_opened, [this](ChunkId chunk) { return !deps_.deletes.MayStart(chunk); })) {
+    deps_.delete_ahead.GiveWay(InodeId(announce.inode()));
+    WakeAfter(kBusyNanos);
+    return Progress::kWaiting;
+  }
+
+  const bool removes =
+      request_.op_case() == proto::Request::kUnlink || request_.op_case() == proto::Request::kRename;
+  if (removes && procedure_ == nullptr && !preview.effects.chunks_deleting.empty()) {
+    if (const std::string why = StartDelete(preview.effects); !why.empty()) {
+      if (held_up_since_ns_ == 0) held_up_since_ns_ = deps_.time.now();
+      // A configuration may wait for its servers without end; whoever deletes must not.
+      if (deps_.time.now() - held_up_since_ns_ >= deps_.options.write_timeout_ms * kNanosPerMilli)
+        return Fail(Status(StatusCode::kNoQuorum, "delete refused, the file stays whole: " + why));
+      WakeAfter(kBusyNanos);
+      return Progress::kWaiting;
+    }
+  }
+  if (procedure_ != nullptr) {
+    if (procedure_->state() == DeleteProcedure::State::kPreparing) {
+      // No optional leases on what changes with the commit, so that it need not recall again.
+      directories_ = preview.effects.directories;
+      for (InodeId directory : directories_) deps_.scheduler.inodes().Wait(directory, id);
+      return Progress::kWaiting;
+    }
+    if (procedure_->state() == DeleteProcedure::State::kRefused) {
+      deps_.scheduler.Wake(id);
+      return Progress::kWaiting;
+    }
+    if (Sorted(preview.effects.chunks_deleting) != procedure_->chunks()) {
+      // The file got another name, was opened or replaced meanwhile: take the tombstones back and look again.
+      procedure_->Refuse();
+      procedure_.reset();
+      UnlockVictims();
+      deps_.scheduler.Wake(id);
+      return Progress::kWaiting;
+    }
+  }
+  return ApplyNow(preview.effects, std::move(command));
+}
+
+std::optional<Progress> MutationOp::CreateAtOnce(const proto::LogCommand& asked) {
+  proto::LogCommand command = asked;
+  if (command.has_create() && command.create().want_write()) {
+    Effects first_chunk;
+    first_chunk.placements_needed.push_back({});
+    if (!opener_.AddPlacements(first_chunk, ParentForPlacement(), &command).ok()) return std::nullopt;
+  }
+  command.set_new_inode(deps_.ids.NextInode().value());
+  std::optional<ApplyResult> result = deps_.pipeline.ApplyIf(command, [&](const ApplyResult& outcome) {
+    // A refusal goes on record without ids and places: brought back after a loss of power, it must not make what was refused.
+    Status failure;
+    return outcome.repeated || (outcome.ok() && Unimpeded(outcome.effects, &failure));
+  });
+  if (!result) return std::nullopt;
+  if (result->repeated) return Reply(std::move(result->reply));
+  return Applied(result->effects, *result);
+}
+
+std::optional<Progress> MutationOp::UnlinkAtOnce(proto::LogCommand& command) {
+  const InodeId parent(request_.unlink().parent());
+  const auto dentry = LoadDentry(deps_.meta, parent, request_.unlink().name());
+  const InodeId victim(dentry ? dentry->inode() : 0);
+  const DeleteProcedure* ready = deps_.delete_ahead.Ready(victim);
+  if (ready == nullptr || deps_.scheduler.inodes().LockedByOther(victim, id)) return std::nullopt;
+  std::optional<ApplyResult> result = deps_.pipeline.ApplyIf(command, [&](const ApplyResult& outcome) {
+    if (!outcome.ok() || outcome.repeated || Sorted(outcome.effects.chunks_deleting) != ready->chunks()) return false;
+    return deps_.broker.OthersAtMost(parent, session, LeaseMode::kNone, false, id) && deps_.broker.OthersAtMost(victim, session, LeaseMode::kNone, true, id);
+  });
+  if (!result) return std::nullopt;
+  deps_.delete_ahead.Take(victim, ready->chunks())->Committed();
+  deps_.delete_ahead.OnUnlinked(session, parent, dentry->entry());
+  return Applied(result->effects, *result);
+}
+
+std::optional<Progress> MutationOp::ChangeAtOnce(proto::LogCommand& command) {
+  std::optional<ApplyResult> result = deps_.pipeline.ApplyIf(command, [&](const ApplyResult& outcome) {
+    Status failure;
+    return outcome.ok() && !outcome.repeated && Unimpeded(outcome.effects, &failure);
+  });
+  if (!result) return std::nullopt;
+  return Applied(result->effects, *result);
+}
+
+Progress MutationOp::ApplyNow(const Effects& preview, proto::LogCommand command) {
+  const Status placed = opener_.AddPlacements(preview, ParentForPlacement(), &command);
+  if (!placed.ok()) return opener_.WaitsForServers(placed) ? Progress::kWaiting : Fail(placed);
+  if (Creates(request_.op_case())) command.set_new_inode(deps_.ids.NextInode().value());
+  const bool deletes = request_.has_unlink() && procedure_ != nullptr;
+  const InodeId parent(request_.unlink().parent());
+  const auto dentry = deletes ? LoadDentry(deps_.meta, parent, request_.unlink().name()) : std::nullopt;
+  ApplyResult result = deps_.pipeline.Apply(command);
+  if (procedure_ != nullptr) {
+    if (result.ok()) {
+      procedure_->Committed();
+      if (dentry) deps_.delete_ahead.OnUnlinked(session, parent, dentry->entry());
+    } else {
+      procedure_->Refuse();
+    }
+  }
+  UnlockVictims();
+  return Applied(preview, result);
+}
+
+Progress MutationOp::Applied(const Effects& touched, ApplyResult& result) {
+  for (InodeId directory : touched.directories) deps_.scheduler.WakeInode(directory);
+  for (InodeId inode : touched.inodes) deps_.scheduler.WakeInode(inode);
+  proto::Reply reply = std::move(result.reply);
+  if (result.ok()) {
+    for (const LeaseChange& granted : result.effects.leases_granted) {
+      const bool told =
+          std::any_of(reply.leases().begin(), reply.leases().end(),
+                      [&](const proto::Lease& lease) { return lease.inode() == granted.inode.value(); });
+      if (granted.session != session || told) continue;
+      proto::Lease* lease = reply.add_leases();
+      lease->set_inode(granted.inode.value());
+      lease->set_mode(proto::LEASE_WRITE);
+      lease->set_number(granted.lease.value());
+    }
+    if (reply.has_entry()) deps_.broker.OfferReadLease(InodeId(reply.entry().attr().inode()), session, &reply);
+  }
+  return Reply(std::move(reply));
+}
+
+}  // namespace cairn::master

@@ -1,0 +1,39 @@
+// Creates the operation for a request. Each kind of operation refers to its own dependencies here, so the
+// factory must stay in place while operations run.
+//
+// Thread-safety: core thread only.
+#pragma once
+
+#include <memory>
+
+#include "master/requests/chunk_opener.h"
+#include "master/requests/chunk_trouble_op.h"
+#include "master/requests/inode_waits.h"
+#include "master/requests/lease_request_op.h"
+#include "master/requests/lock_op.h"
+#include "master/requests/mutation_op.h"
+#include "master/requests/read_op.h"
+#include "master/requests/request_op.h"
+#include "master/requests/writer_op.h"
+#include "master/runtime/operation.h"
+
+namespace cairn::master {
+
+// Whether the result is stored, so that a repeat of the request is answered without applying it again.
+bool IsMutation(proto::Request::OpCase op);
+
+struct RequestFactory {
+  std::unique_ptr<Operation> MakeOperation(SessionId session, proto::Request request) const;
+
+  RequestOp::Deps base;
+  InodeWaits::Deps waits;
+  ChunkOpener::Deps opener;
+  ReadOp::Deps read;
+  MutationOp::Deps mutation;
+  LeaseRequestOp::Deps lease_request;
+  FileLockOp::Deps lock;
+  WriterOp::Deps writer;
+  ChunkTroubleRequestOp::Deps chunk_trouble;
+};
+
+}  // namespace cairn::master

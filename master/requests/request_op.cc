@@ -1,0 +1,93 @@
+#include "master/requests/request_op.h"
+
+#include <algorithm>
+
+#include "common/log.h"
+#include "master/log/metadata_log.h"
+#include "master/runtime/conversions.h"
+#include "master/runtime/options.h"
+#include "master/runtime/request_metrics.h"
+#include "master/runtime/round_clock.h"
+#include "master/runtime/scheduler.h"
+#include "master/sessions/session_registry.h"
+#include "master/sessions/session_sender.h"
+
+namespace cairn::master {
+namespace {
+
+constexpr int64_t kSlowNanos = kNanosPerSecond;
+
+// The file or directory that a request is about, for the log; 0: none.
+uint64_t SubjectOf(const proto::Request& request) {
+  const auto* field = proto::Request::descriptor()->FindFieldByNumber(request.op_case());
+  if (field == nullptr || field->message_type() == nullptr) return 0;
+  const google::protobuf::Message& op = request.GetReflection()->GetMessage(request, field);
+  for (const char* name : {"inode", "parent", "from_parent"}) {
+    const auto* subject = op.GetDescriptor()->FindFieldByName(name);
+    if (subject != nullptr && subject->cpp_type() == google::protobuf::FieldDescriptor::CPPTYPE_UINT64)
+      return op.GetReflection()->GetUInt64(op, subject);
+  }
+  return 0;
+}
+
+// The client logs the same session and request numbers (client/session/session.cc).
+void LogAnswer(SessionId session, const proto::Request& request, const proto::Reply& reply, int64_t took_ns) {
+  const bool slow = took_ns >= kSlowNanos;
+  const LogLevel level = slow ? LogLevel::kInfo : LogLevel::kDebug;
+  if (!LogEnabled(level)) return;
+  const auto* field = proto::Request::descriptor()->FindFieldByNumber(request.op_case());
+  const std::string text =
+      fmt::format("{}session={} request={} op={} inode={} took_ms={} index={} {}", slow ? "slow: " : "", session.value(),
+                  request.number(), field == nullptr ? "unknown" : field->name(), SubjectOf(request),
+                  took_ns / kNanosPerMilli, reply.log_index(), FromProto(reply.status()).ToString());
+  LogLine(level, text);
+}
+
+}  // namespace
+
+Progress RequestOp::Step() {
+  if (ended_) {
+    Abandon();
+    return Progress::kFinished;
+  }
+  if (taken_up_ns_ == 0) taken_up_ns_ = deps_.metrics.Now();
+  if (deps_.log.tail_may_be_missing() && deps_.sessions.InGrace(deps_.time.now())) {
+    deps_.scheduler.WaitForGrace(id);
+    return Progress::kWaiting;
+  }
+  return Try();
+}
+
+Progress RequestOp::Reply(proto::Reply reply) {
+  reply.set_number(request_.number());
+  deps_.metrics.Answered(request_.op_case(), taken_up_ns_, reply.status().code() == 0);
+  if (taken_up_ns_ != 0) LogAnswer(session, request_, reply, deps_.metrics.Now() - taken_up_ns_);
+  deps_.to_sessions.Answer(session, std::move(reply));
+  return Progress::kFinished;
+}
+
+Progress RequestOp::Fail(const Status& status) {
+  if (Session* asking = deps_.sessions.Find(session); asking != nullptr && Changes()) {
+    asking->refused[request_.number()] = status;
+    // Of so many the oldest one's repeat has long arrived: a client sends all of them when its stream is back.
+    if (asking->refused.size() > deps_.options.max_requests_per_session) asking->refused.erase(asking->refused.begin());
+  }
+  proto::Reply reply;
+  *reply.mutable_status() = ToProto(status);
+  return Reply(std::move(reply));
+}
+
+proto::LogCommand RequestOp::NewCommand() const {
+  proto::LogCommand command;
+  command.set_session(session.value());
+  command.set_request_number(request_.number());
+  command.set_acked_through(request_.acked_through());
+  *command.mutable_credentials() = request_.credentials();
+  return command;
+}
+
+void RequestOp::WakeAfter(int64_t nanos) {
+  deps_.scheduler.WakeAt(deps_.time.now() + nanos, id);
+}
+
+}  // namespace cairn::master

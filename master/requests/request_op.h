@@ -1,0 +1,59 @@
+// The base of the operations that answer one request of a session.
+//
+// Thread-safety: core thread only.
+#pragma once
+
+#include <utility>
+
+#include "master/runtime/operation.h"
+#include "proto/cairn/log.pb.h"
+#include "proto/cairn/session.pb.h"
+
+namespace cairn::master {
+
+class MetadataLog;
+class RequestMetrics;
+class RoundClock;
+class Scheduler;
+class SessionRegistry;
+class SessionSender;
+struct CoreOptions;
+
+class RequestOp : public Operation {
+ public:
+  struct Deps {
+    const CoreOptions& options;
+    const MetadataLog& log;
+    const RoundClock& time;
+    RequestMetrics& metrics;
+    Scheduler& scheduler;
+    SessionRegistry& sessions;
+    SessionSender& to_sessions;
+  };
+
+  RequestOp(const Deps& deps, SessionId asking, proto::Request request) : request_(std::move(request)), deps_(deps) { session = asking; }
+  Progress Step() override;
+  void OnSessionEnded() override { ended_ = true; }
+
+ protected:
+  // One evaluation from the start. The session is alive.
+  virtual Progress Try() = 0;
+  // The session is gone: give up what was begun.
+  virtual void Abandon() {}
+  // False: carrying it out after it was refused would do no harm.
+  virtual bool Changes() const { return true; }
+
+  Progress Reply(proto::Reply reply);
+  Progress Fail(const Status& status);
+  proto::LogCommand NewCommand() const;
+  void WakeAfter(int64_t nanos);
+
+  const proto::Request request_;
+
+ private:
+  const Deps& deps_;
+  bool ended_ = false;
+  int64_t taken_up_ns_ = 0;  // 0: not yet
+};
+
+}  // namespace cairn::master

@@ -1,0 +1,199 @@
+#include "master/requests/session_handshake.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "common/features.h"
+#include "common/log.h"
+#include "common/wire/frame.h"
+#include "master/log/commit_pipeline.h"
+#include "master/log/id_allocator.h"
+#include "master/log/outbox.h"
+#include "master/requests/lease_claims.h"
+#include "master/runtime/options.h"
+#include "master/runtime/round_clock.h"
+#include "master/runtime/scheduler.h"
+#include "master/runtime/term.h"
+#include "master/servers/server_registry.h"
+#include "master/sessions/file_locks.h"
+#include "master/sessions/lease_broker.h"
+#include "master/sessions/lease_table.h"
+#include "master/sessions/log_tail.h"
+#include "master/sessions/session_lifecycle.h"
+#include "master/sessions/session_registry.h"
+#include "master/sessions/session_sender.h"
+#include "master/state/chunk_queries.h"
+#include "master/state/state_machine.h"
+#include "master/store/meta_store.h"
+
+namespace cairn::master {
+namespace {
+
+constexpr size_t kMaxNameBytesOfClient = 255;
+
+// One host must not take the places of all others.
+Status RoomForSession(const SessionHandshake::Deps& deps, const std::string& host) {
+  const size_t sessions = deps.sessions.all().size();
+  const CoreOptions& options = deps.options;
+  if (sessions >= options.max_sessions) {
+    return Status(StatusCode::kResourceExhausted, "this master has " + std::to_string(options.max_sessions) +
+                                                      " sessions, its limit (--max-sessions)");
+  }
+  if (sessions < options.max_sessions_per_host || host.empty() ||
+      deps.sessions.OfHost(host) < options.max_sessions_per_host)
+    return Status::Ok();
+  return Status(StatusCode::kResourceExhausted,
+                host + " has " + std::to_string(options.max_sessions_per_host) +
+                    " sessions at this master, the limit of one host (--max-sessions-per-host)");
+}
+
+}  // namespace
+
+void SessionHandshake::OnHello(const std::shared_ptr<SessionChannel>& channel, const proto::Hello& hello) {
+  if (hello.wire_version() != wire::kWireVersion) {
+    channel->Close(Status(StatusCode::kVersionMismatch,
+                          "the client speaks wire version " + std::to_string(hello.wire_version()) +
+                              ", this master " + std::to_string(wire::kWireVersion)));
+    return;
+  }
+  if (!hello.cluster_id().empty() && hello.cluster_id() != deps_.identity.cluster_id) {
+    channel->Close(Status(StatusCode::kWrongCluster, "the client wants cluster " + hello.cluster_id() +
+                                                         ", this master serves cluster " +
+                                                         deps_.identity.cluster_id));
+    return;
+  }
+  if (const Session* own = deps_.sessions.FindByChannel(channel.get());
+      own != nullptr && own->id.value() != hello.session()) {
+    channel->Close(
+        Status(StatusCode::kMalformed, "there is a session on this stream already: one stream has one"));
+    return;
+  }
+  if (hello.session() != 0) {
+    // Whom nobody waits for any more has ended, also if that was not noticed yet: others may have been given
+    // what it claims.
+    deps_.lifecycle.EndExpiredSessions();
+    Session* session = deps_.sessions.Find(SessionId(hello.session()));
+    if (session != nullptr && deps_.tail.Hold(channel, hello)) {
+      deps_.sessions.MarkPresent(*session, deps_.time.now());  // answered when the others are here, too
+      return;
+    }
+    if (session != nullptr &&
+        deps_.tail.HoldUntilDurable(channel, session, [this, channel, hello] { OnHello(channel, hello); }))
+      return;
+  }
+  Answer(channel, hello, 0);
+}
+
+void SessionHandshake::OnClosed(const SessionChannel* channel) {
+  if (Session* session = deps_.sessions.FindByChannel(channel)) deps_.sessions.Detach(*session);
+  deps_.tail.Closed(channel);
+}
+
+void SessionHandshake::RunTail() {
+  if (!deps_.tail.HasHeld()) return;
+  if (deps_.sessions.InGrace(deps_.time.now()) && deps_.options.rules.Hold(ServiceRule::kTailWaitsForAll))
+    return;
+  // Who did not come back ends first: the end of the log may have given to others what those hold on record.
+  deps_.lifecycle.EndExpiredSessions();
+  if (deps_.sessions.InGrace(deps_.time.now()) && deps_.options.rules.Hold(ServiceRule::kTailWaitsForAll))
+    return;
+  std::vector<LogTail::Held> ready = deps_.tail.Run();
+  deps_.lifecycle
+      .EndExpiredSessions();  // who brought something, and was gone again before it could be answered
+  if (!deps_.pipeline.CommitAndSync()) return;
+  for (const LogTail::Held& held : ready) Answer(held.channel, held.hello, held.lost_commands);
+}
+
+void SessionHandshake::Answer(const std::shared_ptr<SessionChannel>& channel, const proto::Hello& hello,
+                              uint32_t lost_commands) {
+  proto::MasterMessage message;
+  proto::HelloReply* reply = message.mutable_hello_reply();
+  reply->set_cluster_id(deps_.identity.cluster_id);
+  reply->set_lost_commands(lost_commands);
+  reply->set_lease_ms(static_cast<uint32_t>(deps_.options.session_lease_ms));
+  reply->set_incarnation(deps_.identity.incarnation);
+  reply->set_write_timeout_ms(static_cast<uint32_t>(deps_.options.write_timeout_ms));
+  reply->set_squash_root(deps_.options.root_squash);
+  reply->set_takes_modes(true);
+  reply->set_features(Features::SharedWith(hello.features()).bits());
+  auto send = [&] { deps_.outbox.ToSession(channel, std::move(message)); };
+
+  Session* session = nullptr;
+  bool after_restart = false;
+  if (hello.session() == 0) {
+    if (const Status room = RoomForSession(deps_, channel->host()); !room.ok()) {
+      *reply->mutable_status() = ToProto(room);
+      send();
+      deps_.outbox.AfterCommit([channel, room] { channel->Close(room); });
+      return;
+    }
+    proto::LogCommand command;
+    const SessionId id = deps_.ids.NextSession();
+    auto* open = command.mutable_open_session();
+    open->set_session(id.value());
+    open->set_client_name(hello.client_name().substr(0, kMaxNameBytesOfClient));
+    open->set_host_id(hello.host_id().substr(0, kMaxNameBytesOfClient));
+    const ApplyResult result = deps_.pipeline.Apply(command);
+    if (!result.ok()) {
+      *reply->mutable_status() = result.reply.status();
+      send();
+      return;
+    }
+    session = &deps_.sessions.Add(id, open->client_name(), open->host_id(), deps_.time.now());
+    CAIRN_LOG(Info, "session {} opened by {}", id.value(), open->client_name());
+  } else {
+    session = deps_.sessions.Find(SessionId(hello.session()));
+    if (session == nullptr || !session->doomed.empty()) {
+      const std::string why = session == nullptr ? "is not known" : "has ended: " + session->doomed;
+      *reply->mutable_status() =
+          ToProto(Status(StatusCode::kSessionUnknown,
+                         "session " + std::to_string(hello.session()) + " " + why + "; start a new one"));
+      send();
+      return;
+    }
+    after_restart = session->missing || session->returned;
+    session->returned = false;
+    if (session->channel != nullptr && session->channel != channel) {
+      deps_.outbox.AfterCommit([old = session->channel] {
+        old->Close(Status(StatusCode::kCancelled, "the session continues on another stream"));
+      });
+    }
+  }
+  deps_.sessions.Attach(*session, channel, deps_.time.now());
+  session->greeted = hello.session() != 0;
+  session->host = channel->host();
+  reply->set_session(session->id.value());
+  reply->set_last_request(LastStoredRequest(deps_.meta, session->id));
+  session->newest_request = std::max(session->newest_request, reply->last_request());
+  for (proto::ServerAddress& address : deps_.servers.Addresses()) *reply->add_servers() = std::move(address);
+  session->servers_version = deps_.servers.version();
+  reply->set_forgot((after_restart || hello.incarnation() != 0) &&
+                    deps_.tail.MayHaveForgotten(hello.incarnation()) &&
+                    deps_.options.rules.Hold(ServiceRule::kForgetfulMasterEndsReads));
+  deps_.claims.TakeClaims(*session, hello, after_restart, reply);
+  deps_.file_locks.Claim(session->id, hello, after_restart, reply);
+  const int64_t grace_left = deps_.sessions.GraceLeft(deps_.time.now());
+  reply->set_grace_left_ms(static_cast<uint32_t>(grace_left / kNanosPerMilli));
+  if (grace_left == 0) deps_.scheduler.WakeGraceWaiters();
+  if (hello.session() == 0) {
+    // On disk first: a master that forgot a session does not wait for it, nor for what only that client can
+    // bring back.
+    deps_.pipeline.WhenDurable(deps_.pipeline.log_index(), [this, channel, id = session->id,
+                                                            message = std::move(message)]() mutable {
+      deps_.outbox.ToSession(channel, std::move(message));
+      Session* greeted = deps_.sessions.Find(id);
+      if (greeted == nullptr) return;
+      greeted->greeted = true;
+      for (proto::MasterMessage& later : std::exchange(greeted->after_greeting, {}))
+        deps_.to_sessions.Send(id, std::move(later));
+    });
+    return;
+  }
+  send();
+  deps_.broker.SendRecalls(deps_.leases.PendingRecalls(session->id));
+  deps_.file_locks.Resumed(session->id);
+}
+
+}  // namespace cairn::master

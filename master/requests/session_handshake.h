@@ -1,0 +1,68 @@
+// Opens and resumes sessions. After a loss of power a Hello is answered only when the log's tail has been
+// replayed (sessions/log_tail.h).
+//
+// Thread-safety: core thread only.
+#pragma once
+
+#include <memory>
+
+#include "master/runtime/channels.h"
+
+namespace cairn::master {
+
+class CommitPipeline;
+class FileLocks;
+class IdAllocator;
+class LeaseBroker;
+class LeaseClaims;
+class LeaseTable;
+class LogTail;
+class MetaReader;
+class Outbox;
+class RoundClock;
+class Scheduler;
+class ServerRegistry;
+class SessionLifecycle;
+class SessionRegistry;
+class SessionSender;
+struct CoreOptions;
+struct TermIdentity;
+
+class SessionHandshake {
+ public:
+  struct Deps {
+    const CoreOptions& options;
+    const TermIdentity& identity;
+    const RoundClock& time;
+    Scheduler& scheduler;
+    Outbox& outbox;
+    CommitPipeline& pipeline;
+    const MetaReader& meta;
+    IdAllocator& ids;
+    const ServerRegistry& servers;
+    SessionRegistry& sessions;
+    const LeaseTable& leases;
+    SessionSender& to_sessions;
+    LeaseBroker& broker;
+    FileLocks& file_locks;
+    LogTail& tail;
+    SessionLifecycle& lifecycle;
+    LeaseClaims& claims;
+  };
+
+  explicit SessionHandshake(const Deps& deps) : deps_(deps) {}
+
+  void OnHello(const std::shared_ptr<SessionChannel>& channel, const proto::Hello& hello);
+  // The stream has ended; its session lives on until it expires.
+  void OnClosed(const SessionChannel* channel);
+  // Once nobody is missing any more: what clients brought back is applied, then their Hellos are answered.
+  void RunTail();
+
+ private:
+  void Answer(const std::shared_ptr<SessionChannel>& channel, const proto::Hello& hello,
+              uint32_t lost_commands);
+
+  const Deps deps_;
+};
+
+}  // namespace cairn::master

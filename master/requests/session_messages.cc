@@ -1,0 +1,133 @@
+#include "master/requests/session_messages.h"
+
+#include <algorithm>
+#include <map>
+
+#include "common/features.h"
+#include "common/log.h"
+#include "common/wire/frame.h"
+#include "master/log/commit_pipeline.h"
+#include "master/requests/lease_returns.h"
+#include "master/requests/request_factory.h"
+#include "master/requests/session_handshake.h"
+#include "master/runtime/options.h"
+#include "master/runtime/request_metrics.h"
+#include "master/runtime/round_clock.h"
+#include "master/runtime/scheduler.h"
+#include "master/servers/server_registry.h"
+#include "master/sessions/lease_table.h"
+#include "master/sessions/session_lifecycle.h"
+#include "master/sessions/session_sender.h"
+#include "master/state/chunk_queries.h"
+#include "master/store/meta_store.h"
+
+namespace cairn::master {
+namespace {
+
+// A stored reply as it is true now: leases that ended meanwhile must not be used again.
+void KeepPresentLeases(const LeaseTable& leases, SessionId session, proto::Reply* reply) {
+  proto::Reply kept;
+  for (const proto::Lease& lease : reply->leases()) {
+    const HeldLease* held = leases.Find(InodeId(lease.inode()), session);
+    if (held != nullptr && held->number == Epoch(lease.number())) *kept.add_leases() = lease;
+  }
+  if (reply->has_entry()) {
+    const InodeId inode(reply->entry().attr().inode());
+    const HeldLease* held = leases.Find(inode, session);
+    const bool told = std::any_of(kept.leases().begin(), kept.leases().end(),
+                                  [&](const proto::Lease& lease) { return lease.inode() == inode.value(); });
+    if (held != nullptr && !told) {
+      proto::Lease* lease = kept.add_leases();
+      lease->set_inode(inode.value());
+      lease->set_mode(static_cast<proto::LeaseMode>(held->mode));
+      lease->set_number(held->number.value());
+    }
+  }
+  *reply->mutable_leases() = kept.leases();
+}
+
+}  // namespace
+
+void SessionMessages::Handle(const std::shared_ptr<SessionChannel>& channel, proto::ClientMessage& message) {
+  if (message.has_hello()) {
+    deps_.handshake.OnHello(channel, message.hello());
+    return;
+  }
+  Session* session = deps_.sessions.FindByChannel(channel.get());
+  if (session == nullptr) {
+    // Either no Hello came first, or the session ended or moved to another stream meanwhile.
+    channel->Close(Status(StatusCode::kSessionUnknown, "no session on this stream; say Hello"));
+    return;
+  }
+  switch (message.kind_case()) {
+    case proto::ClientMessage::kRequest:
+      OnRequest(*session, *message.mutable_request());
+      break;
+    case proto::ClientMessage::kRenew:
+      OnRenew(*session, message.renew());
+      break;
+    case proto::ClientMessage::kRecallReply:
+      deps_.lease_returns.OnRecallReply(*session, message.recall_reply());
+      break;
+    case proto::ClientMessage::kGoodbye:
+      deps_.lifecycle.EndSession(*session, SessionEnd::kGoodbye, "it said goodbye");
+      break;
+    default:
+      channel->Close(Status(StatusCode::kMalformed, "an empty message"));
+  }
+}
+
+void SessionMessages::OnRequest(Session& session, proto::Request& request) {
+  if (session.in_flight.contains(request.number())) return;  // sent again after a reconnect; it is under way
+  auto refuse = [&](const Status& status) {
+    proto::Reply reply;
+    reply.set_number(request.number());
+    *reply.mutable_status() = ToProto(status);
+    deps_.to_sessions.Answer(session.id, std::move(reply));
+  };
+  session.refused.erase(session.refused.begin(), session.refused.upper_bound(request.acked_through()));
+  if (const auto before = session.refused.find(request.number()); before != session.refused.end()) return refuse(before->second);
+  if (session.in_flight.size() >= deps_.options.max_requests_per_session) {
+    return refuse(Status(
+        StatusCode::kResourceExhausted,
+        "the session has " + std::to_string(session.in_flight.size()) + " requests outstanding, its limit"));
+  }
+  if (IsMutation(request.op_case()) && request.number() > session.newest_request) {
+    session.newest_request = request.number();
+    deps_.pipeline.NoteAbsent(Family::kResults, keys::StoredResult(session.id, request.number()));
+  } else if (IsMutation(request.op_case())) {
+    if (auto stored = StoredReply(deps_.meta, session.id, request.number())) {
+      KeepPresentLeases(deps_.leases, session.id, &*stored);
+      stored->set_number(request.number());
+      deps_.to_sessions.Answer(session.id, *std::move(stored));
+      return;
+    }
+  }
+  if (deps_.options.root_squash && request.credentials().uid() == 0) {
+    request.mutable_credentials()->set_uid(deps_.options.squash_uid);
+    request.mutable_credentials()->set_gid(deps_.options.squash_gid);
+    request.mutable_credentials()->clear_groups();
+    request.mutable_credentials()->set_groups_known(true);
+  }
+  ++session.requests;
+  deps_.metrics.CountRequest(static_cast<int>(request.op_case()));
+  const uint64_t number = request.number();
+  const OperationId id = deps_.scheduler.StartOperation(deps_.requests.MakeOperation(session.id, std::move(request)));
+  session.in_flight[number] = id;
+}
+
+void SessionMessages::OnRenew(Session& session, const proto::Renew& renew) {
+  if (!session.doomed.empty() && deps_.options.rules.Hold(ServiceRule::kEvictedIsNotRenewed)) return;
+  deps_.sessions.Renew(session, deps_.time.now());
+  proto::MasterMessage message;
+  proto::RenewReply* reply = message.mutable_renew_reply();
+  reply->set_number(renew.number());
+  if (session.servers_version != deps_.servers.version()) {
+    session.servers_version = deps_.servers.version();
+    for (proto::ServerAddress& address : deps_.servers.Addresses())
+      *reply->add_servers() = std::move(address);
+  }
+  deps_.to_sessions.Send(session.id, std::move(message));
+}
+
+}  // namespace cairn::master

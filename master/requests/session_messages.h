@@ -1,0 +1,58 @@
+// Routes the messages of clients, and starts an operation for each new request. Everything in a message is
+// checked here or by the state machine; nothing that a peer sends is asserted.
+//
+// Thread-safety: core thread only.
+#pragma once
+
+#include <memory>
+
+#include "master/runtime/channels.h"
+#include "master/sessions/session_registry.h"
+
+namespace cairn::master {
+
+class CommitPipeline;
+class LeaseReturns;
+class LeaseTable;
+class MetaReader;
+class RequestMetrics;
+class RoundClock;
+class Scheduler;
+class ServerRegistry;
+class SessionHandshake;
+class SessionLifecycle;
+class SessionSender;
+struct CoreOptions;
+struct RequestFactory;
+
+class SessionMessages {
+ public:
+  struct Deps {
+    const CoreOptions& options;
+    const RoundClock& time;
+    RequestMetrics& metrics;
+    Scheduler& scheduler;
+    CommitPipeline& pipeline;
+    const MetaReader& meta;
+    const ServerRegistry& servers;
+    SessionRegistry& sessions;
+    const LeaseTable& leases;
+    SessionSender& to_sessions;
+    SessionLifecycle& lifecycle;
+    LeaseReturns& lease_returns;
+    const RequestFactory& requests;
+    SessionHandshake& handshake;
+  };
+
+  explicit SessionMessages(const Deps& deps) : deps_(deps) {}
+
+  void Handle(const std::shared_ptr<SessionChannel>& channel, proto::ClientMessage& message);
+
+ private:
+  void OnRequest(Session& session, proto::Request& request);
+  void OnRenew(Session& session, const proto::Renew& renew);
+
+  const Deps deps_;
+};
+
+}  // namespace cairn::master

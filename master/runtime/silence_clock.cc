@@ -1,0 +1,29 @@
+#include "master/runtime/silence_clock.h"
+
+#include <algorithm>
+
+#include "common/clock.h"
+
+namespace cairn::master {
+namespace {
+
+// A longer gap between two rounds means that the process or its disk stood still.
+constexpr int64_t kPauseNanos = kNanosPerSecond;
+constexpr int64_t kMaxLeasesBehind = 6;
+
+}  // namespace
+
+void SilenceClock::OnRound(int64_t now_ns, int64_t pause_ns, size_t events, uint64_t arrived) {
+  if (pause_ns > kPauseNanos) listens_again_ns_ = now_ns + std::min(pause_ns, lease_ns_);
+  events_taken_ += events;
+  int64_t heard_ns = events_taken_ == arrived ? now_ns : heard_ns_;
+  if (events_taken_ >= backlog_.events) {
+    heard_ns = std::max(heard_ns, backlog_.since_ns);
+    backlog_ = {.events = arrived, .since_ns = now_ns};
+  }
+  if (now_ns < listens_again_ns_) heard_ns = heard_ns_;
+  // A master that never gets to the end of its work notices all the same who is gone.
+  heard_ns_ = std::max(heard_ns, now_ns - kMaxLeasesBehind * lease_ns_);
+}
+
+}  // namespace cairn::master

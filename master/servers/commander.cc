@@ -1,0 +1,144 @@
+#include "master/servers/commander.h"
+
+#include <limits>
+
+#include "common/check.h"
+
+namespace cairn::master {
+
+replication::ReplicaInfo FromProto(const proto::ReplicaInfoProto& info) {
+  replication::ReplicaInfo result;
+  result.chunk = ChunkId(info.chunk());
+  result.promised = Epoch(info.promised());
+  result.accepted = FromProto(info.accepted());
+  result.durable = FromProto(info.durable());
+  result.length = info.length();
+  result.sealed = Epoch(info.sealed());
+  result.tombstone = Epoch(info.tombstone());
+  result.amnesic = info.amnesic();
+  if (info.has_epoch_floor()) result.floor = Epoch(info.epoch_floor());
+  result.corrupt = info.corrupt();
+  result.missed = info.missed();
+  return result;
+}
+
+uint64_t Commander::Send(ServerId server, proto::ChunkCommand command, int64_t deadline_ns, Done done) {
+  const uint64_t id = next_call_++;
+  calls_[id] = Call{server, 0, deadline_ns, std::move(done), command.has_sync() || command.has_begin() || command.has_fence()};
+  deadlines_[{deadline_ns, id}] = id;
+  servers_[server].waiting.push_back({id, std::move(command)});
+  return id;
+}
+
+void Commander::Flush() {
+  for (auto& [server, state] : servers_) {
+    std::vector<Waiting> quick;
+    std::vector<Waiting> small_syncs;
+    while (!state.waiting.empty() && state.outstanding < options_.max_outstanding) {
+      Waiting next = std::move(state.waiting.front());
+      state.waiting.pop_front();
+      if (!calls_.contains(next.call)) continue;  // its deadline passed before it was sent
+      ++state.outstanding;
+      const proto::SyncCommand& sync = next.command.sync();
+      if (!next.command.has_sync()) {
+        quick.push_back(std::move(next));
+        if (quick.size() == options_.max_batch) SendBatch(server, state, &quick);
+      } else if (sync.length() <= kSmallChunkBytes && sync.rate_bytes_per_s() == 0 && sync.urgency() != proto::COPY_NOW) {
+        small_syncs.push_back(std::move(next));
+        if (small_syncs.size() == options_.max_sync_batch) SendBatch(server, state, &small_syncs);
+      } else {
+        SendBatch(server, state, &quick);
+        std::vector<Waiting> alone{std::move(next)};
+        SendBatch(server, state, &alone);
+      }
+    }
+    SendBatch(server, state, &quick);
+    SendBatch(server, state, &small_syncs);
+  }
+}
+
+void Commander::SendBatch(ServerId server, PerServer& state, std::vector<Waiting>* commands) {
+  if (commands->empty()) return;
+  proto::MasterToChunkserver message;
+  proto::Command* batch = message.mutable_command();
+  batch->set_number(next_batch_++);
+  std::vector<uint64_t>& members = state.batches[batch->number()];
+  for (Waiting& next : *commands) {
+    calls_.at(next.call).batch = batch->number();
+    members.push_back(next.call);
+    *batch->add_chunks() = std::move(next.command);
+  }
+  commands->clear();
+  send_(server, std::move(message));
+}
+
+bool Commander::Overdue(ServerId server) const {
+  const auto state = servers_.find(server);
+  return state != servers_.end() && !state->second.overdue.empty();
+}
+
+void Commander::Finish(uint64_t id, const CommandOutcome& outcome) {
+  auto it = calls_.find(id);
+  if (it == calls_.end()) return;  // timed out before
+  Done done = std::move(it->second.done);
+  deadlines_.erase({it->second.deadline_ns, id});
+  calls_.erase(it);
+  done(outcome);
+}
+
+void Commander::OnResult(ServerId server, const proto::CommandResult& result) {
+  auto state = servers_.find(server);
+  if (state == servers_.end()) return;
+  auto batch = state->second.batches.find(result.number());
+  if (batch == state->second.batches.end()) return;
+  const std::vector<uint64_t> members = std::move(batch->second);
+  state->second.batches.erase(batch);
+  state->second.overdue.erase(result.number());
+  state->second.outstanding -= members.size();
+  for (size_t i = 0; i < members.size(); ++i) {
+    CommandOutcome outcome;
+    outcome.answered = true;
+    if (static_cast<int>(i) < result.results_size()) {
+      const proto::ChunkResult& one = result.results(static_cast<int>(i));
+      outcome.status = FromProto(one.status());
+      outcome.has_info = one.has_info();
+      if (one.has_info()) outcome.info = FromProto(one.info());
+      outcome.bytes_transferred = one.bytes_transferred();
+      outcome.bytes_differing = one.bytes_differing();
+      outcome.refused_here = one.refused_here();
+      for (const proto::ReplicaInfoProto& replica : one.listed()) outcome.listed.push_back(FromProto(replica));
+      outcome.quarantine_until.assign(one.quarantine_until().begin(), one.quarantine_until().end());
+    } else {
+      outcome.status =
+          Status(StatusCode::kMalformed, ToString(server) + " answered fewer commands than it was sent");
+    }
+    Finish(members[i], outcome);
+  }
+}
+
+void Commander::OnServerDown(ServerId server, const Status& status) {
+  auto it = servers_.find(server);
+  if (it == servers_.end()) return;
+  std::vector<uint64_t> failed;
+  for (const auto& [number, members] : it->second.batches)
+    failed.insert(failed.end(), members.begin(), members.end());
+  for (const Waiting& waiting : it->second.waiting) failed.push_back(waiting.call);
+  servers_.erase(it);
+  for (uint64_t call : failed) Finish(call, CommandOutcome{.status = status});
+}
+
+void Commander::Expire(int64_t now_ns) {
+  while (!deadlines_.empty() && deadlines_.begin()->first.first <= now_ns) {
+    const uint64_t id = deadlines_.begin()->second;
+    const ServerId server = calls_.at(id).server;
+    if (const Call& call = calls_.at(id); call.changes && call.batch != 0) servers_[server].overdue.insert(call.batch);
+    Finish(id, CommandOutcome{
+                   .status = Status(StatusCode::kTimeout, ToString(server) + " did not answer in time")});
+  }
+}
+
+int64_t Commander::NextDeadline() const {
+  return deadlines_.empty() ? std::numeric_limits<int64_t>::max() : deadlines_.begin()->first.first;
+}
+
+}  // namespace cairn::master

@@ -1,0 +1,124 @@
+#include "master/sessions/lease_broker.h"
+
+#include "common/log.h"
+#include "master/log/id_allocator.h"
+#include "master/log/outbox.h"
+#include "master/runtime/options.h"
+#include "master/runtime/request_metrics.h"
+#include "master/runtime/round_clock.h"
+#include "master/runtime/scheduler.h"
+#include "master/sessions/session_registry.h"
+#include "master/state/chunk_queries.h"
+#include "master/store/meta_store.h"
+
+namespace cairn::master {
+
+bool LeaseBroker::OthersAtMost(InodeId inode, SessionId session, LeaseMode leave, bool deleting,
+                               OperationId operation) {
+  if (!deps_.leases.OthersHoldMore(inode, session, leave)) return true;
+  if (!deps_.options.rules.Hold(ServiceRule::kRecallBeforeGrant)) {
+    for (const HeldLease& held : deps_.leases.Holders(inode)) {
+      if (held.session != session) deps_.leases.Returned(inode, held.session, held.number, leave);
+    }
+    return true;
+  }
+  SendRecalls(deps_.leases.RecallOthers(inode, session, leave, deleting, deps_.time.now()));
+  deps_.scheduler.inodes().Wait(inode, operation);
+  return false;
+}
+
+void LeaseBroker::OfferReadLease(InodeId inode, SessionId session, proto::Reply* reply) {
+  const HeldLease* held = deps_.leases.Find(inode, session);
+  if (held != nullptr && held->mode == LeaseMode::kWrite) return;
+  if (held != nullptr && held->recalled) return;
+  if (held == nullptr) {
+    if (deps_.sessions.InGrace(deps_.time.now()) || deps_.scheduler.inodes().HasWaiters(inode) ||
+        deps_.scheduler.inodes().Locked(inode))
+      return;
+    if (!deps_.leases.Compatible(inode, session, LeaseMode::kRead)) return;
+    auto recorded = WriteLeaseOf(deps_.meta, inode);
+    if (recorded && recorded->session != session) return;
+    if (recorded && recorded->vanished) return;
+    if (deps_.in_doubt(inode)) return;
+    SendRecalls(
+        deps_.leases.Grant(inode, session, LeaseMode::kRead, deps_.ids.NextEpoch(), deps_.time.now()));
+    held = deps_.leases.Find(inode, session);
+  } else {
+    deps_.leases.Touch(inode, session);
+  }
+  for (const proto::Lease& lease : reply->leases()) {
+    if (lease.inode() == inode.value()) return;
+  }
+  proto::Lease* lease = reply->add_leases();
+  lease->set_inode(inode.value());
+  lease->set_mode(proto::LEASE_READ);
+  lease->set_number(held->number.value());
+}
+
+void LeaseBroker::LeaseReturned(InodeId inode, SessionId session, Epoch number, LeaseMode keep) {
+  deps_.leases.Returned(inode, session, number, keep);
+  deps_.scheduler.WakeInode(inode);
+}
+
+Status LeaseBroker::RoomForWriteLease(SessionId session) const {
+  if (deps_.leases.WriteLeaseCount(session) < deps_.options.max_write_leases_per_session) return Status::Ok();
+  return Status(StatusCode::kResourceExhausted,
+                "the session writes " + std::to_string(deps_.options.max_write_leases_per_session) +
+                    " files at a time, its limit (--max-write-leases of the master): close some");
+}
+
+void LeaseBroker::OnWriteLeaseGranted(const LeaseChange& granted) {
+  if (!deps_.leases.Compatible(granted.inode, granted.session, LeaseMode::kWrite)) {
+    for (const HeldLease& held : deps_.leases.Holders(granted.inode)) {
+      if (held.session == granted.session) continue;
+      if (held.mode == LeaseMode::kRead && held.number > granted.lease) {
+        // A grant of the past, brought back after a loss of power: the reader came after it, and reads until
+        // it answers.
+        SendRecalls(
+            deps_.leases.RecallOne(granted.inode, held.session, LeaseMode::kNone, false, deps_.time.now()));
+        continue;
+      }
+      // Only a bug can bring two writers here; the epochs keep the data safe, the older holder loses.
+      CAIRN_LOG(Error, "inode {}: write lease {} granted to session {} beside session {}",
+                granted.inode.value(), granted.lease.value(), granted.session.value(), held.session.value());
+      deps_.leases.Returned(granted.inode, held.session, held.number, LeaseMode::kNone);
+    }
+  }
+  SendRecalls(
+      deps_.leases.Grant(granted.inode, granted.session, LeaseMode::kWrite, granted.lease, deps_.time.now()));
+}
+
+void LeaseBroker::OnWriteLeaseEnded(const LeaseChange& ended) {
+  // A read lease of the same number is what its holder kept of it, and is waited for like any other.
+  const HeldLease* held = deps_.leases.Find(ended.inode, ended.session);
+  if (held != nullptr && held->mode == LeaseMode::kWrite && held->number == ended.lease) {
+    deps_.leases.Returned(ended.inode, ended.session, ended.lease, LeaseMode::kNone);
+  }
+  deps_.scheduler.WakeInode(ended.inode);
+}
+
+void LeaseBroker::SendRecalls(const std::vector<RecallOrder>& orders) {
+  deps_.metrics.Recalled(orders.size());
+  for (const RecallOrder& order : orders) recall_outbox_[order.session].push_back(order);
+}
+
+void LeaseBroker::FlushRecalls() {
+  for (auto& [session, orders] : recall_outbox_) {
+    Session* holder = deps_.sessions.Find(session);
+    if (holder == nullptr || holder->channel == nullptr) continue;  // sent again when it is back
+    proto::MasterMessage message;
+    for (const RecallOrder& order : orders) {
+      const HeldLease* lease = deps_.leases.Find(order.inode, session);
+      if (lease == nullptr || lease->number != order.number) continue;
+      proto::RecallItem* item = message.mutable_recall()->add_items();
+      item->set_inode(order.inode.value());
+      item->set_number(order.number.value());
+      item->set_keep(static_cast<proto::LeaseMode>(order.keep));
+      item->set_deleting(order.deleting);
+    }
+    if (message.has_recall()) deps_.outbox.ToSession(holder->channel, std::move(message));
+  }
+  recall_outbox_.clear();
+}
+
+}  // namespace cairn::master

@@ -1,0 +1,69 @@
+// Connects the lease table to sessions and operations: sends recalls, makes operations wait for them, and
+// wakes those operations when a lease comes back.
+//
+// Thread-safety: core thread only.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <utility>
+#include <vector>
+
+#include "master/runtime/inode_queue.h"
+#include "master/sessions/lease_table.h"
+#include "master/state/state_machine.h"
+
+namespace cairn::master {
+
+class IdAllocator;
+class MetaReader;
+class Outbox;
+class RequestMetrics;
+class RoundClock;
+class Scheduler;
+class SessionRegistry;
+struct CoreOptions;
+
+class LeaseBroker {
+ public:
+  struct Deps {
+    const CoreOptions& options;
+    const RoundClock& time;
+    RequestMetrics& metrics;
+    Scheduler& scheduler;
+    Outbox& outbox;
+    const MetaReader& meta;
+    IdAllocator& ids;
+    SessionRegistry& sessions;
+    LeaseTable& leases;
+    // Whether the file may have writes that the log has lost. Nobody may cache it then.
+    std::function<bool(InodeId)> in_doubt;
+  };
+
+  explicit LeaseBroker(Deps deps) : deps_(std::move(deps)) {}
+
+  // True when others hold no more than `leave` on the inode; otherwise recalls are sent and
+  // `operation` waits.
+  bool OthersAtMost(InodeId inode, SessionId session, LeaseMode leave, bool deleting, OperationId operation);
+  // A read lease if nothing stands against it (grace, writers, waiting operations); adds it to the reply.
+  void OfferReadLease(InodeId inode, SessionId session, proto::Reply* reply);
+  // The session gave a lease back (recall answered, released, lowered by a write-back).
+  void LeaseReturned(InodeId inode, SessionId session, Epoch number, LeaseMode keep);
+  // Why the session gets no further write lease (it has as many as it may), or ok.
+  Status RoomForWriteLease(SessionId session) const;
+
+  // Mirror in the table what a command did to a write lease on record.
+  void OnWriteLeaseGranted(const LeaseChange& granted);
+  void OnWriteLeaseEnded(const LeaseChange& ended);
+
+  // Collects recalls, so that each session gets one message per round.
+  void SendRecalls(const std::vector<RecallOrder>& orders);
+  // Puts those whose lease is still held into the outbox.
+  void FlushRecalls();
+
+ private:
+  const Deps deps_;
+  std::map<SessionId, std::vector<RecallOrder>> recall_outbox_;
+};
+
+}  // namespace cairn::master

@@ -1,0 +1,124 @@
+#include "master/sessions/session_lifecycle.h"
+
+#include <vector>
+
+#include "common/log.h"
+#include "master/log/commit_pipeline.h"
+#include "master/log/event_log.h"
+#include "master/log/outbox.h"
+#include "master/runtime/inode_queue.h"
+#include "master/runtime/operation.h"
+#include "master/runtime/options.h"
+#include "master/runtime/round_clock.h"
+#include "master/runtime/scheduler.h"
+#include "master/sessions/file_locks.h"
+#include "master/sessions/lease_table.h"
+#include "master/sessions/log_tail.h"
+#include "master/state/chunk_queries.h"
+#include "master/state/state_machine.h"
+#include "master/store/meta_store.h"
+
+namespace cairn::master {
+
+void SessionLifecycle::Start() {
+  for (const SessionEntry& entry : AllSessions(deps_.meta)) {
+    deps_.sessions.AddMissing(entry.session, entry.record.client_name(), entry.record.host_id());
+  }
+  deps_.sessions.StartGrace(deps_.time.now());
+  in_grace_ = deps_.sessions.InGrace(deps_.time.now());
+}
+
+bool SessionLifecycle::GraceJustEnded() const {
+  return in_grace_ && !deps_.sessions.InGrace(deps_.time.now());
+}
+
+void SessionLifecycle::LookAtGrace() {
+  const bool in_grace = deps_.sessions.InGrace(deps_.time.now());
+  if (in_grace_ && !in_grace) CAIRN_LOG(Info, "the grace period is over");
+  in_grace_ = in_grace;
+  if (in_grace) return;
+  if (!deps_.tail.HasHeld()) deps_.pipeline.TailRecovered();
+  deps_.scheduler.WakeGraceWaiters();
+}
+
+void SessionLifecycle::EndExpiredSessions() {
+  for (SessionId expired : deps_.sessions.Expired(deps_.time.now())) {
+    if (Session* session = deps_.sessions.Find(expired)) {
+      const std::string reason = session->doomed.empty() ? "it was not renewed in time" : session->doomed;
+      EndSession(*session, SessionEnd::kLost, reason);
+    }
+  }
+}
+
+void SessionLifecycle::EndSession(Session& session, SessionEnd end, const std::string& reason) {
+  const SessionId id = session.id;
+  if (end == SessionEnd::kGoodbye) {
+    CAIRN_LOG(Info, "session {} ({}) said goodbye", id.value(), session.client_name);
+  } else {
+    deps_.events.Add(
+        Severity::kWarning, "session.lost",
+        "session " + std::to_string(id.value()) + " (" + session.client_name + ") ends: " + reason);
+  }
+  if (session.channel != nullptr) {
+    deps_.outbox.AfterCommit([channel = session.channel, reason] {
+      channel->Close(Status(StatusCode::kSessionUnknown, "the session ended: " + reason));
+    });
+  }
+  std::vector<OperationId> operations;
+  operations.reserve(session.in_flight.size());
+  for (const auto& [number, operation] : session.in_flight) operations.push_back(operation);
+  const bool waited_for = session.missing || deps_.tail.HasHeld();
+  deps_.sessions.Remove(id);
+  proto::LogCommand command;
+  command.mutable_close_session()->set_session(id.value());
+  const ApplyResult closed = deps_.pipeline.ApplyDeferred(command);
+  const auto free = [this, id, command, effects = closed.effects] {
+    for (InodeId inode : deps_.leases.DropSession(id)) deps_.scheduler.WakeInode(inode);
+    deps_.file_locks.SessionEnded(id);
+    deps_.pipeline.DispatchEffects(effects, command);
+  };
+  // A master that loses power would know the session again, and its client go on with leases that others were
+  // given meanwhile. Who said goodbye does not come back.
+  if (end == SessionEnd::kGoodbye || !deps_.options.rules.Hold(ServiceRule::kLostStaysLost)) {
+    free();
+  } else {
+    if (waited_for) deps_.sessions.HoldGrace();
+    deps_.pipeline.WhenDurable(deps_.pipeline.log_index(), [this, waited_for, free] {
+      free();
+      if (waited_for) deps_.sessions.ReleaseGrace();
+      if (!deps_.sessions.InGrace(deps_.time.now())) deps_.scheduler.WakeGraceWaiters();
+    });
+  }
+  for (OperationId operation : operations) {
+    if (auto* op = deps_.scheduler.FindOperation<Operation>(operation)) {
+      op->OnSessionEnded();
+      deps_.scheduler.Wake(operation);
+    }
+  }
+  if (!deps_.sessions.InGrace(deps_.time.now())) deps_.scheduler.WakeGraceWaiters();
+}
+
+void SessionLifecycle::StopRenewing(Session& session, const std::string& reason) {
+  if (!session.doomed.empty()) return;
+  CAIRN_LOG(Warning, "session {} ({}) is not renewed any more: {}", session.id.value(), session.client_name,
+            reason);
+  session.doomed = reason;
+  if (!deps_.options.rules.Hold(ServiceRule::kTermRunsOut)) EndSession(session, SessionEnd::kLost, reason);
+}
+
+void SessionLifecycle::ExpireLeaseRecalls(int64_t heard_ns) {
+  for (SessionId overdue : deps_.leases.OverdueSessions(heard_ns)) {
+    if (Session* session = deps_.sessions.Find(overdue))
+      StopRenewing(*session, "it did not answer a recall in time");
+  }
+}
+
+void SessionLifecycle::ExpireLockRecalls() {
+  for (SessionId session : deps_.file_locks.Overdue()) {
+    // One that has ended loses them when that is on disk.
+    if (Session* found = deps_.sessions.Find(session))
+      StopRenewing(*found, "it did not give back the locks of a file in time");
+  }
+}
+
+}  // namespace cairn::master

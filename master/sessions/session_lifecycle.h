@@ -1,0 +1,68 @@
+// Ends sessions that leave, expire or ignore a recall, frees what they held, and tracks the grace period in
+// which the sessions of an earlier term may come back.
+//
+// Thread-safety: core thread only.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "master/sessions/session_registry.h"
+
+namespace cairn::master {
+
+class CommitPipeline;
+class EventLog;
+class FileLocks;
+class LeaseTable;
+class LogTail;
+class MetaReader;
+class Outbox;
+class RoundClock;
+class Scheduler;
+struct CoreOptions;
+
+enum class SessionEnd : uint8_t {
+  kGoodbye,  // by its client
+  kLost,     // not renewed, or a recall was not answered
+};
+
+class SessionLifecycle {
+ public:
+  struct Deps {
+    const CoreOptions& options;
+    const RoundClock& time;
+    Scheduler& scheduler;
+    Outbox& outbox;
+    CommitPipeline& pipeline;
+    const MetaReader& meta;
+    EventLog& events;
+    SessionRegistry& sessions;
+    LeaseTable& leases;
+    FileLocks& file_locks;
+    const LogTail& tail;
+  };
+
+  explicit SessionLifecycle(const Deps& deps) : deps_(deps) {}
+
+  // Loads the sessions on record and starts the grace period for them.
+  void Start();
+  // The grace period has run out, and LookAtGrace has not noticed yet.
+  bool GraceJustEnded() const;
+  // After the grace period: completes the log's tail and wakes the operations that waited.
+  void LookAtGrace();
+
+  void EndSession(Session& session, SessionEnd end, const std::string& reason);
+  void EndExpiredSessions();
+  // It broke a rule, but may use what it was granted until the term of its last renewal is over: ends then.
+  void StopRenewing(Session& session, const std::string& reason);
+  // Stop renewing the sessions that have not answered a recall of a lease, or of delegated locks, in time.
+  void ExpireLeaseRecalls(int64_t heard_ns);
+  void ExpireLockRecalls();
+
+ private:
+  const Deps deps_;
+  bool in_grace_ = false;
+};
+
+}  // namespace cairn::master

@@ -1,0 +1,114 @@
+// The sessions of clients: which are alive, on which stream, and the grace period after a start of the
+// master.
+//
+// A session lives `lease_ns` after the last renewal that arrived here, plus a margin for clocks that run at
+// different speed: the client counts from *sending* the renewal, so it stops first. Sessions that were
+// recorded before a restart are "missing" until they say Hello again; while one is missing, and at most for
+// the grace period, nothing may be given away that a missing session could still hold.
+//
+// Thread-safety: none; owned by the master's core thread.
+#pragma once
+
+#include <cstdint>
+#include <limits>
+#include <map>
+#include <memory>
+#include <string>
+#include <unordered_map>
+#include <vector>
+
+#include "common/ids.h"
+#include "common/service_rules.h"
+#include "common/status.h"
+#include "master/runtime/inode_queue.h"
+#include "proto/cairn/session.pb.h"
+
+namespace cairn::master {
+
+class SessionChannel;
+
+struct Session {
+  SessionId id;
+  std::string client_name;
+  std::string host_id;
+  std::string host;        // address of its machine, as its stream says; empty: not connected yet
+  int64_t renewed_ns = 0;  // when the last sign of life that counts arrived
+  int64_t expires_ns = 0;
+  bool missing = false;                     // recorded before this start, not heard of yet
+  bool returned = false;                    // said Hello after it was missing, which is not answered yet
+  bool held = false;                        // its Hello waits for those still missing: it does not expire
+  bool ended = false;                       // expired or closed; its write leases are being recovered
+  std::string doomed;                       // why it is not renewed any more; empty: it is
+  std::shared_ptr<SessionChannel> channel;  // null while disconnected
+  // The opening is not on disk yet, and the answer to Hello waits for that: nothing may overtake it.
+  bool greeted = true;
+  std::vector<proto::MasterMessage> after_greeting;
+  std::unordered_map<uint64_t, OperationId> in_flight;  // request number -> operation
+  uint64_t servers_version = 0;                         // of the server list sent last
+  uint64_t requests = 0;                                // since it connected, for people
+  uint64_t kept_index = 0;                              // of the newest command that it was given to keep (sessions/log_tail.h)
+  uint64_t newest_request = 0;                          // no mutation with a greater number was ever carried out
+  // By number: what was refused without an entry in the log, until the client has the answer. Its repeat may still be on its way.
+  std::map<uint64_t, Status> refused;
+};
+
+class SessionRegistry {
+ public:
+  struct Options {
+    int64_t lease_ns = 10'000'000'000;
+    ServiceRules rules;
+    int64_t drift_ns = 300'000'000;  // clocks: 1 % of the lease and the delay of one wake-up
+  };
+
+  explicit SessionRegistry(const Options& options) : options_(options) {}
+
+  // A session found in the recorded state at start.
+  void AddMissing(SessionId id, std::string client_name, std::string host_id);
+  // Starts the grace period (call after all AddMissing). Without missing sessions there is none.
+  void StartGrace(int64_t now_ns);
+  // Nanoseconds of grace left; 0 when new leases may be granted. Ends at once when the last missing session
+  // is back or gone.
+  int64_t GraceLeft(int64_t now_ns) const;
+  bool InGrace(int64_t now_ns) const { return GraceLeft(now_ns) > 0; }
+  // It goes on while the ends of those who did not come back are not on disk: after a loss of power they would be waited for again.
+  void HoldGrace() { ++grace_holds_; }
+  void ReleaseGrace() { --grace_holds_; }
+
+  Session& Add(SessionId id, std::string client_name, std::string host_id, int64_t now_ns);
+  Session* Find(SessionId id);
+  Session* FindByChannel(const SessionChannel* channel);
+  // Binds the session to a stream; a missing one is back, and it is renewed.
+  void Attach(Session& session, std::shared_ptr<SessionChannel> channel, int64_t now_ns);
+  // A missing session is back, but not bound to a stream yet.
+  void MarkPresent(Session& session, int64_t now_ns);
+  // Its stream broke before it was answered: what it still uses is not on record, so it is waited for like before.
+  void MarkMissing(Session& session);
+  void Detach(Session& session);
+  void Renew(Session& session, int64_t now_ns);
+  // Whatever arrived before then was looked at: nobody counts as silent for longer. Never goes back.
+  void HeardUntil(int64_t ns) { heard_ns_ = ns; }
+  // Sessions past their time, and at the end of the grace period those still missing. Ended ones are not
+  // repeated.
+  std::vector<SessionId> Expired(int64_t now_ns) const;
+  // Marks as ended: not alive any more, kept until Remove.
+  void End(Session& session);
+  void Remove(SessionId id);
+
+  // Earliest moment at which Expired may answer something new.
+  int64_t NextDeadline() const;
+  size_t alive() const;
+  size_t OfHost(const std::string& host) const;
+  const std::map<SessionId, Session>& all() const { return sessions_; }
+  const Options& options() const { return options_; }
+
+ private:
+  const Options options_;
+  int64_t heard_ns_ = std::numeric_limits<int64_t>::max();
+  int64_t grace_end_ns_ = 0;
+  size_t missing_ = 0;
+  size_t grace_holds_ = 0;
+  std::map<SessionId, Session> sessions_;
+  std::unordered_map<const SessionChannel*, SessionId> by_channel_;
+};
+
+}  // namespace cairn::master

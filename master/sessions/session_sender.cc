@@ -1,0 +1,26 @@
+#include "master/sessions/session_sender.h"
+
+#include <utility>
+
+#include "master/log/outbox.h"
+#include "master/sessions/session_registry.h"
+
+namespace cairn::master {
+
+void SessionSender::Send(SessionId id, proto::MasterMessage message) {
+  Session* session = deps_.sessions.Find(id);
+  if (session == nullptr || session->channel == nullptr) return;
+  if (!session->greeted) return session->after_greeting.push_back(std::move(message));
+  deps_.outbox.ToSession(session->channel, std::move(message));
+}
+
+void SessionSender::Answer(SessionId id, proto::Reply reply) {
+  Session* session = deps_.sessions.Find(id);
+  if (session == nullptr) return;
+  session->in_flight.erase(reply.number());
+  proto::MasterMessage message;
+  *message.mutable_reply() = std::move(reply);
+  Send(id, std::move(message));
+}
+
+}  // namespace cairn::master

@@ -1,0 +1,32 @@
+// Addresses messages to sessions by id. They are sent after this round's commit.
+//
+// Thread-safety: core thread only.
+#pragma once
+
+#include "common/ids.h"
+#include "proto/cairn/session.pb.h"
+
+namespace cairn::master {
+
+class Outbox;
+class SessionRegistry;
+
+class SessionSender {
+ public:
+  struct Deps {
+    Outbox& outbox;
+    SessionRegistry& sessions;
+  };
+
+  explicit SessionSender(const Deps& deps) : deps_(deps) {}
+
+  // Dropped if the session is not connected; held back while its Hello is unanswered.
+  void Send(SessionId id, proto::MasterMessage message);
+  // Also marks the request as no longer in flight.
+  void Answer(SessionId id, proto::Reply reply);
+
+ private:
+  const Deps deps_;
+};
+
+}  // namespace cairn::master
