@@ -107,6 +107,10 @@ class FileDataHandle final : public FileData {
     {
       const FileLock lock(file_->monitor);
       Reset();
+      {
+        const ReadLock read_lock(file_->read_monitor);
+        file_->read_monitor.BeginShutdown();  // no fetch fails over during the wait below
+      }
       file_->monitor.Shutdown();
     }
     const ReadLock lock(file_->read_monitor);

@@ -106,10 +106,14 @@ class Monitor {
     });
   }
 
-  // Waits for Run and Unlocked. Later callbacks see shut_down() and must leave shared objects alone.
-  void Shutdown() CAIRN_REQUIRES(Role::kLock) {
+  // Later callbacks see shut_down() and must leave shared objects alone.
+  void BeginShutdown() CAIRN_REQUIRES(Role::kLock) {
     shut_down_ = true;
     NotifyAll();
+  }
+  // Also waits for Run and Unlocked.
+  void Shutdown() CAIRN_REQUIRES(Role::kLock) {
+    BeginShutdown();
     while (busy_ != 0) Sleep(kNanosPerSecond);
   }
   bool shut_down() const CAIRN_REQUIRES(Role::kLock) { return shut_down_; }
