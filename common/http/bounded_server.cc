@@ -1,6 +1,5 @@
 #include "common/http/bounded_server.h"
 
-#include <fcntl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -122,7 +121,6 @@ void BoundedServer::Work() {
     connections_.Run(job.ticket);
     wake_.notify_all();
     lock.unlock();
-    fcntl(job.socket, F_SETFL, O_NONBLOCK);
     auto connection = net::MakeTcpStream(net::Socket(job.socket));
     Serve(job, connection.get());
     connections_.Leave(job.ticket);

@@ -1,5 +1,6 @@
 #include "common/http/connections.h"
 
+#include <fcntl.h>
 #include <netdb.h>
 #include <poll.h>
 #include <sys/socket.h>
@@ -98,7 +99,9 @@ void Connections::EndAll() {
 
 ConnectionStream::ConnectionStream(net::Stream* stream, const ConnectionLimits& limits, Connections* connections,
                                    Connections::Ticket ticket)
-    : stream_(stream), socket_(stream->fd()), limits_(limits), connections_(connections), ticket_(ticket) {}
+    : stream_(stream), socket_(stream->fd()), limits_(limits), connections_(connections), ticket_(ticket) {
+  fcntl(socket_, F_SETFL, O_NONBLOCK);
+}
 
 void ConnectionStream::Begin(Phase phase, int64_t limit_ms) {
   phase_ = phase;

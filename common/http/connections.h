@@ -55,7 +55,7 @@ class Connections {
   bool ending_ = false;       // guarded by mu_
 };
 
-// A non-blocking stream with deadlines. Does not own the stream.
+// A stream with deadlines. Makes it non-blocking, and does not own it.
 class ConnectionStream final : public httplib::Stream {
  public:
   ConnectionStream(net::Stream* stream, const ConnectionLimits& limits, Connections* connections, Connections::Ticket ticket);

@@ -171,7 +171,8 @@ TEST(ConsoleStream, AnAnswerThatIsTakenByTheByteEndsAtItsDeadline) {
   Connections connections;
   Connections::Ticket ticket;
   ASSERT_TRUE(connections.Enter(server.fd(), "peer", false, &ticket));
-  ConnectionStream stream(server.fd(), {.response_ms = 300}, &connections, ticket);
+  const auto bytes_stream = net::MakeTcpStream(net::Socket(dup(server.fd())));
+  ConnectionStream stream(bytes_stream.get(), {.response_ms = 300}, &connections, ticket);
   const std::string large(64 << 20, 'x');
   EXPECT_EQ(stream.write(large.data(), large.size()), -1);
   done = true;
@@ -186,7 +187,8 @@ TEST(ConsoleStream, EachAnswerHasTheWholeTimeAndSoHasEachRequest) {
   Connections connections;
   Connections::Ticket ticket;
   ASSERT_TRUE(connections.Enter(server.fd(), "peer", false, &ticket));
-  ConnectionStream stream(server.fd(), {.request_ms = 200, .response_ms = 200, .idle_ms = kForeverMs}, &connections, ticket);
+  const auto bytes_stream = net::MakeTcpStream(net::Socket(dup(server.fd())));
+  ConnectionStream stream(bytes_stream.get(), {.request_ms = 200, .response_ms = 200, .idle_ms = kForeverMs}, &connections, ticket);
   for (int i = 0; i < 4; ++i) {
     std::this_thread::sleep_for(100ms);
     ASSERT_TRUE(client.Send("request"));
