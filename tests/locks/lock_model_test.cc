@@ -2,6 +2,7 @@
 // force.
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <array>
 #include <cstdlib>
 #include <list>

@@ -445,17 +445,17 @@ std::string MayBy(FileSystem& fs, InodeId file, uint32_t uid, uint32_t gid, std:
 TEST_F(AttributesTest, AccessAclsDecide) {
   const std::string acl = Acl({{1, 6, kNoId}, {2, 7, 1000}, {4, 4, kNoId}, {8, 7, 70}, {16, 6, kNoId}, {32, 1, kNoId}});
   ASSERT_TRUE(fs_.SetXattr(file_, "system.posix_acl_access", acl).ok());
-  EXPECT_EQ(MayBy(fs_, file_, 1000, 1, {{}}, kMayRead | kMayWrite), "yes");
-  EXPECT_EQ(MayBy(fs_, file_, 1000, 1, {{}}, kMayExecute), "no") << "the mask";
-  EXPECT_EQ(MayBy(fs_, file_, 1001, 70, {{}}, kMayWrite), "yes");
+  EXPECT_EQ(MayBy(fs_, file_, 1000, 1, std::vector<uint32_t>(), kMayRead | kMayWrite), "yes");
+  EXPECT_EQ(MayBy(fs_, file_, 1000, 1, std::vector<uint32_t>(), kMayExecute), "no") << "the mask";
+  EXPECT_EQ(MayBy(fs_, file_, 1001, 70, std::vector<uint32_t>(), kMayWrite), "yes");
   EXPECT_EQ(MayBy(fs_, file_, 1001, 1, {{70}}, kMayWrite), "yes");
   EXPECT_EQ(MayBy(fs_, file_, 1001, 1, std::nullopt, kMayWrite), "?");
-  EXPECT_EQ(MayBy(fs_, file_, 1001, 1, {{}}, kMayExecute), "yes") << "others have no mask";
-  EXPECT_EQ(MayBy(fs_, file_, 1001, 70, {{}}, kMayExecute), "no") << "a group that denies keeps others from deciding";
-  EXPECT_EQ(MayBy(fs_, file_, 0, 0, {{}}, kMayRead | kMayWrite), "yes");
+  EXPECT_EQ(MayBy(fs_, file_, 1001, 1, std::vector<uint32_t>(), kMayExecute), "yes") << "others have no mask";
+  EXPECT_EQ(MayBy(fs_, file_, 1001, 70, std::vector<uint32_t>(), kMayExecute), "no") << "a group that denies keeps others from deciding";
+  EXPECT_EQ(MayBy(fs_, file_, 0, 0, std::vector<uint32_t>(), kMayRead | kMayWrite), "yes");
   op_.set_mode(0600);
   ASSERT_EQ(Set(), StatusCode::kOk);
-  EXPECT_EQ(MayBy(fs_, file_, 1000, 1, {{}}, kMayRead), "no") << "chmod took the mask away";
+  EXPECT_EQ(MayBy(fs_, file_, 1000, 1, std::vector<uint32_t>(), kMayRead), "no") << "chmod took the mask away";
 }
 
 TEST_F(AttributesTest, DefaultAclsAreInheritedInPlaceOfTheUmask) {
@@ -466,8 +466,8 @@ TEST_F(AttributesTest, DefaultAclsAreInheritedInPlaceOfTheUmask) {
   const InodeId made = FileSystem::InodeOf(fs_.Create(kRootInode, "made", 0640));
   EXPECT_EQ(fs_.Attr(made).mode(), 0640u);
   EXPECT_TRUE(fs_.Attr(made).has_acl());
-  EXPECT_EQ(MayBy(fs_, made, 1000, 1, {{}}, kMayRead), "yes");
-  EXPECT_EQ(MayBy(fs_, made, 1000, 1, {{}}, kMayWrite), "no");
+  EXPECT_EQ(MayBy(fs_, made, 1000, 1, std::vector<uint32_t>(), kMayRead), "yes");
+  EXPECT_EQ(MayBy(fs_, made, 1000, 1, std::vector<uint32_t>(), kMayWrite), "no");
   ASSERT_TRUE(fs_.SetXattr(kRootInode, "system.posix_acl_default", std::string("\2\0\0\0", 4)).ok());
   const InodeId plain = FileSystem::InodeOf(fs_.Create(kRootInode, "plain", 0644));
   EXPECT_EQ(fs_.Attr(plain).mode(), 0600u);
