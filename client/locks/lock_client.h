@@ -9,7 +9,7 @@
 //
 // What is held is kept as the master's answers come in, so that closing a file without locks costs nothing, a
 // restarted master can be told, and files that only this client locks are decided without a request
-// (delegation; see master/core/file_locks.h). A request that would have to wait gives the right to decide
+// (delegation; see master/sessions/file_locks.h). A request that would have to wait gives the right to decide
 // back first: waits are all at the master, so it sees every deadlock.
 //
 // Whoever gave up (a killed process, a time limit) leaves its request here until the outcome is known: a wait

@@ -116,7 +116,7 @@ Result<Session::Ticket> Session::Begin(proto::Request request, const CallOptions
   call->message->mutable_request()->set_number(number);
   call->message->mutable_request()->set_acked_through(acked);
   pending_.emplace(number, call);
-  // The master logs the same numbers when it answers (master/core/request_op.cc).
+  // The master logs the same numbers when it answers (master/requests/request_op.cc).
   CAIRN_LOG(Debug, "session={} request={} op={}", session_, number, OpName(call->message->request()));
   Ticket ticket;
   ticket.call_ = call;

@@ -9,7 +9,7 @@
 // old number; the master answers repeats from its table of results. A caller that gave up waiting leaves its
 // request there: the reply still counts (it may grant a lease). What the master
 // answered but has not synced yet is kept here as the commands that it sent along, and handed to its next
-// incarnation: a loss of its power takes nothing away that a living client was told (master/core/log_tail.h).
+// incarnation: a loss of its power takes nothing away that a living client was told (master/sessions/log_tail.h).
 //
 // Order. Everything the master sends is handled by one thread, in order: the observer hears of a reply
 // (and of the leases in it) before the caller goes on and before a recall that came after it. This is what makes
