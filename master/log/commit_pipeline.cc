@@ -132,11 +132,17 @@ Status CommitPipeline::Commit() {
       return Status::Ok();
     }
   }
+  if (std::exchange(sync_owed_, false)) CAIRN_RETURN_IF_ERROR(log_.Sync());
   // Every waiter's index is committed by now, so one sync that starts after this covers them all.
   if (std::exchange(sync_wanted_, false)) log_.RequestSync();
   hooks_.before_release();
   outbox_.Release(durable_index());
   return Status::Ok();
+}
+
+Status CommitPipeline::Sync() {
+  sync_owed_ = !txn_.empty();
+  return log_.Sync();
 }
 
 bool CommitPipeline::CommitAndSync() {

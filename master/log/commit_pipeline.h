@@ -79,7 +79,8 @@ class CommitPipeline final : public BatchWriter {
   // Appends the batch and releases the outbox. If the log is full, both are kept for the next call and the
   // result is ok.
   Status Commit();
-  Status Sync() { return log_.Sync(); }
+  // Also covers a batch that a full log refused: that is synced before its output is released.
+  Status Sync();
   // Both, for the rare steps that cannot continue before the disk has their writes. False: see status().
   bool CommitAndSync();
 
@@ -123,6 +124,7 @@ class CommitPipeline final : public BatchWriter {
   Status failed_;
   std::vector<std::function<void(const Status&)>> answers_;
   std::multimap<uint64_t, std::function<void()>> when_durable_;
+  bool sync_owed_ = false;    // Sync was called while the batch was not committed
   bool sync_wanted_ = false;  // WhenDurable was called since the last request for a sync
 };
 

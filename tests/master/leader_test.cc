@@ -108,6 +108,18 @@ TEST_F(LeaderTest, RepliesReadsRecallsAndCommandsWaitWhileTheLogIsFull) {
   EXPECT_GT(h_.server(1).commands.size(), commands);
 }
 
+TEST_F(LeaderTest, ASyncOnAFullLogIsMadeUpForWithTheCommit) {
+  h_.publish_durable = false;
+  log_.outcome = Status(StatusCode::kNoSpace, "full");
+  EnqueueMkdir();
+  ASSERT_TRUE(h_.core().RunOnce(0).ok());
+  ASSERT_TRUE(h_.core().parts().pipeline.CommitAndSync());
+  log_.outcome = Status::Ok();
+  ASSERT_TRUE(h_.core().RunOnce(0).ok());
+  EXPECT_TRUE(DirectoryIsCommitted());
+  EXPECT_EQ(log_.durable_index(), log_.committed_index());
+}
+
 TEST_F(LeaderTest, AFailedAppendEndsTheTermWithoutATrace) {
   const auto old_client = client_;
   const uint64_t request = EnqueueMkdir();
