@@ -1,6 +1,7 @@
 // mkdir, rmdir, link, symlink, readlink, unlink: names and their errors.
 #include <sys/syscall.h>
 
+#include <algorithm>
 #include <climits>
 
 #include "tests/posix/posix_test.h"
