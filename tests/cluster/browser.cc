@@ -92,10 +92,18 @@ std::unique_ptr<Browser> Browser::Start(std::string* problem) {
   std::string pattern = std::filesystem::temp_directory_path() / "cairn-browser-XXXXXX";
   if (mkdtemp(pattern.data()) == nullptr) return nullptr;
   browser->profile_ = pattern;
-  int output = -1;
-  browser->driver_ = SpawnDriver(&output);
-  const int port = browser->driver_ == 0 ? 0 : PortOf(output);
-  close(output);
+  // chromedriver picks a port that is free for one IP version, and exits if it is taken for the other.
+  int port = 0;
+  for (int attempt = 0; attempt < 5 && port == 0; ++attempt) {
+    if (browser->driver_ > 0) {
+      kill(-browser->driver_, SIGKILL);
+      waitpid(browser->driver_, nullptr, 0);
+    }
+    int output = -1;
+    browser->driver_ = SpawnDriver(&output);
+    port = browser->driver_ == 0 ? 0 : PortOf(output);
+    close(output);
+  }
   if (port == 0) {
     *problem = "chromedriver does not start";
     return nullptr;
