@@ -97,7 +97,11 @@ Result<std::unique_ptr<Daemon>> Daemon::Start(const DaemonOptions& options) {
 
 Daemon::~Daemon() {
   if (state_ == nullptr) return;
-  if (state_->pid_file_written) unlink(state_->options.pid_file.c_str());
+  if (state_->pid_file_written) {
+    // After a lazy unmount, the next mount may have taken the file over.
+    const auto named = ReadSmallFile(state_->options.pid_file);
+    if (named.ok() && *named == std::to_string(getpid()) + "\n") unlink(state_->options.pid_file.c_str());
+  }
   for (int fd : {state_->signal_fd, state_->wake_fd, state_->ready_fd}) {
     if (fd >= 0) close(fd);
   }

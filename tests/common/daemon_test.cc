@@ -56,6 +56,22 @@ TEST_F(DaemonTest, BackgroundStartReturnsAfterReadyAndLeavesAPidFile) {
   EXPECT_FALSE(std::filesystem::exists(Path("d.pid")));
 }
 
+TEST_F(DaemonTest, ThePidFileOfASuccessorStays) {
+  const pid_t child = fork();
+  ASSERT_GE(child, 0);
+  if (child == 0) {
+    DaemonOptions options;
+    options.log.program = "test";
+    options.log.file = Path("d.log");
+    options.pid_file = Path("d.pid");
+    if (auto daemon = Daemon::Start(options); daemon.ok() && (*daemon)->Ready().ok()) (void)WriteFileAtomically(Path("d.pid"), "1\n");
+    _exit(0);
+  }
+  ASSERT_EQ(waitpid(child, nullptr, 0), child);
+  const auto text = ReadSmallFile(Path("d.pid"));
+  EXPECT_TRUE(text.ok() && *text == "1\n");
+}
+
 TEST_F(DaemonTest, FailureBeforeReadyBecomesTheStartersExitCode) {
   EXPECT_EQ(StartInBackground(false), kExitInUse);
   EXPECT_FALSE(std::filesystem::exists(Path("d.pid")));
