@@ -17,7 +17,8 @@ LAYERS = {
     "fuse": {"common", "client"},
     "cli": {"common", "client", "fuse"},  # fuse: to recognize mount points
 }
-SOCKET_CALL = re.compile(r"(?<![\w.>])(?:send|recv)(?:msg|to|from|file)?\([^)]|(?<![\w.>])(?:readv|writev|splice)\(")
+SOCKET_CALL = re.compile(
+    r"(?<![\w.>])(?:send|recv)(?:msg|to|from|file)?\([^)]|(?<![\w.>])(?:readv|writev|splice)\(")
 MAY_CALL_SOCKETS = {
     "common/net/stream.cc",
     "common/net/zero_copy_sender.cc",  # part of the TCP stream
