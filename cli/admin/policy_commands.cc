@@ -254,8 +254,8 @@ void RegisterPolicyCommands(CLI::App& app, Context& context) {
   CLI::App* set = policy->add_subcommand("set", "Change it; only the administrator (uid 0) may");
   set->add_option("path", options->path, "Directory")->required();
   set->add_option("policy", options->policy,
-                  "replicas=N,write_quorum=W,chunk_bytes=64MiB,failure_domain=server|host|rack|zone,storage_class="
-                  "TAG,scatter_width=4|off,trash=24h|off; "
+                  "Any of these, joined by commas: replicas=N write_quorum=W chunk_bytes=64MiB failure_domain=server|host|rack|zone "
+                  "storage_class=TAG scatter_width=4|off trash=24h|off; "
                   "KEY=inherit clears one; or with the options below");
   for (const PolicyFlag& flag : kPolicyFlags) {
     set->add_option_function<std::string>(
