@@ -98,6 +98,7 @@ class CopyTest : public ::testing::Test {
     }
   }
 
+  ManualClock clock_{SystemClock::Get()->NowNanos()};  // outlives the cluster's timers
   std::unique_ptr<FakeCluster> cluster_;
   uint64_t chunk_bytes_ = 0;
   std::vector<std::byte> content_;
@@ -232,7 +233,7 @@ TEST_F(CopyTest, WithinOneFileEverythingIsStagedFirst) {
 
 // What it has not staged when the others are written to, it could get from nowhere.
 TEST_F(CopyTest, WithinOneFileTheSlowestMemberIsWaitedForALittle) {
-  ManualClock clock(SystemClock::Get()->NowNanos());  // requests have deadlines by it
+  ManualClock& clock = clock_;  // requests have deadlines by it
   Start({.chunk_bytes = 8 << 20, .clock = &clock}, Pattern(1000, 24));
   ASSERT_TRUE(target_->Write(0, Pattern(3 * kMiB, 25), kNow).ok());
   for (const bool answers : {true, false}) {
