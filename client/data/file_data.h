@@ -14,6 +14,7 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <utility>
 #include <vector>
 
 #include "client/copy/copy_part.h"
@@ -37,6 +38,7 @@ namespace cairn::client {
 class FilesAhead;    // client/read/files_ahead.h
 class LocalReader;   // client/read/local_reader.h
 class SealGatherer;  // client/write/seal_gatherer.h
+class SharedWindow;  // client/write/shared_window.h
 class WrittenTails;  // client/write/written_tails.h
 
 // What all files of one client share. Everything pointed to outlives every FileData made with it.
@@ -50,6 +52,7 @@ struct FileDataContext {
   Executor* executor = nullptr;  // for what may block, and timers: calls to the master, idle flushes
   Waiter* waiter = Waiter::ForThreads();
   SealGatherer* seals = nullptr;
+  SharedWindow* window = nullptr;
   LocalReader* local = nullptr;  // may be null: everything is read over the network
   WrittenTails* written = nullptr;  // may be null: what was written here is read again like everything else
   FilesAhead* ahead = nullptr;      // may be null: each file is asked for when it is read
@@ -105,6 +108,11 @@ class FileData {
   // Begins a Flush and does not wait; the requests are held (Transport::Gather). `done` is called once, without a lock, from any
   // thread. False, after about a tenth of a second: not yet, or something is wrong; Flush waits on and tells what.
   virtual void FlushThen(std::function<void(bool confirmed)> done) = 0;
+  // As Flush and FlushThen, but they need to wait only for what was written to [offset, offset + length).
+  virtual Status FlushRange(uint64_t offset, uint64_t length) { return Flush(); }
+  virtual void FlushRangeThen(uint64_t offset, uint64_t length, std::function<void(bool confirmed)> done) {
+    FlushThen(std::move(done));
+  }
   // On W replicas, on disk, every chunk up to what was written. The stamps reached are part of the next commit.
   virtual Status FlushDurable() = 0;
   // The commit that the master must apply (size, times, durable stamps, seals so far); taken once, put back

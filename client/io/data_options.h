@@ -22,11 +22,16 @@ struct DataCounters {
   std::atomic<uint64_t> corrupt_replies{0};  // read replies whose checksums did not match
   std::atomic<uint64_t> dropped_members{0};  // laggards and failures left out of their epoch
   std::atomic<uint64_t> reconfigurations{0};
+  std::atomic<uint64_t> chunk_visits{0};      // times the write pipeline looked up a chunk's state
   std::atomic<uint64_t> read_ahead_bytes{0};  // fetched ahead of the caller
   std::atomic<uint64_t> bytes_copied{0};      // from file to file by chunkservers
   std::atomic<uint64_t> bytes_copied_here{
       0};  // of copies that chunkservers could not make (all) by themselves
 };
+
+// A timeout that never expires: ten years, so that it can still be converted to nanoseconds and added to a
+// time.
+inline constexpr int64_t kNoTimeLimitMs = int64_t{10} * 365 * 86'400'000;
 
 struct FileDataOptions {
   uint64_t window_bytes = 8ull << 20;      // in flight per file
@@ -41,6 +46,7 @@ struct FileDataOptions {
       64ull << 20;      // buffered for a member that is behind the quorum before it is dropped
   std::string host_id;  // of this machine: its own chunkserver is the nearest
   std::string zone;
+  int64_t master_timeout_ms = 30'000;  // a write waits at least this long while the master is away
 };
 
 }  // namespace cairn::client

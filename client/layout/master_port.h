@@ -19,6 +19,12 @@ struct MemberFailure {
   std::optional<uint64_t> confirmed_seq = std::nullopt;  // as in replication::MemberProblem
 };
 
+// Chunks [first, first + count) of a file.
+struct ChunkRange {
+  uint64_t first = 0;
+  uint32_t count = 0;
+};
+
 class MasterPort {
  public:
   virtual ~MasterPort() = default;
@@ -26,6 +32,19 @@ class MasterPort {
   // chunks again.
   virtual Result<std::vector<ChunkPlace>> Announce(InodeId inode, Epoch lease, uint64_t first, uint32_t count,
                                                    const std::vector<SealedChunk>& seals) = 0;
+  // As Announce, with one result per range. An implementation may send all requests before it waits. If the
+  // seals may not have arrived, the first result is an error.
+  virtual std::vector<Result<std::vector<ChunkPlace>>> AnnounceEach(InodeId inode, Epoch lease,
+                                                                    const std::vector<ChunkRange>& ranges,
+                                                                    std::vector<SealedChunk> seals) {
+    std::vector<Result<std::vector<ChunkPlace>>> results;
+    results.reserve(ranges.size());
+    for (const ChunkRange& range : ranges) {
+      results.push_back(Announce(inode, lease, range.first, range.count, seals));
+      if (results.back().ok()) seals.clear();
+    }
+    return results;
+  }
   virtual Result<std::vector<ChunkPlace>> Layout(InodeId inode, uint64_t first, uint32_t count) = 0;
   // The first `count` chunks that exist from `first` on, however far apart; fewer: there are no more.
   virtual Result<std::vector<ChunkPlace>> ExistingChunks(InodeId inode, uint64_t first, uint32_t count) = 0;
@@ -33,6 +52,9 @@ class MasterPort {
   virtual Result<ChunkPlace> ChunkTrouble(InodeId inode, ChunkId chunk, Epoch epoch,
                                           const std::vector<MemberFailure>& members,
                                           bool need_replacement) = 0;
+  // Whether the master is disconnected or silent, or the session's leases have lapsed. Unlike the other
+  // methods it never blocks, and is called with the file lock held.
+  virtual bool Away() const { return false; }
 };
 
 }  // namespace cairn::client
