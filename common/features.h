@@ -15,6 +15,7 @@ namespace cairn {
 enum class Feature : uint64_t {
   kHistoryMarks = 1 << 0,        // a chunkserver keeps the master's HistoryMark
   kQuarantineCommands = 1 << 1,  // a chunkserver lists and restores replicas in quarantine
+  kCourtesySessions = 1 << 8,    // a client revalidates its leases and locks after a lapse
 };
 
 class Features {
@@ -24,6 +25,7 @@ class Features {
   // Everything that this program has.
   static constexpr Features Own() {
     return Features(static_cast<uint64_t>(Feature::kHistoryMarks) |
+                    static_cast<uint64_t>(Feature::kCourtesySessions) |
                     static_cast<uint64_t>(Feature::kQuarantineCommands));
   }
   // What may be used with a peer that greeted with these bits. Bits of later releases are dropped.

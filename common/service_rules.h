@@ -25,6 +25,7 @@ enum class ServiceRule : uint8_t {
   kTermRunsOut,         // a holder that does not answer keeps its leases until its term is over (core_effects.cc)
   kEvictedIsNotRenewed, // a holder that did not answer a recall is not renewed any more (session_messages.cc)
   kGracePeriod,         // a new master gives nothing away while sessions may still hold leases (session_registry.cc)
+  kLapseIsRemembered,   // a new master does not believe the claims of a session that had lapsed (courtesy.cc)
   // Master: what may be said before it is on disk.
   kIdsReservedDurably,       // ids and epochs come from ranges reserved on disk before their first use (core.cc)
   kTailKept,                 // clients keep what is not on the master's disk yet (log_tail.cc)

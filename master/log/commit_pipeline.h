@@ -53,6 +53,8 @@ class CommitPipeline final : public BatchWriter {
 
   const MetaReader& reader() const override { return txn_; }
   void Write(const std::function<void(MetaTxn*)>& write) override { write(&txn_); }
+  // Gives this round's plain writes a log index, for those who must know when they are durable.
+  uint64_t NextIndex() { return ++log_index_; }
   // Saves the lookup of a key that the caller knows to be absent.
   void NoteAbsent(Family family, std::string_view key) { txn_.NoteAbsent(family, key); }
 

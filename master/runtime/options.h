@@ -15,6 +15,7 @@ namespace cairn::master {
 
 struct CoreOptions {
   int64_t session_lease_ms = 10'000;
+  int64_t courtesy_ms = 3'600'000;      // after that, a silent client keeps what nobody else needs; 0: nothing
   int64_t write_timeout_ms = 10'000;    // below the quorum, before an error
   int64_t delete_grace_ms = 2'000;      // between a durable delete and its erasure
   int64_t command_timeout_ms = 10'000;  // for one command to a chunkserver (not a sync)
