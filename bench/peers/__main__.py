@@ -10,31 +10,44 @@ import sys
 import tempfile
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
+import link
+import link_workloads
+import remote_cairn
 import report
 import systems
-import targets
 import workloads
 
+NETWORKED = (*report.PEERS, "cairn")
 MOST_REPLICATION_S = 5  # leaving the third copy for later is no speed
 
 
 def main():
     parser = argparse.ArgumentParser(prog="bench/compare", description="Compares Cairn with other file systems, side by side in one run.")
-    parser.add_argument("--systems", default=",".join(systems.ALL), help="which ones (default: %(default)s)")
+    parser.add_argument("--systems", help=f"which ones (default: {','.join(systems.ALL)}; with --link {','.join(NETWORKED)})")
+    parser.add_argument("--link", type=int, nargs="?", const=500, metavar="MBIT", help="put the client behind a link of so many Mbit/s each way (500; 0: no limit)")
+    parser.add_argument("--only", help=f"with --link: which workloads (default: {','.join(link_workloads.GROUPS)})")
     parser.add_argument("--rounds", type=int, default=3, help="rounds; the systems take turns in each (default: 3)")
-    parser.add_argument("--mib", type=int, default=targets.MIB, help="MiB of the streams (default: 1024)")
-    parser.add_argument("--files", type=int, default=targets.FILES, help="files of the tree (default: 6000)")
+    parser.add_argument("--mib", type=int, default=1024, help="MiB of the streams (default: 1024)")
+    parser.add_argument("--files", type=int, default=6000, help="files of the tree (default: 6000)")
     parser.add_argument("--one-core", action="store_true", help=systems.ONE_CORE_HELP)
     parser.add_argument("--out", help="where the tables go (default: docs/benchmarks, with --one-core build/one-core)")
     parser.add_argument("--work", help="where the systems keep their data (default: a new directory in /var/tmp, removed at the end)")
     parser.add_argument("--against", metavar="BIN", help="run only Cairn, in turns with the programs of another build, and print the ratios")
     arguments = parser.parse_args()
-    wanted = arguments.systems.split(",")
+    linked = arguments.link is not None
+    groups = arguments.only.split(",") if arguments.only else list(link_workloads.GROUPS)
+    if (arguments.only and not linked) or not set(groups) <= set(link_workloads.GROUPS):
+        parser.error(f"--only needs --link, and takes {', '.join(link_workloads.GROUPS)}")
+    if linked:
+        if arguments.link < 0:
+            parser.error("--link takes Mbit/s, or 0 for no limit")
+        systems.ALL = {name: systems.ALL[name] for name in NETWORKED} | {"cairn": remote_cairn.RemoteCairn}
+    wanted = arguments.systems.split(",") if arguments.systems else list(systems.ALL)
     if arguments.against:
         other = pathlib.Path(arguments.against).resolve()
         if not (other / "cairn").is_file():
             parser.error(f"{other} has no program `cairn`; give the bin directory of a build")
-        systems.ALL["other"] = lambda work: systems.Cairn(work, "other", other)
+        systems.ALL["other"] = lambda work: systems.ALL["cairn"](work, "other", other)
         wanted = ["other", "cairn"]
         arguments.out = arguments.out or systems.REPOSITORY / "build" / "paired"
     unknown = [name for name in wanted if name not in systems.ALL]
@@ -47,10 +60,13 @@ def main():
         systems.keep_to_one_core()
 
     systems.set_up_network()
+    if linked:
+        wire = link.Link()
+        wire.shape(arguments.link)
+        systems.System.on_client = wire.enter
     if arguments.work:
         pathlib.Path(arguments.work).mkdir(parents=True, exist_ok=True)
     work = pathlib.Path(tempfile.mkdtemp(prefix="cairn-compare-", dir=arguments.work or "/var/tmp"))
-    full_size = (arguments.mib, arguments.files) == (targets.MIB, targets.FILES) and not arguments.against
     rows, failed, settings, stolen = [], {}, {}, {}
     try:
         inputs = workloads.Inputs(work, arguments.files)
@@ -66,8 +82,11 @@ def main():
                     system.start()
                     settings[name] = system.settings
                     recorder = workloads.Recorder(system, rows)
-                    workloads.calls(system, recorder, arguments.mib, arguments.files, place / "rows.json")
-                    workloads.programs(system, recorder, inputs)
+                    if linked:
+                        link_workloads.LinkWorkloads(system, wire, recorder, inputs, arguments.mib, arguments.files).measure(groups)
+                    else:
+                        workloads.calls(system, recorder, arguments.mib, arguments.files, place / "rows.json")
+                        workloads.programs(system, recorder, inputs)
                     system.unmount()
                     stolen.setdefault(name, []).append(systems.stolen_since(ticks_before))
                 except (RuntimeError, OSError, systems.subprocess.SubprocessError) as error:
@@ -79,10 +98,10 @@ def main():
                 shutil.rmtree(place, ignore_errors=True)
             # After each round: a run takes an hour, and what is there when it ends early is good for something.
             facts = facts_of(arguments, round_number, settings, failed, stolen)
-            report.write(out, rows, wanted, facts, full_size)
+            report.write(out, rows, wanted, facts, linked)
     finally:
         shutil.rmtree(work, ignore_errors=True)
-    print(report.markdown(rows, wanted, facts, full_size))
+    print(report.markdown(rows, wanted, facts, linked))
     late = [row for row in rows if row.get("replicated_s", 0) > MOST_REPLICATION_S]
     for row in late:
         print(f"{row['system']}: all copies only {row['replicated_s']:.1f} s after \"{row['workload']}\"; at most {MOST_REPLICATION_S} s count", file=sys.stderr)
@@ -91,6 +110,10 @@ def main():
 
 def facts_of(arguments, rounds, settings, failed, stolen):
     facts = [f"{datetime.date.today()}, {'one of ' * arguments.one_core}{os.cpu_count()} cores, Linux {platform.release()}, everything on one machine; {rounds} round{'s' * (rounds > 1)}, streams of {arguments.mib} MiB, {arguments.files} files"]
+    if arguments.link is not None:
+        rate = f"{arguments.link} Mbit/s ({arguments.link / 8:g} MB/s) each way" if arguments.link else "unlimited rate"
+        facts.append(f"the client is in its own network namespace, behind a link of {rate}; traffic among the servers is not limited. "
+                     "Rows marked 1 ms have that round trip. Traffic counts both directions and all headers. `names=uncached` applies to Cairn only")
     facts += [f"{name}: {text}" for name, text in settings.items() if name not in failed]
     facts += [f"{name}: not measured, it failed: {why.splitlines()[0]}" for name, why in failed.items()]
     if any(share >= 0.005 for shares in stolen.values() for share in shares):

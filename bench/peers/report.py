@@ -3,11 +3,8 @@
 import json
 import statistics
 
-import targets
-
-LESS_IS_BETTER = ("s", "MiB")
+LESS_IS_BETTER = ("s", "ms", "µs", "MiB", "bytes/byte")
 PEERS = ("moosefs", "glusterfs", "cephfs")
-LIMITS = ("mergerfs", "skeleton")
 
 
 def collect(rows):
@@ -53,26 +50,7 @@ def lead(unit, medians):
 
 def advantage(unit, by_system):
     times = lead(unit, medians_of(by_system))
-    return "–" if times is None else f"{times:.{2 if 'other' in by_system else 1}f}×"
-
-
-def against_targets(table):
-    def verdict(reached):
-        return "yes" if reached else "**no**"
-    for wanted, field in ((targets.RESULTS, "value"), (targets.CPU_SECONDS, "cpu_s")):
-        for workload, (target, peer) in wanted.items():
-            unit, by_system = table.get(workload, ("", {}))
-            name, unit = (workload, unit) if field == "value" else (f"CPU of {workload}", "s")
-            medians = medians_of(by_system, field)
-            if "cairn" not in medians:
-                continue
-            row = [name, unit, *(cell([{"value": value}]) for value in (medians["cairn"], target)), verdict(times_better(unit, medians["cairn"], target) >= 1)]
-            row += [cell([{"value": medians[limit]}]) if limit in medians else "–" for limit in LIMITS]
-            if peer is None or any(each not in medians for each in PEERS):
-                yield row + ["–"] * 3
-            else:
-                has, needs = lead(unit, medians), times_better(unit, target, peer)
-                yield row + [f"{has:.2f}×", f"{needs:.2f}×", verdict(has >= needs)]
+    return "–" if times is None or unit == "ms" else f"{times:.{2 if 'other' in by_system else 1}f}×"
 
 
 def replicated(by_system):
@@ -80,10 +58,10 @@ def replicated(by_system):
     return f"{max(times):.1f}" if times else "–"
 
 
-def markdown(rows, systems, facts, full_size):
+def markdown(rows, systems, facts, linked):
     names = [system for system in systems if any(row["system"] == system for row in rows)]
     table = collect(rows)
-    lines = ["# Cairn beside other file systems", "", "Made by `bench/compare`; medians, in brackets the least and the greatest of the rounds. "
+    lines = [f"# Cairn beside other file systems, {'over a link' if linked else 'co-located'}", "", f"Made by `bench/compare{' --link' * linked}`; medians, in brackets the least and the greatest of the rounds. "
              "MB = 10⁶ bytes. Cold: a new client mount, the servers' caches warm.", ""]
     lines += [f"- {fact}" for fact in facts] + [""]
 
@@ -98,11 +76,6 @@ def markdown(rows, systems, facts, full_size):
     cpu = [[workload, *cells(by_system, cpu_cell)] for workload, (_, by_system) in table.items()]
     block("CPU seconds", "Of program, client and servers together, while the workload ran at the sizes above.", ["workload", *names],
           [row for row in cpu if set(row[1:]) != {"–"}])
-    if full_size:
-        block("Targets", "As figures, which were set on another machine, and as the ratios to the best peer that they meant there. "
-              "The pass-through keeps one copy and asks no server; the skeleton waits where Cairn must, and does no work. A figure that the skeleton misses says more about the machine than about Cairn. "
-              "What bounds the rest: `docs/performance.md`.", ["workload", "unit", "cairn", "target", "reached", "pass-through", "skeleton", "against the best peer", "target", "reached"],
-              against_targets(table))
     return "\n".join(lines)
 
 
@@ -110,7 +83,7 @@ def chart(rows, systems):
     """One group of bars a workload, each relative to the best of its row."""
     colours = {"local": "#9aa5b1", "mergerfs": "#c3cad2", "moosefs": "#d9a441", "glusterfs": "#7a9e5f", "cephfs": "#b5654a", "skeleton": "#9dbfe3", "other": "#9aa5b1", "cairn": "#2b6cb0"}
     table = {workload: content for workload, content in collect(rows).items()
-             if not workload.startswith("resident")}
+             if not workload.startswith(("resident", "round trip", "longest", "mount's CPU"))}
     names = [system for system in systems if any(row["system"] == system for row in rows)]
     bar, gap, left, width = 9, 12, 260, 420
     height = 50 + len(table) * (len(names) * bar + gap)
@@ -133,8 +106,9 @@ def chart(rows, systems):
     return "\n".join(out + ["</svg>", ""])
 
 
-def write(directory, rows, systems, facts, full_size):
+def write(directory, rows, systems, facts, linked):
     directory.mkdir(parents=True, exist_ok=True)
-    (directory / "compare.json").write_text(json.dumps({"facts": facts, "rows": rows}, indent=1) + "\n")
-    (directory / "compare.md").write_text(markdown(rows, systems, facts, full_size))
-    (directory / "compare.svg").write_text(chart(rows, systems))
+    name = "link" if linked else "compare"
+    (directory / f"{name}.json").write_text(json.dumps({"facts": facts, "rows": rows}, indent=1) + "\n")
+    (directory / f"{name}.md").write_text(markdown(rows, systems, facts, linked))
+    (directory / f"{name}.svg").write_text(chart(rows, systems))

@@ -77,6 +77,7 @@ class System:
     settings = ""       # what the report says of how it was run
     client = ()         # names of the client's processes (as in /proc/PID/status, 15 characters)
     tells_replication = False  # it has fully_replicated()
+    on_client = ()      # the prefix of commands that run in the client's network namespace
 
     def __init__(self, work):
         self.work = work / self.name
@@ -198,8 +199,8 @@ class MooseFs(System):
             self.spawn("mfschunkserver", "-c", self.work / f"cs{n}.cfg", "-f", "start", log=f"cs{n}.log")
         time.sleep(5)
         self.mount()
-        run("mfssetgoal", "-r", "3", self.mount_point)
-        run("mfssettrashtime", "-r", "0", self.mount_point)
+        run(*self.on_client, "mfssetgoal", "-r", "3", self.mount_point)
+        run(*self.on_client, "mfssettrashtime", "-r", "0", self.mount_point)
 
         def writable():
             probe = self.mount_point / "probe"
@@ -212,7 +213,7 @@ class MooseFs(System):
         wait_for("MooseFS takes a write", writable)
 
     def mount(self):
-        run("mfsmount", self.mount_point, "-H", ADDRESS)
+        run(*self.on_client, "mfsmount", self.mount_point, "-H", ADDRESS)
 
 
 class GlusterFs(System):
@@ -244,7 +245,7 @@ class GlusterFs(System):
         self.mount()
 
     def mount(self):
-        run("glusterfs", f"--volfile-server={ADDRESS}", "--volfile-id=vol", self.mount_point)
+        run(*self.on_client, "glusterfs", f"--volfile-server={ADDRESS}", "--volfile-id=vol", self.mount_point)
         wait_for("GlusterFS is mounted", lambda: os.path.ismount(self.mount_point))
 
     def stop(self):
@@ -316,7 +317,7 @@ mgr data = {self.work}/mgr
         self.mount()
 
     def mount(self):
-        run("ceph-fuse", "-c", self.work / "ceph.conf", "-m", ADDRESS, self.mount_point)
+        run(*self.on_client, "ceph-fuse", "-c", self.work / "ceph.conf", "-m", ADDRESS, self.mount_point)
         wait_for("CephFS is mounted", lambda: os.path.ismount(self.mount_point))
 
 

@@ -1,0 +1,168 @@
+"""What `bench/compare --link` measures."""
+# mypy: allow-untyped-calls
+
+import concurrent.futures
+import dataclasses
+import json
+import os
+import pathlib
+import random
+import shutil
+import signal
+import time
+
+import streams
+from link import Link
+from remote_cairn import PORTS, RemoteCairn
+from systems import System, processes, run
+from workloads import Inputs, Recorder, settle
+
+ROUND_TRIP_S = 0.001
+SCATTERED_WRITES = 8192
+
+
+def peak_resident_mib(pid: int) -> float:
+    return int(pathlib.Path(f"/proc/{pid}/status").read_text().split("VmHWM:")[1].split()[0]) / 1024
+
+
+def cpu_seconds_of(pid: int) -> float:
+    fields = pathlib.Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+@dataclasses.dataclass
+class LinkWorkloads:
+    system: System
+    link: Link
+    recorder: Recorder
+    inputs: Inputs
+    mib: int
+    files: int
+    peak_mib: float = 0
+
+    def measure(self, groups: list[str]) -> None:
+        for group in groups:
+            GROUPS[group](self)
+            self.remount()
+        self.recorder.add("resident at the peak, client", "MiB", self.peak_mib)
+        self.system.verify()
+
+    def remount(self) -> None:
+        for pid, name, _ in processes():
+            if name in self.system.client:
+                self.peak_mib = max(self.peak_mib, peak_resident_mib(pid))
+        self.system.remount()
+
+    def stream(self) -> None:
+        directory = self.system.mount_point / "streams"
+        for count, label in ((1, "1 stream"), (32, "32 streams")):
+            each = max(1, self.mib // count)
+            size = count * each * streams.MIB
+            rows = {f"write {label} + fsync": streams.write, f"read {label}, cold": streams.read}
+            for row, work in rows.items():
+                before = self.link.carried_bytes()
+                self.recorder.timed(row, "MB/s", lambda: work(directory, count, each), count=size / 1e6,
+                                    writes=work is streams.write)
+                carried = self.link.carried_bytes() - before
+                self.recorder.add(f"{row}: traffic", "bytes/byte", carried / size)
+                self.remount()
+            shutil.rmtree(directory)
+
+    def direct(self) -> None:
+        directory = self.system.mount_point / "direct"
+        streams.write(directory, 1, max(1, self.mib // 2))
+        settle(self.system)
+        with self.link.delayed(ROUND_TRIP_S):
+            for kind in ("read", "write"):
+                for depth in (1, 32):
+                    self.remount()
+                    text = run("fio", "--name=direct", f"--filename={directory}/0", f"--rw=rand{kind}",
+                               "--direct=1", "--ioengine=libaio", f"--iodepth={depth}", "--runtime=2",
+                               "--bs=4k", "--time_based", "--output-format=json")
+                    self.recorder.add(f"random {kind} 4 KiB direct, depth {depth}, 1 ms", "IOPS",
+                                      json.loads(text)["jobs"][0][kind]["iops"])
+        shutil.rmtree(directory)
+
+    def small(self) -> None:
+        root = self.system.mount_point / "small"
+        paths = [root / str(n // 100) / str(n) for n in range(self.files)]
+        for path in paths[::100]:
+            path.parent.mkdir(parents=True)
+        timed = self.recorder.timed
+        with self.link.delayed(ROUND_TRIP_S):
+            self.recorder.add("round trip of the delayed link", "ms", self.link.round_trip_s() * 1000)
+            timed("create+write 4 KiB+close, 1 ms", "files/s",
+                  lambda: [path.write_bytes(streams.NOISE[:4096]) for path in paths], self.files, writes=True)
+            self.remount()
+            timed("open+read 4 KiB+close, cold, 1 ms", "files/s",
+                  lambda: [path.read_bytes() for path in paths], self.files)
+            timed("untar, 1 ms", "s", lambda: run("tar", "-xf", self.inputs.tar, "-C", root), writes=True)
+            clone = ("git", "clone", "-q", "--no-hardlinks", self.inputs.repository, root / "clone")
+            timed("git clone, 1 ms", "s", lambda: run(*clone), writes=True)
+
+    def names(self) -> None:
+        """Cairn runs as on a kernel before 6.16; the other systems keep their defaults."""
+        run("tar", "-xf", self.inputs.tar, "-C", self.system.mount_point)
+        settle(self.system)
+        tree = self.system.mount_point / "tree"
+        if isinstance(self.system, RemoteCairn):
+            self.system.mount_options = "names=uncached"
+        self.remount()
+        for row in ("cold", "again"):
+            self.recorder.timed(f"ls -lR, {row}, names=uncached", "s", lambda: run("ls", "-lR", tree))
+        self.recorder.timed("rm -rf, names=uncached", "s", lambda: run("rm", "-rf", tree))
+        if isinstance(self.system, RemoteCairn):
+            self.system.mount_options = "rw"
+
+    def image(self) -> None:
+        if not isinstance(self.system, RemoteCairn):
+            return
+        mount, offsets = self.system.parts["mount"].pid, random.Random(1)
+        for size, label in ((1 << 30, "1 GiB"), (2 << 40, "2 TiB")):
+            with open(self.system.mount_point / f"image of {label}", "wb") as file:
+                file.truncate(size)
+                before = cpu_seconds_of(mount)
+                for _ in range(SCATTERED_WRITES):
+                    os.pwrite(file.fileno(), streams.NOISE[:4096], offsets.randrange(0, size, 4096))
+                os.fsync(file.fileno())
+            self.recorder.add(f"mount's CPU per random write, {label} file", "µs",
+                              (cpu_seconds_of(mount) - before) * 1e6 / SCATTERED_WRITES)
+            settle(self.system)
+
+    def relay(self) -> None:
+        if not isinstance(self.system, RemoteCairn):
+            return
+        faults = {"healthy": signal.SIGCONT, "frozen": signal.SIGSTOP, "killed": signal.SIGKILL}
+        for label, fault in faults.items():
+            longest = self.longest_write(self.system, fault)
+            self.recorder.add(f"longest write call, relay {label}", "s", longest)
+            self.remount()
+
+    def longest_write(self, cairn: RemoteCairn, fault: signal.Signals) -> float:
+        """Sends `fault` to the server that is receiving a stream, once the mount's buffer is full."""
+        def strike() -> str:
+            before = {part: self.link.sent_to_port(port) for part, port in PORTS.items()}
+            time.sleep(0.03)
+            victim = max(PORTS, key=lambda part: self.link.sent_to_port(PORTS[part]) - before[part])
+            cairn.parts[victim].send_signal(fault)
+            return victim
+
+        path, waits, half = cairn.mount_point / "relayed", [], 150
+        with concurrent.futures.ThreadPoolExecutor(1) as pool, open(path, "wb") as file:
+            for index in range(2 * half):
+                if index == half:
+                    struck = pool.submit(strike)
+                start = time.monotonic()
+                file.write(streams.block(0, index))
+                waits.append(time.monotonic() - start)
+            os.fsync(file.fileno())
+        if fault == signal.SIGKILL:
+            cairn.start_part(struck.result())
+        cairn.parts[struck.result()].send_signal(signal.SIGCONT)
+        path.unlink()
+        settle(cairn)
+        return max(waits[half:])
+
+
+GROUPS = {group.__name__: group for group in (LinkWorkloads.stream, LinkWorkloads.direct, LinkWorkloads.small,
+                                              LinkWorkloads.names, LinkWorkloads.relay, LinkWorkloads.image)}
