@@ -52,7 +52,7 @@ struct FileDataContext {
   Executor* executor = nullptr;  // for what may block, and timers: calls to the master, idle flushes
   Waiter* waiter = Waiter::ForThreads();
   SealGatherer* seals = nullptr;
-  SharedWindow* window = nullptr;
+  SharedWindow* window = nullptr;  // may be null: each file has the fixed window of its options
   LocalReader* local = nullptr;  // may be null: everything is read over the network
   WrittenTails* written = nullptr;  // may be null: what was written here is read again like everything else
   FilesAhead* ahead = nullptr;      // may be null: each file is asked for when it is read
@@ -122,6 +122,8 @@ class FileData {
   // After FlushDurable: whether the chunks alone tell a recovery what the commit would tell the master (but for the time of the
   // last write, if `times_too` is false), so that an fsync need not wait for it.
   virtual bool CommitIsRecoverable(bool times_too) const = 0;
+  // Another client waits for the lease: until it is given back, this file gets more than its share of a slow link.
+  virtual void Expedite() {}
   // Flushes, seals every chunk opened under the lease, returns all that is left to commit. `progress` is told
   // the dirty bytes left. On an error the lease can still be given back: TakeCommit has the seals that were
   // possible, Detach drops the rest (and counts a WriteError); the master then runs the configuration

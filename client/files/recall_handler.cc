@@ -157,6 +157,7 @@ std::shared_ptr<const void> RecallHandler::ReturnLease(const FilePtr& file, cons
     partial.set_dirty_bytes(dirty);
     session_->SendRecallReply(std::move(partial));
   };
+  file->data->Expedite();
   if (!item.deleting() && cache_->Lease(file->inode).kind == LeaseKind::kWrite) LetBurstGoOn(*file);
   const uint64_t entered_before = keep_read ? 0 : DropPagesUnderLease(file);
   BeginTransition(*file, false, [&] { progress(file->data->DirtyBytes()); });
