@@ -8,7 +8,7 @@
 //   auto created = client->Create(caller, kRootInode, "a", {.mode = 0644}, {.write = true});
 //   client->Write(created->handle, 0, bytes);  client->Close(created->handle);
 //
-// Every wait is bounded (options.*_timeout_ms) or ends when `interrupted` returns true (see InterruptScope).
+// Every wait is bounded (options.*_timeout_ms, unless options.hard) or ends when `interrupted` returns true (see InterruptScope).
 // Thread-safety: all methods may be called from any thread; calls on one handle may overlap. No method may be called from
 // within a listener.
 #pragma once
@@ -40,6 +40,12 @@ struct ClientOptions {
   int64_t connect_timeout_ms = 10'000;          // first contact
   AccessTimes access_times = AccessTimes::kNever;
   int64_t access_times_ms = 10'000;             // the master hears of them so much later at most
+  // False: the data path follows the master's write timeout. True: write_timeout_ms holds, also for reads
+  // and for requests that the master holds up for lack of chunkservers.
+  bool override_write_timeout = false;
+  // Calls wait for the master and for chunkservers without limit. write_timeout_ms bounds only SyncAll and
+  // the destructor.
+  bool hard = false;
 };
 
 // Told when something cached must go. Called from a thread of the library that holds no lock; the listener may block (it

@@ -1,5 +1,8 @@
 #include "client/interrupt.h"
 
+#include <algorithm>
+#include <chrono>
+#include <thread>
 #include <utility>
 #include <vector>
 
@@ -14,6 +17,9 @@ struct Scope {
 };
 // Scopes nest (a command inside a command); any of them interrupts.
 thread_local std::vector<Scope> scopes;
+thread_local CallScope* current_call = nullptr;
+
+constexpr int64_t kShortestWaitMs = 250;
 }  // namespace
 
 InterruptScope::InterruptScope(std::function<bool()> interrupted, std::function<void()> waiting) {
@@ -32,10 +38,32 @@ bool ThreadInterrupted() {
   return false;
 }
 
-void AboutToWait() {
+void AboutToWait(Awaited awaited) {
+  if (current_call != nullptr) current_call->awaited_ = awaited;
   for (const Scope& scope : scopes) {
     if (scope.waiting) scope.waiting();
   }
+}
+
+CallScope::CallScope(int64_t failed_ms) : outer_(std::exchange(current_call, this)), failed_ms_(failed_ms) {}
+
+CallScope::~CallScope() { current_call = outer_; }
+
+int64_t TimeLeftMs(int64_t timeout_ms) {
+  if (current_call == nullptr) return timeout_ms;
+  return std::max(timeout_ms - current_call->failed_ms(), std::min(timeout_ms, kShortestWaitMs));
+}
+
+void ChargeFailedWait(int64_t waited_ms) {
+  if (current_call != nullptr) current_call->failed_ms_ += std::max<int64_t>(waited_ms, 0);
+}
+
+Status PauseForLock(int attempt) {
+  AboutToWait();
+  if (ThreadInterrupted()) return {StatusCode::kInterrupted, "interrupted while waiting for another call"};
+  // Slow growth keeps the pause a small part of the time already waited.
+  std::this_thread::sleep_for(std::chrono::microseconds(10 * std::min(attempt + 1, 5'000)));
+  return Status::Ok();
 }
 
 }  // namespace cairn::client

@@ -4,17 +4,24 @@
 #include <functional>
 
 #include "client/files/open_file.h"
+#include "client/io/data_options.h"
 
 namespace cairn::client {
 namespace {
 
 constexpr size_t kRecallThreads = 32;
 
+int64_t QuorumTimeoutMs(const ClientOptions& options) {
+  if (options.hard) return kNoTimeLimitMs;
+  return options.override_write_timeout ? options.write_timeout_ms : 0;
+}
+
 SessionOptions SessionOptionsOf(const ClientParts& parts) {
   return {.masters = parts.options.masters,
           .name = parts.options.name,
           .host_id = parts.host_id,
           .request_timeout_ms = parts.options.request_timeout_ms,
+          .quorum_timeout_ms = QuorumTimeoutMs(parts.options),
           .connect_timeout_ms = parts.options.connect_timeout_ms};
 }
 
@@ -97,6 +104,7 @@ ClientImpl::ClientImpl(ClientParts parts)
       policies_(&master_) {}
 
 Result<std::unique_ptr<ClientImpl>> ClientImpl::Start(ClientParts parts) {
+  if (parts.options.hard) parts.options.request_timeout_ms = kNoTimeLimitMs;
   auto make_data_path = std::move(parts.make_data_path);
   std::unique_ptr<ClientImpl> client(new ClientImpl(std::move(parts)));
   CAIRN_RETURN_IF_ERROR(client->session_.Start());

@@ -45,6 +45,15 @@ struct DataPath {
   FilesAhead ahead{&ahead_context};
 };
 
+void SetTimeouts(const ClientOptions& options, int64_t cluster_write_timeout_ms, FileDataOptions* data) {
+  data->master_timeout_ms = options.hard ? kNoTimeLimitMs : options.request_timeout_ms;
+  if (options.hard || options.override_write_timeout) {
+    data->write_timeout_ms = data->read_timeout_ms = options.hard ? kNoTimeLimitMs : options.write_timeout_ms;
+  } else {
+    data->write_timeout_ms = cluster_write_timeout_ms > 0 ? cluster_write_timeout_ms : options.write_timeout_ms;
+  }
+}
+
 std::string DefaultName() {
   char host[256] = "unknown";
   gethostname(host, sizeof(host) - 1);
@@ -99,8 +108,7 @@ Result<std::unique_ptr<Client>> Client::Connect(const ClientOptions& options, Ca
                     .counters = &raw->counters};
     raw->context.options.window_bytes = options.window_bytes;
     raw->context.options.read_ahead_bytes = options.read_ahead_bytes;
-    raw->context.options.write_timeout_ms =
-        write_timeout_ms > 0 ? write_timeout_ms : options.write_timeout_ms;
+    SetTimeouts(options, write_timeout_ms, &raw->context.options);
     raw->context.options.host_id = host_id;
     raw->ahead_context = {raw->transport.get(), &raw->servers, clock, &raw->counters, raw->context.options};
     return

@@ -20,6 +20,22 @@ std::string OpName(const proto::Request& request) {
 
 constexpr auto kPoll = milliseconds(50);  // how soon an interruption is noticed
 
+constexpr auto kRepeatPause = milliseconds(300);
+
+// The write pipeline repeats its own requests, with the state that it has by then.
+bool MayRepeat(const proto::Request& request) {
+  return !request.has_announce() && !request.has_chunk_trouble() && !request.has_write_back();
+}
+
+Status PauseForChunkservers(steady_clock::time_point until) {
+  while (steady_clock::now() < until) {
+    AboutToWait(Awaited::kChunkservers);
+    std::this_thread::sleep_until(std::min(until, steady_clock::now() + kPoll));
+    if (ThreadInterrupted()) return {StatusCode::kInterrupted, "interrupted while waiting for chunkservers"};
+  }
+  return Status::Ok();
+}
+
 }  // namespace
 
 Session::Session(SessionOptions options, MasterConnector* connector, SessionObserver* observer,
@@ -79,18 +95,37 @@ void Session::Stop(bool goodbye) {
 }
 
 Result<proto::Reply> Session::Call(proto::Request request, const CallOptions& options) {
-  CAIRN_ASSIGN_OR_RETURN(const Ticket ticket, Begin(std::move(request), options));
-  return Wait(ticket);
+  const bool own_limit = options_.quorum_timeout_ms > 0;
+  const int64_t limit_ms = TimeLeftMs(own_limit ? options_.quorum_timeout_ms : write_timeout_ms());
+  const SteadyTime began = steady_clock::now();
+  const SteadyTime deadline = began + milliseconds(limit_ms);
+  for (int64_t left_ms = limit_ms;;) {
+    CAIRN_ASSIGN_OR_RETURN(const Ticket ticket, Begin(std::move(request), options));
+    Result<proto::Reply> reply = Wait(ticket);
+    if (reply.code() != StatusCode::kNoQuorum) return reply;
+    request = ticket.call_->message->request();
+    if (own_limit && MayRepeat(request)) {
+      if (left_ms == limit_ms && steady_clock::now() < deadline)
+        CAIRN_LOG(Warning, "{} waits for chunkservers: {}", OpName(request), reply.status().message());
+      CAIRN_RETURN_IF_ERROR(PauseForChunkservers(std::min(deadline, steady_clock::now() + kRepeatPause)));
+      left_ms = std::chrono::floor<milliseconds>(deadline - steady_clock::now()).count();
+      if (left_ms > 0) continue;
+    }
+    ChargeFailedWait(std::chrono::floor<milliseconds>(steady_clock::now() - began).count());
+    return reply;
+  }
 }
 
 Result<proto::Reply> Session::Wait(const Ticket& ticket) {
-  AboutToWait();
+  AboutToWait(Awaited::kMaster);
   std::unique_lock lock(mu_);
-  return Await(lock, ticket.call_, ticket.deadline_);
+  Result<proto::Reply> reply = Await(lock, ticket.call_, ticket.deadline_);
+  if (ticket.call_->abandoned && reply.code() != StatusCode::kInterrupted) ChargeFailedWait(ticket.timeout_ms_);
+  return reply;
 }
 
 Result<Session::Ticket> Session::Begin(proto::Request request, const CallOptions& options) {
-  const int64_t timeout_ms = options.timeout_ms > 0 ? options.timeout_ms : options_.request_timeout_ms;
+  const int64_t timeout_ms = TimeLeftMs(options.timeout_ms > 0 ? options.timeout_ms : options_.request_timeout_ms);
   const SteadyTime deadline = steady_clock::now() + milliseconds(timeout_ms);
   auto call = std::make_shared<Pending>();
   call->on_reply = options.on_reply;
@@ -102,10 +137,11 @@ Result<Session::Ticket> Session::Begin(proto::Request request, const CallOptions
   while (pending_.size() >= options_.max_outstanding && !stopping_) {
     if (ThreadInterrupted()) return Status(StatusCode::kInterrupted, "interrupted");
     if (steady_clock::now() >= deadline) {
+      ChargeFailedWait(timeout_ms);
       return Status(StatusCode::kResourceExhausted,
                     std::to_string(options_.max_outstanding) + " requests to the master are unanswered");
     }
-    AboutToWait();
+    AboutToWait(Awaited::kMaster);
     changed_.wait_for(lock, kPoll);
   }
   if (stopping_) return Status(StatusCode::kCancelled, "the client is shutting down");
@@ -125,6 +161,7 @@ Result<Session::Ticket> Session::Begin(proto::Request request, const CallOptions
     Drain(lock);
   }
   ticket.deadline_ = deadline;
+  ticket.timeout_ms_ = timeout_ms;
   return ticket;
 }
 
@@ -216,12 +253,13 @@ Status Session::WaitLeasesValid(int64_t timeout_ms) {
     if (ThreadInterrupted())
       return Status(StatusCode::kInterrupted, "interrupted while waiting for the master");
     if (steady_clock::now() >= deadline) {
+      ChargeFailedWait(timeout_ms);
       return last_error_.ok() ? Status(StatusCode::kUnavailable, "the master does not answer renewals")
                               : last_error_;
     }
     renew_now_ = true;
     keeper_wake_.notify_all();
-    AboutToWait();
+    AboutToWait(Awaited::kMaster);
     changed_.wait_for(lock, kPoll);
   }
   return Status::Ok();

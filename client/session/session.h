@@ -47,6 +47,7 @@ struct SessionOptions {
   std::string name;
   std::string host_id;
   int64_t request_timeout_ms = 30'000;
+  int64_t quorum_timeout_ms = 0;  // for requests that wait for chunkservers; 0: the master's write timeout
   int64_t connect_timeout_ms = 10'000;
   int64_t backoff_min_ms = 50;
   int64_t backoff_max_ms = 1'000;
@@ -107,7 +108,7 @@ class Session {
 
   // The reply, if its status is ok, otherwise that status. kTimeout: sent, but not answered in time.
   // kUnavailable: not even sent. kMayHaveCommitted: a mutation whose session was lost. kInterrupted: see
-  // InterruptScope.
+  // InterruptScope. A request that is refused with kNoQuorum is repeated until quorum_timeout_ms have passed.
   Result<proto::Reply> Call(proto::Request request, const CallOptions& options = {});
   // Sends a request that nobody waits for: only the observer hears of the reply. It is sent again, also in a new session, until
   // there is one. With `elsewhere` another thread writes it (for callers that must not block, as the observer).
@@ -240,6 +241,7 @@ class Session::Ticket {
   friend class Session;
   std::shared_ptr<Pending> call_;
   SteadyTime deadline_;
+  int64_t timeout_ms_ = 0;
 };
 
 }  // namespace cairn::client
