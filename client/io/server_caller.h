@@ -14,7 +14,7 @@
 
 namespace cairn::client {
 
-// Time limit of one read or extent request.
+// How long one read or extent request may go without progress.
 inline constexpr int64_t kAskTimeoutMs = 5000;
 
 class ServerCaller {
@@ -25,6 +25,9 @@ class ServerCaller {
   // As Transport::Call. A server without a known address fails with kUnavailable.
   void Call(ServerId server, wire::MessageType type, net::SharedBytes meta, net::SharedBytes data,
             int64_t timeout_ms, Transport::Callback done) const;
+  int64_t ProgressNanos(ServerId server, int64_t called_ns) const {
+    return transport_.ProgressNanos(server, called_ns);
+  }
 
  private:
   DataCounters& counters_;

@@ -29,6 +29,8 @@ class Transport {
   virtual Outcome CallBlocking(const net::Peer& peer, wire::MessageType type, std::span<const std::byte> meta,
                                int64_t timeout_ms, const UseReply& use) = 0;
   virtual Load Outstanding(ServerId server) const = 0;
+  // A transport that delivers whole messages has no progress to report.
+  virtual int64_t ProgressNanos(ServerId server, int64_t called_ns) const { return 0; }
   virtual net::BufferPool& pool() = 0;
 
   // Batches the calls that this thread makes in its scope, in which it never waits.
@@ -62,6 +64,9 @@ class NetTransport final : public Transport {
     return client_->CallBlocking(peer, type, meta, timeout_ms, use);
   }
   Load Outstanding(ServerId server) const override { return client_->Outstanding(server); }
+  int64_t ProgressNanos(ServerId server, int64_t called_ns) const override {
+    return client_->ProgressNanos(server, called_ns);
+  }
   net::BufferPool& pool() override { return client_->pool(); }
 
  private:

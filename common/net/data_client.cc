@@ -40,7 +40,7 @@ class DataClient::Impl : public std::enable_shared_from_this<Impl> {
     wire::MessageType type;
     SharedBytes meta;
     SharedBytes data;
-    int64_t deadline_ns = 0;
+    ServerLink::Timing timing;
     Callback done;
   };
 
@@ -78,14 +78,14 @@ class DataClient::Impl : public std::enable_shared_from_this<Impl> {
     PostDrain();
   }
 
-  void Call(const Peer& peer, wire::MessageType type, SharedBytes meta, SharedBytes data, int64_t deadline_ns,
+  void Call(const Peer& peer, wire::MessageType type, SharedBytes meta, SharedBytes data, ServerLink::Timing timing,
             Callback done) {
     if (closed_) {
       loop_->Defer(
           [done = std::move(done)] { done(Status(StatusCode::kCancelled, "the client is closed"), {}, {}); });
       return;
     }
-    LinkTo(peer)->Call(type, std::move(meta), std::move(data), deadline_ns, std::move(done));
+    LinkTo(peer)->Call(type, std::move(meta), std::move(data), timing, std::move(done));
   }
 
   Outcome CallBlocking(const Peer& peer, wire::MessageType type, std::span<const std::byte> meta, int64_t timeout_ms,
@@ -129,6 +129,11 @@ class DataClient::Impl : public std::enable_shared_from_this<Impl> {
     return link ? link->load() : Load{};
   }
 
+  int64_t ProgressAt(ServerId server, int64_t called_ns) {
+    const std::shared_ptr<ServerLink> link = Find(server);
+    return link ? link->ProgressNanos(called_ns) : 0;
+  }
+
  private:
   // Connections that nobody uses any more are closed.
   void SweepLater() {
@@ -160,7 +165,7 @@ class DataClient::Impl : public std::enable_shared_from_this<Impl> {
         queued_bytes_ = 0;
       }
       for (Queued& call : calls) {
-        Call(call.peer, call.type, std::move(call.meta), std::move(call.data), call.deadline_ns,
+        Call(call.peer, call.type, std::move(call.meta), std::move(call.data), call.timing,
              std::move(call.done));
       }
     }
@@ -252,7 +257,8 @@ DataClient::Gather::~Gather() {
 
 void DataClient::Call(const Peer& peer, wire::MessageType type, SharedBytes meta, SharedBytes data,
                       int64_t deadline_ns, Callback done) {
-  impl_->Enqueue({peer, type, std::move(meta), std::move(data), deadline_ns, std::move(done)});
+  const int64_t now = impl_->loop()->clock()->NowNanos();
+  impl_->Enqueue({peer, type, std::move(meta), std::move(data), {now, deadline_ns - now}, std::move(done)});
 }
 
 DataClient::Outcome DataClient::CallBlocking(
@@ -271,6 +277,10 @@ void DataClient::Disconnect(ServerId server, std::string reason) {
 }
 
 DataClient::Load DataClient::Outstanding(ServerId server) const { return impl_->OutstandingAt(server); }
+
+int64_t DataClient::ProgressNanos(ServerId server, int64_t called_ns) const {
+  return impl_->ProgressAt(server, called_ns);
+}
 
 BufferPool& DataClient::pool() { return impl_->pool(); }
 

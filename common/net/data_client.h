@@ -15,11 +15,11 @@
 // fail at once with its reason until the backoff is over.
 //
 // Errors given to the callback, all naming server and address: kUnavailable (cannot connect, connection
-// lost), kTimeout (no answer by the deadline), kWrongCluster, kVersionMismatch, kMalformed (the peer's bytes
+// lost), kTimeout (no progress in time), kWrongCluster, kVersionMismatch, kMalformed (the peer's bytes
 // make no sense), kResourceExhausted (too much outstanding to this server), kCancelled (Disconnect or
 // destruction). A reply that arrived gives kOk, also when the Status inside its meta is an error.
 //
-// Thread-safety: Call, SetCluster, Disconnect and Outstanding may be called from any thread; callbacks run on
+// Thread-safety: Call, SetCluster, Disconnect, Outstanding and ProgressNanos may be called from any thread; callbacks run on
 // the loop's thread and must not block. Requests to one server arrive in the order of the calls, also when
 // they come from different threads that order them by a lock. The object must be destroyed on the loop's
 // thread, or after the loop has stopped.
@@ -71,6 +71,9 @@ class DataClient {
 
   // Sends a request. `deadline_ns` is a time of the loop's clock. A peer whose address has changed is
   // connected to anew. The callback runs exactly once, never inside Call itself.
+  //
+  // The time from now to the deadline is how long the request may go without progress (see ProgressNanos), so
+  // a full link or a slow disk never fails it. Time in which this process was stopped does not count.
   void Call(const Peer& peer, wire::MessageType type, SharedBytes meta, SharedBytes data, int64_t deadline_ns,
             Callback done);
 
@@ -119,8 +122,16 @@ class DataClient {
     size_t bytes = 0;             // meta and data of requests not answered yet
     int64_t smoothed_rtt_ns = 0;  // of answered requests; 0: none yet
     bool connected = false;
+    // When the server last sent anything, or acknowledged bytes of the oldest request; 0: never.
+    int64_t progress_ns = 0;
+    size_t unacked_bytes = 0;            // queued here or on the wire; sampled every 20 ms
+    uint64_t sent_bytes_per_second = 0;  // while bytes were waiting for the link; 0: not known
   };
   Load Outstanding(ServerId server) const;
+  // When a request made at `called_ns` last came closer to its answer: the server acknowledged bytes of it or
+  // of an earlier request, or sent bytes of a reply to one of those. May be 0 or before `called_ns`, and lags
+  // by up to 20 ms.
+  int64_t ProgressNanos(ServerId server, int64_t called_ns) const;
 
   // Receive buffers; also usable for buffers to send.
   BufferPool& pool();

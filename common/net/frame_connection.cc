@@ -48,6 +48,8 @@ void FrameConnection::SetLimits(uint32_t max_meta_bytes, uint32_t max_data_bytes
   options_.max_data_bytes = max_data_bytes;
 }
 
+size_t FrameConnection::UnackedBytes() const { return closed_ ? 0 : queued_bytes_ + UnackedSocketBytes(stream_->fd()); }
+
 void FrameConnection::UpdateEvents() {
   if (closed_) return;
   const uint32_t wanted = (paused_ ? 0u : uint32_t{EPOLLIN}) | (send_blocked_ ? uint32_t{EPOLLOUT} : 0u);

@@ -21,6 +21,7 @@
 #include <cstdint>
 #include <deque>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <vector>
@@ -85,6 +86,10 @@ class FrameConnection final : public FdHandler, public std::enable_shared_from_t
   // When bytes last arrived, and whether a frame is half received.
   int64_t last_received_ns() const { return last_received_ns_; }
   bool in_the_middle_of_a_frame() const { return have_header_ || begin_ != end_; }
+  // The request id of the frame that is half received, once its header is here.
+  std::optional<uint64_t> arriving_id() const { return have_header_ ? std::optional(header_.request_id) : std::nullopt; }
+  // What is queued, and what the peer's kernel has not acknowledged yet. Costs a system call.
+  size_t UnackedBytes() const;
 
   void OnEvents(uint32_t epoll_events) override;
 

@@ -12,6 +12,10 @@ namespace {
 constexpr uint64_t kHelloId = 0;  // requests are numbered from 1
 // A request is overdue and nothing at all arrived for this long: the peer is taken for dead.
 constexpr int64_t kSilenceNanos = 5 * kNanosPerSecond;
+// Acknowledgements cause no event, so they are polled while requests are outstanding.
+constexpr int64_t kLinkTickNanos = 20 * kNanosPerMilli;
+// A tick that is this late means that the process was stopped.
+constexpr int64_t kStoppedNanos = 500 * kNanosPerMilli;
 
 }  // namespace
 
@@ -62,7 +66,10 @@ DataClient::Load ServerLink::load() const {
   return {.requests = outstanding_requests_.load(),
           .bytes = outstanding_bytes_.load(),
           .smoothed_rtt_ns = smoothed_rtt_ns_.load(),
-          .connected = ready_.load()};
+          .connected = ready_.load(),
+          .progress_ns = progress_ns_.load(),
+          .unacked_bytes = unacked_bytes_.load(),
+          .sent_bytes_per_second = sent_bytes_per_second_.load()};
 }
 
 std::string ServerLink::reached_at() const {
@@ -74,7 +81,7 @@ void ServerLink::FailSoon(DataClient::Callback done, Status why) {
   loop_->Defer([done = std::move(done), why = std::move(why)] { done(why, {}, {}); });
 }
 
-void ServerLink::Call(wire::MessageType type, SharedBytes meta, SharedBytes data, int64_t deadline_ns,
+void ServerLink::Call(wire::MessageType type, SharedBytes meta, SharedBytes data, Timing timing,
                       DataClient::Callback done) {
   const size_t bytes = meta.size() + data.size();
   if (meta.size() > wire::kMaxMetaBytes || data.size() > wire::kMaxDataBytes) {
@@ -95,11 +102,12 @@ void ServerLink::Call(wire::MessageType type, SharedBytes meta, SharedBytes data
   }
   const uint64_t id = next_id_++;
   Request& request = requests_[id];
-  request = {type, std::move(meta), std::move(data), bytes, deadline_ns, 0, std::move(done)};
+  const int64_t deadline_ns = timing.called_ns + timing.timeout_ns;
+  request = {type, std::move(meta), std::move(data), bytes, timing, deadline_ns, 0, std::move(done)};
   outstanding_requests_.fetch_add(1);
   outstanding_bytes_.fetch_add(bytes);
   deadlines_.emplace(deadline_ns, id);
-  ArmDeadline();
+  ArmTick();
   if (state_ == State::kReady) {
     SendRequest(id, request);
     return;
@@ -110,6 +118,7 @@ void ServerLink::Call(wire::MessageType type, SharedBytes meta, SharedBytes data
 
 void ServerLink::SendRequest(uint64_t id, Request& request) {
   request.sent_ns = Now();
+  meter_.OnQueued(wire::kHeaderBytes + request.bytes, request.timing.called_ns);
   connection_->Send(static_cast<uint8_t>(request.type), id, std::move(request.meta), std::move(request.data));
   request.meta = {};
   request.data = {};
@@ -241,12 +250,14 @@ void ServerLink::OnFrame(FrameConnection& connection, Frame frame) {
     }
     return OnHelloReply(frame);
   }
+  const int64_t now = Now();
+  NoteReplyBytes(frame.header.request_id, now);
   const auto found = requests_.find(frame.header.request_id);
   if (found == requests_.end() && is_reply) return;  // its deadline has passed
   if (!is_reply || found->second.sent_ns == 0 || found->second.type != type) {
     return Reset(Name(Status(StatusCode::kMalformed, "the peer sent a reply to what was not asked")));
   }
-  const int64_t took = Now() - found->second.sent_ns;
+  const int64_t took = now - found->second.sent_ns;
   const int64_t before = smoothed_rtt_ns_.load();
   smoothed_rtt_ns_ = before == 0 ? took : before + (took - before) / 8;
   Complete(frame.header.request_id, Status::Ok(), frame.meta, std::move(frame.data));
@@ -273,6 +284,8 @@ void ServerLink::AttemptFailed(Status why) {
 void ServerLink::Disconnected() {
   state_ = State::kIdle;
   ready_ = false;
+  meter_ = {};
+  unacked_bytes_ = 0;
   ++attempt_;
   loop_->CancelTimer(connect_timer_);
   connect_timer_ = 0;
@@ -306,35 +319,63 @@ void ServerLink::FailAll(const Status& why) {
   std::vector<uint64_t> ids;
   ids.reserve(requests_.size());
   for (const auto& [id, request] : requests_) ids.push_back(id);
-  std::sort(ids.begin(), ids.end());
   waiting_.clear();
   for (uint64_t id : ids) Complete(id, why, {}, {});
 }
 
-void ServerLink::ArmDeadline() {
-  if (deadlines_.empty()) return;
-  const int64_t first = deadlines_.begin()->first;
-  if (deadline_timer_ != 0 && armed_ns_ <= first) return;
-  loop_->CancelTimer(deadline_timer_);
-  armed_ns_ = first;
-  deadline_timer_ = loop_->AddTimer(first, [weak = weak_from_this()] {
-    if (const auto self = weak.lock()) self->OnDeadline();
+void ServerLink::ArmTick() {
+  if (tick_due_ns_ != 0 || requests_.empty()) return;
+  tick_due_ns_ = Now() + kLinkTickNanos;
+  loop_->AddTimer(tick_due_ns_, [weak = weak_from_this()] {
+    if (const auto self = weak.lock()) self->OnTick();
   });
 }
 
-void ServerLink::OnDeadline() {
-  deadline_timer_ = 0;
+void ServerLink::OnTick() {
   const int64_t now = Now();
+  if (now - std::exchange(tick_due_ns_, 0) >= kStoppedNanos) resumed_ns_ = now;
+  if (state_ == State::kReady) SampleProgress(now);
+  ExpireRequests(now);
+  ArmTick();
+}
+
+void ServerLink::SampleProgress(int64_t now) {
+  unacked_bytes_ = connection_->UnackedBytes();
+  if (const auto called_ns = meter_.Sample(unacked_bytes_, now)) progress_.Note(*called_ns, now);
+  sent_bytes_per_second_ = meter_.bytes_per_second();
+  const int64_t received_ns = connection_->last_received_ns();
+  if (std::exchange(sampled_received_ns_, received_ns) != received_ns) {
+    if (const auto id = connection_->arriving_id()) NoteReplyBytes(*id, now);
+  }
+  if (requests_.empty()) return;
+  progress_ns_ = std::max(progress_ns_.load(), progress_.Latest(requests_.begin()->second.timing.called_ns));
+}
+
+void ServerLink::NoteReplyBytes(uint64_t id, int64_t now) {
+  progress_ns_ = now;
+  // The reply to a request that was given up still has to pass before those to later ones.
+  const auto next = requests_.lower_bound(id);
+  if (next != requests_.end()) progress_.Note(next->second.timing.called_ns, now);
+}
+
+void ServerLink::ExpireRequests(int64_t now) {
   bool silent = false;
   while (!deadlines_.empty() && deadlines_.begin()->first <= now) {
     const uint64_t id = deadlines_.begin()->second;
-    const Request& request = requests_.at(id);
+    Request& request = requests_.at(id);
+    const int64_t progress_ns = std::max({request.sent_ns, resumed_ns_, progress_.Latest(request.timing.called_ns)});
+    if (now - progress_ns < request.timing.timeout_ns) {
+      deadlines_.erase(deadlines_.begin());
+      request.deadline_ns = progress_ns + request.timing.timeout_ns;
+      deadlines_.emplace(request.deadline_ns, id);
+      continue;
+    }
     std::string why = "no answer in time";
     if (request.sent_ns == 0) {
       why = "not connected in time";
     } else {
       const int64_t quiet_since =
-          std::max(request.sent_ns, connection_ ? connection_->last_received_ns() : 0);
+          std::max(progress_ns, connection_ ? connection_->last_received_ns() : 0);
       silent |= now - quiet_since >= kSilenceNanos;
       why += " (" + std::to_string((now - request.sent_ns) / kNanosPerMilli) + " ms)";
     }
@@ -344,7 +385,6 @@ void ServerLink::OnDeadline() {
     Reset(Name(Status(StatusCode::kTimeout,
                       "nothing was heard for " + std::to_string(kSilenceNanos / kNanosPerSecond) + " s")));
   }
-  ArmDeadline();
 }
 
 }  // namespace cairn::net

@@ -1,26 +1,28 @@
 // The connection of a DataClient to one chunkserver: connects on demand, says Hello, numbers the requests,
-// matches the replies, keeps the deadlines.
+// matches the replies, and fails requests that make no progress.
 //
 //   idle --Call--> connecting (name, TCP, Hello) --> ready --lost--> idle
 //                       \--failed--> backoff (calls fail at once) --time--> idle
 //
-// Thread-safety: everything on the loop's thread, except load() and reached_at().
+// Thread-safety: everything on the loop's thread, except load(), ProgressNanos() and reached_at().
 #pragma once
 
 #include <atomic>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <set>
 #include <string>
-#include <unordered_map>
 #include <utility>
 #include <vector>
 
 #include "common/net/data_client.h"
 #include "common/net/event_loop.h"
 #include "common/net/frame_connection.h"
+#include "common/net/progress_log.h"
 #include "common/net/resolver.h"
+#include "common/net/send_meter.h"
 
 namespace cairn::net {
 
@@ -30,13 +32,18 @@ class ServerLink final : public FrameConnection::Owner, public std::enable_share
              std::shared_ptr<BufferPool> pool);
   ~ServerLink() override;
 
-  void Call(wire::MessageType type, SharedBytes meta, SharedBytes data, int64_t deadline_ns,
+  struct Timing {
+    int64_t called_ns = 0;
+    int64_t timeout_ns = 0;  // without progress
+  };
+  void Call(wire::MessageType type, SharedBytes meta, SharedBytes data, Timing timing,
             DataClient::Callback done);
   // Everything outstanding fails; the link can be used again.
   void Reset(const Status& why);
 
   const Peer& peer() const { return peer_; }
   DataClient::Load load() const;
+  int64_t ProgressNanos(int64_t called_ns) const { return progress_.Latest(called_ns); }
   // The numeric address at which the server greeted last; empty: it never did.
   std::string reached_at() const;
 
@@ -52,7 +59,8 @@ class ServerLink final : public FrameConnection::Owner, public std::enable_share
     SharedBytes meta;  // until sent
     SharedBytes data;
     size_t bytes = 0;
-    int64_t deadline_ns = 0;
+    Timing timing;
+    int64_t deadline_ns = 0;  // when its progress is looked at next
     int64_t sent_ns = 0;  // 0: waits for the connection
     DataClient::Callback done;
   };
@@ -69,8 +77,11 @@ class ServerLink final : public FrameConnection::Owner, public std::enable_share
   void Complete(uint64_t id, const Status& status, std::span<const std::byte> meta, SharedBytes data);
   void FailAll(const Status& why);
   void FailSoon(DataClient::Callback done, Status why);
-  void ArmDeadline();
-  void OnDeadline();
+  void ArmTick();
+  void OnTick();
+  void SampleProgress(int64_t now);
+  void NoteReplyBytes(uint64_t id, int64_t now);
+  void ExpireRequests(int64_t now);
   Status Name(const Status& why) const;  // with server and address
   int64_t Now() const { return loop_->clock()->NowNanos(); }
 
@@ -93,15 +104,21 @@ class ServerLink final : public FrameConnection::Owner, public std::enable_share
   Status last_error_;
 
   uint64_t next_id_ = 1;
-  std::unordered_map<uint64_t, Request> requests_;
+  std::map<uint64_t, Request> requests_;
   std::vector<uint64_t> waiting_;  // not sent yet, in order
   std::set<std::pair<int64_t, uint64_t>> deadlines_;
-  EventLoop::TimerId deadline_timer_ = 0;
-  int64_t armed_ns_ = 0;
+  int64_t tick_due_ns_ = 0;  // 0: not armed
+  int64_t resumed_ns_ = 0;   // when this process last continued after a stop
+  int64_t sampled_received_ns_ = 0;
+  SendMeter meter_;
+  ProgressLog progress_;
 
   std::atomic<size_t> outstanding_requests_{0};
   std::atomic<size_t> outstanding_bytes_{0};
   std::atomic<int64_t> smoothed_rtt_ns_{0};
+  std::atomic<int64_t> progress_ns_{0};
+  std::atomic<size_t> unacked_bytes_{0};
+  std::atomic<uint64_t> sent_bytes_per_second_{0};
   std::atomic<bool> ready_{false};
   mutable std::mutex mu_;
   std::string reached_at_;  // guarded by mu_

@@ -1,7 +1,11 @@
 #include "common/net/socket.h"
 
 #include <fcntl.h>
+#include <linux/pkt_sched.h>
+#include <linux/sockios.h>
+#include <netinet/ip.h>
 #include <netinet/tcp.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -64,6 +68,17 @@ void AvoidPacingWithinMachine(const Socket& socket, const SocketAddress& peer) {
   if (!host.starts_with("127.") && (!own.ok() || HostOf(own->ToString()) != host)) return;
   constexpr std::string_view kReno = "reno";  // is in every kernel, and allowed to everybody
   setsockopt(socket.fd(), IPPROTO_TCP, TCP_CONGESTION, kReno.data(), kReno.size());
+}
+
+void PreferOverBulkData(int fd) {
+  SetOption(fd, IPPROTO_IP, IP_TOS, IPTOS_DSCP_AF21);  // "low-latency data" in RFC 4594
+  SetOption(fd, IPPROTO_IPV6, IPV6_TCLASS, IPTOS_DSCP_AF21);
+  SetOption(fd, SOL_SOCKET, SO_PRIORITY, TC_PRIO_INTERACTIVE);  // last: IP_TOS overwrites it
+}
+
+size_t UnackedSocketBytes(int fd) {
+  int bytes = 0;
+  return ioctl(fd, SIOCOUTQ, &bytes) == 0 && bytes > 0 ? static_cast<size_t>(bytes) : 0;
 }
 
 Status MakeBlocking(const Socket& socket) {

@@ -57,5 +57,9 @@ void SetStreamOptions(const Socket& socket, int buffer_bytes);
 // Between two processes of one machine there is no network to protect, and a congestion control that paces (BBR) spends more on its timers
 // than the transfer costs. Connections to other machines keep the system's choice. Precondition: connected, or connecting, to `peer`.
 void AvoidPacingWithinMachine(const Socket& socket, const SocketAddress& peer);
+// Marks a connection to or from the master as interactive, so that queues with priorities let it pass file data.
+void PreferOverBulkData(int fd);
+// Bytes written to the socket that the peer has not acknowledged; 0 if the system does not tell.
+size_t UnackedSocketBytes(int fd);
 
 }  // namespace cairn::net
