@@ -100,6 +100,7 @@ Result<proto::Reply> Session::Call(proto::Request request, const CallOptions& op
   const SteadyTime began = steady_clock::now();
   const SteadyTime deadline = began + milliseconds(limit_ms);
   for (int64_t left_ms = limit_ms;;) {
+    if (left_ms < write_timeout_ms()) request.set_wait_ms(static_cast<uint32_t>(left_ms));
     CAIRN_ASSIGN_OR_RETURN(const Ticket ticket, Begin(std::move(request), options));
     Result<proto::Reply> reply = Wait(ticket);
     if (reply.code() != StatusCode::kNoQuorum) return reply;
