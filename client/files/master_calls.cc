@@ -68,7 +68,14 @@ Status MasterCalls::TellLostCommands() {
 
 Result<std::vector<ChunkPlace>> MasterCalls::Announce(InodeId inode, Epoch lease, uint64_t first,
                                                       uint32_t count, const std::vector<SealedChunk>& seals) {
-  std::optional<Session::Ticket> told;
+  return std::move(AnnounceEach(inode, lease, {{first, count}}, seals).front());
+}
+
+std::vector<Result<std::vector<ChunkPlace>>> MasterCalls::AnnounceEach(InodeId inode, Epoch lease,
+                                                                       const std::vector<ChunkRange>& ranges,
+                                                                       std::vector<SealedChunk> seals) {
+  using Results = std::vector<Result<std::vector<ChunkPlace>>>;
+  std::optional<Result<Session::Ticket>> told;
   if (!seals.empty()) {
     // Right before the announcement; sizes and times are left to the ordinary commits, which are in order
     // among themselves.
@@ -77,20 +84,36 @@ Result<std::vector<ChunkPlace>> MasterCalls::Announce(InodeId inode, Epoch lease
     commit->set_inode(inode.value());
     commit->set_lease(lease.value());
     commit->set_keep(proto::LEASE_WRITE);
-    FillCommit({.seals = seals}, commit);
+    FillCommit({.seals = std::move(seals)}, commit);
     commits.mutable_credentials()->set_groups_known(true);
-    CAIRN_ASSIGN_OR_RETURN(told, session_->Begin(std::move(commits)));
+    told = session_->Begin(std::move(commits));
+    if (!told->ok()) return Results(ranges.size(), told->status());
   }
-  proto::Request request;
-  proto::AnnounceOp* op = request.mutable_announce();
-  op->set_inode(inode.value());
-  op->set_lease(lease.value());
-  op->set_first(first);
-  op->set_count(count);
-  const Result<proto::Reply> reply = CallSystem(std::move(request));
-  if (told) CAIRN_RETURN_IF_ERROR(session_->Wait(*told).status());
-  if (!reply.ok()) return reply.status();
-  return FromProto(reply->layout().chunks());
+  std::vector<Result<Session::Ticket>> tickets;
+  tickets.reserve(ranges.size());
+  for (const ChunkRange& range : ranges) {
+    proto::Request request;
+    proto::AnnounceOp* op = request.mutable_announce();
+    op->set_inode(inode.value());
+    op->set_lease(lease.value());
+    op->set_first(range.first);
+    op->set_count(range.count);
+    request.mutable_credentials()->set_groups_known(true);
+    const bool refused = !tickets.empty() && !tickets.back().ok();
+    tickets.push_back(refused ? tickets.back() : session_->Begin(std::move(request)));
+  }
+  Results results(ranges.size(), std::vector<ChunkPlace>());
+  for (size_t i = ranges.size(); i-- > 0;) {  // the last first, so that this thread is woken once
+    const Result<proto::Reply> reply = tickets[i].ok() ? session_->Wait(*tickets[i]) : tickets[i].status();
+    if (reply.ok()) {
+      results[i] = FromProto(reply->layout().chunks());
+    } else {
+      results[i] = reply.status();
+    }
+  }
+  const Status sealed = told ? session_->Wait(**told).status() : Status::Ok();
+  if (!sealed.ok()) return Results(ranges.size(), sealed);
+  return results;
 }
 
 Result<std::vector<ChunkPlace>> MasterCalls::Layout(InodeId inode, uint64_t first, uint32_t count) {

@@ -38,6 +38,9 @@ class MasterCalls final : public MasterPort {
 
   Result<std::vector<ChunkPlace>> Announce(InodeId inode, Epoch lease, uint64_t first, uint32_t count,
                                            const std::vector<SealedChunk>& seals) override;
+  std::vector<Result<std::vector<ChunkPlace>>> AnnounceEach(InodeId inode, Epoch lease,
+                                                            const std::vector<ChunkRange>& ranges,
+                                                            std::vector<SealedChunk> seals) override;
   Result<std::vector<ChunkPlace>> Layout(InodeId inode, uint64_t first, uint32_t count) override;
   Result<std::vector<ChunkPlace>> ExistingChunks(InodeId inode, uint64_t first, uint32_t count) override;
   Result<ChunkPlace> ChunkTrouble(InodeId inode, ChunkId chunk, Epoch epoch,

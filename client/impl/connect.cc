@@ -9,6 +9,7 @@
 #include "client/read/local_reader.h"
 #include "client/io/scheduler.h"
 #include "client/write/seal_gatherer.h"
+#include "client/write/shared_window.h"
 #include "client/data/server_sync.h"
 #include "client/write/written_tails.h"
 #include "client/impl/client_impl.h"
@@ -22,7 +23,10 @@ namespace {
 // What all files of one client share.
 struct DataPath {
   explicit DataPath(const ClientOptions& options)
-      : dirty(options.dirty_limit_bytes), clean(options.cache_bytes), written(options.cache_bytes / 2) {}
+      : dirty(options.dirty_limit_bytes),
+        window(options.dirty_limit_bytes),
+        clean(options.cache_bytes),
+        written(options.cache_bytes / 2) {}
   ~DataPath() {
     // Requests under way call back into the files: these are gone by now, and the loop stops before what it
     // calls.
@@ -31,6 +35,7 @@ struct DataPath {
 
   ServerDirectory servers;
   ByteBudget dirty;
+  SharedWindow window;
   ByteBudget clean;
   WrittenTails written;
   DataCounters counters;
@@ -102,6 +107,7 @@ Result<std::unique_ptr<Client>> Client::Connect(const ClientOptions& options, Ca
                     .clean_budget = &raw->clean,
                     .executor = &raw->scheduler,
                     .seals = raw->seals.get(),
+                    .window = &raw->window,
                     .local = raw->local.get(),
                     .written = &raw->written,
                     .ahead = &raw->ahead,

@@ -22,6 +22,7 @@ struct DataCounters {
   std::atomic<uint64_t> corrupt_replies{0};  // read replies whose checksums did not match
   std::atomic<uint64_t> dropped_members{0};  // laggards and failures left out of their epoch
   std::atomic<uint64_t> reconfigurations{0};
+  std::atomic<uint64_t> mutation_answers{0};  // from any member
   std::atomic<uint64_t> chunk_visits{0};      // times the write pipeline looked up a chunk's state
   std::atomic<uint64_t> read_ahead_bytes{0};  // fetched ahead of the caller
   std::atomic<uint64_t> bytes_copied{0};      // from file to file by chunkservers

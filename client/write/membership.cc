@@ -38,6 +38,7 @@ void Membership::NoteSent(ChunkState& chunk, ServerId server, int64_t now) {
 }
 
 void Membership::NoteAnswer(ChunkState& chunk, ServerId server, int64_t now) {
+  ++counters_.mutation_answers;
   chunk.heard_ns.Ensure(server) = answered_ns_.Ensure(server) = now;
 }
 
