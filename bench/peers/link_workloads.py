@@ -9,6 +9,7 @@ import pathlib
 import random
 import shutil
 import signal
+import threading
 import time
 
 import streams
@@ -140,25 +141,32 @@ class LinkWorkloads:
 
     def longest_write(self, cairn: RemoteCairn, fault: signal.Signals) -> float:
         """Sends `fault` to the server that is receiving a stream, once the mount's buffer is full."""
-        def strike() -> str:
+        path, waits, half = cairn.mount_point / "relayed", [], 150
+        halfway = threading.Event()
+
+        def write() -> None:
+            streams.keep_descriptors_private()
+            with open(path, "wb") as file:
+                for index in range(2 * half):
+                    if index == half:
+                        halfway.set()
+                    start = time.monotonic()
+                    file.write(streams.block(0, index))
+                    waits.append(time.monotonic() - start)
+                os.fsync(file.fileno())
+
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            writer = pool.submit(write)
+            writer.add_done_callback(lambda _: halfway.set())
+            halfway.wait()
             before = {part: self.link.sent_to_port(port) for part, port in PORTS.items()}
             time.sleep(0.03)
             victim = max(PORTS, key=lambda part: self.link.sent_to_port(PORTS[part]) - before[part])
             cairn.parts[victim].send_signal(fault)
-            return victim
-
-        path, waits, half = cairn.mount_point / "relayed", [], 150
-        with concurrent.futures.ThreadPoolExecutor(1) as pool, open(path, "wb") as file:
-            for index in range(2 * half):
-                if index == half:
-                    struck = pool.submit(strike)
-                start = time.monotonic()
-                file.write(streams.block(0, index))
-                waits.append(time.monotonic() - start)
-            os.fsync(file.fileno())
+            writer.result()
         if fault == signal.SIGKILL:
-            cairn.start_part(struck.result())
-        cairn.parts[struck.result()].send_signal(signal.SIGCONT)
+            cairn.start_part(victim)
+        cairn.parts[victim].send_signal(signal.SIGCONT)
         path.unlink()
         settle(cairn)
         return max(waits[half:])

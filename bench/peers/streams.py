@@ -1,17 +1,25 @@
 """Parallel streams whose every MiB says where it belongs, so that reading also verifies."""
 
 import concurrent.futures
+import ctypes
 import os
 import pathlib
 import random
 from collections.abc import Callable
 
+CLONE_FILES = 0x400
 MIB = 1 << 20
 NOISE = random.Random(1).randbytes(MIB - 32)
 
 
 def block(stream: int, index: int) -> bytes:
     return b"%16d%16d" % (stream, index) + NOISE
+
+
+def keep_descriptors_private() -> None:
+    """For the calling thread. Other threads' subprocesses would inherit its files, and flush them on exec."""
+    if ctypes.CDLL(None, use_errno=True).unshare(CLONE_FILES) != 0:
+        raise OSError(ctypes.get_errno(), "unshare")
 
 
 def in_parallel(count: int, work: Callable[[int], object]) -> None:

@@ -121,6 +121,7 @@ def check(cairn, link, scenario, outage_s):
     steps, stop = dict.fromkeys(PROGRAMS, 0), threading.Event()
 
     def drive(program):
+        streams.keep_descriptors_private()
         home = cairn.mount_point / program.__name__
         home.mkdir()
         with contextlib.closing(program(home)) as running:
