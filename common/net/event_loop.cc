@@ -226,11 +226,48 @@ void EventLoop::Round(std::unique_lock<std::mutex>& lock) {
   busy_ns_.fetch_add(clock_->NowNanos() - started, std::memory_order_relaxed);
 }
 
+bool EventLoop::RunReleased(Task task) {
+  if (own_thread_ != std::this_thread::get_id() || released_ || released_task_) return false;
+  released_task_ = std::move(task);
+  return true;
+}
+
+void EventLoop::Release(std::unique_lock<std::mutex>& lock) {
+  Task task = std::exchange(released_task_, nullptr);
+  released_ = true;
+  waits_until_ns_ = 0;
+  SetRunner({});
+  lock.unlock();
+  const int64_t started = clock_->NowNanos();
+  task();
+  task = nullptr;
+  busy_ns_.fetch_add(clock_->NowNanos() - started, std::memory_order_relaxed);
+  lock.lock();
+  released_ = false;
+  if (standing_in_) Wake();
+  stand_in_left_.wait(lock, [this] { return !standing_in_; });
+  SetRunner(std::this_thread::get_id());
+}
+
+void EventLoop::StandIn() {
+  std::unique_lock lock(run_mu_);
+  standing_in_ = true;
+  while (released_) Round(lock);
+  standing_in_ = false;
+  SetRunner({});
+  stand_in_left_.notify_one();
+}
+
 void EventLoop::Run() {
   std::unique_lock lock(run_mu_);
   SetRunner(std::this_thread::get_id());
   running_.store(true, std::memory_order_release);
-  while (!stopping_.load(std::memory_order_acquire)) Round(lock);
+  own_thread_ = std::this_thread::get_id();
+  while (!stopping_.load(std::memory_order_acquire)) {
+    Round(lock);
+    if (released_task_) Release(lock);
+  }
+  own_thread_ = {};
   RunPosted();
   RunDeferred();
   running_.store(false, std::memory_order_release);

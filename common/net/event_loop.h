@@ -8,11 +8,12 @@
 // While the loop's thread waits for events, another thread may run a task in its place (TryRun): that saves waking it for work that
 // needs no event, such as sending. "On the loop's thread" below means: by whoever runs it at the moment; only one does.
 //
-// Thread-safety: Post, TryRun, RunOrPost, Stop, InLoopThread, clock and BusyNanos may be called from any thread, the rest only
+// Thread-safety: Post, TryRun, RunOrPost, StandIn, Stop, InLoopThread, clock and BusyNanos may be called from any thread, the rest only
 // on the loop's thread (or before Run).
 #pragma once
 
 #include <atomic>
+#include <condition_variable>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -63,6 +64,12 @@ class EventLoop {
   // Runs `task` at once on the calling thread if TryRun can, otherwise posts it: for answers that another thread has made.
   void RunOrPost(Task task);
 
+  // After this round the thread in Run releases the loop and runs `task`, which may block if another thread then calls StandIn.
+  // False: the caller is not that thread, or this round has such a task already.
+  [[nodiscard]] bool RunReleased(Task task);
+  // Runs the loop on the calling thread for as long as it is released. One thread at a time.
+  void StandIn();
+
   // Runs `task` once at the end of the present round, before waiting again: for work that is better done once
   // for all that happens in a round, such as sending. Loop's thread only.
   void Defer(Task task) { deferred_.push_back(std::move(task)); }
@@ -91,6 +98,7 @@ class EventLoop {
   // Waits for events, and handles them and what is due. `lock` is that of run_mu_.
   void Round(std::unique_lock<std::mutex>& lock);
   void SetRunner(std::thread::id id) { runner_.store(id, std::memory_order_release); }
+  void Release(std::unique_lock<std::mutex>& lock);
   void RunPosted();
   void RunTimers();
   void RunDeferred();
@@ -114,6 +122,11 @@ class EventLoop {
   std::unordered_map<TimerId, int64_t> timer_deadlines_;
   std::vector<Task> deferred_;
   std::vector<Task> sends_;
+  std::thread::id own_thread_;  // the one in Run
+  Task released_task_;
+  bool released_ = false;
+  bool standing_in_ = false;
+  std::condition_variable stand_in_left_;
   int64_t waits_until_ns_ = 0;  // whoever waits for events; what is due earlier must wake somebody
 
   std::mutex mu_;
