@@ -97,6 +97,8 @@ struct ClientStats {
   uint64_t local_read_bytes = 0;       // by them, with what was read ahead
   uint64_t bytes_copied = 0;           // from file to file by chunkservers
   uint64_t bytes_copied_here = 0;      // of copies, what came through this client after all
+  uint64_t bytes_relayed = 0;          // sent to one chunkserver, for it to forward to the other replicas
+  uint64_t relay_fallbacks = 0;        // relayed writes that had to be sent again
   uint64_t lease_recalls = 0;
   uint64_t dirty_bytes = 0;
   uint64_t leases = 0;

@@ -15,6 +15,7 @@ namespace cairn {
 enum class Feature : uint64_t {
   kHistoryMarks = 1 << 0,        // a chunkserver keeps the master's HistoryMark
   kQuarantineCommands = 1 << 1,  // a chunkserver lists and restores replicas in quarantine
+  kRelayedWrites = 1 << 2,       // a chunkserver forwards and accepts relayed payloads
   kCourtesySessions = 1 << 8,    // a client revalidates its leases and locks after a lapse
 };
 
@@ -25,6 +26,7 @@ class Features {
   // Everything that this program has.
   static constexpr Features Own() {
     return Features(static_cast<uint64_t>(Feature::kHistoryMarks) |
+                    static_cast<uint64_t>(Feature::kRelayedWrites) |
                     static_cast<uint64_t>(Feature::kCourtesySessions) |
                     static_cast<uint64_t>(Feature::kQuarantineCommands));
   }

@@ -94,6 +94,8 @@ Status DataSession::Handle(FrameConnection& connection, const Frame& frame) {
       if (!frame.meta.empty()) return Status(StatusCode::kMalformed, "a question about local reads has no fields");
       Send(connection, frame, wire::Encode(limits_.local));
       return Status::Ok();
+    default:
+      break;
   }
   return Status(StatusCode::kMalformed, "unknown type of message " + std::to_string(frame.header.type));
 }

@@ -63,6 +63,7 @@ struct FileDataParts {
                   .dirty_budget = *context.dirty_budget,
                   .gatherer = *context.seals,
                   .written = context.written,
+                  .relay = context.relay,
                   .monitor = monitor,
                   .shape = shape,
                   .changes = prefetcher,

@@ -37,6 +37,7 @@ namespace cairn::client {
 
 class FilesAhead;    // client/read/files_ahead.h
 class LocalReader;   // client/read/local_reader.h
+class RelaySender;   // client/relay/relay_sender.h
 class SealGatherer;  // client/write/seal_gatherer.h
 class SharedWindow;  // client/write/shared_window.h
 class WrittenTails;  // client/write/written_tails.h
@@ -56,6 +57,7 @@ struct FileDataContext {
   LocalReader* local = nullptr;  // may be null: everything is read over the network
   WrittenTails* written = nullptr;  // may be null: what was written here is read again like everything else
   FilesAhead* ahead = nullptr;      // may be null: each file is asked for when it is read
+  RelaySender* relay = nullptr;     // may be null: every write is sent to each member
   DataCounters* counters = nullptr;
   FileDataOptions options;
 };

@@ -21,6 +21,8 @@ struct DataCounters {
   std::atomic<uint64_t> local_read_bytes{0};
   std::atomic<uint64_t> corrupt_replies{0};  // read replies whose checksums did not match
   std::atomic<uint64_t> dropped_members{0};  // laggards and failures left out of their epoch
+  std::atomic<uint64_t> bytes_relayed{0};    // sent to one member, for it to forward
+  std::atomic<uint64_t> relay_fallbacks{0};  // relayed payloads that were sent again
   std::atomic<uint64_t> reconfigurations{0};
   std::atomic<uint64_t> mutation_answers{0};  // from any member
   std::atomic<uint64_t> chunk_visits{0};      // times the write pipeline looked up a chunk's state

@@ -25,6 +25,7 @@ struct ServerEntry {
   std::string rack;
   bool alive = true;  // the master hears its heartbeats
   uint32_t load = 0;  // 0..1000
+  bool relays = false;  // has Feature::kRelayedWrites
 };
 
 class ServerDirectory {

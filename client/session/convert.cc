@@ -1,5 +1,7 @@
 #include "client/session/convert.h"
 
+#include "common/features.h"
+
 namespace cairn::client {
 namespace {
 
@@ -112,7 +114,8 @@ ServerEntry FromProto(const proto::ServerAddress& server) {
           .zone = server.zone(),
           .rack = server.rack(),
           .alive = server.alive(),
-          .load = server.load()};
+          .load = server.load(),
+          .relays = Features::SharedWith(server.features()).Has(Feature::kRelayedWrites)};
 }
 
 Policy FromProto(const proto::Policy& policy) {

@@ -34,7 +34,7 @@ bool SaysGone(StatusCode code) {
 MutationSender::MutationSender(InodeId inode, const FileDataOptions& options, DataCounters& counters,
                                FileMonitor& monitor, WriteEvents& events, const ServerCaller& caller,
                                LeaseState& lease, ChunkTable& chunks, WriteFailures& failures,
-                               Membership& membership)
+                               Membership& membership, RelaySender* relay)
     : inode_(inode),
       options_(options),
       counters_(counters),
@@ -44,7 +44,8 @@ MutationSender::MutationSender(InodeId inode, const FileDataOptions& options, Da
       lease_(lease),
       chunks_(chunks),
       failures_(failures),
-      membership_(membership) {}
+      membership_(membership),
+      relay_(relay) {}
 
 void MutationSender::SendReady(ChunkState& chunk) {
   for (const ChunkWriter::Send& send : chunk.writer->TakeSends()) Send(chunk, send);

@@ -24,11 +24,13 @@
 
 namespace cairn::client {
 
+class RelaySender;
+
 class MutationSender {
  public:
   MutationSender(InodeId inode, const FileDataOptions& options, DataCounters& counters, FileMonitor& monitor,
                  WriteEvents& events, const ServerCaller& caller, LeaseState& lease, ChunkTable& chunks,
-                 WriteFailures& failures, Membership& membership);
+                 WriteFailures& failures, Membership& membership, RelaySender* relay);
 
   // Precondition of all three: the chunk has a writer.
   void SendReady(ChunkState& chunk) CAIRN_REQUIRES(FileRole::kLock);
@@ -62,6 +64,7 @@ class MutationSender {
   ChunkTable& chunks_;
   WriteFailures& failures_;
   Membership& membership_;
+  [[maybe_unused]] RelaySender* const relay_;  // may be null
 };
 
 }  // namespace cairn::client

@@ -30,7 +30,7 @@ WritePipeline::WritePipeline(const Ports& ports)
                  ports.caller, ports.lease, chunks_, buffer_, membership_),
       pacer_(ports.options, ports.servers, ports.transport, ports.monitor, chunks_, budget_, membership_),
       sender_(ports.inode, ports.options, ports.counters, ports.monitor, *this, ports.caller, ports.lease,
-              chunks_, failures_, membership_),
+              chunks_, failures_, membership_, ports.relay),
       window_(ports.options, ports.counters, ports.monitor, ports.shape, ports.lease, chunks_, budget_,
               buffer_, announcer_, pacer_, sender_),
       flusher_(ports.transport, ports.monitor, ports.shape, ports.lease, chunks_, commits_, ticker_, buffer_,

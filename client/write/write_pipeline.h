@@ -64,6 +64,7 @@ class WritePipeline final : public WriteEvents {
     ByteBudget& dirty_budget;
     SealGatherer& gatherer;
     WrittenTails* written;
+    RelaySender* relay;
     FileMonitor& monitor;
     FileShape& shape;
     ChangeListener& changes;

@@ -64,19 +64,19 @@ Result<uint64_t> ChunkWriter::Submit(uint64_t bytes) {
   return ++last_seq_;
 }
 
-bool ChunkWriter::FitsWindow(const Member& member) const {
+bool ChunkWriter::FitsWindow(const Member& member, uint64_t slack_bytes) const {
   const uint64_t acked = AckedOrBase(member);
   const uint64_t in_flight = member.next_seq - acked - 1;
   if (in_flight == 0) return true;
   if (in_flight >= options_.window_count) return false;
-  return BytesThrough(member.next_seq) - BytesThrough(acked) <= options_.window_bytes;
+  return BytesThrough(member.next_seq) - BytesThrough(acked) <= options_.window_bytes + slack_bytes;
 }
 
-std::vector<ChunkWriter::Send> ChunkWriter::TakeSends() {
+std::vector<ChunkWriter::Send> ChunkWriter::TakeSends(uint64_t slack_bytes) {
   std::vector<Send> sends;
   for (Member& member : members_) {
     if (!member.live || !member.connected) continue;
-    while (member.next_seq <= last_seq_ && FitsWindow(member)) {
+    while (member.next_seq <= last_seq_ && FitsWindow(member, slack_bytes)) {
       Send send{member.server, options_.config.epoch, member.next_seq, std::nullopt};
       if (member.next_seq == options_.config.base.seq + 1) send.begin = options_.config.base;
       sends.push_back(std::move(send));

@@ -91,7 +91,9 @@ class ChunkWriter {
   Result<uint64_t> Submit(uint64_t bytes);
 
   // The frames that may go out now. Each is answered by exactly one OnMutateReply, OnError or OnDisconnect.
-  std::vector<Send> TakeSends();
+  // `slack_bytes` widens each member's window, so that one which is a little behind gets a mutation together
+  // with the others.
+  std::vector<Send> TakeSends(uint64_t slack_bytes = 0);
 
   // `epoch`: of the request; answers to requests of an earlier configuration are ignored. `info` is what the
   // replica reported (its accepted stamp must cover seq when `status` is ok).
@@ -192,7 +194,7 @@ class ChunkWriter {
   void OnAnswerOfDropped(Member& member, const Status& status);
   void Advance();
   void DropLaggards();
-  bool FitsWindow(const Member& member) const;
+  bool FitsWindow(const Member& member, uint64_t slack_bytes) const;
   // Payload bytes of all mutations up to and including `seq`. Precondition: released_seq_ <= seq <=
   // last_seq_.
   uint64_t BytesThrough(uint64_t seq) const;

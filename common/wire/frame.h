@@ -48,6 +48,10 @@ enum class MessageType : uint8_t {
   kStage = 10,   // fetch a range of another chunk and keep it for a kMutateStaged of the same connection
   kMutateStaged = 11,  // a write whose bytes were staged
   kLocal = 12,   // where clients of the same machine get segment files to read by themselves (common/wire/local_reads.h)
+  // Only to servers with Feature::kRelayedWrites (common/wire/relay.h).
+  kPush = 13,           // the payload of a write, to keep and to forward
+  kExpect = 14,         // claims a payload for this connection; answered when it has arrived
+  kMutateRelayed = 15,  // a write of a claimed payload
 };
 
 struct FrameHeader {

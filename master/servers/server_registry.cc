@@ -206,6 +206,7 @@ std::shared_ptr<ServerChannel> ServerRegistry::Accept(ServerId id, const proto::
   server.host_id = request.host_id();
   server.boot_id = request.boot_id();
   server.version = request.version();
+  server.features = Features::SharedWith(request.features());
   server.incarnation = request.incarnation();
   server.disks.assign(request.disks().begin(), request.disks().end());
   server.up = true;
@@ -338,6 +339,7 @@ proto::ServerAddress ServerRegistry::Address(const ServerInfo& server) const {
   address.set_rack(server.rack);
   address.set_alive(server.up);
   address.set_load(server.load);
+  address.set_features(server.features.bits());
   return address;
 }
 

@@ -15,6 +15,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "common/features.h"
 #include "common/ids.h"
 #include "common/status.h"
 #include "master/placement/placement.h"
@@ -47,6 +48,7 @@ struct ServerInfo {
   std::string host_id;
   std::string boot_id;
   std::string version;
+  Features features;  // shared with this master; none until it registers
   uint64_t incarnation = 0;
   bool up = false;
   bool reported = false;      // its full replica report of this connection is complete
