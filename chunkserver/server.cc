@@ -73,8 +73,7 @@ class ChunkServer::Impl {
       loops_.push_back(std::make_unique<net::EventLoopThread>("data" + std::to_string(i)));
     }
     const size_t read_threads = std::max<size_t>(1, options_.read_threads);
-    const size_t for_others = disks_->count() > 1 ? 1 : 0;  // while one disk hangs
-    readers_ = std::make_unique<WorkerPool>("read", read_threads + for_others, 16'384, read_threads);
+    readers_ = std::make_unique<WorkerPool>("read", read_threads * disks_->count(), 16'384, read_threads);
     const DamageSink damage = [this](ChunkId chunk, uint64_t offset, uint64_t length,
                                      const std::string& detail) {
       ReportDamage(chunk, offset, length, detail);
@@ -122,7 +121,10 @@ class ChunkServer::Impl {
       reclaimers_.emplace_back(store, options_.reclaim, clock_, [this] { return QuietNanos(); });
     }
     for (const auto& [path, store] : disks_->named_stores()) {
-      monitors_.emplace_back(path, store, options_.monitor, damage, [this] { executor_->ReplaceBusyThreads(); });
+      monitors_.emplace_back(path, store, options_.monitor, damage, [this] {
+        executor_->ReplaceBusyThreads();
+        for (uint32_t disk = 0; disk < disks_->count(); ++disk) disks_->queue(disk).RefuseIfHung();
+      });
     }
 
     ControlStreamOptions control = options_.control;

@@ -27,6 +27,10 @@ std::vector<std::unique_ptr<metrics::Registry::Handle>> AddServerMetrics(metrics
         [](const DiskStatus& disk) { return static_cast<double>(disk.hung_ms) / 1000; });
   gauge("cairn_chunkserver_disk_quarantined_chunks", "Erased replicas that can still be restored",
         [](const DiskStatus& disk) { return static_cast<double>(disk.usage.quarantined_chunks); });
+  gauge("cairn_chunkserver_disk_queued_requests", "Requests in the disk's write queue",
+        [](const DiskStatus& disk) { return static_cast<double>(disk.queue.requests); });
+  gauge("cairn_chunkserver_disk_queued_bytes", "Bytes in the disk's write queue",
+        [](const DiskStatus& disk) { return static_cast<double>(disk.queue.bytes); });
   const auto scrub = [&](const char* name, const char* help, double (*read)(const ScrubProgress&)) {
     handles.push_back(registry.AddGauge(name, help, [&server, read] {
       std::vector<metrics::Sample> samples;

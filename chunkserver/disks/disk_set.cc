@@ -19,11 +19,13 @@ DiskSet::DiskSet(std::vector<Disk> disks) {
     Slot slot;
     slot.disk = std::move(disk);
     if (slot.disk.store) slot.flusher = std::make_unique<GroupFlusher>(slot.disk.store.get());
+    slot.queue = std::make_unique<DiskQueue>([this, index = static_cast<uint32_t>(slots_.size())] { return HangOf(index); });
     slots_.push_back(std::move(slot));
   }
 }
 
 DiskSet::~DiskSet() {
+  for (Slot& slot : slots_) slot.queue->WaitUntilIdle();
   for (Slot& slot : slots_) slot.flusher.reset();  // whoever waits for a flush looks at chunks of all disks when it ends
 }
 
@@ -64,6 +66,7 @@ std::vector<DiskStatus> DiskSet::States() const {
   for (uint32_t i = 0; i < slots_.size(); ++i) {
     const Disk& disk = slots_[i].disk;
     DiskStatus state{disk.path, disk.file_system_id, disk.storage_class, {}, {}, false, FailureOf(i), false, {}, {}, 0};
+    state.queue = queue(i).depth();
     if (disk.store) {
       state.disk = disk.store->identity().disk;
       state.amnesic = disk.store->amnesic();
@@ -137,6 +140,16 @@ int DiskSet::Locate(ChunkId chunk) const {
   return found == shard.disk_of.end() ? -1 : static_cast<int>(found->second);
 }
 
+Result<uint32_t> DiskSet::Route(ChunkId chunk, Absent absent) {
+  if (absent == Absent::kPlace) {
+    if (!chunk) return Status(StatusCode::kInvalidArgument, "a begin names no chunk");
+    return LocateOrPlace(chunk, /*replace_failed=*/false);
+  }
+  const int disk = chunk ? Locate(chunk) : -1;  // clients probe a server by asking for chunk 0
+  if (disk < 0) return Status(StatusCode::kUnknownChunk, "chunk " + ToString(chunk) + " is not here");
+  return static_cast<uint32_t>(disk);
+}
+
 uint64_t DiskSet::UsualChunkBytes() const {
   std::lock_guard lock(usage_mu_);
   uint64_t bytes = 0, chunks = 0;
@@ -156,20 +169,22 @@ StoreUsage DiskSet::ExpectedUsage(uint32_t disk, uint64_t usual_bytes) const {
   return usage;
 }
 
-Result<uint32_t> DiskSet::EmptiestDisk() const {
+Result<uint32_t> DiskSet::DiskForNewChunk() const {
   const uint64_t usual_bytes = UsualChunkBytes();
   int best = -1;
   StoreUsage best_usage;
-  bool best_drains = false;
+  std::pair<bool, size_t> best_rank;
   Status failure;
   for (uint32_t i = 0; i < slots_.size(); ++i) {
     if (failure = FailureOf(i); !failure.ok()) continue;
     if (failure = HangOf(i); !failure.ok()) continue;
     const StoreUsage usage = ExpectedUsage(i, usual_bytes);
-    const bool drains = draining(i);  // better than nowhere
+    // A draining disk is better than none. Nearly full ones come after busy ones, and are compared by their space alone.
+    const bool nearly_full = usage.free_bytes <= 2 * usage.reserve_bytes + usage.total_bytes / 32;
+    const std::pair<bool, size_t> rank(draining(i), nearly_full ? SIZE_MAX : queue(i).depth().chunks);
     bool better = best < 0;
-    if (!better && drains != best_drains) {
-      better = best_drains;
+    if (!better && rank != best_rank) {
+      better = rank < best_rank;
     } else if (!better) {
       // Directories on one file system have the same free space: then the chunks are shared out by what each holds.
       const std::string& file_system = slots_[i].disk.file_system_id;
@@ -180,7 +195,7 @@ Result<uint32_t> DiskSet::EmptiestDisk() const {
     if (!better) continue;
     best = static_cast<int>(i);
     best_usage = usage;
-    best_drains = drains;
+    best_rank = rank;
   }
   if (best < 0) return failure;
   return static_cast<uint32_t>(best);
@@ -196,7 +211,7 @@ Result<uint32_t> DiskSet::LocateOrPlace(ChunkId chunk, bool replace_failed) {
   if (shard.moving.contains(chunk)) {
     return Status(StatusCode::kBusy, "chunk " + ToString(chunk) + " was being copied from the disk that failed; try again");
   }
-  CAIRN_ASSIGN_OR_RETURN(const uint32_t disk, EmptiestDisk());
+  CAIRN_ASSIGN_OR_RETURN(const uint32_t disk, DiskForNewChunk());
   shard.disk_of[chunk] = disk;
   std::lock_guard count(usage_mu_);
   ++slots_[disk].placed;
@@ -303,12 +318,16 @@ Status DiskSet::Erase(ChunkId chunk, Epoch epoch, bool quarantine) {
   const auto held = Hold(chunk);
   CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));
   CAIRN_RETURN_IF_ERROR(store->Erase(chunk, epoch, quarantine));
-  if (slots_.size() > 1) {
+  const auto gone = [&] {
+    ReplicaInfo info;
+    return store->Query(chunk, &info).code() == StatusCode::kUnknownChunk && !store->InQuarantine(chunk);
+  };
+  // Event loops take the shard's lock: the first look brings the index's blocks into memory without it.
+  if (slots_.size() > 1 && gone()) {
     Shard& shard = ShardOf(chunk);
     std::lock_guard lock(shard.mu);
     // Whoever begins it anew meanwhile is served by the disk that is recorded here: only forget what is gone.
-    ReplicaInfo info;
-    if (store->Query(chunk, &info).code() == StatusCode::kUnknownChunk && !store->InQuarantine(chunk)) shard.disk_of.erase(chunk);
+    if (gone()) shard.disk_of.erase(chunk);
   }
   return Status::Ok();
 }
@@ -346,7 +365,9 @@ Result<ReadData> DiskSet::Read(const wire::ReadRequest& request, bool verify) co
 }
 
 StartedRead DiskSet::StartRead(const wire::ReadRequest& request) const {
-  const auto held = Hold(request.chunk);
+  // A switch between disks may wait for one, and so may the read-ahead that a miss in the page cache starts.
+  const std::shared_lock held(ShardOf(request.chunk).switching, std::try_to_lock);
+  if (!held || !CheckResponsive(request.chunk).ok()) return [this, request] { return Read(request, /*verify=*/false); };
   const Result<ChunkStore*> store = Find(request.chunk);
   if (!store.ok()) return Result<ReadData>(store.status());
   return (*store)->StartRead(request);

@@ -1,5 +1,5 @@
-// The disks of a chunkserver as one store: finds the disk of a chunk, places new chunks on the disk with the
-// most free space, keeps a failed disk's trouble to its own chunks.
+// The disks of a chunkserver as one store: finds the disk of a chunk, places new chunks on the least busy disk, then
+// the one with the most free space, keeps a failed disk's trouble to its own chunks.
 //
 // A chunk stays on its disk for life. The chunks of a failed disk answer with its failure, so that nobody
 // mistakes "I cannot tell any more" for "I never had it"; only a sync, which brings a complete replica,
@@ -30,6 +30,7 @@
 #include <vector>
 
 #include "chunkserver/disks/copy_pace.h"
+#include "chunkserver/disks/disk_queue.h"
 #include "chunkserver/disks/group_flusher.h"
 #include "chunkserver/disks/rate_limiter.h"
 #include "chunkserver/store/chunk_store.h"
@@ -59,6 +60,7 @@ struct DiskStatus {
   ScrubRecord scrub;
   uint64_t scrub_bytes_per_second = 0;  // 0: it is not scrubbed
   uint64_t hung_ms = 0;                 // 0: it is not hung
+  DiskQueueDepth queue;
 };
 
 class DiskSet {
@@ -90,6 +92,10 @@ class DiskSet {
   bool draining(size_t disk) const;
   // The disk of the chunk, or -1.
   int Locate(ChunkId chunk) const;
+  // The disk whose queue takes a request for the chunk, or the request's answer. Never waits for a disk.
+  enum class Absent : bool { kRefuse, kPlace };
+  Result<uint32_t> Route(ChunkId chunk, Absent absent);
+  DiskQueue& queue(uint32_t disk) const { return *slots_[disk].queue; }
   // Replicas that are stored on this disk, at most `limit`.
   std::vector<ChunkId> ChunksOn(size_t disk, size_t limit, ChunkId after) const;
   // Moves one replica from a disk to another one of the server with the same tags, state and all. kBusy: it changed meanwhile or is
@@ -161,6 +167,7 @@ class DiskSet {
   struct Slot {
     Disk disk;
     std::unique_ptr<GroupFlusher> flusher;
+    std::unique_ptr<DiskQueue> queue;
     StoreUsage usage;        // guarded by usage_mu_
     uint64_t placed = 0;     // new chunks since that was asked for; guarded by usage_mu_
     bool draining = false;   // guarded by usage_mu_
@@ -198,7 +205,7 @@ class DiskSet {
   StoreUsage ExpectedUsage(uint32_t disk, uint64_t usual_bytes) const;
   // Over all disks: one whose chunks happen to be small, or that has none, would else get nearly all new ones.
   uint64_t UsualChunkBytes() const;
-  Result<uint32_t> EmptiestDisk() const;
+  Result<uint32_t> DiskForNewChunk() const;
   // The disk with most room that may take what is on `from`.
   Result<uint32_t> DiskBeside(size_t from, uint64_t bytes) const;
   class Moving;

@@ -1,6 +1,5 @@
 #include "chunkserver/service/data_service.h"
 
-#include <atomic>
 #include <future>
 #include <memory>
 #include <unordered_map>
@@ -18,7 +17,6 @@ using net::EventLoop;
 using net::FrameConnection;
 
 constexpr int64_t kSweepNanos = kNanosPerSecond;
-constexpr int64_t kStuckLoopNanos = 2 * kSweepNanos;
 
 // Runs a task on a loop and waits for it. Not from the loop itself.
 void RunOn(EventLoop* loop, const std::function<void()>& task) {
@@ -49,11 +47,11 @@ class DataService::Impl : public std::enable_shared_from_this<Impl> {
              .max_connections_per_host = options.max_connections_per_host,
              .socket_buffer_bytes = options.socket_buffer_bytes},
             [this](EventLoop*, net::Socket socket, std::string peer, std::shared_ptr<void> slot) {
-              EventLoop* const loop = NextResponsiveLoop();
+              EventLoop* const loop = loops_[next_loop_++ % loops_.size()];
               loop->Post([this, loop, moved = std::make_shared<net::Socket>(std::move(socket)), peer = std::move(peer),
                           slot = std::move(slot)]() mutable { Accept(loop, std::move(*moved), std::move(peer), std::move(slot)); });
             }) {
-    for (EventLoop* loop : loops_) sessions_[loop];
+    for (EventLoop* loop : loops_) sessions_[loop].stand_in = std::make_unique<LoopStandIn>(loop);
   }
 
   Status Start(const net::HostPort& where) {
@@ -80,6 +78,8 @@ class DataService::Impl : public std::enable_shared_from_this<Impl> {
         }
       });
     }
+    for (uint32_t disk = 0; disk < handler_.disks()->count(); ++disk) handler_.disks()->queue(disk).WaitUntilIdle();
+    for (auto& [loop, own] : sessions_) own.stand_in.reset();
   }
 
   uint16_t port() const { return server_.port(); }
@@ -91,22 +91,14 @@ class DataService::Impl : public std::enable_shared_from_this<Impl> {
     std::unordered_map<std::shared_ptr<FrameConnection>, std::shared_ptr<DataSession>> connections;
     EventLoop::TimerId sweep = 0;
     bool stopped = false;
-    std::atomic<int64_t> swept_ns{0};  // also read by the acceptor
+    std::unique_ptr<LoopStandIn> stand_in;
   };
-
-  // Round robin, past loops that are stuck in a write to a hung disk: their clients reconnect to reach the other disks.
-  EventLoop* NextResponsiveLoop() {
-    for (size_t skipped = 0;; ++skipped) {
-      EventLoop* const loop = loops_[next_loop_++ % loops_.size()];
-      if (skipped == loops_.size() || loop->clock()->NowNanos() - sessions_.at(loop).swept_ns < kStuckLoopNanos) return loop;
-    }
-  }
 
   void Accept(EventLoop* loop, net::Socket socket, std::string peer, std::shared_ptr<void> slot) {
     PerLoop& own = sessions_.at(loop);
     if (own.stopped) return;
     auto session = std::make_shared<DataSession>(
-        loop, &handler_, readers_, &stager_, staging_,
+        loop, own.stand_in.get(), &handler_, readers_, &stager_, staging_,
         SessionLimits{options_.max_requests_in_work, options_.max_answer_bytes, options_.metrics, options_.pace, options_.staging,
                       options_.local},
         std::move(slot),
@@ -120,7 +112,6 @@ class DataService::Impl : public std::enable_shared_from_this<Impl> {
   }
 
   void ArmSweep(EventLoop* loop) {
-    sessions_.at(loop).swept_ns = loop->clock()->NowNanos();
     sessions_.at(loop).sweep = loop->AddTimer(loop->clock()->NowNanos() + kSweepNanos, [this, loop] {
       Sweep(loop);
       ArmSweep(loop);

@@ -1,10 +1,10 @@
 // The data plane of a chunkserver: accepts connections, greets, and runs the requests on the disks.
 //
-// Mutations, seals and begins run at once on the connection's event loop, so they are applied in the order in
-// which they arrive. Reads and digests go to a pool, flushes to the disks' group commit: none of these holds
-// up the loop. Answers go back when they are ready, in any order.
+// Mutations, seals, begins and queries go to their disk's queue, and are applied to each chunk in the order in which
+// they arrive. Cold reads go to the disk's lane of a pool, flushes to its group commit: none of these holds up the
+// loop. Answers go back when they are ready, in any order.
 //
-// Bounds: connections, of all and of one host, requests in work and bytes of answers per connection. A connection that reaches one is
+// Bounds: connections, of all and of one host, the queue of each disk, bytes of answers per connection. A connection that reaches one is
 // not read from until it is below again. A peer that has not greeted may send nothing but a small greeting,
 // and soon. A peer that does not take its answers loses the connection (common/net/slow_readers.h). Bytes that make no sense end the
 // connection with a line in the log.
@@ -36,7 +36,7 @@ namespace cairn::chunkserver {
 struct DataServiceOptions {
   size_t max_connections = 4096;
   size_t max_connections_per_host = 1024;
-  size_t max_requests_in_work = 256;    // per connection: reads, digests and flushes not answered yet
+  size_t max_requests_in_work = 256;    // per connection and disk: reads and digests that have started
   size_t max_answer_bytes = 32u << 20;  // per connection, waiting to be sent or being read
   int64_t greeting_timeout_ms = 10'000;
   int64_t half_frame_timeout_ms = 60'000;   // a frame that does not go on for so long ends its connection

@@ -1,6 +1,9 @@
 #include "chunkserver/service/data_session.h"
 
+#include <algorithm>
+#include <map>
 #include <string>
+#include <type_traits>
 #include <utility>
 
 #include "common/log.h"
@@ -14,15 +17,23 @@ using net::SharedBytes;
 using wire::MessageType;
 
 constexpr int64_t kSlowNanos = kNanosPerSecond;
-// Nearly every data sync takes less: a shorter time would often wake the loop for nothing.
-constexpr int64_t kHoldForSyncNanos = 10 * kNanosPerMilli;
+constexpr size_t kBatchItemBytes = 128;
+constexpr size_t kBatchBytes = 4096;  // beside its items, which bounds the number of batches too
+// A connection's budget for reads is divided among the disks, but each needs enough to stream.
+constexpr size_t kMaxReadShares = 8;
+
+ChunkId ChunkOfItem(ChunkId chunk) { return chunk; }
+ChunkId ChunkOfItem(const auto& item) { return item.chunk; }
+
+Status TooManyReads() { return {StatusCode::kResourceExhausted, "too many reads are queued at this chunkserver"}; }
 
 }  // namespace
 
-DataSession::DataSession(net::EventLoop* loop, const RequestHandler* handler, WorkerPool* readers, Stager* stager,
-                         std::shared_ptr<StagingBudget> staging, SessionLimits limits, std::shared_ptr<void> slot,
+DataSession::DataSession(net::EventLoop* loop, LoopStandIn* stand_in, const RequestHandler* handler, WorkerPool* readers,
+                         Stager* stager, std::shared_ptr<StagingBudget> staging, SessionLimits limits, std::shared_ptr<void> slot,
                          std::function<void(FrameConnection&)> closed)
     : loop_(loop),
+      stand_in_(stand_in),
       handler_(handler),
       readers_(readers),
       stager_(stager),
@@ -30,7 +41,8 @@ DataSession::DataSession(net::EventLoop* loop, const RequestHandler* handler, Wo
       started_ns_(loop->clock()->NowNanos()),
       slot_(std::move(slot)),
       closed_(std::move(closed)),
-      staged_(std::move(staging), limits.staging) {}
+      staged_(std::move(staging), limits.staging),
+      reads_(limits.max_requests_in_work, limits.max_answer_bytes / std::min(handler->disks()->count(), kMaxReadShares)) {}
 
 DataSession::~DataSession() = default;
 
@@ -45,6 +57,57 @@ void DataSession::OnFrame(FrameConnection& connection, Frame frame) {
   UpdateReading(connection);
 }
 
+template <typename Item, typename Run>
+void DataSession::RunBatch(FrameConnection& connection, const Frame& frame, const std::vector<Item>& items, Run run) {
+  constexpr auto kAbsent = std::is_same_v<Item, wire::BeginItem> ? DiskSet::Absent::kPlace : DiskSet::Absent::kRefuse;
+  struct Part {
+    std::vector<Item> items;
+    std::vector<size_t> places;
+    std::vector<ChunkId> changed;
+  };
+  struct Join {
+    Call call;
+    wire::BatchReply reply;
+    size_t parts_left = 0;
+  };
+  const auto join = std::make_shared<Join>(Join{Accept(connection, frame, kBatchBytes + items.size() * kBatchItemBytes)});
+  join->reply.items.resize(items.size());
+  std::map<uint32_t, Part> parts;
+  for (size_t i = 0; i < items.size(); ++i) {
+    const ChunkId chunk = ChunkOfItem(items[i]);
+    const Result<uint32_t> disk = dispatcher_->Route(chunk, kAbsent);
+    join->reply.items[i].info.chunk = chunk;
+    join->reply.items[i].status = disk.status();
+    if (!disk.ok()) continue;
+    Part& part = parts[*disk];
+    part.items.push_back(items[i]);
+    part.places.push_back(i);
+    if (!std::is_same_v<Item, ChunkId>) part.changed.push_back(chunk);
+  }
+  if (parts.empty()) return Finish(join->call, {wire::Encode(join->reply), {}});
+  join->parts_left = parts.size();
+  for (auto& [disk, part] : parts) {
+    BatchDone done = [this, join, places = std::move(part.places)](wire::BatchReply reply) {
+      for (size_t i = 0; i < places.size(); ++i) join->reply.items[places[i]] = std::move(reply.items[i]);  // no other part's
+      dispatcher_->Deliver([this, join] {
+        if (--join->parts_left == 0) Finish(join->call, {wire::Encode(join->reply), {}});
+      });
+    };
+    const size_t bytes = part.items.size() * kBatchItemBytes;
+    dispatcher_->Submit(disk, std::move(part.changed), bytes,
+                        [run, own = std::move(part.items), done = std::move(done)](const Status& refusal) mutable {
+                          if (refusal.ok()) {
+                            run(std::move(own), std::move(done));
+                            return nullptr;
+                          }
+                          wire::BatchReply reply;
+                          for (const Item& item : own) reply.items.push_back({.status = refusal, .info = {.chunk = ChunkOfItem(item)}});
+                          done(std::move(reply));
+                          return nullptr;
+                        });
+  }
+}
+
 Status DataSession::Handle(FrameConnection& connection, const Frame& frame) {
   const auto type = static_cast<MessageType>(frame.header.type);
   if (!greeted_ && type != MessageType::kHello) {
@@ -57,25 +120,23 @@ Status DataSession::Handle(FrameConnection& connection, const Frame& frame) {
     case MessageType::kHello:
       return Greet(connection, frame);
     case MessageType::kMutate: {
-      CAIRN_ASSIGN_OR_RETURN(const wire::MutateRequest request, wire::DecodeMutateRequest(frame.meta));
-      const wire::MutateReply reply = handler_->Mutate(request, frame.data.bytes);
-      LogMutation(request, frame.header.request_id, reply);
-      SendMutateReply(connection, frame, reply);
+      CAIRN_ASSIGN_OR_RETURN(wire::MutateRequest request, wire::DecodeMutateRequest(frame.meta));
+      Mutate(connection, frame, std::move(request), frame.data);
       return Status::Ok();
     }
     case MessageType::kSeal: {
       CAIRN_ASSIGN_OR_RETURN(const wire::SealRequest request, wire::DecodeSealRequest(frame.meta));
-      Send(connection, frame, wire::Encode(handler_->Seal(request)));
+      RunBatch(connection, frame, request.items, [this](auto part, const BatchDone& done) { done(handler_->Seal({std::move(part)})); });
       return Status::Ok();
     }
     case MessageType::kBegin: {
       CAIRN_ASSIGN_OR_RETURN(const wire::BeginRequest request, wire::DecodeBeginRequest(frame.meta));
-      Send(connection, frame, wire::Encode(handler_->Begin(request)));
+      RunBatch(connection, frame, request.items, [this](auto part, const BatchDone& done) { done(handler_->Begin({std::move(part)})); });
       return Status::Ok();
     }
     case MessageType::kQuery: {
       CAIRN_ASSIGN_OR_RETURN(const wire::QueryRequest request, wire::DecodeQueryRequest(frame.meta));
-      Send(connection, frame, wire::Encode(handler_->Query(request)));
+      RunBatch(connection, frame, request.chunks, [this](auto part, const BatchDone& done) { done(handler_->Query({std::move(part)})); });
       return Status::Ok();
     }
     case MessageType::kRead:
@@ -109,6 +170,12 @@ Status DataSession::Greet(FrameConnection& connection, const Frame& frame) {
   // The refusal is sent before the connection ends.
   if (!reply.status.ok()) return reply.status;
   greeted_ = true;
+  if (dispatcher_ == nullptr) {
+    // An open connection keeps its session alive.
+    dispatcher_ = std::make_shared<DiskDispatcher>(loop_, stand_in_, handler_->disks(), slot_, [this, weak = connection.weak_from_this()] {
+      if (const auto link = weak.lock(); link != nullptr && !link->closed()) UpdateReading(*link);
+    });
+  }
   connection.SetLimits(wire::kMaxMetaBytes, wire::kMaxDataBytes);
   CAIRN_LOG(Debug, "data plane: {} connected from {}", name_, connection.peer());
   return Status::Ok();
@@ -117,65 +184,95 @@ Status DataSession::Greet(FrameConnection& connection, const Frame& frame) {
 Status DataSession::Read(FrameConnection& connection, const Frame& frame) {
   CAIRN_ASSIGN_OR_RETURN(const wire::ReadRequest request, wire::DecodeReadRequest(frame.meta));
   // What is in memory takes less time than handing it over to another thread and back.
-  auto started = handler_->StartRead(request);
-  if (auto* answer = std::get_if<ReadAnswer>(&started)) {
-    Count(frame.header.type, frame.header.request_id, frame_began_ns_, answer->data.size());
-    SendAnswer(connection, frame.header.type, frame.header.request_id, {wire::Encode(answer->reply), std::move(answer->data)});
-    return Status::Ok();
+  const auto start = [this, request]() -> StartedReply {
+    const auto encode = [](ReadAnswer answer) { return Reply{wire::Encode(answer.reply), std::move(answer.data)}; };
+    auto started = handler_->StartRead(request);
+    if (auto* answer = std::get_if<ReadAnswer>(&started)) return encode(std::move(*answer));
+    return [encode, rest = std::get<1>(std::move(started))] { return encode(rest()); };
+  };
+  const auto refuse = [](const Status& status) { return Reply{wire::Encode(wire::ReadReply{.status = status}), {}}; };
+  if (const Status possible = handler_->CheckRead(request); !possible.ok()) {
+    Finish(Accept(connection, frame), refuse(possible));
+  } else {
+    AdmitRead({Accept(connection, frame), request.chunk, request.length + 2 * kBlockBytes, start, refuse});
   }
-  RunInPool(
-      connection, frame, request.chunk, request.length + 2 * kBlockBytes,
-      [rest = std::get<1>(std::move(started))]() -> Reply {
-        ReadAnswer answer = rest();
-        return {wire::Encode(answer.reply), std::move(answer.data)};
-      },
-      [](const Status& status) -> Reply {
-        return {wire::Encode(wire::ReadReply{.status = status}), {}};
-      });
   return Status::Ok();
 }
 
 Status DataSession::Digests(FrameConnection& connection, const Frame& frame) {
   CAIRN_ASSIGN_OR_RETURN(const wire::DigestsRequest request, wire::DecodeDigestsRequest(frame.meta));
-  RunInPool(
-      connection, frame, request.chunk, request.length / wire::kDigestRangeBytes * sizeof(wire::Digest),
-      [handler = handler_, request]() -> Reply {
-        return {wire::Encode(handler->Digests(request)), {}};
-      },
-      [](const Status& status) -> Reply {
-        return {wire::Encode(wire::DigestsReply{.status = status}), {}};
-      });
+  const auto work = [this, request] { return Reply{wire::Encode(handler_->Digests(request)), {}}; };
+  AdmitRead({Accept(connection, frame), request.chunk, request.length / wire::kDigestRangeBytes * sizeof(wire::Digest),
+             [work] { return StartedReply(work); },
+             [](const Status& status) { return Reply{wire::Encode(wire::DigestsReply{.status = status}), {}}; }});
   return Status::Ok();
 }
 
 Status DataSession::Extents(FrameConnection& connection, const Frame& frame) {
   CAIRN_ASSIGN_OR_RETURN(const wire::ExtentsRequest request, wire::DecodeExtentsRequest(frame.meta));
-  RunInPool(
-      connection, frame, request.chunk, wire::kMaxExtents * sizeof(wire::DataRange),
-      [handler = handler_, request]() -> Reply {
-        return {wire::Encode(handler->Extents(request)), {}};
-      },
-      [](const Status& status) -> Reply {
-        return {wire::Encode(wire::ExtentsReply{.status = status}), {}};
-      });
+  const auto work = [this, request] { return Reply{wire::Encode(handler_->Extents(request)), {}}; };
+  AdmitRead({Accept(connection, frame), request.chunk, wire::kMaxExtents * sizeof(wire::DataRange),
+             [work] { return StartedReply(work); },
+             [](const Status& status) { return Reply{wire::Encode(wire::ExtentsReply{.status = status}), {}}; }});
   return Status::Ok();
 }
 
+void DataSession::AdmitRead(DiskRead admitted) {
+  const auto read = std::make_shared<DiskRead>(std::move(admitted));
+  const Result<uint32_t> disk = dispatcher_->Route(read->chunk, DiskSet::Absent::kRefuse);
+  if (!disk.ok()) return Finish(read->call, read->refuse(disk.status()));
+  read->disk = *disk;
+  if (!reads_.Add(*disk, read->bytes, [this, read] { StartRead(read); })) Finish(read->call, read->refuse(TooManyReads()));
+}
+
+void DataSession::StartRead(const std::shared_ptr<DiskRead>& read) {
+  if (dispatcher_->Pending(read->chunk)) {
+    // A read sees the changes that came before it. It is tried on a hung disk too.
+    dispatcher_->Submit(read->disk, {}, 0, [this, read](const Status&) { return ContinueRead(read); });
+  } else if (const auto completion = ContinueRead(read)) {
+    completion();
+  }
+}
+
+DiskDispatcher::Completion DataSession::ContinueRead(const std::shared_ptr<DiskRead>& read) {
+  const auto completion = [this, read](Reply reply) -> DiskDispatcher::Completion {
+    return [this, read, reply = std::move(reply)]() mutable {
+      reads_.Finished(read->disk, read->bytes);
+      Finish(read->call, std::move(reply));
+    };
+  };
+  StartedReply started = read->start();
+  if (auto* reply = std::get_if<Reply>(&started)) return completion(std::move(*reply));
+  const bool taken = readers_->TrySubmit(
+      [this, completion, rest = std::get<1>(std::move(started))] { dispatcher_->Deliver(completion(rest())); },
+      static_cast<int>(read->disk));
+  return taken ? nullptr : completion(read->refuse(TooManyReads()));
+}
+
 Status DataSession::Flush(FrameConnection& connection, const Frame& frame) {
-  CAIRN_ASSIGN_OR_RETURN(wire::FlushRequest request, wire::DecodeFlushRequest(frame.meta));
-  const size_t answer_bytes = request.chunks.size() * 128;
-  // Who wants the disk right behind a write waits for the disk: one message tells of both.
-  if (request.chunks.size() == 1 && request.chunks.front() == answered_) connection.HoldSends(kHoldForSyncNanos);
-  ++in_work_;
-  answer_bytes_ += answer_bytes;
-  handler_->Flush(std::move(request), [self = shared_from_this(), link = connection.shared_from_this(),
-                                       type = frame.header.type, id = frame.header.request_id, answer_bytes,
-                                       began = frame_began_ns_](const wire::BatchReply& reply) {
-    self->loop_->RunOrPost([self, link, type, id, answer_bytes, began, meta = wire::Encode(reply)]() mutable {
-      self->Finished(*link, type, id, answer_bytes, began, {std::move(meta), {}});
-    });
-  });
+  CAIRN_ASSIGN_OR_RETURN(const wire::FlushRequest request, wire::DecodeFlushRequest(frame.meta));
+  if (request.chunks.empty()) {
+    FlushAll(Accept(connection, frame, kBatchBytes));
+    return Status::Ok();
+  }
+  if (request.chunks.size() == 1) dispatcher_->HoldForSync(request.chunks.front());
+  RunBatch(connection, frame, request.chunks, [this](auto part, BatchDone done) { handler_->Flush({std::move(part)}, std::move(done)); });
   return Status::Ok();
+}
+
+// The last queue to have applied the earlier changes starts the syncs.
+void DataSession::FlushAll(const Call& call) {
+  const size_t disks = handler_->disks()->count();
+  const auto left = std::make_shared<std::atomic<size_t>>(disks);
+  for (uint32_t disk = 0; disk < disks; ++disk) {
+    dispatcher_->Submit(disk, {}, 0, [this, call, left](const Status&) {
+      if (--*left > 0) return nullptr;
+      handler_->Flush({}, [this, call](const wire::BatchReply& reply) {
+        dispatcher_->Deliver([this, call, meta = wire::Encode(reply)] { Finish(call, {meta, {}}); });
+      });
+      return nullptr;
+    });
+  }
 }
 
 Status DataSession::Stage(FrameConnection& connection, const Frame& frame) {
@@ -185,19 +282,15 @@ Status DataSession::Stage(FrameConnection& connection, const Frame& frame) {
     return Status::Ok();
   }
   constexpr size_t kAnswerBytes = wire::kMaxTransferBytes / kBlockBytes * sizeof(uint32_t) + 64;
-  ++in_work_;
-  answer_bytes_ += kAnswerBytes;
-  stager_->Stage(request, [self = shared_from_this(), link = connection.shared_from_this(), request,
-                           type = frame.header.type, id = frame.header.request_id, began = frame_began_ns_,
-                           kAnswerBytes](StagedBytes staged) {
-    self->loop_->RunOrPost([self, link, request, type, id, began, kAnswerBytes, staged = std::move(staged)]() mutable {
+  stager_->Stage(request, [this, call = Accept(connection, frame, kAnswerBytes), request](StagedBytes staged) {
+    dispatcher_->Deliver([this, call, request, staged = std::move(staged)]() mutable {
       wire::StageReply reply{.status = std::move(staged.status), .checksums = std::move(staged.checksums)};
       if (reply.status.ok()) {
-        reply.token = self->staged_.Keep(request, std::move(staged.data), self->loop_->clock()->NowNanos());
+        reply.token = staged_.Keep(request, std::move(staged.data), loop_->clock()->NowNanos());
       } else {
-        self->staged_.Release(request.length);
+        staged_.Release(request.length);
       }
-      self->Finished(*link, type, id, kAnswerBytes, began, {wire::Encode(reply), {}});
+      Finish(call, {wire::Encode(reply), {}});
     });
   });
   return Status::Ok();
@@ -206,50 +299,54 @@ Status DataSession::Stage(FrameConnection& connection, const Frame& frame) {
 Status DataSession::MutateStaged(FrameConnection& connection, const Frame& frame) {
   CAIRN_ASSIGN_OR_RETURN(const wire::MutateStagedRequest request, wire::DecodeMutateStagedRequest(frame.meta));
   const std::optional<SharedBytes> bytes = staged_.Find(request.token, request.mutate.mutation);
-  wire::MutateReply reply;
   if (bytes) {
-    reply = handler_->Mutate(request.mutate, bytes->bytes);
-    // A writer that has to send something before it again comes back for it.
-    if (reply.status.code() != StatusCode::kSequenceGap) staged_.Drop(request.token);
-  } else {
-    reply.info.chunk = request.mutate.mutation.chunk;
-    reply.status = Status(StatusCode::kNotFound, "nothing is staged under token " + std::to_string(request.token) +
-                                                     " for this write to chunk " + ToString(reply.info.chunk));
+    Mutate(connection, frame, request.mutate, *bytes, [this, token = request.token](const wire::MutateReply& reply) {
+      // A writer that has to send something before it again comes back for it.
+      if (reply.status.code() != StatusCode::kSequenceGap) staged_.Drop(token);
+    });
+    return Status::Ok();
   }
-  LogMutation(request.mutate, frame.header.request_id, reply);
-  Count(frame.header.type, frame.header.request_id, frame_began_ns_, reply.status.ok() ? bytes->size() : 0);
-  SendAnswer(connection, frame.header.type, frame.header.request_id, {wire::Encode(reply), {}});
+  wire::MutateReply reply;
+  reply.info.chunk = request.mutate.mutation.chunk;
+  reply.status = Status(StatusCode::kNotFound, "nothing is staged under token " + std::to_string(request.token) +
+                                                   " for this write to chunk " + ToString(reply.info.chunk));
+  const Call call = Accept(connection, frame);
+  LogMutation(call, request.mutate.mutation, reply.status);
+  Finish(call, {wire::Encode(reply), {}});
   return Status::Ok();
 }
 
-void DataSession::RunInPool(FrameConnection& connection, const Frame& frame, ChunkId chunk, size_t answer_bytes,
-                            std::function<Reply()> work, std::function<Reply(const Status&)> refuse) {
-  ++in_work_;
-  answer_bytes_ += answer_bytes;
-  const uint8_t type = frame.header.type;
-  const uint64_t id = frame.header.request_id;
-  const bool taken =
-      readers_->TrySubmit([self = shared_from_this(), link = connection.shared_from_this(), type, id,
-                           answer_bytes, began = frame_began_ns_, work = std::move(work)] {
-        auto reply = std::make_shared<Reply>(work());
-        self->loop_->RunOrPost([self, link, type, id, answer_bytes, began, reply] {
-          self->Finished(*link, type, id, answer_bytes, began, std::move(*reply));
-        });
-      }, handler_->DiskOf(chunk));
-  if (!taken) {
-    Finished(connection, type, id, answer_bytes, frame_began_ns_,
-             refuse(Status(StatusCode::kResourceExhausted, "too many reads are queued at this chunkserver")));
-  }
+void DataSession::Mutate(FrameConnection& connection, const Frame& frame, wire::MutateRequest request, SharedBytes data,
+                         std::function<void(const wire::MutateReply&)> applied) {
+  const replication::Mutation mutation = request.mutation;
+  const size_t bytes = data.size();
+  const Status possible = handler_->CheckMutation(request, data.bytes);
+  const Result<uint32_t> disk =
+      possible.ok() ? dispatcher_->Route(mutation.chunk, mutation.begin ? DiskSet::Absent::kPlace : DiskSet::Absent::kRefuse) : possible;
+  auto answer = [this, call = Accept(connection, frame), mutation, bytes, received = frame.data.size(),
+                 applied = std::move(applied)](wire::MutateReply reply) {
+    reply.info.chunk = mutation.chunk;
+    if (applied) applied(reply);
+    LogMutation(call, mutation, reply.status);
+    Finish(call, {wire::Encode(reply), {}}, reply.status.ok() ? bytes : received);
+  };
+  if (!disk.ok()) return answer({.status = disk.status()});
+  dispatcher_->Submit(*disk, {mutation.chunk}, bytes,
+                      [this, request = std::move(request), data = std::move(data), answer = std::move(answer)](const Status& refusal) mutable {
+                        wire::MutateReply reply = refusal.ok() ? handler_->Mutate(request, data.bytes) : wire::MutateReply{.status = refusal};
+                        return [answer = std::move(answer), reply = std::move(reply)] { answer(reply); };
+                      });
 }
 
-void DataSession::Finished(FrameConnection& connection, uint8_t type, uint64_t request_id,
-                           size_t answer_bytes, int64_t began_ns, Reply reply) {
-  --in_work_;
-  answer_bytes_ -= answer_bytes;
-  Count(type, request_id, began_ns, reply.data.size());
-  if (connection.closed()) return;
-  SendAnswer(connection, type, request_id, std::move(reply));
-  UpdateReading(connection);
+DataSession::Call DataSession::Accept(FrameConnection& connection, const Frame& frame, size_t answer_bytes) {
+  answer_bytes_ += answer_bytes;
+  return {shared_from_this(), connection.shared_from_this(), frame.header.type, frame.header.request_id, frame_began_ns_, answer_bytes};
+}
+
+void DataSession::Finish(const Call& call, Reply reply, size_t written_bytes) {
+  answer_bytes_ -= call.answer_bytes;
+  Count(call.type, call.id, call.began_ns, reply.data.size() + written_bytes);
+  SendAnswer(*call.connection, call.type, call.id, std::move(reply));
 }
 
 void DataSession::Count(uint8_t type, uint64_t request_id, int64_t began_ns, uint64_t bytes) const {
@@ -265,24 +362,15 @@ void DataSession::Count(uint8_t type, uint64_t request_id, int64_t began_ns, uin
   if (limits_.metrics != nullptr) limits_.metrics->Served(static_cast<MessageType>(type), took_ns, bytes, for_copies_);
 }
 
-void DataSession::LogMutation(const wire::MutateRequest& request, uint64_t request_id,
-                              const wire::MutateReply& reply) const {
-  const int64_t took_ns = loop_->clock()->NowNanos() - frame_began_ns_;
+void DataSession::LogMutation(const Call& call, const replication::Mutation& mutation, const Status& status) const {
+  const int64_t took_ns = loop_->clock()->NowNanos() - call.began_ns;
   const bool slow = took_ns >= kSlowNanos;
   if (!slow && !LogEnabled(LogLevel::kDebug)) return;
   // The client that sent it logs the same chunk, epoch and seq (client/write/mutation_sender.cc).
   LogLine(slow ? LogLevel::kInfo : LogLevel::kDebug,
           fmt::format("{}client={} id={} chunk={} epoch={} seq={} mutate offset={} length={} took_ms={} {}",
-                      slow ? "slow: " : "", name_, request_id, request.mutation.chunk.value(),
-                      request.mutation.epoch.value(), request.mutation.seq, request.mutation.offset,
-                      request.mutation.length, took_ns / kNanosPerMilli, reply.status.ToString()));
-}
-
-void DataSession::SendMutateReply(FrameConnection& connection, const Frame& frame, const wire::MutateReply& reply) {
-  const ChunkId chunk = reply.info.chunk;
-  const ChunkId answered = connection.queued_bytes() == 0 || answered_ == chunk ? chunk : ChunkId{};
-  Send(connection, frame, wire::Encode(reply));
-  answered_ = answered;
+                      slow ? "slow: " : "", name_, call.id, mutation.chunk.value(), mutation.epoch.value(), mutation.seq,
+                      mutation.offset, mutation.length, took_ns / kNanosPerMilli, status.ToString()));
 }
 
 void DataSession::Send(FrameConnection& connection, const Frame& frame, wire::Bytes meta) {
@@ -291,17 +379,21 @@ void DataSession::Send(FrameConnection& connection, const Frame& frame, wire::By
 }
 
 void DataSession::SendAnswer(FrameConnection& connection, uint8_t type, uint64_t request_id, Reply reply) {
-  answered_ = {};
   connection.Send(type | wire::kReplyBit, request_id, SharedBytes::Own(std::move(reply.meta)), std::move(reply.data));
 }
 
 void DataSession::UpdateReading(FrameConnection& connection) {
   if (connection.closed()) return;
+  while (connection.queued_bytes() < limits_.max_answer_bytes) {
+    const ReadAdmission::Start start = reads_.Next();
+    if (!start) break;
+    start();
+  }
   const size_t bytes = answer_bytes_ + connection.queued_bytes();
+  const bool blocked = dispatcher_ != nullptr && dispatcher_->blocked();
   if (!connection.reading_paused()) {
-    if (in_work_ >= limits_.max_requests_in_work || bytes >= limits_.max_answer_bytes)
-      connection.PauseReading();
-  } else if (in_work_ <= limits_.max_requests_in_work / 2 && bytes <= limits_.max_answer_bytes / 2) {
+    if (blocked || bytes >= limits_.max_answer_bytes) connection.PauseReading();
+  } else if (!blocked && bytes <= limits_.max_answer_bytes / 2) {
     connection.ResumeReading();
   }
 }
@@ -320,6 +412,7 @@ void DataSession::OnClosed(FrameConnection& connection, const Status& why) {
   }
   slot_.reset();
   staged_.Close();
+  reads_.DropWaiting();
   const auto closed = std::move(closed_);
   closed_ = nullptr;
   if (closed) closed(connection);

@@ -1,16 +1,20 @@
 // One connection of the data plane: greeting, dispatch of requests, and the bounds on what it may have in
 // work.
 //
-// Thread-safety: everything on the connection's loop; the pool's answers are posted to it.
+// Thread-safety: everything on the connection's loop; other threads answer through the dispatcher.
 #pragma once
 
 #include <atomic>
 #include <functional>
 #include <memory>
 #include <string>
+#include <variant>
+#include <vector>
 
 #include "chunkserver/disks/copy_pace.h"
 #include "chunkserver/service/data_metrics.h"
+#include "chunkserver/service/disk_dispatcher.h"
+#include "chunkserver/service/read_admission.h"
 #include "chunkserver/service/request_handler.h"
 #include "chunkserver/service/stager.h"
 #include "chunkserver/service/staging_area.h"
@@ -37,8 +41,8 @@ class DataSession final : public net::FrameConnection::Owner,
   static constexpr uint32_t kMaxGreetingBytes = 4096;
 
   // `closed` is told once; `slot` counts the connection until then.
-  DataSession(net::EventLoop* loop, const RequestHandler* handler, WorkerPool* readers, Stager* stager,
-              std::shared_ptr<StagingBudget> staging, SessionLimits limits, std::shared_ptr<void> slot,
+  DataSession(net::EventLoop* loop, LoopStandIn* stand_in, const RequestHandler* handler, WorkerPool* readers,
+              Stager* stager, std::shared_ptr<StagingBudget> staging, SessionLimits limits, std::shared_ptr<void> slot,
               std::function<void(net::FrameConnection&)> closed);
   ~DataSession() override;
 
@@ -47,7 +51,6 @@ class DataSession final : public net::FrameConnection::Owner,
   void OnClosed(net::FrameConnection& connection, const Status& why) override;
 
   bool greeted() const { return greeted_; }
-  size_t requests_in_work() const { return in_work_; }
   int64_t started_ns() const { return started_ns_; }
   // Lets go of what was staged and not used for long.
   void ExpireStaged(int64_t now_ns) { staged_.Expire(now_ns); }
@@ -57,6 +60,26 @@ class DataSession final : public net::FrameConnection::Owner,
     wire::Bytes meta;
     net::SharedBytes data;
   };
+  // A request whose answer comes later.
+  struct Call {
+    std::shared_ptr<DataSession> session;
+    std::shared_ptr<net::FrameConnection> connection;
+    uint8_t type = 0;
+    uint64_t id = 0;
+    int64_t began_ns = 0;
+    size_t answer_bytes = 0;  // its part of answer_bytes_
+  };
+  // The answer, or what is left to do by a thread that may wait for the disk.
+  using StartedReply = std::variant<Reply, std::function<Reply()>>;
+  struct DiskRead {
+    Call call;
+    ChunkId chunk;
+    size_t bytes = 0;                     // how large the answer may get
+    std::function<StartedReply()> start;  // does not block
+    Reply (*refuse)(const Status&) = nullptr;
+    uint32_t disk = 0;
+  };
+  using BatchDone = std::function<void(wire::BatchReply)>;
 
   Status Handle(net::FrameConnection& connection, const net::Frame& frame);
   Status Greet(net::FrameConnection& connection, const net::Frame& frame);
@@ -66,24 +89,31 @@ class DataSession final : public net::FrameConnection::Owner,
   Status Flush(net::FrameConnection& connection, const net::Frame& frame);
   Status Stage(net::FrameConnection& connection, const net::Frame& frame);
   Status MutateStaged(net::FrameConnection& connection, const net::Frame& frame);
-  // Runs `work` on the chunk in the pool and sends what it returns. answer_bytes: how large the answer may get.
-  void RunInPool(net::FrameConnection& connection, const net::Frame& frame, ChunkId chunk, size_t answer_bytes,
-                 std::function<Reply()> work, std::function<Reply(const Status&)> refuse);
-  // `began_ns`: when the request was read.
-  void Finished(net::FrameConnection& connection, uint8_t type, uint64_t request_id, size_t answer_bytes,
-                int64_t began_ns, Reply reply);
+  // Queues the mutation at its disk. `applied`, if any, runs on the loop before the answer is sent.
+  void Mutate(net::FrameConnection& connection, const net::Frame& frame, wire::MutateRequest request, net::SharedBytes data,
+              std::function<void(const wire::MutateReply&)> applied = nullptr);
+  // Calls run(items of one disk, BatchDone) in each disk's queue, and joins the answers.
+  template <typename Item, typename Run>
+  void RunBatch(net::FrameConnection& connection, const net::Frame& frame, const std::vector<Item>& items, Run run);
+  void FlushAll(const Call& call);
+  void AdmitRead(DiskRead admitted);
+  void StartRead(const std::shared_ptr<DiskRead>& read);
+  // From any thread. Null: the pool has taken the read over.
+  DiskDispatcher::Completion ContinueRead(const std::shared_ptr<DiskRead>& read);
+  Call Accept(net::FrameConnection& connection, const net::Frame& frame, size_t answer_bytes = 0);
+  void Finish(const Call& call, Reply reply, size_t written_bytes = 0);
   void NoteClient(int64_t now_ns) const {
     if (limits_.pace != nullptr && greeted_ && !for_copies_) limits_.pace->ClientServed(now_ns);
   }
   // An answer, for the metrics and for the log, if it took long.
   void Count(uint8_t type, uint64_t request_id, int64_t began_ns, uint64_t bytes) const;
-  void LogMutation(const wire::MutateRequest& request, uint64_t request_id, const wire::MutateReply& reply) const;
+  void LogMutation(const Call& call, const replication::Mutation& mutation, const Status& status) const;
   void Send(net::FrameConnection& connection, const net::Frame& frame, wire::Bytes meta);
   void SendAnswer(net::FrameConnection& connection, uint8_t type, uint64_t request_id, Reply reply);
-  void SendMutateReply(net::FrameConnection& connection, const net::Frame& frame, const wire::MutateReply& reply);
   void UpdateReading(net::FrameConnection& connection);
 
   net::EventLoop* const loop_;
+  LoopStandIn* const stand_in_;
   const RequestHandler* const handler_;
   WorkerPool* const readers_;
   Stager* const stager_;
@@ -95,10 +125,10 @@ class DataSession final : public net::FrameConnection::Owner,
   int64_t frame_began_ns_ = 0;  // when the frame that is handled now was read
   std::string name_;
   bool for_copies_ = false;  // the peer is another chunkserver
-  size_t in_work_ = 0;
-  size_t answer_bytes_ = 0;  // of requests in work
+  size_t answer_bytes_ = 0;  // of requests in work, except those that reads_ and the disks' queues bound
   StagingArea staged_;
-  ChunkId answered_;  // everything that waits to be sent answers mutations of this chunk; 0: not so
+  ReadAdmission reads_;
+  std::shared_ptr<DiskDispatcher> dispatcher_;  // set once, by the greeting
 };
 
 }  // namespace cairn::chunkserver

@@ -191,14 +191,18 @@ void RequestHandler::Flush(wire::FlushRequest request, std::function<void(wire::
     });
   }
   auto shared = std::make_shared<wire::FlushRequest>(std::move(request));
-  disks_->Flush(shared->chunks, [disks = disks_, shared, done = std::move(done)](std::span<const Status> flushed) {
+  // Asked now: after the sync each question would wait for the store's lock, behind a write.
+  std::vector<Result<uint64_t>> allocated;
+  for (const ChunkId chunk : shared->chunks) allocated.push_back(disks_->AllocatedBytes(chunk));
+  disks_->Flush(shared->chunks, [disks = disks_, shared, allocated = std::move(allocated),
+                                 done = std::move(done)](std::span<const Status> flushed) {
     wire::BatchReply reply;
     reply.items.resize(shared->chunks.size());
     for (size_t i = 0; i < shared->chunks.size(); ++i) {
       wire::ReplicaItem& item = reply.items[i];
       item.status = disks->Query(shared->chunks[i], &item.info);
       item.info.chunk = shared->chunks[i];
-      if (item.status.ok()) item.allocated_bytes = AllocatedOr(item.info, disks->AllocatedBytes(shared->chunks[i]));
+      if (item.status.ok()) item.allocated_bytes = AllocatedOr(item.info, allocated[i]);
       if (item.status.ok()) item.status = flushed[i];
     }
     done(std::move(reply));

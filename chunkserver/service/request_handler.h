@@ -41,15 +41,16 @@ class RequestHandler {
   wire::BatchReply Query(const wire::QueryRequest& request) const;
   wire::DigestsReply Digests(const wire::DigestsRequest& request) const;
   wire::ExtentsReply Extents(const wire::ExtentsRequest& request) const;
-  // That a request for the chunk may wait for; -1: none.
-  int DiskOf(ChunkId chunk) const { return disks_->Locate(chunk); }
-  // `done` runs once, on some thread.
+  // `done` runs once, on some thread. May wait for the disks of the chunks named, but not for their syncs.
   void Flush(wire::FlushRequest request, std::function<void(wire::BatchReply)> done) const;
 
- private:
+  // These need no disk.
   Status CheckRead(const wire::ReadRequest& request) const;
-  ReadAnswer Answer(const wire::ReadRequest& request, Result<ReadData> read) const;
   Status CheckMutation(const wire::MutateRequest& request, std::span<const std::byte> data) const;
+  DiskSet* disks() const { return disks_; }
+
+ private:
+  ReadAnswer Answer(const wire::ReadRequest& request, Result<ReadData> read) const;
 
   DiskSet* const disks_;
   const ServerIdentity* const identity_;

@@ -2,7 +2,7 @@ add_library(cairn_memory_store STATIC memory_store.cc)
 target_link_libraries(cairn_memory_store PUBLIC cairn_flags cairn_replication cairn_wire OpenSSL::Crypto)
 
 cairn_test(chunkserver_test NO_UNITY
-  SOURCES copy_pace_test.cc data_plane_test.cc data_node.cc disk_drain_test.cc disk_set_test.cc fuzz_test.cc memory_store_test.cc reclaimer_test.cc stage_test.cc worker_test.cc
+  SOURCES copy_pace_test.cc data_plane_test.cc data_node.cc disk_drain_test.cc disk_queue_test.cc disk_set_test.cc fuzz_test.cc memory_store_test.cc reclaimer_test.cc stage_test.cc worker_test.cc
   DEPS cairn_memory_store cairn_chunkserver)
 
 cairn_test(chunkserver_control_test NO_UNITY

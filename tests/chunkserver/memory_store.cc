@@ -123,6 +123,7 @@ Status MemoryStore::Change(ChunkId chunk, ReplicaInfo* info,
 
 Status MemoryStore::Mutate(const wire::MutateRequest& request, std::span<const std::byte> data,
                            ReplicaInfo* info) {
+  if (on_mutate) on_mutate();
   std::lock_guard lock(mu_);
   CAIRN_RETURN_IF_ERROR(CheckDisk());
   const replication::Mutation& m = request.mutation;

@@ -29,6 +29,7 @@ class MemoryStore final : public ChunkStore {
   void HoldFlushes(bool hold);
   void SetFree(uint64_t bytes) { free_bytes_ = bytes; }
   std::function<void()> on_read;  // runs before each read
+  std::function<void()> on_mutate;  // runs before each mutation
   std::function<void()> on_reclaim;
   std::function<void()> on_usage;  // runs before the space is told
   bool fails_after_sync = false;  // as soon as one has finished
