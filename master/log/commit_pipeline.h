@@ -91,6 +91,8 @@ class CommitPipeline final : public BatchWriter {
   void HoldAnswer(std::function<void(const Status&)> answer) { answers_.push_back(std::move(answer)); }
   // Commits unless the term has failed, then releases those answers. An error ends the term.
   Status EndRound();
+  // At the end of a round, true only if the log is full.
+  bool has_uncommitted() const { return !txn_.empty(); }
 
   // Runs `call` once `log_index` is on disk, and asks for the log to be synced right after this round's
   // commit.

@@ -44,6 +44,17 @@
 namespace cairn::master {
 namespace {
 
+struct CallKind {
+  bool changes = false;  // the metadata: then success may be reported only after a commit
+};
+
+// Ends one call.
+struct Finisher {
+  void operator()(const grpc::Status& status = grpc::Status::OK) const { reactor->Finish(status); }
+  grpc::ServerUnaryReactor* reactor;
+  CallKind kind;
+};
+
 grpc::Status Busy() { return {grpc::StatusCode::RESOURCE_EXHAUSTED, "too many calls wait; try again"}; }
 
 class AdminServiceImpl final : public proto::AdminService::CallbackService {
@@ -78,7 +89,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
                                        const proto::AcceptLossRequest* request,
                                        proto::AcceptLossResponse* response) override {
     if (auto* refused = Refused(context)) return refused;
-    return AskFor(context, deps_.loss_admin, &LossAdmin::AnswerAcceptLoss, request, response);
+    return AskFor(context, deps_.loss_admin, &LossAdmin::AnswerAcceptLoss, request, response, {.changes = true});
   }
 
   grpc::ServerUnaryReactor* Losses(grpc::CallbackServerContext* context, const proto::LossesRequest* request,
@@ -99,7 +110,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
     if (request->dismiss()) {
       if (auto* refused = Refused(context)) return refused;
     }
-    return AskNow(context, deps_.metadata_admin, &MetadataAdmin::AnswerRestoreChanges, request, response);
+    return AskNow(context, deps_.metadata_admin, &MetadataAdmin::AnswerRestoreChanges, request, response, {.changes = request->dismiss()});
   }
 
   grpc::ServerUnaryReactor* FeatureLevel(grpc::CallbackServerContext* context, const proto::FeatureLevelRequest* request,
@@ -162,7 +173,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
   grpc::ServerUnaryReactor* EvictSession(grpc::CallbackServerContext* context, const proto::EvictSessionRequest* request,
                                          proto::EvictSessionResponse* response) override {
     if (auto* refused = Refused(context)) return refused;
-    return AskNow(context, deps_.session_admin, &SessionAdmin::EvictSession, request, response);
+    return AskNow(context, deps_.session_admin, &SessionAdmin::EvictSession, request, response, {.changes = true});
   }
 
   grpc::ServerUnaryReactor* ChangeServer(grpc::CallbackServerContext* context,
@@ -198,13 +209,14 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
           }
           *response->mutable_status() =
               ToProto(deps_.server_admin.ApplyServerChange(*request, response->impact(), response->mutable_outcome()));
-        });
+        },
+        {.changes = !request->preview()});
   }
 
   grpc::ServerUnaryReactor* SetServer(grpc::CallbackServerContext* context, const proto::SetServerRequest* request,
                                       proto::SetServerResponse* response) override {
     if (auto* refused = Refused(context)) return refused;
-    return AskNow(context, deps_.topology_admin, &TopologyAdmin::SetServer, request, response);
+    return AskNow(context, deps_.topology_admin, &TopologyAdmin::SetServer, request, response, {.changes = true});
   }
 
   grpc::ServerUnaryReactor* ChangeDisk(grpc::CallbackServerContext* context, const proto::ChangeDiskRequest* request,
@@ -212,7 +224,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
     if (!request->preview()) {
       if (auto* refused = Refused(context)) return refused;
     }
-    return AskNow(context, deps_.topology_admin, &TopologyAdmin::ChangeDisk, request, response);
+    return AskNow(context, deps_.topology_admin, &TopologyAdmin::ChangeDisk, request, response, {.changes = !request->preview()});
   }
 
   grpc::ServerUnaryReactor* LogLevel(grpc::CallbackServerContext* context, const proto::LogLevelRequest* request,
@@ -266,7 +278,8 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
   grpc::ServerUnaryReactor* Rebalance(grpc::CallbackServerContext* context,
                                       const proto::RebalanceRequest* request,
                                       proto::RebalanceResponse* response) override {
-    if (request->action() != proto::REBALANCE_PLAN && request->action() != proto::REBALANCE_STATUS) {
+    const CallKind kind{.changes = request->action() != proto::REBALANCE_PLAN && request->action() != proto::REBALANCE_STATUS};
+    if (kind.changes) {
       if (auto* refused = Refused(context)) return refused;
     }
     return Ask(context, [this, context, request, response](auto finish) {
@@ -302,7 +315,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
             if (!posted) finish(Busy());
           });
       if (!taken) finish(Busy());
-    });
+    }, kind);
   }
 
   grpc::ServerUnaryReactor* Browse(grpc::CallbackServerContext* context, const proto::BrowseRequest* request,
@@ -375,13 +388,13 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
     proto::Impact* impact;
     std::function<void(const MetaReader&, const ServerRegistry&)> judge;
     std::function<void()> then;
-    std::function<void(const grpc::Status&)> finish;
+    Finisher finish;
   };
 
   // On the core: `choose` says which servers; beside it, if there are any: the impact of their absence, and `judge`; on the core again: `then`.
   template <typename Choose, typename Judge, typename Then>
   grpc::ServerUnaryReactor* AskImpact(grpc::CallbackServerContext* context, Choose choose,
-                                      proto::Impact* impact, Judge judge, Then then) {
+                                      proto::Impact* impact, Judge judge, Then then, CallKind kind = {}) {
     return Ask(context, [this, context, choose, impact, judge, then](auto finish) {
       std::set<ServerId> gone;
       if (!choose(&gone)) return finish();
@@ -390,7 +403,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
         return FinishAfterCommit(finish);
       }
       RunImpact({context, std::move(gone), impact, judge, then, finish});
-    });
+    }, kind);
   }
 
   void RunImpact(const ImpactJob& job) {
@@ -415,13 +428,13 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
   template <typename Handler, typename Request, typename Response>
   grpc::ServerUnaryReactor* AskFor(grpc::CallbackServerContext* context,
                                    Handler& handler, void (Handler::*ask)(const Request&, std::function<void(Response)>),
-                                   const Request* request, Response* response) {
+                                   const Request* request, Response* response, CallKind kind = {}) {
     return Ask(context, [this, &handler, ask, request, response](auto finish) {
       (handler.*ask)(*request, [this, response, finish](Response result) {
         *response = std::move(result);
         FinishAfterCommit(finish);
       });
-    });
+    }, kind);
   }
 
   // An answer for whoever may not change anything; null: they may.
@@ -448,16 +461,20 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
   // For functions of the core that answer at once.
   template <typename Handler, typename Request, typename Response>
   grpc::ServerUnaryReactor* AskNow(grpc::CallbackServerContext* context, Handler& handler,
-                                   Response (Handler::*ask)(const Request&), const Request* request, Response* response) {
+                                   Response (Handler::*ask)(const Request&), const Request* request, Response* response, CallKind kind = {}) {
     return Ask(context, [this, &handler, ask, request, response](auto finish) {
       *response = (handler.*ask)(*request);
       FinishAfterCommit(finish);
-    });
+    }, kind);
   }
 
   // On the core thread: the response may show changes of this round, so it waits for their commit.
-  void FinishAfterCommit(std::function<void(const grpc::Status&)> finish) {
-    deps_.pipeline.HoldAnswer([finish = std::move(finish)](const cairn::Status& round) {
+  void FinishAfterCommit(const Finisher& finish) {
+    deps_.pipeline.HoldAnswer([&pipeline = deps_.pipeline, finish](const cairn::Status& round) {
+      if (round.ok() && finish.kind.changes && pipeline.has_uncommitted()) {
+        return finish({grpc::StatusCode::FAILED_PRECONDITION,
+                       "its disk is full, so this change is not stored and a restart would lose it; free space there, then check the result"});
+      }
       finish(round.ok() ? grpc::Status::OK : grpc::Status(grpc::StatusCode::UNAVAILABLE, round.message()));
     });
   }
@@ -472,9 +489,9 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
   // Runs `call` on the core thread; it calls `finish` when the response is complete, or with why it never
   // will be: an answer that is only empty would pass for "nothing there".
   template <typename Call>
-  grpc::ServerUnaryReactor* Ask(grpc::CallbackServerContext* context, Call call) {
+  grpc::ServerUnaryReactor* Ask(grpc::CallbackServerContext* context, Call call, CallKind kind = {}) {
     auto* reactor = context->DefaultReactor();
-    auto finish = [reactor](const grpc::Status& status = grpc::Status::OK) { reactor->Finish(status); };
+    const Finisher finish{reactor, kind};
     if (!deps_.inbox.Post([call, finish] { call(finish); })) reactor->Finish(Busy());
     return reactor;
   }

@@ -10,6 +10,7 @@
 #include "master/service/admin_wiring.h"
 #include "master/service/services.h"
 #include "tests/master/grpc_peers.h"
+#include "tests/master/scripted_log.h"
 
 namespace cairn::master {
 namespace {
@@ -35,6 +36,9 @@ class CallEnds : public grpc::experimental::ServerInterceptorFactoryInterface {
 class AdminServiceTest : public testing::Test {
  protected:
   AdminServiceTest() {
+    log_.real = &h_.core().log();
+    h_.NewTerm(&log_);
+    service_ = MakeAdminService(AdminRoutesOf(h_.core().parts(), h_.core().store()), MetadataCheckDepsOf(h_.core().parts(), h_.core().store()), "");
     h_.StartServer(1);
     h_.Settle();
     int port = 0;
@@ -61,8 +65,9 @@ class AdminServiceTest : public testing::Test {
   }
 
   std::counting_semaphore<> calls_ended_{0};
+  ScriptedLog log_;
   Harness h_;
-  std::unique_ptr<grpc::Service> service_ = MakeAdminService(AdminRoutesOf(h_.core().parts(), h_.core().store()), MetadataCheckDepsOf(h_.core().parts(), h_.core().store()), "");
+  std::unique_ptr<grpc::Service> service_;
   std::unique_ptr<grpc::Server> server_;
   std::unique_ptr<proto::AdminService::Stub> stub_;
 };
@@ -75,6 +80,18 @@ TEST_F(AdminServiceTest, AChangeWhoseCallerGaveUpIsNotMade) {
   while (later.wait_for(std::chrono::milliseconds(1)) != std::future_status::ready) h_.Settle();
   EXPECT_TRUE(later.get().ok());
   EXPECT_EQ(h_.core().servers().Find(ServerId(1))->mode, proto::SERVER_IN_SERVICE);
+}
+
+TEST_F(AdminServiceTest, AFullDiskFailsAChangeButNotAQuestion) {
+  for (const uint32_t index : {2, 3, 4}) h_.StartServer(index);
+  const auto drain = [this](bool preview) {
+    auto call = std::async(std::launch::async, [&] { return Drain(preview, kPatience); });
+    while (call.wait_for(std::chrono::milliseconds(1)) != std::future_status::ready) EXPECT_TRUE(h_.core().RunOnce(0).ok());
+    return call.get();
+  };
+  log_.outcome = Status(StatusCode::kNoSpace, "full");
+  EXPECT_NE(drain(false).error_message().find("disk is full"), std::string::npos);
+  EXPECT_TRUE(drain(true).ok());
 }
 
 TEST_F(AdminServiceTest, TwoMaintenancesInOneRoundDoNotCountOnEachOther) {

@@ -2,37 +2,16 @@
 // but what it committed.
 #include <gtest/gtest.h>
 
-#include <functional>
 #include <memory>
 #include <optional>
 
 #include "master/state/records.h"
 #include "master/store/feature_level.h"
 #include "tests/master/core_fixture.h"
+#include "tests/master/scripted_log.h"
 
 namespace cairn::master {
 namespace {
-
-// Lets a test watch and refuse appends.
-struct ScriptedLog final : MetadataLog {
-  const MetaStore& store() const override { return real->store(); }
-  Status Append(MetaTxn* batch, uint64_t last_index) override {
-    if (on_append) on_append();
-    return outcome.ok() ? real->Append(batch, last_index) : outcome;
-  }
-  Status Sync() override { return real->Sync(); }
-  void RequestSync() override { real->RequestSync(); }
-  uint64_t committed_index() const override { return real->committed_index(); }
-  uint64_t durable_index() const override { return real->durable_index(); }
-  bool durable_on_commit() const override { return real->durable_on_commit(); }
-  void BeginTerm(MetaTxn* batch) override { real->BeginTerm(batch); }
-  bool tail_may_be_missing() const override { return real->tail_may_be_missing(); }
-  void TailRecovered(MetaTxn* batch) override { real->TailRecovered(batch); }
-
-  MetadataLog* real = nullptr;
-  Status outcome;
-  std::function<void()> on_append;
-};
 
 class LeaderTest : public testing::Test {
  protected:
