@@ -117,7 +117,10 @@ Status WaitForDisk(Context& context, AdminClient& admin, const std::string& uuid
   std::string last;
   while (!Interrupted()) {
     CAIRN_ASSIGN_OR_RETURN(const Found found, FindDisk(admin, uuid));
-    if (found.disk.state() == "drained") return Status::Ok();
+    if (found.disk.state() == "drained") {
+      if (!context.json) *context.out << "the disk is drained" << std::endl;
+      return Status::Ok();
+    }
     const std::string text = fmt::format("{} chunks ({}) left{}{}\n", found.disk.chunks(), HumanBytes(found.disk.used_bytes()),
                                          found.disk.problem().empty() ? "" : ": ", Printable(found.disk.problem()));
     if (text != last && !context.json) *context.out << text << std::flush;

@@ -156,6 +156,7 @@ Status LocalCluster::Start(LocalPart& part) {
     std::filesystem::create_directories(layout_.DataDirectory(part.name), error);
     if (error)
       return {StatusCode::kIoError, "create " + layout_.DataDirectory(part.name) + ": " + error.message()};
+    if (std::filesystem::is_empty(layout_.DataDirectory(part.name), error)) started_empty_.push_back(part.name);
   }
   unlink(layout_.AddressFile(part.name).c_str());
   if (part.kind == PartKind::kMaster) unlink(layout_.ConsoleUrlFile().c_str());
@@ -202,6 +203,7 @@ Status LocalCluster::AwaitChunkservers() {
   const LocalPart* master = layout_.Find("master");
   AdminClient admin({master->address});
   std::vector<std::string> missing;
+  std::vector<std::string> removed;
   Status last;
   Status conflict;
   const bool all = WaitUntil(kStartTimeoutMs, [&] {
@@ -212,8 +214,17 @@ Status LocalCluster::AwaitChunkservers() {
       return true;
     }
     missing.clear();
+    removed.clear();
     for (const LocalPart& part : layout_.parts()) {
-      if (part.kind != PartKind::kChunkserver || Running(part) == 0) continue;
+      if (part.kind != PartKind::kChunkserver) continue;
+      // With an emptied data directory, a new server runs at the address of a removed one.
+      const auto here = [&](const auto& s) { return s.address() == part.address; };
+      const bool fresh = std::ranges::count(started_empty_, part.name) > 0;
+      if (status.ok() && !fresh && std::ranges::any_of(status->removed_servers(), here) && std::ranges::none_of(status->servers(), here)) {
+        removed.push_back(part.name);
+        continue;
+      }
+      if (Running(part) == 0) continue;
       const bool up =
           status.ok() && std::any_of(status->servers().begin(), status->servers().end(), [&](const auto& s) {
             return s.address() == part.address && s.state() == "up";
@@ -222,6 +233,8 @@ Status LocalCluster::AwaitChunkservers() {
     }
     return missing.empty() && status.ok();
   });
+  for (const std::string& name : removed)
+    Progress(name, "was removed from the cluster and does not serve; with an empty " + layout_.DataDirectory(name) + " it joins as a new server");
   if (all) return conflict;
   if (!last.ok()) return last.WithContext("the master stopped answering");
   for (const std::string& name : missing)

@@ -55,6 +55,7 @@ class LocalCluster {
   LocalLayout layout_;
   int lock_fd_ = -1;
   std::vector<std::pair<std::string, pid_t>> started_;  // our children
+  std::vector<std::string> started_empty_;  // those of them that had no data
 };
 
 }  // namespace cairn::cli

@@ -195,7 +195,7 @@ Status RunUp(Context& context, const UpOptions& options) {
   if (cluster.layout().metrics) CAIRN_RETURN_IF_ERROR(cluster.layout().SaveMetricsTargets());
   if (!context.json) {
     *context.out << fmt::format("Cluster in {} is up; master {}{}", cluster.layout().directory(),
-                                master->address, mount != nullptr ? ", mounted at " + mount->mountpoint : "")
+                                master->address, mount != nullptr && cluster.Running(*mount) != 0 ? ", mounted at " + mount->mountpoint : "")
                  << std::endl;
     if (cluster.Running(*master) != 0) TellConsole(context, cluster.layout(), *master, !options.console.empty());
   }

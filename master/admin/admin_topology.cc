@@ -174,7 +174,7 @@ proto::ChangeDiskResponse TopologyAdmin::ChangeDisk(const proto::ChangeDiskReque
       record.set_draining(true);
       *record.mutable_since() = deps_.time.TimeNow();
       kind = "disk.draining";
-      outcome = what + " is drained: its " + std::to_string(disk.info->chunks()) + " chunks (" +
+      outcome = what + " is being drained: its " + std::to_string(disk.info->chunks()) + " chunks (" +
                 std::to_string(disk.info->used_bytes() >> 20) + " MiB) move to other disks of the server";
       break;
     }

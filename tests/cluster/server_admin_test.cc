@@ -109,6 +109,9 @@ TEST(ServerAdmin, ADrainUnderLoadEmptiesTheServerWhichIsThenRemoved) {
   const RunResult removed = cluster->Cairn({"server", "remove", "cs2"});
   ASSERT_EQ(removed.exit_code, 0) << removed.Both();
   EXPECT_TRUE(Server(*cluster, 2).is_null());
+  const RunResult up = cluster->Cairn({"up", "--dir", cluster->directory()});
+  EXPECT_EQ(up.exit_code, 0) << up.Both();
+  EXPECT_NE(up.Both().find("was removed from the cluster and does not serve"), std::string::npos) << up.Both();
   EXPECT_TRUE(cluster->WaitHealthy(30'000)) << cluster->Status().dump(1);
   const std::string second = cluster->AddMount();
   EXPECT_EQ(CheckFiles(second, kFiles), "");
