@@ -99,6 +99,7 @@ int64_t KernelCache::NameTimeoutNanos(int64_t valid_ns) {
 }
 
 void KernelCache::InvalidateNames(InodeId directory) {
+  paths_.AwaitExpired(directory);
   if (!epochs_) return;
   listings_.AwaitTaken(directory, [this] { DropNames(); });  // after a lapse of the lease they may be wrong already
   std::this_thread::sleep_until(DropNames());

@@ -5,7 +5,7 @@
 // another mount whose own invalidation waits for a request of its kind: a deadlock across two mounts. So
 // names are invalidated by raising the mount's epoch (Linux 6.16), which takes no lock: every name is looked
 // up again, from the client's own cache. Where the kernel cannot do that, names are not cached in the kernel
-// at all (name_timeouts() is false). Nor while something is mounted on one of them, which the kernel would
+// beyond path_cache.h (name_timeouts() is false). Nor while something is mounted on one of them, which the kernel would
 // unmount for an epoch: who finds that out waits until the names that it has are too old.
 //
 // An answer that is on its way while its inode is invalidated must not bring back what was true before. For an inode that the kernel has, it
@@ -31,6 +31,7 @@
 #include "client/client.h"
 #include "fuse/listings.h"
 #include "fuse/lookup_counts.h"
+#include "fuse/path_cache.h"
 #include "fuse/submounts.h"
 
 struct fuse_session;
@@ -56,6 +57,7 @@ class KernelCache final : public client::CacheListener {
 
   LookupCounts& counts() { return counts_; }
   Listings& listings() { return listings_; }
+  PathCache& paths() { return paths_; }
   uint64_t Moment() const { return changes_.load(); }
   // Also true, at times, because of another inode.
   bool ChangedSince(InodeId inode, uint64_t moment) const { return changed_[SlotOf(inode)].load() > moment; }
@@ -84,6 +86,7 @@ class KernelCache final : public client::CacheListener {
   std::atomic<uint64_t> invalidations_{0};
   LookupCounts counts_;
   Listings listings_{kAnswerTaken};
+  PathCache paths_{kAnswerTaken};
   std::atomic<uint64_t> changes_{0};
   std::array<std::atomic<uint64_t>, kSlots> changed_{};  // the last change of an inode of each slot
 };

@@ -8,14 +8,31 @@
 namespace cairn::fuse {
 namespace {
 
+// Replies with a name that the kernel may keep briefly (path_cache.h). False: it may not, and nothing was sent.
+bool ReplyPathComponent(fuse_req_t req, InodeId parent, const client::Entry& entry, uint64_t moment, uint64_t path_moment) {
+  FileSystem& fs = FileSystemOf(req);
+  if (fs.kernel_cache().name_timeouts() || entry.attr.type != client::FileType::kDirectory) return false;
+  if (std::chrono::nanoseconds(entry.entry_valid_ns) < KernelCache::kAnswerTaken) return false;
+  PathCache& paths = fs.kernel_cache().paths();
+  const auto grant = paths.Grant(parent, fuse_req_ctx(req)->pid, path_moment);
+  if (!grant) return false;
+  fuse_entry_param param = fs.TellEntry(entry, moment);
+  param.entry_timeout = std::chrono::duration<double>(PathCache::kTimeout).count();
+  if (fuse_reply_entry(req, &param) != 0 && fs.counts().Remove(entry.attr.inode, 1)) fs.client().Forget(entry.attr.inode);
+  paths.Replied(*grant);
+  return true;
+}
+
 void Lookup(fuse_req_t req, fuse_ino_t parent, const char* name) {
   FileSystem& fs = FileSystemOf(req);
   const RequestScope scope(req);
   const InodeId directory = fs.ToInode(parent);
   const uint64_t moment = fs.kernel_cache().Moment();
+  const uint64_t path_moment = fs.kernel_cache().paths().BeginLookup(fuse_req_ctx(req)->pid);
   const bool retried = fs.retried_paths().Retries(fuse_req_ctx(req)->pid);
   const auto entry = retried ? fs.retried_paths().LookupAndHold(CallerOf(req), directory, name)
                              : fs.client().Lookup(CallerOf(req), directory, name);
+  if (entry.ok() && ReplyPathComponent(req, directory, *entry, moment, path_moment)) return;
   if (entry.ok()) return fs.ReplyEntry(req, *entry, moment);
   if (entry.code() == StatusCode::kNotFound && fs.kernel_cache().name_timeouts()) {
     const int64_t valid_ns = fs.kernel_cache().NameTimeoutNanos(fs.client().NegativeValidNanos(directory));
@@ -122,6 +139,10 @@ void Rename(fuse_req_t req, fuse_ino_t parent, const char* name, fuse_ino_t new_
   const InodeId directory = fs.ToInode(parent);
   const InodeId new_directory = fs.ToInode(new_parent);
   const Status status = fs.client().Rename(CallerOf(req), directory, name, new_directory, new_name, flags);
+  if (status.ok() && new_directory != directory) {
+    fs.kernel_cache().paths().MovedFrom(directory);
+    if ((flags & RENAME_EXCHANGE) != 0) fs.kernel_cache().paths().MovedFrom(new_directory);
+  }
   // The kernel keeps what it knows of the old name for the new one, for as long as it was valid. Nobody would tell it of a change where no
   // lease says that names of this directory are known here.
   const auto unleased = [&](InodeId to) { return fs.client().NegativeValidNanos(to) <= 0; };

@@ -389,6 +389,38 @@ TEST_F(MountTest, UncachedNamesAreLookedUpEachTime) {
   EXPECT_EQ(access(Path("new").c_str(), F_OK), 0);
 }
 
+TEST_F(MountTest, UncachedNamesDoNotRepeatTheLookupsOfAPath) {
+  MountWith("names=uncached");
+  cluster_->valid_ns = kAMinute;
+  for (const char* name : {"a", "a/b", "a/b/c"}) ASSERT_EQ(mkdir(Path(name).c_str(), 0755), 0);
+  WriteFile("a/b/c/file", "x");
+  int fewest = 100;
+  for (int i = 0; i < 100; ++i) {
+    const int before = cluster_->Calls("lookup");
+    ASSERT_EQ(access(Path("a/b/c/file").c_str(), F_OK), 0);
+    fewest = std::min(fewest, cluster_->Calls("lookup") - before);
+  }
+  EXPECT_EQ(fewest, 1) << "only the file";
+}
+
+TEST_F(MountTest, ARecallOutlastsTheNamesOfAPath) {
+  MountWith("names=uncached");
+  cluster_->valid_ns = cluster_->negative_ns = kAMinute;
+  FakeClient other(cluster_);
+  const auto target = other.Mkdir({}, kRootInode, "target", 0755);
+  ASSERT_TRUE(target.ok());
+  for (int i = 0; i < 10; ++i) {
+    const bool moved = i % 2 == 1;
+    const InodeId parent = moved ? target->attr.inode : kRootInode;
+    ASSERT_TRUE(other.Mkdir({}, kRootInode, "d", 0755).ok());
+    ASSERT_NE(access(Path("d/absent").c_str(), F_OK), 0);
+    ASSERT_TRUE(!moved || rename(Path("d").c_str(), Path("target/d").c_str()) == 0);
+    ASSERT_TRUE(other.Rename({}, parent, "d", parent, "gone" + std::to_string(i), 0).ok());
+    std::thread([&] { cache_.InvalidateNames(parent); }).join();
+    EXPECT_NE(access(Path(moved ? "target/d" : "d").c_str(), F_OK), 0) << i;
+  }
+}
+
 TEST_F(MountTest, StopSyncsAndDetachesAMountInUse) {
   const int fd = open(Path("file").c_str(), O_WRONLY | O_CREAT, 0644);
   ASSERT_GE(fd, 0);

@@ -1,0 +1,39 @@
+#include "fuse/thread_state.h"
+
+#include <cerrno>
+#include <csignal>
+#include <fstream>
+#include <sstream>
+#include <string_view>
+
+namespace cairn::fuse {
+
+ThreadState ParseThreadState(const std::string& stat) {
+  constexpr int kFieldsBeforeTimes = 10;
+  const size_t name_end = stat.rfind(')');  // the name may contain anything
+  if (name_end == std::string::npos) return {};
+  std::istringstream fields(stat.substr(name_end + 1));
+  char state = 0;
+  fields >> state;
+  std::string skipped;
+  for (int i = 0; i < kFieldsBeforeTimes; ++i) fields >> skipped;
+  uint64_t user = 0;
+  uint64_t system = 0;
+  if (!(fields >> user >> system)) return {};
+  ThreadState result{.cpu_ticks = user + system};
+  if (state == 'R') result.kind = ThreadState::Kind::kRunnable;
+  if (std::string_view("STtZX").find(state) != std::string_view::npos) result.kind = ThreadState::Kind::kIdle;
+  return result;
+}
+
+ThreadState InspectThread(pid_t thread) {
+  // A missing file would prove nothing: /proc may hide other users' processes.
+  if (kill(thread, 0) != 0 && errno == ESRCH) return {.kind = ThreadState::Kind::kIdle};
+  const std::string id = std::to_string(thread);
+  const std::ifstream file("/proc/" + id + "/task/" + id + "/stat");
+  std::ostringstream text;
+  text << file.rdbuf();
+  return ParseThreadState(text.str());
+}
+
+}  // namespace cairn::fuse
