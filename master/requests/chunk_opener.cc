@@ -68,21 +68,23 @@ bool ChunkOpener::CallRoll(ChunkId chunk) {
 bool ChunkOpener::WaitsForServers(const Status& placement) {
   if (placement.code() != StatusCode::kNoQuorum) return false;
   if (unplaced_since_ns_ == 0) unplaced_since_ns_ = deps_.time.now();
-  const int64_t left_ns =
-      unplaced_since_ns_ + deps_.options.write_timeout_ms * kNanosPerMilli - deps_.time.now();
+  const int64_t left_ns = limit_.Deadline(unplaced_since_ns_) - deps_.time.now();
   if (left_ns <= 0) return false;
   deps_.scheduler.WakeAt(deps_.time.now() + std::min<int64_t>(left_ns, 200 * kNanosPerMilli), operation_.id);
   return true;
 }
 
-bool ChunkOpener::WaitsForProcedure(const proto::Reply& reply) {
+bool ChunkOpener::WaitsForProcedure(const proto::Reply& reply, Status* failure) {
   const bool opens = request_.has_announce() || request_.has_lease() || request_.has_create();
   if (!opens || reply.status().code() != static_cast<uint32_t>(StatusCode::kBusy)) {
     busy_since_ns_ = 0;
     return false;
   }
   if (busy_since_ns_ == 0) busy_since_ns_ = deps_.time.now();
-  if (deps_.time.now() - busy_since_ns_ >= deps_.options.write_timeout_ms * kNanosPerMilli) return false;
+  if (deps_.time.now() >= limit_.Deadline(busy_since_ns_)) {
+    if (request_.wait_ms() != 0) *failure = Status(StatusCode::kNoQuorum, reply.status().message());
+    return false;
+  }
   deps_.scheduler.WakeAt(deps_.time.now() + 50 * kNanosPerMilli, operation_.id);
   return true;
 }

@@ -6,6 +6,7 @@
 
 #include <cstdint>
 
+#include "master/requests/wait_limit.h"
 #include "master/runtime/operation.h"
 #include "master/servers/roll_call.h"
 #include "master/state/state_machine.h"
@@ -38,8 +39,8 @@ class ChunkOpener {
     RefusalLog& refusals;
   };
 
-  ChunkOpener(const Deps& deps, const Operation& operation, const proto::Request& request)
-      : deps_(deps), operation_(operation), request_(request) {}
+  ChunkOpener(const Deps& deps, const Operation& operation, const proto::Request& request, WaitLimit& limit)
+      : deps_(deps), operation_(operation), request_(request), limit_(limit) {}
 
   // Places the chunks that the preview asked for; `parent` stands for an inode that does not exist yet.
   // kNoQuorum also if a chunk that it opens has too few members that answer.
@@ -51,13 +52,14 @@ class ChunkOpener {
   // just restart).
   bool WaitsForServers(const Status& placement);
   // A chunk's configuration is just being changed (kBusy): true while it is worth waiting for the end of
-  // that.
-  bool WaitsForProcedure(const proto::Reply& reply);
+  // that. Afterwards *failure is set if the client has its own limit, which tells it to ask again.
+  bool WaitsForProcedure(const proto::Reply& reply, Status* failure);
 
  private:
   const Deps& deps_;
   const Operation& operation_;
   const proto::Request& request_;
+  WaitLimit& limit_;
   int64_t busy_since_ns_ = 0;
   int64_t unplaced_since_ns_ = 0;
   RollCall roll_;

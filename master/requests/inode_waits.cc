@@ -48,16 +48,16 @@ bool InodeWaits::Unblocked(InodeId inode, bool blocked, Status* failure) {
     if (blocked_by_ == inode) blocked_since_ns_ = 0;  // what it waits for next has a time of its own
     return true;
   }
-  const int64_t timeout_ns = deps_.options.write_timeout_ms * kNanosPerMilli;
   if (blocked_since_ns_ == 0) {
     blocked_by_ = inode;
     blocked_since_ns_ = deps_.time.now();
-    deps_.scheduler.WakeAt(deps_.time.now() + timeout_ns, operation_.id);
+    deps_.scheduler.WakeAt(limit_.Deadline(blocked_since_ns_), operation_.id);
   }
-  if (deps_.time.now() - blocked_since_ns_ >= timeout_ns) {
+  if (deps_.time.now() >= limit_.Deadline(blocked_since_ns_)) {
     std::string reason = "inode " + ToString(inode) + " is busy";
     if (const RecoverOp* recovery = deps_.recoveries.Running(inode)) reason = recovery->WaitReason();
-    *failure = Status(StatusCode::kNoQuorum, "gave up after " + FormatSeconds(timeout_ns) + ": " + reason);
+    *failure =
+        Status(StatusCode::kNoQuorum, "gave up after " + FormatSeconds(limit_.limit_ns()) + ": " + reason);
     deps_.refusals.RememberRefusal(inode, *failure);
     return false;
   }
@@ -92,7 +92,7 @@ bool InodeWaits::Decided(InodeId inode, const std::optional<ForgottenWrites::Dou
   const int64_t waited_ns = deps_.time.now() - std::min(doubt->since_ns, undecided_since_ns_);
   const int64_t timeout_ns = deps_.options.write_timeout_ms * kNanosPerMilli;
   if (deps_.time.now() - doubt->since_ns < timeout_ns &&
-      deps_.time.now() - undecided_since_ns_ < timeout_ns) {
+      (deps_.sessions.InGrace(deps_.time.now()) || deps_.time.now() < limit_.Deadline(undecided_since_ns_))) {
     deps_.scheduler.WakeAt(deps_.time.now() + kUndecidedNanos, operation_.id);
     return false;
   }

@@ -1,4 +1,4 @@
-// Makes one request wait, for at most the write timeout, until a file may be used. A check that returns false
+// Makes one request wait, within its WaitLimit, until a file may be used. A check that returns false
 // has either arranged to wake the request or set *failure.
 //
 // Thread-safety: core thread only.
@@ -8,6 +8,7 @@
 #include <optional>
 
 #include "master/chunks/forgotten_writes.h"
+#include "master/requests/wait_limit.h"
 #include "master/runtime/operation.h"
 
 namespace cairn::master {
@@ -39,10 +40,11 @@ class InodeWaits {
     DeleteAhead& delete_ahead;
   };
 
-  InodeWaits(const Deps& deps, const Operation& operation) : deps_(deps), operation_(operation) {}
+  InodeWaits(const Deps& deps, const Operation& operation, WaitLimit& limit)
+      : deps_(deps), operation_(operation), limit_(limit) {}
 
   // False while another operation has the inode to itself, or its last writer is being recovered: the request
-  // waits for it. When that takes longer than the write timeout, *failure says what it waited for.
+  // waits for it. When that takes longer than the limit, *failure says what it waited for.
   bool Available(InodeId inode, Status* failure);
   // The same for those who only look at it: what a writer that vanished had acknowledged is known after its
   // recovery.
@@ -52,7 +54,7 @@ class InodeWaits {
   // members have. True: it need not.
   bool RecordSettled(InodeId inode, uint64_t first, uint32_t count, Status* failure);
   // False while there is a doubt whether what the record says is the last that was written: the request is
-  // woken. When that takes longer than the write timeout, *failure says why.
+  // woken. When that takes longer than the limit, *failure says why.
   bool Decided(InodeId inode, const std::optional<ForgottenWrites::Doubt>& doubt, Status* failure);
 
  private:
@@ -60,6 +62,7 @@ class InodeWaits {
 
   const Deps& deps_;
   const Operation& operation_;
+  WaitLimit& limit_;
   int64_t blocked_since_ns_ = 0;
   InodeId blocked_by_;
   int64_t undecided_since_ns_ = 0;

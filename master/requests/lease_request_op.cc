@@ -27,6 +27,24 @@ LeaseMode ModeOf(proto::LeaseMode mode) {
                                      : LeaseMode::kNone;
 }
 
+bool Shrinks(const MetaReader& meta, const proto::LeaseOp& op) {
+  if (op.shrink_to() == 0) return false;
+  const auto record = InodeRecordOf(meta, InodeId(op.inode()));
+  return record && op.shrink_to() < record->size();
+}
+
+// The number of a new writer's first mutation of the chunk at `offset`; 0 in a hole.
+uint64_t FirstSeqAt(const MetaReader& meta, InodeId inode, uint64_t offset) {
+  const auto record = InodeRecordOf(meta, inode);
+  if (!record || record->chunk_bytes() == 0) return 0;
+  proto::LayoutOp wanted;
+  wanted.set_inode(inode.value());
+  wanted.set_first(offset / record->chunk_bytes());
+  wanted.set_count(1);
+  const Result<proto::LayoutResult> layout = Layout(meta, wanted);
+  return layout.ok() && !layout->chunks().empty() ? layout->chunks(0).base().seq() + 1 : 0;
+}
+
 }  // namespace
 
 Progress LeaseRequestOp::Try() {
@@ -133,7 +151,8 @@ Progress LeaseRequestOp::GrantWrite(InodeId inode) {
   proto::LogCommand truncate;
   // Not of who has the lease by now, from another request that it sent before it heard of that: it may use the chunk that was announced
   // with it, and truncates by itself.
-  bool truncating = op.truncate_to_zero() && !truncated_ && !has_it;
+  bool truncating = (op.truncate_to_zero() || Shrinks(deps_.meta, op)) && !truncated_ && !has_it;
+  const uint64_t size = op.truncate_to_zero() ? 0 : op.shrink_to();
   if (truncating) {
     truncate.set_session(session.value());
     // Done once, also when the request is sent again: somebody else may have written since.
@@ -141,7 +160,7 @@ Progress LeaseRequestOp::GrantWrite(InodeId inode) {
     truncate.set_acked_through(request_.acked_through());
     *truncate.mutable_credentials() = request_.credentials();
     truncate.mutable_set_attr()->set_inode(inode.value());
-    truncate.mutable_set_attr()->set_size(0);
+    truncate.mutable_set_attr()->set_size(size);
     truncate.mutable_set_attr()->set_open_for_write(op.open_for_write());
     ApplyResult preview = deps_.pipeline.Preview(truncate);  // permission first, so that a refusal grants nothing
     if (!preview.ok()) return Reply(std::move(preview.reply));
@@ -157,17 +176,18 @@ Progress LeaseRequestOp::GrantWrite(InodeId inode) {
     grant->set_inode(inode.value());
     grant->set_session(session.value());
     grant->set_first(op.first());
-    grant->set_count(truncating ? 0 : count);
+    grant->set_count(truncating && size == 0 ? 0 : count);
     if (const auto stopped = ApplyPlaced(inode, std::move(command))) return *stopped;
   }
   if (truncating) {
+    if (size != 0) truncate.mutable_set_attr()->set_shrink_seq(FirstSeqAt(deps_.meta, inode, size));
     truncate.set_new_epoch(deps_.ids.NextEpoch().value());
     ApplyResult result = deps_.pipeline.Apply(truncate);
     if (!result.ok()) return Reply(std::move(result.reply));
     truncated_ = true;
   }
   // Who has the lease announces by itself: it knows what it has sealed meanwhile.
-  if (truncating && count > 0) {
+  if (truncating && size == 0 && count > 0) {
     proto::LogCommand command;
     auto* announce = command.mutable_announce();
     announce->set_inode(inode.value());
@@ -196,7 +216,9 @@ std::optional<Progress> LeaseRequestOp::ApplyPlaced(InodeId inode, proto::LogCom
     command.clear_placements();
     preview = deps_.pipeline.Preview(command);
   }
-  if (opener_.WaitsForProcedure(preview.reply)) return Progress::kWaiting;
+  Status gave_up;
+  if (opener_.WaitsForProcedure(preview.reply, &gave_up)) return Progress::kWaiting;
+  if (!gave_up.ok()) return Fail(gave_up);
   if (!preview.ok()) return Reply(std::move(preview.reply));
   const Status placed = opener_.AddPlacements(preview.effects, inode, &command);
   if (placed.code() == StatusCode::kNoSpace && truncated_) return std::nullopt;  // the truncation stands; a write hears of the lack of space

@@ -48,8 +48,8 @@ class LeaseRequestOp final : public RequestOp {
                  const ChunkOpener::Deps& opener, SessionId asking, proto::Request request)
       : RequestOp(base, asking, std::move(request)),
         deps_(deps),
-        waits_(waits, *this),
-        opener_(opener, *this, request_) {}
+        waits_(waits, *this, wait_limit_),
+        opener_(opener, *this, request_, wait_limit_) {}
 
  protected:
   Progress Try() override;

@@ -22,6 +22,7 @@
 #include "master/sessions/session_registry.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/contains.h"
+#include "master/state/queries.h"
 #include "master/state/records.h"
 #include "master/store/meta_store.h"
 
@@ -173,7 +174,7 @@ void MutationOp::TakePrepared(const Effects& effects) {
   if (deps_.scheduler.inodes().LockedByOther(victim, id)) return;
   procedure_ = deps_.delete_ahead.Take(victim, Sorted(effects.chunks_deleting));
   if (procedure_ == nullptr) return;
-  procedure_->TakeOver(deps_.options.write_timeout_ms * kNanosPerMilli, id);
+  procedure_->TakeOver(wait_limit_.LeftNanos(deps_.time.now()), id);
   victims_ = effects.last_name_gone;
   deps_.scheduler.inodes().Lock(victim, id);
 }
@@ -187,7 +188,7 @@ std::string MutationOp::StartDelete(const Effects& effects) {
   for (InodeId victim : victims_) {
     if (!deps_.scheduler.inodes().LockedByOther(victim, id)) deps_.scheduler.inodes().Lock(victim, id);  // otherwise its recovery keeps others off
   }
-  procedure_ = deps_.deletes.Start(effects.chunks_deleting, deps_.options.write_timeout_ms * kNanosPerMilli, id);
+  procedure_ = deps_.deletes.Start(effects.chunks_deleting, wait_limit_.LeftNanos(deps_.time.now()), id);
   if (procedure_->state() != DeleteProcedure::State::kPreparing) deps_.scheduler.Wake(id);
   return {};
 }
@@ -250,7 +251,9 @@ Progress MutationOp::Try() {
     if (done) return *done;
   }
   ApplyResult preview = deps_.pipeline.Preview(command);
-  if (!preview.repeated && opener_.WaitsForProcedure(preview.reply)) return Progress::kWaiting;
+  Status gave_up;
+  if (!preview.repeated && opener_.WaitsForProcedure(preview.reply, &gave_up)) return Progress::kWaiting;
+  if (!gave_up.ok()) return Fail(gave_up);
   if (!preview.ok() || preview.repeated) {
     if (procedure_ != nullptr) procedure_->Refuse();
     UnlockVictims();
@@ -285,7 +288,7 @@ Progress MutationOp::Try() {
     if (const std::string why = StartDelete(preview.effects); !why.empty()) {
       if (held_up_since_ns_ == 0) held_up_since_ns_ = deps_.time.now();
       // A configuration may wait for its servers without end; whoever deletes must not.
-      if (deps_.time.now() - held_up_since_ns_ >= deps_.options.write_timeout_ms * kNanosPerMilli)
+      if (deps_.time.now() >= wait_limit_.Deadline(held_up_since_ns_))
         return Fail(Status(StatusCode::kNoQuorum, "delete refused, the file stays whole: " + why));
       WakeAfter(kBusyNanos);
       return Progress::kWaiting;
@@ -393,6 +396,10 @@ Progress MutationOp::Applied(const Effects& touched, ApplyResult& result) {
       lease->set_number(granted.lease.value());
     }
     if (reply.has_entry()) deps_.broker.OfferReadLease(InodeId(reply.entry().attr().inode()), session, &reply);
+    if (request_.has_set_xattr() || request_.has_remove_xattr()) {  // saves the client a request for them
+      const InodeId inode(request_.has_set_xattr() ? request_.set_xattr().inode() : request_.remove_xattr().inode());
+      if (auto attributes = Attributes(deps_.meta, inode); attributes.ok()) *reply.mutable_entry()->mutable_attr() = *std::move(attributes);
+    }
   }
   return Reply(std::move(reply));
 }

@@ -60,8 +60,8 @@ class MutationOp final : public RequestOp {
              const ChunkOpener::Deps& opener, SessionId asking, proto::Request request)
       : RequestOp(base, asking, std::move(request)),
         deps_(deps),
-        waits_(waits, *this),
-        opener_(opener, *this, request_) {}
+        waits_(waits, *this, wait_limit_),
+        opener_(opener, *this, request_, wait_limit_) {}
 
   Progress Step() override;
   std::string WaitReason() const override;

@@ -34,7 +34,7 @@ class ReadOp final : public RequestOp {
 
   ReadOp(const Deps& deps, const RequestOp::Deps& base, const InodeWaits::Deps& waits, SessionId asking,
          proto::Request request)
-      : RequestOp(base, asking, std::move(request)), deps_(deps), waits_(waits, *this) {}
+      : RequestOp(base, asking, std::move(request)), deps_(deps), waits_(waits, *this, wait_limit_) {}
 
  protected:
   bool Changes() const override { return false; }

@@ -45,6 +45,11 @@ void LogAnswer(SessionId session, const proto::Request& request, const proto::Re
 
 }  // namespace
 
+RequestOp::RequestOp(const Deps& deps, SessionId asking, proto::Request request)
+    : request_(std::move(request)), wait_limit_(deps.options.write_timeout_ms, request_.wait_ms()), deps_(deps) {
+  session = asking;
+}
+
 Progress RequestOp::Step() {
   if (ended_) {
     Abandon();

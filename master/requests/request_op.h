@@ -5,6 +5,7 @@
 
 #include <utility>
 
+#include "master/requests/wait_limit.h"
 #include "master/runtime/operation.h"
 #include "proto/cairn/log.pb.h"
 #include "proto/cairn/session.pb.h"
@@ -31,7 +32,7 @@ class RequestOp : public Operation {
     SessionSender& to_sessions;
   };
 
-  RequestOp(const Deps& deps, SessionId asking, proto::Request request) : request_(std::move(request)), deps_(deps) { session = asking; }
+  RequestOp(const Deps& deps, SessionId asking, proto::Request request);
   Progress Step() override;
   void OnSessionEnded() override { ended_ = true; }
 
@@ -49,6 +50,7 @@ class RequestOp : public Operation {
   void WakeAfter(int64_t nanos);
 
   const proto::Request request_;
+  WaitLimit wait_limit_;
 
  private:
   const Deps& deps_;
