@@ -21,6 +21,7 @@ void LeaseCache::ApplyReply(const proto::Request& request, const proto::Reply& r
     }
     return;
   }
+  ApplyXattrLocked(request, code);
   if (code != StatusCode::kOk) {
     if (code == StatusCode::kNotFound && request.has_lookup()) {
       StoreNameLocked(request.lookup().parent(), request.lookup().name(), InodeId());
@@ -63,12 +64,18 @@ void LeaseCache::ApplyReply(const proto::Request& request, const proto::Reply& r
     default:
       break;
   }
-  if (request.has_set_xattr() || request.has_remove_xattr()) {
-    // Which of has_xattrs, has_acl and mode changed is not in the reply: asked for again when needed.
-    const uint64_t inode =
-        request.has_set_xattr() ? request.set_xattr().inode() : request.remove_xattr().inode();
-    if (Node* node = HeldLocked(InodeId(inode))) node->doubtful = true;
+}
+
+void LeaseCache::ApplyXattrLocked(const proto::Request& request, StatusCode code) {
+  if (request.has_get_xattr() && code == StatusCode::kNoAttribute) {
+    if (Node* node = HeldLocked(InodeId(request.get_xattr().inode()))) node->absent_xattrs.Add(request.get_xattr().name());
   }
+  if (code != StatusCode::kOk || !(request.has_set_xattr() || request.has_remove_xattr())) return;
+  Node* node = HeldLocked(InodeId(request.has_set_xattr() ? request.set_xattr().inode() : request.remove_xattr().inode()));
+  if (node == nullptr) return;
+  node->absent_xattrs.Remove(request.set_xattr().name());
+  // Until new attributes arrive. They are in this reply, unless it is a repeat or the master is old.
+  node->doubtful = true;
 }
 
 // Forgets what the reply speaks of, so that it is asked for when it is needed.
@@ -156,6 +163,8 @@ void LeaseCache::StoreAttrLocked(const proto::Attr& attr) {
   node->has_attr = true;
   node->doubtful = false;
   node->has_xattrs = attr.has_xattrs() || attr.has_acl();
+  if (!node->has_xattrs) node->absent_xattrs.AddAll();
+  if (!attr.has_acl()) node->absent_xattrs.Add(AbsentXattrs::kAccessAcl);
   node->parent = InodeId(attr.parent());
 }
 
@@ -217,6 +226,7 @@ void LeaseCache::ApplyEntryLocked(const proto::Request& request, const proto::En
   switch (request.op_case()) {
     case proto::Request::kLookup:
       StoreNameLocked(request.lookup().parent(), request.lookup().name(), inode);
+      if (Node* node = HeldLocked(inode)) node->looked_up = true;
       break;
     case proto::Request::kCreate:
       ChangedNameLocked(request.create().parent(), request.create().name(), inode);

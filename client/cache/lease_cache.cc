@@ -1,6 +1,7 @@
 #include "client/cache/lease_cache.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "client/session/convert.h"
 
@@ -49,7 +50,7 @@ std::optional<NodeView> LeaseCache::Peek(InodeId inode) {
 
 NodeView LeaseCache::ViewLocked(const Node& node) const {
   const int64_t left_ns = std::max<int64_t>(0, valid_until_ns_() - clock_->NowNanos());
-  NodeView view{node.lease, node.attr, node.parent, node.has_xattrs, node.recalled ? 0 : left_ns};
+  NodeView view{node.lease, node.attr, node.parent, node.has_xattrs, node.recalled ? 0 : left_ns, node.absent_xattrs};
   if (node.accessed) view.attr.atime = std::max(view.attr.atime, *node.accessed);
   return view;
 }
@@ -65,11 +66,15 @@ LeaseCache::Name LeaseCache::FindName(InodeId parent, const std::string& name, I
   Node* node = UsableLocked(parent);
   if (node == nullptr || node->directory == nullptr) return Name::kUnknown;
   const auto it = node->directory->names.find(name);
+  const bool prefetched = node->directory->fetches_ahead > 0;
   if (it == node->directory->names.end()) {
+    if (prefetched && node->directory->complete) prefetch_.OnHit();
     return node->directory->complete ? Name::kAbsent : Name::kUnknown;
   }
   if (!it->second) return Name::kAbsent;
   *child = it->second;
+  Node* found = prefetched ? HeldLocked(*child) : nullptr;
+  if (found != nullptr && !std::exchange(found->looked_up, true)) prefetch_.OnHit();
   return Name::kPresent;
 }
 
@@ -102,6 +107,7 @@ std::vector<SmallFile> LeaseCache::UnreadSmallFiles(InodeId after, InodeId throu
 
 std::optional<LeaseCache::Ahead> LeaseCache::BeginAhead(InodeId directory) {
   std::lock_guard lock(mu_);
+  prefetch_.OnMiss();
   const Node* node = UsableLocked(directory);
   if (node == nullptr || node->recalled || node->directory == nullptr) return std::nullopt;
   Directory& dir = *node->directory;
@@ -114,14 +120,16 @@ std::optional<LeaseCache::Ahead> LeaseCache::BeginAhead(InodeId directory) {
   // A guess displaces nothing that was asked for.
   if (nodes_.size() + ahead.max_entries > max_leases_ / 2) return std::nullopt;
   if (names_ + ahead.max_entries > max_leases_ * kNamesPerLease / 2) return std::nullopt;
+  if (!prefetch_.Take(ahead.max_entries)) return std::nullopt;
   dir.unknown_asked = 0;
   ++dir.fetches_ahead;
   dir.fetching_ahead = true;
   return ahead;
 }
 
-void LeaseCache::EndAhead(InodeId directory) {
+void LeaseCache::EndAhead(InodeId directory, uint32_t unused) {
   std::lock_guard lock(mu_);
+  prefetch_.Add(unused);
   Node* node = HeldLocked(directory);
   if (node != nullptr && node->directory) node->directory->fetching_ahead = false;
 }
@@ -356,7 +364,8 @@ std::vector<std::pair<InodeId, uint64_t>> LeaseCache::Coldest(size_t max,
     if (out.size() >= max) break;
     const bool too_many_nodes = nodes_.size() - out.size() > max_leases_ - max_leases_ / 16;
     const bool too_many_names = names > max_leases_ * kNamesPerLease;
-    if (!too_many_nodes && !(too_many_names && node.directory)) continue;
+    if (!too_many_nodes && !too_many_names) break;
+    if (!too_many_nodes && !node.directory) continue;
     if (node.recalled || node.lease.kind == LeaseKind::kWrite || inode == kRootInode || keep(inode)) continue;
     if (node.directory)
       names -= std::min(names, node.directory->names.size() + node.directory->listing.size());

@@ -22,6 +22,8 @@
 #include <unordered_set>
 #include <vector>
 
+#include "client/cache/absent_xattrs.h"
+#include "client/cache/prefetch_budget.h"
 #include "client/data/file_data.h"
 #include "client/session/session.h"
 #include "client/types.h"
@@ -49,6 +51,7 @@ struct NodeView {
   InodeId parent;  // directories
   bool has_xattrs = true;
   int64_t valid_ns = 0;  // how long the kernel may keep attr
+  AbsentXattrs absent_xattrs;
 };
 
 // What the kernel may have seen of an inode whose lease ends.
@@ -94,7 +97,8 @@ class LeaseCache {
     uint32_t max_entries = 0;
   };
   std::optional<Ahead> BeginAhead(InodeId directory);
-  void EndAhead(InodeId directory);
+  // `unused`: by how many entries the answer fell short of max_entries.
+  void EndAhead(InodeId directory, uint32_t unused);
   // Up to `max` entries after `cursor`; nullopt: not cached, ask the master from `cursor`.
   std::optional<ListingPage> List(InodeId directory, uint64_t cursor, size_t max);
 
@@ -193,6 +197,8 @@ class LeaseCache {
     };
     std::optional<Written> written;
     bool has_xattrs = true;
+    bool looked_up = false;  // by name, under this lease
+    AbsentXattrs absent_xattrs;
     InodeId parent;
     Attributes attr;
     std::optional<HeldAttributes> held;
@@ -220,6 +226,7 @@ class LeaseCache {
   void ApplyEntryLocked(const proto::Request& request, const proto::EntryResult& entry);
   void ApplyRemoveLocked(const proto::Request& request, const proto::RemoveResult& result);
   void ApplyListingLocked(const proto::ReadDirOp& op, const proto::ReadDirResult& result);
+  void ApplyXattrLocked(const proto::Request& request, StatusCode code);
   void DoubtLocked(const proto::Request& request, const proto::Reply& reply);
   void ForgetNameLocked(uint64_t parent, const std::string& name);
   void DropListingLocked(Directory& directory);
@@ -239,6 +246,7 @@ class LeaseCache {
   // Guarded by mu_:
   Lru<InodeId, Node> nodes_;
   uint64_t next_tenure_ = 1;
+  PrefetchBudget prefetch_;
   size_t names_ = 0;  // of all directories, with listings
   std::unordered_set<InodeId> accessed_;  // to be told to the master
   // Leases given back: a grant of the same number that was sent before the master knew must not come to life

@@ -109,12 +109,14 @@ void KernelInvalidator::InvalidateLater(InodeId inode) {
 
 // The kernel follows the changes that it asks for by itself, but of this one it believes that it failed.
 void KernelInvalidator::InvalidateUnawaited(const proto::Reply& reply) {
-  if (listener_ == nullptr || reply.log_index() == 0 || (!reply.has_entry() && !reply.has_remove())) return;
+  if (listener_ == nullptr || reply.log_index() == 0 ||
+      (!reply.has_entry() && !reply.has_remove() && !reply.has_layout()))
+    return;
   const proto::RemoveResult& removed = reply.remove();
   std::vector<Exposure> exposures;
-  for (const proto::Attr* attr :
-       {&reply.entry().parent_attr(), &reply.entry().attr(), &removed.parent_attr(),
-        &removed.new_parent_attr(), &removed.inode_attr(), &removed.replaced_attr()}) {
+  for (const proto::Attr* attr : {&reply.entry().parent_attr(), &reply.entry().attr(), &removed.parent_attr(),
+                                  &removed.new_parent_attr(), &removed.inode_attr(), &removed.replaced_attr(),
+                                  &reply.layout().attr()}) {
     if (attr->inode() == 0) continue;
     exposures.push_back(cache_->ExposureOf(InodeId(attr->inode())));
     exposures.back().pages = false;

@@ -119,6 +119,7 @@ Status LeaseGate::Acquire(const FilePtr& file, const LeaseNeed& need, const Call
     if (need.offset && file->chunk_bytes != 0) op->set_first(*need.offset / file->chunk_bytes);
     op->set_truncate_to_zero(need.truncate_to_zero);
     op->set_open_for_write(need.open_for_write);
+    op->set_shrink_to(need.shrink_to);
     return request;
   };
   auto reply = master_->CallAs(caller, make(), on_reply);

@@ -101,9 +101,6 @@ struct OpenFile {
   // lease under which the last sync ended. While that tenure lasts nobody else changes it.
   uint64_t changed_index CAIRN_GUARDED_BY(mu) = 0;
   uint64_t synced_tenure CAIRN_GUARDED_BY(mu) = 0;  // 0: not synced yet, or something changed in a way that is not numbered
-  // The write lease under which the master said that the file has no capabilities, whatever other attributes it has.
-  uint64_t no_capability_tenure CAIRN_GUARDED_BY(mu) = 0;
-  uint64_t xattr_changes CAIRN_GUARDED_BY(mu) = 0;  // asked for here
   int64_t idle_since_ns CAIRN_GUARDED_BY(mu) = 0;  // last close, on the client's clock
   std::optional<TimeSpec> ignored_mtime CAIRN_GUARDED_BY(mu);  // of a write that came before an explicit change of the time
   // Commits and answers with rights that were given, which the master may not have yet.

@@ -85,7 +85,7 @@ ClientImpl::ClientImpl(ClientParts parts)
       attributes_(&session_, &cache_, &master_, &files_, &gate_, &commits_, &removed_, parts.rules),
       lookups_(&session_, &cache_, &master_, &attributes_),
       names_(&cache_, &master_, &written_, &files_, &attributes_, &lookups_, &removed_),
-      xattrs_(&cache_, &master_, &files_, &gate_, &commits_),
+      xattrs_(&cache_, &master_, &gate_, &commits_),
       reads_(&session_, &cache_, &handles_, &gate_, &access_times_, &lowering_, parts.files_ahead),
       syncs_(&session_, &cache_, &master_, &written_, &files_, &handles_, &gate_, &commits_, &lowering_,
              parts.rules, parts.options.request_timeout_ms),

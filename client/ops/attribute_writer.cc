@@ -6,6 +6,7 @@
 #include <mutex>
 #include <utility>
 
+#include "client/interrupt.h"
 #include "client/permission.h"
 #include "client/session/convert.h"
 #include "common/mutex.h"
@@ -89,7 +90,8 @@ Result<Entry> AttributeWriter::SetAttr(const Caller& caller, InodeId inode, cons
   if (file && (change.mtime || change.mtime_now)) {
     // Writes before this must not move the time again when they are committed. order_mu: no commit with an
     // older time is on its way behind this request.
-    order = std::unique_lock(file->order_mu);
+    order = std::unique_lock(file->order_mu, std::defer_lock);
+    CAIRN_RETURN_IF_ERROR(LockInterruptibly(order));
     const TimeSpec buffered = file->data->Mtime();
     MutexLock lock(file->mu);
     if (buffered != TimeSpec{}) file->ignored_mtime = buffered;
@@ -105,7 +107,8 @@ Result<std::optional<Entry>> AttributeWriter::HoldAttributes(const Caller& calle
   // Inside the gate no lease ends, and with the order no commit is on its way.
   CAIRN_ASSIGN_OR_RETURN(const FileUse use, gate_->EnterIfHolding(file, DeadlineAfter(request_timeout_ms_)));
   if (!use) return std::optional<Entry>();
-  MutexLock order(file->order_mu);
+  std::unique_lock order(file->order_mu, std::defer_lock);
+  CAIRN_RETURN_IF_ERROR(LockInterruptibly(order));
   const auto view = cache_->Find(file->inode);
   if (!view || !DecidesAlone(*view, caller, change)) return std::optional<Entry>();
   const TimeSpec now = WallTime(*clock_);

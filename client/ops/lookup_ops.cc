@@ -149,7 +149,8 @@ bool LookupOps::FetchAhead(const Caller& caller, InodeId directory) {
   op->set_want_lease(true);
   op->set_want_layout(true);
   const auto reply = master_->CallAs(caller, std::move(request));
-  cache_->EndAhead(directory);
+  const auto fetched = static_cast<uint32_t>(reply.ok() ? reply->read_dir().entries_size() : 0);
+  cache_->EndAhead(directory, ahead->max_entries - std::min(fetched, ahead->max_entries));
   return reply.ok();  // otherwise the name is asked for as usual, and tells what is wrong
 }
 

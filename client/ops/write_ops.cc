@@ -160,7 +160,10 @@ Status WriteOps::TruncateFile(const Caller& caller, const FilePtr& file, uint64_
       truncate_with_lease = cache_->Lease(file->inode).kind != LeaseKind::kWrite;
     }
     LeaseNeed need{.kind = LeaseKind::kWrite, .truncate_to_zero = truncate_with_lease, .open_for_write = open_for_write};
-    if (size != 0 && size < file->data->Size()) need.offset = size;  // the chunk that is cut off
+    if (const auto view = cache_->Peek(file->inode); view && size < view->attr.size && !only_grow) {
+      need.shrink_to = size;
+      if (file->chunk_bytes != 0 && size % file->chunk_bytes != 0) need.offset = size;  // the chunk that is cut off
+    }
     CAIRN_ASSIGN_OR_RETURN(const FileUse use, gate_->Enter(file, need, caller));
     MutexLock order(file->order_mu);
     if (only_grow && size <= file->data->Size()) return Status::Ok();

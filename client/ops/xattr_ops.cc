@@ -2,7 +2,6 @@
 
 #include <utility>
 
-#include "client/files/open_file.h"
 #include "common/mutex.h"
 
 namespace cairn::client {
@@ -15,39 +14,24 @@ bool IsVirtual(const std::string& name) {
 
 }  // namespace
 
-XattrOps::XattrOps(LeaseCache* cache, MasterCalls* master, OpenFileTable* files, LeaseGate* gate,
-                   CommitSender* commits)
-    : cache_(cache), master_(master), files_(files), gate_(gate), commits_(commits) {}
+XattrOps::XattrOps(LeaseCache* cache, MasterCalls* master, LeaseGate* gate, CommitSender* commits)
+    : cache_(cache), master_(master), gate_(gate), commits_(commits) {}
 
 Result<std::string> XattrOps::GetXattr(const Caller& caller, InodeId inode, const std::string& name) {
   // security.capability is asked for before every write: without any attribute the answer is here.
   const auto known_absent = [&] {
     const auto view = cache_->Find(inode);
-    return view && !view->has_xattrs && !IsVirtual(name);
+    return view && (view->has_xattrs ? view->absent_xattrs.Contains(name) : !IsVirtual(name));
   };
   const Status absent(StatusCode::kNoAttribute, name + ": no such attribute");
   if (known_absent() ||
       (name == kCapability && gate_->TakenForWriting(caller, inode, true) && known_absent()))
     return absent;
-  // With others the master is asked once: nobody else gives the file capabilities while this client may
-  // write.
-  const HeldLease lease = cache_->Lease(inode);
-  const FilePtr file = name == kCapability && lease.kind == LeaseKind::kWrite ? files_->Find(inode) : nullptr;
-  uint64_t changes = 0;
-  if (file) {
-    MutexLock lock(file->mu);
-    if (file->no_capability_tenure == lease.tenure) return absent;
-    changes = file->xattr_changes;
-  }
   CAIRN_RETURN_IF_ERROR(commits_->TellRights(inode));
   proto::Request request;
   request.mutable_get_xattr()->set_inode(inode.value());
   request.mutable_get_xattr()->set_name(name);
   Result<proto::Reply> reply = master_->CallAs(caller, std::move(request));
-  if (file && reply.code() == StatusCode::kNoAttribute) {
-    MutexLock lock(file->mu);
-    if (file->xattr_changes == changes) file->no_capability_tenure = lease.tenure;
-  }
   if (!reply.ok()) return reply.status();
   return std::move(*reply->mutable_bytes()->mutable_value());
 }
@@ -70,17 +54,7 @@ Status XattrOps::SetXattr(const Caller& caller, InodeId inode, const std::string
   op->set_name(name);
   op->set_value(value);
   op->set_flags(flags);
-  // Before and after: what was asked for meanwhile may be either.
-  const auto changed = [file = files_->Find(inode)] {
-    if (!file) return;
-    MutexLock lock(file->mu);
-    ++file->xattr_changes;
-    file->no_capability_tenure = 0;
-  };
-  changed();
-  const Status status = master_->CallAs(caller, std::move(request)).status();
-  changed();
-  return status;
+  return master_->CallAs(caller, std::move(request)).status();
 }
 
 Status XattrOps::RemoveXattr(const Caller& caller, InodeId inode, const std::string& name) {

@@ -12,14 +12,12 @@
 #include "client/files/commit_sender.h"
 #include "client/files/lease_gate.h"
 #include "client/files/master_calls.h"
-#include "client/files/open_file_table.h"
 
 namespace cairn::client {
 
 class XattrOps {
  public:
-  XattrOps(LeaseCache* cache, MasterCalls* master, OpenFileTable* files, LeaseGate* gate,
-           CommitSender* commits);
+  XattrOps(LeaseCache* cache, MasterCalls* master, LeaseGate* gate, CommitSender* commits);
 
   // As in Client.
   Result<std::string> GetXattr(const Caller& caller, InodeId inode, const std::string& name);
@@ -31,7 +29,6 @@ class XattrOps {
  private:
   LeaseCache* const cache_;
   MasterCalls* const master_;
-  OpenFileTable* const files_;
   LeaseGate* const gate_;
   CommitSender* const commits_;
 };

@@ -384,6 +384,33 @@ TEST_F(EndToEnd, TruncationIsSeenElsewhere) {
   EXPECT_TRUE(ReadFile(*b, "file") == std::string(5'001, 'z') + std::string(999, '\0'));
 }
 
+// With the calls that a mount makes, on files with an extended attribute. Write-back may add requests to some of the rounds.
+TEST_F(EndToEnd, ATruncationIsOneRequest) {
+  for (const uint64_t size : {0u, 100u, 4'096u, 20'000u}) {
+    uint64_t fewest = UINT64_MAX;
+    for (int round = 0; round < 5; ++round) {
+      const std::string name = std::to_string(size) + "-" + std::to_string(round);
+      std::string expected(10'000, 'z');
+      WriteFile(*b, name, expected);
+      const InodeId inode = a->Lookup(root, dir, name)->attr.inode;
+      ASSERT_TRUE(a->SetXattr(root, inode, "user.label", "v", 0).ok());
+      const uint64_t before = a->Stats().master_requests;
+      for (const char* probed : {"security.capability", "security.selinux", "system.posix_acl_access"})
+        EXPECT_EQ(a->GetXattr(root, inode, probed).code(), StatusCode::kNoAttribute);
+      const auto handle = a->Open(root, inode, {.write = true, .truncate = size == 0});
+      ASSERT_TRUE(handle.ok());
+      ASSERT_TRUE(size == 0 || a->SetAttr(root, inode, {.size = size}).ok());
+      ASSERT_TRUE(a->Close(*handle).ok());
+      fewest = std::min(fewest, a->Stats().master_requests - before);
+      ASSERT_TRUE((round % 2 == 0 ? a : b)->SetAttr(root, inode, {.size = 30'000}).ok());
+      expected.resize(size);
+      expected.resize(30'000);
+      EXPECT_TRUE(ReadFile(*b, name) == expected) << name;
+    }
+    EXPECT_EQ(fewest, 1u) << size;
+  }
+}
+
 TEST_F(EndToEnd, RoundTripsAreAsDesigned) {
   const auto cost = [&](const auto& operation) {
     const uint64_t before = a->Stats().master_requests;
