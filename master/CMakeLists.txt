@@ -24,7 +24,7 @@ cairn_library(cairn_master_core
     log/outbox.cc log/space_guard.cc
     servers/hung_servers.cc servers/server_sender.cc
     sessions/file_locks.cc sessions/hmac.cc sessions/lease_broker.cc sessions/log_tail.cc
-    sessions/session_lifecycle.cc sessions/session_sender.cc
+    sessions/courtesy.cc sessions/lock_contests.cc sessions/session_lifecycle.cc sessions/session_sender.cc
     recovery/history_gate.cc recovery/lineage.cc recovery/restore_report.cc recovery/unknown_replicas.cc
     chunks/delete_procedure.cc chunks/forgotten_writes.cc chunks/next_members.cc chunks/reconfigurations.cc
     chunks/reconfigure_op.cc chunks/recover_op.cc

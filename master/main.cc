@@ -79,8 +79,11 @@ void AddFlags(CLI::App* app, Flags* flags) {
   app->add_option("--metadata-sync-ms", core.metadata_sync_ms, "Longest time between two syncs of the log")
       ->check(CLI::Range(1, 10'000))
       ->capture_default_str();
-  app->add_option("--session-lease-ms", core.session_lease_ms, "How long a silent client keeps its leases")
+  app->add_option("--session-lease-ms", core.session_lease_ms, "How long others wait for the leases and locks of a silent client")
       ->check(CLI::Range(1'000, 600'000))
+      ->capture_default_str();
+  app->add_option("--courtesy-ms", core.courtesy_ms, "How much longer it keeps those that nobody else needs; 0: not at all")
+      ->check(CLI::Range(0, 604'800'000))
       ->capture_default_str();
   app->add_option("--write-timeout-ms", core.write_timeout_ms,
                   "How long below the write quorum before an error")

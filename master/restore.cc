@@ -15,6 +15,7 @@
 #include "master/recovery/lineage.h"
 #include "master/recovery/restore_report.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/keys.h"
 #include "master/state/lost_disks.h"
 #include "master/state/state_machine.h"
 #include "master/store/meta_txn.h"
@@ -59,6 +60,12 @@ Status MoveIdsAhead(MetaStore* store) {
   SetAppliedIndex(index, &txn);
   NoteLostDisk(&txn, ServerId{}, Epoch(reserve->epochs_below()));
   txn.Put(Family::kMeta, kTailBootKey, kRestored);
+  // What they hold in the backup may have changed hands since, so they get the grace period and no more.
+  for (SessionEntry& entry : AllSessions(txn)) {
+    entry.record.clear_may_lapse();
+    entry.record.clear_lapsed_wall_ns();
+    txn.Put(Family::kSessions, keys::Session(entry.session), entry.record.SerializeAsString());
+  }
   // Nobody is waited for at the next start: the operator knows that the metadata is old, and may want to look at it first.
   for (const ServerEntry& entry : AllServers(txn)) RecordAbilities(&txn, entry.server, {});
   CAIRN_RETURN_IF_ERROR(store->Commit(&txn));

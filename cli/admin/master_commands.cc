@@ -45,6 +45,8 @@ Status ListSessions(Context& context, bool with_leases) {
                                 session.last_renewal_ms(), session.read_leases(), session.write_leases(),
                                 session.open_orphans(), Printable(session.client_name()));
     if (!session.ending().empty()) *context.out << fmt::format("{:>10} is ending: {}\n", "", Printable(session.ending()));
+    if (session.courtesy())
+      *context.out << fmt::format("{:>10} courtesy session: keeps what nobody else needs for another {} s\n", "", session.courtesy_left_ms() / 1000);
     for (const uint64_t inode : session.write_lease_inodes())
       *context.out << fmt::format("{:>10} writes inode {}\n", "", inode);
   }

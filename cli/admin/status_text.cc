@@ -172,7 +172,8 @@ std::string StatusText(const proto::StatusResponse& status) {
     if (metadata.quarantined_replicas() != 0) text += fmt::format("; {} replicas in quarantine", metadata.quarantined_replicas());
     text += "\n";
   }
-  text += fmt::format("Sessions: {}\n", status.sessions());
+  const uint64_t silent = status.courtesy_sessions();
+  text += fmt::format("Sessions: {}{}\n", status.sessions(), silent == 0 ? "" : fmt::format(", and {} silent (courtesy)", silent));
   if (status.grace_left_ms() != 0) {
     text += fmt::format("Restart:  new leases are granted in {} ms at the latest\n", status.grace_left_ms());
   }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 #include <memory>
+#include <mutex>
 #include <utility>
 
 #include "client/interrupt.h"
@@ -21,7 +22,7 @@ constexpr int64_t kCommitTimeoutMs = 10'000;
 // already.
 Status AwaitRights(OpenFile& file, Deadline deadline) CAIRN_REQUIRES(file.mu) {
   while (file.rights_under_way > 0) {
-    AboutToWait();
+    AboutToWait(Awaited::kMaster);
     file.changed.WaitFor(file.mu, milliseconds(50));
     if (file.rights_under_way == 0) break;
     if (ThreadInterrupted())
@@ -82,7 +83,32 @@ void CommitSender::Restore(OpenFile& file, PendingCommit commit) {
 }
 
 void CommitSender::Send(std::vector<CommitItem>& items) {
-  CommitAnswered(session_->Call(CommitRequest(items), {.timeout_ms = kCommitTimeoutMs, .raw = true}), items);
+  CommitAnswered(session_->Call(CommitRequest(items), {.raw = true}), items);
+}
+
+void CommitSender::SendInBackground(std::vector<CommitItem>& items) {
+  const int64_t timeout_ms = std::min(kCommitTimeoutMs, request_timeout_ms_);
+  CommitAnswered(session_->Call(CommitRequest(items), {.timeout_ms = timeout_ms, .raw = true}), items);
+}
+
+void CommitSender::OnReply(const proto::WriteBackOp& sent, const proto::Reply& reply) {
+  const auto& failures = reply.write_back().failures();
+  if (reply.status().code() != 0 && failures.empty()) return;
+  for (const proto::InodeCommit& commit : sent.commits()) {
+    const auto failure = std::find_if(failures.begin(), failures.end(),
+                                      [&](const auto& each) { return each.inode() == commit.inode(); });
+    files_->Visit(InodeId(commit.inode()), [&](OpenFile& file) {
+      if (failure == failures.end()) {
+        MutexLock lock(file.mu);
+        file.uncommitted.OnCommitted(commit.size(), FromProto(commit.ctime()));
+        return;
+      }
+      const StatusCode code = FromProto(failure->status()).code();
+      const bool last_chance = code == StatusCode::kLeaseLost || commit.keep() != proto::LEASE_WRITE;
+      if (last_chance && !commit.times_follow() && code != StatusCode::kStaleHandle)
+        written_->LoseUncommitted(file, session_->answered_renewal());
+    });
+  }
 }
 
 void CommitSender::SendDurable(std::vector<CommitItem>& items) {
@@ -101,7 +127,8 @@ Status CommitSender::TellHeld(const FilePtr& file) {
   }
   CAIRN_ASSIGN_OR_RETURN(const FileUse use, EnterIfWriting(file, deadline));
   if (!use) return Status::Ok();  // they went with the lease
-  MutexLock order(file->order_mu);
+  std::unique_lock order(file->order_mu, std::defer_lock);
+  CAIRN_RETURN_IF_ERROR(LockInterruptibly(order));
   std::vector<CommitItem> items(1);
   CommitItem& item = items.front();
   item.file = file;

@@ -42,8 +42,14 @@ class CommitSender {
   void Restore(OpenFile& file, PendingCommit commit);
   // Sends the commits in one request; sets each item's result.
   void Send(std::vector<CommitItem>& items);
-  // The same, and waits for the master's disk.
+  // The same for work that is repeated later: gives up early, so that the files are free again.
+  void SendInBackground(std::vector<CommitItem>& items);
+  // As Send, and waits for the master's disk.
   void SendDurable(std::vector<CommitItem>& items);
+
+  bool Connected() const { return session_->Connected(); }
+  // For the session's reader: the reply to any commits, also if their sender has given up.
+  void OnReply(const proto::WriteBackOp& sent, const proto::Reply& reply);
 
   // Commits held attributes before the master sets others. Enters the gate and takes order_mu itself.
   Status TellHeld(const FilePtr& file);

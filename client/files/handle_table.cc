@@ -6,10 +6,11 @@ namespace cairn::client {
 
 Status CheckLockKept(const OpenHandle& handle) {
   if (!handle.lock_lost.load(std::memory_order_relaxed)) return Status::Ok();
-  return {StatusCode::kIoError,
-          "a lock held through this descriptor was lost (the session with the master ended, or an "
-          "administrator broke "
-          "it), and the file may have changed since; close it and open it again"};
+  return {
+      StatusCode::kIoError,
+      "a lock held through this descriptor was lost (it was revoked while the master was out of reach, or an "
+      "administrator broke "
+      "it), and the file may have changed since; close it and open it again"};
 }
 
 StatusFlags FlagsNow(const OpenHandle& handle, const std::optional<StatusFlags>& now) {
@@ -20,6 +21,7 @@ StatusFlags FlagsNow(const OpenHandle& handle, const std::optional<StatusFlags>&
 HandleTable::HandleTable(ClientRules rules) : rules_(rules) {}
 
 Handle HandleTable::Add(HandlePtr handle) {
+  if (handle->file) handle->attribute_losses_seen = handle->file->attribute_losses;
   MutexLock lock(mu_);
   const uint64_t number = next_handle_++;
   by_number_.emplace(number, std::move(handle));
@@ -59,9 +61,15 @@ bool HandleTable::OpenedShared(Handle handle) {
 Status HandleTable::TakeError(OpenHandle& handle) {
   const WriteError error = handle.file->data->LastWriteError();
   MutexLock lock(handle.mu);
-  if (error.number <= handle.errors_seen || !rules_.Hold(ClientRule::kLossIsTold)) return Status::Ok();
-  if (rules_.Hold(ClientRule::kLossIsToldOnce)) handle.errors_seen = error.number;
-  return error.status;
+  const uint64_t losses = handle.file->attribute_losses;
+  const bool write_failed = error.number > handle.errors_seen;
+  if ((!write_failed && losses == handle.attribute_losses_seen) || !rules_.Hold(ClientRule::kLossIsTold))
+    return Status::Ok();
+  if (rules_.Hold(ClientRule::kLossIsToldOnce)) {
+    if (write_failed) handle.errors_seen = error.number;
+    handle.attribute_losses_seen = losses;
+  }
+  return write_failed ? error.status : AttributesLost(handle.file->inode);
 }
 
 }  // namespace cairn::client

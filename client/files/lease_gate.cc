@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "client/interrupt.h"
+#include "client/session/wait_limit.h"
 #include "common/mutex.h"
 
 namespace cairn::client {
@@ -42,22 +43,21 @@ LeaseGate::LeaseGate(Session* session, LeaseCache* cache, MasterCalls* master, O
       request_timeout_ms_(request_timeout_ms) {}
 
 Result<FileUse> LeaseGate::Enter(const FilePtr& file, const LeaseNeed& need, const Caller& caller) {
-  const Deadline deadline = DeadlineAfter(request_timeout_ms_);
+  // For leases that are recalled as fast as they come. Each long wait below has a limit of its own.
+  WaitLimit limit(DeadlineAfter(request_timeout_ms_));
   bool must_ask = need.truncate_to_zero;
   while (true) {
-    if (!session_->LeasesValid()) {
-      const auto left = std::chrono::duration_cast<milliseconds>(deadline - steady_clock::now()).count();
-      CAIRN_RETURN_IF_ERROR(session_->WaitLeasesValid(left));
-    }
+    if (!session_->LeasesValid()) CAIRN_RETURN_IF_ERROR(session_->WaitLeasesValid(TimeLeftMs(request_timeout_ms_)));
     if (!must_ask) {
-      CAIRN_ASSIGN_OR_RETURN(FileUse use, EnterGate(file, deadline));
+      CAIRN_ASSIGN_OR_RETURN(FileUse use, EnterGate(file, DeadlineAfter(request_timeout_ms_)));
       const HeldLease held = cache_->Lease(file->inode);
       if (held.kind >= need.kind && cache_->Peek(file->inode) && session_->LeasesValid()) {
         if (AttachEntered(*file, held)) return use;
         continue;
       }
     }
-    if (steady_clock::now() >= deadline) {
+    if (limit.Expired()) {
+      ChargeFailedWait(request_timeout_ms_);
       return Status(StatusCode::kTimeout, "no lease on inode " + ToString(file->inode) + " after " +
                                               std::to_string(request_timeout_ms_) +
                                               " ms: others keep using it");
@@ -138,8 +138,11 @@ bool LeaseGate::AttachEntered(OpenFile& file, const HeldLease& held) {
   MutexLock lock(file.attach_mu);
   if (file.taking_lease) {
     const Acquiring waiting(file, 0, 0);
-    AboutToWait();
-    while (file.taking_lease) file.lease_taken.Wait(file.attach_mu);
+    while (file.taking_lease) {
+      AboutToWait(Awaited::kLease);
+      file.lease_taken.WaitFor(file.attach_mu, milliseconds(50));
+      if (file.taking_lease && ThreadInterrupted()) return false;
+    }
   }
   HeldLease& attached = file.attached;
   if (attached == held) return true;
@@ -157,6 +160,8 @@ bool LeaseGate::AttachEntered(OpenFile& file, const HeldLease& held) {
   std::vector<ChunkPlace> known = cache_->Layout(file.inode, held.number);
   if (held.kind == LeaseKind::kWrite) {
     file.data->AttachWrite(Epoch(held.number), size, std::move(known));
+    MutexLock state(file.mu);
+    if (file.uncommitted.returned()) file.uncommitted = {};  // the master had them before it granted this lease
   } else {
     file.data->AttachRead(size, std::move(known));
   }
@@ -190,8 +195,19 @@ bool LeaseGate::TakenForWriting(const Caller& caller, InodeId inode, bool before
   return Enter(file, need, caller).ok();
 }
 
-void LeaseGate::NoteWrite(OpenFile& file, uint64_t offset) {
+bool LeaseGate::NeedsVerdict(OpenFile& file) const {
+  if (session_->LeasesValid()) return false;
   MutexLock lock(file.mu);
+  return file.uncommitted.AtRisk(session_->answered_renewal());
+}
+
+Status LeaseGate::AwaitVerdict(OpenFile& file) {
+  return NeedsVerdict(file) ? session_->WaitLeasesValid(TimeLeftMs(request_timeout_ms_)) : Status::Ok();
+}
+
+void LeaseGate::NoteWrite(OpenFile& file, uint64_t offset, uint64_t length) {
+  MutexLock lock(file.mu);
+  if (length != 0) file.uncommitted.OnWritten(offset + length);
   file.taken_by_read = false;
   file.last_write = offset;
   file.last_write_ns = clock_->NowNanos();

@@ -49,8 +49,13 @@ class LeaseGate {
   // Makes sure of a lease if a write is likely to follow. False if none is likely, or on failure.
   bool TakenForWriting(const Caller& caller, InodeId inode, bool before_write);
 
+  // Whether the leases have lapsed while the file has uncommitted attributes. Only the master can then say
+  // whether they are lost, so close waits for it in AwaitVerdict.
+  bool NeedsVerdict(OpenFile& file) const;
+  Status AwaitVerdict(OpenFile& file);
+
   // Observations for OpenFile::reads_before_writes. Neither blocks.
-  void NoteWrite(OpenFile& file, uint64_t offset);
+  void NoteWrite(OpenFile& file, uint64_t offset, uint64_t length = 0);
   void NoteReadGrant(InodeId inode);
 
  private:
@@ -58,7 +63,7 @@ class LeaseGate {
   Status Acquire(const FilePtr& file, const LeaseNeed& need, const Caller& caller);
   // Notes what read and write leases are asked for in turn (OpenFile::reads_before_writes).
   void NoteGrant(OpenFile& file, const LeaseNeed& need, LeaseKind held_before);
-  // False: there is another lease by now.
+  // False: there is another lease by now, or the caller was interrupted.
   bool AttachEntered(OpenFile& file, const HeldLease& held);
 
   Session* const session_;

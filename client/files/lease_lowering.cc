@@ -91,7 +91,11 @@ void LeaseLowering::LowerIdle(std::vector<FilePtr> files, LeaseKind keep, bool o
       const InterruptScope scope([this] { return shutdown_->GaveUp(); });
       SealForCommit(*unsealed[i]);
     });
-    commits_->Send(items);
+    if (only_if_idle) {
+      commits_->SendInBackground(items);
+    } else {
+      commits_->Send(items);
+    }
     bool unreachable = false;
     for (CommitItem& item : items) {
       unreachable |= WorthAnotherTry(item.result);
@@ -134,7 +138,8 @@ bool LeaseLowering::Again(const FilePtr& file, Attempts* attempts, uint64_t offs
 }
 
 bool LeaseLowering::BeginLowering(const FilePtr& file, LeaseKind keep, bool only_if_idle, CommitItem* item) {
-  if (!BeginTransition(*file, only_if_idle, [] {})) return false;
+  if (!(only_if_idle ? BeginTransition(*file, true, [] {}) : BeginTransitionInterruptibly(*file)))
+    return false;
   item->file = file;
   item->keep = keep;
   {
@@ -183,6 +188,7 @@ void LeaseLowering::SealForCommit(CommitItem& item) {
   commits_->Complete(file, &item.commit);
   MutexLock lock(file->mu);
   file->written = false;
+  file->uncommitted.OnReturning();
 }
 
 void LeaseLowering::FinishLowering(CommitItem& item) {

@@ -11,9 +11,16 @@
 
 namespace cairn::client {
 
-LeasePurger::LeasePurger(LeaseCache* cache, OpenFileTable* files, KernelInvalidator* kernel,
-                         Scheduler* workers, ClientRules rules)
-    : cache_(cache), files_(files), kernel_(kernel), workers_(workers), rules_(rules) {}
+LeasePurger::LeasePurger(const Session* session, LeaseCache* cache, WrittenFileSet* written,
+                         OpenFileTable* files, KernelInvalidator* kernel, Scheduler* workers,
+                         ClientRules rules)
+    : session_(session),
+      cache_(cache),
+      written_(written),
+      files_(files),
+      kernel_(kernel),
+      workers_(workers),
+      rules_(rules) {}
 
 void LeasePurger::PurgeRejected(const proto::HelloReply& reply, bool restarted, bool lost_tail) {
   const std::unordered_set<uint64_t> rejected(reply.rejected_claims().begin(), reply.rejected_claims().end());
@@ -21,6 +28,7 @@ void LeasePurger::PurgeRejected(const proto::HelloReply& reply, bool restarted, 
   // it again.
   const auto keep = lost_tail ? LeaseCache::Keep::kClaimedWrite : LeaseCache::Keep::kClaimed;
   auto dropped = cache_->DropExcept(keep, rejected);
+  LoseRevokedAttributes(reply);
   if (dropped.empty()) return;
   CAIRN_LOG(Info, "{}: {} leases were not kept",
             restarted ? "the master has restarted" : "connected to the master again", dropped.size());
@@ -30,11 +38,30 @@ void LeasePurger::PurgeRejected(const proto::HelloReply& reply, bool restarted, 
 
 void LeasePurger::PurgeAll() {
   auto dropped = cache_->DropExcept(LeaseCache::Keep::kNothing, {});
+  files_->ForEach([this](OpenFile& file) { written_->LoseUncommitted(file, session_->answered_renewal()); });
   CAIRN_LOG(Warning,
             "the session was lost, and {} leases with it; writes that no chunkserver confirmed are lost",
             dropped.size());
   ++purges_;
   workers_->Run([this, dropped = std::move(dropped)]() mutable { DropLost(std::move(dropped)); });
+}
+
+// Not left to the worker: a close that follows at once must fail.
+void LeasePurger::LoseRevokedAttributes(const proto::HelloReply& reply) {
+  const std::unordered_set<uint64_t> revoked(reply.revoked_writes().begin(), reply.revoked_writes().end());
+  files_->ForEach([&](OpenFile& file) {
+    if (cache_->Lease(file.inode).kind == LeaseKind::kWrite) return;
+    if (!reply.revoked_more() && !revoked.contains(file.inode.value())) {
+      MutexLock lock(file.mu);
+      if (file.uncommitted.returned()) return;  // that has arrived, or is sent again
+    }
+    written_->LoseUncommitted(file, session_->answered_renewal());
+  });
+}
+
+// A lease that was granted since has another tenure.
+bool LeasePurger::AttachedToLostLease(const OpenFile& file) const {
+  return file.attached.kind != LeaseKind::kNone && cache_->Lease(file.inode).tenure != file.attached.tenure;
 }
 
 void LeasePurger::DropLost(std::vector<Exposure> exposures) {
@@ -46,14 +73,19 @@ void LeasePurger::DropLost(std::vector<Exposure> exposures) {
   for (const Exposure& exposure : exposures) kernel_->InvalidateInode(exposure);
   // Last: they may have to be waited out.
   for (const Exposure& exposure : exposures) kernel_->InvalidateNames(exposure);
+  std::unordered_set<InodeId> lost;
+  for (const Exposure& exposure : exposures) lost.insert(exposure.inode);
   const std::vector<FilePtr> files = files_->All();
   for (const FilePtr& file : files) {
+    {
+      // Files that kept their lease may be busy for long.
+      MutexLock lock(file->attach_mu);
+      if (!AttachedToLostLease(*file) && !lost.contains(file->inode)) continue;
+    }
     BeginTransition(*file, false, [] {});
     {
       MutexLock lock(file->attach_mu);
-      // Whatever was attached under a lease that is gone; one granted since then has another tenure.
-      if (file->attached.kind != LeaseKind::kNone &&
-          cache_->Lease(file->inode).tenure != file->attached.tenure) {
+      if (AttachedToLostLease(*file)) {
         file->data->Detach();
         file->attached = {};
         LoseHeld(*file);

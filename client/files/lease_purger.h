@@ -17,8 +17,8 @@ namespace cairn::client {
 
 class LeasePurger {
  public:
-  LeasePurger(LeaseCache* cache, OpenFileTable* files, KernelInvalidator* kernel, Scheduler* workers,
-              ClientRules rules);
+  LeasePurger(const Session* session, LeaseCache* cache, WrittenFileSet* written, OpenFileTable* files,
+              KernelInvalidator* kernel, Scheduler* workers, ClientRules rules);
 
   // The session was resumed, perhaps without some leases (see SessionObserver::OnResumed).
   void PurgeRejected(const proto::HelloReply& reply, bool restarted, bool lost_tail);
@@ -28,9 +28,13 @@ class LeasePurger {
   bool purging() const { return purges_ != 0; }
 
  private:
+  void LoseRevokedAttributes(const proto::HelloReply& reply);
+  bool AttachedToLostLease(const OpenFile& file) const CAIRN_REQUIRES(file.attach_mu);
   void DropLost(std::vector<Exposure> exposures);
 
+  const Session* const session_;
   LeaseCache* const cache_;
+  WrittenFileSet* const written_;
   OpenFileTable* const files_;
   KernelInvalidator* const kernel_;
   Scheduler* const workers_;

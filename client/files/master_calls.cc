@@ -84,6 +84,7 @@ std::vector<Result<std::vector<ChunkPlace>>> MasterCalls::AnnounceEach(InodeId i
     commit->set_inode(inode.value());
     commit->set_lease(lease.value());
     commit->set_keep(proto::LEASE_WRITE);
+    commit->set_times_follow(true);
     FillCommit({.seals = std::move(seals)}, commit);
     commits.mutable_credentials()->set_groups_known(true);
     told = session_->Begin(std::move(commits));

@@ -45,6 +45,7 @@ class MasterCalls final : public MasterPort {
   Result<std::vector<ChunkPlace>> ExistingChunks(InodeId inode, uint64_t first, uint32_t count) override;
   Result<ChunkPlace> ChunkTrouble(InodeId inode, ChunkId chunk, Epoch epoch,
                                   const std::vector<MemberFailure>& members, bool need_replacement) override;
+  bool Away() const override { return session_->Away(); }
 
  private:
   Session* const session_;

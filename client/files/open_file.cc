@@ -1,6 +1,7 @@
 #include "client/files/open_file.h"
 
 #include "client/interrupt.h"
+#include "client/session/wait_limit.h"
 #include "common/log.h"
 
 namespace cairn::client {
@@ -14,13 +15,18 @@ constexpr auto kPoll = milliseconds(50);
 constexpr auto kReturnWait = std::chrono::seconds(3);  // the kernel may have to drop pages first
 
 Status WaitGate(OpenFile& file, Deadline deadline) CAIRN_REQUIRES(file.mu) {
+  if (!file.transition) return Status::Ok();
+  const auto began = steady_clock::now();
+  WaitLimit limit(deadline, began);
   while (file.transition) {
-    AboutToWait();
+    AboutToWait(Awaited::kLease);
     file.changed.WaitFor(file.mu, kPoll);
     if (!file.transition) break;
     if (ThreadInterrupted())
       return Status(StatusCode::kInterrupted, "interrupted while a lease is given back");
-    if (steady_clock::now() >= deadline) {
+    limit.NoteProgress(file.flush_advanced);
+    if (limit.Expired()) {
+      ChargeFailedWait(std::chrono::ceil<milliseconds>(deadline - began).count());
       return Status(StatusCode::kTimeout,
                     "inode " + ToString(file.inode) + ": its lease is still being given back");
     }
@@ -66,6 +72,21 @@ bool BeginTransition(OpenFile& file, bool only_if_idle, const std::function<void
   return true;
 }
 
+bool BeginTransitionInterruptibly(OpenFile& file) {
+  MutexLock lock(file.mu);
+  if (!WaitGate(file, Deadline::max()).ok()) return false;
+  file.transition = true;
+  while (file.users > 0) {
+    AboutToWait();
+    file.changed.WaitFor(file.mu, kPoll);
+    if (!ThreadInterrupted()) continue;
+    file.transition = false;
+    file.changed.NotifyAll();
+    return false;
+  }
+  return true;
+}
+
 void EndTransition(OpenFile& file) {
   {
     MutexLock lock(file.attach_mu);
@@ -91,16 +112,34 @@ void WaitWhileReturning(OpenFile& file, std::chrono::nanoseconds limit) {
   }
 }
 
+bool LoseUncommitted(OpenFile& file, uint64_t answered_renewal) {
+  if (!std::exchange(file.uncommitted, {}).AtRisk(answered_renewal)) return false;
+  CAIRN_LOG(Error, "{}", AttributesLost(file.inode).message());
+  ++file.attribute_losses;
+  return true;
+}
+
+Status AttributesLost(InodeId inode) {
+  return {StatusCode::kIoError, "inode " + ToString(inode) +
+                                    ": its write lease was lost before the master confirmed a change of its "
+                                    "size, mode or times; set them again"};
+}
+
+void NoteResized(OpenFile& file, uint64_t before, uint64_t after) {
+  MutexLock lock(file.mu);
+  file.uncommitted.OnResized(before, after);
+}
+
 void DropHeld(OpenFile& file) {
   MutexLock lock(file.mu);
   file.held.reset();
+  file.uncommitted = {};
 }
 
 void LoseHeld(OpenFile& file) {
   MutexLock lock(file.mu);
-  if (!std::exchange(file.held, std::nullopt)) return;
-  CAIRN_LOG(Warning, "inode {}: attributes that were set a moment ago are lost with its lease",
-            ToString(file.inode));
+  file.held.reset();
+  if (!file.uncommitted.returned()) LoseUncommitted(file, 0);
 }
 
 }  // namespace cairn::client

@@ -27,6 +27,8 @@
 
 #include "client/cache/lease_cache.h"
 #include "client/data/file_data.h"
+#include "client/files/uncommitted_attributes.h"
+#include "client/interrupt.h"
 #include "client/session/convert.h"
 #include "common/clock.h"
 #include "common/mutex.h"
@@ -37,7 +39,7 @@ namespace cairn::client {
 // while the machine is suspended: every operation under way would time out on resume.
 using Deadline = std::chrono::steady_clock::time_point;
 inline Deadline DeadlineAfter(int64_t timeout_ms) {
-  return std::chrono::steady_clock::now() + std::chrono::milliseconds(timeout_ms);
+  return std::chrono::steady_clock::now() + std::chrono::milliseconds(TimeLeftMs(timeout_ms));
 }
 
 // For the timestamps of files.
@@ -107,6 +109,10 @@ struct OpenFile {
   int rights_under_way CAIRN_GUARDED_BY(mu) = 0;
   // Attributes that were set here, and the master was not told about yet (ops/attribute_writer.h).
   std::optional<HeldAttributes> held CAIRN_GUARDED_BY(mu);
+  UncommittedAttributes uncommitted CAIRN_GUARDED_BY(mu);
+  std::atomic<uint64_t> attribute_losses{0};  // how often those were lost; each handle is told once
+  // When the flush for a recall last made progress, which extends the waits at the gate.
+  std::chrono::steady_clock::time_point flush_advanced CAIRN_GUARDED_BY(mu){};
 };
 using FilePtr = std::shared_ptr<OpenFile>;
 
@@ -148,6 +154,7 @@ struct OpenHandle {
   std::atomic<bool> lock_lost{false};
   Mutex mu;
   uint64_t errors_seen = 0;  // guarded by mu once the handle is in its table; WriteError::number
+  uint64_t attribute_losses_seen = 0;  // likewise
 };
 using HandlePtr = std::shared_ptr<OpenHandle>;
 
@@ -187,12 +194,20 @@ Result<FileUse> EnterIfWriting(const FilePtr& file, Deadline deadline);
 // Closes the gate and waits until nobody is inside; false: `only_if_idle` and somebody is. `waiting` is
 // called every second.
 bool BeginTransition(OpenFile& file, bool only_if_idle, const std::function<void()>& waiting);
+// The same for an application's call; false: it was interrupted.
+bool BeginTransitionInterruptibly(OpenFile& file);
 void EndTransition(OpenFile& file);
 
 // While a lease was taken from the file's data, and the master was not told of that yet, what is asked of it
 // would overtake the answer. Waits a few seconds at most.
 void AwaitReturned(OpenFile& file);
 void WaitWhileReturning(OpenFile& file, std::chrono::nanoseconds limit) CAIRN_REQUIRES(file.mu);
+
+// Counts a loss if uncommitted attributes are at risk; false if none are.
+bool LoseUncommitted(OpenFile& file, uint64_t answered_renewal) CAIRN_REQUIRES(file.mu);
+// What the next fsync or close answers then.
+Status AttributesLost(InodeId inode);
+void NoteResized(OpenFile& file, uint64_t before, uint64_t after);
 
 // These forget the held attributes.
 void DropHeld(OpenFile& file);  // the inode is gone

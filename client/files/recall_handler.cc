@@ -17,6 +17,7 @@ constexpr int kInvalidatePasses = 3;
 constexpr auto kReturningWait = milliseconds(2'000);  // another recall may wait this long for the kernel
 constexpr size_t kAnswersKept = 4'096;
 constexpr int64_t kProgressMs = 1'000;
+constexpr size_t kRecallFlushThreads = 64;
 
 }  // namespace
 
@@ -34,7 +35,8 @@ RecallHandler::RecallHandler(Session* session, LeaseCache* cache, ShutdownState*
       commits_(commits),
       workers_(workers),
       rules_(rules),
-      options_(options) {}
+      options_(options),
+      flushers_(std::make_unique<Scheduler>(kRecallFlushThreads)) {}
 
 void RecallHandler::OnRecall(const proto::Recall& recall) {
   for (const proto::RecallItem& item : recall.items()) {
@@ -44,7 +46,11 @@ void RecallHandler::OnRecall(const proto::Recall& recall) {
     cache_->MarkRecalled(InodeId(item.inode()), item.number(),
                          item.keep() == proto::LEASE_READ ? LeaseKind::kRead : LeaseKind::kNone);
     if (item.keep() == proto::LEASE_NONE && !item.deleting()) cache_->NoteContended(InodeId(item.inode()));
-    workers_->Run([this, item] { HandleRecall(item); });
+    const bool flushes = cache_->Lease(InodeId(item.inode())).kind == LeaseKind::kWrite;
+    (flushes ? flushers_.get() : workers_)->Run([this, item] {
+      const InterruptScope scope([this] { return shutdown_->GaveUp(); });
+      HandleRecall(item);
+    });
   }
 }
 
@@ -61,7 +67,7 @@ bool RecallHandler::BeginRecall(const proto::RecallItem& item) {
   return false;
 }
 
-void RecallHandler::FinishRecall(const proto::RecallItem& item, proto::RecallReply answer) {
+uint64_t RecallHandler::FinishRecall(const proto::RecallItem& item, proto::RecallReply answer) {
   {
     MutexLock lock(mu_);
     running_recalls_.erase({item.inode(), item.number(), item.keep()});
@@ -81,7 +87,7 @@ void RecallHandler::FinishRecall(const proto::RecallItem& item, proto::RecallRep
       answered_order_.pop_front();
     }
   }
-  session_->SendRecallReply(std::move(answer));
+  return session_->SendRecallReply(std::move(answer));
 }
 
 void RecallHandler::HandleRecall(const proto::RecallItem& item) {
@@ -105,11 +111,13 @@ void RecallHandler::HandleRecall(const proto::RecallItem& item) {
   }
   answer.set_done(true);
   const bool told_open = answer.still_open() && answer.keep() == proto::LEASE_NONE;
-  FinishRecall(item, std::move(answer));
+  const bool commits = answer.has_commit();
+  const uint64_t renewal = FinishRecall(item, std::move(answer));
   if (!file) return;
   bool closed_since = false;
   {
     MutexLock lock(file->mu);
+    if (commits) file->uncommitted.OnReturnSent(renewal);
     closed_since = told_open && file->handles == 0;
     // Not an orphan: the name that is being removed may stay after all.
     file->held_at_master |= told_open && !closed_since;
@@ -142,21 +150,35 @@ void RecallHandler::LetBurstGoOn(OpenFile& file) {
   }
 }
 
-std::shared_ptr<const void> RecallHandler::ReturnLease(const FilePtr& file, const proto::RecallItem& item,
-                                                       proto::RecallReply* answer) {
-  std::shared_ptr<const void> until_answered;
-  bool keep_read = MayReadOn(item);
-  auto last_progress = steady_clock::now();
-  const auto progress = [&](uint64_t dirty) {
+// On a slow link the file's bytes queue behind those of others, so any write that advances counts.
+std::function<void(uint64_t)> RecallHandler::ProgressReporter(OpenFile& file, const proto::RecallItem& item) {
+  const auto answers = [this]() -> uint64_t {
+    return options_.counters == nullptr ? 0 : options_.counters->mutation_answers.load();
+  };
+  return [this, &file, &item, answers, reported = steady_clock::now(),
+          before = std::pair(file.data->DirtyBytes(), answers())](uint64_t dirty) mutable {
     const auto now = steady_clock::now();
-    if (now - last_progress < milliseconds(kProgressMs)) return;
-    last_progress = now;
+    if (now - reported < milliseconds(kProgressMs)) return;
+    reported = now;
+    const std::pair state(dirty, answers());
     proto::RecallReply partial;
     partial.set_inode(item.inode());
     partial.set_number(item.number());
     partial.set_dirty_bytes(dirty);
+    partial.set_advancing(std::exchange(before, state) != state);
+    if (partial.advancing()) {
+      MutexLock lock(file.mu);
+      file.flush_advanced = now;
+    }
     session_->SendRecallReply(std::move(partial));
   };
+}
+
+std::shared_ptr<const void> RecallHandler::ReturnLease(const FilePtr& file, const proto::RecallItem& item,
+                                                       proto::RecallReply* answer) {
+  std::shared_ptr<const void> until_answered;
+  bool keep_read = MayReadOn(item);
+  const std::function<void(uint64_t)> progress = ProgressReporter(*file, item);
   file->data->Expedite();
   if (!item.deleting() && cache_->Lease(file->inode).kind == LeaseKind::kWrite) LetBurstGoOn(*file);
   const uint64_t entered_before = keep_read ? 0 : DropPagesUnderLease(file);
@@ -261,6 +283,7 @@ PendingCommit RecallHandler::FlushForRecall(const FilePtr& file,
   {
     MutexLock lock(file->mu);
     file->written = false;
+    file->uncommitted.OnReturning();
     if (std::exchange(file->taken_by_read, false)) file->reads_before_writes = false;
   }
   return commit;

@@ -50,6 +50,7 @@ class RecallHandler {
   struct Options {
     std::chrono::microseconds burst{};
     std::chrono::microseconds burst_gap{};
+    const DataCounters* counters = nullptr;  // show whether the mount's writes advance; may be null
   };
 
   RecallHandler(Session* session, LeaseCache* cache, ShutdownState* shutdown, OpenFileTable* files,
@@ -58,6 +59,8 @@ class RecallHandler {
 
   // Marks the leases as recalled and hands them to the workers. Does not block.
   void OnRecall(const proto::Recall& recall);
+  // Finishes the recalls of write leases. Call it after the last OnRecall.
+  void Stop() { flushers_.reset(); }
   // Recalls so far, without repeats.
   uint64_t count() const { return count_.load(std::memory_order_relaxed); }
 
@@ -69,10 +72,13 @@ class RecallHandler {
 
   // False when the same recall is under way already, or was answered (then it is answered again).
   bool BeginRecall(const proto::RecallItem& item) CAIRN_EXCLUDES(mu_);
-  void FinishRecall(const proto::RecallItem& item, proto::RecallReply answer) CAIRN_EXCLUDES(mu_);
+  // Returns what Session::SendRecallReply does.
+  uint64_t FinishRecall(const proto::RecallItem& item, proto::RecallReply answer) CAIRN_EXCLUDES(mu_);
   void HandleRecall(const proto::RecallItem& item);
   // Whether the cache stays valid under the lease once it is lowered.
   bool MayReadOn(const proto::RecallItem& item);
+  // A function of the dirty bytes left, which reports to the master once a second.
+  std::function<void(uint64_t)> ProgressReporter(OpenFile& file, const proto::RecallItem& item);
   void LetBurstGoOn(OpenFile& file);
   // What is returned lives until the answer is on its way.
   [[nodiscard]] std::shared_ptr<const void> ReturnLease(const FilePtr& file, const proto::RecallItem& item,
@@ -103,6 +109,9 @@ class RecallHandler {
   // commit that went with the lease must be in every answer until one has arrived.
   std::unordered_map<uint64_t, AnsweredRecall> answered_recalls_ CAIRN_GUARDED_BY(mu_);
   std::deque<uint64_t> answered_order_ CAIRN_GUARDED_BY(mu_);
+
+  // For write leases, whose flushes can take as long as an outage and must not hold up the other recalls.
+  std::unique_ptr<Scheduler> flushers_;
 };
 
 }  // namespace cairn::client

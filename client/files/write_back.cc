@@ -66,6 +66,12 @@ void WriteBack::Main(int64_t started_ns) {
                            ? full_round_due
                            : std::min(full_round_due, steady_clock::now() + milliseconds(kSealAnswersMs));
     if (!SleepUntil(until)) break;
+    if (!commits_->Connected()) {  // a round would only keep files locked until it times out
+      full_round_due = steady_clock::now() + milliseconds(options_.interval_ms);
+      sealing.clear();
+      after_round_();
+      continue;
+    }
     if (until == full_round_due) {
       full_round_due = steady_clock::now() + milliseconds(options_.interval_ms);
       sealing = RunRound(written_->Files(),
@@ -113,7 +119,7 @@ std::vector<InodeId> WriteBack::RunRound(const std::vector<FilePtr>& files, Roun
       // it).
       std::unique_lock<Mutex> order(file->order_mu, std::try_to_lock);
       if (!order.owns_lock() && !everything) continue;
-      if (!order.owns_lock()) order.lock();
+      if (!order.owns_lock() && !LockInterruptibly(order).ok()) continue;
       auto use = EnterIfWriting(file, steady_clock::now());
       if (!use.ok()) continue;
       CommitItem item{.file = file};
@@ -133,7 +139,11 @@ std::vector<InodeId> WriteBack::RunRound(const std::vector<FilePtr>& files, Roun
       taken.push_back({*std::move(use), std::move(order)});
     }
     if (items.empty()) continue;
-    commits_->Send(items);
+    if (everything) {
+      commits_->Send(items);
+    } else {
+      commits_->SendInBackground(items);
+    }
     for (CommitItem& item : items) {
       if (item.result.ok() || IsOver(item.result)) continue;
       commits_->Restore(*item.file, std::move(item.commit));

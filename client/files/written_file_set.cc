@@ -3,6 +3,11 @@
 #include <utility>
 
 namespace cairn::client {
+namespace {
+
+constexpr size_t kMaxUntoldLosses = 100'000;
+
+}  // namespace
 
 void WrittenFileSet::Mark(const FilePtr& file, bool unsynced) {
   file->access_noted_until_ns.store(0, std::memory_order_relaxed);
@@ -53,6 +58,27 @@ std::vector<FilePtr> WrittenFileSet::Files(const std::vector<InodeId>& among) {
     if (const auto found = by_inode_.find(inode); found != by_inode_.end()) files.push_back(found->second);
   }
   return files;
+}
+
+void WrittenFileSet::LoseUncommitted(OpenFile& file, uint64_t answered_renewal) {
+  MutexLock lock(mu_);
+  MutexLock file_lock(file.mu);
+  if (!client::LoseUncommitted(file, answered_renewal) || file.handles > 0) return;
+  untold_losses_.Put(file.inode);
+  if (untold_losses_.size() > kMaxUntoldLosses) untold_losses_.PopOldest();
+}
+
+Status WrittenFileSet::TakeLoss(InodeId inode) {
+  MutexLock lock(mu_);
+  return untold_losses_.Erase(inode) ? AttributesLost(inode) : Status::Ok();
+}
+
+Status WrittenFileSet::TakeLosses() {
+  MutexLock lock(mu_);
+  if (untold_losses_.empty()) return Status::Ok();
+  const InodeId first = untold_losses_.begin()->first;
+  untold_losses_.Clear();
+  return AttributesLost(first);
 }
 
 }  // namespace cairn::client

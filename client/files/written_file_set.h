@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "client/files/open_file.h"
+#include "common/lru.h"
 #include "common/mutex.h"
 
 namespace cairn::client {
@@ -26,9 +27,17 @@ class WrittenFileSet {
   std::vector<FilePtr> Files();
   std::vector<FilePtr> Files(const std::vector<InodeId>& among);
 
+  // As the free function. If the file is closed, the loss is kept for TakeLoss.
+  void LoseUncommitted(OpenFile& file, uint64_t answered_renewal);
+  // An error, once, if the file lost attributes while no handle was there to be told.
+  Status TakeLoss(InodeId inode);
+  // The same for all files.
+  Status TakeLosses();
+
  private:
   Mutex mu_;
   std::unordered_map<InodeId, FilePtr> by_inode_ CAIRN_GUARDED_BY(mu_);
+  Lru<InodeId> untold_losses_ CAIRN_GUARDED_BY(mu_);
 };
 
 }  // namespace cairn::client

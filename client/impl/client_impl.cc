@@ -36,7 +36,8 @@ WriteBack::Options WriteBackOptions(const ClientParts& parts) {
 
 RecallHandler::Options RecallOptions(const ClientParts& parts) {
   return {.burst = std::chrono::microseconds(parts.burst_us),
-          .burst_gap = std::chrono::microseconds(parts.burst_gap_us)};
+          .burst_gap = std::chrono::microseconds(parts.burst_gap_us),
+          .counters = parts.counters};
 }
 
 LockClient::RunLater RunLaterOn(Scheduler* workers) {
@@ -55,8 +56,8 @@ ClientImpl::ClientImpl(ClientParts parts)
       counters_(parts.counters),
       write_timeout_ms_(parts.options.write_timeout_ms),
       workers_(std::make_unique<Scheduler>(kRecallThreads)),
-      events_(&cache_, &locks_, &files_, &holds_, &gate_, &kernel_, &recalls_, &purger_, &evictor_, &syncs_,
-              workers_.get(), parts.servers),
+      events_(&cache_, &locks_, &files_, &holds_, &gate_, &kernel_, &recalls_, &purger_, &evictor_, &commits_,
+              &syncs_, workers_.get(), parts.servers),
       cache_(parts.options.max_leases, parts.clock, [this] { return session_.ValidUntilNanos(); }),
       session_(SessionOptionsOf(parts), connector_.get(), &events_, parts.clock),
       locks_(
@@ -80,7 +81,7 @@ ClientImpl::ClientImpl(ClientParts parts)
                   [this] { locks_.Expire(); }),
       recalls_(&session_, &cache_, &shutdown_, &files_, &holds_, &kernel_, &access_times_, &commits_,
                workers_.get(), parts.rules, RecallOptions(parts)),
-      purger_(&cache_, &files_, &kernel_, workers_.get(), parts.rules),
+      purger_(&session_, &cache_, &written_, &files_, &kernel_, workers_.get(), parts.rules),
       evictor_(&cache_, &shutdown_, &master_, &files_, &kernel_, &access_times_, workers_.get()),
       attributes_(&session_, &cache_, &master_, &files_, &gate_, &commits_, &removed_, parts.rules),
       lookups_(&session_, &cache_, &master_, &attributes_),
@@ -122,6 +123,7 @@ ClientImpl::~ClientImpl() {
   write_back_.Stop();
   // The session's reader feeds the workers, and both feed the invalidator.
   session_.Stop(true);
+  recalls_.Stop();
   workers_.reset();
   kernel_.Stop();
   handles_.Clear();

@@ -17,8 +17,8 @@ constexpr size_t kMaxClaims = 100'000;
 
 SessionEvents::SessionEvents(LeaseCache* cache, LockClient* locks, OpenFileTable* files, OpenHolds* holds,
                              LeaseGate* gate, KernelInvalidator* kernel, RecallHandler* recalls,
-                             LeasePurger* purger, LeaseEvictor* evictor, SyncOps* syncs, Scheduler* workers,
-                             ServerDirectory* servers)
+                             LeasePurger* purger, LeaseEvictor* evictor, CommitSender* commits,
+                             SyncOps* syncs, Scheduler* workers, ServerDirectory* servers)
     : cache_(cache),
       locks_(locks),
       files_(files),
@@ -28,6 +28,7 @@ SessionEvents::SessionEvents(LeaseCache* cache, LockClient* locks, OpenFileTable
       recalls_(recalls),
       purger_(purger),
       evictor_(evictor),
+      commits_(commits),
       syncs_(syncs),
       workers_(workers),
       servers_(servers) {}
@@ -35,13 +36,19 @@ SessionEvents::SessionEvents(LeaseCache* cache, LockClient* locks, OpenFileTable
 ResumeClaims SessionEvents::Claims(bool resuming) {
   ResumeClaims claims;
   if (resuming) claims.leases = cache_->Claims(kMaxClaims);
+  claimed_open_.clear();
   files_->ForEach([&](OpenFile& file) {
     MutexLock file_lock(file.mu);
     // Under a lease that it knows of the master asks whether the file is open. Any other one has to be named.
-    if (file.handles == 0 || (resuming && !file.held_at_master && cache_->Claimed(file.inode))) return;
+    if (file.handles == 0) return;
+    if (resuming && !file.held_at_master && cache_->Claimed(file.inode)) {
+      claimed_open_.insert(file.inode.value());
+      return;
+    }
     file.held_at_master = true;
     claims.open_inodes.push_back(file.inode.value());
   });
+  for (proto::LeaseClaim& claim : claims.leases) claim.set_open(claimed_open_.contains(claim.inode()));
   return claims;
 }
 
@@ -50,6 +57,7 @@ void SessionEvents::OnReply(const proto::Request& request, const proto::Reply& r
     return locks_->OnReply(request, reply);
   cache_->ApplyReply(request, reply, sent_again);
   syncs_->NoteChanges(request, reply);
+  if (request.has_write_back()) commits_->OnReply(request.write_back(), reply);
   if (request.has_get_attr() && reply.leases_size() > 0)
     gate_->NoteReadGrant(InodeId(request.get_attr().inode()));
   if (reply.remove().orphaned()) holds_->NoteOrphan(reply.remove());
@@ -76,6 +84,10 @@ void SessionEvents::OnServers(const google::protobuf::RepeatedPtrField<proto::Se
 
 void SessionEvents::OnResumed(const proto::HelloReply& reply, bool restarted, bool lost_tail) {
   locks_->OnResumed(reply, restarted);
+  for (const uint64_t inode : reply.rejected_claims()) {
+    if (claimed_open_.contains(inode) && !files_->HoldIfOpen(InodeId(inode)))
+      holds_->CloseLater(InodeId(inode));
+  }
   purger_->PurgeRejected(reply, restarted, lost_tail);
 }
 

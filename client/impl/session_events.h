@@ -3,6 +3,9 @@
 // Thread-safety: called by the session's reader only, as SessionObserver describes.
 #pragma once
 
+#include <cstdint>
+#include <unordered_set>
+
 #include "client/cache/lease_cache.h"
 #include "client/files/kernel_invalidator.h"
 #include "client/files/lease_evictor.h"
@@ -24,7 +27,7 @@ class SessionEvents final : public SessionObserver {
   // Only stores the pointers, so the parts may be constructed later. `servers` may be null.
   SessionEvents(LeaseCache* cache, LockClient* locks, OpenFileTable* files, OpenHolds* holds, LeaseGate* gate,
                 KernelInvalidator* kernel, RecallHandler* recalls, LeasePurger* purger, LeaseEvictor* evictor,
-                SyncOps* syncs, Scheduler* workers, ServerDirectory* servers);
+                CommitSender* commits, SyncOps* syncs, Scheduler* workers, ServerDirectory* servers);
 
   ResumeClaims Claims(bool resuming) override;
   void OnReply(const proto::Request& request, const proto::Reply& reply, bool sent_again) override;
@@ -48,9 +51,11 @@ class SessionEvents final : public SessionObserver {
   RecallHandler* const recalls_;
   LeasePurger* const purger_;
   LeaseEvictor* const evictor_;
+  CommitSender* const commits_;
   SyncOps* const syncs_;
   Scheduler* const workers_;
   ServerDirectory* const servers_;
+  std::unordered_set<uint64_t> claimed_open_;  // LeaseClaim.open in the last Hello
 };
 
 }  // namespace cairn::client

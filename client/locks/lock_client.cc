@@ -114,6 +114,11 @@ bool LockClient::DecideHere(Ops::iterator op, Finished* finished) {
   }
   delegated->second = ++uses_;
   std::vector<locks::LockDecision> nobody;  // no waits are kept here
+  if (claimed_ && asked.type == LockType::kUnlock && table_.HoldsOverlapping(asked)) {
+    Lock released = asked;
+    released.type = LockType::kShared;
+    released_while_away_.Assign(released);
+  }
   const LockOutcome outcome = table_.Set(asked, &nobody);
   if (outcome == LockOutcome::kConflict && op->second.wait) {
     GiveBack(asked.inode, false);

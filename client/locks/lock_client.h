@@ -15,7 +15,7 @@
 // Whoever gave up (a killed process, a time limit) leaves its request here until the outcome is known: a wait
 // is cancelled, and a lock that was granted all the same is given back.
 //
-// When the session is lost, or an administrator breaks a lock, the handles through which its owner locked the
+// When the session is lost, or a lock is revoked or broken, the handles through which its owner locked the
 // file are lost: `lose_handle` is called, the file's data may be somebody else's by now.
 //
 // The kernel reports the end of an open file (Released) without waiting for it, right after the close
@@ -31,6 +31,7 @@
 #include <functional>
 #include <map>
 #include <mutex>
+#include <optional>
 #include <set>
 #include <string>
 #include <unordered_map>
@@ -74,7 +75,7 @@ class LockClient {
   void Count(uint64_t* held, uint64_t* waiting) const;
 
   // [reader]
-  void Claims(proto::Hello* hello) const;
+  void Claims(proto::Hello* hello);
   void OnReply(const proto::Request& request, const proto::Reply& reply);
   void OnDecided(const proto::LockDecided& decided);
   void OnLost(const proto::FileLockList& lost);
@@ -129,6 +130,8 @@ class LockClient {
   void ReturnUnused(InodeId inode);
   // What is held whatever became of the requests without an answer.
   locks::LockTable SurelyHeld() const;
+  // The master knows only the claims on this file now, and not what was decided here since.
+  void LoseDelegation(InodeId inode, std::set<uint64_t>* handles);
   void NoteLesserClaims();
   // Asks again for what was not claimed because of `failed`, whose ticket and `done` it takes over if there is anything.
   void TakeBack(uint64_t ticket, Op* failed, const Status& status, Finished* finished);
@@ -156,6 +159,8 @@ class LockClient {
   locks::LockTable table_;                 // what this session holds
   std::map<InodeId, uint64_t> delegated_;  // with the time of the last use
   std::map<InodeId, int> returning_unused_;  // ReturnUnused without an answer yet
+  std::optional<locks::LockTable> claimed_;  // in the Hello that is unanswered
+  locks::LockTable released_while_away_;     // under a delegation, since the first such Hello
   uint64_t uses_ = 0;
   std::set<uint64_t> lost_handles_;
   std::map<uint64_t, SteadyTime> closing_;  // handles with locks that somebody has just closed

@@ -47,10 +47,10 @@ locks::LockTable LockClient::SurelyHeld() const {
   return kept;
 }
 
-void LockClient::Claims(proto::Hello* hello) const {
+void LockClient::Claims(proto::Hello* hello) {
   std::lock_guard lock(mu_);
   // Not what a request without an answer may have given up: somebody else may have it by now, and would lose it to this claim.
-  for (const Lock& held : SurelyHeld().Held()) Fill(held, hello->add_locks());
+  for (const Lock& held : claimed_.emplace(SurelyHeld()).Held()) Fill(held, hello->add_locks());
   for (const auto& [inode, used] : delegated_) hello->add_delegated_locks(inode.value());
 }
 
@@ -120,10 +120,32 @@ bool LockClient::IsBeingChanged(const Lock& lock) const {
   });
 }
 
+void LockClient::LoseDelegation(InodeId inode, std::set<uint64_t>* handles) {
+  delegated_.erase(inode);
+  if (!claimed_) return;
+  for (const Lock& held : table_.HeldOn(inode)) {
+    if (claimed_->Covers(held)) {
+      Lock taken_again = held;
+      taken_again.type = LockType::kUnlock;
+      released_while_away_.Assign(taken_again);
+    } else {
+      Lose(held, handles);
+      released_while_away_.Assign(held);
+    }
+  }
+  for (Lock released : released_while_away_.HeldOn(inode)) {
+    released.type = LockType::kUnlock;
+    Ask(ops_.emplace(next_ticket_++, Op{.lock = released}).first, true);
+  }
+}
+
 void LockClient::OnResumed(const proto::HelloReply& reply, bool restarted) {
   std::lock_guard lock(mu_);
-  for (const uint64_t inode : reply.lost_delegations()) delegated_.erase(InodeId(inode));
   std::set<uint64_t> handles;
+  for (const uint64_t inode : reply.lost_delegations()) LoseDelegation(InodeId(inode), &handles);
+  claimed_.reset();
+  std::vector<locks::LockDecision> nobody;
+  released_while_away_.DropSession(kSelf, &nobody);
   for (const proto::FileLock& one : reply.lost_locks()) {
     if (!restarted && IsBeingChanged(FromProto(one))) continue;
     CAIRN_LOG(Warning, "a lock on inode {} (process {}) was lost while the master was away", one.inode(),
@@ -147,6 +169,7 @@ void LockClient::OnSessionLost() {
     for (const Lock& lock_held : held) Lose(lock_held, &handles);
     LoseHandles(handles);
     delegated_.clear();
+    claimed_.reset();
     if (!held.empty()) {
       CAIRN_LOG(Warning,
                 "{} locks were lost with the session; {} descriptors answer EIO until they are closed",

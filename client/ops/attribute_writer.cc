@@ -126,6 +126,7 @@ Result<std::optional<Entry>> AttributeWriter::HoldAttributes(const Caller& calle
     if (held.mtime && buffered != TimeSpec{}) file->ignored_mtime = buffered;
     if (!file->held) file->held.emplace();
     file->held->Merge(held);
+    file->uncommitted.OnSet(held.ctime);
   }
   cache_->SetHeld(file->inode, held);
   written_->Mark(file, /*unsynced=*/false);

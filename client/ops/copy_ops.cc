@@ -48,8 +48,11 @@ Result<uint64_t> CopyOps::CopyParts(OpenHandle& to, uint64_t offset, std::span<c
   for (Attempts attempts; lowering_->Again(file, &attempts);) {
     CAIRN_ASSIGN_OR_RETURN(const FileUse use, gate_->Enter(file, {.kind = LeaseKind::kWrite, .offset = offset}, to.caller));
     CAIRN_RETURN_IF_ERROR(CheckLockKept(to));
-    std::shared_lock shared(file->write_mu);
+    std::shared_lock shared(file->write_mu, std::defer_lock);
+    CAIRN_RETURN_IF_ERROR(LockInterruptibly(shared));
+    const uint64_t size_before = file->data->Size();
     result = file->data->CopyParts(offset, parts, WallTime(*clock_), mode);
+    if (std::ranges::count(parts, CopyPart::kHole, &CopyPart::kind) > 0) NoteResized(*file, size_before, file->data->Size());
     shared.unlock();
     if (result.code() == StatusCode::kLeaseLost) continue;
     gate_->NoteWrite(*file, offset);

@@ -119,6 +119,7 @@ Status MountSync::SyncEverything() {
   const auto master = master_->BeginSync();  // its disk and those of the chunkservers are busy at the same time
   const Status servers = sync_servers_ ? sync_servers_(kDisksMs) : Status::Ok();
   const Status told = master_->EndSync(master);
+  CAIRN_RETURN_IF_ERROR(written_->TakeLosses());
   return servers.ok() ? told : servers;
 }
 

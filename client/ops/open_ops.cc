@@ -140,6 +140,7 @@ Status OpenOps::Close(Handle handle) {
   Status status;
   if (open->flags.write) {  // also when the last name is gone: another mount may have the file open
     if (rules_.Hold(ClientRule::kCloseWaitsForQuorum)) status = writes_->FlushFile(open->file);
+    if (status.ok()) status = writes_->AwaitVerdict(*open->file);
     const Status pending = handles_->TakeError(*open);
     if (!pending.ok()) status = pending;
   }

@@ -85,7 +85,7 @@ Status SyncOps::SyncMasterFor(const FilePtr& file, bool data_only) {
   // Sizes reach the master in order; and what is on its way there now is neither here nor on its disk.
   // Who only reads has nothing to tell, and must not wait here: the other mount may wait for this one to leave.
   std::unique_lock order(file->order_mu, std::defer_lock);
-  if (lease.kind == LeaseKind::kWrite) order.lock();
+  if (lease.kind == LeaseKind::kWrite) CAIRN_RETURN_IF_ERROR(LockInterruptibly(order));
   if (lease.kind == LeaseKind::kWrite && MetadataDurable(*file, lease.tenure) && CommitCanWait(*file, data_only))
     return Status::Ok();
   std::vector<CommitItem> items(1);
@@ -178,6 +178,7 @@ Status SyncOps::Fsync(Handle number, bool data_only) {
   if (!handle) return BadHandle();
   const Status status = SyncFile(handle->file, handle->caller, data_only);
   const Status pending = handles_->TakeError(*handle);
+  CAIRN_RETURN_IF_ERROR(written_->TakeLoss(handle->file->inode));
   return pending.ok() ? status : pending;
 }
 

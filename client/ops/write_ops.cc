@@ -85,7 +85,7 @@ Status WriteOps::WriteFile(OpenHandle& handle, uint64_t* offset, std::span<const
     status = file->data->Write(*offset, data, WallTime(*clock_));
     shared.unlock();
     if (status.code() == StatusCode::kLeaseLost) continue;
-    gate_->NoteWrite(*file, *offset);
+    gate_->NoteWrite(*file, *offset, status.ok() ? data.size() : 0);
     written_->Mark(file);
     break;
   }
@@ -143,6 +143,7 @@ Status WriteOps::Zero(Handle number, uint64_t offset, uint64_t length, bool keep
     // What grows is a hole, which reads as zeros.
     if (status.ok() && !keep_size && offset + length > size)
       status = file->data->Truncate(offset + length, WallTime(*clock_));
+    if (status.ok()) NoteResized(*file, size, file->data->Size());
     if (status.code() == StatusCode::kLeaseLost) continue;
     written_->Mark(file);
     break;
@@ -208,7 +209,9 @@ Status WriteOps::TruncateFile(const Caller& caller, const FilePtr& file, uint64_
         return logged;
       }
     }
+    const uint64_t size_before = file->data->Size();
     status = file->data->Truncate(size, now);
+    if (status.ok()) NoteResized(*file, size_before, size);
     if (status.code() == StatusCode::kLeaseLost) continue;
     written_->Mark(file);
     break;
@@ -234,7 +237,8 @@ Status WriteOps::Flush(Handle number) {
   const HandlePtr handle = handles_->Find(number);
   if (!handle) return BadHandle();
   if (!handle->flags.write) return Status::Ok();
-  const Status status = rules_.Hold(ClientRule::kCloseWaitsForQuorum) ? FlushFile(handle->file) : Status::Ok();
+  Status status = rules_.Hold(ClientRule::kCloseWaitsForQuorum) ? FlushFile(handle->file) : Status::Ok();
+  if (status.ok()) status = gate_->AwaitVerdict(*handle->file);
   const Status pending = handles_->TakeError(*handle);
   return pending.ok() ? status : pending;
 }
@@ -244,6 +248,7 @@ void WriteOps::FlushThen(Handle number, Confirmed done) {
   const HandlePtr handle = handles_->Find(number);
   if (!handle) return done(RemainderOf(BadHandle()));
   if (!handle->flags.write) return done(nullptr);
+  if (gate_->NeedsVerdict(*handle->file)) return done([this, number] { return Flush(number); });
   if (handle->file->data->Clean()) return done(RemainderOf(handles_->TakeError(*handle)));
   handle->file->data->FlushThen([this, number, open = handle.get(), done = std::move(done)](bool confirmed) {
     done(confirmed ? RemainderOf(handles_->TakeError(*open)) : [this, number] { return Flush(number); });

@@ -52,6 +52,8 @@ class WriteOps {
                       bool only_grow = false);
   // Waits until W replicas have what was written.
   Status FlushFile(const FilePtr& file);
+  // For close; see LeaseGate::NeedsVerdict.
+  Status AwaitVerdict(OpenFile& file) { return gate_->AwaitVerdict(file); }
 
  private:
   Status OutcomeOfWrite(OpenHandle& handle, Status status, uint64_t errors);

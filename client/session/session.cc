@@ -5,6 +5,7 @@
 
 #include "client/interrupt.h"
 #include "client/session/convert.h"
+#include "client/session/wait_limit.h"
 #include "common/log.h"
 
 namespace cairn::client {
@@ -190,12 +191,15 @@ void Session::Post(proto::Request request, bool elsewhere) {
 
 Result<proto::Reply> Session::Await(std::unique_lock<std::mutex>& lock, const std::shared_ptr<Pending>& call,
                                     SteadyTime deadline) {
+  WaitLimit limit(deadline);
   while (!call->done) {
     const auto now = steady_clock::now();
     call->done_cv.wait_until(lock, now < deadline ? std::min(deadline, now + kPoll) : now + kPoll);
     if (call->done || call->applying) continue;
     const bool interrupted = ThreadInterrupted();
-    if (!interrupted && steady_clock::now() < deadline) continue;
+    CancelBlockedWrite();
+    limit.NoteProgress(recall_advanced_);
+    if (!interrupted && !limit.Expired()) continue;
     call->abandoned = true;
     if (!call->written) {
       const uint64_t number = call->message->request().number();
@@ -212,15 +216,21 @@ Result<proto::Reply> Session::Await(std::unique_lock<std::mutex>& lock, const st
   return std::move(call->reply);
 }
 
-void Session::SendRecallReply(proto::RecallReply reply) {
+void Session::CancelBlockedWrite() {
+  if (ready_ && writing_ && steady_clock::now() - write_began_ > milliseconds(lease_ms_)) stream_->Cancel();
+}
+
+uint64_t Session::SendRecallReply(proto::RecallReply reply) {
   auto message = std::make_shared<proto::ClientMessage>();
   message->mutable_recall_reply()->Swap(&reply);
   std::unique_lock lock(mu_);
-  if (stopping_) return;
-  if (message->recall_reply().done()) answers_.Sent(message, next_number_, term_.last_sent());
-  if (!ready_) return;
+  const uint64_t renewal = term_.last_sent();
+  if (stopping_) return renewal;
+  if (message->recall_reply().done()) answers_.Sent(message, next_number_, renewal);
+  if (!ready_) return renewal;
   queue_.push_back({std::move(message), nullptr});
   Drain(lock);
+  return renewal;
 }
 
 void Session::Drain(std::unique_lock<std::mutex>& lock) {
@@ -234,6 +244,7 @@ void Session::Drain(std::unique_lock<std::mutex>& lock) {
       out.call->written = true;
     }
     const std::shared_ptr<MasterStream> stream = stream_;
+    write_began_ = steady_clock::now();
     lock.unlock();
     const bool written = stream->Write(*out.message);
     if (!written) stream->Cancel();
@@ -247,13 +258,14 @@ void Session::Drain(std::unique_lock<std::mutex>& lock) {
 }
 
 Status Session::WaitLeasesValid(int64_t timeout_ms) {
-  const SteadyTime deadline = steady_clock::now() + milliseconds(timeout_ms);
+  WaitLimit limit(steady_clock::now() + milliseconds(timeout_ms));
   std::unique_lock lock(mu_);
   while (!LeasesValid()) {
     if (stopping_) return Status(StatusCode::kCancelled, "the client is shutting down");
     if (ThreadInterrupted())
       return Status(StatusCode::kInterrupted, "interrupted while waiting for the master");
-    if (steady_clock::now() >= deadline) {
+    CancelBlockedWrite();
+    if (limit.Expired()) {
       ChargeFailedWait(timeout_ms);
       return last_error_.ok() ? Status(StatusCode::kUnavailable, "the master does not answer renewals")
                               : last_error_;

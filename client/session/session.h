@@ -17,7 +17,8 @@
 //
 // Time. All leases live lease_ms from the moment the last answered renewal was *sent*, by CLOCK_BOOTTIME;
 // ValidUntilNanos is earlier by a margin of 5 %, so that the client stops using them before the master gives
-// them away (lease_term.h).
+// them away (lease_term.h). The session outlives such a lapse: the reply to the next Hello says which leases and locks were
+// revoked meanwhile (master/sessions/courtesy.h).
 //
 // Thread-safety: all methods may be called from any thread, except that an observer must not call Call.
 #pragma once
@@ -118,8 +119,10 @@ class Session {
   class Ticket;
   Result<Ticket> Begin(proto::Request request, const CallOptions& options = {});
   Result<proto::Reply> Wait(const Ticket& ticket);
-  // Sent again when the stream breaks before it has arrived for certain, as long as the session lasts.
-  void SendRecallReply(proto::RecallReply reply);
+  // Sent again when the stream breaks before it has arrived for certain, as long as the session lasts. It has arrived when
+  // answered_renewal() is above the result.
+  uint64_t SendRecallReply(proto::RecallReply reply);
+  uint64_t answered_renewal() const { return answered_renewal_.load(); }
 
   // Whether every mutation answered up to `log_index` is on the master's disk.
   bool Durable(uint64_t log_index) const { return log_index <= durable_index(); }
@@ -129,6 +132,9 @@ class Session {
   // Until when leases may be used, on the clock given.
   int64_t ValidUntilNanos() const { return term_.valid_until_ns(); }
   bool LeasesValid() const { return clock_->NowNanos() < ValidUntilNanos(); }
+  // These take no lock. Away: disconnected, a renewal is overdue, or the leases have lapsed.
+  bool Connected() const { return ready_; }
+  bool Away() const { return !ready_ || renewal_overdue_ || !LeasesValid(); }
   // Waits until leases may be used again (or were lost and a new session began).
   Status WaitLeasesValid(int64_t timeout_ms);
 
@@ -181,6 +187,8 @@ class Session {
   void HandleReply(proto::Reply& reply);
   void HandleRenewed(const proto::RenewReply& reply);
   void FailForLostSession();
+  // With mu_ held. The keeper cannot give up a dead stream while it is itself blocked in writing to it.
+  void CancelBlockedWrite();
   void EnqueueRenew(SteadyTime now);
   Result<proto::Reply> Await(std::unique_lock<std::mutex>& lock, const std::shared_ptr<Pending>& call,
                              SteadyTime deadline);
@@ -203,20 +211,26 @@ class Session {
   std::atomic<uint64_t> newest_index_{0};  // of the mutations answered
 
   std::atomic<uint32_t> lost_commands_{0};
+  std::atomic<uint64_t> answered_renewal_{0};
+  std::atomic<bool> renewal_overdue_{false};
 
   // Owned by the reader:
   proto::MasterMessage incoming_;
   std::deque<proto::KeptCommand> kept_;  // in order of the master's log, oldest first
   size_t kept_bytes_ = 0;
+  uint64_t lapse_ = 0;      // HelloReply.lapse
+  bool may_lapse_ = false;  // the last master had courtesy sessions
 
   mutable std::mutex mu_;
   std::condition_variable changed_;  // stream state, validity, stopping
   std::condition_variable keeper_wake_;
   // Guarded by mu_:
   std::shared_ptr<MasterStream> stream_;  // being set up or in use
-  bool ready_ = false;                    // hello was answered: requests may be written
+  std::atomic<bool> ready_{false};        // hello was answered: requests may be written. May be read without mu_
   SteadyTime stream_since_{};             // when it was opened
   bool writing_ = false;
+  SteadyTime write_began_{};
+  SteadyTime recall_advanced_{};  // Notice.recall_advancing came last
   std::deque<Outgoing> queue_;  // bounded by max_outstanding plus recalls under way
   std::map<uint64_t, std::shared_ptr<Pending>> pending_;
   RecallAnswers<std::shared_ptr<const proto::ClientMessage>> answers_;

@@ -70,6 +70,7 @@ void Session::ReaderMain() {
       if (stopping_) return;
     }
     const std::string address = options_.masters[next_address];
+    const SteadyTime tried = steady_clock::now();
     const Status status = RunStream(address);
     std::unique_lock lock(mu_);
     if (stopping_) return;
@@ -84,9 +85,9 @@ void Session::ReaderMain() {
     last_error_ = status;
     changed_.notify_all();
     next_address = (next_address + 1) % options_.masters.size();
-    // Every address gets its turn at once; only a full round is followed by a pause.
+    // Every address gets its turn at once; only a full round is followed by a pause, unless the attempt itself took that long.
     if (next_address != 0) continue;
-    changed_.wait_for(lock, milliseconds(backoff_ms), [&] { return stopping_; });
+    changed_.wait_until(lock, tried + milliseconds(backoff_ms), [&] { return stopping_; });
     backoff_ms = std::min(backoff_ms * 2, options_.backoff_max_ms);
   }
 }
@@ -154,6 +155,7 @@ Status Session::Handshake(const std::shared_ptr<MasterStream>& stream, const std
   for (auto& claim : claims.leases) hello->add_claims()->Swap(&claim);
   for (const uint64_t inode : claims.open_inodes) hello->add_open_inodes(inode);
   if (resuming) {
+    hello->set_lapse(lapse_);
     observer_->AddLockClaims(hello);
     for (const proto::KeptCommand& kept : kept_) *hello->add_kept() = kept;
   }
@@ -168,7 +170,10 @@ Status Session::Handshake(const std::shared_ptr<MasterStream>& stream, const std
     return Status(StatusCode::kMalformed, "master " + address + ": answered hello with something else");
   }
   const proto::HelloReply& reply = answer.hello_reply();
-  const Status status = FromProto(reply.status());
+  Status status = FromProto(reply.status());
+  const bool may_lapse = Features::SharedWith(reply.features()).Has(Feature::kCourtesySessions);
+  if (status.ok() && resuming && may_lapse_ && !may_lapse && !LeasesValid())
+    status = Status(StatusCode::kSessionUnknown, "it was downgraded, and cannot tell what was revoked while this client was away");
   if (status.code() == StatusCode::kSessionUnknown) {
     stream->Cancel();
     CAIRN_LOG(Warning, "the master does not know this session any more: {}", status.message());
@@ -213,6 +218,12 @@ Status Session::Handshake(const std::shared_ptr<MasterStream>& stream, const std
   squash_root_.store(reply.squash_root(), std::memory_order_relaxed);
   takes_modes_.store(reply.takes_modes(), std::memory_order_relaxed);
   if (resuming) observer_->OnResumed(reply, restarted, lost_tail);
+  if (reply.lapse() != 0 && reply.lapse() != lapse_) {
+    CAIRN_LOG(Warning, "the session had lapsed and goes on; {} of {} leases and {} of {} locks were lost", reply.rejected_claims_size(),
+              hello->claims_size(), reply.lost_locks_size(), hello->locks_size());
+  }
+  lapse_ = reply.lapse();
+  may_lapse_ = may_lapse;
   Established(stream, reply, sent_ns);
   *established = true;
   return Status::Ok();
@@ -304,6 +315,10 @@ void Session::HandleMessage(proto::MasterMessage& message) {
     case proto::MasterMessage::kNotice:
       if (message.notice().has_reconfigured()) observer_->OnReconfigured(message.notice().reconfigured());
       if (message.notice().has_accessed()) observer_->OnAccessed(message.notice().accessed());
+      if (message.notice().recall_advancing()) {
+        std::lock_guard lock(mu_);
+        recall_advanced_ = steady_clock::now();
+      }
       observer_->OnLockNotice(message.notice());
       if (message.notice().has_servers()) observer_->OnServers(message.notice().servers().servers());
       break;
@@ -345,6 +360,7 @@ void Session::HandleRenewed(const proto::RenewReply& reply) {
   std::lock_guard lock(mu_);
   if (!term_.Renewed(reply.number(), clock_->NowNanos())) return;
   answers_.Confirmed(reply.number());
+  answered_renewal_ = reply.number();
   oldest_renewal_ = steady_clock::now();
   changed_.notify_all();
 }
@@ -362,6 +378,7 @@ void Session::KeeperMain() {
   std::unique_lock lock(mu_);
   while (!stopping_) {
     const auto now = steady_clock::now();
+    renewal_overdue_ = term_.waiting() && now - oldest_renewal_ > milliseconds(lease_ms_ / 5);
     if (ready_) {
       if (now >= next_renewal_ || (renew_now_ && !term_.waiting())) EnqueueRenew(now);
       if (!queue_.empty()) Drain(lock);

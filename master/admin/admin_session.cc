@@ -27,16 +27,17 @@ proto::EvictSessionResponse SessionAdmin::EvictSession(const proto::EvictSession
         ToProto(Status(StatusCode::kNotFound, "there is no " + name + " (see cairn session list)"));
     return response;
   }
-  const int64_t left_ns =
-      std::max(session->expires_ns - deps_.time.now(), deps_.sessions.GraceLeft(deps_.time.now()));
+  const int64_t left_ns = session->courtesy ? 0
+                                            : std::max(session->expires_ns - deps_.time.now(),
+                                                       deps_.sessions.GraceLeft(deps_.time.now()));
   response.set_ends_in_ms(static_cast<uint64_t>(left_ns / kNanosPerMilli));
   response.set_write_leases(deps_.leases.WriteLeaseCount(session->id));
   const std::string evicted = name + " (" + ReadableName(session->client_name) + ") is evicted";
   response.set_outcome(evicted + "; its leases and locks end in " + FormatSeconds(left_ns));
-  if (!session->doomed.empty()) return response;
+  if (!session->doomed.empty() && !session->may_lapse) return response;
   const std::string because = request.reason().empty() ? "" : ": " + request.reason();
   deps_.events.Add(Severity::kWarning, "session.evicted", evicted + because, {.by = request.operator_()});
-  deps_.lifecycle.StopRenewing(*session, "an administrator evicted it");
+  deps_.lifecycle.Evict(*session, "an administrator evicted it");
   return response;
 }
 
@@ -53,6 +54,10 @@ void SessionAdmin::FillSessions(bool with_leases, proto::SessionsResponse* respo
     status->set_write_leases(writes.size());
     status->set_requests(session.requests);
     status->set_ending(session.doomed);
+    status->set_courtesy(session.courtesy);
+    if (session.courtesy && session.expires_ns > deps_.time.now())
+      status->set_courtesy_left_ms(
+          static_cast<uint64_t>((session.expires_ns - deps_.time.now()) / kNanosPerMilli));
     status->set_open_orphans(HoldsOfSession(deps_.meta, id).size());
     if (!with_leases) continue;
     for (InodeId inode : writes) status->add_write_lease_inodes(inode.value());

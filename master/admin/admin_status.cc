@@ -205,6 +205,7 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
     *response->add_recent_events() = ToProto(event);
   }
   response->set_sessions(deps_.sessions.alive());
+  response->set_courtesy_sessions(deps_.sessions.courtesy_count());
   for (const auto& [id, session] : deps_.sessions.all())
     response->set_requests_in_work(response->requests_in_work() + session.in_flight.size());
   response->set_grace_left_ms(static_cast<uint32_t>(deps_.sessions.GraceLeft(deps_.time.now()) / kNanosPerMilli));

@@ -35,12 +35,12 @@ class TrashKeeper {
   void Start();
   void OnClockJump(int64_t jump_seconds);
   void Tick();
+  // The servers that are nearly full; the first of them in words.
+  std::set<ServerId> ShortOfSpace(std::string* reason) const;
 
  private:
   void PurgeExpired();
   void PurgeForSpace();
-  // Those that are nearly full; the first of them in words.
-  std::set<ServerId> ShortOfSpace(std::string* reason) const;
   bool HasCopyOn(const std::set<ServerId>& servers, InodeId inode, size_t* looks) const;
 
   const Deps deps_;

@@ -29,7 +29,7 @@ std::string PeerOnOtherMachine(const ServerInfo& server, const ServerRegistry& s
     if (other.up && elsewhere(other.host_id, other.address)) return ToString(id);
   }
   for (const auto& [id, session] : sessions.all()) {
-    if (elsewhere(session.host_id, session.host)) return "the client at " + session.host;
+    if (!session.courtesy && elsewhere(session.host_id, session.host)) return "the client at " + session.host;
   }
   return {};
 }

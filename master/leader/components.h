@@ -70,9 +70,11 @@
 #include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
 #include "master/servers/server_sender.h"
+#include "master/sessions/courtesy.h"
 #include "master/sessions/file_locks.h"
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/lease_table.h"
+#include "master/sessions/lock_contests.h"
 #include "master/sessions/log_tail.h"
 #include "master/sessions/session_lifecycle.h"
 #include "master/sessions/session_registry.h"
@@ -119,7 +121,9 @@ struct Components {
   LeaseTable leases;
   SessionSender to_sessions;
   LeaseBroker broker;
+  LockContests contests;
   FileLocks file_locks;
+  Courtesy courtesy;
   LogTail tail;
   SessionLifecycle lifecycle;
 

@@ -179,6 +179,10 @@ void Leader::RunPeriodic() {
     parts_->to_servers.SendToServer(server, std::move(message));
   }
   parts_->lifecycle.ExpireLockRecalls();
+  parts_->courtesy.Tick();
+  if (std::string why;
+      parts_->sessions.courtesy_count() > 0 && !parts_->trash_keeper.ShortOfSpace(&why).empty())
+    parts_->courtesy.ReleaseOrphans();
   parts_->audit.Tick();
   parts_->patrol.Tick();
   parts_->forgotten.Tick();

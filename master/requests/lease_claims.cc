@@ -40,6 +40,9 @@ void RecallUnclaimed(const LeaseClaims::Deps& deps, const Session& session, cons
 void LeaseClaims::TakeClaims(Session& session, const proto::Hello& hello, bool after_restart,
                              proto::HelloReply* reply) {
   std::vector<InodeId> claimed;
+  std::vector<uint64_t> open(hello.open_inodes().begin(), hello.open_inodes().end());
+  // Nobody waited for a session that lapsed: it keeps only what the master still has down for it.
+  const bool trusted = after_restart && session.unconfirmed_since == 0;
   for (const proto::LeaseClaim& claim : hello.claims()) {
     const InodeId inode(claim.inode());
     const Epoch number(claim.number());
@@ -48,7 +51,7 @@ void LeaseClaims::TakeClaims(Session& session, const proto::Hello& hello, bool a
     const HeldLease* held = deps_.leases.Find(inode, session.id);
     if (held != nullptr && held->number == number && held->mode >= mode) continue;
     bool accepted = false;
-    if (after_restart && held == nullptr && InodeExists(deps_.meta, inode)) {
+    if (trusted && held == nullptr && InodeExists(deps_.meta, inode)) {
       // A claim that contradicts what another session holds under a higher number loses; one with a higher
       // number wins.
       for (const HeldLease& other : deps_.leases.Holders(inode)) {
@@ -83,6 +86,7 @@ void LeaseClaims::TakeClaims(Session& session, const proto::Hello& hello, bool a
       }
     }
     if (!accepted) reply->add_rejected_claims(inode.value());
+    if (!accepted && claim.open()) open.push_back(inode.value());
   }
   // Read leases that the client does not claim any more. Unclaimed write leases stay until their return:
   // their grant may be in a reply that is still to be repeated; a client that does not know one says so when
@@ -96,7 +100,7 @@ void LeaseClaims::TakeClaims(Session& session, const proto::Hello& hello, bool a
   }
   proto::LogCommand command;
   command.mutable_hold_open()->set_session(session.id.value());
-  for (uint64_t inode : hello.open_inodes()) {
+  for (uint64_t inode : open) {
     if (InodeExists(deps_.meta, InodeId(inode))) command.mutable_hold_open()->add_inodes(inode);
   }
   if (command.hold_open().inodes_size() > 0) deps_.pipeline.Apply(command);

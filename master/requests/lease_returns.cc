@@ -25,6 +25,7 @@ void LeaseReturns::OnRecallReply(Session& session, const proto::RecallReply& rep
   if (held == nullptr || held->number != number) return;  // returned before; a later lease is not meant
   if (!reply.done()) {
     deps_.leases.Progress(inode, session.id, number, reply.dirty_bytes(), deps_.time.now());
+    if (reply.advancing() && held->recalled) deps_.broker.OnFlushAdvancing(session.id);
     return;
   }
   // What the client says, whatever it was asked for: it may have answered an earlier recall, or one of the
@@ -40,7 +41,8 @@ void LeaseReturns::OnRecallReply(Session& session, const proto::RecallReply& rep
     // As for a write-back: the file was cut before what this tells of. The truncation is on its way, and
     // nobody waits for its answer.
     deps_.timers.At(deps_.time.now() + kBusyNanos, [this, id = session.id, reply] {
-      if (Session* sender = deps_.sessions.Find(id)) OnRecallReply(*sender, reply);
+      if (Session* sender = deps_.sessions.Find(id); sender != nullptr && !sender->courtesy)
+        OnRecallReply(*sender, reply);
     });
     return;
   }
@@ -77,6 +79,10 @@ void LeaseReturns::TakeBackWriteLease(InodeId inode, SessionId session, Epoch nu
     if (!result.ok()) {
       CAIRN_LOG(Warning, "session {}, inode {}: last commit under lease {} refused: {}", session.value(),
                 inode.value(), number.value(), result.reply.status().message());
+      // The holder hears of no refusal. Recovery replaces the seals, but not the size, mode and times.
+      command.mutable_write_back()->mutable_commits(0)->clear_seals();
+      command.mutable_write_back()->mutable_commits(0)->clear_durable();
+      deps_.pipeline.Apply(command);
     }
   }
   // Whatever the commit did not resolve is recovered; without one the lease just ends.

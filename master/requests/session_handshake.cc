@@ -17,6 +17,7 @@
 #include "master/runtime/scheduler.h"
 #include "master/runtime/term.h"
 #include "master/servers/server_registry.h"
+#include "master/sessions/courtesy.h"
 #include "master/sessions/file_locks.h"
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/lease_table.h"
@@ -35,8 +36,13 @@ constexpr size_t kMaxNameBytesOfClient = 255;
 
 // One host must not take the places of all others.
 Status RoomForSession(const SessionHandshake::Deps& deps, const std::string& host) {
-  const size_t sessions = deps.sessions.all().size();
   const CoreOptions& options = deps.options;
+  if (deps.sessions.courtesy_count() > 0) {
+    if (!host.empty() && deps.sessions.OfHost(host) >= options.max_sessions_per_host)
+      deps.lifecycle.EndOldestCourtesy(host);
+    if (deps.sessions.all().size() >= options.max_sessions) deps.lifecycle.EndOldestCourtesy("");
+  }
+  const size_t sessions = deps.sessions.all().size();
   if (sessions >= options.max_sessions) {
     return Status(StatusCode::kResourceExhausted, "this master has " + std::to_string(options.max_sessions) +
                                                       " sessions, its limit (--max-sessions)");
@@ -47,6 +53,28 @@ Status RoomForSession(const SessionHandshake::Deps& deps, const std::string& hos
   return Status(StatusCode::kResourceExhausted,
                 host + " has " + std::to_string(options.max_sessions_per_host) +
                     " sessions at this master, the limit of one host (--max-sessions-per-host)");
+}
+
+// The session that a Hello continues; null if it has ended.
+Session* SessionToResume(const SessionHandshake::Deps& deps, const proto::Hello& hello) {
+  Session* session = deps.sessions.Find(SessionId(hello.session()));
+  if (session == nullptr || !session->courtesy) return session;
+  if (deps.tail.BringsLost(hello)) {
+    // Others have gone on without these commands, so they cannot be applied in their order any more.
+    deps.lifecycle.Evict(*session, "it returned too late with changes that the master lost with its power");
+    return nullptr;
+  }
+  deps.courtesy.Resume(*session);
+  return session;
+}
+
+// `session` is null or no longer renewed.
+Status RefusalToResume(const Session* session, const proto::Hello& hello) {
+  const std::string name = "session " + std::to_string(hello.session());
+  if (session == nullptr) return {StatusCode::kSessionUnknown, name + " is not known; start a new one"};
+  if (session->may_lapse)
+    return {StatusCode::kUnavailable, name + " can be resumed when its term is over: " + session->doomed};
+  return {StatusCode::kSessionUnknown, name + " has ended: " + session->doomed + "; start a new one"};
 }
 
 }  // namespace
@@ -74,7 +102,7 @@ void SessionHandshake::OnHello(const std::shared_ptr<SessionChannel>& channel, c
     // Whom nobody waits for any more has ended, also if that was not noticed yet: others may have been given
     // what it claims.
     deps_.lifecycle.EndExpiredSessions();
-    Session* session = deps_.sessions.Find(SessionId(hello.session()));
+    Session* session = SessionToResume(deps_, hello);
     if (session != nullptr && deps_.tail.Hold(channel, hello)) {
       deps_.sessions.MarkPresent(*session, deps_.time.now());  // answered when the others are here, too
       return;
@@ -146,14 +174,11 @@ void SessionHandshake::Answer(const std::shared_ptr<SessionChannel>& channel, co
   } else {
     session = deps_.sessions.Find(SessionId(hello.session()));
     if (session == nullptr || !session->doomed.empty()) {
-      const std::string why = session == nullptr ? "is not known" : "has ended: " + session->doomed;
-      *reply->mutable_status() =
-          ToProto(Status(StatusCode::kSessionUnknown,
-                         "session " + std::to_string(hello.session()) + " " + why + "; start a new one"));
+      *reply->mutable_status() = ToProto(RefusalToResume(session, hello));
       send();
       return;
     }
-    after_restart = session->missing || session->returned;
+    after_restart = std::exchange(session->unclaimed, false);
     session->returned = false;
     if (session->channel != nullptr && session->channel != channel) {
       deps_.outbox.AfterCommit([old = session->channel] {
@@ -172,8 +197,12 @@ void SessionHandshake::Answer(const std::shared_ptr<SessionChannel>& channel, co
   reply->set_forgot((after_restart || hello.incarnation() != 0) &&
                     deps_.tail.MayHaveForgotten(hello.incarnation()) &&
                     deps_.options.rules.Hold(ServiceRule::kForgetfulMasterEndsReads));
+  deps_.courtesy.SetMayLapse(*session,
+                             deps_.options.courtesy_ms > 0 &&
+                                 Features::SharedWith(hello.features()).Has(Feature::kCourtesySessions));
+  deps_.courtesy.Revalidate(*session, hello, reply);
   deps_.claims.TakeClaims(*session, hello, after_restart, reply);
-  deps_.file_locks.Claim(session->id, hello, after_restart, reply);
+  deps_.file_locks.Claim(*session, hello, after_restart, reply);
   const int64_t grace_left = deps_.sessions.GraceLeft(deps_.time.now());
   reply->set_grace_left_ms(static_cast<uint32_t>(grace_left / kNanosPerMilli));
   if (grace_left == 0) deps_.scheduler.WakeGraceWaiters();

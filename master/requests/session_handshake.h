@@ -11,6 +11,7 @@
 namespace cairn::master {
 
 class CommitPipeline;
+class Courtesy;
 class FileLocks;
 class IdAllocator;
 class LeaseBroker;
@@ -48,6 +49,7 @@ class SessionHandshake {
     LogTail& tail;
     SessionLifecycle& lifecycle;
     LeaseClaims& claims;
+    Courtesy& courtesy;
   };
 
   explicit SessionHandshake(const Deps& deps) : deps_(deps) {}

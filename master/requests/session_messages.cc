@@ -15,6 +15,7 @@
 #include "master/runtime/round_clock.h"
 #include "master/runtime/scheduler.h"
 #include "master/servers/server_registry.h"
+#include "master/sessions/courtesy.h"
 #include "master/sessions/lease_table.h"
 #include "master/sessions/session_lifecycle.h"
 #include "master/sessions/session_sender.h"
@@ -59,6 +60,7 @@ void SessionMessages::Handle(const std::shared_ptr<SessionChannel>& channel, pro
     channel->Close(Status(StatusCode::kSessionUnknown, "no session on this stream; say Hello"));
     return;
   }
+  deps_.courtesy.Confirm(*session);  // a client sends nothing before it has the reply to its Hello
   switch (message.kind_case()) {
     case proto::ClientMessage::kRequest:
       OnRequest(*session, *message.mutable_request());
@@ -67,6 +69,7 @@ void SessionMessages::Handle(const std::shared_ptr<SessionChannel>& channel, pro
       OnRenew(*session, message.renew());
       break;
     case proto::ClientMessage::kRecallReply:
+      if (!message.recall_reply().done()) deps_.courtesy.OnStillFlushing(*session, InodeId(message.recall_reply().inode()));
       deps_.lease_returns.OnRecallReply(*session, message.recall_reply());
       break;
     case proto::ClientMessage::kGoodbye:

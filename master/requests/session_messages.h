@@ -12,6 +12,7 @@
 namespace cairn::master {
 
 class CommitPipeline;
+class Courtesy;
 class LeaseReturns;
 class LeaseTable;
 class MetaReader;
@@ -42,6 +43,7 @@ class SessionMessages {
     LeaseReturns& lease_returns;
     const RequestFactory& requests;
     SessionHandshake& handshake;
+    Courtesy& courtesy;
   };
 
   explicit SessionMessages(const Deps& deps) : deps_(deps) {}

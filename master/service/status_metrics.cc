@@ -149,6 +149,8 @@ StatusMetrics::StatusMetrics(metrics::Registry& registry, EventQueue* inbox, Sta
         [](const StatusResponse& status) { return Values{One(Number(status.trash_bytes()))}; });
   gauge("cairn_master_sessions", "Clients connected",
         [](const StatusResponse& status) { return Values{One(Number(status.sessions()))}; });
+  gauge("cairn_master_courtesy_sessions", "Silent clients that keep the leases and locks which nobody else needs",
+        [](const StatusResponse& status) { return Values{One(Number(status.courtesy_sessions()))}; });
   gauge("cairn_master_history", "1 for what the chunkservers say of the metadata; only confirmed metadata is served",
         [](const StatusResponse& status) {
           Values values;

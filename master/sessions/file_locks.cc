@@ -3,10 +3,12 @@
 #include <algorithm>
 
 #include "common/log.h"
+#include "master/log/commit_pipeline.h"
 #include "master/runtime/conversions.h"
 #include "master/runtime/options.h"
 #include "master/runtime/round_clock.h"
 #include "master/runtime/scheduler.h"
+#include "master/sessions/lock_contests.h"
 #include "master/sessions/session_registry.h"
 #include "master/sessions/session_sender.h"
 #include "master/state/queries.h"
@@ -24,6 +26,7 @@ using locks::LockType;
 constexpr size_t kMaxContended = 10'000;
 constexpr size_t kMaxDelegations = 10'000;  // of one session
 constexpr int kAloneForDelegation = 16;
+constexpr int64_t kContestRetryNanos = 100 * kNanosPerMilli;
 
 proto::MasterMessage Decided(uint64_t ticket, const Status& status) {
   proto::MasterMessage message;
@@ -100,6 +103,10 @@ bool FileLocks::Settled(InodeId inode, SessionId session, OperationId operation)
   const auto it = delegations_.find(inode);
   if (it == delegations_.end() || it->second.session == session) return true;
   Delegation& delegation = it->second;
+  if (deps_.sessions.IsCourtesy(delegation.session)) {
+    if (session) RevokeDelegation(inode);  // not for an administrator's listing
+    return true;
+  }
   if (session) Contend(inode, session);
   delegation.waiting.insert(operation);
   if (!delegation.recalled) {
@@ -120,6 +127,44 @@ void FileLocks::EndDelegation(InodeId inode) {
   if (of->second.empty()) delegated_to_.erase(of);
   for (const OperationId operation : it->second.waiting) deps_.scheduler.Wake(operation);
   delegations_.erase(it);
+}
+
+void FileLocks::RevokeDelegation(InodeId inode) {
+  revoked_from_[DecidedBy(inode)].insert(inode);
+  for (const Lock& held : table_.HeldOn(inode)) Release(held);
+  EndDelegation(inode);
+}
+
+void FileLocks::Release(Lock lock) {
+  lock.type = LockType::kUnlock;
+  std::vector<LockDecision> decided;
+  table_.Set(lock, &decided);
+  Tell(decided);
+}
+
+bool FileLocks::Contest(const Lock& request, OperationId operation) {
+  if (request.type == LockType::kUnlock || !deps_.contests.Watched(request.inode) || table_.Covers(request)) return true;
+  if (!deps_.sessions.MayContest(request.owner.session, deps_.time.now())) {
+    deps_.scheduler.WakeAt(deps_.time.now() + kContestRetryNanos, operation);
+    return false;
+  }
+  // After a loss of power the holder would be given its lock back otherwise.
+  if (const uint64_t index = deps_.contests.Record(request); index > deps_.pipeline.durable_index()) {
+    deps_.pipeline.WhenDurable(index, deps_.scheduler.Waker(operation));
+    return false;
+  }
+  for (const Lock& held : table_.HeldOn(request.inode)) {
+    const bool overlaps = held.space == LockSpace::kFlock || (held.start <= request.end && request.start <= held.end);
+    const bool excludes = held.type == LockType::kExclusive || request.type == LockType::kExclusive;
+    if (held.space != request.space || !overlaps || !excludes || !deps_.sessions.IsCourtesy(held.owner.session)) continue;
+    CAIRN_LOG(Warning, "a {} lock of inode {}, held {}, is revoked: its client is silent", KindOf(held), held.inode.value(), Describe(held));
+    Release(held);
+  }
+  return true;
+}
+
+void FileLocks::ContestForWaiters() {
+  for (const auto& waiting : table_.Waiters()) Contest(waiting.request, OperationId{});
 }
 
 void FileLocks::Tell(const std::vector<LockDecision>& decided) {
@@ -158,7 +203,7 @@ bool FileLocks::Delegate(InodeId inode, SessionId session) {
   for (const Lock& held : table_.HeldOn(inode)) {
     if (held.owner.session != session) return false;
   }
-  if (!table_.WaitersOn(inode).empty()) return false;
+  if (!table_.WaitersOn(inode).empty() || !deps_.contests.AllowsDelegation(inode)) return false;
   delegations_[inode] = {.session = session};
   delegated_to_[session].insert(inode);
   return true;
@@ -183,14 +228,18 @@ void FileLocks::Return(SessionId session, const proto::ReturnLocksOp& op) {
   EndDelegation(inode);
 }
 
-void FileLocks::Claim(SessionId session, const proto::Hello& hello, bool after_restart,
+void FileLocks::Claim(const Session& claimant, const proto::Hello& hello, bool after_restart,
                       proto::HelloReply* reply) {
+  const SessionId session = claimant.id;
+  const bool lapsed = claimant.unconfirmed_since != 0;
+  const auto revoked = revoked_from_.extract(session);
+  deps_.contests.Unwatch(session);
   std::set<uint64_t> delegated;
   for (const uint64_t number : hello.delegated_locks()) {
     const InodeId inode(number);
     const auto it = delegations_.find(inode);
     bool kept = it != delegations_.end() && it->second.session == session;
-    if (!kept && after_restart && it == delegations_.end() && InodeExists(deps_.meta, inode)) {
+    if (!kept && after_restart && !lapsed && it == delegations_.end() && InodeExists(deps_.meta, inode)) {
       kept = table_.HeldOn(inode).empty() && table_.WaitersOn(inode).empty();
       if (kept) {
         delegations_[inode] = {.session = session};
@@ -213,9 +262,10 @@ void FileLocks::Claim(SessionId session, const proto::Hello& hello, bool after_r
     // Its holder decides them, or is just giving that back with them: the message may be sent again behind this one.
     if (DecidedBy(lock.inode) == session) continue;
     bool kept = false;
-    if (after_restart) {
+    if (after_restart || (!revoked.empty() && revoked.mapped().contains(lock.inode))) {
+      const bool contested = lapsed && (DecidedBy(lock.inode) || deps_.contests.Contested(lock, claimant.unconfirmed_since));
       std::vector<LockDecision> decided;
-      kept = InodeExists(deps_.meta, lock.inode) && table_.Set(lock, &decided) == LockOutcome::kGranted;
+      kept = !contested && InodeExists(deps_.meta, lock.inode) && table_.Set(lock, &decided) == LockOutcome::kGranted;
       Tell(decided);
     } else {
       kept = table_.Covers(lock);
@@ -232,7 +282,23 @@ void FileLocks::Resumed(SessionId session) {
   }
 }
 
+void FileLocks::SessionLapsed(const Session& session) {
+  // Its client asks again when it returns.
+  for (const auto& waiting : table_.Waiters()) {
+    if (waiting.key.session == session.id) table_.Cancel(waiting.key);
+  }
+  std::set<InodeId> files;
+  if (const auto of = delegated_to_.find(session.id); of != delegated_to_.end()) files = of->second;
+  for (const InodeId inode : files) {
+    if (delegations_.at(inode).recalled) RevokeDelegation(inode);
+  }
+  for (const Lock& held : table_.HeldBy(session.id)) files.insert(held.inode);
+  deps_.contests.Watch(session.id, session.lapse, files);
+}
+
 void FileLocks::SessionEnded(SessionId session) {
+  deps_.contests.Unwatch(session);
+  revoked_from_.erase(session);
   std::vector<LockDecision> decided;
   table_.DropSession(session, &decided);
   Tell(decided);
@@ -317,11 +383,13 @@ std::vector<Lock> FileLocks::Break(InodeId inode, SessionId session, uint64_t ow
   // The owners hear of it before anybody else hears that he has the lock.
   for (auto& [holder, message] : notices) deps_.to_sessions.Send(holder, std::move(message));
   for (const Lock& lock : broken) {
-    Lock unlock = lock;
-    unlock.type = LockType::kUnlock;
-    std::vector<locks::LockDecision> decided;
-    table_.Set(unlock, &decided);
-    Tell(decided);
+    if (deps_.sessions.IsCourtesy(lock.owner.session)) {  // it gets no notice, and will claim the lock
+      Lock contest = lock;
+      contest.type = LockType::kExclusive;
+      deps_.contests.Record(contest);
+      if (DecidedBy(inode)) RevokeDelegation(inode);
+    }
+    Release(lock);
     Contend(lock.inode, lock.owner.session);
   }
   return broken;

@@ -27,12 +27,15 @@
 
 namespace cairn::master {
 
+class CommitPipeline;
+class LockContests;
 class MetaReader;
 class RoundClock;
 class Scheduler;
 class SessionRegistry;
 class SessionSender;
 struct CoreOptions;
+struct Session;
 
 class FileLocks {
  public:
@@ -43,6 +46,8 @@ class FileLocks {
     const MetaReader& meta;
     SessionRegistry& sessions;
     SessionSender& to_sessions;
+    CommitPipeline& pipeline;
+    LockContests& contests;
   };
 
   explicit FileLocks(const Deps& deps) : deps_(deps) {}
@@ -50,6 +55,10 @@ class FileLocks {
   // True when the table is right for the file as far as `session` is concerned. Otherwise the right to decide
   // is being recalled from another session, and `operation` is woken when it came back.
   bool Settled(InodeId inode, SessionId session, OperationId operation);
+  // True when no lock of a courtesy session is in the request's way any more. Otherwise `operation`, if any, is woken to try again.
+  bool Contest(const locks::Lock& request, OperationId operation);
+  // The same for queued requests, whose blockers may have lapsed since.
+  void ContestForWaiters();
   locks::LockOutcome Set(const locks::Lock& request, bool wait, uint64_t ticket);
   bool Cancel(SessionId session, uint64_t ticket);
   std::optional<locks::Lock> Conflict(const locks::Lock& request) const { return table_.Conflict(request); }
@@ -58,9 +67,10 @@ class FileLocks {
   void Return(SessionId session, const proto::ReturnLocksOp& op);
 
   // A session is back with what it holds. Answers what it lost.
-  void Claim(SessionId session, const proto::Hello& hello, bool after_restart, proto::HelloReply* reply);
+  void Claim(const Session& claimant, const proto::Hello& hello, bool after_restart, proto::HelloReply* reply);
   // Repeats what a resumed session may have missed.
   void Resumed(SessionId session);
+  void SessionLapsed(const Session& session);
   void SessionEnded(SessionId session);
   void InodeGone(InodeId inode);
   // Sessions that have not given back the right to decide in time.
@@ -93,11 +103,15 @@ class FileLocks {
   void Contend(InodeId inode, SessionId session);
   void SendRecall(InodeId inode, SessionId session);
   void EndDelegation(InodeId inode);
+  // Forgets what its courtesy session holds on the file. The session claims that lock by lock when it returns.
+  void RevokeDelegation(InodeId inode);
+  void Release(locks::Lock lock);
 
   const Deps deps_;
   locks::LockTable table_;
   std::map<InodeId, Delegation> delegations_;
   std::map<SessionId, std::set<InodeId>> delegated_to_;
+  std::map<SessionId, std::set<InodeId>> revoked_from_;  // delegations, until the session's next Hello
   std::unordered_map<InodeId, Contention> contended_;  // bounded
   std::deque<InodeId> contended_order_;
 };

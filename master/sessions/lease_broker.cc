@@ -67,6 +67,29 @@ Status LeaseBroker::RoomForWriteLease(SessionId session) const {
                     " files at a time, its limit (--max-write-leases of the master): close some");
 }
 
+std::set<SessionId> LeaseBroker::WaitingSessions(InodeId inode) const {
+  std::set<SessionId> sessions;
+  for (const OperationId id : deps_.scheduler.inodes().Waiters(inode)) {
+    const Operation* operation = deps_.scheduler.FindOperation<Operation>(id);
+    if (operation != nullptr && operation->session) sessions.insert(operation->session);
+  }
+  return sessions;
+}
+
+void LeaseBroker::OnFlushAdvancing(SessionId holder) {
+  deps_.leases.ExtendRecalls(holder, deps_.time.now());
+  std::set<SessionId> waiting;
+  for (const RecallOrder& order : deps_.leases.PendingRecalls(holder))
+    waiting.merge(WaitingSessions(order.inode));
+  for (const SessionId id : waiting) {
+    const Session* session = deps_.sessions.Find(id);
+    if (session == nullptr || session->channel == nullptr || !session->greeted) continue;
+    proto::MasterMessage message;
+    message.mutable_notice()->set_recall_advancing(true);
+    deps_.outbox.ToSession(session->channel, std::move(message));
+  }
+}
+
 void LeaseBroker::OnWriteLeaseGranted(const LeaseChange& granted) {
   if (!deps_.leases.Compatible(granted.inode, granted.session, LeaseMode::kWrite)) {
     for (const HeldLease& held : deps_.leases.Holders(granted.inode)) {
@@ -99,7 +122,13 @@ void LeaseBroker::OnWriteLeaseEnded(const LeaseChange& ended) {
 
 void LeaseBroker::SendRecalls(const std::vector<RecallOrder>& orders) {
   deps_.metrics.Recalled(orders.size());
-  for (const RecallOrder& order : orders) recall_outbox_[order.session].push_back(order);
+  for (const RecallOrder& order : orders) {
+    if (deps_.sessions.IsCourtesy(order.session)) {
+      deps_.recall_from_courtesy(order.session);
+    } else {
+      recall_outbox_[order.session].push_back(order);
+    }
+  }
 }
 
 void LeaseBroker::FlushRecalls() {

@@ -6,6 +6,7 @@
 
 #include <functional>
 #include <map>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -38,6 +39,8 @@ class LeaseBroker {
     LeaseTable& leases;
     // Whether the file may have writes that the log has lost. Nobody may cache it then.
     std::function<bool(InodeId)> in_doubt;
+    // A lease of this courtesy session was recalled.
+    std::function<void(SessionId)> recall_from_courtesy;
   };
 
   explicit LeaseBroker(Deps deps) : deps_(std::move(deps)) {}
@@ -51,6 +54,11 @@ class LeaseBroker {
   void LeaseReturned(InodeId inode, SessionId session, Epoch number, LeaseMode keep);
   // Why the session gets no further write lease (it has as many as it may), or ok.
   Status RoomForWriteLease(SessionId session) const;
+
+  // The sessions whose requests wait for the inode.
+  std::set<SessionId> WaitingSessions(InodeId inode) const;
+  // The holder's flush makes progress: extends its recalls, and tells those who wait for them.
+  void OnFlushAdvancing(SessionId holder);
 
   // Mirror in the table what a command did to a write lease on record.
   void OnWriteLeaseGranted(const LeaseChange& granted);

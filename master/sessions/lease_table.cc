@@ -157,6 +157,7 @@ std::vector<RecallOrder> LeaseTable::RecallOthers(InodeId inode, SessionId sessi
   if (it == by_inode_.end()) return orders;
   for (HeldLease& lease : it->second) {
     if (lease.session != session) StartRecall(inode, lease, leave, deleting, now_ns, &orders);
+    lease.recalled_by_master |= lease.recalled && !session;
   }
   return orders;
 }
@@ -166,6 +167,7 @@ std::vector<RecallOrder> LeaseTable::RecallOne(InodeId inode, SessionId session,
   std::vector<RecallOrder> orders;
   if (HeldLease* lease = FindMutable(inode, session)) {
     StartRecall(inode, *lease, leave, deleting, now_ns, &orders);
+    lease->recalled_by_master = lease->recalled;
   }
   return orders;
 }
@@ -185,6 +187,7 @@ bool LeaseTable::Returned(InodeId inode, SessionId session, Epoch number, LeaseM
   lease->mode = keep;
   if (lease->recalled && lease->recall_to >= keep) {
     lease->recalled = false;
+    lease->recalled_by_master = false;
     lease->deleting = false;
     lease->dirty_bytes = UINT64_MAX;
   }
@@ -201,6 +204,15 @@ void LeaseTable::Progress(InodeId inode, SessionId session, Epoch number, uint64
   lease->dirty_bytes = dirty_bytes;
   lease->recall_deadline_ns = now_ns + options_.recall_timeout_ns;
   recalls_.emplace(lease->recall_deadline_ns, inode, session);
+}
+
+void LeaseTable::ExtendRecalls(SessionId session, int64_t now_ns) {
+  for (const RecallOrder& order : PendingRecalls(session)) {
+    HeldLease& lease = *FindMutable(order.inode, session);
+    recalls_.erase({lease.recall_deadline_ns, order.inode, session});
+    lease.recall_deadline_ns = now_ns + options_.recall_timeout_ns;
+    recalls_.emplace(lease.recall_deadline_ns, order.inode, session);
+  }
 }
 
 std::vector<SessionId> LeaseTable::OverdueSessions(int64_t now_ns) const {

@@ -32,6 +32,7 @@ struct HeldLease {
   LeaseMode mode = LeaseMode::kNone;
   Epoch number;
   bool recalled = false;
+  bool recalled_by_master = false;  // for repair or the like, and not only for a client's request
   bool deleting = false;
   LeaseMode recall_to = LeaseMode::kNone;  // valid while recalled
   int64_t recall_deadline_ns = 0;
@@ -92,6 +93,8 @@ class LeaseTable {
   bool Returned(InodeId inode, SessionId session, Epoch number, LeaseMode keep);
   // The holder is still flushing. The deadline moves only when the dirty bytes shrank.
   void Progress(InodeId inode, SessionId session, Epoch number, uint64_t dirty_bytes, int64_t now_ns);
+  // Gives every recall of the session its full time again.
+  void ExtendRecalls(SessionId session, int64_t now_ns);
 
   // Sessions with a recall unanswered past its deadline.
   std::vector<SessionId> OverdueSessions(int64_t now_ns) const;

@@ -152,7 +152,7 @@ void LogTail::Attach(Outbox* outbox) {
   for (auto& [id, commands] : outbox_) {
     Session* session = deps_.sessions.Find(id);
     if (session == nullptr) continue;
-    session->kept_index = commands.back().log_index();
+    session->kept_index = std::max(session->kept_index, commands.back().log_index());
     if (session->channel == nullptr || !session->greeted) continue;  // answered when they are on disk
     proto::MasterMessage& message = outbox->FirstTo(session->channel);
     for (proto::KeptCommand& kept : commands) *message.add_kept() = std::move(kept);
@@ -194,6 +194,17 @@ bool LogTail::Hold(const std::shared_ptr<SessionChannel>& channel, const proto::
   held.hello = hello;
   held.hello.clear_kept();
   return true;
+}
+
+bool LogTail::BringsLost(const proto::Hello& hello) const {
+  return std::any_of(hello.kept().begin(), hello.kept().end(), [this](const proto::KeptCommand& kept) { return Lost(kept); });
+}
+
+bool LogTail::GrantsAnyOf(std::vector<InodeId> inodes) const {
+  std::ranges::sort(inodes);
+  return std::ranges::any_of(brought_, [&](const auto& entry) {
+    return std::ranges::binary_search(inodes, InodeId(entry.second.command.grant_write_lease().inode()));
+  });
 }
 
 bool LogTail::HoldUntilDurable(const std::shared_ptr<SessionChannel>& channel, Session* session, std::function<void()> again) {

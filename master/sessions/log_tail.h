@@ -70,6 +70,10 @@ class LogTail {
   // What the session was given to keep on its last stream may not have arrived. True: not all of that is on disk; `again` is called when it
   // is, unless the new stream breaks before, or the session comes on another one.
   bool HoldUntilDurable(const std::shared_ptr<SessionChannel>& channel, Session* session, std::function<void()> again);
+  // Whether the Hello holds commands that the log has lost.
+  bool BringsLost(const proto::Hello& hello) const;
+  // Whether a command that waits to be applied again grants the write lease of one of these inodes.
+  bool GrantsAnyOf(std::vector<InodeId> inodes) const;
   void Closed(const SessionChannel* channel);
   bool HasHeld() const { return !held_.empty(); }
   // The term began with a log whose tail may be missing. Stays true when everybody is back:

@@ -1,6 +1,6 @@
 #include "master/sessions/session_lifecycle.h"
 
-#include <vector>
+#include <utility>
 
 #include "common/log.h"
 #include "master/log/commit_pipeline.h"
@@ -11,6 +11,7 @@
 #include "master/runtime/options.h"
 #include "master/runtime/round_clock.h"
 #include "master/runtime/scheduler.h"
+#include "master/sessions/courtesy.h"
 #include "master/sessions/file_locks.h"
 #include "master/sessions/lease_table.h"
 #include "master/sessions/log_tail.h"
@@ -23,6 +24,7 @@ namespace cairn::master {
 void SessionLifecycle::Start() {
   for (const SessionEntry& entry : AllSessions(deps_.meta)) {
     deps_.sessions.AddMissing(entry.session, entry.record.client_name(), entry.record.host_id());
+    deps_.courtesy.Restore(*deps_.sessions.Find(entry.session), entry.record);
   }
   deps_.sessions.StartGrace(deps_.time.now());
   in_grace_ = deps_.sessions.InGrace(deps_.time.now());
@@ -45,9 +47,62 @@ void SessionLifecycle::EndExpiredSessions() {
   for (SessionId expired : deps_.sessions.Expired(deps_.time.now())) {
     if (Session* session = deps_.sessions.Find(expired)) {
       const std::string reason = session->doomed.empty() ? "it was not renewed in time" : session->doomed;
-      EndSession(*session, SessionEnd::kLost, reason);
+      if (MayLapse(*session)) {
+        Lapse(*session, reason);
+      } else {
+        EndSession(*session, SessionEnd::kLost, reason);
+      }
     }
   }
+}
+
+bool SessionLifecycle::MayLapse(const Session& session) const {
+  if (!session.may_lapse || session.courtesy || deps_.options.courtesy_ms == 0) return false;
+  // It had given such a lease back, and the log lost that: the next holder's commands must find it free.
+  return !deps_.tail.GrantsAnyOf(deps_.leases.WriteLeases(session.id));
+}
+
+void SessionLifecycle::Lapse(Session& session, const std::string& reason) {
+  const bool waited_for = session.missing;
+  Disconnect(session, Status(StatusCode::kUnavailable, "the session lapsed: " + reason));
+  deps_.courtesy.Lapse(session, reason);
+  if (!waited_for) return;
+  // Until the lapse is durable, the next master would believe its claims.
+  deps_.sessions.HoldGrace();
+  deps_.pipeline.WhenDurable(session.lapse, [this] {
+    deps_.sessions.ReleaseGrace();
+    if (!deps_.sessions.InGrace(deps_.time.now())) deps_.scheduler.WakeGraceWaiters();
+  });
+}
+
+void SessionLifecycle::Disconnect(Session& session, const Status& why) {
+  if (session.channel != nullptr)
+    deps_.outbox.AfterCommit([channel = session.channel, why] { channel->Close(why); });
+  deps_.sessions.Detach(session);
+  for (const auto& [number, operation] : std::exchange(session.in_flight, {})) {
+    if (auto* op = deps_.scheduler.FindOperation<Operation>(operation)) {
+      op->OnSessionEnded();
+      deps_.scheduler.Wake(operation);
+    }
+  }
+}
+
+void SessionLifecycle::Evict(Session& session, const std::string& reason) {
+  if (session.courtesy) {
+    EndSession(session, SessionEnd::kLost, reason);
+    return;
+  }
+  deps_.courtesy.SetMayLapse(session, false);
+  StopRenewing(session, reason);
+}
+
+void SessionLifecycle::EndOldestCourtesy(const std::string& host) {
+  const Session* oldest = nullptr;
+  for (const auto& [id, session] : deps_.sessions.all()) {
+    if (!session.courtesy || (!host.empty() && session.host != host)) continue;
+    if (oldest == nullptr || session.lapse < oldest->lapse) oldest = &session;
+  }
+  if (oldest != nullptr) Evict(*deps_.sessions.Find(oldest->id), "a new session needs its place");
 }
 
 void SessionLifecycle::EndSession(Session& session, SessionEnd end, const std::string& reason) {
@@ -59,14 +114,7 @@ void SessionLifecycle::EndSession(Session& session, SessionEnd end, const std::s
         Severity::kWarning, "session.lost",
         "session " + std::to_string(id.value()) + " (" + session.client_name + ") ends: " + reason);
   }
-  if (session.channel != nullptr) {
-    deps_.outbox.AfterCommit([channel = session.channel, reason] {
-      channel->Close(Status(StatusCode::kSessionUnknown, "the session ended: " + reason));
-    });
-  }
-  std::vector<OperationId> operations;
-  operations.reserve(session.in_flight.size());
-  for (const auto& [number, operation] : session.in_flight) operations.push_back(operation);
+  Disconnect(session, Status(StatusCode::kSessionUnknown, "the session ended: " + reason));
   const bool waited_for = session.missing || deps_.tail.HasHeld();
   deps_.sessions.Remove(id);
   proto::LogCommand command;
@@ -89,17 +137,11 @@ void SessionLifecycle::EndSession(Session& session, SessionEnd end, const std::s
       if (!deps_.sessions.InGrace(deps_.time.now())) deps_.scheduler.WakeGraceWaiters();
     });
   }
-  for (OperationId operation : operations) {
-    if (auto* op = deps_.scheduler.FindOperation<Operation>(operation)) {
-      op->OnSessionEnded();
-      deps_.scheduler.Wake(operation);
-    }
-  }
   if (!deps_.sessions.InGrace(deps_.time.now())) deps_.scheduler.WakeGraceWaiters();
 }
 
 void SessionLifecycle::StopRenewing(Session& session, const std::string& reason) {
-  if (!session.doomed.empty()) return;
+  if (!session.doomed.empty() || session.courtesy) return;
   CAIRN_LOG(Warning, "session {} ({}) is not renewed any more: {}", session.id.value(), session.client_name,
             reason);
   session.doomed = reason;

@@ -1,5 +1,5 @@
-// Ends sessions that leave, expire or ignore a recall, frees what they held, and tracks the grace period in
-// which the sessions of an earlier term may come back.
+// Ends sessions that leave, expire or ignore a recall, or lets them lapse (courtesy.h). Frees what they held,
+// and tracks the grace period in which the sessions of an earlier term may come back.
 //
 // Thread-safety: core thread only.
 #pragma once
@@ -12,6 +12,7 @@
 namespace cairn::master {
 
 class CommitPipeline;
+class Courtesy;
 class EventLog;
 class FileLocks;
 class LeaseTable;
@@ -41,6 +42,7 @@ class SessionLifecycle {
     LeaseTable& leases;
     FileLocks& file_locks;
     const LogTail& tail;
+    Courtesy& courtesy;
   };
 
   explicit SessionLifecycle(const Deps& deps) : deps_(deps) {}
@@ -54,13 +56,22 @@ class SessionLifecycle {
 
   void EndSession(Session& session, SessionEnd end, const std::string& reason);
   void EndExpiredSessions();
-  // It broke a rule, but may use what it was granted until the term of its last renewal is over: ends then.
+  // Ends the session, without a lapse, as soon as its client has stopped using its leases.
+  void Evict(Session& session, const std::string& reason);
+  // Ends the oldest courtesy session of `host`, or of any host if that is empty.
+  void EndOldestCourtesy(const std::string& host);
+  // It broke a rule, but may use what it was granted until the term of its last renewal is over.
   void StopRenewing(Session& session, const std::string& reason);
   // Stop renewing the sessions that have not answered a recall of a lease, or of delegated locks, in time.
   void ExpireLeaseRecalls(int64_t heard_ns);
   void ExpireLockRecalls();
 
  private:
+  bool MayLapse(const Session& session) const;
+  void Lapse(Session& session, const std::string& reason);
+  // Closes its stream and abandons its requests.
+  void Disconnect(Session& session, const Status& why);
+
   const Deps deps_;
   bool in_grace_ = false;
 };

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <limits>
+#include <utility>
 
 #include "common/check.h"
 #include "common/clock.h"
@@ -14,6 +15,7 @@ void SessionRegistry::AddMissing(SessionId id, std::string client_name, std::str
   session.client_name = std::move(client_name);
   session.host_id = std::move(host_id);
   session.missing = true;
+  session.unclaimed = true;
   if (sessions_.emplace(id, std::move(session)).second) ++missing_;
 }
 
@@ -117,7 +119,33 @@ void SessionRegistry::Remove(SessionId id) {
   if (it == sessions_.end()) return;
   Detach(it->second);
   if (it->second.missing) --missing_;
+  courtesy_.erase(id);
   sessions_.erase(it);
+}
+
+void SessionRegistry::BeginCourtesy(Session& session, int64_t until_ns) {
+  if (std::exchange(session.missing, false)) --missing_;
+  session.returned = false;
+  session.doomed.clear();
+  session.courtesy = true;
+  session.expires_ns = until_ns;
+  courtesy_.insert(session.id);
+}
+
+void SessionRegistry::EndCourtesy(Session& session, int64_t now_ns) {
+  session.courtesy = false;
+  session.resumed_ns = now_ns;
+  courtesy_.erase(session.id);
+  Renew(session, now_ns);
+}
+
+bool SessionRegistry::MayContest(SessionId id, int64_t now_ns) const {
+  const auto found = sessions_.find(id);
+  if (found == sessions_.end() || found->second.courtesy) return false;
+  const Session& session = found->second;
+  // Clients renew five times per term.
+  if (now_ns - session.renewed_ns > options_.lease_ns * 3 / 5) return false;
+  return !session.resumed_ns || now_ns - *session.resumed_ns >= reconnect_ns();
 }
 
 int64_t SessionRegistry::NextDeadline() const {
@@ -130,7 +158,7 @@ int64_t SessionRegistry::NextDeadline() const {
 
 size_t SessionRegistry::alive() const {
   return static_cast<size_t>(std::count_if(sessions_.begin(), sessions_.end(),
-                                           [](const auto& entry) { return !entry.second.ended; }));
+                                           [](const auto& entry) { return !entry.second.ended && !entry.second.courtesy; }));
 }
 
 }  // namespace cairn::master

@@ -13,6 +13,8 @@
 #include <limits>
 #include <map>
 #include <memory>
+#include <optional>
+#include <set>
 #include <string>
 #include <unordered_map>
 #include <vector>
@@ -50,6 +52,13 @@ struct Session {
   uint64_t newest_request = 0;                          // no mutation with a greater number was ever carried out
   // By number: what was refused without an entry in the log, until the client has the answer. Its repeat may still be on its way.
   std::map<uint64_t, Status> refused;
+  bool unclaimed = false;  // recorded before this start: its read leases and locks are not known yet
+  // See courtesy.h.
+  bool may_lapse = false;
+  bool courtesy = false;           // it has lapsed, and ends at expires_ns
+  uint64_t lapse = 0;              // as in SessionRecord
+  uint64_t unconfirmed_since = 0;  // as in SessionRecord
+  std::optional<int64_t> resumed_ns;
 };
 
 class SessionRegistry {
@@ -94,6 +103,16 @@ class SessionRegistry {
   void End(Session& session);
   void Remove(SessionId id);
 
+  void BeginCourtesy(Session& session, int64_t until_ns);
+  void EndCourtesy(Session& session, int64_t now_ns);
+  bool IsCourtesy(SessionId id) const { return courtesy_.contains(id); }
+  size_t courtesy_count() const { return courtesy_.size(); }
+  // Whether its requests may cost a courtesy session writes or locks. Not if it is falling silent itself or has only just returned:
+  // clients that share an outage must not take from each other because one was a moment later to go or earlier to come back.
+  bool MayContest(SessionId id, int64_t now_ns) const;
+  // How far apart peers may reconnect after an outage.
+  int64_t reconnect_ns() const { return options_.lease_ns / 2; }
+
   // Earliest moment at which Expired may answer something new.
   int64_t NextDeadline() const;
   size_t alive() const;
@@ -108,6 +127,7 @@ class SessionRegistry {
   size_t missing_ = 0;
   size_t grace_holds_ = 0;
   std::map<SessionId, Session> sessions_;
+  std::set<SessionId> courtesy_;
   std::unordered_map<const SessionChannel*, SessionId> by_channel_;
 };
 

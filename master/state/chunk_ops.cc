@@ -272,9 +272,26 @@ void EndWriteLease(Context& c, InodeId inode) {
   c.effects().leases_ended.push_back({inode, lease->session, lease->lease});
 }
 
+void NoteTimesFollow(Context& c, InodeId inode, bool times_follow) {
+  auto record = Load<proto::WriteLeaseRecord>(c.txn(), Family::kWriteLeases, keys::Inode(inode));
+  if (!record || record->times_follow() == times_follow) return;
+  record->set_times_follow(times_follow);
+  Save(&c.txn(), Family::kWriteLeases, keys::Inode(inode), *record);
+}
+
+void MarkModified(Context& c, InodeId inode) {
+  Result<proto::InodeRecord> file = LoadInode(c.txn(), inode);
+  if (!file.ok()) return;
+  *file->mutable_mtime() = c.now();
+  c.Touch(&*file);
+  SaveInode(&c.txn(), inode, *file);
+  c.effects().inodes.push_back(inode);
+}
+
 void ReleaseWriteLease(Context& c, InodeId inode) {
   const std::optional<WriteLease> lease = WriteLeaseOf(c.txn(), inode);
   if (!lease) return;
+  if (Load<proto::WriteLeaseRecord>(c.txn(), Family::kWriteLeases, keys::Inode(inode))->times_follow()) MarkModified(c, inode);
   const std::vector<ChunkId> open = OpenChunksOf(c.txn(), inode);
   if (open.empty()) {
     EndWriteLease(c, inode);

@@ -43,5 +43,9 @@ void EndWriteLease(Context& c, InodeId inode);
 void ReleaseWriteLease(Context& c, InodeId inode);
 // A vanished lease ends when its last open chunk is resolved.
 void EndVanishedLeaseIfResolved(Context& c, InodeId inode);
+// Stores InodeCommit.times_follow with the lease.
+void NoteTimesFollow(Context& c, InodeId inode, bool times_follow);
+// The file's bytes changed, and no writer will tell when.
+void MarkModified(Context& c, InodeId inode);
 
 }  // namespace cairn::master

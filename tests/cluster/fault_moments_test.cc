@@ -374,7 +374,7 @@ TEST(FaultMoments, WhatIsUnderWayEndsAsIfNothingHadHappened) {
   ASSERT_FALSE(rows.empty()) << "no row has this in its name";
   const auto short_ones = std::stable_partition(rows.begin(), rows.end(), [](const Row& row) { return !row.moment.short_lease; });
   RunRows({rows.begin(), short_ones}, {});
-  RunRows({short_ones, rows.end()}, {"--session-lease-ms=3000"});
+  RunRows({short_ones, rows.end()}, {"--session-lease-ms=3000", "--courtesy-ms=500"});
 }
 
 }  // namespace

@@ -82,6 +82,12 @@ TEST_F(ServiceSimulator, ASessionThatEndedRightBeforeALossOfPowerIsOver) {
   EXPECT_GT(Run(Focus::kLostSession, 60).faults["the master lost power right after a session ended"], 0u);
 }
 
+TEST_F(ServiceSimulator, SessionsLapseAndAreResumed) {
+  Sums sums = Run(Focus::kLapse, 100);
+  for (const char* path : {"a lapsed session was resumed at a new master", "a write lease was kept across a lapse", "a write lease was revoked during a lapse"})
+    EXPECT_GT(sums.marks[path], 0u) << path;
+}
+
 TEST_F(ServiceSimulator, FilesOfSeveralChunksMeetEverything) {
   Sums sums = Run(Focus::kAny, 200);
   for (const char* path : {

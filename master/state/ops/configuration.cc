@@ -123,6 +123,9 @@ void Seal(Context& c, ChunkId chunk, const proto::ChunkRecord& before,
   UpdateChunk(c, chunk, &before, *record);
   ChangeAllocation(c, InodeId(record->inode()), before, *record);
   if (op.vanished_writer()) GrowFile(c, *record, length_in_file);
+  // The recorded mtime covers what was sealed or synced, and may have been set on purpose since.
+  const bool unreported = op.vanished_writer() && op.base().seq() > std::max(before.sealed().seq(), before.durable().seq());
+  if (unreported || op.base().seq() < before.sealed().seq()) MarkModified(c, InodeId(record->inode()));
   c.effects().chunks_sealed.push_back(chunk);
 }
 

@@ -182,6 +182,7 @@ Status ApplyCommit(Context& c, const proto::InodeCommit& commit) {
   record.set_generation(record.generation() + 1);
   SaveInode(&c.txn(), inode, record);
   c.effects().inodes.push_back(inode);
+  NoteTimesFollow(c, inode, commit.times_follow());
   if (commit.still_open()) AddHold(c, inode, c.session());
   if (commit.keep() != proto::LEASE_WRITE) ReleaseWriteLease(c, inode);
   return Status::Ok();

@@ -23,6 +23,7 @@ const std::vector<ServiceCanary>& ServiceCanaries() {
       {"term_runs_out", ServiceRule::kTermRunsOut, Focus::kAny, 300},
       {"evicted_is_not_renewed", ServiceRule::kEvictedIsNotRenewed, Focus::kHungClient, 300},
       {"grace_period", ServiceRule::kGracePeriod, Focus::kMasterPower, 300},
+      {"lapse_is_remembered", ServiceRule::kLapseIsRemembered, Focus::kLapse, 300},
       {"ids_reserved_durably", ServiceRule::kIdsReservedDurably, Focus::kMasterPower, 300},
       {"tail_kept", ServiceRule::kTailKept, Focus::kMasterPower, 300},
       {"tail_waits_for_all", ServiceRule::kTailWaitsForAll, Focus::kMasterPower, 300},

@@ -300,6 +300,13 @@ void ClientNode::OnLeasesDropped() {
   }
 }
 
+void ClientNode::OnResumedAfterLapse() {
+  hung_ = false;
+  for (const auto& [inode, file] : files_) {
+    if (file->lease != 0) world_.Mark("a write lease was kept across a lapse");
+  }
+}
+
 void ClientNode::OnSessionLost() {
   history_.OnClientLost(node_);
   for (const auto& [inode, file] : files_) {

@@ -45,8 +45,9 @@ class ClientNode final : public SessionUser {
   void set_quiet(bool quiet) { quiet_ = quiet; }
   // Seals and gives back every lease that it writes under; true once that is done.
   bool GiveEverythingBack();
-  // A hung mount: its session lives on, and no recall is answered until that is lost.
+  // A hung mount: its session lives on, and no recall is answered until that lapses or is lost.
   void Hang() { hung_ = true; }
+  void BeOlder() { session_.BeOlder(); }
   // Members are left out of a chunk early, so that they are often asked back while it is written. Before Boot.
   void TakeMembersBack() { takes_back_ = true; }
   // From now on files are also renamed, over others, and truncated, also while they are written.
@@ -64,6 +65,7 @@ class ClientNode final : public SessionUser {
   void OnServers(const google::protobuf::RepeatedPtrField<proto::ServerAddress>& servers) override;
   void OnLeasesDropped() override;
   void OnSessionLost() override;
+  void OnResumedAfterLapse() override;
 
  private:
   enum class Kind : uint8_t { kLookup, kCreate, kWrite, kRead, kFsync, kRemove, kRelease, kRename, kTruncate };

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "client/session/convert.h"
+#include "common/features.h"
 #include "common/log.h"
 #include "common/wire/frame.h"
 
@@ -86,7 +87,9 @@ void ClientSession::SendHello() {
   hello->set_client_name(NodeName(node_));
   hello->set_incarnation(incarnation_);
   hello->set_host_id("host" + std::to_string(node_));
+  if (!older_) hello->set_features(Features::Own().bits());
   if (session_ != 0) {
+    hello->set_lapse(lapse_);
     for (proto::LeaseClaim& claim : cache_->Claims(1000)) *hello->add_claims() = std::move(claim);
     for (const proto::KeptCommand& kept : kept_) *hello->add_kept() = kept;
   }
@@ -169,6 +172,12 @@ void ClientSession::OnHelloReply(const proto::MasterMessage& message) {
     const std::unordered_set<uint64_t> rejected(reply.rejected_claims().begin(), reply.rejected_claims().end());
     cache_->DropExcept(lost_tail ? LeaseCache::Keep::kClaimedWrite : LeaseCache::Keep::kClaimed, rejected);
     user_.OnLeasesDropped();
+  }
+  if (std::exchange(lapse_, reply.lapse()) != reply.lapse() && resuming) {
+    world_.Trace(NodeName(node_) + " resumes its session after a lapse");
+    if (restarted) world_.Mark("a lapsed session was resumed at a new master");
+    if (reply.revoked_writes_size() > 0) world_.Mark("a write lease was revoked during a lapse");
+    user_.OnResumedAfterLapse();
   }
   session_ = reply.session();
   incarnation_ = reply.incarnation();

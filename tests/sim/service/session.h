@@ -29,6 +29,7 @@ class SessionUser {
   // Leases that did not survive a restart of the master are out of the cache already.
   virtual void OnLeasesDropped() = 0;
   virtual void OnSessionLost() = 0;
+  virtual void OnResumedAfterLapse() = 0;
 };
 
 class ClientSession {
@@ -38,6 +39,8 @@ class ClientSession {
   ClientSession(World* world, Network* network, MasterNode* master, const Clock* clock, NodeId node,
                 ServiceRules rules, SessionUser* user);
 
+  // Greets without feature bits, so that its session ends instead of lapsing.
+  void BeOlder() { older_ = true; }
   // A process that starts: it knows nothing of the one before.
   void Boot();
   // `done` runs when the reply arrived, or with kMayHaveCommitted when the session was lost.
@@ -94,6 +97,8 @@ class ClientSession {
   int64_t stream_since_ = 0;
   uint64_t session_ = 0;
   uint64_t incarnation_ = 0;
+  uint64_t lapse_ = 0;
+  bool older_ = false;
   int64_t lease_ms_ = 0;
   uint64_t next_number_ = 1;
   std::map<uint64_t, Pending> pending_;

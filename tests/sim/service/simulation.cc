@@ -23,6 +23,7 @@ constexpr int64_t kPatrolMs = 660'000;   // every copy was looked at since, and 
 master::CoreOptions MasterOptions(const ServiceRules& rules) {
   master::CoreOptions options;
   options.session_lease_ms = 4'000;
+  options.courtesy_ms = 12'000;
   options.write_timeout_ms = 3'000;
   options.delete_grace_ms = 500;
   options.delete_ahead_after = 1;  // most of it in vain: whoever else wants the file must not notice
@@ -66,6 +67,7 @@ class Simulation {
       clocks_.push_back(NewClock());
       clients_.push_back(std::make_unique<ClientNode>(&world_, &network_, master_.get(), &history_,
                                                       clocks_.back().get(), kFirstClient + i, servers, options.service_rules));
+      if ((options.seed + i) % 4 == 0) clients_.back()->BeOlder();
       if (take_back) clients_.back()->TakeMembersBack();
       if (administrators) clients_.back()->RenameAndTruncate();
       if (small_chunks_) clients_.back()->TruncateFiles();
@@ -235,7 +237,11 @@ class Simulation {
     for (const auto& client : clients_) {
       const SessionId id(client->session_id());
       if (!id || seen_ended_.contains(id)) continue;
-      if (core->sessions().Find(id) != nullptr) continue;
+      if (const master::Session* session = core->sessions().Find(id)) {
+        // What it had not been told was safe may be revoked from now on.
+        if (session->courtesy && seen_lapses_.emplace(core->incarnation(), session->lapse).second) history_.OnClientLost(client->node());
+        continue;
+      }
       seen_ended_.insert(id);
       history_.OnClientLost(client->node());
     }
@@ -332,6 +338,8 @@ class Simulation {
         world_.At(world_.now() + 3'500, [this] { master_->StallDisk(world_.now() + 6'000); });
         return CutPowerAfter(SessionId(client.session_id()), world_.now() + 8'000);
       }
+      case Focus::kLapse:
+        return CutOffBeyondTerm();
       case Focus::kDisks:
         return DiskFault();
       case Focus::kForgottenLease: {
@@ -410,11 +418,23 @@ class Simulation {
     world_.At(world_.now() + 2, [this, until] { LoseAnswer(until); });
   }
 
+  void CutOffBeyondTerm() {
+    const int64_t long_ms = 5'000 + static_cast<int64_t>(world_.Random(5'000));
+    if (one_lost_ || world_.now() + long_ms > hostile_until_) return;
+    one_lost_ = true;
+    world_.CountFault("a client cut off for longer than its term");
+    const NodeId client = AnyClient().node();
+    world_.Cut(kMaster, client, long_ms);
+    world_.Cut(client, kMaster, long_ms);
+    world_.At(world_.now() + long_ms, [this] { one_lost_ = false; });
+    if (world_.Chance(700)) world_.At(world_.now() + static_cast<int64_t>(world_.Random(long_ms)), [this] { StopMaster(master_power_); });
+  }
+
   void CutPowerAfter(SessionId session, int64_t until) {
     world_.At(world_.now() + 10, [this, session, until] {
       if (!master_->up() || world_.now() >= until) {
         one_lost_ = false;
-      } else if (master_->core()->sessions().Find(session) != nullptr) {
+      } else if (master_->core()->sessions().Find(session) != nullptr && !master_->core()->sessions().IsCourtesy(session)) {
         CutPowerAfter(session, until);
       } else {
         world_.At(world_.now() + 50 + static_cast<int64_t>(world_.Random(1'000)), [this] {
@@ -543,6 +563,7 @@ class Simulation {
   std::unique_ptr<MasterNode> master_;
   std::vector<std::unique_ptr<ServerNode>> servers_;
   std::vector<std::unique_ptr<ClientNode>> clients_;
+  std::set<std::pair<uint64_t, uint64_t>> seen_lapses_;  // by incarnation of the master
   std::unique_ptr<Administrator> administrator_;  // none: nobody changes anything
   std::unique_ptr<Wholeness> wholeness_;
   std::optional<StaleMaster> stale_master_;

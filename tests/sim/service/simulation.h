@@ -25,8 +25,9 @@ namespace cairn::sim::service {
 // kTruncations: applications truncate, write, sync and truncate one open chunk, and die between the master's answer and the replicas'.
 // kDestroyedServers, kFullCluster: faults as they come, and then one that does not heal (disaster.h).
 // kStaleMaster: faults as they come, and masters that are started on a rolled-back or cloned disk.
-enum class Focus : uint8_t { kNone, kMasterPower, kPartition, kHungClient, kAny, kTakeBack, kDisks, kLostSession, kForgottenLease, kLostAnswer, kAdministrators, kForgetfulServer, kEverything, kTruncations, kDestroyedServers, kFullCluster, kStaleMaster };
-inline constexpr Focus kLastFocus = Focus::kStaleMaster;
+// kLapse: clients are cut off for longer than their term, and the master often restarts before they return.
+enum class Focus : uint8_t { kNone, kMasterPower, kPartition, kHungClient, kAny, kTakeBack, kDisks, kLostSession, kForgottenLease, kLostAnswer, kAdministrators, kForgetfulServer, kEverything, kTruncations, kDestroyedServers, kFullCluster, kStaleMaster, kLapse };
+inline constexpr Focus kLastFocus = Focus::kLapse;
 
 struct ServiceOptions {
   uint64_t seed = 1;

@@ -112,7 +112,7 @@ export default {
     return [
       h("div", { class: "grid" }, health(status), capacity(status), chunks(status), work(status), attention(status),
         card("Master", null, facts([
-          ["Sessions", h("a", { href: "#/sessions" }, String(status.sessions))],
+          ["Sessions", h("a", { href: "#/sessions" }, f.n(status.courtesy_sessions) ? `${status.sessions}, and ${status.courtesy_sessions} silent` : String(status.sessions))],
           ["Log", `entry ${status.log_index}`],
           ["On disk", `up to ${status.durable_index}`],
           ["Version", status.version],

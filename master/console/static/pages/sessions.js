@@ -34,6 +34,11 @@ const evict = (one) => confirmChange({
   danger: true,
 });
 
+function courtesy(session) {
+  const title = `Silent; keeps what nobody else needs for another ${f.about(f.n(session.courtesy_left_ms) / 1000)}`;
+  return h("span", { title }, session.client_name, " ", tag("warn", "courtesy"));
+}
+
 export default {
   title: "Sessions",
   enter() { before = null; },
@@ -49,7 +54,7 @@ export default {
          { title: "Write leases", num: true }, { title: "Deleted, open", num: true, wide: true }, { title: "Writes inodes", text: true }, { title: "Action" }],
         data.sessions.map((one) => {
           const rate = data.rates.get(one.session);
-          return [one.session, one.client_name, `${f.about(f.n(one.last_renewal_ms) / 1000)} ago`, rate === null ? "–" : f.perSecond(rate),
+          return [one.session, one.courtesy ? courtesy(one) : one.client_name, `${f.about(f.n(one.last_renewal_ms) / 1000)} ago`, rate === null ? "–" : f.perSecond(rate),
             one.read_leases, one.write_leases, one.open_orphans, inodeLinks(one.write_lease_inodes),
             one.ending ? tag("warn", "ending") : h("button", { type: "button", "data-evict": one.session, onclick: () => evict(one) }, "Evict…")];
         }), "No client is connected")),
