@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "client/write/stall_clock.h"
 #include "common/checksum.h"
 #include "common/wire/messages.h"
 
@@ -54,7 +55,7 @@ std::shared_ptr<StagedPiece> CopyStager::Stage(ChunkState& chunk, const CopyPart
     if (chunk.writer != nullptr && !chunk.writer->is_live(server)) continue;
     piece->members[server];
     // Not longer than a member that says nothing is waited for: the bytes can still be written another way.
-    caller_.Call(server, MessageType::kStage, meta, {}, options_.write_timeout_ms / 3,
+    caller_.Call(server, MessageType::kStage, meta, {}, PatienceMs(options_) / 3,
                  [self = monitor_.Pin(this), piece, server](
                      const Status& transport, std::span<const std::byte> reply, const net::SharedBytes&) {
                    self->OnStaged(piece, server, transport, reply);

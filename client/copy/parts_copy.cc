@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "client/write/chunk_state.h"
+#include "client/write/stall_clock.h"
 
 namespace cairn::client {
 namespace {
@@ -45,7 +46,7 @@ Result<uint64_t> PartsCopy::Run() {
 
 Result<uint64_t> PartsCopy::CopyFrom(uint64_t offset) {
   const uint64_t attachment = lease_.attachment();
-  const int64_t patience = options_.write_timeout_ms * kNanosPerMilli;
+  const int64_t patience = PatienceNanos(options_);
   int64_t progress_ns = monitor_.Now();
   for (;;) {
     CAIRN_RETURN_IF_ERROR(lease_.CheckWritable());

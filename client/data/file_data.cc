@@ -62,6 +62,7 @@ struct FileDataParts {
                   .pool = &context.transport->pool(),
                   .dirty_budget = *context.dirty_budget,
                   .gatherer = *context.seals,
+.window = context.window,
                   .written = context.written,
                   .relay = context.relay,
                   .monitor = monitor,
@@ -203,7 +204,18 @@ class FileDataHandle final : public FileData {
     return file_->pipeline.flusher().Flush();
   }
   void FlushThen(std::function<void(bool)> done) override {
-    file_->pipeline.flusher().FlushThen(std::move(done));
+    file_->pipeline.flusher().FlushThen({}, std::move(done));
+  }
+  Status FlushRange(uint64_t offset, uint64_t length) override {
+    const FileLock lock(file_->monitor);
+    return file_->pipeline.flusher().Flush({offset, length});
+  }
+  void FlushRangeThen(uint64_t offset, uint64_t length, std::function<void(bool)> done) override {
+    file_->pipeline.flusher().FlushThen({offset, length}, std::move(done));
+  }
+  void Expedite() override {
+    const FileLock lock(file_->monitor);
+    file_->pipeline.Expedite();
   }
   Status FlushDurable() override {
     const FileLock lock(file_->monitor);

@@ -1,5 +1,6 @@
 #include "client/data/server_sync.h"
 
+#include <algorithm>
 #include <chrono>
 #include <future>
 #include <memory>
@@ -8,6 +9,8 @@
 
 #include "client/interrupt.h"
 #include "client/io/transport.h"
+#include "client/write/stall_clock.h"
+#include "client/write/sync_watch.h"
 
 namespace cairn::client {
 namespace {
@@ -30,13 +33,17 @@ Status SyncServers(const FileDataContext& context, int64_t timeout_ms) {
   struct Asked {
     ServerId server;
     std::future<Status> answer;
+    SyncWatch watch;
   };
   std::vector<Asked> asked;
-  const int64_t deadline_ns = context.clock->NowNanos() + timeout_ms * kNanosPerMilli;
+  const ServerCaller caller(*context.counters, *context.clock, *context.servers, *context.transport, *context.executor);
+  const int64_t patience_ms = std::min(timeout_ms, PatienceMs(context.options));
+  const int64_t began_ns = context.clock->NowNanos();
+  const int64_t deadline_ns = began_ns + std::max(timeout_ms, SyncWatch::kTimeoutsPerSync * patience_ms) * kNanosPerMilli;
   for (const ServerEntry& server : context.servers->All()) {
     if (!server.alive) continue;
     const auto answer = std::make_shared<std::promise<Status>>();
-    asked.push_back({server.server, answer->get_future()});
+    asked.push_back({server.server, answer->get_future(), SyncWatch(server.server, began_ns, patience_ms)});
     context.counters->requests.fetch_add(1, std::memory_order_relaxed);
     context.transport->Call({server.server, server.address}, wire::MessageType::kFlush, net::SharedBytes::Own(wire::Encode(wire::FlushRequest{})), {},
                               deadline_ns, [answer](const Status& transport, std::span<const std::byte> meta, const net::SharedBytes&) {
@@ -45,10 +52,17 @@ Status SyncServers(const FileDataContext& context, int64_t timeout_ms) {
   }
   Status first;
   std::string names;
-  for (auto& [server, answer] : asked) {
+  for (auto& [server, answer, watch] : asked) {
     const auto answered = [&answer = answer] { return answer.wait_for(std::chrono::seconds(0)) == std::future_status::ready; };
-    while (!answered() && !ThreadInterrupted() && context.servers->Find(server)->alive) answer.wait_for(kLook);
+    bool silent = false;
+    while (!answered() && !silent && !ThreadInterrupted() && context.servers->Find(server)->alive) {
+      answer.wait_for(kLook);
+      const int64_t now = context.clock->NowNanos();
+      for (Asked& each : asked) (void)each.watch.Poll(caller, now);  // the others' time runs too
+      silent = now - std::max(began_ns, watch.Poll(caller, now)) >= timeout_ms * kNanosPerMilli;
+    }
     const Status status = answered()            ? answer.get()
+                          : silent              ? Status(StatusCode::kTimeout, "no answer in time")
                           : ThreadInterrupted() ? Status(StatusCode::kInterrupted, "interrupted before it answered")
                                                 : Status(StatusCode::kUnavailable, "it went down before it answered");
     if (status.ok()) continue;

@@ -12,7 +12,8 @@
 namespace cairn::client {
 
 // On success every server that is up has on disk what it had applied before the call. Otherwise the error names those that did not say so
-// within timeout_ms, or before the thread was interrupted (InterruptScope). Nobody waits for a server that is down or a disk that has
+// within timeout_ms of their last sign of life (SyncWatch),
+// or before the thread was interrupted (InterruptScope). Nobody waits for a server that is down or a disk that has
 // failed: the master has copies made from the others, and these are on disk then.
 Status SyncServers(const FileDataContext& context, int64_t timeout_ms);
 

@@ -3,6 +3,8 @@
 // Thread-safety: pure functions.
 #pragma once
 
+#include <algorithm>
+#include <cstddef>
 #include <cstdint>
 #include <vector>
 
@@ -13,6 +15,12 @@
 namespace cairn::client {
 
 inline constexpr int64_t kMasterRetryNanos = 300 * kNanosPerMilli;
+
+// The pause before a chunk asks the master again. It grows with the number of the file's chunks that wait,
+// which keeps their retries to a few hundred per second.
+inline int64_t MasterRetryNanos(size_t waiting_chunks) {
+  return kMasterRetryNanos * static_cast<int64_t>(std::clamp<size_t>(waiting_chunks / 32, 1, 8));
+}
 
 inline bool EndsLease(StatusCode code) {
   return code == StatusCode::kLeaseLost || code == StatusCode::kSessionUnknown ||

@@ -10,12 +10,14 @@ namespace cairn::client {
 namespace {
 
 constexpr uint32_t kAnnounceAhead = 4;
+constexpr size_t kAnnounceBatch = 64;
+constexpr uint32_t kAnnounceWorkers = 4;
 
 }  // namespace
 
 Announcer::Announcer(InodeId inode, MasterPort& master, FileMonitor& monitor, const FileShape& shape,
                      WriteEvents& events, LeaseState& lease, LayoutCache& layout, ChunkTable& chunks,
-                     CommitTracker& commits)
+                     CommitTracker& commits, Transport& transport)
     : inode_(inode),
       master_(master),
       monitor_(monitor),
@@ -24,14 +26,15 @@ Announcer::Announcer(InodeId inode, MasterPort& master, FileMonitor& monitor, co
       lease_(lease),
       layout_(layout),
       chunks_(chunks),
-      commits_(commits) {}
+      commits_(commits),
+      transport_(transport) {}
 
 void Announcer::Announce(uint64_t index) {
   if (index >= shape_.shrinking_from()) return;
   ChunkState& chunk = chunks_.Ensure(index);
   if (chunk.announcing || chunk.writable_under(lease_.epoch()) || monitor_.Now() < chunk.retry_at_ns) return;
   const ChunkState* previous = index == 0 ? nullptr : chunks_.Find(index - 1);
-  const bool stream = previous != nullptr && previous->writer != nullptr;
+  const bool stream = previous != nullptr && previous->writer != nullptr && previous->streaming;
   uint32_t count = 1;
   chunk.announcing = true;
   // The longer the file already is, the further it probably goes.
@@ -42,7 +45,8 @@ void Announcer::Announce(uint64_t index) {
     next.announcing = true;
     ++count;
   }
-  SendAnnounce(index, count);
+  chunk.announce_queued = true;
+  Enqueue({index, count});
 }
 
 bool Announcer::OpenForCopy(uint64_t index, bool* refused) {
@@ -56,37 +60,68 @@ bool Announcer::OpenForCopy(uint64_t index, bool* refused) {
   return false;
 }
 
-void Announcer::SendAnnounce(uint64_t first, uint32_t count) {
+void Announcer::Reset() {
+  announces_ = 0;
+  queue_.clear();
+  workers_ = 0;
+  worker_starting_ = false;
+}
+
+void Announcer::Enqueue(ChunkRange range) {
   ++announces_;
+  queue_.push_back(range);
+  StartWorker();
+}
+
+void Announcer::StartWorker() {
+  if (queue_.empty() || worker_starting_ || workers_ == kAnnounceWorkers) return;
+  ++workers_;
+  worker_starting_ = true;
+  monitor_.Run([this, attachment = lease_.attachment()] { Work(attachment); });
+}
+
+void Announcer::Work(uint64_t attachment) {
+  const FileLock lock(monitor_);
+  if (monitor_.shut_down() || attachment != lease_.attachment()) return;
+  worker_starting_ = false;
+  const std::vector<ChunkRange> ranges = TakeBatch();
+  StartWorker();
+  const Epoch lease = lease_.epoch();
+  const uint64_t shrinks = shape_.shrinks();
   // A chunk that was sealed under this lease is opened again only by a master that knows of the seal.
-  monitor_.Run(
-      [this, lease = lease_.epoch(), shrinks = shape_.shrinks(), first, count, seals = commits_.TakeSeals()] {
-        const Result<std::vector<ChunkPlace>> places = master_.Announce(inode_, lease, first, count, seals);
-        if (!places.ok() && !seals.empty()) RestoreSeals(lease, seals);
-        OnAnnounced(lease, shrinks, first, count, places);
-      });
+  std::vector<SealedChunk> seals = commits_.TakeSeals();
+  auto answers = monitor_.Unlocked([&] { return master_.AnnounceEach(inode_, lease, ranges, seals); });
+  if (monitor_.shut_down() || attachment != lease_.attachment()) return;
+  if (!answers.front().ok()) commits_.Restore({.seals = std::move(seals)});
+  const Transport::Gather gather(&transport_, Transport::Leaving::kByTheLoop);
+  for (size_t i = 0; i < ranges.size(); ++i) OnAnnounced(shrinks, ranges[i], std::move(answers[i]));
+  --workers_;
+  StartWorker();
 }
 
-void Announcer::RestoreSeals(Epoch lease, std::vector<SealedChunk> seals) {
-  const FileLock lock(monitor_);
-  if (monitor_.shut_down() || !lease_.writing() || lease_.epoch() != lease) return;
-  commits_.Restore({.seals = std::move(seals)});
+std::vector<ChunkRange> Announcer::TakeBatch() {
+  std::vector<ChunkRange> ranges;
+  for (; !queue_.empty() && ranges.size() < kAnnounceBatch; queue_.pop_front()) {
+    ranges.push_back(queue_.front());
+    ChunkState* chunk = chunks_.Find(queue_.front().first);
+    if (chunk == nullptr) continue;
+    chunk->announce_queued = false;
+    if (chunk->master_status.ok()) chunk->moved_ns = monitor_.Now();  // a retry is no progress
+  }
+  return ranges;
 }
 
-void Announcer::OnAnnounced(Epoch lease, uint64_t shrinks, uint64_t first, uint32_t count,
-                            const Result<std::vector<ChunkPlace>>& places) {
-  const FileLock lock(monitor_);
-  if (monitor_.shut_down() || !lease_.writing() || lease_.epoch() != lease) return;
+void Announcer::OnAnnounced(uint64_t shrinks, ChunkRange range, Result<std::vector<ChunkPlace>> places) {
+  const auto [first, count] = range;
   --announces_;
-  monitor_.NotifyAll();
   if (!places.ok() && EndsLease(places.code())) return lease_.Lose(places.status());
   // The file shrank meanwhile: these chunks may be gone at the master, or may have been placed after it.
   // Asking again settles it: what the master holds open under this lease has to be known here when it is
   // given back.
-  if (places.ok() && shrinks != shape_.shrinks()) return SendAnnounce(first, count);
+  if (places.ok() && shrinks != shape_.shrinks()) return Enqueue(range);
   if (places.ok()) {
-    for (const ChunkPlace& place : *places) {
-      if (place.index >= first && place.index < first + count) layout_.Install(place);
+    for (ChunkPlace& place : *places) {
+      if (place.index >= first && place.index < first + count) layout_.Install(std::move(place));
     }
   }
   for (uint64_t index = first; index < first + count; ++index) {
@@ -98,7 +133,9 @@ void Announcer::OnAnnounced(Epoch lease, uint64_t shrinks, uint64_t first, uint3
       chunk.master_status = Status::Ok();
     } else {
       // Soon, if only the news of a seal has not got there yet.
-      chunk.retry_at_ns = monitor_.Now() + (places.ok() && chunk.place.sealed.epoch ? 0 : kMasterRetryNanos);
+      chunk.retry_at_ns =
+          monitor_.Now() +
+          (places.ok() && chunk.place.sealed.epoch ? 0 : MasterRetryNanos(chunks_.unconfirmed_chunks()));
       chunk.master_status = places.ok()
                                 ? Status(StatusCode::kUnavailable, "the master did not place the chunk")
                                 : places.status();

@@ -2,6 +2,7 @@
 // Thread-safety: none; the file lock protects it.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <deque>
 #include <map>
@@ -51,17 +52,41 @@ struct ChunkState {
 
   // Calls to the master under way, and when to try again after a failure.
   bool announcing = false;
+  bool announce_queued = false;  // behind other announcements of the file
   bool reconfiguring = false;
   int64_t retry_at_ns = 0;
   Status master_status;  // why the last announce or reconfiguration failed
 
   // When the oldest mutation that is not done last saw progress; 0: nothing is undone.
   int64_t waiting_since_ns = 0;
+  // Requests sent up to shortly after asked_ns count towards that mutation. moved_ns: when one of them last
+  // advanced on its connection.
+  int64_t asked_ns = 0;
+  int64_t moved_ns = 0;
+  int64_t sent_ns = 0;  // of the latest mutation or seal
   bool time_extended = false;  // for a new configuration, since the last progress
   // Why a member was left out last since there was progress; a new configuration forgets the writer's own list.
   Status last_drop;
   int64_t drops_told_ns = 0;   // when the master was last told who is left out; 0: nobody is
-  bool failed = false;         // no progress for the write timeout, counted as a WriteError
+  bool failed = false;         // no progress for the write timeout
+  bool failure_told = false;   // counted as a WriteError
+  bool stall_logged = false;
+
+  // The send window.
+  bool needs_pump = false;     // something was logged that the window has not looked at
+  bool blocked = false;        // its next mutation waits for room
+  uint64_t urgent_number = 0;  // a direct write waits for the mutations up to this one
+  uint64_t submitted_end = 0;  // of the latest mutation
+  bool streaming = false;      // it is written sequentially, and past its middle
+
+  // What ChunkTable has entered for this chunk in its indexes and sums.
+  struct Indexed {
+    bool active = false, buffered = false, open = false, retaining = false, failed = false;
+    bool recount = false;
+    uint64_t unconfirmed = 0, blocked = 0;  // numbers of mutations; 0: none
+    size_t pieces = 0;
+    int64_t allocated_change = 0;
+  } indexed;
 
   // Members that were left out are taken back when they answer again (take_back.cc).
   struct LeftOut {
@@ -99,6 +124,7 @@ struct ChunkState {
   // What W members hold of it at least: the seal, or what an announced chunk continues on.
   Stamp held() const { return place.sealed.epoch ? place.sealed : place.config.base; }
   bool held_durably() const { return !place.chunk || !held().epoch || sealed_durable; }
+  int64_t progress_ns() const { return std::max(waiting_since_ns, moved_ns); }
   bool has_unsent() const { return !dirty.empty() || log.not_submitted() != 0; }
   bool clean() const { return dirty.empty() && log.all_done(); }
   // Of a replica that has everything; what is still on its way would be missing in the number.

@@ -13,6 +13,7 @@ void CommitTracker::Reset() {
   mtime_ = {};  // the cache knows it
   mtime_changed_ = false;
   commit_ = {};
+  durable_.clear();
 }
 
 void CommitTracker::SetRecordedSize(uint64_t size) {
@@ -31,24 +32,18 @@ void CommitTracker::DiscardAttributes() {
   mtime_changed_ = false;
 }
 
-void CommitTracker::SetDurable(const DurableChunk& reached) {
-  const auto known = std::find_if(commit_.durable.begin(), commit_.durable.end(),
-                                  [&](const DurableChunk& each) { return each.chunk == reached.chunk; });
-  if (known == commit_.durable.end()) {
-    commit_.durable.push_back(reached);
-  } else {
-    *known = reached;
-  }
-}
+void CommitTracker::SetDurable(const DurableChunk& reached) { durable_[reached.chunk] = reached.stamp; }
 
-void CommitTracker::ForgetChunk(ChunkId chunk) {
-  const auto of_it = [chunk](const auto& told) { return told.chunk == chunk; };
-  std::erase_if(commit_.seals, of_it);
-  std::erase_if(commit_.durable, of_it);
+void CommitTracker::ForgetRemovedChunks() {
+  std::erase_if(commit_.seals, [&](const SealedChunk& seal)
+                                   CAIRN_REQUIRES(FileRole::kLock) { return !layout_.Contains(seal.chunk); });
+  std::erase_if(durable_, [&](const auto& entry)
+                              CAIRN_REQUIRES(FileRole::kLock) { return !layout_.Contains(entry.first); });
 }
 
 PendingCommit CommitTracker::Take() {
   PendingCommit commit = std::exchange(commit_, {});
+  for (const auto& [chunk, stamp] : std::exchange(durable_, {})) commit.durable.push_back({chunk, stamp});
   // The master is not told of a length whose bytes may still be lost: others would read zeros there.
   const bool clean = chunks_.AllClean();
   const uint64_t size = clean ? shape_.size() : std::min(shape_.size(), confirmed_size_);
@@ -70,7 +65,8 @@ void CommitTracker::Restore(PendingCommit commit) {
   std::erase_if(commit.seals, gone);
   std::erase_if(commit.durable, gone);
   commit_.seals.insert(commit_.seals.begin(), commit.seals.begin(), commit.seals.end());
-  commit_.durable.insert(commit_.durable.begin(), commit.durable.begin(), commit.durable.end());
+  for (const DurableChunk& told : commit.durable)
+    durable_[told.chunk] = std::max(durable_[told.chunk], told.stamp);
 }
 
 // A writer that vanishes leaves the write lease and its open chunks on record. Their recovery gives the file

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -40,8 +41,8 @@ class CommitTracker {
     return std::exchange(commit_.seals, {});
   }
   void SetDurable(const DurableChunk& reached) CAIRN_REQUIRES(FileRole::kLock);
-  // A truncation removed it.
-  void ForgetChunk(ChunkId chunk) CAIRN_REQUIRES(FileRole::kLock);
+  // A truncation removed chunks from the layout.
+  void ForgetRemovedChunks() CAIRN_REQUIRES(FileRole::kLock);
   // What is taken and does not reach the master must be restored.
   PendingCommit Take() CAIRN_REQUIRES(FileRole::kLock);
   void Restore(PendingCommit commit) CAIRN_REQUIRES(FileRole::kLock);
@@ -58,7 +59,8 @@ class CommitTracker {
   std::optional<uint64_t> reported_size_ CAIRN_GUARDED_BY(FileRole::kLock);  // what the master knows
   TimeSpec mtime_ CAIRN_GUARDED_BY(FileRole::kLock);
   bool mtime_changed_ CAIRN_GUARDED_BY(FileRole::kLock) = false;
-  PendingCommit commit_ CAIRN_GUARDED_BY(FileRole::kLock);  // seals and durable stamps
+  PendingCommit commit_ CAIRN_GUARDED_BY(FileRole::kLock);  // seals
+  std::map<ChunkId, Stamp> durable_ CAIRN_GUARDED_BY(FileRole::kLock);
 };
 
 }  // namespace cairn::client

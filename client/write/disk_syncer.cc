@@ -15,12 +15,14 @@ using wire::MessageType;
 
 constexpr int64_t kFlushRetryNanos = 100 * kNanosPerMilli;
 
+bool IsBegun(const ChunkState& chunk) { return chunk.writer != nullptr && !chunk.writer->never_begun(); }
+
 }  // namespace
 
 DiskSyncer::DiskSyncer(const FileDataOptions& options, Transport& transport, FileMonitor& monitor,
                        WriteEvents& events, const ServerCaller& caller, const LeaseState& lease,
                        LayoutCache& layout, ChunkTable& chunks, CommitTracker& commits,
-                       Membership& membership, Flusher& flusher)
+                       Membership& membership, Flusher& flusher, StallClock& stalls)
     : options_(options),
       transport_(transport),
       monitor_(monitor),
@@ -31,24 +33,52 @@ DiskSyncer::DiskSyncer(const FileDataOptions& options, Transport& transport, Fil
       chunks_(chunks),
       commits_(commits),
       membership_(membership),
-      flusher_(flusher) {}
+      flusher_(flusher),
+      stalls_(stalls) {}
 
 Status DiskSyncer::FlushDurable() {
   if (!lease_.lost().ok()) return lease_.lost();
   if (lease_.detached()) return Status(StatusCode::kLeaseLost, "no lease is held");
-  EarlyFlush early;
-  if (lease_.writing()) CAIRN_RETURN_IF_ERROR(FlushWithEarlyRound(&early));
+  Sync sync{.attachment = lease_.attachment()};
+  if (lease_.writing()) CAIRN_RETURN_IF_ERROR(FlushWithEarlyRound(sync));
   CAIRN_RETURN_IF_ERROR(layout_.LoadAll());
-  return RunRounds(std::move(early.targets), std::move(early.round));
+  // What is written from now on is not waited for.
+  sync.pending.clear();
+  bool asked_for_all = sync.round != nullptr;
+  for (const uint64_t index : chunks_.unsynced()) {
+    const ChunkState& chunk = chunks_.at(index);
+    if (sync.round == nullptr && IsBegun(chunk)) sync.targets[chunk.place.chunk] = chunk.writer->done_seq();
+    if (Finished(index, sync)) continue;
+    sync.pending.push_back(index);
+    asked_for_all = asked_for_all && sync.targets.contains(chunk.place.chunk);
+  }
+  if (!asked_for_all) sync.round = nullptr;
+  CAIRN_RETURN_IF_ERROR(RunRounds(sync));
+  RecordDurable();
+  return Status::Ok();
 }
 
-Status DiskSyncer::FlushWithEarlyRound(EarlyFlush* early) {
+Status DiskSyncer::FlushWithEarlyRound(Sync& sync) {
   std::optional<Transport::Gather> gather(&transport_);
   const Flusher::FlushGoal goal = flusher_.Begin();
-  early->round = SendEarlyFlushes(&early->targets);
+  SendEarlyFlushes(sync);
   monitor_.Unlocked([&] { gather.reset(); });  // sends; answers are not held up meanwhile
-  if (early->round != nullptr) WaitEarly(*early);
+  if (sync.round != nullptr) WaitEarly(sync);
   return flusher_.Finish(goal);
+}
+
+// A member handles the frames of one connection in order: a flush right behind the mutations covers them, and
+// saves waiting for their answers first.
+void DiskSyncer::SendEarlyFlushes(Sync& sync) {
+  if (!chunks_.AllSubmitted()) return;
+  for (const uint64_t index : chunks_.unsynced()) {
+    const ChunkState& chunk = chunks_.at(index);
+    if (!IsBegun(chunk)) continue;
+    sync.targets[chunk.place.chunk] = chunk.writer->last_seq();
+    if (chunk.writer->durable_seq() < chunk.writer->last_seq()) sync.pending.push_back(index);
+  }
+  SendFlushes(sync);
+  sync.round->early = true;
 }
 
 bool DiskSyncer::WaitForDisks(int64_t deadline_ns) {
@@ -56,25 +86,29 @@ bool DiskSyncer::WaitForDisks(int64_t deadline_ns) {
 }
 
 // What is on the disks of a quorum has been applied by it: usually nothing is left to wait for behind this.
-void DiskSyncer::WaitEarly(const EarlyFlush& early) {
-  const uint64_t attachment = lease_.attachment();
+void DiskSyncer::WaitEarly(Sync& sync) {
   const int64_t until = monitor_.Now() + kFlushRetryNanos;
-  while (attachment == lease_.attachment() && !monitor_.shut_down() && lease_.lost().ok() &&
-         monitor_.Now() < until && early.round->outstanding != 0 &&
-         !NotDurable(early.targets, early.round.get()).empty()) {
+  while (CheckLease(sync).ok() && monitor_.Now() < std::min(until, sync.round->repeat_ns) &&
+         !sync.round->unanswered.empty() && !AllFinished(sync)) {
     if (WaitForDisks(until)) break;
   }
 }
 
-bool DiskSyncer::Durable(const ChunkState& chunk, const FlushTargets& targets,
-                         const FlushRound* round) const {
-  if (chunk.writer != nullptr && !chunk.writer->never_begun()) {
-    if (auto target = targets.find(chunk.place.chunk); target != targets.end())
+Status DiskSyncer::CheckLease(const Sync& sync) const {
+  if (monitor_.shut_down()) return ShuttingDown();
+  return sync.attachment == lease_.attachment() ? lease_.lost() : LeaseGivenBack();
+}
+
+bool DiskSyncer::Durable(const ChunkState& chunk, const Sync& sync) const {
+  const FlushRound* round = sync.round.get();
+  if (IsBegun(chunk)) {
+    if (auto target = sync.targets.find(chunk.place.chunk); target != sync.targets.end())
       return chunk.writer->durable_seq() >= target->second;
     // Opened since: what is written now is not waited for, what it continues on is.
-    return chunk.sealed_durable || chunk.writer->durable_seq() >= chunk.writer->config().base.seq;
+    if (chunk.sealed_durable || chunk.writer->durable_seq() >= chunk.writer->config().base.seq) return true;
+  } else if (chunk.held_durably()) {
+    return true;
   }
-  if (chunk.held_durably()) return true;
   if (round == nullptr) return false;
   const auto found = round->durable.find(chunk.place.chunk);
   if (found == round->durable.end()) return false;
@@ -84,19 +118,29 @@ bool DiskSyncer::Durable(const ChunkState& chunk, const FlushTargets& targets,
          static_cast<std::ptrdiff_t>(chunk.place.config.write_quorum);
 }
 
-std::vector<ChunkState*> DiskSyncer::NotDurable(const FlushTargets& targets, const FlushRound* round) {
-  std::vector<ChunkState*> left;
-  for (const auto& [index, chunk] : chunks_.unsynced()) {
-    if (!Durable(*chunk, targets, round)) left.push_back(chunk);
-  }
-  return left;
+bool DiskSyncer::Finished(uint64_t index, Sync& sync) {
+  ChunkState* chunk = chunks_.Find(index);
+  if (chunk == nullptr) return true;  // truncated away
+  if (!Durable(*chunk, sync)) return false;
+  chunk->sealed_durable = true;
+  sync.progress_ns = monitor_.Now();
+  return true;
 }
 
-std::shared_ptr<DiskSyncer::FlushRound> DiskSyncer::SendFlushes(const std::vector<ChunkState*>& chunks) {
-  auto round = std::make_shared<FlushRound>();
+// Stops at the first chunk that is not durable, so all wake-ups of one sync together walk the list once.
+bool DiskSyncer::AllFinished(Sync& sync) {
+  while (!sync.pending.empty() && Finished(sync.pending.back(), sync)) sync.pending.pop_back();
+  return sync.pending.empty();
+}
+
+void DiskSyncer::SendFlushes(Sync& sync) {
+  const auto round = sync.round = std::make_shared<FlushRound>();
+  round->targets = sync.targets;
   std::map<ServerId, std::vector<ChunkId>> by_server;
-  for (ChunkState* chunk : chunks) {
-    const bool open = chunk->writer != nullptr && !chunk->writer->never_begun();
+  for (const uint64_t index : sync.pending) {
+    const ChunkState* chunk = chunks_.Find(index);
+    if (chunk == nullptr) continue;
+    const bool open = IsBegun(*chunk);
     const std::vector<ServerId>& servers =
         open || chunk->place.carriers.empty() ? chunk->place.config.members : chunk->place.carriers;
     for (ServerId server : servers) {
@@ -111,16 +155,16 @@ std::shared_ptr<DiskSyncer::FlushRound> DiskSyncer::SendFlushes(const std::vecto
       wire::FlushRequest request;
       request.chunks.assign(ids.begin() + static_cast<ptrdiff_t>(at),
                             ids.begin() + static_cast<ptrdiff_t>(at + n));
-      ++round->outstanding;
       caller_.Call(server, MessageType::kFlush, net::SharedBytes::Own(wire::Encode(request)), {},
-                   options_.laggard_timeout_ms,
+                   SyncWatch::kTimeoutsPerSync * options_.laggard_timeout_ms,
                    [self = monitor_.Pin(this), round, server = server, sent = request.chunks](
                        const Status& transport, std::span<const std::byte> meta, const net::SharedBytes&) {
                      self->OnFlushReply(round, server, sent, transport, meta);
                    });
     }
+    const size_t requests = (ids.size() + wire::kMaxBatchItems - 1) / wire::kMaxBatchItems;
+    round->unanswered.insert({server, {requests, SyncWatch(server, monitor_.Now(), PatienceMs(options_))}});
   }
-  return round;
 }
 
 void DiskSyncer::OnFlushReply(const std::shared_ptr<FlushRound>& round, ServerId server,
@@ -135,140 +179,154 @@ void DiskSyncer::OnFlushReply(const std::shared_ptr<FlushRound>& round, ServerId
   }
   const FileLock lock(monitor_);
   if (monitor_.shut_down()) return;
-  --round->outstanding;
+  if (--round->unanswered.at(server).requests == 0) round->unanswered.erase(server);
   if (!status.ok()) round->failures[server] = status;
   // Of a round that somebody still waits for.
-  bool news = round->outstanding == 0 && round.use_count() > 1;
+  bool news = round->unanswered.empty() && round.use_count() > 1;
+  const wire::ReplicaItem failed{.status = status};
   for (size_t i = 0; i < chunks.size(); ++i) {
     ChunkState* chunk = chunks_.FindById(chunks[i]);
     if (chunk == nullptr) continue;
-    const Status& item = status.ok() ? reply->items[i].status : status;
-    if (!item.ok()) round->failures[server] = item;
-    if (chunk->writer != nullptr) {
-      if (item.ok()) {
-        const uint64_t before = chunk->writer->durable_seq();
-        chunk->writer->OnDurable(server, reply->items[i].info);
-        chunk->NoteAllocated(reply->items[i].allocated_bytes);
-        news = news || chunk->writer->durable_seq() != before;
-      } else if (round->early) {
-        // The mutations may have been held up where the flush was not.
-      } else if (item.code() != StatusCode::kUnavailable && item.code() != StatusCode::kResourceExhausted) {
-        // It got there. A disk that fails to sync has forgotten what it confirmed: that member is out.
-        chunk->writer->OnError(server, item);
-        events_.Settle(*chunk);
-      }
-    } else if (item.ok() && reply->items[i].info.durable >= chunk->held()) {
-      round->durable[chunks[i]][server] = reply->items[i].info.durable;
-      news = true;
+    const wire::ReplicaItem& item = status.ok() ? reply->items[i] : failed;
+    if (item.status.ok() && item.info.durable >= chunk->held()) {
+      round->durable[chunks[i]][server] = item.info.durable;
+      news = news || !IsBegun(*chunk) || !round->targets.contains(chunks[i]);
+    }
+    if (IsBegun(*chunk)) {
+      news = OnOpenChunkFlushed(*round, server, *chunk, item) || news;
+    } else if (!item.status.ok()) {
+      round->failures[server] = item.status;
     }
   }
   // Waking those who wait for a quorum at every single answer costs more than the answer.
   if (news) monitor_.NotifyAll();
 }
 
-// A member handles the frames of one connection in order: a flush right behind the mutations covers them, and
-// saves waiting for their answers first.
-std::shared_ptr<DiskSyncer::FlushRound> DiskSyncer::SendEarlyFlushes(FlushTargets* targets) {
-  std::vector<ChunkState*> written;
-  for (const uint64_t index : chunks_.active()) {
-    const ChunkState& chunk = chunks_.at(index);
-    if (chunk.has_unsent() || (!chunk.log.all_done() && chunk.writer == nullptr)) return nullptr;
+bool DiskSyncer::OnOpenChunkFlushed(FlushRound& round, ServerId server, ChunkState& chunk,
+                                    const wire::ReplicaItem& item) {
+  replication::ChunkWriter& writer = *chunk.writer;
+  const StatusCode code = item.status.code();
+  const auto target = round.targets.find(chunk.place.chunk);
+  // Mutations may be held back where the flush is not.
+  const bool overtook =
+      target != round.targets.end() &&
+      (item.status.ok() ? item.info.durable.seq < target->second
+                        : code == StatusCode::kUnknownChunk && (round.early || !writer.acked_seq(server)));
+  const uint64_t before = writer.durable_seq();
+  if (overtook)
+    round.repeat_ns = std::min(round.repeat_ns, monitor_.Now() + (round.early ? 0 : kFlushRetryNanos));
+  if (item.status.ok()) {
+    writer.OnDurable(server, item.info);
+    if (!overtook) chunk.NoteAllocated(item.allocated_bytes);
   }
-  for (const auto& [index, chunk] : chunks_.unsynced()) {
-    if (chunk->writer == nullptr || chunk->writer->never_begun()) continue;
-    (*targets)[chunk->place.chunk] = chunk->writer->last_seq();
-    if (chunk->writer->durable_seq() < chunk->writer->last_seq()) written.push_back(chunk);
+  if (item.status.ok() || overtook) return overtook || writer.durable_seq() != before;
+  round.failures[server] = item.status;
+  if (!round.early && code != StatusCode::kUnavailable && code != StatusCode::kResourceExhausted) {
+    // It got there. A disk that fails to sync has forgotten what it confirmed: that member is out.
+    writer.OnError(server, item.status);
+    events_.Settle(chunk);
   }
-  std::shared_ptr<FlushRound> round = SendFlushes(written);
-  round->early = true;
-  return round;
+  return false;
 }
 
-// Precondition: everything of interest is done (on W replicas). `round`: sent already, or none.
-Status DiskSyncer::RunRounds(FlushTargets targets, std::shared_ptr<FlushRound> round) {
-  const int64_t deadline = monitor_.Now() + options_.write_timeout_ms * kNanosPerMilli;
-  if (round == nullptr) {
-    targets.clear();  // what is written from now on is not waited for
-    for (const auto& [index, chunk] : chunks_.unsynced()) {
-      if (chunk->writer != nullptr && !chunk->writer->never_begun())
-        targets[chunk->place.chunk] = chunk->writer->done_seq();
-    }
+// Precondition: everything of interest is done (on W replicas).
+Status DiskSyncer::RunRounds(Sync& sync) {
+  sync.progress_ns = monitor_.Now();
+  while (!AllFinished(sync)) {
+    if (sync.round == nullptr) SendFlushes(sync);
+    CAIRN_RETURN_IF_ERROR(WaitForRound(sync));
+    std::erase_if(sync.pending,
+                  [&](uint64_t index) CAIRN_REQUIRES(FileRole::kLock) { return Finished(index, sync); });
+    if (sync.pending.empty()) break;
+    CAIRN_RETURN_IF_ERROR(CheckTimeout(sync));
+    const std::shared_ptr<FlushRound> ended = std::exchange(sync.round, nullptr);
+    if (!ended->early) CAIRN_RETURN_IF_ERROR(PrepareRetry(sync, *ended));
   }
-  std::map<ServerId, int64_t> failing_since;
-  std::map<ServerId, Status> failures;  // the last one of each member
-  for (;;) {
-    std::vector<ChunkState*> left = NotDurable(targets, nullptr);
-    if (left.empty()) break;
-    const uint64_t attachment = lease_.attachment();
-    if (round == nullptr) round = SendFlushes(left);
-    while (!NotDurable(targets, round.get()).empty() && round->outstanding != 0) {
-      if (WaitForDisks(deadline)) return Interruption("the disks of the write quorum");
-      if (monitor_.shut_down()) return ShuttingDown();
-      if (!lease_.lost().ok()) return lease_.lost();
-      if (attachment != lease_.attachment()) return LeaseGivenBack();
-      if (monitor_.Now() >= deadline) break;
-    }
-    left = NotDurable(targets, round.get());
-    for (const auto& [server, status] : round->failures) failures.insert_or_assign(server, status);
-    for (const auto& [index, chunk] : chunks_.unsynced()) {
-      if (Durable(*chunk, targets, round.get())) chunk->sealed_durable = true;
-    }
-    if (left.empty()) break;
-    if (monitor_.Now() >= deadline) {
-      std::vector<MemberProblem> problems;
-      problems.reserve(failures.size());
-      for (const auto& [server, status] : failures) problems.push_back({server, status});
-      return Status(
-          StatusCode::kNoQuorum,
-          "sync refused: " + std::to_string(left.size()) +
-              " chunks are not on the disks of their write quorum (" +
-              (problems.empty() ? "no answer within " + std::to_string(options_.write_timeout_ms) + " ms"
-                                : replication::DescribeProblems(problems)) +
-              ")");
-    }
-    const std::shared_ptr<FlushRound> ended = std::exchange(round, nullptr);
-    if (ended->early) continue;  // the usual way, which looks at who failed
-    const int64_t now = monitor_.Now();
-    for (const auto& [server, status] : ended->failures) failing_since.try_emplace(server, now);
-    std::vector<uint64_t> elsewhere;
-    for (ChunkState* chunk : left) {
-      if (chunk->writer == nullptr) {
-        elsewhere.push_back(chunk->index);
-        continue;
-      }
-      for (const auto& [server, since] : failing_since) {
-        auto failure = ended->failures.find(server);
-        if (failure != ended->failures.end() && now - since >= MemberPatienceNanos(options_)) {
-          chunk->writer->OnError(server, failure->second);
-        }
-      }
-      membership_.ReportDrops(*chunk);
-      if (chunk->writer->below_quorum() || chunk->writer->fenced_by_quorum()) membership_.Reconfigure(*chunk);
-    }
-    if (monitor_.Wait(std::min(deadline, monitor_.Now() + kFlushRetryNanos)))
-      return Interruption("the disks of the write quorum");
-    if (attachment != lease_.attachment()) return LeaseGivenBack();
-    // Of chunks that are not open here nobody tells when they move, nor when a further server has them.
-    for (const uint64_t index : elsewhere) layout_.Forget(index, index);
-    if (!elsewhere.empty()) {
-      Status loaded = layout_.LoadAll();
-      if (loaded.code() == StatusCode::kLeaseLost || loaded.code() == StatusCode::kInterrupted) return loaded;
-      if (attachment != lease_.attachment()) return LeaseGivenBack();
-    }
-  }
-  RecordDurable();
   return Status::Ok();
 }
 
-void DiskSyncer::RecordDurable() {
-  chunks_.PruneUnsynced();
-  for (const auto& [index, chunk] : chunks_.unsynced()) {
-    if (chunk->writer == nullptr || chunk->writer->never_begun()) continue;
-    const uint64_t seq = chunk->writer->durable_seq();
-    if (seq <= chunk->committed_durable_seq) continue;
-    chunk->committed_durable_seq = seq;
-    commits_.SetDurable({chunk->place.chunk, {chunk->writer->config().epoch, seq}});
+Status DiskSyncer::WaitForRound(Sync& sync) {
+  FlushRound& round = *sync.round;
+  while (!AllFinished(sync) && !round.unanswered.empty() && monitor_.Now() < round.repeat_ns) {
+    CAIRN_RETURN_IF_ERROR(CheckTimeout(sync));
+    if (WaitForDisks(round.repeat_ns)) return Interruption("the disks of the write quorum");
+    CAIRN_RETURN_IF_ERROR(CheckLease(sync));
+    for (auto& [server, unanswered] : round.unanswered)
+      sync.alive_ns = std::max(sync.alive_ns, unanswered.watch.Poll(caller_, monitor_.Now()));
   }
+  return Status::Ok();
+}
+
+Status DiskSyncer::CheckTimeout(Sync& sync) {
+  const FlushRound& round = *sync.round;
+  for (const auto& [server, status] : round.failures) sync.failures.insert_or_assign(server, status);
+  // Disks that answer with errors are no outage that a long timeout is meant to bridge.
+  const bool refused =
+      round.unanswered.empty() && !round.failures.empty() &&
+      std::ranges::all_of(round.failures, [](const auto& failure) {
+        return failure.second.code() == StatusCode::kIoError || failure.second.code() == StatusCode::kNoSpace;
+      });
+  const int64_t latest_ns = sync.progress_ns + SyncWatch::kTimeoutsPerSync * PatienceNanos(options_);
+  if (!stalls_.Expired(std::clamp(sync.alive_ns, sync.progress_ns, latest_ns),
+                       refused ? PatienceMs(options_) : options_.write_timeout_ms))
+    return Status::Ok();
+  const auto left = std::ranges::count_if(
+      sync.pending, [&](uint64_t index) CAIRN_REQUIRES(FileRole::kLock) { return !Finished(index, sync); });
+  for (const auto& [server, unanswered] : round.unanswered)
+    sync.failures.try_emplace(server, StatusCode::kTimeout, "no answer in time");
+  std::vector<MemberProblem> problems;
+  problems.reserve(sync.failures.size());
+  for (const auto& [server, status] : sync.failures) problems.push_back({server, status});
+  return Status(
+      StatusCode::kNoQuorum,
+      "sync refused: " + std::to_string(left) + " chunks are not on the disks of their write quorum (" +
+          (problems.empty() ? "no answer within " + std::to_string(options_.write_timeout_ms) + " ms"
+                            : replication::DescribeProblems(problems)) +
+          ")");
+}
+
+// Replaces members that keep failing, pauses, and looks where closed chunks are now.
+Status DiskSyncer::PrepareRetry(Sync& sync, const FlushRound& ended) {
+  const int64_t now = monitor_.Now();
+  for (const auto& [server, status] : ended.failures) sync.failing_since.try_emplace(server, now);
+  std::vector<uint64_t> elsewhere;
+  for (const uint64_t index : sync.pending) {
+    ChunkState& chunk = chunks_.at(index);
+    if (chunk.writer == nullptr) {
+      elsewhere.push_back(index);
+      continue;
+    }
+    for (const auto& [server, status] : ended.failures) {
+      if (now - sync.failing_since.at(server) >= MemberPatienceNanos(options_))
+        chunk.writer->OnError(server, status);
+    }
+    membership_.ReportDrops(chunk);
+    if (chunk.writer->below_quorum() || chunk.writer->fenced_by_quorum()) membership_.Reconfigure(chunk);
+  }
+  // The longer nothing has worked, the rarer the retries.
+  const int64_t until =
+      now + std::clamp((now - sync.progress_ns) / 10, kFlushRetryNanos / 2, kNanosPerSecond);
+  while (monitor_.Now() < until) {
+    if (WaitForDisks(until)) return Interruption("the disks of the write quorum");
+    CAIRN_RETURN_IF_ERROR(CheckLease(sync));
+    if (AllFinished(sync)) return Status::Ok();
+  }
+  if (elsewhere.empty()) return Status::Ok();
+  // Of chunks that are not open here nobody tells when they move, nor when a further server has them.
+  for (const uint64_t index : elsewhere) layout_.Forget(index, index);
+  Status loaded = layout_.LoadAll();
+  if (loaded.code() == StatusCode::kLeaseLost || loaded.code() == StatusCode::kInterrupted) return loaded;
+  return CheckLease(sync);
+}
+
+void DiskSyncer::RecordDurable() {
+  for (const uint64_t index : chunks_.unsynced()) {
+    ChunkState& chunk = chunks_.at(index);
+    if (!IsBegun(chunk) || chunk.writer->durable_seq() <= chunk.committed_durable_seq) continue;
+    chunk.committed_durable_seq = chunk.writer->durable_seq();
+    commits_.SetDurable({chunk.place.chunk, {chunk.writer->config().epoch, chunk.committed_durable_seq}});
+  }
+  chunks_.PruneUnsynced();
 }
 
 }  // namespace cairn::client

@@ -1,5 +1,6 @@
 // The data half of fsync: waits until every chunk of the file, open or sealed, is on the disks of W replicas.
-// One round is one request per server, whatever the number of chunks.
+// One round is one request per server, whatever the number of chunks. Only chunks that changed since the
+// last sync are looked at.
 //
 // Thread-safety: guarded by the file lock (client/io/monitor.h).
 #pragma once
@@ -21,6 +22,8 @@
 #include "client/write/commit_tracker.h"
 #include "client/write/flusher.h"
 #include "client/write/membership.h"
+#include "client/write/stall_clock.h"
+#include "client/write/sync_watch.h"
 #include "client/write/write_events.h"
 
 namespace cairn::client {
@@ -29,40 +32,59 @@ class DiskSyncer {
  public:
   DiskSyncer(const FileDataOptions& options, Transport& transport, FileMonitor& monitor, WriteEvents& events,
              const ServerCaller& caller, const LeaseState& lease, LayoutCache& layout, ChunkTable& chunks,
-             CommitTracker& commits, Membership& membership, Flusher& flusher);
+             CommitTracker& commits, Membership& membership, Flusher& flusher, StallClock& stalls);
 
   // See FileData::FlushDurable.
   Status FlushDurable() CAIRN_REQUIRES(FileRole::kLock);
 
  private:
+  using FlushTargets = std::map<ChunkId, uint64_t>;  // -> seq that has to be durable
   // One kFlush to every member concerned.
   struct FlushRound {
-    size_t outstanding = 0;
+    struct Unanswered {
+      size_t requests = 0;
+      SyncWatch watch;
+    };
+    std::map<ServerId, Unanswered> unanswered;
+    FlushTargets targets;
     bool early = false;  // sent right behind the mutations: an answer that comes too early means nothing
+    int64_t repeat_ns = INT64_MAX;  // a flush overtook mutations, so this round may not be enough
     std::map<ChunkId, std::map<ServerId, Stamp>> durable;  // sealed chunks: what their carriers have on disk
     std::map<ServerId, Status> failures;
   };
-  using FlushTargets = std::map<ChunkId, uint64_t>;  // -> seq that has to be durable
-  struct EarlyFlush {
+  // One call of FlushDurable.
+  struct Sync {
+    uint64_t attachment = 0;
     FlushTargets targets;
+    std::vector<uint64_t> pending;  // indexes of the chunks that were not seen to be durable yet
     std::shared_ptr<FlushRound> round;
+    int64_t progress_ns = 0;  // when a chunk last became durable
+    int64_t alive_ns = 0;     // when a server that is still syncing last gave a sign of life
+    std::map<ServerId, int64_t> failing_since;
+    std::map<ServerId, Status> failures;  // the last one of each member
   };
 
-  Status FlushWithEarlyRound(EarlyFlush* early) CAIRN_REQUIRES(FileRole::kLock);
+  Status FlushWithEarlyRound(Sync& sync) CAIRN_REQUIRES(FileRole::kLock);
+  // Sends nothing if something written still waits for its turn.
+  void SendEarlyFlushes(Sync& sync) CAIRN_REQUIRES(FileRole::kLock);
   bool WaitForDisks(int64_t deadline_ns) CAIRN_REQUIRES(FileRole::kLock);
-  void WaitEarly(const EarlyFlush& early) CAIRN_REQUIRES(FileRole::kLock);
-  bool Durable(const ChunkState& chunk, const FlushTargets& targets, const FlushRound* round) const
-      CAIRN_REQUIRES(FileRole::kLock);
-  std::vector<ChunkState*> NotDurable(const FlushTargets& targets, const FlushRound* round)
-      CAIRN_REQUIRES(FileRole::kLock);
-  std::shared_ptr<FlushRound> SendFlushes(const std::vector<ChunkState*>& chunks)
-      CAIRN_REQUIRES(FileRole::kLock);
+  void WaitEarly(Sync& sync) CAIRN_REQUIRES(FileRole::kLock);
+  Status CheckLease(const Sync& sync) const CAIRN_REQUIRES(FileRole::kLock);
+  bool Durable(const ChunkState& chunk, const Sync& sync) const CAIRN_REQUIRES(FileRole::kLock);
+  // As Durable, and records it.
+  bool Finished(uint64_t index, Sync& sync) CAIRN_REQUIRES(FileRole::kLock);
+  bool AllFinished(Sync& sync) CAIRN_REQUIRES(FileRole::kLock);
+  void SendFlushes(Sync& sync) CAIRN_REQUIRES(FileRole::kLock);
   void OnFlushReply(const std::shared_ptr<FlushRound>& round, ServerId server,
                     const std::vector<ChunkId>& chunks, const Status& transport,
                     std::span<const std::byte> meta) CAIRN_EXCLUDES(FileRole::kLock);
-  // Null if something written still waits for its turn to be sent.
-  std::shared_ptr<FlushRound> SendEarlyFlushes(FlushTargets* targets) CAIRN_REQUIRES(FileRole::kLock);
-  Status RunRounds(FlushTargets targets, std::shared_ptr<FlushRound> round) CAIRN_REQUIRES(FileRole::kLock);
+  // True: there is news for those who wait.
+  bool OnOpenChunkFlushed(FlushRound& round, ServerId server, ChunkState& chunk,
+                          const wire::ReplicaItem& item) CAIRN_REQUIRES(FileRole::kLock);
+  Status RunRounds(Sync& sync) CAIRN_REQUIRES(FileRole::kLock);
+  Status WaitForRound(Sync& sync) CAIRN_REQUIRES(FileRole::kLock);
+  Status CheckTimeout(Sync& sync) CAIRN_REQUIRES(FileRole::kLock);
+  Status PrepareRetry(Sync& sync, const FlushRound& ended) CAIRN_REQUIRES(FileRole::kLock);
   void RecordDurable() CAIRN_REQUIRES(FileRole::kLock);
 
   const FileDataOptions& options_;
@@ -76,6 +98,7 @@ class DiskSyncer {
   CommitTracker& commits_;
   Membership& membership_;
   Flusher& flusher_;
+  StallClock& stalls_;
 };
 
 }  // namespace cairn::client

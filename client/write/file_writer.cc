@@ -2,19 +2,22 @@
 
 #include <algorithm>
 #include <cstring>
+#include <string>
 #include <vector>
 
 #include "client/write/chunk_state.h"
+#include "common/checksum.h"
 
 namespace cairn::client {
 namespace {
 
 using replication::MutationKind;
 
-// Dirty data of one file, in windows: enough to keep sending while the caller fills the next buffers, little
-// enough that the memory stays in the processor's cache.
-constexpr uint64_t kDirtyWindows = 4;
-constexpr size_t kMaxLogged = 4096;
+// Bounds on one file besides those in bytes: extents and unconfirmed mutations, the chunks that have such
+// mutations, and the chunks whose extents are held back in the hope that they grow.
+constexpr size_t kMaxPieces = 8192;
+constexpr size_t kMaxUnconfirmedChunks = 1024;
+constexpr size_t kMaxBufferedChunks = 256;
 
 }  // namespace
 
@@ -22,7 +25,7 @@ FileWriter::FileWriter(const FileDataOptions& options, DataCounters& counters, n
                        FileMonitor& monitor, FileShape& shape, ChangeListener& changes,
                        const LeaseState& lease, LayoutCache& layout, ChunkTable& chunks, WriteBudget& budget,
                        CommitTracker& commits, WriteTicker& ticker, WriteBuffer& buffer, PlaceTracker& places,
-                       WriteFailures& failures, Announcer& announcer, SendWindow& window)
+                       WriteFailures& failures, Announcer& announcer, SendWindow& window, StallClock& stalls)
     : options_(options),
       counters_(counters),
       pool_(pool),
@@ -39,7 +42,8 @@ FileWriter::FileWriter(const FileDataOptions& options, DataCounters& counters, n
       places_(places),
       failures_(failures),
       announcer_(announcer),
-      window_(window) {}
+      window_(window),
+      stalls_(stalls) {}
 
 Status FileWriter::Write(uint64_t offset, std::span<const std::byte> data, TimeSpec now) {
   if (data.empty()) return Status::Ok();
@@ -67,10 +71,9 @@ Status FileWriter::Write(uint64_t offset, std::span<const std::byte> data, TimeS
       }
     }
     ChunkState& chunk = chunks_.Ensure(offset / shape_.chunk_bytes());
-    chunks_.MarkActive(chunk);
     if (n == slot_bytes) {
       if (chunk.dirty.Overlaps(in_chunk, n)) buffer_.LogDirty(chunk, true);
-      buffer_.Log(chunk, MutationKind::kWrite, in_chunk, n, whole_slot.Share());
+      buffer_.LogWrite(chunk, in_chunk, whole_slot.Share());
     } else {
       buffer_.Add(chunk, in_chunk, piece, slot_bytes);
     }
@@ -78,6 +81,7 @@ Status FileWriter::Write(uint64_t offset, std::span<const std::byte> data, TimeS
     Touch(now);
     changes_.OnChanged(offset, offset + n);
     window_.Pump(chunk);
+    if (chunks_.buffered().size() > kMaxBufferedChunks) window_.LogAndPumpAll();
     ticker_.ArmIfActive();
     data = data.subspan(n);
     offset += n;
@@ -98,11 +102,12 @@ Result<uint64_t> FileWriter::TruncationSeq(uint64_t size) {
   CAIRN_RETURN_IF_ERROR(lease_.CheckWritable());
   if (size >= shape_.size()) return uint64_t{0};
   shape_.BeginShrink((size + shape_.chunk_bytes() - 1) / shape_.chunk_bytes());
-  const int64_t deadline = monitor_.Now() + options_.write_timeout_ms * kNanosPerMilli;
+  const int64_t began_ns = monitor_.Now();
   Status ready;
-  while (ready.ok() && announcer_.busy() &&
-         monitor_.Now() < deadline) {  // those come before the truncation at the master
-    if (monitor_.Wait(deadline)) ready = Status(StatusCode::kInterrupted, "interrupted before a truncation");
+  // Announcements come before the truncation at the master.
+  while (ready.ok() && announcer_.busy() && !stalls_.Expired(began_ns)) {
+    if (monitor_.Wait(monitor_.Now() + kNanosPerSecond))
+      ready = Status(StatusCode::kInterrupted, "interrupted before a truncation");
     if (ready.ok()) ready = lease_.CheckWritable();
   }
   if (ready.ok() && size % shape_.chunk_bytes() == 0) return uint64_t{0};
@@ -149,9 +154,9 @@ Status FileWriter::Truncate(uint64_t size, TimeSpec now) {
   const uint64_t first_gone = rest == 0 ? boundary : boundary + 1;
   for (auto it = chunks_.lower_bound(first_gone); it != chunks_.end(); ++it) {
     buffer_.Drop(it->second);
-    commits_.ForgetChunk(it->second.place.chunk);
   }
   chunks_.EraseFrom(first_gone);
+  commits_.ForgetRemovedChunks();
   if (rest != 0) {
     ChunkState& chunk = chunks_.Ensure(boundary);
     budget_.Release(chunk.dirty.TruncateTo(rest));
@@ -160,6 +165,7 @@ Status FileWriter::Truncate(uint64_t size, TimeSpec now) {
     window_.Pump(chunk);
   }
   shape_.EndShrink();
+  window_.PumpBlocked();
   places_.OnShrunk();
   commits_.SetRecordedSize(size);  // the master has logged it
   Touch(now);
@@ -187,25 +193,48 @@ Status FileWriter::WriteHole(uint64_t offset, uint64_t length, TimeSpec now) {
   return Status::Ok();
 }
 
-// Waits until the file may buffer `bytes` more, and charges them to the budget of all files.
-Status FileWriter::AdmitWrite(uint64_t bytes) {
-  const uint64_t limit = std::max(kDirtyWindows * options_.window_bytes, bytes);
-  for (;;) {
+bool FileWriter::HasRoom(uint64_t bytes, bool waited) const {
+  // A writer that had to wait resumes with room for a batch, not for a single write.
+  const size_t quarters = waited ? 3 : 4;
+  if (chunks_.pieces() >= kMaxPieces / 4 * quarters ||
+      chunks_.unconfirmed_chunks() >= kMaxUnconfirmedChunks / 4 * quarters)
+    return false;
+  if (budget_.dirty_bytes() == 0) return true;
+  if (budget_.dirty_bytes() + bytes > budget_.most_dirty_bytes()) return false;
+  // The smallest write occupies a block of memory. With nothing ready to be sent, a slot may be filled first.
+  const uint64_t used = std::max<uint64_t>(budget_.dirty_bytes(), chunks_.pieces() * kBlockBytes);
+  return used < budget_.share().dirty_bytes + (chunks_.any_blocked() ? 0 : kSlotBytes);
+}
+
+Status FileWriter::WaitForRoom(uint64_t bytes) {
+  for (bool waited = false;; waited = true) {
     CAIRN_RETURN_IF_ERROR(lease_.CheckWritable());
-    size_t logged = 0;
-    const int64_t now = monitor_.Now();
-    for (uint64_t index : chunks_.active()) {
-      ChunkState& chunk = chunks_.at(index);
-      CAIRN_RETURN_IF_ERROR(failures_.Check(chunk, now));
-      logged += chunk.log.not_submitted();
-    }
-    if (budget_.dirty_bytes() + bytes <= limit && logged < kMaxLogged) break;
-    window_.LogAndPumpAll();
-    if (monitor_.Wait(now + kNanosPerSecond)) {
+    CAIRN_RETURN_IF_ERROR(failures_.CheckAll());
+    if (HasRoom(bytes, waited)) return Status::Ok();
+    if (!chunks_.any_blocked()) window_.LogAndPumpAll();
+    if (monitor_.Wait(monitor_.Now() + kNanosPerSecond)) {
       return Status(StatusCode::kInterrupted, "interrupted while waiting to buffer a write");
     }
   }
-  CAIRN_RETURN_IF_ERROR(budget_.Acquire(bytes, options_.write_timeout_ms));
+}
+
+// Waits until the file may buffer `bytes` more, and charges them to the budget of all files.
+Status FileWriter::AdmitWrite(uint64_t bytes) {
+  for (int64_t began_ns = 0;;) {
+    CAIRN_RETURN_IF_ERROR(WaitForRoom(bytes));
+    const Status charged = budget_.Acquire(bytes, WriteTicker::kTickMs);
+    if (charged.ok()) break;
+    if (charged.code() != StatusCode::kTimeout) return charged;
+    if (began_ns == 0) began_ns = monitor_.Now();
+    // Files that stall make room after one timeout (WriteBudget::SetAside), so this wait is a little longer.
+    const int64_t progress_ns = std::max(began_ns, budget_.client_progress_ns());
+    if (stalls_.Expired(progress_ns + PatienceNanos(options_) / 5)) {
+      return Status(StatusCode::kTimeout, "no room for buffered data: none of " +
+                                              std::to_string(budget_.client_dirty_bytes()) +
+                                              " buffered bytes was confirmed for " +
+                                              std::to_string(options_.write_timeout_ms) + " ms");
+    }
+  }
   if (const Status writable = lease_.CheckWritable(); !writable.ok()) {  // things changed meanwhile
     budget_.Release(bytes);
     return writable;

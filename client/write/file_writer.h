@@ -18,6 +18,7 @@
 #include "client/write/commit_tracker.h"
 #include "client/write/place_tracker.h"
 #include "client/write/send_window.h"
+#include "client/write/stall_clock.h"
 #include "client/write/write_budget.h"
 #include "client/write/write_buffer.h"
 #include "client/write/write_events.h"
@@ -33,7 +34,7 @@ class FileWriter {
              FileMonitor& monitor, FileShape& shape, ChangeListener& changes, const LeaseState& lease,
              LayoutCache& layout, ChunkTable& chunks, WriteBudget& budget, CommitTracker& commits,
              WriteTicker& ticker, WriteBuffer& buffer, PlaceTracker& places, WriteFailures& failures,
-             Announcer& announcer, SendWindow& window);
+             Announcer& announcer, SendWindow& window, StallClock& stalls);
 
   Status Write(uint64_t offset, std::span<const std::byte> data, TimeSpec now)
       CAIRN_EXCLUDES(FileRole::kLock);
@@ -55,6 +56,8 @@ class FileWriter {
   int64_t last_write_ns() const CAIRN_REQUIRES(FileRole::kLock) { return last_write_ns_; }
 
  private:
+  bool HasRoom(uint64_t bytes, bool waited) const CAIRN_REQUIRES(FileRole::kLock);
+  Status WaitForRoom(uint64_t bytes) CAIRN_REQUIRES(FileRole::kLock);
   Status AdmitWrite(uint64_t bytes) CAIRN_REQUIRES(FileRole::kLock);
   // Precondition: `offset` lies within the file. May release the lock meanwhile.
   Status ZeroRange(uint64_t offset, uint64_t length) CAIRN_REQUIRES(FileRole::kLock);
@@ -78,6 +81,7 @@ class FileWriter {
   WriteFailures& failures_;
   Announcer& announcer_;
   SendWindow& window_;
+  StallClock& stalls_;
 
   int64_t last_write_ns_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;
 };

@@ -1,6 +1,5 @@
 #include "client/write/flusher.h"
 
-#include <algorithm>
 #include <optional>
 #include <utility>
 
@@ -23,39 +22,49 @@ Flusher::Flusher(Transport& transport, FileMonitor& monitor, const FileShape& sh
       pacer_(pacer),
       window_(window) {}
 
-Status Flusher::Flush() {
+Status Flusher::Flush(Range range) {
   if (!lease_.lost().ok()) return lease_.lost();
   if (!lease_.writing()) return Status::Ok();  // nothing can be buffered
   std::optional<Transport::Gather> gather(&transport_);
-  const FlushGoal goal = Begin();
+  const FlushGoal goal = Begin(range);
   monitor_.Unlocked([&] { gather.reset(); });  // sends; answers are not held up meanwhile
   return Finish(goal);
 }
 
-void Flusher::FlushThen(std::function<void(bool)> done) {
+void Flusher::FlushThen(Range range, std::function<void(bool)> done) {
   EndedFlushes ended;
   const Transport::Gather gather(&transport_, Transport::Leaving::kHeld);
   const FileLock lock(monitor_);
   if (!lease_.writing() || monitor_.shut_down()) return void(ended.all.emplace_back(std::move(done), false));
-  open_flushes_.push_back({Begin(), std::move(done)});
+  open_flushes_.push_back({Begin(range), std::move(done)});
   EndOpenFlushes(&ended, /*tick=*/false);
   if (has_open_flushes()) ticker_.Arm();
   ticker_.ArmIfActive();
 }
 
-Flusher::FlushGoal Flusher::Begin() {
-  window_.LogAndPumpAll();
+Flusher::FlushGoal Flusher::Begin(Range range) {
+  pacer_.BeginFlush();
+  const ChunkRange chunks = ChunksOf(range);
+  if (chunks.count == 0) window_.LogAndPumpAll();
+  for (uint64_t index = chunks.first; index < chunks.first + chunks.count; ++index) {
+    ChunkState* chunk = chunks_.Find(index);
+    if (chunk == nullptr) continue;
+    buffer_.LogDirty(*chunk, true);
+    chunk->urgent_number = buffer_.last_number();
+    window_.Pump(*chunk);
+  }
+  const bool all_logged = chunks.count == 0 || chunks_.buffered().empty();
   const FlushGoal goal{.attachment = lease_.attachment(),
                        .number = buffer_.last_number(),
-                       .size = shape_.size(),
+                       .chunks = chunks,
+                       .size = all_logged ? shape_.size() : 0,
                        .shrinks = shape_.shrinks()};
-  pacer_.BeginFlush();
   window_.PumpBlocked();
   return goal;
 }
 
 Status Flusher::Finish(const FlushGoal& goal) {
-  Status done = WaitDone(goal.number);
+  Status done = WaitDone(goal);
   if (done.ok() && goal.attachment != lease_.attachment()) done = LeaseGivenBack();
   End(goal, done.ok());
   return done;
@@ -63,45 +72,53 @@ Status Flusher::Finish(const FlushGoal& goal) {
 
 // Only answers to mutations and the tick look: whatever else happens to a flush is rare, and left to Flush.
 void Flusher::EndOpenFlushes(EndedFlushes* ended, bool tick) {
-  auto flush = open_flushes_.begin();
-  for (; flush != open_flushes_.end(); ++flush) {
-    const bool reached = Reached(flush->goal);
-    if (!reached && !(tick && flush->saw_tick)) break;
-    End(flush->goal, reached);
-    ended->all.emplace_back(std::move(flush->done), reached);
-  }
-  open_flushes_.erase(open_flushes_.begin(), flush);
+  std::erase_if(open_flushes_, [&](OpenFlush& flush) CAIRN_REQUIRES(FileRole::kLock) {
+    const bool reached = Reached(flush.goal);
+    if (!reached && !(tick && flush.saw_tick)) return false;
+    End(flush.goal, reached);
+    ended->all.emplace_back(std::move(flush.done), reached);
+    return true;
+  });
   if (!tick) return;
   for (OpenFlush& left : open_flushes_) left.saw_tick = true;
 }
 
 void Flusher::End(const FlushGoal& goal, bool reached) {
   pacer_.EndFlush();
-  if (reached && goal.shrinks == shape_.shrinks()) commits_.ConfirmSize(goal.size);
+  if (reached && goal.shrinks == shape_.shrinks() && chunks_.DoneThrough(goal.number))
+    commits_.ConfirmSize(goal.size);
 }
 
 bool Flusher::Reached(const FlushGoal& goal) const {
   if (monitor_.shut_down() || !lease_.lost().ok() || goal.attachment != lease_.attachment()) return false;
-  return std::ranges::all_of(chunks_.active(),
-                             [&](uint64_t index) { return chunks_.NumberDone(index, goal.number); });
+  return Done(goal);
 }
 
-// Waits until every mutation up to `number` is on W replicas.
-Status Flusher::WaitDone(uint64_t number) {
+ChunkRange Flusher::ChunksOf(Range range) const {
+  constexpr uint64_t kMostChunks = 32;
+  // A write that extends the file would expose the bytes that a pending truncation is to remove.
+  if (range.length == 0 || !chunks_.DoneThrough(buffer_.last_truncation_number())) return {};
+  const uint64_t first = range.offset / shape_.chunk_bytes();
+  const uint64_t count = (range.offset + range.length - 1) / shape_.chunk_bytes() - first + 1;
+  return count > kMostChunks ? ChunkRange{} : ChunkRange{first, static_cast<uint32_t>(count)};
+}
+
+bool Flusher::Done(const FlushGoal& goal) const {
+  if (goal.chunks.count == 0) return chunks_.DoneThrough(goal.number);
+  for (uint32_t i = 0; i < goal.chunks.count; ++i) {
+    if (!chunks_.NumberDone(goal.chunks.first + i, goal.number)) return false;
+  }
+  return true;
+}
+
+Status Flusher::WaitDone(const FlushGoal& goal) {
   for (;;) {
     if (monitor_.shut_down()) return ShuttingDown();
     if (!lease_.lost().ok()) return lease_.lost();
-    bool waiting = false;
-    const int64_t now = monitor_.Now();
-    for (uint64_t index : chunks_.active()) {
-      ChunkState& chunk = chunks_.at(index);
-      if (chunk.log.DoneThrough(number)) continue;
-      CAIRN_RETURN_IF_ERROR(failures_.Check(chunk, now));
-      waiting = true;
-    }
-    if (!waiting) return Status::Ok();
+    if (Done(goal)) return Status::Ok();
+    CAIRN_RETURN_IF_ERROR(failures_.CheckAll());
     const uint64_t attachment = lease_.attachment();
-    if (monitor_.Wait(now + kNanosPerSecond)) return Interruption("the write quorum");
+    if (monitor_.Wait(monitor_.Now() + kNanosPerSecond)) return Interruption("the write quorum");
     if (attachment != lease_.attachment()) return LeaseGivenBack();
   }
 }

@@ -24,11 +24,17 @@ namespace cairn::client {
 
 class Flusher {
  public:
+  // Bytes of the file.
+  struct Range {
+    uint64_t offset = 0;
+    uint64_t length = 0;
+  };
   // What a flush waits for.
   struct FlushGoal {
     uint64_t attachment = 0;
     uint64_t number = 0;  // of the last mutation
-    uint64_t size = 0;
+    ChunkRange chunks;    // empty: all
+    uint64_t size = 0;    // of the file once all mutations up to `number` are done; 0: not known
     uint64_t shrinks = 0;
   };
 
@@ -36,14 +42,16 @@ class Flusher {
           ChunkTable& chunks, CommitTracker& commits, WriteTicker& ticker, WriteBuffer& buffer,
           WriteFailures& failures, LaggardPacer& pacer, SendWindow& window);
 
-  // These two are described in FileData.
-  Status Flush() CAIRN_REQUIRES(FileRole::kLock);
-  void FlushThen(std::function<void(bool)> done) CAIRN_EXCLUDES(FileRole::kLock);
+  // These two are described in FileData. An empty range stands for the whole file.
+  Status Flush(Range range = {0, 0}) CAIRN_REQUIRES(FileRole::kLock);
+  void FlushThen(Range range, std::function<void(bool)> done) CAIRN_EXCLUDES(FileRole::kLock);
   // The halves of Flush, for a caller that sends more in between. Each Begin needs its Finish.
-  FlushGoal Begin() CAIRN_REQUIRES(FileRole::kLock);
+  FlushGoal Begin(Range range = {0, 0}) CAIRN_REQUIRES(FileRole::kLock);
   Status Finish(const FlushGoal& goal) CAIRN_REQUIRES(FileRole::kLock);
   // Leaves dirty data where it is.
-  Status WaitAllLogged() CAIRN_REQUIRES(FileRole::kLock) { return WaitDone(buffer_.last_number()); }
+  Status WaitAllLogged() CAIRN_REQUIRES(FileRole::kLock) {
+    return WaitDone({.number = buffer_.last_number()});
+  }
   // Ends each FlushThen that is confirmed or sees its second tick.
   void EndOpenFlushes(EndedFlushes* ended, bool tick) CAIRN_REQUIRES(FileRole::kLock);
   bool has_open_flushes() const CAIRN_REQUIRES(FileRole::kLock) { return !open_flushes_.empty(); }
@@ -58,7 +66,9 @@ class Flusher {
 
   void End(const FlushGoal& goal, bool reached) CAIRN_REQUIRES(FileRole::kLock);
   bool Reached(const FlushGoal& goal) const CAIRN_REQUIRES(FileRole::kLock);
-  Status WaitDone(uint64_t number) CAIRN_REQUIRES(FileRole::kLock);
+  ChunkRange ChunksOf(Range range) const CAIRN_REQUIRES(FileRole::kLock);
+  bool Done(const FlushGoal& goal) const CAIRN_REQUIRES(FileRole::kLock);
+  Status WaitDone(const FlushGoal& goal) CAIRN_REQUIRES(FileRole::kLock);
 
   Transport& transport_;
   FileMonitor& monitor_;

@@ -26,8 +26,9 @@ class LaggardPacer {
   // more than what can be kept for them; dropping them would cost a repair each. A member that stands still
   // is not waited for, nor is one that is slower than the others for good: the allowance ends that. Callers
   // that wait for the quorum are never held back.
-  bool Paced() CAIRN_REQUIRES(FileRole::kLock);
-  // The file keeps too much for slow members: those that hold the oldest bytes are left out of their chunks.
+  bool Paced(const SharedWindow::Share& share) CAIRN_REQUIRES(FileRole::kLock);
+  // If the file or the client keeps too much for slow members, those that hold the oldest bytes are left out
+  // of their chunks.
   void DropLaggards() CAIRN_REQUIRES(FileRole::kLock);
   // A server that is known to be slow has as much on its way as it may, from all files of the client
   // together: it is left out of this chunk now, because it would be later anyway, when it has taken the
@@ -39,7 +40,10 @@ class LaggardPacer {
   bool flushing() const CAIRN_REQUIRES(FileRole::kLock) { return flushes_ != 0; }
 
  private:
-  bool LaggardGoesOn(int64_t since_ns) const CAIRN_REQUIRES(FileRole::kLock);
+  uint64_t ClientLimitBytes() const { return options_.laggard_bytes * 3 / 2; }
+  bool QueueIsFull(ServerId server) const;
+  bool KeepsTooMuch() const CAIRN_REQUIRES(FileRole::kLock);
+  bool LaggardGoesOn(int64_t since_ns, bool slow_link) const CAIRN_REQUIRES(FileRole::kLock);
 
   const FileDataOptions& options_;
   const ServerDirectory& servers_;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <optional>
 #include <utility>
+#include <vector>
 
 #include "client/write/chunk_state.h"
 
@@ -11,13 +12,16 @@ namespace {
 
 using replication::ChunkWriter;
 
+// With more open chunks, they are looked at once per tick instead of after every reply.
+constexpr size_t kFewOpenChunks = 64;
+
 }  // namespace
 
 LeaseCloser::LeaseCloser(const FileDataOptions& options, Transport& transport, SealGatherer& gatherer,
                          FileMonitor& monitor, LeaseState& lease, ChunkTable& chunks, WriteBudget& budget,
                          CommitTracker& commits, TailKeeper& tails, WriteBuffer& buffer,
                          WriteFailures& failures, Announcer& announcer, Membership& membership,
-                         LaggardPacer& pacer, SendWindow& window, Sealer& sealer)
+                         LaggardPacer& pacer, SendWindow& window, Sealer& sealer, StallClock& stalls)
     : options_(options),
       transport_(transport),
       gatherer_(gatherer),
@@ -33,7 +37,8 @@ LeaseCloser::LeaseCloser(const FileDataOptions& options, Transport& transport, S
       membership_(membership),
       pacer_(pacer),
       window_(window),
-      sealer_(sealer) {}
+      sealer_(sealer),
+      stalls_(stalls) {}
 
 // One step at the members: the seals go right behind what is still to be written.
 Result<PendingCommit> LeaseCloser::FlushAndSeal(const std::function<void(uint64_t dirty)>& progress) {
@@ -66,7 +71,10 @@ Result<PendingCommit> LeaseCloser::FlushAndSeal(const std::function<void(uint64_
 // Starts the seals that can be started: of chunks whose mutations have all been handed over, whether they are
 // confirmed or not.
 void LeaseCloser::StartSeals() {
-  for (auto& [index, chunk] : chunks_) {
+  const std::vector<uint64_t> indexes(chunks_.open().begin(), chunks_.open().end());
+  for (const uint64_t index : indexes) {
+    ChunkState& chunk = chunks_.at(index);
+    sealer_.FinishIfOverdue(chunk);  // sealed while idle, and written to again since
     ChunkWriter* writer = chunk.writer.get();
     if (writer == nullptr || writer->never_begun() || chunk.has_unsent() || chunk.taking_back) continue;
     if (!writer->sealed() && (writer->below_quorum() || writer->fenced_by_quorum())) {
@@ -75,7 +83,7 @@ void LeaseCloser::StartSeals() {
       (void)writer->StartSeal();  // begun: it can only succeed
     }
   }
-  sealer_.SendSeals();
+  sealer_.SendSeals(indexes);
 }
 
 // Every begun chunk is sealed: what is to be recorded, and from now on the chunks are only read here.
@@ -99,7 +107,6 @@ void LeaseCloser::FinishSeals() {
     buffer_.Drop(chunk);
     commits_.AddSeal(std::move(seal));
   }
-  chunks_.MarkAllIdle();
 }
 
 // What did not answer in time is not waited for again the next few times: a file that changes hands all the
@@ -111,9 +118,34 @@ void LeaseCloser::NoteLateSeals() {
   }
 }
 
+bool LeaseCloser::GraceIsOver(int64_t waited_ns) {
+  if (waited_ns < options_.seal_grace_ms * kNanosPerMilli) return false;
+  if (waited_ns >= PatienceNanos(options_) / 10) return true;
+  return std::ranges::none_of(chunks_.open(), [&](uint64_t index) CAIRN_REQUIRES(FileRole::kLock) {
+    return sealer_.MemberIsCatchingUp(chunks_.at(index));
+  });
+}
+
+std::optional<Status> LeaseCloser::SealTimeout(int64_t flushed_ns, int64_t* progress_ns) {
+  const ChunkState* unsealed = nullptr;
+  for (const uint64_t index : chunks_.open()) {
+    const ChunkState& chunk = chunks_.at(index);
+    if (chunk.writer->never_begun() || chunk.writer->sealed()) continue;
+    unsealed = &chunk;
+    break;
+  }
+  *progress_ns = std::max(
+      {*progress_ns, flushed_ns, unsealed == nullptr ? 0 : sealer_.MovedNanos(*unsealed, flushed_ns)});
+  if (!stalls_.Expired(*progress_ns)) return std::nullopt;
+  return unsealed == nullptr ? Status::Ok()
+                             : unsealed->writer->SealError();  // ok: only the master's answer is missing
+}
+
 Status LeaseCloser::WaitSealed(uint64_t attachment, const std::function<void(uint64_t)>& progress) {
   int64_t quorum_since = 0;   // everything is sealed at a quorum since then
   int64_t flushed_since = 0;  // everything is written at a quorum since then
+  int64_t progress_ns = 0;
+  int64_t next_look_ns = 0;
   for (;;) {
     if (progress) {  // not between looking and waiting: the answer that comes meanwhile would wake nobody
       const uint64_t dirty = budget_.dirty_bytes();
@@ -123,32 +155,24 @@ Status LeaseCloser::WaitSealed(uint64_t attachment, const std::function<void(uin
     if (attachment != lease_.attachment()) return LeaseGivenBack();
     if (!lease_.lost().ok()) return lease_.lost();
     const int64_t now = monitor_.Now();
-    for (const uint64_t index : chunks_.active()) {
-      ChunkState& chunk = chunks_.at(index);
-      if (chunk.log.all_done() && chunk.dirty.empty()) continue;
-      CAIRN_RETURN_IF_ERROR(failures_.Check(chunk, now));
-    }
-    for (auto& [index, chunk] : chunks_) {  // sealed while idle, and written to again since
-      sealer_.FinishIfOverdue(chunk);
-    }
-    StartSeals();
+    CAIRN_RETURN_IF_ERROR(failures_.CheckAll());
     const bool flushed = chunks_.AllClean();
+    if (flushed || chunks_.open().size() <= kFewOpenChunks || now >= next_look_ns) {
+      StartSeals();
+      next_look_ns = now + WriteTicker::kTickMs * kNanosPerMilli;
+    }
     flushed_since = !flushed ? 0 : flushed_since == 0 ? now : flushed_since;
     // A chunk that is being announced belongs to this lease: it has to be given back with it.
     if (!announcer_.busy() && sealer_.AllSealed(true)) return Status::Ok();
     if (!announcer_.busy() && sealer_.AllSealed(false)) {
       if (quorum_since == 0) quorum_since = now;
-      if (now - quorum_since >= options_.seal_grace_ms * kNanosPerMilli) {
+      if (GraceIsOver(now - quorum_since)) {
         NoteLateSeals();
         return Status::Ok();
       }
     }
-    if (flushed && now - flushed_since >= options_.write_timeout_ms * kNanosPerMilli) {
-      for (auto& [index, chunk] : chunks_) {
-        if (chunk.writer == nullptr || chunk.writer->never_begun() || chunk.writer->sealed()) continue;
-        return chunk.writer->SealError();
-      }
-      return Status::Ok();  // only the master's answer is missing
+    if (flushed) {
+      if (const std::optional<Status> outcome = SealTimeout(flushed_since, &progress_ns)) return *outcome;
     }
     if (monitor_.Wait(now + kNanosPerSecond)) return Interruption("the seal of the file's chunks");
   }

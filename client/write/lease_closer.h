@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 
 #include "client/io/data_options.h"
 #include "client/io/monitor.h"
@@ -20,6 +21,7 @@
 #include "client/write/seal_gatherer.h"
 #include "client/write/sealer.h"
 #include "client/write/send_window.h"
+#include "client/write/stall_clock.h"
 #include "client/write/tail_keeper.h"
 #include "client/write/write_budget.h"
 #include "client/write/write_buffer.h"
@@ -33,7 +35,7 @@ class LeaseCloser {
               FileMonitor& monitor, LeaseState& lease, ChunkTable& chunks, WriteBudget& budget,
               CommitTracker& commits, TailKeeper& tails, WriteBuffer& buffer, WriteFailures& failures,
               Announcer& announcer, Membership& membership, LaggardPacer& pacer, SendWindow& window,
-              Sealer& sealer);
+              Sealer& sealer, StallClock& stalls);
 
   // See FileData::FlushAndSeal.
   Result<PendingCommit> FlushAndSeal(const std::function<void(uint64_t dirty)>& progress)
@@ -43,6 +45,9 @@ class LeaseCloser {
   void StartSeals() CAIRN_REQUIRES(FileRole::kLock);
   void FinishSeals() CAIRN_REQUIRES(FileRole::kLock);
   void NoteLateSeals() CAIRN_REQUIRES(FileRole::kLock);
+  bool GraceIsOver(int64_t waited_ns) CAIRN_REQUIRES(FileRole::kLock);
+  // The outcome, once no seal has advanced for the write timeout.
+  std::optional<Status> SealTimeout(int64_t flushed_ns, int64_t* progress_ns) CAIRN_REQUIRES(FileRole::kLock);
   Status WaitSealed(uint64_t attachment, const std::function<void(uint64_t)>& progress)
       CAIRN_REQUIRES(FileRole::kLock);
 
@@ -62,6 +67,7 @@ class LeaseCloser {
   LaggardPacer& pacer_;
   SendWindow& window_;
   Sealer& sealer_;
+  StallClock& stalls_;
 };
 
 }  // namespace cairn::client

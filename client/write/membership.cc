@@ -18,7 +18,8 @@ constexpr int64_t kAwayNanos = kNanosPerSecond;
 Membership::Membership(InodeId inode, const FileDataOptions& options, DataCounters& counters,
                        const ServerDirectory& servers, MasterPort& master, FileMonitor& monitor,
                        const FileShape& shape, WriteEvents& events, LeaseState& lease, LayoutCache& layout,
-                       ChunkTable& chunks, WriteFailures& failures)
+                       ChunkTable& chunks, WriteFailures& failures, const ServerCaller& caller,
+                       StallClock& stalls)
     : inode_(inode),
       options_(options),
       counters_(counters),
@@ -30,9 +31,12 @@ Membership::Membership(InodeId inode, const FileDataOptions& options, DataCounte
       lease_(lease),
       layout_(layout),
       chunks_(chunks),
-      failures_(failures) {}
+      failures_(failures),
+      caller_(caller),
+      stalls_(stalls) {}
 
 void Membership::NoteSent(ChunkState& chunk, ServerId server, int64_t now) {
+  chunk.sent_ns = now;
   chunk.heard_ns.Ensure(server, now);
   answered_ns_.Ensure(server, now);
 }
@@ -42,12 +46,19 @@ void Membership::NoteAnswer(ChunkState& chunk, ServerId server, int64_t now) {
   chunk.heard_ns.Ensure(server) = answered_ns_.Ensure(server) = now;
 }
 
+int64_t Membership::MovedNanos(const ChunkState& chunk, ServerId server, int64_t asked_ns) const {
+  // The transport takes its time stamp a moment later. Resending after a broken connection takes up to a
+  // second.
+  const int64_t sent_ns = chunk.sent_ns + WriteTicker::kTickMs * kNanosPerMilli;
+  return caller_.ProgressNanos(server, std::min(sent_ns, asked_ns + PatienceNanos(options_) / 6));
+}
+
 void Membership::CheckMembers(ChunkState& chunk, int64_t now) {
   for (auto it = chunk.broken.begin(); it != chunk.broken.end();) {
     auto& [server, state] = *it;
     if (state.retrying) {
       ++it;
-    } else if (now - state.since_ns > MemberPatienceNanos(options_)) {
+    } else if (stalls_.Waited(state.since_ns, now) > MemberPatienceNanos(options_)) {
       chunk.writer->OnError(server, state.status);
       it = chunk.broken.erase(it);
     } else {
@@ -58,6 +69,7 @@ void Membership::CheckMembers(ChunkState& chunk, int64_t now) {
       ++it;
     }
   }
+  NoteMovement(chunk, now);
   DropSilent(chunk, now);
 }
 
@@ -108,12 +120,14 @@ void Membership::ApplyConfiguration(ChunkState& chunk, const ChunkPlace& place) 
   chunk.retry_at_ns = monitor_.Now() + kMasterRetryNanos;  // not again at once, unless there is progress
   chunk.master_status = Status::Ok();
   chunk.committed_durable_seq = 0;
+  chunks_.MarkUnsynced(chunk);
   chunk.activated = true;
   chunk.sealing_since_ns = 0;
   // The new members get a fair part of the time, once.
   if (chunk.waiting_since_ns != 0 && !std::exchange(chunk.time_extended, true)) {
-    const int64_t fair = options_.write_timeout_ms * kNanosPerMilli / 2;
+    const int64_t fair = PatienceNanos(options_) / 2;
     chunk.waiting_since_ns = std::max(chunk.waiting_since_ns, monitor_.Now() - fair);
+    chunk.asked_ns = reconfigured_ns_ = monitor_.Now();
   }
   events_.Settle(chunk);
 }
@@ -165,7 +179,7 @@ void Membership::OnReconfigureAnswer(ChunkId id, Epoch asked, const Result<Chunk
   if (!place.ok()) {
     if (EndsLease(place.code())) return lease_.Lose(place.status());
     chunk->master_status = place.status();
-    chunk->retry_at_ns = monitor_.Now() + kMasterRetryNanos;
+    chunk->retry_at_ns = monitor_.Now() + MasterRetryNanos(chunks_.unconfirmed_chunks());
   } else if (place->config.epoch <= chunk->writer->config().epoch) {
     chunk->retry_at_ns = monitor_.Now() + kMasterRetryNanos;  // nothing new (a notice may have been quicker)
   } else {
@@ -174,13 +188,29 @@ void Membership::OnReconfigureAnswer(ChunkId id, Epoch asked, const Result<Chunk
   monitor_.NotifyAll();
 }
 
+// A mutation that advances through a full link or a disk's queue is not stalled. Movement towards one member
+// that lacks it counts for all: they share the client's link, and may receive it through that member.
+void Membership::NoteMovement(ChunkState& chunk, int64_t now) {
+  if (chunk.waiting_since_ns == 0 || now - chunk.progress_ns() < PatienceNanos(options_) / 20) return;
+  const replication::ChunkWriter& writer = *chunk.writer;
+  // After an outage, many chunks take turns at the master.
+  if (chunk.reconfiguring && chunk.master_status.ok() && !chunk.time_extended)
+    chunk.moved_ns = std::max(chunk.moved_ns, reconfigured_ns_);
+  if (writer.below_quorum()) return;
+  for (const ServerId server : writer.seal_missing()) {  // without a seal: all live members
+    if (writer.acked_seq(server).value_or(0) > writer.done_seq() || chunk.broken.contains(server)) continue;
+    chunk.moved_ns = std::max(chunk.moved_ns, std::min(now, MovedNanos(chunk, server, chunk.asked_ns)));
+  }
+}
+
 // A chunk makes no progress: members that owe an answer and say nothing are given up while there is still
 // time to find others.
 void Membership::DropSilent(ChunkState& chunk, int64_t now) {
-  const int64_t limit = options_.write_timeout_ms * kNanosPerMilli / 3;
-  if (chunk.waiting_since_ns == 0 || now - chunk.waiting_since_ns < limit) return;
+  const int64_t limit = PatienceNanos(options_) / 3;
+  if (chunk.waiting_since_ns == 0 || stalls_.Waited(chunk.progress_ns(), now) < limit) return;
+  if (master_.Away()) return;  // there are no others, and the fault is probably in this client's network
   const auto drop_silent = [&](ServerId server, int64_t heard) {
-    const int64_t silent = now - std::max(heard, chunk.waiting_since_ns);
+    const int64_t silent = now - std::max(heard, chunk.progress_ns());
     if (silent < limit || !chunk.writer->is_live(server)) return;
     chunk.writer->OnError(server, Status(StatusCode::kTimeout,
                                          "no answer for " + std::to_string(silent / kNanosPerMilli) + " ms"));

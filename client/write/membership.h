@@ -10,6 +10,7 @@
 
 #include "client/io/data_options.h"
 #include "client/io/monitor.h"
+#include "client/io/server_caller.h"
 #include "client/io/server_directory.h"
 #include "client/layout/file_shape.h"
 #include "client/layout/layout_cache.h"
@@ -17,6 +18,7 @@
 #include "client/layout/master_port.h"
 #include "client/write/chunk_state.h"
 #include "client/write/chunk_table.h"
+#include "client/write/stall_clock.h"
 #include "client/write/write_events.h"
 #include "client/write/write_failures.h"
 
@@ -32,13 +34,16 @@ class Membership {
   Membership(InodeId inode, const FileDataOptions& options, DataCounters& counters,
              const ServerDirectory& servers, MasterPort& master, FileMonitor& monitor, const FileShape& shape,
              WriteEvents& events, LeaseState& lease, LayoutCache& layout, ChunkTable& chunks,
-             WriteFailures& failures);
+             WriteFailures& failures, const ServerCaller& caller, StallClock& stalls);
 
   void NoteSent(ChunkState& chunk, ServerId server, int64_t now) CAIRN_REQUIRES(FileRole::kLock);
   void NoteAnswer(ChunkState& chunk, ServerId server, int64_t now) CAIRN_REQUIRES(FileRole::kLock);
   bool AnsweredSince(ServerId server, int64_t since_ns) const CAIRN_REQUIRES(FileRole::kLock) {
     return answered_ns_.Find(server) > since_ns;
   }
+  // When the chunk's requests last advanced on the connection to `server`. Only those sent until shortly
+  // after `asked_ns` count, so that a trickle of later writes cannot hide a member that has stopped.
+  int64_t MovedNanos(const ChunkState& chunk, ServerId server, int64_t asked_ns) const;
   // Retries broken connections and applies time limits. This and the next three need a chunk with a writer.
   void CheckMembers(ChunkState& chunk, int64_t now) CAIRN_REQUIRES(FileRole::kLock);
   // Tells the master which members are left out.
@@ -57,6 +62,7 @@ class Membership {
       CAIRN_REQUIRES(FileRole::kLock);
   void OnReconfigureAnswer(ChunkId id, Epoch asked, const Result<ChunkPlace>& place)
       CAIRN_EXCLUDES(FileRole::kLock);
+  void NoteMovement(ChunkState& chunk, int64_t now) CAIRN_REQUIRES(FileRole::kLock);
   void DropSilent(ChunkState& chunk, int64_t now) CAIRN_REQUIRES(FileRole::kLock);
 
   const InodeId inode_;
@@ -71,9 +77,13 @@ class Membership {
   LayoutCache& layout_;
   ChunkTable& chunks_;
   WriteFailures& failures_;
+  const ServerCaller& caller_;
+  StallClock& stalls_;
 
   // When a member last answered a mutation of any chunk, or was first sent one.
   ByServer<int64_t> answered_ns_ CAIRN_GUARDED_BY(FileRole::kLock);
+  int64_t reconfigured_ns_ CAIRN_GUARDED_BY(FileRole::kLock) =
+      0;  // when a waiting chunk last got its first new configuration
 };
 
 }  // namespace cairn::client

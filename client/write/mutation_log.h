@@ -63,6 +63,9 @@ class MutationLog {
   uint64_t undone_bytes() const { return undone_bytes_; }
   uint64_t in_flight_bytes() const { return in_flight_bytes_; }  // submitted, not done
   uint64_t done_bytes() const { return done_bytes_; }            // done, not released
+  // Numbers of the oldest mutations in these states; 0: there is none.
+  uint64_t first_undone() const { return all_done() ? 0 : entries_[done_].number; }
+  uint64_t first_unsubmitted() const { return not_submitted() == 0 ? 0 : entries_[submitted_].number; }
   // Whether every mutation up to this number is done.
   bool DoneThrough(uint64_t number) const { return all_done() || entries_[done_].number > number; }
 

@@ -40,19 +40,16 @@ IdleSeals Sealer::SealIdle(int64_t idle_ms) {
   if (lease_.detached()) return {.closed = true};
   if (!lease_.writing() || !lease_.lost().ok() || monitor_.shut_down()) return {};
   const int64_t now = monitor_.Now();
-  bool open = announcer_.busy();
-  bool failed = false;
+  bool open = announcer_.busy() || !chunks_.AllClean();
+  const bool failed = !chunks_.failed().empty();
   if (lease_.closing()) {  // to give the lease back was begun, and the master could not be told or a quorum
                            // was missing: it may be tried again
-    for (const auto& [index, chunk] : chunks_) {
-      open |= !chunk.clean();
-      failed |= chunk.failed && !chunk.clean();
-    }
     return {.closed = !open && !pacer_.flushing(), .to_tell = false, .failed = failed, .unfinished = true};
   }
-  for (auto& [index, chunk] : chunks_) {
-    if (!chunk.clean()) open = true;
-    failed |= chunk.failed && !chunk.clean();
+  // Each open chunk was written since the last few calls, so this costs a constant amount per write.
+  const std::vector<uint64_t> indexes(chunks_.open().begin(), chunks_.open().end());
+  for (const uint64_t index : indexes) {
+    ChunkState& chunk = chunks_.at(index);
     ChunkWriter* writer = chunk.writer.get();
     if (writer == nullptr || writer->never_begun()) continue;  // given back with the lease as never begun
     if (!chunk.clean() || now - chunk.last_logged_ns < idle_ms * kNanosPerMilli || chunk.taking_back) {
@@ -62,7 +59,7 @@ IdleSeals Sealer::SealIdle(int64_t idle_ms) {
     }
     if (!SealChunk(chunk)) open = true;
   }
-  SendSeals();
+  SendSeals(indexes);
   return {.closed = !open, .to_tell = commits_.has_seals(), .failed = failed};
 }
 
@@ -76,15 +73,17 @@ void Sealer::SealForReads(ChunkState& chunk) {
   if (writer == nullptr || writer->never_begun() || writer->sealing() || !chunk.clean() || chunk.taking_back)
     return;
   (void)SealChunk(chunk);
-  SendSeals();
+  SendSeals(chunk);
 }
 
-void Sealer::SendSeals() {
+void Sealer::SendSeals(std::span<const uint64_t> indexes) {
   std::map<ServerId, std::vector<wire::SealItem>> by_server;
-  for (auto& [index, chunk] : chunks_) {
+  for (const uint64_t index : indexes) {
+    ChunkState& chunk = chunks_.at(index);
     if (chunk.writer == nullptr || !chunk.writer->sealing()) continue;
     for (const ChunkWriter::SealSend& send : chunk.writer->TakeSealSends()) {
       by_server[send.server].push_back({chunk.place.chunk, send.stamp});
+      chunk.sent_ns = monitor_.Now();
     }
   }
   const int64_t deadline = monitor_.Now() + options_.laggard_timeout_ms * kNanosPerMilli;
@@ -111,14 +110,34 @@ void Sealer::SendSeals() {
   }
 }
 
+int64_t Sealer::MovedNanos(const ChunkState& chunk, int64_t asked_ns) const {
+  int64_t moved_ns = 0;
+  for (const ServerId server : chunk.writer->seal_missing())
+    moved_ns = std::max(moved_ns, membership_.MovedNanos(chunk, server, asked_ns));
+  return moved_ns;
+}
+
+bool Sealer::MemberIsCatchingUp(const ChunkState& chunk) const {
+  const int64_t now = monitor_.Now();
+  // If nobody waits, there is also time for TCP to retransmit.
+  const bool awaited = lease_.closing() || chunk.has_unsent();
+  const int64_t since_ns = now - (awaited ? 1 : 3) * options_.seal_grace_ms * kNanosPerMilli;
+  return std::ranges::any_of(chunk.writer->seal_missing(), [&](ServerId server) {
+    if (servers_.laggards().Slow(server, now) || (awaited && gatherer_.IsLate(server, now))) return false;
+    return chunk.heard_ns.Find(server) > since_ns || membership_.MovedNanos(chunk, server, now) > since_ns;
+  });
+}
+
 void Sealer::FinishIfOverdue(ChunkState& chunk) {
   if (SealOverdue(chunk)) FinishIdleSeal(chunk);
 }
 
 bool Sealer::AllSealed(bool settled) const {
   const int64_t now = monitor_.Now();
-  for (const auto& [index, chunk] : chunks_) {
-    if (!chunk.clean() || chunk.taking_back) return false;
+  if (!chunks_.AllClean()) return false;
+  for (const uint64_t index : chunks_.open()) {
+    const ChunkState& chunk = chunks_.at(index);
+    if (chunk.taking_back) return false;
     const ChunkWriter* writer = chunk.writer.get();
     if (writer == nullptr || writer->never_begun()) continue;
     if (!writer->sealed()) return false;
@@ -160,7 +179,7 @@ void Sealer::OnSealReply(ServerId server, const std::vector<wire::SealItem>& ite
 bool Sealer::SealChunk(ChunkState& chunk) {
   ChunkWriter& writer = *chunk.writer;
   if (!writer.sealing()) {
-    chunk.sealing_since_ns = monitor_.Now();
+    chunk.sealing_since_ns = chunk.asked_ns = monitor_.Now();
     chunk.sealed_length = chunk.length;
   }
   if (!writer.sealed() && (writer.below_quorum() || writer.fenced_by_quorum())) {
@@ -177,15 +196,17 @@ bool Sealer::SealChunk(ChunkState& chunk) {
 bool Sealer::SealOverdue(const ChunkState& chunk) const {
   if (lease_.closing() && !chunk.has_unsent()) return false;
   if (chunk.sealing_since_ns == 0 || chunk.writer == nullptr || !chunk.writer->sealed()) return false;
-  return chunk.writer->seal_settled() ||
-         monitor_.Now() - chunk.sealing_since_ns >= options_.seal_grace_ms * kNanosPerMilli;
+  if (chunk.writer->seal_settled()) return true;
+  const int64_t waited = monitor_.Now() - chunk.sealing_since_ns;
+  if (waited < options_.seal_grace_ms * kNanosPerMilli) return false;
+  return waited >= PatienceNanos(options_) / (chunk.has_unsent() ? 10 : 1) || !MemberIsCatchingUp(chunk);
 }
 
 void Sealer::FinishIdleSeal(ChunkState& chunk) {
   const ChunkWriter& writer = *chunk.writer;
   SealedChunk seal{.chunk = chunk.place.chunk, .stamp = writer.seal_stamp(), .carriers = writer.carriers()};
   // Without what was written since and waits for the chunk to be opened again.
-  budget_.FreeThrough(chunk.log, writer.last_seq());
+  budget_.FreeThrough(chunk, writer.last_seq());
   seal.length = chunk.sealed_length;
   NoteSealed(chunk, &seal);
   chunk.sealed_durable = writer.durable_seq() >= writer.last_seq();
@@ -200,12 +221,8 @@ void Sealer::FinishIdleSeal(ChunkState& chunk) {
   chunk.heard_ns.clear();
   chunk.held_sends.clear();
   commits_.AddSeal(std::move(seal));
-  if (chunk.log.empty() && chunk.dirty.empty()) {
-    chunk.waiting_since_ns = 0;
-    chunks_.MarkIdle(chunk);
-  } else {
-    window_.Pump(chunk);
-  }
+  if (chunk.log.empty()) chunk.waiting_since_ns = 0;
+  window_.Pump(chunk);
 }
 
 }  // namespace cairn::client

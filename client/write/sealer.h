@@ -46,7 +46,13 @@ class Sealer {
   // Counts a small read of an open chunk, and seals it after many without a write.
   void SealForReads(ChunkState& chunk) CAIRN_REQUIRES(FileRole::kLock);
   // Sends the seal requests that the chunks' writers have ready.
-  void SendSeals() CAIRN_REQUIRES(FileRole::kLock);
+  void SendSeals(std::span<const uint64_t> indexes) CAIRN_REQUIRES(FileRole::kLock);
+  void SendSeals(const ChunkState& chunk) CAIRN_REQUIRES(FileRole::kLock) { SendSeals({&chunk.index, 1}); }
+  // When a request last advanced towards a member that has not confirmed the seal. See
+  // Membership::MovedNanos.
+  int64_t MovedNanos(const ChunkState& chunk, int64_t asked_ns) const CAIRN_REQUIRES(FileRole::kLock);
+  // Whether such a member is only behind on a full link. Closing the chunk without it would cost a repair.
+  bool MemberIsCatchingUp(const ChunkState& chunk) const CAIRN_REQUIRES(FileRole::kLock);
   // Closes an idle chunk that W members have sealed, once the others have had their time.
   void FinishIfOverdue(ChunkState& chunk) CAIRN_REQUIRES(FileRole::kLock);
   // Is all that was written on a quorum, and sealed there? With `settled` also at everybody else from whom an

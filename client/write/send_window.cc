@@ -1,7 +1,9 @@
 #include "client/write/send_window.h"
 
+#include <algorithm>
 #include <cstdint>
 #include <memory>
+#include <utility>
 #include <vector>
 
 #include "common/checksum.h"
@@ -11,6 +13,9 @@ namespace {
 
 using replication::ChunkWriter;
 using replication::MutationKind;
+
+// What direct writes may send out of turn between two other mutations, which must not starve.
+constexpr uint64_t kOvertakeBytes = 128u << 10;
 
 }  // namespace
 
@@ -31,66 +36,81 @@ SendWindow::SendWindow(const FileDataOptions& options, DataCounters& counters, F
       sender_(sender) {}
 
 void SendWindow::Pump(ChunkState& chunk) {
-  if (!lease_.writing() || !lease_.lost().ok() || chunk.log.empty() || chunk.index >= shape_.shrinking_from())
-    return;
-  if (chunk.writer == nullptr) {
-    if (chunk.log.all_done()) return;
-    if (!chunk.writable_under(lease_.epoch())) return announcer_.Announce(chunk.index);
-    replication::WriterOptions options;
-    options.config = chunk.place.config;
-    options.window_bytes = options_.window_bytes;
-    options.pending_bytes = 2 * options_.window_bytes + kSlotBytes;
-    options.laggard_bytes = options_.laggard_bytes;
-    chunk.writer = std::make_unique<ChunkWriter>(chunk.place.chunk, options);
-    chunks_.MarkUnsynced(chunk);
-    chunk.last_done_seq = chunk.writer->done_seq();
-    pacer_.LeaveOutSlow(chunk);
+  chunk.blocked = false;
+  chunk.needs_pump = chunk.index >= shape_.shrinking_from();
+  if (lease_.writing() && lease_.lost().ok() && !chunk.log.empty() && !chunk.needs_pump) {
+    if (chunk.writer == nullptr && !chunk.log.all_done()) OpenWriter(chunk);
+    if (chunk.writer != nullptr) {
+      Submit(chunk);
+      sender_.SendReady(chunk);
+    }
   }
-  while (LoggedMutation* next = chunk.log.NextToSubmit()) {
-    const uint64_t bytes = next->staged != nullptr ? next->length : next->data.size();
-    if (pacer_.Paced()) {
-      window_blocked_ = true;
-      break;
-    }
-    // What is staged is no memory here; CopyParts bounds it.
-    if (budget_.in_flight_bytes() != 0 &&
-        budget_.in_flight_bytes() + next->data.size() > options_.window_bytes) {
-      window_blocked_ = true;
-      break;
-    }
-    Result<uint64_t> seq = chunk.writer->Submit(bytes);
-    if (!seq.ok()) break;  // its own bounds; tried again after the next answer
-    if (next->kind == MutationKind::kWrite && next->checksums.empty()) {
-      next->checksums = ChecksumRange(chunk.place.chunk, next->offset, next->data.bytes);
-    }
-    budget_.OnSubmitted(next->data.size());
-    if (chunk.log.in_flight() == 0) chunk.waiting_since_ns = monitor_.Now();
-    chunk.log.SetSeq(*seq);
-    ++counters_.mutations;
-    // The next chunks are placed before the stream gets there.
-    if (next->offset + next->length > shape_.chunk_bytes() / 2) announcer_.Announce(chunk.index + 1);
-  }
-  sender_.SendReady(chunk);
+  chunks_.Update(chunk);
 }
 
 void SendWindow::PumpBlocked() {
-  if (!window_blocked_) return;
-  window_blocked_ = false;
-  for (uint64_t index : chunks_.active()) {
-    ChunkState& chunk = chunks_.at(index);
-    if (chunk.writer == nullptr || chunk.log.not_submitted() == 0) continue;
-    Pump(chunk);
-    if (window_blocked_) return;
+  while (ChunkState* chunk = chunks_.OldestBlocked()) {
+    const uint64_t number = chunk->log.first_unsubmitted();
+    Pump(*chunk);
+    if (chunk->blocked && chunk->log.first_unsubmitted() == number) return;
   }
 }
 
 void SendWindow::LogAndPumpAll() {
-  const std::vector<uint64_t> active(chunks_.active().begin(), chunks_.active().end());
-  for (uint64_t index : active) {
+  const std::vector<uint64_t> buffered(chunks_.buffered().begin(), chunks_.buffered().end());
+  for (uint64_t index : buffered) {
     ChunkState& chunk = chunks_.at(index);
     buffer_.LogDirty(chunk, true);
     Pump(chunk);
   }
+}
+
+void SendWindow::OpenWriter(ChunkState& chunk) {
+  if (!chunk.writable_under(lease_.epoch())) return announcer_.Announce(chunk.index);
+  replication::WriterOptions options;
+  options.config = chunk.place.config;
+  options.window_bytes = options_.window_bytes;
+  options.pending_bytes = 2 * options_.window_bytes + kSlotBytes;
+  options.laggard_bytes = options_.laggard_bytes;
+  chunk.writer = std::make_unique<ChunkWriter>(chunk.place.chunk, std::move(options));
+  chunk.last_done_seq = chunk.writer->done_seq();
+  pacer_.LeaveOutSlow(chunk);
+}
+
+void SendWindow::Submit(ChunkState& chunk) {
+  if (chunk.log.not_submitted() == 0 || chunk.writer->sealing()) return;
+  chunks_.Update(chunk);  // so that it does not queue behind itself
+  const SharedWindow::Share share = budget_.share();
+  while (LoggedMutation* next = chunk.log.NextToSubmit()) {
+    const uint64_t bytes = next->data.size();  // what is staged is no memory here; CopyParts bounds it
+    const bool fits =
+        budget_.in_flight_bytes() == 0 || budget_.in_flight_bytes() + bytes <= share.window_bytes;
+    const bool in_turn = !pacer_.Paced(share) && fits && !chunks_.BlockedBefore(next->number);
+    const bool overtakes = next->number <= chunk.urgent_number && overtaken_bytes_ + bytes <= kOvertakeBytes;
+    chunk.blocked = !in_turn && !overtakes;
+    if (chunk.blocked) return;
+    const Result<uint64_t> seq = chunk.writer->Submit(next->staged != nullptr ? next->length : bytes);
+    if (!seq.ok()) return;  // its own bounds; tried again after the next answer
+    overtaken_bytes_ = in_turn ? 0 : overtaken_bytes_ + bytes;
+    if (next->kind == MutationKind::kWrite && next->checksums.empty()) {
+      next->checksums = ChecksumRange(chunk.place.chunk, next->offset, next->data.bytes);
+    }
+    budget_.OnSubmitted(bytes);
+    if (chunk.log.in_flight() == 0) chunk.waiting_since_ns = chunk.asked_ns = monitor_.Now();
+    chunk.log.SetSeq(*seq);
+    chunks_.MarkUnsynced(chunk);
+    ++counters_.mutations;
+    AnnounceAhead(chunk, *next);
+  }
+}
+
+// The next chunks are placed before a stream gets there.
+void SendWindow::AnnounceAhead(ChunkState& chunk, const LoggedMutation& mutation) {
+  const uint64_t end = mutation.offset + mutation.length;
+  const bool follows = std::exchange(chunk.submitted_end, end) == mutation.offset;
+  const bool large = mutation.length >= std::min(kSlotBytes, shape_.chunk_bytes() / 4);
+  chunk.streaming = (follows || large) && end > shape_.chunk_bytes() / 2;
+  if (chunk.streaming) announcer_.Announce(chunk.index + 1);
 }
 
 }  // namespace cairn::client

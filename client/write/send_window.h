@@ -1,5 +1,5 @@
 // Bounds the bytes that one file has in flight. Opens a chunk when its first mutation is due, and submits
-// logged mutations to its ChunkWriter as room allows.
+// logged mutations to its ChunkWriter as room allows, oldest first. Small direct writes may overtake.
 //
 // Thread-safety: guarded by the file lock (client/io/monitor.h).
 #pragma once
@@ -32,6 +32,10 @@ class SendWindow {
   void LogAndPumpAll() CAIRN_REQUIRES(FileRole::kLock);
 
  private:
+  void OpenWriter(ChunkState& chunk) CAIRN_REQUIRES(FileRole::kLock);
+  void Submit(ChunkState& chunk) CAIRN_REQUIRES(FileRole::kLock);
+  void AnnounceAhead(ChunkState& chunk, const LoggedMutation& mutation) CAIRN_REQUIRES(FileRole::kLock);
+
   const FileDataOptions& options_;
   DataCounters& counters_;
   FileMonitor& monitor_;
@@ -44,7 +48,7 @@ class SendWindow {
   LaggardPacer& pacer_;
   MutationSender& sender_;
 
-  bool window_blocked_ CAIRN_GUARDED_BY(FileRole::kLock) = false;  // some chunk waits for room
+  uint64_t overtaken_bytes_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;  // since a mutation last left in its turn
 };
 
 }  // namespace cairn::client

@@ -26,15 +26,17 @@ uint64_t RecentBytes::At(int64_t now_ns) const {
 SharedWindow::Share SharedWindow::ShareOf(const RecentBytes& own, bool sending, int64_t now_ns) const {
   const auto senders = static_cast<uint64_t>(std::max<int64_t>(1, senders_ + (sending ? 0 : 1)));
   const MutexLock lock(mu_);
-  const uint64_t equal = std::max(floors_.total_bytes, confirmed_.At(now_ns)) / senders;
+  const uint64_t total = std::max(floors_.total_bytes, confirmed_.At(now_ns));
   // Stalled files must not shrink the window of a fast one. Behind a common bottleneck a round trip takes a
   // whole horizon, so half of the file's own bytes soon falls below the equal share.
-  const uint64_t measured = std::max(equal, own.At(now_ns) / 2);
+  const uint64_t measured = std::max(total / senders, own.At(now_ns) / 2);
   const uint64_t most = std::max(floors_.mutation_bytes, most_bytes_ / senders);
   const uint64_t window = std::clamp(measured, floors_.mutation_bytes, most);
+  // Several mutations must be under way to keep the link busy while others are stored and answered.
+  const uint64_t mutation = std::min({total / 8, measured / 2, window});
   return {.window_bytes = window,
           .dirty_bytes = std::min(kBufferedShares * window, most),
-          .mutation_bytes = std::max(floors_.mutation_bytes, std::bit_floor(window / 2))};
+          .mutation_bytes = std::max(floors_.mutation_bytes, std::bit_floor(mutation))};
 }
 
 void SharedWindow::OnConfirmed(uint64_t bytes, int64_t now_ns) {

@@ -26,6 +26,7 @@ void WriteBuffer::Add(ChunkState& chunk, uint64_t in_chunk, std::span<const std:
   const size_t n = piece.size();
   const uint64_t fresh = chunk.dirty.Write(in_chunk, piece);
   budget_.Release(n - fresh);
+  chunks_.Update(chunk);
   const bool many = chunk.dirty.count() > 1 && chunk.dirty.bytes() >= kSlotBytes;
   if (many || chunk.dirty.count() >= kMaxHeldExtents) {
     LogDirty(chunk, true);
@@ -35,17 +36,28 @@ void WriteBuffer::Add(ChunkState& chunk, uint64_t in_chunk, std::span<const std:
 }
 
 void WriteBuffer::LogDirty(ChunkState& chunk, bool all) {
-  for (ReadyExtent& ready : chunk.dirty.Take(all)) {
-    const uint64_t length = ready.data.size();
-    Log(chunk, MutationKind::kWrite, ready.offset, length, std::move(ready.data));
+  for (ReadyExtent& ready : chunk.dirty.Take(all)) LogWrite(chunk, ready.offset, std::move(ready.data));
+  chunks_.Update(chunk);
+}
+
+void WriteBuffer::LogWrite(ChunkState& chunk, uint64_t offset, net::SharedBytes data) {
+  const uint64_t step = data.size() <= kBlockBytes ? kBlockBytes : budget_.share().mutation_bytes;
+  for (;;) {
+    // Parts end on block boundaries, and none is shorter than a step.
+    const uint64_t length = WholeBlocks(offset) + step - offset;
+    if (data.size() < length + step) break;
+    Log(chunk, MutationKind::kWrite, offset, length, {data.bytes.first(length), data.owner});
+    data.bytes = data.bytes.subspan(length);
+    offset += length;
   }
+  const uint64_t rest = data.size();
+  Log(chunk, MutationKind::kWrite, offset, rest, std::move(data));
 }
 
 void WriteBuffer::Log(ChunkState& chunk, replication::MutationKind kind, uint64_t offset, uint64_t length,
                       net::SharedBytes data, std::shared_ptr<StagedPiece> staged) {
   tails_.Keep(chunk, kind, offset, length, data.bytes);
   if (chunk.waiting_since_ns == 0) chunk.waiting_since_ns = monitor_.Now();
-  chunks_.MarkActive(chunk);
   chunk.last_logged_ns = monitor_.Now();
   chunk.reads_since = 0;
   logged_bytes_ += data.size();
@@ -54,6 +66,7 @@ void WriteBuffer::Log(ChunkState& chunk, replication::MutationKind kind, uint64_
     chunk.allocated = std::min(WholeBlocks(chunk.length), chunk.allocated + WholeBlocks(length));
   }
   if (kind == MutationKind::kTruncate) {
+    last_truncation_number_ = next_number_;
     chunk.length = offset;
     chunk.allocated = std::min(WholeBlocks(chunk.length), chunk.allocated);
   }
@@ -62,13 +75,16 @@ void WriteBuffer::Log(ChunkState& chunk, replication::MutationKind kind, uint64_
   if (staged != nullptr) mutation.checksums = staged->checksums;
   mutation.staged = std::move(staged);
   chunk.log.Push(std::move(mutation));
+  chunks_.Update(chunk);
 }
 
 void WriteBuffer::LogTruncationFirst(ChunkState& chunk, uint64_t length) {
   chunk.log.PushFront(
       {.kind = replication::MutationKind::kTruncate, .offset = length, .number = next_number_++});
   if (chunk.waiting_since_ns == 0) chunk.waiting_since_ns = monitor_.Now();
-  chunks_.MarkActive(chunk);
+  last_truncation_number_ = last_number();
+  chunk.needs_pump = true;
+  chunks_.Update(chunk);
 }
 
 void WriteBuffer::Drop(ChunkState& chunk) {
@@ -79,6 +95,8 @@ void WriteBuffer::Drop(ChunkState& chunk) {
   chunk.waiting_since_ns = 0;
   chunk.sealing_since_ns = 0;
   chunk.activated = false;
+  chunk.blocked = false;
+  chunks_.Update(chunk);
 }
 
 void WriteBuffer::MeasureRate(int64_t now) {

@@ -25,6 +25,8 @@ class WriteBuffer {
       CAIRN_REQUIRES(FileRole::kLock);
   // Logs all dirty extents, or only those that reach the end of their slot.
   void LogDirty(ChunkState& chunk, bool all) CAIRN_REQUIRES(FileRole::kLock);
+  // Appends a write, in several mutations if one would occupy a slow link for long.
+  void LogWrite(ChunkState& chunk, uint64_t offset, net::SharedBytes data) CAIRN_REQUIRES(FileRole::kLock);
   // Appends one mutation.
   void Log(ChunkState& chunk, replication::MutationKind kind, uint64_t offset, uint64_t length,
            net::SharedBytes data, std::shared_ptr<StagedPiece> staged = nullptr)
@@ -37,6 +39,7 @@ class WriteBuffer {
   // How fast the file was written in about the last second.
   uint64_t bytes_per_second() const CAIRN_REQUIRES(FileRole::kLock) { return bytes_per_second_; }
   uint64_t last_number() const CAIRN_REQUIRES(FileRole::kLock) { return next_number_ - 1; }
+  uint64_t last_truncation_number() const CAIRN_REQUIRES(FileRole::kLock) { return last_truncation_number_; }
 
  private:
   FileMonitor& monitor_;
@@ -45,6 +48,7 @@ class WriteBuffer {
   TailKeeper& tails_;
 
   uint64_t next_number_ CAIRN_GUARDED_BY(FileRole::kLock) = 1;
+  uint64_t last_truncation_number_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;
   uint64_t logged_bytes_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;  // since rate_since_ns_
   int64_t rate_since_ns_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;
   uint64_t bytes_per_second_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;

@@ -18,29 +18,51 @@ bool FailsAtOnce(StatusCode code) {
          code == StatusCode::kInvalidArgument;
 }
 
+bool MemberIsFull(const ChunkState& chunk) {
+  return chunk.writer != nullptr &&
+         std::ranges::any_of(chunk.writer->dropped(), [](const MemberProblem& problem) {
+           return problem.status.code() == StatusCode::kNoSpace;
+         });
+}
+
+// Refused by the master, or below the quorum because disks are full and there is no replacement.
+bool IsHopeless(const ChunkState& chunk) {
+  if (chunk.master_status.ok()) return false;
+  return FailsAtOnce(chunk.master_status.code()) || (MemberIsFull(chunk) && chunk.writer->below_quorum());
+}
+
+// False while the chunk only queues behind others of the file, which then tell whether there is progress.
+bool WaitsForAnswer(const ChunkState& chunk) {
+  if (chunk.waiting_since_ns == 0) return false;
+  if (chunk.writer == nullptr) return !chunk.announce_queued || !chunk.master_status.ok();
+  return chunk.log.in_flight() != 0 || chunk.writer->sealing();
+}
+
+// The servers are there and refuse: this is no outage that a long timeout is meant to bridge.
+bool IsRefused(const ChunkState& chunk) {
+  if (chunk.writer == nullptr) return chunk.master_status.code() == StatusCode::kDamaged;
+  return chunk.last_drop.code() == StatusCode::kNoSpace || chunk.last_drop.code() == StatusCode::kIoError;
+}
+
 }  // namespace
 
 WriteFailures::WriteFailures(InodeId inode, const FileDataOptions& options, FileMonitor& monitor,
-                             ChunkTable& chunks, WriteBudget& budget)
-    : inode_(inode), options_(options), monitor_(monitor), chunks_(chunks), budget_(budget) {}
+                             ChunkTable& chunks, WriteBudget& budget, StallClock& stalls)
+    : inode_(inode),
+      options_(options),
+      monitor_(monitor),
+      chunks_(chunks),
+      budget_(budget),
+      stalls_(stalls) {}
 
-std::optional<Status> WriteFailures::Stalled(const ChunkState& chunk, int64_t now) const {
-  if (chunk.waiting_since_ns == 0) return std::nullopt;
-  // Waits behind other chunks of the file: those tell. Not when it waits for its own seal, which began while
-  // it was idle.
-  const bool sealing = chunk.writer != nullptr && chunk.writer->sealing();
-  if (chunk.writer != nullptr && chunk.log.in_flight() == 0 && !sealing) return std::nullopt;
-  const bool timed_out = now - chunk.waiting_since_ns >= options_.write_timeout_ms * kNanosPerMilli;
-  bool full = false;
-  if (chunk.writer != nullptr) {
-    for (const MemberProblem& problem : chunk.writer->dropped()) {
-      full = full || problem.status.code() == StatusCode::kNoSpace;
-    }
-  }
-  // Below the quorum because disks are full, and the master has no replacement: waiting does not help.
-  const bool hopeless = FailsAtOnce(chunk.master_status.code()) ||
-                        (full && chunk.writer->below_quorum() && !chunk.master_status.ok());
-  if (!timed_out && !hopeless) return std::nullopt;
+std::optional<Status> WriteFailures::Stalled(const ChunkState& chunk) const {
+  if (!WaitsForAnswer(chunk)) return std::nullopt;
+  const int64_t timeout_ms = IsRefused(chunk) ? PatienceMs(options_) : options_.write_timeout_ms;
+  if (!IsHopeless(chunk) && !stalls_.Expired(chunk.progress_ns(), timeout_ms)) return std::nullopt;
+  return Describe(chunk);
+}
+
+Status WriteFailures::Describe(const ChunkState& chunk) const {
   if (chunk.writer == nullptr) {
     if (!chunk.master_status.ok()) {
       return chunk.master_status.WithContext("write refused: chunk " + std::to_string(chunk.index) +
@@ -49,14 +71,14 @@ std::optional<Status> WriteFailures::Stalled(const ChunkState& chunk, int64_t no
     return Status(StatusCode::kNoQuorum, "write refused: chunk " + std::to_string(chunk.index) +
                                              " could not be opened for writing: no answer from the master");
   }
-  Status status = sealing ? chunk.writer->SealError() : chunk.writer->QuorumError("write");
+  Status status = chunk.writer->sealing() ? chunk.writer->SealError() : chunk.writer->QuorumError("write");
   StatusCode code = status.code();
   std::string message = status.message();
   if (!chunk.master_status.ok()) {
     message += "; " + chunk.master_status.message();
     if (FailsAtOnce(chunk.master_status.code())) code = chunk.master_status.code();
   }
-  if (full) code = StatusCode::kNoSpace;
+  if (MemberIsFull(chunk)) code = StatusCode::kNoSpace;
   if (chunk.writer->dropped().empty() &&
       !chunk.last_drop.ok()) {  // just reconfigured: nobody had time to refuse again
     message += "; before the last change of members: " + chunk.last_drop.message();
@@ -65,40 +87,53 @@ std::optional<Status> WriteFailures::Stalled(const ChunkState& chunk, int64_t no
   return Status(code, std::move(message));
 }
 
-Status WriteFailures::Check(ChunkState& chunk, int64_t now) {
-  const std::optional<Status> stalled = Stalled(chunk, now);
-  if (!stalled) return Status::Ok();
-  Note(chunk, *stalled);
-  return *stalled;
+void WriteFailures::Watch(ChunkState& chunk, int64_t now) {
+  if (const std::optional<Status> stalled = Stalled(chunk))
+    return IsHopeless(chunk) || IsRefused(chunk) ? Note(chunk, *stalled) : MarkFailed(chunk, *stalled);
+  if (!WaitsForAnswer(chunk) || stalls_.Waited(chunk.progress_ns(), now) < PatienceNanos(options_)) return;
+  if (&chunk == chunks_.OldestUnconfirmed() && !std::exchange(chunk.stall_logged, true))
+    CAIRN_LOG(Warning, "inode {}: still trying: {}", ToString(inode_), Describe(chunk).message());
 }
 
-Status WriteFailures::CheckAll() {
-  const int64_t now = monitor_.Now();
-  for (uint64_t index : chunks_.active()) CAIRN_RETURN_IF_ERROR(Check(chunks_.at(index), now));
+Status WriteFailures::Check(ChunkState& chunk) {
+  if (const std::optional<Status> stalled = Stalled(chunk)) {
+    Note(chunk, *stalled);
+    return *stalled;
+  }
+  if (std::exchange(chunk.failed, false)) chunks_.Update(chunk);  // it was given more time
   return Status::Ok();
 }
 
-void WriteFailures::Note(ChunkState& chunk, const Status& status) {
+Status WriteFailures::CheckAll() {
+  while (!chunks_.failed().empty()) CAIRN_RETURN_IF_ERROR(Check(chunks_.at(*chunks_.failed().begin())));
+  ChunkState* oldest = chunks_.OldestUnconfirmed();
+  return oldest == nullptr ? Status::Ok() : Check(*oldest);
+}
+
+void WriteFailures::MarkFailed(ChunkState& chunk, const Status& status) {
   budget_.SetAside();
-  if (chunk.failed) return;
-  chunk.failed = true;
-  CAIRN_LOG(Error, "inode {}: {}", ToString(inode_), status.ToString());
-  ++write_error_.number;
-  write_error_.status = status;
+  if (std::exchange(chunk.failed, true)) return;
+  if (chunks_.failed().empty()) CAIRN_LOG(Error, "inode {}: {}", ToString(inode_), status.ToString());
+  chunks_.Update(chunk);
+  last_failure_ = status;
   monitor_.NotifyAll();
+}
+
+void WriteFailures::Note(ChunkState& chunk, const Status& status) {
+  MarkFailed(chunk, status);
+  if (std::exchange(chunk.failure_told, true)) return;
+  ++write_error_.number;
+  write_error_.status = last_failure_ = status;
 }
 
 void WriteFailures::NoteDataLost() {
   // Why it could not be written (disks are full, for example) says more than that it is gone, and may not
   // have been told yet.
-  const bool failed = std::any_of(chunks_.active().begin(), chunks_.active().end(),
-                                  [&](uint64_t index) { return chunks_.at(index).failed; });
-  const bool known = failed && !write_error_.status.ok();
+  const bool known = !chunks_.failed().empty();
   const std::string lost = "the lease was lost with " + std::to_string(budget_.dirty_bytes()) +
                            " buffered bytes that the write quorum had not confirmed";
-  write_error_.status = known
-                            ? Status(write_error_.status.code(), write_error_.status.message() + "; " + lost)
-                            : Status(StatusCode::kIoError, lost);
+  write_error_.status = known ? Status(last_failure_.code(), last_failure_.message() + "; " + lost)
+                              : Status(StatusCode::kIoError, lost);
   ++write_error_.number;
 }
 

@@ -1,31 +1,35 @@
 #include "client/write/write_pipeline.h"
 
-#include <vector>
+#include <algorithm>
+#include <set>
 
 namespace cairn::client {
 namespace {
 
 using replication::ChunkWriter;
 
+// Active chunks take turns beyond this number. Replies drive them; the tick only retries and checks times.
+constexpr size_t kChunksPerTick = 256;
+
 }  // namespace
 
 WritePipeline::WritePipeline(const Ports& ports)
-    : options_(ports.options),
-      monitor_(ports.monitor),
+    : monitor_(ports.monitor),
       shape_(ports.shape),
       lease_(ports.lease),
-      chunks_(ports.pool, ports.layout),
-      budget_(ports.dirty_budget, ports.monitor),
+      chunks_(ports.pool, ports.counters, ports.layout),
+      budget_(ports.options, ports.dirty_budget, ports.window, ports.monitor, chunks_),
       commits_(ports.shape, ports.lease, ports.layout, chunks_),
       tails_(ports.written),
       ticker_(ports.monitor, *this, chunks_),
+      stalls_(ports.options, ports.master, ports.monitor, ticker_),
       buffer_(ports.monitor, chunks_, budget_, tails_),
       places_(ports.shape, ports.lease, ports.layout, chunks_, tails_, ticker_, buffer_),
-      failures_(ports.inode, ports.options, ports.monitor, chunks_, budget_),
+      failures_(ports.inode, ports.options, ports.monitor, chunks_, budget_, stalls_),
       announcer_(ports.inode, ports.master, ports.monitor, ports.shape, *this, ports.lease, ports.layout,
-                 chunks_, commits_),
+                 chunks_, commits_, ports.transport),
       membership_(ports.inode, ports.options, ports.counters, ports.servers, ports.master, ports.monitor,
-                  ports.shape, *this, ports.lease, ports.layout, chunks_, failures_),
+                  ports.shape, *this, ports.lease, ports.layout, chunks_, failures_, ports.caller, stalls_),
       take_back_(ports.inode, ports.options, ports.servers, ports.master, ports.monitor, ports.shape, *this,
                  ports.caller, ports.lease, chunks_, buffer_, membership_),
       pacer_(ports.options, ports.servers, ports.transport, ports.monitor, chunks_, budget_, membership_),
@@ -36,14 +40,15 @@ WritePipeline::WritePipeline(const Ports& ports)
       flusher_(ports.transport, ports.monitor, ports.shape, ports.lease, chunks_, commits_, ticker_, buffer_,
                failures_, pacer_, window_),
       syncer_(ports.options, ports.transport, ports.monitor, *this, ports.caller, ports.lease, ports.layout,
-              chunks_, commits_, membership_, flusher_),
+              chunks_, commits_, membership_, flusher_, stalls_),
       sealer_(ports.options, ports.servers, ports.gatherer, ports.monitor, *this, ports.lease, ports.layout,
               chunks_, budget_, commits_, tails_, announcer_, membership_, take_back_, pacer_, window_),
       closer_(ports.options, ports.transport, ports.gatherer, ports.monitor, ports.lease, chunks_, budget_,
-              commits_, tails_, buffer_, failures_, announcer_, membership_, pacer_, window_, sealer_),
+              commits_, tails_, buffer_, failures_, announcer_, membership_, pacer_, window_, sealer_,
+              stalls_),
       writer_(ports.options, ports.counters, ports.pool, ports.monitor, ports.shape, ports.changes,
               ports.lease, ports.layout, chunks_, budget_, commits_, ticker_, buffer_, places_, failures_,
-              announcer_, window_),
+              announcer_, window_, stalls_),
       view_(ports.monitor, ports.shape, ports.lease, chunks_, tails_, failures_, sealer_) {
   ports.layout.set_listener(&places_);
 }
@@ -58,13 +63,19 @@ void WritePipeline::Reset() {
   chunks_.EraseFrom(0);
   commits_.Reset();
   announcer_.Reset();
+  budget_.set_expedited(false);
   shape_.EndShrink();
+}
+
+void WritePipeline::Expedite() {
+  budget_.set_expedited(true);
+  window_.PumpBlocked();
+  monitor_.NotifyAll();
 }
 
 void WritePipeline::Discard() {
   lease_.set_closing(true);
   for (auto& [index, chunk] : chunks_) buffer_.Drop(chunk);
-  chunks_.MarkAllIdle();
   commits_.DiscardAttributes();
   monitor_.NotifyAll();
 }
@@ -74,8 +85,9 @@ void WritePipeline::Settle(ChunkState& chunk) {
 }
 
 bool WritePipeline::OnMutationAnswered(ChunkState& chunk, EndedFlushes* ended) {
+  const bool progress = chunk.writer->done_seq() != chunk.last_done_seq;
   const bool news = Advance(chunk);
-  flusher_.EndOpenFlushes(ended, /*tick=*/false);
+  if (progress) flusher_.EndOpenFlushes(ended, /*tick=*/false);
   return news;
 }
 
@@ -85,12 +97,18 @@ void WritePipeline::OnTick(EndedFlushes* ended) {
   if (monitor_.shut_down() || !lease_.writing()) return;
   const int64_t now = monitor_.Now();
   buffer_.MeasureRate(now);
-  if (now - writer_.last_write_ns() >= WriteTicker::kTickMs * kNanosPerMilli)
-    window_.LogAndPumpAll();  // do not hold data for long
-  const std::vector<uint64_t> active(chunks_.active().begin(), chunks_.active().end());
-  for (uint64_t index : active) {
-    ChunkState* found = chunks_.Find(index);
-    if (found != nullptr) TickChunk(*found, now);
+  window_.PumpBlocked();
+  // Data is not held for long, unless it would only queue behind other data.
+  if (!chunks_.any_blocked() && now - writer_.last_write_ns() >= WriteTicker::kTickMs * kNanosPerMilli)
+    window_.LogAndPumpAll();
+  const std::set<uint64_t>& active = chunks_.active();
+  if (ChunkState* oldest = active.size() > kChunksPerTick ? chunks_.OldestUnconfirmed() : nullptr)
+    TickChunk(*oldest, now);
+  for (size_t left = std::min(active.size(), kChunksPerTick); left != 0 && !active.empty(); --left) {
+    const auto next = active.lower_bound(next_ticked_);
+    const uint64_t index = next == active.end() ? *active.begin() : *next;
+    next_ticked_ = index + 1;
+    TickChunk(chunks_.at(index), now);
   }
   ticker_.ArmIfActive();
 }
@@ -101,14 +119,15 @@ bool WritePipeline::Advance(ChunkState& chunk) {
   ChunkWriter& writer = *chunk.writer;
   const bool progress = writer.done_seq() != chunk.last_done_seq;
   chunk.last_done_seq = writer.done_seq();
-  budget_.ConfirmThrough(chunk.log, writer.done_seq());
-  budget_.FreeThrough(chunk.log, writer.released_seq());
+  budget_.ConfirmThrough(chunk, writer.done_seq());
+  budget_.FreeThrough(chunk, writer.released_seq());
   if (progress || chunk.log.all_done()) {
-    chunk.failed = false;
+    chunk.failed = chunk.failure_told = chunk.stall_logged = false;
     chunk.last_drop = Status::Ok();
     chunk.time_extended = false;
     chunk.retry_at_ns = 0;
     chunk.waiting_since_ns = chunk.log.all_done() ? 0 : monitor_.Now();
+    chunk.asked_ns = std::max(chunk.asked_ns, chunk.waiting_since_ns);
   }
   membership_.ReportDrops(chunk);
   if (!chunk.log.all_done() && (writer.below_quorum() || writer.fenced_by_quorum()))
@@ -116,10 +135,9 @@ bool WritePipeline::Advance(ChunkState& chunk) {
   window_.Pump(chunk);
   sender_.SendReady(chunk);
   window_.PumpBlocked();
-  if (budget_.retained_bytes() > options_.laggard_bytes) pacer_.DropLaggards();
+  pacer_.DropLaggards();
   pacer_.LeaveOutSlow(chunk);
-  if (chunk.log.empty() && chunk.dirty.empty()) chunks_.MarkIdle(chunk);
-  if (writer.sealing()) sealer_.SendSeals();
+  if (writer.sealing()) sealer_.SendSeals(chunk);
   // Those who wait want a quorum, room, or to hear that there is none: an answer that changes nothing of that
   // wakes nobody.
   // Whoever gives the lease back waits for the seal behind it, and whoever syncs for the disks.
@@ -137,7 +155,7 @@ void WritePipeline::TickChunk(ChunkState& chunk, int64_t now) {
     sealer_.FinishIfOverdue(chunk);
     take_back_.ProbeLeftOut(chunk, now);
   }
-  (void)failures_.Check(chunk, now);  // noted for the open handles
+  failures_.Watch(chunk, now);
 }
 
 }  // namespace cairn::client

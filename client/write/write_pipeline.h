@@ -37,6 +37,8 @@
 #include "client/write/seal_gatherer.h"
 #include "client/write/sealer.h"
 #include "client/write/send_window.h"
+#include "client/write/shared_window.h"
+#include "client/write/stall_clock.h"
 #include "client/write/tail_keeper.h"
 #include "client/write/take_back.h"
 #include "client/write/write_budget.h"
@@ -63,6 +65,7 @@ class WritePipeline final : public WriteEvents {
     net::BufferPool* pool;
     ByteBudget& dirty_budget;
     SealGatherer& gatherer;
+    SharedWindow* window;
     WrittenTails* written;
     RelaySender* relay;
     FileMonitor& monitor;
@@ -81,7 +84,8 @@ class WritePipeline final : public WriteEvents {
   void OnAttached(uint64_t size) CAIRN_REQUIRES(FileRole::kLock);
   // Drops all buffered data, chunks and places.
   void Reset() CAIRN_REQUIRES(FileRole::kLock);
-  // These three are described in FileData.
+  // These four are described in FileData.
+  void Expedite() CAIRN_REQUIRES(FileRole::kLock);
   void Discard() CAIRN_REQUIRES(FileRole::kLock);
   bool Clean() const CAIRN_REQUIRES(FileRole::kLock) { return DirtyBytes() == 0 && chunks_.AllClean(); }
   uint64_t DirtyBytes() const CAIRN_REQUIRES(FileRole::kLock) { return budget_.dirty_bytes(); }
@@ -107,7 +111,6 @@ class WritePipeline final : public WriteEvents {
   bool Advance(ChunkState& chunk) CAIRN_REQUIRES(FileRole::kLock);
   void TickChunk(ChunkState& chunk, int64_t now) CAIRN_REQUIRES(FileRole::kLock);
 
-  const FileDataOptions& options_;
   FileMonitor& monitor_;
   FileShape& shape_;
   LeaseState& lease_;
@@ -117,6 +120,7 @@ class WritePipeline final : public WriteEvents {
   CommitTracker commits_;
   TailKeeper tails_;
   WriteTicker ticker_;
+  StallClock stalls_;
   WriteBuffer buffer_;
   PlaceTracker places_;
   WriteFailures failures_;
@@ -132,6 +136,8 @@ class WritePipeline final : public WriteEvents {
   LeaseCloser closer_;
   FileWriter writer_;
   WriteView view_;
+
+  uint64_t next_ticked_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;  // the index at which the next tick begins
 };
 
 }  // namespace cairn::client

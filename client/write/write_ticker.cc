@@ -8,12 +8,14 @@ WriteTicker::WriteTicker(FileMonitor& monitor, WriteEvents& events, ChunkTable& 
 void WriteTicker::Arm() {
   if (armed_ || monitor_.shut_down()) return;
   armed_ = true;
+  armed_ns_ = monitor_.Now();
   monitor_.RunAfter(kTickMs, this, [](WriteTicker& self) { self.Fire(); });
 }
 
 void WriteTicker::Fire() {
   EndedFlushes ended;
   const FileLock lock(monitor_);
+  resumed_ns_ = resumed_ns(monitor_.Now());
   armed_ = false;
   events_.OnTick(&ended);
 }

@@ -22,8 +22,14 @@ class WriteTicker {
   void ArmIfActive() CAIRN_REQUIRES(FileRole::kLock) {
     if (!chunks_.active().empty()) Arm();
   }
+  // When the process last resumed from a pause, which shows as a tick that is long overdue.
+  int64_t resumed_ns(int64_t now) const CAIRN_REQUIRES(FileRole::kLock) {
+    return armed_ && now - armed_ns_ > kPauseNanos ? now : resumed_ns_;
+  }
 
  private:
+  static constexpr int64_t kPauseNanos = kNanosPerSecond;
+
   void Fire() CAIRN_EXCLUDES(FileRole::kLock);
 
   FileMonitor& monitor_;
@@ -31,6 +37,8 @@ class WriteTicker {
   ChunkTable& chunks_;
 
   bool armed_ CAIRN_GUARDED_BY(FileRole::kLock) = false;
+  int64_t armed_ns_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;
+  int64_t resumed_ns_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;
 };
 
 }  // namespace cairn::client

@@ -36,7 +36,7 @@ Result<ReadSnapshot> WriteView::Snapshot(uint64_t offset, std::span<std::byte> o
     if (source.kind == ReadSource::kWait || chunk.log.OverlapsStagedUndone(in_chunk, out.size())) {
       const uint64_t attachment = lease_.attachment();
       const int64_t now = monitor_.Now();
-      if (std::optional<Status> stalled = failures_.Stalled(chunk, now)) return *stalled;
+      if (std::optional<Status> stalled = failures_.Stalled(chunk)) return *stalled;
       if (monitor_.Wait(now + kNanosPerSecond)) {
         return Status(StatusCode::kInterrupted, "interrupted while reading");
       }

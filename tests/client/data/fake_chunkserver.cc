@@ -353,6 +353,9 @@ void FakeChunkserver::Answer(net::FrameConnection& connection, uint8_t type, uin
                                    : MutateStaged(*request));
       break;
     }
+    case MessageType::kQuery:  // only sent empty, as a probe
+      answer = wire::Encode(wire::BatchReply{});
+      break;
     default:
       CAIRN_CHECK(false, "unexpected message");
   }

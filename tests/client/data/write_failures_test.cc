@@ -129,7 +129,7 @@ TEST(FileDataWrite, AServerThatLagsButGoesOnIsWaitedForInsteadOfDropped) {
   options.chunk_bytes = 64 << 10;  // cheap for the fake: its cost grows with the chunk
   options.data.laggard_bytes = 2 * kMiB;
   options.data.window_bytes = 128 << 10;
-  options.data.write_timeout_ms =
+  options.data.write_timeout_ms = options.data.laggard_timeout_ms =
       600'000;  // how long it is waited for is a part of this: no busy machine reaches it
   FakeCluster cluster(options);
   auto file = cluster.NewFile();

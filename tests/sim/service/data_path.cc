@@ -10,6 +10,7 @@ DataPath::DataPath(World* world, NodeId node, const Clock* clock, ClientSession*
       fibers_(world, node),
       watch_(world),
       dirty_budget_((16 + world->Random(64)) * kCellBytes, clock, &fibers_),
+      window_(dirty_budget_.limit_bytes(), {.total_bytes = 4 * kCellBytes, .mutation_bytes = kCellBytes}),
       clean_budget_((4 + world->Random(64)) * kCellBytes, clock, &fibers_),
       master_(world, session, &fibers_, &watch_),
       transport_(world, node, clock, std::move(options.servers), &fibers_, &watch_,
@@ -24,6 +25,7 @@ DataPath::DataPath(World* world, NodeId node, const Clock* clock, ClientSession*
                .executor = &fibers_,
                .waiter = &fibers_,
                .seals = &seals_,
+               .window = &window_,
                .counters = &counters_} {
   client::FileDataOptions& limits = context_.options;
   limits.window_bytes = (1 + world_.Random(16)) * kCellBytes;

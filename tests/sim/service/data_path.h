@@ -11,6 +11,7 @@
 
 #include "client/data/file_data.h"
 #include "client/write/seal_gatherer.h"
+#include "client/write/shared_window.h"
 #include "tests/sim/service/data_transport.h"
 #include "tests/sim/service/session_port.h"
 
@@ -42,6 +43,7 @@ class DataPath {
   FiberExecutor fibers_;
   ChunkWatch watch_;
   client::ByteBudget dirty_budget_;
+  client::SharedWindow window_;
   client::ByteBudget clean_budget_;
   SessionPort master_;
   DataTransport transport_;

@@ -42,6 +42,9 @@ void DataServer::Serve(NodeId client, wire::MessageType type, const DataFrame& r
         return Flush(request, respond);
       case wire::MessageType::kSeal:
         return Seal(request, respond);
+      case wire::MessageType::kQuery:  // only sent empty, as a probe
+        respond(FrameOf(wire::BatchReply{}));
+        return Status::Ok();
       default:
         return Status(StatusCode::kNotSupported, "this type of message is not simulated");
     }
