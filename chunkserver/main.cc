@@ -68,6 +68,7 @@ struct Flags {
   uint64_t scrub_mib = 8;
   uint64_t scrub_interval_hours = 24;
   int64_t reclaim_patience_s = ReclaimOptions{}.patience_ms / 1000;
+  uint64_t defragment_mib = ReclaimOptions{}.defragment_bytes_per_second >> 20;
   uint64_t sync_mib = 0;
   size_t max_syncs = 4;
   size_t max_connections = 4096;
@@ -120,6 +121,10 @@ void AddFlags(CLI::App& app, Flags& f) {
   app.add_option("--direct-kib", f.direct_kib,
                  "writes of at least so many KiB go to disk past the page cache; 0: none do")
       ->capture_default_str();
+  app.add_option("--defragment-rate", f.defragment_mib,
+                 "MiB per second and disk rewritten to defragment overwritten chunks; 0 switches that off")
+      ->capture_default_str()
+      ->check(CLI::Range(0, 100'000));
   app.add_option("--scrub-rate", f.scrub_mib,
                  "MiB per second read to find damaged blocks, each read counting as 64 KiB or more; 0 switches scrubbing off")
       ->capture_default_str();
@@ -145,7 +150,7 @@ void AddFlags(CLI::App& app, Flags& f) {
   app.add_option("--io-threads", f.io_threads,
                  "event loops of the data plane (default: one per core, at most 4)")
       ->check(CLI::Range(0, 64));
-  app.add_option("--read-threads", f.read_threads, "threads for reads from disk")
+  app.add_option("--read-threads", f.read_threads, "threads for reads from each disk")
       ->capture_default_str()
       ->check(CLI::Range(1, 256));
   app.add_flag("--no-local-reads", f.no_local_reads,
@@ -256,6 +261,7 @@ Status FillOptions(const Flags& flags, ServerOptions* options) {
   options->scrubber.rate_bytes_per_second = flags.scrub_mib * kMiB;
   options->scrubber.pass_interval_ms = static_cast<int64_t>(flags.scrub_interval_hours) * 3600 * 1000;
   options->reclaim.patience_ms = flags.reclaim_patience_s * 1000;
+  options->reclaim.defragment_bytes_per_second = flags.defragment_mib * kMiB;
   options->monitor.hung_after_ms = flags.hung_disk_s * 1000;
   options->control.zone = flags.zone;
   options->control.rack = flags.rack;

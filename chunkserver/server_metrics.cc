@@ -31,6 +31,14 @@ std::vector<std::unique_ptr<metrics::Registry::Handle>> AddServerMetrics(metrics
         [](const DiskStatus& disk) { return static_cast<double>(disk.queue.requests); });
   gauge("cairn_chunkserver_disk_queued_bytes", "Bytes in the disk's write queue",
         [](const DiskStatus& disk) { return static_cast<double>(disk.queue.bytes); });
+  gauge("cairn_chunkserver_defragment_backlog_chunks", "Written chunks that were not examined for fragmentation yet",
+        [](const DiskStatus& disk) { return static_cast<double>(disk.usage.defragment_backlog); });
+  handles.push_back(registry.AddTotal("cairn_chunkserver_defragmented_bytes_total", "Bytes rewritten to defragment chunks", [&server] {
+    std::vector<metrics::Sample> samples;
+    for (const DiskStatus& disk : server.disks().States())
+      samples.push_back({{{"path", disk.path}}, static_cast<double>(disk.usage.defragmented_bytes)});
+    return samples;
+  }));
   const auto scrub = [&](const char* name, const char* help, double (*read)(const ScrubProgress&)) {
     handles.push_back(registry.AddGauge(name, help, [&server, read] {
       std::vector<metrics::Sample> samples;

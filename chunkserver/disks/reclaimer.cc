@@ -26,11 +26,29 @@ bool ReclaimPatience::MayBegin(int64_t now_ns, int64_t quiet_ns, const StoreUsag
 }
 
 Reclaimer::Reclaimer(ChunkStore* store, const ReclaimOptions& options, const Clock* clock, std::function<int64_t()> quiet_ns)
-    : store_(*store), sleeper_(0, clock), clock_(*clock), quiet_ns_(std::move(quiet_ns)), thread_([this, options] { Run(options); }) {}
+    : store_(*store), sleeper_(0, clock), clock_(*clock), quiet_ns_(std::move(quiet_ns)), thread_([this, options] { Run(options); }) {
+  if (options.defragment_bytes_per_second != 0) defragmenter_ = std::thread([this, options] { Defragment(options); });
+}
 
 Reclaimer::~Reclaimer() {
   sleeper_.Stop();
   thread_.join();
+  if (defragmenter_.joinable()) defragmenter_.join();
+}
+
+int64_t DefragmentPauseNanos(const ReclaimOptions& options, uint64_t bytes, int64_t worked_ns, int64_t quiet_ns) {
+  const auto by_rate_ns = static_cast<int64_t>(bytes * kNanosPerSecond / options.defragment_bytes_per_second);
+  const int64_t counted_ns = std::min(worked_ns, 3 * kNanosPerSecond);  // a stall says little about the next step
+  return std::max(by_rate_ns - worked_ns, counted_ns * (quiet_ns < worked_ns + kNanosPerSecond ? kLongestRest : 1));
+}
+
+void Reclaimer::Defragment(const ReclaimOptions& options) {
+  for (int64_t pause_ns = kNanosPerSecond; sleeper_.Sleep(pause_ns) && !store_.failed();) {
+    const int64_t began_ns = clock_.NowNanos();
+    const auto step = store_.Defragment();
+    if (!step.ok()) CAIRN_LOG(Warning, "defragmenting: {}", step.status().message());
+    pause_ns = step.ok() && *step ? DefragmentPauseNanos(options, **step, clock_.NowNanos() - began_ns, quiet_ns_()) : kNanosPerSecond;
+  }
 }
 
 void Reclaimer::Run(const ReclaimOptions& options) {

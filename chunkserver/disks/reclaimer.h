@@ -4,7 +4,9 @@
 // of the time that it worked: what is overwritten all the time is mostly dead a little later, and then hardly anything has to be moved. The
 // less is free, the shorter it rests.
 //
-// Thread-safety: the Reclaimer has a thread of its own; ReclaimPatience is for one thread.
+// Defragmenting keeps to a rate, and to a tenth of the time beside clients.
+//
+// Thread-safety: the Reclaimer has threads of its own; ReclaimPatience is for one thread.
 #pragma once
 
 #include <cstdint>
@@ -20,6 +22,7 @@ namespace cairn::chunkserver {
 struct ReclaimOptions {
   int64_t interval_ms = 5000;     // between rounds; clients that asked for nothing for so long have paused
   int64_t patience_ms = 300'000;  // so long at most a round waits for that
+  uint64_t defragment_bytes_per_second = 64u << 20;  // 0: chunks are not defragmented
 };
 
 // Whether a round may begin. Pure: the clock is passed in.
@@ -38,6 +41,9 @@ class ReclaimPatience {
   int64_t paused_ns_;  // when clients were last seen to
 };
 
+// The pause after a step of defragmenting that rewrote `bytes`. Precondition: the rate is not 0.
+int64_t DefragmentPauseNanos(const ReclaimOptions& options, uint64_t bytes, int64_t worked_ns, int64_t quiet_ns);
+
 class Reclaimer {
  public:
   // `quiet_ns` tells for how long no client was served. The store and the clock outlive the object.
@@ -46,6 +52,7 @@ class Reclaimer {
 
  private:
   void Run(const ReclaimOptions& options);
+  void Defragment(const ReclaimOptions& options);
   void Rest(int64_t worked_ns);  // while clients are served
   bool Reclaim();                // whether the disk is short of space and another round may help
 
@@ -55,6 +62,7 @@ class Reclaimer {
   const std::function<int64_t()> quiet_ns_;
   int64_t rested_ns_ = 0;  // of this round; of the thread
   std::thread thread_;
+  std::thread defragmenter_;
 };
 
 }  // namespace cairn::chunkserver

@@ -21,6 +21,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <set>
 #include <span>
 #include <string>
@@ -74,6 +75,8 @@ struct StoreUsage {
   uint64_t quarantined_chunks = 0;  // not counted in `chunks`
   uint64_t reclaimable_bytes = 0;   // dead space that a write would wait for; known only when space is short
   bool reclaim_again = false;       // space is short, and the last Reclaim made progress
+  uint64_t defragmented_bytes = 0;  // since the store was opened
+  uint64_t defragment_backlog = 0;  // written chunks that were not examined yet
 };
 
 // A sync onto an existing replica may use up to this part of the reserve.
@@ -87,7 +90,7 @@ struct QuarantinedReplica {
 // Each value changes whenever the disk completes work of its kind.
 struct DiskProgress {
   uint64_t appended = 0;
-  uint64_t synced = 0;
+  uint64_t synced = 0;  // also direct writes and writeback: whatever has reached the device
 };
 
 // How far the disk has been read to find damaged blocks (scrubber.h).
@@ -253,6 +256,8 @@ class ChunkStore {
   using Rest = std::function<void(int64_t worked_ns)>;
   virtual Result<uint64_t> Reclaim(const Rest& rest) = 0;
   Result<uint64_t> Reclaim() { return Reclaim(nullptr); }
+  // One bounded step of rewriting what small writes have scattered. Returns the bytes rewritten; nullopt: nothing is to be done now.
+  virtual Result<std::optional<uint64_t>> Defragment() { return std::optional<uint64_t>(); }
 
  private:
   std::atomic<uint64_t> hung_ms_{0};

@@ -1,4 +1,5 @@
 // Emptying one segment for reclaim.cc: what lives in it is moved, what only its records say is said again.
+// Defragmenting moves blocks by the same records.
 #include <algorithm>
 #include <iterator>
 
@@ -68,10 +69,7 @@ Status LogChunkStore::Evacuate(uint32_t number) {
     // What a damaged head said is in the index; what lies behind it is found again.
     CAIRN_LOG(Error, "{}: {} is damaged at offset {}: {}", options_.directory, file->path(), scanner.offset(),
               scanner.bad().message());
-    {
-      std::lock_guard lock(mu_);
-      damaged_segments_.insert(number);
-    }
+    damaged_segments_.insert(number);
     if (!scanner.SkipToNextRecord()) return move_waiting();
   }
 }
@@ -236,6 +234,40 @@ Status LogChunkStore::MoveLive(ChunkId chunk, const LiveBytes& live) {
     CAIRN_RETURN_IF_ERROR(Commit(&moved, payload));
   }
   return Status::Ok();
+}
+
+Result<std::optional<uint64_t>> LogChunkStore::Defragment() {
+  using Step = std::optional<uint64_t>;
+  const std::unique_lock one(checkpoint_mu_, std::try_to_lock);  // no space is given back meanwhile
+  if (!one || hung_ms() != 0 || !defragmenter_->Due()) return Step();
+  // The old places stay occupied until they are reclaimed.
+  CAIRN_ASSIGN_OR_RETURN(const FileSystemSpace space, CurrentSpace());
+  if (space.free_bytes < 2 * reserve_bytes_ + space.total_bytes / 32 || checkpoint_overdue_) return Step();
+  const auto found = defragmenter_->FindWindow();
+  if (!found.ok()) return IndexError(found.status());
+  if (!*found) return Step(0);
+  const Defragmenter::Window& window = **found;
+  auto rewrite = defragmenter_->Read(window);
+
+  CAIRN_ASSIGN_OR_RETURN(const auto lock, LockUnlessHung());
+  CAIRN_RETURN_IF_ERROR(CheckWritable());
+  const auto now = index_->Survey(window.chunk, window.blocks);
+  if (!now.ok()) return IndexError(now.status());
+  if (!now->entry || now->extents != window.extents) return Step(0);  // that change has queued the chunk again
+  if (rewrite.code() == StatusCode::kCorrupt) {
+    CAIRN_ASSIGN_OR_RETURN(const Present present, Load(window.chunk));
+    CAIRN_RETURN_IF_ERROR(MarkDamagedLocked(window.chunk, present, Damage::kBlocks));
+    if (report_damage_)
+      report_damage_(window.chunk, window.blocks.begin * kBlockBytes, Defragmenter::kWindowBlocks * kBlockBytes, rewrite.status().message());
+  }
+  if (!rewrite.ok()) return rewrite.status().WithContext(options_.directory + ": chunk " + ToString(window.chunk));
+  Record moved = StateOf(window.chunk, *now->entry);
+  moved.type = RecordType::kMove;
+  moved.extents = std::move(rewrite->extents);
+  const std::span<const std::byte> payload[] = {rewrite->payload};
+  CAIRN_RETURN_IF_ERROR(Commit(&moved, payload));
+  defragmented_bytes_ += rewrite->payload.size();
+  return Step(rewrite->payload.size());
 }
 
 }  // namespace cairn::chunkserver

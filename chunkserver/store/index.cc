@@ -16,6 +16,7 @@ namespace cairn::chunkserver {
 namespace {
 
 constexpr uint32_t kIndexFormat = 2;
+constexpr size_t kMaxUnsavedSegments = 256;  // bounds the work of Freeze
 
 // What a record replaces, as disjoint ranges in order.
 std::vector<BlockRange> ReplacedRanges(const Record& record) {
@@ -90,7 +91,7 @@ Status Index::Load() {
   CAIRN_ASSIGN_OR_RETURN(const auto it, db_->Scan("", read));
   for (it->Seek("l"); it->Valid() && it->key().starts_with("l"); it->Next()) {
     ByteReader in(it->value().ToStringView());
-    SegmentUse& use = segments_[static_cast<uint32_t>(keys::ReadBigEndian(it->key().ToStringView().substr(1)))];
+    SegmentUse use;
     use.bytes = in.U64();
     if (it->value().size() > sizeof use.bytes) {  // older versions said no more
       use.extents = in.U64();
@@ -98,13 +99,13 @@ Status Index::Load() {
       if (in.left() > 0) use.end = in.U64();
     }
     used_ += use.bytes;
+    segments_.Load(static_cast<uint32_t>(keys::ReadBigEndian(it->key().ToStringView().substr(1))), use);
   }
   // After each walk: the next seek forgets an error.
   const auto walked = [&] { return FromRocks(it->status(), "read the index in " + options_.directory); };
   CAIRN_RETURN_IF_ERROR(walked());
   for (it->Seek("q"); it->Valid() && it->key().starts_with("q"); it->Next()) ++quarantined_;
   CAIRN_RETURN_IF_ERROR(walked());
-  saved_segments_ = segments_;
   ChunkId highest;
   for (const char kind : {'c', 'g'}) {
     it->SeekForPrev(keys::WithNumber(kind, std::numeric_limits<uint64_t>::max()));
@@ -132,7 +133,7 @@ Result<uint64_t> Index::AllocatedBlocks(ChunkId chunk) {
   if (!entry) return uint64_t{0};
   std::optional<uint64_t>& known = entries_.Find(chunk)->blocks;
   if (known) return *known;
-  CAIRN_ASSIGN_OR_RETURN(const View view, LookInDb(chunk, 0, kAllBlocks, /*only_memory=*/false));
+  CAIRN_ASSIGN_OR_RETURN(const View view, LookInDb(chunk, 0, kAllBlocks, Source::kDisk));
   uint64_t blocks = 0;
   for (const Extent& extent : view.extents) blocks += extent.end_block() - extent.block;
   known = blocks;
@@ -265,16 +266,29 @@ Status Index::Apply(const Record& record, const SegmentLog::Place& place) {
   quarantined_ += change.next && !is_visible ? 1 : 0;
   quarantined_ -= old && !was_visible ? 1 : 0;
   for (const auto& [segment, delta] : change.live) {
-    SegmentUse& use = segments_[segment];
+    SegmentUse use = segments_.Get(segment);
     use.bytes = static_cast<uint64_t>(static_cast<int64_t>(use.bytes) + delta.bytes);
     // What an older version put there was not counted.
     use.extents = static_cast<uint64_t>(std::max<int64_t>(0, static_cast<int64_t>(use.extents) + delta.extents));
     used_ = static_cast<uint64_t>(static_cast<int64_t>(used_) + delta.bytes);
+    segments_.Set(segment, use);
   }
-  SegmentUse& written = segments_[place.begin.segment];
+  SegmentUse written = segments_.Get(place.begin.segment);
   written.payload += record.payload_bytes;
   written.end = place.end.offset;
-  return Status::Ok();
+  segments_.Set(place.begin.segment, written);
+  return SaveSegments(kMaxUnsavedSegments);
+}
+
+Status Index::SaveSegments(size_t at_least) {
+  IndexBatch batch;
+  for (const auto& [segment, use] : segments_.TakeUnsaved(at_least)) {
+    ByteWriter row;
+    for (const uint64_t value : {use.bytes, use.extents, use.payload, use.end}) row.U64(value);
+    batch.Put(keys::Segment(segment), std::string(row.view()));
+  }
+  memory_bytes_ += batch.MemoryBytes();
+  return batch.changes.empty() ? Status::Ok() : db_->Write(batch);
 }
 
 Status Index::ApplyStates(std::span<const Record> records, std::span<const SegmentLog::Place> places) {
@@ -323,11 +337,8 @@ Status Index::ForgetSegment(uint32_t number) {
   IndexBatch batch;
   batch.Delete(keys::Segment(number));
   CAIRN_RETURN_IF_ERROR(db_->Write(batch));
-  if (const auto found = segments_.find(number); found != segments_.end()) {
-    used_ -= found->second.bytes;
-    segments_.erase(found);
-  }
-  saved_segments_.erase(number);
+  used_ -= segments_.Get(number).bytes;
+  segments_.Erase(number);
   return Status::Ok();
 }
 
@@ -355,14 +366,9 @@ Status Index::Freeze(LogPosition position) {
   batch.Put(std::string(keys::kFormat), std::string(format.view()));
   batch.Put(std::string(keys::kPosition), number(position.Pack()));
   batch.Put(std::string(keys::kTotals), number(chunks_));
-  for (const auto& [segment, use] : segments_) {
-    const auto saved = saved_segments_.find(segment);
-    if (saved == saved_segments_.end() || saved->second != use)
-      batch.Put(keys::Segment(segment), number(use.bytes) + number(use.extents) + number(use.payload) + number(use.end));
-  }
+  CAIRN_RETURN_IF_ERROR(SaveSegments(0));
   CAIRN_RETURN_IF_ERROR(db_->Write(batch));
   CAIRN_RETURN_IF_ERROR(db_->StartFlush());
-  saved_segments_ = segments_;
   memory_bytes_ = 0;
   checkpoint_ = position;
   return Status::Ok();

@@ -28,6 +28,7 @@
 #include "chunkserver/store/hot_extents.h"
 #include "chunkserver/store/seen_chunks.h"
 #include "chunkserver/store/segment_log.h"
+#include "chunkserver/store/segment_table.h"
 #include "chunkserver/store/view_cache.h"
 #include "common/status.h"
 
@@ -69,7 +70,7 @@ class Index {
   };
   enum class Heat : bool { kCounts, kUnchanged };  // kUnchanged: the change that it is for will ask again
   Result<Touched> Touch(ChunkId chunk, std::span<const BlockRange> ranges, Heat heat = Heat::kCounts);
-  const SegmentUses& segments() const { return segments_; }
+  const SegmentTable& segments() const { return segments_; }  // from any thread
   uint64_t chunks() const { return chunks_; }
   uint64_t quarantined_chunks() const { return quarantined_; }
   uint64_t used_bytes() const { return used_; }
@@ -94,12 +95,15 @@ class Index {
   };
   // only_memory: kBusy rather than waiting for the disk.
   Result<View> Look(ChunkId chunk, uint64_t begin, uint64_t end, bool only_memory = false) const;
+  // As Look, for background work: it leaves the caches as they are.
+  Result<View> Survey(ChunkId chunk, BlockRange blocks) const { return LookInDb(chunk, blocks.begin, blocks.end, Source::kDiskOnce); }
   Status ForEach(ChunkId after, const std::function<bool(ChunkId, const ChunkEntry&)>& visit) const;
 
  private:
   // Longer extents are stored in parts: overwriting one block then rewrites at most this many checksums.
   static constexpr uint64_t kMaxExtentBlocks = 64;
-  Result<View> LookInDb(ChunkId chunk, uint64_t begin, uint64_t end, bool only_memory, size_t max_extents = SIZE_MAX) const;
+  enum class Source : uint8_t { kMemory, kDisk, kDiskOnce };
+  Result<View> LookInDb(ChunkId chunk, uint64_t begin, uint64_t end, Source source, size_t max_extents = SIZE_MAX) const;
   Result<std::optional<Extent>> ExtentAround(ChunkId chunk, uint64_t block);
   Result<std::optional<Extent>> ExtentFrom(ChunkId chunk, uint64_t block);  // that begins there
   // Those that touch the range, of a chunk that is not among the hot ones, and perhaps others.
@@ -108,6 +112,7 @@ class Index {
   struct Change;  // of one record: the batch, and what it does to the accounting
   Index(const IndexOptions& options, std::unique_ptr<IndexDb> db);
   Status Load();
+  Status SaveSegments(size_t at_least);
   Status ReplaceExtents(const Record& record, const ChunkEntry& old, Change* change);
   void UpdateHotExtents(const Record& record, const Change& change);
   static void PutExtent(ChunkId chunk, const Extent& extent, Change* change);
@@ -116,12 +121,11 @@ class Index {
   const IndexOptions options_;
   const std::unique_ptr<IndexDb> db_;
   mutable ViewCache views_;
+  SegmentTable segments_;
 
   // Guarded by the caller's lock.
   LogPosition checkpoint_;
   std::atomic<uint64_t> epoch_floor_{0};
-  SegmentUses segments_;
-  SegmentUses saved_segments_;  // as in the last Freeze, so that only what changed is written
   uint64_t chunks_ = 0;
   uint64_t quarantined_ = 0;
   uint64_t used_ = 0;

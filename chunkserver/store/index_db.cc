@@ -8,6 +8,7 @@
 #include <rocksdb/write_batch.h>
 
 #include <algorithm>
+#include <atomic>
 #include <condition_variable>
 #include <mutex>
 
@@ -19,6 +20,8 @@ namespace {
 // Of 300 bytes at most. Whoever brings the last one waits for all of them, a fraction of a millisecond.
 constexpr size_t kMaxGatheredKeys = 256;
 constexpr uint64_t kMemoryPerKey = 100;  // of RocksDB's skip list, about
+
+std::atomic<int> open_indexes{0};
 
 }  // namespace
 
@@ -109,6 +112,8 @@ Result<std::unique_ptr<IndexDb>> IndexDb::Open(const std::string& directory, uin
   options.max_bgerror_resume_count = 0;
   // Several stores share a small machine.
   options.max_background_jobs = 2;
+  // They also share RocksDB's thread pools, where a hung disk must not take the only thread.
+  for (const auto pool : {rocksdb::Env::HIGH, rocksdb::Env::LOW}) options.env->IncBackgroundThreadsIfNeeded(open_indexes, pool);
   options.max_subcompactions = 1;
   options.max_open_files = 128;
   options.target_file_size_base = 32ull << 20;
@@ -133,7 +138,8 @@ Result<std::unique_ptr<IndexDb>> IndexDb::Open(const std::string& directory, uin
   return index;
 }
 
-IndexDb::~IndexDb() = default;
+IndexDb::IndexDb() { ++open_indexes; }
+IndexDb::~IndexDb() { --open_indexes; }
 
 Result<std::optional<std::string>> IndexDb::Get(const std::string& key) {
   {

@@ -59,7 +59,7 @@ class IndexDb {
   void RemoveOldFiles();  // as Index::RemoveOldFiles
 
  private:
-  IndexDb() = default;
+  IndexDb();
   // With mu_ held.
   Status WriteGathered();
   std::string_view Gather(std::string_view text);

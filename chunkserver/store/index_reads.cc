@@ -98,12 +98,13 @@ Result<Index::Touched> Index::Touch(ChunkId chunk, std::span<const BlockRange> r
 Result<Index::View> Index::Look(ChunkId chunk, uint64_t begin, uint64_t end, bool only_memory) const {
   std::shared_ptr<const ViewCache::View> whole = views_.Find(chunk);
   if (whole == nullptr) {
+    const Source source = only_memory ? Source::kMemory : Source::kDisk;
     const uint64_t generation = views_.generation();
-    CAIRN_ASSIGN_OR_RETURN(View view, LookInDb(chunk, begin, end, only_memory));
+    CAIRN_ASSIGN_OR_RETURN(View view, LookInDb(chunk, begin, end, source));
     // A chunk that is written would be forgotten at once; one that is read once would not be asked for again.
     const bool sealed = view.entry && view.entry->state.sealed == view.entry->state.accepted.epoch;
     if (!sealed || !views_.WorthLoading(chunk)) return view;
-    Result<View> all = LookInDb(chunk, 0, kAllBlocks, only_memory, ViewCache::kMaxExtentsOfOne + 1);
+    Result<View> all = LookInDb(chunk, 0, kAllBlocks, source, ViewCache::kMaxExtentsOfOne + 1);
     if (!all.ok() || !all->entry) return view;
     if (all->extents.size() > ViewCache::kMaxExtentsOfOne) {
       views_.TooLarge(chunk);
@@ -121,14 +122,18 @@ Result<Index::View> Index::Look(ChunkId chunk, uint64_t begin, uint64_t end, boo
   return view;
 }
 
-Result<Index::View> Index::LookInDb(ChunkId chunk, uint64_t begin, uint64_t end, bool only_memory, size_t max_extents) const {
+Result<Index::View> Index::LookInDb(ChunkId chunk, uint64_t begin, uint64_t end, Source source, size_t max_extents) const {
   // One iterator: entry and extents of the same moment.
   const std::string entry_key = keys::Entry(chunk);
   const std::string last_key = keys::WithNumber('c', chunk.value()) + 'y';
   const rocksdb::Slice upper_bound(last_key);
   rocksdb::ReadOptions read;
   read.iterate_upper_bound = &upper_bound;
-  if (only_memory) read.read_tier = rocksdb::kBlockCacheTier;
+  read.fill_cache = source != Source::kDiskOnce;
+  if (source == Source::kMemory) {
+    read.read_tier = rocksdb::kBlockCacheTier;
+    read.background_purge_on_iterator_cleanup = true;  // or the last reader of a replaced file would unlink it
+  }
   CAIRN_ASSIGN_OR_RETURN(const auto it, db_->Scan(keys::WithNumber('c', chunk.value()), read));
   View view;
   it->Seek(entry_key);

@@ -202,6 +202,7 @@ Status LogChunkStore::Start() {
         options_.directory);
   }
   TakeSpareSpace();
+  defragmenter_ = std::make_unique<Defragmenter>(index_.get(), log_.get(), env_);
   checkpointer_ = std::thread([this] { RunCheckpoints(); });
   return Status::Ok();
 }
@@ -328,10 +329,12 @@ StoreUsage LogChunkStore::Usage() const {
   usage.quarantined_chunks = index_->quarantined_chunks();
   usage.reclaimable_bytes = reclaimable_bytes_ + moved_bytes_;
   usage.reclaim_again = reclaim_again_;
+  usage.defragmented_bytes = defragmented_bytes_;
+  usage.defragment_backlog = defragmenter_->backlog();
   return usage;
 }
 
-Result<std::unique_lock<std::timed_mutex>> LogChunkStore::LockUnlessHung() const {
+Result<std::unique_lock<WriteLock>> LogChunkStore::LockUnlessHung() const {
   std::unique_lock lock(mu_, std::try_to_lock);
   // By the system clock, because ThreadSanitizer does not know the call behind try_lock_for.
   while (!lock && !lock.try_lock_until(std::chrono::system_clock::now() + std::chrono::milliseconds(100))) {
@@ -395,7 +398,7 @@ uint64_t LogChunkStore::CheckpointNeeds() const {
 Result<uint64_t> LogChunkStore::FreeFor(uint64_t needed, const char* use) {
   CAIRN_ASSIGN_OR_RETURN(FileSystemSpace space, CurrentSpace());
   if (space.free_bytes >= needed) return space.free_bytes;
-  index_->RemoveOldFiles();
+  if (!WriteLock::HeldByThisThread()) index_->RemoveOldFiles();  // lists all files of the index
   CAIRN_ASSIGN_OR_RETURN(space, env_->Space(options_.directory));
   if (space.free_bytes >= needed || !spare_.Give()) return space.free_bytes;
   CAIRN_LOG(Warning, "{}: full: {} bytes free; the space that was kept for {} is used", options_.directory, space.free_bytes, use);

@@ -21,6 +21,7 @@
 #include <vector>
 
 #include "chunkserver/store/chunk_store.h"
+#include "chunkserver/store/defragmenter.h"
 #include "chunkserver/store/disk_files.h"
 #include "chunkserver/store/disk_health.h"
 #include "chunkserver/store/edit.h"
@@ -31,6 +32,7 @@
 #include "chunkserver/store/segment_log.h"
 #include "chunkserver/store/spare_space.h"
 #include "chunkserver/store/store_env.h"
+#include "chunkserver/store/write_lock.h"
 #include "common/net/buffer_pool.h"
 
 namespace cairn::chunkserver {
@@ -51,7 +53,7 @@ class LogChunkStore final : public ChunkStore, private BlockReader {
   Status failure() const override { return health_.failure(); }
   StoreUsage Usage() const override;
   void Probe() override;
-  DiskProgress progress() const override { return {log_->end().Pack(), log_->synced().Pack()}; }
+  DiskProgress progress() const override { return {log_->end().Pack(), log_->synced().Pack() + log_->device_writes()}; }
   Result<std::set<ChunkId>> FindLostReplicas() override;
 
   Status Mutate(const wire::MutateRequest& request, std::span<const std::byte> data,
@@ -97,6 +99,7 @@ class LogChunkStore final : public ChunkStore, private BlockReader {
   Status TakeAsItIs(ChunkId chunk) override;
   using ChunkStore::Reclaim;
   Result<uint64_t> Reclaim(const Rest& rest) override;
+  Result<std::optional<uint64_t>> Defragment() override;
 
  private:
   // The present replica as the rules see it: the epoch floor is part of its promise, a quarantined one is
@@ -129,7 +132,7 @@ class LogChunkStore final : public ChunkStore, private BlockReader {
   // What must be free for a checkpoint; mu_ held.
   uint64_t CheckpointNeeds() const;
   Result<FileSystemSpace> CurrentSpace();  // exact enough to decide whether something fits
-  // Bytes that are free. Are they less than `needed`, index files that were replaced go first, then the space that is kept for `use`.
+  // Bytes that are free. Are they less than `needed`, index files that were replaced go first (unless mu_ is held), then the space that is kept for `use`.
   Result<uint64_t> FreeFor(uint64_t needed, const char* use);
   // kNoSpace: not that much is free, not even without the space that is kept for this. checkpoint_mu_ held.
   Status CheckRoomForCheckpoint(uint64_t needed);
@@ -171,7 +174,7 @@ class LogChunkStore final : public ChunkStore, private BlockReader {
   Status RecordLossOf(ChunkId chunk);
 
   // Takes mu_; kUnavailable when its holder is stuck on a hung disk.
-  Result<std::unique_lock<std::timed_mutex>> LockUnlessHung() const;
+  Result<std::unique_lock<WriteLock>> LockUnlessHung() const;
   Status TryMutate(const wire::MutateRequest& request, std::span<const std::byte> data, replication::ReplicaInfo* info);
   // Repeats a write that failed with kNoSpace for as long as reclaiming makes progress. No lock is held.
   Status RetryWithRoom(const std::function<Status()>& write);
@@ -249,8 +252,8 @@ class LogChunkStore final : public ChunkStore, private BlockReader {
   };
   Status EndQuarantines();
   Result<Victims> ChooseVictims();
-  Status AddVictimsUnderPressure(const FileSystemSpace& space, const std::vector<uint32_t>& movable, Victims* victims);  // mu_ held
-  Result<uint64_t> OccupiedBytes(uint32_t number);  // what removing the segment would free; mu_ held
+  Status AddVictimsUnderPressure(const FileSystemSpace& space, const std::vector<uint32_t>& movable, Victims* victims);
+  Result<uint64_t> OccupiedBytes(uint32_t number);  // what removing the segment would free
   Result<uint64_t> ReclaimLocked(const Rest& rest);
   Result<uint64_t> ReclaimRound();
   void MakeRoomForReclaim(const Victims& victims);
@@ -281,11 +284,11 @@ class LogChunkStore final : public ChunkStore, private BlockReader {
   Result<LiveBytes> ReadLive(ChunkId chunk, const std::vector<Extent>& extents);
   Status MoveLive(ChunkId chunk, const LiveBytes& live);  // what still lives of it; mu_ held
   Status SayAgain(Record* record);  // mu_ held
-  uint64_t KeptBytesOf(uint32_t number) const;  // mu_ held
+  uint64_t KeptBytesOf(uint32_t number) const;
   Status CarryErase(const Record& record, LogPosition begin);
   Result<bool> IsEmpty(uint32_t number);
   bool IsDamaged(uint32_t number) const;
-  SegmentUse UseOf(uint32_t number) const;  // mu_ held
+  SegmentUse UseOf(uint32_t number) const;
   // The parts of these that the index still refers to there, in order. mu_ held.
   Result<std::vector<Extent>> LiveParts(ChunkId chunk, const std::vector<Extent>& extents);
   Result<std::vector<std::pair<uint64_t, uint64_t>>> DeadRanges(uint32_t number);
@@ -297,6 +300,7 @@ class LogChunkStore final : public ChunkStore, private BlockReader {
   DirectoryLock lock_;
   std::unique_ptr<SegmentLog> log_;
   std::unique_ptr<Index> index_;
+  std::unique_ptr<Defragmenter> defragmenter_;  // searches with checkpoint_mu_ held
   uint64_t reserve_bytes_ = 0;
   uint64_t checkpoint_memory_bytes_ = 0;  // so much of the index in memory asks for a checkpoint
   uint64_t checkpoint_slack_bytes_ = 0;   // free beside what a checkpoint writes
@@ -324,17 +328,28 @@ class LogChunkStore final : public ChunkStore, private BlockReader {
   std::map<uint32_t, uint64_t> truncated_to_;       // sizes of segments that were found truncated
   std::set<ChunkId> lost_replicas_;                 // not returned by FindLostReplicas yet
   size_t segments_checked_ = 0;
+  struct SaidAgain {
+    uint64_t removed_before = 0;  // removed_segments_ when the first of it was said
+    uint64_t bytes = 0;
+  };
+  std::map<uint32_t, uint64_t> occupied_bytes_;  // cache of OccupiedBytes
+  std::set<uint32_t> damaged_segments_;  // with record heads that cannot be read, as far as Reclaim has seen
+  std::map<uint32_t, SaidAgain> said_again_;  // by Reclaim, in records without data; by the segment that they are in
+  uint64_t removed_segments_ = 0;
+  std::map<uint32_t, uint64_t> closed_bytes_;  // sizes of segments that take no more records
+  std::map<uint32_t, uint64_t> punched_live_;  // live bytes of a segment when it was last punched
+  std::map<uint32_t, uint64_t> stuck_live_;    // live bytes that could not be read when a segment was to be emptied
 
   std::atomic<uint64_t> unsettled_bytes_{0};  // appended, and perhaps not yet taken off the free space
   std::atomic<bool> reclaim_again_{false};
   std::atomic<uint64_t> nothing_to_reclaim_at_{0};  // the end of the log when a writer last reclaimed in vain
 
-  mutable std::timed_mutex mu_;
+  mutable WriteLock mu_;
   // Guarded by mu_.
   uint64_t written_at_s_ = env_->SteadySeconds();
   bool under_pressure_ = false;  // changed with checkpoint_mu_ held too
   uint64_t reclaimable_bytes_ = 0;
-  std::map<uint32_t, uint64_t> occupied_bytes_;  // cache of OccupiedBytes
+  uint64_t defragmented_bytes_ = 0;
   std::unordered_map<ChunkId, Shadow> shadows_;
   uint64_t next_generation_ = 1;
   uint64_t log_bytes_since_checkpoint_ = 0;
@@ -343,22 +358,12 @@ class LogChunkStore final : public ChunkStore, private BlockReader {
   int deletes_left_ = 0;  // until the file system is asked again
   int64_t deletes_checked_at_ns_ = 0;
   bool room_full_ = false;
-  struct SaidAgain {
-    uint64_t removed_before = 0;  // removed_segments_ when the first of it was said
-    uint64_t bytes = 0;
-  };
   bool checkpoint_at_start_ = false;  // the replay found damage
-  std::set<uint32_t> damaged_segments_;  // with record heads that cannot be read, as far as Reclaim has seen
-  std::map<uint32_t, SaidAgain> said_again_;  // by Reclaim, in records without data; by the segment that they are in
-  uint64_t removed_segments_ = 0;
   uint64_t free_for_moves_ = 0;  // when Reclaim last asked the file system, and what it moved since
   uint64_t moved_since_asked_ = 0;
   uint64_t moved_bytes_ = 0;  // by this call of Reclaim
   const Rest* rest_ = nullptr;      // of this call; with since when it works, guarded by checkpoint_mu_
   int64_t moving_since_ns_ = 0;
-  std::map<uint32_t, uint64_t> closed_bytes_;  // sizes of segments that take no more records
-  std::map<uint32_t, uint64_t> punched_live_;  // live bytes of a segment when it was last punched
-  std::map<uint32_t, uint64_t> stuck_live_;    // live bytes that could not be read when a segment was to be emptied
 
   std::atomic<bool> checkpoint_overdue_{false};
   std::condition_variable_any wake_checkpointer_;

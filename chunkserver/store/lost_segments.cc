@@ -35,9 +35,7 @@ std::set<uint32_t> LogChunkStore::ListedSegments() const {
 }
 
 Status LogChunkStore::CheckSegment(uint32_t number) {
-  std::unique_lock lock(mu_);
   const SegmentUse use = UseOf(number);
-  lock.unlock();
   const std::string directory = options_.directory + "/segments";
   const std::string path = directory + "/" + SegmentFileName(number);
   struct stat info{};
@@ -53,7 +51,7 @@ Status LogChunkStore::CheckSegment(uint32_t number) {
   }
   CAIRN_LOG(Error, "{} {}; the replicas in it are reported as damaged and repaired from other servers", path,
             missing ? std::string("is missing") : fmt::format("has only {} of {} bytes", size, expected));
-  lock.lock();
+  const std::lock_guard lock(mu_);
   if (number == log_->end().segment) {
     if (const Status rolled = log_->Roll(); !rolled.ok()) return health_.Fail(rolled);
   }
@@ -123,7 +121,7 @@ Status LogChunkStore::CheckSegments(const std::set<uint32_t>& numbers) {
 
 Status LogChunkStore::CheckSegmentsAtStart() {
   std::set<uint32_t> numbers = ListedSegments();
-  for (const auto& [number, use] : index_->segments()) {
+  for (const auto& [number, use] : index_->segments().All()) {
     if (use.bytes > 0) numbers.insert(number);
   }
   const std::lock_guard one(checkpoint_mu_);

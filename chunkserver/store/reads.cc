@@ -113,7 +113,6 @@ Status LogChunkStore::Assemble(ChunkId chunk, const std::vector<Extent>& extents
 }
 
 Status LogChunkStore::ReadPiece(const Piece& piece, std::span<std::byte> data, ReadMode mode) const {
-  CAIRN_ASSIGN_OR_RETURN(const auto file, log_->File(piece.at.segment));
   // Small records lie anywhere and went through the page cache; large ones begin a block and went past it.
   const bool was_cached = piece.at.offset % kBlockBytes != 0;
   ReadHistory& history = data.size() >= kLargePiece ? large_reads_ : small_reads_;
@@ -121,9 +120,11 @@ Status LogChunkStore::ReadPiece(const Piece& piece, std::span<std::byte> data, R
     // Asking for pages that are not there makes the kernel read them into the page cache: only where they
     // should be.
     const bool expected = was_cached || history.Count(piece.at) > kDirectReads;
-    if (expected && file->ReadCached(piece.at.offset, data)) return Status::Ok();
+    const auto open = expected ? log_->FileIfOpen(piece.at.segment) : nullptr;
+    if (open != nullptr && open->ReadCached(piece.at.offset, data)) return Status::Ok();
     return {StatusCode::kBusy, "the data has to be read from disk"};
   }
+  CAIRN_ASSIGN_OR_RETURN(const auto file, log_->File(piece.at.segment));
   if (was_cached) return file->Read(piece.at.offset, data);
   const uint32_t reads = mode == ReadMode::kDisk ? 0 : history.Note(piece.at);
   if (reads < kDirectReads) return file->ReadDirect(piece.at.offset, data);
@@ -200,7 +201,8 @@ Status LogChunkStore::Plan(const wire::ReadRequest& request, ReadMode mode, Read
           : (request.offset + request.length + kBlockBytes - 1) / kBlockBytes * kBlockBytes;
   auto view =
       index_->Look(request.chunk, begin / kBlockBytes, wanted_end / kBlockBytes, mode == ReadMode::kMemory);
-  if (view.code() == StatusCode::kBusy) return view.status();
+  // Recording an error writes to the disk.
+  if (!view.ok() && mode == ReadMode::kMemory) return {StatusCode::kBusy, view.status().message()};
   if (!view.ok()) return IndexError(view.status());
   if (!Visible(view->entry)) return NotHere(request.chunk);
   const replication::ReplicaState& state = view->entry->state;

@@ -209,8 +209,8 @@ Result<uint64_t> LogChunkStore::RemoveEmptied(const std::vector<uint32_t>& empti
     if (!empty) continue;
     CAIRN_ASSIGN_OR_RETURN(const auto file, log_->File(number));
     CAIRN_ASSIGN_OR_RETURN(const uint64_t allocated, btrfs_ ? file->Size() : BytesOnDisk(*file));
-    std::lock_guard lock(mu_);
     CAIRN_RETURN_IF_ERROR(log_->Remove(number));
+    std::lock_guard lock(mu_);
     if (Status forgotten = index_->ForgetSegment(number); !forgotten.ok()) return IndexError(forgotten);
     closed_bytes_.erase(number);
     occupied_bytes_.erase(number);
@@ -266,19 +266,13 @@ Result<bool> LogChunkStore::IsEmpty(uint32_t number) {
   return UseOf(number).bytes == 0;
 }
 
-bool LogChunkStore::IsDamaged(uint32_t number) const {
-  std::lock_guard lock(mu_);
-  return damaged_segments_.contains(number);
-}
+bool LogChunkStore::IsDamaged(uint32_t number) const { return damaged_segments_.contains(number); }
 
-SegmentUse LogChunkStore::UseOf(uint32_t number) const {
-  const auto found = index_->segments().find(number);
-  return found == index_->segments().end() ? SegmentUse{} : found->second;
-}
+SegmentUse LogChunkStore::UseOf(uint32_t number) const { return index_->segments().Get(number); }
 
 Result<LogChunkStore::Victims> LogChunkStore::ChooseVictims() {
   CAIRN_ASSIGN_OR_RETURN(const FileSystemSpace space, CurrentSpace());
-  std::lock_guard lock(mu_);
+  std::unique_lock lock(mu_);
   // Short of space, more is moved for less gain.
   const bool short_of_space = space.free_bytes < 2 * reserve_bytes_;
   // The active segment cannot shrink: when most of it is dead, close it. Short of space an eighth is enough, which
@@ -288,6 +282,13 @@ Result<LogChunkStore::Victims> LogChunkStore::ChooseVictims() {
       KeptBytesOf(end.segment) * (short_of_space ? 8 : 2) <= end.offset * (short_of_space ? 7 : 1)) {
     if (const Status rolled = log_->Roll(); !rolled.ok() && rolled.code() != StatusCode::kNoSpace) return rolled;
   }
+  // The survey needs no lock: a closed segment that no sync refers to can only lose live bytes.
+  const uint32_t active = log_->end().segment;
+  std::set<uint32_t> pinned;
+  for (const auto& [chunk, shadow] : shadows_) {
+    for (const auto& [number, bytes] : shadow.segments) pinned.insert(number);
+  }
+  lock.unlock();
   struct Candidate {
     uint64_t to_write;
     uint32_t number;
@@ -297,10 +298,7 @@ Result<LogChunkStore::Victims> LogChunkStore::ChooseVictims() {
   std::vector<uint32_t> movable;
   Victims victims;
   for (const uint32_t number : log_->Segments()) {
-    if (number == log_->end().segment) continue;
-    const bool pinned = std::any_of(shadows_.begin(), shadows_.end(),
-                                    [&](const auto& item) { return item.second.segments.contains(number); });
-    if (pinned) continue;
+    if (number >= active || pinned.contains(number)) continue;
     uint64_t& size = closed_bytes_[number];
     if (size == 0) {
       CAIRN_ASSIGN_OR_RETURN(const auto file, log_->File(number));

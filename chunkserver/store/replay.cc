@@ -93,7 +93,8 @@ Status LogChunkStore::Replay(Stop stop) {
     CAIRN_RETURN_IF_ERROR(log_->Remove(end.segment));
     end = {};
   }
-  const uint32_t newest = index_->segments().empty() ? 0 : index_->segments().rbegin()->first;
+  const SegmentUses indexed = index_->segments().All();
+  const uint32_t newest = indexed.empty() ? 0 : indexed.rbegin()->first;
   CAIRN_RETURN_IF_ERROR(log_->StartAppending(end, std::max({newest, from.segment, findings.hole})));
   if (rebuild && findings.lost_records) CAIRN_RETURN_IF_ERROR(DoubtWhatWasSaidAgain(std::vector(expected.begin(), expected.end()), &findings));
   for (const auto& [chunk, damage] : findings.damaged) {

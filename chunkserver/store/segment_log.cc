@@ -8,6 +8,7 @@
 #include <array>
 #include <cerrno>
 
+#include "chunkserver/store/write_lock.h"
 #include "common/check.h"
 
 namespace cairn::chunkserver {
@@ -17,6 +18,10 @@ namespace {
 constexpr size_t kMaxOpenFiles = 128;
 // Writeback begins early, so that the sync at a segment's end or an fsync finds little left to write.
 constexpr uint64_t kWritebackStep = 8ull << 20;
+// Beyond this appends wait for writeback, which bounds the time of a sync on a slow disk.
+constexpr uint64_t kMaxDirtyBytes = 3 * kWritebackStep;
+constexpr uint64_t kProgressStep = 1ull << 20;
+constexpr size_t kListedAtOnce = 1024;  // writers need files_mu_ too
 constexpr uint64_t kMaxSegmentBytes = 2ull << 30;  // offsets are 32 bits
 constexpr uint64_t kPunchAlignment = 4096;
 // Whoever has synced so often, with so little in between, will again.
@@ -45,10 +50,14 @@ Result<std::unique_ptr<SegmentLog>> SegmentLog::Open(const SegmentLogOptions& op
 }
 
 std::vector<uint32_t> SegmentLog::Segments() const {
-  std::lock_guard lock(files_mu_);
+  CAIRN_CHECK(!WriteLock::HeldByThisThread());
   std::vector<uint32_t> numbers;
-  for (const auto& [number, present] : numbers_) numbers.push_back(number);
-  return numbers;
+  for (;;) {
+    std::lock_guard lock(files_mu_);
+    auto next = numbers_.upper_bound(numbers.empty() ? 0 : numbers.back());
+    for (size_t i = 0; i < kListedAtOnce && next != numbers_.end(); ++i, ++next) numbers.push_back(next->first);
+    if (next == numbers_.end()) return numbers;
+  }
 }
 
 bool SegmentLog::Exists(uint32_t number) const {
@@ -62,20 +71,38 @@ bool SegmentLog::AnyIn(uint32_t first, uint32_t last) const {
   return found != numbers_.end() && found->first <= last;
 }
 
-Result<std::shared_ptr<SegmentFile>> SegmentLog::File(uint32_t number) const {
+std::shared_ptr<SegmentFile> SegmentLog::FileIfOpen(uint32_t number) const {
   std::lock_guard lock(files_mu_);
-  if (const auto found = open_index_.find(number); found != open_index_.end()) {
-    open_files_.splice(open_files_.begin(), open_files_, found->second);
-    return *found->second;
-  }
+  const auto* file = open_files_.Touch(number);
+  return file == nullptr ? nullptr : *file;
+}
+
+// Event loops take files_mu_, so files are opened and closed without it.
+Result<std::shared_ptr<SegmentFile>> SegmentLog::File(uint32_t number) const {
+  if (auto open = FileIfOpen(number)) return open;
   CAIRN_ASSIGN_OR_RETURN(auto file, SegmentFile::Open(options_.directory, number, false, options_.env));
-  open_files_.push_front(file);
-  open_index_[number] = open_files_.begin();
-  if (open_files_.size() > kMaxOpenFiles) {
-    open_index_.erase(open_files_.back()->number());
-    open_files_.pop_back();
-  }
+  KeepOpen(file);
   return file;
+}
+
+void SegmentLog::KeepOpen(const std::shared_ptr<SegmentFile>& file) const {
+  std::shared_ptr<SegmentFile> closing;
+  std::lock_guard lock(files_mu_);
+  if (!numbers_.contains(file->number()) || open_files_.contains(file->number())) return;
+  open_files_.Put(file->number(), file);
+  if (open_files_.size() > kMaxOpenFiles) closing = open_files_.PopOldest().second;
+}
+
+void SegmentLog::AwaitWriteback(const SegmentFile& file, uint64_t begin, uint64_t end) {
+  // Waiting consumes a descriptor's writeback error, so this must not be the one that fdatasync uses.
+  const int fd = file.direct_fd();
+  for (uint64_t at = begin; fd >= 0 && at < end; at += kProgressStep) {
+    if (sync_file_range(fd, static_cast<off_t>(at), static_cast<off_t>(std::min(kProgressStep, end - at)), SYNC_FILE_RANGE_WAIT_BEFORE) != 0) {
+      if (errno == EIO || errno == ENOSPC) (void)options_.health->Fail(ErrnoStatus(errno, "writeback of " + file.path()));
+      return;
+    }
+    ++device_writes_;
+  }
 }
 
 Status SegmentLog::SyncDirectory(SyncPoint point) {
@@ -131,6 +158,7 @@ Status SegmentLog::StartSegment(uint32_t number) {
     std::lock_guard lock(files_mu_);
     numbers_[number] = true;
   }
+  KeepOpen(file);
   std::lock_guard lock(sync_mu_);
   active_ = std::move(file);
   written_back_ = 0;
@@ -194,6 +222,12 @@ Status SegmentLog::Write(const RecordSize& size, std::span<const std::byte> head
     sync_file_range(active_->fd(), static_cast<off_t>(written_back_),
                     static_cast<off_t>(behind.offset - written_back_), SYNC_FILE_RANGE_WRITE);
     written_back_ = behind.offset;
+  }
+  if (size.aligned && writer_.direct()) ++device_writes_;
+  awaited_ = std::max({awaited_, synced(), LogPosition{behind.segment, 0}});
+  if (behind.offset - awaited_.offset >= kMaxDirtyBytes + kProgressStep) {
+    AwaitWriteback(*active_, awaited_.offset, behind.offset - kMaxDirtyBytes);
+    awaited_.offset = static_cast<uint32_t>(behind.offset - kMaxDirtyBytes);
   }
   return Status::Ok();
 }
@@ -266,6 +300,11 @@ Status SegmentLog::Sync(SyncPoint point) {
     sync_target_ = target;
     lock.unlock();
     CAIRN_CHECK(file->number() == target.segment);
+    // A long sync shows its progress.
+    if (const uint32_t from = synced().segment == target.segment ? synced().offset : 0; target.offset - from > 2 * kProgressStep) {
+      sync_file_range(file->fd(), from, target.offset - from, SYNC_FILE_RANGE_WRITE);
+      AwaitWriteback(*file, from, target.offset);
+    }
     const int failed = options_.env->SyncFile(file->fd(), point);
     const int error = errno;
     lock.lock();
@@ -311,12 +350,10 @@ Status SegmentLog::Remove(uint32_t number) {
 }
 
 void SegmentLog::Forget(uint32_t number) {
+  const auto closing = FileIfOpen(number);
   std::lock_guard lock(files_mu_);
   numbers_.erase(number);
-  if (const auto found = open_index_.find(number); found != open_index_.end()) {
-    open_files_.erase(found->second);
-    open_index_.erase(found);
-  }
+  open_files_.Erase(number);
 }
 
 }  // namespace cairn::chunkserver

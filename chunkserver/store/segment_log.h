@@ -5,19 +5,17 @@
 //
 // A segment is synced before its successor takes records, so only the last segment can have a torn tail.
 //
-// Thread-safety: Append, Roll, ZeroAhead, StartAppending, Punch and Remove are serialised by the caller (the store's
+// Thread-safety: Append, Roll, ZeroAhead, and StartAppending are serialised by the caller (the store's
 // lock); everything else from any thread.
 #pragma once
 
 #include <atomic>
 #include <condition_variable>
-#include <list>
 #include <map>
 #include <memory>
 #include <mutex>
 #include <span>
 #include <string>
-#include <unordered_map>
 #include <vector>
 
 #include "chunkserver/store/disk_health.h"
@@ -25,6 +23,7 @@
 #include "chunkserver/store/segment_file.h"
 #include "chunkserver/store/segment_writer.h"
 #include "chunkserver/store/store_env.h"
+#include "common/lru.h"
 #include "common/status.h"
 
 namespace cairn::chunkserver {
@@ -45,11 +44,12 @@ class SegmentLog {
   // Lists the segments; reads nothing.
   static Result<std::unique_ptr<SegmentLog>> Open(const SegmentLogOptions& options);
 
-  // Numbers of the files, ascending.
+  // Numbers of the files, ascending. Not under the store's lock.
   std::vector<uint32_t> Segments() const;
   bool Exists(uint32_t number) const;
   bool AnyIn(uint32_t first, uint32_t last) const;  // both included
   Result<std::shared_ptr<SegmentFile>> File(uint32_t number) const;
+  std::shared_ptr<SegmentFile> FileIfOpen(uint32_t number) const;  // never waits for the disk
 
   // Continues behind `end` (the file is cut there), or in a new segment when end.segment is 0, full or not readable there.
   // Everything before is synced when this returns. `after`: new segments are numbered above it.
@@ -74,6 +74,8 @@ class SegmentLog {
 
   LogPosition end() const { return LogPosition::Unpack(end_.load(std::memory_order_acquire)); }
   LogPosition synced() const { return LogPosition::Unpack(synced_.load(std::memory_order_acquire)); }
+  // Counts direct writes and steps of writeback: they tell a slow disk from a hung one.
+  uint64_t device_writes() const { return device_writes_.load(std::memory_order_relaxed); }
 
   Status Read(LogPosition at, std::span<std::byte> out) const;
   // Gives [begin, end) of the segment back to the file system, shrunk to whole blocks. Returns the bytes.
@@ -93,6 +95,9 @@ class SegmentLog {
   // What an append that failed means for the disk.
   Status Failed(const Status& error);
   bool SyncedOften(LogPosition end);
+  void KeepOpen(const std::shared_ptr<SegmentFile>& file) const;
+  // Waits until these bytes have left the page cache. They are not durable yet. An error fails the disk.
+  void AwaitWriteback(const SegmentFile& file, uint64_t begin, uint64_t end);
 
   // Constant after construction.
   const SegmentLogOptions options_;
@@ -100,12 +105,12 @@ class SegmentLog {
   mutable std::mutex files_mu_;
   std::map<uint32_t, bool> numbers_;  // guarded by files_mu_
   // The most recently used files stay open; guarded by files_mu_.
-  mutable std::list<std::shared_ptr<SegmentFile>> open_files_;
-  mutable std::unordered_map<uint32_t, std::list<std::shared_ptr<SegmentFile>>::iterator> open_index_;
+  mutable Lru<uint32_t, std::shared_ptr<SegmentFile>> open_files_;
 
   // Guarded by the caller's lock.
   SegmentWriter writer_;
   uint64_t written_back_ = 0;  // offset up to which writeback of the active segment was started
+  LogPosition awaited_;        // up to which it is complete
 
   std::mutex sync_mu_;
   std::condition_variable sync_done_;
@@ -115,6 +120,7 @@ class SegmentLog {
   int close_syncs_ = 0;                  // guarded by sync_mu_: syncs in a row that found little to do
   std::atomic<uint64_t> end_{0};         // changed under the caller's lock and sync_mu_
   std::atomic<uint64_t> synced_{0};      // changed under sync_mu_
+  std::atomic<uint64_t> device_writes_{0};
 };
 
 }  // namespace cairn::chunkserver

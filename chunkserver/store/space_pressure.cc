@@ -48,16 +48,20 @@ Status LogChunkStore::AddVictimsUnderPressure(const FileSystemSpace& space,
                                               const std::vector<uint32_t>& movable, Victims* victims) {
   const auto less = [](uint64_t a, uint64_t b) { return a - std::min(a, b); };
   const uint64_t room = less(space.free_bytes, reserve_bytes_ + spare_.missing_bytes());
+  std::unique_lock lock(mu_);
   const bool idle = env_->SteadySeconds() - written_at_s_ >= kIdleAfterSeconds;
   const double required =
       RequiredDeadShare(room_full_ && room < wire::kMaxTransferBytes + kBlockBytes ? 0 : room,
                         space.total_bytes, idle ? DiskActivity::kIdle : DiskActivity::kWriting);
   under_pressure_ = required < kMaxDeadShare || room < reserve_bytes_;
-  reclaimable_bytes_ = 0;
-  if (!under_pressure_) return Status::Ok();
+  if (!under_pressure_) {
+    reclaimable_bytes_ = 0;
+    return Status::Ok();
+  }
   victims->move_bytes = std::min(kMaxCompactedPerRound, less(space.free_bytes, CheckpointNeeds()) / 2);
   const uint64_t workspace =
       less(space.free_bytes + spare_.held_bytes(), CheckpointNeeds() + room_to_move_bytes_);
+  lock.unlock();
 
   struct Candidate {
     double dead_share;
@@ -65,6 +69,7 @@ Status LogChunkStore::AddVictimsUnderPressure(const FileSystemSpace& space,
     uint32_t number;
   };
   std::vector<Candidate> candidates;
+  uint64_t reclaimable = 0;
   std::set<uint32_t> chosen(victims->empty.begin(), victims->empty.end());
   for (const Punch& punch : victims->punch) chosen.insert(punch.number);  // cheaper, so it is tried first
   for (const uint32_t number : movable) {
@@ -74,7 +79,7 @@ Status LogChunkStore::AddVictimsUnderPressure(const FileSystemSpace& space,
     CAIRN_ASSIGN_OR_RETURN(const uint64_t occupied, OccupiedBytes(number));
     if (cost >= occupied) continue;
     const double dead_share = static_cast<double>(occupied - cost) / static_cast<double>(occupied);
-    if (cost <= workspace && dead_share >= kOfferedDeadShare) reclaimable_bytes_ += occupied - cost;
+    if (cost <= workspace && dead_share >= kOfferedDeadShare) reclaimable += occupied - cost;
     if (dead_share >= required && !chosen.contains(number)) candidates.push_back({dead_share, cost, number});
   }
   std::sort(candidates.begin(), candidates.end(),
@@ -93,6 +98,8 @@ Status LogChunkStore::AddVictimsUnderPressure(const FileSystemSpace& space,
     }
     planned += candidate.cost_bytes;
   }
+  lock.lock();
+  reclaimable_bytes_ = reclaimable;
   return Status::Ok();
 }
 

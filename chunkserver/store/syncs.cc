@@ -206,6 +206,7 @@ Status LogChunkStore::SwapIn(ChunkId chunk, Stamp base, std::optional<uint64_t> 
     record.state = verdict.next;
     record.damage = Damage::kNone;
     CAIRN_RETURN_IF_ERROR(Commit(&record, {}));
+    defragmenter_->NoteWrite(chunk, present.state.length);
   }
   DropShadow(chunk);
   return Status::Ok();

@@ -43,5 +43,12 @@ TEST(ReclaimPatienceTest, CanBeSwitchedOff) {
   EXPECT_TRUE(patience.MayBegin(0, 0, DiskWith(500, 1000)));
 }
 
+TEST(DefragmentPauseTest, KeepsToTheRateAndLeavesMostOfTheTimeToClients) {
+  constexpr int64_t kStep = kSecond / 10;
+  EXPECT_EQ(DefragmentPauseNanos({.defragment_bytes_per_second = 1 << 19}, 1 << 20, kStep, 60 * kSecond), 2 * kSecond - kStep);
+  EXPECT_EQ(DefragmentPauseNanos({}, 1 << 20, kStep, 60 * kSecond), kStep);
+  EXPECT_EQ(DefragmentPauseNanos({}, 1 << 20, kStep, 0), 9 * kStep);
+}
+
 }  // namespace
 }  // namespace cairn::chunkserver

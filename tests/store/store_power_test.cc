@@ -24,6 +24,7 @@ constexpr int kCanarySeeds = 400;
 class PowerEnv final : public SystemStoreEnv {
  public:
   Uuid BootId() const override { return boot; }
+  uint64_t SteadySeconds() const override { return SystemStoreEnv::SteadySeconds() + rested_s; }
   int SyncFile(int fd, SyncPoint point) override { return Sync(point, [&] { return SystemStoreEnv::SyncFile(fd, point); }); }
   int SyncDirectory(const std::string& directory, SyncPoint point) override {
     return Sync(point, [&] { return SystemStoreEnv::SyncDirectory(directory, point); });
@@ -35,6 +36,7 @@ class PowerEnv final : public SystemStoreEnv {
   }
 
   Uuid boot{1, 1};
+  std::atomic<uint64_t> rested_s = 0;
   std::atomic<uint64_t> free_bytes = UINT64_MAX;
   SyncPoint broken = SyncPoint::kCount;
   std::set<SyncPoint> seen;
@@ -210,6 +212,19 @@ class StorePowerTest : public StoreFixture {
     return fs::exists(first) ? "" : "a reader's bytes were given back";
   }
 
+  // What was flushed is defragmented; for every third seed its old places are given back, too.
+  std::string Defragmented(uint64_t seed) {
+    const ChunkId chunk(35);
+    const Bytes data = Pattern(20 * kBlockBytes, 35);
+    for (auto at = data.begin(); at != data.end(); at += kBlockBytes)
+      EXPECT_TRUE(Write(chunk, static_cast<uint64_t>(at - data.begin()), Bytes(at, at + kBlockBytes)).ok());
+    EXPECT_TRUE(store_->Flush().ok());
+    power_env_.rested_s += 60;
+    EXPECT_EQ(*store_->Defragment(), data.size());
+    EXPECT_TRUE(seed % 3 != 2 || store_->Reclaim().ok());
+    return HoldsAfterBoot(seed, chunk, data);
+  }
+
   // A copy was answered as made.
   std::string Copied(uint64_t seed) {
     const ChunkId chunk(40);
@@ -291,7 +306,8 @@ class StorePowerCanaries : public StorePowerTest {
   static constexpr std::array kStories = {
       &StorePowerCanaries::Flushed, &StorePowerCanaries::ReadBack, &StorePowerCanaries::SmallFiles,
       &StorePowerCanaries::Removed, &StorePowerCanaries::Moved, &StorePowerCanaries::Copied,
-      &StorePowerCanaries::Floor, &StorePowerCanaries::ClosedFull, &StorePowerCanaries::Torn};
+      &StorePowerCanaries::Floor, &StorePowerCanaries::ClosedFull, &StorePowerCanaries::Torn,
+      &StorePowerCanaries::Defragmented};
   static constexpr std::array<std::pair<StoreRule, Story>, static_cast<size_t>(StoreRule::kCount) - 1> kRules = {{
       {StoreRule::kTornTailIsCut, &StorePowerCanaries::Torn},
       {StoreRule::kPowerLossIsTold, &StorePowerCanaries::SmallFiles},
