@@ -9,6 +9,7 @@ cairn_binary(state_bench SOURCES state_bench.cc DEPS cairn_master_state cairn_me
 cairn_binary(parts_bench SOURCES parts_bench.cc DEPS cairn_master_cores cairn_wire cairn_common benchmark::benchmark)
 cairn_binary(skeleton SOURCES skeleton/main.cc skeleton/servers.cc DEPS PkgConfig::fuse3)  # a limit for bench/compare and bench/profile
 add_library(call_counter MODULE call_counter.cc)  # for bench/costs
+add_library(slow_disk MODULE slow_disk.cc)  # for bench/disks
 
 # A moment of each, so that they keep working; their figures mean nothing there.
 foreach(bench parts_bench state_bench store_bench)
