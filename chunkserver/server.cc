@@ -18,6 +18,9 @@
 namespace cairn::chunkserver {
 namespace {
 
+// As long as the silence that resets a connection, so that what is queued for a frozen peer is really freed.
+constexpr int64_t kForwardTimeoutNanos = 5 * kNanosPerSecond;
+
 // The address that others are told when none was given: a wildcard is no address, so the host's name takes
 // its place.
 std::string DefaultAdvertise(const net::HostPort& listen, uint16_t port) {
@@ -90,6 +93,9 @@ class ChunkServer::Impl {
     peers.name = "chunkserver for copies";
     staging_peers_ = std::make_unique<net::DataClient>(peer_loop_->loop(), peers);
     options_.data.peers = staging_peers_.get();
+    peers.name = "chunkserver as relay";
+    relay_peers_ = std::make_unique<net::DataClient>(peer_loop_->loop(), peers);
+    options_.data.forwarder = &forwarder_;
     options_.data.pace = options_.copier.pace = &pace_;
     if (options_.local_reads) {
       Result<std::unique_ptr<LocalReadServer>> local = LocalReadServer::Start(disks_.get());
@@ -134,11 +140,13 @@ class ChunkServer::Impl {
         ControlStream::Callbacks{[this](Uuid cluster, ServerId) {
                                    peers_->SetCluster(cluster);
                                    staging_peers_->SetCluster(cluster);
+                                   relay_peers_->SetCluster(cluster);
                                  },
                                  std::move(refused), [this] { return Load(); },
                                  options_.data.metrics == nullptr
                                      ? std::function<proto::Traffic()>()
-                                     : [metrics = options_.data.metrics] { return metrics->Traffic(); }});
+                                     : [metrics = options_.data.metrics] { return metrics->Traffic(); },
+                                 std::bind_front(&Forwarder::SetAddress, &forwarder_)});
     {
       std::lock_guard lock(mu_);
       control_ = stream;
@@ -170,6 +178,7 @@ class ChunkServer::Impl {
     copier_.reset();
     peers_.reset();
     staging_peers_.reset();
+    relay_peers_.reset();
     if (peer_loop_) peer_loop_->Stop();
     // Answers of flushes are posted to the loops: the disks go while those still run.
     disks_.reset();
@@ -182,6 +191,7 @@ class ChunkServer::Impl {
   uint16_t port() const { return service_->port(); }
   DiskSet& disks() { return *disks_; }
   Scrubber& scrubber() { return *scrubber_; }
+  Forwarder::Stats relay_stats() const { return forwarder_.stats(); }
   size_t queued_reads() const { return readers_->queued(); }
   bool registered() const {
     std::lock_guard lock(mu_);
@@ -231,6 +241,11 @@ class ChunkServer::Impl {
   std::unique_ptr<net::EventLoopThread> peer_loop_;
   std::unique_ptr<net::DataClient> peers_;
   std::unique_ptr<net::DataClient> staging_peers_;
+  std::unique_ptr<net::DataClient> relay_peers_;
+  Forwarder forwarder_{[this](const net::Peer& peer, net::SharedBytes meta, net::SharedBytes payload, net::DataClient::Callback done) {
+    relay_peers_->Call(peer, wire::MessageType::kPush, std::move(meta), std::move(payload),
+                       peer_loop_->loop()->clock()->NowNanos() + kForwardTimeoutNanos, std::move(done));
+  }};
   std::unique_ptr<Copier> copier_;
   std::unique_ptr<CommandExecutor> executor_;
   std::unique_ptr<Scrubber> scrubber_;
@@ -264,6 +279,7 @@ uint16_t ChunkServer::port() const { return impl_->port(); }
 DiskSet& ChunkServer::disks() { return impl_->disks(); }
 bool ChunkServer::registered() const { return impl_->registered(); }
 Scrubber& ChunkServer::scrubber() { return impl_->scrubber(); }
+Forwarder::Stats ChunkServer::relay_stats() const { return impl_->relay_stats(); }
 size_t ChunkServer::queued_reads() const { return impl_->queued_reads(); }
 
 }  // namespace cairn::chunkserver

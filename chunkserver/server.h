@@ -16,6 +16,7 @@
 
 #include "chunkserver/control/command_executor.h"
 #include "chunkserver/control/control_stream.h"
+#include "chunkserver/relay/forwarder.h"
 #include "chunkserver/transfer/copier.h"
 #include "chunkserver/service/data_service.h"
 #include "chunkserver/disks/disk_drainer.h"
@@ -62,6 +63,7 @@ class ChunkServer {
   DiskSet& disks();
   bool registered() const;
   Scrubber& scrubber();
+  Forwarder::Stats relay_stats() const;
   size_t queued_reads() const;  // those that need the disk and wait for a thread
 
  private:

@@ -5,6 +5,7 @@ cairn_library(cairn_client_base
 
 # The data of one file. Each folder uses only those before it.
 add_subdirectory(io)
+add_subdirectory(relay)
 add_subdirectory(layout)
 add_subdirectory(write)
 add_subdirectory(read)

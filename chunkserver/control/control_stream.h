@@ -45,6 +45,7 @@ class ControlStream {
     std::function<void(const Status&)> refused;
     std::function<uint32_t()> load;  // 0..1000
     std::function<proto::Traffic()> traffic;  // may be null
+    std::function<void(ServerId, const std::string& address)> peer;  // where another server is; may be null
   };
 
   ControlStream(DiskSet* disks, ServerIdentity* identity, CommandExecutor* executor, const Clock* clock,

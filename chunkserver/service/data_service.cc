@@ -100,7 +100,7 @@ class DataService::Impl : public std::enable_shared_from_this<Impl> {
     auto session = std::make_shared<DataSession>(
         loop, own.stand_in.get(), &handler_, readers_, &stager_, staging_,
         SessionLimits{options_.max_requests_in_work, options_.max_answer_bytes, options_.metrics, options_.pace, options_.staging,
-                      options_.local},
+                      options_.local, &inbox_, options_.forwarder},
         std::move(slot),
         [&own](FrameConnection& closed) { own.connections.erase(closed.shared_from_this()); });
     const FrameConnection::Options limits{.max_meta_bytes = DataSession::kMaxGreetingBytes,
@@ -123,7 +123,7 @@ class DataService::Impl : public std::enable_shared_from_this<Impl> {
     const int64_t now = loop->clock()->NowNanos();
     std::vector<std::pair<std::shared_ptr<FrameConnection>, std::string>> idle;
     for (const auto& [connection, session] : sessions_.at(loop).connections) {
-      session->ExpireStaged(now);
+      session->Expire(now);
       if (!session->greeted() &&
           now - session->started_ns() > options_.greeting_timeout_ms * kNanosPerMilli) {
         idle.emplace_back(connection, "no greeting came");
@@ -134,6 +134,7 @@ class DataService::Impl : public std::enable_shared_from_this<Impl> {
     }
     for (const auto& [connection, why] : idle) connection->Close(Status(StatusCode::kMalformed, why));
     EndSlowReaders(loop, now);
+    inbox_.Expire(now);
     const uint64_t refused = server_.refused();
     if (loop == loops_.front() && refused > refused_told_) {
       const std::string greedy = server_.TakeGreedyHost();
@@ -169,6 +170,7 @@ class DataService::Impl : public std::enable_shared_from_this<Impl> {
   Stager stager_;
   const std::shared_ptr<StagingBudget> staging_;
   net::BufferPool pool_;
+  PayloadInbox inbox_;
   std::unordered_map<EventLoop*, PerLoop>
       sessions_;  // each entry is of its loop's thread; the map does not change
   size_t next_loop_ = 0;  // of the acceptor

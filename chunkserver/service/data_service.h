@@ -33,6 +33,8 @@
 
 namespace cairn::chunkserver {
 
+class Forwarder;  // chunkserver/relay/forwarder.h
+
 struct DataServiceOptions {
   size_t max_connections = 4096;
   size_t max_connections_per_host = 1024;
@@ -49,6 +51,7 @@ struct DataServiceOptions {
   // What clients are told who could read from the segment files by themselves.
   wire::LocalReply local{.status = Status(StatusCode::kNotSupported, "this chunkserver lets nobody read by himself")};
   net::DataClient* peers = nullptr;  // to fetch what is to be staged from others; may be null, else outlives the service's work
+  Forwarder* forwarder = nullptr;    // of relayed writes; likewise
 };
 
 class DataService {

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/log.h"
+#include "common/wire/relay.h"
 
 namespace cairn::chunkserver {
 namespace {
@@ -49,7 +50,7 @@ DataSession::~DataSession() = default;
 void DataSession::OnFrame(FrameConnection& connection, Frame frame) {
   frame_began_ns_ = loop_->clock()->NowNanos();
   NoteClient(frame_began_ns_);
-  const Status status = Handle(connection, frame);
+  const Status status = Admit(connection, frame);
   if (!status.ok()) {
     connection.Close(status);
     return;
@@ -108,20 +109,52 @@ void DataSession::RunBatch(FrameConnection& connection, const Frame& frame, cons
   }
 }
 
-Status DataSession::Handle(FrameConnection& connection, const Frame& frame) {
+Status DataSession::Admit(FrameConnection& connection, const Frame& frame) {
   const auto type = static_cast<MessageType>(frame.header.type);
   if (!greeted_ && type != MessageType::kHello) {
     return Status(StatusCode::kMalformed, "the first message is not a greeting");
   }
-  if (type != MessageType::kMutate && !frame.data.empty()) {
+  if (type != MessageType::kMutate && type != MessageType::kPush && !frame.data.empty()) {
     return Status(StatusCode::kMalformed, "data came with a message that takes none");
   }
-  switch (type) {
+  if (!greeted_) return Handle(connection, frame);
+  CAIRN_ASSIGN_OR_RETURN(const bool taken, gate_->Take(frame));
+  return taken ? Status::Ok() : Handle(connection, frame);
+}
+
+// An open connection keeps its session alive, and a closed gate replies to nothing.
+void DataSession::OpenGate(FrameConnection& connection) {
+  const auto reply = [this, &connection](const wire::FrameHeader& request, wire::Bytes meta) {
+    SendAnswer(connection, request.type, request.request_id, {std::move(meta), {}});
+  };
+  const auto post = [this, loop = loop_, weak = connection.weak_from_this()](std::function<void()> task) {
+    loop->Post([this, weak, task = std::move(task)] {
+      const auto link = weak.lock();
+      if (link == nullptr || link->closed()) return;
+      task();
+      UpdateReading(*link);
+    });
+  };
+  gate_ = std::make_shared<RelayGate>(RelayGate::Ports{loop_->clock(), limits_.inbox, limits_.forwarder, reply, post});
+}
+
+void DataSession::Expire(int64_t now_ns) {
+  staged_.Expire(now_ns);
+  if (greeted_) gate_->Expire();
+}
+
+Status DataSession::Handle(FrameConnection& connection, const Frame& frame) {
+  switch (static_cast<MessageType>(frame.header.type)) {
     case MessageType::kHello:
       return Greet(connection, frame);
     case MessageType::kMutate: {
       CAIRN_ASSIGN_OR_RETURN(wire::MutateRequest request, wire::DecodeMutateRequest(frame.meta));
       Mutate(connection, frame, std::move(request), frame.data);
+      return Status::Ok();
+    }
+    case MessageType::kMutateRelayed: {
+      CAIRN_ASSIGN_OR_RETURN(wire::MutateRelayedRequest request, wire::DecodeMutateRelayedRequest(frame.meta));
+      Mutate(connection, frame, std::move(request.mutate), frame.data);
       return Status::Ok();
     }
     case MessageType::kSeal: {
@@ -171,6 +204,7 @@ Status DataSession::Greet(FrameConnection& connection, const Frame& frame) {
   if (!reply.status.ok()) return reply.status;
   greeted_ = true;
   if (dispatcher_ == nullptr) {
+    OpenGate(connection);
     // An open connection keeps its session alive.
     dispatcher_ = std::make_shared<DiskDispatcher>(loop_, stand_in_, handler_->disks(), slot_, [this, weak = connection.weak_from_this()] {
       if (const auto link = weak.lock(); link != nullptr && !link->closed()) UpdateReading(*link);
@@ -353,6 +387,7 @@ void DataSession::Count(uint8_t type, uint64_t request_id, int64_t began_ns, uin
   const int64_t now_ns = loop_->clock()->NowNanos();
   const int64_t took_ns = now_ns - began_ns;
   NoteClient(now_ns);
+  if (type == static_cast<uint8_t>(MessageType::kMutateRelayed)) type = static_cast<uint8_t>(MessageType::kMutate);
   const bool named_better = type == static_cast<uint8_t>(MessageType::kMutate) ||
                             type == static_cast<uint8_t>(MessageType::kMutateStaged);  // by LogMutation
   if (took_ns >= kSlowNanos && !named_better) {
@@ -384,6 +419,12 @@ void DataSession::SendAnswer(FrameConnection& connection, uint8_t type, uint64_t
 
 void DataSession::UpdateReading(FrameConnection& connection) {
   if (connection.closed()) return;
+  while (greeted_ && !dispatcher_->blocked()) {
+    const std::optional<RelayGate::Request> request = gate_->Next();
+    if (!request) break;
+    frame_began_ns_ = loop_->clock()->NowNanos();  // the wait for a relay is not this server's latency
+    if (const Status status = Handle(connection, request->frame()); !status.ok()) return connection.Close(status);
+  }
   while (connection.queued_bytes() < limits_.max_answer_bytes) {
     const ReadAdmission::Start start = reads_.Next();
     if (!start) break;
@@ -412,6 +453,7 @@ void DataSession::OnClosed(FrameConnection& connection, const Status& why) {
   }
   slot_.reset();
   staged_.Close();
+  if (greeted_) gate_->Close();
   reads_.DropWaiting();
   const auto closed = std::move(closed_);
   closed_ = nullptr;

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "chunkserver/disks/copy_pace.h"
+#include "chunkserver/relay/relay_gate.h"
 #include "chunkserver/service/data_metrics.h"
 #include "chunkserver/service/disk_dispatcher.h"
 #include "chunkserver/service/read_admission.h"
@@ -32,6 +33,8 @@ struct SessionLimits {
   CopyPace* pace = nullptr;        // may be null
   StagingLimits staging;
   wire::LocalReply local;
+  PayloadInbox* inbox = nullptr;
+  Forwarder* forwarder = nullptr;  // may be null
 };
 
 class DataSession final : public net::FrameConnection::Owner,
@@ -52,8 +55,8 @@ class DataSession final : public net::FrameConnection::Owner,
 
   bool greeted() const { return greeted_; }
   int64_t started_ns() const { return started_ns_; }
-  // Lets go of what was staged and not used for long.
-  void ExpireStaged(int64_t now_ns) { staged_.Expire(now_ns); }
+  // Lets go of what was staged or claimed and not used for long.
+  void Expire(int64_t now_ns);
 
  private:
   struct Reply {
@@ -81,6 +84,8 @@ class DataSession final : public net::FrameConnection::Owner,
   };
   using BatchDone = std::function<void(wire::BatchReply)>;
 
+  Status Admit(net::FrameConnection& connection, const net::Frame& frame);
+  void OpenGate(net::FrameConnection& connection);
   Status Handle(net::FrameConnection& connection, const net::Frame& frame);
   Status Greet(net::FrameConnection& connection, const net::Frame& frame);
   Status Read(net::FrameConnection& connection, const net::Frame& frame);
@@ -129,6 +134,7 @@ class DataSession final : public net::FrameConnection::Owner,
   StagingArea staged_;
   ReadAdmission reads_;
   std::shared_ptr<DiskDispatcher> dispatcher_;  // set once, by the greeting
+  std::shared_ptr<RelayGate> gate_;             // likewise
 };
 
 }  // namespace cairn::chunkserver

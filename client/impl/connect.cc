@@ -8,6 +8,8 @@
 #include "client/read/files_ahead.h"
 #include "client/read/local_reader.h"
 #include "client/io/scheduler.h"
+#include "client/relay/locality.h"
+#include "client/relay/relay_sender.h"
 #include "client/write/seal_gatherer.h"
 #include "client/write/shared_window.h"
 #include "client/data/server_sync.h"
@@ -28,6 +30,7 @@ struct DataPath {
         clean(options.cache_bytes),
         written(options.cache_bytes / 2) {}
   ~DataPath() {
+    if (relay != nullptr) relay->Stop();
     // Requests under way call back into the files: these are gone by now, and the loop stops before what it
     // calls.
     loop.Stop();
@@ -44,6 +47,7 @@ struct DataPath {
   std::unique_ptr<net::DataClient> client;  // destroyed after the loop has stopped
   std::unique_ptr<NetTransport> transport;
   std::unique_ptr<LocalReader> local;
+  std::shared_ptr<RelaySender> relay;
   net::EventLoopThread loop{"data"};
   FileDataContext context;
   FilesAhead::Context ahead_context;
@@ -116,6 +120,11 @@ Result<std::unique_ptr<Client>> Client::Connect(const ClientOptions& options, Ca
     raw->context.options.read_ahead_bytes = options.read_ahead_bytes;
     SetTimeouts(options, write_timeout_ms, &raw->context.options);
     raw->context.options.host_id = host_id;
+    raw->relay = std::make_shared<RelaySender>(
+        RelaySender::Ports{raw->counters, *clock, raw->servers, *raw->transport, raw->scheduler,
+                           [host_id](const ServerEntry& server) { return IsRemote(server, host_id); }, Uuid::Random().low,
+                           raw->context.options.laggard_timeout_ms});
+    raw->context.relay = raw->relay.get();
     raw->ahead_context = {raw->transport.get(), &raw->servers, clock, &raw->counters, raw->context.options};
     return
         [raw](InodeId inode, uint64_t chunk_bytes) { return MakeFileData(raw->context, inode, chunk_bytes); };

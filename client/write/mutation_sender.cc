@@ -1,9 +1,11 @@
 #include "client/write/mutation_sender.h"
 
+#include <algorithm>
 #include <deque>
 #include <utility>
 #include <vector>
 
+#include "client/relay/relay_sender.h"
 #include "common/checksum.h"
 #include "common/log.h"
 #include "common/wire/messages.h"
@@ -21,6 +23,12 @@ constexpr int64_t kReconnectNanos = 100 * kNanosPerMilli;
 
 bool IsBrokenConnection(StatusCode code) {
   return code == StatusCode::kUnavailable || code == StatusCode::kResourceExhausted;
+}
+
+// Bytes that a relay damaged are not the member's fault.
+bool NeedsBytes(MessageType type, StatusCode code) {
+  return (type != MessageType::kMutate && code == StatusCode::kNotFound) ||
+         (type == MessageType::kMutateRelayed && code == StatusCode::kCorrupt);
 }
 
 // The carrier is there and says that it has not got the stamp (any more).
@@ -48,7 +56,36 @@ MutationSender::MutationSender(InodeId inode, const FileDataOptions& options, Da
       relay_(relay) {}
 
 void MutationSender::SendReady(ChunkState& chunk) {
-  for (const ChunkWriter::Send& send : chunk.writer->TakeSends()) Send(chunk, send);
+  // Without slack the member that confirms last would get each mutation later, and so a copy of its own.
+  const bool in_step = relaying_ && relay_->KeepUp(chunk.writer->config().members);
+  std::vector<ChunkWriter::Send> sends = chunk.writer->TakeSends(in_step ? RelaySender::kMaxBehindBytes : 0);
+  if (!std::ranges::is_sorted(sends, {}, &ChunkWriter::Send::seq))
+    std::ranges::stable_sort(sends, {}, &ChunkWriter::Send::seq);
+  for (auto first = sends.begin(); first != sends.end();) {
+    const auto end = std::ranges::upper_bound(sends, first->seq, {}, &ChunkWriter::Send::seq);
+    SendTogether(chunk, {first, end});
+    first = end;
+  }
+}
+
+void MutationSender::SendTogether(ChunkState& chunk, std::span<const ChunkWriter::Send> sends) {
+  const LoggedMutation& logged = chunk.log.Submitted(sends.front().seq);
+  RelaySender::Route route;
+  if (relay_ != nullptr && logged.data.size() >= RelaySender::kMinBytes) {
+    std::vector<ServerId> members;
+    for (const ChunkWriter::Send& send : sends) {
+      if (!chunk.held_sends.contains(send.server)) members.push_back(send.server);
+    }
+    route = relay_->Send(members, logged.data);
+    relaying_ = relaying_ || !route.members.empty();
+  }
+  for (const ChunkWriter::Send& send : sends) {
+    if (std::ranges::count(route.members, send.server) != 0) {
+      SendMutation(chunk, send, logged, route.token);
+    } else {
+      Send(chunk, send);
+    }
+  }
 }
 
 void MutationSender::SendHeld(ChunkState& chunk, ServerId server) {
@@ -68,7 +105,7 @@ void MutationSender::SendHeld(ChunkState& chunk, ServerId server) {
     const LoggedMutation& logged = chunk.log.Submitted(send.seq);
     if (logged.staged == nullptr) {
       held.pop_front();
-      SendMutation(chunk, send, logged, logged.data, 0);
+      SendMutation(chunk, send, logged, logged.data);
       continue;
     }
     const std::shared_ptr<StagedPiece> piece = logged.staged;
@@ -76,11 +113,11 @@ void MutationSender::SendHeld(ChunkState& chunk, ServerId server) {
     if (member != piece->members.end() && member->second.state == StagedPiece::Member::kAsked) return;
     if (member != piece->members.end() && member->second.state == StagedPiece::Member::kStaged) {
       held.pop_front();
-      SendMutation(chunk, send, logged, {}, member->second.token);
+      SendMutation(chunk, send, logged, member->second.token);
     } else if (!piece->bytes.empty()) {
       held.pop_front();
       counters_.bytes_copied_here += piece->length;
-      SendMutation(chunk, send, logged, piece->bytes, 0);
+      SendMutation(chunk, send, logged, piece->bytes);
     } else {
       return FetchStaged(piece);
     }
@@ -99,13 +136,13 @@ void MutationSender::Send(ChunkState& chunk, const replication::ChunkWriter::Sen
   const LoggedMutation& logged = chunk.log.Submitted(send.seq);
   const auto held = chunk.held_sends.find(send.server);
   if (logged.staged == nullptr && (held == chunk.held_sends.end() || held->second.empty()))
-    return SendMutation(chunk, send, logged, logged.data, 0);
+    return SendMutation(chunk, send, logged, logged.data);
   chunk.held_sends[send.server].push_back(send);
   SendHeld(chunk, send.server);
 }
 
 void MutationSender::SendMutation(ChunkState& chunk, const replication::ChunkWriter::Send& send,
-                                  const LoggedMutation& logged, net::SharedBytes data, uint64_t token) {
+                                  const LoggedMutation& logged, Payload payload) {
   wire::MutateRequest request;
   request.mutation = {.chunk = chunk.place.chunk,
                       .epoch = send.epoch,
@@ -121,20 +158,31 @@ void MutationSender::SendMutation(ChunkState& chunk, const replication::ChunkWri
   CAIRN_LOG(Debug, "inode={} chunk={} epoch={} seq={} mutate offset={} length={} to={}", ToString(inode_),
             request.mutation.chunk.value(), send.epoch.value(), send.seq, logged.offset, logged.length,
             ToString(send.server));
-  const bool staged = token != 0;
-  wire::Bytes meta =
-      staged ? wire::Encode(wire::MutateStagedRequest{token, std::move(request)}) : wire::Encode(request);
-  caller_.Call(send.server, staged ? MessageType::kMutateStaged : MessageType::kMutate,
-               net::SharedBytes::Own(std::move(meta)), std::move(data), options_.laggard_timeout_ms,
-               [self = monitor_.Pin(this), id = chunk.place.chunk, send, staged,
+  MessageType type = MessageType::kMutate;
+  wire::Bytes meta;
+  net::SharedBytes data;
+  if (const auto* staged = std::get_if<uint64_t>(&payload)) {
+    type = MessageType::kMutateStaged;
+    meta = wire::Encode(wire::MutateStagedRequest{*staged, std::move(request)});
+  } else if (const auto* relayed = std::get_if<Uuid>(&payload)) {
+    type = MessageType::kMutateRelayed;
+    meta = wire::Encode(wire::MutateRelayedRequest{*relayed, std::move(request)});
+  } else {
+    meta = wire::Encode(request);
+    data = std::get<net::SharedBytes>(std::move(payload));
+  }
+  caller_.Call(send.server, type, net::SharedBytes::Own(std::move(meta)), std::move(data),
+               options_.laggard_timeout_ms,
+               [self = monitor_.Pin(this), id = chunk.place.chunk, send, type,
                 taken_back = chunk.sends_taken_back.Find(send.server).value_or(0)](
                    const Status& transport, std::span<const std::byte> reply, const net::SharedBytes&) {
-                 self->OnMutateDone(id, send, taken_back, staged, transport, reply);
+                 self->OnMutateDone(id, send, taken_back, type, transport, reply);
                });
 }
 
 void MutationSender::OnMutateDone(ChunkId id, const replication::ChunkWriter::Send& send, uint64_t taken_back,
-                                  bool staged, const Status& transport, std::span<const std::byte> meta) {
+                                  MessageType type, const Status& transport,
+                                  std::span<const std::byte> meta) {
   const auto& [server, epoch, seq, begin] = send;
   Result<wire::MutateReply> reply = transport.ok() ? wire::DecodeMutateReply(meta) : transport;
   // Those who wait are woken without the lock, which they take first. (The caller keeps this file alive.)
@@ -155,10 +203,12 @@ void MutationSender::OnMutateDone(ChunkId id, const replication::ChunkWriter::Se
   const bool applied = reply.ok() && reply->status.ok();
   if (!applied && chunk->sends_taken_back.Find(server).value_or(0) != taken_back) return;
   const int64_t now = monitor_.Now();
-  if (staged && reply.ok() && reply->status.code() == StatusCode::kNotFound) {
+  if (reply.ok() && NeedsBytes(type, reply->status.code())) {
     // It does not have the bytes any more, and refuses what was sent behind: from here on once more, with the
     // bytes.
-    if (chunk->log.Keeps(seq)) {
+    if (type == MessageType::kMutateRelayed) {
+      ++counters_.relay_fallbacks;
+    } else if (chunk->log.Keeps(seq)) {
       auto& members = chunk->log.Submitted(seq).staged->members;
       members[server].state = StagedPiece::Member::kNeedsBytes;
     }

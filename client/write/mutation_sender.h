@@ -5,12 +5,16 @@
 // they have been fetched for it. It holds back later mutations for that member alone, which is dropped like
 // any laggard if this takes too long.
 //
+// The payload of a bulk write that goes to several members at once is relayed (client/relay). Each member
+// still gets its own request and answers it. One whose payload is lost or damaged is sent the mutation again.
+//
 // Thread-safety: guarded by the file lock (client/io/monitor.h).
 #pragma once
 
 #include <cstdint>
 #include <memory>
 #include <span>
+#include <variant>
 
 #include "client/io/data_options.h"
 #include "client/io/monitor.h"
@@ -39,13 +43,18 @@ class MutationSender {
   void SendAllHeld(ChunkState& chunk) CAIRN_REQUIRES(FileRole::kLock);
 
  private:
-  void Send(ChunkState& chunk, const replication::ChunkWriter::Send& send) CAIRN_REQUIRES(FileRole::kLock);
-  // A nonzero `token` names bytes staged at the member; otherwise `data` is sent.
-  void SendMutation(ChunkState& chunk, const replication::ChunkWriter::Send& send,
-                    const LoggedMutation& logged, net::SharedBytes data, uint64_t token)
+  // The bytes themselves, or the token under which the member staged them, or that of a relayed payload.
+  using Payload = std::variant<net::SharedBytes, uint64_t, Uuid>;
+
+  // `sends` are of one mutation.
+  void SendTogether(ChunkState& chunk, std::span<const replication::ChunkWriter::Send> sends)
       CAIRN_REQUIRES(FileRole::kLock);
-  void OnMutateDone(ChunkId id, const replication::ChunkWriter::Send& send, uint64_t taken_back, bool staged,
-                    const Status& transport, std::span<const std::byte> meta) CAIRN_EXCLUDES(FileRole::kLock);
+  void Send(ChunkState& chunk, const replication::ChunkWriter::Send& send) CAIRN_REQUIRES(FileRole::kLock);
+  void SendMutation(ChunkState& chunk, const replication::ChunkWriter::Send& send,
+                    const LoggedMutation& logged, Payload payload) CAIRN_REQUIRES(FileRole::kLock);
+  void OnMutateDone(ChunkId id, const replication::ChunkWriter::Send& send, uint64_t taken_back,
+                    wire::MessageType type, const Status& transport, std::span<const std::byte> meta)
+      CAIRN_EXCLUDES(FileRole::kLock);
   void TakeBackSends(ChunkState& chunk, ServerId server) CAIRN_REQUIRES(FileRole::kLock);
   void FetchStaged(const std::shared_ptr<StagedPiece>& piece) CAIRN_REQUIRES(FileRole::kLock);
   void OnStagedFetched(const std::shared_ptr<StagedPiece>& piece, const Status& transport,
@@ -64,7 +73,9 @@ class MutationSender {
   ChunkTable& chunks_;
   WriteFailures& failures_;
   Membership& membership_;
-  [[maybe_unused]] RelaySender* const relay_;  // may be null
+  RelaySender* const relay_;  // may be null
+
+  bool relaying_ CAIRN_GUARDED_BY(FileRole::kLock) = false;  // some write of this file was relayed
 };
 
 }  // namespace cairn::client

@@ -130,7 +130,22 @@ void ServerMembership::OnRegister(const std::shared_ptr<ServerChannel>& channel,
   deps_.announcer.TellServers();
 }
 
+void ServerMembership::IntroducePeers(const ServerInfo& server) {
+  if (!server.features.Has(Feature::kRelayedWrites)) return;
+  proto::MasterToChunkserver newcomer;
+  (*newcomer.mutable_peers()->mutable_by_server())[server.id.value()] = server.address;
+  proto::MasterToChunkserver others;
+  for (const auto& [id, other] : deps_.servers.all()) {
+    if (id == server.id || !other.features.Has(Feature::kRelayedWrites)) continue;
+    (*others.mutable_peers()->mutable_by_server())[id.value()] = other.address;
+    if (other.heard_ns != other.registered_ns) deps_.to_servers.SendToServer(id, newcomer);
+  }
+  if (others.has_peers()) deps_.to_servers.SendToServer(server.id, std::move(others));
+}
+
 void ServerMembership::OnHeartbeat(ServerInfo& server, const proto::Heartbeat& heartbeat) {
+  // Nothing may precede the reply to a registration. The first heartbeat shows that it has arrived.
+  if (server.heard_ns == server.registered_ns) IntroducePeers(server);
   const std::vector<proto::DiskInfo> failed =
       deps_.servers.Heartbeat(server, heartbeat, deps_.time.now(), deps_.time.wall());
   for (const proto::DiskInfo& disk : failed) TellFailedDisk(deps_.events, server.id, disk);

@@ -67,6 +67,9 @@ class ServerMembership {
   void Down(ServerInfo& server, const std::string& reason);
 
  private:
+  // Tells a server that has just registered where the others take relayed writes, and them where it does.
+  void IntroducePeers(const ServerInfo& server);
+
   const Deps deps_;
 };
 

@@ -1,0 +1,59 @@
+#include "chunkserver/relay/forwarder.h"
+
+#include "common/log.h"
+#include "common/wire/relay.h"
+
+namespace cairn::chunkserver {
+
+void Forwarder::SetAddress(ServerId server, const std::string& address) {
+  const MutexLock lock(mu_);
+  targets_[server].peer = {server, address};
+}
+
+bool Forwarder::Forward(ServerId server, Uuid token, const net::SharedBytes& payload) {
+  const MutexLock lock(mu_);
+  if (const auto found = targets_.find(server); found != targets_.end()) {
+    Target& target = found->second;
+    const bool fits = target.pushes < kMaxPushesPerTarget &&
+                      target.bytes + payload.size() <= kMaxBytesPerTarget &&
+                      stats_.queued_bytes + payload.size() <= kMaxBytes;
+    if (fits && !target.failed) {
+      Start(target, token, payload);
+      return true;
+    }
+    if (target.failed && target.pushes == 0) Start(target, {}, {});
+  }
+  ++stats_.failures;
+  return false;
+}
+
+Forwarder::Stats Forwarder::stats() const {
+  const MutexLock lock(mu_);
+  return stats_;
+}
+
+void Forwarder::Start(Target& target, Uuid token, const net::SharedBytes& payload) {
+  ++target.pushes;
+  target.bytes += payload.size();
+  stats_.queued_bytes += payload.size();
+  push_(target.peer, net::SharedBytes::Own(wire::Encode(wire::PushRequest{token})), payload,
+        [this, &target, bytes = payload.size()](const Status& status, std::span<const std::byte>,
+                                                const net::SharedBytes&) { Finish(target, bytes, status); });
+}
+
+void Forwarder::Finish(Target& target, size_t bytes, const Status& status) {
+  const MutexLock lock(mu_);
+  --target.pushes;
+  target.bytes -= bytes;
+  stats_.queued_bytes -= bytes;
+  if (status.ok()) {
+    stats_.forwarded_bytes += bytes;
+  } else if (bytes != 0) {
+    ++stats_.failures;
+    if (!target.failed)
+      CAIRN_LOG(Info, "cannot relay writes, so clients send them directly: {}", status.message());
+  }
+  target.failed = !status.ok();
+}
+
+}  // namespace cairn::chunkserver

@@ -1,0 +1,244 @@
+#include "client/relay/relay_sender.h"
+
+#include <algorithm>
+#include <optional>
+#include <set>
+
+#include "common/log.h"
+
+namespace cairn::client {
+namespace {
+
+constexpr int64_t kRelayTickMs = 20;
+
+bool EndWait(std::vector<StallDetector::Wait>& waits, ServerId target) {
+  return std::erase_if(waits, [target](const auto& wait) { return wait.target == target; }) != 0;
+}
+
+}  // namespace
+
+RelaySender::RelaySender(Ports ports)
+    : ports_(std::move(ports)),
+      caller_(ports_.counters, ports_.clock, ports_.servers, ports_.transport, ports_.executor) {}
+
+RelaySender::Route RelaySender::Send(std::span<const ServerId> members, const net::SharedBytes& payload) {
+  if (payload.size() < kMinBytes || members.size() < 2) return {};
+  const MutexLock lock(mu_);
+  Route route;
+  for (const ServerId member : members) {
+    if (route.members.size() > wire::kMaxRelayTargets || !Eligible(member)) continue;
+    route.members.push_back(member);
+    if (chooser_.silent(member)) Probe(member);
+  }
+  const ServerId relay = route.members.size() < 2 ? ServerId{} : chooser_.Choose(route.members, Now());
+  if (!relay) return {};
+  route.token = {ports_.token_prefix, ++last_number_};
+  const auto expect = net::SharedBytes::Own(wire::Encode(wire::ExpectRequest{route.token}));
+  for (const ServerId member : route.members) {
+    caller_.Call(member, wire::MessageType::kExpect, expect, {}, ports_.timeout_ms,
+                 ReplyTo(&RelaySender::OnReceipt, member, route.token));
+  }
+  ports_.counters.bytes_relayed += payload.size();
+  Start(route.token, payload, relay, route.members);
+  return route;
+}
+
+bool RelaySender::KeepUp(std::span<const ServerId> members) {
+  const MutexLock lock(mu_);
+  int64_t behind_bytes = 0;
+  for (const ServerId member : members) behind_bytes = std::max(behind_bytes, chooser_.behind_bytes(member));
+  return behind_bytes < kMaxBehindBytes;
+}
+
+void RelaySender::Stop() {
+  const MutexLock lock(mu_);
+  stopped_ = true;
+  deliveries_.clear();
+}
+
+bool RelaySender::Eligible(ServerId server) {
+  const std::optional<ServerEntry> entry = ports_.servers.Find(server);
+  if (!entry || !entry->relays) return false;
+  const auto [remote, first] = remote_.try_emplace(entry->address);
+  if (first) remote->second = ports_.is_remote(*entry);
+  return remote->second && chooser_.behind_bytes(server) < kMaxBehindBytes;
+}
+
+void RelaySender::Start(Uuid token, const net::SharedBytes& payload, ServerId relay,
+                        std::vector<ServerId> members) {
+  std::erase(members, relay);
+  Delivery delivery{
+      .token = token, .payload = payload, .relay = relay, .number = ++last_number_, .sent_ns = Now()};
+  for (const ServerId target : members) delivery.waits.push_back({target});
+  Keep(std::move(delivery));
+  Push(relay, {token, std::move(members)}, payload);
+  ArmTick();
+}
+
+RelaySender::Delivery RelaySender::Take(Uuid token) {
+  Delivery delivery = std::move(deliveries_.at(token));
+  deliveries_.erase(token);
+  Account(delivery, -1);
+  return delivery;
+}
+
+void RelaySender::Keep(Delivery delivery) {
+  if (delivery.waits.empty()) return;
+  Account(delivery, 1);
+  const Uuid token = delivery.token;
+  deliveries_.emplace(token, std::move(delivery));
+}
+
+void RelaySender::Account(const Delivery& delivery, int64_t sign) {
+  const int64_t bytes = sign * static_cast<int64_t>(delivery.payload.size());
+  if (!delivery.forwarded) chooser_.AddRelaying(delivery.relay, bytes);
+  if (delivery.accepted_ns == 0) return;
+  for (const StallDetector::Wait& wait : delivery.waits) chooser_.AddBehind(wait.target, bytes);
+}
+
+void RelaySender::SendDirectly(Uuid token, ServerId target) {
+  if (!deliveries_.contains(token)) return;
+  Delivery delivery = Take(token);
+  if (EndWait(delivery.waits, target)) {
+    ++ports_.counters.relay_fallbacks;
+    Push(target, {token}, delivery.payload);
+  }
+  Keep(std::move(delivery));
+}
+
+// The old relay is not sent anything again: its own copy is in its connection, or failed with it.
+void RelaySender::ReplaceRelay(ServerId relay) {
+  std::vector<Uuid> tokens;
+  for (const auto& [token, delivery] : deliveries_) {
+    if (delivery.relay == relay) tokens.push_back(token);
+  }
+  for (const Uuid token : tokens) {
+    ++ports_.counters.relay_fallbacks;
+    const Delivery delivery = Take(token);
+    std::vector<ServerId> targets(delivery.waits.size());
+    std::ranges::transform(delivery.waits, targets.begin(), &StallDetector::Wait::target);
+    if (const ServerId next = chooser_.Choose(targets, Now())) {
+      Start(token, delivery.payload, next, std::move(targets));
+    } else {
+      for (const ServerId target : targets) Push(target, {token}, delivery.payload);
+    }
+  }
+}
+
+void RelaySender::Push(ServerId server, const wire::PushRequest& request, net::SharedBytes payload) {
+  caller_.Call(server, wire::MessageType::kPush, net::SharedBytes::Own(wire::Encode(request)),
+               std::move(payload), ports_.timeout_ms, ReplyTo(&RelaySender::OnPushed, server, request.token));
+}
+
+void RelaySender::Probe(ServerId server) {
+  if (!stalls_.StartProbe(server, Now())) return;
+  caller_.Call(server, wire::MessageType::kPush, net::SharedBytes::Own(wire::Encode(wire::PushRequest{})), {},
+               ports_.timeout_ms, ReplyTo(&RelaySender::OnProbed, server, {}));
+}
+
+// A request can fail while its connection lives on. The chunk's later requests would then wait at the server.
+void RelaySender::Cancel(ServerId server, Uuid token) {
+  caller_.Call(server, wire::MessageType::kPush,
+               net::SharedBytes::Own(wire::Encode(wire::PushRequest{token})), {}, ports_.timeout_ms,
+               [](const Status&, std::span<const std::byte>, const net::SharedBytes&) {});
+}
+
+Transport::Callback RelaySender::ReplyTo(Handler handler, ServerId server, Uuid token) {
+  return [this, alive = shared_from_this(), handler, server, token](
+             Status status, std::span<const std::byte> meta, const net::SharedBytes&) {
+    const MutexLock lock(mu_);
+    if (stopped_) return;
+    chooser_.SetSilent(server, !status.ok());
+    if (status.ok()) stalls_.OnHeard(server, Now());
+    (this->*handler)({server, token, std::move(status), meta});
+  };
+}
+
+void RelaySender::OnPushed(const Reply& reply) {
+  const Result<wire::PushReply> pushed = reply.status.ok() ? wire::DecodePushReply(reply.meta) : reply.status;
+  if (!pushed.ok()) {
+    Cancel(reply.server, reply.token);
+    return ReplaceRelay(reply.server);
+  }
+  const auto found = deliveries_.find(reply.token);
+  if (found == deliveries_.end() || found->second.relay != reply.server) return;
+  Delivery delivery = Take(reply.token);
+  delivery.accepted_ns = Now();
+  const bool useless = !delivery.forwarded && std::ranges::all_of(delivery.waits, [&](const auto& wait) {
+    return std::ranges::count(pushed->refused, wait.target) != 0;
+  });
+  if (useless) chooser_.Suspend(reply.server, Now());
+  Keep(std::move(delivery));
+  for (const ServerId target : pushed->refused) SendDirectly(reply.token, target);
+}
+
+void RelaySender::OnReceipt(const Reply& reply) {
+  if (reply.status.code() == StatusCode::kTimeout) Cancel(reply.server, reply.token);
+  if (!deliveries_.contains(reply.token)) return;
+  Delivery delivery = Take(reply.token);
+  if (EndWait(delivery.waits, reply.server) && reply.status.ok()) {
+    const int64_t now = Now();
+    receipts_[{delivery.relay, reply.server}] = {delivery.number, now};
+    if (!std::exchange(delivery.forwarded, true))
+      chooser_.OnRelayed(delivery.relay, now - delivery.sent_ns, now);
+  }
+  Keep(std::move(delivery));
+}
+
+void RelaySender::OnProbed(const Reply& reply) {
+  if (reply.status.ok()) {
+    stalls_.OnProbeAnswered(reply.server);
+  } else {
+    stalls_.OnProbeFailed(reply.server, Now());
+  }
+}
+
+void RelaySender::ArmTick() {
+  if (deliveries_.empty() || std::exchange(tick_armed_, true)) return;
+  ports_.executor.RunAfter(kRelayTickMs, [self = shared_from_this()] { self->Tick(); });
+}
+
+void RelaySender::Tick() {
+  const MutexLock lock(mu_);
+  if (stopped_) return;
+  tick_armed_ = false;
+  const int64_t now = Now();
+  std::set<ServerId> stalled_relays;
+  std::vector<std::pair<Uuid, ServerId>> stalled_targets;
+  for (auto& [token, delivery] : deliveries_) {
+    for (StallDetector::Wait& wait : delivery.waits) {
+      const StallDetector::Verdict verdict = stalls_.Check(wait, ProgressNanos(delivery, wait.target), now);
+      if (verdict == StallDetector::Verdict::kProbe) Probe(wait.target);
+      if (verdict != StallDetector::Verdict::kStalled) continue;
+      if (delivery.forwarded) {
+        stalled_targets.emplace_back(token, wait.target);
+        continue;
+      }
+      stalled_relays.insert(delivery.relay);
+      chooser_.SetSilent(delivery.relay, true);
+      if (delivery.accepted_ns == 0) {
+        stalls_.OnGivenUp(delivery.relay, now);
+      } else {
+        chooser_.Suspend(delivery.relay, now);
+      }
+    }
+  }
+  for (const auto& [token, target] : stalled_targets) SendDirectly(token, target);
+  for (const ServerId relay : stalled_relays) {
+    CAIRN_LOG(Info, "writes relayed by {} make no progress; sending them another way",
+              ports_.servers.Describe(relay));
+    ReplaceRelay(relay);
+  }
+  ArmTick();
+}
+
+int64_t RelaySender::ProgressNanos(const Delivery& delivery, ServerId target) {
+  if (delivery.accepted_ns == 0)
+    return std::max(delivery.sent_ns, caller_.ProgressNanos(delivery.relay, delivery.sent_ns));
+  // A relay forwards in order: an earlier payload that arrives is progress, a later one means that this is
+  // lost.
+  const Receipt& last = receipts_[{delivery.relay, target}];
+  return std::max(delivery.accepted_ns, last.number < delivery.number ? last.at_ns : 0);
+}
+
+}  // namespace cairn::client
