@@ -63,6 +63,15 @@ std::vector<std::unique_ptr<metrics::Registry::Handle>> AddServerMetrics(metrics
       "cairn_chunkserver_registered", "1: connected to the master and registered", [&server] {
         return std::vector<metrics::Sample>{{{}, server.registered() ? 1.0 : 0.0}};
       }));
+  const auto relay = [&server](uint64_t Forwarder::Stats::*field) {
+    return [&server, field] { return std::vector<metrics::Sample>{{{}, static_cast<double>(server.relay_stats().*field)}}; };
+  };
+  handles.push_back(registry.AddTotal("cairn_chunkserver_relayed_bytes_total", "Clients' writes forwarded to other chunkservers, per copy",
+                                      relay(&Forwarder::Stats::forwarded_bytes)));
+  handles.push_back(registry.AddTotal("cairn_chunkserver_relay_failures_total", "Copies not forwarded: the target was unknown, slow or unreachable",
+                                      relay(&Forwarder::Stats::failures)));
+  handles.push_back(registry.AddGauge("cairn_chunkserver_relay_queued_bytes", "Being forwarded to other chunkservers",
+                                      relay(&Forwarder::Stats::queued_bytes)));
   return handles;
 }
 

@@ -153,6 +153,8 @@ ClientStats ClientImpl::Stats() {
     stats.local_reads = counters_->local_reads.load(std::memory_order_relaxed);
     stats.local_read_bytes = counters_->local_read_bytes.load(std::memory_order_relaxed);
     stats.bytes_copied = counters_->bytes_copied.load(std::memory_order_relaxed);
+    stats.bytes_relayed = counters_->bytes_relayed.load(std::memory_order_relaxed);
+    stats.relay_fallbacks = counters_->relay_fallbacks.load(std::memory_order_relaxed);
     stats.bytes_copied_here = counters_->bytes_copied_here.load(std::memory_order_relaxed);
   }
   stats.bytes_copied_here += copies_.copied_here_bytes();

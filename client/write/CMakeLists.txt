@@ -6,4 +6,4 @@ cairn_library(cairn_client_write
           sync_watch.cc tail_keeper.cc take_back.cc
           write_budget.cc write_buffer.cc write_failures.cc write_pipeline.cc write_ticker.cc write_view.cc
           written_tails.cc
-  DEPS cairn_client_layout)
+  DEPS cairn_client_layout cairn_client_relay)

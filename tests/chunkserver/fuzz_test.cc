@@ -3,6 +3,7 @@
 
 #include <random>
 
+#include "common/wire/relay.h"
 #include "tests/chunkserver/data_node.h"
 #include "tests/net/test_server.h"
 
@@ -61,6 +62,10 @@ class FuzzTest : public testing::Test {
     add(MessageType::kMutateStaged,
         wire::Encode(wire::MutateStagedRequest{1, WriteRequest(other, {Epoch{6}, 1}, Stamp{}, 5000, data)}));
     add(MessageType::kBegin, wire::Encode(wire::BeginRequest{{{other, Epoch{7}, {Epoch{6}, 1}}}}));
+    add(MessageType::kPush, wire::Encode(wire::PushRequest{{1, 2}, {ServerId{8}}}), data);
+    add(MessageType::kExpect, wire::Encode(wire::ExpectRequest{{1, 2}}));
+    add(MessageType::kMutateRelayed,
+        wire::Encode(wire::MutateRelayedRequest{{1, 2}, WriteRequest(other, {Epoch{6}, 1}, Stamp{}, 5000, data)}));
     return frames;
   }
 

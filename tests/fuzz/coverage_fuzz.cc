@@ -26,6 +26,7 @@
 #include "common/wire/frame.h"
 #include "common/wire/local_reads.h"
 #include "common/wire/messages.h"
+#include "common/wire/relay.h"
 #include "fuse/options.h"
 
 namespace cairn::fuzz {
@@ -153,6 +154,10 @@ constexpr Decoder kDecoders[] = {
     Text<&ParseLocation>,
     Text<&cli::ParseMasters>,
     ControlEnd,
+    Message<&wire::DecodePushRequest>,
+    Message<&wire::DecodePushReply>,
+    Message<&wire::DecodeExpectRequest>,
+    Message<&wire::DecodeMutateRelayedRequest>,
 };
 
 void Try(std::span<const std::byte> input) {
