@@ -263,6 +263,42 @@ TEST_F(RoundTrips, WhatIsFetchedAheadIsBoundedByWhatIsAskedFor) {
   EXPECT_LE(client->Stats().leases, 256u + 16u);
 }
 
+TEST_F(RoundTrips, PrefetchingGoesOnOnlyWhileItIsUsed) {
+  constexpr int kDirectories = 40;
+  constexpr int kFiles = 250;
+  std::vector<InodeId> directories;
+  for (int d = 0; d < kDirectories; ++d) {
+    directories.emplace_back(master.AddDirectory(1, "d" + std::to_string(d), 0755));
+    for (int i = 0; i < kFiles; ++i) master.AddFile(directories.back().value(), "f" + std::to_string(i));
+  }
+  const auto listings = [&](int names) {
+    auto client = Connect(nullptr, /*max_leases=*/90'000);
+    const int before = master.Count(Op::kReadDir);
+    for (const InodeId directory : directories) {
+      EXPECT_TRUE(client->GetAttr(root, directory).ok());
+      for (int i = 0; i < kFiles; ++i) EXPECT_TRUE(client->Lookup(root, directory, "f" + std::to_string(i % names)).ok());
+    }
+    return master.Count(Op::kReadDir) - before;
+  };
+  EXPECT_LT(listings(2), kDirectories / 2);
+  EXPECT_EQ(listings(kFiles), kDirectories);
+}
+
+// The fake master ignores LeaseOp.shrink_to, as an old one does.
+TEST_F(RoundTrips, AnOlderMasterIsToldOfAShrinkAfterTheLease) {
+  auto writer = Connect();
+  auto created = writer->Create(root, kRoot, "a", {}, {.write = true});
+  ASSERT_TRUE(created.ok());
+  ASSERT_TRUE(writer->Write(created->handle, 0, Bytes("0123456789")).ok());
+  ASSERT_TRUE(writer->Close(created->handle).ok());
+  writer.reset();
+  const InodeId inode = created->entry.attr.inode;
+  auto client = Connect();
+  ASSERT_EQ(client->GetAttr(root, inode)->attr.size, 10u);
+  EXPECT_EQ(Cost([&] { EXPECT_TRUE(client->SetAttr(root, inode, {.size = 4}).ok()); }), 2);
+  EXPECT_EQ(master.AttrOf(inode.value()).size(), 4u);
+}
+
 TEST_F(RoundTrips, AGuessDisplacesNoLeases) {
   for (int i = 0; i < 300; ++i) master.AddFile(1, "f" + std::to_string(i));
   auto client = Connect(nullptr, /*max_leases=*/500);

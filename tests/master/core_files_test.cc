@@ -88,6 +88,49 @@ TEST_F(CoreFilesTest, ASecondTruncationOfTheHolderLeavesItsChunkAlone) {
   EXPECT_EQ(Record(given.layout().chunks(0).chunk()).state(), proto::CHUNK_OPEN);
 }
 
+TEST_F(CoreFilesTest, AShrinkComesWithANewLeaseAndNeverGrowsTheFile) {
+  const auto ask = [&](uint64_t inode, uint64_t size) {
+    proto::Request request;
+    request.mutable_lease()->set_inode(inode);
+    request.mutable_lease()->set_mode(proto::LEASE_WRITE);
+    request.mutable_lease()->set_count(1);
+    request.mutable_lease()->set_shrink_to(size);
+    return a_->Call(std::move(request)).layout();
+  };
+  const uint64_t inode = h_.SealedFile(*a_, "f", 5000).first;
+  const proto::LayoutResult cut = ask(inode, 100);
+  EXPECT_EQ(cut.attr().size(), 100u);
+  ASSERT_EQ(cut.chunks_size(), 1);
+  EXPECT_EQ(cut.chunks(0).length(), 100u);
+  EXPECT_EQ(Record(cut.chunks(0).chunk()).state(), proto::CHUNK_OPEN);
+  EXPECT_EQ(Record(cut.chunks(0).chunk()).shrink_seq(), cut.chunks(0).base().seq() + 1);
+  EXPECT_EQ(ask(inode, 50).attr().size(), 100u) << "the holder may have written since";
+  EXPECT_EQ(ask(h_.SealedFile(*a_, "g", 5000).first, 6000).attr().size(), 5000u);
+}
+
+TEST_F(CoreFilesTest, ARequestWaitsForServersAsLongAsItAsksWithinTheWriteTimeout) {
+  h_.SealedFile(*a_, "f2000");
+  h_.SealedFile(*a_, "f60000");
+  for (uint32_t i = 2; i <= 3; ++i) h_.StopServer(i);
+  for (const uint32_t wait_ms : {2'000u, 60'000u}) {
+    proto::Request unlink, create;
+    unlink.mutable_unlink()->set_parent(kRoot);
+    unlink.mutable_unlink()->set_name("f" + std::to_string(wait_ms));
+    create.mutable_create()->set_parent(kRoot);
+    create.mutable_create()->set_name("new");
+    create.mutable_create()->set_want_write(true);
+    for (proto::Request request : {unlink, create}) {
+      request.set_wait_ms(wait_ms);
+      const uint64_t number = a_->Send(request);
+      h_.Advance(std::min(wait_ms, 10'000u) - 500);
+      EXPECT_FALSE(a_->HasReply(number)) << request.ShortDebugString();
+      h_.Advance(1'000);
+      ASSERT_TRUE(a_->HasReply(number)) << request.ShortDebugString();
+      EXPECT_EQ(CodeOf(a_->Wait(number)), StatusCode::kNoQuorum);
+    }
+  }
+}
+
 TEST_F(CoreFilesTest, StatWaitsUntilTheWriterElsewhereHasFlushed) {
   const proto::Reply created = a_->Create(kRoot, "f");
   const uint64_t inode = created.entry().attr().inode();
