@@ -28,6 +28,7 @@
 #include "common/wire/messages.h"
 #include "common/wire/relay.h"
 #include "fuse/options.h"
+#include "fuse/thread_state.h"
 
 namespace cairn::fuzz {
 namespace {
@@ -100,6 +101,7 @@ std::optional<Bytes> Text(Bytes input) {
 auto ParsePolicy(const std::string& text) { return cli::ParsePolicy(text, {}); }
 auto ParseAddress(const std::string& text) { return net::ParseHostPort(text, 9400); }
 auto ParseMode(const std::string& text) { return cli::ParseMode(text, 0644, false, 022); }
+Result<fuse::ThreadState> ParseThreadState(const std::string& text) { return fuse::ParseThreadState(text); }
 auto ParseLocation(const std::string& text) { return cli::ParseLocation(text, text.size() % 2 == 0); }
 
 std::optional<Bytes> ControlEnd(Bytes input) {
@@ -158,6 +160,7 @@ constexpr Decoder kDecoders[] = {
     Message<&wire::DecodePushReply>,
     Message<&wire::DecodeExpectRequest>,
     Message<&wire::DecodeMutateRelayedRequest>,
+    Text<&ParseThreadState>,
 };
 
 void Try(std::span<const std::byte> input) {
