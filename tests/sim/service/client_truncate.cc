@@ -12,8 +12,12 @@ using client::LeaseKind;
 void ClientNode::DoTruncate() {
   OpenFile& file = FileOf(op_->inode);
   if (!op_->cut && !op_->planned && world_.Chance(150)) op_->cut = 0;
-  if (op_->cut == 0 && session_.cache().Lease(op_->inode).kind != LeaseKind::kWrite && !file.recall && !file.lowering) return TruncateWithLease();
   const auto view = session_.cache().Peek(op_->inode);
+  if (session_.cache().Lease(op_->inode).kind != LeaseKind::kWrite && !file.recall && !file.lowering) {
+    const uint64_t cells = view ? view->attr.size / kCellBytes : 0;
+    if (!op_->cut && !op_->planned && cells > 1 && world_.Chance(500)) op_->cut = 1 + world_.Random(cells - 1);
+    if (op_->cut && *op_->cut < std::max<uint64_t>(cells, 1)) return TruncateWithLease();
+  }
   if (!HoldsWriteLease(file, view && view->attr.size != 0 ? std::optional(world_.Random(view->attr.size / kCellBytes)) : std::nullopt)) return;
   UseLease(op_->inode, LeaseKind::kWrite);
   if (!op_->cut && op_->planned) op_->cut = file.size() - std::min(file.size(), 1 + world_.Random(2));  // less than is written between two
@@ -94,27 +98,31 @@ void ClientNode::Extend(OpenFile& file, uint64_t size) {
   });
 }
 
-// As open(O_TRUNC) of a file that somebody else may be writing. Refused, it may have been carried out: the lease comes with the new chunk.
+// As open(O_TRUNC) or truncate of a file that somebody else may be writing. Refused, it may have been carried out: the lease comes with the new chunk.
 void ClientNode::TruncateWithLease() {
   proto::Request request;
   request.mutable_lease()->set_inode(op_->inode.value());
   request.mutable_lease()->set_mode(proto::LEASE_WRITE);
-  request.mutable_lease()->set_truncate_to_zero(true);
-  request.mutable_lease()->set_count(1);
+  const uint64_t size = *op_->cut;
+  const uint64_t chunk_cells = size == 0 ? 1 : session_.cache().Peek(op_->inode)->attr.chunk_bytes / kCellBytes;
+  request.mutable_lease()->set_truncate_to_zero(size == 0);
+  request.mutable_lease()->set_shrink_to(size * kCellBytes);
+  request.mutable_lease()->set_first(size / chunk_cells);
+  request.mutable_lease()->set_count(size == 0 || size % chunk_cells != 0 ? 1 : 0);
   op_->phase = Phase::kWait;
-  op_->request = session_.Call(std::move(request), [this, number = op_->number, inode = op_->inode,
-                                                    truncation = history_.OnTruncateStart(op_->inode, 0)](const Status& status,
+  op_->request = session_.Call(std::move(request), [this, size, number = op_->number, inode = op_->inode,
+                                                    truncation = history_.OnTruncateStart(op_->inode, size)](const Status& status,
                                                                                                           const proto::Reply& reply) {
     if (status.ok()) FileOf(inode).cached.reset();
     // The master leaves it to a session that got the lease from an earlier request meanwhile: with another size, it may or may not have been done.
-    if (status.ok() && reply.layout().attr().size() == 0) {
+    if (status.ok() && reply.layout().attr().size() == size * kCellBytes) {
       history_.OnTruncated(inode, truncation);
-      world_.Mark("a file was truncated with its lease");
+      world_.Mark(size == 0 ? "a file was truncated with its lease" : "a file was shortened with its lease");
     }
     if (!Is(number)) return;
     // The cache may know the size of before, if the answer is a repeated one: then once more, under the lease.
     OpenFile& mine = FileOf(inode);
-    if (!status.ok() || !Attach(mine) || mine.lease == 0 || mine.size() == 0) return Finish();
+    if (!status.ok() || !Attach(mine) || mine.lease == 0 || mine.size() == size) return Finish();
     op_->phase = Phase::kAct;
   });
 }
