@@ -43,6 +43,7 @@ class CommandExecutor {
   void Execute(proto::Command command, Done done);
   // A disk hangs: commands for other disks must not wait for the threads that are stuck on it.
   void ReplaceBusyThreads();
+  std::vector<ChunkId> TakeAdvancingSyncs() { return copier_->TakeAdvancing(); }
   void Stop();  // finishes the quick ones, cuts the syncs short
 
  private:

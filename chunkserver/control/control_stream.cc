@@ -383,6 +383,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
     if (callbacks_.traffic) *heartbeat->mutable_traffic() = callbacks_.traffic();
     heartbeat->set_wall_nanos(clock_->WallNanos());
     heartbeat->set_missing_disks_taken(missing_disks_taken_);
+    for (const ChunkId chunk : executor_->TakeAdvancingSyncs()) heartbeat->add_advancing_syncs(chunk.value());
     for (const DiskStatus& disk : disks_->States()) ToProto(disk, heartbeat->add_disks());
     return message;
   }

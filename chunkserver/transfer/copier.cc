@@ -82,7 +82,7 @@ class Copier::Run {
     const Status known = copier_->disks_->Query(task_.chunk, &own);
     const bool empty = known.ok() ? own.length == 0 : known.code() == StatusCode::kUnknownChunk;
     if (task_.length == 0 || !empty || !copier_->limiter_.Take(task_.length)) return;
-    whole_ = Ask(wire::MessageType::kRead, ReadMeta({0, task_.length}), source_);
+    whole_ = Read({0, task_.length}, source_);
   }
   bool Copy() {
     if (started_) outcome_.status = whole_.valid() ? CopyWhole() : CopyDifferences();
@@ -149,7 +149,7 @@ class Copier::Run {
   }
 
   Status CopyWhole() {
-    const Reply reply = whole_.get();
+    const Reply reply = Await(std::move(whole_));
     if (Over()) return Cancelled();
     const Result<wire::ReadReply> read = Verify({0, task_.length}, reply);
     if (!read.ok()) {
@@ -181,7 +181,7 @@ class Copier::Run {
     for (size_t source = 0; source < task_.sources.size(); ++source) {
       salvage.TakeFrom([&](uint64_t offset, uint32_t length) -> Result<ReadData> {
         if (Over() || !copier_->limiter_.Take(length)) return Cancelled();
-        const Reply reply = Ask(wire::MessageType::kRead, ReadMeta({offset, length}), source).get();
+        const Reply reply = Await(Read({offset, length}, source));
         CAIRN_ASSIGN_OR_RETURN(wire::ReadReply read, DecodeRead({offset, length}, reply));
         outcome_.bytes_transferred += reply.data.size();
         return ReadData{.offset = read.offset, .checksums = std::move(read.checksums), .data = reply.data};
@@ -234,7 +234,7 @@ class Copier::Run {
     if (wait == 0) turn->emplace(*this, urgency, now);
     return wait;
   }
-  // The master gives a copy up after ten minutes, and the next one starts from nothing: one of a large chunk has to end before that,
+  // An older master gives a copy up after ten minutes, and the next one starts from nothing: one of a large chunk has to end before that,
   // however busy the server is.
   CopyUrgency UrgencyAt(int64_t now) const {
     if (now - started_ns_ > kPressingNanos) return CopyUrgency::kSomebodyWaits;
@@ -275,6 +275,7 @@ class Copier::Run {
       std::optional<Turn> turn;
       if (!WaitForTurn(&turn)) return Cancelled();
       const uint64_t count = std::min(kOwnRangesPerStep, present - first);
+      copier_->NoteAdvance(task_.chunk);
       if (OwnRanges(info.accepted, first, count, &digests)) continue;
       for (uint64_t range = first; range < first + count; ++range) {
         if (!OwnRanges(info.accepted, range, 1, &digests)) digests[range] = Digest{};
@@ -299,7 +300,7 @@ class Copier::Run {
     std::optional<Turn> turn;
     if (!WaitForTurn(&turn)) return Cancelled();
     for (size_t attempt = 0; attempt < task_.sources.size(); ++attempt, NextSource(source_)) {
-      const Reply reply = Ask(wire::MessageType::kDigests, wire::Encode(request), source_).get();
+      const Reply reply = Await(Ask(wire::MessageType::kDigests, wire::Encode(request), source_));
       Result<wire::DigestsReply> digests = Decode(reply);
       if (!digests.ok()) {
         NoteFailure(source_, digests.status());
@@ -331,6 +332,7 @@ class Copier::Run {
     bool paid = false;  // the next piece, by the limits on bytes: nobody else's turn is held up for that
     while (!pieces.empty() || !under_way.empty()) {
       while (!pieces.empty() && under_way.size() < copier_->options_.window) {
+        if (!under_way.empty() && !copier_->window_.HasRoom()) break;
         const Piece piece = pieces.front();
         if (!paid && (!limiter_.Take(piece.length) || !copier_->limiter_.Take(piece.length))) return Cancelled();
         paid = true;
@@ -342,11 +344,11 @@ class Copier::Run {
         }
         paid = false;
         pieces.pop_front();
-        under_way.push_back({std::move(turn), piece, source_, Ask(wire::MessageType::kRead, ReadMeta(piece), source_)});
+        under_way.push_back({std::move(turn), piece, source_, Read(piece, source_)});
       }
       Fetch fetch = std::move(under_way.front());
       under_way.pop_front();
-      const Reply reply = fetch.reply.get();
+      const Reply reply = Await(std::move(fetch.reply));
       if (Over()) return Cancelled();
       const Result<wire::ReadReply> read = Verify(fetch.piece, reply);
       if (!read.ok()) {
@@ -406,7 +408,22 @@ class Copier::Run {
     return -1;
   }
 
-  std::future<Reply> Ask(wire::MessageType type, wire::Bytes meta, size_t source) {
+  // Waits for room in the window. A cancelled sync asks all the same, and ends with the answer.
+  std::future<Reply> Read(const Piece& piece, size_t source) {
+    const auto progress = [this](ServerId server, int64_t called_ns) { return copier_->peers_->ProgressNanos(server, called_ns); };
+    net::TransferWindow& window = copier_->window_;
+    const auto turn = window.Admit(piece.length, {.clock = *copier_->clock_, .progress = progress, .cancelled = [this] { return Over(); }});
+    return Ask(wire::MessageType::kRead, ReadMeta(piece), source,
+               window.Begin(task_.sources[source].server, piece.length, copier_->clock_->NowNanos()));
+  }
+
+  Reply Await(std::future<Reply> asked) {
+    Reply reply = asked.get();
+    if (reply.status.ok()) copier_->NoteAdvance(task_.chunk);
+    return reply;
+  }
+
+  std::future<Reply> Ask(wire::MessageType type, wire::Bytes meta, size_t source, const net::TransferWindow::Slot& slot = nullptr) {
     auto promise = std::make_shared<std::promise<Reply>>();
     std::future<Reply> future = promise->get_future();
     if (silent_ != nullptr && silent_->contains(task_.sources[source].server)) {
@@ -417,7 +434,8 @@ class Copier::Run {
         copier_->clock_->NowNanos() + copier_->options_.request_timeout_ms * kNanosPerMilli;
     copier_->peers_->Call(
         task_.sources[source], type, net::SharedBytes::Own(std::move(meta)), {}, deadline,
-        [promise](Status status, std::span<const std::byte> reply_meta, net::SharedBytes data) {
+        [promise, slot, clock = copier_->clock_](Status status, std::span<const std::byte> reply_meta, net::SharedBytes data) {
+          if (slot && !data.empty()) slot->Delivered(clock->NowNanos());
           promise->set_value({std::move(status), {reply_meta.begin(), reply_meta.end()}, std::move(data)});
         });
     return future;
@@ -485,6 +503,7 @@ SyncOutcome Copier::Sync(const SyncTask& task) {
   SyncOutcome outcome = Run(this, task, replaced).Execute();
   std::lock_guard lock(mu_);
   running_.erase(task.chunk);
+  advancing_.erase(task.chunk);
   ended_.notify_all();
   return outcome;
 }
@@ -531,6 +550,7 @@ std::vector<SyncOutcome> Copier::SyncGroup(std::span<const SyncTask> tasks) {
     outcomes[i] = runs[i]->End();
     std::lock_guard lock(mu_);
     running_.erase(tasks[i].chunk);
+    advancing_.erase(tasks[i].chunk);
     ended_.notify_all();
   }
   // Last, because waiting for an earlier sync of a chunk while holding other chunks could deadlock.
@@ -538,6 +558,18 @@ std::vector<SyncOutcome> Copier::SyncGroup(std::span<const SyncTask> tasks) {
     if (!runs[i]) outcomes[i] = Sync(tasks[i]);
   }
   return outcomes;
+}
+
+void Copier::NoteAdvance(ChunkId chunk) {
+  std::lock_guard lock(mu_);
+  advancing_.insert(chunk);
+}
+
+std::vector<ChunkId> Copier::TakeAdvancing() {
+  std::lock_guard lock(mu_);
+  std::vector<ChunkId> chunks(advancing_.begin(), advancing_.end());
+  advancing_.clear();
+  return chunks;
 }
 
 void Copier::Stop() { limiter_.Stop(); }

@@ -21,6 +21,7 @@
 #include <mutex>
 #include <span>
 #include <unordered_map>
+#include <unordered_set>
 #include <vector>
 
 #include "chunkserver/disks/copy_pace.h"
@@ -28,6 +29,7 @@
 #include "chunkserver/disks/rate_limiter.h"
 #include "common/clock.h"
 #include "common/net/data_client.h"
+#include "common/net/transfer_window.h"
 
 namespace cairn::chunkserver {
 
@@ -51,7 +53,7 @@ struct SyncOutcome {
 
 struct CopierOptions {
   uint64_t rate_bytes_per_second = 0;  // of this server, all syncs together; 0: no limit
-  int64_t request_timeout_ms = 10'000;
+  int64_t request_timeout_ms = 10'000;  // without progress
   uint32_t piece_bytes =
       1u << 20;         // per read; a multiple of the digest range, at most wire::kMaxTransferBytes
   uint32_t window = 4;  // reads under way per sync
@@ -71,22 +73,27 @@ class Copier {
   // One outcome per task. Small chunks are read all at once and without digests, and share one data sync.
   std::vector<SyncOutcome> SyncGroup(std::span<const SyncTask> tasks);
   void Stop();
+  // The chunks whose running sync got an answer from a source, or read its own replica, since the last call.
+  std::vector<ChunkId> TakeAdvancing();
 
  private:
   class Run;
   // The chunks of these runs are in running_.
   void RunTogether(std::span<Run* const> runs);
+  void NoteAdvance(ChunkId chunk);
 
   DiskSet* const disks_;
   net::DataClient* const peers_;
   const Clock* const clock_;
   const CopierOptions options_;
   RateLimiter limiter_;
+  net::TransferWindow window_;  // of all syncs, so that heartbeats do not queue behind them
 
   std::mutex mu_;
   std::condition_variable ended_;
   // Guarded by mu_; of the Sync that runs, set when somebody waits to take its place.
   std::unordered_map<ChunkId, std::atomic<bool>*> running_;
+  std::unordered_set<ChunkId> advancing_;  // guarded by mu_; among running_
 };
 
 }  // namespace cairn::chunkserver

@@ -65,13 +65,15 @@ class Monitor {
   }
 
   int64_t Now() const { return clock_.NowNanos(); }
+  const Clock& clock() const { return clock_; }
+  Waiter& waiter() const { return waiter_; }
 
   // kDisksOnly: the caller needs no wake-up for a confirmed mutation, and is not counted in waiters().
   enum class Interest : uint8_t { kAnyProgress, kDisksOnly };
   // Waits for NotifyAll or `deadline_ns`, at most kPollNanos. True: the caller was interrupted.
   bool Wait(int64_t deadline_ns, Interest interest = Interest::kAnyProgress) CAIRN_REQUIRES(Role::kLock) {
     const int64_t wait_ns = std::clamp<int64_t>(deadline_ns - Now(), 0, kPollNanos);
-    AboutToWait();
+    AboutToWait(Awaited::kChunkservers);
     if (interest == Interest::kAnyProgress) ++waiters_;
     Sleep(wait_ns);
     if (interest == Interest::kAnyProgress) --waiters_;

@@ -9,9 +9,11 @@
 #include <unordered_map>
 #include <vector>
 
+#include "client/io/hedge_budget.h"
 #include "client/io/laggards.h"
 #include "client/io/server_trust.h"
 #include "common/ids.h"
+#include "common/net/transfer_window.h"
 #include "common/replication/reader.h"
 
 namespace cairn::client {
@@ -43,10 +45,15 @@ class ServerDirectory {
   ServerTrust& trust() const { return trust_; }
   // And its writes.
   Laggards& laggards() const { return laggards_; }
+  // What the reads of all files may ask of them.
+  net::TransferWindow& read_window() const { return read_window_; }
+  HedgeBudget& hedges() const { return hedges_; }
 
  private:
   mutable ServerTrust trust_;
   mutable Laggards laggards_;
+  mutable net::TransferWindow read_window_;
+  mutable HedgeBudget hedges_;
   mutable std::mutex mu_;
   std::unordered_map<ServerId, ServerEntry> servers_;  // guarded by mu_
 };

@@ -43,7 +43,10 @@ Status LeaseState::CheckWritable() const {
 }
 
 bool LeaseState::Pause(int64_t deadline_ns) const {
-  const int64_t until = std::min(deadline_ns, monitor_.Now() + kRetryNanos);
+  return PauseUntil(std::min(deadline_ns, monitor_.Now() + kRetryNanos));
+}
+
+bool LeaseState::PauseUntil(int64_t until) const {
   const uint64_t attachment = attachment_;
   while (monitor_.Now() < until && !monitor_.shut_down() && lost_.ok() && attachment == attachment_) {
     if (monitor_.Wait(until)) return true;

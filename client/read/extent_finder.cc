@@ -6,6 +6,8 @@
 #include <utility>
 #include <vector>
 
+#include "client/read/read_deadline.h"
+
 namespace cairn::client {
 namespace {
 
@@ -33,7 +35,7 @@ ExtentFinder::ExtentFinder(const FileDataOptions& options, FileMonitor& monitor,
       ranker_(ranker) {}
 
 Result<std::optional<uint64_t>> ExtentFinder::Seek(uint64_t offset, bool data) {
-  const int64_t deadline = monitor_.Now() + options_.read_timeout_ms * kNanosPerMilli;
+  ReadDeadline deadline(options_.read_timeout_ms, monitor_.Now());
   for (;;) {
     CAIRN_RETURN_IF_ERROR(lease_.CheckReadable());
     // The replicas are asked: what is buffered has to be there first.
@@ -41,12 +43,13 @@ Result<std::optional<uint64_t>> ExtentFinder::Seek(uint64_t offset, bool data) {
     Result<std::optional<uint64_t>> found = SeekOnce(offset, data);
     if (found.ok() || found.code() == StatusCode::kLeaseLost || found.code() == StatusCode::kInterrupted)
       return found;
-    if (monitor_.Now() >= deadline) {
+    const std::optional<int64_t> retry_ns = deadline.NextAttempt(found.code(), monitor_.Now());
+    if (!retry_ns) {
       return Status(StatusCode::kNoQuorum, "seeking data or a hole: " + found.status().message());
     }
     if (shape_.size() != 0)
       layout_.Forget(offset / shape_.chunk_bytes(), (shape_.size() - 1) / shape_.chunk_bytes());
-    if (lease_.Pause(deadline)) {
+    if (lease_.PauseUntil(*retry_ns)) {
       return Status(StatusCode::kInterrupted, "interrupted while seeking data or a hole");
     }
   }
@@ -72,15 +75,21 @@ Result<wire::ExtentsReply> ExtentFinder::Query(const ReadSource& source, uint64_
           answer->done = true;
           self->monitor_.NotifyAll();
         });
-    const int64_t deadline =
-        monitor_.Now() + (server == order.back() ? kAskTimeoutMs : kPatienceMs) * kNanosPerMilli;
-    while (!answer->done && monitor_.Now() < deadline) {
+    const int64_t asked_ns = monitor_.Now();
+    const int64_t patience_ms =
+        std::min(options_.read_timeout_ms, server == order.back() ? kAskTimeoutMs : kPatienceMs);
+    while (!answer->done) {
+      const int64_t deadline =
+          std::max(asked_ns, caller_.ProgressNanos(server, asked_ns)) + patience_ms * kNanosPerMilli;
+      if (monitor_.Now() >= deadline) break;
       if (monitor_.shut_down()) return ShuttingDown();
       if (monitor_.Wait(deadline))
         return Status(StatusCode::kInterrupted, "interrupted while seeking data or a hole");
     }
-    failure = answer->reply.ok() ? answer->reply->status : answer->reply.status();
-    if (!failure.ok()) {
+    const Status status = answer->reply.ok() ? answer->reply->status : answer->reply.status();
+    if (!status.ok()) {
+      // A replica that is away is worth waiting for, whatever the others say.
+      if (server == order.front() || ReadDeadline::IsRefusal(failure.code())) failure = status;
       ranker_.Suspect(server);
       continue;
     }

@@ -13,7 +13,9 @@ namespace {
 using replication::MemberProblem;
 using wire::MessageType;
 
-constexpr uint32_t kSmallBytes = 64u << 10;
+// A server that is silent for so long has not merely lost packets on a full link.
+constexpr int64_t kSurelyStalledNanos = kNanosPerSecond;
+constexpr int64_t kHedgePollNanos = 20 * kNanosPerMilli;
 constexpr uint32_t kMaxHedges = 2;  // two silent replicas of three must not keep a reader from the third
 // From here on the copies that a read from files saves are worth a map of the chunk.
 constexpr uint32_t kLocalBytes = 128u << 10;
@@ -34,6 +36,22 @@ Fetcher::Fetcher(InodeId inode, const FileDataOptions& options, DataCounters& co
       caller_(caller),
       ranker_(ranker) {}
 
+net::TransferWindow::Progress Fetcher::Progress() const {
+  return [this](ServerId server, int64_t called_ns) { return caller_.ProgressNanos(server, called_ns); };
+}
+
+Fetcher::Turn Fetcher::Admit(uint64_t bytes) const {
+  Waiter& waiter = read_monitor_.waiter();
+  AboutToWait(Awaited::kChunkservers);
+  const auto sleep = [&waiter](CondVar& turn, Mutex& mu, int64_t timeout_ns)
+                         CAIRN_REQUIRES(mu) { waiter.WaitFor(turn, mu, timeout_ns); };
+  return servers_.read_window().Admit(bytes, {.clock = read_monitor_.clock(),
+                                              .progress = Progress(),
+                                              .cancelled = [&waiter] { return waiter.Interrupted(); },
+                                              .sleep = sleep,
+                                              .wake = [&waiter](CondVar& turn) { waiter.NotifyAll(turn); }});
+}
+
 FetchRef Fetcher::Start(const ReadSource& source, uint64_t offset, uint32_t length) {
   auto fetch = std::make_shared<Fetch>();
   fetch->chunk = source.chunk;
@@ -47,30 +65,42 @@ FetchRef Fetcher::Start(const ReadSource& source, uint64_t offset, uint32_t leng
   fetch->first = order.empty() ? ServerId{} : order.front();
   fetch->began_ns = read_monitor_.Now();
   const int64_t usual = ranker_.UsualNanos(order, ServerId{});
+  fetch->hedge_after_ns = std::max(options_.hedge_after_ms * kNanosPerMilli, kHedgeUsualTimes * usual);
   fetch->reader.emplace(
-      order, replication::ReaderOptions{.hedge_after_ns = std::max(options_.hedge_after_ms * kNanosPerMilli,
-                                                                   kHedgeUsualTimes * usual),
-                                        .max_hedges = kMaxHedges});
+      order, replication::ReaderOptions{.hedge_after_ns = fetch->hedge_after_ns, .max_hedges = kMaxHedges});
   Poll(fetch);
   return fetch;
 }
 
-Status Fetcher::Wait(const FetchRef& fetch, int64_t deadline_ns) {
-  while (!fetch->finished) {
-    if (read_monitor_.shut_down()) return ShuttingDown();
+Status Fetcher::Wait(const FetchRef& fetch, ReadDeadline& deadline) {
+  for (;;) {
     const int64_t now = read_monitor_.Now();
-    if (now >= deadline_ns) {
+    for (const auto& [server, at_ns] : fetch->unanswered)
+      deadline.OnProgress(at_ns, caller_.ProgressNanos(server, at_ns));
+    const bool expired = deadline.Expired(now);
+    if (fetch->finished) break;
+    if (read_monitor_.shut_down()) return ShuttingDown();
+    if (expired) {
+      std::vector<MemberProblem> problems = fetch->reader->problems();
+      for (const Fetch::Asked& asked : fetch->unanswered)
+        problems.push_back({asked.server, Status(StatusCode::kTimeout, "no answer")});
       return Status(StatusCode::kTimeout, "read refused: no replica of chunk " + ToString(fetch->chunk) +
                                               " answered within " + std::to_string(options_.read_timeout_ms) +
-                                              " ms (" +
-                                              replication::DescribeProblems(fetch->reader->problems()) + ")");
+                                              " ms (" + replication::DescribeProblems(problems) + ")");
     }
     Poll(fetch);  // hedges, when it takes unusually long
-    const int64_t poll = fetch->reader->NextPollNanos().value_or(deadline_ns);
-    if (read_monitor_.Wait(std::min(deadline_ns, poll))) {
+    const int64_t poll = fetch->reader->NextPollNanos().value_or(now + kNanosPerSecond);
+    if (read_monitor_.Wait(poll > now ? poll : now + kHedgePollNanos)) {
       return Status(StatusCode::kInterrupted, "interrupted while reading");
     }
   }
+  if (fetch->status.ok()) deadline.OnDelivered(read_monitor_.Now());
+  const auto refused = [](const MemberProblem& problem) {
+    return ReadDeadline::IsRefusal(problem.status.code());
+  };
+  if (!fetch->status.ok() && !fetch->servers.empty() &&
+      std::ranges::all_of(fetch->reader->problems(), refused))
+    deadline.OnRefused();
   return fetch->status;
 }
 
@@ -86,15 +116,32 @@ LocalReader::Outcome Fetcher::ReadLocally(const ServerEntry& server, const wire:
   return outcome;
 }
 
+// A server that has stopped is always replaced. One that is only late may share a full link with the others,
+// so that hedge needs budget.
+bool Fetcher::MayHedge(const Fetch& fetch, int64_t now_ns) const {
+  const std::optional<int64_t> due_ns = fetch.reader->NextPollNanos();
+  if (!due_ns || now_ns < *due_ns) return false;
+  if (servers_.hedges().TrySpend(fetch.length)) return true;
+  return std::ranges::all_of(fetch.unanswered, [&](const Fetch::Asked& asked) {
+    const int64_t silent_ns =
+        now_ns - std::max(asked.at_ns, caller_.ProgressNanos(asked.server, asked.at_ns));
+    if (silent_ns >= kSurelyStalledNanos) return true;
+    return silent_ns >= fetch.hedge_after_ns && (servers_.trust().Distrusted(asked.server, now_ns) ||
+                                                 servers_.read_window().Idle(now_ns, Progress()));
+  });
+}
+
 void Fetcher::Poll(const FetchRef& fetch) {
-  for (ServerId server : fetch->reader->Poll(read_monitor_.Now())) {
-    if (fetch->asked > fetch->answered) ++counters_.hedged_reads;
+  const int64_t now = read_monitor_.Now();
+  if (!fetch->unanswered.empty() && !MayHedge(*fetch, now)) return;
+  for (ServerId server : fetch->reader->Poll(now)) {
+    if (!fetch->unanswered.empty()) ++counters_.hedged_reads;
     Ask(fetch, server);
   }
 }
 
 void Fetcher::Ask(const FetchRef& fetch, ServerId server) {
-  ++fetch->asked;
+  fetch->unanswered.push_back({server, read_monitor_.Now()});
   if (fetch->exact && fetch->length >= kLocalBytes && local_ != nullptr) {
     std::optional<ServerEntry> entry = servers_.Find(server);
     if (entry && !read_monitor_.shut_down() && local_->MayServe(*entry) && local_->BeginFetch()) {
@@ -130,9 +177,14 @@ void Fetcher::AskRemotely(const FetchRef& fetch, ServerId server) {
                                   .exact = fetch->exact,
                                   .offset = fetch->offset,
                                   .length = fetch->length};
+  const net::TransferWindow::Slot slot =
+      fetch->length > kSmallFetchBytes
+          ? servers_.read_window().Begin(server, fetch->length, read_monitor_.Now())
+          : nullptr;
   caller_.Call(server, MessageType::kRead, net::SharedBytes::Own(wire::Encode(request)), {}, kAskTimeoutMs,
-               [self = read_monitor_.Pin(this), fetch, server](
+               [self = read_monitor_.Pin(this), fetch, server, slot](
                    const Status& transport, std::span<const std::byte> meta, net::SharedBytes data) {
+                 if (slot && !data.empty()) slot->Delivered(self->read_monitor_.Now());
                  self->OnFetchReply(fetch, server, transport, meta, std::move(data));
                });
 }
@@ -156,15 +208,16 @@ void Fetcher::OnFetchReply(const FetchRef& fetch, ServerId server, const Status&
 
 void Fetcher::FinishAsk(const FetchRef& fetch, ServerId server, const Status& transport, const Status& status,
                         net::SharedBytes data, uint64_t data_offset) {
-  ++fetch->answered;
+  std::erase_if(fetch->unanswered, [server](const Fetch::Asked& asked) { return asked.server == server; });
   if (read_monitor_.shut_down() || fetch->finished) return;
   if (status.ok()) {
     fetch->data = std::move(data);
     fetch->data_offset = data_offset;
     fetch->reader->OnSuccess(server);
+    servers_.hedges().OnRead(fetch->length);
     if (server != fetch->first && !fetch->first_answered) {
       servers_.trust().Disappointed(fetch->first, read_monitor_.Now());
-    } else if (server == fetch->first && fetch->length <= kSmallBytes) {
+    } else if (server == fetch->first && fetch->length <= kSmallFetchBytes) {
       ranker_.NoteAnswer(server, fetch->servers, read_monitor_.Now() - fetch->began_ns);
     }
   } else {

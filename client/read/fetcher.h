@@ -18,7 +18,9 @@
 #include "client/layout/master_port.h"
 #include "client/layout/read_source.h"
 #include "client/read/local_reader.h"
+#include "client/read/read_deadline.h"
 #include "client/read/replica_ranker.h"
+#include "common/net/transfer_window.h"
 #include "common/replication/reader.h"
 #include "common/wire/messages.h"
 
@@ -26,6 +28,8 @@ namespace cairn::client {
 
 // The largest fetch, and one range of the read cache.
 inline constexpr uint64_t kFetchBytes = 1u << 20;
+// Reads up to this size bypass the read window.
+inline constexpr uint64_t kSmallFetchBytes = 64u << 10;
 
 // Guarded by the read lock; `data` is constant once it has finished.
 struct Fetch {
@@ -40,8 +44,12 @@ struct Fetch {
   ServerId first;                 // of these
   bool first_answered = false;    // with a failure
   int64_t began_ns = 0;
-  uint32_t asked = 0;
-  uint32_t answered = 0;
+  int64_t hedge_after_ns = 0;
+  struct Asked {
+    ServerId server;
+    int64_t at_ns = 0;
+  };
+  std::vector<Asked> unanswered;
   bool finished = false;
   Status status;          // of the finished fetch
   net::SharedBytes data;  // starts at data_offset; what is beyond it is zeros
@@ -62,10 +70,16 @@ class Fetcher {
           const ServerDirectory& servers, MasterPort& master, LocalReader* local, ReadMonitor& read_monitor,
           const ServerCaller& caller, ReplicaRanker& ranker);
 
+  // The read window, which all files share (common/net/transfer_window.h). Admit returns null if interrupted.
+  using Turn = net::TransferWindow::Slot;
+  bool HasRoom() const { return servers_.read_window().HasRoom(); }
+  Turn TryAdmit(uint64_t bytes) const { return servers_.read_window().TryAdmit(bytes, read_monitor_.Now()); }
+  Turn Admit(uint64_t bytes) const CAIRN_EXCLUDES(ReadRole::kLock) CAIRN_EXCLUDES(FileRole::kLock);
+
   // `offset` is within the chunk. Does not wait.
   FetchRef Start(const ReadSource& source, uint64_t offset, uint32_t length) CAIRN_REQUIRES(ReadRole::kLock);
   // Returns the status of the fetch, or kTimeout, kInterrupted or kCancelled.
-  Status Wait(const FetchRef& fetch, int64_t deadline_ns) CAIRN_REQUIRES(ReadRole::kLock)
+  Status Wait(const FetchRef& fetch, ReadDeadline& deadline) CAIRN_REQUIRES(ReadRole::kLock)
       CAIRN_EXCLUDES(FileRole::kLock);
   // Reads from the files of a chunkserver on this machine, if `local` is set. May wait for the disk.
   LocalReader::Outcome ReadLocally(const ServerEntry& server, const wire::ReadRequest& request,
@@ -73,6 +87,8 @@ class Fetcher {
       CAIRN_EXCLUDES(ReadRole::kLock) CAIRN_EXCLUDES(FileRole::kLock);
 
  private:
+  net::TransferWindow::Progress Progress() const;
+  bool MayHedge(const Fetch& fetch, int64_t now_ns) const CAIRN_REQUIRES(ReadRole::kLock);
   void Poll(const FetchRef& fetch) CAIRN_REQUIRES(ReadRole::kLock);
   void Ask(const FetchRef& fetch, ServerId server) CAIRN_REQUIRES(ReadRole::kLock);
   void FetchLocally(const FetchRef& fetch, const ServerEntry& server) CAIRN_EXCLUDES(ReadRole::kLock);

@@ -71,28 +71,43 @@ FileReader::FileReader(const FileDataOptions& options, DataCounters& counters, F
       small_reader_(small_reader) {}
 
 Result<size_t> FileReader::Read(uint64_t offset, std::span<std::byte> buffer) {
-  const int64_t deadline = monitor_.Now() + options_.read_timeout_ms * kNanosPerMilli;
+  ReadDeadline deadline(options_.read_timeout_ms, monitor_.Now());
   for (;;) {
+    // First, because the stamp to ask for may change during the wait.
+    CAIRN_ASSIGN_OR_RETURN(Fetcher::Turn turn, AwaitTurn(offset, buffer.size()));
     CAIRN_RETURN_IF_ERROR(lease_.CheckReadable());
     if (offset >= shape_.size()) return size_t{0};
     const size_t n = std::min<uint64_t>(buffer.size(), shape_.size() - offset);
     if (n == 0) return size_t{0};
-    const Status status = ReadOnce(offset, buffer.first(n));
+    const Status status = ReadOnce(offset, buffer.first(n), std::move(turn), deadline);
     if (status.ok()) {
       counters_.bytes_read += n;
       return n;
     }
-    if (!MayRetry(status.code()) || monitor_.Now() >= deadline) return FinalError(status);
+    if (!MayRetry(status.code())) return status;
+    const std::optional<int64_t> retry_ns = deadline.NextAttempt(status.code(), monitor_.Now());
+    if (!retry_ns) return FinalError(status);
     layout_.Forget(offset / shape_.chunk_bytes(), (offset + n - 1) / shape_.chunk_bytes());
-    if (lease_.Pause(deadline)) {
+    if (lease_.PauseUntil(*retry_ns)) {
       return Status(StatusCode::kInterrupted, "interrupted while reading");
     }
   }
 }
 
-Status FileReader::ReadOnce(uint64_t offset, std::span<std::byte> buffer) {
+Result<Fetcher::Turn> FileReader::AwaitTurn(uint64_t offset, uint64_t length) {
+  length = std::min(length, shape_.size() - std::min(offset, shape_.size()));
+  if (length <= kSmallFetchBytes || prefetcher_.Overlaps(offset, offset + length)) return Fetcher::Turn();
+  if (Fetcher::Turn turn = fetcher_.TryAdmit(length)) return turn;
   const uint64_t attachment = lease_.attachment();
-  const int64_t deadline = monitor_.Now() + options_.read_timeout_ms * kNanosPerMilli;
+  Fetcher::Turn turn = monitor_.Unlocked([&] { return fetcher_.Admit(length); });
+  if (turn == nullptr) return Interruption("other reads");
+  if (attachment != lease_.attachment()) return LeaseGivenBack();
+  return turn;
+}
+
+Status FileReader::ReadOnce(uint64_t offset, std::span<std::byte> buffer, Fetcher::Turn turn,
+                            ReadDeadline& deadline) {
+  const uint64_t attachment = lease_.attachment();
   const uint64_t end = offset + buffer.size();
   CAIRN_RETURN_IF_ERROR(layout_.Load(offset / shape_.chunk_bytes(), (end - 1) / shape_.chunk_bytes()));
   if (view_.ReadTail(offset, buffer)) return Status::Ok();
@@ -110,6 +125,7 @@ Status FileReader::ReadOnce(uint64_t offset, std::span<std::byte> buffer) {
     CAIRN_RETURN_IF_ERROR(PlanChunk(at, buffer.subspan(at - offset, n), &parts));
     at += n;
   }
+  turn.reset();  // the fetches occupy its room now
   prefetcher_.Prefetch(ahead, view_);
   std::reverse(parts.begin(), parts.end());
   while (!parts.empty()) {
@@ -148,10 +164,10 @@ Status FileReader::PlanChunk(uint64_t offset, std::span<std::byte> out, std::vec
   return Status::Ok();
 }
 
-Status FileReader::Collect(const ReadPart& part, int64_t deadline_ns) {
+Status FileReader::Collect(const ReadPart& part, ReadDeadline& deadline) {
   {
     const ReadLock lock(read_monitor_);
-    CAIRN_RETURN_IF_ERROR(fetcher_.Wait(part.fetch, deadline_ns));
+    CAIRN_RETURN_IF_ERROR(fetcher_.Wait(part.fetch, deadline));
   }
   // The data of the fetch does not change any more.
   const Fetch& fetch = *part.fetch;

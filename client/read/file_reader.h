@@ -31,10 +31,13 @@ class FileReader {
   Result<size_t> Read(uint64_t offset, std::span<std::byte> buffer) CAIRN_REQUIRES(FileRole::kLock);
 
  private:
-  Status ReadOnce(uint64_t offset, std::span<std::byte> buffer) CAIRN_REQUIRES(FileRole::kLock);
+  // Waits for room in the read window. Null if the read needs none.
+  Result<Fetcher::Turn> AwaitTurn(uint64_t offset, uint64_t length) CAIRN_REQUIRES(FileRole::kLock);
+  Status ReadOnce(uint64_t offset, std::span<std::byte> buffer, Fetcher::Turn turn, ReadDeadline& deadline)
+      CAIRN_REQUIRES(FileRole::kLock);
   Status PlanChunk(uint64_t offset, std::span<std::byte> out, std::vector<ReadPart>* parts)
       CAIRN_REQUIRES(FileRole::kLock);
-  Status Collect(const ReadPart& part, int64_t deadline_ns) CAIRN_EXCLUDES(FileRole::kLock);
+  Status Collect(const ReadPart& part, ReadDeadline& deadline) CAIRN_EXCLUDES(FileRole::kLock);
   // Replaces a part that was corrupt at every replica by its halves. False if that cannot help.
   bool SplitPart(const ReadPart& part, std::vector<ReadPart>* parts) CAIRN_REQUIRES(FileRole::kLock);
 

@@ -33,6 +33,7 @@ void FilesAhead::OnRead(InodeId inode, const Known& known) {
                                                 : known(InodeId(run->asked_to), InodeId(run->last + run->window));
   if (run->downwards) std::ranges::reverse(files);
   for (const SmallFile& file : files) {
+    if (!context_.servers->read_window().HasRoom()) break;
     // Not to the end of the window: of the next directory nothing is known before it is listed.
     run->asked_to = file.inode.value();
     AskLocked(file.place, /*spread=*/inode.value());
@@ -74,14 +75,16 @@ void FilesAhead::AskLocked(const ChunkPlace& place, uint64_t spread) {
 
   auto bytes = std::make_shared<std::promise<Bytes>>();
   if (files_.size() == kMaxFiles) files_.pop_front();
-  files_.push_back(std::make_shared<const File>(File{place.chunk, place.sealed, server, bytes->get_future()}));
+  files_.push_back(std::make_shared<const File>(File{place.chunk, place.sealed, server, bytes->get_future(), now_ns}));
   const wire::ReadRequest request{
       .chunk = place.chunk, .want = place.sealed, .exact = true, .offset = 0, .length = static_cast<uint32_t>(place.length)};
   ++context_.counters->requests;
   context_.counters->read_ahead_bytes += place.length;
+  const net::TransferWindow::Slot slot = context_.servers->read_window().Begin(server, place.length, now_ns);
   context_.transport->Call({server, entry->address}, wire::MessageType::kRead, net::SharedBytes::Own(wire::Encode(request)), {},
                              now_ns + kGiveUpNanos,
-                             [request, bytes](const Status& transport, std::span<const std::byte> meta, net::SharedBytes data) {
+                             [request, bytes, slot, clock = context_.clock](const Status& transport, std::span<const std::byte> meta, net::SharedBytes data) {
+                               if (!data.empty()) slot->Delivered(clock->NowNanos());
                                bytes->set_value(transport.ok() ? Bytes(Verified(request, meta, data.bytes)) : std::nullopt);
                              });
 }
@@ -96,7 +99,12 @@ FilesAhead::Outcome FilesAhead::Await(const FileRef& file, uint64_t offset, std:
   // Counted from now, not from the request: those in front of it were waited for already. For a server that is silent only once.
   ServerTrust& trust = context_.servers->trust();
   const bool trusted = !trust.Distrusted(file->server, context_.clock->NowNanos());
-  const bool came = file->bytes.wait_for(trusted ? patience_ : std::chrono::milliseconds(0)) == std::future_status::ready;
+  const auto advancing = [&] {
+    const int64_t progress_ns = context_.transport->ProgressNanos(file->server, file->asked_ns);
+    return std::chrono::nanoseconds(context_.clock->NowNanos() - progress_ns) < patience_;
+  };
+  bool came = file->bytes.wait_for(trusted ? patience_ : std::chrono::milliseconds(0)) == std::future_status::ready;
+  while (!came && advancing()) came = file->bytes.wait_for(patience_) == std::future_status::ready;
   if (!came && trusted) trust.Disappointed(file->server, context_.clock->NowNanos());
   const bool answered = came && file->bytes.get().has_value();
   const auto bytes = answered ? std::span<const std::byte>(*file->bytes.get()) : std::span<const std::byte>();

@@ -43,6 +43,7 @@ class FilesAhead {
     Stamp stamp;
     ServerId server;
     std::shared_future<Bytes> bytes;
+    int64_t asked_ns = 0;
   };
   using FileRef = std::shared_ptr<const File>;
   // Of the inodes in (after, through], in their order, the files of one chunk that are worth reading and whose place is known.

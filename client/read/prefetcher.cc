@@ -34,17 +34,18 @@ bool Prefetcher::Overlaps(uint64_t offset, uint64_t end) {
 
 void Prefetcher::Prefetch(ReadAhead::Range range, const WriteView& view) {
   const ReadLock lock(read_monitor_);
-  for (uint64_t at = range.from; at < range.to;) {
+  uint64_t at = range.from;
+  while (at < range.to && fetcher_.HasRoom()) {
     const uint64_t index = at / shape_.chunk_bytes();
     const uint64_t in_chunk = at % shape_.chunk_bytes();
     // Aligned ends, so that the fetches of a stream are aligned from the second one on.
     uint64_t n = std::min({range.to - at, kFetchBytes - at % kFetchBytes, shape_.chunk_bytes() - in_chunk});
     if (layout_.Find(index) == nullptr) {
       layout_.LoadAhead(index);
-      return;
+      break;
     }
     Result<ReadSource> source = view.SourceAt(index);
-    if (!source.ok()) return;
+    if (!source.ok()) break;
     if (const auto* cached = cache_.Find(at); cached != nullptr) {
       n = std::min(n, cached->end - at);
     } else if (source->kind == ReadSource::kReplicas && in_chunk < source->length) {
@@ -56,13 +57,14 @@ void Prefetcher::Prefetch(ReadAhead::Range range, const WriteView& view) {
         while (cache_.bytes() + fetched > 2 * options_.read_ahead_bytes) {
           clean_budget_.Release(cache_.EvictOldest());
         }
-        if (!clean_budget_.TryAcquire(fetched)) return;
+        if (!clean_budget_.TryAcquire(fetched)) break;
         cache_.Insert(at, at + fetched, fetcher_.Start(*source, in_chunk, static_cast<uint32_t>(fetched)));
         counters_.read_ahead_bytes += fetched;
       }
     }
     at += n;
   }
+  if (at < range.to) read_ahead_.Postpone({at, range.to});
   ArmCacheExpiry();
 }
 
@@ -88,6 +90,7 @@ void Prefetcher::PlanGap(uint64_t index, const ReadSource& source, Gap gap, uint
 
 void Prefetcher::Consume(uint64_t offset, uint64_t length) {
   const ReadLock lock(read_monitor_);
+  last_read_ns_ = read_monitor_.Now();
   clean_budget_.Release(cache_.Consume(offset, length));
 }
 
@@ -113,6 +116,8 @@ void Prefetcher::ExpireCache() {
   const ReadLock lock(read_monitor_);
   cache_expiry_armed_ = false;
   if (read_monitor_.shut_down()) return;
+  // A reader that waits for a slow link has not stopped.
+  if (read_monitor_.waiters() != 0) last_read_ns_ = read_monitor_.Now();
   if (read_monitor_.Now() - last_read_ns_ >= kCacheIdleMs * kNanosPerMilli) {
     clean_budget_.Release(cache_.Clear());
   }

@@ -43,6 +43,12 @@ ReadAhead::Range ReadAhead::OnRead(uint64_t offset, uint64_t length, uint64_t fi
   return range;
 }
 
+void ReadAhead::Postpone(Range rest) {
+  for (Stream& stream : streams_) {
+    if (stream.used != 0 && stream.fetched == rest.to) stream.fetched = rest.from;
+  }
+}
+
 void ReadAhead::Reset() { streams_ = {}; }
 
 }  // namespace cairn::client

@@ -23,6 +23,8 @@ class ReadAhead {
   // The application reads [offset, offset + length). Returns what to fetch beyond it; empty when enough was
   // asked for before.
   Range OnRead(uint64_t offset, uint64_t length, uint64_t file_size);
+  // The end of a range from OnRead was not fetched: the next read of its stream offers it again.
+  void Postpone(Range rest);
   // Forgets all streams (the data changed).
   void Reset();
 

@@ -13,6 +13,8 @@ namespace cairn::client {
 namespace {
 
 constexpr size_t kSmallReadBytes = 64u << 10;
+// A blocking call cannot be interrupted, so behind bulk data it waits this long at most.
+constexpr int64_t kLongestBlockingMs = 1000;
 
 }  // namespace
 
@@ -65,6 +67,12 @@ std::optional<Status> SmallReader::Read(uint64_t offset, std::span<std::byte> ou
   const ServerId server = ranker_.Rank(servers, source->chunk).front();
   std::optional<ServerEntry> entry = servers_.Find(server);
   if (!entry || !entry->alive || entry->address.empty()) return std::nullopt;
+  // On a full link the usual timeout would fail every call, and each read would cross it twice.
+  const Transport::Load load = transport_.Outstanding(server);
+  const int64_t timeout_ms = std::max(
+      options_.hedge_after_ms, std::min(kLongestBlockingMs, 2 * load.smoothed_rtt_ns / kNanosPerMilli));
+  // An idle connection serves as well, and brings its round-trip time up to date.
+  if (timeout_ms > options_.hedge_after_ms && load.requests == 0) return std::nullopt;
 
   const wire::ReadRequest request{.chunk = source->chunk,
                                   .want = source->want,
@@ -91,7 +99,7 @@ std::optional<Status> SmallReader::Read(uint64_t offset, std::span<std::byte> ou
     if (tried != Transport::Outcome::kNotTried) return tried;
     ++counters_.requests;
     tried = transport_.CallBlocking({server, std::move(entry->address)}, wire::MessageType::kRead,
-                                    wire::Encode(request), options_.hedge_after_ms, use);
+                                    wire::Encode(request), timeout_ms, use);
     if (tried == Transport::Outcome::kNotTried) --counters_.requests;
     return tried;
   });

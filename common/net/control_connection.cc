@@ -41,6 +41,7 @@ ControlConnection::ControlConnection(EventLoop* loop, const Limits& limits, Hand
 std::shared_ptr<ControlConnection> ControlConnection::Start(EventLoop* loop, std::unique_ptr<Stream> stream, std::string peer,
                                                             BufferPool* pool, const Limits& limits,
                                                             Handler handler, std::shared_ptr<void> slot) {
+  PreferOverBulkData(stream->fd());
   auto self = std::make_shared<ControlConnection>(loop, limits, std::move(handler), std::move(slot));
   self->connection_ =
       FrameConnection::Start(loop, std::move(stream), std::move(peer), {.max_data_bytes = 0}, pool, self);

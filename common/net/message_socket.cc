@@ -69,6 +69,7 @@ Result<std::unique_ptr<MessageSocket>> MessageSocket::Connect(const std::string&
     const int64_t now_ns = SystemClock::Get()->NowNanos();
     why = AwaitConnect(*socket, ShareOfTime(now_ns, deadline_ns, addresses->size() - i), options.give_up);
     if (!why.empty()) continue;
+    PreferOverBulkData(socket->fd());
     CAIRN_RETURN_IF_ERROR(MakeBlocking(*socket));
     CAIRN_RETURN_IF_ERROR(LimitWaits(*socket, SO_SNDTIMEO, options.silence_ms));
     CAIRN_RETURN_IF_ERROR(LimitWaits(*socket, SO_RCVTIMEO, options.silence_ms));

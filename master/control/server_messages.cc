@@ -17,6 +17,8 @@ namespace {
 
 // After a start every chunkserver reports all that it has, and clients want to go on: so long a round looks at reports.
 constexpr int64_t kReportsNanos = 2 * kNanosPerMilli;
+// Background copies rest for nine times as long as their last step took.
+constexpr int64_t kCommandTimeoutsPerSyncStep = 6;
 
 }  // namespace
 
@@ -71,6 +73,9 @@ void ServerMessages::Handle(const std::shared_ptr<ServerChannel>& channel, proto
   switch (message.kind_case()) {
     case proto::ChunkserverMessage::kHeartbeat:
       deps_.membership.OnHeartbeat(*server, message.heartbeat());
+      deps_.commander.OnSyncsAdvanced(
+          server->id, {message.heartbeat().advancing_syncs().begin(), message.heartbeat().advancing_syncs().end()},
+          deps_.time.now() + kCommandTimeoutsPerSyncStep * deps_.options.command_timeout_ms * kNanosPerMilli);
       break;
     case proto::ChunkserverMessage::kReport:
       deps_.audit.OnReport(server->id, message.report());

@@ -1,5 +1,6 @@
 #include "master/servers/commander.h"
 
+#include <algorithm>
 #include <limits>
 
 #include "common/check.h"
@@ -24,7 +25,8 @@ replication::ReplicaInfo FromProto(const proto::ReplicaInfoProto& info) {
 
 uint64_t Commander::Send(ServerId server, proto::ChunkCommand command, int64_t deadline_ns, Done done) {
   const uint64_t id = next_call_++;
-  calls_[id] = Call{server, 0, deadline_ns, std::move(done), command.has_sync() || command.has_begin() || command.has_fence()};
+  calls_[id] = Call{server, 0, deadline_ns, std::move(done), command.has_sync() || command.has_begin() || command.has_fence(),
+                    command.has_sync() ? command.chunk() : 0};
   deadlines_[{deadline_ns, id}] = id;
   servers_[server].waiting.push_back({id, std::move(command)});
   return id;
@@ -113,6 +115,24 @@ void Commander::OnResult(ServerId server, const proto::CommandResult& result) {
           Status(StatusCode::kMalformed, ToString(server) + " answered fewer commands than it was sent");
     }
     Finish(members[i], outcome);
+  }
+}
+
+void Commander::OnSyncsAdvanced(ServerId server, const std::set<uint64_t>& chunks, int64_t deadline_ns) {
+  const auto state = servers_.find(server);
+  if (chunks.empty() || state == servers_.end()) return;
+  bool reached = false;
+  const auto advanced = [&](uint64_t id) { return calls_.contains(id) && chunks.contains(calls_.at(id).synced_chunk); };
+  for (const auto& [number, members] : state->second.batches) {
+    reached = reached || std::ranges::any_of(members, advanced);  // a batch is answered as a whole
+    if (!reached) continue;
+    for (const uint64_t id : members) {
+      const auto call = calls_.find(id);
+      if (call == calls_.end() || call->second.synced_chunk == 0 || call->second.deadline_ns >= deadline_ns) continue;
+      deadlines_.erase({call->second.deadline_ns, id});
+      call->second.deadline_ns = deadline_ns;
+      deadlines_[{deadline_ns, id}] = id;
+    }
   }
 }
 

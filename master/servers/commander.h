@@ -63,6 +63,9 @@ class Commander {
   void Flush();
 
   void OnResult(ServerId server, const proto::CommandResult& result);
+  // The server's syncs of these chunks advance. They, and later syncs that may be queued behind them, get at
+  // least until `deadline_ns`.
+  void OnSyncsAdvanced(ServerId server, const std::set<uint64_t>& chunks, int64_t deadline_ns);
   // Fails everything that waits for the server.
   void OnServerDown(ServerId server, const Status& status);
   // Commands that were sent while it was down never arrived, so it owes no answer to them.
@@ -78,6 +81,7 @@ class Commander {
     int64_t deadline_ns = 0;
     Done done;
     bool changes = false;  // a replica, so it needs the disk
+    uint64_t synced_chunk = 0;  // 0: not a sync
   };
   struct Waiting {
     uint64_t call;

@@ -323,6 +323,15 @@ TEST_P(SyncRateTest, AllCopiesTogetherKeepToTheShareOfRecovery) {
   EXPECT_GE(took_ns, least_ns) << "never sooner, on any machine";
 }
 
+TEST_P(SyncRateTest, HeartbeatsNameACopyThatAdvances) {
+  proto::Command batch = CopiesOf(1, Pattern(2 << 20, 1));
+  batch.mutable_chunks(0)->mutable_sync()->set_rate_bytes_per_s(1 << 20);
+  ASSERT_EQ(master_->Execute(Id(1), batch).results(0).status().code(), 0u);
+  size_t number = 1;
+  while (master_->WaitForHeartbeat(Id(1), number).advancing_syncs().empty()) ASSERT_LT(++number, 400u);
+  EXPECT_EQ(master_->WaitForHeartbeat(Id(1), number).advancing_syncs(0), batch.chunks(0).chunk());
+}
+
 INSTANTIATE_TEST_SUITE_P(Stores, SyncRateTest, testing::Values(StoreKind::kMemory), [](const auto&) { return "Memory"; });
 
 class BackgroundSyncTest : public SyncTest {};

@@ -45,6 +45,23 @@ TEST_F(CommanderTest, CommandsOfARoundTravelTogetherButSyncsAlone) {
   EXPECT_EQ(sent_[2].command.chunks_size(), 2);
 }
 
+TEST_F(CommanderTest, ASyncThatAdvancesAndThoseBehindItGetMoreTime) {
+  std::vector<uint64_t> expired;
+  for (uint64_t chunk = 1; chunk <= 4; ++chunk) {
+    proto::ChunkCommand command = Query(chunk);
+    if (chunk != 4) command.mutable_sync();
+    commander_.Send(ServerId(1), command, 100, [&, chunk](const CommandOutcome&) { expired.push_back(chunk); });
+  }
+  commander_.Flush();
+  commander_.OnSyncsAdvanced(ServerId(2), {1}, 200);
+  commander_.OnSyncsAdvanced(ServerId(1), {2}, 200);
+  commander_.OnSyncsAdvanced(ServerId(1), {2}, 50);
+  commander_.Expire(199);
+  EXPECT_EQ(expired, (std::vector<uint64_t>{1, 4}));
+  commander_.Expire(200);
+  EXPECT_EQ(expired, (std::vector<uint64_t>{1, 4, 2, 3}));
+}
+
 TEST_F(CommanderTest, AnswersFindTheirCallersInOrder) {
   std::vector<StatusCode> first, second;
   commander_.Send(ServerId(1), Query(1), 100, Record(&first));

@@ -330,6 +330,42 @@ TEST_F(DataClientTest, ARequestWithoutAnswerTimesOutAndTheOthersGoOn) {
   EXPECT_EQ(server.closed, 0);
 }
 
+TEST_F(DataClientTest, RequestsDoNotTimeOutWhileTheServerWorksThroughEarlierOnes) {
+  int64_t turn = 0;
+  TestServer server([&](FrameConnection& connection, const Frame& frame) {
+    if (frame.header.request_id == 0) return TestServer::AnswerHello(connection, frame, kCluster, kServer);
+    server.loop()->AddTimer(In(20 * ++turn), [link = connection.shared_from_this(), header = frame.header] {
+      link->Send(header.type | wire::kReplyBit, header.request_id, {}, {});
+    });
+  });
+  std::vector<std::future<Answer>> answers(75);
+  for (auto& answer : answers) answer = Ask(server.address(), Text("x"), {}, 1000);
+  for (auto& answer : answers) ASSERT_EQ(answer.get().status.ToString(), "ok");
+}
+
+TEST_F(DataClientTest, ARequestDoesNotTimeOutWhileTheServerTakesTheBytesInFrontOfIt) {
+  TestServer server([&](FrameConnection& connection, Frame frame) {
+    if (frame.data.empty()) return EchoAs(kCluster, kServer)(connection, std::move(frame));
+    std::this_thread::sleep_for(std::chrono::milliseconds(10));
+  });
+  const SharedBytes payload = SharedBytes::Own(std::vector<std::byte>(1 << 20));
+  for (int i = 0; i < 200; ++i) (void)Ask(server.address(), Text("never answered"), payload);
+  EXPECT_EQ(Ask(server.address(), Text("x"), {}, 1500).get().status.ToString(), "ok");
+  EXPECT_GT(client().Outstanding(kServer).sent_bytes_per_second, 0u);
+}
+
+TEST_F(DataClientTest, AnswersToLaterRequestsDoNotHideOneThatHangs) {
+  TestServer server([&](FrameConnection& connection, Frame frame) {
+    if (frame.header.request_id != 1) EchoAs(kCluster, kServer)(connection, std::move(frame));
+  });
+  auto hung = Ask(server.address(), Text("x"), {}, 200);
+  for (int i = 0; hung.wait_for(std::chrono::milliseconds(5)) != std::future_status::ready; ++i) {
+    ASSERT_LT(i, 2000);
+    ASSERT_TRUE(Ask(server.address(), Text("x")).get().status.ok());
+  }
+  EXPECT_EQ(hung.get().status.code(), StatusCode::kTimeout);
+}
+
 TEST_F(DataClientTest, ALateAnswerIsIgnored) {
   std::optional<std::pair<std::shared_ptr<FrameConnection>, uint64_t>> held;
   TestServer server([&](FrameConnection& connection, Frame frame) {

@@ -7,6 +7,8 @@
 #include <random>
 #include <thread>
 
+#include "client/read/read_ahead.h"
+#include "client/read/read_deadline.h"
 #include "tests/client/data/fake_cluster.h"
 
 namespace cairn::client {
@@ -304,6 +306,95 @@ TEST(FileDataRead, ASlowCarrierIsHedged) {
   }
   const bool asked_a_held_one = cluster.server(1).held() + cluster.server(2).held() > 0;
   EXPECT_EQ(cluster.counters().hedged_reads > 0, asked_a_held_one);
+}
+
+// Passes one request on every 100 ms.
+class PacedTransport final : public Transport {
+ public:
+  explicit PacedTransport(Transport* real) : real_(real) {}
+  void Call(const net::Peer& peer, MessageType type, net::SharedBytes meta, net::SharedBytes data, int64_t deadline_ns, Callback done) override {
+    queue_.Run([=, this] {
+      std::this_thread::sleep_for(std::chrono::milliseconds(100));
+      real_->Call(peer, type, meta, data, deadline_ns, done);
+    });
+  }
+  Outcome CallBlocking(const net::Peer&, MessageType, std::span<const std::byte>, int64_t, const UseReply&) override { return Outcome::kNotTried; }
+  Load Outstanding(ServerId server) const override { return real_->Outstanding(server); }
+  net::BufferPool& pool() override { return real_->pool(); }
+
+ private:
+  Transport* const real_;
+  Scheduler queue_{1};
+};
+
+TEST(FileDataRead, ASlowDiskMakesAReadOutlastItsTimeout) {
+  FakeCluster cluster({.servers = 1, .replicas = 1, .quorum = 1, .data = {.write_timeout_ms = 30'000, .read_timeout_ms = 1000}});
+  const auto data = Pattern(16 * kMiB, 11);
+  Store(cluster, data);
+  FileDataContext context = cluster.context();
+  PacedTransport paced(context.transport);
+  context.transport = &paced;
+  auto file = MakeFileData(context, InodeId(7), ClusterOptions{}.chunk_bytes);
+  file->AttachRead(data.size(), {});
+  std::vector<std::byte> got(data.size());
+  ASSERT_EQ(file->Read(0, got).status().ToString(), "ok");
+  EXPECT_TRUE(got == data);
+  EXPECT_EQ(cluster.server(1).read_bytes(), data.size());
+}
+
+TEST(FileDataRead, FrozenCarriersAreReplacedWithoutAnyHedgeBudget) {
+  FakeCluster cluster({.data = {.write_timeout_ms = 30'000, .seal_grace_ms = 30'000}});
+  const auto data = Pattern(300'000, 11);
+  Store(cluster, data);
+  ASSERT_TRUE(cluster.directory().hedges().TrySpend(HedgeBudget::kFirstBytes));
+  cluster.directory().trust().Disappointed(ServerId{3}, SystemClock::Get()->NowNanos());
+  for (int number : {1, 2}) cluster.server(number).Hold();
+  auto file = cluster.NewFile();
+  file->AttachRead(data.size(), {});
+  std::vector<std::byte> got(data.size());
+  ASSERT_TRUE(file->Read(0, got).ok());
+  EXPECT_EQ(cluster.counters().hedged_reads, 2u);
+  EXPECT_EQ(cluster.counters().read_failovers, 0u);
+}
+
+TEST(HedgeBudget, AllowsAFiftiethOfTheBytesRead) {
+  HedgeBudget budget;
+  int hedges = 0;
+  for (int i = 0; i < 1010; ++i) {
+    hedges += budget.TrySpend(kMiB) ? 1 : 0;
+    budget.OnRead(kMiB);
+  }
+  EXPECT_EQ(hedges, 1 + 20);
+}
+
+TEST(ReadAhead, WhatFoundNoRoomIsOfferedAgain) {
+  ReadAhead ahead(8 * kMiB);
+  ahead.OnRead(0, 4096, 100 * kMiB);
+  ahead.Postpone(ahead.OnRead(4096, 4096, 100 * kMiB));
+  EXPECT_EQ(ahead.OnRead(8192, 4096, 100 * kMiB).from, 3 * 4096u);
+}
+
+TEST(ReadDeadline, AHardMountWaitsForAbsentReplicasButNotForDamagedOnes) {
+  ReadDeadline deadline(kNoTimeLimitMs, 0);
+  int64_t now = 0;
+  for (int i = 0; i < 1000; ++i) now = deadline.NextAttempt(StatusCode::kUnavailable, now).value();
+  EXPECT_GT(now, 900 * kNanosPerSecond) << "about one retry per second";
+  EXPECT_TRUE(deadline.NextAttempt(StatusCode::kCorrupt, now));
+  EXPECT_FALSE(deadline.NextAttempt(StatusCode::kCorrupt, now + ReadDeadline::kRefusalNanos));
+}
+
+TEST(ReadDeadline, OnlyWatchedTimeWithoutProgressCounts) {
+  ReadDeadline deadline(2000, 0);
+  int64_t now = 60 * kNanosPerSecond;  // stopped, or in line
+  const auto expiry = [&] {
+    while (!deadline.Expired(now)) now += 50 * kNanosPerMilli;
+    return now / kNanosPerSecond;
+  };
+  EXPECT_EQ(expiry(), 62);
+  deadline.OnProgress(now - kNanosPerMilli, now);  // only the request was acknowledged
+  EXPECT_EQ(expiry(), 62);
+  deadline.OnProgress(0, now);
+  EXPECT_EQ(expiry(), 64);
 }
 
 // One that is slow costs one hedge, not one for each file.

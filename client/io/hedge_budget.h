@@ -1,0 +1,36 @@
+// Limits the bytes that a client reads twice to a fiftieth of those that it reads. On a full link every read
+// is late, and asking a second replica only makes the others later.
+//
+// Thread-safety: all methods may be called from any thread.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+
+#include "common/mutex.h"
+
+namespace cairn::client {
+
+class HedgeBudget {
+ public:
+  static constexpr uint64_t kBytesPerHedgedByte = 50;
+  static constexpr uint64_t kFirstBytes = 1u << 20;
+  static constexpr uint64_t kMaxBytes = 4u << 20;
+
+  void OnRead(uint64_t bytes) {
+    const MutexLock lock(mu_);
+    bytes_ = std::min(kMaxBytes, bytes_ + bytes / kBytesPerHedgedByte);
+  }
+  bool TrySpend(uint64_t bytes) {
+    const MutexLock lock(mu_);
+    if (bytes > bytes_) return false;
+    bytes_ -= bytes;
+    return true;
+  }
+
+ private:
+  Mutex mu_;
+  uint64_t bytes_ CAIRN_GUARDED_BY(mu_) = kFirstBytes;
+};
+
+}  // namespace cairn::client
