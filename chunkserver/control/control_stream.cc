@@ -215,6 +215,9 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
       if (message.has_written_in() && !answerer.joinable()) {
         answerer = std::thread([this, outbox, epochs = message.written_in().epochs()] { TellWrittenIn(epochs, outbox.get()); });
       }
+      for (const auto& [server, address] : message.peers().by_server()) {
+        if (callbacks_.peer) callbacks_.peer(ServerId{server}, address);
+      }
       if (message.has_history()) history_.Set(message.history());
       if (message.has_set_log_level()) TakeLogLevel(message.set_log_level().level());
     }
