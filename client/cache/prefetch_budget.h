@@ -11,7 +11,7 @@ namespace cairn::client {
 
 class PrefetchBudget {
  public:
-  static constexpr uint32_t kMaxEntries = 4'096;
+  static constexpr uint32_t kMaxEntries = 2'048;
 
   // False, and takes nothing, if less is left.
   bool Take(uint32_t entries) {
@@ -30,7 +30,7 @@ class PrefetchBudget {
 
  private:
   static constexpr uint32_t kEntriesPerRequest = 10;  // cost about the same
-  static constexpr uint32_t kMissesPerEntry = 4;
+  static constexpr uint32_t kMissesPerEntry = 16;
 
   uint32_t entries_ = kMaxEntries;
   uint32_t misses_ = 0;
