@@ -3,11 +3,11 @@
 namespace cairn::fuse {
 
 std::vector<std::unique_ptr<metrics::Registry::Handle>> AddClientMetrics(metrics::Registry& registry,
-                                                                         client::Client& client) {
+                                                                         FileSystem& fs) {
   using client::ClientStats;
   std::vector<std::unique_ptr<metrics::Registry::Handle>> handles;
-  const auto reader = [&client](double (*read)(const ClientStats&)) {
-    return [&client, read] { return std::vector<metrics::Sample>{{{}, read(client.Stats())}}; };
+  const auto reader = [&fs](double (*read)(const ClientStats&)) {
+    return [&fs, read] { return std::vector<metrics::Sample>{{{}, read(fs.Stats())}}; };
   };
   const auto gauge = [&](const char* name, const char* help, double (*read)(const ClientStats&)) {
     handles.push_back(registry.AddGauge(name, help, reader(read)));
@@ -43,6 +43,10 @@ std::vector<std::unique_ptr<metrics::Registry::Handle>> AddClientMetrics(metrics
         [](const ClientStats& stats) { return static_cast<double>(stats.bytes_copied_here); });
   total("cairn_mount_lease_recalls_total", "Leases that the master asked back",
         [](const ClientStats& stats) { return static_cast<double>(stats.lease_recalls); });
+  handles.push_back(registry.AddGauge("cairn_mount_longest_wait_seconds", "Age of the oldest request that is being served", [&fs] {
+    const auto requests = fs.requests().All();
+    return std::vector<metrics::Sample>{{{}, requests.empty() ? 0 : ToSeconds(fs.NowNanos() - requests.front().since_ns)}};
+  }));
   return handles;
 }
 

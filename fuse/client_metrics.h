@@ -4,13 +4,13 @@
 #include <memory>
 #include <vector>
 
-#include "client/client.h"
 #include "common/metrics/metrics.h"
+#include "fuse/file_system.h"
 
 namespace cairn::fuse {
 
 // The client must live longer than the handles.
 std::vector<std::unique_ptr<metrics::Registry::Handle>> AddClientMetrics(metrics::Registry& registry,
-                                                                         client::Client& client);
+                                                                         FileSystem& fs);
 
 }  // namespace cairn::fuse

@@ -27,7 +27,7 @@ bool DeferredAnswers::Defer(fuse_req_t req, RequestScope& scope, const std::func
     threads_.Run([this, answer, remainder = std::move(remainder)] {
       Status status;
       if (remainder) {
-        const client::InterruptScope interruption([answer] { return ProcessIsDying(answer->req); });
+        const RequestScope continued(answer->req, std::move(answer->progress));
         status = remainder();
       }
       answer->reply(status, /*may_wait=*/true);

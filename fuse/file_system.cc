@@ -2,9 +2,6 @@
 
 #include <cerrno>
 
-#include "fuse/interruption.h"
-#include "fuse/kernel_protocol.h"
-
 namespace cairn::fuse {
 namespace {
 
@@ -32,8 +29,8 @@ void Init(void* user_data, fuse_conn_info* connection) {
   // Locks are the cluster's, not this kernel's.
   want(FUSE_CAP_POSIX_LOCKS, true);
   want(FUSE_CAP_FLOCK_LOCKS, true);
-  // Off: the kernel waits for an asynchronous direct read or write in a way that not even SIGKILL ends.
-  want(FUSE_CAP_ASYNC_DIO, false);
+  // See caller_watch.h and write_order.h for what this requires.
+  want(FUSE_CAP_ASYNC_DIO, true);
   want(FUSE_CAP_CACHE_SYMLINKS, true);  // the target of a symbolic link never changes
   // Measured: splicing gains nothing here, since data is checksummed and sent from user memory anyway.
   want(FUSE_CAP_SPLICE_READ, false);
@@ -73,11 +70,25 @@ struct stat FileSystem::StatOf(const client::Attributes& attr, fuse_ino_t ino) c
   return ToStat(ids().ToLocal(attr), ino);
 }
 
-bool ProcessIsDying(fuse_req_t req) { return fuse_req_interrupted(req) != 0 && FatalSignalPending(fuse_req_ctx(req)->pid); }
+void FileSystem::SetClient(client::Client& client, InodeId root) {
+  client_ = &client;
+  options_.root = root;
+  interrupted_locks_ = std::make_unique<InterruptedLocks>(client);
+  retried_paths_ = std::make_unique<RetriedPaths>(client);
+  deferred_ = std::make_unique<DeferredAnswers>(client);
+  first_contact_.SetMade();
+}
 
-RequestScope::RequestScope(fuse_req_t req, const char* operation)
-    : progress_(FileSystemOf(req).requests(), operation, fuse_req_ctx(req)->pid),
-      scope_([req] { return ProcessIsDying(req); }, LetOthersRead) {}
+client::ClientStats FileSystem::Stats() {
+  if (first_contact_.made()) return client_->Stats();
+  return {.state = first_contact_.State()};
+}
+
+void FileSystem::EndWaitsAfter(int64_t delay_ms) {
+  const int64_t end_ns = NowNanos() + delay_ms * kNanosPerMilli;
+  for (int64_t known = waits_end_ns_.load(); end_ns < known && !waits_end_ns_.compare_exchange_weak(known, end_ns);) {
+  }
+}
 
 const fuse_lowlevel_ops& FileSystem::Operations() {
   static const fuse_lowlevel_ops kOperations = [] {
@@ -109,14 +120,17 @@ fuse_entry_param FileSystem::TellEntry(const client::Entry& entry, std::optional
 }
 
 void FileSystem::ReplyError(fuse_req_t req, const char* operation, InodeId inode, const Status& status) {
-  if (status.code() == StatusCode::kStaleHandle) (void)retried_paths_.Refused(fuse_req_ctx(req)->pid);
+  if (status.code() == StatusCode::kStaleHandle) (void)retried_paths_->Refused(fuse_req_ctx(req)->pid);
   if (!ErrorLog::IsOrdinary(status.code())) errors_.Report(operation, inode, status);
-  fuse_reply_err(req, StatusCodeToErrno(status.code()));
+  RequestScope::NoteFailure(req);
+  // Programs retry after EINTR, or take it for a successful close.
+  const bool abandoned = status.code() == StatusCode::kInterrupted && WaitsEnded();
+  fuse_reply_err(req, abandoned ? EIO : StatusCodeToErrno(status.code()));
 }
 
 void FileSystem::ReplyNameError(fuse_req_t req, const char* operation, InodeId directory, const Status& status) {
   if (status.code() != StatusCode::kStaleHandle) return ReplyError(req, operation, directory, status);
-  fuse_reply_err(req, retried_paths_.Refused(fuse_req_ctx(req)->pid) ? ESTALE : ENOENT);
+  fuse_reply_err(req, retried_paths_->Refused(fuse_req_ctx(req)->pid) ? ESTALE : ENOENT);
 }
 
 void FileSystem::ReplyStatus(fuse_req_t req, const char* operation, InodeId inode, const Status& status) {
@@ -130,7 +144,7 @@ void FileSystem::ReplyStatus(fuse_req_t req, const char* operation, InodeId inod
 void FileSystem::ReplyEntry(fuse_req_t req, const client::Entry& entry, std::optional<uint64_t> moment) {
   const fuse_entry_param param = TellEntry(entry, moment);
   if (fuse_reply_entry(req, &param) != 0 && counts().Remove(entry.attr.inode, 1))
-    client_.Forget(entry.attr.inode);
+    client_->Forget(entry.attr.inode);
 }
 
 }  // namespace cairn::fuse

@@ -13,19 +13,24 @@
 #include <utility>
 
 #include "client/client.h"
+#include "fuse/caller_watch.h"
 #include "fuse/convert.h"
 #include "fuse/deferred_answers.h"
 #include "fuse/device_turns.h"
 #include "fuse/error_log.h"
 #include "fuse/failed_direct_writes.h"
+#include "fuse/first_contact.h"
 #include "fuse/id_map.h"
 #include "fuse/interrupted_locks.h"
 #include "fuse/kernel_cache.h"
+#include "fuse/kernel_retries.h"
 #include "fuse/lookup_counts.h"
+#include "fuse/request_scope.h"
 #include "fuse/requests_in_progress.h"
 #include "fuse/retried_paths.h"
 #include "fuse/shared_mappings.h"
 #include "fuse/stale_pages.h"
+#include "fuse/write_order.h"
 
 namespace cairn::fuse {
 
@@ -33,36 +38,52 @@ struct FileSystemOptions {
   InodeId root = kRootInode;  // directory shown as the root of the mount
   bool directory_access_times = true;
   const Ids* ids = &Ids::Same();  // outlives the client
+  std::optional<int64_t> contact_timeout_ms;  // of requests that come before SetClient; none: no limit
 };
 
 class FileSystem {
  public:
   FileSystem(client::Client& client, KernelCache& kernel_cache, const FileSystemOptions& options,
              const Clock* clock, OperationMetrics* metrics = nullptr)
-      : client_(client),
-        kernel_cache_(kernel_cache),
+      : FileSystem(kernel_cache, options, clock, metrics) {
+    SetClient(client, options.root);
+  }
+  // Without a client yet (first_contact.h).
+  FileSystem(KernelCache& kernel_cache, const FileSystemOptions& options, const Clock* clock, OperationMetrics* metrics = nullptr)
+      : kernel_cache_(kernel_cache),
         options_(options),
+        clock_(clock),
         errors_(clock),
         requests_(clock, metrics),
-        interrupted_locks_(client),
-        retried_paths_(client),
         shared_mappings_(kernel_cache),
-        stale_pages_(kernel_cache),
-        deferred_(client) {}
+        stale_pages_(kernel_cache) {}
+
+  // Once. client(), interrupted_locks(), retried_paths(), deferred() and the root are valid only after it.
+  void SetClient(client::Client& client, InodeId root);
+  client::ClientStats Stats();
+
+  // Requests that are still waiting after this time fail, so that the mount can end.
+  void EndWaitsAfter(int64_t delay_ms);
+  bool WaitsEnded() const { return NowNanos() >= waits_end_ns_.load(); }
+  int64_t NowNanos() const { return clock_->NowNanos(); }
 
   static const fuse_lowlevel_ops& Operations();
 
-  client::Client& client() { return client_; }
+  client::Client& client() { return *client_; }
+  FirstContact& first_contact() { return first_contact_; }
+  CallerWatch& callers() { return callers_; }
+  KernelRetries& kernel_retries() { return kernel_retries_; }
+  WriteOrder& write_order() { return write_order_; }
   ErrorLog& errors() { return errors_; }
   LookupCounts& counts() { return kernel_cache_.counts(); }
   KernelCache& kernel_cache() { return kernel_cache_; }
   RequestsInProgress& requests() { return requests_; }
-  InterruptedLocks& interrupted_locks() { return interrupted_locks_; }
-  RetriedPaths& retried_paths() { return retried_paths_; }
+  InterruptedLocks& interrupted_locks() { return *interrupted_locks_; }
+  RetriedPaths& retried_paths() { return *retried_paths_; }
   FailedDirectWrites& failed_direct_writes() { return failed_direct_writes_; }
   SharedMappings& shared_mappings() { return shared_mappings_; }
   StalePages& stale_pages() { return stale_pages_; }
-  DeferredAnswers& deferred() { return deferred_; }
+  DeferredAnswers& deferred() { return *deferred_; }
   // Set before the session's threads begin.
   DeviceTurns& device_turns() { return *device_turns_; }
   void SetDeviceTurns(std::unique_ptr<DeviceTurns> turns) { device_turns_ = std::move(turns); }
@@ -92,19 +113,25 @@ class FileSystem {
   void ReplyEntry(fuse_req_t req, const client::Entry& entry, std::optional<uint64_t> moment);
 
  private:
-  client::Client& client_;
+  client::Client* client_ = nullptr;
   KernelCache& kernel_cache_;
-  const FileSystemOptions options_;
+  FileSystemOptions options_;
+  const Clock* const clock_;
+  FirstContact first_contact_;
+  CallerWatch callers_;
+  KernelRetries kernel_retries_;
+  WriteOrder write_order_;
+  std::atomic<int64_t> waits_end_ns_{INT64_MAX};
   ErrorLog errors_;
   std::atomic<bool> initialized_{false};
   std::atomic<bool> direct_drops_pages_{false};
   RequestsInProgress requests_;
-  InterruptedLocks interrupted_locks_;
-  RetriedPaths retried_paths_;
+  std::unique_ptr<InterruptedLocks> interrupted_locks_;
+  std::unique_ptr<RetriedPaths> retried_paths_;
   FailedDirectWrites failed_direct_writes_;
   SharedMappings shared_mappings_;
   StalePages stale_pages_;
-  DeferredAnswers deferred_;
+  std::unique_ptr<DeferredAnswers> deferred_;
   std::unique_ptr<DeviceTurns> device_turns_;
 };
 
@@ -117,23 +144,6 @@ inline client::Handle HandleOf(const fuse_file_info* file) { return static_cast<
 client::Caller CallerOf(fuse_req_t req);
 // The same for what is made in their name; an error when it would have no owner.
 Result<client::Caller> CreatorOf(fuse_req_t req);
-
-// The request was interrupted by a signal that ends its process.
-bool ProcessIsDying(fuse_req_t req);
-
-// The context in which a request calls the client: waits end when its process dies, and `cairn mount status`
-// shows it.
-class RequestScope {
- public:
-  // The name of the function that serves the request is the operation's.
-  explicit RequestScope(fuse_req_t req, const char* operation = __builtin_FUNCTION());
-  // For who answers in the place of this thread: the request is shown until that ends.
-  RequestsInProgress::Scope HandOn() { return std::move(progress_); }
-
- private:
-  RequestsInProgress::Scope progress_;
-  client::InterruptScope scope_;
-};
 
 // The groups of requests.
 void AddNameOperations(fuse_lowlevel_ops& ops);

@@ -49,7 +49,8 @@ void Unset(FileSystem& fs, InodeId inode, const fuse_file_info* file) {
 }
 
 // Nobody will release a handle whose reply did not arrive.
-void CloseUnclaimed(FileSystem& fs, InodeId inode, const fuse_file_info* file) {
+void CloseUnclaimed(FileSystem& fs, RequestScope& scope, InodeId inode, const fuse_file_info* file) {
+  scope.Replied();
   Unset(fs, inode, file);
   const Status closed = fs.client().Close(HandleOf(file));
   if (!closed.ok() && !ErrorLog::IsOrdinary(closed.code())) fs.errors().Report("close", inode, closed);
@@ -57,7 +58,7 @@ void CloseUnclaimed(FileSystem& fs, InodeId inode, const fuse_file_info* file) {
 
 void Create(fuse_req_t req, fuse_ino_t parent, const char* name, mode_t mode, fuse_file_info* file) {
   FileSystem& fs = FileSystemOf(req);
-  const RequestScope scope(req);
+  RequestScope scope(req);
   const InodeId directory = fs.ToInode(parent);
   const auto caller = CreatorOf(req);
   if (!caller.ok()) return fs.ReplyError(req, "create", directory, caller.status());
@@ -75,7 +76,7 @@ void Create(fuse_req_t req, fuse_ino_t parent, const char* name, mode_t mode, fu
   SetHandle(fs, file, inode, created->handle);
   const fuse_entry_param param = fs.TellEntry(created->entry, moment);
   if (fuse_reply_create(req, &param, file) != 0) {
-    CloseUnclaimed(fs, inode, file);
+    CloseUnclaimed(fs, scope, inode, file);
     if (fs.counts().Remove(inode, 1)) fs.client().Forget(inode);
   }
 }
@@ -96,12 +97,12 @@ int ReplyOpen(FileSystem& fs, fuse_req_t req, const fuse_file_info* file) {
 
 void Open(fuse_req_t req, fuse_ino_t ino, fuse_file_info* file) {
   FileSystem& fs = FileSystemOf(req);
-  const RequestScope scope(req);
+  RequestScope scope(req);
   const InodeId inode = fs.ToInode(ino);
   const auto handle = fs.client().Open(CallerOf(req), inode, ToOpenFlags(file->flags));
   if (!handle.ok()) return fs.ReplyError(req, "open", inode, handle.status());
   SetHandle(fs, file, inode, *handle);
-  if (ReplyOpen(fs, req, file) != 0) CloseUnclaimed(fs, inode, file);
+  if (ReplyOpen(fs, req, file) != 0) CloseUnclaimed(fs, scope, inode, file);
 }
 
 // Reused by the requests of one thread: fresh memory is slow to touch for the first time.
@@ -119,7 +120,10 @@ void Read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, fuse_file_i
   FileSystem& fs = FileSystemOf(req);
   const RequestScope scope(req);
   // Only reads for a program name their owner, not those that fill a page, which may also be one of a mapping.
-  if (file->lock_owner == 0) fs.stale_pages().Reading(fs.ToInode(ino));
+  if (file->lock_owner == 0) {
+    fs.stale_pages().Reading(fs.ToInode(ino));
+    fs.shared_mappings().Filled(fs.ToInode(ino));
+  }
   const std::span<std::byte> buffer = ReadBuffer(size);
   const auto got = fs.client().Read(HandleOf(file), static_cast<uint64_t>(offset), buffer, ToStatusFlags(file->flags));
   if (!got.ok()) return fs.ReplyError(req, "read", fs.ToInode(ino), got.status());
@@ -138,6 +142,8 @@ struct WriteAnswer {
   bool operator()(const Status& written, bool may_wait) const {
     FileSystem& fs = FileSystemOf(req);
     if (past_pages != nullptr && !past_pages->End(may_wait)) return false;
+    // The kernel drops the attributes when an asynchronous write is submitted, and may have asked again since.
+    if (direct) fs.kernel_cache().InvalidateInode(inode, /*data=*/false);
     if (written.ok()) {
       fuse_reply_write(req, size);
       return true;
@@ -147,6 +153,17 @@ struct WriteAnswer {
     return true;
   }
 };
+
+// Order matters only for writes that grow the file.
+Status AwaitWriteTurn(FileSystem& fs, const client::Caller& caller, InodeId inode, const client::StatusFlags& flags) {
+  const WriteOrder::Piece* piece = ServedPiece();
+  if (piece == nullptr || !fs.write_order().MayFollowAnother(*piece)) return Status::Ok();
+  if (!flags.append) {
+    CAIRN_ASSIGN_OR_RETURN(const client::Entry entry, fs.client().GetAttr(caller, inode));
+    if (piece->offset <= entry.attr.size) return Status::Ok();
+  }
+  return fs.write_order().AwaitTurn(*piece);
+}
 
 void Write(fuse_req_t req, fuse_ino_t ino, const char* data, size_t size, off_t offset,
            fuse_file_info* file) {
@@ -158,13 +175,17 @@ void Write(fuse_req_t req, fuse_ino_t ino, const char* data, size_t size, off_t 
   const client::StatusFlags flags = ToStatusFlags(file->flags);
   // What the kernel writes back is no older than its pages, and waits for them.
   const bool past_pages = PastPages(file) && file->writepage == 0;
+  if (!PastPages(file)) fs.shared_mappings().Filled(inode);
+  const uint64_t end = flags.append ? StalePages::kFileEnd : at + size;
   const WriteAnswer answer{req, inode, size, file->fh, flags.direct,
-                           past_pages ? std::make_shared<StalePages::Write>(fs.stale_pages(), inode, at) : nullptr};
-  if (const Status dropped = DropPrivileges(fs, CallerOf(req), inode, WriteDropsSetId()); !dropped.ok())
-    return fs.ReplyError(req, "write", inode, dropped);
+                           past_pages ? std::make_shared<StalePages::Write>(fs.stale_pages(), inode, at, end) : nullptr};
+  const client::Caller caller = CallerOf(req);
+  Status ready = DropPrivileges(fs, caller, inode, WriteDropsSetId());
+  if (ready.ok()) ready = AwaitWriteTurn(fs, caller, inode, flags);
+  if (!ready.ok()) return void(answer(ready, /*may_wait=*/true));
   if (flags.direct && !flags.sync && !flags.append && OthersAreAtWork()) {
     const auto hand_over = [&](client::Confirmed done) { fs.client().WriteThen(HandleOf(file), at, bytes, std::move(done)); };
-    if (fs.deferred().Defer(req, scope, hand_over, answer)) return;
+    if (fs.deferred().Defer(req, scope, hand_over, answer)) return EndWriteTurn(fs);
   }
   answer(fs.client().Write(HandleOf(file), at, bytes, flags).status(), /*may_wait=*/true);
 }
@@ -188,7 +209,8 @@ void Flush(fuse_req_t req, fuse_ino_t ino, fuse_file_info* file) {
 
 void Release(fuse_req_t req, fuse_ino_t ino, fuse_file_info* file) {
   FileSystem& fs = FileSystemOf(req);
-  // Not interruptible: nobody waits for it, and the handle must go. The kernel ignores the answer.
+  // The kernel ignores the answer, but counts the request against its limit of background requests.
+  const client::InterruptScope limit([&fs, until_ns = fs.NowNanos() + kUnobservedCloseNanos] { return fs.WaitsEnded() || fs.NowNanos() >= until_ns; });
   Unset(fs, fs.ToInode(ino), file);
   fs.client().ReleaseHandleLocks(HandleOf(file), file->flock_release ? file->lock_owner : 0);
   fs.ReplyStatus(req, "release", fs.ToInode(ino), fs.client().Close(HandleOf(file)));
@@ -249,7 +271,8 @@ void Seek(fuse_req_t req, fuse_ino_t ino, off_t offset, int whence, fuse_file_in
     return;
   }
   // The kernel does not write them back, and they would be taken for holes. Those of other processes may be (docs/reference/posix.md).
-  fs.shared_mappings().WriteBack(fs.ToInode(ino), ino, fuse_req_ctx(req)->pid);
+  const Status written = fs.shared_mappings().WriteBack(fs.ToInode(ino), ino, fuse_req_ctx(req)->pid);
+  if (!written.ok()) return fs.ReplyError(req, "lseek", fs.ToInode(ino), written);
   const auto found = fs.client().Seek(HandleOf(file), static_cast<uint64_t>(offset), whence == SEEK_DATA);
   if (!found.ok()) return fs.ReplyError(req, "lseek", fs.ToInode(ino), found.status());
   if (found->has_value()) {

@@ -7,9 +7,11 @@
 
 #include <algorithm>
 #include <atomic>
+#include <cerrno>
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
+#include <optional>
 #include <utility>
 
 #include "fuse/file_system.h"
@@ -24,6 +26,7 @@ thread_local bool drops_set_id = false;
 thread_local uint64_t serving = 0;  // its number, until it is answered
 thread_local bool large = false;    // it, or its answer
 thread_local bool beside_others = false;
+thread_local std::optional<WriteOrder::Piece> served_piece;
 thread_local FileSystem* keeps_turn = nullptr;  // at the device of that one, though beside others: until it waits
 
 // From here on copying takes longer than waking a thread.
@@ -59,12 +62,25 @@ bool OneAtATime(const fuse_in_header& header, const fuse_write_in& write) {
          header.opcode == FUSE_SETLK || header.opcode == FUSE_IOCTL;
 }
 
+ssize_t ReadDevice(FileSystem& fs, int fd, void* buffer, size_t size) {
+  WriteOrder::Reader reader(fs.write_order());
+  const ssize_t got = read(fd, buffer, size);
+  // Unmounted: libfuse's loop ends only when all its threads have returned.
+  if (got < 0 && (errno == ENODEV || errno == ECONNABORTED)) fs.EndWaitsAfter(0);
+  fuse_write_in write{};
+  if (!Follows(buffer, got, &write)) return got;
+  fuse_in_header header{};
+  std::memcpy(&header, buffer, sizeof header);
+  if (header.opcode == FUSE_WRITE && ((write.flags & (O_DIRECT | O_APPEND)) != 0 || (write.fh & kPastPages) != 0))
+    served_piece = reader.Received(header.nodeid, write.offset);
+  return got;
+}
+
 ssize_t ReadRequest(int fd, void* buffer, size_t size, void* user_data) {
   FileSystem& fs = *static_cast<FileSystem*>(user_data);
   DeviceTurns& turns = fs.device_turns();
-  DeferredAnswers& deferred = fs.deferred();
-  deferred.SendUnless([&] { return turns.RequestIsThere(); });
-  const ssize_t got = turns.Read([&] { return read(fd, buffer, size); },
+  if (fs.first_contact().made()) fs.deferred().SendUnless([&] { return turns.RequestIsThere(); });
+  const ssize_t got = turns.Read([&] { return ReadDevice(fs, fd, buffer, size); },
                                  large ? DeviceTurns::Company::kBesideOthers : DeviceTurns::Company::kAlone);
   offered_in = 0;
   drops_set_id = false;
@@ -78,16 +94,18 @@ ssize_t ReadRequest(int fd, void* buffer, size_t size, void* user_data) {
   serving = header.unique;
   fuse_write_in write{};
   if (header.opcode == FUSE_WRITE) drops_set_id = Follows(buffer, got, &write) && (write.write_flags & FUSE_WRITE_KILL_SUIDGID) != 0;
+  const bool direct_write = (write.flags & O_DIRECT) != 0;
   if (InPassing(header.opcode)) {
     turns.BackSoon();
   } else if (OneAtATime(header, write)) {
-    beside_others = !turns.SenderWaits(header.pid);
+    // The kernel does not say whether a direct write is asynchronous.
+    beside_others = !turns.SenderWaits(header.pid) || direct_write;
     if (beside_others) keeps_turn = &fs;
   } else {
     turns.MayWait(header.pid);
   }
   // Messages are held only for a small direct write, which adds to them, until it has to wait for something.
-  if (!beside_others || header.opcode != FUSE_WRITE || (write.flags & O_DIRECT) == 0) deferred.Send();
+  if (!(beside_others && direct_write) && fs.first_contact().made()) fs.deferred().Send();
   if (BeginsCall(header.opcode)) fs.kernel_cache().listings().ThreadWentOn(header.pid);
   if (header.opcode == FUSE_INIT) {
     offered = {};
@@ -116,6 +134,7 @@ ssize_t WriteReply(int fd, iovec* parts, int count, void* user_data) {
   std::memcpy(&header, parts[0].iov_base, sizeof header);
   if (serving != 0 && header.unique == serving) {
     serving = 0;
+    EndWriteTurn(*static_cast<FileSystem*>(user_data));
     if (header.unique == offered_in && header.error == 0 && count == 2) ExtendInit(parts[1]);
     large = large || header.len >= kLargeBytes;
     if (header.len < kLargeBytes) static_cast<FileSystem*>(user_data)->device_turns().BackSoon();
@@ -136,12 +155,18 @@ Status ExtendProtocol(fuse_session* session, FileSystem& fs) {
 
 bool WriteDropsSetId() { return drops_set_id; }
 
+const WriteOrder::Piece* ServedPiece() { return served_piece ? &*served_piece : nullptr; }
+
+void EndWriteTurn(FileSystem& fs) {
+  if (const auto piece = std::exchange(served_piece, std::nullopt)) fs.write_order().Done(*piece);
+}
+
 bool OthersAreAtWork() { return beside_others; }
 
 void LetOthersRead() {
   FileSystem* const fs = std::exchange(keeps_turn, nullptr);
   if (fs == nullptr) return;
-  fs->deferred().Send(client::Sender::kAnother);
+  if (fs->first_contact().made()) fs->deferred().Send(client::Sender::kAnother);
   fs->device_turns().WaitsNow();
 }
 

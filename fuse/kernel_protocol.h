@@ -14,6 +14,7 @@
 #pragma once
 
 #include "common/status.h"
+#include "fuse/write_order.h"
 
 struct fuse_session;
 
@@ -27,7 +28,12 @@ Status ExtendProtocol(fuse_session* session, FileSystem& fs);
 // Of the write request that this thread serves: set-id bits are to be taken away.
 bool WriteDropsSetId();
 
-// Of the request that this thread serves: it is small, and other programs have sent some lately.
+// Of the direct or appending write that this thread serves; null for other requests. Its turn ends with the
+// reply, or with EndWriteTurn if another thread replies.
+const WriteOrder::Piece* ServedPiece();
+void EndWriteTurn(FileSystem& fs);
+
+// Of the request that this thread serves: it is small, and other programs have sent some lately or its sender may not wait for it.
 bool OthersAreAtWork();
 
 // This thread is going to wait in its request: if others are at work, another one takes over at the device.

@@ -5,9 +5,12 @@
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
+#include <chrono>
 #include <cstdarg>
 #include <filesystem>
 #include <iostream>
+#include <optional>
+#include <thread>
 
 #include "client/client.h"
 #include "common/command_pages.h"
@@ -24,6 +27,8 @@
 
 namespace cairn::fuse {
 namespace {
+
+constexpr int64_t kForegroundAttemptMs = 2'000;  // with -o bg
 
 struct Flags {
   std::string source;
@@ -82,6 +87,8 @@ client::ClientOptions ToClientOptions(const MountOptions& mount, const Flags& fl
   if (mount.read_ahead_bytes != 0) options.read_ahead_bytes = mount.read_ahead_bytes;
   if (mount.request_timeout_ms != 0) options.request_timeout_ms = mount.request_timeout_ms;
   if (mount.write_timeout_ms != 0) options.write_timeout_ms = mount.write_timeout_ms;
+  options.override_write_timeout = mount.write_timeout_ms != 0;
+  options.hard = mount.hard;
   if (!ReadOnly(mount)) options.access_times = mount.access_times;
   if (mount.access_times_ms != 0) options.access_times_ms = mount.access_times_ms;
   return options;
@@ -96,6 +103,39 @@ Result<InodeId> RootOf(client::Client& client, const MountOptions& options) {
     return Status(StatusCode::kNotDirectory, path + " of the cluster is not a directory");
   }
   return entry->attr.inode;
+}
+
+struct Connection {
+  std::unique_ptr<client::Client> client;
+  InodeId root;
+};
+
+int64_t AttemptMs(const client::ClientOptions& options) { return options.connect_timeout_ms + options.request_timeout_ms; }
+
+// One attempt, which is bounded even for a hard mount.
+Result<Connection> Connect(const client::ClientOptions& client_options, const MountOptions& options, KernelCache& cache, int64_t limit_ms) {
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::milliseconds(limit_ms);
+  const client::InterruptScope limit([deadline] { return std::chrono::steady_clock::now() >= deadline; });
+  auto client = client::Client::Connect(client_options, &cache);
+  const Result<InodeId> root = client.ok() ? RootOf(**client, options) : client.status();
+  if (root.code() == StatusCode::kInterrupted)
+    return Status(StatusCode::kTimeout, fmt::format("master {}: no answer after {} ms", options.masters.front(), limit_ms));
+  if (!root.ok()) return root.status();
+  return Connection{*std::move(client), *root};
+}
+
+// Retries after any error, since giving up would expose the directory below the mount. Fails only when stopped.
+Result<Connection> KeepConnecting(const client::ClientOptions& client_options, const MountOptions& options,
+                                  KernelCache& cache, FirstContact& contact, const std::stop_token& stop) {
+  const client::InterruptScope stopping([&stop] { return stop.stop_requested(); });
+  while (true) {
+    auto connection = Connect(client_options, options, cache, AttemptMs(client_options));
+    if (connection.ok() || stop.stop_requested()) return connection;
+    const std::string before = contact.State();
+    contact.NoteFailure(connection.status());
+    if (contact.State() != before) CAIRN_LOG(Warning, "{}", contact.State());
+    std::this_thread::sleep_for(std::chrono::seconds(1));
+  }
 }
 
 int Serve(const Flags& flags, const MountOptions& options) {
@@ -113,31 +153,48 @@ int Serve(const Flags& flags, const MountOptions& options) {
   fuse_set_log_func(LibraryLog);
   KernelCache cache;  // outlives the client, which calls it
   const Ids ids(options.ids);  // likewise
-  auto client = client::Client::Connect(ToClientOptions(options, flags), &cache);
-  if (!client.ok()) return Fail(flags, client.status());
-  const auto root = RootOf(**client, options);
-  if (!root.ok()) return Fail(flags, root.status());
+  const client::ClientOptions client_options = ToClientOptions(options, flags);
+  auto connection = Connect(client_options, options, cache, options.background ? kForegroundAttemptMs : AttemptMs(client_options));
+  if (!connection.ok() && !(options.background && ExitCodeOf(connection.status()) == kExitUnavailable))
+    return Fail(flags, connection.status());
 
   metrics::Registry registry;
   OperationMetrics operations(registry);
-  FileSystem fs(**client, cache, {.root = *root, .directory_access_times = options.directory_access_times,
-                 .ids = &ids}, SystemClock::Get(),
-                flags.metrics.address.empty() ? nullptr : &operations);
+  FileSystemOptions fs_options{.directory_access_times = options.directory_access_times, .ids = &ids};
+  if (!options.hard) fs_options.contact_timeout_ms = client_options.request_timeout_ms;
+  FileSystem fs(cache, fs_options, SystemClock::Get(), flags.metrics.address.empty() ? nullptr : &operations);
+  if (connection.ok()) {
+    fs.SetClient(*connection->client, connection->root);
+  } else {
+    fs.first_contact().NoteFailure(connection.status());
+    const std::string notice = connection.status().message() + "; connecting in the background";
+    CAIRN_LOG(Warning, "{}", notice);
+    if (!flags.log_file.empty()) std::cerr << "cairn-mount: " << notice << std::endl;
+  }
   Daemon& process = **daemon;
-  const auto client_metrics = AddClientMetrics(registry, **client);
+  const auto client_metrics = AddClientMetrics(registry, fs);
   const auto endpoint = metrics::Endpoint::Start(flags.metrics, registry);
   if (!endpoint.ok()) return Fail(flags, endpoint.status());
   auto mount = MountSession::Mount(fs, cache, options, [&process] { process.RequestShutdown(); });
   if (!mount.ok()) return Fail(flags, mount.status());
   CAIRN_LOG(Info, "{} is mounted at {}", options.masters.front(), options.mountpoint);
+  auto status = std::make_unique<MountStatus>(fs, options, (*mount)->device(), SystemClock::Get());
   if (const Status ready = process.Ready(); !ready.ok()) {
     (*mount)->Stop();
     return Fail(flags, ready);
   }
-  auto status = std::make_unique<MountStatus>(fs, options, (*mount)->device(), SystemClock::Get());
-  process.WaitForShutdown();
+  {
+    const std::jthread connector([&](const std::stop_token& stop) {
+      if (connection.ok()) return;
+      connection = KeepConnecting(client_options, options, cache, fs.first_contact(), stop);
+      if (!connection.ok()) return;
+      (*mount)->SetClient(*connection->client, connection->root);
+      CAIRN_LOG(Info, "connected to the master");
+    });
+    process.WaitForShutdown();
+  }
   (*mount)->Stop();
-  if (const Status synced = (*client)->SyncAll(); !synced.ok()) {
+  if (const Status synced = connection.ok() ? connection->client->SyncAll() : Status::Ok(); !synced.ok()) {
     CAIRN_LOG(Error, "data written last may be lost: {}", synced.ToString());
     return ExitCodeOf(synced);
   }

@@ -17,7 +17,11 @@ namespace cairn::fuse {
 namespace {
 
 constexpr int kProbeTimeoutMs = 30'000;
-constexpr unsigned kIdleThreads = 32;
+constexpr unsigned kIdleThreads = 48;
+// A hard mount has a thread for every waiting request. A killed process cannot exit before its files are
+// flushed, so that request must never queue behind others.
+constexpr unsigned kHardThreads = 100'000;
+constexpr int64_t kLastRequestsMs = 1'000;
 
 void IgnoreSignal(int) {}
 
@@ -54,7 +58,8 @@ Status MountSession::Begin() {
   char flag[] = "-o";
   char* arguments[] = {program, flag, library_options.data(), nullptr};
   fuse_args args = FUSE_ARGS_INIT(3, arguments);
-  session_ = fuse_session_new(&args, &FileSystem::Operations(), sizeof(fuse_lowlevel_ops), &fs_);
+  const fuse_lowlevel_ops& operations = fs_.first_contact().made() ? FileSystem::Operations() : OperationsAwaitingContact();
+  session_ = fuse_session_new(&args, &operations, sizeof(fuse_lowlevel_ops), &fs_);
   fuse_opt_free_args(&args);
   if (session_ == nullptr)
     return {StatusCode::kInvalidArgument, "mount options were refused: " + library_options};
@@ -72,13 +77,14 @@ Status MountSession::Begin() {
   fs_.shared_mappings().SetDevice(device_);
   cache_.Attach(session_, fs_.options().root, device_);
 
-  // Interrupts the loop's wait when the session is to end without the kernel's help; see Stop. Not one that the daemon blocks to receive it.
+  // Interrupts the loop's wait when the session is to end without the kernel's help; see Stop and WriteOrder.
+  // Not one that the daemon blocks to receive it.
   struct sigaction action {};
   action.sa_handler = IgnoreSignal;
   sigaction(SIGRTMIN, &action, nullptr);
   loop_ = std::thread([this] {
     fuse_loop_config* config = fuse_loop_cfg_create();
-    fuse_loop_cfg_set_max_threads(config, options_.threads);
+    fuse_loop_cfg_set_max_threads(config, options_.hard ? kHardThreads : options_.threads);
     fuse_loop_cfg_set_idle_threads(config, std::min(options_.threads, kIdleThreads));
     fuse_loop_cfg_set_clone_fd(config, 0);
     const int error = fuse_session_loop_mt(session_, config);
@@ -97,9 +103,15 @@ Status MountSession::Begin() {
     Stop();
     return {StatusCode::kIoError, "mounted at " + options_.mountpoint + ", but it does not answer"};
   }
-  if (options_.cache_names) cache_.CacheNames();
+  if (options_.cache_names && fs_.first_contact().made()) cache_.CacheNames();
   RaiseReadAhead();
   return Status::Ok();
+}
+
+void MountSession::SetClient(client::Client& client, InodeId root) {
+  cache_.Attach(session_, root, device_);
+  if (options_.cache_names) cache_.CacheNames();
+  fs_.SetClient(client, root);
 }
 
 void MountSession::RaiseReadAhead() const {
@@ -117,18 +129,22 @@ bool MountSession::StillMounted() const {
 void MountSession::Stop() {
   if (stopped_ || session_ == nullptr) return;
   stopped_ = true;
+  const bool connected = fs_.first_contact().made();
+  // Unmounting and syncing may wait for requests that are waiting for the cluster.
+  fs_.EndWaitsAfter(options_.write_timeout_ms != 0 ? options_.write_timeout_ms : client::ClientOptions().write_timeout_ms);
   if (StillMounted()) {
     // The threads still serve: an orderly unmount writes back what programs changed through mmap.
     const Status unmounted = Unmount(options_.mountpoint, {});
     if (!unmounted.ok()) {
       CAIRN_LOG(Warning, "{}; detaching it", unmounted.ToString());
-      if (const Status synced = fs_.client().SyncAll(); !synced.ok()) {
+      if (const Status synced = connected ? fs_.client().SyncAll() : Status::Ok(); !synced.ok()) {
         CAIRN_LOG(Error, "sync before detaching: {}", synced.ToString());
       }
       const Status detached = Unmount(options_.mountpoint, {.lazy = true});
       if (!detached.ok()) CAIRN_LOG(Error, "{}", detached.ToString());
     }
   }
+  fs_.EndWaitsAfter(kLastRequestsMs);
   fuse_session_exit(session_);
   {
     // The loop may sit in a wait that only a signal ends; one that comes just before the wait would be lost.
@@ -138,9 +154,9 @@ void MountSession::Stop() {
     }
   }
   loop_.join();
-  fs_.deferred().Finish();  // as the threads have finished theirs
+  if (connected) fs_.deferred().Finish();  // as the threads have finished theirs
   // Those who still wait for a lock are answered while there is a session to answer on.
-  fs_.client().AbandonLocks();
+  if (connected) fs_.client().AbandonLocks();
   // Nobody else is answered. Who waits for a page of a detached mount would keep it locked, and an invalidation of it waiting.
   if (abort_fd_ >= 0) {
     (void)!write(abort_fd_, "1", 1);  // an orderly unmount has ended it already

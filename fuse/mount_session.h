@@ -29,6 +29,8 @@ class MountSession {
   MountSession(const MountSession&) = delete;
   MountSession& operator=(const MountSession&) = delete;
 
+  // For a file system that was mounted without a client. From any thread, before Stop.
+  void SetClient(client::Client& client, InodeId root);
   // Ends the mount: unmounts if it still is mounted (with files open: data is synced, then the mount is
   // detached), ends the threads after the requests in progress.
   void Stop();

@@ -62,7 +62,7 @@ MountStatus::~MountStatus() {
 }
 
 std::string MountStatus::Json() const {
-  const client::ClientStats stats = fs_.client().Stats();
+  const client::ClientStats stats = fs_.Stats();
   const auto requests = fs_.requests().All();
   const int64_t now = clock_->NowNanos();
   nlohmann::json status;
@@ -73,6 +73,7 @@ std::string MountStatus::Json() const {
   status["pid"] = getpid();
   status["uptime_ms"] = (now - started_ns_) / kNanosPerMilli;
   status["state"] = stats.state;
+  status["hard"] = options_.hard;
   status["leases"] = stats.leases;
   status["dirty_bytes"] = stats.dirty_bytes;
   status["locks_held"] = stats.locks_held;
@@ -85,6 +86,7 @@ std::string MountStatus::Json() const {
   for (size_t i = 0; i < std::min(requests.size(), kShownRequests); ++i) {
     status["waiting"].push_back({{"operation", requests[i].operation},
                                  {"thread", requests[i].thread},
+                                 {"for", requests[i].awaited},
                                  {"ms", (now - requests[i].since_ns) / kNanosPerMilli}});
   }
   return status.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);  // a directory may have any name
@@ -112,13 +114,14 @@ void MountStatus::LogWaits() {
   if (waiting_ && now - logged_ns_ < kLogAgainNanos) return;
   waiting_ = true;
   logged_ns_ = now;
-  const client::ClientStats stats = fs_.client().Stats();
+  const client::ClientStats stats = fs_.Stats();
+  const std::string awaited = requests.front().awaited;
   std::string down;
   for (const std::string& server : stats.servers_down) down += ", " + server + " is down";
   CAIRN_LOG(Warning,
-            "{} requests wait for more than {} s, the longest is {} of process {} for {} s; master: {}{}",
+            "{} requests wait for more than {} s, the longest is {} of process {} for {} s{}; master: {}{}",
             count, kLongNanos / kNanosPerSecond, requests.front().operation, requests.front().thread,
-            (now - requests.front().since_ns) / kNanosPerSecond, stats.state, down);
+            (now - requests.front().since_ns) / kNanosPerSecond, awaited.empty() ? "" : ", waiting for " + awaited, stats.state, down);
 }
 
 void MountStatus::Main() {

@@ -145,6 +145,14 @@ Status ParseOptionList(const std::string& list, MountOptions& options) {
   while (std::getline(parts, part, ',')) {
     if (part.empty() || Contains(kIgnored, part) || part.starts_with("x-")) continue;
     if (ParseAccessTimes(part, options)) continue;
+    if (part == "hard" || part == "soft") {
+      options.hard = part == "hard";
+      continue;
+    }
+    if (part == "bg" || part == "fg") {
+      options.background = part == "bg";
+      continue;
+    }
     if (Contains(kPassedOn, part)) {
       options.kernel_options.push_back(part);
       continue;
@@ -190,10 +198,12 @@ const char* OptionHelp() {
   subdir=/DIR                mount a directory of the cluster
   atime_delay_ms=N           after which other mounts see it at the latest (10000)
   names=cached|uncached      may the kernel cache names under leases (default cached)
-  threads=N                  requests served at the same time (2048)
+  threads=N                  requests served at the same time (2048; no limit with hard)
   dirty_limit=BYTES          written data kept in memory until replicas confirm (128M)
   cache=BYTES, read_ahead=BYTES, kernel_read_ahead_kib=N
-  write_timeout_ms=N         below the write quorum before write, fsync and close fail (10000)
+  soft, hard                 in an outage, fail after the timeouts below, or wait until it ends (soft)
+  fg, bg                     if the master is away, fail, or mount anyway and connect in the background (fg)
+  write_timeout_ms=N         without enough chunkservers before a call fails, reads too (the master's: 10000)
   request_timeout_ms=N       without an answer of the master before an operation fails (30000)
   _netdev, nofail, user, x-..., and other options of mount(8) are accepted)";
 }

@@ -25,8 +25,9 @@ struct MountOptions {
   bool directory_access_times = true;
   int64_t access_times_ms = 0;     // 0: the client's default
   IdOptions ids;
-  // Requests served at the same time. A thread is started when none is idle; when all of them wait, not even the interruption of a killed
-  // program is read.
+  bool hard = false;        // calls wait for the cluster without limit
+  bool background = false;  // mount even if the master is away
+  // Requests that a soft mount serves at the same time. A thread is started when none is idle.
   unsigned threads = 2048;
   unsigned read_ahead_kib = 2048;  // the kernel's; 0: leave as it is
   uint64_t dirty_limit_bytes = 0;  // 0: the client's default

@@ -21,6 +21,7 @@ class RequestsInProgress {
     const char* operation = "";  // a literal
     pid_t thread = 0;
     int64_t since_ns = 0;
+    const char* awaited = "";  // a literal; empty until the request has waited for a while
   };
   using Entry = std::list<Request>::iterator;
 
@@ -53,6 +54,12 @@ class RequestsInProgress {
     }
     Scope(const Scope&) = delete;
     Scope& operator=(const Scope&) = delete;
+
+    const Request& request() const { return *entry_; }
+    void SetAwaited(const char* awaited) const {
+      const std::lock_guard lock(shard_.mu);
+      entry_->awaited = awaited;
+    }
 
    private:
     RequestsInProgress& all_;

@@ -6,10 +6,14 @@
 
 #include <cerrno>
 #include <cstdio>
+#include <ctime>
 #include <fstream>
 #include <future>
+#include <memory>
 #include <sstream>
 #include <utility>
+
+#include "client/interrupt.h"
 
 namespace cairn::fuse {
 namespace {
@@ -23,6 +27,16 @@ struct MapQuery {
 };
 constexpr unsigned long kQuery = _IOWR('f', 17, MapQuery);
 constexpr uint64_t kWritable = 0x02, kShared = 0x08, kThisOrNext = 0x10, kOfAFile = 0x20;
+
+constexpr size_t kMostSlowScans = 4096;
+// A slow scan is measured again after this many times its cost.
+constexpr int kRescanFactor = 200;
+
+std::chrono::nanoseconds ThreadCpuTime() {
+  timespec time{};
+  clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
+  return std::chrono::seconds(time.tv_sec) + std::chrono::nanoseconds(time.tv_nsec);
+}
 
 class MapsFile {
  public:
@@ -96,7 +110,7 @@ void SharedMappings::SetDevice(const std::string& device) {
 
 void SharedMappings::Opened(InodeId inode, uint64_t handle) {
   const std::lock_guard lock(mu_);
-  if (handles_.emplace(handle, inode).second) ++open_[inode];
+  if (handles_.emplace(handle, inode).second) ++open_[inode].handles;
 }
 
 void SharedMappings::Released(uint64_t handle) {
@@ -104,35 +118,53 @@ void SharedMappings::Released(uint64_t handle) {
   const auto it = handles_.find(handle);
   if (it == handles_.end()) return;
   const auto open = open_.find(it->second);
-  if (--open->second == 0) open_.erase(open);
+  if (--open->second.handles == 0) open_.erase(open);
   handles_.erase(it);
 }
 
-void SharedMappings::WriteBack(InodeId inode, uint64_t number_in_kernel, pid_t thread) {
-  std::string device;
-  {
-    const std::lock_guard lock(mu_);
-    if (!open_.contains(inode)) return;
-    device = device_;
+void SharedMappings::Filled(InodeId inode) {
+  const std::lock_guard lock(mu_);
+  if (const auto open = open_.find(inode); open != open_.end()) open->second.budget.Filled();
+}
+
+bool SharedMappings::MustDropPages(InodeId inode, uint64_t number_in_kernel, pid_t thread) {
+  std::unique_lock lock(mu_);
+  const auto open = open_.find(inode);
+  if (open == open_.end()) return false;
+  const auto now = std::chrono::steady_clock::now();
+  if (const auto slow = slow_scans_.find(thread); slow != slow_scans_.end()) {
+    if (now < slow->second.valid_until && !open->second.budget.Spend(slow->second.cost)) return true;
+    slow_scans_.erase(slow);
   }
-  if (LookForSharedMapping(thread, device, number_in_kernel) == Mapped::kNo) return;
-  std::promise<void> done;
-  threads_.Run([&] {
+  const std::string device = device_;
+  lock.unlock();
+  const auto began = ThreadCpuTime();
+  const Mapped mapped = LookForSharedMapping(thread, device, number_in_kernel);
+  if (const auto cost = ThreadCpuTime() - began; cost > ScanBudget::kQuickScan) {
+    lock.lock();
+    if (slow_scans_.size() >= kMostSlowScans) slow_scans_.clear();
+    slow_scans_[thread] = {cost, now + kRescanFactor * cost};
+  }
+  return mapped != Mapped::kNo;
+}
+
+Status SharedMappings::WriteBack(InodeId inode, uint64_t number_in_kernel, pid_t thread) {
+  if (!MustDropPages(inode, number_in_kernel, thread)) return Status::Ok();
+  const auto done = std::make_shared<std::promise<void>>();
+  const std::future<void> written = done->get_future();
+  threads_.Run([this, inode, done] {
     cache_.InvalidateInode(inode, true);
-    done.set_value();
+    done->set_value();
   });
-  done.get_future().wait();
+  while (written.wait_for(std::chrono::milliseconds(50)) != std::future_status::ready) {
+    if (client::ThreadInterrupted()) return {StatusCode::kInterrupted, "interrupted while mapped pages are written back"};
+  }
+  return Status::Ok();
 }
 
 void SharedMappings::Before(InodeId inode, uint64_t number_in_kernel, pid_t thread,
                             std::function<void()> then) {
-  std::string device;
-  {
-    const std::lock_guard lock(mu_);
-    device = open_.contains(inode) ? device_ : "none";
-  }
-  if (device == "none" || LookForSharedMapping(thread, device, number_in_kernel) == Mapped::kNo)
-    return then();
+  if (!MustDropPages(inode, number_in_kernel, thread)) return then();
   threads_.Run([this, inode, then = std::move(then)] {
     cache_.InvalidateInode(inode, true);
     then();

@@ -7,6 +7,7 @@
 // Looking costs more than an uncontended lock. So it is done only while a file is open here in a way that lets it be mapped so: for
 // reading and writing, through the kernel's pages. A mapping keeps its file open, so that none is missed. Then the kernel is asked
 // for the process' first writable shared mapping of a file, of which most have none (Linux 6.11; before, all of /proc/PID/maps is read).
+// Both take time for every mapping, so for a process with many the pages may be dropped unasked (scan_budget.h).
 //
 //   Before(inode, thread, [..] { client.RunLock(ticket); })
 //
@@ -18,6 +19,7 @@
 
 #include <sys/types.h>
 
+#include <chrono>
 #include <cstdint>
 #include <functional>
 #include <mutex>
@@ -26,6 +28,7 @@
 
 #include "fuse/helper_threads.h"
 #include "fuse/kernel_cache.h"
+#include "fuse/scan_budget.h"
 
 namespace cairn::fuse {
 
@@ -48,21 +51,36 @@ class SharedMappings {
   // A file was opened for reading and writing through the kernel's pages; Released: for any handle.
   void Opened(InodeId inode, uint64_t handle);
   void Released(uint64_t handle);
+  // A read or write went through the kernel's pages.
+  void Filled(InodeId inode);
   // Calls `then` once: at once when nobody can map the file so, or `thread`'s process has no such mapping.
   void Before(InodeId inode, uint64_t number_in_kernel, pid_t thread, std::function<void()> then);
-  // What `thread`'s process may have written through such a mapping goes to the client. Returns when that is done.
-  void WriteBack(InodeId inode, uint64_t number_in_kernel, pid_t thread);
+  // What `thread`'s process may have written through such a mapping goes to the client. Returns when that is done,
+  // or fails with kInterrupted.
+  Status WriteBack(InodeId inode, uint64_t number_in_kernel, pid_t thread);
 
   // Returns when whoever waited was called.
   void Finish() { threads_.Finish(); }
 
  private:
+  struct Mappable {
+    size_t handles = 0;
+    ScanBudget budget;
+  };
+  struct SlowScan {
+    std::chrono::nanoseconds cost{};  // CPU time
+    std::chrono::steady_clock::time_point valid_until;
+  };
+
+  bool MustDropPages(InodeId inode, uint64_t number_in_kernel, pid_t thread);
+
   KernelCache& cache_;
   std::mutex mu_;
   // Guarded by mu_:
   std::string device_;
   std::unordered_map<uint64_t, InodeId> handles_;
-  std::unordered_map<InodeId, size_t> open_;  // how many of these handles
+  std::unordered_map<InodeId, Mappable> open_;
+  std::unordered_map<pid_t, SlowScan> slow_scans_;  // by thread
 
   HelperThreads threads_{8};  // ends first: its work uses the rest
 };

@@ -11,6 +11,8 @@ namespace {
 constexpr auto kPatience = std::chrono::milliseconds(100);
 // Between dropping the pages and the arrival of the write.
 constexpr auto kOnTheWay = std::chrono::milliseconds(10);
+// An asynchronous write may also wait in the kernel's queue of background requests.
+constexpr auto kQueuedInKernel = std::chrono::seconds(1);
 
 int64_t Ticks(StalePages::Clock::time_point time) { return time.time_since_epoch().count(); }
 
@@ -38,21 +40,26 @@ bool StalePages::Appends(InodeId inode) {
 
 bool StalePages::ReadSince(InodeId inode, Clock::time_point time) { return SlotOf(inode).load() >= Ticks(time - kOnTheWay); }
 
-void StalePages::Begin(InodeId inode, uint64_t offset) {
+StalePages::Clock::time_point StalePages::Begin(const Write& write) {
   const std::lock_guard lock(mu_);
-  UnderWay& under_way = under_way_[inode];
-  if (under_way.writes++ == 0) under_way = {.writes = 1, .offset = offset, .since = Clock::now()};
-  under_way.offset = std::min(under_way.offset, offset);
+  UnderWay& under_way = under_way_[write.inode_];
+  if (under_way.writes++ == 0)
+    under_way = {.writes = 1, .offset = write.offset_, .since = write.arrived_, .queued_since = write.arrived_};
+  under_way.offset = std::min(under_way.offset, write.offset_);
   ++writes_;
+  return write.end_ == kFileEnd ? under_way.since : under_way.queued_since - kQueuedInKernel;
 }
 
-bool StalePages::End(InodeId inode, uint64_t offset, bool may_wait) {
+bool StalePages::End(const Write& write, bool may_wait) {
+  const InodeId inode = write.inode_;
   std::unique_lock lock(mu_);
-  if (ReadSince(inode, under_way_.at(inode).since)) {
+  if (ReadSince(inode, write.submitted_)) {
     if (!may_wait) return false;
-    Drop(lock, inode, offset);
+    Drop(lock, inode, write.offset_, write.end_);
   }
-  if (--under_way_.at(inode).writes == 0) under_way_.erase(inode);
+  UnderWay& under_way = under_way_.at(inode);
+  under_way.queued_since = write.arrived_;
+  if (--under_way.writes == 0) under_way_.erase(inode);
   --writes_;
   return true;
 }
@@ -61,13 +68,13 @@ void StalePages::BeforeAttributes(InodeId inode) {
   if (writes_.load() == 0) return;
   std::unique_lock lock(mu_);
   const auto it = under_way_.find(inode);
-  if (it != under_way_.end() && ReadSince(inode, it->second.since)) Drop(lock, inode, it->second.offset);
+  if (it != under_way_.end() && ReadSince(inode, it->second.since)) Drop(lock, inode, it->second.offset, kFileEnd);
 }
 
-void StalePages::Drop(std::unique_lock<std::mutex>& lock, InodeId inode, uint64_t offset) {
+void StalePages::Drop(std::unique_lock<std::mutex>& lock, InodeId inode, uint64_t offset, uint64_t end) {
   auto dropped = std::make_shared<bool>(false);  // guarded by mu_
-  threads_.Run([this, inode, offset, dropped] {
-    cache_.InvalidatePages(inode, offset, UINT64_MAX);
+  threads_.Run([this, inode, offset, end, dropped] {
+    cache_.InvalidatePages(inode, offset, end);
     const std::lock_guard done(mu_);
     *dropped = true;
     done_.notify_all();

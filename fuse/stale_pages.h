@@ -5,7 +5,7 @@
 // log that is followed with `tail -f` showed rows of zeros). So if a read came in the meantime, the pages are dropped once more before
 // anything is answered that tells of the write: its own answer, and attributes.
 //
-//   std::optional<StalePages::Write> past(std::in_place, stale_pages, inode, offset);
+//   std::optional<StalePages::Write> past(std::in_place, stale_pages, inode, offset, end);
 //   ... write ...
 //   past.reset();                       // at once if nothing was read since
 //   ... answer ...
@@ -33,6 +33,7 @@ namespace cairn::fuse {
 class StalePages {
  public:
   using Clock = std::chrono::steady_clock;
+  static constexpr uint64_t kFileEnd = UINT64_MAX;
 
   explicit StalePages(KernelCache& cache) : cache_(cache) {}
   // The kernel asks for the content of a page.
@@ -46,19 +47,25 @@ class StalePages {
 
   class Write {
    public:
-    Write(StalePages& pages, InodeId inode, uint64_t offset) : pages_(pages), inode_(inode), offset_(offset) { pages_.Begin(inode, offset); }
+    // `end`: kFileEnd for an append. Any other write may be asynchronous.
+    Write(StalePages& pages, InodeId inode, uint64_t offset, uint64_t end)
+        : pages_(pages), inode_(inode), offset_(offset), end_(end), submitted_(pages.Begin(*this)) {}
     ~Write() {
-      if (!ended_) pages_.End(inode_, offset_, /*may_wait=*/true);
+      if (!ended_) pages_.End(*this, /*may_wait=*/true);
     }
     // Before the destructor would. False: not without waiting.
-    bool End(bool may_wait) { return ended_ = pages_.End(inode_, offset_, may_wait); }
+    bool End(bool may_wait) { return ended_ = pages_.End(*this, may_wait); }
     Write(const Write&) = delete;
     Write& operator=(const Write&) = delete;
 
    private:
+    friend class StalePages;
     StalePages& pages_;
     const InodeId inode_;
     const uint64_t offset_;
+    const uint64_t end_;
+    const Clock::time_point arrived_ = Clock::now();
+    const Clock::time_point submitted_;  // at the earliest
     bool ended_ = false;
   };
 
@@ -67,13 +74,14 @@ class StalePages {
     size_t writes = 0;
     uint64_t offset = 0;       // the lowest
     Clock::time_point since;  // the first came
+    Clock::time_point queued_since;  // arrival of the write that ended last: the next may have waited behind it
   };
   static constexpr size_t kSlots = 1024;
   std::atomic<int64_t>& SlotOf(InodeId inode) { return last_read_[inode.value() % kSlots]; }
-  void Begin(InodeId inode, uint64_t offset);
-  bool End(InodeId inode, uint64_t offset, bool may_wait);
+  Clock::time_point Begin(const Write& write);
+  bool End(const Write& write, bool may_wait);
   bool ReadSince(InodeId inode, Clock::time_point time);
-  void Drop(std::unique_lock<std::mutex>& lock, InodeId inode, uint64_t offset);
+  void Drop(std::unique_lock<std::mutex>& lock, InodeId inode, uint64_t offset, uint64_t end);
 
   KernelCache& cache_;
   std::atomic<size_t> writes_{0};  // under way

@@ -9,6 +9,8 @@
 #include <utility>
 #include <vector>
 
+#include "fuse/mount_namespaces.h"
+
 namespace cairn::fuse {
 namespace {
 
@@ -16,6 +18,7 @@ constexpr int kReuseFactor = 10;
 constexpr std::chrono::milliseconds kLongestReuse{20};  // what is mounted meanwhile may be lost
 
 std::optional<std::string> SubmountAnywhere(const std::string& device) {
+  if (auto listed = SubmountInAnyNamespace(device); listed.ok()) return *std::move(listed);
   // A process sees the mounts of its namespace that are below its root.
   std::set<std::pair<std::filesystem::path, std::filesystem::path>> views;
   std::error_code error;

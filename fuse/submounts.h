@@ -1,8 +1,8 @@
 // Whether anything is mounted on a name of this file system: a volume of a container in another, /proc in a chroot. The kernel takes such
 // mounts away when it is told to drop its names (kernel_cache.h), and tells nobody that they are there.
 //
-// Looks at every mount namespace that has a process which this one may inspect: root sees all. That takes milliseconds, so an answer is given
-// again for a moment.
+// Root asks the kernel for all mount namespaces (mount_namespaces.h). Others can find them only through the
+// processes that they may inspect. That takes milliseconds, so an answer is given again for a moment.
 // Thread-safety: any thread.
 #pragma once
 

@@ -60,11 +60,13 @@ void PrintMount(Context& context, const nlohmann::json& mount) {
                      mount["pid"].get<int64_t>(), mount["leases"].get<uint64_t>(),
                      HumanBytes(mount["dirty_bytes"].get<uint64_t>()), mount["locks_held"].get<uint64_t>(),
                      mount["locks_waited_for"].get<uint64_t>());
+  if (mount.value("hard", false)) out << "  hard: calls wait until an outage ends\n";
   for (const auto& server : mount["servers_down"]) out << "  " << server.get<std::string>() << " is down\n";
   for (const auto& request : mount["waiting"]) {
     if (request["ms"].get<int64_t>() < 1'000) continue;
-    out << fmt::format("  waits for {:.1f} s: {} of process {}\n", request["ms"].get<double>() / 1000,
-                       request["operation"].get<std::string>(), request["thread"].get<int64_t>());
+    const std::string awaited = request.value("for", "");
+    out << fmt::format("  waits for {:.1f} s: {} of process {}{}\n", request["ms"].get<double>() / 1000,
+                       request["operation"].get<std::string>(), request["thread"].get<int64_t>(), awaited.empty() ? "" : ", for " + awaited);
   }
 }
 

@@ -17,15 +17,6 @@ bool MayBeCarriedOut(StatusCode code) {
          code == StatusCode::kUnavailable;
 }
 
-// Of a mutex that others hold while they ask the master.
-template <typename Lock>
-Lock Acquired(Lock tried) {
-  if (tried.owns_lock()) return tried;
-  AboutToWait();
-  tried.lock();
-  return tried;
-}
-
 Remainder RemainderOf(Status status) {
   if (status.ok()) return nullptr;
   return [status = std::move(status)] { return status; };
@@ -76,12 +67,13 @@ Status WriteOps::WriteFile(OpenHandle& handle, uint64_t* offset, std::span<const
                            gate_->Enter(file, {.kind = LeaseKind::kWrite, .offset = around, .length = data.size()}, handle.caller));
     CAIRN_RETURN_IF_ERROR(CheckLockKept(handle));
     // Appends of one mount follow one another; those of several mounts do because only one holds the lease.
-    std::unique_lock<Mutex> order;
+    std::unique_lock order(file->order_mu, std::defer_lock);
     if (append) {
-      order = Acquired(std::unique_lock(file->order_mu, std::try_to_lock));
+      CAIRN_RETURN_IF_ERROR(LockInterruptibly(order));
       *offset = file->data->Size();
     }
-    auto shared = Acquired(std::shared_lock(file->write_mu, std::try_to_lock));
+    std::shared_lock shared(file->write_mu, std::defer_lock);
+    CAIRN_RETURN_IF_ERROR(LockInterruptibly(shared));
     status = file->data->Write(*offset, data, WallTime(*clock_));
     shared.unlock();
     if (status.code() == StatusCode::kLeaseLost) continue;
@@ -116,7 +108,7 @@ void WriteOps::WriteThen(Handle number, uint64_t offset, std::span<const std::by
   if (const Status written = WriteFile(*handle, &offset, data, /*append=*/false); !written.ok())
     return done(RemainderOf(OutcomeOfWrite(*handle, written, errors)));
   // The handle is not kept: whoever lets go of a file last may wait, which the data plane's thread must not.
-  handle->file->data->FlushThen([this, open = handle.get(), errors, done = std::move(done)](bool confirmed) {
+  handle->file->data->FlushRangeThen(offset, data.size(), [this, open = handle.get(), errors, done = std::move(done)](bool confirmed) {
     if (confirmed) return done(RemainderOf(OutcomeOfWrite(*open, Status::Ok(), errors)));
     done([this, open, errors] { return AfterWrite(*open, Status::Ok(), {.direct = true}, errors); });
   });
@@ -135,8 +127,10 @@ Status WriteOps::Zero(Handle number, uint64_t offset, uint64_t length, bool keep
     if (offset < file->data->Size()) need.offset = offset;
     CAIRN_ASSIGN_OR_RETURN(const FileUse use, gate_->Enter(file, need, handle->caller));
     CAIRN_RETURN_IF_ERROR(CheckLockKept(*handle));
-    MutexLock order(file->order_mu);
-    std::unique_lock exclusive(file->write_mu);
+    std::unique_lock order(file->order_mu, std::defer_lock);
+    CAIRN_RETURN_IF_ERROR(LockInterruptibly(order));
+    std::unique_lock exclusive(file->write_mu, std::defer_lock);
+    CAIRN_RETURN_IF_ERROR(LockInterruptibly(exclusive));
     const uint64_t size = file->data->Size();
     status = Status::Ok();
     if (offset < size) status = file->data->Zero(offset, std::min(length, size - offset), WallTime(*clock_));
@@ -166,10 +160,12 @@ Status WriteOps::TruncateFile(const Caller& caller, const FilePtr& file, uint64_
       if (file->chunk_bytes != 0 && size % file->chunk_bytes != 0) need.offset = size;  // the chunk that is cut off
     }
     CAIRN_ASSIGN_OR_RETURN(const FileUse use, gate_->Enter(file, need, caller));
-    MutexLock order(file->order_mu);
+    std::unique_lock order(file->order_mu, std::defer_lock);
+    CAIRN_RETURN_IF_ERROR(LockInterruptibly(order));
     if (only_grow && size <= file->data->Size()) return Status::Ok();
     const TimeSpec now = WallTime(*clock_);
-    std::unique_lock exclusive(file->write_mu);
+    std::unique_lock exclusive(file->write_mu, std::defer_lock);
+    CAIRN_RETURN_IF_ERROR(LockInterruptibly(exclusive));
     // Also where the truncation came with the lease: another thread may have had the lease first, and told the master its size since.
     if (size < file->data->Size() && rules_.Hold(ClientRule::kShrinkIsLoggedFirst)) {
       // Logged at the master first: a writer that vanishes must not leave a size beyond bytes that are gone.

@@ -20,7 +20,7 @@ add_executable(cairn-late-link load/late_link.cc)
 target_link_libraries(cairn-late-link PRIVATE cairn_flags)
 set_target_properties(cairn-late-link cairn-power-load cairn-stream-load cairn-call-load cairn-name-load PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
 
-foreach(name tree chunkserver_kill quorum_loss master_kill mount_kill damage bad_input commit power_cut minority
+foreach(name tree chunkserver_kill quorum_loss master_kill mount_kill mount_outage damage bad_input commit power_cut minority
         full_cluster server_admin drain_failure policy_change rebalance recovery_commands trash metrics fault_matrix admin_day admin_topology copy_range
         console fsck_repair misbehaving_client fault_moments skewed local_reads rolling_restart namespace slow_server repair_pace far_away files_ahead restore many_writers)
   cairn_test(cluster_${name}_test SOURCES ${name}_test.cc DEPS cairn_cluster_harness TIMEOUT 300 LABELS cluster)

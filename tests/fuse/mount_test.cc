@@ -17,6 +17,7 @@
 #include <thread>
 #include <utility>
 
+#include "fuse/mount_namespaces.h"
 #include "fuse/mountpoint.h"
 #include "tests/fuse/mounted_test.h"
 
@@ -372,6 +373,17 @@ TEST_F(SubmountTest, ItStaysWhenNamesGoAndNoNameIsStale) {
     cache_.InvalidateNames(kRootInode);
   }
   EXPECT_TRUE(cache_.name_timeouts());
+}
+
+TEST_F(SubmountTest, ItIsFoundWithoutLookingAtProcesses) {
+  const auto before = SubmountInAnyNamespace(mount_->device());
+  if (!before.ok()) GTEST_SKIP() << before.status().ToString();
+  EXPECT_EQ(*before, std::nullopt);
+  MountInContainer();
+  if (IsSkipped() || HasFatalFailure()) return;
+  const auto found = SubmountInAnyNamespace(mount_->device());
+  ASSERT_TRUE(found.ok()) << found.status().ToString();
+  EXPECT_TRUE(found->value_or("").ends_with(Path("volume"))) << found->value_or("none");
 }
 
 TEST_F(SubmountTest, UncachedNamesAreNeverDropped) {

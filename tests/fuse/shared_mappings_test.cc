@@ -11,6 +11,7 @@
 
 #include <condition_variable>
 #include <cstdlib>
+#include <future>
 #include <mutex>
 #include <thread>
 
@@ -96,6 +97,35 @@ TEST(SharedMappingsTest, NobodyIsLookedIntoWhileNobodyCanMapTheFile) {
   EXPECT_FALSE(at_once(file));
   mappings.Released(2);
   EXPECT_TRUE(at_once(file));
+}
+
+TEST(SharedMappingsTest, SlowScansMayCostAsMuchAsRefillingTheCache) {
+  ScanBudget budget;
+  EXPECT_FALSE(budget.Spend(std::chrono::seconds(1)));
+  EXPECT_TRUE(budget.Spend(ScanBudget::kQuickScan));
+  for (int i = 0; i < 5; ++i) budget.Filled();
+  EXPECT_TRUE(budget.Spend(2 * ScanBudget::kRefill));
+  EXPECT_TRUE(budget.Spend(2 * ScanBudget::kRefill));
+  EXPECT_FALSE(budget.Spend(2 * ScanBudget::kRefill));
+}
+
+TEST(SharedMappingsTest, AProcessWithManyMappingsIsNotScannedForEachLock) {
+  MappedFile file, other;
+  std::vector<void*> maps(20'000);
+  for (void*& map : maps) map = other.Map(PROT_READ | PROT_WRITE, MAP_SHARED);
+  KernelCache cache;
+  SharedMappings mappings(cache);
+  mappings.SetDevice(file.device);
+  mappings.Opened(InodeId(7), 1);
+  int scans = 0;
+  for (int i = 0; i < 100; ++i) {
+    const auto continued = std::make_shared<std::promise<pid_t>>();
+    auto thread = continued->get_future();
+    mappings.Before(InodeId(7), file.inode, gettid(), [continued] { continued->set_value(gettid()); });
+    if (thread.get() == gettid()) ++scans;  // pages are dropped by another thread
+  }
+  EXPECT_LT(scans, 50);
+  for (void* map : maps) munmap(map, 8192);
 }
 
 }  // namespace

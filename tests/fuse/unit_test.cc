@@ -1,9 +1,11 @@
 // The parts of the mount that need no kernel.
 #include <gtest/gtest.h>
 
+#include "client/interrupt.h"
 #include "common/log.h"
 #include "fuse/error_log.h"
 #include "fuse/interruption.h"
+#include "fuse/kernel_retries.h"
 #include "fuse/lookup_counts.h"
 #include "fuse/mountpoint.h"
 #include "fuse/options.h"
@@ -50,6 +52,34 @@ TEST(MountOptionsTest, OptionsOfFstabAreUnderstood) {
             "default_permissions,subtype=cairn,fsname=cairn://h:9400/a\\\\b,rw,allow_other,noatime");
   options.privileged = true;
   EXPECT_NE(LibraryOptions(options).find(",suid,dev,rw,"), std::string::npos) << "what was asked for comes last";
+}
+
+TEST(MountOptionsTest, TheLastRuleForOutagesCounts) {
+  MountOptions options;
+  EXPECT_FALSE(options.hard || options.background);
+  ASSERT_TRUE(ParseOptionList("soft,hard,fg,bg", options).ok());
+  EXPECT_TRUE(options.hard && options.background);
+  ASSERT_TRUE(ParseOptionList("soft,fg", options).ok());
+  EXPECT_FALSE(options.hard || options.background);
+  EXPECT_TRUE(options.kernel_options.empty());
+  EXPECT_FALSE(ParseOptionList("hard=1", options).ok());
+}
+
+TEST(KernelRetriesTest, OnlyTheKernelsOwnRetryInheritsTheTimeSpent) {
+  KernelRetries retries;
+  retries.NoteTimeout(7, "Lookup", 10'000, 0);
+  retries.NoteTimeout(8, "Fsync", 10'000, 0);
+  EXPECT_EQ(retries.InheritedMs(8, "Fsync", 1), 0);
+  EXPECT_EQ(retries.InheritedMs(9, "Lookup", 1), 0);
+  EXPECT_EQ(retries.InheritedMs(7, "Flush", 1), 0);
+  EXPECT_EQ(retries.InheritedMs(7, "Lookup", KernelRetries::kWindowNanos), 0);
+  {
+    client::CallScope call(retries.InheritedMs(7, "Lookup", 1));
+    EXPECT_EQ(client::TimeLeftMs(30'000), 20'000);
+    client::ChargeFailedWait(20'000);
+    EXPECT_EQ(client::TimeLeftMs(30'000), 250);
+  }
+  EXPECT_EQ(client::TimeLeftMs(30'000), 30'000);
 }
 
 TEST(MountOptionsTest, TheLastRuleForTimesOfAccessCounts) {

@@ -1,4 +1,5 @@
 // mount(8), fstab and mount options, with the real scripts/mount.fuse.cairn.
+#include <csignal>
 #include <fstream>
 
 #include "tests/programs/program_test.h"
@@ -53,6 +54,17 @@ TEST_F(MountHelperTest, MountsFromFstab) {
     mount -T "$L/fstab" "$L/x"; touch "$L/x/by-fstab"; test -e "$M/by-fstab"
     grep " $L/x " /proc/self/mounts | grep -q 'fuse.cairn rw,nosuid,nodev'
     umount "$L/x")sh");
+  if (result.exit_code == 77) GTEST_SKIP() << "no overlay file system here: " << result.Both();
+  EXPECT_EQ(result.exit_code, 0) << result.Both();
+}
+
+TEST_F(MountHelperTest, MountsFromFstabWhileTheMasterIsAway) {
+  std::ofstream(local_ + "/fstab") << cluster_->MasterAddress() << " " << local_ << "/x fuse.cairn _netdev,hard,bg 0 0\n";
+  cluster_->Signal("master", SIGSTOP);
+  const RunResult result = InNamespace(R"sh(
+    mount -a -T "$L/fstab"; mount -a -T "$L/fstab"; test "$(grep -c " $L/x " /proc/self/mounts)" = 1
+    mountpoint "$L/x"; umount "$L/x")sh");
+  cluster_->Signal("master", SIGCONT);
   if (result.exit_code == 77) GTEST_SKIP() << "no overlay file system here: " << result.Both();
   EXPECT_EQ(result.exit_code, 0) << result.Both();
 }

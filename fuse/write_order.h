@@ -1,0 +1,68 @@
+// Restores the order of the pieces of one large write.
+//
+// With asynchronous direct I/O the kernel queues all pieces at once, and several threads read them. Appended
+// out of order they would scramble the file, and a piece beyond the end would show other mounts a hole.
+//
+//   { WriteOrder::Reader reader(order); read(device); piece = reader.Received(node, offset); }
+//   order.AwaitTurn(piece);   only where order matters
+//   order.Done(piece);
+//
+// An earlier piece may still be inside another thread's read. That thread looks the same as an idle one, so
+// AwaitTurn interrupts it with SIGRTMIN, which needs a handler without SA_RESTART.
+//
+// Thread-safety: any thread.
+#pragma once
+
+#include <pthread.h>
+
+#include <cstdint>
+#include <vector>
+
+#include "common/mutex.h"
+#include "common/status.h"
+
+namespace cairn::fuse {
+
+class WriteOrder {
+ public:
+  struct Piece {
+    uint64_t node = 0;
+    uint64_t offset = 0;
+    uint64_t ticket = 0;
+  };
+
+  class Reader {
+   public:
+    explicit Reader(WriteOrder& order);
+    ~Reader();
+    Reader(const Reader&) = delete;
+    Reader& operator=(const Reader&) = delete;
+
+    Piece Received(uint64_t node, uint64_t offset);
+
+   private:
+    friend class WriteOrder;
+    WriteOrder& order_;
+    const pthread_t thread_ = pthread_self();
+    uint64_t ticket_ = 0;
+  };
+
+  // False: AwaitTurn would return at once.
+  bool MayFollowAnother(const Piece& piece);
+  // Waits for the file's pieces at lower offsets. Fails with kInterrupted.
+  Status AwaitTurn(const Piece& piece);
+  void Done(const Piece& piece);
+
+ private:
+  bool HasEarlierReader(const Piece& piece) const CAIRN_REQUIRES(mu_);
+  bool HasEarlierPiece(const Piece& piece) const CAIRN_REQUIRES(mu_);
+
+  Mutex mu_;
+  CondVar changed_;
+  uint64_t tickets_ CAIRN_GUARDED_BY(mu_) = 0;
+  // At most one entry per thread, oldest first.
+  std::vector<const Reader*> readers_ CAIRN_GUARDED_BY(mu_);
+  std::vector<Piece> pieces_ CAIRN_GUARDED_BY(mu_);
+};
+
+}  // namespace cairn::fuse
