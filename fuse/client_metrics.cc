@@ -41,6 +41,10 @@ std::vector<std::unique_ptr<metrics::Registry::Handle>> AddClientMetrics(metrics
         [](const ClientStats& stats) { return static_cast<double>(stats.bytes_copied); });
   total("cairn_mount_copied_here_bytes_total", "Of copies, what came through this mount after all",
         [](const ClientStats& stats) { return static_cast<double>(stats.bytes_copied_here); });
+  total("cairn_mount_relayed_bytes_total", "Sent to one chunkserver, for it to forward to the other replicas",
+        [](const ClientStats& stats) { return static_cast<double>(stats.bytes_relayed); });
+  total("cairn_mount_relay_fallbacks_total", "Relayed writes that had to be sent again",
+        [](const ClientStats& stats) { return static_cast<double>(stats.relay_fallbacks); });
   total("cairn_mount_lease_recalls_total", "Leases that the master asked back",
         [](const ClientStats& stats) { return static_cast<double>(stats.lease_recalls); });
   handles.push_back(registry.AddGauge("cairn_mount_longest_wait_seconds", "Age of the oldest request that is being served", [&fs] {

@@ -80,6 +80,8 @@ std::string MountStatus::Json() const {
   status["locks_waited_for"] = stats.locks_waiting;
   status["master_requests"] = stats.master_requests;
   status["data_requests"] = stats.data_requests;
+  status["bytes_relayed"] = stats.bytes_relayed;
+  status["relay_fallbacks"] = stats.relay_fallbacks;
   status["servers_down"] = stats.servers_down;
   status["requests_in_progress"] = requests.size();
   status["waiting"] = nlohmann::json::array();

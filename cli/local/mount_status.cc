@@ -61,6 +61,8 @@ void PrintMount(Context& context, const nlohmann::json& mount) {
                      HumanBytes(mount["dirty_bytes"].get<uint64_t>()), mount["locks_held"].get<uint64_t>(),
                      mount["locks_waited_for"].get<uint64_t>());
   if (mount.value("hard", false)) out << "  hard: calls wait until an outage ends\n";
+  if (const auto relayed = mount.value("bytes_relayed", uint64_t{0}); relayed != 0)
+    out << fmt::format("  {} written through relays, {} writes sent again\n", HumanBytes(relayed), mount.value("relay_fallbacks", uint64_t{0}));
   for (const auto& server : mount["servers_down"]) out << "  " << server.get<std::string>() << " is down\n";
   for (const auto& request : mount["waiting"]) {
     if (request["ms"].get<int64_t>() < 1'000) continue;
