@@ -30,6 +30,7 @@ class RelayChooser {
 
   // A payload took `took_ns` from the client through `relay` to its first target.
   void OnRelayed(ServerId relay, int64_t took_ns, int64_t now_ns);
+  int64_t took_ns(ServerId relay) { return servers_[relay].took_ns; }
   // It took a payload and reached no target. It is passed over for a time that doubles if this recurs.
   void Suspend(ServerId relay, int64_t now_ns);
 

@@ -10,6 +10,9 @@ namespace cairn::client {
 namespace {
 
 constexpr int64_t kRelayTickMs = 20;
+// A payload is overdue after this many times what its targets take when they relay.
+constexpr int64_t kOverdueFactor = 8;
+constexpr int64_t kMinOverdueNanos = kNanosPerSecond;
 
 bool EndWait(std::vector<StallDetector::Wait>& waits, ServerId target) {
   return std::erase_if(waits, [target](const auto& wait) { return wait.target == target; }) != 0;
@@ -207,7 +210,8 @@ void RelaySender::Tick() {
   std::vector<std::pair<Uuid, ServerId>> stalled_targets;
   for (auto& [token, delivery] : deliveries_) {
     for (StallDetector::Wait& wait : delivery.waits) {
-      const StallDetector::Verdict verdict = stalls_.Check(wait, ProgressNanos(delivery, wait.target), now);
+      const int64_t progress_ns = std::min(ProgressNanos(delivery, wait.target), OverdueNanos(delivery));
+      const StallDetector::Verdict verdict = stalls_.Check(wait, progress_ns, now);
       if (verdict == StallDetector::Verdict::kProbe) Probe(wait.target);
       if (verdict != StallDetector::Verdict::kStalled) continue;
       if (delivery.forwarded) {
@@ -216,6 +220,7 @@ void RelaySender::Tick() {
       }
       stalled_relays.insert(delivery.relay);
       chooser_.SetSilent(delivery.relay, true);
+      if (now > OverdueNanos(delivery)) chooser_.OnRelayed(delivery.relay, now - delivery.sent_ns, now);
       if (delivery.accepted_ns == 0) {
         stalls_.OnGivenUp(delivery.relay, now);
       } else {
@@ -239,6 +244,16 @@ int64_t RelaySender::ProgressNanos(const Delivery& delivery, ServerId target) {
   // lost.
   const Receipt& last = receipts_[{delivery.relay, target}];
   return std::max(delivery.accepted_ns, last.number < delivery.number ? last.at_ns : 0);
+}
+
+// Progress after this time does not count. A relay behind a failing link could otherwise hold up healthy
+// members until the writer drops them.
+int64_t RelaySender::OverdueNanos(const Delivery& delivery) {
+  int64_t usual_ns = 0;
+  for (const StallDetector::Wait& wait : delivery.waits)
+    usual_ns = std::max(usual_ns, chooser_.took_ns(wait.target));
+  if (delivery.forwarded || usual_ns == 0) return INT64_MAX;
+  return delivery.sent_ns + std::max(kMinOverdueNanos, kOverdueFactor * usual_ns);
 }
 
 }  // namespace cairn::client

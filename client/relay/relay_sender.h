@@ -105,6 +105,7 @@ class RelaySender : public std::enable_shared_from_this<RelaySender> {
   void ArmTick() CAIRN_REQUIRES(mu_);
   void Tick() CAIRN_EXCLUDES(mu_);
   int64_t ProgressNanos(const Delivery& delivery, ServerId target) CAIRN_REQUIRES(mu_);
+  int64_t OverdueNanos(const Delivery& delivery) CAIRN_REQUIRES(mu_);
   int64_t Now() const { return ports_.clock.NowNanos(); }
 
   const Ports ports_;

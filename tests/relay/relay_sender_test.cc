@@ -70,6 +70,12 @@ TEST(RelaySenderTest, ASlowMemberStopsBeingTheRelay) {
   EXPECT_LT(network.node(3).sent_bytes, 10 * kBulk);
 }
 
+TEST(RelaySenderTest, ARelayThatOnlyTricklesIsReplaced) {
+  RelayNetwork network;
+  network.node(3).mbit = 4;
+  EXPECT_LT(network.Stream(12, {kLarge}).longest_pause_ms, 1500);
+}
+
 TEST(RelaySenderTest, ServersThatCannotReachEachOtherCostLittleMoreThanFanOut) {
   RelayNetwork network;
   for (const uint32_t id : {1, 2, 3}) network.node(id).unreachable = {1, 2, 3};
