@@ -17,6 +17,8 @@ using net::EventLoop;
 using net::FrameConnection;
 
 constexpr int64_t kSweepNanos = kNanosPerSecond;
+// Relayed payloads also count while they are queued at a disk; busy disks must leave this much for the others.
+constexpr size_t kWaitingPayloadBytes = 192u << 20;
 
 // Runs a task on a loop and waits for it. Not from the loop itself.
 void RunOn(EventLoop* loop, const std::function<void()>& task) {
@@ -41,6 +43,7 @@ class DataService::Impl : public std::enable_shared_from_this<Impl> {
         stager_(disks, readers, options.peers, damage, SystemClock::Get()),
         staging_(std::make_shared<StagingBudget>(options.staging.bytes)),
         pool_(options.pooled_receive_bytes),
+        inbox_(kWaitingPayloadBytes + disks->count() * DiskQueue::kMaxBytes),
         server_(
             {acceptor_.loop()},
             {.max_connections = options.max_connections,
