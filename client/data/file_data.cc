@@ -131,6 +131,7 @@ class FileDataHandle final : public FileData {
     file_->lease.AttachWrite(lease);
     Install(size, std::move(known));
   }
+  void ExpediteReads(bool expedite) override { file_->reader.Expedite(expedite); }
   void Detach() override {
     const FileLock lock(file_->monitor);
     if (!file_->pipeline.Clean()) file_->pipeline.failures().NoteDataLost();

@@ -71,6 +71,8 @@ class FileData {
   // Forgets clean data and layouts. Precondition: nothing dirty, or the lease was lost (dirty data is then
   // dropped and every open handle gets an error).
   virtual void Detach() = 0;
+  // While a recall waits for the reads of this file, they do not queue behind those of other files.
+  virtual void ExpediteReads(bool expedite) {}
 
   virtual uint64_t Size() const = 0;   // with buffered growth
   virtual TimeSpec Mtime() const = 0;  // of the last buffered write; zero: none

@@ -181,8 +181,10 @@ std::shared_ptr<const void> RecallHandler::ReturnLease(const FilePtr& file, cons
   const std::function<void(uint64_t)> progress = ProgressReporter(*file, item);
   file->data->Expedite();
   if (!item.deleting() && cache_->Lease(file->inode).kind == LeaseKind::kWrite) LetBurstGoOn(*file);
+  file->data->ExpediteReads(true);
   const uint64_t entered_before = keep_read ? 0 : DropPagesUnderLease(file);
   BeginTransition(*file, false, [&] { progress(file->data->DirtyBytes()); });
+  file->data->ExpediteReads(false);
   {
     // Another recall of the same lease has taken what was written, and has not told the master yet. An answer
     // without it would end the lease.

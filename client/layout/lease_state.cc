@@ -1,13 +1,6 @@
 #include "client/layout/lease_state.h"
 
-#include <algorithm>
-
 namespace cairn::client {
-namespace {
-
-constexpr int64_t kRetryNanos = 100 * kNanosPerMilli;
-
-}  // namespace
 
 void LeaseState::AttachWrite(Epoch epoch) {
   mode_ = Mode::kWrite;
@@ -40,10 +33,6 @@ Status LeaseState::CheckWritable() const {
   if (!lost_.ok()) return lost_;
   if (closing_) return Status(StatusCode::kLeaseLost, "the write lease is being given back");
   return Status::Ok();
-}
-
-bool LeaseState::Pause(int64_t deadline_ns) const {
-  return PauseUntil(std::min(deadline_ns, monitor_.Now() + kRetryNanos));
 }
 
 bool LeaseState::PauseUntil(int64_t until) const {

@@ -28,7 +28,6 @@ class LeaseState {
   Status CheckWritable() const CAIRN_REQUIRES(FileRole::kLock);
   // Waits between two tries of a read, whatever else completes meanwhile: the reply to a report of a bad
   // replica must not start the next try. Ends early with the lease. True: the caller was interrupted.
-  bool Pause(int64_t deadline_ns) const CAIRN_REQUIRES(FileRole::kLock);
   bool PauseUntil(int64_t until) const CAIRN_REQUIRES(FileRole::kLock);
   bool detached() const CAIRN_REQUIRES(FileRole::kLock) { return mode_ == Mode::kDetached; }
   bool reading() const CAIRN_REQUIRES(FileRole::kLock) { return mode_ == Mode::kRead; }

@@ -40,14 +40,14 @@ net::TransferWindow::Progress Fetcher::Progress() const {
   return [this](ServerId server, int64_t called_ns) { return caller_.ProgressNanos(server, called_ns); };
 }
 
-Fetcher::Turn Fetcher::Admit(uint64_t bytes) const {
+Fetcher::Turn Fetcher::Admit(uint64_t bytes, const std::function<bool()>& leave) const {
   Waiter& waiter = read_monitor_.waiter();
   AboutToWait(Awaited::kChunkservers);
   const auto sleep = [&waiter](CondVar& turn, Mutex& mu, int64_t timeout_ns)
                          CAIRN_REQUIRES(mu) { waiter.WaitFor(turn, mu, timeout_ns); };
   return servers_.read_window().Admit(bytes, {.clock = read_monitor_.clock(),
                                               .progress = Progress(),
-                                              .cancelled = [&waiter] { return waiter.Interrupted(); },
+                                              .cancelled = leave,
                                               .sleep = sleep,
                                               .wake = [&waiter](CondVar& turn) { waiter.NotifyAll(turn); }});
 }

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -70,11 +71,13 @@ class Fetcher {
           const ServerDirectory& servers, MasterPort& master, LocalReader* local, ReadMonitor& read_monitor,
           const ServerCaller& caller, ReplicaRanker& ranker);
 
-  // The read window, which all files share (common/net/transfer_window.h). Admit returns null if interrupted.
+  // The read window, which all files share (common/net/transfer_window.h). Admit returns null once `leave`
+  // says so.
   using Turn = net::TransferWindow::Slot;
   bool HasRoom() const { return servers_.read_window().HasRoom(); }
   Turn TryAdmit(uint64_t bytes) const { return servers_.read_window().TryAdmit(bytes, read_monitor_.Now()); }
-  Turn Admit(uint64_t bytes) const CAIRN_EXCLUDES(ReadRole::kLock) CAIRN_EXCLUDES(FileRole::kLock);
+  Turn Admit(uint64_t bytes, const std::function<bool()>& leave) const CAIRN_EXCLUDES(ReadRole::kLock)
+      CAIRN_EXCLUDES(FileRole::kLock);
 
   // `offset` is within the chunk. Does not wait.
   FetchRef Start(const ReadSource& source, uint64_t offset, uint32_t length) CAIRN_REQUIRES(ReadRole::kLock);

@@ -99,8 +99,13 @@ Result<Fetcher::Turn> FileReader::AwaitTurn(uint64_t offset, uint64_t length) {
   if (length <= kSmallFetchBytes || prefetcher_.Overlaps(offset, offset + length)) return Fetcher::Turn();
   if (Fetcher::Turn turn = fetcher_.TryAdmit(length)) return turn;
   const uint64_t attachment = lease_.attachment();
-  Fetcher::Turn turn = monitor_.Unlocked([&] { return fetcher_.Admit(length); });
-  if (turn == nullptr) return Interruption("other reads");
+  bool interrupted = false;
+  const auto leave = [&] {
+    interrupted = monitor_.waiter().Interrupted();
+    return interrupted || expedited_ != 0;
+  };
+  Fetcher::Turn turn = monitor_.Unlocked([&] { return fetcher_.Admit(length, leave); });
+  if (interrupted) return Interruption("other reads");
   if (attachment != lease_.attachment()) return LeaseGivenBack();
   return turn;
 }

@@ -2,9 +2,11 @@
 // buffered; then it waits and copies without the file lock. A failed read is retried with a fresh layout
 // until the read timeout.
 //
-// Thread-safety: immutable; called with the file lock, which it releases during I/O.
+// Thread-safety: Expedite may be called from any thread; Read is called with the file lock, which it releases
+// during I/O.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <span>
 #include <vector>
@@ -29,6 +31,8 @@ class FileReader {
 
   // Returns the bytes read, fewer only at the end of the file.
   Result<size_t> Read(uint64_t offset, std::span<std::byte> buffer) CAIRN_REQUIRES(FileRole::kLock);
+  // See FileData::ExpediteReads. Calls nest.
+  void Expedite(bool expedite) { expedited_ += expedite ? 1 : -1; }
 
  private:
   // Waits for room in the read window. Null if the read needs none.
@@ -52,6 +56,7 @@ class FileReader {
   Fetcher& fetcher_;
   Prefetcher& prefetcher_;
   SmallReader& small_reader_;
+  std::atomic<int> expedited_{0};
 };
 
 }  // namespace cairn::client

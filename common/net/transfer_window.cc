@@ -23,6 +23,7 @@ struct TransferWindow::State {
   struct InLine {
     const Waiting& waiting;
     CondVar turn;
+    uint64_t due = 0;  // on the scale of admitted_bytes
   };
 
   // The last request may exceed the window, so that even the smallest one keeps two in flight.
@@ -79,6 +80,7 @@ struct TransferWindow::State {
   std::map<uint64_t, Entry> entries CAIRN_GUARDED_BY(mu);
   std::list<InLine*> line CAIRN_GUARDED_BY(mu);  // one per blocked thread
   uint64_t counted_bytes CAIRN_GUARDED_BY(mu) = 0;
+  uint64_t admitted_bytes CAIRN_GUARDED_BY(mu) = 0;
   uint64_t next_id CAIRN_GUARDED_BY(mu) = 0;
 };
 
@@ -106,7 +108,10 @@ TransferWindow::Slot TransferWindow::Admit(uint64_t bytes, const Waiting& waitin
   State& state = *state_;
   State::InLine self{.waiting = waiting};
   const MutexLock lock(state.mu);
-  const auto place = state.line.insert(state.line.end(), &self);
+  // Fair queueing: a request is due when it would end if all shared the link equally, so small ones go first.
+  self.due = state.admitted_bytes + bytes * (state.line.size() + 1);
+  const auto later = [&](const State::InLine* other) { return other->due > self.due; };
+  const auto place = state.line.insert(std::ranges::find_if(state.line, later), &self);
   bool cancelled = false;
   while (!cancelled && !state.TakeTurn(self)) {
     state.Sleep(self);
@@ -115,6 +120,7 @@ TransferWindow::Slot TransferWindow::Admit(uint64_t bytes, const Waiting& waitin
     state.mu.lock();
   }
   state.line.erase(place);
+  state.admitted_bytes += bytes;
   const uint64_t id = cancelled ? 0 : state.Add({}, bytes, waiting.clock.NowNanos());
   state.WakeFirst();
   return cancelled ? nullptr : std::make_shared<Transfer>(state_, id);

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <future>
 #include <random>
 #include <thread>
 
@@ -355,6 +356,23 @@ TEST(FileDataRead, FrozenCarriersAreReplacedWithoutAnyHedgeBudget) {
   ASSERT_TRUE(file->Read(0, got).ok());
   EXPECT_EQ(cluster.counters().hedged_reads, 2u);
   EXPECT_EQ(cluster.counters().read_failovers, 0u);
+}
+
+TEST(FileDataRead, AReadWaitsForRoomInTheWindowUnlessARecallWaitsForIt) {
+  FakeCluster cluster;
+  const auto data = Pattern(300'000, 11);
+  Store(cluster, data);
+  auto file = cluster.NewFile();
+  file->AttachRead(data.size(), {});
+  // Begun in the future, so it never looks stalled.
+  auto others = cluster.directory().read_window().Begin(ServerId{1}, 100 * kMiB, INT64_MAX);
+  std::vector<std::byte> got(data.size());
+  auto read = std::async(std::launch::async, [&] { return file->Read(0, got).ok(); });
+  EXPECT_EQ(read.wait_for(std::chrono::milliseconds(200)), std::future_status::timeout);
+  file->ExpediteReads(true);
+  EXPECT_EQ(read.wait_for(std::chrono::seconds(30)), std::future_status::ready);
+  others.reset();
+  EXPECT_TRUE(read.get() && got == data);
 }
 
 TEST(HedgeBudget, AllowsAFiftiethOfTheBytesRead) {
