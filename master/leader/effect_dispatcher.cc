@@ -25,6 +25,7 @@
 #include "master/sessions/session_registry.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
+#include "master/state/records.h"
 #include "master/state/trash.h"
 #include "master/store/meta_store.h"
 
@@ -119,6 +120,10 @@ void EffectDispatcher::UpdatePolicies(const Effects& effects, const proto::LogCo
                                       : policy.status().message()),
                      {.inode = changed, .by = "uid " + std::to_string(command.credentials().uid())});
   }
+  // A file may have come under another policy. One with several names follows the next when it loses one.
+  const bool moved = command.rename().parent() != command.rename().new_parent() || command.has_undelete() ||
+                     (command.has_unlink() && effects.last_name_gone.empty());
+  if (moved && LoadCounters(deps_.meta).policies() > 1) deps_.repair.ScanSoon();
   if (!effects.policies_changed.empty()) {
     deps_.repair.StartScan();
     deps_.health.AwaitScan();

@@ -27,7 +27,6 @@
 namespace cairn::master {
 namespace {
 
-constexpr int64_t kScanPeriodNanos = 60 * kNanosPerSecond;
 constexpr int64_t kWishRetryNanos = 10 * kNanosPerSecond;
 constexpr int64_t kWaitPerChunkNanos = kNanosPerMilli;  // no more than a thousand are looked at again in a second
 constexpr size_t kDuePerPump = 64;
@@ -112,8 +111,9 @@ void RepairManager::Tick() {
   }
   std::erase_if(reserved_until_,
                 [&](const auto& entry) { return entry.second <= deps_.time.now(); });  // of files that are gone
-  if (deps_.time.now() >= next_scan_ns_) StartScan();
-  if (scanner_.scanning_all()) next_scan_ns_ = deps_.time.now() + kScanPeriodNanos;  // from its end: a small one ends before the next look here
+  if (scans_.TakeDue(deps_.time.now())) StartScan();
+  if (scanner_.scanning_all()) scans_.OnScanning(deps_.time.now(), CountersOf(deps_.meta).chunks);
+  if (queue_.size() > 0) ScanSoon();  // the queue is bounded, so there may be more
   looking_on_.Run();
   Pump();
 }

@@ -22,6 +22,7 @@
 #include "master/repair/repair_planner.h"
 #include "master/repair/repair_scanner.h"
 #include "master/repair/repair_stats.h"
+#include "master/repair/scan_schedule.h"
 #include "master/repair/target_backoff.h"
 #include "master/runtime/slices.h"
 #include "master/servers/roll_call.h"
@@ -90,6 +91,8 @@ class RepairManager {
   void OnTooSlow(ServerId server) { peers_.OnTooSlow(server); }
   // Everything is looked at again from the start.
   void StartScan();
+  // The next routine scan comes a minute after the last, however large the cluster is.
+  void ScanSoon() { scans_.Hasten(); }
   void Tick();
   // A sync of this chunk ended (of a configuration procedure, too).
   void CountTransfer(ChunkId chunk, ServerId server, const CommandOutcome& outcome);
@@ -192,7 +195,7 @@ class RepairManager {
   std::map<ChunkId, RunningCopy> copies_;
   CopyPeers peers_;
   RepairScanner scanner_;
-  int64_t next_scan_ns_ = 0;
+  ScanSchedule scans_;
   std::unordered_set<ChunkId> busy_;
   std::unordered_map<ChunkId, std::function<void(bool)>> move_done_;
   struct Attempts {
