@@ -30,10 +30,16 @@ ThreadState InspectThread(pid_t thread) {
   // A missing file would prove nothing: /proc may hide other users' processes.
   if (kill(thread, 0) != 0 && errno == ESRCH) return {.kind = ThreadState::Kind::kIdle};
   const std::string id = std::to_string(thread);
-  const std::ifstream file("/proc/" + id + "/task/" + id + "/stat");
-  std::ostringstream text;
-  text << file.rdbuf();
-  return ParseThreadState(text.str());
+  const auto read = [&id](const char* name) {
+    std::ostringstream text;
+    text << std::ifstream("/proc/" + id + "/task/" + id + "/" + name).rdbuf();
+    return text.str();
+  };
+  // Reading `stat` blocks while the process is inside exec, where it may sleep in a flush to this mount.
+  const std::string status = read("status");
+  if (status.find("\nState:\tS") != std::string::npos) return {.kind = ThreadState::Kind::kIdle};
+  if (status.find("\nState:\tD") != std::string::npos) return {};
+  return ParseThreadState(read("stat"));
 }
 
 }  // namespace cairn::fuse
