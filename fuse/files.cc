@@ -182,12 +182,15 @@ void Write(fuse_req_t req, fuse_ino_t ino, const char* data, size_t size, off_t 
   const client::Caller caller = CallerOf(req);
   Status ready = DropPrivileges(fs, caller, inode, WriteDropsSetId());
   if (ready.ok()) ready = AwaitWriteTurn(fs, caller, inode, flags);
-  if (!ready.ok()) return void(answer(ready, /*may_wait=*/true));
-  if (flags.direct && !flags.sync && !flags.append && OthersAreAtWork()) {
+  const WriteOrder::Piece* append = flags.append ? ServedPiece() : nullptr;
+  if (ready.ok() && append != nullptr) ready = fs.write_order().CheckAppend(*append);
+  if (ready.ok() && flags.direct && !flags.sync && !flags.append && OthersAreAtWork()) {
     const auto hand_over = [&](client::Confirmed done) { fs.client().WriteThen(HandleOf(file), at, bytes, std::move(done)); };
     if (fs.deferred().Defer(req, scope, hand_over, answer)) return EndWriteTurn(fs);
   }
-  answer(fs.client().Write(HandleOf(file), at, bytes, flags).status(), /*may_wait=*/true);
+  const Status written = ready.ok() ? fs.client().Write(HandleOf(file), at, bytes, flags).status() : ready;
+  if (!written.ok() && append != nullptr) fs.write_order().NoteFailedAppend(*append, size, written);
+  answer(written, /*may_wait=*/true);
 }
 
 void Flush(fuse_req_t req, fuse_ino_t ino, fuse_file_info* file) {

@@ -52,6 +52,23 @@ void WriteOrder::Done(const Piece& piece) {
   changed_.NotifyAll();
 }
 
+void WriteOrder::NoteFailedAppend(const Piece& piece, uint64_t bytes, const Status& failure) {
+  // The kernel splits a write after 256 pages or segments. A smaller piece is taken for the last.
+  constexpr uint64_t kSmallestSplitBytes = uint64_t{256} * 512;
+  if (bytes < kSmallestSplitBytes) return;
+  const auto now = std::chrono::steady_clock::now();
+  const MutexLock lock(mu_);
+  std::erase_if(failed_, [&](const auto& entry) { return entry.second.until < now; });
+  failed_[piece.node] = {piece.offset + bytes, failure, now + std::chrono::seconds(1)};
+}
+
+Status WriteOrder::CheckAppend(const Piece& piece) {
+  const MutexLock lock(mu_);
+  const auto entry = failed_.extract(piece.node);
+  if (entry.empty() || entry.mapped().next_offset != piece.offset) return Status::Ok();
+  return std::chrono::steady_clock::now() < entry.mapped().until ? entry.mapped().failure : Status::Ok();
+}
+
 bool WriteOrder::HasEarlierReader(const Piece& piece) const {
   return !readers_.empty() && readers_.front()->ticket_ < piece.ticket;
 }

@@ -15,7 +15,9 @@
 
 #include <pthread.h>
 
+#include <chrono>
 #include <cstdint>
+#include <map>
 #include <vector>
 
 #include "common/mutex.h"
@@ -53,7 +55,17 @@ class WriteOrder {
   Status AwaitTurn(const Piece& piece);
   void Done(const Piece& piece);
 
+  // Once a piece of an append has failed, the next must fail too: it would take the missing piece's place.
+  void NoteFailedAppend(const Piece& piece, uint64_t bytes, const Status& failure);
+  Status CheckAppend(const Piece& piece);
+
  private:
+  struct FailedAppend {
+    uint64_t next_offset = 0;
+    Status failure;
+    std::chrono::steady_clock::time_point until;
+  };
+
   bool HasEarlierReader(const Piece& piece) const CAIRN_REQUIRES(mu_);
   bool HasEarlierPiece(const Piece& piece) const CAIRN_REQUIRES(mu_);
 
@@ -63,6 +75,7 @@ class WriteOrder {
   // At most one entry per thread, oldest first.
   std::vector<const Reader*> readers_ CAIRN_GUARDED_BY(mu_);
   std::vector<Piece> pieces_ CAIRN_GUARDED_BY(mu_);
+  std::map<uint64_t, FailedAppend> failed_ CAIRN_GUARDED_BY(mu_);  // by node; those of the last second
 };
 
 }  // namespace cairn::fuse

@@ -53,7 +53,7 @@ Result<uint64_t> WriteOps::Write(Handle number, uint64_t offset, std::span<const
   const Status written = WriteFile(*handle, &offset, data, flags.append);
   // A kernel that believed the end to be elsewhere has put the bytes into its pages there.
   if (offset != asked) kernel_->InvalidateLater(handle->file->inode);
-  CAIRN_RETURN_IF_ERROR(AfterWrite(*handle, written, flags, errors));
+  CAIRN_RETURN_IF_ERROR(AfterWrite(*handle, written, flags, errors, offset, data.size()));
   return offset;
 }
 
@@ -84,9 +84,10 @@ Status WriteOps::WriteFile(OpenHandle& handle, uint64_t* offset, std::span<const
   return status;
 }
 
-Status WriteOps::AfterWrite(OpenHandle& handle, Status status, const StatusFlags& flags, uint64_t errors) {
+Status WriteOps::AfterWrite(OpenHandle& handle, Status status, const StatusFlags& flags, uint64_t errors,
+                            uint64_t offset, uint64_t length) {
   if (!rules_.Hold(ClientRule::kSyncWriteWaits)) return status;
-  if (status.ok() && flags.direct && !flags.sync) status = FlushFile(handle.file);
+  if (status.ok() && flags.direct && !flags.sync) status = FlushFile(handle.file, offset, length);
   if (status.ok() && flags.sync) status = syncs_->SyncFile(handle.file, handle.caller, false);
   if (status.ok() && !flags.direct && !flags.sync) return status;
   return OutcomeOfWrite(handle, std::move(status), errors);
@@ -108,10 +109,12 @@ void WriteOps::WriteThen(Handle number, uint64_t offset, std::span<const std::by
   if (const Status written = WriteFile(*handle, &offset, data, /*append=*/false); !written.ok())
     return done(RemainderOf(OutcomeOfWrite(*handle, written, errors)));
   // The handle is not kept: whoever lets go of a file last may wait, which the data plane's thread must not.
-  handle->file->data->FlushRangeThen(offset, data.size(), [this, open = handle.get(), errors, done = std::move(done)](bool confirmed) {
+  const uint64_t length = data.size();
+  auto flushed = [this, open = handle.get(), errors, offset, length, done = std::move(done)](bool confirmed) {
     if (confirmed) return done(RemainderOf(OutcomeOfWrite(*open, Status::Ok(), errors)));
-    done([this, open, errors] { return AfterWrite(*open, Status::Ok(), {.direct = true}, errors); });
-  });
+    done([=, this] { return AfterWrite(*open, Status::Ok(), {.direct = true}, errors, offset, length); });
+  };
+  handle->file->data->FlushRangeThen(offset, length, std::move(flushed));
 }
 
 Status WriteOps::Zero(Handle number, uint64_t offset, uint64_t length, bool keep_size) {
@@ -215,13 +218,13 @@ Status WriteOps::TruncateFile(const Caller& caller, const FilePtr& file, uint64_
   return status;
 }
 
-Status WriteOps::FlushFile(const FilePtr& file) {
+Status WriteOps::FlushFile(const FilePtr& file, uint64_t offset, uint64_t length) {
   const Deadline deadline = DeadlineAfter(request_timeout_ms_);
   Status status;
   for (Attempts attempts; lowering_->Again(file, &attempts);) {
     CAIRN_ASSIGN_OR_RETURN(const FileUse use, EnterIfWriting(file, deadline));
     if (!use) return Status::Ok();  // the lease was given back, which flushed everything, or what was lost is in LastWriteError
-    status = file->data->Flush();
+    status = file->data->FlushRange(offset, length);
     if (status.code() != StatusCode::kLeaseLost) return status;
     // What was not flushed is counted as lost when the data is taken from the lease, which waits for this operation to leave.
     if (file->data->Clean()) return Status::Ok();

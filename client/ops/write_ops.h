@@ -45,13 +45,14 @@ class WriteOps {
   // Buffers a write for a handle that was found and checked. With `append`, moves *offset to the end.
   Status WriteFile(OpenHandle& handle, uint64_t* offset, std::span<const std::byte> data, bool append);
   // What O_DIRECT and O_SYNC add to a write; the file's error, if it has one by now, in place of `status`.
-  // `errors`: the file's WriteError::number before the write.
-  Status AfterWrite(OpenHandle& handle, Status status, const StatusFlags& flags, uint64_t errors);
+  // `errors`: the file's WriteError::number before the write. The range is as in FlushFile.
+  Status AfterWrite(OpenHandle& handle, Status status, const StatusFlags& flags, uint64_t errors,
+                    uint64_t offset = 0, uint64_t length = 0);
   // `open_for_write`: through a descriptor, so the file's mode is not checked.
   Status TruncateFile(const Caller& caller, const FilePtr& file, uint64_t size, bool open_for_write,
                       bool only_grow = false);
-  // Waits until W replicas have what was written.
-  Status FlushFile(const FilePtr& file);
+  // Waits until W replicas have what was written to the range; length 0 means the whole file.
+  Status FlushFile(const FilePtr& file, uint64_t offset = 0, uint64_t length = 0);
   // For close; see LeaseGate::NeedsVerdict.
   Status AwaitVerdict(OpenFile& file) { return gate_->AwaitVerdict(file); }
 

@@ -216,5 +216,18 @@ TEST_F(WaitingTest, ThePiecesOfALargeWriteGrowTheFileInOrder) {
   }
 }
 
+TEST_F(WaitingTest, NothingIsAppendedInThePlaceOfAFailedPiece) {
+  const AsyncFile file(Path("file"), O_APPEND | O_TRUNC);
+  std::string data(4 << 20, 'x');
+  const int writes = cluster_->Calls("write");
+  cluster_->Fail("write", {StatusCode::kNoSpace, "full"});
+  ASSERT_TRUE(file.Submit(IOCB_CMD_PWRITE, data, 0));
+  EXPECT_EQ(file.Next(), -ENOSPC);
+  EXPECT_EQ(cluster_->Calls("write"), writes + 1);
+  ASSERT_TRUE(file.Submit(IOCB_CMD_PWRITE, data, 0));
+  EXPECT_EQ(file.Next(), std::ssize(data));
+  EXPECT_TRUE(ReadFile("file") == data);
+}
+
 }  // namespace
 }  // namespace cairn::fuse
