@@ -86,6 +86,7 @@ void LeasePurger::DropLost(std::vector<Exposure> exposures) {
     {
       MutexLock lock(file->attach_mu);
       if (AttachedToLostLease(*file)) {
+        if (!file->data->Clean()) written_->NoteBytesLost(*file);
         file->data->Detach();
         file->attached = {};
         LoseHeld(*file);

@@ -7,6 +7,12 @@ namespace {
 
 constexpr size_t kMaxUntoldLosses = 100'000;
 
+Status LostWhileClosed(InodeId inode) {
+  return {StatusCode::kIoError, "inode " + ToString(inode) +
+                                    ": its last changes were lost with its write lease after it was closed; "
+                                    "check its contents and attributes"};
+}
+
 }  // namespace
 
 void WrittenFileSet::Mark(const FilePtr& file, bool unsynced) {
@@ -63,14 +69,24 @@ std::vector<FilePtr> WrittenFileSet::Files(const std::vector<InodeId>& among) {
 void WrittenFileSet::LoseUncommitted(OpenFile& file, uint64_t answered_renewal) {
   MutexLock lock(mu_);
   MutexLock file_lock(file.mu);
-  if (!client::LoseUncommitted(file, answered_renewal) || file.handles > 0) return;
+  if (client::LoseUncommitted(file, answered_renewal)) KeepLossIfClosed(file);
+}
+
+void WrittenFileSet::NoteBytesLost(OpenFile& file) {
+  MutexLock lock(mu_);
+  MutexLock file_lock(file.mu);
+  KeepLossIfClosed(file);
+}
+
+void WrittenFileSet::KeepLossIfClosed(const OpenFile& file) {
+  if (file.handles > 0) return;
   untold_losses_.Put(file.inode);
   if (untold_losses_.size() > kMaxUntoldLosses) untold_losses_.PopOldest();
 }
 
 Status WrittenFileSet::TakeLoss(InodeId inode) {
   MutexLock lock(mu_);
-  return untold_losses_.Erase(inode) ? AttributesLost(inode) : Status::Ok();
+  return untold_losses_.Erase(inode) ? LostWhileClosed(inode) : Status::Ok();
 }
 
 Status WrittenFileSet::TakeLosses() {
@@ -78,7 +94,7 @@ Status WrittenFileSet::TakeLosses() {
   if (untold_losses_.empty()) return Status::Ok();
   const InodeId first = untold_losses_.begin()->first;
   untold_losses_.Clear();
-  return AttributesLost(first);
+  return LostWhileClosed(first);
 }
 
 }  // namespace cairn::client

@@ -29,12 +29,16 @@ class WrittenFileSet {
 
   // As the free function. If the file is closed, the loss is kept for TakeLoss.
   void LoseUncommitted(OpenFile& file, uint64_t answered_renewal);
-  // An error, once, if the file lost attributes while no handle was there to be told.
+  // The file's buffered bytes are about to be dropped. The loss is kept in the same way.
+  void NoteBytesLost(OpenFile& file);
+  // An error, once, if the file lost changes while no handle was there to be told.
   Status TakeLoss(InodeId inode);
   // The same for all files.
   Status TakeLosses();
 
  private:
+  void KeepLossIfClosed(const OpenFile& file) CAIRN_REQUIRES(mu_, file.mu);
+
   Mutex mu_;
   std::unordered_map<InodeId, FilePtr> by_inode_ CAIRN_GUARDED_BY(mu_);
   Lru<InodeId> untold_losses_ CAIRN_GUARDED_BY(mu_);

@@ -25,7 +25,6 @@ void LeaseReturns::OnRecallReply(Session& session, const proto::RecallReply& rep
   if (held == nullptr || held->number != number) return;  // returned before; a later lease is not meant
   if (!reply.done()) {
     deps_.leases.Progress(inode, session.id, number, reply.dirty_bytes(), deps_.time.now());
-    if (reply.advancing() && held->recalled) deps_.broker.OnFlushAdvancing(session.id);
     return;
   }
   // What the client says, whatever it was asked for: it may have answered an earlier recall, or one of the

@@ -69,7 +69,7 @@ void SessionMessages::Handle(const std::shared_ptr<SessionChannel>& channel, pro
       OnRenew(*session, message.renew());
       break;
     case proto::ClientMessage::kRecallReply:
-      if (!message.recall_reply().done()) deps_.courtesy.OnStillFlushing(*session, InodeId(message.recall_reply().inode()));
+      if (!message.recall_reply().done()) deps_.courtesy.OnStillFlushing(*session, message.recall_reply());
       deps_.lease_returns.OnRecallReply(*session, message.recall_reply());
       break;
     case proto::ClientMessage::kGoodbye:

@@ -198,9 +198,15 @@ void Courtesy::Confirm(Session& session) {
   });
 }
 
-void Courtesy::OnStillFlushing(const Session& session, InodeId inode) {
-  if (session.may_lapse && deps_.leases.Writer(inode) == session.id && LacksQuorum(inode))
+void Courtesy::OnStillFlushing(const Session& session, const proto::RecallReply& report) {
+  const InodeId inode(report.inode());
+  const HeldLease* held = deps_.leases.Find(inode, session.id);
+  if (held == nullptr || !held->recalled || held->number != Epoch(report.number())) return;
+  if (session.may_lapse && held->mode == LeaseMode::kWrite && LacksQuorum(inode)) {
     deps_.leases.ExtendRecalls(session.id, deps_.time.now());
+  } else if (report.advancing()) {
+    deps_.broker.OnFlushAdvancing(session.id);
+  }
 }
 
 bool Courtesy::LacksQuorum(InodeId inode) const {

@@ -67,9 +67,10 @@ class Courtesy {
   void Revalidate(Session& session, const proto::Hello& hello, proto::HelloReply* reply);
   void Confirm(Session& session);
 
-  // The holder of a recalled lease is still flushing. While too few servers are up for that, its recalls are
-  // extended: nobody could recover the file either.
-  void OnStillFlushing(const Session& session, InodeId inode);
+  // The holder of a recalled lease is still flushing. Its recalls are extended while it advances, and while
+  // too few servers are up: nobody could recover the file either. Waiters get more time only in the first
+  // case.
+  void OnStillFlushing(const Session& session, const proto::RecallReply& report);
 
   // Retries the revocations that had to wait.
   void Tick();
