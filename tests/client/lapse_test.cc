@@ -2,7 +2,9 @@
 #include <gtest/gtest.h>
 
 #include <chrono>
+#include <future>
 #include <memory>
+#include <vector>
 
 #include "client/session/wait_limit.h"
 #include "tests/client/client_fixture.h"
@@ -58,6 +60,56 @@ TEST_P(LostAttributesTest, AreNotReportedOnceCommitted) {
 INSTANTIATE_TEST_SUITE_P(SizeModeAndTime, LostAttributesTest,
                          ::testing::Values(SetAttributes{.size = 4096}, SetAttributes{.mode = 0755},
                                            SetAttributes{.mtime = TimeSpec{5, 0}}));
+
+// Plays the handshake itself, so that locks can be decided between a Hello and its reply.
+class RevokedDelegationTest : public ClientTest, public SessionObserver {
+ protected:
+  ResumeClaims Claims(bool) override { return {}; }
+  void OnReply(const proto::Request& request, const proto::Reply& reply, bool) override {
+    if (request.has_lock() && request.lock().lock().type() == proto::LOCK_UNLOCK)
+      unlocked_.push_back(request.lock().lock().owner());
+    locks_.OnReply(request, reply);
+  }
+  void OnRecall(const proto::Recall&) override {}
+  void OnReconfigured(const proto::Reconfigured&) override {}
+  void OnServers(const google::protobuf::RepeatedPtrField<proto::ServerAddress>&) override {}
+  void OnResumed(const proto::HelloReply&, bool, bool) override {}
+  void OnSessionLost() override {}
+  void TearDown() override { session_.Stop(false); }
+
+  // Each owner has a handle and a byte of its own number.
+  void Lock(uint64_t owner, LockKind kind) {
+    const auto done = std::make_shared<std::promise<Status>>();
+    std::future<Status> outcome = done->get_future();
+    const LockRequest request{
+        .handle = static_cast<Handle>(owner), .kind = kind, .owner = owner, .start = owner, .end = owner};
+    locks_.Run(locks_.Begin(inode_, request, [done](const Status& status) { done->set_value(status); }));
+    ASSERT_TRUE(outcome.get().ok());
+  }
+
+  const InodeId inode_{master.AddFile(kRoot.value(), "f")};
+  const std::unique_ptr<MasterConnector> connector_ = master.Connector();
+  std::vector<Handle> lost_;
+  std::vector<uint64_t> unlocked_;
+  Session session_{{.masters = {"fake:1"}}, connector_.get(), this, &clock};
+  LockClient locks_{&session_, 20'000, [this](Handle handle) { lost_.push_back(handle); }, nullptr, 0};
+};
+
+TEST_F(RevokedDelegationTest, LocksTakenSinceTheHelloAreLostAndThoseReleasedAreReleasedAtTheMaster) {
+  ASSERT_TRUE(session_.Start().ok());
+  Lock(1, LockKind::kExclusive);
+  Lock(2, LockKind::kExclusive);
+  proto::Hello hello;
+  locks_.Claims(&hello);
+  Lock(2, LockKind::kUnlock);
+  Lock(3, LockKind::kExclusive);
+  proto::HelloReply reply;
+  *reply.mutable_lost_delegations() = hello.delegated_locks();
+  locks_.OnResumed(reply, false);
+  Lock(4, LockKind::kExclusive);  // answered after the releases
+  EXPECT_EQ(lost_, std::vector{static_cast<Handle>(3)});
+  EXPECT_EQ(unlocked_, (std::vector<uint64_t>{2, 3}));
+}
 
 TEST(UncommittedAttributes, AHoleThatWritesHaveFilledIsNotAtRisk) {
   UncommittedAttributes attributes;
