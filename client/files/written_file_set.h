@@ -37,7 +37,7 @@ class WrittenFileSet {
   Status TakeLosses();
 
  private:
-  void KeepLossIfClosed(const OpenFile& file) CAIRN_REQUIRES(mu_, file.mu);
+  void KeepLossIfClosed(const OpenFile& file) CAIRN_REQUIRES(mu_) CAIRN_REQUIRES(file.mu);
 
   Mutex mu_;
   std::unordered_map<InodeId, FilePtr> by_inode_ CAIRN_GUARDED_BY(mu_);
