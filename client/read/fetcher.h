@@ -75,6 +75,7 @@ class Fetcher {
   // says so.
   using Turn = net::TransferWindow::Slot;
   bool HasRoom() const { return servers_.read_window().HasRoom(); }
+  int64_t delivered_ns() const { return servers_.read_window().delivered_ns(); }
   Turn TryAdmit(uint64_t bytes) const { return servers_.read_window().TryAdmit(bytes, read_monitor_.Now()); }
   Turn Admit(uint64_t bytes, const std::function<bool()>& leave) const CAIRN_EXCLUDES(ReadRole::kLock)
       CAIRN_EXCLUDES(FileRole::kLock);

@@ -74,7 +74,7 @@ Result<size_t> FileReader::Read(uint64_t offset, std::span<std::byte> buffer) {
   ReadDeadline deadline(options_.read_timeout_ms, monitor_.Now());
   for (;;) {
     // First, because the stamp to ask for may change during the wait.
-    CAIRN_ASSIGN_OR_RETURN(Fetcher::Turn turn, AwaitTurn(offset, buffer.size()));
+    CAIRN_ASSIGN_OR_RETURN(Fetcher::Turn turn, AwaitTurn(offset, buffer.size(), deadline));
     CAIRN_RETURN_IF_ERROR(lease_.CheckReadable());
     if (offset >= shape_.size()) return size_t{0};
     const size_t n = std::min<uint64_t>(buffer.size(), shape_.size() - offset);
@@ -94,7 +94,7 @@ Result<size_t> FileReader::Read(uint64_t offset, std::span<std::byte> buffer) {
   }
 }
 
-Result<Fetcher::Turn> FileReader::AwaitTurn(uint64_t offset, uint64_t length) {
+Result<Fetcher::Turn> FileReader::AwaitTurn(uint64_t offset, uint64_t length, ReadDeadline& deadline) {
   length = std::min(length, shape_.size() - std::min(offset, shape_.size()));
   if (length <= kSmallFetchBytes || prefetcher_.Overlaps(offset, offset + length)) return Fetcher::Turn();
   if (Fetcher::Turn turn = fetcher_.TryAdmit(length)) return turn;
@@ -102,7 +102,8 @@ Result<Fetcher::Turn> FileReader::AwaitTurn(uint64_t offset, uint64_t length) {
   bool interrupted = false;
   const auto leave = [&] {
     interrupted = monitor_.waiter().Interrupted();
-    return interrupted || expedited_ != 0;
+    // A read that is out of time still asks once: its own replicas may be up.
+    return deadline.ExpiredInLine(monitor_.Now(), fetcher_.delivered_ns()) || interrupted || expedited_ != 0;
   };
   Fetcher::Turn turn = monitor_.Unlocked([&] { return fetcher_.Admit(length, leave); });
   if (interrupted) return Interruption("other reads");

@@ -36,7 +36,8 @@ class FileReader {
 
  private:
   // Waits for room in the read window. Null if the read needs none.
-  Result<Fetcher::Turn> AwaitTurn(uint64_t offset, uint64_t length) CAIRN_REQUIRES(FileRole::kLock);
+  Result<Fetcher::Turn> AwaitTurn(uint64_t offset, uint64_t length, ReadDeadline& deadline)
+      CAIRN_REQUIRES(FileRole::kLock);
   Status ReadOnce(uint64_t offset, std::span<std::byte> buffer, Fetcher::Turn turn, ReadDeadline& deadline)
       CAIRN_REQUIRES(FileRole::kLock);
   Status PlanChunk(uint64_t offset, std::span<std::byte> out, std::vector<ReadPart>* parts)

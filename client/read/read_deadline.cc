@@ -40,6 +40,16 @@ void ReadDeadline::OnProgress(int64_t asked_ns, int64_t progress_ns) {
     since_ns_ = std::max(since_ns_, progress_ns);
 }
 
+bool ReadDeadline::ExpiredInLine(int64_t now_ns, int64_t delivered_ns) {
+  if (delivered_ns > line_moved_ns_) {
+    since_ns_ = std::min(now_ns, since_ns_ + delivered_ns - std::exchange(line_moved_ns_, delivered_ns));
+  }
+  attempt_ns_ = 0;
+  const bool expired = Expired(now_ns);
+  attempt_ns_ = now_ns;
+  return expired;
+}
+
 bool ReadDeadline::Expired(int64_t now_ns) {
   const int64_t gap_ns = now_ns - std::exchange(polled_ns_, now_ns);
   if (gap_ns >= kUnwatchedNanos) since_ns_ = std::min(now_ns, since_ns_ + gap_ns);
@@ -62,6 +72,8 @@ std::optional<int64_t> ReadDeadline::NextAttempt(StatusCode code, int64_t now_ns
   }
   attempt_ns_ = polled_ns_ = std::min(
       end_ns, now_ns + std::clamp(waited_ns / kWaitedPerPause, kFirstReadRetryNanos, kLastReadRetryNanos));
+  line_moved_ns_ = polled_ns_;
+  retried_ = true;
   return polled_ns_;
 }
 

@@ -27,10 +27,12 @@ class ReadDeadline {
   void OnProgress(int64_t asked_ns, int64_t progress_ns);
   // A part of the read has arrived. In a retry that is no progress: the same part arrived before.
   void OnDelivered(int64_t now_ns) {
-    if (attempt_ns_ == 0) since_ns_ = now_ns;
+    if (!retried_) since_ns_ = now_ns;
   }
-  // To be polled while waiting for replicas. Long gaps between polls do not count: the read waited for its
-  // turn or for the master, or the process was stopped.
+  // To be polled while waiting for room in the read window. Only the time since its last delivery counts.
+  bool ExpiredInLine(int64_t now_ns, int64_t delivered_ns);
+  // To be polled while waiting for replicas. Long gaps between polls do not count: the read waited for the
+  // master, or the process was stopped.
   bool Expired(int64_t now_ns);
   // Every replica refused the present attempt, whatever its status says.
   void OnRefused() { refused_ = true; }
@@ -41,7 +43,9 @@ class ReadDeadline {
   const int64_t limit_ns_;
   int64_t since_ns_;
   int64_t polled_ns_;
-  int64_t attempt_ns_ = 0;  // start of the latest retry
+  int64_t attempt_ns_ = 0;  // end of the latest pause or wait in line
+  int64_t line_moved_ns_ = since_ns_;
+  bool retried_ = false;
   bool refused_ = false;
   std::optional<int64_t> refused_since_ns_;
 };

@@ -42,6 +42,7 @@ struct TransferWindow::State {
     const Entry& entry = ended.mapped();
     if (entry.counted) counted_bytes -= entry.bytes;
     if (delivered_ns) rate.OnDelivered(entry.start, entry.bytes, *delivered_ns);
+    last_delivered_ns = delivered_ns.value_or(last_delivered_ns);
     WakeFirst();
   }
 
@@ -81,6 +82,7 @@ struct TransferWindow::State {
   std::list<InLine*> line CAIRN_GUARDED_BY(mu);  // one per blocked thread
   uint64_t counted_bytes CAIRN_GUARDED_BY(mu) = 0;
   uint64_t admitted_bytes CAIRN_GUARDED_BY(mu) = 0;
+  int64_t last_delivered_ns CAIRN_GUARDED_BY(mu) = 0;
   uint64_t next_id CAIRN_GUARDED_BY(mu) = 0;
 };
 
@@ -134,6 +136,11 @@ TransferWindow::Slot TransferWindow::Begin(ServerId server, uint64_t bytes, int6
 bool TransferWindow::Idle(int64_t now_ns, const Progress& progress) const {
   const MutexLock lock(state_->mu);
   return state_->Idle(now_ns, progress);
+}
+
+int64_t TransferWindow::delivered_ns() const {
+  const MutexLock lock(state_->mu);
+  return state_->last_delivered_ns;
 }
 
 }  // namespace cairn::net

@@ -66,6 +66,8 @@ class TransferWindow {
   Slot Begin(ServerId server, uint64_t bytes, int64_t now_ns);
   // Whether nothing in flight has advanced for kIdleNanos.
   bool Idle(int64_t now_ns, const Progress& progress) const;
+  // When a transfer was last delivered; 0: never.
+  int64_t delivered_ns() const;
 
  private:
   const std::shared_ptr<State> state_;

@@ -401,9 +401,17 @@ TEST(ReadDeadline, AHardMountWaitsForAbsentReplicasButNotForDamagedOnes) {
   EXPECT_FALSE(deadline.NextAttempt(StatusCode::kCorrupt, now + ReadDeadline::kRefusalNanos));
 }
 
+TEST(ReadDeadline, TimeInLineCountsFromTheLastDelivery) {
+  ReadDeadline deadline(2000, 0);
+  int64_t now = 0;
+  while (!deadline.ExpiredInLine(now, std::min(now, 30 * kNanosPerSecond))) now += 50 * kNanosPerMilli;
+  EXPECT_EQ(now, 32 * kNanosPerSecond);
+  EXPECT_FALSE(deadline.Expired(now)) << "its own replicas are still asked";
+}
+
 TEST(ReadDeadline, OnlyWatchedTimeWithoutProgressCounts) {
   ReadDeadline deadline(2000, 0);
-  int64_t now = 60 * kNanosPerSecond;  // stopped, or in line
+  int64_t now = 60 * kNanosPerSecond;  // the process was stopped
   const auto expiry = [&] {
     while (!deadline.Expired(now)) now += 50 * kNanosPerMilli;
     return now / kNanosPerSecond;
