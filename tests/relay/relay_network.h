@@ -2,7 +2,8 @@
 // simulated time. A writer streams mutations of one chunk and counts each as done at two confirmations. A
 // server fails the test if it gets them out of order or with the wrong bytes.
 //
-// Node 0 is the client; the others are servers 1 to 3.
+// Node 0 is the client; the others are servers 1 to 3. The writer never resends, so a test must stay within
+// the limits of the gates.
 //
 // Thread-safety: none.
 #pragma once

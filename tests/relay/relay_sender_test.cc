@@ -49,7 +49,7 @@ TEST(RelaySenderTest, AFrozenRelayIsReplacedAndCatchesUpLater) {
   for (int64_t at_ms = 500; at_ms < 560; at_ms += 3) {
     RelayNetwork network;
     network.RunAfter(at_ms, [&] { network.Freeze(1, 5000); });
-    EXPECT_LT(network.Stream(100, {kLarge}).longest_pause_ms, 400) << at_ms;
+    EXPECT_LT(network.Stream(70, {kLarge}).longest_pause_ms, 400) << at_ms;
   }
 }
 
