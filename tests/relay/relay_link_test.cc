@@ -36,6 +36,7 @@ class RelayLinkTest : public ::testing::Test {
     EXPECT_TRUE(WaitUntil([&] { return Stat("bytes_relayed") >= underway; }, 30'000, 5));
     machines_->Signal("cs2", signal);
     EXPECT_EQ(written.get(), 0);
+    ExpectSentOnce("with signal " + std::to_string(signal));
   }
 
   const std::string content_ = Pattern(1, 24u << 20);
@@ -71,7 +72,6 @@ TEST_F(RelayLinkTest, AFrozenOrKilledRelayCausesNoError) {
   machines_->Signal("cs2", SIGCONT);
   ASSERT_EQ(machines_->WaitHealthy(60'000), "");
   WriteAndStrike(mount_ + "/killed", SIGKILL);
-  EXPECT_GT(Stat("relay_fallbacks"), 0u);
   const std::string reader = machines_->Mount("m2");
   for (const char* name : {"/frozen", "/killed"}) EXPECT_TRUE(ReadFile(reader + name) == content_) << name;
 }
