@@ -65,6 +65,7 @@ CallerWatch::Fate CallerWatch::Inspect(pid_t thread, pid_t* process) {
     if (status.empty()) return kill(*process, 0) != 0 && errno == ESRCH ? Fate::kKilled : Fate::kAlive;
   }
   if (FatalSignalIn(status)) return Fate::kKilled;
+  if (status.starts_with("Name:\tumount\n")) return Fate::kUnmounting;
   return IsExiting(status) ? Fate::kExiting : Fate::kAlive;
 }
 

@@ -22,6 +22,7 @@ class CallerWatch {
     kAlive,    // or unknown
     kExiting,  // of its own accord; it takes no more signals
     kKilled,
+    kUnmounting,  // umount(8), which examines the mount point first and goes on if that fails
   };
 
   Fate Check(pid_t thread, int64_t now_ns);

@@ -120,6 +120,9 @@ void ExtendInit(iovec& body) {
   const size_t size = std::min(body.iov_len, sizeof answer);
   std::memcpy(&answer, body.iov_base, size);
   answer.flags |= offered.flags & FUSE_HANDLE_KILLPRIV_V2;
+  // libfuse 3.14 accepts this option but does not pass it on. Without it the lookups in a directory queue
+  // for a lock, where they cannot be killed and their timeouts add up.
+  answer.flags |= offered.flags & FUSE_PARALLEL_DIROPS;
   if ((offered.flags & FUSE_INIT_EXT) != 0 && (offered.flags2 & kDirectIoAllowMmap) != 0) {
     answer.flags |= FUSE_INIT_EXT;
     answer.flags2 |= kDirectIoAllowMmap;

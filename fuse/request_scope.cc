@@ -1,5 +1,7 @@
 #include "fuse/request_scope.h"
 
+#include <string_view>
+
 #include "fuse/file_system.h"
 #include "fuse/interruption.h"
 #include "fuse/kernel_protocol.h"
@@ -67,6 +69,10 @@ bool RequestScope::Interrupted() const {
   const CallerWatch::Fate fate = fs_.callers().Check(request_.thread, now);
   // In a healthy cluster, even a killed process's last writes are confirmed before it is gone.
   if (fate == CallerWatch::Fate::kKilled) return waited_ns >= kKilledCallerNanos;
+  if (fate == CallerWatch::Fate::kUnmounting) {
+    const std::string_view operation = request_.operation;
+    return waited_ns >= kNanosPerSecond && (operation == "GetAttr" || operation == "StatFs");
+  }
   return fate == CallerWatch::Fate::kExiting && waited_ns >= kUnobservedCloseNanos;
 }
 

@@ -118,6 +118,18 @@ TEST(MountOutage, AHardMountEndsAfterItsKilledWriter) {
   for (const char* server : {"cs1", "cs2"}) cluster->Signal(server, SIGCONT);
 }
 
+TEST(MountOutage, UmountNeedsNoMaster) {
+  if (geteuid() != 0) GTEST_SKIP() << "only root runs umount";
+  const auto cluster = LocalCluster::Start({.mount = false});
+  ASSERT_NE(cluster, nullptr);
+  const std::string mount = cluster->AddMount("hard,write_timeout_ms=500");
+  ASSERT_EQ(cluster->Cairn({"mkdir", "/new"}).exit_code, 0);  // recalls the root's attributes
+  cluster->Signal("master", SIGSTOP);
+  const RunResult unmounted = RunProgram({"umount", mount}, {}, 30);
+  EXPECT_EQ(unmounted.exit_code, 0) << unmounted.Both();
+  cluster->Signal("master", SIGCONT);
+}
+
 TEST(MountOutage, ABackgroundMountCoversItsDirectoryUntilTheMasterComes) {
   const auto cluster = LocalCluster::Start({.mount = false});
   ASSERT_NE(cluster, nullptr);
