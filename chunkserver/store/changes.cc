@@ -65,13 +65,6 @@ Status Validate(const wire::MutateRequest& request, std::span<const std::byte> d
   return invalid("unknown kind");
 }
 
-// Index files that were replaced may hold the room that a delete needs. They are looked for without the write lock.
-Status RetryWithoutOldFiles(Index* index, const auto& change) {
-  if (Status status = change(); status.code() != StatusCode::kNoSpace) return status;
-  index->RemoveOldFiles();
-  return change();
-}
-
 }  // namespace
 
 Status LogChunkStore::CheckWritable() const { return health_.failed() ? health_.failure() : Status::Ok(); }
@@ -110,6 +103,11 @@ Status LogChunkStore::CheckRoom(uint64_t bytes) {
     room_left_bytes_ = std::max<int64_t>(margin / 4, static_cast<int64_t>(bytes));
   }
   return Status::Ok();
+}
+
+void LogChunkStore::MakeRoomToDelete() {
+  const auto space = env_->Space(options_.directory);
+  if (space.ok() && space->free_bytes < checkpoint_memory_bytes_ + checkpoint_slack_bytes_ + room_to_move_bytes_) index_->RemoveOldFiles();
 }
 
 Status LogChunkStore::CheckRoomToDelete(uint64_t leave_bytes) {
@@ -195,9 +193,9 @@ ReplicaInfo LogChunkStore::InfoOf(ChunkId chunk, const ChunkEntry& entry) const 
 Status LogChunkStore::Mutate(const wire::MutateRequest& request, std::span<const std::byte> data,
                              ReplicaInfo* info) {
   CAIRN_RETURN_IF_ERROR(Validate(request, data));
+  if (request.mutation.kind != MutationKind::kWrite) MakeRoomToDelete();
   const auto attempt = [&] { return TryMutate(request, data, info); };
   if (Status status = attempt(); status.code() != StatusCode::kNoSpace) return status;
-  if (request.mutation.kind != MutationKind::kWrite) index_->RemoveOldFiles();
   return RetryWithRoom(attempt);
 }
 
@@ -328,13 +326,13 @@ void LogChunkStore::SealAll(std::span<const wire::SealItem> items, std::span<wir
 }
 
 Status LogChunkStore::PrepareDelete(ChunkId chunk, Epoch epoch, ReplicaInfo* info) {
-  const Check check = [&](const ReplicaState& state) {
+  MakeRoomToDelete();
+  return ChangeState(chunk, Unknown::kCreate, info, [&](const ReplicaState& state) {
     const Verdict verdict = CheckPrepareDelete(state, epoch);
     if (verdict.action != Action::kApply) return verdict;
     const Status room = CheckRoomToDelete(room_to_move_bytes_);
     return room.ok() ? verdict : Verdict{.action = Action::kRefuse, .status = room};
-  };
-  return RetryWithoutOldFiles(index_.get(), [&] { return ChangeState(chunk, Unknown::kCreate, info, check); });
+  });
 }
 
 Status LogChunkStore::AbortDelete(ChunkId chunk, Epoch epoch, ReplicaInfo* info) {
@@ -343,25 +341,24 @@ Status LogChunkStore::AbortDelete(ChunkId chunk, Epoch epoch, ReplicaInfo* info)
 }
 
 Status LogChunkStore::Erase(ChunkId chunk, Epoch epoch, bool quarantine) {
-  return RetryWithoutOldFiles(index_.get(), [&]() -> Status {
-    CAIRN_ASSIGN_OR_RETURN(const auto lock, LockUnlessHung());
-    CAIRN_RETURN_IF_ERROR(CheckWritable());
-    CAIRN_ASSIGN_OR_RETURN(Present present, Load(chunk));
-    if (!present.visible) return Status::Ok();  // done before
-    const Verdict verdict = CheckErase(present.state, epoch);
-    if (verdict.action == Action::kRefuse) return verdict.status;
-    // Prepared deletes must leave room for the erasures, which are what makes something dead.
-    CAIRN_RETURN_IF_ERROR(CheckRoomToDelete(room_to_move_bytes_ / 2));
-    DropShadow(chunk);
-    CAIRN_ASSIGN_OR_RETURN(Record record, NewRecord(RecordType::kErase, chunk, present));
-    if (quarantine) {
-      record.state.sync_base.reset();
-      record.quarantine_until = env_->WallSeconds() + std::max<uint64_t>(options_.quarantine_seconds, 1);
-    } else {
-      record.state = verdict.next;
-    }
-    return Commit(&record, {});
-  });
+  MakeRoomToDelete();
+  CAIRN_ASSIGN_OR_RETURN(const auto lock, LockUnlessHung());
+  CAIRN_RETURN_IF_ERROR(CheckWritable());
+  CAIRN_ASSIGN_OR_RETURN(Present present, Load(chunk));
+  if (!present.visible) return Status::Ok();  // done before
+  const Verdict verdict = CheckErase(present.state, epoch);
+  if (verdict.action == Action::kRefuse) return verdict.status;
+  // Prepared deletes must leave room for the erasures, which are what makes something dead.
+  CAIRN_RETURN_IF_ERROR(CheckRoomToDelete(room_to_move_bytes_ / 2));
+  DropShadow(chunk);
+  CAIRN_ASSIGN_OR_RETURN(Record record, NewRecord(RecordType::kErase, chunk, present));
+  if (quarantine) {
+    record.state.sync_base.reset();
+    record.quarantine_until = env_->WallSeconds() + std::max<uint64_t>(options_.quarantine_seconds, 1);
+  } else {
+    record.state = verdict.next;
+  }
+  return Commit(&record, {});
 }
 
 Status LogChunkStore::MarkDamagedLocked(ChunkId chunk, const Present& present, Damage damage) {

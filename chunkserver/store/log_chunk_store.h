@@ -176,6 +176,8 @@ class LogChunkStore final : public ChunkStore, private BlockReader {
   // Takes mu_; kUnavailable when its holder is stuck on a hung disk.
   Result<std::unique_lock<WriteLock>> LockUnlessHung() const;
   Status TryMutate(const wire::MutateRequest& request, std::span<const std::byte> data, replication::ReplicaInfo* info);
+  // On a full disk, removes index files that were replaced. That lists all of them, so mu_ is not held.
+  void MakeRoomToDelete();
   // Repeats a write that failed with kNoSpace for as long as reclaiming makes progress. No lock is held.
   Status RetryWithRoom(const std::function<Status()>& write);
 

@@ -10,6 +10,14 @@
 namespace cairn::chunkserver {
 namespace {
 
+// Or the checkpoint of a hung disk would block those of the others.
+TEST(IndexDbTest, EachIndexAddsBackgroundThreads) {
+  const master::TempDir dir;
+  std::vector<std::unique_ptr<IndexDb>> open;
+  for (const char* name : {"a", "b", "c", "d"}) open.push_back(*IndexDb::Open(dir.Sub(name), 1 << 20, /*create=*/true));
+  for (const auto pool : {rocksdb::Env::HIGH, rocksdb::Env::LOW}) EXPECT_GE(rocksdb::Env::Default()->GetBackgroundThreads(pool), 4);
+}
+
 TEST(IndexDbTest, TheKeyBeforeIsFoundAmongWhatIsGatheredAndWhatIsStored) {
   const master::TempDir dir;
   const auto db = IndexDb::Open(dir.Sub("index"), 1 << 20, /*create=*/true);
