@@ -12,7 +12,10 @@ namespace {
 
 constexpr size_t kShortTaskBytes = size_t{64} << 10;  // smaller writes only reach the page cache
 constexpr int64_t kShortTaskNanos = kNanosPerMilli;
-constexpr int kProbationTasks = 16;
+// A disk counts as slow while more than a fifth of its short tasks are. A single one may just have been
+// preempted.
+constexpr int kSlowTaskPenalty = 4;
+constexpr int kSlowDiskPenalty = 3 * kSlowTaskPenalty;
 
 }  // namespace
 
@@ -54,7 +57,8 @@ bool DiskQueue::Submit(Task task, const Volunteer& volunteer) {
 }
 
 bool DiskQueue::NextIsShort() const {
-  return probation_ == 0 && !waiting_.empty() && waiting_.begin()->second.front().bytes < kShortTaskBytes;
+  return penalty_ < kSlowDiskPenalty && !waiting_.empty() &&
+         waiting_.begin()->second.front().bytes < kShortTaskBytes;
 }
 
 void DiskQueue::RunShortTasks() {
@@ -94,7 +98,9 @@ void DiskQueue::RunNext() {
   const bool quick = SystemClock::Get()->NowNanos() - began_ns < kShortTaskNanos;
   mu_.lock();
   waiting_.Touch(task.connection);
-  if (task.bytes < kShortTaskBytes) probation_ = quick ? std::max(0, probation_ - 1) : kProbationTasks;
+  if (task.bytes < kShortTaskBytes) {
+    penalty_ = std::clamp(penalty_ + (quick ? -1 : kSlowTaskPenalty), 0, 2 * kSlowDiskPenalty);
+  }
   Retire(task);
 }
 

@@ -76,7 +76,7 @@ class DiskQueue {
   std::vector<std::function<void()>> room_waiters_ CAIRN_GUARDED_BY(mu_);
   size_t requests_ CAIRN_GUARDED_BY(mu_) = 0;
   size_t bytes_ CAIRN_GUARDED_BY(mu_) = 0;
-  int probation_ CAIRN_GUARDED_BY(mu_) = 0;  // tasks that must be quick before volunteers are asked again
+  int penalty_ CAIRN_GUARDED_BY(mu_) = 0;  // for short tasks that were slow
   Runner runner_ CAIRN_GUARDED_BY(mu_) = Runner::kNobody;
   bool stopping_ CAIRN_GUARDED_BY(mu_) = false;
   std::thread thread_;
