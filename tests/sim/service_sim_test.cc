@@ -113,7 +113,8 @@ TEST_F(ServiceSimulator, AServerForgetsWhatItConfirmedToAWriterThatIsGone) {
 
 TEST_F(ServiceSimulator, AdministratorsAndApplicationsChangeWhatIsInUse) {
   Sums sums = Run(Focus::kAdministrators, 200);
-  for (const char* path : {"a file was replaced by a rename", "a file was truncated by its writer", "a file was truncated with its lease", "a write was truncated away"})
+  for (const char* path : {"a file was replaced by a rename", "a file was truncated by its writer", "a file was truncated with its lease",
+                           "a file was shortened with its lease", "a write was truncated away"})
     EXPECT_GT(sums.marks[path], 0u) << path;
   for (const char* fault : {"a disk lost", "a policy changed", "a server drained", "a server lost for good"}) EXPECT_GT(sums.faults[fault], 0u) << fault;
 }
