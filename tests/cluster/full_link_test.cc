@@ -73,7 +73,7 @@ TEST_F(FullLink, RepairCopiesEachByteOnceAndKeepsTheQueueShort) {
     EXPECT_TRUE(WaitUntil([&] { return link.received_bytes() >= kFiles * kFileBytes; }, 120'000, 200));
     EXPECT_EQ(machines_->WaitHealthy(120'000), "");
   };
-  EXPECT_LE(LongestQueue("cs3", repair), 4u << 20);
+  EXPECT_LE(LongestQueue("cs3", repair), 2400u << 10) << "two pieces and their packet headers";
   EXPECT_LE(link.received_bytes(), kFiles * kFileBytes * 11 / 10);
 }
 
