@@ -33,7 +33,8 @@ RelaySender::Route RelaySender::Send(std::span<const ServerId> members, const ne
     route.members.push_back(member);
     if (chooser_.silent(member)) Probe(member);
   }
-  const ServerId relay = route.members.size() < 2 ? ServerId{} : chooser_.Choose(route.members, Now());
+  if (route.members.size() < 2 || fan_out_.FansOut(payload.size(), Now())) return {};
+  const ServerId relay = chooser_.Choose(route.members, Now());
   if (!relay) return {};
   route.token = {ports_.token_prefix, ++last_number_};
   const auto expect = net::SharedBytes::Own(wire::Encode(wire::ExpectRequest{route.token}));
@@ -182,8 +183,11 @@ void RelaySender::OnReceipt(const Reply& reply) {
   if (EndWait(delivery.waits, reply.server) && reply.status.ok()) {
     const int64_t now = Now();
     receipts_[{delivery.relay, reply.server}] = {delivery.number, now};
-    if (!std::exchange(delivery.forwarded, true))
+    if (!std::exchange(delivery.forwarded, true)) {
       chooser_.OnRelayed(delivery.relay, now - delivery.sent_ns, now);
+      const int64_t accepted_ns = delivery.accepted_ns == 0 ? now : delivery.accepted_ns;
+      fan_out_.OnRelayed(accepted_ns - delivery.sent_ns, now - accepted_ns);
+    }
   }
   Keep(std::move(delivery));
 }

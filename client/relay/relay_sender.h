@@ -22,6 +22,7 @@
 #include <vector>
 
 #include "client/io/server_caller.h"
+#include "client/relay/fan_out_switch.h"
 #include "client/relay/relay_chooser.h"
 #include "client/relay/stall_detector.h"
 #include "common/mutex.h"
@@ -113,6 +114,7 @@ class RelaySender : public std::enable_shared_from_this<RelaySender> {
 
   Mutex mu_;
   RelayChooser chooser_ CAIRN_GUARDED_BY(mu_);
+  FanOutSwitch fan_out_ CAIRN_GUARDED_BY(mu_);
   StallDetector stalls_ CAIRN_GUARDED_BY(mu_);
   std::map<Uuid, Delivery> deliveries_ CAIRN_GUARDED_BY(mu_);
   std::map<std::pair<ServerId, ServerId>, Receipt> receipts_

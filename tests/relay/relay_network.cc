@@ -104,7 +104,7 @@ void RelayNetwork::Request(uint32_t from, uint32_t to, MessageType type, SharedB
   sender.sent_bytes += bytes;
   const int64_t start_ns = std::max(Now(), sender.out_free_ns);
   const int64_t delay_ns = sender.delay_ms * kNanosPerMilli;
-  sender.out_free_ns = start_ns + bytes * 8000 / sender.mbit;
+  sender.out_free_ns = start_ns + bytes * 8000 / std::min(sender.mbit, sender.out_mbit);
   receiver.in_free_ns = std::max(Now(), receiver.in_free_ns) + bytes * 8000 / receiver.mbit;
   const int64_t end_ns = std::max(sender.out_free_ns, receiver.in_free_ns) + delay_ns;
   if (from == 0) receiver.from_client.push_back({Now(), start_ns + delay_ns, end_ns});

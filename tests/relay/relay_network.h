@@ -25,6 +25,7 @@ class RelayNetwork final : public client::Transport, public client::Executor {
  public:
   struct Node {
     int64_t mbit = 10'000;           // in each direction
+    int64_t out_mbit = 10'000;       // a further limit on what it sends
     int64_t delay_ms = 0;            // in a queue that others have filled
     std::set<uint32_t> unreachable;  // what it sends there vanishes
     uint64_t sent_bytes = 0;

@@ -20,6 +20,15 @@ TEST(RelaySenderTest, FillsTheLinkWhenServersAreNoFasterThanTheClient) {
   EXPECT_LT(result.sent_per_byte, 1.01);
 }
 
+TEST(RelaySenderTest, SlowLinksBetweenServersAreUsedOnlyIfThatBeatsFanOut) {
+  // Three relays deliver 1.5 times what one can send; fan-out delivers a third of the client's link.
+  for (const auto& [out_mbit, share] : {std::pair(30, 0.3), std::pair(250, 0.65)}) {
+    RelayNetwork network;
+    for (const uint32_t id : {1, 2, 3}) network.node(id).out_mbit = out_mbit;
+    EXPECT_GT(network.Stream(1000, {4 * kBulk}).link_share, share) << out_mbit;
+  }
+}
+
 TEST(RelaySenderTest, SmallWritesFanOut) {
   RelayNetwork network;
   network.Stream(20, {client::RelaySender::kMinBytes - 1});
