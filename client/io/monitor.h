@@ -13,11 +13,13 @@
 #pragma once
 
 #include <algorithm>
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <string>
 #include <utility>
 
+#include "client/client.h"
 #include "client/interrupt.h"
 #include "client/io/executor.h"
 #include "client/io/waiter.h"
@@ -89,11 +91,13 @@ class Monitor {
     return work();
   }
   // Runs `work` in the background without the lock, unless shut down. Keeps the owner alive meanwhile.
+  // Shutdown interrupts its waits, which may have no time limit.
   template <typename Work>
   void Run(Work work) CAIRN_REQUIRES(Role::kLock) {
     if (shut_down_) return;
     ++busy_;
     executor_.Run([self = Pin(this), work = std::move(work)] {
+      const InterruptScope scope([monitor = self.get()] { return monitor->shut_down_.load(); });
       work();
       const Lock lock(*self);
       --self->busy_;
@@ -150,7 +154,7 @@ class Monitor {
 
   Mutex mu_;
   CondVar changed_;
-  bool shut_down_ CAIRN_GUARDED_BY(Role::kLock) = false;
+  std::atomic<bool> shut_down_{false};  // set under the lock
   uint32_t waiters_ CAIRN_GUARDED_BY(Role::kLock) = 0;
   uint64_t busy_ CAIRN_GUARDED_BY(Role::kLock) = 0;
 };

@@ -105,13 +105,13 @@ TEST(MountOutage, AShorterTimeoutEndsCallsThatTheMasterWouldHold) {
 }
 
 TEST(MountOutage, AHardMountEndsAfterItsKilledWriter) {
-  const auto cluster = LocalCluster::Start({.mount = false});
+  const auto cluster = StartWithWriteTimeout(600'000);  // a request for new members stays unanswered
   ASSERT_NE(cluster, nullptr);
   const std::string mount = cluster->AddMount("hard,write_timeout_ms=500");
   ASSERT_EQ(WriteFile(mount + "/file", "content"), 0);
   for (const char* server : {"cs1", "cs2"}) cluster->Signal(server, SIGSTOP);
   const RunResult writer = RunProgram(
-      {"/bin/dd", "if=/dev/zero", "of=" + mount + "/file", "count=1", "conv=notrunc,fsync"}, {}, 2);
+      {"/bin/dd", "if=/dev/zero", "of=" + mount + "/file", "count=1", "conv=notrunc,fsync"}, {}, 4);
   EXPECT_EQ(writer.exit_code, 128 + SIGKILL) << writer.Both();
   EXPECT_EQ(cluster->Cairn({"umount", mount}).exit_code, 0);
   EXPECT_TRUE(WaitUntil([&] { return !Exists(mount + ".pid"); }, 60'000));
