@@ -12,7 +12,7 @@ namespace {
 constexpr int64_t kRelayTickMs = 20;
 // A payload is overdue after this many times what its targets take when they relay.
 constexpr int64_t kOverdueFactor = 8;
-constexpr int64_t kMinOverdueNanos = kNanosPerSecond;
+constexpr int64_t kMinOverdueNanos = 250 * kNanosPerMilli;
 
 bool EndWait(std::vector<StallDetector::Wait>& waits, ServerId target) {
   return std::erase_if(waits, [target](const auto& wait) { return wait.target == target; }) != 0;
