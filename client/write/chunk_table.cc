@@ -1,8 +1,10 @@
 #include "client/write/chunk_table.h"
 
 #include <algorithm>
+#include <bit>
 #include <optional>
 
+#include "common/check.h"
 #include "common/checksum.h"
 
 namespace cairn::client {
@@ -10,6 +12,7 @@ namespace {
 
 // The layout of larger files is asked for when it is needed.
 constexpr size_t kMaxLayoutChunks = 16;
+constexpr size_t kChunksWithoutShortcuts = 16;
 
 int64_t AllocatedChangeOf(const ChunkState& chunk) {
   const bool changed = (chunk.writer != nullptr && !chunk.writer->never_begun()) || chunk.has_unsent();
@@ -25,12 +28,26 @@ int64_t AllocatedChangeOf(const ChunkState& chunk) {
 
 ChunkState& ChunkTable::Ensure(uint64_t index) {
   if (ChunkState* chunk = Find(index)) return *chunk;
+  if (chunks_.size() > kChunksWithoutShortcuts && shortcuts_.size() < 4 * chunks_.size())
+    shortcuts_.assign(std::bit_ceil(8 * chunks_.size()), nullptr);
   return Visit(chunks_.try_emplace(index, layout_.Entry(index), pool_).first->second);
 }
 
 ChunkState* ChunkTable::Find(uint64_t index) {
-  const auto found = chunks_.find(index);
-  return found == chunks_.end() ? nullptr : &Visit(found->second);
+  ChunkState* unused = nullptr;
+  ChunkState*& shortcut = shortcuts_.empty() ? unused : shortcuts_[index & (shortcuts_.size() - 1)];
+  if (shortcut == nullptr || shortcut->index != index) {
+    const auto found = chunks_.find(index);
+    if (found == chunks_.end()) return nullptr;
+    shortcut = &found->second;
+  }
+  return &Visit(*shortcut);
+}
+
+ChunkState& ChunkTable::at(uint64_t index) {
+  ChunkState* chunk = Find(index);
+  CAIRN_CHECK(chunk != nullptr, "the chunk has an entry");
+  return *chunk;
 }
 
 ChunkState* ChunkTable::FindById(ChunkId chunk) {
@@ -41,7 +58,10 @@ ChunkState* ChunkTable::FindById(ChunkId chunk) {
 void ChunkTable::EraseFrom(uint64_t index) {
   (void)AllocatedChange();  // empties recount_; dropped chunks count as zero
   unsynced_.erase(unsynced_.lower_bound(index), unsynced_.end());
-  chunks_.erase(chunks_.lower_bound(index), chunks_.end());
+  if (index == 0) shortcuts_.clear();
+  for (auto it = chunks_.lower_bound(index); it != chunks_.end(); it = chunks_.erase(it)) {
+    if (!shortcuts_.empty()) shortcuts_[it->first & (shortcuts_.size() - 1)] = nullptr;
+  }
   layout_.EraseFrom(index);
 }
 

@@ -30,7 +30,7 @@ class ChunkTable {
   ChunkState* FindById(ChunkId chunk) CAIRN_REQUIRES(FileRole::kLock);
   // Erases their places too. Precondition: their buffered data was dropped.
   void EraseFrom(uint64_t index) CAIRN_REQUIRES(FileRole::kLock);
-  ChunkState& at(uint64_t index) { return Visit(chunks_.at(index)); }
+  ChunkState& at(uint64_t index);
   auto begin() { return chunks_.begin(); }
   auto end() { return chunks_.end(); }
   auto lower_bound(uint64_t index) { return chunks_.lower_bound(index); }
@@ -86,6 +86,9 @@ class ChunkTable {
   LayoutCache& layout_;
 
   std::map<uint64_t, ChunkState> chunks_;
+  // A direct-mapped cache of chunks_, in which a large file's lookup misses the processor's caches at each
+  // level.
+  std::vector<ChunkState*> shortcuts_;
   std::set<uint64_t> active_, buffered_, open_, retaining_, failed_, unsynced_;
   ByNumber unconfirmed_, blocked_;
   size_t pieces_ = 0;

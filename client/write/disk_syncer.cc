@@ -304,10 +304,9 @@ Status DiskSyncer::PrepareRetry(Sync& sync, const FlushRound& ended) {
     if (chunk.writer->below_quorum() || chunk.writer->fenced_by_quorum()) membership_.Reconfigure(chunk);
   }
   // The longer nothing has worked, the rarer the retries.
-  const int64_t until =
-      now + std::clamp((now - sync.progress_ns) / 10, kFlushRetryNanos / 2, kNanosPerSecond);
-  while (monitor_.Now() < until) {
-    if (WaitForDisks(until)) return Interruption("the disks of the write quorum");
+  const int64_t until = now + std::min((now - sync.progress_ns) / 10, kNanosPerSecond);
+  for (bool first = true; first || monitor_.Now() < until; first = false) {
+    if (WaitForDisks(monitor_.Now() + kFlushRetryNanos)) return Interruption("the disks of the write quorum");
     CAIRN_RETURN_IF_ERROR(CheckLease(sync));
     if (AllFinished(sync)) return Status::Ok();
   }

@@ -6,6 +6,12 @@
 #include "client/write/chunk_state.h"
 
 namespace cairn::client {
+namespace {
+
+// Direct writes up to this size may overtake the queue of their file.
+constexpr uint64_t kUrgentWriteBytes = 64u << 10;
+
+}  // namespace
 
 Flusher::Flusher(Transport& transport, FileMonitor& monitor, const FileShape& shape, const LeaseState& lease,
                  ChunkTable& chunks, CommitTracker& commits, WriteTicker& ticker, WriteBuffer& buffer,
@@ -50,7 +56,7 @@ Flusher::FlushGoal Flusher::Begin(Range range) {
     ChunkState* chunk = chunks_.Find(index);
     if (chunk == nullptr) continue;
     buffer_.LogDirty(*chunk, true);
-    chunk->urgent_number = buffer_.last_number();
+    if (range.length <= kUrgentWriteBytes) chunk->urgent_number = buffer_.last_number();
     window_.Pump(*chunk);
   }
   const bool all_logged = chunks.count == 0 || chunks_.buffered().empty();

@@ -121,10 +121,16 @@ bool Sealer::MemberIsCatchingUp(const ChunkState& chunk) const {
   const int64_t now = monitor_.Now();
   // If nobody waits, there is also time for TCP to retransmit.
   const bool awaited = lease_.closing() || chunk.has_unsent();
-  const int64_t since_ns = now - (awaited ? 1 : 3) * options_.seal_grace_ms * kNanosPerMilli;
+  // Behind a deep queue the quorum's answers were late too.
+  int64_t quorum_took_ns = 0;
+  for (const ServerId carrier : chunk.writer->carriers())
+    quorum_took_ns = std::max(quorum_took_ns, chunk.heard_ns.Find(carrier).value_or(0) - chunk.sent_ns);
+  const int64_t since_ns =
+      now - (awaited ? 1 : 3) * options_.seal_grace_ms * kNanosPerMilli - 4 * quorum_took_ns;
   return std::ranges::any_of(chunk.writer->seal_missing(), [&](ServerId server) {
     if (servers_.laggards().Slow(server, now) || (awaited && gatherer_.IsLate(server, now))) return false;
-    return chunk.heard_ns.Find(server) > since_ns || membership_.MovedNanos(chunk, server, now) > since_ns;
+    return (!chunk.broken.contains(server) && chunk.sent_ns > since_ns) ||
+           chunk.heard_ns.Find(server) > since_ns || membership_.MovedNanos(chunk, server, now) > since_ns;
   });
 }
 
@@ -162,12 +168,14 @@ void Sealer::OnSealReply(ServerId server, const std::vector<wire::SealItem>& ite
   if (monitor_.shut_down()) return;
   // Who gives the lease back waits for the last of them, and need not wake at each.
   bool news = !lease_.closing() || !status.ok();
+  const int64_t now = monitor_.Now();
   for (size_t i = 0; i < items.size(); ++i) {
     ChunkState* chunk = chunks_.FindById(items[i].chunk);
     if (chunk == nullptr || chunk->writer == nullptr) continue;
     const Status& item = status.ok() ? replies[i].status : status;
     news = news || !item.ok();
     chunk->writer->OnSealReply(server, items[i].stamp, item);
+    if (item.ok()) chunk->heard_ns.Ensure(server) = now;
     if (item.ok()) chunk->NoteAllocated(replies[i].allocated_bytes);
     if (chunk->writer->done_seq() != chunk->last_done_seq) events_.Settle(*chunk);
     membership_.ReportDrops(*chunk);

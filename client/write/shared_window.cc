@@ -30,8 +30,9 @@ SharedWindow::Share SharedWindow::ShareOf(const RecentBytes& own, bool sending, 
   // Stalled files must not shrink the window of a fast one. Behind a common bottleneck a round trip takes a
   // whole horizon, so half of the file's own bytes soon falls below the equal share.
   const uint64_t measured = std::max(total / senders, own.At(now_ns) / 2);
-  const uint64_t most = std::max(floors_.mutation_bytes, most_bytes_ / senders);
-  const uint64_t window = std::clamp(measured, floors_.mutation_bytes, most);
+  const uint64_t least = std::min(floors_.mutation_bytes, floors_.total_bytes);
+  const uint64_t most = std::max(least, most_bytes_ / senders);
+  const uint64_t window = std::clamp(measured, least, most);
   // Several mutations must be under way to keep the link busy while others are stored and answered.
   const uint64_t mutation = std::min({total / 8, measured / 2, window});
   return {.window_bytes = window,

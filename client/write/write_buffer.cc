@@ -43,8 +43,9 @@ void WriteBuffer::LogDirty(ChunkState& chunk, bool all) {
 void WriteBuffer::LogWrite(ChunkState& chunk, uint64_t offset, net::SharedBytes data) {
   const uint64_t step = data.size() <= kBlockBytes ? kBlockBytes : budget_.share().mutation_bytes;
   for (;;) {
-    // Parts end on block boundaries, and none is shorter than a step.
-    const uint64_t length = WholeBlocks(offset) + step - offset;
+    // Parts end on multiples of the step, so that a crash cannot tear an aligned page of a database. None is
+    // shorter than a step.
+    const uint64_t length = step + (step - offset % step) % step;
     if (data.size() < length + step) break;
     Log(chunk, MutationKind::kWrite, offset, length, {data.bytes.first(length), data.owner});
     data.bytes = data.bytes.subspan(length);

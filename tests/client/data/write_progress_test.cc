@@ -159,7 +159,13 @@ class WriteProgressTest : public ::testing::Test {
   // call.
   static Status Stepping(const std::function<Status()>& call, const std::function<bool(int)>& step) {
     int sleeps = 0;
-    const InterruptScope scope([&] { return step(++sleeps); });
+    bool stepping = false;  // a step may sleep too
+    const InterruptScope scope([&] {
+      if (std::exchange(stepping, true)) return false;
+      const bool interrupt = step(++sleeps);
+      stepping = false;
+      return interrupt;
+    });
     return call();
   }
   // kInterrupted: a flush would go on waiting.
@@ -228,6 +234,21 @@ TEST_F(WriteProgressTest, AMemberThatCatchesUpBecomesACarrier) {
   link_.Drain();
   ASSERT_TRUE(FakeCluster::Eventually([&] { return file_->SealIdle(0).closed; }));
   EXPECT_EQ(file_->TakeCommit().seals.at(0).carriers.size(), 3u);
+}
+
+TEST_F(WriteProgressTest, BehindADeepQueueTheLastMemberGetsMoreTimeForItsSeal) {
+  Open();
+  cluster_.server(3).Hold();
+  WriteAndFlush();
+  link_.QueueAll();
+  EXPECT_FALSE(file_->SealIdle(0).closed);
+  Pass(2);
+  link_.Drain();
+  ASSERT_TRUE(file_->FlushDurable().ok());  // answered after the seals
+  Pass(1);
+  EXPECT_FALSE(file_->SealIdle(0).closed);
+  Pass(7);
+  EXPECT_TRUE(file_->SealIdle(0).closed);
 }
 
 TEST_F(WriteProgressTest, ASlowSyncIsAwaitedWhileItsServersAnswer) {
@@ -376,12 +397,12 @@ TEST_F(WriteProgressTest, NoCostGrowsWithTheChunksThatWereWritten) {
   EXPECT_LT(VisitsOf([&] {
               for (uint64_t i = 0; i < kChunks; ++i)
                 Write((i * 7 % kChunks) * 2 * kSmallChunk + 3 * kSmallChunk / 4, 100);
+              EXPECT_EQ(file_->AllocatedChange(), static_cast<int64_t>(kChunks * 4096));
               ASSERT_EQ(file_->FlushDurable().ToString(), "ok");
             }),
             100 * kChunks);
   EXPECT_EQ(cluster_.master().Chunks().size(), kChunks) << "none is opened ahead";
   EXPECT_EQ(file_->TakeCommit().durable.size(), kChunks);
-  EXPECT_GE(file_->AllocatedChange(), static_cast<int64_t>(kChunks * 4096));
   EXPECT_LT(VisitsOf([&] { timers_.Fire(); }), kChunks);
   EXPECT_LT(VisitsOf([&] {
               Write(0, 100);
@@ -389,6 +410,8 @@ TEST_F(WriteProgressTest, NoCostGrowsWithTheChunksThatWereWritten) {
               EXPECT_EQ(file_->TakeCommit().durable.size(), 1u);
             }),
             100u);
+  Write(0, 100);
+  EXPECT_GT(file_->AllocatedChange(), 0);
   ASSERT_TRUE(file_->Truncate(0, {}).ok());
   EXPECT_EQ(file_->AllocatedChange(), 0);
 }

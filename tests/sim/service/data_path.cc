@@ -10,7 +10,8 @@ DataPath::DataPath(World* world, NodeId node, const Clock* clock, ClientSession*
       fibers_(world, node),
       watch_(world),
       dirty_budget_((16 + world->Random(64)) * kCellBytes, clock, &fibers_),
-      window_(dirty_budget_.limit_bytes(), {.total_bytes = 4 * kCellBytes, .mutation_bytes = kCellBytes}),
+      // The history takes a write within a slot for atomic, so the window must not split it.
+      window_(dirty_budget_.limit_bytes(), {.total_bytes = 2 * kCellBytes, .mutation_bytes = 1u << 20}),
       clean_budget_((4 + world->Random(64)) * kCellBytes, clock, &fibers_),
       master_(world, session, &fibers_, &watch_),
       transport_(world, node, clock, std::move(options.servers), &fibers_, &watch_,
