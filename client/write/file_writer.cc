@@ -201,6 +201,8 @@ bool FileWriter::HasRoom(uint64_t bytes, bool waited) const {
     return false;
   if (budget_.dirty_bytes() == 0) return true;
   if (budget_.dirty_bytes() + bytes > budget_.most_dirty_bytes()) return false;
+  // Pausing for a slow member lowers the measured rate. The whole buffer hides that pause from the caller.
+  if (budget_.retained_bytes() > options_.laggard_bytes / 4) return true;
   // The smallest write occupies a block of memory. With nothing ready to be sent, a slot may be filled first.
   const uint64_t used = std::max<uint64_t>(budget_.dirty_bytes(), chunks_.pieces() * kBlockBytes);
   return used < budget_.share().dirty_bytes + (chunks_.any_blocked() ? 0 : kSlotBytes);

@@ -39,7 +39,11 @@ bool LaggardPacer::Paced(const SharedWindow::Share& share) {
   }
   // Connections do not share a full link equally. Pausing early gives all of it to the member that fell
   // behind.
-  const bool slow_link = share.window_bytes < options_.window_bytes;
+  // A writer that does not fill its window has no full link, and a lag that has grown large has another
+  // cause.
+  const bool fills_window = paced_since_ns_ != 0 || budget_.in_flight_bytes() >= share.window_bytes / 2;
+  const bool slow_link = share.window_bytes < options_.window_bytes && fills_window &&
+                         budget_.retained_bytes() <= options_.laggard_bytes / 4;
   const bool behind =
       std::max(budget_.retained_bytes(), budget_.client_retained_bytes()) > options_.laggard_bytes / 2 ||
       (slow_link && budget_.retained_bytes() > share.dirty_bytes);
