@@ -69,6 +69,7 @@ Status HandleTable::TakeError(OpenHandle& handle) {
     if (write_failed) handle.errors_seen = error.number;
     handle.attribute_losses_seen = losses;
   }
+  if (write_failed) handle.file->write_failure_told = true;
   return write_failed ? error.status : AttributesLost(handle.file->inode);
 }
 

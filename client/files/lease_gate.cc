@@ -207,7 +207,10 @@ Status LeaseGate::AwaitVerdict(OpenFile& file) {
 
 void LeaseGate::NoteWrite(OpenFile& file, uint64_t offset, uint64_t length) {
   MutexLock lock(file.mu);
-  if (length != 0) file.uncommitted.OnWritten(offset + length);
+  if (length != 0) {
+    file.uncommitted.OnWritten(offset + length);
+    file.write_failure_told = false;
+  }
   file.taken_by_read = false;
   file.last_write = offset;
   file.last_write_ns = clock_->NowNanos();

@@ -111,6 +111,7 @@ struct OpenFile {
   std::optional<HeldAttributes> held CAIRN_GUARDED_BY(mu);
   UncommittedAttributes uncommitted CAIRN_GUARDED_BY(mu);
   std::atomic<uint64_t> attribute_losses{0};  // how often those were lost; each handle is told once
+  std::atomic<bool> write_failure_told{false};  // to some handle, since the last accepted write
   // When the flush for a recall last made progress, which extends the waits at the gate.
   std::chrono::steady_clock::time_point flush_advanced CAIRN_GUARDED_BY(mu){};
 };

@@ -73,6 +73,7 @@ void WrittenFileSet::LoseUncommitted(OpenFile& file, uint64_t answered_renewal) 
 }
 
 void WrittenFileSet::NoteBytesLost(OpenFile& file) {
+  if (file.write_failure_told) return;  // as on Linux, an error that was seen is not repeated to later opens
   MutexLock lock(mu_);
   MutexLock file_lock(file.mu);
   KeepLossIfClosed(file);
