@@ -83,8 +83,10 @@ TEST_F(ServiceSimulator, ASessionThatEndedRightBeforeALossOfPowerIsOver) {
 }
 
 TEST_F(ServiceSimulator, SessionsLapseAndAreResumed) {
-  Sums sums = Run(Focus::kLapse, 100);
-  for (const char* path : {"a lapsed session was resumed at a new master", "a write lease was kept across a lapse", "a write lease was revoked during a lapse"})
+  Sums sums = Run(Focus::kLapse, 50);
+  // Its few files are nearly all contested during a long cut; a hung client returns at once.
+  EXPECT_GT(Run(Focus::kHungClient, 60).marks["a write lease was kept across a lapse"], 0u);
+  for (const char* path : {"a lapsed session was resumed at a new master", "a write lease was revoked during a lapse"})
     EXPECT_GT(sums.marks[path], 0u) << path;
 }
 
