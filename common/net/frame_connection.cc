@@ -125,22 +125,7 @@ void FrameConnection::OnEvents(uint32_t epoll_events) {
   handling_events_ = false;
   if (closed_ || failing_) return;
   ReadBufferedLater();
-  if (hold_ns_ != 0) return StartHold();
   Flush();
-}
-
-void FrameConnection::HoldSends(int64_t ns) {
-  if (handling_events_ && !send_blocked_ && !queue_.empty()) hold_ns_ = ns;
-}
-
-void FrameConnection::StartHold() {
-  if (hold_timer_ != 0) return;
-  hold_timer_ = loop_->AddTimer(loop_->clock()->NowNanos() + hold_ns_, [weak = weak_from_this()] {
-    const auto self = weak.lock();
-    if (self == nullptr) return;
-    self->hold_timer_ = 0;
-    self->Flush();
-  });
 }
 
 bool FrameConnection::ReadSome() {
@@ -269,7 +254,6 @@ void FrameConnection::Send(uint8_t type, uint64_t request_id, SharedBytes meta, 
   queue_.push_back({wire::EncodeHeader(header), std::move(meta), std::move(data), zero_copy});
   queued_bytes_ += queue_.back().bytes();
   if (queued_bytes_ > options_.notify_below) was_long_ = true;
-  hold_ns_ = 0;
   if (handling_events_ || flush_deferred_ || send_blocked_) return;
   flush_deferred_ = true;
   loop_->DeferSend([self = shared_from_this()] {
@@ -314,8 +298,6 @@ void FrameConnection::DropSent(size_t bytes) {
 }
 
 void FrameConnection::Flush() {
-  hold_ns_ = 0;
-  if (hold_timer_ != 0) loop_->CancelTimer(std::exchange(hold_timer_, 0));
   if (closed_ || failing_ || send_blocked_) return;
   while (!queue_.empty()) {
     const ssize_t sent = SendSome();

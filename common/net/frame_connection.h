@@ -66,8 +66,6 @@ class FrameConnection final : public FdHandler, public std::enable_shared_from_t
   ~FrameConnection() override;
 
   void Send(uint8_t type, uint64_t request_id, SharedBytes meta, SharedBytes data);
-  // What was sent in this round of the loop may wait for the next Send, to leave together with that, but no longer than `ns`.
-  void HoldSends(int64_t ns);
   // Ends the connection and calls OnClosed, unless that has happened already. What is queued is sent as far
   // as the socket takes it at once.
   void Close(const Status& why);
@@ -111,7 +109,6 @@ class FrameConnection final : public FdHandler, public std::enable_shared_from_t
 
   void ReadBufferedLater();
   void Flush();
-  void StartHold();
   ssize_t SendSome();  // as sendmsg(2)
   void DropSent(size_t bytes);
   void UpdateEvents();
@@ -149,8 +146,6 @@ class FrameConnection final : public FdHandler, public std::enable_shared_from_t
   int64_t send_progress_ns_ = 0;
   size_t queued_bytes_ = 0;
   bool flush_deferred_ = false;
-  int64_t hold_ns_ = 0;  // not 0: what is queued waits so long for more
-  EventLoop::TimerId hold_timer_ = 0;
   bool send_blocked_ = false;
   bool was_long_ = false;
 };

@@ -111,34 +111,6 @@ TEST(FrameConnectionTest, TheOwnerHearsWhenALongSendQueueIsShortAgain) {
   EXPECT_EQ(server.queue_short, 1);
 }
 
-TEST(FrameConnectionTest, WhatIsHeldLeavesWithTheNextFrame) {
-  std::promise<FrameConnection*> held;
-  TestServer server([&](FrameConnection& connection, const Frame& frame) {
-    connection.Send(0x81, frame.header.request_id, {}, {});
-    if (frame.header.request_id != 1) return;
-    connection.HoldSends(3600 * kNanosPerSecond);
-    held.set_value(&connection);
-  });
-  RawClient client(server.port());
-  client.SendFrame(1, 1, {}, {});
-  FrameConnection* const connection = held.get_future().get();
-  server.RunOnLoop([&] { EXPECT_EQ(connection->queued_bytes(), 32u); });
-  client.SendFrame(1, 2, {}, {});
-  EXPECT_EQ(client.Receive(64).size(), 64u);
-}
-
-TEST(FrameConnectionTest, WhatIsHeldLeavesInTimeByItself) {
-  TestServer server([](FrameConnection& connection, const Frame& frame) {
-    connection.Send(0x81, frame.header.request_id, {}, {});
-    connection.HoldSends(5 * kNanosPerMilli);
-  });
-  RawClient client(server.port());
-  for (uint64_t i = 0; i < 3; ++i) {
-    client.SendFrame(1, i, {}, {});
-    EXPECT_EQ(client.Receive(32).size(), 32u);
-  }
-}
-
 TEST(FrameConnectionTest, GarbageEndsTheConnectionAndOnlyThat) {
   TestServer server(Echo);
   std::mt19937_64 random(3);
