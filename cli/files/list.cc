@@ -84,14 +84,15 @@ class Lister {
   Status Directory(const ClusterPath& where, InodeId inode, const std::string& path,
                    std::vector<std::pair<std::string, InodeId>>& directories) {
     std::vector<DirectoryEntry> entries;
+    const EntryDetail detail = options_.long_format || context_.json ? EntryDetail::kAttributes : EntryDetail::kNames;
     CAIRN_RETURN_IF_ERROR(ForEachEntry(*where.client, where.caller, inode, [&](const DirectoryEntry& entry) {
                             if (options_.all || entry.name[0] != '.') entries.push_back(entry);
                             return Status::Ok();
-                          }).WithContext(path));
+                          }, detail).WithContext(path));
     std::sort(entries.begin(), entries.end(), [](const auto& a, const auto& b) { return a.name < b.name; });
     if (options_.recursive) Heading(path);
     for (const DirectoryEntry& entry : entries) {
-      if (entry.entry) Print(where, entry.name, JoinPath(path, entry.name), entry.entry->attr);
+      Print(where, entry.name, JoinPath(path, entry.name), entry.entry ? entry.entry->attr : Attributes{});
     }
     printed_ = true;
     if (!options_.recursive) return Status::Ok();

@@ -77,15 +77,16 @@ Result<bool> CompleteEntry(client::Client& client, const client::Caller& caller,
 }
 
 Status ForEachEntry(client::Client& client, const client::Caller& caller, InodeId directory,
-                    const std::function<Status(const client::DirectoryEntry&)>& visit) {
+                    const std::function<Status(const client::DirectoryEntry&)>& visit, EntryDetail detail) {
+  const bool attributes = detail == EntryDetail::kAttributes;
   uint64_t cursor = 0;
   for (;;) {
-    CAIRN_ASSIGN_OR_RETURN(auto page, client.ReadDirectory(caller, directory, cursor, 1000, true));
+    CAIRN_ASSIGN_OR_RETURN(auto page, client.ReadDirectory(caller, directory, cursor, 1000, attributes));
     if (page.empty()) return Status::Ok();
     for (client::DirectoryEntry& entry : page) {
       if (Interrupted()) return {StatusCode::kInterrupted, "interrupted"};
       cursor = entry.cursor;
-      CAIRN_ASSIGN_OR_RETURN(const bool present, CompleteEntry(client, caller, entry));
+      CAIRN_ASSIGN_OR_RETURN(const bool present, attributes ? CompleteEntry(client, caller, entry) : Result<bool>(true));
       if (present) CAIRN_RETURN_IF_ERROR(visit(entry));
     }
   }

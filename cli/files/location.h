@@ -58,8 +58,11 @@ std::string BaseName(const std::string& path);
 // removed since it was listed.
 Result<bool> CompleteEntry(client::Client& client, const client::Caller& caller, client::DirectoryEntry& entry);
 
-// Calls `visit` for every entry of a directory, page by page, with attributes. Stops at the first error.
+// Asking for a file's attributes takes the lease from its writer.
+enum class EntryDetail : bool { kNames, kAttributes };
+
+// Calls `visit` for every entry of a directory, page by page. Stops at the first error.
 Status ForEachEntry(client::Client& client, const client::Caller& caller, InodeId directory,
-                    const std::function<Status(const client::DirectoryEntry&)>& visit);
+                    const std::function<Status(const client::DirectoryEntry&)>& visit, EntryDetail detail = EntryDetail::kAttributes);
 
 }  // namespace cairn::cli

@@ -85,6 +85,7 @@ TEST_F(CourtesyMountTest, AStoppedMountLosesOnlyWhatWasContested) {
   ASSERT_TRUE(AwaitLapse());
   EXPECT_THAT(cluster_->Cairn({"session", "list"}).out, HasSubstr("courtesy session"));
   EXPECT_THAT(cluster_->Cairn({"status"}).out, HasSubstr("1 silent"));
+  EXPECT_THAT(cluster_->Cairn({"ls", "/"}).out, HasSubstr("kept"));  // names contest nothing
   ContestSomeAndExpectTheRestKept();
   const std::string events = cluster_->Cairn({"events", "--json"}).out;
   for (const char* kind : {"session.lapsed", "session.revoked", "session.resumed"})
