@@ -110,8 +110,9 @@ void RecallHandler::HandleRecall(const proto::RecallItem& item) {
     kernel_->InvalidateExposure(exposure);
   }
   answer.set_done(true);
-  const bool told_open = answer.still_open() && answer.keep() == proto::LEASE_NONE;
   const bool commits = answer.has_commit();
+  // The master records the hold of a commit even if a read lease stays.
+  const bool told_open = answer.still_open() && (commits || answer.keep() == proto::LEASE_NONE);
   const uint64_t renewal = FinishRecall(item, std::move(answer));
   if (!file) return;
   bool closed_since = false;

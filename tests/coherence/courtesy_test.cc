@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <csignal>
 
@@ -90,6 +91,20 @@ TEST_F(CourtesyMountTest, AStoppedMountLosesOnlyWhatWasContested) {
   const std::string events = cluster_->Cairn({"events", "--json"}).out;
   for (const char* kind : {"session.lapsed", "session.revoked", "session.resumed"})
     EXPECT_THAT(events, HasSubstr(kind));
+}
+
+// A leftover hold would keep the file's space if it were deleted while the mount is silent.
+TEST_F(CourtesyMountTest, AFileThatWasReadWhileOpenIsNotHeldAfterItsClose) {
+  silent_.Must("open f " + second_ + "/f rwc");
+  silent_.Must("write f 0 text");
+  EXPECT_EQ(other_.Ask("stat " + cluster_->Path("f")), "ok 4");
+  silent_.Must("close f");
+  const auto released = [&] {
+    const auto sessions = nlohmann::json::parse(cluster_->Cairn({"session", "list", "--json"}).out);
+    return std::all_of(sessions.begin(), sessions.end(),
+                       [](const auto& each) { return each.at("open_orphans") == "0"; });
+  };
+  EXPECT_TRUE(WaitUntil(released, 15'000, 200));
 }
 
 TEST_F(CourtesyMountTest, TheSameHoldsWhenItMissesARestartOfTheMaster) {
