@@ -106,6 +106,11 @@ Status RunMountStatus(Context& context, const std::string& path) {
     if (!one.is_object()) {
       one = {{"state", answer.ok() ? "its answer is not understood" : answer.status().message()}};
     }
+    if (answer.code() == StatusCode::kUnavailable) {
+      const auto probed = fuse::ProbeMount(mount.mountpoint, kAnswerMs);
+      if (probed.ok() && (*probed == fuse::MountState::kAlive || *probed == fuse::MountState::kHanging))
+        one["state"] = "its process runs in another network namespace; ask there";
+    }
     one["mountpoint"] = mount.mountpoint;
     one["source"] = mount.source;
     well = well && one["state"] == "connected";

@@ -155,6 +155,10 @@ TEST(MountOutage, ABackgroundMountCoversItsDirectoryUntilTheMasterComes) {
   cluster->Signal("master", SIGCONT);
   EXPECT_EQ(written.get(), 0);
   EXPECT_EQ(cluster->Cairn({"cat", "/sub/early"}).out, "x");
+  if (geteuid() != 0) return;
+  const RunResult outside =
+      RunProgram({"/usr/bin/unshare", "--net", ProgramPath("cairn"), "mount", "status", hard}, {}, 30);
+  EXPECT_NE(outside.out.find("another network namespace"), std::string::npos) << outside.Both();
 }
 
 }  // namespace
