@@ -22,6 +22,7 @@ void PayloadInbox::Put(Uuid token, net::SharedBytes payload, int64_t now_ns) {
   receiver(std::move(payload));
 }
 
+// NOLINTNEXTLINE(performance-unnecessary-value-param): try_emplace moves it
 bool PayloadInbox::Claim(Uuid token, Receiver receiver) {
   net::SharedBytes payload;
   {

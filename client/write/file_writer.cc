@@ -224,7 +224,7 @@ Status FileWriter::WaitForRoom(uint64_t bytes) {
 Status FileWriter::AdmitWrite(uint64_t bytes) {
   for (int64_t began_ns = 0;;) {
     CAIRN_RETURN_IF_ERROR(WaitForRoom(bytes));
-    const Status charged = budget_.Acquire(bytes, WriteTicker::kTickMs);
+    Status charged = budget_.Acquire(bytes, WriteTicker::kTickMs);
     if (charged.ok()) break;
     if (charged.code() != StatusCode::kTimeout) return charged;
     if (began_ns == 0) began_ns = monitor_.Now();
