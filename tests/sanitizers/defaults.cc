@@ -32,6 +32,8 @@ const char* __tsan_default_suppressions() {
       // remove_all opens directories with openat, which gcc 12 does not know. So closing one seems to race with the accept that had the same
       // descriptor number before, if gRPC closed that connection.
       "race:closedir$\n"
+      // RocksDB's IncBackgroundThreadsIfNeeded unlocks by a tail call, so the unlock seems ours while its lock is ignored above.
+      "mutex:IndexDb::Open\n"
       // gcc 12 does not know pthread_mutex_clocklock, by which a timed_mutex is taken.
       "mutex:std::timed_mutex::unlock\n";
 }
