@@ -10,7 +10,7 @@ cairn_library(cairn_cli
   SOURCES core/app.cc local/commands.cc
           admin/chunk_commands.cc admin/disk_commands.cc admin/event_commands.cc admin/fsck_command.cc admin/lock_commands.cc admin/master_commands.cc admin/insight_commands.cc admin/policy_commands.cc
           admin/last_removal.cc admin/measured_failures.cc admin/policy_plan.cc admin/rebalance_commands.cc admin/server_commands.cc admin/target.cc admin/trash_commands.cc
-          files/attributes.cc files/change.cc files/list.cc files/location.cc files/location_text.cc files/walk.cc
+          files/attributes.cc files/change.cc files/glob.cc files/list.cc files/location.cc files/location_text.cc files/walk.cc
           copy/cluster_tree.cc copy/commands.cc copy/copier.cc copy/local_tree.cc copy/progress.cc copy/verify.cc
           admin/evict_command.cc admin/policy_preview.cc
           admin/loss_commands.cc admin/metadata_commands.cc admin/quarantine_commands.cc

@@ -1,5 +1,6 @@
 #include "cli/files/location.h"
 
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "cli/core/config.h"
@@ -32,6 +33,12 @@ client::Caller CurrentCaller() {
   const int count = getgroups(65536, groups);
   for (int i = 0; i < count; ++i) caller.groups.push_back(groups[i]);
   return caller;
+}
+
+uint32_t ProcessUmask() {
+  const mode_t mask = umask(0);
+  umask(mask);
+  return mask;
 }
 
 Result<client::Entry> ClusterPath::Resolve(bool follow_last) const {

@@ -39,6 +39,8 @@ class Sessions {
 
 // Who runs this command, with its groups.
 client::Caller CurrentCaller();
+// Changes the umask for a moment: call it before starting threads that create files.
+uint32_t ProcessUmask();
 
 // A path of a cluster, ready to be worked on.
 struct ClusterPath {
