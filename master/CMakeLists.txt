@@ -6,7 +6,7 @@ add_subdirectory(state)
 cairn_library(cairn_master_cores
   SOURCES
     runtime/conversions.cc
-    placement/copysets.cc placement/placement.cc
+    placement/copysets.cc placement/no_place.cc placement/placement.cc
     servers/commander.cc servers/disk_roster.cc servers/latency_watch.cc servers/policy_fit.cc
     servers/server_registry.cc servers/usable_space.cc
     sessions/lease_table.cc sessions/session_registry.cc
@@ -33,7 +33,7 @@ cairn_library(cairn_master_core
     repair/repair_scanner.cc repair/repair_stats.cc repair/repair_steps.cc repair/repair_writers.cc
     repair/replica_audit.cc repair/replica_check.cc repair/replica_patrol.cc
     rebalance/rebalancer.cc
-    health/findings.cc health/health_watch.cc health/policy_check.cc health/policy_preview.cc
+    health/findings.cc health/health_watch.cc health/policy_change.cc health/policy_check.cc health/policy_preview.cc
     control/server_announcer.cc control/server_keeper.cc control/server_membership.cc
     control/server_messages.cc
     requests/chunk_opener.cc requests/chunk_trouble_op.cc requests/delete_ahead.cc requests/inode_waits.cc

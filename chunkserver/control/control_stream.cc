@@ -1,6 +1,7 @@
 #include "chunkserver/control/control_stream.h"
 
 #include <pthread.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <atomic>
@@ -22,6 +23,14 @@
 
 namespace cairn::chunkserver {
 namespace {
+
+// In ASCII, since a string field that is not UTF-8 would make the registration unreadable.
+std::string HostName() {
+  char buffer[256] = {};
+  std::string name = gethostname(buffer, sizeof buffer - 1) == 0 ? buffer : "";
+  std::ranges::replace_if(name, [](char c) { return c < ' ' || c > '~'; }, '?');
+  return name;
+}
 
 constexpr int64_t kConnectMillis = 3'000;
 constexpr uint32_t kMinHeartbeatMs = 50;
@@ -255,6 +264,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
     request->set_zone(options_.zone);
     request->set_rack(options_.rack);
     request->set_host_id(options_.host_id);
+    request->set_host_name(HostName());
     request->set_boot_id(own.boot.ToString());
     request->set_incarnation(own.incarnation);
     request->set_version(options_.version);

@@ -149,7 +149,7 @@ Status ChangeDisk(Context& context, const DiskOptions& options, proto::DiskActio
     *context.out << fmt::format("{} to move, {} of room on the other disks of cs{}\n", HumanBytes(response.bytes()),
                                 HumanBytes(response.room_bytes()), found.server.server());
     for (const std::string& refusal : response.refusals()) *context.out << "refused because " << refusal << "\n";
-    if (response.refusals_size() == 0 && options.preview) *context.out << "nothing speaks against it\n";
+    if (response.refusals_size() == 0 && !refused) *context.out << "nothing speaks against it\n";
     *context.out << std::flush;
   } else {
     *context.out << response.outcome() << std::endl;

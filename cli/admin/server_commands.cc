@@ -108,6 +108,7 @@ Status Show(Context& context, const std::string& name) {
       found->state(), found->address(), found->zone(), found->rack(), found->version(),
       found->downs_last_hour());
   if (!found->host_id().empty()) *context.out << "  host: " << Printable(found->host_id()) << "\n";
+  if (!found->host_name().empty()) *context.out << "  host name: " << Printable(found->host_name()) << "\n";
   if (!found->name().empty()) *context.out << "  name: " << found->name() << "\n";
   if (found->zone_set() || found->rack_set()) {
     *context.out << fmt::format("  its place was set here; itself it says zone '{}', rack '{}'\n", found->own_zone(),
@@ -156,6 +157,26 @@ Status WaitForDrain(Context& context, AdminClient& admin, uint32_t id) {
   return {StatusCode::kInterrupted, "interrupted; the drain goes on (cairn server show tells how far it is)"};
 }
 
+// A drained server keeps each copy until another server has it, so the harm of its absence does not apply.
+std::string DrainText(uint32_t id, const proto::Impact& impact) {
+  return fmt::format("Draining cs{}:\n  {:>12} chunks have a copy there; each stays until another server has it\n"
+                     "  {:>12} to copy, {} free on the other servers{}\n",
+                     id, impact.chunks(), HumanBytes(impact.bytes_to_copy()), HumanBytes(impact.free_bytes_elsewhere()),
+                     impact.eta_seconds() == 0 ? "" : ", about " + HumanDuration(static_cast<int64_t>(impact.eta_seconds())));
+}
+
+// Nothing is lost or copied during a maintenance.
+std::string MaintenanceText(uint32_t id, const proto::Impact& impact) {
+  std::string text = fmt::format("While cs{} is away:\n  {:>12} chunks have a copy there, which is not replaced\n"
+                                 "  {:>12} could not be written ({} files)\n  {:>12} could not be read ({} files)\n",
+                                 id, impact.chunks(), impact.chunks_unwritable(), impact.files_unwritable(),
+                                 impact.chunks_unreadable(), impact.files_unreadable());
+  if (impact.chunks_unwritable() + impact.chunks_unreadable() == 0) return text;
+  text += "  for example:\n";
+  for (const std::string& path : impact.example_paths()) text += "    " + Printable(path) + "\n";
+  return text;
+}
+
 Status ChangeServer(Context& context, const ServerOptions& options, proto::ServerAction action) {
   CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
   AdminClient admin(context, masters);
@@ -176,10 +197,14 @@ Status ChangeServer(Context& context, const ServerOptions& options, proto::Serve
   if (context.json) {
     *context.out << JsonText(ToJson(response)) << std::endl;
   } else if (options.preview || refused) {
-    *context.out << ImpactText(response.impact());
+    if (response.impact().servers_size() > 0) {
+      *context.out << (action == proto::SERVER_DRAIN         ? DrainText(id, response.impact())
+                       : action == proto::SERVER_MAINTENANCE ? MaintenanceText(id, response.impact())
+                                                             : ImpactText(response.impact()));
+    }
     for (const std::string& refusal : response.refusals())
       *context.out << "refused because " << refusal << "\n";
-    if (response.refusals_size() == 0 && options.preview) *context.out << "nothing speaks against it\n";
+    if (response.refusals_size() == 0 && !refused) *context.out << "nothing speaks against it\n";
     *context.out << std::flush;
   } else {
     *context.out << response.outcome() << std::endl;

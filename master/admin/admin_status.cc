@@ -84,6 +84,7 @@ void AddServer(const StatusAdmin::Deps& deps, const ServerInfo& server, proto::S
   status->set_own_zone(server.own_zone);
   status->set_own_rack(server.own_rack);
   status->set_host_id(server.host_id);
+  status->set_host_name(server.host_name);
   status->set_state(server.up ? "up" : "down");
   status->set_version(server.version);
   status->set_chunks(server.chunks());
@@ -226,7 +227,9 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
   reason(repair.damaged, " chunks are damaged and wait for members that hold their data (cairn loss list)");
   reason(repair.below_quorum, " chunks have fewer current copies than their write quorum (cairn loss list names what cannot be repaired)");
   reason(repair.below_policy, " chunks have fewer current copies than their policy asks for");
-  reason(repair.against_policy, " chunks violate their policy's failure domain, storage class or write quorum (cairn fsck lists them)");
+  reason(repair.against_domain, " chunks violate their policy's failure domain (cairn fsck lists them)");
+  reason(repair.against_class, " chunks violate their policy's storage class (cairn fsck lists them)");
+  reason(repair.against_quorum, " chunks violate their policy's write quorum (cairn fsck lists them)");
   if (deps_.health.awaiting_scan()) response->add_reasons("chunks are still being checked against their policies");
   if (response->grace_left_ms() > 0) response->add_reasons("the master restarted: writes wait for its earlier clients to reconnect");
   if (const std::string jump = deps_.health.ClockWarning(); !jump.empty()) {

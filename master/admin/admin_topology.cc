@@ -73,7 +73,8 @@ FoundDisk FindDisk(const ServerRegistry& servers, const std::string& uuid) {
 Status CheckDrain(const FoundDisk& disk, proto::ChangeDiskResponse* response) {
   const std::string name = ToString(disk.server->id);
   if (!disk.server->up || disk.info == nullptr)
-    return {StatusCode::kFailedPrecondition, name + " is down or does not have the disk: only a disk that can be read is drained"};
+    return {StatusCode::kFailedPrecondition, name + (disk.server->up ? " no longer has the disk" : " is down") +
+                                                 ": only a disk that can be read is drained"};
   if (disk.info->failed()) {
     return {StatusCode::kFailedPrecondition,
             "the disk has failed (" + disk.info->problem() + "): what it held is copied from other servers by itself"};

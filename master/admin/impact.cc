@@ -5,6 +5,7 @@
 #include <unordered_set>
 
 #include "common/clock.h"
+#include "master/placement/no_place.h"
 #include "master/servers/usable_space.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
@@ -43,6 +44,8 @@ class Walk {
     impact->set_files_lost(lost_.files.size());
     impact->set_files_unreadable(unreadable_.files.size());
     impact->set_files_unwritable(unwritable_.files.size());
+    const auto reason = std::ranges::max_element(homeless_reasons_, {}, [](const auto& entry) { return entry.second; });
+    if (reason != homeless_reasons_.end()) impact->set_homeless_reason(reason->first);
     Examples("lost", lost_) || Examples("unreadable", unreadable_) || Examples("unwritable", unwritable_) ||
         Examples("homeless", homeless_);
   }
@@ -52,7 +55,11 @@ class Walk {
     auto [it, inserted] = candidates_.try_emplace(storage_class);
     if (inserted) {
       it->second = servers_.ForPlacement(storage_class);
-      for (PlacementServer& server : it->second) server.accepting = server.accepting && server.reachable;
+      for (PlacementServer& server : it->second) {
+        if (server.reachable) continue;
+        server.accepting = false;
+        server.closed_as = "unreachable";
+      }
       std::erase_if(it->second, [&](const PlacementServer& server) { return gone_.contains(server.server); });
     }
     return it->second;
@@ -121,6 +128,7 @@ class Walk {
     if (!placed.ok() || placed->size() < request.replicas) {
       impact_->set_chunks_homeless(impact_->chunks_homeless() + 1);
       homeless_.Add(inode);
+      ++homeless_reasons_[NoPlaceReason(request, Candidates(policy.storage_class()))];
     }
   }
 
@@ -136,6 +144,7 @@ class Walk {
   const std::set<ServerId>& gone_;
   proto::Impact* impact_ = nullptr;
   Harm unwritable_, unreadable_, lost_, homeless_;
+  std::map<std::string, uint64_t> homeless_reasons_;
   std::map<std::string, std::vector<PlacementServer>> candidates_;
   InodeId policy_inode_;
   proto::Policy policy_;
@@ -162,12 +171,8 @@ std::vector<std::string> Refusals(proto::ServerAction action, ServerId server, b
   switch (action) {
     case proto::SERVER_DRAIN:
       if (impact.chunks_homeless() > 0) {
-        refusals.push_back(Number(impact.chunks_homeless(),
-                                  "chunks have nowhere to go: no other server that is up has "
-                                  "room for them in a failure domain of its own; add a "
-                                  "server, or lower the policy's number of replicas"));
-      }
-      if (impact.bytes_to_copy() > impact.free_bytes_elsewhere()) {
+        refusals.push_back(Number(impact.chunks_homeless(), "chunks have nowhere to go: " + impact.homeless_reason()));
+      } else if (impact.bytes_to_copy() > impact.free_bytes_elsewhere()) {
         refusals.push_back(Number(impact.bytes_to_copy(), "bytes do not fit into the ") +
                            Number(impact.free_bytes_elsewhere(), "bytes free elsewhere"));
       }

@@ -10,6 +10,7 @@
 #include "master/gc/erasure.h"
 #include "master/gc/reclaim_op.h"
 #include "master/health/health_watch.h"
+#include "master/health/policy_change.h"
 #include "master/log/commit_pipeline.h"
 #include "master/log/event_log.h"
 #include "master/repair/repair_manager.h"
@@ -111,13 +112,10 @@ void EffectDispatcher::UpdateChunks(const Effects& effects) {
 }
 
 void EffectDispatcher::UpdatePolicies(const Effects& effects, const proto::LogCommand& command) {
-  for (InodeId changed : effects.policies_changed) {
-    auto policy = EffectivePolicy(deps_.meta, changed);
+  for (const auto& [changed, before] : effects.policies_changed) {
     deps_.events.Add(Severity::kInfo, "policy.changed",
-                     "the policy of " + PathOf(deps_.meta, changed) + " is now " +
-                         (policy.ok() ? std::to_string(policy->replicas()) + " replicas, write quorum " +
-                                            std::to_string(policy->write_quorum())
-                                      : policy.status().message()),
+                     "the policy of " + PathOf(deps_.meta, changed) + ": " +
+                         PolicyChangeText(before, command.set_policy().policy()),
                      {.inode = changed, .by = "uid " + std::to_string(command.credentials().uid())});
   }
   // A file may have come under another policy. One with several names follows the next when it loses one.

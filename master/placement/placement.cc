@@ -1,6 +1,7 @@
 #include "master/placement/placement.h"
 
 #include <algorithm>
+#include <map>
 #include <unordered_map>
 #include <utility>
 
@@ -155,14 +156,14 @@ Result<std::vector<ServerId>> Place(const PlacementRequest& request,
 
   uint32_t up = 0;
   uint32_t full = 0;
-  uint32_t closed = 0;
+  std::map<std::string_view, uint32_t> closed;
   uint32_t in_class = 0;
   std::vector<const PlacementServer*> open;
   for (const PlacementServer& server : servers) {
     if (server.up) ++up;
     if (server.in_class) ++in_class;
     if (server.up && server.full) ++full;
-    if (server.up && !server.accepting) ++closed;
+    if (server.up && !server.accepting) ++closed[server.closed_as];
     if (!server.up || server.full || !server.accepting || server.refuses_until_ns != 0 || Contains(request.exclude, server.server) ||
         Contains(request.keep, server.server)) {
       continue;
@@ -210,11 +211,12 @@ Result<std::vector<ServerId>> Place(const PlacementRequest& request,
   }
 
   if (result.size() >= request.write_quorum) return result;
-  const std::string numbers =
+  std::string numbers =
       std::to_string(result.size()) + " of the " + std::to_string(request.write_quorum) +
       " servers required (" + std::to_string(servers.size()) + " known, " + std::to_string(up) + " up, " +
-      std::to_string(full) + " of those full" +
-      (closed == 0 ? std::string() : ", " + std::to_string(closed) + " hung, drained or in maintenance") + ")";
+      std::to_string(full) + " of those full";
+  for (const auto& [why, count] : closed) numbers += ", " + std::to_string(count) + " " + std::string(why);
+  numbers += ")";
   if (full > 0 && up >= request.write_quorum) {
     if (in_class < request.write_quorum) {
       return Status(StatusCode::kNoSpace, "no place for a new chunk: " + std::to_string(in_class) + " of the " +

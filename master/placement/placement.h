@@ -10,6 +10,7 @@
 
 #include <cstdint>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "common/ids.h"
@@ -37,6 +38,8 @@ struct PlacementServer {
   std::string zone;
   // False: the master cannot connect to its address. Clients may, so it is chosen last instead of never.
   bool reachable = true;
+  std::string_view closed_as = "out of service";  // why it is not accepting, for messages
+  bool disks_failed = false;                      // why it is full, for messages
 };
 
 // Two servers with equal keys are in one failure domain. A server without a rack (zone) is a domain of its own: an unset label

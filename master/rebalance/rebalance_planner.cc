@@ -18,6 +18,23 @@ double ShareAt(double value, double quiet, double most) {
   return 1 - std::clamp((value - quiet) / (most - quiet), 0.0, 1.0) * (1 - kLeastShare);
 }
 
+const char* ObstacleText(MoveObstacle obstacle) {
+  switch (obstacle) {
+    case MoveObstacle::kOutOfScope: return "are outside the scope; widen it";
+    case MoveObstacle::kNotSealed: return "are in use; try again later";
+    case MoveObstacle::kHasCopy: return "already have a copy on every emptier server; add a server";
+    case MoveObstacle::kFailureDomain: return "would get two copies in one failure domain; add space to its domain";
+    case MoveObstacle::kLessSpread: return "would move closer to their other copies; add space beside it";
+    case MoveObstacle::kStorageClass: return "need a storage class that no emptier server has; tag a disk with it";
+    case MoveObstacle::kNoSpace: return "find no free space on the emptier servers; add space";
+    case MoveObstacle::kCopyset: return "would leave their copyset; raise scatter_width";
+    case MoveObstacle::kTooLarge: return "are larger than the difference that is left";
+    case MoveObstacle::kBusy: return "could not be moved at the time; try again later";
+    case MoveObstacle::kNone: break;
+  }
+  return "";
+}
+
 }  // namespace
 
 BalanceModel::BalanceModel(const std::vector<BalanceServer>& servers, double threshold_percent)
@@ -55,15 +72,15 @@ std::optional<ServerId> BalanceModel::Source() const {
   return fullest;
 }
 
-bool BalanceModel::Apart(const PlacementServer& target, ServerId source, const BalanceChunk& chunk) const {
+MoveObstacle BalanceModel::Apart(const PlacementServer& target, ServerId source, const BalanceChunk& chunk) const {
   std::vector<const PlacementServer*> others;
   for (ServerId member : chunk.members) {
     const auto place = places_.find(member);
     if (member == source || place == places_.end()) continue;
-    if (FailureDomainKey(place->second, chunk.domain) == FailureDomainKey(target, chunk.domain)) return false;
+    if (FailureDomainKey(place->second, chunk.domain) == FailureDomainKey(target, chunk.domain)) return MoveObstacle::kFailureDomain;
     others.push_back(&place->second);
   }
-  return Shared(target, others) <= Shared(places_.at(source), others);
+  return Shared(target, others) <= Shared(places_.at(source), others) ? MoveObstacle::kNone : MoveObstacle::kLessSpread;
 }
 
 std::optional<ServerId> BalanceModel::CopysetTarget(ServerId source, const BalanceChunk& chunk) const {
@@ -89,37 +106,42 @@ std::optional<ServerId> BalanceModel::CopysetTarget(ServerId source, const Balan
   for (const auto& [id, place] : places_) {
     const bool member = std::find(chunk.members.begin(), chunk.members.end(), id) != chunk.members.end();
     const bool may = place.accepting && (!chunk.may_take || chunk.may_take->contains(id));
-    if (!member && may && Apart(place, source, chunk)) others.push_back(id);
+    if (!member && may && Apart(place, source, chunk) == MoveObstacle::kNone) others.push_back(id);
   }
   return CopysetSuccessor(keep, others, sets->second);
 }
 
-std::optional<ServerId> BalanceModel::Target(ServerId source, const BalanceChunk& chunk) const {
+MoveObstacle BalanceModel::Obstacle(ServerId source, ServerId target, const BalanceChunk& chunk,
+                                    std::optional<ServerId> copyset) const {
+  const PlacementServer& place = places_.at(target);
+  const Use& use = use_.at(target);
+  if (std::find(chunk.members.begin(), chunk.members.end(), target) != chunk.members.end()) return MoveObstacle::kHasCopy;
+  if (const MoveObstacle close = Apart(place, source, chunk); close != MoveObstacle::kNone) return close;
+  if (chunk.in_class && !chunk.in_class->contains(target)) return MoveObstacle::kStorageClass;
+  if (chunk.may_take && !chunk.may_take->contains(target)) return MoveObstacle::kNoSpace;
+  // Its free space is that of the beginning.
+  if (place.full || place.free_bytes < chunk.bytes + use.used - std::min(use.used, use.before)) return MoveObstacle::kNoSpace;
+  if (chunk.scatter_width > 0 && copyset != target) return MoveObstacle::kCopyset;
+  // Only forward: after the move the target is still no fuller than the source is then.
+  const Use& from = use_.at(source);
+  const double target_after = static_cast<double>(use.used + chunk.bytes) / static_cast<double>(use.capacity);
+  const double source_after =
+      static_cast<double>(from.used - std::min(from.used, chunk.bytes)) / static_cast<double>(from.capacity);
+  return target_after > source_after || target_after > Mean() + threshold_ ? MoveObstacle::kTooLarge : MoveObstacle::kNone;
+}
+
+std::optional<ServerId> BalanceModel::Target(ServerId source, const BalanceChunk& chunk) {
   if (std::find(chunk.members.begin(), chunk.members.end(), source) == chunk.members.end())
     return std::nullopt;
+  const std::optional<ServerId> copyset = chunk.scatter_width > 0 ? CopysetTarget(source, chunk) : std::nullopt;
   std::optional<ServerId> best;
-  std::optional<ServerId> only;
-  if (chunk.scatter_width > 0) {
-    only = CopysetTarget(source, chunk);
-    if (!only) return std::nullopt;
-  }
+  MoveObstacle last = MoveObstacle::kHasCopy;  // of the emptier server that passed the most checks
   for (const auto& [id, use] : use_) {
-    if (only && id != *only) continue;
-    const PlacementServer& place = places_.at(id);
-    // Its free space is that of the beginning.
-    if (place.full || place.free_bytes < chunk.bytes + use.used - std::min(use.used, use.before)) continue;
-    if (std::find(chunk.members.begin(), chunk.members.end(), id) != chunk.members.end()) continue;
-    if (chunk.may_take && !chunk.may_take->contains(id)) continue;
-    if (!Apart(place, source, chunk)) continue;
-    // Only forward: after the move the target is still no fuller than the source is then.
-    const Use& from = use_.at(source);
-    const double target_after =
-        static_cast<double>(use.used + chunk.bytes) / static_cast<double>(use.capacity);
-    const double source_after = static_cast<double>(from.used - std::min(from.used, chunk.bytes)) /
-                                static_cast<double>(from.capacity);
-    if (target_after > source_after || target_after > Mean() + threshold_) continue;
-    if (!best || Ratio(id) < Ratio(*best)) best = id;
+    const MoveObstacle obstacle = Obstacle(source, id, chunk, copyset);
+    if (Ratio(id) < Mean()) last = std::max(last, obstacle);
+    if (obstacle == MoveObstacle::kNone && (!best || Ratio(id) < Ratio(*best))) best = id;
   }
+  if (!best) Stays(source, last);
   return best;
 }
 
@@ -139,6 +161,7 @@ void BalanceModel::Undo(ServerId source, ServerId target, uint64_t bytes) {
   to.used -= std::min(to.used, bytes);
   --from.moves_out;
   --to.moves_in;
+  Stays(source, MoveObstacle::kBusy);
 }
 
 bool BalanceModel::SameServers(const std::vector<BalanceServer>& servers) const {
@@ -165,8 +188,11 @@ double BalanceModel::SpreadPercent() const {
 std::string BalanceModel::LimitedBy() const {
   if (Balanced() || Source()) return {};
   if (use_.size() < 2) return "fewer than two servers that may take part are up and in service";
-  return "no further chunk of the fuller servers may go to an emptier one (each already has a copy there, or "
-         "in its failure domain, on its machine or in its rack, or the storage class, the space or the scope does not fit)";
+  const ServerId fullest = std::ranges::max_element(use_, {}, [this](const auto& entry) { return Ratio(entry.first); })->first;
+  const auto counts = obstacles_.find(fullest);
+  if (counts == obstacles_.end()) return ToString(fullest) + ", the fullest server, has no chunks left to move";
+  const auto [obstacle, chunks] = *std::ranges::max_element(counts->second, {}, [](const auto& entry) { return entry.second; });
+  return std::to_string(chunks) + " chunks of " + ToString(fullest) + ", the fullest server, " + ObstacleText(obstacle);
 }
 
 std::vector<uint64_t> UseAfter(std::vector<DiskUse> disks, int64_t change) {

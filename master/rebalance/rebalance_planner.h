@@ -45,6 +45,11 @@ struct BalanceChunk {
   uint32_t scatter_width = 0;  // of its policy; not 0: only to the server that keeps it in a copyset (copysets.h)
 };
 
+// Why a copy stays where it is, in the order of the checks.
+enum class MoveObstacle : uint8_t {
+  kOutOfScope, kNotSealed, kHasCopy, kFailureDomain, kLessSpread, kStorageClass, kNoSpace, kCopyset, kTooLarge, kBusy, kNone
+};
+
 class BalanceModel {
  public:
   struct Use {
@@ -62,7 +67,9 @@ class BalanceModel {
   // Nothing (more) that is on this server can be moved.
   void Exhausted(ServerId server) { exhausted_.insert(server); }
   // Where a copy on `source` should go: the emptiest server that is in nobody's way. nullopt: this chunk stays.
-  std::optional<ServerId> Target(ServerId source, const BalanceChunk& chunk) const;
+  std::optional<ServerId> Target(ServerId source, const BalanceChunk& chunk);
+  // Counts a chunk that the caller leaves on `source`, for LimitedBy. Target counts its own.
+  void Stays(ServerId source, MoveObstacle why) { ++obstacles_[source][why]; }
   void Move(ServerId source, ServerId target, uint64_t bytes);
   // The move did not take place.
   void Undo(ServerId source, ServerId target, uint64_t bytes);
@@ -73,7 +80,7 @@ class BalanceModel {
   // Whether it is about these servers still: one that came up, went down or is drained asks for a new model.
   bool SameServers(const std::vector<BalanceServer>& servers) const;
   const std::map<ServerId, Use>& use() const { return use_; }
-  // Why it is not balanced although there is no Source(); empty otherwise.
+  // Why it is not balanced although there is no Source(): the most frequent obstacle on the fullest server. Empty otherwise.
   std::string LimitedBy() const;
   // One that is down or is emptied anyway neither gives nor takes, and its bytes are not there to be shared out.
   static bool TakesPart(const BalanceServer& server) {
@@ -86,7 +93,9 @@ class BalanceModel {
 
   // Whether a copy may go there from `source` as far as the places of the others are concerned: never into one failure domain with one of
   // them, nor closer to them (machine, rack, zone) than it was. Those of the first chunks would else all go to the machine that is new.
-  bool Apart(const PlacementServer& target, ServerId source, const BalanceChunk& chunk) const;
+  MoveObstacle Apart(const PlacementServer& target, ServerId source, const BalanceChunk& chunk) const;
+  // `copyset`: the result of CopysetTarget.
+  MoveObstacle Obstacle(ServerId source, ServerId target, const BalanceChunk& chunk, std::optional<ServerId> copyset) const;
   std::optional<ServerId> CopysetTarget(ServerId source, const BalanceChunk& chunk) const;
 
   const double threshold_;
@@ -95,6 +104,7 @@ class BalanceModel {
   // By scatter width, replicas, domain and servers of the class; made when they are first asked for.
   mutable std::map<std::tuple<uint32_t, size_t, FailureDomain, std::optional<std::set<ServerId>>>, std::vector<std::vector<ServerId>>> copysets_;
   std::set<ServerId> exhausted_;
+  std::map<ServerId, std::map<MoveObstacle, uint64_t>> obstacles_;
   uint64_t capacity_ = 0;
   uint64_t total_ = 0;
 };

@@ -15,7 +15,7 @@ constexpr size_t kMaxNamed = 5;
 std::string Hindrance(const BalanceServer& server, const std::string& storage_class) {
   if (!server.place.up) return "is down";
   if (!server.place.reachable) return "is unreachable";
-  if (!server.place.accepting) return "is drained or in maintenance, or its disks are hung";
+  if (!server.place.accepting) return "is " + std::string(server.place.closed_as);
   if (server.capacity_bytes > 0) return "";
   return storage_class.empty() ? "has no working disk with room for chunks" : "has no working disk of class '" + storage_class + "'";
 }

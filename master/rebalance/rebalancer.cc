@@ -4,6 +4,7 @@
 #include <cstdio>
 #include <ctime>
 
+#include "common/quantity.h"
 #include "master/log/commit_pipeline.h"
 #include "master/log/event_log.h"
 #include "master/repair/repair_manager.h"
@@ -80,6 +81,22 @@ BalanceChunk ChunkOf(ChunkId chunk, const proto::ChunkRecord& record, const prot
   return out;
 }
 
+// The chunk's policy if it may move at all. Otherwise the model learns why it stays.
+std::optional<proto::Policy> PolicyIfMovable(const MetaReader& reader, const BalanceScope& scope,
+                                             const std::optional<proto::ChunkRecord>& record, ServerId source, BalanceModel* model) {
+  if (!record) return std::nullopt;
+  auto policy = EffectivePolicy(reader, InodeId(record->inode()));
+  if (!policy.ok()) return std::nullopt;
+  if (!scope.Covers(reader, *record, *policy)) {
+    model->Stays(source, MoveObstacle::kOutOfScope);
+  } else if (record->state() != proto::CHUNK_SEALED) {
+    model->Stays(source, MoveObstacle::kNotSealed);
+  } else if (record->length() > 0) {
+    return *policy;
+  }
+  return std::nullopt;
+}
+
 void AddDisks(const std::vector<proto::DiskInfo>& disks, int64_t change, proto::ServerUse* server) {
   std::vector<DiskUse> uses;
   for (const proto::DiskInfo& disk : disks)
@@ -128,9 +145,8 @@ proto::RebalancePlan PlanRebalance(const MetaReader& reader, const ServerRegistr
       if (model.Source() != source) break;  // goes on there when it is the fullest again
       cursor = chunk;
       auto record = ChunkRecordOf(reader, chunk);
-      if (!record || record->state() != proto::CHUNK_SEALED || record->length() == 0) continue;
-      auto policy = EffectivePolicy(reader, InodeId(record->inode()));
-      if (!policy.ok() || !scope.Covers(reader, *record, *policy)) continue;
+      const auto policy = PolicyIfMovable(reader, scope, record, *source, &model);
+      if (!policy) continue;
       BalanceChunk one = ChunkOf(chunk, *record, *policy, servers);
       if (const auto known = moved.find(chunk); known != moved.end()) one.members = known->second;
       const auto target = model.Target(*source, one);
@@ -203,7 +219,7 @@ void Rebalancer::Start(bool by_hand, const proto::RebalanceScope& scope, double 
   deps_.events.Add(Severity::kInfo, "rebalance.started",
                    std::string(by_hand ? "rebalancing by hand" : "automatic rebalancing") +
                        (limit.empty() ? "" : " (" + limit + ")") + ", until all servers are within " + Percent(threshold) +
-                       " of the mean, at most " + std::to_string(RateOf(record) >> 20) + " MiB/s",
+                       " of the mean, at most " + ExactRate(RateOf(record)),
                    {.by = by});
 }
 
@@ -260,8 +276,8 @@ Status Rebalancer::Change(const proto::RebalanceRequest& request, uint64_t plann
   }
   Save();
   deps_.events.Add(Severity::kInfo, "rebalance.changed",
-                   "rebalancing is " + record.state() + ", at most " + std::to_string(RateOf(record) >> 20) +
-                       " MiB/s, automatic " + (record.automatic_off() ? "off" : "on") +
+                   "rebalancing is " + record.state() + ", at most " + ExactRate(RateOf(record)) +
+                       ", automatic " + (record.automatic_off() ? "off" : "on") +
                        (record.window().empty() ? "" : ", within " + record.window()),
                    {.by = request.operator_()});
   return Status::Ok();
@@ -377,10 +393,8 @@ bool Rebalancer::StartOne() {
     for (ChunkId chunk : page) {
       if (++looks > kLooksPerTick) return false;  // goes on with the next tick
       auto record = ChunkRecordOf(deps_.meta, chunk);
-      const bool movable = record && record->state() == proto::CHUNK_SEALED && record->length() > 0;
-      auto policy = movable ? EffectivePolicy(deps_.meta, InodeId(record->inode()))
-                            : Result<proto::Policy>(Status(StatusCode::kNotFound, "no such chunk"));
-      if (!policy.ok() || !scope.Covers(deps_.meta, *record, *policy)) {
+      const auto policy = PolicyIfMovable(deps_.meta, scope, record, *source, &*model_);
+      if (!policy) {
         cursor = chunk;
         continue;
       }
@@ -406,7 +420,10 @@ bool Rebalancer::StartOne() {
       if (started == RepairManager::MoveStart::kNoPlace)
         return false;  // the same chunk again when a place is free
       cursor = chunk;
-      if (started == RepairManager::MoveStart::kNotNow) continue;
+      if (started == RepairManager::MoveStart::kNotNow) {
+        model_->Stays(*source, MoveObstacle::kBusy);
+        continue;
+      }
       ++running_;
       model_->Move(*source, *target, one.bytes);
       governor_.Charge(one.bytes);

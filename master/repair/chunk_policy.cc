@@ -17,14 +17,25 @@ uint32_t CompliantMembers(const ChunkFacts& chunk, const ServerRegistry& servers
   return static_cast<uint32_t>(domains.size());
 }
 
+PolicyRule ViolatedRule(const ChunkFacts& chunk, const ServerRegistry& servers) {
+  if (CompliantMembers(chunk, servers) >= std::min<size_t>(chunk.replicas, chunk.members.size()))
+    return chunk.write_quorum >= chunk.wanted_quorum ? PolicyRule::kNone : PolicyRule::kWriteQuorum;
+  const bool wrong_class = std::ranges::any_of(chunk.members, [&](const MemberFacts& member) {
+    const ServerInfo* server = servers.Find(member.server);
+    return server != nullptr && !server->in_class(chunk.storage_class);
+  });
+  return wrong_class && !chunk.storage_class.empty() ? PolicyRule::kStorageClass : PolicyRule::kFailureDomain;
+}
+
 std::string PlacementViolation(const ChunkFacts& chunk, const ServerRegistry& servers) {
-  const uint32_t compliant = CompliantMembers(chunk, servers);
-  if (compliant < std::min<size_t>(chunk.replicas, chunk.members.size())) {
+  const PolicyRule rule = ViolatedRule(chunk, servers);
+  if (rule == PolicyRule::kNone) return {};
+  if (rule != PolicyRule::kWriteQuorum) {
+    const uint32_t compliant = CompliantMembers(chunk, servers);
     return "its copies are in " + std::to_string(compliant) + " of " + std::to_string(chunk.replicas) +
            " failure domains" +
            (chunk.storage_class.empty() ? "" : " with storage class '" + chunk.storage_class + "'");
   }
-  if (chunk.write_quorum >= chunk.wanted_quorum) return {};
   return "its write quorum is " + std::to_string(chunk.write_quorum) + ", the policy asks for " +
          std::to_string(chunk.wanted_quorum);
 }

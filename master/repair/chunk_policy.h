@@ -7,6 +7,7 @@
 #include <string>
 
 #include "master/repair/repair_planner.h"
+#include "master/repair/repair_stats.h"
 #include "master/servers/server_registry.h"
 
 namespace cairn::master {
@@ -17,6 +18,9 @@ uint32_t CompliantMembers(const ChunkFacts& chunk, const ServerRegistry& servers
 // Copies that share a failure domain or lack the storage class, or a write quorum below the policy's; empty:
 // none. A surplus copy and a copy on a draining server violate nothing.
 std::string PlacementViolation(const ChunkFacts& chunk, const ServerRegistry& servers);
+
+// The rule that PlacementViolation describes.
+PolicyRule ViolatedRule(const ChunkFacts& chunk, const ServerRegistry& servers);
 
 // Missing copies, or else PlacementViolation.
 std::string PolicyViolation(const ChunkFacts& chunk, const ServerRegistry& servers);

@@ -238,7 +238,7 @@ void RepairManager::Evaluate(ChunkId chunk, bool may_start) {
               .damaged = record->state() == proto::CHUNK_DAMAGED || undecided ||
                          (plan.valid_copies == 0 && OnlyBadCopies(facts, HealingFailed(chunk))),
               .misplaced = plan.wish,
-              .against_policy = plan.wish && !PlacementViolation(facts, deps_.servers).empty()});
+              .violated = plan.wish ? ViolatedRule(facts, deps_.servers) : PolicyRule::kNone});
   if (plan.valid_copies == 0) deps_.power_loss.RecoverFromPowerLoss(facts, *record, stats_.counters().damaged);
   if (facts.recovering && Preserve(chunk, *record)) return;
   if (plan.action == RepairAction::kNothing) {

@@ -6,6 +6,7 @@
 #include <tuple>
 
 #include "common/check.h"
+#include "master/placement/no_place.h"
 
 namespace cairn::master {
 namespace {
@@ -368,7 +369,10 @@ class Planner {
     request.scatter_width = chunk_.scatter_width;
     auto placed = Place(request, servers_, seed_);
     CAIRN_CHECK(placed.ok(), "a placement that requires nothing cannot fail");
-    if (placed->size() < request.replicas) return false;
+    if (placed->size() < request.replicas) {
+      no_place_ = NoPlaceReason(request, servers_);
+      return false;
+    }
     plan_.members = *placed;
     plan_.target = placed->back();
     plan_.write_quorum = QuorumFor(placed->size(), copies);
@@ -380,13 +384,7 @@ class Planner {
 
   RepairPlan NoPlace(const std::string& reason, int64_t retry_ns) {
     plan_.stuck = true;
-    std::string refusing;
-    for (const PlacementServer& server : servers_) {
-      if (server.refuses_until_ns == 0) continue;
-      refusing += (refusing.empty() ? "; " : ", ") + ToString(server.server) + " refuses copies (" + server.refusal + ")";
-    }
-    return Wait(reason + "; no other server that is up has room for it in a failure domain of its own" + refusing,
-                now_ns_ + retry_ns);
+    return Wait(reason + "; " + no_place_, now_ns_ + retry_ns);
   }
 
   RepairPlan Improve() {
@@ -411,6 +409,7 @@ class Planner {
   const uint64_t seed_;
   const int64_t now_ns_;
   RepairPlan plan_;
+  std::string no_place_ = "no other server can take a copy yet";  // why PlaceOne last failed
   uint32_t durable_copies_ = 0;  // valid, counting those on servers that are down
   const MemberFacts* syncable_ = nullptr;
   std::vector<const MemberFacts*> down_;  // the one that is due first first

@@ -9,7 +9,10 @@ void RepairStats::SetHealth(ChunkId chunk, const Health& health) {
     counters_.stuck += one.stuck * by;
     counters_.damaged += one.damaged * by;
     counters_.misplaced += one.misplaced * by;
-    counters_.against_policy += one.against_policy * by;
+    counters_.against_policy += (one.violated != PolicyRule::kNone) * by;
+    counters_.against_domain += (one.violated == PolicyRule::kFailureDomain) * by;
+    counters_.against_class += (one.violated == PolicyRule::kStorageClass) * by;
+    counters_.against_quorum += (one.violated == PolicyRule::kWriteQuorum) * by;
   };
   if (const auto known = unhealthy_.find(chunk); known != unhealthy_.end()) {
     count(known->second, uint64_t{0} - 1);

@@ -10,6 +10,8 @@
 
 namespace cairn::master {
 
+enum class PolicyRule : uint8_t { kNone, kFailureDomain, kStorageClass, kWriteQuorum };
+
 struct RepairCounters {
   uint64_t repaired_chunks = 0;
   uint64_t repaired_bytes = 0;
@@ -22,7 +24,10 @@ struct RepairCounters {
   // All copies there, but the policy or a drain wants them elsewhere, fewer, or with another W.
   uint64_t misplaced = 0;
   uint64_t against_policy = 0;  // of the misplaced ones: see PlacementViolation
-  uint64_t moved_chunks = 0;    // since the master started, of those
+  uint64_t against_domain = 0;  // the same by rule
+  uint64_t against_class = 0;
+  uint64_t against_quorum = 0;
+  uint64_t moved_chunks = 0;  // since the master started, of those
   uint64_t moved_bytes = 0;
   uint64_t bytes_per_second = 0;  // copied while at least one copy ran, recently
   uint64_t running = 0;
@@ -37,7 +42,7 @@ class RepairStats {
     bool stuck = false;
     bool damaged = false;
     bool misplaced = false;
-    bool against_policy = false;
+    PolicyRule violated = PolicyRule::kNone;
   };
 
   // Chunks that are only misplaced are not counted while `max_misplaced` chunks are unhealthy.

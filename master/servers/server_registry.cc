@@ -204,6 +204,7 @@ std::shared_ptr<ServerChannel> ServerRegistry::Accept(ServerId id, const proto::
   server.own_rack = request.rack();
   PlaceInTopology(server);
   server.host_id = request.host_id();
+  server.host_name = request.host_name();
   server.boot_id = request.boot_id();
   server.version = request.version();
   server.features = Features::SharedWith(request.features());
@@ -325,7 +326,9 @@ std::vector<PlacementServer> ServerRegistry::ForPlacement(const std::string& sto
                       .host_id = server.host_id,
                       .rack = server.rack,
                       .zone = server.zone,
-                      .reachable = server.unreachable.empty()});
+                      .reachable = server.unreachable.empty(),
+                      .closed_as = hung ? "hung" : server.in_maintenance() ? "in maintenance" : "being drained",
+                      .disks_failed = std::ranges::all_of(server.disks, [](const proto::DiskInfo& disk) { return disk.failed(); })});
   }
   return result;
 }

@@ -46,6 +46,7 @@ struct ServerInfo {
   std::string zone;
   std::string rack;
   std::string host_id;
+  std::string host_name;
   std::string boot_id;
   std::string version;
   Features features;  // shared with this master; none until it registers

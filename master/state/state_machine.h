@@ -79,7 +79,7 @@ struct Effects {
   std::vector<SessionId> sessions_opened;
   std::vector<SessionId> sessions_closed;
   std::vector<ServerId> servers_changed;
-  std::vector<InodeId> policies_changed;  // directories: look at the chunks below again
+  std::vector<std::pair<InodeId, proto::Policy>> policies_changed;  // directories, each with its own policy before
 };
 
 struct ApplyResult {

@@ -26,6 +26,12 @@ namespace {
 using testing::HasSubstr;
 
 constexpr char kReady[] = "return document.getElementById('page')?.dataset.ready === 'true'";
+constexpr char kBreakableQuantities[] = R"(
+  const found = [], texts = document.createTreeWalker(document.getElementById('page'), NodeFilter.SHOW_TEXT);
+  for (let text; (text = texts.nextNode());) {
+    if (/\d (.iB|ms|%)/.test(text.data) && getComputedStyle(text.parentElement).whiteSpace !== 'nowrap') found.push(text.data);
+  }
+  return found)";
 
 uint64_t Count(const nlohmann::json& object, const char* field) {
   return object.is_object() ? std::stoull(object.value(field, std::string("0"))) : UINT64_MAX;
@@ -97,6 +103,9 @@ class ConsoleTest : public testing::Test {
         "return [document.documentElement.scrollWidth - innerWidth, document.body.innerText,"
         " document.querySelectorAll('#page [role=alert]').length, document.title, document.querySelectorAll('#page h1, #page .card').length]");
     EXPECT_LE(page[0].get<int>(), 0) << where << " is wider than the window";
+    EXPECT_EQ(browser_->Run("return [...document.querySelectorAll('.scroll')].filter((e) => e.scrollWidth > e.clientWidth).length"), 0)
+        << where << " has a table that scrolls sideways";
+    EXPECT_EQ(browser_->Run(kBreakableQuantities), nlohmann::json::array()) << where;
     for (const char* leak : {"undefined", "NaN", "[object", "Infinity", "null"})
       EXPECT_EQ(page[1].get<std::string>().find(leak), std::string::npos) << where << " shows '" << leak << "'";
     EXPECT_EQ(page[2], 0) << where << ": " << page[1];
@@ -225,6 +234,11 @@ TEST_F(ConsoleTest, ValuesAreTheCommandLinesAndAKilledServerShowsByItself) {
   Visit("#/server/3");
   EXPECT_TRUE(browser_->Wait(Has("#page", "store-3 (cs3)")));
   EXPECT_TRUE(browser_->Wait(Has("#page", "B (set here; it says A)")));
+  char host[256] = {};
+  ASSERT_EQ(gethostname(host, sizeof host - 1), 0);
+  EXPECT_EQ(Server(3)["host_name"], host);
+  Visit("#/topology");
+  EXPECT_TRUE(browser_->Wait(Has("#page", std::string("host ") + host)));
   Visit("#/servers");
   EXPECT_TRUE(browser_->Wait(Has("#page", "store-3 (cs3)")));
 

@@ -80,7 +80,7 @@ TEST_F(DrainFailureTest, ADrainThatCannotEndSaysWhy) {
   ASSERT_EQ(machines_->Cairn({"server", "drain", machines_->ServerName("cs2")}).exit_code, 0);
   machines_->BreakDisk("cs4");
   EXPECT_TRUE(WaitUntil(
-      [&] { return machines_->Cairn({"server", "show", machines_->ServerName("cs2")}).out.find("no other server that is up has room") != std::string::npos; },
+      [&] { return machines_->Cairn({"server", "show", machines_->ServerName("cs2")}).out.find("has no working disk") != std::string::npos; },
       240'000, 500))
       << machines_->Cairn({"server", "show", machines_->ServerName("cs2")}).Both();
   EXPECT_NE(machines_->ServerStatus("cs2").value("mode", ""), "drained");

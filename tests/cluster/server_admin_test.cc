@@ -128,7 +128,11 @@ TEST(ServerAdmin, WhatWouldBreakAPolicyIsRefusedUnlessForced) {
   // Three servers, three copies: nobody else can take them.
   const RunResult drain = cluster->Cairn({"server", "drain", "cs1"});
   EXPECT_EQ(drain.exit_code, 1);
-  EXPECT_NE(drain.Both().find("20 chunks have nowhere to go"), std::string::npos) << drain.Both();
+  EXPECT_NE(drain.Both().find("20 chunks have nowhere to go: no other server is without a copy"), std::string::npos) << drain.Both();
+  EXPECT_EQ(drain.Both().find("fewer copies"), std::string::npos) << drain.Both();
+  const RunResult invalid = cluster->Cairn({"server", "maintenance", "cs1", "--for", "40d", "--preview"});
+  EXPECT_NE(invalid.Both().find("30 days"), std::string::npos) << invalid.Both();
+  EXPECT_EQ(invalid.out, "");
   EXPECT_EQ(cluster->Cairn({"server", "drain", "cs1", "--preview"}).exit_code, 1);
   EXPECT_EQ(Server(*cluster, 1).value("mode", ""), "in service");
   EXPECT_EQ(cluster->Cairn({"server", "drain", "cs1", "--force"}).exit_code, 2) << "force needs a reason";
@@ -136,7 +140,7 @@ TEST(ServerAdmin, WhatWouldBreakAPolicyIsRefusedUnlessForced) {
   // At first their writer has them open, which is a reason of its own.
   EXPECT_TRUE(WaitUntil(
       [&] {
-        return cluster->Cairn({"server", "show", "cs1"}).out.find("no other server that is up has room") !=
+        return cluster->Cairn({"server", "show", "cs1"}).out.find("no other server is without a copy") !=
                std::string::npos;
       },
       30'000, 300))

@@ -186,6 +186,39 @@ TEST_F(HealthTest, ALoopbackAddressIsAProblemOnceAClientIsElsewhere) {
   EXPECT_THAT(Verdict(), HasSubstr("the client at 192.0.2.7 is on another machine"));
 }
 
+TEST_F(HealthTest, APolicyEventNamesWhatChanged) {
+  Start(3);
+  const uint64_t inode = Directory("d", "replicas: 2");
+  ASSERT_EQ(SetPolicy(inode, "replicas: 2 trash_seconds: 86400"), "");
+  ASSERT_EQ(SetPolicy(inode, "trash_seconds: 0"), "");
+  AdvanceSeconds(1);
+  std::vector<std::string> texts;
+  for (const NumberedEvent& event : EventsAfter(h_.core().txn(), 0, 100)) {
+    if (event.record.kind() == "policy.changed") texts.push_back(event.record.text());
+  }
+  EXPECT_THAT(texts, testing::ElementsAre("the policy of /d: replicas=2 (was inherit)",
+                                          "the policy of /d: trash=1d (was inherit)",
+                                          "the policy of /d: replicas=inherit (was 2), trash=off (was 1d)"));
+}
+
+TEST_F(HealthTest, ADrainWithNowhereToGoNamesTheRuleInTheWay) {
+  h_.on_register = [](uint32_t index, proto::Register* request) {
+    if (index >= 3) request->set_host_id("twins");
+  };
+  Start(3);
+  WriteFiles(1);
+  EXPECT_THAT(Impact({1}).homeless_reason(), HasSubstr("no other server is without a copy"));
+  h_.StartServer(4);
+  AdvanceSeconds(1);
+  EXPECT_EQ(Impact({1}).homeless_reason(), "");
+  ASSERT_TRUE(Change(proto::SERVER_MAINTENANCE, 4, 600).ok());
+  EXPECT_EQ(Impact({1}).homeless_reason(), "no other server can take a copy: cs4 is in maintenance");
+  ASSERT_EQ(SetPolicy(1, "storage_class: 'ssd'"), "");
+  EXPECT_THAT(Impact({1}).homeless_reason(), HasSubstr("storage class"));
+  ASSERT_EQ(SetPolicy(1, "failure_domain: 'host'"), "");
+  EXPECT_THAT(Impact({1}).homeless_reason(), HasSubstr("failure domain"));
+}
+
 TEST_F(HealthTest, CopiesOnOneHostAreReportedUntilTheyHaveMoved) {
   h_.on_register = [](uint32_t index, proto::Register* request) {
     if (index <= 2) request->set_host_id("twins");
@@ -194,7 +227,7 @@ TEST_F(HealthTest, CopiesOnOneHostAreReportedUntilTheyHaveMoved) {
   WriteFiles(1);
   ASSERT_EQ(SetPolicy(1, "failure_domain: 'host'"), "");
   AdvanceSeconds(1);
-  EXPECT_THAT(Verdict(), HasSubstr("1 chunks violate their policy's failure domain"));
+  EXPECT_THAT(Verdict(), HasSubstr("1 chunks violate their policy's failure domain ("));
   ASSERT_EQ(Fsck().size(), 1u);
   EXPECT_THAT(Fsck()[0], HasSubstr("/f0: its copies are in 2 of 3 failure domains"));
   h_.StartServer(4);

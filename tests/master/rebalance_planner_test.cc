@@ -101,6 +101,26 @@ TEST(BalanceModelTest, FailureDomainsAreKept) {
   EXPECT_NE(model.LimitedBy().find("failure domain"), std::string::npos) << model.LimitedBy();
 }
 
+TEST(BalanceModelTest, AStuckPlanNamesTheOneCauseThatApplies) {
+  const std::map<std::string, void (*)(Fixture&)> causes = {
+      {"already have a copy", [](Fixture& f) { f.chunks[0].members.push_back(ServerId(3)); }},
+      {"failure domain", [](Fixture& f) { f.servers[2].place.rack = "B", f.chunks[0].domain = FailureDomain::kRack; }},
+      {"closer", [](Fixture& f) { f.servers[2].place.rack = "B"; }},
+      {"storage class", [](Fixture& f) { f.chunks[0].in_class = f.chunks[0].may_take = std::set{ServerId(1), ServerId(2)}; }},
+      {"free space", [](Fixture& f) { f.servers[2].place.free_bytes = 0; }},
+      {"larger", [](Fixture& f) { f.chunks[0].bytes = 700; }}};
+  for (const auto& [cause, arrange] : causes) {
+    Fixture f({800, 0, 0});
+    f.servers[1].place.rack = "B";
+    f.AddChunks(1, {1, 2});
+    arrange(f);
+    BalanceModel model(f.servers, 1);
+    EXPECT_EQ(f.Run(&model), 0u);
+    for (const auto& [other, unused] : causes)
+      EXPECT_EQ(model.LimitedBy().find(other) != std::string::npos, other == cause) << cause << ": " << model.LimitedBy();
+  }
+}
+
 // Each full server gives its first chunks first: they would all meet on the machine that is new.
 TEST(BalanceModelTest, CopiesDoNotMeetOnANewMachineOrInANewRack) {
   for (const uint32_t scatter_width : {0u, 4u}) {

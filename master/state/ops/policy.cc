@@ -61,7 +61,8 @@ Status ApplySetPolicy(Context& c, const proto::SetPolicyOp& op) {
                 std::to_string(FeatureLevel(c.txn())) + ": upgrade all servers, then run `cairn feature-level raise`"};
   }
   const std::string key = keys::Inode(inode);
-  const bool had = c.txn().Get(Family::kPolicies, key).has_value();
+  const auto before = Load<proto::Policy>(c.txn(), Family::kPolicies, key);
+  const bool had = before.has_value();
   if (IsEmpty(op.policy())) {
     c.txn().Delete(Family::kPolicies, key);
     if (had) c.ChangeCounters(0, 0, 0, -1);
@@ -79,7 +80,7 @@ Status ApplySetPolicy(Context& c, const proto::SetPolicyOp& op) {
   c.Touch(&record);
   SaveInode(&c.txn(), inode, record);
   c.effects().inodes.push_back(inode);
-  c.effects().policies_changed.push_back(inode);
+  c.effects().policies_changed.emplace_back(inode, before.value_or(proto::Policy()));
   *c.reply().mutable_policy() = result;
   return Status::Ok();
 }

@@ -21,10 +21,22 @@ function make(element, props, children) {
   return element;
 }
 
+const kQuantity = /(\d[\d.]{0,20} (?:(?:[KMGTPE]iB|B)(?:\/s)?|ms|s|min|h|d|%))(?!\w)/;
+
+// No line break between a number and its unit. A no-break space would change names that people copy.
+function withWholeQuantities(text) {
+  const parts = text.split(kQuantity);
+  if (parts.length === 1) return text;
+  const whole = document.createElement("span");
+  whole.append(...parts.map((part, i) =>
+    (i % 2 ? Object.assign(document.createElement("span"), { className: "nowrap", textContent: part }) : part)));
+  return whole;
+}
+
 function append(element, children) {
   for (const child of children.flat(Infinity)) {
     if (child === undefined || child === null || child === false || child === "") continue;
-    element.append(child);
+    element.append(typeof child === "string" && element.namespaceURI !== kSvg ? withWholeQuantities(child) : child);
   }
 }
 

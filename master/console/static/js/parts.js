@@ -40,7 +40,7 @@ export function table(columns, rows, none) {
     h("thead", {}, h("tr", {}, columns.map((column) =>
       h("th", { class: [column.num && "num", column.wide && "wide"].filter(Boolean).join(" ") || undefined, scope: "col" }, column.title)))),
     h("tbody", {}, rows.map((row) => h("tr", {}, row.map((cell, i) =>
-      h("td", { class: [columns[i].num && "num", columns[i].wide && "wide", columns[i].text && "text"].filter(Boolean).join(" ") || undefined }, cell)))))));
+      h("td", { "data-label": (i > 0 || columns[i].num) && columns[i].title || undefined, class: [columns[i].num && "num", columns[i].wide && "wide", columns[i].text && "text"].filter(Boolean).join(" ") || undefined }, cell)))))));
 }
 
 // How full: above 80 and 90 percent it is told by colour, and by the number beside it.
@@ -81,6 +81,7 @@ export function modeText(server) {
 }
 export const serverLink = (id) => h("a", { href: `#/server/${id}` }, f.serverName(id));
 export const serverLinks = (ids) => ids.map((id, i) => [i ? ", " : "", serverLink(id)]);
+export const hostName = (server) => server.host_name || server.address.replace(/:\d+$/, "");
 export const place = (server) => [server.zone, server.rack].filter(Boolean).join(" / ") || "–";
 
 const kSeverity = { error: "bad", critical: "bad", warning: "warn", info: "info", notice: "info" };
@@ -97,9 +98,10 @@ export const chunkTag = (chunk) => tag(kChunk[chunk.state] || "idle", chunk.stat
 export const memberTags = (chunk) => h("span", { class: "row" }, chunk.members.map((member) =>
   h("span", { title: member.state }, tag(memberKind(member.state), f.serverName(member.server)))));
 
-// What the absence of servers means; `refusals` say why a change is refused. `drain`: they stay until their chunks are elsewhere.
-export function impactView(impact, refusals = [], drain = false) {
+// What the absence of servers means; `refusals` say why a change is refused. Only what applies to `action` is shown.
+export function impactView(impact, refusals = [], action = "") {
   if (!impact) return null;
+  const drain = action === "SERVER_DRAIN", pause = action === "SERVER_MAINTENANCE";
   const files = (count) => (f.n(count) ? ` (${f.plural(count, "file")})` : "");
   const eta = f.n(impact.eta_seconds) ? `, about ${f.about(impact.eta_seconds)} at the speed measured so far` : "";
   return h("div", { class: "stack impact" },
@@ -112,14 +114,14 @@ export function impactView(impact, refusals = [], drain = false) {
         ["with fewer copies than their policy asks for", impact.chunks_below_policy, "warn"],
         [`that could not be written${files(impact.files_unwritable)}`, impact.chunks_unwritable, "bad"],
         [`that could not be read${files(impact.files_unreadable)}`, impact.chunks_unreadable, "bad"],
-        [`that would be lost${files(impact.files_lost)}`, impact.chunks_lost, "bad"],
       ]),
-      ["that find no other server", impact.chunks_homeless, "bad"],
+      ...(drain || pause ? [] : [[`that would be lost${files(impact.files_lost)}`, impact.chunks_lost, "bad"]]),
+      ...(pause ? [] : [["that find no other server", impact.chunks_homeless, "bad"]]),
     ]),
     drain && h("p", { class: "small" }, "No chunk has fewer copies meanwhile."),
-    h("p", { class: "muted small" }, `${f.bytes(impact.bytes_to_copy)} to copy, ${f.bytes(impact.free_bytes_elsewhere)} free on the other servers${eta}`),
-    impact.example_paths.length
-      ? h("div", { class: "small" }, h("p", { class: "muted" }, `${impact.example_kind}, for example:`),
+    !pause && h("p", { class: "muted small" }, `${f.bytes(impact.bytes_to_copy)} to copy, ${f.bytes(impact.free_bytes_elsewhere)} free on the other servers${eta}`),
+    impact.example_paths.length && (impact.example_kind === "homeless" ? !pause : !drain)
+      ? h("div", { class: "small" }, h("p", { class: "muted" }, `${pause ? "affected" : impact.example_kind}, for example:`),
           impact.example_paths.map((path) => h("p", {}, h("code", {}, path))))
       : null);
 }

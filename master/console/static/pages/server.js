@@ -5,7 +5,7 @@ import { confirmChange } from "../js/dialogs.js";
 import { h } from "../js/dom.js";
 import * as f from "../js/format.js";
 import { kRanges, Series } from "../js/history.js";
-import { bar, card, diskKind, empty, facts, flushCard, head, impactView, modeText, segments, spaceBar, stateTag, table, tag } from "../js/parts.js";
+import { bar, card, diskKind, empty, facts, flushCard, head, hostName, impactView, modeText, segments, spaceBar, stateTag, table, tag } from "../js/parts.js";
 
 const state = { seconds: 300, series: null };
 
@@ -37,7 +37,7 @@ function change(id, action, refresh) {
     preview: preview && (async (its) => {
       const answer = await post("server", body(its, { preview: true }));
       its.refused = answer.refusals.length > 0;
-      return { content: impactView(answer.impact, answer.refusals, action === "SERVER_DRAIN"), refused: its.refused };
+      return { content: impactView(answer.impact, answer.refusals, action), refused: its.refused };
     }),
     apply: async (its) => {
       const answer = await post("server", body(its, { preview: false }));
@@ -111,7 +111,7 @@ export default {
           ["Address", h("code", {}, server.address)],
           ["Zone", server.zone_set ? `${server.zone || "–"} (set here; it says ${server.own_zone || "none"})` : server.zone || "–"],
           ["Rack", server.rack_set ? `${server.rack || "–"} (set here; it says ${server.own_rack || "none"})` : server.rack || "–"],
-          ["Host", h("code", {}, server.host_id)],
+          ["Host", h("span", { title: `machine id ${server.host_id}` }, hostName(server))],
           ["Version", server.version],
           ["Chunks", `${server.chunks} (${f.bytes(data.chunks.bytes)})`],
           ["Clients wait", [["a read", server.read_ms], ["a write", server.write_ms], ["a sync", server.sync_ms]]

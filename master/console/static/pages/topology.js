@@ -3,7 +3,7 @@ import { post } from "../js/api.js";
 import { confirmChange } from "../js/dialogs.js";
 import { h } from "../js/dom.js";
 import * as f from "../js/format.js";
-import { diskKind, dot, empty, head, impactView, serverKind, space, spaceBar } from "../js/parts.js";
+import { diskKind, dot, empty, head, hostName, impactView, serverKind, space, spaceBar } from "../js/parts.js";
 
 function grouped(servers, key) {
   const groups = new Map();
@@ -31,7 +31,7 @@ function node(server) {
       h("span", { class: "row" }, dot(serverKind(server)), h("b", {}, f.serverName(server.server)),
         h("span", { class: "muted" }, server.state === "up" && server.mode === "in service" ? "" : [server.state, server.mode].filter((one) => one !== "up" && one !== "in service").join(", "))),
       h("span", { class: "muted small nowrap" }, f.plural(server.chunks, "chunk"))),
-    h("span", { class: "muted small" }, `${server.address} · host ${server.host_id.slice(0, 8) || "unknown"}`),
+    h("span", { class: "muted small" }, `${server.address} · host ${hostName(server)}`),
     server.disks.length > 1 && spaceBar(server.disks),
     server.disks.map((disk) => h("span", { class: "disk" },
       h("span", { class: "row between" },
