@@ -55,6 +55,13 @@ void KernelCache::CacheNames() {
                   : "has no notification to drop all names: they are not cached in it (Linux 6.16 can)");
 }
 
+void KernelCache::NoteXattr(std::string_view name) {
+  if (overlay_layer_ || !(name.starts_with("trusted.overlay.") || name.starts_with("user.overlay."))) return;
+  const std::lock_guard one(names_mu_);
+  overlay_layer_ = true;
+  if (name_timeouts_.exchange(false)) CAIRN_LOG(Info, "the kernel caches no names from now on: overlayfs uses this mount as a layer");
+}
+
 void KernelCache::InvalidateInode(InodeId inode, bool data) {
   const std::shared_lock lock(mu_);
   if (session_ == nullptr) return;
@@ -110,6 +117,10 @@ KernelCache::Time KernelCache::DropNames() {
   if (session_ == nullptr) return {};
   invalidations_.fetch_add(1, std::memory_order_relaxed);
   const std::lock_guard one(names_mu_);
+  if (overlay_layer_) {
+    name_timeouts_ = false;  // CacheNames may have come later
+    return names_until_.load();
+  }
   if (const auto place = submounts_.Any(device_)) {
     if (name_timeouts_.exchange(false)) CAIRN_LOG(Info, "the kernel caches no names while something is mounted at {}", *place);
     return names_until_.load();

@@ -27,6 +27,7 @@
 #include <mutex>
 #include <shared_mutex>
 #include <string>
+#include <string_view>
 
 #include "client/client.h"
 #include "fuse/listings.h"
@@ -50,6 +51,9 @@ class KernelCache final : public client::CacheListener {
   void Detach();  // after it no call reaches the session
   // After INIT: names are cached from now on, if the kernel knows epochs.
   void CacheNames();
+  // Call when an extended attribute is read or set. Those of overlayfs end name caching for good: it holds on to its layers' dentries, and
+  // answers ESTALE for as long as one is of an old epoch (ovl_revalidate_real). No mount table shows its layers reliably.
+  void NoteXattr(std::string_view name);
   bool name_timeouts() const { return name_timeouts_.load(); }
   // How long the kernel may keep a name that it is given now, and that the lease covers for `valid_ns`.
   int64_t NameTimeoutNanos(int64_t valid_ns);
@@ -82,6 +86,7 @@ class KernelCache final : public client::CacheListener {
   std::atomic<bool> name_timeouts_{false};
   std::atomic<Time> names_until_{};  // of all that the kernel was given
   std::mutex names_mu_;              // one DropNames at a time
+  std::atomic<bool> overlay_layer_{false};  // set under names_mu_
   Submounts submounts_;
   std::atomic<uint64_t> invalidations_{0};
   LookupCounts counts_;
