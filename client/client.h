@@ -138,6 +138,8 @@ class Client {
   // files, Read does that.)
   virtual void NoteAccess(InodeId inode) = 0;
   virtual Result<InodeId> ParentOf(const Caller&, InodeId directory) = 0;
+  // kStaleHandle unless the inode is `directory` or has a name below it. kNotSupported with a master of the first release.
+  virtual Status CheckWithin(InodeId /*inode*/, InodeId /*directory*/) { return {StatusCode::kNotSupported, "this client cannot locate inodes"}; }
   virtual Result<std::string> GetXattr(const Caller&, InodeId inode, const std::string& name) = 0;
   virtual Result<std::vector<std::string>> ListXattr(const Caller&, InodeId inode) = 0;
   virtual Status SetXattr(const Caller&, InodeId inode, const std::string& name, const std::string& value, uint32_t flags) = 0;

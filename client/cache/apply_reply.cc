@@ -268,6 +268,7 @@ void LeaseCache::ApplyRemoveLocked(const proto::Request& request, const proto::R
     const proto::RenameOp& op = request.rename();
     const InodeId moved(result.inode_attr().inode());
     constexpr uint32_t kExchange = 2;
+    constexpr uint32_t kWhiteout = 4;
     if (op.flags() & kExchange) {
       const InodeId other(result.replaced_attr().inode());
       ChangedNameLocked(op.parent(), op.name(), other);
@@ -279,9 +280,10 @@ void LeaseCache::ApplyRemoveLocked(const proto::Request& request, const proto::R
     } else {
       ChangedNameLocked(op.parent(), op.name(), InodeId());
       ChangedNameLocked(op.new_parent(), op.new_name(), moved);
+      if (op.flags() & kWhiteout) ForgetNameLocked(op.parent(), op.name());  // the reply does not name the whiteout
       // Renaming one name of a file onto another name of the same file does nothing, and the reply does not
       // say that it was so.
-      if (!moved || (result.inode_attr().type() == proto::REGULAR && result.inode_attr().nlink() > 1)) {
+      if (!moved || (result.inode_attr().type() != proto::DIRECTORY && result.inode_attr().nlink() > 1)) {
         ForgetNameLocked(op.parent(), op.name());
         ForgetNameLocked(op.new_parent(), op.new_name());
       }

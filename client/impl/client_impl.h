@@ -120,6 +120,9 @@ class ClientImpl final : public Client {
   Result<InodeId> ParentOf(const Caller& caller, InodeId directory) override {
     return lookups_.ParentOf(caller, directory);
   }
+  Status CheckWithin(InodeId inode, InodeId directory) override {
+    return lookups_.CheckWithin(inode, directory);
+  }
   Result<std::string> GetXattr(const Caller& caller, InodeId inode, const std::string& name) override {
     return xattrs_.GetXattr(caller, inode, name);
   }

@@ -74,6 +74,13 @@ Result<InodeId> LookupOps::ParentOf(const Caller& caller, InodeId directory) {
   return parent ? parent : directory;
 }
 
+Status LookupOps::CheckWithin(InodeId inode, InodeId directory) {
+  proto::Request request;
+  request.mutable_check_within()->set_inode(inode.value());
+  request.mutable_check_within()->set_directory(directory.value());
+  return master_->CallAs(Caller(), std::move(request)).status();
+}
+
 Result<std::vector<DirectoryEntry>> LookupOps::ReadDirectory(const Caller& caller, InodeId inode,
                                                              uint64_t cursor, size_t max,
                                                              bool with_attributes) {

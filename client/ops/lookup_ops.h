@@ -28,6 +28,7 @@ class LookupOps {
   Result<Entry> Lookup(const Caller& caller, InodeId parent, const std::string& name);
   Result<std::string> ReadLink(const Caller& caller, InodeId inode);
   Result<InodeId> ParentOf(const Caller& caller, InodeId directory);
+  Status CheckWithin(InodeId inode, InodeId directory);
   Result<std::vector<DirectoryEntry>> ReadDirectory(const Caller& caller, InodeId inode, uint64_t cursor,
                                                     size_t max, bool with_attributes);
 

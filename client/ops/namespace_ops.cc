@@ -1,5 +1,6 @@
 #include "client/ops/namespace_ops.h"
 
+#include <cstdio>  // RENAME_NOREPLACE
 #include <utility>
 
 #include "client/files/open_file.h"
@@ -106,7 +107,8 @@ Status NamespaceOps::Rename(const Caller& caller, InodeId parent, const std::str
     op->set_target_checked_inode(replaced.value());
     return whole;
   };
-  if (flags != 0) return master_->CallAs(caller, request(InodeId(), false)).status();  // replaces nothing
+  const bool replaces = (flags & (RENAME_NOREPLACE | RENAME_EXCHANGE)) == 0;
+  if (!replaces) return master_->CallAs(caller, request(InodeId(), false)).status();
   return RemoveName(caller, new_parent, new_name, /*mostly_new=*/true, request).status();
 }
 

@@ -1,6 +1,7 @@
 #include "master/requests/mutation_op.h"
 
 #include <algorithm>
+#include <cstdio>  // RENAME_WHITEOUT
 #include <utility>
 
 #include "common/log.h"
@@ -37,6 +38,8 @@ std::vector<ChunkId> Sorted(std::vector<ChunkId> chunks) {
 bool Creates(proto::Request::OpCase op) {
   return op == proto::Request::kCreate || op == proto::Request::kMkdir || op == proto::Request::kMknod || op == proto::Request::kSymlink;
 }
+
+bool LeavesWhiteout(const proto::Request& request) { return (request.rename().flags() & RENAME_WHITEOUT) != 0; }
 
 bool RemovesNoFile(const MetaReader& reader, const proto::Request& request) {
   if (request.has_rename()) return !LoadDentry(reader, InodeId(request.rename().new_parent()), request.rename().new_name());
@@ -247,7 +250,7 @@ Progress MutationOp::Try() {
     std::optional<Progress> done;
     if (Creates(request_.op_case())) done = CreateAtOnce(command);
     if (request_.has_unlink()) done = UnlinkAtOnce(command);
-    if (RemovesNoFile(deps_.meta, request_)) done = ChangeAtOnce(command);
+    if (RemovesNoFile(deps_.meta, request_)) done = LeavesWhiteout(request_) ? CreateAtOnce(command) : ChangeAtOnce(command);
     if (done) return *done;
   }
   ApplyResult preview = deps_.pipeline.Preview(command);
@@ -363,7 +366,7 @@ std::optional<Progress> MutationOp::ChangeAtOnce(proto::LogCommand& command) {
 Progress MutationOp::ApplyNow(const Effects& preview, proto::LogCommand command) {
   const Status placed = opener_.AddPlacements(preview, ParentForPlacement(), &command);
   if (!placed.ok()) return opener_.WaitsForServers(placed) ? Progress::kWaiting : Fail(placed);
-  if (Creates(request_.op_case())) command.set_new_inode(deps_.ids.NextInode().value());
+  if (Creates(request_.op_case()) || LeavesWhiteout(request_)) command.set_new_inode(deps_.ids.NextInode().value());
   const bool deletes = request_.has_unlink() && procedure_ != nullptr;
   const InodeId parent(request_.unlink().parent());
   const auto dentry = deletes ? LoadDentry(deps_.meta, parent, request_.unlink().name()) : std::nullopt;

@@ -77,6 +77,8 @@ Progress ReadOp::Try() {
     }
     case proto::Request::kAccess:
       return Fail(CheckAccess(deps_.meta, InodeId(request_.access().inode()), request_.access().mask(), request_.credentials()));
+    case proto::Request::kCheckWithin:
+      return Fail(CheckWithin(deps_.meta, InodeId(request_.check_within().inode()), InodeId(request_.check_within().directory())));
     case proto::Request::kGetPolicy: {
       auto policy = GetPolicy(deps_.meta, InodeId(request_.get_policy().inode()));
       if (!policy.ok()) return Fail(policy.status());

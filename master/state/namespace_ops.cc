@@ -85,6 +85,14 @@ void RenameEntry(Context& c, Directory* directory, std::string_view name, const 
 
 Result<std::pair<InodeId, proto::InodeRecord>> NewInode(Context& c, Directory* parent, std::string_view name,
                                                         proto::FileType type, uint32_t mode) {
+  CAIRN_ASSIGN_OR_RETURN(auto made, NewInodeRecord(c, parent, name, type, mode));
+  AddEntry(c, parent, name, made.first, type);
+  c.TouchEntries(&parent->record);
+  return made;
+}
+
+Result<std::pair<InodeId, proto::InodeRecord>> NewInodeRecord(Context& c, const Directory* parent, std::string_view name,
+                                                              proto::FileType type, uint32_t mode) {
   mode &= 07777;
   proto::InodeRecord record;
   record.set_type(type);
@@ -127,8 +135,6 @@ Result<std::pair<InodeId, proto::InodeRecord>> NewInode(Context& c, Directory* p
     const uint64_t made_with = c.command().new_chunk_bytes();
     record.set_chunk_bytes(made_with != 0 ? made_with : policy.chunk_bytes());
   }
-  AddEntry(c, parent, name, inode, type);
-  c.TouchEntries(&parent->record);
   c.ChangeCounters(+1, 0, 0, 0);
   return std::make_pair(inode, std::move(record));
 }

@@ -34,6 +34,9 @@ void RenameEntry(Context& c, Directory* directory, std::string_view name, const 
 // neither the inode (the caller completes it) nor the directory.
 Result<std::pair<InodeId, proto::InodeRecord>> NewInode(Context& c, Directory* parent, std::string_view name,
                                                         proto::FileType type, uint32_t mode);
+// The same without the entry.
+Result<std::pair<InodeId, proto::InodeRecord>> NewInodeRecord(Context& c, const Directory* parent, std::string_view name,
+                                                              proto::FileType type, uint32_t mode);
 
 // Records in the inode that (directory, name) leads to it / does not any more / was renamed. The caller saves
 // the inode.

@@ -283,6 +283,19 @@ std::string PathOf(const MetaReader& reader, InodeId inode) {
   return path;
 }
 
+Status CheckWithin(const MetaReader& reader, InodeId inode, InodeId directory) {
+  CAIRN_ASSIGN_OR_RETURN(const proto::InodeRecord record, LoadInode(reader, inode));
+  if (record.nlink() > 0 && IsBelow(reader, inode, directory)) return Status::Ok();
+  const std::string prefix = keys::Inode(inode);
+  InodeId checked;  // links are sorted by their directory
+  for (auto it = reader.Scan(Family::kLinks, prefix, keys::After(prefix)); it->Valid(); it->Next()) {
+    const InodeId parent(keys::NumberAt(it->key(), 8));
+    if (parent != checked && IsBelow(reader, parent, directory)) return Status::Ok();
+    checked = parent;
+  }
+  return {StatusCode::kStaleHandle, "inode " + ToString(inode) + " has no name below directory " + ToString(directory)};
+}
+
 bool IsBelow(const MetaReader& reader, InodeId inode, InodeId ancestor) {
   InodeId at = inode;
   for (int depth = 0; depth < kMaxDepth && at; ++depth) {

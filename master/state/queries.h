@@ -57,6 +57,8 @@ std::string PathOf(const MetaReader& reader, InodeId inode);
 std::string ReadableName(std::string_view name);
 // Whether `ancestor` is the inode itself or on the way from it to the root (of what is in the trash: of the directory it was in).
 bool IsBelow(const MetaReader& reader, InodeId inode, InodeId ancestor);
+// kStaleHandle unless the inode is `directory` or any of its names is below it. Deleted inodes have no name.
+Status CheckWithin(const MetaReader& reader, InodeId inode, InodeId directory);
 
 struct NamespaceCounters {
   uint64_t inodes = 0;    // with orphans

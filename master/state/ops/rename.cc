@@ -1,4 +1,4 @@
-// rename, with RENAME_NOREPLACE and RENAME_EXCHANGE.
+// rename, with RENAME_NOREPLACE, RENAME_EXCHANGE and RENAME_WHITEOUT.
 #include <optional>
 
 #include "master/state/namespace_ops.h"
@@ -11,6 +11,7 @@ namespace {
 
 constexpr uint32_t kNoReplace = 1;
 constexpr uint32_t kExchange = 2;
+constexpr uint32_t kWhiteout = 4;
 
 struct End {
   proto::DentryRecord dentry;
@@ -35,6 +36,7 @@ class Rename {
       Exchange();
     } else {
       CAIRN_RETURN_IF_ERROR(CheckTypes());
+      if (whiteout()) CAIRN_RETURN_IF_ERROR(LeaveWhiteout());
       if (target_) RemoveTarget();
       Move();
     }
@@ -50,11 +52,12 @@ class Rename {
 
  private:
   bool exchange() const { return (op_.flags() & kExchange) != 0; }
+  bool whiteout() const { return (op_.flags() & kWhiteout) != 0; }
   bool same_directory() const { return op_.parent() == op_.new_parent(); }
   Directory& to() { return same_directory() ? from_ : to_; }
 
   Status Open() {
-    if ((op_.flags() & ~(kNoReplace | kExchange)) != 0 || op_.flags() == (kNoReplace | kExchange)) {
+    if ((op_.flags() & ~(kNoReplace | kExchange | kWhiteout)) != 0 || (exchange() && op_.flags() != kExchange)) {
       return {StatusCode::kInvalidArgument,
               "rename flags " + std::to_string(op_.flags()) + " are not supported"};
     }
@@ -170,11 +173,21 @@ class Rename {
     c_.effects().directories.push_back(target_->inode());
   }
 
+  // A whiteout is the character device 0:0 with mode 0. It takes over the source's entry, so a listing in progress shows that name once.
+  Status LeaveWhiteout() {
+    CAIRN_ASSIGN_OR_RETURN(const auto made, NewInodeRecord(c_, &from_, op_.name(), proto::CHAR_DEVICE, 0));
+    SaveInode(&c_.txn(), made.first, made.second);
+    ReplaceEntry(c_, &from_, op_.name(), source_.dentry, made.first, proto::CHAR_DEVICE);
+    return Status::Ok();
+  }
+
   void Move() {
     if (target_) {
       // In the place of the old one: a listing that is under way has been there already, or comes there yet, and finds the name once.
       ReplaceEntry(c_, &to(), op_.new_name(), target_->dentry, source_.inode(), source_.record.type());
-      RemoveEntry(c_, &from_, op_.name(), source_.dentry);
+      if (!whiteout()) RemoveEntry(c_, &from_, op_.name(), source_.dentry);
+    } else if (whiteout()) {
+      AddEntry(c_, &to(), op_.new_name(), source_.inode(), source_.record.type());
     } else if (same_directory()) {
       RenameEntry(c_, &from_, op_.name(), source_.dentry, op_.new_name());
     } else {
