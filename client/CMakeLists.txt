@@ -1,6 +1,6 @@
 # What is the same for every Client, also for test doubles: path resolution, permission checks and interruption of waits.
 cairn_library(cairn_client_base
-  SOURCES interrupt.cc path.cc permission.cc
+  SOURCES interrupt.cc path.cc permission.cc thread_credentials.cc
   DEPS cairn_common)
 
 # The data of one file. Each folder uses only those before it.

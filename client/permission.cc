@@ -5,6 +5,8 @@
 #include <sstream>
 #include <string>
 
+#include "common/capabilities.h"
+
 namespace cairn::client {
 
 std::vector<uint32_t> GroupsOf(const Caller& caller) {
@@ -21,14 +23,20 @@ std::vector<uint32_t> GroupsOf(const Caller& caller) {
   return groups;
 }
 
-Verdict CheckPermission(const Attributes& attr, const Caller& caller, uint32_t mask, bool squash_root) {
+uint32_t CapabilitiesOf(const Caller& caller) { return caller.capabilities.value_or(DefaultCapabilities(caller.uid)); }
+
+Verdict CheckPermission(const Attributes& attr, const Caller& caller, uint32_t mask, bool squash_root,
+                        bool takes_capabilities) {
   if (mask == 0) return Verdict::kAllowed;
-  if (caller.uid == 0) {
-    if (squash_root) return Verdict::kAskMaster;
-    // Root may do everything, but executes only what somebody may execute.
-    const bool executable = attr.type == FileType::kDirectory || (attr.mode & 0111) != 0;
-    return (mask & kMayExecute) != 0 && !executable ? Verdict::kDenied : Verdict::kAllowed;
+  if (caller.uid == 0 && squash_root) return Verdict::kAskMaster;
+  uint32_t capabilities = DefaultCapabilities(caller.uid);
+  if (takes_capabilities && !squash_root) {
+    capabilities = CapabilitiesOf(caller);
+    for (const CapabilityGrant& grant : caller.grants) {
+      if (grant.uid == attr.uid && grant.gid == attr.gid) capabilities |= grant.capabilities;
+    }
   }
+  if (OverridesMode(capabilities, attr.type == FileType::kDirectory, attr.mode, mask)) return Verdict::kAllowed;
   const auto verdict = [&](uint32_t bits) {
     return (bits & mask) == mask ? Verdict::kAllowed : Verdict::kDenied;
   };

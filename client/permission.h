@@ -21,8 +21,12 @@ enum class Verdict {
   kAskMaster,  // an access control list decides, or root is somebody else at the master
 };
 
+// The caller's capabilities that hold for every inode.
+uint32_t CapabilitiesOf(const Caller& caller);
+
+// The last two arguments describe the master.
 Verdict CheckPermission(const Attributes& attr, const Caller& caller, uint32_t mask,
-                        bool squash_root = false);
+                        bool squash_root = false, bool takes_capabilities = true);
 
 // Supplementary groups: of the process, or those given. A process that has ended has none.
 std::vector<uint32_t> GroupsOf(const Caller& caller);

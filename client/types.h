@@ -19,6 +19,13 @@ class GroupMap {
   virtual uint32_t GroupToCluster(uint32_t local_gid) const = 0;
 };
 
+// Capabilities (common/capabilities.h) that hold only for inodes with this owner and this group.
+struct CapabilityGrant {
+  uint32_t uid = 0;
+  uint32_t gid = 0;
+  uint32_t capabilities = 0;
+};
+
 // Who calls: the master checks permissions with it. Groups are fetched only when an answer depends on them.
 struct Caller {
   uint32_t uid = 0;
@@ -29,6 +36,10 @@ struct Caller {
   std::vector<uint32_t> groups;
   // Taken from the mode of what is created, unless the directory has a default ACL.
   uint32_t umask = 0;
+  // Those that hold for every inode. Empty: all for uid 0, none for others.
+  std::optional<uint32_t> capabilities;
+  std::vector<CapabilityGrant> grants;
+  bool from_kernel = false;  // a mount's request: the right to list a directory was checked when it was opened
 };
 
 enum class FileType : uint8_t { kRegular = 1, kDirectory, kSymlink, kFifo, kSocket, kCharDevice, kBlockDevice };
@@ -108,6 +119,7 @@ struct OpenFlags {
   bool direct = false;   // O_DIRECT: a write returns after W replicas applied it
   bool sync = false;     // O_SYNC / O_DSYNC: a write returns after it is durable on W replicas
   bool no_atime = false; // O_NOATIME: reading does not move the time of last access
+  bool execute = false;  // execve: permission to execute is enough to read
 };
 
 // Those of OpenFlags that fcntl(F_SETFL) may change while a file is open.

@@ -17,6 +17,7 @@ enum class Feature : uint64_t {
   kQuarantineCommands = 1 << 1,  // a chunkserver lists and restores replicas in quarantine
   kRelayedWrites = 1 << 2,       // a chunkserver forwards and accepts relayed payloads
   kCourtesySessions = 1 << 8,    // a client revalidates its leases and locks after a lapse
+  kCapabilities = 1 << 12,       // the master honours the capabilities in Credentials
 };
 
 class Features {
@@ -25,10 +26,10 @@ class Features {
 
   // Everything that this program has.
   static constexpr Features Own() {
-    return Features(static_cast<uint64_t>(Feature::kHistoryMarks) |
-                    static_cast<uint64_t>(Feature::kRelayedWrites) |
-                    static_cast<uint64_t>(Feature::kCourtesySessions) |
-                    static_cast<uint64_t>(Feature::kQuarantineCommands));
+    return Features(
+        static_cast<uint64_t>(Feature::kHistoryMarks) | static_cast<uint64_t>(Feature::kRelayedWrites) |
+        static_cast<uint64_t>(Feature::kCourtesySessions) | static_cast<uint64_t>(Feature::kCapabilities) |
+        static_cast<uint64_t>(Feature::kQuarantineCommands));
   }
   // What may be used with a peer that greeted with these bits. Bits of later releases are dropped.
   static constexpr Features SharedWith(uint64_t peer_bits) { return Features(Own().bits_ & peer_bits); }

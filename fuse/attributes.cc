@@ -2,8 +2,8 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
+#include "fuse/checked_client.h"
 #include "fuse/file_system.h"
-#include "fuse/privileges.h"
 
 namespace cairn::fuse {
 namespace {
@@ -29,14 +29,7 @@ void SetAttr(fuse_req_t req, fuse_ino_t ino, struct stat* attr, int to_set, fuse
   }
   if (const Status mapped = fs.ids().ToCluster(&change); !mapped.ok())
     return fs.ReplyError(req, "setattr", fs.ToInode(ino), mapped);
-  const client::Caller caller = CallerOf(req);
-  if (change.size) {
-    const Status dropped = DropPrivileges(fs, caller, fs.ToInode(ino), change.kill_priv);
-    if (!dropped.ok()) return fs.ReplyError(req, "setattr", fs.ToInode(ino), dropped);
-  }
-  if (change.size || change.uid || change.gid) change.kill_priv = false;  // a new owner takes them in any case
-  RecognizeKillPriv(fs, caller, fs.ToInode(ino), change);
-  const auto entry = fs.client().SetAttr(caller, fs.ToInode(ino), change);
+  const auto entry = CheckedClient(fs).SetAttr(CallerOf(req), fs.ToInode(ino), change);
   if (!entry.ok()) return fs.ReplyError(req, "setattr", fs.ToInode(ino), entry.status());
   // Not to be kept: the kernel takes them also when it was told in the meantime that they have changed (kernel_cache.h).
   const struct stat changed = fs.StatOf(entry->attr, ino);

@@ -104,6 +104,7 @@ client::StatusFlags ToStatusFlags(int flags) {
 }
 
 client::OpenFlags ToOpenFlags(int flags) {
+  constexpr int kOpenedToExecute = 0x20;  // __FMODE_EXEC, which the kernel strips from the flags of open(2)
   const int access = flags & O_ACCMODE;
   return {.read = access != O_WRONLY,
           .write = access != O_RDONLY,
@@ -111,7 +112,8 @@ client::OpenFlags ToOpenFlags(int flags) {
           .truncate = (flags & O_TRUNC) != 0,
           .direct = (flags & O_DIRECT) != 0,
           .sync = (flags & (O_SYNC | O_DSYNC)) != 0,
-          .no_atime = (flags & O_NOATIME) != 0};
+          .no_atime = (flags & O_NOATIME) != 0,
+          .execute = (flags & kOpenedToExecute) != 0};
 }
 
 }  // namespace cairn::fuse

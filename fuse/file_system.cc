@@ -53,7 +53,7 @@ namespace {
 
 client::Caller LocalCaller(fuse_req_t req) {
   const fuse_ctx* context = fuse_req_ctx(req);
-  return {.uid = context->uid, .gid = context->gid, .pid = context->pid, .groups = {}, .umask = context->umask};
+  return {.uid = context->uid, .gid = context->gid, .pid = context->pid, .groups = {}, .umask = context->umask, .from_kernel = true};
 }
 
 }  // namespace
@@ -67,6 +67,7 @@ Result<client::Caller> CreatorOf(fuse_req_t req) {
 }
 
 struct stat FileSystem::StatOf(const client::Attributes& attr, fuse_ino_t ino) const {
+  kernel_cache_.counts().OfferShown(ino, attr);
   return ToStat(ids().ToLocal(attr), ino);
 }
 

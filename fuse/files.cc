@@ -9,6 +9,7 @@
 #include <memory>
 #include <optional>
 
+#include "fuse/checked_client.h"
 #include "fuse/file_system.h"
 #include "fuse/kernel_protocol.h"
 #include "fuse/privileges.h"
@@ -63,13 +64,13 @@ void Create(fuse_req_t req, fuse_ino_t parent, const char* name, mode_t mode, fu
   const auto caller = CreatorOf(req);
   if (!caller.ok()) return fs.ReplyError(req, "create", directory, caller.status());
   const uint64_t moment = fs.kernel_cache().Moment();
-  const auto created = fs.client().Create(*caller, directory, name,
+  const auto created = CheckedClient(fs).Create(*caller, directory, name,
                                           {.mode = mode & 07777, .exclusive = (file->flags & O_EXCL) != 0},
                                           ToOpenFlags(file->flags));
   if (!created.ok()) {
-    // A symbolic link that was made meanwhile, which the kernel has to follow: it looks again.
+    // Made meanwhile, and the kernel has to follow it or check its permissions: it looks again.
     if (created.code() == StatusCode::kAlreadyExists && (file->flags & O_EXCL) == 0)
-      return fs.ReplyError(req, "create", directory, Status(StatusCode::kStaleHandle, "a symbolic link has taken the name"));
+      return fs.ReplyError(req, "create", directory, Status(StatusCode::kStaleHandle, "another file has taken the name"));
     return fs.ReplyNameError(req, "create", directory, created.status());
   }
   const InodeId inode = created->entry.attr.inode;
@@ -99,7 +100,7 @@ void Open(fuse_req_t req, fuse_ino_t ino, fuse_file_info* file) {
   FileSystem& fs = FileSystemOf(req);
   RequestScope scope(req);
   const InodeId inode = fs.ToInode(ino);
-  const auto handle = fs.client().Open(CallerOf(req), inode, ToOpenFlags(file->flags));
+  const auto handle = CheckedClient(fs).Open(CallerOf(req), inode, ToOpenFlags(file->flags));
   if (!handle.ok()) return fs.ReplyError(req, "open", inode, handle.status());
   SetHandle(fs, file, inode, *handle);
   if (ReplyOpen(fs, req, file) != 0) CloseUnclaimed(fs, scope, inode, file);

@@ -164,6 +164,16 @@ client::Attributes Ids::ToLocal(client::Attributes attr) const {
   return attr;
 }
 
+bool Ids::ShownFaithfully(const client::Attributes& attr) const {
+  if (attr.has_acl && !(users().identity() && groups().identity())) return false;  // it may name unmapped ids
+  const client::Attributes shown = ToLocal(attr);
+  return users().ToLocal(attr.uid) == shown.uid && groups().ToLocal(attr.gid) == shown.gid;
+}
+
+bool Ids::HonoursCapabilities(const client::Caller& caller) const {
+  return caller.uid != kNoId && users().ToCluster(0) == 0U;
+}
+
 Result<std::string> Ids::AclToCluster(std::string value) const {
   if (options_.users.identity() && options_.groups.identity()) return value;
   Status unmapped;

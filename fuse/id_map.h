@@ -70,6 +70,14 @@ class Ids final : public client::GroupMap {
   // Towards the kernel.
   client::Attributes ToLocal(client::Attributes attr) const;
   std::string AclToLocal(std::string value) const;
+  // Whether the kernel sees the true counterparts of all ids that decide on access to this inode.
+  bool ShownFaithfully(const client::Attributes& attr) const;
+
+  // Capabilities are parts of root's power, so they count only if this machine's root is the cluster's, and not
+  // for an unmapped caller. `caller` has the cluster's ids.
+  bool HonoursCapabilities(const client::Caller& caller) const;
+  const IdMap& users() const { return options_.users; }
+  const IdMap& groups() const { return options_.groups; }
 
  private:
   const IdOptions options_;

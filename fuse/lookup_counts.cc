@@ -31,6 +31,32 @@ bool LookupCounts::ToldWithin(InodeId inode, std::chrono::steady_clock::duration
   return it != shard.counts.end() && std::chrono::steady_clock::now() - it->second.last < time;
 }
 
+template <typename Visit>
+void LookupCounts::VisitShown(uint64_t node, const Visit& visit) {
+  constexpr uint64_t kRootNode = 1;  // FUSE_ROOT_ID; every other node id is the inode's
+  Shard& shard = shards_[IndexOf(InodeId{node})];
+  const std::lock_guard lock(shard.mu);
+  if (node == kRootNode) {
+    visit(root_shown_);
+  } else if (const auto it = shard.counts.find(InodeId{node}); it != shard.counts.end()) {
+    visit(it->second.shown);
+  }
+}
+
+void LookupCounts::OfferShown(uint64_t node, const client::Attributes& attr) {
+  VisitShown(node, [&](ShownPermissions& shown) { shown.Offer(attr); });
+}
+
+void LookupCounts::ReplaceShown(uint64_t node, const client::Attributes& attr) {
+  VisitShown(node, [&](ShownPermissions& shown) { shown.Replace(attr); });
+}
+
+ShownPermissions LookupCounts::Shown(uint64_t node) {
+  ShownPermissions result;
+  VisitShown(node, [&](const ShownPermissions& shown) { result = shown; });
+  return result;
+}
+
 size_t LookupCounts::size() const {
   size_t total = 0;
   for (const Shard& shard : shards_) {

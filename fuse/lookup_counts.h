@@ -10,6 +10,7 @@
 #include <unordered_map>
 
 #include "common/ids.h"
+#include "fuse/shown_permissions.h"
 
 namespace cairn::fuse {
 
@@ -22,10 +23,16 @@ class LookupCounts {
   bool ToldWithin(InodeId inode, std::chrono::steady_clock::duration time) const;
   size_t size() const;
 
+  // The permissions that the kernel knows, kept for as long as it knows the inode. `node` is its FUSE node id.
+  void OfferShown(uint64_t node, const client::Attributes& attr);
+  void ReplaceShown(uint64_t node, const client::Attributes& attr);
+  ShownPermissions Shown(uint64_t node);
+
  private:
   struct Told {
     uint64_t times = 0;
     std::chrono::steady_clock::time_point last;
+    ShownPermissions shown;
   };
   struct Shard {
     mutable std::mutex mu;
@@ -34,7 +41,11 @@ class LookupCounts {
   static constexpr size_t kShards = 32;
   static size_t IndexOf(InodeId inode) { return std::hash<InodeId>{}(inode) >> 32 & (kShards - 1); }
 
+  template <typename Visit>
+  void VisitShown(uint64_t node, const Visit& visit);
+
   std::array<Shard, kShards> shards_;
+  ShownPermissions root_shown_;  // the root is never looked up; guarded by the mutex of its shard
 };
 
 }  // namespace cairn::fuse

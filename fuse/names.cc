@@ -3,6 +3,7 @@
 
 #include <cstdio>  // RENAME_EXCHANGE
 
+#include "fuse/checked_client.h"
 #include "fuse/file_system.h"
 
 namespace cairn::fuse {
@@ -30,8 +31,8 @@ void Lookup(fuse_req_t req, fuse_ino_t parent, const char* name) {
   const uint64_t moment = fs.kernel_cache().Moment();
   const uint64_t path_moment = fs.kernel_cache().paths().BeginLookup(fuse_req_ctx(req)->pid);
   const bool retried = fs.retried_paths().Retries(fuse_req_ctx(req)->pid);
-  const auto entry = retried ? fs.retried_paths().LookupAndHold(CallerOf(req), directory, name)
-                             : fs.client().Lookup(CallerOf(req), directory, name);
+  const auto entry = retried ? CheckedClient(fs).LookupAndHold(CallerOf(req), directory, name)
+                             : CheckedClient(fs).Lookup(CallerOf(req), directory, name);
   if (entry.ok() && ReplyPathComponent(req, directory, *entry, moment, path_moment)) return;
   if (entry.ok()) return fs.ReplyEntry(req, *entry, moment);
   if (entry.code() == StatusCode::kNotFound && fs.kernel_cache().name_timeouts()) {
@@ -69,7 +70,7 @@ void Mknod(fuse_req_t req, fuse_ino_t parent, const char* name, mode_t mode, dev
   const auto caller = CreatorOf(req);
   if (!caller.ok()) return fs.ReplyError(req, "mknod", directory, caller.status());
   const auto entry =
-      fs.client().Mknod(*caller, directory, name, TypeOfMode(mode), mode & 07777, device);
+      CheckedClient(fs).Mknod(*caller, directory, name, TypeOfMode(mode), mode & 07777, device);
   if (!entry.ok()) return fs.ReplyNameError(req, "mknod", directory, entry.status());
   fs.ReplyEntry(req, *entry, moment);
 }
@@ -81,7 +82,7 @@ void Mkdir(fuse_req_t req, fuse_ino_t parent, const char* name, mode_t mode) {
   const uint64_t moment = fs.kernel_cache().Moment();
   const auto caller = CreatorOf(req);
   if (!caller.ok()) return fs.ReplyError(req, "mkdir", directory, caller.status());
-  const auto entry = fs.client().Mkdir(*caller, directory, name, mode & 07777);
+  const auto entry = CheckedClient(fs).Mkdir(*caller, directory, name, mode & 07777);
   if (!entry.ok()) return fs.ReplyNameError(req, "mkdir", directory, entry.status());
   fs.ReplyEntry(req, *entry, moment);
 }
@@ -93,7 +94,7 @@ void Symlink(fuse_req_t req, const char* target, fuse_ino_t parent, const char* 
   const uint64_t moment = fs.kernel_cache().Moment();
   const auto caller = CreatorOf(req);
   if (!caller.ok()) return fs.ReplyError(req, "symlink", directory, caller.status());
-  const auto entry = fs.client().Symlink(*caller, directory, name, target);
+  const auto entry = CheckedClient(fs).Symlink(*caller, directory, name, target);
   if (!entry.ok()) return fs.ReplyNameError(req, "symlink", directory, entry.status());
   fs.ReplyEntry(req, *entry, moment);
 }
@@ -102,7 +103,7 @@ void Link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t new_parent, const char* new
   FileSystem& fs = FileSystemOf(req);
   const RequestScope scope(req);
   const InodeId inode = fs.ToInode(ino);
-  const auto entry = fs.client().Link(CallerOf(req), inode, fs.ToInode(new_parent), new_name);
+  const auto entry = CheckedClient(fs).Link(CallerOf(req), inode, fs.ToInode(new_parent), new_name);
   if (!entry.ok()) return fs.ReplyNameError(req, "link", inode, entry.status());
   fs.ReplyEntry(req, *entry, FileSystem::kNotKept);
 }
@@ -112,10 +113,10 @@ void Unlink(fuse_req_t req, fuse_ino_t parent, const char* name) {
   const RequestScope scope(req);
   const InodeId directory = fs.ToInode(parent);
   const client::Caller caller = CallerOf(req);
-  const Status status = fs.client().Unlink(caller, directory, name);
+  const Status status = CheckedClient(fs).Unlink(caller, directory, name);
   if (!status.ok() && !ErrorLog::IsOrdinary(status.code())) {
     // The file is whole; the reason belongs to it rather than to its directory.
-    if (const auto entry = fs.client().Lookup(caller, directory, name); entry.ok()) {
+    if (const auto entry = CheckedClient(fs).Lookup(caller, directory, name); entry.ok()) {
       return fs.ReplyError(req, "unlink", entry->attr.inode, status);
     }
   }
@@ -127,7 +128,7 @@ void Rmdir(fuse_req_t req, fuse_ino_t parent, const char* name) {
   FileSystem& fs = FileSystemOf(req);
   const RequestScope scope(req);
   const InodeId directory = fs.ToInode(parent);
-  const Status status = fs.client().Rmdir(CallerOf(req), directory, name);
+  const Status status = CheckedClient(fs).Rmdir(CallerOf(req), directory, name);
   if (!status.ok()) return fs.ReplyNameError(req, "rmdir", directory, status);
   fuse_reply_err(req, 0);
 }
@@ -138,7 +139,7 @@ void Rename(fuse_req_t req, fuse_ino_t parent, const char* name, fuse_ino_t new_
   const RequestScope scope(req);
   const InodeId directory = fs.ToInode(parent);
   const InodeId new_directory = fs.ToInode(new_parent);
-  const Status status = fs.client().Rename(CallerOf(req), directory, name, new_directory, new_name, flags);
+  const Status status = CheckedClient(fs).Rename(CallerOf(req), directory, name, new_directory, new_name, flags);
   if (status.ok() && new_directory != directory) {
     fs.kernel_cache().paths().MovedFrom(directory);
     if ((flags & RENAME_EXCHANGE) != 0) fs.kernel_cache().paths().MovedFrom(new_directory);

@@ -3,6 +3,7 @@
 #include <cstring>
 #include <string_view>
 
+#include "fuse/checked_client.h"
 #include "fuse/file_system.h"
 
 namespace cairn::fuse {
@@ -54,7 +55,7 @@ void GetXattr(fuse_req_t req, fuse_ino_t ino, const char* name, size_t size) {
     // What failed here; otherwise what the master refused, to whomever.
     if (const auto error = fs.errors().LastError(inode)) return ReplyValue(req, *error, size);
   }
-  const auto value = fs.client().GetXattr(CallerOf(req), inode, name);
+  const auto value = CheckedClient(fs).GetXattr(CallerOf(req), inode, name);
   if (!value.ok()) return fs.ReplyError(req, "getxattr", inode, value.status());
   ReplyValue(req, IsAclName(name) ? fs.ids().AclToLocal(*value) : *value, size);
 }
@@ -62,7 +63,7 @@ void GetXattr(fuse_req_t req, fuse_ino_t ino, const char* name, size_t size) {
 void ListXattr(fuse_req_t req, fuse_ino_t ino, size_t size) {
   FileSystem& fs = FileSystemOf(req);
   const RequestScope scope(req);
-  const auto names = fs.client().ListXattr(CallerOf(req), fs.ToInode(ino));
+  const auto names = CheckedClient(fs).ListXattr(CallerOf(req), fs.ToInode(ino));
   if (!names.ok()) return fs.ReplyError(req, "listxattr", fs.ToInode(ino), names.status());
   std::string list;
   for (const std::string& name : *names) list.append(name).push_back('\0');
@@ -82,7 +83,7 @@ void SetXattr(fuse_req_t req, fuse_ino_t ino, const char* name, const char* valu
   if (IsAclName(name)) stored = fs.ids().AclToCluster(*std::move(stored));
   if (!stored.ok()) return fs.ReplyError(req, "setxattr", inode, stored.status());
   fs.ReplyStatus(req, "setxattr", inode,
-                 fs.client().SetXattr(CallerOf(req), inode, name, *stored, static_cast<uint32_t>(flags)));
+                 CheckedClient(fs).SetXattr(CallerOf(req), inode, name, *stored, static_cast<uint32_t>(flags)));
 }
 
 void RemoveXattr(fuse_req_t req, fuse_ino_t ino, const char* name) {
@@ -94,15 +95,7 @@ void RemoveXattr(fuse_req_t req, fuse_ino_t ino, const char* name) {
     fuse_reply_err(req, 0);
     return;
   }
-  const client::Caller caller = CallerOf(req);
-  if (std::string_view(name) == client::kCapability && fuse_req_ctx(req)->uid != 0) {
-    // The kernel, because this caller writes to the file; it lets nobody without privilege remove it otherwise.
-    client::SetAttributes change;
-    change.kill_priv = true;
-    fs.ReplyStatus(req, "removexattr", inode, fs.client().SetAttr(caller, inode, change).status());
-    return;
-  }
-  fs.ReplyStatus(req, "removexattr", inode, fs.client().RemoveXattr(caller, inode, name));
+  fs.ReplyStatus(req, "removexattr", inode, CheckedClient(fs).RemoveXattr(CallerOf(req), inode, name));
 }
 
 }  // namespace

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "cli/core/config.h"
+#include "client/thread_credentials.h"
 
 namespace cairn::cli {
 
@@ -29,6 +30,7 @@ client::Caller CurrentCaller() {
   client::Caller caller;
   caller.uid = geteuid();
   caller.gid = getegid();
+  caller.capabilities = client::OwnCapabilities();
   gid_t groups[65536];
   const int count = getgroups(65536, groups);
   for (int i = 0; i < count; ++i) caller.groups.push_back(groups[i]);

@@ -27,6 +27,13 @@ Result<proto::Reply> MasterCalls::CallAs(const Caller& caller, proto::Request re
   credentials->set_uid(caller.uid);
   credentials->set_gid(caller.gid);
   credentials->set_umask(caller.umask);
+  if (caller.capabilities) credentials->set_capabilities(*caller.capabilities);
+  for (const CapabilityGrant& grant : caller.grants) {
+    proto::CapabilityGrant* sent = credentials->add_grants();
+    sent->set_uid(grant.uid);
+    sent->set_gid(grant.gid);
+    sent->set_capabilities(grant.capabilities);
+  }
   if (caller.pid == 0 || !caller.groups.empty()) {
     credentials->set_groups_known(true);
     for (const uint32_t group : caller.groups) credentials->add_groups(group);

@@ -9,6 +9,7 @@
 #include "client/interrupt.h"
 #include "client/permission.h"
 #include "client/session/convert.h"
+#include "common/capabilities.h"
 #include "common/mutex.h"
 
 namespace cairn::client {
@@ -141,6 +142,7 @@ bool AttributeWriter::DecidesAlone(const NodeView& view, const Caller& caller,
   if (view.lease.kind != LeaseKind::kWrite || change.size || change.kill_priv) return false;
   // As the master: the owner or root, who may be somebody else there.
   if (caller.uid == 0 ? session_->squash_root() : caller.uid != attr.uid) return false;
+  if (caller.uid != attr.uid && (~CapabilitiesOf(caller) & (kCapFowner | kCapChown)) != 0) return false;
   // The master takes the set-group-id bit away from who is not in the group.
   if (change.mode && (!OnlyGivesRights(view, *change.mode) || (attr.mode & S_ISGID) != 0)) return false;
   if (change.mode && *change.mode != attr.mode && !session_->takes_modes()) return false;

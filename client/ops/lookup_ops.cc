@@ -85,7 +85,7 @@ Result<std::vector<DirectoryEntry>> LookupOps::ReadDirectory(const Caller& calle
                                                              uint64_t cursor, size_t max,
                                                              bool with_attributes) {
   // The kernel lists for whoever has the directory open, and looked at the mode then.
-  const bool opened = caller.pid != 0;
+  const bool opened = caller.from_kernel || caller.pid != 0;
   const Verdict verdict = opened ? Verdict::kAllowed : CheckCached(inode, caller, kMayRead);
   if (verdict == Verdict::kDenied) {
     return Status(StatusCode::kAccessDenied, "no permission to read directory " + ToString(inode));
@@ -123,7 +123,7 @@ Result<std::vector<DirectoryEntry>> LookupOps::ReadDirectory(const Caller& calle
 Verdict LookupOps::CheckCached(InodeId inode, const Caller& caller, uint32_t mask) {
   const auto view = cache_->Find(inode);
   if (!view) return Verdict::kAskMaster;
-  return CheckPermission(view->attr, caller, mask, session_->squash_root());
+  return CheckPermission(view->attr, caller, mask, session_->squash_root(), session_->takes_capabilities());
 }
 
 std::optional<Result<Entry>> LookupOps::CachedName(InodeId parent, const std::string& name) {

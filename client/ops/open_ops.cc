@@ -108,15 +108,17 @@ Result<Handle> OpenOps::Open(const Caller& caller, InodeId inode, OpenFlags flag
       handle->file->read_granted_ns = OpenFile::kNever;  // opening is no reading
     }
     const uint32_t mask = (flags.read ? kMayRead : 0) | (flags.write || flags.truncate ? kMayWrite : 0);
-    switch (CheckPermission(attr, caller, mask, session_->squash_root())) {
-      case Verdict::kAllowed:
-        break;
-      case Verdict::kDenied:
-        return Status(StatusCode::kAccessDenied, "permission denied for inode " + ToString(inode));
-      case Verdict::kAskMaster:
-        CAIRN_RETURN_IF_ERROR(attributes_->Access(caller, inode, mask));
-        break;
-    }
+    const auto check = [&](uint32_t wanted) -> Status {
+      const Verdict verdict =
+          CheckPermission(attr, caller, wanted, session_->squash_root(), session_->takes_capabilities());
+      if (verdict == Verdict::kAllowed) return Status::Ok();
+      if (verdict == Verdict::kAskMaster) return attributes_->Access(caller, inode, wanted);
+      return Status(StatusCode::kAccessDenied, "permission denied for inode " + ToString(inode));
+    };
+    Status permitted = check(mask);
+    if (permitted.code() == StatusCode::kAccessDenied && flags.execute && mask == kMayRead)
+      permitted = check(kMayExecute);
+    CAIRN_RETURN_IF_ERROR(permitted);
     if (flags.truncate) CAIRN_RETURN_IF_ERROR(writes_->TruncateFile(caller, handle->file, 0, true));
     return Status::Ok();
   };

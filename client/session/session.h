@@ -145,6 +145,7 @@ class Session {
   uint64_t durable_index() const { return durable_index_.load(); }
   int64_t write_timeout_ms() const { return write_timeout_ms_.load(std::memory_order_relaxed); }
   bool squash_root() const { return squash_root_.load(std::memory_order_relaxed); }
+  bool takes_capabilities() const { return takes_capabilities_.load(std::memory_order_relaxed); }
   bool takes_modes() const { return takes_modes_.load(std::memory_order_relaxed); }
   std::string cluster_id() const;
   std::string State() const;  // "connected", or what it is waiting for
@@ -207,6 +208,7 @@ class Session {
   std::atomic<uint64_t> durable_index_{0};
   std::atomic<int64_t> write_timeout_ms_{10'000};
   std::atomic<bool> squash_root_{false};
+  std::atomic<bool> takes_capabilities_{false};
   std::atomic<bool> takes_modes_{false};
   std::atomic<uint64_t> newest_index_{0};  // of the mutations answered
 

@@ -216,6 +216,7 @@ Status Session::Handshake(const std::shared_ptr<MasterStream>& stream, const std
   }
   Keep(answer);
   squash_root_.store(reply.squash_root(), std::memory_order_relaxed);
+  takes_capabilities_.store(Features::SharedWith(reply.features()).Has(Feature::kCapabilities), std::memory_order_relaxed);
   takes_modes_.store(reply.takes_modes(), std::memory_order_relaxed);
   if (resuming) observer_->OnResumed(reply, restarted, lost_tail);
   if (reply.lapse() != 0 && reply.lapse() != lapse_) {

@@ -106,6 +106,10 @@ void SessionMessages::OnRequest(Session& session, proto::Request& request) {
       return;
     }
   }
+  if (deps_.options.root_squash && request.has_credentials()) {  // capabilities are parts of root's power
+    request.mutable_credentials()->clear_capabilities();
+    request.mutable_credentials()->clear_grants();
+  }
   if (deps_.options.root_squash && request.credentials().uid() == 0) {
     request.mutable_credentials()->set_uid(deps_.options.squash_uid);
     request.mutable_credentials()->set_gid(deps_.options.squash_gid);

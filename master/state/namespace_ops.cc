@@ -113,7 +113,7 @@ Result<std::pair<InodeId, proto::InodeRecord>> NewInodeRecord(Context& c, const 
     record.set_gid(directory.gid());
     if (type == proto::DIRECTORY) {
       mode |= kSetGid;
-    } else if ((mode & (kSetGid | 0010)) == (kSetGid | 0010) && !IsRoot(c.caller())) {
+    } else if ((mode & (kSetGid | 0010)) == (kSetGid | 0010) && !Capable(directory, c.caller(), kCapFsetid)) {
       // Nobody may make a set-gid program for a group that is not their own.
       const Membership membership = InGroup(c.caller(), directory.gid());
       if (membership == Membership::kUnknown) return NeedGroups();

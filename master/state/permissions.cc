@@ -6,6 +6,21 @@
 #include "master/state/queries.h"
 
 namespace cairn::master {
+namespace {
+
+uint32_t CapabilitiesOver(const proto::InodeRecord& inode, const proto::Credentials& caller) {
+  uint32_t capabilities = caller.has_capabilities() ? caller.capabilities() : DefaultCapabilities(caller.uid());
+  for (const proto::CapabilityGrant& grant : caller.grants()) {
+    if (grant.uid() == inode.uid() && grant.gid() == inode.gid()) capabilities |= grant.capabilities();
+  }
+  return capabilities;
+}
+
+}  // namespace
+
+bool Capable(const proto::InodeRecord& inode, const proto::Credentials& caller, uint32_t capability) {
+  return (CapabilitiesOver(inode, caller) & capability) != 0;
+}
 
 Membership InGroup(const proto::Credentials& caller, uint32_t gid) {
   if (caller.gid() == gid) return Membership::kYes;
@@ -25,10 +40,7 @@ Status CheckMode(const proto::InodeRecord& inode, const proto::Credentials& call
   const auto denied = [&] {
     return Status(StatusCode::kAccessDenied, "permission denied for uid " + std::to_string(caller.uid()));
   };
-  if (IsRoot(caller)) {
-    const bool may_execute = inode.type() == proto::DIRECTORY || (mode & 0111) != 0;
-    return (mask & kMayExecute) == 0 || may_execute ? Status::Ok() : denied();
-  }
+  if (OverridesMode(CapabilitiesOver(inode, caller), inode.type() == proto::DIRECTORY, mode, mask)) return Status::Ok();
   if (caller.uid() == inode.uid()) return (mode >> 6 & mask) == mask ? Status::Ok() : denied();
   // With group bits of zero the mask leaves nothing to grant, and Linux goes by the mode alone.
   if (!inode.access_acl().empty() && (mode & 0070) != 0) return CheckByAcl(inode, caller, mask);
@@ -53,8 +65,7 @@ Status CheckAddEntry(const proto::InodeRecord& directory, const proto::Credentia
 Status CheckRemoveEntry(const proto::InodeRecord& directory, const proto::InodeRecord& victim,
                         const proto::Credentials& caller) {
   CAIRN_RETURN_IF_ERROR(CheckMode(directory, caller, kMayWrite | kMayExecute));
-  if ((directory.mode() & kSticky) != 0 && !IsRoot(caller) && caller.uid() != directory.uid() &&
-      caller.uid() != victim.uid()) {
+  if ((directory.mode() & kSticky) != 0 && caller.uid() != directory.uid() && !ActsAsOwner(victim, caller)) {
     return {StatusCode::kNotPermitted,
             "the directory is sticky: only owners may remove or rename its entries"};
   }

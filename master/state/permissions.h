@@ -1,10 +1,11 @@
-// Who may do what, as Linux decides it on a local file system. Root (uid 0) overrides everything but the
-// execution of a file that nobody may execute. When the caller's supplementary groups are not known and would
+// Who may do what, as Linux decides it on a local file system. Root (uid 0) has every capability
+// unless its credentials say otherwise. When the caller's supplementary groups are not known and would
 // decide, the answer is kNeedGroups. Thread-safety: pure functions.
 #pragma once
 
 #include <cstdint>
 
+#include "common/capabilities.h"
 #include "common/status.h"
 #include "proto/cairn/state.pb.h"
 #include "proto/cairn/types.pb.h"
@@ -23,8 +24,10 @@ Status NeedGroups();
 // Permission bits and access ACL for `mask` (kMayRead | kMayWrite | kMayExecute). kAccessDenied otherwise.
 Status CheckMode(const proto::InodeRecord& inode, const proto::Credentials& caller, uint32_t mask);
 inline bool IsRoot(const proto::Credentials& caller) { return caller.uid() == 0; }
-inline bool IsOwnerOrRoot(const proto::InodeRecord& inode, const proto::Credentials& caller) {
-  return IsRoot(caller) || caller.uid() == inode.uid();
+// Whether the caller has `capability` over this inode.
+bool Capable(const proto::InodeRecord& inode, const proto::Credentials& caller, uint32_t capability);
+inline bool ActsAsOwner(const proto::InodeRecord& inode, const proto::Credentials& caller) {
+  return caller.uid() == inode.uid() || Capable(inode, caller, kCapFowner);
 }
 // Adding an entry to a directory.
 Status CheckAddEntry(const proto::InodeRecord& directory, const proto::Credentials& caller);

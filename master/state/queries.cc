@@ -163,7 +163,7 @@ Result<proto::ListXattrResult> ListXattr(const MetaReader& reader, InodeId inode
   const std::string prefix = keys::Inode(inode);
   for (auto it = reader.Scan(Family::kXattrs, prefix, keys::After(prefix)); it->Valid(); it->Next()) {
     const std::string_view name = it->key().substr(prefix.size());
-    if (name.starts_with("trusted.") && !IsRoot(caller)) continue;
+    if (name.starts_with("trusted.") && !Capable(record, caller, kCapSysAdmin)) continue;
     result.add_names(std::string(name));
   }
   return result;

@@ -37,7 +37,7 @@ Status CheckXattrRead(const proto::InodeRecord& inode, const proto::Credentials&
     return CheckMode(inode, caller, kMayRead);
   }
   if (name.starts_with("trusted.")) {
-    if (IsRoot(caller)) return Status::Ok();
+    if (Capable(inode, caller, kCapSysAdmin)) return Status::Ok();
     return {StatusCode::kNoAttribute, "no attribute '" + std::string(name) + "'"};
   }
   if (name.starts_with("security.") || IsAcl(name)) return Status::Ok();
@@ -52,18 +52,18 @@ Status CheckXattrWrite(const proto::InodeRecord& inode, const proto::Credentials
     if (!AllowsUserXattrs(inode)) {
       return {StatusCode::kNotPermitted, "user attributes exist on regular files and directories only"};
     }
-    if (IsDirectory(inode) && (inode.mode() & kSticky) != 0 && !IsOwnerOrRoot(inode, caller)) {
+    if (IsDirectory(inode) && (inode.mode() & kSticky) != 0 && !ActsAsOwner(inode, caller)) {
       return {StatusCode::kNotPermitted, "user attributes of a sticky directory belong to its owner"};
     }
     return CheckMode(inode, caller, kMayWrite);
   }
   if (name.starts_with("trusted.") || name.starts_with("security.")) {
-    if (IsRoot(caller)) return Status::Ok();
+    if (Capable(inode, caller, name == kCapability ? kCapSetfcap : kCapSysAdmin)) return Status::Ok();
     return {StatusCode::kNotPermitted, "only root changes '" + std::string(name) + "'"};
   }
   if (IsAcl(name)) {
     if (inode.type() == proto::SYMLINK) return {StatusCode::kNotSupported, "a symbolic link has no ACL"};
-    if (!IsOwnerOrRoot(inode, caller)) return {StatusCode::kNotPermitted, "only the owner changes an ACL"};
+    if (!ActsAsOwner(inode, caller)) return {StatusCode::kNotPermitted, "only the owner changes an ACL"};
     if (name == kDefaultAcl && !IsDirectory(inode))
       return {StatusCode::kAccessDenied, "only directories have a default ACL"};
     return Status::Ok();

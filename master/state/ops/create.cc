@@ -90,7 +90,9 @@ Status ApplyMknod(Context& c, const proto::MknodOp& op) {
     return {StatusCode::kInvalidArgument, "mknod makes regular files, FIFOs, sockets and devices"};
   }
   CAIRN_ASSIGN_OR_RETURN(Directory parent, OpenParentForNew(c, op.parent(), op.name()));
-  if (device && !IsRoot(c.caller())) return {StatusCode::kNotPermitted, "only root makes devices"};
+  const bool whiteout = op.type() == proto::CHAR_DEVICE && op.rdev() == 0;  // opens nothing, so anybody may make one
+  if (device && !whiteout && !Capable(parent.record, c.caller(), kCapMknod))
+    return {StatusCode::kNotPermitted, "only root makes devices"};
   CAIRN_ASSIGN_OR_RETURN(NewInodeResult made, NewInode(c, &parent, op.name(), op.type(), op.mode()));
   auto& [inode, record] = made;
   if (device) record.set_rdev(op.rdev());

@@ -22,7 +22,7 @@ void DropCapability(Context& c, InodeId inode, proto::InodeRecord* record) {
 
 Status ChangeOwner(Context& c, const proto::SetAttrOp& op, InodeId inode, proto::InodeRecord* record) {
   const proto::Credentials& caller = c.caller();
-  if (!IsRoot(caller)) {
+  if (!Capable(*record, caller, kCapChown)) {
     if (caller.uid() != record->uid() || (op.has_uid() && op.uid() != record->uid())) {
       return {StatusCode::kNotPermitted, "only root gives a file to another owner"};
     }
@@ -44,11 +44,11 @@ Status ChangeOwner(Context& c, const proto::SetAttrOp& op, InodeId inode, proto:
 
 Status ChangeMode(Context& c, uint32_t mode, proto::InodeRecord* record) {
   const proto::Credentials& caller = c.caller();
-  if (!IsOwnerOrRoot(*record, caller)) return {StatusCode::kNotPermitted, "only the owner changes the mode"};
+  if (!ActsAsOwner(*record, caller)) return {StatusCode::kNotPermitted, "only the owner changes the mode"};
   if (record->type() == proto::SYMLINK)
     return {StatusCode::kNotSupported, "a symbolic link has no mode of its own"};
   mode &= 07777;
-  if ((mode & kSetGid) != 0 && !IsRoot(caller)) {
+  if ((mode & kSetGid) != 0 && !Capable(*record, caller, kCapFsetid)) {
     const Membership membership = InGroup(caller, record->gid());
     if (membership == Membership::kUnknown) return NeedGroups();
     if (membership == Membership::kNo) mode &= ~kSetGid;
@@ -59,7 +59,7 @@ Status ChangeMode(Context& c, uint32_t mode, proto::InodeRecord* record) {
 }
 
 Status ChangeTimes(Context& c, const proto::SetAttrOp& op, proto::InodeRecord* record) {
-  if (!IsOwnerOrRoot(*record, c.caller())) {
+  if (!ActsAsOwner(*record, c.caller())) {
     if (op.has_atime() || op.has_mtime()) return {StatusCode::kNotPermitted, "only the owner sets times"};
     CAIRN_RETURN_IF_ERROR(CheckMode(*record, c.caller(), kMayWrite));
   }
@@ -114,10 +114,8 @@ Status ChangeSize(Context& c, const proto::SetAttrOp& op, InodeId inode, proto::
   ShrinkChunks(c, op, inode, record);
   record->set_size(op.size());
   *record->mutable_mtime() = c.now();
-  if (!IsRoot(c.caller())) {
-    record->set_mode(WithoutSetId(record->mode()));
-    DropCapability(c, inode, record);
-  }
+  if (!Capable(*record, c.caller(), kCapFsetid)) record->set_mode(WithoutSetId(record->mode()));
+  if (!Capable(*record, c.caller(), kCapSetfcap)) DropCapability(c, inode, record);
   return Status::Ok();
 }
 

@@ -11,7 +11,7 @@ namespace {
 
 Status CheckMayTouch(const Context& c, const proto::TrashRecord& trash, const proto::InodeRecord& record,
                      const proto::Credentials& caller) {
-  if (caller.uid() == trash.deleted_by() || IsOwnerOrRoot(record, caller)) return Status::Ok();
+  if (caller.uid() == trash.deleted_by() || caller.uid() == record.uid() || IsRoot(caller)) return Status::Ok();
   return {StatusCode::kNotPermitted, "'" + trash.path() + "' in the trash belongs to uid " +
                                          std::to_string(record.uid()) + " and was deleted by uid " +
                                          std::to_string(trash.deleted_by())};

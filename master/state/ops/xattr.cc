@@ -43,7 +43,7 @@ Status CheckFlags(uint32_t flags, bool exists, const std::string& name) {
 
 Status SetAccessAcl(Context& c, const std::string& acl, proto::InodeRecord* record) {
   uint32_t mode = (record->mode() & ~0777u) | ModeOfAcl(acl);
-  if ((mode & kSetGid) != 0 && !IsRoot(c.caller())) {
+  if ((mode & kSetGid) != 0 && !Capable(*record, c.caller(), kCapFsetid)) {
     const Membership membership = InGroup(c.caller(), record->gid());
     if (membership == Membership::kUnknown) return NeedGroups();
     if (membership == Membership::kNo) mode &= ~kSetGid;
