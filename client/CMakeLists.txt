@@ -31,6 +31,8 @@ cairn_library(cairn_client_cache
 cairn_library(cairn_client_files
   SOURCES
     files/access_times.cc
+    files/append_hints.cc
+    files/append_hold.cc
     files/commit_sender.cc
     files/handle_table.cc
     files/kernel_invalidator.cc

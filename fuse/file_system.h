@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "client/client.h"
+#include "fuse/append_calls.h"
 #include "fuse/caller_watch.h"
 #include "fuse/convert.h"
 #include "fuse/deferred_answers.h"
@@ -74,6 +75,7 @@ class FileSystem {
   CallerWatch& callers() { return callers_; }
   KernelRetries& kernel_retries() { return kernel_retries_; }
   WriteOrder& write_order() { return write_order_; }
+  AppendCalls& append_calls() { return append_calls_; }
   ErrorLog& errors() { return errors_; }
   LookupCounts& counts() { return kernel_cache_.counts(); }
   KernelCache& kernel_cache() { return kernel_cache_; }
@@ -121,6 +123,7 @@ class FileSystem {
   CallerWatch callers_;
   KernelRetries kernel_retries_;
   WriteOrder write_order_;
+  AppendCalls append_calls_;
   std::atomic<int64_t> waits_end_ns_{INT64_MAX};
   ErrorLog errors_;
   std::atomic<bool> initialized_{false};

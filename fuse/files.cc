@@ -13,6 +13,7 @@
 #include "fuse/file_system.h"
 #include "fuse/kernel_protocol.h"
 #include "fuse/privileges.h"
+#include "fuse/served_write.h"
 
 namespace cairn::fuse {
 namespace {
@@ -46,6 +47,7 @@ void SetHandle(FileSystem& fs, fuse_file_info* file, InodeId inode, client::Hand
 
 void Unset(FileSystem& fs, InodeId inode, const fuse_file_info* file) {
   fs.shared_mappings().Released(file->fh);
+  fs.append_calls().Released(inode, file->fh);
   if ((file->fh & kToAppend) != 0) fs.stale_pages().ClosedToAppend(inode);
 }
 
@@ -185,11 +187,19 @@ void Write(fuse_req_t req, fuse_ino_t ino, const char* data, size_t size, off_t 
   if (ready.ok()) ready = AwaitWriteTurn(fs, caller, inode, flags);
   const WriteOrder::Piece* append = flags.append ? ServedPiece() : nullptr;
   if (ready.ok() && append != nullptr) ready = fs.write_order().CheckAppend(*append);
+  std::optional<ServedWrite> origin;
+  if (file->writepage == 0) {
+    // Only requests that bypass the page cache name a lock owner.
+    origin.emplace(fs.append_calls(), fs.write_order(),
+                   WriteRequest{.inode = inode, .handle = file->fh, .thread = fuse_req_ctx(req)->pid, .offset = at, .size = size,
+                                .through_cache = file->lock_owner == 0, .may_be_async = flags.direct});
+  }
   if (ready.ok() && flags.direct && !flags.sync && !flags.append && OthersAreAtWork()) {
     const auto hand_over = [&](client::Confirmed done) { fs.client().WriteThen(HandleOf(file), at, bytes, std::move(done)); };
     if (fs.deferred().Defer(req, scope, hand_over, answer)) return EndWriteTurn(fs);
   }
   const Status written = ready.ok() ? fs.client().Write(HandleOf(file), at, bytes, flags).status() : ready;
+  origin.reset();
   if (!written.ok() && append != nullptr) fs.write_order().NoteFailedAppend(*append, size, written);
   answer(written, /*may_wait=*/true);
 }

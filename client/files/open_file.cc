@@ -128,6 +128,7 @@ Status AttributesLost(InodeId inode) {
 void NoteResized(OpenFile& file, uint64_t before, uint64_t after) {
   MutexLock lock(file.mu);
   file.uncommitted.OnResized(before, after);
+  file.appends.least_kernel_size = std::min(file.appends.least_kernel_size, after);
 }
 
 void DropHeld(OpenFile& file) {

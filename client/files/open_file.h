@@ -27,6 +27,7 @@
 
 #include "client/cache/lease_cache.h"
 #include "client/data/file_data.h"
+#include "client/files/append_state.h"
 #include "client/files/uncommitted_attributes.h"
 #include "client/interrupt.h"
 #include "client/session/convert.h"
@@ -114,6 +115,7 @@ struct OpenFile {
   std::atomic<bool> write_failure_told{false};  // to some handle, since the last accepted write
   // When the flush for a recall last made progress, which extends the waits at the gate.
   std::chrono::steady_clock::time_point flush_advanced CAIRN_GUARDED_BY(mu){};
+  FileAppendState appends CAIRN_GUARDED_BY(mu);
 };
 using FilePtr = std::shared_ptr<OpenFile>;
 
@@ -151,6 +153,9 @@ struct OpenHandle {
   OpenFlags flags;
   bool may_keep_cache = false;
   bool opened_shared = false;
+  uint64_t opened_tenure = 0;
+  uint64_t opened_size = 0;
+  HandleAppendState appends;  // guarded by file->mu
   // A lock held through this handle was lost: what its owner believes to be alone with may be somebody else's.
   std::atomic<bool> lock_lost{false};
   Mutex mu;

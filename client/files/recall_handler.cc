@@ -4,6 +4,7 @@
 #include <thread>
 #include <utility>
 
+#include "client/files/append_hold.h"
 #include "client/session/convert.h"
 #include "common/log.h"
 
@@ -184,7 +185,7 @@ std::shared_ptr<const void> RecallHandler::ReturnLease(const FilePtr& file, cons
   if (!item.deleting() && cache_->Lease(file->inode).kind == LeaseKind::kWrite) LetBurstGoOn(*file);
   file->data->ExpediteReads(true);
   const uint64_t entered_before = keep_read ? 0 : DropPagesUnderLease(file);
-  BeginTransition(*file, false, [&] { progress(file->data->DirtyBytes()); });
+  BeginTransitionBetweenAppends(*file, item.number(), [&] { progress(file->data->DirtyBytes()); });
   file->data->ExpediteReads(false);
   {
     // Another recall of the same lease has taken what was written, and has not told the master yet. An answer

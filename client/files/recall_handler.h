@@ -8,6 +8,7 @@
 //     chunk_trouble, write_back, truncation).
 //   - It does not wait for operations outside the gate, which may wait for the master to finish what the
 //     recall is for.
+//   - It waits for the rest of a split append with a bound, and with the gate open (append_hold.h).
 //   - It waits for the kernel with a bound. Invalidating pages waits for locked pages, and a page may be
 //     locked by a write of this very mount that waits for the master (then 20 ms; its page is written under
 //     the new lease, and dropped after it). Names are dropped without a lock, or waited out

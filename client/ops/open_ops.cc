@@ -61,6 +61,7 @@ Result<Created> OpenOps::Create(const Caller& caller, InodeId parent, const std:
     if (reply.ok()) {
       opened->caller = caller;
       opened->flags = flags;
+      opened->opened_tenure = cache_->Lease(opened->file->inode).tenure;
       opened->errors_seen = opened->file->data->LastWriteError().number;
       if (flags.write) written_->Mark(opened->file);
       const proto::Attr& attr = reply->entry().attr();
@@ -131,6 +132,8 @@ Result<Handle> OpenOps::Open(const Caller& caller, InodeId inode, OpenFlags flag
   // Pages from an earlier open are as good as the lease: they are invalidated whenever one ends.
   const auto view = cache_->Find(inode);
   handle->may_keep_cache = view && view->valid_ns > 0 && !flags.truncate && !purger_->purging();
+  handle->opened_tenure = cache_->Lease(inode).tenure;
+  handle->opened_size = view ? view->attr.size : 0;
   handle->opened_shared = cache_->Contended(inode);
   access_times_->NoteOpened(*handle);
   return handles_->Add(std::move(handle));

@@ -5,7 +5,9 @@
 #include <shared_mutex>
 #include <utility>
 
+#include "client/files/append_hold.h"
 #include "client/interrupt.h"
+#include "client/write_origin.h"
 #include "common/mutex.h"
 
 namespace cairn::client {
@@ -58,7 +60,24 @@ Result<uint64_t> WriteOps::Write(Handle number, uint64_t offset, std::span<const
 }
 
 Status WriteOps::WriteFile(OpenHandle& handle, uint64_t* offset, std::span<const std::byte> data, bool append) {
+  WriteOrigin* const origin = WriteOriginScope::Current();
+  RequestedWrite write{.offset = *offset, .length = data.size(), .append = append};
+  if (origin == nullptr) return TryWrite(handle, offset, data, write, /*unchecked=*/false).status();
+  if (!NeedsPlacement(handle, write, cache_->Lease(handle.file->inode))) {
+    CAIRN_ASSIGN_OR_RETURN(const bool written, TryWrite(handle, offset, data, write, /*unchecked=*/!append));
+    if (written) return Status::Ok();
+  }
+  CAIRN_ASSIGN_OR_RETURN(write.append, AskWhetherAppends(handle, write, *origin));
+  return TryWrite(handle, offset, data, write, /*unchecked=*/false).status();
+}
+
+Result<bool> WriteOps::TryWrite(OpenHandle& handle, uint64_t* offset, std::span<const std::byte> data,
+                                const RequestedWrite& write, bool unchecked) {
   const FilePtr& file = handle.file;
+  const bool append = write.append;
+  WriteOrigin* const origin = WriteOriginScope::Current();
+  AppendPiece piece(*file, append ? origin : nullptr);
+  CAIRN_RETURN_IF_ERROR(piece.AwaitRecalls());
   Status status;
   for (Attempts attempts; lowering_->Again(file, &attempts, *offset, data.size());) {
     // Where an append will end up is a guess: others may have gone on to the next chunk.
@@ -66,11 +85,13 @@ Status WriteOps::WriteFile(OpenHandle& handle, uint64_t* offset, std::span<const
     CAIRN_ASSIGN_OR_RETURN(const FileUse use,
                            gate_->Enter(file, {.kind = LeaseKind::kWrite, .offset = around, .length = data.size()}, handle.caller));
     CAIRN_RETURN_IF_ERROR(CheckLockKept(handle));
+    if (unchecked && NeedsPlacement(handle, write, Attached(*file))) return false;
     // Appends of one mount follow one another; those of several mounts do because only one holds the lease.
     std::unique_lock order(file->order_mu, std::defer_lock);
     if (append) {
       CAIRN_RETURN_IF_ERROR(LockInterruptibly(order));
       *offset = file->data->Size();
+      CAIRN_RETURN_IF_ERROR(piece.CheckContinues(*offset));
     }
     std::shared_lock shared(file->write_mu, std::defer_lock);
     CAIRN_RETURN_IF_ERROR(LockInterruptibly(shared));
@@ -78,10 +99,15 @@ Status WriteOps::WriteFile(OpenHandle& handle, uint64_t* offset, std::span<const
     shared.unlock();
     if (status.code() == StatusCode::kLeaseLost) continue;
     gate_->NoteWrite(*file, *offset, status.ok() ? data.size() : 0);
+    if (status.ok() && origin != nullptr) {
+      NotePlaced(handle, write, *offset);
+      if (append) piece.NoteWritten(*offset + data.size());
+    }
     written_->Mark(file);
     break;
   }
-  return status;
+  CAIRN_RETURN_IF_ERROR(status);
+  return true;
 }
 
 Status WriteOps::AfterWrite(OpenHandle& handle, Status status, const StatusFlags& flags, uint64_t errors,
@@ -106,8 +132,10 @@ void WriteOps::WriteThen(Handle number, uint64_t offset, std::span<const std::by
   if (!handle || !handle->flags.write) return done(RemainderOf(BadHandle()));
   const uint64_t errors = handle->file->data->LastWriteError().number;
   if (const Status earlier = handles_->TakeError(*handle); !earlier.ok()) return done(RemainderOf(earlier));
+  const uint64_t asked = offset;
   if (const Status written = WriteFile(*handle, &offset, data, /*append=*/false); !written.ok())
     return done(RemainderOf(OutcomeOfWrite(*handle, written, errors)));
+  if (offset != asked) kernel_->InvalidateLater(handle->file->inode);
   // The handle is not kept: whoever lets go of a file last may wait, which the data plane's thread must not.
   const uint64_t length = data.size();
   auto flushed = [this, open = handle.get(), errors, offset, length, done = std::move(done)](bool confirmed) {

@@ -11,6 +11,7 @@
 
 #include "client/cache/lease_cache.h"
 #include "client/client.h"
+#include "client/files/append_hints.h"
 #include "client/files/client_rules.h"
 #include "client/files/handle_table.h"
 #include "client/files/kernel_invalidator.h"
@@ -57,6 +58,9 @@ class WriteOps {
   Status AwaitVerdict(OpenFile& file) { return gate_->AwaitVerdict(file); }
 
  private:
+  // Writes nothing and returns false if `unchecked` and the write's flags have to be looked up first.
+  Result<bool> TryWrite(OpenHandle& handle, uint64_t* offset, std::span<const std::byte> data,
+                        const RequestedWrite& write, bool unchecked);
   Status OutcomeOfWrite(OpenHandle& handle, Status status, uint64_t errors);
 
   Session* const session_;

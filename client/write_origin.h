@@ -1,0 +1,69 @@
+// What a mount knows about the system call behind a Client::Write.
+//
+// The kernel may split one call into several writes, and does not pass on the flags of pwritev2(2). Both
+// matter only to appends, and are costly to find out, so the client asks when it has to.
+//
+//   const WriteOriginScope scope(&origin);
+//   client.Write(handle, offset, data, flags);
+//
+// Without a scope, every Write is a complete call.
+//
+// Thread-safety: an AppendCall is used from any thread, a WriteOrigin only by the thread that writes.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <memory>
+#include <utility>
+
+#include "common/status.h"
+
+namespace cairn::client {
+
+// One appending system call. A file has at most one in progress per mount.
+class AppendCall {
+ public:
+  virtual ~AppendCall() = default;
+  // True once no further write will belong to this call.
+  virtual bool AwaitEnd(std::chrono::nanoseconds timeout) = 0;
+};
+
+class WriteOrigin {
+ public:
+  enum class Placement : uint8_t {
+    kByDescriptor,  // O_APPEND decides
+    kAtEnd,         // RWF_APPEND
+    kAtOffset,      // RWF_NOAPPEND
+    kAsynchronous,  // O_APPEND decides, and asking again for this handle is pointless
+  };
+
+  virtual ~WriteOrigin() = default;
+  // May wait, also for earlier writes of the same call.
+  virtual Result<Placement> FindPlacement() = 0;
+  // Called at most once, for an append. All writes of a call get the same object; null means that this is the
+  // only one.
+  virtual std::shared_ptr<AppendCall> JoinCall() = 0;
+  // False: JoinCall may have taken several calls for one.
+  virtual bool CallIsCertain() = 0;
+};
+
+class WriteOriginScope {
+ public:
+  explicit WriteOriginScope(WriteOrigin* origin) : outer_(std::exchange(Slot(), origin)) {}
+  ~WriteOriginScope() { Slot() = outer_; }
+  WriteOriginScope(const WriteOriginScope&) = delete;
+  WriteOriginScope& operator=(const WriteOriginScope&) = delete;
+
+  // May be null.
+  static WriteOrigin* Current() { return Slot(); }
+
+ private:
+  static WriteOrigin*& Slot() {
+    thread_local WriteOrigin* origin = nullptr;
+    return origin;
+  }
+
+  WriteOrigin* const outer_;
+};
+
+}  // namespace cairn::client

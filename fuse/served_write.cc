@@ -1,0 +1,81 @@
+#include "fuse/served_write.h"
+
+#include <sys/uio.h>
+
+#include <algorithm>
+#include <chrono>
+#include <future>
+#include <thread>
+
+#include "client/interrupt.h"
+#include "fuse/kernel_protocol.h"
+
+namespace cairn::fuse {
+namespace {
+
+using Placement = client::WriteOrigin::Placement;
+
+constexpr uint32_t kRwfNoAppend = 0x20;  // Linux 6.9
+constexpr auto kSenderSleepWait = std::chrono::seconds(5);
+
+// The sender of a synchronous request is about to sleep, but may have been preempted on the way.
+CurrentCall SendersCall(ThreadCalls& threads, const WriteRequest& request) {
+  constexpr int kQuickAttempts = 4;
+  const auto deadline = std::chrono::steady_clock::now() + kSenderSleepWait;
+  for (int attempt = 1;; ++attempt) {
+    const CurrentCall call = threads.Current(request.thread);
+    if (call.kind != CurrentCall::Kind::kRunning || std::chrono::steady_clock::now() > deadline) return call;
+    if (attempt == kQuickAttempts) {
+      if (request.may_be_async && ThreadCalls::UsesAsyncIo(request.thread)) return call;
+      client::AboutToWait();
+    }
+    std::this_thread::sleep_for(std::chrono::microseconds(std::min(attempt * attempt, 1000)));
+  }
+}
+
+Placement PlacementOf(ThreadCalls& threads, const WriteRequest& request) {
+  const CurrentCall call = SendersCall(threads, request);
+  const Placement unknown = request.may_be_async ? Placement::kAsynchronous : Placement::kByDescriptor;
+  if (call.kind != CurrentCall::Kind::kWrite) return unknown;
+  if ((call.write_flags & (RWF_APPEND | kRwfNoAppend)) == 0) return Placement::kByDescriptor;
+  // The flags may be those of another call. Obeying them would move an ordinary write.
+  if (threads.IsRingWorker(request.thread) ||
+      (request.may_be_async && ThreadCalls::UsesAsyncIo(request.thread)))
+    return unknown;
+  return (call.write_flags & RWF_APPEND) != 0 ? Placement::kAtEnd : Placement::kAtOffset;
+}
+
+// The sender may be inside exec, which blocks /proc and waits for this very write.
+Placement PlacementOfDirectWrite(AppendCalls& calls, const WriteRequest& request) {
+  const auto promise = std::make_shared<std::promise<Placement>>();
+  std::future<Placement> found = promise->get_future();
+  calls.readers().Run(
+      [&calls, request, promise] { promise->set_value(PlacementOf(calls.threads(), request)); });
+  client::AboutToWait();
+  return found.wait_for(kSenderSleepWait) == std::future_status::ready ? found.get()
+                                                                       : Placement::kAsynchronous;
+}
+
+}  // namespace
+
+ServedWrite::~ServedWrite() {
+  if (call_) AppendCalls::Served(*call_);
+}
+
+Result<Placement> ServedWrite::FindPlacement() {
+  if (!request_.may_be_async) return PlacementOf(calls_.threads(), request_);
+  const Placement placement = PlacementOfDirectWrite(calls_, request_);
+  const WriteOrder::Piece* piece = ServedPiece();
+  if (placement == Placement::kAtEnd && piece != nullptr) CAIRN_RETURN_IF_ERROR(order_.AwaitTurn(*piece));
+  return placement;
+}
+
+std::shared_ptr<client::AppendCall> ServedWrite::JoinCall() { return call_ = calls_.Join(request_); }
+
+bool ServedWrite::CallIsCertain() {
+  ThreadCalls& threads = calls_.threads();
+  return threads.FinishedWrites(request_.thread) && !threads.IsRingWorker(request_.thread) &&
+         SendersCall(threads, request_).kind == CurrentCall::Kind::kWrite;
+}
+
+}  // namespace cairn::fuse

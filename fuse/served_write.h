@@ -1,0 +1,34 @@
+// Answers the client's questions about the write request that this thread serves, for as long as it lives.
+//
+// Thread-safety: the serving thread only.
+#pragma once
+
+#include <memory>
+
+#include "client/write_origin.h"
+#include "fuse/append_calls.h"
+#include "fuse/write_order.h"
+
+namespace cairn::fuse {
+
+class ServedWrite final : public client::WriteOrigin {
+ public:
+  ServedWrite(AppendCalls& calls, WriteOrder& order, const WriteRequest& request)
+      : calls_(calls), order_(order), request_(request) {}
+  ~ServedWrite() override;
+  ServedWrite(const ServedWrite&) = delete;
+  ServedWrite& operator=(const ServedWrite&) = delete;
+
+  Result<Placement> FindPlacement() override;
+  std::shared_ptr<client::AppendCall> JoinCall() override;
+  bool CallIsCertain() override;
+
+ private:
+  AppendCalls& calls_;
+  WriteOrder& order_;
+  const WriteRequest request_;
+  std::shared_ptr<client::AppendCall> call_;
+  const client::WriteOriginScope scope_{this};
+};
+
+}  // namespace cairn::fuse

@@ -1,0 +1,63 @@
+// What /proc tells about the write calls of a thread that uses the mount.
+//
+// Reading these files needs the right to trace the thread. It blocks while the thread's process is inside
+// exec, where it may be waiting for this mount. Only a thread that waits for our reply is sure not to be
+// there.
+//
+// Thread-safety: any thread.
+#pragma once
+
+#include <sys/types.h>
+
+#include <array>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "common/mutex.h"
+
+namespace cairn::fuse {
+
+struct CurrentCall {
+  enum class Kind : uint8_t {
+    kHidden,   // unreadable, or perhaps a write of a 32-bit program
+    kRunning,  // only a sleeping thread shows its call
+    kWrite,    // write, writev, pwrite, pwritev or pwritev2
+    kOther,
+  };
+  Kind kind = Kind::kHidden;
+  uint32_t write_flags = 0;  // RWF_*
+};
+
+// Parse /proc/TID/syscall, and `syscw` of /proc/TID/io, as described in proc(5).
+CurrentCall ParseCurrentCall(const std::string& text);
+std::optional<uint64_t> ParseFinishedWrites(const std::string& text);
+
+class ThreadCalls {
+ public:
+  ThreadCalls();
+
+  // Rises when one of the kWrite calls returns. Empty if the thread is hidden or gone.
+  std::optional<uint64_t> FinishedWrites(pid_t thread);
+  CurrentCall Current(pid_t thread);
+  // Such a thread makes no calls, and shows the one during which it was created.
+  bool IsRingWorker(pid_t thread);
+  // Whether its process has set up Linux AIO or io_uring.
+  static bool UsesAsyncIo(pid_t thread);
+
+ private:
+  enum Entry : uint8_t { kIo, kSyscall, kComm, kEntries };
+  class File;
+  static constexpr size_t kCachedThreads = 32;
+
+  // Empty after any error.
+  std::string Read(pid_t thread, Entry entry);
+
+  const bool proc_is_ours_;  // /proc numbers threads as requests do
+  Mutex mu_;
+  // Opening costs several times as much as reading.
+  std::array<std::shared_ptr<const File>, kCachedThreads * kEntries> files_ CAIRN_GUARDED_BY(mu_);
+};
+
+}  // namespace cairn::fuse
