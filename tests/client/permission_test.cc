@@ -1,6 +1,11 @@
 // Answers from the cache give nobody what the master would refuse.
 #include "client/permission.h"
 
+#include <random>
+#include <sstream>
+
+#include "client/thread_credentials.h"
+#include "common/capabilities.h"
 #include "tests/client/client_fixture.h"
 
 namespace cairn::client::testing {
@@ -39,6 +44,36 @@ TEST(CheckPermission, RootMayEverythingUnlessSquashed) {
   Attributes file = Dir(0644, 10, 20);
   file.type = FileType::kRegular;
   EXPECT_EQ(CheckPermission(file, Caller{}, kMayExecute), Verdict::kDenied);
+}
+
+TEST(CheckPermission, CapabilitiesCountOnlyWhereTheMasterHonoursThem) {
+  const Caller agent{.uid = 11, .gid = 21, .grants = {{10, 20, kCapDacReadSearch}}};
+  EXPECT_EQ(CheckPermission(Dir(0, 10, 20), agent, kMayRead | kMayExecute), Verdict::kAllowed);
+  EXPECT_EQ(CheckPermission(Dir(0, 10, 20), agent, kMayWrite), Verdict::kDenied);
+  EXPECT_EQ(CheckPermission(Dir(0, 12, 20), agent, kMayRead), Verdict::kDenied);
+  EXPECT_EQ(CheckPermission(Dir(0, 10, 22), agent, kMayRead), Verdict::kDenied);
+  EXPECT_EQ(CheckPermission(Dir(0, 10, 20), agent, kMayRead, /*squash_root=*/true), Verdict::kDenied);
+  EXPECT_EQ(CheckPermission(Dir(0, 10, 20), agent, kMayRead, false, /*takes_capabilities=*/false), Verdict::kDenied);
+  EXPECT_EQ(CheckPermission(Dir(0, 10, 20), Caller{.capabilities = 0}, kMayRead), Verdict::kDenied);
+}
+
+TEST(ThreadCredentials, ANamespaceConfersCapabilitiesOverMappedIdsOnly) {
+  std::mt19937_64 random(1);
+  for (int i = 0; i < 1000; ++i) {
+    const auto first = static_cast<uint32_t>(random() % 4'000'000'000);
+    const auto count = static_cast<uint32_t>(random() % 65536 + 1);
+    const uint64_t effective = random();
+    std::ostringstream status;
+    status << "Name:\tCapEff: ff\nUid:\t1\t2\t3\t" << first << "\nCapPrm:\tff\nCapEff:\t" << std::hex << effective << "\n";
+    ASSERT_FALSE(ParseThreadCredentials(status.str().substr(0, random() % status.str().rfind('\t'))));
+    ThreadCredentials thread = ParseThreadCredentials(status.str()).value_or(ThreadCredentials{});
+    ASSERT_EQ(thread.fsuid, first);
+    ASSERT_EQ(thread.Everywhere(), effective & kAllFileCaps);
+    thread.confined = true;
+    thread.uids = thread.gids = ParseMappedIds("   0 " + std::to_string(first) + " " + std::to_string(count) + "\n");
+    ASSERT_EQ(thread.Over(first, first + count - 1), effective & kNamespacedCaps);
+    ASSERT_EQ(thread.Over(first - 1, first) | thread.Over(first, first + count) | thread.Everywhere(), 0U);
+  }
 }
 
 TEST(CheckPermission, AccessControlListsAreLeftToTheMaster) {

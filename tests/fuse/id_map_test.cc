@@ -7,8 +7,26 @@
 #include <cstdlib>
 #include <fstream>
 
+#include "fuse/shown_permissions.h"
+
 namespace cairn::fuse {
 namespace {
+
+TEST(ShownPermissions, ARestrictionStaysDoubtfulUntilTheKernelHasCertainlyTakenIt) {
+  const client::Attributes first{.mode = 0644};
+  for (const client::Attributes& later : {client::Attributes{.mode = 0640}, {.mode = 0644, .uid = 1}, {.mode = 0644, .gid = 1}}) {
+    ShownPermissions shown;
+    EXPECT_FALSE(shown.Current(first));
+    shown.Offer(first);
+    EXPECT_TRUE(shown.Current({.mode = 0666}));
+    for (int offers = 0; offers < 3; ++offers) {
+      EXPECT_FALSE(shown.Current(later));
+      shown.Offer(later);
+    }
+    shown.Replace(later);
+    EXPECT_TRUE(shown.Current(later));
+  }
+}
 
 IdMap Map(const std::vector<std::string>& ranges) {
   IdMap map;

@@ -52,6 +52,18 @@ TEST(Permissions, TruthTable) {
       << "root searches any directory";
 }
 
+TEST(Permissions, AGrantLapsesWhenTheOwnerOrGroupChanges) {
+  proto::Credentials caller = User(6, 9);
+  proto::CapabilityGrant* grant = caller.add_grants();
+  grant->set_uid(5);
+  grant->set_gid(7);
+  grant->set_capabilities(kCapFowner);
+  EXPECT_TRUE(ActsAsOwner(Inode(proto::REGULAR, 0, 5, 7), caller));
+  EXPECT_FALSE(ActsAsOwner(Inode(proto::REGULAR, 0, 0, 7), caller));
+  EXPECT_FALSE(ActsAsOwner(Inode(proto::REGULAR, 0, 5, 0), caller));
+  EXPECT_FALSE(Capable(Inode(proto::REGULAR, 0, 5, 7), caller, kCapChown));
+}
+
 TEST(Permissions, StickyDirectoriesProtectTheEntriesOfOthers) {
   const proto::InodeRecord directory = Inode(proto::DIRECTORY, 01777, 5, 5);
   const proto::InodeRecord victim = Inode(proto::REGULAR, 0666, 6, 6);

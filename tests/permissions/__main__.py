@@ -1,0 +1,165 @@
+#!/usr/bin/env python3
+"""Compares a mount with a local directory, for callers with capabilities and in user namespaces.
+
+Each caller makes each call on files with random owners, modes and ACLs. The result or error must be the same
+on both sides, and so must the files afterwards.
+"""
+
+import argparse
+import os
+import random
+import subprocess
+import sys
+import tempfile
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+sys.dont_write_bytecode = True
+sys.path.append(str(Path(__file__).resolve().parents[1] / "compat"))
+
+import calls  # noqa: E402
+import guards  # noqa: E402
+from cluster import SKIPPED, Cluster, attempt, enter_namespaces, require, run, wait_until  # noqa: E402
+from identities import ALICE, ALL, BOB, LIBC, Identity, checked  # noqa: E402
+
+CONTAINER_ROOT = Identity(0, ALL, container=True)
+MEMBER = Identity(ALICE, groups=(BOB,))
+
+
+@dataclass(frozen=True)
+class Trial:
+    """`setting` is one of:
+
+    plain    the caller and the files' creator share a mount
+    changed  another mount has set the owners and modes after the caller's kernel saw the files
+    hidden   the caller is outside the mount's PID namespace
+    overlay  the files are the lower layer of an overlayfs, whose upper layer is beside them
+    """
+
+    setting: str
+    who: Identity
+
+    def results(self, root: Path, other_view: Path, seed: int) -> dict[str, Any]:
+        """Maps each call to the files before it, its outcome and the files after it."""
+        overlay = self.setting == "overlay"
+        for name in ("files", "upper", "work", "merged"):
+            (root / name).mkdir(parents=True)
+            os.chown(root / name, ALICE, ALICE)
+        before = {}
+        for name in calls.CALLS:
+            calls.create(root / "files" / name, name)
+            view = other_view if self.setting == "changed" else root
+            calls.randomize(view / "files" / name, name, random.Random(f"{self} {name} {seed}"))
+            before[name] = calls.snapshot(root / "files" / name)
+
+        def mount_overlay() -> None:
+            options = f"lowerdir={root}/files,upperdir={root}/upper,workdir={root}/work"
+            options += ",userxattr" if self.who.container else ",index=off,metacopy=off,redirect_dir=off"
+            checked(LIBC.mount(b"overlay", bytes(root / "merged"), b"overlay", 0, options.encode()))
+
+        def make_calls() -> dict[str, Any]:
+            at = root / ("merged" if overlay else "files")
+            return {name: calls.outcome(call, at / name) for name, call in calls.CALLS.items()}
+
+        outcomes = self.who.run(make_calls, mount_overlay) if overlay else self.who.run(make_calls)
+        after = root / ("upper" if overlay else "files")
+        return {name: (before[name], outcomes[name], calls.snapshot(after / name)) for name in calls.CALLS}
+
+
+TRIALS = [
+    *(Trial("plain", Identity(ALICE, (capability,))) for capability in ALL),
+    *(Trial("plain", who) for who in (
+        MEMBER, Identity(ALICE, ALL), Identity(0), Identity(0, ALL), Identity(BOB, fsuid_only=True),
+        CONTAINER_ROOT, Identity(BOB, container=True))),
+    *(Trial("changed", who) for who in (Identity(ALICE, ALL), CONTAINER_ROOT)),
+    *(Trial("hidden", who) for who in (MEMBER, CONTAINER_ROOT)),
+    *(Trial("overlay", who) for who in (Identity(BOB), CONTAINER_ROOT, Identity(BOB, container=True))),
+]
+
+
+def add_mount(cluster: Cluster, name: str, *options: str, hidden: bool = False) -> Path:
+    mountpoint = cluster.directory / name
+    mountpoint.mkdir()
+    master = (cluster.directory / "run/master.address").read_text().strip()
+    command = [cluster.binaries / "cairn-mount", master, mountpoint, "--log-file",
+               cluster.directory / "log" / name, "-o", ",".join(["allow_other", *options])]
+    if hidden:
+        subprocess.Popen(["unshare", "--pid", "--fork", *command, "-f"])
+        require(wait_until(mountpoint.is_mount), f"{mountpoint} was not mounted")
+    else:
+        run(*command)
+    return mountpoint
+
+
+def compare(cluster: Cluster, here: Path, there: Path, seeds: range, only: str | None) -> int:
+    hidden = add_mount(cluster, "hidden", hidden=True)
+    total = refused = different = 0
+    for seed in seeds:
+        for number, trial in enumerate(TRIALS):
+            if only not in (None, trial.setting):
+                continue
+            name = f"{seed}-{number}"
+            local = cluster.directory / "local" / name
+            wanted = trial.results(local, local, seed)
+            got = trial.results((hidden if trial.setting == "hidden" else here) / name, there / name, seed)
+            for call, result in wanted.items():
+                total += 1
+                refused += result[1] in ("EACCES", "EPERM")
+                if got[call] != result:
+                    different += 1
+                    print(f"--seed {seed}: {call}, {trial}\n  before {result[0]}\n"
+                          f"  local  {result[1:]}\n  Cairn  {got[call][1:]}", flush=True)
+    print(f"{total} calls, of which the local file system refused {refused}; {different} differ", flush=True)
+    return different
+
+
+def check_guards(cluster: Cluster, here: Path, there: Path) -> None:
+    here.chmod(0o777)
+    guards.execute_only_programs_stay_unreadable(here)
+    guards.former_owner_has_no_rights(here, there)
+    guards.displayed_owner_has_no_rights(here, add_mount(cluster, "shown", f"uid={ALICE}"))
+    maps = [f"uidmap={ALICE}:5000:2", f"gidmap={ALICE}:5000:2"]
+    guards.capabilities_end_at_the_id_map(here, add_mount(cluster, "with-root", *maps, "uidmap=0:0"),
+                                          add_mount(cluster, "without-root", *maps))
+    guards.command_uses_its_capabilities(cluster, here)
+    cluster.kill("master")
+    cluster.cairn("up", "--master-flag=--root-squash")
+    squashed = add_mount(cluster, "squashed") / "squashed"
+    Identity(BOB).run(squashed.mkdir)
+    guards.root_squash_removes_capabilities(squashed)
+    guards.execute_only_programs_stay_unreadable(squashed)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("cairn", nargs="?", type=Path, default=Path("build/release/bin/cairn"))
+    parser.add_argument("--seed", type=int, default=1, help="of the first round")
+    parser.add_argument("--rounds", type=int, default=1)
+    parser.add_argument("--only", choices=sorted({trial.setting for trial in TRIALS}))
+    arguments = parser.parse_args()
+    enter_namespaces()
+    if attempt("unshare", "--user", "true").returncode != 0:
+        print("skipped: this needs user namespaces")
+        return SKIPPED
+    os.umask(0o022)
+    with tempfile.TemporaryDirectory(prefix="cairn-permissions-", dir="/var/tmp") as directory:
+        binaries = Path(os.environ.get("CAIRN_BIN_DIR", arguments.cairn.parent)).resolve()
+        cluster = Cluster(Path(directory), binaries)
+        try:
+            cluster.cairn("up", "--chunkservers", "1", "--policy", "replicas=1,write_quorum=1")
+            os.chmod(directory, 0o755)
+            here, there = add_mount(cluster, "here"), add_mount(cluster, "there")
+            seeds = range(arguments.seed, arguments.seed + arguments.rounds)
+            different = compare(cluster, here, there, seeds, arguments.only)
+            check_guards(cluster, here, there)
+        finally:
+            for line in Path("/proc/self/mounts").read_text().splitlines():
+                if line.split()[1].startswith(directory + "/"):
+                    attempt("umount", "--lazy", line.split()[1])
+            cluster.cairn("down")
+    return 1 if different else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
