@@ -46,6 +46,7 @@ cairn_library(cairn_client_files
     files/open_holds.cc
     files/recall_handler.cc
     files/shutdown_state.cc
+    files/suspender.cc
     files/write_back.cc
     files/written_file_set.cc
   DEPS cairn_client_cache cairn_client_session)

@@ -207,6 +207,12 @@ class Client {
   // Every lock request ends with kCancelled, and none is begun any more: nobody is there for the answers.
   virtual void AbandonLocks() = 0;
 
+  // For a process that is about to be stopped: writes back and returns every lease, so that no other client
+  // waits for this one. Calls that need the master then block until Resume. Handles and locks stay valid.
+  // An InterruptScope ends the wait, but not the write-back.
+  virtual void Suspend() {}
+  virtual void Resume() {}
+
   // The kernel forgot an inode: nothing about it needs to be kept for its sake.
   virtual void Forget(InodeId inode) = 0;
   virtual ClientStats Stats() = 0;

@@ -374,6 +374,16 @@ std::vector<std::pair<InodeId, uint64_t>> LeaseCache::Coldest(size_t max,
   return out;
 }
 
+std::vector<std::pair<InodeId, uint64_t>> LeaseCache::ReadLeases(size_t max) {
+  std::lock_guard lock(mu_);
+  std::vector<std::pair<InodeId, uint64_t>> out;
+  for (const auto& [inode, node] : nodes_) {
+    if (out.size() >= max) break;
+    if (!node.recalled && node.lease.kind == LeaseKind::kRead) out.emplace_back(inode, node.lease.number);
+  }
+  return out;
+}
+
 std::vector<proto::LeaseClaim> LeaseCache::Claims(size_t max) {
   std::lock_guard lock(mu_);
   std::vector<proto::LeaseClaim> claims;

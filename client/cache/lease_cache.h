@@ -157,6 +157,8 @@ class LeaseCache {
   // More leases or names than the bound: the coldest `max` inodes that may go (`keep` says which may not).
   bool OverBound();
   std::vector<std::pair<InodeId, uint64_t>> Coldest(size_t max, const std::function<bool(InodeId)>& keep);
+  // Up to `max` read leases that are not being recalled, with their numbers.
+  std::vector<std::pair<InodeId, uint64_t>> ReadLeases(size_t max);
 
   // For resuming the session: all write leases and the most recently used of the others, at most `max` of
   // them.

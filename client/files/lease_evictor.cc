@@ -36,30 +36,42 @@ void LeaseEvictor::Evict() {
     files_->ForEach([&](const OpenFile& file) { in_use.insert(file.inode); });
     const auto cold = cache_->Coldest(kEvictBatch, [&](InodeId inode) { return in_use.contains(inode); });
     if (cold.empty()) break;  // everything is in use
-    std::vector<Exposure> exposures;
-    proto::Request request;
-    for (const auto& [inode, number] : cold) {
-      cache_->MarkRecalled(inode, number);
-      exposures.push_back(access_times_->DropLease(inode, number));
-      exposures.back().pages |= files_->Find(inode) != nullptr;  // opened in the meantime
-    }
-    for (const Exposure& exposure : exposures) {
-      kernel_->InvalidateExposure(exposure);
-    }
-    for (const auto& [inode, number] : cold) {
-      proto::ReleaseItem* item = request.mutable_release()->add_items();
-      item->set_inode(inode.value());
-      item->set_number(number);
-      if (const FilePtr file = files_->Find(inode)) {  // opened in the meantime
-        MutexLock lock(file->mu);
-        item->set_still_open(file->handles > 0);
-        file->held_at_master |= file->handles > 0;
-      }
-    }
-    const Status status = master_->CallSystem(std::move(request)).status();
-    if (!status.ok()) CAIRN_LOG(Debug, "releasing leases: {}", status.ToString());
+    Release(cold);
   }
   evicting_ = false;
+}
+
+void LeaseEvictor::ReleaseReadLeases() {
+  while (!shutdown_->stopping()) {
+    const auto leases = cache_->ReadLeases(kEvictBatch);
+    if (!leases.empty()) Release(leases);
+    if (leases.size() < kEvictBatch) break;
+  }
+}
+
+void LeaseEvictor::Release(const std::vector<std::pair<InodeId, uint64_t>>& leases) {
+  std::vector<Exposure> exposures;
+  proto::Request request;
+  for (const auto& [inode, number] : leases) {
+    cache_->MarkRecalled(inode, number);
+    exposures.push_back(access_times_->DropLease(inode, number));
+    exposures.back().pages |= files_->Find(inode) != nullptr;  // opened in the meantime
+  }
+  for (const Exposure& exposure : exposures) {
+    kernel_->InvalidateExposure(exposure);
+  }
+  for (const auto& [inode, number] : leases) {
+    proto::ReleaseItem* item = request.mutable_release()->add_items();
+    item->set_inode(inode.value());
+    item->set_number(number);
+    if (const FilePtr file = files_->Find(inode)) {  // opened in the meantime
+      MutexLock lock(file->mu);
+      item->set_still_open(file->handles > 0);
+      file->held_at_master |= file->handles > 0;
+    }
+  }
+  const Status status = master_->CallSystem(std::move(request)).status();
+  if (!status.ok()) CAIRN_LOG(Debug, "releasing leases: {}", status.ToString());
 }
 
 }  // namespace cairn::client

@@ -4,6 +4,8 @@
 #pragma once
 
 #include <atomic>
+#include <utility>
+#include <vector>
 
 #include "client/cache/lease_cache.h"
 #include "client/files/access_times.h"
@@ -22,9 +24,12 @@ class LeaseEvictor {
 
   // Does not block.
   void EvictIfOverBound();
+  // Gives back all of them, also those in use, and waits for the master.
+  void ReleaseReadLeases();
 
  private:
   void Evict();
+  void Release(const std::vector<std::pair<InodeId, uint64_t>>& leases);
 
   LeaseCache* const cache_;
   ShutdownState* const shutdown_;

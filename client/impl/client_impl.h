@@ -36,6 +36,7 @@
 #include "client/files/open_holds.h"
 #include "client/files/recall_handler.h"
 #include "client/files/shutdown_state.h"
+#include "client/files/suspender.h"
 #include "client/files/write_back.h"
 #include "client/files/written_file_set.h"
 #include "client/impl/client_parts.h"
@@ -206,6 +207,9 @@ class ClientImpl final : public Client {
   }
   void AbandonLocks() override { lock_ops_.AbandonLocks(); }
 
+  void Suspend() override { suspender_.Suspend(); }
+  void Resume() override { suspender_.Resume(); }
+
   void Forget(InodeId inode) override { cache_.MakeCold(inode); }
   ClientStats Stats() override;
 
@@ -243,6 +247,7 @@ class ClientImpl final : public Client {
   RecallHandler recalls_;
   LeasePurger purger_;
   LeaseEvictor evictor_;
+  Suspender suspender_;
 
   RemovedInodes removed_;
   AttributeReader attributes_;

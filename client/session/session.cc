@@ -28,6 +28,12 @@ bool MayRepeat(const proto::Request& request) {
   return !request.has_announce() && !request.has_chunk_trouble() && !request.has_write_back();
 }
 
+// What is sent from inside a file's gate, or to end a lease. None of it is answered with a lease.
+bool NeededToReturnLease(const proto::Request& request) {
+  return !MayRepeat(request) || request.has_layout() || request.has_release() || request.has_close_orphans() ||
+         request.has_sync() || request.set_attr().has_size();
+}
+
 Status PauseForChunkservers(steady_clock::time_point until) {
   while (steady_clock::now() < until) {
     AboutToWait(Awaited::kChunkservers);
@@ -128,7 +134,6 @@ Result<proto::Reply> Session::Wait(const Ticket& ticket) {
 
 Result<Session::Ticket> Session::Begin(proto::Request request, const CallOptions& options) {
   const int64_t timeout_ms = TimeLeftMs(options.timeout_ms > 0 ? options.timeout_ms : options_.request_timeout_ms);
-  const SteadyTime deadline = steady_clock::now() + milliseconds(timeout_ms);
   auto call = std::make_shared<Pending>();
   call->on_reply = options.on_reply;
   call->raw = options.raw;
@@ -136,6 +141,12 @@ Result<Session::Ticket> Session::Begin(proto::Request request, const CallOptions
   call->message->mutable_request()->Swap(&request);
 
   std::unique_lock lock(mu_);
+  while (paused_ && !stopping_ && !NeededToReturnLease(call->message->request())) {
+    if (ThreadInterrupted()) return Status(StatusCode::kInterrupted, "interrupted");
+    AboutToWait(Awaited::kMaster);
+    changed_.wait_for(lock, kPoll);
+  }
+  const SteadyTime deadline = steady_clock::now() + milliseconds(timeout_ms);
   while (pending_.size() >= options_.max_outstanding && !stopping_) {
     if (ThreadInterrupted()) return Status(StatusCode::kInterrupted, "interrupted");
     if (steady_clock::now() >= deadline) {
@@ -276,6 +287,17 @@ Status Session::WaitLeasesValid(int64_t timeout_ms) {
     changed_.wait_for(lock, kPoll);
   }
   return Status::Ok();
+}
+
+void Session::SetPaused(bool paused) {
+  std::lock_guard lock(mu_);
+  paused_ = paused;
+  changed_.notify_all();
+}
+
+bool Session::AllAnswered() const {
+  std::lock_guard lock(mu_);
+  return pending_.empty();
 }
 
 std::string Session::cluster_id() const {

@@ -138,6 +138,10 @@ class Session {
   // Waits until leases may be used again (or were lost and a new session began).
   Status WaitLeasesValid(int64_t timeout_ms);
 
+  // While paused, Begin blocks for every request that is not needed to return a lease.
+  void SetPaused(bool paused);
+  bool AllAnswered() const;
+
   // True once after the master lost changes of this session for good: what is synced next must say so.
   bool TakeLostCommands() { return lost_commands_.exchange(0) != 0; }
 
@@ -240,6 +244,7 @@ class Session {
   SteadyTime oldest_renewal_{};           // of those not answered
   SteadyTime next_renewal_{};
   bool renew_now_ = false;
+  bool paused_ = false;
   uint64_t session_ = 0;
   uint64_t incarnation_ = 0;
   int64_t lease_ms_ = 10'000;
