@@ -178,7 +178,7 @@ int Serve(const Flags& flags, const MountOptions& options) {
   auto mount = MountSession::Mount(fs, cache, options, [&process] { process.RequestShutdown(); });
   if (!mount.ok()) return Fail(flags, mount.status());
   CAIRN_LOG(Info, "{} is mounted at {}", options.masters.front(), options.mountpoint);
-  auto status = std::make_unique<MountStatus>(fs, options, (*mount)->device(), SystemClock::Get());
+  auto status = std::make_unique<MountStatus>(fs, options, **mount, SystemClock::Get());
   if (const Status ready = process.Ready(); !ready.ok()) {
     (*mount)->Stop();
     return Fail(flags, ready);
@@ -194,7 +194,9 @@ int Serve(const Flags& flags, const MountOptions& options) {
     process.WaitForShutdown();
   }
   (*mount)->Stop();
-  if (const Status synced = connection.ok() ? connection->client->SyncAll() : Status::Ok(); !synced.ok()) {
+  const Status synced = connection.ok() ? connection->client->SyncAll() : Status::Ok();
+  status->exit_watchers().Report(synced);
+  if (!synced.ok()) {
     CAIRN_LOG(Error, "data written last may be lost: {}", synced.ToString());
     return ExitCodeOf(synced);
   }

@@ -1,6 +1,7 @@
 #include "fuse/mount_session.h"
 
 #include <fcntl.h>
+#include <poll.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -124,6 +125,13 @@ void MountSession::RaiseReadAhead() const {
 bool MountSession::StillMounted() const {
   const auto mounted = FindMount(options_.mountpoint);
   return mounted && mounted->device == device_;
+}
+
+bool MountSession::Attached() {
+  const std::lock_guard lock(mu_);
+  if (loop_ended_) return false;  // Stop may be destroying the session
+  pollfd device{.fd = fuse_session_fd(session_), .events = 0, .revents = 0};
+  return poll(&device, 1, 0) <= 0;  // POLLERR from the moment that the last umount(2) returns
 }
 
 void MountSession::Stop() {

@@ -34,6 +34,8 @@ class MountSession {
   // Ends the mount: unmounts if it still is mounted (with files open: data is synced, then the mount is
   // detached), ends the threads after the requests in progress.
   void Stop();
+  // Whether the kernel still has the file system, at any mount point. From any thread.
+  bool Attached();
   const std::string& device() const { return device_; }  // "0:53"
 
  private:

@@ -33,23 +33,30 @@ std::vector<RequestsInProgress::Request> RequestsInProgress::All() const {
   return all;
 }
 
-MountStatus::MountStatus(FileSystem& fs, const MountOptions& options, const std::string& device,
+MountStatus::MountStatus(FileSystem& fs, const MountOptions& options, MountSession& session,
                          const Clock* clock)
-    : fs_(fs), options_(options), clock_(clock), started_ns_(clock->NowNanos()) {
+    : fs_(fs), session_(session), options_(options), clock_(clock), started_ns_(clock->NowNanos()) {
   wake_ = eventfd(0, EFD_CLOEXEC);
+  if (const Status listening = Listen(); !listening.ok())
+    CAIRN_LOG(Warning, "`cairn mount status` does not know of this mount yet: {}", listening.message());
+  thread_ = std::thread([this] { Main(); });
+}
+
+Status MountStatus::Listen() {
   listener_ = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
-  const std::string name = StatusSocketName(device);
+  const std::string name = StatusSocketName(session_.device());
   std::memcpy(address.sun_path, name.data(), std::min(name.size(), sizeof address.sun_path));
   const auto length = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + name.size());
   if (listener_ < 0 || bind(listener_, reinterpret_cast<sockaddr*>(&address), length) != 0 ||
       listen(listener_, 8) != 0) {
-    CAIRN_LOG(Warning, "`cairn mount status` will not know of this mount: {}", std::strerror(errno));
+    const int error = errno;
     if (listener_ >= 0) close(listener_);
     listener_ = -1;
+    return ErrnoStatus(error, "listen");
   }
-  thread_ = std::thread([this] { Main(); });
+  return Status::Ok();
 }
 
 MountStatus::~MountStatus() {
@@ -73,6 +80,8 @@ std::string MountStatus::Json() const {
   status["pid"] = getpid();
   status["uptime_ms"] = (now - started_ns_) / kNanosPerMilli;
   status["state"] = stats.state;
+  status["attached"] = session_.Attached();
+  status["exit_socket"] = exit_watchers_.name().ToString();
   status["hard"] = options_.hard;
   status["leases"] = stats.leases;
   status["dirty_bytes"] = stats.dirty_bytes;
@@ -128,11 +137,14 @@ void MountStatus::LogWaits() {
 
 void MountStatus::Main() {
   while (!stopping_) {
+    // The previous mount with this device number keeps the socket's name until it has written back.
+    if (listener_ < 0) (void)Listen();
     pollfd files[2] = {{.fd = wake_, .events = POLLIN, .revents = 0},
                        {.fd = listener_, .events = POLLIN, .revents = 0}};
-    const int ready = poll(files, 2, 1'000);
+    const int ready = poll(files, 2, listener_ < 0 ? 20 : 1'000);
     if (stopping_) return;
     if (ready > 0 && (files[1].revents & POLLIN) != 0) Answer();
+    exit_watchers_.Accept();
     LogWaits();
   }
 }

@@ -9,34 +9,39 @@
 #include <string>
 #include <thread>
 
+#include "fuse/exit_watchers.h"
 #include "fuse/file_system.h"
+#include "fuse/mount_session.h"
 #include "fuse/options.h"
 
 namespace cairn::fuse {
 
 class MountStatus {
  public:
-  // `device`: "0:53", as in /proc/self/mountinfo.
-  MountStatus(FileSystem& fs, const MountOptions& options, const std::string& device, const Clock* clock);
+  MountStatus(FileSystem& fs, const MountOptions& options, MountSession& session, const Clock* clock);
   ~MountStatus();
   MountStatus(const MountStatus&) = delete;
   MountStatus& operator=(const MountStatus&) = delete;
 
   std::string Json() const;
+  ExitWatchers& exit_watchers() { return exit_watchers_; }
 
  private:
+  Status Listen();
   void Main();
   void Answer();
   void LogWaits();
 
   // Constant after construction.
   FileSystem& fs_;
+  MountSession& session_;
   const MountOptions options_;
   const Clock* const clock_;
   const int64_t started_ns_;
-  int listener_ = -1;
   int wake_ = -1;
 
+  ExitWatchers exit_watchers_;
+  int listener_ = -1;      // of the thread
   int64_t logged_ns_ = 0;  // of the thread
   bool waiting_ = false;   // of the thread
   std::atomic<bool> stopping_{false};

@@ -67,7 +67,7 @@ void RegisterLocalCommands(CLI::App& app, Context& context) {
 
   auto mountpoint = std::make_shared<std::string>();
   auto lazy = std::make_shared<bool>(false);
-  CLI::App* umount = app.add_subcommand("umount", "Unmount Cairn, also a mount whose process died");
+  CLI::App* umount = app.add_subcommand("umount", "Unmount Cairn and wait for its write-back; also a mount whose process died");
   umount->add_option("mountpoint", *mountpoint, "Where it is mounted")->required();
   umount->add_flag("--lazy", *lazy, "Detach now, end when its last user is gone");
   umount->callback([&context, mountpoint, lazy] { context.Report(RunUmount(context, *mountpoint, *lazy)); });

@@ -5,6 +5,7 @@
 
 #include "cli/core/config.h"
 #include "cli/local/cluster.h"
+#include "cli/local/mount_exit.h"
 #include "cli/local/up.h"
 #include "fuse/mountpoint.h"
 
@@ -72,7 +73,13 @@ Status RunUmount(Context& context, const std::string& mountpoint, bool lazy) {
     return {StatusCode::kInvalidArgument,
             mountpoint + ": is a mount of type " + mounted->type + ", not of Cairn"};
   }
-  const Status unmounted = fuse::Unmount(path, {.lazy = lazy});
+  if (lazy) return fuse::Unmount(path, {.lazy = true});
+  const MountExit exit(mounted->device);
+  const Status unmounted = fuse::Unmount(path, {});
+  if (unmounted.ok()) {
+    // The exit code says whether the mount is gone, also without servers.
+    if (const Status written = exit.Await(); !written.ok()) *context.err << path << ": unmounted, but " << written.message() << "\n";
+  }
   if (unmounted.code() != StatusCode::kBusy) return unmounted;
   CAIRN_ASSIGN_OR_RETURN(const auto state, fuse::ProbeMount(path, 5'000));
   if (state == fuse::MountState::kAlive) return unmounted;

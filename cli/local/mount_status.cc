@@ -21,7 +21,8 @@ namespace {
 
 constexpr int kAnswerMs = 2'000;
 
-// What the mount's process says; kUnavailable when it is gone, kTimeout when it does not answer.
+}  // namespace
+
 Result<std::string> AskMount(const std::string& device) {
   const int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
   if (fd < 0) return ErrnoStatus(errno, "socket");
@@ -51,6 +52,8 @@ Result<std::string> AskMount(const std::string& device) {
   close(fd);
   return text;
 }
+
+namespace {
 
 void PrintMount(Context& context, const nlohmann::json& mount) {
   std::ostream& out = *context.out;
