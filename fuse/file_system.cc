@@ -2,6 +2,8 @@
 
 #include <cerrno>
 
+#include "fuse/file_handles.h"
+
 namespace cairn::fuse {
 namespace {
 
@@ -21,6 +23,7 @@ void Init(void* user_data, fuse_conn_info* connection) {
   // again. The umask is left to the master, which alone knows whether a default ACL takes its place.
   want(FUSE_CAP_POSIX_ACL, true);
   want(FUSE_CAP_DONT_MASK, true);
+  want(FUSE_CAP_EXPORT_SUPPORT, true);  // see file_handles.h
   want(FUSE_CAP_PARALLEL_DIROPS, true);
   want(FUSE_CAP_READDIRPLUS, true);
   want(FUSE_CAP_READDIRPLUS_AUTO, true);
@@ -113,7 +116,7 @@ fuse_entry_param FileSystem::TellEntry(const client::Entry& entry, std::optional
   stale_pages_.BeforeAttributes(inode);
   fuse_entry_param param{};
   param.ino = ToIno(inode);
-  param.generation = 0;  // inode numbers are never used twice
+  param.generation = param.ino == FUSE_ROOT_ID ? 0 : HandleGeneration(entry.attr);  // the kernel made the root with 0
   param.attr = StatOf(entry.attr, param.ino);
   param.attr_timeout = moment && !kernel_cache_.ChangedSince(inode, *moment) ? ToSeconds(entry.valid_ns) : 0;
   param.entry_timeout = ToSeconds(kernel_cache_.NameTimeoutNanos(entry.entry_valid_ns));

@@ -4,6 +4,7 @@
 #include <cstdio>  // RENAME_EXCHANGE
 
 #include "fuse/checked_client.h"
+#include "fuse/file_handles.h"
 #include "fuse/file_system.h"
 
 namespace cairn::fuse {
@@ -24,11 +25,24 @@ bool ReplyPathComponent(fuse_req_t req, InodeId parent, const client::Entry& ent
   return true;
 }
 
+void ReplyHandleLookup(fuse_req_t req, fuse_ino_t ino, const char* name, uint64_t moment) {
+  FileSystem& fs = FileSystemOf(req);
+  const InodeId inode = fs.ToInode(ino);
+  // A handle from a wider mount may name this mount's root, which has another node id here.
+  if (fs.ToIno(inode) == ino) {
+    const auto entry = LookupByHandle(fs.client(), CallerOf(req), fs.options().root, inode, name);
+    if (entry.ok()) return fs.ReplyEntry(req, *entry, moment);
+    if (entry.code() != StatusCode::kStaleHandle) return fs.ReplyError(req, "open by handle", inode, entry.status());
+  }
+  fuse_reply_err(req, ESTALE);  // not through ReplyError: no path is walked again
+}
+
 void Lookup(fuse_req_t req, fuse_ino_t parent, const char* name) {
   FileSystem& fs = FileSystemOf(req);
   const RequestScope scope(req);
   const InodeId directory = fs.ToInode(parent);
   const uint64_t moment = fs.kernel_cache().Moment();
+  if (IsHandleLookup(name)) return ReplyHandleLookup(req, parent, name, moment);
   const uint64_t path_moment = fs.kernel_cache().paths().BeginLookup(fuse_req_ctx(req)->pid);
   const bool retried = fs.retried_paths().Retries(fuse_req_ctx(req)->pid);
   const auto entry = retried ? CheckedClient(fs).LookupAndHold(CallerOf(req), directory, name)
@@ -139,6 +153,9 @@ void Rename(fuse_req_t req, fuse_ino_t parent, const char* name, fuse_ino_t new_
   const RequestScope scope(req);
   const InodeId directory = fs.ToInode(parent);
   const InodeId new_directory = fs.ToInode(new_parent);
+  if ((flags & RENAME_WHITEOUT) != 0) {  // which needs an owner
+    if (const auto creator = CreatorOf(req); !creator.ok()) return fs.ReplyError(req, "rename", directory, creator.status());
+  }
   const Status status = CheckedClient(fs).Rename(CallerOf(req), directory, name, new_directory, new_name, flags);
   if (status.ok() && new_directory != directory) {
     fs.kernel_cache().paths().MovedFrom(directory);
