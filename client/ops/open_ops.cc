@@ -107,6 +107,10 @@ Result<Handle> OpenOps::Open(const Caller& caller, InodeId inode, OpenFlags flag
     {
       MutexLock lock(handle->file->mu);
       handle->file->read_granted_ns = OpenFile::kNever;  // opening is no reading
+      // The kernel opens a file handle without a lookup while it caches the inode. A file that only the trash
+      // or another client keeps must be as stale as any other deleted one.
+      if (caller.from_kernel && entry.attr.nlink == 0 && handle->file->handles == 1)
+        return Status(StatusCode::kStaleHandle, "inode " + ToString(inode) + " was deleted");
     }
     const uint32_t mask = (flags.read ? kMayRead : 0) | (flags.write || flags.truncate ? kMayWrite : 0);
     const auto check = [&](uint32_t wanted) -> Status {
