@@ -382,6 +382,29 @@ TEST_F(CoreFilesTest, RenameOverAFileDeletesTheTargetByQuorum) {
       h_.replicas(h_.IndexOf(old_layout.members(0))).Find(ChunkId(old_layout.chunk()))->state.tombstone);
 }
 
+TEST_F(CoreFilesTest, AWhiteoutAppearsOnlyWithTheQuorumDeleteOfTheTarget) {
+  const auto [target, layout] = h_.SealedFile(*a_, "target");
+  const auto [source, source_layout] = h_.SealedFile(*a_, "source");
+  proto::Request rename;
+  rename.mutable_rename()->set_parent(kRoot);
+  rename.mutable_rename()->set_name("source");
+  rename.mutable_rename()->set_new_parent(kRoot);
+  rename.mutable_rename()->set_new_name("target");
+  rename.mutable_rename()->set_flags(RENAME_WHITEOUT);
+  for (uint32_t i = 2; i <= 3; ++i) h_.StopServer(i);
+  const uint64_t refused = b_->Send(rename);
+  h_.Advance(10'500);
+  EXPECT_EQ(CodeOf(b_->Wait(refused)), StatusCode::kNoQuorum);
+  EXPECT_EQ(b_->Lookup(kRoot, "source").entry().attr().inode(), source);
+  EXPECT_EQ(b_->Lookup(kRoot, "target").entry().attr().inode(), target);
+  for (uint32_t i = 2; i <= 3; ++i) h_.StartServer(i);
+  h_.Advance(2'000);
+  ASSERT_EQ(CodeOf(b_->Call(rename)), StatusCode::kOk);
+  EXPECT_EQ(b_->Lookup(kRoot, "source").entry().attr().type(), proto::CHAR_DEVICE);
+  EXPECT_EQ(b_->Lookup(kRoot, "target").entry().attr().inode(), source);
+  EXPECT_TRUE(h_.replicas(1).Find(ChunkId(layout.chunk()))->state.tombstone);
+}
+
 // They are tried at once, and have to leave no trace of that.
 TEST_F(CoreFilesTest, ChangesThatRemoveNoFileWaitForOtherReadersAndHappenOnce) {
   const uint64_t inode = a_->Create(kRoot, "f", false).entry().attr().inode();

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <cstdio>
 #include <map>
 
 #include "master/control/server_keeper.h"
@@ -27,6 +28,25 @@ TEST_F(LogTailTest, WhatTheLossTookComesBackWhenAllAreBack) {
   b->session = b_->session;
   EXPECT_EQ(Find(*b, kRoot, "d"), d);
   EXPECT_EQ(Find(*b, d, "of b"), in_d) << "the same inode as was answered before";
+}
+
+TEST_F(LogTailTest, AWhiteoutComesBackWithItsRename) {
+  const uint64_t moved = Mkdir(*a_, "source");
+  proto::Request rename;
+  rename.mutable_rename()->set_parent(kRoot);
+  rename.mutable_rename()->set_name("source");
+  rename.mutable_rename()->set_new_parent(kRoot);
+  rename.mutable_rename()->set_new_name("target");
+  rename.mutable_rename()->set_flags(RENAME_WHITEOUT);
+  ASSERT_EQ(CodeOf(a_->Call(rename)), StatusCode::kOk);
+  const uint64_t whiteout = Find(*a_, kRoot, "source");
+  ASSERT_NE(whiteout, 0u);
+  h_.LosePower();
+  auto a = Back(*a_);
+  auto b = Back(*b_);
+  ASSERT_TRUE(a->hello && b->hello);
+  EXPECT_EQ(Find(*b, kRoot, "source"), whiteout);
+  EXPECT_EQ(Find(*b, kRoot, "target"), moved);
 }
 
 TEST_F(LogTailTest, TheOrderIsThatOfTheLogAndNotThatOfComingBack) {

@@ -147,12 +147,17 @@ TEST_F(RenameTest, OtherFlagsAreRefused) {
   FAILS(EINVAL, Rename2("a", "b", RENAME_NOREPLACE | RENAME_EXCHANGE));
   FAILS(EINVAL, Rename2("a", "b", 1 << 10));
   FAILS(EINVAL, Rename2("a", "b", RENAME_EXCHANGE | RENAME_WHITEOUT));
-  if (Rename2("a", "b", RENAME_WHITEOUT) == -1) {
-    IS(EINVAL, errno);
-    HOLDS(!TheTarget().local);
-  } else {
-    HOLDS(S_ISCHR(Lstat("a").st_mode));
-  }
+}
+
+TEST_F(RenameTest, AWhiteoutStaysBehind) {
+  MakeFile("a");
+  MakeFile("b");
+  const ino_t moved = Lstat("a").st_ino;
+  FAILS(EEXIST, Rename2("a", "b", RENAME_WHITEOUT | RENAME_NOREPLACE));
+  OK(Rename2("a", "b", RENAME_WHITEOUT));
+  OK(Rename2("b", "c", RENAME_WHITEOUT | RENAME_NOREPLACE));
+  HOLDS(Lstat("c").st_ino == moved);
+  for (const char* name : {"a", "b"}) HOLDS(Lstat(name).st_mode == S_IFCHR && Lstat(name).st_rdev == 0);
 }
 
 TEST_F(RenameTest, LinkCountsFollowDirectories) {

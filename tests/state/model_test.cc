@@ -16,6 +16,7 @@ namespace {
 
 constexpr uint32_t kRenameNoReplace = 1;
 constexpr uint32_t kRenameExchange = 2;
+constexpr uint32_t kRenameWhiteout = 4;
 
 // A file system as one would write it down on a page: what each operation has to answer when root asks.
 class Model {
@@ -57,15 +58,15 @@ class Model {
     return StatusCode::kOk;
   }
   StatusCode Rename(uint64_t from, const std::string& name, uint64_t to, const std::string& new_name,
-                    uint32_t flags) {
-    if (flags == (kRenameNoReplace | kRenameExchange)) return StatusCode::kInvalidArgument;
+                    uint32_t flags, uint64_t whiteout) {
+    if ((flags & kRenameExchange) != 0 && flags != kRenameExchange) return StatusCode::kInvalidArgument;
     if (const StatusCode code = CheckDirectory(from); code != StatusCode::kOk) return code;
     if (const StatusCode code = CheckDirectory(to); code != StatusCode::kOk) return code;
     if (!nodes_[from].entries.contains(name)) return StatusCode::kNotFound;
     const uint64_t source = nodes_[from].entries[name];
     const bool replaces = nodes_[to].entries.contains(new_name);
     const uint64_t target = replaces ? nodes_[to].entries[new_name] : 0;
-    if (replaces && flags == kRenameNoReplace) return StatusCode::kAlreadyExists;
+    if (replaces && (flags & kRenameNoReplace) != 0) return StatusCode::kAlreadyExists;
     if (!replaces && flags == kRenameExchange) return StatusCode::kNotFound;
     if (source == target) return StatusCode::kOk;
     if (IsAbove(source, to)) return StatusCode::kInvalidArgument;
@@ -86,7 +87,7 @@ class Model {
     }
     Detach(from, name, false);
     Attach(to, new_name, source);
-    return StatusCode::kOk;
+    return (flags & kRenameWhiteout) != 0 ? Make(from, name, whiteout, false) : StatusCode::kOk;
   }
 
  private:
@@ -193,9 +194,9 @@ TEST_P(RandomHistory, OfTheNamespaceMatchesTheModel) {
         break;
       }
       default: {
-        const uint32_t flags = random() % 3 == 0 ? random() % 4 : 0;
+        const uint32_t flags = random() % 2 == 0 ? random() % 8 : 0;
         result = fs.Rename(InodeId(parent), from, InodeId(other), to, flags);
-        expected = model.Rename(parent, from, other, to, flags);
+        expected = model.Rename(parent, from, other, to, flags, fs.log.back().new_inode());
         break;
       }
     }

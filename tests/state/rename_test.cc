@@ -1,6 +1,7 @@
 // rename with its flags: what moves, what is refused, what happens to link counts, times and names.
 #include <gmock/gmock.h>
 
+#include "master/state/trash.h"
 #include "tests/state/state_fixture.h"
 
 namespace cairn::master {
@@ -12,6 +13,7 @@ using testing::UnorderedElementsAre;
 
 constexpr uint32_t kNoReplace = 1;
 constexpr uint32_t kExchange = 2;
+constexpr uint32_t kWhiteout = 4;
 
 class RenameTest : public testing::Test {
  protected:
@@ -41,6 +43,22 @@ TEST_F(RenameTest, MovesAFileBetweenDirectories) {
   EXPECT_EQ(moved.reply.remove().new_parent_attr().inode(), b_.value());
   EXPECT_EQ(moved.reply.remove().inode_attr().inode(), file_.value());
   EXPECT_THAT(moved.effects.directories, UnorderedElementsAre(a_, b_));
+}
+
+TEST_F(RenameTest, AWhiteoutTakesTheSourcesPlaceInAListing) {
+  ASSERT_THAT(fs_.Names(a_), ElementsAre("file", "sub"));
+  ASSERT_TRUE(fs_.Rename(a_, "sub", a_, "moved", kWhiteout).ok());
+  EXPECT_THAT(fs_.Names(a_), ElementsAre("moved", "file", "sub"));
+  EXPECT_EQ(PathOf(fs_.txn(), InodeId(fs_.log.back().new_inode())), "/a/sub");
+}
+
+TEST_F(RenameTest, AFileReplacedWithAWhiteoutGoesToTheTrash) {
+  proto::LogCommand policy = fs_.Command(kSession);
+  policy.mutable_set_policy()->set_inode(b_.value());
+  policy.mutable_set_policy()->mutable_policy()->set_trash_seconds(3600);
+  ASSERT_TRUE(fs_.Apply(policy).ok());
+  EXPECT_TRUE(fs_.Rename(a_, "file", b_, "other", kWhiteout).reply.remove().in_trash());
+  EXPECT_TRUE(InTrash(fs_.txn(), other_));
 }
 
 TEST_F(RenameTest, MovesADirectoryWithItsParentAndLinkCounts) {
@@ -155,7 +173,8 @@ TEST_F(RenameTest, ExchangeSwapsWhateverTheyAre) {
 TEST_F(RenameTest, FlagsAreChecked) {
   EXPECT_EQ(CodeOf(fs_.Rename(a_, "file", b_, "other", kNoReplace)), StatusCode::kAlreadyExists);
   EXPECT_EQ(CodeOf(fs_.Rename(a_, "file", b_, "x", kNoReplace | kExchange)), StatusCode::kInvalidArgument);
-  EXPECT_EQ(CodeOf(fs_.Rename(a_, "file", b_, "x", 4)), StatusCode::kInvalidArgument);
+  EXPECT_EQ(CodeOf(fs_.Rename(a_, "file", b_, "x", 8)), StatusCode::kInvalidArgument);
+  EXPECT_EQ(CodeOf(fs_.Rename(a_, "file", b_, "other", kWhiteout | kExchange)), StatusCode::kInvalidArgument);
   EXPECT_TRUE(fs_.Rename(a_, "file", b_, "x", kNoReplace).ok());
   EXPECT_EQ(CodeOf(fs_.Rename(a_, "file", b_, "x")), StatusCode::kNotFound);
 }
