@@ -16,6 +16,7 @@
 #include "chunkserver/store/file_system.h"
 #include "common/command_pages.h"
 #include "common/daemon.h"
+#include "common/daemon_flags.h"
 #include "common/log.h"
 #include "common/metrics/endpoint.h"
 #include "common/mount_guard.h"
@@ -55,21 +56,21 @@ struct Flags {
   std::string rack;
   std::string storage_class;
   std::vector<std::string> disk_tags;
-  uint64_t disk_drain_mib = 64;
+  uint64_t disk_drain_bytes_per_second = 64 * kMiB;
   std::string address_file;
   metrics::EndpointOptions metrics{.program = "cairn-chunkserver", .version = CAIRN_VERSION};
   bool must_exist = false;
   MountGuard mounts;
   uint64_t quarantine_s = StoreOptions{}.quarantine_seconds;
   int64_t hung_disk_s = DiskMonitorOptions{}.hung_after_ms / 1000;
-  uint64_t reserve_mib = 0;
-  uint64_t index_cache_mib = 32;
-  uint64_t direct_kib = StoreOptions{}.direct_bytes / 1024;
-  uint64_t scrub_mib = 8;
-  uint64_t scrub_interval_hours = 24;
+  uint64_t reserve_bytes = 0;
+  uint64_t index_cache_bytes = 32 * kMiB;
+  uint64_t direct_bytes = StoreOptions{}.direct_bytes;
+  uint64_t scrub_bytes_per_second = 8 * kMiB;
+  int64_t scrub_interval_ms = kMillisPerDay;
   int64_t reclaim_patience_s = ReclaimOptions{}.patience_ms / 1000;
-  uint64_t defragment_mib = ReclaimOptions{}.defragment_bytes_per_second >> 20;
-  uint64_t sync_mib = 0;
+  uint64_t defragment_bytes_per_second = ReclaimOptions{}.defragment_bytes_per_second;
+  uint64_t sync_bytes_per_second = 0;
   size_t max_syncs = 4;
   size_t max_connections = 4096;
   size_t max_connections_per_host = 1024;
@@ -79,65 +80,59 @@ struct Flags {
   DaemonOptions daemon;
 };
 
-void AddFlags(CLI::App& app, Flags& f) {
+void AddFlags(CLI::App& app, DaemonFlags& parser, Flags& f) {
   const auto last = CLI::MultiOptionPolicy::TakeLast;
+  const auto address = [](const std::string& text) {
+    return text.empty() ? text : net::ParseHostPort(text, kDefaultDataPort).status().message();
+  };
   app.add_option("--master", f.masters,
                  "address of the master, host:port (port 9400 if left out); may be repeated")
+      ->check(address)
       ->required();
   app.add_option("--data", f.data, "data directory, one per disk; may be repeated")->required();
   app.add_option("--listen", f.listen, "address of the data plane; port 0 takes a free one")
       ->capture_default_str()
+      ->check(address)
       ->multi_option_policy(last);
   app.add_option("--advertise", f.advertise, "host:port that clients are told (default: what --listen says)")
+      ->check(address)
       ->multi_option_policy(last);
   app.add_option("--zone", f.zone, "zone of this server, for placement");
   app.add_option("--rack", f.rack, "rack of this server, for placement");
   app.add_option("--storage-class", f.storage_class, "tags of these disks, with commas, that policies can ask for");
   app.add_option("--disk-tags", f.disk_tags,
                  "tags of one disk instead: DIRECTORY=ssd,fast, the directory as in --data; may be repeated");
-  app.add_option("--disk-drain-rate", f.disk_drain_mib,
-                 "MiB per second read from disks that are drained to others of this server; 0: no limit")
-      ->capture_default_str();
+  parser.AddQuantity("--disk-drain-rate", f.disk_drain_bytes_per_second, kMibPerSecondFlag,
+                     "how fast disks are drained to others of this server; 0: no limit");
   app.add_option("--metrics-address", f.metrics.address,
                  "serve Prometheus metrics at http://host:port/metrics (default: not at all)")
+      ->check(address)
       ->multi_option_policy(last);
   app.add_option("--address-file", f.address_file,
                  "write the advertised address to this file once it is listening");
   app.add_flag("--data-must-exist", f.must_exist,
                "refuse an empty data directory (its disk may not be mounted)");
   app.add_option("--mount-records", f.mounts.records, MountGuard::kRecordsHelp);
-  app.add_option("--mount-wait-s", f.mounts.wait_s, MountGuard::kWaitHelp)->capture_default_str()->check(CLI::Range(0, 86'400));
-  app.add_option("--quarantine-s", f.quarantine_s,
-                 "how long replicas that the master does not know stay restorable; 0 also destroys those now in quarantine")
-      ->capture_default_str()
-      ->check(CLI::Range(0, 365 * 86'400));
-  app.add_option("--hung-disk-s", f.hung_disk_s, "a disk that completes no write for this long is hung; 0: disks are not probed")
-      ->capture_default_str()
-      ->check(CLI::Range(0, 3600));
-  app.add_option("--reserve-mib", f.reserve_mib,
-                 "space of each disk kept for deletes and repair (default: 1 % between 64 MiB and 8 GiB, at most 10 %)");
-  app.add_option("--index-cache-mib", f.index_cache_mib, "memory for the index of each disk")
-      ->capture_default_str();
-  app.add_option("--direct-kib", f.direct_kib,
-                 "writes of at least so many KiB go to disk past the page cache; 0: none do")
-      ->capture_default_str();
-  app.add_option("--defragment-rate", f.defragment_mib,
-                 "MiB per second and disk rewritten to defragment overwritten chunks; 0 switches that off")
-      ->capture_default_str()
-      ->check(CLI::Range(0, 100'000));
-  app.add_option("--scrub-rate", f.scrub_mib,
-                 "MiB per second read to find damaged blocks, each read counting as 64 KiB or more; 0 switches scrubbing off")
-      ->capture_default_str();
-  app.add_option("--scrub-interval-hours", f.scrub_interval_hours, "a scrub starts at most this often")
-      ->capture_default_str()
-      ->check(CLI::Range(1, 24 * 365));
-  app.add_option("--reclaim-patience-s", f.reclaim_patience_s,
-                 "a disk with ample room waits so long at most for clients to pause before it gives space back; 0: not at all")
-      ->capture_default_str()
-      ->check(CLI::Range(0, 86'400));
-  app.add_option("--sync-rate", f.sync_mib,
-                 "MiB per second fetched for repair, all syncs together; 0: no limit")
-      ->capture_default_str();
+  parser.AddQuantity("--mount-wait-s", f.mounts.wait_s, kSecondsFlag, MountGuard::kWaitHelp, 0, kMillisPerDay);
+  parser.AddQuantity("--quarantine-s", f.quarantine_s, kSecondsFlag,
+                     "how long replicas that the master does not know stay restorable; 0 also destroys those now in quarantine", 0, 365 * kMillisPerDay);
+  parser.AddQuantity("--hung-disk-s", f.hung_disk_s, kSecondsFlag,
+                     "a disk that completes no write for this long is hung; 0: disks are not probed", 0, kMillisPerHour);
+  parser.AddQuantity("--reserve-mib", f.reserve_bytes, kMibFlag,
+                     "space of each disk kept for deletes and repair (default: 1 % between 64 MiB and 8 GiB, at most 10 %)");
+  parser.AddQuantity("--index-cache-mib", f.index_cache_bytes, kMibFlag, "memory for the index of each disk");
+  parser.AddQuantity("--direct-kib", f.direct_bytes, kKibFlag,
+                     "writes of at least this size go to disk past the page cache; 0: none do");
+  parser.AddQuantity("--defragment-rate", f.defragment_bytes_per_second, kMibPerSecondFlag,
+                     "how fast each disk is rewritten to defragment overwritten chunks; 0 switches that off", 0, 100'000 * kMiB);
+  parser.AddQuantity("--scrub-rate", f.scrub_bytes_per_second, kMibPerSecondFlag,
+                     "how fast each disk is read to find damaged blocks, each read counting as 64 KiB or more; 0 switches scrubbing off");
+  parser.AddQuantity("--scrub-interval-hours", f.scrub_interval_ms, kHoursFlag,
+                     "a scrub starts at most this often", kMillisPerHour, 365 * kMillisPerDay);
+  parser.AddQuantity("--reclaim-patience-s", f.reclaim_patience_s, kSecondsFlag,
+                     "a disk with ample room waits so long at most for clients to pause before it gives space back; 0: not at all", 0, kMillisPerDay);
+  parser.AddQuantity("--sync-rate", f.sync_bytes_per_second, kMibPerSecondFlag,
+                     "how fast data is fetched for repair, all syncs together; 0: no limit");
   app.add_option("--max-syncs", f.max_syncs, "copies made here at the same time; as many again while somebody waits for those")
       ->capture_default_str()
       ->check(CLI::Range(1, 64));
@@ -160,7 +155,7 @@ void AddFlags(CLI::App& app, Flags& f) {
   app.add_option("--max-open-files", f.daemon.max_open_files, "raise the limit of open files to this")
       ->capture_default_str();
   app.add_option("--log-file", f.daemon.log.file, "log to this file, with rotation (default: stderr)");
-  app.add_option("--log-level", f.daemon.log.level, "debug, info, warning or error")->capture_default_str();
+  parser.AddLogLevel(f.daemon.log.level);
   app.add_option("--log-name", f.daemon.log.program, "name of this server in its log lines");
 }
 
@@ -209,9 +204,9 @@ Result<std::vector<Disk>> OpenDisks(const Flags& flags) {
     StoreOptions options;
     options.directory = path;
     options.create_if_missing = !flags.must_exist;
-    options.reserve_bytes = flags.reserve_mib * kMiB;
-    options.index_cache_bytes = flags.index_cache_mib * kMiB;
-    options.direct_bytes = flags.direct_kib * 1024;
+    options.reserve_bytes = flags.reserve_bytes;
+    options.index_cache_bytes = flags.index_cache_bytes;
+    options.direct_bytes = flags.direct_bytes;
     options.quarantine_seconds = flags.quarantine_s;
     Disk disk;
     disk.path = path;
@@ -237,7 +232,8 @@ Result<std::vector<Disk>> OpenDisks(const Flags& flags) {
 
 Status FillOptions(const Flags& flags, ServerOptions* options) {
   CAIRN_RETURN_IF_ERROR(CheckDiskTags(flags));
-  options->disk_drain_bytes_per_second = flags.disk_drain_mib * kMiB;
+  if (!flags.metrics.address.empty()) CAIRN_RETURN_IF_ERROR(net::ParseHostPort(flags.metrics.address).status());
+  options->disk_drain_bytes_per_second = flags.disk_drain_bytes_per_second;
   CAIRN_ASSIGN_OR_RETURN(options->listen, net::ParseHostPort(flags.listen, kDefaultDataPort));
   if (!flags.advertise.empty()) {
     CAIRN_ASSIGN_OR_RETURN(const net::HostPort advertise,
@@ -257,11 +253,11 @@ Status FillOptions(const Flags& flags, ServerOptions* options) {
   options->data.max_connections = flags.max_connections;
   options->data.max_connections_per_host = flags.max_connections_per_host;
   options->commands.syncs = flags.max_syncs;
-  options->copier.rate_bytes_per_second = flags.sync_mib * kMiB;
-  options->scrubber.rate_bytes_per_second = flags.scrub_mib * kMiB;
-  options->scrubber.pass_interval_ms = static_cast<int64_t>(flags.scrub_interval_hours) * 3600 * 1000;
+  options->copier.rate_bytes_per_second = flags.sync_bytes_per_second;
+  options->scrubber.rate_bytes_per_second = flags.scrub_bytes_per_second;
+  options->scrubber.pass_interval_ms = flags.scrub_interval_ms;
   options->reclaim.patience_ms = flags.reclaim_patience_s * 1000;
-  options->reclaim.defragment_bytes_per_second = flags.defragment_mib * kMiB;
+  options->reclaim.defragment_bytes_per_second = flags.defragment_bytes_per_second;
   options->monitor.hung_after_ms = flags.hung_disk_s * 1000;
   options->control.zone = flags.zone;
   options->control.rack = flags.rack;
@@ -281,26 +277,17 @@ int Fail(const Flags& flags, const Status& status, int code) {
 int Main(int argc, char** argv) {
   CLI::App app("Chunkserver of Cairn: keeps checksummed chunks on local disks and serves them to clients.");
   app.footer(kFooter);
-  app.set_config("--config", "", "read flags from this file");
-  app.allow_config_extras(CLI::config_extras_mode::error);  // a misspelt name must not pass for the default
+  DaemonFlags parser(app, "cairn-chunkserver");
   app.set_version_flag("--version", kVersion);
   Flags flags;
   flags.daemon.log.program = "chunkserver";
-  AddFlags(app, flags);
+  AddFlags(app, parser, flags);
   if (const auto page = GeneratedPage(app, {"cairn-chunkserver", CAIRN_VERSION}, argc, argv)) {
     std::cout << *page;
     return kExitOk;
   }
-  try {
-    app.parse(argc, argv);
-  } catch (const CLI::ParseError& error) {
-    return app.exit(error) == 0 ? kExitOk : kExitUsage;
-  }
   ServerOptions options;
-  if (const Status valid = FillOptions(flags, &options); !valid.ok()) {
-    std::cerr << "cairn-chunkserver: " << valid.message() << std::endl;
-    return kExitUsage;
-  }
+  if (const auto exit_code = parser.Parse(argc, argv, [&] { return FillOptions(flags, &options); })) return *exit_code;
 
   // Payloads are allocated and freed all the time: keep their memory instead of giving it back to the kernel,
   // whose fresh pages are several times slower.

@@ -1,6 +1,6 @@
 # What two or more processes need, under names that say what it is.
 cairn_library(cairn_common
-  SOURCES check.cc checksum.cc clock.cc durable_files.cc ids.cc input_text.cc mark_file.cc quantity.cc status.cc worker_pool.cc
+  SOURCES check.cc checksum.cc clock.cc config_file.cc durable_files.cc ids.cc input_text.cc mark_file.cc quantity.cc status.cc worker_pool.cc
   DEPS PkgConfig::isal Threads::Threads)
 
 # Logging and process life of the daemons. spdlog is seen only by log.cc.
@@ -12,8 +12,8 @@ target_link_libraries(cairn_daemon PRIVATE spdlog::spdlog)
 # The administrator's token, for the master and the CLI.
 cairn_library(cairn_admin_token SOURCES admin_token.cc DEPS cairn_common OpenSSL::Crypto)
 
-# Manual pages and completions out of command line definitions; only the programs' main files link it.
-cairn_library(cairn_command_pages SOURCES command_pages.cc DEPS cairn_common)
+# The daemons' flags, and manual pages and completions out of command line definitions; only the programs' main files link it.
+cairn_library(cairn_command_pages SOURCES command_pages.cc daemon_flags.cc DEPS cairn_common)
 
 # The pure protocol core: links nothing but cairn_common, so that the simulator tests the very objects of production.
 # (common/replication/CMakeLists.txt)

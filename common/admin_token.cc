@@ -11,6 +11,8 @@
 #include <cerrno>
 #include <vector>
 
+#include "common/input_text.h"
+
 namespace cairn {
 namespace {
 
@@ -87,11 +89,10 @@ Result<std::string> ReadAdminToken(const std::string& path) {
                   "others than its owner may use the administrator's token " + path + ": chmod 600 it (and remove it, "
                   "so that the master makes a new one, if somebody may have read it)");
   }
-  std::array<char, 256> buffer{};
+  std::array<char, 4096> buffer{};
   const ssize_t length = read(file.get(), buffer.data(), buffer.size());
   if (length < 0) return ErrnoStatus(errno, "read " + path);
-  std::string token(buffer.data(), static_cast<size_t>(length));
-  while (!token.empty() && (token.back() == '\n' || token.back() == '\r' || token.back() == ' ')) token.pop_back();
+  std::string token = AsciiLower(TrimPadding(DecodeText({buffer.data(), static_cast<size_t>(length)})));
   if (token.size() != kAdminTokenDigits || token.find_first_not_of("0123456789abcdef") != std::string::npos) {
     return Status(StatusCode::kMalformed, path + " does not hold an administrator's token (64 hexadecimal digits): remove it, "
                                                  "and the master makes a new one at its next start");

@@ -7,8 +7,9 @@
 #include <algorithm>
 #include <array>
 #include <cstring>
-#include <fstream>
 #include <sstream>
+
+#include "common/input_text.h"
 
 namespace cairn::fuse {
 namespace {
@@ -81,14 +82,15 @@ Status IdMap::AddRange(const std::string& where, std::string text) {
 
 Status IdMap::Add(const std::string& option, const std::string& text) {
   if (!text.starts_with('/')) return AddRange("option " + option, text);
-  std::ifstream file(text);
-  if (!file) return InvalidMap("option " + option + ": " + ErrnoStatus(errno, text).message());
+  const auto content = ReadTextFile(text);
+  if (!content.ok()) return InvalidMap("option " + option + ": " + content.status().message());
+  std::istringstream file(*content);
   const size_t before = ranges_.size();
   size_t number = 0;
   for (std::string line; std::getline(file, line);) {
     ++number;
-    line.resize(std::min(line.size(), line.find('#')));
-    if (line.find_first_not_of(" \t\r") == std::string::npos) continue;
+    line = std::string(TrimPadding(line.substr(0, line.find('#'))));
+    if (line.empty()) continue;
     CAIRN_RETURN_IF_ERROR(AddRange("option " + option + ": " + text + ":" + std::to_string(number), line));
   }
   // An empty map means that every id is itself, which nobody who writes a file means by it.

@@ -15,8 +15,10 @@
 #include "client/client.h"
 #include "common/command_pages.h"
 #include "common/daemon.h"
+#include "common/daemon_flags.h"
 #include "common/log.h"
 #include "common/metrics/endpoint.h"
+#include "common/net/address.h"
 #include "fuse/client_metrics.h"
 #include "fuse/file_system.h"
 #include "fuse/kernel_cache.h"
@@ -33,7 +35,6 @@ constexpr int64_t kForegroundAttemptMs = 2'000;  // with -o bg
 struct Flags {
   std::string source;
   std::string mountpoint;
-  std::vector<std::string> option_lists;
   bool foreground = false;
   bool unless_mounted = false;
   std::string log_file;
@@ -208,41 +209,41 @@ int Main(int argc, char** argv) {
   Flags flags;
   CLI::App app("Mounts a Cairn cluster");
   app.footer(OptionHelp());
-  app.add_option("source", flags.source, "Master: host:port[,host:port...] or cairn://host:port/directory")
-      ->required();
-  app.add_option("mountpoint", flags.mountpoint, "An existing directory")->required();
-  app.add_option("-o", flags.option_lists, "Mount options, separated by commas")->allow_extra_args(false);
+  DaemonFlags parser(app, "cairn-mount");
+  MountOptions options;
+  options.privileged = geteuid() == 0;
+  CLI::Option* source = app.add_option("source", flags.source, "Master: host:port[,host:port...] or cairn://host:port/directory");
+  parser.RequireToStart(source);
+  parser.RequireToStart(app.add_option("mountpoint", flags.mountpoint, "An existing directory"));
+  const auto apply_options = [&](const std::vector<std::string>& lists) {
+    for (const std::string& list : lists) {
+      if (const Status parsed = ParseOptionList(list, options, parser.warn()); !parsed.ok())
+        throw CLI::ValidationError(parsed.message());
+    }
+  };
+  app.add_option_function<std::vector<std::string>>("-o,--options", apply_options, "Mount options, separated by commas")
+      ->allow_extra_args(false);
   app.add_flag("-f,--foreground", flags.foreground, "Do not go to the background");
   app.add_flag("--unless-mounted", flags.unless_mounted, "Do nothing if the same is mounted there already (for mount -a)");
   app.add_option("--log-file", flags.log_file, "Log there instead of standard error");
-  app.add_option("--log-level", flags.log_level, "debug, info, warning or error");
+  parser.AddLogLevel(flags.log_level);
   app.add_option("--metrics-address", flags.metrics.address,
                  "Serve Prometheus metrics at http://host:port/metrics (default: not at all)");
   app.add_option("--pid-file", flags.pid_file, "Write the process number there once it is mounted");
   app.add_option("--name", flags.name,
                  "Name shown in `cairn session list` (default host:pid:mount:MOUNTPOINT)");
-  app.set_config("--config", "", "Read options from a file (same names as here)");
-  app.allow_config_extras(CLI::config_extras_mode::error);  // a misspelt name must not pass for the default
   app.set_version_flag("--version", std::string("cairn-mount ") + CAIRN_VERSION);
   if (const auto page = GeneratedPage(app, {"cairn-mount", CAIRN_VERSION}, argc, argv)) {
     std::cout << *page;
     return kExitOk;
   }
-  try {
-    app.parse(argc, argv);
-  } catch (const CLI::ParseError& error) {
-    return app.exit(error) == 0 ? kExitOk : kExitUsage;
-  }
-  MountOptions options;
-  options.privileged = geteuid() == 0;
-  Status parsed = ParseSource(flags.source, options);
-  for (const std::string& list : flags.option_lists) {
-    if (parsed.ok()) parsed = ParseOptionList(list, options);
-  }
-  if (!parsed.ok()) {
-    std::cerr << "cairn-mount: " << parsed.message() << std::endl;
-    return kExitUsage;
-  }
+  const auto validate = [&]() -> Status {
+    const std::string subdirectory = options.subdirectory;
+    if (!source->empty()) CAIRN_RETURN_IF_ERROR(ParseSource(flags.source, options));
+    if (!subdirectory.empty()) options.subdirectory = subdirectory;  // -o subdir overrides the source's
+    return flags.metrics.address.empty() ? Status::Ok() : net::ParseHostPort(flags.metrics.address).status();
+  };
+  if (const auto exit_code = parser.Parse(argc, argv, validate)) return *exit_code;
   std::error_code error;
   // Only the parent is resolved: the mount point itself may be a dead mount that answers nothing.
   const auto absolute = std::filesystem::absolute(flags.mountpoint, error).lexically_normal();

@@ -6,6 +6,8 @@
 #include <sstream>
 #include <string_view>
 
+#include "common/quantity.h"
+
 namespace cairn::fuse {
 namespace {
 
@@ -34,8 +36,20 @@ constexpr std::array<std::string_view, 16> kPassedOn = {
     "ro",    "rw",      "suid",  "nosuid",  "dev",         "nodev",      "exec",        "noexec",
     "sync",  "async",   "dirsync", "atime", "noatime",     "allow_other", "allow_root", "auto_unmount"};
 // Meant for mount(8), systemd or fstab.
-constexpr std::array<std::string_view, 12> kIgnored = {
-    "defaults", "auto", "noauto", "user", "nouser", "users", "owner", "group", "_netdev", "nofail", "lazytime", "nolazytime"};
+constexpr auto kIgnored = std::to_array<std::string_view>(
+    {"defaults", "auto", "noauto", "user", "nouser", "users", "nousers", "owner", "noowner", "group", "nogroup", "_netdev",
+     "nofail", "lazytime", "nolazytime", "iversion", "noiversion", "silent", "loud", "nointr"});
+// Likewise, with a value. The table of mounts shows the last two.
+constexpr auto kIgnoredKeys = std::to_array<std::string_view>({"comment", "user", "user_id", "group_id"});
+// What every mount does anyway.
+constexpr auto kAlwaysOn = std::to_array<std::string_view>(
+    {"acl", "user_xattr", "default_permissions", "intr", "nomand", "nonempty", "big_writes"});
+// Cairn's own, without and with a value.
+constexpr auto kSwitches =
+    std::to_array<std::string_view>({"hard", "soft", "bg", "fg", "relatime", "strictatime", "diratime", "nodiratime"});
+constexpr auto kValueKeys = std::to_array<std::string_view>(
+    {"subdir", "names", "uid", "gid", "uidmap", "gidmap", "threads", "kernel_read_ahead_kib", "dirty_limit", "cache",
+     "read_ahead", "atime_delay_ms", "request_timeout_ms", "write_timeout_ms"});
 
 template <size_t N>
 bool Contains(const std::array<std::string_view, N>& list, std::string_view item) {
@@ -44,62 +58,76 @@ bool Contains(const std::array<std::string_view, N>& list, std::string_view item
 
 Status Invalid(const std::string& message) { return {StatusCode::kInvalidArgument, message}; }
 
-template <typename Int>
-Status ParseNumber(const std::string& key, const std::string& text, Int minimum, Int maximum, Int* out) {
-  Int value{};
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  uint64_t factor = 1;
-  const std::string_view unit(end, static_cast<size_t>(text.data() + text.size() - end));
-  if (unit == "K" || unit == "k")
-    factor = 1ull << 10;
-  else if (unit == "M" || unit == "m")
-    factor = 1ull << 20;
-  else if (unit == "G" || unit == "g")
-    factor = 1ull << 30;
-  else if (!unit.empty())
-    return Invalid("option " + key + ": '" + text + "' is not a number");
-  if (error != std::errc{} || value > maximum / static_cast<Int>(factor) ||
-      value * static_cast<Int>(factor) < minimum) {
-    return Invalid("option " + key + ": '" + text + "' is not between " + std::to_string(minimum) + " and " +
-                   std::to_string(maximum));
-  }
-  *out = value * static_cast<Int>(factor);
-  return Status::Ok();
+Status RefuseOption(const std::string& key, const std::string& option) {
+  if (Contains(kValueKeys, key)) return Invalid("mount option " + key + " needs a value: " + key + "=...");
+  if (key == "noacl" || key == "nouser_xattr")
+    return Invalid("mount option " + key + " is not supported: " + key.substr(2) + " is always on");
+  if (key == "remount") return Invalid("the options of a mount cannot be changed: unmount it, and mount it again");
+  std::vector<std::string> names;
+  const auto add = [&names](const auto&... lists) { (names.insert(names.end(), lists.begin(), lists.end()), ...); };
+  add(kValueKeys, kSwitches, kPassedOn, kAlwaysOn, kIgnored);
+  if (NearestName(key, names) == key) return Invalid("mount option " + key + " takes no value");
+  return Invalid("unknown mount option " + QuoteInput(option) + DidYouMean(key, names));
 }
 
-Status ParseAssignment(const std::string& key, const std::string& value, MountOptions& options) {
+// A lone k, m or g multiplies the number of any option by a power of 1024, and existing fstabs keep that meaning. So
+// write_timeout_ms=5m is not five minutes, nor kernel_read_ahead_kib=4k four KiB.
+std::string ExpandMultiplier(const std::string& name, const std::string& value, const char* unit, const WarningSink& warn) {
+  const size_t digits = value.find_first_not_of("0123456789");
+  const auto count = ParseCount(value);
+  if (!count.ok() || *count == 0 || digits != value.size() - 1 || value.find_first_of("kKmMgG") != digits) return value;
+  std::string expanded = std::to_string(*count) + unit;
+  if (warn) warn(name + ": " + QuoteInput(value) + " means " + expanded + " here; spell the unit out (s, min, KiB, MiB)");
+  return expanded;
+}
+
+Status ParseAssignment(const std::string& key, const std::string& value, MountOptions& options, const WarningSink& warn) {
+  const std::string name = "option " + key;
+  const auto size = [&](uint64_t minimum, uint64_t maximum, uint64_t& bytes) -> Status {
+    CAIRN_ASSIGN_OR_RETURN(bytes, ParseSize(value, {.name = name, .minimum = minimum, .maximum = maximum, .warn = warn}));
+    return Status::Ok();
+  };
+  const auto duration = [&](uint64_t minimum, int64_t& milliseconds) -> Status {
+    const QuantityOptions limits{.name = name, .bare_unit = 1, .minimum = minimum, .maximum = kMillisPerDay, .warn = warn};
+    CAIRN_ASSIGN_OR_RETURN(const uint64_t parsed, ParseMilliseconds(ExpandMultiplier(name, value, "ms", warn), limits));
+    milliseconds = static_cast<int64_t>(parsed);
+    return Status::Ok();
+  };
+  const auto count = [&](uint32_t minimum, uint32_t maximum, auto& number) -> Status {
+    CAIRN_ASSIGN_OR_RETURN(const uint64_t parsed, ParseCount(value, {.name = name, .minimum = minimum, .maximum = maximum}));
+    number = static_cast<uint32_t>(parsed);
+    return Status::Ok();
+  };
   if (key == "subdir") {
     if (!value.starts_with('/')) return Invalid("option subdir: '" + value + "' does not begin with /");
     options.subdirectory = value;
     return Status::Ok();
   }
   if (key == "names") {
-    if (value != "cached" && value != "uncached")
+    const std::string word = AsciiLower(TrimPadding(value));
+    if (word != "cached" && word != "uncached")
       return Invalid("option names: cached or uncached, not '" + value + "'");
-    options.cache_names = value == "cached";
+    options.cache_names = word == "cached";
     return Status::Ok();
   }
-  if (key == "uid" || key == "gid") {
-    uint32_t id = 0;
-    CAIRN_RETURN_IF_ERROR(ParseNumber(key, value, 0U, kNoId - 1, &id));
-    (key == "uid" ? options.ids.show_uid : options.ids.show_gid) = id;
-    return Status::Ok();
-  }
+  if (key == "uid") return count(0, kNoId - 1, options.ids.show_uid);
+  if (key == "gid") return count(0, kNoId - 1, options.ids.show_gid);
   if (key == "uidmap") return options.ids.users.Add(key, value);
   if (key == "gidmap") return options.ids.groups.Add(key, value);
-  if (key == "threads") return ParseNumber(key, value, 4U, 16384U, &options.threads);
-  if (key == "kernel_read_ahead_kib") return ParseNumber(key, value, 0U, 1U << 20, &options.read_ahead_kib);
-  if (key == "dirty_limit")
-    return ParseNumber<uint64_t>(key, value, 1 << 20, 1ull << 40, &options.dirty_limit_bytes);
-  if (key == "cache") return ParseNumber<uint64_t>(key, value, 1 << 20, 1ull << 40, &options.cache_bytes);
-  if (key == "read_ahead") return ParseNumber<uint64_t>(key, value, 0, 1ull << 34, &options.read_ahead_bytes);
-  if (key == "atime_delay_ms") return ParseNumber<int64_t>(key, value, 10, 86'400'000, &options.access_times_ms);
-  if (key == "request_timeout_ms")
-    return ParseNumber<int64_t>(key, value, 100, 86'400'000, &options.request_timeout_ms);
-  if (key == "write_timeout_ms")
-    return ParseNumber<int64_t>(key, value, 100, 86'400'000, &options.write_timeout_ms);
-  if (key == "comment" || key.starts_with("x-")) return Status::Ok();
-  return Invalid("unknown mount option '" + key + "=" + value + "'");
+  if (key == "threads") return count(4, 16384, options.threads);
+  if (key == "kernel_read_ahead_kib") {
+    const QuantityOptions limits{.name = name, .bare_unit = 1024, .maximum = 1 << 30};
+    CAIRN_ASSIGN_OR_RETURN(const uint64_t bytes, ParseSize(ExpandMultiplier(name, value, "KiB", warn), limits));
+    options.read_ahead_kib = static_cast<unsigned>((bytes + 1023) / 1024);
+    return Status::Ok();
+  }
+  if (key == "dirty_limit") return size(1 << 20, 1ull << 40, options.dirty_limit_bytes);
+  if (key == "cache") return size(1 << 20, 1ull << 40, options.cache_bytes);
+  if (key == "read_ahead") return size(0, 1ull << 34, options.read_ahead_bytes);
+  if (key == "atime_delay_ms") return duration(10, options.access_times_ms);
+  if (key == "request_timeout_ms") return duration(100, options.request_timeout_ms);
+  if (key == "write_timeout_ms") return duration(100, options.write_timeout_ms);
+  return Contains(kIgnoredKeys, key) ? Status::Ok() : RefuseOption(key, key + "=" + value);
 }
 
 Status ParseMaster(std::string text, std::vector<std::string>& masters) {
@@ -134,16 +162,25 @@ Status ParseSource(const std::string& source, MountOptions& options) {
   options.masters.clear();
   std::stringstream parts(hosts);
   std::string part;
-  while (std::getline(parts, part, ',')) CAIRN_RETURN_IF_ERROR(ParseMaster(part, options.masters));
+  while (std::getline(parts, part, ',')) CAIRN_RETURN_IF_ERROR(ParseMaster(std::string(TrimPadding(part)), options.masters));
   if (options.masters.empty()) return Invalid("no master's address in '" + source + "' (expected host:port)");
   return Status::Ok();
 }
 
-Status ParseOptionList(const std::string& list, MountOptions& options) {
+Status ParseOptionList(const std::string& list, MountOptions& options, const WarningSink& warn) {
   std::stringstream parts(list);
-  std::string part;
-  while (std::getline(parts, part, ',')) {
-    if (part.empty() || Contains(kIgnored, part) || part.starts_with("x-")) continue;
+  std::string option;
+  while (std::getline(parts, option, ',')) {
+    const size_t equals = option.find('=');
+    const std::string part = CanonicalKey(option.substr(0, equals));
+    if (TrimPadding(option).empty() || part.starts_with("x_")) continue;
+    if (equals != std::string::npos) {
+      std::string value = option.substr(equals + 1);
+      value.erase(0, value.find_first_not_of(" \t"));  // at the end, spaces may belong to a path
+      CAIRN_RETURN_IF_ERROR(ParseAssignment(part, value, options, warn));
+      continue;
+    }
+    if (Contains(kIgnored, part) || Contains(kAlwaysOn, part)) continue;
     if (ParseAccessTimes(part, options)) continue;
     if (part == "hard" || part == "soft") {
       options.hard = part == "hard";
@@ -157,9 +194,7 @@ Status ParseOptionList(const std::string& list, MountOptions& options) {
       options.kernel_options.push_back(part);
       continue;
     }
-    const size_t equals = part.find('=');
-    if (equals == std::string::npos) return Invalid("unknown mount option '" + part + "'");
-    CAIRN_RETURN_IF_ERROR(ParseAssignment(part.substr(0, equals), part.substr(equals + 1), options));
+    return RefuseOption(part, option);
   }
   return Status::Ok();
 }
@@ -196,15 +231,17 @@ const char* OptionHelp() {
   uid=N, gid=N               show every file as belonging to N (who may do what is decided by its real owner)
   uidmap=LOCAL:CLUSTER[:COUNT], gidmap=...    users and groups that differ; several times, or uidmap=/FILE with one in each line
   subdir=/DIR                mount a directory of the cluster
-  atime_delay_ms=N           after which other mounts see it at the latest (10000)
+  atime_delay_ms=TIME        after which other mounts see it at the latest (10s)
   names=cached|uncached      may the kernel cache names under leases (default cached)
   threads=N                  requests served at the same time (2048; no limit with hard)
-  dirty_limit=BYTES          written data kept in memory until replicas confirm (128M)
-  cache=BYTES, read_ahead=BYTES, kernel_read_ahead_kib=N
+  dirty_limit=SIZE           written data kept in memory until replicas confirm (128M)
+  cache=SIZE, read_ahead=SIZE, kernel_read_ahead_kib=SIZE
   soft, hard                 in an outage, fail after the timeouts below, or wait until it ends (soft)
   fg, bg                     if the master is away, fail, or mount anyway and connect in the background (fg)
-  write_timeout_ms=N         without enough chunkservers before a call fails, reads too (the master's: 10000)
-  request_timeout_ms=N       without an answer of the master before an operation fails (30000)
+  write_timeout_ms=TIME      without enough chunkservers before a call fails, reads too (the master's: 10s)
+  request_timeout_ms=TIME    without an answer of the master before an operation fails (30s)
+  SIZE: 64MiB, 1.5GiB, 10MB; TIME: 500ms, 5s, 2min
+  acl, user_xattr, default_permissions, intr   always on
   _netdev, nofail, user, x-..., and other options of mount(8) are accepted)";
 }
 

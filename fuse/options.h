@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "client/types.h"
+#include "common/input_text.h"
 #include "common/status.h"
 #include "fuse/id_map.h"
 
@@ -41,7 +42,7 @@ struct MountOptions {
 Status ParseSource(const std::string& source, MountOptions& options);
 // Applies a comma-separated list as after -o. Options that concern only mount(8) and fstab are accepted and
 // ignored; an unknown one is an error, not a silent surprise.
-Status ParseOptionList(const std::string& list, MountOptions& options);
+Status ParseOptionList(const std::string& list, MountOptions& options, const WarningSink& warn = {});
 // Whether `ro` was asked for.
 bool ReadOnly(const MountOptions& options);
 // What the list of mounts shows as the source: cairn://host:port/directory.

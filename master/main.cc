@@ -8,15 +8,22 @@
 #include "common/admin_token.h"
 #include "common/command_pages.h"
 #include "common/daemon.h"
+#include "common/daemon_flags.h"
 #include "common/log.h"
 #include "common/mount_guard.h"
 #include "common/mount_watch.h"
+#include "common/net/address.h"
 #include "master/restore.h"
 #include "master/service/master_server.h"
 #include "master/store/rocksdb_store.h"
 
 namespace {
 
+using cairn::kMillisecondsFlag;
+using cairn::kMillisPerDay;
+using cairn::kMillisPerHour;
+using cairn::kMillisPerMinute;
+using cairn::kMillisPerSecond;
 using cairn::Status;
 using cairn::StatusCode;
 
@@ -29,28 +36,23 @@ struct Flags {
   bool accept_rollback = false;
   std::string admin_token_file;
   std::string metadata_sync = "periodic";
-  uint64_t cache_mib = 64;
-  uint64_t min_free_mib = 256;
+  uint64_t cache_bytes = 64 << 20;
+  uint64_t min_free_bytes = 256 << 20;
   cairn::DaemonOptions daemon;
   cairn::master::MasterServerOptions server;
 };
 
 // "host:port" with a port of 0 to 65535; the host may be a name, an IPv4 address or [IPv6].
 std::string CheckAddress(const std::string& text) {
-  const size_t colon = text.rfind(':');
-  const std::string port = colon == std::string::npos ? "" : text.substr(colon + 1);
-  const bool number = !port.empty() && port.size() <= 5 && port.find_first_not_of("0123456789") == std::string::npos;
-  if (colon == 0 || !number || std::stoi(port) > 65535) return "'" + text + "' is not of the form host:port";
-  return {};
+  return cairn::net::ParseHostPort(text).status().message();
 }
 
-void AddFlags(CLI::App* app, Flags* flags) {
+void AddFlags(CLI::App* app, cairn::DaemonFlags& parser, Flags* flags) {
   auto& core = flags->server.core;
-  app->set_config("--config", "", "Read flags from this TOML or INI file (names as on the command line)");
-  app->allow_config_extras(CLI::config_extras_mode::error);  // a misspelt name must not pass for the default
-  app->add_option("--data", flags->data, "Data directory; holds the metadata store")->required();
+  parser.RequireToStart(app->add_option("--data", flags->data, "Data directory; holds the metadata store"));
   app->add_option("--mount-records", flags->mounts.records, cairn::MountGuard::kRecordsHelp);
-  app->add_option("--mount-wait-s", flags->mounts.wait_s, cairn::MountGuard::kWaitHelp)->capture_default_str()->check(CLI::Range(0, 86'400));
+  parser.AddQuantity("--mount-wait-s", flags->mounts.wait_s, cairn::kSecondsFlag,
+                     cairn::MountGuard::kWaitHelp, 0, kMillisPerDay);
   app->add_option("--listen", flags->server.listen,
                   "Address to listen on, host:port; port 0 takes a free one")
       ->check(CheckAddress)
@@ -74,45 +76,32 @@ void AddFlags(CLI::App* app, Flags* flags) {
                   "Write the actual host:port to this file once listening");
   app->add_option("--metadata-sync", flags->metadata_sync,
                   "periodic: the log is on disk within --metadata-sync-ms; always: before every answer")
-      ->check(CLI::IsMember({"periodic", "always"}))
+      ->transform(CLI::IsMember({"periodic", "always"}, CLI::ignore_case))
       ->capture_default_str();
-  app->add_option("--metadata-sync-ms", core.metadata_sync_ms, "Longest time between two syncs of the log")
-      ->check(CLI::Range(1, 10'000))
-      ->capture_default_str();
-  app->add_option("--session-lease-ms", core.session_lease_ms, "How long others wait for the leases and locks of a silent client")
-      ->check(CLI::Range(1'000, 600'000))
-      ->capture_default_str();
-  app->add_option("--courtesy-ms", core.courtesy_ms, "How much longer it keeps those that nobody else needs; 0: not at all")
-      ->check(CLI::Range(0, 604'800'000))
-      ->capture_default_str();
-  app->add_option("--write-timeout-ms", core.write_timeout_ms,
-                  "How long below the write quorum before an error")
-      ->check(CLI::Range(100, 600'000))
-      ->capture_default_str();
-  app->add_option("--repair-grace-ms", core.repair_grace_ms,
-                  "How long a missing member is waited for while enough copies exist")
-      ->check(CLI::Range(0, 86'400'000))
-      ->capture_default_str();
-  app->add_option("--delete-grace-ms", core.delete_grace_ms,
-                  "Between a durable delete and the erasure of its chunks")
-      ->check(CLI::Range(0, 86'400'000))
-      ->capture_default_str();
+  parser.AddQuantity("--metadata-sync-ms", core.metadata_sync_ms, kMillisecondsFlag,
+                     "Longest time between two syncs of the log", 1, 10 * kMillisPerSecond);
+  parser.AddQuantity("--session-lease-ms", core.session_lease_ms, kMillisecondsFlag,
+                     "How long others wait for the leases and locks of a silent client", kMillisPerSecond, 10 * kMillisPerMinute);
+  parser.AddQuantity("--courtesy-ms", core.courtesy_ms, kMillisecondsFlag,
+                     "How much longer it keeps those that nobody else needs; 0: not at all", 0, 7 * kMillisPerDay);
+  parser.AddQuantity("--write-timeout-ms", core.write_timeout_ms, kMillisecondsFlag,
+                     "How long below the write quorum before an error", 100, 10 * kMillisPerMinute);
+  parser.AddQuantity("--repair-grace-ms", core.repair_grace_ms, kMillisecondsFlag,
+                     "How long a missing member is waited for while enough copies exist", 0, kMillisPerDay);
+  parser.AddQuantity("--delete-grace-ms", core.delete_grace_ms, kMillisecondsFlag,
+                     "Between a durable delete and the erasure of its chunks", 0, kMillisPerDay);
   flags->server.address_probe_ms = 5'000;
-  app->add_option("--address-probe-ms", flags->server.address_probe_ms,
-                  "How often the master checks that each chunkserver answers at its advertised address; 0: never")
-      ->check(CLI::Range(0, 3'600'000))
-      ->capture_default_str();
-  app->add_option("--server-silence-ms", core.server_silence_ms,
-                  "A chunkserver without heartbeat for so long is down")
-      ->check(CLI::Range(1'000, 600'000))
-      ->capture_default_str();
+  parser.AddQuantity("--address-probe-ms", flags->server.address_probe_ms, kMillisecondsFlag,
+                     "How often the master checks that each chunkserver answers at its advertised address; 0: never", 0, kMillisPerHour);
+  parser.AddQuantity("--server-silence-ms", core.server_silence_ms, kMillisecondsFlag,
+                     "A chunkserver without heartbeat for so long is down", kMillisPerSecond, 10 * kMillisPerMinute);
   app->add_option("--max-repairs", core.max_repairs, "Repairs at a time in the cluster")
       ->capture_default_str();
   app->add_option("--max-repairs-per-server", core.max_repairs_per_server,
                   "Repairs at a time that touch one server")
       ->capture_default_str();
-  app->add_option("--repair-bytes-per-second", core.repair_bytes_per_second, "Per repair; 0: no limit")
-      ->capture_default_str();
+  parser.AddQuantity("--repair-bytes-per-second", core.repair_bytes_per_second, cairn::kBytesPerSecondFlag,
+                     "Per repair; 0: no limit");
   app->add_option("--max-sessions", core.max_sessions, "Client sessions at a time")->capture_default_str();
   app->add_option("--max-sessions-per-host", core.max_sessions_per_host, "Of them from one address")
       ->check(CLI::Range(1, 1'000'000))
@@ -126,10 +115,9 @@ void AddFlags(CLI::App* app, Flags* flags) {
   app->add_option("--max-read-leases", core.max_read_leases_per_session, "Read leases of one session")
       ->capture_default_str();
   app->add_flag("--root-squash", core.root_squash, "Treat uid 0 of clients as nobody (65534)");
-  app->add_option("--cache-mib", flags->cache_mib, "Cache of the metadata store")->capture_default_str();
-  app->add_option("--min-free-mib", flags->min_free_mib,
-                  "Free space of the data directory below which changes are refused")
-      ->capture_default_str();
+  parser.AddQuantity("--cache-mib", flags->cache_bytes, cairn::kMibFlag, "Cache of the metadata store");
+  parser.AddQuantity("--min-free-mib", flags->min_free_bytes, cairn::kMibFlag,
+                     "Free space of the data directory below which changes are refused");
   app->add_option("--restore", flags->restore, "Put this backup into the (empty) data directory, then exit");
   app->add_flag("--accept-rollback", flags->accept_rollback,
                 "Give up the changes that this out-of-date or damaged data directory lacks, as a restore does, then exit")
@@ -137,10 +125,9 @@ void AddFlags(CLI::App* app, Flags* flags) {
       ->configurable(false);
   app->add_option("--backup-dir", flags->server.backups.directory, "Back the metadata up into this directory on a schedule")
       ->check([](const std::string& path) { return path.empty() || path.starts_with('/') ? "" : "needs an absolute path"; });
-  app->add_option("--backup-interval-seconds", flags->server.backups.interval_seconds, "Between two scheduled backups")
-      ->check(CLI::Range(1, 31 * 86'400))
-      ->needs("--backup-dir")
-      ->capture_default_str();
+  parser.AddQuantity("--backup-interval-seconds", flags->server.backups.interval_seconds, cairn::kSecondsFlag,
+                     "Between two scheduled backups", kMillisPerSecond, 31 * kMillisPerDay)
+      ->needs("--backup-dir");
   app->add_option("--backup-keep", flags->server.backups.keep, "Scheduled backups to keep")
       ->check(CLI::Range(1, 10'000))
       ->needs("--backup-dir")
@@ -150,8 +137,7 @@ void AddFlags(CLI::App* app, Flags* flags) {
       ->check(CLI::Range(0, 1'000'000'000))
       ->capture_default_str();
   app->add_option("--log-file", flags->daemon.log.file, "Log to this file, rotated; default: stderr");
-  app->add_option("--log-level", flags->daemon.log.level, "debug, info, warning or error")
-      ->capture_default_str();
+  parser.AddLogLevel(flags->daemon.log.level);
   app->add_option("--pid-file", flags->daemon.pid_file, "Write the process id to this file");
   app->add_flag("--background", flags->daemon.background,
                 "Return once the master serves, which goes on in the background");
@@ -238,7 +224,7 @@ int Run(Flags& flags) {
   }
   cairn::master::RocksdbStoreOptions store_options;
   store_options.directory = store_directory;
-  store_options.cache_bytes = flags.cache_mib << 20;
+  store_options.cache_bytes = flags.cache_bytes;
   auto store = cairn::master::OpenRocksdbStore(store_options);
   if (!store.ok()) return Fail(store.status());
 
@@ -248,7 +234,7 @@ int Run(Flags& flags) {
   flags.server.admin_token = *token;
 
   flags.server.core.metadata_sync_always = flags.metadata_sync == "always";
-  flags.server.core.min_free_bytes = flags.min_free_mib << 20;
+  flags.server.core.min_free_bytes = flags.min_free_bytes;
   auto server = cairn::master::MasterServer::Start(flags.server, *std::move(store), cairn::SystemClock::Get(),
                                                    [](const Status&) {
                                                      // What is in memory and what is on disk may differ now:
@@ -282,16 +268,16 @@ int main(int argc, char** argv) {
   flags.server.metrics.version = CAIRN_VERSION;
   CLI::App app{"The metadata service of a Cairn cluster"};
   app.set_version_flag("--version", flags.server.core.version);
-  AddFlags(&app, &flags);
+  cairn::DaemonFlags parser(app, "cairn-master");
+  AddFlags(&app, parser, &flags);
   if (const auto page = cairn::GeneratedPage(app, {"cairn-master", CAIRN_VERSION}, argc, argv)) {
     std::cout << *page;
     return cairn::kExitOk;
   }
-  try {
-    app.parse(argc, argv);
-  } catch (const CLI::ParseError& error) {
-    const int code = app.exit(error);
-    return code == 0 ? cairn::kExitOk : cairn::kExitUsage;
-  }
+  const auto validate = [&flags] {
+    const bool serves = flags.restore.empty() && !flags.accept_rollback;
+    return serves ? cairn::master::console::CheckOptions(flags.server.console) : Status::Ok();
+  };
+  if (const auto exit_code = parser.Parse(argc, argv, validate)) return *exit_code;
   return Run(flags);
 }

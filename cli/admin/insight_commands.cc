@@ -19,6 +19,7 @@
 #include "cli/admin/status_text.h"
 #include "cli/admin/target.h"
 #include "cli/core/config.h"
+#include "cli/core/flag_units.h"
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
 #include "cli/core/policy_text.h"
@@ -289,6 +290,7 @@ void RegisterInsightCommands(CLI::App& app, Context& context) {
   top->add_option("-n,--rounds", top_options->rounds, "Stop after so many (default: at Ctrl-C)")
       ->check(CLI::Range(0, 1'000'000));
   top->add_option("--seconds", top_options->seconds, "Between two looks")
+      ->transform(DurationIn(kMillisPerSecond))
       ->check(CLI::Range(0.1, 3600.0))
       ->capture_default_str();
   top->add_flag("--json", context.json, "One JSON object per look and line");

@@ -19,6 +19,7 @@
 #include "cli/admin/target.h"
 #include "cli/core/config.h"
 #include "cli/core/context.h"
+#include "cli/core/flag_units.h"
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
 #include "cli/core/policy_text.h"
@@ -119,7 +120,7 @@ Status RunPolicy(Context& context, const PolicyOptions& options, bool set) {
   const client::Caller caller = CurrentCaller();
   CAIRN_ASSIGN_OR_RETURN(client::PolicyPair policy, session->GetPolicy(caller, entry.attr.inode));
   if (set) {
-    CAIRN_ASSIGN_OR_RETURN(const client::Policy wanted, ParsePolicy(options.policy, policy.own));
+    CAIRN_ASSIGN_OR_RETURN(const client::Policy wanted, ParsePolicy(options.policy, policy.own, WarnTo(*context.err)));
     if (options.preview) return ShowPolicyPreview(context, location, entry.attr.inode, wanted);
     CAIRN_ASSIGN_OR_RETURN(policy, session->SetPolicy(caller, entry.attr.inode, wanted));
   }
@@ -288,10 +289,12 @@ void RegisterPolicyCommands(CLI::App& app, Context& context) {
                              ->check(CLI::Range(0.0, 100'000.0));
   CLI::Option* outage_hours =
       plan->add_option("--outage-hours", assumptions->down_hours, "How long one lasts (default: from the event log, and 0.5)")
+          ->transform(DurationIn(kMillisPerHour))
           ->check(CLI::Range(0.0, 8766.0));
   CLI::Option* repair =
       plan->add_option("--repair-hours", assumptions->repair_hours,
                        "Until a lost server's data is copied again (default: measured, otherwise 1)")
+          ->transform(DurationIn(kMillisPerHour))
           ->check(CLI::Range(0.0, 8766.0));
   CLI::Option* width =
       plan->add_option("--scatter-width", assumptions->scatter_width,

@@ -4,10 +4,8 @@
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
-#include <cerrno>
 #include <chrono>
 #include <ctime>
-#include <fstream>
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <ostream>
@@ -18,9 +16,12 @@
 #include "cli/admin/status_text.h"
 #include "cli/admin/target.h"
 #include "cli/core/config.h"
+#include "cli/core/flag_units.h"
 #include "cli/core/format.h"
+#include "cli/core/json_file.h"
 #include "cli/core/json_text.h"
 #include "common/daemon.h"
+#include "common/quantity.h"
 
 namespace cairn::cli {
 namespace {
@@ -101,16 +102,27 @@ Status SavePlan(const std::string& path, const SavedPlan& plan) {
   return WriteFileAtomically(path, JsonText(json) + "\n");
 }
 
-Result<SavedPlan> LoadPlan(const std::string& path) {
-  std::ifstream file(path);
-  if (!file) return ErrnoStatus(errno, "open " + path);
-  const auto json = nlohmann::json::parse(file, nullptr, false);
-  if (!json.is_object() || json.value("kind", "") != kPlanKind || json.value("format", 0) != kPlanFormat)
-    return Status(StatusCode::kMalformed, path + " is not a plan that `cairn rebalance plan --save` wrote");
+Result<SavedPlan> LoadPlan(Context& context, const std::string& path) {
+  CAIRN_ASSIGN_OR_RETURN(const std::string text, ReadTextFile(path));
+  const std::string no_plan = path + " is not a plan that `cairn rebalance plan --save` wrote";
+  auto parsed = ParseJsonLike(text, R"({"kind": "", "format": 1, "saved_unix_s": 0, "request": {}, "response": {}})");
+  if (!parsed.ok()) return parsed.status().WithContext(no_plan);
+  nlohmann::json& json = *parsed;
+  if (json.value("kind", "") != kPlanKind || json.value("format", int64_t{0}) != kPlanFormat)
+    return Status(StatusCode::kMalformed, no_plan);
+  for (const char* member : {"request", "response"}) {
+    if (!json.contains(member)) return Status(StatusCode::kMalformed, no_plan + ": " + member + " is missing");
+  }
+  if (const auto rate = json["request"].find("bytes_per_second"); rate != json["request"].end() && rate->is_string()) {
+    // What is not a rate is left for FromJson to report.
+    if (const auto bytes = ParseRate(rate->get<std::string>()); bytes.ok()) *rate = *bytes;
+  }
   SavedPlan plan;
   plan.saved_s = json.value("saved_unix_s", int64_t{0});
   CAIRN_RETURN_IF_ERROR(FromJson(json["request"], &plan.request).WithContext(path));
   CAIRN_RETURN_IF_ERROR(FromJson(json["response"], &plan.response).WithContext(path));
+  if (const double threshold = plan.request.threshold_percent(); !(threshold >= 0 && threshold <= 100))
+    WarnTo(*context.err)(fmt::format("{}: threshold_percent {:g} is not between 0 and 100", path, threshold));
   return plan;
 }
 
@@ -122,7 +134,7 @@ std::string SavedPlanText(const SavedPlan& plan) {
 }
 
 Status ShowPlan(Context& context, const std::string& path) {
-  CAIRN_ASSIGN_OR_RETURN(const SavedPlan plan, LoadPlan(path));
+  CAIRN_ASSIGN_OR_RETURN(const SavedPlan plan, LoadPlan(context, path));
   CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
   AdminClient admin(masters);
   proto::RebalanceRequest request = plan.request;
@@ -191,7 +203,7 @@ Status FillScope(Context& context, const RebalanceOptions& options, proto::Rebal
 // Options that plan, apply and set-rate share.
 Status Fill(Context& context, const RebalanceOptions& options, proto::RebalanceRequest* request) {
   if (!options.plan.empty()) {
-    CAIRN_ASSIGN_OR_RETURN(const SavedPlan plan, LoadPlan(options.plan));
+    CAIRN_ASSIGN_OR_RETURN(const SavedPlan plan, LoadPlan(context, options.plan));
     request->set_threshold_percent(plan.request.threshold_percent());
     if (plan.request.has_bytes_per_second()) request->set_bytes_per_second(plan.request.bytes_per_second());
     if (plan.request.has_scope()) *request->mutable_scope() = plan.request.scope();
@@ -202,7 +214,7 @@ Status Fill(Context& context, const RebalanceOptions& options, proto::RebalanceR
   }
   if (options.threshold >= 0) request->set_threshold_percent(options.threshold);
   if (!options.rate.empty()) {
-    CAIRN_ASSIGN_OR_RETURN(const uint64_t rate, ParseBytes(options.rate));
+    CAIRN_ASSIGN_OR_RETURN(const uint64_t rate, ParseRate(options.rate, {.name = "rate", .warn = WarnTo(*context.err)}));
     request->set_bytes_per_second(rate);
   }
   if (options.window_given) request->set_window(options.window == "always" ? "" : options.window);
@@ -232,6 +244,7 @@ void RegisterRebalanceCommands(CLI::App& app, Context& context) {
         ->add_option(
             "--threshold", options->threshold,
             "Stop when every server is within so many percent of its capacity of the mean (default 1)")
+        ->transform(WithoutPercentSign)
         ->check(CLI::Range(0.0, 100.0));
     command->add_option("--rate", options->rate, "Bytes per second of all moves together, for example 64MiB");
     command
@@ -281,6 +294,7 @@ void RegisterRebalanceCommands(CLI::App& app, Context& context) {
   automatic
       ->add_option("--threshold", options->threshold,
                    "Percent of capacity off the mean that start it (default 10)")
+      ->transform(WithoutPercentSign)
       ->check(CLI::Range(0.1, 100.0));
 }
 

@@ -17,6 +17,7 @@
 #include "cli/core/config.h"
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
+#include "common/quantity.h"
 
 namespace cairn::cli {
 namespace {
@@ -189,7 +190,7 @@ Status ChangeServer(Context& context, const ServerOptions& options, proto::Serve
   request.set_force(options.force);
   request.set_preview(options.preview);
   if (action == proto::SERVER_MAINTENANCE) {
-    CAIRN_ASSIGN_OR_RETURN(const uint64_t seconds, ParseDuration(options.duration));
+    CAIRN_ASSIGN_OR_RETURN(const uint64_t seconds, ParseSeconds(options.duration, {.name = "--for", .warn = WarnTo(*context.err)}));
     request.set_seconds(seconds);
   }
   CAIRN_ASSIGN_OR_RETURN(const auto response, admin.ChangeServer(request));

@@ -14,6 +14,7 @@
 #include "cli/admin/target.h"
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
+#include "common/quantity.h"
 
 namespace cairn::cli {
 namespace {
@@ -327,7 +328,7 @@ Status Purge(Context& context, const TrashOptions& options) {
   if (options.numbers.empty()) {
     int64_t before = std::time(nullptr) + 1;
     if (!options.older.empty()) {
-      CAIRN_ASSIGN_OR_RETURN(const uint64_t age, ParseDuration(options.older));
+      CAIRN_ASSIGN_OR_RETURN(const uint64_t age, ParseSeconds(options.older, {.name = "--older-than", .warn = WarnTo(*context.err)}));
       before -= static_cast<int64_t>(age) + 1;
     }
     CAIRN_ASSIGN_OR_RETURN(const Entries entries, ListAll(*session));

@@ -5,6 +5,7 @@
 #include <ostream>
 #include <sstream>
 
+#include "cli/core/config.h"
 #include "common/command_pages.h"
 
 namespace cairn::cli {
@@ -49,6 +50,13 @@ int RunCommandLine(Context& context, int argc, const char* const* argv) {
   app.add_option("--dir", context.directory, "Directory of the local cluster that is meant (default: that of `cairn up` without it)");
   app.add_option("--admin-token-file", context.admin_token_file,
                  "Token of administrators, which commands that change the cluster need (default: on the master's machine, that of the master)");
+  const auto check_config = [&context](const std::string& path) {
+    CheckConfig(context, path);
+    throw CLI::Success();  // no command runs
+  };
+  app.add_option_function<std::string>("--check-config", check_config, "Check the usual configuration files, or this one, then exit: 0 valid, 2 not")
+      ->type_name("[FILE]")
+      ->expected(0, 1);
   app.set_version_flag("--version", std::string("cairn ") + CAIRN_VERSION);
   RegisterLocalCommands(app, context);
   RegisterFileCommands(app, context);
@@ -80,7 +88,7 @@ int RunCommandLine(Context& context, int argc, const char* const* argv) {
     }
   } catch (const CLI::ParseError& error) {
     const int code = app.exit(error, *context.out, *context.err);
-    return code == 0 ? kExitOk : kExitUsage;
+    return code == 0 ? context.exit_code : kExitUsage;
   }
   return context.exit_code;
 }

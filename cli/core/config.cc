@@ -8,12 +8,14 @@
 #include <cctype>
 #include <cstdlib>
 #include <cstring>
-#include <fstream>
 #include <memory>
-#include <sstream>
+#include <ostream>
+#include <set>
 
 #include "cli/core/layout.h"
 #include "common/admin_token.h"
+#include "common/input_text.h"
+#include "common/mutex.h"
 #include "common/net/address.h"
 
 namespace cairn::cli {
@@ -24,18 +26,34 @@ std::string Environment(const char* name) {
   return value == nullptr ? std::string() : std::string(value);
 }
 
-std::string ReadWhole(const std::string& path) {
-  std::ifstream file(path);
-  std::stringstream text;
-  text << file.rdbuf();
-  return text.str();
-}
-
 std::string UserConfigFile() {
   const std::string base = Environment("XDG_CONFIG_HOME");
   if (!base.empty()) return base + "/cairn/config";
   const std::string home = Environment("HOME");
   return home.empty() ? std::string() : home + "/.config/cairn/config";
+}
+
+std::vector<std::string> ConfigFiles() { return {UserConfigFile(), "/etc/cairn/cairn.conf"}; }
+
+// A command reads the files several times, but warns once.
+void WarnOfConfig(const Context& context, const std::string& problem) {
+  static Mutex mutex;
+  static std::set<std::string> told;
+  const MutexLock lock(mutex);
+  if (context.err != nullptr && told.insert(problem).second) WarnTo(*context.err)(problem);
+}
+
+ClientConfig LoadClientConfig(const Context& context, const std::string& path) {
+  const auto text = ReadTextFile(path);
+  if (!text.ok()) {
+    // The machine's file may be meant for root alone.
+    if (text.code() != StatusCode::kNotFound && text.code() != StatusCode::kAccessDenied)
+      WarnOfConfig(context, text.status().message());
+    return {};
+  }
+  ClientConfig config = ParseClientConfig(*text, path);
+  for (const std::string& problem : config.problems) WarnOfConfig(context, problem);
+  return config;
 }
 
 std::string PortTextOf(const std::string& address) { return address.substr(address.rfind(':') + 1); }
@@ -76,12 +94,9 @@ Result<std::vector<std::string>> FindMasters(const Context& context) {
   // --dir names a local cluster: it comes before what the environment says.
   if (context.directory.empty()) {
     if (const std::string value = Environment("CAIRN_MASTER"); !value.empty()) return ParseMasters(value);
-    for (const std::string& file : {UserConfigFile(), std::string("/etc/cairn/cairn.conf")}) {
-      if (file.empty()) continue;
-      if (const std::string value = ConfigValue(ReadWhole(file), "master"); !value.empty()) {
-        auto masters = ParseMasters(value);
-        return masters.ok() ? masters : masters.status().WithContext(file);
-      }
+    for (const std::string& file : ConfigFiles()) {
+      auto masters = LoadClientConfig(context, file).masters;
+      if (!masters.ok() || !masters->empty()) return masters;
     }
   }
   auto layout = LocalLayout::Load(LocalDirectory(context));
@@ -90,6 +105,7 @@ Result<std::vector<std::string>> FindMasters(const Context& context) {
       return std::vector<std::string>{master->address};
     }
   }
+  if (layout.code() == StatusCode::kMalformed) return Status(StatusCode::kUnavailable, layout.status().message());
   return Status(
       StatusCode::kUnavailable,
       "no cluster is known: give --master host:port, set CAIRN_MASTER, write `master = host:port` to "
@@ -100,12 +116,14 @@ Result<std::string> FindAdminToken(const Context& context, const std::vector<std
   constexpr char kInstalled[] = "/var/lib/cairn/master/admin-token";
   if (!context.admin_token_file.empty()) return ReadAdminToken(context.admin_token_file);
   if (const std::string path = Environment("CAIRN_ADMIN_TOKEN_FILE"); !path.empty()) return ReadAdminToken(path);
-  for (const std::string& file : {UserConfigFile(), std::string("/etc/cairn/cairn.conf")}) {
-    const std::string text = file.empty() ? std::string() : ReadWhole(file);
-    const std::string path = ConfigValue(text, "admin_token_file"), master = ConfigValue(text, "master");
-    if (path.empty()) continue;
-    const auto of_file = ParseMasters(master);
-    if (master.empty() || (of_file.ok() && *of_file == masters)) return ReadAdminToken(path);
+  for (const std::string& file : ConfigFiles()) {
+    const ClientConfig config = LoadClientConfig(context, file);
+    if (config.admin_token_file.empty() || !config.masters.ok()) continue;
+    const auto listed = [&config](const std::string& master) {
+      return std::find(config.masters->begin(), config.masters->end(), master) != config.masters->end();
+    };
+    if (config.masters->empty() || std::all_of(masters.begin(), masters.end(), listed))
+      return ReadAdminToken(config.admin_token_file);
   }
   const auto layout = LocalLayout::Load(LocalDirectory(context));
   const LocalPart* local = layout.ok() ? layout->Find("master") : nullptr;
@@ -120,6 +138,38 @@ Result<std::string> FindAdminToken(const Context& context, const std::vector<std
   return Status(StatusCode::kNotFound,
                 "name that file, or a copy of it, with --admin-token-file, CAIRN_ADMIN_TOKEN_FILE or `admin_token_file = path` in ~/.config/cairn/config "
                 "(it is found by itself for a local cluster of yours, with its --dir, and by root on the machine of an installed master)");
+}
+
+void CheckConfig(Context& context, const std::string& path) {
+  const auto check = [&context](const Status& status) {
+    if (!status.ok()) context.FailWith(kExitUsage, status.message());
+  };
+  for (const std::string& file : path.empty() ? ConfigFiles() : std::vector{path}) {
+    const auto text = ReadTextFile(file);
+    if (path.empty() && text.code() == StatusCode::kNotFound) {
+      if (!file.empty()) *context.out << "# " << file << " does not exist\n";
+      continue;
+    }
+    check(text.status());
+    if (!text.ok()) continue;
+    const ClientConfig config = ParseClientConfig(*text, file);
+    for (const std::string& problem : config.problems) context.FailWith(kExitUsage, problem);
+    check(config.masters.status());
+    if (path.empty()) *context.out << "# " << file << "\n";
+    if (config.masters.ok()) {
+      for (const std::string& master : *config.masters) *context.out << "master = \"" << master << "\"\n";
+    }
+    if (config.admin_token_file.empty()) continue;
+    *context.out << "admin_token_file = \"" << config.admin_token_file << "\"\n";
+    check(ReadAdminToken(config.admin_token_file).status());
+  }
+  for (const std::string& masters : {context.master, Environment("CAIRN_MASTER")}) {
+    if (!masters.empty()) check(ParseMasters(masters).status());
+  }
+  for (const std::string& token : {context.admin_token_file, Environment("CAIRN_ADMIN_TOKEN_FILE")}) {
+    if (!token.empty()) check(ReadAdminToken(token).status());
+  }
+  if (context.exit_code == kExitOk) *context.out << "# The configuration is valid.\n";
 }
 
 std::string DefaultLocalDirectory() {

@@ -18,8 +18,16 @@ inline constexpr int kDefaultMasterPort = 9400;
 Result<std::string> NormalizeAddress(const std::string& text);
 // The same for a list separated by commas; at least one.
 Result<std::vector<std::string>> ParseMasters(const std::string& text);
-// The value of `key` in the text of a config file, or an empty string.
-std::string ConfigValue(const std::string& text, const std::string& key);
+
+struct ClientConfig {
+  Result<std::vector<std::string>> masters = std::vector<std::string>();  // an error if the first `master` is wrong
+  std::string admin_token_file;
+  std::vector<std::string> problems;  // "FILE:LINE: ..." for each line that is ignored
+};
+// `text` comes from DecodeText; `path` is for messages.
+ClientConfig ParseClientConfig(const std::string& text, const std::string& path);
+// `cairn --check-config`: reports on the file, or on the usual ones if `path` is empty. Contacts no server.
+void CheckConfig(Context& context, const std::string& path);
 
 // The masters that a command means when its arguments name none.
 Result<std::vector<std::string>> FindMasters(const Context& context);

@@ -1,19 +1,16 @@
 // The part of config.h that reads no file and asks no machine.
 #include <algorithm>
 #include <cctype>
+#include <map>
 #include <sstream>
 
 #include "cli/core/config.h"
+#include "common/config_file.h"
+#include "common/input_text.h"
 #include "common/net/address.h"
 
 namespace cairn::cli {
 namespace {
-
-std::string Trim(const std::string& text) {
-  const size_t first = text.find_first_not_of(" \t\r\n");
-  if (first == std::string::npos) return {};
-  return text.substr(first, text.find_last_not_of(" \t\r\n") - first + 1);
-}
 
 bool ValidPort(const std::string& text) {
   if (text.empty() || text.size() > 5) return false;
@@ -24,10 +21,22 @@ bool ValidPort(const std::string& text) {
   return port > 0 && port < 65536;
 }
 
+Status AddMasters(const ConfigEntry& entry, std::vector<std::string>& masters) {
+  if (!entry.error.empty()) return {StatusCode::kInvalidArgument, entry.error};
+  for (const std::string& item : entry.items) {
+    if (item.empty()) continue;
+    CAIRN_ASSIGN_OR_RETURN(const auto addresses, ParseMasters(item));
+    for (const std::string& address : addresses) {
+      if (std::find(masters.begin(), masters.end(), address) == masters.end()) masters.push_back(address);
+    }
+  }
+  return Status::Ok();
+}
+
 }  // namespace
 
 Result<std::string> NormalizeAddress(const std::string& raw) {
-  const std::string text = Trim(raw);
+  const std::string text(TrimPadding(raw));
   const Status bad(StatusCode::kInvalidArgument,
                    "'" + raw + "' is not an address (expected host, host:port, or [IPv6]:port)");
   if (text.empty() || text.find_first_of(" \t/") != std::string::npos) return bad;
@@ -58,20 +67,32 @@ Result<std::vector<std::string>> ParseMasters(const std::string& text) {
   return masters;
 }
 
-std::string ConfigValue(const std::string& text, const std::string& key) {
-  std::stringstream lines(text);
-  std::string line;
-  while (std::getline(lines, line)) {
-    const size_t comment = line.find('#');
-    if (comment != std::string::npos) line.resize(comment);
-    const size_t equals = line.find('=');
-    if (equals == std::string::npos || Trim(line.substr(0, equals)) != key) continue;
-    std::string value = Trim(line.substr(equals + 1));
-    if (value.size() >= 2 && value.front() == '"' && value.back() == '"')
-      value = value.substr(1, value.size() - 2);
-    return value;
+ClientConfig ParseClientConfig(const std::string& text, const std::string& path) {
+  const std::vector<std::string> keys = {"master", "admin_token_file"};
+  ClientConfig config;
+  std::map<std::string, ConfigEntry> first_of_key;
+  for (const ConfigEntry& entry : ParseConfig(text)) {
+    const std::string where = path + ":" + std::to_string(entry.line), key = CanonicalKey(entry.name);
+    const auto ignore = [&](const std::string& why) { config.problems.push_back(where + ": " + why); };
+    if (!entry.error.empty() && key != "master") {
+      ignore(entry.error);
+    } else if (std::find(keys.begin(), keys.end(), key) == keys.end()) {
+      ignore("unknown key " + QuoteInput(entry.name) + DidYouMean(key, keys));
+    } else if (!entry.has_value) {
+      ignore(key + " needs a value");
+    } else if (const auto [first, is_first] = first_of_key.emplace(key, entry);
+               !is_first && (key != "master" || entry.section != first->second.section)) {
+      // The masters of another section are probably another cluster's, which must not stand in for this one.
+      ignore(key + " is already set; only line " + std::to_string(first->second.line) + " counts");
+    } else if (key == "admin_token_file") {
+      config.admin_token_file = entry.value;
+    } else if (config.masters.ok()) {
+      const Status added = AddMasters(entry, *config.masters);
+      if (!added.ok() && is_first) config.masters = added.WithContext(where);
+      if (!added.ok() && !is_first) ignore(added.message());
+    }
   }
-  return {};
+  return config;
 }
 
 }  // namespace cairn::cli

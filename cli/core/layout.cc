@@ -8,13 +8,19 @@
 #include <cerrno>
 #include <cstdio>
 #include <filesystem>
-#include <fstream>
 #include <nlohmann/json.hpp>
+
+#include "cli/core/json_file.h"
+#include "common/input_text.h"
 
 namespace cairn::cli {
 namespace {
 
 constexpr int kFormat = 1;
+constexpr char kLayoutTypes[] = R"({
+  "format": 1, "initialized": true, "metrics": true, "console": true,
+  "master_flags": [""], "chunkserver_flags": [""], "mount_flags": [""],
+  "parts": [{"name": "", "address": "", "mountpoint": "", "metrics": "", "console": ""}]})";
 
 Status MakeDirectory(const std::string& path, mode_t mode) {
   std::error_code error;
@@ -71,16 +77,14 @@ Result<LocalLayout> LocalLayout::Load(const std::string& directory) {
   LocalLayout layout(std::filesystem::absolute(directory, error).lexically_normal().string());
   while (layout.directory_.size() > 1 && layout.directory_.ends_with('/')) layout.directory_.pop_back();
   const std::string path = layout.directory_ + "/cluster.json";
-  std::ifstream file(path);
-  if (!file) {
-    if (errno == ENOENT || errno == ENOTDIR) {
-      return Status(StatusCode::kNotFound,
-                    "no local cluster in " + layout.directory_ + " (start one with `cairn up`)");
-    }
-    return ErrnoStatus(errno, "open " + path);
-  }
-  const auto json = nlohmann::json::parse(file, nullptr, false);
-  if (json.is_discarded() || !json.is_object() || json.value("format", 0) != kFormat) {
+  const auto text = ReadTextFile(path);
+  if (text.code() == StatusCode::kNotFound)
+    return Status(StatusCode::kNotFound, "no local cluster in " + layout.directory_ + " (start one with `cairn up`)");
+  if (!text.ok()) return text.status();
+  const auto parsed = ParseJsonLike(*text, kLayoutTypes);
+  if (!parsed.ok()) return parsed.status().WithContext(path + ": damaged");
+  const nlohmann::json& json = *parsed;
+  if (json.value("format", int64_t{0}) != kFormat) {
     return Status(
         StatusCode::kMalformed,
         path + ": damaged, or written by another version (expected format " + std::to_string(kFormat) + ")");
@@ -134,7 +138,11 @@ Status LocalLayout::Save() const {
     if (!part.console.empty()) item["console"] = part.console;
     json["parts"].push_back(std::move(item));
   }
-  return WriteReplacing(directory_ + "/cluster.json", json.dump(2) + "\n");
+  try {
+    return WriteReplacing(directory_ + "/cluster.json", json.dump(2) + "\n");
+  } catch (const nlohmann::json::type_error&) {
+    return {StatusCode::kInvalidArgument, "the mount point and the flags of a local cluster must be valid UTF-8"};
+  }
 }
 
 Status LocalLayout::SaveMetricsTargets() const {

@@ -1,4 +1,4 @@
-// Values as people type them: sizes, modes, owners.
+// Values as people type them: modes and owners.
 #include <fmt/format.h>
 #include <grp.h>
 #include <pwd.h>
@@ -95,40 +95,6 @@ Result<uint32_t> ApplyClause(const std::string& clause, uint32_t mode, bool dire
 }
 
 }  // namespace
-
-Result<uint64_t> ParseBytes(const std::string& text) {
-  const Status bad(StatusCode::kInvalidArgument,
-                   "'" + text + "' is not a size (examples: 4096, 64K, 64MiB, 1G)");
-  size_t digits = 0;
-  while (digits < text.size() && std::isdigit(static_cast<unsigned char>(text[digits])) != 0) ++digits;
-  if (digits == 0 || digits > 19) return bad;
-  std::string unit = text.substr(digits);
-  std::transform(unit.begin(), unit.end(), unit.begin(), [](unsigned char c) { return std::toupper(c); });
-  if (unit.ends_with("IB") && unit.size() == 3) unit.resize(1);
-  if (unit == "B") unit.clear();
-  static const std::string kUnits = "KMGTP";
-  uint64_t value = std::stoull(text.substr(0, digits));
-  if (unit.empty()) return value;
-  const size_t power = kUnits.find(unit);
-  if (unit.size() != 1 || power == std::string::npos) return bad;
-  const unsigned shift = 10 * (static_cast<unsigned>(power) + 1);
-  if (value > (UINT64_MAX >> shift)) return bad;
-  return value << shift;
-}
-
-Result<uint64_t> ParseDuration(const std::string& text) {
-  const Status bad(StatusCode::kInvalidArgument, "'" + text + "' is not a time (examples: 90s, 30m, 2h, 7d)");
-  size_t digits = 0;
-  while (digits < text.size() && std::isdigit(static_cast<unsigned char>(text[digits])) != 0) ++digits;
-  if (digits == 0 || digits > 9) return bad;
-  const uint64_t value = std::stoull(text.substr(0, digits));
-  const std::string unit = text.substr(digits);
-  if (unit.empty() || unit == "s") return value;
-  if (unit == "m") return value * 60;
-  if (unit == "h") return value * 3600;
-  if (unit == "d") return value * 86400;
-  return bad;
-}
 
 Result<uint32_t> ParseMode(const std::string& text, uint32_t mode, bool directory, uint32_t umask) {
   if (!text.empty() && text.find_first_not_of("01234567") == std::string::npos && text.size() <= 5) {

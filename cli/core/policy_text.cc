@@ -1,9 +1,10 @@
 #include "cli/core/policy_text.h"
 
+#include <algorithm>
 #include <bit>
 #include <sstream>
 
-#include "cli/core/format.h"
+#include "common/quantity.h"
 
 namespace cairn::cli {
 namespace {
@@ -15,17 +16,31 @@ constexpr uint64_t kMaxChunkBytes = 1ull << 30;
 
 Status InvalidPolicy(const std::string& message) { return {StatusCode::kInvalidArgument, "policy: " + message}; }
 
+Status CheckPolicyKey(const std::string& key) {
+  const std::vector<std::string> keys = {"replicas",      "write_quorum",  "chunk_bytes", "failure_domain",
+                                         "storage_class", "scatter_width", "trash"};
+  if (std::find(keys.begin(), keys.end(), key) != keys.end()) return Status::Ok();
+  std::string all;
+  for (const std::string& each : keys) all += (all.empty() ? "" : ", ") + each;
+  return InvalidPolicy("unknown key " + QuoteInput(key) + " (" + all + ")" + DidYouMean(key, keys));
+}
+
+// No multiple of 1000 is a valid chunk size, so 64MB can only mean 64MiB. `value` is in lower case.
+Result<uint64_t> ParseChunkSize(const std::string& value) {
+  if (value.ends_with('b')) {
+    auto binary = ParseSize(value.substr(0, value.size() - 1) + "ib");
+    if (binary.ok()) return binary;
+  }
+  return ParseSize(value, {.name = "chunk_bytes"});
+}
+
 }  // namespace
 
 std::string DurationText(uint64_t seconds) {
-  if (seconds == 0) return "off";
-  if (seconds % 86400 == 0) return std::to_string(seconds / 86400) + "d";
-  if (seconds % 3600 == 0) return std::to_string(seconds / 3600) + "h";
-  if (seconds % 60 == 0) return std::to_string(seconds / 60) + "m";
-  return std::to_string(seconds) + "s";
+  return seconds == 0 ? "off" : ExactDuration(seconds * kMillisPerSecond);
 }
 
-Result<client::Policy> ParsePolicy(const std::string& text, const client::Policy& base) {
+Result<client::Policy> ParsePolicy(const std::string& text, const client::Policy& base, const WarningSink& warn) {
   client::Policy policy = base;
   std::stringstream items(text);
   std::string item;
@@ -33,8 +48,10 @@ Result<client::Policy> ParsePolicy(const std::string& text, const client::Policy
   while (std::getline(items, item, ',')) {
     const size_t equals = item.find('=');
     if (equals == std::string::npos) return InvalidPolicy("'" + item + "' is not key=value");
-    const std::string key = item.substr(0, equals);
-    std::string value = item.substr(equals + 1);
+    const std::string key = CanonicalKey(item.substr(0, equals));
+    CAIRN_RETURN_IF_ERROR(CheckPolicyKey(key));
+    const std::string written(TrimPadding(item.substr(equals + 1)));
+    std::string value = key == "storage_class" ? written : AsciiLower(written);
     if (value == "inherit") value.clear();
     any = true;
     if (key == "failure_domain") {
@@ -53,7 +70,7 @@ Result<client::Policy> ParsePolicy(const std::string& text, const client::Policy
       if (value == "off") {
         policy.trash_seconds = 0;
       } else if (!value.empty()) {
-        auto seconds = ParseDuration(value);
+        auto seconds = ParseSeconds(written, {.name = key, .warn = warn});
         if (!seconds.ok()) return InvalidPolicy(seconds.status().message());
         policy.trash_seconds = *seconds;
       }
@@ -64,7 +81,7 @@ Result<client::Policy> ParsePolicy(const std::string& text, const client::Policy
       if (value == "off") {
         policy.scatter_width = 0;
       } else if (!value.empty()) {
-        CAIRN_ASSIGN_OR_RETURN(const uint64_t width, ParseBytes(value));
+        CAIRN_ASSIGN_OR_RETURN(const uint64_t width, ParseCount(value, {.name = key}));
         if (width > kMaxScatterWidth)
           return InvalidPolicy("scatter_width is at most " + std::to_string(kMaxScatterWidth) + ", or off");
         policy.scatter_width = static_cast<uint32_t>(width);
@@ -73,7 +90,7 @@ Result<client::Policy> ParsePolicy(const std::string& text, const client::Policy
     }
     uint64_t number = 0;
     if (!value.empty()) {
-      CAIRN_ASSIGN_OR_RETURN(number, ParseBytes(value));
+      CAIRN_ASSIGN_OR_RETURN(number, key == "chunk_bytes" ? ParseChunkSize(value) : ParseCount(value, {.name = key}));
     }
     if (key == "replicas") {
       if (number > kMaxReplicas) return InvalidPolicy("replicas is at most " + std::to_string(kMaxReplicas));
@@ -87,9 +104,6 @@ Result<client::Policy> ParsePolicy(const std::string& text, const client::Policy
         return InvalidPolicy("chunk_bytes is a power of two from 64KiB to 1GiB");
       }
       policy.chunk_bytes = number;
-    } else {
-      return InvalidPolicy("unknown key '" + key +
-                     "' (replicas, write_quorum, chunk_bytes, failure_domain, storage_class, scatter_width, trash)");
     }
   }
   if (!any) return InvalidPolicy("nothing to set; for example --replicas 3 --write-quorum 2, or replicas=3,write_quorum=2");

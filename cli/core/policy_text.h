@@ -8,12 +8,13 @@
 #include <vector>
 
 #include "client/types.h"
+#include "common/input_text.h"
 #include "common/status.h"
 
 namespace cairn::cli {
 
 // Fields that are not named keep their value in `base`; "inherit" or 0 as a value clears a field.
-Result<client::Policy> ParsePolicy(const std::string& text, const client::Policy& base);
+Result<client::Policy> ParsePolicy(const std::string& text, const client::Policy& base, const WarningSink& warn = {});
 // "24h", "7d", "off": as ParsePolicy takes it.
 std::string DurationText(uint64_t seconds);
 // What is set, as keys and values of ParsePolicy.

@@ -134,6 +134,8 @@ Result<Plan> MakePlan(const std::string& directory, const UpOptions& options) {
   auto loaded = LocalLayout::Load(directory);
   const bool is_new = loaded.code() == StatusCode::kNotFound;
   if (!loaded.ok() && !is_new) return loaded.status();
+  if (loaded.ok() && loaded->Find("master") == nullptr)
+    return Status(StatusCode::kMalformed, directory + R"(/cluster.json: damaged: parts lacks {"name": "master"})");
   std::error_code error;
   Plan plan{.layout = is_new ? LocalLayout(std::filesystem::absolute(directory, error).lexically_normal().string())
                              : *std::move(loaded)};
@@ -149,7 +151,7 @@ Result<Plan> MakePlan(const std::string& directory, const UpOptions& options) {
 Status RunUp(Context& context, const UpOptions& options) {
   const std::string directory = LocalDirectory(context);
   if (!options.policy.empty())
-    CAIRN_RETURN_IF_ERROR(ParsePolicy(options.policy, {}).status());  // before anything is started
+    CAIRN_RETURN_IF_ERROR(ParsePolicy(options.policy, {}, WarnTo(*context.err)).status());  // before anything is started
   CAIRN_ASSIGN_OR_RETURN(Plan plan, MakePlan(directory, options));    // wrong options leave nothing behind
   CAIRN_RETURN_IF_ERROR(plan.layout.MakeFolders());
   LocalCluster cluster(context, plan.layout);

@@ -10,6 +10,7 @@
 
 #include "common/admin_token.h"
 #include "common/log.h"
+#include "common/quantity.h"
 #include "proto/cairn/admin.grpc.pb.h"
 
 namespace cairn::master::console {
@@ -166,6 +167,21 @@ Result<proto::ServerChunksRequest> ServerChunksOf(const Request& request) {
   return chunks;
 }
 
+// The pages have no parser of their own: {"value": bytes per second or seconds, "warning": text}.
+Response ParseTypedValue(const Request& request) {
+  const auto rate = request.query.find("rate"), duration = request.query.find("duration");
+  const bool is_rate = rate != request.query.end();
+  if (is_rate == (duration != request.query.end())) return ErrorResponse(400, "give either 'rate' or 'duration'");
+  std::string warning;
+  const QuantityOptions options{.warn = [&warning](const std::string& text) { warning = text; }};
+  const auto value = is_rate ? ParseRate(rate->second, options) : ParseSeconds(duration->second, options);
+  if (!value.ok()) return ErrorResponse(value.status());
+  Response response;
+  response.body = nlohmann::json{{"value", std::to_string(*value)}, {"warning", warning}}.dump(
+      -1, ' ', false, nlohmann::json::error_handler_t::replace);
+  return response;
+}
+
 }  // namespace
 
 struct Api::Route {
@@ -216,6 +232,7 @@ const std::vector<Api::Route>& Api::Routes() {
          response.body = api.history_->Columns(*after, *server == 0 ? std::nullopt : std::optional(*server)).dump();
          return response;
        }},
+      {"GET", "/api/parse", [](Api&, const Request& request) { return ParseTypedValue(request); }},
       {"GET", "/api/session", [](Api& api, const Request& request) { return api.Session(request); }},
       {"POST", "/api/login", [](Api& api, const Request& request) { return api.Login(request); }},
       {"POST", "/api/logout", [](Api& api, const Request& request) { return api.Logout(request); }},

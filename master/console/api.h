@@ -5,6 +5,7 @@
 //   GET  /api/events?after=N&max=N&newest=N   /api/server-chunks?server=N
 //   GET  /api/chunk?chunk=N | ?inode=N&index=N   /api/browse?path=P | ?inode=N   (&cursor=N&max=N)
 //   GET  /api/history?after=N[&server=N]      /api/session
+//   GET  /api/parse?rate=TEXT | ?duration=TEXT -> {"value": bytes per second or seconds, "warning"}
 //   POST /api/login {"token"} -> {"session"}   /api/logout   /api/whatif (WhatIfRequest)
 //   POST /api/server (ChangeServerRequest)   /api/rebalance (RebalanceRequest)
 //

@@ -127,6 +127,18 @@ struct Console::Impl {
   }
 };
 
+Status CheckOptions(const ConsoleOptions& options) {
+  if (options.address.empty()) return Status::Ok();
+  CAIRN_ASSIGN_OR_RETURN(const net::HostPort where, net::ParseHostPort(options.address));
+  if (!IsLoopback(where.host) && !options.remote) {
+    return Status(StatusCode::kInvalidArgument,
+                  "the console at " + where.ToString() +
+                      " would be reached by other machines, unencrypted: give a loopback address (and a tunnel or a proxy "
+                      "with TLS in front of it), or --console-remote, if the network is trusted");
+  }
+  return Status::Ok();
+}
+
 Console::Console(const ConsoleOptions& options) : impl_(std::make_unique<Impl>(options)) {}
 
 Result<std::unique_ptr<Console>> Console::Start(const ConsoleOptions& options, const std::string& token,
@@ -137,12 +149,7 @@ Result<std::unique_ptr<Console>> Console::Start(const ConsoleOptions& options, c
   Impl& impl = *console->impl_;
   CAIRN_ASSIGN_OR_RETURN(impl.where, net::ParseHostPort(options.address));
   const bool loopback = IsLoopback(impl.where.host);
-  if (!loopback && !options.remote) {
-    return Status(StatusCode::kInvalidArgument,
-                  "the console at " + impl.where.ToString() +
-                      " would be reached by other machines, unencrypted: give a loopback address (and a tunnel or a proxy "
-                      "with TLS in front of it), or --console-remote, if the network is trusted");
-  }
+  CAIRN_RETURN_IF_ERROR(CheckOptions(options));
   // A server without a secret would let everybody in.
   if (token.empty()) return Status(StatusCode::kInvalidArgument, "the console needs an administrator's token");
   impl.api = std::make_unique<Api>(ApiOptions{.token = token, .hosts = options.hosts, .login_to_read = !loopback},

@@ -27,6 +27,9 @@ struct ConsoleOptions {
   http::ConnectionLimits limits;       // tests have shorter ones
 };
 
+// The error that Console::Start would give for these options, without binding the address.
+Status CheckOptions(const ConsoleOptions& options);
+
 class Console {
  public:
   // Null when no address is given. kInvalidArgument: no address, or one that other machines reach without

@@ -5,11 +5,13 @@
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
+#include <random>
 
 #include "cli/core/config.h"
 #include "cli/core/format.h"
 #include "cli/core/policy_text.h"
 #include "cli/core/layout.h"
+#include "common/quantity.h"
 
 namespace cairn::cli {
 namespace {
@@ -31,9 +33,40 @@ TEST(AddressTest, TheDefaultPortIsAdded) {
 TEST(ConfigTest, ValuesAreFoundBesideComments) {
   const std::string text =
       "# master = wrong:1\n[section]\n name=x # y\n master = \"right:2\"  # which\nmaster = later:3\n";
-  EXPECT_EQ(ConfigValue(text, "master"), "right:2");
-  EXPECT_EQ(ConfigValue(text, "name"), "x");
-  EXPECT_EQ(ConfigValue(text, "absent"), "");
+  const ClientConfig config = ParseClientConfig(text, "f");
+  EXPECT_EQ(*config.masters, (std::vector<std::string>{"right:2", "later:3"}));
+  EXPECT_EQ(config.problems, std::vector<std::string>{"f:3: unknown key 'name'"});
+  EXPECT_EQ(config.admin_token_file, "");
+}
+
+TEST(ConfigTest, AMasterOfAnotherSectionIsNoFallback) {
+  const ClientConfig config = ParseClientConfig("[test]\nmaster = [::1]:1\n[production]\nmaster = b:2\n", "f");
+  EXPECT_EQ(*config.masters, std::vector<std::string>{"[::1]:1"});
+  EXPECT_EQ(config.problems, std::vector<std::string>{"f:4: master is already set; only line 2 counts"});
+}
+
+TEST(ConfigTest, OnlyAWrongFirstMasterStopsACommand) {
+  EXPECT_TRUE(ParseClientConfig("\nmaster = a:x\nmaster = b\n", "f").masters.status().message().starts_with("f:2: "));
+  const ClientConfig config = ParseClientConfig("x = [\nmaster = a\nmaster = b:x\nAdmin-Token-File = /my token\n", "f");
+  EXPECT_EQ(*config.masters, std::vector<std::string>{"a:9400"});
+  EXPECT_EQ(config.admin_token_file, "/my token");
+  EXPECT_EQ(config.problems.size(), 2U);
+}
+
+TEST(FormatTest, WhatIsPrintedParsesBack) {
+  std::mt19937_64 random(1);
+  for (int i = 0; i < 5000; ++i) {
+    const uint64_t shift = 1 + random() % 63, bytes = random() >> shift, seconds = bytes % 100'000'000;
+    for (const auto& parsed : {ParseSize(HumanBytes(bytes)), ParseSize(HumanSize(bytes)), ParseRate(HumanBytes(bytes) + "/s")})
+      ASSERT_LE(std::max(*parsed, bytes) - std::min(*parsed, bytes), bytes / 10 + 1) << bytes;
+    ASSERT_EQ(*ParseSeconds(HumanDuration(static_cast<int64_t>(seconds))), seconds);
+    client::Policy policy;
+    policy.trash_seconds = seconds;
+    policy.chunk_bytes = uint64_t{64 << 10} << shift % 15;
+    const auto again = ParsePolicy(PolicyText(policy), {}, [](const std::string& warning) { ADD_FAILURE() << warning; });
+    ASSERT_EQ(again->trash_seconds, policy.trash_seconds);
+    ASSERT_EQ(again->chunk_bytes, policy.chunk_bytes);
+  }
 }
 
 class FindMastersTest : public ::testing::Test {
@@ -141,12 +174,12 @@ TEST_F(FindAdminTokenTest, ATokenIsShownToNoMasterThatItIsNotOf) {
 }
 
 TEST(FormatTest, BytesAreParsedAndShown) {
-  EXPECT_EQ(*ParseBytes("4096"), 4096U);
-  EXPECT_EQ(*ParseBytes("64M"), 64ull << 20);
-  EXPECT_EQ(*ParseBytes("64MiB"), 64ull << 20);
-  EXPECT_EQ(*ParseBytes("1g"), 1ull << 30);
-  for (const char* bad : {"", "M", "1X", "1 M", "-1", "99999999999999999999", "16777216T", "1MB2"}) {
-    EXPECT_FALSE(ParseBytes(bad).ok()) << bad;
+  EXPECT_EQ(*ParseSize("4096"), 4096U);
+  EXPECT_EQ(*ParseSize("64M"), 64ull << 20);
+  EXPECT_EQ(*ParseSize("64MiB"), 64ull << 20);
+  EXPECT_EQ(*ParseSize("1g"), 1ull << 30);
+  for (const char* bad : {"", "M", "1X", "1 M 1", "-1", "99999999999999999999", "16777216T", "1MB2"}) {
+    EXPECT_FALSE(ParseSize(bad).ok()) << bad;
   }
   EXPECT_EQ(HumanBytes(0), "0 B");
   EXPECT_EQ(HumanBytes(1536), "1.5 KiB");

@@ -145,6 +145,14 @@ TEST_F(ConsoleApi, AnswersAreThoseOfTheAdministrationService) {
   Get("/api/server-chunks?server=77", 404);
 }
 
+TEST_F(ConsoleApi, TypedValuesAreReadAsOnTheCommandLine) {
+  EXPECT_EQ(Get("/api/parse?rate=100MB/s"), (json{{"value", "100000000"}, {"warning", ""}}));
+  EXPECT_EQ(Get("/api/parse?duration=2h30m")["value"], "9000");
+  EXPECT_THAT(Get("/api/parse?duration=7").value("warning", ""), HasSubstr("7 seconds"));
+  for (const char* bad : {"/api/parse", "/api/parse?rate=fast", "/api/parse?rate=1&duration=1"})
+    EXPECT_EQ(Http().Get(bad)->status, 400) << bad;
+}
+
 TEST_F(ConsoleApi, ChangesNeedALoginAndItsSecret) {
   StartServers(4);
   const auto refused = Post("/api/server", Drain(2));

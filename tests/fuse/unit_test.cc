@@ -100,6 +100,24 @@ TEST(MountOptionsTest, TheLastRuleForTimesOfAccessCounts) {
   EXPECT_TRUE(ReadOnly(rule("rw,ro,noatime")));
 }
 
+TEST(MountOptionsTest, ValuesTakeUnitsAndOldSuffixesKeepTheirMeaning) {
+  MountOptions options;
+  std::vector<std::string> warnings;
+  const WarningSink warn = [&warnings](const std::string& text) { warnings.push_back(text); };
+  ASSERT_TRUE(ParseOptionList("acl, Allow-Other,cache=10MB,write-timeout-ms = 5s,kernel_read_ahead_kib=4MiB,threads=1k", options, warn).ok());
+  EXPECT_EQ(options.kernel_options, std::vector<std::string>{"allow_other"});
+  EXPECT_EQ(options.cache_bytes, 10'000'000U);
+  EXPECT_EQ(options.write_timeout_ms, 5000);
+  EXPECT_EQ(options.read_ahead_kib, 4096U);
+  EXPECT_EQ(options.threads, 1024U);
+  EXPECT_TRUE(warnings.empty());
+  ASSERT_TRUE(ParseOptionList("write_timeout_ms=5m,kernel_read_ahead_kib=2k,cache=2000000", options, warn).ok());
+  EXPECT_EQ(options.write_timeout_ms, 5 << 20);
+  EXPECT_EQ(options.read_ahead_kib, 2048U);
+  EXPECT_EQ(options.cache_bytes, 2'000'000U);
+  EXPECT_EQ(warnings.size(), 3U);
+}
+
 TEST(MountOptionsTest, UnknownAndMalformedOptionsAreErrors) {
   for (const char* bad : {"alow_other", "subdir=relative", "threads=", "threads=2", "threads=x",
                           "dirty_limit=1", "dirty_limit=99999999999999999999", "names=maybe", "foo=bar",

@@ -9,6 +9,7 @@
 #include <cstdlib>
 #include <cstring>
 #include <iterator>
+#include <nlohmann/json.hpp>
 #include <optional>
 #include <span>
 #include <string>
@@ -18,11 +19,13 @@
 #include "chunkserver/store/record.h"
 #include "cli/core/config.h"
 #include "cli/core/format.h"
+#include "cli/core/json_file.h"
 #include "cli/core/policy_text.h"
 #include "cli/files/location.h"
 #include "common/checksum.h"
 #include "common/net/address.h"
 #include "common/net/control_connection.h"
+#include "common/quantity.h"
 #include "common/wire/frame.h"
 #include "common/wire/local_reads.h"
 #include "common/wire/messages.h"
@@ -98,6 +101,16 @@ std::optional<Bytes> Text(Bytes input) {
   return std::nullopt;
 }
 
+template <auto parse, auto format>
+std::optional<Bytes> Quantity(Bytes input) {
+  const auto value = parse(ToText(input), {.warn = [](const std::string&) {}});
+  if (!value.ok()) return std::nullopt;
+  return FromText(format(*value));
+}
+
+auto ParseConfigFile(const std::string& text) { return cli::ParseClientConfig(DecodeText(text), "file").masters; }
+auto ParseJsonFile(const std::string& text) { return cli::ParseJsonLike(text, R"({"a": 1, "b": [{"c": ""}]})"); }
+Status ParseMountOptions(const std::string& text, fuse::MountOptions& options) { return fuse::ParseOptionList(text, options); }
 auto ParsePolicy(const std::string& text) { return cli::ParsePolicy(text, {}); }
 auto ParseAddress(const std::string& text) { return net::ParseHostPort(text, 9400); }
 auto ParseMode(const std::string& text) { return cli::ParseMode(text, 0644, false, 022); }
@@ -112,7 +125,7 @@ std::optional<Bytes> ControlEnd(Bytes input) {
 template <auto parse>
 Result<fuse::MountOptions> MountArgument(const std::string& text) {
   fuse::MountOptions options;
-  if (text.find("map=") != std::string::npos && text.find('/') != std::string::npos) return options;  // would read files of this machine
+  if (AsciiLower(text).find("map") != std::string::npos && text.find('/') != std::string::npos) return options;  // would read files of this machine
   CAIRN_RETURN_IF_ERROR(parse(text, options));
   return options;
 }
@@ -143,8 +156,8 @@ constexpr Decoder kDecoders[] = {
     IndexExtent,
     Text<&ParsePolicy>,
     Text<&ParseAddress>,
-    Text<&cli::ParseDuration>,
-    Text<&cli::ParseBytes>,
+    Quantity<&ParseMilliseconds, &ExactDuration>,
+    Quantity<&ParseSize, &ExactSize>,
     Text<&ParseMode>,
     Text<&cli::ParseOwnership>,
     Message<&wire::DecodeLocalReply>,
@@ -152,7 +165,7 @@ constexpr Decoder kDecoders[] = {
     Message<&wire::DecodeLocalMapRequest>,
     Message<&wire::DecodeLocalMapReply>,
     Text<&MountArgument<&fuse::ParseSource>>,
-    Text<&MountArgument<&fuse::ParseOptionList>>,
+    Text<&MountArgument<&ParseMountOptions>>,
     Text<&ParseLocation>,
     Text<&cli::ParseMasters>,
     ControlEnd,
@@ -161,6 +174,9 @@ constexpr Decoder kDecoders[] = {
     Message<&wire::DecodeExpectRequest>,
     Message<&wire::DecodeMutateRelayedRequest>,
     Text<&ParseThreadState>,
+    Quantity<&ParseRate, &ExactRate>,
+    Text<&ParseConfigFile>,
+    Text<&ParseJsonFile>,
 };
 
 void Try(std::span<const std::byte> input) {

@@ -74,15 +74,3 @@ export function noteServerNames(servers) {
   for (const server of servers) if (server.name) names.set(Number(server.server), server.name);
 }
 export const serverName = (id) => (names.has(Number(id)) ? `${names.get(Number(id))} (cs${id})` : `cs${id}`);
-
-// "64MiB", "1.5 GiB", "1000" -> bytes; NaN when it is no size.
-export function parseBytes(text) {
-  const match = /^\s*([0-9]+(?:\.[0-9]+)?)\s*([KMGTPE]?)(i?B)?\s*$/i.exec(text);
-  if (!match) return NaN;
-  return Math.round(Number(match[1]) * 1024 ** " KMGTPE".indexOf(match[2].toUpperCase() || " "));
-}
-// "90s", "30m", "2h", "1d" -> seconds.
-export function parseDuration(text) {
-  const match = /^\s*([0-9]+(?:\.[0-9]+)?)\s*([smhd])\s*$/i.exec(text);
-  return match ? Math.round(Number(match[1]) * { s: 1, m: 60, h: 3600, d: 86400 }[match[2].toLowerCase()]) : NaN;
-}

@@ -1,5 +1,5 @@
 // How evenly full the servers are: the state of balancing, a plan before anything moves, and its controls.
-import { post } from "../js/api.js";
+import { get, post } from "../js/api.js";
 import { confirmChange, toast } from "../js/dialogs.js";
 import { h } from "../js/dom.js";
 import * as f from "../js/format.js";
@@ -7,23 +7,29 @@ import { bar, card, empty, facts, flushCard, head, serverLink, table, tag } from
 
 const state = { threshold: "1", rate: "", plan: null, problem: "" };
 
-function tuning() {
+async function parseRate(rate) {
+  const { value, warning } = await get("parse", { rate });
+  if (warning) toast(warning);
+  return value;
+}
+
+async function tuning() {
   const request = { threshold_percent: Number(state.threshold) };
   if (!(request.threshold_percent >= 0 && request.threshold_percent <= 100)) throw new Error("The threshold is 0 to 100 percent");
-  if (state.rate.trim()) {
-    const rate = f.parseBytes(state.rate);
-    if (!(rate >= 0)) throw new Error("A rate is a size per second, for example 64MiB");
-    request.bytes_per_second = String(rate);
-  }
+  if (state.rate.trim()) request.bytes_per_second = await parseRate(state.rate);
   return request;
 }
 
 // As people write it, if that says it exactly.
-const rateText = (value) => (f.parseBytes(f.bytes(value)) === f.n(value) ? f.bytes(value) : String(value));
+function rateText(value) {
+  let amount = f.n(value);
+  while (amount >= 1024) amount /= 1024;
+  return Number.isInteger(amount) ? f.bytes(value) : `${value} B`;
+}
 
 async function preview(render) {
   try {
-    state.plan = (await post("rebalance", { action: "REBALANCE_PLAN", ...tuning() })).plan;
+    state.plan = (await post("rebalance", { action: "REBALANCE_PLAN", ...await tuning() })).plan;
     state.problem = "";
   } catch (error) {
     state.problem = error.message;
@@ -54,9 +60,9 @@ function change(title, text, request, label, refresh, outcome) {
   });
 }
 
-function applyPlan(refresh) {
+async function applyPlan(refresh) {
   let request;
-  try { request = tuning(); } catch (error) { return toast(error.message); }
+  try { request = await tuning(); } catch (error) { return toast(error.message); }
   confirmChange({
     title: "Balance the servers",
     text: "What is applied is the goal; the moves are found from what is there then. A copy is removed only after the new one is verified and recorded.",
@@ -86,9 +92,8 @@ function settings(balance, refresh) {
         `Balance by itself when the spread exceeds ${balance.automatic_threshold_percent} %`),
     ],
     apply: async (its) => {
-      const rate = f.parseBytes(its.rate);
-      if (!(rate >= 0)) throw new Error("A rate is a size per second, for example 64MiB");
-      await post("rebalance", { action: "REBALANCE_SET", bytes_per_second: String(rate), window: its.window.trim(), automatic: its.automatic });
+      const rate = await parseRate(its.rate);
+      await post("rebalance", { action: "REBALANCE_SET", bytes_per_second: rate, window: its.window.trim(), automatic: its.automatic });
       refresh();
       return "Saved.";
     },

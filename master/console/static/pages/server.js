@@ -21,11 +21,18 @@ const kActions = {
   SERVER_REMOVE: { verb: "Remove", text: "For good: it is refused when it comes back, and forgotten.", preview: true, danger: true },
 };
 
+// A duration that draws a warning is refused: the dialog is still open, so it can be spelled out.
+async function parseSeconds(text) {
+  const { value, warning } = await get("parse", { duration: text.toLowerCase() });
+  if (warning) throw new Error(warning);
+  return value;
+}
+
 function change(id, action, refresh) {
   const { verb, text, preview, danger } = kActions[action];
-  const body = (its, more) => ({
+  const body = async (its, more) => ({
     server: id, action, reason: its.reason || "", force: Boolean(its.force) && !more.preview,
-    seconds: action === "SERVER_MAINTENANCE" ? String(f.parseDuration(its.duration) || 0) : "0", ...more,
+    seconds: action === "SERVER_MAINTENANCE" ? await parseSeconds(its.duration) : "0", ...more,
   });
   confirmChange({
     title: `${verb} ${f.serverName(id)}`, text, danger, label: verb.split(" ")[0] === "Maintenance" ? "Begin maintenance" : verb,
@@ -35,12 +42,12 @@ function change(id, action, refresh) {
       its.refused && force(its, again),
     ],
     preview: preview && (async (its) => {
-      const answer = await post("server", body(its, { preview: true }));
+      const answer = await post("server", await body(its, { preview: true }));
       its.refused = answer.refusals.length > 0;
       return { content: impactView(answer.impact, answer.refusals, action), refused: its.refused };
     }),
     apply: async (its) => {
-      const answer = await post("server", body(its, { preview: false }));
+      const answer = await post("server", await body(its, { preview: false }));
       refresh();
       return answer.outcome || "Done.";
     },
