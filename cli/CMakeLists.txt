@@ -1,7 +1,7 @@
 # What commands share: context, formats, finding the cluster.
 cairn_library(cairn_cli_local
   SOURCES core/config.cc core/config_text.cc core/context.cc core/format.cc core/json_file.cc core/parse.cc core/policy_text.cc
-          local/cluster.cc local/down.cc core/layout.cc local/mount_exit.cc local/mount_status.cc core/process.cc local/status.cc local/up.cc
+          local/cluster.cc local/down.cc core/layout.cc local/mount_exit.cc local/mount_status.cc core/process.cc core/signals.cc local/status.cc local/up.cc
           admin/admin_client.cc admin/status_text.cc admin/status_check.cc
   DEPS cairn_admin_token cairn_client_base cairn_daemon cairn_mountpoint cairn_grpc cairn_net fmt::fmt)
 
@@ -10,8 +10,10 @@ cairn_library(cairn_cli
   SOURCES core/app.cc local/commands.cc
           admin/chunk_commands.cc admin/disk_commands.cc admin/event_commands.cc admin/fsck_command.cc admin/lock_commands.cc admin/master_commands.cc admin/insight_commands.cc admin/policy_commands.cc
           admin/last_removal.cc admin/measured_failures.cc admin/policy_plan.cc admin/rebalance_commands.cc admin/server_commands.cc admin/target.cc admin/trash_commands.cc
-          files/attributes.cc files/change.cc files/glob.cc files/list.cc files/location.cc files/location_text.cc files/walk.cc
+          files/attributes.cc files/change.cc files/glob.cc files/job_control.cc files/list.cc files/location.cc files/location_text.cc files/walk.cc
           copy/cluster_tree.cc copy/commands.cc copy/copier.cc copy/local_tree.cc copy/progress.cc copy/verify.cc
+          copy/batch.cc copy/content.cc copy/destination.cc copy/exclude.cc copy/file_copier.cc copy/interruption.cc
+          copy/metadata.cc copy/operands.cc copy/reporter.cc copy/staged_file.cc copy/streams.cc copy/throttle.cc
           admin/evict_command.cc admin/policy_preview.cc
           admin/loss_commands.cc admin/metadata_commands.cc admin/quarantine_commands.cc
   DEPS cairn_cli_local cairn_command_pages OpenSSL::Crypto nlohmann_json::nlohmann_json)

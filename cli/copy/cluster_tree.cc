@@ -1,7 +1,9 @@
 // A cluster as one side of a copy.
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <chrono>
+#include <cstdio>
 #include <future>
 
 #include "cli/copy/tree.h"
@@ -17,23 +19,45 @@ using client::Handle;
 
 class ClusterReader final : public Reader {
  public:
-  ClusterReader(Client* client, Handle handle, std::string path)
-      : client_(client), handle_(handle), path_(std::move(path)) {}
+  ClusterReader(Client* client, Handle handle, client::Caller caller, InodeId inode, std::string path)
+      : client_(client), handle_(handle), caller_(std::move(caller)), inode_(inode), path_(std::move(path)) {}
   ~ClusterReader() override { (void)client_->Close(handle_); }
   Result<size_t> Read(uint64_t offset, std::span<std::byte> buffer) override {
     auto got = client_->Read(handle_, offset, buffer);
     if (!got.ok()) return got.status().WithContext("read " + path_);
     return got;
   }
-  // Holes read as zeros and are found again by the copy.
-  Result<uint64_t> NextData(uint64_t offset) override { return offset; }
+  Result<uint64_t> NextData(uint64_t offset) override {
+    if (offset >= data_begin_ && offset < data_end_) return offset;
+    const auto data = client_->Seek(handle_, offset, /*data=*/true);
+    if (!data.ok()) return data.status().WithContext("read " + path_);
+    if (!*data) {
+      CAIRN_ASSIGN_OR_RETURN(const Attributes attr, Stat());
+      return attr.size;
+    }
+    if (**data == offset) {  // asked in vain: spare the rest of this extent the round trips
+      const auto hole = client_->Seek(handle_, offset, /*data=*/false);
+      if (!hole.ok()) return hole.status().WithContext("read " + path_);
+      data_begin_ = offset;
+      data_end_ = hole->value_or(offset);
+    }
+    return **data;
+  }
+  Result<Attributes> Stat() override {
+    const auto entry = client_->GetAttr(caller_, inode_);
+    if (!entry.ok()) return entry.status().WithContext(path_);
+    return entry->attr;
+  }
   Client* client() const { return client_; }
   Handle handle() const { return handle_; }
 
  private:
   Client* const client_;
   const Handle handle_;
+  const client::Caller caller_;
+  const InodeId inode_;
   const std::string path_;
+  uint64_t data_begin_ = 0, data_end_ = 0;  // known to hold no hole
 };
 
 // Whoever was killed while it copied keeps its locks until its session ends.
@@ -91,6 +115,18 @@ class ClusterWriter final : public Writer {
     set.by_handle = handle_;  // the mode may forbid to write by now
     return client_->SetAttr(caller_, inode_, set).status().WithContext("truncate " + path_);
   }
+  Status Clear() override {
+    CAIRN_ASSIGN_OR_RETURN(const Entry entry, client_->GetAttr(caller_, inode_));
+    const bool capable = client_->GetXattr(caller_, inode_, client::kCapability).ok();
+    if (caller_.uid == 0) {  // root keeps the set-id bits
+      if (capable) CAIRN_RETURN_IF_ERROR(client_->RemoveXattr(caller_, inode_, client::kCapability).WithContext(path_));
+    } else if (capable || (entry.attr.mode & (S_ISUID | S_ISGID)) != 0) {
+      client::SetAttributes change;
+      change.kill_priv = true;
+      CAIRN_RETURN_IF_ERROR(client_->SetAttr(caller_, inode_, change).status().WithContext(path_));
+    }
+    return SetSize(0);
+  }
   Status Close() override {
     if (locked_ == Locked::kYes) return client_->Flush(handle_).WithContext("close " + path_);  // the lock goes with the handle
     const Status status = client_->Close(handle_).WithContext("close " + path_);
@@ -110,7 +146,9 @@ class ClusterWriter final : public Writer {
 class ClusterTree final : public Tree {
  public:
   explicit ClusterTree(Client* client)
-      : client_(client), caller_(CurrentCaller()), device_(DeviceOfCluster(client->Stats().cluster_id)) {}
+      : client_(client), caller_(CurrentCaller()), device_(DeviceOfCluster(client->Stats().cluster_id)) {
+    caller_.umask = ProcessUmask();
+  }
 
   Result<Info> Stat(const std::string& path, bool follow) override {
     CAIRN_ASSIGN_OR_RETURN(const Entry entry, Resolve(path, follow));
@@ -120,10 +158,13 @@ class ClusterTree final : public Tree {
   Status ForEach(const std::string& directory,
                  const std::function<Status(const std::string&, const Info&)>& visit) override {
     CAIRN_ASSIGN_OR_RETURN(const Entry entry, Resolve(directory, true));
-    return ForEachEntry(*client_, caller_, entry.attr.inode, [&](const client::DirectoryEntry& item) {
+    const Status searchable = client_->Access(caller_, entry.attr.inode, X_OK);
+    const Status status = ForEachEntry(*client_, caller_, entry.attr.inode, [&](const client::DirectoryEntry& item) -> Status {
+      CAIRN_RETURN_IF_ERROR(searchable);
       if (!item.entry) return Status::Ok();
       return visit(item.name, Info{item.entry->attr, device_});
     });
+    return status.WithContext(Name(directory));
   }
 
   Result<std::string> ReadLink(const std::string& path) override {
@@ -135,16 +176,37 @@ class ClusterTree final : public Tree {
     CAIRN_ASSIGN_OR_RETURN(const Entry entry, Resolve(path, true));
     auto handle = client_->Open(caller_, entry.attr.inode, {.read = true});
     if (!handle.ok()) return handle.status().WithContext(Name(path));
-    return std::unique_ptr<Reader>(std::make_unique<ClusterReader>(client_, *handle, Name(path)));
+    return std::unique_ptr<Reader>(std::make_unique<ClusterReader>(client_, *handle, caller_, entry.attr.inode, Name(path)));
   }
 
-  Result<std::unique_ptr<Writer>> Create(const std::string& path, uint32_t mode, CreateAs how) override {
+  Result<std::unique_ptr<Writer>> Create(const std::string& path, uint32_t mode) override {
     CAIRN_ASSIGN_OR_RETURN(const auto parent, Parent(path));
-    auto created = client_->Create(caller_, parent.parent, parent.name, {.mode = mode, .exclusive = how == CreateAs::kNew}, kWriteOnly);
+    auto created = client_->Create(caller_, parent.parent, parent.name, {.mode = mode, .exclusive = true}, kWriteOnly);
     if (!created.ok()) return created.status().WithContext("create " + Name(path));
     return std::unique_ptr<Writer>(
         std::make_unique<ClusterWriter>(client_, *created, caller_, Name(path), ClusterWriter::Locked::kNo));
   }
+
+  Result<std::unique_ptr<Writer>> OpenForWriting(const std::string& path) override {
+    CAIRN_ASSIGN_OR_RETURN(const Entry entry, Resolve(path, true));
+    const auto handle = client_->Open(caller_, entry.attr.inode, kWriteOnly);
+    if (!handle.ok()) return handle.status().WithContext("open " + Name(path));
+    return std::unique_ptr<Writer>(std::make_unique<ClusterWriter>(client_, client::Created{entry, *handle}, caller_,
+                                                                   Name(path), ClusterWriter::Locked::kNo));
+  }
+
+  Status CheckWritable(const std::string& path) override {
+    CAIRN_ASSIGN_OR_RETURN(const Entry entry, Resolve(path, true));
+    return client_->Access(caller_, entry.attr.inode, W_OK).WithContext(Name(path));
+  }
+
+  Result<uint64_t> FreeBytes(const std::string& path) override {
+    CAIRN_ASSIGN_OR_RETURN(const Entry entry, Resolve(path, true));
+    CAIRN_ASSIGN_OR_RETURN(const client::SpaceUsage usage, client_->StatFs(entry.attr.inode));
+    return usage.available_bytes;
+  }
+
+  bool IsCluster() const override { return true; }
 
   Result<std::unique_ptr<Writer>> OpenPart(const std::string& path, uint32_t mode, const std::set<uint32_t>& owners) override {
     CAIRN_ASSIGN_OR_RETURN(const auto where, Parent(path));
@@ -182,10 +244,11 @@ class ClusterTree final : public Tree {
     return client_->SyncEverything();
   }
 
-  Status Rename(const std::string& from, const std::string& to) override {
+  Status Rename(const std::string& from, const std::string& to, IfExists if_exists) override {
     CAIRN_ASSIGN_OR_RETURN(const auto source, Parent(from));
     CAIRN_ASSIGN_OR_RETURN(const auto target, Parent(to));
-    return client_->Rename(caller_, source.parent, source.name, target.parent, target.name, 0)
+    return client_->Rename(caller_, source.parent, source.name, target.parent, target.name,
+                           if_exists == IfExists::kFail ? RENAME_NOREPLACE : 0)
         .WithContext("rename to " + Name(to));
   }
   Status Remove(const std::string& path) override {
@@ -218,38 +281,20 @@ class ClusterTree final : public Tree {
         .WithContext("mknod " + Name(path));
   }
 
-  Status SetMetadata(const std::string& path, const Info& info, const Preserve& what) override {
+  Status SetAttributes(const std::string& path, const client::SetAttributes& change) override {
     CAIRN_ASSIGN_OR_RETURN(const Entry entry, Resolve(path, false));
-    bool owner_set = !what.owner || (entry.attr.uid == info.attr.uid && entry.attr.gid == info.attr.gid);
-    if (!owner_set) {
-      client::SetAttributes owner;
-      owner.uid = info.attr.uid;
-      owner.gid = info.attr.gid;
-      const Status status = client_->SetAttr(caller_, entry.attr.inode, owner).status();
-      owner_set = status.ok();
-      if (!status.ok() && status.code() != StatusCode::kNotPermitted)
-        return status.WithContext("chown " + Name(path));
-    }
-    client::SetAttributes rest;
-    if (what.mode && info.attr.type != FileType::kSymlink)
-      rest.mode = owner_set ? info.attr.mode : info.attr.mode & ~06000u;
-    if (what.times) {
-      rest.atime = info.attr.atime;
-      rest.mtime = info.attr.mtime;
-    }
-    if (!rest.mode && !rest.atime) return Status::Ok();
-    return client_->SetAttr(caller_, entry.attr.inode, rest)
-        .status()
-        .WithContext("set attributes of " + Name(path));
+    return client_->SetAttr(caller_, entry.attr.inode, change).status().WithContext("set attributes of " + Name(path));
   }
 
-  Result<std::vector<std::pair<std::string, std::string>>> Xattrs(const std::string& path, bool follow) override {
+  Result<XattrMap> Xattrs(const std::string& path, bool follow) override {
     CAIRN_ASSIGN_OR_RETURN(const Entry entry, Resolve(path, follow));
     CAIRN_ASSIGN_OR_RETURN(const auto names, client_->ListXattr(caller_, entry.attr.inode));
-    std::vector<std::pair<std::string, std::string>> all;
+    XattrMap all;
     for (const std::string& name : names) {
       auto value = client_->GetXattr(caller_, entry.attr.inode, name);
-      if (value.ok()) all.emplace_back(name, *value);
+      if (value.code() == StatusCode::kNoAttribute || IsRefusal(value.status())) continue;
+      if (!value.ok()) return value.status().WithContext(Name(path));
+      all.emplace(name, *value);
     }
     return all;
   }
@@ -275,7 +320,7 @@ class ClusterTree final : public Tree {
   }
 
   Client* const client_;
-  const client::Caller caller_;
+  client::Caller caller_;  // constant after construction
   const uint64_t device_;
 };
 

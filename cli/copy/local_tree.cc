@@ -3,14 +3,20 @@
 #include <fcntl.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/sysmacros.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
 #include <cerrno>
+#include <chrono>
+#include <cstdio>
 #include <map>
 #include <mutex>
+#include <thread>
 
+#include "cli/copy/interruption.h"
+#include "cli/copy/streams.h"
 #include "cli/copy/tree.h"
 #include "cli/local/up.h"
 
@@ -18,6 +24,31 @@ namespace cairn::cli {
 namespace {
 
 using client::FileType;
+
+// With the codes that a copy acts on.
+Status LocalError(int error, const std::string& what) {
+  Status status = ErrnoStatus(error, what);
+  switch (error) {
+    case ELOOP:
+      return {StatusCode::kLoop, status.message()};
+    case EROFS:
+      return {StatusCode::kReadOnly, status.message()};
+    case ENOTSUP:
+    case EINVAL:   // an owner outside this user namespace
+    case ETXTBSY:  // writing to a running program
+    case EBUSY:    // renaming over a bind mount
+    case ENXIO:    // opening a socket
+      return {StatusCode::kNotSupported, status.message()};
+    default:
+      return status;
+  }
+}
+
+// A blocking call on a pipe could not be interrupted.
+int NonBlockingIfPipe(const std::string& path) {
+  struct stat info {};
+  return stat(path.c_str(), &info) == 0 && S_ISFIFO(info.st_mode) ? O_NONBLOCK : 0;
+}
 
 FileType TypeOf(mode_t mode) {
   switch (mode & S_IFMT) {
@@ -82,7 +113,8 @@ class LocalReader final : public Reader {
       const ssize_t n =
           pread(fd_, buffer.data() + done, buffer.size() - done, static_cast<off_t>(offset + done));
       if (n < 0 && errno == EINTR) continue;
-      if (n < 0) return ErrnoStatus(errno, "read " + path_);
+      if (n < 0 && errno == ESPIPE) return ReadStream(fd_, buffer, path_);
+      if (n < 0) return LocalError(errno, "read " + path_);
       if (n == 0) break;
       done += static_cast<size_t>(n);
     }
@@ -93,8 +125,13 @@ class LocalReader final : public Reader {
     if (at >= 0) return static_cast<uint64_t>(at);
     if (errno != ENXIO) return offset;  // the file system cannot tell
     struct stat info {};
-    if (fstat(fd_, &info) != 0) return ErrnoStatus(errno, "stat " + path_);
+    if (fstat(fd_, &info) != 0) return LocalError(errno, "stat " + path_);
     return static_cast<uint64_t>(info.st_size);
+  }
+  Result<client::Attributes> Stat() override {
+    struct stat info {};
+    if (fstat(fd_, &info) != 0) return LocalError(errno, "stat " + path_);
+    return FromStat(info).attr;
   }
 
  private:
@@ -111,10 +148,10 @@ class LocalWriter final : public Writer {
   }
   Status Write(uint64_t offset, std::span<const std::byte> data) override {
     while (!data.empty()) {
-      ssize_t n = pwrite(fd_, data.data(), data.size(), static_cast<off_t>(offset));
-      if (n < 0 && errno == ESPIPE) n = write(fd_, data.data(), data.size());  // a pipe or terminal
+      const ssize_t n = pwrite(fd_, data.data(), data.size(), static_cast<off_t>(offset));
+      if (n < 0 && errno == ESPIPE) return WriteStream(fd_, data, path_);
       if (n < 0 && errno == EINTR) continue;
-      if (n < 0) return ErrnoStatus(errno, "write " + path_);
+      if (n < 0) return LocalError(errno, "write " + path_);
       data = data.subspan(static_cast<size_t>(n));
       offset += static_cast<uint64_t>(n);
     }
@@ -124,16 +161,16 @@ class LocalWriter final : public Writer {
     if (ftruncate(fd_, static_cast<off_t>(size)) == 0) return Status::Ok();
     struct stat info {};
     if (fstat(fd_, &info) == 0 && !S_ISREG(info.st_mode)) return Status::Ok();
-    return ErrnoStatus(errno, "truncate " + path_);
+    return LocalError(errno, "truncate " + path_);
   }
   Status Close() override {
     if (locked_ == Locked::kYes) {  // stays with the descriptor; what is closed here tells whether everything was written
       const int copy = dup(fd_);
-      return copy >= 0 && close(copy) == 0 ? Status::Ok() : ErrnoStatus(errno, "close " + path_);
+      return copy >= 0 && close(copy) == 0 ? Status::Ok() : LocalError(errno, "close " + path_);
     }
     const int result = close(fd_);
     fd_ = -1;
-    return result == 0 ? Status::Ok() : ErrnoStatus(errno, "close " + path_);
+    return result == 0 ? Status::Ok() : LocalError(errno, "close " + path_);
   }
 
  private:
@@ -161,14 +198,14 @@ Result<std::unique_ptr<Writer>> OpenPartAt(const std::string& path, uint32_t mod
       errno = error;
       if (fd < 0 && errno == ENOENT) continue;
     }
-    if (fd < 0) return ErrnoStatus(errno, "create " + path);
+    if (fd < 0) return LocalError(errno, "create " + path);
     auto writer = std::make_unique<LocalWriter>(fd, path, LocalWriter::Locked::kYes);
     if (flock(fd, LOCK_EX | LOCK_NB) != 0) {
       if (errno == EWOULDBLOCK) return Status(StatusCode::kBusy, path + ": another copy writes to it");
-      return ErrnoStatus(errno, "lock " + path);
+      return LocalError(errno, "lock " + path);
     }
     struct stat opened {}, named {};
-    if (fstat(fd, &opened) != 0) return ErrnoStatus(errno, "stat " + path);
+    if (fstat(fd, &opened) != 0) return LocalError(errno, "stat " + path);
     // The copy that had it may just have given it its final name.
     if (lstat(path.c_str(), &named) != 0 || named.st_dev != opened.st_dev || named.st_ino != opened.st_ino) continue;
     if (!is_new) CAIRN_RETURN_IF_ERROR(CheckPart(FromStat(opened).attr, owners, path));
@@ -182,7 +219,7 @@ class LocalTree final : public Tree {
     struct stat info {};
     if ((follow ? stat(path.c_str(), &info) : lstat(path.c_str(), &info)) != 0) {
       if (errno == ENOTDIR) return Status(StatusCode::kNotDirectory, path + ": Not a directory");
-      return ErrnoStatus(errno, path);
+      return LocalError(errno, path);
     }
     Info result = FromStat(info);
     result.device = DeviceOf(info.st_dev);
@@ -192,13 +229,13 @@ class LocalTree final : public Tree {
   Status ForEach(const std::string& directory,
                  const std::function<Status(const std::string&, const Info&)>& visit) override {
     DIR* handle = opendir(directory.c_str());
-    if (handle == nullptr) return ErrnoStatus(errno, "open " + directory);
+    if (handle == nullptr) return LocalError(errno, "open " + directory);
     Status status;
     for (;;) {
       errno = 0;
       const dirent* entry = readdir(handle);
       if (entry == nullptr) {
-        if (errno != 0) status = ErrnoStatus(errno, "read " + directory);
+        if (errno != 0) status = LocalError(errno, "read " + directory);
         break;
       }
       const std::string name = entry->d_name;
@@ -215,22 +252,46 @@ class LocalTree final : public Tree {
   Result<std::string> ReadLink(const std::string& path) override {
     std::string target(4096, '\0');
     const ssize_t n = readlink(path.c_str(), target.data(), target.size());
-    if (n < 0) return ErrnoStatus(errno, "readlink " + path);
+    if (n < 0) return LocalError(errno, "readlink " + path);
     target.resize(static_cast<size_t>(n));
     return target;
   }
 
   Result<std::unique_ptr<Reader>> Open(const std::string& path) override {
-    const int fd = open(path.c_str(), O_RDONLY | O_CLOEXEC);
-    if (fd < 0) return ErrnoStatus(errno, "open " + path);
+    const int fd = open(path.c_str(), O_RDONLY | O_CLOEXEC | NonBlockingIfPipe(path));
+    if (fd < 0) return LocalError(errno, "open " + path);
     return std::unique_ptr<Reader>(std::make_unique<LocalReader>(fd, path));
   }
 
-  Result<std::unique_ptr<Writer>> Create(const std::string& path, uint32_t mode, CreateAs how) override {
-    const int fd = open(path.c_str(), O_CREAT | O_WRONLY | O_CLOEXEC | (how == CreateAs::kNew ? O_EXCL : 0), mode);
-    if (fd < 0) return ErrnoStatus(errno, "create " + path);
+  Result<std::unique_ptr<Writer>> Create(const std::string& path, uint32_t mode) override {
+    const int fd = open(path.c_str(), O_CREAT | O_WRONLY | O_CLOEXEC | O_EXCL, mode);
+    if (fd < 0) return LocalError(errno, "create " + path);
     return std::unique_ptr<Writer>(std::make_unique<LocalWriter>(fd, path, LocalWriter::Locked::kNo));
   }
+
+  Result<std::unique_ptr<Writer>> OpenForWriting(const std::string& path) override {
+    for (;;) {
+      const int non_blocking = NonBlockingIfPipe(path);
+      const int fd = open(path.c_str(), O_WRONLY | O_CLOEXEC | non_blocking);
+      if (fd >= 0) return std::unique_ptr<Writer>(std::make_unique<LocalWriter>(fd, path, LocalWriter::Locked::kNo));
+      if (errno != ENXIO || non_blocking == 0) return LocalError(errno, "open " + path);
+      CAIRN_RETURN_IF_ERROR(CheckInterrupted());
+      std::this_thread::sleep_for(std::chrono::milliseconds(10));  // the pipe has no reader yet
+    }
+  }
+
+  Status CheckWritable(const std::string& path) override {
+    return faccessat(AT_FDCWD, path.c_str(), W_OK, AT_EACCESS) == 0 ? Status::Ok() : LocalError(errno, path);
+  }
+
+  Result<uint64_t> FreeBytes(const std::string& path) override {
+    struct statvfs space {};
+    if (statvfs(path.c_str(), &space) != 0) return LocalError(errno, path);
+    if (space.f_blocks == 0) return LocalError(ENOTSUP, "free space of " + path);
+    return uint64_t{geteuid() == 0 ? space.f_bfree : space.f_bavail} * space.f_frsize;
+  }
+
+  bool IsCluster() const override { return false; }
 
   Result<std::unique_ptr<Writer>> OpenPart(const std::string& path, uint32_t mode, const std::set<uint32_t>& owners) override {
     return OpenPartAt(path, mode, owners);
@@ -244,61 +305,57 @@ class LocalTree final : public Tree {
       fd = open(slash == std::string::npos ? "." : path.substr(0, slash + 1).c_str(), kFlags);
     }
     if (fd < 0 && errno == EACCES) return Status::Ok();  // one may write there, not read
-    if (fd < 0) return ErrnoStatus(errno, "open the directory of " + path);
+    if (fd < 0) return LocalError(errno, "open the directory of " + path);
     const int error = syncfs(fd) == 0 ? 0 : errno;
     close(fd);
-    return error == 0 ? Status::Ok() : ErrnoStatus(error, "write " + path + " to disk");
+    return error == 0 ? Status::Ok() : LocalError(error, "write " + path + " to disk");
   }
 
-  Status Rename(const std::string& from, const std::string& to) override {
+  Status Rename(const std::string& from, const std::string& to, IfExists if_exists) override {
+    if (if_exists == IfExists::kFail) {
+      if (renameat2(AT_FDCWD, from.c_str(), AT_FDCWD, to.c_str(), RENAME_NOREPLACE) == 0) return Status::Ok();
+      if (Stat(to, false).ok()) return LocalError(EEXIST, to);  // also where the flag is not supported
+    }
     return rename(from.c_str(), to.c_str()) == 0 ? Status::Ok()
-                                                 : ErrnoStatus(errno, "rename " + from + " to " + to);
+                                                 : LocalError(errno, "rename " + from + " to " + to);
   }
   Status Remove(const std::string& path) override {
-    return unlink(path.c_str()) == 0 ? Status::Ok() : ErrnoStatus(errno, "remove " + path);
+    return unlink(path.c_str()) == 0 ? Status::Ok() : LocalError(errno, "remove " + path);
   }
   Status MakeDirectory(const std::string& path, uint32_t mode) override {
-    return mkdir(path.c_str(), mode) == 0 ? Status::Ok() : ErrnoStatus(errno, "mkdir " + path);
+    return mkdir(path.c_str(), mode) == 0 ? Status::Ok() : LocalError(errno, "mkdir " + path);
   }
   Status MakeSymlink(const std::string& path, const std::string& target) override {
-    return symlink(target.c_str(), path.c_str()) == 0 ? Status::Ok() : ErrnoStatus(errno, "symlink " + path);
+    return symlink(target.c_str(), path.c_str()) == 0 ? Status::Ok() : LocalError(errno, "symlink " + path);
   }
   Status MakeLink(const std::string& existing, const std::string& path) override {
-    return link(existing.c_str(), path.c_str()) == 0 ? Status::Ok() : ErrnoStatus(errno, "link " + path);
+    return link(existing.c_str(), path.c_str()) == 0 ? Status::Ok() : LocalError(errno, "link " + path);
   }
   Status MakeNode(const std::string& path, FileType type, uint32_t mode, uint64_t rdev) override {
     return mknod(path.c_str(), TypeBits(type) | mode, rdev) == 0 ? Status::Ok()
-                                                                 : ErrnoStatus(errno, "mknod " + path);
+                                                                 : LocalError(errno, "mknod " + path);
   }
 
-  Status SetMetadata(const std::string& path, const Info& info, const Preserve& what) override {
-    const bool is_link = info.attr.type == FileType::kSymlink;
-    bool owner_set = !what.owner;
-    if (what.owner) {
-      owner_set = lchown(path.c_str(), info.attr.uid, info.attr.gid) == 0;
-      if (!owner_set && errno != EPERM) return ErrnoStatus(errno, "chown " + path);
-    }
-    if (what.mode && !is_link) {
-      // Set-id bits only with the owner that they are meant for.
-      const uint32_t mode = owner_set ? info.attr.mode : info.attr.mode & ~06000u;
-      if (chmod(path.c_str(), mode) != 0) return ErrnoStatus(errno, "chmod " + path);
-    }
-    if (what.times) {
-      const timespec times[2] = {{info.attr.atime.seconds, info.attr.atime.nanos},
-                                 {info.attr.mtime.seconds, info.attr.mtime.nanos}};
+  Status SetAttributes(const std::string& path, const client::SetAttributes& change) override {
+    constexpr uint32_t kUnchanged = UINT32_MAX;
+    if ((change.uid || change.gid) && lchown(path.c_str(), change.uid.value_or(kUnchanged), change.gid.value_or(kUnchanged)) != 0)
+      return LocalError(errno, "chown " + path);
+    if (change.mode && chmod(path.c_str(), *change.mode) != 0) return LocalError(errno, "chmod " + path);
+    if (change.atime && change.mtime) {
+      const timespec times[2] = {{change.atime->seconds, change.atime->nanos}, {change.mtime->seconds, change.mtime->nanos}};
       if (utimensat(AT_FDCWD, path.c_str(), times, AT_SYMLINK_NOFOLLOW) != 0)
-        return ErrnoStatus(errno, "set times of " + path);
+        return LocalError(errno, "set times of " + path);
     }
     return Status::Ok();
   }
 
-  Result<std::vector<std::pair<std::string, std::string>>> Xattrs(const std::string& path, bool follow) override {
-    std::vector<std::pair<std::string, std::string>> all;
+  Result<XattrMap> Xattrs(const std::string& path, bool follow) override {
+    XattrMap all;
     std::string names(65536, '\0');
     const ssize_t n = (follow ? listxattr : llistxattr)(path.c_str(), names.data(), names.size());
     if (n < 0) {
       if (errno == ENOTSUP) return all;
-      return ErrnoStatus(errno, "list extended attributes of " + path);
+      return LocalError(errno, "list extended attributes of " + path);
     }
     for (size_t at = 0; at < static_cast<size_t>(n);) {
       const std::string name = names.c_str() + at;
@@ -307,14 +364,14 @@ class LocalTree final : public Tree {
       const ssize_t size = (follow ? getxattr : lgetxattr)(path.c_str(), name.c_str(), value.data(), value.size());
       if (size < 0) continue;  // gone meanwhile, or not ours to read
       value.resize(static_cast<size_t>(size));
-      all.emplace_back(name, value);
+      all.emplace(name, value);
     }
     return all;
   }
   Status SetXattr(const std::string& path, const std::string& name, const std::string& value) override {
     return lsetxattr(path.c_str(), name.c_str(), value.data(), value.size(), 0) == 0
                ? Status::Ok()
-               : ErrnoStatus(errno, "set extended attribute " + name + " of " + path);
+               : LocalError(errno, "set extended attribute " + name + " of " + path);
   }
   std::string Name(const std::string& path) const override { return path; }
 

@@ -38,6 +38,12 @@ void Progress::Loop() {
   }
 }
 
+void Progress::Interject(const std::function<void()>& print) {
+  const std::lock_guard lock(mu_);
+  if (terminal_ && printed_ && !stop_) out_ << "\r\033[K" << std::flush;
+  print();
+}
+
 void Progress::Finish() {
   {
     std::lock_guard lock(mu_);

@@ -6,6 +6,7 @@
 #include <atomic>
 #include <condition_variable>
 #include <cstdint>
+#include <functional>
 #include <iosfwd>
 #include <mutex>
 #include <string>
@@ -23,6 +24,12 @@ class Progress {
     expected_files_ += files;
     expected_bytes_ += bytes;
   }
+  void ExpectLess(uint64_t files, uint64_t bytes) {
+    expected_files_ -= files;
+    expected_bytes_ -= bytes;
+  }
+  // Runs `print` with the bar erased and while no other thread prints.
+  void Interject(const std::function<void()>& print);
   void ExpectedIsComplete() { complete_ = true; }  // from now on a time left can be told
   void AddBytes(uint64_t bytes) { bytes_ += bytes; }
   void AddFile() { ++files_; }

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <set>
@@ -22,6 +23,17 @@ struct Info {
   uint64_t device = 0;  // with attr.inode: identifies a file, the same through a mount of its cluster
 };
 
+inline bool SameFile(const Info& a, const Info& b) { return a.device == b.device && a.attr.inode == b.attr.inode; }
+
+// The operation is not allowed or not possible on this file, as opposed to having failed.
+inline bool IsRefusal(const Status& status) {
+  const StatusCode code = status.code();
+  return code == StatusCode::kAccessDenied || code == StatusCode::kNotPermitted || code == StatusCode::kNotSupported ||
+         code == StatusCode::kReadOnly || code == StatusCode::kInvalidArgument;
+}
+
+using XattrMap = std::map<std::string, std::string>;
+
 // Info.device of the files of a cluster: no device of this machine has such a number.
 constexpr uint64_t kClusterDevice = 1ull << 63;
 inline uint64_t DeviceOfCluster(const std::string& cluster_id) { return kClusterDevice | std::hash<std::string>()(cluster_id); }
@@ -33,6 +45,8 @@ class Reader {
   virtual Result<size_t> Read(uint64_t offset, std::span<std::byte> buffer) = 0;
   // The first offset at or after `offset` that may hold data; the size when only a hole is left.
   virtual Result<uint64_t> NextData(uint64_t offset) = 0;
+  // Of the open file, as it is now.
+  virtual Result<client::Attributes> Stat() = 0;
 };
 
 class Writer {
@@ -46,24 +60,14 @@ class Writer {
     return std::nullopt;
   }
   virtual Status SetSize(uint64_t size) = 0;
+  // As O_TRUNC, which also takes privileges from a program.
+  virtual Status Clear() { return SetSize(0); }
   // Everything written arrived (for a cluster: on its write quorum). Must be called; destruction without it
   // abandons.
   virtual Status Close() = 0;
 };
 
-// What -p and -a carry over.
-struct Preserve {
-  bool mode = false;
-  bool owner = false;  // silently left when not permitted, as cp(1) does
-  bool times = false;
-  bool xattrs = false;
-};
-
-// What Tree::Create makes of a name.
-enum class CreateAs : uint8_t {
-  kNew,      // it must be free
-  kInPlace,  // what is there is written to, also a device or a pipe
-};
+enum class IfExists : uint8_t { kReplace, kFail };
 
 // Whoever goes on with a part renames it to the copy: nobody else may own it or reach it by another name.
 inline Status CheckPart(const client::Attributes& attr, const std::set<uint32_t>& owners, const std::string& name) {
@@ -80,21 +84,27 @@ class Tree {
                          const std::function<Status(const std::string& name, const Info&)>& visit) = 0;
   virtual Result<std::string> ReadLink(const std::string& path) = 0;
   virtual Result<std::unique_ptr<Reader>> Open(const std::string& path) = 0;
-  virtual Result<std::unique_ptr<Writer>> Create(const std::string& path, uint32_t mode, CreateAs how) = 0;
+  // The name must be free. The umask or a default ACL applies to the mode of everything that is created.
+  virtual Result<std::unique_ptr<Writer>> Create(const std::string& path, uint32_t mode) = 0;
+  // An existing file, device or pipe, which is not truncated.
+  virtual Result<std::unique_ptr<Writer>> OpenForWriting(const std::string& path) = 0;
+  virtual Status CheckWritable(const std::string& path) = 0;
+  virtual Result<uint64_t> FreeBytes(const std::string& path) = 0;
+  virtual bool IsCluster() const = 0;
   // A copy that may have begun earlier: what is there is kept. It belongs to one of `owners` and has no other name (else kNotPermitted),
   // and no other copy gets it until the Writer is destroyed (kBusy). `mode`: when it is new, or forbids to write it.
   virtual Result<std::unique_ptr<Writer>> OpenPart(const std::string& path, uint32_t mode, const std::set<uint32_t>& owners) = 0;
   // Everything copied so far is on disk. (After Close it may be in memory alone, in a cluster in that of a write quorum.)
   virtual Status Sync(const std::string& destination) = 0;
-  virtual Status Rename(const std::string& from, const std::string& to) = 0;
+  virtual Status Rename(const std::string& from, const std::string& to, IfExists if_exists) = 0;
   virtual Status Remove(const std::string& path) = 0;
   virtual Status MakeDirectory(const std::string& path, uint32_t mode) = 0;
   virtual Status MakeSymlink(const std::string& path, const std::string& target) = 0;
   virtual Status MakeLink(const std::string& existing, const std::string& path) = 0;
   virtual Status MakeNode(const std::string& path, client::FileType type, uint32_t mode, uint64_t rdev) = 0;
-  // Owner, mode and times of `info` as `what` asks; not following a symlink at `path`.
-  virtual Status SetMetadata(const std::string& path, const Info& info, const Preserve& what) = 0;
-  virtual Result<std::vector<std::pair<std::string, std::string>>> Xattrs(const std::string& path, bool follow) = 0;
+  // Owner, mode, or both times. A symbolic link is not followed, and must not be given a mode.
+  virtual Status SetAttributes(const std::string& path, const client::SetAttributes& change) = 0;
+  virtual Result<XattrMap> Xattrs(const std::string& path, bool follow) = 0;
   virtual Status SetXattr(const std::string& path, const std::string& name, const std::string& value) = 0;
   // For messages: "cairn:" + path, or the path.
   virtual std::string Name(const std::string& path) const = 0;

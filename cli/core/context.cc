@@ -2,19 +2,9 @@
 
 #include <unistd.h>
 
-#include <atomic>
-#include <csignal>
 #include <iostream>
 
 namespace cairn::cli {
-namespace {
-
-std::atomic<bool> interrupted{false};
-static_assert(std::atomic<bool>::is_always_lock_free, "set from a signal handler");
-
-extern "C" void OnSignal(int) { interrupted.store(true); }
-
-}  // namespace
 
 std::string Describe(const Status& status) {
   std::string text = status.message();
@@ -44,18 +34,6 @@ Status Confirm(Context& context, const std::string& what) {
   std::getline(std::cin, answer);
   if (answer != "yes") return {StatusCode::kCancelled, "not confirmed; nothing was changed"};
   return Status::Ok();
-}
-
-bool Interrupted() { return interrupted.load(); }
-
-void InstallInterruptHandler() {
-  struct sigaction action {};
-  action.sa_handler = OnSignal;
-  // A second signal ends the process at once. No SA_RESTART: blocking reads of standard input return.
-  action.sa_flags = SA_RESETHAND;
-  sigaction(SIGINT, &action, nullptr);
-  sigaction(SIGTERM, &action, nullptr);
-  signal(SIGPIPE, SIG_IGN);
 }
 
 }  // namespace cairn::cli

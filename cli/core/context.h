@@ -55,7 +55,7 @@ void RegisterPolicyCommands(CLI::App& app, Context& context);  // policy
 // Says what will happen and asks for a "yes" at the terminal. kCancelled without it, kInvalidArgument without a terminal.
 Status Confirm(Context& context, const std::string& what);
 
-// True after SIGINT or SIGTERM; commands end at the next opportunity and clean up.
+// True after a signal that would end the process; commands end at the next opportunity and clean up.
 bool Interrupted();
 void InstallInterruptHandler();
 

@@ -4,25 +4,22 @@
 #include <unistd.h>
 
 #include "cli/core/config.h"
+#include "cli/files/job_control.h"
 #include "client/thread_credentials.h"
 
 namespace cairn::cli {
 
-Result<std::unique_ptr<client::Client>> Sessions::Fresh(const Location& location) {
+Result<client::Client*> Sessions::Get(const Location& location) {
+  auto& slot = open_[location.masters];
+  if (slot != nullptr) return slot.get();
   client::ClientOptions options;
   if (location.masters.empty()) {
     CAIRN_ASSIGN_OR_RETURN(options.masters, FindMasters(context_));
   } else {
     CAIRN_ASSIGN_OR_RETURN(options.masters, ParseMasters(location.masters));
   }
-  return context_.connect(options);
-}
-
-Result<client::Client*> Sessions::Get(const Location& location) {
-  auto& slot = open_[location.masters];
-  if (slot == nullptr) {
-    CAIRN_ASSIGN_OR_RETURN(slot, Fresh(location));
-  }
+  CAIRN_ASSIGN_OR_RETURN(auto client, context_.connect(options));
+  slot = UnderJobControl(std::move(client));
   return slot.get();
 }
 

@@ -29,12 +29,10 @@ class Sessions {
   explicit Sessions(Context& context) : context_(context) {}
   // The session with the cluster of `location`, opened at first use.
   Result<client::Client*> Get(const Location& location);
-  // A session of its own, with nothing cached (for --verify).
-  Result<std::unique_ptr<client::Client>> Fresh(const Location& location);
 
  private:
   Context& context_;
-  std::map<std::string, std::unique_ptr<client::Client>> open_;
+  std::map<std::string, std::shared_ptr<client::Client>> open_;
 };
 
 // Who runs this command, with its groups.

@@ -20,9 +20,15 @@ namespace cairn::client {
 
 class Suspender {
  public:
-  Suspender(Session* session, LeaseCache* cache, ShutdownState* shutdown, OpenFileTable* files, LeaseLowering* lowering,
-            LeaseEvictor* evictor, Scheduler* workers)
-      : session_(session), cache_(cache), shutdown_(shutdown), files_(files), lowering_(lowering), evictor_(evictor), workers_(workers) {}
+  Suspender(Session* session, LeaseCache* cache, ShutdownState* shutdown, OpenFileTable* files,
+            LeaseLowering* lowering, LeaseEvictor* evictor, Scheduler* workers)
+      : session_(session),
+        cache_(cache),
+        shutdown_(shutdown),
+        files_(files),
+        lowering_(lowering),
+        evictor_(evictor),
+        workers_(workers) {}
 
   void Suspend();
   void Resume();

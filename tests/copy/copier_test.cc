@@ -43,7 +43,7 @@ class CopierTest : public testing::Test {
     Copier copier(context_, options, *tree_, *tree_, progress);
     copier.Run(P(from), P(to));
     skipped_ = copier.skipped();
-    return copier.copied();
+    return copier.TakeCopied();
   }
   size_t NamesIn(const std::string& directory) const {
     return static_cast<size_t>(std::distance(fs::directory_iterator(P(directory)), fs::directory_iterator()));
@@ -58,9 +58,8 @@ class CopierTest : public testing::Test {
 
 CopyOptions Archive() {
   CopyOptions options;
-  options.recursive = options.keep_hard_links = true;
-  options.follow_links = false;
-  options.preserve = {.mode = true, .owner = true, .times = true, .xattrs = true};
+  options.recursive = true;
+  options.preserve = Preserve::kAll;
   return options;
 }
 
@@ -253,11 +252,13 @@ TEST_F(CopierTest, NoNameIsLinkedToAFileThatWasLeft) {
 TEST_F(CopierTest, NoNameIsLinkedToAFileThatCouldNotBeCopied) {
   Put("src/a", "ours");
   ASSERT_EQ(link(P("src/a").c_str(), P("src/b").c_str()), 0);
-  fs::create_directories(P("dst/a/full"));
-  fs::create_directories(P("dst/b/full"));
-  Copy("src", "dst", Archive());
-  EXPECT_EQ(context_.exit_code, kExitFailure);
-  EXPECT_NE(err_.str().find("which could not be copied"), std::string::npos) << err_.str();
+  for (const std::string blocked : {"a", "b"}) {  // whichever is found first
+    fs::create_directories(P("dst" + blocked + "/" + blocked + "/full"));
+    context_.exit_code = kExitOk;
+    Copy("src", "dst" + blocked, Archive());
+    EXPECT_EQ(context_.exit_code, kExitFailure);
+    EXPECT_EQ(Get("dst" + blocked + (blocked == "a" ? "/b" : "/a")), "ours") << err_.str();
+  }
 }
 
 TEST_F(CopierTest, VerifyFindsAChangedByte) {

@@ -1,0 +1,32 @@
+// Copies and compares the bytes of open files, in time proportional to their data and not to their holes.
+//
+// Thread-safety: no state; each Reader and Writer belongs to the calling thread.
+#pragma once
+
+#include <cstdint>
+
+#include "cli/copy/progress.h"
+#include "cli/copy/throttle.h"
+#include "cli/copy/tree.h"
+
+namespace cairn::cli {
+
+// Either may be null.
+struct Meters {
+  Progress* progress = nullptr;
+  Throttle* throttle = nullptr;
+};
+
+// Copies from `start` to the end into a regular file that is `start` bytes long, leaving holes for zeros.
+// Does not chase the end of a growing source. Returns the size of the copy.
+Result<uint64_t> CopySparse(Reader& reader, Writer& writer, uint64_t start, Meters meters);
+// Writes every byte in order, for pipes and devices.
+Status CopyDense(Reader& reader, Writer& writer, Meters meters);
+
+struct Comparison {
+  uint64_t equal_bytes = 0;  // at the start of both files
+  bool identical = false;
+};
+Result<Comparison> CompareContent(Reader& first, Reader& second, Meters meters);
+
+}  // namespace cairn::cli

@@ -1,0 +1,20 @@
+// The patterns of --exclude, which are those of fnmatch(3) with rsync's rules for slashes:
+//
+//   *.o        a name at any depth          build/   the same, for directories only
+//   obj/*.o    the end of a path            /tmp     directly in the source directory
+//
+// Thread-safety: pure function.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "client/types.h"
+
+namespace cairn::cli {
+
+// `path` leads from the source directory to an entry and begins with a slash. For a source itself it is the
+// bare name.
+bool IsExcluded(const std::vector<std::string>& patterns, const std::string& path, client::FileType type);
+
+}  // namespace cairn::cli

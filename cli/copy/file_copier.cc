@@ -1,0 +1,270 @@
+#include "cli/copy/file_copier.h"
+
+#include <algorithm>
+#include <cstdlib>
+
+#include "cli/copy/interruption.h"
+#include "cli/copy/metadata.h"
+
+namespace cairn::cli {
+namespace {
+
+bool IsRegularFile(const client::Attributes& attr) { return attr.type == client::FileType::kRegular; }
+
+uint64_t StoredBytes(const client::Attributes& attr) { return std::min(attr.size, attr.blocks_512 * 512); }
+
+// Not /tmp, which is often memory.
+std::string ScratchDirectory() {
+  const char* chosen = std::getenv("TMPDIR");
+  return chosen != nullptr && *chosen != '\0' ? chosen : "/var/tmp";
+}
+
+// The holder of the descriptor would never see a file that was renamed into place.
+bool NamesDescriptor(const std::string& name) {
+  return name.starts_with("/dev/std") || name.starts_with("/dev/fd/") || name.starts_with("/proc/");
+}
+
+}  // namespace
+
+FileCopier::FileCopier(const CopyOptions& options, Tree& from, Tree& to, Meters meters,
+                       CopyReporter& reporter)
+    : options_(options), from_(from), to_(to), meters_(meters), reporter_(reporter), umask_(ProcessUmask()) {}
+
+Result<CopyOutcome> FileCopier::Copy(const CopyTask& task, Reader* stream) {
+  CAIRN_ASSIGN_OR_RETURN(const Destination destination, ExamineDestination(options_, from_, to_, task));
+  if (destination.action == Destination::kSkip) return CopyOutcome::kSkipped;
+  if (options_.dry_run && !IsRegularFile(task.info.attr)) {  // opening a pipe has effects
+    CAIRN_RETURN_IF_ERROR(Rehearse(task.destination, destination.action));
+    return CopyOutcome::kUnverifiable;
+  }
+  std::unique_ptr<Reader> opened;
+  if (stream == nullptr) {
+    CAIRN_ASSIGN_OR_RETURN(opened, OpenSource(task));
+  }
+  Reader& reader = stream != nullptr ? *stream : *opened;
+  CAIRN_ASSIGN_OR_RETURN(const client::Attributes attr, reader.Stat());
+  const Source source{task.source, reader, attr, options_.resume && IsRegularFile(attr)};
+  CAIRN_ASSIGN_OR_RETURN(const bool equal, AlreadyEqual(source, task.destination, destination.present));
+  if (equal) {
+    if (options_.dry_run) return CopyOutcome::kSkipped;
+    CAIRN_RETURN_IF_ERROR(PreserveAt(source, task.destination));
+    return CopyOutcome::kAlreadyEqual;
+  }
+  if (!options_.dry_run) return Transfer(source, task.destination, destination);
+  CAIRN_RETURN_IF_ERROR(Rehearse(task.destination, destination.action));
+  return CopyOutcome::kUnverifiable;
+}
+
+Status FileCopier::Pour(const std::string& source, Reader& reader, Writer& writer) {
+  CAIRN_ASSIGN_OR_RETURN(const client::Attributes before, reader.Stat());
+  CAIRN_RETURN_IF_ERROR(CopyDense(reader, writer, meters_));
+  CAIRN_RETURN_IF_ERROR(writer.Close());
+  CAIRN_ASSIGN_OR_RETURN(const client::Attributes after, reader.Stat());
+  if (after.size <= before.size) return CheckSource({source, reader, before}, nullptr);
+  reporter_.Warn(from_.Name(source) + ": grew while it was read");
+  return Status::Ok();
+}
+
+Result<std::unique_ptr<Reader>> FileCopier::OpenSource(const CopyTask& task) {
+  CAIRN_ASSIGN_OR_RETURN(auto reader, from_.Open(task.source));
+  CAIRN_ASSIGN_OR_RETURN(const client::Attributes opened, reader->Stat());
+  if (opened.inode == task.info.attr.inode && opened.type == task.info.attr.type) return reader;
+  // A newer file will do, but not a symbolic link, which may lead out of the tree.
+  CAIRN_ASSIGN_OR_RETURN(const Info named, from_.Stat(task.source, !options_.recursive));
+  if (opened.inode == named.attr.inode && named.attr.type == task.info.attr.type) return reader;
+  return Status(StatusCode::kFailedPrecondition,
+                from_.Name(task.source) + ": was replaced during the copy; copy it again");
+}
+
+Result<bool> FileCopier::AlreadyEqual(const Source& source, const std::string& path, const Info& present) {
+  if (!source.resumable || present.attr.nlink == 0 || !IsRegularFile(present.attr) ||
+      present.attr.size != source.attr.size)
+    return false;
+  const auto copy = to_.Open(path);
+  if (IsRefusal(copy.status())) return false;
+  CAIRN_RETURN_IF_ERROR(copy.status());
+  CAIRN_ASSIGN_OR_RETURN(const Comparison compared,
+                         CompareContent(source.reader, **copy, {.throttle = meters_.throttle}));
+  if (!compared.identical) return false;
+  CAIRN_RETURN_IF_ERROR(CheckSource(source, nullptr));
+  return true;
+}
+
+Status FileCopier::Rehearse(const std::string& path, Destination::Action action) {
+  if (action == Destination::kWrite) {
+    Status writable = to_.CheckWritable(path);
+    if (writable.ok() || !options_.force) return writable;
+  }
+  return CheckCreatable(to_, path);
+}
+
+Result<CopyOutcome> FileCopier::Transfer(const Source& source, const std::string& path,
+                                         const Destination& destination) {
+  const CopyOutcome copied = IsRegularFile(source.attr) ? CopyOutcome::kCopied : CopyOutcome::kUnverifiable;
+  if (destination.action == Destination::kWrite) {
+    const auto writer = to_.OpenForWriting(path);
+    if (writer.ok() && IsRegularFile(destination.present.attr)) {
+      CAIRN_RETURN_IF_ERROR(WriteExisting(source, path, destination.present, **writer));
+      return copied;
+    }
+    if (writer.ok()) {
+      CAIRN_RETURN_IF_ERROR(Pour(source.path, source.reader, **writer));
+      return CopyOutcome::kUnverifiable;
+    }
+    // Another copy may have replaced the file just now.
+    const bool gone = writer.code() == StatusCode::kNotFound || writer.code() == StatusCode::kStaleHandle;
+    if (!gone && !IsRefusal(writer.status())) return writer.status();
+    if (!gone && !options_.force)
+      return Status(writer.code(), writer.status().message() + " (-f replaces it)");
+  }
+  const Status status = WriteNew(source, path);
+  if (options_.no_clobber && status.code() == StatusCode::kAlreadyExists) return CopyOutcome::kSkipped;
+  CAIRN_RETURN_IF_ERROR(status);
+  return copied;
+}
+
+Status FileCopier::WriteNew(const Source& source, const std::string& path) {
+  const bool preserve = options_.preserve != Preserve::kNothing;
+  // The file system applies the umask or a default ACL.
+  const uint32_t mode = preserve ? 0600 : source.attr.mode & 0777;
+  StagedFile staged(to_, reporter_);
+  const Status created = source.resumable ? staged.Resume(path, mode | 0600, preserve ? source.attr.uid : 0)
+                                          : staged.Create(path, mode);
+  CAIRN_RETURN_IF_ERROR(created.WithContext(to_.Name(path)));
+  if (preserve) CAIRN_RETURN_IF_ERROR(staged.MakePrivate());
+  CAIRN_RETURN_IF_ERROR(FillBeside(source, staged));
+  if (const uint32_t lent = 0600 & ~(mode & ~umask_); source.resumable && !preserve && lent != 0) {
+    CAIRN_ASSIGN_OR_RETURN(const Info part, to_.Stat(staged.path(), false));
+    CAIRN_RETURN_IF_ERROR(SetMode(to_, staged.path(), part.attr.mode & ~lent));
+  }
+  CAIRN_RETURN_IF_ERROR(PreserveAt(source, staged.path()));
+  return staged.Publish(path, options_.no_clobber ? IfExists::kFail : IfExists::kReplace);
+}
+
+Status FileCopier::WriteExisting(const Source& source, const std::string& path, const Info& present,
+                                 Writer& writer) {
+  if (NamesDescriptor(to_.Name(path))) return WriteThroughScratch(source, path, writer);
+  CAIRN_ASSIGN_OR_RETURN(const std::string name, FollowLinks(to_, path));
+  const uint32_t owner = options_.preserve == Preserve::kNothing ? present.attr.uid : source.attr.uid;
+  StagedFile staged(to_, reporter_);
+  const Status created = source.resumable ? staged.Resume(name, 0600, owner) : staged.Create(name, 0600);
+  const bool foreign_part = source.resumable && created.code() == StatusCode::kNotPermitted;
+  if (IsRefusal(created) && !foreign_part) return WriteThroughScratch(source, name, writer);
+  CAIRN_RETURN_IF_ERROR(created);
+  CAIRN_RETURN_IF_ERROR(staged.MakePrivate());
+  CAIRN_RETURN_IF_ERROR(FillBeside(source, staged));
+  if (present.attr.nlink <= 1) {
+    Status status = ImitateMetadata(to_, name, staged.path());
+    if (status.ok()) status = PreserveAt(source, staged.path());
+    if (status.ok()) status = staged.Publish(name, IfExists::kReplace);
+    if (!IsRefusal(status)) return status;
+    CAIRN_RETURN_IF_ERROR(staged.MakePrivate());
+  }
+  CAIRN_RETURN_IF_ERROR(OverwriteFrom(staged, name, writer, {}));
+  const DeferInterrupt defer(DeferInterrupt::kForOneRequest);
+  return PreserveAt(source, name);
+}
+
+// Stages on this machine, since nothing can be created beside the destination.
+Status FileCopier::WriteThroughScratch(const Source& source, const std::string& path, Writer& writer) {
+  const std::unique_ptr<Tree> local = MakeLocalTree();
+  const std::string directory = ScratchDirectory();
+  const auto free_bytes = local->FreeBytes(directory);
+  StagedFile staged(*local, reporter_);
+  if (free_bytes.ok() && *free_bytes / static_cast<uint64_t>(options_.jobs + 1) >= StoredBytes(source.attr) &&
+      staged.Create(JoinPath(directory, "scratch"), 0600).ok()) {
+    const bool upload = to_.IsCluster() && !from_.IsCluster();
+    CAIRN_RETURN_IF_ERROR(staged.MakePrivate());
+    CAIRN_RETURN_IF_ERROR(Fill(source, staged, 0, upload ? Meters{} : meters_));
+    CAIRN_RETURN_IF_ERROR(OverwriteFrom(staged, path, writer,
+                                        {.progress = upload ? meters_.progress : nullptr,
+                                         .throttle = to_.IsCluster() ? meters_.throttle : nullptr}));
+  } else {
+    MutexLock lock(overwrite_mu_);
+    CAIRN_RETURN_IF_ERROR(CheckInterrupted());
+    Status status = Overwrite(source.reader, writer, meters_);
+    if (status.ok()) status = CheckSource(source, nullptr);
+    if (!status.ok()) {
+      reporter_.Warn(to_.Name(path) + " is damaged: it was written directly, because " + directory +
+                     " (TMPDIR) cannot hold a temporary copy");
+      return status;
+    }
+  }
+  const DeferInterrupt defer(DeferInterrupt::kForOneRequest);
+  return PreserveAt(source, path);
+}
+
+Status FileCopier::OverwriteFrom(StagedFile& staged, const std::string& path, Writer& writer, Meters meters) {
+  MutexLock lock(overwrite_mu_);
+  CAIRN_ASSIGN_OR_RETURN(auto reader, staged.Read());
+  CAIRN_ASSIGN_OR_RETURN(const client::Attributes fresh, reader->Stat());
+  CAIRN_ASSIGN_OR_RETURN(const Info old, to_.Stat(path, true));
+  const auto free_bytes = to_.FreeBytes(path);
+  if (free_bytes.ok() && *free_bytes + StoredBytes(old.attr) < StoredBytes(fresh))
+    return {StatusCode::kNoSpace, to_.Name(path) + ": not enough space to overwrite it; it is unchanged"};
+  CAIRN_RETURN_IF_ERROR(CheckInterrupted());
+  const DeferInterrupt defer(DeferInterrupt::kUntilDone);
+  Status status = Overwrite(*reader, writer, meters);
+  reader.reset();
+  if (status.ok()) {
+    staged.Discard();
+  } else {
+    staged.Keep();
+    reporter_.Warn(to_.Name(path) + " may be damaged; its complete new content is in " +
+                   staged.tree().Name(staged.path()));
+  }
+  return status;
+}
+
+Status FileCopier::Overwrite(Reader& reader, Writer& writer, Meters meters) {
+  CAIRN_RETURN_IF_ERROR(writer.Clear());
+  CAIRN_RETURN_IF_ERROR(CopySparse(reader, writer, 0, meters).status());
+  return writer.Close();
+}
+
+Status FileCopier::FillBeside(const Source& source, StagedFile& staged) {
+  if (!source.resumable) return Fill(source, staged, 0, meters_);
+  CAIRN_ASSIGN_OR_RETURN(const Info part, to_.Stat(staged.path(), false));
+  if (part.attr.size == 0) return Fill(source, staged, 0, meters_);
+  CAIRN_ASSIGN_OR_RETURN(const auto earlier, staged.Read());
+  CAIRN_ASSIGN_OR_RETURN(const Comparison compared, CompareContent(source.reader, *earlier, meters_));
+  constexpr uint64_t kAlignment = 64 << 10;
+  const uint64_t start = compared.equal_bytes / kAlignment * kAlignment;
+  CAIRN_RETURN_IF_ERROR(staged.writer().SetSize(start));
+  return Fill(source, staged, start, meters_);
+}
+
+Status FileCopier::Fill(const Source& source, StagedFile& staged, uint64_t start, Meters meters) {
+  CAIRN_RETURN_IF_ERROR(CopySparse(source.reader, staged.writer(), start, meters).status());
+  CAIRN_RETURN_IF_ERROR(staged.writer().Close());
+  return CheckSource(source, &staged);
+}
+
+Status FileCopier::CheckSource(const Source& source, StagedFile* copy) {
+  if (!IsRegularFile(source.attr)) return Status::Ok();
+  CAIRN_ASSIGN_OR_RETURN(const client::Attributes now, source.reader.Stat());
+  if (now.size == source.attr.size && now.mtime == source.attr.mtime) return Status::Ok();
+  if (now.size > source.attr.size && copy != nullptr) {
+    // If it was only appended to, the copy is a true earlier state. A busy log could never be copied
+    // otherwise.
+    CAIRN_ASSIGN_OR_RETURN(const auto reader, copy->Read());
+    CAIRN_ASSIGN_OR_RETURN(const client::Attributes copied, reader->Stat());
+    CAIRN_ASSIGN_OR_RETURN(const Comparison compared,
+                           CompareContent(source.reader, *reader, {.throttle = meters_.throttle}));
+    if (compared.equal_bytes == copied.size && copied.size >= source.attr.size) {
+      reporter_.Warn(from_.Name(source.path) + ": grew while it was read; its first " +
+                     std::to_string(copied.size) + " bytes were copied");
+      return Status::Ok();
+    }
+  }
+  return {StatusCode::kFailedPrecondition,
+          from_.Name(source.path) + ": changed while it was read; copy it again when nothing writes to it"};
+}
+
+Status FileCopier::PreserveAt(const Source& source, const std::string& path) {
+  if (options_.preserve == Preserve::kNothing) return Status::Ok();
+  CAIRN_ASSIGN_OR_RETURN(const std::string name, FollowLinks(to_, path));
+  return PreserveMetadata(from_, source.path, source.attr, to_, name, options_.preserve);
+}
+
+}  // namespace cairn::cli

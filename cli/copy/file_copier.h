@@ -1,0 +1,72 @@
+// Copies the content of one file with the result of cp(1), but leaves the destination alone until the whole
+// source has been read.
+//
+// The content goes to a StagedFile, which is renamed if it can be made to look like the destination. If it
+// cannot (other hard links, another owner, a directory that is not writable), the destination is overwritten
+// from it, and a signal waits for that.
+//
+// Thread-safety: any thread.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "cli/copy/content.h"
+#include "cli/copy/destination.h"
+#include "cli/copy/reporter.h"
+#include "cli/copy/staged_file.h"
+#include "common/mutex.h"
+
+namespace cairn::cli {
+
+enum class CopyOutcome : uint8_t {
+  kSkipped,       // by -n or -u
+  kAlreadyEqual,  // found by --resume
+  kCopied,        // from a regular file to a regular file
+  kUnverifiable,  // copied, but there are no two files to compare
+};
+
+class FileCopier {
+ public:
+  FileCopier(const CopyOptions& options, Tree& from, Tree& to, Meters meters, CopyReporter& reporter);
+
+  // Reads `stream` instead of the task's source, unless it is null.
+  Result<CopyOutcome> Copy(const CopyTask& task, Reader* stream);
+  // Copies the open file `source` to a pipe or device.
+  Status Pour(const std::string& source, Reader& reader, Writer& writer);
+
+ private:
+  struct Source {
+    const std::string& path;
+    Reader& reader;
+    client::Attributes attr;  // when it was opened
+    bool resumable = false;
+  };
+
+  Result<std::unique_ptr<Reader>> OpenSource(const CopyTask& task);
+  Result<bool> AlreadyEqual(const Source& source, const std::string& path, const Info& present);
+  Status Rehearse(const std::string& path, Destination::Action action);
+  Result<CopyOutcome> Transfer(const Source& source, const std::string& path, const Destination& destination);
+
+  Status WriteNew(const Source& source, const std::string& path);
+  Status WriteExisting(const Source& source, const std::string& path, const Info& present, Writer& writer);
+  Status WriteThroughScratch(const Source& source, const std::string& path, Writer& writer);
+  Status OverwriteFrom(StagedFile& staged, const std::string& path, Writer& writer, Meters meters);
+  Status Overwrite(Reader& reader, Writer& writer, Meters meters);
+
+  Status Fill(const Source& source, StagedFile& staged, uint64_t start, Meters meters);
+  Status FillBeside(const Source& source, StagedFile& staged);
+  // `copy` may be null.
+  Status CheckSource(const Source& source, StagedFile* copy);
+  Status PreserveAt(const Source& source, const std::string& path);
+
+  const CopyOptions& options_;
+  Tree& from_;
+  Tree& to_;
+  const Meters meters_;
+  CopyReporter& reporter_;
+  const uint32_t umask_;
+  Mutex overwrite_mu_;  // two destinations may be names of one file
+};
+
+}  // namespace cairn::cli

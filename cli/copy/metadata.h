@@ -1,0 +1,24 @@
+// Gives a copy its owner, mode, times, ACLs and extended attributes.
+//
+// Thread-safety: no state.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "cli/copy/options.h"
+#include "cli/copy/tree.h"
+
+namespace cairn::cli {
+
+Status SetMode(Tree& tree, const std::string& path, uint32_t mode);
+
+// What -p and -a do. A copy that cannot be given its owner loses the set-id and sticky bits, as with cp(1).
+// `source` may be a symbolic link to what `attr` describes; `copy` is not followed.
+Status PreserveMetadata(Tree& from, const std::string& source, const client::Attributes& attr, Tree& to,
+                        const std::string& copy, Preserve what);
+
+// Makes `replacement` look as `original` would after it was written to. Fails if this user cannot do that.
+Status ImitateMetadata(Tree& tree, const std::string& original, const std::string& replacement);
+
+}  // namespace cairn::cli

@@ -1,0 +1,97 @@
+#include "cli/copy/staged_file.h"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <climits>
+#include <random>
+#include <set>
+
+#include "cli/copy/interruption.h"
+#include "cli/copy/metadata.h"
+
+namespace cairn::cli {
+namespace {
+
+constexpr std::string_view kPartSuffix = ".cairn-part";
+
+std::string HiddenSibling(const std::string& path, std::string_view suffix) {
+  const size_t name_at = path.rfind('/') + 1;  // 0 without a slash
+  std::string name = path.substr(name_at);
+  if (1 + name.size() + suffix.size() > NAME_MAX)
+    name = name.substr(0, 200 - suffix.size()) + std::to_string(std::hash<std::string>()(name));
+  return fmt::format("{}.{}{}", path.substr(0, name_at), name, suffix);
+}
+
+}  // namespace
+
+std::string TemporaryName(const std::string& path) {
+  std::random_device random;
+  return HiddenSibling(path, fmt::format(".cairn-cp.{:08x}{:08x}", random(), random()));
+}
+
+bool IsPartName(const std::string& name) {
+  return name.size() > kPartSuffix.size() + 1 && name.starts_with('.') && name.ends_with(kPartSuffix);
+}
+
+StagedFile::~StagedFile() {
+  if (!keep_) Discard();
+}
+
+Status StagedFile::Create(const std::string& beside, uint32_t mode) {
+  const DeferInterrupt defer(DeferInterrupt::kForOneRequest);  // an abandoned request would leave the file
+  path_ = TemporaryName(beside);
+  CAIRN_ASSIGN_OR_RETURN(writer_, tree_.Create(path_, mode));
+  return Status::Ok();
+}
+
+Status StagedFile::Resume(const std::string& beside, uint32_t mode, uint32_t final_owner) {
+  path_ = HiddenSibling(beside, kPartSuffix);
+  keep_ = true;
+  std::set<uint32_t> owners{geteuid()};
+  if (geteuid() == 0) owners.insert(final_owner);  // an earlier run may have ended just before the rename
+  auto writer = tree_.OpenPart(path_, mode, owners);
+  if (writer.code() == StatusCode::kNotPermitted) {
+    // This user's files may get another owner, as root's do with --root-squash.
+    StagedFile probe(tree_, reporter_);
+    CAIRN_RETURN_IF_ERROR(probe.Create(path_, 0600));
+    CAIRN_ASSIGN_OR_RETURN(const Info made, tree_.Stat(probe.path(), false));
+    if (owners.insert(made.attr.uid).second) writer = tree_.OpenPart(path_, mode, owners);
+  }
+  CAIRN_ASSIGN_OR_RETURN(writer_, std::move(writer));
+  return Status::Ok();
+}
+
+Status StagedFile::MakePrivate() {
+  CAIRN_ASSIGN_OR_RETURN(const Info info, tree_.Stat(path_, false));
+  if (info.attr.mode == 0600) return Status::Ok();
+  const Status status = SetMode(tree_, path_, 0600);
+  return IsRefusal(status) ? Status::Ok() : status;  // some file systems have no modes
+}
+
+Status StagedFile::Publish(const std::string& name, IfExists if_exists) {
+  // Ctrl-C also ends the producer of a pipe, which looks like the end of the content.
+  CAIRN_RETURN_IF_ERROR(CheckInterrupted());
+  const DeferInterrupt defer(DeferInterrupt::kForOneRequest);
+  maybe_published_ = true;
+  CAIRN_RETURN_IF_ERROR(tree_.Rename(path_, name, if_exists));
+  writer_.reset();
+  return Status::Ok();
+}
+
+void StagedFile::Discard() {
+  if (writer_ == nullptr) return;
+  if (!maybe_published_) {
+    // Best effort: it drops buffered writes, and keeps the content out of the trash.
+    const DeferInterrupt defer(DeferInterrupt::kForOneRequest);
+    (void)writer_->SetSize(0);
+  }
+  if (!keep_) writer_.reset();  // a part stays locked until it is gone
+  const DeferInterrupt defer(DeferInterrupt::kForOneRequest);
+  const Status removed = tree_.Remove(path_);
+  writer_.reset();
+  if (!removed.ok() && removed.code() != StatusCode::kNotFound)
+    reporter_.Warn("a temporary file may be left: " + Describe(removed));
+}
+
+}  // namespace cairn::cli
