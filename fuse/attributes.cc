@@ -8,14 +8,18 @@
 namespace cairn::fuse {
 namespace {
 
-void GetAttr(fuse_req_t req, fuse_ino_t ino, fuse_file_info*) {
+void GetAttr(fuse_req_t req, fuse_ino_t ino, fuse_file_info* file) {
+  using Purpose = KernelSizes::Purpose;
   FileSystem& fs = FileSystemOf(req);
   const RequestScope scope(req);
-  const auto entry = fs.client().GetAttr(CallerOf(req), fs.ToInode(ino));
-  if (!entry.ok()) return fs.ReplyError(req, "getattr", fs.ToInode(ino), entry.status());
-  const struct stat attr = fs.StatOf(entry->attr, ino);
-  fs.stale_pages().BeforeAttributes(entry->attr.inode);
-  fuse_reply_attr(req, &attr, ToSeconds(entry->valid_ns));
+  const InodeId inode = fs.ToInode(ino);
+  Purpose purpose = Purpose::kStat;
+  if (file != nullptr) purpose = (file->fh & kPastPages) != 0 ? Purpose::kDirectEnd : Purpose::kCachedEnd;
+  const auto answer = fs.sizes().Settle({inode, fuse_req_ctx(req)->pid}, purpose, AttributesFor(req, inode));
+  if (!answer.ok()) return fs.ReplyError(req, "getattr", inode, answer.status());
+  const struct stat attr = fs.StatOf(answer->entry.attr, ino);
+  fs.stale_pages().BeforeAttributes(inode);
+  fuse_reply_attr(req, &attr, ToSeconds(answer->entry.valid_ns));
 }
 
 void SetAttr(fuse_req_t req, fuse_ino_t ino, struct stat* attr, int to_set, fuse_file_info* file) {
@@ -25,14 +29,18 @@ void SetAttr(fuse_req_t req, fuse_ino_t ino, struct stat* attr, int to_set, fuse
   // The kernel lets only a handle that is open for writing come here.
   if (file != nullptr && change.size) {
     change.by_handle = HandleOf(file);
-    if (fs.failed_direct_writes().Undoes(fuse_req_ctx(req)->pid, file->fh)) return GetAttr(req, ino, file);
+    if (fs.failed_direct_writes().Undoes(fuse_req_ctx(req)->pid, file->fh)) return GetAttr(req, ino, nullptr);
   }
   if (const Status mapped = fs.ids().ToCluster(&change); !mapped.ok())
     return fs.ReplyError(req, "setattr", fs.ToInode(ino), mapped);
+  const uint64_t moment = fs.kernel_cache().Moment();
   const auto entry = CheckedClient(fs).SetAttr(CallerOf(req), fs.ToInode(ino), change);
   if (!entry.ok()) return fs.ReplyError(req, "setattr", fs.ToInode(ino), entry.status());
+  const KernelSizes::Call call{fs.ToInode(ino), fuse_req_ctx(req)->pid};
+  const auto answer = change.size ? KernelSizes::Answer{*entry, fs.sizes().Truncated(call, entry->attr.size, moment)}
+                                  : fs.sizes().Impose(call, *entry, moment, AttributesFor(req, call.inode));
   // Not to be kept: the kernel takes them also when it was told in the meantime that they have changed (kernel_cache.h).
-  const struct stat changed = fs.StatOf(entry->attr, ino);
+  const struct stat changed = fs.StatOf(answer.entry.attr, ino);
   fuse_reply_attr(req, &changed, 0);
 }
 

@@ -79,14 +79,14 @@ bool WorthKeeping(FileSystem& fs, const client::DirectoryEntry& entry) {
 // `moment`: as for TellEntry; without one names alone, which the kernel has to look up. Ends the request.
 void ReplyEntries(FileSystem& fs, const std::vector<client::DirectoryEntry>& entries, std::optional<uint64_t> moment, Listing& listing) {
   const auto untell = [&fs](InodeId inode) {
-    if (fs.counts().Remove(inode, 1)) fs.client().Forget(inode);
+    fs.Forget(inode, 1);
   };
   std::vector<InodeId> told;
   for (const client::DirectoryEntry& entry : entries) {
     const bool whole = moment && WorthKeeping(fs, entry);
     const fuse_entry_param param = whole ? fs.TellEntry(*entry.entry, moment) : NameOnly(fs.ToIno(entry.inode), entry.type);
     if (!listing.Add(entry.name.c_str(), param, static_cast<off_t>(entry.cursor) + kAfterDotDot)) {
-      if (whole) (void)fs.counts().Remove(entry.inode, 1);  // it comes first in the next answer
+      if (whole && fs.counts().Remove(entry.inode, 1)) fs.sizes().Forgotten(entry.inode);  // it comes first in the next answer
       break;
     }
     if (whole) told.push_back(entry.inode);

@@ -69,6 +69,16 @@ Result<client::Caller> CreatorOf(fuse_req_t req) {
   return FileSystemOf(req).ids().ToCluster(local);
 }
 
+KernelSizes::Fetch AttributesFor(fuse_req_t req, InodeId inode) {
+  return [req, inode] { return FileSystemOf(req).client().GetAttr(CallerOf(req), inode); };
+}
+
+void FileSystem::Forget(InodeId inode, uint64_t count) {
+  if (!counts().Remove(inode, count)) return;
+  sizes_.Forgotten(inode);
+  client_->Forget(inode);
+}
+
 struct stat FileSystem::StatOf(const client::Attributes& attr, fuse_ino_t ino) const {
   kernel_cache_.counts().OfferShown(ino, attr);
   return ToStat(ids().ToLocal(attr), ino);
@@ -114,6 +124,7 @@ fuse_entry_param FileSystem::TellEntry(const client::Entry& entry, std::optional
   // Counted before the reply: a forget may follow it at once. And before one looks whether it has changed: see kernel_cache.h.
   counts().Add(inode);
   stale_pages_.BeforeAttributes(inode);
+  if (!sizes_.Offer(entry.attr)) moment = kNotKept;
   fuse_entry_param param{};
   param.ino = ToIno(inode);
   param.generation = param.ino == FUSE_ROOT_ID ? 0 : HandleGeneration(entry.attr);  // the kernel made the root with 0
@@ -147,8 +158,7 @@ void FileSystem::ReplyStatus(fuse_req_t req, const char* operation, InodeId inod
 
 void FileSystem::ReplyEntry(fuse_req_t req, const client::Entry& entry, std::optional<uint64_t> moment) {
   const fuse_entry_param param = TellEntry(entry, moment);
-  if (fuse_reply_entry(req, &param) != 0 && counts().Remove(entry.attr.inode, 1))
-    client_->Forget(entry.attr.inode);
+  if (fuse_reply_entry(req, &param) != 0) Forget(entry.attr.inode, 1);
 }
 
 }  // namespace cairn::fuse

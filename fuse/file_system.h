@@ -25,6 +25,7 @@
 #include "fuse/interrupted_locks.h"
 #include "fuse/kernel_cache.h"
 #include "fuse/kernel_retries.h"
+#include "fuse/kernel_sizes.h"
 #include "fuse/lookup_counts.h"
 #include "fuse/request_scope.h"
 #include "fuse/requests_in_progress.h"
@@ -57,7 +58,8 @@ class FileSystem {
         errors_(clock),
         requests_(clock, metrics),
         shared_mappings_(kernel_cache),
-        stale_pages_(kernel_cache) {}
+        stale_pages_(kernel_cache),
+        sizes_(kernel_cache, clock) {}
 
   // Once. client(), interrupted_locks(), retried_paths(), deferred() and the root are valid only after it.
   void SetClient(client::Client& client, InodeId root);
@@ -85,6 +87,9 @@ class FileSystem {
   FailedDirectWrites& failed_direct_writes() { return failed_direct_writes_; }
   SharedMappings& shared_mappings() { return shared_mappings_; }
   StalePages& stale_pages() { return stale_pages_; }
+  KernelSizes& sizes() { return sizes_; }
+  // Answers granted locks that have to wait for the file's size.
+  HelperThreads& lock_repliers() { return lock_repliers_; }
   DeferredAnswers& deferred() { return *deferred_; }
   // Set before the session's threads begin.
   DeviceTurns& device_turns() { return *device_turns_; }
@@ -106,6 +111,9 @@ class FileSystem {
   // as told: the answer has to follow, or counts().Remove.
   static constexpr std::optional<uint64_t> kNotKept = std::nullopt;
   fuse_entry_param TellEntry(const client::Entry& entry, std::optional<uint64_t> moment);
+
+  // Takes back `count` of the times that the kernel was told of the inode.
+  void Forget(InodeId inode, uint64_t count);
 
   // Replies; each ends the request. `operation` and `inode` are the context of a failure.
   void ReplyError(fuse_req_t req, const char* operation, InodeId inode, const Status& status);
@@ -134,6 +142,8 @@ class FileSystem {
   FailedDirectWrites failed_direct_writes_;
   SharedMappings shared_mappings_;
   StalePages stale_pages_;
+  KernelSizes sizes_;
+  HelperThreads lock_repliers_{256};
   std::unique_ptr<DeferredAnswers> deferred_;
   std::unique_ptr<DeviceTurns> device_turns_;
 };
@@ -147,6 +157,8 @@ inline client::Handle HandleOf(const fuse_file_info* file) { return static_cast<
 client::Caller CallerOf(fuse_req_t req);
 // The same for what is made in their name; an error when it would have no owner.
 Result<client::Caller> CreatorOf(fuse_req_t req);
+// Fetches the inode's attributes for KernelSizes. Valid until the request is answered.
+KernelSizes::Fetch AttributesFor(fuse_req_t req, InodeId inode);
 
 // The groups of requests.
 void AddNameOperations(fuse_lowlevel_ops& ops);

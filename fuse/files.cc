@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <functional>
 #include <memory>
 #include <optional>
 
@@ -29,6 +30,7 @@ bool PastPages(const fuse_file_info* file) { return (file->fh & kPastPages) != 0
 
 void SetHandle(FileSystem& fs, fuse_file_info* file, InodeId inode, client::Handle handle) {
   file->fh = static_cast<uint64_t>(handle);
+  fs.sizes().Opened(inode);
   file->keep_cache = fs.client().MayKeepCache(handle) ? 1 : 0;
   // The client appends where the file ends; the kernel would fill its pages where it believes the end to be, which other mounts move.
   const bool appends = (file->flags & O_APPEND) != 0 && (file->flags & O_ACCMODE) != O_RDONLY;
@@ -36,16 +38,17 @@ void SetHandle(FileSystem& fs, fuse_file_info* file, InodeId inode, client::Hand
     fs.stale_pages().OpenedToAppend(inode);
     file->fh |= kToAppend;
   }
-  // Likewise for what others are changing: an answer with the present size that meets an invalidation is dropped by the kernel, which then
-  // reads up to the end of before.
+  // Likewise for what others are changing: its pages would be dropped again at once.
   const bool shared = DirectMayBeMapped() && (fs.client().OpenedShared(handle) || fs.stale_pages().Appends(inode));
-  file->direct_io = (appends || shared) && fs.direct_drops_pages() ? 1 : 0;
+  // Before Linux 6.6 such a descriptor cannot be mapped, which does not matter for a write-only one.
+  file->direct_io = (appends || shared) && (fs.direct_drops_pages() || (file->flags & O_ACCMODE) == O_WRONLY) ? 1 : 0;
   if (file->direct_io != 0) file->fh |= kPastPages;
   const bool may_be_mapped = file->direct_io == 0 || DirectMayBeMapped();
   if ((file->flags & O_ACCMODE) == O_RDWR && may_be_mapped) fs.shared_mappings().Opened(inode, file->fh);
 }
 
 void Unset(FileSystem& fs, InodeId inode, const fuse_file_info* file) {
+  fs.sizes().Released(inode);
   fs.shared_mappings().Released(file->fh);
   fs.append_calls().Released(inode, file->fh);
   if ((file->fh & kToAppend) != 0) fs.stale_pages().ClosedToAppend(inode);
@@ -77,10 +80,13 @@ void Create(fuse_req_t req, fuse_ino_t parent, const char* name, mode_t mode, fu
   }
   const InodeId inode = created->entry.attr.inode;
   SetHandle(fs, file, inode, created->handle);
-  const fuse_entry_param param = fs.TellEntry(created->entry, moment);
+  const KernelSizes::Call call{inode, fuse_req_ctx(req)->pid};
+  auto answer = fs.sizes().Impose(call, created->entry, moment, AttributesFor(req, inode));
+  const fuse_entry_param param = fs.TellEntry(answer.entry, moment);
+  if ((file->flags & O_TRUNC) != 0) answer.pending = fs.sizes().Truncated(call, 0, moment);
   if (fuse_reply_create(req, &param, file) != 0) {
     CloseUnclaimed(fs, scope, inode, file);
-    if (fs.counts().Remove(inode, 1)) fs.client().Forget(inode);
+    fs.Forget(inode, 1);
   }
 }
 
@@ -102,9 +108,18 @@ void Open(fuse_req_t req, fuse_ino_t ino, fuse_file_info* file) {
   FileSystem& fs = FileSystemOf(req);
   RequestScope scope(req);
   const InodeId inode = fs.ToInode(ino);
+  const uint64_t moment = fs.kernel_cache().Moment();
   const auto handle = CheckedClient(fs).Open(CallerOf(req), inode, ToOpenFlags(file->flags));
   if (!handle.ok()) return fs.ReplyError(req, "open", inode, handle.status());
   SetHandle(fs, file, inode, *handle);
+  const KernelSizes::Call call{inode, fuse_req_ctx(req)->pid};
+  ReplyWatch::Pending pending;
+  if ((file->flags & O_TRUNC) != 0) {
+    pending = fs.sizes().Truncated(call, 0, moment);
+  } else if (const auto settled = fs.sizes().Settle(call, KernelSizes::Purpose::kOpen, AttributesFor(req, inode)); !settled.ok()) {
+    fs.ReplyError(req, "open", inode, settled.status());
+    return CloseUnclaimed(fs, scope, inode, file);
+  }
   if (ReplyOpen(fs, req, file) != 0) CloseUnclaimed(fs, scope, inode, file);
 }
 
@@ -128,7 +143,10 @@ void Read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, fuse_file_i
     fs.shared_mappings().Filled(fs.ToInode(ino));
   }
   const std::span<std::byte> buffer = ReadBuffer(size);
-  const auto got = fs.client().Read(HandleOf(file), static_cast<uint64_t>(offset), buffer, ToStatusFlags(file->flags));
+  const auto at = static_cast<uint64_t>(offset);
+  const auto read = [&] { return fs.client().Read(HandleOf(file), at, buffer, ToStatusFlags(file->flags)); };
+  ReplyWatch::Pending pending;
+  const auto got = file->lock_owner == 0 ? fs.sizes().Fill({fs.ToInode(ino), fuse_req_ctx(req)->pid}, at, size, std::cref(read), &pending) : read();
   if (!got.ok()) return fs.ReplyError(req, "read", fs.ToInode(ino), got.status());
   fuse_reply_buf(req, reinterpret_cast<const char*>(buffer.data()), *got);
 }
@@ -141,16 +159,20 @@ struct WriteAnswer {
   uint64_t handle;
   bool direct;
   std::shared_ptr<StalePages::Write> past_pages;
+  KernelSizes::Extension extension;
 
   bool operator()(const Status& written, bool may_wait) const {
     FileSystem& fs = FileSystemOf(req);
+    if (!may_wait && fs.sizes().EndMayWait(inode, extension)) return false;
     if (past_pages != nullptr && !past_pages->End(may_wait)) return false;
     // The kernel drops the attributes when an asynchronous write is submitted, and may have asked again since.
     if (direct) fs.kernel_cache().InvalidateInode(inode, /*data=*/false);
     if (written.ok()) {
+      const auto pending = fs.sizes().EndExtension({inode, fuse_req_ctx(req)->pid}, extension);
       fuse_reply_write(req, size);
       return true;
     }
+    fs.sizes().FailExtension(inode);
     if (direct) fs.failed_direct_writes().Note(fuse_req_ctx(req)->pid, handle);
     fs.ReplyError(req, "write", inode, written);
     return true;
@@ -180,8 +202,12 @@ void Write(fuse_req_t req, fuse_ino_t ino, const char* data, size_t size, off_t 
   const bool past_pages = PastPages(file) && file->writepage == 0;
   if (!PastPages(file)) fs.shared_mappings().Filled(inode);
   const uint64_t end = flags.append ? StalePages::kFileEnd : at + size;
+  // Writing pages back never moves the kernel's size.
+  const KernelSizes::Extension extension{.offset = at, .end = file->writepage == 0 ? at + size : 0, .through_pages = file->lock_owner == 0};
+  fs.sizes().BeginExtension(inode, extension);
   const WriteAnswer answer{req, inode, size, file->fh, flags.direct,
-                           past_pages ? std::make_shared<StalePages::Write>(fs.stale_pages(), inode, at, end) : nullptr};
+                           past_pages ? std::make_shared<StalePages::Write>(fs.stale_pages(), inode, at, end) : nullptr, extension};
+  if (past_pages && (file->fh & kPastPages) != 0 && !fs.direct_drops_pages()) fs.sizes().DropPagesBeforeWrite(inode, at, at + size);
   const client::Caller caller = CallerOf(req);
   Status ready = DropPrivileges(fs, caller, inode, WriteDropsSetId());
   if (ready.ok()) ready = AwaitWriteTurn(fs, caller, inode, flags);
@@ -198,8 +224,10 @@ void Write(fuse_req_t req, fuse_ino_t ino, const char* data, size_t size, off_t 
     const auto hand_over = [&](client::Confirmed done) { fs.client().WriteThen(HandleOf(file), at, bytes, std::move(done)); };
     if (fs.deferred().Defer(req, scope, hand_over, answer)) return EndWriteTurn(fs);
   }
-  const Status written = ready.ok() ? fs.client().Write(HandleOf(file), at, bytes, flags).status() : ready;
+  const Result<uint64_t> placed = ready.ok() ? fs.client().Write(HandleOf(file), at, bytes, flags) : Result<uint64_t>(ready);
+  const Status& written = placed.status();
   origin.reset();
+  if (placed.ok() && *placed != at && extension.through_pages) fs.sizes().Misplaced(inode, at, at + size);
   if (!written.ok() && append != nullptr) fs.write_order().NoteFailedAppend(*append, size, written);
   answer(written, /*may_wait=*/true);
 }
@@ -274,6 +302,9 @@ void Fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset, off_t len
     default:
       status = Status(StatusCode::kNotSupported, "fallocate mode");
   }
+  ReplyWatch::Pending pending;
+  if (status.ok() && (mode & FALLOC_FL_KEEP_SIZE) == 0)
+    pending = fs.sizes().EndExtension({inode, fuse_req_ctx(req)->pid}, {.offset = from, .end = from + bytes});
   fs.ReplyStatus(req, "fallocate", inode, status);
 }
 
@@ -319,6 +350,8 @@ void CopyFileRange(fuse_req_t req, fuse_ino_t ino_in, off_t from, fuse_file_info
   const auto copied = fs.client().CopyRange(HandleOf(in), static_cast<uint64_t>(from), HandleOf(out),
                                             static_cast<uint64_t>(to), std::min<size_t>(length, kMaxCopyBytes));
   if (!copied.ok()) return fs.ReplyError(req, "copy_file_range", fs.ToInode(ino_in), copied.status());
+  const auto at = static_cast<uint64_t>(to);
+  const auto pending = fs.sizes().EndExtension({fs.ToInode(ino_out), fuse_req_ctx(req)->pid}, {.offset = at, .end = *copied == 0 ? 0 : at + *copied});
   fuse_reply_write(req, *copied);
 }
 

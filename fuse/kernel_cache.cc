@@ -62,14 +62,18 @@ void KernelCache::NoteXattr(std::string_view name) {
   if (name_timeouts_.exchange(false)) CAIRN_LOG(Info, "the kernel caches no names from now on: overlayfs uses this mount as a layer");
 }
 
-void KernelCache::InvalidateInode(InodeId inode, bool data) {
-  const std::shared_lock lock(mu_);
-  if (session_ == nullptr) return;
-  invalidations_.fetch_add(1, std::memory_order_relaxed);
+void KernelCache::NoteChange(InodeId inode) {
   const uint64_t change = changes_.fetch_add(1) + 1;
   std::atomic<uint64_t>& last = changed_[SlotOf(inode)];
   for (uint64_t known = last.load(); known < change && !last.compare_exchange_weak(known, change);) {
   }
+}
+
+void KernelCache::InvalidateInode(InodeId inode, bool data) {
+  const std::shared_lock lock(mu_);
+  if (session_ == nullptr) return;
+  invalidations_.fetch_add(1, std::memory_order_relaxed);
+  NoteChange(inode);
   const fuse_ino_t ino = inode == root_ ? FUSE_ROOT_ID : inode.value();
   // A negative offset means attributes only; length 0 means to the end of the file.
   const auto drop = [&] { return fuse_lowlevel_notify_inval_inode(session_, ino, data ? 0 : -1, 0); };
@@ -90,6 +94,32 @@ void KernelCache::InvalidateInode(InodeId inode, bool data) {
 }
 
 void KernelCache::InvalidatePages(InodeId inode, uint64_t begin, uint64_t end) {
+  NoteChange(inode);
+  DropPages(inode, begin, end);
+}
+
+void KernelCache::DiscardReplies(InodeId inode) {
+  const std::shared_lock lock(mu_);
+  if (session_ != nullptr) (void)fuse_lowlevel_notify_inval_inode(session_, inode.value(), -1, 0);
+}
+
+// Stores the file's last byte from a null address. fuse_notify_store raises the size before it copies, so the call fails with EFAULT
+// and changes no data. A real byte would have to be fetched, and could overwrite a newer one in the page.
+void KernelCache::RaiseSize(InodeId inode, uint64_t size) {
+  const std::shared_lock lock(mu_);
+  if (session_ == nullptr) return;
+  fuse_notify_store_out store{};
+  store.nodeid = inode.value();
+  store.offset = size - 1;
+  store.size = 1;
+  fuse_out_header header{};
+  header.len = sizeof header + sizeof store + 1;
+  header.error = FUSE_NOTIFY_STORE;
+  const std::array<iovec, 3> parts{{{&header, sizeof header}, {&store, sizeof store}, {nullptr, 1}}};
+  (void)!writev(fuse_session_fd(session_), parts.data(), parts.size());
+}
+
+void KernelCache::DropPages(InodeId inode, uint64_t begin, uint64_t end) {
   const std::shared_lock lock(mu_);
   if (session_ == nullptr) return;
   const auto length = end > INT64_MAX ? off_t{0} : static_cast<off_t>(end - begin);  // 0: to the end

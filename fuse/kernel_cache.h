@@ -71,10 +71,18 @@ class KernelCache final : public client::CacheListener {
   // Waits for reads that fill them.
   void InvalidatePages(InodeId inode, uint64_t begin, uint64_t end) override;
 
+  // For KernelSizes. These do not count as changes of the inode.
+  void DropPages(InodeId inode, uint64_t begin, uint64_t end);
+  // The kernel ignores the attributes in replies to the lookups and getattrs that it has sent so far. Never blocks.
+  void DiscardReplies(InodeId inode);
+  // Raises the kernel's size to `size`, which is positive, if it is lower. Then waits for the lock of the last page.
+  void RaiseSize(InodeId inode, uint64_t size);
+
  private:
   static constexpr size_t kSlots = 4096;
   static size_t SlotOf(InodeId inode) { return inode.value() % kSlots; }
   using Time = std::chrono::steady_clock::time_point;
+  void NoteChange(InodeId inode);
   bool RaiseEpoch();  // with mu_ held (shared)
   Time DropNames();   // when they will be gone
 

@@ -43,11 +43,26 @@ void OnInterrupt(fuse_req_t req, void* data) {
   }
 }
 
+// The new owner must find the end of the file where the last one left it. If that fails, so does the call. The lock then stays until
+// unlock or close: it may have merged with others of its owner, which must not be lost.
+void ReplyGranted(fuse_req_t req, InodeId inode) {
+  FileSystem& fs = FileSystemOf(req);
+  if (fs.sizes().IsCurrent(inode)) return fs.ReplyStatus(req, "lock", inode, Status::Ok());
+  fs.lock_repliers().Run([&fs, req, inode] {
+    const RequestScope scope(req, "SetLock");
+    const auto settled = fs.sizes().Settle({inode, fuse_req_ctx(req)->pid}, KernelSizes::Purpose::kLock, AttributesFor(req, inode));
+    fs.ReplyStatus(req, "lock", inode, settled.status());
+  });
+}
+
 void Start(fuse_req_t req, fuse_ino_t ino, const client::LockRequest& request) {
   FileSystem& fs = FileSystemOf(req);
   const InodeId inode = fs.ToInode(ino);
-  const uint64_t ticket = fs.client().BeginLock(
-      request, [req, inode, &fs](const Status& status) { fs.ReplyStatus(req, "lock", inode, status); });
+  const bool acquires = request.kind != client::LockKind::kUnlock;
+  const uint64_t ticket = fs.client().BeginLock(request, [req, inode, acquires, &fs](const Status& status) {
+    if (status.ok() && acquires) return ReplyGranted(req, inode);
+    fs.ReplyStatus(req, "lock", inode, status);
+  });
   fuse_req_interrupt_func(req, OnInterrupt, reinterpret_cast<void*>(ticket));
   // `req` may be gone once it runs.
   fs.shared_mappings().Before(inode, ino, fuse_req_ctx(req)->pid,

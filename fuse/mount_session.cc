@@ -76,6 +76,7 @@ Status MountSession::Begin() {
   if (const size_t colon = device_.find(':'); colon != std::string::npos)
     abort_fd_ = open(("/sys/fs/fuse/connections/" + device_.substr(colon + 1) + "/abort").c_str(), O_WRONLY | O_CLOEXEC);
   fs_.shared_mappings().SetDevice(device_);
+  fs_.sizes().probe().SetMount(options_.mountpoint, device_);
   cache_.Attach(session_, fs_.options().root, device_);
 
   // Interrupts the loop's wait when the session is to end without the kernel's help; see Stop and WriteOrder.
@@ -171,6 +172,7 @@ void MountSession::Stop() {
     close(abort_fd_);
   }
   fs_.shared_mappings().Finish();  // it answers requests, which go with the session
+  fs_.lock_repliers().Finish();
   cache_.Detach();
   // Closes the device; a detached mount's users get ENOTCONN from here on. Not fuse_session_unmount: by now
   // another file system may be mounted at this place.

@@ -37,9 +37,19 @@ void ReplyHandleLookup(fuse_req_t req, fuse_ino_t ino, const char* name, uint64_
   fuse_reply_err(req, ESTALE);  // not through ReplyError: no path is walked again
 }
 
+// Gives a size probe its inode and nothing else (size_probe.h).
+void ReplyToProbe(fuse_req_t req, InodeId inode) {
+  FileSystem& fs = FileSystemOf(req);
+  auto entry = fs.client().GetAttr(CallerOf(req), inode);
+  if (!entry.ok()) return fs.ReplyError(req, "lookup", inode, entry.status());
+  entry->entry_valid_ns = 0;
+  fs.ReplyEntry(req, *entry, FileSystem::kNotKept);
+}
+
 void Lookup(fuse_req_t req, fuse_ino_t parent, const char* name) {
   FileSystem& fs = FileSystemOf(req);
   const RequestScope scope(req);
+  if (const auto probed = fs.sizes().probe().Resolve(fuse_req_ctx(req)->pid, name)) return ReplyToProbe(req, *probed);
   const InodeId directory = fs.ToInode(parent);
   const uint64_t moment = fs.kernel_cache().Moment();
   if (IsHandleLookup(name)) return ReplyHandleLookup(req, parent, name, moment);
@@ -63,7 +73,7 @@ void Lookup(fuse_req_t req, fuse_ino_t parent, const char* name) {
 
 void ForgetOne(FileSystem& fs, fuse_ino_t ino, uint64_t count) {
   const InodeId inode = fs.ToInode(ino);
-  if (fs.counts().Remove(inode, count)) fs.client().Forget(inode);
+  fs.Forget(inode, count);
 }
 
 void Forget(fuse_req_t req, fuse_ino_t ino, uint64_t count) {
@@ -117,9 +127,11 @@ void Link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t new_parent, const char* new
   FileSystem& fs = FileSystemOf(req);
   const RequestScope scope(req);
   const InodeId inode = fs.ToInode(ino);
+  const uint64_t moment = fs.kernel_cache().Moment();
   const auto entry = CheckedClient(fs).Link(CallerOf(req), inode, fs.ToInode(new_parent), new_name);
   if (!entry.ok()) return fs.ReplyNameError(req, "link", inode, entry.status());
-  fs.ReplyEntry(req, *entry, FileSystem::kNotKept);
+  const auto answer = fs.sizes().Impose({inode, fuse_req_ctx(req)->pid}, *entry, moment, AttributesFor(req, inode));
+  fs.ReplyEntry(req, answer.entry, FileSystem::kNotKept);
 }
 
 void Unlink(fuse_req_t req, fuse_ino_t parent, const char* name) {

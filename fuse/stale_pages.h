@@ -10,8 +10,8 @@
 //   past.reset();                       // at once if nothing was read since
 //   ... answer ...
 //
-// One gap is left, within the kernel, between a reader that takes a page and looks for the end of the file. So who opens a file for reading
-// that a program here has open for appending is sent past the pages as well (Appends).
+// A reader may still hold a dropped page, which KernelSizes waits for. To spare appends that wait, a file that a program here has open for
+// appending is opened past the pages for readers as well (Appends).
 //
 // Dropping a page waits for the read that fills it, which one of the session's threads has to serve, so it is done by other threads and
 // waited for with a bound. Thread-safety: any thread.

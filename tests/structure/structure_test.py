@@ -25,6 +25,7 @@ MAY_CALL_SOCKETS = {
     "common/net/local_socket.cc",  # Unix socket
     "fuse/mount_status.cc",  # Unix socket
     "fuse/kernel_protocol.cc",  # /dev/fuse
+    "fuse/kernel_cache.cc",  # /dev/fuse
 }
 
 

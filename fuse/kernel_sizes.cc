@@ -1,0 +1,469 @@
+#include "fuse/kernel_sizes.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <future>
+#include <optional>
+#include <utility>
+
+#include "client/interrupt.h"
+#include "common/log.h"
+
+namespace cairn::fuse {
+namespace {
+
+// A pass is repeated only if the size changed during it.
+constexpr int kMostSizePasses = 100;
+constexpr int64_t kShrinkNanos = kNanosPerSecond;
+constexpr int64_t kShrinkForLockNanos = 30 * kNanosPerSecond;
+constexpr int64_t kFollowedNanos = 5 * kNanosPerSecond;
+
+uint64_t PageStartOf(uint64_t offset) { return offset - offset % static_cast<uint64_t>(getpagesize()); }
+
+Status SizeNotSettled(InodeId inode) {
+  if (client::ThreadInterrupted())
+    return {StatusCode::kInterrupted, "interrupted while the kernel's file size was updated"};
+  return {StatusCode::kIoError, "the kernel keeps an old size of inode " + ToString(inode) +
+                                    ", which another mount truncated; try again"};
+}
+
+}  // namespace
+
+// One attempt to act on a size. It begins before the size is fetched, and keeps the file's state alive.
+class KernelSizes::Pass {
+ public:
+  Pass(KernelSizes& sizes, const Call& call) : sizes_(sizes), call_(call), moment_(sizes.cache_.Moment()) {
+    const MutexLock lock(sizes.mu_);
+    file_ = sizes.FindOpen(call.inode);
+    if (file_ == nullptr) return;
+    open_ = file_->open;
+    high_before_ = file_->high;
+    ++open_->users;
+    announced_ = open_->passes.emplace_back(std::make_shared<Announced>());
+  }
+  ~Pass() {
+    if (file_ == nullptr) return;
+    const MutexLock lock(sizes_.mu_);
+    announced_->lowest = 0;  // stops a helper that has yet to raise the size
+    std::erase(open_->passes, announced_);
+    if (--open_->users == 0) file_->open.reset();
+  }
+  Pass(const Pass&) = delete;
+  Pass& operator=(const Pass&) = delete;
+
+  const Call& call() const { return call_; }
+  uint64_t moment() const { return moment_; }
+  // Null if the file is not open. The accessors below are then invalid.
+  const std::shared_ptr<OpenState>& open() const { return open_; }
+  File& file() const { return *file_; }
+  uint64_t high_before() const { return high_before_; }
+  const std::shared_ptr<Announced>& announced() const { return announced_; }
+
+ private:
+  KernelSizes& sizes_;
+  const Call call_;
+  const uint64_t moment_;
+  File* file_ = nullptr;
+  std::shared_ptr<OpenState> open_;
+  uint64_t high_before_ = 0;
+  std::shared_ptr<Announced> announced_;
+};
+
+void KernelSizes::File::MayRiseTo(uint64_t size) {
+  high = std::max(high, size);
+  if (!open) return;
+  for (const auto& pass : open->passes) pass->highest = std::max(pass->highest, size);
+}
+
+void KernelSizes::File::MayFallTo(uint64_t size) {
+  low = std::min(low, size);
+  if (!open || size >= high) return;
+  for (const auto& pass : open->passes) pass->lowest = std::min(pass->lowest, size);
+}
+
+void KernelSizes::File::NotePermissions(const client::Attributes& attr) {
+  constexpr uint64_t kPrime = 1'099'511'628'211;
+  const uint64_t digest = ((attr.uid + uint64_t{1}) * kPrime + attr.gid) * kPrime + attr.mode;
+  permissions_changed |= permissions != 0 && permissions != digest;
+  permissions = digest;
+}
+
+KernelSizes::File* KernelSizes::FindOpen(InodeId inode) {
+  const auto it = files_.find(inode);
+  return it != files_.end() && it->second.open ? &it->second : nullptr;
+}
+
+void KernelSizes::Opened(InodeId inode) {
+  const MutexLock lock(mu_);
+  File& file = files_[inode];
+  if (!file.open) file.open = std::make_shared<OpenState>();
+  ++file.open->users;
+}
+
+void KernelSizes::Released(InodeId inode) {
+  const MutexLock lock(mu_);
+  File* file = FindOpen(inode);
+  if (file != nullptr && --file->open->users == 0) file->open.reset();
+}
+
+void KernelSizes::Forgotten(InodeId inode) {
+  const MutexLock lock(mu_);
+  const bool told_again = cache_.counts().ToldWithin(inode, std::chrono::steady_clock::duration::max());
+  if (!told_again && FindOpen(inode) == nullptr) files_.erase(inode);
+}
+
+bool KernelSizes::IsCurrent(InodeId inode) {
+  const MutexLock lock(mu_);
+  const File* file = FindOpen(inode);
+  return file != nullptr && clock_->NowNanos() < file->open->current_until_ns &&
+         !cache_.ChangedSince(inode, file->open->current_moment);
+}
+
+void KernelSizes::MarkCurrent(File& file, const client::Entry& entry, uint64_t moment) {
+  if (!file.open || entry.valid_ns <= 0) return;
+  file.open->current_moment = moment;
+  file.open->current_until_ns = clock_->NowNanos() + entry.valid_ns;
+}
+
+// The kernel may apply this size at any time, and then zeroes the rest of its page (truncate_pagecache).
+ReplyWatch::Pending KernelSizes::LetThrough(const Call& call, File& file, uint64_t size) {
+  file.MayFallTo(size);
+  file.MayRiseTo(size);
+  if (file.open && !file.Is(size) && size != PageStartOf(size)) file.open->padded.Add(size, size + 1);
+  return resizers_.Note(call.inode, call.thread);
+}
+
+bool KernelSizes::Offer(const client::Attributes& attr) {
+  if (attr.type != client::FileType::kRegular) return true;
+  {
+    const MutexLock lock(mu_);
+    File& file = files_[attr.inode];
+    file.NotePermissions(attr);
+    if (!file.open || file.low > file.high) {
+      file.MayFallTo(attr.size);
+      file.MayRiseTo(attr.size);
+      return true;
+    }
+    if (file.Is(attr.size)) return clock_->NowNanos() >= file.open->followed_until_ns;
+  }
+  cache_.DiscardReplies(attr.inode);  // the kernel follows up with a getattr, which may wait
+  return false;
+}
+
+KernelSizes::Answer KernelSizes::Impose(const Call& call, const client::Entry& entry, uint64_t moment,
+                                        const Fetch& fetch) {
+  if (entry.attr.type != client::FileType::kRegular) return {entry, nullptr};
+  {
+    const MutexLock lock(mu_);
+    File& file = files_[call.inode];
+    file.permissions = 0;
+    file.permissions_changed = false;
+    file.NotePermissions(entry.attr);
+    if (!file.open || file.low > file.high || file.Is(entry.attr.size)) {
+      MarkCurrent(file, entry, moment);
+      return {entry, LetThrough(call, file, entry.attr.size)};
+    }
+  }
+  Result<Answer> settled = Settle(call, Purpose::kImposed, fetch);
+  // The operation itself has succeeded.
+  Answer answer = settled.ok() ? *std::move(settled) : Answer{entry, nullptr};
+  answer.entry.entry_valid_ns = 0;  // time has passed
+  if (answer.pending) return answer;
+  const MutexLock lock(mu_);
+  File& file = files_[call.inode];
+  if (file.open) file.open->current_until_ns = 0;
+  answer.pending = LetThrough(call, file, answer.entry.attr.size);
+  return answer;
+}
+
+ReplyWatch::Pending KernelSizes::Truncated(const Call& call, uint64_t size, uint64_t moment) {
+  const Pass pass(*this, call);
+  if (pass.open()) {
+    {
+      const MutexLock lock(mu_);
+      for (const auto& other : pass.open()->passes) other->lowest = std::min(other->lowest, size);
+    }
+    pass.open()->raisers.Await(call.inode, call.thread);
+    if (size > pass.high_before() && !IsCurrent(call.inode))
+      pass.open()->readers.Await(call.inode, call.thread);
+  }
+  const MutexLock lock(mu_);
+  File& file = files_[call.inode];
+  ReplyWatch::Pending pending = LetThrough(call, file, size);
+  file.low = size;
+  if (!cache_.ChangedSince(call.inode, moment)) {
+    file.high = pass.open() ? pass.announced()->highest : size;
+  } else if (file.open) {
+    file.open->current_until_ns = 0;  // another mount may have written since
+  }
+  return pending;
+}
+
+Result<KernelSizes::Answer> KernelSizes::Settle(const Call& call, Purpose purpose, const Fetch& fetch) {
+  // The probe takes the lock of the root directory, which the callers of the other two may hold.
+  const bool may_probe = purpose != Purpose::kStat && purpose != Purpose::kImposed;
+  int64_t shrink_left_ns = purpose == Purpose::kLock ? kShrinkForLockNanos : kShrinkNanos;
+  for (int passes = 1;; ++passes) {
+    const Pass pass(*this, call);
+    Answer answer;
+    CAIRN_ASSIGN_OR_RETURN(answer.entry, fetch());
+    const client::Attributes& attr = answer.entry.attr;
+    if (!pass.open()) {
+      if (!Offer(attr)) answer.entry.valid_ns = 0;
+      return answer;
+    }
+    if (const auto seen = probe_.SizeSeenBy(call.thread, call.inode)) {
+      // It must not grow the file: that waits for pages, whose fill may be waiting for the probe.
+      if (attr.size >= *seen || !Conclude(pass, purpose, &answer)) cache_.DiscardReplies(call.inode);
+      return answer;
+    }
+    if (may_probe && attr.size < pass.high_before() && shrink_left_ns > 0) {
+      const int64_t began_ns = clock_->NowNanos();
+      const Status shrunk = Shrink(call, attr.size);
+      if (!shrunk.ok() && shrunk.code() != StatusCode::kNotSupported) {
+        shrink_left_ns -= clock_->NowNanos() - began_ns;
+        if (client::ThreadInterrupted() || (shrink_left_ns <= 0 && purpose == Purpose::kLock))
+          return SizeNotSettled(call.inode);
+        continue;
+      }
+    }
+    const bool grown = Grow(pass, purpose, attr);
+    if (grown && Conclude(pass, purpose, &answer)) return answer;
+    if (client::ThreadInterrupted()) return SizeNotSettled(call.inode);
+    if ((!grown || purpose == Purpose::kImposed) && passes < kMostSizePasses) continue;
+    cache_.DiscardReplies(call.inode);  // stat(2) still returns what the reply says
+    return answer;
+  }
+}
+
+bool KernelSizes::Conclude(const Pass& pass, Purpose purpose, Answer* answer) {
+  const Call& call = pass.call();
+  const uint64_t size = answer->entry.attr.size;
+  const MutexLock lock(mu_);
+  File& file = pass.file();
+  if (file.Is(size)) MarkCurrent(file, answer->entry, pass.moment());
+  if (purpose == Purpose::kOpen || purpose == Purpose::kLock) return true;
+  if (clock_->NowNanos() < file.open->followed_until_ns) answer->entry.valid_ns = 0;
+  if (purpose == Purpose::kCachedEnd) answer->pending = file.open->readers.Note(call.inode, call.thread);
+  if (file.Is(size) && purpose != Purpose::kImposed) return true;
+  if (pass.announced()->lowest < size || pass.announced()->highest > size || size > file.high) return false;
+  answer->pending = LetThrough(call, file, size);
+  return true;
+}
+
+bool KernelSizes::Grow(const Pass& pass, Purpose purpose, const client::Attributes& attr) {
+  const Call& call = pass.call();
+  const uint64_t size = attr.size;
+  bool by_reply = false;
+  {
+    const MutexLock lock(mu_);
+    File& file = pass.file();
+    file.NotePermissions(attr);
+    if (size <= file.low) return true;
+    if (pass.announced()->lowest < size) return false;
+    if (size == file.open->writing_to && !file.open->tail_was_read && purpose != Purpose::kImposed)
+      return true;
+    file.MayRiseTo(size);  // from here on, Fill adds no padding below it
+    // Raising the size makes the kernel discard this very reply, which it needs for its permission checks.
+    by_reply = purpose == Purpose::kStat && file.permissions_changed;
+  }
+  RetirePadding(call, *pass.open(), size);
+  if (by_reply) return true;
+  Raise(pass, size);
+  const MutexLock lock(mu_);
+  if (pass.announced()->lowest < size) return false;
+  pass.file().low = std::max(pass.file().low, size);
+  return true;
+}
+
+void KernelSizes::Raise(const Pass& pass, uint64_t size) {
+  const InodeId inode = pass.call().inode;
+  cache_.DiscardReplies(inode);
+  resizers_.Await(inode, pass.call().thread);
+  RunBounded([this, inode, size, open = pass.open(), announced = pass.announced()] {
+    {
+      const MutexLock lock(mu_);
+      if (announced->lowest < size) return;
+      open->raisers.Note(inode, gettid());
+    }
+    cache_.RaiseSize(inode, size);
+    open->raisers.Remove(gettid());
+  });
+}
+
+// A reader takes its page first and the size second (filemap_read), so dropping the page is not enough.
+void KernelSizes::RetirePadding(const Call& call, OpenState& open, uint64_t size) {
+  std::optional<PaddedPages::Range> range;
+  {
+    const MutexLock lock(mu_);
+    range = open.padded.Below(size);
+    if (range && open.tail_was_read) open.followed_until_ns = clock_->NowNanos() + kFollowedNanos;
+  }
+  if (range) {
+    resizers_.Await(call.inode, call.thread);
+    RunBounded(
+        [this, inode = call.inode, pages = *range] { cache_.DropPages(inode, pages.begin, pages.end); });
+  }
+  open.readers.Await(call.inode, call.thread);
+  const MutexLock lock(mu_);
+  if (range) open.padded.Dropped(*range, size);
+}
+
+Status KernelSizes::Shrink(const Call& call, uint64_t size) {
+  const Pass pass(*this, call);
+  if (!pass.open()) return Status::Ok();
+  {
+    const MutexLock lock(mu_);
+    if (pass.file().high <= size) return Status::Ok();
+    pass.file().MayFallTo(size);
+  }
+  // Whatever was announced before this pass must take effect now or never.
+  cache_.DiscardReplies(call.inode);
+  for (ReplyWatch* watch : {&pass.open()->raisers, &pass.open()->writers, &resizers_})
+    watch->Await(call.inode, call.thread);
+  const Result<uint64_t> seen = probe_.Lower(call.inode, size);
+  if (seen.code() == StatusCode::kNotSupported && !warned_.exchange(true))
+    CAIRN_LOG(Warning,
+              "open files that another mount truncates may keep their old size until the next stat: {}",
+              seen.status().ToString());
+  CAIRN_RETURN_IF_ERROR(seen.status());
+  resizers_.Await(call.inode, call.thread);
+  const MutexLock lock(mu_);
+  File& file = pass.file();
+  file.high = std::min(file.high, std::max({*seen, size, pass.announced()->highest}));
+  file.low = std::min(file.low, *seen);
+  return *seen <= size ? Status::Ok() : Status(StatusCode::kWouldBlock, "the kernel discarded the size");
+}
+
+Result<size_t> KernelSizes::Fill(const Call& call, uint64_t offset, size_t length,
+                                 const std::function<Result<size_t>()>& read, ReplyWatch::Pending* pending) {
+  uint64_t high_before = 0;
+  int64_t shrink_left_ns = 2 * kShrinkNanos;
+  // Without a probe only the short read itself can lower the size.
+  for (bool can_probe = true;;) {
+    CAIRN_ASSIGN_OR_RETURN(const size_t got, read());
+    if (got == length) return got;
+    const uint64_t end = offset + got;
+    const bool truncated = end < high_before;  // otherwise the file may have grown since the read
+    {
+      const MutexLock lock(mu_);
+      File* file = FindOpen(call.inode);
+      if (file == nullptr) return got;
+      if (end >= file->high || (truncated && !can_probe)) {
+        file->MayFallTo(end);
+        file->open->padded.Add(end, offset + length);
+        file->open->tail_was_read = true;
+        *pending = file->open->readers.Note(call.inode, call.thread);
+        return got;
+      }
+      high_before = file->high;
+    }
+    if (!truncated) continue;
+    if (shrink_left_ns <= 0 || client::ThreadInterrupted()) return SizeNotSettled(call.inode);
+    const int64_t began_ns = clock_->NowNanos();
+    const Status shrunk = Shrink(call, end);
+    shrink_left_ns -= clock_->NowNanos() - began_ns;
+    can_probe = shrunk.ok() || shrunk.code() == StatusCode::kWouldBlock;
+  }
+}
+
+void KernelSizes::BeginExtension(InodeId inode, const Extension& extension) {
+  const MutexLock lock(mu_);
+  File* file = FindOpen(inode);
+  if (file != nullptr && extension.end > file->high && extension.offset <= file->low)
+    file->open->writing_to = extension.end;
+}
+
+bool KernelSizes::EndMayWait(InodeId inode, const Extension& extension) {
+  const MutexLock lock(mu_);
+  const File* file = FindOpen(inode);
+  return file != nullptr && extension.end > file->low && file->open->padded.Below(extension.end);
+}
+
+ReplyWatch::Pending KernelSizes::EndExtension(const Call& call, const Extension& extension) {
+  std::shared_ptr<OpenState> open;
+  std::optional<PaddedPages::Range> padding;
+  {
+    const MutexLock lock(mu_);
+    File* file = FindOpen(call.inode);
+    if (file == nullptr) return nullptr;
+    open = file->open;
+    open->writing_to = 0;
+    file->MayRiseTo(extension.end);
+    if (extension.end <= file->low) return nullptr;
+    // A write through the pages replaces their padding, unless it skips what another mount wrote.
+    if (!extension.through_pages ||
+        (extension.offset > file->low && cache_.ChangedSince(call.inode, open->current_moment)))
+      padding = open->padded.Below(extension.end);
+    if (!padding) {
+      // A reply may overtake a direct write and set the size. With readers of the last page, Grow has to come
+      // first.
+      if (extension.through_pages || !open->tail_was_read) file->low = extension.end;
+      return open->writers.Note(call.inode, call.thread);
+    }
+  }
+  if (extension.through_pages) {
+    threads_.Run(
+        [this, inode = call.inode, pages = *padding] { cache_.DropPages(inode, pages.begin, pages.end); });
+    open->readers.Await(call.inode, call.thread);
+  } else {
+    RetirePadding(call, *open, extension.end);
+  }
+  const MutexLock lock(mu_);
+  if (File* file = FindOpen(call.inode)) {
+    file->MayRiseTo(extension.end);  // Shrink may have lowered the bound meanwhile
+    if (extension.through_pages) file->low = std::max(file->low, extension.end);
+  }
+  return open->writers.Note(call.inode, call.thread);
+}
+
+void KernelSizes::FailExtension(InodeId inode) {
+  const MutexLock lock(mu_);
+  File* file = FindOpen(inode);
+  if (file == nullptr) return;
+  file->open->writing_to = 0;
+  file->open->current_until_ns = 0;
+  file->low = 0;  // the kernel may not count the other pieces of the call either
+}
+
+void KernelSizes::Misplaced(InodeId inode, uint64_t offset, uint64_t end) {
+  // A last, partial page may be locked until the reply. The client drops it afterwards.
+  if (offset < PageStartOf(end))
+    RunBounded([this, inode, offset, end] { cache_.DropPages(inode, offset, PageStartOf(end)); });
+  const MutexLock lock(mu_);
+  if (File* file = FindOpen(inode)) file->open->padded.Add(offset, end);
+}
+
+void KernelSizes::DropPagesBeforeWrite(InodeId inode, uint64_t offset, uint64_t end) {
+  bool alone = false;
+  {
+    const MutexLock lock(mu_);
+    const File* file = FindOpen(inode);
+    alone = file != nullptr && file->open->users == 1;
+  }
+  const auto drop = [this, inode, offset, end] { cache_.DropPages(inode, offset, end); };
+  if (alone) return drop();  // nobody can have a page locked
+  RunBounded(drop);
+}
+
+// The work may block on a locked page whose request needs the calling thread. It is safe to go on then:
+// RaiseSize has set the size before it locks a page, and Fill checks the page that is being read.
+void KernelSizes::RunBounded(std::function<void()> work) {
+  struct Progress {
+    std::atomic<bool> started{false};
+    std::promise<void> done;
+  };
+  const auto progress = std::make_shared<Progress>();
+  const std::future<void> done = progress->done.get_future();
+  threads_.Run([progress, work = std::move(work)] {
+    progress->started = true;
+    work();
+    progress->done.set_value();
+  });
+  client::AboutToWait();
+  while (done.wait_for(ReplyWatch::kLongestStall) != std::future_status::ready && !progress->started) {
+  }
+}
+
+}  // namespace cairn::fuse

@@ -1,0 +1,55 @@
+// Waits for threads to finish the kernel code that follows a reply.
+//
+// A reply only wakes its caller, which applies it when it is next scheduled. FUSE does not report that, so
+// the scheduler is asked: a thread has passed once it sleeps or has used some CPU time.
+//
+//   { const ReplyWatch::Pending pending = watch.Note(inode, thread); fuse_reply_...(); }
+//   watch.Await(inode, other_thread);
+//
+// Threads hidden from /proc count as passed, and so does every thread after kLongestStall.
+//
+// Thread-safety: any thread.
+#pragma once
+
+#include <sys/types.h>
+
+#include <atomic>
+#include <chrono>
+#include <cstdint>
+#include <memory>
+#include <unordered_map>
+
+#include "common/ids.h"
+#include "common/mutex.h"
+
+namespace cairn::fuse {
+
+class ReplyWatch {
+ public:
+  static constexpr std::chrono::seconds kLongestStall{1};
+  // Keep it until the reply is sent. Before that, a sleeping thread has not passed.
+  using Pending = std::shared_ptr<const void>;
+
+  // Replaces the thread's previous call.
+  Pending Note(InodeId inode, pid_t thread);
+  void Remove(pid_t thread);
+  // Waits for the calls noted so far, except that of `asking`.
+  void Await(InodeId inode, pid_t asking);
+
+ private:
+  struct Call {
+    InodeId inode;
+    pid_t thread = 0;
+    std::chrono::steady_clock::time_point expiry;
+    std::weak_ptr<const void> pending;
+    std::atomic<int64_t> first_cpu_ns{-1};  // when it was first seen runnable
+  };
+  static bool HasPassed(Call& call);
+  void RemoveExpired() CAIRN_REQUIRES(mu_);
+
+  Mutex mu_;
+  std::unordered_map<pid_t, std::shared_ptr<Call>> calls_ CAIRN_GUARDED_BY(mu_);
+  size_t sweep_at_ CAIRN_GUARDED_BY(mu_) = 0;
+};
+
+}  // namespace cairn::fuse
