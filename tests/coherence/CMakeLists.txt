@@ -12,3 +12,6 @@ foreach(name absence courtesy handover locks lock_failures meeting open_files pr
   set_tests_properties(coherence_${name}_test PROPERTIES RUN_SERIAL TRUE)
   add_dependencies(coherence_${name}_test cairn cairn-master cairn-chunkserver cairn-mount cairn-coherence-worker)
 endforeach()
+
+add_test(NAME coherence_size_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/size_test.py $<TARGET_FILE_DIR:cairn>)
+set_tests_properties(coherence_size_test PROPERTIES TIMEOUT 400 SKIP_RETURN_CODE 77 LABELS "cluster;fuse" RUN_SERIAL TRUE)
