@@ -1,0 +1,70 @@
+"""The cluster that these tests share, and their base class."""
+
+import contextlib
+import os
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+
+from cluster import Cluster, attempt, run
+
+ALICE, STAFF = 4201, 4250
+
+
+def shell(script, directory, **identity):
+    """The output of a script that must succeed."""
+    result = subprocess.run(["sh", "-euc", script], cwd=directory, capture_output=True, text=True,
+                            stdin=subprocess.DEVNULL, timeout=120, **identity)
+    if result.returncode != 0:
+        raise AssertionError(f"in {directory}: {script}\n{result.stdout}{result.stderr}")
+    return result.stdout
+
+
+@contextlib.contextmanager
+def private_machine(binaries):
+    os.umask(0o022)
+    with tempfile.TemporaryDirectory(prefix="cairn-export.") as scratch:
+        run("mount", "-t", "tmpfs", "-o", "mode=755,size=64g", "scratch", scratch)
+        try:
+            programs = Path(scratch, "bin")  # stays visible when a test covers /srv
+            programs.mkdir()
+            run("mount", "--bind", binaries, programs)
+            os.environ["PATH"] = f"{programs}:{os.environ['PATH']}:/usr/sbin"
+            MountTest.cluster = Cluster(Path(scratch, "cluster"), programs)
+            MountTest.cluster.cairn("up", "--console", "off")
+            MountTest.whole = MountTest.cluster.mount("whole")
+            yield
+        finally:
+            run("umount", "--lazy", scratch)  # the daemons end with the PID namespace
+
+
+def master_of(cluster):
+    return (cluster.directory / "run/master.address").read_text().strip()
+
+
+class MountTest(unittest.TestCase):
+    """Each test owns the cluster's directory `home`, which another client shows at `remote`."""
+
+    cluster: Cluster
+    whole: Path
+
+    def setUp(self):
+        self.home = self.id()
+        self.remote = self.whole / self.home
+        self.local = self.cluster.directory.parent / self.home
+        self.remote.mkdir()
+        self.local.mkdir()
+
+    def mount(self, *options, cluster=None):
+        path = Path(tempfile.mkdtemp(dir=self.local))
+        run("cairn-mount", master_of(cluster or self.cluster), path, "--log-file", f"{path}.log",
+            "--pid-file", f"{path}.pid", "-o", ",".join(["allow_other", *options]))
+        self.addCleanup(attempt, "umount", "--lazy", "--no-canonicalize", path)
+        return path
+
+    @contextlib.contextmanager
+    def fails_with(self, number):
+        with self.assertRaises(OSError) as caught:
+            yield
+        self.assertEqual(caught.exception.errno, number, caught.exception)

@@ -1,0 +1,85 @@
+"""An overlay whose upper layer is on Cairn behaves like one on a local file system."""
+
+import os
+
+from cluster import attempt, run
+from machine import ALICE, MountTest, shell
+
+AS_ALICE = {"user": ALICE, "group": ALICE, "extra_groups": []}
+LOWER = """
+    mkdir -p tree/sub again/old moved/sub sticky
+    for f in a b c d e f g tree/sub/f again/old/f moved/sub/f sticky/f; do echo $f >$f; done
+    ln -s a link; ln e hard; mkfifo fifo; chmod 1777 sticky; chmod 444 g
+"""
+CHANGES = """
+    mv a renamed; echo more >>c; mv b c; rm d; echo new >d; chmod 600 e; ln f f2; truncate -s 1 f
+    mv link link2; mv fifo fifo2; mv g g2; rm -r tree again; mkdir again; mv moved again/; ln -s c tree
+    rm sticky/f; mkdir sticky/f; mv renamed a; cp /bin/true program; ./program
+"""
+SURVEY = r"""
+    find . ! -type d -printf '%p %y %m %U %G %n %s %l\n' -o -printf '%p %m %U %G\n' | sort
+    find . -type f -exec cksum {} + | sort
+"""
+
+
+class Overlay(MountTest):
+    maxDiff = None
+
+    def setUp(self):
+        super().setUp()
+        self.merged = self.local / "merged"
+        self.on_cairn = self.mount() / self.home
+        shell(f"mkdir lower merged; cd lower; {LOWER} chown -hR {ALICE}:{ALICE} .", self.local)
+        self.addCleanup(attempt, "umount", self.merged)
+
+    def mount_command(self, base, options):
+        shell(f"mkdir -p upper work; chown {ALICE}:{ALICE} upper work", base)
+        return (f"mount -t overlay overlay {self.merged} "
+                f"-o lowerdir={self.local}/lower,upperdir={base}/upper,workdir={base}/work,{options}")
+
+    def results(self, base, options, identity):
+        """What the overlay shows after the changes, and when it is mounted again."""
+        for script in (CHANGES + SURVEY, SURVEY):
+            shell(self.mount_command(base, options), "/")
+            yield shell(script, self.merged, **identity)
+            run("umount", self.merged)
+
+    def compare(self, options, **identity):
+        self.assertEqual("".join(self.results(self.on_cairn, options, identity)),
+                         "".join(self.results(self.local, options, identity)))
+        self.assertTrue((self.remote / "upper/b").is_char_device())
+        self.assertEqual(os.getxattr(self.remote / "upper/again", "trusted.overlay.opaque"), b"y")
+        self.cluster.cairn("fsck")
+
+    def test_as_root_with_a_trash(self):
+        self.cluster.cairn("policy", "set", f"/{self.home}", "trash=1h")
+        self.compare("index=off")
+
+    def test_as_a_user(self):
+        self.compare("index=off", **AS_ALICE)
+
+    def test_with_an_index_redirects_and_metadata_copies(self):
+        self.compare("index=on,redirect_dir=on,metacopy=on", **AS_ALICE)
+
+    def test_rootless(self):
+        expected = list(self.results(self.local, "index=off", AS_ALICE))[0]
+        script = self.local / "script"
+        script.write_text(f"{self.mount_command(self.on_cairn, 'userxattr')}; cd merged {CHANGES} {SURVEY}")
+        self.assertEqual(shell(f"unshare --map-root-user --mount sh -eu {script}", self.local, **AS_ALICE),
+                         expected.replace(f"{ALICE} {ALICE}", "0 0"))
+
+    def test_changes_by_other_clients_outside_the_layers_leave_it_working(self):
+        shell(self.mount_command(self.on_cairn, "index=off"), "/")
+        before = shell(CHANGES + SURVEY, self.merged)
+        (self.remote / "unrelated").mkdir()
+        self.assertEqual(shell(SURVEY, self.merged), before)
+        shell("rm -r ./*", self.merged)
+        self.assertEqual(os.listdir(self.merged), [])
+
+    def test_a_replaced_file_stays_readable_while_it_is_open(self):
+        shell(self.mount_command(self.on_cairn, "index=off"), "/")
+        (self.merged / "target").write_text("replaced")
+        with open(self.merged / "target") as target:
+            (self.merged / "a").rename(self.merged / "target")
+            os.posix_fadvise(target.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+            self.assertEqual(target.read(), "replaced")
