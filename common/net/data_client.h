@@ -124,8 +124,6 @@ class DataClient {
     bool connected = false;
     // When the server last sent anything, or acknowledged bytes of the oldest request; 0: never.
     int64_t progress_ns = 0;
-    size_t unacked_bytes = 0;            // queued here or on the wire; sampled every 20 ms
-    uint64_t sent_bytes_per_second = 0;  // while bytes were waiting for the link; 0: not known
   };
   Load Outstanding(ServerId server) const;
   // When a request made at `called_ns` last came closer to its answer: the server acknowledged bytes of it or

@@ -1,5 +1,4 @@
-// Follows the requests of one connection until the peer's kernel has acknowledged them, and measures the rate
-// at which it does so.
+// Follows the requests of one connection until the peer's kernel has acknowledged them.
 //
 // Thread-safety: none.
 #pragma once
@@ -16,9 +15,7 @@ class SendMeter {
   void OnQueued(uint64_t bytes, int64_t called_ns);
   // Of all that was queued, `unacked_bytes` are left. If any were acknowledged since the last sample, returns
   // the time of the earliest request among them.
-  std::optional<int64_t> Sample(uint64_t unacked_bytes, int64_t now_ns);
-  // Measured only while bytes were waiting; 0 if they never waited for long enough.
-  uint64_t bytes_per_second() const { return bytes_per_second_; }
+  std::optional<int64_t> Sample(uint64_t unacked_bytes);
 
  private:
   struct Queued {
@@ -29,11 +26,6 @@ class SendMeter {
   std::deque<Queued> unacked_;
   uint64_t queued_bytes_ = 0;
   uint64_t acked_bytes_ = 0;
-  uint64_t queued_at_sample_ = 0;
-  int64_t sampled_ns_ = 0;
-  uint64_t backlog_bytes_ = 0;  // acknowledged during backlog_ns_
-  int64_t backlog_ns_ = 0;
-  uint64_t bytes_per_second_ = 0;
 };
 
 }  // namespace cairn::net

@@ -67,9 +67,7 @@ DataClient::Load ServerLink::load() const {
           .bytes = outstanding_bytes_.load(),
           .smoothed_rtt_ns = smoothed_rtt_ns_.load(),
           .connected = ready_.load(),
-          .progress_ns = progress_ns_.load(),
-          .unacked_bytes = unacked_bytes_.load(),
-          .sent_bytes_per_second = sent_bytes_per_second_.load()};
+          .progress_ns = progress_ns_.load()};
 }
 
 std::string ServerLink::reached_at() const {
@@ -285,7 +283,6 @@ void ServerLink::Disconnected() {
   state_ = State::kIdle;
   ready_ = false;
   meter_ = {};
-  unacked_bytes_ = 0;
   ++attempt_;
   loop_->CancelTimer(connect_timer_);
   connect_timer_ = 0;
@@ -340,9 +337,7 @@ void ServerLink::OnTick() {
 }
 
 void ServerLink::SampleProgress(int64_t now) {
-  unacked_bytes_ = connection_->UnackedBytes();
-  if (const auto called_ns = meter_.Sample(unacked_bytes_, now)) progress_.Note(*called_ns, now);
-  sent_bytes_per_second_ = meter_.bytes_per_second();
+  if (const auto called_ns = meter_.Sample(connection_->UnackedBytes())) progress_.Note(*called_ns, now);
   const int64_t received_ns = connection_->last_received_ns();
   if (std::exchange(sampled_received_ns_, received_ns) != received_ns) {
     if (const auto id = connection_->arriving_id()) NoteReplyBytes(*id, now);

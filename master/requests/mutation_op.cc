@@ -15,7 +15,6 @@
 #include "master/requests/refusal_log.h"
 #include "master/requests/request_op.h"
 #include "master/requests/size_changes.h"
-#include "master/runtime/options.h"
 #include "master/runtime/round_clock.h"
 #include "master/runtime/scheduler.h"
 #include "master/sessions/lease_broker.h"

@@ -34,12 +34,10 @@ class Scheduler;
 class SessionRegistry;
 class SizeChanges;
 class SpaceGuard;
-struct CoreOptions;
 
 class MutationOp final : public RequestOp {
  public:
   struct Deps {
-    const CoreOptions& options;
     const RoundClock& time;
     Scheduler& scheduler;
     CommitPipeline& pipeline;

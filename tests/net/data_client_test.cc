@@ -351,7 +351,6 @@ TEST_F(DataClientTest, ARequestDoesNotTimeOutWhileTheServerTakesTheBytesInFrontO
   const SharedBytes payload = SharedBytes::Own(std::vector<std::byte>(1 << 20));
   for (int i = 0; i < 200; ++i) (void)Ask(server.address(), Text("never answered"), payload);
   EXPECT_EQ(Ask(server.address(), Text("x"), {}, 1500).get().status.ToString(), "ok");
-  EXPECT_GT(client().Outstanding(kServer).sent_bytes_per_second, 0u);
 }
 
 TEST_F(DataClientTest, AnswersToLaterRequestsDoNotHideOneThatHangs) {

@@ -29,15 +29,14 @@ TEST(ProgressLog, ProgressCountsForLaterRequestsAndNeverForEarlierOnes) {
   }
 }
 
-TEST(SendMeter, NamesTheEarliestAcknowledgedRequestAndLeavesIdleTimeOutOfTheRate) {
+TEST(SendMeter, NamesTheEarliestAcknowledgedRequest) {
   SendMeter meter;
   meter.OnQueued(1000, 7);
   meter.OnQueued(1000, 8);
-  EXPECT_EQ(meter.Sample(2000, kNanosPerSecond), std::nullopt);
-  EXPECT_EQ(meter.Sample(1500, 2 * kNanosPerSecond), 7);
-  EXPECT_EQ(meter.Sample(1000, 3 * kNanosPerSecond), 7);
-  EXPECT_EQ(meter.Sample(0, 60 * kNanosPerSecond), 8);
-  EXPECT_EQ(meter.bytes_per_second(), 500u);
+  EXPECT_EQ(meter.Sample(2000), std::nullopt);
+  EXPECT_EQ(meter.Sample(1500), 7);
+  EXPECT_EQ(meter.Sample(1000), 7);
+  EXPECT_EQ(meter.Sample(0), 8);
 }
 
 TEST(RateWindow, FollowsALinkThatChangesItsRate) {
