@@ -122,8 +122,6 @@ class DataClient {
     size_t bytes = 0;             // meta and data of requests not answered yet
     int64_t smoothed_rtt_ns = 0;  // of answered requests; 0: none yet
     bool connected = false;
-    // When the server last sent anything, or acknowledged bytes of the oldest request; 0: never.
-    int64_t progress_ns = 0;
   };
   Load Outstanding(ServerId server) const;
   // When a request made at `called_ns` last came closer to its answer: the server acknowledged bytes of it or

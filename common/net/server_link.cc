@@ -66,8 +66,7 @@ DataClient::Load ServerLink::load() const {
   return {.requests = outstanding_requests_.load(),
           .bytes = outstanding_bytes_.load(),
           .smoothed_rtt_ns = smoothed_rtt_ns_.load(),
-          .connected = ready_.load(),
-          .progress_ns = progress_ns_.load()};
+          .connected = ready_.load()};
 }
 
 std::string ServerLink::reached_at() const {
@@ -343,11 +342,9 @@ void ServerLink::SampleProgress(int64_t now) {
     if (const auto id = connection_->arriving_id()) NoteReplyBytes(*id, now);
   }
   if (requests_.empty()) return;
-  progress_ns_ = std::max(progress_ns_.load(), progress_.Latest(requests_.begin()->second.timing.called_ns));
 }
 
 void ServerLink::NoteReplyBytes(uint64_t id, int64_t now) {
-  progress_ns_ = now;
   // The reply to a request that was given up still has to pass before those to later ones.
   const auto next = requests_.lower_bound(id);
   if (next != requests_.end()) progress_.Note(next->second.timing.called_ns, now);

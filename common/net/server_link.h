@@ -116,7 +116,6 @@ class ServerLink final : public FrameConnection::Owner, public std::enable_share
   std::atomic<size_t> outstanding_requests_{0};
   std::atomic<size_t> outstanding_bytes_{0};
   std::atomic<int64_t> smoothed_rtt_ns_{0};
-  std::atomic<int64_t> progress_ns_{0};
   std::atomic<bool> ready_{false};
   mutable std::mutex mu_;
   std::string reached_at_;  // guarded by mu_
