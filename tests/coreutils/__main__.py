@@ -19,12 +19,16 @@ from pathlib import Path
 sys.dont_write_bytecode = True
 sys.path.append(str(Path(__file__).resolve().parents[1] / "compat"))
 
+import copy_cases  # noqa: E402
 import name_cases  # noqa: E402
 import trees  # noqa: E402
 from cases import Operand  # noqa: E402
 from cluster import SKIPPED, Cluster, enter_namespaces, run  # noqa: E402
 
 GENERATORS = {
+    "cp-in": copy_cases.upload,
+    "cp-out": copy_cases.download,
+    "cp-within": copy_cases.within,
     "mkdir": name_cases.mkdir,
     "mv": name_cases.mv,
     "rm": name_cases.rm,
@@ -75,8 +79,8 @@ class Trial:
         return lines
 
     def snapshot(self, mountpoint: str) -> list[str]:
-        local = [f"local {line}" for line in trees.snapshot(self.local_root)]
-        return trees.snapshot(mountpoint + self.root) + local
+        local = [f"local {line}" for line in trees.snapshot(self.local_root, self.case.directory_times)]
+        return trees.snapshot(mountpoint + self.root, self.case.directory_times) + local
 
 
 def compare(generator: str, options: argparse.Namespace, directory: Path, cairn: list[str],

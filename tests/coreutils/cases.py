@@ -21,6 +21,7 @@ class Case:
     stdin: bytes = b""
     output: Callable[[bytes], list[bytes]] | None = None  # what is compared of standard output
     needs_root: bool = False
+    directory_times: bool = True  # whether they are compared; a temporary file changes them
 
 
 def flags(rng: random.Random, chances: dict[str, float]) -> list[str]:

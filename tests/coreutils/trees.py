@@ -104,7 +104,7 @@ def create(tree: list[Node], root: str, mountpoint: str = "") -> None:
         os.utime(path, (node.mtime_s, node.mtime_s), follow_symlinks=False)
 
 
-def snapshot(root: str) -> list[str]:
+def snapshot(root: str, directory_times: bool = True) -> list[str]:
     """One line per name: type, mode, owner, time, content, hard links, ACLs and extended attributes."""
     lines = []
     first_names: dict[int, str] = {}
@@ -113,8 +113,9 @@ def snapshot(root: str) -> list[str]:
         name = pending.pop()
         path = f"{root}/{name}"
         info = os.lstat(path)
-        facts = [ascii(name), stat.filemode(info.st_mode), f"{info.st_uid}:{info.st_gid}",
-                 f"mtime={info.st_mtime if info.st_mtime < GENERATED_BEFORE_S else 'now'}"]
+        facts = [ascii(name), stat.filemode(info.st_mode), f"{info.st_uid}:{info.st_gid}"]
+        if directory_times or not stat.S_ISDIR(info.st_mode):
+            facts.append(f"mtime={info.st_mtime if info.st_mtime < GENERATED_BEFORE_S else 'now'}")
         if stat.S_ISDIR(info.st_mode):
             pending += [f"{name}/{entry}" for entry in sorted(os.listdir(path), reverse=True)]
         elif info.st_nlink > 1:
