@@ -7,6 +7,7 @@ from ctypes import byref, c_uint64, c_void_p
 
 class NfsClient:
     def __init__(self, export, version, uid):
+        self.write_bytes = 3000 if version == 4 else 1 << 20  # libnfs 4.0 cannot encode a large NFSv4 write
         self.library = ctypes.CDLL("libnfs.so.13")
         self.library.nfs_init_context.restype = c_void_p
         self.library.nfs_get_error.restype = ctypes.c_char_p
@@ -14,6 +15,7 @@ class NfsClient:
         self.library.nfs_set_uid(self.context, uid)
         self.library.nfs_set_gid(self.context, uid)
         self.library.nfs_set_timeout(self.context, 60_000)
+        self.library.nfs4_set_client_name(self.context, b"user %d" % uid)
         self.call("set_version", version)
         self.call("mount", "127.0.0.1", export)
 
@@ -36,7 +38,9 @@ class NfsClient:
         self.call("close", file)
 
     def write(self, file, data):
-        self.call("pwrite", file, c_uint64(0), c_uint64(len(data)), data)
+        for offset in range(0, len(data), self.write_bytes):
+            piece = data[offset:offset + self.write_bytes]
+            self.call("pwrite", file, c_uint64(offset), c_uint64(len(piece)), piece)
         self.call("fsync", file)
 
     def read(self, file):
