@@ -1,0 +1,3 @@
+# Named like the coherence tests, so that scripts/test-on-kernel runs it.
+add_test(NAME coherence_appends_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/appends_test.py $<TARGET_FILE_DIR:cairn>)
+set_tests_properties(coherence_appends_test PROPERTIES TIMEOUT 400 SKIP_RETURN_CODE 77 LABELS "cluster;fuse" RUN_SERIAL TRUE)
