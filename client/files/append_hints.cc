@@ -5,7 +5,7 @@
 namespace cairn::client {
 namespace {
 
-// A file that is written from its start is checked only after this much, which keeps small files cheap.
+// A new or truncated file is checked only after this much, which keeps small files cheap.
 constexpr uint64_t kUncheckedBytes = 512u << 10;
 constexpr uint64_t kUncheckedWrites = 64;
 
@@ -27,8 +27,8 @@ bool NeedsPlacement(OpenHandle& handle, const RequestedWrite& write, const HeldL
   if (write.append) return !end_may_have_moved && write.offset != size;
   if (!at_end) return end_may_have_moved;
   if (state.asked) return false;
-  return end_may_have_moved || (state.writes == 0 && write.offset > 0) || state.writes >= kUncheckedWrites ||
-         write.offset + write.length > kUncheckedBytes;
+  return end_may_have_moved || !(state.created_file || handle.flags.truncate) ||
+         state.writes >= kUncheckedWrites || write.offset + write.length > kUncheckedBytes;
 }
 
 Result<bool> AskWhetherAppends(OpenHandle& handle, const RequestedWrite& write, WriteOrigin& origin) {

@@ -23,6 +23,7 @@ struct FileAppendState {
 
 struct HandleAppendState {
   uint64_t writes = 0;
+  bool created_file = false;
   bool asked = false;
   bool overridden = false;  // some call had RWF_APPEND or RWF_NOAPPEND
   bool asynchronous = false;

@@ -61,6 +61,7 @@ Result<Created> OpenOps::Create(const Caller& caller, InodeId parent, const std:
     if (reply.ok()) {
       opened->caller = caller;
       opened->flags = flags;
+      opened->appends.created_file = true;
       opened->opened_tenure = cache_->Lease(opened->file->inode).tenure;
       opened->errors_seen = opened->file->data->LastWriteError().number;
       if (flags.write) written_->Mark(opened->file);

@@ -31,6 +31,7 @@
 #include "common/wire/messages.h"
 #include "common/wire/relay.h"
 #include "fuse/options.h"
+#include "fuse/thread_calls.h"
 #include "fuse/thread_state.h"
 
 namespace cairn::fuzz {
@@ -115,6 +116,8 @@ auto ParsePolicy(const std::string& text) { return cli::ParsePolicy(text, {}); }
 auto ParseAddress(const std::string& text) { return net::ParseHostPort(text, 9400); }
 auto ParseMode(const std::string& text) { return cli::ParseMode(text, 0644, false, 022); }
 Result<fuse::ThreadState> ParseThreadState(const std::string& text) { return fuse::ParseThreadState(text); }
+Result<fuse::CurrentCall> ParseCurrentCall(const std::string& text) { return fuse::ParseCurrentCall(text); }
+Result<uint64_t> ParseFinishedWrites(const std::string& text) { return fuse::ParseFinishedWrites(text).value_or(0); }
 auto ParseLocation(const std::string& text) { return cli::ParseLocation(text, text.size() % 2 == 0); }
 
 std::optional<Bytes> ControlEnd(Bytes input) {
@@ -177,6 +180,8 @@ constexpr Decoder kDecoders[] = {
     Quantity<&ParseRate, &ExactRate>,
     Text<&ParseConfigFile>,
     Text<&ParseJsonFile>,
+    Text<&ParseCurrentCall>,
+    Text<&ParseFinishedWrites>,
 };
 
 void Try(std::span<const std::byte> input) {
