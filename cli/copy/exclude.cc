@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "cli/files/glob.h"
+
 namespace cairn::cli {
 namespace {
 
@@ -11,7 +13,7 @@ bool MatchesExclude(std::string pattern, const std::string& path, client::FileTy
   if (pattern.ends_with('/') && type != client::FileType::kDirectory) return false;
   while (pattern.ends_with('/')) pattern.pop_back();
   if (pattern.starts_with("./")) pattern.erase(0, 1);
-  const auto matches = [&](size_t at) { return fnmatch(pattern.c_str(), &path[at], FNM_PATHNAME) == 0; };
+  const auto matches = [&](size_t at) { return MatchesPattern(pattern, path.substr(at), FNM_PATHNAME); };
   if (pattern.starts_with('/') || !path.starts_with('/')) return matches(0);
   for (size_t slash = 0; slash != std::string::npos; slash = path.find('/', slash + 1)) {
     if (matches(slash + 1)) return true;

@@ -9,6 +9,7 @@
 #include "cli/core/context.h"
 #include "cli/core/format.h"
 #include "common/clock.h"
+#include "common/terminal.h"
 
 namespace cairn::cli {
 
@@ -33,14 +34,15 @@ void Progress::Loop() {
   std::unique_lock lock(mu_);
   while (!wake_.wait_for(lock, std::chrono::milliseconds(interval_ms_), [this] { return stop_; })) {
     if (terminal_ && Seconds() < 1.0) continue;
-    out_ << (terminal_ ? "\r\033[K" : "") << Line(false) << (terminal_ ? "" : "\n") << std::flush;
+    if (terminal_) out_ << EraseLine;
+    out_ << Line(false) << (terminal_ ? "" : "\n") << std::flush;
     printed_ = true;
   }
 }
 
 void Progress::Interject(const std::function<void()>& print) {
   const std::lock_guard lock(mu_);
-  if (terminal_ && printed_ && !stop_) out_ << "\r\033[K" << std::flush;
+  if (terminal_ && printed_ && !stop_) out_ << EraseLine << std::flush;
   print();
 }
 
@@ -52,7 +54,8 @@ void Progress::Finish() {
   }
   wake_.notify_all();
   thread_.join();
-  if (printed_) out_ << (terminal_ ? "\r\033[K" : "") << Line(true) << "\n" << std::flush;
+  if (printed_ && terminal_) out_ << EraseLine;
+  if (printed_) out_ << Line(true) << "\n" << std::flush;
 }
 
 std::string Progress::Line(bool last) const {

@@ -2,6 +2,9 @@
 
 #include <ostream>
 
+#include "common/escape.h"
+#include "common/terminal.h"
+
 namespace cairn::cli {
 
 void CopyReporter::Report(const Status& status) {
@@ -10,12 +13,13 @@ void CopyReporter::Report(const Status& status) {
 }
 
 void CopyReporter::Warn(const std::string& message) {
-  progress_.Interject([&] { *context_.err << "cp: " << message << std::endl; });
+  progress_.Interject([&] { PrintMessage(*context_.err, "cp", message); });
 }
 
 void CopyReporter::List(const std::string& source, const std::string& destination) {
-  progress_.Interject(
-      [&] { *context_.out << '\'' << source << "' -> '" << destination << '\'' << std::endl; });
+  progress_.Interject([&] {
+    *context_.out << '\'' << EscapeLine(source) << "' -> '" << EscapeLine(destination) << '\'' << std::endl;
+  });
 }
 
 }  // namespace cairn::cli

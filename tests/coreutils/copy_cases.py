@@ -52,9 +52,6 @@ def cp(rng: random.Random, tree: list[Node], local_source: bool, local_destinati
     source = list(tree) if recursive else without(tree, "fifo")  # reading one would block
     if "-u" in options:
         source = without(source, "hardlink")  # the first name found decides for all
-    for node in source:
-        if rng.random() < 0.7:  # or most cases would end at an unreadable source
-            node.mode |= 0o555 if node.kind == "directory" else 0o444
     if recursive and rng.random() < 0.6:
         destination = variant(rng, source)
         names, target = [rng.choice([".", ".", ".", ""])], rng.choice(["", "", "", "new", "new/"])
@@ -66,6 +63,12 @@ def cp(rng: random.Random, tree: list[Node], local_source: bool, local_destinati
         targets += [existing(rng, destination, "symlink")]
         targets += [existing(rng, destination, "directory")] * (1 if len(names) == 1 else 30)
         target = rng.choice(targets) + rng.choice([""] * 19 + ["/"])
+    for node in source + destination:
+        if node.kind == "directory" and rng.random() < 0.7:  # or few cases would reach a file
+            node.mode |= 0o777
+            node.xattrs.pop("system.posix_acl_access", None)
+    for node in source:
+        node.mode |= rng.choice([0o444] * 5 + [0])
     tree[:] = [Node("", "directory", 0, 0, 0o755, 0)]
     local_tree = list(tree)
     (local_tree if local_source else tree).extend(below("from", source))
