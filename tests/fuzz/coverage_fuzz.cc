@@ -22,6 +22,7 @@
 #include "cli/core/json_file.h"
 #include "cli/core/policy_text.h"
 #include "cli/files/location.h"
+#include "client/thread_credentials.h"
 #include "common/checksum.h"
 #include "common/net/address.h"
 #include "common/net/control_connection.h"
@@ -118,6 +119,9 @@ auto ParseMode(const std::string& text) { return cli::ParseMode(text, 0644, fals
 Result<fuse::ThreadState> ParseThreadState(const std::string& text) { return fuse::ParseThreadState(text); }
 Result<fuse::CurrentCall> ParseCurrentCall(const std::string& text) { return fuse::ParseCurrentCall(text); }
 Result<uint64_t> ParseFinishedWrites(const std::string& text) { return fuse::ParseFinishedWrites(text).value_or(0); }
+Result<bool> ParseCredentials(const std::string& text) {
+  return !client::ParseMappedIds(text).empty() || client::ParseThreadCredentials(text).has_value();
+}
 auto ParseLocation(const std::string& text) { return cli::ParseLocation(text, text.size() % 2 == 0); }
 
 std::optional<Bytes> ControlEnd(Bytes input) {
@@ -182,6 +186,7 @@ constexpr Decoder kDecoders[] = {
     Text<&ParseJsonFile>,
     Text<&ParseCurrentCall>,
     Text<&ParseFinishedWrites>,
+    Text<&ParseCredentials>,
 };
 
 void Try(std::span<const std::byte> input) {
