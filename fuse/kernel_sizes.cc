@@ -221,6 +221,7 @@ Result<KernelSizes::Answer> KernelSizes::Settle(const Call& call, Purpose purpos
     if (may_probe && attr.size < pass.high_before() && shrink_left_ns > 0) {
       const int64_t began_ns = clock_->NowNanos();
       const Status shrunk = Shrink(call, attr.size);
+      if (shrunk.ok()) RetirePadding(call, *pass.open(), attr.size);
       if (!shrunk.ok() && shrunk.code() != StatusCode::kNotSupported) {
         shrink_left_ns -= clock_->NowNanos() - began_ns;
         if (client::ThreadInterrupted() || (shrink_left_ns <= 0 && purpose == Purpose::kLock))
@@ -428,9 +429,8 @@ void KernelSizes::FailExtension(InodeId inode) {
 }
 
 void KernelSizes::Misplaced(InodeId inode, uint64_t offset, uint64_t end) {
-  // A last, partial page may be locked until the reply. The client drops it afterwards.
-  if (offset < PageStartOf(end))
-    RunBounded([this, inode, offset, end] { cache_.DropPages(inode, offset, PageStartOf(end)); });
+  // A page may be locked until the reply, so the client drops them in the background. Settle must not
+  // overtake that.
   const MutexLock lock(mu_);
   if (File* file = FindOpen(inode)) file->open->padded.Add(offset, end);
 }
