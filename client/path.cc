@@ -1,4 +1,6 @@
 // Path resolution over the inode interface, with symbolic links, as path_resolution(7) describes it.
+#include <unistd.h>
+
 #include <algorithm>
 #include <deque>
 
@@ -16,14 +18,14 @@ std::deque<std::string> Split(const std::string& path) {
   size_t at = 0;
   while (at < path.size()) {
     const size_t end = std::min(path.find('/', at), path.size());
-    if (end > at && path.compare(at, end - at, ".") != 0) parts.push_back(path.substr(at, end - at));
+    if (end > at) parts.push_back(path.substr(at, end - at));
     at = end + 1;
   }
   return parts;
 }
 
 bool RequiresDirectory(const std::string& path) {
-  return path.empty() || path.ends_with('/') || path.ends_with("/.") || path == ".";
+  return path.empty() || path.ends_with('/');
 }
 
 // One walk from the root of the cluster.
@@ -44,18 +46,22 @@ class Walk {
       }
       if (name.size() > kMaxNameBytes)
         return Status(StatusCode::kNameTooLong, name.substr(0, 32) + "...: name too long");
-      if (name == "..") {
-        if (steps.size() > 1) steps.pop_back();
+      if (name.empty()) continue;  // the trailing slash of a link's target
+      if (name == "." || name == "..") {
+        CAIRN_RETURN_IF_ERROR(client_.Access(caller_, current.entry.attr.inode, X_OK).WithContext(current.path));
+        if (name == ".." && steps.size() > 1) steps.pop_back();
         continue;
       }
       const std::string path = (steps.size() == 1 ? "" : current.path) + "/" + name;
       auto next = client_.Lookup(caller_, current.entry.attr.inode, name);
+      if (next.code() == StatusCode::kNotFound) return Status(StatusCode::kNotFound, path + ": no such file or directory");
       if (!next.ok()) return next.status().WithContext(path);
       if (next->attr.type == FileType::kSymlink && (follow_last || !pending.empty())) {
         if (++links_ > kMaxSymlinks) return Status(StatusCode::kLoop, path + ": too many symbolic links");
         CAIRN_ASSIGN_OR_RETURN(const std::string target, client_.ReadLink(caller_, next->attr.inode));
         if (target.empty()) return Status(StatusCode::kNotFound, path + ": empty symbolic link");
         std::deque<std::string> parts = Split(target);
+        if (target.ends_with('/')) parts.emplace_back();
         pending.insert(pending.begin(), parts.begin(), parts.end());
         if (target.starts_with('/')) steps.resize(1);
         continue;
@@ -94,7 +100,7 @@ Result<ParentAndName> ResolveParent(Client& client, const Caller& caller, const 
   if (parts.empty()) return Status(StatusCode::kBusy, "the root directory has no parent");
   std::string name = std::move(parts.back());
   parts.pop_back();
-  if (name == ".." || path.ends_with("/."))
+  if (name == "." || name == "..")
     return Status(StatusCode::kInvalidArgument, path + ": ends in . or ..");
   if (name.size() > kMaxNameBytes)
     return Status(StatusCode::kNameTooLong, name.substr(0, 32) + "...: name too long");
