@@ -7,10 +7,11 @@ cairn_library(cairn_cli_local
 
 # Command families (each parses its own options).
 cairn_library(cairn_cli
-  SOURCES core/app.cc local/commands.cc
+  SOURCES core/app.cc core/command_names.cc local/commands.cc
           admin/chunk_commands.cc admin/disk_commands.cc admin/event_commands.cc admin/fsck_command.cc admin/lock_commands.cc admin/master_commands.cc admin/insight_commands.cc admin/policy_commands.cc
           admin/last_removal.cc admin/measured_failures.cc admin/policy_plan.cc admin/rebalance_commands.cc admin/server_commands.cc admin/target.cc admin/trash_commands.cc
           files/attributes.cc files/change.cc files/glob.cc files/job_control.cc files/list.cc files/location.cc files/location_text.cc files/walk.cc
+          files/entry_text.cc files/find.cc core/find_expression.cc files/ls.cc files/mkdir.cc files/move.cc files/operands.cc files/remove.cc files/space.cc
           copy/cluster_tree.cc copy/commands.cc copy/copier.cc copy/local_tree.cc copy/progress.cc copy/verify.cc
           copy/batch.cc copy/content.cc copy/destination.cc copy/exclude.cc copy/file_copier.cc copy/interruption.cc
           copy/metadata.cc copy/operands.cc copy/reporter.cc copy/staged_file.cc copy/streams.cc copy/throttle.cc

@@ -1,11 +1,14 @@
 #include "cli/core/app.h"
 
 #include <CLI/CLI.hpp>
+#include <algorithm>
 #include <cstdlib>
 #include <ostream>
 #include <sstream>
 
+#include "cli/core/command_names.h"
 #include "cli/core/config.h"
+#include "cli/core/find_expression.h"
 #include "common/command_pages.h"
 
 namespace cairn::cli {
@@ -23,13 +26,20 @@ version, 5 something is in use, 6 a comparison or check found differences, 130 i
 // option takes it off again.
 constexpr char kNoList = '\x01';
 
-std::vector<std::string> WithoutLists(int argc, const char* const* argv) {
-  std::vector<std::string> arguments;  // the last one first, as the parser wants them
-  for (int i = argc - 1; i > 0; --i) {
-    const std::string argument = argv[i];
-    arguments.push_back(argument.starts_with('[') || argument.starts_with(kNoList) ? kNoList + argument : argument);
+// The same mark keeps the parser from reading find's -name as the flags -n -a -m -e.
+std::vector<std::string> WithoutLists(const CLI::App& app, std::vector<std::string> words) {
+  const NamedCommand named = FindNamedCommand(app, words);
+  const size_t expression_start = named.path == "cairn find" ? named.end : words.size();
+  bool is_value = false;
+  for (size_t i = 0; i < words.size(); ++i) {
+    std::string& word = words[i];
+    const bool is_primary = i >= expression_start && !is_value && word.starts_with('-') && !word.starts_with("--") && word != "-h";
+    const bool mark = is_primary || is_value || word.starts_with('[') || word.starts_with(kNoList);
+    is_value = is_primary && FindWordTakesValue(word);
+    if (mark) word.insert(word.begin(), kNoList);
   }
-  return arguments;
+  std::ranges::reverse(words);  // the parser wants the last one first
+  return words;
 }
 
 void TakeAsGiven(CLI::App& app) {
@@ -64,29 +74,33 @@ int RunCommandLine(Context& context, int argc, const char* const* argv) {
   RegisterAdminCommands(app, context);
   CLI::App* version = app.add_subcommand("version", "Version of this program");
   version->callback([&context] { *context.out << "cairn " << CAIRN_VERSION << std::endl; });
-  auto topic = std::make_shared<std::string>();
+  std::vector<std::string> topic;
   CLI::App* help = app.add_subcommand("help", "Help for cairn or for one command");
-  help->add_option("command", *topic, "Command");
+  help->add_option("command", topic, "Command");
+  AddListAliases(app);
   if (const auto page = GeneratedPage(app, {.program = "cairn", .version = CAIRN_VERSION, .section = 1}, argc, argv)) {
     *context.out << *page << std::flush;
     return kExitOk;
   }
   TakeAsGiven(app);
+  const std::vector<std::string> words(argv + std::min(argc, 1), argv + argc);
   try {
-    app.parse(WithoutLists(argc, argv));
+    app.parse(WithoutLists(app, words));
     if (help->parsed()) {
       app.clear();  // otherwise it would describe the command that was given: help itself
-      const auto known =
-          app.get_subcommands([&topic](const CLI::App* command) { return command->get_name() == *topic; });
-      if (topic->empty()) {
-        *context.out << app.help() << std::flush;
-      } else if (!known.empty()) {
-        *context.out << known.front()->help("cairn") << std::flush;
+      const NamedCommand named = FindNamedCommand(app, topic);
+      if (named.problem.empty()) {
+        *context.out << named.command->help(named.command == &app ? "" : named.path.substr(0, named.path.rfind(' '))) << std::flush;
       } else {
-        context.FailWith(kExitUsage, "there is no command '" + *topic + "' (see `cairn help`)");
+        context.FailWith(kExitUsage, named.problem);
       }
     }
   } catch (const CLI::ParseError& error) {
+    const bool answered = error.get_exit_code() == 0 && error.get_name() != "CallForHelp";  // --version, --check-config
+    if (const std::string problem = answered ? "" : ExplainWrongName(app, words); !problem.empty()) {
+      context.FailWith(kExitUsage, problem);
+      return kExitUsage;
+    }
     const int code = app.exit(error, *context.out, *context.err);
     return code == 0 ? context.exit_code : kExitUsage;
   }

@@ -1,6 +1,4 @@
 // touch, chmod, chown, xattr: what changes attributes.
-#include <sys/stat.h>
-
 #include <CLI/CLI.hpp>
 #include <memory>
 #include <nlohmann/json.hpp>
@@ -10,6 +8,7 @@
 #include "cli/core/json_text.h"
 #include "cli/files/files.h"
 #include "cli/files/location.h"
+#include "cli/files/operands.h"
 #include "cli/files/walk.h"
 
 namespace cairn::cli {
@@ -52,29 +51,35 @@ class TreeChanger final : public TreeVisitor {
   const Change& change_;
 };
 
-void ApplyToTree(Context& context, const char* command, const std::vector<std::string>& arguments, bool recursive,
-                 const Change& change) {
-  Sessions sessions(context);
-  for (const std::string& argument : arguments) {
-    auto where = OpenClusterPath(sessions, argument);
-    auto entry = where.ok() ? where->Resolve(true) : Result<Entry>(where.status());
-    Status status = entry.status();
-    if (status.ok()) {
-      TreeChanger changer(context, command, recursive, *where, change);
-      status = WalkTree(*where, InodeId(), BaseName(where->path), entry->attr, changer);
-    }
-    if (!status.ok()) context.Fail(status.WithContext(command));
-    if (Interrupted()) return;
-  }
+void ApplyToTree(Context& context, const char* command, const Operands& operands, bool recursive, const Change& change) {
+  ForEachPath(context, command, operands, [&](const ClusterPath& where) -> Status {
+    CAIRN_ASSIGN_OR_RETURN(const Entry entry, where.Resolve(true));
+    TreeChanger changer(context, command, recursive, where, change);
+    return WalkTree(where, InodeId(), BaseName(where.path), entry.attr, changer);
+  });
 }
 
-Status Touch(const ClusterPath& where, bool no_create) {
+// Where open(2) creates a missing file: at the end of a chain of dangling symbolic links.
+Result<client::ParentAndName> PlaceOfNewFile(ClusterPath where) {
+  constexpr int kMaxLinks = 40;
+  for (int links = 0; links <= kMaxLinks; ++links) {
+    if (where.path.ends_with('/')) return Status(StatusCode::kNotFound, where.path + ": no such directory");
+    const auto entry = where.Resolve(false);
+    if (!entry.ok() || entry->attr.type != FileType::kSymlink) return where.Parent();
+    CAIRN_ASSIGN_OR_RETURN(const std::string target, where.client->ReadLink(where.caller, entry->attr.inode));
+    where.path = target.starts_with('/') ? target : where.path.substr(0, where.path.rfind('/') + 1) + target;
+  }
+  return Status(StatusCode::kLoop, where.path + ": too many symbolic links");
+}
+
+Status Touch(ClusterPath where, bool no_create) {
   auto entry = client::ResolvePath(*where.client, where.caller, where.path, true);
   if (entry.code() == StatusCode::kNotFound) {
     if (no_create) return Status::Ok();
-    CAIRN_ASSIGN_OR_RETURN(const auto parent, where.Parent());
+    CAIRN_ASSIGN_OR_RETURN(const auto parent, PlaceOfNewFile(where));
+    where.caller.umask = ProcessUmask();
     auto created =
-        where.client->Create(where.caller, parent.parent, parent.name, {.mode = 0644}, {.write = true});
+        where.client->Create(where.caller, parent.parent, parent.name, {.mode = 0666}, {.write = true});
     if (!created.ok()) return created.status().WithContext(where.path);
     return where.client->Close(created->handle).WithContext(where.path);
   }
@@ -86,7 +91,24 @@ Status Touch(const ClusterPath& where, bool no_create) {
 
 struct XattrOptions {
   std::string action, path, name, value;
+  bool with_values = false;
 };
+
+Status ListXattrValues(Context& context, const ClusterPath& where, InodeId inode, const std::vector<std::string>& names) {
+  nlohmann::json rows = nlohmann::json::array();
+  for (const std::string& name : names) {
+    const auto value = where.client->GetXattr(where.caller, inode, name);
+    if (value.code() == StatusCode::kNoAttribute) continue;  // removed meanwhile
+    if (!value.ok()) return value.status().WithContext(name);
+    if (context.json) {
+      rows.push_back({{"name", name}, {"value", *value}});
+    } else {
+      *context.out << Printable(name) << "=" << Printable(*value) << "\n";
+    }
+  }
+  if (context.json) *context.out << JsonText(rows) << "\n";
+  return Status::Ok();
+}
 
 void RunXattr(Context& context, const XattrOptions& options) {
   Sessions sessions(context);
@@ -96,6 +118,7 @@ void RunXattr(Context& context, const XattrOptions& options) {
     const InodeId inode = entry.attr.inode;
     if (options.action == "list") {
       CAIRN_ASSIGN_OR_RETURN(const auto names, where.client->ListXattr(where.caller, inode));
+      if (options.with_values) return ListXattrValues(context, where, inode, names);
       if (context.json) {
         *context.out << JsonText(nlohmann::json(names))
                      << "\n";
@@ -107,7 +130,7 @@ void RunXattr(Context& context, const XattrOptions& options) {
     if (options.action == "get") {
       CAIRN_ASSIGN_OR_RETURN(const std::string value,
                              where.client->GetXattr(where.caller, inode, options.name));
-      *context.out << value << "\n";
+      *context.out << (context.out_is_terminal ? Printable(value) : value) << "\n";
       return Status::Ok();
     }
     if (options.action == "set")
@@ -121,31 +144,24 @@ void RunXattr(Context& context, const XattrOptions& options) {
 }  // namespace
 
 void RegisterAttributeCommands(CLI::App& app, Context& context) {
-  using Paths = std::vector<std::string>;
-  auto touch_paths = std::make_shared<Paths>();
+  auto touch_paths = std::make_shared<Operands>(Operands{.literal = true});
   auto no_create = std::make_shared<bool>(false);
   CLI::App* touch = app.add_subcommand("touch", "Set times to now; make missing files");
-  touch->add_option("paths", *touch_paths, "Paths of the cluster")->required();
+  touch->add_option("paths", touch_paths->arguments, "Paths of the cluster")->required();
   touch->add_flag("-c,--no-create", *no_create, "Make nothing");
   touch->callback([&context, touch_paths, no_create] {
-    Sessions sessions(context);
-    for (const std::string& argument : *touch_paths) {
-      auto where = OpenClusterPath(sessions, argument);
-      const Status status = where.ok() ? Touch(*where, *no_create) : where.status();
-      if (!status.ok()) context.Fail(status.WithContext("touch"));
-    }
+    ForEachPath(context, "touch", *touch_paths, [&](const ClusterPath& where) { return Touch(where, *no_create); });
   });
 
   auto chmod_mode = std::make_shared<std::string>();
-  auto chmod_paths = std::make_shared<Paths>();
+  auto chmod_paths = std::make_shared<Operands>();
   auto chmod_recursive = std::make_shared<bool>(false);
   CLI::App* chmod = app.add_subcommand("chmod", "Change permissions");
   chmod->add_option("mode", *chmod_mode, "Octal, or like u+rw,go-w")->required();
-  chmod->add_option("paths", *chmod_paths, "Paths of the cluster")->required();
+  AddPathsToChange(*chmod, *chmod_paths)->required();
   chmod->add_flag("-R,--recursive", *chmod_recursive, "Also what is below");
   chmod->callback([&context, chmod_mode, chmod_paths, chmod_recursive] {
-    const uint32_t mask = ::umask(0);
-    ::umask(mask);
+    const uint32_t mask = ProcessUmask();
     if (auto valid = ParseMode(*chmod_mode, 0, false, mask); !valid.ok()) {
       return context.FailWith(kExitUsage, "chmod: " + valid.status().message());
     }
@@ -161,11 +177,11 @@ void RegisterAttributeCommands(CLI::App& app, Context& context) {
   });
 
   auto owner = std::make_shared<std::string>();
-  auto chown_paths = std::make_shared<Paths>();
+  auto chown_paths = std::make_shared<Operands>();
   auto chown_recursive = std::make_shared<bool>(false);
   CLI::App* chown = app.add_subcommand("chown", "Change owner and group");
   chown->add_option("owner", *owner, "USER, USER:GROUP or :GROUP; names or numbers")->required();
-  chown->add_option("paths", *chown_paths, "Paths of the cluster")->required();
+  AddPathsToChange(*chown, *chown_paths)->required();
   chown->add_flag("-R,--recursive", *chown_recursive, "Also what is below");
   chown->callback([&context, owner, chown_paths, chown_recursive] {
     const auto ownership = ParseOwnership(*owner);
@@ -190,6 +206,7 @@ void RegisterAttributeCommands(CLI::App& app, Context& context) {
       command->add_option("name", options->name, "For example user.comment")->required();
     if (options->action == "set") command->add_option("value", options->value, "Its value")->required();
     if (options->action == "list") command->add_flag("--json", context.json, "For programs");
+    if (options->action == "list") command->add_flag("-l,--long", options->with_values, "Values too");
     command->callback([&context, options] { RunXattr(context, *options); });
   }
 }

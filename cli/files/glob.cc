@@ -1,21 +1,12 @@
 #include "cli/files/glob.h"
 
-#include <fnmatch.h>
-
 #include <algorithm>
-#include <clocale>
 
 namespace cairn::cli {
 namespace {
 
 constexpr char kWildcards[] = "*?[";
 constexpr size_t kMaxGlobBytes = size_t{256} << 20;
-
-// The errors that a shell passes over. Any other would make the list silently incomplete.
-bool MeansNoMatch(StatusCode code) {
-  return code == StatusCode::kNotFound || code == StatusCode::kNotDirectory || code == StatusCode::kLoop ||
-         code == StatusCode::kAccessDenied || code == StatusCode::kStaleHandle;
-}
 
 struct GlobMatches {
   Status Add(std::string path) {
@@ -51,15 +42,6 @@ Status MatchComponent(const ClusterPath& directory, const std::string& component
 
 }  // namespace
 
-bool MatchesPattern(const std::string& pattern, const std::string& text, int flags) {
-  // Null if the locale is not installed; uselocale then changes nothing.
-  static auto* const user_locale = newlocale(LC_CTYPE_MASK, "", nullptr);
-  auto* const previous = uselocale(user_locale);
-  const bool matches = fnmatch(pattern.c_str(), text.c_str(), flags) == 0;
-  uselocale(previous);
-  return matches;
-}
-
 Result<std::vector<std::string>> ExpandGlob(Sessions& sessions, const std::string& argument,
                                             bool plain_is_cluster) {
   CAIRN_ASSIGN_OR_RETURN(const Location location, ParseLocation(argument, plain_is_cluster));
@@ -77,7 +59,8 @@ Result<std::vector<std::string>> ExpandGlob(Sessions& sessions, const std::strin
       if (Interrupted()) return Status(StatusCode::kInterrupted, "interrupted");
       directory.path = path + "/";
       const Status status = MatchComponent(directory, component, end == pattern.size(), matches);
-      if (!status.ok() && !MeansNoMatch(status.code())) return status.WithContext(pattern);
+      // Passing over any other error would make the list silently incomplete.
+      if (!status.ok() && !LeadsNowhere(status.code())) return status.WithContext(pattern);
     }
     paths = std::move(matches.paths);
     slash = end;

@@ -42,14 +42,20 @@ uint32_t ProcessUmask() {
 
 Result<client::Entry> ClusterPath::Resolve(bool follow_last) const {
   auto entry = client::ResolvePath(*client, caller, path, follow_last);
-  if (!entry.ok()) return entry.status().WithContext(path);
+  if (!entry.ok()) return AtPath(entry.status(), path);
   return entry;
 }
 
 Result<client::ParentAndName> ClusterPath::Parent() const {
   auto parent = client::ResolveParent(*client, caller, path);
-  if (!parent.ok()) return parent.status().WithContext(path);
+  if (!parent.ok()) return AtPath(parent.status(), path);
   return parent;
+}
+
+Status ClusterPath::RequireDirectory() const {
+  CAIRN_ASSIGN_OR_RETURN(const client::Entry entry, Resolve(true));
+  if (entry.attr.type != client::FileType::kDirectory) return {StatusCode::kNotDirectory, path + ": not a directory"};
+  return Status::Ok();
 }
 
 Result<ClusterPath> OpenClusterPath(Sessions& sessions, const std::string& argument) {
@@ -67,10 +73,40 @@ std::string JoinPath(const std::string& directory, const std::string& name) {
 }
 
 std::string BaseName(const std::string& path) {
-  std::string text = path;
-  while (text.size() > 1 && text.back() == '/') text.pop_back();
+  const std::string text = WithoutTrailingSlashes(path);
   const size_t slash = text.rfind('/');
   return slash == std::string::npos || text == "/" ? text : text.substr(slash + 1);
+}
+
+std::string WithoutTrailingSlashes(std::string path) {
+  while (path.size() > 1 && path.back() == '/') path.pop_back();
+  return path;
+}
+
+Status AtPath(const Status& status, const std::string& path) {
+  return status.message().starts_with(path + ": ") ? status : status.WithContext(path);
+}
+
+bool IsGone(const Status& status) { return status.code() == StatusCode::kStaleHandle || status.code() == StatusCode::kNotFound; }
+
+bool LeadsNowhere(StatusCode code) {
+  return code == StatusCode::kNotFound || code == StatusCode::kNotDirectory || code == StatusCode::kLoop ||
+         code == StatusCode::kAccessDenied || code == StatusCode::kStaleHandle || code == StatusCode::kNameTooLong;
+}
+
+Status MaySearch(const ClusterPath& where, InodeId directory) { return where.client->Access(where.caller, directory, X_OK); }
+
+Result<bool> IsEmptyDirectory(const ClusterPath& where, InodeId directory) {
+  CAIRN_ASSIGN_OR_RETURN(const auto page, where.client->ReadDirectory(where.caller, directory, 0, 1, false));
+  return page.empty();
+}
+
+client::Attributes KnownAttributes(const client::DirectoryEntry& entry) {
+  if (entry.entry) return entry.entry->attr;
+  client::Attributes attr;
+  attr.inode = entry.inode;
+  attr.type = entry.type;
+  return attr;
 }
 
 Result<bool> CompleteEntry(client::Client& client, const client::Caller& caller, client::DirectoryEntry& entry) {

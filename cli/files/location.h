@@ -47,12 +47,29 @@ struct ClusterPath {
   std::string path;
   Result<client::Entry> Resolve(bool follow_last) const;
   Result<client::ParentAndName> Parent() const;
+  Status RequireDirectory() const;  // follows symbolic links
+  ClusterPath At(std::string other_path) const { return {client, caller, std::move(other_path)}; }
 };
 Result<ClusterPath> OpenClusterPath(Sessions& sessions, const std::string& argument);
 
 std::string JoinPath(const std::string& directory, const std::string& name);
 // Last component without trailing slashes: "a/b/" -> "b", "/" -> "/".
 std::string BaseName(const std::string& path);
+std::string WithoutTrailingSlashes(std::string path);  // "/" stays
+
+// Puts the path before the message, unless it is there already.
+Status AtPath(const Status& status, const std::string& path);
+// Removed by somebody else since its name was read.
+bool IsGone(const Status& status);
+// Whether a failure to resolve a path is a fact about the path, rather than trouble with the cluster.
+bool LeadsNowhere(StatusCode code);
+
+// These two use only the session and the caller of `where`.
+Status MaySearch(const ClusterPath& where, InodeId directory);
+Result<bool> IsEmptyDirectory(const ClusterPath& where, InodeId directory);
+
+// Only inode and type if the listing carried no attributes.
+client::Attributes KnownAttributes(const client::DirectoryEntry& entry);
 
 // Asks for the attributes of an entry when the listing had none: it carries none of a file that another session writes. False: it was
 // removed since it was listed.

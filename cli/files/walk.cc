@@ -25,17 +25,21 @@ struct Level {
   uint64_t cursor = 0;
 };
 
-// The next entry, with attributes; nullptr at the end.
-Result<DirectoryEntry*> Next(const ClusterPath& where, Level& level, size_t depth) {
+// The next entry; nullptr at the end.
+Result<DirectoryEntry*> Next(const ClusterPath& where, Level& level, size_t depth, WalkDetail detail) {
+  // The walk goes by inode, so it has to make the checks that a path would meet.
+  if (level.cursor == 0 && depth > 1) CAIRN_RETURN_IF_ERROR(MaySearch(where, level.parent));
   for (;;) {
     if (level.next == level.page.size()) {
       CAIRN_ASSIGN_OR_RETURN(level.page, where.client->ReadDirectory(where.caller, level.attr.inode, level.cursor,
-                                                                     depth < kDeep ? kPage : kDeepPage, true));
+                                                                     depth < kDeep ? kPage : kDeepPage, detail != WalkDetail::kNames));
       level.next = 0;
       if (level.page.empty()) return nullptr;
+      if (detail == WalkDetail::kAttributes) CAIRN_RETURN_IF_ERROR(MaySearch(where, level.attr.inode));
       level.cursor = level.page.back().cursor;
     }
     DirectoryEntry& entry = level.page[level.next++];
+    if (detail != WalkDetail::kAttributes) return &entry;
     CAIRN_ASSIGN_OR_RETURN(const bool present, CompleteEntry(*where.client, where.caller, entry));
     if (present) return &entry;
   }
@@ -44,7 +48,7 @@ Result<DirectoryEntry*> Next(const ClusterPath& where, Level& level, size_t dept
 }  // namespace
 
 Status WalkTree(const ClusterPath& where, InodeId parent, const std::string& name, const client::Attributes& attr,
-                TreeVisitor& visitor) {
+                TreeVisitor& visitor, WalkDetail detail) {
   std::string path = where.path;
   const auto enter = [&](const Visited& at) -> Result<bool> {
     if (Interrupted()) return Status(StatusCode::kInterrupted, "interrupted");
@@ -58,7 +62,7 @@ Status WalkTree(const ClusterPath& where, InodeId parent, const std::string& nam
   while (!levels.empty()) {
     Level& level = levels.back();
     path.resize(level.path_bytes);
-    const auto next = Next(where, level, levels.size());
+    const auto next = Next(where, level, levels.size(), detail);
     if (!next.ok() || *next == nullptr) {
       if (next.code() == StatusCode::kInterrupted) return next.status();
       CAIRN_RETURN_IF_ERROR(
@@ -67,15 +71,25 @@ Status WalkTree(const ClusterPath& where, InodeId parent, const std::string& nam
       continue;
     }
     DirectoryEntry& entry = **next;
+    const client::Attributes known = KnownAttributes(entry);
     path = JoinPath(path, entry.name);
     CAIRN_ASSIGN_OR_RETURN(const bool into,
-                           enter({path, entry.name, entry.entry->attr, level.attr.inode, levels.size()}));
+                           enter({path, entry.name, known, level.attr.inode, levels.size()}));
     if (!into) continue;
     // Not its page, which others of it may still be in: the entry itself is used up.
-    Level below{.parent = level.attr.inode, .name = std::move(entry.name), .attr = entry.entry->attr, .path_bytes = path.size()};
+    Level below{.parent = level.attr.inode, .name = std::move(entry.name), .attr = known, .path_bytes = path.size()};
     levels.push_back(std::move(below));
   }
   return Status::Ok();
+}
+
+Status RemoveEntry(const ClusterPath& where, const Visited& at) {
+  client::ParentAndName place{at.parent, at.name};
+  if (at.depth == 0) {
+    CAIRN_ASSIGN_OR_RETURN(place, where.Parent());
+  }
+  return at.attr.type == FileType::kDirectory ? where.client->Rmdir(where.caller, place.parent, place.name)
+                                              : where.client->Unlink(where.caller, place.parent, place.name);
 }
 
 }  // namespace cairn::cli

@@ -35,8 +35,18 @@ class TreeVisitor {
   }
 };
 
+// What Visited::attr holds below the top.
+enum class WalkDetail : uint8_t {
+  kNames,       // inode and type
+  kPrefetch,    // the same, but the session caches the attributes that cost no writer its lease
+  kAttributes,  // everything
+};
+
 // Begins at `attr`, which `where` leads to and whose name is `name` in `parent`. Interruption ends the walk without Leave.
 Status WalkTree(const ClusterPath& where, InodeId parent, const std::string& name, const client::Attributes& attr,
-                TreeVisitor& visitor);
+                TreeVisitor& visitor, WalkDetail detail = WalkDetail::kAttributes);
+
+// unlink or rmdir of an entry of the walk that began at `where`.
+Status RemoveEntry(const ClusterPath& where, const Visited& at);
 
 }  // namespace cairn::cli
