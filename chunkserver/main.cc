@@ -22,6 +22,7 @@
 #include "common/mount_guard.h"
 #include "common/mount_watch.h"
 #include "common/net/address.h"
+#include "common/terminal.h"
 
 namespace cairn::chunkserver {
 namespace {
@@ -270,11 +271,12 @@ int Fail(const Flags& flags, const Status& status, int code) {
   CAIRN_LOG(Error, "{}", status.message());
   FlushLog();
   // Whoever started us by hand is told as well.
-  if (!flags.daemon.log.file.empty()) std::cerr << "cairn-chunkserver: " << status.message() << std::endl;
+  if (!flags.daemon.log.file.empty()) PrintMessage(std::cerr, "cairn-chunkserver", status.message());
   return code;
 }
 
 int Main(int argc, char** argv) {
+  FilterStandardStreams();
   CLI::App app("Chunkserver of Cairn: keeps checksummed chunks on local disks and serves them to clients.");
   app.footer(kFooter);
   DaemonFlags parser(app, "cairn-chunkserver");
@@ -298,7 +300,7 @@ int Main(int argc, char** argv) {
   flags.mounts.Await(flags.data);
   Result<std::unique_ptr<Daemon>> daemon = Daemon::Start(flags.daemon);
   if (!daemon.ok()) {
-    std::cerr << "cairn-chunkserver: " << daemon.status().message() << std::endl;
+    PrintMessage(std::cerr, "cairn-chunkserver", daemon.status().message());
     return ExitCodeOf(daemon.status());
   }
   Result<std::vector<Disk>> disks = OpenDisks(flags);

@@ -8,8 +8,10 @@
 #include "cli/core/app.h"
 #include "cli/core/context.h"
 #include "common/daemon.h"
+#include "common/terminal.h"
 
 int main(int argc, char** argv) {
+  cairn::FilterStandardStreams();
   cairn::cli::Context context;
   context.connect = [](const cairn::client::ClientOptions& options) {
     return cairn::client::Client::Connect(options);

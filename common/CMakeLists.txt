@@ -9,6 +9,10 @@ cairn_library(cairn_daemon
   DEPS cairn_common fmt::fmt)
 target_link_libraries(cairn_daemon PRIVATE spdlog::spdlog)
 
+# Names in JSON and in protobuf messages.
+cairn_library(cairn_json_names SOURCES json_names.cc DEPS cairn_common nlohmann_json::nlohmann_json)
+cairn_library(cairn_proto_text SOURCES proto_text.cc DEPS cairn_common protobuf::libprotobuf)
+
 # The administrator's token, for the master and the CLI.
 cairn_library(cairn_admin_token SOURCES admin_token.cc DEPS cairn_common OpenSSL::Crypto)
 

@@ -9,6 +9,8 @@
 
 #include "common/config_file.h"
 #include "common/daemon.h"
+#include "common/escape.h"
+#include "common/terminal.h"
 
 namespace cairn {
 namespace {
@@ -47,7 +49,7 @@ class DaemonFlags::FileReader : public CLI::ConfigBase {
 
   std::vector<CLI::ConfigItem> from_config(std::istream& input) const override {
     const auto text = ReadTextStream(input, Path());
-    if (!text.ok()) throw CLI::ConfigError(text.status().message());
+    if (!text.ok()) throw CLI::ConfigError(EscapeLine(text.status().message()));
     const std::vector<ConfigEntry> entries = ParseConfig(*text);
     std::map<size_t, std::string> errors;  // by line
     std::map<CLI::Option*, Entries> given;
@@ -72,7 +74,7 @@ class DaemonFlags::FileReader : public CLI::ConfigBase {
     }
     std::string message;
     for (const auto& [line, error] : errors)
-      message += (message.empty() ? "" : "\n" + flags_.program_ + ": ") + error;
+      message += (message.empty() ? "" : "\n" + flags_.program_ + ": ") + EscapeLine(error);
     if (!message.empty()) throw CLI::ConfigError(message);
     return {};
   }
@@ -211,7 +213,9 @@ std::optional<int> DaemonFlags::Parse(int argc, const char* const* argv,
     app_.parse(argc, argv);
   } catch (const CLI::ParseError& error) {
     if (error.get_exit_code() == 0) return app_.exit(error);
-    std::string message = error.what();
+    // The errors of a configuration file are one per line, and escaped already.
+    const bool listed = dynamic_cast<const CLI::ConfigError*>(&error) != nullptr;
+    std::string message = listed ? error.what() : EscapeLine(error.what());
     // A misspelt flag explains the other errors, such as a required one that is missing.
     if (const auto extra = app_.remaining();
         !extra.empty() && extra[0].starts_with("--") && extra[0] != "--") {
@@ -224,7 +228,7 @@ std::optional<int> DaemonFlags::Parse(int argc, const char* const* argv,
     return kExitUsage;
   }
   if (const Status valid = validate(); !valid.ok()) {
-    std::cerr << program_ << ": " << valid.message() << '\n';
+    PrintMessage(std::cerr, program_, valid.message());
     return kExitUsage;
   }
   if (!check_only_) return std::nullopt;
@@ -234,7 +238,7 @@ std::optional<int> DaemonFlags::Parse(int argc, const char* const* argv,
       std::cout << "# " << KeysOf(*option).front() << " is not set; a start needs it on the command line\n";
     for (const std::string& value : option->results()) {
       const char quote = value.find('"') == std::string::npos ? '"' : '\'';
-      std::cout << KeysOf(*option).front() << " = " << quote << value << quote << '\n';
+      std::cout << KeysOf(*option).front() << " = " << quote << EscapeLine(value) << quote << '\n';
     }
   }
   std::cout << "# The configuration is valid.\n";

@@ -6,6 +6,9 @@
 #include <fstream>
 #include <numeric>
 
+#include "common/escape.h"
+#include "common/terminal.h"
+
 namespace cairn {
 namespace {
 
@@ -61,7 +64,7 @@ size_t EditDistance(std::string_view a, std::string_view b) {
 
 WarningSink WarnTo(std::ostream& stream, const std::string& program) {
   return [&stream, program](const std::string& message) {
-    stream << program << ": warning: " << message << std::endl;
+    PrintMessage(stream, program, "warning: " + message);
   };
 }
 
@@ -131,9 +134,7 @@ std::string CanonicalKey(std::string_view key) {
 
 std::string QuoteInput(std::string_view text) {
   constexpr size_t kMaxBytes = 80;
-  std::string shown(text.substr(0, kMaxBytes));
-  std::replace_if(shown.begin(), shown.end(), [](unsigned char c) { return c < ' ' || c == 0x7F; }, '?');
-  return '\'' + shown + (text.size() > kMaxBytes ? "...'" : "'");
+  return '\'' + EscapeLine(text.substr(0, kMaxBytes)) + (text.size() > kMaxBytes ? "...'" : "'");
 }
 
 std::string NearestName(std::string_view typed, const std::vector<std::string>& names) {

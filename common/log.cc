@@ -8,6 +8,8 @@
 #include <memory>
 #include <mutex>
 
+#include "common/escape.h"
+
 namespace cairn {
 namespace {
 
@@ -62,7 +64,7 @@ Status SetUpLogging(const LogOptions& options) {
       sink = std::make_shared<spdlog::sinks::rotating_file_sink_mt>(options.file, options.rotate_bytes,
                                                                     options.rotate_files);
     }
-    auto logger = std::make_shared<spdlog::logger>(options.program, sink);
+    auto logger = std::make_shared<spdlog::logger>(EscapeLine(options.program), sink);
     logger->set_level(spdlog::level::debug);  // filtered by g_level before formatting
     logger->set_pattern("%Y-%m-%dT%H:%M:%S.%e%z %n[%P] %l: %v");
     // Debug lines too, if there are any: whoever turned them on is looking at the file now.
@@ -77,7 +79,8 @@ Status SetUpLogging(const LogOptions& options) {
 bool LogEnabled(LogLevel level) { return static_cast<int>(level) >= g_level.load(std::memory_order_relaxed); }
 
 void LogLine(LogLevel level, std::string_view text) {
-  Logger()->log(ToSpdlog(level), spdlog::string_view_t(text.data(), text.size()));
+  const std::string line = EscapeLine(text);  // a name in it must not end the line or drive a terminal
+  Logger()->log(ToSpdlog(level), spdlog::string_view_t(line.data(), line.size()));
 }
 
 void FlushLog() { Logger()->flush(); }

@@ -14,6 +14,7 @@
 
 #include "common/checksum.h"
 #include "common/daemon.h"
+#include "common/escape.h"
 #include "common/log.h"
 
 namespace cairn {
@@ -110,7 +111,7 @@ void MountGuard::Await(const std::vector<std::string>& directories) const {
          told = true) {
       if (!told)
         std::fprintf(stderr, "waiting up to %d s for the disk of %s to be mounted\n", wait_s,
-                     directory.c_str());
+                     EscapeLine(directory).c_str());
       std::this_thread::sleep_for(std::chrono::milliseconds(200));
     }
   }

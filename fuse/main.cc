@@ -19,6 +19,7 @@
 #include "common/log.h"
 #include "common/metrics/endpoint.h"
 #include "common/net/address.h"
+#include "common/terminal.h"
 #include "fuse/client_metrics.h"
 #include "fuse/file_system.h"
 #include "fuse/kernel_cache.h"
@@ -72,7 +73,7 @@ int ExitCodeOf(const Status& status) {
 // Errors reach the terminal (which stays open until the mount is up) and the log file if there is one.
 int Fail(const Flags& flags, const Status& status) {
   CAIRN_LOG(Error, "{}", status.ToString());
-  if (!flags.log_file.empty()) std::cerr << "cairn-mount: " << status.message() << std::endl;
+  if (!flags.log_file.empty()) PrintMessage(std::cerr, "cairn-mount", status.message());
   return ExitCodeOf(status);
 }
 
@@ -148,7 +149,7 @@ int Serve(const Flags& flags, const MountOptions& options) {
   process_options.background = !flags.foreground;
   auto daemon = Daemon::Start(process_options);
   if (!daemon.ok()) {
-    std::cerr << "cairn-mount: " << daemon.status().message() << std::endl;
+    PrintMessage(std::cerr, "cairn-mount", daemon.status().message());
     return ExitCodeOf(daemon.status());
   }
   fuse_set_log_func(LibraryLog);
@@ -170,7 +171,7 @@ int Serve(const Flags& flags, const MountOptions& options) {
     fs.first_contact().NoteFailure(connection.status());
     const std::string notice = connection.status().message() + "; connecting in the background";
     CAIRN_LOG(Warning, "{}", notice);
-    if (!flags.log_file.empty()) std::cerr << "cairn-mount: " << notice << std::endl;
+    if (!flags.log_file.empty()) PrintMessage(std::cerr, "cairn-mount", notice);
   }
   Daemon& process = **daemon;
   const auto client_metrics = AddClientMetrics(registry, fs);
@@ -206,6 +207,7 @@ int Serve(const Flags& flags, const MountOptions& options) {
 }
 
 int Main(int argc, char** argv) {
+  FilterStandardStreams();
   Flags flags;
   CLI::App app("Mounts a Cairn cluster");
   app.footer(OptionHelp());

@@ -10,6 +10,7 @@
 #include <cstring>
 #include <nlohmann/json.hpp>
 
+#include "common/json_names.h"
 #include "common/log.h"
 #include "fuse/mountpoint.h"
 
@@ -100,7 +101,7 @@ std::string MountStatus::Json() const {
                                  {"for", requests[i].awaited},
                                  {"ms", (now - requests[i].since_ns) / kNanosPerMilli}});
   }
-  return status.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);  // a directory may have any name
+  return JsonText(std::move(status), -1);
 }
 
 void MountStatus::Answer() {

@@ -52,9 +52,9 @@ add_subdirectory(console)
 # With gRPC around it.
 cairn_library(cairn_master
   SOURCES
-    restore.cc service/admin_service.cc service/connections.cc service/frame_service.cc service/master_server.cc service/metadata_checks.cc service/service_port.cc
+    restore.cc service/admin_service.cc service/connections.cc service/frame_service.cc service/master_server.cc service/metadata_checks.cc service/service_port.cc service/utf8_responses.cc
     service/status_metrics.cc service/address_prober.cc recovery/backup_folder.cc recovery/backup_schedule.cc
-  DEPS cairn_console cairn_metrics_endpoint cairn_master_core cairn_meta_store cairn_grpc cairn_net)
+  DEPS cairn_console cairn_metrics_endpoint cairn_master_core cairn_meta_store cairn_grpc cairn_net cairn_proto_text)
 
 cairn_daemon(cairn-master SOURCES main.cc DEPS cairn_master cairn_admin_token cairn_command_pages)
 target_compile_definitions(cairn-master PRIVATE CAIRN_VERSION="${PROJECT_VERSION}")

@@ -13,6 +13,7 @@
 #include "common/mount_guard.h"
 #include "common/mount_watch.h"
 #include "common/net/address.h"
+#include "common/terminal.h"
 #include "master/restore.h"
 #include "master/service/master_server.h"
 #include "master/store/rocksdb_store.h"
@@ -197,7 +198,7 @@ int Run(Flags& flags) {
   flags.mounts.Await({flags.data});
   auto daemon = cairn::Daemon::Start(flags.daemon);
   if (!daemon.ok()) {
-    std::fprintf(stderr, "cairn-master: %s\n", daemon.status().ToString().c_str());
+    cairn::PrintMessage(std::cerr, "cairn-master", daemon.status().ToString());
     return ExitCodeOf(daemon.status());
   }
   if (const Status mounted = flags.mounts.Check(flags.data); !mounted.ok()) return Fail(mounted);
@@ -261,6 +262,7 @@ int Run(Flags& flags) {
 }  // namespace
 
 int main(int argc, char** argv) {
+  cairn::FilterStandardStreams();
   Flags flags;
   flags.daemon.log.program = "master";
   flags.server.core.version = CAIRN_VERSION;

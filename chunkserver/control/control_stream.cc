@@ -15,6 +15,7 @@
 #include "chunkserver/control/history_keeper.h"
 #include "chunkserver/control/outbox.h"
 #include "chunkserver/control/proto_values.h"
+#include "common/escape.h"
 #include "common/features.h"
 #include "common/log.h"
 #include "common/net/message_socket.h"
@@ -133,7 +134,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
     damage->set_chunk(chunk.value());
     damage->set_offset(offset);
     damage->set_length(length);
-    damage->set_detail(detail);
+    damage->set_detail(EscapeInvalidUtf8(detail));
     if (outbox) (void)outbox->TryPush(std::move(message));
   }
 
@@ -260,10 +261,10 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
     if (own.cluster) request->set_cluster_id(own.cluster.ToString());
     request->set_server_uuid(own.server_uuid.ToString());
     request->set_server(own.server.value());
-    request->set_data_address(options_.data_address);
-    request->set_zone(options_.zone);
-    request->set_rack(options_.rack);
-    request->set_host_id(options_.host_id);
+    request->set_data_address(EscapeInvalidUtf8(options_.data_address));
+    request->set_zone(EscapeInvalidUtf8(options_.zone));
+    request->set_rack(EscapeInvalidUtf8(options_.rack));
+    request->set_host_id(EscapeInvalidUtf8(options_.host_id));
     request->set_host_name(HostName());
     request->set_boot_id(own.boot.ToString());
     request->set_incarnation(own.incarnation);

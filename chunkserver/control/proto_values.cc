@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "common/escape.h"
+
 namespace cairn::chunkserver {
 
 Stamp FromProto(const proto::Stamp& stamp) { return {Epoch{stamp.epoch()}, stamp.seq()}; }
@@ -39,9 +41,9 @@ void ToProto(const replication::ReplicaInfo& info, proto::ReplicaInfoProto* to) 
 
 void ToProto(const DiskStatus& disk, proto::DiskInfo* to) {
   if (disk.disk) to->set_disk_uuid(disk.disk.ToString());
-  to->set_path(disk.path);
+  to->set_path(EncodeName(disk.path));
   to->set_file_system_id(disk.file_system_id);
-  to->set_storage_class(disk.storage_class);
+  to->set_storage_class(EscapeInvalidUtf8(disk.storage_class));
   to->set_total_bytes(disk.usage.total_bytes);
   // Steady overwriting keeps the free space near the reserve. The disk is not full while writes can wait for dead space.
   const StoreUsage& usage = disk.usage;
@@ -53,9 +55,9 @@ void ToProto(const DiskStatus& disk, proto::DiskInfo* to) {
   to->set_chunks(disk.usage.chunks);
   to->set_amnesic(disk.amnesic);
   to->set_failed(!disk.failure.ok());
-  if (!disk.failure.ok()) to->set_problem(disk.failure.message());
+  if (!disk.failure.ok()) to->set_problem(EscapeInvalidUtf8(disk.failure.message()));
   to->set_draining(disk.draining);
-  to->set_drain_note(disk.drain_note);
+  to->set_drain_note(EscapeInvalidUtf8(disk.drain_note));
   proto::ScrubStatus* scrub = to->mutable_scrub();
   scrub->set_rate_bytes_per_s(disk.scrub_bytes_per_second);
   if (disk.scrub.running) {

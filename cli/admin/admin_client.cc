@@ -2,6 +2,7 @@
 
 #include <grpcpp/grpcpp.h>
 
+#include <algorithm>
 #include <chrono>
 #include <thread>
 #include <utility>
@@ -9,6 +10,9 @@
 #include "cli/core/config.h"
 #include "cli/core/context.h"
 #include "common/admin_token.h"
+#include "common/escape.h"
+#include "common/net/address.h"
+#include "common/proto_text.h"
 #include "proto/cairn/admin.grpc.pb.h"
 
 namespace cairn::cli {
@@ -55,12 +59,41 @@ Status FromProto(const proto::StatusProto& status) {
   return {code, status.message()};
 }
 
+// Numeric addresses in gRPC's syntax. Given a name, gRPC would ask DNS itself, past nsswitch.conf, and would take a
+// host called "unix" or "dns" for a URI scheme. A list has one family, so a mixed one uses IPv4-mapped addresses.
+std::string GrpcTarget(const std::vector<net::SocketAddress>& addresses) {
+  const bool ipv6 = std::ranges::any_of(addresses, [](const auto& address) { return address.family() == AF_INET6; });
+  std::string list;
+  for (const net::SocketAddress& address : addresses) {
+    std::string text = address.ToString();
+    if (address.family() == AF_INET6) {
+      const uint32_t scope = reinterpret_cast<const sockaddr_in6*>(address.get())->sin6_scope_id;
+      if (scope != 0) text.insert(text.find(']'), "%25" + std::to_string(scope));
+    } else if (ipv6) {
+      text.insert(text.find(':'), "]").insert(0, "[::ffff:");
+    }
+    list += (list.empty() ? "" : ",") + text;
+  }
+  return (ipv6 ? "ipv6:" : "ipv4:") + list;
+}
+
+Result<std::unique_ptr<proto::AdminService::Stub>> NewAdminStub(const std::string& master) {
+  CAIRN_ASSIGN_OR_RETURN(const net::HostPort where, net::ParseHostPort(master, kDefaultMasterPort));
+  CAIRN_ASSIGN_OR_RETURN(const auto addresses, net::Resolve(where));
+  grpc::ChannelArguments arguments;
+  arguments.SetMaxReceiveMessageSize(64 << 20);
+  arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);  // a proxy of the environment is never meant for a cluster
+  arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);  // or it would inherit the back-off of the channel that it replaces
+  return proto::AdminService::NewStub(grpc::CreateCustomChannel(GrpcTarget(addresses), grpc::InsecureChannelCredentials(), arguments));
+}
+
 }  // namespace
 
 struct AdminClient::Impl {
   struct Master {
     std::string address;
     std::unique_ptr<proto::AdminService::Stub> stub;
+    bool answered = false;  // the last call; otherwise its name is resolved again, since it may have moved
   };
   std::vector<Master> masters;
   std::vector<std::string> addresses;
@@ -68,9 +101,11 @@ struct AdminClient::Impl {
   bool patient = false;
 
   template <typename Request, typename Response, typename Method>
-  Result<Response> Call(Method method, const Request& request, int64_t timeout_ms) {
+  Result<Response> Call(Method method, Request request, int64_t timeout_ms) {
+    RewriteStrings(request, EscapeInvalidUtf8);
     for (int left = patient ? kPatienceSeconds : 0;; --left) {
       auto response = CallOnce<Request, Response>(method, request, timeout_ms);
+      if (response.ok() && context != nullptr && !context->json) RewriteStrings(*response, EscapeLine);
       if (response.ok() || response.code() != StatusCode::kUnavailable || left <= 0 || Interrupted()) return response;
       std::this_thread::sleep_for(std::chrono::seconds(1));
     }
@@ -80,7 +115,15 @@ struct AdminClient::Impl {
   template <typename Request, typename Response, typename Method>
   Result<Response> CallOnce(Method method, const Request& request, int64_t timeout_ms) {
     Status last(StatusCode::kUnavailable, "no master address given");
-    for (const Master& master : masters) {
+    for (Master& master : masters) {
+      if (!master.answered) {
+        auto stub = NewAdminStub(master.address);
+        if (!stub.ok()) {
+          last = stub.status().WithContext("master " + master.address + " cannot be reached");
+          continue;
+        }
+        master.stub = *std::move(stub);
+      }
       Response response;
       const auto ask = [&](const std::string& token) {
         grpc::ClientContext call;
@@ -96,6 +139,7 @@ struct AdminClient::Impl {
         answer = ask(*token);
       }
       last = FromGrpc(answer, master.address);
+      master.answered = last.code() != StatusCode::kUnavailable && last.code() != StatusCode::kTimeout;
       if (last.ok()) return response;
       if (last.code() != StatusCode::kUnavailable) return last;
     }
@@ -113,13 +157,7 @@ struct AdminClient::Impl {
 
 AdminClient::AdminClient(const std::vector<std::string>& masters) : impl_(std::make_unique<Impl>()) {
   impl_->addresses = masters;
-  grpc::ChannelArguments arguments;
-  arguments.SetMaxReceiveMessageSize(64 << 20);
-  arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);  // a proxy of the environment is never meant for a cluster
-  for (const std::string& address : masters) {
-    auto channel = grpc::CreateCustomChannel(address, grpc::InsecureChannelCredentials(), arguments);
-    impl_->masters.push_back({address, proto::AdminService::NewStub(channel)});
-  }
+  for (const std::string& address : masters) impl_->masters.push_back({address, nullptr});
 }
 
 AdminClient::AdminClient(const Context& context, const std::vector<std::string>& masters) : AdminClient(masters) {

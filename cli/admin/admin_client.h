@@ -1,5 +1,5 @@
 // AdminService as plain calls that return Result. The only file of the CLI that knows gRPC is
-// admin_client.cc. Thread-safety: any thread.
+// admin_client.cc. Thread-safety: one thread at a time.
 #pragma once
 
 #include <cstdint>
@@ -16,9 +16,10 @@ struct Context;
 
 class AdminClient {
  public:
-  // No connection is made before the first call. `masters` are tried in turn.
+  // No name is resolved and no connection is made before the first call. `masters` are tried in turn.
   explicit AdminClient(const std::vector<std::string>& masters);
-  // For commands that change something. When the master asks for the administrator's token, it is looked for (cli/core/config.h) and
+  // For commands. Without --json, all text in responses is escaped for printing (EscapeLine).
+  // When the master asks for the administrator's token, it is looked for (cli/core/config.h) and
   // shown; what nobody asks for is shown to nobody. The context must live longer.
   AdminClient(const Context& context, const std::vector<std::string>& masters);
   ~AdminClient();

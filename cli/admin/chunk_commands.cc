@@ -15,6 +15,8 @@
 #include "cli/core/config.h"
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
+#include "common/escape.h"
+#include "common/proto_text.h"
 
 namespace cairn::cli {
 namespace {
@@ -66,7 +68,7 @@ Status ExplainChunksOfFile(Context& context, const ExplainOptions& options) {
   } else if (!options.all) {
     last = std::min(total, kChunksShownOfAFile);
   }
-  AdminClient admin(masters);
+  AdminClient admin(context, masters);
   std::vector<proto::ExplainChunkResponse> chunks;
   for (uint64_t index = first; index < last && !Interrupted(); ++index) {
     proto::ExplainChunkRequest request;
@@ -80,7 +82,7 @@ Status ExplainChunksOfFile(Context& context, const ExplainOptions& options) {
     }
   }
   if (!context.json) {
-    *context.out << fmt::format("{}: inode {}, {} in {} chunk{} of {}\n", location.path, ToString(attr.inode),
+    *context.out << fmt::format("{}: inode {}, {} in {} chunk{} of {}\n", Printable(location.path), ToString(attr.inode),
                                 HumanBytes(attr.size), total, total == 1 ? "" : "s",
                                 HumanBytes(attr.chunk_bytes));
   }
@@ -100,7 +102,7 @@ Status Explain(Context& context, const ExplainOptions& options) {
   if (!LooksLikeChunkId(options.target)) return ExplainChunksOfFile(context, options);
   CAIRN_ASSIGN_OR_RETURN(const uint64_t id, ParseChunkId(options.target));
   CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
-  AdminClient admin(masters);
+  AdminClient admin(context, masters);
   proto::ExplainChunkRequest request;
   request.set_chunk(id);
   CAIRN_ASSIGN_OR_RETURN(const auto chunk, admin.ExplainChunk(request));
@@ -121,15 +123,16 @@ Status AcceptLoss(Context& context, const LossOptions& options) {
   AdminClient admin(context, masters);
   proto::ExplainChunkRequest question;
   question.set_chunk(id);
-  CAIRN_ASSIGN_OR_RETURN(const auto chunk, admin.ExplainChunk(question));
+  CAIRN_ASSIGN_OR_RETURN(auto chunk, admin.ExplainChunk(question));
   if (!options.yes) {
+    RewriteStrings(chunk, EscapeLine);  // the question is text even with --json
     CAIRN_RETURN_IF_ERROR(Confirm(context, ExplainText(chunk) +
                                                "\nThis gives up the newest data of this chunk for good; it goes on from the best copy "
                                                "that is left.\nServers that come back later with newer data are ignored."));
   }
   proto::AcceptLossRequest request;
   request.set_chunk(id);
-  request.set_reason(options.reason);
+  request.set_reason(EncodeName(options.reason));
   request.set_operator_(UserName(getuid()));
   CAIRN_ASSIGN_OR_RETURN(const auto response, admin.AcceptLoss(request));
   *context.out << response.outcome() << std::endl;

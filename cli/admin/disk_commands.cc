@@ -18,6 +18,7 @@
 #include "cli/core/config.h"
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
+#include "common/escape.h"
 
 namespace cairn::cli {
 namespace {
@@ -33,7 +34,7 @@ struct DiskOptions {
 Status ListDisks(Context& context, const DiskOptions& options) {
   uint32_t only = 0;
   CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
-  AdminClient admin(masters);
+  AdminClient admin(context, masters);
   if (!options.server.empty()) {
     CAIRN_ASSIGN_OR_RETURN(only, FindServer(admin, options.server));
   }
@@ -65,6 +66,12 @@ Status ListDisks(Context& context, const DiskOptions& options) {
   return Status::Ok();
 }
 
+// `path` is given as it is, or as it is printed.
+bool HasPath(const proto::DiskStatus& disk, const std::string& path) {
+  const std::string printed = EscapeLine(disk.path());
+  return printed == path || printed == EscapeLine(EncodeName(path));
+}
+
 // A disk by its uuid, the beginning of it, or SERVER:PATH.
 struct Found {
   proto::ServerStatus server;
@@ -81,7 +88,7 @@ Result<Found> FindDisk(AdminClient& admin, const std::string& text) {
   for (const auto& server : status.servers()) {
     for (const auto& disk : server.disks()) {
       const bool match = colon != std::string::npos
-                             ? server.server() == only && disk.path() == text.substr(colon + 1)
+                             ? server.server() == only && HasPath(disk, text.substr(colon + 1))
                              : text.size() >= 4 && disk.disk_uuid().starts_with(text);
       if (match) found.push_back({server, disk});
     }
@@ -94,7 +101,7 @@ Result<Found> FindDisk(AdminClient& admin, const std::string& text) {
 
 Status ShowDisk(Context& context, const DiskOptions& options) {
   CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
-  AdminClient admin(masters);
+  AdminClient admin(context, masters);
   CAIRN_ASSIGN_OR_RETURN(const Found found, FindDisk(admin, options.disk));
   if (context.json) {
     auto json = ToJson(found.disk);
@@ -137,7 +144,7 @@ Status ChangeDisk(Context& context, const DiskOptions& options, proto::DiskActio
   proto::ChangeDiskRequest request;
   request.set_disk_uuid(found.disk.disk_uuid());
   request.set_action(action);
-  request.set_reason(options.reason);
+  request.set_reason(EncodeName(options.reason));
   request.set_operator_(UserName(getuid()));
   request.set_force(options.force);
   request.set_preview(options.preview);

@@ -40,7 +40,7 @@ bool Wanted(const EventOptions& options, const proto::Event& event) {
 
 Status ShowEvents(Context& context, const EventOptions& options) {
   CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
-  AdminClient admin(masters);
+  AdminClient admin(context, masters);
   const auto print = [&](const proto::Event& event) {
     // One object per line: also a log that never ends can be read by programs.
     *context.out << (context.json ? JsonText(ToJson(event), -1) + "\n" : EventLine(event));

@@ -14,6 +14,7 @@
 #include "cli/core/config.h"
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
+#include "common/escape.h"
 
 namespace cairn::cli {
 namespace {
@@ -40,7 +41,7 @@ Status Evict(Context& context, const EvictOptions& options) {
   AdminClient admin(context, masters);
   proto::EvictSessionRequest request;
   request.set_session(options.session);
-  request.set_reason(options.reason);
+  request.set_reason(EncodeName(options.reason));
   request.set_operator_(UserName(getuid()));
   CAIRN_ASSIGN_OR_RETURN(const auto response, admin.EvictSession(request));
   *context.out << (context.json ? JsonText(ToJson(response)) : Printable(response.outcome())) << '\n'

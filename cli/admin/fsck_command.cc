@@ -15,6 +15,7 @@
 #include "cli/admin/target.h"
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
+#include "common/terminal.h"
 
 namespace cairn::cli {
 namespace {
@@ -119,7 +120,7 @@ Status CheckPolicies(Context& context, AdminClient& admin, uint64_t inode, Pass*
   do {
     if (context.err_is_terminal) *context.err << "checking policies: " << chunks << " chunks" << std::flush;
     const auto page = admin.FsckPolicy(request);
-    if (context.err_is_terminal) *context.err << "\r\x1b[K" << std::flush;
+    if (context.err_is_terminal) *context.err << EraseLine << std::flush;
     if (page.code() == StatusCode::kNotSupported) {
       pass->not_checked.emplace_back("this master is too old to compare chunks with their policies");
       return Status::Ok();
@@ -143,7 +144,7 @@ void Summarize(Context& context, const FsckOptions& options, const Pass& pass, u
     *context.out << JsonText(result) << std::endl;
     return;
   }
-  std::string text = fmt::format("{}: {} inodes, {} chunks and {} replicas checked, {} problem{}", options.path, pass.inodes, pass.chunks,
+  std::string text = fmt::format("{}: {} inodes, {} chunks and {} replicas checked, {} problem{}", Printable(options.path), pass.inodes, pass.chunks,
                                  pass.replicas, pass.problems, pass.problems == 1 ? "" : "s");
   if (options.repair && options.yes) text += fmt::format(" left, {} repaired", repaired);
   if (options.repair && !options.yes && pass.problems > 0)

@@ -24,6 +24,8 @@
 #include "cli/core/json_text.h"
 #include "cli/core/policy_text.h"
 #include "cli/core/layout.h"
+#include "common/escape.h"
+#include "common/terminal.h"
 
 namespace cairn::cli {
 namespace {
@@ -74,7 +76,7 @@ void PrintTop(Context& context, const Sample& before, const Sample& now) {
     const uint64_t old = old_sessions[session.session()];
     clients.emplace_back(
         session.requests() > old ? static_cast<double>(session.requests() - old) / seconds : 0,
-        Printable(session.client_name()));
+        session.client_name());
   }
   SortAndCut(&operations);
   SortAndCut(&clients);
@@ -98,8 +100,10 @@ void PrintTop(Context& context, const Sample& before, const Sample& now) {
                         {"clients", nlohmann::json::array()},
                         {"servers", nlohmann::json::array()}};
     for (const auto& [rate, name] : operations) json["operations"][name] = rate;
-    for (const auto& [rate, name] : clients)
-      json["clients"].push_back({{"client", name}, {"requests_per_second", rate}});
+    for (const auto& [rate, name] : clients) {
+      json["clients"].push_back({{"requests_per_second", rate}});
+      SetShownName(json["clients"].back(), "client", Printable(name), DecodeName(name));
+    }
     for (const auto& server : now.status.servers())
       json["servers"].push_back(
           {{"server", server.server()},
@@ -113,7 +117,7 @@ void PrintTop(Context& context, const Sample& before, const Sample& now) {
     *context.out << JsonText(json, -1) << std::endl;
     return;
   }
-  if (context.out_is_terminal) *context.out << "\x1b[H\x1b[2J";
+  if (context.out_is_terminal) *context.out << ClearScreen;
   *context.out << fmt::format("health {}; repairs {} running, {} queued; {} chunks to move; {} requests in work at the master\n",
                               now.status.health(), now.status.repairs_running(), now.status.repairs_queued(),
                               now.status.chunks_misplaced(), now.status.requests_in_work());
@@ -144,7 +148,7 @@ void PrintTop(Context& context, const Sample& before, const Sample& now) {
 
 Status Top(Context& context, const TopOptions& options) {
   CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
-  AdminClient admin(masters);
+  AdminClient admin(context, masters);
   CAIRN_ASSIGN_OR_RETURN(Sample before, TakeSample(admin));
   for (int round = 0; (options.rounds == 0 || round < options.rounds) && !Interrupted(); ++round) {
     std::this_thread::sleep_for(std::chrono::duration<double>(options.seconds));
@@ -162,12 +166,12 @@ Status ExplainFile(Context& context, const std::string& path) {
   CAIRN_ASSIGN_OR_RETURN(const client::Entry entry, ResolveTarget(sessions, location));
   CAIRN_ASSIGN_OR_RETURN(client::Client * session, sessions.Get(location));
   const client::Attributes& attr = entry.attr;
-  nlohmann::json json{{"path", Printable(location.path)},
-                      {"inode", attr.inode.value()},
+  nlohmann::json json{{"inode", attr.inode.value()},
                       {"type", TypeWord(attr.type)},
                       {"size", attr.size},
                       {"uid", attr.uid},
                       {"gid", attr.gid}};
+  SetShownName(json, "path", Printable(location.path), location.path);
   std::string text = fmt::format("{}: {}, inode {}, {}\n", Printable(location.path), TypeName(attr.type),
                                  ToString(attr.inode), HumanBytes(attr.size));
 
@@ -178,10 +182,11 @@ Status ExplainFile(Context& context, const std::string& path) {
   CAIRN_ASSIGN_OR_RETURN(const auto origins, PolicyOrigins(*session, location.path));
   for (const PolicyOrigin& origin : origins) {
     text += fmt::format("    set at {}: {}\n", Printable(origin.path), PolicyText(origin.own));
-    json["policy_origins"].push_back({{"path", Printable(origin.path)}, {"own", PolicyJson(origin.own)}});
+    json["policy_origins"].push_back({{"own", PolicyJson(origin.own)}});
+    SetShownName(json["policy_origins"].back(), "path", Printable(origin.path), origin.path);
   }
 
-  AdminClient admin(masters);
+  AdminClient admin(context, masters);
   proto::SessionsRequest with_leases;
   with_leases.set_with_leases(true);
   CAIRN_ASSIGN_OR_RETURN(const auto clients, admin.Sessions(with_leases));
@@ -189,12 +194,13 @@ Status ExplainFile(Context& context, const std::string& path) {
     const auto& inodes = client.write_lease_inodes();
     if (std::find(inodes.begin(), inodes.end(), attr.inode.value()) == inodes.end()) continue;
     text += fmt::format("  written by session {} ({})\n", client.session(), Printable(client.client_name()));
-    json["writer"] = {{"session", client.session()}, {"client", Printable(client.client_name())}};
+    json["writer"] = {{"session", client.session()}};
+    SetShownName(json["writer"], "client", Printable(client.client_name()), DecodeName(client.client_name()));
   }
   auto refusal = session->GetXattr(CurrentCaller(), attr.inode, "user.cairn.error");
   if (refusal.ok()) {
     text += "  refused    " + Printable(*refusal) + "\n";
-    json["last_refusal"] = Printable(*refusal);
+    SetShownName(json, "last_refusal", Printable(*refusal), *refusal);
   }
   if (attr.type == client::FileType::kRegular && attr.chunk_bytes != 0) {
     const uint64_t total = (attr.size + attr.chunk_bytes - 1) / attr.chunk_bytes;
@@ -276,7 +282,7 @@ Status SupportBundle(Context& context, std::string directory) {
     }
   }
   if (!problems.empty()) CAIRN_RETURN_IF_ERROR(WriteText(directory + "/problems.txt", problems));
-  *context.out << "Wrote " << directory
+  *context.out << "Wrote " << Printable(directory)
                << " (state, events, sessions, logs; no file contents, no configuration). Read it before "
                << "you send it: logs name hosts and users." << std::endl;
   return Status::Ok();

@@ -53,7 +53,7 @@ Result<LockedFile> FindTarget(Context& context, const std::string& path) {
 
 Status ListLocks(Context& context, const std::string& path) {
   CAIRN_ASSIGN_OR_RETURN(const LockedFile target, FindTarget(context, path));
-  AdminClient admin(target.masters);
+  AdminClient admin(context, target.masters);
   proto::LocksRequest request;
   request.set_inode(target.inode);
   CAIRN_ASSIGN_OR_RETURN(const auto response, admin.Locks(request));

@@ -16,6 +16,7 @@
 #include "cli/core/config.h"
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
+#include "common/escape.h"
 
 namespace cairn::cli {
 namespace {
@@ -48,7 +49,7 @@ Result<FoundLosses> FindLosses(Context& context, std::vector<std::string> paths)
       return Status(StatusCode::kInvalidArgument,
                     "the paths name different clusters; give those of one at a time");
     found.masters = masters;
-    AdminClient admin(masters);
+    AdminClient admin(context, masters);
     proto::LossesRequest request;
     request.set_path(location.path);
     do {
@@ -106,7 +107,7 @@ Status AcceptLosses(Context& context, const LossSelection& options) {
   }
   AdminClient admin(context, found.masters);
   proto::AcceptLossRequest request;
-  request.set_reason(options.reason);
+  request.set_reason(EncodeName(options.reason));
   request.set_operator_(UserName(getuid()));
   request.set_only_if_lost(true);
   ProgressLines progress(context);

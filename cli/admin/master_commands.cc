@@ -30,7 +30,7 @@ namespace {
 
 Status ListSessions(Context& context, bool with_leases) {
   CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
-  AdminClient admin(masters);
+  AdminClient admin(context, masters);
   proto::SessionsRequest request;
   request.set_with_leases(with_leases);
   CAIRN_ASSIGN_OR_RETURN(const auto response, admin.Sessions(request));
@@ -67,7 +67,7 @@ Status Backup(Context& context, const std::string& directory) {
     *context.out << JsonText(ToJson(response)) << std::endl;
   } else {
     *context.out << fmt::format("Metadata up to log index {} is in {} on the master's machine ({})",
-                                response.log_index(), request.directory(), HumanBytes(response.bytes()))
+                                response.log_index(), Printable(request.directory()), HumanBytes(response.bytes()))
                  << std::endl;
   }
   return Status::Ok();
@@ -121,8 +121,8 @@ Status Restore(Context& context, RestoreOptions options) {
     }
     return restored;
   }
-  *context.out << "Restored into " << options.data << "; start the master as usual, then see `cairn master changes`";
-  if (!aside.empty()) *context.out << " (its previous data is in " << aside << ")";
+  *context.out << "Restored into " << Printable(options.data) << "; start the master as usual, then see `cairn master changes`";
+  if (!aside.empty()) *context.out << " (its previous data is in " << Printable(aside) << ")";
   *context.out << std::endl;
   return Status::Ok();
 }

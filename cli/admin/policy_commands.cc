@@ -65,7 +65,7 @@ std::string SourcesText(const std::map<std::string, std::string>& sources, const
   std::string text;
   for (const auto& [key, value] : PolicyFields(effective)) {
     const auto source = sources.find(key);
-    text += (text.empty() ? "" : ", ") + key + " from " + (source == sources.end() ? std::string("the defaults") : source->second);
+    text += (text.empty() ? "" : ", ") + key + " from " + (source == sources.end() ? std::string("the defaults") : Printable(source->second));
   }
   return text;
 }
@@ -79,7 +79,7 @@ void PrintPolicy(Context& context, const std::string& path, const client::Policy
     return;
   }
   const std::string own = PolicyText(policy.own);
-  *context.out << fmt::format("{}\n  set here   {}\n  in effect  {}\n             {}", path,
+  *context.out << fmt::format("{}\n  set here   {}\n  in effect  {}\n             {}", Printable(path),
                               own.empty() ? "nothing (inherited)" : own, PolicyText(policy.effective),
                               SourcesText(sources, policy.effective))
                << std::endl;
@@ -88,7 +88,7 @@ void PrintPolicy(Context& context, const std::string& path, const client::Policy
 // What changed files still need: the counts of the whole cluster, until there is nothing left to do. Ctrl-C leaves it going.
 Status WaitUntilChanged(Context& context, const Location& location) {
   CAIRN_ASSIGN_OR_RETURN(const auto masters, MastersOf(context, location));
-  AdminClient admin(masters);
+  AdminClient admin(context, masters);
   admin.BePatient();
   std::string last;
   while (!Interrupted()) {
@@ -166,11 +166,11 @@ Status ShowPolicyPlan(Context& context, PlanAssumptions assumptions, const PlanG
   std::vector<std::string> notes;
   auto masters = FindMasters(context);
   auto status =
-      masters.ok() ? AdminClient(*masters).ClusterStatus() : Result<proto::StatusResponse>(masters.status());
+      masters.ok() ? AdminClient(context, *masters).ClusterStatus() : Result<proto::StatusResponse>(masters.status());
   std::string current;
   if (status.ok()) {
     if (given.servers->count() == 0) assumptions.servers = static_cast<uint32_t>(status->servers_size());
-    AdminClient admin(*masters);
+    AdminClient admin(context, *masters);
     auto failures = MeasureHere(admin, *status, given, &assumptions);
     notes.push_back(failures.ok() ? *failures : "failures: not measured, " + failures.status().message());
     uint64_t fullest = 0;

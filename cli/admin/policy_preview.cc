@@ -57,7 +57,7 @@ Status ShowPolicyPreview(Context& context, const Location& location, InodeId dir
   proto::PreviewPolicyRequest request = PreviewRequest(directory, own);
   request.set_count_chunks(true);
   if (context.err_is_terminal) *context.err << "Counting the chunks that would change...\n";
-  CAIRN_ASSIGN_OR_RETURN(const auto preview, AdminClient(masters).PreviewPolicy(request));
+  CAIRN_ASSIGN_OR_RETURN(const auto preview, AdminClient(context, masters).PreviewPolicy(request));
   *context.out << (context.json ? JsonText(ToJson(preview)) : PolicyPreviewText(preview)) << '\n';
   if (!preview.problems().empty()) context.exit_code = kExitFailure;
   return Status::Ok();
@@ -67,7 +67,7 @@ void WarnOfUnmetPolicy(Context& context, const Location& location, InodeId direc
                        const client::Policy& own) {
   const auto masters = MastersOf(context, location);
   if (!masters.ok()) return;
-  const auto preview = AdminClient(*masters).PreviewPolicy(PreviewRequest(directory, own));
+  const auto preview = AdminClient(context, *masters).PreviewPolicy(PreviewRequest(directory, own));
   if (!preview.ok()) return;
   for (const std::string& problem : preview->problems()) {
     *context.err << "cairn: warning: " << Printable(problem) << '\n';

@@ -21,6 +21,8 @@
 #include "cli/core/json_file.h"
 #include "cli/core/json_text.h"
 #include "common/daemon.h"
+#include "common/escape.h"
+#include "common/proto_text.h"
 #include "common/quantity.h"
 
 namespace cairn::cli {
@@ -86,19 +88,20 @@ struct SavedPlan {
   int64_t saved_s = 0;
 };
 
-// What ToJson wrote.
+// What MessageJson wrote.
 Status FromJson(const nlohmann::json& json, google::protobuf::Message* message) {
   const auto parsed = google::protobuf::util::JsonStringToMessage(JsonText(json, -1), message);
   if (parsed.ok()) return Status::Ok();
   return {StatusCode::kMalformed, std::string(parsed.message())};
 }
 
-Status SavePlan(const std::string& path, const SavedPlan& plan) {
+Status SavePlan(const std::string& path, SavedPlan plan) {
+  RewriteStrings(plan.request, EscapeInvalidUtf8);
   const nlohmann::json json{{"kind", kPlanKind},
                             {"format", kPlanFormat},
                             {"saved_unix_s", plan.saved_s},
-                            {"request", ToJson(plan.request)},
-                            {"response", ToJson(plan.response)}};
+                            {"request", nlohmann::json::parse(MessageJson(plan.request))},
+                            {"response", nlohmann::json::parse(MessageJson(plan.response))}};
   return WriteFileAtomically(path, JsonText(json) + "\n");
 }
 
@@ -121,6 +124,7 @@ Result<SavedPlan> LoadPlan(Context& context, const std::string& path) {
   plan.saved_s = json.value("saved_unix_s", int64_t{0});
   CAIRN_RETURN_IF_ERROR(FromJson(json["request"], &plan.request).WithContext(path));
   CAIRN_RETURN_IF_ERROR(FromJson(json["response"], &plan.response).WithContext(path));
+  if (!context.json) RewriteStrings(plan.response, EscapeLine);
   if (const double threshold = plan.request.threshold_percent(); !(threshold >= 0 && threshold <= 100))
     WarnTo(*context.err)(fmt::format("{}: threshold_percent {:g} is not between 0 and 100", path, threshold));
   return plan;
@@ -136,7 +140,7 @@ std::string SavedPlanText(const SavedPlan& plan) {
 Status ShowPlan(Context& context, const std::string& path) {
   CAIRN_ASSIGN_OR_RETURN(const SavedPlan plan, LoadPlan(context, path));
   CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
-  AdminClient admin(masters);
+  AdminClient admin(context, masters);
   proto::RebalanceRequest request = plan.request;
   request.set_action(proto::REBALANCE_PLAN);
   CAIRN_ASSIGN_OR_RETURN(const auto now, admin.Rebalance(request));
@@ -188,7 +192,7 @@ Status Run(Context& context, proto::RebalanceRequest request, bool watch, const 
 
 Status FillScope(Context& context, const RebalanceOptions& options, proto::RebalanceScope* scope) {
   CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
-  AdminClient admin(masters);
+  AdminClient admin(context, masters);
   CAIRN_RETURN_IF_ERROR(ParseServerSelection(admin, options.only, scope->mutable_servers(), scope->mutable_racks(),
                                              scope->mutable_zones()));
   scope->set_storage_class(options.storage_class);

@@ -17,6 +17,7 @@
 #include "cli/core/config.h"
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
+#include "common/escape.h"
 #include "common/quantity.h"
 
 namespace cairn::cli {
@@ -84,7 +85,7 @@ std::string ProgressText(const proto::ServerStatus& server, const proto::ServerC
 
 Status Show(Context& context, const std::string& name) {
   CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
-  AdminClient admin(masters);
+  AdminClient admin(context, masters);
   CAIRN_ASSIGN_OR_RETURN(const uint32_t id, FindServer(admin, name));
   CAIRN_ASSIGN_OR_RETURN(const auto status, admin.ClusterStatus());
   const proto::ServerStatus* found = nullptr;
@@ -185,7 +186,7 @@ Status ChangeServer(Context& context, const ServerOptions& options, proto::Serve
   proto::ChangeServerRequest request;
   request.set_server(id);
   request.set_action(action);
-  request.set_reason(options.reason);
+  request.set_reason(EncodeName(options.reason));
   request.set_operator_(UserName(getuid()));
   request.set_force(options.force);
   request.set_preview(options.preview);
@@ -251,7 +252,7 @@ struct WhatIfOptions {
 Status WhatIf(Context& context, const WhatIfOptions& options) {
   proto::WhatIfRequest request;
   CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
-  AdminClient admin(masters);
+  AdminClient admin(context, masters);
   CAIRN_RETURN_IF_ERROR(ParseServerSelection(admin, options.lose, request.mutable_servers(), request.mutable_racks(),
                                              request.mutable_zones()));
   CAIRN_ASSIGN_OR_RETURN(const auto response, admin.WhatIf(request));
@@ -340,7 +341,7 @@ void RegisterServerCommands(CLI::App& app, Context& context) {
   list->callback([&context, options] {
     auto masters = FindMasters(context);
     if (!masters.ok()) return context.Fail(masters.status());
-    auto status = AdminClient(*masters).ClusterStatus();
+    auto status = AdminClient(context, *masters).ClusterStatus();
     if (!status.ok()) return context.Fail(status.status());
     PrintServers(context, *status, options->removed);
   });

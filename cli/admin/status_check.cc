@@ -13,6 +13,7 @@
 #include "cli/core/config.h"
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
+#include "common/escape.h"
 
 namespace cairn::cli {
 namespace {
@@ -37,7 +38,7 @@ std::string CheckSummary(const proto::StatusResponse& status) {
 
 Result<proto::StatusResponse> AskForStatus(const Context& context) {
   CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
-  return AdminClient(masters).ClusterStatus();
+  return AdminClient(context, masters).ClusterStatus();
 }
 
 }  // namespace
@@ -54,7 +55,7 @@ CheckState CheckStateOf(const Result<proto::StatusResponse>& status) {
 }
 
 std::string CheckLine(const Result<proto::StatusResponse>& status) {
-  std::string summary = Printable(status.ok() ? CheckSummary(*status) : status.status().message());
+  std::string summary = EscapeLine(status.ok() ? CheckSummary(*status) : status.status().message());
   std::ranges::replace(summary, '|', '/');  // it would start the performance data
   std::string line = fmt::format("CAIRN {} - {}", CheckStateName(CheckStateOf(status)), summary);
   if (!status.ok()) return line;

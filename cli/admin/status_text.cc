@@ -1,14 +1,14 @@
 #include "cli/admin/status_text.h"
 
 #include <fmt/format.h>
-#include <google/protobuf/util/json_util.h>
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
 #include "cli/core/format.h"
 #include "cli/core/policy_text.h"
-#include "common/check.h"
+#include "common/json_names.h"
+#include "common/proto_text.h"
 
 namespace cairn::cli {
 namespace {
@@ -81,7 +81,8 @@ client::Policy PolicyFrom(const proto::Policy& policy) {
 }
 
 nlohmann::json PolicyJson(const client::Policy& policy) {
-  return {{"replicas", policy.replicas},
+  nlohmann::json json =
+         {{"replicas", policy.replicas},
           {"write_quorum", policy.write_quorum},
           {"chunk_bytes", policy.chunk_bytes},
           {"failure_domain", policy.failure_domain},
@@ -89,6 +90,8 @@ nlohmann::json PolicyJson(const client::Policy& policy) {
           {"scatter_width", policy.scatter_width ? nlohmann::json(*policy.scatter_width) : nlohmann::json(nullptr)},
           {"trash_seconds",
            policy.trash_seconds ? nlohmann::json(*policy.trash_seconds) : nlohmann::json(nullptr)}};
+  AddDecodedNames(json);
+  return json;
 }
 
 std::string EventLine(const proto::Event& event) {
@@ -200,13 +203,9 @@ std::string StatusText(const proto::StatusResponse& status) {
 }
 
 nlohmann::json ToJson(const google::protobuf::Message& message) {
-  google::protobuf::util::JsonPrintOptions options;
-  options.always_print_primitive_fields = true;
-  options.preserve_proto_field_names = true;
-  std::string text;
-  const auto printed = google::protobuf::util::MessageToJsonString(message, &text, options);
-  CAIRN_CHECK(printed.ok(), "a message of our own has no JSON form");
-  return nlohmann::json::parse(text);
+  nlohmann::json json = nlohmann::json::parse(MessageJson(message));
+  AddDecodedNames(json);
+  return json;
 }
 
 }  // namespace cairn::cli

@@ -14,6 +14,7 @@
 #include "cli/admin/target.h"
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
+#include "common/escape.h"
 #include "common/quantity.h"
 
 namespace cairn::cli {
@@ -31,12 +32,21 @@ struct TrashOptions {
 
 using Entries = std::vector<client::TrashEntry>;
 
+// The master records an entry's directory in the form of EncodeName, and its own name as it is.
+std::string ConvertDirectory(const std::string& path, std::string (*convert)(std::string_view)) {
+  const size_t name = path.rfind('/') + 1;
+  return convert(path.substr(0, name)) + path.substr(name);
+}
+std::string ListedPath(const client::TrashEntry& entry) { return Printable(ConvertDirectory(entry.path, EncodeName)); }
+
+// With exact paths.
 Result<Entries> ListAll(client::Client& session) {
   Entries all;
   for (InodeId after;;) {
     CAIRN_ASSIGN_OR_RETURN(Entries page, session.ListTrash(CurrentCaller(), after));
     if (page.empty()) break;
     after = page.back().inode;
+    for (client::TrashEntry& entry : page) entry.path = ConvertDirectory(entry.path, DecodeName);
     all.insert(all.end(), page.begin(), page.end());
     if (Interrupted()) return Status(StatusCode::kInterrupted, "interrupted");
   }
@@ -54,12 +64,26 @@ bool Below(const std::string& path, const std::string& directory) {
   return directory == "/" || path == directory || path.starts_with(directory + "/");
 }
 
+// `typed` itself if it names something, otherwise the path that `trash ls` prints that way.
+std::string MeantPath(const Entries& entries, const std::string& typed) {
+  if (typed.find('\\') == std::string::npos) return typed;
+  if (std::ranges::any_of(entries, [&](const auto& entry) { return Below(entry.path, typed); })) return typed;
+  const std::string wanted = EscapeLine(DecodeName(typed));
+  for (const client::TrashEntry& entry : entries) {
+    for (std::string path = entry.path; path.find('/') != std::string::npos; path.resize(path.rfind('/'))) {
+      if (EscapeLine(path) == wanted) return path;
+    }
+  }
+  return typed;
+}
+
 Status List(Context& context, const TrashOptions& options) {
   CAIRN_ASSIGN_OR_RETURN(const Location location, ParsePlace(options.path));
   Sessions sessions(context);
   CAIRN_ASSIGN_OR_RETURN(client::Client * session, sessions.Get(location));
   CAIRN_ASSIGN_OR_RETURN(Entries entries, ListAll(*session));
-  std::erase_if(entries, [&](const client::TrashEntry& entry) { return !Below(entry.path, location.path); });
+  const std::string directory = MeantPath(entries, location.path);
+  std::erase_if(entries, [&](const client::TrashEntry& entry) { return !Below(entry.path, directory); });
   std::sort(entries.begin(), entries.end(), [](const auto& a, const auto& b) {
     return std::make_pair(a.deleted, a.path) < std::make_pair(b.deleted, b.path);
   });
@@ -67,13 +91,13 @@ Status List(Context& context, const TrashOptions& options) {
     nlohmann::json list = nlohmann::json::array();
     for (const auto& entry : entries) {
       list.push_back({{"number", entry.inode.value()},
-                      {"path", Printable(entry.path)},
                       {"type", TypeWord(entry.type)},
                       {"size", entry.size},
                       {"owner", entry.owner},
                       {"deleted_by", entry.deleted_by},
                       {"deleted", entry.deleted.seconds},
                       {"expires", entry.expires.seconds}});
+      SetShownName(list.back(), "path", ListedPath(entry), entry.path);
     }
     *context.out << JsonText(list) << std::endl;
     return Status::Ok();
@@ -83,7 +107,7 @@ Status List(Context& context, const TrashOptions& options) {
   for (const auto& entry : entries) {
     *context.out << fmt::format("{:>10}  {:<19}  {:<19}  {:>10}  {:<10}  {}{}\n", entry.inode.value(),
                                 IsoTime(entry.deleted), IsoTime(entry.expires), HumanBytes(entry.size),
-                                UserName(entry.deleted_by), Printable(entry.path),
+                                UserName(entry.deleted_by), ListedPath(entry),
                                 entry.type == client::FileType::kDirectory ? "/" : "");
   }
   *context.out << std::flush;
@@ -287,8 +311,9 @@ Status Undelete(Context& context, const TrashOptions& options) {
   Sessions sessions(context);
   CAIRN_ASSIGN_OR_RETURN(client::Client * session, sessions.Get(location));
   CAIRN_ASSIGN_OR_RETURN(Entries entries, ListAll(*session));
+  const std::string path = MeantPath(entries, location.path);
   CAIRN_ASSIGN_OR_RETURN(const Restored restored,
-                         Restorer(*session, std::move(entries)).RestorePath(location.path, to, options.all));
+                         Restorer(*session, std::move(entries)).RestorePath(path, to, options.all));
   TellRestored(context, restored);
   return Status::Ok();
 }

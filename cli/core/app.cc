@@ -10,6 +10,7 @@
 #include "cli/core/config.h"
 #include "cli/core/find_expression.h"
 #include "common/command_pages.h"
+#include "common/escape.h"
 
 namespace cairn::cli {
 namespace {
@@ -101,7 +102,8 @@ int RunCommandLine(Context& context, int argc, const char* const* argv) {
       context.FailWith(kExitUsage, problem);
       return kExitUsage;
     }
-    const int code = app.exit(error, *context.out, *context.err);
+    const CLI::Error escaped(error.get_name(), EscapeLine(error.what()), error.get_exit_code());  // it quotes arguments
+    const int code = app.exit(escaped, *context.out, *context.err);
     return code == 0 ? context.exit_code : kExitUsage;
   }
   return context.exit_code;

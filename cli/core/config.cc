@@ -14,6 +14,7 @@
 
 #include "cli/core/layout.h"
 #include "common/admin_token.h"
+#include "common/escape.h"
 #include "common/input_text.h"
 #include "common/mutex.h"
 #include "common/net/address.h"
@@ -147,7 +148,7 @@ void CheckConfig(Context& context, const std::string& path) {
   for (const std::string& file : path.empty() ? ConfigFiles() : std::vector{path}) {
     const auto text = ReadTextFile(file);
     if (path.empty() && text.code() == StatusCode::kNotFound) {
-      if (!file.empty()) *context.out << "# " << file << " does not exist\n";
+      if (!file.empty()) *context.out << "# " << EscapeLine(file) << " does not exist\n";
       continue;
     }
     check(text.status());
@@ -155,12 +156,12 @@ void CheckConfig(Context& context, const std::string& path) {
     const ClientConfig config = ParseClientConfig(*text, file);
     for (const std::string& problem : config.problems) context.FailWith(kExitUsage, problem);
     check(config.masters.status());
-    if (path.empty()) *context.out << "# " << file << "\n";
+    if (path.empty()) *context.out << "# " << EscapeLine(file) << "\n";
     if (config.masters.ok()) {
-      for (const std::string& master : *config.masters) *context.out << "master = \"" << master << "\"\n";
+      for (const std::string& master : *config.masters) *context.out << "master = \"" << EscapeLine(master) << "\"\n";
     }
     if (config.admin_token_file.empty()) continue;
-    *context.out << "admin_token_file = \"" << config.admin_token_file << "\"\n";
+    *context.out << "admin_token_file = \"" << EscapeLine(config.admin_token_file) << "\"\n";
     check(ReadAdminToken(config.admin_token_file).status());
   }
   for (const std::string& masters : {context.master, Environment("CAIRN_MASTER")}) {

@@ -4,6 +4,8 @@
 
 #include <iostream>
 
+#include "common/terminal.h"
+
 namespace cairn::cli {
 
 std::string Describe(const Status& status) {
@@ -15,7 +17,7 @@ std::string Describe(const Status& status) {
 void Context::Fail(const Status& status) { FailWith(ExitCodeOf(status), Describe(status)); }
 
 void Context::FailWith(int code, const std::string& message) {
-  *err << "cairn: " << message << std::endl;
+  PrintMessage(*err, "cairn", message);
   exit_code = code;
 }
 
@@ -28,7 +30,11 @@ void Context::Report(const Status& status) {
 }
 
 Status Confirm(Context& context, const std::string& what) {
-  if (isatty(STDIN_FILENO) == 0) return {StatusCode::kInvalidArgument, what + " Without a terminal to ask at, confirm with --yes."};
+  if (isatty(STDIN_FILENO) == 0) {
+    const size_t last_line = what.rfind('\n') + 1;  // an error message is a single line
+    *context.err << what.substr(0, last_line);
+    return {StatusCode::kInvalidArgument, what.substr(last_line) + " Without a terminal to ask at, confirm with --yes."};
+  }
   *context.out << what << "\nType yes to go on: " << std::flush;
   std::string answer;
   std::getline(std::cin, answer);

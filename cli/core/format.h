@@ -19,7 +19,8 @@ std::string IsoTime(const client::TimeSpec& time);             // local time "20
 std::string FullTime(const client::TimeSpec& time);            // with nanoseconds and zone
 std::string UserName(uint32_t uid);                            // name or number
 std::string GroupName(uint32_t gid);
-// A name for one line of a terminal: control characters as \ooo.
+// A name for one line of standard output: ASCII control characters as \ooo. Other bytes stay, since scripts read
+// them from a pipe; on a terminal, common/terminal.h escapes the rest.
 std::string Printable(const std::string& name);
 
 // "u+rw,go-w", "a=rX" or octal, applied to `mode` of a file or directory; `umask` counts where no class is

@@ -12,6 +12,7 @@
 
 #include "cli/core/json_file.h"
 #include "common/input_text.h"
+#include "common/json_names.h"
 
 namespace cairn::cli {
 namespace {
@@ -81,8 +82,9 @@ Result<LocalLayout> LocalLayout::Load(const std::string& directory) {
   if (text.code() == StatusCode::kNotFound)
     return Status(StatusCode::kNotFound, "no local cluster in " + layout.directory_ + " (start one with `cairn up`)");
   if (!text.ok()) return text.status();
-  const auto parsed = ParseJsonLike(*text, kLayoutTypes);
+  auto parsed = ParseJsonLike(*text, kLayoutTypes);
   if (!parsed.ok()) return parsed.status().WithContext(path + ": damaged");
+  RestoreExactNames(*parsed);
   const nlohmann::json& json = *parsed;
   if (json.value("format", int64_t{0}) != kFormat) {
     return Status(
@@ -138,11 +140,7 @@ Status LocalLayout::Save() const {
     if (!part.console.empty()) item["console"] = part.console;
     json["parts"].push_back(std::move(item));
   }
-  try {
-    return WriteReplacing(directory_ + "/cluster.json", json.dump(2) + "\n");
-  } catch (const nlohmann::json::type_error&) {
-    return {StatusCode::kInvalidArgument, "the mount point and the flags of a local cluster must be valid UTF-8"};
-  }
+  return WriteReplacing(directory_ + "/cluster.json", JsonText(json) + "\n");
 }
 
 Status LocalLayout::SaveMetricsTargets() const {
@@ -151,7 +149,7 @@ Status LocalLayout::SaveMetricsTargets() const {
     if (part.metrics.empty()) continue;
     targets.push_back({{"targets", {part.metrics}}, {"labels", {{"part", part.name}}}});
   }
-  return WriteReplacing(MetricsTargetsFile(), targets.dump(2) + "\n");
+  return WriteReplacing(MetricsTargetsFile(), JsonText(targets) + "\n");
 }
 
 const LocalPart* LocalLayout::Find(const std::string& name) const {

@@ -4,6 +4,7 @@
 #include <bit>
 #include <sstream>
 
+#include "common/escape.h"
 #include "common/quantity.h"
 
 namespace cairn::cli {
@@ -132,7 +133,7 @@ std::vector<std::pair<std::string, std::string>> PolicyFields(const client::Poli
 
 std::string PolicyText(const client::Policy& policy) {
   std::string text;
-  for (const auto& [key, value] : PolicyFields(policy)) text += (text.empty() ? "" : ",") + key + "=" + value;
+  for (const auto& [key, value] : PolicyFields(policy)) text += (text.empty() ? "" : ",") + key + "=" + EscapeLine(value);
   return text;
 }
 

@@ -17,6 +17,7 @@
 #include "cli/core/policy_text.h"
 #include "cli/core/process.h"
 #include "common/clock.h"
+#include "common/escape.h"
 #include "fuse/mountpoint.h"
 
 namespace cairn::cli {
@@ -60,7 +61,7 @@ LocalCluster::~LocalCluster() {
 }
 
 void LocalCluster::Progress(const std::string& name, const std::string& text) {
-  if (!context_.json) *context_.out << fmt::format("{:<8} {}", name, text) << std::endl;
+  if (!context_.json) *context_.out << fmt::format("{:<8} {}", name, EscapeLine(text)) << std::endl;
 }
 
 Status LocalCluster::Lock() {
@@ -138,13 +139,12 @@ Result<std::vector<std::string>> LocalCluster::CommandLine(const LocalPart& part
 }
 
 Status LocalCluster::StartFailed(const LocalPart& part, const std::string& what) {
-  std::string message = part.name + " " + what;
   const std::string errors = TailOf(layout_.ErrorFile(part.name), 10);
   const std::string log = TailOf(layout_.LogFile(part.name), 10);
-  if (!errors.empty()) message += "\n  it wrote:\n" + errors;
-  if (!log.empty()) message += "\n  end of " + layout_.LogFile(part.name) + ":\n" + log;
-  while (message.ends_with('\n')) message.pop_back();
-  return {StatusCode::kFailedPrecondition, message};
+  // Printed here, because an error message is a single line.
+  if (!errors.empty()) *context_.err << part.name << " wrote:\n" << errors;
+  if (!log.empty()) *context_.err << "End of " << EscapeLine(layout_.LogFile(part.name)) << ":\n" << log;
+  return {StatusCode::kFailedPrecondition, part.name + " " + what};
 }
 
 Status LocalCluster::Start(LocalPart& part) {

@@ -7,6 +7,7 @@
 #include "cli/local/cluster.h"
 #include "cli/local/mount_exit.h"
 #include "cli/local/up.h"
+#include "common/escape.h"
 #include "fuse/mountpoint.h"
 
 namespace cairn::cli {
@@ -29,7 +30,7 @@ Status RunDown(Context& context, const DownOptions& options) {
     return {StatusCode::kInvalidArgument, "there is no part '" + options.only + "' in " + layout.directory()};
   }
   if (options.purge && !options.yes) {
-    CAIRN_RETURN_IF_ERROR(Confirm(context, "This removes the local cluster in " + layout.directory() + " with ALL DATA stored in it."));
+    CAIRN_RETURN_IF_ERROR(Confirm(context, "This removes the local cluster in " + EscapeLine(layout.directory()) + " with ALL DATA stored in it."));
   }
   const std::string directory = layout.directory();
   {
@@ -52,7 +53,7 @@ Status RunDown(Context& context, const DownOptions& options) {
   }
   if (options.purge) {
     CAIRN_RETURN_IF_ERROR(PurgeLocalCluster(directory));
-    *context.out << "Removed " << directory << std::endl;
+    *context.out << "Removed " << EscapeLine(directory) << std::endl;
   }
   return Status::Ok();
 }
@@ -78,14 +79,14 @@ Status RunUmount(Context& context, const std::string& mountpoint, bool lazy) {
   const Status unmounted = fuse::Unmount(path, {});
   if (unmounted.ok()) {
     // The exit code says whether the mount is gone, also without servers.
-    if (const Status written = exit.Await(); !written.ok()) *context.err << path << ": unmounted, but " << written.message() << "\n";
+    if (const Status written = exit.Await(); !written.ok()) *context.err << EscapeLine(path) << ": unmounted, but " << EscapeLine(written.message()) << "\n";
   }
   if (unmounted.code() != StatusCode::kBusy) return unmounted;
   CAIRN_ASSIGN_OR_RETURN(const auto state, fuse::ProbeMount(path, 5'000));
   if (state == fuse::MountState::kAlive) return unmounted;
   // Its users wait for servers that do not answer, and cannot leave: it goes out of their way.
   CAIRN_RETURN_IF_ERROR(fuse::Unmount(path, {.lazy = true}));
-  *context.err << path << ": it is in use and does not answer; detached, it ends when its last user is gone\n";
+  *context.err << EscapeLine(path) << ": it is in use and does not answer; detached, it ends when its last user is gone\n";
   return Status::Ok();
 }
 

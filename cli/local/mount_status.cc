@@ -14,6 +14,7 @@
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
 #include "cli/local/up.h"
+#include "common/escape.h"
 #include "fuse/mountpoint.h"
 
 namespace cairn::cli {
@@ -57,7 +58,7 @@ namespace {
 
 void PrintMount(Context& context, const nlohmann::json& mount) {
   std::ostream& out = *context.out;
-  out << mount["mountpoint"].get<std::string>() << ": " << mount["state"].get<std::string>() << "\n";
+  out << EscapeLine(mount["mountpoint"].get<std::string>()) << ": " << EscapeLine(mount["state"].get<std::string>()) << "\n";
   if (!mount.contains("pid")) return;
   out << fmt::format("  process {}, {} leases, {} not yet on replicas, {} locks held, {} waited for\n",
                      mount["pid"].get<int64_t>(), mount["leases"].get<uint64_t>(),
@@ -66,10 +67,10 @@ void PrintMount(Context& context, const nlohmann::json& mount) {
   if (mount.value("hard", false)) out << "  hard: calls wait until an outage ends\n";
   if (const auto relayed = mount.value("bytes_relayed", uint64_t{0}); relayed != 0)
     out << fmt::format("  {} written through relays, {} writes sent again\n", HumanBytes(relayed), mount.value("relay_fallbacks", uint64_t{0}));
-  for (const auto& server : mount["servers_down"]) out << "  " << server.get<std::string>() << " is down\n";
+  for (const auto& server : mount["servers_down"]) out << "  " << EscapeLine(server.get<std::string>()) << " is down\n";
   for (const auto& request : mount["waiting"]) {
     if (request["ms"].get<int64_t>() < 1'000) continue;
-    const std::string awaited = request.value("for", "");
+    const std::string awaited = EscapeLine(request.value("for", ""));
     out << fmt::format("  waits for {:.1f} s: {} of process {}{}\n", request["ms"].get<double>() / 1000,
                        request["operation"].get<std::string>(), request["thread"].get<int64_t>(), awaited.empty() ? "" : ", for " + awaited);
   }

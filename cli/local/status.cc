@@ -12,6 +12,8 @@
 #include "cli/core/json_text.h"
 #include "cli/local/cluster.h"
 #include "cli/local/up.h"
+#include "common/escape.h"
+#include "common/terminal.h"
 #include "fuse/mountpoint.h"
 
 namespace cairn::cli {
@@ -52,7 +54,7 @@ Status RunStatus(Context& context) {
     LocalCluster cluster(context, *std::move(layout));
     parts = LocalStates(cluster);
   }
-  AdminClient admin(masters);
+  AdminClient admin(context, masters);
   const auto status = admin.ClusterStatus();
   if (context.json) {
     nlohmann::json json;
@@ -76,10 +78,10 @@ Status RunStatus(Context& context) {
     for (const PartState& part : parts) {
       *context.out << fmt::format(
           "{:<8} {:<9} {}{}\n", part.part.name, part.state,
-          part.part.kind == PartKind::kMount ? part.part.mountpoint : part.part.address,
+          EscapeLine(part.part.kind == PartKind::kMount ? part.part.mountpoint : part.part.address),
           part.pid != 0 ? fmt::format("  (pid {})", part.pid) : "");
     }
-    if (!directory.empty()) *context.out << "Local cluster in " << directory << "\n\n";
+    if (!directory.empty()) *context.out << "Local cluster in " << EscapeLine(directory) << "\n\n";
     if (status.ok()) *context.out << StatusText(*status);
     *context.out << std::flush;
   }
@@ -90,12 +92,12 @@ Status RunStatus(Context& context) {
 Status WatchStatus(Context& context) {
   Status last;
   while (!Interrupted()) {
-    if (context.out_is_terminal) *context.out << "\x1b[H\x1b[2J";
+    if (context.out_is_terminal) *context.out << ClearScreen;
     last = RunStatus(context);
     // An absent master is part of what is watched: it may come back.
     if (!last.ok() && last.code() != StatusCode::kUnavailable && last.code() != StatusCode::kTimeout)
       return last;
-    if (!last.ok() && !context.json) *context.out << Describe(last) << std::endl;
+    if (!last.ok() && !context.json) *context.out << EscapeLine(Describe(last)) << std::endl;
     for (int i = 0; i < 20 && !Interrupted(); ++i)
       std::this_thread::sleep_for(std::chrono::milliseconds(100));
   }

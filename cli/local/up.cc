@@ -13,6 +13,7 @@
 #include "cli/core/config.h"
 #include "cli/core/policy_text.h"
 #include "cli/local/cluster.h"
+#include "common/escape.h"
 #include "common/net/address.h"
 
 namespace cairn::cli {
@@ -43,7 +44,7 @@ void TellConsole(Context& context, const LocalLayout& layout, const LocalPart& m
   if (changed && !as_wanted) {
     *context.out << "The console changes when the master starts the next time: cairn down --only master; cairn up" << std::endl;
   } else if (!url.empty()) {
-    *context.out << fmt::format("Console: {} (changes ask for the token in {})", url, layout.AdminTokenFile()) << std::endl;
+    *context.out << fmt::format("Console: {} (changes ask for the token in {})", url, EscapeLine(layout.AdminTokenFile())) << std::endl;
   }
 }
 
@@ -196,8 +197,8 @@ Status RunUp(Context& context, const UpOptions& options) {
   if (mount != nullptr && selected("mount")) CAIRN_RETURN_IF_ERROR(StartAndAwait(cluster, {mount}));
   if (cluster.layout().metrics) CAIRN_RETURN_IF_ERROR(cluster.layout().SaveMetricsTargets());
   if (!context.json) {
-    *context.out << fmt::format("Cluster in {} is up; master {}{}", cluster.layout().directory(),
-                                master->address, mount != nullptr && cluster.Running(*mount) != 0 ? ", mounted at " + mount->mountpoint : "")
+    *context.out << fmt::format("Cluster in {} is up; master {}{}", EscapeLine(cluster.layout().directory()),
+                                master->address, mount != nullptr && cluster.Running(*mount) != 0 ? ", mounted at " + EscapeLine(mount->mountpoint) : "")
                  << std::endl;
     if (cluster.Running(*master) != 0) TellConsole(context, cluster.layout(), *master, !options.console.empty());
   }

@@ -1,5 +1,6 @@
 #include "client/session/convert.h"
 
+#include "common/escape.h"
 #include "common/features.h"
 
 namespace cairn::client {
@@ -133,8 +134,8 @@ proto::Policy ToProto(const Policy& policy) {
   out.set_replicas(policy.replicas);
   out.set_write_quorum(policy.write_quorum);
   out.set_chunk_bytes(policy.chunk_bytes);
-  out.set_failure_domain(policy.failure_domain);
-  out.set_storage_class(policy.storage_class);
+  out.set_failure_domain(EscapeInvalidUtf8(policy.failure_domain));
+  out.set_storage_class(EscapeInvalidUtf8(policy.storage_class));
   if (policy.scatter_width) out.set_scatter_width(*policy.scatter_width);
   if (policy.trash_seconds) out.set_trash_seconds(*policy.trash_seconds);
   return out;

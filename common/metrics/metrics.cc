@@ -10,6 +10,7 @@
 #include <sstream>
 
 #include "common/check.h"
+#include "common/escape.h"
 
 namespace cairn::metrics {
 
@@ -97,7 +98,7 @@ namespace {
 
 prometheus::ClientMetric Labelled(const Labels& labels) {
   prometheus::ClientMetric metric;
-  for (const auto& [name, value] : labels) metric.label.push_back({name, value});
+  for (const auto& [name, value] : labels) metric.label.push_back({name, EscapeInvalidUtf8(value)});
   return metric;
 }
 

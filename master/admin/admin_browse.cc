@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "common/escape.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
 #include "master/state/state_machine.h"
@@ -30,8 +31,12 @@ Result<InodeId> Resolve(const MetaReader& reader, const std::string& path) {
     if (name.empty()) continue;
     proto::LookupOp op;
     op.set_parent(at.value());
-    op.set_name(name);
-    const auto found = Lookup(reader, op, Root());
+    op.set_name(DecodeName(name));
+    auto found = Lookup(reader, op, Root());
+    if (!found.ok() && op.name() != name) {  // the backslash may be meant literally
+      op.set_name(name);
+      found = Lookup(reader, op, Root());
+    }
     if (!found.ok()) {
       if (found.code() != StatusCode::kNotFound && found.code() != StatusCode::kNotDirectory) return found.status();
       return Status(StatusCode::kNotFound, "there is nothing at " + path);
@@ -76,12 +81,12 @@ Status BrowseSnapshot(const MetaReader& reader, const proto::BrowseRequest& requ
   response->set_path(PathOf(reader, inode));
   if (response->attr().type() == proto::SYMLINK) {
     CAIRN_ASSIGN_OR_RETURN(const std::string target, ReadLink(reader, inode));
-    response->set_symlink_target(ReadableName(target));
+    response->set_symlink_target(EncodeName(target));
   }
   AddPolicies(reader, inode, response);
   if (const auto lease = WriteLeaseOf(reader, inode); lease && !lease->vanished) {
     response->set_writer_session(lease->session.value());
-    if (const auto session = SessionRecordOf(reader, lease->session)) response->set_writer_client(ReadableName(session->client_name()));
+    if (const auto session = SessionRecordOf(reader, lease->session)) response->set_writer_client(EncodeName(session->client_name()));
   }
   response->set_end(true);
   if (response->attr().type() != proto::DIRECTORY || request.max_entries() == 0) return reader.status();
@@ -93,7 +98,7 @@ Status BrowseSnapshot(const MetaReader& reader, const proto::BrowseRequest& requ
   CAIRN_ASSIGN_OR_RETURN(const proto::ReadDirResult page, ReadDir(reader, op, Root()));
   for (const proto::DirEntry& entry : page.entries()) {
     proto::BrowseEntry* one = response->add_entries();
-    one->set_name(ReadableName(entry.name()));
+    one->set_name(EncodeName(entry.name()));
     one->set_inode(entry.inode());
     one->set_cursor(entry.cursor());
     *one->mutable_attr() = entry.attr();

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <memory>
 
+#include "common/escape.h"
 #include "master/admin/admin_browse.h"
 #include "master/admin/admin_chunk.h"
 #include "master/recovery/history_gate.h"
@@ -41,7 +42,7 @@ Status FillLosses(const LossAdmin::Deps& deps, const proto::LossesRequest& reque
     return {StatusCode::kUnavailable,
             "the master has just started and waits for its chunkservers' reports; try again shortly"};
   proto::BrowseRequest browse;
-  browse.set_path(request.path().empty() ? "/" : request.path());
+  browse.set_path(request.path().empty() ? "/" : EncodeName(request.path()));
   proto::BrowseResponse found;
   CAIRN_RETURN_IF_ERROR(BrowseSnapshot(deps.meta, browse, &found));
   const InodeId top(found.attr().inode());
@@ -66,7 +67,7 @@ Status FillLosses(const LossAdmin::Deps& deps, const proto::LossesRequest& reque
     range->set_offset(record->index() * file->chunk_bytes());
     range->set_length(record->length());
     range->set_kind(std::string(LossKindName(loss->kind)));
-    range->set_reason(ReadableName(loss->reason) + hint);
+    range->set_reason(EscapeInvalidUtf8(loss->reason) + hint);
   }
   return Status::Ok();
 }

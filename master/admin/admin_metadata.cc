@@ -3,6 +3,7 @@
 
 #include <fmt/format.h>
 
+#include "common/escape.h"
 #include "master/log/commit_pipeline.h"
 #include "master/log/event_log.h"
 #include "master/recovery/backup_schedule.h"
@@ -63,7 +64,7 @@ void MetadataAdmin::AddMetadataStatus(proto::StatusResponse* response) {
   status->set_changed_files(deps_.restore_report.files());
   status->set_backup_interval_seconds(deps_.backups.interval_seconds);
   status->set_last_backup_unix_seconds(deps_.backups.last_unix_seconds);
-  status->set_backup_error(ReadableName(deps_.backups.error));
+  status->set_backup_error(EscapeInvalidUtf8(deps_.backups.error));
   AddMetadataWarnings(response);
   if (deps_.restore_report.active() && deps_.backups.interval_seconds != 0) {
     response->add_warnings(

@@ -5,6 +5,7 @@
 
 #include <memory>
 
+#include "common/escape.h"
 #include "master/chunks/forgotten_writes.h"
 #include "master/chunks/reconfigurations.h"
 #include "master/log/event_log.h"
@@ -128,7 +129,7 @@ class QuarantineCall : public std::enable_shared_from_this<QuarantineCall> {
   }
 
   void OnRestored(const CommandOutcome& outcome, proto::QuarantinedReplica* replica) {
-    if (!outcome.status.ok()) return replica->set_error(ReadableName(outcome.status.message()));
+    if (!outcome.status.ok()) return replica->set_error(EscapeInvalidUtf8(outcome.status.message()));
     replica->set_state("restored");
     replica->clear_erased_unix_seconds();
     ++restored_;

@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "common/escape.h"
 #include "master/log/event_log.h"
 #include "master/runtime/conversions.h"
 #include "master/runtime/round_clock.h"
@@ -32,7 +33,7 @@ proto::EvictSessionResponse SessionAdmin::EvictSession(const proto::EvictSession
                                                        deps_.sessions.GraceLeft(deps_.time.now()));
   response.set_ends_in_ms(static_cast<uint64_t>(left_ns / kNanosPerMilli));
   response.set_write_leases(deps_.leases.WriteLeaseCount(session->id));
-  const std::string evicted = name + " (" + ReadableName(session->client_name) + ") is evicted";
+  const std::string evicted = name + " (" + EncodeName(session->client_name) + ") is evicted";
   response.set_outcome(evicted + "; its leases and locks end in " + FormatSeconds(left_ns));
   if (!session->doomed.empty() && !session->may_lapse) return response;
   const std::string because = request.reason().empty() ? "" : ": " + request.reason();
@@ -45,7 +46,7 @@ void SessionAdmin::FillSessions(bool with_leases, proto::SessionsResponse* respo
   for (const auto& [id, session] : deps_.sessions.all()) {
     proto::SessionStatus* status = response->add_sessions();
     status->set_session(id.value());
-    status->set_client_name(ReadableName(session.client_name));
+    status->set_client_name(EncodeName(session.client_name));
     status->set_last_renewal_ms(
         session.missing ? 0
                         : static_cast<uint64_t>((deps_.time.now() - session.renewed_ns) / kNanosPerMilli));

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdlib>
 
+#include "common/escape.h"
 #include "master/admin/admin_metadata.h"
 #include "master/control/server_keeper.h"
 #include "master/health/findings.h"
@@ -256,11 +257,11 @@ proto::Event ToProto(const NumberedEvent& event) {
                   event.record.when().nanos() / 1'000'000);
   out.set_severity(event.record.severity());
   out.set_kind(event.record.kind());
-  out.set_text(ReadableName(event.record.text()));
+  out.set_text(EscapeInvalidUtf8(event.record.text()));
   out.set_server(event.record.server());
   out.set_chunk(event.record.chunk());
   out.set_inode(event.record.inode());
-  out.set_operator_(ReadableName(event.record.operator_()));
+  out.set_operator_(EscapeInvalidUtf8(event.record.operator_()));
   return out;
 }
 

@@ -9,7 +9,10 @@
 #include <nlohmann/json.hpp>
 
 #include "common/admin_token.h"
+#include "common/escape.h"
+#include "common/json_names.h"
 #include "common/log.h"
+#include "common/proto_text.h"
 #include "common/quantity.h"
 #include "proto/cairn/admin.grpc.pb.h"
 
@@ -24,13 +27,11 @@ constexpr char kOperator[] = "console";
 
 // As `cairn --json` prints it (docs/reference/cli.md).
 std::string ToJson(const google::protobuf::Message& message) {
-  google::protobuf::util::JsonPrintOptions options;
-  options.always_print_primitive_fields = true;
-  options.preserve_proto_field_names = true;
-  std::string text;
-  // Fails only for text that is not UTF-8, which no field of the administration holds.
-  if (!google::protobuf::util::MessageToJsonString(message, &text, options).ok()) return "{}";
-  return text;
+  const std::string text = MessageJson(message);
+  if (text.find(R"(\\)") == std::string::npos) return EscapeJsonControls(text);  // no backslash, so no encoded name
+  nlohmann::json json = nlohmann::json::parse(text);
+  AddDecodedNames(json);
+  return JsonText(std::move(json), -1);
 }
 
 Status FromJson(const std::string& text, google::protobuf::Message* message) {
@@ -150,7 +151,7 @@ Result<proto::BrowseRequest> BrowseOf(const Request& request) {
   CAIRN_ASSIGN_OR_RETURN(const uint32_t max, SmallNumber(request, "max", 0));
   if (path != request.query.end()) {
     if (path->second.size() > kMaxPathBytes) return Status(StatusCode::kNameTooLong, "the path is too long");
-    browse.set_path(path->second);
+    browse.set_path(EscapeInvalidUtf8(path->second));
   } else if (inode == 0) {
     return Status(StatusCode::kInvalidArgument, "give 'path' or 'inode'");
   }

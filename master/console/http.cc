@@ -6,6 +6,7 @@
 #include <cctype>
 #include <nlohmann/json.hpp>
 
+#include "common/json_names.h"
 #include "common/net/address.h"
 
 namespace cairn::master::console {
@@ -52,7 +53,7 @@ int HttpStatusOf(StatusCode code) {
 Response ErrorResponse(int http_status, const std::string& message) {
   Response response;
   response.status = http_status;
-  response.body = nlohmann::json{{"error", message}}.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+  response.body = JsonText({{"error", message}}, -1);
   return response;
 }
 

@@ -4,6 +4,7 @@
 #include <string>
 #include <string_view>
 
+#include "common/escape.h"
 #include "master/health/policy_census.h"
 #include "master/servers/usable_space.h"
 #include "master/state/queries.h"
@@ -65,7 +66,7 @@ void AddServerFindings(const ServerRegistry& servers, const SessionRegistry& ses
   for (proto::ServerStatus& shown : *status->mutable_servers()) {
     const ServerInfo* server = servers.Find(ServerId(shown.server()));
     if (server == nullptr || !server->up) continue;
-    shown.set_unreachable(ReadableName(AddressProblem(*server, servers, sessions)));
+    shown.set_unreachable(EscapeInvalidUtf8(AddressProblem(*server, servers, sessions)));
     if (!shown.unreachable().empty()) status->add_reasons(shown.unreachable());
     for (const auto& [id, old] : servers.all()) {
       if (old.up || old.mode == proto::SERVER_REMOVED || old.address != server->address) continue;

@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/escape.h"
 #include "master/repair/chunk_policy.h"
 #include "master/repair/repair_manager.h"
 #include "master/runtime/round_clock.h"
@@ -48,7 +49,7 @@ void JudgeChunks(const PolicyChecker::Deps& deps, InodeId top, const std::vector
     problem->set_inode(inode.value());
     problem->set_chunk(chunk.value());
     problem->set_path(PathOf(deps.meta, inode));
-    problem->set_detail(ReadableName(detail) + " (cairn chunk explain " + std::to_string(chunk.value()) +
+    problem->set_detail(EscapeInvalidUtf8(detail) + " (cairn chunk explain " + std::to_string(chunk.value()) +
                         ")");
   }
   if (lagging.empty()) return done(std::move(response));

@@ -5,6 +5,7 @@
 #include <set>
 
 #include "common/admin_token.h"
+#include "common/escape.h"
 #include "common/worker_pool.h"
 #include "master/admin/admin_browse.h"
 #include "master/admin/admin_chunk.h"
@@ -327,7 +328,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
       if (!status.ok()) return reactor->Finish(grpc::Status::OK);
       const bool posted = deps_.inbox.Post([this, response, reactor] {
         if (const auto refusal = deps_.refusals.RefusalOf(InodeId(response->attr().inode())))
-          response->set_last_refusal(ReadableName(*refusal));
+          response->set_last_refusal(EscapeInvalidUtf8(*refusal));
         reactor->Finish(grpc::Status::OK);
       });
       if (!posted) reactor->Finish(Busy());

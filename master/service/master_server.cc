@@ -23,6 +23,7 @@
 #include "master/service/service_port.h"
 #include "master/service/services.h"
 #include "master/service/status_metrics.h"
+#include "master/service/utf8_responses.h"
 
 namespace cairn::master {
 namespace {
@@ -179,6 +180,7 @@ Result<std::unique_ptr<MasterServer>> MasterServer::Start(const MasterServerOpti
   state.admin = MakeAdminService(AdminRoutesOf(parts, *state.store), MetadataCheckDepsOf(parts, *state.store), options.admin_token);
 
   grpc::ServerBuilder builder;
+  KeepResponsesUtf8(builder);
   // Connections come from the port that gRPC shares with the sessions.
   state.acceptor = builder.experimental().AddExternalConnectionAcceptor(
       grpc::ServerBuilder::experimental_type::ExternalConnectionType::FROM_FD,

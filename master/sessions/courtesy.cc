@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/escape.h"
 #include "master/log/commit_pipeline.h"
 #include "master/log/event_log.h"
 #include "master/runtime/conversions.h"
@@ -22,7 +23,7 @@ constexpr int kMaxRevokedListed = 256;
 constexpr int kMaxRevocationEvents = 8;  // per lapse
 
 std::string SessionTitle(const Session& session) {
-  return "session " + ToString(session.id) + " (" + ReadableName(session.client_name) + ")";
+  return "session " + ToString(session.id) + " (" + EncodeName(session.client_name) + ")";
 }
 
 proto::SessionRecord StoredSession(const MetaReader& meta, SessionId id) {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/escape.h"
 #include "common/log.h"
 #include "master/log/commit_pipeline.h"
 #include "master/runtime/conversions.h"
@@ -356,7 +357,7 @@ proto::LockStatus FileLocks::StatusOf(const Lock& lock, bool waiting) const {
   status.set_to_end(lock.end == locks::kMaxOffset);
   status.set_session(lock.owner.session.value());
   if (const Session* session = deps_.sessions.Find(lock.owner.session))
-    status.set_client_name(ReadableName(session->client_name));
+    status.set_client_name(EncodeName(session->client_name));
   status.set_owner(lock.owner.owner);
   status.set_pid(lock.pid);
   status.set_waiting(waiting);

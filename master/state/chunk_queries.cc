@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/checksum.h"
+#include "common/escape.h"
 #include "master/state/pending_shrinks.h"
 #include "master/state/records.h"
 
@@ -100,7 +101,7 @@ proto::ChunkLayout LayoutOf(ChunkId chunk, const proto::ChunkRecord& record) {
     layout.set_allocated_bytes((record.length() / kBlockBytes + 2) * kBlockBytes);
   }
   layout.set_damaged(record.state() == proto::CHUNK_DAMAGED);
-  if (layout.damaged()) layout.set_detail(record.detail());
+  if (layout.damaged()) layout.set_detail(EscapeInvalidUtf8(record.detail()));
   return layout;
 }
 

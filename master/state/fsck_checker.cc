@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/escape.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
@@ -111,7 +112,7 @@ void FsckChecker::Report(const char* kind, InodeId inode, ChunkId chunk, std::st
   problem->set_inode(inode.value());
   problem->set_chunk(chunk.value());
   if (inode && InodeExists(reader_, inode)) problem->set_path(PathOf(reader_, inode));
-  problem->set_detail(ReadableName(detail));
+  problem->set_detail(EscapeInvalidUtf8(detail));
   problem->set_record(record_);
   problem->set_leads_to(leads_to.value());
 }

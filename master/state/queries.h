@@ -49,12 +49,10 @@ Result<proto::Policy> EffectivePolicy(const MetaReader& reader, InodeId inode);
 std::optional<proto::Policy> OwnPolicy(const MetaReader& reader, InodeId inode);
 Result<proto::PolicyResult> GetPolicy(const MetaReader& reader, InodeId inode);
 
-// One of the inode's names, from the root, for people: "/a/b"; bytes that are not UTF-8 appear as \ooo. An orphan gives
+// One of the inode's names, from the root, for people: "/a/b", in the form of EncodeName. An orphan gives
 // "(deleted inode 7)".
 std::string PathOf(const MetaReader& reader, InodeId inode);
 
-// A name may be any bytes, but paths travel in text fields: what is not UTF-8 becomes \ooo.
-std::string ReadableName(std::string_view name);
 // Whether `ancestor` is the inode itself or on the way from it to the root (of what is in the trash: of the directory it was in).
 bool IsBelow(const MetaReader& reader, InodeId inode, InodeId ancestor);
 // kStaleHandle unless the inode is `directory` or any of its names is below it. Deleted inodes have no name.

@@ -3,6 +3,7 @@
 #include <string>
 #include <utility>
 
+#include "common/escape.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/namespace_ops.h"
 #include "master/state/ops/repair.h"
@@ -16,7 +17,7 @@ namespace {
 constexpr char kLostAndFound[] = "lost+found";
 
 std::string Where(InodeId directory, std::string_view name) {
-  return "'" + ReadableName(name) + "' in directory " + ToString(directory);
+  return "'" + EncodeName(name) + "' in directory " + ToString(directory);
 }
 
 bool HasAny(const MetaReader& reader, Family family, InodeId inode) {
