@@ -20,6 +20,7 @@ sys.dont_write_bytecode = True
 sys.path.append(str(Path(__file__).resolve().parents[1] / "compat"))
 
 import copy_cases  # noqa: E402
+import list_cases  # noqa: E402
 import name_cases  # noqa: E402
 import trees  # noqa: E402
 from cases import Operand  # noqa: E402
@@ -34,6 +35,10 @@ GENERATORS = {
     "rm": name_cases.rm,
     "rmdir": name_cases.rmdir,
     "touch": name_cases.touch,
+    "ls": list_cases.ls,
+    "du": list_cases.du,
+    "find": list_cases.find,
+    "glob": list_cases.glob,
 }
 UMASKS = [0o022, 0o022, 0o002, 0o077, 0o027, 0, 0o277]
 # Other versions differ from this one, for example in the exit code of `mv -n`.
@@ -88,7 +93,8 @@ def compare(generator: str, options: argparse.Namespace, directory: Path, cairn:
     counts: collections.Counter[str] = collections.Counter()
     for seed in range(options.seed, options.seed + options.cases):
         trial = Trial(generator, seed, directory)
-        expected, actual = trial.outcome([], ""), trial.outcome(cairn, mount)
+        shell = ["bash", "-c", "IFS=; exec $@", "bash"] if trial.case.shell_expands else []
+        expected, actual = trial.outcome(shell, ""), trial.outcome(cairn, mount)
         counts[expected[0]] += 1
         counts["effective"] += expected[1:] != trial.before
         if expected == actual:

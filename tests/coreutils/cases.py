@@ -21,6 +21,7 @@ class Case:
     stdin: bytes = b""
     output: Callable[[bytes], list[bytes]] | None = None  # what is compared of standard output
     needs_root: bool = False
+    shell_expands: bool = False  # for the GNU program, bash expands the patterns in the arguments
     directory_times: bool = True  # whether they are compared; a temporary file changes them
 
 

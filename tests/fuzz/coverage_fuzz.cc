@@ -18,6 +18,7 @@
 #include "chunkserver/store/chunk_entry.h"
 #include "chunkserver/store/record.h"
 #include "cli/core/config.h"
+#include "cli/core/find_expression.h"
 #include "cli/core/format.h"
 #include "cli/core/json_file.h"
 #include "cli/core/policy_text.h"
@@ -137,6 +138,18 @@ Result<fuse::MountOptions> MountArgument(const std::string& text) {
   return options;
 }
 
+auto ParseFindWords(const std::string& text) {
+  std::vector<std::string> words(1);
+  for (const char c : text) {
+    if (c == ' ') {
+      words.emplace_back();
+    } else {
+      words.back() += c;
+    }
+  }
+  return cli::ParseFindExpression(words, {{}, [](const std::string&) { return client::TimeSpec{}; }});
+}
+
 // New ones at the end: the corpus names them by their place.
 constexpr Decoder kDecoders[] = {
     FrameHeader,
@@ -187,6 +200,7 @@ constexpr Decoder kDecoders[] = {
     Text<&ParseCurrentCall>,
     Text<&ParseFinishedWrites>,
     Text<&ParseCredentials>,
+    Text<&ParseFindWords>,
 };
 
 void Try(std::span<const std::byte> input) {
