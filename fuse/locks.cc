@@ -43,15 +43,19 @@ void OnInterrupt(fuse_req_t req, void* data) {
   }
 }
 
-// The new owner must find the end of the file where the last one left it. If that fails, so does the call. The lock then stays until
-// unlock or close: it may have merged with others of its owner, which must not be lost.
+// The new owner must find the end of the file where the last one left it. The call succeeds even if that fails, because the lock may
+// have merged with others of its owner and cannot be undone. The kernel then asks again at the next lseek or stat.
 void ReplyGranted(fuse_req_t req, InodeId inode) {
   FileSystem& fs = FileSystemOf(req);
   if (fs.sizes().IsCurrent(inode)) return fs.ReplyStatus(req, "lock", inode, Status::Ok());
   fs.lock_repliers().Run([&fs, req, inode] {
     const RequestScope scope(req, "SetLock");
     const auto settled = fs.sizes().Settle({inode, fuse_req_ctx(req)->pid}, KernelSizes::Purpose::kLock, AttributesFor(req, inode));
-    fs.ReplyStatus(req, "lock", inode, settled.status());
+    if (!settled.ok()) {
+      fs.kernel_cache().DiscardReplies(inode);
+      if (!ErrorLog::IsOrdinary(settled.code())) fs.errors().Report("size for a lock", inode, settled.status());
+    }
+    fs.ReplyStatus(req, "lock", inode, Status::Ok());
   });
 }
 

@@ -54,7 +54,7 @@ TEST_F(KernelSizesTest, ASizeWithoutALeaseIsNotCurrent) {
   EXPECT_FALSE(sizes_.IsCurrent(kFile));
 }
 
-TEST_F(KernelSizesTest, ALockFailsWithoutTheSize) {
+TEST_F(KernelSizesTest, AFailedFetchIsReported) {
   EXPECT_EQ(Lock([] { return Status(StatusCode::kTimeout, "no master"); }).code(), StatusCode::kTimeout);
 }
 
