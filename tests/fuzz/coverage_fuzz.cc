@@ -25,6 +25,7 @@
 #include "cli/files/location.h"
 #include "client/thread_credentials.h"
 #include "common/checksum.h"
+#include "common/escape.h"
 #include "common/net/address.h"
 #include "common/net/control_connection.h"
 #include "common/quantity.h"
@@ -125,6 +126,12 @@ Result<bool> ParseCredentials(const std::string& text) {
 }
 auto ParseLocation(const std::string& text) { return cli::ParseLocation(text, text.size() % 2 == 0); }
 
+std::optional<Bytes> EncodedName(Bytes input) {
+  const std::string name = ToText(input);
+  if (DecodeName(EncodeName(name)) != name || !IsUtf8(EscapeLine(name))) std::abort();
+  return FromText(EncodeName(DecodeName(name)));
+}
+
 std::optional<Bytes> ControlEnd(Bytes input) {
   (void)net::DecodeControlEnd(input);
   return std::nullopt;
@@ -201,6 +208,7 @@ constexpr Decoder kDecoders[] = {
     Text<&ParseFinishedWrites>,
     Text<&ParseCredentials>,
     Text<&ParseFindWords>,
+    EncodedName,
 };
 
 void Try(std::span<const std::byte> input) {
