@@ -21,7 +21,7 @@ sys.path.append(str(Path(__file__).resolve().parents[1] / "compat"))
 import calls  # noqa: E402
 import guards  # noqa: E402
 from cluster import SKIPPED, Cluster, attempt, enter_namespaces, require, run, wait_until  # noqa: E402
-from identities import ALICE, ALL, BOB, LIBC, Identity, checked  # noqa: E402
+from identities import ALICE, ALL, BOB, Identity  # noqa: E402
 
 CONTAINER_ROOT = Identity(0, ALL, container=True)
 MEMBER = Identity(ALICE, groups=(BOB,))
@@ -50,13 +50,14 @@ class Trial:
         for name in calls.CALLS:
             calls.create(root / "files" / name, name)
             view = other_view if self.setting == "changed" else root
-            calls.randomize(view / "files" / name, name, random.Random(f"{self} {name} {seed}"))
+            # FUSE treats the chown of a set-id file differently: see guards.every_chown_clears_privileges.
+            differs = overlay or (name in ("chown", "chgrp") and self.who.capabilities == ("chown",))
+            rng = random.Random(f"{self} {name} {seed}")
+            calls.randomize(view / "files" / name, name, rng, privileged_files=not differs)
             before[name] = calls.snapshot(root / "files" / name)
 
         def mount_overlay() -> None:
-            options = f"lowerdir={root}/files,upperdir={root}/upper,workdir={root}/work"
-            options += ",userxattr" if self.who.container else ",index=off,metacopy=off,redirect_dir=off"
-            checked(LIBC.mount(b"overlay", bytes(root / "merged"), b"overlay", 0, options.encode()))
+            calls.mount_overlay(root, rootless=self.who.container)
 
         def make_calls() -> dict[str, Any]:
             at = root / ("merged" if overlay else "files")
@@ -117,6 +118,7 @@ def compare(cluster: Cluster, here: Path, there: Path, seeds: range, only: str |
 def check_guards(cluster: Cluster, here: Path, there: Path) -> None:
     here.chmod(0o777)
     guards.execute_only_programs_stay_unreadable(here)
+    guards.every_chown_clears_privileges(here / "chown")
     guards.former_owner_has_no_rights(here, there)
     guards.displayed_owner_has_no_rights(here, add_mount(cluster, "shown", f"uid={ALICE}"))
     maps = [f"uidmap={ALICE}:5000:2", f"gidmap={ALICE}:5000:2"]

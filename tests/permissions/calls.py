@@ -14,7 +14,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from identities import ALICE, BOB, CAROL
+from identities import ALICE, BOB, CAROL, LIBC, checked
 
 ACL = "system.posix_acl_access"
 FILE_CAPABILITY = struct.pack("<5I", 0x02000000, 1 << 13, 0, 0, 0)  # cap_net_raw=p
@@ -35,6 +35,12 @@ def opened(path: Path, flags: int, use: Callable[[int], Any] = lambda fd: None, 
 
 def execute(path: Path) -> bytes:
     return subprocess.run([path, "-u"], stdout=subprocess.PIPE, env={}, check=True).stdout
+
+
+def mount_overlay(root: Path, rootless: bool = False) -> None:
+    options = f"lowerdir={root}/files,upperdir={root}/upper,workdir={root}/work"
+    options += ",userxattr" if rootless else ",index=off,metacopy=off,redirect_dir=off"
+    checked(LIBC.mount(b"overlay", bytes(root / "merged"), b"overlay", 0, options.encode()))
 
 
 def outcome(call: Callable[..., Any], *arguments: Any) -> Any:
@@ -107,13 +113,14 @@ def create(at: Path, call: str) -> None:
         os.setxattr(at / "f", "trusted.a", b"old")
 
 
-def randomize(at: Path, call: str, rng: random.Random) -> None:
+def randomize(at: Path, call: str, rng: random.Random, privileged_files: bool) -> None:
+    file_modes = FILE_MODES if privileged_files else [mode & 0o777 for mode in FILE_MODES]
     for path in (*sorted(at.iterdir()), at):
         os.chown(path, rng.choice(OWNERS), rng.choice(OWNERS))
         if rng.random() < 0.15:
             os.setxattr(path, ACL, acl(BOB, rng.randrange(8)))
-        os.chmod(path, rng.choice(FILE_MODES if path.name == "f" else DIRECTORY_MODES))
-    if call == "remove-capability" or rng.random() < 0.15:
+        os.chmod(path, rng.choice(file_modes if path.name == "f" else DIRECTORY_MODES))
+    if privileged_files and (call == "remove-capability" or rng.random() < 0.15):
         os.setxattr(at / "f", "security.capability", FILE_CAPABILITY)
 
 

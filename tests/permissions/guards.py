@@ -6,7 +6,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from calls import execute, opened, outcome
+from calls import FILE_CAPABILITY, execute, mount_overlay, opened, outcome
 from cluster import Cluster, attempt, require
 from identities import ALICE, ALL, BOB, CAROL, Identity
 
@@ -28,6 +28,19 @@ def execute_only_programs_stay_unreadable(mount: Path) -> None:
         Identity(BOB).run(lambda: make(path, BOB, mode))
         expect(b"%d\n" % runs_as, Identity(ALICE), execute, path)
         expect("EACCES", Identity(ALICE), opened, path, os.O_RDONLY)
+
+
+def every_chown_clears_privileges(root: Path) -> None:
+    """A local file system keeps them in a copy-up, and refuses the second call without CAP_FOWNER."""
+    for name in ("files", "upper", "work", "merged"):
+        (root / name).mkdir(parents=True)
+    make(root / "files/f", BOB, 0o6755)
+    os.setxattr(root / "files/f", "security.capability", FILE_CAPABILITY)
+    Identity(BOB).run(lambda: os.utime(root / "merged/f"), lambda: mount_overlay(root))
+    expect(None, Identity(ALICE, ("chown",)), os.chown, root / "files/f", CAROL, CAROL)
+    for path in (root / "upper/f", root / "files/f"):
+        require(path.stat().st_mode == 0o100755 and "security.capability" not in os.listxattr(path),
+                f"{path} kept a privilege")
 
 
 def former_owner_has_no_rights(here: Path, there: Path) -> None:
