@@ -55,8 +55,8 @@ class DaemonFlags::FileReader : public CLI::ConfigBase {
     std::map<CLI::Option*, Entries> given;
     for (const ConfigEntry& entry : entries) {
       if (errors.size() >= kMaxConfigErrors) break;
-      if (!entry.has_value && entry.name.size() < 3) {  // such as the end-of-file mark of DOS
-        flags_.warn()(Locate({&entry}) + QuoteInput(entry.name) + " is ignored");
+      if (IsStrayLine(entry)) {
+        flags_.warn()(Locate({&entry}) + "the line is ignored");
       } else if (const auto option = Find(entry); option.ok()) {
         given[*option].push_back(&entry);
       } else {
@@ -81,6 +81,12 @@ class DaemonFlags::FileReader : public CLI::ConfigBase {
 
  private:
   using Entries = std::vector<const ConfigEntry*>;  // in the order of the file
+
+  // A character or two, such as the end-of-file mark of DOS, do not stop a daemon.
+  bool IsStrayLine(const ConfigEntry& entry) const {
+    if (!entry.has_value || entry.name.empty()) return entry.name.size() < 3;
+    return entry.name.size() == 1 && entry.value.empty() && entry.error.empty() && !Find(entry).ok();
+  }
 
   std::string Path() const { return flags_.app_.get_config_ptr()->results().back(); }
 
@@ -156,7 +162,7 @@ class DaemonFlags::FileReader : public CLI::ConfigBase {
       throw CLI::ConfigError(problem + "; remove the others");
     if (entries.size() > 1) flags_.warn()(problem + "; only line " + std::to_string(chosen.line) + " counts");
     flags_.location_ = Locate({&chosen});
-    if (is_switch && chosen.value.empty()) return "true";
+    if (is_switch && (chosen.value.empty() || chosen.value == "{}")) return "true";
     return takes_last && !chosen.items.empty() ? chosen.items.back() : chosen.value;
   }
 
@@ -189,7 +195,7 @@ CLI::Option* DaemonFlags::AddQuantityOption(const FlagUnit& unit, const std::str
   };
   std::string type = unit.type_name;
   if (options.maximum < INT64_MAX)
-    type += ":" + unit.format(options.minimum) + " to " + unit.format(options.maximum);
+    type += ":[" + unit.format(options.minimum) + " to " + unit.format(options.maximum) + "]";
   return app_.add_option_function<std::string>(name, parse, help)
       ->type_name(type)
       ->default_str(initial == 0 ? "" : unit.format(initial * unit.stored));

@@ -135,6 +135,7 @@ std::optional<Amount> ReadDuration(std::string_view text) {
     });
     // Units must descend: in "1m2d" the m is meant as a month.
     if (!number || unit == kTimeUnits.end() || unit->scale >= previous_scale) return std::nullopt;
+    if (word == "m" && previous_scale == kTimeUnits.back().scale) return std::nullopt;  // as in "1y6m"
     previous_scale = unit->scale;
     sum += number->Times(unit->scale);
     text = TrimPadding(text);

@@ -90,6 +90,10 @@ class ConfigTest(ProgramTest):
         self.assertEqual(self.check("cairn-chunkserver", text, "--data", "c", "--zone", "3"),
                          ('master = "localhost"\ndata = "c"\nzone = "3"\n', ""))
 
+    def test_stray_characters_only_draw_a_warning(self):
+        values, warnings = self.check("cairn-master", "root-squash = {}\n=\nx=\n\x1a")
+        self.assertEqual((values, warnings.count("is ignored")), ('root-squash = "true"\n', 3))
+
     def test_bare_numbers_keep_their_meaning(self):
         text = "master = localhost\ndata = a\nsync-rate = 8\nreserve-mib = 010"
         _, warnings = self.check("cairn-chunkserver", text)
@@ -102,7 +106,7 @@ class ConfigTest(ProgramTest):
             text = re.sub(r"(?m)^#(?=\w)", "", (SOURCE / f"scripts/systemd/{name}.conf").read_text())
             self.assertEqual(self.check(program, text)[1], "")
             usage = self.call(program, "--help").stdout
-            defaults = re.findall(r"(--\S+) (?:SIZE|RATE|TIME).*?[=\[]([\w/]+)", usage)
+            defaults = re.findall(r"(--\S+) (?:SIZE|RATE|TIME).*=([\w/]+)", usage)
             self.assertGreater(len(defaults), 8)
             self.assertEqual(self.check(program, text, *map("=".join, defaults))[1], "")
 
@@ -113,12 +117,12 @@ class ClusterTest(ProgramTest):
 
     def up(self, *flags):
         self.addCleanup(self.cairn, "down")
-        result = self.cairn("up", "--chunkservers", "1", *flags)
+        result = self.cairn("up", "--chunkservers", "2", *flags)
         logs = "".join(log.read_text() for log in self.directory.glob("c/log/*"))
         self.assertNotIn(": warning: ", result.stderr + logs)
 
     def test_values_reach_the_cluster(self):
-        self.up("--chunkserver-flag=--scrub-rate=1.5MB/s", "--policy", "Replicas=1, trash=1w,chunk-bytes=8MB")
+        self.up("--chunkserver-flag=--scrub-rate=1.5MB/s", "--policy", "Replicas=2, trash=1w,chunk-bytes=8MB")
         self.assertRegex(self.cairn("policy", "get", "/").stdout, r"(?s)8MiB.*7d")
         self.assertRegex(self.cairn("disk", "list", "--json").stdout, r"\b1500000\b")
         self.assertIn("means 7 seconds", self.cairn("policy", "set", "/", "trash=7", "--preview").stderr)
@@ -150,6 +154,7 @@ class ClusterTest(ProgramTest):
 
     def test_an_edited_cluster_file_never_aborts(self):
         layout = {"format": 1, "console": False, "master_flags": ["x"], "parts": [{"name": "master"}]}
+        (self.directory / "c/run").mkdir(parents=True)
         for edited in with_one_wrong_value(layout, 3):
             self.write("c/cluster.json", json.dumps(edited))
             result = self.cairn("down", codes=(0, 1))

@@ -60,8 +60,8 @@ TEST(QuantityTest, DurationsAddUp) {
                     {"0:05", 5},
                     {"1ms", 1},
                     {"999999999d", 86'399'999'913'600}},
-                   {"", "h", "2h30", "1m2d", "1h1h", "1M", "1month", "1:60", "1:2", ":30", "1:00:00:00",
-                    "-1s", "10MB", "9999999999y"});
+                   {"", "h", "2h30", "1m2d", "1y6m", "1h1h", "1M", "1month", "1:60", "1:2", ":30",
+                    "1:00:00:00", "-1s", "10MB", "9999999999y"});
 }
 
 TEST(QuantityTest, OnlyAnUnstatedUnitDrawsAWarning) {
