@@ -112,7 +112,8 @@ std::optional<MountInfo> FindMountIn(const std::string& mountinfo, const std::st
     // id parent major:minor root mountpoint options [optional...] - type source super-options
     std::stringstream fields(line);
     std::string skip, device, root, mountpoint, options;
-    fields >> skip >> skip >> device >> root >> mountpoint >> options;
+    // Not with >>: the kernel leaves a carriage return or form feed in a path unescaped.
+    for (std::string* field : {&skip, &skip, &device, &root, &mountpoint, &options}) std::getline(fields, *field, ' ');
     mountpoint = Unescape(mountpoint);
     if (above ? !IsAncestor(mountpoint, path) : mountpoint != path) continue;
     if (found && mountpoint.size() < found->mountpoint.size()) continue;
@@ -120,7 +121,7 @@ std::optional<MountInfo> FindMountIn(const std::string& mountinfo, const std::st
     if (separator == std::string::npos) continue;
     std::stringstream rest(line.substr(separator + 3));
     MountInfo info{.mountpoint = mountpoint, .device = device, .root = Unescape(root), .options = options};
-    rest >> info.type >> info.source;
+    for (std::string* field : {&info.type, &info.source}) std::getline(rest, *field, ' ');
     info.source = Unescape(info.source);
     found = std::move(info);
   }
@@ -139,7 +140,7 @@ std::vector<MountInfo> AllMounts() {
   for (std::string line; std::getline(lines, line);) {
     std::stringstream fields(line);
     std::string skip, mountpoint;
-    fields >> skip >> skip >> skip >> skip >> mountpoint;
+    for (std::string* field : {&skip, &skip, &skip, &skip, &mountpoint}) std::getline(fields, *field, ' ');
     const auto mount = FindMountIn(line, Unescape(mountpoint), false);
     if (mount && mount->type == kMountType) mounts.push_back(*mount);
   }

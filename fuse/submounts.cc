@@ -43,7 +43,8 @@ std::optional<std::string> SubmountIn(const std::string& mountinfo, const std::s
   std::stringstream lines(mountinfo);
   for (std::string line; std::getline(lines, line);) {
     std::string id, parent, its_device, root, place;
-    std::stringstream(line) >> id >> parent >> its_device >> root >> place;
+    std::stringstream fields(line);
+    for (std::string* field : {&id, &parent, &its_device, &root, &place}) std::getline(fields, *field, ' ');
     if (its_device == device) own.insert(id);
     if (parent != id) places.emplace_back(parent, place);
   }

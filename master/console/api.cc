@@ -151,7 +151,8 @@ Result<proto::BrowseRequest> BrowseOf(const Request& request) {
   CAIRN_ASSIGN_OR_RETURN(const uint32_t max, SmallNumber(request, "max", 0));
   if (path != request.query.end()) {
     if (path->second.size() > kMaxPathBytes) return Status(StatusCode::kNameTooLong, "the path is too long");
-    browse.set_path(EscapeInvalidUtf8(path->second));
+    // Valid text may be a path that this API printed, which is encoded already.
+    browse.set_path(IsUtf8(path->second) ? path->second : EncodeName(path->second));
   } else if (inode == 0) {
     return Status(StatusCode::kInvalidArgument, "give 'path' or 'inode'");
   }
