@@ -308,6 +308,12 @@ TEST_F(ConsoleTest, ChangesShowWhatTheyWouldDoAndNeedTheToken) {
   EXPECT_EQ(browser_->Run("return document.querySelector('#dialog button.danger').disabled"), true);
   browser_->Run("document.querySelector('#dialog .actions button').click()");
 
+  browser_->Run(Click("[data-action=SERVER_MAINTENANCE]"));
+  ASSERT_TRUE(browser_->Wait("return !document.querySelector('#dialog button.primary').disabled"));
+  browser_->Run(Type("#dialog input[name=duration]", "2h30m"));
+  browser_->Run(Click("#dialog button.primary"));
+  EXPECT_TRUE(browser_->Wait(Has("#toast", "maintenance for 9000")));
+
   ExpectQuiet("changes");
 
   browser_->Run(Click("#login"));
@@ -340,6 +346,7 @@ TEST_F(ConsoleTest, APlanMovesNothingBeforeItIsApplied) {
   LogIn();
   Visit("#/rebalance");
   browser_->Run(Type("#page input[name=threshold]", "0"));
+  browser_->Run(Type("#page input[name=rate]", "100 MB/s"));
   browser_->Run(Click("[data-action=plan]"));
   ASSERT_TRUE(browser_->Wait("return document.querySelectorAll('#page .plan tbody tr').length === 4"));
   EXPECT_EQ(cluster_->Status()["rebalance"]["state"], "idle") << "a plan changes nothing";
@@ -357,7 +364,12 @@ TEST_F(ConsoleTest, APlanMovesNothingBeforeItIsApplied) {
   browser_->Run(Click("#dialog button.primary"));
   ASSERT_TRUE(browser_->Wait("return !document.getElementById('dialog').open"));
   EXPECT_NE(cluster_->Status()["rebalance"]["number"], number) << "a plan was recorded";
+  EXPECT_EQ(Count(cluster_->Status()["rebalance"], "bytes_per_second"), 100'000'000U);
   EXPECT_TRUE(WaitUntil([&] { return Count(Server(4), "chunks") > 0; }, 60'000)) << "and carried out";
+  browser_->Run(Click("[data-action=settings]"));
+  browser_->Run(Type("#dialog input[name=rate]", "5000000"));
+  browser_->Run(Click("#dialog button.primary"));
+  EXPECT_TRUE(browser_->Wait(Has("#toast", "Saved. '5000000' has no unit")));
   ExpectQuiet("a plan");
 }
 

@@ -92,10 +92,10 @@ function settings(balance, refresh) {
         `Balance by itself when the spread exceeds ${balance.automatic_threshold_percent} %`),
     ],
     apply: async (its) => {
-      const rate = await parseRate(its.rate);
+      const { value: rate, warning } = await get("parse", { rate: its.rate });
       await post("rebalance", { action: "REBALANCE_SET", bytes_per_second: rate, window: its.window.trim(), automatic: its.automatic });
       refresh();
-      return "Saved.";
+      return warning ? `Saved. ${warning}.` : "Saved.";
     },
   }, { rate: rateText(balance.bytes_per_second), window: balance.window, automatic: balance.automatic });
 }
