@@ -2,7 +2,6 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
-#include "fuse/checked_client.h"
 #include "fuse/file_system.h"
 
 namespace cairn::fuse {
@@ -34,7 +33,7 @@ void SetAttr(fuse_req_t req, fuse_ino_t ino, struct stat* attr, int to_set, fuse
   if (const Status mapped = fs.ids().ToCluster(&change); !mapped.ok())
     return fs.ReplyError(req, "setattr", fs.ToInode(ino), mapped);
   const uint64_t moment = fs.kernel_cache().Moment();
-  const auto entry = CheckedClient(fs).SetAttr(CallerOf(req), fs.ToInode(ino), change);
+  const auto entry = fs.copy_ups().SetAttr(CallerOf(req), fs.ToInode(ino), change);
   if (!entry.ok()) return fs.ReplyError(req, "setattr", fs.ToInode(ino), entry.status());
   const KernelSizes::Call call{fs.ToInode(ino), fuse_req_ctx(req)->pid};
   const auto answer = change.size ? KernelSizes::Answer{*entry, fs.sizes().Truncated(call, entry->attr.size, moment)}

@@ -16,6 +16,7 @@
 #include "fuse/append_calls.h"
 #include "fuse/caller_watch.h"
 #include "fuse/convert.h"
+#include "fuse/copy_ups.h"
 #include "fuse/deferred_answers.h"
 #include "fuse/device_turns.h"
 #include "fuse/error_log.h"
@@ -78,6 +79,7 @@ class FileSystem {
   KernelRetries& kernel_retries() { return kernel_retries_; }
   WriteOrder& write_order() { return write_order_; }
   AppendCalls& append_calls() { return append_calls_; }
+  CopyUps& copy_ups() { return copy_ups_; }
   ErrorLog& errors() { return errors_; }
   LookupCounts& counts() { return kernel_cache_.counts(); }
   KernelCache& kernel_cache() { return kernel_cache_; }
@@ -133,6 +135,7 @@ class FileSystem {
   WriteOrder write_order_;
   AppendCalls append_calls_;
   std::atomic<int64_t> waits_end_ns_{INT64_MAX};
+  CopyUps copy_ups_{*this};
   ErrorLog errors_;
   std::atomic<bool> initialized_{false};
   std::atomic<bool> direct_drops_pages_{false};

@@ -79,9 +79,10 @@ class Handles(MountTest):
             self.assertEqual(os.pread(fd, 100, 0), b"the second")
 
     def test_deleted_files_are_stale(self):
-        cached, uncached = self.mount(), self.mount()
+        uncached = self.mount()
         for trash in ("0", "1h"):
             with self.subTest(trash=trash):
+                cached = self.mount()  # a new one: after ESTALE, a mount holds open what is looked up next
                 self.cluster.cairn("policy", "set", f"/{self.home}", f"trash={trash}")
                 shell("printf old >f; mkdir -p d", self.remote)
                 file, directory = (handle_of(cached / self.home / name) for name in "fd")

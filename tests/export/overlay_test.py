@@ -1,6 +1,7 @@
 """An overlay whose upper layer is on Cairn behaves like one on a local file system."""
 
 import os
+import struct
 
 from cluster import attempt, run
 from machine import ALICE, MountTest, shell
@@ -29,7 +30,8 @@ class Overlay(MountTest):
         super().setUp()
         self.merged = self.local / "merged"
         self.on_cairn = self.mount() / self.home
-        shell(f"mkdir lower merged; cd lower; {LOWER} chown -hR {ALICE}:{ALICE} .", self.local)
+        shell(f"mkdir lower merged; cd lower; {LOWER} chown -hR {ALICE}:{ALICE} .; chmod 6755 a",
+              self.local)
         self.addCleanup(attempt, "umount", self.merged)
 
     def mount_command(self, base, options):
@@ -73,8 +75,35 @@ class Overlay(MountTest):
         before = shell(CHANGES + SURVEY, self.merged)
         (self.remote / "unrelated").mkdir()
         self.assertEqual(shell(SURVEY, self.merged), before)
-        shell("rm -r ./*", self.merged)
+        shell("rm f2; rm -r ./*", self.merged)
         self.assertEqual(os.listdir(self.merged), [])
+
+    def test_a_copy_up_keeps_privileges_and_chown_clears_them(self):
+        net_raw = struct.pack("<5I", 0x02000001, 1 << 13, 0, 0, 0)
+        os.setxattr(self.local / "lower/a", "security.capability", net_raw)
+        shell(self.mount_command(self.on_cairn, "index=off"), "/")
+        os.utime(self.merged / "a")
+        copy = self.remote / "upper/a"
+        self.assertEqual((copy.stat().st_mode & 0o7777, copy.stat().st_uid), (0o6755, ALICE))
+        self.assertEqual(os.getxattr(copy, "security.capability"), net_raw)
+        (self.merged / "b").unlink()
+        lookalikes = (self.merged / "b", self.on_cairn / "#1")  # b is made in the work directory too
+        for path in lookalikes:
+            os.mknod(path, 0)
+            path.chmod(0o6755)
+        for path in (self.merged / "a", *lookalikes):
+            os.chown(path, 0, 0)
+            self.assertEqual((path.stat().st_mode & 0o7777, os.listxattr(path)), (0o755, []), path)
+
+    def test_a_remount_revives_the_other_names_of_a_hard_link(self):
+        shell(self.mount_command(self.on_cairn, "index=off"), "/")
+        self.assertEqual(shell(f"ln f f2; cat f2; rm f; mount -o remount {self.merged}; cat f2", self.merged),
+                         "f\nf\n")
+
+    def test_fuse_overlayfs_needs_no_remount(self):
+        command = self.mount_command(self.on_cairn, "allow_other")
+        shell(command.replace("mount -t overlay overlay", "fuse-overlayfs"), "/")
+        self.assertEqual(shell("mv b x; test ! -e b; ln x y; cat y; rm x; cat y", self.merged), "b\nb\n")
 
     def test_a_replaced_file_stays_readable_while_it_is_open(self):
         shell(self.mount_command(self.on_cairn, "index=off"), "/")

@@ -31,16 +31,16 @@ def execute_only_programs_stay_unreadable(mount: Path) -> None:
 
 
 def every_chown_clears_privileges(root: Path) -> None:
-    """A local file system keeps them in a copy-up, and refuses the second call without CAP_FOWNER."""
+    """A copy-up is no chown. A local file system refuses the second call without CAP_FOWNER."""
     for name in ("files", "upper", "work", "merged"):
         (root / name).mkdir(parents=True)
     make(root / "files/f", BOB, 0o6755)
     os.setxattr(root / "files/f", "security.capability", FILE_CAPABILITY)
     Identity(BOB).run(lambda: os.utime(root / "merged/f"), lambda: mount_overlay(root))
     expect(None, Identity(ALICE, ("chown",)), os.chown, root / "files/f", CAROL, CAROL)
-    for path in (root / "upper/f", root / "files/f"):
-        require(path.stat().st_mode == 0o100755 and "security.capability" not in os.listxattr(path),
-                f"{path} kept a privilege")
+    for name, wanted in (("upper/f", (0o106755, True)), ("files/f", (0o100755, False))):
+        got = ((root / name).stat().st_mode, "security.capability" in os.listxattr(root / name))
+        require(got == wanted, f"{name} has mode and capability {got}, not {wanted}")
 
 
 def former_owner_has_no_rights(here: Path, there: Path) -> None:

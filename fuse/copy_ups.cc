@@ -1,0 +1,44 @@
+#include "fuse/copy_ups.h"
+
+#include "fuse/checked_client.h"
+
+namespace cairn::fuse {
+
+void CopyUps::NoteCreated(InodeId directory, std::string_view name, const client::Attributes& attr) {
+  if (attr.type != client::FileType::kRegular || attr.mode != 0) return;
+  if (!name.starts_with('#') || name.find_last_not_of("0123456789abcdef") != 0) return;
+  const MutexLock lock(mu_);
+  candidates_.Put(attr.inode, {directory, std::string(name)});
+  if (candidates_.size() > kMaxCandidates) candidates_.PopOldest();
+}
+
+bool CopyUps::Take(const client::Caller& caller, InodeId inode) {
+  Place place;
+  {
+    const MutexLock lock(mu_);
+    const Place* known = candidates_.Peek(inode);
+    if (known == nullptr) return false;
+    place = *known;
+    candidates_.Erase(inode);
+  }
+  const auto directory = fs_.client().GetAttr(caller, place.directory);
+  if (!directory.ok() || (directory->attr.mode & 0777) != 0) return false;
+  const auto entry = CheckedClient(fs_).Lookup(caller, place.directory, place.name.c_str());
+  return entry.ok() && entry->attr.inode == inode && entry->attr.nlink == 1;
+}
+
+Result<client::Entry> CopyUps::SetAttr(const client::Caller& caller, InodeId inode,
+                                       const client::SetAttributes& change) {
+  CheckedClient checked(fs_);
+  if (!change.uid || !change.gid || !Take(caller, inode)) return checked.SetAttr(caller, inode, change);
+  CAIRN_ASSIGN_OR_RETURN(const client::Entry before, fs_.client().GetAttr(caller, inode));
+  const auto capability = checked.GetXattr(caller, inode, client::kCapability);
+  if (!capability.ok() && capability.code() != StatusCode::kNoAttribute) return capability.status();
+  CAIRN_ASSIGN_OR_RETURN(client::Entry after, checked.SetAttr(caller, inode, change));
+  if (capability.ok())
+    CAIRN_RETURN_IF_ERROR(checked.SetXattr(caller, inode, client::kCapability, *capability, 0));
+  if (after.attr.mode == before.attr.mode) return after;
+  return checked.SetAttr(caller, inode, {.mode = before.attr.mode});
+}
+
+}  // namespace cairn::fuse

@@ -1,0 +1,47 @@
+// Keeps the set-id bits and capabilities of files that overlayfs copies up into this mount.
+//
+// Overlayfs sets a copy's owner last (ovl_set_attr), which clears nothing on a local file system. FUSE sends
+// the same request as for chown(2), which must clear them (fuse_do_setattr). So a copy is recognized by its
+// place: it was made with mode 0 as "#HEX" in a directory of mode 0, and is still there. Only a caller that
+// overrides permissions can make or see such a file.
+//
+// Thread-safety: any thread.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "client/types.h"
+#include "common/lru.h"
+#include "common/mutex.h"
+
+namespace cairn::fuse {
+
+class FileSystem;
+
+class CopyUps {
+ public:
+  explicit CopyUps(FileSystem& fs) : fs_(fs) {}
+
+  // Call after mknod, which is how overlayfs creates files.
+  void NoteCreated(InodeId directory, std::string_view name, const client::Attributes& attr);
+  // As CheckedClient::SetAttr, but restores what the first change of a copy's owner clears.
+  Result<client::Entry> SetAttr(const client::Caller& caller, InodeId inode,
+                                const client::SetAttributes& change);
+
+ private:
+  struct Place {
+    InodeId directory;
+    std::string name;
+  };
+  static constexpr size_t kMaxCandidates = 4096;
+
+  // Whether the inode is a copy in progress. True at most once.
+  bool Take(const client::Caller& caller, InodeId inode);
+
+  FileSystem& fs_;
+  Mutex mu_;
+  Lru<InodeId, Place> candidates_ CAIRN_GUARDED_BY(mu_);
+};
+
+}  // namespace cairn::fuse
