@@ -33,7 +33,9 @@ bool RangesContain(const std::vector<ThreadCredentials::Range>& ranges, uint32_t
 
 uint32_t ThreadCredentials::Over(uint32_t uid, uint32_t gid) const {
   if (!confined) return effective;
-  return RangesContain(uids, uid) && RangesContain(gids, gid) ? effective & kNamespacedCaps : 0;
+  if (!RangesContain(uids, uid)) return 0;
+  // Acting as the owner needs no mapped group (inode_owner_or_capable in the kernel).
+  return effective & (RangesContain(gids, gid) ? kNamespacedCaps : kCapFowner);
 }
 
 std::optional<ThreadCredentials> ParseThreadCredentials(const std::string& status) {

@@ -72,7 +72,8 @@ TEST(ThreadCredentials, ANamespaceConfersCapabilitiesOverMappedIdsOnly) {
     thread.confined = true;
     thread.uids = thread.gids = ParseMappedIds("   0 " + std::to_string(first) + " " + std::to_string(count) + "\n");
     ASSERT_EQ(thread.Over(first, first + count - 1), effective & kNamespacedCaps);
-    ASSERT_EQ(thread.Over(first - 1, first) | thread.Over(first, first + count) | thread.Everywhere(), 0U);
+    ASSERT_EQ(thread.Over(first, first + count), effective & kCapFowner);
+    ASSERT_EQ(thread.Over(first - 1, first) | thread.Everywhere(), 0U);
   }
 }
 

@@ -8,6 +8,7 @@ on both sides, and so must the files afterwards.
 import argparse
 import os
 import random
+import stat
 import subprocess
 import sys
 import tempfile
@@ -40,6 +41,14 @@ class Trial:
     setting: str
     who: Identity
 
+    def limited_bits(self, call: str) -> int:
+        """The mode bits for which docs/reference/permissions.md states a difference. guards.py tests them."""
+        if self.setting == "overlay" or (call in ("chown", "chgrp") and self.who.capabilities == ("chown",)):
+            return stat.S_ISUID | stat.S_ISGID
+        if self.setting == "hidden":
+            return stat.S_ISGID if call in ("set-acl", "create-setgid") else stat.S_ISVTX
+        return 0
+
     def results(self, root: Path, other_view: Path, seed: int) -> dict[str, Any]:
         """Maps each call to the files before it, its outcome and the files after it."""
         overlay = self.setting == "overlay"
@@ -50,10 +59,8 @@ class Trial:
         for name in calls.CALLS:
             calls.create(root / "files" / name, name)
             view = other_view if self.setting == "changed" else root
-            # FUSE treats the chown of a set-id file differently: see guards.every_chown_clears_privileges.
-            differs = overlay or (name in ("chown", "chgrp") and self.who.capabilities == ("chown",))
             rng = random.Random(f"{self} {name} {seed}")
-            calls.randomize(view / "files" / name, name, rng, privileged_files=not differs)
+            calls.randomize(view / "files" / name, name, rng, without=self.limited_bits(name))
             before[name] = calls.snapshot(root / "files" / name)
 
         def mount_overlay() -> None:
@@ -119,6 +126,7 @@ def check_guards(cluster: Cluster, here: Path, there: Path) -> None:
     here.chmod(0o777)
     guards.execute_only_programs_stay_unreadable(here)
     guards.every_chown_clears_privileges(here / "chown")
+    guards.hidden_callers_get_the_safe_result(here, cluster.directory / "hidden")
     guards.former_owner_has_no_rights(here, there)
     guards.displayed_owner_has_no_rights(here, add_mount(cluster, "shown", f"uid={ALICE}"))
     maps = [f"uidmap={ALICE}:5000:2", f"gidmap={ALICE}:5000:2"]

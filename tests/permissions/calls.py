@@ -113,14 +113,14 @@ def create(at: Path, call: str) -> None:
         os.setxattr(at / "f", "trusted.a", b"old")
 
 
-def randomize(at: Path, call: str, rng: random.Random, privileged_files: bool) -> None:
-    file_modes = FILE_MODES if privileged_files else [mode & 0o777 for mode in FILE_MODES]
+def randomize(at: Path, call: str, rng: random.Random, without: int) -> None:
+    """Leaves out the mode bits `without`, and with S_ISUID also file capabilities."""
     for path in (*sorted(at.iterdir()), at):
         os.chown(path, rng.choice(OWNERS), rng.choice(OWNERS))
         if rng.random() < 0.15:
             os.setxattr(path, ACL, acl(BOB, rng.randrange(8)))
-        os.chmod(path, rng.choice(file_modes if path.name == "f" else DIRECTORY_MODES))
-    if privileged_files and (call == "remove-capability" or rng.random() < 0.15):
+        os.chmod(path, rng.choice(FILE_MODES if path.name == "f" else DIRECTORY_MODES) & ~without)
+    if not without & stat.S_ISUID and (call == "remove-capability" or rng.random() < 0.15):
         os.setxattr(at / "f", "security.capability", FILE_CAPABILITY)
 
 

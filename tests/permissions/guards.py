@@ -6,7 +6,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from calls import FILE_CAPABILITY, execute, mount_overlay, opened, outcome
+from calls import ACL, FILE_CAPABILITY, acl, execute, mount_overlay, opened, outcome
 from cluster import Cluster, attempt, require
 from identities import ALICE, ALL, BOB, CAROL, Identity
 
@@ -52,6 +52,20 @@ def former_owner_has_no_rights(here: Path, there: Path) -> None:
             expect("EPERM", who, os.fchmod, file.fileno(), 0o777)
             expect("EPERM", who, os.fchmod, file.fileno(), 0o2755)
             expect("EPERM", who, os.utime, file.fileno(), (1, 2))
+
+
+def hidden_callers_get_the_safe_result(plain: Path, hidden: Path) -> None:
+    who, path = Identity(ALICE, ALL), hidden / "sticky/f"
+    path.parent.mkdir(0o1755)
+    make(path, BOB, 0o2770)
+    expect("EPERM", who, os.unlink, path)
+    expect(None, who, os.setxattr, path, ACL, acl(CAROL, 4))
+    require(path.stat().st_mode == 0o100670, "the set-group-id bit was kept")
+    expect(None, who, opened, path, os.O_RDONLY)
+    os.chmod(plain / "sticky/f", 0o600)
+    expect("EACCES", who, opened, path, os.O_RDONLY)
+    os.utime(path)
+    expect(None, who, opened, path, os.O_RDONLY)
 
 
 def displayed_owner_has_no_rights(plain: Path, shown_as_alice: Path) -> None:
