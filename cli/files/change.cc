@@ -117,7 +117,6 @@ void RegisterChangeCommands(CLI::App& app, Context& context) {
     ForEachPath(context, "sync", *sync_paths, [](const ClusterPath& where) -> Status {
       CAIRN_ASSIGN_OR_RETURN(const Entry entry, where.Resolve(true));
       if (entry.attr.type == FileType::kDirectory) {
-        const client::InterruptScope scope(Interrupted);
         return where.client->SyncEverything().WithContext(where.path);
       }
       if (entry.attr.type != FileType::kRegular) return where.client->FsyncInode(entry.attr.inode).WithContext(where.path);

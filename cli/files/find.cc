@@ -135,6 +135,7 @@ class Finder final : TreeVisitor, FindCandidate {
 
   bool Delete() {
     const Status removed = RemoveEntry(*where_, *current_.at);
+    quit_ = removed.code() == StatusCode::kUnavailable || removed.code() == StatusCode::kTimeout;
     if (!removed.ok()) context_.Fail(AtPath(removed, path()).WithContext("find"));
     return removed.ok();
   }

@@ -68,6 +68,7 @@ class Mover {
       if (!replace) return Status::Ok();
       if (options_.backup) CAIRN_RETURN_IF_ERROR(BackUp(source, target));
       status = RenamePath(source, target, 0);
+      if (options_.backup) status = status.WithContext("after renaming " + target.path + " to its backup");
     }
     CAIRN_RETURN_IF_ERROR(status);
     filled_.insert(target.path);

@@ -49,6 +49,7 @@ CLI::Option* AddPathsToChange(CLI::App& command, Operands& operands) {
 
 std::vector<ClusterPath> OpenOperands(Context& context, const char* command, Sessions& sessions,
                                       const Operands& operands) {
+  const client::InterruptScope scope(Interrupted);
   std::vector<ClusterPath> paths;
   for (const std::string& argument : operands.arguments) {
     const Status status = Interrupted() ? Status(StatusCode::kInterrupted, "interrupted")
@@ -61,6 +62,7 @@ std::vector<ClusterPath> OpenOperands(Context& context, const char* command, Ses
 
 void ForEachPath(Context& context, const char* command, const std::vector<ClusterPath>& paths,
                  const PathWork& work) {
+  const client::InterruptScope scope(Interrupted);
   for (const ClusterPath& path : paths) {
     Status status = Interrupted() ? Status::Ok() : work(path);
     if (status.ok() && Interrupted()) status = {StatusCode::kInterrupted, "interrupted"};

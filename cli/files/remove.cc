@@ -76,7 +76,10 @@ class Remover final : public TreeVisitor {
   Status Remove(const Visited& at, const Status& listed) {
     if (!Permitted("remove", at)) return Status::Ok();
     Status status = RemoveEntry(where_, at);
-    if (status.code() == StatusCode::kInterrupted) return status;
+    // Without a master, every further entry would wait for its own timeout.
+    if (status.code() == StatusCode::kInterrupted || status.code() == StatusCode::kUnavailable || status.code() == StatusCode::kTimeout) {
+      return status.WithContext(at.path);
+    }
     if (status.ok()) {
       if (options_.verbose) *context_.out << "removed " << Printable(at.path) << "\n";
     } else if (!options_.force || !(IsGone(status) || status.code() == StatusCode::kNotDirectory)) {
