@@ -46,5 +46,8 @@ def mv(rng: random.Random, tree: list[Node]) -> Case:
     choices = [existing(rng, tree), existing(rng, tree), child(rng, tree)]
     choices += [existing(rng, tree, "directory")] * (1 if len(sources) == 1 else 9)
     destination = Operand(spelled(rng, rng.choice(choices)))
+    leaves = [node.path for node in tree if node.kind != "directory"]
+    if len(leaves) > 1 and rng.random() < 0.35:  # replacements are too rare otherwise
+        *sources, destination = map(Operand, rng.sample(leaves, 2))
     operands = ["-t", destination, *sources] if rng.random() < 0.1 else [*sources, destination]
     return Case(["mv", *options, *operands], stdin=rng.choice([b"y\n", b"n\n"]) * 9)
