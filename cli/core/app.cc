@@ -27,7 +27,7 @@ version, 5 something is in use, 6 a comparison or check found differences, 130 i
 // option takes it off again.
 constexpr char kNoList = '\x01';
 
-// The same mark keeps the parser from reading find's -name as the flags -n -a -m -e.
+// The same mark keeps the parser from reading find's -name as the flags -n -a -m -e, and the mode in `chmod -x` as a flag.
 std::vector<std::string> WithoutLists(const CLI::App& app, std::vector<std::string> words) {
   const NamedCommand named = FindNamedCommand(app, words);
   const size_t expression_start = named.path == "cairn find" ? named.end : words.size();
@@ -35,7 +35,8 @@ std::vector<std::string> WithoutLists(const CLI::App& app, std::vector<std::stri
   for (size_t i = 0; i < words.size(); ++i) {
     std::string& word = words[i];
     const bool is_primary = i >= expression_start && !is_value && word.starts_with('-') && !word.starts_with("--") && word != "-h";
-    const bool mark = is_primary || is_value || word.starts_with('[') || word.starts_with(kNoList);
+    const bool is_mode = named.path == "cairn chmod" && word.starts_with('-') && word.find_first_of("rwxXst") == 1;
+    const bool mark = is_mode || is_primary || is_value || word.starts_with('[') || word.starts_with(kNoList);
     is_value = is_primary && FindWordTakesValue(word);
     if (mark) word.insert(word.begin(), kNoList);
   }

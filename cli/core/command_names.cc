@@ -92,7 +92,14 @@ std::string ExplainWrongName(const CLI::App& app, std::span<const std::string> w
   std::vector<std::string> unused = app.remaining(true);
   std::erase(unused, "--");
   if (!unused.empty() && unused.front().starts_with('-')) {
-    const std::string option = unused.front().substr(0, unused.front().find('='));
+    std::string option = unused.front();
+    // Of -recursive the parser has taken -r and left -ecursive.
+    if (option.size() > 2 && std::ranges::find(words, option) == words.end()) {
+      for (const std::string& word : words) {
+        if (word.starts_with('-') && word.ends_with(unused.front().substr(1))) option = word;
+      }
+    }
+    option = option.substr(0, option.find('='));
     if (named.command->get_option_no_throw(option) != nullptr) {
       return QuoteInput(option) + " belongs directly after `" + named.path + "`";
     }

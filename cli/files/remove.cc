@@ -77,7 +77,8 @@ class Remover final : public TreeVisitor {
     if (!Permitted("remove", at)) return Status::Ok();
     Status status = RemoveEntry(where_, at);
     // Without a master, every further entry would wait for its own timeout.
-    if (status.code() == StatusCode::kInterrupted || status.code() == StatusCode::kUnavailable || status.code() == StatusCode::kTimeout) {
+    if (status.code() == StatusCode::kInterrupted || status.code() == StatusCode::kUnavailable ||
+        status.code() == StatusCode::kTimeout) {
       return status.WithContext(at.path);
     }
     if (status.ok()) {

@@ -94,6 +94,22 @@ TEST_F(FileCommandsTest, RmRefusesTheRootAndDots) {
   EXPECT_EQ(Output("ls /d"), "e\n");
 }
 
+TEST_F(FileCommandsTest, RemovalStopsWhenTheMasterIsGone) {
+  Output("mkdir /d");
+  Output("touch /d/a /d/b");
+  for (const char* line : {"rm -r /d", "find /d -delete"}) {
+    cluster_->Fail("unlink", {StatusCode::kUnavailable, "no master"});
+    ExpectError(line, kExitUnavailable, "no master");
+  }
+  EXPECT_EQ(Output("ls /d"), "a\nb\n");
+}
+
+TEST_F(FileCommandsTest, AModeMayBeginWithAMinus) {
+  Output("mkdir -m 700 /d");
+  Output("chmod -R -w /d");
+  ExpectOutput("ls -ld /d", "dr-x------");
+}
+
 TEST_F(FileCommandsTest, FindAsksOnlyForTheAttributesThatDecide) {
   Output("touch /a /b /c");
   cluster_->attributes_in_listings = false;
@@ -159,6 +175,7 @@ TEST_F(FileCommandsTest, WrongNamesGetASuggestion) {
   ExpectError("server drian cs1", kExitUsage, "mean 'drain'");
   ExpectError("drain cs1", kExitUsage, "'server drain'");
   ExpectError("rm --recursve /a", kExitUsage, "mean '--recursive'");
+  ExpectError("rm -recursive /a", kExitUsage, "'-recursive'; did you mean '--recursive'");
   ExpectError("ls --mastr=x", kExitUsage, "mean '--master'");
   ExpectError("--json ls", kExitUsage, "after `cairn ls`");
   ExpectError("chown -h root /a", kExitUsage, "nothing was done");

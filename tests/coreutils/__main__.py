@@ -73,7 +73,8 @@ class Trial:
         uid, gid, groups = self.user
         result = subprocess.run([*program, *arguments], input=self.case.stdin, capture_output=True, cwd="/",
                                 user=uid, group=gid, extra_groups=groups, umask=self.umask, timeout=120,
-                                env={**os.environ, "PATH": "/usr/bin:/bin", "LC_ALL": "C"})
+                                env={**os.environ, "PATH": "/usr/bin:/bin", "LC_ALL": "C",
+                                     "VERSION_CONTROL": "simple"})
         self.transcript.append(f"{arguments!a}: exit code {result.returncode}, {result.stderr!a}")
         verdict = {0: "succeeded", 1: "failed", 2: "failed"}.get(result.returncode, "ended abnormally")
         output = self.case.output(result.stdout) if self.case.output else []
