@@ -31,6 +31,7 @@ bool PastPages(const fuse_file_info* file) { return (file->fh & kPastPages) != 0
 void SetHandle(FileSystem& fs, fuse_file_info* file, InodeId inode, client::Handle handle) {
   file->fh = static_cast<uint64_t>(handle);
   fs.sizes().Opened(inode);
+  if (fs.client().OpenedShared(handle)) fs.sizes().MarkShared(inode);
   file->keep_cache = fs.client().MayKeepCache(handle) ? 1 : 0;
   // The client appends where the file ends; the kernel would fill its pages where it believes the end to be, which other mounts move.
   const bool appends = (file->flags & O_APPEND) != 0 && (file->flags & O_ACCMODE) != O_RDONLY;

@@ -9,6 +9,7 @@
 
 #include "client/interrupt.h"
 #include "common/log.h"
+#include "fuse/thread_state.h"
 
 namespace cairn::fuse {
 namespace {
@@ -97,8 +98,20 @@ KernelSizes::File* KernelSizes::FindOpen(InodeId inode) {
 void KernelSizes::Opened(InodeId inode) {
   const MutexLock lock(mu_);
   File& file = files_[inode];
-  if (!file.open) file.open = std::make_shared<OpenState>();
+  if (!file.open) {
+    file.open = std::make_shared<OpenState>();
+    file.open->current_moment = cache_.Moment();
+  }
   ++file.open->users;
+}
+
+void KernelSizes::MarkShared(InodeId inode) {
+  const MutexLock lock(mu_);
+  if (File* file = FindOpen(inode)) file->open->shared = true;
+}
+
+bool KernelSizes::IsShared(InodeId inode, OpenState& open) {
+  return open.shared || cache_.ChangedSince(inode, open.current_moment);
 }
 
 void KernelSizes::Released(InodeId inode) {
@@ -122,6 +135,7 @@ bool KernelSizes::IsCurrent(InodeId inode) {
 
 void KernelSizes::MarkCurrent(File& file, const client::Entry& entry, uint64_t moment) {
   if (!file.open || entry.valid_ns <= 0) return;
+  file.open->shared = IsShared(entry.attr.inode, *file.open);
   file.open->current_moment = moment;
   file.open->current_until_ns = clock_->NowNanos() + entry.valid_ns;
 }
@@ -246,11 +260,13 @@ bool KernelSizes::Conclude(const Pass& pass, Purpose purpose, Answer* answer) {
   if (file.Is(size)) MarkCurrent(file, answer->entry, pass.moment());
   if (purpose == Purpose::kOpen || purpose == Purpose::kLock) return true;
   if (clock_->NowNanos() < file.open->followed_until_ns) answer->entry.valid_ns = 0;
-  if (purpose == Purpose::kCachedEnd) answer->pending = file.open->readers.Note(call.inode, call.thread);
-  if (file.Is(size) && purpose != Purpose::kImposed) return true;
-  if (pass.announced()->lowest < size || pass.announced()->highest > size || size > file.high) return false;
-  answer->pending = LetThrough(call, file, size);
-  return true;
+  const bool harmless = file.Is(size) && purpose != Purpose::kImposed;
+  const bool outdated =
+      pass.announced()->lowest < size || pass.announced()->highest > size || size > file.high;
+  if (!harmless && !outdated) answer->pending = LetThrough(call, file, size);
+  if (purpose == Purpose::kCachedEnd)
+    answer->pending = file.open->readers.Note(call.inode, call.thread, answer->pending);
+  return harmless || !outdated;
 }
 
 bool KernelSizes::Grow(const Pass& pass, Purpose purpose, const client::Attributes& attr) {
@@ -319,8 +335,9 @@ Status KernelSizes::Shrink(const Call& call, uint64_t size) {
     if (pass.file().high <= size) return Status::Ok();
     pass.file().MayFallTo(size);
   }
-  // Whatever was announced before this pass must take effect now or never.
-  cache_.DiscardReplies(call.inode);
+  // Whatever was announced before this pass must take effect now or never. The probe's lookup discards the
+  // replies in flight. If that were done here, it would also discard the short read that is the last resort
+  // without a probe.
   for (ReplyWatch* watch : {&pass.open()->raisers, &pass.open()->writers, &resizers_})
     watch->Await(call.inode, call.thread);
   const Result<uint64_t> seen = probe_.Lower(call.inode, size);
@@ -337,8 +354,19 @@ Status KernelSizes::Shrink(const Call& call, uint64_t size) {
   return *seen <= size ? Status::Ok() : Status(StatusCode::kWouldBlock, "the kernel discarded the size");
 }
 
+ReplyWatch::Pending KernelSizes::BeginFill(const Call& call, uint64_t begin, uint64_t end) {
+  const MutexLock lock(mu_);
+  File* file = FindOpen(call.inode);
+  if (file == nullptr) return nullptr;
+  Fills& fills = file->open->fills;
+  const bool one_thread = fills.end == 0 || fills.thread == call.thread;
+  fills = {std::min(fills.begin, begin), std::max(fills.end, end), one_thread ? call.thread : 0};
+  return IsShared(call.inode, *file->open) ? file->open->fillers.Note(call.inode, call.thread) : nullptr;
+}
+
 Result<size_t> KernelSizes::Fill(const Call& call, uint64_t offset, size_t length,
                                  const std::function<Result<size_t>()>& read, ReplyWatch::Pending* pending) {
+  *pending = BeginFill(call, offset, offset + length);
   uint64_t high_before = 0;
   int64_t shrink_left_ns = 2 * kShrinkNanos;
   // Without a probe only the short read itself can lower the size.
@@ -355,7 +383,7 @@ Result<size_t> KernelSizes::Fill(const Call& call, uint64_t offset, size_t lengt
         file->MayFallTo(end);
         file->open->padded.Add(end, offset + length);
         file->open->tail_was_read = true;
-        *pending = file->open->readers.Note(call.inode, call.thread);
+        *pending = file->open->readers.Note(call.inode, call.thread, *pending);
         return got;
       }
       high_before = file->high;
@@ -383,40 +411,65 @@ bool KernelSizes::EndMayWait(InodeId inode, const Extension& extension) {
 }
 
 ReplyWatch::Pending KernelSizes::EndExtension(const Call& call, const Extension& extension) {
+  if (extension.end == 0) return nullptr;
+  const auto finish = [&](File& file) -> ReplyWatch::Pending {
+    if (extension.end <= file.low) return nullptr;
+    // A reply may overtake a direct write and set the size. With readers of the last page, Grow has to come
+    // first.
+    if (extension.through_pages || !file.open->tail_was_read) file.low = extension.end;
+    return file.open->writers.Note(call.inode, call.thread);
+  };
   std::shared_ptr<OpenState> open;
-  std::optional<PaddedPages::Range> padding;
+  uint64_t low = 0;
   {
     const MutexLock lock(mu_);
     File* file = FindOpen(call.inode);
     if (file == nullptr) return nullptr;
     open = file->open;
+    low = file->low;
     open->writing_to = 0;
     file->MayRiseTo(extension.end);
-    if (extension.end <= file->low) return nullptr;
-    // A write through the pages replaces their padding, unless it skips what another mount wrote.
-    if (!extension.through_pages ||
-        (extension.offset > file->low && cache_.ChangedSince(call.inode, open->current_moment)))
-      padding = open->padded.Below(extension.end);
-    if (!padding) {
-      // A reply may overtake a direct write and set the size. With readers of the last page, Grow has to come
-      // first.
-      if (extension.through_pages || !open->tail_was_read) file->low = extension.end;
-      return open->writers.Note(call.inode, call.thread);
-    }
+    const bool may_be_stale = extension.through_pages
+                                  ? IsShared(call.inode, *open)
+                                  : extension.end > low && open->padded.Below(extension.end);
+    if (!may_be_stale) return finish(*file);
   }
   if (extension.through_pages) {
-    threads_.Run(
-        [this, inode = call.inode, pages = *padding] { cache_.DropPages(inode, pages.begin, pages.end); });
-    open->readers.Await(call.inode, call.thread);
+    RepairWrittenPages(call, *open, extension, low);
   } else {
     RetirePadding(call, *open, extension.end);
   }
   const MutexLock lock(mu_);
-  if (File* file = FindOpen(call.inode)) {
-    file->MayRiseTo(extension.end);  // Shrink may have lowered the bound meanwhile
-    if (extension.through_pages) file->low = std::max(file->low, extension.end);
+  File* file = FindOpen(call.inode);
+  if (file == nullptr) return nullptr;
+  file->MayRiseTo(extension.end);  // Shrink may have lowered the bound meanwhile
+  return finish(*file);
+}
+
+// The kernel copies a write into its pages and unlocks them before it sends the request
+// (fuse_fill_write_pages). If one is dropped and read again in between, it has the old data or padding. So
+// has the page of the old end, if the write skips what another mount wrote.
+void KernelSizes::RepairWrittenPages(const Call& call, OpenState& open, const Extension& write,
+                                     uint64_t old_size) {
+  uint64_t begin = write.end;
+  bool passes_padding = false;
+  {
+    const MutexLock lock(mu_);
+    const Fills fills = std::exchange(open.fills, {});
+    const bool by_others = fills.thread == 0 || fills.thread != call.thread;
+    if (by_others && fills.begin < write.end && fills.end > write.offset) begin = write.offset;
+    passes_padding = write.end > old_size && open.padded.Below(write.end);
+    if (passes_padding && write.offset > old_size) begin = old_size;
   }
-  return open->writers.Note(call.inode, call.thread);
+  if (begin < write.end) {
+    open.fillers.Await(call.inode, call.thread);
+    const InodeId inode = call.inode;
+    const uint64_t last = PageStartOf(write.end - 1);
+    if (begin < last) RunBounded([this, inode, begin, last] { cache_.DropPages(inode, begin, last); });
+    // The write keeps its last page locked if that is incomplete. Nobody can read it then.
+    RunBounded([this, inode, last] { cache_.DropPages(inode, last, last + 1); }, Until::kDoneOrBlocked);
+  }
+  if (passes_padding) open.readers.Await(call.inode, call.thread);
 }
 
 void KernelSizes::FailExtension(InodeId inode) {
@@ -449,20 +502,26 @@ void KernelSizes::DropPagesBeforeWrite(InodeId inode, uint64_t offset, uint64_t 
 
 // The work may block on a locked page whose request needs the calling thread. It is safe to go on then:
 // RaiseSize has set the size before it locks a page, and Fill checks the page that is being read.
-void KernelSizes::RunBounded(std::function<void()> work) {
+void KernelSizes::RunBounded(std::function<void()> work, Until until) {
   struct Progress {
-    std::atomic<bool> started{false};
+    std::atomic<pid_t> thread{0};
     std::promise<void> done;
   };
   const auto progress = std::make_shared<Progress>();
   const std::future<void> done = progress->done.get_future();
   threads_.Run([progress, work = std::move(work)] {
-    progress->started = true;
+    progress->thread = gettid();
     work();
     progress->done.set_value();
   });
   client::AboutToWait();
-  while (done.wait_for(ReplyWatch::kLongestStall) != std::future_status::ready && !progress->started) {
+  const auto deadline = std::chrono::steady_clock::now() + ReplyWatch::kLongestStall;
+  const auto pause = std::chrono::microseconds(until == Until::kDone ? 100'000 : 100);
+  while (done.wait_for(pause) != std::future_status::ready) {
+    const pid_t thread = progress->thread;
+    if (thread == 0) continue;
+    if (std::chrono::steady_clock::now() >= deadline) return;
+    if (until == Until::kDoneOrBlocked && InspectThread(thread).kind == ThreadState::Kind::kUnknown) return;
   }
 }
 

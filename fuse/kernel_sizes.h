@@ -69,6 +69,8 @@ class KernelSizes {
   SizeProbe& probe() { return probe_; }
 
   void Opened(InodeId inode);
+  // Another mount has changed the open file lately.
+  void MarkShared(InodeId inode);
   void Released(InodeId inode);
   void Forgotten(InodeId inode);
 
@@ -104,12 +106,20 @@ class KernelSizes {
     uint64_t lowest = UINT64_MAX;
     uint64_t highest = 0;
   };
+  // The reads into pages since the last write through them.
+  struct Fills {
+    uint64_t begin = UINT64_MAX;
+    uint64_t end = 0;
+    pid_t thread = 0;  // 0: several
+  };
   // Guarded by mu_, except for the watches.
   struct OpenState {
     size_t users = 0;  // handles and passes
     std::vector<std::shared_ptr<Announced>> passes;
     PaddedPages padded;
     bool tail_was_read = false;
+    bool shared = false;  // its pages may be dropped at any time
+    Fills fills;
     uint64_t writing_to = 0;  // the end of the extending write in progress
     // The size was true at this moment of the cache, under a lease that lasts until then.
     uint64_t current_moment = 0;
@@ -117,6 +127,7 @@ class KernelSizes {
     int64_t followed_until_ns =
         0;               // attributes stay uncached, so that readers of the end announce themselves
     ReplyWatch readers;  // may hold a padded page
+    ReplyWatch fillers;  // may hold a page locked
     ReplyWatch writers;  // may be about to raise the size
     ReplyWatch raisers;  // helper threads in RaiseSize
   };
@@ -135,6 +146,8 @@ class KernelSizes {
   class Pass;
 
   File* FindOpen(InodeId inode) CAIRN_REQUIRES(mu_);
+  bool IsShared(InodeId inode, OpenState& open) CAIRN_REQUIRES(mu_);
+  ReplyWatch::Pending BeginFill(const Call& call, uint64_t begin, uint64_t end);
   void MarkCurrent(File& file, const client::Entry& entry, uint64_t moment) CAIRN_REQUIRES(mu_);
   ReplyWatch::Pending LetThrough(const Call& call, File& file, uint64_t size) CAIRN_REQUIRES(mu_);
   // False: the size is outdated.
@@ -144,7 +157,9 @@ class KernelSizes {
   // kWouldBlock: the kernel discarded the reply. Other errors are those of SizeProbe::Lower.
   Status Shrink(const Call& call, uint64_t size);
   void RetirePadding(const Call& call, OpenState& open, uint64_t size);
-  void RunBounded(std::function<void()> work);
+  void RepairWrittenPages(const Call& call, OpenState& open, const Extension& write, uint64_t old_size);
+  enum class Until : uint8_t { kDone, kDoneOrBlocked };
+  void RunBounded(std::function<void()> work, Until until = Until::kDone);
 
   KernelCache& cache_;
   const Clock* const clock_;

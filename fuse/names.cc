@@ -42,6 +42,7 @@ void ReplyToProbe(fuse_req_t req, InodeId inode) {
   FileSystem& fs = FileSystemOf(req);
   auto entry = fs.client().GetAttr(CallerOf(req), inode);
   if (!entry.ok()) return fs.ReplyError(req, "lookup", inode, entry.status());
+  fs.kernel_cache().DiscardReplies(inode);
   entry->entry_valid_ns = 0;
   fs.ReplyEntry(req, *entry, FileSystem::kNotKept);
 }

@@ -26,9 +26,9 @@ int64_t CpuNanosOf(pid_t thread, const ThreadState& state) {
 
 }  // namespace
 
-ReplyWatch::Pending ReplyWatch::Note(InodeId inode, pid_t thread) {
+ReplyWatch::Pending ReplyWatch::Note(InodeId inode, pid_t thread, Pending pending) {
   if (thread <= 0) return nullptr;
-  Pending pending = std::make_shared<char>();
+  if (!pending) pending = std::make_shared<char>();
   auto call = std::make_shared<Call>();
   call->inode = inode;
   call->thread = thread;

@@ -30,8 +30,8 @@ class ReplyWatch {
   // Keep it until the reply is sent. Before that, a sleeping thread has not passed.
   using Pending = std::shared_ptr<const void>;
 
-  // Replaces the thread's previous call.
-  Pending Note(InodeId inode, pid_t thread);
+  // Replaces the thread's previous call. `pending` is what another watch returned for the same reply, if any.
+  Pending Note(InodeId inode, pid_t thread, Pending pending = nullptr);
   void Remove(pid_t thread);
   // Waits for the calls noted so far, except that of `asking`.
   void Await(InodeId inode, pid_t asking);
