@@ -71,6 +71,12 @@ class KernelSizes::Pass {
   std::shared_ptr<Announced> announced_;
 };
 
+void KernelSizes::Fills::Add(uint64_t from, uint64_t to, pid_t by) {
+  thread = end == 0 || thread == by ? by : 0;
+  begin = std::min(begin, from);
+  end = std::max(end, to);
+}
+
 void KernelSizes::File::MayRiseTo(uint64_t size) {
   high = std::max(high, size);
   if (!open) return;
@@ -144,7 +150,10 @@ void KernelSizes::MarkCurrent(File& file, const client::Entry& entry, uint64_t m
 ReplyWatch::Pending KernelSizes::LetThrough(const Call& call, File& file, uint64_t size) {
   file.MayFallTo(size);
   file.MayRiseTo(size);
-  if (file.open && !file.Is(size) && size != PageStartOf(size)) file.open->padded.Add(size, size + 1);
+  if (file.open && !file.Is(size) && size != PageStartOf(size)) {
+    file.open->padded.Add(size, size + 1);
+    file.open->fills.Add(size, PageStartOf(size) + static_cast<uint64_t>(getpagesize()), call.thread);
+  }
   return resizers_.Note(call.inode, call.thread);
 }
 
@@ -309,21 +318,35 @@ void KernelSizes::Raise(const Pass& pass, uint64_t size) {
   });
 }
 
+// A thread that was blocked on the dropped page goes on to zero its replacement. It may also be blocked on
+// the caller, in a later call.
+void KernelSizes::DropAfterResizers(const Call& call, const std::function<void()>& drop) {
+  constexpr int kMostDrops = 3;
+  for (int drops = 1;; ++drops) {
+    const bool passed = resizers_.Await(call.inode, call.thread);
+    drop();
+    if (passed || drops == kMostDrops) return;
+  }
+}
+
 // A reader takes its page first and the size second (filemap_read), so dropping the page is not enough.
 void KernelSizes::RetirePadding(const Call& call, OpenState& open, uint64_t size) {
   std::optional<PaddedPages::Range> range;
   {
     const MutexLock lock(mu_);
     range = open.padded.Below(size);
+    if (!range && open.padding_is_known) return;
     if (range && open.tail_was_read) open.followed_until_ns = clock_->NowNanos() + kFollowedNanos;
   }
   if (range) {
-    resizers_.Await(call.inode, call.thread);
-    RunBounded(
-        [this, inode = call.inode, pages = *range] { cache_.DropPages(inode, pages.begin, pages.end); });
+    const auto drop = [this, inode = call.inode, pages = *range] {
+      cache_.DropPages(inode, pages.begin, pages.end);
+    };
+    DropAfterResizers(call, [&] { RunBounded(drop); });
   }
   open.readers.Await(call.inode, call.thread);
   const MutexLock lock(mu_);
+  open.padding_is_known = true;
   if (range) open.padded.Dropped(*range, size);
 }
 
@@ -358,9 +381,7 @@ ReplyWatch::Pending KernelSizes::BeginFill(const Call& call, uint64_t begin, uin
   const MutexLock lock(mu_);
   File* file = FindOpen(call.inode);
   if (file == nullptr) return nullptr;
-  Fills& fills = file->open->fills;
-  const bool one_thread = fills.end == 0 || fills.thread == call.thread;
-  fills = {std::min(fills.begin, begin), std::max(fills.end, end), one_thread ? call.thread : 0};
+  file->open->fills.Add(begin, end, call.thread);
   return IsShared(call.inode, *file->open) ? file->open->fillers.Note(call.inode, call.thread) : nullptr;
 }
 
@@ -465,9 +486,11 @@ void KernelSizes::RepairWrittenPages(const Call& call, OpenState& open, const Ex
     open.fillers.Await(call.inode, call.thread);
     const InodeId inode = call.inode;
     const uint64_t last = PageStartOf(write.end - 1);
-    if (begin < last) RunBounded([this, inode, begin, last] { cache_.DropPages(inode, begin, last); });
-    // The write keeps its last page locked if that is incomplete. Nobody can read it then.
-    RunBounded([this, inode, last] { cache_.DropPages(inode, last, last + 1); }, Until::kDoneOrBlocked);
+    DropAfterResizers(call, [&] {
+      if (begin < last) RunBounded([this, inode, begin, last] { cache_.DropPages(inode, begin, last); });
+      // The write keeps its last page locked if that is incomplete. Nobody can read it then.
+      RunBounded([this, inode, last] { cache_.DropPages(inode, last, last + 1); }, Until::kDoneOrBlocked);
+    });
   }
   if (passes_padding) open.readers.Await(call.inode, call.thread);
 }

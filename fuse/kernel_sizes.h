@@ -106,17 +106,20 @@ class KernelSizes {
     uint64_t lowest = UINT64_MAX;
     uint64_t highest = 0;
   };
-  // The reads into pages since the last write through them.
+  // Where pages were filled or zeroed since the last write through them.
   struct Fills {
     uint64_t begin = UINT64_MAX;
     uint64_t end = 0;
     pid_t thread = 0;  // 0: several
+
+    void Add(uint64_t from, uint64_t to, pid_t by);
   };
   // Guarded by mu_, except for the watches.
   struct OpenState {
     size_t users = 0;  // handles and passes
     std::vector<std::shared_ptr<Announced>> passes;
     PaddedPages padded;
+    bool padding_is_known = false;  // at first, pages may be left from an earlier open
     bool tail_was_read = false;
     bool shared = false;  // its pages may be dropped at any time
     Fills fills;
@@ -125,11 +128,11 @@ class KernelSizes {
     uint64_t current_moment = 0;
     int64_t current_until_ns = 0;
     int64_t followed_until_ns =
-        0;               // attributes stay uncached, so that readers of the end announce themselves
-    ReplyWatch readers;  // may hold a padded page
-    ReplyWatch fillers;  // may hold a page locked
-    ReplyWatch writers;  // may be about to raise the size
-    ReplyWatch raisers;  // helper threads in RaiseSize
+        0;  // attributes stay uncached, so that readers of the end announce themselves
+    ReplyWatch readers{ReplyWatch::Passes::kRepeatedly};  // may hold a padded page
+    ReplyWatch fillers;                                   // may hold a page locked
+    ReplyWatch writers;                                   // may be about to raise the size
+    ReplyWatch raisers;                                   // helper threads in RaiseSize
   };
   struct File {
     uint64_t low = UINT64_MAX;  // low > high: the kernel was never told
@@ -156,6 +159,7 @@ class KernelSizes {
   void Raise(const Pass& pass, uint64_t size);
   // kWouldBlock: the kernel discarded the reply. Other errors are those of SizeProbe::Lower.
   Status Shrink(const Call& call, uint64_t size);
+  void DropAfterResizers(const Call& call, const std::function<void()>& drop);
   void RetirePadding(const Call& call, OpenState& open, uint64_t size);
   void RepairWrittenPages(const Call& call, OpenState& open, const Extension& write, uint64_t old_size);
   enum class Until : uint8_t { kDone, kDoneOrBlocked };

@@ -47,21 +47,23 @@ void ReplyWatch::Remove(pid_t thread) {
 
 void ReplyWatch::RemoveExpired() {
   const auto now = std::chrono::steady_clock::now();
-  std::erase_if(calls_, [now](const auto& item) { return item.second->expiry <= now; });
+  std::erase_if(calls_, [now](const auto& item) { return item.second->over || item.second->expiry <= now; });
   sweep_at_ = 2 * calls_.size();
 }
 
-bool ReplyWatch::HasPassed(Call& call) {
-  if (std::chrono::steady_clock::now() >= call.expiry) return true;
-  if (!call.pending.expired()) return false;
+ReplyWatch::Progress ReplyWatch::ProgressOf(Call& call) {
+  if (std::chrono::steady_clock::now() >= call.expiry) return Progress::kPassed;
+  if (!call.pending.expired()) return Progress::kUnderWay;
   const ThreadState state = InspectThread(call.thread);
-  if (state.kind != ThreadState::Kind::kRunnable) return true;
+  if (state.kind == ThreadState::Kind::kIdle) return Progress::kPassed;
+  if (state.kind == ThreadState::Kind::kUnknown) return Progress::kBlocked;
   const int64_t cpu_ns = CpuNanosOf(call.thread, state);
   int64_t first_ns = -1;
-  return !call.first_cpu_ns.compare_exchange_strong(first_ns, cpu_ns) && cpu_ns - first_ns >= kCpuToPassNanos;
+  if (call.first_cpu_ns.compare_exchange_strong(first_ns, cpu_ns)) return Progress::kUnderWay;
+  return cpu_ns - first_ns >= kCpuToPassNanos ? Progress::kPassed : Progress::kUnderWay;
 }
 
-void ReplyWatch::Await(InodeId inode, pid_t asking) {
+bool ReplyWatch::Await(InodeId inode, pid_t asking) {
   std::vector<std::shared_ptr<Call>> awaited;
   {
     const MutexLock lock(mu_);
@@ -70,10 +72,16 @@ void ReplyWatch::Await(InodeId inode, pid_t asking) {
       if (call->inode == inode && thread != asking) awaited.push_back(call);
     }
   }
+  bool all_passed = true;
   using std::chrono::microseconds;
   for (microseconds pause(20);; pause = std::min(2 * pause, microseconds(1000))) {
-    std::erase_if(awaited, [](const auto& call) { return HasPassed(*call); });
-    if (awaited.empty()) return;
+    std::erase_if(awaited, [&](const std::shared_ptr<Call>& call) {
+      const Progress progress = ProgressOf(*call);
+      all_passed &= progress != Progress::kBlocked;
+      if (progress == Progress::kPassed && passes_ == Passes::kOnce) call->over = true;
+      return progress != Progress::kUnderWay;
+    });
+    if (awaited.empty()) return all_passed;
     client::AboutToWait();
     std::this_thread::sleep_for(pause);
   }

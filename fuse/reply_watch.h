@@ -6,7 +6,7 @@
 //   { const ReplyWatch::Pending pending = watch.Note(inode, thread); fuse_reply_...(); }
 //   watch.Await(inode, other_thread);
 //
-// Threads hidden from /proc count as passed, and so does every thread after kLongestStall.
+// Threads hidden from /proc count as blocked. Every thread counts as passed after kLongestStall.
 //
 // Thread-safety: any thread.
 #pragma once
@@ -30,11 +30,18 @@ class ReplyWatch {
   // Keep it until the reply is sent. Before that, a sleeping thread has not passed.
   using Pending = std::shared_ptr<const void>;
 
+  // kRepeatedly: a thread may enter the code again without another request.
+  enum class Passes : uint8_t { kOnce, kRepeatedly };
+
+  ReplyWatch() = default;
+  explicit ReplyWatch(Passes passes) : passes_(passes) {}
+
   // Replaces the thread's previous call. `pending` is what another watch returned for the same reply, if any.
   Pending Note(InodeId inode, pid_t thread, Pending pending = nullptr);
   void Remove(pid_t thread);
-  // Waits for the calls noted so far, except that of `asking`.
-  void Await(InodeId inode, pid_t asking);
+  // Waits for the calls noted so far, except that of `asking`. False: one is blocked in the kernel, perhaps
+  // on a page, and may go on later.
+  bool Await(InodeId inode, pid_t asking);
 
  private:
   struct Call {
@@ -42,11 +49,14 @@ class ReplyWatch {
     pid_t thread = 0;
     std::chrono::steady_clock::time_point expiry;
     std::weak_ptr<const void> pending;
+    std::atomic<bool> over{false};
     std::atomic<int64_t> first_cpu_ns{-1};  // when it was first seen runnable
   };
-  static bool HasPassed(Call& call);
+  enum class Progress : uint8_t { kUnderWay, kBlocked, kPassed };
+  static Progress ProgressOf(Call& call);
   void RemoveExpired() CAIRN_REQUIRES(mu_);
 
+  const Passes passes_ = Passes::kOnce;
   Mutex mu_;
   std::unordered_map<pid_t, std::shared_ptr<Call>> calls_ CAIRN_GUARDED_BY(mu_);
   size_t sweep_at_ CAIRN_GUARDED_BY(mu_) = 0;

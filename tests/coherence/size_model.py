@@ -118,7 +118,8 @@ def follower(path, strict):
         data = os.pread(fd, 65536, offset)
         if strict and 0 in data:
             raise AssertionError(f"{data.count(0)} zeros at {offset + data.index(0)} in a read of "
-                                 f"{len(data)} bytes at {offset} of {path}")
+                                 f"{len(data)} bytes at {offset} of {path}; a second read gives "
+                                 f"{calls.describe(os.pread(fd, 65536, offset))}")
         offset = offset + len(data) - 1 if data else offset // 2
         yield "concurrent read"
         time.sleep(0.0003)
