@@ -97,6 +97,7 @@ void Mknod(fuse_req_t req, fuse_ino_t parent, const char* name, mode_t mode, dev
   const auto entry =
       CheckedClient(fs).Mknod(*caller, directory, name, TypeOfMode(mode), mode & 07777, device);
   if (!entry.ok()) return fs.ReplyNameError(req, "mknod", directory, entry.status());
+  fs.copy_ups().NoteCreated(directory, name, entry->attr);
   fs.ReplyEntry(req, *entry, moment);
 }
 
