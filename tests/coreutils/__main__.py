@@ -71,10 +71,10 @@ class Trial:
             self.before = self.snapshot("")
         arguments = [self.argument(a, "cairn:" if mountpoint else "") for a in self.case.arguments]
         uid, gid, groups = self.user
-        result = subprocess.run([*program, *arguments], input=self.case.stdin, capture_output=True, cwd="/",
+        result = subprocess.run([*program, *arguments], input=self.case.stdin, capture_output=True,
+                                cwd=os.path.dirname(self.root),
                                 user=uid, group=gid, extra_groups=groups, umask=self.umask, timeout=120,
-                                env={**os.environ, "PATH": "/usr/bin:/bin", "LC_ALL": "C",
-                                     "VERSION_CONTROL": "simple"})
+                                env={**os.environ, "PATH": "/usr/bin:/bin", "LC_ALL": "C"})
         self.transcript.append(f"{arguments!a}: exit code {result.returncode}, {result.stderr!a}")
         verdict = {0: "succeeded", 1: "failed", 2: "failed"}.get(result.returncode, "ended abnormally")
         output = self.case.output(result.stdout) if self.case.output else []

@@ -50,4 +50,7 @@ def mv(rng: random.Random, tree: list[Node]) -> Case:
     if len(leaves) > 1 and rng.random() < 0.35:  # replacements are too rare otherwise
         *sources, destination = map(Operand, rng.sample(leaves, 2))
     operands = ["-t", destination, *sources] if rng.random() < 0.1 else [*sources, destination]
-    return Case(["mv", *options, *operands], stdin=rng.choice([b"y\n", b"n\n"]) * 9)
+    # GNU's -b fails where it cannot list the directory in search of numbered backups. Its --backup=simple is
+    # no reference either: 9.1 moves the backup into the working directory.
+    return Case(["mv", *options, *operands], stdin=rng.choice([b"y\n", b"n\n"]) * 9,
+                needs_root="-b" in options)
