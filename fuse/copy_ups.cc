@@ -24,7 +24,9 @@ bool CopyUps::Take(const client::Caller& caller, InodeId inode) {
   const auto directory = fs_.client().GetAttr(caller, place.directory);
   if (!directory.ok() || (directory->attr.mode & 0777) != 0) return false;
   const auto entry = CheckedClient(fs_).Lookup(caller, place.directory, place.name.c_str());
-  return entry.ok() && entry->attr.inode == inode && entry->attr.nlink == 1;
+  // Otherwise root's `chown -R` would turn a user's look-alike into a set-user-id program of the new owner.
+  const bool callers_own = entry.ok() && entry->attr.uid == caller.uid;
+  return callers_own && entry->attr.inode == inode && entry->attr.nlink == 1;
 }
 
 Result<client::Entry> CopyUps::SetAttr(const client::Caller& caller, InodeId inode,

@@ -2,8 +2,8 @@
 //
 // Overlayfs sets a copy's owner last (ovl_set_attr), which clears nothing on a local file system. FUSE sends
 // the same request as for chown(2), which must clear them (fuse_do_setattr). So a copy is recognized by its
-// place: it was made with mode 0 as "#HEX" in a directory of mode 0, and is still there. Only a caller that
-// overrides permissions can make or see such a file.
+// place: it was made with mode 0 as "#HEX" in a directory of mode 0, and is still there. Anybody can arrange
+// that, so the file must also belong to the caller who gives it away.
 //
 // Thread-safety: any thread.
 #pragma once

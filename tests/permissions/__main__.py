@@ -127,6 +127,7 @@ def check_guards(cluster: Cluster, here: Path, there: Path) -> None:
     guards.execute_only_programs_stay_unreadable(here)
     guards.every_chown_clears_privileges(here / "chown")
     guards.hidden_callers_get_the_safe_result(here, cluster.directory / "hidden")
+    guards.another_users_file_is_no_copy_up(here / "look-alike")
     guards.former_owner_has_no_rights(here, there)
     guards.displayed_owner_has_no_rights(here, add_mount(cluster, "shown", f"uid={ALICE}"))
     maps = [f"uidmap={ALICE}:5000:2", f"gidmap={ALICE}:5000:2"]
@@ -153,7 +154,7 @@ def main() -> int:
         print("skipped: this needs user namespaces")
         return SKIPPED
     os.umask(0o022)
-    with tempfile.TemporaryDirectory(prefix="cairn-permissions-", dir="/var/tmp") as directory:
+    with tempfile.TemporaryDirectory(prefix="cairn-permissions-") as directory:
         binaries = Path(os.environ.get("CAIRN_BIN_DIR", arguments.cairn.parent)).resolve()
         cluster = Cluster(Path(directory), binaries)
         try:

@@ -43,6 +43,13 @@ def every_chown_clears_privileges(root: Path) -> None:
         require(got == wanted, f"{name} has mode and capability {got}, not {wanted}")
 
 
+def another_users_file_is_no_copy_up(directory: Path) -> None:
+    path = directory / "#1"
+    Identity(BOB).run(lambda: (directory.mkdir(), os.mknod(path, 0), path.chmod(0o4755), directory.chmod(0)))
+    os.chown(path, CAROL, CAROL)
+    require(path.stat().st_mode == 0o100755, "root's chown kept a user's set-user-id bit")
+
+
 def former_owner_has_no_rights(here: Path, there: Path) -> None:
     """The kernel checks fchmod against the owner that it has cached."""
     for who in (Identity(ALICE), Identity(0, ALL, container=True)):
