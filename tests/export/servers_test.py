@@ -122,6 +122,9 @@ class Nfs(ServerTest):
         self.assertEqual(self.listing(version), ["doomed", "f"])
 
         kept, doomed = nfs.open(f"{folder}/f", os.O_RDWR), nfs.open(f"{folder}/doomed")
+        for size in (1, 2):
+            os.truncate(remote / "doomed", size)
+            self.assertEqual(nfs.inode_and_size(doomed)[1], size)
         self.crash(self.server)
         shell("rm doomed; mv f ../moved; touch later", remote)
         self.remount()
