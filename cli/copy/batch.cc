@@ -79,6 +79,7 @@ Status CopyBatch::CopySource(const CopyOperand& from, bool several) {
   const bool is_directory = info.attr.type == client::FileType::kDirectory;
   std::string target = to_.location.path;
   if (into_directory_) {
+    CAIRN_RETURN_IF_ERROR(to_.tree->Stat(JoinPath(target, "."), true).status());  // it must be searchable
     // With a final slash, a symbolic link to the directory is followed.
     target = JoinPath(target, NamesItsCopy(source) ? BaseName(source) : "");
   } else if (!is_directory && target.ends_with('/')) {

@@ -17,7 +17,13 @@ struct Arguments {
   CopyOptions options;
   bool archive = false, preserve = false, verify = false, quiet = false;
   std::string rate = "0";
+  Globs globs = Globs::kExpand;
 };
+
+void AddNoGlobFlag(CLI::App& command, Globs* globs) {
+  command.add_flag_callback(
+      "--no-glob", [globs] { *globs = Globs::kLiteral; }, "Treat *, ? and [ in paths as ordinary characters");
+}
 
 Status WriteStandardOutput(const CopyOperand& from) {
   CAIRN_ASSIGN_OR_RETURN(const Info info, from.tree->Stat(from.location.path, true));
@@ -28,10 +34,10 @@ Status WriteStandardOutput(const CopyOperand& from) {
   return CopyDense(*reader, output, {});
 }
 
-void RunCat(Context& context, const std::vector<std::string>& paths) {
+void RunCat(Context& context, const Arguments& arguments) {
   CopyOperands operands(context, true);
   const client::InterruptScope scope(CopyInterrupted);
-  for (const CopyOperand& from : operands.OpenSources(paths, "cat")) {
+  for (const CopyOperand& from : operands.OpenSources(arguments.paths, arguments.globs, "cat")) {
     const Status status = WriteStandardOutput(from);
     if (!status.ok()) context.Fail(status.WithContext("cat"));
     if (status.code() == StatusCode::kInterrupted) return;
@@ -64,7 +70,7 @@ void RunCopy(Context& context, const Arguments& arguments) {
   const auto to = operands.Open(arguments.paths.back());
   if (!to.ok()) return context.Fail(to.status().WithContext("cp"));
   const auto named = std::span(arguments.paths).first(arguments.paths.size() - 1);
-  const std::vector<CopyOperand> sources = operands.OpenSources(named, "cp");
+  const std::vector<CopyOperand> sources = operands.OpenSources(named, arguments.globs, "cp");
   CopyBatch batch(context, *options, *to, arguments.quiet);
   if (to->is_stream()) {
     batch.RunToStandardOutput(sources);
@@ -111,12 +117,14 @@ void RegisterCopyCommands(CLI::App& app, Context& context) {
   cp->add_flag("-q,--quiet", arguments->quiet, "No progress");
   cp->add_option("-j,--jobs", arguments->options.jobs, "Files copied at once (default 4)")
       ->check(CLI::Range(1, 64));
+  AddNoGlobFlag(*cp, &arguments->globs);
   cp->callback([&context, arguments] { RunCopy(context, *arguments); });
 
-  auto cat_paths = std::make_shared<std::vector<std::string>>();
+  auto cat_arguments = std::make_shared<Arguments>();
   CLI::App* cat = app.add_subcommand("cat", "Write files to standard output");
-  cat->add_option("paths", *cat_paths, "Paths of the cluster")->required();
-  cat->callback([&context, cat_paths] { RunCat(context, *cat_paths); });
+  cat->add_option("paths", cat_arguments->paths, "Paths of the cluster")->required();
+  AddNoGlobFlag(*cat, &cat_arguments->globs);
+  cat->callback([&context, cat_arguments] { RunCat(context, *cat_arguments); });
 }
 
 void RegisterFileCommands(CLI::App& app, Context& context) {

@@ -158,7 +158,7 @@ Status Copier::MakeDirectory(const CopyTask& task, Level* level) {
   const bool preserve = options_.preserve != Preserve::kNothing;
   const uint32_t wanted = task.info.attr.mode & 01777;
   // cp(1) grants write access to group and others by the umask, even under a default ACL.
-  CAIRN_RETURN_IF_ERROR(to_.MakeDirectory(task.destination, preserve ? 0700 : wanted & ~0022U));
+  CAIRN_RETURN_IF_ERROR(to_.MakeDirectory(task.destination, wanted & (preserve ? ~0077U : ~0022U)));
   CAIRN_ASSIGN_OR_RETURN(const Info made, to_.Stat(task.destination, false));
   const uint32_t mode = made.attr.mode | (preserve ? 0 : wanted & 0022 & ~umask_);
   if (!preserve && (mode & 0700) != 0700) level->final_mode = mode;
@@ -204,17 +204,17 @@ Result<CopyOutcome> Copier::CopySpecial(const CopyTask& task) {
   CAIRN_ASSIGN_OR_RETURN(const Destination destination, ExamineDestination(options_, from_, to_, task));
   if (destination.action == Destination::kSkip) return CopyOutcome::kSkipped;
   const client::Attributes& attr = task.info.attr;
-  CAIRN_RETURN_IF_ERROR(
-      MakeName(task.destination, destination.action, [&](const std::string& path) -> Status {
-        if (attr.type == FileType::kSymlink) {
-          CAIRN_ASSIGN_OR_RETURN(const std::string target, from_.ReadLink(task.source));
-          CAIRN_RETURN_IF_ERROR(to_.MakeSymlink(path, target));
-        } else {
-          const uint32_t mode = options_.preserve == Preserve::kNothing ? attr.mode : 0600;
-          CAIRN_RETURN_IF_ERROR(to_.MakeNode(path, attr.type, mode, attr.rdev));
-        }
-        return PreserveMetadata(from_, task.source, attr, to_, path, options_.preserve);
-      }));
+  const auto make = [&](const std::string& path) -> Status {
+    if (attr.type == FileType::kSymlink) {
+      CAIRN_ASSIGN_OR_RETURN(const std::string target, from_.ReadLink(task.source));
+      CAIRN_RETURN_IF_ERROR(to_.MakeSymlink(path, target));
+    } else {
+      const uint32_t mode = options_.preserve == Preserve::kNothing ? attr.mode : 0600;
+      CAIRN_RETURN_IF_ERROR(to_.MakeNode(path, attr.type, mode, attr.rdev));
+    }
+    return PreserveMetadata(from_, task.source, attr, to_, path, options_.preserve);
+  };
+  CAIRN_RETURN_IF_ERROR(MakeName(task.destination, destination.action, make));
   return CopyOutcome::kUnverifiable;
 }
 
@@ -225,7 +225,10 @@ Result<CopyOutcome> Copier::CopyHardLink(const CopyTask& task) {
     const auto found = link_targets_.find({task.info.device, task.info.attr.inode});
     if (found != link_targets_.end()) target = found->second;
   }
-  if (target.empty()) return CopyLeaf(task);  // no earlier name was copied
+  if (target.empty()) return CopyLeaf(task);                      // no earlier name was copied
+  if (CopiesContent(options_, task.info) && !options_.dry_run) {  // it may have been written through a link
+    CAIRN_ASSIGN_OR_RETURN(target, FollowLinks(to_, target));
+  }
   const auto present = to_.Stat(task.destination, false);
   const auto linked = to_.Stat(target, false);
   if (present.ok() && linked.ok() && SameFile(*present, *linked)) return CopyOutcome::kSkipped;

@@ -102,9 +102,10 @@ Result<CopyOutcome> FileCopier::Transfer(const Source& source, const std::string
                                          const Destination& destination) {
   const CopyOutcome copied = IsRegularFile(source.attr) ? CopyOutcome::kCopied : CopyOutcome::kUnverifiable;
   if (destination.action == Destination::kWrite) {
-    const auto writer = to_.OpenForWriting(path);
+    auto writer = to_.OpenForWriting(path);
     if (writer.ok() && IsRegularFile(destination.present.attr)) {
-      CAIRN_RETURN_IF_ERROR(WriteExisting(source, path, destination.present, **writer));
+      writer->reset();  // it was only a test: a file that is open costs more to replace
+      CAIRN_RETURN_IF_ERROR(WriteExisting(source, path, destination.present));
       return copied;
     }
     if (writer.ok()) {
@@ -141,32 +142,42 @@ Status FileCopier::WriteNew(const Source& source, const std::string& path) {
   return staged.Publish(path, options_.no_clobber ? IfExists::kFail : IfExists::kReplace);
 }
 
-Status FileCopier::WriteExisting(const Source& source, const std::string& path, const Info& present,
-                                 Writer& writer) {
-  if (NamesDescriptor(to_.Name(path))) return WriteThroughScratch(source, path, writer);
+Status FileCopier::WriteExisting(const Source& source, const std::string& path, const Info& present) {
+  if (NamesDescriptor(to_.Name(path))) return WriteThroughScratch(source, path);
   CAIRN_ASSIGN_OR_RETURN(const std::string name, FollowLinks(to_, path));
   const uint32_t owner = options_.preserve == Preserve::kNothing ? present.attr.uid : source.attr.uid;
   StagedFile staged(to_, reporter_);
   const Status created = source.resumable ? staged.Resume(name, 0600, owner) : staged.Create(name, 0600);
   const bool foreign_part = source.resumable && created.code() == StatusCode::kNotPermitted;
-  if (IsRefusal(created) && !foreign_part) return WriteThroughScratch(source, name, writer);
+  if (IsRefusal(created) && !foreign_part) return WriteThroughScratch(source, name);
   CAIRN_RETURN_IF_ERROR(created);
   CAIRN_RETURN_IF_ERROR(staged.MakePrivate());
   CAIRN_RETURN_IF_ERROR(FillBeside(source, staged));
-  if (present.attr.nlink <= 1) {
+  const auto now = to_.Stat(name, false);  // the transfer may have taken hours
+  if (now.code() == StatusCode::kNotFound) {
+    // Its group and ACL are gone with it, so only the owner keeps access.
+    CAIRN_RETURN_IF_ERROR(SetMode(to_, staged.path(), present.attr.mode & 0700));
+    CAIRN_RETURN_IF_ERROR(PreserveAt(source, staged.path()));
+    return staged.Publish(name, IfExists::kReplace);
+  }
+  CAIRN_RETURN_IF_ERROR(now.status());
+  if (IsRegularFile(now->attr) && now->attr.nlink <= 1) {
     Status status = ImitateMetadata(to_, name, staged.path());
     if (status.ok()) status = PreserveAt(source, staged.path());
     if (status.ok()) status = staged.Publish(name, IfExists::kReplace);
     if (!IsRefusal(status)) return status;
     CAIRN_RETURN_IF_ERROR(staged.MakePrivate());
   }
-  CAIRN_RETURN_IF_ERROR(OverwriteFrom(staged, name, writer, {}));
+  if (!IsRegularFile(now->attr))
+    return {StatusCode::kFailedPrecondition,
+            to_.Name(name) + ": was replaced during the copy; copy it again"};
+  CAIRN_RETURN_IF_ERROR(OverwriteFrom(staged, name, {}));
   const DeferInterrupt defer(DeferInterrupt::kForOneRequest);
   return PreserveAt(source, name);
 }
 
 // Stages on this machine, since nothing can be created beside the destination.
-Status FileCopier::WriteThroughScratch(const Source& source, const std::string& path, Writer& writer) {
+Status FileCopier::WriteThroughScratch(const Source& source, const std::string& path) {
   const std::unique_ptr<Tree> local = MakeLocalTree();
   const std::string directory = ScratchDirectory();
   const auto free_bytes = local->FreeBytes(directory);
@@ -176,13 +187,14 @@ Status FileCopier::WriteThroughScratch(const Source& source, const std::string& 
     const bool upload = to_.IsCluster() && !from_.IsCluster();
     CAIRN_RETURN_IF_ERROR(staged.MakePrivate());
     CAIRN_RETURN_IF_ERROR(Fill(source, staged, 0, upload ? Meters{} : meters_));
-    CAIRN_RETURN_IF_ERROR(OverwriteFrom(staged, path, writer,
+    CAIRN_RETURN_IF_ERROR(OverwriteFrom(staged, path,
                                         {.progress = upload ? meters_.progress : nullptr,
                                          .throttle = to_.IsCluster() ? meters_.throttle : nullptr}));
   } else {
     MutexLock lock(overwrite_mu_);
     CAIRN_RETURN_IF_ERROR(CheckInterrupted());
-    Status status = Overwrite(source.reader, writer, meters_);
+    CAIRN_ASSIGN_OR_RETURN(const auto writer, to_.OpenForWriting(path));
+    Status status = Overwrite(source.reader, *writer, meters_);
     if (status.ok()) status = CheckSource(source, nullptr);
     if (!status.ok()) {
       reporter_.Warn(to_.Name(path) + " is damaged: it was written directly, because " + directory +
@@ -194,8 +206,9 @@ Status FileCopier::WriteThroughScratch(const Source& source, const std::string& 
   return PreserveAt(source, path);
 }
 
-Status FileCopier::OverwriteFrom(StagedFile& staged, const std::string& path, Writer& writer, Meters meters) {
+Status FileCopier::OverwriteFrom(StagedFile& staged, const std::string& path, Meters meters) {
   MutexLock lock(overwrite_mu_);
+  CAIRN_ASSIGN_OR_RETURN(const auto writer, to_.OpenForWriting(path));
   CAIRN_ASSIGN_OR_RETURN(auto reader, staged.Read());
   CAIRN_ASSIGN_OR_RETURN(const client::Attributes fresh, reader->Stat());
   CAIRN_ASSIGN_OR_RETURN(const Info old, to_.Stat(path, true));
@@ -204,7 +217,7 @@ Status FileCopier::OverwriteFrom(StagedFile& staged, const std::string& path, Wr
     return {StatusCode::kNoSpace, to_.Name(path) + ": not enough space to overwrite it; it is unchanged"};
   CAIRN_RETURN_IF_ERROR(CheckInterrupted());
   const DeferInterrupt defer(DeferInterrupt::kUntilDone);
-  Status status = Overwrite(*reader, writer, meters);
+  Status status = Overwrite(*reader, *writer, meters);
   reader.reset();
   if (status.ok()) {
     staged.Discard();

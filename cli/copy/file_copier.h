@@ -49,9 +49,9 @@ class FileCopier {
   Result<CopyOutcome> Transfer(const Source& source, const std::string& path, const Destination& destination);
 
   Status WriteNew(const Source& source, const std::string& path);
-  Status WriteExisting(const Source& source, const std::string& path, const Info& present, Writer& writer);
-  Status WriteThroughScratch(const Source& source, const std::string& path, Writer& writer);
-  Status OverwriteFrom(StagedFile& staged, const std::string& path, Writer& writer, Meters meters);
+  Status WriteExisting(const Source& source, const std::string& path, const Info& present);
+  Status WriteThroughScratch(const Source& source, const std::string& path);
+  Status OverwriteFrom(StagedFile& staged, const std::string& path, Meters meters);
   Status Overwrite(Reader& reader, Writer& writer, Meters meters);
 
   Status Fill(const Source& source, StagedFile& staged, uint64_t start, Meters meters);

@@ -38,6 +38,12 @@ Status SetAcls(Tree& tree, const std::string& path, const XattrMap& wanted) {
   return Status::Ok();
 }
 
+// As with cp(1), a directory keeps these unless its source brings its own: a copy into a set-group-id
+// directory stays shared.
+uint32_t KeptSpecialBits(const client::Attributes& attr) {
+  return attr.type == client::FileType::kDirectory ? attr.mode & 07000 : 0;
+}
+
 // False: not permitted.
 Result<bool> PreserveOwners(Tree& tree, const std::string& path, const client::Attributes& wanted) {
   CAIRN_ASSIGN_OR_RETURN(const Info present, tree.Stat(path, false));
@@ -45,7 +51,7 @@ Result<bool> PreserveOwners(Tree& tree, const std::string& path, const client::A
   const bool is_link = wanted.type == client::FileType::kSymlink;
   // The new group must not have the rights of the old one, even for a moment.
   if (!is_link && (present.attr.mode & 0077) != 0)
-    CAIRN_RETURN_IF_ERROR(SetMode(tree, path, present.attr.mode & 0700));
+    CAIRN_RETURN_IF_ERROR(SetMode(tree, path, (present.attr.mode & 0700) | KeptSpecialBits(present.attr)));
   const Status status = SetOwners(tree, path, wanted.uid, wanted.gid);
   if (status.ok()) return true;
   if (!IsRefusal(status)) return status;
@@ -82,7 +88,9 @@ Status PreserveMetadata(Tree& from, const std::string& source, const client::Att
     if (!status.ok() && !IsRefusal(status) && name.starts_with("user.")) return status;
   }
   if (const Status acls = SetAcls(to, copy, xattrs); !acls.ok() && !IsRefusal(acls)) return acls;
-  return SetMode(to, copy, has_owners ? attr.mode : attr.mode & 0777);
+  if (has_owners && (attr.mode & 07000) != 0) return SetMode(to, copy, attr.mode);
+  CAIRN_ASSIGN_OR_RETURN(const Info present, to.Stat(copy, false));
+  return SetMode(to, copy, (attr.mode & 0777) | KeptSpecialBits(present.attr));
 }
 
 Status ImitateMetadata(Tree& tree, const std::string& original, const std::string& replacement) {

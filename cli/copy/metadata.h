@@ -13,7 +13,7 @@ namespace cairn::cli {
 
 Status SetMode(Tree& tree, const std::string& path, uint32_t mode);
 
-// What -p and -a do. A copy that cannot be given its owner loses the set-id and sticky bits, as with cp(1).
+// What -p and -a do. A copy that cannot be given its owner gets no set-id bits, as with cp(1).
 // `source` may be a symbolic link to what `attr` describes; `copy` is not followed.
 Status PreserveMetadata(Tree& from, const std::string& source, const client::Attributes& attr, Tree& to,
                         const std::string& copy, Preserve what);

@@ -19,11 +19,14 @@ Result<CopyOperand> CopyOperands::Open(const std::string& text) {
   return operand;
 }
 
-std::vector<CopyOperand> CopyOperands::OpenSources(std::span<const std::string> texts,
+std::vector<CopyOperand> CopyOperands::OpenSources(std::span<const std::string> texts, Globs globs,
                                                    const std::string& command) {
   std::vector<CopyOperand> sources;
   const auto add = [&](const std::string& text) -> Status {
-    CAIRN_ASSIGN_OR_RETURN(const auto matches, ExpandGlob(sessions_, text, plain_is_cluster_));
+    std::vector<std::string> matches{text};
+    if (globs == Globs::kExpand) {
+      CAIRN_ASSIGN_OR_RETURN(matches, ExpandGlob(sessions_, text, plain_is_cluster_));
+    }
     for (const std::string& match : matches) {
       CAIRN_ASSIGN_OR_RETURN(CopyOperand source, Open(match));
       sources.push_back(std::move(source));

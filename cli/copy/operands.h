@@ -21,6 +21,8 @@ struct CopyOperand {
   std::string Name() const { return tree->Name(location.path); }
 };
 
+enum class Globs : uint8_t { kExpand, kLiteral };
+
 class CopyOperands {
  public:
   // `plain_is_cluster`: see ParseLocation.
@@ -28,8 +30,9 @@ class CopyOperands {
       : context_(context), plain_is_cluster_(plain_is_cluster), sessions_(context) {}
 
   Result<CopyOperand> Open(const std::string& text);
-  // Expands globs. Reports operands that fail as errors of `command`, and leaves them out.
-  std::vector<CopyOperand> OpenSources(std::span<const std::string> texts, const std::string& command);
+  // Reports operands that fail as errors of `command`, and leaves them out.
+  std::vector<CopyOperand> OpenSources(std::span<const std::string> texts, Globs globs,
+                                       const std::string& command);
 
  private:
   Context& context_;

@@ -73,10 +73,10 @@ Status StagedFile::Publish(const std::string& name, IfExists if_exists) {
   // Ctrl-C also ends the producer of a pipe, which looks like the end of the content.
   CAIRN_RETURN_IF_ERROR(CheckInterrupted());
   const DeferInterrupt defer(DeferInterrupt::kForOneRequest);
-  maybe_published_ = true;
-  CAIRN_RETURN_IF_ERROR(tree_.Rename(path_, name, if_exists));
-  writer_.reset();
-  return Status::Ok();
+  Status status = tree_.Rename(path_, name, if_exists);
+  maybe_published_ = !IsRefusal(status);
+  if (status.ok()) writer_.reset();
+  return status;
 }
 
 void StagedFile::Discard() {

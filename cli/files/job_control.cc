@@ -8,13 +8,14 @@
 #include <csignal>
 #include <map>
 #include <thread>
+#include <utility>
 
 #include "common/mutex.h"
 
 namespace cairn::cli {
 namespace {
 
-// The user gets the terminal back even if the cluster does not answer.
+// After so long without progress, the user gets the terminal back anyway.
 constexpr std::chrono::seconds kSuspendLimit{10};
 
 std::atomic<int> requested_stop{0};  // a signal number; 0: none
@@ -32,6 +33,18 @@ void CatchJobSignal(int number) {
   action.sa_handler = OnJobSignal;
   action.sa_flags = SA_RESTART;
   sigaction(number, &action, nullptr);
+}
+
+void SuspendClient(client::Client& client) {
+  auto advanced = std::chrono::steady_clock::now();
+  uint64_t unsent = 0;
+  const client::InterruptScope scope([&] {
+    const auto now = std::chrono::steady_clock::now();
+    const uint64_t before = std::exchange(unsent, client.Stats().dirty_bytes);
+    if (unsent != before) advanced = now;
+    return requested_stop == 0 || now - advanced >= kSuspendLimit;
+  });
+  client.Suspend();
 }
 
 class JobControl {
@@ -62,12 +75,7 @@ class JobControl {
  private:
   void StopProcess() {
     MutexLock lock(mu_);
-    {
-      const auto deadline = std::chrono::steady_clock::now() + kSuspendLimit;
-      const client::InterruptScope scope(
-          [&] { return requested_stop == 0 || std::chrono::steady_clock::now() >= deadline; });
-      for (const auto& [key, client] : clients_) client->Suspend();
-    }
+    for (const auto& [key, client] : clients_) SuspendClient(*client);
     if (const int number = requested_stop.exchange(0); number != 0) {
       (void)signal(number, SIG_DFL);
       (void)raise(number);  // returns when the process continues

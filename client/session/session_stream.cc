@@ -220,7 +220,12 @@ Status Session::Handshake(const std::shared_ptr<MasterStream>& stream, const std
   takes_capabilities_.store(Features::SharedWith(reply.features()).Has(Feature::kCapabilities), std::memory_order_relaxed);
   takes_modes_.store(reply.takes_modes(), std::memory_order_relaxed);
   if (resuming) observer_->OnResumed(reply, restarted, lost_tail);
-  if (reply.lapse() != 0 && reply.lapse() != lapse_) {
+  bool lapse_expected = false;  // after Client::Suspend
+  {
+    std::lock_guard lock(mu_);
+    lapse_expected = paused_ && reply.rejected_claims().empty() && reply.lost_locks().empty();
+  }
+  if (reply.lapse() != 0 && reply.lapse() != lapse_ && !lapse_expected) {
     CAIRN_LOG(Warning, "the session had lapsed and goes on; {} of {} leases and {} of {} locks were lost", reply.rejected_claims_size(),
               hello->claims_size(), reply.lost_locks_size(), hello->locks_size());
   }

@@ -116,6 +116,25 @@ class CpTest(unittest.TestCase):
                     self.assertTrue((directory / "g").read_bytes() == (b"old" if interrupt else CONTENT))
                     self.assertEqual(self.names(directory) + self.names(scratch), ["f", "g"])
 
+    def test_the_destination_may_be_linked_or_removed_meanwhile(self) -> None:
+        for change, names in ((os.link, ["f", "g"]), (os.rename, ["f"])):
+            (self.remote / "f").write_text("old")
+            process = self.start("cp", "-", self.remote / "f")
+            self.feed(process)
+            change(self.remote / "f", self.remote / "g")
+            self.finish(process)
+            self.assertEqual([n for n in "fg" if (self.remote / n).read_bytes() == CONTENT], names)
+            (self.remote / "g").unlink()
+
+    def test_a_user_archives_read_only_files_with_links_and_attributes(self) -> None:
+        (self.local / "f").touch(0o444)
+        os.setxattr(self.local / "f", "user.note", b"kept")
+        os.link(self.local / "f", self.local / "g")
+        self.remote.chmod(0o777)
+        self.cp("-a", self.local / "f", self.local / "g", self.remote, user=USER, umask=0o277)
+        self.assertTrue((self.remote / "f").samefile(self.remote / "g"))
+        self.assertEqual(os.getxattr(self.remote / "g", "user.note"), b"kept")
+
     def test_an_overwrite_that_would_not_fit_is_not_begun(self) -> None:
         run("mount", "-t", "tmpfs", "-o", "size=4m", "small", self.local)
         self.addCleanup(run, "umount", self.local)
@@ -184,6 +203,7 @@ class CpTest(unittest.TestCase):
             (self.remote / name).write_text(name)
         self.cp("--verify", self.remote / "*.log", self.local, says="verified: 2 files")
         self.assertEqual(self.names(self.local), ["a.log", "b.log"])
+        self.cp("--no-glob", self.remote / "[a].log", self.local, code=1)
         self.cp(self.remote / "*.log", self.local / "one", code=1, says="not a directory")
         self.assertEqual(self.finish(self.start("cat", self.remote / "*.log")), b"a.logb.log")
 

@@ -46,6 +46,32 @@ def without(tree: list[Node], kind: str) -> list[Node]:
     return [dataclasses.replace(n, kind="file") if n.kind == kind else n for n in tree]
 
 
+def avoid_known_differences(options: list[str], as_root: bool, source: list[Node],
+                            destination: list[Node]) -> None:
+    """Where GNU cp loses something that cairn keeps, or depends on which hard link it finds first."""
+    if "-n" in options and "-f" in options:
+        options.remove("-f")  # it replaces a loop of symbolic links despite -n
+    if "-p" in options or "-a" in options:
+        for node in destination + [n for n in source if n.kind == "fifo"]:
+            if node.kind != "directory":
+                node.mode &= 0o777  # it leaves set-id bits that the source does not justify
+    if "-a" not in options:
+        return
+    if as_root:
+        linked = {path for n in source if n.kind == "hardlink" for path in (n.path, n.target)}
+        for node in destination:
+            if node.path in linked and node.kind != "directory":
+                node.kind, node.xattrs = "file", {}
+        return
+    source[:] = without(source, "hardlink")
+    for node in source:
+        node.xattrs.pop("user.note", None)  # it drops them if the copy is not writable
+        if node.kind == "file":  # it removes a destination with hard links before it opens the source
+            node.mode |= 0o444
+            if "system.posix_acl_access" in node.xattrs and any(n.kind == "hardlink" for n in destination):
+                del node.xattrs["system.posix_acl_access"]
+
+
 def cp(rng: random.Random, tree: list[Node], local_source: bool, local_destination: bool) -> Case:
     options = flags(rng, {"-r": 0.3, "-a": 0.3, "-p": 0.25, "-f": 0.3, "-n": 0.1, "-u": 0.15, "-v": 0.1})
     recursive = "-r" in options or "-a" in options
@@ -69,13 +95,15 @@ def cp(rng: random.Random, tree: list[Node], local_source: bool, local_destinati
             node.xattrs.pop("system.posix_acl_access", None)
     for node in source:
         node.mode |= rng.choice([0o444] * 5 + [0])
+    as_root = "-a" in options and rng.random() < 0.3
+    avoid_known_differences(options, as_root, source, destination)
     tree[:] = [Node("", "directory", 0, 0, 0o755, 0)]
     local_tree = list(tree)
     (local_tree if local_source else tree).extend(below("from", source))
     (local_tree if local_destination else tree).extend(below("to", destination))
     sources = [Operand(f"from/{name}", local_source) for name in names]
     return Case(["cp", *options, *sources, Operand(f"to/{target}", local_destination)], local_tree,
-                directory_times="-a" in options and target.startswith("new"))
+                needs_root=as_root, directory_times="-a" in options and target.startswith("new"))
 
 
 def upload(rng: random.Random, tree: list[Node]) -> Case:
