@@ -3,13 +3,11 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <future>
 #include <optional>
 #include <utility>
 
 #include "client/interrupt.h"
 #include "common/log.h"
-#include "fuse/thread_state.h"
 
 namespace cairn::fuse {
 namespace {
@@ -140,7 +138,7 @@ bool KernelSizes::IsCurrent(InodeId inode) {
 }
 
 void KernelSizes::MarkCurrent(File& file, const client::Entry& entry, uint64_t moment) {
-  if (!file.open || entry.valid_ns <= 0) return;
+  if (!file.open || entry.valid_ns <= 0 || file.open->resizes != file.open->resizes_done) return;
   file.open->shared = IsShared(entry.attr.inode, *file.open);
   file.open->current_moment = moment;
   file.open->current_until_ns = clock_->NowNanos() + entry.valid_ns;
@@ -243,7 +241,7 @@ Result<KernelSizes::Answer> KernelSizes::Settle(const Call& call, Purpose purpos
     }
     if (may_probe && attr.size < pass.high_before() && shrink_left_ns > 0) {
       const int64_t began_ns = clock_->NowNanos();
-      const Status shrunk = Shrink(call, attr.size);
+      const Status shrunk = Shrink(call, attr.size, std::chrono::nanoseconds(kShrinkNanos));
       if (shrunk.ok()) RetirePadding(call, *pass.open(), attr.size);
       if (!shrunk.ok() && shrunk.code() != StatusCode::kNotSupported) {
         shrink_left_ns -= clock_->NowNanos() - began_ns;
@@ -253,6 +251,7 @@ Result<KernelSizes::Answer> KernelSizes::Settle(const Call& call, Purpose purpos
       }
     }
     const bool grown = Grow(pass, purpose, attr);
+    if (may_probe) AwaitResizers(pass);
     if (grown && Conclude(pass, purpose, &answer)) return answer;
     if (client::ThreadInterrupted()) return SizeNotSettled(call.inode);
     if ((!grown || purpose == Purpose::kImposed) && passes < kMostSizePasses) continue;
@@ -273,6 +272,7 @@ bool KernelSizes::Conclude(const Pass& pass, Purpose purpose, Answer* answer) {
   const bool outdated =
       pass.announced()->lowest < size || pass.announced()->highest > size || size > file.high;
   if (!harmless && !outdated) answer->pending = LetThrough(call, file, size);
+  if (!outdated && !file.Is(size)) ++file.open->resizes;
   if (purpose == Purpose::kCachedEnd)
     answer->pending = file.open->readers.Note(call.inode, call.thread, answer->pending);
   return harmless || !outdated;
@@ -307,7 +307,7 @@ void KernelSizes::Raise(const Pass& pass, uint64_t size) {
   const InodeId inode = pass.call().inode;
   cache_.DiscardReplies(inode);
   resizers_.Await(inode, pass.call().thread);
-  RunBounded([this, inode, size, open = pass.open(), announced = pass.announced()] {
+  const auto raise_size = [this, inode, size, open = pass.open(), announced = pass.announced()] {
     {
       const MutexLock lock(mu_);
       if (announced->lowest < size) return;
@@ -315,18 +315,22 @@ void KernelSizes::Raise(const Pass& pass, uint64_t size) {
     }
     cache_.RaiseSize(inode, size);
     open->raisers.Remove(gettid());
-  });
+  };
+  dropper_.Run(raise_size, MayBeBlockedOnPage);  // the size is set before the page is locked
 }
 
-// A thread that was blocked on the dropped page goes on to zero its replacement. It may also be blocked on
-// the caller, in a later call.
-void KernelSizes::DropAfterResizers(const Call& call, const std::function<void()>& drop) {
-  constexpr int kMostDrops = 3;
-  for (int drops = 1;; ++drops) {
-    const bool passed = resizers_.Await(call.inode, call.thread);
-    drop();
-    if (passed || drops == kMostDrops) return;
+// Otherwise one could zero what the next owner of a lock writes into the last page.
+void KernelSizes::AwaitResizers(const Pass& pass) {
+  OpenState& open = *pass.open();
+  uint64_t resizes = 0;
+  {
+    const MutexLock lock(mu_);
+    resizes = open.resizes;
+    if (resizes == open.resizes_done) return;
   }
+  resizers_.Await(pass.call().inode, pass.call().thread, ReplyWatch::OnPage::kWait);
+  const MutexLock lock(mu_);
+  open.resizes_done = std::max(open.resizes_done, resizes);
 }
 
 // A reader takes its page first and the size second (filemap_read), so dropping the page is not enough.
@@ -339,10 +343,8 @@ void KernelSizes::RetirePadding(const Call& call, OpenState& open, uint64_t size
     if (range && open.tail_was_read) open.followed_until_ns = clock_->NowNanos() + kFollowedNanos;
   }
   if (range) {
-    const auto drop = [this, inode = call.inode, pages = *range] {
-      cache_.DropPages(inode, pages.begin, pages.end);
-    };
-    DropAfterResizers(call, [&] { RunBounded(drop); });
+    resizers_.Await(call.inode, call.thread, ReplyWatch::OnPage::kWait);
+    dropper_.Drop(call.inode, range->begin, range->end, {});
   }
   open.readers.Await(call.inode, call.thread);
   const MutexLock lock(mu_);
@@ -350,7 +352,7 @@ void KernelSizes::RetirePadding(const Call& call, OpenState& open, uint64_t size
   if (range) open.padded.Dropped(*range, size);
 }
 
-Status KernelSizes::Shrink(const Call& call, uint64_t size) {
+Status KernelSizes::Shrink(const Call& call, uint64_t size, std::chrono::nanoseconds timeout) {
   const Pass pass(*this, call);
   if (!pass.open()) return Status::Ok();
   {
@@ -363,7 +365,7 @@ Status KernelSizes::Shrink(const Call& call, uint64_t size) {
   // without a probe.
   for (ReplyWatch* watch : {&pass.open()->raisers, &pass.open()->writers, &resizers_})
     watch->Await(call.inode, call.thread);
-  const Result<uint64_t> seen = probe_.Lower(call.inode, size);
+  const Result<uint64_t> seen = probe_.Lower(call.inode, size, timeout);
   if (seen.code() == StatusCode::kNotSupported && !warned_.exchange(true))
     CAIRN_LOG(Warning,
               "open files that another mount truncates may keep their old size until the next stat: {}",
@@ -377,52 +379,58 @@ Status KernelSizes::Shrink(const Call& call, uint64_t size) {
   return *seen <= size ? Status::Ok() : Status(StatusCode::kWouldBlock, "the kernel discarded the size");
 }
 
-ReplyWatch::Pending KernelSizes::BeginFill(const Call& call, uint64_t begin, uint64_t end) {
-  const MutexLock lock(mu_);
-  File* file = FindOpen(call.inode);
-  if (file == nullptr) return nullptr;
-  file->open->fills.Add(begin, end, call.thread);
-  return IsShared(call.inode, *file->open) ? file->open->fillers.Note(call.inode, call.thread) : nullptr;
-}
-
 Result<size_t> KernelSizes::Fill(const Call& call, uint64_t offset, size_t length,
                                  const std::function<Result<size_t>()>& read, ReplyWatch::Pending* pending) {
-  *pending = BeginFill(call, offset, offset + length);
+  PageDropper::Fill fill(dropper_, call.inode, offset, offset + length);
+  {
+    const MutexLock lock(mu_);
+    if (File* file = FindOpen(call.inode)) file->open->fills.Add(offset, offset + length, call.thread);
+  }
   uint64_t high_before = 0;
-  int64_t shrink_left_ns = 2 * kShrinkNanos;
+  int64_t shrinking_ns = 0;
   // Without a probe only the short read itself can lower the size.
   for (bool can_probe = true;;) {
     CAIRN_ASSIGN_OR_RETURN(const size_t got, read());
-    if (got == length) return got;
     const uint64_t end = offset + got;
     const bool truncated = end < high_before;  // otherwise the file may have grown since the read
     {
       const MutexLock lock(mu_);
       File* file = FindOpen(call.inode);
       if (file == nullptr) return got;
-      if (end >= file->high || (truncated && !can_probe)) {
+      if (got == length || end >= file->high || (truncated && !can_probe)) {
+        OpenState& open = *file->open;
+        ReplyWatch::Pending filling =
+            IsShared(call.inode, open) ? open.fillers.Note(call.inode, call.thread) : nullptr;
+        if (!fill.Commit()) continue;
+        if (open.locked_page >= offset && open.locked_page < offset + length) open.locked_page.reset();
+        *pending = std::move(filling);
+        if (got == length) return got;
         file->MayFallTo(end);
-        file->open->padded.Add(end, offset + length);
-        file->open->tail_was_read = true;
-        *pending = file->open->readers.Note(call.inode, call.thread, *pending);
+        open.padded.Add(end, offset + length);
+        open.tail_was_read = true;
+        *pending = open.readers.Note(call.inode, call.thread, *pending);
         return got;
       }
       high_before = file->high;
     }
     if (!truncated) continue;
-    if (shrink_left_ns <= 0 || client::ThreadInterrupted()) return SizeNotSettled(call.inode);
+    if (shrinking_ns >= 2 * kShrinkNanos || client::ThreadInterrupted()) return SizeNotSettled(call.inode);
+    // The probe may be queued behind a recall that waits for this page. Reading again lets that recall go on.
     const int64_t began_ns = clock_->NowNanos();
-    const Status shrunk = Shrink(call, end);
-    shrink_left_ns -= clock_->NowNanos() - began_ns;
-    can_probe = shrunk.ok() || shrunk.code() == StatusCode::kWouldBlock;
+    const Status shrunk =
+        Shrink(call, end, std::chrono::nanoseconds(shrinking_ns) + std::chrono::milliseconds(20));
+    shrinking_ns += clock_->NowNanos() - began_ns;
+    can_probe = shrunk.code() != StatusCode::kNotSupported &&
+                (shrunk.code() != StatusCode::kTimeout || shrinking_ns < kShrinkNanos);
   }
 }
 
 void KernelSizes::BeginExtension(InodeId inode, const Extension& extension) {
   const MutexLock lock(mu_);
   File* file = FindOpen(inode);
-  if (file != nullptr && extension.end > file->high && extension.offset <= file->low)
-    file->open->writing_to = extension.end;
+  if (file == nullptr || extension.end == 0) return;
+  if (extension.through_pages) file->open->locked_page = PageStartOf(extension.end - 1);
+  if (extension.end > file->high && extension.offset <= file->low) file->open->writing_to = extension.end;
 }
 
 bool KernelSizes::EndMayWait(InodeId inode, const Extension& extension) {
@@ -473,9 +481,11 @@ ReplyWatch::Pending KernelSizes::EndExtension(const Call& call, const Extension&
 void KernelSizes::RepairWrittenPages(const Call& call, OpenState& open, const Extension& write,
                                      uint64_t old_size) {
   uint64_t begin = write.end;
+  bool may_hold_last_page = false;
   bool passes_padding = false;
   {
     const MutexLock lock(mu_);
+    may_hold_last_page = open.locked_page.has_value();
     const Fills fills = std::exchange(open.fills, {});
     const bool by_others = fills.thread == 0 || fills.thread != call.thread;
     if (by_others && fills.begin < write.end && fills.end > write.offset) begin = write.offset;
@@ -483,14 +493,14 @@ void KernelSizes::RepairWrittenPages(const Call& call, OpenState& open, const Ex
     if (passes_padding && write.offset > old_size) begin = old_size;
   }
   if (begin < write.end) {
-    open.fillers.Await(call.inode, call.thread);
-    const InodeId inode = call.inode;
     const uint64_t last = PageStartOf(write.end - 1);
-    DropAfterResizers(call, [&] {
-      if (begin < last) RunBounded([this, inode, begin, last] { cache_.DropPages(inode, begin, last); });
-      // The write keeps its last page locked if that is incomplete. Nobody can read it then.
-      RunBounded([this, inode, last] { cache_.DropPages(inode, last, last + 1); }, Until::kDoneOrBlocked);
-    });
+    resizers_.Await(call.inode, call.thread);
+    dropper_.Drop(call.inode, begin, last, {});
+    // The write keeps its last page locked if that is incomplete. Nobody can read it then. A lock held by a
+    // fill with the old data must not be mistaken for that.
+    dropper_.Reread(call.inode, last, write.end);
+    open.fillers.Await(call.inode, call.thread);
+    dropper_.Drop(call.inode, last, write.end, {.may_be_own_page = may_hold_last_page});
   }
   if (passes_padding) open.readers.Await(call.inode, call.thread);
 }
@@ -518,34 +528,8 @@ void KernelSizes::DropPagesBeforeWrite(InodeId inode, uint64_t offset, uint64_t 
     const File* file = FindOpen(inode);
     alone = file != nullptr && file->open->users == 1;
   }
-  const auto drop = [this, inode, offset, end] { cache_.DropPages(inode, offset, end); };
-  if (alone) return drop();  // nobody can have a page locked
-  RunBounded(drop);
-}
-
-// The work may block on a locked page whose request needs the calling thread. It is safe to go on then:
-// RaiseSize has set the size before it locks a page, and Fill checks the page that is being read.
-void KernelSizes::RunBounded(std::function<void()> work, Until until) {
-  struct Progress {
-    std::atomic<pid_t> thread{0};
-    std::promise<void> done;
-  };
-  const auto progress = std::make_shared<Progress>();
-  const std::future<void> done = progress->done.get_future();
-  threads_.Run([progress, work = std::move(work)] {
-    progress->thread = gettid();
-    work();
-    progress->done.set_value();
-  });
-  client::AboutToWait();
-  const auto deadline = std::chrono::steady_clock::now() + ReplyWatch::kLongestStall;
-  const auto pause = std::chrono::microseconds(until == Until::kDone ? 100'000 : 100);
-  while (done.wait_for(pause) != std::future_status::ready) {
-    const pid_t thread = progress->thread;
-    if (thread == 0) continue;
-    if (std::chrono::steady_clock::now() >= deadline) return;
-    if (until == Until::kDoneOrBlocked && InspectThread(thread).kind == ThreadState::Kind::kUnknown) return;
-  }
+  if (alone) return cache_.DropPages(inode, offset, end);  // nobody can have a page locked
+  dropper_.Drop(inode, offset, end, {});
 }
 
 }  // namespace cairn::fuse

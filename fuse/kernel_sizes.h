@@ -9,8 +9,7 @@
 //   to grow     raise the upper bound, drop padded pages, wait for their readers, then KernelCache::RaiseSize
 //   to shrink   SizeProbe::Lower, until the kernel's size is seen to be right
 //
-// No lock is held while waiting, waits for the kernel are bounded, and a lease recall never waits for this
-// class.
+// No lock is held while waiting, and every wait for the kernel is bounded.
 //
 // Thread-safety: any thread.
 #pragma once
@@ -22,15 +21,16 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <unordered_map>
 #include <vector>
 
 #include "client/types.h"
 #include "common/clock.h"
 #include "common/mutex.h"
-#include "fuse/helper_threads.h"
 #include "fuse/kernel_cache.h"
 #include "fuse/padded_pages.h"
+#include "fuse/page_dropper.h"
 #include "fuse/reply_watch.h"
 #include "fuse/size_probe.h"
 
@@ -123,12 +123,15 @@ class KernelSizes {
     bool tail_was_read = false;
     bool shared = false;  // its pages may be dropped at any time
     Fills fills;
-    uint64_t writing_to = 0;  // the end of the extending write in progress
+    uint64_t resizes = 0;  // replies that may have changed the size
+    uint64_t resizes_done = 0;
+    std::optional<uint64_t> locked_page;  // which the write in progress may hold locked
+    uint64_t writing_to = 0;              // the end of the extending write in progress
     // The size was true at this moment of the cache, under a lease that lasts until then.
     uint64_t current_moment = 0;
     int64_t current_until_ns = 0;
-    int64_t followed_until_ns =
-        0;  // attributes stay uncached, so that readers of the end announce themselves
+    // Attributes stay uncached until then, so that readers of the end announce themselves.
+    int64_t followed_until_ns = 0;
     ReplyWatch readers{ReplyWatch::Passes::kRepeatedly};  // may hold a padded page
     ReplyWatch fillers;                                   // may hold a page locked
     ReplyWatch writers;                                   // may be about to raise the size
@@ -150,7 +153,6 @@ class KernelSizes {
 
   File* FindOpen(InodeId inode) CAIRN_REQUIRES(mu_);
   bool IsShared(InodeId inode, OpenState& open) CAIRN_REQUIRES(mu_);
-  ReplyWatch::Pending BeginFill(const Call& call, uint64_t begin, uint64_t end);
   void MarkCurrent(File& file, const client::Entry& entry, uint64_t moment) CAIRN_REQUIRES(mu_);
   ReplyWatch::Pending LetThrough(const Call& call, File& file, uint64_t size) CAIRN_REQUIRES(mu_);
   // False: the size is outdated.
@@ -158,12 +160,10 @@ class KernelSizes {
   bool Grow(const Pass& pass, Purpose purpose, const client::Attributes& attr);
   void Raise(const Pass& pass, uint64_t size);
   // kWouldBlock: the kernel discarded the reply. Other errors are those of SizeProbe::Lower.
-  Status Shrink(const Call& call, uint64_t size);
-  void DropAfterResizers(const Call& call, const std::function<void()>& drop);
+  Status Shrink(const Call& call, uint64_t size, std::chrono::nanoseconds timeout);
+  void AwaitResizers(const Pass& pass);
   void RetirePadding(const Call& call, OpenState& open, uint64_t size);
   void RepairWrittenPages(const Call& call, OpenState& open, const Extension& write, uint64_t old_size);
-  enum class Until : uint8_t { kDone, kDoneOrBlocked };
-  void RunBounded(std::function<void()> work, Until until = Until::kDone);
 
   KernelCache& cache_;
   const Clock* const clock_;
@@ -174,7 +174,7 @@ class KernelSizes {
 
   // These end first: their work uses the rest.
   SizeProbe probe_;
-  HelperThreads threads_{256};
+  PageDropper dropper_{cache_};
 };
 
 }  // namespace cairn::fuse

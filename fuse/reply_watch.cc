@@ -24,7 +24,18 @@ int64_t CpuNanosOf(pid_t thread, const ThreadState& state) {
   return static_cast<int64_t>(state.cpu_ticks) * (kNanosPerSecond / sysconf(_SC_CLK_TCK));
 }
 
+bool MaySleepOnPage(pid_t thread) {
+  std::string function;  // "0" if it is withheld, or the thread has just woken
+  std::ifstream("/proc/" + std::to_string(thread) + "/wchan") >> function;
+  const auto names = [&](const char* part) { return function.find(part) != std::string::npos; };
+  return function == "0" || names("folio") || names("page") || names("mapping");
+}
+
 }  // namespace
+
+bool MayBeBlockedOnPage(pid_t thread) {
+  return InspectThread(thread).kind == ThreadState::Kind::kUnknown && MaySleepOnPage(thread);
+}
 
 ReplyWatch::Pending ReplyWatch::Note(InodeId inode, pid_t thread, Pending pending) {
   if (thread <= 0) return nullptr;
@@ -56,14 +67,15 @@ ReplyWatch::Progress ReplyWatch::ProgressOf(Call& call) {
   if (!call.pending.expired()) return Progress::kUnderWay;
   const ThreadState state = InspectThread(call.thread);
   if (state.kind == ThreadState::Kind::kIdle) return Progress::kPassed;
-  if (state.kind == ThreadState::Kind::kUnknown) return Progress::kBlocked;
+  if (state.kind == ThreadState::Kind::kUnknown)
+    return MaySleepOnPage(call.thread) ? Progress::kBlocked : Progress::kPassed;
   const int64_t cpu_ns = CpuNanosOf(call.thread, state);
   int64_t first_ns = -1;
   if (call.first_cpu_ns.compare_exchange_strong(first_ns, cpu_ns)) return Progress::kUnderWay;
   return cpu_ns - first_ns >= kCpuToPassNanos ? Progress::kPassed : Progress::kUnderWay;
 }
 
-bool ReplyWatch::Await(InodeId inode, pid_t asking) {
+void ReplyWatch::Await(InodeId inode, pid_t asking, OnPage on_page) {
   std::vector<std::shared_ptr<Call>> awaited;
   {
     const MutexLock lock(mu_);
@@ -72,16 +84,14 @@ bool ReplyWatch::Await(InodeId inode, pid_t asking) {
       if (call->inode == inode && thread != asking) awaited.push_back(call);
     }
   }
-  bool all_passed = true;
   using std::chrono::microseconds;
   for (microseconds pause(20);; pause = std::min(2 * pause, microseconds(1000))) {
     std::erase_if(awaited, [&](const std::shared_ptr<Call>& call) {
       const Progress progress = ProgressOf(*call);
-      all_passed &= progress != Progress::kBlocked;
       if (progress == Progress::kPassed && passes_ == Passes::kOnce) call->over = true;
-      return progress != Progress::kUnderWay;
+      return progress == Progress::kPassed || (progress == Progress::kBlocked && on_page == OnPage::kSkip);
     });
-    if (awaited.empty()) return all_passed;
+    if (awaited.empty()) return;
     client::AboutToWait();
     std::this_thread::sleep_for(pause);
   }

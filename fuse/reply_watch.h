@@ -6,7 +6,7 @@
 //   { const ReplyWatch::Pending pending = watch.Note(inode, thread); fuse_reply_...(); }
 //   watch.Await(inode, other_thread);
 //
-// Threads hidden from /proc count as blocked. Every thread counts as passed after kLongestStall.
+// Threads hidden from /proc count as passed, and so does every thread after kLongestStall.
 //
 // Thread-safety: any thread.
 #pragma once
@@ -24,6 +24,9 @@
 
 namespace cairn::fuse {
 
+// Whether the thread sleeps uninterruptibly, and not visibly on anything other than a page.
+bool MayBeBlockedOnPage(pid_t thread);
+
 class ReplyWatch {
  public:
   static constexpr std::chrono::seconds kLongestStall{1};
@@ -39,9 +42,10 @@ class ReplyWatch {
   // Replaces the thread's previous call. `pending` is what another watch returned for the same reply, if any.
   Pending Note(InodeId inode, pid_t thread, Pending pending = nullptr);
   void Remove(pid_t thread);
-  // Waits for the calls noted so far, except that of `asking`. False: one is blocked in the kernel, perhaps
-  // on a page, and may go on later.
-  bool Await(InodeId inode, pid_t asking);
+  // Waits for the calls noted so far, except that of `asking`. A caller that may hold a page locked must not
+  // wait for threads that are blocked on one.
+  enum class OnPage : uint8_t { kSkip, kWait };
+  void Await(InodeId inode, pid_t asking, OnPage on_page = OnPage::kSkip);
 
  private:
   struct Call {

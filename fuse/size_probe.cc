@@ -54,13 +54,13 @@ void SizeProbe::SetMount(const std::string& mountpoint, const std::string& devic
   name_prefix_ = std::string(kProbeNamePrefix) + std::to_string(random()) + std::to_string(random()) + "-";
 }
 
-Result<uint64_t> SizeProbe::Lower(InodeId inode, uint64_t target) {
+Result<uint64_t> SizeProbe::Lower(InodeId inode, uint64_t target, std::chrono::nanoseconds timeout) {
   const auto attempt = std::make_shared<Attempt>();
   attempt->inode = inode;
   attempt->target = target;
   threads_.Run([this, attempt] { Run(*attempt); });
   client::AboutToWait();
-  const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(1);
+  const auto deadline = std::chrono::steady_clock::now() + timeout;
   const MutexLock lock(mu_);
   while (!attempt->result) {
     // Having set the size, the probe may block on a page that the caller is filling.

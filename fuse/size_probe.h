@@ -12,6 +12,7 @@
 
 #include <sys/types.h>
 
+#include <chrono>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -32,8 +33,8 @@ class SizeProbe {
   void SetMount(const std::string& mountpoint, const std::string& device);
 
   // Makes one attempt and returns the kernel's size, which is above `target` if the kernel discarded the
-  // reply. Fails with kTimeout after a second, and with kNotSupported if the mount cannot reach itself.
-  Result<uint64_t> Lower(InodeId inode, uint64_t target);
+  // reply. Fails with kTimeout, or with kNotSupported if the mount cannot reach itself.
+  Result<uint64_t> Lower(InodeId inode, uint64_t target, std::chrono::nanoseconds timeout);
 
   // The inode that a lookup must return, if it comes from a probe.
   std::optional<InodeId> Resolve(pid_t thread, std::string_view name);

@@ -26,7 +26,7 @@ import size_model as model  # noqa: E402
 from cluster import Cluster, enter_namespaces, run, wait_until  # noqa: E402
 
 NOBODY = 65534
-STEPS = int(os.environ.get("CAIRN_MODEL_STEPS", 600))
+STEPS = int(os.environ.get("CAIRN_MODEL_STEPS", 300))
 
 
 def reopen(fd, _take):

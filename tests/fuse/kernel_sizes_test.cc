@@ -88,6 +88,18 @@ TEST_F(KernelSizesTest, AReadThatGrowthOvertookIsRepeated) {
   EXPECT_EQ(*got, 200U);
 }
 
+TEST_F(KernelSizesTest, AReadThatAWriteToASharedFileOvertookIsRepeated) {
+  sizes_.MarkShared(kFile);
+  int reads = 0;
+  const auto read = [&]() -> Result<size_t> {
+    if (++reads == 1) sizes_.EndExtension({kFile}, {.offset = 10, .end = 20, .through_pages = true});
+    return size_t{100};
+  };
+  ReplyWatch::Pending pending;
+  EXPECT_TRUE(sizes_.Fill({kFile}, 0, 4096, read, &pending).ok());
+  EXPECT_EQ(reads, 2);
+}
+
 TEST_F(KernelSizesTest, AnOldReplyToSetattrGetsTheNewSize) {
   const auto fetch = [] { return EntryOfSize(200); };
   ASSERT_TRUE(Lock(fetch).ok());
