@@ -35,6 +35,12 @@ class Remover final : public TreeVisitor {
     if (entry->attr.inode == kRootInode) {
       return {StatusCode::kInvalidArgument, "the root directory cannot be removed"};
     }
+    // GNU rm empties the target of "link/". Scripts written for the first release mean the link.
+    if (options_.recursive && where_.path.ends_with('/')) {
+      const ClusterPath link = where_.At(WithoutTrailingSlashes(where_.path));
+      if (const auto own = link.Resolve(false); own.ok() && own->attr.type == client::FileType::kSymlink)
+        return Remover(context_, options_, link).Run();
+    }
     CAIRN_ASSIGN_OR_RETURN(const auto place, where_.Parent());
     if (entry->attr.type == client::FileType::kDirectory && !options_.recursive) {
       if (!options_.empty_directories) {

@@ -94,6 +94,14 @@ TEST_F(FileCommandsTest, RmRefusesTheRootAndDots) {
   EXPECT_EQ(Output("ls /d"), "e\n");
 }
 
+TEST_F(FileCommandsTest, RmOfALinkWithATrailingSlashLeavesItsTargetAlone) {
+  Output("mkdir -p /d/e");
+  Output("ln -s d /link");
+  Output("rm -r /link/");
+  EXPECT_EQ(Output("ls /"), "d\n");
+  EXPECT_EQ(Output("ls /d"), "e\n");
+}
+
 TEST_F(FileCommandsTest, RemovalStopsWhenTheMasterIsGone) {
   Output("mkdir /d");
   Output("touch /d/a /d/b");

@@ -36,8 +36,12 @@ def touch(rng: random.Random, tree: list[Node]) -> Case:
 
 def rm(rng: random.Random, tree: list[Node]) -> Case:
     options = flags(rng, {"-r": 0.6, "-f": 0.4, "-d": 0.15, "-v": 0.1, "-i": 0.1})
-    return Case(["rm", *options, *(usually_existing(rng, tree) for _ in count(rng))],
-                stdin=rng.choice([b"y\n", b"n\n"]) * 99)
+    operands = [usually_existing(rng, tree) for _ in count(rng)]
+    links = {node.path for node in tree if node.kind == "symlink"}
+    for operand in operands:  # `rm -r link/` differs on purpose
+        if "-r" in options and operand.path.rstrip("/") in links:
+            operand.path = operand.path.rstrip("/")
+    return Case(["rm", *options, *operands], stdin=rng.choice([b"y\n", b"n\n"]) * 99)
 
 
 def mv(rng: random.Random, tree: list[Node]) -> Case:
