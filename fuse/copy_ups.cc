@@ -12,14 +12,14 @@ void CopyUps::NoteCreated(InodeId directory, std::string_view name, const client
   if (candidates_.size() > kMaxCandidates) candidates_.PopOldest();
 }
 
-bool CopyUps::Take(const client::Caller& caller, InodeId inode) {
+bool CopyUps::InProgress(const client::Caller& caller, InodeId inode, bool last_step) {
   Place place;
   {
     const MutexLock lock(mu_);
     const Place* known = candidates_.Peek(inode);
     if (known == nullptr) return false;
     place = *known;
-    candidates_.Erase(inode);
+    if (last_step) candidates_.Erase(inode);
   }
   const auto directory = fs_.client().GetAttr(caller, place.directory);
   if (!directory.ok() || (directory->attr.mode & 0777) != 0) return false;
@@ -32,14 +32,17 @@ bool CopyUps::Take(const client::Caller& caller, InodeId inode) {
 Result<client::Entry> CopyUps::SetAttr(const client::Caller& caller, InodeId inode,
                                        const client::SetAttributes& change) {
   CheckedClient checked(fs_);
-  if (!change.uid || !change.gid || !Take(caller, inode)) return checked.SetAttr(caller, inode, change);
+  // The size is set after the extended attributes were copied, and would clear the capabilities too.
+  const bool sets_owner = change.uid && change.gid;
+  if (!(sets_owner || change.size) || !InProgress(caller, inode, sets_owner))
+    return checked.SetAttr(caller, inode, change);
   CAIRN_ASSIGN_OR_RETURN(const client::Entry before, fs_.client().GetAttr(caller, inode));
   const auto capability = checked.GetXattr(caller, inode, client::kCapability);
   if (!capability.ok() && capability.code() != StatusCode::kNoAttribute) return capability.status();
   CAIRN_ASSIGN_OR_RETURN(client::Entry after, checked.SetAttr(caller, inode, change));
   if (capability.ok())
     CAIRN_RETURN_IF_ERROR(checked.SetXattr(caller, inode, client::kCapability, *capability, 0));
-  if (after.attr.mode == before.attr.mode) return after;
+  if (!sets_owner || after.attr.mode == before.attr.mode) return after;
   return checked.SetAttr(caller, inode, {.mode = before.attr.mode});
 }
 

@@ -25,7 +25,7 @@ class CopyUps {
 
   // Call after mknod, which is how overlayfs creates files.
   void NoteCreated(InodeId directory, std::string_view name, const client::Attributes& attr);
-  // As CheckedClient::SetAttr, but restores what the first change of a copy's owner clears.
+  // As CheckedClient::SetAttr, but restores what setting a copy's size and owner clears.
   Result<client::Entry> SetAttr(const client::Caller& caller, InodeId inode,
                                 const client::SetAttributes& change);
 
@@ -36,8 +36,8 @@ class CopyUps {
   };
   static constexpr size_t kMaxCandidates = 4096;
 
-  // Whether the inode is a copy in progress. True at most once.
-  bool Take(const client::Caller& caller, InodeId inode);
+  // Whether the inode is a copy in progress. Never true again after `last_step`.
+  bool InProgress(const client::Caller& caller, InodeId inode, bool last_step);
 
   FileSystem& fs_;
   Mutex mu_;
