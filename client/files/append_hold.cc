@@ -109,4 +109,11 @@ void BeginTransitionBetweenAppends(OpenFile& file, uint64_t lease, const std::fu
   file.changed.NotifyAll();
 }
 
+bool RecallAwaitsAppend(OpenFile& file) {
+  if (!file.mu.try_lock()) return false;
+  const bool awaits = file.appends.waiting_recalls > 0 && file.appends.call_lease != 0 && !file.transition;
+  file.mu.unlock();
+  return awaits;
+}
+
 }  // namespace cairn::client

@@ -42,4 +42,7 @@ class AppendPiece {
 // second.
 void BeginTransitionBetweenAppends(OpenFile& file, uint64_t lease, const std::function<void()>& waiting);
 
+// Whether a recall is waiting for a call now. Never blocks, and may therefore miss it; ask repeatedly.
+bool RecallAwaitsAppend(OpenFile& file);
+
 }  // namespace cairn::client

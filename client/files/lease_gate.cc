@@ -7,6 +7,8 @@
 #include <utility>
 #include <vector>
 
+#include "client/client.h"
+#include "client/files/append_hold.h"
 #include "client/interrupt.h"
 #include "client/session/wait_limit.h"
 #include "common/mutex.h"
@@ -62,11 +64,19 @@ Result<FileUse> LeaseGate::Enter(const FilePtr& file, const LeaseNeed& need, con
                                               std::to_string(request_timeout_ms_) +
                                               " ms: others keep using it");
     }
-    Status acquired = Acquire(file, need, caller);
-    if (!acquired.ok() && need.ask > need.kind && acquired.code() != StatusCode::kInterrupted) {
-      // More was asked for than is needed (the master's disk may be too full for writers).
-      acquired = Acquire(file, {.kind = need.kind, .offset = need.offset}, caller);
+    Status acquired;
+    bool lease_is_here = false;
+    {
+      // An append may have got the lease since. This request is then queued behind a recall that waits for the
+      // append, which may wait for a page that this operation has locked.
+      const InterruptScope scope([&] { return lease_is_here |= need.length != 0 && RecallAwaitsAppend(*file); });
+      acquired = Acquire(file, need, caller);
+      if (!acquired.ok() && need.ask > need.kind && acquired.code() != StatusCode::kInterrupted) {
+        // More was asked for than is needed (the master's disk may be too full for writers).
+        acquired = Acquire(file, {.kind = need.kind, .offset = need.offset}, caller);
+      }
     }
+    if (lease_is_here && acquired.code() == StatusCode::kInterrupted) continue;
     if (acquired.code() == StatusCode::kLeaseLost && !need.truncate_to_zero) {  // the session was lost meanwhile: the next one is asked
       std::this_thread::sleep_for(milliseconds(1));
       continue;

@@ -2,6 +2,7 @@
 #include <atomic>
 #include <thread>
 
+#include "client/write_origin.h"
 #include "tests/client/client_fixture.h"
 
 namespace cairn::client::testing {
@@ -95,6 +96,43 @@ TEST_F(HandoverTest, WhatTheKernelAsksForBeforeAWriteCostsNothingOnTop) {
   ASSERT_TRUE(client->Write(handle, 0, Bytes("more")).ok());
   EXPECT_EQ(master.Total(), 1);
   EXPECT_EQ(master.Count(Op::kLease), 1);
+}
+
+// An appending call that lasts until the test ends it.
+struct UnfinishedAppend final : WriteOrigin, AppendCall, std::enable_shared_from_this<UnfinishedAppend> {
+  Result<Placement> FindPlacement() override { return Placement::kByDescriptor; }
+  std::shared_ptr<AppendCall> JoinCall() override { return shared_from_this(); }
+  bool CallIsCertain() override { return true; }
+  bool AwaitEnd(std::chrono::nanoseconds timeout) override {
+    std::this_thread::sleep_for(timeout);
+    return ended;
+  }
+  std::atomic<bool> ended{false};
+};
+
+// The append may be waiting in the kernel for the page that the read fills.
+TEST_F(HandoverTest, AReadQueuedAtTheMasterUsesTheLeaseThatAnAppendHolds) {
+  const uint64_t inode = master.AddFile(1, "a", 0644, 0, 0, 4);
+  auto client = Connect();
+  const Handle appends = OpenIt(*client, inode, {.write = true, .append = true});
+  const Handle reads = OpenIt(*client, inode, {});
+  TakeAway(inode);
+  master.ResetCounts();
+  master.Hold(Op::kLease);
+  std::thread reader([&] {
+    std::string text(4, 0);
+    EXPECT_TRUE(client->Read(reads, 0, std::as_writable_bytes(std::span(text))).ok());
+  });
+  EXPECT_TRUE(master.WaitFor([&] { return master.held_requests() == 1; }));
+  master.Hold(Op::OP_NOT_SET);  // the read's request stays unanswered
+  const auto call = std::make_shared<UnfinishedAppend>();
+  const WriteOriginScope origin(call.get());
+  EXPECT_TRUE(client->Write(appends, 4, Bytes("one")).ok());
+  EXPECT_TRUE(master.Recall(inode, proto::LEASE_NONE));
+  reader.join();
+  EXPECT_TRUE(client->Write(appends, 7, Bytes("two")).ok());
+  call->ended = true;
+  EXPECT_EQ(master.AwaitRecallReply(inode).commit().size(), 10u);
 }
 
 TEST_F(HandoverTest, AReaderNeverTakesTheWriteLease) {
