@@ -35,6 +35,9 @@ constexpr size_t kLargeBytes = 64u << 10;
 // FUSE_DIRECT_IO_ALLOW_MMAP of Linux 6.6, among the upper 32 flags; the headers of Debian 12 do not have it.
 constexpr uint32_t kDirectIoAllowMmap = 1u << 4;
 std::atomic<bool> direct_may_be_mapped{false};
+// Older kernels write back a copy of a page (fuse_writepage_locked), so dropping the page does not wait for the write.
+constexpr uint32_t kMinorWithoutPageCopies = 45;
+std::atomic<bool> writes_back_copies{true};
 
 template <typename Body>
 bool Follows(const void* request, ssize_t size, Body* body) {
@@ -71,7 +74,9 @@ ssize_t ReadDevice(FileSystem& fs, int fd, void* buffer, size_t size) {
   if (!Follows(buffer, got, &write)) return got;
   fuse_in_header header{};
   std::memcpy(&header, buffer, sizeof header);
-  if (header.opcode == FUSE_WRITE && ((write.flags & (O_DIRECT | O_APPEND)) != 0 || (write.fh & kPastPages) != 0))
+  if (header.opcode == FUSE_WRITE && (write.write_flags & FUSE_WRITE_CACHE) != 0)
+    served_piece = reader.ReceivedWriteBack(header.nodeid);
+  else if (header.opcode == FUSE_WRITE && ((write.flags & (O_DIRECT | O_APPEND)) != 0 || (write.fh & kPastPages) != 0))
     served_piece = reader.Received(header.nodeid, write.offset);
   return got;
 }
@@ -119,6 +124,7 @@ void ExtendInit(iovec& body) {
   fuse_init_out answer{};
   const size_t size = std::min(body.iov_len, sizeof answer);
   std::memcpy(&answer, body.iov_base, size);
+  writes_back_copies = offered.minor < kMinorWithoutPageCopies;
   answer.flags |= offered.flags & FUSE_HANDLE_KILLPRIV_V2;
   // libfuse 3.14 accepts this option but does not pass it on. Without it the lookups in a directory queue
   // for a lock, where they cannot be killed and their timeouts add up.
@@ -150,6 +156,9 @@ ssize_t WriteReply(int fd, iovec* parts, int count, void* user_data) {
 Status ExtendProtocol(fuse_session* session, FileSystem& fs) {
   CAIRN_ASSIGN_OR_RETURN(auto turns, DeviceTurns::Make(fuse_session_fd(session)));
   fs.SetDeviceTurns(std::move(turns));
+  fs.shared_mappings().SetWriteBackWait([&fs](InodeId inode) {
+    if (writes_back_copies) fs.write_order().AwaitWriteBack(inode.value(), [&fs] { return fs.device_turns().RequestIsThere(); });
+  });
   // It is made for sessions that are not mounted by the library, and changes nothing but how the device is read and written.
   const fuse_custom_io io = {.writev = WriteReply, .read = ReadRequest, .splice_receive = nullptr, .splice_send = nullptr};
   const int error = fuse_session_custom_io(session, &io, fuse_session_fd(session));
@@ -158,7 +167,7 @@ Status ExtendProtocol(fuse_session* session, FileSystem& fs) {
 
 bool WriteDropsSetId() { return drops_set_id; }
 
-const WriteOrder::Piece* ServedPiece() { return served_piece ? &*served_piece : nullptr; }
+const WriteOrder::Piece* ServedPiece() { return served_piece && !served_piece->write_back ? &*served_piece : nullptr; }
 
 void EndWriteTurn(FileSystem& fs) {
   if (const auto piece = std::exchange(served_piece, std::nullopt)) fs.write_order().Done(*piece);

@@ -154,6 +154,7 @@ Status SharedMappings::WriteBack(InodeId inode, uint64_t number_in_kernel, pid_t
   const std::future<void> written = done->get_future();
   threads_.Run([this, inode, done] {
     cache_.InvalidateInode(inode, true);
+    await_write_back_(inode);
     done->set_value();
   });
   while (written.wait_for(std::chrono::milliseconds(50)) != std::future_status::ready) {
@@ -167,6 +168,7 @@ void SharedMappings::Before(InodeId inode, uint64_t number_in_kernel, pid_t thre
   if (!MustDropPages(inode, number_in_kernel, thread)) return then();
   threads_.Run([this, inode, then = std::move(then)] {
     cache_.InvalidateInode(inode, true);
+    await_write_back_(inode);
     then();
   });
 }

@@ -48,6 +48,8 @@ class SharedMappings {
   explicit SharedMappings(KernelCache& cache) : cache_(cache) {}
   // Of the mount; before it is known, and when a process cannot be looked into, files count as mapped.
   void SetDevice(const std::string& device);
+  // Before any request. `wait` returns when write-back that the kernel began by itself has reached the client.
+  void SetWriteBackWait(std::function<void(InodeId)> wait) { await_write_back_ = std::move(wait); }
   // A file was opened for reading and writing through the kernel's pages; Released: for any handle.
   void Opened(InodeId inode, uint64_t handle);
   void Released(uint64_t handle);
@@ -75,6 +77,7 @@ class SharedMappings {
   bool MustDropPages(InodeId inode, uint64_t number_in_kernel, pid_t thread);
 
   KernelCache& cache_;
+  std::function<void(InodeId)> await_write_back_ = [](InodeId) {};
   std::mutex mu_;
   // Guarded by mu_:
   std::string device_;

@@ -17,6 +17,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <vector>
 
@@ -31,6 +32,7 @@ class WriteOrder {
     uint64_t node = 0;
     uint64_t offset = 0;
     uint64_t ticket = 0;
+    bool write_back = false;  // of mapped pages; takes no turn
   };
 
   class Reader {
@@ -41,6 +43,7 @@ class WriteOrder {
     Reader& operator=(const Reader&) = delete;
 
     Piece Received(uint64_t node, uint64_t offset);
+    Piece ReceivedWriteBack(uint64_t node);
 
    private:
     friend class WriteOrder;
@@ -54,6 +57,9 @@ class WriteOrder {
   // Waits for the file's pieces at lower offsets. Fails with kInterrupted.
   Status AwaitTurn(const Piece& piece);
   void Done(const Piece& piece);
+  // Waits for the write-back of the file's pages that the kernel has queued so far. `queued` tells whether
+  // the device has unread requests.
+  void AwaitWriteBack(uint64_t node, const std::function<bool()>& queued);
 
   // Once a piece of an append has failed, the next must fail too: it would take the missing piece's place.
   void NoteFailedAppend(const Piece& piece, uint64_t bytes, const Status& failure);
@@ -66,6 +72,7 @@ class WriteOrder {
     std::chrono::steady_clock::time_point until;
   };
 
+  void InterruptEarlierReaders(const Piece& piece) const CAIRN_REQUIRES(mu_);
   bool HasEarlierReader(const Piece& piece) const CAIRN_REQUIRES(mu_);
   bool HasEarlierPiece(const Piece& piece) const CAIRN_REQUIRES(mu_);
 
