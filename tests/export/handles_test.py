@@ -7,7 +7,7 @@ import os
 import shutil
 import struct
 
-from cluster import Cluster, run
+from cluster import run
 from machine import MountTest, shell
 
 LIBC = ctypes.CDLL(None, use_errno=True)
@@ -45,12 +45,6 @@ class Handles(MountTest):
     def assert_stale(self, mount, handle, flags=os.O_PATH):
         with self.fails_with(errno.ESTALE), opened(mount, handle, flags):
             pass
-
-    def new_cluster(self, name):
-        cluster = Cluster(self.local / name, self.cluster.binaries)
-        cluster.cairn("up", "--chunkservers", "1", "--policy", "replicas=1,write_quorum=1")
-        self.addCleanup(cluster.kill, "master", "cs1")
-        return cluster
 
     def test_every_type_opens_on_a_new_mount_after_a_rename(self):
         shell("mkdir -p a/dir x/y; cd a; printf old >file; ln -s file link; mkfifo fifo; mknod dev c 1 3",

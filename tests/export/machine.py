@@ -56,6 +56,12 @@ class MountTest(unittest.TestCase):
         self.remote.mkdir()
         self.local.mkdir()
 
+    def new_cluster(self, name):
+        cluster = Cluster(self.local / name, self.cluster.binaries)
+        cluster.cairn("up", "--chunkservers", "1", "--policy", "replicas=1,write_quorum=1")
+        self.addCleanup(cluster.kill, "master", "cs1")
+        return cluster
+
     def mount(self, *options, cluster=None):
         path = Path(tempfile.mkdtemp(dir=self.local))
         run("cairn-mount", master_of(cluster or self.cluster), path, "--log-file", f"{path}.log",

@@ -12,8 +12,7 @@ from machine import MountTest
 
 class Umount(MountTest):
     @contextlib.contextmanager
-    def without_quorum(self):
-        servers = [self.cluster.pid(name) for name in ("cs1", "cs2")]
+    def stopped(self, *servers):
         for pid in servers:
             os.kill(pid, signal.SIGSTOP)
         try:
@@ -37,7 +36,7 @@ class Umount(MountTest):
     def test_waits_for_the_disks(self):
         mount = self.mount()
         (mount / self.home / "f").write_text("closed, not synced")
-        with self.without_quorum():
+        with self.stopped(self.cluster.pid("cs1"), self.cluster.pid("cs2")):
             command = self.start_umount(mount)
             successor = self.mount()  # usually gets the same device number
         self.assertEqual((command.communicate()[1], command.returncode), ("", 0))
@@ -45,9 +44,10 @@ class Umount(MountTest):
         self.assertEqual(self.umount(successor), "")
 
     def test_reports_a_process_that_dies_first(self):
-        mount = self.mount()
-        (mount / self.home / "f").write_text("closed, not synced")
-        with self.without_quorum():
+        cluster = self.new_cluster("own")  # other tests would wait for the dead mount's leases
+        mount = self.mount(cluster=cluster)
+        (mount / "f").write_text("closed, not synced")
+        with self.stopped(cluster.pid("cs1")):
             command = self.start_umount(mount)
             os.kill(int(Path(f"{mount}.pid").read_text()), signal.SIGKILL)
         self.assertIn("died before it had written back", command.communicate()[1])
