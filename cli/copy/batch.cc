@@ -28,6 +28,8 @@ void CopyBatch::Run(const std::vector<CopyOperand>& sources, bool several) {
   if (several && !into_directory_)
     return reporter_.Report(
         {StatusCode::kNotDirectory, to_.Name() + " is not a directory, and there are several sources"});
+  if (!present.ok() && to_.location.cluster && BaseName(to_.location.path).find('*') != std::string::npos)
+    reporter_.Warn(to_.Name() + ": taken literally; only sources are patterns");
   if (options_.dry_run && !present.ok()) {
     const auto parent = to_.tree->Stat(DirectoryPrefix(to_.location.path), true);
     if (!parent.ok()) return reporter_.Report(parent.status());

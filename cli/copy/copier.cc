@@ -122,15 +122,14 @@ Status Copier::EnterDirectory(const CopyTask& task, std::vector<Level>* levels) 
     return Status::Ok();
   }
   Level level{.source_bytes = source.size(), .destination_bytes = destination.size(), .info = info};
+  // cp(1) grants write access to group and others by the umask, even under a default ACL.
+  const uint32_t mode = info.attr.mode & (options_.preserve == Preserve::kNothing ? 01755 : 01700);
+  Status made = options_.dry_run ? CheckCreatable(to_, destination) : to_.MakeDirectory(destination, mode);
   // Not followed: a link to a directory may lead out of the tree that was named.
-  auto present = to_.Stat(destination, false);
-  if (present.code() == StatusCode::kNotFound) {
-    const Status made = options_.dry_run ? CheckCreatable(to_, destination) : MakeDirectory(task, &level);
-    if (!made.ok() && made.code() != StatusCode::kAlreadyExists) return made;
-    if (made.ok()) Announce(task);
-    present = to_.Stat(destination, false);
-  }
+  const auto present = to_.Stat(destination, false);
+  if (!made.ok() && (!present.ok() || made.code() == StatusCode::kTimeout)) return made;
   if (options_.dry_run && present.code() == StatusCode::kNotFound) {
+    Announce(task);
     const auto parent = to_.Stat(DirectoryPrefix(destination), true);
     if (levels->empty()) CAIRN_RETURN_IF_ERROR(parent.status());
     level.destination_device = parent.ok() ? parent->device : levels->back().destination_device;
@@ -143,6 +142,10 @@ Status Copier::EnterDirectory(const CopyTask& task, std::vector<Level>* levels) 
     if (SameFile(info, *present))
       return {StatusCode::kInvalidArgument,
               from_.Name(source) + " and " + to_.Name(destination) + " are the same file"};
+    if (made.ok() && !options_.dry_run) {
+      Announce(task);
+      CAIRN_RETURN_IF_ERROR(MakeFillable(task, *present, &level));
+    }
     made_.insert({present->device, present->attr.inode});
     level.destination_device = present->device;
   }
@@ -154,13 +157,9 @@ Status Copier::EnterDirectory(const CopyTask& task, std::vector<Level>* levels) 
   return listed;
 }
 
-Status Copier::MakeDirectory(const CopyTask& task, Level* level) {
+Status Copier::MakeFillable(const CopyTask& task, const Info& made, Level* level) {
   const bool preserve = options_.preserve != Preserve::kNothing;
-  const uint32_t wanted = task.info.attr.mode & 01777;
-  // cp(1) grants write access to group and others by the umask, even under a default ACL.
-  CAIRN_RETURN_IF_ERROR(to_.MakeDirectory(task.destination, wanted & (preserve ? ~0077U : ~0022U)));
-  CAIRN_ASSIGN_OR_RETURN(const Info made, to_.Stat(task.destination, false));
-  const uint32_t mode = made.attr.mode | (preserve ? 0 : wanted & 0022 & ~umask_);
+  const uint32_t mode = made.attr.mode | (preserve ? 0 : task.info.attr.mode & 0022 & ~umask_);
   if (!preserve && (mode & 0700) != 0700) level->final_mode = mode;
   if ((mode | 0700) == made.attr.mode) return Status::Ok();
   const Status status = SetMode(to_, task.destination, mode | 0700);

@@ -56,7 +56,7 @@ class Copier {
   void Walk(CopyTask task);
   void Visit(const CopyTask& task, std::vector<Level>* levels);
   Status EnterDirectory(const CopyTask& task, std::vector<Level>* levels);
-  Status MakeDirectory(const CopyTask& task, Level* level);
+  Status MakeFillable(const CopyTask& task, const Info& made, Level* level);
   Status FinishDirectory(const FilledDirectory& directory);
 
   void Worker();

@@ -90,8 +90,8 @@ void StagedFile::Discard() {
   const DeferInterrupt defer(DeferInterrupt::kForOneRequest);
   const Status removed = tree_.Remove(path_);
   writer_.reset();
-  if (!removed.ok() && removed.code() != StatusCode::kNotFound)
-    reporter_.Warn("a temporary file may be left: " + Describe(removed));
+  // If it is not found, its directory may have been moved.
+  if (!removed.ok()) reporter_.Warn("a temporary file may be left: " + Describe(removed));
 }
 
 }  // namespace cairn::cli

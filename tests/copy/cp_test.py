@@ -126,6 +126,12 @@ class CpTest(unittest.TestCase):
             self.assertEqual([n for n in "fg" if (self.remote / n).read_bytes() == CONTENT], names)
             (self.remote / "g").unlink()
 
+    def test_a_temporary_file_that_was_moved_away_is_reported(self) -> None:
+        process = self.start("cp", "-", self.remote / "f")
+        self.feed(process)
+        self.remote.rename(f"{self.remote}.moved")
+        self.finish(process, 1, "a temporary file may be left")
+
     def test_a_user_archives_read_only_files_with_links_and_attributes(self) -> None:
         (self.local / "f").touch(0o444)
         os.setxattr(self.local / "f", "user.note", b"kept")
@@ -203,6 +209,7 @@ class CpTest(unittest.TestCase):
             (self.remote / name).write_text(name)
         self.cp("--verify", self.remote / "*.log", self.local, says="verified: 2 files")
         self.assertEqual(self.names(self.local), ["a.log", "b.log"])
+        self.cp(self.local / "a.log", self.remote / "c*", says="taken literally")
         self.cp("--no-glob", self.remote / "[a].log", self.local, code=1)
         self.cp(self.remote / "*.log", self.local / "one", code=1, says="not a directory")
         self.assertEqual(self.finish(self.start("cat", self.remote / "*.log")), b"a.logb.log")
