@@ -5,8 +5,11 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include <future>
 #include <random>
 #include <sstream>
+
+#include "fuse/write_order.h"
 
 namespace cairn::fuse {
 namespace {
@@ -70,6 +73,20 @@ TEST_F(AppendCallsTest, AHiddenThreadIsJudgedByWhereItsRequestsEnd) {
   EXPECT_EQ(Send(1u << 20), large);
   large->AwaitEnd(std::chrono::milliseconds(250));
   EXPECT_TRUE(large->AwaitEnd({})) << "nothing followed";
+}
+
+TEST(WriteBackOrderTest, ItHoldsUpAnUnlockOfItsFileButNoAppend) {
+  WriteOrder order;
+  const WriteOrder::Piece page = WriteOrder::Reader(order).ReceivedWriteBack(7);
+  const WriteOrder::Piece append = WriteOrder::Reader(order).Received(7, 8192);
+  EXPECT_FALSE(order.MayFollowAnother(append));
+  int unread = 3;
+  order.AwaitWriteBack(8, [&] { return --unread > 0; });
+  EXPECT_EQ(unread, 0);
+  auto unlock = std::async(std::launch::async, [&] { order.AwaitWriteBack(7, [] { return false; }); });
+  EXPECT_EQ(unlock.wait_for(std::chrono::milliseconds(20)), std::future_status::timeout);
+  order.Done(page);
+  unlock.get();
 }
 
 TEST(ThreadCallsTest, OnlyPwritev2HasFlagsAndTruncatedTextTellsNothing) {
