@@ -83,7 +83,9 @@ struct Flags {
 
 void AddFlags(CLI::App& app, DaemonFlags& parser, Flags& f) {
   const auto last = CLI::MultiOptionPolicy::TakeLast;
-  const auto address = [](const std::string& text) {
+  const auto address = [warn = parser.warn()](const std::string& text) {
+    if (text.size() > 1 && text.find_first_not_of("0123456789") == std::string::npos)
+      warn(QuoteInput(text) + " is read as a host; for a port, write HOST:" + text);
     return text.empty() ? text : net::ParseHostPort(text, kDefaultDataPort).status().message();
   };
   app.add_option("--master", f.masters,
@@ -195,6 +197,22 @@ Status CheckDiskTags(const Flags& flags) {
   return Status::Ok();
 }
 
+// Only by their names: --check-config touches no disk.
+void WarnOfOverlappingDisks(const std::vector<std::string>& data, const WarningSink& warn) {
+  std::vector<std::string> paths;  // each ends in a slash
+  for (const std::string& given : data) {
+    std::error_code error;
+    const std::string path = (std::filesystem::absolute(given, error) / ".").lexically_normal().string();
+    for (size_t i = 0; i < paths.size(); ++i) {
+      if (!path.starts_with(paths[i]) && !paths[i].starts_with(path)) continue;
+      warn("the data directories " + QuoteInput(data[i]) + " and " + QuoteInput(given) +
+           (path == paths[i] ? " are the same" : " are nested") + "; name one directory per disk");
+      break;
+    }
+    paths.push_back(path);
+  }
+}
+
 // A disk that cannot be read takes only its own chunks away; one that belongs to somebody else ends the
 // start.
 Result<std::vector<Disk>> OpenDisks(const Flags& flags) {
@@ -289,7 +307,11 @@ int Main(int argc, char** argv) {
     return kExitOk;
   }
   ServerOptions options;
-  if (const auto exit_code = parser.Parse(argc, argv, [&] { return FillOptions(flags, &options); })) return *exit_code;
+  const auto validate = [&] {
+    WarnOfOverlappingDisks(flags.data, parser.warn());
+    return FillOptions(flags, &options);
+  };
+  if (const auto exit_code = parser.Parse(argc, argv, validate)) return *exit_code;
 
   // Payloads are allocated and freed all the time: keep their memory instead of giving it back to the kernel,
   // whose fresh pages are several times slower.

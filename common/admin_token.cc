@@ -86,7 +86,7 @@ Result<std::string> ReadAdminToken(const std::string& path) {
   if (!S_ISREG(info.st_mode)) return Status(StatusCode::kMalformed, path + " is not a file");
   if ((info.st_mode & 077) != 0) {
     return Status(StatusCode::kNotPermitted,
-                  "others than its owner may use the administrator's token " + path + ": chmod 600 it (and remove it, "
+                  "others than its owner may use the administrator's token " + path + ": chmod 600 it (and remove the master's own, "
                   "so that the master makes a new one, if somebody may have read it)");
   }
   std::array<char, 4096> buffer{};
@@ -94,8 +94,9 @@ Result<std::string> ReadAdminToken(const std::string& path) {
   if (length < 0) return ErrnoStatus(errno, "read " + path);
   std::string token = AsciiLower(TrimPadding(DecodeText({buffer.data(), static_cast<size_t>(length)})));
   if (token.size() != kAdminTokenDigits || token.find_first_not_of("0123456789abcdef") != std::string::npos) {
-    return Status(StatusCode::kMalformed, path + " does not hold an administrator's token (64 hexadecimal digits): remove it, "
-                                                 "and the master makes a new one at its next start");
+    return Status(StatusCode::kMalformed, path + " does not hold an administrator's token (64 hexadecimal digits, without quotes): "
+                                                 "if it is a copy, copy the master's admin-token again; if it is the master's own, "
+                                                 "remove it, and the master makes a new one at its next start");
   }
   return token;
 }

@@ -24,6 +24,27 @@ std::string InDecimal(const std::string& text, uint64_t unit) {
   return end == text.c_str() + text.size() ? std::to_string(std::min(number, UINT64_MAX / unit)) : text;
 }
 
+// TOML writes 10_000.
+std::string WithoutDigitSeparators(std::string text) {
+  if (text.find_first_of("123456789") == 0 && text.find_first_not_of("0123456789_") == std::string::npos &&
+      !text.ends_with('_'))
+    std::erase(text, '_');
+  return text;
+}
+
+// CLI11 only says "Could not convert: --NAME = VALUE".
+std::string DescribeFlagError(const CLI::App& app, const CLI::Error& error) {
+  for (const CLI::Option* option : app.get_options()) {
+    const std::string name = option->get_name();
+    if (option->empty() || !std::string_view(error.what()).starts_with("Could not convert: " + name + " = "))
+      continue;
+    return name + ": " + QuoteInput(option->results().back()) +
+           (option->get_expected_min() == 0 ? " is not true or false (or yes, no, on, off)"
+                                            : " is not a number that it takes");
+  }
+  return error.what();
+}
+
 std::vector<std::string> KeysOf(const CLI::Option& option) {
   std::vector<std::string> keys = option.get_lnames();
   keys.insert(keys.end(), option.get_snames().begin(), option.get_snames().end());
@@ -68,7 +89,7 @@ class DaemonFlags::FileReader : public CLI::ConfigBase {
       try {
         Apply(*option, given[option]);
       } catch (const CLI::Error& error) {
-        errors[given[option].front()->line] = flags_.location_ + error.what();
+        errors[given[option].front()->line] = flags_.location_ + DescribeFlagError(flags_.app_, error);
       }
       flags_.location_.clear();
     }
@@ -123,6 +144,14 @@ class DaemonFlags::FileReader : public CLI::ConfigBase {
     if (!entries.front()->has_value && option.get_expected_min() != 0)
       flags_.warn()(QuoteInput(entries.front()->name) + " has no value, which means 'true'");
     for (const std::string& value : values) {
+      if (value.starts_with('~') || value.find('$') != std::string::npos ||
+          (value.starts_with('/') && value.find_first_of("*?") != std::string::npos))
+        flags_.warn()(QuoteInput(value) + " is taken literally: ~, variables and patterns are not expanded");
+      if (value == "//" || value.find(" //") != std::string::npos)
+        flags_.warn()("// and what follows it are part of the value; a comment begins with #");
+      if (option.check_lname("data") && !value.starts_with('/'))
+        flags_.warn()("the data directory " + QuoteInput(value) + " is relative to where the daemon starts" +
+                      (values.size() > 1 ? "; quote a path that contains a space" : ""));
       if (value.starts_with('"') || value.starts_with('\''))
         flags_.warn()("the quote is part of the value " + QuoteInput(value) +
                       "; is the closing one missing?");
@@ -163,7 +192,8 @@ class DaemonFlags::FileReader : public CLI::ConfigBase {
     if (entries.size() > 1) flags_.warn()(problem + "; only line " + std::to_string(chosen.line) + " counts");
     flags_.location_ = Locate({&chosen});
     if (is_switch && (chosen.value.empty() || chosen.value == "{}")) return "true";
-    return takes_last && !chosen.items.empty() ? chosen.items.back() : chosen.value;
+    const std::string& value = takes_last && !chosen.items.empty() ? chosen.items.back() : chosen.value;
+    return option.get_type_name().starts_with("TEXT") ? value : WithoutDigitSeparators(value);
   }
 
   DaemonFlags& flags_;
@@ -221,7 +251,7 @@ std::optional<int> DaemonFlags::Parse(int argc, const char* const* argv,
     if (error.get_exit_code() == 0) return app_.exit(error);
     // The errors of a configuration file are one per line, and escaped already.
     const bool listed = dynamic_cast<const CLI::ConfigError*>(&error) != nullptr;
-    std::string message = listed ? error.what() : EscapeLine(error.what());
+    std::string message = listed ? error.what() : EscapeLine(DescribeFlagError(app_, error));
     // A misspelt flag explains the other errors, such as a required one that is missing.
     if (const auto extra = app_.remaining();
         !extra.empty() && extra[0].starts_with("--") && extra[0] != "--") {

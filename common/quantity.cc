@@ -135,7 +135,6 @@ std::optional<Amount> ReadDuration(std::string_view text) {
     });
     // Units must descend: in "1m2d" the m is meant as a month.
     if (!number || unit == kTimeUnits.end() || unit->scale >= previous_scale) return std::nullopt;
-    if (word == "m" && previous_scale == kTimeUnits.back().scale) return std::nullopt;  // as in "1y6m"
     previous_scale = unit->scale;
     sum += number->Times(unit->scale);
     text = TrimPadding(text);
@@ -222,6 +221,16 @@ std::string_view UnitAsWritten(std::string_view text) {
   return TakeDecimal(text) ? TrimPadding(text.substr(0, text.find('/'))) : std::string_view();
 }
 
+// As in "1y6m".
+bool HasLoneMAfterYears(std::string_view written) {
+  constexpr std::string_view kLetters = "abcdefghijklmnopqrstuvwxyz";
+  const std::string lower = AsciiLower(TrimPadding(written));
+  std::string_view text = lower;
+  if (!TakeDecimal(text) || !TakeRun(text, kLetters).starts_with('y')) return false;
+  text = TrimPadding(text);
+  return TakeDecimal(text) && TakeRun(text, kLetters) == "m";
+}
+
 }  // namespace
 
 Result<uint64_t> ParseSize(std::string_view text, const QuantityOptions& options) {
@@ -237,7 +246,7 @@ Result<uint64_t> ParseRate(std::string_view text, const QuantityOptions& options
 }
 
 Result<uint64_t> ParseMilliseconds(std::string_view text, const QuantityOptions& options) {
-  if (UnitAsWritten(text) == "M")
+  if (UnitAsWritten(text) == "M" || HasLoneMAfterYears(text))
     return RefuseValue(text, options, "could be minutes or months; write min for minutes, or d for days");
   CAIRN_ASSIGN_OR_RETURN(const uint64_t milliseconds, ParseQuantity(text, kDurations, options));
   if (options.warn && milliseconds != 0 && std::count(text.begin(), text.end(), ':') == 1)

@@ -62,6 +62,11 @@ Status RefuseOption(const std::string& key, const std::string& option) {
   if (Contains(kValueKeys, key)) return Invalid("mount option " + key + " needs a value: " + key + "=...");
   if (key == "noacl" || key == "nouser_xattr")
     return Invalid("mount option " + key + " is not supported: " + key.substr(2) + " is always on");
+  if (key == "timeo" || key == "retrans")
+    return Invalid("mount option " + key + " belongs to NFS; use request_timeout_ms and write_timeout_ms, or hard");
+  if (key == "rsize" || key == "wsize" || key == "vers" || key == "nfsvers" || key == "proto" || key == "actimeo" || key == "noac" ||
+      key == "nolock" || key == "nconnect")
+    return Invalid("mount option " + key + " belongs to NFS; leave it out");
   if (key == "remount") return Invalid("the options of a mount cannot be changed: unmount it, and mount it again");
   std::vector<std::string> names;
   const auto add = [&names](const auto&... lists) { (names.insert(names.end(), lists.begin(), lists.end()), ...); };

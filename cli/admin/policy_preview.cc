@@ -36,8 +36,11 @@ std::string PolicyPreviewText(const proto::PreviewPolicyResponse& preview) {
                         Printable(PolicyText(PolicyFrom(one.policy()))));
     text += fmt::format("  {:<9}  {} eligible, {} can take data now\n", one.policy().failure_domain() + "s",
                         one.domains(), one.writable_domains());
-    text += fmt::format("  space      {} usable, {} free\n", HumanBytes(one.usable_bytes()),
-                        HumanBytes(one.usable_free_bytes()));
+    // With too few domains, the master's figures are for fewer copies than the policy asks for.
+    text += one.satisfiable()
+                ? fmt::format("  space      {} usable, {} free\n", HumanBytes(one.usable_bytes()),
+                              HumanBytes(one.usable_free_bytes()))
+                : "  space      none that meets this policy\n";
     if (one.satisfiable() && one.writable() && !one.problem().empty())
       text += "  warning    " + Printable(one.problem()) + "\n";
   }

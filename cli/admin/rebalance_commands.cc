@@ -92,7 +92,23 @@ struct SavedPlan {
 Status FromJson(const nlohmann::json& json, google::protobuf::Message* message) {
   const auto parsed = google::protobuf::util::JsonStringToMessage(JsonText(json, -1), message);
   if (parsed.ok()) return Status::Ok();
-  return {StatusCode::kMalformed, std::string(parsed.message())};
+  std::string problem(parsed.message());
+  if (const size_t type = problem.rfind(" for type TYPE_"); type != std::string::npos) {
+    const char* expected = "a whole number";
+    if (problem.ends_with("DOUBLE")) expected = "a number";
+    if (problem.ends_with("BOOL")) expected = "true or false";
+    if (problem.ends_with("STRING") || problem.ends_with("BYTES") || problem.ends_with("ENUM")) expected = "text in quotes";
+    problem = problem.substr(0, type) + "; expected " + expected;
+  }
+  return {StatusCode::kMalformed, problem};
+}
+
+// Tables print server 2 as cs2.
+void DropServerPrefixes(nlohmann::json& request) {
+  if (!request.contains("scope") || !request["scope"].contains("servers")) return;
+  for (nlohmann::json& server : request["scope"]["servers"]) {
+    if (server.is_string() && server.get<std::string>().starts_with("cs")) server = server.get<std::string>().substr(2);
+  }
 }
 
 Status SavePlan(const std::string& path, SavedPlan plan) {
@@ -120,6 +136,7 @@ Result<SavedPlan> LoadPlan(Context& context, const std::string& path) {
     // What is not a rate is left for FromJson to report.
     if (const auto bytes = ParseRate(rate->get<std::string>()); bytes.ok()) *rate = *bytes;
   }
+  DropServerPrefixes(json["request"]);
   SavedPlan plan;
   plan.saved_s = json.value("saved_unix_s", int64_t{0});
   CAIRN_RETURN_IF_ERROR(FromJson(json["request"], &plan.request).WithContext(path));
@@ -265,6 +282,8 @@ void RegisterRebalanceCommands(CLI::App& app, Context& context) {
         "--window",
         [options](const std::string& text) {
           options->window = text;
+          // Masters know midnight only as 00:00.
+          for (size_t at = 0; (at = options->window.find("24:00")) != std::string::npos;) options->window.replace(at, 2, "00");
           options->window_given = true;
         },
         "Only then, in the master's local time: 22:00-06:00, or always");

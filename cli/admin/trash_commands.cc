@@ -37,7 +37,7 @@ std::string ConvertDirectory(const std::string& path, std::string (*convert)(std
   const size_t name = path.rfind('/') + 1;
   return convert(path.substr(0, name)) + path.substr(name);
 }
-std::string ListedPath(const client::TrashEntry& entry) { return Printable(ConvertDirectory(entry.path, EncodeName)); }
+std::string ListedPath(const client::TrashEntry& entry) { return Printable(ConvertDirectory(entry.path, EscapeInvalidUtf8)); }
 
 // With exact paths.
 Result<Entries> ListAll(client::Client& session) {
@@ -71,7 +71,7 @@ std::string MeantPath(const Entries& entries, const std::string& typed) {
   const std::string wanted = EscapeLine(DecodeName(typed));
   for (const client::TrashEntry& entry : entries) {
     for (std::string path = entry.path; path.find('/') != std::string::npos; path.resize(path.rfind('/'))) {
-      if (EscapeLine(path) == wanted) return path;
+      if (EscapeLine(path) == wanted || EscapeLine(path) == EscapeLine(typed)) return path;
     }
   }
   return typed;

@@ -11,6 +11,7 @@
 #include "cli/core/find_expression.h"
 #include "common/command_pages.h"
 #include "common/escape.h"
+#include "common/input_text.h"
 
 namespace cairn::cli {
 namespace {
@@ -48,6 +49,18 @@ void TakeAsGiven(CLI::App& app) {
   for (CLI::Option* option : app.get_options())
     option->transform([](const std::string& value) { return value.starts_with(kNoList) ? value.substr(1) : value; });
   for (CLI::App* command : app.get_subcommands({})) TakeAsGiven(*command);
+}
+
+// The parser only says "Could not convert: --NAME = VALUE".
+std::string DescribeParseError(const CLI::App& command, const std::string& message) {
+  for (const CLI::Option* option : command.get_options()) {
+    const std::string name = option->get_name();
+    if (option->empty() || !message.starts_with("Could not convert: " + name + " = ")) continue;
+    const std::string value = QuoteInput(option->results().back());
+    return option->get_expected_min() == 0 ? name + " is a switch; write it without " + value
+                                           : name + ": " + value + " is not a number that it takes";
+  }
+  return message;
 }
 
 }  // namespace
@@ -103,7 +116,8 @@ int RunCommandLine(Context& context, int argc, const char* const* argv) {
       context.FailWith(kExitUsage, problem);
       return kExitUsage;
     }
-    const CLI::Error escaped(error.get_name(), EscapeLine(error.what()), error.get_exit_code());  // it quotes arguments
+    const std::string message = DescribeParseError(*FindNamedCommand(app, words).command, error.what());
+    const CLI::Error escaped(error.get_name(), EscapeLine(message), error.get_exit_code());  // it quotes arguments
     const int code = app.exit(escaped, *context.out, *context.err);
     return code == 0 ? context.exit_code : kExitUsage;
   }

@@ -109,8 +109,10 @@ Result<client::Policy> ParsePolicy(const std::string& text, const client::Policy
   }
   if (!any) return InvalidPolicy("nothing to set; for example --replicas 3 --write-quorum 2, or replicas=3,write_quorum=2");
   if (policy.replicas != 0 && policy.write_quorum > policy.replicas) {
-    return InvalidPolicy("write_quorum " + std::to_string(policy.write_quorum) + " is more than replicas " +
-                   std::to_string(policy.replicas));
+    const std::string replicas = std::to_string(policy.replicas);
+    return InvalidPolicy("write_quorum " + std::to_string(policy.write_quorum) + " is more than replicas " + replicas +
+                         " (a key that is not given keeps its present value); write, for example, replicas=" + replicas +
+                         ",write_quorum=" + std::to_string(policy.replicas / 2 + 1));
   }
   return policy;
 }

@@ -113,7 +113,9 @@ Status ListXattrValues(Context& context, const ClusterPath& where, InodeId inode
 void RunXattr(Context& context, const XattrOptions& options) {
   Sessions sessions(context);
   auto work = [&]() -> Status {
-    CAIRN_ASSIGN_OR_RETURN(const ClusterPath where, OpenClusterPath(sessions, options.path));
+    const auto opened = OpenOperands(context, "xattr", sessions, {.arguments = {options.path}, .literal = true});
+    if (opened.empty()) return Status::Ok();  // reported
+    const ClusterPath& where = opened.front();
     CAIRN_ASSIGN_OR_RETURN(const Entry entry, where.Resolve(true));
     const InodeId inode = entry.attr.inode;
     if (options.action == "list") {

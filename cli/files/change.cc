@@ -56,7 +56,9 @@ Status ReplaceByLink(const ClusterPath& where, const Target& to, InodeId leads_t
 void RunLink(Context& context, const std::vector<std::string>& arguments, bool symbolic, bool force) {
   Sessions sessions(context);
   auto link = [&]() -> Status {
-    CAIRN_ASSIGN_OR_RETURN(const ClusterPath destination, OpenClusterPath(sessions, arguments[1]));
+    const auto opened = OpenOperands(context, "ln", sessions, {.arguments = {arguments[1]}, .literal = true});
+    if (opened.empty()) return Status::Ok();  // reported
+    const ClusterPath& destination = opened.front();
     CAIRN_ASSIGN_OR_RETURN(const Target to, TargetFor(destination, arguments[0]));
     InodeId leads_to;
     std::function<Status(const std::string&)> make;

@@ -10,7 +10,8 @@ Result<Location> ParseLocation(const std::string& text, bool plain_is_cluster) {
   if (text.compare(0, kScheme.size(), kScheme) != 0) {
     location.cluster = plain_is_cluster;
     location.path = text;
-    if (plain_is_cluster && (text.empty() || text[0] != '/')) {
+    if (plain_is_cluster && text.empty()) return Status(StatusCode::kInvalidArgument, "the path is empty");
+    if (plain_is_cluster && text[0] != '/') {
       return Status(StatusCode::kInvalidArgument, "'" + text +
                                                       "' is not an absolute path of the cluster (write /" +
                                                       text + " or cairn://HOST:PORT/" + text + ")");

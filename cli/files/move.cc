@@ -8,6 +8,7 @@
 #include "cli/core/format.h"
 #include "cli/files/files.h"
 #include "cli/files/operands.h"
+#include "common/input_text.h"
 
 namespace cairn::cli {
 namespace {
@@ -123,7 +124,10 @@ class Mover {
 
 Status MoveAll(Context& context, const MoveOptions& options, const std::string& destination_argument) {
   Sessions sessions(context);
-  CAIRN_ASSIGN_OR_RETURN(ClusterPath destination, OpenClusterPath(sessions, destination_argument));
+  const auto opened =
+      OpenOperands(context, "mv", sessions, {.arguments = {destination_argument}, .literal = true});
+  if (opened.empty()) return Status::Ok();  // reported
+  ClusterPath destination = opened.front();
   const std::vector<ClusterPath> sources = OpenOperands(context, "mv", sessions, options.operands);
   const bool several = sources.size() > 1 || options.operands.arguments.size() > 1;
   bool into = false;
@@ -143,12 +147,25 @@ Status MoveAll(Context& context, const MoveOptions& options, const std::string& 
                                                                   destination.path, true));
     destination.path = steps.back().path;
   }
+  if (!into && !options.operands.literal &&
+      BaseName(destination.path).find_first_of("*?") != std::string::npos &&
+      !destination.Resolve(false).ok()) {
+    WarnTo (*context.err)("mv: the destination " + destination.path +
+                          " is taken literally; only sources are patterns");
+  }
   Mover mover(context, options);
   ForEachPath(context, "mv", sources, [&](const ClusterPath& source) {
     return mover.Move(source,
                       into ? destination.At(JoinPath(destination.path, BaseName(source.path))) : destination);
   });
   return Status::Ok();
+}
+
+// In GNU's words, "never" means never numbered.
+std::string BackupSwitch(const std::string& method) {
+  if (method == "true" || method == "simple" || method == "never") return "true";
+  if (method == "false" || method == "none" || method == "off") return "false";
+  throw CLI::ValidationError(QuoteInput(method) + " is not supported; write simple or none");
 }
 
 void RunMove(Context& context, MoveOptions options, const CLI::App& command) {
@@ -179,7 +196,7 @@ void RegisterMoveCommand(CLI::App& app, Context& context) {
   mv->add_flag("-i,--interactive", options->interactive, "Ask before replacing");
   mv->add_flag("-n,--no-clobber", options->no_clobber, "Never replace what is there");
   mv->add_flag("-u,--update", options->update, "Replace only what is older than its source");
-  mv->add_flag("-b,--backup", options->backup, "Keep what is replaced as NAME~");
+  mv->add_flag("-b,--backup", options->backup, "Keep what is replaced as NAME~")->transform(BackupSwitch);
   mv->add_flag("-v,--verbose", options->verbose, "Say what was moved");
   CLI::Option* into = mv->add_option("-t,--target-directory", options->target_directory,
                                      "Move all paths into this directory");

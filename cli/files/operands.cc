@@ -7,6 +7,8 @@
 
 #include "cli/files/glob.h"
 #include "common/escape.h"
+#include "common/input_text.h"
+#include "fuse/mountpoint.h"
 
 namespace cairn::cli {
 namespace {
@@ -34,6 +36,23 @@ Status OpenOperand(Sessions& sessions, const Operands& operands, const std::stri
   return Status::Ok();
 }
 
+// Admin commands translate a path below a local mount. Here that would change what existing scripts remove.
+// Only names are compared, because the mount may hang.
+void WarnOfMountPath(Context& context, const std::vector<std::string>& arguments) {
+  for (const fuse::MountInfo& mount : fuse::AllMounts()) {
+    const std::string top = WithoutTrailingSlashes(WithoutTrailingSlashes(mount.source) + mount.root);
+    for (const std::string& argument : arguments) {
+      if (!(argument + "/").starts_with(mount.mountpoint + "/")) continue;
+      const std::string meant = top + argument.substr(mount.mountpoint.size());
+      const auto location = ParseLocation(meant, true);
+      if (!location.ok() || location->path == argument) continue;
+      return WarnTo(*context.err)(
+          argument + " is taken as a path inside the cluster; for what the mount shows there, write " +
+          meant);
+    }
+  }
+}
+
 }  // namespace
 
 CLI::Option* AddPathsToRead(CLI::App& command, Operands& operands) {
@@ -50,6 +69,7 @@ CLI::Option* AddPathsToChange(CLI::App& command, Operands& operands) {
 std::vector<ClusterPath> OpenOperands(Context& context, const char* command, Sessions& sessions,
                                       const Operands& operands) {
   const client::InterruptScope scope(Interrupted);
+  WarnOfMountPath(context, operands.arguments);
   std::vector<ClusterPath> paths;
   for (const std::string& argument : operands.arguments) {
     const Status status = Interrupted() ? Status(StatusCode::kInterrupted, "interrupted")

@@ -7,6 +7,7 @@
 #include "cli/files/files.h"
 #include "cli/files/operands.h"
 #include "cli/files/walk.h"
+#include "common/input_text.h"
 
 namespace cairn::cli {
 namespace {
@@ -17,6 +18,7 @@ struct RemoveOptions {
   bool empty_directories = false;
   bool force = false;
   bool interactive = false;
+  bool never_ask = false;
   bool verbose = false;
 };
 
@@ -27,7 +29,7 @@ class Remover final : public TreeVisitor {
       : context_(context),
         options_(options),
         where_(where),
-        protect_(!options.force && UserIsPresent(context)) {}
+        protect_(!options.force && !options.never_ask && UserIsPresent(context)) {}
 
   Status Run() {
     const auto entry = where_.Resolve(false);
@@ -112,6 +114,12 @@ class Remover final : public TreeVisitor {
   size_t kept_levels_ = 0;  // so many directories of the current path hold something that stays
 };
 
+std::string InteractiveSwitch(const std::string& when) {
+  if (when == "true" || when == "always" || when == "yes") return "true";
+  if (when == "false" || when == "never" || when == "no" || when == "none") return "false";
+  throw CLI::ValidationError(QuoteInput(when) + " is not supported; write always or never");
+}
+
 }  // namespace
 
 void RegisterRemoveCommand(CLI::App& app, Context& context) {
@@ -122,12 +130,15 @@ void RegisterRemoveCommand(CLI::App& app, Context& context) {
   rm->add_flag("-r,-R,--recursive", options->recursive, "Directories and what is in them");
   rm->add_flag("-d", options->empty_directories, "Empty directories too");
   rm->add_flag("-f,--force", options->force, "No error for what is not there, and no questions");
-  rm->add_flag("-i,--interactive", options->interactive, "Ask before each removal");
+  rm->add_flag("-i,--interactive", options->interactive, "Ask before each removal")
+      ->transform(InteractiveSwitch);
   rm->add_flag("-v,--verbose", options->verbose, "Say what was removed");
   rm->callback([&context, options, rm] {
     const std::string_view last = LastFlag(*rm, {"-f", "-i"});
     options->force = last == "-f";
     options->interactive = last == "-i";
+    options->never_ask = rm->count("-i") != 0 && !options->interactive;
+    if (options->force) std::erase(options->operands.arguments, "");
     if (options->operands.arguments.empty() && !options->force) {
       return context.FailWith(kExitUsage, "rm: a path is needed");
     }

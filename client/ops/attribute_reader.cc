@@ -62,7 +62,7 @@ Status AttributeReader::Access(const Caller& caller, InodeId inode, uint32_t mas
     case Verdict::kAllowed:
       return Status::Ok();
     case Verdict::kDenied:
-      return Status(StatusCode::kAccessDenied, "permission denied for inode " + ToString(inode));
+      return Status(StatusCode::kAccessDenied, "permission denied");
     case Verdict::kAskMaster:
       break;
   }

@@ -12,10 +12,6 @@ constexpr size_t kNameBytes = 255;
 constexpr uint32_t kListingPrefetch = 1'024;
 constexpr uint32_t kListingMax = 4'096;  // the master's bound
 
-Status Denied(InodeId directory) {
-  return Status(StatusCode::kAccessDenied, "no permission to search directory " + ToString(directory));
-}
-
 }  // namespace
 
 Status CheckName(const std::string& name) {
@@ -32,7 +28,8 @@ Result<Entry> LookupOps::Lookup(const Caller& caller, InodeId parent, const std:
   CAIRN_RETURN_IF_ERROR(CheckName(name));
   const Verdict verdict =
       name == "." || name == ".." ? Verdict::kAskMaster : CheckCached(parent, caller, kMayExecute);
-  if (verdict == Verdict::kDenied) return Denied(parent);
+  if (verdict == Verdict::kDenied)
+    return Status(StatusCode::kAccessDenied, "no permission to search the directory");
   if (verdict == Verdict::kAllowed) {
     auto known = CachedName(parent, name);
     if (!known && FetchAhead(caller, parent)) known = CachedName(parent, name);
@@ -88,7 +85,7 @@ Result<std::vector<DirectoryEntry>> LookupOps::ReadDirectory(const Caller& calle
   const bool opened = caller.from_kernel || caller.pid != 0;
   const Verdict verdict = opened ? Verdict::kAllowed : CheckCached(inode, caller, kMayRead);
   if (verdict == Verdict::kDenied) {
-    return Status(StatusCode::kAccessDenied, "no permission to read directory " + ToString(inode));
+    return Status(StatusCode::kAccessDenied, "no permission to read the directory");
   }
   if (verdict == Verdict::kAllowed) {
     if (auto page = cache_->List(inode, cursor, max)) {

@@ -119,7 +119,7 @@ Result<Handle> OpenOps::Open(const Caller& caller, InodeId inode, OpenFlags flag
           CheckPermission(attr, caller, wanted, session_->squash_root(), session_->takes_capabilities());
       if (verdict == Verdict::kAllowed) return Status::Ok();
       if (verdict == Verdict::kAskMaster) return attributes_->Access(caller, inode, wanted);
-      return Status(StatusCode::kAccessDenied, "permission denied for inode " + ToString(inode));
+      return Status(StatusCode::kAccessDenied, "permission denied");
     };
     Status permitted = check(mask);
     if (permitted.code() == StatusCode::kAccessDenied && flags.execute && mask == kMayRead)

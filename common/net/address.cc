@@ -13,7 +13,7 @@ namespace {
 Status BadAddress(std::string_view text, std::string_view why) {
   return Status(StatusCode::kInvalidArgument,
                 "'" + std::string(text) + "' is not an address (" + std::string(why) +
-                    "); write host:port, for example 127.0.0.1:9410 or [::1]:9410");
+                    "); write host:port, for example 127.0.0.1:PORT or [::1]:PORT");
 }
 
 }  // namespace
@@ -54,7 +54,8 @@ Result<HostPort> ParseHostPort(std::string_view text, uint16_t default_port) {
     return BadAddress(text, "the host contains what no host name contains");
   }
   if (!has_port) {
-    if (default_port == 0) return BadAddress(text, "the port is missing");
+    const bool only_digits = text.find_first_not_of("0123456789") == std::string_view::npos;
+    if (default_port == 0) return BadAddress(text, only_digits ? "the host is missing" : "the port is missing");
     result.port = default_port;
     return result;
   }
