@@ -140,7 +140,7 @@ std::string QuoteInput(std::string_view text) {
 std::string NearestName(std::string_view typed, const std::vector<std::string>& names) {
   const std::string key = CanonicalKey(typed);
   std::string nearest;
-  size_t least = SIZE_MAX;
+  std::pair<bool, size_t> least{true, SIZE_MAX};
   for (const std::string& name : names) {
     const std::string candidate = CanonicalKey(name);
     const size_t shorter = std::min(key.size(), candidate.size());
@@ -148,8 +148,10 @@ std::string NearestName(std::string_view typed, const std::vector<std::string>& 
     const bool misspelt = distance < shorter && distance <= (std::max(key.size(), candidate.size()) + 1) / 3;
     const bool partial = shorter >= 3 && (candidate.starts_with(key) || key.starts_with(candidate) ||
                                           candidate.ends_with('_' + key));
-    if ((misspelt || partial) && distance < least) {
-      least = distance;
+    // An abbreviation comes first: no-clob is no-clobber, although no-glob is nearer.
+    const std::pair rank{!candidate.starts_with(key), distance};
+    if ((misspelt || partial) && rank < least) {
+      least = rank;
       nearest = name;
     }
   }
