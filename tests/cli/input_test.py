@@ -5,6 +5,8 @@ import copy
 import json
 import os
 import re
+import shlex
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -45,7 +47,7 @@ class ProgramTest(unittest.TestCase):
         result = subprocess.run([BINARIES / program, *arguments], cwd=self.directory, capture_output=True,
                                 env={"PATH": os.environ["PATH"], "HOME": str(self.directory),
                                      **{k: v for k, v in os.environ.items() if k.endswith("SAN_OPTIONS")}},
-                                errors="replace", timeout=120)
+                                stdin=subprocess.DEVNULL, errors="replace", timeout=120)
         self.assertIn(result.returncode, codes, result)
         return result
 
@@ -89,6 +91,31 @@ class ConfigTest(ProgramTest):
         self.assertIn("conf:2,5: 'zone' takes one value; only line 2 counts", warning)
         self.assertEqual(self.check("cairn-chunkserver", text, "--data", "c", "--zone", "3"),
                          ('master = "localhost"\ndata = "c"\nzone = "3"\n', ""))
+
+    def test_doubtful_values_draw_a_warning(self):
+        for line, warning in [("data = /x // main disk", "conf:2: // and what follows"),
+                              ("data = /srv/disk 1", "conf:2: the data directory '1' is relative"),
+                              ("data = /x,/x/", "are the same"), ("data = /x/y /x", "are nested"),
+                              ("data = ~/x", "not expanded"), ("data = $HOME/x", "not expanded"),
+                              ("data = /srv/d*", "not expanded"), ("data = /x\nlisten = 9410", "HOST:9410")]:
+            with self.subTest(line):
+                self.assertIn(warning, self.check("cairn-chunkserver", f"master = localhost\n{line}")[1])
+        self.assertEqual(self.check("cairn-chunkserver", 'master = localhost\ndata = /x /x1 "/x 2"')[1], "")
+
+    def test_errors_say_what_to_write(self):
+        for name, line, error in [("master", "root-squash = flase", "'flase' is not true or false"),
+                                  ("master", "listen = 9400", "the host is missing"),
+                                  ("master", "session-lease-ms = 1y6m", "minutes or months"),
+                                  ("master", "session-lease-ms = 1 year 6M", "minutes or months"),
+                                  ("chunkserver", "max-open-files = many", "'many' is not a number"),
+                                  ("mount", "o = timeo=600", "request_timeout_ms"),
+                                  ("mount", "o = rsize=8192", "leave it out")]:
+            with self.subTest(line):
+                self.assertIn(error, self.check(f"cairn-{name}", line, code=2)[1])
+
+    def test_only_numbers_lose_their_digit_separators(self):
+        values, _ = self.check("cairn-master", "data = 1_0\nsession-lease-ms = 10_000")
+        self.assertEqual(values, 'data = "1_0"\nsession-lease-ms = "10000"\n')
 
     def test_stray_characters_only_draw_a_warning(self):
         values, warnings = self.check("cairn-master", "root-squash = {}\n=\nx=\n\x1a")
@@ -135,6 +162,47 @@ class ClusterTest(ProgramTest):
         master = (self.directory / "c/run/master.address").read_text()
         self.write(".config/cairn/config", f"colour = blue\nmaster = {master}admin-token-file = {token}")
         self.assertEqual(self.call("cairn", "rebalance", "pause").stderr.count("config:1: unknown key"), 1)
+
+    def test_slips_are_accepted_or_explained(self):
+        self.up("--policy", "replicas=2,write_quorum=2")
+        self.cairn("touch", "/a", "/b", "/c", "/d", "/e")
+        self.write("token", "0123")
+        self.cairn("rebalance", "plan", "--save", self.directory / "plan")
+        plan = json.loads((self.directory / "plan").read_text())
+        for name, servers in [("named", ["cs1", "cs2"]), ("wrong", ["one"])]:
+            plan["request"]["scope"] = {"servers": servers}
+            self.write(name, json.dumps(plan))
+        for line, code, output in [("mv --backup=numbered /a /b", 2, "write simple or none"),
+                                   ("mv --backup=simple /a /b", 0, "^$"),
+                                   ("mv --backup=none /b /c", 0, "^$"),
+                                   ("rm --interactive=once /c", 2, "write always or never"),
+                                   ("rm --interactive=always /c", 0, r"remove .*/c\?"),
+                                   ("rm -i --interactive=never /d", 0, "^$"),
+                                   ("rm --verbose=loud /c", 2, "--verbose is a switch"),
+                                   ("mv --no-clob /e /c", 2, "did you mean '--no-clobber'"),
+                                   ("mv /e /e*", 0, "only sources are patterns"),
+                                   ("rm -f ''", 0, "^$"),
+                                   ("rm ''", 1, "the path is empty"),
+                                   ("ls /", 0, r"^b~\nc\ne\*$"),
+                                   ("policy set / replicas=1", 2, "present value.*replicas=1,write_quorum=1"),
+                                   ("policy set / failure_domain=host --preview", 1, "space +none"),
+                                   ("--admin-token-file token rebalance pause", 1, "if it is a copy"),
+                                   ("rebalance auto on --window 22:00-24:00 --json", 0, "22:00-00:00"),
+                                   ("rebalance show named", 0, "Only .*cs1"),
+                                   ("rebalance show wrong", 1, "servers.*expected a whole number")]:
+            with self.subTest(line):
+                result = self.cairn(*shlex.split(line), codes=(code,))
+                self.assertRegex(result.stdout + result.stderr, output)
+
+    @unittest.skipUnless(os.geteuid() == 0, "dropping capabilities needs root")
+    def test_a_refusal_names_the_path_and_no_inode(self):
+        self.up()
+        self.cairn("mkdir", "-m", "0", "/private")
+        for path in ("/private", "/private/file"):
+            result = self.call(shutil.which("setpriv"), "--bounding-set=-all", BINARIES / "cairn",
+                               "--dir", "c", "ls", path, codes=(1,))
+            self.assertRegex(result.stderr, "/private.*permission")
+            self.assertNotRegex(result.stderr, r"(directory|inode) \d")
 
     def test_an_edited_plan_never_aborts(self):
         self.up()

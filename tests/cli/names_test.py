@@ -177,6 +177,7 @@ class Tour:
         self.run("undelete", FILE)
         self.run("rm", FILE)
         printed = on_terminal("cairn", "--dir", self.directory, "trash", "ls")[1].split()[-1]
+        require(printed == rf"/{PRINTED}\011\350" * 2, f"directory and name are printed alike: {printed}")
         self.run("undelete", printed)
         self.run("rm", FILE)
         self.run("trash restore", str(self.query("trash", "ls")[0]["number"]), "--to", FILE)
@@ -314,6 +315,19 @@ class NamesTest(unittest.TestCase):
 
     def test_every_command_gives_exact_names_in_json(self):
         self.take_tour(as_json=True)
+
+    def test_file_commands_warn_of_a_path_below_a_mount(self):
+        cairn = functools.partial(through_pipe, "cairn", "--dir", "cluster")
+        mount = Path.cwd() / "mnt"
+        self.addCleanup(cairn, "down", "--force")
+        self.assertEqual(cairn("up", "--chunkservers", "1", "--mount", mount)[0], 0)
+        (mount / "file").touch()
+        for command in ("ls", "find", "mkdir", "mv /file", "ln /file", "xattr list", "rm -f"):
+            errors = cairn(*command.split(), mount / "file")[2]
+            self.assertRegex(errors, r"warning: .* write cairn://[^/]+/file\n", command)
+        self.assertEqual(cairn("rm", errors.split()[-1]), (0, "", ""))
+        for path in (f"cairn:{mount}/file", f"{mount}2/file"):
+            self.assertEqual(cairn("rm", "-f", path), (0, "", ""))
 
     def test_errors_of_all_programs_quote_arguments_as_text(self):
         Path(NAME).write_bytes(os.fsencode(LABEL.split("\n")[0] + " = 1\n"))
