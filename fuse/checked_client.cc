@@ -1,6 +1,7 @@
 #include "fuse/checked_client.h"
 
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <string_view>
@@ -60,6 +61,23 @@ Status ChangeXattr(FileSystem& fs, const client::Caller& caller, InodeId inode, 
   return Status::Ok();
 }
 
+// Overlayfs writes with its mounter's rights, so the kernel does not ask for a user's write to clear the
+// set-id bits. The only sign is a setattr before the write, which fuse_setattr has emptied. The bits must go
+// in that reply, from which overlayfs copies the mode. A truncation has no sign but its sender.
+Result<bool> AnnouncesUnprivilegedWrite(FileSystem& fs, const client::Caller& caller, InodeId inode,
+                                        const client::SetAttributes& change) {
+  const bool sets_times = change.atime || change.mtime || change.atime_now || change.mtime_now;
+  if (change.kill_priv || change.mode || change.uid || change.gid || (sets_times && !change.size))
+    return false;
+  CAIRN_ASSIGN_OR_RETURN(const client::Entry entry, fs.client().GetAttr(caller, inode));
+  if (entry.attr.type != client::FileType::kRegular || !HasSetId(entry.attr.mode)) return false;
+  const auto sender = client::ReadThreadCredentials(caller.pid);
+  if (sender && (sender->Everywhere() & kCapFsetid) != 0) return false;
+  if (change.size) return sender.has_value();
+  // Anybody can send an empty setattr, with chown(-1, -1).
+  return caller.uid == entry.attr.uid || fs.client().Access(caller, inode, W_OK).ok();
+}
+
 }  // namespace
 
 Result<client::Entry> CheckedClient::Lookup(const Caller& caller, InodeId parent, const char* name) {
@@ -111,6 +129,8 @@ Result<client::Handle> CheckedClient::Open(const Caller& caller, InodeId inode, 
 Result<client::Entry> CheckedClient::SetAttr(const Caller& caller, InodeId inode,
                                              client::SetAttributes change) {
   CallerRights rights(fs_, caller);
+  CAIRN_ASSIGN_OR_RETURN(const bool unprivileged, AnnouncesUnprivilegedWrite(fs_, caller, inode, change));
+  change.kill_priv |= unprivileged;
   if (change.size) {
     CAIRN_RETURN_IF_ERROR(DropPrivileges(fs_, caller, inode, change.kill_priv));
     // Kernels before Linux 5.11 never set kill_priv.

@@ -95,6 +95,17 @@ class Overlay(MountTest):
             os.chown(path, 0, 0)
             self.assertEqual((path.stat().st_mode & 0o7777, os.listxattr(path)), (0o755, []), path)
 
+    def test_a_users_write_clears_set_id_bits_and_roots_keeps_them(self):
+        shell(self.mount_command(self.on_cairn, "index=off"), "/")
+        as_alice = f"setpriv --reuid {ALICE} --regid {ALICE} --clear-groups"
+        for change in ("echo >> s", ": > s", "truncate -s 1 s", "fallocate -l 1M s"):
+            for who, mode in ((as_alice, "777\n"), ("", "6777\n")):
+                script = f"echo text > s; chmod 6777 s; {who} sh -c '{change}'; stat -c %a s"
+                self.assertEqual(shell(script, self.merged), mode, script)
+        # Overlayfs keeps its own copy of the mode, which stat does not show.
+        script = f"install -m 4777 /usr/bin/id id; {as_alice} sh -c './id -u; echo >> id; ./id -u'"
+        self.assertEqual(shell(script, self.merged), f"0\n{ALICE}\n")
+
     def test_a_remount_revives_the_other_names_of_a_hard_link(self):
         shell(self.mount_command(self.on_cairn, "index=off"), "/")
         self.assertEqual(shell(f"ln f f2; cat f2; rm f; mount -o remount {self.merged}; cat f2", self.merged),
