@@ -102,6 +102,10 @@ Status WaitUntilChanged(Context& context, const Location& location) {
     std::string text = fmt::format("{} chunks to change: {} lack copies, {} have copies to move, drop or confirm{}", left,
                                    status.chunks_below_policy(), status.chunks_misplaced(),
                                    status.scanning() ? "; still looking for more" : "");
+    // The counts are of the whole cluster, so another directory's policy can keep them from reaching 0.
+    for (const proto::PolicyStatus& policy : status.policies()) {
+      if (!policy.satisfiable()) text += "\n  cannot be met at " + Printable(policy.path()) + ": " + Printable(policy.problem());
+    }
     if (text != last && !context.json) *context.out << text << std::endl;
     last = std::move(text);
     std::this_thread::sleep_for(std::chrono::milliseconds(500));

@@ -161,10 +161,15 @@ Status WaitForDrain(Context& context, AdminClient& admin, uint32_t id) {
 
 // A drained server keeps each copy until another server has it, so the harm of its absence does not apply.
 std::string DrainText(uint32_t id, const proto::Impact& impact) {
+  std::string examples;
+  if (impact.example_kind() == "homeless") {
+    for (const std::string& path : impact.example_paths()) examples += "  nowhere to go: " + Printable(path) + "\n";
+  }
   return fmt::format("Draining cs{}:\n  {:>12} chunks have a copy there; each stays until another server has it\n"
                      "  {:>12} to copy, {} free on the other servers{}\n",
                      id, impact.chunks(), HumanBytes(impact.bytes_to_copy()), HumanBytes(impact.free_bytes_elsewhere()),
-                     impact.eta_seconds() == 0 ? "" : ", about " + HumanDuration(static_cast<int64_t>(impact.eta_seconds())));
+                     impact.eta_seconds() == 0 ? "" : ", about " + HumanDuration(static_cast<int64_t>(impact.eta_seconds()))) +
+         examples;
 }
 
 // Nothing is lost or copied during a maintenance.

@@ -113,7 +113,8 @@ Status ServerAdmin::ApplyServerChange(const proto::ChangeServerRequest& request,
 
 uint64_t ServerAdmin::CopySpeed() {
   const RepairManager::Counters counters = deps_.repair.counters();
-  return counters.bytes_per_second;
+  constexpr uint64_t kLeastSampleBytes = 16 << 20;  // a few small copies measure latency, not speed
+  return counters.repaired_bytes < kLeastSampleBytes ? 0 : counters.bytes_per_second;
 }
 
 void ServerAdmin::ExplainServerChunks(const proto::ServerChunksRequest& request, proto::ServerChunksResponse* response) {
