@@ -346,7 +346,8 @@ void KernelSizes::RetirePadding(const Call& call, OpenState& open, uint64_t size
     resizers_.Await(call.inode, call.thread, ReplyWatch::OnPage::kWait);
     dropper_.Drop(call.inode, range->begin, range->end, {});
   }
-  open.readers.Await(call.inode, call.thread);
+  // One may still be queued for the lock of the dropped page (filemap_read_folio).
+  open.readers.Await(call.inode, call.thread, ReplyWatch::OnPage::kWait);
   const MutexLock lock(mu_);
   open.padding_is_known = true;
   if (range) open.padded.Dropped(*range, size);
@@ -502,7 +503,9 @@ void KernelSizes::RepairWrittenPages(const Call& call, OpenState& open, const Ex
     open.fillers.Await(call.inode, call.thread);
     dropper_.Drop(call.inode, last, write.end, {.may_be_own_page = may_hold_last_page});
   }
-  if (passes_padding) open.readers.Await(call.inode, call.thread);
+  using OnPage = ReplyWatch::OnPage;
+  if (passes_padding)
+    open.readers.Await(call.inode, call.thread, may_hold_last_page ? OnPage::kSkip : OnPage::kWait);
 }
 
 void KernelSizes::FailExtension(InodeId inode) {

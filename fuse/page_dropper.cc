@@ -10,6 +10,7 @@
 
 #include "client/interrupt.h"
 #include "fuse/reply_watch.h"
+#include "fuse/thread_state.h"
 
 namespace cairn::fuse {
 
@@ -80,7 +81,11 @@ void PageDropper::Run(std::function<void()> work, const std::function<bool(pid_t
   for (microseconds pause(100); done.wait_for(pause) != std::future_status::ready;
        pause = std::min(2 * pause, microseconds(5000))) {
     const pid_t thread = progress->thread;
-    if (thread != 0 && (std::chrono::steady_clock::now() >= deadline || enough(thread))) return;
+    if (thread == 0) continue;
+    if (enough(thread)) return;
+    if (std::chrono::steady_clock::now() >= deadline &&
+        InspectThread(thread).kind != ThreadState::Kind::kRunnable)
+      return;
   }
 }
 

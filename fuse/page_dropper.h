@@ -6,7 +6,7 @@
 //   PageDropper::Fill fill(dropper, inode, begin, end);
 //   do { ... read ... } while (!fill.Commit());
 //
-// The calls into the kernel run on helper threads, and each is waited for at most a second.
+// The calls into the kernel run on helper threads, and one that blocks is waited for at most a second.
 //
 // Thread-safety: any thread.
 #pragma once

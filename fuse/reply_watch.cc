@@ -16,7 +16,10 @@
 namespace cairn::fuse {
 namespace {
 
-constexpr int64_t kCpuToPassNanos = 500'000;  // the code in question takes a few microseconds
+// The code in question takes a few microseconds. One step could be time in which a virtual processor stood
+// still.
+constexpr int64_t kCpuStepNanos = 200'000;
+constexpr int kCpuStepsToPass = 3;
 
 int64_t CpuNanosOf(pid_t thread, const ThreadState& state) {
   int64_t nanos = 0;
@@ -43,7 +46,7 @@ ReplyWatch::Pending ReplyWatch::Note(InodeId inode, pid_t thread, Pending pendin
   auto call = std::make_shared<Call>();
   call->inode = inode;
   call->thread = thread;
-  call->expiry = std::chrono::steady_clock::now() + kLongestStall;
+  call->noted = std::chrono::steady_clock::now();
   call->pending = pending;
   const MutexLock lock(mu_);
   if (calls_.size() > sweep_at_) RemoveExpired();
@@ -58,21 +61,28 @@ void ReplyWatch::Remove(pid_t thread) {
 
 void ReplyWatch::RemoveExpired() {
   const auto now = std::chrono::steady_clock::now();
-  std::erase_if(calls_, [now](const auto& item) { return item.second->over || item.second->expiry <= now; });
+  std::erase_if(calls_, [now](const auto& item) {
+    return item.second->over || now - item.second->noted >= kLongestStarvation;
+  });
   sweep_at_ = 2 * calls_.size();
 }
 
 ReplyWatch::Progress ReplyWatch::ProgressOf(Call& call) {
-  if (std::chrono::steady_clock::now() >= call.expiry) return Progress::kPassed;
-  if (!call.pending.expired()) return Progress::kUnderWay;
+  if (std::chrono::steady_clock::now() - call.noted >= kLongestStarvation) return Progress::kPassed;
+  if (!call.pending.expired()) {
+    const bool stalled = std::chrono::steady_clock::now() - call.noted >= kLongestStall;
+    return stalled ? Progress::kBlocked : Progress::kUnderWay;
+  }
   const ThreadState state = InspectThread(call.thread);
   if (state.kind == ThreadState::Kind::kIdle) return Progress::kPassed;
   if (state.kind == ThreadState::Kind::kUnknown)
     return MaySleepOnPage(call.thread) ? Progress::kBlocked : Progress::kPassed;
   const int64_t cpu_ns = CpuNanosOf(call.thread, state);
-  int64_t first_ns = -1;
-  if (call.first_cpu_ns.compare_exchange_strong(first_ns, cpu_ns)) return Progress::kUnderWay;
-  return cpu_ns - first_ns >= kCpuToPassNanos ? Progress::kPassed : Progress::kUnderWay;
+  int64_t last_ns = call.cpu_ns;
+  const bool stepped = last_ns >= 0 && cpu_ns - last_ns >= kCpuStepNanos;
+  if ((last_ns < 0 || stepped) && call.cpu_ns.compare_exchange_strong(last_ns, cpu_ns) && stepped)
+    ++call.cpu_steps;
+  return call.cpu_steps >= kCpuStepsToPass ? Progress::kPassed : Progress::kUnderWay;
 }
 
 void ReplyWatch::Await(InodeId inode, pid_t asking, OnPage on_page) {
@@ -84,11 +94,15 @@ void ReplyWatch::Await(InodeId inode, pid_t asking, OnPage on_page) {
       if (call->inode == inode && thread != asking) awaited.push_back(call);
     }
   }
+  const auto began = std::chrono::steady_clock::now();
   using std::chrono::microseconds;
   for (microseconds pause(20);; pause = std::min(2 * pause, microseconds(1000))) {
+    const auto now = std::chrono::steady_clock::now();
+    if (now - began >= kLongestStall) on_page = OnPage::kSkip;
     std::erase_if(awaited, [&](const std::shared_ptr<Call>& call) {
       const Progress progress = ProgressOf(*call);
-      if (progress == Progress::kPassed && passes_ == Passes::kOnce) call->over = true;
+      if (progress == Progress::kPassed && (passes_ == Passes::kOnce || now - call->noted >= kLongestStall))
+        call->over = true;
       return progress == Progress::kPassed || (progress == Progress::kBlocked && on_page == OnPage::kSkip);
     });
     if (awaited.empty()) return;

@@ -6,7 +6,7 @@
 //   { const ReplyWatch::Pending pending = watch.Note(inode, thread); fuse_reply_...(); }
 //   watch.Await(inode, other_thread);
 //
-// Threads hidden from /proc count as passed, and so does every thread after kLongestStall.
+// Threads hidden from /proc count as passed. The waits are bounded.
 //
 // Thread-safety: any thread.
 #pragma once
@@ -29,7 +29,9 @@ bool MayBeBlockedOnPage(pid_t thread);
 
 class ReplyWatch {
  public:
-  static constexpr std::chrono::seconds kLongestStall{1};
+  static constexpr std::chrono::seconds kLongestStall{
+      1};  // of a blocked thread, which may be waiting for the caller
+  static constexpr std::chrono::seconds kLongestStarvation{30};  // of a runnable one
   // Keep it until the reply is sent. Before that, a sleeping thread has not passed.
   using Pending = std::shared_ptr<const void>;
 
@@ -51,10 +53,11 @@ class ReplyWatch {
   struct Call {
     InodeId inode;
     pid_t thread = 0;
-    std::chrono::steady_clock::time_point expiry;
+    std::chrono::steady_clock::time_point noted;
     std::weak_ptr<const void> pending;
     std::atomic<bool> over{false};
-    std::atomic<int64_t> first_cpu_ns{-1};  // when it was first seen runnable
+    std::atomic<int64_t> cpu_ns{-1};  // at the last step
+    std::atomic<int> cpu_steps{0};
   };
   enum class Progress : uint8_t { kUnderWay, kBlocked, kPassed };
   static Progress ProgressOf(Call& call);
