@@ -24,7 +24,12 @@ void CopyBatch::Run(const std::vector<CopyOperand>& sources, bool several) {
   if (!present.ok() && present.code() != StatusCode::kNotFound &&
       (ExitCodeOf(present.status()) != kExitFailure || !to_.tree->Stat(to_.location.path, false).ok()))
     return reporter_.Report(present.status());
-  into_directory_ = present.ok() && present->attr.type == client::FileType::kDirectory;
+  into_directory_ = options_.target != TargetKind::kName && present.ok() &&
+                    present->attr.type == client::FileType::kDirectory;
+  if (several && options_.target == TargetKind::kName)
+    return reporter_.Report({StatusCode::kInvalidArgument, "-T takes one source"});
+  if (!into_directory_ && options_.target == TargetKind::kDirectory)
+    return reporter_.Report({StatusCode::kNotDirectory, to_.Name() + " is not a directory"});
   if (several && !into_directory_)
     return reporter_.Report(
         {StatusCode::kNotDirectory, to_.Name() + " is not a directory, and there are several sources"});
@@ -70,7 +75,7 @@ Status CopyBatch::CopyToStandardOutput(const CopyOperand& from) {
 void CopyBatch::CopyStandardInput(const CopyOperand& from) {
   CopyOptions options = options_;
   options.recursive = options.update = false;
-  options.preserve = Preserve::kNothing;
+  options.preserve = {};
   StandardInput input;
   Copier(context_, options, *from.tree, *to_.tree, progress_, &throttle_).RunStream(input, to_.location.path);
 }
@@ -84,7 +89,7 @@ Status CopyBatch::CopySource(const CopyOperand& from, bool several) {
     CAIRN_RETURN_IF_ERROR(to_.tree->Stat(JoinPath(target, "."), true).status());  // it must be searchable
     // With a final slash, a symbolic link to the directory is followed.
     target = JoinPath(target, NamesItsCopy(source) ? BaseName(source) : "");
-  } else if (!is_directory && target.ends_with('/')) {
+  } else if (!is_directory && target.ends_with('/') && !to_.tree->Stat(target, true).ok()) {
     return {StatusCode::kNotDirectory, to_.Name() + ": no such directory"};
   }
   // Nothing tells whether an earlier `cp -r A B` made B, or B existed and is to get A.
@@ -98,11 +103,17 @@ Status CopyBatch::CopySource(const CopyOperand& from, bool several) {
                     to_.Name(), to_.tree->Name(target), JoinPath(from.text, ".")));
     return Status::Ok();
   }
-  if (!is_directory && created_.contains(target)) return RefuseSecondCopy(from, {source, target, info});
+  CAIRN_ASSIGN_OR_RETURN(const Info parent,
+                         from.tree->Stat(is_directory ? source : DirectoryPrefix(source), true));
+  if (!is_directory && created_.contains(target)) {
+    if (!SameFile(created_.at(target), parent)) return RefuseSecondCopy(from, {source, target, info});
+    reporter_.Warn(from.Name() + ": named more than once");
+    return Status::Ok();
+  }
   Copier& copier =
       copiers_.try_emplace(from.tree, context_, options_, *from.tree, *to_.tree, progress_, &throttle_)
           .first->second;
-  if (copier.Run(source, target) && !is_directory) created_.emplace(target, info);
+  if (copier.Run(source, target) && !is_directory) created_.emplace(target, parent);
   operand_of_.try_emplace(from.tree, from.text);
   for (CopiedFile& file : copier.TakeCopied())
     copied_[std::move(file.destination)] = {from.tree, std::move(file.source)};
@@ -110,10 +121,6 @@ Status CopyBatch::CopySource(const CopyOperand& from, bool several) {
 }
 
 Status CopyBatch::RefuseSecondCopy(const CopyOperand& from, const CopyTask& task) {
-  if (SameFile(created_.at(task.destination), task.info)) {
-    reporter_.Warn(from.Name() + ": named more than once");
-    return Status::Ok();
-  }
   CAIRN_ASSIGN_OR_RETURN(const Destination destination,
                          ExamineDestination(options_, *from.tree, *to_.tree, task));
   if (options_.no_clobber || destination.action == Destination::kSkip) return Status::Ok();

@@ -42,7 +42,7 @@ class CopyBatch {
   bool into_directory_ = false;
   std::map<const Tree*, Copier> copiers_;
   std::map<const Tree*, std::string> operand_of_;  // to open the tree again
-  std::map<std::string, Info> created_;            // the source of each operand's copy, except directories
+  std::map<std::string, Info> created_;            // for each copied file operand, its source directory
   std::map<std::string, Origin> copied_;           // the last source of each file
 };
 

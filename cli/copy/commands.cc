@@ -2,6 +2,7 @@
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <memory>
+#include <sstream>
 
 #include "cli/copy/batch.h"
 #include "cli/copy/interruption.h"
@@ -15,7 +16,9 @@ namespace {
 struct Arguments {
   std::vector<std::string> paths;
   CopyOptions options;
-  bool archive = false, preserve = false, verify = false, quiet = false;
+  std::vector<std::string> preserve;  // the value of each --preserve
+  std::string target_directory;
+  bool archive = false, no_target_directory = false, verify = false, quiet = false;
   std::string rate = "0";
   Globs globs = Globs::kExpand;
 };
@@ -44,6 +47,28 @@ void RunCat(Context& context, const Arguments& arguments) {
   }
 }
 
+Status AddPreserved(const std::string& list, Preserve* preserve) {
+  // The parser gives a flag without a value as "true".
+  if (list == "false" || list == "0") return Status::Ok();
+  std::istringstream words(list == "true" || list == "1" ? "mode,ownership,timestamps" : list);
+  const std::map<std::string, bool*> fields = {{"mode", &preserve->mode},
+                                               {"ownership", &preserve->owner},
+                                               {"timestamps", &preserve->times},
+                                               {"links", &preserve->links},
+                                               {"xattr", &preserve->xattrs}};
+  for (std::string word; std::getline(words, word, ',');) {
+    if (word == "all") {
+      *preserve = kPreserveAll;
+    } else if (fields.contains(word)) {
+      *fields.at(word) = true;
+    } else {
+      return {StatusCode::kInvalidArgument,
+              "--preserve: '" + word + "' is not one of mode, ownership, timestamps, links, xattr, all"};
+    }
+  }
+  return Status::Ok();
+}
+
 Result<CopyOptions> OptionsFrom(Context& context, const Arguments& arguments) {
   if (arguments.paths.size() < 2)
     return Status(StatusCode::kInvalidArgument, "a source and a destination are needed");
@@ -52,8 +77,10 @@ Result<CopyOptions> OptionsFrom(Context& context, const Arguments& arguments) {
                   "--verify reads both sides again, which is not possible with -");
   CopyOptions options = arguments.options;
   options.recursive |= arguments.archive;
-  if (arguments.preserve) options.preserve = Preserve::kAttributes;
-  if (arguments.archive) options.preserve = Preserve::kAll;
+  for (const std::string& list : arguments.preserve)
+    CAIRN_RETURN_IF_ERROR(AddPreserved(list, &options.preserve));
+  if (arguments.archive) options.preserve = kPreserveAll;
+  if (arguments.no_target_directory) options.target = TargetKind::kName;
   // A bare number means KiB/s, as in rsync.
   CAIRN_ASSIGN_OR_RETURN(
       options.bytes_per_second,
@@ -95,7 +122,13 @@ void RegisterCopyCommands(CLI::App& app, Context& context) {
   cp->add_flag("-r,-R,--recursive", arguments->options.recursive,
                "Directories and what is in them (DIR/.: only that); links stay links");
   cp->add_flag("-a,--archive", arguments->archive, "-r -p, hard links and extended attributes too");
-  cp->add_flag("-p,--preserve", arguments->preserve, "Keep mode, owner and times");
+  cp->add_flag("-p,--preserve", arguments->preserve,
+               "Keep mode, owner and times; or --preserve=mode,ownership,timestamps,links,xattr,all");
+  CLI::Option* into = cp->add_option("-t,--target-directory", arguments->target_directory,
+                                     "Copy all paths into this directory");
+  cp->add_flag("-T,--no-target-directory", arguments->no_target_directory,
+               "DESTINATION is the copy's name, even if it is a directory")
+      ->excludes(into);
   cp->add_flag("-n,--no-clobber", arguments->options.no_clobber, "Never replace what is there");
   cp->add_flag("-u,--update", arguments->options.update, "Skip files whose destination is not older");
   cp->add_flag("-f,--force", arguments->options.force,
@@ -118,7 +151,13 @@ void RegisterCopyCommands(CLI::App& app, Context& context) {
   cp->add_option("-j,--jobs", arguments->options.jobs, "Files copied at once (default 4)")
       ->check(CLI::Range(1, 64));
   AddNoGlobFlag(*cp, &arguments->globs);
-  cp->callback([&context, arguments] { RunCopy(context, *arguments); });
+  cp->callback([&context, arguments, into] {
+    if (into->count() != 0) {
+      arguments->paths.push_back(arguments->target_directory);
+      arguments->options.target = TargetKind::kDirectory;
+    }
+    RunCopy(context, *arguments);
+  });
 
   auto cat_arguments = std::make_shared<Arguments>();
   CLI::App* cat = app.add_subcommand("cat", "Write files to standard output");

@@ -14,6 +14,9 @@ using client::FileType;
 
 constexpr size_t kQueueBound = 1024;
 
+// cp(1) makes a directory without these, and later grants them by the umask, even under a default ACL.
+uint32_t WithheldBits(Preserve preserve) { return preserve.mode || preserve.owner ? 0077 : 0022; }
+
 }  // namespace
 
 Copier::Copier(Context& context, CopyOptions options, Tree& from, Tree& to, Progress& progress,
@@ -82,7 +85,7 @@ void Copier::Walk(CopyTask task) {
     task.destination.resize(level.destination_bytes);
     if (level.next == level.entries.size()) {
       task.info = level.info;
-      if (level.final_mode || options_.preserve != Preserve::kNothing)
+      if (level.final_mode || options_.preserve.any_metadata())
         directories_.push_back({task, level.final_mode});
       levels.pop_back();
       continue;
@@ -98,7 +101,7 @@ void Copier::Visit(const CopyTask& task, std::vector<Level>* levels) {
   if (attr.type == FileType::kDirectory) return reporter_.Report(EnterDirectory(task, levels));
   if (options_.resume && attr.type == FileType::kRegular && IsPartName(BaseName(task.source)))
     return reporter_.Warn(from_.Name(task.source) + ": left out, it is a part of an interrupted copy");
-  if (options_.preserve == Preserve::kAll && attr.nlink > 1 &&
+  if (options_.preserve.links && attr.nlink > 1 &&
       !seen_linked_.insert({task.info.device, attr.inode}).second)
     return further_names_.push_back(task);
   if (!CopiesContent(options_, task.info)) return Record(task, CopySpecial(task));
@@ -122,8 +125,7 @@ Status Copier::EnterDirectory(const CopyTask& task, std::vector<Level>* levels) 
     return Status::Ok();
   }
   Level level{.source_bytes = source.size(), .destination_bytes = destination.size(), .info = info};
-  // cp(1) grants write access to group and others by the umask, even under a default ACL.
-  const uint32_t mode = info.attr.mode & (options_.preserve == Preserve::kNothing ? 01755 : 01700);
+  const uint32_t mode = info.attr.mode & 01777 & ~WithheldBits(options_.preserve);
   Status made = options_.dry_run ? CheckCreatable(to_, destination) : to_.MakeDirectory(destination, mode);
   // Not followed: a link to a directory may lead out of the tree that was named.
   const auto present = to_.Stat(destination, false);
@@ -158,18 +160,20 @@ Status Copier::EnterDirectory(const CopyTask& task, std::vector<Level>* levels) 
 }
 
 Status Copier::MakeFillable(const CopyTask& task, const Info& made, Level* level) {
-  const bool preserve = options_.preserve != Preserve::kNothing;
-  const uint32_t mode = made.attr.mode | (preserve ? 0 : task.info.attr.mode & 0022 & ~umask_);
-  if (!preserve && (mode & 0700) != 0700) level->final_mode = mode;
-  if ((mode | 0700) == made.attr.mode) return Status::Ok();
-  const Status status = SetMode(to_, task.destination, mode | 0700);
+  const Preserve preserve = options_.preserve;
+  const uint32_t mode = made.attr.mode | (task.info.attr.mode & WithheldBits(preserve) & ~umask_);
+  const uint32_t meanwhile = (preserve.mode || preserve.owner ? made.attr.mode : mode) | 0700;
+  if (!preserve.mode && mode != meanwhile) level->final_mode = mode;
+  if (meanwhile == made.attr.mode) return Status::Ok();
+  const Status status = SetMode(to_, task.destination, meanwhile);
   return IsRefusal(status) ? Status::Ok() : status;  // some file systems have no modes
 }
 
 Status Copier::FinishDirectory(const FilledDirectory& directory) {
   const CopyTask& task = directory.task;
-  if (directory.final_mode) return SetMode(to_, task.destination, *directory.final_mode);
-  return PreserveMetadata(from_, task.source, task.info.attr, to_, task.destination, options_.preserve);
+  CAIRN_RETURN_IF_ERROR(
+      PreserveMetadata(from_, task.source, task.info.attr, to_, task.destination, options_.preserve));
+  return directory.final_mode ? SetMode(to_, task.destination, *directory.final_mode) : Status::Ok();
 }
 
 void Copier::Worker() {
@@ -208,7 +212,7 @@ Result<CopyOutcome> Copier::CopySpecial(const CopyTask& task) {
       CAIRN_ASSIGN_OR_RETURN(const std::string target, from_.ReadLink(task.source));
       CAIRN_RETURN_IF_ERROR(to_.MakeSymlink(path, target));
     } else {
-      const uint32_t mode = options_.preserve == Preserve::kNothing ? attr.mode : 0600;
+      const uint32_t mode = options_.preserve.mode ? 0600 : attr.mode;
       CAIRN_RETURN_IF_ERROR(to_.MakeNode(path, attr.type, mode, attr.rdev));
     }
     return PreserveMetadata(from_, task.source, attr, to_, path, options_.preserve);
@@ -265,7 +269,7 @@ void Copier::Record(const CopyTask& task, const Result<CopyOutcome>& outcome) {
     copied_.push_back({task.source, task.destination});
   // What -n left alone has nothing of the source, so no further name may lead there.
   const bool foreign = *outcome == CopyOutcome::kSkipped && options_.no_clobber;
-  if (options_.preserve == Preserve::kAll && task.info.attr.nlink > 1 && !foreign)
+  if (options_.preserve.links && task.info.attr.nlink > 1 && !foreign)
     link_targets_.try_emplace({task.info.device, task.info.attr.inode}, task.destination);
 }
 

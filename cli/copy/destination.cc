@@ -41,7 +41,7 @@ Result<Destination> ExamineDestination(const CopyOptions& options, Tree& from, T
     return Status(StatusCode::kIsDirectory,
                   to.Name(task.destination) + ": cannot replace a directory by a file");
   // With -a, the hard links are to be those of the source.
-  const bool replace = !content || (options.preserve == Preserve::kAll && present->attr.nlink > 1);
+  const bool replace = !content || (options.preserve.links && present->attr.nlink > 1);
   return Destination{replace ? Destination::kReplace : Destination::kWrite, *present};
 }
 

@@ -125,27 +125,32 @@ Result<CopyOutcome> FileCopier::Transfer(const Source& source, const std::string
 }
 
 Status FileCopier::WriteNew(const Source& source, const std::string& path) {
-  const bool preserve = options_.preserve != Preserve::kNothing;
-  // The file system applies the umask or a default ACL.
-  const uint32_t mode = preserve ? 0600 : source.attr.mode & 0777;
+  const Preserve preserve = options_.preserve;
+  const uint32_t wanted = source.attr.mode & 0777;
+  // Otherwise the file system applies the umask or a default ACL.
+  const bool mode_comes_last = preserve.mode || (preserve.owner && (wanted & 0077 & ~umask_) != 0) ||
+                               (preserve.xattrs && (wanted & 0200) == 0);
+  const uint32_t mode = mode_comes_last ? 0600 : wanted & (preserve.owner ? 0700 : 0777);
   StagedFile staged(to_, reporter_);
-  const Status created = source.resumable ? staged.Resume(path, mode | 0600, preserve ? source.attr.uid : 0)
-                                          : staged.Create(path, mode);
+  const Status created = source.resumable
+                             ? staged.Resume(path, mode | 0600, preserve.owner ? source.attr.uid : 0)
+                             : staged.Create(path, mode);
   CAIRN_RETURN_IF_ERROR(created.WithContext(to_.Name(path)));
-  if (preserve) CAIRN_RETURN_IF_ERROR(staged.MakePrivate());
+  if (mode_comes_last) CAIRN_RETURN_IF_ERROR(staged.MakePrivate());
   CAIRN_RETURN_IF_ERROR(FillBeside(source, staged));
-  if (const uint32_t lent = 0600 & ~(mode & ~umask_); source.resumable && !preserve && lent != 0) {
+  if (const uint32_t lent = 0600 & ~(mode & ~umask_); source.resumable && !mode_comes_last && lent != 0) {
     CAIRN_ASSIGN_OR_RETURN(const Info part, to_.Stat(staged.path(), false));
     CAIRN_RETURN_IF_ERROR(SetMode(to_, staged.path(), part.attr.mode & ~lent));
   }
   CAIRN_RETURN_IF_ERROR(PreserveAt(source, staged.path()));
+  if (mode_comes_last && !preserve.mode) CAIRN_RETURN_IF_ERROR(SetMode(to_, staged.path(), wanted & ~umask_));
   return staged.Publish(path, options_.no_clobber ? IfExists::kFail : IfExists::kReplace);
 }
 
 Status FileCopier::WriteExisting(const Source& source, const std::string& path, const Info& present) {
   if (NamesDescriptor(to_.Name(path))) return WriteThroughScratch(source, path);
   CAIRN_ASSIGN_OR_RETURN(const std::string name, FollowLinks(to_, path));
-  const uint32_t owner = options_.preserve == Preserve::kNothing ? present.attr.uid : source.attr.uid;
+  const uint32_t owner = options_.preserve.owner ? source.attr.uid : present.attr.uid;
   StagedFile staged(to_, reporter_);
   const Status created = source.resumable ? staged.Resume(name, 0600, owner) : staged.Create(name, 0600);
   const bool foreign_part = source.resumable && created.code() == StatusCode::kNotPermitted;
@@ -275,7 +280,7 @@ Status FileCopier::CheckSource(const Source& source, StagedFile* copy) {
 }
 
 Status FileCopier::PreserveAt(const Source& source, const std::string& path) {
-  if (options_.preserve == Preserve::kNothing) return Status::Ok();
+  if (!options_.preserve.any_metadata()) return Status::Ok();
   CAIRN_ASSIGN_OR_RETURN(const std::string name, FollowLinks(to_, path));
   return PreserveMetadata(from_, source.path, source.attr, to_, name, options_.preserve);
 }

@@ -45,12 +45,14 @@ uint32_t KeptSpecialBits(const client::Attributes& attr) {
 }
 
 // False: not permitted.
-Result<bool> PreserveOwners(Tree& tree, const std::string& path, const client::Attributes& wanted) {
+Result<bool> PreserveOwners(Tree& tree, const std::string& path, const client::Attributes& wanted,
+                            Preserve what) {
+  if (!what.owner) return true;
   CAIRN_ASSIGN_OR_RETURN(const Info present, tree.Stat(path, false));
   if (SameOwners(present.attr, wanted)) return true;
   const bool is_link = wanted.type == client::FileType::kSymlink;
   // The new group must not have the rights of the old one, even for a moment.
-  if (!is_link && (present.attr.mode & 0077) != 0)
+  if (what.mode && !is_link && (present.attr.mode & 0077) != 0)
     CAIRN_RETURN_IF_ERROR(SetMode(tree, path, (present.attr.mode & 0700) | KeptSpecialBits(present.attr)));
   const Status status = SetOwners(tree, path, wanted.uid, wanted.gid);
   if (status.ok()) return true;
@@ -74,19 +76,19 @@ Status SetMode(Tree& tree, const std::string& path, uint32_t mode) {
 // order.
 Status PreserveMetadata(Tree& from, const std::string& source, const client::Attributes& attr, Tree& to,
                         const std::string& copy, Preserve what) {
-  if (what == Preserve::kNothing) return Status::Ok();
   client::SetAttributes times;
   times.atime = attr.atime;
   times.mtime = attr.mtime;
-  CAIRN_RETURN_IF_ERROR(to.SetAttributes(copy, times));
-  CAIRN_ASSIGN_OR_RETURN(const bool has_owners, PreserveOwners(to, copy, attr));
-  if (attr.type == client::FileType::kSymlink) return Status::Ok();
+  if (what.times) CAIRN_RETURN_IF_ERROR(to.SetAttributes(copy, times));
+  CAIRN_ASSIGN_OR_RETURN(const bool has_owners, PreserveOwners(to, copy, attr, what));
+  if (attr.type == client::FileType::kSymlink || (!what.mode && !what.xattrs)) return Status::Ok();
   CAIRN_ASSIGN_OR_RETURN(const XattrMap xattrs, from.Xattrs(source, true));
   for (const auto& [name, value] : xattrs) {
-    if (what != Preserve::kAll || IsAclName(name)) continue;
+    if (!what.xattrs || IsAclName(name)) continue;
     const Status status = to.SetXattr(copy, name, value);
     if (!status.ok() && !IsRefusal(status) && name.starts_with("user.")) return status;
   }
+  if (!what.mode) return Status::Ok();
   if (const Status acls = SetAcls(to, copy, xattrs); !acls.ok() && !IsRefusal(acls)) return acls;
   if (has_owners && (attr.mode & 07000) != 0) return SetMode(to, copy, attr.mode);
   CAIRN_ASSIGN_OR_RETURN(const Info present, to.Stat(copy, false));

@@ -9,15 +9,27 @@
 
 namespace cairn::cli {
 
-enum class Preserve : uint8_t {
-  kNothing,
-  kAttributes,  // -p: mode, ACLs, owner and times
-  kAll,         // -a: also hard links and extended attributes
+struct Preserve {
+  bool mode = false;  // with ACLs
+  bool owner = false;
+  bool times = false;
+  bool xattrs = false;
+  bool links = false;
+
+  bool any_metadata() const { return mode || owner || times || xattrs; }
+};
+inline constexpr Preserve kPreserveAll{true, true, true, true, true};
+
+enum class TargetKind : uint8_t {
+  kEither,
+  kDirectory,  // -t
+  kName,       // -T
 };
 
 struct CopyOptions {
   bool recursive = false;  // also copies symbolic links and special files as such
-  Preserve preserve = Preserve::kNothing;
+  Preserve preserve = {};
+  TargetKind target = TargetKind::kEither;
   bool no_clobber = false;
   bool update = false;
   bool force = false;

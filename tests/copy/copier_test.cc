@@ -59,7 +59,7 @@ class CopierTest : public testing::Test {
 CopyOptions Archive() {
   CopyOptions options;
   options.recursive = true;
-  options.preserve = Preserve::kAll;
+  options.preserve = kPreserveAll;
   return options;
 }
 

@@ -137,9 +137,12 @@ class CpTest(unittest.TestCase):
         os.setxattr(self.local / "f", "user.note", b"kept")
         os.link(self.local / "f", self.local / "g")
         self.remote.chmod(0o777)
-        self.cp("-a", self.local / "f", self.local / "g", self.remote, user=USER, umask=0o277)
-        self.assertTrue((self.remote / "f").samefile(self.remote / "g"))
-        self.assertEqual(os.getxattr(self.remote / "g", "user.note"), b"kept")
+        for flag in ("-a", "--preserve=all", "--preserve=links,xattr"):
+            self.cp(flag, self.local / "f", self.local / "g", self.remote, user=USER, umask=0o277)
+            self.assertTrue((self.remote / "f").samefile(self.remote / "g"))
+            self.assertEqual(os.getxattr(self.remote / "g", "user.note"), b"kept")
+            run("rm", self.remote / "f", self.remote / "g")
+        self.cp("--preserve=colour", self.local / "f", self.remote, code=2, says="timestamps")
 
     def test_an_overwrite_that_would_not_fit_is_not_begun(self) -> None:
         run("mount", "-t", "tmpfs", "-o", "size=4m", "small", self.local)

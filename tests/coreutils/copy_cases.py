@@ -97,12 +97,17 @@ def cp(rng: random.Random, tree: list[Node], local_source: bool, local_destinati
         node.mode |= rng.choice([0o444] * 5 + [0])
     as_root = "-a" in options and rng.random() < 0.3
     avoid_known_differences(options, as_root, source, destination)
+    if "-p" in options and rng.random() < 0.5:
+        kept = rng.sample(["mode", "ownership", "timestamps"], rng.randint(1, 2))
+        options[options.index("-p")] = "--preserve=" + ",".join(kept)
     tree[:] = [Node("", "directory", 0, 0, 0o755, 0)]
     local_tree = list(tree)
     (local_tree if local_source else tree).extend(below("from", source))
     (local_tree if local_destination else tree).extend(below("to", destination))
     sources = [Operand(f"from/{name}", local_source) for name in names]
-    return Case(["cp", *options, *sources, Operand(f"to/{target}", local_destination)], local_tree,
+    last = Operand(f"to/{target}", local_destination)
+    operands = rng.choice([[*sources, last]] * 10 + [["-t", last, *sources], ["-T", *sources, last]])
+    return Case(["cp", *options, *operands], local_tree,
                 needs_root=as_root, directory_times="-a" in options and target.startswith("new"))
 
 
