@@ -66,6 +66,7 @@ bool Copier::RunStream(Reader& reader, const std::string& destination) {
   if (!attr.ok()) return false;
   const CopyTask task{"-", destination, {*attr}};
   Record(task, files_.Copy(task, &reader));
+  if (copied_any_) progress_.AddFile();
   return copied_any_.exchange(false);
 }
 
@@ -77,6 +78,7 @@ std::vector<CopiedFile> Copier::TakeCopied() {
 // Without recursion, and with one path for each side that grows and shrinks: see cli/files/walk.h.
 void Copier::Walk(CopyTask task) {
   const size_t root_bytes = task.source.size() - (task.source.ends_with('/') ? 1 : 0);
+  const std::string root_name = NamesItsCopy(task.source) ? BaseName(task.source) : "";
   std::vector<Level> levels;
   Visit(task, &levels);
   while (!levels.empty() && !Interrupted()) {
@@ -92,7 +94,8 @@ void Copier::Walk(CopyTask task) {
     }
     const auto& [name, entry] = level.entries[level.next++];
     task = {JoinPath(task.source, name), JoinPath(task.destination, name), entry};
-    if (!IsExcluded(options_.excludes, task.source.substr(root_bytes), entry.attr.type)) Visit(task, &levels);
+    if (!IsExcluded(options_.excludes, root_name + task.source.substr(root_bytes), entry.attr.type))
+      Visit(task, &levels);
   }
 }
 

@@ -14,8 +14,10 @@ bool MatchesExclude(std::string pattern, const std::string& path, client::FileTy
   while (pattern.ends_with('/')) pattern.pop_back();
   if (pattern.starts_with("./")) pattern.erase(0, 1);
   const auto matches = [&](size_t at) { return MatchesPattern(pattern, path.substr(at), FNM_PATHNAME); };
-  if (pattern.starts_with('/') || !path.starts_with('/')) return matches(0);
-  for (size_t slash = 0; slash != std::string::npos; slash = path.find('/', slash + 1)) {
+  const size_t inside = path.find('/');
+  if (pattern.starts_with('/')) return inside != std::string::npos && matches(inside);
+  if (inside != 0 && matches(0)) return true;
+  for (size_t slash = inside; slash != std::string::npos; slash = path.find('/', slash + 1)) {
     if (matches(slash + 1)) return true;
   }
   return false;

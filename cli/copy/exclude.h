@@ -13,8 +13,7 @@
 
 namespace cairn::cli {
 
-// `path` leads from the source directory to an entry and begins with a slash. For a source itself it is the
-// bare name.
+// `path` begins with the source's own name, which is empty for `DIR/.`.
 bool IsExcluded(const std::vector<std::string>& patterns, const std::string& path, client::FileType type);
 
 }  // namespace cairn::cli

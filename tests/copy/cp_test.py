@@ -204,6 +204,9 @@ class CpTest(unittest.TestCase):
         self.assertCountEqual(self.cp("-v", *arguments), planned)
         self.assertEqual(self.names(self.remote), ["a.c", "build", "esc\x1b[2J", "sub", "sub/tmp"])
         self.assertEqual(self.cp("-uv", *arguments), [])
+        planned = self.cp("-r", "--dry-run", "--exclude", "sub/build", "--exclude", "/tmp",
+                          self.local / "sub", self.remote)
+        self.assertEqual([line.rsplit("/", 1)[1] for line in planned], ["b.o'"])
         self.cp("--dry-run", self.local / "a.c", self.remote, user=USER, code=1)
         self.cp("--dry-run", self.local / "a.c", self.remote / "missing/a", code=1)
 
