@@ -59,7 +59,8 @@ Result<uint64_t> PartsCopy::CopyFrom(uint64_t offset) {
       continue;
     }
     const bool failed =
-        !pieces_.empty() && pieces_.front().staged != nullptr && pieces_.front().staged->failed;
+        !pieces_.empty() && pieces_.front().staged != nullptr &&
+        (pieces_.front().staged->failed || !SharesQuorum(*pieces_.front().staged, /*hopeful=*/true));
     if (failed || (pieces_.empty() && (ended_ || part_ == request_.parts.size()))) break;
     if (monitor_.Now() - progress_ns >= patience)
       break;  // what is missing is the other way's to wait for, and to tell
@@ -140,18 +141,55 @@ bool PartsCopy::AllStaged() {
   return answered || monitor_.Now() - agreed_ns_ >= kLastMemberNanos;
 }
 
+// Whether a quorum staged this piece and all earlier ones of its chunk. If the source changes, a member that
+// missed any piece is dropped, so pieces with different quorums could leave none. `hopeful` also counts
+// members that have yet to answer.
+bool PartsCopy::SharesQuorum(const StagedPiece& piece, bool hopeful) const {
+  const auto has = [hopeful](const StagedPiece& one, ServerId server) {
+    const auto member = one.members.find(server);
+    return member != one.members.end() && (member->second.state == StagedPiece::Member::kStaged ||
+                                           (hopeful && member->second.state == StagedPiece::Member::kAsked));
+  };
+  ChunkState* const chunk = chunks_.FindById(piece.chunk);
+  const auto missed_earlier_copy = [&](ServerId server) {
+    if (chunk == nullptr || chunk->writer == nullptr) return false;
+    if (!chunk->writer->is_live(server)) return true;
+    const auto held = chunk->held_sends.find(server);
+    return held != chunk->held_sends.end() && std::ranges::any_of(held->second, [&](const auto& send) {
+             const auto staged = chunk->log.Keeps(send.seq) ? chunk->log.Submitted(send.seq).staged : nullptr;
+             return staged != nullptr && !has(*staged, server);
+           });
+  };
+  uint32_t complete = 0;
+  for (const auto& member : piece.members) {
+    if (missed_earlier_copy(member.first)) continue;
+    complete += has(piece, member.first) && std::ranges::all_of(partly_staged_, [&](const auto& earlier) {
+                  return earlier->chunk != piece.chunk || has(*earlier, member.first);
+                });
+  }
+  return complete >= piece.quorum;
+}
+
 // Writes the pieces at the front that are ready. True: there were some.
 Result<bool> PartsCopy::WriteReady() {
   bool any = false;
   if (request_.mode.at_once && !AllStaged()) return false;
   while (!pieces_.empty()) {
     const Piece piece = pieces_.front();
-    if (piece.staged != nullptr && !piece.staged->agreed()) break;
+    if (piece.staged != nullptr &&
+        !(piece.staged->agreed() && SharesQuorum(*piece.staged, /*hopeful=*/false)))
+      break;
     if (piece.staged == nullptr) {
       CAIRN_RETURN_IF_ERROR(writer_.WriteHole(piece.offset, piece.length, request_.now));
     } else {
       const uint64_t number = writer_.WriteStaged(piece.offset, piece.staged, request_.now);
       written_.push_back({piece.offset / shape_.chunk_bytes(), number, piece.length});
+      partly_staged_.push_back(piece.staged);
+      std::erase_if(partly_staged_, [](const auto& staged) {
+        return std::ranges::all_of(staged->members, [](const auto& member) {
+          return member.second.state == StagedPiece::Member::kStaged;
+        });
+      });
     }
     pieces_.pop_front();
     written_to_ = piece.offset + piece.length;

@@ -12,6 +12,7 @@
 #include <deque>
 #include <memory>
 #include <span>
+#include <vector>
 
 #include "client/copy/copy_part.h"
 #include "client/copy/copy_stager.h"
@@ -60,6 +61,7 @@ class PartsCopy {
   bool Room(uint64_t bytes) CAIRN_REQUIRES(FileRole::kLock);
   bool Issue() CAIRN_REQUIRES(FileRole::kLock);
   bool AllStaged() CAIRN_REQUIRES(FileRole::kLock);
+  bool SharesQuorum(const StagedPiece& piece, bool hopeful) const CAIRN_REQUIRES(FileRole::kLock);
   Result<bool> WriteReady() CAIRN_REQUIRES(FileRole::kLock);
 
   const FileDataOptions& options_;
@@ -78,11 +80,12 @@ class PartsCopy {
   uint64_t in_part_ = 0;
   uint64_t issued_to_;
   uint64_t written_to_;
-  bool ended_ = false;           // a part has to be copied in another way
-  std::deque<Piece> pieces_;     // asked for
-  std::deque<Written> written_;  // in the log; those that are done go
-  uint64_t under_way_ = 0;       // bytes of both
-  int64_t agreed_ns_ = 0;        // all at once: since when a quorum has staged everything
+  bool ended_ = false;                                       // a part has to be copied in another way
+  std::deque<Piece> pieces_;                                 // asked for
+  std::deque<Written> written_;                              // in the log; those that are done go
+  std::vector<std::shared_ptr<StagedPiece>> partly_staged_;  // written before every member had staged them
+  uint64_t under_way_ = 0;                                   // bytes of both
+  int64_t agreed_ns_ = 0;  // all at once: since when a quorum has staged everything
 };
 
 }  // namespace cairn::client

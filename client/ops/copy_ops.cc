@@ -28,13 +28,15 @@ CopyOps::CopyOps(WrittenFileSet* written, HandleTable* handles, LeaseGate* gate,
       writes_(writes),
       clock_(clock) {}
 
-Result<std::vector<CopyPart>> CopyOps::PlanCopy(OpenHandle& from, uint64_t offset, uint64_t length, uint64_t max_bytes) {
+Result<std::vector<CopyPart>> CopyOps::PlanCopy(OpenHandle& from, uint64_t offset, uint64_t length, uint64_t max_bytes,
+                                                uint64_t* size) {
   const FilePtr& file = from.file;
   Result<std::vector<CopyPart>> result = std::vector<CopyPart>();
   for (Attempts attempts; lowering_->Again(file, &attempts);) {
     CAIRN_ASSIGN_OR_RETURN(const FileUse use, gate_->Enter(file, {.kind = LeaseKind::kRead, .offset = offset}, from.caller));
     CAIRN_RETURN_IF_ERROR(CheckLockKept(from));
     result = file->data->PlanCopy(offset, length, max_bytes);
+    *size = file->data->Size();
     if (result.ok()) access_times_->NoteRead(from, from.flags.no_atime);  // a copy reads, whoever moves the bytes
     if (result.code() != StatusCode::kLeaseLost) return result;
   }
@@ -92,9 +94,12 @@ Result<uint64_t> CopyOps::CopyRange(Handle from, uint64_t from_offset, Handle to
       status = Status(StatusCode::kInterrupted, "interrupted while copying");
       break;
     }
-    const auto parts = PlanCopy(*source, from_offset + done, length - done, same ? kStageWindowBytes : kPlanBytes);
+    uint64_t size = 0;
+    const auto parts = PlanCopy(*source, from_offset + done, length - done, same ? kStageWindowBytes : kPlanBytes, &size);
     status = parts.status();
     if (!status.ok() || parts->empty()) break;
+    // The call would never catch up with a source that others keep appending to.
+    if (size > from_offset + done) length = std::min(length, size - from_offset);
     auto copied = CopyParts(*target, to_offset + done, *parts, {.at_once = same});
     if (copied.ok() && *copied == 0) {
       const uint64_t n = std::min(length - done, parts->front().length);

@@ -39,7 +39,7 @@ class CopyOps {
 
  private:
   Result<std::vector<CopyPart>> PlanCopy(OpenHandle& from, uint64_t offset, uint64_t length,
-                                         uint64_t max_bytes);
+                                         uint64_t max_bytes, uint64_t* size);
   Result<uint64_t> CopyParts(OpenHandle& to, uint64_t offset, std::span<const CopyPart> parts,
                              FileData::CopyMode mode);
   Result<uint64_t> CopyHere(OpenHandle& from, uint64_t from_offset, OpenHandle& to, uint64_t to_offset,

@@ -243,6 +243,21 @@ class CpTest(unittest.TestCase):
             file.write(b"changed")
         self.finish(process, 1, "changed while it was read")
 
+    def test_a_busy_log_is_copied_within_the_cluster(self) -> None:
+        log = self.remote / "log"
+        log.write_bytes(CONTENT)
+        append = "import os, time\nwhile True: os.write(1, b'x' * 2000); time.sleep(0.002)"
+        run(self.binaries / "cairn-mount", self.cairn[-1], self.local)
+        self.addCleanup(run, "umount", "-l", self.local)
+        for path in (log, self.local / self.id() / "log"):
+            writer = self.enterContext(subprocess.Popen(["sh", "-c", 'exec "$0" -c "$1" >> "$2"',
+                                                         sys.executable, append, path]))
+            self.addCleanup(writer.kill)
+        for _ in range(20):
+            self.cp(log, self.remote / "copy")
+            copy = (self.remote / "copy").read_bytes()
+            self.assertTrue(copy == CONTENT + b"x" * (len(copy) - len(CONTENT)))
+
     def test_pipes_devices_and_descriptors_are_read_and_written(self) -> None:
         process = self.start("cp", "/dev/stdin", self.remote / "f")
         self.feed(process)
