@@ -247,7 +247,7 @@ class CpTest(unittest.TestCase):
         log = self.remote / "log"
         log.write_bytes(CONTENT)
         append = "import os, time\nwhile True: os.write(1, b'x' * 2000); time.sleep(0.002)"
-        run(self.binaries / "cairn-mount", self.cairn[-1], self.local)
+        run(self.binaries / "cairn-mount", self.cairn[-1], self.local, "--log-file", self.top / "second.log")
         self.addCleanup(run, "umount", "-l", self.local)
         for path in (log, self.local / self.id() / "log"):
             writer = self.enterContext(subprocess.Popen(["sh", "-c", 'exec "$0" -c "$1" >> "$2"',
