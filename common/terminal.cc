@@ -21,7 +21,7 @@ class EscapingBuffer final : public std::streambuf {
   EscapingBuffer& operator=(const EscapingBuffer&) = delete;
 
   bool WriteRaw(std::string_view text) {
-    return target_->sputn(text.data(), std::ssize(text)) == std::ssize(text);
+    return target_->sputn(text.data(), static_cast<std::streamsize>(text.size())) == std::ssize(text);
   }
 
  protected:
