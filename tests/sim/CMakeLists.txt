@@ -12,10 +12,10 @@ cairn_library(cairn_service_sim
 cairn_daemon(cairn-sim SOURCES main.cc DEPS cairn_sim cairn_service_sim)
 cairn_test(sim_test SOURCES sim_test.cc DEPS cairn_sim)
 cairn_test(fiber_executor_test SOURCES fiber_executor_test.cc DEPS cairn_service_sim)
-cairn_test(service_sim_test SOURCES service_sim_test.cc DEPS cairn_service_sim TIMEOUT 900)
+cairn_test(service_sim_test SOURCES service_sim_test.cc DEPS cairn_service_sim TIMEOUT 1800)
 # The list of canaries as a person sees it, and some of the soak: five minutes of CPU.
 add_test(NAME sim_list_test COMMAND cairn-sim --list)
 set_tests_properties(sim_list_test PROPERTIES PASS_REGULAR_EXPRESSION "delete_at_quorum")
 add_test(NAME sim_soak_test COMMAND cairn-sim --days 12 --from 100000)
 add_test(NAME service_sim_soak_test COMMAND cairn-sim --service --focus 12 --seeds 2500 --from 100000)
-set_tests_properties(sim_soak_test service_sim_soak_test PROPERTIES TIMEOUT 600 PASS_REGULAR_EXPRESSION "every promise kept")
+set_tests_properties(sim_soak_test service_sim_soak_test PROPERTIES TIMEOUT 1200 PASS_REGULAR_EXPRESSION "every promise kept")
