@@ -61,8 +61,10 @@ Status ApplySetPolicy(Context& c, const proto::SetPolicyOp& op) {
                 std::to_string(FeatureLevel(c.txn())) + ": upgrade all servers, then run `cairn feature-level raise`"};
   }
   const std::string key = keys::Inode(inode);
-  const auto before = Load<proto::Policy>(c.txn(), Family::kPolicies, key);
-  const bool had = before.has_value();
+  const auto stored = c.txn().Get(Family::kPolicies, key);
+  const bool had = stored.has_value();
+  proto::Policy before;
+  if (had && !before.ParseFromString(*stored)) before.Clear();  // a damaged record can be replaced too
   if (IsEmpty(op.policy())) {
     c.txn().Delete(Family::kPolicies, key);
     if (had) c.ChangeCounters(0, 0, 0, -1);
@@ -80,7 +82,7 @@ Status ApplySetPolicy(Context& c, const proto::SetPolicyOp& op) {
   c.Touch(&record);
   SaveInode(&c.txn(), inode, record);
   c.effects().inodes.push_back(inode);
-  c.effects().policies_changed.emplace_back(inode, before.value_or(proto::Policy()));
+  c.effects().policies_changed.emplace_back(inode, before);
   *c.reply().mutable_policy() = result;
   return Status::Ok();
 }
