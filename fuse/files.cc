@@ -147,7 +147,7 @@ void Read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, fuse_file_i
   const auto at = static_cast<uint64_t>(offset);
   const auto read = [&] { return fs.client().Read(HandleOf(file), at, buffer, ToStatusFlags(file->flags)); };
   ReplyWatch::Pending pending;
-  const auto got = file->lock_owner == 0 ? fs.sizes().Fill({fs.ToInode(ino), fuse_req_ctx(req)->pid}, at, size, std::cref(read), &pending) : read();
+  const auto got = file->lock_owner == 0 ? fs.sizes().Fill({fs.ToInode(ino), fuse_req_ctx(req)->pid}, at, buffer, std::cref(read), &pending) : read();
   if (!got.ok()) return fs.ReplyError(req, "read", fs.ToInode(ino), got.status());
   fuse_reply_buf(req, reinterpret_cast<const char*>(buffer.data()), *got);
 }
@@ -173,7 +173,7 @@ struct WriteAnswer {
       fuse_reply_write(req, size);
       return true;
     }
-    fs.sizes().FailExtension(inode);
+    fs.sizes().FailExtension(inode, extension);
     if (direct) fs.failed_direct_writes().Note(fuse_req_ctx(req)->pid, handle);
     fs.ReplyError(req, "write", inode, written);
     return true;
@@ -205,7 +205,7 @@ void Write(fuse_req_t req, fuse_ino_t ino, const char* data, size_t size, off_t 
   const uint64_t end = flags.append ? StalePages::kFileEnd : at + size;
   // Writing pages back never moves the kernel's size.
   const KernelSizes::Extension extension{.offset = at, .end = file->writepage == 0 ? at + size : 0, .through_pages = file->lock_owner == 0};
-  fs.sizes().BeginExtension(inode, extension);
+  fs.sizes().BeginExtension(inode, extension, flags.direct ? bytes.first(0) : bytes);  // a direct write may outlive its buffer
   const WriteAnswer answer{req, inode, size, file->fh, flags.direct,
                            past_pages ? std::make_shared<StalePages::Write>(fs.stale_pages(), inode, at, end) : nullptr, extension};
   if (past_pages && (file->fh & kPastPages) != 0 && !fs.direct_drops_pages()) fs.sizes().DropPagesBeforeWrite(inode, at, at + size);

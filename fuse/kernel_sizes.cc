@@ -380,8 +380,9 @@ Status KernelSizes::Shrink(const Call& call, uint64_t size, std::chrono::nanosec
   return *seen <= size ? Status::Ok() : Status(StatusCode::kWouldBlock, "the kernel discarded the size");
 }
 
-Result<size_t> KernelSizes::Fill(const Call& call, uint64_t offset, size_t length,
+Result<size_t> KernelSizes::Fill(const Call& call, uint64_t offset, std::span<std::byte> pages,
                                  const std::function<Result<size_t>()>& read, ReplyWatch::Pending* pending) {
+  const size_t length = pages.size();
   PageDropper::Fill fill(dropper_, call.inode, offset, offset + length);
   {
     const MutexLock lock(mu_);
@@ -410,7 +411,7 @@ Result<size_t> KernelSizes::Fill(const Call& call, uint64_t offset, size_t lengt
         open.padded.Add(end, offset + length);
         open.tail_was_read = true;
         *pending = open.readers.Note(call.inode, call.thread, *pending);
-        return got;
+        return end < file->high ? got : open.write.Restore(offset, pages, got);
       }
       high_before = file->high;
     }
@@ -426,12 +427,23 @@ Result<size_t> KernelSizes::Fill(const Call& call, uint64_t offset, size_t lengt
   }
 }
 
-void KernelSizes::BeginExtension(InodeId inode, const Extension& extension) {
-  const MutexLock lock(mu_);
-  File* file = FindOpen(inode);
-  if (file == nullptr || extension.end == 0) return;
-  if (extension.through_pages) file->open->locked_page = PageStartOf(extension.end - 1);
-  if (extension.end > file->high && extension.offset <= file->low) file->open->writing_to = extension.end;
+void KernelSizes::BeginExtension(InodeId inode, const Extension& extension,
+                                 std::span<const std::byte> bytes) {
+  if (extension.end == 0) return;
+  const uint64_t last = PageStartOf(extension.end - 1);
+  {
+    const MutexLock lock(mu_);
+    File* file = FindOpen(inode);
+    if (file == nullptr) return;
+    OpenState& open = *file->open;
+    if (extension.end > file->high && extension.offset <= file->low) open.writing_to = extension.end;
+    if (!extension.through_pages) return;
+    open.locked_page = last;
+    open.write = {.offset = extension.offset, .bytes = bytes};
+    const bool refilled = open.fills.begin < last && open.fills.end > extension.offset;
+    if (!refilled || !open.padded.Below(last) || !IsShared(inode, open)) return;
+  }
+  dropper_.Drop(inode, extension.offset, last, {});  // a read may have overtaken the request
 }
 
 bool KernelSizes::EndMayWait(InodeId inode, const Extension& extension) {
@@ -458,6 +470,7 @@ ReplyWatch::Pending KernelSizes::EndExtension(const Call& call, const Extension&
     open = file->open;
     low = file->low;
     open->writing_to = 0;
+    if (extension.through_pages) open->write = {};
     file->MayRiseTo(extension.end);
     const bool may_be_stale = extension.through_pages
                                   ? IsShared(call.inode, *open)
@@ -508,13 +521,20 @@ void KernelSizes::RepairWrittenPages(const Call& call, OpenState& open, const Ex
     open.readers.Await(call.inode, call.thread, may_hold_last_page ? OnPage::kSkip : OnPage::kWait);
 }
 
-void KernelSizes::FailExtension(InodeId inode) {
-  const MutexLock lock(mu_);
-  File* file = FindOpen(inode);
-  if (file == nullptr) return;
-  file->open->writing_to = 0;
-  file->open->current_until_ns = 0;
-  file->low = 0;  // the kernel may not count the other pieces of the call either
+void KernelSizes::FailExtension(InodeId inode, const Extension& extension) {
+  {
+    const MutexLock lock(mu_);
+    File* file = FindOpen(inode);
+    if (file == nullptr) return;
+    file->open->writing_to = 0;
+    file->open->current_until_ns = 0;
+    file->low = 0;  // the kernel may not count the other pieces of the call either
+    if (!extension.through_pages || extension.end == 0) return;
+    if (!std::exchange(file->open->write, {}).restored) return;
+  }
+  const uint64_t last = PageStartOf(extension.end - 1);
+  dropper_.Drop(inode, extension.offset, last, {});
+  dropper_.Drop(inode, last, extension.end, {.may_be_own_page = true});
 }
 
 void KernelSizes::Misplaced(InodeId inode, uint64_t offset, uint64_t end) {

@@ -22,12 +22,14 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <unordered_map>
 #include <vector>
 
 #include "client/types.h"
 #include "common/clock.h"
 #include "common/mutex.h"
+#include "fuse/cached_write.h"
 #include "fuse/kernel_cache.h"
 #include "fuse/padded_pages.h"
 #include "fuse/page_dropper.h"
@@ -87,14 +89,14 @@ class KernelSizes {
   ReplyWatch::Pending Truncated(const Call& call, uint64_t size, uint64_t moment);
 
   // Serves a read into the kernel's pages. Repeats `read` until no padding would lie below the kernel's size.
-  Result<size_t> Fill(const Call& call, uint64_t offset, size_t length,
+  Result<size_t> Fill(const Call& call, uint64_t offset, std::span<std::byte> pages,
                       const std::function<Result<size_t>()>& read, ReplyWatch::Pending* pending);
 
-  // Call before a write, and EndExtension or FailExtension before its reply.
-  void BeginExtension(InodeId inode, const Extension& extension);
+  // Call before a write, and EndExtension or FailExtension before its reply. `bytes` must last until then.
+  void BeginExtension(InodeId inode, const Extension& extension, std::span<const std::byte> bytes);
   bool EndMayWait(InodeId inode, const Extension& extension);
   ReplyWatch::Pending EndExtension(const Call& call, const Extension& extension);
-  void FailExtension(InodeId inode);
+  void FailExtension(InodeId inode, const Extension& extension);
   // The kernel has put an append into its pages at [offset, end), but the file ended elsewhere.
   void Misplaced(InodeId inode, uint64_t offset, uint64_t end);
   // For direct writes on kernels that leave the pages of the range in place.
@@ -123,6 +125,7 @@ class KernelSizes {
     bool tail_was_read = false;
     bool shared = false;  // its pages may be dropped at any time
     Fills fills;
+    CachedWrite write;
     uint64_t resizes = 0;  // replies that may have changed the size
     uint64_t resizes_done = 0;
     std::optional<uint64_t> locked_page;  // which the write in progress may hold locked

@@ -8,14 +8,19 @@ CAIRN_MODEL_SEED, CAIRN_MODEL_RUNS and CAIRN_MODEL_STEPS make the random runs lo
 
 import collections
 import itertools
+import mmap
 import os
+import queue
 import shutil
+import signal
 import stat
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 sys.dont_write_bytecode = True
@@ -178,6 +183,34 @@ class SizeTest(unittest.TestCase):
                 watchers = [model.watcher(seed, paths[0]) for seed in range(2)]
                 writer = appender(paths[writer_mount], STEPS)
                 report(title, model.run_together([writer], followers + watchers))
+
+    def test_a_reader_that_waits_for_the_last_page_of_a_write_gets_no_zeros(self):
+        place, other_mount = self.start_mount()
+        here, _, _ = self.new_file()
+        with calls.opened(here, os.O_RDWR | os.O_CREAT) as fd, ThreadPoolExecutor() as pool:
+            def until_blocked(function, call, *arguments):
+                threads = queue.Queue()
+                result = pool.submit(lambda: threads.put(threading.get_native_id()) or call(*arguments))
+                wchan = Path(f"/proc/self/task/{threads.get()}/wchan")
+                self.assertTrue(wait_until(lambda: result.done() or function in wchan.read_text(), 5))
+                return result
+
+            os.write(fd, b"x" * 2000)
+            (place / here.name).read_bytes()
+            self.enterContext(mmap.mmap(fd, 2000))
+            calls.flock(fd, True)
+            os.pread(fd, 2000, 0)
+            other_mount.send_signal(signal.SIGSTOP)  # the write waits for its lease
+            try:
+                until_blocked("request_wait_answer", os.pwrite, fd, b"x" * 4096, 2000)
+                time.sleep(0.2)
+                until_blocked("request_wait_answer", calls.flock, fd, False)  # drops a mapped file's pages
+                time.sleep(0.2)
+                read = until_blocked("folio_wait", os.pread, fd, 65536, 0)
+                time.sleep(0.2)
+            finally:
+                other_mount.send_signal(signal.SIGCONT)
+            self.assertEqual(set(read.result()), set(b"x"))
 
     def test_a_reader_of_a_rewritten_file_reads_no_zeros(self):
         here, there, _ = self.new_file()

@@ -4,9 +4,12 @@
 #include <gtest/gtest.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <array>
 #include <atomic>
 #include <chrono>
 #include <thread>
+#include <vector>
 
 namespace cairn::fuse {
 namespace {
@@ -33,6 +36,7 @@ class KernelSizesTest : public testing::Test {
     return sizes_.Settle({kFile}, KernelSizes::Purpose::kLock, fetch).status();
   }
 
+  std::array<std::byte, 4096> page_{};
   KernelCache cache_;
   KernelSizes sizes_{cache_, SystemClock::Get()};
 };
@@ -83,7 +87,7 @@ TEST_F(KernelSizesTest, AReadThatGrowthOvertookIsRepeated) {
     return size_t{100};
   };
   ReplyWatch::Pending pending;
-  const auto got = sizes_.Fill({kFile}, 0, 4096, read, &pending);
+  const auto got = sizes_.Fill({kFile}, 0, page_, read, &pending);
   ASSERT_TRUE(got.ok());
   EXPECT_EQ(*got, 200U);
 }
@@ -96,8 +100,24 @@ TEST_F(KernelSizesTest, AReadThatAWriteToASharedFileOvertookIsRepeated) {
     return size_t{100};
   };
   ReplyWatch::Pending pending;
-  EXPECT_TRUE(sizes_.Fill({kFile}, 0, 4096, read, &pending).ok());
+  EXPECT_TRUE(sizes_.Fill({kFile}, 0, page_, read, &pending).ok());
   EXPECT_EQ(reads, 2);
+}
+
+TEST_F(KernelSizesTest, APageReadDuringAWriteHasItsBytesInPlaceOfPadding) {
+  const std::vector<std::byte> bytes(5000, std::byte{2});
+  const KernelSizes::Extension write{.offset = 110, .end = 5110, .through_pages = true};
+  const auto read = [&]() -> Result<size_t> {
+    page_.fill(std::byte{1});
+    return size_t{100};
+  };
+  ReplyWatch::Pending pending;
+  sizes_.BeginExtension(kFile, write, bytes);
+  EXPECT_EQ(*sizes_.Fill({kFile}, 0, page_, read, &pending), 4096U);
+  EXPECT_EQ(std::ranges::count(page_, std::byte{1}), 100);
+  EXPECT_EQ(std::ranges::count(page_, std::byte{2}), 4096 - 110);
+  sizes_.FailExtension(kFile, write);
+  EXPECT_EQ(*sizes_.Fill({kFile}, 0, page_, read, &pending), 100U);
 }
 
 TEST_F(KernelSizesTest, AnOldReplyToSetattrGetsTheNewSize) {
