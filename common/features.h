@@ -16,6 +16,8 @@ enum class Feature : uint64_t {
   kHistoryMarks = 1 << 0,        // a chunkserver keeps the master's HistoryMark
   kQuarantineCommands = 1 << 1,  // a chunkserver lists and restores replicas in quarantine
   kRelayedWrites = 1 << 2,       // a chunkserver forwards and accepts relayed payloads
+  kMasterDirectory = 1 << 3,     // a peer learns the masters' addresses and the leadership epoch
+  kReplicaDigests = 1 << 4,      // a chunkserver reports its replicas as digests of ranges
   kCourtesySessions = 1 << 8,    // a client revalidates its leases and locks after a lapse
   kCapabilities = 1 << 12,       // the master honours the capabilities in Credentials
 };
@@ -29,7 +31,8 @@ class Features {
     return Features(
         static_cast<uint64_t>(Feature::kHistoryMarks) | static_cast<uint64_t>(Feature::kRelayedWrites) |
         static_cast<uint64_t>(Feature::kCourtesySessions) | static_cast<uint64_t>(Feature::kCapabilities) |
-        static_cast<uint64_t>(Feature::kQuarantineCommands));
+        static_cast<uint64_t>(Feature::kQuarantineCommands) |
+        static_cast<uint64_t>(Feature::kMasterDirectory) | static_cast<uint64_t>(Feature::kReplicaDigests));
   }
   // What may be used with a peer that greeted with these bits. Bits of later releases are dropped.
   static constexpr Features SharedWith(uint64_t peer_bits) { return Features(Own().bits_ & peer_bits); }
@@ -46,7 +49,8 @@ class Features {
 // Stored: do not change the values.
 inline constexpr uint32_t kFirstFeatureLevel = 1;
 inline constexpr uint32_t kHostDomainFeatureLevel = 2;  // policies may name the failure domain "host"
-inline constexpr uint32_t kMaxFeatureLevel = 2;
+inline constexpr uint32_t kReplicatedFeatureLevel = 3;  // several masters may share a log in etcd
+inline constexpr uint32_t kMaxFeatureLevel = 3;
 
 // The level in a greeting. The first release sends none.
 constexpr uint32_t FeatureLevelFromWire(uint32_t level) { return level == 0 ? kFirstFeatureLevel : level; }
