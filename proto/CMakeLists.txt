@@ -1,4 +1,4 @@
-set(cairn_protos types session cluster rebalance recovery admin log state)
+set(cairn_protos types session cluster rebalance recovery admin log state masters replicated_log etcd)
 set(generated)
 foreach(name ${cairn_protos})
   set(base ${CMAKE_BINARY_DIR}/generated/proto/cairn/${name})
@@ -15,6 +15,11 @@ foreach(name ${cairn_protos})
   list(APPEND pb_sources ${base}.pb.cc)
 endforeach()
 
+# Only the master speaks to etcd, so these messages stay out of the other programs.
+list(FILTER pb_sources EXCLUDE REGEX "/etcd\\.pb\\.cc$")
+add_library(cairn_etcd_proto STATIC ${CMAKE_BINARY_DIR}/generated/proto/cairn/etcd.pb.cc)
+target_link_libraries(cairn_etcd_proto PUBLIC cairn_proto)
+
 # Messages only; the gRPC stubs (whose headers are expensive to include) are a library of their own.
 add_library(cairn_proto STATIC ${pb_sources})
 set_target_properties(cairn_proto PROPERTIES UNITY_BUILD OFF)  # protoc gives the tables of every file the same names
@@ -22,6 +27,8 @@ target_include_directories(cairn_proto PUBLIC ${CMAKE_BINARY_DIR}/generated)
 target_link_libraries(cairn_proto PUBLIC protobuf::libprotobuf Threads::Threads)
 if(CAIRN_SANITIZE)
   target_link_libraries(cairn_proto PRIVATE cairn_flags)
+  target_link_libraries(cairn_etcd_proto PRIVATE cairn_flags)
 endif()
-add_library(cairn_grpc STATIC ${CMAKE_BINARY_DIR}/generated/proto/cairn/admin.grpc.pb.cc)  # the only service
+add_library(cairn_grpc STATIC ${CMAKE_BINARY_DIR}/generated/proto/cairn/admin.grpc.pb.cc
+                              ${CMAKE_BINARY_DIR}/generated/proto/cairn/masters.grpc.pb.cc)
 target_link_libraries(cairn_grpc PUBLIC cairn_proto PkgConfig::grpcpp)
