@@ -16,13 +16,15 @@ add_executable(cairn-call-load load/call_load.cc)
 target_link_libraries(cairn-call-load PRIVATE cairn_flags)
 add_executable(cairn-name-load load/name_load.cc load/name_history.cc)
 target_link_libraries(cairn-name-load PRIVATE cairn_flags)
+add_executable(cairn-ledger-load load/ledger_load.cc)
+target_link_libraries(cairn-ledger-load PRIVATE cairn_flags)
 add_executable(cairn-late-link load/late_link.cc)
 target_link_libraries(cairn-late-link PRIVATE cairn_flags)
-set_target_properties(cairn-late-link cairn-power-load cairn-stream-load cairn-call-load cairn-name-load PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
+set_target_properties(cairn-late-link cairn-power-load cairn-stream-load cairn-call-load cairn-name-load cairn-ledger-load PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
 
 foreach(name tree chunkserver_kill quorum_loss master_kill mount_kill mount_outage damage bad_input commit power_cut minority
         full_cluster full_link server_admin drain_failure policy_change rebalance recovery_commands trash metrics fault_matrix admin_day admin_topology copy_range
-        console fsck_repair misbehaving_client fault_moments skewed local_reads rolling_restart namespace slow_server repair_pace far_away files_ahead restore many_writers)
+        console fsck_repair misbehaving_client fault_moments skewed local_reads rolling_restart namespace slow_server repair_pace far_away files_ahead restore many_writers failover)
   cairn_test(cluster_${name}_test SOURCES ${name}_test.cc DEPS cairn_cluster_harness TIMEOUT 300 LABELS cluster)
   # One at a time: each starts its own cluster, and what they measure should not be each other.
   set_tests_properties(cluster_${name}_test PROPERTIES RUN_SERIAL TRUE)
@@ -44,3 +46,4 @@ add_dependencies(cluster_namespace_test cairn-name-load)
 add_dependencies(cluster_slow_server_test cairn-call-load)
 add_dependencies(cluster_far_away_test cairn-call-load cairn-late-link)
 add_dependencies(cluster_full_link_test cairn-call-load)
+add_dependencies(cluster_failover_test cairn-stream-load cairn-name-load cairn-ledger-load)

@@ -38,6 +38,12 @@ std::string RunAll(const std::vector<std::vector<std::string>>& commands) {
   return {};
 }
 
+std::vector<std::string> Numbered(const std::string& kind, int count) {
+  std::vector<std::string> names;
+  for (int i = 1; i <= count; ++i) names.push_back(kind + std::to_string(i));
+  return names;
+}
+
 }  // namespace
 
 std::string Machines::WhyNot() {
@@ -61,6 +67,7 @@ std::unique_ptr<Machines> Machines::Start(const Options& options) {
     ADD_FAILURE() << why;
     return nullptr;
   }
+  machines->founded_ = true;
   return machines;
 }
 
@@ -80,12 +87,11 @@ std::string Machines::Prepare() {
                             {"ip", "link", "add", "br0", "type", "bridge"},
                             {"ip", "link", "set", "br0", "up"},
                             {"ip", "addr", "add", "10.77.0.254/24", "dev", "br0"}});
-  if (why.empty()) why = AddNode("master", "10.77.0.1");
-  if (why.empty()) why = AddDisk("master");
-  for (int i = 1; i <= options_.chunkservers && why.empty(); ++i) {
-    const std::string server = "cs" + std::to_string(i);
-    why = AddNode(server, "10.77.0." + std::to_string(10 + i));
-    if (why.empty()) why = AddDisk(server);
+  for (auto [host, servers] : {std::pair(0, masters()), std::pair(10, chunkservers()), std::pair(200, etcd_members())}) {
+    for (const std::string& server : servers) {
+      if (why.empty()) why = AddNode(server, "10.77.0." + std::to_string(++host));
+      if (why.empty()) why = AddDisk(server);
+    }
   }
   return why;
 }
@@ -181,20 +187,28 @@ Machines::~Machines() {
 Machines::Node& Machines::Of(const std::string& name) { return nodes_.at(name); }
 const Machines::Node& Machines::Of(const std::string& name) const { return nodes_.at(name); }
 
-std::vector<std::string> Machines::chunkservers() const {
-  std::vector<std::string> names;
-  for (int i = 1; i <= options_.chunkservers; ++i) names.push_back("cs" + std::to_string(i));
-  return names;
+std::vector<std::string> Machines::chunkservers() const { return Numbered("cs", options_.chunkservers); }
+std::vector<std::string> Machines::etcd_members() const { return Numbered("etcd", options_.masters == 1 ? 0 : options_.masters); }
+
+std::vector<std::string> Machines::masters() const {
+  return options_.masters == 1 ? std::vector<std::string>{"master"} : Numbered("master", options_.masters);
 }
 
 std::vector<std::string> Machines::servers() const {
-  std::vector<std::string> names = chunkservers();
-  names.insert(names.begin(), "master");
+  std::vector<std::string> names;
+  for (const auto& kind : {etcd_members(), masters(), chunkservers()}) names.insert(names.end(), kind.begin(), kind.end());
   return names;
 }
 
 std::string Machines::AddressOf(const std::string& node) const {
-  return Of(node).ip + (node == "master" ? ":9400" : ":9410");
+  if (node.starts_with("etcd")) return Of(node).ip + ":2379";
+  return Of(node).ip + (node.starts_with("master") ? ":9400" : ":9410");
+}
+
+std::string Machines::AddressesOf(const std::vector<std::string>& nodes) const {
+  std::string list;
+  for (const std::string& node : nodes) list += (list.empty() ? "" : ",") + AddressOf(node);
+  return list;
 }
 
 bool Machines::Running(const std::string& node) const { return Of(node).pid > 0; }
@@ -244,8 +258,19 @@ Result<pid_t> Machines::Spawn(const Node& node, const std::vector<std::string>& 
   return child;
 }
 
+std::vector<std::string> Machines::EtcdCommandLine(const Node& node) const {
+  std::string members;
+  for (const std::string& member : etcd_members()) members += (members.empty() ? "" : ",") + member + "=" + PeerUrlOf(member);
+  const std::string url = "http://" + AddressOf(node.name);
+  return {"/usr/bin/env", "NO_PROXY=*", "etcd", "--name", node.name, "--data-dir", DiskOf(node.name) + "/data/etcd", "--snapshot-count", "2000",
+          "--listen-client-urls", url, "--advertise-client-urls", url, "--pre-vote",
+          "--listen-peer-urls", PeerUrlOf(node.name), "--initial-advertise-peer-urls", PeerUrlOf(node.name),
+          "--initial-cluster", members, "--initial-cluster-state", founded_ ? "existing" : "new"};
+}
+
 std::vector<std::string> Machines::CommandLine(const Node& node) const {
-  const bool master = node.name == "master";
+  if (node.name.starts_with("etcd")) return EtcdCommandLine(node);
+  const bool master = node.name.starts_with("master");
   std::vector<std::string> line = {ProgramPath(master ? "cairn-master" : "cairn-chunkserver"),
                                    "--data",
                                    DiskOf(node.name) + "/data",
@@ -257,10 +282,11 @@ std::vector<std::string> Machines::CommandLine(const Node& node) const {
                                    LogOf(node.name)};
   if (master) {
     line.insert(line.end(), {"--min-free-mib", "8"});
+    if (options_.masters > 1) line.insert(line.end(), {"--name", node.name, "--etcd", AddressesOf(etcd_members())});
     line.insert(line.end(), options_.master_flags.begin(), options_.master_flags.end());
   } else {
     // Faults are to meet disks that give space back, too, which tests are too short for otherwise.
-    line.insert(line.end(), {"--master", AddressOf("master"), "--reserve-mib", "8", "--reclaim-patience-s", "0"});
+    line.insert(line.end(), {"--master", AddressOf(masters()[0]), "--reserve-mib", "8", "--reclaim-patience-s", "0"});
     line.insert(line.end(), options_.chunkserver_flags.begin(), options_.chunkserver_flags.end());
   }
   return line;
@@ -283,7 +309,7 @@ std::string Machines::StartServers(const std::vector<std::string>& nodes) {
             why += name + " ended with status " + std::to_string(status) + "\n";
             return true;
           }
-          return fs::exists(directory_ + "/run/" + name + ".address");
+          return name.starts_with("etcd") || fs::exists(directory_ + "/run/" + name + ".address");
         },
         60'000, 5);
     if (!listens) why += name + " did not listen within 60 s\n";
@@ -424,7 +450,7 @@ std::string Machines::Mount(const std::string& name, const std::string& options)
   Node& node = Of(name);
   node.mountpoint = directory_ + "/" + name;
   fs::create_directories(node.mountpoint);
-  std::vector<std::string> line = {ProgramPath("cairn-mount"), AddressOf("master"), node.mountpoint,
+  std::vector<std::string> line = {ProgramPath("cairn-mount"), AddressOf(masters()[0]), node.mountpoint,
                                    "--foreground",        "--log-file",        LogOf(name)};
   if (!options.empty()) line.insert(line.end(), {"-o", options});
   std::string why = StartProcess(node, line, false);
@@ -457,7 +483,7 @@ void Machines::KillMount(const std::string& name) {
 
 RunResult Machines::Cairn(std::vector<std::string> arguments, int timeout_s) const {
   arguments.insert(arguments.begin(), ProgramPath("cairn"));
-  return RunProgram(arguments, {"CAIRN_MASTER=" + AddressOf("master"), "CAIRN_ADMIN_TOKEN_FILE=" + DiskOf("master") + "/data/admin-token"}, timeout_s);
+  return RunProgram(arguments, {"CAIRN_MASTER=" + AddressesOf(masters()), "CAIRN_ADMIN_TOKEN_FILE=" + DiskOf(masters()[0]) + "/data/admin-token"}, timeout_s);
 }
 
 nlohmann::json Machines::Status() const {

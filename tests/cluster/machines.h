@@ -39,6 +39,7 @@ class Machines {
     int disk_mib = 256;
     std::vector<std::string> master_flags;
     std::vector<std::string> chunkserver_flags;
+    int masters = 1;  // up to 5; several are "master1".., with "etcd1".. (10.77.0.201..) beside them
   };
   // Why such a cluster cannot be made here (not root, a program is missing); empty when it can.
   static std::string WhyNot();
@@ -48,6 +49,10 @@ class Machines {
   const std::string& directory() const { return directory_; }
   std::vector<std::string> servers() const;  // "master", "cs1", ...
   std::vector<std::string> chunkservers() const;
+  std::vector<std::string> masters() const;
+  std::vector<std::string> etcd_members() const;
+  std::string AddressesOf(const std::vector<std::string>& nodes) const;  // with commas
+  std::string PeerUrlOf(const std::string& member) const { return "http://" + Of(member).ip + ":2380"; }
   std::string LogOf(const std::string& node) const { return directory_ + "/log/" + node + ".log"; }
   std::string DiskOf(const std::string& node) const { return directory_ + "/disk/" + node; }
   std::string AddressOf(const std::string& node) const;  // host:port
@@ -115,6 +120,7 @@ class Machines {
   Result<pid_t> Spawn(const Node& node, const std::vector<std::string>& arguments, bool own_boot) const;
   std::string StartProcess(Node& node, const std::vector<std::string>& arguments, bool own_boot);
   std::vector<std::string> CommandLine(const Node& node) const;
+  std::vector<std::string> EtcdCommandLine(const Node& node) const;
   void Reap(Node& node);
   Node& Of(const std::string& name);
   const Node& Of(const std::string& name) const;
@@ -123,6 +129,7 @@ class Machines {
   std::string directory_;
   std::map<std::string, Node> nodes_;
   uint64_t boots_ = 0;
+  bool founded_ = false;
 };
 
 }  // namespace cairn::cluster_test
