@@ -13,7 +13,7 @@ cairn_library(cairn_master_cores
     chunks/chunk_history.cc
     repair/chunk_policy.cc repair/repair_planner.cc
     rebalance/rebalance_planner.cc rebalance/rebalance_scope.cc
-    health/policy_census.cc
+    health/policy_census.cc health/master_findings.cc
   DEPS cairn_common cairn_proto cairn_master_state)
 
 # The leader and its components, from the lowest folder up. They talk through channels (runtime/channels.h) and a MetadataLog.
@@ -53,7 +53,7 @@ add_subdirectory(console)
 cairn_library(cairn_master
   SOURCES
     restore.cc service/admin_service.cc service/connections.cc service/frame_service.cc service/master_server.cc service/metadata_checks.cc service/service_port.cc service/utf8_responses.cc
-    service/status_metrics.cc service/address_prober.cc recovery/backup_folder.cc recovery/backup_schedule.cc
+    service/status_metrics.cc service/group_metrics.cc service/address_prober.cc recovery/backup_folder.cc recovery/backup_schedule.cc
   DEPS cairn_console cairn_metrics_endpoint cairn_master_core cairn_meta_store cairn_grpc cairn_net cairn_proto_text)
 
 cairn_daemon(cairn-master SOURCES main.cc DEPS cairn_master cairn_admin_token cairn_command_pages)

@@ -8,6 +8,7 @@
 #include "master/control/server_keeper.h"
 #include "master/health/findings.h"
 #include "master/health/health_watch.h"
+#include "master/health/master_findings.h"
 #include "master/health/policy_preview.h"
 #include "master/log/commit_pipeline.h"
 #include "master/log/space_guard.h"
@@ -232,7 +233,11 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
   reason(repair.against_class, " chunks violate their policy's storage class (cairn fsck lists them)");
   reason(repair.against_quorum, " chunks violate their policy's write quorum (cairn fsck lists them)");
   if (deps_.health.awaiting_scan()) response->add_reasons("chunks are still being checked against their policies");
-  if (response->grace_left_ms() > 0) response->add_reasons("the master restarted: writes wait for its earlier clients to reconnect");
+  const proto::MasterGroupStatus group = master_group_ ? master_group_() : proto::MasterGroupStatus();
+  if (response->grace_left_ms() > 0) {
+    response->add_reasons(group.has_etcd() ? "the leader changed: writes wait for the clients to reconnect"
+                                           : "the master restarted: writes wait for its earlier clients to reconnect");
+  }
   if (const std::string jump = deps_.health.ClockWarning(); !jump.empty()) {
     response->set_clock_jumped(true);
     response->add_warnings(jump);
@@ -248,6 +253,7 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
     response->set_health(response->reasons().empty() ? "healthy" : "degraded");
   }
   deps_.metadata_admin.AddMetadataStatus(response);
+  if (master_group_) AddMasterGroup(group, response);
 }
 
 proto::Event ToProto(const NumberedEvent& event) {

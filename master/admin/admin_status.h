@@ -3,6 +3,9 @@
 // Thread-safety: core thread only.
 #pragma once
 
+#include <functional>
+#include <utility>
+
 #include "master/state/events.h"
 #include "proto/cairn/admin.pb.h"
 
@@ -44,10 +47,16 @@ class StatusAdmin {
 
   explicit StatusAdmin(const Deps& deps) : deps_(deps) {}
 
+  // `source` returns a judged group (JudgeMasterGroup) and must not block.
+  void SetMasterGroupSource(std::function<proto::MasterGroupStatus()> source) {
+    master_group_ = std::move(source);
+  }
+
   void FillStatus(proto::StatusResponse* response);
 
  private:
   const Deps deps_;
+  std::function<proto::MasterGroupStatus()> master_group_;
 };
 
 proto::Event ToProto(const NumberedEvent& event);
