@@ -1,0 +1,18 @@
+// Keys of family kMeta that matter when several masters keep copies of one store.
+//
+// Thread-safety: pure functions.
+#pragma once
+
+#include <string_view>
+
+#include "master/store/meta_txn.h"
+
+namespace cairn::master {
+
+// A batch that writes this key makes every master keep a snapshot for a digest. The snapshots must be equal,
+// so a standby commits no later batch together with it.
+inline constexpr std::string_view kDigestMarkKey = "master/digest_mark";
+
+inline bool SetsDigestMark(const MetaTxn& txn) { return txn.changes(Family::kMeta).contains(kDigestMarkKey); }
+
+}  // namespace cairn::master
