@@ -102,9 +102,7 @@ Result<std::vector<std::string>> FindMasters(const Context& context) {
   }
   auto layout = LocalLayout::Load(LocalDirectory(context));
   if (layout.ok()) {
-    if (const LocalPart* master = layout->Find("master"); master != nullptr) {
-      return std::vector<std::string>{master->address};
-    }
+    if (auto masters = layout->AddressesOf(PartKind::kMaster); !masters.empty()) return masters;
   }
   if (layout.code() == StatusCode::kMalformed) return Status(StatusCode::kUnavailable, layout.status().message());
   return Status(
@@ -127,10 +125,12 @@ Result<std::string> FindAdminToken(const Context& context, const std::vector<std
       return ReadAdminToken(config.admin_token_file);
   }
   const auto layout = LocalLayout::Load(LocalDirectory(context));
-  const LocalPart* local = layout.ok() ? layout->Find("master") : nullptr;
-  if (local != nullptr && std::all_of(masters.begin(), masters.end(), [local](const std::string& master) {
-        return master == local->address || (PortTextOf(master) == PortTextOf(local->address) && IsThisMachine(master));
-      }))
+  const auto is_local = [&layout](const std::string& master) {
+    return std::ranges::any_of(layout->AddressesOf(PartKind::kMaster), [&master](const std::string& local) {
+      return master == local || (PortTextOf(master) == PortTextOf(local) && IsThisMachine(master));
+    });
+  };
+  if (layout.ok() && std::ranges::all_of(masters, is_local))
     return ReadAdminToken(layout->AdminTokenFile());
   if (std::all_of(masters.begin(), masters.end(), IsThisMachine)) {
     auto installed = ReadAdminToken(kInstalled);

@@ -18,10 +18,11 @@ namespace cairn::cli {
 namespace {
 
 constexpr int kFormat = 1;
+constexpr int kReplicatedFormat = 2;  // only while there are etcd members, which older versions cannot run
 constexpr char kLayoutTypes[] = R"({
   "format": 1, "initialized": true, "metrics": true, "console": true,
   "master_flags": [""], "chunkserver_flags": [""], "mount_flags": [""],
-  "parts": [{"name": "", "address": "", "mountpoint": "", "metrics": "", "console": ""}]})";
+  "parts": [{"name": "", "address": "", "mountpoint": "", "metrics": "", "console": "", "peer": ""}]})";
 
 Status MakeDirectory(const std::string& path, mode_t mode) {
   std::error_code error;
@@ -47,16 +48,20 @@ Status WriteReplacing(const std::string& path, const std::string& text) {
 }
 
 PartKind KindOf(const std::string& name) {
-  if (name == "master") return PartKind::kMaster;
+  if (name == "master" || PartNumber(name, "master") != 0) return PartKind::kMaster;
+  if (PartNumber(name, "etcd") != 0) return PartKind::kEtcd;
   if (name == "mount") return PartKind::kMount;
   return PartKind::kChunkserver;
 }
 
 }  // namespace
 
-int ChunkserverNumber(const std::string& name) {
-  if (name.size() < 3 || name.size() > 6 || !name.starts_with("cs") || name[2] == '0') return 0;
-  const std::string digits = name.substr(2);
+int ChunkserverNumber(const std::string& name) { return PartNumber(name, "cs"); }
+
+int PartNumber(const std::string& name, const std::string& stem) {
+  if (!name.starts_with(stem)) return 0;
+  const std::string digits = name.substr(stem.size());
+  if (digits.empty() || digits.size() > 4 || digits[0] == '0') return 0;
   if (!std::all_of(digits.begin(), digits.end(), [](char c) { return c >= '0' && c <= '9'; })) return 0;
   return std::stoi(digits);
 }
@@ -69,6 +74,8 @@ const char* BinaryName(PartKind kind) {
       return "cairn-chunkserver";
     case PartKind::kMount:
       return "cairn-mount";
+    case PartKind::kEtcd:
+      return "etcd";
   }
   return "";
 }
@@ -86,10 +93,12 @@ Result<LocalLayout> LocalLayout::Load(const std::string& directory) {
   if (!parsed.ok()) return parsed.status().WithContext(path + ": damaged");
   RestoreExactNames(*parsed);
   const nlohmann::json& json = *parsed;
-  if (json.value("format", int64_t{0}) != kFormat) {
+  const auto format = json.value("format", int64_t{0});
+  if (format != kFormat && format != kReplicatedFormat) {
     return Status(
         StatusCode::kMalformed,
-        path + ": damaged, or written by another version (expected format " + std::to_string(kFormat) + ")");
+        path + ": damaged, or written by another version (expected format " + std::to_string(kFormat) + " or " +
+            std::to_string(kReplicatedFormat) + ")");
   }
   layout.initialized = json.value("initialized", false);
   layout.metrics = json.value("metrics", false);
@@ -103,13 +112,18 @@ Result<LocalLayout> LocalLayout::Load(const std::string& directory) {
                    .address = item.value("address", ""),
                    .mountpoint = item.value("mountpoint", ""),
                    .metrics = item.value("metrics", ""),
-                   .console = item.value("console", "")};
-    if (part.name != "master" && part.name != "mount" && ChunkserverNumber(part.name) == 0) {
+                   .console = item.value("console", ""),
+                   .peer = item.value("peer", "")};
+    if (KindOf(part.name) == PartKind::kChunkserver && ChunkserverNumber(part.name) == 0) {
       return Status(StatusCode::kMalformed, path + ": unknown part '" + part.name + "'");
     }
     part.kind = KindOf(part.name);
     layout.parts_.push_back(std::move(part));
   }
+  const bool several = format == kReplicatedFormat;
+  const auto misnamed = [several](const std::string& name) { return several == (name == "master"); };
+  if (several != layout.replicated() || std::ranges::any_of(layout.NamesOf(PartKind::kMaster), misnamed))
+    return Status(StatusCode::kMalformed, path + ": damaged: format 1 has the part master, and format 2 has master1, ... and etcd1, ...");
   return layout;
 }
 
@@ -124,7 +138,7 @@ Status LocalLayout::MakeFolders() const {
 Status LocalLayout::Save() const {
   CAIRN_RETURN_IF_ERROR(MakeFolders());
   nlohmann::json json;
-  json["format"] = kFormat;
+  json["format"] = replicated() ? kReplicatedFormat : kFormat;
   json["initialized"] = initialized;
   if (metrics) json["metrics"] = true;
   if (!console) json["console"] = false;
@@ -138,6 +152,7 @@ Status LocalLayout::Save() const {
     if (!part.mountpoint.empty()) item["mountpoint"] = part.mountpoint;
     if (!part.metrics.empty()) item["metrics"] = part.metrics;
     if (!part.console.empty()) item["console"] = part.console;
+    if (!part.peer.empty()) item["peer"] = part.peer;
     json["parts"].push_back(std::move(item));
   }
   return WriteReplacing(directory_ + "/cluster.json", JsonText(json) + "\n");
@@ -170,6 +185,32 @@ LocalPart& LocalLayout::Add(LocalPart part) {
 
 void LocalLayout::Remove(const std::string& name) {
   std::erase_if(parts_, [&](const LocalPart& part) { return part.name == name; });
+}
+
+std::vector<std::string> LocalLayout::NamesOf(PartKind kind) const {
+  std::vector<std::string> names;
+  for (const LocalPart& part : parts_) {
+    if (part.kind == kind) names.push_back(part.name);
+  }
+  return names;
+}
+
+std::vector<std::string> LocalLayout::AddressesOf(PartKind kind) const {
+  std::vector<std::string> addresses;
+  for (const LocalPart& part : parts_) {
+    if (part.kind == kind && !part.address.empty()) addresses.push_back(part.address);
+  }
+  return addresses;
+}
+
+std::string LocalLayout::AdminTokenFile() const {
+  // Masters share one token, but a new or wiped master does not have it yet.
+  std::string path = DataDirectory("master") + "/admin-token";
+  for (const std::string& name : NamesOf(PartKind::kMaster)) {
+    path = DataDirectory(name) + "/admin-token";
+    if (access(path.c_str(), F_OK) == 0) break;
+  }
+  return path;
 }
 
 int LocalLayout::chunkservers() const {

@@ -5,7 +5,8 @@
 //   D/log/NAME.log     its log; D/log/NAME.err what it wrote to standard error
 //   D/data/NAME/       its data
 //
-// Names: `master`, `cs1`, `cs2`, ..., `mount`. Thread-safety: values.
+// Names: `master`, `cs1`, `cs2`, ..., `mount`. With several masters, `master1`, ... and `etcd1`, ... replace `master`.
+// Thread-safety: values.
 #pragma once
 
 #include <string>
@@ -15,7 +16,7 @@
 
 namespace cairn::cli {
 
-enum class PartKind { kMaster, kChunkserver, kMount };
+enum class PartKind { kMaster, kChunkserver, kMount, kEtcd };
 
 struct LocalPart {
   std::string name;
@@ -24,6 +25,7 @@ struct LocalPart {
   std::string mountpoint;  // mount only
   std::string metrics;     // host:port of its metrics; empty: it serves none
   std::string console;     // master only: host:port of the web console
+  std::string peer;        // etcd only: host:port at which the other members reach it
 };
 
 class LocalLayout {
@@ -45,6 +47,11 @@ class LocalLayout {
   LocalPart& Add(LocalPart part);
   void Remove(const std::string& name);
   int chunkservers() const;
+  std::vector<std::string> NamesOf(PartKind kind) const;
+  // Of the parts that have one yet.
+  std::vector<std::string> AddressesOf(PartKind kind) const;
+  // Whether the masters keep their log in etcd.
+  bool replicated() const { return !NamesOf(PartKind::kEtcd).empty(); }
 
   // Further flags of the daemons, by kind; given to `cairn up` and remembered.
   std::vector<std::string> master_flags, chunkserver_flags, mount_flags;
@@ -70,9 +77,11 @@ class LocalLayout {
   std::string MetricsTargetsFile() const { return directory_ + "/run/metrics-targets.json"; }
   Status SaveMetricsTargets() const;
   // Made by the master at its first start; whoever can read it may change the cluster.
-  std::string AdminTokenFile() const { return DataDirectory("master") + "/admin-token"; }
+  std::string AdminTokenFile() const;
   // Where the master that runs serves the web console; written by it.
-  std::string ConsoleUrlFile() const { return directory_ + "/run/console-url"; }
+  std::string ConsoleUrlFile(const std::string& name) const {
+    return directory_ + "/run/" + (name == "master" ? "" : name + ".") + "console-url";
+  }
   std::string LockFile() const { return directory_ + "/run/lock"; }
 
  private:
@@ -80,6 +89,8 @@ class LocalLayout {
   std::vector<LocalPart> parts_;
 };
 
+// ("etcd2", "etcd") -> 2; 0 unless `name` is `stem` and a number.
+int PartNumber(const std::string& name, const std::string& stem);
 // "cs3" -> 3; 0 for anything else.
 int ChunkserverNumber(const std::string& name);
 const char* BinaryName(PartKind kind);

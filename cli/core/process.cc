@@ -70,6 +70,11 @@ bool IsOurs(pid_t pid, const std::string& pid_file, const std::string& binary) {
   for (size_t i = 1; i + 1 < arguments.size(); ++i) {
     if (arguments[i] == "--pid-file" && IsSameFile(arguments[i + 1], pid_file)) return !IsZombie(pid);
   }
+  std::ifstream environment("/proc/" + std::to_string(pid) + "/environ", std::ios::binary);
+  const std::string prefix = std::string(kPidFileVariable) + "=";
+  for (std::string entry; std::getline(environment, entry, '\0');) {
+    if (entry.starts_with(prefix) && IsSameFile(entry.substr(prefix.size()), pid_file)) return !IsZombie(pid);
+  }
   return false;
 }
 
@@ -87,8 +92,15 @@ void AwaitEndIfDying(pid_t pid, const std::string& binary) {
   if (process.get() >= 0) poll(&ended, 1, kDyingMs);
 }
 
+std::vector<char*> NullTerminated(const std::vector<std::string>& strings) {
+  std::vector<char*> pointers;
+  for (const std::string& text : strings) pointers.push_back(const_cast<char*>(text.c_str()));
+  pointers.push_back(nullptr);
+  return pointers;
+}
+
 // In the child: never returns. Reports a failed exec through `report`.
-[[noreturn]] void ExecChild(char* const* argv, int output, int report) {
+[[noreturn]] void ExecChild(char* const* argv, char* const* envp, int output, int report) {
   setsid();
   sigset_t none;
   sigemptyset(&none);
@@ -103,7 +115,7 @@ void AwaitEndIfDying(pid_t pid, const std::string& binary) {
   dup2(report, 3);
   fcntl(3, F_SETFD, FD_CLOEXEC);
   close_range(4, UINT_MAX, 0);
-  execv(argv[0], argv);
+  execve(argv[0], argv, envp);
   const int error = errno;
   if (write(3, &error, sizeof error) < 0) _exit(126);
   _exit(127);
@@ -125,10 +137,10 @@ pid_t RunningDaemon(const std::string& pid_file, const std::string& binary) {
   return 0;
 }
 
-Result<pid_t> Spawn(const std::vector<std::string>& arguments, const std::string& error_file) {
-  std::vector<char*> argv;
-  for (const std::string& argument : arguments) argv.push_back(const_cast<char*>(argument.c_str()));
-  argv.push_back(nullptr);
+Result<pid_t> Spawn(const std::vector<std::string>& arguments, const std::string& error_file,
+                    const std::vector<std::string>& environment) {
+  const std::vector<char*> argv = NullTerminated(arguments);
+  const std::vector<char*> envp = NullTerminated(environment);
   const Descriptor output(open(error_file.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600));
   if (output.get() < 0) return ErrnoStatus(errno, "open " + error_file);
   int report[2];
@@ -138,7 +150,7 @@ Result<pid_t> Spawn(const std::vector<std::string>& arguments, const std::string
   {
     const Descriptor writer(report[1]);
     pid = fork();
-    if (pid == 0) ExecChild(argv.data(), output.get(), writer.get());
+    if (pid == 0) ExecChild(argv.data(), environment.empty() ? environ : envp.data(), output.get(), writer.get());
   }
   if (pid < 0) return ErrnoStatus(errno, "fork");
   int error = 0;

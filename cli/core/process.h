@@ -19,12 +19,15 @@ namespace cairn::cli {
 Result<std::string> BinaryDirectory();
 
 // Pid of the live daemon `binary` that was started with `--pid-file pid_file`, or 0.
+// A program without that flag has kPidFileVariable=pid_file in its environment instead.
+inline constexpr char kPidFileVariable[] = "CAIRN_LOCAL_PID_FILE";
 pid_t RunningDaemon(const std::string& pid_file, const std::string& binary);
 
 // Starts a daemon in a session of its own, with standard input from /dev/null and output appended to
 // `error_file`. The caller's signal mask and descriptors are not inherited. An error of exec is reported
-// here.
-Result<pid_t> Spawn(const std::vector<std::string>& arguments, const std::string& error_file);
+// here. `environment` (NAME=value), unless empty, replaces the caller's.
+Result<pid_t> Spawn(const std::vector<std::string>& arguments, const std::string& error_file,
+                    const std::vector<std::string>& environment = {});
 
 // If the child `pid` has ended: "exited with code 1" or "was killed by signal 9 (Killed)"; else empty.
 std::string ChildEnded(pid_t pid);

@@ -133,7 +133,7 @@ Result<std::vector<std::string>> LocalCluster::CommandLine(const LocalPart& part
   }
   add({"--log-file", layout_.LogFile(part.name), "--pid-file", layout_.PidFile(part.name)});
   if (layout_.metrics) add({"--metrics-address", part.metrics});
-  if (part.kind == PartKind::kMaster && ServesConsole()) add({"--console", part.console, "--console-url-file", layout_.ConsoleUrlFile()});
+  if (part.kind == PartKind::kMaster && ServesConsole()) add({"--console", part.console, "--console-url-file", layout_.ConsoleUrlFile(part.name)});
   for (const std::string& flag : layout_.FlagsOf(part.kind)) line.push_back(flag);
   return line;
 }
@@ -159,7 +159,7 @@ Status LocalCluster::Start(LocalPart& part) {
     if (std::filesystem::is_empty(layout_.DataDirectory(part.name), error)) started_empty_.push_back(part.name);
   }
   unlink(layout_.AddressFile(part.name).c_str());
-  if (part.kind == PartKind::kMaster) unlink(layout_.ConsoleUrlFile().c_str());
+  if (part.kind == PartKind::kMaster) unlink(layout_.ConsoleUrlFile(part.name).c_str());
   CAIRN_ASSIGN_OR_RETURN(const pid_t pid, Spawn(line, layout_.ErrorFile(part.name)));
   started_.emplace_back(part.name, pid);
   // Written here as well as by the daemon: should this program be killed now, the next `cairn up` still finds

@@ -39,7 +39,7 @@ Status ApplyConsole(const std::string& wanted, LocalLayout& layout) {
 // Where the console is, or what to do to have it.
 void TellConsole(Context& context, const LocalLayout& layout, const LocalPart& master, bool changed) {
   std::string url;
-  std::getline(std::ifstream(layout.ConsoleUrlFile()), url);
+  std::getline(std::ifstream(layout.ConsoleUrlFile(master.name)), url);
   const bool as_wanted = !url.empty() == layout.console && (url.empty() || master.console.empty() || url == "http://" + master.console + "/");
   if (changed && !as_wanted) {
     *context.out << "The console changes when the master starts the next time: cairn down --only master; cairn up" << std::endl;
