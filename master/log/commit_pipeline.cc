@@ -129,12 +129,13 @@ Status CommitPipeline::Commit() {
       if (status.code() != StatusCode::kNoSpace) return status;
       // The batch is unchanged and its output is still held, so a later round can commit it.
       timers_.At(time_.now() + kFullDiskRetryNanos, [] {});
-      return Status::Ok();
+      return log_.ConfirmLeadership();
     }
   }
   if (std::exchange(sync_owed_, false)) CAIRN_RETURN_IF_ERROR(log_.Sync());
   // Every waiter's index is committed by now, so one sync that starts after this covers them all.
   if (std::exchange(sync_wanted_, false)) log_.RequestSync();
+  CAIRN_RETURN_IF_ERROR(log_.ConfirmLeadership());
   hooks_.before_release();
   outbox_.Release(durable_index());
   return Status::Ok();

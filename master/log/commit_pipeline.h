@@ -1,7 +1,7 @@
 // The one path from a leader to its log. It owns the only writable transaction, applies commands to it,
 // commits it as one batch per round, and only then releases the round's output:
 //
-//   Apply, Write, ... -> Commit: MetadataLog::Append -> the Outbox is released
+//   Apply, Write, ... -> Commit: MetadataLog::Append, ConfirmLeadership -> the Outbox is released
 //                                later, once the batch is durable -> WhenDurable calls run
 //
 // A reply that was sent therefore survives a crash of the process. One that must also survive a loss of power

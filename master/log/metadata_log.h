@@ -5,7 +5,7 @@
 //
 //   BeginTerm -> Append, Append, ... -> the leader is destroyed -> BeginTerm -> ...
 //
-// Thread-safety: core thread only, except store(), Sync() and the two indexes.
+// Thread-safety: core thread only, except store(), Sync(), leads() and the two indexes.
 #pragma once
 
 #include <cstdint>
@@ -34,6 +34,14 @@ class MetadataLog {
   virtual uint64_t durable_index() const = 0;
   // True if every commit is durable, so that clients need not keep commands for replay.
   virtual bool durable_on_commit() const = 0;
+
+  // True if other masters share the log, so that one of them may take over.
+  virtual bool replicated() const { return false; }
+  // Called before every release of output, and at least every 200 ms. Renews the leadership if that is due.
+  // Ok only while no other master can lead; an error ends the term.
+  virtual Status ConfirmLeadership() { return Status::Ok(); }
+  // The same check without I/O, for output that does not pass through a commit.
+  virtual bool leads() const { return true; }
 
   // Finds out whether committed batches may have been lost since the last term. The log may add records of
   // its own to `batch`, which must be durable before anything is answered.
