@@ -26,7 +26,7 @@
 namespace cairn::client {
 
 struct ClientOptions {
-  std::vector<std::string> masters;             // host:port; tried in turn
+  std::vector<std::string> masters;             // host:port; one of several masters is enough
   std::string name;                             // shown to administrators; empty: host:pid
   uint64_t dirty_limit_bytes = 128ull << 20;    // buffered writes of all files; writers wait beyond it
   uint64_t window_bytes = 8ull << 20;           // in flight per file
@@ -106,6 +106,9 @@ struct ClientStats {
   uint64_t locks_held = 0, locks_waiting = 0;
   std::vector<std::string> servers_down;  // "cs3 (10.0.0.3:9410)", as the master last said
   std::string state;                   // "connected" or what it is waiting for, for people
+  std::string leader;                  // address of the master in use; empty while there is none
+  uint64_t leader_epoch = 0;           // the highest seen; 0 with a single master
+  std::vector<std::string> known_masters;  // as the leader last listed them
 };
 
 class Client {

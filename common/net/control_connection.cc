@@ -143,6 +143,10 @@ void ControlConnection::OnFrame(FrameConnection& connection, Frame frame) {
       }
       window_bytes_ = std::min(window_bytes_, kChunkserverWindowBytes);
       return handler_.chunkserver(shared_from_this());
+    case ControlFrame::kProbe:
+      if (!first || !handler_.probe) return End(Status(StatusCode::kMalformed, "no probe is expected here"));
+      Send(handler_.probe());
+      break;
     case ControlFrame::kEnd:
       break;  // the peer wants nothing more
     default:

@@ -33,6 +33,7 @@ enum class ControlFrame : uint8_t {
   kPart = 65,
   kEnd = 66,
   kChunkserver = 67,  // empty; only as the first frame: this is a chunkserver's control stream, not a session
+  kProbe = 68,        // empty; only as the first frame: asks for one message, a MasterProbe
 };
 
 inline constexpr size_t kControlPartBytes = 256u << 10;
@@ -56,6 +57,8 @@ class ControlConnection final : public FrameConnection::Owner,
     // The peer is a chunkserver; before its first message. Empty: such peers are refused.
     std::function<void(const std::shared_ptr<ControlConnection>&)> chunkserver = nullptr;
     std::function<void()> closed;  // once, last
+    // The answer to kProbe, after which the stream ends. Empty: probes are refused.
+    std::function<std::vector<std::byte>()> probe = nullptr;
   };
   struct Limits {
     size_t window = 1024;

@@ -75,6 +75,7 @@ Result<std::unique_ptr<MessageSocket>> MessageSocket::Connect(const std::string&
     CAIRN_RETURN_IF_ERROR(LimitWaits(*socket, SO_RCVTIMEO, options.silence_ms));
     auto connected = std::make_unique<MessageSocket>(MakeTcpStream(*std::move(socket)), options.silence_ms);
     if (options.chunkserver) connected->SendFrame(ControlFrame::kChunkserver, {});
+    if (options.probe) connected->SendFrame(ControlFrame::kProbe, {});
     return connected;
   }
   return unreachable(why);
@@ -88,6 +89,11 @@ bool MessageSocket::Write(std::span<const std::byte> message) {
 }
 
 void MessageSocket::WritesDone() { stream_->Shutdown(Stream::Direction::kWrite); }
+
+bool MessageSocket::AwaitInput(int64_t timeout_ms) {
+  pollfd waiting{.fd = stream_->fd(), .events = POLLIN, .revents = 0};
+  return !Unparsed().empty() || stream_->HasBuffered() || poll(&waiting, 1, static_cast<int>(timeout_ms)) > 0;
+}
 
 void MessageSocket::Cancel() { stream_->Shutdown(Stream::Direction::kBoth); }
 

@@ -31,6 +31,7 @@ class MessageSocket {
     // A peer that says nothing, or takes nothing, for so long is given up; 0: never.
     int64_t silence_ms = 0;
     bool chunkserver = false;                 // tells the master that a chunkserver speaks here
+    bool probe = false;                       // asks the master for a MasterProbe
     std::function<bool()> give_up = nullptr;  // asked now and then while connecting
   };
 
@@ -45,6 +46,8 @@ class MessageSocket {
   void WritesDone();
   // Blocks for the next message, which is valid until the next Read. Empty: the stream has ended.
   std::optional<std::span<const std::byte>> Read();
+  // For the reader. False: nothing arrived within `timeout_ms`, not even the end of the stream.
+  bool AwaitInput(int64_t timeout_ms);
   // Ends Read and Write soon.
   void Cancel();
   // Why the stream ended: as the peer said (ok: without a reason), otherwise kUnavailable, kMalformed or

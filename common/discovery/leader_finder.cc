@@ -1,0 +1,284 @@
+#include "common/discovery/leader_finder.h"
+
+#include <pthread.h>
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+#include "common/clock.h"
+#include "common/net/address.h"
+#include "common/threads.h"
+
+namespace cairn::discovery {
+namespace {
+
+constexpr size_t kMaxLearnedAddresses = 32;
+constexpr size_t kMaxAddressBytes = 300;
+constexpr size_t kMaxReasonBytes = 1024;
+constexpr int64_t kReportNanos = 250 * kNanosPerMilli;
+// How long one of several configured addresses may be silent before the others are asked.
+constexpr int64_t kFirstContactNanos = 250 * kNanosPerMilli;
+// A search that outlasts any failover slows down, since every peer of the cluster takes part in it.
+constexpr int64_t kFastSearchNanos = 10 * kNanosPerSecond;
+constexpr int64_t kFastProbeNanos = 50 * kNanosPerMilli;
+constexpr int64_t kSlowProbeNanos = 500 * kNanosPerMilli;
+
+int64_t Now() { return SystemClock::Get()->NowNanos(); }
+
+// Short, so that the end of a partition is noticed soon. Every fourth probe allows for a congested link.
+int64_t ProbeTimeoutMs(uint64_t number) { return number % 4 == 3 ? 3'000 : 1'000; }
+
+template <typename Addresses>
+bool Lists(const Addresses& addresses, const std::string& address) {
+  return std::find(addresses.begin(), addresses.end(), address) != addresses.end();
+}
+
+Status CheckEpoch(const proto::MasterDirectory& known, const proto::MasterDirectory& offered) {
+  if (offered.log_id() != known.log_id() || offered.epoch() >= known.epoch()) return Status::Ok();
+  return {StatusCode::kUnavailable, "it leads in epoch " + std::to_string(offered.epoch()) +
+                                        ", but was replaced by the leader of epoch " +
+                                        std::to_string(known.epoch())};
+}
+
+}  // namespace
+
+LeaderFinder::LeaderFinder(FinderOptions options)
+    : options_(std::move(options)),
+      heard_ns_(Now()),
+      cluster_id_(options_.cluster_id),
+      directory_(options_.remembered),
+      several_(options_.prober && options_.remembered.log_id() != 0) {
+  MutexLock lock(mu_);
+  for (const std::string& address : options_.addresses) masters_.emplace_back().address = address;
+  for (const std::string& address : directory_.addresses()) Learn(address);
+}
+
+LeaderFinder::~LeaderFinder() {
+  Stop();
+  for (Master& master : masters_) {
+    if (master.thread.joinable()) master.thread.join();
+  }
+}
+
+void LeaderFinder::Stop() {
+  MutexLock lock(mu_);
+  stopped_ = true;
+  changed_.NotifyAll();
+}
+
+Result<std::string> LeaderFinder::Next() {
+  MutexLock lock(mu_);
+  const int64_t report_ns = Now() + kReportNanos;
+  while (!stopped_) {
+    StartProbers();
+    Master* master = Candidate();
+    const int64_t now_ns = Now();
+    const int64_t due_ns = master == nullptr ? report_ns : master->retry_ns;
+    if (now_ns < due_ns) {
+      changed_.WaitFor(mu_, std::chrono::nanoseconds(due_ns - now_ns));
+      continue;
+    }
+    if (master == nullptr) return NoLeader();
+    attempt_ = {
+        .master = master, .began_ns = now_ns, .term = master->leads.value_or(proto::MasterDirectory())};
+    for (Master& each : masters_) each.leads.reset();
+    Heard();
+    changed_.NotifyAll();
+    return master->address;
+  }
+  return Status(StatusCode::kCancelled, "shutting down");
+}
+
+LeaderFinder::Master* LeaderFinder::Candidate() {
+  Master* best = nullptr;
+  for (Master& master : masters_) {
+    // One for which the system gave no thread is tried without a probe.
+    if (master.forgotten || (several_ && master.probing && !master.leads)) continue;
+    if (best == nullptr || master.retry_ns < best->retry_ns) best = &master;
+  }
+  return best;
+}
+
+Status LeaderFinder::NoLeader() const {
+  std::string reasons;
+  for (const Master& master : masters_) {
+    if (!master.forgotten) reasons += (reasons.empty() ? "" : "; ") + master.address + ": " + master.reason;
+  }
+  return {StatusCode::kUnavailable, "no leading master can be reached (" + reasons + ")"};
+}
+
+void LeaderFinder::Connected(std::function<void()> leave) {
+  MutexLock lock(mu_);
+  attempt_.leave = std::move(leave);
+  if (attempt_.superseded) attempt_.leave();
+}
+
+Status LeaderFinder::Check(const proto::MasterDirectory& directory) const {
+  MutexLock lock(mu_);
+  return CheckEpoch(directory_, directory);
+}
+
+Status LeaderFinder::Accept(const std::string& cluster_id, const proto::MasterDirectory& directory) {
+  MutexLock lock(mu_);
+  CAIRN_RETURN_IF_ERROR(CheckEpoch(directory_, directory));
+  Heard();
+  cluster_id_ = cluster_id;
+  directory_ = attempt_.term = directory;
+  attempt_.accepted = true;
+  several_ = options_.prober && directory.log_id() != 0;
+  const std::string& own = attempt_.master->address;
+  if (!Lists(options_.addresses, own) && !Lists(directory_.addresses(), own)) directory_.add_addresses(own);
+  for (Master& master : masters_) {
+    master.forgotten = !Lists(options_.addresses, master.address);
+    master.reason = "no answer yet";
+    master.retry_ns = attempt_.began_ns;
+    master.backoff_ms = 0;
+  }
+  attempt_.master->forgotten = false;
+  for (const std::string& address : directory_.addresses()) Learn(address);
+  StartProbers();
+  changed_.NotifyAll();
+  return Status::Ok();
+}
+
+void LeaderFinder::Heard() { heard_ns_.store(Now(), std::memory_order_relaxed); }
+
+void LeaderFinder::Ended(Outcome outcome) {
+  MutexLock lock(mu_);
+  const Attempt ended = std::exchange(attempt_, {});
+  Master& master = *ended.master;
+  if (outcome == Outcome::kServed) {
+    master.backoff_ms = 0;
+    master.retry_ns =
+        options_.pause_after_loss_ms == 0 ? 0 : Now() + options_.pause_after_loss_ms * kNanosPerMilli;
+  } else {
+    master.backoff_ms =
+        std::min(std::max(2 * master.backoff_ms, options_.backoff_min_ms), options_.backoff_max_ms);
+    master.retry_ns = ended.began_ns + master.backoff_ms * kNanosPerMilli;
+    master.probe_owed = !several_ && ended.leave != nullptr;
+  }
+  changed_.NotifyAll();
+}
+
+bool LeaderFinder::ShouldLeave() const {
+  MutexLock lock(mu_);
+  return stopped_ || attempt_.superseded;
+}
+
+proto::MasterDirectory LeaderFinder::directory() const {
+  MutexLock lock(mu_);
+  return directory_;
+}
+
+void LeaderFinder::Learn(const std::string& address) {
+  const auto known = std::ranges::find(masters_, address, &Master::address);
+  if (known != masters_.end()) {
+    known->forgotten = false;
+  } else if (masters_.size() < options_.addresses.size() + kMaxLearnedAddresses &&
+             address.size() <= kMaxAddressBytes && net::ParseHostPort(address).ok()) {
+    masters_.emplace_back().address = address;
+  }
+}
+
+void LeaderFinder::StartProbers() {
+  if (stopped_) return;
+  for (Master& master : masters_) {
+    if (master.probing) continue;
+    if (master.thread.joinable()) master.thread.join();
+    if (master.forgotten || !options_.prober || !(several_ || masters_.size() > 1 || master.probe_owed))
+      continue;
+    master.thread = StartThread([this, &master] { RunProber(&master); });
+    master.probing = master.thread.joinable();
+  }
+  masters_.remove_if([](const Master& master) { return master.forgotten && !master.probing; });
+}
+
+int64_t LeaderFinder::SearchStart() const {
+  const int64_t heard_ns = heard_ns_.load(std::memory_order_relaxed);
+  if (attempt_.master == nullptr) return several_ ? heard_ns : INT64_MAX;
+  if (attempt_.term.log_id() != 0) return heard_ns + options_.silence_ms * kNanosPerMilli;
+  return !attempt_.accepted && masters_.size() > 1 ? heard_ns + kFirstContactNanos : INT64_MAX;
+}
+
+void LeaderFinder::RunProber(Master* master) {
+  pthread_setname_np(pthread_self(), "probe");
+  int64_t probed_ns = 0;
+  for (uint64_t number = 0; AwaitTurn(*master, probed_ns); ++number) {
+    probed_ns = Now();
+    const auto probe =
+        options_.prober(master->address, ProbeTimeoutMs(number), [this] { return stopped_.load(); });
+    MutexLock lock(mu_);
+    TakeProbe(*master, probe);
+    changed_.NotifyAll();
+  }
+}
+
+bool LeaderFinder::AwaitTurn(Master& master, int64_t probed_ns) {
+  MutexLock lock(mu_);
+  while (!stopped_ && !master.forgotten) {
+    if (std::exchange(master.probe_owed, false)) return true;
+    const int64_t start_ns = SearchStart();
+    if (start_ns == INT64_MAX) {
+      changed_.Wait(mu_);
+      continue;
+    }
+    const int64_t now_ns = Now();
+    const bool fast = several_ && now_ns - start_ns < kFastSearchNanos;
+    const int64_t due_ns = std::max(start_ns, probed_ns + (fast ? kFastProbeNanos : kSlowProbeNanos));
+    if (now_ns >= due_ns) return true;
+    changed_.WaitFor(mu_, std::chrono::nanoseconds(due_ns - now_ns));
+  }
+  master.probing = false;
+  return false;
+}
+
+void LeaderFinder::TakeProbe(Master& master, const Result<proto::MasterProbe>& probe) {
+  if (stopped_ || master.forgotten || (attempt_.accepted && Now() < SearchStart())) return;
+  master.leads.reset();
+  if (!probe.ok()) {
+    master.reason = probe.status().message();
+    return;
+  }
+  if (!cluster_id_.empty() && !probe->cluster_id().empty() && probe->cluster_id() != cluster_id_) {
+    master.reason = "it serves another cluster";
+    return;
+  }
+  const proto::MasterDirectory& directory = probe->directory();
+  if (directory.log_id() != 0) {
+    several_ = true;
+    if (cluster_id_.empty()) cluster_id_ = probe->cluster_id();
+    Learn(probe->leader_address());
+    for (const std::string& address : directory.addresses()) Learn(address);
+    StartProbers();
+  }
+  if (!probe->leads()) {
+    master.reason = probe->reason().empty() ? "it is a standby" : probe->reason().substr(0, kMaxReasonBytes);
+  } else if (const Status current = CheckEpoch(directory_, directory); !current.ok()) {
+    master.reason = current.message();
+  } else if (attempt_.master == nullptr) {
+    master.leads = directory;
+  } else if (Supersedes(master, directory)) {
+    master.leads = directory;
+    if (!std::exchange(attempt_.superseded, true) && attempt_.leave) attempt_.leave();
+  }
+}
+
+bool LeaderFinder::Supersedes(const Master& leader, const proto::MasterDirectory& term) const {
+  if (term.log_id() == attempt_.term.log_id()) return term.epoch() > attempt_.term.epoch();
+  // Epochs of different logs cannot be compared, so a master that answers is not left for one.
+  return Now() >= SearchStart() && (attempt_.accepted || &leader != attempt_.master);
+}
+
+Result<std::string> FindLeader(const std::vector<std::string>& addresses, int64_t timeout_ms) {
+  FinderOptions options{.addresses = addresses};
+  options.remembered.set_log_id(1);  // any log makes it probe, and epoch 0 excludes no leader
+  LeaderFinder finder(std::move(options));
+  const int64_t deadline_ns = Now() + timeout_ms * kNanosPerMilli;
+  while (true) {
+    Result<std::string> leader = finder.Next();
+    if (leader.ok() || Now() >= deadline_ns) return leader;
+  }
+}
+
+}  // namespace cairn::discovery
