@@ -42,7 +42,7 @@ Reconfigurations::AuditHooks AuditHooksOf(ReplicaAudit* audit) {
 Components::Components(CoreOptions core_options, MetadataLog& metadata_log, const Clock& clock)
     : options(std::move(core_options)),
       log(metadata_log),
-      identity{.cluster_id = log.store().cluster().ToString()},
+      identity{.cluster_id = log.store().cluster().ToString(), .directory = {}},
       time(clock),
       silence(options.session_lease_ms * kNanosPerMilli),
       metrics(options.metrics, &clock),

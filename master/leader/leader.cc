@@ -59,6 +59,11 @@ Status Leader::Start() {
   return parts_->pipeline.Commit();
 }
 
+void Leader::SetDirectory(const proto::MasterDirectory& directory) {
+  if (directory.SerializeAsString() == parts_->identity.directory.SerializeAsString()) return;
+  parts_->identity.directory = directory;
+}
+
 int64_t Leader::NextWakeup() const {
   // If the round's own commit made the log durable, nobody else wakes those who waited for that.
   if (parts_->server_messages.has_reports() || parts_->pipeline.HasDurableCalls()) return parts_->time.now();

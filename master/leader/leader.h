@@ -38,6 +38,9 @@ class Leader {
   // When the next round is due although nothing comes in, on the clock given.
   int64_t NextWakeup() const;
 
+  // With several masters: call before Start, and whenever the members may have changed.
+  void SetDirectory(const proto::MasterDirectory& directory);
+
   EventQueue& inbox();
   // For the owner, which connects the network services to them. Components never see this.
   Components& parts() { return *parts_; }

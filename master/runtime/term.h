@@ -6,11 +6,14 @@
 #include <cstdint>
 #include <string>
 
+#include "proto/cairn/types.pb.h"
+
 namespace cairn::master {
 
 struct TermIdentity {
   std::string cluster_id;
   uint64_t incarnation = 0;  // higher than that of every earlier term; set when the leader starts
+  proto::MasterDirectory directory;  // empty for a single master
 };
 
 // Seeds for placement. They follow from the start time alone, so a simulation replays exactly.
