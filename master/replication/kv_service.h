@@ -1,5 +1,5 @@
 // What the replicated log needs from etcd: linearizable transactions, compaction and the members' status.
-// Implemented over gRPC (master/etcd/) and by a model for tests (tests/support/model_kv.h).
+// Implemented over gRPC (master/etcd/) and by a model for tests (tests/replicated_log/model_kv.h).
 //
 // Every call blocks for at most `timeout_ns` and sends its request at most once. After a failure the
 // implementation uses another member for the next call. The caller does the retrying.
