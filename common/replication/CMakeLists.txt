@@ -2,3 +2,6 @@
 cairn_library(cairn_replication
   SOURCES deletion.cc quorum.cc reader.cc recovery.cc replica.cc writer.cc
   DEPS cairn_common)
+
+# A library of its own, because it needs SHA-256.
+cairn_library(cairn_range_digest SOURCES range_digest.cc DEPS cairn_common OpenSSL::Crypto)
