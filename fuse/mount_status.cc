@@ -77,6 +77,9 @@ std::string MountStatus::Json() const {
   status["mountpoint"] = options_.mountpoint;
   status["cluster"] = stats.cluster_id;
   status["masters"] = options_.masters;
+  status["leader"] = stats.leader;
+  status["leader_epoch"] = stats.leader_epoch;
+  status["known_masters"] = stats.known_masters;
   status["directory"] = options_.subdirectory.empty() ? "/" : options_.subdirectory;
   status["pid"] = getpid();
   status["uptime_ms"] = (now - started_ns_) / kNanosPerMilli;

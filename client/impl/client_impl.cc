@@ -147,6 +147,10 @@ ClientStats ClientImpl::Stats() {
     }
   }
   stats.state = session_.State();
+  stats.leader = session_.leader();
+  const proto::MasterDirectory directory = session_.directory();
+  stats.leader_epoch = directory.epoch();
+  stats.known_masters.assign(directory.addresses().begin(), directory.addresses().end());
   if (counters_ != nullptr) {
     stats.data_requests = counters_->requests.load(std::memory_order_relaxed);
     stats.bytes_read = counters_->bytes_read.load(std::memory_order_relaxed);

@@ -457,6 +457,7 @@ void LockClient::Released(InodeId inode, Handle handle, uint64_t flock_owner) {
 }
 
 void LockClient::Expire() {
+  const std::string outage = session_->OutageSuffix();
   Finished finished;
   {
     std::lock_guard lock(mu_);
@@ -468,7 +469,7 @@ void LockClient::Expire() {
       if (op.MayHaveDowngraded()) LoseExclusive(op.lock);
       finished.emplace_back(std::exchange(op.done, nullptr),
                             Status(StatusCode::kTimeout, "the master did not answer a lock request within " +
-                                                             std::to_string(request_timeout_ms_) + " ms"));
+                                                             std::to_string(request_timeout_ms_) + " ms" + outage));
     }
   }
   Finish(std::move(finished));

@@ -50,8 +50,10 @@ class FrameStream final : public MasterStream {
 
 class FrameConnector final : public MasterConnector {
  public:
-  Result<std::unique_ptr<MasterStream>> Open(const std::string& address, int64_t timeout_ms) override {
-    auto socket = net::MessageSocket::Connect(address, {.connect_timeout_ms = timeout_ms});
+  discovery::Prober prober() const override { return discovery::ProbeMaster; }
+  Result<std::unique_ptr<MasterStream>> Open(const std::string& address, int64_t timeout_ms,
+                                             const std::function<bool()>& give_up) override {
+    auto socket = net::MessageSocket::Connect(address, {.connect_timeout_ms = timeout_ms, .give_up = give_up});
     if (!socket.ok()) return socket.status().WithContext("master " + address);
     return std::unique_ptr<MasterStream>(std::make_unique<FrameStream>(*std::move(socket), address));
   }

@@ -47,7 +47,14 @@ Status PauseForChunkservers(steady_clock::time_point until) {
 
 Session::Session(SessionOptions options, MasterConnector* connector, SessionObserver* observer,
                  const Clock* clock)
-    : options_(std::move(options)), connector_(connector), observer_(observer), clock_(clock) {}
+    : options_(std::move(options)),
+      connector_(connector),
+      observer_(observer),
+      clock_(clock),
+      finder_({.addresses = options_.masters,
+               .backoff_min_ms = options_.backoff_min_ms,
+               .backoff_max_ms = options_.backoff_max_ms,
+               .prober = connector->prober()}) {}
 
 Session::~Session() { Stop(false); }
 
@@ -87,6 +94,7 @@ void Session::Stop(bool goodbye) {
     }
   }
   stopping_ = true;
+  finder_.Stop();
   if (stream_) stream_->Cancel();
   for (auto& [number, call] : pending_) {
     if (call->done || call->applying) continue;
@@ -219,7 +227,7 @@ Result<proto::Reply> Session::Await(std::unique_lock<std::mutex>& lock, const st
       changed_.notify_all();
     }
     if (interrupted) return Status(StatusCode::kInterrupted, "interrupted while waiting for the master");
-    if (call->written) return Status(StatusCode::kTimeout, "the master did not answer in time");
+    if (call->written) return Status(StatusCode::kTimeout, "the master did not answer in time" + OutageSuffixLocked());
     return last_error_.ok() ? Status(StatusCode::kUnavailable, "the master cannot be reached") : last_error_;
   }
   if (!call->failure.ok()) return call->failure;
@@ -311,6 +319,18 @@ std::string Session::State() const {
   if (!last_error_.ok()) return "reconnecting: " + last_error_.message();
   return "connecting";
 }
+
+std::string Session::leader() const {
+  std::lock_guard lock(mu_);
+  return ready_ ? address_ : "";
+}
+
+std::string Session::OutageSuffix() const {
+  std::lock_guard lock(mu_);
+  return OutageSuffixLocked();
+}
+
+std::string Session::OutageSuffixLocked() const { return ready_ || last_error_.ok() ? "" : "; " + last_error_.message(); }
 
 void Session::BreakStream() {
   std::lock_guard lock(mu_);

@@ -5,7 +5,7 @@
 //   auto reply = session.Call(request);                 // blocks until the reply, an interruption or the time limit
 //
 // Exactly once. A request keeps its number until its reply has arrived. When the stream breaks the session is
-// resumed, at the same master or the next address, and every request without a reply is sent again under its
+// resumed, at the master that LeaderFinder picks, and every request without a reply is sent again under its
 // old number; the master answers repeats from its table of results. A caller that gave up waiting leaves its
 // request there: the reply still counts (it may grant a lease). What the master
 // answered but has not synced yet is kept here as the commands that it sent along, and handed to its next
@@ -40,6 +40,7 @@
 #include "client/session/recall_answers.h"
 #include "client/session/stream.h"
 #include "common/clock.h"
+#include "common/discovery/leader_finder.h"
 
 namespace cairn::client {
 
@@ -153,6 +154,10 @@ class Session {
   bool takes_modes() const { return takes_modes_.load(std::memory_order_relaxed); }
   std::string cluster_id() const;
   std::string State() const;  // "connected", or what it is waiting for
+  std::string leader() const;  // its address; empty while disconnected
+  proto::MasterDirectory directory() const { return finder_.directory(); }
+  // "; " and why there is no connection, to be added to a timeout's message. Empty while connected.
+  std::string OutageSuffix() const;
   // Breaks the present stream, as a failing network would; the session resumes by itself.
   void BreakStream();
 
@@ -195,6 +200,7 @@ class Session {
   // With mu_ held. The keeper cannot give up a dead stream while it is itself blocked in writing to it.
   void CancelBlockedWrite();
   void EnqueueRenew(SteadyTime now);
+  std::string OutageSuffixLocked() const;
   Result<proto::Reply> Await(std::unique_lock<std::mutex>& lock, const std::shared_ptr<Pending>& call,
                              SteadyTime deadline);
   // Writes what is queued, unless another thread is doing so. Called with the lock held; releases it while
@@ -207,6 +213,7 @@ class Session {
   SessionObserver* const observer_;
   const Clock* const clock_;
 
+  discovery::LeaderFinder finder_;
   LeaseTerm term_;  // guarded by mu_, but for valid_until_ns()
   std::atomic<uint64_t> requests_{0};
   std::atomic<uint64_t> durable_index_{0};
@@ -248,6 +255,8 @@ class Session {
   uint64_t session_ = 0;
   uint64_t incarnation_ = 0;
   int64_t lease_ms_ = 10'000;
+  int64_t renewal_ms_ = 2'000;  // between renewals
+  std::string address_;         // of stream_
   std::string cluster_id_;
   Status last_error_;
   bool final_error_ = false;  // trying again cannot help (first contact only)

@@ -17,6 +17,8 @@ using std::chrono::milliseconds;
 using std::chrono::steady_clock;
 
 constexpr size_t kMaxKeptBytes = 16 << 20;
+// With several masters, the answers to renewals also show an idle client that its leader is alive.
+constexpr int64_t kWatchfulRenewalMs = 500;
 
 // A reply to these never changes anything and can be asked for in another session.
 bool IsRead(const proto::Request& request) {
@@ -63,38 +65,26 @@ bool NeedsLease(const proto::Request& request) {
 }  // namespace
 
 void Session::ReaderMain() {
-  size_t next_address = 0;
-  int64_t backoff_ms = options_.backoff_min_ms;
+  using Outcome = discovery::LeaderFinder::Outcome;
   while (true) {
-    {
-      std::lock_guard lock(mu_);
-      if (stopping_) return;
-    }
-    const std::string address = options_.masters[next_address];
-    const SteadyTime tried = steady_clock::now();
-    const Status status = RunStream(address);
-    std::unique_lock lock(mu_);
+    const Result<std::string> address = finder_.Next();
+    const Status status = address.ok() ? RunStream(*address) : address.status();
+    if (address.ok()) finder_.Ended(status.ok() ? Outcome::kServed : Outcome::kFailed);
+    std::lock_guard lock(mu_);
     if (stopping_) return;
-    if (status.ok()) {
-      backoff_ms = options_.backoff_min_ms;
-      continue;
-    }
+    if (status.ok()) continue;
     const bool first_contact = session_ == 0 && incarnation_ == 0;
     if (status.code() == StatusCode::kWrongCluster || status.code() == StatusCode::kVersionMismatch) {
       final_error_ = first_contact;
     }
     last_error_ = status;
     changed_.notify_all();
-    next_address = (next_address + 1) % options_.masters.size();
-    // Every address gets its turn at once; only a full round is followed by a pause, unless the attempt itself took that long.
-    if (next_address != 0) continue;
-    changed_.wait_until(lock, tried + milliseconds(backoff_ms), [&] { return stopping_; });
-    backoff_ms = std::min(backoff_ms * 2, options_.backoff_max_ms);
   }
 }
 
 Status Session::RunStream(const std::string& address) {
-  auto opened = connector_->Open(address, std::min<int64_t>(options_.connect_timeout_ms, 3'000));
+  auto opened = connector_->Open(address, std::min<int64_t>(options_.connect_timeout_ms, 3'000),
+                                 [this] { return finder_.ShouldLeave(); });
   if (!opened.ok()) return opened.status();
   const std::shared_ptr<MasterStream> stream = std::move(opened).value();
   {
@@ -102,7 +92,9 @@ Status Session::RunStream(const std::string& address) {
     if (stopping_) return Status(StatusCode::kCancelled, "stopping");
     stream_ = stream;
     stream_since_ = steady_clock::now();
+    address_ = address;
   }
+  finder_.Connected([stream] { stream->Cancel(); });
   bool established = false;
   Status status = Handshake(stream, address, &established);
   if (established) {
@@ -114,6 +106,7 @@ Status Session::RunStream(const std::string& address) {
     while (stream->Read(&ignored)) {
     }
   }
+  stream->Cancel();  // a master that has ended the stream need not read what a blocked writer still sends
   {
     // A writer may still be inside the stream that just ended.
     std::unique_lock lock(mu_);
@@ -172,6 +165,12 @@ Status Session::Handshake(const std::shared_ptr<MasterStream>& stream, const std
   }
   const proto::HelloReply& reply = answer.hello_reply();
   Status status = FromProto(reply.status());
+  // First: a replaced leader's word counts for nothing, least of all that the session has ended.
+  const uint64_t epoch_before = finder_.directory().epoch();
+  const Status current = status.ok() ? finder_.Accept(reply.cluster_id(), reply.directory()) : finder_.Check(reply.directory());
+  if (!current.ok()) status = current;
+  if (status.ok() && resuming && reply.directory().epoch() > epoch_before)
+    CAIRN_LOG(Info, "master {} leads in epoch {}", address, reply.directory().epoch());
   const bool may_lapse = Features::SharedWith(reply.features()).Has(Feature::kCourtesySessions);
   if (status.ok() && resuming && may_lapse_ && !may_lapse && !LeasesValid())
     status = Status(StatusCode::kSessionUnknown, "it was downgraded, and cannot tell what was revoked while this client was away");
@@ -244,7 +243,8 @@ void Session::Established(const std::shared_ptr<MasterStream>& stream, const pro
   cluster_id_ = reply.cluster_id();
   if (reply.lease_ms() > 0) lease_ms_ = reply.lease_ms();
   if (reply.write_timeout_ms() > 0) write_timeout_ms_ = reply.write_timeout_ms();
-  next_renewal_ = steady_clock::now() + milliseconds(lease_ms_ / 5);
+  renewal_ms_ = reply.directory().log_id() == 0 ? lease_ms_ / 5 : std::min(lease_ms_ / 5, kWatchfulRenewalMs);
+  next_renewal_ = steady_clock::now() + milliseconds(renewal_ms_);
   term_.Start(sent_ns, lease_ms_ * kNanosPerMilli);
   queue_.clear();
   const auto request = [&](const std::shared_ptr<Pending>& call) {
@@ -305,6 +305,7 @@ void Session::Keep(proto::MasterMessage& message) {
 }
 
 void Session::HandleMessage(proto::MasterMessage& message) {
+  finder_.Heard();
   Keep(message);
   if (message.durable_index() > durable_index_.load(std::memory_order_relaxed)) {
     durable_index_.store(message.durable_index(), std::memory_order_relaxed);
@@ -326,6 +327,7 @@ void Session::HandleMessage(proto::MasterMessage& message) {
         std::lock_guard lock(mu_);
         recall_advanced_ = steady_clock::now();
       }
+      if (message.notice().has_directory() && !finder_.Accept(cluster_id(), message.notice().directory()).ok()) BreakStream();
       observer_->OnLockNotice(message.notice());
       if (message.notice().has_servers()) observer_->OnServers(message.notice().servers().servers());
       break;
@@ -377,7 +379,7 @@ void Session::EnqueueRenew(SteadyTime now) {
   if (!term_.waiting()) oldest_renewal_ = now;
   message->mutable_renew()->set_number(term_.Sent(clock_->NowNanos()));
   queue_.push_back({std::move(message), nullptr});
-  next_renewal_ = now + milliseconds(lease_ms_ / 5);
+  next_renewal_ = now + milliseconds(renewal_ms_);
   renew_now_ = false;
 }
 

@@ -3,9 +3,11 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 
+#include "common/discovery/master_probe.h"
 #include "common/status.h"
 #include "proto/cairn/session.pb.h"
 
@@ -33,8 +35,11 @@ class MasterConnector {
  public:
   virtual ~MasterConnector() = default;
   // Opens a stream to `address` (host:port). kUnavailable with the reason when there is no connection in
-  // time.
-  virtual Result<std::unique_ptr<MasterStream>> Open(const std::string& address, int64_t timeout_ms) = 0;
+  // time, or once `give_up` returns true.
+  virtual Result<std::unique_ptr<MasterStream>> Open(const std::string& address, int64_t timeout_ms,
+                                                     const std::function<bool()>& give_up) = 0;
+  // Null: these masters cannot be probed.
+  virtual discovery::Prober prober() const { return nullptr; }
 };
 
 std::unique_ptr<MasterConnector> MakeFrameConnector();

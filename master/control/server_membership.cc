@@ -108,6 +108,8 @@ void ServerMembership::OnRegister(const std::shared_ptr<ServerChannel>& channel,
   reply->set_incarnation(deps_.identity.incarnation);
   reply->set_features(abilities.features.bits());
   reply->set_feature_level(level);
+  if (abilities.features.Has(Feature::kMasterDirectory) && deps_.identity.directory.log_id() != 0)
+    *reply->mutable_directory() = deps_.identity.directory;
   // Above everything handed out so far: what a forgetful disk once promised can be no higher.
   for (const proto::DiskInfo& disk : request.disks()) {
     if (!disk.amnesic() || reply->epoch_floor() != 0) continue;

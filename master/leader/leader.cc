@@ -5,6 +5,7 @@
 #include <cstdlib>
 #include <utility>
 
+#include "master/control/directory_announcement.h"
 #include "master/leader/components.h"
 #include "master/runtime/conversions.h"
 #include "master/state/chunk_queries.h"
@@ -62,6 +63,7 @@ Status Leader::Start() {
 void Leader::SetDirectory(const proto::MasterDirectory& directory) {
   if (directory.SerializeAsString() == parts_->identity.directory.SerializeAsString()) return;
   parts_->identity.directory = directory;
+  AnnounceDirectory(directory, parts_->sessions, parts_->to_sessions, parts_->servers, parts_->to_servers);
 }
 
 int64_t Leader::NextWakeup() const {

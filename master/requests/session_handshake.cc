@@ -146,6 +146,9 @@ void SessionHandshake::Answer(const std::shared_ptr<SessionChannel>& channel, co
   reply->set_squash_root(deps_.options.root_squash);
   reply->set_takes_modes(true);
   reply->set_features(Features::SharedWith(hello.features()).bits());
+  const bool learns_masters = Features::SharedWith(hello.features()).Has(Feature::kMasterDirectory);
+  if (learns_masters && deps_.identity.directory.log_id() != 0)
+    *reply->mutable_directory() = deps_.identity.directory;
   auto send = [&] { deps_.outbox.ToSession(channel, std::move(message)); };
 
   Session* session = nullptr;
@@ -189,6 +192,7 @@ void SessionHandshake::Answer(const std::shared_ptr<SessionChannel>& channel, co
   deps_.sessions.Attach(*session, channel, deps_.time.now());
   session->greeted = hello.session() != 0;
   session->host = channel->host();
+  session->learns_masters = learns_masters;
   reply->set_session(session->id.value());
   reply->set_last_request(LastStoredRequest(deps_.meta, session->id));
   session->newest_request = std::max(session->newest_request, reply->last_request());

@@ -16,16 +16,42 @@
 #include "master/sessions/lease_table.h"
 #include "master/sessions/log_tail.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/keys.h"
 #include "master/state/state_machine.h"
 #include "master/store/meta_store.h"
 
 namespace cairn::master {
+namespace {
+
+constexpr std::string_view kLeaseTermName = "master/lease_ms";
+
+}  // namespace
+
+void SessionLifecycle::InheritTerm() {
+  const std::string record = deps_.meta.Get(Family::kMeta, kLeaseTermName).value_or("");
+  // HelloReply.lease_ms has 32 bits.
+  const int64_t term_ms =
+      record.size() == sizeof(uint64_t) ? static_cast<uint32_t>(keys::NumberAt(record, 0)) : 0;
+  longer_term_recorded_ = term_ms > deps_.options.session_lease_ms && deps_.sessions.alive() > 0;
+  if (longer_term_recorded_) {
+    deps_.sessions.InheritTerm(term_ms * kNanosPerMilli, deps_.time.now());
+  } else if (term_ms != deps_.options.session_lease_ms) {
+    RecordOwnTerm();
+  }
+}
+
+void SessionLifecycle::RecordOwnTerm() {
+  deps_.pipeline.Put(Family::kMeta, kLeaseTermName,
+                     keys::Key(static_cast<uint64_t>(deps_.options.session_lease_ms)));
+  longer_term_recorded_ = false;
+}
 
 void SessionLifecycle::Start() {
   for (const SessionEntry& entry : AllSessions(deps_.meta)) {
     deps_.sessions.AddMissing(entry.session, entry.record.client_name(), entry.record.host_id());
     deps_.courtesy.Restore(*deps_.sessions.Find(entry.session), entry.record);
   }
+  InheritTerm();
   deps_.sessions.StartGrace(deps_.time.now());
   in_grace_ = deps_.sessions.InGrace(deps_.time.now());
 }
@@ -35,6 +61,7 @@ bool SessionLifecycle::GraceJustEnded() const {
 }
 
 void SessionLifecycle::LookAtGrace() {
+  if (longer_term_recorded_ && deps_.time.now() >= deps_.sessions.inherited_until_ns()) RecordOwnTerm();
   const bool in_grace = deps_.sessions.InGrace(deps_.time.now());
   if (in_grace_ && !in_grace) CAIRN_LOG(Info, "the grace period is over");
   in_grace_ = in_grace;

@@ -67,6 +67,10 @@ class SessionLifecycle {
   void ExpireLockRecalls();
 
  private:
+  // The log holds the longest lease term that a client may be using, since the next master may be configured
+  // with a shorter one.
+  void InheritTerm();
+  void RecordOwnTerm();
   bool MayLapse(const Session& session) const;
   void Lapse(Session& session, const std::string& reason);
   // Closes its stream and abandons its requests.
@@ -74,6 +78,7 @@ class SessionLifecycle {
 
   const Deps deps_;
   bool in_grace_ = false;
+  bool longer_term_recorded_ = false;
 };
 
 }  // namespace cairn::master

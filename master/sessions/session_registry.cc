@@ -19,8 +19,13 @@ void SessionRegistry::AddMissing(SessionId id, std::string client_name, std::str
   if (sessions_.emplace(id, std::move(session)).second) ++missing_;
 }
 
+void SessionRegistry::InheritTerm(int64_t lease_ns, int64_t now_ns) {
+  const double drift = static_cast<double>(options_.drift_ns) / static_cast<double>(options_.lease_ns);
+  inherited_until_ns_ = now_ns + lease_ns + static_cast<int64_t>(drift * static_cast<double>(lease_ns));
+}
+
 void SessionRegistry::StartGrace(int64_t now_ns) {
-  grace_end_ns_ = now_ns + options_.lease_ns + options_.drift_ns;
+  grace_end_ns_ = std::max(now_ns + options_.lease_ns + options_.drift_ns, inherited_until_ns_);
   for (auto& [id, session] : sessions_) {
     if (session.missing) session.expires_ns = grace_end_ns_;
   }
@@ -95,7 +100,8 @@ void SessionRegistry::Detach(Session& session) {
 
 void SessionRegistry::Renew(Session& session, int64_t now_ns) {
   session.renewed_ns = now_ns;
-  session.expires_ns = now_ns + options_.lease_ns + options_.drift_ns;
+  // A client that missed the answer to its Hello still counts on the inherited term.
+  session.expires_ns = std::max(now_ns + options_.lease_ns + options_.drift_ns, inherited_until_ns_);
 }
 
 std::vector<SessionId> SessionRegistry::Expired(int64_t now_ns) const {

@@ -53,6 +53,7 @@ struct Session {
   // By number: what was refused without an entry in the log, until the client has the answer. Its repeat may still be on its way.
   std::map<uint64_t, Status> refused;
   bool unclaimed = false;  // recorded before this start: its read leases and locks are not known yet
+  bool learns_masters = false;  // its client has Feature::kMasterDirectory
   // See courtesy.h.
   bool may_lapse = false;
   bool courtesy = false;           // it has lapsed, and ends at expires_ns
@@ -73,6 +74,10 @@ class SessionRegistry {
 
   // A session found in the recorded state at start.
   void AddMissing(SessionId id, std::string client_name, std::string host_id);
+  // An earlier master granted terms of `lease_ns`, longer than this one's. Until they have run out, the grace period
+  // may last and no session expires. Call before StartGrace.
+  void InheritTerm(int64_t lease_ns, int64_t now_ns);
+  int64_t inherited_until_ns() const { return inherited_until_ns_; }
   // Starts the grace period (call after all AddMissing). Without missing sessions there is none.
   void StartGrace(int64_t now_ns);
   // Nanoseconds of grace left; 0 when new leases may be granted. Ends at once when the last missing session
@@ -124,6 +129,7 @@ class SessionRegistry {
   const Options options_;
   int64_t heard_ns_ = std::numeric_limits<int64_t>::max();
   int64_t grace_end_ns_ = 0;
+  int64_t inherited_until_ns_ = 0;
   size_t missing_ = 0;
   size_t grace_holds_ = 0;
   std::map<SessionId, Session> sessions_;

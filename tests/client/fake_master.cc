@@ -47,7 +47,9 @@ class FakeConnector final : public MasterConnector {
  public:
   explicit FakeConnector(std::function<Result<std::unique_ptr<MasterStream>>()> open)
       : open_(std::move(open)) {}
-  Result<std::unique_ptr<MasterStream>> Open(const std::string&, int64_t) override { return open_(); }
+  Result<std::unique_ptr<MasterStream>> Open(const std::string&, int64_t, const std::function<bool()>&) override {
+    return open_();
+  }
 
  private:
   const std::function<Result<std::unique_ptr<MasterStream>>()> open_;
