@@ -14,6 +14,7 @@
 #include "master/log/local_log.h"
 #include "master/recovery/lineage.h"
 #include "master/recovery/restore_report.h"
+#include "master/replication/log_position.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/keys.h"
 #include "master/state/lost_disks.h"
@@ -60,6 +61,10 @@ Status MoveIdsAhead(MetaStore* store) {
   SetAppliedIndex(index, &txn);
   NoteLostDisk(&txn, ServerId{}, Epoch(reserve->epochs_below()));
   txn.Put(Family::kMeta, kTailBootKey, kRestored);
+  if (const auto position = txn.Get(Family::kMeta, kLogPositionKey)) {
+    txn.Put(Family::kMeta, kLeftLogKey, *position);
+    DetachFromLog(&txn);
+  }
   // What they hold in the backup may have changed hands since, so they get the grace period and no more.
   for (SessionEntry& entry : AllSessions(txn)) {
     entry.record.clear_may_lapse();

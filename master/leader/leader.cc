@@ -37,7 +37,8 @@ Status Leader::Start() {
                          parts_->tail.Start(wall_ns, parts_->pipeline.log_index()));
   for (const ServerEntry& server : AllServers(parts_->meta))
     parts_->servers.AddKnown(server.server, server.record, now_ns);
-  parts_->gate.Start(now_ns);
+  parts_->gate.Start(now_ns,
+                     parts_->log.replicated() ? HistoryGate::Log::kReplicated : HistoryGate::Log::kLocal);
 
   proto::IdLimits used = ReservedIds(parts_->meta);
   // This may be a copy whose witnesses are all away. Chunk ids by the clock are none that the original gave

@@ -15,6 +15,8 @@ namespace {
 
 constexpr int64_t kWaitForAllNanos = 2 * kNanosPerSecond;  // a chunkserver that runs connects every second
 constexpr int64_t kWaitForMostNanos = 10 * kNanosPerSecond;
+constexpr int64_t kFailoverWaitForAllNanos = 250 * kNanosPerMilli;  // chunkservers probe every 50 ms then
+constexpr int64_t kFailoverWaitForMostNanos = kNanosPerSecond;
 constexpr size_t kMarksAtATime = 32;
 
 std::string MarkTime(const proto::HistoryMark& mark) {
@@ -36,7 +38,8 @@ HistoryGate::HistoryGate(BatchWriter* writer, const ServerRegistry* servers, std
       rules_(rules),
       run_(Uuid::Random().low) {}
 
-void HistoryGate::Start(int64_t now_ns) {
+void HistoryGate::Start(int64_t now_ns, Log log) {
+  log_ = log;
   hold_until_ns_ = now_ns + kWaitForAllNanos;
   writer_.Write([this](MetaTxn* txn) { BeginRun(txn, run_, AppliedIndex(*txn)); });
   if (Unheard().empty()) state_ = State::kConfirmed;
@@ -87,6 +90,16 @@ void HistoryGate::Examine(const proto::Register& request, int64_t now_ns) {
   }
   writer_.Write([&](MetaTxn* txn) { NoteForeignMark(txn, mark); });
   if (state_.exchange(State::kConflict) == State::kConflict) return;
+  if (log_ == Log::kReplicated) {
+    conflict_ = fmt::format(
+        "the metadata in this master and in etcd is out of date: {} has seen metadata of {} (log index {}) "
+        "that "
+        "it does not contain. Nothing is served or erased. Stop all masters, find the newest store with "
+        "`cairn-master --data DIR --show-position`, and run `cairn-master --data DIR --etcd ... "
+        "--recover-etcd` on it",
+        ToString(id), MarkTime(mark), mark.log_index());
+    return;
+  }
   conflict_ = fmt::format(
       "this master's metadata is out of date or a diverged copy: {0} has seen metadata of {1} (log index "
       "{2}) that it "
@@ -118,8 +131,11 @@ void HistoryGate::Refuse(const Event& event) const {
 std::vector<Event> HistoryGate::Advance(int64_t now_ns) {
   if (state_ == State::kWaiting) {
     const size_t unheard = Unheard().size();
-    const bool most = heard_.size() > unheard && now_ns >= hold_until_ns_;
-    const bool some = !heard_.empty() && now_ns >= first_heard_ns_ + kWaitForMostNanos;
+    const bool local = log_ == Log::kLocal;
+    const int64_t most_at_ns = local ? hold_until_ns_ : first_heard_ns_ + kFailoverWaitForAllNanos;
+    const int64_t some_at_ns = first_heard_ns_ + (local ? kWaitForMostNanos : kFailoverWaitForMostNanos);
+    const bool most = heard_.size() > unheard && now_ns >= most_at_ns;
+    const bool some = !heard_.empty() && now_ns >= some_at_ns;
     if (unheard == 0 || most || some) {
       state_ = State::kConfirmed;
       // Servers first, so that clients find them up.

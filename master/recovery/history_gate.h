@@ -4,6 +4,9 @@
 //   confirmed  all servers were heard; or most of them, after 2 s; or some, 10 s after the first one
 //   conflict   a mark is not in the metadata, at any time: nothing is served until the process ends
 //
+// With a replicated log the waits are 0.25 s and 1 s after the first server, so that one that died with the
+// old leader hardly delays a failover. The store can then be old only if etcd went back with it.
+//
 // Messages are held for the first 2 s, so that an ordinary restart costs no reconnection. After that their
 // streams are closed with the reason. Servers of release 0.1.0 keep no mark and are not waited for.
 //
@@ -27,13 +30,14 @@ namespace cairn::master {
 class HistoryGate {
  public:
   enum class State : uint8_t { kWaiting, kConfirmed, kConflict };
+  enum class Log : uint8_t { kLocal, kReplicated };
 
   // `writer` and `servers` outlive the gate.
   HistoryGate(BatchWriter* writer, const ServerRegistry* servers, std::string cluster_id,
               ServiceRules rules = {});
 
   // Begins a run. Call once, when `servers` has those on record.
-  void Start(int64_t now_ns);
+  void Start(int64_t now_ns, Log log = Log::kLocal);
 
   State state() const { return state_; }
   bool open() const { return state_ == State::kConfirmed; }
@@ -64,6 +68,7 @@ class HistoryGate {
   const std::string cluster_id_;
   const ServiceRules rules_;
   const uint64_t run_;
+  Log log_ = Log::kLocal;
   int64_t hold_until_ns_ = 0;
   std::atomic<State> state_{State::kWaiting};
   std::string conflict_;

@@ -17,6 +17,7 @@
 #include <string_view>
 
 #include "common/status.h"
+#include "master/seed/seed_page.h"
 #include "master/store/meta_store.h"
 
 namespace cairn::master {
@@ -39,12 +40,13 @@ class SeedReceiver {
   uint64_t received_records() const { return received_records_; }
 
  private:
-  Status Begin(std::string_view header);
-  Status AddRecords(std::string_view records);
+  Result<SeedPage> Unpack(std::string_view piece);
+  Status CreateCopy();
 
   const std::string store_directory_;
   const Uuid cluster_;
   const uint64_t log_id_;
+  int lock_fd_ = -1;
   std::unique_ptr<MetaStore> copy_;
   uint32_t checksum_ = 0;
   uint64_t received_bytes_ = 0;
@@ -53,7 +55,7 @@ class SeedReceiver {
   bool finished_ = false;
 };
 
-// Completes or discards what a crash left of seeding. Call at startup, before the data directory is examined.
+// Removes what a crash left of seeding. Call at startup, before the data directory is examined.
 Status CleanUpSeeding(const std::string& store_directory);
 
 }  // namespace cairn::master

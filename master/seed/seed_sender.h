@@ -14,6 +14,7 @@
 #include <string>
 
 #include "common/status.h"
+#include "master/seed/seed_page.h"
 #include "master/store/meta_store.h"
 
 namespace cairn::master {
@@ -30,7 +31,7 @@ class SeedSender {
   Result<std::string> Next();
 
  private:
-  std::string NextBody();
+  SeedPage NextPage();
 
   const Uuid cluster_;
   const size_t piece_bytes_;
