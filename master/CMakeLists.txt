@@ -46,6 +46,8 @@ cairn_library(cairn_master_core
     leader/components.cc leader/effect_dispatcher.cc leader/leader.cc
   DEPS cairn_metrics cairn_master_cores cairn_locks cairn_replication cairn_daemon cairn_meta_txn cairn_master_state
        OpenSSL::Crypto)
+target_sources(cairn_master_core PRIVATE repair/range_comparison.cc)
+target_link_libraries(cairn_master_core PUBLIC cairn_range_digest)
 
 add_subdirectory(console)
 

@@ -10,6 +10,7 @@
 #include "chunkserver/control/proto_values.h"
 #include "chunkserver/service/request_handler.h"
 #include "common/net/address.h"
+#include "common/replication/range_digest.h"
 
 namespace cairn::chunkserver {
 namespace {
@@ -165,9 +166,13 @@ void CommandExecutor::Execute(proto::Command command, Done done) {
 
 proto::ChunkResult CommandExecutor::List(const proto::ChunkCommand& command) const {
   proto::ChunkResult result;
-  const auto list = disks_->List(ChunkId{command.chunk()}, std::min(command.list().max_replicas(), kMaxListed));
+  const proto::ListCommand& range = command.list();
+  auto list = disks_->List(ChunkId{command.chunk()}, std::min(range.max_replicas(), kMaxListed),
+                           ChunkId{range.through() == 0 ? UINT64_MAX : range.through()});
   ToProto(list.status(), result.mutable_status());
   if (!list.ok()) return result;
+  const std::vector<uint64_t> excluded(range.excluded().begin(), range.excluded().end());
+  result.set_digest_matches(replication::OmitIfDigestMatches(range.digest(), excluded, &*list));
   for (const replication::ReplicaInfo& info : *list) ToProto(info, result.add_listed());
   return result;
 }

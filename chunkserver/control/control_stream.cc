@@ -217,7 +217,8 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
     }
     ever_registered_ = was_registered_ = true;
     std::thread writer([this, stream, outbox, heartbeat_ms] { Write(*stream, outbox.get(), heartbeat_ms); });
-    std::thread reporter([this, outbox] { Report(outbox.get()); });
+    const bool by_digests = Features::SharedWith(message.register_reply().features()).Has(Feature::kReplicaDigests);
+    std::thread reporter([this, outbox, by_digests] { by_digests ? OfferDigests(outbox.get()) : Report(outbox.get()); });
     std::thread answerer;  // of the one question for which all replicas are looked at
     while (stream->Read(&message)) {
       if (message.has_command()) Execute(*stream, outbox, std::move(*message.mutable_command()));
@@ -339,6 +340,12 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
       return alive;
     });
     return alive;
+  }
+
+  static void OfferDigests(Outbox* outbox) {
+    proto::ChunkserverMessage message;
+    message.mutable_report()->set_by_digests(true);
+    (void)outbox->Push(std::move(message));
   }
 
   void Report(Outbox* outbox) {

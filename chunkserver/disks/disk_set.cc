@@ -508,7 +508,8 @@ Status DiskSet::ForEach(const std::function<bool(const ReplicaInfo&)>& visit) co
   return Status::Ok();
 }
 
-Result<std::vector<ReplicaInfo>> DiskSet::List(ChunkId after, size_t limit) const {
+Result<std::vector<ReplicaInfo>> DiskSet::List(ChunkId after, size_t limit, ChunkId through) const {
+  const std::shared_lock nothing_moves(listing_);
   std::vector<ReplicaInfo> list;
   for (uint32_t i = 0; i < slots_.size(); ++i) {
     if (!FailureOf(i).ok()) continue;
@@ -516,6 +517,7 @@ Result<std::vector<ReplicaInfo>> DiskSet::List(ChunkId after, size_t limit) cons
     size_t left = limit;
     if (left == 0) break;
     CAIRN_RETURN_IF_ERROR(slots_[i].disk.store->ForEachAfter(after, [&](const ReplicaInfo& info) {
+      if (info.chunk > through) return false;
       if (slots_.size() > 1 && Locate(info.chunk) != static_cast<int>(i)) return true;  // superseded on another disk
       list.push_back(info);
       return --left != 0;

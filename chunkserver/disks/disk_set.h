@@ -146,8 +146,8 @@ class DiskSet {
   // Every replica of the disks that work.
   Status ForEach(const std::function<bool(const replication::ReplicaInfo&)>& visit) const;
 
-  // Those behind `after` in order of chunk id, at most `limit`.
-  Result<std::vector<replication::ReplicaInfo>> List(ChunkId after, size_t limit) const;
+  // Those behind `after`, up to and including `through`, in order of chunk id, at most `limit`.
+  Result<std::vector<replication::ReplicaInfo>> List(ChunkId after, size_t limit, ChunkId through = ChunkId{UINT64_MAX}) const;
 
   // `done` runs once, on some thread, when everything applied to these chunks' disks before the call is on disk. It gets a result for each
   // chunk, in order: that of its own disk.

@@ -41,6 +41,9 @@ Status FillLosses(const LossAdmin::Deps& deps, const proto::LossesRequest& reque
   if (!deps.repair.settled())
     return {StatusCode::kUnavailable,
             "the master has just started and waits for its chunkservers' reports; try again shortly"};
+  if (deps.repair.comparing())
+    return {StatusCode::kUnavailable,
+            "the master is still comparing its chunkservers' replicas with its records; try again shortly"};
   proto::BrowseRequest browse;
   browse.set_path(request.path().empty() ? "/" : EncodeName(request.path()));
   proto::BrowseResponse found;

@@ -12,6 +12,7 @@
 #include "master/recovery/restore_report.h"
 #include "master/runtime/options.h"
 #include "master/runtime/round_clock.h"
+#include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
 #include "master/servers/server_sender.h"
 #include "master/sessions/lease_broker.h"
@@ -35,6 +36,7 @@ constexpr size_t kSizeChunks = 4;
 // restored backup, or several in one, and covers what was on disk.
 constexpr uint64_t kLongestLoss = 1 << 26;
 constexpr size_t kMaxOutside = 1'000'000;
+constexpr size_t kMaxEarlyAnswers = 100'000;
 
 bool IsRestored(const std::pair<uint64_t, uint64_t>& epochs) { return epochs.second - epochs.first > kLongestLoss; }
 
@@ -144,6 +146,36 @@ void ForgottenWrites::OnAnswer(ServerId server, const proto::WrittenInReply& rep
     if (record) OnReplica(server, info, *record);  // a chunk of which nothing is on record: nobody can read it
   }
   if (reply.last() && asked_.contains(server)) answered_[server] = !reply.uncertain();
+}
+
+std::optional<bool> ForgottenWrites::AnswerOf(ServerId server, ChunkId chunk) {
+  if (const auto answer = answered_.find(server); answer != answered_.end()) return answer->second;
+  // After a restore the chunk may be on any server, and only their complete answers tell.
+  if (!asked_.contains(server) || std::ranges::any_of(epochs_, IsRestored)) return std::nullopt;
+  if (answered_early_.size() >= kMaxEarlyAnswers) answered_early_.clear();
+  const auto [early, first] = answered_early_.try_emplace({server, chunk});
+  if (first) AskAbout(server, chunk);
+  return early->second;
+}
+
+void ForgottenWrites::AskAbout(ServerId server, ChunkId chunk) {
+  const auto take = [this, server, chunk](const CommandOutcome& outcome) {
+    if (!outcome.answered) answered_early_.erase({server, chunk});
+    const auto record = ChunkRecordOf(deps_.meta, chunk);
+    if (!outcome.status.ok() || !outcome.has_info || !record || epochs_.empty()) return;
+    replication::ReplicaInfo info = outcome.info;
+    info.chunk = chunk;
+    OnReplica(server, info, *record);
+    // As WrittenInReply.uncertain. A replica's promise is at least the floor of its disk.
+    const Epoch first(epochs_.front().first);
+    const bool forgetful = info.promised > first || (info.amnesic && (!info.floor || *info.floor > first));
+    answered_early_[{server, chunk}] =
+        !forgetful && std::ranges::none_of(deps_.servers.Find(server)->disks, &proto::DiskInfo::failed);
+  };
+  proto::ChunkCommand command;
+  command.set_chunk(chunk.value());
+  command.mutable_query();
+  deps_.commander.Send(server, std::move(command), deps_.time.now() + deps_.options.command_timeout_ms * kNanosPerMilli, take);
 }
 
 void ForgottenWrites::OnReported(ServerId server) {
@@ -270,9 +302,9 @@ std::optional<ForgottenWrites::Doubt> ForgottenWrites::About(ChunkId chunk) {
   for (uint32_t member : record->members()) {
     const ServerId id(member);
     const ServerInfo* server = deps_.servers.Find(id);
-    if (const auto answer = answered_.find(id); answer != answered_.end()) {
+    if (const auto answer = AnswerOf(id, chunk)) {
       ++heard;
-      if (answer->second) {
+      if (*answer) {
         ++certain;
       } else {
         since_ns = std::max(since_ns, came_ns_[id]);
@@ -369,6 +401,7 @@ void ForgottenWrites::Tick() {
   if (epochs_.empty() || !newer_.empty() || !EverybodyAnswered()) return;
   epochs_.clear();
   deciding_.clear();
+  answered_early_.clear();
   Store();
   CAIRN_LOG(Info, "all chunkservers said what was written before the master lost power, and it is on record");
 }

@@ -9,6 +9,8 @@
 //   a chunk is decided when R of its members have answered, and the configuration procedure has put on record what they have.
 //   Members that may have forgotten something themselves count after the write timeout only: others may still come.
 //
+// That answer takes a scan of the server's index. Meanwhile it is asked about each chunk that a client waits for.
+//
 // The epochs are kept until every server has answered, over further restarts too. What servers report of themselves that is newer
 // than the record (the log was lost, or a backup restored) is decided here as well. After a restore that may be servers that are no members
 // on record, because the chunk was moved to them since: when R of them have come, they decide.
@@ -34,6 +36,7 @@
 
 namespace cairn::master {
 
+class Commander;
 class CommitPipeline;
 class IdAllocator;
 class LeaseBroker;
@@ -66,6 +69,7 @@ class ForgottenWrites {
     RestoreReport& restore_report;
     MemberChooser& chooser;
     Reconfigurations& reconfigurations;
+    Commander& commander;
   };
 
   explicit ForgottenWrites(const Deps& deps) : deps_(deps) {}
@@ -126,6 +130,9 @@ class ForgottenWrites {
   const Range* RangeOf(Epoch epoch) const;  // nullptr: it is not a forgotten one
   // A seal is shown although `silent` members did not answer: that stands, whatever they bring, and over restarts.
   std::optional<Doubt> Decide(ChunkId chunk, const proto::ChunkRecord& record);
+  // Whether the member is sure to have forgotten nothing of the chunk; nullopt while it has not answered.
+  std::optional<bool> AnswerOf(ServerId server, ChunkId chunk);
+  void AskAbout(ServerId server, ChunkId chunk);
   void Store();
   void AskAll();
   bool EverybodyAnswered() const;
@@ -143,6 +150,7 @@ class ForgottenWrites {
   std::map<ServerId, int64_t> came_ns_;
   std::set<ServerId> asked_;     // on its present stream
   std::map<ServerId, bool> answered_;  // true: and has forgotten nothing itself
+  std::map<std::pair<ServerId, ChunkId>, std::optional<bool>> answered_early_;  // as AnswerOf; bounded
   std::set<ServerId> unasked_;   // cannot be asked
   std::unordered_map<ChunkId, Newer> newer_;
   std::unordered_map<ChunkId, std::map<ServerId, Stamp>> outside_;  // bounded; also while they are too few

@@ -36,6 +36,8 @@ class Erasure {
 
   // The chunk is being deleted by entry `log_index` of the log. Repeats do no harm.
   void Add(ChunkId chunk, uint64_t log_index);
+  // Takes up the deletes that earlier terms left unfinished, a page at each tick.
+  void Resume() { overflow_ = true; }
   void Tick();
   size_t queued() const { return queue_.size(); }
 

@@ -23,11 +23,22 @@ namespace cairn::master {
 namespace {
 
 constexpr int64_t kReclaimRetryNanos = 5 * kNanosPerSecond;
+constexpr size_t kOrphanPage = 256;
+constexpr int64_t kOrphanPauseNanos = 50 * kNanosPerMilli;
 
 }  // namespace
 
 void Reclaims::Ensure(InodeId inode) {
   if (running_.insert(inode).second) deps_.scheduler.StartOperation(std::make_unique<ReclaimOp>(*this, deps_, inode));
+}
+
+void Reclaims::Resume(InodeId after) {
+  const std::vector<InodeId> page = Orphans(deps_.meta, after, kOrphanPage);
+  for (const InodeId orphan : page) {
+    if (!IsHeld(deps_.meta, orphan)) Ensure(orphan);
+  }
+  if (page.size() < kOrphanPage) return;
+  deps_.timers.At(deps_.time.clock().NowNanos() + kOrphanPauseNanos, [this, last = page.back()] { Resume(last); });
 }
 
 std::string ReclaimOp::WaitReason() const { return "inode " + ToString(inode_) + " is being reclaimed"; }

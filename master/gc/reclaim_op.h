@@ -44,6 +44,8 @@ class Reclaims {
 
   // Starts it unless it is under way.
   void Ensure(InodeId inode);
+  // Reclaims the orphans after this one that nobody holds, a page at a time.
+  void Resume(InodeId after);
   size_t size() const { return running_.size(); }
   bool empty() const { return running_.empty(); }
   // How many of them were refused at least once and are being retried.

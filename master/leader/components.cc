@@ -78,7 +78,7 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
       evidence(options.repair_queue_capacity),
       chooser({seeds, meta, servers}),
       forgotten({options, log, time, pipeline, meta, ids, servers, to_servers, sessions, leases, broker,
-                 restore_report, chooser, reconfigurations}),
+                 restore_report, chooser, reconfigurations, commander}),
       reconfigurations({options,
                         time,
                         timers,

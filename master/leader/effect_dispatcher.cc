@@ -143,28 +143,9 @@ void EffectDispatcher::LoadState() {
     }
     if (page.size() < kEffectsPage) break;
   }
-  // Procedures that the stop interrupted: members may have promised or begun their epoch, so each is run
-  // again.
-  for (ChunkId after;;) {
-    const std::vector<ChunkId> page = ReconfiguringChunks(deps_.meta, after, kEffectsPage);
-    for (ChunkId chunk : page) deps_.repair.Look(chunk);
-    if (page.size() < kEffectsPage) break;
-    after = page.back();
-  }
-  for (ChunkId after;;) {
-    const std::vector<ChunkId> page = DeletingChunks(deps_.meta, after, kEffectsPage);
-    for (ChunkId chunk : page) deps_.erasure.Add(chunk, deps_.pipeline.log_index());
-    if (page.size() < kEffectsPage) break;
-    after = page.back();
-  }
-  for (InodeId after;;) {
-    const std::vector<InodeId> page = Orphans(deps_.meta, after, kEffectsPage);
-    for (InodeId orphan : page) {
-      if (!IsHeld(deps_.meta, orphan)) deps_.reclaims.Ensure(orphan);
-    }
-    if (page.size() < kEffectsPage) break;
-    after = page.back();
-  }
+  deps_.repair.ResumeInterrupted(ChunkId{});
+  deps_.erasure.Resume();
+  deps_.reclaims.Resume(InodeId{});
   deps_.repair.StartScan();
   CAIRN_LOG(Info, "cluster {}: log index {}, {} servers, {} sessions and {} write leases recorded, grace {}",
             deps_.identity.cluster_id, deps_.pipeline.log_index(), deps_.servers.all().size(),

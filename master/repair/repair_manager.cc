@@ -29,6 +29,8 @@ namespace {
 
 constexpr int64_t kWishRetryNanos = 10 * kNanosPerSecond;
 constexpr int64_t kWaitPerChunkNanos = kNanosPerMilli;  // no more than a thousand are looked at again in a second
+constexpr size_t kInterruptedPage = 1000;
+constexpr int64_t kInterruptedPauseNanos = 10 * kNanosPerMilli;
 constexpr size_t kDuePerPump = 64;
 constexpr size_t kTriesPerPump = 256;  // then clients have their turn
 
@@ -93,8 +95,19 @@ void RepairManager::OnServerDown(ServerId server) {
 
 void RepairManager::OnServerReported(ServerId server) {
   refusing_.Forget(server);
-  scanner_.Scan(server);
+  // At the start of a term one pass over all chunks serves every server.
+  if (hold_.over() || !scanner_.all_ahead()) scanner_.Scan(server);
   Pump();
+}
+
+bool RepairManager::comparing() const { return deps_.audit.comparing(); }
+
+// Members may have promised or begun the procedure's epoch, so each is run again.
+void RepairManager::ResumeInterrupted(ChunkId after) {
+  const std::vector<ChunkId> page = ReconfiguringChunks(deps_.meta, after, kInterruptedPage);
+  for (const ChunkId chunk : page) Look(chunk);
+  if (page.size() < kInterruptedPage) return;
+  deps_.timers.At(deps_.time.clock().NowNanos() + kInterruptedPauseNanos, [this, last = page.back()] { ResumeInterrupted(last); });
 }
 
 void RepairManager::StartScan() { scanner_.Scan(ServerId{}); }
@@ -126,7 +139,7 @@ bool RepairManager::LookOn() {
   for (ChunkId chunk : waited) Evaluate(chunk, false);
   scanner_.RunScans();
   if (!pumping_ && queue_.size() > queue_.waiting()) PumpAt(deps_.time.now());
-  return scanning() || waited.size() == RepairScanner::kStep;
+  return scanner_.scanning() || waited.size() == RepairScanner::kStep;
 }
 
 ChunkFacts RepairManager::FactsOf(ChunkId chunk, const proto::ChunkRecord& record) const {
@@ -239,7 +252,10 @@ void RepairManager::Evaluate(ChunkId chunk, bool may_start) {
                          (plan.valid_copies == 0 && OnlyBadCopies(facts, HealingFailed(chunk))),
               .misplaced = plan.wish,
               .violated = plan.wish ? ViolatedRule(facts, deps_.servers) : PolicyRule::kNone});
-  if (plan.valid_copies == 0) deps_.power_loss.RecoverFromPowerLoss(facts, *record, stats_.counters().damaged);
+  if (plan.valid_copies == 0) {
+    // The seal may survive on a server whose comparison has not come this far.
+    if (deps_.audit.AllCopiesKnown(chunk)) deps_.power_loss.RecoverFromPowerLoss(facts, *record, stats_.counters().damaged);
+  }
   if (facts.recovering && Preserve(chunk, *record)) return;
   if (plan.action == RepairAction::kNothing) {
     if (!open) deps_.evidence.Forget(chunk);

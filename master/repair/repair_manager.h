@@ -106,9 +106,13 @@ class RepairManager {
   enum class MoveStart : uint8_t { kStarted, kNotNow, kNoPlace };
   MoveStart Move(ChunkId chunk, ServerId from, ServerId to, const std::string& reason, uint64_t bytes_per_second,
                  std::function<void(bool)> done);
+  // Queues the chunks after this one whose procedure an earlier term left unfinished, a page at a time.
+  void ResumeInterrupted(ChunkId after);
   bool settled() const { return hold_.over(); }
   // Chunks are being looked at: the counters may still grow.
-  bool scanning() const { return scanner_.scanning(); }
+  bool scanning() const { return scanner_.scanning() || comparing(); }
+  // Some replicas count as current only because the records say so.
+  bool comparing() const;
 
   // The writer of an open chunk asks for members back that it had left out (ChunkTroubleOp): the configuration procedure takes
   // them in while it goes on. `expected`: how many members may be at the base soon; the writer waits, so only for a moment for more than

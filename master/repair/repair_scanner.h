@@ -34,6 +34,8 @@ class RepairScanner {
     return !down_scans_.empty() || !server_scans_.empty() || scanning_all() || !looks_.empty();
   }
   bool scanning_all() const { return !whole_scan_.empty(); }
+  // A pass over all chunks is queued and has not begun.
+  bool all_ahead() const { return scanning_all() && !whole_scan_.front().cursor; }
 
  private:
   struct Scanning {

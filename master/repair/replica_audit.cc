@@ -1,6 +1,7 @@
 #include "master/repair/replica_audit.h"
 
 #include <algorithm>
+#include <functional>
 
 #include "common/log.h"
 #include "master/chunks/chunk_history.h"
@@ -48,9 +49,49 @@ bool MayBeWanted(const replication::ReplicaInfo& info) { return !info.tombstone 
 }  // namespace
 
 ReplicaAudit::ReplicaAudit(const Deps& deps)
-    : deps_(deps), strays_(deps_.options.max_unknown_replicas), finding_(deps_.time.clock(), deps_.timers, [this] { return FindMissing(); }) {}
+    : deps_(deps),
+      strays_(deps_.options.max_unknown_replicas),
+      finding_(deps_.time.clock(), deps_.timers, [this] { return FindMissing(); }),
+      comparison_({deps_.options, deps_.time, deps_.timers, deps_.meta, deps_.commander}, ComparisonHooks()) {}
+
+RangeComparison::Hooks ReplicaAudit::ComparisonHooks() {
+  return {
+      .expected = std::bind_front(&ReplicaAudit::ExpectedStamp, this),
+      .listed = [this](ServerId server, const replication::ReplicaInfo& info) { Compare(server, info, /*reported=*/true); },
+      .absent =
+          [this](ServerId server, ChunkId chunk) {
+            if (ShouldHave(server, chunk)) Ask(chunk, server);
+          },
+      .congested = std::bind_front(&ReplicaAudit::Congested, this),
+      .usable =
+          [this](ServerId server) {
+            deps_.servers.Find(server)->reported = true;
+            deps_.repair.OnServerReported(server);
+          },
+      .next_chunk = [this] { return deps_.ids.chunks_next(); },
+  };
+}
+
+// Exactly the case in which Compare does nothing, if the replica has no tombstone and is not corrupt.
+std::optional<Stamp> ReplicaAudit::ExpectedStamp(ServerId server, ChunkId chunk) const {
+  const auto record = ChunkRecordOf(deps_.meta, chunk);
+  if (!record || record->state() != proto::CHUNK_SEALED) return std::nullopt;
+  if (!IsMember(*record, server) || !IsCarrier(*record, server) || Find(chunk, server) != nullptr) return std::nullopt;
+  return FromProto(record->sealed());
+}
+
+bool ReplicaAudit::Congested(ServerId server) const {
+  const auto asked = unknown_.find(server);
+  return asked != unknown_.end() && asked->second.size() >= kMaxAsked;
+}
+
+bool ReplicaAudit::AllCopiesKnown(ChunkId chunk) {
+  if (!comparison_.TakeOutOfTurn(chunk, [&](ServerId server) { Ask(chunk, server); })) return false;
+  return std::ranges::none_of(unknown_, [&](const auto& asked) { return comparison_.Running(asked.first) && asked.second.contains(chunk); });
+}
 
 void ReplicaAudit::ForgetAnswers(ServerId server) {
+  comparison_.Stop(server);
   differences_.erase(server);
   unknown_.erase(server);
   strays_.ForgetServer(server);
@@ -87,6 +128,11 @@ void ReplicaAudit::OnSealed(ChunkId chunk, ServerId server, Epoch epoch) {
 void ReplicaAudit::OnReport(ServerId server, const proto::ReplicaReport& report) {
   auto it = reports_.find(server);
   if (it == reports_.end() || it->second.complete) return;
+  if (report.by_digests()) {
+    it->second.complete = true;
+    if (!it->second.outdated) it->second.chunks_below = 0;  // the comparison finds what is missing
+    return comparison_.Start(server);
+  }
   for (const proto::ReplicaInfoProto& replica : report.replicas()) {
     const replication::ReplicaInfo info = FromProto(replica);
     it->second.seen.insert(info.chunk);
@@ -188,7 +234,7 @@ bool ReplicaAudit::Audited(ServerId server) const {
   const auto report = reports_.find(server);
   const auto asked = unknown_.find(server);
   return report != reports_.end() && report->second.complete && report->second.chunks_below == 0 &&
-         (asked == unknown_.end() || asked->second.empty());
+         !comparison_.Running(server) && (asked == unknown_.end() || asked->second.empty());
 }
 
 const ReplicaDifference* ReplicaAudit::Find(ChunkId chunk, ServerId server) const {
@@ -399,6 +445,7 @@ bool ReplicaAudit::IsSurplusErasable(ChunkId chunk, bool newer) const {
     const ServerId id(member);
     const auto report = reports_.find(id);
     if (report == reports_.end() || !report->second.complete || report->second.chunks_below != 0) continue;
+    if (comparison_.Running(id)) continue;
     if (IsCarrier(*record, id) && deps_.servers.IsUp(id) && Find(chunk, id) == nullptr && !Unknown(chunk, id)) ++current;
   }
   // A chunk that had no more members than a lower N asks for needed no new configuration, and has the old N on record.
@@ -411,6 +458,7 @@ bool ReplicaAudit::IsSurplusErasable(ChunkId chunk, bool newer) const {
 
 void ReplicaAudit::Tick() {
   finding_.Run();
+  comparison_.Tick();
   ListLeftOut();
   const size_t count = std::min(later_.size(), kLaterPerTick);
   for (size_t i = 0; i < count; ++i) {
@@ -455,8 +503,7 @@ void ReplicaAudit::Tick() {
 
 bool ReplicaAudit::FindMissing() {
   const auto found = std::find_if(reports_.begin(), reports_.end(), [this](const auto& entry) {
-    const auto asked = unknown_.find(entry.first);
-    return entry.second.complete && entry.second.chunks_below != 0 && (asked == unknown_.end() || asked->second.size() < kMaxAsked);
+    return entry.second.complete && entry.second.chunks_below != 0 && !Congested(entry.first);
   });
   if (found == reports_.end()) return false;
   const ServerId server = found->first;

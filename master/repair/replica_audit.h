@@ -12,12 +12,15 @@
 //   accepted below the seal, corrupt, missing   -> repaired
 //   accepted == seal, not listed as carrier     -> recorded as carrier
 //
+// Older chunkservers report every replica. Of the others, only what RangeComparison lists is looked at.
+//
 // Thread-safety: none; owned by the core thread.
 #pragma once
 
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <unordered_map>
@@ -27,6 +30,7 @@
 #include "common/replication/types.h"
 #include "common/status.h"
 #include "master/recovery/unknown_replicas.h"
+#include "master/repair/range_comparison.h"
 #include "master/repair/repair_planner.h"
 #include "master/runtime/slices.h"
 #include "proto/cairn/cluster.pb.h"
@@ -122,13 +126,17 @@ class ReplicaAudit {
   UnknownReplicas& strays() { return strays_; }
   // Its report is complete, and everything that it left out was asked for.
   bool Audited(ServerId server) const;
+  // Servers are in use whose replicas are still being compared, so more differences may turn up.
+  bool comparing() const { return comparison_.InBackground(); }
+  // Whether no running comparison can still find a copy of the chunk. Asks those servers now.
+  bool AllCopiesKnown(ChunkId chunk);
 
  private:
   struct Report {
     std::unordered_set<ChunkId> seen;
     Epoch registered;           // all that were given out before are lower
     uint64_t chunks_below = 0;  // allocated before the report began
-    bool complete = false;
+    bool complete = false;      // no more messages of it will come
     bool outdated = false;  // a disk failed since: what it says is there may be gone
     ChunkId cursor;  // of the search for missing ones
   };
@@ -138,6 +146,9 @@ class ReplicaAudit {
     int64_t not_before_ns = 0;
   };
 
+  RangeComparison::Hooks ComparisonHooks();
+  std::optional<Stamp> ExpectedStamp(ServerId server, ChunkId chunk) const;
+  bool Congested(ServerId server) const;
   void Note(ChunkId chunk, ServerId server, ReplicaCondition condition, std::string detail);
   void Erase(const Later& copy, Epoch epoch, bool quarantine, const std::string& why);
   void OnAnswer(ChunkId chunk, ServerId server, const CommandOutcome& outcome);
@@ -164,6 +175,7 @@ class ReplicaAudit {
   std::set<std::pair<ServerId, ChunkId>> postponed_;  // what is in it
   UnknownReplicas strays_;
   Slices finding_;
+  RangeComparison comparison_;
 };
 
 }  // namespace cairn::master

@@ -42,7 +42,8 @@ void Commander::Flush() {
       if (!calls_.contains(next.call)) continue;  // its deadline passed before it was sent
       ++state.outstanding;
       const proto::SyncCommand& sync = next.command.sync();
-      if (!next.command.has_sync()) {
+      // A range may have to be read from disk, so it travels alone.
+      if (!next.command.has_sync() && next.command.list().digest().empty()) {
         quick.push_back(std::move(next));
         if (quick.size() == options_.max_batch) SendBatch(server, state, &quick);
       } else if (sync.length() <= kSmallChunkBytes && sync.rate_bytes_per_s() == 0 && sync.urgency() != proto::COPY_NOW) {
@@ -108,6 +109,7 @@ void Commander::OnResult(ServerId server, const proto::CommandResult& result) {
       outcome.bytes_transferred = one.bytes_transferred();
       outcome.bytes_differing = one.bytes_differing();
       outcome.refused_here = one.refused_here();
+      outcome.digest_matches = one.digest_matches();
       for (const proto::ReplicaInfoProto& replica : one.listed()) outcome.listed.push_back(FromProto(replica));
       outcome.quarantine_until.assign(one.quarantine_until().begin(), one.quarantine_until().end());
     } else {

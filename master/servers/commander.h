@@ -33,6 +33,7 @@ struct CommandOutcome {
   uint64_t bytes_transferred = 0;
   uint64_t bytes_differing = 0;
   bool refused_here = false;  // a sync: the target's own disk said no
+  bool digest_matches = false;  // a list: `listed` has only what the digest left out
   std::vector<replication::ReplicaInfo> listed;
   std::vector<uint64_t> quarantine_until;  // for each of `listed`, of a quarantine
 };
