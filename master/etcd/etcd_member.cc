@@ -1,0 +1,156 @@
+#include "master/etcd/etcd_member.h"
+
+#include <pthread.h>
+
+#include <chrono>
+#include <utility>
+
+#include "common/clock.h"
+#include "common/threads.h"
+#include "proto/cairn/etcd.pb.h"
+
+namespace cairn::master {
+namespace {
+
+constexpr int64_t kStatusIntervalNs = kNanosPerSecond;
+constexpr int64_t kRefreshIntervalNs = 100 * kNanosPerMilli;  // also the backoff between connection attempts
+constexpr int64_t kStatusLateNs = 300 * kNanosPerMilli;
+constexpr int64_t kStatusTimeoutNs = 1500 * kNanosPerMilli;
+// A member with a stalled disk reports a good status and fails requests, so a failure counts for a while.
+constexpr int64_t kAvoidAfterFailureNs = 2 * kNanosPerSecond;
+
+}  // namespace
+
+EtcdMember::EtcdMember(net::HostPort address, std::optional<EtcdOptions> tls)
+    : address_(std::move(address)), tls_(std::move(tls)) {
+  view_.reported.status = {StatusCode::kTimeout, "no answer in time"};
+}
+
+EtcdMember::~EtcdMember() {
+  {
+    MutexLock lock(mu_);
+    stopping_ = true;
+  }
+  wake_.NotifyOne();
+  if (thread_.joinable()) thread_.join();
+}
+
+Status EtcdMember::Start() {
+  thread_ = StartThread([this] { Run(); });
+  if (!thread_.joinable())
+    return {StatusCode::kResourceExhausted, "cannot start a thread for etcd member " + address_.ToString()};
+  return Status::Ok();
+}
+
+EtcdMemberView EtcdMember::View() const {
+  const int64_t now_ns = SystemClock::Get()->NowNanos();
+  MutexLock lock(mu_);
+  EtcdMemberView view = view_;
+  view.reported.endpoint = address_.ToString();
+  view.late = asking_since_ns_ != 0 && now_ns - asking_since_ns_ > kStatusLateNs;
+  view.failed_ns = now_ns - failed_ns_ < kAvoidAfterFailureNs ? failed_ns_ : 0;
+  return view;
+}
+
+void EtcdMember::Refresh() {
+  MutexLock lock(mu_);
+  if (!std::exchange(refresh_, true)) wake_.NotifyOne();
+}
+
+Status EtcdMember::Call(const EtcdCall& call) {
+  std::optional<EtcdChannel> channel;
+  {
+    MutexLock lock(mu_);
+    if (!channel_) return view_.reported.status;
+    channel = channel_;
+  }
+  Status status = channel->Call(call);
+  const StatusCode code = status.code();
+  if (code == StatusCode::kTimeout || code == StatusCode::kUnavailable || code == StatusCode::kAccessDenied) {
+    MutexLock lock(mu_);
+    failed_ns_ = SystemClock::Get()->NowNanos();
+    reconnect_ = true;  // the old connection may be in TCP's or gRPC's exponential backoff
+  }
+  return status;
+}
+
+Status EtcdMember::Connect() {
+  // While the name service is down, the last addresses are the best guess.
+  auto addresses = net::Resolve(address_);
+  if (addresses.ok()) {
+    resolved_ = *std::move(addresses);
+  } else if (resolved_.empty()) {
+    return addresses.status();
+  }
+  std::optional<EtcdCredentials> credentials;
+  if (tls_) {
+    auto read = ReadEtcdCredentials(*tls_);
+    if (!read.ok()) return {StatusCode::kAccessDenied, read.status().message()};
+    credentials = *std::move(read);
+  }
+  status_channel_.emplace(address_, resolved_, credentials);
+  std::optional<EtcdChannel> channel(std::in_place, address_, resolved_, credentials);
+  MutexLock lock(mu_);
+  channel_.swap(channel);
+  return Status::Ok();
+}
+
+Result<EtcdMemberView> EtcdMember::AskStatus() {
+  proto::etcd::StatusResponse response;
+  const auto running = [this] {
+    MutexLock lock(mu_);
+    return stopping_ ? Status(StatusCode::kCancelled, "shutting down") : Status::Ok();
+  };
+  CAIRN_RETURN_IF_ERROR(
+      status_channel_->Call({.method = "/etcdserverpb.Maintenance/Status",
+                             .response = &response,
+                             .deadline_ns = SystemClock::Get()->NowNanos() + kStatusTimeoutNs,
+                             .needs_leader = false,
+                             .keep_waiting = running}));
+  const proto::etcd::Header& header = response.header();
+  EtcdMemberView view{.reported = {.version = response.version(),
+                                   .leads = response.leader_id() == header.member_id(),
+                                   .has_leader = response.leader_id() != 0,
+                                   .database_bytes = static_cast<uint64_t>(response.database_bytes()),
+                                   .used_bytes = static_cast<uint64_t>(response.used_bytes())},
+                      .cluster_id = header.cluster_id(),
+                      .member_id = header.member_id(),
+                      .term = header.raft_term()};
+  std::string errors;  // such as "memberID:7 alarm:NOSPACE ", once for each member that raised it
+  for (const std::string& error : response.errors()) errors += error;
+  for (const char* alarm : {"NOSPACE", "CORRUPT"}) {
+    if (errors.find(alarm) != std::string::npos) view.reported.alarms.emplace_back(alarm);
+  }
+  return view;
+}
+
+void EtcdMember::Run() {
+  pthread_setname_np(pthread_self(), "etcd-status");
+  const Clock* clock = SystemClock::Get();
+  while (true) {
+    bool reconnect = false;
+    {
+      MutexLock lock(mu_);
+      if (stopping_) return;
+      // Both gRPC and etcd log every failed handshake, and a certificate is not repaired in a hurry.
+      const bool hurry = refresh_ && view_.reported.status.code() != StatusCode::kAccessDenied;
+      const int64_t wait_ns =
+          view_.asked_ns + (hurry ? kRefreshIntervalNs : kStatusIntervalNs) - clock->NowNanos();
+      if (wait_ns > 0) {
+        wake_.WaitFor(mu_, std::chrono::nanoseconds(wait_ns));
+        continue;
+      }
+      asking_since_ns_ = clock->NowNanos();
+      refresh_ = false;
+      reconnect = std::exchange(reconnect_, false);
+    }
+    const Status connected = reconnect ? Connect() : Status::Ok();
+    const Result<EtcdMemberView> answer = connected.ok() ? AskStatus() : connected;
+    MutexLock lock(mu_);
+    view_ = answer.ok() ? *answer : EtcdMemberView{.reported = {.status = answer.status()}};
+    view_.asked_ns = std::exchange(asking_since_ns_, 0);
+    reconnect_ |= !answer.ok();
+  }
+}
+
+}  // namespace cairn::master
