@@ -5,16 +5,17 @@
 
 #include <algorithm>
 #include <atomic>
-#include <condition_variable>
 #include <mutex>
 #include <set>
 #include <thread>
 #include <unordered_map>
 #include <utility>
 
+#include "chunkserver/control/directory_keeper.h"
 #include "chunkserver/control/history_keeper.h"
 #include "chunkserver/control/outbox.h"
 #include "chunkserver/control/proto_values.h"
+#include "common/discovery/leader_finder.h"
 #include "common/escape.h"
 #include "common/features.h"
 #include "common/log.h"
@@ -36,6 +37,9 @@ std::string HostName() {
 constexpr int64_t kConnectMillis = 3'000;
 constexpr uint32_t kMinHeartbeatMs = 50;
 constexpr uint32_t kMaxHeartbeatMs = 10'000;
+// With several masters, the answers to heartbeats also show that the leader is alive.
+constexpr uint32_t kWatchfulHeartbeatMs = 1'000;
+constexpr int64_t kLeaderSilenceMs = 1'500;
 constexpr int64_t kTellAgainNanos = 300 * kNanosPerSecond;
 constexpr int64_t kDamageRepeatNanos = 10 * kNanosPerSecond;
 constexpr size_t kMaxDamageRemembered = 4096;
@@ -95,7 +99,15 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
         clock_(clock),
         options_(std::move(options)),
         callbacks_(std::move(callbacks)),
-        history_(WorkingDirectories(*disks)) {}
+        history_(WorkingDirectories(*disks)),
+        directory_(WorkingDirectories(*disks)),
+        finder_({.addresses = options_.masters,
+                 .cluster_id = identity->Get().cluster ? identity->Get().cluster.ToString() : "",
+                 .remembered = directory_.Get(),
+                 .backoff_min_ms = options_.backoff_min_ms,
+                 .backoff_max_ms = options_.backoff_max_ms,
+                 .pause_after_loss_ms = options_.backoff_min_ms,
+                 .silence_ms = kLeaderSilenceMs}) {}
 
   void Start() {
     thread_ = std::thread([this] {
@@ -110,7 +122,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
       stopping_ = true;
       if (stream_ != nullptr) stream_->Cancel();
     }
-    wake_.notify_all();
+    finder_.Stop();
     if (thread_.joinable()) thread_.join();
   }
 
@@ -140,14 +152,15 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
 
  private:
   void Run() {
-    int64_t backoff_ms = options_.backoff_min_ms;
-    size_t turn = 0;
+    using Outcome = discovery::LeaderFinder::Outcome;
     std::pair<std::string, StatusCode> last_trouble;
     int64_t told_ns = 0;
     while (!Stopping()) {
-      const std::string& master = options_.masters[turn++ % options_.masters.size()];
-      const int64_t started = clock_->NowNanos();
-      const Status ended = OneStream(master);
+      was_registered_ = false;
+      const Result<std::string> next = finder_.Next();
+      const std::string master = next.ok() ? *next : "that leads";
+      const Status ended = next.ok() ? OneStream(master) : next.status();
+      if (next.ok()) finder_.Ended(was_registered_ ? Outcome::kServed : Outcome::kFailed);
       if (Stopping()) return;
       if (IsFinal(ended.code()) && !ever_registered_) {
         callbacks_.refused(ended.WithContext("master " + master));
@@ -161,10 +174,6 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
         last_trouble = trouble;
         told_ns = now;
       }
-      if (was_registered_ || now - started > 10 * kNanosPerSecond) backoff_ms = options_.backoff_min_ms;
-      std::unique_lock lock(mu_);
-      wake_.wait_for(lock, std::chrono::milliseconds(backoff_ms), [this] { return stopping_; });
-      backoff_ms = std::min(backoff_ms * 2, options_.backoff_max_ms);
     }
   }
 
@@ -175,18 +184,18 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
 
   // From connecting to the end of the stream; the reason why it ended.
   Status OneStream(const std::string& master) {
-    was_registered_ = false;
     CAIRN_ASSIGN_OR_RETURN(auto socket,
                            net::MessageSocket::Connect(master, {.connect_timeout_ms = kConnectMillis,
                                                                 .silence_ms = options_.silence_ms,
                                                                 .chunkserver = true,
-                                                                .give_up = [this] { return Stopping(); }}));
+                                                                .give_up = [this] { return finder_.ShouldLeave(); }}));
     auto stream = std::make_shared<Stream>(std::move(socket));
     {
       std::lock_guard lock(mu_);
       if (stopping_) return Status(StatusCode::kCancelled, "shutting down");
       stream_ = stream;
     }
+    finder_.Connected([stream] { stream->Cancel(); });
     const Status why = Converse(stream);
     stream->Cancel();
     std::lock_guard lock(mu_);
@@ -206,7 +215,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
     CAIRN_RETURN_IF_ERROR(TakeRegistration(message.register_reply()));
     const uint32_t heartbeat_ms = std::clamp(
         message.register_reply().heartbeat_ms() == 0 ? 1000 : message.register_reply().heartbeat_ms(),
-        kMinHeartbeatMs, kMaxHeartbeatMs);
+        kMinHeartbeatMs, message.register_reply().directory().log_id() == 0 ? kMaxHeartbeatMs : kWatchfulHeartbeatMs);
 
     auto outbox = std::make_shared<Outbox>(options_.max_queued_messages);
     {
@@ -221,6 +230,8 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
     std::thread reporter([this, outbox, by_digests] { by_digests ? OfferDigests(outbox.get()) : Report(outbox.get()); });
     std::thread answerer;  // of the one question for which all replicas are looked at
     while (stream->Read(&message)) {
+      finder_.Heard();
+      if (message.has_directory() && !TakeDirectory(identity_->Get().cluster, message.directory()).ok()) break;
       if (message.has_command()) Execute(*stream, outbox, std::move(*message.mutable_command()));
       if (message.has_heartbeat_reply()) TakeDrains(message.heartbeat_reply().draining_disks());
       if (message.has_written_in() && !answerer.joinable()) {
@@ -291,6 +302,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
                     "our data belongs to " + ToString(own.server) + " of cluster " + own.cluster.ToString() +
                         ", but the master says " + ToString(server) + " of cluster " + cluster.ToString());
     }
+    CAIRN_RETURN_IF_ERROR(TakeDirectory(cluster, reply.directory()));
     CAIRN_RETURN_IF_ERROR(disks_->SetIdentity(cluster, own.server_uuid, server));
     missing_disks_taken_ = reply.missing_disks_size() > 0;
     if (reply.missing_disks_size() > 0) {
@@ -305,6 +317,12 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
     identity_->Join(cluster, server);
     callbacks_.joined(cluster, server);
     CAIRN_LOG(Info, "registered as {} in cluster {}", ToString(server), cluster.ToString());
+    return Status::Ok();
+  }
+
+  Status TakeDirectory(Uuid cluster, const proto::MasterDirectory& directory) {
+    CAIRN_RETURN_IF_ERROR(finder_.Accept(cluster.ToString(), directory));
+    directory_.Set(finder_.directory());
     return Status::Ok();
   }
 
@@ -416,6 +434,8 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
   const ControlStreamOptions options_;
   const Callbacks callbacks_;
   HistoryKeeper history_;
+  DirectoryKeeper directory_;
+  discovery::LeaderFinder finder_;
 
   // Of the control thread.
   bool ever_registered_ = false;
@@ -424,7 +444,6 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
   std::thread thread_;
 
   mutable std::mutex mu_;
-  std::condition_variable wake_;
   bool stopping_ = false;                             // guarded by mu_
   std::shared_ptr<Stream> stream_;                    // guarded by mu_; the present one
   std::shared_ptr<Outbox> outbox_;                    // guarded by mu_

@@ -23,7 +23,7 @@
 namespace cairn::chunkserver {
 
 struct ControlStreamOptions {
-  std::vector<std::string> masters;  // host:port, tried in turn
+  std::vector<std::string> masters;  // host:port; the others of several masters are learned
   std::string data_address;          // advertised
   std::string zone;
   std::string rack;
