@@ -1,6 +1,7 @@
 # Targets of this folder.
 add_subdirectory(store)
 add_subdirectory(state)
+add_subdirectory(replication)
 
 # Leases, sessions, placement, repair plans: no gRPC, no RocksDB, no threads.
 cairn_library(cairn_master_cores

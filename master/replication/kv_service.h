@@ -42,7 +42,7 @@ struct KvRange {
 };
 
 // A key may be put only once, and not inside a deleted range. A transaction that only reads must not go
-// through etcd's log, and works while etcd is out of space.
+// through etcd's log.
 struct KvTxn {
   std::vector<KvCompare> compares;
   // If all comparisons are true, in this order:
@@ -78,7 +78,8 @@ class KvService {
   // Errors: kNoSpace (etcd's quota), kInvalidArgument (beyond its limits), kAccessDenied, kTimeout and
   // kUnavailable. After any error the transaction may have been executed, or may still be executed later.
   virtual Result<KvReply> Txn(const KvTxn& txn, int64_t timeout_ns) = 0;
-  // Starts to discard the history before `revision`. Ok if that has been done already.
+  // Starts to discard the history before `revision`. Ok if that has been done already. With 0, discards
+  // all history and waits for that, which also works while etcd is too full for any transaction.
   virtual Status Compact(int64_t revision, int64_t timeout_ns) = 0;
   // Defragments the members and clears etcd's NOSPACE alarm, which otherwise stays after space was freed.
   virtual Status ReclaimSpace(int64_t timeout_ns) = 0;

@@ -27,6 +27,12 @@ inline void SetLogPosition(MetaTxn* txn, const proto::LogPosition& position) {
   txn->Put(Family::kMeta, kLogPositionKey, position.SerializeAsString());
 }
 
+// The position after an encoded batch that the leader of `epoch` appended at `before`.
+proto::LogPosition PositionAfter(const proto::LogPosition& before, uint64_t epoch, std::string_view batch);
+
+// How many batches up to `end` a store at `at` lacks.
+uint64_t BatchesBehind(const proto::LogPosition& at, const proto::LogPosition& end);
+
 // Makes the store a single master's again.
 inline void DetachFromLog(MetaTxn* txn) {
   txn->Delete(Family::kMeta, kLogPositionKey);

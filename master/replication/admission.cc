@@ -1,0 +1,78 @@
+#include "master/replication/admission.h"
+
+#include <fmt/format.h>
+
+#include "master/replication/log_position.h"
+#include "master/state/state_machine.h"
+#include "master/store/feature_level.h"
+
+namespace cairn::master {
+namespace {
+
+LogAdmission AdmitWithoutLog(const StoreFacts& store, const LogState& state) {
+  using enum LogAdmission::Action;
+  const bool closed = state.identity->closed();
+  const bool replicated = store.position.log_id() != 0 && !store.founding;
+  if (closed && (store.blank || replicated))
+    return {kWait,
+            "the log in etcd was closed; start the master that closed it with --etcd to found a new one"};
+  if (replicated) {
+    return {kRefuse, fmt::format("etcd holds no log, but this store has applied one up to batch {}; check "
+                                 "--etcd and --etcd-prefix; {}",
+                                 store.position.sequence(), kEtcdRecoveryAdvice)};
+  }
+  if (!closed) {
+    bool log_was_lost = state.identity.bytes.has_value();
+    for (const auto& member : state.members) log_was_lost |= member->applied().sequence() > 0;
+    if (log_was_lost)
+      return {kWait, fmt::format("etcd has lost the log of the other masters; {}", kEtcdRecoveryAdvice)};
+  }
+  if (store.feature_level < kReplicatedFeatureLevel) {
+    return {kRefuse, fmt::format("several masters need feature level {}, but this cluster has level {}; "
+                                 "start the master without --etcd and raise the level first",
+                                 kReplicatedFeatureLevel, store.feature_level)};
+  }
+  return {kFound, "founding the log in etcd"};
+}
+
+}  // namespace
+
+Result<StoreFacts> ReadStoreFacts(const MetaStore& store) {
+  const auto reader = store.Latest();
+  StoreFacts facts{.cluster = store.cluster(),
+                   .blank = !IsInitialized(*reader),
+                   .founding = reader->Get(Family::kMeta, kFoundingKey).has_value(),
+                   .feature_level = FeatureLevel(*reader)};
+  CAIRN_ASSIGN_OR_RETURN(facts.position, ReadLogPosition(*reader));  // also reports errors of the reads above
+  return facts;
+}
+
+LogAdmission AdmitToLog(const StoreFacts& store, const LogState& state) {
+  using enum LogAdmission::Action;
+  if (!store.blank && state.identity.bytes && state.identity->cluster() != store.cluster.ToString()) {
+    return {kStayOut, fmt::format("etcd holds the log of cluster {}, but this store belongs to cluster {}; "
+                                  "check --data, --etcd and --etcd-prefix",
+                                  state.identity->cluster(), store.cluster.ToString())};
+  }
+  if (!state.exists()) return AdmitWithoutLog(store, state);
+  if (store.position.log_id() == state.head->end().log_id()) return {kFollow, ""};
+  if (store.blank) return {kSeed, "this store is empty"};
+  const proto::LogPosition& previous = state.identity->previous();
+  if (previous.log_id() != 0 && store.position.log_id() == previous.log_id() &&
+      store.position.sequence() <= previous.sequence())
+    return {kSeed, "this store belongs to the preceding log"};
+  return {kRefuse,
+          "etcd holds another log of this cluster, which may lack changes that this store has; to give them "
+          "up and join, stop this master and move DATA/meta aside"};
+}
+
+const proto::LogMember* MemberAheadOfLog(const LogState& state) {
+  const proto::LogPosition& end = state.head->end();
+  for (const auto& member : state.members) {
+    if (member->applied().log_id() == end.log_id() && member->applied().sequence() > end.sequence())
+      return &member.value;
+  }
+  return nullptr;
+}
+
+}  // namespace cairn::master

@@ -1,0 +1,48 @@
+// Decides what a master does with its store, given what etcd holds. A store that may hold the only copy of a
+// change is never replaced.
+//
+// Thread-safety: pure functions.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "master/replication/log_client.h"
+#include "master/store/meta_store.h"
+
+namespace cairn::master {
+
+inline constexpr std::string_view kEtcdRecoveryAdvice =
+    "if etcd was lost or restored, stop all masters and run `cairn-master --data DIR --etcd ... "
+    "--recover-etcd` on the one with the newest store";
+
+struct StoreFacts {
+  Uuid cluster;
+  proto::LogPosition position;
+  bool blank = false;     // holds no file system
+  bool founding = false;  // see kFoundingKey
+  uint32_t feature_level = 0;
+};
+
+Result<StoreFacts> ReadStoreFacts(const MetaStore& store);
+
+struct LogAdmission {
+  enum class Action : uint8_t {
+    kFollow,
+    kFound,
+    kSeed,
+    kWait,  // for another master to found the log
+    kRefuse,
+    kStayOut,  // the log is another cluster's: not even a member record is written
+  };
+  Action action = Action::kFollow;
+  std::string reason;
+};
+
+LogAdmission AdmitToLog(const StoreFacts& store, const LogState& state);
+
+// A member that has applied more than the log holds, which shows that etcd was restored; or nullptr.
+const proto::LogMember* MemberAheadOfLog(const LogState& state);
+
+}  // namespace cairn::master

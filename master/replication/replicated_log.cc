@@ -1,0 +1,149 @@
+#include "master/replication/replicated_log.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "master/log/local_log.h"
+#include "master/replication/batch_codec.h"
+#include "master/replication/log_position.h"
+#include "master/state/state_machine.h"
+
+namespace cairn::master {
+
+void ReplicatedLog::Lead(const proto::LogHead& head, int64_t sent_ns) {
+  head_ = head;
+  term_status_ = Status::Ok();
+  OpenWindow(sent_ns);
+}
+
+Status ReplicatedLog::Resign(const std::string& successor, const std::string& reason) {
+  if (!term_status_.ok()) return Status::Ok();
+  if (client_.Holds(LogRule::kSilentBeforeResign)) window_end_ns_ = INT64_MIN;
+  proto::LogHead next = head_;
+  next.set_resigned(true);
+  next.set_successor(successor);
+  // Trying for as long as the window lasts would save the others no time.
+  CAIRN_RETURN_IF_ERROR(WriteHead(std::move(next), std::nullopt, client_.options().window_ns / 2));
+  (void)EndTerm(reason);
+  return Status::Ok();
+}
+
+void ReplicatedLog::BeginTerm(MetaTxn* batch) {
+  index_ = AppliedIndex(*batch);
+  // This log loses nothing, but the store from which it was founded may have.
+  tail_may_be_missing_ = batch->Get(Family::kMeta, kTailBootKey) == kRestored;
+}
+
+void ReplicatedLog::TailRecovered(MetaTxn* batch) {
+  if (std::exchange(tail_may_be_missing_, false)) batch->Put(Family::kMeta, kTailBootKey, kStoppedWhole);
+}
+
+Status ReplicatedLog::Append(MetaTxn* batch, uint64_t last_index) {
+  CAIRN_RETURN_IF_ERROR(term_status_);
+  CAIRN_RETURN_IF_ERROR(batch->status());
+  const int64_t start_ns = clock_.NowNanos();
+  const std::string bytes = EncodeBatch(*batch, client_.options().rules);
+  CAIRN_RETURN_IF_ERROR(WriteBatch(bytes));
+  ReplicationCounters& counters = client_.counters();
+  ++counters.appends;
+  counters.append_bytes += bytes.size();
+  counters.append_nanos += static_cast<uint64_t>(clock_.NowNanos() - start_ns);
+
+  SetLogPosition(batch, head_.end());
+  if (const Status stored = store_.Commit(batch); !stored.ok()) {
+    // The batch is committed. Another master can go on from it, and this one applies it when it has room.
+    (void)Resign("", stored.message());
+    if (stored.code() == StatusCode::kNoSpace) return term_status_;
+    store_status_ = stored;
+    return store_status_;
+  }
+  index_ = last_index;
+  return Status::Ok();
+}
+
+Status ReplicatedLog::WriteBatch(std::string_view bytes) {
+  const ReplicationOptions& options = client_.options();
+  const size_t part_bytes = client_.Holds(LogRule::kBatchesAreSplit) ? options.part_bytes : SIZE_MAX;
+  const proto::LogPosition end = PositionAfter(head_.end(), head_.epoch(), bytes);
+  if (bytes.size() > part_bytes) ++client_.counters().split_batches;
+  proto::LogRecord record;
+  for (uint32_t part = 0; !record.commit(); ++part) {
+    record.mutable_data()->assign(bytes.substr(0, part_bytes));
+    bytes.remove_prefix(record.data().size());
+    proto::LogHead next = head_;
+    if (bytes.empty()) {
+      record.set_commit(true);
+      record.set_epoch(head_.epoch());
+      record.set_checksum(end.checksum());
+      *next.mutable_end() = end;
+    }
+    KvPair pair{client_.keys().Record(end.sequence(), part), record.SerializeAsString()};
+    CAIRN_RETURN_IF_ERROR(WriteHead(std::move(next), std::move(pair), options.give_up_ns));
+  }
+  return Status::Ok();
+}
+
+Status ReplicatedLog::ConfirmLeadership() {
+  CAIRN_RETURN_IF_ERROR(term_status_);
+  const int64_t now_ns = clock_.NowNanos();
+  if (now_ns < next_beat_ns() && leads()) return Status::Ok();
+  if (!client_.Holds(LogRule::kWindowGatesOutput) && !leads()) return Status::Ok();
+  // A write that took longer than the window proves nothing about the present, so another one follows.
+  const int64_t give_up_ns = client_.options().give_up_ns;
+  for (int writes = 0; writes < 3; ++writes) {
+    CAIRN_RETURN_IF_ERROR(WriteHead(head_, std::nullopt, give_up_ns));
+    if (leads()) return Status::Ok();
+  }
+  return EndTerm("etcd answers too slowly; check its disks and the network");
+}
+
+Status ReplicatedLog::WriteHead(proto::LogHead next, std::optional<KvPair> record, int64_t patience_ns) {
+  next.set_beat(head_.beat() + 1);
+  const std::string key = client_.keys().Head();
+  KvTxn txn;
+  if (client_.Holds(LogRule::kAppendIsFenced)) txn.compares.push_back({key, head_.SerializeAsString()});
+  txn.puts.push_back({key, next.SerializeAsString()});
+  if (record) txn.puts.push_back(*std::move(record));
+  txn.else_reads.push_back(SingleKey(key));
+  const Result<int64_t> sent_ns = SendUntilDecided(txn, patience_ns);
+  if (!sent_ns.ok()) return EndTerm(sent_ns.status().message());
+  head_ = std::move(next);
+  if (!head_.resigned()) OpenWindow(*sent_ns);
+  return Status::Ok();
+}
+
+Result<int64_t> ReplicatedLog::SendUntilDecided(const KvTxn& txn, int64_t patience_ns) {
+  const int64_t first_ns = clock_.NowNanos();
+  for (int64_t attempt = 0;; ++attempt) {
+    const int64_t sent_ns = clock_.NowNanos();
+    const Result<KvReply> reply = client_.Txn(txn);
+    if (reply.ok()) {
+      if (reply->succeeded) return sent_ns;
+      const std::vector<KvPair>& found = reply->reads[0];
+      if (found.empty() || found[0].value != txn.puts[0].value)
+        return Status(StatusCode::kFenced, "another master took over, or etcd's contents were replaced");
+      ++client_.counters().found_committed;
+      return first_ns;  // any of the attempts may be the one that was executed
+    }
+    const bool out_of_time = attempt > 0 && clock_.NowNanos() - first_ns >= patience_ns;
+    if (out_of_time || reply.code() == StatusCode::kInvalidArgument ||
+        !client_.Holds(LogRule::kAmbiguousIsResent))
+      return reply.status();
+    ++client_.counters().resends;
+    if (attempt > 0)
+      client_.options().sleep(std::min(attempt * 5 * kNanosPerMilli, client_.options().poll_ns));
+  }
+}
+
+void ReplicatedLog::OpenWindow(int64_t sent_ns) {
+  renewed_ns_ = client_.Holds(LogRule::kWindowFromSending) ? sent_ns : clock_.NowNanos();
+  window_end_ns_ = renewed_ns_ + client_.options().window_ns;
+}
+
+Status ReplicatedLog::EndTerm(const std::string& reason) {
+  window_end_ns_ = INT64_MIN;
+  term_status_ = Status(StatusCode::kUnavailable, client_.options().name + " stopped leading: " + reason);
+  return term_status_;
+}
+
+}  // namespace cairn::master

@@ -1,0 +1,75 @@
+// The leader's side of the log in etcd. A batch goes to etcd first and then to the local store, so it is
+// durable when Append returns, and the store never holds anything that the next leader lacks.
+//
+//   Lead -> BeginTerm -> Append, ConfirmLeadership, ... -> Resign, or an error -> Lead -> ...
+//
+// Every write compares and replaces the head, and opens the window in which the leader may send output.
+//
+// Thread-safety: as MetadataLog.
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "master/log/metadata_log.h"
+#include "master/replication/log_client.h"
+
+namespace cairn::master {
+
+class ReplicatedLog final : public MetadataLog {
+ public:
+  ReplicatedLog(LogClient* client, MetaStore* store, const Clock* clock)
+      : client_(*client), store_(*store), clock_(*clock) {}
+
+  // This master won an election by writing `head`, with a request sent at `sent_ns`.
+  void Lead(const proto::LogHead& head, int64_t sent_ns);
+  Status Resign(const std::string& successor, const std::string& reason);
+
+  // Ok during a term, and otherwise why the last one ended.
+  const Status& term_status() const { return term_status_; }
+  // An error of the store during Append, other than a full disk.
+  const Status& store_status() const { return store_status_; }
+  const proto::LogHead& head() const { return head_; }
+  int64_t next_beat_ns() const { return renewed_ns_ + client_.options().beat_ns; }
+
+  const MetaStore& store() const override { return store_; }
+  // Never returns kNoSpace: a full etcd or a full disk ends the term.
+  Status Append(MetaTxn* batch, uint64_t last_index) override;
+  Status Sync() override { return Status::Ok(); }
+  void RequestSync() override {}
+  uint64_t committed_index() const override { return index_; }
+  uint64_t durable_index() const override { return index_; }
+  bool durable_on_commit() const override { return true; }
+  bool replicated() const override { return true; }
+  Status ConfirmLeadership() override;
+  bool leads() const override { return clock_.NowNanos() < window_end_ns_; }
+  void BeginTerm(MetaTxn* batch) override;
+  bool tail_may_be_missing() const override { return tail_may_be_missing_; }
+  void TailRecovered(MetaTxn* batch) override;
+
+ private:
+  Status WriteBatch(std::string_view bytes);
+  // Replaces the head by `next` and puts `record`, retrying for `patience_ns`. An error ends the term.
+  Status WriteHead(proto::LogHead next, std::optional<KvPair> record, int64_t patience_ns);
+  // Returns a time that is not later than the execution of `txn`, whose first put is the head.
+  Result<int64_t> SendUntilDecided(const KvTxn& txn, int64_t patience_ns);
+  void OpenWindow(int64_t sent_ns);
+  Status EndTerm(const std::string& reason);
+
+  LogClient& client_;
+  MetaStore& store_;
+  const Clock& clock_;
+
+  Status term_status_{StatusCode::kUnavailable, "this master does not lead"};
+  Status store_status_;
+  proto::LogHead head_;
+  int64_t renewed_ns_ = 0;
+  bool tail_may_be_missing_ = false;
+  std::atomic<int64_t> window_end_ns_{INT64_MIN};
+  std::atomic<uint64_t> index_{0};
+};
+
+}  // namespace cairn::master

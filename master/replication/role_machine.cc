@@ -1,0 +1,273 @@
+#include "master/replication/role_machine.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "master/replication/log_position.h"
+
+namespace cairn::master {
+namespace {
+
+proto::LogMember::State MemberStateOf(MasterRole role) {
+  switch (role) {
+    case MasterRole::kJoining:
+      break;
+    case MasterRole::kNeedsSeed:
+      return proto::LogMember::SEEDING;
+    case MasterRole::kStandby:
+      return proto::LogMember::STANDBY;
+    case MasterRole::kLeader:
+      return proto::LogMember::LEADER;
+    case MasterRole::kRefused:
+      return proto::LogMember::REFUSED;
+  }
+  return proto::LogMember::JOINING;
+}
+
+}  // namespace
+
+RoleMachine::RoleMachine(const Deps& deps)
+    : deps_(deps), follower_(&deps.client, &deps.store), election_(&deps.client, &deps.clock) {
+  Become(MasterRole::kJoining, "connecting to etcd");
+  PublishView();
+}
+
+ReplicationView RoleMachine::View() const {
+  MutexLock lock(mu_);
+  return shared_view_;
+}
+
+void RoleMachine::PublishView() {
+  deps_.reporter.SetReport(may_report_ ? std::optional(report_) : std::nullopt);
+  MutexLock lock(mu_);
+  shared_view_ = view_;
+}
+
+void RoleMachine::Become(MasterRole role, std::string reason) {
+  report_.state = MemberStateOf(role);
+  report_.reason = reason;
+  if (role != MasterRole::kNeedsSeed) report_.seeding_since.Clear();
+  view_.role = role;
+  view_.reason = std::move(reason);
+}
+
+void RoleMachine::NoteEtcdError(const Status& error) {
+  view_.etcd = error;
+  view_.reason = error.message();
+  view_.leader.clear();
+  view_.leader_address.clear();
+}
+
+Status RoleMachine::Step() {
+  CAIRN_RETURN_IF_ERROR(deps_.log.store_status());
+  Status reported = deps_.reporter.status();
+  if (reported.code() == StatusCode::kAlreadyExists) {
+    (void)Resign("");
+    return reported;
+  }
+  next_step_ns_ = deps_.clock.NowNanos() + deps_.client.options().poll_ns;
+  if (in_term_) {
+    StepAsLeader();
+  } else {
+    CAIRN_RETURN_IF_ERROR(StepAsStandby());
+    // Reads may work while writes do not.
+    if (view_.role == MasterRole::kJoining && view_.etcd.ok() && !reported.ok()) NoteEtcdError(reported);
+  }
+  in_term_ = view_.role == MasterRole::kLeader;
+  PublishView();
+  return Status::Ok();
+}
+
+Status RoleMachine::Resign(const std::string& successor) {
+  if (!in_term_) return Status::Ok();
+  Status status =
+      deps_.log.Resign(successor, successor.empty() ? "it resigned" : "it handed over to " + successor);
+  NoteEndOfTerm();
+  PublishView();
+  return status;
+}
+
+void RoleMachine::StepAsLeader() {
+  if (deps_.reporter.short_of_space()) {
+    if (const auto successor = deps_.members.Successor(""); successor.ok())
+      (void)deps_.log.Resign(*successor, "its disk is nearly full");
+  }
+  if (!deps_.log.ConfirmLeadership().ok()) return NoteEndOfTerm();
+  view_.end = view_.applied = deps_.log.head().end();
+  next_step_ns_ = std::max(deps_.log.next_beat_ns(), deps_.clock.NowNanos() + kNanosPerMilli);
+}
+
+void RoleMachine::NoteEndOfTerm() {
+  Become(MasterRole::kStandby, deps_.log.term_status().message());
+  view_.leader.clear();
+  view_.leader_address.clear();
+  next_step_ns_ = deps_.clock.NowNanos();
+}
+
+void RoleMachine::NoteState(const LogState& state) {
+  election_.Observe(state);
+  view_.etcd = Status::Ok();
+  view_.identity = state.identity.value;
+  view_.epoch = state.head->epoch();
+  view_.end = state.head->end();
+  const bool led =
+      election_.LeaderMayBeAlive(state) && state.term->address() != deps_.client.options().address;
+  view_.leader = led ? state.term->leader() : "";
+  view_.leader_address = led ? state.term->address() : "";
+}
+
+Status RoleMachine::StepAsStandby() {
+  CAIRN_ASSIGN_OR_RETURN(const StoreFacts store, ReadStoreFacts(deps_.store));
+  view_.applied = store.position;
+  const Result<LogState> state = deps_.members.Refresh();
+  if (!state.ok()) {
+    NoteEtcdError(state.status());
+    return Status::Ok();
+  }
+  using enum LogAdmission::Action;
+  const LogAdmission admission = AdmitToLog(store, *state);
+  may_report_ = admission.action != kStayOut;
+  NoteState(may_report_ ? *state : LogState());
+  switch (admission.action) {
+    case kFollow:
+      if (store.founding) CAIRN_RETURN_IF_ERROR(ConfirmFounding());
+      return Follow(*state);
+    case kFound:
+      Become(MasterRole::kJoining, admission.reason);
+      return deps_.reporter.published() ? Found(store, *state) : Status::Ok();
+    case kSeed:
+      NeedSeed(*state, admission.reason);
+      break;
+    case kWait:
+      Become(MasterRole::kJoining, admission.reason);
+      break;
+    case kRefuse:
+    case kStayOut:
+      Become(MasterRole::kRefused, admission.reason);
+      break;
+  }
+  return Status::Ok();
+}
+
+// The store is marked first. In the other order, a crash would leave a log that no store belongs to.
+Status RoleMachine::Found(const StoreFacts& store, const LogState& state) {
+  const ReplicationOptions& options = deps_.client.options();
+  proto::LogPosition start = store.position;
+  if (!store.founding) {
+    start.set_log_id(options.new_log_id);
+    MetaTxn txn(deps_.store.Latest());
+    SetLogPosition(&txn, start);
+    txn.Put(Family::kMeta, kFoundingKey, "");
+    CAIRN_RETURN_IF_ERROR(deps_.store.Commit(&txn));
+  }
+  CAIRN_RETURN_IF_ERROR(deps_.store.SyncLog());
+  proto::LogIdentity identity;
+  identity.set_cluster(store.cluster.ToString());
+  identity.set_peer_secret(options.new_peer_secret);
+  identity.set_admin_token(options.new_admin_token);
+  *identity.mutable_previous() = state.identity->previous();
+  if (const Result<bool> founded = deps_.client.Found(state, identity, start); founded.ok()) {
+    next_step_ns_ = deps_.clock.NowNanos();
+  } else {
+    NoteEtcdError(founded.status());
+  }
+  return Status::Ok();
+}
+
+// From here on, an empty etcd means that the log was lost.
+Status RoleMachine::ConfirmFounding() {
+  MetaTxn txn(deps_.store.Latest());
+  txn.Delete(Family::kMeta, kFoundingKey);
+  CAIRN_RETURN_IF_ERROR(deps_.store.Commit(&txn));
+  return deps_.store.SyncLog();
+}
+
+void RoleMachine::NeedSeed(const LogState& state, const std::string& why) {
+  if (report_.seeding_since.log_id() != state.head->end().log_id()) report_.seeding_since = state.head->end();
+  Become(MasterRole::kNeedsSeed, "seeding from another master, because " + why);
+  // The copy may begin only when the member record keeps the log from being trimmed.
+  if (deps_.reporter.published() != proto::LogMember::SEEDING) view_.role = MasterRole::kJoining;
+}
+
+Status RoleMachine::Follow(const LogState& state) {
+  const Result<bool> reached = follower_.Advance(state.head->end());
+  if (!reached.ok()) return NoteFollowError(reached.status(), state);
+  report_.disk_full = false;
+  CAIRN_ASSIGN_OR_RETURN(view_.applied, ReadLogPosition(*deps_.store.Latest()));
+  if (*reached) {
+    divergence_ = Status::Ok();
+  } else {
+    next_step_ns_ = deps_.clock.NowNanos();
+  }
+  const std::string& name = deps_.client.options().name;
+  Become(MasterRole::kStandby,
+         view_.leader.empty()
+             ? name + " is a standby; the masters are electing a leader"
+             : fmt::format("{} is a standby; {} at {} leads", name, view_.leader, view_.leader_address));
+  if (!deps_.reporter.published()) {
+    view_.role = MasterRole::kJoining;
+    view_.reason = fmt::format("checking that no other master is named '{}'", name);
+  } else if (*reached || !deps_.client.Holds(LogRule::kCatchUpBeforeLeading)) {
+    Campaign(state);
+  }
+  return Status::Ok();
+}
+
+Status RoleMachine::NoteFollowError(const Status& error, const LogState& state) {
+  switch (error.code()) {
+    case StatusCode::kUnavailable:
+      NoteEtcdError(error);
+      return Status::Ok();
+    case StatusCode::kFailedPrecondition:
+      divergence_ = error;
+      [[fallthrough]];
+    case StatusCode::kSequenceGap:
+      if (divergence_.ok()) {
+        NeedSeed(state, error.message());
+      } else {
+        Become(MasterRole::kRefused, fmt::format("{}; {}", divergence_.message(), kEtcdRecoveryAdvice));
+      }
+      break;
+    case StatusCode::kNoSpace:
+      report_.disk_full = true;
+      [[fallthrough]];
+    case StatusCode::kVersionMismatch:
+      Become(MasterRole::kRefused, error.message());
+      break;
+    default:
+      return error;
+  }
+  // Each further attempt reads a page from etcd.
+  if (view_.role != MasterRole::kJoining)
+    next_step_ns_ = deps_.clock.NowNanos() + deps_.client.options().report_ns;
+  return Status::Ok();
+}
+
+void RoleMachine::Campaign(const LogState& state) {
+  const ReplicationOptions& options = deps_.client.options();
+  const int64_t due_ns =
+      election_.DueNanos(state) + (deps_.reporter.short_of_space() ? options.head_start_ns : 0);
+  const int64_t sent_ns = deps_.clock.NowNanos();
+  if (sent_ns < due_ns) {
+    next_step_ns_ = std::min(next_step_ns_, due_ns);
+    return;
+  }
+  if (const auto* ahead = MemberAheadOfLog(state);
+      ahead != nullptr && options.rules.Hold(LogRule::kPeersWitnessTheLog)) {
+    return Become(MasterRole::kRefused,
+                  fmt::format("the store of {} holds batch {}, which is ahead of etcd's log; {}",
+                              ahead->name(), ahead->applied().sequence(), kEtcdRecoveryAdvice));
+  }
+  const Result<std::optional<proto::LogHead>> head = election_.Campaign(state);
+  if (!head.ok()) return NoteEtcdError(head.status());
+  if (!head->has_value()) return;
+  deps_.log.Lead(**head, sent_ns);
+  Become(MasterRole::kLeader, "");
+  view_.epoch = deps_.log.head().epoch();
+  view_.leader = options.name;
+  view_.leader_address = options.address;
+}
+
+}  // namespace cairn::master

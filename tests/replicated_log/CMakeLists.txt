@@ -1,0 +1,1 @@
+cairn_library(cairn_model_kv SOURCES model_kv.cc DEPS cairn_common)
