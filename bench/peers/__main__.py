@@ -26,6 +26,7 @@ def main():
     parser.add_argument("--systems", help=f"which ones (default: {','.join(systems.ALL)}; with --link {','.join(NETWORKED)})")
     parser.add_argument("--link", type=int, nargs="?", const=500, metavar="MBIT", help="put the client behind a link of so many Mbit/s each way (500; 0: no limit)")
     parser.add_argument("--only", help=f"with --link: which workloads (default: {','.join(link_workloads.GROUPS)})")
+    parser.add_argument("--masters", action="store_true", help="only streams, reads and creates, by default of cephfs, cairn and cairn3 (three masters)")
     parser.add_argument("--rounds", type=int, default=3, help="rounds; the systems take turns in each (default: 3)")
     parser.add_argument("--mib", type=int, default=1024, help="MiB of the streams (default: 1024)")
     parser.add_argument("--files", type=int, default=6000, help="files of the tree (default: 6000)")
@@ -43,6 +44,11 @@ def main():
             parser.error("--link takes Mbit/s, or 0 for no limit")
         systems.ALL = {name: systems.ALL[name] for name in NETWORKED} | {"cairn": remote_cairn.RemoteCairn}
     wanted = arguments.systems.split(",") if arguments.systems else list(systems.ALL)
+    if arguments.masters and (linked or arguments.against):
+        parser.error("--masters goes with neither --link nor --against")
+    if arguments.masters and not arguments.systems:
+        wanted = ["cephfs", "cairn", "cairn3"]
+    mode = "link" if linked else "masters" if arguments.masters else "compare"
     if arguments.against:
         other = pathlib.Path(arguments.against).resolve()
         if not (other / "cairn").is_file():
@@ -69,9 +75,9 @@ def main():
     work = pathlib.Path(tempfile.mkdtemp(prefix="cairn-compare-", dir=arguments.work or "/var/tmp"))
     rows, failed, settings, stolen = [], {}, {}, {}
     try:
-        inputs = workloads.Inputs(work, arguments.files)
+        inputs = None if arguments.masters else workloads.Inputs(work, arguments.files)
         for round_number in range(1, arguments.rounds + 1):
-            for name in wanted[::-1] if arguments.against and round_number % 2 == 0 else wanted:
+            for name in wanted[::-1] if (arguments.against or arguments.masters) and round_number % 2 == 0 else wanted:
                 if name in failed:
                     continue
                 print(f"round {round_number}: {name}", flush=True)
@@ -84,6 +90,9 @@ def main():
                     recorder = workloads.Recorder(system, rows)
                     if linked:
                         link_workloads.LinkWorkloads(system, wire, recorder, inputs, arguments.mib, arguments.files).measure(groups)
+                    elif arguments.masters:
+                        workloads.calls(system, recorder, arguments.mib, arguments.files, place / "rows.json", ("stream",))
+                        workloads.creates_and_reads(system, recorder, arguments.files)
                     else:
                         workloads.calls(system, recorder, arguments.mib, arguments.files, place / "rows.json")
                         workloads.programs(system, recorder, inputs)
@@ -98,10 +107,10 @@ def main():
                 shutil.rmtree(place, ignore_errors=True)
             # After each round: a run takes an hour, and what is there when it ends early is good for something.
             facts = facts_of(arguments, round_number, settings, failed, stolen)
-            report.write(out, rows, wanted, facts, linked)
+            report.write(out, rows, wanted, facts, mode)
     finally:
         shutil.rmtree(work, ignore_errors=True)
-    print(report.markdown(rows, wanted, facts, linked))
+    print(report.markdown(rows, wanted, facts, mode))
     late = [row for row in rows if row.get("replicated_s", 0) > MOST_REPLICATION_S]
     for row in late:
         print(f"{row['system']}: all copies only {row['replicated_s']:.1f} s after \"{row['workload']}\"; at most {MOST_REPLICATION_S} s count", file=sys.stderr)

@@ -325,6 +325,7 @@ class Cairn(System):
     name = "cairn"
     tells_replication = True
     client = ("cairn-mount",)
+    up_flags = ()
 
     def __init__(self, work, name="cairn", programs=REPOSITORY / "build/release/bin"):
         self.name = name
@@ -333,7 +334,7 @@ class Cairn(System):
         self.directory = self.work / "cluster"
 
     def start(self):
-        run(self.binary, "up", "--dir", self.directory, "--mount", self.mount_point)
+        run(self.binary, "up", "--dir", self.directory, "--mount", self.mount_point, *self.up_flags)
         status = self.ask("status")
         policy = status["root_policy"]
         self.settings = (f"version {status['version']} as `cairn up` starts it, the binaries and settings of the tests; the cluster says: "
@@ -363,4 +364,23 @@ class Cairn(System):
         run(self.binary, "down", "--dir", self.directory)
 
 
-ALL = {kind.name: kind for kind in (Ext4, Mergerfs, MooseFs, GlusterFs, CephFs, Skeleton, Cairn)}
+class ThreeMasters(Cairn):
+    name = "cairn3"
+    up_flags = ("--masters", 3)
+
+    def __init__(self, work):
+        super().__init__(work, self.name)
+
+    def start(self):
+        super().start()
+        self.epoch = self.ask("master", "list")["epoch"]
+        self.settings = "`cairn up --masters 3`: three masters and three etcd members, which share the cores and the disk with everything else"
+
+    def verify(self):
+        super().verify()
+        run(self.binary, "master", "verify", "--dir", self.directory)
+        if failovers := int(self.ask("master", "list")["epoch"]) - int(self.epoch):
+            print(f"    {self.name}: the figures include {failovers} unplanned failovers", flush=True)
+
+
+ALL = {kind.name: kind for kind in (Ext4, Mergerfs, MooseFs, GlusterFs, CephFs, Skeleton, Cairn, ThreeMasters)}

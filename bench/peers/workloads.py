@@ -11,6 +11,7 @@ import tarfile
 import threading
 import time
 
+from creates import create_files
 from systems import REPOSITORY, processes, wait_for
 
 TICK = os.sysconf("SC_CLK_TCK")
@@ -115,11 +116,11 @@ def three_copies(system, recorder, mib):
         path.unlink()
 
 
-def calls(system, recorder, mib, files, report):
+def calls(system, recorder, mib, files, report, groups=("stream", "random", "append", "small")):
     """The rows of mount_bench, by group."""
     # It asks for these by making a file, and goes on when that is gone.
     hooks = {report.parent / "drop-cache": system.remount, report.parent / "settle": lambda: settle(system)}
-    for group in ("stream", "random", "append", "small"):
+    for group in groups:
         if group == "stream" and not system.counts("write stream"):
             continue
         command = [REPOSITORY / "build/release/bin/mount_bench", "--dir", f"{system.name}={system.mount_point}",
@@ -142,6 +143,18 @@ def calls(system, recorder, mib, files, report):
             recorder.add(row["workload"], row["unit"], row["median"], cpu_s=row["cpu_s"], **more)
         if group == "stream" and not system.client:
             three_copies(system, recorder, mib)
+
+
+def creates_and_reads(system, recorder, files):
+    """What a replicated metadata log may slow down, and what it must not."""
+    for count, who in ((1, "1 process"), (16, "16 processes")):
+        root = system.mount_point / f"by{count}"
+        recorder.timed(f"create+write 4 KiB+close, {who}", "files/s", lambda: create_files(root, files, 4096, count), count=files, writes=True)
+    paths = sorted(root.glob("*/*/*"))
+    for workload, read in (("stat, cold", os.stat), ("open+read 4 KiB+close, cold", pathlib.Path.read_bytes)):
+        system.remount()
+        recorder.timed(workload, "files/s", lambda: [read(path) for path in paths], count=len(paths))
+    system.verify()
 
 
 def sqlite_inserts(path, count):
