@@ -150,6 +150,69 @@ groups:
           summary: The master's metadata is out of date
           description: "A chunkserver has seen newer or other metadata, so the master serves nothing. `cairn status` says what to do."
 
+      - alert: CairnNoLeader
+        expr: max by (job) (cairn_master_leader) == 0
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "No master leads"
+          description: "The cluster serves nothing. `cairn master list` says why."
+
+      - alert: CairnNoEtcdQuorum
+        expr: cairn_master_etcd_quorum == 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "A master reaches no etcd quorum"
+          description: "It can neither lead nor follow. Check the etcd members and the network to them."
+
+      - alert: CairnNoStandby
+        expr: sum by (job) (cairn_master_member_ready) < 2
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "No master can take over"
+          description: "The cluster stops if the leader fails. Start or add a master."
+
+      - alert: CairnStandbyDown
+        expr: cairn_master_member_ready == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Master {{ $labels.master }} cannot take over"
+          description: "It is down, seeding or blocked. `cairn master list` says which."
+
+      - alert: CairnStandbyLags
+        expr: cairn_master_member_lag_seconds > 5 and cairn_master_member_ready == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Master {{ $labels.master }} lags behind"
+          description: "A failover to it would take longer. Check its disk and its network."
+
+      - alert: CairnLeaderFlaps
+        expr: max by (job) (changes(cairn_master_leader_epoch[15m])) > 3
+        labels: {severity: warning}
+        annotations:
+          summary: "The leader changes often"
+          description: "Check the latency of etcd's disks, and the masters' logs."
+
+      - alert: CairnEtcdMemberDown
+        expr: cairn_master_etcd_member_up == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "etcd member {{ $labels.member }} is down"
+          description: "Start or replace it: the cluster stops without a majority of the members."
+
+      - alert: CairnEtcdNearlyFull
+        expr: cairn_master_etcd_database_bytes / ignoring (member) group_left cairn_master_etcd_quota_bytes > 0.8
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "etcd member {{ $labels.member }} is nearly full"
+          description: "The cluster stops when it reaches its quota. See docs/operations/masters.md."
+
       - alert: CairnBackupOverdue
         expr: time() - cairn_master_last_backup_timestamp_seconds > 2 * (cairn_master_backup_interval_seconds > 0)
         for: 10m

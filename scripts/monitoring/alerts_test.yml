@@ -273,3 +273,102 @@ tests:
             exp_annotations:
               summary: Replicas of no file wait for approval
               description: "They take space until their erasure is approved. See `cairn quarantine list`."
+
+  - name: several masters
+    interval: 1m
+    input_series:
+      - series: cairn_master_leader{job="bad",instance="m1"}
+        values: 0x20
+      - series: cairn_master_leader{job="good",instance="m1"}
+        values: 0x20
+      - series: cairn_master_leader{job="good",instance="m2"}
+        values: 1x20
+      - series: cairn_master_etcd_quorum{job="bad",instance="m1"}
+        values: 0x20
+      - series: cairn_master_etcd_quorum{job="good",instance="m1"}
+        values: 1x20
+      - series: cairn_master_member_ready{job="bad",master="m2"}
+        values: 0x20
+      - series: cairn_master_member_ready{job="bad",master="m3"}
+        values: 1x20
+      - series: cairn_master_member_ready{job="good",master="m1"}
+        values: 1x20
+      - series: cairn_master_member_ready{job="good",master="m2"}
+        values: 1x20
+      - series: cairn_master_member_lag_seconds{job="bad",master="m2"}
+        values: 60x20
+      - series: cairn_master_member_lag_seconds{job="bad",master="m3"}
+        values: 9x20
+      - series: cairn_master_member_lag_seconds{job="good",master="m1"}
+        values: 1x20
+      - series: cairn_master_leader_epoch{job="bad"}
+        values: 1+1x20
+      - series: cairn_master_leader_epoch{job="good"}
+        values: 1 2 3 4x17
+      - series: cairn_master_etcd_member_up{job="bad",member="e1"}
+        values: 1x20
+      - series: cairn_master_etcd_member_up{job="bad",member="e2"}
+        values: 0x20
+      - series: cairn_master_etcd_database_bytes{job="bad",member="e1"}
+        values: 90x20
+      - series: cairn_master_etcd_database_bytes{job="bad",member="e3"}
+        values: 70x20
+      - series: cairn_master_etcd_quota_bytes{job="bad"}
+        values: 100x20
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: CairnNoLeader
+        exp_alerts:
+          - exp_labels: {severity: critical, job: bad}
+            exp_annotations:
+              summary: "No master leads"
+              description: "The cluster serves nothing. `cairn master list` says why."
+      - eval_time: 10m
+        alertname: CairnNoEtcdQuorum
+        exp_alerts:
+          - exp_labels: {severity: critical, job: bad, instance: m1}
+            exp_annotations:
+              summary: "A master reaches no etcd quorum"
+              description: "It can neither lead nor follow. Check the etcd members and the network to them."
+      - eval_time: 10m
+        alertname: CairnNoStandby
+        exp_alerts:
+          - exp_labels: {severity: warning, job: bad}
+            exp_annotations:
+              summary: "No master can take over"
+              description: "The cluster stops if the leader fails. Start or add a master."
+      - eval_time: 10m
+        alertname: CairnStandbyDown
+        exp_alerts:
+          - exp_labels: {severity: warning, job: bad, master: m2}
+            exp_annotations:
+              summary: "Master m2 cannot take over"
+              description: "It is down, seeding or blocked. `cairn master list` says which."
+      - eval_time: 10m
+        alertname: CairnStandbyLags
+        exp_alerts:
+          - exp_labels: {severity: warning, job: bad, master: m3}
+            exp_annotations:
+              summary: "Master m3 lags behind"
+              description: "A failover to it would take longer. Check its disk and its network."
+      - eval_time: 10m
+        alertname: CairnLeaderFlaps
+        exp_alerts:
+          - exp_labels: {severity: warning, job: bad}
+            exp_annotations:
+              summary: "The leader changes often"
+              description: "Check the latency of etcd's disks, and the masters' logs."
+      - eval_time: 10m
+        alertname: CairnEtcdMemberDown
+        exp_alerts:
+          - exp_labels: {severity: warning, job: bad, member: e2}
+            exp_annotations:
+              summary: "etcd member e2 is down"
+              description: "Start or replace it: the cluster stops without a majority of the members."
+      - eval_time: 10m
+        alertname: CairnEtcdNearlyFull
+        exp_alerts:
+          - exp_labels: {severity: critical, job: bad, member: e1}
+            exp_annotations:
+              summary: "etcd member e1 is nearly full"
+              description: "The cluster stops when it reaches its quota. See docs/operations/masters.md."

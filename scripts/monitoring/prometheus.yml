@@ -10,7 +10,7 @@ rule_files:
 scrape_configs:
   - job_name: cairn
     static_configs:
-      - targets: ["m1.example:9401"]
+      - targets: ["m1.example:9401"]  # list every master, and use one job per cluster
         labels: {part: master}
       - targets: ["s1.example:9411", "s2.example:9411", "s3.example:9411"]
         labels: {part: chunkserver}
