@@ -2,8 +2,8 @@
 cairn_library(cairn_cli_local
   SOURCES core/config.cc core/config_text.cc core/context.cc core/format.cc core/json_file.cc core/parse.cc core/policy_text.cc
           local/cluster.cc local/down.cc core/layout.cc local/mount_exit.cc local/mount_status.cc core/process.cc core/signals.cc local/status.cc local/up.cc
-          admin/admin_client.cc admin/status_text.cc admin/status_check.cc
-  DEPS cairn_admin_token cairn_client_base cairn_daemon cairn_mountpoint cairn_grpc cairn_json_names cairn_proto_text cairn_net fmt::fmt)
+          admin/admin_client.cc admin/status_text.cc admin/status_check.cc admin/group_text.cc admin/master_router.cc
+  DEPS cairn_admin_token cairn_client_base cairn_daemon cairn_discovery cairn_mountpoint cairn_grpc cairn_json_names cairn_proto_text cairn_net fmt::fmt)
 
 # Command families (each parses its own options).
 cairn_library(cairn_cli
@@ -15,7 +15,7 @@ cairn_library(cairn_cli
           copy/cluster_tree.cc copy/commands.cc copy/copier.cc copy/local_tree.cc copy/progress.cc copy/verify.cc
           copy/batch.cc copy/content.cc copy/destination.cc copy/exclude.cc copy/file_copier.cc copy/interruption.cc
           copy/metadata.cc copy/operands.cc copy/reporter.cc copy/staged_file.cc copy/streams.cc copy/throttle.cc
-          admin/evict_command.cc admin/policy_preview.cc
+          admin/evict_command.cc admin/policy_preview.cc admin/group_commands.cc admin/verify_masters.cc
           admin/loss_commands.cc admin/metadata_commands.cc admin/quarantine_commands.cc
   DEPS cairn_cli_local cairn_command_pages OpenSSL::Crypto nlohmann_json::nlohmann_json)
 target_compile_definitions(cairn_cli PRIVATE CAIRN_VERSION="${PROJECT_VERSION}")

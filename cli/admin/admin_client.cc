@@ -4,22 +4,32 @@
 
 #include <algorithm>
 #include <chrono>
+#include <functional>
+#include <map>
 #include <thread>
 #include <utility>
 
+#include "cli/admin/master_router.h"
 #include "cli/core/config.h"
 #include "cli/core/context.h"
 #include "common/admin_token.h"
+#include "common/discovery/master_probe.h"
 #include "common/escape.h"
 #include "common/net/address.h"
 #include "common/proto_text.h"
 #include "proto/cairn/admin.grpc.pb.h"
+#include "proto/cairn/masters.grpc.pb.h"
 
 namespace cairn::cli {
 namespace {
 
 constexpr int64_t kCallTimeoutMs = 30'000;
 constexpr int kPatienceSeconds = 60;
+constexpr int64_t kLeaderWaitMs = 15'000;
+constexpr int64_t kReportLeaderWaitMs = 5'000;  // one failover, within the usual timeout of a monitoring check
+constexpr int64_t kPollLeaderWaitMs = 1'000;
+constexpr int64_t kReportTimeoutMs = 5'000;
+constexpr char kNoLeaderPrefix[] = "no leader: ";  // masters.proto
 constexpr int64_t kLongCallTimeoutMs = 3'600'000;  // backup of a large master, and what looks at every chunk of a server
 
 // The library tells its whole way there, with the reason at the end.
@@ -33,7 +43,10 @@ Status FromGrpc(const grpc::Status& status, const std::string& master) {
   switch (status.error_code()) {
     case grpc::StatusCode::OK:
       return Status::Ok();
+    case grpc::StatusCode::CANCELLED:
+      return {StatusCode::kUnavailable, who + " stopped or was replaced during the call"};
     case grpc::StatusCode::UNAVAILABLE:
+      if (status.error_message().starts_with(kNoLeaderPrefix)) return {StatusCode::kUnavailable, who + ": " + status.error_message()};
       return {StatusCode::kUnavailable,
               who + " cannot be reached (" + LastReason(status.error_message()) +
                   "): start it (systemctl start cairn-master there, or `cairn up` for a local cluster), or name another one with --master"};
@@ -77,88 +90,121 @@ std::string GrpcTarget(const std::vector<net::SocketAddress>& addresses) {
   return (ipv6 ? "ipv6:" : "ipv4:") + list;
 }
 
-Result<std::unique_ptr<proto::AdminService::Stub>> NewAdminStub(const std::string& master) {
+using AdminChannel = std::shared_ptr<grpc::Channel>;
+
+Result<AdminChannel> NewAdminChannel(const std::string& master) {
   CAIRN_ASSIGN_OR_RETURN(const net::HostPort where, net::ParseHostPort(master, kDefaultMasterPort));
   CAIRN_ASSIGN_OR_RETURN(const auto addresses, net::Resolve(where));
   grpc::ChannelArguments arguments;
   arguments.SetMaxReceiveMessageSize(64 << 20);
   arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);  // a proxy of the environment is never meant for a cluster
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);  // or it would inherit the back-off of the channel that it replaces
-  return proto::AdminService::NewStub(grpc::CreateCustomChannel(GrpcTarget(addresses), grpc::InsecureChannelCredentials(), arguments));
+  return grpc::CreateCustomChannel(GrpcTarget(addresses), grpc::InsecureChannelCredentials(), arguments);
 }
+
+// One method with its request and its response.
+struct AdminRpc {
+  std::function<grpc::Status(const AdminChannel&, grpc::ClientContext*)> invoke;
+  int64_t timeout_ms = 0;
+};
+
+struct AdminTarget {
+  enum Kind : uint8_t { kLeader, kAnyMaster, kAddress };
+  Kind kind = kLeader;
+  int64_t wait_ms = kLeaderWaitMs;  // kLeader
+  std::string address;              // kAddress
+};
 
 }  // namespace
 
 struct AdminClient::Impl {
-  struct Master {
-    std::string address;
-    std::unique_ptr<proto::AdminService::Stub> stub;
-    bool answered = false;  // the last call; otherwise its name is resolved again, since it may have moved
-  };
-  std::vector<Master> masters;
-  std::vector<std::string> addresses;
+  explicit Impl(const std::vector<std::string>& masters) : addresses(masters), router(masters) {}
+
+  const std::vector<std::string> addresses;
+  MasterRouter router;
+  std::map<std::string, AdminChannel> channels;  // that answered the last call; other names are resolved again, since they may have moved
   const Context* context = nullptr;  // where the token is looked for; null: it is not
   bool patient = false;
 
-  template <typename Request, typename Response, typename Method>
-  Result<Response> Call(Method method, Request request, int64_t timeout_ms) {
-    RewriteStrings(request, EscapeInvalidUtf8);
+  MasterRouter::Outcome Attempt(const AdminRpc& rpc, const std::string& address, CallCanceller& canceller) {
+    if (!channels.contains(address)) {
+      auto channel = NewAdminChannel(address);
+      if (!channel.ok()) return {channel.status().WithContext("master " + address + " cannot be reached")};
+      channels[address] = *std::move(channel);
+    }
+    const auto ask = [&](const std::string& token) {
+      grpc::ClientContext call;
+      call.set_deadline(std::chrono::system_clock::now() + std::chrono::milliseconds(rpc.timeout_ms));
+      if (!token.empty()) call.AddMetadata(kAdminTokenMetadata, token);
+      canceller.Set([&call] { call.TryCancel(); });
+      grpc::Status result = rpc.invoke(channels[address], &call);
+      canceller.Set(nullptr);
+      return result;
+    };
+    grpc::Status answer = ask("");
+    // Refused before anything was done. The master knows what needs the token; a list here would have to follow it.
+    const bool changes = answer.error_code() == grpc::StatusCode::UNAUTHENTICATED && context != nullptr;
+    if (changes) {
+      const auto token = FindAdminToken(*context, addresses);
+      if (!token.ok()) return {Status(StatusCode::kNotPermitted, FromGrpc(answer, address).message() + "; " + token.status().message())};
+      answer = ask(*token);
+    }
+    const Status status = FromGrpc(answer, address);
+    if (status.code() != StatusCode::kUnavailable && status.code() != StatusCode::kTimeout) return {status};
+    channels.erase(address);
+    if (!changes || patient || answer.error_message().starts_with(kNoLeaderPrefix)) return {status};
+    return {Status(status.code(), "master " + address + " did not confirm the change (" + LastReason(answer.error_message()) +
+                                      "), so it may or may not have been made: check (`cairn events`, `cairn status`) before you repeat it"),
+            false};
+  }
+
+  Status Send(const AdminRpc& rpc, const AdminTarget& target) {
+    const auto attempt = [&](const std::string& address, CallCanceller& canceller) { return Attempt(rpc, address, canceller); };
+    if (target.kind == AdminTarget::kAnyMaster) return router.OnAny(attempt).status;
+    if (target.kind == AdminTarget::kAddress) {
+      // A frozen master accepts the connection, and would use up the call's long timeout.
+      const auto probe = discovery::ProbeMaster(target.address, kReportTimeoutMs, Interrupted);
+      if (!probe.ok()) return probe.status().WithContext("master " + target.address + " cannot be reached");
+      CallCanceller never;
+      return attempt(target.address, never).status;
+    }
+    const int64_t wait_ms = patient ? int64_t{kPatienceSeconds} * 1000 : context == nullptr ? kPollLeaderWaitMs : target.wait_ms;
     for (int left = patient ? kPatienceSeconds : 0;; --left) {
-      auto response = CallOnce<Request, Response>(method, request, timeout_ms);
-      if (response.ok() && context != nullptr && !context->json) RewriteStrings(*response, EscapeLine);
-      if (response.ok() || response.code() != StatusCode::kUnavailable || left <= 0 || Interrupted()) return response;
+      Status status = router.OnLeader(attempt, wait_ms).status;
+      if (status.code() != StatusCode::kUnavailable || router.several() || left <= 0 || Interrupted()) return status;
       std::this_thread::sleep_for(std::chrono::seconds(1));
     }
   }
 
-  // The first master that answers. Only unreachable ones are skipped: a change must not be made twice.
-  template <typename Request, typename Response, typename Method>
-  Result<Response> CallOnce(Method method, const Request& request, int64_t timeout_ms) {
-    Status last(StatusCode::kUnavailable, "no master address given");
-    for (Master& master : masters) {
-      if (!master.answered) {
-        auto stub = NewAdminStub(master.address);
-        if (!stub.ok()) {
-          last = stub.status().WithContext("master " + master.address + " cannot be reached");
-          continue;
-        }
-        master.stub = *std::move(stub);
-      }
-      Response response;
-      const auto ask = [&](const std::string& token) {
-        grpc::ClientContext call;
-        call.set_deadline(std::chrono::system_clock::now() + std::chrono::milliseconds(timeout_ms));
-        if (!token.empty()) call.AddMetadata(kAdminTokenMetadata, token);
-        return (master.stub.get()->*method)(&call, request, &response);
-      };
-      grpc::Status answer = ask("");
-      // Refused before anything was done. The master knows what needs the token; a list here would have to follow it.
-      if (answer.error_code() == grpc::StatusCode::UNAUTHENTICATED && context != nullptr) {
-        const auto token = FindAdminToken(*context, addresses);
-        if (!token.ok()) return Status(StatusCode::kNotPermitted, FromGrpc(answer, master.address).message() + "; " + token.status().message());
-        answer = ask(*token);
-      }
-      last = FromGrpc(answer, master.address);
-      master.answered = last.code() != StatusCode::kUnavailable && last.code() != StatusCode::kTimeout;
-      if (last.ok()) return response;
-      if (last.code() != StatusCode::kUnavailable) return last;
-    }
-    return last;
+  template <typename Request, typename Response, typename Stub>
+  Result<Response> Call(grpc::Status (Stub::*method)(grpc::ClientContext*, const Request&, Response*), Request request, int64_t timeout_ms,
+                        const AdminTarget& target = {}) {
+    RewriteStrings(request, EscapeInvalidUtf8);
+    Response response;
+    const auto invoke = [&](const AdminChannel& channel, grpc::ClientContext* call) {
+      Stub stub(channel);
+      return (stub.*method)(call, request, &response);
+    };
+    CAIRN_RETURN_IF_ERROR(Send({invoke, timeout_ms}, target));
+    if (context != nullptr && !context->json) RewriteStrings(response, EscapeLine);
+    return response;
   }
 
-  template <typename Request, typename Response, typename Method>
-  Result<Response> CallChecked(Method method, const Request& request, int64_t timeout_ms = kCallTimeoutMs) {
-    auto response = Call<Request, Response>(method, request, timeout_ms);
+  template <typename Request, typename Response, typename Stub>
+  Result<Response> CallChecked(grpc::Status (Stub::*method)(grpc::ClientContext*, const Request&, Response*), const Request& request,
+                               int64_t timeout_ms = kCallTimeoutMs, const AdminTarget& target = {}) {
+    auto response = Call(method, request, timeout_ms, target);
     if (!response.ok()) return response;
     CAIRN_RETURN_IF_ERROR(FromProto(response->status()));
     return response;
   }
+
+  Result<proto::MasterGroupStatus> List(const AdminTarget& target) {
+    return Call(&proto::MasterService::Stub::List, {}, kReportTimeoutMs, target);
+  }
 };
 
-AdminClient::AdminClient(const std::vector<std::string>& masters) : impl_(std::make_unique<Impl>()) {
-  impl_->addresses = masters;
-  for (const std::string& address : masters) impl_->masters.push_back({address, nullptr});
-}
+AdminClient::AdminClient(const std::vector<std::string>& masters) : impl_(std::make_unique<Impl>(masters)) {}
 
 AdminClient::AdminClient(const Context& context, const std::vector<std::string>& masters) : AdminClient(masters) {
   impl_->context = &context;
@@ -171,6 +217,48 @@ void AdminClient::BePatient() { impl_->patient = true; }
 Result<proto::StatusResponse> AdminClient::ClusterStatus(int64_t timeout_ms) {
   return impl_->Call<proto::StatusRequest, proto::StatusResponse>(&proto::AdminService::Stub::Status, {},
                                                                   timeout_ms);
+}
+
+Result<proto::StatusResponse> AdminClient::ClusterHealth() {
+  auto status = impl_->Call(&proto::AdminService::Stub::Status, {}, kReportTimeoutMs, {.wait_ms = kReportLeaderWaitMs});
+  if (status.code() != StatusCode::kUnavailable || !impl_->router.several()) return status;
+  const auto group = impl_->List({.kind = AdminTarget::kAnyMaster});
+  if (!group.ok()) return status;
+  proto::StatusResponse report;
+  report.set_health("unavailable");
+  if (!group->leader().empty()) report.add_reasons(EscapeInvalidUtf8(status.status().message()));
+  report.mutable_reasons()->MergeFrom(group->reasons());
+  *report.mutable_warnings() = group->warnings();
+  *report.mutable_master_group() = *group;
+  return report;
+}
+
+Result<proto::MasterGroupStatus> AdminClient::ListMasters() {
+  if (impl_->context != nullptr) {
+    auto group = impl_->List({.wait_ms = kReportLeaderWaitMs});
+    if (group.ok() || !impl_->router.several()) return group;
+  }
+  return impl_->List({.kind = AdminTarget::kAnyMaster});
+}
+
+Result<proto::HandoverResponse> AdminClient::Handover(const proto::HandoverRequest& request) {
+  return impl_->CallChecked(&proto::MasterService::Stub::Handover, request);
+}
+
+Result<proto::RemoveMasterResponse> AdminClient::RemoveMaster(const proto::RemoveMasterRequest& request) {
+  return impl_->CallChecked(&proto::MasterService::Stub::Remove, request);
+}
+
+Result<proto::DigestResponse> AdminClient::Digest(const proto::DigestRequest& request) {
+  return impl_->CallChecked(&proto::MasterService::Stub::Digest, request, request.place() ? kCallTimeoutMs : kLongCallTimeoutMs);
+}
+
+Result<proto::DigestResponse> AdminClient::DigestAt(const std::string& address, const proto::DigestRequest& request) {
+  return impl_->CallChecked(&proto::MasterService::Stub::Digest, request, kLongCallTimeoutMs, {.kind = AdminTarget::kAddress, .address = address});
+}
+
+Result<proto::BackupResponse> AdminClient::BackupAt(const std::string& address, const proto::BackupRequest& request) {
+  return impl_->CallChecked(&proto::MasterService::Stub::Backup, request, kLongCallTimeoutMs, {.kind = AdminTarget::kAddress, .address = address});
 }
 
 Result<proto::ExplainChunkResponse> AdminClient::ExplainChunk(const proto::ExplainChunkRequest& request) {

@@ -9,6 +9,7 @@
 
 #include "common/status.h"
 #include "proto/cairn/admin.pb.h"
+#include "proto/cairn/masters.pb.h"
 
 namespace cairn::cli {
 
@@ -16,7 +17,8 @@ struct Context;
 
 class AdminClient {
  public:
-  // No name is resolved and no connection is made before the first call. `masters` are tried in turn.
+  // No name is resolved and no connection is made before the first call. Calls go to the leader, which is found from
+  // any of `masters` (master_router.h). This form, for polling, does not wait out a failover.
   explicit AdminClient(const std::vector<std::string>& masters);
   // For commands. Without --json, all text in responses is escaped for printing (EscapeLine).
   // When the master asks for the administrator's token, it is looked for (cli/core/config.h) and
@@ -27,11 +29,14 @@ class AdminClient {
   AdminClient& operator=(const AdminClient&) = delete;
 
   // From now on a master that does not answer is asked again for a minute: for commands that watch, while it restarts.
+  // Changes are then repeated too, so they must be idempotent.
   void BePatient();
 
   // kUnavailable: nobody answers there; kTimeout: no answer within timeout_ms. Errors that the master puts
   // into the response's own status are returned as errors too.
   Result<proto::StatusResponse> ClusterStatus(int64_t timeout_ms = 5'000);
+  // For reports. If masters answer but none leads, the health is "unavailable", and only the findings and `master_group` are set.
+  Result<proto::StatusResponse> ClusterHealth();
   Result<proto::ExplainChunkResponse> ExplainChunk(const proto::ExplainChunkRequest& request);
   Result<proto::FsckResponse> Fsck(const proto::FsckRequest& request);
   Result<proto::FsckPolicyResponse> FsckPolicy(const proto::FsckPolicyRequest& request);
@@ -57,6 +62,15 @@ class AdminClient {
   Result<proto::WhatIfResponse> WhatIf(const proto::WhatIfRequest& request);
   Result<proto::EventsResponse> Events(const proto::EventsRequest& request);
   Result<proto::RebalanceResponse> Rebalance(const proto::RebalanceRequest& request);
+
+  // For commands, the leader's view if there is a leader; otherwise that of the first master that answers.
+  Result<proto::MasterGroupStatus> ListMasters();
+  Result<proto::HandoverResponse> Handover(const proto::HandoverRequest& request);
+  Result<proto::RemoveMasterResponse> RemoveMaster(const proto::RemoveMasterRequest& request);
+  Result<proto::DigestResponse> Digest(const proto::DigestRequest& request);
+  // One attempt at an address from ListMasters.
+  Result<proto::DigestResponse> DigestAt(const std::string& address, const proto::DigestRequest& request);
+  Result<proto::BackupResponse> BackupAt(const std::string& address, const proto::BackupRequest& request);
 
  private:
   struct Impl;

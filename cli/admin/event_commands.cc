@@ -62,6 +62,7 @@ Status ShowEvents(Context& context, const EventOptions& options) {
   }
   for (const auto& event : newest) print(event);
   *context.out << std::flush;
+  admin.BePatient();
   while (options.follow && !Interrupted() && *context.out) {
     CAIRN_ASSIGN_OR_RETURN(const auto page, admin.Events(request));
     request.set_after(page.next());

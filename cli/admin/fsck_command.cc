@@ -22,6 +22,7 @@ namespace {
 
 // A repair may bring other damage to light, which the next check finds. Damage that repairs itself in circles would be a defect.
 constexpr int kMaxPasses = 8;
+constexpr int kMaxRestarts = 3;
 
 struct FsckOptions {
   std::string path = "/";
@@ -75,10 +76,22 @@ void Tell(Context& context, const proto::FsckProblem& problem, Pass* pass) {
     *context.out << "    " << OutcomeText(problem.outcome()) << ": " << problem.repair() << "\n";
 }
 
-Result<Pass> RunPass(Context& context, AdminClient& admin, proto::FsckRequest request) {
+Result<Pass> RunPass(Context& context, AdminClient& admin, proto::FsckRequest request, int restarts = 0) {
   Pass pass;
   do {
-    CAIRN_ASSIGN_OR_RETURN(const auto page, admin.Fsck(request));
+    const auto answer = admin.Fsck(request);
+    // A check lives in the memory of one leader; the next one does not know its cursor.
+    if (answer.code() == StatusCode::kInvalidArgument && !request.cursor().empty() && restarts < kMaxRestarts) {
+      *context.err << "cairn: the master changed or restarted, so the check starts again" << std::endl;
+      request.clear_cursor();
+      CAIRN_ASSIGN_OR_RETURN(Pass again, RunPass(context, admin, request, restarts + 1));
+      if (request.mode() != proto::FSCK_REPAIR) return again;
+      again.repaired += pass.repaired;
+      again.list.insert(again.list.begin(), pass.list.begin(), pass.list.end());
+      return again;
+    }
+    if (!answer.ok()) return answer.status();
+    const proto::FsckResponse& page = *answer;
     pass.inodes += page.inodes_checked();
     pass.chunks += page.chunks_checked();
     pass.problems += static_cast<uint64_t>(page.problems_size());

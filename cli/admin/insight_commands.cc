@@ -150,6 +150,7 @@ Status Top(Context& context, const TopOptions& options) {
   CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
   AdminClient admin(context, masters);
   CAIRN_ASSIGN_OR_RETURN(Sample before, TakeSample(admin));
+  admin.BePatient();
   for (int round = 0; (options.rounds == 0 || round < options.rounds) && !Interrupted(); ++round) {
     std::this_thread::sleep_for(std::chrono::duration<double>(options.seconds));
     CAIRN_ASSIGN_OR_RETURN(Sample now, TakeSample(admin));
@@ -265,6 +266,7 @@ Status SupportBundle(Context& context, std::string directory) {
     return Status::Ok();
   };
   CAIRN_RETURN_IF_ERROR(add("status.json", admin.ClusterStatus()));
+  CAIRN_RETURN_IF_ERROR(add("masters.json", admin.ListMasters()));
   proto::EventsRequest events;
   events.set_max_events(10'000);
   CAIRN_RETURN_IF_ERROR(add("events.json", admin.Events(events)));

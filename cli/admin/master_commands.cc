@@ -13,6 +13,7 @@
 #include "cli/admin/admin.h"
 #include "cli/admin/admin_client.h"
 #include "cli/admin/disk_commands.h"
+#include "cli/admin/group_commands.h"
 #include "cli/admin/recovery_commands.h"
 #include "cli/admin/status_text.h"
 #include "cli/admin/target.h"
@@ -54,20 +55,28 @@ Status ListSessions(Context& context, bool with_leases) {
   return Status::Ok();
 }
 
-Status Backup(Context& context, const std::string& directory) {
+Status Backup(Context& context, const std::string& directory, const std::string& from) {
   CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
   std::error_code error;
   proto::BackupRequest request;
   request.set_directory(std::filesystem::absolute(directory, error).lexically_normal().string());
   AdminClient admin(context, masters);
-  CAIRN_ASSIGN_OR_RETURN(const auto response, admin.Backup(request));
+  // With several masters, the backup is asked of one by name, so that the report can say whose machine has it.
+  std::string source = from;
+  if (source.empty()) {
+    if (const auto group = admin.ListMasters(); group.ok() && group->has_etcd()) source = group->leader();
+  }
+  CAIRN_ASSIGN_OR_RETURN(const auto response, source.empty() ? admin.Backup(request) : BackUpMaster(admin, source, request));
   if (const auto mount = fuse::FindMountAbove(request.directory()); mount && mount->type == fuse::kMountType)
     *context.err << "cairn: warning: the backup is on a Cairn mount and cannot be read without that cluster's master; copy it elsewhere" << std::endl;
   if (context.json) {
-    *context.out << JsonText(ToJson(response)) << std::endl;
+    nlohmann::json json = ToJson(response);
+    if (!source.empty()) json["master"] = source;
+    *context.out << JsonText(json) << std::endl;
   } else {
-    *context.out << fmt::format("Metadata up to log index {} is in {} on the master's machine ({})",
-                                response.log_index(), Printable(request.directory()), HumanBytes(response.bytes()))
+    *context.out << fmt::format("Metadata up to log index {} is in {} on {}'s machine ({})",
+                                response.log_index(), Printable(request.directory()), source.empty() ? "the master" : Printable(source),
+                                HumanBytes(response.bytes()))
                  << std::endl;
   }
   return Status::Ok();
@@ -97,6 +106,10 @@ Status Restore(Context& context, RestoreOptions options) {
   std::string aside;
   if (options.data.empty()) {
     CAIRN_ASSIGN_OR_RETURN(const LocalLayout layout, LocalLayout::Load(LocalDirectory(context)));
+    if (layout.replicated()) {
+      return {StatusCode::kFailedPrecondition,
+              "this cluster has several masters: give --data, and follow \"With several masters\" in docs/operations/backups.md"};
+    }
     if (RunningDaemon(layout.PidFile("master"), BinaryName(PartKind::kMaster)) != 0) {
       return {StatusCode::kBusy, "the master runs; stop the cluster first (`cairn down`)"};
     }
@@ -141,16 +154,20 @@ void RegisterMasterCommands(CLI::App& app, Context& context) {
     if (const Status status = ListSessions(context, *with_leases); !status.ok()) context.Fail(status);
   });
 
-  CLI::App* master = app.add_subcommand("master", "The master's metadata");
+  CLI::App* master = app.add_subcommand("master", "The masters and their metadata");
   master->require_subcommand(1);
+  RegisterGroupCommands(*master, context);
+  RegisterVerifyMastersCommand(*master, context);
   RegisterMetadataCommands(app, *master, context);
   auto directory = std::make_shared<std::string>();
   CLI::App* backup =
       master->add_subcommand("backup", "Write a consistent copy of the metadata while the cluster runs");
   backup->add_option("directory", *directory, "New directory on the master's machine")->required();
   backup->add_flag("--json", context.json, "For programs");
-  backup->callback([&context, directory] {
-    if (const Status status = Backup(context, *directory); !status.ok()) context.Fail(status);
+  auto from = std::make_shared<std::string>();
+  backup->add_option("--from", *from, "The master that writes it, for example a standby (default: the leader)");
+  backup->callback([&context, directory, from] {
+    if (const Status status = Backup(context, *directory, *from); !status.ok()) context.Fail(status);
   });
   auto restore_options = std::make_shared<RestoreOptions>();
   CLI::App* restore =

@@ -38,7 +38,7 @@ std::string CheckSummary(const proto::StatusResponse& status) {
 
 Result<proto::StatusResponse> AskForStatus(const Context& context) {
   CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
-  return AdminClient(context, masters).ClusterStatus();
+  return AdminClient(context, masters).ClusterHealth();
 }
 
 }  // namespace
@@ -58,7 +58,7 @@ std::string CheckLine(const Result<proto::StatusResponse>& status) {
   std::string summary = EscapeLine(status.ok() ? CheckSummary(*status) : status.status().message());
   std::ranges::replace(summary, '|', '/');  // it would start the performance data
   std::string line = fmt::format("CAIRN {} - {}", CheckStateName(CheckStateOf(status)), summary);
-  if (!status.ok()) return line;
+  if (!status.ok() || IsLeaderless(*status)) return line;
   const auto up = std::count_if(status->servers().begin(), status->servers().end(),
                                 [](const proto::ServerStatus& server) { return server.state() == "up"; });
   return line +
@@ -78,7 +78,7 @@ void RunStatusCheck(Context& context) {
   }
   nlohmann::json json;
   if (status.ok()) {
-    json = ToJson(*status);
+    json = HealthJson(*status);
   } else {
     json["health"] = "unreachable";
     json["reasons"] = nlohmann::json::array({status.status().message()});

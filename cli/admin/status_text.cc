@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "cli/admin/group_text.h"
 #include "cli/core/format.h"
 #include "cli/core/policy_text.h"
 #include "common/json_names.h"
@@ -143,7 +144,9 @@ std::string StatusText(const proto::StatusResponse& status) {
   AddNotes(status.reasons(), "-", &text);
   AddNotes(status.warnings(), "!", &text);
   AddNotes(status.notes(), "i", &text);
+  if (IsLeaderless(status)) return text + MasterGroupSummary(status.master_group());
   text += fmt::format("Cluster:  {}, version {}\n", status.cluster_id(), status.version());
+  text += MasterGroupSummary(status.master_group());
   text += fmt::format("Space:    {} usable, {} free (raw {}, {} free)\n", HumanBytes(status.usable_bytes()),
                       HumanBytes(status.usable_free_bytes()), HumanBytes(status.raw_bytes()),
                       HumanBytes(status.raw_free_bytes()));
@@ -200,6 +203,14 @@ std::string StatusText(const proto::StatusResponse& status) {
     }
   }
   return text;
+}
+
+nlohmann::json HealthJson(const proto::StatusResponse& status) {
+  nlohmann::json all = ToJson(status);
+  if (!IsLeaderless(status)) return all;
+  nlohmann::json known;
+  for (const char* key : {"health", "reasons", "warnings", "master_group"}) known[key] = all[key];
+  return known;
 }
 
 nlohmann::json ToJson(const google::protobuf::Message& message) {

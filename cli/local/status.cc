@@ -48,18 +48,17 @@ Status RunStatus(Context& context) {
   auto layout = LocalLayout::Load(LocalDirectory(context));
   std::vector<PartState> parts;
   std::string directory;
-  if (layout.ok() && layout->Find("master") != nullptr &&
-      masters.front() == layout->Find("master")->address) {
+  if (layout.ok() && std::ranges::count(layout->AddressesOf(PartKind::kMaster), masters.front()) != 0) {
     directory = layout->directory();
     LocalCluster cluster(context, *std::move(layout));
     parts = LocalStates(cluster);
   }
   AdminClient admin(context, masters);
-  const auto status = admin.ClusterStatus();
+  const auto status = admin.ClusterHealth();
   if (context.json) {
     nlohmann::json json;
     if (status.ok()) {
-      json = ToJson(*status);
+      json = HealthJson(*status);
     } else {
       json["health"] = "unreachable";
       json["reasons"] = {status.status().message()};
@@ -86,6 +85,7 @@ Status RunStatus(Context& context) {
     *context.out << std::flush;
   }
   if (!status.ok()) return status.status();
+  if (IsLeaderless(*status)) return {StatusCode::kUnavailable, "no leader answers; see `cairn master list`"};
   return Status::Ok();
 }
 

@@ -1,0 +1,87 @@
+#include "cli/admin/master_router.h"
+
+#include <algorithm>
+
+#include "cli/core/context.h"
+#include "common/clock.h"
+#include "common/discovery/leader_finder.h"
+
+namespace cairn::cli {
+namespace {
+
+constexpr int64_t kContactTimeoutMs = 500;
+
+int64_t RouterNowMs() { return SystemClock::Get()->NowNanos() / kNanosPerMilli; }
+
+}  // namespace
+
+void CallCanceller::Set(std::function<void()> cancel) {
+  const MutexLock lock(mu_);
+  cancel_ = std::move(cancel);
+  if (cancelled_ && cancel_) cancel_();
+}
+
+void CallCanceller::Cancel() {
+  const MutexLock lock(mu_);
+  cancelled_ = true;
+  if (cancel_) cancel_();
+}
+
+void MasterRouter::Contact() {
+  for (auto address = addresses_.begin(); address != addresses_.end(); ++address) {
+    const auto probe = discovery::ProbeMaster(*address, kContactTimeoutMs, Interrupted);
+    if (!probe.ok()) continue;
+    contacted_ = true;
+    std::rotate(addresses_.begin(), address, address + 1);
+    directory_ = probe->directory();
+    // A master that has not reached etcd yet knows no log, but a single master would lead.
+    if (!probe->leads() && !several()) directory_.set_log_id(1);
+    return;
+  }
+}
+
+MasterRouter::Outcome MasterRouter::InTurn(const Call& call) {
+  Outcome last{Status(StatusCode::kUnavailable, "no master address given")};
+  for (const std::string& address : addresses_) {
+    CallCanceller never;
+    last = call(address, never);
+    if (last.status.code() != StatusCode::kUnavailable || !last.repeatable) break;
+    contacted_ = false;
+  }
+  return last;
+}
+
+MasterRouter::Outcome MasterRouter::OnAny(const Call& call) {
+  Contact();
+  return InTurn(call);
+}
+
+MasterRouter::Outcome MasterRouter::OnLeader(const Call& call, int64_t wait_ms) {
+  if (!contacted_) Contact();
+  if (!several()) return InTurn(call);
+  discovery::LeaderFinder finder({.addresses = addresses_, .remembered = directory_});
+  int64_t deadline_ms = RouterNowMs() + wait_ms;
+  bool lost_leader = false;
+  while (true) {
+    const Result<std::string> leader = finder.Next();
+    Outcome outcome{leader.status()};
+    if (leader.ok()) {
+      CallCanceller canceller;
+      finder.Connected([&canceller] { canceller.Cancel(); });
+      outcome = call(*leader, canceller);
+      const StatusCode code = outcome.status.code();
+      const bool done =
+          !outcome.repeatable || (code != StatusCode::kUnavailable && code != StatusCode::kTimeout);
+      if (done) finder.Stop();  // or it would begin another search
+      finder.Ended(discovery::LeaderFinder::Outcome::kFailed);
+      if (done) return outcome;
+      // The time that a long call ran before the failover does not count as waiting.
+      if (code == StatusCode::kUnavailable && !std::exchange(lost_leader, true))
+        deadline_ms = RouterNowMs() + wait_ms;
+    }
+    if (Interrupted()) return {Status(StatusCode::kInterrupted, "interrupted")};
+    if (RouterNowMs() >= deadline_ms) return outcome;
+  }
+}
+
+}  // namespace cairn::cli
