@@ -234,6 +234,8 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
   reason(repair.against_quorum, " chunks violate their policy's write quorum (cairn fsck lists them)");
   if (deps_.health.awaiting_scan()) response->add_reasons("chunks are still being checked against their policies");
   const proto::MasterGroupStatus group = master_group_ ? master_group_() : proto::MasterGroupStatus();
+  // A new leader's counts are zero before its first scan; a command that waits for them must not take that for the end.
+  if (group.has_etcd() && deps_.health.awaiting_scan()) response->set_scanning(true);
   if (response->grace_left_ms() > 0) {
     response->add_reasons(group.has_etcd() ? "the leader changed: writes wait for the clients to reconnect"
                                            : "the master restarted: writes wait for its earlier clients to reconnect");

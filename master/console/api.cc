@@ -7,6 +7,7 @@
 #include <chrono>
 #include <functional>
 #include <nlohmann/json.hpp>
+#include <type_traits>
 
 #include "common/admin_token.h"
 #include "common/escape.h"
@@ -15,6 +16,7 @@
 #include "common/proto_text.h"
 #include "common/quantity.h"
 #include "proto/cairn/admin.grpc.pb.h"
+#include "proto/cairn/masters.grpc.pb.h"
 
 namespace cairn::master::console {
 namespace {
@@ -86,7 +88,7 @@ Result<uint32_t> SmallNumber(const Request& request, const std::string& name, ui
 class Api::Calls {
  public:
   Calls(std::shared_ptr<grpc::Channel> channel, std::string token)
-      : stub_(proto::AdminService::NewStub(std::move(channel))), token_(std::move(token)) {}
+      : stub_(proto::AdminService::NewStub(channel)), masters_(proto::MasterService::NewStub(channel)), token_(std::move(token)) {}
 
   template <typename Request, typename Response, typename Method>
   Result<Response> Call(Method method, const Request& request, std::chrono::seconds patience = kPatience) {
@@ -94,12 +96,17 @@ class Api::Calls {
     context.AddMetadata(kAdminTokenMetadata, token_);  // who may ask for what was decided before
     context.set_deadline(std::chrono::system_clock::now() + patience);
     Response response;
-    CAIRN_RETURN_IF_ERROR(FromGrpc((stub_.get()->*method)(&context, request, &response)));
+    if constexpr (std::is_invocable_v<Method, proto::MasterService::Stub*, grpc::ClientContext*, Request, Response*>) {
+      CAIRN_RETURN_IF_ERROR(FromGrpc((masters_.get()->*method)(&context, request, &response)));
+    } else {
+      CAIRN_RETURN_IF_ERROR(FromGrpc((stub_.get()->*method)(&context, request, &response)));
+    }
     return response;
   }
 
  private:
   const std::unique_ptr<proto::AdminService::Stub> stub_;
+  const std::unique_ptr<proto::MasterService::Stub> masters_;
   const std::string token_;
 };
 
@@ -119,6 +126,17 @@ Response Ask(Calls& calls, Method method, const RequestMessage& request, const R
 }
 #define CAIRN_ASK(calls, name, request, ...) \
   Ask(calls, &Stub::name, request, static_cast<const proto::name##Response*>(nullptr) __VA_OPT__(, ) __VA_ARGS__)
+
+using MastersStub = proto::MasterService::Stub;
+
+template <typename Calls, typename Change, typename Outcome>
+Response ChangeMasters(Calls& calls, grpc::Status (MastersStub::*method)(grpc::ClientContext*, const Change&, Outcome*),
+                       const Status& authorized, const std::string& body) {
+  Change change;
+  if (const Status status = authorized.ok() ? FromJson(body, &change) : authorized; !status.ok()) return ErrorResponse(status);
+  change.set_operator_(kOperator);
+  return Ask(calls, method, change, static_cast<const Outcome*>(nullptr));
+}
 
 Result<proto::EventsRequest> EventsOf(const Request& request) {
   proto::EventsRequest events;
@@ -195,6 +213,14 @@ struct Api::Route {
 const std::vector<Api::Route>& Api::Routes() {
   static const std::vector<Route> routes = {
       {"GET", "/api/status", [](Api& api, const Request&) { return CAIRN_ASK(*api.calls_, Status, proto::StatusRequest()); }},
+      {"GET", "/api/masters",
+       [](Api& api, const Request&) {
+         return Ask(*api.calls_, &MastersStub::List, proto::ListMastersRequest(), static_cast<const proto::MasterGroupStatus*>(nullptr));
+       }},
+      {"POST", "/api/handover",
+       [](Api& api, const Request& request) { return ChangeMasters(*api.calls_, &MastersStub::Handover, api.Authorize(request), request.body); }},
+      {"POST", "/api/remove-master",
+       [](Api& api, const Request& request) { return ChangeMasters(*api.calls_, &MastersStub::Remove, api.Authorize(request), request.body); }},
       {"GET", "/api/sessions",
        [](Api& api, const Request&) {
          proto::SessionsRequest sessions;

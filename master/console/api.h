@@ -1,13 +1,14 @@
 // The console's JSON interface: the messages of AdminService in the form that `cairn --json` prints, over
 // HTTP. It calls the very service that the CLI calls, through a channel within the process.
 //
-//   GET  /api/status /api/sessions /api/locks /api/rebalance
+//   GET  /api/status /api/sessions /api/locks /api/rebalance /api/masters
 //   GET  /api/events?after=N&max=N&newest=N   /api/server-chunks?server=N
 //   GET  /api/chunk?chunk=N | ?inode=N&index=N   /api/browse?path=P | ?inode=N   (&cursor=N&max=N)
 //   GET  /api/history?after=N[&server=N]      /api/session
 //   GET  /api/parse?rate=TEXT | ?duration=TEXT -> {"value": bytes per second or seconds, "warning"}
 //   POST /api/login {"token"} -> {"session"}   /api/logout   /api/whatif (WhatIfRequest)
 //   POST /api/server (ChangeServerRequest)   /api/rebalance (RebalanceRequest)
+//   POST /api/handover (HandoverRequest)   /api/remove-master (RemoveMasterRequest)
 //
 // What changes something needs a login (its secret in Cairn-Session) or the token itself
 // (Authorization: Bearer); what only tells (previews, plans) does not, unless `login_to_read`.

@@ -106,6 +106,8 @@ TEST(Metrics, OfEveryDaemonAreCleanAndFollowWhatIsDone) {
       for (const char* suffix : {"_bucket", "_count"}) {
         if (base.ends_with(suffix)) base.resize(base.size() - std::string(suffix).size());
       }
+      // A single master has none of these; tests/masters/admin_test.py looks for them.
+      if (std::regex_search(base, std::regex("^cairn_master_(etcd|member|leader)_"))) continue;
       EXPECT_TRUE(known.contains(base)) << name << " uses " << it->str() << ", which no daemon has";
       ++used;
     }

@@ -2,7 +2,7 @@
 // "no answer". Pages (pages/*.js) are objects:
 //   title                        in the browser's tab; may be a function of the route
 //   async load(route)            asks for what only this page needs
-//   view(context)                what to show; context has status, data, route, refresh, render
+//   view(context)                what to show; context has status, group, data, route, refresh, render
 //   period                       milliseconds between two loads (default: each round)
 import { get, loadSession, loggedIn, logout } from "./api.js";
 import { askForToken } from "./dialogs.js";
@@ -12,6 +12,7 @@ import { healthKind, tag } from "./parts.js";
 import chunk from "../pages/chunk.js";
 import events from "../pages/events.js";
 import files from "../pages/files.js";
+import masters from "../pages/masters.js";
 import overview from "../pages/overview.js";
 import policy from "../pages/policy.js";
 import rebalance from "../pages/rebalance.js";
@@ -21,13 +22,17 @@ import sessions from "../pages/sessions.js";
 import topology from "../pages/topology.js";
 
 const kRoundMs = 2000;
-const kPages = { overview, topology, servers, server, rebalance, files, chunk, policy, events, sessions };
-const kNav = [["overview", "Overview"], ["topology", "Topology"], ["servers", "Servers"], ["rebalance", "Rebalance"],
-              ["files", "Files"], ["policy", "Policy"], ["events", "Events"], ["sessions", "Sessions"]];
+const kPages = { overview, topology, masters, servers, server, rebalance, files, chunk, policy, events, sessions };
+const kNav = [["overview", "Overview"], ["topology", "Topology"], ["servers", "Servers"], ["masters", "Masters"],
+              ["rebalance", "Rebalance"], ["files", "Files"], ["policy", "Policy"], ["events", "Events"], ["sessions", "Sessions"]];
 const kBelongsTo = { server: "servers", chunk: "files" };
 
 const at = (id) => document.getElementById(id);
-const app = { status: null, data: null, error: null, route: null, lost: null, answered: 0, loadedAt: 0, visit: 0 };
+const app = { status: null, group: null, groupIsFresh: false, data: null, error: null, route: null, lost: null, answered: 0, loadedAt: 0, visit: 0 };
+
+// This master answers but no leader does. The masters are then shown in place of a page that has nothing to show.
+const leaderless = () => Boolean(app.lost && app.groupIsFresh && app.group.etcd);
+const showsOnlyMasters = () => leaderless() && (app.route.page === "masters" || !app.status || (kPages[app.route.page].load && app.data === null));
 
 // "#/server/3?tab=x" -> {page, argument, query}
 function parseRoute() {
@@ -48,6 +53,7 @@ function drawFrame() {
 }
 
 function drawHeadline() {
+  if (leaderless()) return show(at("headline"), tag("bad", "unavailable"), h("a", { class: "detail", href: "#/masters" }, "no leader"));
   if (!app.status) return;
   const { status } = app;
   const up = status.servers.filter((one) => one.state === "up").length;
@@ -59,9 +65,14 @@ function drawHeadline() {
 function drawBanner() {
   const banner = at("banner");
   banner.hidden = !app.lost;
-  at("main").classList.toggle("stale", Boolean(app.lost));
+  at("main").classList.toggle("stale", Boolean(app.lost) && !showsOnlyMasters());
   if (!app.lost) return;
   const since = app.answered ? `since ${f.clock(app.answered)} (${f.about((Date.now() - app.answered) / 1000)})` : "so far";
+  if (leaderless()) {
+    banner.textContent = `No leader has answered ${since}. ` + (showsOnlyMasters()
+      ? `Below is what ${app.group.answered_by} sees now.` : "Below is what was known then; the page Masters says why.");
+    return;
+  }
   banner.textContent = `${app.lost} ${since}. ${app.status ? "Below is what was known then; " : ""}asking again every two seconds.`;
 }
 
@@ -73,7 +84,9 @@ export function render() {
   const title = typeof page.title === "function" ? page.title(app.route) : page.title;
   document.title = `${title} · Cairn`;
   let content;
-  if (app.error) {
+  if (showsOnlyMasters()) {
+    content = masters.view(app);
+  } else if (app.error) {
     content = [h("div", { class: "page-head" }, h("h1", {}, title)), h("p", { class: "note bad", role: "alert" }, app.error)];
     if (page.failed) content = page.failed({ ...app, refresh, render });
   } else if (!app.status || (page.load && app.data === null)) {
@@ -83,17 +96,26 @@ export function render() {
   }
   show(at("page"), content);
   at("page").dataset.page = app.route.page;
-  at("page").dataset.ready = String(Boolean(app.status) && (!page.load || app.data !== null || Boolean(app.error)));
+  at("page").dataset.ready = String(showsOnlyMasters() || (Boolean(app.status) && (!page.load || app.data !== null || Boolean(app.error))));
+}
+
+// This master's own view: the status has the leader's.
+async function loadGroup() {
+  const group = await get("masters").catch(() => null);
+  app.groupIsFresh = group !== null;
+  app.group = group || app.group;
 }
 
 // One look at the cluster. What an earlier page asked for is not shown on a later one.
 async function look(force) {
   const visit = app.visit, page = kPages[app.route.page];
+  const groupLoaded = loadGroup();
   try {
     const due = page.load && (force || app.data === null || Date.now() - app.loadedAt >= (page.period || 0));
     const [status, data] = await Promise.all([
       get("status"),
       due ? page.load(app.route).then((loaded) => ({ loaded }), (error) => ({ error })) : null,
+      groupLoaded,
     ]);
     // It started anew, and its logins ended.
     if (app.status && app.status.incarnation !== status.incarnation) await loadSession().catch(() => {});
@@ -111,6 +133,7 @@ async function look(force) {
       app.loadedAt = Date.now();
     }
   } catch (error) {
+    await groupLoaded;
     if (error.status === 401) {
       app.lost = "Log in to see the cluster: no login";
       askForToken(refresh);

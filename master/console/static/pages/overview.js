@@ -17,7 +17,7 @@ function health(status) {
       : h("p", { class: "muted" }, "All servers are up, every chunk has the copies that its policy asks for."),
     status.notes.map((text) => h("p", { class: "muted small" }, text)),
     f.n(status.grace_left_ms) > 0 &&
-      h("p", { class: "note warn" }, `The master restarted: new leases are granted in ${f.about(f.n(status.grace_left_ms) / 1000)} at the latest.`)));
+      h("p", { class: "note warn" }, `${status.master_group?.etcd ? "The leader changed" : "The master restarted"}: new leases are granted in ${f.about(f.n(status.grace_left_ms) / 1000)} at the latest.`)));
 }
 
 function capacity(status) {
@@ -86,7 +86,13 @@ function lastBackup(metadata) {
   return seconds ? new Date(seconds * 1000).toLocaleString() : "none yet";
 }
 
-function charts() {
+function leadership(group) {
+  const standbys = group.masters.filter((master) => master.role === "standby").length;
+  return h("a", { href: "#/masters" }, `${group.leader}, with ${f.plural(standbys, "standby")}`);
+}
+
+function charts(group) {
+  const onStandby = group?.etcd && group.leader !== group.answered_by;
   const { t, ...columns } = history.last(state.seconds);
   const common = { times: t, seconds: state.seconds };
   const of = (name, values, format) => ({ name, values: values || [], format });
@@ -96,6 +102,7 @@ function charts() {
     card("Requests to the master", null,
       chart({ ...common, name: "Requests", series: [of("requests", columns.operations, f.perSecond)] })),
     card("Latency at the master", "waits included",
+      onStandby ? h("p", { class: "muted" }, "Only the leader's console shows this.") :
       chart({ ...common, name: "Latency", series: [of("mean", columns.latency_mean_ms, f.ms), of("99th percentile", columns.latency_p99_ms, f.ms)] })),
     card("Latency at the chunkservers", "mean",
       chart({ ...common, name: "Data latency", series: [of("read", columns.read_ms, f.ms), of("write", columns.write_ms, f.ms)] })),
@@ -108,10 +115,11 @@ function charts() {
 export default {
   title: "Overview",
   load: () => history.update(),
-  view({ status, render }) {
+  view({ status, group, render }) {
     return [
       h("div", { class: "grid" }, health(status), capacity(status), chunks(status), work(status), attention(status),
         card("Master", null, facts([
+          status.master_group?.etcd && ["Leader", leadership(status.master_group)],
           ["Sessions", h("a", { href: "#/sessions" }, f.n(status.courtesy_sessions) ? `${status.sessions}, and ${status.courtesy_sessions} silent` : String(status.sessions))],
           ["Log", `entry ${status.log_index}`],
           ["On disk", `up to ${status.durable_index}`],
@@ -121,7 +129,7 @@ export default {
           ["Quarantine", `${f.plural(status.metadata.quarantined_replicas, "replica")}, ${status.metadata.held_replicas} held`],
         ]))),
       head("Load", segments("Range", kRanges, state.seconds, (seconds) => { state.seconds = seconds; render(); })),
-      charts(),
+      charts(group),
       card("Recent events", h("a", { href: "#/events" }, "all events"),
         status.recent_events.length
           ? h("ul", { class: "list" }, [...status.recent_events].reverse().map(eventRow))
