@@ -262,8 +262,10 @@ std::optional<proto::Reply> StoredReply(const MetaReader& reader, SessionId sess
 
 uint64_t LastStoredRequest(const MetaReader& reader, SessionId session) {
   uint64_t last = 0;
-  const std::string prefix = keys::Session(session);
-  for (auto it = reader.Scan(Family::kResults, prefix, keys::After(prefix)); it->Valid(); it->Next()) {
+  // Pruned results may still be there as tombstones.
+  const auto record = SessionRecordOf(reader, session);
+  const std::string first = keys::StoredResult(session, record ? record->pruned_through() : 0);
+  for (auto it = reader.Scan(Family::kResults, first, keys::After(keys::Session(session))); it->Valid(); it->Next()) {
     last = keys::NumberAt(it->key(), 8);
   }
   return last;

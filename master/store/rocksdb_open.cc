@@ -102,6 +102,13 @@ rocksdb::ColumnFamilyOptions FamilyOptions(const RocksdbStoreOptions& options,
   return family;
 }
 
+// Families whose keys are soon deleted again, and that are scanned from their first key.
+bool HasShortLivedKeys(Family family) {
+  return family == Family::kWriteLeases || family == Family::kSessions || family == Family::kSessionRefs ||
+         family == Family::kResults || family == Family::kChunkLists || family == Family::kOrphans ||
+         family == Family::kHolds || family == Family::kTrash;
+}
+
 rocksdb::DBOptions DatabaseOptions(const RocksdbStoreOptions& options) {
   rocksdb::DBOptions db;
   db.create_if_missing = true;
@@ -283,6 +290,10 @@ Result<std::unique_ptr<MetaStore>> OpenRocksdbStore(const RocksdbStoreOptions& o
       {rocksdb::kDefaultColumnFamilyName, family_options}};
   for (size_t i = 0; i < kFamilyCount; ++i) {
     descriptors.emplace_back(std::string(FamilyName(static_cast<Family>(i))), family_options);
+    // RocksDB moves a table that overlaps no other to the last level unread, tombstones included, and every new
+    // leader would step over one for each file ever written. A change of compression forces a real compaction.
+    if (HasShortLivedKeys(static_cast<Family>(i)))
+      descriptors.back().options.compression_per_level = {rocksdb::kNoCompression, family_options.compression};
     if (static_cast<Family>(i) != Family::kDentries) continue;
     // Each create looks for a name that is not there.
     descriptors.back().options.memtable_whole_key_filtering = true;
