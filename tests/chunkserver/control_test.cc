@@ -5,6 +5,7 @@
 #include <future>
 #include <thread>
 
+#include "chunkserver/control/directory_keeper.h"
 #include "tests/chunkserver/fake_master.h"
 #include "tests/chunkserver/test_server.h"
 
@@ -72,6 +73,59 @@ TEST_F(ControlTest, AFreshServerJoinsAndRemembersIt) {
   // From now on the data plane serves the cluster.
   Caller caller({kFirst, server_.server->data_address()});
   EXPECT_TRUE(caller.Query({{kChunk}}).ok());
+}
+
+proto::MasterDirectory DirectoryOf(uint64_t log_id, uint64_t epoch) {
+  proto::MasterDirectory directory;
+  directory.set_log_id(log_id);
+  directory.set_epoch(epoch);
+  return directory;
+}
+
+struct DataDirectory : TempDirectory {
+  DataDirectory() { std::filesystem::create_directory(path() + "/index"); }
+  std::string masters_file() const { return path() + "/index/MASTERS"; }
+};
+
+TEST_F(ControlTest, ALowerEpochIsRefusedAfterARestart) {
+  const DataDirectory data;
+  const auto start = [&](TestChunkServer& server, const FakeMaster& master) {
+    auto disks = server.MemoryDisksFor(1);
+    disks[0].path = data.path();
+    server.Start(TestChunkServer::Options(master.address()), std::move(disks));
+  };
+  {
+    FakeMaster leader({.cluster = kTestCluster, .directory = DirectoryOf(7, 5)});
+    TestChunkServer server;
+    start(server, leader);
+    leader.WaitForHeartbeat(kFirst);
+  }
+  FakeMaster replaced({.cluster = kTestCluster, .directory = DirectoryOf(7, 4)});
+  TestChunkServer server;
+  start(server, replaced);
+  while (replaced.registrations() < 2 && !server.stores[0]->identity().cluster)
+    std::this_thread::sleep_for(std::chrono::milliseconds(1));
+  EXPECT_FALSE(server.stores[0]->identity().cluster) << "it joined the replaced leader";
+}
+
+TEST(DirectoryKeeperTest, TheNewestIntactCopyCounts) {
+  const DataDirectory a;
+  const DataDirectory b;
+  const std::vector<std::string> both{a.path(), b.path()};
+  DirectoryKeeper(both).Set({});
+  EXPECT_FALSE(std::filesystem::exists(a.masters_file())) << "a single master leaves no file";
+
+  DirectoryKeeper(both).Set(DirectoryOf(7, 5));
+  proto::MasterDirectory large = DirectoryOf(3, 1);
+  for (int i = 0; i < 100; ++i) large.add_addresses(std::string(100, 'm') + ":" + std::to_string(i));
+  DirectoryKeeper({b.path()}).Set(large);
+  const proto::MasterDirectory loaded = DirectoryKeeper(both).Get();
+  EXPECT_EQ(loaded.log_id(), 3u);
+  ASSERT_GT(loaded.addresses_size(), 30);
+  EXPECT_EQ(loaded.addresses(30), large.addresses(30));
+
+  std::filesystem::resize_file(b.masters_file(), 100);
+  EXPECT_EQ(DirectoryKeeper(both).Get().epoch(), 5u);
 }
 
 TEST_F(ControlTest, EveryReplicaIsReported) {

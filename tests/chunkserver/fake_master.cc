@@ -153,6 +153,7 @@ class FakeMaster::Service final {
       reply->set_server(known.value());
       reply->set_heartbeat_ms(options_.heartbeat_ms);
       reply->set_epoch_floor(options_.epoch_floor);
+      *reply->mutable_directory() = options_.directory;
       for (const std::string& disk : options_.missing_disks) reply->add_missing_disks(disk);
       stream->Write(answer);
       if (!options_.refuse.ok()) return;

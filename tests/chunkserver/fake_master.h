@@ -25,6 +25,7 @@ class FakeMaster {
     bool answer_heartbeats = true;
     std::vector<std::string> missing_disks;
     Status refuse;  // not ok: the answer to every registration
+    proto::MasterDirectory directory;
   };
   explicit FakeMaster(Options options);
   ~FakeMaster();  // breaks all streams

@@ -3,6 +3,7 @@
 #include <sys/socket.h>
 
 #include <algorithm>
+#include <array>
 #include <chrono>
 #include <condition_variable>
 #include <cstdio>
@@ -27,7 +28,11 @@ class EchoMaster {
                 [this](net::EventLoop* loop, net::Socket socket, std::string peer, std::shared_ptr<void> slot) {
                   Serve(loop, std::move(socket), std::move(peer), std::move(slot));
                 }) {}
-  ~EchoMaster() { loop_.Stop(); }
+  ~EchoMaster() {
+    thawed_ = true;
+    thawed_.notify_all();
+    loop_.Stop();
+  }
 
   std::string Start() {
     std::promise<Status> started;
@@ -45,6 +50,35 @@ class EchoMaster {
   std::atomic<int> held{0};                // how many there were
   std::atomic<bool> recall_follows{false};  // right behind each answer comes a recall of the inode with its number
 
+  std::atomic<int> probes{0};
+  std::atomic<bool> forget_sessions{false};
+
+  // As one of several masters. It greets with `greeting`, unless the probe says that it does not lead.
+  void SetRole(proto::MasterProbe probe, proto::MasterDirectory greeting) {
+    OnLoop([&] {
+      role_ = std::move(probe);
+      greeting_ = std::move(greeting);
+    });
+  }
+  void Announce(const proto::MasterDirectory& directory) {
+    proto::MasterMessage out;
+    *out.mutable_notice()->mutable_directory() = directory;
+    OnLoop([&] {
+      for (const auto& peer : peers_) {
+        if (peer->connection != nullptr) Send(*peer->connection, out);
+      }
+    });
+  }
+  // As after SIGSTOP: the kernel still accepts connections and some bytes.
+  void Freeze() {
+    const auto frozen = std::make_shared<std::promise<void>>();
+    loop_.loop()->Post([this, frozen] {
+      frozen->set_value();
+      thawed_.wait(false);
+    });
+    frozen->get_future().wait();
+  }
+
   // To every session.
   void SendRecall(uint64_t inode) {
     loop_.loop()->Post([this, inode] {
@@ -59,6 +93,14 @@ class EchoMaster {
     std::shared_ptr<net::ControlConnection> connection;
   };
 
+  void OnLoop(const std::function<void()>& work) {
+    std::promise<void> done;
+    loop_.loop()->Post([&] {
+      work();
+      done.set_value();
+    });
+    done.get_future().wait();
+  }
   static proto::MasterMessage Recall(uint64_t inode) {
     proto::MasterMessage out;
     out.mutable_recall()->add_items()->set_inode(inode);
@@ -79,6 +121,14 @@ class EchoMaster {
       largest_request = std::max(largest_request.load(), bytes.size());
       Answer(*peer->connection, in);
     };
+    if (role_) {
+      handler.probe = [this] {
+        ++probes;
+        std::vector<std::byte> bytes(role_->ByteSizeLong());
+        role_->SerializeToArray(bytes.data(), static_cast<int>(bytes.size()));
+        return bytes;
+      };
+    }
     handler.closed = [peer] { peer->connection.reset(); };
     peer->connection =
         net::ControlConnection::Start(loop, net::MakeTcpStream(std::move(socket)), std::move(name), &pool_, {}, std::move(handler), slot);
@@ -91,9 +141,14 @@ class EchoMaster {
       if (refuse_version) {
         return connection.End(Status(StatusCode::kVersionMismatch, "wire version 1 is not supported"));
       }
+      if (role_ && !role_->leads()) return connection.End(Status(StatusCode::kUnavailable, "not the leader"));
+      if (forget_sessions)
+        out.mutable_hello_reply()->mutable_status()->set_code(static_cast<uint32_t>(StatusCode::kSessionUnknown));
+      *out.mutable_hello_reply()->mutable_directory() = greeting_;
       out.mutable_hello_reply()->set_session(7);
       out.mutable_hello_reply()->set_cluster_id(kClusterId);
-      out.mutable_hello_reply()->set_lease_ms(10'000);
+      // With a role, so long that no timeout of the session can stand in for the finder.
+      out.mutable_hello_reply()->set_lease_ms(role_ ? 3'600'000 : 10'000);
       out.mutable_hello_reply()->set_incarnation(1);
       ++hellos;
     } else if (in.has_request()) {
@@ -116,6 +171,9 @@ class EchoMaster {
 
   net::BufferPool pool_{1 << 20};
   std::vector<std::shared_ptr<Peer>> peers_;  // of the loop's thread
+  std::optional<proto::MasterProbe> role_;    // of the loop's thread
+  proto::MasterDirectory greeting_;           // of the loop's thread
+  std::atomic<bool> thawed_{false};
   net::EventLoopThread loop_{"echo"};
   net::FrameServer server_;
 };
@@ -134,7 +192,9 @@ class Observer final : public SessionObserver {
   void OnReconfigured(const proto::Reconfigured&) override {}
   void OnServers(const google::protobuf::RepeatedPtrField<proto::ServerAddress>&) override {}
   void OnResumed(const proto::HelloReply&, bool, bool) override {}
-  void OnSessionLost() override {}
+  void OnSessionLost() override { ++sessions_lost; }
+
+  std::atomic<int> sessions_lost{0};
 
   // Which thread handled the last reply.
   bool AwaitRecall(uint64_t inode) {
@@ -341,6 +401,178 @@ TEST_F(FrameSession, RoundTripsFromSeveralThreadsAllArrive) {
   }
   std::sort(micros.begin(), micros.end());
   std::printf("round trip: p50 %.0f us, p99 %.0f us\n", micros[500], micros[990]);
+}
+
+// Three masters, of which the first leads in epoch 5.
+class SeveralMasters : public ::testing::Test {
+ protected:
+  static constexpr uint64_t kLog = 77;
+
+  void SetUp() override {
+    for (EchoMaster& master : masters) addresses.push_back(master.Start());
+    Lead(0, Directory(5));
+    StandBy(1);
+    StandBy(2);
+  }
+  proto::MasterDirectory Directory(uint64_t epoch, uint64_t log_id = kLog) const {
+    proto::MasterDirectory directory;
+    directory.set_log_id(log_id);
+    directory.set_epoch(epoch);
+    directory.mutable_addresses()->Assign(addresses.begin(), addresses.end());
+    return directory;
+  }
+  static proto::MasterProbe Leading(const proto::MasterDirectory& directory) {
+    proto::MasterProbe probe;
+    probe.set_cluster_id(EchoMaster::kClusterId);
+    probe.set_leads(true);
+    *probe.mutable_directory() = directory;
+    return probe;
+  }
+  void Lead(size_t master, const proto::MasterDirectory& directory) { masters[master].SetRole(Leading(directory), directory); }
+  void StandBy(size_t master, const std::string& reason = "") {
+    proto::MasterProbe probe = Leading(Directory(5));
+    probe.set_leads(false);
+    probe.set_reason(reason);
+    masters[master].SetRole(probe, {});
+  }
+  Status Connect(std::vector<std::string> given) {
+    const SessionOptions options{.masters = std::move(given), .name = "test"};
+    session = std::make_unique<Session>(options, connector.get(), &observer, SystemClock::Get());
+    return session->Start();
+  }
+  static bool Soon(const std::function<bool()>& holds) {
+    for (int i = 0; i < 4'000; ++i) {
+      if (holds()) return true;
+      std::this_thread::sleep_for(std::chrono::milliseconds(5));
+    }
+    return false;
+  }
+  bool Follows(size_t master) {
+    return Soon([&] { return session->leader() == addresses[master]; });
+  }
+  bool Reports(const std::string& text) {
+    return Soon([&] { return session->State().find(text) != std::string::npos; });
+  }
+
+  std::array<EchoMaster, 3> masters;
+  std::vector<std::string> addresses;
+  std::unique_ptr<MasterConnector> connector = MakeFrameConnector();
+  Observer observer;
+  std::unique_ptr<Session> session;
+};
+
+TEST_F(SeveralMasters, TheAddressOfAStandbyIsEnough) {
+  ASSERT_TRUE(Connect({addresses[2]}).ok());
+  EXPECT_EQ(session->leader(), addresses[0]);
+}
+
+TEST_F(SeveralMasters, AFrozenFirstAddressIsPassedOver) {
+  masters[1].Freeze();
+  ASSERT_TRUE(Connect({addresses[1], addresses[2]}).ok());
+  EXPECT_EQ(session->leader(), addresses[0]);
+}
+
+TEST_F(SeveralMasters, AnIdleSessionLeavesAFrozenLeader) {
+  ASSERT_TRUE(Connect({addresses[0]}).ok());
+  masters[0].Freeze();
+  ASSERT_TRUE(Soon([&] { return masters[1].probes >= 2; }));
+  EXPECT_EQ(session->leader(), addresses[0]) << "it stays while nobody else leads";
+  Lead(1, Directory(6));
+  EXPECT_TRUE(Follows(1));
+}
+
+TEST_F(SeveralMasters, ACallThatIsBlockedInASendMovesToTheNextLeader) {
+  ASSERT_TRUE(Connect({addresses[0]}).ok());
+  masters[0].Freeze();
+  Lead(2, Directory(6));
+  proto::Request request;
+  request.mutable_set_xattr()->mutable_value()->resize(24 << 20);  // more than the sockets hold
+  EXPECT_TRUE(session->Call(std::move(request), {.timeout_ms = 20'000}).ok());
+  EXPECT_EQ(session->leader(), addresses[2]);
+}
+
+TEST_F(SeveralMasters, ALowerEpochIsRefusedInProbesAndGreetings) {
+  ASSERT_TRUE(Connect({addresses[0]}).ok());
+  StandBy(0);
+  Lead(1, Directory(4));
+  session->BreakStream();
+  ASSERT_TRUE(Reports("replaced by the leader of epoch 5"));
+  EXPECT_EQ(masters[1].hellos, 0);
+
+  masters[1].SetRole(Leading(Directory(6)), Directory(4));
+  ASSERT_TRUE(Soon([&] { return masters[1].hellos >= 2; }));
+  masters[1].forget_sessions = true;
+  const int before = masters[1].hellos;
+  ASSERT_TRUE(Soon([&] { return masters[1].hellos >= before + 3; }));
+  EXPECT_FALSE(session->Connected());
+  EXPECT_EQ(observer.sessions_lost, 0);
+
+  Lead(2, Directory(1, kLog + 1));
+  EXPECT_TRUE(Follows(2)) << "the epochs of a new log start again";
+}
+
+TEST_F(SeveralMasters, TheLeaderOfAnotherClusterIsIgnored) {
+  ASSERT_TRUE(Connect({addresses[0]}).ok());
+  proto::MasterProbe foreign = Leading(Directory(9));
+  foreign.set_cluster_id(std::string(32, 'f'));
+  masters[1].SetRole(foreign, Directory(9));
+  StandBy(0);
+  session->BreakStream();
+  EXPECT_TRUE(Reports("another cluster"));
+  EXPECT_EQ(masters[1].hellos, 0);
+}
+
+TEST_F(SeveralMasters, WithoutALeaderErrorsCarryTheReason) {
+  ASSERT_TRUE(Connect({addresses[0]}).ok());
+  masters[0].hold = true;
+  const auto sent = session->Begin(Sync(), {.timeout_ms = 1});
+  ASSERT_TRUE(Soon([&] { return masters[0].held == 1; }));
+  StandBy(0, "no etcd quorum");
+  session->BreakStream();
+  ASSERT_TRUE(Reports("no etcd quorum"));
+  for (const auto& reply : {session->Wait(*sent), session->Call(Sync(), {.timeout_ms = 1})})
+    EXPECT_NE(reply.status().message().find("no etcd quorum"), std::string::npos) << reply.status().ToString();
+  Lead(1, Directory(6));
+  EXPECT_TRUE(session->Call(Sync()).ok());
+}
+
+TEST_F(SeveralMasters, AnAddedMasterIsLearned) {
+  proto::MasterDirectory alone = Directory(5);
+  alone.mutable_addresses()->DeleteSubrange(1, 2);
+  Lead(0, alone);
+  ASSERT_TRUE(Connect({addresses[0]}).ok());
+  masters[0].Announce(Directory(5));
+  ASSERT_TRUE(session->Call(Sync()).ok());
+  masters[0].Freeze();
+  Lead(2, Directory(6));
+  EXPECT_TRUE(Follows(2));
+}
+
+TEST_F(SeveralMasters, ASessionSurvivesMigrationBothWays) {
+  Lead(0, {});
+  ASSERT_TRUE(Connect({addresses[0]}).ok());
+  session->BreakStream();
+  ASSERT_TRUE(session->Call(Sync()).ok());
+  EXPECT_EQ(masters[0].probes, 0) << "a single master is not probed";
+
+  StandBy(0);
+  Lead(1, Directory(5));
+  session->BreakStream();
+  ASSERT_TRUE(Follows(1));
+
+  StandBy(1);
+  Lead(2, {});
+  session->BreakStream();
+  ASSERT_TRUE(Follows(2));
+  masters[0].Freeze();
+  session->BreakStream();
+  EXPECT_TRUE(session->Call(Sync()).ok()) << "the single master's address is kept although it was never configured";
+}
+
+TEST_F(FrameSession, AMasterThatKnowsNoProbesCountsAsLeading) {
+  const auto probe = discovery::ProbeMaster(StartServer(), 20'000, nullptr);
+  ASSERT_TRUE(probe.ok());
+  EXPECT_TRUE(probe->leads());
 }
 
 }  // namespace

@@ -60,6 +60,29 @@ TEST_F(CoreRestartsTest, AfterARestartSessionsComeBackWithTheirLeases) {
   ASSERT_EQ(b->recalls.size(), 1u) << "its lease on the directory was honoured";
 }
 
+TEST_F(CoreRestartsTest, ALongerLeaseTermOfAnEarlierMasterIsWaitedOut) {
+  const int64_t long_ms = h_.next_options().session_lease_ms;
+  const auto restart = [&] {
+    h_.RestartMaster();
+    for (uint32_t i = 1; i <= 3; ++i) h_.StartServer(i);
+    return h_.core().sessions().GraceLeft(h_.core().now()) / kNanosPerMilli;
+  };
+  h_.next_options().session_lease_ms = long_ms / 4;
+  EXPECT_GT(restart(), long_ms);
+  h_.Advance(long_ms / 2);
+  EXPECT_GT(restart(), long_ms) << "also by the master after the next";
+
+  h_.NewClient()->Hello(a_->session);
+  EXPECT_GT(h_.core().sessions().Find(SessionId(a_->session))->expires_ns, h_.core().now() + long_ms * kNanosPerMilli)
+      << "the answer with the shorter term may not arrive";
+
+  h_.Advance(2 * long_ms);
+  h_.NewClient()->Hello();
+  const int64_t grace_ms = restart();
+  EXPECT_GT(grace_ms, long_ms / 4);
+  EXPECT_LT(grace_ms, long_ms / 2) << "the longer term has run out";
+}
+
 TEST_F(CoreRestartsTest, AClientsNameThatEndsInsideACharacterIsNoReasonNotToStart) {
   std::vector<std::shared_ptr<FakeClient>> clients;
   for (const std::string start : {"", "x"}) {  // one of the two is cut inside a character, wherever the limit is

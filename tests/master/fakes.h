@@ -158,6 +158,7 @@ class Harness {
   void Advance(int64_t ms);
   // Stops the core and starts a new one over the same store; everybody is disconnected.
   void RestartMaster();
+  CoreOptions& next_options() { return options_; }  // for RestartMaster
   // What is on the master's disk from now on, and a restart that finds no more than that.
   void KeepDisk();
   void LosePower();
