@@ -85,11 +85,20 @@ class Cluster:
         require(wait_until(lambda: not any(os.path.exists(f"/proc/{pid}") for pid in pids)),
                 f"{parts} survived SIGKILL")
 
-    def mount(self, name: str) -> Path:
+    def addresses(self, stem: str) -> dict[str, str]:
+        """Of the parts whose names start with `stem`, by name."""
+        parts = json.loads((self.directory / "cluster.json").read_bytes())["parts"]
+        return {p["name"]: p["address"] for p in parts if p["name"].startswith(stem) and "address" in p}
+
+    def address(self, part: str) -> str:
+        return self.addresses(part)[part]
+
+    def mount(self, name: str, *options: str, through: str = "master") -> Path:
+        """Mounts with the addresses of all masters, or of the one that `through` names."""
         mountpoint = self.directory / name
         mountpoint.mkdir()
-        master = (self.directory / "run/master.address").read_text().strip()
-        run(self.binaries / "cairn-mount", master, mountpoint, "--log-file", self.directory / "log" / name)
+        run(self.binaries / "cairn-mount", ",".join(self.addresses(through).values()), mountpoint,
+            "--log-file", self.directory / "log" / name, *options)
         return mountpoint
 
     def wait_healthy(self) -> None:
