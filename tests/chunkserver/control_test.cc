@@ -6,6 +6,8 @@
 #include <thread>
 
 #include "chunkserver/control/directory_keeper.h"
+#include "common/features.h"
+#include "common/replication/range_digest.h"
 #include "tests/chunkserver/fake_master.h"
 #include "tests/chunkserver/test_server.h"
 
@@ -142,6 +144,36 @@ TEST_F(ControlTest, EveryReplicaIsReported) {
   for (const auto& replica : report) promised[replica.chunk()] = replica.promised();
   EXPECT_EQ(promised.size(), 2500u);
   EXPECT_EQ(promised[1234], 1334u);
+}
+
+TEST_F(ControlTest, OnlyARangeWhoseDigestDiffersIsListed) {
+  options_.features = static_cast<uint64_t>(Feature::kReplicaDigests);
+  std::vector<replication::ReplicaInfo> expected;
+  prepare_ = [&] {
+    for (uint64_t i = 1; i <= 30; ++i) {
+      replication::ReplicaInfo info;
+      ASSERT_TRUE(server_.stores[i % 2]->Begin(ChunkId{i}, Epoch{7}, Stamp{}, &info).ok());
+      if (i > 10 && i <= 20 && i != 15) expected.push_back({.chunk = ChunkId{i}, .accepted = {Epoch{7}, 0}});
+    }
+  };
+  StartServer(2);
+  EXPECT_TRUE(master().WaitForReport(kFirst).empty());
+  proto::ChunkCommand range = On(ChunkId{10});
+  range.mutable_list()->set_max_replicas(100);
+  range.mutable_list()->set_through(20);
+  range.mutable_list()->add_excluded(15);
+  range.mutable_list()->set_digest(replication::RangeDigest(expected));
+  const proto::ChunkResult equal = master().Execute(kFirst, range);
+  EXPECT_TRUE(equal.digest_matches());
+  ASSERT_EQ(equal.listed_size(), 1);
+  EXPECT_EQ(equal.listed(0).chunk(), 15u);
+
+  proto::ChunkCommand tombstone = On(ChunkId{20});
+  tombstone.mutable_prepare_delete()->set_epoch(8);
+  ASSERT_EQ(CodeOf(master().Execute(kFirst, tombstone)), StatusCode::kOk);
+  const proto::ChunkResult differing = master().Execute(kFirst, range);
+  EXPECT_FALSE(differing.digest_matches());
+  EXPECT_EQ(differing.listed_size(), 10);
 }
 
 TEST_F(ControlTest, WhatWasWrittenInForgottenEpochsIsTold) {

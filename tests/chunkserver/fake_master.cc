@@ -153,6 +153,7 @@ class FakeMaster::Service final {
       reply->set_server(known.value());
       reply->set_heartbeat_ms(options_.heartbeat_ms);
       reply->set_epoch_floor(options_.epoch_floor);
+      reply->set_features(options_.features);
       *reply->mutable_directory() = options_.directory;
       for (const std::string& disk : options_.missing_disks) reply->add_missing_disks(disk);
       stream->Write(answer);
@@ -167,7 +168,7 @@ class FakeMaster::Service final {
     if (message.has_report()) {
       state.report.insert(state.report.end(), message.report().replicas().begin(),
                           message.report().replicas().end());
-      state.reported |= message.report().last();
+      state.reported |= message.report().last() || message.report().by_digests();
     } else if (message.has_heartbeat()) {
       state.heartbeats.push_back(message.heartbeat());
       proto::MasterToChunkserver answer;

@@ -21,6 +21,7 @@ class FakeMaster {
     Uuid cluster;
     uint32_t heartbeat_ms = 50;
     uint64_t epoch_floor = 0;
+    uint64_t features = 0;
     uint16_t port = 0;  // 0: a free one
     bool answer_heartbeats = true;
     std::vector<std::string> missing_disks;

@@ -15,7 +15,7 @@ cairn_test(master_grpc_test
 cairn_test(master_fuzz_test
   SOURCES core_fuzz_test.cc fake_replicas.cc fakes.cc
   DEPS cairn_master_core)
-target_sources(master_core_test PRIVATE feature_level_test.cc)
+target_sources(master_core_test PRIVATE feature_level_test.cc range_comparison_test.cc)
 cairn_test(master_courtesy_test
   SOURCES courtesy_test.cc fake_replicas.cc fakes.cc
   DEPS cairn_master_core)

@@ -12,9 +12,13 @@
 namespace cairn::master {
 namespace {
 
-using CoreAuditTest = CoreFixture;
+// Full reports and digests must lead to the same findings.
+class CoreAuditTest : public CoreFixture, public ::testing::WithParamInterface<bool> {
+ protected:
+  CoreAuditTest() { h_.servers_use_digests = GetParam(); }
+};
 
-TEST_F(CoreAuditTest, AMissingMemberIsReplacedAfterTheGraceTimeAndErasedWhenItComesBack) {
+TEST_P(CoreAuditTest, AMissingMemberIsReplacedAfterTheGraceTimeAndErasedWhenItComesBack) {
   const auto [inode, layout] = h_.SealedFile(*a_, "f");
   h_.StartServer(4);
   const uint32_t gone = h_.IndexOf(layout.members(1));
@@ -32,7 +36,7 @@ TEST_F(CoreAuditTest, AMissingMemberIsReplacedAfterTheGraceTimeAndErasedWhenItCo
   EXPECT_EQ(h_.replicas(gone).erased, std::vector<ChunkId>{ChunkId(layout.chunk())});
 }
 
-TEST_F(CoreAuditTest, ARestartedMasterWaitsForReportsBeforeItCopies) {
+TEST_P(CoreAuditTest, ARestartedMasterWaitsForReportsBeforeItCopies) {
   h_.StartServer(4);
   const auto [inode, layout] = h_.SealedFile(*a_, "f");
   uint32_t outside = 0;
@@ -52,7 +56,7 @@ TEST_F(CoreAuditTest, ARestartedMasterWaitsForReportsBeforeItCopies) {
   EXPECT_EQ(h_.core().repair().counters().below_policy, 0u);
 }
 
-TEST_F(CoreAuditTest, AReplicaThatCameAfterItsServersReportIsNotMissing) {
+TEST_P(CoreAuditTest, AReplicaThatCameAfterItsServersReportIsNotMissing) {
   const auto [inode, layout] = h_.SealedFile(*a_, "f");
   const ChunkId chunk(layout.chunk());
   h_.RestartMaster();
@@ -67,7 +71,7 @@ TEST_F(CoreAuditTest, AReplicaThatCameAfterItsServersReportIsNotMissing) {
   }
 }
 
-TEST_F(CoreAuditTest, AServerThatDoesNotAnswerIsAskedAgainForWhatItDidNotReport) {
+TEST_P(CoreAuditTest, AServerThatDoesNotAnswerIsAskedAgainForWhatItDidNotReport) {
   const auto [inode, layout] = h_.SealedFile(*a_, "f");
   const uint32_t lost = h_.IndexOf(layout.members(0));
   h_.StopServer(lost);
@@ -83,7 +87,7 @@ TEST_F(CoreAuditTest, AServerThatDoesNotAnswerIsAskedAgainForWhatItDidNotReport)
 
 // Found by the simulator of the whole service (seed 720). A report is not compared while a writer has the chunk open; when that writer
 // never begins, the seal on record stands with carriers of before.
-TEST_F(CoreAuditTest, WhatServersReportedOfAnOpenChunkCountsWhenItsWriterNeverBegan) {
+TEST_P(CoreAuditTest, WhatServersReportedOfAnOpenChunkCountsWhenItsWriterNeverBegan) {
   const auto lost_end = [](FakeReplicas& replicas, ChunkId chunk) { --replicas.all().at(chunk).state.accepted.seq; };
   const auto lost_all = [](FakeReplicas& replicas, ChunkId chunk) { replicas.all().erase(chunk); };
   int files = 0;
@@ -116,7 +120,7 @@ TEST_F(CoreAuditTest, WhatServersReportedOfAnOpenChunkCountsWhenItsWriterNeverBe
 }
 
 // A writer may have sealed a chunk long before it tells: what a server confirmed then may be gone.
-TEST_F(CoreAuditTest, WhoLostPowerBetweenItsSealAndTheCommitIsRepaired) {
+TEST_P(CoreAuditTest, WhoLostPowerBetweenItsSealAndTheCommitIsRepaired) {
   const proto::Reply created = a_->Create(1, "f");
   ASSERT_EQ(CodeOf(created), StatusCode::kOk);
   const uint64_t inode = created.entry().attr().inode();
@@ -137,7 +141,7 @@ TEST_F(CoreAuditTest, WhoLostPowerBetweenItsSealAndTheCommitIsRepaired) {
   EXPECT_EQ(h_.replicas(forgetful).Find(chunk)->state.accepted, FromProto(Record(chunk.value()).sealed()));
 }
 
-TEST_F(CoreAuditTest, ALostReplicaAndADamagedOneAreRepairedAtOnce) {
+TEST_P(CoreAuditTest, ALostReplicaAndADamagedOneAreRepairedAtOnce) {
   const auto [inode, layout] = h_.SealedFile(*a_, "f");
   const uint32_t lost = h_.IndexOf(layout.members(0));
   h_.StopServer(lost);
@@ -168,7 +172,7 @@ TEST_F(CoreAuditTest, ALostReplicaAndADamagedOneAreRepairedAtOnce) {
   EXPECT_NE(history.find("sync of"), std::string::npos) << history;
 }
 
-TEST_F(CoreAuditTest, ReplicasOfDeletedFilesAreErasedWhenTheirServerReports) {
+TEST_P(CoreAuditTest, ReplicasOfDeletedFilesAreErasedWhenTheirServerReports) {
   const auto [inode, layout] = h_.SealedFile(*a_, "f");
   const uint32_t away = h_.IndexOf(layout.members(2));
   h_.StopServer(away);
@@ -182,7 +186,7 @@ TEST_F(CoreAuditTest, ReplicasOfDeletedFilesAreErasedWhenTheirServerReports) {
       << "erased everywhere: the record goes";
 }
 
-TEST_F(CoreAuditTest, ANewStampAboveTheRecordIsDecidedByTheProcedure) {
+TEST_P(CoreAuditTest, ANewStampAboveTheRecordIsDecidedByTheProcedure) {
   const auto [inode, layout] = h_.SealedFile(*a_, "f");
   // As if the master had lost the tail of its log: a later lease, begun and written on two members.
   h_.RestartMaster();
@@ -199,7 +203,7 @@ TEST_F(CoreAuditTest, ANewStampAboveTheRecordIsDecidedByTheProcedure) {
 }
 
 // One command too many for its queue is not a lost replica.
-TEST_F(CoreAuditTest, AServerThatIsTooBusyToAnswerIsAskedAgain) {
+TEST_P(CoreAuditTest, AServerThatIsTooBusyToAnswerIsAskedAgain) {
   const auto [inode, layout] = h_.SealedFile(*a_, "f");
   const ChunkId chunk(layout.chunk());
   h_.RestartMaster();
@@ -219,7 +223,7 @@ TEST_F(CoreAuditTest, AServerThatIsTooBusyToAnswerIsAskedAgain) {
   EXPECT_EQ(h_.replicas(2).syncs + h_.replicas(3).syncs, 0u);
 }
 
-TEST_F(CoreAuditTest, AServerWhoseDiskFailedDoesNotHaveWhatItDidNotReport) {
+TEST_P(CoreAuditTest, AServerWhoseDiskFailedDoesNotHaveWhatItDidNotReport) {
   const auto [inode, layout] = h_.SealedFile(*a_, "f");
   h_.StartServer(4);
   const uint32_t broken = h_.IndexOf(layout.members(0));
@@ -234,7 +238,7 @@ TEST_F(CoreAuditTest, AServerWhoseDiskFailedDoesNotHaveWhatItDidNotReport) {
   EXPECT_EQ(record.carriers_size(), 3);
 }
 
-TEST_F(CoreAuditTest, AMemberWhoseDiskFailedKeepsNoOtherFromItsCopy) {
+TEST_P(CoreAuditTest, AMemberWhoseDiskFailedKeepsNoOtherFromItsCopy) {
   const auto [inode, layout] = h_.SealedFile(*a_, "f");
   const ChunkId chunk(layout.chunk());
   FakeReplicas& broken = h_.replicas(h_.IndexOf(layout.members(0)));
@@ -250,7 +254,7 @@ TEST_F(CoreAuditTest, AMemberWhoseDiskFailedKeepsNoOtherFromItsCopy) {
   EXPECT_FALSE(h_.replicas(damaged).Find(chunk)->corrupt);
 }
 
-TEST_F(CoreAuditTest, WhatCannotBeErasedFromAFailedDiskWaitsForItsServerToReport) {
+TEST_P(CoreAuditTest, WhatCannotBeErasedFromAFailedDiskWaitsForItsServerToReport) {
   const auto [inode, layout] = h_.SealedFile(*a_, "f");
   const ChunkId chunk(layout.chunk());
   h_.replicas(1).refuse_erasures = Status(StatusCode::kIoError, "the disk failed");
@@ -269,7 +273,7 @@ TEST_F(CoreAuditTest, WhatCannotBeErasedFromAFailedDiskWaitsForItsServerToReport
 }
 
 // Nobody reads or writes its chunks, so that nobody would find out one by one.
-TEST_F(CoreAuditTest, WhatAFailedDiskHeldIsCopiedAtOnce) {
+TEST_P(CoreAuditTest, WhatAFailedDiskHeldIsCopiedAtOnce) {
   h_.StartServer(4);
   std::vector<uint64_t> chunks;
   for (int i = 0; i < 20; ++i) chunks.push_back(h_.SealedFile(*a_, "f" + std::to_string(i)).second.chunk());
@@ -328,7 +332,7 @@ class CoreSurplusTest : public CoreAuditTest {
 };
 
 // Its space is needed now: a disk that is emptied because it is full.
-TEST_F(CoreSurplusTest, ACopyThatIsNotNeededIsErasedAtOnce) {
+TEST_P(CoreSurplusTest, ACopyThatIsNotNeededIsErasedAtOnce) {
   h_.StartServer(outside_);
   h_.Advance(10'000);
   EXPECT_FALSE(h_.replicas(outside_).Find(chunk_));
@@ -336,14 +340,14 @@ TEST_F(CoreSurplusTest, ACopyThatIsNotNeededIsErasedAtOnce) {
 }
 
 // It was to become a member, or was one, in an attempt that came to nothing.
-TEST_F(CoreSurplusTest, AlsoWhereMoreWasPromisedThanTheRecordSays) {
+TEST_P(CoreSurplusTest, AlsoWhereMoreWasPromisedThanTheRecordSays) {
   h_.replicas(outside_).all().at(chunk_).state.promised = h_.core().ids().NextEpoch();
   h_.StartServer(outside_);
   h_.Advance(10'000);
   EXPECT_FALSE(h_.replicas(outside_).Find(chunk_));
 }
 
-TEST_F(CoreSurplusTest, WhatIsNewerThanTheRecordIsKeptInQuarantine) {
+TEST_P(CoreSurplusTest, WhatIsNewerThanTheRecordIsKeptInQuarantine) {
   Stamp newer = FromProto(Record(layout_.chunk()).sealed());
   ++newer.seq;
   h_.replicas(outside_).all().at(chunk_).state.accepted = newer;
@@ -354,7 +358,7 @@ TEST_F(CoreSurplusTest, WhatIsNewerThanTheRecordIsKeptInQuarantine) {
 
 // Found by the simulator (seed 3007934): the master crashed between a begin at the new member and the activation. No copy could be made to
 // that server any more, and there was no other.
-TEST_F(CoreSurplusTest, WhatWasBegunForAConfigurationThatNeverWasActiveMakesRoomForACopy) {
+TEST_P(CoreSurplusTest, WhatWasBegunForAConfigurationThatNeverWasActiveMakesRoomForACopy) {
   const proto::ChunkRecord record = Record(layout_.chunk());
   FakeReplicas& outside = h_.replicas(outside_);
   const Epoch begun = h_.core().ids().NextEpoch();
@@ -369,7 +373,7 @@ TEST_F(CoreSurplusTest, WhatWasBegunForAConfigurationThatNeverWasActiveMakesRoom
   EXPECT_EQ(outside.Find(chunk_)->state.accepted, FromProto(now.sealed()));
 }
 
-TEST_F(CoreSurplusTest, ItStaysUntilTheOthersAreKnownToBeThere) {
+TEST_P(CoreSurplusTest, ItStaysUntilTheOthersAreKnownToBeThere) {
   h_.RestartMaster();
   const proto::ChunkRecord record = Record(layout_.chunk());
   for (uint32_t member : record.members()) {
@@ -386,7 +390,7 @@ TEST_F(CoreSurplusTest, ItStaysUntilTheOthersAreKnownToBeThere) {
   EXPECT_FALSE(h_.replicas(outside_).Find(chunk_));
 }
 
-TEST_F(CoreSurplusTest, AnErasureThatWasRefusedIsTriedAgain) {
+TEST_P(CoreSurplusTest, AnErasureThatWasRefusedIsTriedAgain) {
   h_.replicas(outside_).refuse_erasures = Status(StatusCode::kResourceExhausted, "too many commands are queued");
   h_.StartServer(outside_);
   h_.Advance(10'000);
@@ -395,6 +399,9 @@ TEST_F(CoreSurplusTest, AnErasureThatWasRefusedIsTriedAgain) {
   h_.Advance(15'000);
   EXPECT_FALSE(h_.replicas(outside_).Find(chunk_));
 }
+
+INSTANTIATE_TEST_SUITE_P(Digests, CoreAuditTest, ::testing::Bool());
+INSTANTIATE_TEST_SUITE_P(Digests, CoreSurplusTest, ::testing::Bool());
 
 }  // namespace
 }  // namespace cairn::master

@@ -1,3 +1,4 @@
+#include "common/replication/range_digest.h"
 #include "tests/master/fakes.h"
 
 namespace cairn::master {
@@ -18,6 +19,23 @@ proto::ReplicaInfoProto FakeReplicas::Info(ChunkId chunk) const {
   info.set_tombstone(replica->state.tombstone.value());
   info.set_corrupt(replica->corrupt);
   return info;
+}
+
+proto::ChunkResult FakeReplicas::List(ChunkId after, const proto::ListCommand& range) const {
+  proto::ChunkResult result;
+  if (refuse_lists) {
+    *result.mutable_status() = ToProto(*refuse_lists);
+    return result;
+  }
+  std::vector<replication::ReplicaInfo> held;
+  for (auto it = replicas_.upper_bound(after); it != replicas_.end() && held.size() < range.max_replicas(); ++it) {
+    if (range.through() != 0 && it->first.value() > range.through()) break;
+    if (range.digest().empty() || !not_yet_there.contains(it->first)) held.push_back(FromProto(Info(it->first)));
+  }
+  const std::vector<uint64_t> excluded(range.excluded().begin(), range.excluded().end());
+  result.set_digest_matches(replication::OmitIfDigestMatches(range.digest(), excluded, &held));
+  for (const replication::ReplicaInfo& info : held) *result.add_listed() = Info(info.chunk);
+  return result;
 }
 
 proto::ChunkResult FakeReplicas::Execute(const proto::ChunkCommand& command, const Lookup& others) {
@@ -44,11 +62,7 @@ proto::ChunkResult FakeReplicas::Execute(const proto::ChunkCommand& command, con
       *result.mutable_info() = Info(chunk);
       break;
     case proto::ChunkCommand::kList:
-      for (auto it = replicas_.upper_bound(chunk); it != replicas_.end(); ++it) {
-        if (static_cast<uint32_t>(result.listed_size()) == command.list().max_replicas()) break;
-        *result.add_listed() = Info(it->first);
-      }
-      break;
+      return List(chunk, command.list());
     case proto::ChunkCommand::kFence:
       apply(replication::CheckFence(state, Epoch(command.fence().epoch())), false);
       break;

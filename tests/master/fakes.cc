@@ -37,17 +37,22 @@ void FakeServer::Register(uint32_t known_id) {
 }
 
 void FakeServer::Report() {
+  if (harness_->servers_scan_forever) return;
   auto message = std::make_shared<proto::ChunkserverMessage>();
   proto::ReplicaReport* report = message->mutable_report();
-  for (const auto& [chunk, replica] : replicas_->all()) {
-    if (!replicas_->not_yet_there.contains(chunk)) *report->add_replicas() = replicas_->Info(chunk);
+  if (harness_->servers_use_digests) {
+    report->set_by_digests(true);
+  } else {
+    for (const auto& [chunk, replica] : replicas_->all()) {
+      if (!replicas_->not_yet_there.contains(chunk)) *report->add_replicas() = replicas_->Info(chunk);
+    }
+    report->set_last(true);
   }
-  report->set_last(true);
   harness_->core().inbox().Push(ServerMessageEvent{shared_from_this(), std::move(message)});
 }
 
 void FakeServer::TellWrittenIn(const proto::WrittenInRequest& request) {
-  if (mute) return;
+  if (mute || harness_->servers_scan_forever) return;
   auto message = std::make_shared<proto::ChunkserverMessage>();
   proto::WrittenInReply* reply = message->mutable_written_in();
   for (const auto& [chunk, replica] : replicas_->all()) {
@@ -85,7 +90,7 @@ void FakeServer::Send(proto::MasterToChunkserver message) {
   commands.push_back(message.command());
   const auto& chunks = message.command().chunks();
   const bool copies = std::any_of(chunks.begin(), chunks.end(), [](const proto::ChunkCommand& chunk) { return chunk.has_sync(); });
-  if (mute || (copies && copies_slowly)) {
+  if (mute || (copies && copies_slowly) || (replicas_->holds_ranges && !chunks[0].list().digest().empty())) {
     held_.push_back(message.command());
     return;
   }

@@ -49,9 +49,13 @@ class FakeReplicas {
   bool full = false;                   // refuses syncs that make a replica longer
   std::optional<Status> refuse_queries;
   std::optional<Status> refuse_erasures;
+  std::optional<Status> refuse_lists;
+  bool holds_ranges = false;  // answers a digest only at FakeServer::AnswerHeld
   uint64_t refused_syncs = 0;
 
  private:
+  proto::ChunkResult List(ChunkId after, const proto::ListCommand& range) const;
+
   std::map<ChunkId, Replica> replicas_;
 };
 
@@ -177,6 +181,8 @@ class Harness {
   std::function<void(uint32_t index, proto::Register*)> on_register;
   std::function<void(uint32_t index, proto::Heartbeat*)> on_heartbeat;
   std::vector<std::pair<uint32_t, ChunkId>> copied;  // the syncs that servers (index) carried out, in their order
+  bool servers_use_digests = false;
+  bool servers_scan_forever = false;  // they finish neither a report nor the answer to a WrittenInRequest
   bool servers_know_missing_disks = true;  // false: they are of a version before RegisterReply.missing_disks
   FakeServer& server(uint32_t index) { return *servers_.at(index); }
   FakeReplicas& replicas(uint32_t index) { return *stores_.at(index); }

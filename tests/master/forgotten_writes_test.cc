@@ -68,6 +68,35 @@ TEST_F(BehindSealTest, WhatReplicasHaveIsFound) {
   ExpectTheNextWriterBehindAll(*a, wants);
 }
 
+TEST_F(BehindSealTest, TheNextWriterDoesNotWaitForScansOfAllReplicas) {
+  LoseWhatFollowedASeal();
+  h_.servers_scan_forever = true;
+  for (uint32_t i = 1; i <= 3; ++i) h_.StartServer(i);
+  auto a = ComesBack();
+  const uint64_t wants = a->SendLease(inode_, proto::LEASE_WRITE, 0, 1);
+  h_.Advance(2'000);
+  ExpectTheNextWriterBehindAll(*a, wants);
+}
+
+TEST_F(BehindSealTest, AnEarlyAnswerCountsOnlyFromADiskThatForgotNothing) {
+  for (uint32_t i = 1; i <= 3; ++i) h_.StartServer(i);
+  const ChunkId sure(h_.SealedFile(*a_, "sure").second.chunk());
+  const ChunkId unsure(h_.SealedFile(*a_, "unsure").second.chunk());
+  h_.KeepDisk();
+  h_.LosePower();
+  h_.Advance(15'000);
+  h_.servers_scan_forever = true;
+  h_.replicas(2).all().at(unsure).state.promised = h_.core().ids().NextEpoch();  // its disk's new floor
+  for (uint32_t i = 1; i <= 2; ++i) h_.StartServer(i);
+  for (int step = 0; step < 2; ++step) {  // the question, then the decision
+    EXPECT_TRUE(h_.core().forgotten().About(sure));
+    EXPECT_TRUE(h_.core().forgotten().About(unsure));
+    h_.Advance(200);
+  }
+  EXPECT_FALSE(h_.core().forgotten().About(sure));
+  EXPECT_TRUE(h_.core().forgotten().About(unsure));
+}
+
 // Found by the simulator: the client was back before the servers were, of which none was asked then.
 TEST_F(BehindSealTest, TheNextWriterWaitsForServersThatAreNotBackYet) {
   LoseWhatFollowedASeal();

@@ -6,6 +6,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <rocksdb/db.h>
+#include <rocksdb/perf_context.h>
 #include <signal.h>
 #include <sys/mount.h>
 #include <sys/wait.h>
@@ -61,6 +62,31 @@ TEST(RocksdbStore, KeepsDataAndClusterOverReopening) {
   EXPECT_EQ((*store)->Latest()->Get(Family::kInodes, "a"), "1");
   EXPECT_GT((*store)->used_bytes(), 0u);
   EXPECT_GT((*store)->free_bytes(), 0u);
+}
+
+TEST(RocksdbStore, TombstonesOfEndedLeasesDoNotPileUp) {
+  constexpr int kPerFlush = 100;
+  constexpr uint64_t kOfFourFlushes = 400;
+  TempDir dir;
+  auto store = OpenRocksdbStore(At(dir.Sub("m")));
+  ASSERT_TRUE(store.ok());
+  MetaTxn txn((*store)->Latest());
+  for (int i = 1; i <= 12 * kPerFlush; ++i) {
+    txn.Put(Family::kWriteLeases, NumberKey(i), "lease");
+    ASSERT_TRUE((*store)->Commit(&txn).ok());
+    txn.Delete(Family::kWriteLeases, NumberKey(i));
+    ASSERT_TRUE((*store)->Commit(&txn).ok());
+    if (i % kPerFlush == 0) (*store)->Settle();
+  }
+  rocksdb::SetPerfLevel(rocksdb::PerfLevel::kEnableCount);
+  const auto skipped = [&] {
+    rocksdb::get_perf_context()->Reset();
+    EXPECT_FALSE((*store)->Latest()->Scan(Family::kWriteLeases, "", "")->Valid());
+    return rocksdb::get_perf_context()->internal_delete_skipped_count;
+  };
+  // Compactions run in the background.
+  for (int i = 0; i < 3000 && skipped() > kOfFourFlushes; ++i) std::this_thread::sleep_for(std::chrono::milliseconds(10));
+  EXPECT_LE(skipped(), kOfFourFlushes);
 }
 
 TEST(RocksdbStore, RefusesAnotherClustersDirectory) {
