@@ -9,6 +9,7 @@
 
 #include <array>
 #include <cerrno>
+#include <cstdio>
 #include <vector>
 
 #include "common/input_text.h"
@@ -30,12 +31,10 @@ class Descriptor {
   const int fd_;
 };
 
-// Made under another name and linked: whoever reads the file finds all of it, and of two that make one at the
-// same time both use the first.
-Status MakeToken(const std::string& path) {
-  CAIRN_ASSIGN_OR_RETURN(const std::string token, RandomHex(kAdminTokenDigits / 2));
+// Writes a file beside `path` and returns its name.
+Result<std::string> WriteTemporaryToken(const std::string& path, const std::string& token) {
   CAIRN_ASSIGN_OR_RETURN(const std::string suffix, RandomHex(8));
-  const std::string temporary = path + "." + suffix;
+  std::string temporary = path + "." + suffix;
   {
     const Descriptor file(open(temporary.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600));
     if (file.get() < 0) return ErrnoStatus(errno, "create " + temporary);
@@ -46,6 +45,14 @@ Status MakeToken(const std::string& path) {
       return ErrnoStatus(error, "write " + temporary);
     }
   }
+  return temporary;
+}
+
+// Made under another name and linked: whoever reads the file finds all of it, and of two that make one at the
+// same time both use the first.
+Status MakeToken(const std::string& path) {
+  CAIRN_ASSIGN_OR_RETURN(const std::string token, RandomHex(kAdminTokenDigits / 2));
+  CAIRN_ASSIGN_OR_RETURN(const std::string temporary, WriteTemporaryToken(path, token));
   const int linked = link(temporary.c_str(), path.c_str());
   const int error = errno;
   unlink(temporary.c_str());
@@ -99,6 +106,14 @@ Result<std::string> ReadAdminToken(const std::string& path) {
                                                  "remove it, and the master makes a new one at its next start");
   }
   return token;
+}
+
+Status ReplaceAdminToken(const std::string& path, const std::string& token) {
+  CAIRN_ASSIGN_OR_RETURN(const std::string temporary, WriteTemporaryToken(path, token));
+  if (rename(temporary.c_str(), path.c_str()) == 0) return Status::Ok();
+  const int error = errno;
+  unlink(temporary.c_str());
+  return ErrnoStatus(error, "replace " + path);
 }
 
 Result<std::string> LoadOrMakeAdminToken(const std::string& path) {

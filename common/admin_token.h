@@ -19,6 +19,8 @@ inline constexpr char kAdminTokenMetadata[] = "cairn-admin-token";
 Result<std::string> ReadAdminToken(const std::string& path);
 // The same, and a new token (mode 0600) where there is none yet.
 Result<std::string> LoadOrMakeAdminToken(const std::string& path);
+// Atomically, with mode 0600.
+Status ReplaceAdminToken(const std::string& path, const std::string& token);
 // Whether the texts are equal, in a time that tells nothing of where they differ.
 bool SameSecret(const std::string& left, const std::string& right);
 // `bytes` random bytes as hexadecimal digits.

@@ -51,13 +51,19 @@ target_sources(cairn_master_core PRIVATE repair/range_comparison.cc)
 target_link_libraries(cairn_master_core PUBLIC cairn_range_digest)
 
 add_subdirectory(console)
+add_subdirectory(etcd)
+add_subdirectory(seed)
 
 # With gRPC around it.
 cairn_library(cairn_master
   SOURCES
-    restore.cc service/admin_service.cc service/connections.cc service/frame_service.cc service/master_server.cc service/metadata_checks.cc service/service_port.cc service/utf8_responses.cc
+    service/admin_service.cc service/connections.cc service/frame_service.cc service/master_server.cc service/metadata_checks.cc service/service_port.cc service/utf8_responses.cc
     service/status_metrics.cc service/group_metrics.cc service/address_prober.cc recovery/backup_folder.cc recovery/backup_schedule.cc
-  DEPS cairn_console cairn_metrics_endpoint cairn_master_core cairn_meta_store cairn_grpc cairn_net cairn_proto_text)
+    service/admin_router.cc service/admin_tokens.cc service/elected_leadership.cc service/group_view.cc
+    service/leader_forwarder.cc service/log_metrics.cc service/master_service.cc service/open_calls.cc service/peer_channel.cc
+    service/reception.cc service/seed_download.cc service/serving_term.cc service/sole_leadership.cc
+  DEPS cairn_admin_token cairn_etcd cairn_master_replication cairn_master_seed
+       cairn_console cairn_metrics_endpoint cairn_master_core cairn_meta_store cairn_grpc cairn_net cairn_proto_text)
 
 cairn_daemon(cairn-master SOURCES main.cc DEPS cairn_master cairn_admin_token cairn_command_pages)
 target_compile_definitions(cairn-master PRIVATE CAIRN_VERSION="${PROJECT_VERSION}")

@@ -1,5 +1,7 @@
 // cairn-master: the metadata service of a Cairn cluster.
 #include <CLI/CLI.hpp>
+#include <algorithm>
+#include <cctype>
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
@@ -14,7 +16,10 @@
 #include "common/mount_watch.h"
 #include "common/net/address.h"
 #include "common/terminal.h"
+#include "master/etcd/etcd_client.h"
 #include "master/restore.h"
+#include "master/seed/migration.h"
+#include "master/seed/seed_receiver.h"
 #include "master/service/master_server.h"
 #include "master/store/rocksdb_store.h"
 
@@ -31,16 +36,20 @@ using cairn::StatusCode;
 struct Flags {
   std::string data;
   cairn::MountGuard mounts;
-  std::string advertise;
   std::string address_file;
   std::string restore;
   bool accept_rollback = false;
+  bool show_position = false;
+  bool leave_etcd = false;
+  bool recover_etcd = false;
   std::string admin_token_file;
   std::string metadata_sync = "periodic";
   uint64_t cache_bytes = 64 << 20;
   uint64_t min_free_bytes = 256 << 20;
   cairn::DaemonOptions daemon;
   cairn::master::MasterServerOptions server;
+
+  bool offline() const { return show_position || leave_etcd || recover_etcd; }
 };
 
 // "host:port" with a port of 0 to 65535; the host may be a name, an IPv4 address or [IPv6].
@@ -58,7 +67,7 @@ void AddFlags(CLI::App* app, cairn::DaemonFlags& parser, Flags* flags) {
                   "Address to listen on, host:port; port 0 takes a free one")
       ->check(CheckAddress)
       ->capture_default_str();
-  app->add_option("--advertise", flags->advertise,
+  app->add_option("--advertise", flags->server.advertise,
                   "host:port that others use; default: the listening address");
   app->add_option("--metrics-address", flags->server.metrics.address,
                   "Serve Prometheus metrics at http://host:port/metrics; default: not at all")
@@ -144,8 +153,42 @@ void AddFlags(CLI::App* app, cairn::DaemonFlags& parser, Flags* flags) {
                 "Return once the master serves, which goes on in the background");
 }
 
+std::string CheckName(const std::string& name) {
+  const auto allowed = [](unsigned char c) { return std::isalnum(c) != 0 || c == '.' || c == '_' || c == '-'; };
+  const bool valid = !name.empty() && name.size() <= 64 && name.front() != '-' && std::ranges::all_of(name, allowed);
+  return valid ? "" : "needs 1 to 64 letters, digits, '.', '_' or '-', and no '-' first";
+}
+
+void AddGroupFlags(CLI::App* app, cairn::DaemonFlags& parser, Flags* flags) {
+  auto& group = flags->server.group;
+  app->add_option("--etcd", group.etcd.endpoints,
+                  "Be one of several masters, with the log in these etcd members: HOST:PORT,...; default: a single master");
+  app->add_option("--name", flags->server.name, "This master's name, unique in the cluster; default: its advertised address")
+      ->check(CheckName);
+  app->add_option("--etcd-prefix", group.prefix, "Prefix of this cluster's keys in etcd")->needs("--etcd")->capture_default_str();
+  app->add_option("--etcd-cacert", group.etcd.ca_file, "Use TLS, and verify etcd against the authorities in this PEM file")->needs("--etcd");
+  app->add_option("--etcd-cert", group.etcd.cert_file, "PEM file with the certificate that this master shows to etcd")->needs("--etcd");
+  app->add_option("--etcd-key", group.etcd.key_file, "PEM file with the key of --etcd-cert")->needs("--etcd");
+  parser.AddQuantity("--etcd-quota-mib", group.etcd_quota_bytes, cairn::kMibFlag,
+                     "etcd's --quota-backend-bytes, for the warning that it is nearly full", 1 << 20)
+      ->needs("--etcd");
+  const auto command = [app](const char* name, bool& chosen, const char* help) {
+    return app->add_flag(name, chosen, help)->excludes("--restore", "--accept-rollback")->configurable(false);
+  };
+  command("--show-position", flags->show_position, "Print how much of the log this data directory holds, then exit");
+  command("--leave-etcd", flags->leave_etcd, "With all masters stopped: close the log and make this a single master's directory, then exit")
+      ->needs("--etcd")
+      ->excludes("--show-position");
+  command("--recover-etcd", flags->recover_etcd, "After the loss of etcd: let this data directory begin a new log, then exit")
+      ->needs("--etcd")
+      ->excludes("--show-position", "--leave-etcd");
+}
+
 // A directory in which something else lives (a chunkserver's disk, somebody's files) does not become a master's.
-Status CheckDataDirectory(const std::string& directory, bool restore) {
+Status CheckDataDirectory(const Flags& flags) {
+  const std::string& directory = flags.data;
+  const bool restore = !flags.restore.empty();
+  const bool refilled = restore || flags.server.group.enabled();
   std::error_code error;
   if (std::filesystem::exists(directory + "/meta", error)) return Status::Ok();
   const std::string unfinished = cairn::master::UnfinishedRestore(directory + "/meta");
@@ -154,7 +197,7 @@ Status CheckDataDirectory(const std::string& directory, bool restore) {
   for (const auto& entry : std::filesystem::directory_iterator(directory, error)) {
     // The token stays when the metadata is restored from a backup, which does not contain it.
     if (entry.path().filename() == "lost+found" || entry.path().filename() == "admin-token" || entry.path() == unfinished) continue;
-    if (restore && entry.path().filename().string().starts_with("meta.")) continue;  // metadata that was moved aside
+    if (refilled && entry.path().filename().string().starts_with("meta.")) continue;  // metadata that was moved aside
     return {StatusCode::kWrongCluster, directory + " holds " + entry.path().filename().string() +
                                            ", which is not a master's: give --data an empty directory or a master's own"};
   }
@@ -182,57 +225,48 @@ int Fail(const Status& status) {
   return ExitCodeOf(status);
 }
 
-// The address that others reach: the advertised one, or the listening one with its actual port.
-std::string ActualAddress(const Flags& flags, int port) {
-  const std::string& listen = flags.server.listen;
-  const std::string host = listen.substr(0, listen.rfind(':'));
-  if (flags.advertise.empty()) return host + ":" + std::to_string(port);
-  const size_t colon = flags.advertise.rfind(':');
-  const bool has_port = colon != std::string::npos && flags.advertise.find(']', colon) == std::string::npos &&
-                        colon + 1 < flags.advertise.size();
-  if (has_port && flags.advertise.substr(colon + 1) != "0") return flags.advertise;
-  return (has_port ? flags.advertise.substr(0, colon) : flags.advertise) + ":" + std::to_string(port);
+// The commands that work on the store of a stopped master.
+cairn::Result<std::string> RunOffline(const Flags& flags, const std::string& store_directory) {
+  if (flags.show_position) return cairn::master::DescribeStore(store_directory);
+  CAIRN_ASSIGN_OR_RETURN(const auto etcd, cairn::master::ConnectEtcd(flags.server.group.etcd));
+  const auto command = flags.leave_etcd ? cairn::master::LeaveLog : cairn::master::RecoverLog;
+  return command(store_directory, etcd.get(), flags.server.group.prefix);
 }
 
-int Run(Flags& flags) {
-  flags.mounts.Await({flags.data});
-  auto daemon = cairn::Daemon::Start(flags.daemon);
-  if (!daemon.ok()) {
-    cairn::PrintMessage(std::cerr, "cairn-master", daemon.status().ToString());
-    return ExitCodeOf(daemon.status());
+bool IsWildcard(const std::string& host) { return host.empty() || host == "*" || host == "0.0.0.0" || host == "::"; }
+
+Status Validate(const Flags& flags) {
+  const auto& group = flags.server.group;
+  if (group.enabled()) CAIRN_RETURN_IF_ERROR(cairn::master::CheckEtcdOptions(group.etcd));
+  if (!flags.restore.empty() || flags.accept_rollback || flags.offline()) return Status::Ok();
+  if (group.enabled()) {
+    const auto address = cairn::net::ParseHostPort(cairn::master::AdvertisedAddress(flags.server, 1));
+    if (!address.ok()) return address.status().WithContext("--advertise");
+    if (IsWildcard(address->host)) {
+      return {StatusCode::kInvalidArgument, "other machines cannot connect to " + address->host +
+                                                ": with --etcd, give this master's own address with --advertise"};
+    }
   }
-  if (const Status mounted = flags.mounts.Check(flags.data); !mounted.ok()) return Fail(mounted);
-  if (flags.accept_rollback) {
-    const auto kept = cairn::master::AcceptRollback(flags.data + "/meta");
-    if (!kept.ok()) return Fail(kept.status());
-    CAIRN_LOG(Info, "the rollback is accepted, and the metadata as it was is kept in {}; start the master, then see `cairn master changes`", *kept);
-    cairn::FlushLog();
-    return cairn::kExitOk;
-  }
-  std::error_code error;
-  std::filesystem::create_directories(flags.data, error);
-  if (error) return Fail(Status(StatusCode::kIoError, "create " + flags.data + ": " + error.message()));
-  flags.mounts.Remember(flags.data);
-  cairn::ExitWhenMountedOver(flags.data);
-  if (const Status ours = CheckDataDirectory(flags.data, !flags.restore.empty()); !ours.ok()) return Fail(ours);
-  const std::string store_directory = flags.data + "/meta";
-  if (!flags.restore.empty()) {
-    const Status restored = cairn::master::RestoreBackup(flags.restore, store_directory);
-    if (!restored.ok()) return Fail(restored);
-    CAIRN_LOG(Info, "restored {} into {}", flags.restore, store_directory);
-    cairn::FlushLog();
-    return cairn::kExitOk;
-  }
+  return cairn::master::console::CheckOptions(flags.server.console);
+}
+
+int Serve(Flags& flags, const std::string& store_directory, cairn::Daemon& daemon) {
   cairn::master::RocksdbStoreOptions store_options;
   store_options.directory = store_directory;
   store_options.cache_bytes = flags.cache_bytes;
   auto store = cairn::master::OpenRocksdbStore(store_options);
   if (!store.ok()) return Fail(store.status());
+  auto& group = flags.server.group;
+  group.store = store_options;
+  const Status usable = group.enabled() ? cairn::master::PrepareMigration(store->get(), cairn::BootIdentity())
+                                        : cairn::master::CheckMayServeAlone(**store);
+  if (!usable.ok()) return Fail(usable);
 
   const std::string token_file = flags.admin_token_file.empty() ? flags.data + "/admin-token" : flags.admin_token_file;
   const auto token = cairn::LoadOrMakeAdminToken(token_file);
   if (!token.ok()) return Fail(token.status());
   flags.server.admin_token = *token;
+  if (flags.admin_token_file.empty()) group.shared_token_file = token_file;
 
   flags.server.core.metadata_sync_always = flags.metadata_sync == "always";
   flags.server.core.min_free_bytes = flags.min_free_bytes;
@@ -244,19 +278,63 @@ int Run(Flags& flags) {
                                                      std::_Exit(cairn::kExitFailure);
                                                    });
   if (!server.ok()) return Fail(server.status());
-  const std::string address = ActualAddress(flags, (*server)->port());
+  const std::string address = cairn::master::AdvertisedAddress(flags.server, (*server)->port());
   if (!flags.address_file.empty()) {
     const Status written = cairn::WriteFileAtomically(flags.address_file, address + "\n");
     if (!written.ok()) return Fail(written);
   }
-  CAIRN_LOG(Info, "serving cluster {} at {}", (*server)->cluster_id(), address);
-  const Status ready = (*daemon)->Ready();
+  if (group.enabled()) {
+    CAIRN_LOG(Info, "listening at {} as one of several masters", address);
+  } else {
+    CAIRN_LOG(Info, "serving cluster {} at {}", (*server)->cluster_id(), address);
+  }
+  const Status ready = daemon.Ready();
   if (!ready.ok()) return Fail(ready);
-  (*daemon)->WaitForShutdown();
+  daemon.WaitForShutdown();
   CAIRN_LOG(Info, "shutting down");
   (*server)->Stop();
   cairn::FlushLog();
   return cairn::kExitOk;
+}
+
+int Run(Flags& flags) {
+  flags.mounts.Await({flags.data});
+  auto daemon = cairn::Daemon::Start(flags.daemon);
+  if (!daemon.ok()) {
+    cairn::PrintMessage(std::cerr, "cairn-master", daemon.status().ToString());
+    return ExitCodeOf(daemon.status());
+  }
+  if (const Status mounted = flags.mounts.Check(flags.data); !mounted.ok()) return Fail(mounted);
+  const std::string store_directory = flags.data + "/meta";
+  if (const Status cleaned = cairn::master::CleanUpSeeding(store_directory); !cleaned.ok()) return Fail(cleaned);
+  if (flags.offline()) {
+    const auto report = RunOffline(flags, store_directory);
+    if (!report.ok()) return Fail(report.status());
+    std::cout << *report << (report->ends_with('\n') ? "" : "\n");
+    cairn::FlushLog();
+    return cairn::kExitOk;
+  }
+  if (flags.accept_rollback) {
+    const auto kept = cairn::master::AcceptRollback(store_directory);
+    if (!kept.ok()) return Fail(kept.status());
+    CAIRN_LOG(Info, "the rollback is accepted, and the metadata as it was is kept in {}; start the master, then see `cairn master changes`", *kept);
+    cairn::FlushLog();
+    return cairn::kExitOk;
+  }
+  std::error_code error;
+  std::filesystem::create_directories(flags.data, error);
+  if (error) return Fail(Status(StatusCode::kIoError, "create " + flags.data + ": " + error.message()));
+  flags.mounts.Remember(flags.data);
+  cairn::ExitWhenMountedOver(flags.data);
+  if (const Status ours = CheckDataDirectory(flags); !ours.ok()) return Fail(ours);
+  if (!flags.restore.empty()) {
+    const Status restored = cairn::master::RestoreBackup(flags.restore, store_directory);
+    if (!restored.ok()) return Fail(restored);
+    CAIRN_LOG(Info, "restored {} into {}", flags.restore, store_directory);
+    cairn::FlushLog();
+    return cairn::kExitOk;
+  }
+  return Serve(flags, store_directory, **daemon);
 }
 
 }  // namespace
@@ -272,14 +350,12 @@ int main(int argc, char** argv) {
   app.set_version_flag("--version", flags.server.core.version);
   cairn::DaemonFlags parser(app, "cairn-master");
   AddFlags(&app, parser, &flags);
+  AddGroupFlags(&app, parser, &flags);
   if (const auto page = cairn::GeneratedPage(app, {"cairn-master", CAIRN_VERSION}, argc, argv)) {
     std::cout << *page;
     return cairn::kExitOk;
   }
-  const auto validate = [&flags] {
-    const bool serves = flags.restore.empty() && !flags.accept_rollback;
-    return serves ? cairn::master::console::CheckOptions(flags.server.console) : Status::Ok();
-  };
+  const auto validate = [&flags] { return Validate(flags); };
   if (const auto exit_code = parser.Parse(argc, argv, validate)) return *exit_code;
   return Run(flags);
 }

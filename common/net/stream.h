@@ -59,6 +59,6 @@ class Stream {
 std::unique_ptr<Stream> MakeTcpStream(Socket socket);
 
 // Looks at a connection's first byte, without taking it or waiting, to choose its protocol.
-ssize_t PeekFirstByte(const Socket& socket, uint8_t* byte);
+ssize_t PeekFirstBytes(const Socket& socket, std::span<uint8_t> bytes);
 
 }  // namespace cairn::net

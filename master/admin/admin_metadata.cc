@@ -102,12 +102,17 @@ void MetadataAdmin::AnswerFeatureLevel(const proto::FeatureLevelRequest& request
                                                             ? " runs an older release"
                                                             : " is down and was not seen with this release"));
   }
+  const proto::MasterGroupStatus group = group_ ? group_() : proto::MasterGroupStatus();
+  for (const proto::MasterStatus& master : group.masters()) {
+    if (master.max_feature_level() < kMaxFeatureLevel)
+      response.add_blockers("master " + master.name() + " runs an older release");
+  }
   if (!request.raise()) return done(response);
   if (!response.blockers().empty()) {
-    *response.mutable_status() = ToProto(Status(
-        StatusCode::kFailedPrecondition,
-        fmt::format("the feature level stays at {}: {}; upgrade or remove every older chunkserver first",
-                    response.feature_level(), fmt::join(response.blockers(), ", "))));
+    *response.mutable_status() = ToProto(
+        Status(StatusCode::kFailedPrecondition,
+               fmt::format("the feature level stays at {}: {}; upgrade or remove every older server first",
+                           response.feature_level(), fmt::join(response.blockers(), ", "))));
     return done(response);
   }
   deps_.pipeline.Write([&](MetaTxn* txn) { SetFeatureLevel(txn, kMaxFeatureLevel); });

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <functional>
+#include <utility>
 
 #include "proto/cairn/admin.pb.h"
 
@@ -33,6 +34,7 @@ class MetadataAdmin {
 
   explicit MetadataAdmin(const Deps& deps) : deps_(deps) {}
 
+  void SetMasterGroupSource(std::function<proto::MasterGroupStatus()> source) { group_ = std::move(source); }
   // After the rest of the status, whose health it may lower.
   void AddMetadataStatus(proto::StatusResponse* response);
   void AnswerFeatureLevel(const proto::FeatureLevelRequest& request,
@@ -41,6 +43,7 @@ class MetadataAdmin {
 
  private:
   const Deps deps_;
+  std::function<proto::MasterGroupStatus()> group_;
 };
 
 }  // namespace cairn::master

@@ -310,7 +310,7 @@ const std::vector<Api::Route>& Api::Routes() {
 Api::Api(ApiOptions options, std::shared_ptr<grpc::Channel> master, const History* history, const Clock* clock)
     : options_(std::move(options)),
       history_(history),
-      logins_(options_.token, clock),
+      logins_(options_.token, clock, options_.also_accepts),
       calls_(std::make_unique<Calls>(std::move(master), options_.token)) {}
 
 Api::~Api() = default;

@@ -16,6 +16,7 @@
 // Thread-safety: any thread; calls block until the master answers, at most some seconds.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -35,6 +36,7 @@ struct ApiOptions {
   std::string token;               // of administrators
   std::vector<std::string> hosts;  // further names of this machine
   bool login_to_read = false;
+  std::function<bool(const std::string&)> also_accepts = nullptr;  // further tokens of administrators
 };
 
 class Api {

@@ -152,7 +152,7 @@ Result<std::unique_ptr<Console>> Console::Start(const ConsoleOptions& options, c
   CAIRN_RETURN_IF_ERROR(CheckOptions(options));
   // A server without a secret would let everybody in.
   if (token.empty()) return Status(StatusCode::kInvalidArgument, "the console needs an administrator's token");
-  impl.api = std::make_unique<Api>(ApiOptions{.token = token, .hosts = options.hosts, .login_to_read = !loopback},
+  impl.api = std::make_unique<Api>(ApiOptions{.token = token, .hosts = options.hosts, .login_to_read = !loopback, .also_accepts = options.also_accepts},
                                    std::move(master), &impl.history, clock);
   CAIRN_RETURN_IF_ERROR(impl.Bind());
   impl.serving = std::thread([&impl] { impl.server.listen_after_bind(); });

@@ -4,6 +4,7 @@
 // Thread-safety: Start and the destructor from one thread; requests are served by threads of its own.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -25,6 +26,7 @@ struct ConsoleOptions {
   std::vector<std::string> hosts;  // further names by which browsers reach it
   std::string url_file;            // its URL is written there; empty: nowhere
   http::ConnectionLimits limits;       // tests have shorter ones
+  std::function<bool(const std::string&)> also_accepts = nullptr;  // further tokens of administrators
 };
 
 // The error that Console::Start would give for these options, without binding the address.

@@ -6,7 +6,7 @@
 namespace cairn::master::console {
 
 Status Logins::CheckTokenLocked(const std::string& token) {
-  if (SameSecret(token, token_)) return Status::Ok();
+  if (SameSecret(token, token_) || (also_accepts_ && also_accepts_(token))) return Status::Ok();
   ++wrong_;
   const int64_t now = clock_->NowNanos();
   if (reported_ns_ == 0 || now - reported_ns_ >= kReportSeconds * kNanosPerSecond) {

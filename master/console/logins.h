@@ -12,6 +12,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <mutex>
 #include <string>
 
@@ -26,7 +27,8 @@ class Logins {
   static constexpr size_t kMaxSessions = 64;  // the oldest ends
   static constexpr int64_t kReportSeconds = 10;  // wrong tokens are logged at most so often, with their number
 
-  Logins(std::string token, const Clock* clock) : token_(std::move(token)), clock_(clock) {}
+  Logins(std::string token, const Clock* clock, std::function<bool(const std::string&)> also_accepts = nullptr)
+      : token_(std::move(token)), also_accepts_(std::move(also_accepts)), clock_(clock) {}
 
   // The secret of a new session. kAccessDenied: it is not the token.
   Result<std::string> Login(const std::string& token);
@@ -45,6 +47,7 @@ class Logins {
   void ForgetOld();
 
   const std::string token_;
+  const std::function<bool(const std::string&)> also_accepts_;
   const Clock* const clock_;
   std::mutex mu_;
   std::deque<Session> sessions_;  // guarded by mu_; the oldest first

@@ -76,8 +76,9 @@ int64_t Leader::NextWakeup() const {
 Status Leader::RunOnce(int64_t max_wait_ns) {
   const int64_t wait = std::clamp<int64_t>(NextWakeup() - parts_->time.clock().NowNanos(), 0, max_wait_ns);
   std::deque<Event> events = parts_->inbox.Drain(kMaxEventsPerRound, std::chrono::nanoseconds(wait));
+  parts_->pipeline.BeginRound();
   BeginRound(events.size());
-  RunRound(events);
+  if (parts_->pipeline.status().ok()) RunRound(events);
   return parts_->pipeline.EndRound();
 }
 

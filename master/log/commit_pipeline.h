@@ -89,6 +89,11 @@ class CommitPipeline final : public BatchWriter {
   // Holds an administrator's answer until EndRound, and passes it the outcome of the round. Unlike the
   // outbox, it does not wait while the log is full: `cairn status` has to work then.
   void HoldAnswer(std::function<void(const Status&)> answer) { answers_.push_back(std::move(answer)); }
+  // Fails the term if its leadership has run out and cannot be renewed. A leader that was frozen then handles
+  // nothing, and so sends not even the refusals that bypass the outbox.
+  void BeginRound() {
+    if (failed_.ok() && !log_.leads()) failed_ = log_.ConfirmLeadership();
+  }
   // Commits unless the term has failed, then releases those answers. An error ends the term.
   Status EndRound();
   // At the end of a round, true only if the log is full.

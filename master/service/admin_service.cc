@@ -4,7 +4,6 @@
 #include <memory>
 #include <set>
 
-#include "common/admin_token.h"
 #include "common/escape.h"
 #include "common/worker_pool.h"
 #include "master/admin/admin_browse.h"
@@ -29,18 +28,16 @@
 #include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
 #include "master/servers/server_selection.h"
+#include "master/service/admin_tokens.h"
+#include "master/service/generated_services.h"
 #include "master/service/metadata_checks.h"
+#include "master/service/open_calls.h"
 #include "master/service/services.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/events.h"
 #include "master/state/queries.h"
 #include "master/state/state_machine.h"
 #include "master/store/meta_store.h"
-// The generated services hide methods of their own bases.
-#pragma GCC diagnostic push
-#pragma GCC diagnostic ignored "-Woverloaded-virtual"
-#include "proto/cairn/admin.grpc.pb.h"
-#pragma GCC diagnostic pop
 
 namespace cairn::master {
 namespace {
@@ -51,7 +48,8 @@ struct CallKind {
 
 // Ends one call.
 struct Finisher {
-  void operator()(const grpc::Status& status = grpc::Status::OK) const { reactor->Finish(status); }
+  void operator()(const grpc::Status& status = grpc::Status::OK) const { calls->Finish(reactor, status); }
+  OpenCalls* calls;
   grpc::ServerUnaryReactor* reactor;
   CallKind kind;
 };
@@ -60,8 +58,13 @@ grpc::Status Busy() { return {grpc::StatusCode::RESOURCE_EXHAUSTED, "too many ca
 
 class AdminServiceImpl final : public proto::AdminService::CallbackService {
  public:
-  AdminServiceImpl(const AdminRoutes& routes, const MetadataChecks::Deps& checks, std::string token)
-      : deps_(routes), token_(std::move(token)), checks_(checks) {}
+  AdminServiceImpl(const AdminRoutes& routes, const MetadataChecks::Deps& checks, const AdminTokens& tokens, OpenCalls& calls)
+      : deps_(routes), tokens_(tokens), calls_(calls), checks_(checks) {}
+  ~AdminServiceImpl() override {
+    calls_.EndTerm();
+    worker_.Stop();
+    calls_.FailAll();
+  }
 
   grpc::ServerUnaryReactor* Status(grpc::CallbackServerContext* context, const proto::StatusRequest* request,
                                    proto::StatusResponse* response) override {
@@ -140,12 +143,12 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
       if (auto* refused = Refused(context)) return refused;
     }
     // Beside the core: a check reads a snapshot and must not hold up anybody.
-    auto* reactor = context->DefaultReactor();
-    checks_.Page(*request, [response, reactor](proto::FsckResponse answer) {
+    const Finisher finish = Begin(context, {.changes = request->mode() == proto::FSCK_REPAIR});
+    checks_.Page(*request, [this, response, finish](proto::FsckResponse answer) {
       *response = std::move(answer);
-      reactor->Finish(grpc::Status::OK);
+      finish.kind.changes ? FinishViaCore(finish) : finish();
     });
-    return reactor;
+    return finish.reactor;
   }
 
   grpc::ServerUnaryReactor* FsckReplicas(grpc::CallbackServerContext* context, const proto::FsckReplicasRequest* request,
@@ -162,10 +165,10 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
                                           proto::PreviewPolicyResponse* response) override {
     return Ask(context, [this, context, request, response](auto finish) {
       auto servers = std::make_shared<const ServerRegistry>(deps_.servers);
-      const bool taken = worker_.TrySubmit([this, context, request, response, servers, finish] {
+      const bool taken = Scan([this, context, request, response, servers, finish] {
         if (!context->IsCancelled())
           *response->mutable_status() = ToProto(master::PreviewPolicy(deps_.store.Snapshot(), *servers, *request, response));
-        finish();
+        FinishViaCore(finish);
       });
       if (!taken) finish(Busy());
     });
@@ -251,8 +254,8 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
                                          proto::ServerChunksResponse* response) override {
     return Ask(context, [this, context, request, response](auto finish) {
       deps_.server_admin.ExplainServerChunks(*request, response);
-      if (response->status().code() != 0) return finish();
-      const bool taken = worker_.TrySubmit([this, context, request, response, finish] {
+      if (response->status().code() != 0) return FinishAfterCommit(finish);
+      const bool taken = Scan([this, context, request, response, finish] {
         const auto snapshot = deps_.store.Snapshot();
         const ServerId server(request->server());
         constexpr size_t kPage = 2000;
@@ -297,18 +300,18 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
       const BalanceScope scope(request->scope());
       if (const cairn::Status checked = scope.Check(deps_.meta, deps_.servers); !checked.ok()) {
         *response->mutable_status() = ToProto(checked);
-        return finish();
+        return FinishAfterCommit(finish);
       }
       auto servers = std::make_shared<const ServerRegistry>(deps_.servers);
       const bool taken =
-          worker_.TrySubmit([this, request, response, answer, scope, servers, finish, speed = deps_.server_admin.CopySpeed()] {
+          Scan([this, request, response, answer, scope, servers, finish, speed = deps_.server_admin.CopySpeed()] {
             *response->mutable_plan() = PlanRebalance(
                 *deps_.store.Snapshot(), *servers, scope,
                 request->has_threshold_percent() ? request->threshold_percent() : kPlanThresholdPercent,
                 request->has_bytes_per_second() ? request->bytes_per_second()
                                                 : response->state().bytes_per_second(),
                 speed);
-            if (request->action() == proto::REBALANCE_PLAN) return finish();
+            if (request->action() == proto::REBALANCE_PLAN) return FinishViaCore(finish);
             const bool posted = deps_.inbox.Post([this, answer, finish] {
               answer();
               FinishAfterCommit(finish);
@@ -321,20 +324,20 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
 
   grpc::ServerUnaryReactor* Browse(grpc::CallbackServerContext* context, const proto::BrowseRequest* request,
                                    proto::BrowseResponse* response) override {
-    auto* reactor = context->DefaultReactor();
-    const bool taken = worker_.TrySubmit([this, request, response, reactor] {
+    const Finisher finish = Begin(context);
+    const bool taken = Scan([this, request, response, finish] {
       const cairn::Status status = BrowseSnapshot(*deps_.store.Snapshot(), *request, response);
       *response->mutable_status() = ToProto(status);
-      if (!status.ok()) return reactor->Finish(grpc::Status::OK);
-      const bool posted = deps_.inbox.Post([this, response, reactor] {
+      if (!status.ok()) return finish();
+      const bool posted = deps_.inbox.Post([this, response, finish] {
         if (const auto refusal = deps_.refusals.RefusalOf(InodeId(response->attr().inode())))
           response->set_last_refusal(EscapeInvalidUtf8(*refusal));
-        reactor->Finish(grpc::Status::OK);
+        FinishAfterCommit(finish);
       });
-      if (!posted) reactor->Finish(Busy());
+      if (!posted) finish(Busy());
     });
-    if (!taken) reactor->Finish(Busy());
-    return reactor;
+    if (!taken) finish(Busy());
+    return finish.reactor;
   }
 
   grpc::ServerUnaryReactor* Events(grpc::CallbackServerContext* context, const proto::EventsRequest* request,
@@ -362,6 +365,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
           "a backup needs an absolute directory on the master's machine that does not exist yet"));
       return Answered(context);
     }
+    // Not one of the open calls: a backup is good even if the term ends meanwhile.
     auto* reactor = context->DefaultReactor();
     const bool taken = backups_.TrySubmit([this, request, response, reactor] {
       response->set_log_index(deps_.pipeline.committed_index());
@@ -398,7 +402,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
                                       proto::Impact* impact, Judge judge, Then then, CallKind kind = {}) {
     return Ask(context, [this, context, choose, impact, judge, then](auto finish) {
       std::set<ServerId> gone;
-      if (!choose(&gone)) return finish();
+      if (!choose(&gone)) return FinishAfterCommit(finish);
       if (gone.empty()) {
         then();
         return FinishAfterCommit(finish);
@@ -409,7 +413,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
 
   void RunImpact(const ImpactJob& job) {
     auto servers = std::make_shared<const ServerRegistry>(deps_.servers);
-    const bool taken = worker_.TrySubmit([this, job, servers, speed = deps_.server_admin.CopySpeed()] {
+    const bool taken = Scan([this, job, servers, speed = deps_.server_admin.CopySpeed()] {
       if (job.context->IsCancelled()) return job.finish(grpc::Status::OK);
       const auto snapshot = deps_.store.Snapshot();
       *job.impact = ComputeImpact(*snapshot, *servers, job.gone, speed);
@@ -446,16 +450,10 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
                        "its metadata is out of date or a diverged copy, so it changes nothing; `cairn status` says what to do"});
       return reactor;
     }
-    if (token_.empty()) return nullptr;
-    const auto& metadata = context->client_metadata();
-    const auto shown = metadata.find(kAdminTokenMetadata);
-    const std::string token = shown == metadata.end() ? "" : std::string(shown->second.data(), shown->second.size());
-    if (SameSecret(token, token_)) return nullptr;
+    const grpc::Status allowed = tokens_.Check(*context);
+    if (allowed.ok()) return nullptr;
     auto* reactor = context->DefaultReactor();
-    reactor->Finish({grpc::StatusCode::UNAUTHENTICATED,
-                     token.empty() ? "this changes the cluster and needs the administrator's token, which is in 'admin-token' "
-                                     "in the master's data directory"
-                                   : "that is not the administrator's token of this cluster"});
+    reactor->Finish(allowed);
     return reactor;
   }
 
@@ -480,25 +478,39 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
     });
   }
 
+  // The same from any thread, for a response made from state that may not have been committed.
+  void FinishViaCore(const Finisher& finish) {
+    if (!deps_.inbox.Post([this, finish] { FinishAfterCommit(finish); })) finish(Busy());
+  }
+
+  // Runs `job` beside the core, unless the term ends first. False: too many wait.
+  bool Scan(std::function<void()> job) {
+    return worker_.TrySubmit([this, job = std::move(job)] {
+      if (!calls_.term_ended()) job();
+    });
+  }
+
+  Finisher Begin(grpc::CallbackServerContext* context, CallKind kind = {}) { return {&calls_, calls_.Begin(context), kind}; }
+
   // What was answered beside the core.
-  static grpc::ServerUnaryReactor* Answered(grpc::CallbackServerContext* context) {
-    auto* reactor = context->DefaultReactor();
-    reactor->Finish(grpc::Status::OK);
-    return reactor;
+  grpc::ServerUnaryReactor* Answered(grpc::CallbackServerContext* context) {
+    const Finisher finish = Begin(context);
+    finish();
+    return finish.reactor;
   }
 
   // Runs `call` on the core thread; it calls `finish` when the response is complete, or with why it never
   // will be: an answer that is only empty would pass for "nothing there".
   template <typename Call>
   grpc::ServerUnaryReactor* Ask(grpc::CallbackServerContext* context, Call call, CallKind kind = {}) {
-    auto* reactor = context->DefaultReactor();
-    const Finisher finish{reactor, kind};
-    if (!deps_.inbox.Post([call, finish] { call(finish); })) reactor->Finish(Busy());
-    return reactor;
+    const Finisher finish = Begin(context, kind);
+    if (!deps_.inbox.Post([call, finish] { call(finish); })) finish(Busy());
+    return finish.reactor;
   }
 
   const AdminRoutes deps_;
-  const std::string token_;
+  const AdminTokens& tokens_;
+  OpenCalls& calls_;
   MetadataChecks checks_;
   static constexpr size_t kMaxJobs = 64;
   WorkerPool worker_{"admin", 1, kMaxJobs};  // walks over a snapshot: neither the core nor gRPC's threads wait
@@ -507,8 +519,8 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
 
 }  // namespace
 
-std::unique_ptr<grpc::Service> MakeAdminService(const AdminRoutes& routes, const MetadataChecks::Deps& checks, std::string token) {
-  return std::make_unique<AdminServiceImpl>(routes, checks, std::move(token));
+std::unique_ptr<grpc::Service> MakeAdminService(const AdminRoutes& routes, const MetadataChecks::Deps& checks, const AdminTokens& tokens, OpenCalls& calls) {
+  return std::make_unique<AdminServiceImpl>(routes, checks, tokens, calls);
 }
 
 }  // namespace cairn::master

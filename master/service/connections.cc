@@ -36,11 +36,10 @@ void SessionConnections::Serve(net::Socket socket, std::string peer, std::shared
       ServeFrames(inbox_, loop_, pool_, std::move(socket), std::move(peer), std::move(slot), std::move(budget)));
 }
 
-void SessionConnections::StartSweep(std::function<std::string()> told) {
-  told_ = std::move(told);
+void SessionConnections::StartSweep() {
   timer_ = loop_->AddTimer(loop_->clock()->NowNanos() + kSweepNanos, [this] {
     Sweep();
-    StartSweep(std::move(told_));
+    StartSweep();
   });
 }
 
@@ -65,7 +64,6 @@ void SessionConnections::Sweep() {
     CAIRN_LOG(Warning, "a connection is closed: {} bytes wait for it, and it does not read", queues[slow].queued_bytes);
     open[slow]->Close(Status(StatusCode::kResourceExhausted, "it does not read what is sent to it"));
   }
-  if (const std::string refused = told_(); !refused.empty()) CAIRN_LOG(Warning, "{}", refused);
 }
 
 void SessionConnections::CloseAll(const Status& why) {

@@ -1,6 +1,6 @@
 // What the master's port has open, with the bounds that keep one misbehaving machine from others' places and memory.
 //
-// Thread-safety: the core loop's thread.
+// Thread-safety: SessionConnections on the core's thread, GrpcConnections on the port's.
 #pragma once
 
 #include <sys/types.h>
@@ -27,8 +27,7 @@ class SessionConnections {
   // Everything outlives it.
   SessionConnections(EventQueue* inbox, net::EventLoop* loop, net::BufferPool* pool) : inbox_(inbox), loop_(loop), pool_(pool) {}
   void Serve(net::Socket socket, std::string peer, std::shared_ptr<void> slot);
-  // `told`: what was refused at the port since the last call, for the log.
-  void StartSweep(std::function<std::string()> told);
+  void StartSweep();
   void StopSweep();
   void CloseAll(const Status& why);
 
@@ -39,7 +38,6 @@ class SessionConnections {
   EventQueue* const inbox_;
   net::EventLoop* const loop_;
   net::BufferPool* const pool_;
-  std::function<std::string()> told_;
   net::EventLoop::TimerId timer_ = 0;
   std::vector<std::weak_ptr<net::ControlConnection>> connections_;
   std::unordered_map<std::string, std::weak_ptr<net::UnfinishedBudget>> budgets_;

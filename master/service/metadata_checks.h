@@ -65,7 +65,7 @@ class MetadataChecks {
   const Deps deps_;
   std::mutex mu_;
   std::map<uint64_t, Check> checks_;  // guarded by mu_
-  uint64_t next_ = 1;                 // guarded by mu_
+  uint64_t next_ = Uuid::Random().low;  // guarded by mu_; a cursor of an earlier term must match no check
   bool expiring_ = false;             // guarded by mu_
 };
 

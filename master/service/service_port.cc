@@ -2,11 +2,13 @@
 
 #include <sys/epoll.h>
 
+#include <array>
 #include <cerrno>
 #include <future>
 #include <utility>
 
 #include "common/net/address.h"
+#include "common/net/control_connection.h"
 #include "common/net/stream.h"
 #include "common/wire/frame.h"
 
@@ -15,6 +17,7 @@ namespace {
 
 constexpr int64_t kFirstByteNanos = 10 * kNanosPerSecond;
 constexpr auto kFrameByte = static_cast<uint8_t>(wire::kFrameMagic & 0xff);
+constexpr size_t kFrameTypeOffset = 5;
 
 void RunOn(net::EventLoop* loop, const std::function<void()>& task) {
   std::promise<void> done;
@@ -48,13 +51,16 @@ class ServicePort::FirstByte final : public net::FdHandler, public std::enable_s
   }
 
   void OnEvents(uint32_t) override {
-    uint8_t first = 0;
-    const ssize_t n = net::PeekFirstByte(socket_, &first);
+    std::array<uint8_t, kFrameTypeOffset + 1> first{};
+    const ssize_t n = net::PeekFirstBytes(socket_, first);
     if (n < 0 && (errno == EAGAIN || errno == EINTR)) return;
     const auto self = shared_from_this();
     Leave();
     if (n <= 0) return socket_.Close();
-    if (first == kFrameByte) return handlers_->session(std::move(socket_), peer_, std::move(slot_));
+    if (first[0] == kFrameByte) {
+      const bool probe = first[kFrameTypeOffset] == static_cast<uint8_t>(net::ControlFrame::kProbe);
+      return (probe ? handlers_->probe : handlers_->session)(std::move(socket_), peer_, std::move(slot_));
+    }
     handlers_->grpc(std::move(socket_), peer_);
     slot_.reset();
   }

@@ -20,6 +20,7 @@ class ServicePort {
   struct Handlers {
     // The connection counts against the limit until `slot` is dropped.
     std::function<void(net::Socket socket, std::string peer, std::shared_ptr<void> slot)> session;
+    std::function<void(net::Socket socket, std::string peer, std::shared_ptr<void> slot)> probe;
     std::function<void(net::Socket socket, std::string peer)> grpc;
   };
 

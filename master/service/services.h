@@ -16,15 +16,18 @@ class Service;
 
 namespace cairn::master {
 
+class AdminTokens;
 class ChunkAdmin;
 class CommitPipeline;
 class EventQueue;
 class HistoryGate;
+class Leadership;
 class LockAdmin;
 class LossAdmin;
 class MetaReader;
 class MetaStore;
 class MetadataAdmin;
+class OpenCalls;
 class PolicyChecker;
 class QuarantineAdmin;
 class Rebalancer;
@@ -35,6 +38,7 @@ class ServerRegistry;
 class SessionAdmin;
 class StatusAdmin;
 class TopologyAdmin;
+struct MasterContext;
 
 // The components that answer the calls.
 struct AdminRoutes {
@@ -59,8 +63,12 @@ struct AdminRoutes {
   MetaStore& store;
 };
 
-// For one leader. It must outlive the gRPC server, and the leader must outlive it. Calls that change something need
-// `token` in their metadata (common/admin_token.h); when it is empty, nobody has to show one.
-std::unique_ptr<grpc::Service> MakeAdminService(const AdminRoutes& routes, const MetadataChecks::Deps& checks, std::string token);
+// For one leader. Destroy it after the leader's last round and before the leader: that fails the calls that are still open.
+std::unique_ptr<grpc::Service> MakeAdminService(const AdminRoutes& routes, const MetadataChecks::Deps& checks,
+                                                const AdminTokens& tokens, OpenCalls& calls);
+
+// The two services of the process. They must outlive the gRPC server.
+std::unique_ptr<grpc::Service> MakeAdminRouter(MasterContext& context, const Leadership& leadership);
+std::unique_ptr<grpc::Service> MakeMasterService(MasterContext& context, Leadership& leadership);
 
 }  // namespace cairn::master

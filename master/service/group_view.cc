@@ -1,0 +1,147 @@
+#include "master/service/group_view.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "common/escape.h"
+#include "master/health/master_findings.h"
+#include "master/log/event_log.h"
+
+namespace cairn::master {
+namespace {
+
+constexpr size_t kLogEndsKept = 3600;
+
+const char* RoleOfMember(const MemberView& member, const ReplicationView& view) {
+  if (member.record.name() == view.leader) return "leader";
+  if (!view.etcd.ok() && view.leader.empty()) return "unknown";
+  if (!member.alive || member.record.state() == proto::LogMember::STOPPED) return "down";
+  if (member.follows()) return "standby";
+  return member.record.state() == proto::LogMember::SEEDING ? "seeding" : "blocked";
+}
+
+proto::MasterStatus StatusOfMember(const MemberView& member, const ReplicationView& view) {
+  const proto::LogMember& record = member.record;
+  proto::MasterStatus status;
+  if (!status.ParseFromString(record.details())) status.Clear();
+  status.set_name(EscapeInvalidUtf8(record.name()));
+  status.set_role(RoleOfMember(member, view));
+  status.set_address(EscapeInvalidUtf8(record.address()));
+  status.set_applied_sequence(record.applied().sequence());
+  status.set_durable_sequence(record.durable().sequence());
+  status.set_lag_entries(status.role() == "leader" ? 0 : member.lag_batches);
+  status.set_last_seen_ms(static_cast<uint64_t>(member.silent_ns / kNanosPerMilli));
+  status.set_version(EscapeInvalidUtf8(record.version()));
+  status.set_max_feature_level(record.max_feature_level());
+  status.set_console_url(EscapeInvalidUtf8(record.console_url()));
+  if (status.role() == "down") {
+    status.set_detail(record.state() == proto::LogMember::STOPPED ? "stopped" : "it does not report to etcd");
+  } else if (status.role() == "blocked" || (status.role() == "seeding" && status.detail().empty())) {
+    status.set_detail(EscapeInvalidUtf8(record.reason()));
+  } else if (status.role() != "seeding") {
+    status.clear_detail();
+  }
+  return status;
+}
+
+proto::EtcdMemberStatus StatusOfEtcdMember(const KvMemberStatus& member) {
+  proto::EtcdMemberStatus status;
+  status.set_address(member.endpoint);
+  if (!member.status.ok()) {
+    status.set_role("down");
+    status.set_problem(EscapeInvalidUtf8(member.status.message()));
+    return status;
+  }
+  status.set_role(member.leads ? "leader" : "follower");
+  status.set_problem(EscapeInvalidUtf8(fmt::format("{}", fmt::join(member.alarms, ", "))));
+  if (status.problem().empty() && !member.has_leader) status.set_problem("no etcd leader");
+  status.set_version(EscapeInvalidUtf8(member.version));
+  status.set_database_bytes(member.database_bytes);
+  status.set_database_used_bytes(member.used_bytes);
+  return status;
+}
+
+}  // namespace
+
+proto::MasterDirectory DirectoryOf(const ReplicationView& view) {
+  proto::MasterDirectory directory;
+  directory.set_log_id(view.end.log_id());
+  directory.set_epoch(view.epoch);
+  for (const MemberView& member : view.members) {
+    const std::string address = EscapeInvalidUtf8(member.record.address());
+    if (std::count(directory.addresses().begin(), directory.addresses().end(), address) == 0)
+      directory.add_addresses(address);
+  }
+  return directory;
+}
+
+void GroupView::Sample(uint64_t end_sequence, std::vector<KvMemberStatus> etcd_members) {
+  MutexLock lock(mu_);
+  etcd_members_ = std::move(etcd_members);
+  if (!ends_.empty() && ends_.back().sequence > end_sequence) ends_.clear();  // another log
+  if (ends_.empty() || ends_.back().sequence < end_sequence)
+    ends_.push_back({clock_.NowNanos(), end_sequence});
+  if (ends_.size() > kLogEndsKept) ends_.pop_front();
+}
+
+// The age of the oldest entry that the member lacked when it reported, or lacks now if it is down.
+uint64_t GroupView::LagMillis(const MemberView& member) const {
+  const auto lacked =
+      std::ranges::upper_bound(ends_, member.record.applied().sequence(), {}, &LogEnd::sequence);
+  if (lacked == ends_.end()) return 0;
+  const int64_t lag_ns = clock_.NowNanos() - (member.alive ? member.silent_ns : 0) - lacked->time_ns;
+  return static_cast<uint64_t>(std::max<int64_t>(lag_ns, 0) / kNanosPerMilli);
+}
+
+proto::MasterGroupStatus GroupView::Describe(const ReplicationView& view, const std::string& own_name) const {
+  proto::MasterGroupStatus group;
+  group.set_leader(EscapeInvalidUtf8(view.leader));
+  group.set_epoch(view.epoch);
+  group.set_answered_by(own_name);
+  if (view.leader.empty()) group.set_no_leader_reason(EscapeInvalidUtf8(view.reason));
+  proto::EtcdStatus* etcd = group.mutable_etcd();
+  etcd->set_quorum(view.etcd.ok());
+  etcd->set_problem(EscapeInvalidUtf8(view.etcd.message()));
+  etcd->set_quota_bytes(quota_bytes_);
+  MutexLock lock(mu_);
+  for (const KvMemberStatus& member : etcd_members_) *etcd->add_members() = StatusOfEtcdMember(member);
+  for (const MemberView& member : view.members) {
+    proto::MasterStatus* status = group.add_masters();
+    *status = StatusOfMember(member, view);
+    if (status->lag_entries() != 0) status->set_lag_ms(LagMillis(member));
+  }
+  JudgeMasterGroup(&group);
+  return group;
+}
+
+void MemberEvents::Record(const ReplicationView& view, EventLog& events) {
+  const bool first = !std::exchange(began_, true);
+  if (first) {
+    const bool other = !predecessor_.empty() && predecessor_ != view.leader;
+    events.Add(Severity::kInfo, "master.elected",
+               fmt::format("master {} ({}) leads{}, epoch {}", view.leader, view.leader_address,
+                           other ? " in place of " + predecessor_ : "", view.epoch));
+  }
+  if (!first && !view.etcd.ok()) return;  // the others' silence proves nothing then
+  std::map<std::string, bool> follows;
+  for (const MemberView& member : view.members) {
+    const std::string& name = member.record.name();
+    if (name == view.leader) continue;
+    follows[name] = member.follows();
+    const bool followed = first ? member.follows() || name == predecessor_ : follows_[name];
+    if (followed == member.follows()) continue;
+    const proto::MasterStatus status = StatusOfMember(member, view);
+    if (member.follows()) {
+      events.Add(Severity::kInfo, "master.standby",
+                 fmt::format("master {} ({}) is a standby", status.name(), status.address()));
+    } else {
+      events.Add(Severity::kWarning, "master.down",
+                 fmt::format("master {} ({}) is {}: {}", status.name(), status.address(), status.role(),
+                             status.detail()));
+    }
+  }
+  follows_ = std::move(follows);
+}
+
+}  // namespace cairn::master

@@ -1,0 +1,77 @@
+#include "master/service/leader_forwarder.h"
+
+#include <grpcpp/generic/generic_stub.h>
+
+#include <algorithm>
+#include <chrono>
+
+#include "common/admin_token.h"
+#include "master/service/generated_services.h"
+#include "master/service/peer_channel.h"
+
+namespace cairn::master {
+namespace {
+
+constexpr char kForwardedMetadata[] = "cairn-forwarded";
+constexpr std::chrono::milliseconds kForwardPoll(50);
+// A standby also knows of no leader while etcd elects its own, which the leader survives.
+constexpr std::chrono::seconds kLongestWithoutLeader(3);
+constexpr std::chrono::seconds kLongestHandover(15);
+
+// Tells the caller that nothing was done (masters.proto).
+grpc::Status NoLeader(const std::string& reason) {
+  return {grpc::StatusCode::UNAVAILABLE, "no leader: " + reason};
+}
+
+grpc::Status CallUnless(const std::function<bool()>& abort, const std::shared_ptr<grpc::Channel>& channel,
+                        const LeaderForwarder::Call& call, const std::string& token) {
+  using google::protobuf::MessageLite;
+  grpc::CompletionQueue queue;
+  grpc::ClientContext context;
+  context.AddMetadata(kForwardedMetadata, "1");
+  if (!token.empty()) context.AddMetadata(kAdminTokenMetadata, token);
+  auto deadline = call.context->deadline();
+  if (call.changes_leader) deadline = std::min(deadline, std::chrono::system_clock::now() + kLongestHandover);
+  context.set_deadline(deadline);
+
+  grpc::TemplatedGenericStub<MessageLite, MessageLite> stub(channel);
+  grpc::Status status;
+  const auto reply = stub.PrepareUnaryCall(&context, call.method, *call.request, &queue);
+  reply->StartCall();
+  reply->Finish(call.response, &status, &status);
+  void* tag = nullptr;
+  bool ok = false;
+  while (queue.AsyncNext(&tag, &ok, std::chrono::system_clock::now() + kForwardPoll) ==
+         grpc::CompletionQueue::TIMEOUT) {
+    if (abort()) context.TryCancel();
+  }
+  return status;
+}
+
+}  // namespace
+
+grpc::Status LeaderForwarder::Forward(const Call& call) const {
+  const proto::MasterProbe own = leadership_.Probe();
+  const std::string& leader = own.leader_address();
+  if (leader.empty() || call.context->client_metadata().contains(kForwardedMetadata))
+    return NoLeader(own.leads() ? "an election has just ended; try again" : own.reason());
+
+  auto confirmed = std::chrono::steady_clock::now();
+  const auto replaced = [&] {
+    const std::string present = leadership_.Probe().leader_address();
+    if (present.empty()) return std::chrono::steady_clock::now() - confirmed > kLongestWithoutLeader;
+    confirmed = std::chrono::steady_clock::now();
+    return present != leader;
+  };
+  const auto channel = ConnectToMaster(leader, [&] { return call.context->IsCancelled() || replaced(); });
+  if (!channel.ok())
+    return NoLeader("standby " + own.name() + " cannot reach the last leader: " + channel.status().message());
+  grpc::Status status =
+      CallUnless([&] { return call.context->IsCancelled() || (!call.changes_leader && replaced()); },
+                 *channel, call, tokens_.ToForward(*call.context));
+  if (status.error_code() != grpc::StatusCode::CANCELLED) return status;
+  return {grpc::StatusCode::UNAVAILABLE,
+          "the leader at " + leader + " was lost during this call; a change may or may not have been made"};
+}
+
+}  // namespace cairn::master

@@ -1,0 +1,172 @@
+// MasterService (masters.proto). Its calls are rare and slow, so each blocks one of gRPC's threads.
+#include <semaphore>
+
+#include "master/leader/components.h"
+#include "master/seed/seed_sender.h"
+#include "master/servers/commander.h"
+#include "master/service/generated_services.h"
+#include "master/service/leader_forwarder.h"
+#include "master/service/services.h"
+#include "master/service/serving_term.h"
+#include "master/state/state_machine.h"
+#include "master/store/shared_keys.h"
+
+namespace cairn::master {
+namespace {
+
+constexpr size_t kMaxDigestMarkBytes = 64;
+constexpr int64_t kDigestMarkWaitNanos = 10 * kNanosPerSecond;
+constexpr ptrdiff_t kMaxStoreReaders = 8;
+
+class MasterServiceImpl final : public proto::MasterService::Service {
+ public:
+  MasterServiceImpl(MasterContext& context, Leadership& leadership)
+      : context_(context), leadership_(leadership), forwarder_(leadership, context.tokens) {}
+
+  grpc::Status List(grpc::ServerContext*, const proto::ListMastersRequest*,
+                    proto::MasterGroupStatus* response) override {
+    *response = leadership_.Group();
+    return grpc::Status::OK;
+  }
+
+  grpc::Status Handover(grpc::ServerContext* call, const proto::HandoverRequest* request,
+                        proto::HandoverResponse* response) override {
+    return AtLeader(call, "Handover", request, response,
+                    [&] { return leadership_.Handover(*request, response); });
+  }
+
+  grpc::Status Remove(grpc::ServerContext* call, const proto::RemoveMasterRequest* request,
+                      proto::RemoveMasterResponse* response) override {
+    return AtLeader(call, "Remove", request, response,
+                    [&] { return leadership_.Remove(*request, response); });
+  }
+
+  grpc::Status Seed(grpc::ServerContext*, const proto::SeedRequest* request,
+                    grpc::ServerWriter<proto::SeedPiece>* pieces) override {
+    if (!leadership_.IsPeerSecret(request->secret()))
+      return {grpc::StatusCode::UNAUTHENTICATED,
+              "only masters of the same log in etcd may copy the metadata"};
+    const Status sent = ReadStore([&](DigestingStore& store) { return SendPieces(store, pieces); });
+    return sent.ok() ? grpc::Status::OK : grpc::Status(grpc::StatusCode::UNAVAILABLE, sent.message());
+  }
+
+  grpc::Status Digest(grpc::ServerContext* call, const proto::DigestRequest* request,
+                      proto::DigestResponse* response) override {
+    const std::string& mark = request->mark();
+    if (mark.empty() || mark.size() > kMaxDigestMarkBytes)
+      return {grpc::StatusCode::INVALID_ARGUMENT, "a mark has 1 to 64 bytes"};
+    if (request->place()) return AtLeader(call, "Digest", request, response, [&] { return PlaceMark(mark); });
+    return WithToken(call, response, [&] {
+      return ReadStore([&](DigestingStore& store) { return DigestStore(store, *call, mark, response); });
+    });
+  }
+
+  grpc::Status Backup(grpc::ServerContext* call, const proto::BackupRequest* request,
+                      proto::BackupResponse* response) override {
+    return WithToken(call, response, [&] {
+      return ReadStore([&](DigestingStore& store) { return BackUp(store, request->directory(), response); });
+    });
+  }
+
+ private:
+  template <typename Response>
+  grpc::Status WithToken(grpc::ServerContext* call, Response* response, const std::function<Status()>& run) {
+    grpc::Status allowed = context_.tokens.Check(*call);
+    if (allowed.ok()) *response->mutable_status() = ToProto(run());
+    return allowed;
+  }
+
+  template <typename Request, typename Response>
+  grpc::Status AtLeader(grpc::ServerContext* call, const std::string& method, const Request* request,
+                        Response* response, const std::function<Status()>& run) {
+    if (leadership_.Probe().leads()) return WithToken(call, response, run);
+    return forwarder_.Forward({.context = call,
+                               .method = "/cairn.proto.MasterService/" + method,
+                               .request = request,
+                               .response = response,
+                               .changes_leader = std::is_same_v<Request, proto::HandoverRequest>});
+  }
+
+  // For reads of the whole store. They should end soon once StoreCloses().
+  Status ReadStore(const std::function<Status(DigestingStore&)>& read) {
+    const auto store = context_.store.Borrow();
+    if (store == nullptr) return Closing();
+    if (!store_readers_.try_acquire())
+      return {StatusCode::kResourceExhausted,
+              "too many backups, digests and copies of the metadata are running; try again"};
+    Status status = read(*store);
+    store_readers_.release();
+    return status;
+  }
+  bool StoreCloses() const { return context_.store.Borrow() == nullptr; }
+  static Status Closing() {
+    return {StatusCode::kUnavailable, "this master is stopping or replacing its store"};
+  }
+
+  Status SendPieces(const MetaStore& store, grpc::ServerWriter<proto::SeedPiece>* pieces) const {
+    for (SeedSender sender(store); !sender.done();) {
+      if (StoreCloses()) return Closing();
+      proto::SeedPiece piece;
+      CAIRN_ASSIGN_OR_RETURN(*piece.mutable_data(), sender.Next());
+      if (!pieces->Write(piece)) return {StatusCode::kCancelled, "the receiver is gone"};
+    }
+    return Status::Ok();
+  }
+
+  Status PlaceMark(const std::string& mark) const {
+    const auto term = context_.term.Borrow();
+    if (term == nullptr) return {StatusCode::kUnavailable, "the leader is changing; try again"};
+    return term->Commit(
+        [mark](Components& parts) { parts.pipeline.Put(Family::kMeta, kDigestMarkKey, mark); });
+  }
+
+  Status DigestStore(DigestingStore& store, const grpc::ServerContext& call, const std::string& mark,
+                     proto::DigestResponse* response) const {
+    const auto cancelled = [&] { return call.IsCancelled() || StoreCloses(); };
+    CAIRN_ASSIGN_OR_RETURN(const StoreDigest digest, store.DigestAt(mark, kDigestMarkWaitNanos, cancelled));
+    response->set_sequence(digest.sequence);
+    response->set_records(digest.records);
+    response->set_digest(digest.digest);
+    for (size_t i = 0; i < kFamilyCount; ++i)
+      (*response->mutable_families())[std::string(FamilyName(static_cast<Family>(i)))] = digest.families[i];
+    return Status::Ok();
+  }
+
+  Status BackUp(MetaStore& store, const std::string& directory, proto::BackupResponse* response) const {
+    if (!directory.starts_with('/'))
+      return {StatusCode::kInvalidArgument,
+              "a backup needs an absolute directory on the master's machine that does not exist yet"};
+    if (const auto term = context_.term.Borrow();
+        term != nullptr && term->history() == HistoryGate::State::kConflict)
+      return {StatusCode::kFailedPrecondition,
+              "its metadata is out of date or a diverged copy; `cairn status` says what to do"};
+    if (!IsInitialized(*store.Latest()) || IsSeeding())
+      return {StatusCode::kFailedPrecondition,
+              "this master has not been seeded yet; wait, or back up another one"};
+    response->set_log_index(AppliedIndex(*store.Latest()));
+    CAIRN_RETURN_IF_ERROR(store.Checkpoint(directory));
+    response->set_bytes(store.used_bytes());
+    return Status::Ok();
+  }
+
+  bool IsSeeding() const {
+    const proto::MasterGroupStatus group = leadership_.Group();
+    for (const proto::MasterStatus& master : group.masters()) {
+      if (master.name() == group.answered_by()) return master.role() == "seeding";
+    }
+    return false;
+  }
+
+  MasterContext& context_;
+  Leadership& leadership_;
+  const LeaderForwarder forwarder_;
+  std::counting_semaphore<kMaxStoreReaders> store_readers_{kMaxStoreReaders};
+};
+
+}  // namespace
+
+std::unique_ptr<grpc::Service> MakeMasterService(MasterContext& context, Leadership& leadership) {
+  return std::make_unique<MasterServiceImpl>(context, leadership);
+}
+
+}  // namespace cairn::master

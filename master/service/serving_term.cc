@@ -1,0 +1,135 @@
+#include "master/service/serving_term.h"
+
+#include <grpcpp/impl/service_type.h>
+
+#include <chrono>
+#include <future>
+#include <utility>
+
+#include "master/leader/components.h"
+#include "master/service/admin_wiring.h"
+#include "master/service/master_context.h"
+
+namespace cairn::master {
+namespace {
+
+constexpr size_t kIdleReceiveBytes = size_t{16} << 20;
+constexpr int64_t kTermTickNanos = 50 * kNanosPerMilli;
+constexpr std::chrono::milliseconds kLastAnswers(300);
+constexpr std::chrono::milliseconds kCommitPoll(20);
+
+}  // namespace
+
+ServingTerm::ServingTerm(MasterContext& context, MetadataLog& log, MetaStore& store, Hooks hooks)
+    : context_(context),
+      log_(log),
+      store_(store),
+      hooks_(std::move(hooks)),
+      calls_(log),
+      pool_(kIdleReceiveBytes),
+      core_("core", &context.clock),
+      leader_(std::make_unique<Leader>(context.options.core, &log, &context.clock)),
+      connections_(&leader_->inbox(), core_.loop(), &pool_) {}
+
+ServingTerm::~ServingTerm() { Stop(); }
+
+Status ServingTerm::Start(const proto::MasterDirectory& directory) {
+  Components& parts = leader_->parts();
+  epoch_ = directory.epoch();
+  leader_->SetDirectory(directory);
+  parts.status_admin.SetMasterGroupSource(hooks_.group);
+  parts.metadata_admin.SetMasterGroupSource(hooks_.group);
+  CAIRN_RETURN_IF_ERROR(leader_->Start());
+  admin_ = MakeAdminService(AdminRoutesOf(parts, store_), MetadataCheckDepsOf(parts, store_), context_.tokens,
+                            calls_);
+  parts.inbox.SetWaker([this] { WakeCore(); });
+  if (const int64_t period_ms = context_.options.address_probe_ms; period_ms > 0)
+    prober_ = std::make_unique<AddressProber>(core_.loop(), &parts.servers, store_.cluster(), period_ms);
+  status_metrics_ = std::make_unique<StatusMetrics>(context_.registry, &parts.inbox, &parts.status_admin);
+  core_.loop()->Post([this] { connections_.StartSweep(); });
+  WakeCore();
+  return Status::Ok();
+}
+
+void ServingTerm::Stop() {
+  if (calls_.term_ended()) return;
+  if (!over_) calls_.AwaitNone(kLastAnswers);
+  over_ = true;
+  // Peers see at once that this leader is gone, instead of waiting for their next renewal.
+  core_.loop()->Post([this] {
+    connections_.StopSweep();
+    connections_.CloseAll({StatusCode::kUnavailable, "the master stops serving"});
+  });
+  core_.Stop();
+  calls_.EndTerm();
+  leader_->inbox().Close();
+}
+
+HistoryGate::State ServingTerm::history() const { return leader_->parts().gate.state(); }
+
+void ServingTerm::Serve(net::Socket socket, std::string peer, std::shared_ptr<void> slot) {
+  core_.loop()->Post([this, socket = std::make_shared<net::Socket>(std::move(socket)), peer = std::move(peer),
+                      slot = std::move(slot)] {
+    if (!over_) connections_.Serve(std::move(*socket), peer, slot);
+  });
+}
+
+void ServingTerm::ReportBackups(const BackupState& state) {
+  leader_->inbox().Post([state, &parts = leader_->parts()] {
+    if (!state.error.empty() && parts.backups.error.empty())
+      parts.events.Add(Severity::kError, "backup.failed", "the scheduled backup failed: " + state.error);
+    parts.backups = state;
+  });
+}
+
+Status ServingTerm::Commit(std::function<void(Components&)> change) {
+  const auto committed = std::make_shared<std::promise<Status>>();
+  auto outcome = committed->get_future();
+  const bool posted =
+      leader_->inbox().Post([committed, change = std::move(change), &parts = leader_->parts()] {
+        change(parts);
+        parts.pipeline.HoldAnswer([committed, &parts](const Status& round) {
+          const bool full = round.ok() && parts.pipeline.has_uncommitted();
+          committed->set_value(full ? Status(StatusCode::kNoSpace, "the metadata log is full") : round);
+        });
+      });
+  if (!posted) return {StatusCode::kUnavailable, "the master is busy or stops serving; try again"};
+  while (outcome.wait_for(kCommitPoll) != std::future_status::ready) {
+    if (!leads()) return {StatusCode::kUnavailable, "the master stopped serving; try again"};
+  }
+  return outcome.get();
+}
+
+void ServingTerm::WakeCore() {
+  if (round_due_.exchange(true)) return;
+  net::EventLoop* loop = core_.loop();
+  // After everything that arrived in this turn of the loop, so that it shares one commit.
+  if (loop->InLoopThread()) {
+    loop->Defer([this] { Round(); });
+  } else {
+    loop->Post([this, loop] { loop->Defer([this] { Round(); }); });
+  }
+}
+
+void ServingTerm::Round() {
+  round_due_ = false;
+  if (over_) return;
+  net::EventLoop* loop = core_.loop();
+  Status status = leader_->RunOnce(0);
+  if (const int64_t now_ns = leader_->parts().time.now(); status.ok() && hooks_.tick) {
+    loop->RunSends();  // the tick and the next round may wait for etcd
+    if (now_ns >= next_tick_ns_) {
+      next_tick_ns_ = now_ns + kTermTickNanos;
+      status = hooks_.tick(*leader_);
+    }
+  }
+  if (!status.ok()) {
+    over_ = true;
+    return hooks_.failed(status);
+  }
+  if (!leader_->inbox().empty()) WakeCore();
+  loop->CancelTimer(next_round_);
+  next_round_ = loop->AddTimer(leader_->NextWakeup(), [this] { Round(); });
+}
+
+}  // namespace cairn::master
