@@ -53,7 +53,7 @@ Result<StoreDigest> DigestOf(const MetaReader& reader, const std::function<bool(
     const uint64_t records_before = result.records;
     FieldHash hash;
     for (auto it = reader.Scan(family, "", ""); it->Valid(); it->Next()) {
-      if (IsLocalKey(family, it->key())) continue;
+      if (IsMachineLocal(family, it->key())) continue;
       if (result.records % kRecordsBetweenPolls == 0 && cancelled())
         return Status(StatusCode::kCancelled, "the digest was cancelled");
       hash.Add(it->key());

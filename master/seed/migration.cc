@@ -7,10 +7,12 @@
 #include <thread>
 
 #include "master/log/local_log.h"
+#include "master/replication/admission.h"
 #include "master/replication/follower.h"
 #include "master/replication/log_client.h"
 #include "master/replication/log_position.h"
 #include "master/restore.h"
+#include "master/state/chunk_queries.h"
 #include "master/state/state_machine.h"
 #include "master/store/feature_level.h"
 #include "master/store/rocksdb_store.h"
@@ -128,6 +130,10 @@ Status CloseLogAtItsEnd(LogClient& client, const LogState& state, StoppedStore& 
     return {StatusCode::kFailedPrecondition,
             "etcd does not hold this store's log, so the store may be stale: check --etcd and --etcd-prefix, "
             "or use --recover-etcd if the log is lost"};
+  }
+  if (const proto::LogMember* ahead = MemberAheadOfLog(state)) {
+    return {StatusCode::kFailedPrecondition, "etcd went back in time: the store of " + ahead->name() +
+                                                 " is ahead of it. Use --recover-etcd there"};
   }
   const Status applied = ApplyRestOfLog(client, state.head->end(), own);
   if (applied.code() == StatusCode::kSequenceGap) {

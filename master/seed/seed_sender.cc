@@ -22,7 +22,7 @@ SeedPage SeedSender::NextPage() {
       ++family_;
       continue;
     }
-    if (!IsLocalKey(family, records_->key())) {
+    if (!IsMachineLocal(family, records_->key())) {
       page.records.push_back({family, std::string(records_->key()), std::string(records_->value())});
       bytes += SeedPage::kRecordOverheadBytes + records_->key().size() + records_->value().size();
     }

@@ -36,6 +36,7 @@
 #include "fuse/options.h"
 #include "fuse/thread_calls.h"
 #include "fuse/thread_state.h"
+#include "master/seed/seed_page.h"
 
 namespace cairn::fuzz {
 namespace {
@@ -52,6 +53,12 @@ std::string ToText(std::span<const std::byte> bytes) {
 
 // Answers with the value written again, or nothing when the input is refused.
 using Decoder = std::optional<Bytes> (*)(Bytes input);
+
+std::optional<Bytes> SeedPage(Bytes input) {
+  const auto page = master::DecodeSeedPage(input);
+  if (!page.ok()) return std::nullopt;
+  return master::EncodeSeedPage(*page);
+}
 
 template <auto decode>
 std::optional<Bytes> Message(Bytes input) {
@@ -209,6 +216,7 @@ constexpr Decoder kDecoders[] = {
     Text<&ParseCredentials>,
     Text<&ParseFindWords>,
     EncodedName,
+    SeedPage,
 };
 
 void Try(std::span<const std::byte> input) {

@@ -1,3 +1,3 @@
 cairn_test(recovery_test
-  SOURCES backup_folder_test.cc history_gate_test.cc mark_file_test.cc store_integrity_test.cc unknown_replicas_test.cc
-  DEPS cairn_master cairn_chunkserver)
+  SOURCES backup_folder_test.cc history_gate_test.cc mark_file_test.cc seed_test.cc store_integrity_test.cc unknown_replicas_test.cc
+  DEPS cairn_master cairn_chunkserver cairn_model_kv)

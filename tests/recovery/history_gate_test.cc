@@ -36,9 +36,9 @@ class HistoryGateTest : public testing::Test {
     mark_ = marks[0].second;
     mark_.set_epochs_below(1000);
   }
-  void StartAt(uint64_t log_index) {
+  void StartAt(uint64_t log_index, HistoryGate::Log log = HistoryGate::Log::kLocal) {
     SetAppliedIndex(log_index, &txn_);
-    gate_.emplace(&writer_, &servers_, "ours").Start(0);
+    gate_.emplace(&writer_, &servers_, "ours").Start(0, log);
   }
   bool Register(uint32_t id, const std::string& cluster = "ours") {
     auto message = std::make_shared<proto::ChunkserverMessage>();
@@ -84,6 +84,21 @@ TEST_F(HistoryGateTest, WaitsTheLongerTheFewerConfirm) {
   EXPECT_EQ(After(100'000), State::kWaiting);
   for (const uint32_t id : {1, 2, 3}) servers_.Find(ServerId(id))->mode = proto::SERVER_REMOVED;
   EXPECT_EQ(After(100'001), State::kConfirmed);
+}
+
+TEST_F(HistoryGateTest, AFailoverWaitsOnlyBrieflyForDeadServersButStillNeedsAWitness) {
+  StartAt(100, HistoryGate::Log::kReplicated);
+  Register(1);
+  Register(2);
+  EXPECT_EQ(After(0), State::kWaiting);
+  EXPECT_EQ(gate_->Advance(250 * kNanosPerMilli).size(), 2u);
+  StartAt(110, HistoryGate::Log::kReplicated);
+  EXPECT_EQ(After(1), State::kWaiting);
+  Register(1);
+  EXPECT_EQ(After(1), State::kConfirmed);
+  mark_.set_log_index(101);
+  Register(2);
+  EXPECT_THAT(gate_->Reason(), testing::HasSubstr("--recover-etcd"));
 }
 
 TEST_F(HistoryGateTest, OneEntryBehindIsAConflictHoweverLongTheLogGrowsAfterwards) {

@@ -1,0 +1,254 @@
+#!/usr/bin/env python3
+"""Seeding, migration, the loss of etcd and backups from a standby, by the steps in docs/operations.
+
+Usage: stores_test.py BINARIES [SCENARIO...]. The scenarios mostly wait, so they run side by side.
+"""
+
+import os
+import shutil
+import signal
+import sys
+import tempfile
+import threading
+import traceback
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from deployment import CHUNKSERVERS, MASTERS, Deployment
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "compat"))
+from cluster import SKIPPED, enter_namespaces, require  # noqa: E402
+
+
+def seeding_under_load(site: Deployment) -> None:
+    site.start_all()
+    busy = site.mount() / "busy"
+    busy.mkdir()
+    for number in range(20):  # several pieces
+        (busy / f"large{number}").touch()
+        os.setxattr(busy / f"large{number}", "user.filler", os.urandom(40_000))
+    done = threading.Event()
+
+    def load() -> int:
+        count = 0
+        while not done.wait(0.005):
+            (busy / str(count)).mkdir()
+            count += 1
+        return count
+
+    with ThreadPoolExecutor() as pool:
+        made = pool.submit(load)
+        try:
+            site.leave_behind("m3")
+            site.stop("m2")
+            site.store("m2").rename(site.store("m2").with_suffix(".seeding"))  # an interrupted first seed
+            site.start("m2", "m3")
+            site.wait_for_masters(*MASTERS)
+            for _ in range(3):
+                site.cairn("master", "verify")
+        finally:
+            done.set()
+    for name in ("m2", "m3"):
+        site.cairn("master", "handover", name)
+        site.check_files("busy")
+        require(len(site.cairn("ls", "/busy").split()) == 20 + made.result(), f"{name} lacks directories")
+        require(not list((site.directory / name).glob("meta.*")), f"seeding left a directory on {name}")
+
+
+def lose_tail(site: Deployment, directory: Path) -> None:
+    """Cuts the power of m1 after it acknowledged `directory`, but before it synced that."""
+    store, master = site.store("m1"), site.processes["m1"]
+    while True:
+        site.cairn("sync", "/")
+        synced = (store / "SYNCED").read_bytes()
+        log = max(store.glob("*.log"))
+        size = log.stat().st_size
+        directory.mkdir()
+        master.send_signal(signal.SIGSTOP)
+        os.waitpid(master.pid, os.WUNTRACED)
+        if (store / "SYNCED").read_bytes() == synced:
+            break
+        master.send_signal(signal.SIGCONT)
+        directory.rmdir()
+    site.stop("m1", number=signal.SIGKILL)
+    os.truncate(log, size)
+
+
+def migration_and_back(site: Deployment) -> None:
+    site.configure("m1", "metadata-sync-ms = 10000", replicated=False)
+    site.start("m1", *CHUNKSERVERS)
+    site.start_etcd()
+    site.wait_for_chunkservers()
+    site.write("single")
+    mount = site.mount()
+    lose_tail(site, mount / "tail")
+
+    site.configure("m1", replicated=True)
+    site.start_after_reboot("m1")
+    site.wait_for_masters("m1")
+    site.start("m2", "m3")
+    site.wait_for_masters(*MASTERS)
+    site.check_files("tail")
+    require("were brought back" in site.log("m1"), "the power cut lost nothing")
+    site.cairn("master", "verify")
+
+    site.leave_behind("m3")
+    site.stop("m2")
+    site.require_refusal("still leads", "m2", "--leave-etcd")
+    site.write("only-in-the-log")
+    site.stop("m1")
+    site.require_refusal("stale", "m3", "--leave-etcd")
+    site.offline("m2", "--leave-etcd")
+    site.require_refusal("stale", "m1", "--leave-etcd")
+    site.configure("m1", replicated=False)
+    site.require_refusal("cannot be served alone", "m1")
+    site.configure("m1", replicated=True)
+    site.start("m1", "m3")  # forgotten
+    site.wait_for_detail("m1", "closed")
+    site.configure("m2", replicated=False)
+    site.start("m2")
+    (mount / "tail").rmdir()
+    site.check_files()
+    site.write("single-again")
+
+    site.stop("m2")
+    site.configure("m2", replicated=True)
+    site.start("m2")
+    site.wait_for_masters(*MASTERS)
+    site.check_files()
+    site.cairn("master", "verify")
+
+
+def destroy_etcd(site: Deployment) -> None:
+    site.stop("etcd", number=signal.SIGKILL)
+    shutil.rmtree(site.directory / "etcd")
+
+
+def restored_etcd_and_the_newest_store(site: Deployment) -> None:
+    site.start_all()
+    site.etcdctl("snapshot", "save", site.directory / "snapshot")
+    site.write("after-the-snapshot")
+    site.cairn("master", "verify")
+    with (site.mount() / "open").open("wb", buffering=0) as file:
+        file.write(b"before ")
+        os.fsync(file.fileno())
+        destroy_etcd(site)
+        site.etcdctl("snapshot", "restore", site.directory / "snapshot", *site.etcd_member_flags())
+        site.start_etcd()
+        for name in MASTERS:
+            site.wait_for_detail(name, "--recover-etcd")
+        site.stop(*MASTERS)
+        oldest, _, newest = sorted(MASTERS, key=site.sequence)
+        site.offline(newest, "--recover-etcd")
+        site.require_refusal("already went on", oldest, "--recover-etcd")
+        site.start(*MASTERS)
+        site.wait_for_masters(*MASTERS)
+        file.write(b"and after")
+    site.files["open"] = "before and after"
+    site.check_files()
+    site.cairn("master", "verify")
+    site.cairn("master", "changes", "--dismiss")
+
+
+def empty_etcd_and_a_lagging_store(site: Deployment) -> None:
+    site.start_all()
+    site.write("kept")
+    site.cairn("master", "verify")
+    site.stop("m2")
+    site.stop("m3")
+    site.require_refusal("still leads", "m3", "--recover-etcd")
+    for _ in range(2):  # each term reserves ids that m3 never hears of
+        site.stop("m1")
+        site.start("m1")
+        site.wait_for_chunkservers()
+    site.write("lost")
+    lost_inode = int(site.cairn("stat", "-c", "%i", "/lost"))
+    del site.files["lost"]
+    site.stop("m1")
+    destroy_etcd(site)
+    site.start_etcd()
+
+    site.start("m3")
+    site.wait_for_detail("m3", "--recover-etcd")
+    site.stop("m3")
+    site.require_refusal("--recover-etcd", "m3", "--leave-etcd")
+    newest = site.sequence("m1")
+    require(newest > site.sequence("m3"), "m3 does not lag")
+    site.offline("m3", "--recover-etcd")
+    site.start(*MASTERS)
+    site.wait_for_masters("m2", "m3")
+    site.check_files()
+    site.write("new")
+    require(int(site.cairn("stat", "-c", "%i", "/new")) > lost_inode, "inode numbers went back")
+
+    site.wait_for_detail("m1", "aside")
+    site.stop("m1")
+    require(site.sequence("m1") == newest, "the newer store was overwritten")
+    site.move_store_aside("m1")
+    site.start("m1")
+    site.wait_for_masters(*MASTERS)
+    site.cairn("master", "verify")
+
+
+def backups_from_a_standby(site: Deployment) -> None:
+    site.start_all()
+    site.write("saved")
+    site.cairn("master", "verify")
+    scheduled, requested = site.directory / "scheduled", site.directory / "requested"
+    site.stop("m2")
+    site.configure("m2", f"backup-dir = {scheduled}", replicated=True)
+    site.start("m2")
+    site.wait_for("a scheduled backup",
+                  lambda: int(site.members().get("m2", {}).get("last_backup_unix_seconds", 0)) > 0)
+    site.cairn("master", "backup", requested, "--from", "m3")
+    site.cairn("mkdir", "/later")
+
+    site.stop(*MASTERS, *CHUNKSERVERS)
+    for name in MASTERS:
+        site.move_store_aside(name)
+    site.offline("m3", "--restore", next(scheduled.iterdir()))
+    site.offline("m3", "--recover-etcd")
+    site.start(*MASTERS, *CHUNKSERVERS)
+    site.wait_for_masters(*MASTERS)
+    site.check_files()
+    site.cairn("master", "verify")
+
+    site.stop(*MASTERS)
+    shutil.rmtree(site.store("m1"))
+    site.configure("m1", replicated=False)
+    site.offline("m1", "--restore", requested)
+    site.start("m1")
+    site.check_files()
+
+
+SCENARIOS = {scenario.__name__: scenario for scenario in (
+    seeding_under_load, migration_and_back, restored_etcd_and_the_newest_store,
+    empty_etcd_and_a_lagging_store, backups_from_a_standby)}
+
+
+def passes(name: str) -> bool:
+    with tempfile.TemporaryDirectory(prefix="cairn-stores-") as directory:
+        site = Deployment(Path(directory) / name, Path(sys.argv[1]).resolve(),
+                          20000 + 10 * list(SCENARIOS).index(name))
+        try:
+            SCENARIOS[name](site)
+        except Exception:
+            print(f"FAILED {name}\n{traceback.format_exc()}{site.log_tails()}", flush=True)
+            return False
+        finally:
+            site.close()
+    print(f"ok {name}", flush=True)
+    return True
+
+
+def main() -> int:
+    if not (shutil.which("etcd") and shutil.which("etcdctl")):
+        print("skipped: this needs etcd and etcdctl")
+        return SKIPPED
+    enter_namespaces()
+    with ThreadPoolExecutor(len(SCENARIOS)) as pool:
+        return 0 if all(list(pool.map(passes, sys.argv[2:] or SCENARIOS))) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())
