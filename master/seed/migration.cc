@@ -115,6 +115,13 @@ Status ApplyRestOfLog(LogClient& client, const proto::LogPosition& end, StoppedS
   return reached.status();
 }
 
+std::string CannotCatchUp(const LogState& state, const StoppedStore& own) {
+  return fmt::format(
+      "this store is stale: it ends at sequence {} of {}, and the batches between were "
+      "trimmed. Run this on {}, which led last",
+      own.position.sequence(), state.head->end().sequence(), state.term->leader());
+}
+
 // Whether the cluster has gone on from another store that had at least as much.
 bool IsSuperseded(const LogState& state, const proto::LogPosition& position) {
   const proto::LogPosition& previous = state.identity->previous();
@@ -136,12 +143,8 @@ Status CloseLogAtItsEnd(LogClient& client, const LogState& state, StoppedStore& 
                                                  " is ahead of it. Use --recover-etcd there"};
   }
   const Status applied = ApplyRestOfLog(client, state.head->end(), own);
-  if (applied.code() == StatusCode::kSequenceGap) {
-    return {StatusCode::kFailedPrecondition,
-            fmt::format("this store is stale: it ends at sequence {} of {}, and the batches between were "
-                        "trimmed. Run this on {}, which led last",
-                        own.position.sequence(), state.head->end().sequence(), state.term->leader())};
-  }
+  if (applied.code() == StatusCode::kSequenceGap)
+    return {StatusCode::kFailedPrecondition, CannotCatchUp(state, own)};
   CAIRN_RETURN_IF_ERROR(applied);
   // The note tells this store from equal ones if the command has to be repeated.
   MetaTxn txn(own.store->Latest());
@@ -158,9 +161,11 @@ Status CloseLogAtItsEnd(LogClient& client, const LogState& state, StoppedStore& 
 Status SalvageLog(LogClient& client, const LogState& state, StoppedStore& own) {
   if (state.head->end().log_id() != own.position.log_id()) return Status::Ok();
   Status applied = ApplyRestOfLog(client, state.head->end(), own);
-  if (applied.code() == StatusCode::kSequenceGap || applied.code() == StatusCode::kFailedPrecondition)
-    return Status::Ok();
-  return applied;
+  if (applied.code() == StatusCode::kFailedPrecondition) return Status::Ok();  // etcd is the older one
+  if (applied.code() != StatusCode::kSequenceGap) return applied;
+  return {StatusCode::kFailedPrecondition, CannotCatchUp(state, own) +
+                                               ". If all newer stores are lost, run " + HowToClear(client) +
+                                               " and repeat this command"};
 }
 
 }  // namespace

@@ -153,7 +153,7 @@ class Deployment:
 
     def wait_for_chunkservers(self) -> None:
         self.wait_for("the chunkservers", lambda: len(CHUNKSERVERS) == sum(
-            server["up"] for server in self.json("status").get("servers", [])))
+            server["state"] == "up" for server in self.json("status").get("servers", [])))
 
     def leave_behind(self, name: str) -> None:
         """Stops a master and waits until etcd has trimmed a batch that it lacks."""
@@ -174,6 +174,9 @@ class Deployment:
         self.files[name] = os.urandom(5000).hex()
         (self.directory / "upload").write_text(self.files[name])
         self.cairn("cp", self.directory / "upload", f"cairn:/{name}")
+
+    def inode(self, path: str) -> int:
+        return int(self.json("stat", path)[0]["inode"])
 
     def check_files(self, *others: str) -> None:
         self.wait_for_chunkservers()

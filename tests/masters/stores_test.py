@@ -98,6 +98,7 @@ def migration_and_back(site: Deployment) -> None:
     site.write("only-in-the-log")
     site.stop("m1")
     site.require_refusal("stale", "m3", "--leave-etcd")
+    site.require_refusal("stale", "m3", "--recover-etcd")
     site.offline("m2", "--leave-etcd")
     site.require_refusal("stale", "m1", "--leave-etcd")
     site.configure("m1", replicated=False)
@@ -162,7 +163,7 @@ def empty_etcd_and_a_lagging_store(site: Deployment) -> None:
         site.start("m1")
         site.wait_for_chunkservers()
     site.write("lost")
-    lost_inode = int(site.cairn("stat", "-c", "%i", "/lost"))
+    lost_inode = site.inode("/lost")
     del site.files["lost"]
     site.stop("m1")
     destroy_etcd(site)
@@ -179,7 +180,7 @@ def empty_etcd_and_a_lagging_store(site: Deployment) -> None:
     site.wait_for_masters("m2", "m3")
     site.check_files()
     site.write("new")
-    require(int(site.cairn("stat", "-c", "%i", "/new")) > lost_inode, "inode numbers went back")
+    require(site.inode("/new") > lost_inode, "inode numbers went back")
 
     site.wait_for_detail("m1", "aside")
     site.stop("m1")
