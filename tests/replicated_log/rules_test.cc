@@ -1,0 +1,296 @@
+// One scenario for each LogRule. It returns whether things went well, which must be so with all rules and
+// must not be so without that one.
+#include <gtest/gtest.h>
+
+#include <set>
+
+#include "tests/replicated_log/log_group.h"
+
+namespace cairn::master {
+namespace {
+
+GroupMaster& FreezeLeaderAndElect(LogGroup& group) {
+  group[0].frozen = true;
+  GroupMaster* next = group.AwaitLeader();
+  CAIRN_CHECK(next != nullptr);
+  return *next;
+}
+
+bool DeposedLeaderCannotAppend(LogGroup& group) {
+  group.Form();
+  EXPECT_TRUE(FreezeLeaderAndElect(group).Put("new").ok());
+  return !group[0].Put("old").ok() && !group[0].Has("old");
+}
+
+// The first attempt is executed only after a read would have found it absent.
+bool LateAppendIsCommittedOnce(LogGroup& group) {
+  group.Form();
+  int attempts = 0;
+  group[0].link.fault = [&](const KvTxn&) {
+    if (++attempts == 3) group[0].link.DeliverLate();
+    return attempts < 3 ? KvFault::kLateExecution : KvFault::kNone;
+  };
+  const bool acknowledged = group[0].Put("late").ok();
+  group[0].link.DeliverLate();
+  group.Run(100);
+  EXPECT_TRUE(group[1].Has("late"));
+  EXPECT_EQ(group[1].process->View().applied.sequence(), 2U);
+  return acknowledged;
+}
+
+bool ThawedLeaderAnswersNoRead(LogGroup& group) {
+  group.Form();
+  FreezeLeaderAndElect(group);
+  return !group[0].process->log().ConfirmLeadership().ok();
+}
+
+bool SlowReplyOpensNoWindow(LogGroup& group) {
+  group.Form();
+  group[0].link.before_next_reply = [&] { FreezeLeaderAndElect(group); };
+  return !group[0].Put("slow").ok();
+}
+
+bool ResendCountsFromFirstAttempt(LogGroup& group) {
+  group.Form();
+  int attempts = 0;
+  group[0].link.fault = [&](const KvTxn&) { return ++attempts == 1 ? KvFault::kLostReply : KvFault::kNone; };
+  group[0].frozen = true;
+  group[0].link.before_next_reply = [&] { group.Run(500); };
+  MetaTxn batch(group[0].store->Latest());
+  EXPECT_TRUE(group[0].process->log().Append(&batch, 2).ok());
+  FreezeLeaderAndElect(group);
+  return !group.windows_overlapped;
+}
+
+bool WindowsNeverOverlap(LogGroup& group) {
+  group.Form();
+  FreezeLeaderAndElect(group);
+  return !group.windows_overlapped;
+}
+
+bool LeadersOwnWindowIsWaitedOut(LogGroup& group) {
+  group.Add().options.window_ns = 5 * kNanosPerSecond;
+  return WindowsNeverOverlap(group);
+}
+
+bool SlowClockCausesNoOverlap(LogGroup& group) {
+  group.Add().clock.percent = 93;
+  return WindowsNeverOverlap(group);
+}
+
+bool ResigningLeaderIsSilent(LogGroup& group) {
+  group.Form();
+  group[0].link.before_next_reply = [&] { FreezeLeaderAndElect(group); };
+  EXPECT_TRUE(group[0].process->Resign("m1").ok());
+  return !group.windows_overlapped;
+}
+
+bool NewLeaderHasEverything(LogGroup& group) {
+  group.options.page_bytes = 1000;
+  group.Form(2);
+  group[1].frozen = true;
+  EXPECT_TRUE(group.Load(20) && group[0].Put("last").ok() && group[0].process->Resign().ok());
+  group[1].frozen = false;
+  return FreezeLeaderAndElect(group).Has("last");
+}
+
+bool BatchAboveRequestLimitArrives(LogGroup& group) {
+  group.Form();
+  const bool appended = group[0].Put("big", std::string(4 * kKvMaxRequestBytes, 'b')).ok();
+  group.Run(100);
+  return appended && group.StoresAreEqual();
+}
+
+bool UnfinishedBatchLeavesNoTrace(LogGroup& group) {
+  group.options.part_bytes = 1000;
+  group.Form();
+  int parts = 0;
+  group[0].link.fault = [&](const KvTxn&) { return ++parts > 3 ? KvFault::kNoQuorum : KvFault::kNone; };
+  EXPECT_FALSE(group[0].Put("unfinished", std::string(9000, 'u')).ok());
+  group[0].Kill();
+  const GroupMaster& next = FreezeLeaderAndElect(group);
+  EXPECT_TRUE(next.Put("a").ok() && next.Put("b").ok());
+  group.Run(10);
+  return group.StoresAreEqual() && !next.Has("unfinished");
+}
+
+bool LocalKeyReachesNoStandby(LogGroup& group) {
+  group.Form();
+  EXPECT_TRUE(group[0].Put("local/boot").ok());
+  group.Run(100);
+  return group[0].Has("local/boot") && !group[1].Has("local/boot");
+}
+
+bool StandbyBehindTheTrimSeeds(LogGroup& group) {
+  group.options.keep_for_absent_bytes = 10'000;
+  group.Form();
+  group[2].Kill();
+  EXPECT_TRUE(group.Load(500));
+  group.Start(group[2]);
+  group.Run(1000);
+  return group[2].seeds == 2 && group.StoresAreEqual();
+}
+
+// m1, if there is one, is frozen at the snapshot.
+void RestoreEtcdBehindLeader(LogGroup& group, size_t count) {
+  group.Form(count);
+  if (count > 1) group[1].frozen = true;
+  const ModelKv snapshot = group.etcd;
+  EXPECT_TRUE(group[0].Put("acknowledged").ok());
+  group.etcd = snapshot;
+}
+
+bool StoreAheadOfEtcdDoesNotLead(LogGroup& group) {
+  RestoreEtcdBehindLeader(group, 1);
+  EXPECT_FALSE(group[0].Put("next").ok());
+  group.Run(10);
+  return group.AwaitLeader() == nullptr && group[0].Says("this store holds batch 2") &&
+         group[0].Says("--recover-etcd");
+}
+
+bool StoreOfAnotherHistoryIsKept(LogGroup& group) {
+  group.options.keep_for_second_copy_bytes = 0;
+  RestoreEtcdBehindLeader(group, 2);
+  group[1].frozen = false;
+  EXPECT_TRUE(FreezeLeaderAndElect(group).Put("other").ok());
+  group[0].frozen = false;
+  group.Run(100);
+  const bool refused_at_same_sequence = group[0].role == MasterRole::kRefused;
+  EXPECT_TRUE(group[1].Put("more").ok());
+  group.Run(2000);
+  EXPECT_EQ(group.RecordsInEtcd(), 0U);
+  return refused_at_same_sequence && group[0].Says("differ") && group[0].Has("acknowledged") &&
+         !group[0].Has("more");
+}
+
+bool LaggingStandbyDoesNotLeadRestoredEtcd(LogGroup& group) {
+  RestoreEtcdBehindLeader(group, 2);
+  group.Run(1000);
+  group[1].frozen = false;
+  return group.AwaitLeader() == nullptr && group[1].Says("the store of m0");
+}
+
+bool SomebodyLeadsAfterPowerCut(LogGroup& group) {
+  group.Form();
+  EXPECT_TRUE(group.Load(230) && group[0].Put("last").ok());
+  EXPECT_LT(group.RecordsInEtcd(), 200U);
+  for (GroupMaster& master : group.masters) {
+    master.CutPower();
+    group.Start(master);
+  }
+  const GroupMaster* leader = group.AwaitLeader();
+  return leader != nullptr && leader->Has("last");
+}
+
+bool LateTrimSparesTheNextLog(LogGroup& group) {
+  group.Form(1);
+  group[0].link.fault = [](const KvTxn& txn) {
+    return txn.deletes.empty() ? KvFault::kNone : KvFault::kLateExecution;
+  };
+  EXPECT_TRUE(group.Load(60));
+  group[0].link.fault = nullptr;
+  group[0].Kill();
+  group.CloseLog(group[0]);
+  group.Start(group[0]);
+  EXPECT_TRUE(group.AwaitLeader() != nullptr && group[0].Put("a").ok() && group[0].Put("b").ok());
+  group[0].link.DeliverLate();
+  return group.RecordsInEtcd() == 2;
+}
+
+bool SlowSeedCatchesUp(LogGroup& group) {
+  group.options.keep_for_absent_bytes = 10'000;
+  group.Form(2);
+  GroupMaster& joiner = group.Add();
+  joiner.may_seed = false;
+  group.Start(joiner);
+  EXPECT_TRUE(group.RunUntil(1000, [&] { return joiner.role == MasterRole::kNeedsSeed; }));
+  const StoreContents copy = group[1].Contents();
+  EXPECT_TRUE(group.Load(500));
+  joiner.ReplaceStore(group[0].store->cluster(), copy);
+  group.Start(joiner);
+  group.Run(2000);
+  return group.StoresAreEqual() && group.RecordsInEtcd() == 0;
+}
+
+bool LogStaysShortWithStandbyDead(LogGroup& group) {
+  group.options.keep_for_absent_bytes = 100'000;
+  group.Form();
+  group[2].Kill();
+  return group.Load(1000) && group.RecordsInEtcd() < 200;
+}
+
+bool QuotaIsNeverReached(LogGroup& group) {
+  group.etcd.limits().quota_bytes = 1'500'000;
+  group.Form();
+  return group.Load(3000) && group[0].process->counters().etcd_errors == 0;
+}
+
+bool SecondMasterWithOneNameExits(LogGroup& group) {
+  group.Form();
+  GroupMaster& twin = group.Add();
+  twin.options.name = "m1";
+  group.Start(twin);
+  group.Run(5000);
+  return twin.exit_status.code() == StatusCode::kAlreadyExists && twin.seeds == 0 &&
+         group[1].role == MasterRole::kStandby;
+}
+
+struct RuleScenario {
+  LogRule rule;
+  const char* name;
+  bool (*run)(LogGroup&);
+};
+
+#define SCENARIO(rule, function) \
+  RuleScenario { LogRule::rule, #function, function }
+constexpr RuleScenario kRuleScenarios[] = {
+    SCENARIO(kAppendIsFenced, DeposedLeaderCannotAppend),
+    SCENARIO(kAmbiguousIsResent, LateAppendIsCommittedOnce),
+    SCENARIO(kWindowGatesOutput, ThawedLeaderAnswersNoRead),
+    SCENARIO(kWindowFromSending, SlowReplyOpensNoWindow),
+    SCENARIO(kWindowFromSending, ResendCountsFromFirstAttempt),
+    SCENARIO(kWaitOutWindow, WindowsNeverOverlap),
+    SCENARIO(kWaitOutWindow, LeadersOwnWindowIsWaitedOut),
+    SCENARIO(kDriftMargin, SlowClockCausesNoOverlap),
+    SCENARIO(kSilentBeforeResign, ResigningLeaderIsSilent),
+    SCENARIO(kCatchUpBeforeLeading, NewLeaderHasEverything),
+    SCENARIO(kBatchesAreSplit, BatchAboveRequestLimitArrives),
+    SCENARIO(kOrphansAreDeleted, UnfinishedBatchLeavesNoTrace),
+    SCENARIO(kLocalKeysStayLocal, LocalKeyReachesNoStandby),
+    SCENARIO(kGapsAreDetected, StandbyBehindTheTrimSeeds),
+    SCENARIO(kChainIsChecked, StoreAheadOfEtcdDoesNotLead),
+    SCENARIO(kChainIsChecked, StoreOfAnotherHistoryIsKept),
+    SCENARIO(kPeersWitnessTheLog, LaggingStandbyDoesNotLeadRestoredEtcd),
+    SCENARIO(kTrimOnlyDurable, SomebodyLeadsAfterPowerCut),
+    SCENARIO(kTrimIsFenced, LateTrimSparesTheNextLog),
+    SCENARIO(kSeedingPinsTheLog, SlowSeedCatchesUp),
+    SCENARIO(kAbsentAreLeftBehind, LogStaysShortWithStandbyDead),
+    SCENARIO(kHistoryIsCompacted, QuotaIsNeverReached),
+    SCENARIO(kNamesAreUnique, SecondMasterWithOneNameExits),
+};
+#undef SCENARIO
+
+class LogRuleTest : public testing::TestWithParam<RuleScenario> {};
+
+TEST_P(LogRuleTest, HoldsWithAllRules) {
+  LogGroup group;
+  EXPECT_TRUE(GetParam().run(group));
+}
+
+TEST_P(LogRuleTest, FailsWithoutItsRule) {
+  LogGroup group;
+  group.options.rules.broken = GetParam().rule;
+  EXPECT_FALSE(GetParam().run(group));
+}
+
+INSTANTIATE_TEST_SUITE_P(All, LogRuleTest, testing::ValuesIn(kRuleScenarios),
+                         [](const auto& test) { return test.param.name; });
+
+TEST(LogRulesTest, EveryRuleHasAScenario) {
+  std::set<LogRule> covered;
+  for (const RuleScenario& scenario : kRuleScenarios) covered.insert(scenario.rule);
+  EXPECT_EQ(covered.size(), static_cast<size_t>(LogRule::kNamesAreUnique));
+}
+
+}  // namespace
+}  // namespace cairn::master
