@@ -3,14 +3,10 @@
 #pragma once
 
 #include <string>
-#include <string_view>
 
 #include "common/status.h"
 
 namespace cairn::master {
-
-// In family kMeta: the LogPosition at which the store last left a replicated log. A restored store always leaves it.
-inline constexpr std::string_view kLeftLogKey = "local/left_log";
 
 // Copies `backup` to `store_directory`, which must be absent or empty, opens it once to verify it, and moves
 // every id range far ahead: what was handed out between the backup and the loss must never be handed out

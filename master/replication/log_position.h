@@ -15,6 +15,9 @@ namespace cairn::master {
 inline constexpr std::string_view kLogPositionKey = "log/position";
 // Present from the moment a store is marked until its log is known to exist in etcd.
 inline constexpr std::string_view kFoundingKey = "local/founding";
+// The LogPosition at which the store left a log, until it founds another. A restored store always leaves its
+// log.
+inline constexpr std::string_view kLeftLogKey = "local/left_log";
 
 inline bool IsReplicated(const MetaReader& reader) {
   return reader.Get(Family::kMeta, kLogPositionKey).has_value();

@@ -66,7 +66,7 @@ struct ReplicationOptions {
   int64_t drift_percent = 10;
   int64_t beat_ns = 250 * kNanosPerMilli;
   int64_t poll_ns = 50 * kNanosPerMilli;
-  int64_t attempt_ns = 500 * kNanosPerMilli;     // the timeout of one request
+  int64_t attempt_ns = kNanosPerSecond;          // the timeout of one request
   int64_t give_up_ns = 3 * kNanosPerSecond;      // a leader steps down when a write takes this long
   int64_t head_start_ns = 500 * kNanosPerMilli;  // of a preferred candidate
   int64_t report_ns = 500 * kNanosPerMilli;      // between member records, syncs and trims

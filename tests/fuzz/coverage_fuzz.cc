@@ -36,6 +36,8 @@
 #include "fuse/options.h"
 #include "fuse/thread_calls.h"
 #include "fuse/thread_state.h"
+#include "master/replication/batch_codec.h"
+#include "master/store/memory_store.h"
 #include "master/seed/seed_page.h"
 
 namespace cairn::fuzz {
@@ -165,6 +167,14 @@ auto ParseFindWords(const std::string& text) {
 }
 
 // New ones at the end: the corpus names them by their place.
+std::optional<Bytes> LogBatch(Bytes input) {
+  const auto store = master::NewMemoryStore({});
+  master::MetaTxn batch(store->Latest());
+  if (master::DecodeBatch({reinterpret_cast<const char*>(input.data()), input.size()}, &batch).ok()) return FromText(master::EncodeBatch(batch));
+  if (!batch.empty()) std::abort();
+  return std::nullopt;
+}
+
 constexpr Decoder kDecoders[] = {
     FrameHeader,
     Message<&wire::DecodeHelloRequest>,
@@ -217,6 +227,7 @@ constexpr Decoder kDecoders[] = {
     Text<&ParseFindWords>,
     EncodedName,
     SeedPage,
+    LogBatch,
 };
 
 void Try(std::span<const std::byte> input) {

@@ -154,7 +154,10 @@ void LogGroup::CloseLog(GroupMaster& master) {
   LogClient client(&etcd, options);
   CAIRN_CHECK(
       *client.Close(*client.Read(), master.store->cluster(), *ReadLogPosition(*master.store->Latest())));
-  master.Edit(DetachFromLog);
+  master.Edit([](MetaTxn* txn) {
+    txn->Put(Family::kMeta, kLeftLogKey, *txn->Get(Family::kMeta, kLogPositionKey));
+    DetachFromLog(txn);
+  });
 }
 
 bool LogGroup::StoresAreEqual() const {

@@ -95,7 +95,7 @@ struct LogGroup {
   bool StoresAreEqual() const;
   GroupMaster& operator[](size_t index) { return masters[index]; }
 
-  ReplicationOptions options;  // for masters that are added later
+  ReplicationOptions options{.attempt_ns = 500 * kNanosPerMilli};  // for masters that are added later
   ManualClock clock;
   ModelKv etcd;
   std::deque<GroupMaster> masters;

@@ -215,6 +215,17 @@ TEST_F(ReplicatorTest, RecoveryReseedsOnlyStoresThatAreNotAhead) {
   EXPECT_TRUE(StoresAreEqual());
 }
 
+TEST_F(ReplicatorTest, OldCopyThatFoundsOverAClosedLogReplacesNoStore) {
+  const StoreContents old_copy = AddSingleMaster().Contents();
+  Form(2);
+  masters[0].Kill();
+  CloseLog(masters[0]);
+  masters[0].ReplaceStore(masters[0].store->cluster(), old_copy);
+  Start(masters[0]);
+  Run(2000);
+  EXPECT_TRUE(masters[1].Says("another log") && masters[1].Has("first"));
+}
+
 TEST_F(ReplicatorTest, FullDiskEndsTheTermAndIoErrorTheProcess) {
   Form();
   masters[0].store->commit_error = Status(StatusCode::kNoSpace, "disk full");
