@@ -9,6 +9,7 @@
 
 #include "common/durable_files.h"
 #include "master/recovery/restore_report.h"
+#include "master/store/shared_keys.h"
 
 namespace cairn::master {
 namespace {
@@ -54,6 +55,8 @@ std::vector<BackupFolder::Backup> BackupFolder::WithSuffix(const std::string& su
 }
 
 Status BackupFolder::Add(int64_t unix_seconds) {
+  if (store_->Latest()->Get(Family::kMeta, kHistoryConflictKey))
+    return {StatusCode::kFailedPrecondition, "the metadata is out of date; `cairn status` says what to do"};
   CAIRN_RETURN_IF_ERROR(MakeDirectoriesDurably(directory_));
   std::error_code error;
   for (const Backup& unfinished : WithSuffix(kUnfinishedSuffix))

@@ -9,6 +9,7 @@
 #include "master/recovery/lineage.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/state_machine.h"
+#include "master/store/shared_keys.h"
 
 namespace cairn::master {
 namespace {
@@ -28,6 +29,11 @@ std::string MarkTime(const proto::HistoryMark& mark) {
   return text;
 }
 
+void ForgetConflict(BatchWriter& writer) {
+  if (writer.reader().Get(Family::kMeta, kHistoryConflictKey))
+    writer.Delete(Family::kMeta, kHistoryConflictKey);
+}
+
 }  // namespace
 
 HistoryGate::HistoryGate(BatchWriter* writer, const ServerRegistry* servers, std::string cluster_id,
@@ -42,7 +48,9 @@ void HistoryGate::Start(int64_t now_ns, Log log) {
   log_ = log;
   hold_until_ns_ = now_ns + kWaitForAllNanos;
   writer_.Write([this](MetaTxn* txn) { BeginRun(txn, run_, AppliedIndex(*txn)); });
-  if (Unheard().empty()) state_ = State::kConfirmed;
+  if (!Unheard().empty()) return;
+  state_ = State::kConfirmed;
+  ForgetConflict(writer_);
 }
 
 std::vector<ServerId> HistoryGate::Unheard() const {
@@ -91,6 +99,7 @@ void HistoryGate::Examine(const proto::Register& request, int64_t now_ns) {
   writer_.Write([&](MetaTxn* txn) { NoteForeignMark(txn, mark); });
   if (state_.exchange(State::kConflict) == State::kConflict) return;
   if (log_ == Log::kReplicated) {
+    writer_.Put(Family::kMeta, kHistoryConflictKey, "");
     conflict_ = fmt::format(
         "the metadata in this master and in etcd is out of date: {} has seen metadata of {} (log index {}) "
         "that "
@@ -138,6 +147,7 @@ std::vector<Event> HistoryGate::Advance(int64_t now_ns) {
     const bool some = !heard_.empty() && now_ns >= some_at_ns;
     if (unheard == 0 || most || some) {
       state_ = State::kConfirmed;
+      ForgetConflict(writer_);
       // Servers first, so that clients find them up.
       std::stable_partition(held_.begin(), held_.end(), [](const Event& event) {
         return std::holds_alternative<ServerMessageEvent>(event) ||

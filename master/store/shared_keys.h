@@ -9,6 +9,9 @@
 
 namespace cairn::master {
 
+// Present while the leader's HistoryGate finds the metadata out of date. Standbys have no other way to know.
+inline constexpr std::string_view kHistoryConflictKey = "history/conflict";
+
 // A batch that writes this key makes every master keep a snapshot for a digest. The snapshots must be equal,
 // so a standby commits no later batch together with it.
 inline constexpr std::string_view kDigestMarkKey = "master/digest_mark";

@@ -32,8 +32,6 @@ class Deployment:
             self.configure(name, replicated=True)
 
     def close(self) -> None:
-        if "mount" in self.processes:
-            attempt("umount", "--lazy", "--no-canonicalize", self.directory / "mnt")
         self.stop(*self.processes, number=signal.SIGKILL)
 
     def spawn(self, name: str, *command: str | Path) -> None:

@@ -17,7 +17,7 @@ from pathlib import Path
 from deployment import CHUNKSERVERS, MASTERS, Deployment
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "compat"))
-from cluster import SKIPPED, enter_namespaces, require  # noqa: E402
+from cluster import SKIPPED, enter_namespaces, require, run  # noqa: E402
 
 
 def seeding_under_load(site: Deployment) -> None:
@@ -229,8 +229,10 @@ SCENARIOS = {scenario.__name__: scenario for scenario in (
 
 def passes(name: str) -> bool:
     with tempfile.TemporaryDirectory(prefix="cairn-stores-") as directory:
-        site = Deployment(Path(directory) / name, Path(sys.argv[1]).resolve(),
-                          20000 + 10 * list(SCENARIOS).index(name))
+        # In memory, so that other tests' disk traffic cannot stall etcd.
+        run("mount", "-t", "tmpfs", "-o", "size=16g", "tmpfs", directory)
+        binaries = Path(os.environ.get("CAIRN_BIN_DIR") or sys.argv[1]).resolve()
+        site = Deployment(Path(directory) / name, binaries, 20000 + 10 * list(SCENARIOS).index(name))
         try:
             SCENARIOS[name](site)
         except Exception:
@@ -238,6 +240,7 @@ def passes(name: str) -> bool:
             return False
         finally:
             site.close()
+            run("umount", "--lazy", directory)
     print(f"ok {name}", flush=True)
     return True
 
@@ -247,6 +250,8 @@ def main() -> int:
         print("skipped: this needs etcd and etcdctl")
         return SKIPPED
     enter_namespaces()
+    for name in [name for name in os.environ if name.startswith("ETCD")]:
+        del os.environ[name]
     with ThreadPoolExecutor(len(SCENARIOS)) as pool:
         return 0 if all(list(pool.map(passes, sys.argv[2:] or SCENARIOS))) else 1
 

@@ -4,10 +4,13 @@
 #include <gtest/gtest.h>
 
 #include "common/clock.h"
+#include "master/recovery/backup_folder.h"
 #include "master/recovery/lineage.h"
 #include "master/state/lost_disks.h"
 #include "master/state/state_machine.h"
 #include "master/store/memory_store.h"
+#include "master/store/shared_keys.h"
+#include "tests/state/temp_dir.h"
 
 namespace cairn::master {
 namespace {
@@ -99,6 +102,20 @@ TEST_F(HistoryGateTest, AFailoverWaitsOnlyBrieflyForDeadServersButStillNeedsAWit
   mark_.set_log_index(101);
   Register(2);
   EXPECT_THAT(gate_->Reason(), testing::HasSubstr("--recover-etcd"));
+}
+
+TEST_F(HistoryGateTest, AConflictStopsTheBackupsOfStandbysUntilAGateOpens) {
+  StartAt(99, HistoryGate::Log::kReplicated);
+  Register(1);
+  ASSERT_TRUE(store_->Commit(&txn_).ok());
+  const TempDir dir;
+  EXPECT_THAT(BackupFolder(store_.get(), dir.Sub("b"), 1).Add(0).message(),
+              testing::HasSubstr("out of date"));
+  StartAt(200, HistoryGate::Log::kReplicated);
+  mark_.set_log_index(99);
+  Register(2);
+  EXPECT_EQ(After(1), State::kConfirmed);
+  EXPECT_FALSE(txn_.Get(Family::kMeta, kHistoryConflictKey));
 }
 
 TEST_F(HistoryGateTest, OneEntryBehindIsAConflictHoweverLongTheLogGrowsAfterwards) {
