@@ -84,7 +84,7 @@ void LogGroup::Form(size_t count) {
   Start(masters[0]);
   CAIRN_CHECK(AwaitLeader() != nullptr && masters[0].Put("first").ok());
   for (size_t i = 1; i < count; ++i) Start(masters[i]);
-  Run(1500);
+  RunFor(1500);
 }
 
 GroupMaster& LogGroup::Add() {
@@ -119,7 +119,7 @@ void LogGroup::Step(GroupMaster& master) {
   if (master.role == MasterRole::kNeedsSeed && master.may_seed) SeedFromPeer(*this, master);
 }
 
-void LogGroup::Run(int64_t ms) {
+void LogGroup::RunFor(int64_t ms) {
   RunUntil(ms, [] { return false; });
 }
 
@@ -145,7 +145,7 @@ bool LogGroup::Load(int batches) {
              .Put("load" + std::to_string(i % 16), std::string(1000, 'x') + std::to_string(++last_id))
              .ok())
       return false;
-    Run(kTickMs);
+    RunFor(kTickMs);
   }
   return true;
 }

@@ -81,7 +81,7 @@ struct LogGroup {
   GroupMaster& Add();
   void Start(GroupMaster& master);
   void Step(GroupMaster& master);
-  void Run(int64_t ms);
+  void RunFor(int64_t ms);
   // False: `done` did not become true within `ms`.
   bool RunUntil(int64_t ms, const std::function<bool()>& done);
   // Runs until a master that is not frozen leads; nullptr if none does within `ms`.

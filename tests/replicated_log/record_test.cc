@@ -71,7 +71,7 @@ TEST(LogRecordTest, DamageInEtcdNeverReachesAStore) {
     const auto& all = group.etcd.contents();
     const auto [key, value] = *std::next(all.begin(), static_cast<int>(random() % all.size()));
     ASSERT_TRUE(group.etcd.Txn({.puts = {{key, Damaged(value, random)}}}, 0).ok());
-    group.Run(100);
+    group.RunFor(100);
     const StoreContents after = group[1].Contents();
     ASSERT_TRUE(group[1].exit_status.ok()) << seed;
     ASSERT_TRUE(after == before || after == group[0].Contents()) << seed;

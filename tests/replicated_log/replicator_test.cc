@@ -24,11 +24,11 @@ class ReplicatorTest : public testing::Test, public LogGroup {
 
 TEST_F(ReplicatorTest, EmptyMastersFoundOneLogAndShareItsSecrets) {
   for (int i = 0; i < 3; ++i) Start(Add());
-  Run(10);
+  RunFor(10);
   // m1 founds the log between m0's read and m0's attempt.
   masters[0].link.before_next_reply = [&] { Step(masters[1]); };
   ASSERT_EQ(AwaitLeader(), &masters[1]);
-  Run(1000);
+  RunFor(1000);
   EXPECT_TRUE(StoresAreEqual());
   for (const GroupMaster& master : masters) {
     const ReplicationView view = master.process->View();
@@ -106,7 +106,7 @@ TEST_F(ReplicatorTest, AppendIsOneRequestWithTwoPutsAndLittleOverhead) {
 
 TEST_F(ReplicatorTest, IdleLeaderStaysAndDeadOneIsReplacedAfterItsWindow) {
   Form();
-  Run(10'000);
+  RunFor(10'000);
   EXPECT_EQ(masters[1].process->View().epoch, 1U);
   masters[0].Kill();
   EXPECT_NE(AwaitLeader(2300), nullptr);
@@ -122,7 +122,7 @@ TEST_F(ReplicatorTest, HandoverGoesToTheNamedMasterOrElseToAnother) {
   masters[0].Kill();
   ASSERT_TRUE(masters[2].process->Resign("m0").ok());
   ASSERT_EQ(AwaitLeader(600), &masters[1]);
-  Run(4000);
+  RunFor(4000);
   EXPECT_EQ(masters[1].process->ChooseSuccessor("m0").code(), StatusCode::kFailedPrecondition);
   EXPECT_EQ(*masters[1].process->ChooseSuccessor(""), "m2");
 }
@@ -137,7 +137,7 @@ TEST_F(ReplicatorTest, OnlyAMasterThatIsDownIsRemoved) {
   EXPECT_TRUE(other.RemoveMember("m0").ok());
   EXPECT_EQ(other.RemoveMember("m0").code(), StatusCode::kNotFound);
   masters[2].Kill();
-  Run(4000);
+  RunFor(4000);
   EXPECT_TRUE(other.RemoveMember("m2").ok());
   EXPECT_EQ(other.View().members.size(), 1U);
 }
@@ -146,13 +146,13 @@ TEST_F(ReplicatorTest, RestartKeepsItsNameButACopyOfARunningMasterDoesNot) {
   Form();
   masters[1].Kill();
   Start(masters[1]);
-  Run(50);
+  RunFor(50);
   EXPECT_EQ(masters[1].role, MasterRole::kStandby);
-  Run(3000);
+  RunFor(3000);
   GroupMaster& twin = Add();
   twin.options = masters[1].options;
   Start(twin);
-  Run(5000);
+  RunFor(5000);
   EXPECT_EQ(twin.exit_status.code(), StatusCode::kAlreadyExists);
   EXPECT_EQ(masters[1].role, MasterRole::kStandby);
 }
@@ -177,7 +177,7 @@ TEST_F(ReplicatorTest, WipedMasterWaitsForAStore) {
   Start(masters[1]);
   EXPECT_EQ(AwaitLeader(), nullptr);
   Start(masters[0]);
-  Run(3000);
+  RunFor(3000);
   EXPECT_TRUE(masters[1].Has("first"));
 }
 
@@ -200,7 +200,7 @@ TEST_F(ReplicatorTest, RecoveryReseedsOnlyStoresThatAreNotAhead) {
   Form();
   ASSERT_TRUE(masters[0].Put("only on m0").ok());
   etcd = ModelKv();
-  Run(1000);
+  RunFor(1000);
   Start(Add());
   EXPECT_EQ(AwaitLeader(), nullptr);
   for (const GroupMaster& master : masters) EXPECT_TRUE(master.Says("--recover-etcd"));
@@ -208,7 +208,7 @@ TEST_F(ReplicatorTest, RecoveryReseedsOnlyStoresThatAreNotAhead) {
   CloseLog(masters[1]);
   EXPECT_EQ(AwaitLeader(), nullptr);
   Start(masters[1]);
-  Run(2000);
+  RunFor(2000);
   EXPECT_EQ(masters[0].role, MasterRole::kRefused);
   EXPECT_EQ(masters[1].role, MasterRole::kLeader);
   masters[0].Kill();
@@ -222,7 +222,7 @@ TEST_F(ReplicatorTest, OldCopyThatFoundsOverAClosedLogReplacesNoStore) {
   CloseLog(masters[0]);
   masters[0].ReplaceStore(masters[0].store->cluster(), old_copy);
   Start(masters[0]);
-  Run(2000);
+  RunFor(2000);
   EXPECT_TRUE(masters[1].Says("another log") && masters[1].Has("first"));
 }
 
@@ -231,10 +231,10 @@ TEST_F(ReplicatorTest, FullDiskEndsTheTermAndIoErrorTheProcess) {
   masters[0].store->commit_error = Status(StatusCode::kNoSpace, "disk full");
   EXPECT_EQ(masters[0].Put("committed").code(), StatusCode::kUnavailable);
   ASSERT_EQ(AwaitLeader(20), &masters[1]);
-  Run(100);
+  RunFor(100);
   EXPECT_TRUE(masters[0].Says("disk full"));
   masters[0].store->commit_error = Status::Ok();
-  Run(100);
+  RunFor(100);
   EXPECT_TRUE(masters[0].Has("committed") && StoresAreEqual());
 
   masters[1].store->commit_error = masters[2].store->commit_error =
@@ -250,12 +250,12 @@ TEST_F(ReplicatorTest, NearlyFullLeaderHandsOverOnlyToAMasterWithRoom) {
   Form();
   masters[0].store->room_bytes = masters[1].store->room_bytes = 999;
   masters[1].process->SetDetails("backed up");
-  Run(3000);
+  RunFor(3000);
   ASSERT_EQ(masters[2].role, MasterRole::kLeader);
   const ReplicationView view = masters[2].process->View();
   EXPECT_EQ(view.members[1].record.details(), "backed up");
   masters[2].store->room_bytes = 999;
-  Run(3000);
+  RunFor(3000);
   EXPECT_EQ(masters[2].process->View().epoch, view.epoch);
 }
 
@@ -278,7 +278,7 @@ TEST_F(ReplicatorTest, LogIsKeptForAnAbsentStandbyForAWhile) {
   ASSERT_TRUE(Load(600));
   EXPECT_EQ(RecordsInEtcd(), 600U);
   EXPECT_EQ(masters[1].process->View().members[2].lag_batches, 600U);
-  Run(6000);
+  RunFor(6000);
   EXPECT_EQ(RecordsInEtcd(), 0U);
 }
 
@@ -345,7 +345,7 @@ TEST(LogPropertyTest, NothingAcknowledgedIsLostUnderRandomFaults) {
     std::vector<std::string> acknowledged = {"first"};
     for (int round = 0; round < 200; ++round) {
       DisturbOneMaster(group, random);
-      group.Run(static_cast<int64_t>(random() % 600));
+      group.RunFor(static_cast<int64_t>(random() % 600));
       for (const GroupMaster& master : group.masters) {
         if (master.role != MasterRole::kLeader || master.frozen) continue;
         const std::string key = std::to_string(++group.last_id);
@@ -360,7 +360,7 @@ TEST(LogPropertyTest, NothingAcknowledgedIsLostUnderRandomFaults) {
       master.frozen = false;
       if (master.process == nullptr) group.Start(master);
     }
-    group.Run(8000);
+    group.RunFor(8000);
     ASSERT_NE(group.AwaitLeader(0), nullptr);
     ASSERT_TRUE(group.StoresAreEqual());
     ASSERT_FALSE(group.windows_overlapped);

@@ -32,7 +32,7 @@ bool LateAppendIsCommittedOnce(LogGroup& group) {
   };
   const bool acknowledged = group[0].Put("late").ok();
   group[0].link.DeliverLate();
-  group.Run(100);
+  group.RunFor(100);
   EXPECT_TRUE(group[1].Has("late"));
   EXPECT_EQ(group[1].process->View().applied.sequence(), 2U);
   return acknowledged;
@@ -55,7 +55,7 @@ bool ResendCountsFromFirstAttempt(LogGroup& group) {
   int attempts = 0;
   group[0].link.fault = [&](const KvTxn&) { return ++attempts == 1 ? KvFault::kLostReply : KvFault::kNone; };
   group[0].frozen = true;
-  group[0].link.before_next_reply = [&] { group.Run(500); };
+  group[0].link.before_next_reply = [&] { group.RunFor(500); };
   MetaTxn batch(group[0].store->Latest());
   EXPECT_TRUE(group[0].process->log().Append(&batch, 2).ok());
   FreezeLeaderAndElect(group);
@@ -97,7 +97,7 @@ bool NewLeaderHasEverything(LogGroup& group) {
 bool BatchAboveRequestLimitArrives(LogGroup& group) {
   group.Form();
   const bool appended = group[0].Put("big", std::string(4 * kKvMaxRequestBytes, 'b')).ok();
-  group.Run(100);
+  group.RunFor(100);
   return appended && group.StoresAreEqual();
 }
 
@@ -110,14 +110,14 @@ bool UnfinishedBatchLeavesNoTrace(LogGroup& group) {
   group[0].Kill();
   const GroupMaster& next = FreezeLeaderAndElect(group);
   EXPECT_TRUE(next.Put("a").ok() && next.Put("b").ok());
-  group.Run(10);
+  group.RunFor(10);
   return group.StoresAreEqual() && !next.Has("unfinished");
 }
 
 bool LocalKeyReachesNoStandby(LogGroup& group) {
   group.Form();
   EXPECT_TRUE(group[0].Put("local/boot").ok());
-  group.Run(100);
+  group.RunFor(100);
   return group[0].Has("local/boot") && !group[1].Has("local/boot");
 }
 
@@ -127,7 +127,7 @@ bool StandbyBehindTheTrimSeeds(LogGroup& group) {
   group[2].Kill();
   EXPECT_TRUE(group.Load(500));
   group.Start(group[2]);
-  group.Run(1000);
+  group.RunFor(1000);
   return group[2].seeds == 2 && group.StoresAreEqual();
 }
 
@@ -143,7 +143,7 @@ void RestoreEtcdBehindLeader(LogGroup& group, size_t count) {
 bool StoreAheadOfEtcdDoesNotLead(LogGroup& group) {
   RestoreEtcdBehindLeader(group, 1);
   EXPECT_FALSE(group[0].Put("next").ok());
-  group.Run(10);
+  group.RunFor(10);
   return group.AwaitLeader() == nullptr && group[0].Says("this store holds batch 2") &&
          group[0].Says("--recover-etcd");
 }
@@ -154,10 +154,10 @@ bool StoreOfAnotherHistoryIsKept(LogGroup& group) {
   group[1].frozen = false;
   EXPECT_TRUE(FreezeLeaderAndElect(group).Put("other").ok());
   group[0].frozen = false;
-  group.Run(100);
+  group.RunFor(100);
   const bool refused_at_same_sequence = group[0].role == MasterRole::kRefused;
   EXPECT_TRUE(group[1].Put("more").ok());
-  group.Run(2000);
+  group.RunFor(2000);
   EXPECT_EQ(group.RecordsInEtcd(), 0U);
   return refused_at_same_sequence && group[0].Says("differ") && group[0].Has("acknowledged") &&
          !group[0].Has("more");
@@ -165,7 +165,7 @@ bool StoreOfAnotherHistoryIsKept(LogGroup& group) {
 
 bool LaggingStandbyDoesNotLeadRestoredEtcd(LogGroup& group) {
   RestoreEtcdBehindLeader(group, 2);
-  group.Run(1000);
+  group.RunFor(1000);
   group[1].frozen = false;
   return group.AwaitLeader() == nullptr && group[1].Says("the store of m0");
 }
@@ -208,7 +208,7 @@ bool SlowSeedCatchesUp(LogGroup& group) {
   EXPECT_TRUE(group.Load(500));
   joiner.ReplaceStore(group[0].store->cluster(), copy);
   group.Start(joiner);
-  group.Run(2000);
+  group.RunFor(2000);
   return group.StoresAreEqual() && group.RecordsInEtcd() == 0;
 }
 
@@ -230,7 +230,7 @@ bool SecondMasterWithOneNameExits(LogGroup& group) {
   GroupMaster& twin = group.Add();
   twin.options.name = "m1";
   group.Start(twin);
-  group.Run(5000);
+  group.RunFor(5000);
   return twin.exit_status.code() == StatusCode::kAlreadyExists && twin.seeds == 0 &&
          group[1].role == MasterRole::kStandby;
 }
