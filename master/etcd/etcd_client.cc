@@ -80,8 +80,16 @@ class EtcdClient final : public KvService {
 
   Status Compact(int64_t revision, int64_t timeout_ns) override {
     api::CompactRequest request;
+    const int64_t deadline_ns = DeadlineAfter(timeout_ns);
+    if (revision == 0) {
+      request.set_physical(true);
+      Members(timeout_ns);  // brings the views up to date
+      for (const EtcdMemberView& view : Views()) {
+        if (view.serves()) revision = std::max(revision, view.revision);
+      }
+    }
     request.set_revision(revision);
-    const Status status = Call({"/etcdserverpb.KV/Compact", &request, nullptr, DeadlineAfter(timeout_ns)});
+    const Status status = Call({"/etcdserverpb.KV/Compact", &request, nullptr, deadline_ns});
     return status.code() == StatusCode::kAlreadyExists ? Status::Ok() : status;
   }
 

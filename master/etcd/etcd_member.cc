@@ -115,7 +115,8 @@ Result<EtcdMemberView> EtcdMember::AskStatus() {
                                    .used_bytes = static_cast<uint64_t>(response.used_bytes())},
                       .cluster_id = header.cluster_id(),
                       .member_id = header.member_id(),
-                      .term = header.raft_term()};
+                      .term = header.raft_term(),
+                      .revision = header.revision()};
   std::string errors;  // such as "memberID:7 alarm:NOSPACE ", once for each member that raised it
   for (const std::string& error : response.errors()) errors += error;
   for (const char* alarm : {"NOSPACE", "CORRUPT"}) {

@@ -17,6 +17,7 @@ struct EtcdMemberView {
   uint64_t cluster_id = 0;
   uint64_t member_id = 0;
   uint64_t term = 0;
+  int64_t revision = 0;
   int64_t asked_ns = 0;   // when the status request behind `reported` began; 0: none has ended yet
   bool late = false;      // the next status reply is overdue
   int64_t failed_ns = 0;  // when a request to it failed, if that was a moment ago; otherwise 0
