@@ -11,12 +11,12 @@
 #include <filesystem>
 #include <fstream>
 #include <ostream>
-#include <thread>
 
 #include "cli/admin/admin_client.h"
 #include "cli/core/policy_text.h"
 #include "cli/core/process.h"
-#include "common/clock.h"
+#include "cli/local/etcd_members.h"
+#include "cli/local/waiting.h"
 #include "common/escape.h"
 #include "fuse/mountpoint.h"
 
@@ -26,23 +26,10 @@ namespace {
 constexpr int64_t kStartTimeoutMs = 60'000;  // a large master opens its store, a chunkserver checks its tail
 constexpr int kStopPatienceMs = 30'000;
 constexpr int kMountStopPatienceMs = 60'000;  // flushes what is dirty
-constexpr auto kPollInterval = std::chrono::milliseconds(20);
 
 int PortOf(const std::string& address) {
   const size_t colon = address.rfind(':');
   return colon == std::string::npos ? 0 : std::atoi(address.c_str() + colon + 1);
-}
-
-// Calls `done` until it says true; false after timeout_ms, or on Ctrl-C.
-template <typename Function>
-bool WaitUntil(int64_t timeout_ms, Function done) {
-  const Clock* clock = SystemClock::Get();
-  const int64_t deadline = clock->NowNanos() + timeout_ms * kNanosPerMilli;
-  while (!done()) {
-    if (clock->NowNanos() > deadline || Interrupted()) return false;
-    std::this_thread::sleep_for(kPollInterval);
-  }
-  return true;
 }
 
 Status PrepareMountpoint(const std::string& path) {
@@ -52,6 +39,15 @@ Status PrepareMountpoint(const std::string& path) {
   if (error) return {StatusCode::kIoError, "create mount point " + path + ": " + error.message()};
   if (!std::filesystem::is_directory(path)) return {StatusCode::kNotDirectory, path + ": not a directory"};
   return Status::Ok();
+}
+
+// Does for etcd what Cairn's daemons do themselves.
+Result<pid_t> SpawnEtcd(const LocalLayout& layout, const LocalPart& part, const std::vector<std::string>& line) {
+  const std::string log = layout.LogFile(part.name);
+  rename(log.c_str(), layout.LogFile(part.name + ".1").c_str());
+  chmod(layout.DataDirectory(part.name).c_str(), 0700);
+  CAIRN_RETURN_IF_ERROR(WriteFileAtomically(layout.AddressFile(part.name), part.address + "\n"));
+  return Spawn(line, log, EtcdEnvironment(layout, part.name));
 }
 
 }  // namespace
@@ -74,6 +70,14 @@ Status LocalCluster::Lock() {
   return Status::Ok();
 }
 
+std::vector<LocalPart*> LocalCluster::Select(PartKind kind, const std::string& only) {
+  std::vector<LocalPart*> parts;
+  for (const std::string& name : layout_.NamesOf(kind)) {
+    if (only.empty() || only == name) parts.push_back(layout_.Find(name));
+  }
+  return parts;
+}
+
 pid_t LocalCluster::Running(const LocalPart& part) const {
   return RunningDaemon(layout_.PidFile(part.name), BinaryName(part.kind));
 }
@@ -86,7 +90,23 @@ bool LocalCluster::ServesConsole() const {
          });
 }
 
+Status LocalCluster::ChooseEtcdAddresses() {
+  for (LocalPart* member : Select(PartKind::kEtcd, "")) {
+    if (member->address.empty()) CAIRN_RETURN_IF_ERROR(ChooseAddress(member->name, member->address));
+    if (member->peer.empty()) CAIRN_RETURN_IF_ERROR(ChooseAddress(member->name, member->peer));
+  }
+  return Status::Ok();
+}
+
 Status LocalCluster::ChooseAddresses(LocalPart& part) {
+  CAIRN_RETURN_IF_ERROR(ChooseEtcdAddresses());
+  if (part.kind == PartKind::kEtcd) {
+    for (const std::string& address : {part.address, part.peer}) {
+      if (!PortIsFree(PortOf(address)))
+        return {StatusCode::kBusy, "another program uses " + address + ", and an etcd member cannot change its ports: end that program"};
+    }
+    return layout_.Save();
+  }
   if (part.kind != PartKind::kMount) CAIRN_RETURN_IF_ERROR(ChooseAddress(part.name, part.address));
   if (layout_.metrics) CAIRN_RETURN_IF_ERROR(ChooseAddress(part.name + "'s metrics", part.metrics));
   if (part.kind == PartKind::kMaster && ServesConsole()) CAIRN_RETURN_IF_ERROR(ChooseAddress("the console", part.console));
@@ -103,31 +123,34 @@ Status LocalCluster::ChooseAddress(const std::string& whose, std::string& addres
     taken.push_back(PortOf(other.address));
     taken.push_back(PortOf(other.metrics));
     taken.push_back(PortOf(other.console));
+    taken.push_back(PortOf(other.peer));
   }
   CAIRN_ASSIGN_OR_RETURN(const int port, ChooseFreePort(taken));
   address = "127.0.0.1:" + std::to_string(port);
   return Status::Ok();
 }
 
-Result<std::vector<std::string>> LocalCluster::CommandLine(const LocalPart& part) const {
+Result<std::vector<std::string>> LocalCluster::CommandLine(const LocalPart& part, StartOptions options) const {
+  if (part.kind == PartKind::kEtcd) return EtcdCommandLine(layout_, part, options.joins_etcd);
   CAIRN_ASSIGN_OR_RETURN(const std::string folder, BinaryDirectory());
   const std::string binary = folder + "/" + BinaryName(part.kind);
   if (access(binary.c_str(), X_OK) != 0) {
     return Status(StatusCode::kNotFound,
                   binary + " is missing: all binaries of Cairn belong into one folder");
   }
-  const LocalPart* master = layout_.Find("master");
-  if (master == nullptr || master->address.empty()) {
-    if (part.kind != PartKind::kMaster)
-      return Status(StatusCode::kFailedPrecondition, "the master was never started");
-  }
+  const std::vector<std::string> masters = layout_.AddressesOf(PartKind::kMaster);
+  if (masters.empty()) return Status(StatusCode::kFailedPrecondition, "the master was never started");
   std::vector<std::string> line{binary};
   const auto add = [&line](std::initializer_list<std::string> more) { line.insert(line.end(), more); };
   if (part.kind == PartKind::kMount) {
-    add({master->address, part.mountpoint, "--foreground"});
+    add({fmt::format("{}", fmt::join(masters, ",")), part.mountpoint, "--foreground"});
     if (geteuid() == 0) add({"-o", "allow_other"});
   } else {
-    if (part.kind == PartKind::kChunkserver) add({"--master", master->address});
+    if (part.kind == PartKind::kChunkserver) {
+      for (const std::string& master : masters) add({"--master", master});
+    } else if (layout_.replicated()) {
+      add({"--name", part.name, "--etcd", EtcdEndpoints(layout_)});
+    }
     add({"--data", layout_.DataDirectory(part.name), "--listen", part.address, "--address-file",
          layout_.AddressFile(part.name)});
   }
@@ -147,10 +170,10 @@ Status LocalCluster::StartFailed(const LocalPart& part, const std::string& what)
   return {StatusCode::kFailedPrecondition, part.name + " " + what};
 }
 
-Status LocalCluster::Start(LocalPart& part) {
+Status LocalCluster::Start(LocalPart& part, StartOptions options) {
   if (part.kind == PartKind::kMount) CAIRN_RETURN_IF_ERROR(PrepareMountpoint(part.mountpoint));
   CAIRN_RETURN_IF_ERROR(ChooseAddresses(part));
-  CAIRN_ASSIGN_OR_RETURN(const auto line, CommandLine(part));
+  CAIRN_ASSIGN_OR_RETURN(const auto line, CommandLine(part, options));
   if (part.kind != PartKind::kMount) {
     std::error_code error;
     std::filesystem::create_directories(layout_.DataDirectory(part.name), error);
@@ -160,7 +183,8 @@ Status LocalCluster::Start(LocalPart& part) {
   }
   unlink(layout_.AddressFile(part.name).c_str());
   if (part.kind == PartKind::kMaster) unlink(layout_.ConsoleUrlFile(part.name).c_str());
-  CAIRN_ASSIGN_OR_RETURN(const pid_t pid, Spawn(line, layout_.ErrorFile(part.name)));
+  CAIRN_ASSIGN_OR_RETURN(const pid_t pid, part.kind == PartKind::kEtcd ? SpawnEtcd(layout_, part, line)
+                                                                       : Spawn(line, layout_.ErrorFile(part.name)));
   started_.emplace_back(part.name, pid);
   // Written here as well as by the daemon: should this program be killed now, the next `cairn up` still finds
   // the daemon.
@@ -172,7 +196,7 @@ Status LocalCluster::Await(const LocalPart& part) {
       std::find_if(started_.begin(), started_.end(), [&](const auto& c) { return c.first == part.name; });
   if (child == started_.end()) return Status::Ok();
   std::string ended;
-  AdminClient admin({layout_.Find("master")->address});
+  AdminClient admin(layout_.AddressesOf(PartKind::kMaster));
   const bool ready = WaitUntil(kStartTimeoutMs, [&] {
     ended = ChildEnded(child->second);
     if (!ended.empty()) return true;
@@ -181,7 +205,9 @@ Status LocalCluster::Await(const LocalPart& part) {
       return state.ok() && *state == fuse::MountState::kAlive;
     }
     if (!std::filesystem::exists(layout_.AddressFile(part.name))) return false;
-    return part.kind != PartKind::kMaster || admin.ClusterStatus(2'000).ok();
+    // Several masters and their etcd serve only together, which LocalMasters waits for.
+    if (part.kind == PartKind::kEtcd) return HasEtcdData(layout_, part.name) && !PortIsFree(PortOf(part.address));
+    return part.kind != PartKind::kMaster || layout_.replicated() || admin.ClusterStatus(2'000).ok();
   });
   if (!ended.empty()) {
     unlink(layout_.PidFile(part.name).c_str());
@@ -199,9 +225,39 @@ Status LocalCluster::Await(const LocalPart& part) {
   return Status::Ok();
 }
 
+Status LocalCluster::StartAndAwait(const std::vector<LocalPart*>& parts) {
+  Status first_error;
+  std::vector<const LocalPart*> starting;
+  for (LocalPart* part : parts) {
+    if (const pid_t pid = Running(*part); pid != 0) {
+      if (!Started(*part)) Progress(part->name, fmt::format("already running (pid {})", pid));
+      continue;
+    }
+    Progress(part->name, "starting");
+    starting.push_back(part);
+    const Status started = Start(*part);
+    if (!started.ok() && first_error.ok()) first_error = started.WithContext(part->name);
+  }
+  for (const LocalPart* part : starting) {
+    const Status ready = Await(*part);
+    if (!ready.ok() && first_error.ok()) first_error = ready;
+  }
+  return first_error;
+}
+
+bool LocalCluster::Started(const LocalPart& part) const {
+  return std::ranges::any_of(started_, [&](const auto& child) { return child.first == part.name; });
+}
+
+Status LocalCluster::CheckStartedParts() {
+  for (const auto& [name, pid] : started_) {
+    if (const std::string ended = ChildEnded(pid); !ended.empty()) return StartFailed(*layout_.Find(name), ended);
+  }
+  return Status::Ok();
+}
+
 Status LocalCluster::AwaitChunkservers() {
-  const LocalPart* master = layout_.Find("master");
-  AdminClient admin({master->address});
+  AdminClient admin(layout_.AddressesOf(PartKind::kMaster));
   std::vector<std::string> missing;
   std::vector<std::string> removed;
   Status last;
@@ -245,7 +301,7 @@ Status LocalCluster::AwaitChunkservers() {
 Status LocalCluster::InitializeRoot(const std::string& policy_text) {
   if (layout_.initialized && policy_text.empty()) return Status::Ok();
   client::ClientOptions options;
-  options.masters = {layout_.Find("master")->address};
+  options.masters = layout_.AddressesOf(PartKind::kMaster);
   options.name = "cairn-up";
   CAIRN_ASSIGN_OR_RETURN(const auto session, context_.connect(options));
   const client::Caller root;  // uid 0: the cluster's administrator
@@ -278,6 +334,7 @@ Status LocalCluster::InitializeRoot(const std::string& policy_text) {
 
 Status LocalCluster::Stop(const LocalPart& part, bool force) {
   const bool was_running = Running(part) != 0;
+  std::erase_if(started_, [&](const auto& child) { return child.first == part.name; });
   if (part.kind == PartKind::kMount) {
     CAIRN_ASSIGN_OR_RETURN(const auto state, fuse::ProbeMount(part.mountpoint, 5'000));
     const auto mounted = fuse::FindMount(part.mountpoint);

@@ -4,6 +4,7 @@
 
 #include "cli/admin/status_check.h"
 #include "cli/core/context.h"
+#include "cli/local/masters.h"
 #include "cli/local/up.h"
 
 namespace cairn::cli {
@@ -17,9 +18,12 @@ void RegisterLocalCommands(CLI::App& app, Context& context) {
   up->add_option("--chunkservers", up_options->chunkservers,
                  "Number of chunkservers; more may be added later (default 3)")
       ->check(CLI::Range(1, 128));
+  up->add_option("--masters", up_options->masters,
+                 "Number of masters; with several, three etcd members keep their log (default 1; may be changed later)")
+      ->check(CLI::Range(1, kMaxLocalMasters));
   up->add_option("--policy", up_options->policy,
                  "Policy of the root directory, e.g. replicas=3,write_quorum=2,chunk_bytes=64MiB");
-  up->add_option("--only", up_options->only, "Start just this part: master, cs1, cs2, ..., mount");
+  up->add_option("--only", up_options->only, "Start just this part: master (or master1, ..., etcd1, ...), cs1, cs2, ..., mount");
   up->add_option("--master-flag", up_options->master_flags,
                  "A further flag for the master, e.g. --master-flag=--root-squash (repeatable, remembered)")
       ->allow_extra_args(false);
@@ -38,7 +42,7 @@ void RegisterLocalCommands(CLI::App& app, Context& context) {
   auto down_options = std::make_shared<DownOptions>();
   CLI::App* down = app.add_subcommand("down", "Stop the local cluster; its data stays");
   down->add_option("--dir", context.directory, "Where it keeps data, logs and pid files");
-  down->add_option("--only", down_options->only, "Stop just this part: master, cs1, cs2, ..., mount");
+  down->add_option("--only", down_options->only, "Stop just this part: master (or master1, ..., etcd1, ...), cs1, cs2, ..., mount");
   down->add_flag("--purge", down_options->purge, "Remove all data afterwards, after asking");
   down->add_flag("--yes", down_options->yes, "Do not ask");
   down->add_flag("--force", down_options->force, "Detach the mount even while files are open on it");

@@ -36,9 +36,9 @@ Status RunDown(Context& context, const DownOptions& options) {
   {
     LocalCluster cluster(context, std::move(layout));
     CAIRN_RETURN_IF_ERROR(cluster.Lock());
-    // The mount first (it flushes to the chunkservers), the master last.
+    // The mount first (it flushes to the chunkservers), the masters and their etcd last.
     Status first_error;
-    for (const PartKind kind : {PartKind::kMount, PartKind::kChunkserver, PartKind::kMaster}) {
+    for (const PartKind kind : {PartKind::kMount, PartKind::kChunkserver, PartKind::kMaster, PartKind::kEtcd}) {
       for (const LocalPart& part : cluster.layout().parts()) {
         if (part.kind != kind || (!options.only.empty() && options.only != part.name)) continue;
         Status stopped = cluster.Stop(part, options.force || options.purge);

@@ -13,6 +13,8 @@
 #include "cli/core/config.h"
 #include "cli/core/policy_text.h"
 #include "cli/local/cluster.h"
+#include "cli/local/etcd_members.h"
+#include "cli/local/masters.h"
 #include "common/escape.h"
 #include "common/net/address.h"
 
@@ -27,7 +29,7 @@ Status Invalid(const std::string& message) { return {StatusCode::kInvalidArgumen
 Status ApplyConsole(const std::string& wanted, LocalLayout& layout) {
   layout.console = wanted != "off";
   if (wanted == "off") return Status::Ok();
-  std::string& address = layout.Find("master")->console;
+  std::string& address = layout.Find(layout.NamesOf(PartKind::kMaster).front())->console;
   address.clear();  // a free port
   if (wanted == "on") return Status::Ok();
   const auto where = net::ParseHostPort(wanted);
@@ -42,15 +44,29 @@ void TellConsole(Context& context, const LocalLayout& layout, const LocalPart& m
   std::getline(std::ifstream(layout.ConsoleUrlFile(master.name)), url);
   const bool as_wanted = !url.empty() == layout.console && (url.empty() || master.console.empty() || url == "http://" + master.console + "/");
   if (changed && !as_wanted) {
-    *context.out << "The console changes when the master starts the next time: cairn down --only master; cairn up" << std::endl;
+    *context.out << "The console changes when the master starts the next time: cairn down --only " << master.name << "; cairn up" << std::endl;
   } else if (!url.empty()) {
     *context.out << fmt::format("Console: {} (changes ask for the token in {})", url, EscapeLine(layout.AdminTokenFile())) << std::endl;
   }
 }
 
+// How many masters the cluster is to have; 0 leaves them as they are.
+Result<int> WantedMasters(const UpOptions& options, const LocalLayout& layout) {
+  const int present = static_cast<int>(layout.NamesOf(PartKind::kMaster).size());
+  if (options.masters > 1) CAIRN_RETURN_IF_ERROR(FindEtcd().status());
+  if (options.only.empty()) return options.masters;
+  const bool adds = layout.replicated() && present < kMaxLocalMasters && PartNumber(options.only, "master") == present + 1;
+  if (options.masters != 0 && options.masters != present + (adds ? 1 : 0))
+    return Invalid("--only does not go with a change of --masters, which needs all masters running");
+  if (adds) return present + 1;
+  if (layout.Find(options.only) != nullptr) return 0;
+  return Invalid(fmt::format("unknown part '{}' ({}, cs1, cs2, ..., mount)", options.only,
+                             layout.replicated() ? "master1, master2, ..., etcd1, etcd2, etcd3" : "master"));
+}
+
 // Brings the remembered layout in line with the options.
 Status ApplyOptions(const UpOptions& options, bool is_new, LocalLayout& layout) {
-  if (is_new) layout.Add({.name = "master"});
+  if (is_new) AddFirstMasters(layout, std::max(options.masters, 1));
   int wanted = options.chunkservers;
   if (wanted == 0 && is_new) wanted = kDefaultChunkservers;
   if (options.only.starts_with("cs")) {
@@ -60,8 +76,6 @@ Status ApplyOptions(const UpOptions& options, bool is_new, LocalLayout& layout) 
                      std::to_string(layout.chunkservers() + 1) + ")");
     }
     if (number > layout.chunkservers()) wanted = std::max(wanted, number);  // the next new one
-  } else if (!options.only.empty() && options.only != "master" && options.only != "mount") {
-    return Invalid("unknown part '" + options.only + "' (master, cs1, cs2, ..., mount)");
   }
   if (wanted < 0 || wanted > kMaxChunkservers)
     return Invalid("--chunkservers is 1 to " + std::to_string(kMaxChunkservers));
@@ -96,52 +110,36 @@ Status ApplyOptions(const UpOptions& options, bool is_new, LocalLayout& layout) 
   return Status::Ok();
 }
 
-// Starts those of `parts` that do not run, all at once, then waits for each.
-Status StartAndAwait(LocalCluster& cluster, const std::vector<LocalPart*>& parts) {
-  Status first_error;
-  for (LocalPart* part : parts) {
-    if (const pid_t pid = cluster.Running(*part); pid != 0) {
-      cluster.Progress(part->name, fmt::format("already running (pid {})", pid));
-      continue;
-    }
-    cluster.Progress(part->name, "starting");
-    const Status started = cluster.Start(*part);
-    if (!started.ok() && first_error.ok()) first_error = started.WithContext(part->name);
+void TellOutcome(Context& context, LocalCluster& cluster, const UpOptions& options) {
+  const LocalLayout& layout = cluster.layout();
+  const LocalPart* mount = layout.Find("mount");
+  *context.out << fmt::format("Cluster in {} is up; {} {}{}", EscapeLine(layout.directory()), layout.replicated() ? "masters" : "master",
+                              fmt::join(layout.AddressesOf(PartKind::kMaster), ","),
+                              mount != nullptr && cluster.Running(*mount) != 0 ? ", mounted at " + EscapeLine(mount->mountpoint) : "")
+               << std::endl;
+  for (const LocalPart* master : cluster.Select(PartKind::kMaster, "")) {
+    if (cluster.Running(*master) != 0) TellConsole(context, layout, *master, !options.console.empty());
   }
-  for (LocalPart* part : parts) {
-    const Status ready = cluster.Await(*part);
-    if (!ready.ok() && first_error.ok()) first_error = ready;
-  }
-  return first_error;
-}
-
-// A mount or chunkserver that follows a master which moved to another port would wait for the old one for
-// ever.
-Status StopFollowers(LocalCluster& cluster) {
-  for (auto part = cluster.layout().parts().rbegin(); part != cluster.layout().parts().rend(); ++part) {
-    if (part->kind == PartKind::kMaster || cluster.Running(*part) == 0) continue;
-    cluster.Progress(part->name, "is restarted, because the master's address changed");
-    CAIRN_RETURN_IF_ERROR(cluster.Stop(*part, true));
-  }
-  return Status::Ok();
 }
 
 struct Plan {
   LocalLayout layout;                    // what is remembered, with the options applied
   std::optional<LocalPart> moved_mount;  // as it was, if it has another mount point now, or none
+  int masters = 0;                       // see WantedMasters
 };
 
 Result<Plan> MakePlan(const std::string& directory, const UpOptions& options) {
   auto loaded = LocalLayout::Load(directory);
   const bool is_new = loaded.code() == StatusCode::kNotFound;
   if (!loaded.ok() && !is_new) return loaded.status();
-  if (loaded.ok() && loaded->Find("master") == nullptr)
+  if (loaded.ok() && loaded->NamesOf(PartKind::kMaster).empty())
     return Status(StatusCode::kMalformed, directory + R"(/cluster.json: damaged: parts lacks {"name": "master"})");
   std::error_code error;
   Plan plan{.layout = is_new ? LocalLayout(std::filesystem::absolute(directory, error).lexically_normal().string())
                              : *std::move(loaded)};
   if (const LocalPart* mount = plan.layout.Find("mount"); mount != nullptr && !mount->mountpoint.empty()) plan.moved_mount = *mount;
   CAIRN_RETURN_IF_ERROR(ApplyOptions(options, is_new, plan.layout));
+  CAIRN_ASSIGN_OR_RETURN(plan.masters, WantedMasters(options, plan.layout));
   const LocalPart* mount = plan.layout.Find("mount");
   if (mount != nullptr && plan.moved_mount && mount->mountpoint == plan.moved_mount->mountpoint) plan.moved_mount.reset();
   return plan;
@@ -163,45 +161,29 @@ Status RunUp(Context& context, const UpOptions& options) {
   cluster.layout() = std::move(plan.layout);
   CAIRN_RETURN_IF_ERROR(cluster.layout().Save());
 
-  const auto selected = [&](const std::string& name) { return options.only.empty() || options.only == name; };
-  LocalPart* master = cluster.layout().Find("master");
-  if (selected("master")) {
-    const std::string old_address = master->address;
-    CAIRN_RETURN_IF_ERROR(StartAndAwait(cluster, {master}));
-    if (!old_address.empty() && old_address != master->address) CAIRN_RETURN_IF_ERROR(StopFollowers(cluster));
-  }
-  std::vector<LocalPart*> chunkservers;
-  for (const LocalPart& part : cluster.layout().parts()) {
-    if (part.kind == PartKind::kChunkserver && selected(part.name)) {
-      chunkservers.push_back(cluster.layout().Find(part.name));
-    }
-  }
+  LocalMasters masters(context, cluster);
+  if (plan.masters != 0) CAIRN_RETURN_IF_ERROR(masters.Resize(plan.masters, options.only));
+  CAIRN_RETURN_IF_ERROR(masters.Start(options.only));
+  const std::vector<LocalPart*> chunkservers = cluster.Select(PartKind::kChunkserver, options.only);
   // New ones register one after the other, so that the master numbers them as they are named here.
   std::vector<LocalPart*> known;
   for (LocalPart* part : chunkservers) {
-    if (std::filesystem::exists(cluster.layout().DataDirectory(part->name)) ||
-        cluster.Running(*master) == 0) {
+    if (std::filesystem::exists(cluster.layout().DataDirectory(part->name)) || !masters.CanServe()) {
       known.push_back(part);
       continue;
     }
-    CAIRN_RETURN_IF_ERROR(StartAndAwait(cluster, {part}));
+    CAIRN_RETURN_IF_ERROR(cluster.StartAndAwait({part}));
     CAIRN_RETURN_IF_ERROR(cluster.AwaitChunkservers());
   }
-  CAIRN_RETURN_IF_ERROR(StartAndAwait(cluster, known));
-  if (cluster.Running(*master) != 0) {
+  CAIRN_RETURN_IF_ERROR(cluster.StartAndAwait(known));
+  if (masters.CanServe()) {
     if (!chunkservers.empty()) CAIRN_RETURN_IF_ERROR(cluster.AwaitChunkservers());
     if (options.only.empty() || !options.policy.empty())
       CAIRN_RETURN_IF_ERROR(cluster.InitializeRoot(options.policy));
   }
-  LocalPart* mount = cluster.layout().Find("mount");
-  if (mount != nullptr && selected("mount")) CAIRN_RETURN_IF_ERROR(StartAndAwait(cluster, {mount}));
+  CAIRN_RETURN_IF_ERROR(cluster.StartAndAwait(cluster.Select(PartKind::kMount, options.only)));
   if (cluster.layout().metrics) CAIRN_RETURN_IF_ERROR(cluster.layout().SaveMetricsTargets());
-  if (!context.json) {
-    *context.out << fmt::format("Cluster in {} is up; master {}{}", EscapeLine(cluster.layout().directory()),
-                                master->address, mount != nullptr && cluster.Running(*mount) != 0 ? ", mounted at " + EscapeLine(mount->mountpoint) : "")
-                 << std::endl;
-    if (cluster.Running(*master) != 0) TellConsole(context, cluster.layout(), *master, !options.console.empty());
-  }
+  if (!context.json) TellOutcome(context, cluster, options);
   return Status::Ok();
 }
 

@@ -13,6 +13,7 @@ struct UpOptions {
   std::string mountpoint;  // empty: as before
   bool no_mount = false;   // forget the mount
   int chunkservers = 0;    // 0: as before; 3 for a new cluster
+  int masters = 0;         // 0: as before; 1 for a new cluster
   std::string policy;
   std::string only;      // name of one part
   bool metrics = false;  // every part serves metrics from now on

@@ -1,0 +1,226 @@
+#include "cli/local/masters.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstdio>
+#include <filesystem>
+
+#include "cli/admin/admin_client.h"
+#include "cli/local/etcd_members.h"
+#include "cli/local/waiting.h"
+#include "common/durable_files.h"
+#include "common/features.h"
+#include "proto/cairn/masters.pb.h"
+
+namespace cairn::cli {
+namespace {
+
+constexpr int64_t kLeaderTimeoutMs = 60'000;
+constexpr int64_t kRemovalTimeoutMs = 15'000;
+
+std::string NumberedMaster(int number) { return "master" + std::to_string(number); }
+
+void AddEtcdMembers(LocalLayout& layout) {
+  for (int n = 1; n <= kLocalEtcdMembers; ++n) layout.Add({.name = "etcd" + std::to_string(n)});
+}
+
+// Ok if the master leads, or follows a leader. kFailedPrecondition if it needs an administrator.
+Status CheckJoined(const LocalPart& master) {
+  CAIRN_ASSIGN_OR_RETURN(const auto group, AdminClient({master.address}).ListMasters());
+  const auto self = std::find_if(group.masters().begin(), group.masters().end(),
+                                 [&](const auto& m) { return m.name() == master.name; });
+  const std::string role = self == group.masters().end() ? "starting" : self->role();
+  if (role == "blocked")
+    return {StatusCode::kFailedPrecondition, master.name + " cannot join: " + self->detail()};
+  if (group.leader().empty())
+    return {StatusCode::kUnavailable, "no master leads: " + group.no_leader_reason()};
+  if (role != "leader" && role != "standby")
+    return {StatusCode::kUnavailable, master.name + " is still " + role + "; see `cairn master list`"};
+  return Status::Ok();
+}
+
+}  // namespace
+
+void AddFirstMasters(LocalLayout& layout, int count) {
+  if (count > 1) AddEtcdMembers(layout);
+  for (int n = 1; n <= count; ++n) layout.Add({.name = count > 1 ? NumberedMaster(n) : "master"});
+}
+
+int LocalMasters::Count() const { return static_cast<int>(layout_.NamesOf(PartKind::kMaster).size()); }
+
+bool LocalMasters::CanServe() const {
+  const auto running = [this](PartKind kind) {
+    return std::ranges::count_if(layout_.parts(), [&](const LocalPart& part) {
+      return part.kind == kind && cluster_.Running(part) != 0;
+    });
+  };
+  return running(PartKind::kMaster) > 0 &&
+         (!layout_.replicated() || running(PartKind::kEtcd) > kLocalEtcdMembers / 2);
+}
+
+Status LocalMasters::StartEtcd(const std::string& only) {
+  std::vector<LocalPart*> members = cluster_.Select(PartKind::kEtcd, only);
+  LocalPart* wiped = layout_.Find(WipedEtcdMember(layout_));
+  const bool readmit = wiped != nullptr && cluster_.Running(*wiped) == 0 && std::erase(members, wiped) > 0;
+  CAIRN_RETURN_IF_ERROR(cluster_.StartAndAwait(members));
+  if (!readmit) return Status::Ok();
+  cluster_.Progress(wiped->name, "has no data and joins as a new member");
+  if (const Status admitted = ReadmitEtcdMember(layout_, *wiped); !admitted.ok())
+    return admitted.WithContext(wiped->name);
+  CAIRN_RETURN_IF_ERROR(cluster_.Start(*wiped, {.joins_etcd = true}));
+  return cluster_.Await(*wiped);
+}
+
+Status LocalMasters::Start(const std::string& only) {
+  CAIRN_RETURN_IF_ERROR(StartEtcd(only));
+  const std::vector<std::string> before = layout_.AddressesOf(PartKind::kMaster);
+  CAIRN_RETURN_IF_ERROR(cluster_.StartAndAwait(cluster_.Select(PartKind::kMaster, only)));
+  const std::vector<std::string> after = layout_.AddressesOf(PartKind::kMaster);
+  if (!before.empty() && std::ranges::find_first_of(before, after) == before.end())
+    CAIRN_RETURN_IF_ERROR(StopFollowers());
+  return layout_.replicated() && CanServe() ? AwaitLeader() : Status::Ok();
+}
+
+// Mounts and chunkservers would wait at the old addresses for ever.
+Status LocalMasters::StopFollowers() {
+  for (const PartKind kind : {PartKind::kMount, PartKind::kChunkserver}) {
+    for (const LocalPart* part : cluster_.Select(kind, "")) {
+      if (cluster_.Running(*part) == 0) continue;
+      cluster_.Progress(part->name, "is restarted, because the master's address changed");
+      CAIRN_RETURN_IF_ERROR(cluster_.Stop(*part, true));
+    }
+  }
+  return Status::Ok();
+}
+
+Status LocalMasters::AwaitLeader() {
+  // A master may be blocked for a moment, until another one has founded the log.
+  constexpr int kBlockedPolls = 40;
+  constexpr int64_t kPollMs = 100;
+  const auto check = [this] {
+    for (const LocalPart* master : cluster_.Select(PartKind::kMaster, "")) {
+      if (cluster_.Started(*master)) CAIRN_RETURN_IF_ERROR(CheckJoined(*master));
+    }
+    return AdminClient(layout_.AddressesOf(PartKind::kMaster)).ClusterStatus(2'000).status();
+  };
+  Status last;
+  int blocked = 0;
+  const auto settled = [&] {
+    last = cluster_.CheckStartedParts();
+    if (!last.ok()) return true;
+    last = check();
+    blocked = last.code() == StatusCode::kFailedPrecondition ? blocked + 1 : 0;
+    return last.ok() || blocked == kBlockedPolls;
+  };
+  WaitUntil(kLeaderTimeoutMs, settled, kPollMs);
+  return Interrupted() ? Status(StatusCode::kInterrupted, "interrupted while waiting for a leader") : last;
+}
+
+Status LocalMasters::Resize(int count, const std::string& only) {
+  if (count == Count() && layout_.replicated() == (count > 1)) return Status::Ok();
+  if (!layout_.replicated()) CAIRN_RETURN_IF_ERROR(JoinEtcd());
+  // Without a leader, an empty master might found a new cluster in an empty etcd.
+  CAIRN_RETURN_IF_ERROR(Start(only));
+  if (!CanServe())
+    return {StatusCode::kFailedPrecondition,
+            "a master can be added only while another one leads: run `cairn up` first"};
+  while (Count() > count) CAIRN_RETURN_IF_ERROR(RemoveMaster(layout_.NamesOf(PartKind::kMaster).back()));
+  if (count == 1) return LeaveEtcd();
+  for (int n = 1; Count() < count; ++n) {
+    if (layout_.Find(NumberedMaster(n)) == nullptr) layout_.Add({.name = NumberedMaster(n)});
+  }
+  return layout_.Save();
+}
+
+Status LocalMasters::JoinEtcd() {
+  CAIRN_RETURN_IF_ERROR(Start(""));
+  const auto level = AdminClient(context_, layout_.AddressesOf(PartKind::kMaster)).FeatureLevel({});
+  if (!level.ok() && level.code() != StatusCode::kNotSupported) return level.status();
+  if (!level.ok() || level->feature_level() < kReplicatedFeatureLevel) {
+    return {StatusCode::kFailedPrecondition,
+            fmt::format("several masters need feature level {}: with all parts on this version, run `cairn "
+                        "feature-level raise`",
+                        kReplicatedFeatureLevel)};
+  }
+  CAIRN_RETURN_IF_ERROR(cluster_.Stop(*layout_.Find("master"), false));
+  AddEtcdMembers(layout_);
+  // An interrupted return to one master may have left data, which names other ports.
+  for (const std::string& name : layout_.NamesOf(PartKind::kEtcd)) CAIRN_RETURN_IF_ERROR(DeleteData(name));
+  return RenameMaster("master", NumberedMaster(1));
+}
+
+Status LocalMasters::RemoveMaster(const std::string& name) {
+  CAIRN_RETURN_IF_ERROR(cluster_.Stop(*layout_.Find(name), false));
+  CAIRN_RETURN_IF_ERROR(AwaitLeader());  // proves that another master has all the metadata
+  proto::RemoveMasterRequest request;
+  request.set_name(name);
+  request.set_operator_("cairn up");
+  Status last;
+  const auto removed = [&] {  // refused until the leader has seen it stop
+    last = AdminClient(context_, layout_.AddressesOf(PartKind::kMaster)).RemoveMaster(request).status();
+    return last.ok() || last.code() == StatusCode::kNotFound;
+  };
+  if (!WaitUntil(kRemovalTimeoutMs, removed, 200)) return last.WithContext("remove " + name);
+  CAIRN_RETURN_IF_ERROR(DeleteData(name));
+  layout_.Remove(name);
+  cluster_.Progress(name, "removed");
+  return layout_.Save();
+}
+
+Status LocalMasters::LeaveEtcd() {
+  const std::string last = layout_.NamesOf(PartKind::kMaster).front();
+  CAIRN_ASSIGN_OR_RETURN(std::vector<std::string> line, cluster_.CommandLine(*layout_.Find(last), {}));
+  line.emplace_back("--leave-etcd");
+  CAIRN_RETURN_IF_ERROR(cluster_.Stop(*layout_.Find(last), false));
+  if (!RunForOutput(line, layout_.ErrorFile(last)).ok())
+    return cluster_.StartFailed(*layout_.Find(last), "could not leave etcd");
+  const std::vector<std::string> members = layout_.NamesOf(PartKind::kEtcd);
+  for (const std::string& name : members) {
+    CAIRN_RETURN_IF_ERROR(cluster_.Stop(*layout_.Find(name), false));
+    layout_.Remove(name);
+  }
+  CAIRN_RETURN_IF_ERROR(RenameMaster(last, "master"));
+  for (const std::string& name : members) CAIRN_RETURN_IF_ERROR(DeleteData(name));
+  return Status::Ok();
+}
+
+// A symbolic link makes both names lead to the store while cluster.json changes. A plain rename would leave a
+// moment in which the recorded name has no store, and a master would start empty after a crash.
+Status LocalMasters::RenameMaster(const std::string& from, const std::string& to) {
+  const std::string old_path = layout_.DataDirectory(from);
+  const std::string new_path = layout_.DataDirectory(to);
+  std::error_code error;
+  if (std::filesystem::read_symlink(new_path, error) == to)
+    unlink(new_path.c_str());  // left by an interrupted rename
+  if (!std::filesystem::equivalent(old_path, new_path, error) && symlink(from.c_str(), new_path.c_str()) != 0)
+    return ErrnoStatus(errno, "rename " + old_path + " to " + new_path);
+  CAIRN_RETURN_IF_ERROR(SyncDirectory(layout_.DataDirectory("")));
+  layout_.Find(from)->name = to;
+  CAIRN_RETURN_IF_ERROR(layout_.Save());
+  CAIRN_RETURN_IF_ERROR(SyncDirectory(layout_.directory()));
+  // A directory that is a mount point cannot move, and stays behind the link.
+  const bool linked = std::filesystem::read_symlink(new_path, error) == from;
+  if (!linked || renameat2(AT_FDCWD, old_path.c_str(), AT_FDCWD, new_path.c_str(), RENAME_EXCHANGE) == 0)
+    unlink(old_path.c_str());
+  unlink(layout_.AddressFile(from).c_str());
+  unlink(layout_.ConsoleUrlFile(from).c_str());
+  cluster_.Progress(from, "is now " + to);
+  return Status::Ok();
+}
+
+Status LocalMasters::DeleteData(const std::string& name) {
+  std::error_code error;
+  std::filesystem::remove_all(layout_.DataDirectory(name), error);
+  // Busy: it is a mount point, and empty by now.
+  if (error && error != std::errc::device_or_resource_busy)
+    return {StatusCode::kIoError, "remove " + layout_.DataDirectory(name) + ": " + error.message()};
+  unlink(layout_.AddressFile(name).c_str());
+  unlink(layout_.ConsoleUrlFile(name).c_str());
+  return Status::Ok();
+}
+
+}  // namespace cairn::cli
