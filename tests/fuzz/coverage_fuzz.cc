@@ -36,6 +36,7 @@
 #include "fuse/options.h"
 #include "fuse/thread_calls.h"
 #include "fuse/thread_state.h"
+#include "master/etcd/etcd_options.h"
 #include "master/replication/batch_codec.h"
 #include "master/store/memory_store.h"
 #include "master/seed/seed_page.h"
@@ -126,6 +127,7 @@ auto ParseJsonFile(const std::string& text) { return cli::ParseJsonLike(text, R"
 Status ParseMountOptions(const std::string& text, fuse::MountOptions& options) { return fuse::ParseOptionList(text, options); }
 auto ParsePolicy(const std::string& text) { return cli::ParsePolicy(text, {}); }
 auto ParseAddress(const std::string& text) { return net::ParseHostPort(text, 9400); }
+auto ParseEtcdList(const std::string& text) { return master::ParseEtcdEndpoints({.endpoints = {text}}); }
 auto ParseMode(const std::string& text) { return cli::ParseMode(text, 0644, false, 022); }
 Result<fuse::ThreadState> ParseThreadState(const std::string& text) { return fuse::ParseThreadState(text); }
 Result<fuse::CurrentCall> ParseCurrentCall(const std::string& text) { return fuse::ParseCurrentCall(text); }
@@ -228,6 +230,7 @@ constexpr Decoder kDecoders[] = {
     EncodedName,
     SeedPage,
     LogBatch,
+    Text<&ParseEtcdList>,
 };
 
 void Try(std::span<const std::byte> input) {

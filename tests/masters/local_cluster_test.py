@@ -1,0 +1,78 @@
+#!/usr/bin/env python3
+"""`cairn up --masters`: one mounted cluster grows from one master to several, and returns."""
+
+import json
+import os
+
+from group import Group, attempt, main, require
+
+ETCD = {"etcd1", "etcd2", "etcd3"}
+TWO = {"master1", "master2"}
+
+
+def check(group: Group, servers: set[str]) -> None:
+    """Exactly these run and have data, and the mount still writes to its file."""
+    parts = group.json("status")["local"]["parts"]
+    running = {part["name"] for part in parts if part["state"] == "running"}
+    require(running == servers | {"cs1", "mount"}, f"running: {running}")
+    stored = set(os.listdir(group.data("")))
+    require(stored == servers | {"cs1"}, f"data directories: {stored}")
+    require(all(group.log(name) for name in servers), "a log is empty")
+    layout = json.loads((group.directory / "cluster.json").read_text())
+    require(layout["format"] == (1 if servers == {"master"} else 2), f"layout: {layout}")
+    with open(group.directory / "mnt/file", "r+") as file:
+        require(file.read().startswith("kept"), "the file changed")
+        file.write(".")
+        file.flush()
+        os.fsync(file.fileno())
+
+
+def a_missing_etcd_is_named_before_anything_is_made(group: Group) -> None:
+    result = attempt("env", "PATH=/absent", group.binaries / "cairn", "--dir", group.directory, "up",
+                     "--masters", "3")
+    require(result.returncode > 0 and "etcd-server" in result.stderr, str(result))
+    require(not group.directory.exists(), "the directory was made")
+
+
+def one_master_becomes_several(group: Group) -> None:
+    os.environ["ETCD_NAME"] = "other"  # etcd refuses to start if a variable repeats a flag
+    group.cairn("up", "--chunkservers", "1", "--mount", group.directory / "mnt")
+    (group.directory / "mnt/file").write_text("kept")
+    group.require_refusal("unknown part", "up", "--only", "master2")
+    group.require_refusal("does not go with", "up", "--masters", "2", "--only", "cs1")
+    group.up(masters=2)
+    group.require_refusal("unknown part", "up", "--only", "etcd4")
+    group.cairn("up", "--only", "master3")
+    group.standbys(2)
+    check(group, ETCD | TWO | {"master3"})
+
+
+def a_master_is_removed(group: Group) -> None:
+    group.up(masters=2)
+    require(set(group.roles()) == TWO, f"masters: {group.roles()}")
+    check(group, ETCD | TWO)
+
+
+def a_wiped_etcd_member_counts_for_the_quorum_again(group: Group) -> None:
+    group.wipe("etcd2")
+    group.cairn("up", "--only", "etcd2")
+    group.cairn("down", "--only", "etcd1")
+    (group.directory / "mnt/with-etcd2").mkdir()
+
+
+def everything_restarts(group: Group) -> None:
+    pids = [group.pid(name) for name in TWO | ETCD - {"etcd1"}]
+    require("killed" not in group.cairn("down"), "a part ignored SIGTERM")
+    group.cairn("up")
+    require(not any(os.path.exists(f"/proc/{pid}") for pid in pids), "a part outlived `cairn down`")
+    check(group, ETCD | TWO)
+
+
+def several_masters_become_one(group: Group) -> None:
+    group.up(masters=1)
+    check(group, {"master"})
+
+
+if __name__ == "__main__":
+    main(a_missing_etcd_is_named_before_anything_is_made, one_master_becomes_several, a_master_is_removed,
+         a_wiped_etcd_member_counts_for_the_quorum_again, everything_restarts, several_masters_become_one)
