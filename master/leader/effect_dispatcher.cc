@@ -141,6 +141,7 @@ void EffectDispatcher::LoadState() {
       deps_.leases.Grant(lease.inode, lease.session, LeaseMode::kWrite, lease.lease, deps_.time.now());
       ++write_leases;
     }
+    deps_.pipeline.KeepLeading();
     if (page.size() < kEffectsPage) break;
   }
   deps_.repair.ResumeInterrupted(ChunkId{});

@@ -94,6 +94,8 @@ class CommitPipeline final : public BatchWriter {
   void BeginRound() {
     if (failed_.ok() && !log_.leads()) failed_ = log_.ConfirmLeadership();
   }
+  // For work outside rounds that may outlast the window. The next commit reports a failure.
+  void KeepLeading() const { (void)log_.ConfirmLeadership(); }
   // Commits unless the term has failed, then releases those answers. An error ends the term.
   Status EndRound();
   // At the end of a round, true only if the log is full.

@@ -215,7 +215,9 @@ Status ElectedLeadership::RunRoles() {
     if (step.role != MasterRole::kNeedsSeed && step.role != MasterRole::kJoining) download_.reset();
     if (step.role == MasterRole::kNeedsSeed) CAIRN_RETURN_IF_ERROR(Seed(view));
     if (step.role == MasterRole::kLeader) CAIRN_RETURN_IF_ERROR(Lead(view));
-    if (!view.leader.empty()) last_leader_ = view.leader;
+    if (view.leader.empty() || view.leader == last_leader_) continue;
+    last_leader_ = view.leader;
+    next_seed_ns_ = 0;  // there is a new source
   }
   return Status::Ok();
 }

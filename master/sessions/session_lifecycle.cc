@@ -18,12 +18,16 @@
 #include "master/state/chunk_queries.h"
 #include "master/state/keys.h"
 #include "master/state/state_machine.h"
+#include "master/store/feature_level.h"
 #include "master/store/meta_store.h"
 
 namespace cairn::master {
 namespace {
 
 constexpr std::string_view kLeaseTermName = "master/lease_ms";
+
+// Holds the reason from an eviction until the session has ended, so that the next leader does not resume it.
+std::string EvictionKey(SessionId session) { return "master/evicted/" + keys::Key(session.value()); }
 
 }  // namespace
 
@@ -50,6 +54,8 @@ void SessionLifecycle::Start() {
   for (const SessionEntry& entry : AllSessions(deps_.meta)) {
     deps_.sessions.AddMissing(entry.session, entry.record.client_name(), entry.record.host_id());
     deps_.courtesy.Restore(*deps_.sessions.Find(entry.session), entry.record);
+    if (auto reason = deps_.meta.Get(Family::kMeta, EvictionKey(entry.session)))
+      deps_.sessions.Find(entry.session)->doomed = *std::move(reason);
   }
   InheritTerm();
   deps_.sessions.StartGrace(deps_.time.now());
@@ -120,6 +126,8 @@ void SessionLifecycle::Evict(Session& session, const std::string& reason) {
     return;
   }
   deps_.courtesy.SetMayLapse(session, false);
+  if (FeatureLevel(deps_.meta) >= kReplicatedFeatureLevel)
+    deps_.pipeline.Put(Family::kMeta, EvictionKey(session.id), reason);
   StopRenewing(session, reason);
 }
 
@@ -143,6 +151,7 @@ void SessionLifecycle::EndSession(Session& session, SessionEnd end, const std::s
   }
   Disconnect(session, Status(StatusCode::kSessionUnknown, "the session ended: " + reason));
   const bool waited_for = session.missing || deps_.tail.HasHeld();
+  if (!session.doomed.empty()) deps_.pipeline.Delete(Family::kMeta, EvictionKey(id));
   deps_.sessions.Remove(id);
   proto::LogCommand command;
   command.mutable_close_session()->set_session(id.value());

@@ -86,6 +86,15 @@ TEST_F(AdminServiceTest, AChangeWhoseCallerGaveUpIsNotMade) {
   EXPECT_EQ(h_.core().servers().Find(ServerId(1))->mode, proto::SERVER_IN_SERVICE);
 }
 
+TEST_F(AdminServiceTest, ADeposedLeaderAnswersNothingFromItsStore) {
+  log_.deposed = true;
+  grpc::ClientContext for_events, for_fsck;
+  proto::EventsResponse events;
+  EXPECT_EQ(stub_->Events(&for_events, {}, &events).error_code(), grpc::StatusCode::UNAVAILABLE);
+  proto::FsckResponse fsck;
+  EXPECT_EQ(stub_->Fsck(&for_fsck, {}, &fsck).error_code(), grpc::StatusCode::UNAVAILABLE);
+}
+
 TEST_F(AdminServiceTest, AFullDiskFailsAChangeButNotAQuestion) {
   for (const uint32_t index : {2, 3, 4}) h_.StartServer(index);
   const auto drain = [this](bool preview) {

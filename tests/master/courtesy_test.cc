@@ -283,6 +283,19 @@ TEST_F(CourtesyTest, EvictionLeavesNoCourtesy) {
   EXPECT_FALSE(Known(b_));
 }
 
+TEST_F(CourtesyTest, AnEvictionHoldsUnderTheNextLeader) {
+  proto::EvictSessionRequest request;
+  request.set_session(a_.hello.session());
+  h_.core().parts().session_admin.EvictSession(request);
+  h_.Settle();
+  RestartWithB();
+  SendHello(a_);
+  EXPECT_EQ(FromProto(a_->hello.value_or(proto::HelloReply()).status()).code(), StatusCode::kSessionUnknown);
+  h_.Advance(kTermMs);
+  EXPECT_FALSE(Known(a_));
+  EXPECT_FALSE(h_.core().txn().Scan(Family::kMeta, "master/evicted/", KeyAfter("master/evicted/"))->Valid());
+}
+
 TEST_F(CourtesyTest, RepairTakesTheLeaseThatItNeeds) {
   const Written file = Write("f");
   h_.StartServer(4);

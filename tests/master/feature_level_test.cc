@@ -20,6 +20,19 @@ Status RaiseFeatureLevel(Harness& harness) {
   return status;
 }
 
+TEST(FeatureLevelTest, IsNotRaisedWhileAMasterIsOlder) {
+  Harness harness;
+  harness.core().parts().pipeline.Write([](MetaTxn* txn) { SetFeatureLevel(txn, kFirstFeatureLevel); });
+  proto::MasterGroupStatus group;
+  proto::MasterStatus* standby = group.add_masters();
+  standby->set_name("m2");
+  standby->set_max_feature_level(kMaxFeatureLevel - 1);
+  harness.core().parts().metadata_admin.SetMasterGroupSource([&] { return group; });
+  EXPECT_THAT(RaiseFeatureLevel(harness).message(), testing::HasSubstr("master m2"));
+  standby->set_max_feature_level(kMaxFeatureLevel);
+  EXPECT_TRUE(RaiseFeatureLevel(harness).ok());
+}
+
 TEST(FeatureLevelTest, IsNotRaisedWhileAnOlderServerIsOnRecordAndKeepsOlderOnesOutAfterwards) {
   Harness harness;
   harness.core().parts().pipeline.Write([](MetaTxn* txn) { SetFeatureLevel(txn, kFirstFeatureLevel); });

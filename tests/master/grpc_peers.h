@@ -37,7 +37,7 @@ inline std::shared_ptr<grpc::Channel> Connect(int port) {
 class SessionPeer {
  public:
   explicit SessionPeer(int port) {
-    auto opened = client::MakeFrameConnector()->Open("127.0.0.1:" + std::to_string(port), 10'000);
+    auto opened = client::MakeFrameConnector()->Open("127.0.0.1:" + std::to_string(port), 10'000, [] { return false; });
     EXPECT_TRUE(opened.ok()) << opened.status().ToString();
     stream_ = *std::move(opened);
     reader_ = std::thread([this] { Read(); });

@@ -1,9 +1,11 @@
 // A whole master over real gRPC streams.
 #include <arpa/inet.h>
+#include <grpcpp/impl/client_unary_call.h>
 #include <gtest/gtest.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "master/service/generated_services.h"
 #include "master/service/master_server.h"
 #include "tests/master/grpc_peers.h"
 
@@ -61,6 +63,30 @@ class GrpcTest : public ::testing::Test {
   std::unique_ptr<MasterServer> master_;
   std::vector<std::unique_ptr<ChunkserverPeer>> servers_;
 };
+
+TEST_F(GrpcTest, EveryAdminCallIsRoutedToTheTerm) {
+  StartMaster();
+  const auto channel = Connect(master_->port());
+  const auto* service = proto::StatusRequest::descriptor()->file()->service(0);
+  for (int i = 0; i < service->method_count(); ++i) {
+    const std::string name = "/" + service->full_name() + "/" + service->method(i)->name();
+    grpc::ClientContext context;
+    proto::StatusRequest empty, response;  // without fields, so it stands for any message
+    const grpc::Status status = grpc::internal::BlockingUnaryCall(
+        channel.get(), {name.c_str(), grpc::internal::RpcMethod::NORMAL_RPC}, &context, empty, &response);
+    EXPECT_TRUE(status.ok()) << name << ": " << status.error_code();
+  }
+}
+
+TEST_F(GrpcTest, TheStoreIsNotStreamedWithoutTheMastersSecret) {
+  StartMaster();
+  proto::MasterService::Stub stub(Connect(master_->port()));
+  grpc::ClientContext context;
+  const auto pieces = stub.Seed(&context, {});
+  proto::SeedPiece piece;
+  ASSERT_FALSE(pieces->Read(&piece));
+  EXPECT_EQ(pieces->Finish().error_code(), grpc::StatusCode::UNAUTHENTICATED);
+}
 
 TEST_F(GrpcTest, AFileTravelsFromWriterToReaderThroughARecall) {
   StartMaster();

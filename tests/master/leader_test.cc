@@ -58,6 +58,24 @@ TEST_F(LeaderTest, NoReplyLeavesBeforeTheAppendReturns) {
   EXPECT_EQ(admin_answer_, StatusCode::kOk);
 }
 
+TEST_F(LeaderTest, NothingLeavesIfTheWindowClosesDuringTheAppend) {
+  const uint64_t request = EnqueueMkdir();
+  HoldAdminAnswer();
+  log_.on_append = [&] { log_.deposed = true; };
+  EXPECT_EQ(h_.core().RunOnce(0).code(), StatusCode::kUnavailable);
+  EXPECT_TRUE(DirectoryIsCommitted());
+  EXPECT_FALSE(client_->HasReply(request));
+  EXPECT_EQ(admin_answer_, StatusCode::kUnavailable);
+}
+
+TEST_F(LeaderTest, ADeposedLeaderHandlesNothing) {
+  bool handled = false;
+  h_.core().inbox().Post([&] { handled = true; });
+  log_.deposed = true;
+  EXPECT_EQ(h_.core().RunOnce(0).code(), StatusCode::kUnavailable);
+  EXPECT_FALSE(handled);
+}
+
 TEST_F(LeaderTest, RepliesReadsRecallsAndCommandsWaitWhileTheLogIsFull) {
   h_.SealedFile(*client_, "doomed");
   const uint64_t leased = client_->Create(kRoot, "leased").entry().attr().inode();

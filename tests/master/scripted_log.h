@@ -1,6 +1,7 @@
 // Lets a test watch and refuse appends. Not thread-safe.
 #pragma once
 
+#include <atomic>
 #include <functional>
 
 #include "master/log/metadata_log.h"
@@ -18,12 +19,17 @@ struct ScriptedLog final : MetadataLog {
   uint64_t committed_index() const override { return real->committed_index(); }
   uint64_t durable_index() const override { return real->durable_index(); }
   bool durable_on_commit() const override { return real->durable_on_commit(); }
+  bool leads() const override { return !deposed; }
+  Status ConfirmLeadership() override {
+    return deposed ? Status(StatusCode::kUnavailable, "deposed") : Status::Ok();
+  }
   void BeginTerm(MetaTxn* batch) override { real->BeginTerm(batch); }
   bool tail_may_be_missing() const override { return real->tail_may_be_missing(); }
   void TailRecovered(MetaTxn* batch) override { real->TailRecovered(batch); }
 
   MetadataLog* real = nullptr;
   Status outcome;
+  std::atomic<bool> deposed{false};
   std::function<void()> on_append;
 };
 
