@@ -8,7 +8,8 @@ cairn_library(cairn_service_sim
           service/client_reads.cc service/client_sync.cc service/client_truncate.cc service/disaster.cc service/file_bytes.cc service/history.cc service/history_names.cc service/history_reads.cc service/link.cc service/master_node.cc
           service/server_node.cc service/session.cc service/simulation.cc service/stale_master.cc service/wholeness.cc
           service/chunk_watch.cc service/data_path.cc service/data_server.cc service/data_transport.cc service/fiber.cc service/fiber_executor.cc service/session_port.cc
-  DEPS cairn_sim cairn_master_core cairn_meta_txn cairn_client_cache cairn_client_data)
+          service/etcd_node.cc service/log_checker.cc service/master_drills.cc service/master_faults.cc service/master_group.cc service/replicated_master.cc
+  DEPS cairn_sim cairn_master_core cairn_master_replication cairn_model_kv cairn_meta_txn cairn_client_cache cairn_client_data)
 cairn_daemon(cairn-sim SOURCES main.cc DEPS cairn_sim cairn_service_sim)
 cairn_test(sim_test SOURCES sim_test.cc DEPS cairn_sim)
 cairn_test(fiber_executor_test SOURCES fiber_executor_test.cc DEPS cairn_service_sim)

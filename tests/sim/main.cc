@@ -56,6 +56,7 @@ SimulationResult Simulate(const SimulationOptions& options) {
   for (const auto& canary : cairn::sim::service::ServiceCanaries()) {
     if (options.broken != canary.name) continue;
     service.service_rules.broken = canary.rule;
+    service.log_rules.broken = canary.log_rule;
     service.focus = canary.focus;
   }
   return cairn::sim::service::SimulateService(service);

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 #include <string>
 
 #include "common/log.h"
@@ -41,6 +42,8 @@ TEST_F(ServiceSimulator, EveryPromiseIsKeptAndRarePathsAreReached) {
   EXPECT_GT(sums.operations, 10'000u);
   for (const char* path : {
            "a client met a master that forgot",
+           "a digest of replicas differed",
+           "a digest of replicas matched",
            "a file was read ahead",
            "a file was removed",
            "a flush returned",
@@ -144,6 +147,44 @@ TEST_F(ServiceSimulator, FilesAreRecoveredAndDeletedOnDisksThatStayFull) {
   EXPECT_GT(Run(Focus::kFullCluster, 60).marks["a full disk refused data"], 60u);
 }
 
+TEST_F(ServiceSimulator, SeveralMastersKeepEveryPromise) {
+  Sums sums = Run(Focus::kMasters, 100);
+  EXPECT_GT(sums.operations, 5'000u);
+  for (const char* path : {
+           "a batch was split",
+           "a client left a silent leader for a newer one",
+           "a late append was fenced",
+           "a leader handed over",
+           "a leader was struck inside a split batch",
+           "a master behind the trimmed log was seeded",
+           "a master made room in a full etcd",
+           "a master stopped cleanly",
+           "a master succeeded itself",
+           "a resent append was found committed",
+           "a store lost batches that it had applied",
+           "a term ended in the middle of a round",
+           "an ambiguous append was resent",
+           "an election was lost",
+           "an empty master was seeded",
+           "another master took over",
+           "etcd executed a write that its sender had given up",
+           "etcd was compacted",
+           "the log was trimmed",
+       }) {
+    EXPECT_GT(sums.marks[path], 0u) << path;
+  }
+  for (const char* fault : {"master crashed", "master frozen", "all masters lost power", "the leader's disk wiped", "a master's disk full",
+                            "a master cut off from etcd one way", "a master cut off from peers", "etcd lost its quorum"})
+    EXPECT_GT(sums.faults[fault], 0u) << fault;
+  EXPECT_EQ(sums.marks["a client met a master that forgot"], 0u);
+  EXPECT_EQ(sums.marks["commands were lost for good"], 0u);
+}
+
+TEST_F(ServiceSimulator, SeveralMastersPassEveryDrill) {
+  const Sums sums = Run(Focus::kMasterDrills, 24);
+  EXPECT_EQ(std::ranges::count_if(sums.faults, [](const auto& fault) { return fault.first.starts_with("drill: "); }), 8);
+}
+
 TEST_F(ServiceSimulator, AServerComesBackAfterEveryTimerOfTheMasterHasRunOut) {
   uint64_t returns = 0;
   for (uint64_t seed = 1; seed <= 3; ++seed) {
@@ -171,9 +212,9 @@ TEST_F(ServiceSimulator, SeedsThatFoundSomethingStaySound) {
 }
 
 TEST_F(ServiceSimulator, ASeedReplaysExactly) {
-  for (uint64_t seed : {1, 2}) {
-    const SimulationResult once = SimulateService({.seed = seed, .trace = true});
-    const SimulationResult again = SimulateService({.seed = seed, .trace = true});
+  for (const auto& [seed, focus] : {std::pair{1u, Focus::kAny}, {2u, Focus::kAny}, {1u, Focus::kMasters}, {2u, Focus::kMasters}, {1u, Focus::kMasterDrills}}) {
+    const SimulationResult once = SimulateService({.seed = seed, .trace = true, .focus = focus});
+    const SimulationResult again = SimulateService({.seed = seed, .trace = true, .focus = focus});
     EXPECT_EQ(once.trace, again.trace);
     EXPECT_EQ(once.events, again.events);
     EXPECT_GT(once.trace.size(), 20u);
@@ -181,7 +222,13 @@ TEST_F(ServiceSimulator, ASeedReplaysExactly) {
 }
 
 TEST(ServiceRegistry, ThereIsACanaryForEveryRule) {
-  EXPECT_EQ(ServiceCanaries().size(), RuleCount<ServiceRule>());
+  // These need a second log or a misconfigured master, which only tests/replicated_log has.
+  const std::set<master::LogRule> elsewhere = {master::LogRule::kTrimIsFenced, master::LogRule::kNamesAreUnique};
+  EXPECT_EQ(ServiceCanaries().size(), RuleCount<ServiceRule>() + RuleCount<master::LogRule>() - elsewhere.size());
+  for (size_t number = 1; number <= RuleCount<master::LogRule>(); ++number) {
+    const auto rule = static_cast<master::LogRule>(number);
+    EXPECT_EQ(std::ranges::count(ServiceCanaries(), rule, &ServiceCanary::log_rule), elsewhere.contains(rule) ? 0 : 1) << "log rule " << number;
+  }
   for (size_t number = 1; number <= RuleCount<ServiceRule>(); ++number) {
     EXPECT_EQ(std::ranges::count(ServiceCanaries(), static_cast<ServiceRule>(number), &ServiceCanary::rule), 1)
         << "rule " << number << " needs a canary";

@@ -9,6 +9,8 @@ namespace cairn::sim {
 std::string NodeName(NodeId node) {
   if (node == kMaster) return "master";
   if (node >= kFirstClient) return "client" + std::to_string(node - kFirstClient + 1);
+  if (node >= kFirstMaster) return "master" + std::to_string(node - kFirstMaster + 1);
+  if (node == kEtcd) return "etcd";
   return "cs" + std::to_string(node);
 }
 

@@ -24,6 +24,9 @@ using replication::ReplicaInfo;
 // 0 is the master, 1.. are chunkservers (equal to their ServerId), kFirstClient.. are clients.
 using NodeId = int;
 inline constexpr NodeId kMaster = 0;
+// With several masters, these take the place of kMaster.
+inline constexpr NodeId kEtcd = 80;
+inline constexpr NodeId kFirstMaster = 81;
 inline constexpr NodeId kFirstClient = 100;
 std::string NodeName(NodeId node);
 
@@ -51,6 +54,8 @@ class World {
   int64_t now() const { return now_; }
   // Uniform in [0, bound).
   uint64_t Random(uint64_t bound);
+  // Uniform in [low, high].
+  int64_t Between(int64_t low, int64_t high) { return low + static_cast<int64_t>(Random(static_cast<uint64_t>(high - low + 1))); }
   bool Chance(int permille) { return static_cast<int>(Random(1000)) < permille; }
 
   void At(int64_t time, std::function<void()> run);
@@ -64,6 +69,7 @@ class World {
   bool IsUp(NodeId node) const;
   uint64_t Incarnation(NodeId node) const;
   void Pause(NodeId node, int64_t duration);
+  bool IsPaused(NodeId node) const { return IsUp(node) && now_ < processes_.at(node).paused_until; }
 
   // The network. Cut is one way.
   void Cut(NodeId from, NodeId to, int64_t duration);
@@ -90,7 +96,7 @@ class World {
   bool tracing() const { return tracing_; }
   const std::vector<std::string>& trace() const { return trace_; }
   // Rare paths are marked, so that a run shows that it reached them.
-  void Mark(const std::string& path) { ++marks_[path]; }
+  void Mark(const std::string& path, uint64_t times = 1) { marks_[path] += times; }
   const std::map<std::string, uint64_t>& marks() const { return marks_; }
 
   // Faults by kind, as they are injected.

@@ -13,14 +13,14 @@
 #include <vector>
 
 #include "proto/cairn/admin.pb.h"
-#include "tests/sim/service/master_node.h"
+#include "tests/sim/service/masters.h"
 #include "tests/sim/service/server_node.h"
 
 namespace cairn::sim::service {
 
 class Administrator {
  public:
-  Administrator(World* world, MasterNode* master, const std::vector<std::unique_ptr<ServerNode>>* servers)
+  Administrator(World* world, Masters* master, const std::vector<std::unique_ptr<ServerNode>>* servers)
       : world_(*world), master_(*master), servers_(*servers) {}
 
   // One deed of those. may_lose: nothing else was lost in this run.
@@ -41,7 +41,7 @@ class Administrator {
   ServerNode& AnyServer();
 
   World& world_;
-  MasterNode& master_;
+  Masters& master_;
   const std::vector<std::unique_ptr<ServerNode>>& servers_;
   bool lost_ = false;
   ServerId removed_;

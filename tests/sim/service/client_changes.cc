@@ -64,7 +64,7 @@ void ClientNode::CheckTombstones(InodeId inode) const {
     // Those that a truncation had cut off go without being asked for.
     if (record.inode() != inode.value() || record.state() != proto::CHUNK_DELETING || !record.deleted_by_quorum()) continue;
     const int64_t since = record.deleting_since().seconds() * kNanosPerSecond + record.deleting_since().nanos();
-    if (master_.core()->wall() - since >= master_.options().delete_grace_ms * kNanosPerMilli) continue;
+    if (master_.core()->wall() - since >= master_.core()->options().delete_grace_ms * kNanosPerMilli) continue;
     ++chunks;
     const ChunkId chunk(master::keys::NumberAt(it->key(), 0));
     int deleted = 0;

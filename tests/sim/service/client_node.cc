@@ -18,7 +18,7 @@ constexpr uint64_t kSmallChunkCells = 64;
 constexpr uint64_t kSmallChunks = 4;  // so many of them are written
 }  // namespace
 
-ClientNode::ClientNode(World* world, Network* network, MasterNode* master, History* history, const Clock* clock,
+ClientNode::ClientNode(World* world, Network* network, Masters* master, History* history, const Clock* clock,
                        NodeId node, std::vector<Server*> servers, ServiceRules service_rules)
     : world_(*world),
       master_(*master),

@@ -31,7 +31,7 @@ inline constexpr uint64_t kRoot = 1;
 
 class ClientNode final : public SessionUser {
  public:
-  ClientNode(World* world, Network* network, MasterNode* master, History* history, const Clock* clock, NodeId node,
+  ClientNode(World* world, Network* network, Masters* master, History* history, const Clock* clock, NodeId node,
              std::vector<Server*> servers, ServiceRules service_rules);
   ~ClientNode() override { EndProcess(); }
 
@@ -167,7 +167,7 @@ class ClientNode final : public SessionUser {
   client::TimeSpec WallTime() const;
 
   World& world_;
-  MasterNode& master_;
+  Masters& master_;
   History& history_;
   const Clock& clock_;
   const NodeId node_;

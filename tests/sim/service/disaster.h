@@ -23,7 +23,7 @@ class Disaster {
   // All of it must outlive the Disaster.
   struct Stage {
     World* world;
-    MasterNode* master;
+    Masters* master;
     const std::vector<std::unique_ptr<ServerNode>>* servers;
     const std::vector<std::unique_ptr<ClientNode>>* clients;
     const Wholeness* wholeness;

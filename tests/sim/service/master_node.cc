@@ -23,6 +23,7 @@ void ForgetfulStore::Write(const std::vector<Change>& changes, master::MetaStore
 }
 
 Status ForgetfulStore::Commit(master::MetaTxn* txn) {
+  if (full_) return {StatusCode::kNoSpace, "the disk is full"};
   std::vector<Change> changes;
   for (size_t i = 0; i < master::kFamilyCount; ++i) {
     for (const auto& [key, value] : txn->changes(static_cast<Family>(i)))
@@ -41,7 +42,9 @@ void ForgetfulStore::Sync(size_t commits) {
 }
 
 Status ForgetfulStore::SyncLog() {
-  Sync(committed());
+  const size_t commits = committed();
+  if (sync_wait_ && !sync_wait_()) return {StatusCode::kCancelled, "the process is gone"};
+  Sync(commits);
   return Status::Ok();
 }
 
@@ -51,18 +54,19 @@ void ForgetfulStore::LosePower(size_t more) {
   live_ = CopyOf(*disk_);
 }
 
-void ForgetfulStore::CopyDiskOf(const ForgetfulStore& other) {
-  disk_ = CopyOf(*other.disk_);
+void ForgetfulStore::Install(const master::MetaStore& contents) {
+  disk_ = CopyOf(contents);
   LosePower(0);
 }
 
-std::unique_ptr<master::MetaStore> ForgetfulStore::CopyOf(const master::MetaStore& store) {
+std::unique_ptr<master::MetaStore> ForgetfulStore::CopyOf(const master::MetaStore& store, bool (*omit)(Family, std::string_view)) {
   std::vector<Change> all;
   const std::unique_ptr<master::MetaReader> disk = store.Latest();
   for (size_t i = 0; i < master::kFamilyCount; ++i) {
     for (auto it = disk->Scan(static_cast<Family>(i), "", ""); it->Valid(); it->Next())
       all.push_back({static_cast<Family>(i), std::string(it->key()), std::string(it->value())});
   }
+  if (omit != nullptr) std::erase_if(all, [omit](const Change& record) { return omit(record.family, record.key); });
   auto copy = master::NewMemoryStore(store.cluster());
   Write(all, copy.get());
   return copy;
@@ -108,8 +112,8 @@ uint64_t MasterNode::CopyDiskOf(const MasterNode& other) {
   return master::AppliedIndex(*store_.Latest());
 }
 
-void MasterNode::Push(master::Event event) {
-  if (stand_in_ != nullptr) return stand_in_->Push(std::move(event));
+void MasterNode::Push(const MasterTerm& term, master::Event event) {
+  if (stand_in_ != nullptr) return stand_in_->Push(term, std::move(event));
   if (core_ == nullptr) return;
   core_->inbox().Push(std::move(event));
   if (std::exchange(round_due_, true)) return;
@@ -118,7 +122,7 @@ void MasterNode::Push(master::Event event) {
 
 void MasterNode::Post(std::function<void(TestMaster&)> call) {
   if (stand_in_ != nullptr) return stand_in_->Post(std::move(call));
-  Push(master::CallEvent{[this, call = std::move(call)] { call(*core_); }});
+  Push({}, master::CallEvent{[this, call = std::move(call)] { call(*core_); }});
 }
 
 void MasterNode::Round() {

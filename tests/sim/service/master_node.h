@@ -10,8 +10,7 @@
 #include <vector>
 
 #include "master/store/memory_store.h"
-#include "tests/master/test_master.h"
-#include "tests/sim/world.h"
+#include "tests/sim/service/masters.h"
 
 namespace cairn::sim::service {
 
@@ -41,7 +40,7 @@ class ForgetfulStore final : public master::MetaStore {
   Status Checkpoint(const std::string& directory) override { return live_->Checkpoint(directory); }
   Uuid cluster() const override { return live_->cluster(); }
   uint64_t used_bytes() const override { return live_->used_bytes(); }
-  uint64_t free_bytes() const override { return live_->free_bytes(); }
+  uint64_t free_bytes() const override { return full_ ? 0 : live_->free_bytes(); }
 
   // Commits so far; Sync(that) writes no later ones.
   size_t committed() const { return synced_ + unsynced_.size(); }
@@ -49,7 +48,16 @@ class ForgetfulStore final : public master::MetaStore {
   // Keeps what was synced and the next `more` commits.
   void LosePower(size_t more);
   // From now on it has what `other` has on disk.
-  void CopyDiskOf(const ForgetfulStore& other);
+  void CopyDiskOf(const ForgetfulStore& other) { Install(other.disk()); }
+  // Replaces everything, durably.
+  void Install(const master::MetaStore& contents);
+  const master::MetaStore& disk() const { return *disk_; }
+  static std::unique_ptr<master::MetaStore> CopyOf(const master::MetaStore& store, bool (*omit)(master::Family, std::string_view) = nullptr);
+  // SyncLog calls `wait` to let time pass. It returns false if the process died meanwhile.
+  void SetSyncWait(std::function<bool()> wait) { sync_wait_ = std::move(wait); }
+  // A full disk refuses commits.
+  void SetFull(bool full) { full_ = full; }
+  bool full() const { return full_; }
   size_t unsynced() const { return unsynced_.size(); }
 
  private:
@@ -58,16 +66,17 @@ class ForgetfulStore final : public master::MetaStore {
     std::string key;
     std::optional<std::string> value;
   };
-  static std::unique_ptr<master::MetaStore> CopyOf(const master::MetaStore& store);
   static void Write(const std::vector<Change>& changes, master::MetaStore* store);
 
   std::unique_ptr<master::MetaStore> live_;
   std::unique_ptr<master::MetaStore> disk_;
   std::deque<std::vector<Change>> unsynced_;
   size_t synced_ = 0;
+  std::function<bool()> sync_wait_;
+  bool full_ = false;
 };
 
-class MasterNode {
+class MasterNode final : public Masters {
  public:
   MasterNode(World* world, const Clock* clock, master::CoreOptions options);
 
@@ -78,18 +87,18 @@ class MasterNode {
   // What a master that starts now finds.
   bool HasOnDisk(InodeId inode) const;
   // The disk takes until then for a sync.
-  void StallDisk(int64_t until) { stalled_until_ = until; }
-  bool up() const { return core_ != nullptr; }
+  void StallDisk(int64_t until) override { stalled_until_ = until; }
+  NodeId node() const override { return kMaster; }
   // While this one is down. Returns the log index of the copy.
   uint64_t CopyDiskOf(const MasterNode& other);
   // Another master answers at this one's address while it is down; null: none does.
   void SetStandIn(MasterNode* other) { stand_in_ = other; }
-  bool listens() const { return up() || stand_in_ != nullptr; }
+  std::optional<MasterTerm> Find(NodeId) override { return up() || stand_in_ != nullptr ? std::optional(MasterTerm()) : std::nullopt; }
   // What arrives; null while the process is down.
-  void Push(master::Event event);
+  void Push(const MasterTerm& term, master::Event event) override;
   // Runs `call` in the next round of whichever master answers at this address.
-  void Post(std::function<void(master::TestMaster&)> call);
-  master::TestMaster* core() { return core_.get(); }
+  void Post(std::function<void(master::TestMaster&)> call) override;
+  master::TestMaster* core() override { return core_.get(); }
   const master::CoreOptions& options() const { return options_; }
 
  private:

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "common/features.h"
+#include "common/replication/range_digest.h"
 #include "common/wire/frame.h"
 
 namespace cairn::sim::service {
@@ -39,18 +40,21 @@ Stamp FromProto(const proto::Stamp& stamp) { return {Epoch(stamp.epoch()), stamp
 // The master's end of one connection.
 class ServerNode::Channel final : public master::ServerChannel {
  public:
-  Channel(std::shared_ptr<Link> link, ServerNode* node) : link_(std::move(link)), node_(node) {}
+  Channel(std::shared_ptr<Link> link, ServerNode* node, MasterTerm term) : link_(std::move(link)), node_(node), term_(term) {}
+  const MasterTerm& term() const { return term_; }
   void Send(proto::MasterToChunkserver message) override {
-    link_->Send(kMaster, [node = node_, message = std::move(message)] { node->OnMessage(message); });
+    node_->master_.OnOutput(term_);
+    link_->Send(term_.node, [node = node_, message = std::move(message)] { node->OnMessage(message); });
   }
-  void Close(const Status&) override { link_->Close(kMaster); }
+  void Close(const Status&) override { link_->Close(term_.node); }
 
  private:
   const std::shared_ptr<Link> link_;
   ServerNode* const node_;
+  const MasterTerm term_;
 };
 
-ServerNode::ServerNode(World* world, Network* network, MasterNode* master, ReplicaObserver* observer, ServerId id,
+ServerNode::ServerNode(World* world, Network* network, Masters* master, ReplicaObserver* observer, ServerId id,
                        replication::Rules rules, std::function<Server*(ServerId)> peers)
     : world_(*world),
       network_(*network),
@@ -83,17 +87,18 @@ void ServerNode::LoseDisk() {
 void ServerNode::Connect() {
   registered_ = false;
   heard_at_ = world_.now();
-  if (!master_.listens()) {
+  const std::optional<MasterTerm> leader = master_.Find(node());
+  if (!leader) {
     world_.AfterOn(node(), 100 + static_cast<int64_t>(world_.Random(200)), [this] { Connect(); });
     return;
   }
-  link_ = network_.Connect(node(), kMaster);
-  channel_ = std::make_shared<Channel>(link_, this);
+  link_ = network_.Connect(node(), leader->node);
+  channel_ = std::make_shared<Channel>(link_, this, *leader);
   link_->OnClosed(node(), [this] {
     world_.AfterOn(node(), 50 + static_cast<int64_t>(world_.Random(200)), [this] { Connect(); });
   });
-  link_->OnClosed(kMaster,
-                  [this, channel = channel_] { master_.Push(master::ServerClosedEvent{channel}); });
+  link_->OnClosed(leader->node,
+                  [this, channel = channel_] { master_.Push(channel->term(), master::ServerClosedEvent{channel}); });
   Register();
 }
 
@@ -110,7 +115,7 @@ proto::DiskInfo ServerNode::Disk() const {
 
 void ServerNode::SendUp(std::shared_ptr<proto::ChunkserverMessage> message) {
   link_->Send(node(), [this, channel = channel_, message = std::move(message)] {
-    master_.Push(master::ServerMessageEvent{channel, message});
+    master_.Push(channel->term(), master::ServerMessageEvent{channel, message});
   });
 }
 
@@ -121,8 +126,8 @@ void ServerNode::Register() {
   request->set_wire_version(wire::kWireVersion);
   const std::string name = std::to_string(server_.id().value());
   request->set_server_uuid(Uuid{1, server_.id().value()}.ToString());
-  if (known_) {
-    request->set_cluster_id(Uuid{7, 7}.ToString());
+  if (!cluster_id_.empty()) {
+    request->set_cluster_id(cluster_id_);
     request->set_server(server_.id().value());
   }
   request->set_data_address("10.0.0." + name + ":9410");
@@ -146,7 +151,7 @@ void ServerNode::OnMessage(const proto::MasterToChunkserver& message) {
       return;
     }
     CAIRN_CHECK(reply.server() == server_.id().value(), "servers get their ids in order");
-    known_ = true;
+    cluster_id_ = reply.cluster_id();
     registered_ = true;
     missing_disks_taken_ = reply.missing_disks_size() > 0;
     if (reply.epoch_floor() != 0) {
@@ -214,10 +219,7 @@ void ServerNode::Execute(const proto::Command& command) {
     };
     if (world_.tracing()) world_.Trace("master -> " + NodeName(node()) + ": " + each.ShortDebugString());
     if (each.has_list()) {
-      proto::ChunkResult* listed = result->mutable_results(i);
-      for (const auto& [chunk, info] : server_.Report()) {
-        if (chunk.value() > each.chunk() && listed->listed_size() < static_cast<int>(each.list().max_replicas())) Fill(info, listed->add_listed());
-      }
+      List(each, result->mutable_results(i));
       answered({Status::Ok(), {}, {}, {}});
       continue;
     }
@@ -225,8 +227,27 @@ void ServerNode::Execute(const proto::Command& command) {
   }
 }
 
+void ServerNode::List(const proto::ChunkCommand& command, proto::ChunkResult* result) {
+  const auto& list = command.list();
+  std::vector<ReplicaInfo> held;
+  for (const auto& [chunk, info] : server_.Report()) {
+    const bool in_range = chunk.value() > command.chunk() && (list.through() == 0 || chunk.value() <= list.through());
+    if (in_range && held.size() < list.max_replicas()) held.push_back(info);
+  }
+  if (!list.digest().empty()) {
+    const std::vector<uint64_t> excluded(list.excluded().begin(), list.excluded().end());
+    result->set_digest_matches(replication::OmitIfDigestMatches(list.digest(), excluded, &held));
+    world_.Mark(result->digest_matches() ? "a digest of replicas matched" : "a digest of replicas differed");
+  }
+  for (const ReplicaInfo& info : held) Fill(info, result->add_listed());
+}
+
 void ServerNode::SendReport() {
   auto message = std::make_shared<proto::ChunkserverMessage>();
+  if (reports_by_digests_) {
+    message->mutable_report()->set_by_digests(true);
+    return SendUp(std::move(message));
+  }
   for (const auto& [chunk, info] : server_.Report()) Fill(info, message->mutable_report()->add_replicas());
   message->mutable_report()->set_last(true);
   SendUp(std::move(message));
@@ -247,7 +268,7 @@ void ServerNode::TellWrittenIn(const proto::WrittenInRequest& request) {
 
 void ServerNode::KeeperForever() {
   if (link_ != nullptr && link_->open(node())) {
-    if (world_.now() - heard_at_ > kSilenceMs) {
+    if (world_.now() - heard_at_ > kSilenceMs || master_.IsSuperseded(channel_->term(), node(), world_.now() - heard_at_)) {
       link_->Close(node());
       Connect();
     } else if (registered_) {

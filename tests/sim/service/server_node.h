@@ -8,13 +8,13 @@
 
 #include "tests/sim/server.h"
 #include "tests/sim/service/link.h"
-#include "tests/sim/service/master_node.h"
+#include "tests/sim/service/masters.h"
 
 namespace cairn::sim::service {
 
 class ServerNode {
  public:
-  ServerNode(World* world, Network* network, MasterNode* master, ReplicaObserver* observer, ServerId id,
+  ServerNode(World* world, Network* network, Masters* master, ReplicaObserver* observer, ServerId id,
              replication::Rules rules, std::function<Server*(ServerId)> peers);
   ~ServerNode();
 
@@ -27,6 +27,8 @@ class ServerNode {
   bool registered() const { return registered_; }
   // Otherwise it is of a release that keeps no history marks. Before Boot.
   void KeepHistory() { keeps_history_ = true; }
+  // Otherwise it sends full reports, as the first release does.
+  void ReportByDigests() { reports_by_digests_ = true; }
   const proto::HistoryMark& history() const { return history_; }
 
  private:
@@ -36,6 +38,7 @@ class ServerNode {
   void OnMessage(const proto::MasterToChunkserver& message);
   void Execute(const proto::Command& command);
   static void Carry(Server& server, const proto::ChunkCommand& command, const ReplyFn& reply);
+  void List(const proto::ChunkCommand& command, proto::ChunkResult* result);
   void SendReport();
   void TellWrittenIn(const proto::WrittenInRequest& request);
   void KeeperForever();
@@ -44,13 +47,14 @@ class ServerNode {
 
   World& world_;
   Network& network_;
-  MasterNode& master_;
+  Masters& master_;
   Server server_;
   std::shared_ptr<Link> link_;
   std::shared_ptr<Channel> channel_;
-  bool known_ = false;  // the master gave it its id
+  std::string cluster_id_;  // empty until the master gave it its id
   bool registered_ = false;
   bool keeps_history_ = false;
+  bool reports_by_digests_ = false;
   proto::HistoryMark history_;
   uint64_t disk_number_ = 1;
   bool missing_disks_taken_ = false;

@@ -16,20 +16,23 @@ using client::LeaseTerm;
 
 class ClientSession::Channel final : public master::SessionChannel {
  public:
-  Channel(std::shared_ptr<Link> link, ClientSession* session) : link_(std::move(link)), session_(session) {}
+  Channel(std::shared_ptr<Link> link, ClientSession* session, MasterTerm term) : link_(std::move(link)), session_(session), term_(term) {}
+  const MasterTerm& term() const { return term_; }
   void Send(proto::MasterMessage message) override {
-    link_->Send(kMaster, [session = session_, link = link_.get(), message = std::move(message)]() mutable {
+    session_->master_.OnOutput(term_);
+    link_->Send(term_.node, [session = session_, link = link_.get(), message = std::move(message)]() mutable {
       if (session->link_.get() == link) session->OnMessage(message);
     });
   }
-  void Close(const Status&) override { link_->Close(kMaster); }
+  void Close(const Status&) override { link_->Close(term_.node); }
 
  private:
   const std::shared_ptr<Link> link_;
   ClientSession* const session_;
+  const MasterTerm term_;
 };
 
-ClientSession::ClientSession(World* world, Network* network, MasterNode* master, const Clock* clock, NodeId node,
+ClientSession::ClientSession(World* world, Network* network, Masters* master, const Clock* clock, NodeId node,
                              ServiceRules rules, SessionUser* user)
     : world_(*world),
       network_(*network),
@@ -60,22 +63,23 @@ void ClientSession::ConnectLater() {
 
 void ClientSession::Connect() {
   ready_ = false;
-  if (!master_.listens()) return ConnectLater();
-  link_ = network_.Connect(node_, kMaster);
-  channel_ = std::make_shared<Channel>(link_, this);
-  stream_since_ = world_.now();
+  const std::optional<MasterTerm> leader = master_.Find(node_);
+  if (!leader) return ConnectLater();
+  link_ = network_.Connect(node_, leader->node);
+  channel_ = std::make_shared<Channel>(link_, this, *leader);
+  heard_at_ = stream_since_ = world_.now();
   link_->OnClosed(node_, [this, link = link_.get()] {
     if (link_.get() == link) ConnectLater();
   });
-  link_->OnClosed(kMaster,
-                  [this, channel = channel_] { master_.Push(master::SessionClosedEvent{channel}); });
+  link_->OnClosed(leader->node,
+                  [this, channel = channel_] { master_.Push(channel->term(), master::SessionClosedEvent{channel}); });
   SendHello();
 }
 
 void ClientSession::Write(std::shared_ptr<proto::ClientMessage> message) {
   link_->Send(node_, [this, channel = channel_, message = std::move(message)] {
     // The core may change what it is given.
-    master_.Push(master::SessionMessageEvent{channel, std::make_shared<proto::ClientMessage>(*message)});
+    master_.Push(channel->term(), master::SessionMessageEvent{channel, std::make_shared<proto::ClientMessage>(*message)});
   });
 }
 
@@ -103,6 +107,7 @@ void ClientSession::Keep(const proto::MasterMessage& message) {
 }
 
 void ClientSession::OnMessage(proto::MasterMessage& message) {
+  heard_at_ = world_.now();
   if (!ready_) {
     if (message.has_hello_reply()) OnHelloReply(message);
     return;
@@ -239,7 +244,11 @@ void ClientSession::SendRecallReply(const proto::RecallReply& reply) {
 }
 
 void ClientSession::KeeperForever() {
-  if (ready_) {
+  if (link_ != nullptr && link_->open(node_) && master_.IsSuperseded(channel_->term(), node_, world_.now() - heard_at_)) {
+    world_.Mark("a client left a silent leader for a newer one");
+    link_->Close(node_);
+    Connect();
+  } else if (ready_) {
     if (world_.now() >= next_renewal_) {
       if (!term_->waiting()) oldest_renewal_ = world_.now();
       auto message = std::make_shared<proto::ClientMessage>();

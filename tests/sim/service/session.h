@@ -15,7 +15,7 @@
 #include "client/session/lease_term.h"
 #include "client/session/recall_answers.h"
 #include "tests/sim/service/link.h"
-#include "tests/sim/service/master_node.h"
+#include "tests/sim/service/masters.h"
 
 namespace cairn::sim::service {
 
@@ -36,7 +36,7 @@ class ClientSession {
  public:
   using Done = std::function<void(const Status&, const proto::Reply&)>;
 
-  ClientSession(World* world, Network* network, MasterNode* master, const Clock* clock, NodeId node,
+  ClientSession(World* world, Network* network, Masters* master, const Clock* clock, NodeId node,
                 ServiceRules rules, SessionUser* user);
 
   // Greets without feature bits, so that its session ends instead of lapsing.
@@ -82,7 +82,7 @@ class ClientSession {
 
   World& world_;
   Network& network_;
-  MasterNode& master_;
+  Masters& master_;
   const Clock& clock_;
   const NodeId node_;
   const ServiceRules rules_;
@@ -95,6 +95,7 @@ class ClientSession {
   bool ready_ = false;
   int64_t hello_sent_ns_ = 0;
   int64_t stream_since_ = 0;
+  int64_t heard_at_ = 0;
   uint64_t session_ = 0;
   uint64_t incarnation_ = 0;
   uint64_t lapse_ = 0;

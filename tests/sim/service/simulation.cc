@@ -8,6 +8,8 @@
 #include "tests/sim/service/client_node.h"
 #include "tests/sim/service/disaster.h"
 #include "tests/sim/service/history.h"
+#include "tests/sim/service/master_drills.h"
+#include "tests/sim/service/master_faults.h"
 #include "tests/sim/service/master_node.h"
 #include "tests/sim/service/server_node.h"
 #include "tests/sim/service/stale_master.h"
@@ -43,29 +45,29 @@ class Simulation {
  public:
   explicit Simulation(const ServiceOptions& options)
       : options_(options), world_(options.seed ^ 0x5EC7ull << 40, options.trace), network_(&world_), history_(&world_) {
-    clocks_.push_back(NewClock());
-    master_ = std::make_unique<MasterNode>(&world_, clocks_.back().get(), MasterOptions(options.service_rules));
+    MakeMasters();
     const uint32_t server_count =
         options.focus == Focus::kDestroyedServers ? Disaster::kServersToDestroyFrom : 3 + static_cast<uint32_t>(world_.Random(3));
     std::vector<Server*> servers;
     for (uint32_t i = 1; i <= server_count; ++i) {
-      servers_.push_back(std::make_unique<ServerNode>(&world_, &network_, master_.get(), &history_, ServerId{i},
+      servers_.push_back(std::make_unique<ServerNode>(&world_, &network_, master_, &history_, ServerId{i},
                                                       options.rules,
                                                       [this](ServerId id) { return &servers_[id.value() - 1]->server(); }));
       servers.push_back(&servers_.back()->server());
+      if ((options.seed + i) % 4 != 0 && options.seed % 5 != 0) servers_.back()->ReportByDigests();
     }
     small_chunks_ = world_.Chance(500);
     const bool everything = options.focus == Focus::kEverything;
-    const auto with = [&](Focus focus) { return options.focus == focus || (everything && world_.Chance(500)); };
+    const auto with = [&](Focus focus) { return options.focus == focus || (everything && world_.Chance(500)) || (options.focus == Focus::kMasters && world_.Chance(250)); };
     const bool take_back = with(Focus::kTakeBack);
     const bool administrators = with(Focus::kAdministrators);
     if (everything) std::ranges::for_each(servers, &Server::TearWrites);
-    if (options.focus == Focus::kStaleMaster) stale_master_.emplace(&world_, &network_, clocks_[0].get(), master_.get(), &servers_);
-    if (stale_master_ || (everything && options.seed % 2 == 0)) std::ranges::for_each(servers_, &ServerNode::KeepHistory);
+    if (options.focus == Focus::kStaleMaster) stale_master_.emplace(&world_, &network_, clocks_[0].get(), single_.get(), &servers_);
+    if (stale_master_ || (group_ && world_.Chance(750)) || (everything && options.seed % 2 == 0)) std::ranges::for_each(servers_, &ServerNode::KeepHistory);
     const int client_count = 2 + static_cast<int>(world_.Random(2));
     for (int i = 0; i < client_count; ++i) {
       clocks_.push_back(NewClock());
-      clients_.push_back(std::make_unique<ClientNode>(&world_, &network_, master_.get(), &history_,
+      clients_.push_back(std::make_unique<ClientNode>(&world_, &network_, master_, &history_,
                                                       clocks_.back().get(), kFirstClient + i, servers, options.service_rules));
       if ((options.seed + i) % 4 == 0) clients_.back()->BeOlder();
       if (take_back) clients_.back()->TakeMembersBack();
@@ -73,12 +75,12 @@ class Simulation {
       if (small_chunks_) clients_.back()->TruncateFiles();
       if (options.focus == Focus::kTruncations) clients_.back()->TruncateInSteps([this, i] { CrashTruncating(*clients_[i]); });
     }
-    wholeness_ = std::make_unique<Wholeness>(&world_, master_.get(), &history_, &servers_, &clients_);
-    if (administrators) administrator_ = std::make_unique<Administrator>(&world_, master_.get(), &servers_);
+    wholeness_ = std::make_unique<Wholeness>(&world_, master_, &history_, &servers_, &clients_);
+    if (administrators) administrator_ = std::make_unique<Administrator>(&world_, master_, &servers_);
   }
 
   SimulationResult Run() {
-    master_->Boot();
+    BootMasters();
     for (const auto& server : servers_) {  // ids are given in order of the first contact
       server->Boot();
       while (!server->registered() && world_.failure().empty()) RunUntil(world_.now() + 50);
@@ -86,13 +88,18 @@ class Simulation {
     if (small_chunks_) MakeChunksSmall();
     for (const auto& client : clients_) client->Boot();
     LookAtRecallsForever();
-    hostile_until_ = world_.now() + options_.hostile_ms;
-    ChooseFaults();
-    RunUntil(hostile_until_);
+    if (options_.focus == Focus::kMasterDrills) {
+      drills_->Run(options_.seed);
+    } else {
+      hostile_until_ = world_.now() + options_.hostile_ms;
+      ChooseFaults();
+      RunUntil(hostile_until_);
+    }
     world_.Trace("the faults end");
     world_.HealAll();
     if (long_away_ != nullptr) ComeBackLate();
-    const int64_t quiet_from = world_.now() + 6'000;
+    if (group_) drills_->AwaitEqualStores();
+    const int64_t quiet_from = world_.now() + (group_ ? 3'000 : 6'000);
     const int64_t until = world_.now() + options_.peace_ms;
     std::string why = "not looked at";
     while (world_.now() < until && world_.failure().empty() && !why.empty()) {
@@ -118,6 +125,10 @@ class Simulation {
     if (world_.failure().empty()) wholeness_->CheckContents();
     if (world_.failure().empty() && EndsInDisaster()) Strike();
     if (world_.failure().empty() && administrator_) RemoveEverything();
+    if (group_) {
+      drills_->AwaitEqualStores();
+      std::ranges::for_each(group_->members(), &ReplicatedMaster::Crash);  // which counts their rare paths
+    }
     SimulationResult result;
     result.failure = world_.failure();
     result.trace = world_.trace();
@@ -130,6 +141,31 @@ class Simulation {
   }
 
  private:
+  void MakeMasters() {
+    const master::CoreOptions core = MasterOptions(options_.service_rules);
+    if (options_.focus != Focus::kMasters && options_.focus != Focus::kMasterDrills) {
+      clocks_.push_back(NewClock());
+      single_ = std::make_unique<MasterNode>(&world_, clocks_.back().get(), core);
+      master_ = single_.get();
+      return;
+    }
+    const int count = options_.focus == Focus::kMasters && world_.Chance(400) ? static_cast<int>(world_.Between(2, 5)) : 3;
+    group_ = std::make_unique<MasterGroup>(&world_, &network_, MasterGroup::Options{count, kMaxPpm / 2, core, options_.log_rules});
+    master_ = group_.get();
+  }
+
+  void BootMasters() {
+    if (single_) return single_->Boot();
+    std::vector<NodeId> peers;
+    for (const auto& server : servers_) peers.push_back(server->node());
+    for (const auto& client : clients_) peers.push_back(client->node());
+    master_faults_.emplace(&world_, group_.get(), std::move(peers));
+    drills_.emplace(&world_, group_.get(), [this](int64_t duration_ms) { RunUntil(world_.now() + duration_ms); });
+    master_faults_->BootAll();
+    RunUntil(world_.now() + 1'000);
+    drills_->AwaitEqualStores();
+  }
+
   std::unique_ptr<NodeClock> NewClock() {
     int64_t ppm = static_cast<int64_t>(world_.Random(kMaxPpm + 1)) - kMaxPpm / 2;
     if (options_.focus == Focus::kPartition) ppm = ppm < 0 ? -kMaxPpm / 2 : kMaxPpm / 2;  // where a term that is short by little matters
@@ -139,7 +175,7 @@ class Simulation {
 
   bool EndsInDisaster() const { return options_.focus == Focus::kDestroyedServers || options_.focus == Focus::kFullCluster; }
   void Strike() {
-    Disaster disaster({&world_, master_.get(), &servers_, &clients_, wholeness_.get(),
+    Disaster disaster({&world_, master_, &servers_, &clients_, wholeness_.get(),
                        [this](int64_t duration_ms) { RunUntil(world_.now() + duration_ms); }, [this] { StopMaster(false); }});
     if (options_.focus == Focus::kFullCluster) return disaster.FillDisks();
     disaster.DestroyServers();
@@ -202,7 +238,10 @@ class Simulation {
   void RunUntil(int64_t time) {
     bool reached = false;
     world_.At(time, [&reached] { reached = true; });
-    while (!reached && world_.RunOne()) LookAtSessions();
+    while (!reached && world_.RunOne()) {
+      if (group_) group_->CheckWindows();
+      if (!master_->committing()) LookAtSessions();
+    }
   }
 
   void LookAtRecallsForever() {
@@ -262,6 +301,10 @@ class Simulation {
     const bool any = options_.focus == Focus::kAny || options_.focus == Focus::kTakeBack || options_.focus == Focus::kAdministrators ||
                      options_.focus == Focus::kTruncations || EndsInDisaster();
     if (!any && !stale_master_) focus_ = options_.focus;
+    if (group_) {
+      master_faults_->Begin(hostile_until_);
+      mix_ = {Focus::kPartition, Focus::kHungClient, Focus::kDisks, Focus::kLostAnswer, Focus::kLapse};
+    }
     if (focus_ == Focus::kForgetfulServer) server_power_ = master_power_ = false;
     if (focus_ == Focus::kMasterPower) {
       server_power_ = false;
@@ -291,7 +334,7 @@ class Simulation {
   ClientNode& AnyClient() { return *clients_[world_.Random(clients_.size())]; }
   NodeId AnyNode() {
     const uint64_t dice = world_.Random(servers_.size() + clients_.size() + 2);
-    if (dice < 2) return kMaster;
+    if (dice < 2) return master_->node();
     if (dice < 2 + servers_.size()) return servers_[dice - 2]->node();
     return clients_[dice - 2 - servers_.size()]->node();
   }
@@ -316,12 +359,12 @@ class Simulation {
         const int64_t late = 300 + static_cast<int64_t>(world_.Random(1'200));
         const int64_t cut = 3'000 + static_cast<int64_t>(world_.Random(4'000));
         world_.CountFault("one-way partition");
-        world_.Cut(kMaster, client, late);
+        world_.Cut(master_->node(), client, late);
         return world_.At(world_.now() + late + 20 + static_cast<int64_t>(world_.Random(40)), [this, client, cut] {
           if (world_.now() >= hostile_until_) return;
           world_.CountFault("partition of a client and the master");
-          world_.Cut(kMaster, client, cut);
-          world_.Cut(client, kMaster, cut);
+          world_.Cut(master_->node(), client, cut);
+          world_.Cut(client, master_->node(), cut);
         });
       }
       case Focus::kHungClient: {
@@ -333,8 +376,8 @@ class Simulation {
         if (client.session_id() == 0 || one_lost_ || hostile_until_ - world_.now() < 8'000) return;
         one_lost_ = true;
         world_.CountFault("the master lost power right after a session ended");
-        world_.Cut(kMaster, client.node(), 6'000);
-        world_.Cut(client.node(), kMaster, 6'000);
+        world_.Cut(master_->node(), client.node(), 6'000);
+        world_.Cut(client.node(), master_->node(), 6'000);
         world_.At(world_.now() + 3'500, [this] { master_->StallDisk(world_.now() + 6'000); });
         return CutPowerAfter(SessionId(client.session_id()), world_.now() + 8'000);
       }
@@ -354,8 +397,8 @@ class Simulation {
           StopMaster(true);
           for (const auto& server : servers_) {
             const int64_t late = static_cast<int64_t>(world_.Random(8'000));
-            world_.Cut(server->node(), kMaster, late);
-            world_.Cut(kMaster, server->node(), late);
+            world_.Cut(server->node(), master_->node(), late);
+            world_.Cut(master_->node(), server->node(), late);
           }
         });
       }
@@ -398,8 +441,8 @@ class Simulation {
       forgets.LosePower();
       world_.At(world_.now() + 100, [&forgets] { forgets.Boot(); });
       const int64_t silence = 5'000 + static_cast<int64_t>(world_.Random(8'000));
-      world_.Cut(silent.node(), kMaster, silence);
-      world_.Cut(kMaster, silent.node(), silence);
+      world_.Cut(silent.node(), master_->node(), silence);
+      world_.Cut(master_->node(), silent.node(), silence);
     });
   }
 
@@ -410,7 +453,7 @@ class Simulation {
       if (!session || master_->core()->leases().PendingRecalls(session).empty()) continue;
       world_.CountFault("the answer to a recall lost with the master");
       const int64_t long_ms = 20 + static_cast<int64_t>(world_.Random(300));
-      world_.Cut(client->node(), kMaster, long_ms);
+      world_.Cut(client->node(), master_->node(), long_ms);
       return world_.At(world_.now() + long_ms - 1, [this] {
         if (world_.now() < hostile_until_) StopMaster(master_power_);
       });
@@ -424,8 +467,8 @@ class Simulation {
     one_lost_ = true;
     world_.CountFault("a client cut off for longer than its term");
     const NodeId client = AnyClient().node();
-    world_.Cut(kMaster, client, long_ms);
-    world_.Cut(client, kMaster, long_ms);
+    world_.Cut(master_->node(), client, long_ms);
+    world_.Cut(client, master_->node(), long_ms);
     world_.At(world_.now() + long_ms, [this] { one_lost_ = false; });
     if (world_.Chance(700)) world_.At(world_.now() + static_cast<int64_t>(world_.Random(long_ms)), [this] { StopMaster(master_power_); });
   }
@@ -481,13 +524,14 @@ class Simulation {
   }
 
   void OneFault() {
+    if (group_ && world_.Chance(600)) return master_faults_->InjectOne();
     if (stale_master_ && world_.Chance(400)) return stale_master_->Act();
     if (options_.away_ms != 0 && long_away_ == nullptr && world_.IsUp(servers_[0]->node()) && world_.Chance(300)) {
       long_away_ = servers_[0].get();
       return long_away_->Crash();
     }
     if (administrator_ && world_.Chance(300)) return administrator_->Act(!server_power_ && !corrupted_);
-    if (focus_ != Focus::kNone && world_.Chance(focus_ == Focus::kHungClient ? 100 : 500)) return FocusedFault();
+    if (focus_ != Focus::kNone && world_.Chance(focus_ == Focus::kHungClient ? 100 : group_ ? 250 : 500)) return FocusedFault();
     switch (world_.Random(12)) {
       case 0:
       case 1: {
@@ -520,7 +564,7 @@ class Simulation {
         int64_t duration = Briefly();
         if (world_.Chance(400)) {  // a client that reaches the data but not the master
           one = AnyClient().node();
-          other = kMaster;
+          other = master_->node();
           duration += 3'000;
         }
         world_.CountFault("one-way partition");
@@ -544,15 +588,16 @@ class Simulation {
 
   void StopMaster(bool power) {
     if (!master_->up()) return;
+    if (group_) return master_faults_->Strike(group_->leader());
     network_.ProcessGone(kMaster);
     if (power) {
       world_.CountFault("master lost power");
-      if (master_->LosePower()) history_.OnMasterPowerLoss([&](InodeId inode) { return master_->HasOnDisk(inode); });
+      if (single_->LosePower()) history_.OnMasterPowerLoss([&](InodeId inode) { return single_->HasOnDisk(inode); });
     } else {
       world_.CountFault("master crashed");
-      master_->CrashProcess();
+      single_->CrashProcess();
     }
-    world_.At(world_.now() + Briefly(), [this] { master_->Boot(); });
+    world_.At(world_.now() + Briefly(), [this] { single_->Boot(); });
   }
 
   const ServiceOptions options_;
@@ -560,7 +605,11 @@ class Simulation {
   Network network_;
   History history_;
   std::vector<std::unique_ptr<NodeClock>> clocks_;
-  std::unique_ptr<MasterNode> master_;
+  std::unique_ptr<MasterNode> single_;
+  std::unique_ptr<MasterGroup> group_;
+  Masters* master_ = nullptr;  // whichever of the two exists
+  std::optional<MasterFaults> master_faults_;
+  std::optional<MasterDrills> drills_;
   std::vector<std::unique_ptr<ServerNode>> servers_;
   std::vector<std::unique_ptr<ClientNode>> clients_;
   std::set<std::pair<uint64_t, uint64_t>> seen_lapses_;  // by incarnation of the master

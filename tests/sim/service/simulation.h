@@ -9,6 +9,7 @@
 #pragma once
 
 #include "common/service_rules.h"
+#include "master/replication/options.h"
 #include "tests/sim/simulation.h"
 
 namespace cairn::sim::service {
@@ -26,13 +27,16 @@ namespace cairn::sim::service {
 // kDestroyedServers, kFullCluster: faults as they come, and then one that does not heal (disaster.h).
 // kStaleMaster: faults as they come, and masters that are started on a rolled-back or cloned disk.
 // kLapse: clients are cut off for longer than their term, and the master often restarts before they return.
-enum class Focus : uint8_t { kNone, kMasterPower, kPartition, kHungClient, kAny, kTakeBack, kDisks, kLostSession, kForgottenLease, kLostAnswer, kAdministrators, kForgetfulServer, kEverything, kTruncations, kDestroyedServers, kFullCluster, kStaleMaster, kLapse };
-inline constexpr Focus kLastFocus = Focus::kLapse;
+// kMasters: several masters over etcd, with their own faults (master_faults.h) among the others.
+// kMasterDrills: several masters and a single incident (master_drills.h).
+enum class Focus : uint8_t { kNone, kMasterPower, kPartition, kHungClient, kAny, kTakeBack, kDisks, kLostSession, kForgottenLease, kLostAnswer, kAdministrators, kForgetfulServer, kEverything, kTruncations, kDestroyedServers, kFullCluster, kStaleMaster, kLapse, kMasters, kMasterDrills };
+inline constexpr Focus kLastFocus = Focus::kMasterDrills;
 
 struct ServiceOptions {
   uint64_t seed = 1;
   replication::Rules rules;
   ServiceRules service_rules;
+  master::LogRules log_rules;
   bool trace = false;
   Focus focus = Focus::kAny;
   int64_t hostile_ms = 20'000;
@@ -47,6 +51,7 @@ struct ServiceCanary {
   ServiceRule rule;
   Focus focus;
   uint64_t within_seeds;
+  master::LogRule log_rule = master::LogRule::kNone;  // instead of `rule`
 };
 const std::vector<ServiceCanary>& ServiceCanaries();
 

@@ -11,14 +11,14 @@
 
 #include "tests/sim/service/client_node.h"
 #include "tests/sim/service/history.h"
-#include "tests/sim/service/master_node.h"
+#include "tests/sim/service/masters.h"
 #include "tests/sim/service/server_node.h"
 
 namespace cairn::sim::service {
 
 class Wholeness {
  public:
-  Wholeness(World* world, MasterNode* master, History* history, const std::vector<std::unique_ptr<ServerNode>>* servers,
+  Wholeness(World* world, Masters* master, History* history, const std::vector<std::unique_ptr<ServerNode>>* servers,
             const std::vector<std::unique_ptr<ClientNode>>* clients)
       : world_(*world), master_(*master), history_(*history), servers_(*servers), clients_(*clients) {}
 
@@ -44,7 +44,7 @@ class Wholeness {
   bool InService(ServerId server) const;
 
   World& world_;
-  MasterNode& master_;
+  Masters& master_;
   History& history_;
   const std::vector<std::unique_ptr<ServerNode>>& servers_;
   const std::vector<std::unique_ptr<ClientNode>>& clients_;

@@ -1,0 +1,39 @@
+// Checks the history of a replicated log against what its leaders told their peers:
+//
+//   - the log only grows, and a committed batch never changes;
+//   - a term begins on a store that holds every batch of the earlier terms;
+//   - output follows the commit in etcd, and stops before the next term begins.
+//
+// Thread-safety: none.
+#pragma once
+
+#include <cstdint>
+#include <vector>
+
+#include "proto/cairn/replicated_log.pb.h"
+#include "tests/sim/service/masters.h"
+
+namespace cairn::sim::service {
+
+class LogChecker {
+ public:
+  explicit LogChecker(World* world) : world_(*world) {}
+
+  // After every write to etcd.
+  void OnHead(const proto::LogHead& head);
+  // `store` is the position of that master's store.
+  void OnTermBegun(const MasterTerm& term, const proto::LogPosition& store);
+  void OnOutput(const MasterTerm& term, const proto::LogPosition& store);
+
+  const MasterTerm& newest() const { return newest_; }
+
+ private:
+  bool IsCommitted(const proto::LogPosition& position) const;
+
+  World& world_;
+  std::vector<uint32_t> checksums_ = {0};   // by sequence
+  std::vector<uint64_t> elected_at_ = {0};  // by epoch: the log's end at the election
+  MasterTerm newest_{.node = kFirstMaster};
+};
+
+}  // namespace cairn::sim::service

@@ -1,0 +1,135 @@
+#include "tests/sim/service/master_drills.h"
+
+#include <fmt/format.h>
+
+namespace cairn::sim::service {
+
+void MasterDrills::Run(uint64_t number) {
+  static constexpr std::pair<const char*, void (MasterDrills::*)()> kDrills[] = {
+      {"drill: the leader crashes", &MasterDrills::CrashLeader},
+      {"drill: etcd is restored from a snapshot", &MasterDrills::RestoreEtcd},
+      {"drill: a standby stays down", &MasterDrills::LoseStandby},
+      {"drill: a standby is wiped", &MasterDrills::WipeStandby},
+      {"drill: etcd's replies are lost", &MasterDrills::LoseReplies},
+      {"drill: etcd has no quorum", &MasterDrills::LoseQuorum},
+      {"drill: the leader freezes", &MasterDrills::FreezeLeader},
+      {"drill: a handover", &MasterDrills::HandOver},
+  };
+  const auto& [name, drill] = kDrills[number % std::size(kDrills)];
+  run_(world_.Between(1'000, 2'000));
+  world_.CountFault(name);
+  world_.Trace(name);
+  (this->*drill)();
+  AwaitEqualStores();
+}
+
+void MasterDrills::Require(bool condition, const std::string& otherwise) {
+  if (!condition) world_.Fail("liveness: " + otherwise);
+}
+
+void MasterDrills::AwaitEqualStores() {
+  for (const int64_t deadline = world_.now() + 60'000; world_.failure().empty(); run_(10)) {
+    const std::string why = group_.WhyNotInStep();
+    if (why.empty()) return group_.CheckStoresAreEqual();
+    Require(world_.now() < deadline, why);
+  }
+}
+
+void MasterDrills::AwaitNewLeader(int64_t within_ms) {
+  const uint64_t old_epoch = group_.epoch();
+  for (const int64_t deadline = world_.now() + within_ms; world_.failure().empty(); run_(10)) {
+    master::TestMaster* core = group_.core();
+    if (group_.epoch() > old_epoch && core != nullptr && core->parts().gate.open() &&
+        !core->sessions().InGrace(core->now())) {
+      return Require(core->sessions().courtesy_count() == 0 && !world_.marks().contains("a session was lost"),
+                     "a session expired in a change of leader");
+    }
+    Require(world_.now() < deadline, fmt::format("no new leader serves after {} ms", within_ms));
+  }
+}
+
+void MasterDrills::RunWithWrites(int64_t duration_ms) {
+  for (int64_t passed_ms = 0; passed_ms < duration_ms; passed_ms += 500) {
+    group_.WriteLargeBatch();
+    run_(500);
+  }
+}
+
+void MasterDrills::CrashLeader() {
+  ReplicatedMaster& leader = group_.leader();
+  leader.LosePower();
+  AwaitNewLeader(5'000);
+  leader.Boot();
+}
+
+void MasterDrills::FreezeLeader() {
+  group_.WriteLargeBatch();
+  run_(world_.Between(0, 30));
+  world_.Pause(group_.node(), 6'000);
+  AwaitNewLeader(5'000);
+}
+
+void MasterDrills::HandOver() {
+  const NodeId old_leader = group_.node();
+  group_.leader().HandOver();
+  AwaitNewLeader(1'000);
+  Require(group_.node() != old_leader, "the leader handed over to itself");
+}
+
+void MasterDrills::LoseReplies() {
+  const uint64_t epoch = group_.epoch();
+  world_.Cut(kEtcd, group_.node(), 300);
+  RunWithWrites(3'000);
+  Require(group_.epoch() == epoch && group_.up(), "one lost reply of etcd ended the term");
+}
+
+void MasterDrills::LoseQuorum() {
+  constexpr int64_t kOutageMs = 10'000;  // longer than any session's term
+  group_.etcd().LoseQuorum(world_.now() + kOutageMs);
+  run_(kOutageMs - 1);
+  Require(!group_.up(), "a master still leads without etcd");
+  AwaitNewLeader(10'000);
+}
+
+void MasterDrills::LoseStandby() {
+  ReplicatedMaster& standby = group_.AnyStandby();
+  standby.Crash();
+  RunWithWrites(group_.replication().keep_for_absent_ns / kNanosPerMilli + 2'000);
+  Require(group_.etcd().Trimmed() > standby.Position().sequence(),
+          "a dead standby stops the trimming of the log");
+  const int64_t revision = group_.etcd().model().revision();
+  run_(group_.replication().compact_ns / kNanosPerMilli + 1'500);
+  master::ModelKv compacted = group_.etcd().model();
+  Require(compacted.Compact(revision, 0).ok() && compacted.used_bytes() == group_.etcd().model().used_bytes(),
+          "etcd's history is not compacted");
+  standby.Boot();
+}
+
+void MasterDrills::WipeStandby() {
+  ReplicatedMaster& standby = group_.AnyStandby();
+  const uint64_t seeds = standby.seeds_installed();
+  standby.Wipe();
+  standby.Boot();
+  RunWithWrites(7'000);
+  AwaitEqualStores();
+  Require(standby.seeds_installed() == seeds + 1, "a seed was out of date when it arrived");
+}
+
+// One master is down from before the snapshot, so only the others can tell it that batches are missing. The
+// log checker fails the run if anybody leads on the restored log.
+void MasterDrills::RestoreEtcd() {
+  ReplicatedMaster& unaware = group_.AnyStandby();
+  unaware.Crash();
+  const master::ModelKv snapshot = group_.etcd().model();
+  RunWithWrites(1'000);
+  group_.RestoreEtcd(snapshot);
+  unaware.Boot();
+  run_(5'000);
+  for (const auto& member : group_.members()) {
+    Require(member->role() == master::MasterRole::kRefused,
+            NodeName(member->node()) + " does not report the restored etcd: " + member->Reason());
+  }
+  group_.UndoRestore();
+}
+
+}  // namespace cairn::sim::service

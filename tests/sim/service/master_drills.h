@@ -1,0 +1,47 @@
+// Single incidents in a healthy group of masters under load. With no other fault to excuse it, a drill can
+// demand more than safety: a short pause, no lost session, a bounded log.
+//
+// Thread-safety: none.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <utility>
+
+#include "tests/sim/service/master_group.h"
+
+namespace cairn::sim::service {
+
+class MasterDrills {
+ public:
+  // `run` advances the world.
+  MasterDrills(World* world, MasterGroup* group, std::function<void(int64_t duration_ms)> run)
+      : world_(*world), group_(*group), run_(std::move(run)) {}
+
+  // Consecutive numbers choose each drill in turn. Needs at least three masters.
+  void Run(uint64_t number);
+  // Fails the run unless all masters reach the end of the log with equal stores.
+  void AwaitEqualStores();
+
+ private:
+  void CrashLeader();
+  void FreezeLeader();
+  void HandOver();
+  void LoseReplies();
+  void LoseQuorum();
+  void LoseStandby();
+  void WipeStandby();
+  void RestoreEtcd();
+
+  // Until a new leader serves and every session has returned to it.
+  void AwaitNewLeader(int64_t within_ms);
+  void RunWithWrites(int64_t duration_ms);
+  void Require(bool condition, const std::string& otherwise);
+
+  World& world_;
+  MasterGroup& group_;
+  const std::function<void(int64_t)> run_;
+};
+
+}  // namespace cairn::sim::service

@@ -1,0 +1,74 @@
+// Several masters and their etcd, with limits and clocks chosen by the seed. It routes peers to a leader, and
+// checks what concerns the masters together: at most one is inside its window, a trimmed batch is on some
+// disk, and their stores become equal.
+//
+// Peers do not compare epochs here, like those of the first release, so safety rests on the log alone.
+//
+// Thread-safety: none.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "tests/sim/service/replicated_master.h"
+
+namespace cairn::sim::service {
+
+class MasterGroup final : public Masters {
+ public:
+  struct Options {
+    int count = 3;
+    int64_t drift_ppm = 0;  // every clock is this much too fast or too slow
+    master::CoreOptions core;
+    master::LogRules rules;
+  };
+
+  MasterGroup(World* world, Network* network, const Options& options);
+
+  std::optional<MasterTerm> Find(NodeId peer) override;
+  void Push(const MasterTerm& term, master::Event event) override;
+  void OnOutput(const MasterTerm& term) override;
+  master::TestMaster* core() override { return leader().Core(epoch()); }
+  bool committing() const override { return leader().committing(); }
+  void Post(std::function<void(master::TestMaster&)> call) override;
+  NodeId node() const override { return checker_.newest().node; }
+  void StallDisk(int64_t until) override { leader().StallDisk(until); }
+
+  const std::vector<std::unique_ptr<ReplicatedMaster>>& members() const { return members_; }
+  // Of the newest term, which may have ended.
+  ReplicatedMaster& leader() const { return At(node()); }
+  uint64_t epoch() const { return checker_.newest().epoch; }
+  ReplicatedMaster& AnyStandby() const;
+  EtcdNode& etcd() { return etcd_; }
+  const master::ReplicationOptions& replication() const { return replication_; }
+
+  // Has the leader write a batch of several KiB, which includes a key of its own machine.
+  void WriteLargeBatch();
+  // An operator's mistake, and its correction.
+  void RestoreEtcd(const master::ModelKv& snapshot);
+  void UndoRestore();
+
+  // Call after every event.
+  void CheckWindows() const;
+  // Empty if one master leads and all others follow at the end of the log.
+  std::string WhyNotInStep();
+  // Precondition: they are in step.
+  void CheckStoresAreEqual() const;
+
+ private:
+  ReplicatedMaster& At(NodeId node) const { return *members_[node - kFirstMaster]; }
+  void ChooseLimits();
+  void CheckEtcd();
+
+  World& world_;
+  EtcdNode etcd_;
+  LogChecker checker_;
+  master::ReplicationOptions replication_;
+  std::optional<master::ModelKv> before_restore_;
+  uint64_t checked_trim_ = 0;
+  std::vector<std::unique_ptr<ReplicatedMaster>> members_;
+};
+
+}  // namespace cairn::sim::service

@@ -1,0 +1,92 @@
+// One of several masters as a simulated machine: the production Replicator and Leader, with their two threads
+// as fibers, over a disk that forgets unsynced writes. It takes the place of master/service.
+//
+// Thread-safety: none.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "master/replication/replicator.h"
+#include "tests/sim/service/etcd_node.h"
+#include "tests/sim/service/link.h"
+#include "tests/sim/service/log_checker.h"
+#include "tests/sim/service/master_node.h"
+
+namespace cairn::sim::service {
+
+class ReplicatedMaster {
+ public:
+  struct Deps {
+    World& world;
+    Network& network;
+    EtcdNode& etcd;
+    LogChecker& checker;
+    std::function<ReplicatedMaster&(const std::string& address)> peer;
+  };
+
+  ReplicatedMaster(Deps deps, NodeId node, const NodeClock& clock, master::CoreOptions core,
+                   master::ReplicationOptions replication);
+  ~ReplicatedMaster();
+
+  // Does nothing while the process runs.
+  void Boot();
+  void Crash();
+  void LosePower();
+  void Wipe();
+  // These two take effect between two rounds. After a clean stop the process is down until Boot.
+  void StopCleanly();
+  void HandOver();
+  void StallDisk(int64_t until) { stalled_until_ = until; }
+  void SetDiskFull(bool full) { store_->SetFull(full); }
+
+  NodeId node() const { return node_; }
+  bool up() const { return process_ != nullptr; }
+  master::MasterRole role() const;
+  std::string Reason() const;
+  // It is inside its window, so it would send output now unless it is frozen.
+  bool leads() const;
+  // A request from `peer` would be answered now.
+  bool Answers(NodeId peer) const;
+  // Null unless it is in the term with this epoch.
+  master::TestMaster* Core(uint64_t epoch) const;
+  uint64_t epoch() const;
+  bool committing() const;
+  void Push(uint64_t epoch, master::Event event);
+
+  const ForgetfulStore& store() const { return *store_; }
+  proto::LogPosition Position() const;
+  proto::LogPosition DurablePosition() const;
+  uint64_t seeds_installed() const { return seeds_installed_; }
+
+ private:
+  struct Process;
+
+  void FormatDisk();
+  void StartThreads();
+  void StopThreads();
+  void CountRarePaths() const;
+  void RunCoreThread();
+  void RunBackgroundThread();
+  void StepRole();
+  void RunRound();
+  void EndTerm();
+  void BeginSeeding();
+  void FailUnlessOk(const Status& status) const;
+
+  const Deps deps_;
+  World& world_;
+  const NodeId node_;
+  const NodeClock clock_;
+  const master::CoreOptions core_options_;
+  master::ReplicationOptions options_;
+  std::unique_ptr<ForgetfulStore> store_;
+  std::unique_ptr<Process> process_;
+  uint64_t boot_ = 1;
+  int64_t stalled_until_ = 0;
+  uint64_t seeds_installed_ = 0;
+};
+
+}  // namespace cairn::sim::service
