@@ -16,6 +16,7 @@
 #include "common/discovery/master_probe.h"
 #include "common/escape.h"
 #include "common/net/address.h"
+#include "common/net/grpc_target.h"
 #include "common/proto_text.h"
 #include "proto/cairn/admin.grpc.pb.h"
 #include "proto/cairn/masters.grpc.pb.h"
@@ -72,24 +73,6 @@ Status FromProto(const proto::StatusProto& status) {
   return {code, status.message()};
 }
 
-// Numeric addresses in gRPC's syntax. Given a name, gRPC would ask DNS itself, past nsswitch.conf, and would take a
-// host called "unix" or "dns" for a URI scheme. A list has one family, so a mixed one uses IPv4-mapped addresses.
-std::string GrpcTarget(const std::vector<net::SocketAddress>& addresses) {
-  const bool ipv6 = std::ranges::any_of(addresses, [](const auto& address) { return address.family() == AF_INET6; });
-  std::string list;
-  for (const net::SocketAddress& address : addresses) {
-    std::string text = address.ToString();
-    if (address.family() == AF_INET6) {
-      const uint32_t scope = reinterpret_cast<const sockaddr_in6*>(address.get())->sin6_scope_id;
-      if (scope != 0) text.insert(text.find(']'), "%25" + std::to_string(scope));
-    } else if (ipv6) {
-      text.insert(text.find(':'), "]").insert(0, "[::ffff:");
-    }
-    list += (list.empty() ? "" : ",") + text;
-  }
-  return (ipv6 ? "ipv6:" : "ipv4:") + list;
-}
-
 using AdminChannel = std::shared_ptr<grpc::Channel>;
 
 Result<AdminChannel> NewAdminChannel(const std::string& master) {
@@ -99,7 +82,7 @@ Result<AdminChannel> NewAdminChannel(const std::string& master) {
   arguments.SetMaxReceiveMessageSize(64 << 20);
   arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);  // a proxy of the environment is never meant for a cluster
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);  // or it would inherit the back-off of the channel that it replaces
-  return grpc::CreateCustomChannel(GrpcTarget(addresses), grpc::InsecureChannelCredentials(), arguments);
+  return grpc::CreateCustomChannel(net::GrpcTarget(addresses), grpc::InsecureChannelCredentials(), arguments);
 }
 
 // One method with its request and its response.

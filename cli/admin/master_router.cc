@@ -10,6 +10,7 @@ namespace cairn::cli {
 namespace {
 
 constexpr int64_t kContactTimeoutMs = 500;
+constexpr int64_t kSlowContactTimeoutMs = 2'000;
 
 int64_t RouterNowMs() { return SystemClock::Get()->NowNanos() / kNanosPerMilli; }
 
@@ -28,16 +29,21 @@ void CallCanceller::Cancel() {
 }
 
 void MasterRouter::Contact() {
+  if (!ContactWithin(kContactTimeoutMs) && addresses_.size() > 1) ContactWithin(kSlowContactTimeoutMs);
+}
+
+bool MasterRouter::ContactWithin(int64_t timeout_ms) {
   for (auto address = addresses_.begin(); address != addresses_.end(); ++address) {
-    const auto probe = discovery::ProbeMaster(*address, kContactTimeoutMs, Interrupted);
+    const auto probe = discovery::ProbeMaster(*address, timeout_ms, Interrupted);
     if (!probe.ok()) continue;
     contacted_ = true;
     std::rotate(addresses_.begin(), address, address + 1);
     directory_ = probe->directory();
     // A master that has not reached etcd yet knows no log, but a single master would lead.
     if (!probe->leads() && !several()) directory_.set_log_id(1);
-    return;
+    return true;
   }
+  return false;
 }
 
 MasterRouter::Outcome MasterRouter::InTurn(const Call& call) {

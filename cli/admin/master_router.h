@@ -51,6 +51,7 @@ class MasterRouter {
  private:
   // Moves the first master that answers a probe to the front, and learns of the others from it.
   void Contact();
+  bool ContactWithin(int64_t timeout_ms);
   Outcome InTurn(const Call& call);
 
   std::vector<std::string> addresses_;

@@ -3,10 +3,27 @@
 #include <filesystem>
 
 #include "cli/core/config.h"
+#include "cli/core/mount_query.h"
 #include "cli/core/policy_text.h"
+#include "common/discovery/master_probe.h"
 #include "fuse/mountpoint.h"
 
 namespace cairn::cli {
+namespace {
+
+// The mount table names only a mount's first master, which may be down or removed.
+std::string LiveMastersOf(const fuse::MountInfo& mount, const std::string& first) {
+  constexpr int64_t kProbeMs = 500;
+  const auto address = NormalizeAddress(first);
+  if (!address.ok() || discovery::ProbeMaster(*address, kProbeMs, nullptr).ok()) return first;
+  const std::string known = MastersKnownToMount(mount.device);
+  if (known.empty()) return first;
+  // Any user can take over the status socket of a dead mount.
+  const auto state = fuse::ProbeMount(mount.mountpoint, kProbeMs);
+  return state.ok() && *state != fuse::MountState::kDead ? known : first;
+}
+
+}  // namespace
 
 Result<Location> ParseTarget(const std::string& text) {
   if (!text.starts_with("cairn:")) {
@@ -19,6 +36,7 @@ Result<Location> ParseTarget(const std::string& text) {
     const auto mount = fuse::FindMountAbove(path);
     if (mount && mount->type == fuse::kMountType) {
       CAIRN_ASSIGN_OR_RETURN(Location location, ParseLocation(mount->source, true));
+      location.masters = LiveMastersOf(*mount, location.masters);
       const std::string inside = path.substr(mount->mountpoint.size());
       if (inside.size() > 1) location.path = JoinPath(location.path, inside.substr(1));
       return location;

@@ -132,7 +132,12 @@ Result<std::string> FindAdminToken(const Context& context, const std::vector<std
   };
   if (layout.ok() && std::ranges::all_of(masters, is_local))
     return ReadAdminToken(layout->AdminTokenFile());
-  if (std::all_of(masters.begin(), masters.end(), IsThisMachine)) {
+  // The machine's own file vouches for the masters that it lists beside this one.
+  const auto peers = LoadClientConfig(context, ConfigFiles().back()).masters;
+  const bool among_peers = peers.ok() && std::ranges::any_of(*peers, IsThisMachine);
+  if (std::ranges::all_of(masters, [&](const std::string& master) {
+        return (among_peers && std::ranges::count(*peers, master) != 0) || IsThisMachine(master);
+      })) {
     auto installed = ReadAdminToken(kInstalled);
     if (installed.code() != StatusCode::kNotFound) return installed;
   }

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "cli/core/mount_query.h"
 #include "cli/local/up.h"
 #include "common/net/local_socket.h"
 #include "fuse/exit_watchers.h"

@@ -1,59 +1,20 @@
 // mount status: what the mounts of this machine are doing.
 #include <fmt/format.h>
-#include <poll.h>
-#include <sys/socket.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <cstring>
 #include <filesystem>
 #include <nlohmann/json.hpp>
 #include <ostream>
 
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
+#include "cli/core/mount_query.h"
 #include "cli/local/up.h"
 #include "common/escape.h"
 #include "fuse/mountpoint.h"
 
 namespace cairn::cli {
-namespace {
-
-constexpr int kAnswerMs = 2'000;
-
-}  // namespace
-
-Result<std::string> AskMount(const std::string& device) {
-  const int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-  if (fd < 0) return ErrnoStatus(errno, "socket");
-  sockaddr_un address{};
-  address.sun_family = AF_UNIX;
-  const std::string name = fuse::StatusSocketName(device);
-  std::memcpy(address.sun_path, name.data(), name.size());
-  const auto length = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + name.size());
-  if (connect(fd, reinterpret_cast<sockaddr*>(&address), length) != 0) {
-    const int error = errno;
-    close(fd);
-    if (error == EAGAIN) return Status(StatusCode::kTimeout, "its process does not answer");
-    return Status(StatusCode::kUnavailable, "its process is gone (`cairn umount` takes the mount away)");
-  }
-  std::string text;
-  char piece[8192];
-  while (true) {
-    pollfd ready{.fd = fd, .events = POLLIN, .revents = 0};
-    if (poll(&ready, 1, kAnswerMs) <= 0) {
-      close(fd);
-      return Status(StatusCode::kTimeout, "its process does not answer (stopped?)");
-    }
-    const ssize_t got = read(fd, piece, sizeof piece);
-    if (got <= 0) break;
-    text.append(piece, static_cast<size_t>(got));
-  }
-  close(fd);
-  return text;
-}
-
 namespace {
 
 void PrintMount(Context& context, const nlohmann::json& mount) {
@@ -113,7 +74,7 @@ Status RunMountStatus(Context& context, const std::string& path) {
       one = {{"state", answer.ok() ? "its answer is not understood" : answer.status().message()}};
     }
     if (answer.code() == StatusCode::kUnavailable) {
-      const auto probed = fuse::ProbeMount(mount.mountpoint, kAnswerMs);
+      const auto probed = fuse::ProbeMount(mount.mountpoint, kMountAnswerMs);
       if (probed.ok() && (*probed == fuse::MountState::kAlive || *probed == fuse::MountState::kHanging))
         one["state"] = "its process runs in another network namespace; ask there";
     }

@@ -34,8 +34,6 @@ Status RunDown(Context& context, const DownOptions& options);
 Status RunStatus(Context& context);
 // What the mounts of this machine do and wait for; `path` empty: all.
 Status RunMountStatus(Context& context, const std::string& path);
-// The status, in JSON, of the mount that has this device; kUnavailable when its process is gone, kTimeout when it does not answer.
-Result<std::string> AskMount(const std::string& device);
 // Id of the cluster whose mount has this device ("0:53"); empty when none has, or it does not answer.
 std::string MountedCluster(const std::string& device);
 // Again and again until an interrupt.

@@ -1,0 +1,56 @@
+#include "cli/core/mount_query.h"
+
+#include <poll.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include <cstring>
+#include <nlohmann/json.hpp>
+
+#include "fuse/mountpoint.h"
+
+namespace cairn::cli {
+
+Result<std::string> AskMount(const std::string& device) {
+  const int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+  if (fd < 0) return ErrnoStatus(errno, "socket");
+  sockaddr_un address{};
+  address.sun_family = AF_UNIX;
+  const std::string name = fuse::StatusSocketName(device);
+  std::memcpy(address.sun_path, name.data(), name.size());
+  const auto length = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + name.size());
+  if (connect(fd, reinterpret_cast<sockaddr*>(&address), length) != 0) {
+    const int error = errno;
+    close(fd);
+    if (error == EAGAIN) return Status(StatusCode::kTimeout, "its process does not answer");
+    return Status(StatusCode::kUnavailable, "its process is gone (`cairn umount` takes the mount away)");
+  }
+  std::string text;
+  char piece[8192];
+  while (true) {
+    pollfd ready{.fd = fd, .events = POLLIN, .revents = 0};
+    if (poll(&ready, 1, kMountAnswerMs) <= 0) {
+      close(fd);
+      return Status(StatusCode::kTimeout, "its process does not answer (stopped?)");
+    }
+    const ssize_t got = read(fd, piece, sizeof piece);
+    if (got <= 0) break;
+    text.append(piece, static_cast<size_t>(got));
+  }
+  close(fd);
+  return text;
+}
+
+std::string MastersKnownToMount(const std::string& device) {
+  const auto answer = AskMount(device);
+  const auto status = answer.ok() ? nlohmann::json::parse(*answer, nullptr, false) : nlohmann::json();
+  std::string masters;
+  if (!status.contains("known_masters")) return masters;
+  for (const auto& address : status["known_masters"]) {
+    if (address.is_string()) masters += (masters.empty() ? "" : ",") + address.get<std::string>();
+  }
+  return masters;
+}
+
+}  // namespace cairn::cli
