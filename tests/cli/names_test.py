@@ -249,6 +249,11 @@ class Tour:
         self.run("quarantine approve", "--yes")
         self.run("feature-level")
         self.run("feature-level raise")
+        self.run("master list")
+        self.run("master verify")
+        self.run("master handover", NAME, codes=(1,))
+        self.run("master remove", NAME, codes=(1,))
+        self.run("master backup", self.directory / "backup", "--from", NAME, codes=(1,))
         self.run("master changes")
         self.run("master backup", self.directory / "backup")
         chunk = self.query("chunk", "explain", FILE)["chunk"]
