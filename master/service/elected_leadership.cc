@@ -19,6 +19,7 @@
 #include "master/etcd/etcd_client.h"
 #include "master/leader/components.h"
 #include "master/service/group_view.h"
+#include "master/service/isolation.h"
 #include "master/service/leadership.h"
 #include "master/service/log_metrics.h"
 #include "master/service/seed_download.h"
@@ -54,6 +55,10 @@ class ElectedLeadership final : public Leadership {
   bool IsPeerSecret(const std::string& secret) const override {
     return !secret.empty() && SameSecret(secret, View().identity.peer_secret());
   }
+  void NoteProbe() override {
+    MutexLock lock(mu_);
+    search_.Probed(context_.clock.NowNanos());
+  }
   Status Handover(const proto::HandoverRequest& request, proto::HandoverResponse* response) override;
   Status Remove(const proto::RemoveMasterRequest& request, proto::RemoveMasterResponse* response) override;
 
@@ -82,6 +87,7 @@ class ElectedLeadership final : public Leadership {
 
   // Core thread.
   Status Tick(Leader& leader, MemberEvents& events);
+  Status HandOverIfIsolated(Components& parts, const ReplicationView& view);
 
   // Any thread.
   ReplicationView View() const;
@@ -111,6 +117,7 @@ class ElectedLeadership final : public Leadership {
   std::string logged_reason_;
   int64_t next_etcd_warning_ns_ = 0;
   std::vector<std::future<void>> retiring_;
+  IsolationWatch isolation_;  // the core thread uses it during a term
 
   mutable Mutex mu_;
   CondVar changed_;
@@ -120,6 +127,7 @@ class ElectedLeadership final : public Leadership {
   ReplicationView last_view_ CAIRN_GUARDED_BY(mu_);  // shown while there is no Replicator
   BackupState backup_state_ CAIRN_GUARDED_BY(mu_);
   std::string seed_state_ CAIRN_GUARDED_BY(mu_);
+  SearchWatch search_ CAIRN_GUARDED_BY(mu_);
 };
 
 Status ElectedLeadership::Open() {
@@ -297,6 +305,7 @@ Status ElectedLeadership::Lead(const ReplicationView& view) {
     MutexLock lock(mu_);
     term_end_ = {};
   }
+  isolation_.BeginTerm();
   MemberEvents events(last_leader_);
   const auto failed = [this](const Status& status) {
     MutexLock lock(mu_);
@@ -353,6 +362,27 @@ Status ElectedLeadership::Tick(Leader& leader, MemberEvents& events) {
   leader.SetDirectory(DirectoryOf(view));
   events.Record(view, leader.parts().events);
   if (leader.parts().pipeline.has_uncommitted()) leader.inbox().Wake();
+  return HandOverIfIsolated(leader.parts(), view);
+}
+
+Status ElectedLeadership::HandOverIfIsolated(Components& parts, const ReplicationView& view) {
+  if (parts.servers.all().empty() || parts.gate.state() == HistoryGate::State::kConflict) return Status::Ok();
+  int64_t heard_ns = 0;
+  for (const auto& [id, server] : parts.servers.all()) {
+    if (server.up) heard_ns = std::max(heard_ns, server.heard_ns);
+  }
+  if (!isolation_.Isolated(parts.time.now(), heard_ns)) return Status::Ok();
+  const std::vector<std::string> reachable = StandbysThatPeersAsk(view);
+  if (MutexLock lock(mu_); reachable.empty() || !term_end_.successor.empty()) return Status::Ok();
+  const std::string& successor = reachable[isolation_.HandOver() % reachable.size()];
+  parts.events.Add(Severity::kWarning, "master.unreachable",
+                   fmt::format("no chunkserver reaches master {} at {}, so it hands over to {}: "
+                               "check its network, its firewall and --advertise",
+                               options_.name, options_.address, successor));
+  CAIRN_RETURN_IF_ERROR(parts.pipeline.EndRound());
+  MutexLock lock(mu_);
+  term_end_.successor = successor;
+  changed_.NotifyAll();
   return Status::Ok();
 }
 
@@ -383,8 +413,11 @@ bool ElectedLeadership::StoreIsCurrent() const {
 
 std::string ElectedLeadership::Details() const {
   proto::MasterStatus details;
+  const bool standby = View().role == MasterRole::kStandby;
   MutexLock lock(mu_);
-  details.set_detail(EscapeInvalidUtf8(seed_state_));
+  details.set_detail(standby && search_.Searching(context_.clock.NowNanos())
+                         ? kPeersSearchDetail
+                         : EscapeInvalidUtf8(seed_state_));
   details.set_backup_interval_seconds(static_cast<uint64_t>(backup_state_.interval_seconds));
   details.set_last_backup_unix_seconds(backup_state_.last_unix_seconds);
   details.set_backup_error(EscapeInvalidUtf8(backup_state_.error));

@@ -76,6 +76,17 @@ proto::MasterDirectory DirectoryOf(const ReplicationView& view) {
   return directory;
 }
 
+std::vector<std::string> StandbysThatPeersAsk(const ReplicationView& view) {
+  std::vector<std::string> names;
+  for (const MemberView& member : view.members) {
+    proto::MasterStatus details;
+    if (!member.follows() || member.record.name() == view.leader) continue;
+    if (details.ParseFromString(member.record.details()) && details.detail() == kPeersSearchDetail)
+      names.push_back(member.record.name());
+  }
+  return names;
+}
+
 void GroupView::Sample(uint64_t end_sequence, std::vector<KvMemberStatus> etcd_members) {
   MutexLock lock(mu_);
   etcd_members_ = std::move(etcd_members);

@@ -20,6 +20,11 @@ class EventLog;
 
 proto::MasterDirectory DirectoryOf(const ReplicationView& view);
 
+// The detail that a standby reports while peers search for the leader (isolation.h). Other masters compare
+// it: do not change the text.
+inline constexpr char kPeersSearchDetail[] = "peers are searching for the leader";
+std::vector<std::string> StandbysThatPeersAsk(const ReplicationView& view);
+
 class GroupView {
  public:
   GroupView(const Clock& clock, uint64_t etcd_quota_bytes) : clock_(clock), quota_bytes_(etcd_quota_bytes) {}

@@ -31,6 +31,9 @@ class Leadership {
   virtual proto::MasterGroupStatus Group() const = 0;
   virtual bool IsPeerSecret(const std::string& secret) const = 0;
 
+  // A peer has sent a probe.
+  virtual void NoteProbe() {}
+
   // For the leader. They fill in all of the response but its status.
   virtual Status Handover(const proto::HandoverRequest& request, proto::HandoverResponse* response) = 0;
   virtual Status Remove(const proto::RemoveMasterRequest& request, proto::RemoveMasterResponse* response) = 0;

@@ -17,8 +17,7 @@ constexpr int64_t kAnswerLifeNanos = 2 * kNanosPerSecond;
 
 }  // namespace
 
-Reception::Reception(MasterContext& context, const Leadership& leadership,
-                     std::function<void(int fd)> to_grpc)
+Reception::Reception(MasterContext& context, Leadership& leadership, std::function<void(int fd)> to_grpc)
     : context_(context),
       leadership_(leadership),
       to_grpc_(std::move(to_grpc)),
@@ -60,6 +59,7 @@ std::shared_ptr<net::ControlConnection> Reception::Answer(net::Socket socket, st
   net::ControlConnection::Handler handler;
   handler.message = [](std::span<const std::byte>) {};
   handler.probe = [this] {
+    leadership_.NoteProbe();
     const std::string probe = leadership_.Probe().SerializeAsString();
     const auto bytes = std::as_bytes(std::span(probe));
     return std::vector<std::byte>(bytes.begin(), bytes.end());

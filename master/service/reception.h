@@ -18,7 +18,7 @@ namespace cairn::master {
 class Reception {
  public:
   // `to_grpc` takes over a descriptor, on the port's thread.
-  Reception(MasterContext& context, const Leadership& leadership, std::function<void(int fd)> to_grpc);
+  Reception(MasterContext& context, Leadership& leadership, std::function<void(int fd)> to_grpc);
   ~Reception();
 
   Status Start();
@@ -33,7 +33,7 @@ class Reception {
   void LogRefusals();
 
   MasterContext& context_;
-  const Leadership& leadership_;
+  Leadership& leadership_;
   const std::function<void(int fd)> to_grpc_;
   GrpcConnections grpc_connections_;
   net::BufferPool pool_;

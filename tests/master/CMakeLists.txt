@@ -10,7 +10,7 @@ cairn_test(master_power_test
   SOURCES fake_replicas.cc fakes.cc power_test.cc
   DEPS cairn_master cairn_client_frames cairn_power_testing)
 cairn_test(master_grpc_test
-  SOURCES admin_service_test.cc fake_replicas.cc fakes.cc grpc_test.cc metadata_checks_test.cc restore_test.cc status_metrics_test.cc
+  SOURCES admin_service_test.cc fake_replicas.cc fakes.cc grpc_test.cc isolation_test.cc metadata_checks_test.cc restore_test.cc status_metrics_test.cc
   DEPS cairn_master cairn_client_frames)
 cairn_test(master_fuzz_test
   SOURCES core_fuzz_test.cc fake_replicas.cc fakes.cc
