@@ -89,7 +89,8 @@ void AddFlags(CLI::App& app, DaemonFlags& parser, Flags& f) {
     return text.empty() ? text : net::ParseHostPort(text, kDefaultDataPort).status().message();
   };
   app.add_option("--master", f.masters,
-                 "address of the master, host:port (port 9400 if left out); may be repeated")
+                 "address of the master, host:port (port 9400 if left out); several: repeated, or separated by commas")
+      ->delimiter(',')
       ->check(address)
       ->required();
   app.add_option("--data", f.data, "data directory, one per disk; may be repeated")->required();
