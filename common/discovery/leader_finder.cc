@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <map>
 #include <utility>
 
 #include "common/clock.h"
@@ -101,10 +102,15 @@ LeaderFinder::Master* LeaderFinder::Candidate() {
 }
 
 Status LeaderFinder::NoLeader() const {
-  std::string reasons;
+  std::map<std::string, std::string> by_reason;
   for (const Master& master : masters_) {
-    if (!master.forgotten) reasons += (reasons.empty() ? "" : "; ") + master.address + ": " + master.reason;
+    if (master.forgotten) continue;
+    std::string& addresses = by_reason[master.reason];
+    addresses.append(addresses.empty() ? "" : ", ").append(master.address);
   }
+  std::string reasons;
+  for (const auto& [reason, addresses] : by_reason)
+    reasons.append(reasons.empty() ? "" : "; ").append(addresses).append(": ").append(reason);
   return {StatusCode::kUnavailable, "no leading master can be reached (" + reasons + ")"};
 }
 
@@ -268,17 +274,6 @@ bool LeaderFinder::Supersedes(const Master& leader, const proto::MasterDirectory
   if (term.log_id() == attempt_.term.log_id()) return term.epoch() > attempt_.term.epoch();
   // Epochs of different logs cannot be compared, so a master that answers is not left for one.
   return Now() >= SearchStart() && (attempt_.accepted || &leader != attempt_.master);
-}
-
-Result<std::string> FindLeader(const std::vector<std::string>& addresses, int64_t timeout_ms) {
-  FinderOptions options{.addresses = addresses};
-  options.remembered.set_log_id(1);  // any log makes it probe, and epoch 0 excludes no leader
-  LeaderFinder finder(std::move(options));
-  const int64_t deadline_ns = Now() + timeout_ms * kNanosPerMilli;
-  while (true) {
-    Result<std::string> leader = finder.Next();
-    if (leader.ok() || Now() >= deadline_ns) return leader;
-  }
 }
 
 }  // namespace cairn::discovery

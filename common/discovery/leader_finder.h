@@ -110,7 +110,4 @@ class LeaderFinder {
   Attempt attempt_ CAIRN_GUARDED_BY(mu_);
 };
 
-// For one call: the address of the leader, from any master's. Probes even if there is a single master.
-Result<std::string> FindLeader(const std::vector<std::string>& addresses, int64_t timeout_ms);
-
 }  // namespace cairn::discovery

@@ -4,7 +4,7 @@
 import errno
 import fcntl
 import os
-from multiprocessing.pool import ThreadPool
+from multiprocessing.pool import Pool, ThreadPool
 
 from group import attempt, main, require, wait_until
 
@@ -23,7 +23,8 @@ def check_frozen_leader(group, writer, reader):
     require(f"leader {second}" in mount_states(group), mount_states(group))
 
 
-def check_lost_quorum(group, hard, soft, pool):
+def check_lost_quorum(group, hard, soft):
+    pool = ThreadPool(1)
     group.freeze("etcd1")
     group.freeze("etcd2")
     try:
@@ -46,7 +47,9 @@ def files_and_locks_outlast_outages(group):
     hard = group.mount("hard", "-o", "hard", through=group.leader())
     other = group.mount("other", "-o", "hard", through=standby)
     soft = group.mount("soft", "-o", "request_timeout_ms=2000", through=standby)
-    pool = ThreadPool(2)
+    # Forked before any file is open: a child that closes an inherited descriptor would flush it.
+    outside = Pool(1)
+    pool = ThreadPool(1)
 
     holder = os.open(hard / "locked", os.O_CREAT | os.O_RDWR)
     fcntl.flock(holder, fcntl.LOCK_EX)
@@ -58,9 +61,9 @@ def files_and_locks_outlast_outages(group):
     os.unlink(other / "unlinked")
 
     os.write(holder, b"one ")
-    check_frozen_leader(group, hard, other)
+    outside.apply(check_frozen_leader, (group, hard, other))
     os.write(holder, b"two ")
-    check_lost_quorum(group, hard, soft, pool)
+    outside.apply(check_lost_quorum, (group, hard, soft))
     os.write(holder, b"three")
 
     require(not granted.ready(), "the lock was granted twice, or its waiter failed")
