@@ -3,8 +3,11 @@
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
+#include <algorithm>
+#include <chrono>
 #include <memory>
 #include <ostream>
+#include <thread>
 
 #include "cli/admin/group_text.h"
 #include "cli/admin/status_text.h"
@@ -22,10 +25,25 @@ Status RunListMasters(Context& context) {
   return Status::Ok();
 }
 
+// So that the next command of a script does not find the chunkservers down.
+void AwaitChunkservers(AdminClient& admin, const proto::StatusResponse& before) {
+  constexpr int kMostPolls = 50;
+  const auto up = [](const proto::StatusResponse& status) {
+    return std::count_if(status.servers().begin(), status.servers().end(),
+                         [](const auto& server) { return server.state() == "up"; });
+  };
+  for (int poll = 0; poll < kMostPolls && !Interrupted(); ++poll) {
+    const auto now = admin.ClusterStatus();
+    if (!now.ok() || up(*now) >= up(before)) return;
+    std::this_thread::sleep_for(std::chrono::milliseconds(20));
+  }
+}
+
 // The answer can be lost with the term that the handover ends. The next leader then shows whether it worked.
 Result<proto::HandoverResponse> HandOverOnce(AdminClient& admin, const proto::HandoverRequest& request) {
   CAIRN_ASSIGN_OR_RETURN(const auto before, admin.ClusterStatus());
   auto answer = admin.Handover(request);
+  if (answer.ok()) AwaitChunkservers(admin, before);
   if (answer.code() != StatusCode::kUnavailable) return answer;
   const auto after = admin.ClusterStatus();
   if (!after.ok()) return answer;

@@ -1,6 +1,8 @@
 #include "cli/admin/master_router.h"
 
 #include <algorithm>
+#include <chrono>
+#include <thread>
 
 #include "cli/core/context.h"
 #include "common/clock.h"
@@ -11,6 +13,8 @@ namespace {
 
 constexpr int64_t kContactTimeoutMs = 500;
 constexpr int64_t kSlowContactTimeoutMs = 2'000;
+// Chunkservers find a new leader no sooner than a waiting command does, and count as down until then.
+constexpr auto kNewLeaderPause = std::chrono::milliseconds(500);
 
 int64_t RouterNowMs() { return SystemClock::Get()->NowNanos() / kNanosPerMilli; }
 
@@ -68,10 +72,11 @@ MasterRouter::Outcome MasterRouter::OnLeader(const Call& call, int64_t wait_ms) 
   discovery::LeaderFinder finder({.addresses = addresses_, .remembered = directory_});
   int64_t deadline_ms = RouterNowMs() + wait_ms;
   bool lost_leader = false;
-  while (true) {
+  for (bool waited = false;; waited = true) {
     const Result<std::string> leader = finder.Next();
     Outcome outcome{leader.status()};
     if (leader.ok()) {
+      if (waited) std::this_thread::sleep_for(kNewLeaderPause);
       CallCanceller canceller;
       finder.Connected([&canceller] { canceller.Cancel(); });
       outcome = call(*leader, canceller);

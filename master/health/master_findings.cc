@@ -58,7 +58,7 @@ void JudgeMasterGroup(proto::MasterGroupStatus* group) {
   if (!group->has_etcd()) return;
   if (!group->etcd().quorum()) {
     group->add_reasons(
-        WithCause("master " + group->answered_by() + " reaches no etcd quorum", group->etcd().problem()));
+        WithCause("master " + group->answered_by() + " cannot serve", group->etcd().problem()));
   } else if (group->leader().empty()) {
     group->add_reasons(WithCause("there is no leader", group->no_leader_reason()));
   } else if (std::none_of(group->masters().begin(), group->masters().end(),

@@ -2,6 +2,7 @@
 """Administrators' commands, the console's API and the metrics, while masters and etcd members fail."""
 
 import concurrent.futures
+import ctypes.util
 import json
 import re
 import select
@@ -63,6 +64,7 @@ def metrics(cluster, *masters):
 
 def start(cluster, *more):
     cluster.cairn("up", "--masters", "3", "--metrics", *more)
+    cluster.standbys()
     cluster.wait_healthy()
 
 
@@ -179,8 +181,43 @@ def a_dead_master_is_reported_until_it_is_removed(cluster):
     cluster.require_refusal("standby", "master", "handover")
 
 
-def reports_need_no_leader(cluster):
+def add_stray_record(store):
+    """Through RocksDB's C interface, behind the back of the log."""
+    library = ctypes.CDLL(ctypes.util.find_library("rocksdb"))
+    pointer, size, error = ctypes.c_void_p, ctypes.c_size_t, ctypes.c_char_p()
+
+    def call(name, *arguments):
+        function = getattr(library, f"rocksdb_{name}")
+        function.restype = pointer
+        result = function(*arguments)
+        require(not error, f"{name}: {error.value}")
+        return pointer(result)
+
+    options, count, failure = call("options_create"), size(), ctypes.byref(error)
+    names = call("list_column_families", options, bytes(store), ctypes.byref(count), failure)
+    families, their_options = (pointer * count.value)(), (pointer * count.value)(*[options] * count.value)
+    db = call("open_column_families", options, bytes(store), count.value, names, their_options, families,
+              failure)
+    meta = ctypes.cast(names, ctypes.POINTER(ctypes.c_char_p))[:count.value].index(b"meta")
+    call("put_cf", db, call("writeoptions_create"), pointer(families[meta]), b"stray", size(5), b"x", size(1),
+         failure)
+    for family in families:
+        call("column_family_handle_destroy", pointer(family))
+    call("close", db)
+
+
+def verify_finds_one_stray_record(cluster):
     start(cluster, "--chunkservers", "1", "--policy", "replicas=1,write_quorum=1")
+    standby = cluster.standbys()[0]
+    cluster.cairn("down", "--only", standby)
+    add_stray_record(cluster.data(standby) / "meta")
+    cluster.up()
+    cluster.standbys()
+    report = json.loads(expect(cluster, 6, "the stores differ", "master", "verify", "--json"))
+    require(not report["equal"] and report["differing_families"] == ["meta"], str(report))
+
+
+def reports_need_no_leader(cluster):
     cluster.kill("etcd1")
     await_finding(cluster, f"etcd member {cluster.address('etcd1')} is down")
     cluster.kill("etcd2")
@@ -203,7 +240,7 @@ STORIES = (
      the_installed_token_serves_only_listed_masters),
     (every_master_serves_administrators, the_cluster_is_counted_once, the_console_of_a_standby_hands_over,
      commands_leave_a_frozen_leader, a_dead_master_is_reported_until_it_is_removed),
-    (reports_need_no_leader,),
+    (verify_finds_one_stray_record, reports_need_no_leader),
 )
 
 
