@@ -8,6 +8,7 @@
 #include <cerrno>
 #include <cstdio>
 #include <filesystem>
+#include <map>
 
 #include "cli/admin/admin_client.h"
 #include "cli/local/etcd_members.h"
@@ -29,17 +30,16 @@ void AddEtcdMembers(LocalLayout& layout) {
 }
 
 // Ok if the master leads, or follows a leader. kFailedPrecondition if it needs an administrator.
-Status CheckJoined(const LocalPart& master) {
-  CAIRN_ASSIGN_OR_RETURN(const auto group, AdminClient({master.address}).ListMasters());
+Status CheckJoined(const std::string& name, AdminClient& master) {
+  CAIRN_ASSIGN_OR_RETURN(const auto group, master.ListMasters());
   const auto self = std::find_if(group.masters().begin(), group.masters().end(),
-                                 [&](const auto& m) { return m.name() == master.name; });
+                                 [&](const auto& m) { return m.name() == name; });
   const std::string role = self == group.masters().end() ? "starting" : self->role();
-  if (role == "blocked")
-    return {StatusCode::kFailedPrecondition, master.name + " cannot join: " + self->detail()};
+  if (role == "blocked") return {StatusCode::kFailedPrecondition, name + " cannot join: " + self->detail()};
   if (group.leader().empty())
     return {StatusCode::kUnavailable, "no master leads: " + group.no_leader_reason()};
   if (role != "leader" && role != "standby")
-    return {StatusCode::kUnavailable, master.name + " is still " + role + "; see `cairn master list`"};
+    return {StatusCode::kUnavailable, name + " is still " + role + "; see `cairn master list`"};
   return Status::Ok();
 }
 
@@ -101,11 +101,14 @@ Status LocalMasters::AwaitLeader() {
   // A master may be blocked for a moment, until another one has founded the log.
   constexpr int kBlockedPolls = 40;
   constexpr int64_t kPollMs = 100;
-  const auto check = [this] {
-    for (const LocalPart* master : cluster_.Select(PartKind::kMaster, "")) {
-      if (cluster_.Started(*master)) CAIRN_RETURN_IF_ERROR(CheckJoined(*master));
-    }
-    return AdminClient(layout_.AddressesOf(PartKind::kMaster)).ClusterStatus(2'000).status();
+  std::map<std::string, AdminClient> started;
+  for (const LocalPart* master : cluster_.Select(PartKind::kMaster, "")) {
+    if (cluster_.Started(*master)) started.emplace(master->name, std::vector{master->address});
+  }
+  AdminClient any(layout_.AddressesOf(PartKind::kMaster));
+  const auto check = [&] {
+    for (auto& [name, master] : started) CAIRN_RETURN_IF_ERROR(CheckJoined(name, master));
+    return any.ClusterStatus(2'000).status();
   };
   Status last;
   int blocked = 0;

@@ -31,8 +31,8 @@ Status TranslateConnectionError(const std::string& text, bool tls) {
             "TLS handshake failed: its certificate has expired or is not signed by --etcd-cacert"};
   if (says("Handshake read failed"))
     return {StatusCode::kUnavailable, "it closed the connection in the TLS handshake; does it serve TLS?"};
-  const bool closed =
-      says("Socket closed") || says("reset by peer") || says("Broken pipe") || says("Unwrap failed");
+  const bool closed = says("Socket closed") || says("reset by peer") || says("Broken pipe") ||
+                      says("Endpoint read failed") || says("Wrap failed");
   if (closed && says("failed to connect")) {
     // With TLS 1.3 a server rejects the client's certificate only after the client's handshake has ended.
     if (tls)

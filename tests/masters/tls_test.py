@@ -74,7 +74,7 @@ def each_mistake_is_named(group: Group) -> None:
     for port, (_, flags) in mistakes:
         start_master(group, port, "--name", "m1", "--etcd", *flags)
     for port, (words, _) in mistakes:
-        expect(group, port, words)
+        require(wait_until(lambda: words in Path(f"log/{port}").read_text(), 30), f"{port}: no '{words}'")
 
 
 def a_replaced_certificate_needs_no_restart(group: Group) -> None:
