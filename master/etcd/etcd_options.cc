@@ -74,7 +74,8 @@ Result<EtcdEndpoints> ParseEtcdEndpoints(const EtcdOptions& options) {
     }
     const auto address = net::ParseHostPort(rest, kDefaultEtcdPort);
     if (!address.ok()) return BadEtcdOption("--etcd: " + address.status().message());
-    if (address->host.empty() || address->port == 0 || rest.find('/') != std::string_view::npos)
+    if (address->host.empty() || address->port == 0 ||
+        address->host.find_first_of("/[]") != std::string::npos)
       return BadEtcdOption("--etcd: '" + word + "' is not HOST:PORT");
     if (std::ranges::count(parsed.addresses, *address) > 0)
       return BadEtcdOption("--etcd lists " + address->ToString() + " twice");

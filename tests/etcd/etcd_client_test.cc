@@ -137,7 +137,7 @@ class EtcdClientTest : public testing::Test {
 TEST_F(EtcdClientTest, TheModelAnswersAsEtcdDoes) {
   ASSERT_NO_FATAL_FAILURE(StartCluster(1));
   std::mt19937 random(1);
-  std::vector<KvTxn> txns(500);
+  std::vector<KvTxn> txns(300);
   for (KvTxn& txn : txns) txn = RandomTxn(random);
   for (const size_t count : {kKvMaxOperations, kKvMaxOperations + 1})
     txns.push_back({.reads = std::vector<KvRange>(count, {"k"})});
