@@ -84,14 +84,18 @@ Status MemberTable::CheckSuccessor(const MemberView& member) const {
 }
 
 Result<std::string> MemberTable::Successor(const std::string& name) const {
-  if (!name.empty()) {
-    const std::optional<MemberView> member = Find(name);
-    if (!member) return Unknown(name);
-    CAIRN_RETURN_IF_ERROR(CheckSuccessor(*member));
-    return name;
-  }
+  if (name.empty()) return BestStandby(0);
+  const std::optional<MemberView> member = Find(name);
+  if (!member) return Unknown(name);
+  CAIRN_RETURN_IF_ERROR(CheckSuccessor(*member));
+  return name;
+}
+
+Result<std::string> MemberTable::BestStandby(uint64_t free_bytes) const {
   std::vector<MemberView> members = All();
-  std::erase_if(members, [&](const MemberView& member) { return !CheckSuccessor(member).ok(); });
+  std::erase_if(members, [&](const MemberView& member) {
+    return !CheckSuccessor(member).ok() || member.record.free_bytes() < free_bytes;
+  });
   if (members.empty())
     return Status(StatusCode::kFailedPrecondition, "no standby can take over; see `cairn master list`");
   const auto rank = [](const MemberView& member) { return std::pair(member.silent_ns, member.lag_batches); };

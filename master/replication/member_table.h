@@ -28,6 +28,8 @@ class MemberTable {
   std::optional<MemberView> Find(const std::string& name) const CAIRN_EXCLUDES(mu_);
   // Checks that `name` can take over from this master, or picks the best standby if it is empty.
   Result<std::string> Successor(const std::string& name) const;
+  // The best successor with at least `free_bytes` on its disk.
+  Result<std::string> BestStandby(uint64_t free_bytes) const;
   // Deletes the record of a master that is down.
   Status Remove(const std::string& name);
 

@@ -90,8 +90,12 @@ Status RoleMachine::Resign(const std::string& successor) {
 }
 
 void RoleMachine::StepAsLeader() {
-  if (deps_.reporter.short_of_space()) {
-    if (const auto successor = deps_.members.Successor(""); successor.ok())
+  // Twice the minimum, so that a filling disk is left before any change is refused.
+  const uint64_t free_bytes = deps_.store.free_bytes();
+  const uint64_t min_bytes = deps_.client.options().min_free_bytes;
+  for (const uint64_t wanted_bytes : {2 * min_bytes, min_bytes}) {
+    if (free_bytes >= wanted_bytes) break;
+    if (const auto successor = deps_.members.BestStandby(wanted_bytes); successor.ok())
       (void)deps_.log.Resign(*successor, "its disk is nearly full");
   }
   if (!deps_.log.ConfirmLeadership().ok()) return NoteEndOfTerm();

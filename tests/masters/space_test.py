@@ -30,7 +30,10 @@ def fill(file: Path) -> None:
 
 
 def a_full_etcd_is_cleared_with_a_standby_dead(group: Group) -> None:
-    os.environ["ETCD_QUOTA_BACKEND_BYTES"] = str(QUOTA_BYTES)
+    wrapper = group.directory.parent / "etcd"
+    wrapper.write_text(f'#!/bin/sh\nexec {shutil.which("etcd")} "$@" --quota-backend-bytes={QUOTA_BYTES}\n')
+    wrapper.chmod(0o755)
+    os.environ["PATH"] = f"{wrapper.parent}:{os.environ['PATH']}"
     group.up()
     file = group.mount("first", "-o", "hard", through="master1") / "file"
     file.touch()
@@ -55,10 +58,13 @@ def a_leader_with_a_full_disk_is_replaced(group: Group) -> None:
     handover = [group.binaries / "cairn", "--dir", group.directory, "master", "handover", name]
     require(wait_until(lambda: attempt(*map(str, handover)).returncode == 0), f"{name} does not take over")
     file = group.mount("second", "-o", "hard", through=name) / "file"
+    for wal in disk.glob("meta/*.log"):  # RocksDB reserves space far beyond the end of its log
+        run("fallocate", "--punch-hole", f"--offset={wal.stat().st_size + (64 << 10)}", "--length=1G", wal)
     run("mount", "-o", f"remount,size={shutil.disk_usage(disk).used + (1 << 20)}", disk)
     fill(disk / "filler")
-    churn(file, 1 << 20)
     group.leader(other_than=name)
+    churn(file, 1 << 20)
+    require(wait_until(lambda: "No space left" in group.log(name)), f"{name} does not report its full disk")
     run("mount", "-o", "remount,size=4g", disk)
     require(wait_until(lambda: attempt(*map(str, handover)).returncode == 0), f"{name} does not recover")
     group.cairn("master", "verify")
