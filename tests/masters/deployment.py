@@ -49,7 +49,7 @@ class Deployment:
         return (self.directory / f"{name}.log").read_text(errors="replace")
 
     def log_tails(self) -> str:
-        return attempt("tail", "-n", "15", *sorted(self.directory.glob("[cm]*.log"))).stdout
+        return attempt("tail", "-n", "15", *sorted(self.directory.glob("m*.log"))).stdout
 
     def wait_for(self, what: str, condition: Callable[[], bool]) -> None:
         if not wait_until(condition, 60):
