@@ -36,7 +36,8 @@ class Deployment:
 
     def spawn(self, name: str, *command: str | Path) -> None:
         with (self.directory / f"{name}.log").open("a") as log:
-            self.processes[name] = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            self.processes[name] = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                                                    start_new_session=True)
 
     def stop(self, *names: str, number: int = signal.SIGTERM) -> None:
         for name in names:
@@ -164,7 +165,7 @@ class Deployment:
     def mount(self) -> Path:
         mountpoint = self.directory / "mnt"
         mountpoint.mkdir()
-        self.spawn("mount", self.binaries / "cairn-mount", self.masters, mountpoint, "-f", "-o", "hard")
+        self.spawn("mount", self.binaries / "cairn-mount", self.masters, mountpoint, "-f")
         self.wait_for("the mount", mountpoint.is_mount)
         return mountpoint
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Seeding, migration, the loss of etcd and backups from a standby, by the steps in docs/operations.
 
-Usage: stores_test.py BINARIES [SCENARIO...]. The scenarios mostly wait, so they run side by side.
+Usage: stores_test.py BINARIES [SCENARIO...]. The scenarios mostly wait, so two run at a time.
 """
 
 import os
@@ -252,7 +252,7 @@ def main() -> int:
     enter_namespaces()
     for name in [name for name in os.environ if name.startswith("ETCD")]:
         del os.environ[name]
-    with ThreadPoolExecutor(len(SCENARIOS)) as pool:
+    with ThreadPoolExecutor(2) as pool:
         return 0 if all(list(pool.map(passes, sys.argv[2:] or SCENARIOS))) else 1
 
 
