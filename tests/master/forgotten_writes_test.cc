@@ -69,13 +69,24 @@ TEST_F(BehindSealTest, WhatReplicasHaveIsFound) {
 }
 
 TEST_F(BehindSealTest, TheNextWriterDoesNotWaitForScansOfAllReplicas) {
-  LoseWhatFollowedASeal();
+  for (uint32_t i = 1; i <= 3; ++i) h_.StartServer(i);
+  const auto [inode, layout] = h_.SealedFile(*a_, "f");
+  inode_ = inode;
+  chunk_ = ChunkId(layout.chunk());
+  h_.KeepDisk();
+  const proto::Reply opened = b_->Wait(b_->SendLease(inode_, proto::LEASE_WRITE, 0, 1));
+  ASSERT_EQ(opened.layout().chunks_size(), 1);
+  h_.Write(opened.layout().chunks(0), 2, 4000);
+  h_.LosePower();
   h_.servers_scan_forever = true;
   for (uint32_t i = 1; i <= 3; ++i) h_.StartServer(i);
-  auto a = ComesBack();
-  const uint64_t wants = a->SendLease(inode_, proto::LEASE_WRITE, 0, 1);
+  h_.Advance(15'000);
+
+  const auto next = h_.NewClient();
+  next->Hello();
+  const uint64_t wants = next->SendLease(inode_, proto::LEASE_WRITE, 0, 1);
   h_.Advance(2'000);
-  ExpectTheNextWriterBehindAll(*a, wants);
+  ExpectTheNextWriterBehindAll(*next, wants);
 }
 
 TEST_F(BehindSealTest, AnEarlyAnswerCountsOnlyFromADiskThatForgotNothing) {
