@@ -58,6 +58,7 @@ SimulationResult Simulate(const SimulationOptions& options) {
     service.service_rules.broken = canary.rule;
     service.log_rules.broken = canary.log_rule;
     service.focus = canary.focus;
+    service.drill = canary.drill;
   }
   return cairn::sim::service::SimulateService(service);
 }

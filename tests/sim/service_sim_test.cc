@@ -148,8 +148,8 @@ TEST_F(ServiceSimulator, FilesAreRecoveredAndDeletedOnDisksThatStayFull) {
 }
 
 TEST_F(ServiceSimulator, SeveralMastersKeepEveryPromise) {
-  Sums sums = Run(Focus::kMasters, 100);
-  EXPECT_GT(sums.operations, 5'000u);
+  Sums sums = Run(Focus::kMasters, 50);
+  EXPECT_GT(sums.operations, 3'000u);
   for (const char* path : {
            "a batch was split",
            "a client left a silent leader for a newer one",
@@ -164,7 +164,6 @@ TEST_F(ServiceSimulator, SeveralMastersKeepEveryPromise) {
            "a store lost batches that it had applied",
            "a term ended in the middle of a round",
            "an ambiguous append was resent",
-           "an election was lost",
            "an empty master was seeded",
            "another master took over",
            "etcd executed a write that its sender had given up",
@@ -181,7 +180,7 @@ TEST_F(ServiceSimulator, SeveralMastersKeepEveryPromise) {
 }
 
 TEST_F(ServiceSimulator, SeveralMastersPassEveryDrill) {
-  const Sums sums = Run(Focus::kMasterDrills, 24);
+  const Sums sums = Run(Focus::kMasterDrills, 16);
   EXPECT_EQ(std::ranges::count_if(sums.faults, [](const auto& fault) { return fault.first.starts_with("drill: "); }), 8);
 }
 

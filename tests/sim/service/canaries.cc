@@ -11,7 +11,9 @@
 namespace cairn::sim::service {
 namespace {
 
-ServiceCanary LogCanary(const char* name, master::LogRule rule, Focus focus) { return {name, ServiceRule::kNone, focus, 300, rule}; }
+ServiceCanary LogCanary(const char* name, master::LogRule rule, const char* drill = "") {
+  return {name, ServiceRule::kNone, *drill == '\0' ? Focus::kMasters : Focus::kMasterDrills, 300, rule, drill};
+}
 
 }  // namespace
 
@@ -44,24 +46,24 @@ const std::vector<ServiceCanary>& ServiceCanaries() {
       {"delete_asks_all_chunks", ServiceRule::kDeleteAsksAllChunks, Focus::kAny, 300},
       {"last_copy_is_enough", ServiceRule::kLastCopyIsEnough, Focus::kDestroyedServers, 300},
       {"full_disks_recover", ServiceRule::kFullDisksRecover, Focus::kFullCluster, 300},
-      LogCanary("append_is_fenced", master::LogRule::kAppendIsFenced, Focus::kMasters),
-      LogCanary("ambiguous_is_resent", master::LogRule::kAmbiguousIsResent, Focus::kMasterDrills),
-      LogCanary("window_gates_output", master::LogRule::kWindowGatesOutput, Focus::kMasters),
-      LogCanary("window_from_sending", master::LogRule::kWindowFromSending, Focus::kMasters),
-      LogCanary("wait_out_window", master::LogRule::kWaitOutWindow, Focus::kMasters),
-      LogCanary("drift_margin", master::LogRule::kDriftMargin, Focus::kMasters),
-      LogCanary("silent_before_resign", master::LogRule::kSilentBeforeResign, Focus::kMasters),
-      LogCanary("catch_up_before_leading", master::LogRule::kCatchUpBeforeLeading, Focus::kMasters),
-      LogCanary("batches_are_split", master::LogRule::kBatchesAreSplit, Focus::kMasters),
-      LogCanary("orphans_are_deleted", master::LogRule::kOrphansAreDeleted, Focus::kMasters),
-      LogCanary("local_keys_stay_local", master::LogRule::kLocalKeysStayLocal, Focus::kMasterDrills),
-      LogCanary("gaps_are_detected", master::LogRule::kGapsAreDetected, Focus::kMasterDrills),
-      LogCanary("chain_is_checked", master::LogRule::kChainIsChecked, Focus::kMasterDrills),
-      LogCanary("peers_witness_the_log", master::LogRule::kPeersWitnessTheLog, Focus::kMasterDrills),
-      LogCanary("trim_only_durable", master::LogRule::kTrimOnlyDurable, Focus::kMasters),
-      LogCanary("seeding_pins_the_log", master::LogRule::kSeedingPinsTheLog, Focus::kMasterDrills),
-      LogCanary("absent_are_left_behind", master::LogRule::kAbsentAreLeftBehind, Focus::kMasterDrills),
-      LogCanary("history_is_compacted", master::LogRule::kHistoryIsCompacted, Focus::kMasterDrills),
+      LogCanary("append_is_fenced", master::LogRule::kAppendIsFenced),
+      LogCanary("ambiguous_is_resent", master::LogRule::kAmbiguousIsResent, "lost replies"),
+      LogCanary("window_gates_output", master::LogRule::kWindowGatesOutput, "frozen leader"),
+      LogCanary("window_from_sending", master::LogRule::kWindowFromSending),
+      LogCanary("wait_out_window", master::LogRule::kWaitOutWindow),
+      LogCanary("drift_margin", master::LogRule::kDriftMargin, "frozen leader"),
+      LogCanary("silent_before_resign", master::LogRule::kSilentBeforeResign),
+      LogCanary("catch_up_before_leading", master::LogRule::kCatchUpBeforeLeading),
+      LogCanary("batches_are_split", master::LogRule::kBatchesAreSplit),
+      LogCanary("orphans_are_deleted", master::LogRule::kOrphansAreDeleted, "crashed leader"),
+      LogCanary("local_keys_stay_local", master::LogRule::kLocalKeysStayLocal, "lost replies"),
+      LogCanary("gaps_are_detected", master::LogRule::kGapsAreDetected, "dead standby"),
+      LogCanary("chain_is_checked", master::LogRule::kChainIsChecked, "restored etcd"),
+      LogCanary("peers_witness_the_log", master::LogRule::kPeersWitnessTheLog, "restored etcd"),
+      LogCanary("trim_only_durable", master::LogRule::kTrimOnlyDurable),
+      LogCanary("seeding_pins_the_log", master::LogRule::kSeedingPinsTheLog, "wiped standby"),
+      LogCanary("absent_are_left_behind", master::LogRule::kAbsentAreLeftBehind, "dead standby"),
+      LogCanary("history_is_compacted", master::LogRule::kHistoryIsCompacted, "dead standby"),
   };
   return canaries;
 }
@@ -75,7 +77,7 @@ CanaryCatch CatchCanary(const ServiceCanary& canary) {
     close(pipe_ends[0]);
     for (uint64_t seed = 1; seed <= canary.within_seeds; ++seed) {
       (void)!write(pipe_ends[1], &seed, sizeof(seed));
-      const SimulationResult result = SimulateService({.seed = seed, .service_rules = {canary.rule}, .log_rules = {canary.log_rule}, .focus = canary.focus});
+      const SimulationResult result = SimulateService({.seed = seed, .service_rules = {canary.rule}, .log_rules = {canary.log_rule}, .focus = canary.focus, .drill = canary.drill});
       if (result.failure.empty()) continue;
       (void)!write(pipe_ends[1], result.failure.data(), result.failure.size());
       _exit(0);

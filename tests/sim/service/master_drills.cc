@@ -2,24 +2,29 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 namespace cairn::sim::service {
 
-void MasterDrills::Run(uint64_t number) {
-  static constexpr std::pair<const char*, void (MasterDrills::*)()> kDrills[] = {
-      {"drill: the leader crashes", &MasterDrills::CrashLeader},
-      {"drill: etcd is restored from a snapshot", &MasterDrills::RestoreEtcd},
-      {"drill: a standby stays down", &MasterDrills::LoseStandby},
-      {"drill: a standby is wiped", &MasterDrills::WipeStandby},
-      {"drill: etcd's replies are lost", &MasterDrills::LoseReplies},
-      {"drill: etcd has no quorum", &MasterDrills::LoseQuorum},
-      {"drill: the leader freezes", &MasterDrills::FreezeLeader},
-      {"drill: a handover", &MasterDrills::HandOver},
+void MasterDrills::Run(std::string_view name, uint64_t seed) {
+  struct Drill {
+    std::string_view name;
+    void (MasterDrills::*run)();
   };
-  const auto& [name, drill] = kDrills[number % std::size(kDrills)];
+  static constexpr Drill kDrills[] = {
+      {"crashed leader", &MasterDrills::CrashLeader}, {"restored etcd", &MasterDrills::RestoreEtcd},
+      {"dead standby", &MasterDrills::LoseStandby},   {"wiped standby", &MasterDrills::WipeStandby},
+      {"lost replies", &MasterDrills::LoseReplies},   {"no quorum", &MasterDrills::LoseQuorum},
+      {"frozen leader", &MasterDrills::FreezeLeader}, {"handover", &MasterDrills::HandOver},
+  };
+  const Drill* drill =
+      name.empty() ? &kDrills[seed % std::size(kDrills)] : std::ranges::find(kDrills, name, &Drill::name);
+  if (drill == std::end(kDrills)) return;  // so a canary that names no drill escapes, which fails its test
   run_(world_.Between(1'000, 2'000));
-  world_.CountFault(name);
-  world_.Trace(name);
-  (this->*drill)();
+  const std::string title = fmt::format("drill: {}", drill->name);
+  world_.CountFault(title.c_str());
+  world_.Trace(title);
+  (this->*drill->run)();
   AwaitEqualStores();
 }
 
@@ -28,7 +33,7 @@ void MasterDrills::Require(bool condition, const std::string& otherwise) {
 }
 
 void MasterDrills::AwaitEqualStores() {
-  for (const int64_t deadline = world_.now() + 60'000; world_.failure().empty(); run_(10)) {
+  for (const int64_t deadline = world_.now() + 40'000; world_.failure().empty(); run_(10)) {
     const std::string why = group_.WhyNotInStep();
     if (why.empty()) return group_.CheckStoresAreEqual();
     Require(world_.now() < deadline, why);
@@ -57,14 +62,20 @@ void MasterDrills::RunWithWrites(int64_t duration_ms) {
 
 void MasterDrills::CrashLeader() {
   ReplicatedMaster& leader = group_.leader();
+  group_.WriteLargeBatch();
+  // If batches are split, it leaves more parts behind than its successor's first batch overwrites.
+  for (int ms = 0; ms < 100 && group_.etcd().OpenParts() < 6; ++ms) run_(1);
   leader.LosePower();
   AwaitNewLeader(5'000);
   leader.Boot();
 }
 
 void MasterDrills::FreezeLeader() {
-  group_.WriteLargeBatch();
-  run_(world_.Between(0, 30));
+  // Between etcd's commit and its reply, so that it thaws with a successful append and output to release.
+  const auto awaits_reply = [this] {
+    return group_.leader().Position().sequence() < group_.etcd().Head().end().sequence();
+  };
+  for (int ms = 0; ms < 1'000 && !awaits_reply(); ++ms) run_(1);
   world_.Pause(group_.node(), 6'000);
   AwaitNewLeader(5'000);
 }

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <functional>
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include "tests/sim/service/master_group.h"
@@ -19,8 +20,8 @@ class MasterDrills {
   MasterDrills(World* world, MasterGroup* group, std::function<void(int64_t duration_ms)> run)
       : world_(*world), group_(*group), run_(std::move(run)) {}
 
-  // Consecutive numbers choose each drill in turn. Needs at least three masters.
-  void Run(uint64_t number);
+  // Without a name, consecutive seeds choose each drill in turn. Needs at least three masters.
+  void Run(std::string_view name, uint64_t seed);
   // Fails the run unless all masters reach the end of the log with equal stores.
   void AwaitEqualStores();
 

@@ -89,7 +89,7 @@ class Simulation {
     for (const auto& client : clients_) client->Boot();
     LookAtRecallsForever();
     if (options_.focus == Focus::kMasterDrills) {
-      drills_->Run(options_.seed);
+      drills_->Run(options_.drill, options_.seed);
     } else {
       hostile_until_ = world_.now() + options_.hostile_ms;
       ChooseFaults();

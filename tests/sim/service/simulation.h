@@ -39,6 +39,7 @@ struct ServiceOptions {
   master::LogRules log_rules;
   bool trace = false;
   Focus focus = Focus::kAny;
+  const char* drill = "";  // of kMasterDrills; empty: the seed chooses
   int64_t hostile_ms = 20'000;
   int64_t peace_ms = 90'000;  // at most; ends as soon as everything is whole
   int64_t away_ms = 0;        // not 0: a chunkserver goes during the faults, and comes back so long after their end
@@ -52,6 +53,7 @@ struct ServiceCanary {
   Focus focus;
   uint64_t within_seeds;
   master::LogRule log_rule = master::LogRule::kNone;  // instead of `rule`
+  const char* drill = "";
 };
 const std::vector<ServiceCanary>& ServiceCanaries();
 
