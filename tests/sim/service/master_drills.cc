@@ -68,6 +68,11 @@ void MasterDrills::CrashLeader() {
   leader.LosePower();
   AwaitNewLeader(5'000);
   leader.Boot();
+  for (int ms = 0; ms < 500; ms += 50) {
+    run_(50);
+    Require(leader.role() != master::MasterRole::kRefused,
+            "the old leader cannot follow: " + leader.Reason());
+  }
 }
 
 void MasterDrills::FreezeLeader() {
