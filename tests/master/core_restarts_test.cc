@@ -62,10 +62,13 @@ TEST_F(CoreRestartsTest, AfterARestartSessionsComeBackWithTheirLeases) {
 
 TEST_F(CoreRestartsTest, ALongerLeaseTermOfAnEarlierMasterIsWaitedOut) {
   const int64_t long_ms = h_.next_options().session_lease_ms;
+  int64_t started_ns = 0;
   const auto restart = [&] {
     h_.RestartMaster();
+    started_ns = h_.core().now();
+    const int64_t grace_ns = h_.core().sessions().GraceLeft(started_ns);
     for (uint32_t i = 1; i <= 3; ++i) h_.StartServer(i);
-    return h_.core().sessions().GraceLeft(h_.core().now()) / kNanosPerMilli;
+    return grace_ns / kNanosPerMilli;
   };
   h_.next_options().session_lease_ms = long_ms / 4;
   EXPECT_GT(restart(), long_ms);
@@ -73,7 +76,7 @@ TEST_F(CoreRestartsTest, ALongerLeaseTermOfAnEarlierMasterIsWaitedOut) {
   EXPECT_GT(restart(), long_ms) << "also by the master after the next";
 
   h_.NewClient()->Hello(a_->session);
-  EXPECT_GT(h_.core().sessions().Find(SessionId(a_->session))->expires_ns, h_.core().now() + long_ms * kNanosPerMilli)
+  EXPECT_GT(h_.core().sessions().Find(SessionId(a_->session))->expires_ns, started_ns + long_ms * kNanosPerMilli)
       << "the answer with the shorter term may not arrive";
 
   h_.Advance(2 * long_ms);
