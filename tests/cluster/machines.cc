@@ -262,8 +262,8 @@ std::vector<std::string> Machines::EtcdCommandLine(const Node& node) const {
   std::string members;
   for (const std::string& member : etcd_members()) members += (members.empty() ? "" : ",") + member + "=" + PeerUrlOf(member);
   const std::string url = "http://" + AddressOf(node.name);
-  return {"/usr/bin/env", "NO_PROXY=*", "etcd", "--name", node.name, "--data-dir", DiskOf(node.name) + "/data/etcd", "--snapshot-count", "2000",
-          "--listen-client-urls", url, "--advertise-client-urls", url, "--pre-vote",
+  return {"/usr/bin/env", "NO_PROXY=*", "etcd", "--name", node.name, "--data-dir", DiskOf(node.name) + "/data/etcd", "--snapshot-count", "5000",
+          "--listen-client-urls", url, "--advertise-client-urls", url, "--pre-vote", "--heartbeat-interval", "50", "--election-timeout", "500",
           "--listen-peer-urls", PeerUrlOf(node.name), "--initial-advertise-peer-urls", PeerUrlOf(node.name),
           "--initial-cluster", members, "--initial-cluster-state", founded_ ? "existing" : "new"};
 }
