@@ -71,9 +71,9 @@ TEST_F(CoreRestartsTest, ALongerLeaseTermOfAnEarlierMasterIsWaitedOut) {
     return grace_ns / kNanosPerMilli;
   };
   h_.next_options().session_lease_ms = long_ms / 4;
-  EXPECT_GT(restart(), long_ms);
+  ASSERT_GT(restart(), long_ms);
   h_.Advance(long_ms / 2);
-  EXPECT_GT(restart(), long_ms) << "also by the master after the next";
+  ASSERT_GT(restart(), long_ms) << "also by the master after the next";
 
   h_.NewClient()->Hello(a_->session);
   EXPECT_GT(h_.core().sessions().Find(SessionId(a_->session))->expires_ns, started_ns + long_ms * kNanosPerMilli)
