@@ -16,6 +16,7 @@ cairn_library(cairn_master_cores
     rebalance/rebalance_planner.cc rebalance/rebalance_scope.cc
     health/policy_census.cc health/master_findings.cc
   DEPS cairn_common cairn_proto cairn_master_state)
+target_link_libraries(cairn_master_cores PRIVATE fmt::fmt)
 
 # The leader and its components, from the lowest folder up. They talk through channels (runtime/channels.h) and a MetadataLog.
 cairn_library(cairn_master_core
