@@ -26,9 +26,11 @@ foreach(name tree chunkserver_kill quorum_loss master_kill mount_kill mount_outa
         full_cluster full_link server_admin drain_failure policy_change rebalance recovery_commands trash metrics fault_matrix admin_day admin_topology copy_range
         console fsck_repair misbehaving_client fault_moments skewed local_reads rolling_restart namespace slow_server repair_pace far_away files_ahead restore many_writers failover)
   cairn_test(cluster_${name}_test SOURCES ${name}_test.cc DEPS cairn_cluster_harness TIMEOUT 300 LABELS cluster)
-  # One at a time: each starts its own cluster, and what they measure should not be each other.
-  set_tests_properties(cluster_${name}_test PROPERTIES RUN_SERIAL TRUE)
   add_dependencies(cluster_${name}_test cairn cairn-master cairn-chunkserver cairn-mount)
+endforeach()
+# These compare rates or pauses, or load every core.
+foreach(name failover far_away fault_matrix full_link many_writers repair_pace slow_server)
+  set_tests_properties(cluster_${name}_test PROPERTIES RUN_SERIAL TRUE)
 endforeach()
 target_link_libraries(cluster_metrics_test PRIVATE PkgConfig::httplib)
 target_link_libraries(cluster_fsck_repair_test PRIVATE cairn_meta_store cairn_master_state cairn_chunk_store)

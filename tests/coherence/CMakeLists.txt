@@ -9,7 +9,6 @@ target_compile_definitions(cairn_coherence_worker PRIVATE
 
 foreach(name absence courtesy handover locks lock_failures meeting open_files programs sharing)
   cairn_test(coherence_${name}_test SOURCES ${name}_test.cc DEPS cairn_coherence_worker TIMEOUT 300 LABELS cluster)
-  set_tests_properties(coherence_${name}_test PROPERTIES RUN_SERIAL TRUE)
   add_dependencies(coherence_${name}_test cairn cairn-master cairn-chunkserver cairn-mount cairn-coherence-worker)
 endforeach()
 
