@@ -35,6 +35,8 @@ Result<std::vector<MasterDigest>> CollectDigests(const Context& context,
   request.set_place(false);
   const auto ask = [&](const proto::MasterStatus& master) -> MasterDigest {
     if (master.role() == "down") return {master.name(), Status(StatusCode::kUnavailable, "it is down")};
+    if (master.role() == "blocked")
+      return {master.name(), Status(StatusCode::kUnavailable, "it is blocked: " + master.detail())};
     AdminClient own(context, addresses);
     return {master.name(), group.has_etcd() ? own.DigestAt(master.address(), request) : own.Digest(request)};
   };

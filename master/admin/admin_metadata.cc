@@ -76,9 +76,11 @@ void MetadataAdmin::AddMetadataStatus(proto::StatusResponse* response) {
         "chunkserver's --quarantine-s");
   }
   if (gate.other_cluster() && deps_.servers.all().empty()) {
-    response->add_reasons("chunkservers of cluster " + gate.other_cluster().ToString() +
-                          " were refused, because this master began a new cluster on an empty data "
-                          "directory: start it on the right one, or restore a backup");
+    response->add_reasons(
+        "chunkservers of cluster " + gate.other_cluster().ToString() +
+        " were refused, because this master began a new cluster on an empty data "
+        "directory: start it on the right one, or restore a backup. If it was meant to join "
+        "another master, see \"From one master to several\" in docs/operations/upgrades.md");
   }
   if (gate.open()) return;
   // That the servers are down and chunks lack copies only follows from it.

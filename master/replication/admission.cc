@@ -16,6 +16,11 @@ LogAdmission AdmitWithoutLog(const StoreFacts& store, const LogState& state) {
   if (closed && (store.blank || replicated))
     return {kWait,
             "the log in etcd was closed; start the master that closed it with --etcd to found a new one"};
+  if (closed && store.left_log && store.left_log != state.identity->previous().SerializeAsString()) {
+    return {kWait,
+            "another store was chosen to found the next log; start that master, or stop all masters and "
+            "run --recover-etcd on this one to choose it instead"};
+  }
   if (replicated) {
     return {kRefuse, fmt::format("etcd holds no log, but this store has applied one up to batch {}; check "
                                  "--etcd and --etcd-prefix; {}",
@@ -42,7 +47,8 @@ Result<StoreFacts> ReadStoreFacts(const MetaStore& store) {
   StoreFacts facts{.cluster = store.cluster(),
                    .blank = !IsInitialized(*reader),
                    .founding = reader->Get(Family::kMeta, kFoundingKey).has_value(),
-                   .feature_level = FeatureLevel(*reader)};
+                   .feature_level = FeatureLevel(*reader),
+                   .left_log = reader->Get(Family::kMeta, kLeftLogKey)};
   CAIRN_ASSIGN_OR_RETURN(facts.position, ReadLogPosition(*reader));  // also reports errors of the reads above
   return facts;
 }
@@ -50,9 +56,11 @@ Result<StoreFacts> ReadStoreFacts(const MetaStore& store) {
 LogAdmission AdmitToLog(const StoreFacts& store, const LogState& state) {
   using enum LogAdmission::Action;
   if (!store.blank && state.identity.bytes && state.identity->cluster() != store.cluster.ToString()) {
-    return {kStayOut, fmt::format("etcd holds the log of cluster {}, but this store belongs to cluster {}; "
-                                  "check --data, --etcd and --etcd-prefix",
-                                  state.identity->cluster(), store.cluster.ToString())};
+    return {kStayOut,
+            fmt::format("etcd holds the log of cluster {}, but this store belongs to cluster {}; "
+                        "check --data, --etcd and --etcd-prefix; if an empty master founded that cluster by "
+                        "mistake, see \"From one master to several\" in docs/operations/upgrades.md",
+                        state.identity->cluster(), store.cluster.ToString())};
   }
   if (!state.exists()) return AdmitWithoutLog(store, state);
   if (store.position.log_id() == state.head->end().log_id()) return {kFollow, ""};
@@ -63,7 +71,8 @@ LogAdmission AdmitToLog(const StoreFacts& store, const LogState& state) {
     return {kSeed, "this store belongs to the preceding log"};
   return {kRefuse,
           "etcd holds another log of this cluster, which may lack changes that this store has; to give them "
-          "up and join, stop this master and move DATA/meta aside"};
+          "up and join, stop this master and move DATA/meta aside; to keep them, see \"etcd is lost\" in "
+          "docs/operations/recovery.md"};
 }
 
 const proto::LogMember* MemberAheadOfLog(const LogState& state) {

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -23,6 +24,7 @@ struct StoreFacts {
   bool blank = false;     // holds no file system
   bool founding = false;  // see kFoundingKey
   uint32_t feature_level = 0;
+  std::optional<std::string> left_log;  // see kLeftLogKey
 };
 
 Result<StoreFacts> ReadStoreFacts(const MetaStore& store);

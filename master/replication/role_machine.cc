@@ -172,7 +172,7 @@ Status RoleMachine::Found(const StoreFacts& store, const LogState& state) {
   identity.set_peer_secret(options.new_peer_secret);
   identity.set_admin_token(options.new_admin_token);
   // Only the store that closed the preceding log is known to hold all of it, and may replace the others.
-  if (deps_.store.Latest()->Get(Family::kMeta, kLeftLogKey) == state.identity->previous().SerializeAsString())
+  if (store.left_log == state.identity->previous().SerializeAsString())
     *identity.mutable_previous() = state.identity->previous();
   if (const Result<bool> founded = deps_.client.Found(state, identity, start); founded.ok()) {
     next_step_ns_ = deps_.clock.NowNanos();

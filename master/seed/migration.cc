@@ -168,6 +168,23 @@ Status SalvageLog(LogClient& client, const LogState& state, StoppedStore& own) {
                                                " and repeat this command"};
 }
 
+// Masters report their positions even to an etcd that has lost the log.
+Status CheckNoStoreIsNewer(const LogClient& client, const LogState& state, const proto::LogPosition& own) {
+  std::string newest;
+  uint64_t sequence = own.sequence();
+  for (const auto& member : state.members) {
+    if (member->durable().log_id() != own.log_id() || member->durable().sequence() <= sequence) continue;
+    newest = member->name();
+    sequence = member->durable().sequence();
+  }
+  if (sequence == own.sequence()) return Status::Ok();
+  return {
+      StatusCode::kFailedPrecondition,
+      fmt::format("this store is stale: it ends at sequence {}, and {} reported {}. Run this there. If all "
+                  "newer stores are lost, run {} and repeat this command",
+                  own.sequence(), newest, sequence, HowToClear(client))};
+}
+
 }  // namespace
 
 Status CheckMayServeAlone(const MetaStore& store) {
@@ -247,6 +264,7 @@ Result<std::string> RecoverLog(const std::string& store_directory, KvService* kv
               HowToClear(client) + " and repeat this command");
     }
     CAIRN_RETURN_IF_ERROR(SalvageLog(client, state, own));
+    CAIRN_RETURN_IF_ERROR(CheckNoStoreIsNewer(client, state, own.position));
     own.store.reset();
     // Nothing proves that this store is the newest, so it gets the precautions of a restored backup.
     CAIRN_ASSIGN_OR_RETURN(const std::string kept, AcceptRollback(store_directory));
@@ -256,6 +274,13 @@ Result<std::string> RecoverLog(const std::string& store_directory, KvService* kv
   }
   CAIRN_ASSIGN_OR_RETURN(const bool closed, client.Close(state, cluster, own.position));
   if (!closed) return ChangedMeanwhile();
+  const proto::LogPosition& earlier = state.identity->previous();
+  if (state.identity->closed() && earlier.SerializeAsString() != own.position.SerializeAsString()) {
+    report += fmt::format(
+        "This store replaces the one chosen earlier, at sequence {}. If another master has that "
+        "one, move its DATA/meta aside.\n",
+        earlier.sequence());
+  }
   return report + "etcd is ready for a new log. Start all masters, then see `cairn master changes`.";
 }
 

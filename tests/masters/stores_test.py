@@ -182,13 +182,63 @@ def empty_etcd_and_a_lagging_store(site: Deployment) -> None:
     site.write("new")
     require(site.inode("/new") > lost_inode, "inode numbers went back")
 
-    site.wait_for_detail("m1", "aside")
+    site.wait_for_detail("m1", "to keep them")
+    verified = site.attempt("master", "verify")
+    require("m1: not compared: it is blocked" in verified.stdout, str(verified))
     site.stop("m1")
     require(site.sequence("m1") == newest, "the newer store was overwritten")
     site.move_store_aside("m1")
     site.start("m1")
     site.wait_for_masters(*MASTERS)
     site.cairn("master", "verify")
+
+
+def recovery_from_the_wrong_store_is_corrected(site: Deployment) -> None:
+    site.start_all()
+    site.stop("m2", "m3")
+    site.write("newest")
+    site.stop("m1")
+    destroy_etcd(site)
+    site.start_etcd()
+    site.start("m1")
+    site.wait_for_detail("m1", "--recover-etcd")
+    site.stop("m1")
+    site.require_refusal("m1 reported", "m2", "--recover-etcd")
+
+    site.etcdctl("del", "--prefix", "/cairn/")
+    site.offline("m2", "--recover-etcd")
+    report = site.offline("m1", "--recover-etcd")
+    site.start("m2")
+    site.wait_for_detail("m2", "another store was chosen")
+    require("chosen earlier" in report, report)
+    site.start("m1", "m3")
+    site.wait_for_masters("m1", "m3")
+    site.check_files()
+
+
+def migration_in_the_wrong_order(site: Deployment) -> None:
+    advice = "From one master to several"
+    site.configure("m1", replicated=False)
+    site.start("m1", *CHUNKSERVERS)
+    site.start_etcd()
+    site.wait_for_chunkservers()
+    site.write("single")
+    site.stop("m1")
+    site.start("m2")
+    site.wait_for_masters("m2")
+    site.configure("m1", replicated=True)
+    site.start("m1")
+    site.wait_for("the refusal", lambda: "belongs to cluster" in site.log("m1"))
+    require(advice in site.log("m1"), "the log names no remedy")
+    site.wait_for("the remedy in the status", lambda: advice in site.attempt("status").stdout)
+
+    site.stop("m2")
+    shutil.rmtree(site.directory / "m2")
+    site.etcdctl("del", "--prefix", "/cairn/")
+    site.wait_for_masters("m1")
+    site.stop(*CHUNKSERVERS, number=signal.SIGKILL)
+    site.start(*CHUNKSERVERS)
+    site.check_files()
 
 
 def backups_from_a_standby(site: Deployment) -> None:
@@ -224,7 +274,8 @@ def backups_from_a_standby(site: Deployment) -> None:
 
 SCENARIOS = {scenario.__name__: scenario for scenario in (
     seeding_under_load, migration_and_back, restored_etcd_and_the_newest_store,
-    empty_etcd_and_a_lagging_store, backups_from_a_standby)}
+    empty_etcd_and_a_lagging_store, recovery_from_the_wrong_store_is_corrected, migration_in_the_wrong_order,
+    backups_from_a_standby)}
 
 
 def passes(name: str) -> bool:
