@@ -55,16 +55,25 @@ bool MemberReporter::MayReplace(const proto::LogMember& holder) const {
   return seen && !seen->alive;
 }
 
+// Of two running masters with one address, the one that has reported for longer keeps it.
+bool MemberReporter::HoldsOwnAddress(const proto::LogMember& other) const {
+  const ReplicationOptions& options = client_.options();
+  if (other.name() == options.name || other.address() != options.address) return false;
+  const std::optional<MemberView> seen = members_.Find(other.name());
+  if (seen && !seen->alive) return false;
+  return std::pair(other.beat(), other.name()) > std::pair(beat_, options.name);
+}
+
 void MemberReporter::YieldTo(const proto::LogMember& holder) {
   if (rival_.instance() != holder.instance()) rival_ = holder;
   MutexLock lock(mu_);
   published_.reset();
   // One write may be a late request of a dead process.
   if (holder.beat() <= rival_.beat() + 1) return;
-  status_ =
-      Status(StatusCode::kAlreadyExists,
-             fmt::format("a master named '{}' is already running at {}; give each master its own --name",
-                         holder.name(), holder.address()));
+  status_ = Status(
+      StatusCode::kAlreadyExists,
+      fmt::format("a master named '{}' is already running at {}; give each master its own {}", holder.name(),
+                  holder.address(), holder.name() == client_.options().name ? "--name" : "--advertise"));
 }
 
 std::optional<proto::LogMember> MemberReporter::Draft() const {
@@ -99,6 +108,11 @@ Status MemberReporter::Publish(const LogState& state) {
     }
     if (holder->instance() == record->instance()) beat_ = holder->beat();
     unchanged.value = holder.bytes;
+  }
+  for (const auto& other : state.members) {
+    if (!HoldsOwnAddress(other.value)) continue;
+    YieldTo(other.value);
+    return Status::Ok();
   }
   CAIRN_ASSIGN_OR_RETURN(*record->mutable_applied(), ReadLogPosition(*store_.Latest()));
   record->set_beat(beat_ + 1);

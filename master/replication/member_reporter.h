@@ -1,5 +1,5 @@
-// Writes this master's member record. The record is also the lock on its name: it is taken from another
-// process only when that one is known to be gone.
+// Writes this master's member record. The record is also the lock on its name and address: they are taken
+// from another process only when that one is known to be gone.
 //
 // Thread-safety: Sync, Publish and durable from one thread at a time; the rest from any thread.
 #pragma once
@@ -42,12 +42,13 @@ class MemberReporter {
   const proto::LogPosition& durable() const { return durable_; }
   // The state last written; nullopt while this process does not hold its name.
   std::optional<proto::LogMember::State> published() const CAIRN_EXCLUDES(mu_);
-  // Of the last write: etcd's error, or kAlreadyExists if another live master has the name.
+  // Of the last write: etcd's error, or kAlreadyExists if another live master has the name or address.
   Status status() const CAIRN_EXCLUDES(mu_);
   bool short_of_space() const { return short_of_space_; }
 
  private:
   bool MayReplace(const proto::LogMember& holder) const;
+  bool HoldsOwnAddress(const proto::LogMember& other) const;
   void YieldTo(const proto::LogMember& holder) CAIRN_EXCLUDES(mu_);
   std::optional<proto::LogMember> Draft() const CAIRN_EXCLUDES(mu_);
 
@@ -58,7 +59,7 @@ class MemberReporter {
   // Owned by the publishing thread.
   proto::LogPosition durable_;
   uint64_t beat_ = 0;       // of the last record that is known to be written
-  proto::LogMember rival_;  // the first record seen of another process with this name
+  proto::LogMember rival_;  // the first record seen of another process with this name or address
 
   std::atomic<bool> changed_{false};
   std::atomic<bool> short_of_space_{false};

@@ -215,7 +215,7 @@ Status RoleMachine::Follow(const LogState& state) {
              : fmt::format("{} is a standby; {} at {} leads", name, view_.leader, view_.leader_address));
   if (!deps_.reporter.published()) {
     view_.role = MasterRole::kJoining;
-    view_.reason = fmt::format("checking that no other master is named '{}'", name);
+    view_.reason = fmt::format("checking that no other master is named '{}' or has its address", name);
   } else if (*reached || !deps_.client.Holds(LogRule::kCatchUpBeforeLeading)) {
     Campaign(state);
   }

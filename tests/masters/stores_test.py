@@ -241,6 +241,18 @@ def migration_in_the_wrong_order(site: Deployment) -> None:
     site.check_files()
 
 
+def an_address_has_one_master(site: Deployment) -> None:
+    site.start_etcd()
+    site.start("m1")
+    site.wait_for_masters("m1")
+    site.spawn("m2", *site.master_command("m2"), "--advertise", site.address["m1"])
+    site.wait_for("a verdict", lambda: site.processes["m2"].poll() is not None or "m2" in site.members())
+    require(bool(site.processes["m2"].poll()) and "its own --advertise" in site.log("m2"), "m2 was admitted")
+    site.stop("m1", number=signal.SIGKILL)
+    site.spawn("m1", *site.master_command("m1"), "--name", "renamed")
+    site.wait_for_masters("renamed")
+
+
 def backups_from_a_standby(site: Deployment) -> None:
     site.start_all()
     site.write("saved")
@@ -275,7 +287,7 @@ def backups_from_a_standby(site: Deployment) -> None:
 SCENARIOS = {scenario.__name__: scenario for scenario in (
     seeding_under_load, migration_and_back, restored_etcd_and_the_newest_store,
     empty_etcd_and_a_lagging_store, recovery_from_the_wrong_store_is_corrected, migration_in_the_wrong_order,
-    backups_from_a_standby)}
+    an_address_has_one_master, backups_from_a_standby)}
 
 
 def passes(name: str) -> bool:
