@@ -30,9 +30,8 @@ Status ExplainEtcdOutage(const std::vector<EtcdMemberView>& members) {
     details += (details.empty() ? " (" : "; ") + endpoints + ": " + problem;
   if (!details.empty()) details += ")";
   if (answering > 0) {
-    return {StatusCode::kUnavailable,
-            fmt::format("etcd has no quorum: no leader among the {} of {} members within reach{}", answering,
-                        members.size(), details)};
+    return {StatusCode::kUnavailable, fmt::format("no leader among the {} of {} members within reach{}",
+                                                  answering, members.size(), details)};
   }
   if (denied) return {StatusCode::kAccessDenied, "etcd cannot be used" + details};
   return {StatusCode::kUnavailable, "etcd is unreachable" + details};

@@ -33,7 +33,7 @@ Result<KvReply> LogClient::Txn(const KvTxn& txn) {
       return reply.status().WithContext("etcd is full (raise its --quota-backend-bytes if this persists)");
     case StatusCode::kTimeout:
     case StatusCode::kUnavailable:
-      return reply.status().WithContext("no etcd quorum is reachable");
+      return reply.status().WithContext("no etcd quorum");
     default:
       return reply;
   }

@@ -186,7 +186,7 @@ TEST_F(EtcdClientTest, MembersFailOneByOneAndReturn) {
   EXPECT_NE(Put().code(), StatusCode::kTimeout) << "a frozen member is left before the timeout";
   EXPECT_TRUE(Eventually([&] { return Put().ok(); }));
   Kill((leader + 1) % 3);
-  EXPECT_TRUE(ComesToFailWith("etcd has no quorum"));
+  EXPECT_TRUE(ComesToFailWith("no leader among"));
   Kill(leader);
   Kill((leader + 2) % 3);
   EXPECT_TRUE(ComesToFailWith("etcd is unreachable"));

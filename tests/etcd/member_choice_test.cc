@@ -73,8 +73,7 @@ TEST_F(MemberChoiceTest, OnlyAMajorityOfOneClusterIsUsed) {
 TEST_F(MemberChoiceTest, AnOutageHasOneCause) {
   members[0].reported.status = members[1].reported.status = {StatusCode::kUnavailable, "refused"};
   members[2].reported.has_leader = false;
-  EXPECT_EQ(Choice(),
-            "etcd has no quorum: no leader among the 1 of 3 members within reach (e0, e1: refused)");
+  EXPECT_EQ(Choice(), "no leader among the 1 of 3 members within reach (e0, e1: refused)");
   members[2].reported.status = members[0].reported.status;
   EXPECT_EQ(Choice(), "etcd is unreachable (e0, e1, e2: refused)");
 }

@@ -231,6 +231,7 @@ def reports_need_no_leader(cluster):
         status, group, *_ = pool.map(lambda check: expect(cluster, *check), checks)
     require(json.loads(status)["health"] == "unavailable" and "inodes" not in json.loads(status), status)
     require(all(one["role"] != "leader" for one in json.loads(group)["masters"]), group)
+    require(json.loads(group)["etcd"]["problem"].count("quorum") == 1, group)
     require("no etcd quorum" in http(cluster, "master1", "console", "/api/masters")[1], "no reason given")
 
 
