@@ -45,6 +45,7 @@ Status PrepareMountpoint(const std::string& path) {
 Result<pid_t> SpawnEtcd(const LocalLayout& layout, const LocalPart& part, const std::vector<std::string>& line) {
   const std::string log = layout.LogFile(part.name);
   rename(log.c_str(), layout.LogFile(part.name + ".1").c_str());
+  unlink(layout.ErrorFile(part.name).c_str());  // etcdctl's output, which says nothing about this start
   chmod(layout.DataDirectory(part.name).c_str(), 0700);
   CAIRN_RETURN_IF_ERROR(WriteFileAtomically(layout.AddressFile(part.name), part.address + "\n"));
   return Spawn(line, log, EtcdEnvironment(layout, part.name));

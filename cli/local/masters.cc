@@ -9,11 +9,14 @@
 #include <cstdio>
 #include <filesystem>
 #include <map>
+#include <ostream>
 
 #include "cli/admin/admin_client.h"
+#include "cli/core/process.h"
 #include "cli/local/etcd_members.h"
 #include "cli/local/waiting.h"
 #include "common/durable_files.h"
+#include "common/escape.h"
 #include "common/features.h"
 #include "proto/cairn/masters.pb.h"
 
@@ -30,8 +33,7 @@ void AddEtcdMembers(LocalLayout& layout) {
 }
 
 // Ok if the master leads, or follows a leader. kFailedPrecondition if it needs an administrator.
-Status CheckJoined(const std::string& name, AdminClient& master) {
-  CAIRN_ASSIGN_OR_RETURN(const auto group, master.ListMasters());
+Status CheckJoined(const std::string& name, const proto::MasterGroupStatus& group) {
   const auto self = std::find_if(group.masters().begin(), group.masters().end(),
                                  [&](const auto& m) { return m.name() == name; });
   const std::string role = self == group.masters().end() ? "starting" : self->role();
@@ -41,6 +43,61 @@ Status CheckJoined(const std::string& name, AdminClient& master) {
   if (role != "leader" && role != "standby")
     return {StatusCode::kUnavailable, name + " is still " + role + "; see `cairn master list`"};
   return Status::Ok();
+}
+
+// kFailedPrecondition if no master can lead without an administrator.
+Status CheckNotAllBlocked(const proto::MasterGroupStatus& group) {
+  const bool stuck = std::ranges::all_of(group.masters(), [](const auto& master) {
+    return master.role() == "blocked" || master.role() == "down";
+  });
+  return stuck ? CheckJoined(group.answered_by(), group) : Status::Ok();
+}
+
+// A member that was started before has an address file. If all have lost their data, they begin a new etcd.
+Status PrepareEtcdStart(const LocalLayout& layout) {
+  std::vector<std::string> intact;
+  std::vector<std::string> lost;
+  for (const std::string& name : layout.NamesOf(PartKind::kEtcd)) {
+    if (HasEtcdData(layout, name)) {
+      intact.push_back(name);
+    } else if (access(layout.AddressFile(name).c_str(), F_OK) == 0) {
+      lost.push_back(name);
+    }
+  }
+  if (intact.empty()) {
+    for (const std::string& name : lost) unlink(layout.AddressFile(name).c_str());
+  } else if (lost.size() > kLocalEtcdMembers / 2) {
+    return {
+        StatusCode::kFailedPrecondition,
+        fmt::format("{} have lost their data, so etcd cannot regain its quorum: run `cairn down`, delete {} "
+                    "too, and run `cairn up`, which shows how to recover from a master's store",
+                    fmt::join(lost, " and "), layout.DataDirectory(intact.front()))};
+  }
+  return Status::Ok();
+}
+
+std::string QuotedForShell(const std::string& word) {
+  std::string quoted = "'";
+  for (const char c : EscapeLine(word)) quoted += c == '\'' ? "'\\''" : std::string(1, c);
+  return quoted + "'";
+}
+
+std::string EtcdRecoverySteps(const LocalLayout& layout) {
+  const Result<std::string> folder = BinaryDirectory();
+  const std::string programs = folder.ok() ? *folder + "/" : "";
+  const std::string tool =
+      QuotedForShell(programs + "cairn") + " --dir " + QuotedForShell(layout.directory());
+  const std::string master =
+      QuotedForShell(programs + "cairn-master") + " --data " + QuotedForShell(layout.DataDirectory(""));
+  std::string flags;
+  for (const std::string& flag : layout.master_flags) flags += " " + QuotedForShell(flag);
+  return fmt::format(
+      "To recover, leave etcd running, stop the masters and compare their stores:\n"
+      "  for m in {0}; do {1} down --only $m; {2}$m --show-position; done\n"
+      "Set NEWEST to the name with the highest sequence (if the logs differ, the highest epochs), and run:\n"
+      "  {2}$NEWEST --etcd {3}{4} --recover-etcd\n"
+      "  {1} up\n",
+      fmt::join(layout.NamesOf(PartKind::kMaster), " "), tool, master, EtcdEndpoints(layout), flags);
 }
 
 }  // namespace
@@ -64,6 +121,7 @@ bool LocalMasters::CanServe() const {
 
 Status LocalMasters::StartEtcd(const std::string& only) {
   std::vector<LocalPart*> members = cluster_.Select(PartKind::kEtcd, only);
+  if (!members.empty()) CAIRN_RETURN_IF_ERROR(PrepareEtcdStart(layout_));
   LocalPart* wiped = layout_.Find(WipedEtcdMember(layout_));
   const bool readmit = wiped != nullptr && cluster_.Running(*wiped) == 0 && std::erase(members, wiped) > 0;
   CAIRN_RETURN_IF_ERROR(cluster_.StartAndAwait(members));
@@ -106,9 +164,17 @@ Status LocalMasters::AwaitLeader() {
     if (cluster_.Started(*master)) started.emplace(master->name, std::vector{master->address});
   }
   AdminClient any(layout_.AddressesOf(PartKind::kMaster));
-  const auto check = [&] {
-    for (auto& [name, master] : started) CAIRN_RETURN_IF_ERROR(CheckJoined(name, master));
-    return any.ClusterStatus(2'000).status();
+  const auto check = [&]() -> Status {
+    for (auto& [name, master] : started) {
+      CAIRN_ASSIGN_OR_RETURN(const auto group, master.ListMasters());
+      CAIRN_RETURN_IF_ERROR(CheckJoined(name, group));
+    }
+    if (const auto group = any.ListMasters(); group.ok()) CAIRN_RETURN_IF_ERROR(CheckNotAllBlocked(*group));
+    // The next command will ask the leader, which learns of the others a little later.
+    CAIRN_ASSIGN_OR_RETURN(const auto status, any.ClusterStatus(2'000));
+    for (const auto& [name, master] : started)
+      CAIRN_RETURN_IF_ERROR(CheckJoined(name, status.master_group()));
+    return Status::Ok();
   };
   Status last;
   int blocked = 0;
@@ -120,6 +186,7 @@ Status LocalMasters::AwaitLeader() {
     return last.ok() || blocked == kBlockedPolls;
   };
   WaitUntil(kLeaderTimeoutMs, settled, kPollMs);
+  if (last.message().find("--recover-etcd") != std::string::npos) *context_.err << EtcdRecoverySteps(layout_);
   return Interrupted() ? Status(StatusCode::kInterrupted, "interrupted while waiting for a leader") : last;
 }
 

@@ -4,7 +4,7 @@
 import json
 import os
 
-from group import Group, attempt, main, require
+from group import Group, attempt, main, require, run
 
 ETCD = {"etcd1", "etcd2", "etcd3"}
 TWO = {"master1", "master2"}
@@ -43,7 +43,8 @@ def one_master_becomes_several(group: Group) -> None:
     group.up(masters=2)
     group.require_refusal("unknown part", "up", "--only", "etcd4")
     group.cairn("up", "--only", "master3")
-    group.standbys(2)
+    roles = group.roles()
+    require(sorted(roles.values()) == ["leader", "standby", "standby"], f"`up` returned early: {roles}")
     check(group, ETCD | TWO | {"master3"})
 
 
@@ -56,6 +57,7 @@ def a_master_is_removed(group: Group) -> None:
 def a_wiped_etcd_member_counts_for_the_quorum_again(group: Group) -> None:
     group.wipe("etcd2")
     group.cairn("up", "--only", "etcd2")
+    require(not list(group.directory.glob("*/etcd2.err")), "a later failure would quote etcdctl's output")
     group.cairn("down", "--only", "etcd1")
     (group.directory / "mnt/with-etcd2").mkdir()
 
@@ -68,6 +70,19 @@ def everything_restarts(group: Group) -> None:
     check(group, ETCD | TWO)
 
 
+def the_printed_steps_recover_a_lost_etcd(group: Group) -> None:
+    newest = group.leader()
+    group.wipe("etcd1", "etcd2")
+    group.require_refusal("etcd1 and etcd2 have lost their data", "up")
+    group.wipe("etcd3")
+    group.cairn("up", "--only", "etcd1")
+    result = attempt(group.binaries / "cairn", "--dir", group.directory, "up")
+    steps = [line for line in result.stderr.splitlines() if line.startswith("  ")]
+    require("cannot join" in result.stderr and len(steps) == 3, str(result))
+    run("env", f"NEWEST={newest}", "sh", "-ec", "\n".join(steps))
+    check(group, ETCD | TWO)
+
+
 def several_masters_become_one(group: Group) -> None:
     group.up(masters=1)
     check(group, {"master"})
@@ -75,4 +90,5 @@ def several_masters_become_one(group: Group) -> None:
 
 if __name__ == "__main__":
     main(a_missing_etcd_is_named_before_anything_is_made, one_master_becomes_several, a_master_is_removed,
-         a_wiped_etcd_member_counts_for_the_quorum_again, everything_restarts, several_masters_become_one)
+         a_wiped_etcd_member_counts_for_the_quorum_again, everything_restarts,
+         the_printed_steps_recover_a_lost_etcd, several_masters_become_one)
