@@ -186,7 +186,8 @@ Status LocalMasters::AwaitLeader() {
     return last.ok() || blocked == kBlockedPolls;
   };
   WaitUntil(kLeaderTimeoutMs, settled, kPollMs);
-  if (last.message().find("--recover-etcd") != std::string::npos) *context_.err << EtcdRecoverySteps(layout_);
+  if (last.message().find("if etcd was lost") != std::string::npos)
+    *context_.err << EtcdRecoverySteps(layout_);
   return Interrupted() ? Status(StatusCode::kInterrupted, "interrupted while waiting for a leader") : last;
 }
 

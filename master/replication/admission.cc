@@ -71,8 +71,9 @@ LogAdmission AdmitToLog(const StoreFacts& store, const LogState& state) {
     return {kSeed, "this store belongs to the preceding log"};
   return {kRefuse,
           "etcd holds another log of this cluster, which may lack changes that this store has; to give them "
-          "up and join, stop this master and move DATA/meta aside; to keep them, see \"etcd is lost\" in "
-          "docs/operations/recovery.md"};
+          "up and join, stop this master and move DATA/meta aside, to DATA/meta.old; to keep them, or if "
+          "this is a restored backup, stop all masters, move the other stores aside and run --recover-etcd "
+          "on this one (docs/operations/recovery.md)"};
 }
 
 const proto::LogMember* MemberAheadOfLog(const LogState& state) {

@@ -222,6 +222,11 @@ Result<std::string> DescribeStore(const std::string& store_directory) {
   // logs.
   std::string report = fmt::format("cluster   {}\nepochs    {}\nlog       {}",
                                    own.store->cluster().ToString(), ReservedIds(*reader).epochs_below(), log);
+  if (!own.replicated && own.position.log_id() != 0) {
+    report += fmt::format(
+        "\nleft      log {:016x} at sequence {}; unless it has served since, compare by these, not by epochs",
+        own.position.log_id(), own.position.sequence());
+  }
   CAIRN_RETURN_IF_ERROR(reader->status());
   return report;
 }
@@ -278,7 +283,7 @@ Result<std::string> RecoverLog(const std::string& store_directory, KvService* kv
   if (state.identity->closed() && earlier.SerializeAsString() != own.position.SerializeAsString()) {
     report += fmt::format(
         "This store replaces the one chosen earlier, at sequence {}. If another master has that "
-        "one, move its DATA/meta aside.\n",
+        "one, move its DATA/meta aside, to DATA/meta.old.\n",
         earlier.sequence());
   }
   return report + "etcd is ready for a new log. Start all masters, then see `cairn master changes`.";

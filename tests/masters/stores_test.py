@@ -182,7 +182,8 @@ def empty_etcd_and_a_lagging_store(site: Deployment) -> None:
     site.write("new")
     require(site.inode("/new") > lost_inode, "inode numbers went back")
 
-    site.wait_for_detail("m1", "to keep them")
+    for advice in ("meta.old", "--recover-etcd on this one"):
+        site.wait_for_detail("m1", advice)
     verified = site.attempt("master", "verify")
     require("m1: not compared: it is blocked" in verified.stdout, str(verified))
     site.stop("m1")
@@ -206,7 +207,9 @@ def recovery_from_the_wrong_store_is_corrected(site: Deployment) -> None:
     site.require_refusal("m1 reported", "m2", "--recover-etcd")
 
     site.etcdctl("del", "--prefix", "/cairn/")
+    sequence = site.sequence("m2")
     site.offline("m2", "--recover-etcd")
+    require(f"at sequence {sequence};" in site.offline("m2", "--show-position"), "its position is hidden")
     report = site.offline("m1", "--recover-etcd")
     site.start("m2")
     site.wait_for_detail("m2", "another store was chosen")
