@@ -10,6 +10,7 @@
 
 #include "common/clock.h"
 #include "common/durable_files.h"
+#include "common/log.h"
 #include "master/log/id_allocator.h"
 #include "master/log/local_log.h"
 #include "master/recovery/lineage.h"
@@ -64,6 +65,8 @@ Status MoveIdsAhead(MetaStore* store) {
   if (const auto position = txn.Get(Family::kMeta, kLogPositionKey)) {
     txn.Put(Family::kMeta, kLeftLogKey, *position);
     DetachFromLog(&txn);
+    CAIRN_LOG(Warning, "this store came from one of several masters and now supersedes them all: do not start it while another one leads, "
+                       "or chunkservers and mounts will desert that one. To repair just this master, rename DATA/meta to DATA/meta.old instead");
   }
   // What they hold in the backup may have changed hands since, so they get the grace period and no more.
   for (SessionEntry& entry : AllSessions(txn)) {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "master/recovery/run_keys.h"
 #include "master/state/lost_disks.h"
 #include "master/state/records.h"
 
@@ -9,9 +10,7 @@ namespace cairn::master {
 namespace {
 
 // All in family kMeta, where older releases ignore keys that they do not know.
-constexpr std::string_view kCurrentRunKey = "history/run";
 constexpr std::string_view kForeignLimitsKey = "history/foreign";
-std::string RunEndKey(uint64_t run) { return keys::Key(std::string_view("history/end/"), run); }
 std::string AbilitiesKey(ServerId server) { return keys::Key(std::string_view("history/server/"), server); }
 
 void EndRunBy(MetaTxn* txn, uint64_t run, uint64_t log_index) {

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <chrono>
 #include <memory>
 #include <thread>
@@ -16,6 +17,7 @@
 #include "master/state/state_machine.h"
 #include "master/store/feature_level.h"
 #include "master/store/rocksdb_store.h"
+#include "master/store/shared_keys.h"
 
 namespace cairn::master {
 namespace {
@@ -25,12 +27,14 @@ struct StoppedStore {
   bool replicated = false;
   proto::LogPosition position;  // in the log that it follows, or else in the one that it left
   bool leaving = false;         // an earlier LeaveLog at this position was interrupted
+  bool out_of_date = false;     // a chunkserver has seen changes that it lacks
 
   Status Refresh() {
     const auto reader = store->Latest();
     const std::string left = reader->Get(Family::kMeta, kLeftLogKey).value_or("");
     CAIRN_ASSIGN_OR_RETURN(position, ReadLogPosition(*reader));
     replicated = position.log_id() != 0;
+    out_of_date = reader->Get(Family::kMeta, kHistoryConflictKey).has_value();
     leaving = replicated && left == position.SerializeAsString();
     if (!replicated && !position.ParseFromString(left)) position.Clear();
     return Status::Ok();
@@ -164,24 +168,26 @@ Status SalvageLog(LogClient& client, const LogState& state, StoppedStore& own) {
   if (applied.code() == StatusCode::kFailedPrecondition) return Status::Ok();  // etcd is the older one
   if (applied.code() != StatusCode::kSequenceGap) return applied;
   return {StatusCode::kFailedPrecondition, CannotCatchUp(state, own) +
-                                               ". If all newer stores are lost, run " + HowToClear(client) +
-                                               " and repeat this command"};
+                                               ". If all newer stores are lost or marked out of date, run " +
+                                               HowToClear(client) + " and repeat this command"};
 }
 
 // Masters report their positions even to an etcd that has lost the log.
 Status CheckNoStoreIsNewer(const LogClient& client, const LogState& state, const proto::LogPosition& own) {
   std::string newest;
   uint64_t sequence = own.sequence();
+  // What this store could not apply of etcd's log is another history, however long.
+  if (state.head->end().log_id() == own.log_id()) sequence = std::max(sequence, state.head->end().sequence());
   for (const auto& member : state.members) {
     if (member->durable().log_id() != own.log_id() || member->durable().sequence() <= sequence) continue;
     newest = member->name();
     sequence = member->durable().sequence();
   }
-  if (sequence == own.sequence()) return Status::Ok();
+  if (newest.empty()) return Status::Ok();
   return {
       StatusCode::kFailedPrecondition,
       fmt::format("this store is stale: it ends at sequence {}, and {} reported {}. Run this there. If all "
-                  "newer stores are lost, run {} and repeat this command",
+                  "newer stores are lost or marked out of date, run {} and repeat this command",
                   own.sequence(), newest, sequence, HowToClear(client))};
 }
 
@@ -222,6 +228,8 @@ Result<std::string> DescribeStore(const std::string& store_directory) {
   // logs.
   std::string report = fmt::format("cluster   {}\nepochs    {}\nlog       {}",
                                    own.store->cluster().ToString(), ReservedIds(*reader).epochs_below(), log);
+  if (own.out_of_date)
+    report += "\nwarning   out of date, whatever its numbers: a chunkserver has seen changes that it lacks";
   if (!own.replicated && own.position.log_id() != 0) {
     report += fmt::format(
         "\nleft      log {:016x} at sequence {}; unless it has served since, compare by these, not by epochs",
@@ -269,6 +277,13 @@ Result<std::string> RecoverLog(const std::string& store_directory, KvService* kv
               HowToClear(client) + " and repeat this command");
     }
     CAIRN_RETURN_IF_ERROR(SalvageLog(client, state, own));
+    if (own.out_of_date) {
+      return Status(
+          StatusCode::kFailedPrecondition,
+          "this store is out of date: a chunkserver has seen changes that it lacks. Use a store for which "
+          "--show-position gives no warning. If none is left, run `cairn-master --data DIR "
+          "--accept-rollback` and repeat this command");
+    }
     CAIRN_RETURN_IF_ERROR(CheckNoStoreIsNewer(client, state, own.position));
     own.store.reset();
     // Nothing proves that this store is the newest, so it gets the precautions of a restored backup.

@@ -15,6 +15,7 @@
 #include "common/check.h"
 #include "common/checksum.h"
 #include "common/durable_files.h"
+#include "master/recovery/run_keys.h"
 #include "master/replication/log_position.h"
 #include "master/state/state_machine.h"
 #include "master/store/feature_level.h"
@@ -79,6 +80,22 @@ Status CheckReplaceable(const MetaStore& own, Uuid cluster, const proto::LogPosi
   return Status::Ok();
 }
 
+// Sequence numbers cannot show this: a master that leads on a restored etcd uses them a second time.
+Status CheckCopyContains(const MetaReader& copy, const MetaReader& own) {
+  const auto run = own.Get(Family::kMeta, kCurrentRunKey);
+  if (!run || !IsInitialized(own)) return own.status();
+  const auto end = copy.Get(Family::kMeta, RunEndKey(keys::NumberAt(*run, 0)));
+  const bool contained = copy.Get(Family::kMeta, kCurrentRunKey) == run
+                             ? AppliedIndex(own) <= AppliedIndex(copy)
+                             : end && AppliedIndex(own) <= keys::NumberAt(*end, 0);
+  CAIRN_RETURN_IF_ERROR(own.status());
+  CAIRN_RETURN_IF_ERROR(copy.status());
+  if (contained) return Status::Ok();
+  return {StatusCode::kFailedPrecondition,
+          "it has changes that the running cluster lacks; choose which to keep as under \"etcd is lost\" in "
+          "docs/operations/recovery.md"};
+}
+
 }  // namespace
 
 SeedReceiver::SeedReceiver(std::string store_directory, Uuid cluster, uint64_t log_id)
@@ -140,8 +157,9 @@ Status SeedReceiver::Finish(const MetaStore* own) {
   if (position.log_id() != log_id_)
     return {StatusCode::kUnavailable, "the seed comes from a master that does not follow the current log"};
   if (own != nullptr) {
-    if (const Status status = CheckReplaceable(*own, cluster_, position); !status.ok())
-      return status.WithContext("seeding does not replace " + store_directory_);
+    Status status = CheckReplaceable(*own, cluster_, position);
+    if (status.ok()) status = CheckCopyContains(*copy_->Latest(), *own->Snapshot());
+    if (!status.ok()) return status.WithContext("seeding does not replace " + store_directory_);
   }
   CAIRN_RETURN_IF_ERROR(copy_->SyncLog());
   copy_->Settle();

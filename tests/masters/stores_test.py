@@ -219,6 +219,49 @@ def recovery_from_the_wrong_store_is_corrected(site: Deployment) -> None:
     site.check_files()
 
 
+def a_stale_leader_outgrows_the_newest_store(site: Deployment) -> None:
+    site.start_all()
+    site.stop("m2", "m3")
+    site.etcdctl("snapshot", "save", site.directory / "snapshot")
+    site.write("newest")
+    site.stop("m1")
+    site.start("m1")  # a term that the snapshot lacks, for the chunkservers to remember
+    site.check_files()
+    site.write("witnessed")
+    site.wait_for("the history marks", lambda: all(
+        path.stat().st_mtime > (site.directory / "snapshot").stat().st_mtime
+        for path in site.directory.glob("cs*/HISTORY*")))
+    site.stop("m1")
+    newest = site.sequence("m1")
+    destroy_etcd(site)
+    site.etcdctl("snapshot", "restore", site.directory / "snapshot", *site.etcd_member_flags())
+    site.start_etcd()
+    site.start("m3")
+    site.wait_for("the conflict", lambda: "out of date" in site.attempt("status").stdout)
+    site.wait_for("m3 to pass m1", lambda: int(site.members()["m3"]["applied_sequence"]) > newest)
+    site.stop("m3")
+    position = site.offline("m3", "--show-position")
+    refusal = attempt(*site.master_command("m3"), "--recover-etcd").stderr
+    forced = attempt(site.binaries / "cairn-master", "--data", site.directory / "m3", "--accept-rollback")
+    site.offline("m3", "--recover-etcd")
+    site.start(*MASTERS)
+    site.wait_for_masters("m2", "m3")
+    site.wait_for("m1's verdict", lambda: any(text in site.log("m1") for text in ("seeded:", "cluster lacks")))
+    require("seeded:" not in site.log("m1"), "the newest store was overwritten")
+    require("out of date" in position and "out of date" in refusal, position + refusal)
+    require("one of several masters" in forced.stderr, str(forced))
+
+    site.stop(*MASTERS)
+    for name in ("m2", "m3"):
+        site.move_store_aside(name)
+    site.etcdctl("del", "--prefix", "/cairn/")
+    site.offline("m1", "--recover-etcd")
+    site.start("m1")
+    site.wait_for_chunkservers()
+    site.cairn("quarantine", "restore")
+    site.check_files()
+
+
 def migration_in_the_wrong_order(site: Deployment) -> None:
     advice = "From one master to several"
     site.configure("m1", replicated=False)
@@ -290,7 +333,7 @@ def backups_from_a_standby(site: Deployment) -> None:
 SCENARIOS = {scenario.__name__: scenario for scenario in (
     seeding_under_load, migration_and_back, restored_etcd_and_the_newest_store,
     empty_etcd_and_a_lagging_store, recovery_from_the_wrong_store_is_corrected, migration_in_the_wrong_order,
-    an_address_has_one_master, backups_from_a_standby)}
+    a_stale_leader_outgrows_the_newest_store, an_address_has_one_master, backups_from_a_standby)}
 
 
 def passes(name: str) -> bool:
