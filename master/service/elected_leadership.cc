@@ -51,7 +51,7 @@ class ElectedLeadership final : public Leadership {
   void StopServing() override;
   void Close() override;
   proto::MasterProbe Probe() const override;
-  proto::MasterGroupStatus Group() const override { return group_.Describe(View(), name()); }
+  proto::MasterGroupStatus Group() const override;
   bool IsPeerSecret(const std::string& secret) const override {
     return !secret.empty() && SameSecret(secret, View().identity.peer_secret());
   }
@@ -422,6 +422,21 @@ std::string ElectedLeadership::Details() const {
   details.set_last_backup_unix_seconds(backup_state_.last_unix_seconds);
   details.set_backup_error(EscapeInvalidUtf8(backup_state_.error));
   return details.SerializeAsString();
+}
+
+proto::MasterGroupStatus ElectedLeadership::Group() const {
+  const ReplicationView view = View();
+  proto::MasterGroupStatus group = group_.Describe(view, name());
+  for (const MemberView& member : view.members) {
+    const proto::LogMember& record = member.record;
+    if (!member.follows() || record.name() == view.leader) continue;
+    if (record.free_bytes() >= context_.options.core.min_free_bytes) continue;
+    group.add_warnings(fmt::format(
+        "master {} could not accept changes as the leader: its disk is nearly full ({} MiB free){}",
+        EscapeInvalidUtf8(record.name()), record.free_bytes() >> 20,
+        record.free_bytes() == 0 ? ", or its data directory is gone" : ""));
+  }
+  return group;
 }
 
 proto::MasterProbe ElectedLeadership::Probe() const {

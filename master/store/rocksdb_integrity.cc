@@ -49,7 +49,9 @@ Status CheckSyncedMark(const std::string& directory) {
       StatusCode::kCorrupt,
       fmt::format("the metadata log in {} is damaged or incomplete: it can be read up to record {}, but {} "
                   "were on disk. Nothing was changed. Use an intact copy of the directory, restore a backup "
-                  "(cairn-master --restore), or give up the later changes (cairn-master --accept-rollback)",
+                  "(cairn-master --restore), or give up the later changes (cairn-master --accept-rollback). "
+                  "If another master has an intact store, rename DATA/meta to DATA/meta.old instead and "
+                  "restart this one",
                   directory, db->GetLatestSequenceNumber(), mark->front())};
 }
 

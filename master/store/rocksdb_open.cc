@@ -43,7 +43,8 @@ Status ToStatus(const rocksdb::Status& status, std::string_view what, const std:
   }
   if (status.IsCorruption()) {
     return {StatusCode::kCorrupt,
-            text + "; the metadata is damaged: keep the directory for analysis and restore a backup"};
+            text + "; the metadata is damaged: keep the directory for analysis and restore a backup, or, if another master has an intact "
+                   "store, rename DATA/meta to DATA/meta.old and restart this one"};
   }
   if (text.find("LOCK") != std::string::npos || text.find("lock hold") != std::string::npos) {
     return {StatusCode::kBusy, text + "; another process uses this directory: stop it first"};
@@ -163,7 +164,8 @@ Result<DirectoryState> InspectDirectory(const RocksdbStoreOptions& options) {
     if (extension == ".sst" || extension == ".log") {
       return Status(StatusCode::kCorrupt,
                     "the metadata store in " + options.directory + " is damaged: it has " + name +
-                        " but no file CURRENT; keep the directory for analysis and restore a backup");
+                        " but no file CURRENT; keep the directory for analysis and restore a backup, or, if another master has an "
+                        "intact store, rename DATA/meta to DATA/meta.old and restart this one");
     }
     const bool left_by_creation = name == "LOCK" || name == "IDENTITY" || name == "lost+found" ||
                                   name.starts_with("LOG") || name.starts_with("MANIFEST-") ||

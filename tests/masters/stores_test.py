@@ -299,6 +299,20 @@ def an_address_has_one_master(site: Deployment) -> None:
     site.wait_for_masters("renamed")
 
 
+def a_standby_loses_its_store(site: Deployment) -> None:
+    site.start_etcd()
+    site.start("m1")
+    site.wait_for_masters("m1")
+    site.start("m2")
+    site.wait_for_masters("m1", "m2")
+    site.move_store_aside("m2")
+    site.wait_for("a finding", lambda: "m2 could not accept changes" in site.attempt("status").stdout)
+    site.stop("m2", number=signal.SIGKILL)
+    site.store("m2").with_suffix(".old").rename(site.store("m2"))
+    (site.store("m2") / "CURRENT").write_text("damaged")
+    site.require_refusal("meta.old", "m2")
+
+
 def backups_from_a_standby(site: Deployment) -> None:
     site.start_all()
     site.write("saved")
@@ -333,7 +347,8 @@ def backups_from_a_standby(site: Deployment) -> None:
 SCENARIOS = {scenario.__name__: scenario for scenario in (
     seeding_under_load, migration_and_back, restored_etcd_and_the_newest_store,
     empty_etcd_and_a_lagging_store, recovery_from_the_wrong_store_is_corrected, migration_in_the_wrong_order,
-    a_stale_leader_outgrows_the_newest_store, an_address_has_one_master, backups_from_a_standby)}
+    a_stale_leader_outgrows_the_newest_store, an_address_has_one_master, a_standby_loses_its_store,
+    backups_from_a_standby)}
 
 
 def passes(name: str) -> bool:
