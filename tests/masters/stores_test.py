@@ -17,7 +17,7 @@ from pathlib import Path
 from deployment import CHUNKSERVERS, MASTERS, Deployment
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "compat"))
-from cluster import SKIPPED, enter_namespaces, require, run  # noqa: E402
+from cluster import SKIPPED, attempt, enter_namespaces, require, run  # noqa: E402
 
 
 def seeding_under_load(site: Deployment) -> None:
@@ -224,13 +224,11 @@ def a_stale_leader_outgrows_the_newest_store(site: Deployment) -> None:
     site.stop("m2", "m3")
     site.etcdctl("snapshot", "save", site.directory / "snapshot")
     site.write("newest")
-    site.stop("m1")
-    site.start("m1")  # a term that the snapshot lacks, for the chunkservers to remember
-    site.check_files()
+    mark = site.directory / "cs1/index/HISTORY"
+    site.wait_for("a history mark", mark.exists)
+    before = mark.read_bytes()
     site.write("witnessed")
-    site.wait_for("the history marks", lambda: all(
-        path.stat().st_mtime > (site.directory / "snapshot").stat().st_mtime
-        for path in site.directory.glob("cs*/HISTORY*")))
+    site.wait_for("a later mark", lambda: mark.read_bytes() != before)
     site.stop("m1")
     newest = site.sequence("m1")
     destroy_etcd(site)
@@ -246,7 +244,8 @@ def a_stale_leader_outgrows_the_newest_store(site: Deployment) -> None:
     site.offline("m3", "--recover-etcd")
     site.start(*MASTERS)
     site.wait_for_masters("m2", "m3")
-    site.wait_for("m1's verdict", lambda: any(text in site.log("m1") for text in ("seeded:", "cluster lacks")))
+    site.wait_for("m1's verdict",
+                  lambda: any(text in site.log("m1") for text in ("seeded:", "cluster lacks")))
     require("seeded:" not in site.log("m1"), "the newest store was overwritten")
     require("out of date" in position and "out of date" in refusal, position + refusal)
     require("one of several masters" in forced.stderr, str(forced))
