@@ -285,10 +285,14 @@ Status LocalMasters::RenameMaster(const std::string& from, const std::string& to
 
 Status LocalMasters::DeleteData(const std::string& name) {
   std::error_code error;
-  std::filesystem::remove_all(layout_.DataDirectory(name), error);
+  // Renamed first, because a part cannot start on half of its data. A mount point is emptied in place.
+  std::string doomed = layout_.DataDirectory(name + ".deleting");
+  std::filesystem::remove_all(doomed, error);
+  if (rename(layout_.DataDirectory(name).c_str(), doomed.c_str()) != 0) doomed = layout_.DataDirectory(name);
+  std::filesystem::remove_all(doomed, error);
   // Busy: it is a mount point, and empty by now.
   if (error && error != std::errc::device_or_resource_busy)
-    return {StatusCode::kIoError, "remove " + layout_.DataDirectory(name) + ": " + error.message()};
+    return {StatusCode::kIoError, "remove " + doomed + ": " + error.message()};
   unlink(layout_.AddressFile(name).c_str());
   unlink(layout_.ConsoleUrlFile(name).c_str());
   return Status::Ok();

@@ -49,6 +49,12 @@ def one_master_becomes_several(group: Group) -> None:
 
 
 def a_master_is_removed(group: Group) -> None:
+    obstacle = group.data("master3") / "meta/obstacle"  # interrupts the deletion
+    (obstacle / "inner").mkdir(parents=True)
+    run("mount", "--bind", "-o", "ro", obstacle, obstacle)
+    group.require_refusal("Read-only", "up", "--masters", "2")
+    require(not group.data("master3").exists(), "half a store kept its name")
+    run("umount", *group.data("").glob("*/meta/obstacle"))
     group.up(masters=2)
     require(set(group.roles()) == TWO, f"masters: {group.roles()}")
     check(group, ETCD | TWO)
