@@ -193,7 +193,10 @@ Status RoleMachine::ConfirmFounding() {
 
 void RoleMachine::NeedSeed(const LogState& state, const std::string& why) {
   if (report_.seeding_since.log_id() != state.head->end().log_id()) report_.seeding_since = state.head->end();
-  Become(MasterRole::kNeedsSeed, "seeding from another master, because " + why);
+  std::string reason = "seeding from another master, because " + why;
+  if (view_.leader.empty() && std::ranges::none_of(deps_.members.All(), &MemberView::follows))
+    reason += "; no running master has the metadata: start one that has, or restore a backup";
+  Become(MasterRole::kNeedsSeed, std::move(reason));
   // The copy may begin only when the member record keeps the log from being trimmed.
   if (deps_.reporter.published() != proto::LogMember::SEEDING) view_.role = MasterRole::kJoining;
 }

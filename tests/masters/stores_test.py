@@ -310,6 +310,10 @@ def a_standby_loses_its_store(site: Deployment) -> None:
     site.store("m2").with_suffix(".old").rename(site.store("m2"))
     (site.store("m2") / "CURRENT").write_text("damaged")
     site.require_refusal("meta.old", "m2")
+    site.stop("m1")
+    site.move_store_aside("m2")
+    site.start("m2")
+    site.wait_for("advice", lambda: "no running master has the metadata" in site.log("m2"))
 
 
 def backups_from_a_standby(site: Deployment) -> None:
