@@ -19,6 +19,7 @@ endforeach()
 list(FILTER pb_sources EXCLUDE REGEX "/etcd\\.pb\\.cc$")
 add_library(cairn_etcd_proto STATIC ${CMAKE_BINARY_DIR}/generated/proto/cairn/etcd.pb.cc)
 target_link_libraries(cairn_etcd_proto PUBLIC cairn_proto)
+set_target_properties(cairn_etcd_proto PROPERTIES UNITY_BUILD OFF)  # scripts/lint finds generated sources by name
 
 # Messages only; the gRPC stubs (whose headers are expensive to include) are a library of their own.
 add_library(cairn_proto STATIC ${pb_sources})

@@ -1,9 +1,9 @@
 // KvService over etcd's v3 gRPC API.
 //
 // A request goes to etcd's leader if that answers, which saves a hop. It is given up before its timeout only
-// if its member stops answering status requests while another member serves, or if etcd elects another leader.
-// A long timeout therefore lets a large request finish without delaying a failover. While no member can
-// serve, a call waits for one, and then fails with the cause.
+// if its member stops answering status requests while another member serves, or if etcd elects another
+// leader. A long timeout therefore lets a large request finish without delaying a failover. While no member
+// can serve, a call waits for one, and then fails with the cause.
 //
 // Thread-safety: any thread.
 #pragma once

@@ -17,7 +17,8 @@ inline constexpr uint16_t kDefaultEtcdPort = 2379;
 struct EtcdOptions {
   // Each is [http://|https://]HOST[:PORT], or several of those with commas between them.
   std::vector<std::string> endpoints;
-  // PEM files. Any of them, or https://, turns TLS on. Without `ca_file`, the system's authorities are trusted.
+  // PEM files. Any of them, or https://, turns TLS on. Without `ca_file`, the system's authorities are
+  // trusted.
   std::string ca_file;
   std::string cert_file;
   std::string key_file;

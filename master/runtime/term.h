@@ -12,7 +12,7 @@ namespace cairn::master {
 
 struct TermIdentity {
   std::string cluster_id;
-  uint64_t incarnation = 0;  // higher than that of every earlier term; set when the leader starts
+  uint64_t incarnation = 0;          // higher than that of every earlier term; set when the leader starts
   proto::MasterDirectory directory;  // empty for a single master
 };
 

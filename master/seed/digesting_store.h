@@ -39,7 +39,8 @@ class DigestingStore final : public MetaStore {
       : store_(std::move(store)), clock_(*clock) {}
 
   // kTimeout: the mark was not committed within `wait_ns`, or its snapshot has been released.
-  Result<StoreDigest> DigestAt(std::string_view mark, int64_t wait_ns, const std::function<bool()>& cancelled);
+  Result<StoreDigest> DigestAt(std::string_view mark, int64_t wait_ns,
+                               const std::function<bool()>& cancelled);
 
   Status Commit(MetaTxn* txn) override;
   std::unique_ptr<MetaReader> Latest() const override { return store_->Latest(); }

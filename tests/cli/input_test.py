@@ -131,6 +131,7 @@ class ConfigTest(ProgramTest):
         for name in ("master", "chunkserver"):
             program = f"cairn-{name}"
             text = re.sub(r"(?m)^#(?=\w)", "", (SOURCE / f"scripts/systemd/{name}.conf").read_text())
+            text = re.sub(r"(?m)^etcd-(cacert|cert|key) .*", "", text)  # masters/tls_test.py has the files
             self.assertEqual(self.check(program, text)[1], "")
             usage = self.call(program, "--help").stdout
             defaults = re.findall(r"(--\S+) (?:SIZE|RATE|TIME).*=([\w/]+)", usage)
