@@ -39,6 +39,7 @@ struct Flags {
   std::string address_file;
   std::string restore;
   bool accept_rollback = false;
+  cairn::master::RollbackOptions rollback;
   bool show_position = false;
   bool leave_etcd = false;
   bool recover_etcd = false;
@@ -132,6 +133,9 @@ void AddFlags(CLI::App* app, cairn::DaemonFlags& parser, Flags* flags) {
   app->add_flag("--accept-rollback", flags->accept_rollback,
                 "Give up the changes that this out-of-date or damaged data directory lacks, as a restore does, then exit")
       ->excludes("--restore")
+      ->configurable(false);
+  app->add_flag("--supersede-masters", flags->rollback.supersede_masters, "Accept the rollback for all of several masters; stop them first")
+      ->needs("--accept-rollback")
       ->configurable(false);
   app->add_option("--backup-dir", flags->server.backups.directory, "Back the metadata up into this directory on a schedule")
       ->check([](const std::string& path) { return path.empty() || path.starts_with('/') ? "" : "needs an absolute path"; });
@@ -315,7 +319,7 @@ int Run(Flags& flags) {
     return cairn::kExitOk;
   }
   if (flags.accept_rollback) {
-    const auto kept = cairn::master::AcceptRollback(store_directory);
+    const auto kept = cairn::master::AcceptRollback(store_directory, flags.rollback);
     if (!kept.ok()) return Fail(kept.status());
     CAIRN_LOG(Info, "the rollback is accepted, and the metadata as it was is kept in {}; start the master, then see `cairn master changes`", *kept);
     cairn::FlushLog();

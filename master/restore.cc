@@ -82,7 +82,7 @@ Status MoveIdsAhead(MetaStore* store) {
 }
 
 // Makes a store that may serve out of a copy of `backup`.
-Status PrepareCopy(const std::string& backup, const RocksdbStoreOptions& options) {
+Status PrepareCopy(const std::string& backup, const RocksdbStoreOptions& options, RollbackOptions rollback) {
   namespace fs = std::filesystem;
   const std::string& unfinished = options.directory;
   std::error_code error;
@@ -95,15 +95,22 @@ Status PrepareCopy(const std::string& backup, const RocksdbStoreOptions& options
   CAIRN_RETURN_IF_ERROR(SyncTree(unfinished));
   {
     CAIRN_ASSIGN_OR_RETURN(std::unique_ptr<MetaStore> store, OpenRocksdbStore(options));
+    if (!rollback.supersede_masters && store->Latest()->Get(Family::kMeta, kLogPositionKey)) {
+      store.reset();
+      fs::remove_all(unfinished, error);
+      return Status(StatusCode::kFailedPrecondition,
+                    "this store belongs to one of several masters; nothing was changed. To repair just this master, rename " + backup + " to " +
+                        backup + ".old and start it. To roll the whole cluster back to this store, stop all masters and add --supersede-masters");
+    }
     CAIRN_RETURN_IF_ERROR(MoveIdsAhead(store.get()));
   }
   return VerifyRocksdbStore(unfinished);
 }
 
 // With the store's lock held.
-Result<std::string> ReplaceByRestoredCopy(const std::string& store_directory) {
+Result<std::string> ReplaceByRestoredCopy(const std::string& store_directory, RollbackOptions rollback) {
   const std::string unfinished = UnfinishedRestore(store_directory);
-  CAIRN_RETURN_IF_ERROR(PrepareCopy(store_directory, {.directory = unfinished, .create_if_missing = false, .accept_short_log = true}));
+  CAIRN_RETURN_IF_ERROR(PrepareCopy(store_directory, {.directory = unfinished, .create_if_missing = false, .accept_short_log = true}, rollback));
   const std::string kept = store_directory + ".before-rollback-" + std::to_string(SystemClock::Get()->WallNanos() / kNanosPerMilli);
   // An exchange, so that there is a store at every moment.
   if (rename(unfinished.c_str(), kept.c_str()) != 0 ||
@@ -134,7 +141,7 @@ Status RestoreBackup(const std::string& backup, const std::string& store_directo
     return Status(StatusCode::kFailedPrecondition, backup + " is not a backup, or cannot be read (no file CURRENT): name one that `cairn master backup` or the schedule wrote");
   }
   const std::string unfinished = UnfinishedRestore(store_directory);
-  const Status prepared = PrepareCopy(backup, {.directory = unfinished, .create_if_missing = false});
+  const Status prepared = PrepareCopy(backup, {.directory = unfinished, .create_if_missing = false}, {.supersede_masters = true});
   if (prepared.code() == StatusCode::kCorrupt) return prepared.WithContext("the backup " + backup + " is damaged; use another one");
   CAIRN_RETURN_IF_ERROR(prepared);
   fs::rename(unfinished, store_directory, error);
@@ -142,7 +149,7 @@ Status RestoreBackup(const std::string& backup, const std::string& store_directo
   return SyncTree(store_directory);
 }
 
-Result<std::string> AcceptRollback(const std::string& store_directory) {
+Result<std::string> AcceptRollback(const std::string& store_directory, RollbackOptions rollback) {
   struct stat owner {};
   if (stat(store_directory.c_str(), &owner) != 0) return ErrnoStatus(errno, "look for the metadata in " + store_directory);
   if (owner.st_uid != geteuid()) {
@@ -155,7 +162,7 @@ Result<std::string> AcceptRollback(const std::string& store_directory) {
   struct flock whole {};
   whole.l_type = F_WRLCK;
   Result<std::string> kept = Status(StatusCode::kBusy, "a master runs on " + store_directory + ": stop it first");
-  if (fcntl(fd, F_OFD_SETLK, &whole) == 0) kept = ReplaceByRestoredCopy(store_directory);
+  if (fcntl(fd, F_OFD_SETLK, &whole) == 0) kept = ReplaceByRestoredCopy(store_directory, rollback);
   close(fd);
   return kept;
 }

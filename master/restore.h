@@ -15,9 +15,13 @@ namespace cairn::master {
 // kFailedPrecondition: the target is not empty.
 Status RestoreBackup(const std::string& backup, const std::string& store_directory);
 
+struct RollbackOptions {
+  bool supersede_masters = false;  // otherwise the store of one of several masters is refused
+};
+
 // Treats the store as its own backup: for one that is older than the data, or whose log is damaged. Returns
 // where it is kept as it was. kBusy: its master runs.
-Result<std::string> AcceptRollback(const std::string& store_directory);
+Result<std::string> AcceptRollback(const std::string& store_directory, RollbackOptions rollback);
 
 // No master may start beside it: it would find an empty data directory, or metadata whose ids were handed out before.
 std::string UnfinishedRestore(const std::string& store_directory);

@@ -282,12 +282,13 @@ Result<std::string> RecoverLog(const std::string& store_directory, KvService* kv
           StatusCode::kFailedPrecondition,
           "this store is out of date: a chunkserver has seen changes that it lacks. Use a store for which "
           "--show-position gives no warning. If none is left, run `cairn-master --data DIR "
-          "--accept-rollback` and repeat this command");
+          "--accept-rollback --supersede-masters` and repeat this command");
     }
     CAIRN_RETURN_IF_ERROR(CheckNoStoreIsNewer(client, state, own.position));
     own.store.reset();
     // Nothing proves that this store is the newest, so it gets the precautions of a restored backup.
-    CAIRN_ASSIGN_OR_RETURN(const std::string kept, AcceptRollback(store_directory));
+    CAIRN_ASSIGN_OR_RETURN(const std::string kept,
+                           AcceptRollback(store_directory, {.supersede_masters = true}));
     report =
         fmt::format("Recovered at sequence {}; later changes are given up. The old store is kept in {}.\n",
                     own.position.sequence(), kept);

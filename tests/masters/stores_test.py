@@ -240,7 +240,10 @@ def a_stale_leader_outgrows_the_newest_store(site: Deployment) -> None:
     site.stop("m3")
     position = site.offline("m3", "--show-position")
     refusal = attempt(*site.master_command("m3"), "--recover-etcd").stderr
-    forced = attempt(site.binaries / "cairn-master", "--data", site.directory / "m3", "--accept-rollback")
+    rollback = [site.binaries / "cairn-master", "--data", site.directory / "m3", "--accept-rollback"]
+    require(attempt(*rollback).returncode != 0, "one master's rollback superseded the others unasked")
+    require(site.offline("m3", "--show-position") == position, "a refused rollback changed the store")
+    forced = attempt(*rollback, "--supersede-masters")
     site.offline("m3", "--recover-etcd")
     site.start(*MASTERS)
     site.wait_for_masters("m2", "m3")
