@@ -26,6 +26,10 @@ class MasterServiceImpl final : public proto::MasterService::Service {
   grpc::Status List(grpc::ServerContext*, const proto::ListMastersRequest*,
                     proto::MasterGroupStatus* response) override {
     *response = leadership_.Group();
+    if (const auto term = context_.term.Borrow();
+        term != nullptr && term->history() == HistoryGate::State::kConflict)
+      response->add_warnings(
+          "the leader's metadata is out of date, so it does not serve; see `cairn status`");
     return grpc::Status::OK;
   }
 
