@@ -145,24 +145,9 @@ Result<Plan> MakePlan(const std::string& directory, const UpOptions& options) {
   return plan;
 }
 
-}  // namespace
-
-Status RunUp(Context& context, const UpOptions& options) {
-  const std::string directory = LocalDirectory(context);
-  if (!options.policy.empty())
-    CAIRN_RETURN_IF_ERROR(ParsePolicy(options.policy, {}, WarnTo(*context.err)).status());  // before anything is started
-  CAIRN_ASSIGN_OR_RETURN(Plan plan, MakePlan(directory, options));    // wrong options leave nothing behind
-  CAIRN_RETURN_IF_ERROR(plan.layout.MakeFolders());
-  LocalCluster cluster(context, plan.layout);
-  CAIRN_RETURN_IF_ERROR(cluster.Lock());
-  CAIRN_ASSIGN_OR_RETURN(plan, MakePlan(directory, options));  // another `cairn up` may have changed it until now
-  // Before its mount point is forgotten: if it is in use, the next `cairn up` or `down` still knows it.
-  if (plan.moved_mount) CAIRN_RETURN_IF_ERROR(cluster.Stop(*plan.moved_mount, false));
-  cluster.layout() = std::move(plan.layout);
-  CAIRN_RETURN_IF_ERROR(cluster.layout().Save());
-
+Status StartParts(Context& context, LocalCluster& cluster, const UpOptions& options, int wanted_masters) {
   LocalMasters masters(context, cluster);
-  if (plan.masters != 0) CAIRN_RETURN_IF_ERROR(masters.Resize(plan.masters, options.only));
+  if (wanted_masters != 0) CAIRN_RETURN_IF_ERROR(masters.Resize(wanted_masters, options.only));
   CAIRN_RETURN_IF_ERROR(masters.Start(options.only));
   const std::vector<LocalPart*> chunkservers = cluster.Select(PartKind::kChunkserver, options.only);
   // New ones register one after the other, so that the master numbers them as they are named here.
@@ -182,6 +167,44 @@ Status RunUp(Context& context, const UpOptions& options) {
       CAIRN_RETURN_IF_ERROR(cluster.InitializeRoot(options.policy));
   }
   CAIRN_RETURN_IF_ERROR(cluster.StartAndAwait(cluster.Select(PartKind::kMount, options.only)));
+  return Status::Ok();
+}
+
+// A part that did not start may have refused its new flags, and would refuse them at every later `cairn up`.
+void RestoreFlags(const LocalLayout& before, LocalCluster& cluster, const std::string& only) {
+  const auto failed = [&](PartKind kind) {
+    for (const LocalPart* part : cluster.Select(kind, only)) {
+      if (cluster.Running(*part) == 0) return true;
+    }
+    return false;
+  };
+  if (failed(PartKind::kMaster)) cluster.layout().master_flags = before.master_flags;
+  if (failed(PartKind::kChunkserver)) cluster.layout().chunkserver_flags = before.chunkserver_flags;
+  if (failed(PartKind::kMount)) cluster.layout().mount_flags = before.mount_flags;
+}
+
+}  // namespace
+
+Status RunUp(Context& context, const UpOptions& options) {
+  const std::string directory = LocalDirectory(context);
+  if (!options.policy.empty())
+    CAIRN_RETURN_IF_ERROR(ParsePolicy(options.policy, {}, WarnTo(*context.err)).status());  // before anything is started
+  CAIRN_ASSIGN_OR_RETURN(Plan plan, MakePlan(directory, options));    // wrong options leave nothing behind
+  CAIRN_RETURN_IF_ERROR(plan.layout.MakeFolders());
+  LocalCluster cluster(context, plan.layout);
+  CAIRN_RETURN_IF_ERROR(cluster.Lock());
+  CAIRN_ASSIGN_OR_RETURN(plan, MakePlan(directory, options));  // another `cairn up` may have changed it until now
+  // Before its mount point is forgotten: if it is in use, the next `cairn up` or `down` still knows it.
+  if (plan.moved_mount) CAIRN_RETURN_IF_ERROR(cluster.Stop(*plan.moved_mount, false));
+  const auto before = LocalLayout::Load(directory);
+  cluster.layout() = std::move(plan.layout);
+  CAIRN_RETURN_IF_ERROR(cluster.layout().Save());
+
+  if (const Status started = StartParts(context, cluster, options, plan.masters); !started.ok()) {
+    RestoreFlags(before.ok() ? *before : LocalLayout(directory), cluster, options.only);
+    (void)cluster.layout().Save();  // the failed start is the error to report
+    return started;
+  }
   if (cluster.layout().metrics) CAIRN_RETURN_IF_ERROR(cluster.layout().SaveMetricsTargets());
   if (!context.json) TellOutcome(context, cluster, options);
   return Status::Ok();
