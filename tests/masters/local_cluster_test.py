@@ -36,6 +36,7 @@ def a_missing_etcd_is_named_before_anything_is_made(group: Group) -> None:
 
 def one_master_becomes_several(group: Group) -> None:
     os.environ["ETCD_NAME"] = "other"  # etcd refuses to start if a variable repeats a flag
+    group.require_refusal("no-such-flag", "up", "--chunkservers", "1", "--master-flag=--no-such-flag")
     group.cairn("up", "--chunkservers", "1", "--mount", group.directory / "mnt")
     (group.directory / "mnt/file").write_text("kept")
     group.require_refusal("unknown part", "up", "--only", "master2")

@@ -236,6 +236,7 @@ def a_stale_leader_outgrows_the_newest_store(site: Deployment) -> None:
     site.start_etcd()
     site.start("m3")
     site.wait_for("the conflict", lambda: "out of date" in site.attempt("status").stdout)
+    require("out of date" in str(site.attempt("master", "list")), "the list of masters hides the conflict")
     site.wait_for("m3 to pass m1", lambda: int(site.members()["m3"]["applied_sequence"]) > newest)
     site.stop("m3")
     position = site.offline("m3", "--show-position")
