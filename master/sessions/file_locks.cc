@@ -9,6 +9,7 @@
 #include "master/runtime/options.h"
 #include "master/runtime/round_clock.h"
 #include "master/runtime/scheduler.h"
+#include "master/sessions/broken_locks.h"
 #include "master/sessions/lock_contests.h"
 #include "master/sessions/session_registry.h"
 #include "master/sessions/session_sender.h"
@@ -180,6 +181,7 @@ void FileLocks::Tell(const std::vector<LockDecision>& decided) {
 }
 
 LockOutcome FileLocks::Set(const Lock& request, bool wait, uint64_t ticket) {
+  BrokenLocks(deps_.pipeline, request.owner.session).Forget(request.inode);
   std::vector<LockDecision> decided;
   const LockOutcome outcome =
       wait ? table_.SetOrWait(request, ticket, &decided) : table_.Set(request, &decided);
@@ -266,7 +268,8 @@ void FileLocks::Claim(const Session& claimant, const proto::Hello& hello, bool a
     if (after_restart || (!revoked.empty() && revoked.mapped().contains(lock.inode))) {
       const bool contested = lapsed && (DecidedBy(lock.inode) || deps_.contests.Contested(lock, claimant.unconfirmed_since));
       std::vector<LockDecision> decided;
-      kept = !contested && InodeExists(deps_.meta, lock.inode) && table_.Set(lock, &decided) == LockOutcome::kGranted;
+      kept = !contested && !BrokenLocks(deps_.pipeline, session).Contains(claim) &&
+             InodeExists(deps_.meta, lock.inode) && table_.Set(lock, &decided) == LockOutcome::kGranted;
       Tell(decided);
     } else {
       kept = table_.Covers(lock);
@@ -298,6 +301,7 @@ void FileLocks::SessionLapsed(const Session& session) {
 }
 
 void FileLocks::SessionEnded(SessionId session) {
+  BrokenLocks(deps_.pipeline, session).ForgetAll();
   deps_.contests.Unwatch(session);
   revoked_from_.erase(session);
   std::vector<LockDecision> decided;
@@ -384,6 +388,7 @@ std::vector<Lock> FileLocks::Break(InodeId inode, SessionId session, uint64_t ow
   // The owners hear of it before anybody else hears that he has the lock.
   for (auto& [holder, message] : notices) deps_.to_sessions.Send(holder, std::move(message));
   for (const Lock& lock : broken) {
+    BrokenLocks(deps_.pipeline, lock.owner.session).Add(ToProto(lock));
     if (deps_.sessions.IsCourtesy(lock.owner.session)) {  // it gets no notice, and will claim the lock
       Lock contest = lock;
       contest.type = LockType::kExclusive;

@@ -362,4 +362,8 @@ CANARIES = [
            "if (!IsReplicated(*reader)) return reader->status();",
            'if (Broken("replicated_store_needs_etcd") || !IsReplicated(*reader)) return reader->status();',
            "recovery_test", "SeedTest.OnlyTheStoreThatClosedTheLogCanRepeatAnInterruptedLeave"),
+    Canary("broken_lock_is_stored", "master/sessions/file_locks.cc",
+           "BrokenLocks(deps_.pipeline, lock.owner.session).Add(",
+           'if (!Broken("broken_lock_is_stored")) BrokenLocks(deps_.pipeline, lock.owner.session).Add(',
+           "master_courtesy_test", "CourtesyTest.ABrokenLockIsNotReclaimedUntilItIsTakenAgain"),
 ]

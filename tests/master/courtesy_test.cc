@@ -438,6 +438,20 @@ TEST_P(CourtesyLocksTest, ExactlyTheLockThatAnotherClientHeldMeanwhileIsLost) {
   EXPECT_FALSE(h_.core().parts().contests.Contested({.inode = InodeId(inode)}, 0)) << "the records are swept";
 }
 
+TEST_F(CourtesyTest, ABrokenLockIsNotReclaimedUntilItIsTakenAgain) {
+  const uint64_t inode = NewFile("f");
+  HoldLock(inode, proto::LOCK_EXCLUSIVE, 10);
+  ReturnDelegation();
+  ASSERT_THAT(h_.core().parts().file_locks.Break(InodeId(inode), {}, 0), SizeIs(1));
+  h_.Advance(100);
+  RestartWithB();
+  EXPECT_THAT(Connect(a_).lost_locks(), SizeIs(1));
+
+  ASSERT_EQ(CodeOf(a_->Call(LockRequest(inode, proto::LOCK_EXCLUSIVE, 10))), StatusCode::kOk);
+  RestartWithB();
+  EXPECT_THAT(Connect(a_).lost_locks(), IsEmpty());
+}
+
 INSTANTIATE_TEST_SUITE_P(AnyRestarts, CourtesyLocksTest,
                          ::testing::Combine(::testing::Bool(), ::testing::Bool(), ::testing::Bool(),
                                             ::testing::Bool()));
