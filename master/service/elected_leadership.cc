@@ -58,6 +58,7 @@ class ElectedLeadership final : public Leadership {
   void NoteProbe() override {
     MutexLock lock(mu_);
     search_.Probed(context_.clock.NowNanos());
+    alert_until_ns_ = context_.clock.NowNanos() + kNanosPerSecond;
   }
   Status Handover(const proto::HandoverRequest& request, proto::HandoverResponse* response) override;
   Status Remove(const proto::RemoveMasterRequest& request, proto::RemoveMasterResponse* response) override;
@@ -78,6 +79,7 @@ class ElectedLeadership final : public Leadership {
   // Role thread.
   void AttachStore();
   void DetachStore();
+  void DelayNextPoll();
   void LogRole(const ReplicationView& view);
   void AdoptToken(const std::string& token);
   Status Seed(const ReplicationView& view);
@@ -128,6 +130,7 @@ class ElectedLeadership final : public Leadership {
   BackupState backup_state_ CAIRN_GUARDED_BY(mu_);
   std::string seed_state_ CAIRN_GUARDED_BY(mu_);
   SearchWatch search_ CAIRN_GUARDED_BY(mu_);
+  int64_t alert_until_ns_ CAIRN_GUARDED_BY(mu_) = 0;  // peers look for the leader
 };
 
 Status ElectedLeadership::Open() {
@@ -223,11 +226,22 @@ Status ElectedLeadership::RunRoles() {
     if (step.role != MasterRole::kNeedsSeed && step.role != MasterRole::kJoining) download_.reset();
     if (step.role == MasterRole::kNeedsSeed) CAIRN_RETURN_IF_ERROR(Seed(view));
     if (step.role == MasterRole::kLeader) CAIRN_RETURN_IF_ERROR(Lead(view));
+    if (step.role == MasterRole::kStandby && !view.leader.empty() && view.etcd.ok() &&
+        view.applied.sequence() == view.end.sequence())
+      DelayNextPoll();
     if (view.leader.empty() || view.leader == last_leader_) continue;
     last_leader_ = view.leader;
     next_seed_ns_ = 0;  // there is a new source
   }
   return Status::Ok();
+}
+
+// Each poll costs etcd a round among its members. While no peer misses the leader, one per heartbeat will do.
+void ElectedLeadership::DelayNextPoll() {
+  const int64_t end_ns = context_.clock.NowNanos() + options_.beat_ns;
+  do {
+    if (MutexLock lock(mu_); context_.clock.NowNanos() < alert_until_ns_) return;
+  } while (Pause(options_.poll_ns) && context_.clock.NowNanos() < end_ns);
 }
 
 Status ElectedLeadership::RunUpkeep() {
@@ -494,7 +508,8 @@ Status ElectedLeadership::Handover(const proto::HandoverRequest& request, proto:
     if (view.leader == name() || (!request.name().empty() && view.leader != successor))
       return {StatusCode::kFailedPrecondition,
               fmt::format("{} did not take over; {} leads now", successor, view.leader)};
-    Pause(2 * options_.poll_ns);  // so that every standby names the new leader to the caller's next command
+    // So that every standby names the new leader to the caller's next command.
+    Pause(options_.beat_ns + options_.poll_ns);
     response->set_outcome(fmt::format("{} is the leader now; {} is a standby", view.leader, name()));
     return Status::Ok();
   }
