@@ -20,6 +20,8 @@ enum class Feature : uint64_t {
   kReplicaDigests = 1 << 4,      // a chunkserver reports its replicas as digests of ranges
   kCourtesySessions = 1 << 8,    // a client revalidates its leases and locks after a lapse
   kCapabilities = 1 << 12,       // the master honours the capabilities in Credentials
+  kSecurity = 1 << 16,           // a peer can use TLS and chunk capabilities
+  kQuotaCredit = 1 << 17,        // a client asks for credit before it writes below a quota
 };
 
 class Features {
@@ -31,8 +33,9 @@ class Features {
     return Features(
         static_cast<uint64_t>(Feature::kHistoryMarks) | static_cast<uint64_t>(Feature::kRelayedWrites) |
         static_cast<uint64_t>(Feature::kCourtesySessions) | static_cast<uint64_t>(Feature::kCapabilities) |
-        static_cast<uint64_t>(Feature::kQuarantineCommands) |
-        static_cast<uint64_t>(Feature::kMasterDirectory) | static_cast<uint64_t>(Feature::kReplicaDigests));
+        static_cast<uint64_t>(Feature::kQuarantineCommands) | static_cast<uint64_t>(Feature::kSecurity) |
+        static_cast<uint64_t>(Feature::kQuotaCredit) | static_cast<uint64_t>(Feature::kMasterDirectory) |
+        static_cast<uint64_t>(Feature::kReplicaDigests));
   }
   // What may be used with a peer that greeted with these bits. Bits of later releases are dropped.
   static constexpr Features SharedWith(uint64_t peer_bits) { return Features(Own().bits_ & peer_bits); }
@@ -50,7 +53,8 @@ class Features {
 inline constexpr uint32_t kFirstFeatureLevel = 1;
 inline constexpr uint32_t kHostDomainFeatureLevel = 2;  // policies may name the failure domain "host"
 inline constexpr uint32_t kReplicatedFeatureLevel = 3;  // several masters may share a log in etcd
-inline constexpr uint32_t kMaxFeatureLevel = 3;
+inline constexpr uint32_t kTenantFeatureLevel = 4;      // security, volumes, usage totals and quotas
+inline constexpr uint32_t kMaxFeatureLevel = 4;
 
 // The level in a greeting. The first release sends none.
 constexpr uint32_t FeatureLevelFromWire(uint32_t level) { return level == 0 ? kFirstFeatureLevel : level; }

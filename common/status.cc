@@ -63,6 +63,7 @@ constexpr CodeRow kCodes[] = {
     {StatusCode::kCancelled, "cancelled", ECANCELED},
     {StatusCode::kDamaged, "damaged", EIO},
     {StatusCode::kFailedPrecondition, "failed_precondition", EINVAL},
+    {StatusCode::kCapabilityExpired, "capability_expired", EACCES},
 };
 
 const CodeRow* FindRow(uint32_t value) {

@@ -74,6 +74,7 @@ enum class StatusCode : uint16_t {
   kCancelled = 57,           // shut down or withdrawn by the caller
   kDamaged = 58,             // EIO: the chunk waits for members that hold its data; see `cairn chunk explain`
   kFailedPrecondition = 59,  // the request does not fit the present state; the message says why
+  kCapabilityExpired = 60,   // a chunkserver wants a fresh capability: get one and ask again
 };
 
 // Stable lower-case name of a code, for example "no_quorum".

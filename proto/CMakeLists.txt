@@ -1,4 +1,5 @@
-set(cairn_protos types session cluster rebalance recovery admin log state masters replicated_log etcd)
+set(cairn_protos types session cluster rebalance recovery admin log state masters replicated_log etcd
+                 identity security volumes quota)
 set(generated)
 foreach(name ${cairn_protos})
   set(base ${CMAKE_BINARY_DIR}/generated/proto/cairn/${name})

@@ -11,6 +11,7 @@
 #include <variant>
 
 #include "common/ids.h"
+#include "common/security/principal.h"
 #include "common/status.h"
 #include "proto/cairn/cluster.pb.h"
 #include "proto/cairn/session.pb.h"
@@ -29,6 +30,7 @@ class SessionChannel {
   virtual void Consumed() {}
   // The address of the machine at the other end, without a port; empty: not known, and not bounded.
   virtual std::string host() const { return {}; }
+  virtual security::Principal principal() const { return {}; }
 };
 
 // One connected stream of a chunkserver.
@@ -38,6 +40,7 @@ class ServerChannel {
   virtual void Send(proto::MasterToChunkserver message) = 0;
   virtual void Close(const Status& status) = 0;
   virtual void Consumed() {}
+  virtual security::Principal principal() const { return {}; }
 };
 
 struct SessionMessageEvent {

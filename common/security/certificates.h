@@ -1,0 +1,47 @@
+// Keys and X.509 certificates, all as PEM text. Keys are ECDSA P-256; an operator's CA may have any type.
+//
+// Thread-safety: pure functions.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "common/security/principal.h"
+#include "common/status.h"
+
+namespace cairn::security {
+
+struct KeyPair {
+  std::string certificate;  // may be followed by its chain
+  std::string key;
+};
+
+struct CertificateFacts {
+  Principal principal;  // anonymous if the certificate names none
+  std::string public_key;
+  int64_t issued_unix_seconds = 0;
+  int64_t expires_unix_seconds = 0;
+};
+
+struct CertificateOrder {
+  Principal principal;
+  std::string public_key;
+  int64_t now_unix_seconds = 0;
+  int64_t lifetime_seconds = 0;
+  std::vector<std::string> hosts;  // names or addresses, only for HTTPS and etcd
+};
+
+Result<std::string> NewPrivateKey();
+Result<std::string> PublicKeyOf(std::string_view private_key);
+Result<KeyPair> NewAuthority(const std::string& name, int64_t now_unix_seconds);
+// Whether an operator's certificate may sign others, and matches its key.
+Status CheckAuthority(const KeyPair& authority);
+Result<std::string> IssueCertificate(const KeyPair& authority, const CertificateOrder& order);
+// Does not verify the signature.
+Result<CertificateFacts> ReadCertificate(std::string_view certificate);
+// The 32 bytes of SHA-256 over the first certificate's DER form.
+Result<std::string> Fingerprint(std::string_view certificate);
+
+}  // namespace cairn::security
