@@ -22,6 +22,7 @@
 #include "common/mount_guard.h"
 #include "common/mount_watch.h"
 #include "common/net/address.h"
+#include "common/private_files.h"
 #include "common/terminal.h"
 
 namespace cairn::chunkserver {
@@ -295,6 +296,7 @@ int Fail(const Flags& flags, const Status& status, int code) {
 }
 
 int Main(int argc, char** argv) {
+  CreateFilesPrivately();
   FilterStandardStreams();
   CLI::App app("Chunkserver of Cairn: keeps checksummed chunks on local disks and serves them to clients.");
   app.footer(kFooter);

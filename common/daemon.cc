@@ -6,6 +6,7 @@
 #include <sys/resource.h>
 #include <sys/signalfd.h>
 #include <sys/wait.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -16,6 +17,7 @@
 #include <filesystem>
 
 #include "common/durable_files.h"
+#include "common/private_files.h"
 
 namespace cairn {
 namespace {
@@ -187,6 +189,7 @@ Status WriteFileAtomically(const std::string& path, const std::string& content) 
   const std::string temporary = path + ".tmp." + std::to_string(getpid());
   const int fd = open(temporary.c_str(), O_CREAT | O_TRUNC | O_WRONLY | O_CLOEXEC, 0644);
   if (fd < 0) return ErrnoStatus(errno, "create " + temporary);
+  PublishFile(fd);
   auto fail = [&](const char* what) {
     const Status status = ErrnoStatus(errno, std::string(what) + " " + temporary);
     close(fd);

@@ -12,6 +12,7 @@
 #include "common/daemon.h"
 #include "common/daemon_flags.h"
 #include "common/log.h"
+#include "common/private_files.h"
 #include "common/mount_guard.h"
 #include "common/mount_watch.h"
 #include "common/net/address.h"
@@ -302,6 +303,7 @@ int Serve(Flags& flags, const std::string& store_directory, cairn::Daemon& daemo
 }
 
 int Run(Flags& flags) {
+  cairn::CreateFilesPrivately();
   flags.mounts.Await({flags.data});
   auto daemon = cairn::Daemon::Start(flags.daemon);
   if (!daemon.ok()) {
@@ -310,6 +312,7 @@ int Run(Flags& flags) {
   }
   if (const Status mounted = flags.mounts.Check(flags.data); !mounted.ok()) return Fail(mounted);
   const std::string store_directory = flags.data + "/meta";
+  cairn::CloseToOthers(store_directory);
   if (const Status cleaned = cairn::master::CleanUpSeeding(store_directory); !cleaned.ok()) return Fail(cleaned);
   if (flags.offline()) {
     const auto report = RunOffline(flags, store_directory);

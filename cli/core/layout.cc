@@ -20,7 +20,7 @@ namespace {
 constexpr int kFormat = 1;
 constexpr int kReplicatedFormat = 2;  // only while there are etcd members, which older versions cannot run
 constexpr char kLayoutTypes[] = R"({
-  "format": 1, "initialized": true, "metrics": true, "console": true,
+  "format": 1, "initialized": true, "metrics": true, "console": true, "secure": true, "etcd_tls": true,
   "master_flags": [""], "chunkserver_flags": [""], "mount_flags": [""],
   "parts": [{"name": "", "address": "", "mountpoint": "", "metrics": "", "console": "", "peer": ""}]})";
 
@@ -103,6 +103,8 @@ Result<LocalLayout> LocalLayout::Load(const std::string& directory) {
   layout.initialized = json.value("initialized", false);
   layout.metrics = json.value("metrics", false);
   layout.console = json.value("console", true);
+  layout.secure = json.value("secure", false);
+  layout.etcd_tls = json.value("etcd_tls", false);
   const auto flags = [&json](const char* name) { return json.value(name, std::vector<std::string>()); };
   layout.master_flags = flags("master_flags");
   layout.chunkserver_flags = flags("chunkserver_flags");
@@ -142,6 +144,8 @@ Status LocalLayout::Save() const {
   json["initialized"] = initialized;
   if (metrics) json["metrics"] = true;
   if (!console) json["console"] = false;
+  if (secure) json["secure"] = true;
+  if (etcd_tls) json["etcd_tls"] = true;
   if (!master_flags.empty()) json["master_flags"] = master_flags;
   if (!chunkserver_flags.empty()) json["chunkserver_flags"] = chunkserver_flags;
   if (!mount_flags.empty()) json["mount_flags"] = mount_flags;

@@ -4,6 +4,7 @@
 //   D/run/NAME.pid     pid of a running part (written by the daemon), D/run/NAME.address where it listens
 //   D/log/NAME.log     its log; D/log/NAME.err what it wrote to standard error
 //   D/data/NAME/       its data
+//   D/data/cluster-key shared by the masters; D/etcd-tls/ the certificates of their etcd
 //
 // Names: `master`, `cs1`, `cs2`, ..., `mount`. With several masters, `master1`, ... and `etcd1`, ... replace `master`.
 // Thread-safety: values.
@@ -67,6 +68,10 @@ class LocalLayout {
   bool metrics = false;
   // Whether the master serves the web console.
   bool console = true;
+  // Whether a master that founds the cluster enforces security.
+  bool secure = false;
+  // Whether etcd requires certificates.
+  bool etcd_tls = false;
 
   std::string PidFile(const std::string& name) const { return directory_ + "/run/" + name + ".pid"; }
   std::string AddressFile(const std::string& name) const { return directory_ + "/run/" + name + ".address"; }

@@ -15,6 +15,7 @@
 #include "cli/admin/admin_client.h"
 #include "cli/core/policy_text.h"
 #include "cli/core/process.h"
+#include "cli/local/etcd_certificates.h"
 #include "cli/local/etcd_members.h"
 #include "cli/local/waiting.h"
 #include "common/escape.h"
@@ -151,7 +152,9 @@ Result<std::vector<std::string>> LocalCluster::CommandLine(const LocalPart& part
       for (const std::string& master : masters) add({"--master", master});
     } else if (layout_.replicated()) {
       add({"--name", part.name, "--etcd", EtcdEndpoints(layout_)});
+      for (const std::string& flag : EtcdClientTlsFlags(layout_, "--etcd-")) add({flag});
     }
+    if (part.kind == PartKind::kMaster && layout_.secure) add({"--secure"});
     add({"--data", layout_.DataDirectory(part.name), "--listen", part.address, "--address-file",
          layout_.AddressFile(part.name)});
   }
@@ -174,6 +177,7 @@ Status LocalCluster::StartFailed(const LocalPart& part, const std::string& what)
 Status LocalCluster::Start(LocalPart& part, StartOptions options) {
   if (part.kind == PartKind::kMount) CAIRN_RETURN_IF_ERROR(PrepareMountpoint(part.mountpoint));
   CAIRN_RETURN_IF_ERROR(ChooseAddresses(part));
+  CAIRN_RETURN_IF_ERROR(EnsureEtcdCertificates(layout_));
   CAIRN_ASSIGN_OR_RETURN(const auto line, CommandLine(part, options));
   if (part.kind != PartKind::kMount) {
     std::error_code error;

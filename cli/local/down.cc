@@ -13,7 +13,7 @@
 namespace cairn::cli {
 Status PurgeLocalCluster(const std::string& directory) {
   std::error_code error;
-  for (const char* name : {"data", "log", "run", "cluster.json"}) {
+  for (const char* name : {"data", "log", "run", "etcd-tls", "etcd-tls.new", "cluster.json"}) {
     std::filesystem::remove_all(directory + "/" + name, error);
     if (error) return {StatusCode::kIoError, "remove " + directory + "/" + name + ": " + error.message()};
   }

@@ -7,6 +7,7 @@
 #include <sstream>
 
 #include "cli/core/process.h"
+#include "cli/local/etcd_certificates.h"
 #include "cli/local/waiting.h"
 
 namespace cairn::cli {
@@ -30,15 +31,16 @@ Result<std::string> FindInPath(const std::string& program, const std::string& pa
 Status TryToReadmit(const std::string& etcdctl, const LocalLayout& layout, const LocalPart& member) {
   const auto run = [&](std::vector<std::string> line) {
     line.insert(line.begin(), {etcdctl, "--endpoints=" + EtcdEndpoints(layout), "member"});
+    for (const std::string& flag : EtcdClientTlsFlags(layout, "--")) line.push_back(flag);
     return RunForOutput(line, layout.ErrorFile(member.name), EtcdEnvironment(layout, member.name));
   };
   CAIRN_ASSIGN_OR_RETURN(const std::string list, run({"list"}));
   std::istringstream rows(list);  // id, state, name, peer URL, client URL, ...
   for (std::string row; std::getline(rows, row);) {
-    if (row.find(", http://" + member.peer + ",") == std::string::npos) continue;
+    if (row.find(", " + EtcdUrl(layout, member.peer) + ",") == std::string::npos) continue;
     CAIRN_RETURN_IF_ERROR(run({"remove", row.substr(0, row.find(','))}).status());
   }
-  return run({"add", member.name, "--peer-urls=http://" + member.peer}).status();
+  return run({"add", member.name, "--peer-urls=" + EtcdUrl(layout, member.peer)}).status();
 }
 
 }  // namespace
@@ -54,25 +56,27 @@ Result<std::vector<std::string>> EtcdCommandLine(const LocalLayout& layout, cons
   CAIRN_ASSIGN_OR_RETURN(const std::string binary, FindEtcd());
   std::string peers;
   for (const std::string& name : layout.NamesOf(PartKind::kEtcd))
-    peers += (peers.empty() ? "" : ",") + name + "=http://" + layout.Find(name)->peer;
+    peers += (peers.empty() ? "" : ",") + name + "=" + EtcdUrl(layout, layout.Find(name)->peer);
   // scripts/systemd/etcd.conf has the same tuning, and explains it.
-  return std::vector<std::string>{binary,
-                                  "--name=" + member.name,
-                                  "--data-dir=" + layout.DataDirectory(member.name),
-                                  "--listen-client-urls=http://" + member.address,
-                                  "--advertise-client-urls=http://" + member.address,
-                                  "--listen-peer-urls=http://" + member.peer,
-                                  "--initial-advertise-peer-urls=http://" + member.peer,
-                                  "--initial-cluster=" + peers,
-                                  joins ? "--initial-cluster-state=existing" : "--initial-cluster-state=new",
-                                  "--heartbeat-interval=50",
-                                  "--election-timeout=500",
-                                  "--pre-vote=true",
-                                  "--snapshot-count=5000",
-                                  "--max-wals=2",
-                                  "--enable-grpc-gateway=false",
-                                  "--logger=zap",
-                                  "--log-outputs=stderr"};
+  std::vector<std::string> line{binary,
+                                "--name=" + member.name,
+                                "--data-dir=" + layout.DataDirectory(member.name),
+                                "--listen-client-urls=" + EtcdUrl(layout, member.address),
+                                "--advertise-client-urls=" + EtcdUrl(layout, member.address),
+                                "--listen-peer-urls=" + EtcdUrl(layout, member.peer),
+                                "--initial-advertise-peer-urls=" + EtcdUrl(layout, member.peer),
+                                "--initial-cluster=" + peers,
+                                joins ? "--initial-cluster-state=existing" : "--initial-cluster-state=new",
+                                "--heartbeat-interval=50",
+                                "--election-timeout=500",
+                                "--pre-vote=true",
+                                "--snapshot-count=5000",
+                                "--max-wals=2",
+                                "--enable-grpc-gateway=false",
+                                "--logger=zap",
+                                "--log-outputs=stderr"};
+  for (const std::string& flag : EtcdServerTlsFlags(layout)) line.push_back(flag);
+  return line;
 }
 
 std::vector<std::string> EtcdEnvironment(const LocalLayout& layout, const std::string& name) {

@@ -13,8 +13,10 @@
 
 #include "cli/admin/admin_client.h"
 #include "cli/core/process.h"
+#include "cli/local/etcd_certificates.h"
 #include "cli/local/etcd_members.h"
 #include "cli/local/waiting.h"
+#include "common/admin_token.h"
 #include "common/durable_files.h"
 #include "common/escape.h"
 #include "common/features.h"
@@ -29,6 +31,7 @@ constexpr int64_t kRemovalTimeoutMs = 15'000;
 std::string NumberedMaster(int number) { return "master" + std::to_string(number); }
 
 void AddEtcdMembers(LocalLayout& layout) {
+  layout.etcd_tls = true;  // also in an open cluster, which may be secured later
   for (int n = 1; n <= kLocalEtcdMembers; ++n) layout.Add({.name = "etcd" + std::to_string(n)});
 }
 
@@ -90,6 +93,7 @@ std::string EtcdRecoverySteps(const LocalLayout& layout) {
   const std::string master =
       QuotedForShell(programs + "cairn-master") + " --data " + QuotedForShell(layout.DataDirectory(""));
   std::string flags;
+  for (const std::string& flag : EtcdClientTlsFlags(layout, "--etcd-")) flags += " " + QuotedForShell(flag);
   for (const std::string& flag : layout.master_flags) flags += " " + QuotedForShell(flag);
   return fmt::format(
       "To recover, leave etcd running, stop the masters and compare their stores:\n"
@@ -218,6 +222,11 @@ Status LocalMasters::JoinEtcd() {
                         kReplicatedFeatureLevel)};
   }
   CAIRN_RETURN_IF_ERROR(cluster_.Stop(*layout_.Find("master"), false));
+  // A master that was secured after its creation has the key in its own directory; the others need it too.
+  const std::string shared_key = layout_.DataDirectory("cluster-key");
+  if (const auto key = ReadAdminToken(layout_.DataDirectory("master") + "/cluster-key"); key.ok())
+    CAIRN_RETURN_IF_ERROR(ReplaceAdminToken(shared_key, *key));
+  CAIRN_RETURN_IF_ERROR(LoadOrMakeAdminToken(shared_key).status());
   AddEtcdMembers(layout_);
   // An interrupted return to one master may have left data, which names other ports.
   for (const std::string& name : layout_.NamesOf(PartKind::kEtcd)) CAIRN_RETURN_IF_ERROR(DeleteData(name));

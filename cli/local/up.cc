@@ -15,6 +15,7 @@
 #include "cli/local/cluster.h"
 #include "cli/local/etcd_members.h"
 #include "cli/local/masters.h"
+#include "common/admin_token.h"
 #include "common/escape.h"
 #include "common/net/address.h"
 
@@ -67,6 +68,8 @@ Result<int> WantedMasters(const UpOptions& options, const LocalLayout& layout) {
 // Brings the remembered layout in line with the options.
 Status ApplyOptions(const UpOptions& options, bool is_new, LocalLayout& layout) {
   if (is_new) AddFirstMasters(layout, std::max(options.masters, 1));
+  if (is_new) layout.secure = !options.open;
+  if (options.open && layout.secure) return Invalid("--open is for a new cluster, and this one is secure; see `cairn security relax`");
   int wanted = options.chunkservers;
   if (wanted == 0 && is_new) wanted = kDefaultChunkservers;
   if (options.only.starts_with("cs")) {
@@ -197,6 +200,8 @@ Status RunUp(Context& context, const UpOptions& options) {
   // Before its mount point is forgotten: if it is in use, the next `cairn up` or `down` still knows it.
   if (plan.moved_mount) CAIRN_RETURN_IF_ERROR(cluster.Stop(*plan.moved_mount, false));
   const auto before = LocalLayout::Load(directory);
+  // Later, a missing key is a loss that a new one would only hide.
+  if (!plan.layout.initialized) CAIRN_RETURN_IF_ERROR(LoadOrMakeAdminToken(plan.layout.DataDirectory("cluster-key")).status());
   cluster.layout() = std::move(plan.layout);
   CAIRN_RETURN_IF_ERROR(cluster.layout().Save());
 

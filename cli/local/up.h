@@ -15,6 +15,7 @@ struct UpOptions {
   int chunkservers = 0;    // 0: as before; 3 for a new cluster
   int masters = 0;         // 0: as before; 1 for a new cluster
   std::string policy;
+  bool open = false;     // a new cluster has no security
   std::string only;      // name of one part
   bool metrics = false;  // every part serves metrics from now on
   std::string console;   // "on", "off", or where the master serves the web console; empty: as before

@@ -8,6 +8,7 @@
 #include <filesystem>
 
 #include "common/durable_files.h"
+#include "common/private_files.h"
 #include "master/recovery/restore_report.h"
 #include "master/store/shared_keys.h"
 
@@ -23,7 +24,9 @@ BackupFolder::BackupFolder(MetaStore* store, std::string directory, size_t keep)
     : store_(store),
       directory_(std::move(directory)),
       prefix_(store->cluster().ToString().substr(0, 8) + "-"),
-      keep_(keep) {}
+      keep_(keep) {
+  for (const Backup& backup : WithSuffix("")) CloseToOthers(backup.path);
+}
 
 std::string BackupFolder::Name(uint64_t number, int64_t unix_seconds) const {
   const time_t seconds = unix_seconds;

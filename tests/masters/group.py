@@ -67,7 +67,9 @@ class Group(Cluster):
         return ",".join(self.addresses("etcd").values())
 
     def etcdctl(self, *arguments: str | Path) -> str:
-        return run("etcdctl", "--endpoints", self.etcd_endpoints(), *arguments)
+        tls = self.directory / "etcd-tls"
+        return run("etcdctl", "--endpoints", self.etcd_endpoints(), "--cacert", tls / "ca.pem",
+                   "--cert", tls / "cert.pem", "--key", tls / "key.pem", *arguments)
 
 
 def main(*steps: Callable[[Group], None]) -> None:

@@ -16,7 +16,7 @@ def check(group: Group, servers: set[str]) -> None:
     running = {part["name"] for part in parts if part["state"] == "running"}
     require(running == servers | {"cs1", "mount"}, f"running: {running}")
     stored = set(os.listdir(group.data("")))
-    require(stored == servers | {"cs1"}, f"data directories: {stored}")
+    require(stored == servers | {"cs1", "cluster-key"}, f"data directories: {stored}")
     require(all(group.log(name) for name in servers), "a log is empty")
     layout = json.loads((group.directory / "cluster.json").read_text())
     require(layout["format"] == (1 if servers == {"master"} else 2), f"layout: {layout}")
