@@ -9,6 +9,7 @@
 #include "common/log.h"
 #include "common/net/buffer_pool.h"
 #include "common/net/frame_server.h"
+#include "common/net/tls_connect.h"
 
 namespace cairn::chunkserver {
 namespace {
@@ -50,9 +51,7 @@ class DataService::Impl : public std::enable_shared_from_this<Impl> {
              .max_connections_per_host = options.max_connections_per_host,
              .socket_buffer_bytes = options.socket_buffer_bytes},
             [this](EventLoop*, net::Socket socket, std::string peer, std::shared_ptr<void> slot) {
-              EventLoop* const loop = loops_[next_loop_++ % loops_.size()];
-              loop->Post([this, loop, moved = std::make_shared<net::Socket>(std::move(socket)), peer = std::move(peer),
-                          slot = std::move(slot)]() mutable { Accept(loop, std::move(*moved), std::move(peer), std::move(slot)); });
+              Open(std::move(socket), std::move(peer), std::move(slot));
             }) {
     for (EventLoop* loop : loops_) sessions_[loop].stand_in = std::make_unique<LoopStandIn>(loop);
   }
@@ -70,6 +69,7 @@ class DataService::Impl : public std::enable_shared_from_this<Impl> {
   void Stop() {
     if (std::exchange(stopped_, true)) return;
     RunOn(acceptor_.loop(), [&] { server_.Stop(); });
+    acceptor_.Stop();  // no handshake ends after this
     for (EventLoop* loop : loops_) {
       RunOn(loop, [&] {
         PerLoop& own = sessions_.at(loop);
@@ -97,7 +97,23 @@ class DataService::Impl : public std::enable_shared_from_this<Impl> {
     std::unique_ptr<LoopStandIn> stand_in;
   };
 
-  void Accept(EventLoop* loop, net::Socket socket, std::string peer, std::shared_ptr<void> slot) {
+  // On the acceptor's thread, so that handshakes delay no request.
+  void Open(net::Socket socket, std::string peer, std::shared_ptr<void> slot) {
+    auto hand_on = [this, peer = std::move(peer), slot = std::move(slot)](Result<std::unique_ptr<net::Stream>> stream) {
+      if (!stream.ok()) {
+        CAIRN_LOG(Debug, "data plane: {}: {}", peer, stream.status().message());
+        return;
+      }
+      EventLoop* const loop = loops_[next_loop_++ % loops_.size()];
+      const auto moved = std::make_shared<std::unique_ptr<net::Stream>>(*std::move(stream));
+      loop->Post([this, loop, moved, peer, slot] { Accept(loop, std::move(*moved), peer, slot); });
+    };
+    const net::TlsAccept tls{.context = options_.security ? options_.security->context() : nullptr};
+    if (!tls.context) return hand_on(net::MakeTcpStream(std::move(socket)));
+    net::AcceptTlsOrPlain(acceptor_.loop(), std::move(socket), tls, std::move(hand_on), options_.greeting_timeout_ms);
+  }
+
+  void Accept(EventLoop* loop, std::unique_ptr<net::Stream> stream, std::string peer, std::shared_ptr<void> slot) {
     PerLoop& own = sessions_.at(loop);
     if (own.stopped) return;
     auto session = std::make_shared<DataSession>(
@@ -110,7 +126,7 @@ class DataService::Impl : public std::enable_shared_from_this<Impl> {
                                           .max_data_bytes = 0,
                                           .notify_below = options_.max_answer_bytes / 2};
     auto connection =
-        FrameConnection::Start(loop, net::MakeTcpStream(std::move(socket)), std::move(peer), limits, &pool_, session);
+        FrameConnection::Start(loop, std::move(stream), std::move(peer), limits, &pool_, session);
     own.connections.emplace(std::move(connection), std::move(session));
   }
 

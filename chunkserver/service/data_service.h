@@ -52,6 +52,7 @@ struct DataServiceOptions {
   wire::LocalReply local{.status = Status(StatusCode::kNotSupported, "this chunkserver lets nobody read by himself")};
   net::DataClient* peers = nullptr;  // to fetch what is to be staged from others; may be null, else outlives the service's work
   Forwarder* forwarder = nullptr;    // of relayed writes; likewise
+  std::shared_ptr<net::LinkSecurity> security = nullptr;  // TLS is accepted while it has a context
 };
 
 class DataService {

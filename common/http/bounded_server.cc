@@ -8,6 +8,7 @@
 #include <chrono>
 #include <utility>
 
+#include "common/net/tls_handshake.h"
 #include "common/threads.h"
 
 namespace cairn::http {
@@ -15,6 +16,8 @@ namespace {
 
 constexpr int kBacklog = 64;
 constexpr size_t kMaxQueued = 24;  // then the listening thread waits, and with it whoever connects
+// Set by the server alone, as the library does with REMOTE_ADDR.
+constexpr const char* kHttpsHeader = "CAIRN_HTTPS";
 
 // The library would hand over a function that hides its socket.
 class ListeningThread final : public httplib::TaskQueue {
@@ -49,6 +52,8 @@ std::optional<Refusal> CheckBody(const httplib::Request& http, size_t max_body_b
     return Refusal{413, "the request is larger than " + std::to_string(max_body_bytes >> 10) + " KiB"};
   return std::nullopt;
 }
+
+bool IsHttps(const httplib::Request& request) { return request.has_header(kHttpsHeader); }
 
 BoundedServer::BoundedServer(const ServerOptions& options, RefusalHandler refuse) : options_(options) {
   new_task_queue = [] { return new ListeningThread(); };
@@ -121,13 +126,27 @@ void BoundedServer::Work() {
     connections_.Run(job.ticket);
     wake_.notify_all();
     lock.unlock();
-    auto connection = net::MakeTcpStream(net::Socket(job.socket));
-    Serve(job, connection.get());
-    connections_.Leave(job.ticket);
-    connection->Shutdown(net::Stream::Direction::kBoth);
-    connection.reset();
+    ServeAndClose(job);
     lock.lock();
   }
+}
+
+void BoundedServer::ServeAndClose(const Job& job) {
+  std::unique_ptr<net::Stream> connection = net::MakeTcpStream(net::Socket(job.socket));
+  std::unique_ptr<net::TlsHandshake> handshake;  // keeps the socket of a failed one open until Leave
+  ConnectionStream plain(connection.get(), options_.limits, &connections_, job.ticket);
+  if (plain.AwaitRequest()) {
+    const net::TlsAccept tls{.context = options_.tls ? options_.tls() : nullptr, .alpns = {net::kAlpnHttp}};
+    uint8_t first = 0;
+    if (tls.context && net::PeekFirstBytes(job.socket, {&first, 1}) == 1 && first == net::kTlsFirstByte) {
+      handshake = std::make_unique<net::TlsHandshake>(std::exchange(connection, nullptr), tls);
+      if (handshake->Run([&plain](int16_t events) { return plain.AwaitHandshake(events); }).ok())
+        connection = handshake->TakeStream();
+    }
+    if (connection) Serve(job, connection.get());
+  }
+  connections_.Leave(job.ticket);
+  shutdown(job.socket, SHUT_RDWR);
 }
 
 void BoundedServer::Serve(const Job& job, net::Stream* connection) {
@@ -137,7 +156,9 @@ void BoundedServer::Serve(const Job& job, net::Stream* connection) {
   const auto old = Now() + std::chrono::milliseconds(options_.limits.lifetime_ms);
   for (size_t left = options_.limits.max_requests; left > 0 && stream.AwaitRequest(); --left) {
     bool last = left == 1 || Now() >= old, closed = false;
-    const auto look = [this, &last](httplib::Request& request) {
+    const auto look = [this, &last, connection](httplib::Request& request) {
+      request.headers.erase(kHttpsHeader);
+      if (connection->tls() != nullptr) request.set_header(kHttpsHeader, "1");
       last |= CheckBody(request, options_.max_body_bytes).has_value();
       if (!last) return;
       request.headers.erase("Connection");

@@ -16,12 +16,15 @@
 #include <vector>
 
 #include "common/http/connections.h"
+#include "common/net/tls_context.h"
 
 namespace cairn::http {
 
 struct ServerOptions {
   ConnectionLimits limits;
   size_t max_body_bytes = 0;  // of a POST; 0: only GET and HEAD are answered
+  // Asked for each connection. While it gives a context, the port serves HTTPS beside HTTP.
+  std::function<std::shared_ptr<const net::TlsContext>()> tls = nullptr;
 };
 
 // Why a request is refused for its method or for how its body comes, before a byte of that is read. The connection ends with the answer:
@@ -31,6 +34,9 @@ struct Refusal {
   std::string message;
 };
 std::optional<Refusal> CheckBody(const httplib::Request& request, size_t max_body_bytes);
+
+// Whether a request to a BoundedServer came over TLS.
+bool IsHttps(const httplib::Request& request);
 
 class BoundedServer final : public httplib::Server {
  public:
@@ -54,6 +60,7 @@ class BoundedServer final : public httplib::Server {
   // By the listening thread: hands the socket to a thread of ours.
   bool process_and_close_socket(socket_t socket) override;
   void Work();
+  void ServeAndClose(const Job& job);
   void Serve(const Job& job, net::Stream* connection);
 
   const ServerOptions options_;

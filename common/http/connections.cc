@@ -133,6 +133,11 @@ bool ConnectionStream::AwaitRequest() {
   return begin_ < end_ || Wait(POLLIN);
 }
 
+bool ConnectionStream::AwaitHandshake(short events) {
+  if (phase_ != Phase::kRequest) Begin(Phase::kRequest, limits_.request_ms);
+  return Wait(events);
+}
+
 bool ConnectionStream::is_readable() const { return begin_ < end_ || Wait(POLLIN); }
 
 bool ConnectionStream::is_writable() const { return Wait(POLLOUT); }

@@ -62,6 +62,8 @@ class ConnectionStream final : public httplib::Stream {
 
   // Whether a request begins before `idle_ms` are over.
   bool AwaitRequest();
+  // Waits for poll events of a TLS handshake, which may take as long as a request.
+  bool AwaitHandshake(short events);
 
   bool is_readable() const override;
   bool is_writable() const override;

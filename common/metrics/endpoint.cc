@@ -16,23 +16,27 @@ namespace {
 // Some scrapers and a person; an idle connection is kept between two scrapes.
 constexpr http::ConnectionLimits kLimits = {.idle_ms = 5'000, .max_connections = 8};
 
+void RefuseInText(const httplib::Request&, const http::Refusal& why, httplib::Response& response) {
+  response.set_content(why.message + "\n", "text/plain; charset=utf-8");
+}
+
 }  // namespace
 
 struct Endpoint::Impl {
+  explicit Impl(const EndpointOptions& options) : server({.limits = kLimits, .tls = options.tls}, RefuseInText) {}
+
   std::vector<std::unique_ptr<Registry::Handle>> process;
-  http::BoundedServer server{{.limits = kLimits}, [](const httplib::Request&, const http::Refusal& why, httplib::Response& response) {
-                               response.set_content(why.message + "\n", "text/plain; charset=utf-8");
-                             }};
+  http::BoundedServer server;
   std::thread thread;
   int port = 0;
 };
 
-Endpoint::Endpoint() : impl_(std::make_unique<Impl>()) {}
+Endpoint::Endpoint(const EndpointOptions& options) : impl_(std::make_unique<Impl>(options)) {}
 
 Result<std::unique_ptr<Endpoint>> Endpoint::Start(const EndpointOptions& options, Registry& registry) {
   if (options.address.empty()) return std::unique_ptr<Endpoint>();
   CAIRN_ASSIGN_OR_RETURN(const net::HostPort where, net::ParseHostPort(options.address));
-  std::unique_ptr<Endpoint> endpoint(new Endpoint());
+  std::unique_ptr<Endpoint> endpoint(new Endpoint(options));
   Impl& impl = *endpoint->impl_;
   impl.server.Get("/metrics", [&registry](const httplib::Request&, httplib::Response& response) {
     response.set_content(registry.Text(), "text/plain; version=0.0.4; charset=utf-8");

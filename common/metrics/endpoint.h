@@ -4,10 +4,12 @@
 // Thread-safety: Start and the destructor from one thread; requests are served by threads of its own.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
 
 #include "common/metrics/metrics.h"
+#include "common/net/tls_context.h"
 #include "common/status.h"
 
 namespace cairn::metrics {
@@ -16,6 +18,8 @@ struct EndpointOptions {
   std::string address;       // host:port, port 0 for any free one; empty: there is no endpoint
   std::string program;       // "cairn-master"
   std::string version;
+  // While it gives a context, the port serves HTTPS beside HTTP.
+  std::function<std::shared_ptr<const net::TlsContext>()> tls = nullptr;
 };
 
 class Endpoint {
@@ -30,7 +34,7 @@ class Endpoint {
   int port() const;
 
  private:
-  Endpoint();
+  explicit Endpoint(const EndpointOptions& options);
   struct Impl;
   std::unique_ptr<Impl> impl_;
 };

@@ -12,6 +12,7 @@
 
 #include "common/checksum.h"
 #include "common/net/address.h"
+#include "common/net/tls_connect.h"
 #include "common/wire/messages.h"
 
 namespace cairn::net {
@@ -19,6 +20,15 @@ namespace {
 
 constexpr int64_t kReconnectNanos = 5 * kNanosPerSecond;
 constexpr size_t kFirstReceive = 8u << 10;  // header, meta and 4 KiB
+
+// Null if TLS is needed and cannot be had.
+std::unique_ptr<Stream> OpenDataStream(Socket socket, const DataClientOptions& options, int64_t timeout_ms) {
+  if (!options.NeedsTls()) return MakeTcpStream(std::move(socket));
+  const TlsDial dial{.context = options.security->context(), .role = security::Role::kChunkserver};
+  if (!dial.context) return nullptr;
+  auto stream = DialTls(std::move(socket), dial, timeout_ms);
+  return stream.ok() ? *std::move(stream) : nullptr;
+}
 
 }  // namespace
 
@@ -32,6 +42,10 @@ BlockingCalls::Outcome BlockingCalls::Call(const Peer& peer, wire::MessageType t
                                            const Use& use) {
   bool connect = false;
   std::unique_ptr<Channel> channel = Take(peer, &connect);
+  if (channel != nullptr && channel->stream->tls() == nullptr && options_.NeedsTls()) {
+    channel.reset();
+    connect = true;
+  }
   if (channel == nullptr) {
     if (!connect) return Outcome::kNotTried;
     channel = Connect(peer, timeout_ms);
@@ -118,9 +132,9 @@ std::unique_ptr<BlockingCalls::Channel> BlockingCalls::Connect(const Peer& peer,
   if (!socket.ok()) return nullptr;
   pollfd wait{.fd = socket->fd(), .events = POLLOUT, .revents = 0};
   if (poll(&wait, 1, static_cast<int>(timeout_ms)) != 1 || ConnectError(*socket) != 0) return nullptr;
-  if (!MakeBlocking(*socket).ok()) return nullptr;
   auto channel = std::make_unique<Channel>();
-  channel->stream = MakeTcpStream(*std::move(socket));
+  channel->stream = OpenDataStream(*std::move(socket), options_, timeout_ms);
+  if (!channel->stream || !MakeBlocking(channel->stream->fd()).ok()) return nullptr;
   channel->address = peer.address;
   SetTimeout(channel.get(), timeout_ms);
   wire::HelloRequest hello;

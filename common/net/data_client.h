@@ -32,6 +32,7 @@
 #include <string>
 
 #include "common/ids.h"
+#include "common/net/link_security.h"
 #include "common/net/shared_bytes.h"
 #include "common/status.h"
 #include "common/wire/messages.h"
@@ -57,6 +58,10 @@ struct DataClientOptions {
   size_t max_outstanding_bytes = 256u << 20;  // per server, meta and data of requests not answered yet
   int socket_buffer_bytes = 4 << 20;
   size_t pooled_receive_bytes = 64u << 20;  // receive buffers kept for reuse
+  // While its mode is kEnforced, connections use TLS. Older ones are replaced once their requests are answered.
+  std::shared_ptr<LinkSecurity> security = nullptr;
+
+  bool NeedsTls() const { return security != nullptr && security->mode() == cairn::security::Mode::kEnforced; }
 };
 
 class DataClient {

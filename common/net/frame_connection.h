@@ -76,6 +76,7 @@ class FrameConnection final : public FdHandler, public std::enable_shared_from_t
   void SetLimits(uint32_t max_meta_bytes, uint32_t max_data_bytes);
 
   const std::string& peer() const { return peer_; }
+  const TlsPeer* tls() const { return closed_ ? nullptr : stream_->tls(); }  // null: plaintext, or closed
   bool closed() const { return closed_; }
   size_t queued_bytes() const { return queued_bytes_; }
   // When the peer last took something of what is queued for it; 0: nothing is queued.

@@ -12,34 +12,18 @@
 #include <utility>
 
 #include "common/checksum.h"
-#include "common/clock.h"
+#include "common/net/tls_connect.h"
 #include "common/wire/frame.h"
 
 namespace cairn::net {
 namespace {
 
 constexpr size_t kReceiveBytes = 64u << 10;
-constexpr int64_t kPollMillis = 100;
 
-// Waits for the connect under way. Empty: connected.
-std::string AwaitConnect(const Socket& socket, int64_t deadline_ns, const std::function<bool()>& give_up) {
-  for (;;) {
-    const int64_t left_ms = (deadline_ns - SystemClock::Get()->NowNanos()) / kNanosPerMilli;
-    if (left_ms <= 0) return "no connection in time";
-    if (give_up && give_up()) return "given up";
-    pollfd waiting{.fd = socket.fd(), .events = POLLOUT, .revents = 0};
-    const int ready = poll(&waiting, 1, static_cast<int>(give_up ? std::min(left_ms, kPollMillis) : left_ms));
-    if (ready == 0 || (ready < 0 && errno == EINTR)) continue;
-    if (ready < 0) return std::strerror(errno);
-    const int error = ConnectError(socket);
-    return error == 0 ? "" : std::strerror(error);
-  }
-}
-
-Status LimitWaits(const Socket& socket, int option, int64_t limit_ms) {
+Status LimitWaits(const Stream& stream, int option, int64_t limit_ms) {
   if (limit_ms == 0) return Status::Ok();
   timeval limit{.tv_sec = limit_ms / 1000, .tv_usec = (limit_ms % 1000) * 1000};
-  if (setsockopt(socket.fd(), SOL_SOCKET, option, &limit, sizeof limit) == 0) return Status::Ok();
+  if (setsockopt(stream.fd(), SOL_SOCKET, option, &limit, sizeof limit) == 0) return Status::Ok();
   return Status(StatusCode::kIoError, std::string("limit the time that a socket waits: ") + std::strerror(errno));
 }
 
@@ -50,35 +34,19 @@ MessageSocket::MessageSocket(std::unique_ptr<Stream> stream, int64_t silence_ms)
 
 Result<std::unique_ptr<MessageSocket>> MessageSocket::Connect(const std::string& address,
                                                               const Options& options) {
-  const auto unreachable = [&](const std::string& why) {
-    return Status(StatusCode::kUnavailable, "cannot connect: " + why);
-  };
-  const auto where = ParseHostPort(address);
-  if (!where.ok()) return unreachable(where.status().message());
-  const auto addresses = Resolve(*where);
-  if (!addresses.ok()) return unreachable(addresses.status().message());
-  // Not before: a name service whose first server is dead answers after 5 s.
-  const int64_t deadline_ns = SystemClock::Get()->NowNanos() + options.connect_timeout_ms * kNanosPerMilli;
-  std::string why;
-  for (size_t i = 0; i < addresses->size(); ++i) {
-    auto socket = StartConnect((*addresses)[i], /*buffer_bytes=*/0);
-    if (!socket.ok()) {
-      why = socket.status().message();
-      continue;
-    }
-    const int64_t now_ns = SystemClock::Get()->NowNanos();
-    why = AwaitConnect(*socket, ShareOfTime(now_ns, deadline_ns, addresses->size() - i), options.give_up);
-    if (!why.empty()) continue;
-    PreferOverBulkData(socket->fd());
-    CAIRN_RETURN_IF_ERROR(MakeBlocking(*socket));
-    CAIRN_RETURN_IF_ERROR(LimitWaits(*socket, SO_SNDTIMEO, options.silence_ms));
-    CAIRN_RETURN_IF_ERROR(LimitWaits(*socket, SO_RCVTIMEO, options.silence_ms));
-    auto connected = std::make_unique<MessageSocket>(MakeTcpStream(*std::move(socket)), options.silence_ms);
-    if (options.chunkserver) connected->SendFrame(ControlFrame::kChunkserver, {});
-    if (options.probe) connected->SendFrame(ControlFrame::kProbe, {});
-    return connected;
+  TlsDial dial{.context = options.tls, .alpn = options.probe ? kAlpnProbe : options.alpn};
+  if (!dial.context && options.security) {
+    CAIRN_ASSIGN_OR_RETURN(dial.context,
+                           options.security->ForMaster(address, options.connect_timeout_ms, options.give_up));
   }
-  return unreachable(why);
+  CAIRN_ASSIGN_OR_RETURN(auto stream, DialStream(address, dial, options.connect_timeout_ms, options.give_up));
+  CAIRN_RETURN_IF_ERROR(MakeBlocking(stream->fd()));
+  CAIRN_RETURN_IF_ERROR(LimitWaits(*stream, SO_SNDTIMEO, options.silence_ms));
+  CAIRN_RETURN_IF_ERROR(LimitWaits(*stream, SO_RCVTIMEO, options.silence_ms));
+  auto connected = std::make_unique<MessageSocket>(std::move(stream), options.silence_ms);
+  if (options.chunkserver) connected->SendFrame(ControlFrame::kChunkserver, {});
+  if (options.probe) connected->SendFrame(ControlFrame::kProbe, {});
+  return connected;
 }
 
 bool MessageSocket::Write(std::span<const std::byte> message) {

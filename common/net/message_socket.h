@@ -19,7 +19,9 @@
 #include <vector>
 
 #include "common/net/control_connection.h"
+#include "common/net/link_security.h"
 #include "common/net/stream.h"
+#include "common/net/tls_context.h"
 #include "common/status.h"
 
 namespace cairn::net {
@@ -33,9 +35,12 @@ class MessageSocket {
     bool chunkserver = false;                 // tells the master that a chunkserver speaks here
     bool probe = false;                       // asks the master for a MasterProbe
     std::function<bool()> give_up = nullptr;  // asked now and then while connecting
+    std::shared_ptr<LinkSecurity> security = nullptr;  // asked for the context, unless `tls` is given
+    std::shared_ptr<const TlsContext> tls = nullptr;
+    std::string_view alpn = kAlpnFrames;  // a probe always uses kAlpnProbe
   };
 
-  // kUnavailable with the reason when there is no connection in time.
+  // kUnavailable with the reason when there is no connection in time; see also tls_connect.h.
   static Result<std::unique_ptr<MessageSocket>> Connect(const std::string& address, const Options& options);
 
   MessageSocket(std::unique_ptr<Stream> stream, int64_t silence_ms);
@@ -54,6 +59,7 @@ class MessageSocket {
   // kVersionMismatch.
   Status end() const;
   void Break(Status why);  // as if the peer had said so; the first reason stays
+  const TlsPeer* tls() const { return stream_->tls(); }  // null: plaintext
 
  private:
   bool SendFrame(ControlFrame type, std::span<const std::byte> bytes);

@@ -6,6 +6,8 @@
 #include <cstring>
 #include <utility>
 
+#include "common/net/tls_connect.h"
+
 namespace cairn::net {
 namespace {
 
@@ -105,12 +107,31 @@ void ServerLink::Call(wire::MessageType type, SharedBytes meta, SharedBytes data
   outstanding_bytes_.fetch_add(bytes);
   deadlines_.emplace(deadline_ns, id);
   ArmTick();
-  if (state_ == State::kReady) {
+  if (state_ == State::kReady && connection_->tls() == nullptr && options_.NeedsTls()) state_ = State::kDraining;
+  if (state_ == State::kReady || (state_ == State::kDraining && DrainNeeds(type))) {
     SendRequest(id, request);
     return;
   }
   waiting_.push_back(id);
   if (state_ == State::kIdle) StartConnecting();
+  ReconnectIfDrained();  // or at the next tick
+}
+
+// Relayed writes that were sent already are answered only after a later push.
+bool ServerLink::DrainNeeds(wire::MessageType type) const {
+  return wire::Bare(type) == wire::MessageType::kPush && std::ranges::any_of(requests_, [](const auto& entry) {
+           const wire::MessageType waits = wire::Bare(entry.second.type);
+           return entry.second.sent_ns != 0 &&
+                  (waits == wire::MessageType::kExpect || waits == wire::MessageType::kMutateRelayed);
+         });
+}
+
+// Not sooner: requests on the new connection would overtake those on the old one.
+void ServerLink::ReconnectIfDrained() {
+  const auto sent = [](const auto& entry) { return entry.second.sent_ns != 0; };
+  if (state_ != State::kDraining || std::ranges::any_of(requests_, sent)) return;
+  Disconnected();
+  StartConnecting();
 }
 
 void ServerLink::SendRequest(uint64_t id, Request& request) {
@@ -194,9 +215,28 @@ void ServerLink::OnConnected(uint64_t attempt, int error) {
     return AddressFailed(
         Status(StatusCode::kUnavailable, std::string("cannot connect: ") + std::strerror(error)));
   }
+  if (options_.NeedsTls()) return ShakeHands(std::move(socket));
+  Greet(MakeTcpStream(std::move(socket)));
+}
+
+void ServerLink::ShakeHands(Socket socket) {
+  const TlsDial dial{.context = options_.security->context(), .role = security::Role::kChunkserver};
+  if (!dial.context) {
+    return AttemptFailed(
+        Status(StatusCode::kAccessDenied, "the cluster requires an identity and there is none; run `cairn join`"));
+  }
+  auto done = [weak = weak_from_this(), attempt = attempt_](Result<std::unique_ptr<Stream>> stream) {
+    const auto self = weak.lock();
+    if (!self || self->attempt_ != attempt) return;
+    if (!stream.ok()) return self->AddressFailed(stream.status());
+    self->Greet(*std::move(stream));
+  };
+  DialTls(loop_, std::move(socket), dial, std::move(done), options_.connect_timeout_ms);
+}
+
+void ServerLink::Greet(std::unique_ptr<Stream> stream) {
   state_ = State::kHello;
-  connection_ =
-      FrameConnection::Start(loop_, MakeTcpStream(std::move(socket)), peer_.address, {}, pool_.get(), shared_from_this());
+  connection_ = FrameConnection::Start(loop_, std::move(stream), peer_.address, {}, pool_.get(), shared_from_this());
   wire::HelloRequest hello;
   hello.cluster = options_.cluster;
   hello.expected_server = peer_.server;
@@ -330,8 +370,9 @@ void ServerLink::ArmTick() {
 void ServerLink::OnTick() {
   const int64_t now = Now();
   if (now - std::exchange(tick_due_ns_, 0) >= kStoppedNanos) resumed_ns_ = now;
-  if (state_ == State::kReady) SampleProgress(now);
+  if (Connected()) SampleProgress(now);
   ExpireRequests(now);
+  ReconnectIfDrained();
   ArmTick();
 }
 
@@ -373,7 +414,7 @@ void ServerLink::ExpireRequests(int64_t now) {
     }
     Complete(id, Name(Status(StatusCode::kTimeout, why)), {}, {});
   }
-  if (silent && state_ == State::kReady) {
+  if (silent && Connected()) {
     Reset(Name(Status(StatusCode::kTimeout,
                       "nothing was heard for " + std::to_string(kSilenceNanos / kNanosPerSecond) + " s")));
   }

@@ -1,8 +1,9 @@
 // The connection of a DataClient to one chunkserver: connects on demand, says Hello, numbers the requests,
 // matches the replies, and fails requests that make no progress.
 //
-//   idle --Call--> connecting (name, TCP, Hello) --> ready --lost--> idle
+//   idle --Call--> connecting (name, TCP, TLS, Hello) --> ready --lost--> idle
 //                       \--failed--> backoff (calls fail at once) --time--> idle
+//   ready in plaintext --security is enforced--> draining (calls wait) --all answered--> connecting
 //
 // Thread-safety: everything on the loop's thread, except load(), ProgressNanos() and reached_at().
 #pragma once
@@ -51,7 +52,7 @@ class ServerLink final : public FrameConnection::Owner, public std::enable_share
   void OnClosed(FrameConnection& connection, const Status& why) override;
 
  private:
-  enum class State : uint8_t { kIdle, kConnecting, kHello, kReady };
+  enum class State : uint8_t { kIdle, kConnecting, kHello, kReady, kDraining };
   class Connecting;
 
   struct Request {
@@ -70,6 +71,10 @@ class ServerLink final : public FrameConnection::Owner, public std::enable_share
   void TryNextAddress();
   void AddressFailed(Status why);
   void OnConnected(uint64_t attempt, int error);
+  void ShakeHands(Socket socket);
+  void Greet(std::unique_ptr<Stream> stream);
+  bool DrainNeeds(wire::MessageType type) const;
+  void ReconnectIfDrained();
   void OnHelloReply(const Frame& frame);
   void AttemptFailed(Status why);
   void Disconnected();  // back to idle without touching requests
@@ -83,6 +88,7 @@ class ServerLink final : public FrameConnection::Owner, public std::enable_share
   void NoteReplyBytes(uint64_t id, int64_t now);
   void ExpireRequests(int64_t now);
   Status Name(const Status& why) const;  // with server and address
+  bool Connected() const { return state_ == State::kReady || state_ == State::kDraining; }
   int64_t Now() const { return loop_->clock()->NowNanos(); }
 
   EventLoop* const loop_;

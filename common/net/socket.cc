@@ -81,9 +81,9 @@ size_t UnackedSocketBytes(int fd) {
   return ioctl(fd, SIOCOUTQ, &bytes) == 0 && bytes > 0 ? static_cast<size_t>(bytes) : 0;
 }
 
-Status MakeBlocking(const Socket& socket) {
-  const int flags = fcntl(socket.fd(), F_GETFL);
-  if (flags < 0 || fcntl(socket.fd(), F_SETFL, flags & ~O_NONBLOCK) != 0) return ErrnoStatus(errno, "socket");
+Status MakeBlocking(int fd) {
+  const int flags = fcntl(fd, F_GETFL);
+  if (flags < 0 || fcntl(fd, F_SETFL, flags & ~O_NONBLOCK) != 0) return ErrnoStatus(errno, "socket");
   return Status::Ok();
 }
 

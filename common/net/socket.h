@@ -44,7 +44,8 @@ inline int64_t ShareOfTime(int64_t now_ns, int64_t deadline_ns, size_t addresses
 }
 
 // For a thread that does nothing else than to wait for this one.
-Status MakeBlocking(const Socket& socket);
+Status MakeBlocking(int fd);
+inline Status MakeBlocking(const Socket& socket) { return MakeBlocking(socket.fd()); }
 
 // A non-blocking listener. kUnavailable "address in use" and so on, with the address in the message.
 // ipv6_only: leave the IPv4 side of a wildcard address to another listener.

@@ -47,8 +47,8 @@ std::unique_ptr<Stream> MakeTcpStream(Socket socket) {
   return std::make_unique<TcpStream>(std::move(socket));
 }
 
-ssize_t PeekFirstBytes(const Socket& socket, std::span<uint8_t> bytes) {
-  return recv(socket.fd(), bytes.data(), bytes.size(), MSG_PEEK | MSG_DONTWAIT);
+ssize_t PeekFirstBytes(int fd, std::span<uint8_t> bytes) {
+  return recv(fd, bytes.data(), bytes.size(), MSG_PEEK | MSG_DONTWAIT);
 }
 
 }  // namespace cairn::net

@@ -2,7 +2,8 @@
 // interface, so a layer such as TLS is one more implementation.
 //
 // Results follow read(2) and write(2): a count, 0 at the end of the input, or -1 with errno. A stream blocks
-// if its socket does. No call raises SIGPIPE.
+// if its socket does. No call raises SIGPIPE. Bytes that a write did not take must come first in the next
+// one, from any address and in any parts: TLS may have encrypted them already.
 //
 // Thread-safety: one reader and one writer at a time, which may be different threads; Shutdown from any
 // thread.
@@ -21,6 +22,8 @@
 
 namespace cairn::net {
 
+struct TlsPeer;  // common/net/tls_context.h
+
 class Stream {
  public:
   enum class More : uint8_t {
@@ -38,6 +41,8 @@ class Stream {
   virtual int fd() const = 0;
   // Read has bytes that were taken from the socket already, so fd() would not report them.
   virtual bool HasBuffered() const { return false; }
+  // Null: plaintext.
+  virtual const TlsPeer* tls() const { return nullptr; }
 
   // Zero-copy sends (zero_copy_sender.h), which a stream that transforms bytes does not offer. After Hold
   // returned true, send the payload with WriteHeld, and Release it when the peer has answered the request.
@@ -59,6 +64,9 @@ class Stream {
 std::unique_ptr<Stream> MakeTcpStream(Socket socket);
 
 // Looks at a connection's first byte, without taking it or waiting, to choose its protocol.
-ssize_t PeekFirstBytes(const Socket& socket, std::span<uint8_t> bytes);
+ssize_t PeekFirstBytes(int fd, std::span<uint8_t> bytes);
+inline ssize_t PeekFirstBytes(const Socket& socket, std::span<uint8_t> bytes) {
+  return PeekFirstBytes(socket.fd(), bytes);
+}
 
 }  // namespace cairn::net

@@ -30,7 +30,7 @@ struct CertificateOrder {
   std::string public_key;
   int64_t now_unix_seconds = 0;
   int64_t lifetime_seconds = 0;
-  std::vector<std::string> hosts;  // names or addresses, only for HTTPS and etcd
+  std::vector<std::string> hosts;  // names or addresses, for HTTPS and etcd; malformed ones are left out
 };
 
 Result<std::string> NewPrivateKey();

@@ -1,0 +1,37 @@
+#include "common/security/principal.h"
+
+#include <array>
+
+namespace cairn::security {
+namespace {
+
+constexpr std::array<std::string_view, 6> kRoleNames = {"none", "master", "chunkserver",
+                                                        "host", "user",   "admin"};
+
+}  // namespace
+
+std::string_view RoleName(Role role) {
+  const auto index = static_cast<size_t>(role);
+  return index < kRoleNames.size() ? kRoleNames[index] : "unknown";
+}
+
+std::optional<Role> ParseRole(std::string_view name) {
+  for (size_t index = 1; index < kRoleNames.size(); ++index) {
+    if (kRoleNames[index] == name) return static_cast<Role>(index);
+  }
+  return std::nullopt;
+}
+
+std::string_view ModeName(Mode mode) {
+  if (mode == Mode::kOpen) return "open";
+  return mode == Mode::kSwitching ? "switching" : "enforced";
+}
+
+std::string Describe(const Principal& principal) {
+  if (principal.anonymous()) return "an anonymous peer";
+  if (principal.role == Role::kMaster) return "a master";
+  if (principal.local()) return "local:" + std::to_string(principal.local_uid());
+  return std::string(RoleName(principal.role)) + " " + std::to_string(principal.id);
+}
+
+}  // namespace cairn::security
