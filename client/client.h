@@ -46,6 +46,10 @@ struct ClientOptions {
   // Calls wait for the master and for chunkservers without limit. write_timeout_ms bounds only SyncAll and
   // the destructor.
   bool hard = false;
+  // Resolve paths and set policies whatever the caller's uid, and without root squash. Has no effect unless
+  // the identity or the token is an administrator's.
+  bool as_administrator = false;
+  std::string admin_token;
 };
 
 // Told when something cached must go. Called from a thread of the library that holds no lock; the listener may block (it

@@ -41,10 +41,13 @@ cairn_library(cairn_master_core
     requests/chunk_opener.cc requests/chunk_trouble_op.cc requests/delete_ahead.cc requests/inode_waits.cc
     requests/lease_claims.cc requests/lease_request_op.cc requests/lease_returns.cc requests/lock_op.cc
     requests/mutation_op.cc requests/read_op.cc requests/refusal_log.cc requests/request_factory.cc
+    control/server_access.cc sessions/inode_access.cc requests/reply_filter.cc requests/request_needs.cc
+    requests/session_access.cc
     requests/request_op.cc requests/session_handshake.cc requests/session_messages.cc requests/writer_op.cc
     admin/admin_browse.cc admin/admin_chunk.cc admin/admin_locks.cc admin/admin_losses.cc
     admin/admin_metadata.cc admin/admin_quarantine.cc admin/admin_server.cc admin/admin_session.cc
-    admin/admin_status.cc admin/admin_topology.cc admin/impact.cc admin/repair_metadata_op.cc
+    admin/admin_status.cc admin/admin_topology.cc admin/impact.cc admin/repair_metadata_op.cc admin/admin_trash.cc admin/status_redaction.cc
+    runtime/fair_queue.cc requests/volume_limits.cc admin/admin_volumes.cc
     leader/components.cc leader/effect_dispatcher.cc leader/leader.cc
   DEPS cairn_metrics cairn_master_cores cairn_locks cairn_replication cairn_daemon cairn_meta_txn cairn_master_state
        OpenSSL::Crypto)
@@ -60,11 +63,12 @@ cairn_library(cairn_master
   SOURCES
     service/admin_service.cc service/connections.cc service/frame_service.cc service/master_server.cc service/metadata_checks.cc service/service_port.cc service/utf8_responses.cc
     service/status_metrics.cc service/group_metrics.cc service/address_prober.cc recovery/backup_folder.cc recovery/backup_schedule.cc
+    service/admin_gate.cc service/admin_needs.cc service/https_certificate.cc service/login_codes.cc
     service/admin_router.cc service/admin_tokens.cc service/elected_leadership.cc service/group_view.cc
     service/leader_forwarder.cc service/log_metrics.cc service/master_service.cc service/open_calls.cc service/peer_channel.cc
     service/reception.cc service/seed_download.cc service/serving_term.cc service/sole_leadership.cc
   DEPS cairn_admin_token cairn_etcd cairn_master_replication cairn_master_seed
-       cairn_console cairn_metrics_endpoint cairn_master_core cairn_meta_store cairn_grpc cairn_net cairn_proto_text)
+       cairn_console cairn_metrics_endpoint cairn_master_core cairn_meta_store cairn_grpc cairn_grpc_channel cairn_net cairn_proto_text)
 
 cairn_daemon(cairn-master SOURCES main.cc DEPS cairn_master cairn_admin_token cairn_command_pages)
 target_compile_definitions(cairn-master PRIVATE CAIRN_VERSION="${PROJECT_VERSION}")

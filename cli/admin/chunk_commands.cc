@@ -51,7 +51,7 @@ void Print(Context& context, const std::vector<proto::ExplainChunkResponse>& chu
 Status ExplainChunksOfFile(Context& context, const ExplainOptions& options) {
   CAIRN_ASSIGN_OR_RETURN(const Location location, ParseTarget(options.target));
   CAIRN_ASSIGN_OR_RETURN(const auto masters, MastersOf(context, location));
-  Sessions sessions(context);
+  Sessions sessions(context, Sessions::Acting::kAdministrator);
   CAIRN_ASSIGN_OR_RETURN(const client::Entry entry, ResolveTarget(sessions, location));
   const client::Attributes& attr = entry.attr;
   if (attr.type != client::FileType::kRegular) {

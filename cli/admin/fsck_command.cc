@@ -171,7 +171,7 @@ Status Fsck(Context& context, const FsckOptions& options) {
   CAIRN_ASSIGN_OR_RETURN(const auto masters, MastersOf(context, location));
   proto::FsckRequest request;
   {
-    Sessions sessions(context);
+    Sessions sessions(context, Sessions::Acting::kAdministrator);
     CAIRN_ASSIGN_OR_RETURN(const client::Entry entry, ResolveTarget(sessions, location));
     request.set_inode(entry.attr.inode.value());
   }

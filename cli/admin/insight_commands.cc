@@ -163,7 +163,7 @@ Status Top(Context& context, const TopOptions& options) {
 Status ExplainFile(Context& context, const std::string& path) {
   CAIRN_ASSIGN_OR_RETURN(const Location location, ParseTarget(path));
   CAIRN_ASSIGN_OR_RETURN(const auto masters, MastersOf(context, location));
-  Sessions sessions(context);
+  Sessions sessions(context, Sessions::Acting::kAdministrator);
   CAIRN_ASSIGN_OR_RETURN(const client::Entry entry, ResolveTarget(sessions, location));
   CAIRN_ASSIGN_OR_RETURN(client::Client * session, sessions.Get(location));
   const client::Attributes& attr = entry.attr;
@@ -258,7 +258,7 @@ Status SupportBundle(Context& context, std::string directory) {
     return {StatusCode::kAlreadyExists, directory + " exists already"};
   CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
   if (mkdir(directory.c_str(), 0700) != 0) return ErrnoStatus(errno, "create " + directory);
-  AdminClient admin(masters);
+  AdminClient admin(masters, context.identity);
   std::string problems;
   const auto add = [&](const char* name, const auto& answer) -> Status {
     if (answer.ok()) return WriteText(directory + "/" + name, JsonText(ToJson(*answer)) + "\n");

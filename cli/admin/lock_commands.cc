@@ -45,7 +45,7 @@ Result<LockedFile> FindTarget(Context& context, const std::string& path) {
   }
   CAIRN_ASSIGN_OR_RETURN(const Location location, ParseTarget(path));
   CAIRN_ASSIGN_OR_RETURN(target.masters, MastersOf(context, location));
-  Sessions sessions(context);
+  Sessions sessions(context, Sessions::Acting::kAdministrator);
   CAIRN_ASSIGN_OR_RETURN(const client::Entry entry, ResolveTarget(sessions, location));
   target.inode = entry.attr.inode.value();
   return target;

@@ -115,7 +115,7 @@ Status WaitUntilChanged(Context& context, const Location& location) {
 
 Status RunPolicy(Context& context, const PolicyOptions& options, bool set) {
   CAIRN_ASSIGN_OR_RETURN(const Location location, ParseTarget(options.path));
-  Sessions sessions(context);
+  Sessions sessions(context, Sessions::Acting::kWithToken);
   CAIRN_ASSIGN_OR_RETURN(const client::Entry entry, ResolveTarget(sessions, location));
   if (entry.attr.type != client::FileType::kDirectory) {
     return {StatusCode::kNotDirectory, location.path + ": policies are set on directories"};

@@ -215,7 +215,7 @@ Status FillScope(Context& context, const RebalanceOptions& options, proto::Rebal
   scope->set_storage_class(options.storage_class);
   if (options.path.empty()) return Status::Ok();
   CAIRN_ASSIGN_OR_RETURN(const Location location, ParseTarget(options.path));
-  Sessions sessions(context);
+  Sessions sessions(context, Sessions::Acting::kAdministrator);
   CAIRN_ASSIGN_OR_RETURN(const client::Entry entry, ResolveTarget(sessions, location));
   scope->set_inode(entry.attr.inode.value());
   return Status::Ok();

@@ -79,7 +79,7 @@ std::string MeantPath(const Entries& entries, const std::string& typed) {
 
 Status List(Context& context, const TrashOptions& options) {
   CAIRN_ASSIGN_OR_RETURN(const Location location, ParsePlace(options.path));
-  Sessions sessions(context);
+  Sessions sessions(context, Sessions::Acting::kWithToken);
   CAIRN_ASSIGN_OR_RETURN(client::Client * session, sessions.Get(location));
   CAIRN_ASSIGN_OR_RETURN(Entries entries, ListAll(*session));
   const std::string directory = MeantPath(entries, location.path);
@@ -308,7 +308,7 @@ Result<std::string> PathOfTarget(const std::string& to) {
 Status Undelete(Context& context, const TrashOptions& options) {
   CAIRN_ASSIGN_OR_RETURN(const Location location, ParsePlace(options.path));
   CAIRN_ASSIGN_OR_RETURN(const std::string to, PathOfTarget(options.to));
-  Sessions sessions(context);
+  Sessions sessions(context, Sessions::Acting::kWithToken);
   CAIRN_ASSIGN_OR_RETURN(client::Client * session, sessions.Get(location));
   CAIRN_ASSIGN_OR_RETURN(Entries entries, ListAll(*session));
   const std::string path = MeantPath(entries, location.path);
@@ -323,7 +323,7 @@ Status RestoreNumbers(Context& context, const TrashOptions& options) {
     return {StatusCode::kInvalidArgument, "--to goes with one number"};
   CAIRN_ASSIGN_OR_RETURN(const Location location, ParseTarget("/"));
   CAIRN_ASSIGN_OR_RETURN(const std::string to, PathOfTarget(options.to));
-  Sessions sessions(context);
+  Sessions sessions(context, Sessions::Acting::kWithToken);
   CAIRN_ASSIGN_OR_RETURN(client::Client * session, sessions.Get(location));
   CAIRN_ASSIGN_OR_RETURN(Entries entries, ListAll(*session));
   Restorer restorer(*session, std::move(entries));
@@ -342,7 +342,7 @@ Status Purge(Context& context, const TrashOptions& options) {
   if (ways != 1)
     return {StatusCode::kInvalidArgument, "say what to purge: numbers, --older-than TIME, or --all"};
   CAIRN_ASSIGN_OR_RETURN(const Location location, ParseTarget("/"));
-  Sessions sessions(context);
+  Sessions sessions(context, Sessions::Acting::kWithToken);
   CAIRN_ASSIGN_OR_RETURN(client::Client * session, sessions.Get(location));
   std::vector<InodeId> chosen;
   uint64_t bytes = 0;

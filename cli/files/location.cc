@@ -18,6 +18,12 @@ Result<client::Client*> Sessions::Get(const Location& location) {
   } else {
     CAIRN_ASSIGN_OR_RETURN(options.masters, ParseMasters(location.masters));
   }
+  options.as_administrator = acting_ != Acting::kUser;
+  if (acting_ == Acting::kWithToken) {
+    const Result<std::string> token = FindAdminToken(context_, options.masters);
+    if (!token.ok() && !context_.admin_token_file.empty()) return token.status();
+    if (token.ok()) options.admin_token = *token;
+  }
   CAIRN_ASSIGN_OR_RETURN(auto client, context_.connect(options));
   slot = UnderJobControl(std::move(client));
   return slot.get();

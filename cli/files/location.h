@@ -26,12 +26,16 @@ Result<Location> ParseLocation(const std::string& text, bool plain_is_cluster);
 
 class Sessions {
  public:
-  explicit Sessions(Context& context) : context_(context) {}
+  // kAdministrator: see ClientOptions::as_administrator. kWithToken also shows the admin token, if one is found.
+  enum class Acting : uint8_t { kUser, kAdministrator, kWithToken };
+
+  explicit Sessions(Context& context, Acting acting = Acting::kUser) : context_(context), acting_(acting) {}
   // The session with the cluster of `location`, opened at first use.
   Result<client::Client*> Get(const Location& location);
 
  private:
   Context& context_;
+  const Acting acting_;
   std::map<std::string, std::shared_ptr<client::Client>> open_;
 };
 

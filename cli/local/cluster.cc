@@ -18,6 +18,7 @@
 #include "cli/local/etcd_certificates.h"
 #include "cli/local/etcd_members.h"
 #include "cli/local/waiting.h"
+#include "common/admin_token.h"
 #include "common/escape.h"
 #include "fuse/mountpoint.h"
 
@@ -308,6 +309,8 @@ Status LocalCluster::InitializeRoot(const std::string& policy_text) {
   client::ClientOptions options;
   options.masters = layout_.AddressesOf(PartKind::kMaster);
   options.name = "cairn-up";
+  options.as_administrator = true;
+  if (const auto token = ReadAdminToken(layout_.AdminTokenFile()); token.ok()) options.admin_token = *token;
   CAIRN_ASSIGN_OR_RETURN(const auto session, context_.connect(options));
   const client::Caller root;  // uid 0: the cluster's administrator
   CAIRN_ASSIGN_OR_RETURN(const client::PolicyPair current, session->GetPolicy(root, kRootInode));

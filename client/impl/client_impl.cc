@@ -22,7 +22,9 @@ SessionOptions SessionOptionsOf(const ClientParts& parts) {
           .host_id = parts.host_id,
           .request_timeout_ms = parts.options.request_timeout_ms,
           .quorum_timeout_ms = QuorumTimeoutMs(parts.options),
-          .connect_timeout_ms = parts.options.connect_timeout_ms};
+          .connect_timeout_ms = parts.options.connect_timeout_ms,
+          .as_administrator = parts.options.as_administrator,
+          .admin_token = parts.options.admin_token};
 }
 
 WriteBack::Options WriteBackOptions(const ClientParts& parts) {

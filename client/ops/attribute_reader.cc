@@ -57,8 +57,7 @@ Result<Entry> AttributeReader::GetAttr(const Caller& caller, InodeId inode) {
 
 Status AttributeReader::Access(const Caller& caller, InodeId inode, uint32_t mask) {
   CAIRN_ASSIGN_OR_RETURN(const Entry entry, CachedOrFetched(caller, inode));
-  switch (
-      CheckPermission(entry.attr, caller, mask, session_->squash_root(), session_->takes_capabilities())) {
+  switch (session_->rights().Check(entry.attr, caller, mask)) {
     case Verdict::kAllowed:
       return Status::Ok();
     case Verdict::kDenied:

@@ -141,7 +141,7 @@ bool AttributeWriter::DecidesAlone(const NodeView& view, const Caller& caller,
   const Attributes& attr = view.attr;
   if (view.lease.kind != LeaseKind::kWrite || change.size || change.kill_priv) return false;
   // As the master: the owner or root, who may be somebody else there.
-  if (caller.uid == 0 ? session_->squash_root() : caller.uid != attr.uid) return false;
+  if (session_->rights().Replaces(caller) || (caller.uid != 0 && caller.uid != attr.uid)) return false;
   if (caller.uid != attr.uid && (~CapabilitiesOf(caller) & (kCapFowner | kCapChown)) != 0) return false;
   // The master takes the set-group-id bit away from who is not in the group.
   if (change.mode && (!OnlyGivesRights(view, *change.mode) || (attr.mode & S_ISGID) != 0)) return false;

@@ -120,7 +120,7 @@ Result<std::vector<DirectoryEntry>> LookupOps::ReadDirectory(const Caller& calle
 Verdict LookupOps::CheckCached(InodeId inode, const Caller& caller, uint32_t mask) {
   const auto view = cache_->Find(inode);
   if (!view) return Verdict::kAskMaster;
-  return CheckPermission(view->attr, caller, mask, session_->squash_root(), session_->takes_capabilities());
+  return session_->rights().Check(view->attr, caller, mask);
 }
 
 std::optional<Result<Entry>> LookupOps::CachedName(InodeId parent, const std::string& name) {

@@ -115,8 +115,7 @@ Result<Handle> OpenOps::Open(const Caller& caller, InodeId inode, OpenFlags flag
     }
     const uint32_t mask = (flags.read ? kMayRead : 0) | (flags.write || flags.truncate ? kMayWrite : 0);
     const auto check = [&](uint32_t wanted) -> Status {
-      const Verdict verdict =
-          CheckPermission(attr, caller, wanted, session_->squash_root(), session_->takes_capabilities());
+      const Verdict verdict = session_->rights().Check(attr, caller, wanted);
       if (verdict == Verdict::kAllowed) return Status::Ok();
       if (verdict == Verdict::kAskMaster) return attributes_->Access(caller, inode, wanted);
       return Status(StatusCode::kAccessDenied, "permission denied");

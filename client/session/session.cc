@@ -218,7 +218,7 @@ Result<proto::Reply> Session::Await(std::unique_lock<std::mutex>& lock, const st
     const bool interrupted = ThreadInterrupted();
     CancelBlockedWrite();
     limit.NoteProgress(recall_advanced_);
-    if (!interrupted && !limit.Expired()) continue;
+    if (!interrupted && refused_.ok() && !limit.Expired()) continue;
     call->abandoned = true;
     if (!call->written) {
       const uint64_t number = call->message->request().number();
@@ -227,6 +227,7 @@ Result<proto::Reply> Session::Await(std::unique_lock<std::mutex>& lock, const st
       changed_.notify_all();
     }
     if (interrupted) return Status(StatusCode::kInterrupted, "interrupted while waiting for the master");
+    if (!refused_.ok()) return refused_;
     if (call->written) return Status(StatusCode::kTimeout, "the master did not answer in time" + OutageSuffixLocked());
     return last_error_.ok() ? Status(StatusCode::kUnavailable, "the master cannot be reached") : last_error_;
   }
@@ -280,6 +281,7 @@ Status Session::WaitLeasesValid(int64_t timeout_ms) {
   WaitLimit limit(steady_clock::now() + milliseconds(timeout_ms));
   std::unique_lock lock(mu_);
   while (!LeasesValid()) {
+    CAIRN_RETURN_IF_ERROR(refused_);
     if (stopping_) return Status(StatusCode::kCancelled, "the client is shutting down");
     if (ThreadInterrupted())
       return Status(StatusCode::kInterrupted, "interrupted while waiting for the master");

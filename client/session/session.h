@@ -38,6 +38,7 @@
 
 #include "client/session/lease_term.h"
 #include "client/session/recall_answers.h"
+#include "client/session/session_rights.h"
 #include "client/session/stream.h"
 #include "common/clock.h"
 #include "common/discovery/leader_finder.h"
@@ -51,6 +52,8 @@ struct SessionOptions {
   int64_t request_timeout_ms = 30'000;
   int64_t quorum_timeout_ms = 0;  // for requests that wait for chunkservers; 0: the master's write timeout
   int64_t connect_timeout_ms = 10'000;
+  bool as_administrator = false;
+  std::string admin_token;
   int64_t backoff_min_ms = 50;
   int64_t backoff_max_ms = 1'000;
   size_t max_outstanding = 4'096;  // requests without a reply; callers wait beyond it
@@ -149,8 +152,7 @@ class Session {
   uint64_t requests() const { return requests_.load(std::memory_order_relaxed); }
   uint64_t durable_index() const { return durable_index_.load(); }
   int64_t write_timeout_ms() const { return write_timeout_ms_.load(std::memory_order_relaxed); }
-  bool squash_root() const { return squash_root_.load(std::memory_order_relaxed); }
-  bool takes_capabilities() const { return takes_capabilities_.load(std::memory_order_relaxed); }
+  const SessionRights& rights() const { return rights_; }
   bool takes_modes() const { return takes_modes_.load(std::memory_order_relaxed); }
   std::string cluster_id() const;
   std::string State() const;  // "connected", or what it is waiting for
@@ -218,8 +220,7 @@ class Session {
   std::atomic<uint64_t> requests_{0};
   std::atomic<uint64_t> durable_index_{0};
   std::atomic<int64_t> write_timeout_ms_{10'000};
-  std::atomic<bool> squash_root_{false};
-  std::atomic<bool> takes_capabilities_{false};
+  SessionRights rights_;
   std::atomic<bool> takes_modes_{false};
   std::atomic<uint64_t> newest_index_{0};  // of the mutations answered
 
@@ -247,6 +248,8 @@ class Session {
   std::deque<Outgoing> queue_;  // bounded by max_outstanding plus recalls under way
   std::map<uint64_t, std::shared_ptr<Pending>> pending_;
   RecallAnswers<std::shared_ptr<const proto::ClientMessage>> answers_;
+  int refusals_ = 0;  // of this identity, since the last stream that worked
+  Status refused_;    // not ok: calls fail with it instead of waiting
   uint64_t next_number_ = 1;
   SteadyTime oldest_renewal_{};           // of those not answered
   SteadyTime next_renewal_{};

@@ -19,6 +19,8 @@ using std::chrono::steady_clock;
 constexpr size_t kMaxKeptBytes = 16 << 20;
 // With several masters, the answers to renewals also show an idle client that its leader is alive.
 constexpr int64_t kWatchfulRenewalMs = 500;
+// One refusal may only mean that the mode just changed, or that the certificate is due for renewal.
+constexpr int kRefusalsBeforeFailing = 3;
 
 // A reply to these never changes anything and can be asked for in another session.
 bool IsRead(const proto::Request& request) {
@@ -75,6 +77,11 @@ void Session::ReaderMain() {
     if (status.ok()) continue;
     const bool first_contact = session_ == 0 && incarnation_ == 0;
     if (status.code() == StatusCode::kWrongCluster || status.code() == StatusCode::kVersionMismatch) {
+      final_error_ = first_contact;
+    }
+    if (status.code() == StatusCode::kAccessDenied && ++refusals_ >= kRefusalsBeforeFailing) {
+      if (refused_.ok() && !first_contact) CAIRN_LOG(Error, "all operations fail: {}", status.message());
+      refused_ = status;
       final_error_ = first_contact;
     }
     last_error_ = status;
@@ -144,6 +151,8 @@ Status Session::Handshake(const std::shared_ptr<MasterStream>& stream, const std
   hello->set_features(Features::Own().bits());
   hello->set_client_name(options_.name);
   hello->set_host_id(options_.host_id);
+  hello->set_as_administrator(options_.as_administrator);
+  hello->set_admin_token(options_.admin_token);
   // Files stay open when their session was lost.
   ResumeClaims claims = observer_->Claims(resuming);
   for (auto& claim : claims.leases) hello->add_claims()->Swap(&claim);
@@ -215,8 +224,7 @@ Status Session::Handshake(const std::shared_ptr<MasterStream>& stream, const std
     kept_bytes_ = 0;
   }
   Keep(answer);
-  squash_root_.store(reply.squash_root(), std::memory_order_relaxed);
-  takes_capabilities_.store(Features::SharedWith(reply.features()).Has(Feature::kCapabilities), std::memory_order_relaxed);
+  rights_.Learn(reply);
   takes_modes_.store(reply.takes_modes(), std::memory_order_relaxed);
   if (resuming) observer_->OnResumed(reply, restarted, lost_tail);
   bool lapse_expected = false;  // after Client::Suspend
@@ -254,6 +262,8 @@ void Session::Established(const std::shared_ptr<MasterStream>& stream, const pro
   };
   answers_.Resume(pending_, term_.last_sent(), request, [&](const auto& message) { queue_.push_back({message, nullptr}); });
   last_error_ = Status::Ok();
+  refused_ = Status::Ok();
+  refusals_ = 0;
   ready_ = stream == stream_;
   changed_.notify_all();
   // The keeper writes what is queued: this thread must read, or both ends could wait for each other to read.

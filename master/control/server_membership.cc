@@ -4,6 +4,7 @@
 
 #include "common/log.h"
 #include "master/chunks/forgotten_writes.h"
+#include "master/control/server_access.h"
 #include "master/control/server_announcer.h"
 #include "master/control/server_keeper.h"
 #include "master/log/commit_pipeline.h"
@@ -41,7 +42,9 @@ void TellFailedDisk(EventLog& events, ServerId server, const proto::DiskInfo& di
 void ServerMembership::OnRegister(const std::shared_ptr<ServerChannel>& channel,
                                   const proto::Register& request) {
   const ServerInfo* known = nullptr;
-  Status check = deps_.servers.CheckRegister(request, deps_.identity.cluster_id, deps_.time.now(), &known);
+  Status check = CheckChunkserver(deps_.meta, channel->principal());  // again: the message may have waited
+  if (check.ok())
+    check = deps_.servers.CheckRegister(request, deps_.identity.cluster_id, deps_.time.now(), &known);
   const ServerAbilities abilities{Features::SharedWith(request.features()),
                                   FeatureLevelFromWire(request.max_feature_level())};
   const uint32_t level = FeatureLevel(deps_.meta);

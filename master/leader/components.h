@@ -7,6 +7,7 @@
 // Thread-safety: as each component; in general, core thread only.
 #pragma once
 
+#include "master/access/access_state.h"
 #include "master/admin/admin_chunk.h"
 #include "master/admin/admin_locks.h"
 #include "master/admin/admin_losses.h"
@@ -16,6 +17,8 @@
 #include "master/admin/admin_session.h"
 #include "master/admin/admin_status.h"
 #include "master/admin/admin_topology.h"
+#include "master/admin/admin_trash.h"
+#include "master/admin/admin_volumes.h"
 #include "master/admin/repair_metadata_op.h"
 #include "master/chunks/chunk_evidence.h"
 #include "master/chunks/chunk_history.h"
@@ -24,6 +27,7 @@
 #include "master/chunks/next_members.h"
 #include "master/chunks/reconfigurations.h"
 #include "master/chunks/recover_op.h"
+#include "master/control/server_access.h"
 #include "master/control/server_announcer.h"
 #include "master/control/server_keeper.h"
 #include "master/control/server_membership.h"
@@ -56,10 +60,13 @@
 #include "master/requests/lease_returns.h"
 #include "master/requests/refusal_log.h"
 #include "master/requests/request_factory.h"
+#include "master/requests/session_access.h"
 #include "master/requests/session_handshake.h"
 #include "master/requests/session_messages.h"
 #include "master/requests/size_changes.h"
+#include "master/requests/volume_limits.h"
 #include "master/runtime/event_queue.h"
+#include "master/runtime/fair_queue.h"
 #include "master/runtime/options.h"
 #include "master/runtime/request_metrics.h"
 #include "master/runtime/round_clock.h"
@@ -101,6 +108,7 @@ struct Components {
   RequestMetrics metrics;
   Timers timers;
   Scheduler scheduler;
+  FairQueue fair_queue;
 
   // log/
   Outbox outbox;
@@ -110,6 +118,9 @@ struct Components {
   IdReserver id_reserver;
   SpaceGuard space;
   EventLog events;
+
+  // access/
+  AccessState access;
 
   // servers/
   ServerRegistry servers;
@@ -165,11 +176,14 @@ struct Components {
   ServerAnnouncer announcer;
   ServerKeeper server_keeper;
   ServerMembership membership;
+  ServerAccess server_access;
   ServerMessages server_messages;
 
   // requests/
   RefusalLog refusals;
   SizeChanges size_changes;
+  VolumeLimits volume_limits;
+  SessionAccess session_access;
   DeleteAhead delete_ahead;
   LeaseReturns lease_returns;
   RequestFactory requests;
@@ -179,9 +193,11 @@ struct Components {
 
   // admin/
   MetadataAdmin metadata_admin;
+  VolumeAdmin volume_admin;
   StatusAdmin status_admin;
   SessionAdmin session_admin;
   LockAdmin lock_admin;
+  TrashAdmin trash_admin;
   ServerAdmin server_admin;
   TopologyAdmin topology_admin;
   ChunkAdmin chunk_admin;

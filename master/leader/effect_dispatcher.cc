@@ -112,11 +112,30 @@ void EffectDispatcher::UpdateChunks(const Effects& effects) {
 }
 
 void EffectDispatcher::UpdatePolicies(const Effects& effects, const proto::LogCommand& command) {
+  const auto actor = [&] {
+    const std::string uid = "uid " + std::to_string(command.credentials().uid());
+    const Session* session = deps_.sessions.Find(SessionId(command.session()));
+    return session == nullptr || session->principal.anonymous() ? uid
+                                                                : session->rights.name + " (" + uid + ")";
+  };
+  if (command.has_undelete() && !effects.inodes.empty()) {
+    const InodeId inode(command.undelete().inode());
+    deps_.events.Add(Severity::kInfo, "trash.restored",
+                     PathOf(deps_.meta, inode) + " was restored from the trash",
+                     {.inode = inode, .by = actor()});
+  }
+  if (command.session() != 0 && command.has_trash_purge() && !effects.orphans_released.empty()) {
+    deps_.events.Add(
+        Severity::kInfo, "trash.emptied",
+        "entries of the trash deleted for good: " + std::to_string(effects.orphans_released.size()),
+        {.by = actor()});
+  }
   for (const auto& [changed, before] : effects.policies_changed) {
+    if (command.has_change_volume()) break;  // has an event of its own
     deps_.events.Add(Severity::kInfo, "policy.changed",
                      "the policy of " + PathOf(deps_.meta, changed) + ": " +
                          PolicyChangeText(before, command.set_policy().policy()),
-                     {.inode = changed, .by = "uid " + std::to_string(command.credentials().uid())});
+                     {.inode = changed, .by = actor()});
   }
   // A file may have come under another policy. One with several names follows the next when it loses one.
   const bool moved = command.rename().parent() != command.rename().new_parent() || command.has_undelete() ||

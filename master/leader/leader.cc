@@ -15,6 +15,7 @@ namespace {
 
 constexpr size_t kMaxEventsPerRound = 4096;
 constexpr int64_t kPeriodNanos = 200 * kNanosPerMilli;
+constexpr int64_t kCommitRiseNanos = 50'000;
 constexpr int64_t kClockJumpSeconds = 2;  // a leap second is none
 
 }  // namespace
@@ -32,7 +33,9 @@ Status Leader::Start() {
   const auto wall_ns = static_cast<uint64_t>(parts_->time.wall());
   parts_->silence.Start(now_ns);
   parts_->seeds.Reset(wall_ns);
+  const bool new_cluster = !IsInitialized(parts_->meta);
   parts_->pipeline.Start();
+  CAIRN_RETURN_IF_ERROR(parts_->access.Start(new_cluster));
   CAIRN_ASSIGN_OR_RETURN(parts_->identity.incarnation,
                          parts_->tail.Start(wall_ns, parts_->pipeline.log_index()));
   for (const ServerEntry& server : AllServers(parts_->meta))
@@ -49,8 +52,11 @@ Status Leader::Start() {
   parts_->space.Measure();
   CAIRN_RETURN_IF_ERROR(parts_->id_reserver.ReserveNow());
 
+  parts_->volume_limits.Reload();
   parts_->lifecycle.Start();
   parts_->effects.LoadState();
+  parts_->session_access.Start();
+  parts_->server_access.Start();
   parts_->metrics.Recalled(0);
   parts_->events.Add(Severity::kInfo, "master.started",
                      "the master started (version " + parts_->options.version + ", " +
@@ -68,6 +74,7 @@ void Leader::SetDirectory(const proto::MasterDirectory& directory) {
 }
 
 int64_t Leader::NextWakeup() const {
+  if (!parts_->fair_queue.empty()) return parts_->time.now();
   // If the round's own commit made the log durable, nobody else wakes those who waited for that.
   if (parts_->server_messages.has_reports() || parts_->pipeline.HasDurableCalls()) return parts_->time.now();
   return std::min({next_periodic_ns_, parts_->timers.NextTime(), parts_->commander.NextDeadline()});
@@ -79,7 +86,12 @@ Status Leader::RunOnce(int64_t max_wait_ns) {
   parts_->pipeline.BeginRound();
   BeginRound(events.size());
   if (parts_->pipeline.status().ok()) RunRound(events);
-  return parts_->pipeline.EndRound();
+  if (parts_->fair_queue.empty()) return parts_->pipeline.EndRound();
+  const int64_t before_ns = parts_->time.clock().NowNanos();
+  Status status = parts_->pipeline.EndRound();
+  // Rises slowly: one stall must not lengthen the next round.
+  commit_ns_ = std::min(parts_->time.clock().NowNanos() - before_ns, 2 * commit_ns_ + kCommitRiseNanos);
+  return status;
 }
 
 void Leader::BeginRound(size_t events) {
@@ -103,12 +115,18 @@ void Leader::RunRound(std::deque<Event>& events) {
     parts_->lifecycle.LookAtGrace();
     RunOperations();
   }
-  for (Event& event : events) {
-    parts_->id_reserver.EnsureIds();
+  const auto serve = [this, now_ns](Event& event) {
+    if (parts_->pipeline.status().ok()) parts_->id_reserver.EnsureIds();
     if (!parts_->pipeline.status().ok()) return;
-    if (parts_->gate.Admit(event, now_ns)) Handle(event);
+    if (parts_->server_access.Admit(event) && parts_->gate.Admit(event, now_ns)) Handle(event);
     RunOperations();
+  };
+  const bool shared = parts_->volume_limits.has_volumes() || !parts_->fair_queue.empty();
+  for (Event& event : events) {
+    if (!shared || !parts_->fair_queue.Take(event)) serve(event);
   }
+  if (shared) parts_->fair_queue.Run(commit_ns_, serve);
+  if (!parts_->pipeline.status().ok()) return;
   if (!parts_->gate.open()) RunGate();
   parts_->sessions.HeardUntil(parts_->silence.heard_ns());
   parts_->server_messages.RunReports();
@@ -201,6 +219,7 @@ void Leader::RunPeriodic() {
   parts_->health.Tick();
   parts_->trash_keeper.Tick();
   parts_->rebalancer.Tick();
+  parts_->volume_limits.Tick();
   parts_->events.Tick();
 }
 

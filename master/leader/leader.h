@@ -58,6 +58,7 @@ class Leader {
 
   const std::unique_ptr<Components> parts_;
   int64_t next_periodic_ns_ = 0;
+  int64_t commit_ns_ = 0;  // of the latest round that left messages in the fair queue
   bool halted_ = false;
 };
 

@@ -11,6 +11,7 @@
 #include "master/runtime/options.h"
 #include "master/runtime/round_clock.h"
 #include "master/runtime/timers.h"
+#include "master/sessions/inode_access.h"
 #include "master/sessions/lease_broker.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/state_machine.h"
@@ -54,6 +55,8 @@ void LeaseReturns::OnRecallReply(Session& session, const proto::RecallReply& rep
 }
 
 void LeaseReturns::NoteOpen(SessionId session, InodeId inode, bool still_open) {
+  if (const Session* holder = deps_.sessions.Find(session))
+    NoteOpenRights(deps_.pipeline, *holder, inode, still_open);
   const std::vector<SessionId> holders = HoldersOf(deps_.meta, inode);
   const bool noted = std::find(holders.begin(), holders.end(), session) != holders.end();
   if (noted == still_open) return;

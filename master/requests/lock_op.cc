@@ -54,7 +54,8 @@ Progress FileLockOp::Lock() {
   proto::Reply reply;
   switch (outcome) {
     case LockOutcome::kGranted:
-      if (lock.type != LockType::kUnlock) {
+      // A delegation lets its holder take exclusive locks unasked.
+      if (lock.type != LockType::kUnlock && Access().Check(lock.inode.value(), Need::kWriteData).ok()) {
         reply.mutable_lock()->set_delegated(table.Delegate(lock.inode, session));
       }
       return Reply(std::move(reply));

@@ -7,6 +7,8 @@
 #include "master/chunks/recover_op.h"
 #include "master/log/metadata_log.h"
 #include "master/requests/refusal_log.h"
+#include "master/requests/reply_filter.h"
+#include "master/requests/volume_limits.h"
 #include "master/servers/server_registry.h"
 #include "master/servers/usable_space.h"
 #include "master/sessions/lease_broker.h"
@@ -79,6 +81,9 @@ Progress ReadOp::Try() {
       return Fail(CheckAccess(deps_.meta, InodeId(request_.access().inode()), request_.access().mask(), request_.credentials()));
     case proto::Request::kCheckWithin:
       return Fail(CheckWithin(deps_.meta, InodeId(request_.check_within().inode()), InodeId(request_.check_within().directory())));
+    case proto::Request::kBandwidth:
+      *reply.mutable_bandwidth() = GrantBandwidth(deps_.meta, request_.bandwidth());
+      return Reply(std::move(reply));
     case proto::Request::kGetPolicy: {
       auto policy = GetPolicy(deps_.meta, InodeId(request_.get_policy().inode()));
       if (!policy.ok()) return Fail(policy.status());
@@ -99,7 +104,7 @@ Progress ReadOp::Try() {
 Progress ReadOp::TryLookup() {
   const proto::LookupOp& op = request_.lookup();
   const InodeId parent(op.parent());
-  auto entry = Lookup(deps_.meta, op, request_.credentials());
+  auto entry = LookupVisible(Access(), op, request_.credentials());
   proto::Reply reply;
   if (!entry.ok()) {
     *reply.mutable_status() = ToProto(entry.status());
@@ -144,7 +149,7 @@ Progress ReadOp::TryGetAttr() {
 
 Progress ReadOp::TryReadDir() {
   const proto::ReadDirOp& op = request_.read_dir();
-  auto page = ReadDir(deps_.meta, op, request_.credentials());
+  auto page = ReadDirVisible(Access(), op, request_.credentials());
   if (!page.ok()) return Fail(page.status());
   proto::Reply reply;
   *reply.mutable_read_dir() = *std::move(page);
@@ -172,6 +177,8 @@ Progress ReadOp::TryLayout() {
   if (Status failure; !waits_.Recovered(inode, &failure)) {
     return failure.ok() ? Progress::kWaiting : Fail(failure);
   }
+  // The mode may have changed while this waited, and a withheld layout would read as holes.
+  if (const Status allowed = Access().Check(inode.value(), Need::kOpen); !allowed.ok()) return Fail(allowed);
   auto layout = Layout(deps_.meta, request_.layout());
   if (!layout.ok()) return Fail(layout.status());
   if (Status failure; !waits_.Decided(inode, deps_.forgotten.About(inode, layout->chunks()), &failure)) {

@@ -4,6 +4,8 @@
 
 #include "common/log.h"
 #include "master/log/metadata_log.h"
+#include "master/requests/reply_filter.h"
+#include "master/requests/session_access.h"
 #include "master/runtime/conversions.h"
 #include "master/runtime/options.h"
 #include "master/runtime/request_metrics.h"
@@ -63,7 +65,10 @@ Progress RequestOp::Step() {
   return Try();
 }
 
+InodeAccess RequestOp::Access() const { return deps_.access.Of(*deps_.sessions.Find(session)); }
+
 Progress RequestOp::Reply(proto::Reply reply) {
+  if (const Session* asking = deps_.sessions.Find(session)) FilterReply(deps_.access.Of(*asking), &reply);
   reply.set_number(request_.number());
   deps_.metrics.Answered(request_.op_case(), taken_up_ns_, reply.status().code() == 0);
   if (taken_up_ns_ != 0) LogAnswer(session, request_, reply, deps_.metrics.Now() - taken_up_ns_);

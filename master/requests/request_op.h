@@ -7,6 +7,7 @@
 
 #include "master/requests/wait_limit.h"
 #include "master/runtime/operation.h"
+#include "master/sessions/inode_access.h"
 #include "proto/cairn/log.pb.h"
 #include "proto/cairn/session.pb.h"
 
@@ -16,6 +17,7 @@ class MetadataLog;
 class RequestMetrics;
 class RoundClock;
 class Scheduler;
+class SessionAccess;
 class SessionRegistry;
 class SessionSender;
 struct CoreOptions;
@@ -29,6 +31,7 @@ class RequestOp : public Operation {
     RequestMetrics& metrics;
     Scheduler& scheduler;
     SessionRegistry& sessions;
+    const SessionAccess& access;
     SessionSender& to_sessions;
   };
 
@@ -44,6 +47,8 @@ class RequestOp : public Operation {
   // False: carrying it out after it was refused would do no harm.
   virtual bool Changes() const { return true; }
 
+  // Only within Try.
+  InodeAccess Access() const;
   Progress Reply(proto::Reply reply);
   Progress Fail(const Status& status);
   proto::LogCommand NewCommand() const;

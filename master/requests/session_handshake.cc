@@ -12,6 +12,9 @@
 #include "master/log/id_allocator.h"
 #include "master/log/outbox.h"
 #include "master/requests/lease_claims.h"
+#include "master/requests/request_needs.h"
+#include "master/requests/session_access.h"
+#include "master/requests/volume_limits.h"
 #include "master/runtime/options.h"
 #include "master/runtime/round_clock.h"
 #include "master/runtime/scheduler.h"
@@ -98,7 +101,8 @@ void SessionHandshake::OnHello(const std::shared_ptr<SessionChannel>& channel, c
         Status(StatusCode::kMalformed, "there is a session on this stream already: one stream has one"));
     return;
   }
-  if (hello.session() != 0) {
+  // A peer that Answer will refuse must not touch the session.
+  if (hello.session() != 0 && deps_.session_access.Admit(channel->principal(), hello).ok()) {
     // Whom nobody waits for any more has ended, also if that was not noticed yet: others may have been given
     // what it claims.
     deps_.lifecycle.EndExpiredSessions();
@@ -145,12 +149,19 @@ void SessionHandshake::Answer(const std::shared_ptr<SessionChannel>& channel, co
   reply->set_write_timeout_ms(static_cast<uint32_t>(deps_.options.write_timeout_ms));
   reply->set_squash_root(deps_.options.root_squash);
   reply->set_takes_modes(true);
+  reply->set_bandwidth_limits(deps_.limits.limits_bandwidth());
   reply->set_features(Features::SharedWith(hello.features()).bits());
   const bool learns_masters = Features::SharedWith(hello.features()).Has(Feature::kMasterDirectory);
   if (learns_masters && deps_.identity.directory.log_id() != 0)
     *reply->mutable_directory() = deps_.identity.directory;
   auto send = [&] { deps_.outbox.ToSession(channel, std::move(message)); };
 
+  if (const Status admitted = deps_.session_access.Admit(channel->principal(), hello); !admitted.ok()) {
+    *reply->mutable_status() = ToProto(admitted);
+    send();
+    deps_.outbox.AfterCommit([channel, admitted] { channel->Close(admitted); });
+    return;
+  }
   Session* session = nullptr;
   bool after_restart = false;
   if (hello.session() == 0) {
@@ -189,6 +200,7 @@ void SessionHandshake::Answer(const std::shared_ptr<SessionChannel>& channel, co
       });
     }
   }
+  deps_.session_access.Bind(*session, channel->principal(), hello, reply);
   deps_.sessions.Attach(*session, channel, deps_.time.now());
   session->greeted = hello.session() != 0;
   session->host = channel->host();
@@ -205,8 +217,9 @@ void SessionHandshake::Answer(const std::shared_ptr<SessionChannel>& channel, co
                              deps_.options.courtesy_ms > 0 &&
                                  Features::SharedWith(hello.features()).Has(Feature::kCourtesySessions));
   deps_.courtesy.Revalidate(*session, hello, reply);
-  deps_.claims.TakeClaims(*session, hello, after_restart, reply);
-  deps_.file_locks.Claim(*session, hello, after_restart, reply);
+  const proto::Hello claimed = PermittedClaims(deps_.session_access.Of(*session), hello, reply);
+  deps_.claims.TakeClaims(*session, claimed, after_restart, reply);
+  deps_.file_locks.Claim(*session, claimed, after_restart, reply);
   const int64_t grace_left = deps_.sessions.GraceLeft(deps_.time.now());
   reply->set_grace_left_ms(static_cast<uint32_t>(grace_left / kNanosPerMilli));
   if (grace_left == 0) deps_.scheduler.WakeGraceWaiters();

@@ -23,9 +23,11 @@ class Outbox;
 class RoundClock;
 class Scheduler;
 class ServerRegistry;
+class SessionAccess;
 class SessionLifecycle;
 class SessionRegistry;
 class SessionSender;
+class VolumeLimits;
 struct CoreOptions;
 struct TermIdentity;
 
@@ -48,8 +50,10 @@ class SessionHandshake {
     FileLocks& file_locks;
     LogTail& tail;
     SessionLifecycle& lifecycle;
+    SessionAccess& session_access;
     LeaseClaims& claims;
     Courtesy& courtesy;
+    VolumeLimits& limits;
   };
 
   explicit SessionHandshake(const Deps& deps) : deps_(deps) {}

@@ -8,8 +8,12 @@
 #include "common/wire/frame.h"
 #include "master/log/commit_pipeline.h"
 #include "master/requests/lease_returns.h"
+#include "master/requests/reply_filter.h"
 #include "master/requests/request_factory.h"
+#include "master/requests/request_needs.h"
+#include "master/requests/session_access.h"
 #include "master/requests/session_handshake.h"
+#include "master/requests/volume_limits.h"
 #include "master/runtime/options.h"
 #include "master/runtime/request_metrics.h"
 #include "master/runtime/round_clock.h"
@@ -69,6 +73,8 @@ void SessionMessages::Handle(const std::shared_ptr<SessionChannel>& channel, pro
       OnRenew(*session, message.renew());
       break;
     case proto::ClientMessage::kRecallReply:
+      if (message.recall_reply().has_commit())
+        TrimCommit(deps_.session_access.Of(*session), message.mutable_recall_reply()->mutable_commit());
       if (!message.recall_reply().done()) deps_.courtesy.OnStillFlushing(*session, message.recall_reply());
       deps_.lease_returns.OnRecallReply(*session, message.recall_reply());
       break;
@@ -101,26 +107,24 @@ void SessionMessages::OnRequest(Session& session, proto::Request& request) {
   } else if (IsMutation(request.op_case())) {
     if (auto stored = StoredReply(deps_.meta, session.id, request.number())) {
       KeepPresentLeases(deps_.leases, session.id, &*stored);
+      FilterReply(deps_.session_access.Of(session), &*stored);
       stored->set_number(request.number());
       deps_.to_sessions.Answer(session.id, *std::move(stored));
       return;
     }
   }
-  if (deps_.options.root_squash && request.has_credentials()) {  // capabilities are parts of root's power
-    request.mutable_credentials()->clear_capabilities();
-    request.mutable_credentials()->clear_grants();
-  }
-  if (deps_.options.root_squash && request.credentials().uid() == 0) {
-    request.mutable_credentials()->set_uid(deps_.options.squash_uid);
-    request.mutable_credentials()->set_gid(deps_.options.squash_gid);
-    request.mutable_credentials()->clear_groups();
-    request.mutable_credentials()->set_groups_known(true);
+  if (const Status allowed = deps_.session_access.Authorize(session, &request); !allowed.ok()) {
+    session.refused[request.number()] = allowed;
+    if (session.refused.size() > deps_.options.max_requests_per_session) session.refused.erase(session.refused.begin());
+    return refuse(allowed);
   }
   ++session.requests;
   deps_.metrics.CountRequest(static_cast<int>(request.op_case()));
   const uint64_t number = request.number();
+  const VolumeLimits::Cost cost = deps_.limits.Assess(session, request);
   const OperationId id = deps_.scheduler.StartOperation(deps_.requests.MakeOperation(session.id, std::move(request)));
   session.in_flight[number] = id;
+  deps_.limits.Charge(cost, id);
 }
 
 void SessionMessages::OnRenew(Session& session, const proto::Renew& renew) {
@@ -129,6 +133,7 @@ void SessionMessages::OnRenew(Session& session, const proto::Renew& renew) {
   proto::MasterMessage message;
   proto::RenewReply* reply = message.mutable_renew_reply();
   reply->set_number(renew.number());
+  reply->set_bandwidth_limits(deps_.limits.limits_bandwidth());
   if (session.servers_version != deps_.servers.version()) {
     session.servers_version = deps_.servers.version();
     for (proto::ServerAddress& address : deps_.servers.Addresses())

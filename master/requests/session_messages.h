@@ -20,9 +20,11 @@ class RequestMetrics;
 class RoundClock;
 class Scheduler;
 class ServerRegistry;
+class SessionAccess;
 class SessionHandshake;
 class SessionLifecycle;
 class SessionSender;
+class VolumeLimits;
 struct CoreOptions;
 struct RequestFactory;
 
@@ -40,10 +42,12 @@ class SessionMessages {
     const LeaseTable& leases;
     SessionSender& to_sessions;
     SessionLifecycle& lifecycle;
+    SessionAccess& session_access;
     LeaseReturns& lease_returns;
     const RequestFactory& requests;
     SessionHandshake& handshake;
     Courtesy& courtesy;
+    VolumeLimits& limits;
   };
 
   explicit SessionMessages(const Deps& deps) : deps_(deps) {}

@@ -30,6 +30,8 @@ Progress WriterOp::Try() {
     case proto::Request::kAccessed:
       return Accessed();
     case proto::Request::kCloseOrphans: {
+      for (const uint64_t inode : request_.close_orphans().inodes())
+        NoteOpenRights(deps_.pipeline, Access().session, InodeId(inode), /*still_open=*/false);
       proto::LogCommand command = NewCommand();
       *command.mutable_close_orphans() = request_.close_orphans();
       return Reply(deps_.pipeline.Apply(command).reply);

@@ -39,9 +39,9 @@ Status ServingTerm::Start(const proto::MasterDirectory& directory) {
   leader_->SetDirectory(directory);
   parts.status_admin.SetMasterGroupSource(hooks_.group);
   parts.metadata_admin.SetMasterGroupSource(hooks_.group);
+  parts.session_access.SetTokenCheck(std::bind_front(&AdminTokens::Accepts, &context_.tokens));
   CAIRN_RETURN_IF_ERROR(leader_->Start());
-  admin_ = MakeAdminService(AdminRoutesOf(parts, store_), MetadataCheckDepsOf(parts, store_), context_.tokens,
-                            calls_);
+  admin_ = MakeAdminService(AdminRoutesOf(parts, store_), MetadataCheckDepsOf(parts, store_), calls_);
   parts.inbox.SetWaker([this] { WakeCore(); });
   if (const int64_t period_ms = context_.options.address_probe_ms; period_ms > 0)
     prober_ = std::make_unique<AddressProber>(core_.loop(), &parts.servers, store_.cluster(), period_ms);

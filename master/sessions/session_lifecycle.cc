@@ -13,6 +13,7 @@
 #include "master/runtime/scheduler.h"
 #include "master/sessions/courtesy.h"
 #include "master/sessions/file_locks.h"
+#include "master/sessions/inode_access.h"
 #include "master/sessions/lease_table.h"
 #include "master/sessions/log_tail.h"
 #include "master/state/chunk_queries.h"
@@ -152,6 +153,7 @@ void SessionLifecycle::EndSession(Session& session, SessionEnd end, const std::s
   Disconnect(session, Status(StatusCode::kSessionUnknown, "the session ended: " + reason));
   const bool waited_for = session.missing || deps_.tail.HasHeld();
   if (!session.doomed.empty()) deps_.pipeline.Delete(Family::kMeta, EvictionKey(id));
+  if (session.principal.role == security::Role::kUser) ForgetOpenRights(deps_.pipeline, id);
   deps_.sessions.Remove(id);
   proto::LogCommand command;
   command.mutable_close_session()->set_session(id.value());

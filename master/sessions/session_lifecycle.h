@@ -56,6 +56,8 @@ class SessionLifecycle {
 
   void EndSession(Session& session, SessionEnd end, const std::string& reason);
   void EndExpiredSessions();
+  // Closes its stream and abandons its requests.
+  void Disconnect(Session& session, const Status& why);
   // Ends the session, without a lapse, as soon as its client has stopped using its leases.
   void Evict(Session& session, const std::string& reason);
   // Ends the oldest courtesy session of `host`, or of any host if that is empty.
@@ -73,8 +75,6 @@ class SessionLifecycle {
   void RecordOwnTerm();
   bool MayLapse(const Session& session) const;
   void Lapse(Session& session, const std::string& reason);
-  // Closes its stream and abandons its requests.
-  void Disconnect(Session& session, const Status& why);
 
   const Deps deps_;
   bool in_grace_ = false;

@@ -22,6 +22,7 @@
 #include "common/ids.h"
 #include "common/service_rules.h"
 #include "common/status.h"
+#include "master/access/rights.h"
 #include "master/runtime/inode_queue.h"
 #include "proto/cairn/session.pb.h"
 
@@ -60,6 +61,12 @@ struct Session {
   uint64_t lapse = 0;              // as in SessionRecord
   uint64_t unconfirmed_since = 0;  // as in SessionRecord
   std::optional<int64_t> resumed_ns;
+  std::optional<uint64_t> last_volume;  // see requests/volume_limits.h
+  // See requests/session_access.h.
+  security::Principal principal;
+  Rights rights;
+  bool has_admin_token = false;
+  bool administrator = false;  // it asked to act as one, and may
 };
 
 class SessionRegistry {

@@ -1,0 +1,295 @@
+#include "master/requests/request_needs.h"
+
+#include <algorithm>
+#include <string>
+
+#include "master/sessions/lease_table.h"
+#include "master/state/chunk_queries.h"
+#include "master/state/permissions.h"
+#include "master/state/queries.h"
+#include "master/state/records.h"
+#include "master/state/trash.h"
+#include "master/state/xattrs.h"
+
+namespace cairn::master {
+namespace {
+
+Status NeedsOfReadDir(const InodeAccess& access, proto::ReadDirOp* op) {
+  CAIRN_RETURN_IF_ERROR(access.Check(op->inode(), Need::kSee));
+  const auto& user = access.session.rights.pinned;
+  if (!user) return Status::Ok();
+  if (!access.ActsAsOwnerOf(op->inode())) op->clear_opened();
+  // Attributes come with leases, which would make the entries reachable.
+  if (!CheckAccess(access.meta, InodeId(op->inode()), kMayExecute, *user).ok()) op->clear_with_attrs();
+  return Status::Ok();
+}
+
+Status NeedsOfStatFs(const InodeAccess& access, proto::StatFsOp* op) {
+  if (op->inode() == 0) op->set_inode(kRootInode.value());
+  const Rights& rights = access.session.rights;
+  if (op->inode() == kRootInode.value() && rights.To(0) == proto::ACCESS_NONE) {
+    for (const auto& [volume, granted] : rights.volumes) {
+      if (!access.CheckVolume(volume, Need::kRead).ok()) continue;
+      op->set_inode(volume);
+      break;
+    }
+  }
+  return access.Check(op->inode(), Need::kSee);
+}
+
+// A mount clears set-id bits and file capabilities before it writes. A user's own program might not.
+Status NeedsOfWriteLease(const InodeAccess& access, uint64_t number, bool truncates) {
+  CAIRN_RETURN_IF_ERROR(access.Check(number, Need::kWriteData));
+  const auto& user = access.session.rights.pinned;
+  if (!user || IsRoot(*user) || truncates) return Status::Ok();
+  const InodeId inode(number);
+  CAIRN_ASSIGN_OR_RETURN(const proto::InodeRecord record, LoadInode(access.meta, inode));
+  const uint32_t set_id = record.mode() ^ WithoutSetId(record.mode());
+  const bool could_set = user->uid() == record.uid() &&
+                         ((set_id & kSetGid) == 0 || InGroup(*user, record.gid()) == Membership::kYes);
+  const bool capable =
+      record.xattrs() > 0 && access.meta.Get(Family::kXattrs, keys::Xattr(inode, kCapability));
+  if (!capable && (set_id == 0 || could_set)) return Status::Ok();
+  return {StatusCode::kNotPermitted,
+          "inode " + ToString(inode) + " has set-id bits or capabilities; clear them before writing to it"};
+}
+
+Status NeedsOfLease(const InodeAccess& access, const proto::Request& request) {
+  const proto::LeaseOp& op = request.lease();
+  if (op.mode() != proto::LEASE_WRITE) return access.Check(op.inode(), Need::kRead);
+  const bool truncates =
+      op.truncate_to_zero() && !StoredReply(access.meta, access.session.id, request.number());
+  return NeedsOfWriteLease(access, op.inode(), truncates);
+}
+
+Status NeedsOfSetAttr(const InodeAccess& access, const proto::SetAttrOp& op) {
+  const bool checks_itself = op.has_mode() || op.has_uid() || op.has_gid() || op.has_atime() ||
+                             op.has_mtime() || op.atime_now() || op.mtime_now();
+  return access.Check(op.inode(), checks_itself && !op.has_size() ? Need::kChange : Need::kWriteData);
+}
+
+Status NeedsOfWriteBack(const InodeAccess& access, proto::WriteBackOp* op) {
+  for (proto::InodeCommit& commit : *op->mutable_commits()) {
+    // The state machine demands the write lease, and that each chunk belongs to the file.
+    CAIRN_RETURN_IF_ERROR(access.CheckVolumeIfPresent(commit.inode(), Need::kChange));
+    TrimCommit(access, &commit);
+  }
+  return Status::Ok();
+}
+
+Status NeedsOfTrouble(const InodeAccess& access, proto::ChunkTroubleOp* op) {
+  const ChunkId chunk(op->chunk());
+  const auto record = LoadChunk(access.meta, chunk);
+  if (!record || !InodeExists(access.meta, InodeId(record->inode())))
+    return {StatusCode::kLeaseLost, "chunk " + ToString(chunk) + " is not part of the file any more"};
+  CAIRN_RETURN_IF_ERROR(access.CheckVolumeIfPresent(op->inode(), Need::kRead));
+  CAIRN_RETURN_IF_ERROR(access.Check(record->inode(), Need::kOpen));
+  if (access.Check(record->inode(), Need::kWriteData).ok()) return Status::Ok();
+  // A reader's word must not condemn replicas. It only makes the master ask their servers.
+  if (record->state() == proto::CHUNK_OPEN) op->clear_members();
+  for (proto::MemberTrouble& member : *op->mutable_members())
+    member.mutable_status()->set_code(static_cast<uint32_t>(StatusCode::kIoError));
+  return Status::Ok();
+}
+
+Status NeedsOfLock(const InodeAccess& access, const proto::FileLock& lock) {
+  if (lock.type() == proto::LOCK_UNLOCK) return access.CheckVolumeIfPresent(lock.inode(), Need::kRead);
+  if (lock.type() == proto::LOCK_SHARED) return access.Check(lock.inode(), Need::kOpen);
+  CAIRN_RETURN_IF_ERROR(access.CheckVolume(lock.inode(), Need::kChange));
+  return access.Check(lock.inode(), lock.space() == proto::LOCK_FLOCK ? Need::kOpen : Need::kWriteData);
+}
+
+// The state machine demands uid 0 besides.
+Status NeedsOfSetPolicy(const InodeAccess& access, const proto::SetPolicyOp& op) {
+  const Rights& rights = access.session.rights;
+  if (rights.admin >= proto::ADMIN_OPERATE || access.session.principal.anonymous()) return Status::Ok();
+  CAIRN_RETURN_IF_ERROR(access.Check(op.inode(), Need::kChange));
+  const InodeId inode(op.inode());
+  CAIRN_ASSIGN_OR_RETURN(const proto::InodeRecord record, LoadInode(access.meta, inode));
+  const auto refuse = [&](const std::string& what) {
+    return Status(StatusCode::kNotPermitted, "identity " + rights.name + " may not " + what +
+                                                 "; that needs an administrator of level operate");
+  };
+  const InodeId top = record.volume() == 0 ? kRootInode : InodeId(record.volume());
+  if (inode == top) return refuse("change the policy of a whole volume");
+  CAIRN_ASSIGN_OR_RETURN(const proto::Policy limit, EffectivePolicy(access.meta, top));
+  const proto::Policy before = OwnPolicy(access.meta, inode).value_or(proto::Policy());
+  // Quotas count one copy, wherever it is stored.
+  if (op.policy().replicas() > std::max(limit.replicas(), before.replicas()))
+    return refuse("ask for more than the volume's " + std::to_string(limit.replicas()) + " replicas");
+  if (op.policy().storage_class() != before.storage_class()) return refuse("change the storage class");
+  return Status::Ok();
+}
+
+Status NeedsOfUndelete(const InodeAccess& access, const proto::UndeleteOp& op) {
+  CAIRN_RETURN_IF_ERROR(access.CheckVolumeIfPresent(op.inode(), Need::kChange));
+  const InodeId inode(op.inode());
+  const auto trash = TrashRecordOf(access.meta, inode);
+  const auto& user = access.session.rights.pinned;
+  // The state machine's refusal would tell a user the path.
+  if (!trash || (user && user->uid() != trash->deleted_by() && !access.ActsAsOwnerOf(op.inode())))
+    return {StatusCode::kNotFound, "nothing of yours with number " + ToString(inode) + " is in the trash"};
+  if (op.new_parent() != 0) return access.Check(op.new_parent(), Need::kChange);
+  const Status allowed = access.Check(trash->parent(), Need::kChange);
+  return allowed.code() == StatusCode::kStaleHandle ? Status::Ok()
+                                                    : allowed;  // the operation says what to do
+}
+
+Status NeedsOfPurge(const InodeAccess& access, proto::TrashPurgeOp* op) {
+  const auto& user = access.session.rights.pinned;
+  proto::TrashPurgeOp present;
+  for (const uint64_t inode : op->inodes()) {
+    CAIRN_RETURN_IF_ERROR(access.CheckVolumeIfPresent(inode, Need::kChange));
+    const auto trash = TrashRecordOf(access.meta, InodeId(inode));
+    if (!trash) continue;
+    if (user && user->uid() != trash->deleted_by() && !access.ActsAsOwnerOf(inode))
+      return {StatusCode::kNotPermitted,
+              "number " + std::to_string(inode) + " in the trash is another user's"};
+    present.add_inodes(inode);
+  }
+  op->Swap(&present);
+  return Status::Ok();
+}
+
+// One batch mixes volumes, and reading a read-only one is no error.
+void TrimAccessTimes(const InodeAccess& access, proto::AccessedOp* op) {
+  const auto refused = [&](const proto::AccessTime& file) {
+    return !access.Check(file.inode(), Need::kChange).ok();
+  };
+  auto& files = *op->mutable_files();
+  files.erase(std::remove_if(files.begin(), files.end(), refused), files.end());
+}
+
+Status NeedsBoth(const InodeAccess& access, uint64_t first, uint64_t second, Need need) {
+  CAIRN_RETURN_IF_ERROR(access.Check(first, need));
+  return access.Check(second, need);
+}
+
+}  // namespace
+
+Status CheckRequestNeeds(const InodeAccess& access, proto::Request* request) {
+  if (Unrestricted(access.session.rights) && !request->has_set_policy()) return Status::Ok();
+  using Op = proto::Request;
+  switch (request->op_case()) {
+    case Op::kLookup:
+      return access.Check(request->lookup().parent(), Need::kSee);
+    case Op::kGetAttr:
+      return access.Check(request->get_attr().inode(), Need::kSee);
+    case Op::kReadLink:
+      return access.Check(request->read_link().inode(), Need::kSee);
+    case Op::kGetPolicy:
+      return access.Check(request->get_policy().inode(), Need::kSee);
+    case Op::kGetXattr:
+      return access.Check(request->get_xattr().inode(), Need::kRead);
+    case Op::kListXattr:
+      return access.Check(request->list_xattr().inode(), Need::kRead);
+    case Op::kUsage:
+      return access.Check(request->usage().inode(), Need::kRead);
+    case Op::kLayout:
+      return access.Check(request->layout().inode(), Need::kOpen);
+    case Op::kTestLock:
+      return access.Check(request->test_lock().lock().inode(), Need::kOpen);
+    case Op::kCreate:
+      return access.Check(request->create().parent(), Need::kChange);
+    case Op::kMkdir:
+      return access.Check(request->mkdir().parent(), Need::kChange);
+    case Op::kMknod:
+      return access.Check(request->mknod().parent(), Need::kChange);
+    case Op::kSymlink:
+      return access.Check(request->symlink().parent(), Need::kChange);
+    case Op::kUnlink:
+      return access.Check(request->unlink().parent(), Need::kChange);
+    case Op::kRmdir:
+      return access.Check(request->rmdir().parent(), Need::kChange);
+    case Op::kSetXattr:
+      return access.Check(request->set_xattr().inode(), Need::kChange);
+    case Op::kRemoveXattr:
+      return access.Check(request->remove_xattr().inode(), Need::kChange);
+    case Op::kAnnounce:
+      return access.Check(request->announce().inode(), Need::kWriteData);
+    case Op::kCredit:
+      return access.Check(request->credit().inode(), Need::kWriteData);
+    case Op::kBandwidth:
+      return access.CheckVolume(request->bandwidth().inode(), Need::kRead);
+    case Op::kAccess:
+      return access.Check(request->access().inode(),
+                          (request->access().mask() & kMayWrite) != 0 ? Need::kChange : Need::kSee);
+    case Op::kCheckWithin:
+      return NeedsBoth(access, request->check_within().inode(), request->check_within().directory(),
+                       Need::kSee);
+    case Op::kLink:
+      return NeedsBoth(access, request->link().inode(), request->link().new_parent(), Need::kChange);
+    case Op::kRename:
+      return NeedsBoth(access, request->rename().parent(), request->rename().new_parent(), Need::kChange);
+    case Op::kLease:
+      return NeedsOfLease(access, *request);
+    case Op::kLock:
+      return NeedsOfLock(access, request->lock().lock());
+    case Op::kSetAttr:
+      return NeedsOfSetAttr(access, request->set_attr());
+    case Op::kSetPolicy:
+      return NeedsOfSetPolicy(access, request->set_policy());
+    case Op::kUndelete:
+      return NeedsOfUndelete(access, request->undelete());
+    case Op::kReadDir:
+      return NeedsOfReadDir(access, request->mutable_read_dir());
+    case Op::kStatFs:
+      return NeedsOfStatFs(access, request->mutable_stat_fs());
+    case Op::kWriteBack:
+      return NeedsOfWriteBack(access, request->mutable_write_back());
+    case Op::kChunkTrouble:
+      return NeedsOfTrouble(access, request->mutable_chunk_trouble());
+    case Op::kTrashPurge:
+      return NeedsOfPurge(access, request->mutable_trash_purge());
+    case Op::kAccessed:
+      TrimAccessTimes(access, request->mutable_accessed());
+      return Status::Ok();
+    // The replies to these are filtered.
+    case Op::kTrashList:
+    case Op::kCapabilities:
+    // These concern only what the session itself holds.
+    case Op::kRelease:
+    case Op::kCloseOrphans:
+    case Op::kCancelLock:
+    case Op::kReturnLocks:
+    case Op::kSync:
+      return Status::Ok();
+    case Op::OP_NOT_SET:
+      break;
+  }
+  return {StatusCode::kNotSupported, "this master does not know the request"};
+}
+
+void TrimCommit(const InodeAccess& access, proto::InodeCommit* commit) {
+  if (commit->add_mode() != 0 && !access.ActsAsOwnerOf(commit->inode())) commit->clear_add_mode();
+}
+
+proto::Hello PermittedClaims(const InodeAccess& access, const proto::Hello& hello, proto::HelloReply* reply) {
+  proto::Hello permitted;
+  for (const proto::LeaseClaim& claim : hello.claims()) {
+    const bool gains_write = claim.mode() == proto::LEASE_WRITE &&
+                             access.leases.Writer(InodeId(claim.inode())) != access.session.id;
+    const Status allowed = gains_write ? NeedsOfWriteLease(access, claim.inode(), /*truncates=*/false)
+                                       : access.Check(claim.inode(), Need::kSee);
+    if (allowed.ok()) {
+      *permitted.add_claims() = claim;
+    } else {
+      reply->add_rejected_claims(claim.inode());
+    }
+  }
+  for (const uint64_t inode : hello.open_inodes()) {
+    if (access.Check(inode, Need::kOpen).ok()) permitted.add_open_inodes(inode);
+  }
+  for (const proto::FileLock& lock : hello.locks())
+    *(NeedsOfLock(access, lock).ok() ? permitted.add_locks() : reply->add_lost_locks()) = lock;
+  for (const uint64_t inode : hello.delegated_locks()) {
+    if (access.Check(inode, Need::kWriteData).ok()) {
+      permitted.add_delegated_locks(inode);
+    } else {
+      reply->add_lost_delegations(inode);
+    }
+  }
+  return permitted;
+}
+
+}  // namespace cairn::master
