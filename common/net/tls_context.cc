@@ -100,13 +100,6 @@ Result<std::shared_ptr<const TlsContext>> TlsContext::Pinned(std::string_view fi
   return context;
 }
 
-Result<std::shared_ptr<const TlsContext>> TlsContext::Unverified() {
-  std::shared_ptr<const TlsContext> context(new TlsContext());
-  CAIRN_RETURN_IF_ERROR(context->impl_->Init());
-  context->impl_->trusts_anybody = true;
-  return context;
-}
-
 Result<std::shared_ptr<const TlsContext>> TlsContext::ForHttps(const security::KeyPair& own) {
   std::shared_ptr<const TlsContext> context(new TlsContext());
   CAIRN_RETURN_IF_ERROR(context->impl_->Init());

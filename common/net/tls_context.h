@@ -39,8 +39,6 @@ class TlsContext {
                                                           const security::KeyPair& own);
   // Dials kAlpnJoin without a certificate, trusting the authority that has this security::Fingerprint.
   static Result<std::shared_ptr<const TlsContext>> Pinned(std::string_view fingerprint);
-  // Dials without a certificate and trusts anybody. Only to fetch what proves itself; send no secret.
-  static Result<std::shared_ptr<const TlsContext>> Unverified();
   // Serves HTTPS with a certificate of any authority.
   static Result<std::shared_ptr<const TlsContext>> ForHttps(const security::KeyPair& own);
   ~TlsContext();

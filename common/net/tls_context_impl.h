@@ -21,7 +21,6 @@ struct TlsContext::Impl {
   // Whom it trusts: at most one of these is set.
   security::x509::Certificate authority;
   std::string pinned_fingerprint;
-  bool trusts_anybody = false;
 };
 
 }  // namespace cairn::net

@@ -130,10 +130,6 @@ security::Principal TlsHandshake::Certified() const {
 
 Status TlsHandshake::JudgeServer() {
   TlsPeer& peer = stream_->peer_;
-  if (context_->impl_->trusts_anybody) {
-    peer.refusal = Status(StatusCode::kAccessDenied, "its certificate was not verified");
-    return Status::Ok();
-  }
   peer.principal = Certified();
   if (peer.principal.anonymous()) {
     return {StatusCode::kWrongCluster,

@@ -16,6 +16,7 @@
 #include "common/checksum.h"
 #include "common/net/frame_connection.h"
 #include "common/net/frame_server.h"
+#include "common/net/tls_connect.h"
 #include "common/wire/messages.h"
 
 namespace cairn::net {
@@ -30,9 +31,12 @@ class TestServer {
         server_({thread_.loop()}, options,
                 [this](EventLoop* loop, Socket socket, std::string peer, auto slot) {
                   auto owner = std::make_shared<Connection>(this, std::move(slot));
-                  auto connection = FrameConnection::Start(loop, MakeTcpStream(std::move(socket)), std::move(peer), {},
-                                                           &pool_, std::move(owner));
-                  connections_.insert(connection);
+                  const auto serve = [this, loop, peer, owner](Result<std::unique_ptr<Stream>> stream) {
+                    if (stream.ok())
+                      connections_.insert(FrameConnection::Start(loop, *std::move(stream), peer, {}, &pool_, owner));
+                  };
+                  if (!tls_) return serve(MakeTcpStream(std::move(socket)));
+                  AcceptTlsOrPlain(loop, std::move(socket), {tls_}, serve, kTlsHandshakeMillis);
                 }) {
     RunOnLoop([this, &host] { status_ = server_.Start({host, 0}); });
   }
@@ -48,6 +52,9 @@ class TestServer {
   FrameServer& server() { return server_; }
   EventLoop* loop() { return thread_.loop(); }
 
+  void OfferTls(const std::shared_ptr<const TlsContext>& context) {
+    RunOnLoop([&] { tls_ = context; });
+  }
   void CloseAll() {
     RunOnLoop([this] {
       const auto connections = connections_;
@@ -104,6 +111,7 @@ class TestServer {
   BufferPool pool_{16 << 20};
   const Handler handler_;
   std::set<std::shared_ptr<FrameConnection>> connections_;  // of the loop's thread
+  std::shared_ptr<const TlsContext> tls_;                   // likewise
   FrameServer server_;
   Status status_;
   std::mutex mu_;
