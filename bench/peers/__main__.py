@@ -17,7 +17,7 @@ import report
 import systems
 import workloads
 
-NETWORKED = (*report.PEERS, "cairn")
+NETWORKED = (*report.PEERS, "cairn-open", "cairn")
 MOST_REPLICATION_S = 5  # leaving the third copy for later is no speed
 
 
@@ -42,7 +42,7 @@ def main():
     if linked:
         if arguments.link < 0:
             parser.error("--link takes Mbit/s, or 0 for no limit")
-        systems.ALL = {name: systems.ALL[name] for name in NETWORKED} | {"cairn": remote_cairn.RemoteCairn}
+        systems.ALL = {name: systems.ALL[name] for name in NETWORKED} | {"cairn": remote_cairn.RemoteCairn, "cairn-open": remote_cairn.OpenRemoteCairn}
     wanted = arguments.systems.split(",") if arguments.systems else list(systems.ALL)
     if arguments.masters and (linked or arguments.against):
         parser.error("--masters goes with neither --link nor --against")
@@ -77,7 +77,7 @@ def main():
     try:
         inputs = None if arguments.masters else workloads.Inputs(work, arguments.files)
         for round_number in range(1, arguments.rounds + 1):
-            for name in wanted[::-1] if (arguments.against or arguments.masters) and round_number % 2 == 0 else wanted:
+            for name in wanted[::-1] if (arguments.against or arguments.masters or "cairn-open" in wanted) and round_number % 2 == 0 else wanted:
                 if name in failed:
                     continue
                 print(f"round {round_number}: {name}", flush=True)

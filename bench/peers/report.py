@@ -53,9 +53,9 @@ def advantage(unit, by_system):
     return "–" if times is None or unit == "ms" else f"{times:.{2 if 'other' in by_system else 1}f}×"
 
 
-def three_masters_against(other, unit, by_system):
+def ratio(one, other, unit, by_system):
     medians = medians_of(by_system)
-    return f"{times_better(unit, medians['cairn3'], medians[other]):.2f}×" if {"cairn3", other} <= set(medians) and unit != "ms" else "–"
+    return f"{times_better(unit, medians[one], medians[other]):.2f}×" if {one, other} <= set(medians) and unit != "ms" else "–"
 
 
 def replicated(by_system):
@@ -78,9 +78,12 @@ def markdown(rows, systems, facts, mode):
     block("Results", "All copies: seconds from the end of the work until every replica of Cairn had confirmed its seal, the longest of the rounds. "
           "A mount waits for one idle second before it seals.", ["workload", "unit", *names, "against the other build" if "other" in names else "against the best peer", "all copies"],
           [[workload, unit, *cells(by_system, cell), advantage(unit, by_system), replicated(by_system)] for workload, (unit, by_system) in table.items()])
+    if {"cairn", "cairn-open"} <= set(names):
+        block("Security", "The medians of cairn, with TLS, against plaintext; more than 1 is better.", ["workload", "against cairn-open", "against MooseFS"],
+              [[workload, *(ratio("cairn", other, *row) for other in ("cairn-open", "moosefs"))] for workload, row in table.items()])
     if "cairn3" in names:
         block("Three masters", "The medians of cairn3 against the others; more than 1 is better.", ["workload", "against one master", "against CephFS"],
-              [[workload, *(three_masters_against(other, *row) for other in ("cairn", "cephfs"))] for workload, row in table.items()])
+              [[workload, *(ratio("cairn3", other, *row) for other in ("cairn", "cephfs"))] for workload, row in table.items()])
     cpu = [[workload, *cells(by_system, cpu_cell)] for workload, (_, by_system) in table.items()]
     block("CPU seconds", "Of program, client and servers together, while the workload ran at the sizes above.", ["workload", *names],
           [row for row in cpu if set(row[1:]) != {"–"}])
@@ -89,7 +92,7 @@ def markdown(rows, systems, facts, mode):
 
 def chart(rows, systems):
     """One group of bars a workload, each relative to the best of its row."""
-    colours = {"local": "#9aa5b1", "mergerfs": "#c3cad2", "moosefs": "#d9a441", "glusterfs": "#7a9e5f", "cephfs": "#b5654a", "skeleton": "#9dbfe3", "other": "#9aa5b1", "cairn": "#2b6cb0", "cairn3": "#6b46c1"}
+    colours = {"local": "#9aa5b1", "mergerfs": "#c3cad2", "moosefs": "#d9a441", "glusterfs": "#7a9e5f", "cephfs": "#b5654a", "skeleton": "#9dbfe3", "other": "#9aa5b1", "cairn": "#2b6cb0", "cairn-open": "#38a3a5", "cairn3": "#6b46c1"}
     table = {workload: content for workload, content in collect(rows).items()
              if not workload.startswith(("resident", "round trip", "longest", "mount's CPU"))}
     names = [system for system in systems if any(row["system"] == system for row in rows)]
@@ -98,7 +101,7 @@ def chart(rows, systems):
     out = [f'<svg xmlns="http://www.w3.org/2000/svg" width="{left + width + 110}" height="{height}" font-family="sans-serif" font-size="11">',
            '<rect width="100%" height="100%" fill="white"/>']
     for n, name in enumerate(names):
-        out.append(f'<rect x="{20 + n * 95}" y="12" width="10" height="10" fill="{colours[name]}"/><text x="{35 + n * 95}" y="21">{name}</text>')
+        out.append(f'<rect x="{20 + n * 84}" y="12" width="10" height="10" fill="{colours[name]}"/><text x="{35 + n * 84}" y="21">{name}</text>')
     y = 40
     for workload, (unit, by_system) in table.items():
         medians = medians_of(by_system)

@@ -364,6 +364,18 @@ class Cairn(System):
         run(self.binary, "down", "--dir", self.directory)
 
 
+class OpenCairn(Cairn):
+    name = "cairn-open"
+    up_flags = ("--open",)
+
+    def __init__(self, work):
+        super().__init__(work, self.name)
+
+    def start(self):
+        super().start()
+        self.settings = "`cairn up --open`: no TLS and no capabilities, like the other systems"
+
+
 class ThreeMasters(Cairn):
     name = "cairn3"
     up_flags = ("--masters", 3)
@@ -383,4 +395,4 @@ class ThreeMasters(Cairn):
             print(f"    {self.name}: the figures include {failovers} unplanned failovers", flush=True)
 
 
-ALL = {kind.name: kind for kind in (Ext4, Mergerfs, MooseFs, GlusterFs, CephFs, Skeleton, Cairn, ThreeMasters)}
+ALL = {kind.name: kind for kind in (Ext4, Mergerfs, MooseFs, GlusterFs, CephFs, Skeleton, OpenCairn, Cairn, ThreeMasters)}

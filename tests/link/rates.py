@@ -26,7 +26,7 @@ def check(cairn, link, arguments):
             streams.in_parallel(2, lambda n: jobs[n][0](jobs[n][1], count, each))
 
         def copy(source, target):
-            run(*link.enter, cairn.binary, "cp", "-r", "--master", MASTER, source, target)
+            run(*link.enter, cairn.binary, "cp", "-r", "--master", MASTER, *cairn.identity, source, target)
 
         # Each step reads what an earlier one wrote, so the reads verify all of them.
         steps = {"write": lambda: streams.write(first, count, each),
