@@ -51,6 +51,7 @@ A configuration file (--config) holds the same names, one per line, for example
 
 struct Flags {
   std::vector<std::string> masters;
+  std::string identity;
   std::vector<std::string> data;
   std::string listen = "127.0.0.1:9410";
   std::string advertise;
@@ -90,10 +91,12 @@ void AddFlags(CLI::App& app, DaemonFlags& parser, Flags& f) {
     return text.empty() ? text : net::ParseHostPort(text, kDefaultDataPort).status().message();
   };
   app.add_option("--master", f.masters,
-                 "address of the master, host:port (port 9400 if left out); several: repeated, or separated by commas")
+                 "address of the master, host:port (port 9400 if left out); several: repeated, or separated by commas; "
+                 "not needed after `cairn join`")
       ->delimiter(',')
-      ->check(address)
-      ->required();
+      ->check(address);
+  app.add_option("--identity", f.identity, "what `cairn join` stored (default: found below ~/.config/cairn and /etc/cairn)")
+      ->type_name("DIR");
   app.add_option("--data", f.data, "data directory, one per disk; may be repeated")->required();
   app.add_option("--listen", f.listen, "address of the data plane; port 0 takes a free one")
       ->capture_default_str()
@@ -267,6 +270,13 @@ Status FillOptions(const Flags& flags, ServerOptions* options) {
     CAIRN_ASSIGN_OR_RETURN(const net::HostPort master, net::ParseHostPort(text, kDefaultMasterPort));
     options->control.masters.push_back(master.ToString());
   }
+  options->identity = identity::NamedDirectory(flags.identity);
+  CAIRN_RETURN_IF_ERROR(identity::FindIdentities(options->identity, identity::Purpose::kChunkserver).status());
+  if (flags.masters.empty()) {
+    CAIRN_ASSIGN_OR_RETURN(options->control.masters, identity::JoinedMasters(options->identity, identity::Purpose::kChunkserver));
+  }
+  if (options->control.masters.empty())
+    return Status(StatusCode::kInvalidArgument, "--master is required, unless `cairn join` was run on this machine");
   options->io_threads = flags.io_threads != 0 ? flags.io_threads
                                               : std::clamp<size_t>(std::thread::hardware_concurrency(), 1, 4);
   options->read_threads = flags.read_threads;
@@ -356,6 +366,7 @@ int Main(int argc, char** argv) {
     if (!written.ok()) return Fail(flags, written, kExitFailure);
   }
   const auto server_metrics = AddServerMetrics(registry, **server);
+  flags.metrics.tls = [&server] { return (*server)->keyring().context(); };
   auto endpoint = metrics::Endpoint::Start(flags.metrics, registry);
   if (!endpoint.ok()) return Fail(flags, endpoint.status(), ExitCodeOf(endpoint.status()));
   if (const Status ready = (*daemon)->Ready(); !ready.ok()) return Fail(flags, ready, kExitFailure);

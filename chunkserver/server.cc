@@ -9,6 +9,7 @@
 #include <thread>
 #include <utility>
 
+#include "chunkserver/control/security_keeper.h"
 #include "chunkserver/service/data_metrics.h"
 #include "chunkserver/service/local_read_server.h"
 #include "common/daemon.h"
@@ -72,6 +73,7 @@ class ChunkServer::Impl {
                           Uuid::Random().low};
     if (!values.server_uuid) values.server_uuid = Uuid::Random();
     identity_ = std::make_unique<ServerIdentity>(values);
+    CAIRN_RETURN_IF_ERROR(OpenKeyring(values.cluster));
     for (size_t i = 0; i < std::max<size_t>(1, options_.io_threads); ++i) {
       loops_.push_back(std::make_unique<net::EventLoopThread>("data" + std::to_string(i)));
     }
@@ -90,12 +92,14 @@ class ChunkServer::Impl {
     net::DataClientOptions peers;
     peers.kind = wire::PeerKind::kChunkserver;
     peers.cluster = values.cluster;
+    peers.security = keyring_;
     peers.name = "chunkserver for copies";
     staging_peers_ = std::make_unique<net::DataClient>(peer_loop_->loop(), peers);
     options_.data.peers = staging_peers_.get();
     peers.name = "chunkserver as relay";
     relay_peers_ = std::make_unique<net::DataClient>(peer_loop_->loop(), peers);
     options_.data.forwarder = &forwarder_;
+    options_.data.access = options_.control.access = &access_;
     options_.data.pace = options_.copier.pace = &pace_;
     if (options_.local_reads) {
       Result<std::unique_ptr<LocalReadServer>> local = LocalReadServer::Start(disks_.get());
@@ -190,6 +194,8 @@ class ChunkServer::Impl {
   const std::string& data_address() const { return address_; }
   uint16_t port() const { return service_->port(); }
   DiskSet& disks() { return *disks_; }
+  const identity::Keyring& keyring() const { return *keyring_; }
+  AccessPolicy& access() { return access_; }
   Scrubber& scrubber() { return *scrubber_; }
   Forwarder::Stats relay_stats() const { return forwarder_.stats(); }
   size_t queued_reads() const { return readers_->queued(); }
@@ -199,6 +205,18 @@ class ChunkServer::Impl {
   }
 
  private:
+  Status OpenKeyring(Uuid cluster) {
+    const KnownSecurity known = SecurityKeeper(*disks_).Get();
+    CAIRN_ASSIGN_OR_RETURN(keyring_, identity::Keyring::Open({.purpose = identity::Purpose::kChunkserver,
+                                                              .directory = options_.identity,
+                                                              .masters = options_.control.masters,
+                                                              .cluster = cluster,
+                                                              .enforced = known.enforced,
+                                                              .issuer_uid = known.issuer_uid}));
+    options_.data.security = options_.control.keyring = keyring_;
+    return Status::Ok();
+  }
+
   // Since a program last waited for this server. One that deletes does so through the master.
   int64_t QuietNanos() const {
     // Who reads from the files asks for nothing; he hangs up after ten seconds without a read.
@@ -230,6 +248,9 @@ class ChunkServer::Impl {
 
   ServerOptions options_;
   const Clock* const clock_;
+  std::shared_ptr<identity::Keyring> keyring_;
+  AccessPolicy access_{{.enforced = [this] { return keyring_->mode() == security::Mode::kEnforced; },
+                        .enforced_since_ns = [this] { return keyring_->enforced_since_ns(); }}};
   CopyPace pace_;
   std::atomic<int64_t> delete_ns_{0};  // when the last tombstone was asked for
   std::vector<std::unique_ptr<net::EventLoopThread>> loops_;
@@ -277,7 +298,9 @@ void ChunkServer::Stop() { impl_->Stop(); }
 const std::string& ChunkServer::data_address() const { return impl_->data_address(); }
 uint16_t ChunkServer::port() const { return impl_->port(); }
 DiskSet& ChunkServer::disks() { return impl_->disks(); }
+const identity::Keyring& ChunkServer::keyring() const { return impl_->keyring(); }
 bool ChunkServer::registered() const { return impl_->registered(); }
+AccessPolicy& ChunkServer::access() { return impl_->access(); }
 Scrubber& ChunkServer::scrubber() { return impl_->scrubber(); }
 Forwarder::Stats ChunkServer::relay_stats() const { return impl_->relay_stats(); }
 size_t ChunkServer::queued_reads() const { return impl_->queued_reads(); }

@@ -33,6 +33,7 @@ namespace cairn::chunkserver {
 struct ServerOptions {
   net::HostPort listen{"127.0.0.1", 9410};
   std::string advertise;  // host:port; empty: from `listen` and the port that was bound
+  std::string identity;   // see identity::KeyringOptions::directory
   size_t io_threads = 2;
   size_t read_threads = 4;
   bool local_reads = true;  // clients of this machine may read from the segment files by themselves
@@ -61,7 +62,9 @@ class ChunkServer {
   const std::string& data_address() const;  // as advertised
   uint16_t port() const;
   DiskSet& disks();
+  const identity::Keyring& keyring() const;
   bool registered() const;
+  AccessPolicy& access();
   Scrubber& scrubber();
   Forwarder::Stats relay_stats() const;
   size_t queued_reads() const;  // those that need the disk and wait for a thread

@@ -4,7 +4,7 @@ cairn_library(cairn_cli_local
           local/cluster.cc local/down.cc core/layout.cc local/mount_exit.cc local/mount_status.cc core/process.cc core/signals.cc local/status.cc local/up.cc
           local/etcd_certificates.cc local/etcd_members.cc local/masters.cc local/waiting.cc
           admin/admin_client.cc admin/status_text.cc admin/status_check.cc admin/group_text.cc admin/master_router.cc core/mount_query.cc
-  DEPS cairn_admin_token cairn_client_base cairn_daemon cairn_discovery cairn_mountpoint cairn_grpc cairn_json_names cairn_proto_text cairn_net fmt::fmt)
+  DEPS cairn_admin_token cairn_client_base cairn_daemon cairn_discovery cairn_identity cairn_mountpoint cairn_grpc cairn_grpc_channel cairn_json_names cairn_proto_text cairn_net fmt::fmt)
 
 # Command families (each parses its own options).
 cairn_library(cairn_cli
@@ -12,12 +12,13 @@ cairn_library(cairn_cli
           admin/chunk_commands.cc admin/disk_commands.cc admin/event_commands.cc admin/fsck_command.cc admin/lock_commands.cc admin/master_commands.cc admin/insight_commands.cc admin/policy_commands.cc
           admin/last_removal.cc admin/measured_failures.cc admin/policy_plan.cc admin/rebalance_commands.cc admin/server_commands.cc admin/target.cc admin/trash_commands.cc
           files/attributes.cc files/change.cc files/glob.cc files/job_control.cc files/list.cc files/location.cc files/location_text.cc files/walk.cc
-          files/entry_text.cc files/find.cc core/find_expression.cc files/ls.cc files/mkdir.cc files/move.cc files/operands.cc files/remove.cc files/space.cc
+          files/entry_text.cc files/find.cc core/find_expression.cc files/ls.cc files/mkdir.cc copy/move.cc files/operands.cc files/remove.cc files/space.cc
           copy/cluster_tree.cc copy/commands.cc copy/copier.cc copy/local_tree.cc copy/progress.cc copy/verify.cc
           copy/batch.cc copy/content.cc copy/destination.cc copy/exclude.cc copy/file_copier.cc copy/interruption.cc
           copy/metadata.cc copy/operands.cc copy/reporter.cc copy/staged_file.cc copy/streams.cc copy/throttle.cc
-          admin/evict_command.cc admin/policy_preview.cc admin/group_commands.cc admin/verify_masters.cc
-          admin/loss_commands.cc admin/metadata_commands.cc admin/quarantine_commands.cc
+          admin/join_commands.cc admin/evict_command.cc admin/policy_preview.cc admin/group_commands.cc admin/verify_masters.cc
+          admin/volume_commands.cc copy/move_by_copy.cc
+          admin/loss_commands.cc admin/metadata_commands.cc admin/quarantine_commands.cc admin/console_command.cc
   DEPS cairn_cli_local cairn_command_pages OpenSSL::Crypto nlohmann_json::nlohmann_json)
 target_compile_definitions(cairn_cli PRIVATE CAIRN_VERSION="${PROJECT_VERSION}")
 

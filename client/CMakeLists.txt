@@ -5,6 +5,7 @@ cairn_library(cairn_client_base
 
 # The data of one file. Each folder uses only those before it.
 add_subdirectory(io)
+add_subdirectory(access)
 add_subdirectory(relay)
 add_subdirectory(layout)
 add_subdirectory(write)
@@ -23,7 +24,7 @@ cairn_library(cairn_client_session
   DEPS cairn_client_convert cairn_client_data cairn_client_base cairn_discovery cairn_proto cairn_daemon cairn_common)
 cairn_library(cairn_client_frames
   SOURCES session/frame_stream.cc
-  DEPS cairn_client_session cairn_net)
+  DEPS cairn_client_session cairn_identity cairn_net)
 cairn_library(cairn_client_cache
   SOURCES cache/apply_reply.cc cache/lease_cache.cc
   DEPS cairn_client_convert)
@@ -56,6 +57,7 @@ cairn_library(cairn_client_ops
     locks/lock_losses.cc
     ops/attribute_reader.cc
     ops/attribute_writer.cc
+    ops/bandwidth_pacer.cc
     ops/copy_ops.cc
     ops/lock_ops.cc
     ops/lookup_ops.cc
@@ -70,8 +72,8 @@ cairn_library(cairn_client_ops
     ops/xattr_ops.cc
   DEPS cairn_client_files cairn_locks)
 cairn_library(cairn_client_core
-  SOURCES impl/client_impl.cc impl/session_events.cc
-  DEPS cairn_client_ops)
+  SOURCES impl/capability_link.cc impl/client_impl.cc impl/session_events.cc
+  DEPS cairn_client_access cairn_client_ops)
 # What the mount and the CLI link.
 cairn_library(cairn_client
   SOURCES impl/connect.cc

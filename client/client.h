@@ -23,6 +23,10 @@
 #include "client/types.h"
 #include "common/clock.h"
 
+namespace cairn::net {
+class TlsContext;
+}
+
 namespace cairn::client {
 
 struct ClientOptions {
@@ -50,6 +54,8 @@ struct ClientOptions {
   // the identity or the token is an administrator's.
   bool as_administrator = false;
   std::string admin_token;
+  // A directory that `cairn join` filled. Empty: CAIRN_IDENTITY, the usual places, or a master on this machine.
+  std::string identity;
 };
 
 // Told when something cached must go. Called from a thread of the library that holds no lock; the listener may block (it
@@ -113,6 +119,11 @@ struct ClientStats {
   std::string leader;                  // address of the master in use; empty while there is none
   uint64_t leader_epoch = 0;           // the highest seen; 0 with a single master
   std::vector<std::string> known_masters;  // as the leader last listed them
+  std::string security;                    // "open", "switching" or "enforced"
+  std::string identity;                    // its name; empty: there is none
+  std::string identity_role;
+  int64_t certificate_expires_unix_seconds = 0;
+  std::shared_ptr<const net::TlsContext> certificate;  // with which to serve these figures over HTTPS
 };
 
 class Client {

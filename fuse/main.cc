@@ -16,6 +16,7 @@
 #include "common/command_pages.h"
 #include "common/daemon.h"
 #include "common/daemon_flags.h"
+#include "common/identity/store.h"
 #include "common/log.h"
 #include "common/metrics/endpoint.h"
 #include "common/net/address.h"
@@ -80,6 +81,7 @@ int Fail(const Flags& flags, const Status& status) {
 client::ClientOptions ToClientOptions(const MountOptions& mount, const Flags& flags) {
   client::ClientOptions options;
   options.masters = mount.masters;
+  options.identity = mount.identity;
   char host[256] = "";
   gethostname(host, sizeof host - 1);
   options.name =
@@ -175,7 +177,9 @@ int Serve(const Flags& flags, const MountOptions& options) {
   }
   Daemon& process = **daemon;
   const auto client_metrics = AddClientMetrics(registry, fs);
-  const auto endpoint = metrics::Endpoint::Start(flags.metrics, registry);
+  metrics::EndpointOptions endpoint_options = flags.metrics;
+  endpoint_options.tls = [&fs] { return fs.Stats().certificate; };
+  const auto endpoint = metrics::Endpoint::Start(endpoint_options, registry);
   if (!endpoint.ok()) return Fail(flags, endpoint.status());
   auto mount = MountSession::Mount(fs, cache, options, [&process] { process.RequestShutdown(); });
   if (!mount.ok()) return Fail(flags, mount.status());
@@ -225,6 +229,7 @@ int Main(int argc, char** argv) {
   };
   app.add_option_function<std::vector<std::string>>("-o,--options", apply_options, "Mount options, separated by commas")
       ->allow_extra_args(false);
+  app.add_option("--identity", options.identity, "The same as -o identity=DIR")->type_name("DIR");
   app.add_flag("-f,--foreground", flags.foreground, "Do not go to the background");
   app.add_flag("--unless-mounted", flags.unless_mounted, "Do nothing if the same is mounted there already (for mount -a)");
   app.add_option("--log-file", flags.log_file, "Log there instead of standard error");
@@ -246,6 +251,7 @@ int Main(int argc, char** argv) {
     return flags.metrics.address.empty() ? Status::Ok() : net::ParseHostPort(flags.metrics.address).status();
   };
   if (const auto exit_code = parser.Parse(argc, argv, validate)) return *exit_code;
+  options.identity = identity::NamedDirectory(options.identity);  // before the daemon leaves this directory
   std::error_code error;
   // Only the parent is resolved: the mount point itself may be a dead mount that answers nothing.
   const auto absolute = std::filesystem::absolute(flags.mountpoint, error).lexically_normal();

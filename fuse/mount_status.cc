@@ -80,6 +80,10 @@ std::string MountStatus::Json() const {
   status["leader"] = stats.leader;
   status["leader_epoch"] = stats.leader_epoch;
   status["known_masters"] = stats.known_masters;
+  status["security"] = stats.security;
+  status["identity"] = stats.identity;
+  status["identity_role"] = stats.identity_role;
+  status["certificate_expires_unix_seconds"] = stats.certificate_expires_unix_seconds;
   status["directory"] = options_.subdirectory.empty() ? "/" : options_.subdirectory;
   status["pid"] = getpid();
   status["uptime_ms"] = (now - started_ns_) / kNanosPerMilli;

@@ -49,7 +49,7 @@ constexpr auto kSwitches =
     std::to_array<std::string_view>({"hard", "soft", "bg", "fg", "relatime", "strictatime", "diratime", "nodiratime"});
 constexpr auto kValueKeys = std::to_array<std::string_view>(
     {"subdir", "names", "uid", "gid", "uidmap", "gidmap", "threads", "kernel_read_ahead_kib", "dirty_limit", "cache",
-     "read_ahead", "atime_delay_ms", "request_timeout_ms", "write_timeout_ms"});
+     "read_ahead", "atime_delay_ms", "request_timeout_ms", "write_timeout_ms", "identity"});
 
 template <size_t N>
 bool Contains(const std::array<std::string_view, N>& list, std::string_view item) {
@@ -107,6 +107,10 @@ Status ParseAssignment(const std::string& key, const std::string& value, MountOp
     if (!value.starts_with('/')) return Invalid("option subdir: '" + value + "' does not begin with /");
     options.subdirectory = value;
     return Status::Ok();
+  }
+  if (key == "identity") {
+    options.identity = value;
+    return value.empty() ? RefuseOption(key, key) : Status::Ok();
   }
   if (key == "names") {
     const std::string word = AsciiLower(TrimPadding(value));
@@ -236,6 +240,7 @@ const char* OptionHelp() {
   uid=N, gid=N               show every file as belonging to N (who may do what is decided by its real owner)
   uidmap=LOCAL:CLUSTER[:COUNT], gidmap=...    users and groups that differ; several times, or uidmap=/FILE with one in each line
   subdir=/DIR                mount a directory of the cluster
+  identity=DIR               what `cairn join` stored (default: found below ~/.config/cairn and /etc/cairn)
   atime_delay_ms=TIME        after which other mounts see it at the latest (10s)
   names=cached|uncached      may the kernel cache names under leases (default cached)
   threads=N                  requests served at the same time (2048; no limit with hard)

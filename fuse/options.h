@@ -19,6 +19,7 @@ struct MountOptions {
   std::vector<std::string> masters;
   std::string mountpoint;                   // absolute
   std::string subdirectory;                 // of the cluster, shown as the root; empty: all of it
+  std::string identity;                     // see ClientOptions::identity
   std::vector<std::string> kernel_options;  // for libfuse: ro, allow_other, noatime, ...
   bool privileged = false;  // root mounts: set-id programs and devices work unless nosuid, nodev
   bool cache_names = true;

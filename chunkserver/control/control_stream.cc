@@ -15,6 +15,7 @@
 #include "chunkserver/control/history_keeper.h"
 #include "chunkserver/control/outbox.h"
 #include "chunkserver/control/proto_values.h"
+#include "chunkserver/control/security_keeper.h"
 #include "common/discovery/leader_finder.h"
 #include "common/escape.h"
 #include "common/features.h"
@@ -60,7 +61,7 @@ std::vector<std::string> WorkingDirectories(const DiskSet& disks) {
 // Messages on one connection. The reader answers quick commands itself, beside the writer of everything else.
 class Stream {
  public:
-  explicit Stream(std::unique_ptr<net::MessageSocket> socket) : socket_(std::move(socket)) {}
+  Stream(std::unique_ptr<net::MessageSocket> socket, const identity::Keyring* keyring) : socket_(std::move(socket)), keyring_(keyring) {}
 
   bool Write(const proto::ChunkserverMessage& message) {
     std::lock_guard lock(mu_);
@@ -69,6 +70,7 @@ class Stream {
            socket_->Write(outgoing_);
   }
   bool Read(proto::MasterToChunkserver* message) {
+    if (keyring_ != nullptr) identity::EndIfPlaintextIsOver(*keyring_, *socket_);
     const auto bytes = socket_->Read();
     if (!bytes) return false;
     if (message->ParseFromArray(bytes->data(), static_cast<int>(bytes->size()))) return true;
@@ -76,6 +78,7 @@ class Stream {
     return false;
   }
   void Cancel() { socket_->Cancel(); }
+  bool encrypted() const { return socket_->tls() != nullptr; }
   Status Why() const {
     const Status end = socket_->end();
     return end.ok() ? Status(StatusCode::kUnavailable, "the master ended the stream") : end;
@@ -83,6 +86,7 @@ class Stream {
 
  private:
   const std::unique_ptr<net::MessageSocket> socket_;
+  const identity::Keyring* const keyring_;  // may be null
   std::mutex mu_;
   std::vector<std::byte> outgoing_;  // guarded by mu_
 };
@@ -101,13 +105,15 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
         callbacks_(std::move(callbacks)),
         history_(WorkingDirectories(*disks)),
         directory_(WorkingDirectories(*disks)),
+        known_security_(*disks),
         finder_({.addresses = options_.masters,
                  .cluster_id = identity->Get().cluster ? identity->Get().cluster.ToString() : "",
                  .remembered = directory_.Get(),
                  .backoff_min_ms = options_.backoff_min_ms,
                  .backoff_max_ms = options_.backoff_max_ms,
                  .pause_after_loss_ms = options_.backoff_min_ms,
-                 .silence_ms = kLeaderSilenceMs}) {}
+                 .silence_ms = kLeaderSilenceMs,
+                 .prober = identity::ProberOf(options_.keyring)}) {}
 
   void Start() {
     thread_ = std::thread([this] {
@@ -188,15 +194,17 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
                            net::MessageSocket::Connect(master, {.connect_timeout_ms = kConnectMillis,
                                                                 .silence_ms = options_.silence_ms,
                                                                 .chunkserver = true,
-                                                                .give_up = [this] { return finder_.ShouldLeave(); }}));
-    auto stream = std::make_shared<Stream>(std::move(socket));
+                                                                .give_up = [this] { return finder_.ShouldLeave(); },
+                                                                .security = options_.keyring}));
+    auto stream = std::make_shared<Stream>(std::move(socket), options_.keyring.get());
     {
       std::lock_guard lock(mu_);
       if (stopping_) return Status(StatusCode::kCancelled, "shutting down");
       stream_ = stream;
     }
     finder_.Connected([stream] { stream->Cancel(); });
-    const Status why = Converse(stream);
+    const Status why = Converse(master, stream);
+    if (options_.keyring && why.code() == StatusCode::kAccessDenied) options_.keyring->Refused();
     stream->Cancel();
     std::lock_guard lock(mu_);
     stream_ = nullptr;
@@ -205,7 +213,8 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
     return why;
   }
 
-  Status Converse(const std::shared_ptr<Stream>& stream) {
+  Status Converse(const std::string& master, const std::shared_ptr<Stream>& stream) {
+    const int64_t sent_ns = clock_->NowNanos();
     // What the master sent before it closed says more than a failed write.
     (void)stream->Write(MakeRegister());
     proto::MasterToChunkserver message;
@@ -213,6 +222,11 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
     if (!message.has_register_reply())
       return Status(StatusCode::kMalformed, "the master's first message is no answer to the registration");
     CAIRN_RETURN_IF_ERROR(TakeRegistration(message.register_reply()));
+    TakeMode(master, *stream, message.register_reply().security().mode());
+    if (options_.access != nullptr) {
+      options_.access->Update(message.register_reply().security());
+      options_.access->Confirm(sent_ns);
+    }
     const uint32_t heartbeat_ms = std::clamp(
         message.register_reply().heartbeat_ms() == 0 ? 1000 : message.register_reply().heartbeat_ms(),
         kMinHeartbeatMs, message.register_reply().directory().log_id() == 0 ? kMaxHeartbeatMs : kWatchfulHeartbeatMs);
@@ -232,6 +246,8 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
     while (stream->Read(&message)) {
       finder_.Heard();
       if (message.has_directory() && !TakeDirectory(identity_->Get().cluster, message.directory()).ok()) break;
+      if (options_.access != nullptr && message.has_security()) options_.access->Update(message.security());
+      if (options_.access != nullptr && message.has_heartbeat_reply()) options_.access->Confirm(message.heartbeat_reply().sent_nanos());
       if (message.has_command()) Execute(*stream, outbox, std::move(*message.mutable_command()));
       if (message.has_heartbeat_reply()) TakeDrains(message.heartbeat_reply().draining_disks());
       if (message.has_written_in() && !answerer.joinable()) {
@@ -240,6 +256,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
       for (const auto& [server, address] : message.peers().by_server()) {
         if (callbacks_.peer) callbacks_.peer(ServerId{server}, address);
       }
+      if (message.has_security()) TakeMode(master, *stream, message.security().mode());
       if (message.has_history()) history_.Set(message.history());
       if (message.has_set_log_level()) TakeLogLevel(message.set_log_level().level());
     }
@@ -324,6 +341,14 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
     CAIRN_RETURN_IF_ERROR(finder_.Accept(cluster.ToString(), directory));
     directory_.Set(finder_.directory());
     return Status::Ok();
+  }
+
+  void TakeMode(const std::string& master, const Stream& stream, proto::SecurityMode mode) {
+    if (!options_.keyring) return;
+    options_.keyring->Told(master, identity::ModeFromWire(mode), stream.encrypted());
+    KnownSecurity known{.enforced = options_.keyring->mode() == security::Mode::kEnforced};
+    if (const auto facts = options_.keyring->facts(); facts && known.enforced) known.issuer_uid = facts->issuer_uid;
+    known_security_.Set(known);
   }
 
   void TakeDrains(const google::protobuf::RepeatedPtrField<std::string>& disks) {
@@ -418,6 +443,8 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
     proto::ChunkserverMessage message;
     proto::Heartbeat* heartbeat = message.mutable_heartbeat();
     heartbeat->set_number(number);
+    heartbeat->set_sent_nanos(clock_->NowNanos());
+    if (options_.access != nullptr) heartbeat->set_key_generation(options_.access->newest_generation());
     heartbeat->set_load(callbacks_.load());
     if (callbacks_.traffic) *heartbeat->mutable_traffic() = callbacks_.traffic();
     heartbeat->set_wall_nanos(clock_->WallNanos());
@@ -435,6 +462,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
   const Callbacks callbacks_;
   HistoryKeeper history_;
   DirectoryKeeper directory_;
+  SecurityKeeper known_security_;
   discovery::LeaderFinder finder_;
 
   // Of the control thread.

@@ -14,10 +14,12 @@
 #include <string>
 #include <vector>
 
+#include "chunkserver/access/access_policy.h"
 #include "chunkserver/control/command_executor.h"
 #include "chunkserver/disks/disk_set.h"
 #include "chunkserver/service/server_identity.h"
 #include "common/clock.h"
+#include "common/identity/keyring.h"
 #include "proto/cairn/cluster.pb.h"
 
 namespace cairn::chunkserver {
@@ -34,6 +36,8 @@ struct ControlStreamOptions {
   int64_t silence_ms = 5000;   // a master that answers no heartbeat for so long is taken for dead
   size_t report_batch = 250;  // replicas per message
   size_t max_queued_messages = 1024;
+  AccessPolicy* access = nullptr;  // is kept up to date; may be null
+  std::shared_ptr<identity::Keyring> keyring;  // null: plaintext
 };
 
 class ControlStream {

@@ -18,8 +18,8 @@ namespace {
 
 constexpr char kFooter[] =
     R"(Paths of the cluster: cairn://host:port/path, or cairn:/path and /path in the default cluster (cp needs
-cairn: for the cluster's side). The default cluster is, in this order: --master, --dir, CAIRN_MASTER, `master = host:port` in
-~/.config/cairn/config or /etc/cairn/cairn.conf, the local cluster started by `cairn up`.
+cairn: for the cluster's side). The default cluster is, in this order: --master, --dir, CAIRN_MASTER, --identity, `master = host:port` in
+~/.config/cairn/config or /etc/cairn/cairn.conf, the local cluster started by `cairn up`, the cluster that was joined.
 
 Exit codes: 0 done, 1 failed (also in part), 2 wrong usage, 3 cluster or quorum not reachable, 4 another cluster, server or
 version, 5 something is in use, 6 a comparison or check found differences, 130 interrupted.)";
@@ -75,6 +75,10 @@ int RunCommandLine(Context& context, int argc, const char* const* argv) {
   app.add_option("--dir", context.directory, "Directory of the local cluster that is meant (default: that of `cairn up` without it)");
   app.add_option("--admin-token-file", context.admin_token_file,
                  "Token of administrators, which commands that change the cluster need (default: on the master's machine, that of the master)");
+  app.add_option("--identity", context.identity,
+                 "Directory of the identity that `cairn join` stores (default: CAIRN_IDENTITY, or below ~/.config/cairn and /etc/cairn)")
+      ->type_name("DIR")
+      ->check([](const std::string& directory) { return directory.empty() ? "it needs a directory" : ""; });
   const auto check_config = [&context](const std::string& path) {
     CheckConfig(context, path);
     throw CLI::Success();  // no command runs
@@ -87,6 +91,7 @@ int RunCommandLine(Context& context, int argc, const char* const* argv) {
   RegisterFileCommands(app, context);
   RegisterPolicyCommands(app, context);
   RegisterAdminCommands(app, context);
+  RegisterJoinCommands(app, context);
   CLI::App* version = app.add_subcommand("version", "Version of this program");
   version->callback([&context] { *context.out << "cairn " << CAIRN_VERSION << std::endl; });
   std::vector<std::string> topic;

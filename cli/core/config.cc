@@ -15,6 +15,7 @@
 #include "cli/core/layout.h"
 #include "common/admin_token.h"
 #include "common/escape.h"
+#include "common/identity/store.h"
 #include "common/input_text.h"
 #include "common/mutex.h"
 #include "common/net/address.h"
@@ -95,6 +96,10 @@ Result<std::vector<std::string>> FindMasters(const Context& context) {
   // --dir names a local cluster: it comes before what the environment says.
   if (context.directory.empty()) {
     if (const std::string value = Environment("CAIRN_MASTER"); !value.empty()) return ParseMasters(value);
+    if (const std::string named = identity::NamedDirectory(context.identity); !named.empty()) {
+      auto masters = identity::JoinedMasters(named, identity::Purpose::kAdministration);
+      if (!masters.ok() || !masters->empty()) return masters;
+    }
     for (const std::string& file : ConfigFiles()) {
       auto masters = LoadClientConfig(context, file).masters;
       if (!masters.ok() || !masters->empty()) return masters;
@@ -105,6 +110,10 @@ Result<std::vector<std::string>> FindMasters(const Context& context) {
     if (auto masters = layout->AddressesOf(PartKind::kMaster); !masters.empty()) return masters;
   }
   if (layout.code() == StatusCode::kMalformed) return Status(StatusCode::kUnavailable, layout.status().message());
+  if (context.directory.empty()) {
+    auto masters = identity::JoinedMasters("", identity::Purpose::kAdministration);
+    if (!masters.ok() || !masters->empty()) return masters;
+  }
   return Status(
       StatusCode::kUnavailable,
       "no cluster is known: give --master host:port, set CAIRN_MASTER, write `master = host:port` to "

@@ -1,6 +1,6 @@
 // Finding the cluster that a command means.
-// Order: the cairn:// URL itself, --master, CAIRN_MASTER, ~/.config/cairn/config, /etc/cairn/cairn.conf, the
-// local cluster. A config file has lines `master = host:port` (several, separated by commas, are tried in
+// Order: the cairn:// URL itself, --master, CAIRN_MASTER, --identity, ~/.config/cairn/config, /etc/cairn/cairn.conf, the
+// local cluster, the joined cluster. A config file has lines `master = host:port` (several, separated by commas, are tried in
 // turn); # begins a comment. Thread-safety: pure functions over the environment and the file system.
 #pragma once
 

@@ -32,6 +32,7 @@ struct Context {
   std::string master;     // --master host:port; empty: see FindMaster
   std::string directory;  // --dir of the local cluster; empty: DefaultLocalDirectory()
   std::string admin_token_file;  // --admin-token-file; empty: see FindAdminToken
+  std::string identity;          // --identity; empty: see identity::KeyringOptions
   bool json = false;
 
   int exit_code = kExitOk;
@@ -51,6 +52,7 @@ void RegisterLocalCommands(CLI::App& app, Context& context);   // up, down, stat
 void RegisterFileCommands(CLI::App& app, Context& context);    // ls, cat, cp, ...
 void RegisterAdminCommands(CLI::App& app, Context& context);   // fsck, chunk, session, master
 void RegisterPolicyCommands(CLI::App& app, Context& context);  // policy
+void RegisterJoinCommands(CLI::App& app, Context& context);    // join, identity show; after the admin commands
 
 // Says what will happen and asks for a "yes" at the terminal. kCancelled without it, kInvalidArgument without a terminal.
 Status Confirm(Context& context, const std::string& what);

@@ -13,6 +13,7 @@ Result<client::Client*> Sessions::Get(const Location& location) {
   auto& slot = open_[location.masters];
   if (slot != nullptr) return slot.get();
   client::ClientOptions options;
+  options.identity = context_.identity;
   if (location.masters.empty()) {
     CAIRN_ASSIGN_OR_RETURN(options.masters, FindMasters(context_));
   } else {

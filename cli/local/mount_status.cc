@@ -27,6 +27,12 @@ void PrintMount(Context& context, const nlohmann::json& mount) {
                      mount["locks_waited_for"].get<uint64_t>());
   if (const auto epoch = mount.value("leader_epoch", uint64_t{0}); epoch != 0 && !mount.value("leader", "").empty())
     out << fmt::format("  leader {}, epoch {}\n", EscapeLine(mount.value("leader", "")), epoch);
+  if (!mount.value("identity", "").empty()) {
+    out << EscapeLine(fmt::format("  identity {} (role {}), security {}", mount.value("identity", ""), mount.value("identity_role", ""),
+                                  mount.value("security", ""))) << "\n";
+  } else if (mount.value("security", "") == "switching") {
+    out << "  no identity: run `cairn join TOKEN` here before security is enforced\n";
+  }
   if (mount.value("hard", false)) out << "  hard: calls wait until an outage ends\n";
   if (const auto relayed = mount.value("bytes_relayed", uint64_t{0}); relayed != 0)
     out << fmt::format("  {} written through relays, {} writes sent again\n", HumanBytes(relayed), mount.value("relay_fallbacks", uint64_t{0}));

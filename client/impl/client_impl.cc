@@ -5,6 +5,7 @@
 
 #include "client/files/open_file.h"
 #include "client/io/data_options.h"
+#include "common/identity/keyring.h"
 
 namespace cairn::client {
 namespace {
@@ -14,6 +15,16 @@ constexpr size_t kRecallThreads = 32;
 int64_t QuorumTimeoutMs(const ClientOptions& options) {
   if (options.hard) return kNoTimeLimitMs;
   return options.override_write_timeout ? options.write_timeout_ms : 0;
+}
+
+void AddIdentityStats(const identity::Keyring& keyring, ClientStats* stats) {
+  stats->security = security::ModeName(keyring.mode());
+  stats->certificate = keyring.context();
+  if (const auto facts = keyring.facts()) {
+    stats->identity = facts->name;
+    stats->identity_role = security::RoleName(facts->principal.role);
+    stats->certificate_expires_unix_seconds = facts->expires_unix_seconds;
+  }
 }
 
 SessionOptions SessionOptionsOf(const ClientParts& parts) {
@@ -59,9 +70,10 @@ ClientImpl::ClientImpl(ClientParts parts)
       write_timeout_ms_(parts.options.write_timeout_ms),
       workers_(std::make_unique<Scheduler>(kRecallThreads)),
       events_(&cache_, &locks_, &files_, &holds_, &gate_, &kernel_, &recalls_, &purger_, &evictor_, &commits_,
-              &syncs_, workers_.get(), parts.servers),
+              &syncs_, workers_.get(), &capabilities_, parts.servers),
       cache_(parts.options.max_leases, parts.clock, [this] { return session_.ValidUntilNanos(); }),
       session_(SessionOptionsOf(parts), connector_.get(), &events_, parts.clock),
+      capabilities_(&session_, parts.capabilities),
       locks_(
           &session_, parts.options.request_timeout_ms,
           [this](Handle handle) {
@@ -90,6 +102,7 @@ ClientImpl::ClientImpl(ClientParts parts)
       lookups_(&session_, &cache_, &master_, &attributes_),
       names_(&cache_, &master_, &written_, &files_, &attributes_, &lookups_, &removed_),
       xattrs_(&cache_, &master_, &gate_, &commits_),
+      pacer_(&session_, &cache_, &handles_, parts.clock),
       reads_(&session_, &cache_, &handles_, &gate_, &access_times_, &lowering_, parts.files_ahead),
       syncs_(&session_, &cache_, &master_, &written_, &files_, &handles_, &gate_, &commits_, &lowering_,
              parts.rules, parts.options.request_timeout_ms),
@@ -153,6 +166,7 @@ ClientStats ClientImpl::Stats() {
   const proto::MasterDirectory directory = session_.directory();
   stats.leader_epoch = directory.epoch();
   stats.known_masters.assign(directory.addresses().begin(), directory.addresses().end());
+  if (const identity::Keyring* keyring = connector_->keyring()) AddIdentityStats(*keyring, &stats);
   if (counters_ != nullptr) {
     stats.data_requests = counters_->requests.load(std::memory_order_relaxed);
     stats.bytes_read = counters_->bytes_read.load(std::memory_order_relaxed);

@@ -3,6 +3,7 @@
 
 #include <utility>
 
+#include "client/access/capability_transport.h"
 #include "client/client.h"
 #include "client/data/file_data.h"
 #include "client/read/files_ahead.h"
@@ -16,6 +17,7 @@
 #include "client/write/written_tails.h"
 #include "client/impl/client_impl.h"
 #include "common/daemon.h"
+#include "common/identity/keyring.h"
 #include "common/net/data_client.h"
 #include "common/net/event_loop.h"
 
@@ -31,21 +33,25 @@ struct DataPath {
         written(options.cache_bytes / 2) {}
   ~DataPath() {
     if (relay != nullptr) relay->Stop();
+    if (transport != nullptr) transport->Stop();
     // Requests under way call back into the files: these are gone by now, and the loop stops before what it
     // calls.
     loop.Stop();
   }
 
+  std::shared_ptr<identity::Keyring> keyring;
   ServerDirectory servers;
   ByteBudget dirty;
   SharedWindow window;
   ByteBudget clean;
   WrittenTails written;
   DataCounters counters;
+  CapabilityCache capabilities;
   Scheduler scheduler;
   std::unique_ptr<SealGatherer> seals;
   std::unique_ptr<net::DataClient> client;  // destroyed after the loop has stopped
-  std::unique_ptr<NetTransport> transport;
+  std::unique_ptr<NetTransport> network;
+  std::shared_ptr<CapabilityTransport> transport;
   std::unique_ptr<LocalReader> local;
   std::shared_ptr<RelaySender> relay;
   net::EventLoopThread loop{"data"};
@@ -78,10 +84,14 @@ Result<std::unique_ptr<Client>> Client::Connect(const ClientOptions& options, Ca
   parts.options = options;
   if (parts.options.name.empty()) parts.options.name = DefaultName();
   parts.host_id = HostIdentity();
-  parts.connector = MakeFrameConnector();
+  const auto purpose = options.as_administrator ? identity::Purpose::kAdministration : identity::Purpose::kFiles;
+  CAIRN_ASSIGN_OR_RETURN(path->keyring,
+                         identity::Keyring::Open({.purpose = purpose, .directory = options.identity, .masters = options.masters}));
+  parts.connector = MakeFrameConnector(path->keyring);
   parts.servers = &path->servers;
   parts.counters = &path->counters;
   parts.files_ahead = &path->ahead;
+  parts.capabilities = &path->capabilities;
   parts.gather_seals = [raw = path.get()](const std::function<void()>& work) {
     const SealGatherer::Hold hold(raw->seals.get());
     work();
@@ -99,10 +109,13 @@ Result<std::unique_ptr<Client>> Client::Connect(const ClientOptions& options, Ca
     net::DataClientOptions data_options;
     Uuid::Parse(cluster_id, &data_options.cluster);
     data_options.name = options.name;
+    data_options.security = raw->keyring;
     raw->client = std::make_unique<net::DataClient>(raw->loop.loop(), data_options);
-    raw->transport = std::make_unique<NetTransport>(raw->client.get());
+    raw->network = std::make_unique<NetTransport>(raw->client.get());
+    raw->transport = CapabilityTransport::Create(
+        {*raw->network, raw->capabilities, raw->scheduler, *clock, [keyring = raw->keyring] { return keyring->mode(); }});
     raw->seals = std::make_unique<SealGatherer>(raw->transport.get(), &raw->counters.requests);
-    raw->local = std::make_unique<LocalReader>(raw->client.get(), &raw->scheduler, clock, host_id);
+    raw->local = std::make_unique<LocalReader>(raw->client.get(), &raw->scheduler, clock, host_id, raw->transport.get());
     raw->context = {.transport = raw->transport.get(),
                     .servers = &raw->servers,
                     .master = master,

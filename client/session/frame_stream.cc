@@ -3,6 +3,7 @@
 #include <vector>
 
 #include "client/session/stream.h"
+#include "common/identity/keyring.h"
 #include "common/net/message_socket.h"
 
 namespace cairn::client {
@@ -10,8 +11,8 @@ namespace {
 
 class FrameStream final : public MasterStream {
  public:
-  FrameStream(std::unique_ptr<net::MessageSocket> socket, std::string address)
-      : socket_(std::move(socket)), address_(std::move(address)) {}
+  FrameStream(std::unique_ptr<net::MessageSocket> socket, std::string address, std::shared_ptr<identity::Keyring> keyring)
+      : socket_(std::move(socket)), address_(std::move(address)), keyring_(std::move(keyring)) {}
 
   bool Write(const proto::ClientMessage& message) override {
     outgoing_.resize(message.ByteSizeLong());
@@ -20,9 +21,13 @@ class FrameStream final : public MasterStream {
   }
   void WritesDone() override { socket_->WritesDone(); }
   bool Read(proto::MasterMessage* message) override {
+    if (keyring_) identity::EndIfPlaintextIsOver(*keyring_, *socket_);
     const auto bytes = socket_->Read();
     if (!bytes) return false;
-    if (message->ParseFromArray(bytes->data(), static_cast<int>(bytes->size()))) return true;
+    if (message->ParseFromArray(bytes->data(), static_cast<int>(bytes->size()))) {
+      if (keyring_) NoteSecurity(*message);
+      return true;
+    }
     socket_->Break(Status(StatusCode::kMalformed, "a message does not decode"));
     return false;
   }
@@ -30,10 +35,12 @@ class FrameStream final : public MasterStream {
 
   Status Finish() override {
     const Status end = socket_->end();
+    if (keyring_ && end.code() == StatusCode::kAccessDenied) keyring_->Refused();
     const std::string what = "master " + address_ + ": ";
     switch (end.code()) {
       case StatusCode::kOk:
         return Status(StatusCode::kUnavailable, what + "ended the session's stream");
+      case StatusCode::kAccessDenied:
       case StatusCode::kWrongCluster:
       case StatusCode::kVersionMismatch:
         return Status(end.code(), what + end.message());
@@ -43,24 +50,40 @@ class FrameStream final : public MasterStream {
   }
 
  private:
+  void NoteSecurity(const proto::MasterMessage& message) {
+    const bool greeted = message.has_hello_reply() && message.hello_reply().status().code() == 0;
+    if (!greeted && !message.notice().has_security()) return;
+    const proto::SecurityMode mode = greeted ? message.hello_reply().security() : message.notice().security();
+    keyring_->Told(address_, identity::ModeFromWire(mode), socket_->tls() != nullptr);
+  }
+
   const std::unique_ptr<net::MessageSocket> socket_;
   const std::string address_;
+  const std::shared_ptr<identity::Keyring> keyring_;  // may be null
   std::vector<std::byte> outgoing_;  // of the writer
 };
 
 class FrameConnector final : public MasterConnector {
  public:
-  discovery::Prober prober() const override { return discovery::ProbeMaster; }
+  explicit FrameConnector(std::shared_ptr<identity::Keyring> keyring) : keyring_(std::move(keyring)) {}
+
+  discovery::Prober prober() const override { return identity::ProberOf(keyring_); }
+  const identity::Keyring* keyring() const override { return keyring_.get(); }
   Result<std::unique_ptr<MasterStream>> Open(const std::string& address, int64_t timeout_ms,
                                              const std::function<bool()>& give_up) override {
-    auto socket = net::MessageSocket::Connect(address, {.connect_timeout_ms = timeout_ms, .give_up = give_up});
-    if (!socket.ok()) return socket.status().WithContext("master " + address);
-    return std::unique_ptr<MasterStream>(std::make_unique<FrameStream>(*std::move(socket), address));
+    auto socket = net::MessageSocket::Connect(address, {.connect_timeout_ms = timeout_ms, .give_up = give_up, .security = keyring_});
+    if (!socket.ok()) return (keyring_ ? keyring_->Explain(socket.status()) : socket.status()).WithContext("master " + address);
+    return std::unique_ptr<MasterStream>(std::make_unique<FrameStream>(*std::move(socket), address, keyring_));
   }
+
+ private:
+  const std::shared_ptr<identity::Keyring> keyring_;
 };
 
 }  // namespace
 
-std::unique_ptr<MasterConnector> MakeFrameConnector() { return std::make_unique<FrameConnector>(); }
+std::unique_ptr<MasterConnector> MakeFrameConnector(std::shared_ptr<identity::Keyring> keyring) {
+  return std::make_unique<FrameConnector>(std::move(keyring));
+}
 
 }  // namespace cairn::client

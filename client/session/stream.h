@@ -11,6 +11,10 @@
 #include "common/status.h"
 #include "proto/cairn/session.pb.h"
 
+namespace cairn::identity {
+class Keyring;
+}
+
 namespace cairn::client {
 
 // Thread-safety: one reader and one writer at a time, which may be different threads; Cancel from any thread.
@@ -40,8 +44,10 @@ class MasterConnector {
                                                      const std::function<bool()>& give_up) = 0;
   // Null: these masters cannot be probed.
   virtual discovery::Prober prober() const { return nullptr; }
+  virtual const identity::Keyring* keyring() const { return nullptr; }
 };
 
-std::unique_ptr<MasterConnector> MakeFrameConnector();
+// Without a keyring, its streams are plaintext.
+std::unique_ptr<MasterConnector> MakeFrameConnector(std::shared_ptr<identity::Keyring> keyring = nullptr);
 
 }  // namespace cairn::client

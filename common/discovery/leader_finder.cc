@@ -105,6 +105,7 @@ Status LeaderFinder::NoLeader() const {
   std::map<std::string, std::string> by_reason;
   for (const Master& master : masters_) {
     if (master.forgotten) continue;
+    if (master.refuses) return {StatusCode::kAccessDenied, "master " + master.address + ": " + master.reason};
     std::string& addresses = by_reason[master.reason];
     addresses.append(addresses.empty() ? "" : ", ").append(master.address);
   }
@@ -138,6 +139,7 @@ Status LeaderFinder::Accept(const std::string& cluster_id, const proto::MasterDi
   for (Master& master : masters_) {
     master.forgotten = !Lists(options_.addresses, master.address);
     master.reason = "no answer yet";
+    master.refuses = false;
     master.retry_ns = attempt_.began_ns;
     master.backoff_ms = 0;
   }
@@ -242,6 +244,7 @@ bool LeaderFinder::AwaitTurn(Master& master, int64_t probed_ns) {
 void LeaderFinder::TakeProbe(Master& master, const Result<proto::MasterProbe>& probe) {
   if (stopped_ || master.forgotten || (attempt_.accepted && Now() < SearchStart())) return;
   master.leads.reset();
+  master.refuses = probe.code() == StatusCode::kAccessDenied;
   if (!probe.ok()) {
     master.reason = probe.status().message();
     return;

@@ -45,7 +45,7 @@ class LeaderFinder {
   LeaderFinder& operator=(const LeaderFinder&) = delete;
 
   // Waits for an address to try. While no master leads, it returns kUnavailable with each master's reason a
-  // few times a second. kCancelled after Stop.
+  // few times a second, or kAccessDenied if one refuses this identity. kCancelled after Stop.
   Result<std::string> Next();
   // `leave` breaks the connection. It may be called from any thread until Ended, and must not block or call
   // the finder.
@@ -70,6 +70,7 @@ class LeaderFinder {
     bool forgotten = false;
     std::optional<proto::MasterDirectory> leads;  // as it said in the present search
     std::string reason = "no answer yet";         // why it does not
+    bool refuses = false;                         // its last probe was denied to this identity
     int64_t retry_ns = 0;
     int64_t backoff_ms = 0;
     bool probe_owed = false;  // it refused a connection, so it may be a standby

@@ -11,8 +11,17 @@ constexpr int64_t kProbePollMs = 20;
 
 Result<proto::MasterProbe> ProbeMaster(const std::string& address, int64_t timeout_ms,
                                        const std::function<bool()>& give_up) {
-  const net::MessageSocket::Options options{
-      .connect_timeout_ms = timeout_ms, .silence_ms = timeout_ms, .probe = true, .give_up = give_up};
+  return ProbeMasterWith(nullptr, address, timeout_ms, give_up);
+}
+
+Result<proto::MasterProbe> ProbeMasterWith(const std::shared_ptr<const net::TlsContext>& tls,
+                                           const std::string& address, int64_t timeout_ms,
+                                           const std::function<bool()>& give_up) {
+  const net::MessageSocket::Options options{.connect_timeout_ms = timeout_ms,
+                                            .silence_ms = timeout_ms,
+                                            .probe = true,
+                                            .give_up = give_up,
+                                            .tls = tls};
   CAIRN_ASSIGN_OR_RETURN(const auto socket, net::MessageSocket::Connect(address, options));
   for (int64_t waited_ms = kProbePollMs; !socket->AwaitInput(kProbePollMs); waited_ms += kProbePollMs) {
     if (waited_ms >= timeout_ms || (give_up && give_up()))

@@ -5,8 +5,10 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <string>
 
+#include "common/net/link_security.h"
 #include "common/status.h"
 #include "proto/cairn/types.pb.h"
 
@@ -16,6 +18,10 @@ namespace cairn::discovery {
 // A master that predates probes is reported as a single master that leads.
 Result<proto::MasterProbe> ProbeMaster(const std::string& address, int64_t timeout_ms,
                                        const std::function<bool()>& give_up);
+// The same over TLS, unless `tls` is null.
+Result<proto::MasterProbe> ProbeMasterWith(const std::shared_ptr<const net::TlsContext>& tls,
+                                           const std::string& address, int64_t timeout_ms,
+                                           const std::function<bool()>& give_up);
 
 using Prober = std::function<decltype(ProbeMaster)>;
 
