@@ -25,7 +25,7 @@ cairn_library(cairn_master_core
     log/commit_pipeline.cc log/event_log.cc log/id_reserver.cc log/local_log.cc log/log_syncer.cc
     log/outbox.cc log/space_guard.cc
     servers/hung_servers.cc servers/server_sender.cc
-    sessions/file_locks.cc sessions/hmac.cc sessions/lease_broker.cc sessions/log_tail.cc
+    sessions/file_locks.cc sessions/lease_broker.cc sessions/log_tail.cc
     sessions/courtesy.cc sessions/lock_contests.cc sessions/session_lifecycle.cc sessions/session_sender.cc
     recovery/history_gate.cc recovery/lineage.cc recovery/restore_report.cc recovery/unknown_replicas.cc
     chunks/delete_procedure.cc chunks/forgotten_writes.cc chunks/next_members.cc chunks/reconfigurations.cc
@@ -52,7 +52,8 @@ cairn_library(cairn_master_core
   DEPS cairn_metrics cairn_master_cores cairn_locks cairn_replication cairn_daemon cairn_meta_txn cairn_master_state
        OpenSSL::Crypto)
 target_sources(cairn_master_core PRIVATE repair/range_comparison.cc)
-target_link_libraries(cairn_master_core PUBLIC cairn_range_digest)
+target_sources(cairn_master_core PRIVATE servers/capability_keys.cc sessions/capability_mint.cc)
+target_link_libraries(cairn_master_core PUBLIC cairn_range_digest cairn_security)
 
 add_subdirectory(console)
 add_subdirectory(etcd)

@@ -78,7 +78,10 @@ void AddFlags(CLI::App* app, cairn::DaemonFlags& parser, Flags* flags) {
                   "Serve the web console at http://host:port/ (usually 127.0.0.1:9480); default: not at all")
       ->check(CheckAddress);
   app->add_flag("--console-remote", flags->server.console.remote,
-                "Let other machines reach the console, unencrypted; reading needs the administrator's token, too");
+                "Let other machines reach the console, unencrypted in an open cluster; reading needs a login, too");
+  app->add_option("--console-cert", flags->server.console.certificate_file,
+                  "PEM certificate for HTTPS of the console and the metrics; default: one of the cluster's authority");
+  app->add_option("--console-key", flags->server.console.key_file, "PEM key of --console-cert");
   app->add_option("--console-host", flags->server.console.hosts,
                   "A further name by which browsers reach the console (repeatable); addresses need none");
   app->add_option("--console-url-file", flags->server.console.url_file, "Write the console's URL to this file");

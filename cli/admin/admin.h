@@ -22,8 +22,10 @@ void RegisterEventCommands(CLI::App& app, Context& context);   // events
 
 void RegisterTrashCommands(CLI::App& app, Context& context);  // trash ..., undelete
 
+void RegisterVolumeCommands(CLI::App& app, Context& context);     // volume ...
 void RegisterRebalanceCommands(CLI::App& app, Context& context);  // rebalance ...
 void RegisterInsightCommands(CLI::App& app, Context& context);    // top, file explain, support-bundle
+void RegisterConsoleCommand(CLI::App& app, Context& context);     // console login
 
 class AdminClient;
 // "cs3" or "3".

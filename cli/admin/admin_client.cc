@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstdlib>
 #include <functional>
 #include <map>
 #include <thread>
@@ -12,10 +13,13 @@
 #include "cli/admin/master_router.h"
 #include "cli/core/config.h"
 #include "cli/core/context.h"
+#include "cli/core/keyring.h"
 #include "common/admin_token.h"
 #include "common/discovery/master_probe.h"
 #include "common/escape.h"
+#include "common/identity/keyring.h"
 #include "common/net/address.h"
+#include "common/net/grpc_channel.h"
 #include "common/net/grpc_target.h"
 #include "common/proto_text.h"
 #include "proto/cairn/admin.grpc.pb.h"
@@ -75,14 +79,38 @@ Status FromProto(const proto::StatusProto& status) {
 
 using AdminChannel = std::shared_ptr<grpc::Channel>;
 
-Result<AdminChannel> NewAdminChannel(const std::string& master) {
+// In the words of a call that failed for the same reason.
+Status ConnectionFailure(const Status& status, const std::string& master) {
+  if (status.code() == StatusCode::kTimeout) return FromGrpc({grpc::StatusCode::DEADLINE_EXCEEDED, ""}, master);
+  if (status.code() != StatusCode::kUnavailable && status.code() != StatusCode::kCancelled) return status;
+  return FromGrpc({grpc::StatusCode::UNAVAILABLE, status.message()}, master);
+}
+
+bool InEnvironment(const char* name) {
+  const char* value = std::getenv(name);
+  return value != nullptr && *value != '\0';
+}
+
+// Whoever names an identity means to act with its rights, unless they name the token as well.
+bool MayShowToken(const Context& context) {
+  if (!context.admin_token_file.empty()) return true;
+  return context.identity.empty() && (!InEnvironment("CAIRN_IDENTITY") || InEnvironment("CAIRN_ADMIN_TOKEN_FILE"));
+}
+
+Result<AdminChannel> NewAdminChannel(const std::string& master, identity::Keyring& keyring, int64_t timeout_ms, const std::function<bool()>& give_up) {
   CAIRN_ASSIGN_OR_RETURN(const net::HostPort where, net::ParseHostPort(master, kDefaultMasterPort));
-  CAIRN_ASSIGN_OR_RETURN(const auto addresses, net::Resolve(where));
+  const auto addresses = net::Resolve(where);
+  if (!addresses.ok()) return addresses.status().WithContext("master " + master + " cannot be reached");
   grpc::ChannelArguments arguments;
   arguments.SetMaxReceiveMessageSize(64 << 20);
   arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);  // a proxy of the environment is never meant for a cluster
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);  // or it would inherit the back-off of the channel that it replaces
-  return grpc::CreateCustomChannel(net::GrpcTarget(addresses), grpc::InsecureChannelCredentials(), arguments);
+  const auto tls = keyring.ForMaster(where.ToString(), timeout_ms, give_up);
+  if (!tls.ok()) return ConnectionFailure(tls.status(), master);
+  if (*tls == nullptr) return grpc::CreateCustomChannel(net::GrpcTarget(*addresses), grpc::InsecureChannelCredentials(), arguments);
+  auto channel = net::DialGrpcOverTls(where.ToString(), *tls, arguments, timeout_ms, give_up);
+  if (!channel.ok()) return ConnectionFailure(channel.status(), master);
+  return channel;
 }
 
 // One method with its request and its response.
@@ -101,36 +129,51 @@ struct AdminTarget {
 }  // namespace
 
 struct AdminClient::Impl {
-  explicit Impl(const std::vector<std::string>& masters) : addresses(masters), router(masters) {}
+  Impl(const std::vector<std::string>& masters, Result<std::shared_ptr<identity::Keyring>> opened)
+      : addresses(masters),
+        keyring(std::move(opened)),
+        router(masters, [this](const auto&... arguments) { return (*keyring)->Probe(arguments...); }) {}
 
   const std::vector<std::string> addresses;
+  const Result<std::shared_ptr<identity::Keyring>> keyring;
   MasterRouter router;
   std::map<std::string, AdminChannel> channels;  // that answered the last call; other names are resolved again, since they may have moved
   const Context* context = nullptr;  // where the token is looked for; null: it is not
   bool patient = false;
 
   MasterRouter::Outcome Attempt(const AdminRpc& rpc, const std::string& address, CallCanceller& canceller) {
-    if (!channels.contains(address)) {
-      auto channel = NewAdminChannel(address);
-      if (!channel.ok()) return {channel.status().WithContext("master " + address + " cannot be reached")};
+    const bool reused = channels.contains(address);
+    if (!reused) {
+      auto channel = NewAdminChannel(address, **keyring, std::min(rpc.timeout_ms, kCallTimeoutMs), [&canceller] { return canceller.cancelled(); });
+      if (!channel.ok()) return {channel.status()};
       channels[address] = *std::move(channel);
     }
-    const auto ask = [&](const std::string& token) {
+    const auto ask = [&](const char* key, const std::string& value) {
       grpc::ClientContext call;
       call.set_deadline(std::chrono::system_clock::now() + std::chrono::milliseconds(rpc.timeout_ms));
-      if (!token.empty()) call.AddMetadata(kAdminTokenMetadata, token);
+      if (key != nullptr) call.AddMetadata(key, value);
       canceller.Set([&call] { call.TryCancel(); });
       grpc::Status result = rpc.invoke(channels[address], &call);
       canceller.Set(nullptr);
       return result;
     };
-    grpc::Status answer = ask("");
-    // Refused before anything was done. The master knows what needs the token; a list here would have to follow it.
-    const bool changes = answer.error_code() == grpc::StatusCode::UNAUTHENTICATED && context != nullptr;
-    if (changes) {
+    // The first call changes nothing, so it can always be repeated. The master knows what is a change; a list here would have to follow it.
+    grpc::Status answer = ask(kQueryOnlyMetadata, "1");
+    const grpc::StatusCode first = answer.error_code();
+    if (reused && (first == grpc::StatusCode::UNAVAILABLE || first == grpc::StatusCode::PERMISSION_DENIED)) {
+      // A TLS channel does not reconnect, and a plaintext one may predate enforcement.
+      channels.erase(address);
+      return Attempt(rpc, address, canceller);
+    }
+    const bool lacks_level = first == grpc::StatusCode::PERMISSION_DENIED && answer.error_message().find(kAdminTokenHint) != std::string::npos;
+    const bool shows_token = (first == grpc::StatusCode::UNAUTHENTICATED || lacks_level) && context != nullptr && MayShowToken(*context);
+    const bool changes = shows_token || first == grpc::StatusCode::ABORTED;
+    if (shows_token) {
       const auto token = FindAdminToken(*context, addresses);
       if (!token.ok()) return {Status(StatusCode::kNotPermitted, FromGrpc(answer, address).message() + "; " + token.status().message())};
-      answer = ask(*token);
+      answer = ask(kAdminTokenMetadata, *token);
+    } else if (changes) {
+      answer = ask(nullptr, "");
     }
     const Status status = FromGrpc(answer, address);
     if (status.code() != StatusCode::kUnavailable && status.code() != StatusCode::kTimeout) return {status};
@@ -142,11 +185,12 @@ struct AdminClient::Impl {
   }
 
   Status Send(const AdminRpc& rpc, const AdminTarget& target) {
+    CAIRN_RETURN_IF_ERROR(keyring.status());
     const auto attempt = [&](const std::string& address, CallCanceller& canceller) { return Attempt(rpc, address, canceller); };
     if (target.kind == AdminTarget::kAnyMaster) return router.OnAny(attempt).status;
     if (target.kind == AdminTarget::kAddress) {
       // A frozen master accepts the connection, and would use up the call's long timeout.
-      const auto probe = discovery::ProbeMaster(target.address, kReportTimeoutMs, Interrupted);
+      const auto probe = (*keyring)->Probe(target.address, kReportTimeoutMs, Interrupted);
       if (!probe.ok()) return probe.status().WithContext("master " + target.address + " cannot be reached");
       CallCanceller never;
       return attempt(target.address, never).status;
@@ -187,9 +231,12 @@ struct AdminClient::Impl {
   }
 };
 
-AdminClient::AdminClient(const std::vector<std::string>& masters) : impl_(std::make_unique<Impl>(masters)) {}
+AdminClient::AdminClient(const std::vector<std::string>& masters, const std::string& identity)
+    : impl_(std::make_unique<Impl>(
+          masters, identity::Keyring::Open({.purpose = identity::Purpose::kAdministration, .directory = identity, .masters = masters}))) {}
 
-AdminClient::AdminClient(const Context& context, const std::vector<std::string>& masters) : AdminClient(masters) {
+AdminClient::AdminClient(const Context& context, const std::vector<std::string>& masters)
+    : impl_(std::make_unique<Impl>(masters, OpenKeyring(context, masters))) {
   impl_->context = &context;
 }
 
@@ -363,6 +410,22 @@ Result<proto::LocksResponse> AdminClient::Locks(const proto::LocksRequest& reque
 Result<proto::BreakLocksResponse> AdminClient::BreakLocks(const proto::BreakLocksRequest& request) {
   return impl_->CallChecked<proto::BreakLocksRequest, proto::BreakLocksResponse>(
       &proto::AdminService::Stub::BreakLocks, request);
+}
+
+Result<proto::SecurityResponse> AdminClient::Security(const proto::SecurityRequest& request) {
+  return impl_->CallChecked(&proto::AdminService::Stub::Security, request);
+}
+
+Result<proto::VolumesResponse> AdminClient::Volumes(const proto::VolumesRequest& request) {
+  return impl_->CallChecked(&proto::AdminService::Stub::Volumes, request);
+}
+
+Result<proto::QuotasResponse> AdminClient::Quotas(const proto::QuotasRequest& request) {
+  return impl_->CallChecked(&proto::AdminService::Stub::Quotas, request);
+}
+
+Result<proto::ConsoleLoginResponse> AdminClient::ConsoleLogin() {
+  return impl_->CallChecked(&proto::AdminService::Stub::ConsoleLogin, {});
 }
 
 }  // namespace cairn::cli

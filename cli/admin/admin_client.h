@@ -19,7 +19,7 @@ class AdminClient {
  public:
   // No name is resolved and no connection is made before the first call. Calls go to the leader, which is found from
   // any of `masters` (master_router.h). This form, for polling, does not wait out a failover.
-  explicit AdminClient(const std::vector<std::string>& masters);
+  explicit AdminClient(const std::vector<std::string>& masters, const std::string& identity = "");
   // For commands. Without --json, all text in responses is escaped for printing (EscapeLine).
   // When the master asks for the administrator's token, it is looked for (cli/core/config.h) and
   // shown; what nobody asks for is shown to nobody. The context must live longer.
@@ -62,6 +62,10 @@ class AdminClient {
   Result<proto::WhatIfResponse> WhatIf(const proto::WhatIfRequest& request);
   Result<proto::EventsResponse> Events(const proto::EventsRequest& request);
   Result<proto::RebalanceResponse> Rebalance(const proto::RebalanceRequest& request);
+  Result<proto::SecurityResponse> Security(const proto::SecurityRequest& request);
+  Result<proto::VolumesResponse> Volumes(const proto::VolumesRequest& request);
+  Result<proto::QuotasResponse> Quotas(const proto::QuotasRequest& request);
+  Result<proto::ConsoleLoginResponse> ConsoleLogin();
 
   // For commands, the leader's view if there is a leader; otherwise that of the first master that answers.
   Result<proto::MasterGroupStatus> ListMasters();

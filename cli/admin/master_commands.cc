@@ -193,8 +193,10 @@ void RegisterAdminCommands(CLI::App& app, Context& context) {
   RegisterServerCommands(app, context);
   RegisterEventCommands(app, context);
   RegisterTrashCommands(app, context);
+  RegisterVolumeCommands(app, context);
   RegisterRebalanceCommands(app, context);
   RegisterInsightCommands(app, context);
+  RegisterConsoleCommand(app, context);
 }
 
 }  // namespace cairn::cli

@@ -32,13 +32,18 @@ void CallCanceller::Cancel() {
   if (cancel_) cancel_();
 }
 
+bool CallCanceller::cancelled() {
+  const MutexLock lock(mu_);
+  return cancelled_;
+}
+
 void MasterRouter::Contact() {
   if (!ContactWithin(kContactTimeoutMs) && addresses_.size() > 1) ContactWithin(kSlowContactTimeoutMs);
 }
 
 bool MasterRouter::ContactWithin(int64_t timeout_ms) {
   for (auto address = addresses_.begin(); address != addresses_.end(); ++address) {
-    const auto probe = discovery::ProbeMaster(*address, timeout_ms, Interrupted);
+    const auto probe = prober_(*address, timeout_ms, Interrupted);
     if (!probe.ok()) continue;
     contacted_ = true;
     std::rotate(addresses_.begin(), address, address + 1);
@@ -69,7 +74,7 @@ MasterRouter::Outcome MasterRouter::OnAny(const Call& call) {
 MasterRouter::Outcome MasterRouter::OnLeader(const Call& call, int64_t wait_ms) {
   if (!contacted_) Contact();
   if (!several()) return InTurn(call);
-  discovery::LeaderFinder finder({.addresses = addresses_, .remembered = directory_});
+  discovery::LeaderFinder finder({.addresses = addresses_, .remembered = directory_, .prober = prober_});
   int64_t deadline_ms = RouterNowMs() + wait_ms;
   bool lost_leader = false;
   for (bool waited = false;; waited = true) {

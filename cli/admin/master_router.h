@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/discovery/master_probe.h"
 #include "common/mutex.h"
 #include "common/status.h"
 #include "proto/cairn/types.pb.h"
@@ -24,6 +25,7 @@ class CallCanceller {
   // `cancel` runs at once if Cancel came first. Null: the call has returned.
   void Set(std::function<void()> cancel);
   void Cancel();
+  bool cancelled();
 
  private:
   Mutex mu_;
@@ -39,7 +41,8 @@ class MasterRouter {
   };
   using Call = std::function<Outcome(const std::string& address, CallCanceller& canceller)>;
 
-  explicit MasterRouter(std::vector<std::string> addresses) : addresses_(std::move(addresses)) {}
+  MasterRouter(std::vector<std::string> addresses, discovery::Prober prober)
+      : addresses_(std::move(addresses)), prober_(std::move(prober)) {}
 
   // Waits up to `wait_ms` for a leader. A single master is not waited for.
   Outcome OnLeader(const Call& call, int64_t wait_ms);
@@ -55,6 +58,7 @@ class MasterRouter {
   Outcome InTurn(const Call& call);
 
   std::vector<std::string> addresses_;
+  const discovery::Prober prober_;
   proto::MasterDirectory directory_;
   bool contacted_ = false;
 };

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "common/log.h"
+#include "master/log/event_log.h"
 #include "master/runtime/conversions.h"
 #include "master/runtime/operation.h"
 #include "master/runtime/round_clock.h"
@@ -90,6 +91,12 @@ void LockAdmin::BreakLocks(const proto::BreakLocksRequest& request,
           *response.add_broken() = deps_.file_locks.StatusOf(lock, false);
           CAIRN_LOG(Warning, "{} broke a {} lock of inode {}, held {}", request.operator_(), KindOf(lock),
                     lock.inode.value(), Describe(lock));
+        }
+        if (response.broken_size() > 0) {
+          deps_.events.Add(
+              Severity::kWarning, "lock.broken",
+              "locks broken on " + response.broken(0).path() + ": " + std::to_string(response.broken_size()),
+              {.inode = InodeId(request.inode()), .by = request.operator_()});
         }
         done(std::move(response));
       }));

@@ -9,6 +9,7 @@
 
 namespace cairn::master {
 
+class EventLog;
 class FileLocks;
 class RoundClock;
 class Scheduler;
@@ -21,6 +22,7 @@ class LockAdmin {
     Scheduler& scheduler;
     const SessionRegistry& sessions;
     FileLocks& file_locks;
+    EventLog& events;
   };
 
   explicit LockAdmin(const Deps& deps) : deps_(deps) {}

@@ -7,7 +7,6 @@
 #include <chrono>
 #include <functional>
 #include <nlohmann/json.hpp>
-#include <type_traits>
 
 #include "common/admin_token.h"
 #include "common/escape.h"
@@ -50,6 +49,8 @@ Status FromGrpc(const grpc::Status& status) {
       return {StatusCode::kTimeout, "the master did not answer in time"};
     case grpc::StatusCode::RESOURCE_EXHAUSTED:
       return {StatusCode::kBusy, status.error_message()};
+    case grpc::StatusCode::PERMISSION_DENIED:
+      return {StatusCode::kNotPermitted, status.error_message()};
     default:
       return {StatusCode::kUnavailable, "the master does not answer: " + status.error_message()};
   }
@@ -85,29 +86,36 @@ Result<uint32_t> SmallNumber(const Request& request, const std::string& name, ui
 
 }  // namespace
 
+// Calls the master on behalf of one visitor.
 class Api::Calls {
  public:
-  Calls(std::shared_ptr<grpc::Channel> channel, std::string token)
-      : stub_(proto::AdminService::NewStub(channel)), masters_(proto::MasterService::NewStub(channel)), token_(std::move(token)) {}
+  Calls(const Api& api, const Result<Visitor>& visitor) : api_(api), login_(visitor.status()), visitor_(visitor.ok() ? *visitor : Visitor()) {
+    visitor_.caller.set_console(true);
+  }
 
-  template <typename Request, typename Response, typename Method>
-  Result<Response> Call(Method method, const Request& request, std::chrono::seconds patience = kPatience) {
+  // Why the visitor does not count as logged in.
+  const Status& login() const { return login_; }
+
+  template <typename Stub, typename Request, typename Response>
+  Result<Response> Call(grpc::Status (Stub::*method)(grpc::ClientContext*, const Request&, Response*), const Request& request,
+                        std::chrono::seconds patience = kPatience) const {
     grpc::ClientContext context;
-    context.AddMetadata(kAdminTokenMetadata, token_);  // who may ask for what was decided before
+    context.AddMetadata(kConsoleMetadata, api_.options_.access.secret);
+    context.AddMetadata(kCallerMetadata, visitor_.caller.SerializeAsString());
+    if (visitor_.with_token) context.AddMetadata(kAdminTokenMetadata, api_.options_.token);
     context.set_deadline(std::chrono::system_clock::now() + patience);
     Response response;
-    if constexpr (std::is_invocable_v<Method, proto::MasterService::Stub*, grpc::ClientContext*, Request, Response*>) {
-      CAIRN_RETURN_IF_ERROR(FromGrpc((masters_.get()->*method)(&context, request, &response)));
-    } else {
-      CAIRN_RETURN_IF_ERROR(FromGrpc((stub_.get()->*method)(&context, request, &response)));
-    }
+    Stub stub(api_.master_);
+    const grpc::Status status = (stub.*method)(&context, request, &response);
+    if (status.error_code() == grpc::StatusCode::UNAUTHENTICATED && !login_.ok()) return login_;
+    CAIRN_RETURN_IF_ERROR(FromGrpc(status));
     return response;
   }
 
  private:
-  const std::unique_ptr<proto::AdminService::Stub> stub_;
-  const std::unique_ptr<proto::MasterService::Stub> masters_;
-  const std::string token_;
+  const Api& api_;
+  const Status login_;
+  Visitor visitor_;
 };
 
 // The calls. Each fills in a request, and answers with the response as it came.
@@ -115,27 +123,25 @@ namespace {
 
 using Stub = proto::AdminService::Stub;
 
-template <typename Calls, typename RequestMessage, typename ResponseMessage, typename Method>
-Response Ask(Calls& calls, Method method, const RequestMessage& request, const ResponseMessage*, std::chrono::seconds patience = kPatience) {
-  auto response = calls.template Call<RequestMessage, ResponseMessage>(method, request, patience);
+template <typename Calls, typename RequestMessage, typename Method>
+Response Ask(Calls& calls, Method method, const RequestMessage& request, std::chrono::seconds patience = kPatience) {
+  auto response = calls.Call(method, request, patience);
   if (!response.ok()) return ErrorResponse(response.status());
   if constexpr (requires { response->status().code(); }) {
     if (const Status status = FromProto(response->status()); !status.ok()) return ErrorResponse(status);
   }
   return Answer(*response);
 }
-#define CAIRN_ASK(calls, name, request, ...) \
-  Ask(calls, &Stub::name, request, static_cast<const proto::name##Response*>(nullptr) __VA_OPT__(, ) __VA_ARGS__)
 
 using MastersStub = proto::MasterService::Stub;
 
-template <typename Calls, typename Change, typename Outcome>
-Response ChangeMasters(Calls& calls, grpc::Status (MastersStub::*method)(grpc::ClientContext*, const Change&, Outcome*),
-                       const Status& authorized, const std::string& body) {
+// For a request that is the body as it came.
+template <typename Calls, typename Service, typename Change, typename Outcome>
+Response Submit(Calls& calls, grpc::Status (Service::*method)(grpc::ClientContext*, const Change&, Outcome*), const Request& request) {
   Change change;
-  if (const Status status = authorized.ok() ? FromJson(body, &change) : authorized; !status.ok()) return ErrorResponse(status);
+  if (const Status status = calls.login().ok() ? FromJson(request.body, &change) : calls.login(); !status.ok()) return ErrorResponse(status);
   change.set_operator_(kOperator);
-  return Ask(calls, method, change, static_cast<const Outcome*>(nullptr));
+  return Ask(calls, method, change);
 }
 
 Result<proto::EventsRequest> EventsOf(const Request& request) {
@@ -187,14 +193,16 @@ Result<proto::ServerChunksRequest> ServerChunksOf(const Request& request) {
   return chunks;
 }
 
-// The pages have no parser of their own: {"value": bytes per second or seconds, "warning": text}.
+// The pages have no parser of their own: {"value": bytes, bytes per second or seconds, "warning": text}.
 Response ParseTypedValue(const Request& request) {
-  const auto rate = request.query.find("rate"), duration = request.query.find("duration");
-  const bool is_rate = rate != request.query.end();
-  if (is_rate == (duration != request.query.end())) return ErrorResponse(400, "give either 'rate' or 'duration'");
+  const auto& query = request.query;
+  if (query.count("rate") + query.count("duration") + query.count("size") != 1)
+    return ErrorResponse(400, "give either 'rate' or 'duration' or 'size'");
   std::string warning;
   const QuantityOptions options{.warn = [&warning](const std::string& text) { warning = text; }};
-  const auto value = is_rate ? ParseRate(rate->second, options) : ParseSeconds(duration->second, options);
+  const auto value = query.contains("rate")   ? ParseRate(query.at("rate"), options)
+                     : query.contains("size") ? ParseSize(query.at("size"), options)
+                                              : ParseSeconds(query.at("duration"), options);
   if (!value.ok()) return ErrorResponse(value.status());
   Response response;
   response.body = nlohmann::json{{"value", std::to_string(*value)}, {"warning", warning}}.dump(
@@ -207,51 +215,51 @@ Response ParseTypedValue(const Request& request) {
 struct Api::Route {
   const char* method;
   const char* path;
-  Response (*handle)(Api& api, const Request& request);
+  Response (*handle)(Api& api, Calls& calls, const Request& request);
 };
 
 const std::vector<Api::Route>& Api::Routes() {
   static const std::vector<Route> routes = {
-      {"GET", "/api/status", [](Api& api, const Request&) { return CAIRN_ASK(*api.calls_, Status, proto::StatusRequest()); }},
+      {"GET", "/api/status", [](Api&, Calls& calls, const Request&) { return Ask(calls, &Stub::Status, proto::StatusRequest()); }},
       {"GET", "/api/masters",
-       [](Api& api, const Request&) {
-         return Ask(*api.calls_, &MastersStub::List, proto::ListMastersRequest(), static_cast<const proto::MasterGroupStatus*>(nullptr));
+       [](Api&, Calls& calls, const Request&) {
+         return Ask(calls, &MastersStub::List, proto::ListMastersRequest());
        }},
       {"POST", "/api/handover",
-       [](Api& api, const Request& request) { return ChangeMasters(*api.calls_, &MastersStub::Handover, api.Authorize(request), request.body); }},
+       [](Api&, Calls& calls, const Request& request) { return Submit(calls, &MastersStub::Handover, request); }},
       {"POST", "/api/remove-master",
-       [](Api& api, const Request& request) { return ChangeMasters(*api.calls_, &MastersStub::Remove, api.Authorize(request), request.body); }},
+       [](Api&, Calls& calls, const Request& request) { return Submit(calls, &MastersStub::Remove, request); }},
       {"GET", "/api/sessions",
-       [](Api& api, const Request&) {
+       [](Api&, Calls& calls, const Request&) {
          proto::SessionsRequest sessions;
          sessions.set_with_leases(true);
-         return CAIRN_ASK(*api.calls_, Sessions, sessions);
+         return Ask(calls, &Stub::Sessions, sessions);
        }},
-      {"GET", "/api/locks", [](Api& api, const Request&) { return CAIRN_ASK(*api.calls_, Locks, proto::LocksRequest()); }},
+      {"GET", "/api/locks", [](Api&, Calls& calls, const Request&) { return Ask(calls, &Stub::Locks, proto::LocksRequest()); }},
       {"GET", "/api/rebalance",
-       [](Api& api, const Request&) { return CAIRN_ASK(*api.calls_, Rebalance, proto::RebalanceRequest()); }},
+       [](Api&, Calls& calls, const Request&) { return Ask(calls, &Stub::Rebalance, proto::RebalanceRequest()); }},
       {"GET", "/api/events",
-       [](Api& api, const Request& request) {
+       [](Api&, Calls& calls, const Request& request) {
          const auto events = EventsOf(request);
-         return events.ok() ? CAIRN_ASK(*api.calls_, Events, *events) : ErrorResponse(events.status());
+         return events.ok() ? Ask(calls, &Stub::Events, *events) : ErrorResponse(events.status());
        }},
       {"GET", "/api/chunk",
-       [](Api& api, const Request& request) {
+       [](Api&, Calls& calls, const Request& request) {
          const auto chunk = ChunkOf(request);
-         return chunk.ok() ? CAIRN_ASK(*api.calls_, ExplainChunk, *chunk) : ErrorResponse(chunk.status());
+         return chunk.ok() ? Ask(calls, &Stub::ExplainChunk, *chunk) : ErrorResponse(chunk.status());
        }},
       {"GET", "/api/browse",
-       [](Api& api, const Request& request) {
+       [](Api&, Calls& calls, const Request& request) {
          const auto browse = BrowseOf(request);
-         return browse.ok() ? CAIRN_ASK(*api.calls_, Browse, *browse) : ErrorResponse(browse.status());
+         return browse.ok() ? Ask(calls, &Stub::Browse, *browse) : ErrorResponse(browse.status());
        }},
       {"GET", "/api/server-chunks",
-       [](Api& api, const Request& request) {
+       [](Api&, Calls& calls, const Request& request) {
          const auto chunks = ServerChunksOf(request);
-         return chunks.ok() ? CAIRN_ASK(*api.calls_, ServerChunks, *chunks) : ErrorResponse(chunks.status());
+         return chunks.ok() ? Ask(calls, &Stub::ServerChunks, *chunks) : ErrorResponse(chunks.status());
        }},
       {"GET", "/api/history",
-       [](Api& api, const Request& request) {
+       [](Api& api, Calls&, const Request& request) {
          const auto after = Number(request, "after", 0);
          if (!after.ok()) return ErrorResponse(after.status());
          const auto server = SmallNumber(request, "server", 0);
@@ -260,48 +268,59 @@ const std::vector<Api::Route>& Api::Routes() {
          response.body = api.history_->Columns(*after, *server == 0 ? std::nullopt : std::optional(*server)).dump();
          return response;
        }},
-      {"GET", "/api/parse", [](Api&, const Request& request) { return ParseTypedValue(request); }},
-      {"GET", "/api/session", [](Api& api, const Request& request) { return api.Session(request); }},
-      {"POST", "/api/login", [](Api& api, const Request& request) { return api.Login(request); }},
-      {"POST", "/api/logout", [](Api& api, const Request& request) { return api.Logout(request); }},
+      {"GET", "/api/parse", [](Api&, Calls&, const Request& request) { return ParseTypedValue(request); }},
+      {"GET", "/api/session", [](Api& api, Calls&, const Request& request) { return api.Session(request); }},
+      {"POST", "/api/login", [](Api& api, Calls&, const Request& request) { return api.Login(request); }},
+      {"POST", "/api/logout", [](Api& api, Calls&, const Request& request) { return api.Logout(request); }},
       {"POST", "/api/whatif",
-       [](Api& api, const Request& request) {
+       [](Api&, Calls& calls, const Request& request) {
          proto::WhatIfRequest what;
          const Status parsed = FromJson(request.body, &what);
-         return parsed.ok() ? CAIRN_ASK(*api.calls_, WhatIf, what, kLongPatience) : ErrorResponse(parsed);
+         return parsed.ok() ? Ask(calls, &Stub::WhatIf, what, kLongPatience) : ErrorResponse(parsed);
        }},
       {"POST", "/api/server",
-       [](Api& api, const Request& request) {
+       [](Api&, Calls& calls, const Request& request) {
          proto::ChangeServerRequest change;
          Status status = FromJson(request.body, &change);
-         if (status.ok() && !change.preview()) status = api.Authorize(request);
+         if (status.ok() && !change.preview()) status = calls.login();
          if (!status.ok()) return ErrorResponse(status);
          change.set_operator_(kOperator);
-         const auto changed = api.calls_->Call<proto::ChangeServerRequest, proto::ChangeServerResponse>(
-             &Stub::ChangeServer, change, kLongPatience);
+         const auto changed = calls.Call(&Stub::ChangeServer, change, kLongPatience);
          if (!changed.ok()) return ErrorResponse(changed.status());
          // A preview that would be refused is an answer like others: it says why.
          if (status = FromProto(changed->status()); !status.ok()) return ErrorResponse(status);
          return Answer(*changed);
        }},
-      {"POST", "/api/evict",
-       [](Api& api, const Request& request) {
-         proto::EvictSessionRequest evict;
-         Status status = api.Authorize(request);
-         if (status.ok()) status = FromJson(request.body, &evict);
-         if (!status.ok()) return ErrorResponse(status);
-         evict.set_operator_(kOperator);
-         return CAIRN_ASK(*api.calls_, EvictSession, evict);
+      {"POST", "/api/evict", [](Api&, Calls& calls, const Request& request) { return Submit(calls, &Stub::EvictSession, request); }},
+      {"GET", "/api/volumes", [](Api&, Calls& calls, const Request&) { return Ask(calls, &Stub::Volumes, proto::VolumesRequest()); }},
+      {"POST", "/api/volumes", [](Api&, Calls& calls, const Request& request) { return Submit(calls, &Stub::Volumes, request); }},
+      {"GET", "/api/quotas", [](Api&, Calls& calls, const Request&) { return Ask(calls, &Stub::Quotas, proto::QuotasRequest()); }},
+      {"POST", "/api/quotas", [](Api&, Calls& calls, const Request& request) { return Submit(calls, &Stub::Quotas, request); }},
+      {"GET", "/api/identities",
+       [](Api&, Calls& calls, const Request&) {
+         proto::SecurityRequest list;
+         list.set_action(proto::SecurityRequest::LIST_IDENTITIES);
+         return Ask(calls, &Stub::Security, list);
        }},
+      {"POST", "/api/security", [](Api&, Calls& calls, const Request& request) { return Submit(calls, &Stub::Security, request); }},
+      {"GET", "/api/trash",
+       [](Api&, Calls& calls, const Request& request) {
+         const auto after = Number(request, "after", 0);
+         if (!after.ok()) return ErrorResponse(after.status());
+         proto::TrashRequest list;
+         list.set_after(*after);
+         return Ask(calls, &Stub::Trash, list);
+       }},
+      {"POST", "/api/trash", [](Api&, Calls& calls, const Request& request) { return Submit(calls, &Stub::Trash, request); }},
       {"POST", "/api/rebalance",
-       [](Api& api, const Request& request) {
+       [](Api&, Calls& calls, const Request& request) {
          proto::RebalanceRequest change;
          Status status = FromJson(request.body, &change);
          const bool looks = change.action() == proto::REBALANCE_PLAN || change.action() == proto::REBALANCE_STATUS;
-         if (status.ok() && !looks) status = api.Authorize(request);
+         if (status.ok() && !looks) status = calls.login();
          if (!status.ok()) return ErrorResponse(status);
          change.set_operator_(kOperator);
-         return CAIRN_ASK(*api.calls_, Rebalance, change, kLongPatience);
+         return Ask(calls, &Stub::Rebalance, change, kLongPatience);
        }},
   };
   return routes;
@@ -311,27 +330,40 @@ Api::Api(ApiOptions options, std::shared_ptr<grpc::Channel> master, const Histor
     : options_(std::move(options)),
       history_(history),
       logins_(options_.token, clock, options_.also_accepts),
-      calls_(std::make_unique<Calls>(std::move(master), options_.token)) {}
+      master_(std::move(master)) {}
 
 Api::~Api() = default;
 
 bool Api::ReadStatus(proto::StatusResponse* status) {
-  auto response = calls_->Call<proto::StatusRequest, proto::StatusResponse>(&Stub::Status, {});
+  auto response = Calls(*this, Visitor()).Call(&Stub::Status, {});
   if (response.ok()) *status = *std::move(response);
   return response.ok();
 }
 
-Status Api::Authorize(const Request& request) {
-  if (request.authorization.starts_with(kBearer))
-    return logins_.CheckToken(request.authorization.substr(sizeof(kBearer) - 1));
-  return logins_.Check(request.session);
+Result<Visitor> Api::Identify(const Request& request) {
+  if (request.authorization.starts_with(kBearer)) {
+    CAIRN_RETURN_IF_ERROR(logins_.CheckToken(request.authorization.substr(sizeof(kBearer) - 1)));
+    return Visitor{.with_token = true};
+  }
+  CAIRN_ASSIGN_OR_RETURN(Visitor visitor, logins_.Check(request.session));
+  CAIRN_RETURN_IF_ERROR(options_.access.name_of(visitor.caller).status());
+  return visitor;
+}
+
+Result<std::string> Api::RedeemCode(const std::string& code) {
+  proto::ConsoleLoginRequest redeem;
+  redeem.set_code(code);
+  CAIRN_ASSIGN_OR_RETURN(const auto login, Calls(*this, Visitor{.with_token = true}).Call(&Stub::ConsoleLogin, redeem));
+  CAIRN_RETURN_IF_ERROR(FromProto(login.status()));
+  return logins_.Open({.caller = login.caller(), .with_token = login.with_token()});
 }
 
 Response Api::Login(const Request& request) {
   const auto json = nlohmann::json::parse(request.body, nullptr, false);
   if (!json.is_object() || !json.contains("token") || !json["token"].is_string())
     return ErrorResponse(400, "a login is {\"token\": \"...\"}");
-  const auto secret = logins_.Login(json["token"].get<std::string>());
+  const auto token = json["token"].get<std::string>();
+  const auto secret = token.size() == kLoginCodeDigits ? RedeemCode(token) : logins_.Login(token);
   if (!secret.ok()) return ErrorResponse(secret.status());
   CAIRN_LOG(Info, "console: an administrator logged in");
   Response response;
@@ -347,8 +379,12 @@ Response Api::Logout(const Request& request) {
 }
 
 Response Api::Session(const Request& request) {
+  const auto visitor = logins_.Check(request.session);
+  const Result<std::string> name = visitor.ok() ? options_.access.name_of(visitor->caller) : visitor.status();
+  nlohmann::json session{{"logged_in", name.ok()}, {"login_to_read", options_.login_to_read}};
+  if (name.ok() && !name->empty()) session["name"] = *name;
   Response response;
-  response.body = nlohmann::json{{"logged_in", logins_.Check(request.session).ok()}, {"login_to_read", options_.login_to_read}}.dump();
+  response.body = JsonText(std::move(session), -1);
   return response;
 }
 
@@ -365,11 +401,9 @@ Response Api::Handle(const Request& request) {
       return ErrorResponse(403, "a request from another site (" + request.fetch_site + ") is not answered");
     }
     const bool about_login = request.path == "/api/session" || request.path == "/api/login" || request.path == "/api/logout";
-    if (options_.login_to_read && !about_login) {
-      const Status reader = Authorize(request);
-      if (!reader.ok()) return ErrorResponse(reader);
-    }
-    return route.handle(*this, request);
+    Calls calls(*this, Identify(request));
+    if (options_.login_to_read && !about_login && !calls.login().ok()) return ErrorResponse(calls.login());
+    return route.handle(*this, calls, request);
   }
   if (known) return ErrorResponse(405, request.path + " is not for " + request.method);
   return ErrorResponse(404, "there is no " + request.path);

@@ -9,9 +9,14 @@
 //   POST /api/login {"token"} -> {"session"}   /api/logout   /api/whatif (WhatIfRequest)
 //   POST /api/server (ChangeServerRequest)   /api/rebalance (RebalanceRequest)
 //   POST /api/handover (HandoverRequest)   /api/remove-master (RemoveMasterRequest)
+//   POST /api/evict (EvictSessionRequest)
+//   GET  /api/volumes /api/quotas /api/identities /api/trash?after=N   /api/parse?size=TEXT
+//   POST /api/volumes (VolumesRequest)   /api/quotas (QuotasRequest)   /api/security (SecurityRequest)
+//   POST /api/trash (TrashRequest)
 //
 // What changes something needs a login (its secret in Cairn-Session) or the token itself
-// (Authorization: Bearer); what only tells (previews, plans) does not, unless `login_to_read`.
+// (Authorization: Bearer); what only tells (previews, plans) does not, unless `login_to_read`. When security
+// is enforced, only the status without names, the masters and the history need none.
 //
 // Thread-safety: any thread; calls block until the master answers, at most some seconds.
 #pragma once
@@ -37,6 +42,7 @@ struct ApiOptions {
   std::vector<std::string> hosts;  // further names of this machine
   bool login_to_read = false;
   std::function<bool(const std::string&)> also_accepts = nullptr;  // further tokens of administrators
+  Access access;
 };
 
 class Api {
@@ -53,8 +59,9 @@ class Api {
   class Calls;
   struct Route;
   static const std::vector<Route>& Routes();
-  // Whether whoever asks is an administrator; otherwise why not.
-  Status Authorize(const Request& request);
+  // Who asks; or why they do not count as logged in.
+  Result<Visitor> Identify(const Request& request);
+  Result<std::string> RedeemCode(const std::string& code);
   Response Login(const Request& request);
   Response Logout(const Request& request);
   Response Session(const Request& request);
@@ -62,7 +69,7 @@ class Api {
   const ApiOptions options_;
   const History* const history_;
   Logins logins_;
-  const std::unique_ptr<Calls> calls_;
+  const std::shared_ptr<grpc::Channel> master_;
 };
 
 }  // namespace cairn::master::console

@@ -11,6 +11,7 @@
 
 #include "common/daemon.h"
 #include "common/http/bounded_server.h"
+#include "common/input_text.h"
 #include "common/log.h"
 #include "common/net/address.h"
 #include "master/console/api.h"
@@ -49,17 +50,26 @@ Response Page(const Request& request, const std::vector<std::string>& hosts) {
   return {.content_type = ContentType(asset->path == "/" ? "/index.html" : asset->path), .body = std::string(asset->content)};
 }
 
+Response RedirectToHttps(const Request& request, const std::string& target, const std::vector<std::string>& hosts) {
+  if (const Status host = CheckHost(request, hosts); !host.ok()) return ErrorResponse(host);
+  Response response = ErrorResponse(307, "other machines reach this console only at https://" + request.host + "/");
+  response.headers.emplace_back("Location", "https://" + request.host + (target.starts_with('/') ? target : "/"));
+  return response;
+}
+
 }  // namespace
 
 struct Console::Impl {
-  explicit Impl(const ConsoleOptions& wanted)
+  Impl(const ConsoleOptions& wanted, const Access& access)
       : options(wanted),
-        server({.limits = wanted.limits, .max_body_bytes = kMaxBodyBytes},
+        enforced(access.enforced),
+        server({.limits = wanted.limits, .max_body_bytes = kMaxBodyBytes, .tls = access.certificate},
                [](const httplib::Request& http, const http::Refusal& why, httplib::Response& response) {
                  ToHttp(http.path, ErrorResponse(why.status, why.message), &response);
                }) {}
 
   const ConsoleOptions options;
+  const std::function<bool()> enforced;
   History history;
   std::unique_ptr<Api> api;
   http::BoundedServer server;
@@ -69,6 +79,9 @@ struct Console::Impl {
   std::mutex mu;
   std::condition_variable wake;
   bool stopping = false;  // guarded by mu
+
+  // Loopback stays open to plain HTTP, for scripts and tunnels.
+  bool NeedsHttps(const std::string& host) const { return !IsLoopback(host) && (enforced() || !options.certificate_file.empty()); }
 
   void Sample(const metrics::Registry& registry, const Clock* clock) {
     for (;;) {
@@ -86,7 +99,9 @@ struct Console::Impl {
   Status Bind() {
     const auto answer = [this](const httplib::Request& http, httplib::Response& response) {
       const Request request = FromHttp(http);
-      if (request.path.starts_with("/api/")) {
+      if (!http::IsHttps(http) && NeedsHttps(http.remote_addr)) {
+        ToHttp(request.path, RedirectToHttps(request, http.target, options.hosts), &response);
+      } else if (request.path.starts_with("/api/")) {
         ToHttp(request.path, api->Handle(request), &response);
       } else if (request.method == "GET" || request.method == "HEAD") {
         ToHttp(request.path, Page(request, options.hosts), &response);
@@ -127,32 +142,45 @@ struct Console::Impl {
   }
 };
 
+Result<std::shared_ptr<const net::TlsContext>> LoadCertificate(const ConsoleOptions& options) {
+  security::KeyPair pair;
+  CAIRN_ASSIGN_OR_RETURN(pair.certificate, ReadTextFile(options.certificate_file));
+  CAIRN_ASSIGN_OR_RETURN(pair.key, ReadTextFile(options.key_file));
+  return net::TlsContext::ForHttps(pair);
+}
+
 Status CheckOptions(const ConsoleOptions& options) {
+  if (options.certificate_file.empty() != options.key_file.empty())
+    return {StatusCode::kInvalidArgument, "give both --console-cert and --console-key, or neither"};
+  if (!options.certificate_file.empty()) {
+    if (const auto loaded = LoadCertificate(options); !loaded.ok())
+      return {StatusCode::kInvalidArgument, "--console-cert " + options.certificate_file + " with --console-key " + options.key_file + ": " + loaded.status().message()};
+  }
   if (options.address.empty()) return Status::Ok();
   CAIRN_ASSIGN_OR_RETURN(const net::HostPort where, net::ParseHostPort(options.address));
   if (!IsLoopback(where.host) && !options.remote) {
     return Status(StatusCode::kInvalidArgument,
                   "the console at " + where.ToString() +
-                      " would be reached by other machines, unencrypted: give a loopback address (and a tunnel or a proxy "
-                      "with TLS in front of it), or --console-remote, if the network is trusted");
+                      " would be reached by other machines, unencrypted unless security is enforced or --console-cert is given: "
+                      "give a loopback address, or allow it with --console-remote");
   }
   return Status::Ok();
 }
 
-Console::Console(const ConsoleOptions& options) : impl_(std::make_unique<Impl>(options)) {}
+Console::Console(const ConsoleOptions& options, const Access& access) : impl_(std::make_unique<Impl>(options, access)) {}
 
-Result<std::unique_ptr<Console>> Console::Start(const ConsoleOptions& options, const std::string& token,
+Result<std::unique_ptr<Console>> Console::Start(const ConsoleOptions& options, const Access& access, const std::string& token,
                                                 std::shared_ptr<grpc::Channel> master,
                                                 const metrics::Registry& registry, const Clock* clock) {
   if (options.address.empty()) return std::unique_ptr<Console>();
-  std::unique_ptr<Console> console(new Console(options));
+  std::unique_ptr<Console> console(new Console(options, access));
   Impl& impl = *console->impl_;
   CAIRN_ASSIGN_OR_RETURN(impl.where, net::ParseHostPort(options.address));
   const bool loopback = IsLoopback(impl.where.host);
   CAIRN_RETURN_IF_ERROR(CheckOptions(options));
   // A server without a secret would let everybody in.
   if (token.empty()) return Status(StatusCode::kInvalidArgument, "the console needs an administrator's token");
-  impl.api = std::make_unique<Api>(ApiOptions{.token = token, .hosts = options.hosts, .login_to_read = !loopback, .also_accepts = options.also_accepts},
+  impl.api = std::make_unique<Api>(ApiOptions{.token = token, .hosts = options.hosts, .login_to_read = !loopback, .also_accepts = options.also_accepts, .access = access},
                                    std::move(master), &impl.history, clock);
   CAIRN_RETURN_IF_ERROR(impl.Bind());
   impl.serving = std::thread([&impl] { impl.server.listen_after_bind(); });
@@ -167,7 +195,7 @@ Result<std::unique_ptr<Console>> Console::Start(const ConsoleOptions& options, c
 
 int Console::port() const { return impl_->where.port; }
 
-std::string Console::url() const { return "http://" + impl_->where.ToString() + "/"; }
+std::string Console::url() const { return (impl_->NeedsHttps(impl_->where.host) ? "https://" : "http://") + impl_->where.ToString() + "/"; }
 
 Console::~Console() {
   {

@@ -23,12 +23,16 @@ void Logins::ForgetOld() {
 }
 
 Result<std::string> Logins::Login(const std::string& token) {
+  CAIRN_RETURN_IF_ERROR(CheckToken(token));
+  return Open({.with_token = true});
+}
+
+Result<std::string> Logins::Open(const Visitor& visitor) {
   const std::lock_guard lock(mu_);
-  CAIRN_RETURN_IF_ERROR(CheckTokenLocked(token));
   ForgetOld();
   if (sessions_.size() >= kMaxSessions) sessions_.pop_front();
   CAIRN_ASSIGN_OR_RETURN(std::string secret, RandomHex(32));
-  sessions_.push_back({secret, clock_->NowNanos() + kSessionSeconds * kNanosPerSecond});
+  sessions_.push_back({secret, clock_->NowNanos() + kSessionSeconds * kNanosPerSecond, visitor});
   return secret;
 }
 
@@ -37,13 +41,13 @@ void Logins::Logout(const std::string& secret) {
   std::erase_if(sessions_, [&secret](const Session& session) { return SameSecret(session.secret, secret); });
 }
 
-Status Logins::Check(const std::string& secret) {
+Result<Visitor> Logins::Check(const std::string& secret) {
   const std::lock_guard lock(mu_);
   ForgetOld();
   for (const Session& session : sessions_) {
-    if (SameSecret(session.secret, secret)) return Status::Ok();
+    if (SameSecret(session.secret, secret)) return session.visitor;
   }
-  return {StatusCode::kAccessDenied, "log in with the administrator's token first: changes are for administrators"};
+  return Status(StatusCode::kAccessDenied, "log in with the administrator's token or a code from `cairn console login` first");
 }
 
 Status Logins::CheckToken(const std::string& token) {

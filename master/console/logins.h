@@ -1,4 +1,4 @@
-// Who may change the cluster through the console: whoever showed the administrator's token. A page shows it once, gets a secret for
+// Who is logged in at the console: whoever showed the administrator's token or a login code. A page shows it once, gets a secret for
 // its session and sends that in a header of each request; a program shows the token with every request (Authorization: Bearer).
 //
 // The secret is no cookie: a browser sends the cookies of 127.0.0.1 to whatever listens on another port of it, be it somebody else's,
@@ -18,6 +18,7 @@
 
 #include "common/clock.h"
 #include "common/status.h"
+#include "master/console/access.h"
 
 namespace cairn::master::console {
 
@@ -32,9 +33,11 @@ class Logins {
 
   // The secret of a new session. kAccessDenied: it is not the token.
   Result<std::string> Login(const std::string& token);
+  // The same for somebody whose login code was redeemed.
+  Result<std::string> Open(const Visitor& visitor);
   void Logout(const std::string& secret);
   // kAccessDenied with what to do: no session that is alive has this secret.
-  Status Check(const std::string& secret);
+  Result<Visitor> Check(const std::string& secret);
   // A token with a single request. Errors as of Login.
   Status CheckToken(const std::string& token);
 
@@ -42,6 +45,7 @@ class Logins {
   struct Session {
     std::string secret;
     int64_t ends_ns = 0;
+    Visitor visitor;
   };
   Status CheckTokenLocked(const std::string& token);
   void ForgetOld();

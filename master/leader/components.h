@@ -74,9 +74,11 @@
 #include "master/runtime/silence_clock.h"
 #include "master/runtime/term.h"
 #include "master/runtime/timers.h"
+#include "master/servers/capability_keys.h"
 #include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
 #include "master/servers/server_sender.h"
+#include "master/sessions/capability_mint.h"
 #include "master/sessions/courtesy.h"
 #include "master/sessions/file_locks.h"
 #include "master/sessions/lease_broker.h"
@@ -125,11 +127,13 @@ struct Components {
   // servers/
   ServerRegistry servers;
   ServerSender to_servers;
+  CapabilityKeys capability_keys;
   Commander commander;
 
   // sessions/
   SessionRegistry sessions;
   LeaseTable leases;
+  CapabilityMint mint;
   SessionSender to_sessions;
   LeaseBroker broker;
   LockContests contests;

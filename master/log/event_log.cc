@@ -31,6 +31,8 @@ void EventLog::Add(Severity severity, const std::string& kind, const std::string
   if (deps_.time.now() - window.began_ns >= kWindowNanos && window.left_out == 0) window = {deps_.time.now(), 0, 0};
   if (window.recorded >= kPerWindow) {
     ++window.left_out;
+    // Nobody may hide a change behind a burst of others.
+    if (!about.by.empty()) CAIRN_LOG(Info, "event {}: {} (by {})", kind, text, about.by);
     return;
   }
   ++window.recorded;

@@ -70,10 +70,10 @@ BalanceChunk ChunkOf(ChunkId chunk, const proto::ChunkRecord& record, const prot
   auto domain = ParseFailureDomain(policy.failure_domain());
   if (domain.ok()) out.domain = *domain;
   out.scatter_width = policy.scatter_width();
-  if (!policy.storage_class().empty()) {
+  if (!policy.storage_class().empty() || !policy.servers().empty()) {
     out.may_take.emplace();
     out.in_class.emplace();
-    for (const PlacementServer& place : servers.ForPlacement(policy.storage_class())) {
+    for (const PlacementServer& place : servers.ForPlacement(policy.storage_class(), ServersOf(policy))) {
       if (place.in_class) out.in_class->insert(place.server);
       if (place.in_class && !place.full && place.free_bytes >= out.bytes) out.may_take->insert(place.server);
     }
@@ -223,13 +223,14 @@ void Rebalancer::Start(bool by_hand, const proto::RebalanceScope& scope, double 
                    {.by = by});
 }
 
-void Rebalancer::Finish(const std::string& how) {
+void Rebalancer::Finish(const std::string& how, const std::string& by) {
   proto::RebalanceRecord& record = Record();
   record.set_state("idle");
   Save();
   deps_.events.Add(Severity::kInfo, "rebalance.finished",
                    how + ": " + std::to_string(record.moved_chunks()) + " chunks moved (" +
-                       std::to_string(record.moved_bytes() >> 20) + " MiB)");
+                       std::to_string(record.moved_bytes() >> 20) + " MiB)",
+                   {.by = by});
   model_.reset();
   ++round_;
   next_automatic_ns_ = deps_.time.now() + kAutomaticPeriodNanos;
@@ -262,7 +263,7 @@ Status Rebalancer::Change(const proto::RebalanceRequest& request, uint64_t plann
       break;
     case proto::REBALANCE_CANCEL:
       if (record.state() == "idle") return {StatusCode::kFailedPrecondition, "no rebalancing runs"};
-      Finish("cancelled by " + request.operator_());
+      Finish("cancelled by " + request.operator_(), request.operator_());
       return Status::Ok();
     case proto::REBALANCE_SET:
       if (request.has_bytes_per_second()) record.set_bytes_per_second(request.bytes_per_second());

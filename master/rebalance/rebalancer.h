@@ -58,7 +58,7 @@ class Rebalancer {
   void Start(bool by_hand, const proto::RebalanceScope& scope, double threshold, uint64_t planned_bytes,
              const std::string& by);
   BalanceScope Scope() { return BalanceScope(Record().scope()); }
-  void Finish(const std::string& how);
+  void Finish(const std::string& how, const std::string& by = "");
   void ConsiderAutomatic();
   void Run();
   // Starts one move off the fullest server; false when nothing could be started now.

@@ -12,14 +12,20 @@
 #include "master/admin/admin_losses.h"
 #include "master/admin/admin_metadata.h"
 #include "master/admin/admin_quarantine.h"
+#include "master/admin/admin_quotas.h"
+#include "master/admin/admin_security.h"
 #include "master/admin/admin_server.h"
 #include "master/admin/admin_session.h"
 #include "master/admin/admin_status.h"
 #include "master/admin/admin_topology.h"
+#include "master/admin/admin_trash.h"
+#include "master/admin/admin_volumes.h"
 #include "master/admin/impact.h"
+#include "master/admin/status_redaction.h"
 #include "master/health/policy_check.h"
 #include "master/health/policy_preview.h"
 #include "master/log/commit_pipeline.h"
+#include "master/log/event_log.h"
 #include "master/rebalance/rebalancer.h"
 #include "master/recovery/history_gate.h"
 #include "master/repair/replica_check.h"
@@ -28,7 +34,7 @@
 #include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
 #include "master/servers/server_selection.h"
-#include "master/service/admin_tokens.h"
+#include "master/service/admin_needs.h"
 #include "master/service/generated_services.h"
 #include "master/service/metadata_checks.h"
 #include "master/service/open_calls.h"
@@ -58,8 +64,8 @@ grpc::Status Busy() { return {grpc::StatusCode::RESOURCE_EXHAUSTED, "too many ca
 
 class AdminServiceImpl final : public proto::AdminService::CallbackService {
  public:
-  AdminServiceImpl(const AdminRoutes& routes, const MetadataChecks::Deps& checks, const AdminTokens& tokens, OpenCalls& calls)
-      : deps_(routes), tokens_(tokens), calls_(calls), checks_(checks) {}
+  AdminServiceImpl(const AdminRoutes& routes, const MetadataChecks::Deps& checks, OpenCalls& calls)
+      : deps_(routes), calls_(calls), checks_(checks) {}
   ~AdminServiceImpl() override {
     calls_.EndTerm();
     worker_.Stop();
@@ -68,8 +74,9 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
 
   grpc::ServerUnaryReactor* Status(grpc::CallbackServerContext* context, const proto::StatusRequest* request,
                                    proto::StatusResponse* response) override {
-    return Ask(context, [this, response](auto finish) {
+    return Ask(context, [this, request, response](auto finish) {
       deps_.status_admin.FillStatus(response);
+      if (request->without_names()) RemoveNames(response);
       FinishAfterCommit(finish);
     });
   }
@@ -372,13 +379,51 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
       const cairn::Status status = deps_.store.Checkpoint(request->directory());
       *response->mutable_status() = ToProto(status);
       response->set_bytes(status.ok() ? deps_.store.used_bytes() : 0);
+      if (status.ok()) {
+        deps_.inbox.Post([&events = deps_.events, backup = *request] {
+          events.Add(Severity::kInfo, "backup.written", "the metadata was copied to " + EncodeName(backup.directory()), {.by = backup.operator_()});
+        });
+      }
       reactor->Finish(grpc::Status::OK);
     });
     if (!taken) reactor->Finish(Busy());
     return reactor;
   }
 
+  grpc::ServerUnaryReactor* Security(grpc::CallbackServerContext* context, const proto::SecurityRequest* request,
+                                     proto::SecurityResponse* response) override {
+    return AskAction(context, deps_.security_admin, request, response);
+  }
+
+  grpc::ServerUnaryReactor* Volumes(grpc::CallbackServerContext* context, const proto::VolumesRequest* request,
+                                    proto::VolumesResponse* response) override {
+    return AskAction(context, deps_.volume_admin, request, response);
+  }
+
+  grpc::ServerUnaryReactor* Quotas(grpc::CallbackServerContext* context, const proto::QuotasRequest* request,
+                                   proto::QuotasResponse* response) override {
+    return AskAction(context, deps_.quota_admin, request, response);
+  }
+
+  grpc::ServerUnaryReactor* Trash(grpc::CallbackServerContext* context, const proto::TrashRequest* request,
+                                  proto::TrashResponse* response) override {
+    return AskAction(context, deps_.trash_admin, request, response);
+  }
+
  private:
+  // For requests whose action says whether they change anything.
+  template <typename Handler, typename Request, typename Response>
+  grpc::ServerUnaryReactor* AskAction(grpc::CallbackServerContext* context, Handler& handler, const Request* request, Response* response) {
+    const CallKind kind{.changes = AdminNeedOf(*request).changes};
+    if (auto* refused = kind.changes ? Refused(context) : nullptr) return refused;
+    return Ask(context, [this, &handler, request, response](auto finish) {
+      handler.Answer(*request, [this, response, finish](Response result) {
+        *response = std::move(result);
+        FinishAfterCommit(finish);
+      });
+    }, kind);
+  }
+
   static cairn::Status ChooseServers(const ServerRegistry& servers, const proto::WhatIfRequest& request,
                                      std::set<ServerId>* gone) {
     CAIRN_RETURN_IF_ERROR(
@@ -442,7 +487,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
     }, kind);
   }
 
-  // An answer for whoever may not change anything; null: they may.
+  // The answer to a change while this master makes none; otherwise null. Rights were checked by the AdminGate.
   grpc::ServerUnaryReactor* Refused(grpc::CallbackServerContext* context) const {
     if (deps_.gate.state() == HistoryGate::State::kConflict) {
       auto* reactor = context->DefaultReactor();
@@ -450,11 +495,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
                        "its metadata is out of date or a diverged copy, so it changes nothing; `cairn status` says what to do"});
       return reactor;
     }
-    const grpc::Status allowed = tokens_.Check(*context);
-    if (allowed.ok()) return nullptr;
-    auto* reactor = context->DefaultReactor();
-    reactor->Finish(allowed);
-    return reactor;
+    return nullptr;
   }
 
   // For functions of the core that answer at once.
@@ -509,7 +550,6 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
   }
 
   const AdminRoutes deps_;
-  const AdminTokens& tokens_;
   OpenCalls& calls_;
   MetadataChecks checks_;
   static constexpr size_t kMaxJobs = 64;
@@ -519,8 +559,8 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
 
 }  // namespace
 
-std::unique_ptr<grpc::Service> MakeAdminService(const AdminRoutes& routes, const MetadataChecks::Deps& checks, const AdminTokens& tokens, OpenCalls& calls) {
-  return std::make_unique<AdminServiceImpl>(routes, checks, tokens, calls);
+std::unique_ptr<grpc::Service> MakeAdminService(const AdminRoutes& routes, const MetadataChecks::Deps& checks, OpenCalls& calls) {
+  return std::make_unique<AdminServiceImpl>(routes, checks, calls);
 }
 
 }  // namespace cairn::master

@@ -27,9 +27,12 @@ bool AdminTokens::Accepts(const std::string& token) const {
   return !shared_.empty() && SameSecret(token, shared_);
 }
 
-grpc::Status AdminTokens::Check(const grpc::ServerContextBase& call) const {
+bool AdminTokens::IsShown(const grpc::ServerContextBase& call) const {
+  return !own_.empty() && Accepts(ShownToken(call));
+}
+
+grpc::Status AdminTokens::Refusal(const grpc::ServerContextBase& call) {
   const std::string token = ShownToken(call);
-  if (Accepts(token)) return grpc::Status::OK;
   return {grpc::StatusCode::UNAUTHENTICATED,
           token.empty() ? "this changes the cluster and needs the administrator's token, which is in "
                           "'admin-token' in the master's data directory"

@@ -24,8 +24,10 @@ class AdminTokens {
   // False if that was the shared token already.
   bool SetShared(const std::string& token);
   bool Accepts(const std::string& token) const;
-  // UNAUTHENTICATED unless the call carries an accepted token.
-  grpc::Status Check(const grpc::ServerContextBase& call) const;
+  // Whether there is a token, and the call carries it.
+  bool IsShown(const grpc::ServerContextBase& call) const;
+  // UNAUTHENTICATED, for a call that should have carried it.
+  static grpc::Status Refusal(const grpc::ServerContextBase& call);
   // The token with which the call is forwarded to the leader; empty if it has none.
   std::string ToForward(const grpc::ServerContextBase& call) const;
 

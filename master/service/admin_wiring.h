@@ -28,6 +28,11 @@ inline AdminRoutes AdminRoutesOf(Components& parts, MetaStore& store) {
           .chunk_admin = parts.chunk_admin,
           .loss_admin = parts.loss_admin,
           .quarantine_admin = parts.quarantine_admin,
+          .security_admin = parts.security_admin,
+          .volume_admin = parts.volume_admin,
+          .quota_admin = parts.quota_admin,
+          .trash_admin = parts.trash_admin,
+          .events = parts.events,
           .store = store};
 }
 

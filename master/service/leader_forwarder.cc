@@ -24,11 +24,15 @@ grpc::Status NoLeader(const std::string& reason) {
 }
 
 grpc::Status CallUnless(const std::function<bool()>& abort, const std::shared_ptr<grpc::Channel>& channel,
-                        const LeaderForwarder::Call& call, const std::string& token) {
+                        const LeaderForwarder::Call& call, const proto::AdminCaller& caller,
+                        const std::string& token) {
   using google::protobuf::MessageLite;
   grpc::CompletionQueue queue;
   grpc::ClientContext context;
   context.AddMetadata(kForwardedMetadata, "1");
+  context.AddMetadata(kCallerMetadata, caller.SerializeAsString());
+  if (call.context->client_metadata().contains(kQueryOnlyMetadata))
+    context.AddMetadata(kQueryOnlyMetadata, "1");
   if (!token.empty()) context.AddMetadata(kAdminTokenMetadata, token);
   auto deadline = call.context->deadline();
   if (call.changes_leader) deadline = std::min(deadline, std::chrono::system_clock::now() + kLongestHandover);
@@ -51,6 +55,8 @@ grpc::Status CallUnless(const std::function<bool()>& abort, const std::shared_pt
 }  // namespace
 
 grpc::Status LeaderForwarder::Forward(const Call& call) const {
+  const auto caller = gate_.Identify(*call.context);
+  if (!caller.ok()) return {grpc::StatusCode::PERMISSION_DENIED, caller.status().message()};
   const proto::MasterProbe own = leadership_.Probe();
   const std::string& leader = own.leader_address();
   if (leader.empty() || call.context->client_metadata().contains(kForwardedMetadata))
@@ -63,12 +69,13 @@ grpc::Status LeaderForwarder::Forward(const Call& call) const {
     confirmed = std::chrono::steady_clock::now();
     return present != leader;
   };
-  const auto channel = ConnectToMaster(leader, [&] { return call.context->IsCancelled() || replaced(); });
+  const auto channel =
+      ConnectToMaster(leader, context_.authority, [&] { return call.context->IsCancelled() || replaced(); });
   if (!channel.ok())
     return NoLeader("standby " + own.name() + " cannot reach the last leader: " + channel.status().message());
   grpc::Status status =
       CallUnless([&] { return call.context->IsCancelled() || (!call.changes_leader && replaced()); },
-                 *channel, call, tokens_.ToForward(*call.context));
+                 *channel, call, *caller, context_.tokens.ToForward(*call.context));
   if (status.error_code() != grpc::StatusCode::CANCELLED) return status;
   return {grpc::StatusCode::UNAVAILABLE,
           "the leader at " + leader + " was lost during this call; a change may or may not have been made"};

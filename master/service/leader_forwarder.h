@@ -1,5 +1,6 @@
 // Passes a call that reached a standby on to the leader. A call is forwarded at most once, so two masters
-// that take each other for the leader cannot bounce it.
+// that take each other for the leader cannot bounce it. The standby vouches for who called, and the leader
+// decides what that caller may do.
 //
 // Thread-safety: any thread.
 #pragma once
@@ -8,6 +9,7 @@
 
 #include <string>
 
+#include "master/service/admin_gate.h"
 #include "master/service/leadership.h"
 
 namespace cairn::master {
@@ -22,15 +24,16 @@ class LeaderForwarder {
     bool changes_leader = false;  // so a change of leader does not abort it
   };
 
-  LeaderForwarder(const Leadership& leadership, const AdminTokens& tokens)
-      : leadership_(leadership), tokens_(tokens) {}
+  LeaderForwarder(const MasterContext& context, const Leadership& leadership, const AdminGate& gate)
+      : context_(context), leadership_(leadership), gate_(gate) {}
 
   // Blocks until the leader answers, the caller gives up or another master leads.
   grpc::Status Forward(const Call& call) const;
 
  private:
+  const MasterContext& context_;
   const Leadership& leadership_;
-  const AdminTokens& tokens_;
+  const AdminGate& gate_;
 };
 
 }  // namespace cairn::master

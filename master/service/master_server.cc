@@ -5,9 +5,14 @@
 
 #include <chrono>
 
+#include "common/admin_token.h"
 #include "common/daemon.h"
 #include "common/log.h"
+#include "common/net/grpc_bridge.h"
+#include "master/console/access.h"
+#include "master/service/admin_gate.h"
 #include "master/service/group_metrics.h"
+#include "master/service/https_certificate.h"
 #include "master/service/leadership.h"
 #include "master/service/peer_channel.h"
 #include "master/service/reception.h"
@@ -39,9 +44,14 @@ struct MasterServer::State {
 
   Status StartGrpc();
   Status StartHttp();
+  void ServeGrpc(int fd) const;
 
   MasterContext context;
   std::unique_ptr<Leadership> leadership;
+  net::GrpcBridge bridge;
+  HttpsCertificate https{context};
+  std::string console_secret;
+  std::unique_ptr<AdminGate> gate;
   std::unique_ptr<grpc::Service> admin;
   std::unique_ptr<grpc::Service> masters;
   std::unique_ptr<grpc::Server> server;
@@ -54,8 +64,10 @@ struct MasterServer::State {
 };
 
 Status MasterServer::State::StartGrpc() {
-  admin = MakeAdminRouter(context, *leadership);
-  masters = MakeMasterService(context, *leadership);
+  CAIRN_ASSIGN_OR_RETURN(console_secret, RandomHex(32));
+  gate = std::make_unique<AdminGate>(context, bridge, console_secret);
+  admin = MakeAdminRouter(context, *leadership, *gate);
+  masters = MakeMasterService(context, *leadership, *gate);
   grpc::ServerBuilder builder;
   KeepResponsesUtf8(builder);
   // Connections come from the port that gRPC shares with the sessions.
@@ -80,12 +92,27 @@ Status MasterServer::State::StartGrpc() {
   return server == nullptr ? Status(StatusCode::kIoError, "gRPC does not start") : Status::Ok();
 }
 
+void MasterServer::State::ServeGrpc(int fd) const {
+  grpc::experimental::ExternalConnectionAcceptor::NewConnectionParameters connection;
+  connection.fd = fd;
+  acceptor->HandleNewConnection(&connection);
+}
+
 Status MasterServer::State::StartHttp() {
   group_metrics = std::make_unique<GroupMetrics>(context.registry, [this] { return leadership->Group(); });
-  CAIRN_ASSIGN_OR_RETURN(endpoint, metrics::Endpoint::Start(context.options.metrics, context.registry));
+  metrics::EndpointOptions metrics = context.options.metrics;
+  metrics.tls = [this] { return https.Current(); };
+  CAIRN_ASSIGN_OR_RETURN(endpoint, metrics::Endpoint::Start(metrics, context.registry));
   console::ConsoleOptions options = context.options.console;
   options.also_accepts = [this](const std::string& token) { return context.tokens.Accepts(token); };
-  CAIRN_ASSIGN_OR_RETURN(console, console::Console::Start(options, context.options.admin_token,
+  const console::Access access{.secret = console_secret,
+                               .enforced = [this] { return gate->mode() == security::Mode::kEnforced; },
+                               .name_of = [this](const proto::AdminCaller& caller) -> Result<std::string> {
+                                 CAIRN_ASSIGN_OR_RETURN(const Rights rights, gate->RightsOf(caller));
+                                 return rights.name;
+                               },
+                               .certificate = metrics.tls};
+  CAIRN_ASSIGN_OR_RETURN(console, console::Console::Start(options, access, context.options.admin_token,
                                                           server->InProcessChannel(grpc::ChannelArguments()),
                                                           context.registry, &context.clock));
   return Status::Ok();
@@ -110,11 +137,12 @@ Result<std::unique_ptr<MasterServer>> MasterServer::Start(const MasterServerOpti
   state.leadership = make_leadership(context, std::move(store));
   CAIRN_RETURN_IF_ERROR(state.leadership->Open());
   CAIRN_RETURN_IF_ERROR(state.StartGrpc());
-  state.reception = std::make_unique<Reception>(context, *state.leadership, [&state](int fd) {
-    grpc::experimental::ExternalConnectionAcceptor::NewConnectionParameters connection;
-    connection.fd = fd;
-    state.acceptor->HandleNewConnection(&connection);
-  });
+  state.reception = std::make_unique<Reception>(
+      context, *state.leadership, [&state](int fd) { state.ServeGrpc(fd); },
+      [&state](std::unique_ptr<net::Stream> stream, std::string peer, std::shared_ptr<void> slot) {
+        auto end = state.bridge.Carry(std::move(stream), std::move(peer), std::move(slot));
+        if (end.ok()) state.ServeGrpc(end->Release());
+      });
   CAIRN_RETURN_IF_ERROR(state.reception->Start());
   CAIRN_RETURN_IF_ERROR(state.StartHttp());
   state.leadership->Announce(AdvertisedAddress(options, master->port()),

@@ -1,6 +1,8 @@
 // MasterService (masters.proto). Its calls are rare and slow, so each blocks one of gRPC's threads.
 #include <semaphore>
 
+#include "common/escape.h"
+#include "common/log.h"
 #include "master/leader/components.h"
 #include "master/seed/seed_sender.h"
 #include "master/servers/commander.h"
@@ -20,11 +22,12 @@ constexpr ptrdiff_t kMaxStoreReaders = 8;
 
 class MasterServiceImpl final : public proto::MasterService::Service {
  public:
-  MasterServiceImpl(MasterContext& context, Leadership& leadership)
-      : context_(context), leadership_(leadership), forwarder_(leadership, context.tokens) {}
+  MasterServiceImpl(MasterContext& context, Leadership& leadership, const AdminGate& gate)
+      : context_(context), leadership_(leadership), gate_(gate), forwarder_(context, leadership, gate) {}
 
-  grpc::Status List(grpc::ServerContext*, const proto::ListMastersRequest*,
+  grpc::Status List(grpc::ServerContext* call, const proto::ListMastersRequest* request,
                     proto::MasterGroupStatus* response) override {
+    if (auto verdict = gate_.Admit(*call, *request); !verdict.ok()) return verdict;
     *response = leadership_.Group();
     if (const auto term = context_.term.Borrow();
         term != nullptr && term->history() == HistoryGate::State::kConflict)
@@ -45,8 +48,9 @@ class MasterServiceImpl final : public proto::MasterService::Service {
                     [&] { return leadership_.Remove(*request, response); });
   }
 
-  grpc::Status Seed(grpc::ServerContext*, const proto::SeedRequest* request,
+  grpc::Status Seed(grpc::ServerContext* call, const proto::SeedRequest* request,
                     grpc::ServerWriter<proto::SeedPiece>* pieces) override {
+    if (auto verdict = gate_.AdmitMaster(*call); !verdict.ok()) return verdict;
     if (!leadership_.IsPeerSecret(request->secret()))
       return {grpc::StatusCode::UNAUTHENTICATED,
               "only masters of the same log in etcd may copy the metadata"};
@@ -60,22 +64,25 @@ class MasterServiceImpl final : public proto::MasterService::Service {
     if (mark.empty() || mark.size() > kMaxDigestMarkBytes)
       return {grpc::StatusCode::INVALID_ARGUMENT, "a mark has 1 to 64 bytes"};
     if (request->place()) return AtLeader(call, "Digest", request, response, [&] { return PlaceMark(mark); });
-    return WithToken(call, response, [&] {
+    return IfAdmitted(call, *request, response, [&] {
       return ReadStore([&](DigestingStore& store) { return DigestStore(store, *call, mark, response); });
     });
   }
 
   grpc::Status Backup(grpc::ServerContext* call, const proto::BackupRequest* request,
                       proto::BackupResponse* response) override {
-    return WithToken(call, response, [&] {
+    return IfAdmitted(call, *request, response, [&] {
+      CAIRN_LOG(Info, "backup to {} by {}", EscapeLine(request->directory()),
+                EscapeLine(request->operator_()));
       return ReadStore([&](DigestingStore& store) { return BackUp(store, request->directory(), response); });
     });
   }
 
  private:
   template <typename Response>
-  grpc::Status WithToken(grpc::ServerContext* call, Response* response, const std::function<Status()>& run) {
-    grpc::Status allowed = context_.tokens.Check(*call);
+  grpc::Status IfAdmitted(grpc::ServerContext* call, const google::protobuf::Message& request,
+                          Response* response, const std::function<Status()>& run) {
+    grpc::Status allowed = gate_.Admit(*call, request);
     if (allowed.ok()) *response->mutable_status() = ToProto(run());
     return allowed;
   }
@@ -83,7 +90,7 @@ class MasterServiceImpl final : public proto::MasterService::Service {
   template <typename Request, typename Response>
   grpc::Status AtLeader(grpc::ServerContext* call, const std::string& method, const Request* request,
                         Response* response, const std::function<Status()>& run) {
-    if (leadership_.Probe().leads()) return WithToken(call, response, run);
+    if (leadership_.Probe().leads()) return IfAdmitted(call, *request, response, run);
     return forwarder_.Forward({.context = call,
                                .method = "/cairn.proto.MasterService/" + method,
                                .request = request,
@@ -163,14 +170,16 @@ class MasterServiceImpl final : public proto::MasterService::Service {
 
   MasterContext& context_;
   Leadership& leadership_;
+  const AdminGate& gate_;
   const LeaderForwarder forwarder_;
   std::counting_semaphore<kMaxStoreReaders> store_readers_{kMaxStoreReaders};
 };
 
 }  // namespace
 
-std::unique_ptr<grpc::Service> MakeMasterService(MasterContext& context, Leadership& leadership) {
-  return std::make_unique<MasterServiceImpl>(context, leadership);
+std::unique_ptr<grpc::Service> MakeMasterService(MasterContext& context, Leadership& leadership,
+                                                 const AdminGate& gate) {
+  return std::make_unique<MasterServiceImpl>(context, leadership, gate);
 }
 
 }  // namespace cairn::master

@@ -5,11 +5,13 @@
 #include <chrono>
 
 #include "common/net/address.h"
+#include "common/net/grpc_channel.h"
 #include "common/net/grpc_target.h"
 
 namespace cairn::master {
 
 Result<std::shared_ptr<grpc::Channel>> ConnectToMaster(const std::string& address,
+                                                       const std::shared_ptr<net::LinkSecurity>& security,
                                                        const std::function<bool()>& give_up) {
   constexpr std::chrono::seconds kPerAddress(2);
   constexpr std::chrono::milliseconds kPoll(50);
@@ -20,6 +22,9 @@ Result<std::shared_ptr<grpc::Channel>> ConnectToMaster(const std::string& addres
   arguments.SetMaxReceiveMessageSize(kMaxGrpcMessageBytes);
   arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);  // or it would inherit an earlier back-off
+  const int64_t timeout_ms = std::chrono::milliseconds(kPerAddress).count();
+  CAIRN_ASSIGN_OR_RETURN(const auto tls, security->ForMaster(address, timeout_ms, give_up));
+  if (tls != nullptr) return net::DialGrpcOverTls(address, tls, arguments, timeout_ms, give_up);
   for (const net::SocketAddress& one : resolved) {
     auto channel =
         grpc::CreateCustomChannel(net::GrpcTarget({one}), grpc::InsecureChannelCredentials(), arguments);

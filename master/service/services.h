@@ -16,9 +16,10 @@ class Service;
 
 namespace cairn::master {
 
-class AdminTokens;
+class AdminGate;
 class ChunkAdmin;
 class CommitPipeline;
+class EventLog;
 class EventQueue;
 class HistoryGate;
 class Leadership;
@@ -30,14 +31,18 @@ class MetadataAdmin;
 class OpenCalls;
 class PolicyChecker;
 class QuarantineAdmin;
+class QuotaAdmin;
 class Rebalancer;
 class RefusalLog;
 class ReplicaChecker;
+class SecurityAdmin;
 class ServerAdmin;
 class ServerRegistry;
 class SessionAdmin;
 class StatusAdmin;
 class TopologyAdmin;
+class TrashAdmin;
+class VolumeAdmin;
 struct MasterContext;
 
 // The components that answer the calls.
@@ -60,15 +65,20 @@ struct AdminRoutes {
   ChunkAdmin& chunk_admin;
   LossAdmin& loss_admin;
   QuarantineAdmin& quarantine_admin;
+  SecurityAdmin& security_admin;
+  VolumeAdmin& volume_admin;
+  QuotaAdmin& quota_admin;
+  TrashAdmin& trash_admin;
+  EventLog& events;
   MetaStore& store;
 };
 
 // For one leader. Destroy it after the leader's last round and before the leader: that fails the calls that are still open.
 std::unique_ptr<grpc::Service> MakeAdminService(const AdminRoutes& routes, const MetadataChecks::Deps& checks,
-                                                const AdminTokens& tokens, OpenCalls& calls);
+                                                OpenCalls& calls);
 
 // The two services of the process. They must outlive the gRPC server.
-std::unique_ptr<grpc::Service> MakeAdminRouter(MasterContext& context, const Leadership& leadership);
-std::unique_ptr<grpc::Service> MakeMasterService(MasterContext& context, Leadership& leadership);
+std::unique_ptr<grpc::Service> MakeAdminRouter(MasterContext& context, const Leadership& leadership, const AdminGate& gate);
+std::unique_ptr<grpc::Service> MakeMasterService(MasterContext& context, Leadership& leadership, const AdminGate& gate);
 
 }  // namespace cairn::master

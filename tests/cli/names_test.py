@@ -188,7 +188,10 @@ class Tour:
 
     def web(self):
         def get(url):
-            with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url, timeout=60) as reply:
+            token = (self.directory / "data/master/admin-token").read_text().strip()
+            opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+            opener.addheaders = [("Authorization", f"Bearer {token}")]
+            with opener.open(url, timeout=60) as reply:
                 return reply.read().decode()
 
         def browse(path):
@@ -210,6 +213,7 @@ class Tour:
             self.run("lock break", FILE, "--all", shows=FILE)
         self.run("session list", "--leases")
         self.run("top", "-n", "1", "--seconds", "0.1")
+        self.run("console login")
         self.run("session evict", self.query("session", "list")[0]["session"], "--reason", NAME, "--no-wait")
         self.run("umount", self.mount)
 

@@ -63,6 +63,7 @@ class ConsoleTest : public testing::Test {
     ASSERT_NE(browser_, nullptr) << problem;
     LocalCluster::Options options;
     options.up_arguments = {"--chunkserver-flag=--rack=A", "--chunkserver-flag=--zone=west"};
+    if (!secure_) options.up_arguments.emplace_back("--open");
     cluster_ = LocalCluster::Start(options);
     ASSERT_NE(cluster_, nullptr);
     std::getline(std::ifstream(cluster_->directory() + "/run/console-url"), url_);
@@ -135,6 +136,7 @@ class ConsoleTest : public testing::Test {
   std::unique_ptr<LocalCluster> cluster_;
   std::string url_, token_;
   bool opened_ = false;
+  bool secure_ = false;
 };
 
 TEST_F(ConsoleTest, EveryPageIsWholeInBothThemesAndOnAPhoneAndAllLinksLeadSomewhere) {
@@ -325,6 +327,7 @@ TEST_F(ConsoleTest, AnUnmetPolicyIsShownAndASessionIsEvicted) {
   Visit("#/overview");
   EXPECT_TRUE(browser_->Wait(Has("#page .reasons", "storage class '<b>'")));
   ExpectWhole("overview with an unmet policy");
+  EXPECT_TRUE(browser_->Wait(Has("#headline", "open cluster")));
   Visit("#/policy");
   EXPECT_TRUE(browser_->Wait(Has("#page", "not writable")));
   Visit("#/sessions");
@@ -373,6 +376,70 @@ TEST_F(ConsoleTest, APlanMovesNothingBeforeItIsApplied) {
   ExpectQuiet("a plan");
 }
 
+class SecureConsoleTest : public ConsoleTest {
+ protected:
+  SecureConsoleTest() { secure_ = true; }
+
+  std::string FirstLineOf(const std::vector<std::string>& arguments) {
+    const RunResult result = cluster_->Cairn(arguments);
+    EXPECT_EQ(result.exit_code, 0) << result.Both();
+    return result.out.substr(0, result.out.find('\n'));
+  }
+  void Change(const std::string& button, const std::vector<std::pair<std::string, std::string>>& fields, const std::string& outcome) {
+    browser_->Run(Click(button));
+    for (const auto& [name, text] : fields) browser_->Run(Type("#dialog input[name=" + name + "]", text));
+    browser_->Run("document.querySelector('#dialog form').requestSubmit()");
+    EXPECT_TRUE(browser_->Wait(Has("#toast", outcome))) << browser_->Run("return " + Text("#dialog"));
+  }
+};
+
+TEST_F(SecureConsoleTest, TenantsAndTheTrashAreManagedAfterALogin) {
+  FirstLineOf({"policy", "set", "cairn:/", "trash=1d"});
+  FirstLineOf({"join", FirstLineOf({"token", "create", "--role", "host", "--name", "web1"}), "--identity", cluster_->directory() + "/web1"});
+  std::filesystem::create_directory(cluster_->Path("projects"));
+  for (const char* name : {"wanted", "unwanted"}) {
+    ASSERT_EQ(WriteFile(cluster_->Path(name), "content"), 0);
+    std::filesystem::remove(cluster_->Path(name));
+  }
+  for (const std::string page : {"#/overview", "#/topology", "#/servers", "#/masters", "#/volumes"}) {
+    Visit(page);
+    ExpectWhole("without a login " + page);
+  }
+  EXPECT_EQ(browser_->Run(Has("#headline", "open cluster")), false);
+  token_ = FirstLineOf({"console", "login"});
+  browser_->Run(Click("[data-login]"));
+  LogIn();
+  ASSERT_TRUE(browser_->Wait(Has("#page", "There are no volumes")));
+  browser_->Messages();  // the refusals before the login
+
+  Change("[data-create]", {{"volume", "atlas"}, {"bytes", "2GiB"}}, "atlas was created");
+  Visit("#/quotas");
+  Change("[data-create]", {{"path", "/projects"}, {"inodes", "4"}}, "/projects was set");
+  for (const int width : {360, 1280}) {
+    browser_->Resize(width, 740);
+    for (const auto& [page, text] : {std::pair{"#/volumes", " GiB"}, {"#/quotas", "1 of 4"}, {"#/identities", "web1"}, {"#/trash", "/wanted"}}) {
+      Visit(page);
+      EXPECT_TRUE(browser_->Wait(Has("#page", text))) << page;
+      ExpectWhole(std::to_string(width) + " " + page);
+    }
+  }
+  Change("[data-restore='/wanted']", {}, "was restored");
+  EXPECT_TRUE(std::filesystem::exists(cluster_->Path("wanted")));
+  Change("[data-purge='/unwanted']", {}, "was purged");
+  Visit("#/quotas");
+  Change("[data-remove='/projects']", {}, "/projects was removed");
+  Visit("#/volumes");
+  Change("[data-limit=atlas]", {{"bytes", "0"}}, "atlas was changed");
+  Change("[data-remove=atlas]", {}, "atlas was removed");
+  Visit("#/identities");
+  Change("[data-revoke=web1]", {}, "web1");
+  EXPECT_TRUE(browser_->Wait(Has("#page table", "revoked")));
+  ExpectQuiet("tenants");
+
+  browser_->Run(Click("#login"));
+  EXPECT_TRUE(browser_->Wait(Has("#page", "only to administrators")));
+}
+
 int FreePort() {
   const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
   sockaddr_in address{.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};
@@ -387,7 +454,9 @@ int FreePort() {
 class AdminTokenTest : public testing::Test {
  protected:
   void SetUp() override {
-    cluster_ = LocalCluster::Start({});
+    LocalCluster::Options options;
+    options.up_arguments = {"--open"};
+    cluster_ = LocalCluster::Start(options);
     ASSERT_NE(cluster_, nullptr);
   }
   // As somebody to whom nobody gave the token.

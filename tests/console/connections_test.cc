@@ -16,6 +16,7 @@
 #include <thread>
 
 #include "common/metrics/metrics.h"
+#include "master/console/access.h"
 #include "master/console/console.h"
 
 namespace cairn::master::console {
@@ -72,7 +73,8 @@ class ConsoleConnections : public testing::Test {
  protected:
   void TearDown() override { console_.reset(); }
   void Start(const ConnectionLimits& limits) {
-    auto console = Console::Start({.address = "127.0.0.1:0", .limits = limits}, std::string(64, '7'),
+    const Access open{.enforced = [] { return false; }, .name_of = [](const proto::AdminCaller&) { return std::string(); }};
+    auto console = Console::Start({.address = "127.0.0.1:0", .limits = limits}, open, std::string(64, '7'),
                                   grpc::CreateChannel("127.0.0.1:1", grpc::InsecureChannelCredentials()), registry_, &clock_);
     ASSERT_TRUE(console.ok()) << console.status().ToString();
     console_ = *std::move(console);

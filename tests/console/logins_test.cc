@@ -29,7 +29,7 @@ TEST(Logins, TheTokenOpensASessionWhoseSecretAllowsChanges) {
   EXPECT_EQ(logins.Check(secret->substr(1)).code(), StatusCode::kAccessDenied);
   EXPECT_EQ(logins.Check(kToken).code(), StatusCode::kAccessDenied);
   EXPECT_EQ(logins.Check("").code(), StatusCode::kAccessDenied);
-  EXPECT_THAT(logins.Check("").message(), HasSubstr("log in"));
+  EXPECT_THAT(logins.Check("").status().message(), HasSubstr("log in"));
   logins.Logout(*secret);
   EXPECT_EQ(logins.Check(*secret).code(), StatusCode::kAccessDenied);
 }

@@ -7,7 +7,6 @@
 #include <semaphore>
 #include <thread>
 
-#include "master/service/admin_tokens.h"
 #include "master/service/admin_wiring.h"
 #include "master/service/open_calls.h"
 #include "master/service/services.h"
@@ -40,7 +39,7 @@ class AdminServiceTest : public testing::Test {
   AdminServiceTest() {
     log_.real = &h_.core().log();
     h_.NewTerm(&log_);
-    service_ = MakeAdminService(AdminRoutesOf(h_.core().parts(), h_.core().store()), MetadataCheckDepsOf(h_.core().parts(), h_.core().store()), tokens_, calls_);
+    service_ = MakeAdminService(AdminRoutesOf(h_.core().parts(), h_.core().store()), MetadataCheckDepsOf(h_.core().parts(), h_.core().store()), calls_);
     h_.StartServer(1);
     h_.Settle();
     int port = 0;
@@ -69,7 +68,6 @@ class AdminServiceTest : public testing::Test {
   std::counting_semaphore<> calls_ended_{0};
   ScriptedLog log_;
   Harness h_;
-  AdminTokens tokens_;
   OpenCalls calls_{log_};
   std::unique_ptr<grpc::Service> service_;
   std::unique_ptr<grpc::Server> server_;

@@ -6,6 +6,7 @@ const kSecret = "cairn-session";
 let session = { logged_in: false };
 
 export const loggedIn = () => session.logged_in;
+export const loginName = () => session.name;
 
 async function call(method, path, body) {
   const headers = {};
@@ -41,7 +42,7 @@ export async function loadSession() {
 export async function login(token) {
   const { session: secret } = await post("login", { token });
   sessionStorage.setItem(kSecret, secret);
-  session = { ...session, logged_in: true };
+  await loadSession();
 }
 export async function logout() {
   try {

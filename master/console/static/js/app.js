@@ -4,31 +4,37 @@
 //   async load(route)            asks for what only this page needs
 //   view(context)                what to show; context has status, group, data, route, refresh, render
 //   period                       milliseconds between two loads (default: each round)
-import { get, loadSession, loggedIn, logout } from "./api.js";
+import { get, loadSession, loggedIn, loginName, logout } from "./api.js";
 import { askForToken } from "./dialogs.js";
 import { h, show } from "./dom.js";
 import * as f from "./format.js";
-import { healthKind, tag } from "./parts.js";
+import { card, head, healthKind, securityMode, tag } from "./parts.js";
 import chunk from "../pages/chunk.js";
 import events from "../pages/events.js";
 import files from "../pages/files.js";
+import identities from "../pages/identities.js";
 import masters from "../pages/masters.js";
 import overview from "../pages/overview.js";
 import policy from "../pages/policy.js";
+import quotas from "../pages/quotas.js";
 import rebalance from "../pages/rebalance.js";
 import server from "../pages/server.js";
 import servers from "../pages/servers.js";
 import sessions from "../pages/sessions.js";
 import topology from "../pages/topology.js";
+import trash from "../pages/trash.js";
+import volumes from "../pages/volumes.js";
 
 const kRoundMs = 2000;
-const kPages = { overview, topology, masters, servers, server, rebalance, files, chunk, policy, events, sessions };
+const kPages = { overview, topology, masters, servers, server, rebalance, files, chunk, policy, events, sessions,
+                 volumes, quotas, trash, identities };
 const kNav = [["overview", "Overview"], ["topology", "Topology"], ["servers", "Servers"], ["masters", "Masters"],
-              ["rebalance", "Rebalance"], ["files", "Files"], ["policy", "Policy"], ["events", "Events"], ["sessions", "Sessions"]];
+              ["rebalance", "Rebalance"], ["files", "Files"], ["policy", "Policy"], ["volumes", "Volumes"], ["quotas", "Quotas"],
+              ["trash", "Trash"], ["identities", "Identities"], ["events", "Events"], ["sessions", "Sessions"]];
 const kBelongsTo = { server: "servers", chunk: "files" };
 
 const at = (id) => document.getElementById(id);
-const app = { status: null, group: null, groupIsFresh: false, data: null, error: null, route: null, lost: null, answered: 0, loadedAt: 0, visit: 0 };
+const app = { status: null, group: null, groupIsFresh: false, data: null, error: null, locked: false, route: null, lost: null, answered: 0, loadedAt: 0, visit: 0 };
 
 // This master answers but no leader does. The masters are then shown in place of a page that has nothing to show.
 const leaderless = () => Boolean(app.lost && app.groupIsFresh && app.group.etcd);
@@ -49,7 +55,7 @@ function drawFrame() {
   at("theme").textContent = window.cairnTheme.dark() ? "Light" : "Dark";
   at("theme").title = "Switch between the light and the dark theme";
   at("login").textContent = loggedIn() ? "Log out" : "Log in";
-  at("login").title = loggedIn() ? "An administrator is logged in" : "Changes need the administrator's token";
+  at("login").title = loggedIn() ? `${loginName() || "An administrator"} is logged in` : "Changes need a login";
 }
 
 function drawHeadline() {
@@ -58,6 +64,7 @@ function drawHeadline() {
   const { status } = app;
   const up = status.servers.filter((one) => one.state === "up").length;
   show(at("headline"), tag(app.lost ? "idle" : healthKind(status.health), app.lost ? "unknown" : status.health),
+       securityMode(status) !== "enforced" && h("a", { id: "open", class: "wide", href: "#/identities" }, tag("warn", "open cluster")),
        h("span", { class: "detail narrow" }, `${up}/${status.servers.length} up`),
        h("span", { class: "detail wide" }, h("span", { id: "up" }, `${up} of ${status.servers.length} servers up`), h("span", {}, ` · cluster ${status.cluster_id.slice(0, 8)} · Cairn ${status.version}`)));
 }
@@ -86,6 +93,9 @@ export function render() {
   let content;
   if (showsOnlyMasters()) {
     content = masters.view(app);
+  } else if (app.locked) {
+    content = [head(title), card(null, null, h("div", { class: "row between" }, "This page is shown only to administrators.",
+      h("button", { class: "primary", type: "button", "data-login": true, onclick: () => askForToken(refresh) }, "Log in")))];
   } else if (app.error) {
     content = [h("div", { class: "page-head" }, h("h1", {}, title)), h("p", { class: "note bad", role: "alert" }, app.error)];
     if (page.failed) content = page.failed({ ...app, refresh, render });
@@ -96,7 +106,7 @@ export function render() {
   }
   show(at("page"), content);
   at("page").dataset.page = app.route.page;
-  at("page").dataset.ready = String(showsOnlyMasters() || (Boolean(app.status) && (!page.load || app.data !== null || Boolean(app.error))));
+  at("page").dataset.ready = String(showsOnlyMasters() || (Boolean(app.status) && (!page.load || app.data !== null || app.locked || Boolean(app.error))));
 }
 
 // This master's own view: the status has the leader's.
@@ -120,12 +130,17 @@ async function look(force) {
     // It started anew, and its logins ended.
     if (app.status && app.status.incarnation !== status.incarnation) await loadSession().catch(() => {});
     app.status = status;
+    // The login expired, or its identity was revoked.
+    if (status.without_names && loggedIn()) await loadSession().catch(() => {});
     f.noteServerNames(status.servers);
     app.lost = null;
     app.answered = Date.now();
     if (visit !== app.visit) return;
-    if (data?.error) {
-      if (data.error.unreachable || data.error.status === 401) throw data.error;
+    if (data) app.locked = data.error?.status === 401;
+    if (app.locked) {
+      app.data = null;
+    } else if (data?.error) {
+      if (data.error.unreachable) throw data.error;
       app.error = data.error.message;
     } else if (data) {
       app.error = null;
@@ -158,6 +173,7 @@ function visit() {
   app.visit++;
   app.data = null;
   app.error = null;
+  app.locked = false;
   kPages[app.route.page].enter?.(app.route);
   render();
   scrollTo(0, 0);

@@ -33,17 +33,18 @@ export function askForToken(then) {
       try {
         await login(token);
         close();
-        toast("Logged in. Changes are possible now.");
+        toast("Logged in.");
         then?.();
       } catch (error) {
         draw(error.message, false);
       }
     } },
     h("h2", {}, "Log in"),
-    h("p", { class: "muted" }, "Changes need the administrator's token. It is in the file ", h("code", {}, "admin-token"),
-      " in the master's data directory; only its owner can read it."),
+    h("p", { class: "muted" }, "Enter the code that ", h("code", {}, "cairn console login"),
+      " prints, or the administrator's token from the file ", h("code", {}, "admin-token"),
+      " in the master's data directory."),
     h("input", { name: "username", autocomplete: "username", value: "administrator", hidden: true }),  // for password managers
-    h("label", { class: "field" }, "Token",
+    h("label", { class: "field" }, "Code or token",
       h("input", { name: "token", type: "password", autocomplete: "current-password", required: true, autofocus: true })),
     h("p", { class: "problem", role: "alert" }, problem),
     h("div", { class: "actions" }, h("button", { type: "button", onclick: close }, "Cancel"),

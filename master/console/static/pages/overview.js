@@ -3,7 +3,7 @@ import { chart } from "../js/chart.js";
 import { h } from "../js/dom.js";
 import * as f from "../js/format.js";
 import { kRanges, Series } from "../js/history.js";
-import { bar, card, counts, dot, eventRow, facts, head, healthKind, segments, serverKind, serverLink, space, tag } from "../js/parts.js";
+import { bar, card, counts, dot, eventRow, facts, head, healthKind, segments, serverKind, serverLink, space, tag, securityMode } from "../js/parts.js";
 
 const history = new Series();
 const state = { seconds: 300 };
@@ -15,6 +15,8 @@ function health(status) {
     notes.length
       ? h("ul", { class: "list reasons" }, notes.map(([kind, text]) => h("li", { class: `note ${kind}` }, text)))
       : h("p", { class: "muted" }, "All servers are up, every chunk has the copies that its policy asks for."),
+    securityMode(status) !== "enforced" && h("p", { class: "muted small" }, "This cluster is ", h("a", { href: "#/identities" }, "open"),
+      ": anybody who reaches it can read and write all files."),
     status.notes.map((text) => h("p", { class: "muted small" }, text)),
     f.n(status.grace_left_ms) > 0 &&
       h("p", { class: "note warn" }, `${status.master_group?.etcd ? "The leader changed" : "The master restarted"}: new leases are granted in ${f.about(f.n(status.grace_left_ms) / 1000)} at the latest.`)));
@@ -133,7 +135,7 @@ export default {
       card("Recent events", h("a", { href: "#/events" }, "all events"),
         status.recent_events.length
           ? h("ul", { class: "list" }, [...status.recent_events].reverse().map(eventRow))
-          : h("p", { class: "muted" }, "None yet.")),
+          : h("p", { class: "muted" }, status.without_names ? "Log in to see events." : "None yet.")),
     ];
   },
 };
