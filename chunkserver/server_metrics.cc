@@ -63,6 +63,11 @@ std::vector<std::unique_ptr<metrics::Registry::Handle>> AddServerMetrics(metrics
       "cairn_chunkserver_registered", "1: connected to the master and registered", [&server] {
         return std::vector<metrics::Sample>{{{}, server.registered() ? 1.0 : 0.0}};
       }));
+  handles.push_back(registry.AddTotal("cairn_chunkserver_refused_requests_total", "Requests without access, or without a fresh capability", [&server] {
+    const AccessPolicy::Refusals& refusals = server.access().refusals();
+    return std::vector<metrics::Sample>{{{{"reason", "denied"}}, static_cast<double>(refusals.denied)},
+                                        {{{"reason", "expired"}}, static_cast<double>(refusals.expired)}};
+  }));
   const auto relay = [&server](uint64_t Forwarder::Stats::*field) {
     return [&server, field] { return std::vector<metrics::Sample>{{{}, static_cast<double>(server.relay_stats().*field)}}; };
   };

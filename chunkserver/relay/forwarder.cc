@@ -10,6 +10,12 @@ void Forwarder::SetAddress(ServerId server, const std::string& address) {
   targets_[server].peer = {server, address};
 }
 
+std::string Forwarder::AddressOf(ServerId server) const {
+  const MutexLock lock(mu_);
+  const auto found = targets_.find(server);
+  return found == targets_.end() ? "" : found->second.peer.address;
+}
+
 bool Forwarder::Forward(ServerId server, Uuid token, const net::SharedBytes& payload) {
   const MutexLock lock(mu_);
   if (const auto found = targets_.find(server); found != targets_.end()) {

@@ -36,6 +36,7 @@ class Forwarder {
   explicit Forwarder(Push push) : push_(std::move(push)) {}
 
   void SetAddress(ServerId server, const std::string& address);
+  std::string AddressOf(ServerId server) const;  // empty: not registered
   // False: refused.
   [[nodiscard]] bool Forward(ServerId server, Uuid token, const net::SharedBytes& payload);
   Stats stats() const;

@@ -81,8 +81,14 @@ void RelayGate::Close() {
   ready_.clear();
 }
 
+// A client's tokens are a random number and a counter, so their sum is as good.
+Uuid RelayGate::Owned(Uuid token) const {
+  return token && ports_.owner != 0 ? Uuid{ports_.owner, token.high + token.low} : token;
+}
+
 Status RelayGate::Push(const net::Frame& frame) {
-  CAIRN_ASSIGN_OR_RETURN(const wire::PushRequest request, wire::DecodePushRequest(frame.meta));
+  CAIRN_ASSIGN_OR_RETURN(wire::PushRequest request, wire::DecodePushRequest(frame.meta));
+  request.token = Owned(request.token);
   if (frame.data.size() > wire::kMaxTransferBytes) {
     return {StatusCode::kMalformed, "a relayed payload of " + std::to_string(frame.data.size()) +
                                         " bytes is larger than the " +
@@ -100,7 +106,7 @@ Status RelayGate::Push(const net::Frame& frame) {
 
 Status RelayGate::Expect(const net::Frame& frame) {
   CAIRN_ASSIGN_OR_RETURN(const wire::ExpectRequest request, wire::DecodeExpectRequest(frame.meta));
-  const Uuid token = request.token;
+  const Uuid token = Owned(request.token);
   auto receiver = [self = shared_from_this(), token](net::SharedBytes payload) {
     self->ports_.post([self, token, payload = std::move(payload)] { self->OnPayload(token, payload); });
   };
@@ -117,6 +123,7 @@ Result<bool> RelayGate::Order(const net::Frame& frame) {
   Request request{.header = frame.header, .data = frame.data};
   CAIRN_ASSIGN_OR_RETURN(const bool ordered, NameChunks(frame, request));
   if (!ordered) return false;
+  request.token = Owned(request.token);
   request.meta.assign(frame.meta.begin(), frame.meta.end());
   Enqueue(std::move(request));
   if (waiting_.size() > kMaxWaiting || waiting_bytes_ > kMaxWaitingBytes) GiveUp(INT64_MAX);

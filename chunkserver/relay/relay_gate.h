@@ -39,6 +39,9 @@ class RelayGate : public std::enable_shared_from_this<RelayGate> {
     std::function<void(const wire::FrameHeader& request, wire::Bytes meta)> reply;
     // Called from any thread. Runs the task later on the connection's loop, and then drains Next().
     std::function<void(std::function<void()>)> post;
+    // The client's identity. It becomes part of each token, so that nobody else can claim or replace its
+    // payloads. 0 for plaintext, and for a relay, whose tokens contain the identity already.
+    uint64_t owner = 0;
   };
   struct Request {
     wire::FrameHeader header;
@@ -71,6 +74,7 @@ class RelayGate : public std::enable_shared_from_this<RelayGate> {
     net::SharedBytes payload;  // empty: not here yet
   };
 
+  Uuid Owned(Uuid token) const;
   Status Push(const net::Frame& frame);
   Status Expect(const net::Frame& frame);
   Result<bool> Order(const net::Frame& frame);

@@ -33,6 +33,7 @@
 
 namespace cairn::chunkserver {
 
+class AccessPolicy;  // chunkserver/access/access_policy.h
 class Forwarder;  // chunkserver/relay/forwarder.h
 
 struct DataServiceOptions {
@@ -52,6 +53,7 @@ struct DataServiceOptions {
   wire::LocalReply local{.status = Status(StatusCode::kNotSupported, "this chunkserver lets nobody read by himself")};
   net::DataClient* peers = nullptr;  // to fetch what is to be staged from others; may be null, else outlives the service's work
   Forwarder* forwarder = nullptr;    // of relayed writes; likewise
+  AccessPolicy* access = nullptr;    // null: everybody is served; likewise
   std::shared_ptr<net::LinkSecurity> security = nullptr;  // TLS is accepted while it has a context
 };
 

@@ -26,6 +26,8 @@ constexpr size_t kMaxReadShares = 8;
 ChunkId ChunkOfItem(ChunkId chunk) { return chunk; }
 ChunkId ChunkOfItem(const auto& item) { return item.chunk; }
 
+// See AccessGate::Check.
+Status RefusedItem() { return {StatusCode::kAccessDenied, "the master gave this identity no capability for the chunk"}; }
 Status TooManyReads() { return {StatusCode::kResourceExhausted, "too many reads are queued at this chunkserver"}; }
 
 }  // namespace
@@ -76,7 +78,7 @@ void DataSession::RunBatch(FrameConnection& connection, const Frame& frame, cons
   std::map<uint32_t, Part> parts;
   for (size_t i = 0; i < items.size(); ++i) {
     const ChunkId chunk = ChunkOfItem(items[i]);
-    const Result<uint32_t> disk = dispatcher_->Route(chunk, kAbsent);
+    const Result<uint32_t> disk = !chunk && access_.enforced() ? RefusedItem() : dispatcher_->Route(chunk, kAbsent);
     join->reply.items[i].info.chunk = chunk;
     join->reply.items[i].status = disk.status();
     if (!disk.ok()) continue;
@@ -109,17 +111,29 @@ void DataSession::RunBatch(FrameConnection& connection, const Frame& frame, cons
   }
 }
 
-Status DataSession::Admit(FrameConnection& connection, const Frame& frame) {
-  const auto type = static_cast<MessageType>(frame.header.type);
+Status DataSession::Admit(FrameConnection& connection, Frame& frame) {
+  const MessageType type = wire::Bare(static_cast<MessageType>(frame.header.type));
   if (!greeted_ && type != MessageType::kHello) {
     return Status(StatusCode::kMalformed, "the first message is not a greeting");
   }
   if (type != MessageType::kMutate && type != MessageType::kPush && !frame.data.empty()) {
     return Status(StatusCode::kMalformed, "data came with a message that takes none");
   }
+  CAIRN_ASSIGN_OR_RETURN(const AccessGate::Verdict verdict, access_.Check(connection.tls(), frame, frame_began_ns_));
+  if (!verdict.refusal.ok()) return Refuse(connection, frame, verdict);
+  if (verdict.volume != 0) Brake(connection, limits_.access->brake().Charge(verdict.volume, verdict.bytes, frame_began_ns_));
   if (!greeted_) return Handle(connection, frame);
   CAIRN_ASSIGN_OR_RETURN(const bool taken, gate_->Take(frame));
   return taken ? Status::Ok() : Handle(connection, frame);
+}
+
+// A peer that lost its access after the greeting learns why at its next one. Until then it sees a broken connection, which does not
+// cost a replica if it only has to come back over TLS.
+Status DataSession::Refuse(FrameConnection& connection, const Frame& frame, const AccessGate::Verdict& verdict) {
+  const auto type = static_cast<MessageType>(frame.header.type);
+  if (!verdict.disconnect || type == MessageType::kHello)
+    SendAnswer(connection, frame.header.type, frame.header.request_id, {wire::EncodeRefusal(type, verdict.refusal), {}});
+  return verdict.disconnect ? verdict.refusal : Status::Ok();
 }
 
 // An open connection keeps its session alive, and a closed gate replies to nothing.
@@ -135,7 +149,9 @@ void DataSession::OpenGate(FrameConnection& connection) {
       UpdateReading(*link);
     });
   };
-  gate_ = std::make_shared<RelayGate>(RelayGate::Ports{loop_->clock(), limits_.inbox, limits_.forwarder, reply, post});
+  const net::TlsPeer* peer = connection.tls();
+  const uint64_t owner = peer == nullptr || peer->principal.role == security::Role::kChunkserver ? 0 : peer->principal.id;
+  gate_ = std::make_shared<RelayGate>(RelayGate::Ports{loop_->clock(), limits_.inbox, limits_.forwarder, reply, post, owner});
 }
 
 void DataSession::Expire(int64_t now_ns) {
@@ -311,6 +327,10 @@ void DataSession::FlushAll(const Call& call) {
 
 Status DataSession::Stage(FrameConnection& connection, const Frame& frame) {
   CAIRN_ASSIGN_OR_RETURN(wire::StageRequest request, wire::DecodeStageRequest(frame.meta));
+  if (access_.enforced()) {  // a client must not choose whom this server dials
+    for (wire::Carrier& carrier : request.carriers)
+      carrier.address = limits_.forwarder == nullptr ? "" : limits_.forwarder->AddressOf(carrier.server);
+  }
   if (const Status room = staged_.Reserve(request.length); !room.ok()) {
     Send(connection, frame, wire::Encode(wire::StageReply{.status = room}));
     return Status::Ok();
@@ -417,6 +437,16 @@ void DataSession::SendAnswer(FrameConnection& connection, uint8_t type, uint64_t
   connection.Send(type | wire::kReplyBit, request_id, SharedBytes::Own(std::move(reply.meta)), std::move(reply.data));
 }
 
+void DataSession::Brake(FrameConnection& connection, int64_t pause_ns) {
+  if (pause_ns == 0 || std::exchange(braking_, true)) return;
+  loop_->AddTimer(frame_began_ns_ + pause_ns, [this, weak = connection.weak_from_this()] {
+    const auto link = weak.lock();
+    if (link == nullptr || link->closed()) return;  // an open connection keeps its session alive
+    braking_ = false;
+    UpdateReading(*link);
+  });
+}
+
 void DataSession::UpdateReading(FrameConnection& connection) {
   if (connection.closed()) return;
   while (greeted_ && !dispatcher_->blocked()) {
@@ -431,7 +461,7 @@ void DataSession::UpdateReading(FrameConnection& connection) {
     start();
   }
   const size_t bytes = answer_bytes_ + connection.queued_bytes();
-  const bool blocked = dispatcher_ != nullptr && dispatcher_->blocked();
+  const bool blocked = braking_ || (dispatcher_ != nullptr && dispatcher_->blocked());
   if (!connection.reading_paused()) {
     if (blocked || bytes >= limits_.max_answer_bytes) connection.PauseReading();
   } else if (!blocked && bytes <= limits_.max_answer_bytes / 2) {

@@ -11,6 +11,7 @@
 #include <variant>
 #include <vector>
 
+#include "chunkserver/access/access_gate.h"
 #include "chunkserver/disks/copy_pace.h"
 #include "chunkserver/relay/relay_gate.h"
 #include "chunkserver/service/data_metrics.h"
@@ -35,6 +36,7 @@ struct SessionLimits {
   wire::LocalReply local;
   PayloadInbox* inbox = nullptr;
   Forwarder* forwarder = nullptr;  // may be null
+  AccessPolicy* access = nullptr;  // may be null
 };
 
 class DataSession final : public net::FrameConnection::Owner,
@@ -84,7 +86,8 @@ class DataSession final : public net::FrameConnection::Owner,
   };
   using BatchDone = std::function<void(wire::BatchReply)>;
 
-  Status Admit(net::FrameConnection& connection, const net::Frame& frame);
+  Status Admit(net::FrameConnection& connection, net::Frame& frame);
+  Status Refuse(net::FrameConnection& connection, const net::Frame& frame, const AccessGate::Verdict& verdict);
   void OpenGate(net::FrameConnection& connection);
   Status Handle(net::FrameConnection& connection, const net::Frame& frame);
   Status Greet(net::FrameConnection& connection, const net::Frame& frame);
@@ -115,6 +118,7 @@ class DataSession final : public net::FrameConnection::Owner,
   void LogMutation(const Call& call, const replication::Mutation& mutation, const Status& status) const;
   void Send(net::FrameConnection& connection, const net::Frame& frame, wire::Bytes meta);
   void SendAnswer(net::FrameConnection& connection, uint8_t type, uint64_t request_id, Reply reply);
+  void Brake(net::FrameConnection& connection, int64_t pause_ns);  // see VolumeBrake
   void UpdateReading(net::FrameConnection& connection);
 
   net::EventLoop* const loop_;
@@ -127,10 +131,12 @@ class DataSession final : public net::FrameConnection::Owner,
   std::shared_ptr<void> slot_;
   std::function<void(net::FrameConnection&)> closed_;
   bool greeted_ = false;
+  bool braking_ = false;
   int64_t frame_began_ns_ = 0;  // when the frame that is handled now was read
   std::string name_;
   bool for_copies_ = false;  // the peer is another chunkserver
   size_t answer_bytes_ = 0;  // of requests in work, except those that reads_ and the disks' queues bound
+  AccessGate access_{limits_.access};
   StagingArea staged_;
   ReadAdmission reads_;
   std::shared_ptr<DiskDispatcher> dispatcher_;  // set once, by the greeting

@@ -2,7 +2,7 @@
 // request names. Either way they were checked against the source's stored checksums when they are handed on, together with the
 // checksums that they have at their new place.
 //
-// The carriers' addresses come from a client, which knows them from the master. They are believed as far as a connection goes: whoever
+// Unless security is enforced, the carriers' addresses come from a client. They are believed as far as a connection goes: whoever
 // answers must be the named server of this cluster (the greeting), and what it sends must match its checksums.
 //
 // Thread-safety: Stage may be called from any thread; it does not block.

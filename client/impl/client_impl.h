@@ -46,6 +46,7 @@
 #include "client/locks/lock_client.h"
 #include "client/ops/attribute_reader.h"
 #include "client/ops/attribute_writer.h"
+#include "client/ops/bandwidth_pacer.h"
 #include "client/ops/copy_ops.h"
 #include "client/ops/lock_ops.h"
 #include "client/ops/lookup_ops.h"
@@ -162,14 +163,17 @@ class ClientImpl final : public Client {
   bool OpenedShared(Handle handle) override { return handles_.OpenedShared(handle); }
   Result<size_t> Read(Handle handle, uint64_t offset, std::span<std::byte> buffer,
                       const std::optional<StatusFlags>& now = std::nullopt) override {
+    CAIRN_RETURN_IF_ERROR(pacer_.BeforeRead(handle, offset, buffer.size()));
     return reads_.Read(handle, offset, buffer, now);
   }
   Result<uint64_t> Write(Handle handle, uint64_t offset, std::span<const std::byte> data,
                          const std::optional<StatusFlags>& now = std::nullopt) override {
+    CAIRN_RETURN_IF_ERROR(pacer_.BeforeWrite(handle, data.size()));
     return writes_.Write(handle, offset, data, now);
   }
   Result<uint64_t> CopyRange(Handle from, uint64_t from_offset, Handle to, uint64_t to_offset,
                              uint64_t length) override {
+    CAIRN_ASSIGN_OR_RETURN(length, pacer_.BeforeCopy(from, from_offset, to, length));
     return copies_.CopyRange(from, from_offset, to, to_offset, length);
   }
   Result<std::optional<uint64_t>> Seek(Handle number, uint64_t offset, bool data) override {
@@ -181,6 +185,7 @@ class ClientImpl final : public Client {
   Status Flush(Handle handle) override { return writes_.Flush(handle); }
   void FlushThen(Handle handle, Confirmed done) override { writes_.FlushThen(handle, std::move(done)); }
   void WriteThen(Handle handle, uint64_t offset, std::span<const std::byte> data, Confirmed done) override {
+    if (Status paced = pacer_.BeforeWrite(handle, data.size()); !paced.ok()) return done([paced] { return paced; });
     writes_.WriteThen(handle, offset, data, std::move(done));
   }
   void SendHeld(Sender sender) override { writes_.SendHeld(sender); }
@@ -229,6 +234,7 @@ class ClientImpl final : public Client {
   SessionEvents events_;
   LeaseCache cache_;
   Session session_;
+  CapabilityLink capabilities_;
   LockClient locks_;
 
   // From here on, each part uses only those before it.
@@ -254,6 +260,7 @@ class ClientImpl final : public Client {
   LookupOps lookups_;
   NamespaceOps names_;
   XattrOps xattrs_;
+  BandwidthPacer pacer_;
   ReadOps reads_;
   SyncOps syncs_;
   WriteOps writes_;

@@ -9,6 +9,7 @@
 #include <memory>
 #include <string>
 
+#include "client/access/capability_cache.h"
 #include "client/client.h"
 #include "client/data/file_data.h"
 #include "client/files/client_rules.h"
@@ -27,9 +28,10 @@ struct ClientParts {
   std::function<std::function<std::unique_ptr<FileData>(InodeId inode, uint64_t chunk_bytes)>(
       const std::string& cluster_id, MasterPort* master, int64_t write_timeout_ms)>
       make_data_path;
-  ServerDirectory* servers = nullptr;      // kept up to date; outlives the client
-  const DataCounters* counters = nullptr;  // for Stats
-  FilesAhead* files_ahead = nullptr;       // may be null; outlives the client
+  ServerDirectory* servers = nullptr;       // kept up to date; outlives the client
+  const DataCounters* counters = nullptr;   // for Stats
+  FilesAhead* files_ahead = nullptr;        // may be null; outlives the client
+  CapabilityCache* capabilities = nullptr;  // likewise
   // Runs `work`, whose seals leave together at its end. Empty: they leave as they come.
   std::function<void(const std::function<void()>& work)> gather_seals;
   std::function<void(Sender)> send_held;                   // what FileData::FlushThen left; may be empty

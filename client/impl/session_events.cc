@@ -18,7 +18,8 @@ constexpr size_t kMaxClaims = 100'000;
 SessionEvents::SessionEvents(LeaseCache* cache, LockClient* locks, OpenFileTable* files, OpenHolds* holds,
                              LeaseGate* gate, KernelInvalidator* kernel, RecallHandler* recalls,
                              LeasePurger* purger, LeaseEvictor* evictor, CommitSender* commits,
-                             SyncOps* syncs, Scheduler* workers, ServerDirectory* servers)
+                             SyncOps* syncs, Scheduler* workers, CapabilityLink* capabilities,
+                             ServerDirectory* servers)
     : cache_(cache),
       locks_(locks),
       files_(files),
@@ -31,6 +32,7 @@ SessionEvents::SessionEvents(LeaseCache* cache, LockClient* locks, OpenFileTable
       commits_(commits),
       syncs_(syncs),
       workers_(workers),
+      capabilities_(capabilities),
       servers_(servers) {}
 
 ResumeClaims SessionEvents::Claims(bool resuming) {
@@ -53,6 +55,7 @@ ResumeClaims SessionEvents::Claims(bool resuming) {
 }
 
 void SessionEvents::OnReply(const proto::Request& request, const proto::Reply& reply, bool sent_again) {
+  if (request.has_capabilities()) return capabilities_->OnReply(request.capabilities(), reply);
   if (request.has_lock() || request.has_cancel_lock() || request.has_return_locks())
     return locks_->OnReply(request, reply);
   cache_->ApplyReply(request, reply, sent_again);
@@ -94,6 +97,11 @@ void SessionEvents::OnResumed(const proto::HelloReply& reply, bool restarted, bo
 void SessionEvents::OnSessionLost() {
   locks_->OnSessionLost();
   purger_->PurgeAll();
+}
+
+void SessionEvents::OnCapabilities(const proto::Capabilities& capabilities, bool renewal) {
+  capabilities_->Take(capabilities);
+  if (renewal) capabilities_->OnRenewed();
 }
 
 void SessionEvents::OnAccessed(const proto::AccessedOp& accessed) { cache_->ApplyAccessed(accessed); }

@@ -14,6 +14,7 @@
 #include "client/files/open_file_table.h"
 #include "client/files/open_holds.h"
 #include "client/files/recall_handler.h"
+#include "client/impl/capability_link.h"
 #include "client/io/scheduler.h"
 #include "client/io/server_directory.h"
 #include "client/locks/lock_client.h"
@@ -27,7 +28,8 @@ class SessionEvents final : public SessionObserver {
   // Only stores the pointers, so the parts may be constructed later. `servers` may be null.
   SessionEvents(LeaseCache* cache, LockClient* locks, OpenFileTable* files, OpenHolds* holds, LeaseGate* gate,
                 KernelInvalidator* kernel, RecallHandler* recalls, LeasePurger* purger, LeaseEvictor* evictor,
-                CommitSender* commits, SyncOps* syncs, Scheduler* workers, ServerDirectory* servers);
+                CommitSender* commits, SyncOps* syncs, Scheduler* workers, CapabilityLink* capabilities,
+                ServerDirectory* servers);
 
   ResumeClaims Claims(bool resuming) override;
   void OnReply(const proto::Request& request, const proto::Reply& reply, bool sent_again) override;
@@ -37,6 +39,7 @@ class SessionEvents final : public SessionObserver {
   void OnServers(const google::protobuf::RepeatedPtrField<proto::ServerAddress>& servers) override;
   void OnResumed(const proto::HelloReply& reply, bool restarted, bool lost_tail) override;
   void OnSessionLost() override;
+  void OnCapabilities(const proto::Capabilities& capabilities, bool renewal) override;
   void OnAccessed(const proto::AccessedOp& accessed) override;
   void OnLockNotice(const proto::Notice& notice) override;
   void AddLockClaims(proto::Hello* hello) override;
@@ -54,6 +57,7 @@ class SessionEvents final : public SessionObserver {
   CommitSender* const commits_;
   SyncOps* const syncs_;
   Scheduler* const workers_;
+  CapabilityLink* const capabilities_;
   ServerDirectory* const servers_;
   std::unordered_set<uint64_t> claimed_open_;  // LeaseClaim.open in the last Hello
 };

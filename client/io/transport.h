@@ -47,8 +47,7 @@ class Transport {
     Transport* const transport_;
   };
 
- private:
-  // Batching only saves wake-ups, so a transport may ignore it.
+  // For Gather and decorators. Batching only saves wake-ups, so a transport may ignore it.
   virtual void BeginGather(Leaving leaving) {}
   virtual void EndGather() {}
 };

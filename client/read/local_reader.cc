@@ -54,8 +54,8 @@ struct LocalReader::Plan {
   std::span<std::byte> data;
 };
 
-LocalReader::LocalReader(net::DataClient* data_client, Scheduler* scheduler, const Clock* clock, std::string host_id)
-    : data_client_(data_client), scheduler_(scheduler), clock_(clock), host_id_(std::move(host_id)) {}
+LocalReader::LocalReader(net::DataClient* data_client, Scheduler* scheduler, const Clock* clock, std::string host_id, Transport* transport)
+    : data_client_(data_client), transport_(transport != nullptr ? transport : &plain_), scheduler_(scheduler), clock_(clock), host_id_(std::move(host_id)) {}
 
 LocalReader::~LocalReader() {
   std::lock_guard lock(life_->mu);
@@ -105,7 +105,7 @@ void LocalReader::AskWhere(const ServerEntry& entry) {
     const Result<std::vector<net::SocketAddress>> addresses = net::Resolve(*where);
     for (size_t i = 0; addresses.ok() && i < addresses->size() && outcome == net::DataClient::Outcome::kNotTried; ++i) {
       // On a connection of its own: a server that does not know the question ends it.
-      outcome = data_client_->CallBlocking({entry.server, (*addresses)[i].ToString()}, wire::MessageType::kLocal, {}, kExchangeMs, use);
+      outcome = transport_->CallBlocking({entry.server, (*addresses)[i].ToString()}, wire::MessageType::kLocal, {}, kExchangeMs, use);
     }
   }
   std::lock_guard lock(mu_);

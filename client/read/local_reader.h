@@ -27,6 +27,7 @@
 #include <vector>
 
 #include "client/io/server_directory.h"
+#include "client/io/transport.h"
 #include "client/read/timed_reads.h"
 #include "common/clock.h"
 #include "common/ids.h"
@@ -56,7 +57,7 @@ class LocalReader {
   };
 
   // host_id: of this machine. Everything outlives the reader.
-  LocalReader(net::DataClient* data_client, Scheduler* scheduler, const Clock* clock, std::string host_id);
+  LocalReader(net::DataClient* data_client, Scheduler* scheduler, const Clock* clock, std::string host_id, Transport* transport = nullptr);
   ~LocalReader();
   LocalReader(const LocalReader&) = delete;
   LocalReader& operator=(const LocalReader&) = delete;
@@ -148,6 +149,8 @@ class LocalReader {
   void Sweep();
 
   net::DataClient* const data_client_;
+  NetTransport plain_{data_client_};
+  Transport* const transport_;  // adds capabilities, or is plain_
   Scheduler* const scheduler_;
   const Clock* const clock_;
   const std::string host_id_;

@@ -78,6 +78,8 @@ class SessionObserver {
   virtual void OnRecall(const proto::Recall& recall) = 0;
   virtual void OnReconfigured(const proto::Reconfigured& notice) = 0;
   virtual void OnServers(const google::protobuf::RepeatedPtrField<proto::ServerAddress>& servers) = 0;
+  // Before the rest of the message that brought them. `renewal`: that is the reply to one.
+  virtual void OnCapabilities(const proto::Capabilities&, bool renewal) {}
   // Programs elsewhere read what is cached here.
   virtual void OnAccessed(const proto::AccessedOp&) {}
   // The session goes on. `restarted`: the master is another incarnation and knows only the leases claimed
@@ -153,6 +155,7 @@ class Session {
   uint64_t durable_index() const { return durable_index_.load(); }
   int64_t write_timeout_ms() const { return write_timeout_ms_.load(std::memory_order_relaxed); }
   const SessionRights& rights() const { return rights_; }
+  bool bandwidth_limits() const { return bandwidth_limits_.load(std::memory_order_relaxed); }
   bool takes_modes() const { return takes_modes_.load(std::memory_order_relaxed); }
   std::string cluster_id() const;
   std::string State() const;  // "connected", or what it is waiting for
@@ -221,6 +224,7 @@ class Session {
   std::atomic<uint64_t> durable_index_{0};
   std::atomic<int64_t> write_timeout_ms_{10'000};
   SessionRights rights_;
+  std::atomic<bool> bandwidth_limits_{false};
   std::atomic<bool> takes_modes_{false};
   std::atomic<uint64_t> newest_index_{0};  // of the mutations answered
 

@@ -33,6 +33,7 @@ bool IsRead(const proto::Request& request) {
     case proto::Request::kListXattr:
     case proto::Request::kStatFs:
     case proto::Request::kLayout:
+    case proto::Request::kCapabilities:
     case proto::Request::kAccess:
     case proto::Request::kCheckWithin:
     case proto::Request::kGetPolicy:
@@ -225,6 +226,7 @@ Status Session::Handshake(const std::shared_ptr<MasterStream>& stream, const std
   }
   Keep(answer);
   rights_.Learn(reply);
+  bandwidth_limits_.store(reply.bandwidth_limits(), std::memory_order_relaxed);
   takes_modes_.store(reply.takes_modes(), std::memory_order_relaxed);
   if (resuming) observer_->OnResumed(reply, restarted, lost_tail);
   bool lapse_expected = false;  // after Client::Suspend
@@ -320,6 +322,7 @@ void Session::HandleMessage(proto::MasterMessage& message) {
   if (message.durable_index() > durable_index_.load(std::memory_order_relaxed)) {
     durable_index_.store(message.durable_index(), std::memory_order_relaxed);
   }
+  if (message.has_capabilities()) observer_->OnCapabilities(message.capabilities(), message.has_renew_reply());
   switch (message.kind_case()) {
     case proto::MasterMessage::kReply:
       HandleReply(*message.mutable_reply());
@@ -375,6 +378,7 @@ void Session::HandleReply(proto::Reply& reply) {
 }
 
 void Session::HandleRenewed(const proto::RenewReply& reply) {
+  bandwidth_limits_.store(reply.bandwidth_limits(), std::memory_order_relaxed);
   if (reply.servers_size() > 0) observer_->OnServers(reply.servers());
   std::lock_guard lock(mu_);
   if (!term_.Renewed(reply.number(), clock_->NowNanos())) return;

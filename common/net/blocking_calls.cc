@@ -189,7 +189,7 @@ bool BlockingCalls::Receive(Channel* channel, wire::MessageType type, Answer* an
     if (have >= need) {
       const Result<wire::FrameHeader> header =
           wire::DecodeHeader(std::span<const std::byte>(buffer).first<wire::kHeaderBytes>());
-      const uint8_t expected = static_cast<uint8_t>(type) | wire::kReplyBit;
+      const uint8_t expected = static_cast<uint8_t>(wire::Bare(type)) | wire::kReplyBit;
       if (!header.ok() || header->type != expected || header->request_id + 1 != channel->next_id ||
           header->meta_bytes > wire::kMaxMetaBytes || header->data_bytes > kMaxDataBytes) {
         return false;

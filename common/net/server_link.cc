@@ -291,7 +291,7 @@ void ServerLink::OnFrame(FrameConnection& connection, Frame frame) {
   NoteReplyBytes(frame.header.request_id, now);
   const auto found = requests_.find(frame.header.request_id);
   if (found == requests_.end() && is_reply) return;  // its deadline has passed
-  if (!is_reply || found->second.sent_ns == 0 || found->second.type != type) {
+  if (!is_reply || found->second.sent_ns == 0 || wire::Bare(found->second.type) != type) {
     return Reset(Name(Status(StatusCode::kMalformed, "the peer sent a reply to what was not asked")));
   }
   const int64_t took = now - found->second.sent_ns;

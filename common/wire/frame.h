@@ -33,6 +33,8 @@ inline constexpr size_t kHeaderBytes = 32;
 inline constexpr uint32_t kMaxMetaBytes = 1u << 20;
 inline constexpr uint32_t kMaxDataBytes = 4u << 20;
 inline constexpr uint8_t kReplyBit = 0x80;
+// In the type of a request whose meta part begins with capabilities (common/wire/capabilities.h); never in a reply.
+inline constexpr uint8_t kCapabilityBit = 0x40;
 
 // On the wire: do not change the values.
 enum class MessageType : uint8_t {
@@ -53,6 +55,9 @@ enum class MessageType : uint8_t {
   kExpect = 14,         // claims a payload for this connection; answered when it has arrived
   kMutateRelayed = 15,  // a write of a claimed payload
 };
+
+constexpr MessageType WithCapabilities(MessageType type) { return MessageType(static_cast<uint8_t>(type) | kCapabilityBit); }
+constexpr MessageType Bare(MessageType type) { return MessageType(static_cast<uint8_t>(type) & ~kCapabilityBit); }
 
 struct FrameHeader {
   uint8_t type = 0;  // MessageType, with kReplyBit for replies

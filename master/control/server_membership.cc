@@ -19,6 +19,7 @@
 #include "master/runtime/round_clock.h"
 #include "master/runtime/silence_clock.h"
 #include "master/runtime/term.h"
+#include "master/servers/capability_keys.h"
 #include "master/servers/commander.h"
 #include "master/servers/server_sender.h"
 #include "master/state/chunk_queries.h"
@@ -119,6 +120,7 @@ void ServerMembership::OnRegister(const std::shared_ptr<ServerChannel>& channel,
     const uint64_t above_all = deps_.ids.NextEpoch().value();
     reply->set_epoch_floor(deps_.options.rules.Hold(ServiceRule::kFloorAboveAll) ? above_all : above_all / 2);
   }
+  deps_.capability_keys.OnRegistered(*deps_.servers.Find(id), reply);
   deps_.server_keeper.OnRegistered(id, request, reply);
   deps_.audit.OnRegistered(id);
   deps_.repair.OnServerUp();
@@ -157,6 +159,8 @@ void ServerMembership::OnHeartbeat(ServerInfo& server, const proto::Heartbeat& h
   if (!failed.empty()) deps_.audit.OnDiskFailed(server.id);
   proto::MasterToChunkserver message;
   message.mutable_heartbeat_reply()->set_number(heartbeat.number());
+  message.mutable_heartbeat_reply()->set_sent_nanos(heartbeat.sent_nanos());
+  deps_.capability_keys.OnHeartbeat(server, heartbeat);
   deps_.server_keeper.OnHeartbeat(server, heartbeat, message.mutable_heartbeat_reply());
   deps_.to_servers.SendToServer(server.id, std::move(message));
 }

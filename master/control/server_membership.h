@@ -14,6 +14,7 @@
 
 namespace cairn::master {
 
+class CapabilityKeys;
 class Commander;
 class CommitPipeline;
 class EventLog;
@@ -47,6 +48,7 @@ class ServerMembership {
     EventLog& events;
     ServerRegistry& servers;
     ServerSender& to_servers;
+    CapabilityKeys& capability_keys;
     Commander& commander;
     ForgottenWrites& forgotten;
     ReplicaAudit& audit;

@@ -57,6 +57,7 @@ Status Leader::Start() {
   parts_->effects.LoadState();
   parts_->session_access.Start();
   parts_->server_access.Start();
+  parts_->capability_keys.Start();
   parts_->metrics.Recalled(0);
   parts_->events.Add(Severity::kInfo, "master.started",
                      "the master started (version " + parts_->options.version + ", " +
@@ -206,6 +207,7 @@ void Leader::RunPeriodic() {
     parts_->to_servers.SendToServer(server, std::move(message));
   }
   parts_->lifecycle.ExpireLockRecalls();
+  parts_->capability_keys.Tick();
   parts_->courtesy.Tick();
   if (std::string why;
       parts_->sessions.courtesy_count() > 0 && !parts_->trash_keeper.ShortOfSpace(&why).empty())

@@ -120,6 +120,7 @@ void SessionMessages::OnRequest(Session& session, proto::Request& request) {
   }
   ++session.requests;
   deps_.metrics.CountRequest(static_cast<int>(request.op_case()));
+  if (request.has_capabilities()) return deps_.to_sessions.AnswerCapabilities(session, request);
   const uint64_t number = request.number();
   const VolumeLimits::Cost cost = deps_.limits.Assess(session, request);
   const OperationId id = deps_.scheduler.StartOperation(deps_.requests.MakeOperation(session.id, std::move(request)));

@@ -25,10 +25,10 @@
 #include <vector>
 
 #include "common/ids.h"
+#include "common/security/hmac.h"
 #include "common/status.h"
 #include "master/log/outbox.h"
 #include "master/runtime/channels.h"
-#include "master/sessions/hmac.h"
 #include "proto/cairn/log.pb.h"
 #include "proto/cairn/session.pb.h"
 
@@ -101,7 +101,7 @@ class LogTail {
   uint64_t incarnation_ = 0;
   uint64_t forgetful_ = 0;  // the last one that began with a log whose end may have been lost
   bool may_have_been_lost_ = false;
-  mutable std::optional<HmacSha256> hmac_;  // from Start on
+  mutable std::optional<security::HmacSha256> hmac_;  // from Start on
   std::map<uint64_t, uint64_t> recovered_;  // incarnation -> index at which its log was found to end
   std::map<SessionId, std::vector<proto::KeptCommand>> outbox_;
   // Ends of write leases that are not on disk. Whoever gets the next lease on the inode brings them, too: the one who gave it back may

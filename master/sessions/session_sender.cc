@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "master/log/outbox.h"
+#include "master/sessions/capability_mint.h"
 #include "master/sessions/session_registry.h"
 
 namespace cairn::master {
@@ -10,6 +11,7 @@ namespace cairn::master {
 void SessionSender::Send(SessionId id, proto::MasterMessage message) {
   Session* session = deps_.sessions.Find(id);
   if (session == nullptr || session->channel == nullptr) return;
+  deps_.mint.Attach(*session, message);
   if (!session->greeted) return session->after_greeting.push_back(std::move(message));
   deps_.outbox.ToSession(session->channel, std::move(message));
 }
@@ -21,6 +23,10 @@ void SessionSender::Answer(SessionId id, proto::Reply reply) {
   proto::MasterMessage message;
   *message.mutable_reply() = std::move(reply);
   Send(id, std::move(message));
+}
+
+void SessionSender::AnswerCapabilities(const Session& session, const proto::Request& request) {
+  Send(session.id, deps_.mint.Answer(session, request));
 }
 
 }  // namespace cairn::master

@@ -8,13 +8,16 @@
 
 namespace cairn::master {
 
+class CapabilityMint;
 class Outbox;
 class SessionRegistry;
+struct Session;
 
 class SessionSender {
  public:
   struct Deps {
     Outbox& outbox;
+    CapabilityMint& mint;
     SessionRegistry& sessions;
   };
 
@@ -24,6 +27,7 @@ class SessionSender {
   void Send(SessionId id, proto::MasterMessage message);
   // Also marks the request as no longer in flight.
   void Answer(SessionId id, proto::Reply reply);
+  void AnswerCapabilities(const Session& session, const proto::Request& request);
 
  private:
   const Deps deps_;

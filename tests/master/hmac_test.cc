@@ -1,4 +1,4 @@
-#include "master/sessions/hmac.h"
+#include "common/security/hmac.h"
 
 #include <fmt/ranges.h>
 #include <gtest/gtest.h>
@@ -10,7 +10,7 @@ namespace {
 
 // RFC 4231, test case 2. Commands that a master of another version gave to its clients must still be believed.
 TEST(HmacTest, EachTextGetsTheStandardCodeWhateverCameBefore) {
-  HmacSha256 hmac("Jefe");
+  security::HmacSha256 hmac("Jefe");
   for (int i = 0; i < 3; ++i) {
     const std::string code = hmac.Of("what do ya want for nothing?");
     EXPECT_EQ(fmt::format("{:02x}", fmt::join(std::vector<unsigned char>(code.begin(), code.end()), "")),

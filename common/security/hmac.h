@@ -1,5 +1,5 @@
 // HMAC with SHA-256 (RFC 2104) of many texts under one key. OpenSSL's HMAC() looks up its algorithms and prepares the key at every call,
-// which takes several times as long as the digest of a command.
+// which takes several times as long as the digest of a short text.
 // Thread-safety: one thread at a time.
 #pragma once
 
@@ -9,7 +9,7 @@
 #include <string>
 #include <string_view>
 
-namespace cairn::master {
+namespace cairn::security {
 
 class HmacSha256 {
  public:
@@ -22,4 +22,4 @@ class HmacSha256 {
   std::unique_ptr<EVP_MAC_CTX, void (*)(EVP_MAC_CTX*)> context_;
 };
 
-}  // namespace cairn::master
+}  // namespace cairn::security
