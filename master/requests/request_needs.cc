@@ -184,7 +184,7 @@ Status CheckRequestNeeds(const InodeAccess& access, proto::Request* request) {
     case Op::kListXattr:
       return access.Check(request->list_xattr().inode(), Need::kRead);
     case Op::kUsage:
-      return access.Check(request->usage().inode(), Need::kRead);
+      return access.Check(request->usage().inode(), Need::kSee);
     case Op::kLayout:
       return access.Check(request->layout().inode(), Need::kOpen);
     case Op::kTestLock:
