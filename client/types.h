@@ -64,6 +64,7 @@ struct Attributes {
   TimeSpec atime, mtime, ctime, btime;
   uint64_t generation = 0;
   bool has_acl = false;
+  uint64_t volume = 0;     // the root inode of its volume; 0: the root volume
 };
 
 // How long (nanoseconds) an answer may be cached by the kernel: what is left of the lease it rests on; 0 without one.

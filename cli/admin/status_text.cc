@@ -165,6 +165,7 @@ std::string StatusText(const proto::StatusResponse& status) {
                     status.chunks_misplaced(), status.moved_chunks(), HumanBytes(status.moved_bytes()));
   }
   if (status.has_rebalance()) text += "Balance:  " + RebalanceText(status.rebalance(), "          ");
+  if (status.volumes_size() != 0) text += fmt::format("Volumes:  {} (cairn volume list)\n", status.volumes_size());
   if (status.trash_files() != 0) {
     text += fmt::format("Trash:    {} in {} deleted files, given back early when space runs out\n",
                         HumanBytes(status.trash_bytes()), status.trash_files());

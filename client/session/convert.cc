@@ -75,6 +75,7 @@ Attributes FromProto(const proto::Attr& attr) {
   out.size = attr.size();
   out.blocks_512 = attr.blocks_512();
   out.chunk_bytes = attr.chunk_bytes();
+  out.volume = attr.volume();
   out.atime = FromProto(attr.atime());
   out.mtime = FromProto(attr.mtime());
   out.ctime = FromProto(attr.ctime());

@@ -5,6 +5,7 @@
 
 #include "common/escape.h"
 #include "master/admin/admin_metadata.h"
+#include "master/admin/admin_volumes.h"
 #include "master/control/server_keeper.h"
 #include "master/health/findings.h"
 #include "master/health/health_watch.h"
@@ -231,6 +232,7 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
   reason(repair.below_policy, " chunks have fewer current copies than their policy asks for");
   reason(repair.against_domain, " chunks violate their policy's failure domain (cairn fsck lists them)");
   reason(repair.against_class, " chunks violate their policy's storage class (cairn fsck lists them)");
+  reason(repair.against_server_set, " chunks have copies outside their volume's servers (cairn fsck lists them)");
   reason(repair.against_quorum, " chunks violate their policy's write quorum (cairn fsck lists them)");
   if (deps_.health.awaiting_scan()) response->add_reasons("chunks are still being checked against their policies");
   const proto::MasterGroupStatus group = master_group_ ? master_group_() : proto::MasterGroupStatus();
@@ -255,6 +257,7 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
     response->set_health(response->reasons().empty() ? "healthy" : "degraded");
   }
   deps_.metadata_admin.AddMetadataStatus(response);
+  deps_.volume_admin.List(response->mutable_volumes());
   if (master_group_) AddMasterGroup(group, response);
 }
 

@@ -23,6 +23,7 @@ class ServerKeeper;
 class ServerRegistry;
 class SessionRegistry;
 class SpaceGuard;
+class VolumeAdmin;
 struct CoreOptions;
 struct TermIdentity;
 
@@ -43,6 +44,7 @@ class StatusAdmin {
     HealthWatch& health;
     ServerKeeper& server_keeper;
     MetadataAdmin& metadata_admin;
+    const VolumeAdmin& volume_admin;
   };
 
   explicit StatusAdmin(const Deps& deps) : deps_(deps) {}

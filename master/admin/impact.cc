@@ -51,10 +51,10 @@ class Walk {
   }
 
  private:
-  const std::vector<PlacementServer>& Candidates(const std::string& storage_class) {
-    auto [it, inserted] = candidates_.try_emplace(storage_class);
+  const std::vector<PlacementServer>& Candidates(const proto::Policy& policy) {
+    auto [it, inserted] = candidates_.try_emplace({policy.storage_class(), ServersOf(policy)});
     if (inserted) {
-      it->second = servers_.ForPlacement(storage_class);
+      it->second = servers_.ForPlacement(policy.storage_class(), ServersOf(policy));
       for (PlacementServer& server : it->second) {
         if (server.reachable) continue;
         server.accepting = false;
@@ -124,11 +124,11 @@ class Walk {
     auto domain = ParseFailureDomain(policy.failure_domain());
     if (domain.ok()) request.domain = *domain;
     request.scatter_width = policy.scatter_width();
-    const auto placed = Place(request, Candidates(policy.storage_class()), chunk.value());
+    const auto placed = Place(request, Candidates(policy), chunk.value());
     if (!placed.ok() || placed->size() < request.replicas) {
       impact_->set_chunks_homeless(impact_->chunks_homeless() + 1);
       homeless_.Add(inode);
-      ++homeless_reasons_[NoPlaceReason(request, Candidates(policy.storage_class()))];
+      ++homeless_reasons_[NoPlaceReason(request, Candidates(policy))];
     }
   }
 
@@ -145,7 +145,7 @@ class Walk {
   proto::Impact* impact_ = nullptr;
   Harm unwritable_, unreadable_, lost_, homeless_;
   std::map<std::string, uint64_t> homeless_reasons_;
-  std::map<std::string, std::vector<PlacementServer>> candidates_;
+  std::map<std::pair<std::string, ServerSet>, std::vector<PlacementServer>> candidates_;
   InodeId policy_inode_;
   proto::Policy policy_;
 };

@@ -29,12 +29,14 @@ std::vector<ServerId> MemberChooser::MembersAround(const proto::ChunkRecord& rec
   }
   request.keep = std::move(keep);
   std::string storage_class;
+  ServerSet allowed;
   if (auto policy = EffectivePolicy(deps_.meta, InodeId(record.inode())); policy.ok()) {
     storage_class = policy->storage_class();
+    allowed = ServersOf(*policy);
     request.scatter_width = policy->scatter_width();
     if (auto domain = ParseFailureDomain(policy->failure_domain()); domain.ok()) request.domain = *domain;
   }
-  auto placed = Place(request, deps_.servers.ForPlacement(storage_class), deps_.seeds.NextSeed());
+  auto placed = Place(request, deps_.servers.ForPlacement(storage_class, allowed), deps_.seeds.NextSeed());
   if (!placed.ok() || placed->size() < NextWriteQuorum(record)) return {};
   return *placed;
 }

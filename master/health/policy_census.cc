@@ -13,7 +13,8 @@ void PolicyCensus::Count(const MetaReader& reader, InodeId directory) {
   const auto policy = EffectivePolicy(reader, directory);
   if (!policy.ok()) return;
   const auto rules = std::make_tuple(policy->replicas(), policy->write_quorum(), policy->failure_domain(),
-                                     policy->storage_class());
+                                     policy->storage_class(),
+                                     std::vector(policy->servers().begin(), policy->servers().end()));
   if (const auto known = index_.find(rules); known != index_.end()) {
     ++counted_[known->second].directories;
   } else if (counted_.size() < kMaxRules) {

@@ -1,4 +1,5 @@
-// The distinct placement rules (N, W, failure domain, storage class) that directories have in effect.
+// The distinct placement rules (N, W, failure domain, storage class, servers) that directories have in
+// effect.
 //
 // Any number of directories may have a policy, so they are read a page at a time. With up to kPage of them
 // every Step is a complete pass.
@@ -41,8 +42,9 @@ class PolicyCensus {
   void Count(const MetaReader& reader, InodeId directory);
 
   InodeId top_;
-  std::string next_key_;                                                              // empty: a new pass
-  std::map<std::tuple<uint32_t, uint32_t, std::string, std::string>, size_t> index_;  // into counted_
+  std::string next_key_;  // empty: a new pass
+  std::map<std::tuple<uint32_t, uint32_t, std::string, std::string, std::vector<uint32_t>>, size_t>
+      index_;  // into counted_
   std::vector<PolicyUse> counted_;
   std::vector<PolicyUse> uses_;
 };

@@ -51,6 +51,7 @@ class PolicyChangeCount {
     ChunkFacts facts;
     facts.domain = FailureDomainOf(*policy);
     facts.storage_class = policy->storage_class();
+    facts.allowed = ServersOf(*policy);
     for (const uint32_t member : record.members()) facts.members.push_back({.server = ServerId(member)});
     const uint64_t kept = std::min(CompliantMembers(facts, servers_), policy->replicas());
     const uint64_t added = policy->replicas() - kept;

@@ -177,7 +177,7 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
                         volume_limits}),
       metadata_admin({pipeline, meta, events, servers, gate, restore_report, backups, audit}),
       volume_admin({time, scheduler, pipeline, meta, ids, space, events, servers, sessions, broker,
-                    volume_limits, [] {}}),
+                    volume_limits, [this] { capability_keys.TellServers(); }}),
       status_admin({options, identity, time, metrics, pipeline, meta, space, servers, sessions, repair,
                     rebalancer, health, server_keeper, metadata_admin, volume_admin}),
       session_admin({time, meta, events, sessions, leases, lifecycle}),

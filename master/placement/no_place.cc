@@ -29,6 +29,9 @@ std::string NoPlaceReason(const PlacementRequest& request, const std::vector<Pla
     }
   }
   if (left.empty()) return "no other server is without a copy; add a server, or lower the number of replicas";
+  std::erase_if(left, [](const PlacementServer* server) { return server->outside_volume; });
+  if (left.empty())
+    return "no other server of the volume is without a copy; add one with `cairn volume set --servers`";
   std::erase_if(left, [&](const PlacementServer* server) {
     return used_domains.contains(FailureDomainKey(*server, request.domain));
   });

@@ -155,12 +155,14 @@ Result<std::vector<ServerId>> Place(const PlacementRequest& request,
   }
 
   uint32_t up = 0;
+  uint32_t outside = 0;
   uint32_t full = 0;
   std::map<std::string_view, uint32_t> closed;
   uint32_t in_class = 0;
   std::vector<const PlacementServer*> open;
   for (const PlacementServer& server : servers) {
     if (server.up) ++up;
+    if (server.up && server.outside_volume) ++outside;
     if (server.in_class) ++in_class;
     if (server.up && server.full) ++full;
     if (server.up && !server.accepting) ++closed[server.closed_as];
@@ -217,7 +219,7 @@ Result<std::vector<ServerId>> Place(const PlacementRequest& request,
       std::to_string(full) + " of those full";
   for (const auto& [why, count] : closed) numbers += ", " + std::to_string(count) + " " + std::string(why);
   numbers += ")";
-  if (full > 0 && up >= request.write_quorum) {
+  if (full > 0 && up - outside >= request.write_quorum) {
     if (in_class < request.write_quorum) {
       return Status(StatusCode::kNoSpace, "no place for a new chunk: " + std::to_string(in_class) + " of the " +
                                               std::to_string(request.write_quorum) +

@@ -8,7 +8,9 @@
 // Thread-safety: pure functions.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -22,6 +24,18 @@ enum class FailureDomain : uint8_t { kServer, kRack, kZone, kHost };
 
 // "server", "host", "rack", "zone"; empty means server. kInvalidArgument otherwise.
 Result<FailureDomain> ParseFailureDomain(const std::string& text);
+
+// The servers that a volume may use. Empty: all.
+class ServerSet {
+ public:
+  ServerSet() = default;
+  explicit ServerSet(std::span<const uint32_t> ascending) : servers_(ascending.begin(), ascending.end()) {}
+  bool Has(ServerId server) const { return servers_.empty() || std::ranges::binary_search(servers_, server.value()); }
+  auto operator<=>(const ServerSet&) const = default;
+
+ private:
+  std::vector<uint32_t> servers_;
+};
 
 struct PlacementServer {
   ServerId server;
@@ -40,6 +54,7 @@ struct PlacementServer {
   bool reachable = true;
   std::string_view closed_as = "out of service";  // why it is not accepting, for messages
   bool disks_failed = false;                      // why it is full, for messages
+  bool outside_volume = false;                    // why it is not in the class, for messages
 };
 
 // Two servers with equal keys are in one failure domain. A server without a rack (zone) is a domain of its own: an unset label

@@ -25,7 +25,7 @@ const char* ObstacleText(MoveObstacle obstacle) {
     case MoveObstacle::kHasCopy: return "already have a copy on every emptier server; add a server";
     case MoveObstacle::kFailureDomain: return "would get two copies in one failure domain; add space to its domain";
     case MoveObstacle::kLessSpread: return "would move closer to their other copies; add space beside it";
-    case MoveObstacle::kStorageClass: return "need a storage class that no emptier server has; tag a disk with it";
+    case MoveObstacle::kStorageClass: return "need a storage class that no emptier server has; tag a disk with it, or add the server to their volume";
     case MoveObstacle::kNoSpace: return "find no free space on the emptier servers; add space";
     case MoveObstacle::kCopyset: return "would leave their copyset; raise scatter_width";
     case MoveObstacle::kTooLarge: return "are larger than the difference that is left";

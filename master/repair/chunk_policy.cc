@@ -11,7 +11,8 @@ uint32_t CompliantMembers(const ChunkFacts& chunk, const ServerRegistry& servers
   std::set<std::string> domains;
   for (const MemberFacts& member : chunk.members) {
     const ServerInfo* server = servers.Find(member.server);
-    if (server == nullptr || server->mode == proto::SERVER_REMOVED) continue;
+    if (server == nullptr || server->mode == proto::SERVER_REMOVED || !chunk.allowed.Has(member.server))
+      continue;
     if (server->in_class(chunk.storage_class)) domains.insert(DomainKeyOf(*server, chunk.domain));
   }
   return static_cast<uint32_t>(domains.size());
@@ -20,6 +21,9 @@ uint32_t CompliantMembers(const ChunkFacts& chunk, const ServerRegistry& servers
 PolicyRule ViolatedRule(const ChunkFacts& chunk, const ServerRegistry& servers) {
   if (CompliantMembers(chunk, servers) >= std::min<size_t>(chunk.replicas, chunk.members.size()))
     return chunk.write_quorum >= chunk.wanted_quorum ? PolicyRule::kNone : PolicyRule::kWriteQuorum;
+  if (std::ranges::any_of(chunk.members,
+                          [&](const MemberFacts& member) { return !chunk.allowed.Has(member.server); }))
+    return PolicyRule::kServerSet;
   const bool wrong_class = std::ranges::any_of(chunk.members, [&](const MemberFacts& member) {
     const ServerInfo* server = servers.Find(member.server);
     return server != nullptr && !server->in_class(chunk.storage_class);
@@ -30,6 +34,7 @@ PolicyRule ViolatedRule(const ChunkFacts& chunk, const ServerRegistry& servers) 
 std::string PlacementViolation(const ChunkFacts& chunk, const ServerRegistry& servers) {
   const PolicyRule rule = ViolatedRule(chunk, servers);
   if (rule == PolicyRule::kNone) return {};
+  if (rule == PolicyRule::kServerSet) return "it has copies outside its volume's servers";
   if (rule != PolicyRule::kWriteQuorum) {
     const uint32_t compliant = CompliantMembers(chunk, servers);
     return "its copies are in " + std::to_string(compliant) + " of " + std::to_string(chunk.replicas) +

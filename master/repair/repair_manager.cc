@@ -157,6 +157,7 @@ ChunkFacts RepairManager::FactsOf(ChunkId chunk, const proto::ChunkRecord& recor
     facts.wanted_quorum = policy->write_quorum();
     facts.scatter_width = policy->scatter_width();
     facts.storage_class = policy->storage_class();
+    facts.allowed = ServersOf(*policy);
     auto domain = ParseFailureDomain(policy->failure_domain());
     if (domain.ok()) facts.domain = *domain;
   }
@@ -209,7 +210,7 @@ RepairPlan RepairManager::PlanOf(const ChunkFacts& facts) const {
   const RepairOptions options{.grace_ns = deps_.options.repair_grace_ms * kNanosPerMilli,
                               .retry_ns = WaitNanos(kRetryBaseNanos),
                               .wish_retry_ns = WaitNanos(kWishRetryNanos)};
-  auto servers = deps_.servers.ForPlacement(facts.storage_class);
+  auto servers = deps_.servers.ForPlacement(facts.storage_class, facts.allowed);
   for (PlacementServer& server : servers) {
     if (const TargetBackoff::Pause* pause = refusing_.Waiting(server.server, deps_.time.now())) {
       server.refuses_until_ns = pause->until_ns;

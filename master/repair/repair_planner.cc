@@ -207,7 +207,8 @@ class Planner {
       const PlacementServer* server = Server(member.server);
       if (server == nullptr) continue;
       if (!server->in_class) {
-        *reason = ToString(member.server) + " has no disk of the policy's storage class";
+        *reason = ToString(member.server) +
+                  (server->outside_volume ? " is not one of the volume's servers" : " has no disk of the policy's storage class");
         return &member;
       }
       if (!domains.insert(FailureDomainKey(*server, chunk_.domain)).second) {

@@ -54,6 +54,7 @@ struct ChunkFacts {
   uint32_t scatter_width = 0;  // of the policy
   FailureDomain domain = FailureDomain::kServer;
   std::string storage_class;  // of the policy; for whoever lists the servers
+  ServerSet allowed = {};     // likewise
   std::vector<MemberFacts> members;
   bool seal_is_last = false;     // as in replication::ReconfigureInput: one current copy is enough to change the configuration
   std::vector<ServerId> spares;  // servers that are up and hold the seal without being members

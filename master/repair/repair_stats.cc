@@ -11,6 +11,7 @@ void RepairStats::SetHealth(ChunkId chunk, const Health& health) {
     counters_.misplaced += one.misplaced * by;
     counters_.against_policy += (one.violated != PolicyRule::kNone) * by;
     counters_.against_domain += (one.violated == PolicyRule::kFailureDomain) * by;
+    counters_.against_server_set += (one.violated == PolicyRule::kServerSet) * by;
     counters_.against_class += (one.violated == PolicyRule::kStorageClass) * by;
     counters_.against_quorum += (one.violated == PolicyRule::kWriteQuorum) * by;
   };

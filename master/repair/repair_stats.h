@@ -10,7 +10,7 @@
 
 namespace cairn::master {
 
-enum class PolicyRule : uint8_t { kNone, kFailureDomain, kStorageClass, kWriteQuorum };
+enum class PolicyRule : uint8_t { kNone, kFailureDomain, kStorageClass, kWriteQuorum, kServerSet };
 
 struct RepairCounters {
   uint64_t repaired_chunks = 0;
@@ -26,6 +26,7 @@ struct RepairCounters {
   uint64_t against_policy = 0;  // of the misplaced ones: see PlacementViolation
   uint64_t against_domain = 0;  // the same by rule
   uint64_t against_class = 0;
+  uint64_t against_server_set = 0;
   uint64_t against_quorum = 0;
   uint64_t moved_chunks = 0;  // since the master started, of those
   uint64_t moved_bytes = 0;

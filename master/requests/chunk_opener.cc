@@ -40,7 +40,8 @@ Status ChunkOpener::AddPlacements(const Effects& effects, InodeId parent, proto:
     request.write_quorum = policy.write_quorum();
     CAIRN_ASSIGN_OR_RETURN(request.domain, ParseFailureDomain(policy.failure_domain()));
     request.scatter_width = policy.scatter_width();
-    auto placed = Place(request, deps_.servers.ForPlacement(policy.storage_class()), deps_.seeds.NextSeed());
+    auto placed = Place(request, deps_.servers.ForPlacement(policy.storage_class(), ServersOf(policy)),
+                        deps_.seeds.NextSeed());
     if (!placed.ok()) {
       deps_.refusals.RememberRefusal(owner, placed.status());
       return placed.status();

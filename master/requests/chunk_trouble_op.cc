@@ -72,13 +72,15 @@ std::vector<ServerId> ChunkTroubleRequestOp::ChooseMembers(const proto::ChunkRec
   request.keep = good;
   request.exclude = troubled;
   std::string storage_class;
+  ServerSet allowed;
   if (policy.ok()) {
     auto domain = ParseFailureDomain(policy->failure_domain());
     if (domain.ok()) request.domain = *domain;
     storage_class = policy->storage_class();
+    allowed = ServersOf(*policy);
     request.scatter_width = policy->scatter_width();
   }
-  auto placed = Place(request, deps_.servers.ForPlacement(storage_class), deps_.seeds.NextSeed());
+  auto placed = Place(request, deps_.servers.ForPlacement(storage_class, allowed), deps_.seeds.NextSeed());
   std::vector<ServerId> members = placed.ok() ? *placed : good;
   for (ServerId server : troubled) {
     if (members.size() < record.replicas() && !Contains(members, server)) members.push_back(server);

@@ -13,6 +13,15 @@ class Registry;
 
 namespace cairn::master {
 
+struct SecurityOptions {
+  bool secure = false;          // a new cluster starts enforced
+  std::string key_file;         // the cluster key; created when an authority needs it
+  std::string shared_key_file;  // read if there is no key_file; never written
+  std::string ca_certificate;   // the operator's, in PEM, for a new authority; empty: one is generated
+  std::string ca_key;
+  int64_t certificate_lifetime_seconds = int64_t{90} * 24 * 3600;
+};
+
 struct CoreOptions {
   int64_t session_lease_ms = 10'000;
   int64_t courtesy_ms = 3'600'000;      // after that, a silent client keeps what nobody else needs; 0: nothing
@@ -42,6 +51,7 @@ struct CoreOptions {
   uint64_t min_free_bytes = 256ull << 20;  // of the master's disk: below this mutations get kNoSpace
   int64_t clock_skew_warning_ms = 2'000;
   int delete_ahead_after = 3;            // unlinks in a row before tombstones are prepared for the next ones
+  SecurityOptions security;
   ServiceRules rules;                    // the simulator breaks one at a time
   // Of the machine: while it is the same, the end of the log cannot have been lost. Empty: not known.
   std::string boot_id;

@@ -23,6 +23,8 @@ class Scheduler {
 
   // The first step comes later in this round.
   OperationId StartOperation(std::unique_ptr<Operation> operation);
+  // Puts that step off until the operation is woken.
+  void Postpone(OperationId operation) { runnable_.erase(operation); }
   // Null if it has finished or is no T.
   template <typename T>
   T* FindOperation(OperationId operation) {

@@ -57,8 +57,13 @@ PolicyFit FitOf(const proto::Policy& policy, const ServerRegistry& servers, Serv
   std::set<std::string> writable;
   std::map<std::string, int> obstacles;
   int unlabelled = 0;
+  const ServerSet allowed = ServersOf(policy);
   for (const auto& [id, server] : servers.all()) {
     if (server.mode == proto::SERVER_REMOVED || !server.in_class(policy.storage_class())) continue;
+    if (!allowed.Has(id)) {
+      ++obstacles["outside the volume"];
+      continue;
+    }
     if (server.mode == proto::SERVER_DRAINING) {
       ++obstacles["draining"];
       continue;

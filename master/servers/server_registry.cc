@@ -312,7 +312,7 @@ std::string ServerRegistry::DownReason(ServerId id, int64_t now_ns) const {
   return ToString(id) + " down since " + FormatSeconds(now_ns - server->down_since_ns);
 }
 
-std::vector<PlacementServer> ServerRegistry::ForPlacement(const std::string& storage_class) const {
+std::vector<PlacementServer> ServerRegistry::ForPlacement(const std::string& storage_class, const ServerSet& allowed) const {
   std::vector<PlacementServer> result;
   for (const auto& [id, server] : servers_) {
     if (server.mode == proto::SERVER_REMOVED) continue;
@@ -329,6 +329,11 @@ std::vector<PlacementServer> ServerRegistry::ForPlacement(const std::string& sto
                       .reachable = server.unreachable.empty(),
                       .closed_as = hung ? "hung" : server.in_maintenance() ? "in maintenance" : "being drained",
                       .disks_failed = std::ranges::all_of(server.disks, [](const proto::DiskInfo& disk) { return disk.failed(); })});
+    if (allowed.Has(id)) continue;
+    PlacementServer& outside = result.back();
+    outside.in_class = outside.accepting = outside.full = false;
+    outside.outside_volume = true;
+    outside.closed_as = "outside the volume";
   }
   return result;
 }

@@ -97,6 +97,10 @@ struct ClusterSpace {
   uint64_t free_bytes = 0;
 };
 
+inline ServerSet ServersOf(const proto::Policy& policy) {
+  return ServerSet({policy.servers().data(), static_cast<size_t>(policy.servers_size())});
+}
+
 class ServerRegistry {
  public:
   struct Options {
@@ -143,7 +147,8 @@ class ServerRegistry {
   // "cs3 down since 12.0 s", for messages; empty when it is up.
   std::string DownReason(ServerId id, int64_t now_ns) const;
 
-  std::vector<PlacementServer> ForPlacement(const std::string& storage_class) const;
+  // Servers outside `allowed` are listed as not in the class, and not accepting.
+  std::vector<PlacementServer> ForPlacement(const std::string& storage_class, const ServerSet& allowed = {}) const;
   proto::ServerAddress Address(const ServerInfo& server) const;
   std::vector<proto::ServerAddress> Addresses() const;
   // Grows with every change that clients should hear of.

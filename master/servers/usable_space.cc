@@ -89,8 +89,9 @@ ClusterSpace UsableSpace(const ServerRegistry& servers, const proto::Policy& pol
   SpaceModel total;
   SpaceModel free;
   SpaceModel free_and_up;
+  const ServerSet allowed = ServersOf(policy);
   for (const auto& [id, server] : servers.all()) {
-    if (server.mode != proto::SERVER_IN_SERVICE) continue;
+    if (server.mode != proto::SERVER_IN_SERVICE || !allowed.Has(id)) continue;
     const std::string domain = DomainKeyOf(server, FailureDomainOf(policy));
     for (const proto::DiskInfo& disk : server.disks) {
       if (!HoldsClass(disk, policy.storage_class())) continue;

@@ -39,6 +39,17 @@ std::vector<Sample> OfPolicies(const proto::StatusResponse& status, Read read) {
   return samples;
 }
 
+// Metrics need no login, so names are left out when security is enforced.
+auto OfVolumes(uint64_t (proto::VolumeInfo::*read)() const) {
+  return [read](const proto::StatusResponse& status) {
+    const bool named = status.security().mode() != "enforced";
+    std::vector<Sample> samples;
+    for (const auto& volume : status.volumes())
+      samples.push_back({{{"volume", std::to_string(volume.id())}, {"name", named ? volume.name() : ""}}, Number((volume.*read)())});
+    return samples;
+  };
+}
+
 std::vector<Sample> HungSeconds(const proto::StatusResponse& status) {
   std::vector<Sample> samples;
   for (const auto& server : status.servers()) {
@@ -187,6 +198,13 @@ StatusMetrics::StatusMetrics(metrics::Registry& registry, EventQueue* inbox, Sta
         [](const StatusResponse& status) { return OfPolicies(status, &proto::PolicyStatus::usable_bytes); });
   gauge("cairn_master_policy_free_bytes", "What is free of the policy's capacity",
         [](const StatusResponse& status) { return OfPolicies(status, &proto::PolicyStatus::usable_free_bytes); });
+  using proto::VolumeInfo;
+  gauge("cairn_master_volume_used_bytes", "File data in a volume, counting one copy", OfVolumes(&VolumeInfo::used_bytes));
+  gauge("cairn_master_volume_inodes", "Files and directories in a volume", OfVolumes(&VolumeInfo::used_inodes));
+  gauge("cairn_master_volume_quota_bytes", "The quota of a volume; 0: none", OfVolumes(&VolumeInfo::quota_bytes));
+  total("cairn_master_volume_requests_total", "Requests that count towards a volume's rate", OfVolumes(&VolumeInfo::requests));
+  total("cairn_master_volume_delayed_requests_total", "Requests that waited for a volume's rate limit", OfVolumes(&VolumeInfo::delayed_requests));
+  total("cairn_master_volume_delayed_transfers_total", "Waits for a volume's bandwidth limit", OfVolumes(&VolumeInfo::delayed_transfers));
   gauge("cairn_master_disk_hung_seconds", "For how long an operation on a hung disk has not returned; 0: it is not hung", &HungSeconds);
   gauge("cairn_master_clock_jumped", "1: the master's clock jumped within the last hour",
         [](const StatusResponse& status) { return Values{One(status.clock_jumped() ? 1 : 0)}; });

@@ -1,7 +1,7 @@
 // Checks the metadata against itself, a page at a time: names against inodes and their link counts,
 // directories against their entry counts, chunks against inodes and sizes, the lists by server and by state
 // against the chunk records, leases, holds and answers against sessions, the counters against all of it. Kinds of
-// problems (FsckProblem.kind): "missing-inode", "wrong-parent",
+// problems (FsckProblem.kind): "missing-inode", "wrong-parent", "wrong-volume",
 // "wrong-type", "wrong-nlink", "wrong-entry-count", "missing-index", "stray-index", "missing-link",
 // "stray-link", "missing-chunk", "stray-chunk", "chunk-beyond-size", "wrong-allocation", "bad-configuration",
 // "missing-server-entry", "stray-server-entry", "wrong-list", "missing-hold", "stray-orphan",

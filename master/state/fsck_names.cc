@@ -7,6 +7,7 @@
 #include "master/state/queries.h"
 #include "master/state/records.h"
 #include "master/state/trash.h"
+#include "master/state/volumes.h"
 
 namespace cairn::master {
 
@@ -75,6 +76,10 @@ void FsckChecker::CheckDentry(InodeId directory, std::string_view name, const pr
                   quoted + " leads to inode " + ToString(inode) + ", which does not exist", inode);
   if (record->type() != dentry.type())
     Report("wrong-type", inode, {}, quoted + " names another type than the inode has");
+  if (const auto volume = VolumeOfEntry(reader_, directory, inode); volume && *volume != record->volume()) {
+    Report("wrong-volume", inode, {},
+           quoted + " is in volume " + std::to_string(*volume) + ", its inode says " + std::to_string(record->volume()));
+  }
   const auto index =
       Load<proto::DirIndexRecord>(reader_, Family::kDirIndex, keys::DirIndex(directory, dentry.entry()));
   if (!index || index->name() != name || index->inode() != dentry.inode()) {

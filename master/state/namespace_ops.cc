@@ -129,6 +129,7 @@ Result<std::pair<InodeId, proto::InodeRecord>> NewInodeRecord(Context& c, const 
   *record.mutable_btime() = c.now();
   record.set_generation(1);
   record.set_parent(parent->inode.value());
+  record.set_volume(directory.volume());
   record.set_name(std::string(name));
   if (type == proto::REGULAR) {
     CAIRN_ASSIGN_OR_RETURN(const proto::Policy policy, EffectivePolicy(c.txn(), parent->inode));

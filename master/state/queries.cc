@@ -193,12 +193,15 @@ Result<proto::Policy> EffectivePolicy(const MetaReader& reader, InodeId inode) {
   // Usually only the root has a policy: then the walk, one read per level, is not needed.
   if (LoadCounters(reader).policies() > (root ? 1 : 0)) {
     InodeId at = inode;
+    InodeId volume;
     for (int depth = 0; depth < kMaxDepth && at != kRootInode && at && !IsComplete(policy); ++depth) {
       const Result<proto::InodeRecord> record = LoadInode(reader, at);
       if (!record.ok()) {
         if (at == inode) return record.status();
         break;  // of what is in the trash the directory may be purged already: the root's policy holds then
       }
+      if (at == inode) volume = InodeId(record->volume());
+      if (at == volume) break;
       if (IsDirectory(*record)) {
         if (const auto own = Load<proto::Policy>(reader, Family::kPolicies, keys::Inode(at)))
           Inherit(*own, &policy);
@@ -210,6 +213,11 @@ Result<proto::Policy> EffectivePolicy(const MetaReader& reader, InodeId inode) {
         if (was_in && was_in->size() == sizeof(uint64_t)) above = keys::NumberAt(*was_in, 0);
       }
       at = InodeId(above);
+    }
+    // Also where the walk ended early: nothing escapes its volume's servers.
+    if (const auto own = volume ? OwnPolicy(reader, volume) : std::nullopt) {
+      Inherit(*own, &policy);
+      *policy.mutable_servers() = own->servers();
     }
   }
   if (root) Inherit(*root, &policy);

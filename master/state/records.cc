@@ -58,6 +58,7 @@ proto::Attr ToAttr(InodeId inode, const proto::InodeRecord& record) {
   attr.set_chunk_bytes(record.chunk_bytes());
   attr.set_blocks_512(record.allocated_bytes() / 512);
   attr.set_generation(record.generation());
+  attr.set_volume(record.volume());
   if (IsDirectory(record)) attr.set_parent(record.parent());
   attr.set_has_acl(!record.access_acl().empty());
   attr.set_has_xattrs(record.xattrs() > 0 || attr.has_acl() || !record.default_acl().empty());

@@ -7,6 +7,7 @@
 #include "master/state/ops/ops.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
+#include "master/state/volumes.h"
 
 namespace cairn::master {
 namespace {
@@ -119,6 +120,7 @@ Status ApplyLink(Context& c, const proto::LinkOp& op) {
   const InodeId inode(op.inode());
   CAIRN_ASSIGN_OR_RETURN(proto::InodeRecord record, LoadInode(c.txn(), inode));
   CAIRN_ASSIGN_OR_RETURN(Directory parent, OpenParentForNew(c, op.new_parent(), op.new_name()));
+  CAIRN_RETURN_IF_ERROR(CheckSameVolume(record, parent.record));
   if (IsDirectory(record)) return {StatusCode::kNotPermitted, "a directory cannot have a second name"};
   if (record.nlink() == 0)
     return {StatusCode::kNotFound, "inode " + ToString(inode) + " has no name any more"};

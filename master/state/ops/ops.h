@@ -63,5 +63,9 @@ Status ApplyRepairMetadata(Context& c, const proto::RepairMetadataCmd& op);
 Status ApplySetRebalance(Context& c, const proto::SetRebalanceCmd& op);
 // policy.cc
 Status ApplySetPolicy(Context& c, const proto::SetPolicyOp& op);
+// Checks and replaces a directory's own policy, its servers included.
+Status StorePolicy(Context& c, InodeId inode, const proto::Policy& policy);
+// volume.cc
+Status ApplyChangeVolume(Context& c, const proto::VolumesRequest& op);
 
 }  // namespace cairn::master

@@ -5,6 +5,7 @@
 #include "master/state/ops/ops.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
+#include "master/state/volumes.h"
 #include "master/store/feature_level.h"
 
 namespace cairn::master {
@@ -44,7 +45,7 @@ Status CheckPolicy(const proto::Policy& policy) {
 }
 
 bool IsEmpty(const proto::Policy& policy) {
-  return policy.replicas() == 0 && policy.write_quorum() == 0 && policy.chunk_bytes() == 0 &&
+  return policy.replicas() == 0 && policy.write_quorum() == 0 && policy.chunk_bytes() == 0 && policy.servers().empty() &&
          policy.failure_domain().empty() && policy.storage_class().empty() && !policy.has_trash_seconds() && !policy.has_scatter_width();
 }
 
@@ -52,10 +53,18 @@ bool IsEmpty(const proto::Policy& policy) {
 
 Status ApplySetPolicy(Context& c, const proto::SetPolicyOp& op) {
   const InodeId inode(op.inode());
-  CAIRN_ASSIGN_OR_RETURN(proto::InodeRecord record, LoadDirectory(c.txn(), inode));
+  CAIRN_ASSIGN_OR_RETURN(const proto::InodeRecord record, LoadDirectory(c.txn(), inode));
   if (!IsRoot(c.caller())) return {StatusCode::kNotPermitted, "only root sets policies"};
-  CAIRN_RETURN_IF_ERROR(CheckPolicy(op.policy()));
-  if (op.policy().failure_domain() == "host" && FeatureLevel(c.txn()) < kHostDomainFeatureLevel) {
+  proto::Policy policy = op.policy();
+  policy.clear_servers();
+  if (IsVolumeRoot(inode, record)) *policy.mutable_servers() = OwnPolicy(c.txn(), inode).value_or(proto::Policy()).servers();
+  return StorePolicy(c, inode, policy);
+}
+
+Status StorePolicy(Context& c, InodeId inode, const proto::Policy& policy) {
+  CAIRN_ASSIGN_OR_RETURN(proto::InodeRecord record, LoadDirectory(c.txn(), inode));
+  CAIRN_RETURN_IF_ERROR(CheckPolicy(policy));
+  if (policy.failure_domain() == "host" && FeatureLevel(c.txn()) < kHostDomainFeatureLevel) {
     return {StatusCode::kFailedPrecondition,
             "the failure domain 'host' needs feature level " + std::to_string(kHostDomainFeatureLevel) + ", and the cluster is at " +
                 std::to_string(FeatureLevel(c.txn())) + ": upgrade all servers, then run `cairn feature-level raise`"};
@@ -65,18 +74,18 @@ Status ApplySetPolicy(Context& c, const proto::SetPolicyOp& op) {
   const bool had = stored.has_value();
   proto::Policy before;
   if (had && !before.ParseFromString(*stored)) before.Clear();  // a damaged record can be replaced too
-  if (IsEmpty(op.policy())) {
+  if (IsEmpty(policy)) {
     c.txn().Delete(Family::kPolicies, key);
     if (had) c.ChangeCounters(0, 0, 0, -1);
   } else {
-    Save(&c.txn(), Family::kPolicies, key, op.policy());
+    Save(&c.txn(), Family::kPolicies, key, policy);
     if (!had) c.ChangeCounters(0, 0, 0, +1);
   }
   // An own W without an own N has to fit the N inherited.
   CAIRN_ASSIGN_OR_RETURN(const proto::PolicyResult result, GetPolicy(c.txn(), inode));
-  if (op.policy().write_quorum() > result.effective().replicas()) {
+  if (policy.write_quorum() > result.effective().replicas()) {
     return {StatusCode::kInvalidArgument,
-            "a write quorum of " + std::to_string(op.policy().write_quorum()) + " does not fit the " +
+            "a write quorum of " + std::to_string(policy.write_quorum()) + " does not fit the " +
                 std::to_string(result.effective().replicas()) + " replicas inherited"};
   }
   c.Touch(&record);

@@ -4,6 +4,7 @@
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
 #include "master/state/trash.h"
+#include "master/state/volumes.h"
 
 namespace cairn::master {
 namespace {
@@ -49,6 +50,7 @@ Status ApplyRmdir(Context& c, const proto::RmdirOp& op) {
   CAIRN_ASSIGN_OR_RETURN(Victim victim, FindVictim(c, op.parent(), op.name()));
   if (!IsDirectory(victim.record))
     return {StatusCode::kNotDirectory, "'" + op.name() + "' is not a directory"};
+  CAIRN_RETURN_IF_ERROR(CheckNotVolumeRoot(InodeId(victim.dentry.inode()), victim.record));
   if (victim.record.size() > 0) {
     return {StatusCode::kNotEmpty,
             "'" + op.name() + "' has " + std::to_string(victim.record.size()) + " entries"};

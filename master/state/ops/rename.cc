@@ -5,6 +5,7 @@
 #include "master/state/ops/ops.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
+#include "master/state/volumes.h"
 
 namespace cairn::master {
 namespace {
@@ -30,6 +31,10 @@ class Rename {
       Answer();  // two names of one file: nothing happens, as POSIX has it
       return Status::Ok();
     }
+    // Before EXDEV, after which mv would copy the volume and empty it.
+    CAIRN_RETURN_IF_ERROR(CheckNotVolumeRoot(source_.inode(), source_.record));
+    if (target_) CAIRN_RETURN_IF_ERROR(CheckNotVolumeRoot(target_->inode(), target_->record));
+    CAIRN_RETURN_IF_ERROR(CheckSameVolume(from_.record, to().record));
     CAIRN_RETURN_IF_ERROR(CheckAncestors());
     CAIRN_RETURN_IF_ERROR(CheckPermissions());
     if (exchange()) {

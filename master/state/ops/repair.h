@@ -24,6 +24,7 @@ inline Status NotRepairable(std::string why) { return {StatusCode::kDamaged, std
 // repair_names.cc
 Result<std::string> RepairMissingInode(Context& c, const RepairSubject& subject);
 Result<std::string> RepairWrongParent(Context& c, const RepairSubject& subject);
+Result<std::string> RepairWrongVolume(Context& c, const RepairSubject& subject);
 Result<std::string> RepairWrongType(Context& c, const RepairSubject& subject);
 Result<std::string> RepairMissingLink(Context& c, const RepairSubject& subject);
 Result<std::string> RepairStrayLink(Context& c, const RepairSubject& subject);

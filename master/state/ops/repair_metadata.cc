@@ -13,10 +13,11 @@
 namespace cairn::master {
 namespace {
 
-constexpr std::array<std::pair<std::string_view, RepairFunction>, 29> kRepairs = {{
+constexpr std::array<std::pair<std::string_view, RepairFunction>, 30> kRepairs = {{
     {"missing-inode", &RepairMissingInode},
     {"wrong-parent", &RepairWrongParent},
     {"wrong-type", &RepairWrongType},
+    {"wrong-volume", &RepairWrongVolume},
     {"wrong-nlink", &RepairWrongNlink},
     {"wrong-entry-count", &RepairWrongEntryCount},
     {"missing-index", &RepairMissingIndex},

@@ -10,6 +10,7 @@
 #include "master/state/queries.h"
 #include "master/state/records.h"
 #include "master/state/trash.h"
+#include "master/state/volumes.h"
 
 namespace cairn::master {
 namespace {
@@ -40,7 +41,7 @@ size_t LinkCount(const MetaReader& reader, InodeId inode) {
 // Where the name may be made anew: the directory is there, the name is free, and no directory would come to lie in itself.
 bool PlaceIsFree(Context& c, InodeId directory, std::string_view name, InodeId inode, const proto::InodeRecord& record) {
   return OpenDirectory(c.txn(), directory).ok() && CheckName(name).ok() && !LoadDentry(c.txn(), directory, name) &&
-         !(IsDirectory(record) && IsBelow(c.txn(), directory, inode));
+         VolumeOfEntry(c.txn(), directory, inode) == record.volume() && !(IsDirectory(record) && IsBelow(c.txn(), directory, inode));
 }
 
 Status PutName(Context& c, InodeId directory, std::string_view name, InodeId inode, proto::FileType type) {
@@ -65,13 +66,13 @@ void TakeNameAway(Context& c, InodeId directory, std::string_view name, const pr
   SaveDirectory(c, {directory, *std::move(record)});
 }
 
-// lost+found below the root, made when it is needed: for root alone, as what is found there had rights of its own.
-Result<InodeId> LostAndFound(Context& c) {
-  if (const auto dentry = LoadDentry(c.txn(), kRootInode, kLostAndFound)) {
+// lost+found below the root of a volume, made when it is needed: for root alone, as what is found there had rights of its own.
+Result<InodeId> LostAndFound(Context& c, InodeId top) {
+  if (const auto dentry = LoadDentry(c.txn(), top, kLostAndFound)) {
     if (OpenDirectory(c.txn(), InodeId(dentry->inode())).ok()) return InodeId(dentry->inode());
     return NotRepairable("it would go to /lost+found, which is no directory: give that another name");
   }
-  CAIRN_ASSIGN_OR_RETURN(Directory root, OpenDirectory(c.txn(), kRootInode));
+  CAIRN_ASSIGN_OR_RETURN(Directory root, OpenDirectory(c.txn(), top));
   CAIRN_ASSIGN_OR_RETURN(auto made, NewInode(c, &root, kLostAndFound, proto::DIRECTORY, 0700));
   SaveInode(&c.txn(), made.first, made.second);
   SaveDirectory(c, root);
@@ -80,13 +81,22 @@ Result<InodeId> LostAndFound(Context& c) {
 
 // Names the inode in lost+found and in its record, which the caller saves.
 Result<std::string> Reconnect(Context& c, InodeId inode, proto::InodeRecord* record) {
-  CAIRN_ASSIGN_OR_RETURN(const InodeId found, LostAndFound(c));
+  const auto volume = VolumeById(c.txn(), record->volume());
+  const std::string top = volume ? "/" + volume->name() : "";
+  if (volume && IsVolumeRoot(inode, *record)) {
+    if (LoadDentry(c.txn(), kRootInode, volume->name())) return NotRepairable("it is the volume " + top + ": rename what has that name now");
+    CAIRN_RETURN_IF_ERROR(PutName(c, kRootInode, volume->name(), inode, record->type()));
+    record->set_parent(kRootInode.value());
+    record->set_name(volume->name());
+    return "it is the volume " + top + " again";
+  }
+  CAIRN_ASSIGN_OR_RETURN(const InodeId found, LostAndFound(c, volume ? InodeId(volume->id()) : kRootInode));
   std::string name = "#" + ToString(inode);
   for (int n = 1; LoadDentry(c.txn(), found, name); ++n) name = "#" + ToString(inode) + "." + std::to_string(n);
   CAIRN_RETURN_IF_ERROR(PutName(c, found, name, inode, record->type()));
   record->set_parent(found.value());
   record->set_name(name);
-  return "it is now /lost+found/" + name;
+  return "it is now " + top + "/lost+found/" + name;
 }
 
 // A directory whose record is lost while its entries are there. Who may use it is not known: root.
@@ -101,11 +111,14 @@ Status RebuildDirectory(Context& c, InodeId inode, InodeId parent, std::string_v
   *record.mutable_btime() = c.now();
   record.set_generation(1);
   record.set_parent(parent.value());
+  record.set_volume(VolumeOfEntry(c.txn(), parent, inode).value_or(0));
   record.set_name(std::string(name));
   const std::string prefix = keys::Inode(inode);
   for (auto it = c.txn().Scan(Family::kDentries, prefix, keys::After(prefix)); it->Valid(); it->Next()) {
     proto::DentryRecord dentry;
     if (!dentry.ParseFromArray(it->value().data(), static_cast<int>(it->value().size()))) continue;
+    if (const auto child = name.empty() ? InodeRecordOf(c.txn(), InodeId(dentry.inode())) : std::nullopt)
+      record.set_volume(child->volume());  // without a name, only its entries tell where it was
     record.set_size(record.size() + 1);
     if (dentry.type() == proto::DIRECTORY) record.set_nlink(record.nlink() + 1);
     record.set_last_entry(record.last_entry() == 0 ? dentry.entry() : std::min(record.last_entry(), dentry.entry()));
@@ -186,7 +199,7 @@ Result<std::string> RepairMissingInode(Context& c, const RepairSubject& subject)
   }
   const proto::DentryRecord dentry = *LoadDentry(c.txn(), directory, name);
   const InodeId inode(dentry.inode());
-  if (HasAny(c.txn(), Family::kDentries, inode) && dentry.type() == proto::DIRECTORY) {
+  if ((HasAny(c.txn(), Family::kDentries, inode) || VolumeById(c.txn(), inode.value())) && dentry.type() == proto::DIRECTORY) {
     CAIRN_RETURN_IF_ERROR(RebuildDirectory(c, inode, directory, name));
     return std::string("the directory is there again with its entries, for root only: owner and mode are lost");
   }
@@ -202,6 +215,28 @@ Result<std::string> RepairWrongParent(Context& c, const RepairSubject& subject) 
   const InodeId inode(keys::NumberAt(subject.key, 0));
   CAIRN_ASSIGN_OR_RETURN(proto::InodeRecord record, LoadInode(c.txn(), inode));
   return NameAgain(c, inode, std::move(record), subject.alone);
+}
+
+// The path decides, not the directory's record: a wrong id there must not spread to its entries.
+Result<std::string> RepairWrongVolume(Context& c, const RepairSubject& subject) {
+  const InodeId directory(keys::NumberAt(subject.key, 0));
+  const InodeId inode(LoadDentry(c.txn(), directory, subject.key.substr(8)).value_or(proto::DentryRecord()).inode());
+  CAIRN_ASSIGN_OR_RETURN(proto::InodeRecord record, LoadInode(c.txn(), inode));
+  InodeId top = inode;
+  InodeId above(record.parent());
+  for (int depth = 0; above != kRootInode; ++depth) {
+    const auto next = InodeRecordOf(c.txn(), above);
+    if (!next || depth == kMaxDepth) return NotRepairable("no path leads to it: when that is repaired this is, too; check again");
+    top = std::exchange(above, InodeId(next->parent()));
+  }
+  const uint64_t volume = VolumeOfEntry(c.txn(), kRootInode, top).value_or(0);
+  if (volume == record.volume())
+    return NotRepairable("its directory is wrong, or it has names in two volumes: check again, then remove this name");
+  record.set_volume(volume);
+  c.Touch(&record);
+  SaveInode(&c.txn(), inode, record);
+  c.effects().inodes.push_back(inode);
+  return std::string("it belongs to the volume that its path leads through");
 }
 
 Result<std::string> RepairWrongType(Context& c, const RepairSubject& subject) {

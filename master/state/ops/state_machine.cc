@@ -96,6 +96,8 @@ Status Dispatch(Context& c) {
       return ApplySetServerDisks(c, command.set_server_disks());
     case proto::LogCommand::kRepairMetadata:
       return ApplyRepairMetadata(c, command.repair_metadata());
+    case proto::LogCommand::kChangeVolume:
+      return ApplyChangeVolume(c, command.change_volume());
     case proto::LogCommand::OP_NOT_SET:
       break;
   }

@@ -5,6 +5,7 @@
 #include "master/state/ops/ops.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
+#include "master/state/volumes.h"
 
 namespace cairn::master {
 namespace {
@@ -33,6 +34,7 @@ Status ApplyUndelete(Context& c, const proto::UndeleteOp& op) {
             "the directory of '" + trash->path() +
                 "' is gone, too: restore it first, or say where the file shall go (--to)"};
   }
+  CAIRN_RETURN_IF_ERROR(CheckSameVolume(record, parent->record));
   CAIRN_RETURN_IF_ERROR(CheckName(name));
   CAIRN_RETURN_IF_ERROR(CheckAddEntry(parent->record, c.caller()));
   if (LoadDentry(c.txn(), where, name)) {

@@ -5,6 +5,7 @@
 #include <ostream>
 #include <set>
 
+#include "cli/copy/move_by_copy.h"
 #include "cli/core/format.h"
 #include "cli/files/files.h"
 #include "cli/files/operands.h"
@@ -60,7 +61,7 @@ class Mover {
               "source and destination are in different clusters: copy with `cairn cp -a`, then remove"};
     }
     // First without replacing, so that a target that appears meanwhile gets the checks too.
-    Status status = RenamePath(source, target, RENAME_NOREPLACE);
+    Status status = RenameOrCopy(source, target, IfExists::kFail);
     if (status.code() == StatusCode::kAlreadyExists ||
         (status.code() == StatusCode::kInvalidArgument && source.Resolve(false).ok() &&
          target.Resolve(false).ok())) {
@@ -68,7 +69,7 @@ class Mover {
       CAIRN_ASSIGN_OR_RETURN(const bool replace, ShouldReplace(source, target));
       if (!replace) return Status::Ok();
       if (options_.backup) CAIRN_RETURN_IF_ERROR(BackUp(source, target));
-      status = RenamePath(source, target, 0);
+      status = RenameOrCopy(source, target, IfExists::kReplace);
       if (options_.backup) status = status.WithContext("after renaming " + target.path + " to its backup");
     }
     CAIRN_RETURN_IF_ERROR(status);
@@ -80,6 +81,11 @@ class Mover {
   }
 
  private:
+  Status RenameOrCopy(const ClusterPath& source, const ClusterPath& target, IfExists if_exists) {
+    const Status renamed = RenamePath(source, target, if_exists == IfExists::kFail ? RENAME_NOREPLACE : 0);
+    return renamed.code() == StatusCode::kCrossDevice ? MoveByCopy(context_, source, target, if_exists) : renamed;
+  }
+
   Result<bool> ShouldReplace(const ClusterPath& source, const ClusterPath& target) {
     CAIRN_ASSIGN_OR_RETURN(const client::Entry from, source.Resolve(false));
     CAIRN_ASSIGN_OR_RETURN(const client::Entry to, target.Resolve(false));
@@ -190,7 +196,7 @@ void RunMove(Context& context, MoveOptions options, const CLI::App& command) {
 
 void RegisterMoveCommand(CLI::App& app, Context& context) {
   auto options = std::make_shared<MoveOptions>();
-  CLI::App* mv = app.add_subcommand("mv", "Rename within the cluster");
+  CLI::App* mv = app.add_subcommand("mv", "Rename within the cluster; between volumes, copy and remove");
   AddPathsToChange(*mv, options->operands)->description("SOURCE ... DESTINATION")->required();
   mv->add_flag("-f,--force", options->force, "Replace without asking");
   mv->add_flag("-i,--interactive", options->interactive, "Ask before replacing");
