@@ -88,7 +88,8 @@ void SessionAccess::Bind(Session& session, const security::Principal& peer, cons
   session.principal = peer;
   session.has_admin_token = hello.as_administrator() && !hello.admin_token().empty() && accepts_token_ &&
                             accepts_token_(hello.admin_token());
-  session.rights = PresentRights(session).value();
+  const Result<Rights> rights = PresentRights(session);  // fails only if the store does
+  session.rights = rights.ok() ? *rights : Rights();
   session.administrator = session.has_admin_token || (hello.as_administrator() && !peer.anonymous() &&
                                                       session.rights.admin >= proto::ADMIN_VIEW);
   reply->set_security(static_cast<proto::SecurityMode>(deps_.access.mode()));

@@ -7,7 +7,7 @@ chunk, fails this test until it has a row."""
 import re
 
 from matrix_world import World
-from secured import main, require
+from secured import main, require, run
 from wire import FRAMES, WIRE_VERSION, Ended, Link, code, pb
 
 NAMES, READS, CHANGES, OWN = "names", "reads", "changes", "acts only on what the session may use"
@@ -139,10 +139,30 @@ def outsiders_get_no_session(_):
     require(state() == before, "an outsider changed something")
 
 
+def joining_needs_a_token_or_an_identity(_):
+    values = dict(secret=b"x" * 32, renew=True, local=pb.ROLE_NONE, sealed_authority=True)
+    for identity in (*world.outsiders.values(), world.right, world.read_only):
+        with Link(world.master, identity, "cairn-probe") as link:
+            link.send_frame(FRAMES["kProbe"])
+            require(link.read(pb.MasterProbe).security == pb.SECURITY_ENFORCED, f"{identity}: no probe")
+        if identity == "plaintext":  # only ALPN leads to the join service
+            continue
+        holder = world.right if identity == "no certificate" else identity
+        key = run("openssl", "pkey", "-pubout", "-in", holder / "key.pem")
+        for kind in cases(pb.JoinRequest, "kind"):
+            with Link(world.master, identity, "cairn-join") as link:
+                link.send(pb.JoinRequest(public_key=key, **{kind: values[kind]}))
+                reply = link.read(pb.JoinReply)
+            allowed = kind == "renew" and identity not in world.outsiders.values()
+            require((code(reply) == "ok") == bool(reply.certificate) == allowed and not reply.cluster_key,
+                    f"{identity}, {kind}: {reply}")
+
+
 def tenants_get_what_was_granted(_):
     before = state()
     # Without a lease or a right in the trash, these are refused before the path matters.
-    for_user = dict(write_back="lease_lost", undelete="not_found", trash_purge="not_permitted", bandwidth="ok")
+    for_user = dict(write_back="lease_lost", undelete="not_found", trash_purge="not_permitted",
+                    bandwidth="ok")
     for identity, granted, refusal, special in (
             (world.other_tenant, (), "access_denied", {}),
             (world.user, (), "access_denied", for_user),
@@ -151,7 +171,8 @@ def tenants_get_what_was_granted(_):
         with world.session(identity, as_administrator=True, admin_token=b"guess") as session:
             for op, (needs, fields) in rows(world.a).items():
                 wanted = "ok" if needs in (*granted, OWN) else refusal
-                reply = session.expect({"cancel_lock": "not_found", **special}.get(op, wanted), **{op: fields})
+                wanted = {"cancel_lock": "not_found", **special}.get(op, wanted)
+                reply = session.expect(wanted, **{op: fields})
                 require(code(reply) == "ok" or len(reply.status.message) > 20, f"{op}: no reason")
                 shown = str(session.last)
                 require(READS in granted or "chunk: " not in shown, f"{identity.name}, {op}: {shown}")
@@ -213,7 +234,8 @@ def only_chunkservers_register(cluster):
     forged = dict(register, cluster_id=status["cluster_id"], history=dict(run=1, log_index=2**40))
     revoked = cluster.join("retired", "chunkserver")
     cluster.cairn("identity", "revoke", "retired")
-    for identity in (*world.outsiders.values(), revoked, world.right, world.read_only, world.user, world.owner):
+    clients = (world.right, world.read_only, world.user, world.owner)
+    for identity in (*world.outsiders.values(), revoked, *clients):
         for kind in cases(pb.ChunkserverMessage, "kind"):
             message = pb.ChunkserverMessage(**{kind: forged if kind == "register" else {}})
             require_denied(first_answer(identity, message, "kChunkserver"), (identity, kind), "wrong_cluster")
@@ -248,7 +270,8 @@ def the_right_identity_may_do_everything(cluster):
 
 
 if __name__ == "__main__":
-    main(start, outsiders_get_no_session, tenants_get_what_was_granted, each_field_is_checked,
+    main(start, outsiders_get_no_session, joining_needs_a_token_or_an_identity,
+         tenants_get_what_was_granted, each_field_is_checked,
          other_volumes_are_invisible, tenants_stay_within_their_volumes_policy,
          only_its_identity_resumes_a_session, the_right_identity_may_do_everything,
          only_chunkservers_register)

@@ -40,7 +40,7 @@ def start(cluster):
     identities.update(
         host=cluster.join("host", "host", "--volume", "a"),
         reader=cluster.join("reader", "host", "--volume", "a:ro"),
-        user=cluster.join("user", "user", "--volume", "a", "--uid", "1600", "--gid", "1600", "--groups", "77"))
+        user=cluster.join("user", "user", "--volume", "a", "--uid=1600", "--gid=1600", "--groups=77"))
     mounts["owner"] = cluster.mount("owner")
     (mounts["owner"] / "a").chmod(0o777)
     for name, identity in identities.items():
@@ -124,7 +124,8 @@ def a_user_cannot_assert_rights(cluster):
         lease = session.ok(lease=dict(inode=public, mode=pb.LEASE_WRITE)).leases[0].number
         commit = dict(inode=public, lease=lease, add_mode=0o111)
         session.ok(write_back={"commits": [dict(commit, keep=pb.LEASE_WRITE)]})
-        session.send(pb.ClientMessage(recall_reply=dict(inode=public, number=lease, done=True, commit=commit)))
+        returned = dict(inode=public, number=lease, done=True, commit=commit)
+        session.send(pb.ClientMessage(recall_reply=returned))
         require(session.resolve("/a/public").attr.mode == 0o666, "a writer changed the mode")
 
 
@@ -185,7 +186,7 @@ def root_squash_spares_administrators(first):
                       "--policy", "replicas=1")
         cluster.cairn("policy", "set", "/", "trash=7d")
         cluster.require_refusal("denied", "mkdir", "/by-root")
-        require(cluster.as_user(1600, "policy", "set", "/", "trash=1d").returncode != 0, "a user set a policy")
+        require(cluster.as_user(1600, "policy", "set", "/", "trash=1d").returncode != 0, "set by a user")
     for level, allowed in (("view", False), ("operate", True)):
         identity = cluster.join(level, "admin", "--level", level)
         result = cluster.as_identity(identity, "policy", "set", "/", "trash=2d")
