@@ -138,6 +138,8 @@ Status ElectedLeadership::Open() {
   options_.version = context_.options.core.version;
   options_.boot_id = context_.options.core.boot_id;
   options_.min_free_bytes = context_.options.core.min_free_bytes;
+  // A named successor may be between two slow polls, and then lose a request to etcd.
+  options_.head_start_ns = options_.beat_ns + options_.attempt_ns;
   options_.instance = Uuid::Random().low | 1;
   options_.new_log_id = Uuid::Random().low | 1;
   options_.new_admin_token = context_.options.admin_token;
