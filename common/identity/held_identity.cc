@@ -54,7 +54,7 @@ Result<HeldIdentity::Ptr> HeldIdentity::Renewed(const proto::JoinReply& reply) c
   AddMasters({reply.masters().begin(), reply.masters().end()}, &next.masters);
   CAIRN_ASSIGN_OR_RETURN(Ptr held, Fresh(std::move(next)));
   // The old certificate can be renewed again at the next start.
-  if (const Status saved = local() ? Status::Ok() : SaveRenewal(held->identity); !saved.ok())
+  if (const Status saved = SaveRenewal(held->identity); !saved.ok())
     CAIRN_LOG(Debug, "the renewed certificate stays in memory: {}", saved.message());
   return held;
 }

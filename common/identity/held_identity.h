@@ -21,7 +21,7 @@ struct HeldIdentity {
   static Result<Ptr> Fresh(Identity identity);
 
   proto::JoinRequest RenewalRequest() const;
-  // Also stores the certificate, if its directory is writable.
+  // Of a joined identity. Also stores the certificate, if its directory is writable.
   Result<Ptr> Renewed(const proto::JoinReply& reply) const;
 
   const security::Principal& principal() const { return identity.facts.principal; }

@@ -157,11 +157,11 @@ class ProcessKeyring final : public Keyring {
   Result<Held> Prepare(const Dial& dial, std::optional<proto::MasterProbe>* plain) {
     const Held present = held();
     CAIRN_ASSIGN_OR_RETURN(Held identity, present ? Refresh(present, dial) : Find(dial, plain));
-    if (!identity || !Due(identity)) return identity;
+    if (!identity || identity->local() || !Due(identity)) return identity;
     const auto reply =
         AskMaster(dial.address, identity->context, identity->RenewalRequest(), dial.timeout_ms, dial.give_up);
     if (reply.ok()) return Adopt(identity, identity->Renewed(*reply));
-    if (reply.code() == StatusCode::kAccessDenied && !identity->local()) return reply.status();
+    if (reply.code() == StatusCode::kAccessDenied) return reply.status();
     return identity;
   }
 
@@ -186,7 +186,7 @@ class ProcessKeyring final : public Keyring {
     }
     if (hint == Mode::kEnforced) return local.ok() ? NoIdentity(options_.purpose) : local.status();
     if (mode_ != Mode::kEnforced) return Held();
-    return Status(StatusCode::kUnavailable,
+    return Status(StatusCode::kFailedPrecondition,
                   std::string("security was enforced, so plaintext is not used again: run `cairn join TOKEN` "
                               "here, or if the cluster is meant to be open, ") +
                       (options_.purpose == Purpose::kChunkserver
@@ -242,12 +242,12 @@ class ProcessKeyring final : public Keyring {
     // Any user can listen on the port of a master that is down.
     const auto trusted = present ? present->identity.issuer_uid : options_.issuer_uid;
     if (present && next.authority == present->identity.authority) {
-      // Sessions are bound to their principal, so a process that has changed its uid keeps the old one.
-      if (!Due(present) || next.facts.principal != present->principal()) return present;
+      // Sessions are bound to their principal, so a process that changed its uid keeps it until refused.
+      if (!Due(present) || (next.facts.principal != present->principal() && !refused_)) return present;
       next.issuer_uid = trusted;
     } else if (const uint32_t uid = next.issuer_uid.value_or(0); trusted && uid != *trusted && uid != 0) {
       return Status(
-          StatusCode::kUnavailable,
+          StatusCode::kNotPermitted,
           fmt::format("it runs as uid {}, but the master that was trusted ran as uid {}; if that is "
                       "intended, run `cairn join TOKEN` here and restart",
                       uid, *trusted));
@@ -319,9 +319,12 @@ class ProcessKeyring final : public Keyring {
 
   Status Renew(const Held& present, const Dial& dial) {
     const auto masters = Masters(dial.address, present->identity.masters);
-    for (const std::string& address : masters) {
-      if (present->local()) (void)HoldLocal(present, {address, dial.timeout_ms, dial.give_up});
-      if (held() != present) return Status::Ok();
+    if (present->local()) {
+      for (const std::string& address : masters) {
+        (void)HoldLocal(present, {address, dial.timeout_ms, dial.give_up});
+        if (held() != present) return Status::Ok();
+      }
+      return {StatusCode::kUnavailable, "no master on this machine issues one for " + present->identity.name};
     }
     CAIRN_ASSIGN_OR_RETURN(const MasterReply answer,
                            AskAnyMaster(masters, present->context, present->RenewalRequest(), dial.give_up));

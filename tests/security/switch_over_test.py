@@ -1,0 +1,187 @@
+#!/usr/bin/env python3
+"""An open cluster is secured under load, and its peers never go back to plaintext by themselves."""
+
+import contextlib
+import ctypes
+import os
+import socket
+import subprocess
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from types import SimpleNamespace
+
+from secured import attempt, main, require, run, wait_until
+
+CLONE_NEWNET = 0x40000000
+FAR = "10.79.0.2:9400"
+AS_OTHER_USER = ["setpriv", "--reuid=1600", "--regid=1600", "--clear-groups"]
+world = SimpleNamespace()
+
+
+def endpoint(address):
+    host, port = address.split(":")
+    return host, int(port)
+
+
+def forward_from_afar(master):
+    """At FAR the master seems to be on another machine, although its local socket is within reach."""
+    def listen():
+        require(ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0, "no network namespace")
+        run("ip", "link", "add", "far", "up", "type", "veth", "peer", "near", "netns", str(os.getpid()))
+        run("ip", "address", "add", "10.79.0.2/24", "dev", "far")
+        return socket.create_server(endpoint(FAR))
+
+    def copy(source, sink):
+        with contextlib.suppress(OSError):
+            sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            while data := source.recv(1 << 16):
+                sink.sendall(data)
+        with contextlib.suppress(OSError):
+            sink.shutdown(socket.SHUT_WR)
+
+    def serve():
+        while True:
+            with contextlib.suppress(OSError):
+                ends = listener.accept()[0], socket.create_connection(endpoint(master))
+                for direction in (ends, ends[::-1]):
+                    threading.Thread(target=copy, args=direction, daemon=True).start()
+
+    with ThreadPoolExecutor(1) as thread:
+        listener = thread.submit(listen).result()
+    run("ip", "address", "add", "10.79.0.1/24", "dev", "near")
+    run("ip", "link", "set", "near", "up")
+    threading.Thread(target=serve, daemon=True).start()
+
+
+class Load(threading.Thread):
+    def __init__(self, writer, reader):
+        super().__init__(daemon=True)
+        self.writer, self.reader, self.turns, self.error, self.stop = writer, reader, 0, None, False
+        self.start()
+
+    def run(self):
+        try:
+            with open(self.writer / self.name, "wb", buffering=0) as journal:
+                while not self.stop:
+                    name, content = f"{self.name}.{self.turns % 5}", os.urandom(1 << self.turns % 20)
+                    (self.writer / name).write_bytes(content)
+                    require((self.reader / name).read_bytes() == content, "other bytes were read")
+                    journal.write(b".")
+                    os.fsync(journal.fileno())
+                    self.turns += 1
+            require((self.reader / self.name).read_bytes() == b"." * self.turns, "the journal lost a write")
+        except Exception as error:
+            self.error = error
+
+
+def load_goes_on():
+    for load in world.loads:
+        goal = load.turns + 10
+        require(wait_until(lambda: load.error or load.turns >= goal) and not load.error,
+                f"the load stopped at turn {load.turns}: {load.error!r}")
+
+
+def status_of(cluster, mount):
+    return attempt(cluster.binaries / "cairn", "mount", "status", mount).stdout
+
+
+def await_status(cluster, mount, text):
+    require(wait_until(lambda: text in status_of(cluster, mount), 30), status_of(cluster, mount))
+
+
+def start_server(cluster, name, master):
+    return subprocess.Popen([cluster.binaries / "cairn-chunkserver", "--master", master, "--data",
+                             cluster.directory / "data" / name, "--listen", "127.0.0.1:9555",
+                             "--log-file", cluster.directory / "log" / f"{name}.log"])
+
+
+def await_log(cluster, name, text):
+    log = cluster.directory / "log" / f"{name}.log"
+    require(wait_until(lambda: text in log.read_text(), 30), f"{name} does not say '{text}'")
+
+
+def join(cluster, role, name):
+    token = cluster.cairn("token", "create", "--role", role, "--name", name)
+    run(cluster.binaries / "cairn", "join", token, "--master", FAR, "--identity",
+        cluster.scratch / "afar/cairn/identities" / role)
+
+
+def sessions(cluster):
+    return sorted(s["session"] for s in cluster.json("session", "list")["sessions"] if "mount" in str(s))
+
+
+def an_open_cluster_is_under_load(cluster):
+    cluster.cairn("up", "--open", "--chunkservers", "2")
+    forward_from_afar(cluster.masters())
+    world.near, world.far = cluster.mount("near"), cluster.scratch / "far"
+    world.far.mkdir()
+    os.environ["XDG_CONFIG_HOME"] = str(cluster.scratch / "afar")
+    world.server = start_server(cluster, "cs3", FAR)
+    run(cluster.binaries / "cairn-mount", FAR, world.far, "--log-file", cluster.directory / "log/far")
+    del os.environ["XDG_CONFIG_HOME"]
+    require(wait_until(lambda: len(cluster.json("status")["servers"]) == 3), "cs3 did not register")
+    cluster.cairn("policy", "set", "/", "--replicas", "3", "--write-quorum", "3")
+    world.sessions = sessions(cluster)
+    world.loads = [Load(world.near, world.far), Load(world.far, world.near)]
+    load_goes_on()
+
+
+def only_local_peers_move_to_tls_by_themselves(cluster):
+    cluster.cairn("security", "enable")
+    await_status(cluster, world.near, "identity local:0")
+    load_goes_on()
+    await_status(cluster, world.far, "no identity")
+    cluster.require_refusal("cs3", "security", "enforce")
+
+
+def running_peers_notice_their_join(cluster):
+    join(cluster, "host", "laptop")
+    join(cluster, "chunkserver", "shelf")
+    enforce = (cluster.binaries / "cairn", "--dir", cluster.directory, "security", "enforce")
+    require(wait_until(lambda: attempt(*enforce).returncode == 0, 30), cluster.cairn("security", "status"))
+    await_status(cluster, world.far, "identity laptop (role host), security enforced")
+    load_goes_on()
+
+
+def no_program_sees_an_error(cluster):
+    for command, mode in (("relax", "switching"), ("enforce", "enforced")):
+        cluster.cairn("security", command)
+        await_status(cluster, world.far, f"security {mode}")
+        load_goes_on()
+    for load in world.loads:
+        load.stop = True
+        load.join()
+        require(not load.error, repr(load.error))
+    require(len(world.sessions) == 2 and sessions(cluster) == world.sessions, "a session was replaced")
+
+
+def a_revoked_mount_works_again_after_a_new_join(cluster):
+    cluster.cairn("identity", "revoke", "laptop")
+    await_status(cluster, world.far, "revoked")
+    join(cluster, "host", "laptop2")
+    await_status(cluster, world.far, ": connected")
+    (world.far / "again").write_text("back")
+    require((world.near / "again").read_text() == "back", "the write was lost")
+
+
+def peers_refuse_a_replacement_for_their_master(cluster):
+    cluster.kill("master", "cs1")
+    world.server.kill()
+    world.server.wait()
+    start_server(cluster, "cs1", cluster.masters())
+    data = cluster.scratch / "replacement"
+    run("install", "-d", "-o", "1600", data)
+    for name, flags, reason in (("open", [], "security was enforced"), ("secure", ["--secure"], "uid 1600")):
+        master = subprocess.Popen([*AS_OTHER_USER, cluster.binaries / "cairn-master", "--data", data / name,
+                                   "--listen", cluster.masters(), "--log-level", "error", *flags])
+        await_log(cluster, "cs1", reason)
+        if flags:
+            await_status(cluster, world.near, reason)
+        master.kill()
+        master.wait()
+
+
+if __name__ == "__main__":
+    main(an_open_cluster_is_under_load, only_local_peers_move_to_tls_by_themselves,
+         running_peers_notice_their_join, no_program_sees_an_error,
+         a_revoked_mount_works_again_after_a_new_join, peers_refuse_a_replacement_for_their_master)
