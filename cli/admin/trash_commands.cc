@@ -341,7 +341,8 @@ Status Purge(Context& context, const TrashOptions& options) {
       (options.all ? 1 : 0) + (options.numbers.empty() ? 0 : 1) + (options.older.empty() ? 0 : 1);
   if (ways != 1)
     return {StatusCode::kInvalidArgument, "say what to purge: numbers, --older-than TIME, or --all"};
-  CAIRN_ASSIGN_OR_RETURN(const Location location, ParseTarget("/"));
+  if (options.path.empty()) return {StatusCode::kInvalidArgument, "--below needs a path"};
+  CAIRN_ASSIGN_OR_RETURN(const Location location, ParsePlace(options.path));
   Sessions sessions(context, Sessions::Acting::kWithToken);
   CAIRN_ASSIGN_OR_RETURN(client::Client * session, sessions.Get(location));
   std::vector<InodeId> chosen;
@@ -358,6 +359,7 @@ Status Purge(Context& context, const TrashOptions& options) {
     }
     CAIRN_ASSIGN_OR_RETURN(const Entries entries, ListAll(*session));
     for (const auto& entry : entries) {
+      if (!Below(entry.path, location.path)) continue;
       if (!options.all && entry.deleted.seconds >= before) continue;
       chosen.push_back(entry.inode);
       bytes += entry.size;
@@ -404,6 +406,7 @@ void RegisterTrashCommands(CLI::App& app, Context& context) {
   purge->add_option("number", options->numbers, "Numbers as `trash ls` shows them");
   purge->add_option("--older-than", options->older, "What was deleted longer ago: 90s, 30m, 2h, 7d");
   purge->add_flag("--all", options->all, "Everything");
+  purge->add_option("--below", options->path, "Only what was at or below this path")->excludes("number");
   purge->add_flag("-y,--yes", options->yes, "Do not ask before --all");
   purge->add_flag("--json", context.json, "For programs");
   purge->callback([&context, options] { context.Report(Purge(context, *options)); });

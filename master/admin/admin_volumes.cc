@@ -125,7 +125,9 @@ class ChangeVolumeOp final : public Operation {
       const std::string subject = "volume '" + volume.name() + "' has ";
       if (InTrash(deps_.meta, orphan)) {
         return Status(StatusCode::kNotEmpty,
-                      subject + "files in the trash: delete them for good with `cairn trash purge`");
+                      subject +
+                          "files in the trash: delete them for good with `cairn trash purge --all --below /" +
+                          volume.name() + "`");
       }
       if (deps_.time.now() - started_ns_ < kReclaimPatienceNanos) return LookAgainAfter(kBusyNanos);
       const std::vector<SessionId> holders = HoldersOf(deps_.meta, orphan);

@@ -39,13 +39,22 @@ std::vector<Sample> OfPolicies(const proto::StatusResponse& status, Read read) {
   return samples;
 }
 
-// Metrics need no login, so names are left out when security is enforced.
 auto OfVolumes(uint64_t (proto::VolumeInfo::*read)() const) {
   return [read](const proto::StatusResponse& status) {
-    const bool named = status.security().mode() != "enforced";
     std::vector<Sample> samples;
     for (const auto& volume : status.volumes())
-      samples.push_back({{{"volume", std::to_string(volume.id())}, {"name", named ? volume.name() : ""}}, Number((volume.*read)())});
+      samples.push_back(Of("volume", volume.name().c_str(), Number((volume.*read)())));
+    return samples;
+  };
+}
+
+// By inode, because metrics need no login and must not show names.
+template <typename Read>
+auto OfQuotas(Read read) {
+  return [read](const proto::StatusResponse& status) {
+    std::vector<Sample> samples;
+    for (const auto& quota : status.quotas().fullest())
+      samples.push_back(Of("inode", std::to_string(quota.inode()).c_str(), Number(read(quota))));
     return samples;
   };
 }
@@ -127,6 +136,19 @@ StatusMetrics::StatusMetrics(metrics::Registry& registry, EventQueue* inbox, Sta
   });
   gauge("cairn_master_inodes", "Files, directories and others",
         [](const StatusResponse& status) { return Values{One(Number(status.inodes()))}; });
+  gauge("cairn_master_uncounted_inodes", "Inodes that the usage totals do not include yet", [](const StatusResponse& status) {
+    return Values{One(Number(status.quotas().usage().total_inodes() - status.quotas().usage().counted_inodes()))};
+  });
+  gauge("cairn_master_quotas_full", "Quotas with less than 1 % of a limit left",
+        [](const StatusResponse& status) { return Values{One(Number(status.quotas().full()))}; });
+  gauge("cairn_master_quota_used_bytes", "Space charged to each of the 100 fullest quotas",
+        OfQuotas([](const auto& quota) { return quota.used_bytes(); }));
+  gauge("cairn_master_quota_limit_bytes", "A quota's limit on space; 0: none",
+        OfQuotas([](const auto& quota) { return quota.limits().bytes(); }));
+  gauge("cairn_master_quota_used_inodes", "Inodes charged to each of the 100 fullest quotas",
+        OfQuotas([](const auto& quota) { return quota.used_inodes(); }));
+  gauge("cairn_master_quota_limit_inodes", "A quota's limit on inodes; 0: none",
+        OfQuotas([](const auto& quota) { return quota.limits().inodes(); }));
   gauge("cairn_master_chunks", "Chunks known",
         [](const StatusResponse& status) { return Values{One(Number(status.chunks()))}; });
   gauge("cairn_master_chunks_in_state", "Chunks that are not as they should be; one may be in several states",
@@ -169,6 +191,12 @@ StatusMetrics::StatusMetrics(metrics::Registry& registry, EventQueue* inbox, Sta
             values.push_back(Of("state", state, status.metadata().history() == state ? 1 : 0));
           return values;
         });
+  gauge("cairn_master_security", "1 for the cluster's security mode", [](const StatusResponse& status) {
+    Values values;
+    for (const char* mode : {"open", "switching", "enforced"})
+      values.push_back(Of("mode", mode, status.security() == mode ? 1 : 0));
+    return values;
+  });
   gauge("cairn_master_feature_level", "The cluster's feature level",
         [](const StatusResponse& status) { return Values{One(status.metadata().feature_level())}; });
   gauge("cairn_master_replicas_set_aside", "Replicas in quarantine, and replicas of no file that are held for approval",

@@ -169,6 +169,11 @@ class Tour:
         self.run("policy set", TOP, "--class", LABEL, "--preview", shows=TOP)
         self.run("policy set", TOP, "--class", LABEL, "--trash", "1d", shows=LABEL)
         self.run("policy get", TOP, shows=TOP)
+        self.run("volume create", NAME, codes=(2,))
+        self.run("volume create", "named")
+        self.run("volume set", "named", "--servers", NAME, codes=(1, 2))
+        self.run("volume list")
+        self.run("volume remove", "named")
         self.run("policy plan")
 
     def trash(self):

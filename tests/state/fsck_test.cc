@@ -8,6 +8,7 @@
 #include "master/state/fsck_plan.h"
 #include "master/state/keys.h"
 #include "master/state/records.h"
+#include "master/store/feature_level.h"
 #include "tests/state/state_fixture.h"
 
 namespace cairn::master {
@@ -134,6 +135,36 @@ class FsckTest : public testing::Test {
 TEST_F(FsckTest, HealthyMetadataHasNoProblems) {
   EXPECT_TRUE(Kinds().empty());
   EXPECT_TRUE(Kinds(dir_).empty());
+}
+
+TEST_F(FsckTest, RepairsKeepFilesInTheirVolume) {
+  proto::LogCommand command = fs_.Command(SessionId(0));
+  command.mutable_change_volume()->set_action(proto::VolumesRequest::CREATE);
+  command.mutable_change_volume()->set_name("v");
+  SetFeatureLevel(&fs_.txn(), kTenantFeatureLevel - 1);
+  ASSERT_EQ(CodeOf(fs_.Apply(command)), StatusCode::kFailedPrecondition);
+  SetFeatureLevel(&fs_.txn(), kTenantFeatureLevel);
+  ASSERT_TRUE(fs_.Apply(command).ok());
+  const InodeId volume(command.new_inode());
+  const InodeId directory = fs_.MustMkdir(volume, "d");
+  const InodeId file = fs_.MustCreate(directory, "f");
+  const auto expect_repair = [&](const std::string& path) {
+    EXPECT_FALSE(Kinds().empty());
+    EXPECT_TRUE(RepairAll().empty()) << done_;
+    EXPECT_TRUE(Kinds().empty()) << done_;
+    EXPECT_EQ(PathOf(fs_.txn(), file), path);
+    for (const InodeId inode : {volume, directory, file}) EXPECT_EQ(fs_.Attr(inode).volume(), volume.value());
+  };
+  EditInode(directory, [](auto* record) { record->clear_volume(); });
+  expect_repair("/v/d/f");
+  fs_.txn().Delete(Family::kInodes, keys::Inode(volume));
+  expect_repair("/v/d/f");
+  fs_.txn().Delete(Family::kInodes, keys::Inode(volume));
+  fs_.txn().Delete(Family::kDentries, keys::Dentry(kRootInode, "v"));
+  expect_repair("/v/d/f");
+  fs_.txn().Delete(Family::kInodes, keys::Inode(directory));
+  fs_.txn().Delete(Family::kDentries, keys::Dentry(volume, "d"));
+  expect_repair("/v/lost+found/#" + ToString(directory) + "/f");
 }
 
 std::vector<FsckTest::Damage> FsckTest::Damages() {

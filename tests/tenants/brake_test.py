@@ -1,0 +1,41 @@
+#!/usr/bin/python3
+"""A chunkserver slows a tenant that ignores its bandwidth limit. Usage: brake_test.py FOLDER-OF-PROGRAMS"""
+
+import os
+import sys
+import time
+from pathlib import Path
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "security"))
+from data_wire import DataLink, capabilities, read_request  # noqa: E402
+from secured import main, require  # noqa: E402
+from wire import Session  # noqa: E402
+
+DATA = os.urandom(1 << 20)
+
+
+def reads_beyond_the_burst_are_slowed_but_answered(cluster):
+    cluster.cairn("up", "--no-mount", "--chunkservers", "3")
+    cluster.cairn("volume", "create", "v")
+    (cluster.scratch / "file").write_bytes(DATA)
+    cluster.cairn("cp", cluster.scratch / "file", "cairn:/v/file")
+    cluster.cairn("volume", "set", "v", "--bandwidth", "64K")
+    tenant = cluster.join("tenant", "host", "--volume", "v")
+    with Session(cluster.masters(), tenant) as session:
+        chunk = session.resolve("/v/file").layout[0]
+        shown = capabilities(session, chunk.chunk)
+        address = next(s.address for s in session.hello.servers if s.server == chunk.carriers[0])
+    with DataLink(address, tenant) as link:
+        def seconds_for(reads):
+            start = time.monotonic()
+            for _ in range(reads):
+                require(link.ask("kRead", read_request(chunk), shown=shown).data == DATA, "a read failed")
+            return time.monotonic() - start
+
+        # Only a lower bound, which a slow machine cannot break. The first heartbeat brings the limit.
+        require(any(seconds_for(11) >= 1 for _ in range(300)), "reads were never slowed")
+
+
+if __name__ == "__main__":
+    main(reads_beyond_the_burst_are_slowed_but_answered)
