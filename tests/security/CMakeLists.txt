@@ -5,3 +5,5 @@ foreach(script ${scripts})
   add_test(NAME security_${name} COMMAND ${script} $<TARGET_FILE_DIR:cairn>)
   set_tests_properties(security_${name} PROPERTIES TIMEOUT 300 SKIP_RETURN_CODE 77 LABELS cluster)
 endforeach()
+
+cairn_test(capability_test SOURCES capability_test.cc DEPS cairn_chunkserver_access cairn_client_access)

@@ -6,6 +6,7 @@ chunk, fails this test until it has a row."""
 
 import re
 
+import matrix_data
 from matrix_world import World
 from secured import main, require, run
 from wire import FRAMES, WIRE_VERSION, Ended, Link, code, pb
@@ -254,6 +255,10 @@ def only_chunkservers_register(cluster):
             require(b"revoked" in ended.status.message, str(ended))
 
 
+def chunkservers_ask_for_capabilities(_):
+    matrix_data.check(world)
+
+
 def the_right_identity_may_do_everything(cluster):
     before = state()
     with world.session(world.right) as session:
@@ -273,5 +278,6 @@ if __name__ == "__main__":
     main(start, outsiders_get_no_session, joining_needs_a_token_or_an_identity,
          tenants_get_what_was_granted, each_field_is_checked,
          other_volumes_are_invisible, tenants_stay_within_their_volumes_policy,
-         only_its_identity_resumes_a_session, the_right_identity_may_do_everything,
+         only_its_identity_resumes_a_session, chunkservers_ask_for_capabilities,
+         the_right_identity_may_do_everything,
          only_chunkservers_register)
