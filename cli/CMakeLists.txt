@@ -3,7 +3,7 @@ cairn_library(cairn_cli_local
   SOURCES core/config.cc core/config_text.cc core/context.cc core/format.cc core/json_file.cc core/parse.cc core/policy_text.cc
           local/cluster.cc local/down.cc core/layout.cc local/mount_exit.cc local/mount_status.cc core/process.cc core/signals.cc local/status.cc local/up.cc
           local/etcd_certificates.cc local/etcd_members.cc local/masters.cc local/waiting.cc
-          admin/admin_client.cc admin/status_text.cc admin/status_check.cc admin/group_text.cc admin/master_router.cc core/mount_query.cc
+          admin/admin_client.cc admin/status_text.cc admin/security_text.cc admin/status_check.cc admin/group_text.cc admin/master_router.cc core/mount_query.cc
   DEPS cairn_admin_token cairn_client_base cairn_daemon cairn_discovery cairn_identity cairn_mountpoint cairn_grpc cairn_grpc_channel cairn_json_names cairn_proto_text cairn_net fmt::fmt)
 
 # Command families (each parses its own options).
@@ -18,7 +18,7 @@ cairn_library(cairn_cli
           copy/metadata.cc copy/operands.cc copy/reporter.cc copy/staged_file.cc copy/streams.cc copy/throttle.cc
           admin/join_commands.cc admin/evict_command.cc admin/policy_preview.cc admin/group_commands.cc admin/verify_masters.cc
           admin/volume_commands.cc copy/move_by_copy.cc
-          admin/loss_commands.cc admin/metadata_commands.cc admin/quarantine_commands.cc admin/console_command.cc
+          admin/loss_commands.cc admin/metadata_commands.cc admin/quarantine_commands.cc admin/quota_commands.cc admin/security_commands.cc admin/console_command.cc
   DEPS cairn_cli_local cairn_command_pages OpenSSL::Crypto nlohmann_json::nlohmann_json)
 target_compile_definitions(cairn_cli PRIVATE CAIRN_VERSION="${PROJECT_VERSION}")
 

@@ -35,6 +35,7 @@ cairn_library(cairn_client_files
     files/append_hints.cc
     files/append_hold.cc
     files/commit_sender.cc
+    files/credit_account.cc
     files/handle_table.cc
     files/kernel_invalidator.cc
     files/lease_evictor.cc
@@ -49,6 +50,7 @@ cairn_library(cairn_client_files
     files/shutdown_state.cc
     files/suspender.cc
     files/write_back.cc
+    files/write_credit.cc
     files/written_file_set.cc
   DEPS cairn_client_cache cairn_client_session)
 cairn_library(cairn_client_ops

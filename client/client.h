@@ -163,6 +163,12 @@ class Client {
   virtual Status SetXattr(const Caller&, InodeId inode, const std::string& name, const std::string& value, uint32_t flags) = 0;
   virtual Status RemoveXattr(const Caller&, InodeId inode, const std::string& name) = 0;
   virtual Result<SpaceUsage> StatFs(InodeId inode) = 0;
+  // The totals of a directory without a walk, and its quotas. kNotSupported below feature level 4.
+  virtual Result<TreeUsage> GetUsage(const Caller&, InodeId directory, UsageQuery query) {
+    return Status(StatusCode::kNotSupported, "this client has no usage totals");
+  }
+  // kQuotaExceeded if writing the range would not fit the file's quotas now. Reserves nothing.
+  virtual Status CheckQuota(Handle handle, uint64_t offset, uint64_t length) { return Status::Ok(); }
   // SetPolicyOp and GetPolicyOp. Set replaces what the directory has of its own; root of the cluster only (kNotPermitted).
   virtual Result<PolicyPair> GetPolicy(const Caller&, InodeId directory) = 0;
   virtual Result<PolicyPair> SetPolicy(const Caller&, InodeId directory, const Policy& own) = 0;

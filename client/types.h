@@ -105,6 +105,25 @@ struct SpaceUsage {
   uint64_t trash_bytes = 0;  // of deleted files that are kept; counted as used
 };
 
+struct QuotaUse {
+  std::string path;
+  uint64_t limit_bytes = 0, limit_inodes = 0;  // 0: none
+  uint64_t used_bytes = 0, used_inodes = 0;
+  InodeId inode;
+};
+
+// UsageOp and UsageResult of proto/cairn/quota.proto.
+struct UsageQuery {
+  bool with_quotas = false;
+  bool alone = false;
+};
+struct TreeUsage {
+  bool exact = false;  // otherwise the four totals are 0, and only a walk finds them
+  uint64_t bytes = 0, allocated_bytes = 0, files = 0, directories = 0;
+  std::vector<QuotaUse> quotas;
+  bool counting = false;
+};
+
 // When reading moves the time of last access.
 enum class AccessTimes : uint8_t {
   kNever,

@@ -286,6 +286,8 @@ void Fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset, off_t len
   const auto from = static_cast<uint64_t>(offset);
   const auto bytes = static_cast<uint64_t>(length);
   Status status = mode == FALLOC_FL_KEEP_SIZE ? Status::Ok() : DropPrivileges(fs, CallerOf(req), inode);
+  if (status.ok() && (mode & ~(FALLOC_FL_KEEP_SIZE | FALLOC_FL_ZERO_RANGE)) == 0)
+    status = fs.client().CheckQuota(HandleOf(file), from, bytes);
   if (!status.ok()) return fs.ReplyError(req, "fallocate", inode, status);
   switch (mode) {
     case 0:

@@ -24,12 +24,15 @@ cairn_library(cairn_master_core
     runtime/request_metrics.cc runtime/scheduler.cc runtime/silence_clock.cc
     log/commit_pipeline.cc log/event_log.cc log/id_reserver.cc log/local_log.cc log/log_syncer.cc
     log/outbox.cc log/space_guard.cc
+    access/access_records.cc access/access_state.cc access/cluster_key.cc access/grants.cc access/identities.cc
+    access/join_tokens.cc access/rights.cc access/seal.cc access/token_addresses.cc admin/admin_security.cc
     servers/hung_servers.cc servers/server_sender.cc
     sessions/file_locks.cc sessions/lease_broker.cc sessions/log_tail.cc
     sessions/courtesy.cc sessions/lock_contests.cc sessions/session_lifecycle.cc sessions/session_sender.cc
     recovery/history_gate.cc recovery/lineage.cc recovery/restore_report.cc recovery/unknown_replicas.cc
     chunks/delete_procedure.cc chunks/forgotten_writes.cc chunks/next_members.cc chunks/reconfigurations.cc
     chunks/reconfigure_op.cc chunks/recover_op.cc
+    quota/credit_table.cc quota/quota_check.cc quota/usage_keeper.cc quota/writer_wait.cc
     gc/erasure.cc gc/reclaim_op.cc gc/trash_keeper.cc
     repair/chunk_loss.cc repair/copy_peers.cc repair/power_loss.cc repair/repair_manager.cc
     repair/repair_scanner.cc repair/repair_stats.cc repair/repair_steps.cc repair/repair_writers.cc
@@ -44,13 +47,14 @@ cairn_library(cairn_master_core
     control/server_access.cc sessions/inode_access.cc requests/reply_filter.cc requests/request_needs.cc
     requests/session_access.cc
     requests/request_op.cc requests/session_handshake.cc requests/session_messages.cc requests/writer_op.cc
+    requests/credit_op.cc requests/usage_op.cc admin/admin_quotas.cc
     admin/admin_browse.cc admin/admin_chunk.cc admin/admin_locks.cc admin/admin_losses.cc
     admin/admin_metadata.cc admin/admin_quarantine.cc admin/admin_server.cc admin/admin_session.cc
     admin/admin_status.cc admin/admin_topology.cc admin/impact.cc admin/repair_metadata_op.cc admin/admin_trash.cc admin/status_redaction.cc
     runtime/fair_queue.cc requests/volume_limits.cc admin/admin_volumes.cc
     leader/components.cc leader/effect_dispatcher.cc leader/leader.cc
   DEPS cairn_metrics cairn_master_cores cairn_locks cairn_replication cairn_daemon cairn_meta_txn cairn_master_state
-       OpenSSL::Crypto)
+       cairn_admin_token cairn_identity OpenSSL::Crypto)
 target_sources(cairn_master_core PRIVATE repair/range_comparison.cc)
 target_sources(cairn_master_core PRIVATE servers/capability_keys.cc sessions/capability_mint.cc)
 target_link_libraries(cairn_master_core PUBLIC cairn_range_digest cairn_security)
@@ -67,6 +71,7 @@ cairn_library(cairn_master
     service/admin_gate.cc service/admin_needs.cc service/https_certificate.cc service/login_codes.cc
     service/admin_router.cc service/admin_tokens.cc service/elected_leadership.cc service/group_view.cc
     service/leader_forwarder.cc service/log_metrics.cc service/master_service.cc service/open_calls.cc service/peer_channel.cc
+    service/authority.cc service/join_service.cc service/local_issuer.cc
     service/reception.cc service/seed_download.cc service/serving_term.cc service/sole_leadership.cc
   DEPS cairn_admin_token cairn_etcd cairn_master_replication cairn_master_seed
        cairn_console cairn_metrics_endpoint cairn_master_core cairn_meta_store cairn_grpc cairn_grpc_channel cairn_net cairn_proto_text)

@@ -20,6 +20,7 @@ void RegisterFsckCommand(CLI::App& app, Context& context);      // fsck
 void RegisterServerCommands(CLI::App& app, Context& context);  // server ..., whatif
 void RegisterEventCommands(CLI::App& app, Context& context);   // events
 
+void RegisterQuotaCommands(CLI::App& app, Context& context);  // quota ...
 void RegisterTrashCommands(CLI::App& app, Context& context);  // trash ..., undelete
 
 void RegisterVolumeCommands(CLI::App& app, Context& context);     // volume ...

@@ -15,6 +15,7 @@
 #include "cli/admin/disk_commands.h"
 #include "cli/admin/group_commands.h"
 #include "cli/admin/recovery_commands.h"
+#include "cli/admin/security_commands.h"
 #include "cli/admin/status_text.h"
 #include "cli/admin/target.h"
 #include "cli/core/config.h"
@@ -192,11 +193,13 @@ void RegisterAdminCommands(CLI::App& app, Context& context) {
   RegisterDiskCommands(app, context);
   RegisterServerCommands(app, context);
   RegisterEventCommands(app, context);
+  RegisterQuotaCommands(app, context);
   RegisterTrashCommands(app, context);
   RegisterVolumeCommands(app, context);
   RegisterRebalanceCommands(app, context);
   RegisterInsightCommands(app, context);
   RegisterConsoleCommand(app, context);
+  RegisterSecurityCommands(app, context);  // last: it adds to other groups
 }
 
 }  // namespace cairn::cli

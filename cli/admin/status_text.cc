@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/admin/group_text.h"
+#include "cli/admin/security_text.h"
 #include "cli/core/format.h"
 #include "cli/core/policy_text.h"
 #include "common/json_names.h"
@@ -166,6 +167,10 @@ std::string StatusText(const proto::StatusResponse& status) {
   }
   if (status.has_rebalance()) text += "Balance:  " + RebalanceText(status.rebalance(), "          ");
   if (status.volumes_size() != 0) text += fmt::format("Volumes:  {} (cairn volume list)\n", status.volumes_size());
+  if (const proto::QuotaStatus& quotas = status.quotas(); quotas.count() != 0)
+    text += fmt::format("Quotas:   {} set, {} full (cairn quota list)\n", quotas.count(), quotas.full());
+  if (const proto::UsageCount& usage = status.quotas().usage(); usage.counting())
+    text += fmt::format("Usage:    counting, {} of {} inodes so far\n", usage.counted_inodes(), usage.total_inodes());
   if (status.trash_files() != 0) {
     text += fmt::format("Trash:    {} in {} deleted files, given back early when space runs out\n",
                         HumanBytes(status.trash_bytes()), status.trash_files());
@@ -179,6 +184,7 @@ std::string StatusText(const proto::StatusResponse& status) {
     if (metadata.quarantined_replicas() != 0) text += fmt::format("; {} replicas in quarantine", metadata.quarantined_replicas());
     text += "\n";
   }
+  if (!status.security().empty()) text += SecurityModeLine(status.security());
   const uint64_t silent = status.courtesy_sessions();
   text += fmt::format("Sessions: {}{}\n", status.sessions(), silent == 0 ? "" : fmt::format(", and {} silent (courtesy)", silent));
   if (status.grace_left_ms() != 0) {

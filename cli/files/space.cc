@@ -72,9 +72,11 @@ class UsageCounter final : TreeVisitor {
 
   void Run(const std::vector<ClusterPath>& paths) {
     may_overlap_ = options_.total && paths.size() > 1;
+    one_path_ = paths.size() == 1;
     ForEachPath(context_, "du", paths, [&](const ClusterPath& where) -> Status {
       CAIRN_ASSIGN_OR_RETURN(const client::Entry top, where.Resolve(false));
-      cluster_ = where.client;
+      where_ = &where;
+      ask_master_ = !may_overlap_ && options_.excluded.empty();
       totals_.resize(1);
       return WalkTree(where, InodeId(), BaseName(where.path), top.attr, *this);
     });
@@ -97,12 +99,28 @@ class UsageCounter final : TreeVisitor {
     });
   }
 
+  // Uses the master's totals for a directory of which no entry is printed, if they equal a walk's.
+  Result<bool> AddWithoutWalk(const Visited& at) {
+    const bool deepest = options_.summary || at.depth >= static_cast<size_t>(options_.max_depth);
+    const bool only_files = at.attr.nlink == 2;
+    if (!ask_master_ || !(deepest || (only_files && !options_.all))) return false;
+    const auto usage =
+        where_->client->GetUsage(where_->caller, at.attr.inode, {.alone = one_path_ && at.depth == 0});
+    if (usage.code() == StatusCode::kInterrupted) return usage.status();
+    ask_master_ = usage.ok() ? !usage->counting : usage.code() != StatusCode::kNotSupported;
+    if (!usage.ok() || !usage->exact) return false;  // the walk reports errors
+    Add(at, {usage->bytes, usage->allocated_bytes, usage->files, usage->directories});
+    return true;
+  }
+
   Result<bool> Enter(const Visited& at) override {
     if (IsExcluded(at.path)) return false;
     const bool directory = at.attr.type == client::FileType::kDirectory;
     const bool may_recur = may_overlap_ || (!directory && at.attr.nlink > 1);
-    if (may_recur && !seen_.emplace(cluster_, at.attr.inode).second) return false;
+    if (may_recur && !seen_.emplace(where_->client, at.attr.inode).second) return false;
     if (directory) {
+      CAIRN_ASSIGN_OR_RETURN(const bool added, AddWithoutWalk(at));
+      if (added) return false;
       totals_.push_back({.directories = 1});
     } else {
       Add(at, {.bytes = at.attr.size, .allocated = at.attr.blocks_512 * 512, .files = 1});
@@ -148,7 +166,9 @@ class UsageCounter final : TreeVisitor {
 
   Context& context_;
   const UsageOptions& options_;
-  const client::Client* cluster_ = nullptr;
+  const ClusterPath* where_ = nullptr;
+  bool ask_master_ = false;
+  bool one_path_ = false;
   bool may_overlap_ = false;
   std::set<std::pair<const client::Client*, InodeId>> seen_;
   std::vector<Total> totals_;  // of all operands, then of each directory that the walk is in

@@ -145,6 +145,8 @@ void LeaseCache::GrantLocked(const proto::Lease& lease) {
     node.written.reset();  // the attributes that come with it are newer
     node.held.reset();
   }
+  if (lease.number() >= node.lease.number)
+    node.credit_bytes = lease.has_credit_bytes() ? std::optional(lease.credit_bytes()) : std::nullopt;
   node.lease.kind = kind;
   node.lease.number = std::max(node.lease.number, lease.number());
 }

@@ -50,7 +50,7 @@ std::optional<NodeView> LeaseCache::Peek(InodeId inode) {
 
 NodeView LeaseCache::ViewLocked(const Node& node) const {
   const int64_t left_ns = std::max<int64_t>(0, valid_until_ns_() - clock_->NowNanos());
-  NodeView view{node.lease, node.attr, node.parent, node.has_xattrs, node.recalled ? 0 : left_ns, node.absent_xattrs};
+  NodeView view{node.lease, node.attr, node.parent, node.has_xattrs, node.recalled ? 0 : left_ns, node.absent_xattrs, node.credit_bytes};
   if (node.accessed) view.attr.atime = std::max(view.attr.atime, *node.accessed);
   return view;
 }

@@ -52,6 +52,7 @@ struct NodeView {
   bool has_xattrs = true;
   int64_t valid_ns = 0;  // how long the kernel may keep attr
   AbsentXattrs absent_xattrs;
+  std::optional<uint64_t> credit_bytes;  // that came with the write lease; absent: no quota
 };
 
 // What the kernel may have seen of an inode whose lease ends.
@@ -187,6 +188,7 @@ class LeaseCache {
   };
   struct Node {
     HeldLease lease;
+    std::optional<uint64_t> credit_bytes;
     bool recalled = false;
     bool recalled_whole = false;  // not only to be lowered
     bool claimed = false;

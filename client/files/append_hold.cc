@@ -67,6 +67,8 @@ Status AppendPiece::AwaitRecalls() {
   return Status::Ok();
 }
 
+bool AppendPiece::HoldsLease() { return call_ && CallHolding(file_, UINT64_MAX) == call_; }
+
 Status AppendPiece::CheckContinues(uint64_t offset) {
   if (!call_) return Status::Ok();
   {

@@ -28,6 +28,8 @@ class AppendPiece {
 
   // Outside the gate. Fails with kInterrupted.
   Status AwaitRecalls();
+  // Whether an earlier write of the same call keeps recalls waiting.
+  bool HoldsLease();
   // Inside the gate. Fails if writing at `offset` would tear the call.
   Status CheckContinues(uint64_t offset);
   void NoteWritten(uint64_t end);

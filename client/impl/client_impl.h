@@ -139,6 +139,12 @@ class ClientImpl final : public Client {
     return xattrs_.RemoveXattr(caller, inode, name);
   }
   Result<SpaceUsage> StatFs(InodeId inode) override { return policies_.StatFs(inode); }
+  Result<TreeUsage> GetUsage(const Caller& caller, InodeId directory, UsageQuery query) override {
+    return policies_.GetUsage(caller, directory, query);
+  }
+  Status CheckQuota(Handle handle, uint64_t offset, uint64_t length) override {
+    return writes_.CheckQuota(handle, offset, length);
+  }
   Result<PolicyPair> GetPolicy(const Caller& caller, InodeId directory) override {
     return policies_.GetPolicy(caller, directory);
   }

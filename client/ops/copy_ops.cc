@@ -14,6 +14,18 @@ constexpr uint64_t kPlanBytes = 32u << 20;
 constexpr uint64_t kCallBytes = 128u << 20;
 constexpr uint64_t kHereBytes = 1u << 20;
 
+// The leading parts that the credit pays for.
+std::span<const CopyPart> PaidParts(WriteCredit& credit, uint64_t offset, std::span<const CopyPart> parts) {
+  for (size_t i = 0; i < parts.size(); offset += parts[i++].length) {
+    if (parts[i].kind == CopyPart::kHole) {
+      credit.Release(offset, offset + parts[i].length);
+    } else if (!credit.Spend(offset, parts[i].length)) {
+      return parts.first(i);
+    }
+  }
+  return parts;
+}
+
 }  // namespace
 
 CopyOps::CopyOps(WrittenFileSet* written, HandleTable* handles, LeaseGate* gate,
@@ -47,13 +59,24 @@ Result<uint64_t> CopyOps::CopyParts(OpenHandle& to, uint64_t offset, std::span<c
                                     FileData::CopyMode mode) {
   const FilePtr& file = to.file;
   Result<uint64_t> result = uint64_t{0};
+  WriteCredit credit = writes_->CreditFor(*file);
   for (Attempts attempts; lowering_->Again(file, &attempts);) {
+    if (credit.is_short()) {
+      const Status asked = credit.Ask();
+      if (asked.code() == StatusCode::kQuotaExceeded) return uint64_t{0};  // CopyHere fills what is left
+      CAIRN_RETURN_IF_ERROR(asked);
+    }
     CAIRN_ASSIGN_OR_RETURN(const FileUse use, gate_->Enter(file, {.kind = LeaseKind::kWrite, .offset = offset}, to.caller));
     CAIRN_RETURN_IF_ERROR(CheckLockKept(to));
     std::shared_lock shared(file->write_mu, std::defer_lock);
     CAIRN_RETURN_IF_ERROR(LockInterruptibly(shared));
     const uint64_t size_before = file->data->Size();
-    result = file->data->CopyParts(offset, parts, WallTime(*clock_), mode);
+    const std::span<const CopyPart> paid = PaidParts(credit, offset, parts);
+    if (paid.empty()) {
+      attempts = {};
+      continue;
+    }
+    result = file->data->CopyParts(offset, paid, WallTime(*clock_), mode);
     if (std::ranges::count(parts, CopyPart::kHole, &CopyPart::kind) > 0) NoteResized(*file, size_before, file->data->Size());
     shared.unlock();
     if (result.code() == StatusCode::kLeaseLost) continue;

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "client/session/convert.h"
+#include "common/escape.h"
 
 namespace cairn::client {
 
@@ -19,6 +20,26 @@ Result<SpaceUsage> PolicyOps::StatFs(InodeId inode) {
                     .files = result.files(),
                     .files_free = result.files_free(),
                     .trash_bytes = result.trash_bytes()};
+}
+
+Result<TreeUsage> PolicyOps::GetUsage(const Caller& caller, InodeId directory, UsageQuery query) {
+  proto::Request request;
+  request.mutable_usage()->set_inode(directory.value());
+  request.mutable_usage()->set_with_quotas(query.with_quotas);
+  request.mutable_usage()->set_alone(query.alone);
+  CAIRN_ASSIGN_OR_RETURN(const proto::Reply reply, master_->CallAs(caller, std::move(request)));
+  const proto::UsageResult& result = reply.usage();
+  TreeUsage usage{.exact = result.exact(),
+                  .bytes = result.bytes(),
+                  .allocated_bytes = result.allocated_bytes(),
+                  .files = result.files(),
+                  .directories = result.directories(),
+                  .counting = result.counting()};
+  for (const proto::QuotaInfo& quota : result.quotas()) {
+    usage.quotas.push_back({DecodeName(quota.path()), quota.limits().bytes(), quota.limits().inodes(),
+                            quota.used_bytes(), quota.used_inodes(), InodeId(quota.inode())});
+  }
+  return usage;
 }
 
 Result<PolicyPair> PolicyOps::GetPolicy(const Caller& caller, InodeId directory) {

@@ -1,4 +1,4 @@
-// Replication policies and free space. Neither is cached.
+// Replication policies, free space and usage. None is cached.
 //
 // Thread-safety: any thread; it has no mutable state of its own.
 #pragma once
@@ -13,6 +13,7 @@ class PolicyOps {
 
   // As in Client.
   Result<SpaceUsage> StatFs(InodeId inode);
+  Result<TreeUsage> GetUsage(const Caller& caller, InodeId directory, UsageQuery query);
   Result<PolicyPair> GetPolicy(const Caller& caller, InodeId directory);
   Result<PolicyPair> SetPolicy(const Caller& caller, InodeId directory, const Policy& own);
 

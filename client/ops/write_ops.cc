@@ -79,7 +79,12 @@ Result<bool> WriteOps::TryWrite(OpenHandle& handle, uint64_t* offset, std::span<
   AppendPiece piece(*file, append ? origin : nullptr);
   CAIRN_RETURN_IF_ERROR(piece.AwaitRecalls());
   Status status;
+  WriteCredit credit = CreditFor(*file);
   for (Attempts attempts; lowering_->Again(file, &attempts, *offset, data.size());) {
+    if (credit.is_short()) {
+      const Acquiring waiting(*file, write.offset, data.size());
+      CAIRN_RETURN_IF_ERROR(credit.Ask(piece.HoldsLease()));
+    }
     // Where an append will end up is a guess: others may have gone on to the next chunk.
     const uint64_t around = append ? std::max(*offset, file->data->Size()) : *offset;
     CAIRN_ASSIGN_OR_RETURN(const FileUse use,
@@ -95,6 +100,11 @@ Result<bool> WriteOps::TryWrite(OpenHandle& handle, uint64_t* offset, std::span<
     }
     std::shared_lock shared(file->write_mu, std::defer_lock);
     CAIRN_RETURN_IF_ERROR(LockInterruptibly(shared));
+    if (!credit.Spend(*offset, data.size())) {
+      attempts = {};
+      *offset = write.offset;
+      continue;
+    }
     status = file->data->Write(*offset, data, WallTime(*clock_));
     shared.unlock();
     if (status.code() == StatusCode::kLeaseLost) continue;
@@ -164,6 +174,7 @@ Status WriteOps::Zero(Handle number, uint64_t offset, uint64_t length, bool keep
     CAIRN_RETURN_IF_ERROR(LockInterruptibly(exclusive));
     const uint64_t size = file->data->Size();
     status = Status::Ok();
+    CreditFor(*file).Release(offset, offset + length);
     if (offset < size) status = file->data->Zero(offset, std::min(length, size - offset), WallTime(*clock_));
     // What grows is a hole, which reads as zeros.
     if (status.ok() && !keep_size && offset + length > size)
@@ -174,6 +185,18 @@ Status WriteOps::Zero(Handle number, uint64_t offset, uint64_t length, bool keep
     break;
   }
   return status;
+}
+
+Status WriteOps::CheckQuota(Handle number, uint64_t offset, uint64_t length) {
+  const HandlePtr handle = handles_->Find(number);
+  if (!handle || !handle->flags.write) return BadHandle();
+  for (WriteCredit credit = CreditFor(*handle->file);;) {
+    CAIRN_ASSIGN_OR_RETURN(FileUse use, gate_->Enter(handle->file, {.kind = LeaseKind::kWrite}, handle->caller));
+    written_->Mark(handle->file);  // so that the lease is given back
+    if (credit.Covers(offset, length)) return Status::Ok();
+    use.Leave();
+    CAIRN_RETURN_IF_ERROR(credit.Ask());
+  }
 }
 
 Status WriteOps::TruncateFile(const Caller& caller, const FilePtr& file, uint64_t size, bool open_for_write,
@@ -197,6 +220,7 @@ Status WriteOps::TruncateFile(const Caller& caller, const FilePtr& file, uint64_
     const TimeSpec now = WallTime(*clock_);
     std::unique_lock exclusive(file->write_mu, std::defer_lock);
     CAIRN_RETURN_IF_ERROR(LockInterruptibly(exclusive));
+    if (size < file->data->Size()) CreditFor(*file).Release(size, UINT64_MAX);
     // Also where the truncation came with the lease: another thread may have had the lease first, and told the master its size since.
     if (size < file->data->Size() && rules_.Hold(ClientRule::kShrinkIsLoggedFirst)) {
       // Logged at the master first: a writer that vanishes must not leave a size beyond bytes that are gone.

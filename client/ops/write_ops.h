@@ -19,6 +19,7 @@
 #include "client/files/lease_lowering.h"
 #include "client/files/master_calls.h"
 #include "client/files/open_file.h"
+#include "client/files/write_credit.h"
 #include "client/files/written_file_set.h"
 #include "client/ops/sync_ops.h"
 #include "client/session/session.h"
@@ -39,6 +40,7 @@ class WriteOps {
                          const std::optional<StatusFlags>& now);
   void WriteThen(Handle number, uint64_t offset, std::span<const std::byte> data, Confirmed done);
   Status Zero(Handle number, uint64_t offset, uint64_t length, bool keep_size);
+  Status CheckQuota(Handle number, uint64_t offset, uint64_t length);
   Status Flush(Handle number);
   void FlushThen(Handle number, Confirmed done);
   void SendHeld(Sender sender);
@@ -54,6 +56,7 @@ class WriteOps {
                       bool only_grow = false);
   // Waits until W replicas have what was written to the range; length 0 means the whole file.
   Status FlushFile(const FilePtr& file, uint64_t offset = 0, uint64_t length = 0);
+  WriteCredit CreditFor(OpenFile& file) { return {cache_, master_, &file, request_timeout_ms_}; }
   // For close; see LeaseGate::NeedsVerdict.
   Status AwaitVerdict(OpenFile& file) { return gate_->AwaitVerdict(file); }
 

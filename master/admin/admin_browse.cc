@@ -70,6 +70,8 @@ void AddPolicies(const MetaReader& reader, InodeId inode, proto::BrowseResponse*
 
 }  // namespace
 
+Result<InodeId> InodeAtPath(const MetaReader& reader, const std::string& path) { return Resolve(reader, path); }
+
 Status BrowseSnapshot(const MetaReader& reader, const proto::BrowseRequest& request, proto::BrowseResponse* response) {
   InodeId inode(request.inode());
   if (request.inode() == 0) {

@@ -8,6 +8,9 @@
 
 namespace cairn::master {
 
+// Does not follow symbolic links.
+Result<InodeId> InodeAtPath(const MetaReader& reader, const std::string& path);
+
 // Attributes, policy and a page of a directory out of a snapshot; from any thread.
 Status BrowseSnapshot(const MetaReader& reader, const proto::BrowseRequest& request,
                       proto::BrowseResponse* response);

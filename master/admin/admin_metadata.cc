@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include "common/escape.h"
+#include "master/access/rights.h"
 #include "master/log/commit_pipeline.h"
 #include "master/log/event_log.h"
 #include "master/recovery/backup_schedule.h"
@@ -13,6 +14,7 @@
 #include "master/repair/replica_audit.h"
 #include "master/servers/server_registry.h"
 #include "master/state/queries.h"
+#include "master/state/usage_ledger.h"
 #include "master/store/feature_level.h"
 #include "master/store/meta_store.h"
 
@@ -52,6 +54,7 @@ void MetadataAdmin::AddMetadataStatus(proto::StatusResponse* response) {
   status->set_history(gate.open()                                    ? "confirmed"
                       : gate.state() == HistoryGate::State::kWaiting ? "waiting"
                                                                      : "conflict");
+  response->set_security(std::string(security::ModeName(SecurityModeOf(deps_.meta))));
   status->set_history_detail(gate.Reason());
   status->set_feature_level(FeatureLevel(deps_.meta));
   status->set_max_feature_level(kMaxFeatureLevel);
@@ -118,6 +121,7 @@ void MetadataAdmin::AnswerFeatureLevel(const proto::FeatureLevelRequest& request
     return done(response);
   }
   deps_.pipeline.Write([&](MetaTxn* txn) { SetFeatureLevel(txn, kMaxFeatureLevel); });
+  deps_.pipeline.Write(UsageLedger::Start);
   deps_.events.Add(
       Severity::kInfo, "feature-level.raised",
       fmt::format("the feature level was raised from {} to {}", response.feature_level(), kMaxFeatureLevel),

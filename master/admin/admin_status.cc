@@ -23,6 +23,7 @@
 #include "master/sessions/session_registry.h"
 #include "master/state/events.h"
 #include "master/state/queries.h"
+#include "master/state/quotas.h"
 #include "master/state/trash.h"
 #include "master/store/meta_store.h"
 
@@ -165,6 +166,7 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
   response->set_version(deps_.options.version);
   for (const auto& [id, server] : deps_.servers.all()) AddServer(deps_, server, response);
   AddSlowServers(deps_.servers, response);
+  if (auto quotas = QuotaStatusOf(deps_.meta)) *response->mutable_quotas() = *std::move(quotas);
   const ClusterSpace space = deps_.servers.Space();
   for (const PolicyUse& use : deps_.health.Policies()) *response->add_policies() = PolicyStatusOf(deps_.meta, deps_.servers, use);
   const proto::PolicyStatus& root = response->policies(0);

@@ -48,6 +48,13 @@ void Recoveries::Ensure(InodeId inode) {
   running_[inode] = deps_.scheduler.StartOperation(std::make_unique<RecoverOp>(*this, deps_, inode));
 }
 
+std::vector<InodeId> Recoveries::Inodes() const {
+  std::vector<InodeId> inodes;
+  inodes.reserve(running_.size());
+  for (const auto& [inode, operation] : running_) inodes.push_back(inode);
+  return inodes;
+}
+
 const RecoverOp* Recoveries::Running(InodeId inode) const {
   const auto found = running_.find(inode);
   return found == running_.end() ? nullptr : deps_.scheduler.FindOperation<RecoverOp>(found->second);

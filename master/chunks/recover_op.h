@@ -50,6 +50,7 @@ class Recoveries {
   // Null if the file is not being recovered.
   const RecoverOp* Running(InodeId inode) const;
   bool empty() const { return running_.empty(); }
+  std::vector<InodeId> Inodes() const;
 
   // Called by the operation.
   void OnFinished(InodeId inode) { running_.erase(inode); }

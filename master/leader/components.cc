@@ -55,6 +55,8 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
       space({options, log}),
       events({time, pipeline}),
       access({options, identity, time, pipeline}),
+      identities({time, meta, events, access}),
+      join_tokens({time, pipeline, events, identities}),
       servers({.silence_ns = options.server_silence_ms * kNanosPerMilli}),
       to_servers({outbox, servers}),
       capability_keys({options, time, pipeline, access, servers, to_servers}),
@@ -62,7 +64,7 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
       sessions(SessionOptionsOf(options)),
       leases(LeaseOptionsOf(options)),
       mint({meta, capability_keys, leases}),
-      to_sessions({outbox, mint, sessions}),
+      to_sessions({outbox, mint, sessions, std::bind_front(&CreditTable::Attach, &credits)}),
       broker({options, time, metrics, scheduler, outbox, meta, ids, sessions, leases,
               [this](InodeId inode) { return forgotten.About(inode).has_value(); },
               std::bind_front(&Courtesy::OnRecall, &courtesy)}),
@@ -105,6 +107,9 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
                         AuditHooksOf(&audit)}),
       deletes({options, time, timers, scheduler, meta, ids, servers, commander, history, reconfigurations}),
       recoveries({options, time, scheduler, pipeline, meta, ids, leases, broker, reconfigurations}),
+      usage_keeper({time, timers, pipeline, space, events}),
+      credits({time, meta, sessions, leases, broker}),
+      quota_deps{time, scheduler, pipeline, meta, sessions, leases, recoveries, credits},
       erasure({options, time, pipeline, meta, ids, servers, commander}),
       reclaims({options, time, timers, scheduler, pipeline, meta, ids, broker, reconfigurations, deletes,
                 recoveries}),
@@ -160,9 +165,10 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
                .opener = {options, time, seeds, scheduler, meta, ids, servers, commander, repair, refusals},
                .read = {log, meta, servers, broker, forgotten, recoveries, refusals},
                .mutation = {time, scheduler, pipeline, meta, ids, space, sessions, broker, reconfigurations,
-                            deletes, recoveries, refusals, size_changes, delete_ahead},
+                            deletes, recoveries, refusals, size_changes, delete_ahead, quota_deps},
                .lease_request = {time, scheduler, pipeline, meta, ids, space, sessions, leases, broker,
-                                 forgotten, recoveries, repair},
+                                 forgotten, recoveries, repair, quota_deps},
+               .quota = quota_deps,
                .lock = {time, scheduler, meta, sessions, file_locks},
                .writer = {scheduler, pipeline, meta, space, leases, to_sessions, broker, size_changes,
                           lease_returns},
@@ -180,6 +186,8 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
                     volume_limits, [this] { capability_keys.TellServers(); }}),
       status_admin({options, identity, time, metrics, pipeline, meta, space, servers, sessions, repair,
                     rebalancer, health, server_keeper, metadata_admin, volume_admin}),
+      security_admin({options, pipeline, meta, events, access, identities, join_tokens, servers, sessions,
+                      capability_keys}),
       session_admin({time, meta, events, sessions, leases, lifecycle}),
       lock_admin({time, scheduler, sessions, file_locks, events}),
       trash_admin({time, scheduler, pipeline, meta, events, sessions, broker}),
@@ -188,12 +196,13 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
       chunk_admin({time, timers, pipeline, meta, events, servers, commander, gate, history, chooser,
                    reconfigurations, deletes, audit, repair, losses}),
       loss_admin({options, time, meta, servers, commander, gate, repair, losses, chunk_admin}),
+      quota_admin({pipeline, meta, events, credits}),
       quarantine_admin(
           {options, time, meta, ids, events, servers, commander, forgotten, reconfigurations, audit, repair}),
       metadata_repairer(
           {time, scheduler, pipeline, ids, events, sessions, broker, reconfigurations, deletes}),
       effects({identity, time, scheduler, pipeline, meta, events, servers, sessions, leases, broker,
-               file_locks, history, recoveries, erasure, reclaims, audit, repair, health}) {}
+               file_locks, history, recoveries, erasure, reclaims, audit, repair, health, credits}) {}
 
 Components::~Components() = default;
 

@@ -8,11 +8,15 @@
 #pragma once
 
 #include "master/access/access_state.h"
+#include "master/access/identities.h"
+#include "master/access/join_tokens.h"
 #include "master/admin/admin_chunk.h"
 #include "master/admin/admin_locks.h"
 #include "master/admin/admin_losses.h"
 #include "master/admin/admin_metadata.h"
 #include "master/admin/admin_quarantine.h"
+#include "master/admin/admin_quotas.h"
+#include "master/admin/admin_security.h"
 #include "master/admin/admin_server.h"
 #include "master/admin/admin_session.h"
 #include "master/admin/admin_status.h"
@@ -45,6 +49,9 @@
 #include "master/log/metadata_log.h"
 #include "master/log/outbox.h"
 #include "master/log/space_guard.h"
+#include "master/quota/credit_table.h"
+#include "master/quota/usage_keeper.h"
+#include "master/quota/writer_wait.h"
 #include "master/rebalance/rebalancer.h"
 #include "master/recovery/backup_schedule.h"
 #include "master/recovery/history_gate.h"
@@ -123,6 +130,8 @@ struct Components {
 
   // access/
   AccessState access;
+  Identities identities;
+  JoinTokens join_tokens;
 
   // servers/
   ServerRegistry servers;
@@ -155,6 +164,11 @@ struct Components {
   Reconfigurations reconfigurations;
   Deletes deletes;
   Recoveries recoveries;
+
+  // quota/
+  UsageKeeper usage_keeper;
+  CreditTable credits;
+  const QuotaDeps quota_deps;
 
   // gc/
   Erasure erasure;
@@ -199,6 +213,7 @@ struct Components {
   MetadataAdmin metadata_admin;
   VolumeAdmin volume_admin;
   StatusAdmin status_admin;
+  SecurityAdmin security_admin;
   SessionAdmin session_admin;
   LockAdmin lock_admin;
   TrashAdmin trash_admin;
@@ -206,6 +221,7 @@ struct Components {
   TopologyAdmin topology_admin;
   ChunkAdmin chunk_admin;
   LossAdmin loss_admin;
+  QuotaAdmin quota_admin;
   QuarantineAdmin quarantine_admin;
   MetadataRepairer metadata_repairer;
 

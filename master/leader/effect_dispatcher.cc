@@ -13,6 +13,7 @@
 #include "master/health/policy_change.h"
 #include "master/log/commit_pipeline.h"
 #include "master/log/event_log.h"
+#include "master/quota/credit_table.h"
 #include "master/repair/repair_manager.h"
 #include "master/repair/replica_audit.h"
 #include "master/runtime/conversions.h"
@@ -39,6 +40,7 @@ constexpr size_t kEffectsPage = 1000;
 
 void EffectDispatcher::Dispatch(const Effects& effects, const proto::LogCommand& command) {
   UpdateLeases(effects);
+  deps_.credits.OnApplied(effects);
   StartRecoveries(effects);
   UpdateChunks(effects);
   for (InodeId orphan : effects.orphans_released) deps_.reclaims.Ensure(orphan);
@@ -163,6 +165,7 @@ void EffectDispatcher::LoadState() {
     deps_.pipeline.KeepLeading();
     if (page.size() < kEffectsPage) break;
   }
+  deps_.credits.Start();
   deps_.repair.ResumeInterrupted(ChunkId{});
   deps_.erasure.Resume();
   deps_.reclaims.Resume(InodeId{});

@@ -10,6 +10,7 @@ namespace cairn::master {
 
 class ChunkHistory;
 class CommitPipeline;
+class CreditTable;
 class Erasure;
 class EventLog;
 class FileLocks;
@@ -48,6 +49,7 @@ class EffectDispatcher {
     ReplicaAudit& audit;
     RepairManager& repair;
     HealthWatch& health;
+    CreditTable& credits;
   };
 
   explicit EffectDispatcher(const Deps& deps) : deps_(deps) {}

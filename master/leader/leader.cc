@@ -219,6 +219,7 @@ void Leader::RunPeriodic() {
   parts_->server_keeper.Tick();  // sees a drain before the last of it is moved
   parts_->repair.Tick();
   parts_->health.Tick();
+  parts_->usage_keeper.Tick();
   parts_->trash_keeper.Tick();
   parts_->rebalancer.Tick();
   parts_->volume_limits.Tick();

@@ -171,6 +171,7 @@ Progress LeaseRequestOp::GrantWrite(InodeId inode) {
   if (!has_it) {
     const Status room = deps_.broker.RoomForWriteLease(session);
     if (!room.ok()) return Fail(room);
+    if (Status failure; !quota_.Admit(&failure)) return Fail(failure);
     proto::LogCommand command;
     auto* grant = command.mutable_grant_write_lease();
     grant->set_inode(inode.value());

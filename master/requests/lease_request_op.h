@@ -7,6 +7,7 @@
 #include <optional>
 #include <utility>
 
+#include "master/quota/quota_check.h"
 #include "master/requests/chunk_opener.h"
 #include "master/requests/inode_waits.h"
 #include "master/requests/request_op.h"
@@ -42,6 +43,7 @@ class LeaseRequestOp final : public RequestOp {
     ForgottenWrites& forgotten;
     Recoveries& recoveries;
     const RepairManager& repair;
+    const QuotaDeps& quota;
   };
 
   LeaseRequestOp(const Deps& deps, const RequestOp::Deps& base, const InodeWaits::Deps& waits,
@@ -66,6 +68,7 @@ class LeaseRequestOp final : public RequestOp {
   const Deps& deps_;
   InodeWaits waits_;
   ChunkOpener opener_;
+  QuotaCheck quota_{deps_.quota, *this, request_};
   bool truncated_ = false;
   int64_t roll_until_ns_ = 0;
   uint64_t emptied_index_ = 0;  // log index of EmptyWithoutRoom

@@ -245,7 +245,7 @@ Progress MutationOp::Try() {
     command.mutable_create()->set_want_write(false);
   // Opening a chunk again and erasing deleted ones may need an epoch above every one before.
   command.set_new_epoch(deps_.ids.NextEpoch().value());
-  if (!std::exchange(tried_at_once_, true) && !deps_.sessions.InGrace(deps_.time.now())) {
+  if (!std::exchange(tried_at_once_, true) && !deps_.sessions.InGrace(deps_.time.now()) && quota_.PlainlyFits()) {
     std::optional<Progress> done;
     if (Creates(request_.op_case())) done = CreateAtOnce(command);
     if (request_.has_unlink()) done = UnlinkAtOnce(command);
@@ -263,6 +263,11 @@ Progress MutationOp::Try() {
       return Reply(std::move(preview.reply));
     }
     return Reply(deps_.pipeline.Apply(command).reply);  // stores the outcome for a repeat
+  }
+  if (Status failure; !quota_.Admit(&failure)) {
+    if (failure.ok()) return Progress::kWaiting;
+    Abandon();
+    return Fail(failure);
   }
   if (NeedsRecalls()) {
     if (deps_.sessions.InGrace(deps_.time.now())) {

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "master/chunks/delete_procedure.h"
+#include "master/quota/quota_check.h"
 #include "master/requests/chunk_opener.h"
 #include "master/requests/inode_waits.h"
 #include "master/requests/request_op.h"
@@ -52,6 +53,7 @@ class MutationOp final : public RequestOp {
     RefusalLog& refusals;
     SizeChanges& size_changes;
     DeleteAhead& delete_ahead;
+    const QuotaDeps& quota;
   };
 
   MutationOp(const Deps& deps, const RequestOp::Deps& base, const InodeWaits::Deps& waits,
@@ -92,6 +94,7 @@ class MutationOp final : public RequestOp {
   const Deps& deps_;
   InodeWaits waits_;
   ChunkOpener opener_;
+  QuotaCheck quota_{deps_.quota, *this, request_};
   std::shared_ptr<DeleteProcedure> procedure_;
   // Where others held what was in the way, and whether that file is being deleted.
   std::map<InodeId, bool> impeded_;

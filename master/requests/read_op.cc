@@ -15,6 +15,7 @@
 #include "master/sessions/lease_table.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
+#include "master/state/quotas.h"
 #include "master/state/trash.h"
 #include "master/store/meta_store.h"
 
@@ -232,6 +233,7 @@ Progress ReadOp::TryStatFs() {
   const uint64_t inodes_free = deps_.log.store().free_bytes() / 1024;
   result->set_files(inodes + inodes_free);
   result->set_files_free(inodes_free);
+  LimitToQuotas(deps_.meta, inode, result);
   return Reply(std::move(reply));
 }
 

@@ -2,6 +2,9 @@
 
 #include <utility>
 
+#include "master/requests/credit_op.h"
+#include "master/requests/usage_op.h"
+
 namespace cairn::master {
 
 bool IsMutation(proto::Request::OpCase op) {
@@ -46,6 +49,10 @@ std::unique_ptr<Operation> RequestFactory::MakeOperation(SessionId session, prot
     case proto::Request::kCancelLock:
     case proto::Request::kReturnLocks:
       return std::make_unique<FileLockOp>(lock, base, session, std::move(request));
+    case proto::Request::kCredit:
+      return std::make_unique<CreditRequestOp>(quota, base, session, std::move(request));
+    case proto::Request::kUsage:
+      return std::make_unique<UsageRequestOp>(quota, base, session, std::move(request));
     case proto::Request::kChunkTrouble:
       return std::make_unique<ChunkTroubleRequestOp>(chunk_trouble, base, session, std::move(request));
     default:

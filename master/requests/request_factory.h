@@ -31,6 +31,7 @@ struct RequestFactory {
   ReadOp::Deps read;
   MutationOp::Deps mutation;
   LeaseRequestOp::Deps lease_request;
+  const QuotaDeps& quota;
   FileLockOp::Deps lock;
   WriterOp::Deps writer;
   ChunkTroubleRequestOp::Deps chunk_trouble;

@@ -205,6 +205,7 @@ void SessionHandshake::Answer(const std::shared_ptr<SessionChannel>& channel, co
   session->greeted = hello.session() != 0;
   session->host = channel->host();
   session->learns_masters = learns_masters;
+  session->asks_for_credit = Features::SharedWith(hello.features()).Has(Feature::kQuotaCredit);
   reply->set_session(session->id.value());
   reply->set_last_request(LastStoredRequest(deps_.meta, session->id));
   session->newest_request = std::max(session->newest_request, reply->last_request());

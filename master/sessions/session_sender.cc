@@ -20,6 +20,7 @@ void SessionSender::Answer(SessionId id, proto::Reply reply) {
   Session* session = deps_.sessions.Find(id);
   if (session == nullptr) return;
   session->in_flight.erase(reply.number());
+  deps_.attach_credit(&reply);
   proto::MasterMessage message;
   *message.mutable_reply() = std::move(reply);
   Send(id, std::move(message));

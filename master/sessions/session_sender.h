@@ -3,6 +3,9 @@
 // Thread-safety: core thread only.
 #pragma once
 
+#include <functional>
+#include <utility>
+
 #include "common/ids.h"
 #include "proto/cairn/session.pb.h"
 
@@ -19,9 +22,11 @@ class SessionSender {
     Outbox& outbox;
     CapabilityMint& mint;
     SessionRegistry& sessions;
+    // Adds the quota credit of the write leases in a reply.
+    std::function<void(proto::Reply*)> attach_credit;
   };
 
-  explicit SessionSender(const Deps& deps) : deps_(deps) {}
+  explicit SessionSender(Deps deps) : deps_(std::move(deps)) {}
 
   // Dropped if the session is not connected; held back while its Hello is unanswered.
   void Send(SessionId id, proto::MasterMessage message);

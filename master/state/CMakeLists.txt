@@ -4,4 +4,5 @@ cairn_library(cairn_master_state
           ops/state_machine.cc trash.cc xattrs.cc volumes.cc ops/volume.cc
           ops/accessed.cc ops/configuration.cc ops/create.cc ops/event.cc ops/lease.cc ops/policy.cc ops/rebalance.cc ops/remove.cc ops/rename.cc ops/repair_chunks.cc ops/repair_counts.cc ops/repair_lists.cc ops/repair_metadata.cc ops/repair_names.cc ops/server.cc ops/session.cc
           ops/set_attr.cc ops/trash.cc ops/write_back.cc ops/xattr.cc trash_clock.cc
+          fsck_usage.cc quotas.cc usage_ledger.cc usage_records.cc
   DEPS cairn_meta_txn cairn_proto cairn_replication cairn_common)

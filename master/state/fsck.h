@@ -6,7 +6,7 @@
 // "stray-link", "missing-chunk", "stray-chunk", "chunk-beyond-size", "wrong-allocation", "bad-configuration",
 // "missing-server-entry", "stray-server-entry", "wrong-list", "missing-hold", "stray-orphan",
 // "wrong-xattr-count", "stray-trash", "stray-hold", "stray-xattr", "stray-policy", "stray-lease", "missing-lease-entry",
-// "stray-session-entry", "stray-result", "unknown-server", "wrong-counter". Thread-safety: one thread at a time per reader. Use one snapshot for all pages of a
+// "stray-session-entry", "stray-result", "unknown-server", "wrong-usage", "wrong-counter". Thread-safety: one thread at a time per reader. Use one snapshot for all pages of a
 // check: what changes between pages would look like damage.
 #pragma once
 

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <string>
 
+#include "master/state/fsck_usage.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
 #include "master/state/trash.h"
@@ -31,6 +32,7 @@ void FsckChecker::CheckInode(InodeId inode, const proto::InodeRecord& record) {
   }
   if (IsDirectory(record)) {
     CheckDirectory(inode, record);
+    if (std::string wrong = UsageProblem(reader_, inode); !wrong.empty()) Report("wrong-usage", inode, {}, std::move(wrong));
   } else if (record.nlink() > 0) {
     const size_t names = 1 + CountKeys(Family::kLinks, keys::Key(inode));
     if (names != record.nlink()) {

@@ -12,7 +12,7 @@ namespace {
 
 // Types before names, names before what is reconnected for want of one, that before counts, and the counters of the store last.
 int RankOf(std::string_view kind) {
-  static constexpr std::array<std::pair<std::string_view, int>, 12> kRanks = {{{"wrong-type", 0},
+  static constexpr std::array<std::pair<std::string_view, int>, 13> kRanks = {{{"wrong-type", 0},
                                                                               {"missing-link", 1},
                                                                               {"missing-index", 1},
                                                                               {"stray-index", 2},
@@ -23,7 +23,8 @@ int RankOf(std::string_view kind) {
                                                                               {"wrong-nlink", 6},
                                                                               {"wrong-entry-count", 6},
                                                                               {"wrong-allocation", 6},
-                                                                              {"wrong-counter", 7}}};
+                                                                              {"wrong-usage", 7},
+                                                                              {"wrong-counter", 8}}};
   for (const auto& [name, rank] : kRanks) {
     if (name == kind) return rank;
   }

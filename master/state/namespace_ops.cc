@@ -12,6 +12,7 @@
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
 #include "master/state/trash.h"
+#include "master/state/usage_ledger.h"
 
 namespace cairn::master {
 namespace {
@@ -198,7 +199,7 @@ void EraseInode(Context& c, InodeId inode, const proto::InodeRecord& record, boo
     c.txn().Delete(Family::kPolicies, prefix);
     c.ChangeCounters(0, 0, 0, -1);
   }
-  c.txn().Delete(Family::kInodes, prefix);
+  DeleteInode(&c.txn(), inode);
   c.ChangeCounters(-1, 0, 0, 0);
   c.effects().inodes_removed.push_back(inode);
 }
@@ -265,6 +266,7 @@ void AddHold(Context& c, InodeId inode, SessionId session) {
   if (!c.txn().Get(Family::kSessions, keys::Session(session))) return;
   c.txn().Put(Family::kHolds, keys::Hold(inode, session), "");
   c.txn().Put(Family::kSessionRefs, keys::Ref(session, keys::SessionRef::kHold, inode), "");
+  UsageLedger(&c.txn()).OnHoldsChanged(inode);
 }
 
 void RemoveHold(Context& c, InodeId inode, SessionId session) {
@@ -272,6 +274,7 @@ void RemoveHold(Context& c, InodeId inode, SessionId session) {
   if (!c.txn().Get(Family::kHolds, key)) return;
   c.txn().Delete(Family::kHolds, key);
   c.txn().Delete(Family::kSessionRefs, keys::Ref(session, keys::SessionRef::kHold, inode));
+  UsageLedger(&c.txn()).OnHoldsChanged(inode);
 }
 
 }  // namespace cairn::master

@@ -1,6 +1,7 @@
 #include "master/state/records.h"
 
 #include "master/state/state_machine.h"
+#include "master/state/usage_ledger.h"
 
 namespace cairn::master {
 
@@ -34,7 +35,14 @@ proto::Counters LoadCounters(const MetaReader& reader) {
 }
 
 void SaveInode(MetaTxn* txn, InodeId inode, const proto::InodeRecord& record) {
-  Save(txn, Family::kInodes, keys::Inode(inode), record);
+  std::string value = record.SerializeAsString();
+  UsageLedger(txn).OnInodeWrite(inode, value);
+  txn->Put(Family::kInodes, keys::Inode(inode), std::move(value));
+}
+
+void DeleteInode(MetaTxn* txn, InodeId inode) {
+  UsageLedger(txn).OnInodeWrite(inode, std::nullopt);
+  txn->Delete(Family::kInodes, keys::Inode(inode));
 }
 
 void SaveChunk(MetaTxn* txn, ChunkId chunk, const proto::ChunkRecord& record) {

@@ -40,7 +40,9 @@ std::optional<proto::DentryRecord> LoadDentry(const MetaReader& reader, InodeId 
 std::optional<proto::ChunkRecord> LoadChunk(const MetaReader& reader, ChunkId chunk);
 proto::Counters LoadCounters(const MetaReader& reader);
 
+// The only two ways to change an inode record: they keep the usage ledger in step.
 void SaveInode(MetaTxn* txn, InodeId inode, const proto::InodeRecord& record);
+void DeleteInode(MetaTxn* txn, InodeId inode);
 void SaveChunk(MetaTxn* txn, ChunkId chunk, const proto::ChunkRecord& record);
 
 proto::Attr ToAttr(InodeId inode, const proto::InodeRecord& record);

@@ -32,6 +32,7 @@ Result<std::string> RepairMissingIndex(Context& c, const RepairSubject& subject)
 Result<std::string> RepairStrayIndex(Context& c, const RepairSubject& subject);
 Result<std::string> RepairStrayOrphan(Context& c, const RepairSubject& subject);
 // repair_counts.cc
+Result<std::string> RepairWrongUsage(Context& c, const RepairSubject& subject);
 Result<std::string> RepairWrongNlink(Context& c, const RepairSubject& subject);
 Result<std::string> RepairWrongEntryCount(Context& c, const RepairSubject& subject);
 Result<std::string> RepairWrongXattrCount(Context& c, const RepairSubject& subject);

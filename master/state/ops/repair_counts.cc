@@ -3,6 +3,7 @@
 #include <string>
 
 #include "master/state/chunk_queries.h"
+#include "master/state/fsck_usage.h"
 #include "master/state/ops/repair.h"
 #include "master/state/pending_shrinks.h"
 #include "master/state/queries.h"
@@ -100,6 +101,11 @@ Result<std::string> RepairChunkBeyondSize(Context& c, const RepairSubject& subje
   record.set_size(size);
   SaveSubject(c, subject, &record);
   return done;
+}
+
+Result<std::string> RepairWrongUsage(Context& c, const RepairSubject& subject) {
+  RecountUsage(&c.txn(), InodeId(keys::NumberAt(subject.key, 0)));
+  return std::string("its usage was counted again from its entries");
 }
 
 Result<std::string> RepairCounters(Context& c, const proto::RepairMetadataCmd& op) {

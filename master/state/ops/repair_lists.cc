@@ -9,6 +9,7 @@
 #include "master/state/queries.h"
 #include "master/state/records.h"
 #include "master/state/trash.h"
+#include "master/state/usage_ledger.h"
 
 namespace cairn::master {
 
@@ -21,6 +22,7 @@ Result<std::string> RepairHold(Context& c, const RepairSubject& subject) {
     return "the hold is in the list of session " + ToString(session);
   }
   c.txn().Delete(Family::kHolds, subject.key);
+  UsageLedger(&c.txn()).OnHoldsChanged(inode);
   c.txn().Delete(Family::kSessionRefs, ref);
   NoteReleased(c, inode);
   return "the hold of session " + ToString(session) + " has ended";

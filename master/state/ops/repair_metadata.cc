@@ -13,7 +13,7 @@
 namespace cairn::master {
 namespace {
 
-constexpr std::array<std::pair<std::string_view, RepairFunction>, 30> kRepairs = {{
+constexpr std::array<std::pair<std::string_view, RepairFunction>, 31> kRepairs = {{
     {"missing-inode", &RepairMissingInode},
     {"wrong-parent", &RepairWrongParent},
     {"wrong-type", &RepairWrongType},
@@ -28,6 +28,7 @@ constexpr std::array<std::pair<std::string_view, RepairFunction>, 30> kRepairs =
     {"stray-chunk", &RepairStrayChunk},
     {"chunk-beyond-size", &RepairChunkBeyondSize},
     {"wrong-allocation", &RepairWrongAllocation},
+    {"wrong-usage", &RepairWrongUsage},
     {"bad-configuration", &RepairBadConfiguration},
     {"missing-server-entry", &RepairServerEntry},
     {"stray-server-entry", &RepairServerEntry},

@@ -7,6 +7,7 @@
 #include "master/state/context.h"
 #include "master/state/effects.h"
 #include "master/state/ops/ops.h"
+#include "master/state/usage_ledger.h"
 
 namespace cairn::master {
 namespace {
@@ -256,6 +257,7 @@ proto::Policy DefaultPolicy() {
 
 void Initialize(const proto::Time& now, MetaTxn* txn) {
   if (IsInitialized(*txn)) return;
+  UsageLedger::Start(txn);
   proto::InodeRecord root;
   root.set_type(proto::DIRECTORY);
   root.set_mode(0755);
