@@ -1,0 +1,121 @@
+// The parsers of tokens, certificates, capabilities and TLS, each with an input that it accepts. Shared by
+// the coverage-guided fuzzer and the seeded test.
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "common/identity/token.h"
+#include "common/security/principal_uri.h"
+#include "common/wire/capabilities.h"
+#include "tests/net/test_authority.h"
+
+namespace cairn::fuzz {
+
+struct SecurityTarget {
+  const char* name;
+  bool (*accepts)(std::string_view input);  // aborts if a property does not hold
+  std::string example;
+};
+
+inline std::string TextOf(std::span<const std::byte> bytes) {
+  return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
+}
+
+inline const net::TestAuthority& FuzzAuthority() {
+  static const net::TestAuthority authority{};
+  return authority;
+}
+
+inline const std::shared_ptr<const net::TlsContext>& FuzzContext() {
+  static const auto context = FuzzAuthority().Context(security::Role::kMaster);
+  return context;
+}
+
+inline bool AcceptsToken(std::string_view input) {
+  const auto token = identity::DecodeToken(input);
+  if (!token.ok()) return false;
+  const std::string text = identity::EncodeToken(*token);
+  CAIRN_CHECK(identity::EncodeToken(*identity::DecodeToken(text)) == text, "a token changes");
+  return true;
+}
+
+// Reaches what lies behind the checksum.
+inline bool AcceptsTokenFields(std::string_view input) {
+  proto::JoinToken token;
+  return token.ParseFromString(std::string(input)) && AcceptsToken(identity::EncodeToken(token));
+}
+
+inline bool AcceptsUri(std::string_view input) { return security::ParsePrincipalUri(input).has_value(); }
+inline bool AcceptsCertificate(std::string_view input) { return security::ReadCertificate(input).ok(); }
+inline bool AcceptsPrivateKey(std::string_view input) { return security::PublicKeyOf(input).ok(); }
+
+inline bool Certifies(const std::string& public_key, const std::string& host) {
+  const security::Principal principal{{1, 2}, security::Role::kChunkserver, 3};
+  const auto issued =
+      security::IssueCertificate(FuzzAuthority().keys, {principal, public_key, 1'800'000'000, 1, {host}});
+  CAIRN_CHECK(!issued.ok() || security::ReadCertificate(*issued)->principal == principal,
+              "another principal");
+  return issued.ok();
+}
+inline bool AcceptsPublicKey(std::string_view input) { return Certifies(std::string(input), "host"); }
+inline bool AcceptsHost(std::string_view input) {
+  static const std::string key = *security::PublicKeyOf(FuzzAuthority().keys.key);
+  CAIRN_CHECK(Certifies(key, std::string(input)), "a strange host name prevents a certificate");
+  return true;
+}
+
+inline bool AcceptsEnvelope(std::string_view input) {
+  const auto envelope = wire::UnwrapCapabilities(std::as_bytes(std::span(input)));
+  if (!envelope.ok()) return false;
+  CAIRN_CHECK(TextOf(wire::Encode(*envelope)) == input, "an envelope changes");
+  bool understood = false;
+  for (uint8_t type = 0; type < wire::kCapabilityBit; ++type) {
+    if (wire::NeedsOf(static_cast<wire::MessageType>(type), envelope->meta).ok()) understood = true;
+  }
+  return understood;
+}
+
+inline bool AcceptsClientHello(std::string_view input) {
+  auto ends = net::SocketPair();
+  send(ends[0].fd(), input.data(), input.size(), 0);
+  net::TlsHandshake server(net::MakeTcpStream(std::move(ends[1])), net::TlsAccept{FuzzContext()});
+  const auto next = server.Step();
+  CAIRN_CHECK(!next.ok() || *next != net::TlsHandshake::Next::kDone, "a handshake without a key");
+  return next.ok();
+}
+
+inline std::string ExampleClientHello() {
+  auto ends = net::SocketPair();
+  net::TlsHandshake client(net::MakeTcpStream(std::move(ends[0])), net::TlsDial{FuzzContext()});
+  CAIRN_CHECK(client.Step().ok(), "no greeting");
+  std::string hello(4096, 0);
+  hello.resize(static_cast<size_t>(recv(ends[1].fd(), hello.data(), hello.size(), 0)));
+  return hello;
+}
+
+inline std::vector<SecurityTarget> SecurityTargets() {
+  const security::Principal user{{1, 2}, security::Role::kUser, 3, {4, 5}};
+  const security::KeyPair own = FuzzAuthority().Issue(user);
+  proto::JoinToken token;
+  token.set_authority_fingerprint(std::string(32, 'f'));
+  token.set_secret("secret");
+  token.set_cluster_id(user.cluster.ToString());
+  token.set_role(proto::ROLE_HOST);
+  token.add_masters("[::1]:9400");
+  const wire::Bytes read = wire::Encode(wire::ReadRequest{});
+  return {
+      {"token", AcceptsToken, identity::EncodeToken(token)},
+      {"token fields", AcceptsTokenFields, token.SerializeAsString()},
+      {"principal", AcceptsUri, security::PrincipalUri(user)},
+      {"certificate", AcceptsCertificate, own.certificate},
+      {"private key", AcceptsPrivateKey, own.key},
+      {"public key", AcceptsPublicKey, *security::PublicKeyOf(own.key)},
+      {"host", AcceptsHost, "::ffff:10.0.0.1"},
+      {"capabilities", AcceptsEnvelope, TextOf(wire::Encode(wire::Envelope{1, {wire::Capability{}}, read}))},
+      {"client hello", AcceptsClientHello, ExampleClientHello()},
+  };
+}
+
+}  // namespace cairn::fuzz
