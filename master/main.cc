@@ -11,15 +11,18 @@
 #include "common/command_pages.h"
 #include "common/daemon.h"
 #include "common/daemon_flags.h"
+#include "common/escape.h"
 #include "common/log.h"
 #include "common/private_files.h"
 #include "common/mount_guard.h"
 #include "common/mount_watch.h"
 #include "common/net/address.h"
+#include "common/security/certificates.h"
 #include "common/terminal.h"
 #include "master/etcd/etcd_client.h"
 #include "master/restore.h"
 #include "master/seed/migration.h"
+#include "master/seed/new_authority.h"
 #include "master/seed/seed_receiver.h"
 #include "master/service/master_server.h"
 #include "master/store/rocksdb_store.h"
@@ -44,6 +47,9 @@ struct Flags {
   bool show_position = false;
   bool leave_etcd = false;
   bool recover_etcd = false;
+  bool new_authority = false;
+  std::string ca_certificate_file;
+  std::string ca_key_file;
   std::string admin_token_file;
   std::string metadata_sync = "periodic";
   uint64_t cache_bytes = 64 << 20;
@@ -51,7 +57,8 @@ struct Flags {
   cairn::DaemonOptions daemon;
   cairn::master::MasterServerOptions server;
 
-  bool offline() const { return show_position || leave_etcd || recover_etcd; }
+  bool offline() const { return show_position || leave_etcd || recover_etcd || new_authority; }
+  std::string token_file() const { return admin_token_file.empty() ? data + "/admin-token" : admin_token_file; }
 };
 
 // "host:port" with a port of 0 to 65535; the host may be a name, an IPv4 address or [IPv6].
@@ -192,6 +199,50 @@ void AddGroupFlags(CLI::App* app, cairn::DaemonFlags& parser, Flags* flags) {
       ->excludes("--show-position", "--leave-etcd");
 }
 
+void AddSecurityFlags(CLI::App* app, cairn::DaemonFlags& parser, Flags* flags) {
+  auto& security = flags->server.core.security;
+  app->add_flag("--secure", security.secure, "A new cluster requires TLS and identities from its start; an existing one is not changed");
+  app->add_option("--cluster-key-file", security.key_file,
+                  "The key that seals the certificate authority; default: cluster-key in the data directory or its parent");
+  parser.AddQuantity("--certificate-lifetime", security.certificate_lifetime_seconds, cairn::kSecondsFlag,
+                     "Of the certificates issued, which renew themselves at half of it", kMillisPerSecond, 3650 * kMillisPerDay);
+  CLI::Option* certificate = app->add_option("--ca-cert", flags->ca_certificate_file,
+                                             "PEM file with your own intermediate CA, used when the authority is created");
+  certificate->needs(app->add_option("--ca-key", flags->ca_key_file, "PEM file with the key of --ca-cert")->needs(certificate));
+  app->add_flag("--new-authority", flags->new_authority,
+                "After the loss or theft of the cluster key: replace it, the CA and the admin token, then exit. All machines must join again")
+      ->excludes("--restore", "--accept-rollback", "--show-position", "--leave-etcd", "--recover-etcd")
+      ->configurable(false);
+}
+
+Status ReadOperatorCa(Flags& flags) {
+  constexpr size_t kMaxCaBytes = 24 << 10;  // a JoinReply carries the chain twice, in one packet
+  if (flags.ca_certificate_file.empty() && flags.ca_key_file.empty()) return Status::Ok();
+  auto& security = flags.server.core.security;
+  CAIRN_ASSIGN_OR_RETURN(security.ca_certificate, cairn::ReadTextFile(flags.ca_certificate_file));
+  CAIRN_ASSIGN_OR_RETURN(security.ca_key, cairn::ReadTextFile(flags.ca_key_file));
+  if (security.ca_certificate.find("PRIVATE KEY") != std::string::npos)
+    return {StatusCode::kInvalidArgument, "the certificate file is sent to every peer, but holds a private key: use two files"};
+  if (std::max(security.ca_certificate.size(), security.ca_key.size()) > kMaxCaBytes)
+    return {StatusCode::kInvalidArgument, "a file is larger than 24 KiB: give only the CA and its own chain"};
+  security.ca_certificate = cairn::EscapeInvalidUtf8(security.ca_certificate);
+  return cairn::security::CheckAuthority({security.ca_certificate, security.ca_key});
+}
+
+void PlaceClusterKey(Flags& flags) {
+  auto& security = flags.server.core.security;
+  if (!security.key_file.empty()) return;
+  std::error_code error;
+  const auto data = std::filesystem::absolute(flags.data, error);
+  security.key_file = data / "cluster-key";
+  security.shared_key_file = (data / "../cluster-key").lexically_normal();
+}
+
+void WarnOfRestoredSecurity(const Flags& flags, const std::string& store_directory) {
+  const std::string warning = cairn::master::SecurityAfterRestore(store_directory, flags.server.core.security);
+  if (!warning.empty()) CAIRN_LOG(Warning, "{}", warning);
+}
+
 // A directory in which something else lives (a chunkserver's disk, somebody's files) does not become a master's.
 Status CheckDataDirectory(const Flags& flags) {
   const std::string& directory = flags.data;
@@ -205,6 +256,7 @@ Status CheckDataDirectory(const Flags& flags) {
   for (const auto& entry : std::filesystem::directory_iterator(directory, error)) {
     // The token stays when the metadata is restored from a backup, which does not contain it.
     if (entry.path().filename() == "lost+found" || entry.path().filename() == "admin-token" || entry.path() == unfinished) continue;
+    if (entry.path().filename().string().starts_with("cluster-key")) continue;
     if (refilled && entry.path().filename().string().starts_with("meta.")) continue;  // metadata that was moved aside
     return {StatusCode::kWrongCluster, directory + " holds " + entry.path().filename().string() +
                                            ", which is not a master's: give --data an empty directory or a master's own"};
@@ -235,6 +287,7 @@ int Fail(const Status& status) {
 
 // The commands that work on the store of a stopped master.
 cairn::Result<std::string> RunOffline(const Flags& flags, const std::string& store_directory) {
+  if (flags.new_authority) return cairn::master::ReplaceAuthority(store_directory, flags.server.core.security, flags.token_file());
   if (flags.show_position) return cairn::master::DescribeStore(store_directory);
   CAIRN_ASSIGN_OR_RETURN(const auto etcd, cairn::master::ConnectEtcd(flags.server.group.etcd));
   const auto command = flags.leave_etcd ? cairn::master::LeaveLog : cairn::master::RecoverLog;
@@ -243,7 +296,8 @@ cairn::Result<std::string> RunOffline(const Flags& flags, const std::string& sto
 
 bool IsWildcard(const std::string& host) { return host.empty() || host == "*" || host == "0.0.0.0" || host == "::"; }
 
-Status Validate(const Flags& flags) {
+Status Validate(Flags& flags) {
+  if (const Status ca = ReadOperatorCa(flags); !ca.ok()) return {StatusCode::kInvalidArgument, "--ca-cert and --ca-key: " + ca.message()};
   const auto& group = flags.server.group;
   if (group.enabled()) CAIRN_RETURN_IF_ERROR(cairn::master::CheckEtcdOptions(group.etcd));
   if (!flags.restore.empty() || flags.accept_rollback || flags.offline()) return Status::Ok();
@@ -270,7 +324,7 @@ int Serve(Flags& flags, const std::string& store_directory, cairn::Daemon& daemo
                                         : cairn::master::CheckMayServeAlone(**store);
   if (!usable.ok()) return Fail(usable);
 
-  const std::string token_file = flags.admin_token_file.empty() ? flags.data + "/admin-token" : flags.admin_token_file;
+  const std::string token_file = flags.token_file();
   const auto token = cairn::LoadOrMakeAdminToken(token_file);
   if (!token.ok()) return Fail(token.status());
   flags.server.admin_token = *token;
@@ -306,6 +360,7 @@ int Serve(Flags& flags, const std::string& store_directory, cairn::Daemon& daemo
 }
 
 int Run(Flags& flags) {
+  PlaceClusterKey(flags);
   cairn::CreateFilesPrivately();
   flags.mounts.Await({flags.data});
   auto daemon = cairn::Daemon::Start(flags.daemon);
@@ -328,6 +383,7 @@ int Run(Flags& flags) {
     const auto kept = cairn::master::AcceptRollback(store_directory, flags.rollback);
     if (!kept.ok()) return Fail(kept.status());
     CAIRN_LOG(Info, "the rollback is accepted, and the metadata as it was is kept in {}; start the master, then see `cairn master changes`", *kept);
+    WarnOfRestoredSecurity(flags, store_directory);
     cairn::FlushLog();
     return cairn::kExitOk;
   }
@@ -341,6 +397,7 @@ int Run(Flags& flags) {
     const Status restored = cairn::master::RestoreBackup(flags.restore, store_directory);
     if (!restored.ok()) return Fail(restored);
     CAIRN_LOG(Info, "restored {} into {}", flags.restore, store_directory);
+    WarnOfRestoredSecurity(flags, store_directory);
     cairn::FlushLog();
     return cairn::kExitOk;
   }
@@ -361,6 +418,7 @@ int main(int argc, char** argv) {
   cairn::DaemonFlags parser(app, "cairn-master");
   AddFlags(&app, parser, &flags);
   AddGroupFlags(&app, parser, &flags);
+  AddSecurityFlags(&app, parser, &flags);
   if (const auto page = cairn::GeneratedPage(app, {"cairn-master", CAIRN_VERSION}, argc, argv)) {
     std::cout << *page;
     return cairn::kExitOk;

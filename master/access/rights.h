@@ -34,5 +34,9 @@ security::Mode SecurityModeOf(const MetaReader& meta);
 // security is enforced. Otherwise an anonymous peer has what it had in an open cluster: all volumes, and
 // ADMIN_VIEW.
 Result<Rights> RightsOf(const MetaReader& meta, const security::Principal& principal);
+// The same for principals that have no record; nullopt for the others.
+std::optional<Result<Rights>> InherentRights(security::Mode mode, const security::Principal& principal);
+// The refusal of an anonymous peer.
+Status IdentityRequired();
 
 }  // namespace cairn::master

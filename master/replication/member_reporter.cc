@@ -20,6 +20,12 @@ void MemberReporter::SetDetails(std::string details) {
   details_ = std::move(details);
 }
 
+void MemberReporter::SetSecurity(std::string security) {
+  MutexLock lock(mu_);
+  if (security != security_) changed_ = true;
+  security_ = std::move(security);
+}
+
 std::optional<proto::LogMember::State> MemberReporter::published() const {
   MutexLock lock(mu_);
   return published_;
@@ -91,6 +97,7 @@ std::optional<proto::LogMember> MemberReporter::Draft() const {
   record.set_state(report_->state);
   record.set_reason(report_->reason);
   record.set_details(details_);
+  record.set_security(security_);
   *record.mutable_seeding_since() = report_->seeding_since;
   *record.mutable_durable() = durable_;
   return record;

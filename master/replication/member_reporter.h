@@ -31,6 +31,7 @@ class MemberReporter {
   // Without a report, no record is written.
   void SetReport(std::optional<Report> report) CAIRN_EXCLUDES(mu_);
   void SetDetails(std::string details) CAIRN_EXCLUDES(mu_);
+  void SetSecurity(std::string security) CAIRN_EXCLUDES(mu_);
   // Whether the state has changed since the last call, so that the record should be written at once.
   bool TakeChanged() { return changed_.exchange(false); }
 
@@ -66,6 +67,7 @@ class MemberReporter {
   mutable Mutex mu_;
   std::optional<Report> report_ CAIRN_GUARDED_BY(mu_);
   std::string details_ CAIRN_GUARDED_BY(mu_);
+  std::string security_ CAIRN_GUARDED_BY(mu_);
   std::optional<proto::LogMember::State> published_ CAIRN_GUARDED_BY(mu_);
   Status status_ CAIRN_GUARDED_BY(mu_);
 };

@@ -59,6 +59,9 @@ struct ReplicationOptions {
   std::string new_peer_secret;
   std::string new_admin_token;
 
+  // Optional. While it gives a reason, this master follows the log but does not campaign.
+  std::function<std::string()> unfit_to_lead;
+
   // Blocks the calling thread between two attempts. Required.
   std::function<void(int64_t nanos)> sleep;
 

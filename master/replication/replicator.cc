@@ -91,6 +91,8 @@ const ReplicationCounters& Replicator::counters() const { return parts_->client.
 
 void Replicator::SetDetails(std::string details) { parts_->reporter.SetDetails(std::move(details)); }
 
+void Replicator::SetSecurity(std::string security) { parts_->reporter.SetSecurity(std::move(security)); }
+
 Status Replicator::RefreshMembers() { return parts_->members.Refresh().status(); }
 
 Result<std::string> Replicator::ChooseSuccessor(const std::string& name) {

@@ -57,6 +57,8 @@ class Replicator {
   const ReplicationCounters& counters() const;
   // Sets LogMember::details.
   void SetDetails(std::string details);
+  // Sets LogMember::security.
+  void SetSecurity(std::string security);
 
   // Any thread; these wait for etcd.
 

@@ -216,9 +216,12 @@ Status RoleMachine::Follow(const LogState& state) {
          view_.leader.empty()
              ? name + " is a standby; the masters are electing a leader"
              : fmt::format("{} is a standby; {} at {} leads", name, view_.leader, view_.leader_address));
+  const auto& unfit_to_lead = deps_.client.options().unfit_to_lead;
   if (!deps_.reporter.published()) {
     view_.role = MasterRole::kJoining;
     view_.reason = fmt::format("checking that no other master is named '{}' or has its address", name);
+  } else if (std::string why = unfit_to_lead ? unfit_to_lead() : ""; !why.empty()) {
+    Become(MasterRole::kRefused, std::move(why));
   } else if (*reached || !deps_.client.Holds(LogRule::kCatchUpBeforeLeading)) {
     Campaign(state);
   }

@@ -74,7 +74,9 @@ Result<StoreDigest> DigestOf(const MetaReader& reader, const std::function<bool(
 Status DigestingStore::Commit(MetaTxn* txn) {
   std::optional<std::string> mark;
   if (SetsDigestMark(*txn)) mark = txn->Get(Family::kMeta, kDigestMarkKey);
+  const bool watched = matter_ && matter_(*txn);
   CAIRN_RETURN_IF_ERROR(store_->Commit(txn));
+  if (watched) on_commit_();
   const MutexLock lock(mu_);
   if (mark) {
     marked_.push_back({*std::move(mark), clock_.NowNanos() + kMarkedSnapshotNanos, store_->Snapshot()});

@@ -42,6 +42,12 @@ class DigestingStore final : public MetaStore {
   Result<StoreDigest> DigestAt(std::string_view mark, int64_t wait_ns,
                                const std::function<bool()>& cancelled);
 
+  // `committed` runs after each commit whose changes `matter`, on its thread. Call before the first commit.
+  void OnCommit(std::function<bool(const MetaTxn&)> matter, std::function<void()> committed) {
+    matter_ = std::move(matter);
+    on_commit_ = std::move(committed);
+  }
+
   Status Commit(MetaTxn* txn) override;
   std::unique_ptr<MetaReader> Latest() const override { return store_->Latest(); }
   std::unique_ptr<MetaReader> Snapshot() const override { return store_->Snapshot(); }
@@ -63,6 +69,8 @@ class DigestingStore final : public MetaStore {
 
   const std::unique_ptr<MetaStore> store_;
   const Clock& clock_;
+  std::function<bool(const MetaTxn&)> matter_;
+  std::function<void()> on_commit_;
   Mutex mu_;
   std::condition_variable_any committed_;
   std::deque<Marked> marked_ CAIRN_GUARDED_BY(mu_);  // oldest first

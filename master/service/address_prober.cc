@@ -15,7 +15,8 @@ constexpr int kProbeFailuresInARow = 3;
 
 }  // namespace
 
-AddressProber::AddressProber(net::EventLoop* loop, ServerRegistry* servers, Uuid cluster, int64_t period_ms)
+AddressProber::AddressProber(net::EventLoop* loop, ServerRegistry* servers, Uuid cluster, int64_t period_ms,
+                             std::shared_ptr<net::LinkSecurity> security)
     : loop_(loop),
       servers_(servers),
       period_ns_(period_ms * kNanosPerMilli),
@@ -23,7 +24,8 @@ AddressProber::AddressProber(net::EventLoop* loop, ServerRegistry* servers, Uuid
                      .kind = wire::PeerKind::kTool,
                      .name = "the master's address probe",
                      .backoff_max_ms = 100,
-                     .socket_buffer_bytes = 0}) {
+                     .socket_buffer_bytes = 0,
+                     .security = std::move(security)}) {
   loop_->Post([this] { Tick(); });
 }
 

@@ -18,7 +18,8 @@ namespace cairn::master {
 class AddressProber {
  public:
   // Sets ServerInfo::reached and ServerInfo::unreachable from now on.
-  AddressProber(net::EventLoop* loop, ServerRegistry* servers, Uuid cluster, int64_t period_ms);
+  AddressProber(net::EventLoop* loop, ServerRegistry* servers, Uuid cluster, int64_t period_ms,
+                std::shared_ptr<net::LinkSecurity> security);
 
  private:
   struct Target {

@@ -30,10 +30,10 @@ std::shared_ptr<net::UnfinishedBudget> SessionConnections::BudgetOf(const std::s
   return budget;
 }
 
-void SessionConnections::Serve(net::Socket socket, std::string peer, std::shared_ptr<void> slot) {
+void SessionConnections::Serve(std::unique_ptr<net::Stream> stream, std::string peer, std::shared_ptr<void> slot) {
   auto budget = BudgetOf(net::HostOf(peer));
   connections_.push_back(
-      ServeFrames(inbox_, loop_, pool_, std::move(socket), std::move(peer), std::move(slot), std::move(budget)));
+      ServeFrames(inbox_, loop_, pool_, std::move(stream), std::move(peer), std::move(slot), std::move(budget)));
 }
 
 void SessionConnections::StartSweep() {
@@ -72,11 +72,11 @@ void SessionConnections::CloseAll(const Status& why) {
   }
 }
 
-bool GrpcConnections::Admit(const net::Socket& socket, const std::string& host) {
+bool GrpcConnections::Admit(int fd, const std::string& host) {
   std::erase_if(open_, [](const Open& open) { return InodeOf(open.fd) != open.inode; });
   const auto of_host = std::count_if(open_.begin(), open_.end(), [&](const Open& open) { return open.host == host; });
   if (open_.size() >= kMax || static_cast<size_t>(of_host) >= kMaxPerHost) return false;
-  open_.push_back({socket.fd(), InodeOf(socket.fd()), host});
+  open_.push_back({fd, InodeOf(fd), host});
   return true;
 }
 

@@ -26,7 +26,7 @@ class SessionConnections {
  public:
   // Everything outlives it.
   SessionConnections(EventQueue* inbox, net::EventLoop* loop, net::BufferPool* pool) : inbox_(inbox), loop_(loop), pool_(pool) {}
-  void Serve(net::Socket socket, std::string peer, std::shared_ptr<void> slot);
+  void Serve(std::unique_ptr<net::Stream> stream, std::string peer, std::shared_ptr<void> slot);
   void StartSweep();
   void StopSweep();
   void CloseAll(const Status& why);
@@ -50,7 +50,7 @@ class GrpcConnections {
   static constexpr size_t kMaxPerHost = 128;
 
   // False: the host, or all together, have too many.
-  bool Admit(const net::Socket& socket, const std::string& host);
+  bool Admit(int fd, const std::string& host);
   size_t size() const { return open_.size(); }
 
  private:

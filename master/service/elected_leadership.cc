@@ -3,7 +3,8 @@
 //   role       follows the log, seeds the store, and starts and ends terms. During a term it only waits, and
 //              the term's core thread steps the Replicator.
 //   upkeep     syncs the store, reports this master and trims the log.
-//   etcd-watch samples etcd's members for the status, which takes long while one is frozen.
+//   etcd-watch samples etcd's members for the status, which takes long while one is frozen, and looks for
+//              the cluster key.
 #include <fmt/format.h>
 #include <pthread.h>
 
@@ -143,6 +144,8 @@ Status ElectedLeadership::Open() {
   options_.instance = Uuid::Random().low | 1;
   options_.new_log_id = Uuid::Random().low | 1;
   options_.new_admin_token = context_.options.admin_token;
+  context_.authority->Follow(*store_);
+  options_.unfit_to_lead = [this] { return context_.authority->key_status().message(); };
   options_.sleep = [](int64_t nanos) { std::this_thread::sleep_for(std::chrono::nanoseconds(nanos)); };
   CAIRN_ASSIGN_OR_RETURN(options_.new_peer_secret, RandomHex(kPeerSecretBytes));
   CAIRN_ASSIGN_OR_RETURN(etcd_, ConnectEtcd(settings_.etcd));
@@ -224,6 +227,8 @@ Status ElectedLeadership::RunRoles() {
     const ReplicationView view = replicator_->View();
     LogRole(view);
     AdoptToken(view.identity.admin_token());
+    context_.authority->Learn(step.role == MasterRole::kLeader ? std::nullopt : NewestSecurityRecord(view),
+                              view.applied.log_id() == view.end.log_id());
     // A copy goes on while etcd is away.
     if (step.role != MasterRole::kNeedsSeed && step.role != MasterRole::kJoining) download_.reset();
     if (step.role == MasterRole::kNeedsSeed) CAIRN_RETURN_IF_ERROR(Seed(view));
@@ -251,6 +256,7 @@ Status ElectedLeadership::RunUpkeep() {
     const auto replicator = lent_replicator_.Borrow();
     if (replicator == nullptr) continue;
     replicator->SetDetails(Details());
+    replicator->SetSecurity(context_.authority->Report().SerializeAsString());
     CAIRN_RETURN_IF_ERROR(replicator->Maintain());
   }
   return Status::Ok();
@@ -258,6 +264,7 @@ Status ElectedLeadership::RunUpkeep() {
 
 Status ElectedLeadership::RunEtcdWatch() {
   do {
+    context_.authority->Unlock();
     auto members = etcd_->Members(kNanosPerSecond);
     group_.Sample(View().end.sequence(), std::move(members));
   } while (Pause(kNanosPerSecond));
@@ -289,8 +296,15 @@ void ElectedLeadership::AdoptToken(const std::string& token) {
 Status ElectedLeadership::Seed(const ReplicationView& view) {
   if (download_ == nullptr) {
     if (view.seed_sources.empty() || context_.clock.NowNanos() < next_seed_ns_) return Status::Ok();
+    if (!NewestSecurityRecord(view)) return Status::Ok();  // it is not known yet whether to use TLS
+    if (const Status key = context_.authority->key_status(); !key.ok()) {
+      MutexLock lock(mu_);
+      if (std::exchange(seed_state_, key.message()) != key.message()) CAIRN_LOG(Warning, "{}", key.message());
+      return Status::Ok();
+    }
     download_ = std::make_unique<SeedDownload>(view.seed_sources[seed_failures_ % view.seed_sources.size()],
-                                               view, settings_.store.directory, *store_, context_.clock);
+                                               view, settings_.store.directory, *store_, context_.clock,
+                                               context_.authority);
   }
   const std::optional<Status> copied = download_->Poll(view);
   {
@@ -311,6 +325,7 @@ Status ElectedLeadership::Seed(const ReplicationView& view) {
   CAIRN_RETURN_IF_ERROR(download->Install());
   CAIRN_ASSIGN_OR_RETURN(auto store, OpenRocksdbStore(settings_.store));
   store_ = std::make_unique<DigestingStore>(std::move(store), &context_.clock);
+  context_.authority->Follow(*store_);
   CAIRN_LOG(Info, "seeded: {}", download->Progress());
   AttachStore();
   return Status::Ok();
@@ -429,6 +444,7 @@ bool ElectedLeadership::StoreIsCurrent() const {
 
 std::string ElectedLeadership::Details() const {
   proto::MasterStatus details;
+  details.set_cluster_key_id(context_.authority->key_id());
   const bool standby = View().role == MasterRole::kStandby;
   MutexLock lock(mu_);
   details.set_detail(standby && search_.Searching(context_.clock.NowNanos())

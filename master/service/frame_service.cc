@@ -5,6 +5,7 @@
 
 #include "common/net/address.h"
 #include "common/net/control_connection.h"
+#include "common/net/tls_context.h"
 
 namespace cairn::master {
 namespace {
@@ -14,7 +15,8 @@ template <typename Base, typename Message>
 class Channel : public Base {
  public:
   // The connection forgets its handlers, and with them this, when it is closed.
-  explicit Channel(std::shared_ptr<net::ControlConnection> connection) : connection_(std::move(connection)) {}
+  Channel(std::shared_ptr<net::ControlConnection> connection, security::Principal principal)
+      : connection_(std::move(connection)), principal_(std::move(principal)) {}
 
   void Send(Message message) override {
     std::vector<std::byte> bytes(message.ByteSizeLong());
@@ -23,15 +25,17 @@ class Channel : public Base {
   }
   void Close(const Status& status) override { connection_->End(status); }
   void Consumed() override { connection_->Consumed(); }
+  security::Principal principal() const override { return principal_; }
 
  private:
   const std::shared_ptr<net::ControlConnection> connection_;
+  const security::Principal principal_;
 };
 
 class ClientChannel final : public Channel<SessionChannel, proto::MasterMessage> {
  public:
-  ClientChannel(std::shared_ptr<net::ControlConnection> connection, std::string host)
-      : Channel(std::move(connection)), host_(std::move(host)) {}
+  ClientChannel(std::shared_ptr<net::ControlConnection> connection, security::Principal principal, std::string host)
+      : Channel(std::move(connection), std::move(principal)), host_(std::move(host)) {}
   std::string host() const override { return host_; }
 
  private:
@@ -60,12 +64,13 @@ constexpr size_t kMaxSessionMessageBytes = 32u << 20;
 }  // namespace
 
 std::shared_ptr<net::ControlConnection> ServeFrames(EventQueue* inbox, net::EventLoop* loop, net::BufferPool* pool,
-                                                    net::Socket socket, std::string peer_name, std::shared_ptr<void> slot,
+                                                    std::unique_ptr<net::Stream> stream, std::string peer_name, std::shared_ptr<void> slot,
                                                     std::shared_ptr<net::UnfinishedBudget> unfinished) {
+  const security::Principal principal = stream->tls() == nullptr ? security::Principal() : stream->tls()->principal;
   auto peer = std::make_shared<Peer>();
   net::ControlConnection::Handler handler;
-  handler.chunkserver = [peer](const std::shared_ptr<net::ControlConnection>& connection) {
-    peer->chunkserver = std::make_shared<ChunkserverChannel>(connection);
+  handler.chunkserver = [peer, principal](const std::shared_ptr<net::ControlConnection>& connection) {
+    peer->chunkserver = std::make_shared<ChunkserverChannel>(connection, principal);
   };
   handler.message = [inbox, peer](std::span<const std::byte> bytes) {
     if (peer->chunkserver != nullptr) {
@@ -85,8 +90,8 @@ std::shared_ptr<net::ControlConnection> ServeFrames(EventQueue* inbox, net::Even
   limits.max_message_bytes = kMaxSessionMessageBytes;
   limits.unfinished = std::move(unfinished);
   auto connection =
-      net::ControlConnection::Start(loop, net::MakeTcpStream(std::move(socket)), peer_name, pool, limits, std::move(handler), std::move(slot));
-  peer->client = std::make_shared<ClientChannel>(connection, net::HostOf(peer_name));
+      net::ControlConnection::Start(loop, std::move(stream), peer_name, pool, limits, std::move(handler), std::move(slot));
+  peer->client = std::make_shared<ClientChannel>(connection, principal, net::HostOf(peer_name));
   return connection;
 }
 

@@ -9,7 +9,7 @@
 
 #include "common/net/buffer_pool.h"
 #include "common/net/event_loop.h"
-#include "common/net/socket.h"
+#include "common/net/stream.h"
 #include "master/runtime/event_queue.h"
 
 namespace cairn::net {
@@ -21,7 +21,7 @@ namespace cairn::master {
 
 // Serves one connection until it ends. `inbox`, `loop` and `pool` outlive it. `unfinished`: shared by the connections of its host.
 std::shared_ptr<net::ControlConnection> ServeFrames(EventQueue* inbox, net::EventLoop* loop, net::BufferPool* pool,
-                                                    net::Socket socket, std::string peer, std::shared_ptr<void> slot,
+                                                    std::unique_ptr<net::Stream> stream, std::string peer, std::shared_ptr<void> slot,
                                                     std::shared_ptr<net::UnfinishedBudget> unfinished);
 
 }  // namespace cairn::master

@@ -87,6 +87,18 @@ std::vector<std::string> StandbysThatPeersAsk(const ReplicationView& view) {
   return names;
 }
 
+std::optional<proto::SecurityRecord> NewestSecurityRecord(const ReplicationView& view) {
+  std::optional<proto::SecurityRecord> newest;
+  for (const MemberView& member : view.members) {
+    const proto::LogPosition& applied = member.record.applied();
+    if (applied.log_id() != view.end.log_id() || applied.sequence() > view.end.sequence()) continue;
+    proto::MemberSecurity told;
+    if (!told.ParseFromString(member.record.security()) || told.blank()) continue;
+    if (!newest || told.record().version() > newest->version()) newest = told.record();
+  }
+  return newest;
+}
+
 void GroupView::Sample(uint64_t end_sequence, std::vector<KvMemberStatus> etcd_members) {
   MutexLock lock(mu_);
   etcd_members_ = std::move(etcd_members);

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -24,6 +25,8 @@ proto::MasterDirectory DirectoryOf(const ReplicationView& view);
 // it: do not change the text.
 inline constexpr char kPeersSearchDetail[] = "peers are searching for the leader";
 std::vector<std::string> StandbysThatPeersAsk(const ReplicationView& view);
+// Of the masters whose stores belong to the log; nullopt if none has reported one.
+std::optional<proto::SecurityRecord> NewestSecurityRecord(const ReplicationView& view);
 
 class GroupView {
  public:

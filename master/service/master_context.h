@@ -9,6 +9,7 @@
 #include "common/metrics/metrics.h"
 #include "master/seed/digesting_store.h"
 #include "master/service/admin_tokens.h"
+#include "master/service/authority.h"
 #include "master/service/lent.h"
 #include "master/service/master_server.h"
 
@@ -27,6 +28,8 @@ struct MasterContext {
   AdminTokens tokens;
   Lent<DigestingStore> store;  // absent while seeding replaces it
   Lent<ServingTerm> term;      // absent on a standby
+  const std::shared_ptr<Authority> authority =
+      std::make_shared<Authority>(options.core.security, store, clock);
 };
 
 }  // namespace cairn::master

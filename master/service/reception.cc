@@ -5,6 +5,7 @@
 
 #include "common/log.h"
 #include "common/net/address.h"
+#include "common/net/tls_connect.h"
 #include "master/service/serving_term.h"
 
 namespace cairn::master {
@@ -14,63 +15,158 @@ constexpr size_t kOtherConnections = 4096;  // chunkservers, administration, pro
 constexpr size_t kOtherConnectionsOfHost = 256;
 constexpr size_t kIdleProbeBytes = size_t{1} << 20;
 constexpr int64_t kAnswerLifeNanos = 2 * kNanosPerSecond;
+constexpr int64_t kJoinLifeNanos = 20 * kNanosPerSecond;
+constexpr size_t kMaxJoinRequestBytes = 64 << 10;
+
+std::vector<std::byte> ControlBytesOf(const google::protobuf::MessageLite& message) {
+  const std::string text = message.SerializeAsString();
+  const auto bytes = std::as_bytes(std::span(text));
+  return {bytes.begin(), bytes.end()};
+}
+
+auto InPlaintext(Reception::StreamHandler handler) {
+  return [handler = std::move(handler)](net::Socket socket, std::string peer, std::shared_ptr<void> slot) {
+    handler(net::MakeTcpStream(std::move(socket)), std::move(peer), std::move(slot));
+  };
+}
 
 }  // namespace
 
-Reception::Reception(MasterContext& context, Leadership& leadership, std::function<void(int fd)> to_grpc)
+Reception::Reception(MasterContext& context, Leadership& leadership, std::function<void(int fd)> to_grpc,
+                     StreamHandler to_secure_grpc)
     : context_(context),
       leadership_(leadership),
       to_grpc_(std::move(to_grpc)),
+      to_secure_grpc_(std::move(to_secure_grpc)),
       pool_(kIdleProbeBytes),
       thread_("port", &context.clock),
+      joins_(context, leadership),
+      local_issuer_(thread_.loop(), *context.authority),
       port_(thread_.loop(), context.options.core.max_sessions + kOtherConnections,
             context.options.core.max_sessions_per_host + kOtherConnectionsOfHost,
-            {.session = std::bind_front(&Reception::OnPeer, this),
-             .probe = std::bind_front(&Reception::Answer, this),
-             .grpc = std::bind_front(&Reception::OnGrpc, this)}) {}
+            {.session = InPlaintext(std::bind_front(&Reception::OnPeer, this)),
+             .probe = InPlaintext(std::bind_front(&Reception::Answer, this)),
+             .grpc =
+                 [this](net::Socket socket, const std::string& peer) {
+                   if (AdmitGrpc(socket.fd(), peer)) to_grpc_(socket.Release());
+                 },
+             .tls = std::bind_front(&Reception::OnTls, this)}) {}
 
 Reception::~Reception() {
   port_.Stop();
+  joins_.Stop();
   thread_.Stop();
 }
 
 Status Reception::Start() {
+  CAIRN_RETURN_IF_ERROR(local_issuer_.Start());
   CAIRN_RETURN_IF_ERROR(port_.Start(context_.options.listen));
   thread_.loop()->Post([this] { LogRefusals(); });
   return Status::Ok();
 }
 
-void Reception::OnPeer(net::Socket socket, std::string peer, std::shared_ptr<void> slot) {
-  if (const auto term = context_.term.Borrow(); term != nullptr && term->leads())
-    return term->Serve(std::move(socket), std::move(peer), std::move(slot));
-  // kUnavailable makes peers of every release try the other masters that they know.
-  Answer(std::move(socket), std::move(peer), std::move(slot))
-      ->End({StatusCode::kUnavailable, leadership_.Probe().reason()});
+void Reception::OnTls(net::Socket socket, const std::string& peer, const std::shared_ptr<void>& slot) {
+  const net::TlsAccept accept{context_.authority->context(),
+                              {net::kAlpnFrames, net::kAlpnProbe, net::kAlpnJoin, net::kAlpnGrpc}};
+  if (accept.context == nullptr) return;
+  const auto route = [this, peer, slot](Result<std::unique_ptr<net::Stream>> accepted) {
+    if (!accepted.ok()) return;
+    std::unique_ptr<net::Stream> stream = *std::move(accepted);
+    const std::string protocol = stream->tls()->alpn;
+    if (protocol == net::kAlpnProbe) {
+      Answer(std::move(stream), peer, slot);
+    } else if (protocol == net::kAlpnJoin) {
+      OnJoin(std::move(stream), peer, slot);
+    } else if (protocol != net::kAlpnGrpc) {
+      OnPeer(std::move(stream), peer, slot);
+    } else if (AdmitGrpc(stream->fd(), peer)) {
+      to_secure_grpc_(std::move(stream), peer, slot);
+    }
+  };
+  net::AcceptTls(thread_.loop(), std::move(socket), accept, route);
 }
 
-void Reception::OnGrpc(net::Socket socket, const std::string& peer) {
-  if (grpc_connections_.Admit(socket, net::HostOf(peer))) return to_grpc_(socket.Release());
+Status Reception::CheckLink(const net::Stream& stream) const {
+  if (stream.tls() != nullptr) return stream.tls()->refusal;
+  if (context_.authority->mode() != security::Mode::kEnforced) return Status::Ok();
+  if (context_.authority->status().ok()) return IdentityRequired();
+  return {StatusCode::kUnavailable, "this master cannot serve yet; see its log"};
+}
+
+void Reception::OnPeer(std::unique_ptr<net::Stream> stream, std::string peer, std::shared_ptr<void> slot) {
+  Status refusal = CheckLink(*stream);
+  if (refusal.ok()) {
+    if (const auto term = context_.term.Borrow(); term != nullptr && term->leads())
+      return term->Serve(std::move(stream), std::move(peer), std::move(slot));
+    // kUnavailable makes peers of every release try the other masters that they know.
+    refusal = {StatusCode::kUnavailable, leadership_.Probe().reason()};
+  }
+  Answer(std::move(stream), std::move(peer), std::move(slot))->End(refusal);
+}
+
+void Reception::OnJoin(std::unique_ptr<net::Stream> stream, const std::string& peer,
+                       std::shared_ptr<void> slot) {
+  const auto unanswered = std::make_shared<std::weak_ptr<net::ControlConnection>>();
+  net::ControlConnection::Handler handler;
+  handler.message = [this, unanswered, tls = *stream->tls(),
+                     host = net::HostOf(peer)](std::span<const std::byte> bytes) {
+    if (unanswered->expired()) return;
+    const auto send = [loop = thread_.loop(),
+                       asker = std::exchange(*unanswered, {})](const proto::JoinReply& reply) {
+      loop->Post([asker, answer = ControlBytesOf(reply)] {
+        if (const auto open = asker.lock()) open->Send(answer);
+      });
+    };
+    joins_.Answer({std::string(reinterpret_cast<const char*>(bytes.data()), bytes.size()), tls, host}, send);
+  };
+  const auto connection = net::ControlConnection::Start(thread_.loop(), std::move(stream), peer, &pool_,
+                                                        {.max_message_bytes = kMaxJoinRequestBytes},
+                                                        std::move(handler), std::move(slot));
+  *unanswered = connection;
+  CloseAfter(kJoinLifeNanos, connection);
+}
+
+bool Reception::AdmitGrpc(int fd, const std::string& peer) {
+  if (grpc_connections_.Admit(fd, net::HostOf(peer))) return true;
   CAIRN_LOG(Warning, "a connection of {} for administration is refused: {} are open", peer,
             grpc_connections_.size());
+  return false;
 }
 
-std::shared_ptr<net::ControlConnection> Reception::Answer(net::Socket socket, std::string peer,
-                                                          std::shared_ptr<void> slot) {
+proto::MasterProbe Reception::ProbeFor(const security::Principal& asker) {
+  proto::MasterProbe probe = leadership_.Probe();
+  const security::Mode mode = context_.authority->mode();
+  if (mode == security::Mode::kEnforced && asker.anonymous()) {
+    const proto::MasterProbe full = std::exchange(probe, {});
+    probe.set_cluster_id(full.cluster_id());
+    probe.set_leads(full.leads());
+    if (!full.leads()) probe.set_reason("this master does not lead");
+  } else {
+    leadership_.NoteProbe();
+  }
+  probe.set_security(static_cast<proto::SecurityMode>(mode));
+  if (mode != security::Mode::kOpen) probe.set_local_socket(local_issuer_.socket_name().ToString());
+  return probe;
+}
+
+std::shared_ptr<net::ControlConnection> Reception::Answer(std::unique_ptr<net::Stream> stream,
+                                                          std::string peer, std::shared_ptr<void> slot) {
   net::ControlConnection::Handler handler;
   handler.message = [](std::span<const std::byte>) {};
-  handler.probe = [this] {
-    leadership_.NoteProbe();
-    const std::string probe = leadership_.Probe().SerializeAsString();
-    const auto bytes = std::as_bytes(std::span(probe));
-    return std::vector<std::byte>(bytes.begin(), bytes.end());
-  };
-  auto connection =
-      net::ControlConnection::Start(thread_.loop(), net::MakeTcpStream(std::move(socket)), std::move(peer),
-                                    &pool_, {}, std::move(handler), std::move(slot));
-  thread_.loop()->AddTimer(context_.clock.NowNanos() + kAnswerLifeNanos, [weak = std::weak_ptr(connection)] {
+  handler.probe = [this, asker = stream->tls() == nullptr
+                                     ? security::Principal()
+                                     : stream->tls()->principal] { return ControlBytesOf(ProbeFor(asker)); };
+  auto connection = net::ControlConnection::Start(thread_.loop(), std::move(stream), std::move(peer), &pool_,
+                                                  {.max_message_bytes = kMaxJoinRequestBytes},
+                                                  std::move(handler), std::move(slot));
+  CloseAfter(kAnswerLifeNanos, connection);
+  return connection;
+}
+
+void Reception::CloseAfter(int64_t nanos, const std::shared_ptr<net::ControlConnection>& connection) {
+  thread_.loop()->AddTimer(context_.clock.NowNanos() + nanos, [weak = std::weak_ptr(connection)] {
     if (const auto open = weak.lock()) open->Close({StatusCode::kTimeout, "the peer did not close"});
   });
-  return connection;
 }
 
 void Reception::LogRefusals() {

@@ -23,9 +23,11 @@ Uuid ClusterOfLog(const ReplicationView& view) {
 }  // namespace
 
 SeedDownload::SeedDownload(std::string source, const ReplicationView& view,
-                           const std::string& store_directory, const MetaStore& own, const Clock& clock)
+                           const std::string& store_directory, const MetaStore& own, const Clock& clock,
+                           std::shared_ptr<net::LinkSecurity> security)
     : source_(std::move(source)),
       clock_(clock),
+      security_(std::move(security)),
       call_(std::make_unique<grpc::ClientContext>()),
       receiver_(store_directory, ClusterOfLog(view), view.end.log_id()),
       outcome_(std::async(std::launch::async,
@@ -56,7 +58,8 @@ std::string SeedDownload::Progress() const {
 }
 
 Status SeedDownload::Copy(const std::string& secret, const MetaStore& own) {
-  CAIRN_ASSIGN_OR_RETURN(const auto channel, ConnectToMaster(source_, [this] { return cancelled_.load(); }));
+  CAIRN_ASSIGN_OR_RETURN(const auto channel,
+                         ConnectToMaster(source_, security_, [this] { return cancelled_.load(); }));
   proto::SeedRequest request;
   request.set_secret(secret);
   proto::MasterService::Stub stub(channel);

@@ -9,6 +9,7 @@
 #include <optional>
 #include <string>
 
+#include "common/net/link_security.h"
 #include "master/replication/replicator.h"
 #include "master/seed/seed_receiver.h"
 
@@ -22,7 +23,7 @@ class SeedDownload {
  public:
   // `own` is the store in `store_directory`. It must stay open until Poll has returned the outcome.
   SeedDownload(std::string source, const ReplicationView& view, const std::string& store_directory,
-               const MetaStore& own, const Clock& clock);
+               const MetaStore& own, const Clock& clock, std::shared_ptr<net::LinkSecurity> security);
   ~SeedDownload();  // cancels
 
   // The outcome, once. Gives up on a source that has stopped sending.
@@ -37,6 +38,7 @@ class SeedDownload {
 
   const std::string source_;
   const Clock& clock_;
+  const std::shared_ptr<net::LinkSecurity> security_;
   const std::unique_ptr<grpc::ClientContext> call_;
   SeedReceiver receiver_;
   std::atomic<bool> cancelled_{false};

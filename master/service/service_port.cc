@@ -10,6 +10,7 @@
 #include "common/net/address.h"
 #include "common/net/control_connection.h"
 #include "common/net/stream.h"
+#include "common/net/tls_connect.h"
 #include "common/wire/frame.h"
 
 namespace cairn::master {
@@ -57,6 +58,7 @@ class ServicePort::FirstByte final : public net::FdHandler, public std::enable_s
     const auto self = shared_from_this();
     Leave();
     if (n <= 0) return socket_.Close();
+    if (first[0] == net::kTlsFirstByte) return handlers_->tls(std::move(socket_), peer_, std::move(slot_));
     if (first[0] == kFrameByte) {
       const bool probe = first[kFrameTypeOffset] == static_cast<uint8_t>(net::ControlFrame::kProbe);
       return (probe ? handlers_->probe : handlers_->session)(std::move(socket_), peer_, std::move(slot_));

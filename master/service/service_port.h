@@ -1,5 +1,5 @@
 // The master's one port. Clients and chunkservers speak frames (common/net/control_connection.h), administration gRPC: the first
-// byte of a connection tells which, and a gRPC connection is handed on.
+// byte of a connection tells which, or that it begins a TLS handshake.
 //
 // Thread-safety: Start and Stop from one thread that is not the loop's; the functions given are called on the loop's thread.
 #pragma once
@@ -22,6 +22,7 @@ class ServicePort {
     std::function<void(net::Socket socket, std::string peer, std::shared_ptr<void> slot)> session;
     std::function<void(net::Socket socket, std::string peer, std::shared_ptr<void> slot)> probe;
     std::function<void(net::Socket socket, std::string peer)> grpc;
+    std::function<void(net::Socket socket, std::string peer, std::shared_ptr<void> slot)> tls;
   };
 
   ServicePort(net::EventLoop* loop, size_t max_connections, size_t max_connections_per_host, Handlers handlers);

@@ -39,12 +39,14 @@ Status ServingTerm::Start(const proto::MasterDirectory& directory) {
   leader_->SetDirectory(directory);
   parts.status_admin.SetMasterGroupSource(hooks_.group);
   parts.metadata_admin.SetMasterGroupSource(hooks_.group);
+  parts.security_admin.SetMasterGroupSource(hooks_.group);
   parts.session_access.SetTokenCheck(std::bind_front(&AdminTokens::Accepts, &context_.tokens));
   CAIRN_RETURN_IF_ERROR(leader_->Start());
   admin_ = MakeAdminService(AdminRoutesOf(parts, store_), MetadataCheckDepsOf(parts, store_), calls_);
   parts.inbox.SetWaker([this] { WakeCore(); });
   if (const int64_t period_ms = context_.options.address_probe_ms; period_ms > 0)
-    prober_ = std::make_unique<AddressProber>(core_.loop(), &parts.servers, store_.cluster(), period_ms);
+    prober_ = std::make_unique<AddressProber>(core_.loop(), &parts.servers, store_.cluster(), period_ms,
+                                              context_.authority);
   status_metrics_ = std::make_unique<StatusMetrics>(context_.registry, &parts.inbox, &parts.status_admin);
   core_.loop()->Post([this] { connections_.StartSweep(); });
   WakeCore();
@@ -67,10 +69,10 @@ void ServingTerm::Stop() {
 
 HistoryGate::State ServingTerm::history() const { return leader_->parts().gate.state(); }
 
-void ServingTerm::Serve(net::Socket socket, std::string peer, std::shared_ptr<void> slot) {
-  core_.loop()->Post([this, socket = std::make_shared<net::Socket>(std::move(socket)), peer = std::move(peer),
-                      slot = std::move(slot)] {
-    if (!over_) connections_.Serve(std::move(*socket), peer, slot);
+void ServingTerm::Serve(std::unique_ptr<net::Stream> stream, std::string peer, std::shared_ptr<void> slot) {
+  core_.loop()->Post([this, stream = std::make_shared<std::unique_ptr<net::Stream>>(std::move(stream)),
+                      peer = std::move(peer), slot = std::move(slot)] {
+    if (!over_) connections_.Serve(std::move(*stream), peer, slot);
   });
 }
 

@@ -57,7 +57,7 @@ class ServingTerm {
   grpc::Service& admin() const { return *admin_; }
 
   // Takes over the connection of a client or a chunkserver.
-  void Serve(net::Socket socket, std::string peer, std::shared_ptr<void> slot);
+  void Serve(std::unique_ptr<net::Stream> stream, std::string peer, std::shared_ptr<void> slot);
   void Wake() { leader_->inbox().Wake(); }
   // No further round runs.
   void Halt() { over_ = true; }

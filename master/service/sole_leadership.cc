@@ -22,6 +22,7 @@ class SoleLeadership final : public Leadership {
                             .boot_id = context.options.core.boot_id}) {}
 
   Status Open() override {
+    context_.authority->Follow(*store_);
     term_ = std::make_unique<ServingTerm>(
         context_, log_, *store_,
         ServingTerm::Hooks{.group = [this] { return Group(); }, .failed = context_.fail});

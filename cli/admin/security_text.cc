@@ -1,0 +1,83 @@
+#include "cli/admin/security_text.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <vector>
+
+#include "cli/core/format.h"
+
+namespace cairn::cli {
+namespace {
+
+std::string AccessColumn(const proto::AccessInfo& access) {
+  if (!access.level().empty()) return access.level();
+  std::vector<std::string> parts;
+  if (access.all_volumes()) parts.emplace_back(access.read_only() ? "all volumes:ro" : "all volumes");
+  for (const auto& volume : access.volumes())
+    parts.push_back(volume.name() + (volume.read_only() ? ":ro" : ""));
+  std::string text = parts.empty() ? "-" : fmt::format("{}", fmt::join(parts, ", "));
+  if (access.has_user()) text += fmt::format(" as {}:{}", access.user().uid(), access.user().gid());
+  return text;
+}
+
+std::string AlignSecurityRows(const std::vector<std::vector<std::string>>& rows) {
+  std::vector<size_t> widths(rows.front().size() - 1);
+  for (const auto& row : rows) {
+    for (size_t i = 0; i < widths.size(); ++i) widths[i] = std::max(widths[i], row[i].size());
+  }
+  std::string text;
+  for (const auto& row : rows) {
+    for (size_t i = 0; i < widths.size(); ++i)
+      text += fmt::format("{:{}}  ", row[i].empty() ? "-" : row[i], widths[i]);
+    text += row.back() + "\n";
+  }
+  return text;
+}
+
+}  // namespace
+
+std::string SecurityModeLine(const std::string& mode) {
+  if (mode == "open") return "Security: open to all who reach its ports (see `cairn security enable`)\n";
+  if (mode == "switching")
+    return "Security: switching, and still open to all (see `cairn security enforce`)\n";
+  return "Security: " + mode + "\n";
+}
+
+std::string SecurityStatusText(const proto::SecurityStatus& status) {
+  std::string text = SecurityModeLine(status.mode());
+  if (status.ca_fingerprint().empty()) return text;
+  text += fmt::format("CA:       SHA-256 {}, until {}\n", status.ca_fingerprint(),
+                      IsoTime({.seconds = status.ca_expires_unix_seconds()}));
+  text += fmt::format("Joined:   {} valid, {} revoked\nTokens:   {} usable\n", status.identities(),
+                      status.revoked(), status.tokens());
+  for (const auto& peer : status.without_identity()) text += "  ! no identity: " + peer + "\n";
+  for (const auto& master : status.masters_without_key())
+    text += "  ! no cluster key: master " + master + "\n";
+  return text;
+}
+
+std::string TokenListText(const proto::SecurityResponse& response) {
+  if (response.tokens().empty()) return "no token can be used; `cairn token create` makes one\n";
+  std::vector<std::vector<std::string>> rows = {{"ID", "NAME", "ROLE", "USES", "EXPIRES", "BY", "ACCESS"}};
+  for (const proto::TokenInfo& token : response.tokens()) {
+    rows.push_back({token.id(), token.name(), token.access().role(), std::to_string(token.uses_left()),
+                    IsoTime({.seconds = token.expires_unix_seconds()}), token.created_by(),
+                    AccessColumn(token.access())});
+  }
+  return AlignSecurityRows(rows);
+}
+
+std::string IdentityListText(const proto::SecurityResponse& response) {
+  if (response.identities().empty()) return "no machine has joined; see `cairn token create`\n";
+  std::vector<std::vector<std::string>> rows = {{"NAME", "ROLE", "STATE", "JOINED", "FROM", "ACCESS"}};
+  for (const proto::IdentityInfo& each : response.identities()) {
+    const char* state = each.connections() == 0 ? "valid" : "connected";
+    rows.push_back({each.name(), each.access().role(), each.revoked() ? "revoked" : state,
+                    each.joined_unix_seconds() == 0 ? "" : IsoTime({.seconds = each.joined_unix_seconds()}),
+                    each.joined_from(), AccessColumn(each.access())});
+  }
+  return AlignSecurityRows(rows);
+}
+
+}  // namespace cairn::cli

@@ -1,0 +1,127 @@
+#include "master/access/join_tokens.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "common/admin_token.h"
+#include "common/quantity.h"
+#include "master/access/access_records.h"
+#include "master/access/grants.h"
+#include "master/access/identities.h"
+#include "master/access/seal.h"
+#include "master/log/batch_writer.h"
+#include "master/log/event_log.h"
+#include "master/runtime/round_clock.h"
+#include "master/state/records.h"
+
+namespace cairn::master {
+namespace {
+
+constexpr size_t kJoinTokenIdDigits = 12;
+constexpr uint64_t kDefaultJoinTokenSeconds = 3600;
+constexpr uint64_t kMaxJoinTokenSeconds = uint64_t{365} * 24 * 3600;
+
+Status JoinRefused(const std::string& why) {
+  return {StatusCode::kAccessDenied, why + ": get a new one with `cairn token create`"};
+}
+
+}  // namespace
+
+int64_t JoinTokens::NowSeconds() const { return deps_.time.wall() / kNanosPerSecond; }
+
+bool JoinTokens::IsUsable(const proto::TokenRecord& token) const {
+  return token.uses_left() > 0 && NowSeconds() < token.expires_unix_seconds();
+}
+
+std::vector<proto::TokenRecord> JoinTokens::Usable() const {
+  std::vector<proto::TokenRecord> tokens = AllJoinTokens(deps_.writer.reader());
+  std::erase_if(tokens, [this](const proto::TokenRecord& token) { return !IsUsable(token); });
+  std::ranges::stable_sort(tokens, {}, &proto::TokenRecord::expires_unix_seconds);
+  return tokens;
+}
+
+// Spent tokens stay while there is room, so that a refusal can give the reason.
+Status JoinTokens::MakeRoom() {
+  std::vector<proto::TokenRecord> tokens = AllJoinTokens(deps_.writer.reader());
+  if (tokens.size() < kMaxJoinTokens) return Status::Ok();
+  std::erase_if(tokens, [this](const proto::TokenRecord& token) { return IsUsable(token); });
+  if (tokens.empty()) {
+    return {StatusCode::kResourceExhausted, fmt::format("{} tokens are unused, which is the limit: revoke "
+                                                        "some, and make one for many machines with --uses",
+                                                        kMaxJoinTokens)};
+  }
+  const auto oldest = std::ranges::min_element(tokens, {}, &proto::TokenRecord::expires_unix_seconds);
+  deps_.writer.Delete(Family::kMeta, JoinTokenKey(oldest->id()));
+  return Status::Ok();
+}
+
+Result<proto::TokenRecord> JoinTokens::Create(const proto::SecurityRequest& request,
+                                              const std::string& secret) {
+  const uint64_t seconds =
+      request.lifetime_seconds() == 0 ? kDefaultJoinTokenSeconds : request.lifetime_seconds();
+  if (seconds > kMaxJoinTokenSeconds)
+    return Status(StatusCode::kInvalidArgument, "--expires is at most 365 days");
+  if (request.uses() > kMaxIdentities)
+    return Status(StatusCode::kInvalidArgument, fmt::format("--uses is at most {}", kMaxIdentities));
+  proto::TokenRecord token;
+  CAIRN_ASSIGN_OR_RETURN(*token.mutable_grant(), ResolveGrant(deps_.writer.reader(), request.access()));
+  if (!request.name().empty()) CAIRN_RETURN_IF_ERROR(deps_.identities.CheckNewName(request.name()));
+  CAIRN_RETURN_IF_ERROR(MakeRoom());
+  token.set_secret_hash(HashOfSecret(secret));
+  token.set_id(token.secret_hash().substr(0, kJoinTokenIdDigits));
+  token.set_name(request.name());
+  token.set_expires_unix_seconds(NowSeconds() + static_cast<int64_t>(seconds));
+  token.set_uses_left(std::max(request.uses(), 1U));
+  token.set_created_by(request.operator_());
+  deps_.writer.Put(Family::kMeta, JoinTokenKey(token.id()), token.SerializeAsString());
+  deps_.events.Add(
+      Severity::kInfo, "token.created",
+      fmt::format("token {} was created (role {}, uses {}, expires in {})", token.id(),
+                  request.access().role(), token.uses_left(), ExactDuration(seconds * kMillisPerSecond)),
+      {.by = request.operator_()});
+  return token;
+}
+
+Result<std::string> JoinTokens::Revoke(const std::string& name, const std::string& by) {
+  std::vector<std::string> ids;
+  for (const proto::TokenRecord& token : AllJoinTokens(deps_.writer.reader())) {
+    if (name.empty() || (token.id() != name && token.name() != name)) continue;
+    deps_.writer.Delete(Family::kMeta, JoinTokenKey(token.id()));
+    ids.push_back(token.id());
+  }
+  // The name is not quoted, because it may be a whole token.
+  if (ids.empty())
+    return Status(StatusCode::kNotFound, "no token has this id or name: see `cairn token list`");
+  const std::string outcome = fmt::format("token {} is revoked", fmt::join(ids, ", "));
+  deps_.events.Add(Severity::kInfo, "token.revoked", outcome, {.by = by});
+  return outcome + "; identities that joined with it stay";
+}
+
+Result<proto::IdentityRecord> JoinTokens::Redeem(const Applicant& applicant) {
+  const MetaReader& meta = deps_.writer.reader();
+  const std::string hash = HashOfSecret(applicant.secret);
+  const std::string key = JoinTokenKey(hash.substr(0, kJoinTokenIdDigits));
+  auto token = Load<proto::TokenRecord>(meta, Family::kMeta, key);
+  if (!token || !SameSecret(token->secret_hash(), hash))
+    return JoinRefused("the token is unknown or was revoked");
+  if (NowSeconds() >= token->expires_unix_seconds()) return JoinRefused("the token has expired");
+  for (proto::IdentityRecord& known : AllIdentities(meta)) {
+    if (known.token() != token->id() || known.public_key() != applicant.public_key) continue;
+    if (IsRevoked(known)) return JoinRefused("the identity from this token was revoked");
+    return std::move(known);
+  }
+  if (token->uses_left() == 0) return JoinRefused("the token was used already");
+  proto::IdentityRecord identity;
+  identity.set_name(token->name().empty() ? applicant.host_name : token->name());
+  *identity.mutable_grant() = token->grant();
+  identity.set_public_key(applicant.public_key);
+  identity.set_token(token->id());
+  identity.set_joined_from(applicant.address);
+  CAIRN_ASSIGN_OR_RETURN(identity, deps_.identities.Add(identity));
+  token->set_uses_left(token->uses_left() - 1);
+  deps_.writer.Put(Family::kMeta, key, token->SerializeAsString());
+  return identity;
+}
+
+}  // namespace cairn::master

@@ -1,0 +1,86 @@
+#include "master/seed/new_authority.h"
+
+#include <fmt/format.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/admin_token.h"
+#include "common/clock.h"
+#include "common/security/principal.h"
+#include "master/access/access_records.h"
+#include "master/access/cluster_key.h"
+#include "master/access/seal.h"
+#include "master/replication/log_position.h"
+#include "master/store/meta_txn.h"
+#include "master/store/rocksdb_store.h"
+
+namespace cairn::master {
+
+Result<std::string> ReplaceAuthority(const std::string& store_directory, const SecurityOptions& options,
+                                     const std::string& admin_token_file) {
+  if (struct stat owner{}; stat(store_directory.c_str(), &owner) == 0 && owner.st_uid != geteuid()) {
+    return Status(StatusCode::kAccessDenied,
+                  fmt::format("{} belongs to uid {}: run this as that user (runuser -u cairn -- ...)",
+                              store_directory, owner.st_uid));
+  }
+  CAIRN_ASSIGN_OR_RETURN(const auto store,
+                         OpenRocksdbStore({.directory = store_directory, .create_if_missing = false}));
+  MetaTxn txn(store->Latest());
+  const proto::SecurityRecord former = LoadSecurityRecord(txn);
+  if (former.mode() == proto::SECURITY_OPEN) {
+    return Status(StatusCode::kFailedPrecondition,
+                  "this cluster is open and has no authority to replace: see `cairn security enable`");
+  }
+  if (IsReplicated(txn)) {
+    return Status(
+        StatusCode::kFailedPrecondition,
+        "this store belongs to one of several masters: stop them all, and run --leave-etcd on it first");
+  }
+  CAIRN_ASSIGN_OR_RETURN(const std::string admin_token, RandomHex(kAdminTokenDigits / 2));
+  CAIRN_RETURN_IF_ERROR(ReplaceAdminToken(admin_token_file, admin_token));
+  CAIRN_ASSIGN_OR_RETURN(const std::string key, ReplaceClusterKey(options));
+  CAIRN_ASSIGN_OR_RETURN(
+      proto::SecurityRecord record,
+      SealNewAuthority(options, former.cluster(), key, SystemClock::Get()->WallNanos() / kNanosPerSecond));
+  record.set_mode(former.mode());
+  record.set_version(former.version() + 1);
+  txn.Put(Family::kMeta, kSecurityRecordKey, record.SerializeAsString());
+  for (const proto::TokenRecord& token : AllJoinTokens(txn))
+    txn.Delete(Family::kMeta, JoinTokenKey(token.id()));
+  std::string report = fmt::format(
+      "The cluster has a new authority, cluster key ({}) and admin token.\n"
+      "Copy the key to any other masters, and start this one. All other machines must join again.\n",
+      options.key_file);
+  for (const proto::IdentityRecord& identity : AllIdentities(txn)) {
+    if (identity.id() >= security::kLocalIdentityBase) continue;
+    txn.Delete(Family::kMeta, IdentityKey(identity.id()));
+    if (IsRevoked(identity)) continue;
+    report += fmt::format("  {} ({})\n", identity.name(),
+                          security::RoleName(static_cast<security::Role>(identity.grant().role())));
+  }
+  CAIRN_RETURN_IF_ERROR(store->Commit(&txn));
+  CAIRN_RETURN_IF_ERROR(store->SyncLog());
+  return report;
+}
+
+std::string SecurityAfterRestore(const std::string& store_directory, const SecurityOptions& options) {
+  const auto store = OpenRocksdbStore({.directory = store_directory, .create_if_missing = false});
+  if (!store.ok()) return store.status().message();
+  const proto::SecurityRecord record = LoadSecurityRecord(*(*store)->Latest());
+  const auto key = ReadClusterKey(options);
+  if (record.mode() == proto::SECURITY_OPEN) {
+    if (!options.secure && !key.ok()) return {};
+    return "this metadata is that of an OPEN cluster, which serves everybody; if security was enabled since, "
+           "see \"Security\" in docs/operations/backups.md before you start the master";
+  }
+  std::string text = fmt::format(
+      "security is {}, as it was then: identities revoked since are valid again, and those that joined since "
+      "must join again; check `cairn identity list` and `cairn token list`",
+      security::ModeName(static_cast<security::Mode>(record.mode())));
+  const Status unsealed = key.ok() ? UnsealAuthority(record, *key).status() : key.status();
+  if (!unsealed.ok())
+    text += ". The master cannot start yet, because " + ExplainMissingKey(options, unsealed);
+  return text;
+}
+
+}  // namespace cairn::master
