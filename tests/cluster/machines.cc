@@ -61,7 +61,7 @@ std::unique_ptr<Machines> Machines::Start(const Options& options) {
   std::unique_ptr<Machines> machines(new Machines);
   machines->options_ = options;
   std::string why = machines->Prepare();
-  if (why.empty()) why = machines->StartServers(machines->servers());
+  if (why.empty()) why = options.secure ? machines->StartSecurely() : machines->StartServers(machines->servers());
   if (why.empty()) why = machines->WaitHealthy(30'000);
   if (!why.empty()) {
     ADD_FAILURE() << why;
@@ -69,6 +69,27 @@ std::unique_ptr<Machines> Machines::Start(const Options& options) {
   }
   machines->founded_ = true;
   return machines;
+}
+
+std::string Machines::StartSecurely() {
+  std::ofstream(directory_ + "/cluster-key") << std::string(64, 'c') << "\n";
+  chmod((directory_ + "/cluster-key").c_str(), 0600);
+  std::string why = StartServers(etcd_members());
+  if (why.empty()) why = StartServers(masters());
+  if (why.empty()) WaitUntil([&] { return (why = Join("test", "admin")).empty(); }, 30'000, 100);
+  for (const std::string& node : chunkservers()) {
+    if (why.empty()) why = Join(node, "chunkserver");
+  }
+  if (why.empty()) why = Join("mounts", "host");
+  return why.empty() ? StartServers(chunkservers()) : why;
+}
+
+std::string Machines::Join(const std::string& node, const std::string& role) {
+  const std::string master = masters()[0];
+  const RunResult token = RunAt(master, {ProgramPath("cairn"), "--master", AddressOf(master), "token", "create", "--role", role});
+  if (token.exit_code != 0) return token.Both();
+  const RunResult joined = RunProgram({ProgramPath("cairn"), "join", token.out, "--identity", IdentityOf(node)});
+  return joined.exit_code == 0 ? "" : joined.Both();
 }
 
 std::string Machines::Prepare() {
@@ -282,11 +303,13 @@ std::vector<std::string> Machines::CommandLine(const Node& node) const {
                                    LogOf(node.name)};
   if (master) {
     line.insert(line.end(), {"--min-free-mib", "8"});
+    if (options_.secure) line.insert(line.end(), {"--secure", "--cluster-key-file", directory_ + "/cluster-key"});
     if (options_.masters > 1) line.insert(line.end(), {"--name", node.name, "--etcd", AddressesOf(etcd_members())});
     line.insert(line.end(), options_.master_flags.begin(), options_.master_flags.end());
   } else {
     // Faults are to meet disks that give space back, too, which tests are too short for otherwise.
     line.insert(line.end(), {"--master", AddressOf(masters()[0]), "--reserve-mib", "8", "--reclaim-patience-s", "0"});
+    if (options_.secure) line.insert(line.end(), {"--identity", IdentityOf(node.name)});
     line.insert(line.end(), options_.chunkserver_flags.begin(), options_.chunkserver_flags.end());
   }
   return line;
@@ -453,6 +476,7 @@ std::string Machines::Mount(const std::string& name, const std::string& options)
   std::vector<std::string> line = {ProgramPath("cairn-mount"), AddressOf(masters()[0]), node.mountpoint,
                                    "--foreground",        "--log-file",        LogOf(name)};
   if (!options.empty()) line.insert(line.end(), {"-o", options});
+  if (options_.secure) line.insert(line.end(), {"-o", "identity=" + IdentityOf("mounts")});
   std::string why = StartProcess(node, line, false);
   struct stat parent {
   }, root{};
@@ -482,6 +506,7 @@ void Machines::KillMount(const std::string& name) {
 }
 
 RunResult Machines::Cairn(std::vector<std::string> arguments, int timeout_s) const {
+  if (options_.secure) arguments.insert(arguments.begin(), {"--identity", IdentityOf("test")});
   arguments.insert(arguments.begin(), ProgramPath("cairn"));
   return RunProgram(arguments, {"CAIRN_MASTER=" + AddressesOf(masters()), "CAIRN_ADMIN_TOKEN_FILE=" + DiskOf(masters()[0]) + "/data/admin-token"}, timeout_s);
 }

@@ -40,6 +40,7 @@ class Machines {
     std::vector<std::string> master_flags;
     std::vector<std::string> chunkserver_flags;
     int masters = 1;  // up to 5; several are "master1".., with "etcd1".. (10.77.0.201..) beside them
+    bool secure = true;  // mounts are hosts of the root volume, and need a capability for each chunk
   };
   // Why such a cluster cannot be made here (not root, a program is missing); empty when it can.
   static std::string WhyNot();
@@ -114,6 +115,9 @@ class Machines {
   };
   Machines() = default;
   std::string Prepare();
+  std::string StartSecurely();
+  std::string IdentityOf(const std::string& node) const { return directory_ + "/identity-" + node; }
+  std::string Join(const std::string& node, const std::string& role);
   std::string AddNode(const std::string& name, const std::string& ip);
   std::string AddDisk(const std::string& name);
   void NewBoot(const std::string& name);
