@@ -11,6 +11,8 @@
 #include "master/access/cluster_key.h"
 #include "master/access/seal.h"
 #include "master/replication/log_position.h"
+#include "master/state/state_machine.h"
+#include "master/store/feature_level.h"
 #include "master/store/meta_txn.h"
 #include "master/store/rocksdb_store.h"
 
@@ -27,9 +29,15 @@ Result<std::string> ReplaceAuthority(const std::string& store_directory, const S
                          OpenRocksdbStore({.directory = store_directory, .create_if_missing = false}));
   MetaTxn txn(store->Latest());
   const proto::SecurityRecord former = LoadSecurityRecord(txn);
-  if (former.mode() == proto::SECURITY_OPEN) {
+  const bool was_open = former.mode() == proto::SECURITY_OPEN;
+  if (was_open && (!options.secure || !IsInitialized(txn))) {
     return Status(StatusCode::kFailedPrecondition,
                   "this cluster is open and has no authority to replace: see `cairn security enable`");
+  }
+  if (FeatureLevel(txn) < kTenantFeatureLevel) {
+    return Status(
+        StatusCode::kFailedPrecondition,
+        "security needs a higher feature level: start the master and run `cairn feature-level raise`");
   }
   if (IsReplicated(txn)) {
     return Status(
@@ -39,10 +47,10 @@ Result<std::string> ReplaceAuthority(const std::string& store_directory, const S
   CAIRN_ASSIGN_OR_RETURN(const std::string admin_token, RandomHex(kAdminTokenDigits / 2));
   CAIRN_RETURN_IF_ERROR(ReplaceAdminToken(admin_token_file, admin_token));
   CAIRN_ASSIGN_OR_RETURN(const std::string key, ReplaceClusterKey(options));
-  CAIRN_ASSIGN_OR_RETURN(
-      proto::SecurityRecord record,
-      SealNewAuthority(options, former.cluster(), key, SystemClock::Get()->WallNanos() / kNanosPerSecond));
-  record.set_mode(former.mode());
+  CAIRN_ASSIGN_OR_RETURN(proto::SecurityRecord record,
+                         SealNewAuthority(options, store->cluster().ToString(), key,
+                                          SystemClock::Get()->WallNanos() / kNanosPerSecond));
+  record.set_mode(was_open ? proto::SECURITY_ENFORCED : former.mode());
   record.set_version(former.version() + 1);
   txn.Put(Family::kMeta, kSecurityRecordKey, record.SerializeAsString());
   for (const proto::TokenRecord& token : AllJoinTokens(txn))

@@ -13,6 +13,7 @@ namespace cairn::master {
 // Also replaces the cluster key and the admin token, and forgets all join tokens and joined identities.
 // Files, volumes, local users and the mode stay. Repeat it after an interruption. Returns a report for
 // people.
+// With `options.secure`, an open cluster becomes enforced.
 Result<std::string> ReplaceAuthority(const std::string& store_directory, const SecurityOptions& options,
                                      const std::string& admin_token_file);
 

@@ -252,6 +252,17 @@ class Tour:
         self.run("fsck", TOP, "--metadata-only")
         self.run("server drain", "cs1", "--force", "--reason", NAME)
 
+    def security(self):
+        self.run("token create", "--role", "host", "--name", NAME, codes=(2,))
+        self.run("token create", "--role", "host", "--volume", NAME, codes=(1, 2))
+        self.run("token create", "--role", "host")
+        self.run("token revoke", NAME, codes=(1,))
+        self.run("identity revoke", NAME, codes=(1,))
+        self.run("volume grant", "/", "local:1600")
+        for command in ("token list", "identity list", "security status", "security enable",
+                        "security rotate-keys", "security relax", "security enforce"):
+            self.run(command)
+
     def recovery(self):
         self.run("quarantine list")
         self.run("quarantine restore", "--all")
@@ -317,7 +328,8 @@ class NamesTest(unittest.TestCase):
         tour = Tour(as_json)
         self.addCleanup(through_pipe, "cairn", "--dir", tour.directory, "down", "--force")
         for step in (tour.start, tour.files, tour.policies, tour.trash, tour.web, tour.sessions,
-                     tour.rebalance, tour.servers, tour.recovery):
+                     tour.rebalance, tour.security,
+                     tour.servers, tour.recovery):
             step()
         if not as_json:
             tour.wrong_arguments()
