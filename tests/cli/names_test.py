@@ -174,6 +174,10 @@ class Tour:
         self.run("volume set", "named", "--servers", NAME, codes=(1, 2))
         self.run("volume list")
         self.run("volume remove", "named")
+        self.run("quota set", TOP, "--bytes", "1G", shows=TOP)
+        self.run("quota get", TOP, shows=TOP)
+        self.run("quota list", shows=TOP)
+        self.run("quota remove", TOP, shows=TOP)
         self.run("policy plan")
 
     def trash(self):

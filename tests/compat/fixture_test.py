@@ -85,11 +85,16 @@ class FixtureTest(unittest.TestCase):
         self.unpack(fixture.LATER_BOOT)
         self.start()
         self.check_files()
+        self.cluster.require_refusal("feature-level raise", "quota", "set", "/", "--bytes", "1T")
         self.cluster.cairn("feature-level", "raise")
         self.check_writes()
         highest = int(self.cluster.json("feature-level")["max_feature_level"])
         self.assertGreater(highest, 1)
         self.assertEqual(self.cluster.feature_level(), highest)
+        walked = self.cluster.json("du", "-s", "--exclude=nothing", "/")[0]
+        counted = self.cluster.json("quota", "set", "/", "--bytes", "1T")["quotas"][0]
+        self.assertEqual((counted["used_bytes"], counted["used_inodes"]),
+                         (walked["allocated_bytes"], walked["files"] + walked["directories"]))
 
     def test_the_backup_is_restored(self) -> None:
         self.unpack(fixture.FIRST_BOOT)
