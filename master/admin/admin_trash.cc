@@ -73,7 +73,7 @@ class AdminTrashOp final : public Operation {
     if (!result.ok()) return Finish(result.reply.status());
     const std::string outcome =
         EncodeName(record->path()) + (restores ? " was restored" : " was purged") + " from the trash";
-    deps_.events.Add(Severity::kInfo, restores ? "trash.restored" : "trash.purged", outcome,
+    deps_.events.Add(Severity::kInfo, restores ? "trash.restored" : "trash.emptied", outcome,
                      {.inode = inode, .by = request_.operator_()});
     return Finish({}, outcome);
   }

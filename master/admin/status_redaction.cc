@@ -52,7 +52,6 @@ void RemoveNames(proto::StatusResponse* status) {
     KeepNumbersAnd({}, policy.mutable_policy());
   }
   HideText(status->mutable_rebalance()->mutable_scope());
-  KeepNumbersAnd({"mode"}, status->mutable_security());
 }
 
 }  // namespace cairn::master

@@ -66,7 +66,7 @@ export function spaceBar(disks, options = {}) {
                               label: `${f.bytes(its.used)} of chunks, ${f.bytes(its.others)} of others, ${f.bytes(its.free)} free of ${f.bytes(its.total)}` });
 }
 
-export const securityMode = (status) => status.security?.mode || "open";
+export const securityMode = (status) => status.security || "open";
 export const healthKind = (health) => ({ healthy: "ok", degraded: "warn", unavailable: "bad" }[health] || "idle");
 export const diskKind = (state) => ({ ok: "ok", full: "warn", amnesic: "warn", draining: "info", drained: "info",
                                         missing: "bad", failed: "bad", hung: "bad" }[state] || "idle");

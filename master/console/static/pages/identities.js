@@ -31,11 +31,9 @@ export default {
   load: () => get("identities"),
   view({ data, status }) {
     const mode = securityMode(status), [text, command] = kModes[mode];
-    const missing = mode === "switching" ? status.security.without_identity : [];
     return [
       head("Identities"),
-      card("Security", tag(mode === "enforced" ? "ok" : "warn", mode), h("p", {}, text, h("code", {}, command), "."),
-        missing.length > 0 && h("p", { class: "note warn" }, `Without an identity: ${missing.join("; ")}`)),
+      card("Security", tag(mode === "enforced" ? "ok" : "warn", mode), h("p", {}, text, h("code", {}, command), ".")),
       flushCard(null, null, table(
         [{ title: "Name", text: true }, { title: "Role" }, { title: "Volumes", text: true }, { title: "Joined", text: true, wide: true },
          { title: "Connections", num: true }, { title: "Action" }],
