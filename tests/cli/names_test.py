@@ -260,6 +260,11 @@ class Tour:
         self.run("token create", "--role", "host", "--name", NAME, codes=(2,))
         self.run("token create", "--role", "host", "--volume", NAME, codes=(1, 2))
         self.run("token create", "--role", "host")
+        identity = self.directory / "identity"
+        self.run("join", NAME, "--identity", identity, codes=(2,))
+        self.run("join", self.piped("token", "create", "--role", "host"), "--identity", identity,
+                 shows=identity)
+        self.run("identity show", "--identity", identity, shows=identity)
         self.run("token revoke", NAME, codes=(1,))
         self.run("identity revoke", NAME, codes=(1,))
         self.run("volume grant", "/", "local:1600")
