@@ -15,8 +15,8 @@ namespace {
 // For browsers and stock gRPC clients with a slow clock. Stored certificates depend on the value.
 constexpr int64_t kBackdateSeconds = int64_t{2} * 86'400;
 constexpr int64_t kAuthoritySeconds = int64_t{100} * 365 * 86'400;
-constexpr std::string_view kMasterHostName = "master.cairn";
-constexpr size_t kMaxCommonNameBytes = 64;  // RFC 5280
+constexpr std::string_view kRoleDomain = ".cairn";  // stock clients verify the name ROLE.cairn
+constexpr size_t kMaxCommonNameBytes = 64;          // RFC 5280
 constexpr int kSerialBits = 127;
 
 Result<x509::Key> GenerateP256() {
@@ -89,7 +89,7 @@ std::string AlternativeName(std::string host) {
   for (char& letter : host) letter = static_cast<char>(std::tolower(static_cast<unsigned char>(letter)));
   while (host.ends_with('.')) host.pop_back();
   const bool plain = host.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789.-_") == std::string::npos;
-  return plain && !host.empty() && host != kMasterHostName ? "DNS:" + host : "";
+  return plain && !host.empty() && !host.ends_with(kRoleDomain) ? "DNS:" + host : "";
 }
 
 std::string AlternativeNames(const CertificateOrder& order) {
@@ -97,8 +97,10 @@ std::string AlternativeNames(const CertificateOrder& order) {
   const auto add = [&names](const std::string& name) {
     if (!name.empty()) names.append(names.empty() ? "" : ",").append(name);
   };
-  if (!order.principal.anonymous()) add("URI:" + PrincipalUri(order.principal));
-  if (order.principal.role == Role::kMaster) add("DNS:" + std::string(kMasterHostName));
+  if (!order.principal.anonymous()) {
+    add("URI:" + PrincipalUri(order.principal));
+    add(std::string("DNS:").append(RoleName(order.principal.role)).append(kRoleDomain));
+  }
   for (const std::string& host : order.hosts) add(AlternativeName(host));
   return names;
 }
@@ -155,9 +157,7 @@ Result<std::string> IssueCertificate(const KeyPair& authority, const Certificate
   draft.SetValidity(order.now_unix_seconds, order.lifetime_seconds);
   draft.Extend(NID_basic_constraints, "critical,CA:FALSE");
   draft.Extend(NID_key_usage, "critical,digitalSignature");
-  const bool serves =
-      principal.anonymous() || principal.role == Role::kMaster || principal.role == Role::kChunkserver;
-  draft.Extend(NID_ext_key_usage, serves ? "serverAuth,clientAuth" : "clientAuth");
+  draft.Extend(NID_ext_key_usage, "serverAuth,clientAuth");  // mounts serve metrics, too
   draft.Extend(NID_authority_key_identifier, "keyid,issuer");
   if (const std::string names = AlternativeNames(order); !names.empty())
     draft.Extend(NID_subject_alt_name, names);
