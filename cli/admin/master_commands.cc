@@ -121,6 +121,9 @@ Status Restore(Context& context, RestoreOptions options) {
       aside = options.data + ".before-restore-" + std::to_string(time(nullptr));
       std::filesystem::rename(options.data, aside, error);
       if (error) return {StatusCode::kIoError, "move " + options.data + " aside: " + error.message()};
+      // Backups lack the cluster key. If it is needed and not copied here, the restore says so.
+      std::filesystem::create_directory(options.data, aside, error);
+      std::filesystem::copy_file(aside + "/cluster-key", options.data + "/cluster-key", error);
     }
   }
   CAIRN_ASSIGN_OR_RETURN(const std::string folder, BinaryDirectory());

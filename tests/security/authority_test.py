@@ -153,6 +153,10 @@ def a_lost_key_costs_no_file(cluster):
     refused(read_as(cluster, "web"), "authority")
     cluster.join("web", "host")
     require(read_as(cluster, "web").stdout == "content", "the file is lost")
+    cluster.cairn("master", "backup", cluster.scratch / "second")
+    cluster.cairn("down")
+    cluster.cairn("master", "restore", cluster.scratch / "second")
+    require((data / "cluster-key").exists(), "the restore moved the new key aside")
 
 
 def a_failed_first_start_does_not_leave_an_open_cluster(cluster):
