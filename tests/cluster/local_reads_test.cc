@@ -150,7 +150,7 @@ TEST(LocalReads, AreNotMadeWhereAChunkserverForbidsThem) {
 
 TEST(LocalReads, AreNotMadeFromAnotherMachine) {
   if (const std::string why = Machines::WhyNot(); !why.empty()) GTEST_SKIP() << why;
-  auto machines = Machines::Start({});
+  auto machines = Machines::Start({.secure = false});
   ASSERT_NE(machines, nullptr);
   const std::string mount = machines->Mount("m1");
   ASSERT_FALSE(mount.empty());

@@ -55,6 +55,7 @@ class Machines {
   std::string AddressesOf(const std::vector<std::string>& nodes) const;  // with commas
   std::string PeerUrlOf(const std::string& member) const { return "http://" + Of(member).ip + ":2380"; }
   std::string LogOf(const std::string& node) const { return directory_ + "/log/" + node + ".log"; }
+  std::string IdentityOf(const std::string& node) const { return directory_ + "/identity-" + node; }
   std::string DiskOf(const std::string& node) const { return directory_ + "/disk/" + node; }
   std::string AddressOf(const std::string& node) const;  // host:port
   bool Running(const std::string& node) const;
@@ -116,7 +117,6 @@ class Machines {
   Machines() = default;
   std::string Prepare();
   std::string StartSecurely();
-  std::string IdentityOf(const std::string& node) const { return directory_ + "/identity-" + node; }
   std::string Join(const std::string& node, const std::string& role);
   std::string AddNode(const std::string& name, const std::string& ip);
   std::string AddDisk(const std::string& name);

@@ -57,7 +57,8 @@ TEST_F(RelayLinkTest, MountsAndCopiesSendEachByteOnce) {
 
   const std::string source = machines_->directory() + "/source";
   ASSERT_EQ(WriteFile(source, content_), 0);
-  const RunResult copied = machines_->RunAt("m1", {"env", "CAIRN_MASTER=" + machines_->AddressOf("master"),
+  const RunResult copied = machines_->RunAt("m1", {"env", "CAIRN_IDENTITY=" + machines_->IdentityOf("mounts"),
+                                                   "CAIRN_MASTER=" + machines_->AddressOf("master"),
                                                    ProgramPath("cairn"), "cp", source, "cairn:/copy"});
   ASSERT_EQ(copied.exit_code, 0) << copied.Both();
   ExpectSentOnce("cairn cp");
