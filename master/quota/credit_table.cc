@@ -55,7 +55,10 @@ void CreditTable::Review() {
 
 void CreditTable::OnApplied(const Effects& effects) {
   if (any_quota_) {
-    for (const LeaseChange& ended : effects.leases_ended) Erase(ended.inode);
+    for (const LeaseChange& ended : effects.leases_ended) {
+      NoteGrowth(ended.inode, ended.session);
+      Erase(ended.inode);
+    }
     for (const LeaseChange& granted : effects.leases_granted) OnGranted(granted);
     for (const InodeId inode : effects.inodes) Refresh(inode);
   }
@@ -75,8 +78,8 @@ void CreditTable::OnGranted(const LeaseChange& lease) {
 }
 
 void CreditTable::Refresh(InodeId file) {
-  Session* writer = deps_.sessions.Find(deps_.leases.Writer(file));
-  if (writer == nullptr) return;
+  const SessionId writer = deps_.leases.Writer(file);
+  if (!writer) return;
   std::vector<InodeId> quotas = ByteQuotasOf(deps_.meta, file);
   if (quotas.empty()) return Erase(file);
   const auto found = credits_.find(file);
@@ -84,13 +87,21 @@ void CreditTable::Refresh(InodeId file) {
     Put(file, {.quotas = std::move(quotas)});
     return Recall(file);
   }
+  NoteGrowth(file, writer);
+}
+
+void CreditTable::NoteGrowth(InodeId file, SessionId session) {
+  const auto found = credits_.find(file);
+  if (found == credits_.end()) return;
   const uint64_t allocated = AllocatedOfFile(deps_.meta, file);
   if (!found->second.known || allocated == found->second.allocated_bytes) return;
   Credit credit = found->second;
   credit.grown_bytes += allocated - std::min(allocated, credit.allocated_bytes);
   credit.allocated_bytes = allocated;
-  if (writer->asks_for_credit && credit.grown_bytes > credit.granted_bytes + kOverdraftBytes &&
-      !std::exchange(writer->overdrawn, true)) {
+  Session* writer = deps_.sessions.Find(session);
+  const bool overdrew =
+      credit.grown_bytes > credit.granted_bytes && RoomIn(credit.quotas, kOverdraftBytes).bytes == 0;
+  if (overdrew && writer != nullptr && writer->asks_for_credit && !std::exchange(writer->overdrawn, true)) {
     CAIRN_LOG(
         Warning,
         "session {} wrote {} bytes to inode {} with a credit of {}: it gets no new chunks below full quotas",

@@ -85,6 +85,7 @@ class CreditTable {
 
   void OnGranted(const LeaseChange& lease);
   void Refresh(InodeId file);
+  void NoteGrowth(InodeId file, SessionId session);
   void Put(InodeId file, Credit credit);
   void Erase(InodeId file);
   uint64_t Promised(InodeId quota) const;

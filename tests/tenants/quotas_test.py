@@ -203,15 +203,18 @@ def clients_that_ignore_credit_are_stopped(cluster):
         (limited(cluster, name, "--bytes", "1M") / "other").touch()
         with Session(cluster.address("master"), identity, features=features) as session:
             top, other = (session.resolve(path).attr.inode for path in (name, f"{name}/other"))
-            made = session.ok(create=dict(parent=top, name=b"f", mode=0o644, want_write=True))
-            lease, chunk = dict(inode=made.entry.attr.inode, lease=made.leases[0].number), made.entry.layout[0]
-            seal = dict(chunk=chunk.chunk, stamp=dict(epoch=chunk.epoch, seq=1), length=4 * MIB,
-                        carriers=chunk.members)
-            session.ok(write_back=dict(commits=[dict(lease, seals=[seal], keep=pb.LEASE_WRITE)]))
-            session.expect("quota_exceeded", announce=dict(lease, first=1, count=1))
+            made = [session.ok(create=dict(parent=top, name=b"%d" % n, want_write=True)) for n in range(5)]
+            leases = [dict(inode=file.entry.attr.inode, lease=file.leases[0].number) for file in made]
+            for file, lease in zip(made[1:], leases[1:]):
+                chunk = file.entry.layout[0]
+                seal = dict(chunk=chunk.chunk, stamp=dict(epoch=chunk.epoch, seq=1), length=MIB,
+                            carriers=chunk.members)
+                session.ok(write_back=dict(commits=[dict(lease, seals=[seal])]))
+            session.expect("quota_exceeded", announce=dict(leases[0], first=1, count=1))
             session.expect("quota_exceeded", create=dict(parent=top, name=b"g"))
             session.expect("quota_exceeded", lease=dict(inode=other, mode=pb.LEASE_WRITE, count=1))
-            session.ok(set_attr=dict(inode=lease["inode"], size=0))
+            for lease in leases[1:]:
+                session.ok(lease=dict(inode=lease["inode"], mode=pb.LEASE_WRITE, truncate_to_zero=True))
             session.ok(create=dict(parent=top, name=b"g"))
 
 
@@ -219,7 +222,7 @@ def a_dead_mount_does_not_keep_its_credit(cluster):
     top = limited(cluster, "dead", "--bytes", "8M")
     file = os.open(MOUNTS[3] / "dead/f", os.O_CREAT | os.O_WRONLY | os.O_SYNC)
     os.write(file, b"x" * MIB)
-    run("kill", "-KILL", str(cluster.json("mount", "status", MOUNTS[3])["pid"]))
+    run("kill", "-KILL", str(cluster.json("mount", "status", MOUNTS[3])[0]["pid"]))
     equal(fill_new(top / "g"), 7 * MIB)
 
 

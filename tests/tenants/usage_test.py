@@ -23,7 +23,8 @@ REFUSALS = (errno.ENOENT, errno.EEXIST, errno.EISDIR, errno.ENOTDIR, errno.ENOTE
 def metric(cluster, pattern):
     parts = json.loads((cluster.directory / "cluster.json").read_text())["parts"]
     address = next(part["metrics"] for part in parts if part["name"] == "master")
-    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://{address}/metrics") as page:
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with opener.open(f"http://{address}/metrics") as page:
         return sum(map(float, re.findall(rf"(?m)^cairn_master_{pattern}\S* (\S+)$", page.read().decode())))
 
 
