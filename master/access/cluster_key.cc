@@ -81,7 +81,7 @@ std::string ClusterKeyId(const std::string& key) { return HashOfSecret("cairn ke
 
 std::string ExplainMissingKey(const SecurityOptions& options, const Status& reason) {
   return fmt::format(
-      "{}: copy this cluster's key to {} (mode 600), or get it with `cairn token create --role master` and "
+      "{}; copy this cluster's key to {} (mode 600), or get it with `cairn token create --role master` and "
       "`cairn join`; if every copy is lost, see `cairn-master --new-authority`",
       reason.message(), options.key_file);
 }

@@ -114,6 +114,9 @@ Result<proto::IdentityRecord> JoinTokens::Redeem(const Applicant& applicant) {
   if (token->uses_left() == 0) return JoinRefused("the token was used already");
   proto::IdentityRecord identity;
   identity.set_name(token->name().empty() ? applicant.host_name : token->name());
+  // A machine chooses its own host name, and must not receive the grants that are meant for another one.
+  if (token->name().empty() && std::ranges::count(Usable(), identity.name(), &proto::TokenRecord::name) != 0)
+    identity.clear_name();
   *identity.mutable_grant() = token->grant();
   identity.set_public_key(applicant.public_key);
   identity.set_token(token->id());

@@ -23,8 +23,10 @@ void JoinService::Answer(Call call, const std::function<void(const proto::JoinRe
   const auto work = [this, call = std::move(call), done] {
     proto::JoinReply reply;
     const Status served = Serve(call, &reply);
-    if (served.code() == StatusCode::kAccessDenied)
+    if (served.code() == StatusCode::kAccessDenied && context_.clock.NowNanos() >= next_warning_ns_) {
+      next_warning_ns_ = context_.clock.NowNanos() + kNanosPerSecond;
       CAIRN_LOG(Warning, "{} gets no certificate: {}", call.host, served.message());
+    }
     *reply.mutable_status() = ToProto(served);
     done(reply);
   };

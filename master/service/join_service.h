@@ -36,6 +36,7 @@ class JoinService {
 
   MasterContext& context_;
   const Leadership& leadership_;
+  int64_t next_warning_ns_ = 0;  // owned by the one worker
   WorkerPool workers_;
 };
 

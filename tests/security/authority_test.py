@@ -84,6 +84,13 @@ def tokens_run_out(cluster):
     require(cluster.json("token", "list")["tokens"] == [], "spent tokens are listed")
 
 
+def a_host_name_does_not_take_a_reserved_name(cluster):
+    run("hostname", "db")  # in this test's namespace
+    reserved = new_token(cluster, "--name", "db")
+    require("as host " in join(cluster, new_token(cluster), "other").stdout, "it took the name")
+    require("as db " in join(cluster, reserved, "db").stdout, "the name was not kept")
+
+
 def no_secret_is_stored_or_logged(cluster):
     made = cluster.json("token", "create", "--role", "admin")
     require("loopback" in made["warnings"][0], f"no warning: {made}")
@@ -120,7 +127,10 @@ def a_revocation_survives_a_crash(cluster):
 def a_wiped_store_does_not_open_the_cluster(cluster):
     cluster.cairn("down")
     shutil.rmtree(cluster.directory / "data/master")
-    refused(attempt(cluster.binaries / "cairn", "--dir", cluster.directory, "up"), "cluster")
+    cairn = (cluster.binaries / "cairn", "--dir", cluster.directory)
+    attempt(*cairn, "up")  # its chunkserver is refused
+    require(cluster.json("security", "status")["mode"] == "enforced", "the new cluster is open")
+    require(wait_until(lambda: "restore a backup" in attempt(*cairn, "status").stdout), "no advice")
     cluster.cairn("down")
 
 
@@ -201,7 +211,8 @@ def an_operators_intermediate_signs(cluster):
 
 
 if __name__ == "__main__":
-    main(a_new_cluster_is_enforced, bad_requests_make_no_token, tokens_run_out, no_secret_is_stored_or_logged,
+    main(a_new_cluster_is_enforced, bad_requests_make_no_token, tokens_run_out,
+         a_host_name_does_not_take_a_reserved_name, no_secret_is_stored_or_logged,
          local_users_can_be_revoked_and_let_back, a_revocation_survives_a_crash,
          a_wiped_store_does_not_open_the_cluster, a_restore_says_that_it_undoes_revocations,
          a_lost_key_costs_no_file, a_failed_first_start_does_not_leave_an_open_cluster,
