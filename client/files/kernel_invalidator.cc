@@ -87,15 +87,18 @@ void KernelInvalidator::InvalidateInodeBounded(InodeId inode, const FilePtr& fil
   const auto give_up = steady_clock::now() + kPagesWait;
   // To drop many pages takes a while without anybody in the way.
   const auto for_pages = file ? milliseconds(file->data->Size() / kPageBytesPerMilli) : milliseconds(0);
+  bool blocked = false;
   while (!work->WaitFor(kPagesWaitContended + std::min(for_pages, kMostForPages))) {
     if (steady_clock::now() >= give_up) {
       CAIRN_LOG(Warning, "the kernel has not dropped the pages of inode {} yet", ToString(inode));
-      return;
+      break;
     }
     if (!file) continue;
+    if (!std::exchange(blocked, true)) ++file->blocked_invalidations;
     // A write of this mount may hold the very page, and wait for the lease that this recall is to give away.
-    if (InvalidateAround(inode, *file)) return;
+    if (InvalidateAround(inode, *file)) break;
   }
+  if (blocked) --file->blocked_invalidations;
 }
 
 void KernelInvalidator::InvalidateAttributes(InodeId inode) {

@@ -66,6 +66,8 @@ struct OpenFile {
 
   // Until when (on the client's clock) reading does not move the time of last access again; 0 after each change.
   std::atomic<int64_t> access_noted_until_ns{0};
+  // Invalidations that wait for a locked page. Calls must not wait for a bandwidth limit meanwhile.
+  std::atomic<int> blocked_invalidations{0};
 
   Mutex attach_mu;
   HeldLease attached CAIRN_GUARDED_BY(attach_mu);  // what data was attached with

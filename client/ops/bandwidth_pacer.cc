@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "client/client.h"
+#include "client/files/append_hold.h"
 #include "client/interrupt.h"
 
 namespace cairn::client {
@@ -11,17 +12,8 @@ namespace {
 
 constexpr uint64_t kPacedBatchesPerSecond = 20;
 constexpr int64_t kRateKnownNanos = 2 * kNanosPerSecond;
-constexpr int64_t kRecallBlockedNanos = 200 * kNanosPerMilli;
 constexpr uint64_t kPacedCopyBytes = 4 << 20;
 constexpr size_t kMaxPacedVolumes = 1024;
-
-// Called under the session's lock, so it must not block.
-bool LeaseIsBeingReturned(OpenFile& file) {
-  if (!file.mu.try_lock()) return false;
-  const bool returning = file.transition || file.appends.waiting_recalls > 0;
-  file.mu.unlock();
-  return returning;
-}
 
 }  // namespace
 
@@ -75,33 +67,31 @@ Result<uint64_t> BandwidthPacer::Charge(OpenFile& file, uint64_t bytes) {
     bytes = std::exchange(account.unpaid_bytes, 0);
   }
   if (bytes == 0 || session_->Away()) return rate;
-  rate = AwaitGrants(file, bytes, rate);
+  rate = AwaitGrants(file, &bytes, rate);
   if (ThreadInterrupted())
     return Status(StatusCode::kInterrupted, "interrupted while waiting for the volume's bandwidth limit");
   if (!cached) return rate;
   const MutexLock lock(mu_);
   Account& account = accounts_[cached->attr.volume];
   account.bytes_per_second = rate;
+  account.unpaid_bytes += bytes;
   account.known_until_ns = clock_->NowNanos() + kRateKnownNanos;
   return rate;
 }
 
-uint64_t BandwidthPacer::AwaitGrants(OpenFile& file, uint64_t bytes, uint64_t known_rate) {
-  // A recall that does not finish may be waiting for this call: for its locked pages, or the rest of its
-  // append.
-  int64_t unblocked_ns = clock_->NowNanos();
-  const InterruptScope scope([&] {
-    if (!LeaseIsBeingReturned(file)) unblocked_ns = clock_->NowNanos();
-    return session_->Away() || clock_->NowNanos() - unblocked_ns > kRecallBlockedNanos;
-  });
-  while (bytes > 0 && !ThreadInterrupted()) {
+uint64_t BandwidthPacer::AwaitGrants(OpenFile& file, uint64_t* bytes, uint64_t known_rate) {
+  // A recall may be waiting for this call's locked pages, or for the rest of its append. If it gave up,
+  // stale pages would stay or the record would tear. So this call goes ahead, and a later one pays.
+  const InterruptScope scope(
+      [&] { return session_->Away() || file.blocked_invalidations > 0 || RecallAwaitsAppend(file); });
+  while (*bytes > 0 && !ThreadInterrupted()) {
     proto::Request request;
     request.mutable_bandwidth()->set_inode(file.inode.value());
-    request.mutable_bandwidth()->set_bytes(bytes);
+    request.mutable_bandwidth()->set_bytes(*bytes);
     const auto reply = session_->Call(std::move(request));
     if (!reply.ok() || reply->bandwidth().bytes() == 0) break;  // the call itself reports real trouble
     known_rate = reply->bandwidth().bytes_per_second();
-    bytes -= std::min(bytes, reply->bandwidth().bytes());
+    *bytes -= std::min(*bytes, reply->bandwidth().bytes());
   }
   return known_rate;
 }

@@ -40,7 +40,7 @@ class BandwidthPacer {
   uint64_t BytesPresent(OpenFile& file, uint64_t offset, uint64_t length);
   // Both return the limit of the file's volume, or 0.
   Result<uint64_t> Charge(OpenFile& file, uint64_t bytes);
-  uint64_t AwaitGrants(OpenFile& file, uint64_t bytes, uint64_t known_rate);
+  uint64_t AwaitGrants(OpenFile& file, uint64_t* bytes, uint64_t known_rate);  // leaves the unpaid bytes
 
   Session* const session_;
   LeaseCache* const cache_;

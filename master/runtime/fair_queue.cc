@@ -55,13 +55,14 @@ int64_t FairQueue::HandleNext(int64_t now_ns, const std::function<void(Event&)>&
   virtual_ns_ = std::max(virtual_ns_, tenant.used_ns);
   const SessionChannel* channel = tenant.lanes.front();
   Lane& lane = lanes_.at(channel);
-  if (!IsRequestEvent(lane.events.front())) --lane.barriers;
+  const bool request = IsRequestEvent(lane.events.front());
+  if (!request) --lane.barriers;
   handle(lane.events.front());
   lane.events.pop_front();
 
   const int64_t done_ns = std::max(clock_.NowNanos(), now_ns + kLeastEventNanos);
   tenant.used_ns += done_ns - now_ns;
-  tenant.active_ns = done_ns;
+  if (request) tenant.active_ns = done_ns;  // idle mounts renew, and must not shorten rounds
   const bool turn_over = lane.events.empty() || ++lane.turn == kEventsPerTurn;
   if (turn_over) tenant.lanes.pop_front();
   if (!tenant.lanes.empty()) {

@@ -2,13 +2,14 @@
 """A chunkserver slows a tenant that ignores its bandwidth limit. Usage: brake_test.py FOLDER-OF-PROGRAMS"""
 
 import os
+import struct
 import sys
 import time
 from pathlib import Path
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "security"))
-from data_wire import DataLink, capabilities, read_request  # noqa: E402
+from data_wire import DataLink, capabilities, stamped  # noqa: E402
 from secured import main, require  # noqa: E402
 from wire import Session  # noqa: E402
 
@@ -26,11 +27,12 @@ def reads_beyond_the_burst_are_slowed_but_answered(cluster):
         chunk = session.resolve("/v/file").layout[0]
         shown = capabilities(session, chunk.chunk)
         address = next(s.address for s in session.hello.servers if s.server == chunk.carriers[0])
+    whole = stamped(chunk) + struct.pack("<?QI", True, 0, len(DATA))
     with DataLink(address, tenant) as link:
         def seconds_for(reads):
             start = time.monotonic()
             for _ in range(reads):
-                require(link.ask("kRead", read_request(chunk), shown=shown).data == DATA, "a read failed")
+                require(link.ask("kRead", whole, shown=shown).data == DATA, "a read failed")
             return time.monotonic() - start
 
         # Only a lower bound, which a slow machine cannot break. The first heartbeat brings the limit.

@@ -139,11 +139,29 @@ def limits_delay_without_failing(cluster):
     with ThreadPoolExecutor(8) as pool:
         list(pool.map(lambda n: (mounts[n] / str(n)).write_bytes(DATA), range(2)))
         writes = int(info(cluster, "slow")["delayed_transfers"])
-        require(list(pool.map(lambda n: (mounts[1 - n] / str(n)).read_bytes(), range(2))) == [DATA] * 2, "data")
+        require(all(pool.map(lambda n: (mounts[1 - n] / str(n)).read_bytes() == DATA, range(2))), "data")
         require(0 < writes < int(info(cluster, "slow")["delayed_transfers"]), "a transfer did not wait")
-        cluster.cairn("volume", "set", "slow", "--requests-per-second", "10")
+        cluster.cairn("volume", "set", "slow", "--requests-per-second", "5")
         list(pool.map(lambda n: (mounts[n % 2] / f"d{n}").mkdir(), range(4)))
     require(int(info(cluster, "slow")["delayed_requests"]) > 0, "no request waited")
+
+
+def a_waiting_read_keeps_no_stale_pages(cluster):
+    cluster.cairn("volume", "create", "paced")
+    writer, reader = (cluster.directory / name / "paced/f" for name in ("three", "four"))
+    writer.write_bytes(b"a" * (16 << 20))
+    with open(reader, "rb", 0) as file, open(writer, "r+b", 0) as other:
+        late = 15 << 20
+        cluster.cairn("volume", "set", "paced", "--bandwidth", "64K")
+        require(os.pread(file.fileno(), 1, late) == b"a", "not written")
+        before = int(info(cluster, "paced")["delayed_transfers"])
+        os.posix_fadvise(file.fileno(), 0, 1 << 20, os.POSIX_FADV_WILLNEED)  # locks pages until they are read
+        require(wait_until(lambda: int(info(cluster, "paced")["delayed_transfers"]) > before), "no wait")
+        os.pwrite(other.fileno(), b"b", late)
+        log = (cluster.directory / "log/four").read_text()
+        cluster.cairn("volume", "set", "paced", "--bandwidth", "0")
+        require("has not dropped the pages" not in log, "the recall gave up on the reader's pages")
+        require(os.pread(file.fileno(), 1, late) == b"b", "a stale page")
 
 
 def volumes_survive_a_restart(cluster):
@@ -158,4 +176,5 @@ def volumes_survive_a_restart(cluster):
 if __name__ == "__main__":
     main(start, a_new_volume_shows_in_mounts_that_cached_its_absence, bad_input_changes_nothing,
          nothing_crosses_a_border, mv_copies, only_an_empty_volume_is_removed,
-         chunks_stay_on_the_volumes_servers, limits_delay_without_failing, volumes_survive_a_restart)
+         chunks_stay_on_the_volumes_servers, limits_delay_without_failing,
+         a_waiting_read_keeps_no_stale_pages, volumes_survive_a_restart)
