@@ -60,6 +60,46 @@ TEST_F(VolumeTest, CreationWaitsForCachedAbsenceAndSurvivesAPowerCut) {
   EXPECT_EQ(back->GetAttr(file).entry().attr().volume(), volume);
 }
 
+TEST_F(VolumeTest, ReplacementsAndRebalancingStayOnItsServers) {
+  h_.on_register = [](uint32_t index, proto::Register* request) {
+    proto::DiskInfo* disk = request->mutable_disks(0);
+    disk->set_total_bytes(1'000'000);
+    disk->set_reserve_bytes(0);
+    disk->set_free_bytes(500'000);
+    disk->set_used_bytes(index <= 6 ? 400'000 : 0);
+  };
+  for (uint32_t i = 4; i <= 7; ++i) h_.StartServer(i);
+  const uint64_t volume = Make("v");
+  proto::LogCommand set;
+  set.mutable_change_volume()->set_action(proto::VolumesRequest::SET);
+  set.mutable_change_volume()->set_name("v");
+  auto* servers = set.mutable_change_volume()->mutable_settings()->mutable_servers();
+  for (uint32_t i = 4; i <= 6; ++i) servers->add_servers(i);
+  ASSERT_TRUE(h_.core().Apply(set).ok());
+  const proto::Reply made = a_->Create(volume, "f");
+  const proto::ChunkLayout& layout = made.entry().layout(0);
+  h_.Write(layout, 1, 10'000);
+  proto::Request seal;
+  *seal.mutable_write_back()->add_commits() = h_.SealCommit(
+      made.entry().attr().inode(), made.leases(0).number(), layout, 1, 10'000, proto::LEASE_NONE);
+  ASSERT_EQ(CodeOf(a_->Call(seal)), StatusCode::kOk);
+
+  proto::RebalanceScope scope;
+  for (uint32_t i = 4; i <= 7; ++i) scope.add_servers(i);
+  const auto moves = [&] {
+    return PlanRebalance(h_.core().txn(), h_.core().servers(), BalanceScope(scope), 0.5, 0, 0).moves();
+  };
+  const auto replacement = [&] {
+    return h_.core().parts().chooser.MembersAround(Record(layout.chunk()), {ServerId(4)});
+  };
+  EXPECT_EQ(moves(), 0u);
+  EXPECT_TRUE(replacement().empty());
+  servers->add_servers(7);
+  ASSERT_TRUE(h_.core().Apply(set).ok());
+  EXPECT_EQ(moves(), 1u);
+  EXPECT_EQ(replacement(), (std::vector{ServerId(4), ServerId(7)}));
+}
+
 TEST_F(VolumeTest, SessionsShareTheRequestRateAndNobodyElseWaits) {
   const uint64_t slow = Make("slow", 100);
   const uint64_t other = Make("other");
