@@ -4,6 +4,7 @@
 The cases are checked against the protocol definitions: a new request, or a new field that names an inode or a
 chunk, fails this test until it has a row."""
 
+import json
 import re
 
 import matrix_data
@@ -250,7 +251,8 @@ def only_chunkservers_register(cluster):
         cluster.cairn("identity", "revoke", "server")
         try:
             while True:
-                link.read(pb.MasterToChunkserver)
+                keys = link.read(pb.MasterToChunkserver).security.capability_keys
+                require(set(keys) <= set(reply.security.capability_keys), "a revoked server got a new key")
         except Ended as ended:
             require(b"revoked" in ended.status.message, str(ended))
 
@@ -269,7 +271,7 @@ def the_right_identity_may_do_everything(cluster):
             if op == "lease":
                 lease = reply.leases[0].number
     require(state() != before, "the comparison of states sees no changes")
-    by_tenant = {event["kind"] for event in cluster.json("events")["events"]
+    by_tenant = {event["kind"] for event in map(json.loads, cluster.cairn("events", "--json").splitlines())
                  if event["operator"] == "right (uid 0)"}
     require(by_tenant == {"policy.changed", "trash.restored", "trash.emptied"}, f"events: {by_tenant}")
 

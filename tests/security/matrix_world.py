@@ -3,7 +3,7 @@
 import os
 from types import SimpleNamespace
 
-from secured import Secured, run
+from secured import Secured
 from wire import Session
 
 
@@ -33,7 +33,7 @@ class World:
         cluster.cairn("policy", "set", "/", "trash=1d")
         mount = cluster.mount("setup")
         self.a, self.b = (self.fill(mount / volume) for volume in "ab")
-        run("umount", mount)
+        cluster.cairn("umount", mount)
 
     def session(self, identity, **hello):
         return Session(self.master, identity, **hello)

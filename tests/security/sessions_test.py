@@ -121,6 +121,7 @@ def a_user_cannot_assert_rights(cluster):
         session.expect("access_denied", layout={"inode": hidden})
         session.ok(layout={"inode": linked})
         session.expect("not_permitted", lease=dict(inode=set_uid, mode=pb.LEASE_WRITE))
+        session.resolve("/a/public")  # makes the other mount tell the master of its chmod
         lease = session.ok(lease=dict(inode=public, mode=pb.LEASE_WRITE)).leases[0].number
         commit = dict(inode=public, lease=lease, add_mode=0o111)
         session.ok(write_back={"commits": [dict(commit, keep=pb.LEASE_WRITE)]})
@@ -183,7 +184,7 @@ def root_squash_spares_administrators(first):
     for name, *options in (("open", "--open"), ("secure",)):
         cluster = Secured(first.scratch / name, first.binaries)
         cluster.cairn("up", "--no-mount", "--chunkservers", "1", "--master-flag=--root-squash", *options,
-                      "--policy", "replicas=1")
+                      "--policy", "replicas=1,write_quorum=1")
         cluster.cairn("policy", "set", "/", "trash=7d")
         cluster.require_refusal("denied", "mkdir", "/by-root")
         require(cluster.as_user(1600, "policy", "set", "/", "trash=1d").returncode != 0, "set by a user")
