@@ -121,7 +121,8 @@ def a_joined_machine_needs_no_options(cluster):
     os.mkdir("mnt")
     by_name = cluster.masters().replace("127.0.0.1", "localhost")
     for name, options in (("workstation", "defaults"), ("pasted", "identity=pasted")):
-        run("env", "-u", "HOME", cluster.binaries / "cairn-mount", by_name, "mnt", "-o", options)
+        run("env", "-u", "HOME", cluster.binaries / "cairn-mount", by_name, "mnt", "-o", options,
+            "--log-file", cluster.directory / "log" / name)
         Path("mnt/joined/file").write_text(name)
         status = cluster.cairn("mount", "status", "mnt")
         require(f"identity {name} (role host), security enforced" in status, status)

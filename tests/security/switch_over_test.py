@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/python3
 """An open cluster is secured under load, and its peers never go back to plaintext by themselves."""
 
 import contextlib
@@ -10,6 +10,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 
+from data_wire import DataLink
 from secured import attempt, main, require, run, wait_until
 
 CLONE_NEWNET = 0x40000000
@@ -107,7 +108,7 @@ def join(cluster, role, name):
 
 
 def sessions(cluster):
-    return sorted(s["session"] for s in cluster.json("session", "list")["sessions"] if "mount" in str(s))
+    return sorted(s["session"] for s in cluster.json("session", "list") if "mount" in str(s))
 
 
 def an_open_cluster_is_under_load(cluster):
@@ -156,19 +157,32 @@ def no_program_sees_an_error(cluster):
 
 
 def a_revoked_mount_works_again_after_a_new_join(cluster):
+    (world.near / "empty").mkdir()  # the revoked session holds no lease here, which others would wait for
     cluster.cairn("identity", "revoke", "laptop")
     await_status(cluster, world.far, "revoked")
     join(cluster, "host", "laptop2")
     await_status(cluster, world.far, ": connected")
-    (world.far / "again").write_text("back")
-    require((world.near / "again").read_text() == "back", "the write was lost")
+    (world.far / "empty/again").write_text("back")
+    require((world.near / "empty/again").read_text() == "back", "the write was lost")
+
+
+def plaintext_greeting():
+    with contextlib.suppress(ConnectionRefusedError), DataLink("127.0.0.1:9555", "plaintext") as link:
+        return link.greeting.code
+
+
+def a_restarted_chunkserver_refuses_plaintext_without_a_master(cluster):
+    cluster.kill("master", "cs1", "cs2")
+    (cluster.directory / "data/cs2/index/SECURITY").unlink()
+    for name, expected in (("cs2", "ok"), ("cs1", "access_denied")):
+        world.server.kill()
+        world.server.wait()
+        world.server = start_server(cluster, name, cluster.masters())
+        require(wait_until(plaintext_greeting) and plaintext_greeting() == expected,
+                f"{name} answers {plaintext_greeting()}")
 
 
 def peers_refuse_a_replacement_for_their_master(cluster):
-    cluster.kill("master", "cs1")
-    world.server.kill()
-    world.server.wait()
-    start_server(cluster, "cs1", cluster.masters())
     data = cluster.scratch / "replacement"
     run("install", "-d", "-o", "1600", data)
     for name, flags, reason in (("open", [], "security was enforced"), ("secure", ["--secure"], "uid 1600")):
@@ -184,4 +198,6 @@ def peers_refuse_a_replacement_for_their_master(cluster):
 if __name__ == "__main__":
     main(an_open_cluster_is_under_load, only_local_peers_move_to_tls_by_themselves,
          running_peers_notice_their_join, no_program_sees_an_error,
-         a_revoked_mount_works_again_after_a_new_join, peers_refuse_a_replacement_for_their_master)
+         a_revoked_mount_works_again_after_a_new_join,
+         a_restarted_chunkserver_refuses_plaintext_without_a_master,
+         peers_refuse_a_replacement_for_their_master)
