@@ -68,6 +68,8 @@ int64_t FairQueue::HandleNext(int64_t now_ns, const std::function<void(Event&)>&
   if (!tenant.lanes.empty()) {
     place.value().first = tenant.used_ns;
     ready_.insert(std::move(place));
+  } else if (lane.events.empty() && done_ns - tenant.active_ns > kTenantActiveNanos) {
+    tenants_.erase(place.value().second);
   }
   if (lane.events.empty()) {
     lanes_.erase(channel);
