@@ -7,3 +7,4 @@ foreach(script ${scripts})
 endforeach()
 
 cairn_test(capability_test SOURCES capability_test.cc DEPS cairn_chunkserver_access cairn_client_access)
+cairn_test(seal_test SOURCES seal_test.cc DEPS cairn_master_core)
