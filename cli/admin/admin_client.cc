@@ -166,7 +166,9 @@ struct AdminClient::Impl {
       return Attempt(rpc, address, canceller);
     }
     const bool lacks_level = first == grpc::StatusCode::PERMISSION_DENIED && answer.error_message().find(kAdminTokenHint) != std::string::npos;
-    const bool shows_token = (first == grpc::StatusCode::UNAUTHENTICATED || lacks_level) && context != nullptr && MayShowToken(*context);
+    // A token that was named is checked even if the identity would do: it may be meant for another cluster.
+    const bool named_token = first == grpc::StatusCode::ABORTED && context != nullptr && !context->admin_token_file.empty();
+    const bool shows_token = (first == grpc::StatusCode::UNAUTHENTICATED || lacks_level || named_token) && context != nullptr && MayShowToken(*context);
     const bool changes = shows_token || first == grpc::StatusCode::ABORTED;
     if (shows_token) {
       const auto token = FindAdminToken(*context, addresses);

@@ -105,6 +105,7 @@ grpc::Status AdminGate::Admit(const grpc::ServerContextBase& call,
     if (context_.tokens.Accepts("")) level = proto::ADMIN_OWN;
   }
   const bool tried_token = call.client_metadata().contains(kAdminTokenMetadata);
+  if (need.changes && tried_token && !with_token && !anonymous) return AdminTokens::Refusal(call);
   if (level < need.level)
     return anonymous || tried_token ? AdminTokens::Refusal(call) : LevelTooLow(*rights, need.level);
   if (need.changes && call.client_metadata().contains(kQueryOnlyMetadata))

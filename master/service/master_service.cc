@@ -72,9 +72,10 @@ class MasterServiceImpl final : public proto::MasterService::Service {
   grpc::Status Backup(grpc::ServerContext* call, const proto::BackupRequest* request,
                       proto::BackupResponse* response) override {
     return IfAdmitted(call, *request, response, [&] {
-      CAIRN_LOG(Info, "backup to {} by {}", EscapeLine(request->directory()),
-                EscapeLine(request->operator_()));
-      return ReadStore([&](DigestingStore& store) { return BackUp(store, request->directory(), response); });
+      Status status =
+          ReadStore([&](DigestingStore& store) { return BackUp(store, request->directory(), response); });
+      if (status.ok()) RecordBackup(*request);
+      return status;
     });
   }
 
@@ -158,6 +159,16 @@ class MasterServiceImpl final : public proto::MasterService::Service {
     CAIRN_RETURN_IF_ERROR(store.Checkpoint(directory));
     response->set_bytes(store.used_bytes());
     return Status::Ok();
+  }
+
+  // Only the leader can add an event; a standby has its log file.
+  void RecordBackup(const proto::BackupRequest& request) const {
+    const std::string text = "the metadata was copied to " + EncodeName(request.directory());
+    const auto add = [text, by = request.operator_()](Components& parts) {
+      parts.events.Add(Severity::kInfo, "backup.written", text, {.by = by});
+    };
+    const auto term = context_.term.Borrow();
+    if (term == nullptr || !term->Commit(add).ok()) CAIRN_LOG(Info, "{} (by {})", text, request.operator_());
   }
 
   bool IsSeeding() const {

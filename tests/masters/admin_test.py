@@ -69,7 +69,7 @@ def start(cluster, *more):
 
 
 def a_single_master_lists_itself(cluster):
-    cluster.cairn("up", "--chunkservers", "1", "--policy", "replicas=1,write_quorum=1")
+    cluster.cairn("up", "--open", "--chunkservers", "1", "--policy", "replicas=1,write_quorum=1")
     group = cluster.json("master", "list")
     require([one["role"] for one in group["masters"]] == ["leader"] and "etcd" not in group, str(group))
     expect(cluster, 1, "single master", "master", "handover")

@@ -30,10 +30,11 @@ def consoles(g: Group) -> dict[str, str]:
     return {master["name"]: master["console_url"] for master in g.json("master", "list")["masters"]}
 
 
-def get(url: str) -> str:
+def get(url: str, token: str = "") -> str:
     """A console asks its own master, which forwards the call if it is a standby."""
+    request = urllib.request.Request(url, headers={"Authorization": f"Bearer {token}"} if token else {})
     try:
-        answer = urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url, timeout=60)
+        answer = urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=60)
     except urllib.error.HTTPError as error:
         answer = error
     return str(answer.read().decode())
@@ -120,7 +121,8 @@ def rebalancing_outlives_a_frozen_leader(g: Group) -> None:
     require(server(g, 3)["rack"] == "kept", "the rack is forgotten")
     g.cairn("rebalance", "set-rate", "1GiB")
     with ThreadPoolExecutor(1) as pool:
-        waiting = pool.submit(get, urls[old] + "api/events")
+        waiting = pool.submit(get, urls[old] + "api/events",
+                              (g.data(old) / "admin-token").read_text().strip())
         require(wait_until(lambda: int(server(g, 3)["chunks"]) >= FILES // 2), "rebalancing does not go on")
         g.thaw(old)
         answer = waiting.result()

@@ -20,7 +20,7 @@ CODE_NAMES = dict(re.findall(r'StatusCode::(k\w+), "(\w+)"', (ROOT / "common/sta
 def enumerators(header, name):
     """The values of a C++ enum class, by name."""
     body = re.search(rf"enum class {name}\b.*?{{(.*?)^}};", (ROOT / header).read_text(), re.S | re.M)[1]
-    return {key: int(value) for key, value in re.findall(r"^\s*(k\w+) = (\d+)", body, re.M)}
+    return {key: int(value) for key, value in re.findall(r"^\s*(k\w+) =\s+(\d+)", body, re.M)}
 
 
 def load_protos():
@@ -28,7 +28,7 @@ def load_protos():
         run("protoc", "-I", ROOT, f"--python_out={folder}", *ROOT.glob("proto/cairn/*.proto"))
         sys.path.insert(0, folder)
         names = {}
-        for name in ("types", "session", "cluster", "identity"):
+        for name in ("types", "session", "cluster", "identity", "admin", "masters"):
             names.update(vars(importlib.import_module(f"proto.cairn.{name}_pb2")))
         sys.path.remove(folder)
     return SimpleNamespace(**names)
