@@ -24,6 +24,7 @@ class Chunks:
         self.write = list(session.last.capabilities.granted)
         self.read = capabilities(session, self.source.chunk)
         self.address = next(s.address for s in session.hello.servers if s.server == self.source.carriers[0])
+        self.relay = next(s.address for s in session.hello.servers if s.address != self.address)
         with DataLink(self.address, world.right) as link:
             staged = link.ask("kStage", self.stage(), shown=self.read + self.write)
         require(staged.code == "ok", f"{staged}")
@@ -93,8 +94,8 @@ def closed(link):
 def outsiders_are_disconnected(world, chunks):
     for name, identity in world.outsiders.items():
         with DataLink(chunks.address, identity) as link:
-            require(link.greeting.code == "access_denied" and len(link.greeting.message) > 20 and closed(link),
-                    f"{name}: {link.greeting}")
+            got = link.greeting
+            require(got.code == "access_denied" and len(got.message) > 20 and closed(link), f"{name}: {got}")
         for kind, (_, meta, data) in chunks.rows().items():
             with Link(chunks.address, identity) as link:
                 link.send_frame(TYPES[kind], meta, data)
@@ -127,7 +128,8 @@ def capabilities_are_exact(world, chunks):
             require(got.code == "access_denied", f"epoch {epoch}: {got}")
         got = link.ask("kStage", chunks.stage(), shown=chunks.write)
         require(got.code == "access_denied", f"a copy without a right to its source: {got}")
-        got = link.ask("kFlush", listed(numbers(world.b.chunk), numbers(chunks.source.chunk)), b"", chunks.read)
+        got = link.ask("kFlush", listed(numbers(world.b.chunk), numbers(chunks.source.chunk)),
+                       shown=chunks.read)
         require([item.code for item in got.items()] == ["access_denied", "ok"], f"{got.items()}")
 
 
@@ -138,6 +140,32 @@ def copies_dial_only_registered_servers(world, chunks):
         absent = numbers(chunks.source.chunk, chunks.source.sealed.epoch, 999)
         got = link.ask("kStage", chunks.stage(*carriers, source=absent), shown=chunks.read + chunks.write)
         require(got.code == "unavailable" and not select.select([bait], [], [], 0)[0], f"{got}")
+
+
+def a_relay_keeps_the_owner(world, chunks):
+    token = numbers(8, 8)
+    with DataLink(chunks.relay, world.right) as relay, DataLink(chunks.address, world.right) as member:
+        relay.ask("kPush", token + listed(struct.pack("<I", chunks.source.carriers[0])), CONTENT)
+        member.post("kExpect", token)
+        member.read_frame()
+        got = member.ask("kMutateRelayed", token + chunks.mutation(1), shown=chunks.write)
+        require(got.code == "ok", f"{got}")
+
+
+def a_user_cannot_read_a_write_only_file(world, owner):
+    mount = world.cluster.mount("dropping")
+    (mount / "a/drop").write_bytes(CONTENT)
+    world.cluster.cairn("umount", mount)
+    for mode, wanted in ((0o644, "ok"), (0o622, "access_denied")):
+        owner.ok(set_attr=dict(inode=owner.resolve("/a/drop").attr.inode, mode=mode))
+        with world.session(world.user) as user:
+            layout = user.resolve("/a/drop").layout[0]
+            address = next(s.address for s in user.hello.servers if s.server == layout.carriers[0])
+            with DataLink(address, world.user) as link:
+                for shown in (list(user.last.capabilities.granted), capabilities(user, layout.chunk)):
+                    require(link.ask("kRead", read_request(layout), shown=shown).code == wanted, f"{mode:o}")
+                    require(link.ask("kFlush", listed(numbers(layout.chunk)), shown=shown).code == "ok",
+                            f"{mode:o}: a sync is refused")
 
 
 def revocation_ends_a_connection(world, chunks):
@@ -172,4 +200,6 @@ def check(world):
             everything = capabilities(owner)
             Chunks(world, session, b"second").expect(world.owner, everything, everything,
                                                      [READS, WRITES, CLUSTER], None)
+        a_relay_keeps_the_owner(world, Chunks(world, session, b"relayed"))
+        a_user_cannot_read_a_write_only_file(world, owner)
         revocation_ends_a_connection(world, chunks)

@@ -2,14 +2,13 @@
 """The data path of tenants, who need a capability for each chunk, while keys, members and masters change."""
 
 import json
+import multiprocessing
 import os
 import random
 import re
 import signal
 import subprocess
-import threading
 import urllib.request
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 from data_wire import DataLink, capabilities, listed, numbers, read_request
@@ -27,8 +26,8 @@ def start_server(cluster, number):
     with open(cluster.directory / "log" / f"server{number}", "a") as log:
         servers[number] = subprocess.Popen(
             [cluster.binaries / "cairn-chunkserver", "--master", cluster.masters(),
-             "--data-dir", cluster.scratch / f"server{number}", "--listen", f"{HOST}:{9500 + number}",
-             "--metrics-listen", f"127.0.0.1:{9600 + number}"], stdout=log, stderr=log)
+             "--data", cluster.scratch / f"server{number}", "--listen", f"{HOST}:{9500 + number}",
+             "--metrics-address", f"127.0.0.1:{9600 + number}"], stdout=log, stderr=log)
 
 
 def metric(name):
@@ -40,7 +39,8 @@ def metric(name):
 
 
 def wait_for_servers(cluster):
-    require(wait_until(lambda: int(cluster.json("status")["servers_up"]) == len(servers)), "a server is down")
+    require(wait_until(lambda: sum(s["state"] == "up" for s in cluster.json("status")["servers"]) == 4),
+            "a server is down")
 
 
 def mount_log(cluster):
@@ -54,7 +54,9 @@ def require_same(name, content):
 @contextmanager
 def load(name):
     """Streams, small files and syncs on one mount, verified on the other."""
-    stop = threading.Event()
+    # Not threads: every command that the test starts would close their files, and wait for a flush.
+    processes = multiprocessing.get_context("fork")
+    stop = processes.Event()
 
     def stream():
         written = bytearray()
@@ -72,17 +74,27 @@ def load(name):
         while not stop.wait(0.02):
             count += 1
             (mounts["writer"] / f"{name}{count}").write_bytes(BLOB[:count * 99])
-            require_same(f"{name}{count}", BLOB[:count * 99])
+        for each in range(1, count + 1):  # earlier, this would take leases from a suspended writer
+            require_same(f"{name}{each}", BLOB[:each * 99])
 
-    with ThreadPoolExecutor() as pool:
-        jobs = [pool.submit(stream), pool.submit(small_files)]
-        try:
-            require(wait_until((mounts["writer"] / f"{name}3").exists), "the load does not start")
-            yield
-        finally:
-            stop.set()
-            for job in jobs:
-                job.result()
+    def reads():
+        with open(mounts["reader"] / "blob", "rb", buffering=0) as file:
+            while not stop.wait(0.02):
+                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+                at = random.randrange(len(BLOB))
+                require(os.pread(file.fileno(), 999, at) == BLOB[at:at + 999], f"wrong bytes at {at}")
+
+    jobs = [processes.Process(target=work) for work in (stream, small_files, reads)]
+    for job in jobs:
+        job.start()
+    try:
+        require(wait_until((mounts["writer"] / f"{name}3").exists), "the load does not start")
+        yield
+    finally:
+        stop.set()
+    for job in jobs:
+        job.join()
+        require(job.exitcode == 0, "the load failed")
 
 
 @contextmanager
@@ -108,7 +120,7 @@ def start(cluster):
         start_server(cluster, number)
     wait_for_servers(cluster)
     cluster.cairn("volume", "create", "a")
-    cluster.cairn("policy", "set", "/a", "chunk_size=1MiB")
+    cluster.cairn("policy", "set", "/a", "chunk_bytes=1MiB")
     for name, volume in (("writer", "a"), ("reader", "a:ro")):
         identities[name] = cluster.join(name, "host", "--volume", volume)
         mounts[name] = cluster.mount(name, "-o", f"identity={identities[name]}") / "a"
@@ -142,14 +154,14 @@ def rotation_costs_no_replica_even_of_a_suspended_mount(cluster):
         for _ in range(3):
             cluster.cairn("security", "rotate-keys")
         require(wait_until(lambda: use() == "capability_expired", 30), "the old key lives on")
-    with open(mounts["writer"] / "paused", "wb") as file, old_capability(cluster, identities["reader"]) as use:
-        cluster.cairn("security", "rotate-keys")
-        os.kill(pid, signal.SIGSTOP)
-        expired = wait_until(lambda: use() == "capability_expired", 30)
-        os.kill(pid, signal.SIGCONT)
+        with old_capability(cluster, identities["reader"]) as use:
+            os.kill(pid, signal.SIGSTOP)
+            cluster.cairn("security", "rotate-keys")
+            expired = wait_until(lambda: use() == "capability_expired", 30)
+            os.kill(pid, signal.SIGCONT)
         require(expired, "the old key lives on")
-        file.write(BLOB)
-    require_same("paused", BLOB)
+        (mounts["writer"] / "resumed").write_bytes(BLOB)
+    require_same("resumed", BLOB)
     require("capability" not in mount_log(cluster), "the writer noticed a rotation")
     require(metric('refused_requests_total{reason="denied"}') == 0, "a request was denied")
 
@@ -173,7 +185,7 @@ def without_a_master_reads_end_but_syncs_go_on(cluster):
 
 def a_writer_follows_a_reconfiguration(cluster):
     (mounts["writer"] / "strict").mkdir()
-    cluster.cairn("policy", "set", "/a/strict", "write_quorum=3", "chunk_size=64MiB")
+    cluster.cairn("policy", "set", "/a/strict", "write_quorum=3,chunk_bytes=64MiB")
     seen = len(mount_log(cluster))
     with load("strict/file"):
         for number in list(servers):  # one of the first two is a member
@@ -187,6 +199,7 @@ def a_writer_follows_a_reconfiguration(cluster):
 
 
 if __name__ == "__main__":
-    main(start, relays_copies_and_holes_need_no_second_try, rotation_costs_no_replica_even_of_a_suspended_mount,
+    main(start, relays_copies_and_holes_need_no_second_try,
+         rotation_costs_no_replica_even_of_a_suspended_mount,
          a_withdrawn_grant_ends_at_the_chunkserver, without_a_master_reads_end_but_syncs_go_on,
          a_writer_follows_a_reconfiguration)
