@@ -26,9 +26,10 @@ Status CutOffRefusal(MessageType type) {
           "this chunkserver has not heard from the master for a lease term, and cannot tell who has access"};
 }
 
-// Chunkservers know the keys, so their capabilities would prove nothing. They only ever pull copies.
+// Chunkservers know the keys, so their capabilities would prove nothing. They may only look at replicas.
 Status CheckServerRequest(Role role, MessageType type) {
-  if (role == Role::kChunkserver && (type == MessageType::kRead || type == MessageType::kDigests))
+  if (role == Role::kChunkserver &&
+      (type == MessageType::kRead || type == MessageType::kDigests || type == MessageType::kQuery))
     return Status::Ok();
   return {StatusCode::kAccessDenied,
           "this request is not for identities of role " + std::string(security::RoleName(role))};

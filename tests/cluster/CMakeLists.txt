@@ -1,6 +1,6 @@
 # Tests with real processes. They use the binaries of this build with their default settings.
 add_library(cairn_cluster_harness STATIC harness.cc probe.cc machines.cc load/load_process.cc)
-target_link_libraries(cairn_cluster_harness PUBLIC cairn_flags cairn_daemon cairn_wire OpenSSL::Crypto GTest::gtest)
+target_link_libraries(cairn_cluster_harness PUBLIC cairn_flags cairn_daemon cairn_net cairn_wire OpenSSL::Crypto GTest::gtest)
 target_compile_definitions(cairn_cluster_harness PUBLIC CAIRN_BIN_DIR="${CMAKE_RUNTIME_OUTPUT_DIRECTORY}"
                                                          CAIRN_TEST_DIR="${CMAKE_BINARY_DIR}/tests")
 

@@ -22,6 +22,7 @@ TEST(Commit, AtCloseTheQuorumHoldsTheBytesAndAtUnlinkItHoldsTombstones) {
   ASSERT_NE(cluster, nullptr);
   const std::vector<std::string> servers = cluster->ServerAddresses();
   ASSERT_EQ(servers.size(), 3u);
+  const std::string identity = cluster->ChunkserverIdentity();
   for (int i = 0; i < 20; ++i) {
     const std::string name = "f" + std::to_string(i);
     const size_t size = 5000 + 777 * static_cast<size_t>(i);
@@ -29,7 +30,7 @@ TEST(Commit, AtCloseTheQuorumHoldsTheBytesAndAtUnlinkItHoldsTombstones) {
     const ChunkId chunk = ChunkOf(*cluster, "/" + name);
     int holding = 0;
     for (const std::string& server : servers) {
-      const auto info = QueryReplica(server, chunk);
+      const auto info = QueryReplica(server, chunk, identity);
       if (info.ok() && info->length == size && info->accepted.seq >= 1) ++holding;
     }
     EXPECT_GE(holding, 2) << name;
@@ -37,7 +38,7 @@ TEST(Commit, AtCloseTheQuorumHoldsTheBytesAndAtUnlinkItHoldsTombstones) {
     ASSERT_EQ(Remove(cluster->Path(name)), 0);
     int confirmed = 0;
     for (const std::string& server : servers) {
-      const auto info = QueryReplica(server, chunk);
+      const auto info = QueryReplica(server, chunk, identity);
       // The tombstone itself, or already the erasure that follows it.
       if (info.ok() ? static_cast<bool>(info->tombstone)
                     : info.code() == StatusCode::kDeleted || info.code() == StatusCode::kUnknownChunk) {

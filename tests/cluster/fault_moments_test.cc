@@ -190,7 +190,7 @@ std::vector<Moment> Moments() {
          Stop(s, {"cs2", "cs3"});
          s.Begin("unlink " + s.Path(s.actor, "gone"));
          return Seen([&] {
-           const auto replica = QueryReplica(s.m.AddressOf("cs1"), chunk);
+           const auto replica = QueryReplica(s.m.AddressOf("cs1"), chunk, s.m.IdentityOf("cs1"));
            return replica.ok() && replica->tombstone != Epoch{};
          });
        },
@@ -207,7 +207,7 @@ std::vector<Moment> Moments() {
          Stop(s, {"cs3"});
          return Seen([&] {
            const auto gone = [&](const char* node) {
-             return QueryReplica(s.m.AddressOf(node), chunk).status().code() == StatusCode::kUnknownChunk;
+             return QueryReplica(s.m.AddressOf(node), chunk, s.m.IdentityOf(node)).status().code() == StatusCode::kUnknownChunk;
            };
            return gone("cs1") && gone("cs2") &&
                   s.m.Cairn({"chunk", "explain", ToString(chunk), "--json"}).out.find("deleting") != std::string::npos;

@@ -107,7 +107,7 @@ TEST(FsckRepair, DamageIsRepairedWhileTheClusterRuns) {
 
   // The copies of the chunk whose record is lost are there for a backup of the metadata.
   for (const std::string& server : cluster->ServerAddresses()) {
-    const auto replica = QueryReplica(server, lost);
+    const auto replica = QueryReplica(server, lost, cluster->ChunkserverIdentity());
     EXPECT_TRUE(replica.ok()) << server << ": " << replica.status().ToString();
   }
   // The way out that the message names; what was repaired survives a restart of the master.

@@ -83,6 +83,7 @@ class LocalCluster {
   bool WaitHealthy(int64_t timeout_ms) const;
   std::string MasterAddress() const;
   std::vector<std::string> ServerAddresses() const;  // of the data planes, in order of server id
+  std::string ChunkserverIdentity() const;           // its directory, for QueryReplica
 
   // Another mount of the same cluster; returns its mount point. Pid of the mount process:
   // MountPid(mountpoint).
@@ -109,6 +110,6 @@ class LocalCluster {
 };
 
 // Asks one chunkserver over its data plane what it holds of a chunk, independently of the master.
-Result<replication::ReplicaInfo> QueryReplica(const std::string& address, ChunkId chunk);
+Result<replication::ReplicaInfo> QueryReplica(const std::string& address, ChunkId chunk, const std::string& identity);
 
 }  // namespace cairn::cluster_test

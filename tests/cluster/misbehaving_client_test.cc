@@ -154,7 +154,8 @@ class MisbehavingClient : public testing::Test {
  protected:
   void SetUp() override {
     LocalCluster::Options options;
-    options.up_arguments = {"--master-flag=--max-sessions-per-host=" + std::to_string(kSessionsPerHost),
+    options.up_arguments = {"--open",  // the clients below speak plaintext
+                            "--master-flag=--max-sessions-per-host=" + std::to_string(kSessionsPerHost),
                             "--chunkserver-flag=--max-connections-per-host=" + std::to_string(kConnectionsPerHost)};
     cluster_ = LocalCluster::Start(options);
     ASSERT_NE(cluster_, nullptr);

@@ -1,14 +1,14 @@
 // QueryReplica: a blocking data-plane client of a few lines, apart from the production one on purpose.
-#include <netdb.h>
-#include <sys/socket.h>
-#include <sys/time.h>
+#include <poll.h>
 #include <unistd.h>
 
 #include <cerrno>
 
 #include "common/checksum.h"
+#include "common/net/tls_connect.h"
 #include "common/wire/frame.h"
 #include "common/wire/messages.h"
+#include "tests/cluster/file_ops.h"
 #include "tests/cluster/harness.h"
 
 namespace cairn::cluster_test {
@@ -16,25 +16,10 @@ namespace {
 
 class Socket {
  public:
-  ~Socket() {
-    if (fd_ >= 0) close(fd_);
-  }
-  Status Connect(const std::string& address) {
-    const size_t colon = address.rfind(':');
-    addrinfo hints{};
-    hints.ai_socktype = SOCK_STREAM;
-    addrinfo* found = nullptr;
-    if (getaddrinfo(address.substr(0, colon).c_str(), address.substr(colon + 1).c_str(), &hints, &found) !=
-        0) {
-      return {StatusCode::kUnavailable, "cannot resolve " + address};
-    }
-    fd_ = socket(found->ai_family, SOCK_STREAM, 0);
-    const int result = connect(fd_, found->ai_addr, found->ai_addrlen);
-    const int error = errno;
-    freeaddrinfo(found);
-    if (result != 0) return ErrnoStatus(error, "connect " + address);
-    const timeval limit{5, 0};
-    setsockopt(fd_, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
+  Status Connect(const std::string& address, const std::string& identity) {
+    const security::KeyPair own{ReadFile(identity + "/certificate.pem"), ReadFile(identity + "/key.pem")};
+    CAIRN_ASSIGN_OR_RETURN(const auto context, net::TlsContext::Create(ReadFile(identity + "/ca.pem"), own));
+    CAIRN_ASSIGN_OR_RETURN(stream_, net::DialStream(address, {.context = context, .role = security::Role::kChunkserver}, 5000));
     return Status::Ok();
   }
   Result<wire::Bytes> Call(wire::MessageType type, const wire::Bytes& meta) {
@@ -44,8 +29,7 @@ class Socket {
     header.meta_bytes = static_cast<uint32_t>(meta.size());
     header.meta_crc = Crc32c(meta);
     const auto bytes = wire::EncodeHeader(header);
-    if (send(fd_, bytes.data(), bytes.size(), MSG_NOSIGNAL) < 0 ||
-        send(fd_, meta.data(), meta.size(), MSG_NOSIGNAL) < 0) {
+    if (stream_->WriteBytes(bytes) < 0 || stream_->WriteBytes(meta) < 0) {
       return ErrnoStatus(errno, "send");
     }
     std::array<std::byte, wire::kHeaderBytes> reply_bytes{};
@@ -61,21 +45,30 @@ class Socket {
  private:
   Status Receive(std::span<std::byte> into) {
     while (!into.empty()) {
-      const ssize_t n = recv(fd_, into.data(), into.size(), MSG_WAITALL);
+      const ssize_t n = stream_->ReadBytes(into);
+      pollfd readable{.fd = stream_->fd(), .events = POLLIN, .revents = 0};
+      if (n < 0 && errno == EAGAIN && poll(&readable, 1, 5000) > 0) continue;
       if (n <= 0) return {StatusCode::kUnavailable, "connection closed"};
       into = into.subspan(static_cast<size_t>(n));
     }
     return Status::Ok();
   }
-  int fd_ = -1;
+  std::unique_ptr<net::Stream> stream_;
   uint64_t last_id_ = 0;
 };
 
 }  // namespace
 
-Result<replication::ReplicaInfo> QueryReplica(const std::string& address, ChunkId chunk) {
+std::string LocalCluster::ChunkserverIdentity() const {
+  std::string identity = directory_ + "/probe-identity";
+  if (access(identity.c_str(), F_OK) != 0)
+    RunProgram({ProgramPath("cairn"), "join", Cairn({"token", "create", "--role", "chunkserver"}).out, "--identity", identity});
+  return identity;
+}
+
+Result<replication::ReplicaInfo> QueryReplica(const std::string& address, ChunkId chunk, const std::string& identity) {
   Socket socket;
-  CAIRN_RETURN_IF_ERROR(socket.Connect(address));
+  CAIRN_RETURN_IF_ERROR(socket.Connect(address, identity));
   wire::HelloRequest hello;
   hello.kind = wire::PeerKind::kTool;
   hello.name = "probe";

@@ -113,7 +113,8 @@ def others_get_what_was_granted(world, chunks):
         chunks.expect(identity, read or own, write or own, [READS] if reads else [], "access_denied")
         chunks.expect(identity, chunks.read, chunks.write, [], "capability_expired")  # copied
         chunks.expect(identity, None, None, [], "capability_expired")
-    chunks.expect(world.chunkserver, chunks.read, chunks.write, ["kRead", "kDigests"], "access_denied")
+    chunks.expect(world.chunkserver, chunks.read, chunks.write, ["kRead", "kDigests", "kQuery"],
+                  "access_denied")
 
 
 def capabilities_are_exact(world, chunks):
