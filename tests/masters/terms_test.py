@@ -30,9 +30,10 @@ def consoles(g: Group) -> dict[str, str]:
     return {master["name"]: master["console_url"] for master in g.json("master", "list")["masters"]}
 
 
-def get(url: str, token: str = "") -> str:
+def get(g: Group, url: str) -> str:
     """A console asks its own master, which forwards the call if it is a standby."""
-    request = urllib.request.Request(url, headers={"Authorization": f"Bearer {token}"} if token else {})
+    token = (g.data("master1") / "admin-token").read_text().strip()
+    request = urllib.request.Request(url, headers={"Authorization": f"Bearer {token}"})
     try:
         answer = urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=60)
     except urllib.error.HTTPError as error:
@@ -76,7 +77,7 @@ def handovers_disturb_no_file_and_no_process(g: Group) -> None:
     def ask(console: str) -> None:
         while not done.wait(0.005):
             for path in ("status", "browse?path=/", "server-chunks?server=1", "locks", "events"):
-                answer = get(f"{console}api/{path}")
+                answer = get(g, f"{console}api/{path}")
                 require(TIMED_OUT not in answer, answer)
 
     def administer() -> None:
@@ -113,7 +114,7 @@ def rebalancing_outlives_a_frozen_leader(g: Group) -> None:
     g.cairn("rebalance", "apply", "--threshold", "0", "--rate", "256KiB")
     old, standby, urls = g.leader(), g.standbys()[0], consoles(g)
     g.freeze(old)
-    forwarded = get(urls[standby] + "api/status")
+    forwarded = get(g, urls[standby] + "api/status")
     require(TIMED_OUT not in forwarded, "a forwarded call waited for the frozen leader")
     g.leader(other_than=old)
     state = g.json("status")["rebalance"]
@@ -121,8 +122,7 @@ def rebalancing_outlives_a_frozen_leader(g: Group) -> None:
     require(server(g, 3)["rack"] == "kept", "the rack is forgotten")
     g.cairn("rebalance", "set-rate", "1GiB")
     with ThreadPoolExecutor(1) as pool:
-        waiting = pool.submit(get, urls[old] + "api/events",
-                              (g.data(old) / "admin-token").read_text().strip())
+        waiting = pool.submit(get, g, urls[old] + "api/events")
         require(wait_until(lambda: int(server(g, 3)["chunks"]) >= FILES // 2), "rebalancing does not go on")
         g.thaw(old)
         answer = waiting.result()
@@ -160,8 +160,8 @@ def a_stopped_leader_resigns_and_fails_waiting_calls(g: Group) -> None:
     g.freeze("cs2")  # the leader waits for its description of the chunk
     inode = (g.directory / "mnt/0").stat().st_ino
     with ThreadPoolExecutor(1) as pool:
-        waiting = pool.submit(get, f"{url}api/chunk?inode={inode}")
-        get(url + "api/status")
+        waiting = pool.submit(get, g, f"{url}api/chunk?inode={inode}")
+        get(g, url + "api/status")
         os.kill(pid, signal.SIGTERM)
         require(TIMED_OUT not in waiting.result(), "the call was never answered")
     g.thaw("cs2")
@@ -176,7 +176,8 @@ def service_returns_with_the_quorum(g: Group) -> None:
     stopped = g.wait_role("down")[0]
     g.kill("etcd1", "etcd2")
     g.cairn("up", "--only", stopped)
-    require(wait_until(lambda: "no etcd quorum" in get(url + "api/status")), "the refusal lacks its reason")
+    require(wait_until(lambda: "no etcd quorum" in get(g, url + "api/status")),
+            "the refusal lacks its reason")
     g.up()
     g.standbys()
     for number in range(FILES):
