@@ -5,6 +5,29 @@
 #include <utility>
 
 namespace cairn::client {
+namespace {
+
+// Takes in a grant, if any, and returns what to ask for if the credit is still short.
+std::optional<proto::CreditOp> PayFromAccount(CreditAccount& account, uint64_t granted, uint64_t begin,
+                                              uint64_t end, bool spend) {
+  if (granted != 0) account.refused = false;
+  account.granted_bytes = std::max(account.granted_bytes, granted);
+  const uint64_t cost = account.Cost(begin, end);
+  if (cost > account.granted_bytes - account.spent_bytes) {
+    proto::CreditOp op;
+    op.set_lease(account.lease);
+    op.set_total_bytes(account.spent_bytes + cost);
+    op.set_needed_bytes(cost);
+    return op;
+  }
+  if (spend && cost != 0) {
+    account.spent_bytes += cost;
+    account.MarkPaid(begin, end);
+  }
+  return std::nullopt;
+}
+
+}  // namespace
 
 bool WriteCredit::OpenAccount() {
   const std::optional<NodeView> view = cache_->Peek(file_->inode);
@@ -37,22 +60,21 @@ bool WriteCredit::Pay(uint64_t offset, uint64_t length, bool spend) {
     may_overwrite_ = unpaid_inside && !look;
   }
   if (look) FindAllocated(offset, old_end);
-  const MutexLock lock(file_->mu);
-  CreditAccount& account = file_->credit;
-  const uint64_t cost = account.Cost(offset, end);
-  if (cost > account.granted_bytes - account.spent_bytes) {
-    proto::CreditOp& op = wanted_.emplace();
-    op.set_inode(file_->inode.value());
-    op.set_lease(account.lease);
-    op.set_total_bytes(account.spent_bytes + cost);
-    op.set_needed_bytes(cost);
-    return false;
-  }
-  if (spend && cost != 0) {
-    account.spent_bytes += cost;
-    account.MarkPaid(offset, end);
-  }
-  return true;
+  const auto pay = [&](uint64_t granted) {
+    const MutexLock lock(file_->mu);
+    return PayFromAccount(file_->credit, granted, offset, end, spend);
+  };
+  wanted_ = pay(0);
+  if (!wanted_) return true;
+  // Without needed_bytes the master answers at once, so this may stay inside the gate. Outside it, a file
+  // that several mounts write would lose its lease, and the credit with it, before every write.
+  proto::Request request;
+  *request.mutable_credit() = *wanted_;
+  request.mutable_credit()->set_inode(file_->inode.value());
+  request.mutable_credit()->clear_needed_bytes();
+  if (const auto reply = master_->CallSystem(std::move(request)); reply.ok())
+    wanted_ = pay(reply->credit().total_bytes());
+  return !wanted_;
 }
 
 // Only the replicas know where a sparse file has data. They are asked only when the quota is full.
@@ -77,6 +99,7 @@ void WriteCredit::Release(uint64_t begin, uint64_t end) {
 
 Status WriteCredit::Ask(bool mid_append) {
   proto::CreditOp op = std::exchange(wanted_, std::nullopt).value_or(proto::CreditOp());
+  op.set_inode(file_->inode.value());
   op.set_mid_append(mid_append);
   if (deadline_ && std::chrono::steady_clock::now() >= *deadline_)
     return {StatusCode::kQuotaExceeded, "other writers keep taking what is left of the quota"};

@@ -12,9 +12,13 @@ Progress CreditRequestOp::Try() {
   const proto::CreditOp& op = request_.credit();
   const InodeId file(op.inode());
   const HeldLease* held = deps_.leases.Find(file, session);
-  if (held == nullptr || held->mode != LeaseMode::kWrite || held->number != Epoch(op.lease()))
+  if (held != nullptr && held->mode == LeaseMode::kWrite && held->number == Epoch(op.lease())) {
+    if (const auto total = deps_.credits.Raise(op)) return Answer(*total);
+  } else if (op.mid_append()) {
     return Answer(0);
-  if (const auto total = deps_.credits.Raise(op)) return Answer(*total);
+  }
+  if (op.needed_bytes() == 0) return Answer(0);
+  // Also if the lease has ended: one that keeps changing hands would never be refused otherwise.
   const std::vector<InodeId> quotas = QuotasOfInode(deps_.meta, file);
   const InodeId tightest = deps_.credits.RoomIn(quotas).quota;
   if (op.mid_append())
@@ -23,6 +27,7 @@ Progress CreditRequestOp::Try() {
     WakeAfter(kBusyNanos);
     return Progress::kWaiting;
   }
+  if (deps_.credits.RoomIn(quotas).bytes >= op.needed_bytes()) return Answer(0);
   recalled_quota_ = tightest;
   writers_.Add(deps_.credits.WrittenBelow(tightest));
   return AwaitWriters();

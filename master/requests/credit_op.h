@@ -1,5 +1,5 @@
 // Answers a writer that needs more credit. When a quota has no room, it recalls all writers below it, and
-// refuses only if what they report still leaves too little.
+// refuses only if what they report still leaves too little. A request without needed_bytes never waits.
 //
 // Thread-safety: core thread only.
 #pragma once

@@ -35,7 +35,7 @@ class RequestMetrics {
   };
   metrics::Registry* const registry_;  // may be null
   const Clock* const clock_;
-  std::array<Kind, 128> kinds_{};  // by field number, looked up at the first use
+  std::array<Kind, 256> kinds_{};  // by field number, looked up at the first use
   metrics::Counter* recalls_ = nullptr;
   std::unordered_map<int, uint64_t> request_counts_;
 };

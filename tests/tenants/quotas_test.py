@@ -187,6 +187,13 @@ def four_mounts_race(cluster):
         equal(used(cluster, name), written)
 
 
+def four_mounts_append_to_one_file(cluster):
+    top = limited(cluster, "shared", "--bytes", "512K")
+    with ThreadPoolExecutor(8) as pool:
+        list(pool.map(lambda mount: fill_new(mount / "shared/log", 5000, "ab"), MOUNTS * 2))
+    require((top / "log").stat().st_size in (520_000, 525_000), f"{(top / 'log').stat()}")
+
+
 def credit_is_not_given_twice_across_a_restart(cluster):
     top = limited(cluster, "restart", "--bytes", "8M")
     with open(top / "f", "wb", buffering=0) as file:
@@ -230,5 +237,5 @@ if __name__ == "__main__":
     main(start, bad_input_changes_nothing, a_full_quota_allows_all_but_growth, copies_are_limited,
          nested_quotas_all_hold_and_df_shows_the_tightest, renames_respect_the_target,
          deleted_files_count_only_while_open, a_new_quota_binds_open_files_and_idle_credit_returns,
-         four_mounts_race, credit_is_not_given_twice_across_a_restart, clients_that_ignore_credit_are_stopped,
-         a_dead_mount_does_not_keep_its_credit)
+         four_mounts_race, four_mounts_append_to_one_file, credit_is_not_given_twice_across_a_restart,
+         clients_that_ignore_credit_are_stopped, a_dead_mount_does_not_keep_its_credit)

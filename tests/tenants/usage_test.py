@@ -29,7 +29,7 @@ def metric(cluster, pattern):
 
 
 def requests(cluster, op):
-    return metric(cluster, rf'requests_total\S*"{op}"')
+    return metric(cluster, rf'request_seconds_count\S*"{op}"')
 
 
 def walks(cluster, uid, *arguments):
