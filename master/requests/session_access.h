@@ -56,9 +56,6 @@ class SessionAccess {
   Status Authorize(const Session& session, proto::Request* request) const;
 
   InodeAccess Of(const Session& session) const { return {deps_.meta, deps_.leases, session}; }
-  bool MayRead(const Session& session, InodeId inode) const {
-    return Of(session).Check(inode.value(), Need::kReadData).ok();
-  }
 
  private:
   Result<Rights> PresentRights(const Session& session) const;
