@@ -81,7 +81,7 @@ def totals_reveal_nothing_that_permissions_hide(cluster):
     require(walks(cluster, 1600, "-s", "/"), "a user got the totals of another volume")
 
 
-def change_randomly(top, rng, open_files):
+def change_randomly(top, rng, open_files, keep_open):
     def path():
         return rng.choice(sorted(Path(folder) for folder, _, _ in os.walk(top))) / rng.choice("abc")
 
@@ -92,7 +92,7 @@ def change_randomly(top, rng, open_files):
     changes = (first.mkdir, first.rmdir, first.unlink, lambda: first.rename(second),
                lambda: os.link(first, second), lambda: os.truncate(first, rng.randrange(50_000)),
                lambda: first.write_bytes(b"x" * rng.randrange(20_000)),
-               lambda: open_files.append(open(first, "wb")), lambda: write(rng.choice(open_files)))
+               lambda: keep_open(first), lambda: write(rng.choice(open_files)))
     try:
         rng.choice(changes)()
     except OSError as error:
@@ -105,16 +105,23 @@ def totals_equal_a_walk_after_random_changes_and_crashes(cluster):
     for name in ("random", "random/x", "random/y"):
         (cluster.top / name).mkdir()
         cluster.cairn("quota", "set", f"/{name}", "--bytes", "1G")
-    open_files = [open(top / "a", "wb")]
+    # A writer only estimates st_blocks until it has sealed, so another mount looks at the files.
+    seen, open_files, watched = cluster.mount("observer") / "random", [], []
+
+    def keep_open(path):
+        open_files.append(open(path, "wb"))
+        watched.append(os.open(seen / path.relative_to(top), os.O_RDONLY))
+
+    keep_open(top / "a")
     for _ in range(2):
         for _ in range(200):
-            change_randomly(top, rng, open_files)
+            change_randomly(top, rng, open_files, keep_open)
         cluster.kill("master")
         cluster.cairn("up", "--only", "master")
         require(not walks(cluster, 0, "-s", "/"), "hard links within the whole tree need no walk")
         for arguments in (["-s", "/random/x"], ["-s", "/random/x", "/random/y"], ["-d2", "/random"], ["/"]):
             walks(cluster, 0, *arguments)
-        found = [path.stat() for path in (top, *top.rglob("*"))] + [os.stat(f.fileno()) for f in open_files]
+        found = [os.stat(file) for file in (seen, *seen.rglob("*"), *watched)]
         require(any(stat.st_nlink == 0 for stat in found), "no open file was unlinked")
         blocks = {stat.st_ino: stat.st_blocks for stat in found}
 
