@@ -118,6 +118,14 @@ Status NeedsOfSetPolicy(const InodeAccess& access, const proto::SetPolicyOp& op)
   if (op.policy().replicas() > std::max(limit.replicas(), before.replicas()))
     return refuse("ask for more than the volume's " + std::to_string(limit.replicas()) + " replicas");
   if (op.policy().storage_class() != before.storage_class()) return refuse("change the storage class");
+  // Quotas count neither the trash nor chunks.
+  if (op.policy().trash_seconds() > std::max(limit.trash_seconds(), before.trash_seconds()))
+    return refuse("keep deleted files longer than the volume does");
+  if (const uint64_t bytes = op.policy().chunk_bytes();
+      bytes != 0 && bytes != before.chunk_bytes() && bytes < limit.chunk_bytes())
+    return refuse("ask for smaller chunks than the volume's");
+  // One that the servers cannot meet would make the whole cluster unhealthy.
+  if (op.policy().failure_domain() != before.failure_domain()) return refuse("change the failure domain");
   return Status::Ok();
 }
 
