@@ -20,6 +20,7 @@
 #include "cli/local/waiting.h"
 #include "common/admin_token.h"
 #include "common/escape.h"
+#include "common/identity/local_identity.h"
 #include "fuse/mountpoint.h"
 
 namespace cairn::cli {
@@ -51,6 +52,22 @@ Result<pid_t> SpawnEtcd(const LocalLayout& layout, const LocalPart& part, const 
   chmod(layout.DataDirectory(part.name).c_str(), 0700);
   CAIRN_RETURN_IF_ERROR(WriteFileAtomically(layout.AddressFile(part.name), part.address + "\n"));
   return Spawn(line, log, EtcdEnvironment(layout, part.name));
+}
+
+// Programs prefer a joined identity to a local one, even if it is from before `--new-authority`.
+Status CheckJoinedIdentities(const std::string& master) {
+  for (const auto purpose : {identity::Purpose::kAdministration, identity::Purpose::kFiles, identity::Purpose::kChunkserver}) {
+    const auto stored = identity::FindIdentities(identity::NamedDirectory(""), purpose);
+    if (!stored.ok() || stored->empty()) continue;
+    const auto local = identity::FetchLocalIdentity(master, purpose, 2'000, Interrupted);
+    if (!local.ok()) continue;
+    const auto chosen = identity::ChooseIdentity(*stored, {.masters = {master}, .probed = local->facts.principal.cluster});
+    if (chosen && chosen->authority != local->authority) {
+      return {StatusCode::kFailedPrecondition,
+              "the identity in " + chosen->directory + " is not from this cluster's present authority: remove that directory, and repeat the command"};
+    }
+  }
+  return Status::Ok();
 }
 
 }  // namespace
@@ -202,6 +219,8 @@ Status LocalCluster::Await(const LocalPart& part) {
       std::find_if(started_.begin(), started_.end(), [&](const auto& c) { return c.first == part.name; });
   if (child == started_.end()) return Status::Ok();
   std::string ended;
+  Status identities;
+  Status answer;
   AdminClient admin(layout_.AddressesOf(PartKind::kMaster));
   const bool ready = WaitUntil(kStartTimeoutMs, [&] {
     ended = ChildEnded(child->second);
@@ -213,8 +232,12 @@ Status LocalCluster::Await(const LocalPart& part) {
     if (!std::filesystem::exists(layout_.AddressFile(part.name))) return false;
     // Several masters and their etcd serve only together, which LocalMasters waits for.
     if (part.kind == PartKind::kEtcd) return HasEtcdData(layout_, part.name) && !PortIsFree(PortOf(part.address));
-    return part.kind != PartKind::kMaster || layout_.replicated() || admin.ClusterStatus(2'000).ok();
+    if (part.kind != PartKind::kMaster) return true;
+    identities = CheckJoinedIdentities(part.address);
+    if (identities.ok() && !layout_.replicated()) answer = admin.ClusterStatus(2'000).status();
+    return !identities.ok() || answer.ok();
   });
+  CAIRN_RETURN_IF_ERROR(identities);
   if (!ended.empty()) {
     unlink(layout_.PidFile(part.name).c_str());
     return StartFailed(part, ended);
@@ -222,7 +245,7 @@ Status LocalCluster::Await(const LocalPart& part) {
   if (!ready) {
     const auto stopped = StopDaemon(layout_.PidFile(part.name), BinaryName(part.kind), kStopPatienceMs);
     if (Interrupted()) return {StatusCode::kInterrupted, part.name + ": interrupted while starting"};
-    return StartFailed(part, fmt::format("was not ready after {} s{}", kStartTimeoutMs / 1000,
+    return StartFailed(part, fmt::format("was not ready after {} s{}{}", kStartTimeoutMs / 1000, answer.ok() ? "" : ": " + answer.message(),
                                          stopped.ok() ? "" : " (" + stopped.status().message() + ")"));
   }
   Progress(part.name, part.kind == PartKind::kMount

@@ -12,6 +12,7 @@
 
 #include "common/checksum.h"
 #include "common/durable_files.h"
+#include "common/identity/held_identity.h"
 #include "common/identity/join_client.h"
 #include "common/input_text.h"
 #include "common/net/socket.h"
@@ -132,10 +133,27 @@ class Joiner {
                 "directory with --identity. The token was not used"};
   }
 
+  std::vector<std::string> Masters() const {
+    if (!options_.masters.empty()) return options_.masters;
+    return {token_.masters().begin(), token_.masters().end()};
+  }
+
+  // Programs may depend on an identity that the cluster still accepts.
+  Status CheckObsolete(const Identity& present) const {
+    const auto held = HeldIdentity::FromDisk(present);
+    if (!held.ok() ||
+        !AskAnyMaster(Masters(), (*held)->context, (*held)->RenewalRequest(), options_.give_up).ok())
+      return Status::Ok();
+    return {StatusCode::kAlreadyExists,
+            present.directory + " holds the valid identity " + present.name +
+                "; add volumes to it with `cairn volume grant`, name another directory with --identity, or "
+                "revoke it first. The token was not used"};
+  }
+
   Status PrepareKey() {
     Result<std::string> key = ReadTextFile(PendingKey());
+    const auto present = LoadIdentity(identity_.directory);
     if (!key.ok()) {
-      const auto present = LoadIdentity(identity_.directory);
       CAIRN_RETURN_IF_ERROR(CheckReplaceable(present));
       // Another token gets another key, since the old one may have been stolen.
       const bool repeated = present.ok() && present->token_id == identity_.token_id;
@@ -143,6 +161,8 @@ class Joiner {
       if (!key.ok() || !security::PublicKeyOf(*key).ok()) key = security::NewPrivateKey();
     }
     CAIRN_ASSIGN_OR_RETURN(identity_.own.key, std::move(key));
+    if (present.ok() && !for_master() && present->own.key != identity_.own.key)
+      CAIRN_RETURN_IF_ERROR(CheckObsolete(*present));
     return WritePrivateFile(PendingKey(), identity_.own.key, owner_);
   }
 
@@ -152,9 +172,7 @@ class Joiner {
     request.set_host_name(AsciiHostName());
     CAIRN_ASSIGN_OR_RETURN(*request.mutable_public_key(), security::PublicKeyOf(identity_.own.key));
     CAIRN_ASSIGN_OR_RETURN(const auto pinned, net::TlsContext::Pinned(token_.authority_fingerprint()));
-    std::vector<std::string> masters = options_.masters;
-    if (masters.empty()) masters.assign(token_.masters().begin(), token_.masters().end());
-    const auto answer = AskAnyMaster(masters, pinned, request, options_.give_up);
+    const auto answer = AskAnyMaster(Masters(), pinned, request, options_.give_up);
     if (answer.code() == StatusCode::kUnavailable || answer.code() == StatusCode::kWrongCluster) {
       return Status(answer.code(),
                     "no master of the token's cluster answered (" + answer.status().message() +

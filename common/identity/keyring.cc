@@ -1,6 +1,7 @@
 #include "common/identity/keyring.h"
 
 #include <pthread.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -25,12 +26,19 @@ using security::Mode;
 constexpr std::chrono::seconds kUpkeepInterval{1};
 constexpr int64_t kUpkeepTimeoutMs = 3'000;
 constexpr int64_t kMaxRenewalPauseNanos = 600 * kNanosPerSecond;
+// A command dials several times in a row, and needs only one local certificate.
+constexpr int64_t kLocalRecheckNanos = kNanosPerSecond / 4;
 
 struct Dial {
   std::string address;
   int64_t timeout_ms = 0;
   std::function<bool()> give_up;
 };
+
+bool OpenToAll(const std::string& path, mode_t right) {
+  struct stat found{};
+  return stat(path.c_str(), &found) == 0 && (found.st_mode & right) != 0;
+}
 
 Status NoIdentity(Purpose purpose) {
   const std::string role = purpose == Purpose::kChunkserver      ? "chunkserver"
@@ -123,7 +131,7 @@ class ProcessKeyring final : public Keyring {
     const Held present = held();
     if (!present || present->local() || failure.code() != StatusCode::kWrongCluster) return failure;
     return {failure.code(), failure.message() + " (the identity in use is " + present->identity.directory +
-                                "; remove that directory if its cluster is gone)"};
+                                "; remove that directory if its cluster is gone or has a new authority)"};
   }
 
  private:
@@ -148,6 +156,7 @@ class ProcessKeyring final : public Keyring {
     const MutexLock lock(mu_);
     if (cluster_ && cluster_ != (*next)->principal().cluster) return next;
     if (held_ == before) held_ = *next;
+    recheck_ns_ = SystemClock::Get()->NowNanos() + kLocalRecheckNanos;
     cluster_ = held_->principal().cluster;
     refused_ = false;
     return held_;
@@ -197,12 +206,18 @@ class ProcessKeyring final : public Keyring {
   // Notices a new join into the same directory, or a local master's new authority.
   Result<Held> Refresh(const Held& present, const Dial& dial) {
     if (present->local()) {
+      if (!Due(present) && SystemClock::Get()->NowNanos() < recheck_ns_) return present;
       auto next = HoldLocal(present, dial);
       return next.code() == StatusCode::kNotFound ? present : next;
     }
     WantRescan();
     for (const Identity& identity : stored()) {
       if (identity.directory != present->identity.directory || identity.own.key == present->identity.own.key)
+        continue;
+      // The new identity may have other volumes, so ours is kept until it is refused.
+      if (identity.authority == present->identity.authority &&
+          AskMaster(dial.address, present->context, present->RenewalRequest(), dial.timeout_ms, dial.give_up)
+                  .code() != StatusCode::kAccessDenied)
         continue;
       if (auto next = Adopt(present, HeldIdentity::FromDisk(identity)); next.ok()) return next;
     }
@@ -219,8 +234,11 @@ class ProcessKeyring final : public Keyring {
     if (MayBeOutranked(identity)) {
       for (const std::string& address : Masters(dial.address, identity.masters)) {
         const auto local = FetchLocalIdentity(address, options_.purpose, dial.timeout_ms, dial.give_up);
-        if (local.ok() && local->facts.principal.role == security::Role::kAdmin &&
-            local->authority == identity.authority)
+        if (!local.ok() || local->facts.principal.role != security::Role::kAdmin) continue;
+        // Another user could listen on a stopped master's port, and claim a new authority.
+        const bool trusted = local->issuer_uid == geteuid() || local->issuer_uid == 0U;
+        if (local->authority == identity.authority ||
+            (trusted && local->facts.principal.cluster == identity.facts.principal.cluster))
           return Adopt(nullptr, HeldIdentity::Fresh(*local));
       }
     }
@@ -341,6 +359,7 @@ class ProcessKeyring final : public Keyring {
   const KeyringOptions options_;
   std::atomic<Mode> mode_;
   std::atomic<int64_t> enforced_since_ns_{0};
+  std::atomic<int64_t> recheck_ns_{0};
   // There is no identity, and the last probe said enforced. A chunkserver that missed the switch must not go
   // on serving plaintext.
   std::atomic<bool> shut_out_{false};
@@ -371,6 +390,10 @@ Result<std::shared_ptr<Keyring>> Keyring::Open(KeyringOptions options) {
       stored.front().facts.principal.cluster != options.cluster) {
     return Status(StatusCode::kWrongCluster, "our data belongs to cluster " + options.cluster.ToString() +
                                                  ", but the identity in " + options.directory + " does not");
+  }
+  for (const Identity& identity : stored) {
+    if (OpenToAll(identity.directory, S_IXOTH) && OpenToAll(identity.directory + "/key.pem", S_IROTH))
+      CAIRN_LOG(Warning, "other users can read {}/key.pem: give it mode 600", identity.directory);
   }
   auto keyring = std::make_shared<ProcessKeyring>(std::move(options), std::move(stored));
   CAIRN_RETURN_IF_ERROR(keyring->HoldEvident());
