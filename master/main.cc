@@ -279,7 +279,8 @@ int ExitCodeOf(const Status& status) {
   }
 }
 
-int Fail(const Status& status) {
+int Fail(const Flags& flags, const Status& status) {
+  if (!flags.daemon.log.file.empty()) cairn::PrintMessage(std::cerr, "cairn-master", status.ToString());
   CAIRN_LOG(Error, "{}", status.ToString());
   cairn::FlushLog();
   return ExitCodeOf(status);
@@ -317,16 +318,16 @@ int Serve(Flags& flags, const std::string& store_directory, cairn::Daemon& daemo
   store_options.directory = store_directory;
   store_options.cache_bytes = flags.cache_bytes;
   auto store = cairn::master::OpenRocksdbStore(store_options);
-  if (!store.ok()) return Fail(store.status());
+  if (!store.ok()) return Fail(flags, store.status());
   auto& group = flags.server.group;
   group.store = store_options;
   const Status usable = group.enabled() ? cairn::master::PrepareMigration(store->get(), cairn::BootIdentity())
                                         : cairn::master::CheckMayServeAlone(**store);
-  if (!usable.ok()) return Fail(usable);
+  if (!usable.ok()) return Fail(flags, usable);
 
   const std::string token_file = flags.token_file();
   const auto token = cairn::LoadOrMakeAdminToken(token_file);
-  if (!token.ok()) return Fail(token.status());
+  if (!token.ok()) return Fail(flags, token.status());
   flags.server.admin_token = *token;
   if (flags.admin_token_file.empty()) group.shared_token_file = token_file;
 
@@ -339,11 +340,11 @@ int Serve(Flags& flags, const std::string& store_directory, cairn::Daemon& daemo
                                                      cairn::FlushLog();
                                                      std::_Exit(cairn::kExitFailure);
                                                    });
-  if (!server.ok()) return Fail(server.status());
+  if (!server.ok()) return Fail(flags, server.status());
   const std::string address = cairn::master::AdvertisedAddress(flags.server, (*server)->port());
   if (!flags.address_file.empty()) {
     const Status written = cairn::WriteFileAtomically(flags.address_file, address + "\n");
-    if (!written.ok()) return Fail(written);
+    if (!written.ok()) return Fail(flags, written);
   }
   if (group.enabled()) {
     CAIRN_LOG(Info, "listening at {} as one of several masters", address);
@@ -351,7 +352,7 @@ int Serve(Flags& flags, const std::string& store_directory, cairn::Daemon& daemo
     CAIRN_LOG(Info, "serving cluster {} at {}", (*server)->cluster_id(), address);
   }
   const Status ready = daemon.Ready();
-  if (!ready.ok()) return Fail(ready);
+  if (!ready.ok()) return Fail(flags, ready);
   daemon.WaitForShutdown();
   CAIRN_LOG(Info, "shutting down");
   (*server)->Stop();
@@ -368,20 +369,20 @@ int Run(Flags& flags) {
     cairn::PrintMessage(std::cerr, "cairn-master", daemon.status().ToString());
     return ExitCodeOf(daemon.status());
   }
-  if (const Status mounted = flags.mounts.Check(flags.data); !mounted.ok()) return Fail(mounted);
+  if (const Status mounted = flags.mounts.Check(flags.data); !mounted.ok()) return Fail(flags, mounted);
   const std::string store_directory = flags.data + "/meta";
   cairn::CloseToOthers(store_directory);
-  if (const Status cleaned = cairn::master::CleanUpSeeding(store_directory); !cleaned.ok()) return Fail(cleaned);
+  if (const Status cleaned = cairn::master::CleanUpSeeding(store_directory); !cleaned.ok()) return Fail(flags, cleaned);
   if (flags.offline()) {
     const auto report = RunOffline(flags, store_directory);
-    if (!report.ok()) return Fail(report.status());
+    if (!report.ok()) return Fail(flags, report.status());
     std::cout << *report << (report->ends_with('\n') ? "" : "\n");
     cairn::FlushLog();
     return cairn::kExitOk;
   }
   if (flags.accept_rollback) {
     const auto kept = cairn::master::AcceptRollback(store_directory, flags.rollback);
-    if (!kept.ok()) return Fail(kept.status());
+    if (!kept.ok()) return Fail(flags, kept.status());
     CAIRN_LOG(Info, "the rollback is accepted, and the metadata as it was is kept in {}; start the master, then see `cairn master changes`", *kept);
     WarnOfRestoredSecurity(flags, store_directory);
     cairn::FlushLog();
@@ -389,13 +390,13 @@ int Run(Flags& flags) {
   }
   std::error_code error;
   std::filesystem::create_directories(flags.data, error);
-  if (error) return Fail(Status(StatusCode::kIoError, "create " + flags.data + ": " + error.message()));
+  if (error) return Fail(flags, Status(StatusCode::kIoError, "create " + flags.data + ": " + error.message()));
   flags.mounts.Remember(flags.data);
   cairn::ExitWhenMountedOver(flags.data);
-  if (const Status ours = CheckDataDirectory(flags); !ours.ok()) return Fail(ours);
+  if (const Status ours = CheckDataDirectory(flags); !ours.ok()) return Fail(flags, ours);
   if (!flags.restore.empty()) {
     const Status restored = cairn::master::RestoreBackup(flags.restore, store_directory);
-    if (!restored.ok()) return Fail(restored);
+    if (!restored.ok()) return Fail(flags, restored);
     CAIRN_LOG(Info, "restored {} into {}", flags.restore, store_directory);
     WarnOfRestoredSecurity(flags, store_directory);
     cairn::FlushLog();

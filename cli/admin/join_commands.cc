@@ -93,8 +93,9 @@ void PrintOwnIdentity(std::ostream& out, const identity::Identity& own) {
   } else if (own.directory.empty()) {
     out << "  issued to each process by the master on this machine\n";
   } else {
-    out << fmt::format("  stored in {}\n  certificate until {}; it is renewed when used, also after that\n",
-                       EscapeLine(own.directory), IsoTime({own.facts.expires_unix_seconds, 0}));
+    out << fmt::format(
+        "  stored in {}\n  certificate until {}; it is renewed when used, also after that, unless revoked\n",
+        EscapeLine(own.directory), IsoTime({own.facts.expires_unix_seconds, 0}));
   }
 }
 

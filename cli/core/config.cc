@@ -109,6 +109,8 @@ Result<std::vector<std::string>> FindMasters(const Context& context) {
   if (layout.ok()) {
     if (auto masters = layout->AddressesOf(PartKind::kMaster); !masters.empty()) return masters;
   }
+  if (layout.code() == StatusCode::kAccessDenied && !context.directory.empty())
+    return Status(StatusCode::kUnavailable, layout.status().message() + "; reach another user's cluster with --master host:port");
   if (layout.code() == StatusCode::kMalformed) return Status(StatusCode::kUnavailable, layout.status().message());
   if (context.directory.empty()) {
     auto masters = identity::JoinedMasters("", identity::Purpose::kAdministration);
@@ -117,7 +119,7 @@ Result<std::vector<std::string>> FindMasters(const Context& context) {
   return Status(
       StatusCode::kUnavailable,
       "no cluster is known: give --master host:port, set CAIRN_MASTER, write `master = host:port` to "
-      "~/.config/cairn/config, or start a local cluster with `cairn up`");
+      "~/.config/cairn/config, run `cairn join TOKEN`, or start a local cluster with `cairn up`");
 }
 
 Result<std::string> FindAdminToken(const Context& context, const std::vector<std::string>& masters) {

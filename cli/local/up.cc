@@ -48,6 +48,7 @@ void TellConsole(Context& context, const LocalLayout& layout, const LocalPart& m
     *context.out << "The console changes when the master starts the next time: cairn down --only " << master.name << "; cairn up" << std::endl;
   } else if (!url.empty()) {
     *context.out << fmt::format("Console: {} (changes ask for the token in {})", url, EscapeLine(layout.AdminTokenFile())) << std::endl;
+    if (layout.secure) *context.out << "To see names there, log in with that token or a code from `cairn console login`." << std::endl;
   }
 }
 

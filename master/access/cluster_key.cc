@@ -42,6 +42,13 @@ Result<std::string> ReadClusterKey(const SecurityOptions& options) {
   auto key = ReadAdminToken(path);
   switch (key.code()) {  // the token's own messages advise removing the file
     case StatusCode::kNotFound:
+      if (::access(options.shared_key_file.c_str(), F_OK) == 0) {
+        return Status(
+            key.code(),
+            fmt::format(
+                "there is no cluster key at {}, and {} is ignored unless it is a regular file of uid {}",
+                path, options.shared_key_file, geteuid()));
+      }
       return Status(key.code(), "there is no cluster key at " + path);
     case StatusCode::kNotPermitted:
       return Status(key.code(), fmt::format("the cluster key {} must belong to uid {} and have mode 600",
@@ -81,7 +88,8 @@ std::string ClusterKeyId(const std::string& key) { return HashOfSecret("cairn ke
 
 std::string ExplainMissingKey(const SecurityOptions& options, const Status& reason) {
   return fmt::format(
-      "{}; copy this cluster's key to {} (mode 600), or get it with `cairn token create --role master` and "
+      "{}; copy this cluster's key to {} (mode 600), or get it from a running master with `cairn token "
+      "create --role master` and "
       "`cairn join`; if every copy is lost, see `cairn-master --new-authority`",
       reason.message(), options.key_file);
 }

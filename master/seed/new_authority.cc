@@ -57,6 +57,9 @@ Result<std::string> ReplaceAuthority(const std::string& store_directory, const S
     txn.Delete(Family::kMeta, JoinTokenKey(token.id()));
   std::string report = fmt::format(
       "The cluster has a new authority, cluster key ({}) and admin token.\n"
+      "Save a copy of the key, and take a new backup. Older backups need the former key, which is kept "
+      "beside "
+      "it as *.old-* if it was there.\n"
       "Copy the key to any other masters, and start this one. All other machines must join again.\n",
       options.key_file);
   for (const proto::IdentityRecord& identity : AllIdentities(txn)) {

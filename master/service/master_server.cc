@@ -8,6 +8,7 @@
 #include "common/admin_token.h"
 #include "common/daemon.h"
 #include "common/log.h"
+#include "common/net/address.h"
 #include "common/net/grpc_bridge.h"
 #include "master/console/access.h"
 #include "master/service/admin_gate.h"
@@ -104,6 +105,7 @@ Status MasterServer::State::StartHttp() {
   metrics.tls = [this] { return https.Current(); };
   CAIRN_ASSIGN_OR_RETURN(endpoint, metrics::Endpoint::Start(metrics, context.registry));
   console::ConsoleOptions options = context.options.console;
+  if (const auto own = net::ParseHostPort(context.options.advertise, 443); own.ok() && options.remote) options.hosts.push_back(own->host);
   options.also_accepts = [this](const std::string& token) { return context.tokens.Accepts(token); };
   const console::Access access{.secret = console_secret,
                                .enforced = [this] { return gate->mode() == security::Mode::kEnforced; },

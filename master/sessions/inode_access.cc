@@ -32,8 +32,13 @@ Status CheckVolumeRight(const Rights& rights, InodeId inode, const proto::InodeR
   if (need == Need::kSee && (inode == kRootInode || rights.admin >= proto::ADMIN_VIEW)) return Status::Ok();
   const proto::VolumeAccess granted = rights.To(record.volume());
   if (granted == proto::ACCESS_NONE) {
-    return {StatusCode::kAccessDenied, "identity " + rights.name + " has no access to the volume of inode " +
-                                           ToString(inode) + "; see `cairn volume grant`"};
+    const std::string volume =
+        inode == kRootInode ? "the root volume" : "the volume of inode " + ToString(inode);
+    const char* advice = rights.admin == proto::ADMIN_NONE
+                             ? "see `cairn volume grant`"
+                             : "files need the level own, and policies the level operate";
+    return {StatusCode::kAccessDenied,
+            "identity " + rights.name + " has no access to " + volume + "; " + advice};
   }
   if (granted == proto::ACCESS_READ && (need == Need::kChange || need == Need::kWriteData)) {
     return {StatusCode::kReadOnly,
