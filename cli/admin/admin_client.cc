@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <cstdlib>
 #include <functional>
 #include <map>
 #include <thread>
@@ -84,17 +83,6 @@ Status ConnectionFailure(const Status& status, const std::string& master) {
   if (status.code() == StatusCode::kTimeout) return FromGrpc({grpc::StatusCode::DEADLINE_EXCEEDED, ""}, master);
   if (status.code() != StatusCode::kUnavailable && status.code() != StatusCode::kCancelled) return status;
   return FromGrpc({grpc::StatusCode::UNAVAILABLE, status.message()}, master);
-}
-
-bool InEnvironment(const char* name) {
-  const char* value = std::getenv(name);
-  return value != nullptr && *value != '\0';
-}
-
-// Whoever names an identity means to act with its rights, unless they name the token as well.
-bool MayShowToken(const Context& context) {
-  if (!context.admin_token_file.empty()) return true;
-  return context.identity.empty() && (!InEnvironment("CAIRN_IDENTITY") || InEnvironment("CAIRN_ADMIN_TOKEN_FILE"));
 }
 
 Result<AdminChannel> NewAdminChannel(const std::string& master, identity::Keyring& keyring, int64_t timeout_ms, const std::function<bool()>& give_up) {

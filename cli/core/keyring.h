@@ -3,6 +3,7 @@
 // Thread-safety: any thread.
 #pragma once
 
+#include <cstdlib>
 #include <memory>
 #include <string>
 #include <utility>
@@ -18,6 +19,16 @@ inline Result<std::shared_ptr<identity::Keyring>> OpenKeyring(const Context& con
   return identity::Keyring::Open({.purpose = identity::Purpose::kAdministration,
                                   .directory = context.identity,
                                   .masters = std::move(masters)});
+}
+
+// Whoever names an identity means to act with its rights, unless they name the admin token as well.
+inline bool MayShowToken(const Context& context) {
+  const auto is_set = [](const char* name) {
+    const char* value = std::getenv(name);
+    return value != nullptr && *value != '\0';
+  };
+  if (!context.admin_token_file.empty()) return true;
+  return context.identity.empty() && (!is_set("CAIRN_IDENTITY") || is_set("CAIRN_ADMIN_TOKEN_FILE"));
 }
 
 }  // namespace cairn::cli

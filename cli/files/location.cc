@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "cli/core/config.h"
+#include "cli/core/keyring.h"
 #include "cli/files/job_control.h"
 #include "client/thread_credentials.h"
 
@@ -20,7 +21,7 @@ Result<client::Client*> Sessions::Get(const Location& location) {
     CAIRN_ASSIGN_OR_RETURN(options.masters, ParseMasters(location.masters));
   }
   options.as_administrator = acting_ != Acting::kUser;
-  if (acting_ == Acting::kWithToken) {
+  if (acting_ == Acting::kWithToken && MayShowToken(context_)) {
     const Result<std::string> token = FindAdminToken(context_, options.masters);
     if (!token.ok() && !context_.admin_token_file.empty()) return token.status();
     if (token.ok()) options.admin_token = *token;
