@@ -100,7 +100,8 @@ class AdminTrashOp final : public Operation {
     proto::TrashResponse response;
     *response.mutable_status() = status;
     response.set_outcome(outcome);
-    done_(std::move(response));
+    // No session keeps this command, so nobody could bring it back after a power cut.
+    deps_.pipeline.WhenDurable(deps_.pipeline.log_index(), [done = done_, response] { done(response); });
     return Progress::kFinished;
   }
 

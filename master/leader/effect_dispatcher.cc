@@ -120,7 +120,7 @@ void EffectDispatcher::UpdatePolicies(const Effects& effects, const proto::LogCo
     return session == nullptr || session->principal.anonymous() ? uid
                                                                 : session->rights.name + " (" + uid + ")";
   };
-  if (command.has_undelete() && !effects.inodes.empty()) {
+  if (command.session() != 0 && command.has_undelete() && !effects.inodes.empty()) {
     const InodeId inode(command.undelete().inode());
     deps_.events.Add(Severity::kInfo, "trash.restored",
                      PathOf(deps_.meta, inode) + " was restored from the trash",

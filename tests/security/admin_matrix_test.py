@@ -207,6 +207,7 @@ def events_name_who_was_authenticated(cluster):
 def a_named_identity_is_raised_only_by_a_named_token(cluster):
     pause = ("--identity", str(w.admins[VIEW]), "rebalance", "pause")
     cluster.require_refusal("needs the level operate", *pause)
+    cluster.require_refusal("identity view", *pause[:2], "policy", "set", "/", "trash=2d")
     cluster.cairn(*pause, "--admin-token-file", w.token_file)
     require(changes(cluster)[-1][1] == "view with the admin token (root)", f"{changes(cluster)}")
 
@@ -263,6 +264,7 @@ def a_restore_at_the_console_reaches_mounts(cluster):
         require(answer[0] == status, f"{action} {path}: {answer}")
     require((mount / "wanted").read_text() == "wanted", "the restored file differs")
     require(cluster.json("status")["trash_files"] == "0", "the trash is not empty")
+    require([kind for kind, _ in changes(cluster)].count("trash.restored") == 1, f"{changes(cluster)}")
 
 
 if __name__ == "__main__":
