@@ -58,8 +58,11 @@ uint64_t PayingInode(const proto::Request& request) {
       return request.rmdir().parent();
     case proto::Request::kRename:
       return request.rename().parent();
-    case proto::Request::kSetAttr:
-      return request.set_attr().has_size() ? 0 : request.set_attr().inode();
+    case proto::Request::kSetAttr: {
+      // While a client sets the size or the mtime, it holds back the file's writes and commits.
+      const proto::SetAttrOp& op = request.set_attr();
+      return op.has_size() || op.has_mtime() || op.mtime_now() ? 0 : op.inode();
+    }
     case proto::Request::kSetXattr:
       return request.set_xattr().inode();
     case proto::Request::kRemoveXattr:

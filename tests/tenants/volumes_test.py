@@ -144,6 +144,11 @@ def limits_delay_without_failing(cluster):
         cluster.cairn("volume", "set", "slow", "--requests-per-second", "5")
         list(pool.map(lambda n: (mounts[n % 2] / f"d{n}").mkdir(), range(4)))
     require(int(info(cluster, "slow")["delayed_requests"]) > 0, "no request waited")
+    # A recall may wait for a change of the mtime, so the limit must not.
+    before = int(info(cluster, "slow")["requests"])
+    for n in range(10):
+        os.utime(mounts[0] / "d0", (n, n))
+    require(int(info(cluster, "slow")["requests"]) - before < 10, "setting an mtime is limited")
 
 
 def a_waiting_read_keeps_no_stale_pages(cluster):
