@@ -20,8 +20,12 @@ bool LinksAgreeWithWalk(const Usage& total, bool alone, bool whole_volume) {
 }  // namespace
 
 bool UsageRequestOp::MaySee(const Usage& below) const {
-  if (below[Usage::kVolumes] != 0 && deps_.sessions.Find(session)->rights.all_volumes == proto::ACCESS_NONE)
-    return false;
+  const Rights& rights = deps_.sessions.Find(session)->rights;
+  if (rights.all_volumes == proto::ACCESS_NONE && rights.admin == proto::ADMIN_NONE) {
+    // Every identity may pass through "/".
+    const bool passes = request_.usage().inode() == kRootInode.value() && rights.To(0) == proto::ACCESS_NONE;
+    if (passes || below[Usage::kVolumes] != 0) return false;
+  }
   proto::Credentials caller = request_.credentials();
   if (below[Usage::kOwners] == below[Usage::kPrivate] * OwnerMark(caller.uid())) return true;
   caller.clear_grants();  // they hold for the inodes of one owner only

@@ -180,6 +180,16 @@ def a_revoked_mount_fails_and_says_why(cluster):
     require(result.returncode != 0 and "revoked" in result.stderr, f"{result}")
 
 
+def an_identity_without_volumes_gets_no_totals(first):
+    cluster = Secured(first.scratch / "plain", first.binaries)
+    cluster.cairn("up", "--no-mount", "--chunkservers", "1")
+    identity = cluster.join("bare", "host")
+    for change, shown in (("--read-only", True), ("--revoke", False)):
+        cluster.cairn("volume", "grant", "/", "bare", change)
+        with Session(cluster.masters(), identity) as session:
+            require(session.ok(usage={"inode": 1}).usage.exact == shown, f"wrong totals after {change}")
+
+
 def root_squash_spares_administrators(first):
     for name, *options in (("open", "--open"), ("secure",)):
         cluster = Secured(first.scratch / name, first.binaries)
@@ -197,4 +207,5 @@ def root_squash_spares_administrators(first):
 if __name__ == "__main__":
     main(start, a_host_sees_only_its_volume, read_only_fails_at_open, a_users_mount_acts_as_that_user,
          a_user_cannot_assert_rights, open_files_survive_chmod_and_restart_but_forged_claims_do_not,
-         grants_reach_a_running_mount, a_revoked_mount_fails_and_says_why, root_squash_spares_administrators)
+         grants_reach_a_running_mount, a_revoked_mount_fails_and_says_why,
+         an_identity_without_volumes_gets_no_totals, root_squash_spares_administrators)
