@@ -34,6 +34,8 @@ bool IsRead(const proto::Request& request) {
     case proto::Request::kStatFs:
     case proto::Request::kLayout:
     case proto::Request::kCapabilities:
+    case proto::Request::kUsage:
+    case proto::Request::kBandwidth:
     case proto::Request::kAccess:
     case proto::Request::kCheckWithin:
     case proto::Request::kGetPolicy:
@@ -53,6 +55,7 @@ bool IsRead(const proto::Request& request) {
 bool NeedsLease(const proto::Request& request) {
   switch (request.op_case()) {
     case proto::Request::kAnnounce:
+    case proto::Request::kCredit:
     case proto::Request::kWriteBack:
     case proto::Request::kChunkTrouble:
     case proto::Request::kRelease:
