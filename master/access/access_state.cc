@@ -6,6 +6,7 @@
 #include "master/access/seal.h"
 #include "master/log/commit_pipeline.h"
 #include "master/runtime/term.h"
+#include "master/state/usage_ledger.h"
 #include "master/store/feature_level.h"
 
 namespace cairn::master {
@@ -15,6 +16,7 @@ Status AccessState::Start(bool new_cluster) {
   if (new_cluster && options.secure) {
     // An older release may have created the empty store.
     deps_.pipeline.Write([](MetaTxn* txn) { SetFeatureLevel(txn, kMaxFeatureLevel); });
+    deps_.pipeline.Write(UsageLedger::Start);
     return StoreMode(security::Mode::kEnforced);
   }
   const MetaReader& meta = deps_.pipeline.reader();

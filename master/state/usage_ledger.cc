@@ -57,7 +57,8 @@ bool CountsToward(const MetaReader& reader, InodeId directory, InodeId top) {
 
 void UsageLedger::Start(MetaTxn* txn) {
   if (FeatureLevel(*txn) < kTenantFeatureLevel || LoadLedgerState(*txn)) return;
-  SaveLedgerState(txn, {.count_end = ReservedIds(*txn).inodes_below()});
+  // The root exists before any ids are reserved.
+  SaveLedgerState(txn, {.count_end = std::max(ReservedIds(*txn).inodes_below(), kRootInode.value() + 1)});
   UsageLedger(txn).Count();  // a nearly empty cluster is done at once
 }
 
