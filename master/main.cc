@@ -226,6 +226,13 @@ Status ReadOperatorCa(Flags& flags) {
   if (std::max(security.ca_certificate.size(), security.ca_key.size()) > kMaxCaBytes)
     return {StatusCode::kInvalidArgument, "a file is larger than 24 KiB: give only the CA and its own chain"};
   security.ca_certificate = cairn::EscapeInvalidUtf8(security.ca_certificate);
+  if (const auto facts = cairn::security::ReadCertificate(security.ca_certificate); facts.ok()) {
+    const int64_t left_seconds = facts->expires_unix_seconds - cairn::SystemClock::Get()->WallNanos() / cairn::kNanosPerSecond;
+    if (left_seconds < security.certificate_lifetime_seconds) {
+      cairn::WarnTo(std::cerr, "cairn-master")("--ca-cert has " + std::to_string(std::max<int64_t>(left_seconds, 0) * kMillisPerSecond / kMillisPerDay) +
+                                               " days left; Cairn goes on after that, but browsers and Prometheus refuse it");
+    }
+  }
   return cairn::security::CheckAuthority({security.ca_certificate, security.ca_key});
 }
 

@@ -160,6 +160,8 @@ struct AdminClient::Impl {
     const bool changes = shows_token || first == grpc::StatusCode::ABORTED;
     if (shows_token) {
       const auto token = FindAdminToken(*context, addresses);
+      if (lacks_level && token.code() == StatusCode::kNotFound && context->admin_token_file.empty())
+        return {Status(StatusCode::kNotPermitted, FromGrpc(answer, address).message() + ", with --admin-token-file")};
       if (!token.ok()) return {Status(StatusCode::kNotPermitted, FromGrpc(answer, address).message() + "; " + token.status().message())};
       answer = ask(kAdminTokenMetadata, *token);
     } else if (changes) {

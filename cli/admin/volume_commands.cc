@@ -76,7 +76,8 @@ Result<VolumeSettings> ReadVolumeFlags(Context& context, AdminClient& admin, con
     if (command.count(flag.name) == 0) continue;
     QuantityOptions options{.name = flag.name, .maximum = flag.maximum};
     if (flag.parse != ParseCount) options.warn = WarnTo(*context.err);
-    CAIRN_ASSIGN_OR_RETURN(const uint64_t value, flag.parse(command[flag.name]->as<std::string>(), options));
+    const auto text = command[flag.name]->as<std::string>();
+    CAIRN_ASSIGN_OR_RETURN(const uint64_t value, flag.parse(text == "none" ? "0" : text, options));
     flag.store(settings, value);
   }
   if (command.count("--owner") != 0) {

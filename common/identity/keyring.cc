@@ -129,7 +129,10 @@ class ProcessKeyring final : public Keyring {
 
   Status Explain(const Status& failure) const override {
     const Held present = held();
-    if (!present || present->local() || failure.code() != StatusCode::kWrongCluster) return failure;
+    // An open cluster's master just hangs up.
+    const bool foreign = failure.code() == StatusCode::kWrongCluster ||
+                         failure.message().find("lost in the TLS handshake") != std::string::npos;
+    if (!present || present->local() || !foreign) return failure;
     return {failure.code(), failure.message() + " (the identity in use is " + present->identity.directory +
                                 "; remove that directory if its cluster is gone or has a new authority)"};
   }

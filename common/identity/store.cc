@@ -143,7 +143,9 @@ Result<std::vector<std::string>> JoinedMasters(const std::string& named, Purpose
   CAIRN_ASSIGN_OR_RETURN(const auto identities, FindIdentities(named, purpose));
   std::vector<std::string> masters;
   for (const Identity& identity : identities) {
-    if (identity.facts.principal.cluster != identities.front().facts.principal.cluster) {
+    // At the same addresses, a probe tells which cluster is there now.
+    if (identity.facts.principal.cluster != identities.front().facts.principal.cluster &&
+        !std::ranges::is_permutation(identity.masters, identities.front().masters)) {
       return Status(StatusCode::kInvalidArgument,
                     "this machine has joined several clusters (`cairn identity show` lists them); choose one "
                     "with --master or --identity");

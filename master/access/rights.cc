@@ -54,7 +54,7 @@ Result<Rights> RightsOf(const MetaReader& meta, const security::Principal& princ
   if (!identity || static_cast<security::Role>(identity->grant().role()) != principal.role) {
     return Status(StatusCode::kAccessDenied,
                   "the identity " + security::Describe(principal) +
-                      " is unknown, perhaps because an older backup was restored: " + kHowToJoin);
+                      " is unknown, perhaps after a restore or a new authority: " + kHowToJoin);
   }
   if (IsRevoked(*identity))
     return Status(StatusCode::kAccessDenied,

@@ -182,7 +182,8 @@ Result<std::string> SecurityAdmin::Enable(const Request& request, Response* resp
     }
     response->add_warnings(problem);
   }
-  response->add_warnings("keep a copy of " + key + ": backups need it and do not contain it");
+  response->add_warnings("the cluster key is " + key +
+                         "; keep a copy elsewhere: backups need it and do not contain it");
   return SetMode(security::Mode::kSwitching, request);
 }
 
@@ -246,6 +247,10 @@ Result<std::string> SecurityAdmin::RevokeIdentity(const Request& request, Respon
   const std::vector<proto::TokenRecord> tokens = deps_.tokens.Usable();
   if (std::ranges::count(tokens, revoked.token(), &proto::TokenRecord::id) != 0)
     response->add_warnings("its token can still be used: run `cairn token revoke " + revoked.token() + "`");
+  for (const auto& [id, server] : deps_.servers.all()) {
+    if (server.channel != nullptr && server.channel->principal().id == revoked.id())
+      response->add_warnings(deps_.servers.Describe(id) + " uses it, and is down until it joins again");
+  }
   if (revoked.grant().level() == proto::ADMIN_OWN)
     response->add_warnings(
         "tokens and identities that it created stay valid: see `cairn token list` and `cairn events`");

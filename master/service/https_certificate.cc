@@ -22,7 +22,7 @@ Result<std::shared_ptr<const net::TlsContext>> HttpsCertificate::Issue() const {
   }
   for (const char* wildcard : {"", "0.0.0.0", "::"}) hosts.erase(wildcard);
   CAIRN_ASSIGN_OR_RETURN(const auto pair, context_.authority->IssueForHosts({hosts.begin(), hosts.end()}));
-  return net::TlsContext::ForHttps(pair);
+  return net::TlsContext::ForHttps({pair.certificate + context_.authority->ca_certificate(), pair.key});
 }
 
 std::shared_ptr<const net::TlsContext> HttpsCertificate::Current() {

@@ -48,7 +48,7 @@ Status CheckNotVolumeRoot(InodeId inode, const proto::InodeRecord& record) {
   if (!IsVolumeRoot(inode, record)) return Status::Ok();
   return {
       StatusCode::kBusy,
-      "'" + record.name() + "' is a volume: it cannot be renamed, and only `cairn volume remove` removes it"};
+      "'" + record.name() + "' is a volume: only `cairn volume remove` removes it, and it cannot be renamed"};
 }
 
 Status CheckSameVolume(const proto::InodeRecord& one, const proto::InodeRecord& other) {

@@ -229,6 +229,14 @@ groups:
           summary: Replicas of no file wait for approval
           description: "They take space until their erasure is approved. See `cairn quarantine list`."
 
+      - alert: CairnQuotaFull
+        expr: cairn_master_quotas_full > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A quota is full
+          description: "`cairn quota list` shows which."
+
       - alert: CairnSlowWrites
         expr: histogram_quantile(0.99, sum by (le, instance) (rate(cairn_chunkserver_request_seconds_bucket{request="mutate"}[5m]))) > 1
         for: 5m

@@ -372,3 +372,16 @@ tests:
             exp_annotations:
               summary: "etcd member e1 is nearly full"
               description: "The cluster stops when it reaches its quota. See docs/operations/masters.md."
+
+  - interval: 1m
+    input_series:
+      - {series: 'cairn_master_quotas_full{job="bad"}', values: 1x10}
+      - {series: 'cairn_master_quotas_full{job="good"}', values: 0x10}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: CairnQuotaFull
+        exp_alerts:
+          - exp_labels: {severity: warning, job: bad}
+            exp_annotations:
+              summary: A quota is full
+              description: "`cairn quota list` shows which."
