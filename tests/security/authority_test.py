@@ -5,6 +5,8 @@ import base64
 import json
 import os
 import shutil
+import socket
+import ssl
 import time
 
 from secured import attempt, main, require, run, wait_until
@@ -155,6 +157,8 @@ def a_lost_key_costs_no_file(cluster):
     key.chmod(0o600)
     key.write_text("0" * 64)
     refused(master(cluster, data), "does not fit")
+    os.chown(key, 1600, 1600)
+    refused(master(cluster, data, "--background", "--log-file", cluster.scratch / "log"), f"{key} is ignored")
     key.unlink()
     refused(master(cluster, data, "--secure"), "no cluster key")
     require("web-2 (host)" in master(cluster, data, "--new-authority").stdout, "it names no machine")
@@ -208,6 +212,16 @@ def an_operators_intermediate_signs(cluster):
     made = json.loads(cairn("token", "create", "--role", "host", "--json").stdout)
     require("at 192.0.2.1:" in join(cluster, made["token"], "own").stdout, f"a wrong address: {made}")
     run("openssl", "verify", "-CAfile", "root.pem", "-untrusted", "ca.pem", "identity-own/certificate.pem")
+    own = ("--secure", "--ca-cert", "ca.pem", "--ca-key", "ca.key")
+    require("days left" in master(cluster, data, *own, "--check-config").stderr, "no warning of the expiry")
+    serve(cluster, cluster.scratch / "named", *own, "--advertise", "m1.example:9400", "--console-remote",
+          "--console", "0.0.0.0:9480")
+    browser = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    browser.load_verify_locations("root.pem")
+    with browser.wrap_socket(socket.create_connection(("127.0.0.1", 9480)),
+                             server_hostname="m1.example") as link:
+        link.sendall(b"GET / HTTP/1.1\r\nHost: m1.example:9480\r\n\r\n")
+        require(b" 200 " in link.makefile("rb").readline(), "the console refuses the advertised name")
 
 
 if __name__ == "__main__":

@@ -129,6 +129,46 @@ def a_joined_machine_needs_no_options(cluster):
         cluster.cairn("umount", "mnt")
 
 
+def a_valid_identity_is_not_replaced(cluster):
+    directory = cluster.join("first", "host")
+    command = ("join", token(cluster, "host", "next"), "--identity", directory)
+    fails(cairn(cluster, *command), 1, "valid identity first")
+    run(cluster.binaries / "cairn-mount", cluster.masters(), "mnt", "-o", f"identity={directory}",
+        "--log-file", cluster.directory / "log" / "first")
+    shutil.rmtree(directory)
+    works(cairn(cluster, *command))
+    for attempt_number in range(2):  # the first reconnection makes the mount read the directory again
+        cluster.kill("master")
+        cluster.cairn("up")
+        os.mkdir(f"mnt/joined/{attempt_number}")
+    require("identity first " in cluster.cairn("mount", "status", "mnt"), "the mount changed its identity")
+    cluster.cairn("umount", "mnt")
+    run("chmod", "-R", "o+rX", directory)
+    fails(cluster.as_identity(directory, "ls", "/"), 0, "mode 600")
+
+
+def an_identity_of_a_former_authority_is_named(first):
+    cluster = Secured(first.scratch / "renewed", first.binaries)
+    cluster.cairn("up", "--chunkservers", "1")
+    joined = json.loads(works(cairn(cluster, "join", "--json", token(cluster, "host", "stale"))))
+    cluster.cairn("down")
+    run(cluster.binaries / "cairn-master", "--data", cluster.directory / "data/master", "--new-authority")
+    cluster.require_refusal(joined["directory"], "up")
+    works(cairn(cluster, "join", token(cluster, "host", "fresh")))
+    cluster.cairn("up")
+    address = cluster.masters()
+    cluster.cairn("down")
+    for other in set(glob.glob("/etc/cairn/identities/*")) - {joined["directory"]}:
+        shutil.rmtree(other)
+    log = cluster.directory / "log" / "successor"
+    run(cluster.binaries / "cairn-master", "--data", "/var/lib/successor/data", "--listen", address,
+        "--background", "--log-file", log, "--secure")
+    by_name = address.replace("127.0.0.1", "localhost")
+    text = works(cairn(cluster, "token", "create", "--role", "host", "--master", by_name))
+    works(cairn(cluster, "join", text))
+    works(cairn(cluster, "ls", "/"))  # of two clusters at one address, the present one
+
+
 def an_identity_means_tls_or_nothing(cluster):
     directory, = Path("/etc/cairn/identities").iterdir()
     details = json.loads((directory / "identity.json").read_text())
@@ -158,6 +198,8 @@ def root_joins_for_the_packaged_user(cluster):
     server = subprocess.Popen([*as_uid(SERVICE_UID), cluster.binaries / "cairn-chunkserver", "--data",
                                "/var/lib/cairn/disk", "--listen", "127.0.0.1:0", "--log-level", "error"])
     require(wait_until(lambda: len(cluster.json("status")["servers"]) == 2, 30), "it did not register")
+    revoke = ("identity", "revoke", "packaged-chunkserver", "--master", cluster.masters())
+    fails(cairn(cluster, *revoke), 0, "cs2")
     server.terminate()
 
 
@@ -193,4 +235,5 @@ if __name__ == "__main__":
          a_wrong_directory_does_not_use_up_the_token, a_join_that_failed_after_the_answer_can_be_repeated,
          only_the_right_master_hears_the_token, a_joined_machine_needs_no_options,
          an_identity_means_tls_or_nothing, an_identity_renews_long_after_its_expiry,
-         root_joins_for_the_packaged_user)
+         a_valid_identity_is_not_replaced, root_joins_for_the_packaged_user,
+         an_identity_of_a_former_authority_is_named)

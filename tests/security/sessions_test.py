@@ -190,6 +190,18 @@ def an_identity_without_volumes_gets_no_totals(first):
             require(session.ok(usage={"inode": 1}).usage.exact == shown, f"wrong totals after {change}")
 
 
+def a_tenants_policies_stay_within_its_volumes(cluster):
+    cluster.cairn("volume", "create", "c", "--quota", "none")
+    cluster.cairn("policy", "set", "/c", "trash=1h")
+    cluster.cairn("mkdir", "/c/below")
+    tenant = cluster.join("thrifty", "host", "--volume", "c")
+    for setting, allowed in (("trash=2h", False), ("failure_domain=zone", False), ("chunk_bytes=64K", False),
+                             ("trash=0", True), ("trash=1h", True)):
+        result = cluster.as_identity(tenant, "policy", "set", "/c/below", setting)
+        require(result.returncode == 0 if allowed else "may not" in result.stderr, f"{result}")
+    require("the root volume" in cluster.as_identity(tenant, "mkdir", "/x").stderr, "no volume is named")
+
+
 def root_squash_spares_administrators(first):
     for name, *options in (("open", "--open"), ("secure",)):
         cluster = Secured(first.scratch / name, first.binaries)
@@ -208,4 +220,5 @@ if __name__ == "__main__":
     main(start, a_host_sees_only_its_volume, read_only_fails_at_open, a_users_mount_acts_as_that_user,
          a_user_cannot_assert_rights, open_files_survive_chmod_and_restart_but_forged_claims_do_not,
          grants_reach_a_running_mount, a_revoked_mount_fails_and_says_why,
-         an_identity_without_volumes_gets_no_totals, root_squash_spares_administrators)
+         an_identity_without_volumes_gets_no_totals, a_tenants_policies_stay_within_its_volumes,
+         root_squash_spares_administrators)
