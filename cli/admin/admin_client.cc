@@ -82,6 +82,7 @@ using AdminChannel = std::shared_ptr<grpc::Channel>;
 Status ConnectionFailure(const Status& status, const std::string& master) {
   if (status.code() == StatusCode::kTimeout) return FromGrpc({grpc::StatusCode::DEADLINE_EXCEEDED, ""}, master);
   if (status.code() != StatusCode::kUnavailable && status.code() != StatusCode::kCancelled) return status;
+  if (status.message().find("`cairn join") != std::string::npos) return status;  // that master is not at fault
   return FromGrpc({grpc::StatusCode::UNAVAILABLE, status.message()}, master);
 }
 
@@ -97,7 +98,7 @@ Result<AdminChannel> NewAdminChannel(const std::string& master, identity::Keyrin
   if (!tls.ok()) return ConnectionFailure(tls.status(), master);
   if (*tls == nullptr) return grpc::CreateCustomChannel(net::GrpcTarget(*addresses), grpc::InsecureChannelCredentials(), arguments);
   auto channel = net::DialGrpcOverTls(where.ToString(), *tls, arguments, timeout_ms, give_up);
-  if (!channel.ok()) return ConnectionFailure(channel.status(), master);
+  if (!channel.ok()) return ConnectionFailure(keyring.Explain(channel.status()), master);
   return channel;
 }
 

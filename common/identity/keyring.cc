@@ -252,6 +252,12 @@ class ProcessKeyring final : public Keyring {
   Result<Held> FindLocal(const Dial& dial) {
     for (const std::string& address : Masters(dial.address, {})) {
       auto local = HoldLocal(nullptr, {address, dial.timeout_ms, dial.give_up});
+      if (address != dial.address &&
+          (local.code() == StatusCode::kUnavailable || local.code() == StatusCode::kTimeout)) {
+        return Status(StatusCode::kUnavailable, "this machine has no identity while its own master " +
+                                                    address +
+                                                    " is down; start that, or run `cairn join TOKEN` here");
+      }
       if (local.code() != StatusCode::kNotFound) return local;
     }
     return Held();
@@ -334,6 +340,9 @@ class ProcessKeyring final : public Keyring {
         (void)Find(dial, &unused);  // the next dial reports a failure
       } else if (SystemClock::Get()->NowNanos() >= std::max(present->renew_ns, retry_ns_)) {
         NoteRenewal(Renew(present, dial));
+      } else if (!first && !present->local() && std::exchange(noted_leader_, dial.address) != dial.address &&
+                 std::ranges::count(present->identity.masters, dial.address) == 0) {
+        (void)Renew(present, dial);  // only to store the masters' addresses
       }
     }
   }
@@ -372,6 +381,7 @@ class ProcessKeyring final : public Keyring {
   // Of the upkeep thread.
   int64_t pause_ns_ = 0;
   int64_t retry_ns_ = 0;
+  std::string noted_leader_;
 
   mutable Mutex mu_;
   CondVar stopped_;

@@ -58,7 +58,8 @@ Result<Rights> RightsOf(const MetaReader& meta, const security::Principal& princ
   }
   if (IsRevoked(*identity))
     return Status(StatusCode::kAccessDenied,
-                  "the identity " + identity->name() + " was revoked: " + kHowToJoin);
+                  "the identity " + identity->name() + " was revoked: " +
+                      (principal.local() ? "`cairn volume grant` lets it back" : kHowToJoin));
   const proto::AccessGrant& grant = identity->grant();
   Rights rights{.name = identity->name(), .admin = grant.level(), .all_volumes = grant.all_volumes()};
   for (const auto& entry : grant.volumes()) rights.volumes[entry.first] = entry.second;

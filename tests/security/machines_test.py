@@ -175,6 +175,10 @@ def the_leader_dies_under_load(cluster):
     machines["m1"].daemon.kill()
     load.goes_on()
     machines["m2"].cairn("security", "rotate-keys")
+    alone = machines["m1"].attempt("status")
+    require("its own master" in alone.stdout + alone.stderr, str(alone))
+    machines["m1"].cairn("join", machines["m2"].cairn("token", "create", "--role", "admin").strip())
+    machines["m1"].cairn("token", "list")
     load.goes_on()
     load.stop = True
     load.join()
