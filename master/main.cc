@@ -226,6 +226,8 @@ Status ReadOperatorCa(Flags& flags) {
   if (std::max(security.ca_certificate.size(), security.ca_key.size()) > kMaxCaBytes)
     return {StatusCode::kInvalidArgument, "a file is larger than 24 KiB: give only the CA and its own chain"};
   security.ca_certificate = cairn::EscapeInvalidUtf8(security.ca_certificate);
+  if (!security.secure && !flags.new_authority)
+    cairn::WarnTo(std::cerr, "cairn-master")("--ca-cert without --secure: a new cluster stays open until `cairn security enable`");
   if (const auto facts = cairn::security::ReadCertificate(security.ca_certificate); facts.ok()) {
     const int64_t left_seconds = facts->expires_unix_seconds - cairn::SystemClock::Get()->WallNanos() / cairn::kNanosPerSecond;
     if (left_seconds < security.certificate_lifetime_seconds) {

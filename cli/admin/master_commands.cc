@@ -68,6 +68,13 @@ Status Backup(Context& context, const std::string& directory, const std::string&
     if (const auto group = admin.ListMasters(); group.ok() && group->has_etcd()) source = group->leader();
   }
   CAIRN_ASSIGN_OR_RETURN(const auto response, source.empty() ? admin.Backup(request) : BackUpMaster(admin, source, request));
+  // Not with several masters: the question needs a leader, and the others have copies.
+  if (source.empty()) {
+    if (const auto keys = admin.Security({}); keys.ok() && !keys->security().masters_without_key().empty()) {
+      *context.err << "cairn: warning: the cluster key's file is missing or unusable, and this backup needs it. While the master runs, "
+                      "`cairn token create --role master` and `cairn join` bring it back" << std::endl;
+    }
+  }
   if (const auto mount = fuse::FindMountAbove(request.directory()); mount && mount->type == fuse::kMountType)
     *context.err << "cairn: warning: the backup is on a Cairn mount and cannot be read without that cluster's master; copy it elsewhere" << std::endl;
   if (context.json) {

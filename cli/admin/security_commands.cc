@@ -200,7 +200,7 @@ void RegisterSecurityCommands(CLI::App& app, Context& context) {
                   *given);
   add(tokens, "list", SecurityRequest::LIST_TOKENS, "The tokens that can still be used");
   add(tokens, "revoke", SecurityRequest::REVOKE_TOKEN, "Make a token unusable")
-      ->add_option("id", given->name, "Its id or name, as `cairn token list` shows it")
+      ->add_option("id", given->name, "The token, or its id or name from `cairn token list`")
       ->required();
 
   const char* const identity_help =

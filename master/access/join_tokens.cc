@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "common/admin_token.h"
+#include "common/identity/token.h"
 #include "common/quantity.h"
 #include "master/access/access_records.h"
 #include "master/access/grants.h"
@@ -84,9 +85,11 @@ Result<proto::TokenRecord> JoinTokens::Create(const proto::SecurityRequest& requ
 }
 
 Result<std::string> JoinTokens::Revoke(const std::string& name, const std::string& by) {
+  const auto whole = identity::DecodeToken(name);
+  const std::string id = whole.ok() ? HashOfSecret(whole->secret()).substr(0, kJoinTokenIdDigits) : name;
   std::vector<std::string> ids;
   for (const proto::TokenRecord& token : AllJoinTokens(deps_.writer.reader())) {
-    if (name.empty() || (token.id() != name && token.name() != name)) continue;
+    if (name.empty() || (token.id() != id && token.name() != name)) continue;
     deps_.writer.Delete(Family::kMeta, JoinTokenKey(token.id()));
     ids.push_back(token.id());
   }

@@ -32,7 +32,8 @@ Result<std::string> ReplaceAuthority(const std::string& store_directory, const S
   const bool was_open = former.mode() == proto::SECURITY_OPEN;
   if (was_open && (!options.secure || !IsInitialized(txn))) {
     return Status(StatusCode::kFailedPrecondition,
-                  "this cluster is open and has no authority to replace: see `cairn security enable`");
+                  "this cluster is open and has no authority to replace: add --secure to enforce security at "
+                  "once, or see `cairn security enable`");
   }
   if (FeatureLevel(txn) < kTenantFeatureLevel) {
     return Status(
