@@ -230,6 +230,12 @@ void Write(fuse_req_t req, fuse_ino_t ino, const char* data, size_t size, off_t 
   origin.reset();
   if (placed.ok() && *placed != at && extension.through_pages) fs.sizes().Misplaced(inode, at, at + size);
   if (!written.ok() && append != nullptr) fs.write_order().NoteFailedAppend(*append, size, written);
+  // The kernel keeps refused pages as clean ones. They are dropped after the answer, which dropping waits for.
+  std::optional<StalePages::Write> refused;
+  if (file->writepage != 0 && written.code() == StatusCode::kQuotaExceeded) {
+    refused.emplace(fs.stale_pages(), inode, at, at + size);
+    fs.stale_pages().Reading(inode);
+  }
   answer(written, /*may_wait=*/true);
 }
 

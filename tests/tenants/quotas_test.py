@@ -3,6 +3,7 @@
 
 import errno
 import itertools
+import mmap
 import os
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -95,6 +96,17 @@ def a_full_quota_allows_all_but_growth(cluster):
     equal(fill_new(top / "g"), 5 * MIB)
     cluster.cairn("quota", "remove", "/one")
     (top / "h").write_bytes(b"x" * MIB)
+
+
+def refused_pages_of_a_mapping_leave_the_cache(cluster):
+    path = limited(cluster, "mapped", "--bytes", "2M") / "f"
+    with open(path, "w+b") as file:
+        file.truncate(6 * MIB)
+        with mmap.mmap(file.fileno(), 0) as pages:
+            pages.write(b"x" * 6 * MIB)
+            require(not fits(pages.flush), "msync reports nothing")
+    stored = (MOUNTS[1] / "mapped/f").read_bytes()
+    require(wait_until(lambda: path.read_bytes() == stored, 3), "the writer reads what was refused")
 
 
 def copies_are_limited(cluster):
@@ -235,6 +247,7 @@ def a_dead_mount_does_not_keep_its_credit(cluster):
 
 if __name__ == "__main__":
     main(start, bad_input_changes_nothing, a_full_quota_allows_all_but_growth, copies_are_limited,
+         refused_pages_of_a_mapping_leave_the_cache,
          nested_quotas_all_hold_and_df_shows_the_tightest, renames_respect_the_target,
          deleted_files_count_only_while_open, a_new_quota_binds_open_files_and_idle_credit_returns,
          four_mounts_race, four_mounts_append_to_one_file, credit_is_not_given_twice_across_a_restart,
