@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <set>
 #include <unordered_map>
+#include <utility>
 #include <vector>
 
 #include "common/check.h"
@@ -24,6 +25,7 @@ class InodeQueue {
  public:
   void Wait(InodeId inode, OperationId op) {
     waiting_[inode].insert(op);
+    asleep_[inode].insert(op);
     waits_of_[op].insert(inode);
   }
   // Forgets every wait of the operation (before it is evaluated again, or when it ended) and returns them. Those that it does
@@ -36,6 +38,10 @@ class InodeQueue {
       auto waiting = waiting_.find(inode);
       waiting->second.erase(op);
       if (waiting->second.empty()) waiting_.erase(waiting);
+      if (const auto asleep = asleep_.find(inode); asleep != asleep_.end()) {
+        asleep->second.erase(op);
+        if (asleep->second.empty()) asleep_.erase(asleep);
+      }
     }
     waits_of_.erase(it);
     return inodes;
@@ -49,6 +55,11 @@ class InodeQueue {
     auto it = waiting_.find(inode);
     if (it == waiting_.end()) return {};
     return {it->second.begin(), it->second.end()};
+  }
+  // Returns each waiter once per Wait. Waking all of them at every step would drain a queue in quadratic time.
+  std::set<OperationId> TakeSleepers(InodeId inode) {
+    auto node = asleep_.extract(inode);
+    return node ? std::move(node.mapped()) : std::set<OperationId>{};
   }
   bool HasWaiters(InodeId inode) const { return waiting_.contains(inode); }
   bool HasOlderWaiter(InodeId inode, OperationId op) const {
@@ -73,6 +84,7 @@ class InodeQueue {
 
  private:
   std::unordered_map<InodeId, std::set<OperationId>> waiting_;
+  std::unordered_map<InodeId, std::set<OperationId>> asleep_;  // the waiters not yet woken
   std::unordered_map<OperationId, std::set<InodeId>> waits_of_;
   std::unordered_map<InodeId, OperationId> locks_;
 };

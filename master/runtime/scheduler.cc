@@ -13,9 +13,7 @@ OperationId Scheduler::StartOperation(std::unique_ptr<Operation> operation) {
   return id;
 }
 
-void Scheduler::WakeInode(InodeId inode) {
-  for (OperationId waiter : inodes_.Waiters(inode)) Wake(waiter);
-}
+void Scheduler::WakeInode(InodeId inode) { runnable_.merge(inodes_.TakeSleepers(inode)); }
 
 void Scheduler::WakeGraceWaiters() {
   for (OperationId waiter : grace_waiters_) Wake(waiter);
