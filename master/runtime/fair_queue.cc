@@ -7,6 +7,7 @@ namespace {
 
 constexpr int64_t kShortRoundNanos = 10'000;
 constexpr int64_t kLongRoundNanos = 2 * kNanosPerMilli;
+constexpr int64_t kLongRoundLimitNanos = 10 * kNanosPerMilli;
 constexpr int64_t kLeastEventNanos = 500;  // so that rounds end where the clock stands still
 constexpr int64_t kIdleCreditNanos = kNanosPerMilli;
 constexpr int64_t kTenantActiveNanos = 10 * kNanosPerMilli;
@@ -92,7 +93,9 @@ void FairQueue::Run(int64_t commit_ns, const std::function<void(Event&)>& handle
   }
   // Where commits are slow, shorter rounds would cost throughput and save no time.
   const int64_t short_ns = std::max(kShortRoundNanos, commit_ns / 4);
-  const int64_t long_ns = std::max(kLongRoundNanos, commit_ns * 8);
+  // A longer round has a longer commit, so without a limit the two would drive each other up.
+  const int64_t long_ns =
+      std::max(short_ns, std::clamp(commit_ns * 8, kLongRoundNanos, kLongRoundLimitNanos));
   // Many tenants with a request each still share one commit.
   size_t owed = ready_.size();
   for (int64_t now_ns = begin_ns; !empty();) {

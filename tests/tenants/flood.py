@@ -20,10 +20,12 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "security"))
 from secured import main, require  # noqa: E402
 from wire import Ended, Link, Session, pb  # noqa: E402
 
-SESSIONS = 32
+SESSIONS = 16
 REQUESTS = 30_000  # of each session; more than it gets through
-SECONDS = 1.5
+RENEW_EVERY = 200
+SECONDS = 1
 RUNS = 3
+RENAME_EXCHANGE = 2
 NAMES = map(str, itertools.count())
 
 
@@ -34,13 +36,17 @@ def connect(cluster):
     raise AssertionError("no master leads")
 
 
-def encode(**request):
+def encode(cluster, **request):
     """Done in advance, so that flooding takes little CPU from the master."""
+    with connect(cluster) as session:
+        require(not session.ok(**request).leases, "the flood would wait for its own leases")
     frames = io.BytesIO()
     recorder = Link.__new__(Link)
     recorder.socket = SimpleNamespace(sendall=frames.write)
     for number in range(1, REQUESTS):
         recorder.send(pb.ClientMessage(request=dict(number=number, acked_through=number - 1, **request)))
+        if number % RENEW_EVERY == 0:
+            recorder.send(pb.ClientMessage(renew={}))
     return frames.getbuffer()
 
 
@@ -74,7 +80,7 @@ def served(cluster):
 def compare(cluster, work, frames):
     alone = rate(work)
     started = multiprocessing.Event()
-    flooder = multiprocessing.Process(target=flood, args=(cluster, frames, started))
+    flooder = multiprocessing.Process(target=flood, args=(cluster, frames, started), daemon=True)
     flooder.start()
     require(started.wait(60), "the flood did not start")
     before, start = served(cluster), time.monotonic()
@@ -96,8 +102,13 @@ def measure(cluster):
         identity = cluster.join(name, "host", "--volume", name)
     quiet = cluster.mount("mnt", "--identity", identity) / "quiet"
     noisy = int(cluster.json("volume", "list", "noisy")["volumes"][0]["id"])
-    floods = {"stat": encode(get_attr={"inode": noisy}),
-              "touch": encode(set_attr={"inode": noisy, "mtime_now": True})}
+    with connect(cluster) as session:
+        for name in (b"a", b"b"):
+            session.ok(mkdir=dict(parent=noisy, name=name, mode=0o755))
+    exchange = dict(parent=noisy, name=b"a", new_parent=noisy, new_name=b"b", flags=RENAME_EXCHANGE)
+    # Neither brings a lease: these sessions answer no recalls.
+    floods = {"stat": encode(cluster, get_attr={"inode": noisy}),
+              "rename": encode(cluster, rename=exchange)}
     works = {"mkdir": lambda: (quiet / next(NAMES)).mkdir(),
              "4 KiB file": lambda: (quiet / next(NAMES)).write_bytes(b"x" * 4096)}
     print(f"{'work':12}{'flood':8}{'alone/s':>9}{'beside/s':>10}{'kept':>7}{'flood/s':>10}")
