@@ -83,7 +83,8 @@ class Mover {
  private:
   Status RenameOrCopy(const ClusterPath& source, const ClusterPath& target, IfExists if_exists) {
     const Status renamed = RenamePath(source, target, if_exists == IfExists::kFail ? RENAME_NOREPLACE : 0);
-    return renamed.code() == StatusCode::kCrossDevice ? MoveByCopy(context_, source, target, if_exists) : renamed;
+    return renamed.code() == StatusCode::kCrossDevice ? MoveByCopy(context_, source, target, if_exists)
+                                                      : renamed;
   }
 
   Result<bool> ShouldReplace(const ClusterPath& source, const ClusterPath& target) {

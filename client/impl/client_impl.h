@@ -191,7 +191,8 @@ class ClientImpl final : public Client {
   Status Flush(Handle handle) override { return writes_.Flush(handle); }
   void FlushThen(Handle handle, Confirmed done) override { writes_.FlushThen(handle, std::move(done)); }
   void WriteThen(Handle handle, uint64_t offset, std::span<const std::byte> data, Confirmed done) override {
-    if (Status paced = pacer_.BeforeWrite(handle, data.size()); !paced.ok()) return done([paced] { return paced; });
+    if (Status paced = pacer_.BeforeWrite(handle, data.size()); !paced.ok())
+      return done([paced] { return paced; });
     writes_.WriteThen(handle, offset, data, std::move(done));
   }
   void SendHeld(Sender sender) override { writes_.SendHeld(sender); }

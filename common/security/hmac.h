@@ -1,5 +1,5 @@
-// HMAC with SHA-256 (RFC 2104) of many texts under one key. OpenSSL's HMAC() looks up its algorithms and prepares the key at every call,
-// which takes several times as long as the digest of a short text.
+// HMAC with SHA-256 (RFC 2104) of many texts under one key. OpenSSL's HMAC() looks up its algorithms and
+// prepares the key at every call, which takes several times as long as the digest of a short text.
 // Thread-safety: one thread at a time.
 #pragma once
 
