@@ -15,7 +15,7 @@ using testing::Pattern;
 
 class FilesAheadTest : public ::testing::Test {
  protected:
-  static constexpr uint64_t kChunkBytes = testing::ClusterOptions{}.chunk_bytes;
+  static inline const uint64_t kChunkBytes = testing::ClusterOptions{}.chunk_bytes;
   static constexpr uint64_t kFiles = 200;
 
   // The fake master knows one file. Each of its chunks stands for a small one here, with its index as the inode.
