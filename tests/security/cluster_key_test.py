@@ -24,9 +24,9 @@ def start(cluster, name, *options):
 
 
 def stop(*names):
+    """One at a time: a standby that outlives its leader takes over, and then has the newer store."""
     for name in names:
         running[name].terminate()
-    for name in names:
         require(running.pop(name).wait() == 0, f"{name} failed")
 
 
