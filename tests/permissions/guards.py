@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from calls import ACL, FILE_CAPABILITY, acl, execute, mount_overlay, opened, outcome
-from cluster import Cluster, attempt, require
+from cluster import Cluster, attempt, require, run
 from identities import ALICE, ALL, BOB, CAROL, Identity
 
 
@@ -99,7 +99,13 @@ def command_uses_its_capabilities(cluster: Cluster, mount: Path) -> None:
     master = (cluster.directory / "run/master.address").read_text().strip()
     alice = [f"--reuid={ALICE}", f"--regid={ALICE}", "--clear-groups"]
     reader = [*alice, "--inh-caps=+dac_read_search", "--ambient-caps=+dac_read_search"]
-    for flags, reads, changes in ((alice, 1, 1), (reader, 0, 1), (["--bounding-set=-all"], 1, 1), ([], 0, 0)):
+    identity = cluster.directory / "alices-host"
+    run(program, "join", cluster.cairn("token", "create", "--role", "host").strip(), "--identity", identity)
+    run("chown", "-R", str(ALICE), identity)
+    host = ["env", f"CAIRN_IDENTITY={identity}"]
+    # The master believes a host. Of a local user it knows only the ids.
+    for flags, reads, changes in ((alice + host, 1, 1), (reader + host, 0, 1), (alice, 1, 1), (reader, 1, 1),
+                                  (["--bounding-set=-all"], 1, 1), ([], 0, 0)):
         for wanted, *command in ((reads, "cat"), (changes, "chmod", "600")):
             result = attempt("setpriv", "--reset-env", *flags, program, *command, f"cairn://{master}/private")
             require(result.returncode == wanted, f"{result.args}: {result.returncode}, {result.stderr}")
