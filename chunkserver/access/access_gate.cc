@@ -78,7 +78,8 @@ Result<AccessGate::Verdict> AccessGate::Decide(const net::TlsPeer* peer,
   if (wire::IsOrdered(type) && refused_round_ == (envelope ? envelope->round : 0))
     return Verdict{{StatusCode::kCapabilityExpired, "an earlier request needs a fresh capability"}};
   if (needs.needs.empty()) return Verdict{};
-  // While no master runs, close and fsync still have to work (docs/guarantees.md).
+  // Syncs and seals change no content, and close and fsync need them while no master runs. A mutation could
+  // be a revoked writer's, which recovery would adopt if it has to wait for this server.
   if (!needs.continues && policy_->CutOff(now_ns)) return Verdict{CutOffRefusal(type)};
   const security::Principal& holder = peer->principal;
   if (holder.role == Role::kChunkserver || holder.role == Role::kMaster)

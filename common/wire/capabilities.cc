@@ -49,7 +49,6 @@ std::vector<Need> NeedsOfItems(const std::vector<Item>& items) {
 Needs Needed(const MutateRequest& request) {
   const replication::Mutation& mutation = request.mutation;
   return {.needs = {{Right::kWrite, mutation.chunk, mutation.epoch}},
-          .continues = !mutation.begin,
           .bytes = mutation.kind == replication::MutationKind::kWrite && mutation.length <= kMaxTransferBytes
                        ? mutation.length
                        : 0};

@@ -4,6 +4,9 @@
 #include <cstdlib>
 
 #include "common/escape.h"
+#include "master/access/access_records.h"
+#include "master/access/cluster_key.h"
+#include "master/access/seal.h"
 #include "master/admin/admin_metadata.h"
 #include "master/admin/admin_volumes.h"
 #include "master/control/server_keeper.h"
@@ -14,6 +17,7 @@
 #include "master/log/commit_pipeline.h"
 #include "master/log/space_guard.h"
 #include "master/rebalance/rebalancer.h"
+#include "master/recovery/restore_report.h"
 #include "master/repair/repair_manager.h"
 #include "master/runtime/options.h"
 #include "master/runtime/request_metrics.h"
@@ -158,6 +162,25 @@ void AddSlowServers(const ServerRegistry& servers, proto::StatusResponse* respon
   }
 }
 
+void AddSecurityWarnings(const MetaReader& meta, const SecurityOptions& options,
+                         proto::StatusResponse* response) {
+  const proto::SecurityRecord record = LoadSecurityRecord(meta);
+  if (record.mode() == proto::SECURITY_OPEN) {
+    if (RestoreReport::ActiveIn(meta) && (options.secure || ReadClusterKey(options).ok())) {
+      response->add_warnings(
+          "the restored metadata is that of an OPEN cluster, which serves everybody: secure it with `cairn "
+          "security enable` and `enforce`, or accept that with `cairn master changes --dismiss`");
+    }
+    return;
+  }
+  const auto key = ReadClusterKey(options);
+  const Status usable = key.ok() ? UnsealAuthority(record, *key).status() : key.status();
+  if (usable.ok()) return;
+  response->add_warnings(EscapeInvalidUtf8(usable.message()) +
+                         "; keep the master running, since it needs the key to start: put a copy back, or "
+                         "fetch it with `cairn token create --role master` and `cairn join`");
+}
+
 }  // namespace
 
 void StatusAdmin::FillStatus(proto::StatusResponse* response) {
@@ -259,6 +282,7 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
     response->set_health(response->reasons().empty() ? "healthy" : "degraded");
   }
   deps_.metadata_admin.AddMetadataStatus(response);
+  AddSecurityWarnings(deps_.meta, deps_.options.security, response);
   deps_.volume_admin.List(response->mutable_volumes());
   if (master_group_) AddMasterGroup(group, response);
 }

@@ -3,6 +3,7 @@
 #include <vector>
 
 #include "common/log.h"
+#include "master/access/access_records.h"
 #include "master/chunks/forgotten_writes.h"
 #include "master/control/server_access.h"
 #include "master/control/server_announcer.h"
@@ -23,6 +24,7 @@
 #include "master/servers/commander.h"
 #include "master/servers/server_sender.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/keys.h"
 #include "master/state/state_machine.h"
 #include "master/store/feature_level.h"
 #include "master/store/meta_store.h"
@@ -38,6 +40,27 @@ void TellFailedDisk(EventLog& events, ServerId server, const proto::DiskInfo& di
              {.server = server});
 }
 
+// Holds the id of the joined identity with which the server last registered.
+std::string ServerOwnerKey(ServerId server) {
+  return "security/server/" + keys::Key(uint64_t{server.value()});
+}
+
+// Other peers can read the cluster key, or are admitted because the cluster is open to all.
+bool HasJoinedIdentity(const security::Principal& peer) { return !peer.anonymous() && !peer.local(); }
+
+Status CheckServerOwner(const MetaReader& meta, const ServerInfo& server, const security::Principal& peer) {
+  if (!HasJoinedIdentity(peer)) return Status::Ok();
+  if (server.channel != nullptr && server.channel->principal().local())
+    return {StatusCode::kAlreadyExists, ToString(server.id) + " is connected from a master's machine"};
+  const std::string stored = meta.Get(Family::kMeta, ServerOwnerKey(server.id)).value_or("");
+  if (stored.size() != sizeof(uint64_t)) return Status::Ok();
+  const auto owner = LoadIdentity(meta, keys::NumberAt(stored, 0));
+  if (!owner || IsRevoked(*owner) || owner->id() == peer.id) return Status::Ok();
+  return {StatusCode::kNotPermitted, ToString(server.id) + " belongs to the identity " + owner->name() +
+                                         "; if its disks have moved here, run `cairn identity revoke " +
+                                         owner->name() + "`"};
+}
+
 }  // namespace
 
 void ServerMembership::OnRegister(const std::shared_ptr<ServerChannel>& channel,
@@ -46,6 +69,7 @@ void ServerMembership::OnRegister(const std::shared_ptr<ServerChannel>& channel,
   Status check = CheckChunkserver(deps_.meta, channel->principal());  // again: the message may have waited
   if (check.ok())
     check = deps_.servers.CheckRegister(request, deps_.identity.cluster_id, deps_.time.now(), &known);
+  if (check.ok() && known != nullptr) check = CheckServerOwner(deps_.meta, *known, channel->principal());
   const ServerAbilities abilities{Features::SharedWith(request.features()),
                                   FeatureLevelFromWire(request.max_feature_level())};
   const uint32_t level = FeatureLevel(deps_.meta);
@@ -87,6 +111,8 @@ void ServerMembership::OnRegister(const std::shared_ptr<ServerChannel>& channel,
     }
   }
   deps_.pipeline.Write([&](MetaTxn* txn) { RecordAbilities(txn, id, abilities); });
+  if (const security::Principal& peer = channel->principal(); HasJoinedIdentity(peer))
+    deps_.pipeline.Put(Family::kMeta, ServerOwnerKey(id), keys::Key(peer.id));
   const bool was_up = !is_new && known->up;
   if (was_up) Down(*deps_.servers.Find(id), "it registered again");
   deps_.commander.OnServerUp(id);

@@ -1,6 +1,6 @@
 # Parsers, and a store on disk, over mutations of valid inputs. Short here; docs/development/testing.md says how to run them long.
 cairn_test(parser_fuzz_test SOURCES parser_fuzz_test.cc DEPS cairn_wire cairn_net cairn_chunk_store cairn_cli)
-cairn_test(security_fuzz_test SOURCES security_fuzz_test.cc DEPS cairn_identity)
+cairn_test(security_fuzz_test SOURCES security_fuzz_test.cc DEPS cairn_identity cairn_master_core)
 cairn_test(store_fuzz_test SOURCES store_fuzz_test.cc DEPS cairn_store_testing)
 
 # Coverage-guided, with clang's libFuzzer: preset `fuzz`, which builds what these need and nothing else. scripts/fuzz does all of it.
@@ -18,7 +18,7 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CAIRN_SANITIZE MATCHES "fuzzer-no-
   target_link_options(cairn-fuzz PRIVATE -fsanitize=fuzzer)
   cairn_binary(cairn-fuzz-master SOURCES master_fuzz.cc ../master/fake_replicas.cc ../master/fakes.cc DEPS cairn_master_core GTest::gtest)
   target_link_options(cairn-fuzz-master PRIVATE -fsanitize=fuzzer)
-  cairn_binary(cairn-fuzz-security SOURCES security_fuzz.cc DEPS cairn_identity)
+  cairn_binary(cairn-fuzz-security SOURCES security_fuzz.cc DEPS cairn_identity cairn_master_core)
   target_link_options(cairn-fuzz-security PRIVATE -fsanitize=fuzzer)
 endif()
 add_test(NAME coverage_fuzz_test COMMAND ${CMAKE_SOURCE_DIR}/scripts/fuzz --seconds 10)

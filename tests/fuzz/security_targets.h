@@ -1,14 +1,20 @@
-// The parsers of tokens, certificates, capabilities and TLS, each with an input that it accepts. Shared by
-// the coverage-guided fuzzer and the seeded test.
+// The parsers of tokens, certificates, identities, the sealed authority, capabilities and TLS, each with an
+// input that it accepts. Shared by the coverage-guided fuzzer and the seeded test.
 #pragma once
 
+#include <cstdlib>
+#include <filesystem>
+#include <fstream>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "common/identity/store.h"
 #include "common/identity/token.h"
+#include "common/net/address.h"
 #include "common/security/principal_uri.h"
 #include "common/wire/capabilities.h"
+#include "master/access/seal.h"
 #include "tests/net/test_authority.h"
 
 namespace cairn::fuzz {
@@ -66,6 +72,54 @@ inline bool AcceptsHost(std::string_view input) {
   return true;
 }
 
+inline constexpr char kFuzzClusterKey[] = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
+
+inline const proto::SecurityRecord& FuzzSecurityRecord() {
+  static const auto record =
+      *master::SealNewAuthority({}, std::string(32, '1'), kFuzzClusterKey, 1'800'000'000);
+  return record;
+}
+
+inline bool AcceptsSecurityRecord(std::string_view input) {
+  proto::SecurityRecord record;
+  if (!record.ParseFromString(std::string(input)) || !master::UnsealAuthority(record, kFuzzClusterKey).ok())
+    return false;
+  const proto::SecurityRecord& genuine = FuzzSecurityRecord();
+  CAIRN_CHECK(record.sealed() == genuine.sealed() && record.cluster() == genuine.cluster() &&
+                  record.ca_certificate() == genuine.ca_certificate(),
+              "an altered authority opens");
+  return true;
+}
+
+// A stored identity, whose identity.json each input replaces.
+struct FuzzIdentity {
+  FuzzIdentity() {
+    CAIRN_CHECK(mkdtemp(directory.data()) != nullptr, "no temporary directory");
+    identity::Identity stored;
+    stored.directory = directory;
+    stored.authority = FuzzAuthority().keys.certificate;
+    stored.own = FuzzAuthority().Issue(principal);
+    CAIRN_CHECK(identity::SaveIdentity(stored, std::nullopt).ok(), "the identity is not saved");
+  }
+  ~FuzzIdentity() {
+    std::error_code ignored;
+    std::filesystem::remove_all(directory, ignored);
+  }
+  const security::Principal principal{{1, 2}, security::Role::kHost, 3};
+  std::string directory = std::filesystem::temp_directory_path() / "cairn-fuzz-XXXXXX";
+};
+
+inline bool AcceptsIdentityJson(std::string_view input) {
+  static const FuzzIdentity stored;
+  std::ofstream(stored.directory + "/identity.json") << input;
+  const auto loaded = identity::LoadIdentity(stored.directory);
+  CAIRN_CHECK(loaded.ok(), "a damaged identity counts as none, which allows plaintext");
+  CAIRN_CHECK(loaded->facts.principal == stored.principal, "identity.json overrides the certificate");
+  for (const std::string& address : loaded->masters)
+    CAIRN_CHECK(net::ParseHostPort(address).ok(), "a master's address is invalid");
+  return loaded->damage.ok();
+}
+
 inline bool AcceptsEnvelope(std::string_view input) {
   const auto envelope = wire::UnwrapCapabilities(std::as_bytes(std::span(input)));
   if (!envelope.ok()) return false;
@@ -115,6 +169,10 @@ inline std::vector<SecurityTarget> SecurityTargets() {
       {"host", AcceptsHost, "::ffff:10.0.0.1"},
       {"capabilities", AcceptsEnvelope, TextOf(wire::Encode(wire::Envelope{1, {wire::Capability{}}, read}))},
       {"client hello", AcceptsClientHello, ExampleClientHello()},
+      {"authority", AcceptsSecurityRecord, FuzzSecurityRecord().SerializeAsString()},
+      {"identity.json", AcceptsIdentityJson,
+       R"({"name": "web", "role": "admin", "token_id": "ab", "masters": ["m1:9400", "[::1]:9400"], )"
+       R"("cluster": "11111111111111111111111111111111"})"},
   };
 }
 

@@ -154,11 +154,15 @@ def a_lost_key_costs_no_file(cluster):
     token = (data / "admin-token").read_text()
     require(master(cluster, data, "--new-authority").returncode > 0, "it ran beside the master")
     require(not (data / "cluster-key").exists(), "the refused command made a key")
+    key.write_text("0" * 64)
+    require("does not fit" in cluster.as_user(0, "status").stdout, "the status hides a wrong key")
     key.unlink()
+    require("no cluster key" in cluster.as_user(0, "status").stdout, "the status hides a lost key")
     backup = cluster.as_user(0, "master", "backup", cluster.scratch / "keyless")
     require("bring it back" in backup.stderr, str(backup))
     run(cluster.binaries / "cairn", "join", cluster.cairn("token", "create", "--role", "master"),
         "--identity", key.parent)
+    require("cluster key" not in cluster.as_user(0, "status").stdout, "the warning stays")
     cluster.cairn("down")
     key.chmod(0o644)
     refused(master(cluster, data), "have mode 600")
@@ -204,6 +208,15 @@ def an_open_backup_can_be_secured_before_it_serves(cluster):
     require("enforced" in serve(cluster, data)("security", "status").stdout, "it is open")
 
 
+def the_status_warns_of_a_restored_open_backup(cluster):
+    data = cluster.scratch / "reopened"
+    master(cluster, data, "--secure", "--restore", cluster.scratch / "open-backup")
+    cairn = serve(cluster, data, "--secure")
+    require("OPEN" in cairn("status").stdout, "no warning")
+    cairn("master", "changes", "--dismiss")
+    require("OPEN" not in cairn("status").stdout, "the warning cannot be dismissed")
+
+
 def an_operators_intermediate_signs(cluster):
     os.chdir(cluster.scratch)
     for name, signer in (("root", ""), ("ca", "-CA root.pem -CAkey root.key")):
@@ -238,4 +251,5 @@ if __name__ == "__main__":
          local_users_can_be_revoked_and_let_back, a_revocation_survives_a_crash,
          a_wiped_store_does_not_open_the_cluster, a_restore_says_that_it_undoes_revocations,
          a_lost_key_costs_no_file, a_failed_first_start_does_not_leave_an_open_cluster,
-         an_open_backup_can_be_secured_before_it_serves, an_operators_intermediate_signs)
+         an_open_backup_can_be_secured_before_it_serves, the_status_warns_of_a_restored_open_backup,
+         an_operators_intermediate_signs)

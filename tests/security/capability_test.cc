@@ -199,7 +199,7 @@ TEST_F(CapabilityTest, WithoutAMasterAHeldReadStopsNoWriteAndTimesOut) {
   EXPECT_EQ(outcomes_, Codes{kCancelled});
 }
 
-TEST_F(CapabilityTest, ACutOffServerOnlyFinishesOpenEpochs) {
+TEST_F(CapabilityTest, ACutOffServerHoldsWritesBackEvenInOpenEpochs) {
   clock_.Advance(kTermNanos);
   Read(1);
   EXPECT_EQ(Settle(), Codes{kOk});
@@ -207,10 +207,10 @@ TEST_F(CapabilityTest, ACutOffServerOnlyFinishesOpenEpochs) {
   Read(1);
   Write(1);
   Write(2, Stamp{});
-  EXPECT_EQ(Settle(), (Codes{kUnavailable, kOk}));
+  EXPECT_EQ(Settle(), Codes{kUnavailable});
   clock_.Advance(kNanosPerSecond);
   TellServer();
-  EXPECT_EQ(Settle(), Codes{kOk});
+  EXPECT_EQ(Settle(), (Codes{kOk, kOk}));
 }
 
 TEST_F(CapabilityTest, AWithdrawnKeyDiesWithinATerm) {

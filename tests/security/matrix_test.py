@@ -228,6 +228,21 @@ def only_its_identity_resumes_a_session(_):
         session.ok(sync={})
 
 
+def a_server_belongs_to_its_identity(cluster):
+    def register(identity):
+        message = pb.ChunkserverMessage(register=dict(wire_version=WIRE_VERSION, server_uuid="cd" * 16,
+                                                      data_address="127.0.0.1:10", max_feature_level=99))
+        return first_answer(identity, message, "kChunkserver")
+
+    first, second = (cluster.join(name, "chunkserver") for name in ("first", "second"))
+    server = register(first).server
+    refusal = register(second)
+    require(b"identity revoke first" in refusal.status.message, f"it took another's server: {refusal}")
+    require(register(first).server == server != 0, "the owner is refused")
+    cluster.cairn("identity", "revoke", "first")
+    require(register(second).server == server, "the disks cannot move")
+
+
 def only_chunkservers_register(cluster):
     status = cluster.json("status")
     register = dict(wire_version=WIRE_VERSION, server_uuid="ab" * 16, data_address="127.0.0.1:9",
@@ -282,4 +297,4 @@ if __name__ == "__main__":
          other_volumes_are_invisible, tenants_stay_within_their_volumes_policy,
          only_its_identity_resumes_a_session, chunkservers_ask_for_capabilities,
          the_right_identity_may_do_everything,
-         only_chunkservers_register)
+         a_server_belongs_to_its_identity, only_chunkservers_register)

@@ -4,6 +4,8 @@
 import errno
 import fcntl
 import os
+import socket
+from contextlib import suppress
 
 from secured import Secured, main, require, run, wait_until
 from wire import Ended, Session, code, pb
@@ -216,9 +218,24 @@ def root_squash_spares_administrators(first):
         require((result.returncode == 0) == allowed, f"{result}")
 
 
+def an_open_cluster_is_not_sent_the_token_needlessly(first):
+    cluster = Secured(first.scratch / "plain", first.binaries)
+    cluster.cairn("up", "--open", "--no-mount", "--only", "master")
+    token = (cluster.directory / "data/master/admin-token").read_bytes().strip()
+    for *command, sends in (("policy", "get", "/", False), ("policy", "set", "/", "trash=1d", False),
+                            ("trash", "ls", False), ("volume", "create", "v", True)):
+        with socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_TCP) as capture:  # own namespace
+            cluster.cairn(*command)
+            seen = b""
+            with suppress(BlockingIOError):
+                while True:
+                    seen += capture.recv(1 << 16, socket.MSG_DONTWAIT)
+        require((token in seen) == sends, f"{command}: the token was {'not ' * sends}sent")
+
+
 if __name__ == "__main__":
     main(start, a_host_sees_only_its_volume, read_only_fails_at_open, a_users_mount_acts_as_that_user,
          a_user_cannot_assert_rights, open_files_survive_chmod_and_restart_but_forged_claims_do_not,
          grants_reach_a_running_mount, a_revoked_mount_fails_and_says_why,
          an_identity_without_volumes_gets_no_totals, a_tenants_policies_stay_within_its_volumes,
-         root_squash_spares_administrators)
+         root_squash_spares_administrators, an_open_cluster_is_not_sent_the_token_needlessly)

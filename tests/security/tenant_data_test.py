@@ -107,6 +107,8 @@ def old_capability(cluster, identity):
     with DataLink(address, identity) as link:
         def use(kind="kRead"):
             meta = read_request(layout) if kind == "kRead" else listed(numbers(layout.chunk))
+            if kind == "kMutate":  # an empty write that continues an epoch
+                meta = numbers(layout.chunk, layout.sealed.epoch, 2) + b"\0\1" + numbers(0, 0) + listed()
             return link.ask(kind, meta, shown=shown).code
 
         require(use() == "ok", "a fresh capability is refused")
@@ -173,11 +175,12 @@ def a_withdrawn_grant_ends_at_the_chunkserver(cluster):
         require(wait_until(lambda: use() == "capability_expired", 30), "the capability outlives its grant")
 
 
-def without_a_master_reads_end_but_syncs_go_on(cluster):
+def without_a_master_reads_and_writes_end_but_syncs_go_on(cluster):
     with load("restarted"), old_capability(cluster, identities["reader"]) as use:
         cluster.kill("master")
         require(wait_until(lambda: use() == "unavailable", 30), "a server without a master serves for ever")
         require(use("kFlush") == "ok", "a sync is refused")
+        require(use("kMutate") == "capability_expired", "a write is judged by rules that may be stale")
         cluster.cairn("up", "--only", "master")
         require(wait_until(lambda: use() == "ok", 30), "the key did not survive the restart")
     wait_for_servers(cluster)
@@ -201,5 +204,5 @@ def a_writer_follows_a_reconfiguration(cluster):
 if __name__ == "__main__":
     main(start, relays_copies_and_holes_need_no_second_try,
          rotation_costs_no_replica_even_of_a_suspended_mount,
-         a_withdrawn_grant_ends_at_the_chunkserver, without_a_master_reads_end_but_syncs_go_on,
+         a_withdrawn_grant_ends_at_the_chunkserver, without_a_master_reads_and_writes_end_but_syncs_go_on,
          a_writer_follows_a_reconfiguration)
