@@ -15,6 +15,8 @@ void GetAttr(fuse_req_t req, fuse_ino_t ino, fuse_file_info* file) {
   Purpose purpose = Purpose::kStat;
   if (file != nullptr) purpose = (file->fh & kPastPages) != 0 ? Purpose::kDirectEnd : Purpose::kCachedEnd;
   const auto answer = fs.sizes().Settle({inode, fuse_req_ctx(req)->pid}, purpose, AttributesFor(req, inode));
+  if (ino == FUSE_ROOT_ID && answer.code() == StatusCode::kStaleHandle)
+    fs.errors().Report("getattr", inode, {answer.code(), "the mounted directory or volume was removed: unmount it"});
   if (!answer.ok()) return fs.ReplyError(req, "getattr", inode, answer.status());
   const struct stat attr = fs.StatOf(answer->entry.attr, ino);
   fs.stale_pages().BeforeAttributes(inode);

@@ -233,6 +233,7 @@ void Write(fuse_req_t req, fuse_ino_t ino, const char* data, size_t size, off_t 
   // The kernel keeps refused pages as clean ones. They are dropped after the answer, which dropping waits for.
   std::optional<StalePages::Write> refused;
   if (file->writepage != 0 && written.code() == StatusCode::kQuotaExceeded) {
+    fs.errors().Report("write of mapped pages", inode, written);  // for close, the kernel turns EDQUOT into EIO
     refused.emplace(fs.stale_pages(), inode, at, at + size);
     fs.stale_pages().Reading(inode);
   }

@@ -79,11 +79,9 @@ void PrintQuotas(Context& context, const QuotaListing& listing, const std::strin
     *context.out << "Existing files are still being counted, so usage is too low (cairn status).\n";
 }
 
-Result<uint64_t> ParseQuotaLimit(const std::string& text, std::string_view flag, decltype(&ParseSize) parse,
-                                 const WarningSink& warn = {}) {
+Result<uint64_t> ParseQuotaLimit(const std::string& text, std::string_view flag, decltype(&ParseSize) parse) {
   if (text == "none") return uint64_t{0};
-  CAIRN_ASSIGN_OR_RETURN(const uint64_t limit,
-                         parse(text, {.name = flag, .maximum = INT64_MAX, .warn = warn}));
+  CAIRN_ASSIGN_OR_RETURN(const uint64_t limit, parse(text, {.name = flag, .maximum = INT64_MAX}));
   if (limit != 0) return limit;
   return Status(StatusCode::kInvalidArgument,
                 fmt::format("{}: 0 is ambiguous: give `none` for no limit, or 1 to allow nothing", flag));
@@ -121,8 +119,7 @@ Status RunQuotaSet(Context& context, const QuotaOptions& options) {
   proto::QuotasRequest request;
   request.set_action(proto::QuotasRequest::SET);
   if (options.bytes) {
-    CAIRN_ASSIGN_OR_RETURN(const uint64_t bytes,
-                           ParseQuotaLimit(*options.bytes, "--bytes", ParseSize, WarnTo(*context.err)));
+    CAIRN_ASSIGN_OR_RETURN(const uint64_t bytes, ParseQuotaLimit(*options.bytes, "--bytes", ParseSize));
     request.set_bytes(bytes);
   }
   if (options.inodes) {

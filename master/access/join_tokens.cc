@@ -15,6 +15,7 @@
 #include "master/log/event_log.h"
 #include "master/runtime/round_clock.h"
 #include "master/state/records.h"
+#include "master/state/volumes.h"
 
 namespace cairn::master {
 namespace {
@@ -115,6 +116,10 @@ Result<proto::IdentityRecord> JoinTokens::Redeem(const Applicant& applicant) {
     return std::move(known);
   }
   if (token->uses_left() == 0) return JoinRefused("the token was used already");
+  const auto& volumes = token->grant().volumes();
+  const auto removed = [&](const auto& entry) { return entry.first != 0 && !VolumeById(meta, entry.first); };
+  if (!volumes.empty() && std::all_of(volumes.begin(), volumes.end(), removed))
+    return JoinRefused("every volume that the token grants was removed");
   proto::IdentityRecord identity;
   identity.set_name(token->name().empty() ? applicant.host_name : token->name());
   // A machine chooses its own host name, and must not receive the grants that are meant for another one.

@@ -75,6 +75,8 @@ class AdminTrashOp final : public Operation {
         EncodeName(record->path()) + (restores ? " was restored" : " was purged") + " from the trash";
     deps_.events.Add(Severity::kInfo, restores ? "trash.restored" : "trash.emptied", outcome,
                      {.inode = inode, .by = request_.operator_()});
+    // No session could bring this command back after a power cut, so none may build on it before the sync.
+    if (Status synced = deps_.pipeline.Sync(); !synced.ok()) deps_.pipeline.Fail(std::move(synced));
     return Finish({}, outcome);
   }
 
@@ -100,7 +102,6 @@ class AdminTrashOp final : public Operation {
     proto::TrashResponse response;
     *response.mutable_status() = status;
     response.set_outcome(outcome);
-    // No session keeps this command, so nobody could bring it back after a power cut.
     deps_.pipeline.WhenDurable(deps_.pipeline.log_index(), [done = done_, response] { done(response); });
     return Progress::kFinished;
   }

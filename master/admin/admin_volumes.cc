@@ -3,6 +3,7 @@
 #include <memory>
 #include <string>
 
+#include "master/access/access_records.h"
 #include "master/log/commit_pipeline.h"
 #include "master/log/event_log.h"
 #include "master/log/id_allocator.h"
@@ -25,6 +26,7 @@ namespace cairn::master {
 namespace {
 
 constexpr size_t kOrphansPerStep = 256;
+constexpr size_t kGranteesNamed = 10;
 constexpr int64_t kReclaimPatienceNanos = 2 * kNanosPerSecond;
 
 proto::VolumeInfo DescribeVolume(const VolumeAdmin::Deps& deps, const proto::VolumeRecord& volume) {
@@ -70,6 +72,29 @@ std::string VolumeSettingsText(const proto::VolumeSettings& settings) {
     servers += (servers.empty() ? "" : ",") + ToString(ServerId(server));
   if (settings.has_servers()) text += " servers=" + (servers.empty() ? "all" : servers);
   return text.empty() ? text : ":" + text;
+}
+
+// Empty if no valid identity or usable token has a grant for the volume.
+std::string EndedGrantsWarning(const VolumeAdmin::Deps& deps, const std::string& name) {
+  const auto volume = VolumeByName(deps.meta, name);
+  if (!volume.ok()) return "";
+  std::string names;
+  size_t count = 0;
+  const auto add = [&](const proto::AccessGrant& grant, const std::string& holder) {
+    if (grant.volumes().contains(volume->id()) && ++count <= kGranteesNamed)
+      names += (names.empty() ? "" : ", ") + holder;
+  };
+  for (const proto::IdentityRecord& identity : AllIdentities(deps.meta)) {
+    if (!IsRevoked(identity)) add(identity.grant(), "identity " + identity.name());
+  }
+  for (const proto::TokenRecord& token : AllJoinTokens(deps.meta)) {
+    if (token.uses_left() > 0 && deps.time.wall() / kNanosPerSecond < token.expires_unix_seconds())
+      add(token.grant(), "token " + token.id());
+  }
+  if (count == 0) return "";
+  if (count > kGranteesNamed) names += " and " + std::to_string(count - kGranteesNamed) + " more";
+  return "the removed volume " + name + " was granted to " + names +
+         ": unmount it on their machines, and revoke those that are no longer needed";
 }
 
 class ChangeVolumeOp final : public Operation {
@@ -158,6 +183,8 @@ class ChangeVolumeOp final : public Operation {
   }
 
   Progress Apply(proto::LogCommand& command) {
+    proto::VolumesResponse response;
+    if (removes()) response.set_warning(EndedGrantsWarning(deps_, request_.name()));
     const ApplyResult result = deps_.pipeline.Apply(command);
     if (!result.ok()) return Refuse(FromProto(result.reply.status()));
     for (const InodeId inode : result.effects.directories) deps_.scheduler.WakeInode(inode);
@@ -167,13 +194,13 @@ class ChangeVolumeOp final : public Operation {
     deps_.events.Add(Severity::kInfo, "volume." + verb,
                      "volume " + request_.name() + " was " + verb + VolumeSettingsText(request_.settings()),
                      {.by = request_.operator_()});
-    proto::VolumesResponse response;
     if (const auto volume = VolumeByName(deps_.meta, request_.name()); volume.ok()) {
       *response.add_volumes() = DescribeVolume(deps_, *volume);
       if (const auto policy = EffectivePolicy(deps_.meta, InodeId(volume->id())); policy.ok())
         response.set_warning(FitOf(*policy, deps_.servers).problem);
     }
-    // No session keeps this command, so nobody could bring it back after a power cut.
+    // No session could bring this command back after a power cut, so none may build on it before the sync.
+    if (Status synced = deps_.pipeline.Sync(); !synced.ok()) deps_.pipeline.Fail(std::move(synced));
     deps_.pipeline.WhenDurable(deps_.pipeline.log_index(), [done = done_, response] { done(response); });
     return Progress::kFinished;
   }

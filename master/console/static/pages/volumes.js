@@ -30,7 +30,7 @@ const limit = ({ name }) => confirmChange({
 const remove = ({ name }) => confirmChange({
   title: `Remove ${name}`,
   text: "Only an empty volume can be removed. Its grants end with it.",
-  apply: () => post("volumes", { action: "REMOVE", name: toBytes(name) }).then(() => `Volume ${name} was removed.`),
+  apply: () => post("volumes", { action: "REMOVE", name: toBytes(name) }).then(({ warning }) => warning || `Volume ${name} was removed.`),
   label: "Remove",
   danger: true,
 });
