@@ -7,6 +7,7 @@
 #include "common/escape.h"
 #include "master/log/commit_pipeline.h"
 #include "master/log/event_log.h"
+#include "master/quota/quota_check.h"
 #include "master/runtime/conversions.h"
 #include "master/runtime/operation.h"
 #include "master/runtime/round_clock.h"
@@ -44,7 +45,12 @@ Status FillTrashPage(const MetaReader& meta, uint64_t after, proto::TrashRespons
 class AdminTrashOp final : public Operation {
  public:
   AdminTrashOp(const TrashAdmin::Deps& deps, proto::TrashRequest request, TrashAdmin::Done done)
-      : deps_(deps), request_(std::move(request)), done_(std::move(done)) {}
+      : deps_(deps),
+        request_(std::move(request)),
+        done_(std::move(done)),
+        quota_(deps.quota, *this, restore_) {
+    restore_.mutable_undelete()->set_inode(request_.inode());
+  }
 
   std::string WaitReason() const override { return "a change of the trash waits for recalls"; }
 
@@ -58,7 +64,7 @@ class AdminTrashOp final : public Operation {
     proto::LogCommand command;
     command.mutable_credentials()->set_groups_known(true);
     if (restores) {
-      command.mutable_undelete()->set_inode(inode.value());
+      *command.mutable_undelete() = restore_.undelete();
     } else {
       command.mutable_trash_purge()->add_inodes(inode.value());
     }
@@ -67,6 +73,8 @@ class AdminTrashOp final : public Operation {
     std::vector<InodeId> touched = preview.effects.inodes;
     touched.insert(touched.end(), preview.effects.directories.begin(), preview.effects.directories.end());
     if (!Unimpeded(touched)) return Progress::kWaiting;
+    if (Status failure; restores && !quota_.Admit(&failure))
+      return failure.ok() ? Progress::kWaiting : Finish(ToProto(failure));
 
     const ApplyResult result = deps_.pipeline.Apply(command);
     for (const InodeId one : touched) deps_.scheduler.WakeInode(one);
@@ -109,6 +117,8 @@ class AdminTrashOp final : public Operation {
   const TrashAdmin::Deps& deps_;
   const proto::TrashRequest request_;
   const TrashAdmin::Done done_;
+  proto::Request restore_;
+  QuotaCheck quota_;
 };
 
 }  // namespace

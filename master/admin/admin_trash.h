@@ -16,6 +16,7 @@ class MetaReader;
 class RoundClock;
 class Scheduler;
 class SessionRegistry;
+struct QuotaDeps;
 
 class TrashAdmin {
  public:
@@ -29,6 +30,7 @@ class TrashAdmin {
     EventLog& events;
     const SessionRegistry& sessions;
     LeaseBroker& broker;
+    const QuotaDeps& quota;
   };
 
   explicit TrashAdmin(const Deps& deps) : deps_(deps) {}

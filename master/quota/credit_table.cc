@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/log.h"
+#include "master/log/event_log.h"
 #include "master/runtime/round_clock.h"
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/session_registry.h"
@@ -21,6 +22,7 @@ constexpr uint64_t kMostExtraCreditBytes = 256 << 20;
 constexpr uint64_t kExtraCreditShare = 8;
 // By which a quota may be exceeded rather than have an append cut in two.
 constexpr uint64_t kOverdraftBytes = 2 << 20;
+constexpr int64_t kQuotaEventPauseNanos = 3600 * kNanosPerSecond;
 
 uint64_t AllocatedOfFile(const MetaReader& meta, InodeId file) {
   return LoadCharge(meta, file).value_or(InodeCharge()).usage[Usage::kAllocated];
@@ -176,6 +178,16 @@ void CreditTable::WriteOff(InodeId quota) {
   for (const InodeId file : WrittenBelow(quota)) {
     if (!deps_.leases.Writer(file)) Erase(file);
   }
+}
+
+Status CreditTable::Refuse(InodeId quota) {
+  Status refusal = QuotaExceeded(deps_.meta, quota);
+  if (quiet_until_ns_.size() > kMaxQuotas) quiet_until_ns_.clear();
+  int64_t& quiet_until_ns = quiet_until_ns_[quota];
+  if (deps_.time.now() < quiet_until_ns) return refusal;
+  quiet_until_ns = deps_.time.now() + kQuotaEventPauseNanos;
+  deps_.events.Add(Severity::kWarning, "quota.exceeded", refusal.message(), {.inode = quota});
+  return refusal;
 }
 
 uint64_t CreditTable::Promised(InodeId quota) const {

@@ -18,6 +18,7 @@
 
 namespace cairn::master {
 
+class EventLog;
 class LeaseBroker;
 class LeaseTable;
 class RoundClock;
@@ -28,6 +29,7 @@ class CreditTable {
   struct Deps {
     const RoundClock& time;
     const MetaReader& meta;
+    EventLog& events;
     SessionRegistry& sessions;
     LeaseTable& leases;
     LeaseBroker& broker;
@@ -66,6 +68,8 @@ class CreditTable {
   void Recall(InodeId file);
   // Frees the credit of writers that are gone, and whose recovery is stuck.
   void WriteOff(InodeId quota);
+  // The error for what does not fit. Also records an event, unless the quota had one recently.
+  Status Refuse(InodeId quota);
 
  private:
   struct Credit {
@@ -95,6 +99,7 @@ class CreditTable {
   bool any_quota_ = false;
   std::unordered_map<InodeId, Credit> credits_;
   std::map<InodeId, Account> accounts_;
+  std::map<InodeId, int64_t> quiet_until_ns_;  // by quota; cleared beyond kMaxQuotas
 };
 
 }  // namespace cairn::master

@@ -62,7 +62,7 @@ Status QuotaCheck::Verdict(const Demand& demand) const {
     QuotaAmount left = LoadQuota(deps_.meta, quota).value_or(QuotaRecord()).left();
     if (!demand.entering.empty()) left.bytes = deps_.credits.RoomIn({quota}).bytes;
     if (GrowsBeyond(growth.bytes, left.bytes) || GrowsBeyond(growth.inodes, left.inodes))
-      return QuotaExceeded(deps_.meta, quota);
+      return deps_.credits.Refuse(quota);
   }
   return Status::Ok();
 }

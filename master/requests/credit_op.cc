@@ -21,8 +21,7 @@ Progress CreditRequestOp::Try() {
   // Also if the lease has ended: one that keeps changing hands would never be refused otherwise.
   const std::vector<InodeId> quotas = QuotasOfInode(deps_.meta, file);
   const InodeId tightest = deps_.credits.RoomIn(quotas).quota;
-  if (op.mid_append())
-    return Fail(QuotaExceeded(deps_.meta, tightest));  // a recall would wait for this append
+  if (op.mid_append()) return Fail(deps_.credits.Refuse(tightest));  // a recall would wait for this append
   if (deps_.credits.Uncertain(quotas)) {
     WakeAfter(kBusyNanos);
     return Progress::kWaiting;
@@ -41,7 +40,7 @@ Progress CreditRequestOp::AwaitWriters() {
   deps_.credits.WriteOff(recalled_quota_);
   if (LoadQuota(deps_.meta, recalled_quota_).value_or(QuotaRecord()).left().bytes >= op.needed_bytes())
     return Answer(0);
-  return Fail(QuotaExceeded(deps_.meta, recalled_quota_));
+  return Fail(deps_.credits.Refuse(recalled_quota_));
 }
 
 Progress CreditRequestOp::Answer(uint64_t total_bytes) {

@@ -4,9 +4,11 @@
 #include <set>
 #include <utility>
 
+#include "master/quota/credit_table.h"
 #include "master/runtime/channels.h"
 #include "master/runtime/round_clock.h"
 #include "master/runtime/scheduler.h"
+#include "master/sessions/lease_table.h"
 #include "master/sessions/session_sender.h"
 #include "master/state/records.h"
 #include "master/state/volumes.h"
@@ -15,6 +17,7 @@ namespace cairn::master {
 namespace {
 
 constexpr int64_t kLimitBurstNanos = 100 * kNanosPerMilli;
+constexpr int64_t kMostDebtNanos = 10 * kNanosPerSecond;
 constexpr uint64_t kGrantsPerSecond = 10;
 constexpr uint64_t kIdentityTenant = uint64_t{1} << 63;
 
@@ -58,11 +61,8 @@ uint64_t PayingInode(const proto::Request& request) {
       return request.rmdir().parent();
     case proto::Request::kRename:
       return request.rename().parent();
-    case proto::Request::kSetAttr: {
-      // While a client sets the size or the mtime, it holds back the file's writes and commits.
-      const proto::SetAttrOp& op = request.set_attr();
-      return op.has_size() || op.has_mtime() || op.mtime_now() ? 0 : op.inode();
-    }
+    case proto::Request::kSetAttr:
+      return request.set_attr().inode();
     case proto::Request::kSetXattr:
       return request.set_xattr().inode();
     case proto::Request::kRemoveXattr:
@@ -117,8 +117,12 @@ VolumeLimits::Cost VolumeLimits::Assess(Session& session, const proto::Request& 
   const auto record = LoadInode(deps_.meta, inode);
   if (!record.ok()) return {};
   session.last_volume = record->volume();
-  Cost cost{.volume = record->volume(), .bytes = std::nullopt};
+  Cost cost{.volume = record->volume(), .bytes = std::nullopt, .blocked = {}};
   if (request.has_bandwidth()) cost.bytes = GrantBandwidth(deps_.meta, request.bandwidth()).bytes();
+  if (const proto::SetAttrOp& op = request.set_attr(); op.has_size() || op.has_mtime() || op.mtime_now()) {
+    cost.blocked = inode;
+    cost.by_writer = deps_.leases.Writer(inode) == session.id;
+  }
   return cost;
 }
 
@@ -128,8 +132,13 @@ void VolumeLimits::Charge(const Cost& cost, OperationId operation) {
   if (!cost.bytes) ++volume->second.request_count;
   Bucket& bucket = cost.bytes ? volume->second.bytes : volume->second.requests;
   if (bucket.per_second == 0) return;
+  if (cost.by_writer) {
+    // Later commits must not overtake this request. The writer waits for its next lease instead.
+    if (Overdraw(bucket)) deps_.credits.Recall(cost.blocked);
+    return;
+  }
   deps_.scheduler.Postpone(operation);
-  bucket.held.push_back({operation, cost.bytes.value_or(1)});
+  bucket.held.push_back({operation, cost.bytes.value_or(1), cost.blocked});
   if (!bucket.timer) Release(bucket);
   if (!bucket.held.empty()) ++bucket.delayed;
 }
@@ -154,14 +163,28 @@ void VolumeLimits::Release(Bucket& bucket) {
   }
 }
 
+bool VolumeLimits::Overdraw(Bucket& bucket) const {
+  const int64_t now_ns = deps_.time.now();
+  const int64_t spent_ns =
+      std::clamp(bucket.spent_until_ns, now_ns - kLimitBurstNanos, now_ns + kMostDebtNanos);
+  bucket.spent_until_ns = spent_ns + static_cast<int64_t>(uint64_t{kNanosPerSecond} / bucket.per_second);
+  return spent_ns > now_ns;
+}
+
 void VolumeLimits::Tick() {
   std::set<SessionId> waiting;
   for (auto& [id, volume] : volumes_) {
     for (Bucket* bucket : {&volume.requests, &volume.bytes}) {
       std::erase_if(bucket->held, [&](const Held& held) {
         const auto* operation = deps_.scheduler.FindOperation<Operation>(held.operation);
-        if (operation != nullptr) waiting.insert(operation->session);
-        return operation == nullptr;  // its session has ended
+        if (operation == nullptr) return true;  // its session has ended
+        waiting.insert(operation->session);
+        const HeldLease* lease = deps_.leases.Find(held.blocked, operation->session);
+        if (lease == nullptr || !lease->recalled) return false;
+        // The answer to the recall may be waiting for this request.
+        Overdraw(*bucket);
+        deps_.scheduler.Wake(held.operation);
+        return true;
       });
     }
   }

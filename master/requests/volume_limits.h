@@ -18,6 +18,8 @@
 
 namespace cairn::master {
 
+class CreditTable;
+class LeaseTable;
 class MetaReader;
 class RoundClock;
 class Scheduler;
@@ -34,11 +36,15 @@ class VolumeLimits {
     Scheduler& scheduler;
     const MetaReader& meta;
     SessionRegistry& sessions;
+    const LeaseTable& leases;
     SessionSender& to_sessions;
+    CreditTable& credits;
   };
   struct Cost {
     uint64_t volume = 0;            // 0: the request is free
     std::optional<uint64_t> bytes;  // absent: it counts as one request
+    InodeId blocked;                // the file whose writes and commits the client holds back meanwhile
+    bool by_writer = false;         // of that file
   };
 
   explicit VolumeLimits(const Deps& deps) : deps_(deps) {}
@@ -61,6 +67,7 @@ class VolumeLimits {
   struct Held {
     OperationId operation = 0;
     uint64_t units = 0;
+    InodeId blocked;
   };
   // A token bucket, kept as the time up to which its tokens are spent.
   struct Bucket {
@@ -78,6 +85,8 @@ class VolumeLimits {
 
   // Starts the operations that are due, and sets a timer for the next.
   void Release(Bucket& bucket);
+  // Pays for a request that cannot wait. True if it was over the limit.
+  bool Overdraw(Bucket& bucket) const;
 
   const Deps deps_;
   std::map<uint64_t, Volume> volumes_;

@@ -118,6 +118,31 @@ TEST_F(VolumeTest, SessionsShareTheRequestRateAndNobodyElseWaits) {
   for (const auto& [number, reply] : b_->replies) ASSERT_EQ(CodeOf(reply), StatusCode::kOk);
 }
 
+TEST_F(VolumeTest, AChangeOfTheMtimeWaitsUnlessItsLeaseIsRecalled) {
+  const uint64_t slow = Make("slow", 1);
+  ASSERT_GT(a_->Lookup(slow, "absent").leases_size(), 0);
+  EnqueueStats(*b_, slow, 100);
+  h_.Settle();
+  proto::Request touch;
+  touch.mutable_set_attr()->set_inode(slow);
+  touch.mutable_set_attr()->set_mtime_now(true);
+  const uint64_t number = a_->Enqueue(touch);
+  h_.Advance(400);
+  EXPECT_FALSE(a_->HasReply(number));
+  a_->answer_recalls = false;
+  Change(proto::VolumesRequest::REMOVE, "slow");
+  h_.Advance(400);
+  EXPECT_TRUE(a_->HasReply(number));
+}
+
+TEST_F(VolumeTest, ItIsDurableBeforeAnybodySeesIt) {
+  h_.publish_durable = false;
+  const uint64_t before = h_.core().parts().pipeline.log_index();
+  const uint64_t volume = Make("v");
+  ASSERT_EQ(a_->Lookup(kRoot, "v").entry().attr().inode(), volume);
+  EXPECT_GT(h_.core().parts().pipeline.durable_index(), before);
+}
+
 TEST_F(VolumeTest, HeldRequestsEndWithTheirSessionOrVolume) {
   const uint64_t slow = Make("slow", 1);
   EnqueueStats(*a_, slow, 100);

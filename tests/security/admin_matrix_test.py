@@ -258,6 +258,11 @@ def a_restore_at_the_console_reaches_mounts(cluster):
     (mount / "replaced").touch()
     require(not (mount / "wanted").exists(), "not deleted")  # the mount caches this answer
     entries = {e["path"]: e["inode"] for e in json.loads(web(url, "trash", None, w.bearer)[1])["entries"]}
+    for limit in ("--bytes", "--inodes"):
+        cluster.cairn("quota", "set", "/", limit, "1")
+        answer = web(url, "trash", {"action": "TRASH_RESTORE", "inode": entries["/wanted"]}, w.bearer)
+        require(answer[0] == 409 and "no room in the quota" in str(answer[1]), f"{limit}: {answer}")
+        cluster.cairn("quota", "remove", "/")
     for action, path, status in (("RESTORE", "/wanted", 200), ("PURGE", "/wanted", 404),
                                  ("RESTORE", "/replaced", 409), ("PURGE", "/replaced", 200)):
         answer = web(url, "trash", {"action": f"TRASH_{action}", "inode": entries[path]}, w.bearer)

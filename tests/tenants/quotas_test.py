@@ -94,6 +94,7 @@ def a_full_quota_allows_all_but_growth(cluster):
     (top / "f").unlink()
     equal(fill_new(top / "g"), 5 * MIB)
     equal(fill_new(top / "g"), 5 * MIB)
+    equal(cluster.cairn("events").count("no room in the quota of /one"), 1)
     cluster.cairn("quota", "remove", "/one")
     (top / "h").write_bytes(b"x" * MIB)
 
@@ -107,6 +108,7 @@ def refused_pages_of_a_mapping_leave_the_cache(cluster):
             require(not fits(pages.flush), "msync reports nothing")
     stored = (MOUNTS[1] / "mapped/f").read_bytes()
     require(wait_until(lambda: path.read_bytes() == stored, 3), "the writer reads what was refused")
+    require("no room in the quota of /mapped" in (cluster.directory / "log/mnt0").read_text(), "not logged")
 
 
 def copies_are_limited(cluster):
@@ -158,12 +160,14 @@ def deleted_files_count_only_while_open(cluster):
         if name == "trashed":
             cluster.cairn("policy", "set", "/trashed", "--trash", "1d")
         with open(top / "f", "wb", buffering=0) as file:
+            inode = (top / "f").stat().st_ino
             (top / "f").unlink()
             equal(fill(file), MIB)
             equal(fill_new(top / "g"), 0)
         require(wait_until(lambda: used(cluster, name) == 0), "a closed file still counts")
         equal(fill_new(top / "g"), MIB)
     cluster.require_refusal("quota", "undelete", "/trashed/f")
+    cluster.require_refusal("quota", "trash", "restore", str(inode))
     (top / "g").unlink()
     cluster.cairn("undelete", "/trashed/f")
     equal(used(cluster, "trashed"), MIB)
@@ -237,6 +241,18 @@ def clients_that_ignore_credit_are_stopped(cluster):
             session.ok(create=dict(parent=top, name=b"g"))
 
 
+def those_who_lose_a_volume_are_told(cluster):
+    cluster.cairn("volume", "create", "gone")
+    identity = cluster.join("tenant", "host", "--volume", "gone")
+    mount = cluster.mount("tenant", "-o", f"identity={identity},subdir=/gone")
+    token = cluster.cairn("token", "create", "--role", "host", "--volume", "gone").strip()
+    warning = cluster.json("volume", "remove", "gone")["warning"]
+    require("granted to identity tenant, token " in warning, warning)
+    cluster.require_refusal("was removed", "join", token, "--identity", str(cluster.scratch / "late"))
+    require(not os.path.exists(mount), "the mount outlived its volume")
+    require("volume was removed" in (cluster.directory / "log/tenant").read_text(), "the mount says nothing")
+
+
 def a_dead_mount_does_not_keep_its_credit(cluster):
     top = limited(cluster, "dead", "--bytes", "8M")
     file = os.open(MOUNTS[3] / "dead/f", os.O_CREAT | os.O_WRONLY | os.O_SYNC)
@@ -251,4 +267,5 @@ if __name__ == "__main__":
          nested_quotas_all_hold_and_df_shows_the_tightest, renames_respect_the_target,
          deleted_files_count_only_while_open, a_new_quota_binds_open_files_and_idle_credit_returns,
          four_mounts_race, four_mounts_append_to_one_file, credit_is_not_given_twice_across_a_restart,
-         clients_that_ignore_credit_are_stopped, a_dead_mount_does_not_keep_its_credit)
+         clients_that_ignore_credit_are_stopped, those_who_lose_a_volume_are_told,
+         a_dead_mount_does_not_keep_its_credit)

@@ -144,11 +144,20 @@ def limits_delay_without_failing(cluster):
         cluster.cairn("volume", "set", "slow", "--requests-per-second", "5")
         list(pool.map(lambda n: (mounts[n % 2] / f"d{n}").mkdir(), range(4)))
     require(int(info(cluster, "slow")["delayed_requests"]) > 0, "no request waited")
-    # A recall may wait for a change of the mtime, so the limit must not.
-    before = int(info(cluster, "slow")["requests"])
-    for n in range(10):
-        os.utime(mounts[0] / "d0", (n, n))
-    require(int(info(cluster, "slow")["requests"]) - before < 10, "setting an mtime is limited")
+
+
+def setting_a_size_or_an_mtime_is_limited(cluster):
+    cluster.cairn("volume", "create", "attrs")
+    top = cluster.one / "attrs"
+    with open(top / "f", "wb", 0) as file:
+        file.write(DATA)
+        cluster.cairn("volume", "set", "attrs", "--requests-per-second", "20")
+        for change in (lambda n: file.truncate(1000 - n), lambda n: os.utime(top, (n, n))):
+            before = int(info(cluster, "attrs")["delayed_requests"])
+            for n in range(20):
+                change(n)
+            require(int(info(cluster, "attrs")["delayed_requests"]) > before, "no request waited")
+    require((cluster.two / "attrs/f").read_bytes() == DATA[:981], "a truncation was lost")
 
 
 def a_waiting_read_keeps_no_stale_pages(cluster):
@@ -182,4 +191,5 @@ if __name__ == "__main__":
     main(start, a_new_volume_shows_in_mounts_that_cached_its_absence, bad_input_changes_nothing,
          nothing_crosses_a_border, mv_copies, only_an_empty_volume_is_removed,
          chunks_stay_on_the_volumes_servers, limits_delay_without_failing,
+         setting_a_size_or_an_mtime_is_limited,
          a_waiting_read_keeps_no_stale_pages, volumes_survive_a_restart)
