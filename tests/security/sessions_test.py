@@ -219,7 +219,7 @@ def root_squash_spares_administrators(first):
 
 
 def an_open_cluster_is_not_sent_the_token_needlessly(first):
-    cluster = Secured(first.scratch / "plain", first.binaries)
+    cluster = Secured(first.scratch / "captured", first.binaries)
     cluster.cairn("up", "--open", "--no-mount", "--only", "master")
     token = (cluster.directory / "data/master/admin-token").read_bytes().strip()
     for *command, sends in (("policy", "get", "/", False), ("policy", "set", "/", "trash=1d", False),
