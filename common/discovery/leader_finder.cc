@@ -24,6 +24,9 @@ constexpr int64_t kFirstContactNanos = 250 * kNanosPerMilli;
 constexpr int64_t kFastSearchNanos = 10 * kNanosPerSecond;
 constexpr int64_t kFastProbeNanos = 50 * kNanosPerMilli;
 constexpr int64_t kSlowProbeNanos = 500 * kNanosPerMilli;
+// A probe may cost a TLS handshake, so a master that is slow to answer gets this many times as long to rest,
+// up to kSlowProbeNanos. Otherwise the probes of many peers keep it from serving any.
+constexpr int64_t kRestPerAnswerTime = 10;
 
 int64_t Now() { return SystemClock::Get()->NowNanos(); }
 
@@ -211,11 +214,13 @@ int64_t LeaderFinder::SearchStart() const {
 
 void LeaderFinder::RunProber(Master* master) {
   pthread_setname_np(pthread_self(), "probe");
-  int64_t probed_ns = 0;
+  int64_t probed_ns = 0;  // the interval counts from here
   for (uint64_t number = 0; AwaitTurn(*master, probed_ns); ++number) {
     probed_ns = Now();
     const auto probe =
         options_.prober(master->address, ProbeTimeoutMs(number), [this] { return stopped_.load(); });
+    if (const int64_t took_ns = Now() - probed_ns; probe.ok())
+      probed_ns += took_ns + std::min(kRestPerAnswerTime * took_ns, kSlowProbeNanos);
     MutexLock lock(mu_);
     TakeProbe(*master, probe);
     changed_.NotifyAll();

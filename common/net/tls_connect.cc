@@ -28,16 +28,19 @@ class LoopHandshake final : public FdHandler, public std::enable_shared_from_thi
 
   void Accept(const TlsAccept& accept, int64_t timeout_ms) {
     accept_ = accept;
-    Watch(EPOLLIN, timeout_ms);
+    Watch(EPOLLIN | EPOLLRDHUP, timeout_ms);
   }
 
   void AllowPlaintext() { plaintext_allowed_ = true; }
 
-  void OnEvents(uint32_t) override {
+  void OnEvents(uint32_t events) override {
     if (!handshake_) {
       uint8_t first = 0;
       if (PeekFirstBytes(socket_, {&first, 1}) < 0 && (errno == EAGAIN || errno == EINTR)) return;
       if (plaintext_allowed_ && first != kTlsFirstByte) return Finish(MakeTcpStream(std::move(socket_)));
+      // A server that is behind would never catch up if it signed for those who have given up.
+      if ((events & EPOLLRDHUP) != 0)
+        return Finish(Status(StatusCode::kUnavailable, "the peer left before the TLS handshake"));
       if (!accept_.context)
         return Finish(Status(StatusCode::kUnavailable, "there is no certificate for TLS"));
       handshake_ = std::make_unique<TlsHandshake>(MakeTcpStream(std::move(socket_)), accept_);

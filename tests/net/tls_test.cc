@@ -5,6 +5,7 @@
 #include <future>
 #include <random>
 
+#include "common/discovery/leader_finder.h"
 #include "common/net/data_client.h"
 #include "common/net/grpc_bridge.h"
 #include "common/security/principal_uri.h"
@@ -168,6 +169,33 @@ TEST_F(TlsTest, ASilentPeerIsGivenUp) {
   };
   AcceptTls(&loop, std::move(accepted[0]), {master}, done, 10);
   loop.Run();
+}
+
+TEST_F(TlsTest, APeerThatGaveUpCostsNoHandshake) {
+  auto ends = SocketPair();
+  ASSERT_FALSE(DialTls(std::move(ends[0]), {host}, 10).ok());
+  EventLoop loop;
+  AcceptTls(&loop, std::move(ends[1]), {master}, [&](const auto& stream) {
+    EXPECT_EQ(stream.status().message(), "the peer left before the TLS handshake");
+    loop.Stop();
+  });
+  loop.Run();
+}
+
+TEST(Probes, AMasterThatAnswersSlowlyGetsARest) {
+  std::vector<int64_t> asked_ns;
+  discovery::FinderOptions options;
+  options.addresses = {"127.0.0.1:1"};
+  options.remembered.set_log_id(1);
+  options.prober = [&](const auto&...) -> Result<proto::MasterProbe> {
+    asked_ns.push_back(SystemClock::Get()->NowNanos());
+    std::this_thread::sleep_for(std::chrono::milliseconds(30));
+    proto::MasterProbe probe;
+    probe.set_leads(asked_ns.size() > 1);
+    return probe;
+  };
+  for (discovery::LeaderFinder finder(options); !finder.Next().ok();) continue;
+  EXPECT_GE(asked_ns.at(1) - asked_ns.at(0), 300 * kNanosPerMilli);
 }
 
 TEST_F(TlsTest, PartialWritesNeedNoFlushWhateverTheirParts) {
