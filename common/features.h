@@ -54,7 +54,8 @@ inline constexpr uint32_t kFirstFeatureLevel = 1;
 inline constexpr uint32_t kHostDomainFeatureLevel = 2;  // policies may name the failure domain "host"
 inline constexpr uint32_t kReplicatedFeatureLevel = 3;  // several masters may share a log in etcd
 inline constexpr uint32_t kTenantFeatureLevel = 4;      // security, volumes, usage totals and quotas
-inline constexpr uint32_t kMaxFeatureLevel = 4;
+inline constexpr uint32_t kSnapshotFeatureLevel = 5;    // snapshots, clones and mirrors
+inline constexpr uint32_t kMaxFeatureLevel = 5;
 
 // The level in a greeting. The first release sends none.
 constexpr uint32_t FeatureLevelFromWire(uint32_t level) { return level == 0 ? kFirstFeatureLevel : level; }

@@ -1,0 +1,7 @@
+# Real clusters, each in namespaces of its own. They mostly wait, so they run side by side.
+file(GLOB scripts CONFIGURE_DEPENDS *_test.py)
+foreach(script ${scripts})
+  get_filename_component(name ${script} NAME_WE)
+  add_test(NAME snapshots_${name} COMMAND ${script} $<TARGET_FILE_DIR:cairn>)
+  set_tests_properties(snapshots_${name} PROPERTIES TIMEOUT 300 SKIP_RETURN_CODE 77 LABELS cluster)
+endforeach()
