@@ -18,6 +18,7 @@ enum class Feature : uint64_t {
   kRelayedWrites = 1 << 2,       // a chunkserver forwards and accepts relayed payloads
   kMasterDirectory = 1 << 3,     // a peer learns the masters' addresses and the leadership epoch
   kReplicaDigests = 1 << 4,      // a chunkserver reports its replicas as digests of ranges
+  kSnapshots = 1 << 5,           // a chunkserver forks chunks and syncs all its disks on command
   kCourtesySessions = 1 << 8,    // a client revalidates its leases and locks after a lapse
   kCapabilities = 1 << 12,       // the master honours the capabilities in Credentials
   kSecurity = 1 << 16,           // a peer can use TLS and chunk capabilities
@@ -35,7 +36,7 @@ class Features {
         static_cast<uint64_t>(Feature::kCourtesySessions) | static_cast<uint64_t>(Feature::kCapabilities) |
         static_cast<uint64_t>(Feature::kQuarantineCommands) | static_cast<uint64_t>(Feature::kSecurity) |
         static_cast<uint64_t>(Feature::kQuotaCredit) | static_cast<uint64_t>(Feature::kMasterDirectory) |
-        static_cast<uint64_t>(Feature::kReplicaDigests));
+        static_cast<uint64_t>(Feature::kReplicaDigests) | static_cast<uint64_t>(Feature::kSnapshots));
   }
   // What may be used with a peer that greeted with these bits. Bits of later releases are dropped.
   static constexpr Features SharedWith(uint64_t peer_bits) { return Features(Own().bits_ & peer_bits); }

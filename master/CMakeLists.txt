@@ -33,7 +33,7 @@ cairn_library(cairn_master_core
     chunks/delete_procedure.cc chunks/forgotten_writes.cc chunks/next_members.cc chunks/reconfigurations.cc
     chunks/reconfigure_op.cc chunks/recover_op.cc
     quota/credit_table.cc quota/quota_check.cc quota/usage_keeper.cc quota/writer_wait.cc
-    gc/erasure.cc gc/reclaim_op.cc gc/trash_keeper.cc
+    gc/erasure.cc gc/reclaim_op.cc gc/released_chunks.cc gc/trash_keeper.cc
     repair/chunk_loss.cc repair/copy_peers.cc repair/power_loss.cc repair/repair_manager.cc
     repair/repair_scanner.cc repair/repair_stats.cc repair/repair_steps.cc repair/repair_writers.cc
     repair/replica_audit.cc repair/replica_check.cc repair/replica_patrol.cc
@@ -41,11 +41,12 @@ cairn_library(cairn_master_core
     health/findings.cc health/health_watch.cc health/policy_change.cc health/policy_check.cc health/policy_preview.cc
     control/server_announcer.cc control/server_keeper.cc control/server_membership.cc
     control/server_messages.cc
+    requests/chunk_forks.cc
     requests/chunk_opener.cc requests/chunk_trouble_op.cc requests/delete_ahead.cc requests/inode_waits.cc
     requests/lease_claims.cc requests/lease_request_op.cc requests/lease_returns.cc requests/lock_op.cc
     requests/mutation_op.cc requests/read_op.cc requests/refusal_log.cc requests/request_factory.cc
     control/server_access.cc sessions/inode_access.cc requests/reply_filter.cc requests/request_needs.cc
-    requests/session_access.cc
+    requests/session_access.cc requests/read_only_rules.cc requests/snapshot_needs.cc sessions/snapshot_recalls.cc
     requests/request_op.cc requests/session_handshake.cc requests/session_messages.cc requests/writer_op.cc
     requests/credit_op.cc requests/usage_op.cc admin/admin_quotas.cc
     admin/admin_browse.cc admin/admin_chunk.cc admin/admin_locks.cc admin/admin_losses.cc
@@ -56,6 +57,10 @@ cairn_library(cairn_master_core
   DEPS cairn_metrics cairn_master_cores cairn_locks cairn_replication cairn_daemon cairn_meta_txn cairn_master_state
        cairn_admin_token cairn_identity OpenSSL::Crypto)
 target_sources(cairn_master_core PRIVATE repair/range_comparison.cc)
+target_sources(cairn_master_core PRIVATE
+  sessions/volume_gate.cc requests/request_subject.cc snapshots/catalog_ops.cc snapshots/data_sync.cc snapshots/schedule_runner.cc
+  snapshots/snapshot_op.cc snapshots/snapshot_remover.cc snapshots/clone_op.cc snapshots/snapshot_service.cc snapshots/snapshot_taker.cc
+  snapshots/take_op.cc)
 target_sources(cairn_master_core PRIVATE servers/capability_keys.cc sessions/capability_mint.cc)
 target_link_libraries(cairn_master_core PUBLIC cairn_range_digest cairn_security)
 

@@ -1,6 +1,7 @@
 #include "chunkserver/control/command_executor.h"
 
 #include <algorithm>
+#include <future>
 #include <map>
 #include <mutex>
 #include <set>
@@ -43,6 +44,35 @@ Result<SyncTask> CheckSync(ChunkId chunk, const proto::SyncCommand& command) {
   return task;
 }
 
+Result<SyncTask> CheckFork(ChunkId chunk, const proto::ForkCommand& command) {
+  if (command.source() == chunk.value() || command.length() > kMaxChunkBytes)
+    return Status(StatusCode::kInvalidArgument, "a fork names its own source, or an impossible length");
+  SyncTask task;
+  task.chunk = chunk;
+  task.epoch = Epoch{command.epoch()};
+  task.base = {task.epoch, command.stamp().seq()};
+  task.length = command.length();
+  task.fork_of = LocalSource{ChunkId{command.source()}, FromProto(command.stamp())};
+  return task;
+}
+
+bool CopiesData(const proto::ChunkCommand& command) { return command.has_sync() || command.has_fork(); }
+
+Status SyncAllDisks(DiskSet& disks, Epoch since) {
+  const auto synced = std::make_shared<std::promise<Status>>();
+  std::future<Status> outcome = synced->get_future();
+  disks.FlushAll([synced](std::span<const Status> results) {
+    const auto failed = std::ranges::find_if_not(results, &Status::ok);
+    synced->set_value(failed == results.end() ? Status::Ok() : *failed);
+  });
+  CAIRN_RETURN_IF_ERROR(outcome.get());
+  for (const ChunkStore* store : disks.stores()) {
+    if (store->amnesic() || (since && store->epoch_floor() > since))
+      return {StatusCode::kFailedPrecondition, "a disk may have lost unsynced writes"};
+  }
+  return Status::Ok();
+}
+
 // The places of a command's syncs, in the groups that run together: small ones of one urgency, every other one alone.
 std::vector<std::vector<int>> GroupSyncs(const proto::Command& command) {
   struct Open {
@@ -51,22 +81,23 @@ std::vector<std::vector<int>> GroupSyncs(const proto::Command& command) {
     uint64_t bytes = 0;
   };
   std::vector<std::vector<int>> groups;
-  std::map<int, Open> by_urgency;
+  std::map<std::pair<bool, int>, Open> by_urgency;
   for (int i = 0; i < command.chunks_size(); ++i) {
-    if (!command.chunks(i).has_sync()) continue;
-    const proto::SyncCommand& sync = command.chunks(i).sync();
-    if (sync.length() > Copier::kSmallBytes) {
+    const proto::ChunkCommand& one = command.chunks(i);
+    if (!CopiesData(one)) continue;
+    const uint64_t length = one.has_fork() ? one.fork().length() : one.sync().length();
+    if (length > Copier::kSmallBytes) {
       groups.push_back({i});
       continue;
     }
-    Open& open = by_urgency[sync.urgency()];
-    if (open.syncs == 0 || open.syncs == Copier::kMaxGroupSyncs || open.bytes + sync.length() > Copier::kMaxGroupBytes) {
+    Open& open = by_urgency[{one.has_fork(), one.sync().urgency()}];
+    if (open.syncs == 0 || open.syncs == Copier::kMaxGroupSyncs || open.bytes + length > Copier::kMaxGroupBytes) {
       open = {.group = groups.size()};
       groups.emplace_back();
     }
     groups[open.group].push_back(i);
     ++open.syncs;
-    open.bytes += sync.length();
+    open.bytes += length;
   }
   return groups;
 }
@@ -88,7 +119,9 @@ CommandExecutor::CommandExecutor(DiskSet* disks, Copier* copier, CommandExecutor
       flushes_("flushes", options.flush_threads, options.max_queued_chunks),
       quick_("commands", options.quick_threads, options.max_queued_chunks),
       syncs_("sync", options.syncs, options.max_queued_chunks),
-      awaited_syncs_("awaited-sync", options.syncs, options.max_queued_chunks) {}
+      awaited_syncs_("awaited-sync", options.syncs, options.max_queued_chunks),
+      small_forks_("fork", WorkerPool::OnDemand{options.syncs}),
+      large_forks_("fork", WorkerPool::OnDemand{options.syncs}) {}
 
 CommandExecutor::~CommandExecutor() { Stop(); }
 
@@ -98,10 +131,12 @@ void CommandExecutor::Stop() {
   flushes_.Stop();
   syncs_.Stop();
   awaited_syncs_.Stop();
+  small_forks_.Stop();
+  large_forks_.Stop();
 }
 
 void CommandExecutor::ReplaceBusyThreads() {
-  for (WorkerPool* pool : {&quick_, &flushes_, &syncs_, &awaited_syncs_}) pool->ReplaceBusyThreads();
+  for (WorkerPool* pool : {&quick_, &flushes_, &syncs_, &awaited_syncs_, &small_forks_, &large_forks_}) pool->ReplaceBusyThreads();
 }
 
 bool CommandExecutor::ExecuteNow(const proto::Command& command, proto::CommandResult* result) const {
@@ -135,7 +170,7 @@ void CommandExecutor::Execute(proto::Command command, Done done) {
   }
   const std::vector<std::vector<int>> syncs = GroupSyncs(batch->command);
   const bool any_quick = std::any_of(batch->command.chunks().begin(), batch->command.chunks().end(),
-                                     [](const proto::ChunkCommand& one) { return !one.has_sync(); });
+                                     [](const proto::ChunkCommand& one) { return !CopiesData(one); });
   batch->left = syncs.size() + (any_quick ? 1 : 0);
   if (batch->left == 0) {
     batch->left = 1;
@@ -143,9 +178,14 @@ void CommandExecutor::Execute(proto::Command command, Done done) {
   }
   for (const std::vector<int>& group : syncs) {
     const auto sync = [this, batch, group] { RunSyncs(batch, group); };
-    const bool awaited = batch->command.chunks(group.front()).sync().urgency() == proto::COPY_NOW;
+    const proto::ChunkCommand& first = batch->command.chunks(group.front());
+    const bool awaited = first.sync().urgency() == proto::COPY_NOW;
     // The rebalancer says that of its long copies, too: these leave the second pool free as long as the first one has room.
-    if (!(awaited ? syncs_.TryStart(sync) || awaited_syncs_.TrySubmit(sync) : syncs_.TrySubmit(sync))) {
+    WorkerPool& forks = first.fork().length() > Copier::kSmallBytes ? large_forks_ : small_forks_;
+    const bool taken = first.has_fork() ? forks.TrySubmit(sync)
+                       : awaited        ? syncs_.TryStart(sync) || awaited_syncs_.TrySubmit(sync)
+                                        : syncs_.TrySubmit(sync);
+    if (!taken) {
       {
         std::lock_guard lock(batch->mu);
         for (int index : group) refuse(batch->result.mutable_results(index));
@@ -157,7 +197,7 @@ void CommandExecutor::Execute(proto::Command command, Done done) {
     {
       std::lock_guard lock(batch->mu);
       for (int i = 0; i < batch->command.chunks_size(); ++i) {
-        if (!batch->command.chunks(i).has_sync()) refuse(batch->result.mutable_results(i));
+        if (!CopiesData(batch->command.chunks(i))) refuse(batch->result.mutable_results(i));
       }
     }
     Finish(batch);
@@ -237,6 +277,8 @@ proto::ChunkResult CommandExecutor::ExecuteQuick(const proto::ChunkCommand& comm
       case proto::ChunkCommand::kListQuarantine:
       case proto::ChunkCommand::kList:
       case proto::ChunkCommand::kSync:
+      case proto::ChunkCommand::kFork:
+      case proto::ChunkCommand::kSyncAll:
       case proto::ChunkCommand::KIND_NOT_SET:
         status = Status(StatusCode::kNotSupported,
                         "this chunkserver does not know the command; it may be too old");
@@ -255,12 +297,29 @@ proto::ChunkResult CommandExecutor::ExecuteQuick(const proto::ChunkCommand& comm
   return result;
 }
 
+void CommandExecutor::SyncAll(const std::shared_ptr<Batch>& batch, int index) {
+  {
+    std::lock_guard lock(batch->mu);
+    ++batch->left;
+  }
+  const auto flush = [this, batch, index] {
+    const Status status = SyncAllDisks(*disks_, Epoch{batch->command.chunks(index).sync_all().since_epoch()});
+    {
+      std::lock_guard lock(batch->mu);
+      ToProto(status, batch->result.mutable_results(index)->mutable_status());
+    }
+    Finish(batch);
+  };
+  if (!flushes_.TrySubmit(flush)) flush();
+}
+
 void CommandExecutor::RunQuick(const std::shared_ptr<Batch>& batch) {
   std::vector<ChunkId> to_flush;
   std::vector<int> flushed;
   for (int i = 0; i < batch->command.chunks_size(); ++i) {
     const proto::ChunkCommand& command = batch->command.chunks(i);
-    if (command.has_sync()) continue;
+    if (command.has_sync_all()) SyncAll(batch, i);
+    if (command.has_sync_all() || CopiesData(command)) continue;
     bool wants_flush = false;
     proto::ChunkResult result = ExecuteQuick(command, &wants_flush);
     if (wants_flush) {
@@ -301,7 +360,8 @@ void CommandExecutor::RunSyncs(const std::shared_ptr<Batch>& batch, const std::v
   std::vector<int> places;
   for (int index : group) {
     const proto::ChunkCommand& command = batch->command.chunks(index);
-    Result<SyncTask> task = CheckSync(ChunkId{command.chunk()}, command.sync());
+    const ChunkId chunk{command.chunk()};
+    Result<SyncTask> task = command.has_fork() ? CheckFork(chunk, command.fork()) : CheckSync(chunk, command.sync());
     if (!task.ok()) {
       answer(index, {.status = task.status()});
     } else if (const Status hang = disks_->CheckResponsive(task->chunk); !hang.ok()) {

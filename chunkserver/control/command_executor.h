@@ -51,6 +51,7 @@ class CommandExecutor {
   proto::ChunkResult List(const proto::ChunkCommand& command) const;
   proto::ChunkResult ListQuarantine(const proto::ChunkCommand& command) const;
   proto::ChunkResult ExecuteQuick(const proto::ChunkCommand& command, bool* wants_flush) const;
+  void SyncAll(const std::shared_ptr<Batch>& batch, int index);
   void RunQuick(const std::shared_ptr<Batch>& batch);
   void RunSyncs(const std::shared_ptr<Batch>& batch, const std::vector<int>& group);
   void Finish(const std::shared_ptr<Batch>& batch);
@@ -63,6 +64,8 @@ class CommandExecutor {
   WorkerPool quick_;
   WorkerPool syncs_;
   WorkerPool awaited_syncs_;
+  WorkerPool small_forks_;
+  WorkerPool large_forks_;
 };
 
 }  // namespace cairn::chunkserver

@@ -78,6 +78,7 @@ class Copier::Run {
   }
   // Asks for all of a small chunk where digests could save nothing.
   void Prefetch() {
+    if (task_.fork_of) return;
     ReplicaInfo own;
     const Status known = copier_->disks_->Query(task_.chunk, &own);
     const bool empty = known.ok() ? own.length == 0 : known.code() == StatusCode::kUnknownChunk;
@@ -85,7 +86,7 @@ class Copier::Run {
     whole_ = Read({0, task_.length}, source_);
   }
   bool Copy() {
-    if (started_) outcome_.status = whole_.valid() ? CopyWhole() : CopyDifferences();
+    if (started_) outcome_.status = task_.fork_of ? CopyFork() : whole_.valid() ? CopyWhole() : CopyDifferences();
     return outcome_.status.ok();
   }
   bool Install() { return Note(copier_->disks_->SyncInstall(task_.chunk, task_.base)); }
@@ -134,7 +135,7 @@ class Copier::Run {
       return Status(StatusCode::kInvalidArgument,
                     "a sync names no chunk, no base, or an epoch below its base");
     }
-    if (task_.sources.empty() && task_.length > 0) {
+    if (task_.sources.empty() && !task_.fork_of && task_.length > 0) {
       return Status(StatusCode::kInvalidArgument,
                     "a sync of chunk " + ToString(task_.chunk) + " names no source");
     }
@@ -146,6 +147,13 @@ class Copier::Run {
     outcome_.refused_here = status.code() == StatusCode::kNoSpace || status.code() == StatusCode::kIoError ||
                             (!status.ok() && !copier_->disks_->CheckResponsive(task_.chunk).ok());
     return status;
+  }
+
+  Status CopyFork() {
+    return Here(CopyLocally(*copier_->disks_, *task_.fork_of, task_.chunk, task_.length, [this] {
+      copier_->NoteAdvance(task_.chunk);
+      return Over() ? Cancelled() : Status::Ok();
+    }));
   }
 
   Status CopyWhole() {

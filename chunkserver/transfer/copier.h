@@ -19,6 +19,7 @@
 #include <condition_variable>
 #include <cstdint>
 #include <mutex>
+#include <optional>
 #include <span>
 #include <unordered_map>
 #include <unordered_set>
@@ -27,6 +28,7 @@
 #include "chunkserver/disks/copy_pace.h"
 #include "chunkserver/disks/disk_set.h"
 #include "chunkserver/disks/rate_limiter.h"
+#include "chunkserver/transfer/local_copy.h"
 #include "common/clock.h"
 #include "common/net/data_client.h"
 #include "common/net/transfer_window.h"
@@ -41,6 +43,7 @@ struct SyncTask {
   std::vector<net::Peer> sources;      // tried in order
   uint64_t rate_bytes_per_second = 0;  // 0: no limit of its own
   CopyUrgency urgency = CopyUrgency::kSomebodyWaits;
+  std::optional<LocalSource> fork_of = std::nullopt;  // in place of `sources`
 };
 
 struct SyncOutcome {

@@ -106,6 +106,7 @@ std::vector<Result<std::vector<ChunkPlace>>> MasterCalls::AnnounceEach(InodeId i
     op->set_lease(lease.value());
     op->set_first(range.first);
     op->set_count(range.count);
+    op->set_ahead(range.ahead);
     request.mutable_credentials()->set_groups_known(true);
     const bool refused = !tickets.empty() && !tickets.back().ok();
     tickets.push_back(refused ? tickets.back() : session_->Begin(std::move(request)));

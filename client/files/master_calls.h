@@ -46,6 +46,7 @@ class MasterCalls final : public MasterPort {
   Result<ChunkPlace> ChunkTrouble(InodeId inode, ChunkId chunk, Epoch epoch,
                                   const std::vector<MemberFailure>& members, bool need_replacement) override;
   bool Away() const override { return session_->Away(); }
+  uint64_t ForkAdvances() const override { return session_->fork_advances(); }
 
  private:
   Session* const session_;

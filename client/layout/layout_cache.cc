@@ -108,6 +108,8 @@ void LayoutCache::Install(ChunkPlace place) {
     chunk.known = true;
     return;
   }
+  // An answer from before a fork. Its chunk can still be read, but has the old bytes.
+  if (lease_.writing() && chunk.known && place.sealed.epoch && place.chunk < chunk.place.chunk) return;
   if (chunk.place.chunk && chunk.place.chunk != place.chunk) indexes_.erase(chunk.place.chunk);
   if (place.chunk) indexes_[place.chunk] = place.index;
   listener_->BeforePlace(place);

@@ -23,6 +23,7 @@ struct MemberFailure {
 struct ChunkRange {
   uint64_t first = 0;
   uint32_t count = 0;
+  bool ahead = false;  // nothing waits to be written there, so a frozen chunk is not forked
 };
 
 class MasterPort {
@@ -55,6 +56,8 @@ class MasterPort {
   // Whether the master is disconnected or silent, or the session's leases have lapsed. Unlike the other
   // methods it never blocks, and is called with the file lock held.
   virtual bool Away() const { return false; }
+  // How often the master has said that a fork for this client advances. Called like Away.
+  virtual uint64_t ForkAdvances() const { return 0; }
 };
 
 }  // namespace cairn::client

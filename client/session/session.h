@@ -141,6 +141,8 @@ class Session {
   // These take no lock. Away: disconnected, a renewal is overdue, or the leases have lapsed.
   bool Connected() const { return ready_; }
   bool Away() const { return !ready_ || renewal_overdue_ || !LeasesValid(); }
+  // Counts Notice.fork_advancing.
+  uint64_t fork_advances() const { return fork_advances_; }
   // Waits until leases may be used again (or were lost and a new session began).
   Status WaitLeasesValid(int64_t timeout_ms);
 
@@ -220,6 +222,7 @@ class Session {
 
   discovery::LeaderFinder finder_;
   LeaseTerm term_;  // guarded by mu_, but for valid_until_ns()
+  std::atomic<uint64_t> fork_advances_{0};
   std::atomic<uint64_t> requests_{0};
   std::atomic<uint64_t> durable_index_{0};
   std::atomic<int64_t> write_timeout_ms_{10'000};

@@ -339,7 +339,8 @@ void Session::HandleMessage(proto::MasterMessage& message) {
     case proto::MasterMessage::kNotice:
       if (message.notice().has_reconfigured()) observer_->OnReconfigured(message.notice().reconfigured());
       if (message.notice().has_accessed()) observer_->OnAccessed(message.notice().accessed());
-      if (message.notice().recall_advancing()) {
+      if (message.notice().fork_advancing()) ++fork_advances_;
+      if (message.notice().recall_advancing() || message.notice().fork_advancing()) {
         std::lock_guard lock(mu_);
         recall_advanced_ = steady_clock::now();
       }

@@ -29,10 +29,11 @@ Announcer::Announcer(InodeId inode, MasterPort& master, FileMonitor& monitor, co
       commits_(commits),
       transport_(transport) {}
 
-void Announcer::Announce(uint64_t index) {
+void Announcer::Announce(uint64_t index, Need need) {
   if (index >= shape_.shrinking_from()) return;
   ChunkState& chunk = chunks_.Ensure(index);
   if (chunk.announcing || chunk.writable_under(lease_.epoch()) || monitor_.Now() < chunk.retry_at_ns) return;
+  if (need == Need::kAhead && chunk.left_sealed) return;
   const ChunkState* previous = index == 0 ? nullptr : chunks_.Find(index - 1);
   const bool stream = previous != nullptr && previous->writer != nullptr && previous->streaming;
   uint32_t count = 1;
@@ -41,12 +42,12 @@ void Announcer::Announce(uint64_t index) {
   while (stream && count < std::min<uint64_t>(kAnnounceAhead, index) &&
          index + count < shape_.shrinking_from()) {
     ChunkState& next = chunks_.Ensure(index + count);
-    if (next.announcing || next.writable_under(lease_.epoch())) break;
+    if (next.announcing || next.left_sealed || next.writable_under(lease_.epoch())) break;
     next.announcing = true;
     ++count;
   }
   chunk.announce_queued = true;
-  Enqueue({index, count});
+  Enqueue({index, count, need == Need::kAhead});
 }
 
 bool Announcer::OpenForCopy(uint64_t index, bool* refused) {
@@ -112,7 +113,7 @@ std::vector<ChunkRange> Announcer::TakeBatch() {
 }
 
 void Announcer::OnAnnounced(uint64_t shrinks, ChunkRange range, Result<std::vector<ChunkPlace>> places) {
-  const auto [first, count] = range;
+  const auto [first, count, ahead] = range;
   --announces_;
   if (!places.ok() && EndsLease(places.code())) return lease_.Lose(places.status());
   // The file shrank meanwhile: these chunks may be gone at the master, or may have been placed after it.
@@ -129,8 +130,12 @@ void Announcer::OnAnnounced(uint64_t shrinks, ChunkRange range, Result<std::vect
     if (found == nullptr) continue;  // truncated away meanwhile
     ChunkState& chunk = *found;
     chunk.announcing = false;
+    chunk.left_sealed = places.ok() && (ahead || index != first) && chunk.place.sealed.epoch &&
+                        !chunk.writable_under(lease_.epoch());
     if (chunk.writable_under(lease_.epoch())) {
       chunk.master_status = Status::Ok();
+    } else if (chunk.left_sealed) {
+      if (chunk.log.not_submitted() != 0) Announce(index);
     } else {
       // Soon, if only the news of a seal has not got there yet.
       chunk.retry_at_ns =

@@ -27,7 +27,8 @@ class Announcer {
             CommitTracker& commits, Transport& transport);
 
   // Asks the master to place chunk `index` and, for a stream, those that follow. Answers come to OnAnnounced.
-  void Announce(uint64_t index) CAIRN_REQUIRES(FileRole::kLock);
+  enum class Need : bool { kNow, kAhead };
+  void Announce(uint64_t index, Need need = Need::kNow) CAIRN_REQUIRES(FileRole::kLock);
   // True when the chunk is open for writing; otherwise it is being asked for, or `refused`: a write will find
   // out why, and for how long.
   bool OpenForCopy(uint64_t index, bool* refused) CAIRN_REQUIRES(FileRole::kLock);

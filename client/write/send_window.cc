@@ -110,7 +110,7 @@ void SendWindow::AnnounceAhead(ChunkState& chunk, const LoggedMutation& mutation
   const bool follows = std::exchange(chunk.submitted_end, end) == mutation.offset;
   const bool large = mutation.length >= std::min(kSlotBytes, shape_.chunk_bytes() / 4);
   chunk.streaming = (follows || large) && end > shape_.chunk_bytes() / 2;
-  if (chunk.streaming) announcer_.Announce(chunk.index + 1);
+  if (chunk.streaming) announcer_.Announce(chunk.index + 1, Announcer::Need::kAhead);
 }
 
 }  // namespace cairn::client

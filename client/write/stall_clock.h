@@ -1,6 +1,7 @@
 // Decides when a wait without progress has lasted too long. Time in which the process was stopped does not
 // count. While the master is away, no chunk can be opened or reconfigured, so the timeout for the master
-// applies instead, and the write timeout starts again when it returns.
+// applies instead, and the write timeout starts again when it returns. It also starts again when a fork
+// advances, which may hold up any file through the shared buffer.
 //
 // Thread-safety: guarded by the file lock (client/io/monitor.h).
 #pragma once
@@ -27,9 +28,9 @@ class StallClock {
              WriteTicker& ticker)
       : options_(options), master_(master), monitor_(monitor), ticker_(ticker) {}
 
-  // The time since `progress_ns` or since the process was resumed, whichever is shorter.
+  // The time since `progress_ns`, since the process was resumed or since a fork advanced: the shortest.
   int64_t Waited(int64_t progress_ns, int64_t now) const CAIRN_REQUIRES(FileRole::kLock) {
-    return now - std::max(progress_ns, ticker_.resumed_ns(now));
+    return now - std::max({progress_ns, ticker_.resumed_ns(now), fork_advanced_ns_});
   }
   // Call it before each sleep of a wait. An expired wait is charged to the caller (client/interrupt.h).
   bool Expired(int64_t progress_ns, int64_t timeout_ms) CAIRN_REQUIRES(FileRole::kLock);
@@ -44,6 +45,8 @@ class StallClock {
   WriteTicker& ticker_;
 
   int64_t master_away_ns_ CAIRN_GUARDED_BY(FileRole::kLock) = INT64_MIN / 2;  // when it was last seen to be
+  uint64_t fork_advances_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;
+  int64_t fork_advanced_ns_ CAIRN_GUARDED_BY(FileRole::kLock) = INT64_MIN / 2;
 };
 
 }  // namespace cairn::client

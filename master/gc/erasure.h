@@ -7,6 +7,7 @@
 
 #include <cstdint>
 #include <map>
+#include <set>
 
 #include "common/ids.h"
 
@@ -36,6 +37,9 @@ class Erasure {
 
   // The chunk is being deleted by entry `log_index` of the log. Repeats do no harm.
   void Add(ChunkId chunk, uint64_t log_index);
+  // Between these, Add ignores the chunk: it is the copy of a running fork.
+  void Hold(ChunkId chunk) { held_.insert(chunk); }
+  void Release(ChunkId chunk) { held_.erase(chunk); }
   // Takes up the deletes that earlier terms left unfinished, a page at each tick.
   void Resume() { overflow_ = true; }
   void Tick();
@@ -54,6 +58,7 @@ class Erasure {
 
   const Deps deps_;
   std::map<ChunkId, Entry> queue_;
+  std::set<ChunkId> held_;
   ChunkId cursor_;  // round robin over the queue
   size_t running_ = 0;
   bool overflow_ = false;  // more chunks are being deleted than the queue holds

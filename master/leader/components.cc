@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "master/state/queries.h"
+#include "master/state/shown_reader.h"
 
 namespace cairn::master {
 namespace {
@@ -50,6 +51,7 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
       fair_queue(clock, std::bind_front(&VolumeLimits::TenantOf, &volume_limits)),
       pipeline(metadata_log, outbox, time, timers, PipelineHooks()),
       meta(pipeline.reader()),
+      shown(meta),
       ids({}, {}),
       id_reserver({options, pipeline, ids}),
       space({options, log}),
@@ -66,10 +68,14 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
       mint({meta, capability_keys, leases}),
       to_sessions({outbox, mint, sessions, std::bind_front(&CreditTable::Attach, &credits)}),
       broker({options, time, metrics, scheduler, outbox, meta, ids, sessions, leases,
-              [this](InodeId inode) { return forgotten.About(inode).has_value(); },
+              [this](InodeId inode) {
+                return forgotten.About(inode).has_value() || volume_gate.Holds(inode, LeaseMode::kRead);
+              },
               std::bind_front(&Courtesy::OnRecall, &courtesy)}),
+      volume_gate({time, scheduler, meta, sessions, leases, to_sessions, broker,
+                   std::bind_front(&Recoveries::Inodes, &recoveries)}),
       contests(pipeline),
-      file_locks({options, time, scheduler, meta, sessions, to_sessions, pipeline, contests}),
+      file_locks({options, time, scheduler, shown, sessions, to_sessions, pipeline, contests}),
       courtesy(
           {options, time, timers, pipeline, events, servers, sessions, leases, broker, contests, file_locks}),
       tail({options, log, time, pipeline, meta, sessions}),
@@ -79,7 +85,8 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
       restore_report(&pipeline,
                      [this](InodeId inode, FileChange change) {
                        events.Add(Severity::kWarning, "restore.changed",
-                                  PathOf(meta, inode) + ": " + ChangeDetail(change), {.inode = inode});
+                                  PathOf(ShownReader(meta), inode) + ": " + ChangeDetail(change),
+                                  {.inode = inode});
                      }),
       evidence(options.repair_queue_capacity),
       chooser({seeds, meta, servers}),
@@ -111,8 +118,9 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
       credits({time, meta, events, sessions, leases, broker}),
       quota_deps{time, scheduler, pipeline, meta, sessions, leases, recoveries, credits},
       erasure({options, time, pipeline, meta, ids, servers, commander}),
-      reclaims({options, time, timers, scheduler, pipeline, meta, ids, broker, reconfigurations, deletes,
+      reclaims({options, time, timers, scheduler, pipeline, shown, ids, broker, reconfigurations, deletes,
                 recoveries}),
+      released({options, time, scheduler, pipeline, meta, ids, servers, reconfigurations, deletes}),
       trash_keeper({time, pipeline, meta, events, servers, reclaims}),
       power_loss({time, meta, servers, sessions, leases, broker, reconfigurations, deletes}),
       audit({options, log, time, timers, pipeline, meta, ids, events, servers, commander, sessions,
@@ -153,27 +161,32 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
                   }}),
       server_access({outbox, meta, access, servers, membership}),
       server_messages({options, time, outbox, servers, commander, forgotten, audit, membership}),
-      volume_limits({time, timers, scheduler, meta, sessions, leases, to_sessions, credits}),
-      session_access({options, identity, time, outbox, pipeline, meta, access, sessions, leases, to_sessions,
+      volume_limits({time, timers, scheduler, shown, sessions, leases, to_sessions, credits}),
+      session_access({options, identity, time, outbox, pipeline, shown, access, sessions, leases, to_sessions,
                       broker, lifecycle}),
+      forks({options, time, timers, scheduler, pipeline, ids, servers, commander, to_sessions, broker,
+             history, reconfigurations, erasure, audit, repair}),
       delete_ahead({options, time, inbox, timers, scheduler, meta, reconfigurations, deletes, repair}),
       lease_returns(
           {options, time, timers, pipeline, meta, sessions, leases, broker, recoveries, size_changes}),
-      requests{.base = {options, log, time, metrics, scheduler, sessions, session_access, to_sessions},
-               .waits = {options, time, scheduler, pipeline, meta, sessions, forgotten, reconfigurations,
-                         recoveries, refusals, delete_ahead},
-               .opener = {options, time, seeds, scheduler, meta, ids, servers, commander, repair, refusals},
-               .read = {log, meta, servers, broker, forgotten, recoveries, refusals},
-               .mutation = {time, scheduler, pipeline, meta, ids, space, sessions, broker, reconfigurations,
-                            deletes, recoveries, refusals, size_changes, delete_ahead, quota_deps},
-               .lease_request = {time, scheduler, pipeline, meta, ids, space, sessions, leases, broker,
-                                 forgotten, recoveries, repair, quota_deps},
-               .quota = quota_deps,
-               .lock = {time, scheduler, meta, sessions, file_locks},
-               .writer = {scheduler, pipeline, meta, space, leases, to_sessions, broker, size_changes,
-                          lease_returns},
-               .chunk_trouble = {options, time, seeds, metrics, scheduler, pipeline, meta, servers, history,
-                                 evidence, chooser, reconfigurations, audit, repair, refusals}},
+      requests{
+          .base = {options, log, time, metrics, scheduler, sessions, session_access, to_sessions,
+                   volume_gate},
+          .waits = {options, time, scheduler, pipeline, meta, sessions, forgotten, reconfigurations,
+                    recoveries, refusals, delete_ahead},
+          .opener = {options, time, seeds, scheduler, meta, ids, servers, commander, repair, refusals, forks},
+          .read = {log, shown, servers, broker, forgotten, recoveries, refusals},
+          .mutation = {time, scheduler, pipeline, meta, ids, space, sessions, broker, reconfigurations,
+                       deletes, recoveries, refusals, size_changes, delete_ahead, quota_deps},
+          .lease_request = {time, scheduler, pipeline, shown, ids, space, sessions, leases, broker, forgotten,
+                            recoveries, repair, quota_deps},
+          .quota = quota_deps,
+          .lock = {time, scheduler, shown, sessions, file_locks},
+          .writer = {scheduler, pipeline, meta, space, leases, to_sessions, broker, size_changes,
+                     lease_returns},
+          .chunk_trouble = {options, time, seeds, metrics, scheduler, pipeline, meta, servers, history,
+                            evidence, chooser, reconfigurations, audit, repair, refusals},
+          .snapshot = std::bind_front(&SnapshotService::MakeOperation, &snapshots)},
       claims({time, pipeline, meta, ids, leases, broker, delete_ahead}),
       handshake({options, identity,  time,           scheduler, outbox,      pipeline,     meta,
                  ids,     servers,   sessions,       leases,    to_sessions, broker,       file_locks,
@@ -181,6 +194,10 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
       session_messages({options, time, metrics, scheduler, pipeline, meta, servers, sessions, leases,
                         to_sessions, lifecycle, session_access, lease_returns, requests, handshake, courtesy,
                         volume_limits}),
+      snapshots({options,  identity,   time,         timers,      scheduler,     pipeline,
+                 meta,     ids,        space,        events,      servers,       commander,
+                 sessions, leases,     broker,       volume_gate, forgotten,     reconfigurations,
+                 deletes,  recoveries, delete_ahead, quota_deps,  requests.base, requests.waits}),
       metadata_admin({pipeline, meta, events, servers, gate, restore_report, backups, audit}),
       volume_admin({time, scheduler, pipeline, meta, ids, space, events, servers, sessions, broker,
                     volume_limits, [this] { capability_keys.TellServers(); }}),
@@ -201,8 +218,9 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
           {options, time, meta, ids, events, servers, commander, forgotten, reconfigurations, audit, repair}),
       metadata_repairer(
           {time, scheduler, pipeline, ids, events, sessions, broker, reconfigurations, deletes}),
-      effects({identity, time, scheduler, pipeline, meta, events, servers, sessions, leases, broker,
-               file_locks, history, recoveries, erasure, reclaims, audit, repair, health, credits}) {}
+      effects({identity, time,     scheduler,        pipeline,   meta,    events,     servers,
+               sessions, leases,   broker,           file_locks, history, recoveries, erasure,
+               reclaims, released, reconfigurations, audit,      repair,  health,     credits}) {}
 
 Components::~Components() = default;
 

@@ -38,6 +38,7 @@
 #include "master/control/server_messages.h"
 #include "master/gc/erasure.h"
 #include "master/gc/reclaim_op.h"
+#include "master/gc/released_chunks.h"
 #include "master/gc/trash_keeper.h"
 #include "master/health/health_watch.h"
 #include "master/health/policy_check.h"
@@ -62,6 +63,7 @@
 #include "master/repair/replica_audit.h"
 #include "master/repair/replica_check.h"
 #include "master/repair/replica_patrol.h"
+#include "master/requests/chunk_forks.h"
 #include "master/requests/delete_ahead.h"
 #include "master/requests/lease_claims.h"
 #include "master/requests/lease_returns.h"
@@ -95,6 +97,9 @@
 #include "master/sessions/session_lifecycle.h"
 #include "master/sessions/session_registry.h"
 #include "master/sessions/session_sender.h"
+#include "master/sessions/volume_gate.h"
+#include "master/snapshots/snapshot_service.h"
+#include "master/state/shown_reader.h"
 #include "master/store/meta_store.h"
 
 namespace cairn::master {
@@ -123,6 +128,7 @@ struct Components {
   Outbox outbox;
   CommitPipeline pipeline;
   const MetaReader& meta;
+  const ShownReader shown;  // for components that take inode numbers from readers
   IdAllocator ids;
   IdReserver id_reserver;
   SpaceGuard space;
@@ -145,6 +151,7 @@ struct Components {
   CapabilityMint mint;
   SessionSender to_sessions;
   LeaseBroker broker;
+  VolumeGate volume_gate;
   LockContests contests;
   FileLocks file_locks;
   Courtesy courtesy;
@@ -173,6 +180,7 @@ struct Components {
   // gc/
   Erasure erasure;
   Reclaims reclaims;
+  ReleasedChunkSweeper released;
   TrashKeeper trash_keeper;
 
   // repair/
@@ -202,12 +210,16 @@ struct Components {
   SizeChanges size_changes;
   VolumeLimits volume_limits;
   SessionAccess session_access;
+  ChunkForks forks;
   DeleteAhead delete_ahead;
   LeaseReturns lease_returns;
   RequestFactory requests;
   LeaseClaims claims;
   SessionHandshake handshake;
   SessionMessages session_messages;
+
+  // snapshots/
+  SnapshotService snapshots;
 
   // admin/
   MetadataAdmin metadata_admin;

@@ -135,6 +135,8 @@ class RepairManager {
   // Whether a sealed chunk may be opened for writing. With too few members a write could only fail, and would leave the last copies in a
   // state that nobody can prove current. Then the answer is kNoQuorum, and the chunk's repair starts at once.
   Status AdmitWriter(ChunkId chunk, const RollCall& roll);
+  // Starts the next step of its repair out of turn.
+  void RepairForWriter(ChunkId chunk, const proto::ChunkRecord& record);
   // The same question without starting a repair. With `roll`, only members that answered it count.
   Status EnoughToWrite(ChunkId chunk, const proto::ChunkRecord& record, const RollCall* roll) const;
 

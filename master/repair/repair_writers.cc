@@ -60,14 +60,17 @@ Status RepairManager::AdmitWriter(ChunkId chunk, const RollCall& roll) {
   if (!record) return Status::Ok();
   const Status enough_up = EnoughToWrite(chunk, *record, nullptr);
   if (enough_up.ok()) return EnoughToWrite(chunk, *record, &roll);
+  RepairForWriter(chunk, *record);
+  return enough_up;
+}
 
+void RepairManager::RepairForWriter(ChunkId chunk, const proto::ChunkRecord& record) {
   if (const auto copy = copies_.find(chunk); copy != copies_.end() && copy->second.places.limits == &limits_)
     deps_.commander.Abandon(copy->second.call, Status(StatusCode::kCancelled, "a writer waits for it, so it starts again at full speed"));
   if (hold_.over() && !busy_.contains(chunk) && deps_.time.now() >= PauseOf(chunk)) {
-    const RepairPlan plan = PlanOf(chunk, *record);
-    if (plan.action != RepairAction::kWait && plan.action != RepairAction::kNothing) Execute(chunk, *record, plan, Waiter::kBlockedWriter);
+    const RepairPlan plan = PlanOf(chunk, record);
+    if (plan.action != RepairAction::kWait && plan.action != RepairAction::kNothing) Execute(chunk, record, plan, Waiter::kBlockedWriter);
   }
-  return enough_up;
 }
 
 Status RepairManager::TakeBack(ChunkId chunk, uint32_t expected, const std::vector<ServerId>& back,

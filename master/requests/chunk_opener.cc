@@ -6,6 +6,7 @@
 #include "master/log/id_allocator.h"
 #include "master/placement/placement.h"
 #include "master/repair/repair_manager.h"
+#include "master/requests/chunk_forks.h"
 #include "master/requests/refusal_log.h"
 #include "master/runtime/options.h"
 #include "master/runtime/round_clock.h"
@@ -53,6 +54,13 @@ Status ChunkOpener::AddPlacements(const Effects& effects, InodeId parent, proto:
     placement->set_write_quorum(policy.write_quorum());
   }
   return Status::Ok();
+}
+
+Status ChunkOpener::AwaitFork(const InodeChunk& slot) {
+  Status status = deps_.forks.Await(slot.inode, slot.index, operation_);
+  if (status.ok()) return status;
+  deps_.refusals.RememberRefusal(slot.inode, status);
+  return WaitsForServers(status) ? Status::Ok() : status;
 }
 
 bool ChunkOpener::CallRoll(ChunkId chunk) {

@@ -13,6 +13,7 @@
 
 namespace cairn::master {
 
+class ChunkForks;
 class Commander;
 class IdAllocator;
 class MetaReader;
@@ -37,6 +38,7 @@ class ChunkOpener {
     Commander& commander;
     RepairManager& repair;
     RefusalLog& refusals;
+    ChunkForks& forks;
   };
 
   ChunkOpener(const Deps& deps, const Operation& operation, const proto::Request& request, WaitLimit& limit)
@@ -54,6 +56,8 @@ class ChunkOpener {
   // A chunk's configuration is just being changed (kBusy): true while it is worth waiting for the end of
   // that. Afterwards *failure is set if the client has its own limit, which tells it to ask again.
   bool WaitsForProcedure(const proto::Reply& reply, Status* failure);
+  // Has a frozen chunk forked. Ok: the request waits, and is woken.
+  Status AwaitFork(const InodeChunk& slot);
 
  private:
   const Deps& deps_;

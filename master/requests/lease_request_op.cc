@@ -165,7 +165,8 @@ Progress LeaseRequestOp::GrantWrite(InodeId inode) {
     ApplyResult preview = deps_.pipeline.Preview(truncate);  // permission first, so that a refusal grants nothing
     if (!preview.ok()) return Reply(std::move(preview.reply));
     truncated_ = preview.repeated;
-    truncating = !preview.repeated;
+    // A cut inside a frozen chunk is left to the SetAttrOp with which the client follows up.
+    truncating = !preview.repeated && !preview.effects.fork_needed.inode;
   }
   // The size changes under the write lease only, and what is announced is announced of the file as it is then.
   if (!has_it) {

@@ -24,6 +24,7 @@
 #include "master/state/contains.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
+#include "master/state/shown_ids.h"
 #include "master/store/meta_store.h"
 
 namespace cairn::master {
@@ -43,6 +44,15 @@ bool LeavesWhiteout(const proto::Request& request) { return (request.rename().fl
 bool RemovesNoFile(const MetaReader& reader, const proto::Request& request) {
   if (request.has_rename()) return !LoadDentry(reader, InodeId(request.rename().new_parent()), request.rename().new_name());
   return request.has_link() || request.has_set_xattr() || request.has_remove_xattr() || (request.has_set_attr() && !request.set_attr().has_size());
+}
+
+// The directory whose snapshots may take over the name that the request frees; otherwise none.
+InodeId FreesSnapshotsName(const MetaReader& reader, const proto::Request& request) {
+  InodeId parent;
+  if (MayNameSnapshots(request.unlink().name())) parent = InodeId(request.unlink().parent());
+  if (MayNameSnapshots(request.rmdir().name())) parent = InodeId(request.rmdir().parent());
+  if (MayNameSnapshots(request.rename().name())) parent = InodeId(request.rename().parent());
+  return MayHoldSnapshots(reader, parent) ? parent : InodeId();
 }
 
 }  // namespace
@@ -236,6 +246,15 @@ Progress MutationOp::Try() {
     if (Status failure; !waits_.RecordSettled(InodeId(announce.inode()), announce.first(), announce.count(), &failure))
       return failure.ok() ? Progress::kWaiting : Fail(failure);
   }
+  if (request_.set_attr().has_size()) {
+    // An earlier truncation that its caller gave up may still wait for a fork.
+    const InodeId inode(request_.set_attr().inode());
+    if (deps_.size_changes.PendingBefore(session, inode, id)) {
+      WakeAfter(kBusyNanos);
+      return Progress::kWaiting;
+    }
+    if (Status failure; !waits_.RecordSettled(inode, 0, 0, &failure)) return failure.ok() ? Progress::kWaiting : Fail(failure);
+  }
   proto::LogCommand command;
   if (!BuildCommand(&command)) {
     return Fail(Status(StatusCode::kNotSupported, "this master does not know the request"));
@@ -281,6 +300,10 @@ Progress MutationOp::Try() {
       Abandon();
       return Fail(failure);
     }
+  }
+  if (preview.effects.fork_needed.inode) {
+    const Status forking = opener_.AwaitFork(preview.effects.fork_needed);
+    return forking.ok() ? Progress::kWaiting : Fail(forking);
   }
   // The writer itself is deleting the file. A new epoch would lift tombstones that the delete has counted.
   if (std::ranges::any_of(preview.effects.chunks_opened, [this](ChunkId chunk) { return !deps_.deletes.MayStart(chunk); })) {
@@ -402,6 +425,7 @@ Progress MutationOp::Applied(const Effects& touched, ApplyResult& result) {
       lease->set_mode(proto::LEASE_WRITE);
       lease->set_number(granted.lease.value());
     }
+    if (const InodeId root = FreesSnapshotsName(deps_.meta, request_)) deps_.broker.RecallAll(root);
     if (reply.has_entry()) deps_.broker.OfferReadLease(InodeId(reply.entry().attr().inode()), session, &reply);
     if (request_.has_set_xattr() || request_.has_remove_xattr()) {  // saves the client a request for them
       const InodeId inode(request_.has_set_xattr() ? request_.set_xattr().inode() : request_.remove_xattr().inode());

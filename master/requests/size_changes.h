@@ -24,6 +24,10 @@ class SizeChanges {
     if (found->second.empty()) waiting_.erase(found);
   }
   bool Pending(SessionId session, InodeId inode) const { return waiting_.contains({session, inode}); }
+  bool PendingBefore(SessionId session, InodeId inode, OperationId operation) const {
+    const auto found = waiting_.find({session, inode});
+    return found != waiting_.end() && *found->second.begin() < operation;
+  }
 
  private:
   std::map<std::pair<SessionId, InodeId>, std::set<OperationId>> waiting_;

@@ -26,7 +26,7 @@ replication::ReplicaInfo FromProto(const proto::ReplicaInfoProto& info) {
 uint64_t Commander::Send(ServerId server, proto::ChunkCommand command, int64_t deadline_ns, Done done) {
   const uint64_t id = next_call_++;
   calls_[id] = Call{server, 0, deadline_ns, std::move(done), command.has_sync() || command.has_begin() || command.has_fence(),
-                    command.has_sync() ? command.chunk() : 0};
+                    command.has_sync() || command.has_fork() ? command.chunk() : 0, command.has_fork()};
   deadlines_[{deadline_ns, id}] = id;
   servers_[server].waiting.push_back({id, std::move(command)});
   return id;
@@ -36,6 +36,7 @@ void Commander::Flush() {
   for (auto& [server, state] : servers_) {
     std::vector<Waiting> quick;
     std::vector<Waiting> small_syncs;
+    std::vector<Waiting> small_forks;
     while (!state.waiting.empty() && state.outstanding < options_.max_outstanding) {
       Waiting next = std::move(state.waiting.front());
       state.waiting.pop_front();
@@ -43,9 +44,13 @@ void Commander::Flush() {
       ++state.outstanding;
       const proto::SyncCommand& sync = next.command.sync();
       // A range may have to be read from disk, so it travels alone.
-      if (!next.command.has_sync() && next.command.list().digest().empty()) {
+      const bool slow = next.command.has_sync() || next.command.has_fork() || next.command.has_sync_all();
+      if (!slow && next.command.list().digest().empty()) {
         quick.push_back(std::move(next));
         if (quick.size() == options_.max_batch) SendBatch(server, state, &quick);
+      } else if (next.command.has_fork() && next.command.fork().length() <= kSmallChunkBytes) {
+        small_forks.push_back(std::move(next));
+        if (small_forks.size() == options_.max_sync_batch) SendBatch(server, state, &small_forks);
       } else if (sync.length() <= kSmallChunkBytes && sync.rate_bytes_per_s() == 0 && sync.urgency() != proto::COPY_NOW) {
         small_syncs.push_back(std::move(next));
         if (small_syncs.size() == options_.max_sync_batch) SendBatch(server, state, &small_syncs);
@@ -57,6 +62,7 @@ void Commander::Flush() {
     }
     SendBatch(server, state, &quick);
     SendBatch(server, state, &small_syncs);
+    SendBatch(server, state, &small_forks);
   }
 }
 
@@ -80,9 +86,15 @@ bool Commander::Overdue(ServerId server) const {
   return state != servers_.end() && !state->second.overdue.empty();
 }
 
+uint64_t Commander::ForkAdvances(ServerId server) const {
+  const auto state = servers_.find(server);
+  return state == servers_.end() ? 0 : state->second.fork_advances;
+}
+
 void Commander::Finish(uint64_t id, const CommandOutcome& outcome) {
   auto it = calls_.find(id);
   if (it == calls_.end()) return;  // timed out before
+  if (it->second.fork && outcome.status.ok()) ++servers_[it->second.server].fork_advances;
   Done done = std::move(it->second.done);
   deadlines_.erase({it->second.deadline_ns, id});
   calls_.erase(it);
@@ -130,6 +142,7 @@ void Commander::OnSyncsAdvanced(ServerId server, const std::set<uint64_t>& chunk
     if (!reached) continue;
     for (const uint64_t id : members) {
       const auto call = calls_.find(id);
+      if (advanced(id) && call->second.fork) ++state->second.fork_advances;
       if (call == calls_.end() || call->second.synced_chunk == 0 || call->second.deadline_ns >= deadline_ns) continue;
       deadlines_.erase({call->second.deadline_ns, id});
       call->second.deadline_ns = deadline_ns;

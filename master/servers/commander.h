@@ -67,6 +67,8 @@ class Commander {
   // The server's syncs of these chunks advance. They, and later syncs that may be queued behind them, get at
   // least until `deadline_ns`.
   void OnSyncsAdvanced(ServerId server, const std::set<uint64_t>& chunks, int64_t deadline_ns);
+  // Changes whenever the server reports progress with a fork, or completes one.
+  uint64_t ForkAdvances(ServerId server) const;
   // Fails everything that waits for the server.
   void OnServerDown(ServerId server, const Status& status);
   // Commands that were sent while it was down never arrived, so it owes no answer to them.
@@ -82,7 +84,8 @@ class Commander {
     int64_t deadline_ns = 0;
     Done done;
     bool changes = false;  // a replica, so it needs the disk
-    uint64_t synced_chunk = 0;  // 0: not a sync
+    uint64_t synced_chunk = 0;  // 0: neither a sync nor a fork
+    bool fork = false;
   };
   struct Waiting {
     uint64_t call;
@@ -93,6 +96,7 @@ class Commander {
     std::map<uint64_t, std::vector<uint64_t>> batches;  // number -> calls, in order
     std::set<uint64_t> overdue;                         // of these batches
     size_t outstanding = 0;
+    uint64_t fork_advances = 0;
   };
 
   void SendBatch(ServerId server, PerServer& state, std::vector<Waiting>* commands);

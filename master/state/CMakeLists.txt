@@ -2,7 +2,8 @@
 cairn_library(cairn_master_state
   SOURCES acl.cc chunk_ops.cc chunk_queries.cc context.cc effects.cc events.cc fsck.cc fsck_checker.cc fsck_chunks.cc fsck_names.cc fsck_plan.cc keys.cc namespace_ops.cc pending_shrinks.cc permissions.cc queries.cc records.cc
           ops/state_machine.cc trash.cc xattrs.cc volumes.cc ops/volume.cc
-          ops/accessed.cc ops/configuration.cc ops/create.cc ops/event.cc ops/lease.cc ops/policy.cc ops/rebalance.cc ops/remove.cc ops/rename.cc ops/repair_chunks.cc ops/repair_counts.cc ops/repair_lists.cc ops/repair_metadata.cc ops/repair_names.cc ops/server.cc ops/session.cc
+          ops/accessed.cc ops/configuration.cc ops/create.cc ops/event.cc ops/fork.cc ops/lease.cc ops/policy.cc ops/rebalance.cc ops/remove.cc ops/rename.cc ops/repair_chunks.cc ops/repair_counts.cc ops/repair_lists.cc ops/repair_metadata.cc ops/repair_names.cc ops/server.cc ops/session.cc
           ops/set_attr.cc ops/trash.cc ops/write_back.cc ops/xattr.cc trash_clock.cc
-          fsck_usage.cc quotas.cc usage_ledger.cc usage_records.cc
+          chunk_files.cc chunk_refs.cc fsck_refs.cc ops/clones.cc ops/repair_refs.cc
+          fsck_usage.cc quotas.cc usage_ledger.cc usage_records.cc shown_ids.cc shown_reader.cc
   DEPS cairn_meta_txn cairn_proto cairn_replication cairn_common)

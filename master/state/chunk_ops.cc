@@ -6,6 +6,7 @@
 
 #include "common/checksum.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/chunk_refs.h"
 #include "master/state/pending_shrinks.h"
 #include "master/state/queries.h"
 #include "master/state/trash.h"
@@ -137,6 +138,12 @@ Status OpenChunk(Context& c, InodeId inode, uint64_t index, ChunkId chunk, Epoch
     *layouts->Add() = LayoutOf(chunk, *record);
     return Status::Ok();
   }
+  if (IsFrozen(c.txn(), *record)) {
+    const proto::AnnounceOp& announce = c.command().announce();
+    if (c.command().has_announce() && !announce.ahead() && announce.first() == index) return NeedFork(c, inode, index);
+    *layouts->Add() = LayoutOf(chunk, *record);
+    return Status::Ok();
+  }
   // A fresh one, also under a lease that is older. Replicas refuse the sealed epoch for good, and an epoch that was given out long ago is
   // not among those that a loss of power makes the master ask for (master/chunks/forgotten_writes.h).
   const Epoch taken(std::max(record->epoch(), record->sealed().epoch()));
@@ -177,6 +184,13 @@ void DropChunk(Context& c, ChunkId chunk, const proto::ChunkRecord& record) {
   c.effects().chunks_dropped.push_back(chunk);
 }
 
+Status NeedFork(Context& c, InodeId inode, uint64_t index) {
+  c.effects().fork_needed = {inode, index};
+  if (c.preview()) return Status::Ok();
+  return {StatusCode::kFailedPrecondition,
+          "chunk " + std::to_string(index) + " of inode " + ToString(inode) + " is shared with a snapshot or clone"};
+}
+
 Status AnnounceChunks(Context& c, InodeId inode, const proto::InodeRecord& record, Epoch lease,
                       SessionId session, uint64_t first, uint32_t count,
                       google::protobuf::RepeatedPtrField<proto::ChunkLayout>* layouts) {
@@ -212,6 +226,8 @@ Status AnnounceChunks(Context& c, InodeId inode, const proto::InodeRecord& recor
 void DeleteChunk(Context& c, ChunkId chunk, const proto::ChunkRecord& before, bool deleted_by_quorum) {
   proto::ChunkRecord record = before;
   record.set_state(proto::CHUNK_DELETING);
+  record.clear_shared();
+  record.clear_shared_id();
   // Erasing names this epoch: above whatever the writer may still send under its lease.
   if (c.NewEpoch() > Epoch(record.epoch())) record.set_epoch(c.NewEpoch().value());
   record.clear_writer_lease();
@@ -232,8 +248,12 @@ uint64_t DeleteChunks(Context& c, InodeId inode, uint64_t first, bool deleted_by
   uint64_t allocated = 0;
   int64_t count = 0;
   for (const ChunkAt& at : ChunksOfInode(c.txn(), inode, first, SIZE_MAX)) {
-    c.txn().Delete(Family::kInodeChunks, keys::InodeChunk(inode, at.index));
     const std::optional<proto::ChunkRecord> record = LoadChunk(c.txn(), at.chunk);
+    if (record && IsFrozen(c.txn(), *record)) {
+      allocated += static_cast<uint64_t>(-ReplaceSlot(c, inode, at.index, ChunkId{}));
+      continue;
+    }
+    c.txn().Delete(Family::kInodeChunks, keys::InodeChunk(inode, at.index));
     if (!record || !BelongsTo(*record, inode, at.index)) continue;  // fsck names it: the place went with the file, somebody else's chunk stays
     allocated += AllocatedBytes(*record);
     DeleteChunk(c, at.chunk, *record, deleted_by_quorum);

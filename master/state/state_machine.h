@@ -65,9 +65,13 @@ struct Effects {
   std::vector<ChunkId> chunks_dropped;     // record gone: never begun, or erased everywhere
   std::vector<ChunkId> chunks_to_recover;  // open with no writer any more: run the configuration procedure
   std::vector<ChunkId> chunks_damaged;
+  std::vector<ChunkId> chunks_released;  // lost their last reference: delete by quorum, then DeleteReleased
+  std::vector<InodeId> sole_owners;      // no longer share a chunk, and may write to it in place
   // Preview only: chunks that the command allocates and for which it carries no placement yet, in the order
   // of placements.
   std::vector<InodeChunk> placements_needed;  // create: inode 0, index 0
+  // Preview only: the frozen chunk that has to be forked before the command can be applied; inode 0: none.
+  InodeChunk fork_needed;
 
   // Inodes without a name.
   std::vector<InodeId> orphans;           // new: kept because a session has them open

@@ -141,6 +141,20 @@ proto::ChunkResult FakeReplicas::Execute(const proto::ChunkCommand& command, con
       *result.mutable_info() = Info(chunk);
       break;
     }
+    case proto::ChunkCommand::kFork: {
+      const Replica* source = Find(ChunkId(command.fork().source()));
+      if (full || source == nullptr || source->state.accepted != FromProto(command.fork().stamp())) {
+        *result.mutable_status() = ToProto(Status(full ? StatusCode::kNoSpace : StatusCode::kStaleReplica, "cannot copy"));
+        break;
+      }
+      const Stamp stamp{Epoch(command.fork().epoch()), command.fork().stamp().seq()};
+      const Verdict start = replication::CheckSyncStart(state, stamp.epoch, stamp);
+      apply(start.action == Action::kRefuse ? start : replication::CheckSyncFinish(start.next, stamp, source->state.length), true);
+      break;
+    }
+    case proto::ChunkCommand::kSyncAll:
+      for (auto& [id, replica] : replicas_) replica.durable = replica.state.accepted;
+      break;
     default:
       *result.mutable_status() = ToProto(Status(StatusCode::kNotSupported, "unknown command"));
   }

@@ -49,6 +49,7 @@ Status ApplyBeginReconfiguration(Context& c, const proto::BeginReconfigurationCm
 Status ApplyActivateConfiguration(Context& c, const proto::ActivateConfigurationCmd& op);
 Status ApplyReportCarriers(Context& c, const proto::ReportCarriersCmd& op);
 Status ApplyMarkDamaged(Context& c, const proto::MarkDamagedCmd& op);
+Status ApplyForkChunk(Context& c, const proto::ForkChunkCmd& op);
 Status ApplyDecideSeal(Context& c, const proto::DecideSealCmd& op);
 Status ApplyAcceptLoss(Context& c, const proto::AcceptLossCmd& op);
 Status ApplyChunkErased(Context& c, const proto::ChunkErasedCmd& op);

@@ -4,6 +4,7 @@
 #include "master/state/acl.h"
 #include "master/state/chunk_ops.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/chunk_refs.h"
 #include "master/state/ops/ops.h"
 #include "master/state/pending_shrinks.h"
 #include "master/state/permissions.h"
@@ -74,7 +75,7 @@ Status ChangeTimes(Context& c, const proto::SetAttrOp& op, proto::InodeRecord* r
 }
 
 // Chunks beyond the new size go to the deleting queue; the chunk in which it ends is cut by its writer.
-void ShrinkChunks(Context& c, const proto::SetAttrOp& op, InodeId inode, proto::InodeRecord* record) {
+Status ShrinkChunks(Context& c, const proto::SetAttrOp& op, InodeId inode, proto::InodeRecord* record) {
   const uint64_t chunk_bytes = record->chunk_bytes();
   const uint64_t boundary = op.size() / chunk_bytes;
   const uint64_t rest = op.size() % chunk_bytes;
@@ -82,17 +83,19 @@ void ShrinkChunks(Context& c, const proto::SetAttrOp& op, InodeId inode, proto::
       DeleteChunks(c, inode, rest == 0 ? boundary : boundary + 1, /*deleted_by_quorum=*/false);
   CAIRN_CHECK(record->allocated_bytes() >= freed, "the space of a file fell below that of its chunks");
   record->set_allocated_bytes(record->allocated_bytes() - freed);
-  if (rest == 0) return;
+  if (rest == 0) return Status::Ok();
   const std::optional<ChunkId> chunk = ChunkAtIndex(c.txn(), inode, boundary);
-  if (!chunk) return;
+  if (!chunk) return Status::Ok();
   std::optional<proto::ChunkRecord> cut = LoadChunk(c.txn(), *chunk);
-  if (!cut || !BelongsTo(*cut, inode, boundary)) return;  // damaged: opening it says so
+  if (!cut || !BelongsTo(*cut, inode, boundary)) return Status::Ok();  // damaged: opening it says so
   const bool open = cut->writer_lease() != 0;
-  if (!open && cut->length() <= rest) return;
+  if (!open && cut->length() <= rest) return Status::Ok();
+  if (!open && IsFrozen(c.txn(), *cut)) return NeedFork(c, inode, boundary);
   const proto::ChunkRecord before = *cut;
   const std::optional<WriteLease> lease = WriteLeaseOf(c.txn(), inode);
   AddShrink(&*cut, lease ? lease->lease : Epoch{}, rest, op.shrink_seq());
   UpdateChunk(c, *chunk, &before, *cut);
+  return Status::Ok();
 }
 
 Status ChangeSize(Context& c, const proto::SetAttrOp& op, InodeId inode, proto::InodeRecord* record) {
@@ -111,7 +114,7 @@ Status ChangeSize(Context& c, const proto::SetAttrOp& op, InodeId inode, proto::
   }
   // Whatever size is recorded: under the lease the file may have grown beyond it, and its holder takes every chunk beyond the
   // new size for gone. A chunk that stayed would be handed out to it again, and its mutations be taken for repeats.
-  ShrinkChunks(c, op, inode, record);
+  CAIRN_RETURN_IF_ERROR(ShrinkChunks(c, op, inode, record));
   record->set_size(op.size());
   *record->mutable_mtime() = c.now();
   if (!Capable(*record, c.caller(), kCapFsetid)) record->set_mode(WithoutSetId(record->mode()));

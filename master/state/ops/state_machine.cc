@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "master/state/chunk_queries.h"
+#include "master/state/clones.h"
 #include "master/state/context.h"
 #include "master/state/effects.h"
 #include "master/state/ops/ops.h"
@@ -77,6 +78,8 @@ Status Dispatch(Context& c) {
       return ApplyReclaimInode(c, command.reclaim_inode());
     case proto::LogCommand::kMarkDamaged:
       return ApplyMarkDamaged(c, command.mark_damaged());
+    case proto::LogCommand::kForkChunk:
+      return ApplyForkChunk(c, command.fork_chunk());
     case proto::LogCommand::kDecideSeal:
       return ApplyDecideSeal(c, command.decide_seal());
     case proto::LogCommand::kSetServerMode:
@@ -99,6 +102,10 @@ Status Dispatch(Context& c) {
       return ApplyRepairMetadata(c, command.repair_metadata());
     case proto::LogCommand::kChangeVolume:
       return ApplyChangeVolume(c, command.change_volume());
+    case proto::LogCommand::kCloneSlots:
+      return ApplyCloneSlots(c, command.clone_slots());
+    case proto::LogCommand::kDeleteReleased:
+      return ApplyDeleteReleased(c, command.delete_released());
     case proto::LogCommand::OP_NOT_SET:
       break;
   }
