@@ -17,9 +17,12 @@ cairn_library(cairn_cli
           copy/batch.cc copy/content.cc copy/destination.cc copy/exclude.cc copy/file_copier.cc copy/interruption.cc
           copy/metadata.cc copy/operands.cc copy/reporter.cc copy/staged_file.cc copy/streams.cc copy/throttle.cc
           admin/join_commands.cc admin/evict_command.cc admin/policy_preview.cc admin/group_commands.cc admin/verify_masters.cc
-          admin/volume_commands.cc copy/move_by_copy.cc
+          admin/volume_commands.cc copy/move_by_copy.cc snapshots/clone_command.cc snapshots/tree_cloner.cc
           admin/loss_commands.cc admin/metadata_commands.cc admin/quarantine_commands.cc admin/quota_commands.cc admin/security_commands.cc admin/console_command.cc
-  DEPS cairn_cli_local cairn_command_pages OpenSSL::Crypto nlohmann_json::nlohmann_json)
+  DEPS cairn_cli_local cairn_client_snapshots cairn_command_pages OpenSSL::Crypto nlohmann_json::nlohmann_json)
+target_sources(cairn_cli PRIVATE
+  snapshots/list_command.cc snapshots/restore_command.cc snapshots/schedule_command.cc snapshots/snapshot_commands.cc snapshots/snapshot_volume.cc)
+target_sources(cairn_cli PRIVATE snapshots/receive_target.cc snapshots/stream_commands.cc snapshots/stream_file.cc)
 target_compile_definitions(cairn_cli PRIVATE CAIRN_VERSION="${PROJECT_VERSION}")
 
 cairn_binary(cairn SOURCES main.cc DEPS cairn_cli cairn_client)

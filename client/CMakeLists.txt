@@ -66,7 +66,7 @@ cairn_library(cairn_client_ops
     ops/mount_sync.cc
     ops/namespace_ops.cc
     ops/open_ops.cc
-    ops/policy_ops.cc
+    ops/policy_ops.cc ops/snapshot_call.cc
     ops/read_ops.cc
     ops/sync_ops.cc
     ops/trash_ops.cc
@@ -80,3 +80,5 @@ cairn_library(cairn_client_core
 cairn_library(cairn_client
   SOURCES impl/connect.cc
   DEPS cairn_client_core cairn_client_frames cairn_client_data cairn_net)
+# Backup streams, over any Client.
+add_subdirectory(snapshots)

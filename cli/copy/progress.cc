@@ -65,6 +65,7 @@ std::string Progress::Line(bool last) const {
   std::string line = fmt::format("{} {} files, {} at {}/s", what_, files_.load(), HumanBytes(bytes),
                                  HumanBytes(static_cast<uint64_t>(rate)));
   if (last) return line + ", in " + HumanDuration(static_cast<int64_t>(seconds));
+  if (unknown_) return line;
   if (!complete_)
     return line + fmt::format(" (found so far: {} files, {})", expected_files_.load(), HumanBytes(expected));
   if (expected == 0) return line;

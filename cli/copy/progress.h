@@ -31,6 +31,7 @@ class Progress {
   // Runs `print` with the bar erased and while no other thread prints.
   void Interject(const std::function<void()>& print);
   void ExpectedIsComplete() { complete_ = true; }  // from now on a time left can be told
+  void ExpectedIsUnknown() { unknown_ = true; }
   void AddBytes(uint64_t bytes) { bytes_ += bytes; }
   void AddFile() { ++files_; }
   void Finish();  // the last line
@@ -48,7 +49,7 @@ class Progress {
   const std::string what_;
   const int64_t start_ns_;
   std::atomic<uint64_t> expected_files_{0}, expected_bytes_{0}, files_{0}, bytes_{0};
-  std::atomic<bool> complete_{false};
+  std::atomic<bool> complete_{false}, unknown_{false};
   bool printed_ = false;  // by the loop, read after it ended
   std::mutex mu_;
   std::condition_variable wake_;

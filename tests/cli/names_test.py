@@ -145,6 +145,7 @@ class Tour:
         self.run("rmdir", f"{FILE}.d")
         self.run("cp", "-v", source, f"cairn:{FILE}.new", shows=FILE)
         self.run("mv", "-v", f"{FILE}.new", FILE, shows=FILE)
+        self.run("clone", FILE, FILE, shows=FILE, codes=(1,))
         self.run("ln", "-s", NAME, "/link")
         self.run("chmod", "600", FILE)
         self.run("chown", "1:1", FILE)
@@ -214,6 +215,16 @@ class Tour:
             require({TOP, NAME} <= set(exact_strings(browse(path))), f"the console finds {path!a}")
         for part in parts:
             require("\nFORGED" not in get(f"http://{part['metrics']}/metrics"), "a label stays on its line")
+
+    def streams(self):
+        stream = self.directory / "stream"
+        self.piped("volume", "create", "sent")
+        self.piped("touch", f"/sent/{NAME}")
+        self.piped("snapshot", "create", "/sent", "first")
+        self.run("snapshot send", "/sent", "first", "-o", stream)
+        self.run("snapshot send", "/sent", "first", codes=(2,))  # neither to a terminal nor with --json
+        self.run("snapshot receive", "/received", stream)
+        self.run("snapshot receive", TOP, stream, codes=(1,))
 
     def sessions(self):
         with open(self.mount / NAME / NAME) as file:
@@ -337,7 +348,7 @@ class NamesTest(unittest.TestCase):
         tour = Tour(as_json)
         self.addCleanup(through_pipe, "cairn", "--dir", tour.directory, "down", "--force")
         for step in (tour.start, tour.files, tour.policies, tour.trash, tour.web, tour.sessions,
-                     tour.rebalance, tour.security,
+                     tour.streams, tour.rebalance, tour.security,
                      tour.servers, tour.recovery):
             step()
         if not as_json:

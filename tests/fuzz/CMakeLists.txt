@@ -1,6 +1,7 @@
 # Parsers, and a store on disk, over mutations of valid inputs. Short here; docs/development/testing.md says how to run them long.
 cairn_test(parser_fuzz_test SOURCES parser_fuzz_test.cc DEPS cairn_wire cairn_net cairn_chunk_store cairn_cli)
 cairn_test(security_fuzz_test SOURCES security_fuzz_test.cc DEPS cairn_identity cairn_master_core)
+cairn_test(stream_format_test SOURCES stream_format_test.cc DEPS cairn_stream_format)
 cairn_test(store_fuzz_test SOURCES store_fuzz_test.cc DEPS cairn_store_testing)
 
 # Coverage-guided, with clang's libFuzzer: preset `fuzz`, which builds what these need and nothing else. scripts/fuzz does all of it.
@@ -14,7 +15,7 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CAIRN_SANITIZE MATCHES "fuzzer-no-
     ${CMAKE_SOURCE_DIR}/client/thread_credentials.cc ${CMAKE_SOURCE_DIR}/master/etcd/etcd_options.cc ${CMAKE_SOURCE_DIR}/master/replication/batch_codec.cc
     ${CMAKE_SOURCE_DIR}/fuse/id_map.cc ${CMAKE_SOURCE_DIR}/fuse/options.cc ${CMAKE_SOURCE_DIR}/fuse/thread_state.cc ${CMAKE_SOURCE_DIR}/fuse/thread_calls.cc)
   set_target_properties(cairn-fuzz PROPERTIES UNITY_BUILD OFF)  # sources of several targets
-  target_link_libraries(cairn-fuzz PRIVATE cairn_flags cairn_net cairn_wire cairn_replication cairn_meta_txn cairn_common fmt::fmt OpenSSL::Crypto)
+  target_link_libraries(cairn-fuzz PRIVATE cairn_flags cairn_net cairn_wire cairn_replication cairn_meta_txn cairn_stream_format cairn_common fmt::fmt OpenSSL::Crypto)
   target_link_options(cairn-fuzz PRIVATE -fsanitize=fuzzer)
   cairn_binary(cairn-fuzz-master SOURCES master_fuzz.cc ../master/fake_replicas.cc ../master/fakes.cc DEPS cairn_master_core GTest::gtest)
   target_link_options(cairn-fuzz-master PRIVATE -fsanitize=fuzzer)

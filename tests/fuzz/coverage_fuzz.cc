@@ -40,6 +40,7 @@
 #include "master/replication/batch_codec.h"
 #include "master/store/memory_store.h"
 #include "master/seed/seed_page.h"
+#include "tests/fuzz/stream_target.h"
 
 namespace cairn::fuzz {
 namespace {
@@ -231,6 +232,7 @@ constexpr Decoder kDecoders[] = {
     SeedPage,
     LogBatch,
     Text<&ParseEtcdList>,
+    RewriteStreamRecords,
 };
 
 void Try(std::span<const std::byte> input) {

@@ -1,0 +1,24 @@
+// Turns the difference between two snapshots into stream records.
+//
+// Thread-safety: calls the sink on the calling thread, whose InterruptScope ends the work.
+#pragma once
+
+#include <string>
+
+#include "client/snapshots/stream_sink.h"
+#include "client/snapshots/volume_session.h"
+
+namespace cairn::client {
+
+struct SendPlan {
+  proto::SnapshotRecord snapshot;
+  proto::SnapshotRecord base;  // id 0: a full stream
+};
+
+proto::StreamHeader HeaderOf(const SendPlan& plan);
+
+// `position`: empty, or from StreamSink::Reached. One of another plan or cluster counts as empty.
+Status SendSnapshot(const VolumeSession& source, const SendPlan& plan, const std::string& position,
+                    StreamSink& sink);
+
+}  // namespace cairn::client
