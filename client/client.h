@@ -27,6 +27,11 @@ namespace cairn::net {
 class TlsContext;
 }
 
+namespace cairn::proto {
+class SnapshotReply;
+class SnapshotRequest;
+}  // namespace cairn::proto
+
 namespace cairn::client {
 
 struct ClientOptions {
@@ -178,6 +183,11 @@ class Client {
   virtual Result<Entry> Undelete(const Caller&, InodeId inode, InodeId new_parent,
                                  const std::string& new_name) = 0;
   virtual Status PurgeTrash(const Caller&, const std::vector<InodeId>& inodes) = 0;
+  // One round trip about snapshots, clones or mirrors (snapshot_ops.proto). The caller repeats it while the
+  // reply is unfinished. kNotSupported with an older master.
+  virtual Status SnapshotCall(const Caller&, const proto::SnapshotRequest&, proto::SnapshotReply*) {
+    return {StatusCode::kNotSupported, "this client has no snapshots"};
+  }
 
   // Files.
   virtual Result<Handle> Open(const Caller&, InodeId inode, OpenFlags) = 0;

@@ -65,6 +65,7 @@ struct Attributes {
   uint64_t generation = 0;
   bool has_acl = false;
   uint64_t volume = 0;     // the root inode of its volume; 0: the root volume
+  bool read_only = false;  // in a snapshot, or in a volume that was read-only when this was fetched
 };
 
 // How long (nanoseconds) an answer may be cached by the kernel: what is left of the lease it rests on; 0 without one.

@@ -90,6 +90,8 @@ int RunCommandLine(Context& context, int argc, const char* const* argv) {
   RegisterLocalCommands(app, context);
   RegisterFileCommands(app, context);
   RegisterPolicyCommands(app, context);
+  RegisterSnapshotCommands(app, context);
+  RegisterCloneCommand(app, context);
   RegisterAdminCommands(app, context);
   RegisterJoinCommands(app, context);
   CLI::App* version = app.add_subcommand("version", "Version of this program");

@@ -50,6 +50,8 @@ std::string Describe(const Status& status);
 // One function per command family, each in the file of that name.
 void RegisterLocalCommands(CLI::App& app, Context& context);   // up, down, status, umount
 void RegisterFileCommands(CLI::App& app, Context& context);    // ls, cat, cp, ...
+void RegisterSnapshotCommands(CLI::App& app, Context& context);
+void RegisterCloneCommand(CLI::App& app, Context& context);
 void RegisterAdminCommands(CLI::App& app, Context& context);   // fsck, chunk, session, master
 void RegisterPolicyCommands(CLI::App& app, Context& context);  // policy
 void RegisterJoinCommands(CLI::App& app, Context& context);    // join, identity show; after the admin commands

@@ -218,6 +218,7 @@ bool LeaseCache::NoteAccess(InodeId inode, TimeSpec now, TimeSpec written, Acces
   std::lock_guard lock(mu_);
   Node* node = HeldLocked(inode);
   if (node == nullptr || !node->has_attr || mode == AccessTimes::kNever) return false;
+  if (node->attr.read_only) return false;
   const TimeSpec atime = node->accessed ? std::max(node->attr.atime, *node->accessed) : node->attr.atime;
   const TimeSpec changed = std::max({node->attr.mtime, node->attr.ctime, written});
   // As Linux: also when they are equal, as after the creation.

@@ -56,6 +56,7 @@
 #include "client/ops/policy_ops.h"
 #include "client/ops/read_ops.h"
 #include "client/ops/removed_inodes.h"
+#include "client/ops/snapshot_call.h"
 #include "client/ops/sync_ops.h"
 #include "client/ops/trash_ops.h"
 #include "client/ops/write_ops.h"
@@ -139,6 +140,10 @@ class ClientImpl final : public Client {
     return xattrs_.RemoveXattr(caller, inode, name);
   }
   Result<SpaceUsage> StatFs(InodeId inode) override { return policies_.StatFs(inode); }
+  Status SnapshotCall(const Caller& caller, const proto::SnapshotRequest& request,
+                      proto::SnapshotReply* reply) override {
+    return SendSnapshotRequest(master_, caller, request, reply);
+  }
   Result<TreeUsage> GetUsage(const Caller& caller, InodeId directory, UsageQuery query) override {
     return policies_.GetUsage(caller, directory, query);
   }

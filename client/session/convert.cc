@@ -76,6 +76,7 @@ Attributes FromProto(const proto::Attr& attr) {
   out.blocks_512 = attr.blocks_512();
   out.chunk_bytes = attr.chunk_bytes();
   out.volume = attr.volume();
+  out.read_only = attr.read_only();
   out.atime = FromProto(attr.atime());
   out.mtime = FromProto(attr.mtime());
   out.ctime = FromProto(attr.ctime());

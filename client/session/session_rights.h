@@ -29,7 +29,7 @@ class SessionRights {
   }
 
   Verdict Check(const Attributes& attr, const Caller& caller, uint32_t mask) const {
-    if (partly_read_only_ && (mask & kMayWrite) != 0) return Verdict::kAskMaster;
+    if ((partly_read_only_ || attr.read_only) && (mask & kMayWrite) != 0) return Verdict::kAskMaster;
     if (pinned_) {
       MutexLock lock(mu_);
       return CheckPermission(attr, user_, mask);

@@ -16,6 +16,8 @@
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
 #include "master/state/quotas.h"
+#include "master/state/shown_ids.h"
+#include "master/state/snapshots.h"
 #include "master/state/trash.h"
 #include "master/store/meta_store.h"
 
@@ -152,6 +154,8 @@ Progress ReadOp::TryReadDir() {
   const proto::ReadDirOp& op = request_.read_dir();
   auto page = ReadDirVisible(Access(), op, request_.credentials());
   if (!page.ok()) return Fail(page.status());
+  // A client that has seen the end takes every unlisted name for absent. It stops at an empty page, too.
+  if (page->end() && MayHoldSnapshots(deps_.meta, InodeId(op.inode()))) page->clear_end();
   proto::Reply reply;
   *reply.mutable_read_dir() = *std::move(page);
   if (op.want_layout() && !deps_.forgotten.None()) {
@@ -219,6 +223,8 @@ Progress ReadOp::TryGetXattr() {
 Progress ReadOp::TryStatFs() {
   InodeId inode(request_.stat_fs().inode());
   if (!inode) inode = kRootInode;
+  if (const auto shown = IsSnapshotInode(inode) ? InodeRecordOf(deps_.meta, inode) : std::nullopt)
+    inode = RootOfVolume(shown->volume());
   auto policy = EffectivePolicy(deps_.meta, inode);
   if (!policy.ok()) return Fail(policy.status());
   const ClusterSpace space = UsableSpace(deps_.servers, *policy);

@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <string>
 
+#include "master/requests/snapshot_needs.h"
 #include "master/sessions/lease_table.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/chunk_refs.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
@@ -80,11 +82,14 @@ Status NeedsOfWriteBack(const InodeAccess& access, proto::WriteBackOp* op) {
 Status NeedsOfTrouble(const InodeAccess& access, proto::ChunkTroubleOp* op) {
   const ChunkId chunk(op->chunk());
   const auto record = LoadChunk(access.meta, chunk);
-  if (!record || !InodeExists(access.meta, InodeId(record->inode())))
+  const bool frozen = record && IsFrozen(access.meta, *record);
+  const bool in_named_file =
+      frozen && ChunkAtIndex(access.meta, InodeId(op->inode()), record->index()) == chunk;
+  if (!record || (frozen ? !in_named_file : !InodeExists(access.meta, InodeId(record->inode()))))
     return {StatusCode::kLeaseLost, "chunk " + ToString(chunk) + " is not part of the file any more"};
   CAIRN_RETURN_IF_ERROR(access.CheckVolumeIfPresent(op->inode(), Need::kRead));
-  CAIRN_RETURN_IF_ERROR(access.Check(record->inode(), Need::kOpen));
-  if (access.Check(record->inode(), Need::kWriteData).ok()) return Status::Ok();
+  CAIRN_RETURN_IF_ERROR(access.Check(frozen ? op->inode() : record->inode(), Need::kOpen));
+  if (!frozen && access.Check(record->inode(), Need::kWriteData).ok()) return Status::Ok();
   // A reader's word must not condemn replicas. It only makes the master ask their servers.
   if (record->state() == proto::CHUNK_OPEN) op->clear_members();
   for (proto::MemberTrouble& member : *op->mutable_members())
@@ -176,7 +181,8 @@ Status NeedsBoth(const InodeAccess& access, uint64_t first, uint64_t second, Nee
 }  // namespace
 
 Status CheckRequestNeeds(const InodeAccess& access, proto::Request* request) {
-  if (Unrestricted(access.session.rights) && !request->has_set_policy()) return Status::Ok();
+  if (Unrestricted(access.session.rights) && !request->has_set_policy() && !request->has_snapshot())
+    return Status::Ok();
   using Op = proto::Request;
   switch (request->op_case()) {
     case Op::kLookup:
@@ -237,6 +243,8 @@ Status CheckRequestNeeds(const InodeAccess& access, proto::Request* request) {
       return NeedsOfSetAttr(access, request->set_attr());
     case Op::kSetPolicy:
       return NeedsOfSetPolicy(access, request->set_policy());
+    case Op::kSnapshot:
+      return CheckSnapshotNeeds(access, *request);
     case Op::kUndelete:
       return NeedsOfUndelete(access, request->undelete());
     case Op::kReadDir:

@@ -4,7 +4,9 @@
 
 #include "common/log.h"
 #include "master/log/metadata_log.h"
+#include "master/requests/read_only_rules.h"
 #include "master/requests/reply_filter.h"
+#include "master/requests/request_subject.h"
 #include "master/requests/session_access.h"
 #include "master/runtime/conversions.h"
 #include "master/runtime/options.h"
@@ -13,6 +15,7 @@
 #include "master/runtime/scheduler.h"
 #include "master/sessions/session_registry.h"
 #include "master/sessions/session_sender.h"
+#include "master/sessions/volume_gate.h"
 
 namespace cairn::master {
 namespace {
@@ -62,6 +65,13 @@ Progress RequestOp::Step() {
     deps_.scheduler.WaitForGrace(id);
     return Progress::kWaiting;
   }
+  if (!deps_.gate.all_open() && !deps_.gate.Admit(GatedInode(Access().meta, request_), LeaseAskedFor(request_), id))
+    return Progress::kWaiting;
+  // At every step: the volume may have become read-only while the request waited.
+  if (const Status writable = CheckRequestWritable(deps_.access.shown(), request_); !writable.ok()) {
+    Abandon();
+    return Fail(writable);
+  }
   return Try();
 }
 
@@ -69,6 +79,7 @@ InodeAccess RequestOp::Access() const { return deps_.access.Of(*deps_.sessions.F
 
 Progress RequestOp::Reply(proto::Reply reply) {
   if (const Session* asking = deps_.sessions.Find(session)) FilterReply(deps_.access.Of(*asking), &reply);
+  MarkReadOnly(deps_.access.shown(), &reply);
   reply.set_number(request_.number());
   deps_.metrics.Answered(request_.op_case(), taken_up_ns_, reply.status().code() == 0);
   if (taken_up_ns_ != 0) LogAnswer(session, request_, reply, deps_.metrics.Now() - taken_up_ns_);

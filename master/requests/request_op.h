@@ -20,6 +20,7 @@ class Scheduler;
 class SessionAccess;
 class SessionRegistry;
 class SessionSender;
+class VolumeGate;
 struct CoreOptions;
 
 class RequestOp : public Operation {
@@ -33,6 +34,7 @@ class RequestOp : public Operation {
     SessionRegistry& sessions;
     const SessionAccess& access;
     SessionSender& to_sessions;
+    VolumeGate& gate;
   };
 
   RequestOp(const Deps& deps, SessionId asking, proto::Request request);

@@ -56,6 +56,8 @@ class SessionAccess {
   Status Authorize(const Session& session, proto::Request* request) const;
 
   InodeAccess Of(const Session& session) const { return {deps_.meta, deps_.leases, session}; }
+  // The metadata with snapshots in it (ShownReader).
+  const MetaReader& shown() const { return deps_.meta; }
 
  private:
   Result<Rights> PresentRights(const Session& session) const;

@@ -1,5 +1,6 @@
 #include "master/requests/usage_op.h"
 
+#include "common/snapshot_inodes.h"
 #include "master/log/commit_pipeline.h"
 #include "master/sessions/session_registry.h"
 #include "master/state/namespace_ops.h"
@@ -38,6 +39,7 @@ Progress UsageRequestOp::Try() {
   if (!writers_.Done()) return Progress::kWaiting;
   const proto::UsageOp& op = request_.usage();
   const InodeId inode(op.inode());
+  if (IsSnapshotInode(inode)) return Reply({});  // it has neither totals nor quotas
   const auto state = LoadLedgerState(deps_.meta);
   if (!state)
     return Fail(

@@ -8,6 +8,7 @@
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
+#include "master/state/staging.h"
 #include "master/state/state_machine.h"
 
 namespace cairn::master {
@@ -65,6 +66,7 @@ bool ReachableByUser(const InodeAccess& access, InodeId inode, const proto::Inod
   int steps_left = 2 * kMaxDepth;
   if (record.nlink() > 0 && SearchableFrom(access, InodeId(record.parent()), &steps_left)) return true;
   if (access.meta.Get(Family::kHolds, keys::Hold(inode, session))) return true;
+  if (IsRoot(*access.session.rights.pinned) && IsStagedFile(access.meta, inode)) return true;
   const std::string prefix = keys::Inode(inode);
   for (auto it = access.meta.Scan(Family::kLinks, prefix, keys::After(prefix)); it->Valid(); it->Next()) {
     if (SearchableFrom(access, InodeId(keys::NumberAt(it->key(), 8)), &steps_left)) return true;

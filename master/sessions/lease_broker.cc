@@ -8,6 +8,7 @@
 #include "master/runtime/round_clock.h"
 #include "master/runtime/scheduler.h"
 #include "master/sessions/session_registry.h"
+#include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
 #include "master/store/meta_store.h"
 
@@ -25,6 +26,24 @@ bool LeaseBroker::OthersAtMost(InodeId inode, SessionId session, LeaseMode leave
   SendRecalls(deps_.leases.RecallOthers(inode, session, leave, deleting, deps_.time.now()));
   deps_.scheduler.inodes().Wait(inode, operation);
   return false;
+}
+
+bool LeaseBroker::NobodyHolds(const std::vector<InodeId>& inodes, OperationId operation) {
+  if (deps_.sessions.InGrace(deps_.time.now())) {
+    deps_.scheduler.WaitForGrace(operation);
+    return false;
+  }
+  bool free = true;
+  for (const InodeId inode : inodes)
+    free &= OthersAtMost(inode, SessionId(), LeaseMode::kNone, false, operation);
+  if (free) return true;
+  for (const InodeId inode : inodes)
+    deps_.scheduler.inodes().Wait(inode, operation);  // or they are leased again
+  return false;
+}
+
+void LeaseBroker::RecallAll(InodeId inode) {
+  SendRecalls(deps_.leases.RecallOthers(inode, SessionId(), LeaseMode::kNone, false, deps_.time.now()));
 }
 
 void LeaseBroker::OfferReadLease(InodeId inode, SessionId session, proto::Reply* reply) {
@@ -129,6 +148,13 @@ void LeaseBroker::SendRecalls(const std::vector<RecallOrder>& orders) {
       recall_outbox_[order.session].push_back(order);
     }
   }
+}
+
+void LeaseBroker::RecallFilesOf(ChunkId chunk, const proto::ChunkRecord& record) {
+  AnyFileOfChunk(deps_.meta, chunk, record, [this](InodeId file) {
+    SendRecalls(deps_.leases.RecallOthers(file, SessionId{}, LeaseMode::kNone, false, deps_.time.now()));
+    return false;
+  });
 }
 
 void LeaseBroker::FlushRecalls() {

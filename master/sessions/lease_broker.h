@@ -37,7 +37,8 @@ class LeaseBroker {
     IdAllocator& ids;
     SessionRegistry& sessions;
     LeaseTable& leases;
-    // Whether the file may have writes that the log has lost. Nobody may cache it then.
+    // Whether the file may have writes that the log has lost, or its volume is being restored. Nobody may
+    // cache it then.
     std::function<bool(InodeId)> in_doubt;
     // A lease of this courtesy session was recalled.
     std::function<void(SessionId)> recall_from_courtesy;
@@ -48,6 +49,10 @@ class LeaseBroker {
   // True when others hold no more than `leave` on the inode; otherwise recalls are sent and
   // `operation` waits.
   bool OthersAtMost(InodeId inode, SessionId session, LeaseMode leave, bool deleting, OperationId operation);
+  // The same for every lease on several inodes at once, also those that sessions have yet to claim.
+  bool NobodyHolds(const std::vector<InodeId>& inodes, OperationId operation);
+  // Recalls every lease on the inode. Nobody waits for them.
+  void RecallAll(InodeId inode);
   // A read lease if nothing stands against it (grace, writers, waiting operations); adds it to the reply.
   void OfferReadLease(InodeId inode, SessionId session, proto::Reply* reply);
   // The session gave a lease back (recall answered, released, lowered by a write-back).
@@ -66,6 +71,8 @@ class LeaseBroker {
 
   // Collects recalls, so that each session gets one message per round.
   void SendRecalls(const std::vector<RecallOrder>& orders);
+  // Recalls every file that shows the chunk, because its bytes change without a writer.
+  void RecallFilesOf(ChunkId chunk, const proto::ChunkRecord& record);
   // Puts those whose lease is still held into the outbox.
   void FlushRecalls();
 

@@ -4,6 +4,7 @@
 #include <limits>
 
 #include "common/check.h"
+#include "common/snapshot_inodes.h"
 
 namespace cairn::master {
 
@@ -54,6 +55,7 @@ bool LeaseTable::BeforeReadersUnderRecall(InodeId inode, SessionId session, Leas
 }
 
 void LeaseTable::Index(InodeId inode, const HeldLease& lease) {
+  if (IsSnapshotInode(inode)) in_snapshots_.insert(inode);
   PerSession& session = by_session_[lease.session];
   if (lease.mode == LeaseMode::kWrite) {
     session.writes.insert(inode);
@@ -89,6 +91,7 @@ void LeaseTable::Erase(InodeId inode, SessionId session) {
   if (found == leases.end()) return;
   Unindex(inode, *found);
   leases.erase(found);
+  if (leases.empty() && IsSnapshotInode(inode)) in_snapshots_.erase(inode);
   if (leases.empty()) by_inode_.erase(it);
 }
 
@@ -251,6 +254,13 @@ std::vector<InodeId> LeaseTable::WriteLeases(SessionId session) const {
   auto it = by_session_.find(session);
   if (it == by_session_.end()) return {};
   return {it->second.writes.begin(), it->second.writes.end()};
+}
+
+std::vector<InodeId> LeaseTable::WrittenInodes() const {
+  std::vector<InodeId> inodes;
+  for (const auto& [session, held] : by_session_)
+    inodes.insert(inodes.end(), held.writes.begin(), held.writes.end());
+  return inodes;
 }
 
 std::vector<InodeId> LeaseTable::ReadLeases(SessionId session) const {

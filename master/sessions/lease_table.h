@@ -108,6 +108,11 @@ class LeaseTable {
   // Inodes on which the session holds `write` / `read`.
   std::vector<InodeId> WriteLeases(SessionId session) const;
   std::vector<InodeId> ReadLeases(SessionId session) const;
+  std::vector<InodeId> WrittenInodes() const;  // by any session, in no order
+  // The inodes of snapshots in [first, last] on which anybody holds a lease.
+  std::vector<InodeId> LeasedInSnapshots(InodeId first, InodeId last) const {
+    return {in_snapshots_.lower_bound(first), in_snapshots_.upper_bound(last)};
+  }
   size_t ReadLeaseCount(SessionId session) const;
   size_t WriteLeaseCount(SessionId session) const;
   size_t size() const;  // leases in the table
@@ -129,6 +134,7 @@ class LeaseTable {
 
   const Options options_;
   std::unordered_map<InodeId, std::vector<HeldLease>> by_inode_;
+  std::set<InodeId> in_snapshots_;  // of the keys of by_inode_
   std::unordered_map<SessionId, PerSession> by_session_;
   std::set<std::tuple<int64_t, InodeId, SessionId>> recalls_;  // by deadline
 };

@@ -8,6 +8,7 @@ import json
 import re
 
 import matrix_data
+import matrix_snapshots
 from matrix_world import World
 from secured import main, require, run
 from wire import FRAMES, WIRE_VERSION, Ended, Link, code, pb
@@ -35,6 +36,7 @@ def rows(tree, lease=0):
         "check_within": (NAMES, dict(file, directory=tree.home)),
         "get_policy": (NAMES, home),
         "usage": (NAMES, home),
+        "snapshot": (NAMES, pb.SnapshotRequest(root=tree.volume, list={}).SerializeToString()),
         "get_xattr": (READS, dict(file, name=b"user.tag")),
         "list_xattr": (READS, file),
         "layout": (READS, file),
@@ -164,7 +166,7 @@ def tenants_get_what_was_granted(_):
     before = state()
     # Without a lease or a right in the trash, these are refused before the path matters.
     for_user = dict(write_back="lease_lost", undelete="not_found", trash_purge="not_permitted",
-                    bandwidth="ok")
+                    bandwidth="ok", snapshot="ok")
     for identity, granted, refusal, special in (
             (world.other_tenant, (), "access_denied", {}),
             (world.user, (), "access_denied", for_user),
@@ -188,6 +190,8 @@ def each_field_is_checked(_):
         lease = session.ok(lease=rows(world.b)["lease"][1]).leases[0].number
         own, foreign = rows(world.b, lease), rows(world.a, lease)
         for op, field in cases(pb.Request, "op").items():
+            if op == "snapshot":  # see matrix_snapshots.py
+                continue
             for mixed in with_one_field_of(field.message_type, own[op][1], foreign[op][1]):
                 reply = session.call(**{op: mixed})
                 if own[op][0] != OWN and b"not a chunk of inode" not in reply.status.message:
@@ -276,6 +280,26 @@ def chunkservers_ask_for_capabilities(_):
     matrix_data.check(world)
 
 
+def snapshots_follow_their_volume(cluster):
+    matrix_snapshots.check_requests(world)
+    before = state()
+    shown = rows(matrix_snapshots.take(world))
+    for op in ("snapshot", "bandwidth", "trash_purge", "lock"):  # they neither show nor change its files
+        del shown[op]
+    for identity in (world.owner, world.read_only, world.other_tenant, world.user):
+        with world.session(identity) as session:
+            for op, (needs, fields) in shown.items():
+                reply = session.call(**{op: fields})
+                reads = identity in (world.owner, world.read_only)
+                require(needs == OWN or (code(reply) == "ok") == (reads and needs != CHANGES),
+                        f"{identity.name}, {op}: {reply}")
+                require(reads or not session.last.capabilities.granted, f"{identity.name}, {op}: granted")
+    require(state() == before, "a request about a snapshot's inode changed the live one")
+    read = cluster.as_identity(world.read_only, "cat", "/a/.snapshots/s/private/home/file")
+    require(read.stdout == "contents", f"{read}")
+    cluster.cairn("snapshot", "remove", "/a", "s")
+
+
 def the_right_identity_may_do_everything(cluster):
     before = state()
     with world.session(world.right) as session:
@@ -296,5 +320,5 @@ if __name__ == "__main__":
          tenants_get_what_was_granted, each_field_is_checked,
          other_volumes_are_invisible, tenants_stay_within_their_volumes_policy,
          only_its_identity_resumes_a_session, chunkservers_ask_for_capabilities,
-         the_right_identity_may_do_everything,
+         snapshots_follow_their_volume, the_right_identity_may_do_everything,
          a_server_belongs_to_its_identity, only_chunkservers_register)
