@@ -6,9 +6,11 @@
 
 #include "common/log.h"
 #include "master/chunks/chunk_history.h"
+#include "master/chunks/reconfigurations.h"
 #include "master/chunks/recover_op.h"
 #include "master/gc/erasure.h"
 #include "master/gc/reclaim_op.h"
+#include "master/gc/released_chunks.h"
 #include "master/health/health_watch.h"
 #include "master/health/policy_change.h"
 #include "master/log/commit_pipeline.h"
@@ -85,6 +87,10 @@ void EffectDispatcher::UpdateChunks(const Effects& effects) {
     deps_.repair.Forget(chunk);
   }
   for (ChunkId chunk : effects.chunks_dropped) deps_.repair.Forget(chunk);
+  if (!effects.chunks_released.empty()) deps_.released.Ensure();
+  // A loss of power could bring the other reference back, which must not show later writes.
+  for (InodeId file : effects.sole_owners)
+    deps_.reconfigurations.HoldWriters(file, deps_.pipeline.log_index());
   for (ChunkId chunk : effects.chunks_damaged) {
     auto record = ChunkRecordOf(deps_.meta, chunk);
     deps_.history.Add(chunk, deps_.time.wall(), "damaged: " + (record ? record->detail() : std::string()));
@@ -141,6 +147,7 @@ void EffectDispatcher::UpdatePolicies(const Effects& effects, const proto::LogCo
   }
   // A file may have come under another policy. One with several names follows the next when it loses one.
   const bool moved = command.rename().parent() != command.rename().new_parent() || command.has_undelete() ||
+                     (command.has_staging() && !effects.directories.empty()) ||
                      (command.has_unlink() && effects.last_name_gone.empty());
   if (moved && LoadCounters(deps_.meta).policies() > 1) deps_.repair.ScanSoon();
   if (!effects.policies_changed.empty()) {
@@ -169,6 +176,7 @@ void EffectDispatcher::LoadState() {
   deps_.repair.ResumeInterrupted(ChunkId{});
   deps_.erasure.Resume();
   deps_.reclaims.Resume(InodeId{});
+  deps_.released.Ensure();
   deps_.repair.StartScan();
   CAIRN_LOG(Info, "cluster {}: log index {}, {} servers, {} sessions and {} write leases recorded, grace {}",
             deps_.identity.cluster_id, deps_.pipeline.log_index(), deps_.servers.all().size(),

@@ -9,6 +9,7 @@
 #include "master/state/chunk_refs.h"
 #include "master/state/pending_shrinks.h"
 #include "master/state/queries.h"
+#include "master/state/staging.h"
 #include "master/state/trash.h"
 
 namespace cairn::master {
@@ -272,7 +273,9 @@ void ChangeAllocation(Context& c, InodeId inode, const proto::ChunkRecord& befor
   CAIRN_CHECK(record->allocated_bytes() >= old_bytes, "the space of a file fell below that of its chunks");
   record->set_allocated_bytes(record->allocated_bytes() - old_bytes + new_bytes);
   SaveInode(&c.txn(), inode, *record);
-  if (record->nlink() == 0) CountTrashAnew(c, inode, *record);
+  if (record->nlink() > 0) return;
+  CountTrashAnew(c, inode, *record);
+  CountStagedBytes(&c.txn(), record->volume(), inode, static_cast<int64_t>(new_bytes - old_bytes));
 }
 
 void GrantWriteLease(Context& c, InodeId inode, SessionId session, Epoch lease) {

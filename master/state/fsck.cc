@@ -6,6 +6,7 @@
 #include "master/state/fsck_checker.h"
 #include "master/state/keys.h"
 #include "master/state/queries.h"
+#include "master/state/staging.h"
 
 namespace cairn::master {
 namespace {
@@ -50,6 +51,7 @@ Result<proto::FsckResponse> CheckPage(const MetaReader& reader, InodeId inode, c
                                       uint32_t max_items) {
   if (!InodeExists(reader, inode))
     return Status(StatusCode::kStaleHandle, "inode " + ToString(inode) + " does not exist");
+  if (cursor.empty()) CAIRN_RETURN_IF_ERROR(CheckNoneRolling(reader));
   size_t stage = 0;
   std::string after;
   FsckTotals totals;

@@ -9,6 +9,7 @@
 #include "master/state/chunk_ops.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/contains.h"
+#include "master/state/origins.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
 #include "master/state/trash.h"
@@ -200,6 +201,7 @@ void EraseInode(Context& c, InodeId inode, const proto::InodeRecord& record, boo
     c.ChangeCounters(0, 0, 0, -1);
   }
   DeleteInode(&c.txn(), inode);
+  ForgetOriginIfUnused(&c.txn(), inode, record);
   c.ChangeCounters(-1, 0, 0, 0);
   c.effects().inodes_removed.push_back(inode);
 }

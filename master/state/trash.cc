@@ -7,6 +7,7 @@
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
+#include "master/state/staging.h"
 #include "master/state/trash_clock.h"
 
 namespace cairn::master {
@@ -58,7 +59,8 @@ std::optional<proto::TrashRecord> TrashRecordOf(const MetaReader& reader, InodeI
 }
 
 bool IsHeld(const MetaReader& reader, InodeId inode) {
-  return !HoldersOf(reader, inode).empty() || reader.Get(Family::kTrash, keys::Trash(inode)).has_value();
+  return !HoldersOf(reader, inode).empty() || reader.Get(Family::kTrash, keys::Trash(inode)).has_value() ||
+         IsStagedFile(reader, inode);
 }
 
 bool KeepInTrash(Context& c, InodeId inode, const proto::InodeRecord& record, InodeId directory,

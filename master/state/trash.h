@@ -20,7 +20,7 @@ namespace cairn::master {
 
 std::optional<proto::TrashRecord> TrashRecordOf(const MetaReader& reader, InodeId inode);
 inline bool InTrash(const MetaReader& reader, InodeId inode) { return TrashRecordOf(reader, inode).has_value(); }
-// An inode without a name that must stay: open in a session, or in the trash.
+// An inode without a name that must stay: open in a session, in the trash, or staged by a receive.
 bool IsHeld(const MetaReader& reader, InodeId inode);
 
 // Keeps the inode, which just lost its last name, if the policy of the directory says so. `record` is as afterwards, nlink 0.

@@ -34,7 +34,4 @@ Status ToStatus(const rocksdb::Status& status, std::string_view what, const std:
 
 std::unique_ptr<MetaStore> NewRocksdbStore(OpenDatabase database, Uuid cluster, const std::string& directory);
 
-// Keys of family kMeta that the store itself owns.
-inline constexpr std::string_view kClusterKey = "store/cluster";  // 32 hex digits
-
 }  // namespace cairn::master::internal

@@ -20,6 +20,7 @@
 #include "master/store/feature_level.h"
 #include "master/store/rocksdb_integrity.h"
 #include "master/store/rocksdb_internal.h"
+#include "master/store/shared_keys.h"
 
 namespace cairn::master {
 namespace internal {
@@ -226,13 +227,13 @@ Result<Uuid> CheckIdentity(const RocksdbStoreOptions& options, const OpenDatabas
     return database.db->Get(rocksdb::ReadOptions(), meta, rocksdb::Slice(key.data(), key.size()), value);
   };
   const rocksdb::Status found_format = get(kFeatureLevelKey, &format);
-  const rocksdb::Status found_cluster = get(internal::kClusterKey, &cluster_text);
+  const rocksdb::Status found_cluster = get(kStoreClusterKey, &cluster_text);
   if (found_format.IsNotFound() && found_cluster.IsNotFound()) {
     const Uuid cluster = options.cluster ? options.cluster : Uuid::Random();
     rocksdb::WriteBatch batch;
     (void)batch.Put(meta, rocksdb::Slice(kFeatureLevelKey.data(), kFeatureLevelKey.size()),
                     std::to_string(kMaxFeatureLevel));
-    (void)batch.Put(meta, rocksdb::Slice(internal::kClusterKey.data(), internal::kClusterKey.size()),
+    (void)batch.Put(meta, rocksdb::Slice(kStoreClusterKey.data(), kStoreClusterKey.size()),
                     cluster.ToString());
     rocksdb::WriteOptions write;
     write.sync = true;

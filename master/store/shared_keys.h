@@ -9,6 +9,9 @@
 
 namespace cairn::master {
 
+// The cluster's id, as 32 hex digits.
+inline constexpr std::string_view kStoreClusterKey = "store/cluster";
+
 // Present while the leader's HistoryGate finds the metadata out of date. Standbys have no other way to know.
 inline constexpr std::string_view kHistoryConflictKey = "history/conflict";
 

@@ -225,6 +225,7 @@ class Tour:
         self.run("snapshot send", "/sent", "first", codes=(2,))  # neither to a terminal nor with --json
         self.run("snapshot receive", "/received", stream)
         self.run("snapshot receive", TOP, stream, codes=(1,))
+        self.run("snapshot restore", "/sent", "first", "--yes")
 
     def sessions(self):
         with open(self.mount / NAME / NAME) as file:

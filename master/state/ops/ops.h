@@ -67,6 +67,7 @@ Status ApplySetPolicy(Context& c, const proto::SetPolicyOp& op);
 // Checks and replaces a directory's own policy, its servers included.
 Status StorePolicy(Context& c, InodeId inode, const proto::Policy& policy);
 // volume.cc
+Status ApplyStaging(Context& c, const std::string& serialized);
 Status ApplyChangeVolume(Context& c, const proto::VolumesRequest& op);
 
 }  // namespace cairn::master

@@ -9,11 +9,12 @@
 #include "master/state/ops/ops.h"
 #include "master/state/ops/repair.h"
 #include "master/state/records.h"
+#include "master/state/staging.h"
 
 namespace cairn::master {
 namespace {
 
-constexpr std::array<std::pair<std::string_view, RepairFunction>, 31> kRepairs = {{
+constexpr std::array<std::pair<std::string_view, RepairFunction>, 33> kRepairs = {{
     {"missing-inode", &RepairMissingInode},
     {"wrong-parent", &RepairWrongParent},
     {"wrong-type", &RepairWrongType},
@@ -26,6 +27,8 @@ constexpr std::array<std::pair<std::string_view, RepairFunction>, 31> kRepairs =
     {"stray-link", &RepairStrayLink},
     {"missing-chunk", &RepairMissingChunk},
     {"stray-chunk", &RepairStrayChunk},
+    {"missing-reference", &RepairMissingReference},
+    {"stray-reference", &RepairStrayReference},
     {"chunk-beyond-size", &RepairChunkBeyondSize},
     {"wrong-allocation", &RepairWrongAllocation},
     {"wrong-usage", &RepairWrongUsage},
@@ -63,6 +66,7 @@ Result<std::string> Repair(Context& c, const proto::RepairMetadataCmd& op) {
 }  // namespace
 
 Status ApplyRepairMetadata(Context& c, const proto::RepairMetadataCmd& op) {
+  CAIRN_RETURN_IF_ERROR(CheckNoneRolling(c.txn()));
   CAIRN_ASSIGN_OR_RETURN(std::string done, Repair(c, op));
   proto::Counters counters = LoadCounters(c.txn());
   counters.set_repairs(counters.repairs() + 1);

@@ -106,6 +106,8 @@ Status Dispatch(Context& c) {
       return ApplyCloneSlots(c, command.clone_slots());
     case proto::LogCommand::kDeleteReleased:
       return ApplyDeleteReleased(c, command.delete_released());
+    case proto::LogCommand::kStaging:
+      return ApplyStaging(c, command.staging());
     case proto::LogCommand::OP_NOT_SET:
       break;
   }

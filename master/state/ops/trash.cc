@@ -5,6 +5,7 @@
 #include "master/state/ops/ops.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
+#include "master/state/staging.h"
 #include "master/state/volumes.h"
 
 namespace cairn::master {
@@ -26,6 +27,7 @@ Status ApplyUndelete(Context& c, const proto::UndeleteOp& op) {
   if (!trash) return {StatusCode::kNotFound, "nothing with number " + ToString(inode) + " is in the trash"};
   CAIRN_ASSIGN_OR_RETURN(proto::InodeRecord record, LoadInode(c.txn(), inode));
   CAIRN_RETURN_IF_ERROR(CheckMayTouch(c, *trash, record, c.caller()));
+  CAIRN_RETURN_IF_ERROR(CheckNotRolling(c.txn(), record.volume()));
   const InodeId where(op.new_parent() == 0 ? trash->parent() : op.new_parent());
   const std::string name = op.new_name().empty() ? trash->name() : op.new_name();
   Result<Directory> parent = OpenDirectory(c.txn(), where);

@@ -5,10 +5,12 @@
 #include <string>
 
 #include "common/escape.h"
+#include "master/state/mirrors.h"
 #include "master/state/namespace_ops.h"
 #include "master/state/ops/ops.h"
 #include "master/state/queries.h"
 #include "master/state/quotas.h"
+#include "master/state/staging.h"
 #include "master/state/volumes.h"
 #include "master/store/feature_level.h"
 
@@ -60,6 +62,7 @@ Status SetVolumePolicy(Context& c, InodeId root, const proto::VolumeSettings& se
 
 Status SetVolumeOwner(Context& c, InodeId root, const proto::VolumeSettings& settings) {
   if (!settings.has_uid() && !settings.has_gid()) return Status::Ok();
+  CAIRN_RETURN_IF_ERROR(CheckNotRolling(c.txn(), root.value()));
   CAIRN_ASSIGN_OR_RETURN(Directory directory, OpenDirectory(c.txn(), root));
   if (settings.has_uid()) directory.record.set_uid(settings.uid());
   if (settings.has_gid()) directory.record.set_gid(settings.gid());
@@ -94,6 +97,7 @@ Status CreateVolume(Context& c, const proto::VolumesRequest& op) {
                 ": upgrade all servers, then run `cairn feature-level raise`"};
   }
   CAIRN_RETURN_IF_ERROR(CheckVolumeName(op.name()));
+  CAIRN_RETURN_IF_ERROR(CheckNotRolling(c.txn(), 0));
   if (VolumeByName(c.txn(), op.name()).ok())
     return {StatusCode::kAlreadyExists,
             "volume '" + op.name() + "' exists already; change it with `cairn volume set`"};
@@ -122,6 +126,13 @@ Status CreateVolume(Context& c, const proto::VolumesRequest& op) {
 
 // The caller has made sure that the volume has no orphans, which takes too long for one command.
 Status RemoveVolume(Context& c, const proto::VolumeRecord& volume) {
+  CAIRN_RETURN_IF_ERROR(CheckNotRolling(c.txn(), volume.id()));
+  if (HasStaging(c.txn(), volume.id())) {
+    return {StatusCode::kNotEmpty, "volume '" + volume.name() +
+                                       "' holds a partly received snapshot: discard it with `cairn snapshot "
+                                       "receive --abort`"};
+  }
+  DeleteStaging(&c.txn(), volume.id());
   CAIRN_ASSIGN_OR_RETURN(const Directory root, OpenDirectory(c.txn(), InodeId(volume.id())));
   if (root.record.size() > 0) {
     return {StatusCode::kNotEmpty,
@@ -134,6 +145,7 @@ Status RemoveVolume(Context& c, const proto::VolumeRecord& volume) {
   SaveDirectory(c, top);
   RemoveInode(c, root.inode, root.record, /*deleted_by_quorum=*/false);
   c.effects().directories.push_back(root.inode);
+  DeleteMirrors(&c.txn(), volume.id());
   c.txn().Delete(Family::kMeta, VolumeKey(volume.id()));
   return Status::Ok();
 }

@@ -1,0 +1,228 @@
+#include "master/snapshots/staging_ops.h"
+
+#include "common/escape.h"
+#include "master/log/space_guard.h"
+#include "master/requests/read_only_rules.h"
+#include "master/runtime/round_clock.h"
+#include "master/runtime/scheduler.h"
+#include "master/sessions/session_registry.h"
+#include "master/snapshots/snapshot_taker.h"
+#include "master/state/contains.h"
+#include "master/state/live_changes.h"
+#include "master/state/snapshots.h"
+#include "master/state/staging_checks.h"
+
+namespace cairn::master {
+namespace {
+
+using proto::StagingRecord;
+
+constexpr size_t kStagingTokenBytes = 16;
+constexpr size_t kMaxCheckpointBytes = 4096;
+constexpr int kMaxInodesPerStage = 256;
+constexpr int kPagesCheckedAtBegin = 4;
+
+Status BadStagingToken() { return {StatusCode::kInvalidArgument, "the request needs a token of 16 bytes"}; }
+
+std::optional<proto::SnapshotRecord> ReadyWithGuid(const MetaReader& meta, uint64_t volume,
+                                                   const std::string& guid) {
+  for (const proto::SnapshotRecord& snapshot : SnapshotsOf(meta, volume)) {
+    if (snapshot.guid() == guid && snapshot.state() == proto::SNAPSHOT_READY) return snapshot;
+  }
+  return std::nullopt;
+}
+
+}  // namespace
+
+Status StagingOp::CheckIdle(const StagingRecord& present) const {
+  const Session* receiver = deps_.sessions.Find(SessionId(present.session()));
+  if (present.phase() != StagingRecord::RECEIVING || receiver == nullptr || receiver->id == session ||
+      receiver->channel == nullptr || receiver->courtesy)
+    return Status::Ok();
+  return {StatusCode::kBusy, "session " + ToString(receiver->id) + " (" + EscapeLine(receiver->client_name) +
+                                 ") is receiving snapshot '" + EncodeName(present.received().name()) +
+                                 "' into " + VolumePathOf(deps_.meta, volume()) +
+                                 ": wait for it, or stop it"};
+}
+
+Progress StagingOp::AwaitTurn(const StagingRecord& present) {
+  if (const Status idle = CheckIdle(present); !idle.ok()) return Fail(idle);
+  if (present.phase() == StagingRecord::RECEIVING)
+    driver_.End(present, {StatusCode::kFailedPrecondition, "the transfer was discarded by " + Actor()});
+  return Unfinished("an earlier restore or receive is " + driver_.Describe(present));
+}
+
+Progress StagingOp::AwaitOutcome(const StagingRecord& staging) {
+  if (staging.phase() != StagingRecord::DONE) return Unfinished(driver_.Describe(staging));
+  const Status outcome = OutcomeOf(staging);
+  return outcome.ok() ? AnswerWhenDurable() : Fail(outcome);
+}
+
+void StagingOp::StoreAsOwn(StagingRecord staging, const std::string& token) {
+  staging.set_volume(volume());
+  staging.set_token(token);
+  *staging.mutable_succeeded() = LoadStaging(deps_.meta, volume()).succeeded();
+  staging.set_session(session.value());
+  staging.set_actor(Actor());
+  driver_.Store(std::move(staging));
+}
+
+Progress RestoreSnapshotOp::Run() {
+  const proto::RestoreSnapshotRequest& restore = call_.restore();
+  if (restore.token().size() != kStagingTokenBytes) return Fail(BadStagingToken());
+  const StagingRecord present = LoadStaging(deps_.meta, volume());
+  if (present.token() == restore.token()) return AwaitOutcome(present);
+  if (Contains(present.succeeded(), restore.token())) return AnswerWhenDurable();
+  if (const Status writable = CheckInodeWritable(deps_.meta, call_.root()); !writable.ok())
+    return Fail(writable);
+  const auto snapshot = SnapshotById(deps_.meta, volume(), restore.id());
+  if (!snapshot || snapshot->state() != proto::SNAPSHOT_READY)
+    return Fail({StatusCode::kNotFound, "the volume has no such snapshot; see `cairn snapshot list`"});
+  if (const Status room = deps_.space.MutationsAllowed(); !room.ok()) return Fail(room);
+  if (present.phase() != StagingRecord::DONE) return AwaitTurn(present);
+  StagingRecord staging;
+  staging.set_phase(StagingRecord::CLOSING);
+  staging.set_base(snapshot->id());
+  staging.set_base_name(snapshot->name());
+  staging.set_force(true);
+  StoreAsOwn(std::move(staging), restore.token());
+  return Unfinished("starting");
+}
+
+Progress ReceiveSnapshotOp::Run() {
+  const proto::ReceiveRequest& receive = call_.receive();
+  StagingRecord staging = LoadStaging(deps_.meta, volume());
+  if (receive.abort()) return Abort(staging);
+  if (receive.token().size() != kStagingTokenBytes) return Fail(BadStagingToken());
+  if (receive.has_begin()) return Begin(std::move(staging));
+  if (staging.token() != receive.token()) {
+    if (receive.commit() && Contains(staging.succeeded(), receive.token())) return AnswerWhenDurable();
+    return Fail({StatusCode::kFailedPrecondition,
+                 "another restore or receive has taken over the volume: receive the stream again"});
+  }
+  if (staging.phase() != StagingRecord::RECEIVING) {
+    if (receive.commit() || !OutcomeOf(staging).ok()) return AwaitOutcome(staging);
+    return Fail({StatusCode::kFailedPrecondition, "the stream is committed already"});
+  }
+  if (const Status room = deps_.space.MutationsAllowed(); !room.ok()) return Fail(room);
+  if (receive.commit()) {
+    EnterPhase(&staging, StagingRecord::CLOSING);
+    StoreAsOwn(staging, receive.token());
+    return AwaitOutcome(staging);
+  }
+  if (const Status fits = CheckReceivedSoFar(deps_.meta, InodeId(call_.root()), staging); !fits.ok())
+    return Fail(fits);
+  if (receive.has_stage()) return Stage(staging);
+  if (!receive.has_checkpoint())
+    return Fail({StatusCode::kNotSupported, "this master does not know that step of a receive"});
+  if (receive.checkpoint().size() > kMaxCheckpointBytes)
+    return Fail({StatusCode::kInvalidArgument, "a checkpoint has at most 4096 bytes"});
+  staging.set_checkpoint(receive.checkpoint());
+  StoreAsOwn(std::move(staging), receive.token());
+  return AnswerWhenDurable();
+}
+
+Progress ReceiveSnapshotOp::Begin(StagingRecord present) {
+  const proto::ReceiveBegin& begin = call_.receive().begin();
+  if (present.phase() > StagingRecord::RECEIVING) return AwaitTurn(present);
+  if (ReadyWithGuid(deps_.meta, volume(), begin.guid())) {
+    reply_.mutable_receive()->set_have_snapshot(true);
+    return AnswerWhenDurable(reply_);
+  }
+  if (const Status idle = CheckIdle(present); !idle.ok()) return Fail(idle);
+  Result<StagingRecord> staging = NewStaging();
+  if (!staging.ok()) return Fail(staging.status());
+  if (begin.check_only()) return Answer(reply_);
+  if (present.phase() == StagingRecord::RECEIVING) {
+    const bool same_stream = present.received().guid() == begin.guid() && present.base() == staging->base();
+    const bool continues =
+        (begin.resume() && present.resumable()) || present.token() == call_.receive().token();
+    if (!same_stream || !continues) return AwaitTurn(present);
+    present.set_force(begin.force());
+    *staging = std::move(present);
+  }
+  reply_.mutable_receive()->set_checkpoint(staging->checkpoint());
+  StoreAsOwn(*std::move(staging), call_.receive().token());
+  return AnswerWhenDurable(reply_);
+}
+
+Result<StagingRecord> ReceiveSnapshotOp::NewStaging() const {
+  const proto::ReceiveBegin& begin = call_.receive().begin();
+  CAIRN_RETURN_IF_ERROR(deps_.space.MutationsAllowed());
+  if (begin.created().nanos() >= kNanosPerSecond || begin.created().seconds() < 0 ||
+      begin.created().seconds() >= INT64_MAX / kNanosPerSecond)
+    return Status(StatusCode::kInvalidArgument, "the stream's snapshot has an invalid time");
+  StagingRecord staging;
+  staging.set_volume(volume());
+  staging.set_phase(StagingRecord::RECEIVING);
+  staging.set_force(begin.force());
+  staging.set_resumable(begin.resume());
+  proto::SnapshotRecord* snapshot = staging.mutable_received();
+  snapshot->set_volume(volume());
+  snapshot->set_name(begin.name());
+  snapshot->set_guid(begin.guid());
+  *snapshot->mutable_created() = begin.created();
+  snapshot->set_received(true);
+  if (!begin.base_guid().empty()) {
+    const auto base = ReadyWithGuid(deps_.meta, volume(), begin.base_guid());
+    if (!base) {
+      return Status(StatusCode::kFailedPrecondition,
+                    "the stream builds on the sender's snapshot '" +
+                        EncodeName(begin.base_name().substr(0, kMaxNameBytes)) + "', which " +
+                        VolumePathOf(deps_.meta, volume()) + " does not have: receive that one first");
+    }
+    staging.set_base(base->id());
+    staging.set_base_name(base->name());
+  }
+  CAIRN_RETURN_IF_ERROR(driver_.taker().Check(*snapshot));
+  CAIRN_RETURN_IF_ERROR(CheckUnchanged(staging));
+  return staging;
+}
+
+// Only saves a useless transfer. The commit looks at everything.
+Status ReceiveSnapshotOp::CheckUnchanged(StagingRecord staging) const {
+  for (int page = 0; page < kPagesCheckedAtBegin && !staging.force(); ++page) {
+    CAIRN_ASSIGN_OR_RETURN(const LiveChanges changes, NextLiveChanges(deps_.meta, &staging));
+    if (changes.end) break;
+  }
+  return Status::Ok();
+}
+
+Progress ReceiveSnapshotOp::Stage(const StagingRecord& staging) {
+  const auto& inodes = call_.receive().stage().inodes();
+  if (inodes.size() > kMaxInodesPerStage)
+    return Fail({StatusCode::kInvalidArgument, "one request stages at most 256 inodes"});
+  const int64_t end_ns = deps_.time.clock().NowNanos() + kStagingSliceNanos;
+  const WantedTree tree(deps_.meta, staging);
+  proto::ReceiveResult* result = reply_.mutable_receive();
+  while (result->content_size() < inodes.size()) {
+    const proto::ReceiveInode& next = inodes[result->content_size()];
+    proto::StagingCmd step;
+    step.set_volume(volume());
+    *step.mutable_image() = next.image();
+    step.set_with_content(next.with_content());
+    if (const Status status = driver_.Apply(step, request_.credentials()); !status.ok()) return Fail(status);
+    const proto::StagedInode staged = LoadStagedInode(deps_.meta, volume(), tree.Resolve(next.image().key()))
+                                          .value_or(proto::StagedInode());
+    if (staged.clone_cursor().empty()) result->add_content(staged.content());
+    const int64_t now_ns = deps_.time.clock().NowNanos();
+    if (now_ns < end_ns) continue;
+    if (!staged.clone_cursor().empty()) return Unfinished("cloning a large file");
+    deps_.scheduler.WakeAt(now_ns + kStagingPauseNanos, id);
+    return Progress::kWaiting;
+  }
+  return AnswerWhenDurable(reply_);
+}
+
+Progress ReceiveSnapshotOp::Abort(const StagingRecord& staging) {
+  const std::string& token = call_.receive().token();
+  if ((!token.empty() && token != staging.token()) || staging.phase() == StagingRecord::DONE ||
+      !staging.has_received())
+    return AnswerWhenDurable();
+  if (const Status idle = CheckIdle(staging); token.empty() && !idle.ok()) return Fail(idle);
+  if (staging.phase() <= StagingRecord::CHECKING)
+    driver_.End(staging, {StatusCode::kFailedPrecondition, "the transfer was aborted by " + Actor()});
+  return Unfinished(driver_.Describe(staging));
+}
+
+}  // namespace cairn::master
