@@ -174,7 +174,7 @@ void ChunkForks::Finish(const ForkPtr& fork) {
   deps_.history.Add(copy, deps_.time.wall(),
                     "forked from chunk " + ToString(ChunkId(fork->command.source())));
   if (deps_.options.rules.Hold(ServiceRule::kForkIsDurable))
-    deps_.reconfigurations.OnActivated(InodeId(fork->command.inode()), deps_.pipeline.log_index(), 0);
+    deps_.reconfigurations.HoldWriters(InodeId(fork->command.inode()), deps_.pipeline.log_index());
   Forget(fork);
 }
 

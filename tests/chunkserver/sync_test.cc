@@ -143,6 +143,49 @@ class SyncTest : public testing::TestWithParam<StoreKind> {
   TestChunkServer servers_[kServers];
 };
 
+TEST_P(SyncTest, AForkCopiesExactlyTheStampAskedForWithItsHoles) {
+  constexpr ChunkId kSource{7};
+  constexpr size_t kStride = 2 * kBlockBytes;
+  const uint64_t ranges = GetParam() == StoreKind::kLog ? wire::kMaxExtents + 2 : 3;
+  const auto piece = Pattern(100, 1);
+  std::vector<std::byte> content;
+  replication::ReplicaInfo info;
+  for (uint64_t i = 0; i < ranges; ++i) {
+    content.resize(i * kStride);
+    content.insert(content.end(), piece.begin(), piece.end());
+    const auto begin = i == 0 ? std::optional(Stamp{}) : std::nullopt;
+    ASSERT_TRUE(disks(0).Mutate(WriteRequest(kSource, {Epoch{5}, i + 1}, begin, i * kStride, piece), piece, &info).ok());
+  }
+  const auto fork = [&](ChunkId source, uint64_t seq) {
+    proto::ChunkCommand command;
+    command.set_chunk(kChunk.value());
+    command.mutable_fork()->set_source(source.value());
+    command.mutable_fork()->mutable_stamp()->set_epoch(5);
+    command.mutable_fork()->mutable_stamp()->set_seq(seq);
+    command.mutable_fork()->set_epoch(9);
+    command.mutable_fork()->set_length(content.size());
+    return static_cast<StatusCode>(master_->Execute(Id(0), command).status().code());
+  };
+  EXPECT_EQ(fork(kChunk, ranges), StatusCode::kInvalidArgument);
+  EXPECT_EQ(fork(ChunkId{8}, ranges), StatusCode::kUnknownChunk);
+  EXPECT_EQ(fork(kSource, ranges - 1), StatusCode::kStaleReplica);
+  ASSERT_EQ(fork(kSource, ranges), StatusCode::kOk);
+  ExpectContent(0, {Epoch{9}, ranges}, content);
+  EXPECT_EQ(*disks(0).AllocatedBytes(kChunk), *disks(0).AllocatedBytes(kSource));
+}
+
+TEST_P(SyncTest, SyncAllMakesEverythingDurableAndAdmitsALossOfPower) {
+  const auto content = Pattern(5000, 1);
+  const Stamp stamp = Fill(0, Epoch{5}, content);
+  proto::ChunkCommand command;
+  command.mutable_sync_all()->set_since_epoch(6);
+  ASSERT_EQ(master_->Execute(Id(0), command).status().code(), 0u);
+  ExpectContent(0, stamp, content);
+  ASSERT_TRUE(disks(0).Distrust("a test").ok());
+  ASSERT_TRUE(disks(0).SetEpochFloor(Epoch{7}).ok());
+  EXPECT_NE(master_->Execute(Id(0), command).status().code(), 0u);
+}
+
 TEST_P(SyncTest, AMissingReplicaIsFetchedWhole) {
   const auto content = Pattern(kLength, 1);
   const Stamp base = Fill(0, Epoch{5}, content);

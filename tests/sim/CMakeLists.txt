@@ -6,7 +6,7 @@ cairn_library(cairn_sim
 cairn_library(cairn_service_sim
   SOURCES service/administrator.cc service/canaries.cc service/client_changes.cc service/client_files.cc service/client_node.cc
           service/client_reads.cc service/client_sync.cc service/client_truncate.cc service/disaster.cc service/file_bytes.cc service/history.cc service/history_names.cc service/history_reads.cc service/link.cc service/master_node.cc
-          service/server_node.cc service/session.cc service/simulation.cc service/stale_master.cc service/wholeness.cc
+          service/server_node.cc service/session.cc service/simulation.cc service/snapshot_user.cc service/stale_master.cc service/wholeness.cc
           service/chunk_watch.cc service/data_path.cc service/data_server.cc service/data_transport.cc service/fiber.cc service/fiber_executor.cc service/session_port.cc
           service/etcd_node.cc service/log_checker.cc service/master_drills.cc service/master_faults.cc service/master_group.cc service/replicated_master.cc
   DEPS cairn_sim cairn_master_core cairn_master_replication cairn_model_kv cairn_meta_txn cairn_client_cache cairn_client_data)

@@ -224,6 +224,30 @@ void Server::SyncFromNext(ChunkId chunk, Stamp base, std::vector<ServerId> sourc
   });
 }
 
+void Server::Fork(ChunkId chunk, Epoch epoch, ChunkId source, Stamp stamp, const ReplyFn& reply) {
+  REFUSE_WITHOUT_FLOOR(chunk);
+  if (Full()) return reply(Refused(StatusCode::kNoSpace, "the disk is full", chunk));
+  const Stamp base{epoch, stamp.seq};
+  const Verdict start = CheckSyncStart(StateOf(chunk), epoch, base, rules_);
+  if (start.action == Action::kRefuse) return Settle(chunk, start, std::nullopt, reply);
+  Settle(chunk, start, std::nullopt, nullptr);
+  const ReplyFn install = FromDisk([this, chunk, base, reply](const Answer& read) {
+    if (!read.status.ok()) return reply({read.status, Info(chunk), {}, {}});
+    const Verdict finish = CheckSyncFinish(StateOf(chunk), base, read.info.length, rules_);
+    Settle(chunk, finish, read.content, nullptr);
+    FlushAll();
+    world_.Mark(finish.status.ok() ? "a chunk was forked" : "a fork was overtaken");
+    reply({finish.status, Info(chunk), {}, {}});
+  });
+  world_.AfterOn(node(), 1 + static_cast<int64_t>(world_.Random(60)),
+                 [this, source, stamp, install] { Read(source, stamp, true, install); });
+}
+
+void Server::SyncAll(Epoch since, const ReplyFn& reply) {
+  if (since && floor_ > since) return reply(Refused(StatusCode::kFailedPrecondition, "it lost power", {}));
+  Flush({}, reply);
+}
+
 void Server::PrepareDelete(ChunkId chunk, Epoch epoch, const ReplyFn& reply) {
   REFUSE_WITHOUT_FLOOR(chunk);
   const Verdict verdict = CheckPrepareDelete(StateOf(chunk), epoch, rules_);

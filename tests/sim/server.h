@@ -43,6 +43,8 @@ class Server {
   void Fence(ChunkId chunk, Epoch epoch, const ReplyFn& reply);
   void Begin(ChunkId chunk, Epoch epoch, Stamp base, const ReplyFn& reply);
   void Sync(ChunkId chunk, Epoch epoch, Stamp base, std::vector<ServerId> sources, const ReplyFn& reply);
+  void Fork(ChunkId chunk, Epoch epoch, ChunkId source, Stamp stamp, const ReplyFn& reply);
+  void SyncAll(Epoch since, const ReplyFn& reply);
   void PrepareDelete(ChunkId chunk, Epoch epoch, const ReplyFn& reply);
   void AbortDelete(ChunkId chunk, Epoch epoch, const ReplyFn& reply);
   void Erase(ChunkId chunk, Epoch epoch, const ReplyFn& reply);

@@ -112,6 +112,12 @@ TEST_F(ServiceSimulator, FilesOfSeveralChunksMeetEverything) {
   }
 }
 
+TEST_F(ServiceSimulator, SnapshotsStayAsTheyWereWhileTheirChunksAreForked) {
+  Sums sums = Run(Focus::kSnapshots, 40);
+  for (const char* path : {"a snapshot was taken", "a snapshot was removed", "a chunk was forked"})
+    EXPECT_GT(sums.marks[path], 0u) << path;
+}
+
 TEST_F(ServiceSimulator, AServerForgetsWhatItConfirmedToAWriterThatIsGone) {
   EXPECT_GT(Run(Focus::kForgetfulServer, 100).faults["a writer and a chunkserver lost power at once"], 0u);
 }

@@ -38,6 +38,7 @@ const std::vector<ServiceCanary>& ServiceCanaries() {
       {"erase_after_durable_delete", ServiceRule::kEraseAfterDurableDelete, Focus::kMasterPower, 300},
       {"forgotten_is_asked_for", ServiceRule::kForgottenIsAskedFor, Focus::kForgottenLease, 3000},
       {"activation_durable", ServiceRule::kActivationDurable, Focus::kMasterPower, 3000},
+      {"fork_is_durable", ServiceRule::kForkIsDurable, Focus::kSnapshots, 300},
       {"floor_above_all", ServiceRule::kFloorAboveAll, Focus::kForgetfulServer, 1000},
       {"history_is_witnessed", ServiceRule::kHistoryIsWitnessed, Focus::kStaleMaster, 300},
       {"unknown_is_kept", ServiceRule::kUnknownIsKept, Focus::kMasterPower, 1000},

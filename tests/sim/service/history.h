@@ -42,6 +42,8 @@ class History final : public ReplicaObserver {
   void OnMutationApplied(ChunkId chunk, Epoch epoch, NodeId writer) override;
   void OnMemoryLoss(ServerId server) override;
   MutationTable& mutations() { return mutations_; }
+  // Precondition: some replica has been at this stamp.
+  Cells CellsAt(ChunkId chunk, Stamp stamp) const { return mutations_.CellsAfter(chunks_.at(chunk).at.at(stamp)); }
 
   // --- Files ---
   // One write, or its part in one chunk; `at` is its first cell in the file.

@@ -135,6 +135,7 @@ void ServerNode::Register() {
   request->set_incarnation(world_.Incarnation(node()));
   request->set_answers_written_in(true);
   if (keeps_history_) request->set_features(static_cast<uint64_t>(Feature::kHistoryMarks));
+  request->set_features(request->features() | static_cast<uint64_t>(Feature::kSnapshots));
   if (history_.log_index() != 0) *request->mutable_history() = history_;
   *request->add_disks() = Disk();
   SendUp(std::move(message));
@@ -183,6 +184,10 @@ void ServerNode::Carry(Server& server, const proto::ChunkCommand& command, const
       return server.AbortDelete(chunk, Epoch(command.abort_delete().epoch()), reply);
     case proto::ChunkCommand::kErase:
       return server.Erase(chunk, Epoch(command.erase().epoch()), reply);
+    case proto::ChunkCommand::kFork:
+      return server.Fork(chunk, Epoch(command.fork().epoch()), ChunkId(command.fork().source()), FromProto(command.fork().stamp()), reply);
+    case proto::ChunkCommand::kSyncAll:
+      return server.SyncAll(Epoch(command.sync_all().since_epoch()), reply);
     case proto::ChunkCommand::kSync: {
       std::vector<ServerId> sources;
       for (const proto::ServerAddress& source : command.sync().sources()) sources.emplace_back(source.server());

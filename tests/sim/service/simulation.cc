@@ -12,6 +12,7 @@
 #include "tests/sim/service/master_faults.h"
 #include "tests/sim/service/master_node.h"
 #include "tests/sim/service/server_node.h"
+#include "tests/sim/service/snapshot_user.h"
 #include "tests/sim/service/stale_master.h"
 #include "tests/sim/service/wholeness.h"
 
@@ -57,7 +58,7 @@ class Simulation {
       if ((options.seed + i) % 4 != 0 && options.seed % 5 != 0) servers_.back()->ReportByDigests();
     }
     small_chunks_ = world_.Chance(500);
-    const bool everything = options.focus == Focus::kEverything;
+    const bool everything = options.focus == Focus::kEverything || options.focus == Focus::kSnapshots;
     const auto with = [&](Focus focus) { return options.focus == focus || (everything && world_.Chance(500)) || (options.focus == Focus::kMasters && world_.Chance(250)); };
     const bool take_back = with(Focus::kTakeBack);
     const bool administrators = with(Focus::kAdministrators);
@@ -75,6 +76,10 @@ class Simulation {
       if (small_chunks_) clients_.back()->TruncateFiles();
       if (options.focus == Focus::kTruncations) clients_.back()->TruncateInSteps([this, i] { CrashTruncating(*clients_[i]); });
     }
+    if (options.focus == Focus::kSnapshots) {
+      clocks_.push_back(NewClock());
+      snapshots_.emplace(&world_, &network_, master_, &history_, clocks_.back().get(), kFirstClient + client_count);
+    }
     wholeness_ = std::make_unique<Wholeness>(&world_, master_, &history_, &servers_, &clients_);
     if (administrators) administrator_ = std::make_unique<Administrator>(&world_, master_, &servers_);
   }
@@ -87,6 +92,7 @@ class Simulation {
     }
     if (small_chunks_) MakeChunksSmall();
     for (const auto& client : clients_) client->Boot();
+    if (snapshots_) snapshots_->Boot();
     LookAtRecallsForever();
     if (options_.focus == Focus::kMasterDrills) {
       drills_->Run(options_.drill, options_.seed);
@@ -97,6 +103,7 @@ class Simulation {
     }
     world_.Trace("the faults end");
     world_.HealAll();
+    if (snapshots_) snapshots_->Rest();
     if (long_away_ != nullptr) ComeBackLate();
     if (group_) drills_->AwaitEqualStores();
     const int64_t quiet_from = world_.now() + (group_ ? 3'000 : 6'000);
@@ -123,8 +130,12 @@ class Simulation {
     if (world_.failure().empty() && !why.empty())
       world_.Fail("promise 4: not whole again after the faults ended: " + why);
     if (world_.failure().empty()) wholeness_->CheckContents();
+    if (world_.failure().empty() && snapshots_) {
+      snapshots_->RemoveAll();
+      WaitUntilGone([this] { return snapshots_->WhatIsLeft(); });
+    }
     if (world_.failure().empty() && EndsInDisaster()) Strike();
-    if (world_.failure().empty() && administrator_) RemoveEverything();
+    if (world_.failure().empty() && (administrator_ || snapshots_)) RemoveEverything();
     if (group_) {
       drills_->AwaitEqualStores();
       std::ranges::for_each(group_->members(), &ReplicatedMaster::Crash);  // which counts their rare paths
@@ -241,6 +252,7 @@ class Simulation {
     while (!reached && world_.RunOne()) {
       if (group_) group_->CheckWindows();
       if (!master_->committing()) LookAtSessions();
+      if (snapshots_) snapshots_->Look();
     }
   }
 
@@ -301,6 +313,7 @@ class Simulation {
     const bool any = options_.focus == Focus::kAny || options_.focus == Focus::kTakeBack || options_.focus == Focus::kAdministrators ||
                      options_.focus == Focus::kTruncations || EndsInDisaster();
     if (!any && !stale_master_) focus_ = options_.focus;
+    if (snapshots_) focus_ = Focus::kEverything;
     if (group_) {
       master_faults_->Begin(hostile_until_);
       mix_ = {Focus::kPartition, Focus::kHungClient, Focus::kDisks, Focus::kLostAnswer, Focus::kLapse};
@@ -616,6 +629,7 @@ class Simulation {
   std::unique_ptr<Administrator> administrator_;  // none: nobody changes anything
   std::unique_ptr<Wholeness> wholeness_;
   std::optional<StaleMaster> stale_master_;
+  std::optional<SnapshotUser> snapshots_;
   std::set<SessionId> seen_ended_;
   int64_t hostile_until_ = 0;
   uint64_t fault_every_ms_ = 1'000;

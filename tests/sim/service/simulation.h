@@ -29,8 +29,9 @@ namespace cairn::sim::service {
 // kLapse: clients are cut off for longer than their term, and the master often restarts before they return.
 // kMasters: several masters over etcd, with their own faults (master_faults.h) among the others.
 // kMasterDrills: several masters and a single incident (master_drills.h).
-enum class Focus : uint8_t { kNone, kMasterPower, kPartition, kHungClient, kAny, kTakeBack, kDisks, kLostSession, kForgottenLease, kLostAnswer, kAdministrators, kForgetfulServer, kEverything, kTruncations, kDestroyedServers, kFullCluster, kStaleMaster, kLapse, kMasters, kMasterDrills };
-inline constexpr Focus kLastFocus = Focus::kMasterDrills;
+// kSnapshots: as kEverything, while snapshots are taken and removed (snapshot_user.h).
+enum class Focus : uint8_t { kNone, kMasterPower, kPartition, kHungClient, kAny, kTakeBack, kDisks, kLostSession, kForgottenLease, kLostAnswer, kAdministrators, kForgetfulServer, kEverything, kTruncations, kDestroyedServers, kFullCluster, kStaleMaster, kLapse, kMasters, kMasterDrills, kSnapshots };
+inline constexpr Focus kLastFocus = Focus::kSnapshots;
 
 struct ServiceOptions {
   uint64_t seed = 1;

@@ -7,6 +7,7 @@
 
 #include "master/repair/repair_manager.h"
 #include "master/repair/replica_audit.h"
+#include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/fsck.h"
 #include "master/state/queries.h"
@@ -53,7 +54,7 @@ std::string Wholeness::WhyNotClosed(const proto::ChunkRecord& record) const {
 
 std::string Wholeness::WhyNot(ChunkId chunk, const proto::ChunkRecord& record) const {
   if (record.state() != proto::CHUNK_SEALED || record.pending_epoch() != 0) return WhyNotClosed(record);
-  const auto policy = master::EffectivePolicy(master_.core()->txn(), InodeId(record.inode()));
+  const auto policy = master::PolicyOfChunk(master_.core()->txn(), record);
   if (record.members_size() < static_cast<int>(policy.ok() ? std::min(policy->replicas(), record.replicas()) : record.replicas()))
     return "it has " + std::to_string(record.members_size()) + " members; next: " + master_.core()->repair().NextAttempt(chunk);
   const Stamp sealed = FromProto(record.sealed());
@@ -78,7 +79,7 @@ std::string Wholeness::WhyNotAsPolicySays() const {
   std::string why;
   const master::MetaReader& txn = master_.core()->txn();
   ForEachChunk([&](ChunkId chunk, const proto::ChunkRecord& record) {
-    const auto policy = master::EffectivePolicy(txn, InodeId(record.inode()));
+    const auto policy = master::PolicyOfChunk(txn, record);
     if (!why.empty() || !policy.ok()) return;
     const std::string has = std::to_string(record.write_quorum()) + " of " + std::to_string(record.members_size());
     const std::string wants = std::to_string(policy->write_quorum()) + " of " + std::to_string(policy->replicas());
@@ -130,7 +131,9 @@ std::string Wholeness::ConditionOf(ChunkId chunk, ServerId server) const {
 
 void Wholeness::CheckContents() const {
   std::map<InodeId, std::vector<std::pair<ChunkId, proto::ChunkRecord>>> files;
-  ForEachChunk([&](ChunkId chunk, const proto::ChunkRecord& record) { files[InodeId(record.inode())].emplace_back(chunk, record); });
+  ForEachChunk([&](ChunkId chunk, const proto::ChunkRecord& record) {
+    if (!record.shared()) files[InodeId(record.inode())].emplace_back(chunk, record);  // without clones, only snapshots have the others
+  });
   for (const auto& [inode, chunks] : files) {
     const auto file = master::LoadInode(master_.core()->txn(), inode);
     const uint64_t size = file.ok() ? file->size() / kCellBytes : 0;
