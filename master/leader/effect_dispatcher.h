@@ -19,7 +19,9 @@ class LeaseBroker;
 class LeaseTable;
 class MetaReader;
 class Reclaims;
+class Reconfigurations;
 class Recoveries;
+class ReleasedChunkSweeper;
 class RepairManager;
 class ReplicaAudit;
 class RoundClock;
@@ -46,6 +48,8 @@ class EffectDispatcher {
     Recoveries& recoveries;
     Erasure& erasure;
     Reclaims& reclaims;
+    ReleasedChunkSweeper& released;
+    Reconfigurations& reconfigurations;
     ReplicaAudit& audit;
     RepairManager& repair;
     HealthWatch& health;

@@ -64,6 +64,7 @@ Status Leader::Start() {
                          std::to_string(parts_->servers.all().size()) + " servers and " +
                          std::to_string(parts_->sessions.all().size()) + " sessions on record)");
   parts_->trash_keeper.Start();
+  parts_->snapshots.Start();
   parts_->health.AwaitScan();
   return parts_->pipeline.Commit();
 }
@@ -223,6 +224,8 @@ void Leader::RunPeriodic() {
   parts_->trash_keeper.Tick();
   parts_->rebalancer.Tick();
   parts_->volume_limits.Tick();
+  parts_->volume_gate.Tick();
+  parts_->snapshots.Tick();
   parts_->events.Tick();
 }
 

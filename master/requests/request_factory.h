@@ -4,6 +4,7 @@
 // Thread-safety: core thread only.
 #pragma once
 
+#include <functional>
 #include <memory>
 
 #include "master/requests/chunk_opener.h"
@@ -35,6 +36,7 @@ struct RequestFactory {
   FileLockOp::Deps lock;
   WriterOp::Deps writer;
   ChunkTroubleRequestOp::Deps chunk_trouble;
+  std::function<std::unique_ptr<Operation>(SessionId, proto::Request)> snapshot;
 };
 
 }  // namespace cairn::master

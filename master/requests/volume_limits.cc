@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "master/quota/credit_table.h"
+#include "master/requests/request_subject.h"
 #include "master/runtime/channels.h"
 #include "master/runtime/round_clock.h"
 #include "master/runtime/scheduler.h"
@@ -20,65 +21,6 @@ constexpr int64_t kLimitBurstNanos = 100 * kNanosPerMilli;
 constexpr int64_t kMostDebtNanos = 10 * kNanosPerSecond;
 constexpr uint64_t kGrantsPerSecond = 10;
 constexpr uint64_t kIdentityTenant = uint64_t{1} << 63;
-
-// The inode whose volume pays for a request. 0 for what must never wait: requests that a client needs in
-// order to write back or return a lease, and locks, whose order matters.
-uint64_t PayingInode(const proto::Request& request) {
-  switch (request.op_case()) {
-    case proto::Request::kLookup:
-      return request.lookup().parent();
-    case proto::Request::kGetAttr:
-      return request.get_attr().inode();
-    case proto::Request::kReadDir:
-      return request.read_dir().inode();
-    case proto::Request::kReadLink:
-      return request.read_link().inode();
-    case proto::Request::kGetXattr:
-      return request.get_xattr().inode();
-    case proto::Request::kListXattr:
-      return request.list_xattr().inode();
-    case proto::Request::kStatFs:
-      return request.stat_fs().inode();
-    case proto::Request::kAccess:
-      return request.access().inode();
-    case proto::Request::kCheckWithin:
-      return request.check_within().inode();
-    case proto::Request::kLease:
-      return request.lease().inode();
-    case proto::Request::kCreate:
-      return request.create().parent();
-    case proto::Request::kMkdir:
-      return request.mkdir().parent();
-    case proto::Request::kMknod:
-      return request.mknod().parent();
-    case proto::Request::kSymlink:
-      return request.symlink().parent();
-    case proto::Request::kLink:
-      return request.link().new_parent();
-    case proto::Request::kUnlink:
-      return request.unlink().parent();
-    case proto::Request::kRmdir:
-      return request.rmdir().parent();
-    case proto::Request::kRename:
-      return request.rename().parent();
-    case proto::Request::kSetAttr:
-      return request.set_attr().inode();
-    case proto::Request::kSetXattr:
-      return request.set_xattr().inode();
-    case proto::Request::kRemoveXattr:
-      return request.remove_xattr().inode();
-    case proto::Request::kGetPolicy:
-      return request.get_policy().inode();
-    case proto::Request::kUndelete:
-      return request.undelete().inode();
-    case proto::Request::kUsage:
-      return request.usage().inode();
-    case proto::Request::kBandwidth:
-      return request.bandwidth().inode();
-    default:
-      return 0;
-  }
-}
 
 }  // namespace
 

@@ -56,7 +56,7 @@ std::unique_ptr<Operation> SnapshotService::MakeOperation(SessionId session, pro
   if (!call.request.ParseFromString(call.envelope.snapshot())) call.request.Clear();
   switch (call.request.op_case()) {
     case proto::SnapshotRequest::kList:
-      return std::make_unique<ListSnapshotsOp>(std::move(call), parts_->schedules);
+      return std::make_unique<ListSnapshotsOp>(std::move(call));
     case proto::SnapshotRequest::kCreate:
       return std::make_unique<CreateSnapshotOp>(std::move(call), parts_->taker);
     case proto::SnapshotRequest::kRemove:

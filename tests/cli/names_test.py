@@ -226,6 +226,10 @@ class Tour:
         self.run("snapshot receive", "/received", stream)
         self.run("snapshot receive", TOP, stream, codes=(1,))
         self.run("snapshot restore", "/sent", "first", "--yes")
+        self.run("snapshot create", "/sent", NAME, shows=f"/sent/.snapshots/{NAME}")
+        self.run("snapshot list", shows=f"/sent/.snapshots/{NAME}")
+        self.run("snapshot remove", "/sent", NAME)
+        self.run("snapshot schedule", "/sent", "--every", "1d", "--keep", "1", "--name", NAME, shows=NAME)
 
     def sessions(self):
         with open(self.mount / NAME / NAME) as file:

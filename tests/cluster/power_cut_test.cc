@@ -212,6 +212,31 @@ TEST_F(PowerCut, OfFilesThatWereOnlyClosedLeavesThemReadable) {
   EXPECT_EQ(machines_->Cairn({"fsck"}).exit_code, 0);
 }
 
+// Nothing here calls fsync, and no mount survives to repeat anything.
+TEST_F(PowerCut, RightAfterASnapshotKeepsIt) {
+  machines_->KillMount("m2");
+  for (const std::string name : {"all-up", "one-down"}) {
+    SCOPED_TRACE(name);
+    std::string data(600'000, '\0');
+    for (char& byte : data) byte = static_cast<char>(random_());
+    ASSERT_EQ(WriteFile(writer_ + "/" + name, data), 0);
+    if (name == "one-down") machines_->Kill("cs1");
+    const RunResult taken = machines_->Cairn({"snapshot", "create", "/", name});
+    ASSERT_EQ(taken.exit_code, 0) << taken.Both();
+    machines_->CutPower(machines_->servers());
+    machines_->KillMount("m1");
+
+    // It was on W disks, so it can do without one of those that synced.
+    ASSERT_EQ(machines_->StartServers({"master", "cs1", "cs3"}), "");
+    writer_ = machines_->Mount("m1");
+    const auto whole = [&] { return ReadFile(writer_ + "/.snapshots/" + name + "/" + name) == data; };
+    ASSERT_TRUE(WaitUntil(whole, 30'000)) << Explanations();
+    ASSERT_EQ(machines_->StartServers({"cs2"}), "");
+    ASSERT_EQ(machines_->WaitHealthy(30'000), "");
+  }
+  EXPECT_EQ(machines_->Cairn({"fsck"}).exit_code, 0);
+}
+
 TEST_F(PowerCut, OfAnySetKeepsWhatWasSynced) {
   const int64_t cuts = FromEnvironment("CAIRN_POWER_CUTS", 3);
   for (int64_t i = 0; i < cuts && !HasFailure(); ++i) {

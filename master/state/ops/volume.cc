@@ -10,6 +10,7 @@
 #include "master/state/ops/ops.h"
 #include "master/state/queries.h"
 #include "master/state/quotas.h"
+#include "master/state/snapshots.h"
 #include "master/state/staging.h"
 #include "master/state/volumes.h"
 #include "master/store/feature_level.h"
@@ -131,6 +132,12 @@ Status RemoveVolume(Context& c, const proto::VolumeRecord& volume) {
     return {StatusCode::kNotEmpty, "volume '" + volume.name() +
                                        "' holds a partly received snapshot: discard it with `cairn snapshot "
                                        "receive --abort`"};
+  }
+  if (!SnapshotsOf(c.txn(), volume.id()).empty()) {
+    const char* advice = NewestSnapshot(c.txn(), volume.id()) != 0
+                             ? "' has snapshots: remove them with `cairn snapshot remove` first"
+                             : "' is still freeing removed snapshots: try again shortly";
+    return {StatusCode::kNotEmpty, "volume '" + volume.name() + advice};
   }
   DeleteStaging(&c.txn(), volume.id());
   CAIRN_ASSIGN_OR_RETURN(const Directory root, OpenDirectory(c.txn(), InodeId(volume.id())));

@@ -1,0 +1,87 @@
+// The group `snapshot`, with create and remove.
+#include "cli/snapshots/snapshot_commands.h"
+
+#include <CLI/CLI.hpp>
+#include <map>
+#include <memory>
+#include <ostream>
+#include <vector>
+
+#include "cli/core/format.h"
+#include "cli/snapshots/snapshot_json.h"
+#include "cli/snapshots/snapshot_volume.h"
+
+namespace cairn::cli {
+namespace {
+
+struct SnapshotOperands {
+  std::string path;
+  std::string name;
+  std::vector<std::string> names;
+};
+
+Status RunSnapshotCreate(Context& context, const SnapshotOperands& operands) {
+  Sessions sessions(context, Sessions::Acting::kWithToken);
+  CAIRN_ASSIGN_OR_RETURN(const SnapshotVolume volume, OpenSnapshotVolume(sessions, operands.path));
+  const Uuid guid = Uuid::Random();
+  proto::SnapshotRequest request;
+  request.mutable_create()->set_name(operands.name);
+  request.mutable_create()->set_guid(&guid, sizeof guid);
+  const Status taken = volume.Complete(context, request).status();
+  if (taken.code() == StatusCode::kInterrupted)
+    return {taken.code(), "interrupted; the master may still take the snapshot: see `cairn snapshot list`"};
+  CAIRN_RETURN_IF_ERROR(taken);
+  CAIRN_ASSIGN_OR_RETURN(const proto::SnapshotInfo snapshot, volume.Find(operands.name));
+  *context.out << (context.json ? JsonText(SnapshotInfoJson(volume.location.path, snapshot))
+                                : "created " + Printable(snapshot.path()))
+               << '\n';
+  return Status::Ok();
+}
+
+Status RunSnapshotRemove(Context& context, const SnapshotOperands& operands) {
+  Sessions sessions(context, Sessions::Acting::kWithToken);
+  CAIRN_ASSIGN_OR_RETURN(const SnapshotVolume volume, OpenSnapshotVolume(sessions, operands.path));
+  // A mistyped name removes nothing. Oldest first, so that no history is handed to one that goes next.
+  std::map<uint64_t, std::string> paths;
+  for (const std::string& name : operands.names) {
+    CAIRN_ASSIGN_OR_RETURN(const proto::SnapshotInfo snapshot, volume.Find(name));
+    paths[snapshot.record().id()] = snapshot.path();
+  }
+  for (const auto& [id, path] : paths) {
+    if (Interrupted()) return {StatusCode::kInterrupted, "interrupted before " + path};
+    proto::SnapshotRequest request;
+    request.mutable_remove()->set_id(id);
+    CAIRN_RETURN_IF_ERROR(volume.Complete(context, request).status());
+    *context.out << "removed " << Printable(path) << std::endl;
+  }
+  return Status::Ok();
+}
+
+}  // namespace
+
+void RegisterSnapshotCommands(CLI::App& app, Context& context) {
+  CLI::App* group = app.add_subcommand("snapshot", "Keep, restore and send read-only states of a volume");
+  group->require_subcommand(1);
+  auto operands = std::make_shared<SnapshotOperands>();
+
+  CLI::App* create = group->add_subcommand("create", "Take a snapshot, shown under PATH/.snapshots/NAME");
+  create->add_option("path", operands->path, kSnapshotVolumeHelp)->required();
+  create->add_option("name", operands->name, "Of the new snapshot")->required();
+  create->add_flag("--json", context.json, "For programs");
+  create->callback([&context, operands] { context.Report(RunSnapshotCreate(context, *operands)); });
+
+  RegisterSnapshotListCommand(*group, context);
+  RegisterSnapshotDiffCommand(*group, context);
+  RegisterSnapshotRestoreCommand(*group, context);
+
+  CLI::App* remove =
+      group->add_subcommand("remove", "Remove snapshots; their space returns in the background");
+  remove->add_option("path", operands->path, kSnapshotVolumeHelp)->required();
+  remove->add_option("names", operands->names, "The snapshots")->required();
+  remove->callback([&context, operands] { context.Report(RunSnapshotRemove(context, *operands)); });
+
+  RegisterSnapshotScheduleCommand(*group, context);
+  RegisterSnapshotStreamCommands(*group, context);
+}
+
+}  // namespace cairn::cli

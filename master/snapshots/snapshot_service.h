@@ -1,0 +1,27 @@
+// The one entry to this folder: makes the operation for a SnapshotRequest, and runs the background work.
+//
+// Thread-safety: core thread only.
+#pragma once
+
+#include <memory>
+
+#include "master/snapshots/snapshot_deps.h"
+
+namespace cairn::master {
+
+class SnapshotService {
+ public:
+  explicit SnapshotService(const SnapshotDeps& deps);
+  ~SnapshotService();
+
+  // Picks up what the last term left, before any request is served.
+  void Start();
+  void Tick();
+  std::unique_ptr<Operation> MakeOperation(SessionId session, proto::Request request);
+
+ private:
+  struct Parts;
+  const std::unique_ptr<Parts> parts_;
+};
+
+}  // namespace cairn::master
