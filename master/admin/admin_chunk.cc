@@ -19,8 +19,10 @@
 #include "master/runtime/timers.h"
 #include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
+#include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
+#include "master/state/shown_reader.h"
 #include "master/store/meta_store.h"
 
 namespace cairn::master {
@@ -44,6 +46,7 @@ std::string StateOf(const proto::ChunkRecord& record, const replication::Replica
 struct Explanation {
   proto::ExplainChunkResponse response;
   proto::ChunkRecord record;
+  InodeId file;  // through which it was asked for, if any
   size_t waiting = 0;
   std::function<void(proto::ExplainChunkResponse)> done;
 };
@@ -51,9 +54,11 @@ struct Explanation {
 void FillRecord(const ChunkAdmin::Deps& deps, ChunkId chunk, Explanation* explanation) {
   const proto::ChunkRecord& record = explanation->record;
   proto::ExplainChunkResponse& response = explanation->response;
-  const InodeId inode(record.inode());
+  const ShownReader shown(deps.meta);
+  const std::vector<InodeId> files = FilesOfChunk(deps.meta, record);
+  const InodeId inode = explanation->file || files.empty() ? explanation->file : files.front();
   response.set_chunk(chunk.value());
-  response.set_inode(record.inode());
+  response.set_inode(inode.value());
   response.set_index(record.index());
   response.set_epoch(record.epoch());
   response.set_replicas(record.replicas());
@@ -64,9 +69,14 @@ void FillRecord(const ChunkAdmin::Deps& deps, ChunkId chunk, Explanation* explan
   response.set_length(record.length());
   response.set_state(deps.reconfigurations.Running(chunk) != nullptr ? "recovering" : ChunkStateName(record));
   response.set_writer_session(record.writer_session());
-  if (InodeExists(deps.meta, inode)) {
-    response.set_path(PathOf(deps.meta, inode));
-    response.set_chunks_of_inode(ChunksOfInode(deps.meta, inode, 0, SIZE_MAX).size());
+  if (InodeExists(shown, inode)) {
+    response.set_path(PathOf(shown, inode));
+    response.set_chunks_of_inode(ChunksOfInode(shown, inode, 0, SIZE_MAX).size());
+  }
+  if (files.empty()) response.add_reasons("no file shows it any more; it is deleted once a write quorum confirms");
+  if (files.size() > 1) {
+    response.add_reasons("it is shared by " + std::to_string(files.size()) + " files, among them " +
+                         PathOf(shown, files[files.front() == inode ? 1 : 0]));
   }
   if (!record.detail().empty()) response.add_reasons(record.detail());
   if (!record.pending_reason().empty())
@@ -150,13 +160,14 @@ void ChunkAdmin::ExplainChunk(const proto::ExplainChunkRequest& request, std::fu
   };
   ChunkId chunk(request.chunk());
   if (!chunk) {
-    auto found = ChunkAtIndex(deps_.meta, InodeId(request.inode()), request.index());
+    auto found = ChunkAtIndex(ShownReader(deps_.meta), InodeId(request.inode()), request.index());
     if (!found) {
       return refuse(StatusCode::kNotFound, "inode " + std::to_string(request.inode()) +
                                                " has no chunk number " + std::to_string(request.index()) +
                                                " (a hole, or empty)");
     }
     chunk = *found;
+    explanation->file = InodeId(request.inode());
   }
   auto record = ChunkRecordOf(deps_.meta, chunk);
   explanation->response.set_chunk(chunk.value());

@@ -14,8 +14,10 @@
 #include "master/runtime/round_clock.h"
 #include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
+#include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
+#include "master/state/shown_reader.h"
 #include "master/store/meta_store.h"
 
 namespace cairn::master {
@@ -51,26 +53,32 @@ Status FillLosses(const LossAdmin::Deps& deps, const proto::LossesRequest& reque
   const InodeId top(found.attr().inode());
 
   const std::vector<ChunkId> page = AllChunks(deps.meta, ChunkId(request.after()), kLossesPage);
-  response->set_chunks_checked(page.size());
   if (page.size() == kLossesPage) response->set_next(page.back().value());
   const char* hint = ServersWithQuarantine(deps.servers).empty()
                          ? ""
                          : "; `cairn quarantine list` names the file if a copy is there";
+  const ShownReader shown(deps.meta);
   for (const ChunkId chunk : page) {
+    response->set_chunks_checked(response->chunks_checked() + 1);
     const auto record = ChunkRecordOf(deps.meta, chunk);
     const auto loss = record ? deps.losses.LossOf(chunk, *record) : std::nullopt;
     if (!loss) continue;
-    const InodeId inode(record->inode());
-    const auto file = InodeRecordOf(deps.meta, inode);
-    if (!file || (top != kRootInode && !IsBelow(deps.meta, inode, top))) continue;
-    proto::LostRange* range = response->add_ranges();
-    range->set_inode(inode.value());
-    range->set_path(PathOf(deps.meta, inode));
-    range->set_chunk(chunk.value());
-    range->set_offset(record->index() * file->chunk_bytes());
-    range->set_length(record->length());
-    range->set_kind(std::string(LossKindName(loss->kind)));
-    range->set_reason(EscapeInvalidUtf8(loss->reason) + hint);
+    for (const InodeId inode : FilesOfChunk(deps.meta, *record)) {
+      const auto file = InodeRecordOf(shown, inode);
+      if (!file || (top != kRootInode && !IsBelow(shown, inode, top))) continue;
+      proto::LostRange* range = response->add_ranges();
+      range->set_inode(inode.value());
+      range->set_path(PathOf(shown, inode));
+      range->set_chunk(chunk.value());
+      range->set_offset(record->index() * file->chunk_bytes());
+      range->set_length(record->length());
+      range->set_kind(std::string(LossKindName(loss->kind)));
+      range->set_reason(EscapeInvalidUtf8(loss->reason) + hint);
+    }
+    if (static_cast<size_t>(response->ranges_size()) > kLossesPage) {
+      response->set_next(chunk.value());
+      break;
+    }
   }
   return Status::Ok();
 }

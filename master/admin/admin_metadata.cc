@@ -14,6 +14,7 @@
 #include "master/repair/replica_audit.h"
 #include "master/servers/server_registry.h"
 #include "master/state/queries.h"
+#include "master/state/shown_reader.h"
 #include "master/state/usage_ledger.h"
 #include "master/store/feature_level.h"
 #include "master/store/meta_store.h"
@@ -160,7 +161,7 @@ proto::RestoreChangesResponse MetadataAdmin::AnswerRestoreChanges(
     for (const auto& [inode, change] : page.files) {
       proto::ChangedFile* file = response.add_files();
       file->set_inode(inode.value());
-      file->set_path(PathOf(deps_.meta, inode));
+      file->set_path(PathOf(ShownReader(deps_.meta), inode));
       file->set_change(ChangeName(change));
       file->set_detail(ChangeDetail(change));
     }

@@ -17,6 +17,7 @@
 #include "master/runtime/round_clock.h"
 #include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
+#include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
 #include "master/store/meta_store.h"
@@ -72,7 +73,7 @@ class QuarantineCall : public std::enable_shared_from_this<QuarantineCall> {
     replica->set_state(state);
     const auto record = ChunkRecordOf(deps_.meta, chunk);
     if (record && record->state() != proto::CHUNK_DELETING)
-      replica->set_path(PathOf(deps_.meta, InodeId(record->inode())));
+      replica->set_path(PathOfChunk(deps_.meta, *record));
     if (response_.replicas_size() == kQuarantinePage) response_.set_next(chunk.value());
     return replica;
   }

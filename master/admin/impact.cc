@@ -7,8 +7,10 @@
 #include "common/clock.h"
 #include "master/placement/no_place.h"
 #include "master/servers/usable_space.h"
+#include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
+#include "master/state/shown_reader.h"
 
 namespace cairn::master {
 namespace {
@@ -20,8 +22,10 @@ constexpr int kMaxExamples = 10;
 struct Harm {
   std::unordered_set<InodeId> files;
   std::vector<InodeId> examples;
-  void Add(InodeId inode) {
-    if (files.insert(inode).second && examples.size() < kMaxExamples) examples.push_back(inode);
+  void Add(const std::vector<InodeId>& harmed) {
+    for (const InodeId inode : harmed) {
+      if (files.insert(inode).second && examples.size() < kMaxExamples) examples.push_back(inode);
+    }
   }
 };
 
@@ -65,10 +69,11 @@ class Walk {
     return it->second;
   }
 
-  const proto::Policy& PolicyOf(InodeId inode) {
-    if (inode != policy_inode_) {
+  const proto::Policy& PolicyOf(const proto::ChunkRecord& record) {
+    const InodeId inode(record.shared() ? 0 : record.inode());
+    if (!inode || inode != policy_inode_) {
       policy_inode_ = inode;
-      auto policy = EffectivePolicy(reader_, inode);
+      auto policy = PolicyOfChunk(reader_, record);
       policy_ = policy.ok() ? *policy : proto::Policy();
     }
     return policy_;
@@ -101,22 +106,21 @@ class Walk {
       copies += carries;
       copies_up += carries && info->dependable();
     }
-    const InodeId inode(record->inode());
-    const proto::Policy& policy = PolicyOf(inode);
+    const proto::Policy& policy = PolicyOf(*record);
     impact_->set_chunks(impact_->chunks() + 1);
     impact_->set_bytes_to_copy(impact_->bytes_to_copy() + record->length() * gone_members);
     if (copies < policy.replicas()) impact_->set_chunks_below_policy(impact_->chunks_below_policy() + 1);
     if (members_up < record->write_quorum()) {
       impact_->set_chunks_unwritable(impact_->chunks_unwritable() + 1);
-      unwritable_.Add(inode);
+      unwritable_.Add(FilesOfChunk(reader_, *record));
     }
     if (copies_up == 0) {
       impact_->set_chunks_unreadable(impact_->chunks_unreadable() + 1);
-      unreadable_.Add(inode);
+      unreadable_.Add(FilesOfChunk(reader_, *record));
     }
     if (copies == 0) {
       impact_->set_chunks_lost(impact_->chunks_lost() + 1);
-      lost_.Add(inode);
+      lost_.Add(FilesOfChunk(reader_, *record));
     }
     request.replicas = static_cast<uint32_t>(request.keep.size()) + gone_members;
     request.replicas = std::min(request.replicas, policy.replicas());  // a lower N needs no new home
@@ -127,7 +131,7 @@ class Walk {
     const auto placed = Place(request, Candidates(policy), chunk.value());
     if (!placed.ok() || placed->size() < request.replicas) {
       impact_->set_chunks_homeless(impact_->chunks_homeless() + 1);
-      homeless_.Add(inode);
+      homeless_.Add(FilesOfChunk(reader_, *record));
       ++homeless_reasons_[NoPlaceReason(request, Candidates(policy))];
     }
   }
@@ -135,7 +139,7 @@ class Walk {
   bool Examples(const char* kind, const Harm& harm) {
     if (harm.examples.empty()) return false;
     impact_->set_example_kind(kind);
-    for (InodeId inode : harm.examples) impact_->add_example_paths(PathOf(reader_, inode));
+    for (InodeId inode : harm.examples) impact_->add_example_paths(PathOf(ShownReader(reader_), inode));
     return true;
   }
 

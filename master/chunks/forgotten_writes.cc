@@ -411,6 +411,7 @@ void ForgottenWrites::Resolve(ChunkId chunk, const proto::ChunkRecord& record, S
   // Also who was given it before this came to light: the file changes. Not its writer, whose flush may wait for this very chunk.
   const InodeId inode(record.inode());
   const SessionId writer = deps_.leases.Writer(inode);
+  if (newer->inode != inode) resolving_.erase(std::exchange(newer->inode, inode));  // a shared chunk changes hands
   resolving_[inode] = chunk;  // nobody is given it anew meanwhile
   deps_.broker.SendRecalls(deps_.leases.RecallOthers(inode, writer, LeaseMode::kNone, false, deps_.time.now()));
   if (deps_.leases.OthersHoldMore(inode, writer, LeaseMode::kNone)) return;

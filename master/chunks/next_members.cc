@@ -4,6 +4,7 @@
 
 #include "master/placement/placement.h"
 #include "master/runtime/term.h"
+#include "master/state/chunk_files.h"
 #include "master/state/queries.h"
 #include "master/store/meta_store.h"
 
@@ -15,7 +16,7 @@ bool IsRemoved(const ServerRegistry& servers, ServerId server) {
 }
 
 uint32_t MemberChooser::NextWriteQuorum(const proto::ChunkRecord& record) {
-  const auto policy = EffectivePolicy(deps_.meta, InodeId(record.inode()));
+  const auto policy = PolicyOfChunk(deps_.meta, record);
   return policy.ok() ? std::min(record.write_quorum(), policy->write_quorum()) : record.write_quorum();
 }
 
@@ -30,7 +31,7 @@ std::vector<ServerId> MemberChooser::MembersAround(const proto::ChunkRecord& rec
   request.keep = std::move(keep);
   std::string storage_class;
   ServerSet allowed;
-  if (auto policy = EffectivePolicy(deps_.meta, InodeId(record.inode())); policy.ok()) {
+  if (auto policy = PolicyOfChunk(deps_.meta, record); policy.ok()) {
     storage_class = policy->storage_class();
     allowed = ServersOf(*policy);
     request.scatter_width = policy->scatter_width();

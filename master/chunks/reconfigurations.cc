@@ -35,11 +35,15 @@ bool Reconfigurations::YieldsToDelete(ChunkId chunk) {
 }
 
 void Reconfigurations::OnActivated(InodeId inode, uint64_t log_index, OperationId procedure) {
+  HoldWriters(inode, log_index);
+  deps_.pipeline.WhenDurable(log_index, deps_.scheduler.Waker(procedure));
+}
+
+void Reconfigurations::HoldWriters(InodeId inode, uint64_t log_index) {
   activations_[inode] = log_index;
-  deps_.pipeline.WhenDurable(log_index, [this, inode, log_index, procedure] {
+  deps_.pipeline.WhenEventuallyDurable(log_index, [this, inode, log_index] {
     const auto it = activations_.find(inode);
     if (it != activations_.end() && it->second == log_index) activations_.erase(it);
-    deps_.scheduler.Wake(procedure);
   });
 }
 

@@ -112,6 +112,8 @@ class Reconfigurations {
   size_t size() const { return running_.size(); }
   // Files with a configuration that is activated but not durable yet, and its log index.
   const std::unordered_map<InodeId, uint64_t>& activations() const { return activations_; }
+  // Adds the file to those, for another change that must be durable before a chunk of it is opened.
+  void HoldWriters(InodeId inode, uint64_t log_index);
 
   // Called by a procedure, which is woken when its activation is durable.
   void OnActivated(InodeId inode, uint64_t log_index, OperationId procedure);

@@ -22,6 +22,7 @@
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/lease_table.h"
 #include "master/sessions/session_sender.h"
+#include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/contains.h"
 #include "master/state/pending_shrinks.h"
@@ -517,12 +518,13 @@ void ReconfigureOp::OnActivate(const replication::Activate& activate) {
   const InodeId inode(record->inode());
   if (activate.config.base.seq < record->sealed().seq() && !procedure_->input().accept_loss) {
     deps_.events.Add(Severity::kWarning, "chunk.rolled-back",
-                     PathOf(deps_.meta, inode) + ": the last changes of chunk " + ToString(request_.chunk) +
+                     PathOfChunk(deps_.meta, *record) + ": the last changes of chunk " + ToString(request_.chunk) +
                          " are gone: its servers lost power before they had synced them. Check the file, and write them again",
                      {.chunk = request_.chunk, .inode = inode});
   }
   // Mounts may have cached the bytes that were just given up.
-  if (procedure_->input().accept_loss) deps_.broker.SendRecalls(deps_.leases.RecallOthers(inode, SessionId{}, LeaseMode::kNone, false, deps_.time.now()));
+  const bool shared_changed = record->shared() && activate.config.base.seq != record->sealed().seq();
+  if (procedure_->input().accept_loss || shared_changed) deps_.broker.RecallFilesOf(request_.chunk, *record);
   // Whoever holds the base in the new epoch is current, whatever its writer said of it before. A seal tells the same of others.
   if (request_.purpose == ReconfigurePurpose::kLiveWriter) {
     for (ServerId carrier : activate.carriers) deps_.audit.clear(request_.chunk, carrier);

@@ -15,6 +15,7 @@
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/lease_table.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/chunk_refs.h"
 #include "master/state/queries.h"
 #include "master/state/trash.h"
 #include "master/store/meta_store.h"
@@ -81,8 +82,13 @@ Progress ReclaimOp::Step() {
         proto::LogCommand command;
         command.set_new_epoch(deps_.ids.NextEpoch().value());
         command.mutable_reclaim_inode()->set_inode(inode_.value());
-        const ApplyResult result = deps_.pipeline.Apply(command);
-        if (!result.ok()) {
+        // Clones and snapshots may have come or gone meanwhile.
+        const auto as_prepared = [this](const ApplyResult& outcome) {
+          std::vector<ChunkId> deleted = outcome.effects.chunks_deleting;
+          std::ranges::sort(deleted);
+          return outcome.ok() && deleted == procedure_->chunks();
+        };
+        if (!deps_.pipeline.ApplyIf(command, as_prepared)) {
           procedure_->Refuse();
           return RetryLater();
         }
@@ -97,11 +103,7 @@ Progress ReclaimOp::Step() {
     return Progress::kWaiting;
   }
   if (!deps_.broker.OthersAtMost(inode_, SessionId{}, LeaseMode::kNone, true, id)) return Progress::kWaiting;
-  std::vector<ChunkId> chunks;
-  for (const ChunkAt& at : ChunksOfInode(deps_.meta, inode_, 0, SIZE_MAX)) {
-    const auto chunk = ChunkRecordOf(deps_.meta, at.chunk);
-    if (chunk && BelongsTo(*chunk, inode_, at.index)) chunks.push_back(at.chunk);
-  }
+  const std::vector<ChunkId> chunks = ChunksOnlyOf(deps_.meta, inode_);
   for (ChunkId chunk : chunks) {
     if (!deps_.deletes.MayStart(chunk) || !deps_.reconfigurations.YieldsToDelete(chunk))
       return RetryLater();

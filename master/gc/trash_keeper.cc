@@ -8,6 +8,7 @@
 #include "master/runtime/round_clock.h"
 #include "master/servers/server_registry.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/chunk_refs.h"
 #include "master/state/queries.h"
 #include "master/state/trash_clock.h"
 #include "master/store/meta_store.h"
@@ -94,6 +95,7 @@ bool TrashKeeper::HasCopyOn(const std::set<ServerId>& servers, InodeId inode, si
   return std::any_of(chunks.begin(), chunks.end(), [&](const ChunkAt& at) {
     ++*looks;
     const auto record = ChunkRecordOf(deps_.meta, at.chunk);
+    if (record && IsFrozen(deps_.meta, *record)) return false;  // purging it would free nothing
     return record && std::any_of(record->members().begin(), record->members().end(),
                                  [&](uint32_t member) { return servers.contains(ServerId(member)); });
   });

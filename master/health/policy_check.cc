@@ -11,7 +11,9 @@
 #include "master/runtime/round_clock.h"
 #include "master/runtime/timers.h"
 #include "master/servers/server_registry.h"
+#include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/chunk_refs.h"
 #include "master/state/queries.h"
 #include "master/store/meta_store.h"
 
@@ -35,7 +37,8 @@ void JudgeChunks(const PolicyChecker::Deps& deps, InodeId top, const std::vector
     const auto record = ChunkRecordOf(deps.meta, chunk);
     if (!record || record->state() == proto::CHUNK_DELETING) continue;
     const InodeId inode(record->inode());
-    if (top != kRootInode && !IsBelow(deps.meta, inode, top)) continue;
+    if (top != kRootInode && !ChunkIsBelow(deps.meta, *record, top)) continue;
+    if (record->shared() && IsReleased(deps.meta, chunk)) continue;
     const bool damaged = record->state() == proto::CHUNK_DAMAGED;
     const ChunkFacts facts = deps.repair.FactsOf(chunk, *record);
     const std::string detail = damaged ? record->detail() : PolicyViolation(facts, deps.servers);
@@ -48,7 +51,7 @@ void JudgeChunks(const PolicyChecker::Deps& deps, InodeId top, const std::vector
     problem->set_kind(damaged ? "damaged-chunk" : "below-policy");
     problem->set_inode(inode.value());
     problem->set_chunk(chunk.value());
-    problem->set_path(PathOf(deps.meta, inode));
+    problem->set_path(PathOfChunk(deps.meta, *record));
     problem->set_detail(EscapeInvalidUtf8(detail) + " (cairn chunk explain " + std::to_string(chunk.value()) +
                         ")");
   }

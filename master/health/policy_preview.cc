@@ -8,6 +8,7 @@
 #include "master/servers/commander.h"
 #include "master/servers/policy_fit.h"
 #include "master/servers/usable_space.h"
+#include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
 #include "master/state/state_machine.h"
@@ -30,7 +31,7 @@ class PolicyChangeCount {
       for (const ChunkId chunk : page) {
         const auto record = ChunkRecordOf(reader_, chunk);
         if (!record || record->state() == proto::CHUNK_DELETING) continue;
-        if (IsBelow(reader_, InodeId(record->inode()), top)) Add(*record);
+        if (ChunkIsBelow(reader_, *record, top)) Add(*record);
       }
       if (page.size() < kPreviewPage) break;
       after = page.back();
@@ -46,7 +47,7 @@ class PolicyChangeCount {
   };
 
   void Add(const proto::ChunkRecord& record) {
-    const auto policy = EffectivePolicy(reader_, InodeId(record.inode()));
+    const auto policy = PolicyOfChunk(reader_, record);
     if (!policy.ok()) return;
     ChunkFacts facts;
     facts.domain = FailureDomainOf(*policy);

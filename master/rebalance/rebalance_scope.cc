@@ -4,6 +4,7 @@
 #include <iterator>
 
 #include "master/servers/server_selection.h"
+#include "master/state/chunk_files.h"
 #include "master/state/queries.h"
 
 namespace cairn::master {
@@ -82,7 +83,7 @@ Status BalanceScope::Check(const MetaReader& reader, const ServerRegistry& serve
 
 bool BalanceScope::Covers(const MetaReader& reader, const proto::ChunkRecord& record, const proto::Policy& policy) const {
   if (!scope_.storage_class().empty() && policy.storage_class() != scope_.storage_class()) return false;
-  return scope_.inode() == 0 || IsBelow(reader, InodeId(record.inode()), InodeId(scope_.inode()));
+  return scope_.inode() == 0 || ChunkIsBelow(reader, record, InodeId(scope_.inode()));
 }
 
 std::string BalanceScope::Text(const MetaReader& reader) const {

@@ -9,6 +9,7 @@
 #include "master/log/event_log.h"
 #include "master/repair/repair_manager.h"
 #include "master/runtime/round_clock.h"
+#include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
@@ -85,7 +86,7 @@ BalanceChunk ChunkOf(ChunkId chunk, const proto::ChunkRecord& record, const prot
 std::optional<proto::Policy> PolicyIfMovable(const MetaReader& reader, const BalanceScope& scope,
                                              const std::optional<proto::ChunkRecord>& record, ServerId source, BalanceModel* model) {
   if (!record) return std::nullopt;
-  auto policy = EffectivePolicy(reader, InodeId(record->inode()));
+  auto policy = PolicyOfChunk(reader, *record);
   if (!policy.ok()) return std::nullopt;
   if (!scope.Covers(reader, *record, *policy)) {
     model->Stays(source, MoveObstacle::kOutOfScope);

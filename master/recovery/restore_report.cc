@@ -1,5 +1,6 @@
 #include "master/recovery/restore_report.h"
 
+#include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/records.h"
 
@@ -113,8 +114,8 @@ void RestoreReport::OnReplica(const replication::ReplicaInfo& info, const proto:
   // A repair or a move changes the epoch only; the number counts mutations.
   if (info.accepted.epoch >= floor_ || info.accepted.seq <= record.sealed().seq()) return;
   if (record.state() == proto::CHUNK_DELETING) return;
-  Note(InodeId(record.inode()),
-       info.length < record.length() ? FileChange::kTruncated : FileChange::kModified);
+  for (const InodeId file : FilesOfChunk(writer_.reader(), record))
+    Note(file, info.length < record.length() ? FileChange::kTruncated : FileChange::kModified);
 }
 
 void RestoreReport::OnUnknownReplica(const replication::ReplicaInfo& info) {
@@ -124,7 +125,8 @@ void RestoreReport::OnUnknownReplica(const replication::ReplicaInfo& info) {
 }
 
 void RestoreReport::OnChunkGone(const proto::ChunkRecord& record) {
-  if (Epoch(record.epoch()) < floor_) Note(InodeId(record.inode()), FileChange::kGone);
+  if (Epoch(record.epoch()) >= floor_) return;
+  for (const InodeId file : FilesOfChunk(writer_.reader(), record)) Note(file, FileChange::kGone);
 }
 
 RestoreReport::Page RestoreReport::Stored(InodeId after) const {

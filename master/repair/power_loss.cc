@@ -39,7 +39,7 @@ void PowerLossRecovery::RecoverFromPowerLoss(const ChunkFacts& facts, const prot
   if (deps_.sessions.InGrace(deps_.time.now())) return;  // nobody knows yet who has the file cached
 
   // What mounts have cached of it is about to be untrue. They cannot read it again before the procedure has ended.
-  deps_.broker.SendRecalls(deps_.leases.RecallOthers(InodeId(record.inode()), SessionId{}, LeaseMode::kNone, false, deps_.time.now()));
+  deps_.broker.RecallFilesOf(facts.chunk, record);
   ReconfigureRequest request;
   request.chunk = facts.chunk;
   request.purpose = replication::ReconfigurePurpose::kRepair;

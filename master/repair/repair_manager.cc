@@ -20,6 +20,7 @@
 #include "master/servers/server_registry.h"
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/lease_table.h"
+#include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
 #include "master/store/meta_store.h"
@@ -151,7 +152,7 @@ ChunkFacts RepairManager::FactsOf(ChunkId chunk, const proto::ChunkRecord& recor
       deps_.reconfigurations.AtWork(chunk) || record.state() == proto::CHUNK_DAMAGED;
   facts.replicas = record.replicas();
   facts.write_quorum = record.write_quorum();
-  auto policy = EffectivePolicy(deps_.meta, InodeId(record.inode()));
+  auto policy = PolicyOfChunk(deps_.meta, record);
   if (policy.ok()) {
     facts.replicas = policy->replicas();
     facts.wanted_quorum = policy->write_quorum();

@@ -21,6 +21,7 @@
 #include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
 #include "master/sessions/session_registry.h"
+#include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/keys.h"
 #include "master/state/queries.h"
@@ -449,7 +450,7 @@ bool ReplicaAudit::IsSurplusErasable(ChunkId chunk, bool newer) const {
     if (IsCarrier(*record, id) && deps_.servers.IsUp(id) && Find(chunk, id) == nullptr && !Unknown(chunk, id)) ++current;
   }
   // A chunk that had no more members than a lower N asks for needed no new configuration, and has the old N on record.
-  const auto policy = EffectivePolicy(deps_.meta, InodeId(record->inode()));
+  const auto policy = PolicyOfChunk(deps_.meta, *record);
   const uint32_t replicas = policy.ok() ? std::min(record->replicas(), policy->replicas()) : record->replicas();
   // Newer than what W members have: from a configuration that never was active. No copy can be made to it, nor from it, so it must not
   // take the place of the one that is missing.

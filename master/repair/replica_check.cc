@@ -23,6 +23,7 @@
 #include "master/runtime/timers.h"
 #include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
+#include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/keys.h"
 #include "master/state/queries.h"
@@ -202,7 +203,8 @@ class ReplicaCheck : public std::enable_shared_from_this<ReplicaCheck> {
 
   bool InScope(const proto::ChunkRecord& record) const {
     if (!inode_ || InodeId(record.inode()) == inode_) return true;
-    const std::string path = PathOf(deps_.meta, InodeId(record.inode()));
+    if (record.shared()) return ChunkIsBelow(deps_.meta, record, inode_);
+    const std::string path = PathOfChunk(deps_.meta, record);
     return path.size() > path_.size() && path.starts_with(path_) && path[path_.size()] == '/';
   }
 
@@ -214,7 +216,7 @@ class ReplicaCheck : public std::enable_shared_from_this<ReplicaCheck> {
     problem.set_detail(std::move(detail));
     if (record != nullptr) {
       problem.set_inode(record->inode());
-      problem.set_path(PathOf(deps_.meta, InodeId(record->inode())));
+      problem.set_path(PathOfChunk(deps_.meta, *record));
     }
     return problem;
   }

@@ -13,6 +13,7 @@
 #include "master/runtime/scheduler.h"
 #include "master/runtime/timers.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/chunk_refs.h"
 #include "master/state/keys.h"
 #include "master/state/records.h"
 #include "master/store/meta_store.h"
@@ -116,6 +117,7 @@ bool DeleteAhead::Start(SessionId session, InodeId inode) {
   for (const ChunkAt& at : ChunksOfInode(deps_.meta, inode, 0, kMaxChunks + 1)) {
     const auto chunk = ChunkRecordOf(deps_.meta, at.chunk);
     if (!chunk || chunk->state() != proto::CHUNK_SEALED || chunk->pending_epoch() != 0) return false;
+    if (IsFrozen(deps_.meta, *chunk)) return false;
     if (deps_.deletes.Concerns(at.chunk) || deps_.reconfigurations.AtWork(at.chunk)) return false;
     if (deps_.repair.Busy(at.chunk)) return false;  // a tombstone would end the copy that is being made
     chunks.push_back(at.chunk);

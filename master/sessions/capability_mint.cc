@@ -1,16 +1,42 @@
 #include "master/sessions/capability_mint.h"
 
+#include <optional>
 #include <string>
 
 #include "master/runtime/conversions.h"
 #include "master/servers/capability_keys.h"
 #include "master/sessions/inode_access.h"
 #include "master/sessions/session_registry.h"
+#include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
+#include "master/state/shown_reader.h"
 #include "master/state/state_machine.h"
 
 namespace cairn::master {
+namespace {
+
+// What the session may do with a chunk because of one file that shows it.
+std::optional<wire::Capability> CapabilityThrough(const InodeAccess& access, InodeId inode, ChunkId chunk,
+                                                  const proto::ChunkRecord& record) {
+  const Session& session = access.session;
+  const auto file = InodeRecordOf(access.meta, inode);
+  if (!file) return std::nullopt;
+  const proto::VolumeAccess granted = session.rights.To(file->volume());
+  if (granted == proto::ACCESS_NONE) return std::nullopt;
+  wire::Capability capability{.volume = file->volume(), .chunk = chunk};
+  if (granted == proto::ACCESS_WRITE && record.writer_session() == session.id.value()) {
+    capability.Allow(wire::Right::kWrite);
+    capability.epoch = Epoch(record.epoch());
+  }
+  if (!session.rights.pinned || access.Check(inode.value(), Need::kReadData).ok())
+    capability.Allow(wire::Right::kRead);
+  // Who may only write a file still has to sync its sealed chunks.
+  if (capability.rights == 0 && !access.Check(inode.value(), Need::kWriteData).ok()) return std::nullopt;
+  return capability;
+}
+
+}  // namespace
 
 void CapabilityMint::Attach(const Session& session, proto::MasterMessage& message) {
   if (!Serves(session)) return;
@@ -71,22 +97,14 @@ void CapabilityMint::AddLayouts(const Session& session, const proto::Attr& attr,
 void CapabilityMint::AddChunk(const Session& session, ChunkId chunk, proto::MasterMessage& message) {
   const auto record = ChunkRecordOf(deps_.meta, chunk);
   if (!record) return;
-  const InodeId inode(record->inode());
-  const auto file = InodeRecordOf(deps_.meta, inode);
-  if (!file) return;
-  const proto::VolumeAccess granted = session.rights.To(file->volume());
-  if (granted == proto::ACCESS_NONE) return;
-  wire::Capability capability{.volume = file->volume(), .chunk = chunk};
-  if (granted == proto::ACCESS_WRITE && record->writer_session() == session.id.value()) {
-    capability.Allow(wire::Right::kWrite);
-    capability.epoch = Epoch(record->epoch());
-  }
-  const InodeAccess access{deps_.meta, deps_.leases, session};
-  if (!session.rights.pinned || access.Check(inode.value(), Need::kReadData).ok())
-    capability.Allow(wire::Right::kRead);
-  // Who may only write a file still has to sync its sealed chunks.
-  if (capability.rights == 0 && !access.Check(inode.value(), Need::kWriteData).ok()) return;
-  Add(session, capability, message);
+  const ShownReader shown(deps_.meta);
+  const InodeAccess access{shown, deps_.leases, session};
+  std::optional<wire::Capability> best;
+  AnyFileOfChunk(deps_.meta, chunk, *record, [&](InodeId inode) {
+    if (const auto capability = CapabilityThrough(access, inode, chunk, *record)) best = capability;
+    return best && best->rights != 0;
+  });
+  if (best) Add(session, *best, message);
 }
 
 void CapabilityMint::Add(const Session& session, const wire::Capability& capability,

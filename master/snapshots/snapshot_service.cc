@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "master/snapshots/catalog_ops.h"
+#include "master/snapshots/changes_op.h"
 #include "master/snapshots/clone_op.h"
 #include "master/snapshots/schedule_runner.h"
 #include "master/snapshots/snapshot_op.h"
@@ -63,6 +64,8 @@ std::unique_ptr<Operation> SnapshotService::MakeOperation(SessionId session, pro
       return std::make_unique<RemoveSnapshotOp>(std::move(call), parts_->remover);
     case proto::SnapshotRequest::kSchedule:
       return std::make_unique<ScheduleSnapshotsOp>(std::move(call), parts_->schedules);
+    case proto::SnapshotRequest::kChanges:
+      return std::make_unique<ListChangesOp>(std::move(call));
     case proto::SnapshotRequest::kClone:
       return std::make_unique<CloneFileOp>(std::move(call));
     case proto::SnapshotRequest::kRestore:

@@ -7,5 +7,6 @@ cairn_library(cairn_master_state
           chunk_files.cc chunk_refs.cc fsck_refs.cc ops/clones.cc ops/repair_refs.cc
           fsck_usage.cc quotas.cc usage_ledger.cc usage_records.cc shown_ids.cc shown_reader.cc
           live_changes.cc origins.cc roll_forward.cc staging.cc staging_checks.cc wanted_tree.cc ops/staging.cc
+          changes.cc fsck_history.cc history.cc history_removal.cc history_scope.cc inode_comparer.cc ops/repair_history.cc snapshot_reader.cc snapshots.cc
   DEPS cairn_meta_txn cairn_proto cairn_replication cairn_common)
 target_sources(cairn_master_state PRIVATE mirrors.cc)

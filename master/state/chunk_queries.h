@@ -11,6 +11,7 @@
 
 #include "common/ids.h"
 #include "common/replication/types.h"
+#include "common/snapshot_inodes.h"
 #include "common/status.h"
 #include "master/store/meta_store.h"
 #include "proto/cairn/session.pb.h"
@@ -33,7 +34,7 @@ inline bool IsMember(const proto::ChunkRecord& record, ServerId server) {
 // Whether the record is that of chunk number `index` of the inode. A file that lists another chunk, or one without a record, is damaged
 // there (fsck: missing-chunk): nothing is read or written at that place.
 inline bool BelongsTo(const proto::ChunkRecord& record, InodeId inode, uint64_t index) {
-  return record.inode() == inode.value() && record.index() == index;
+  return record.index() == index && (record.inode() == inode.value() || record.shared() || IsSnapshotInode(inode));
 }
 std::string LostRecordDetail(ChunkId chunk);
 // As clients see it.

@@ -4,6 +4,7 @@
 // problems (FsckProblem.kind): "missing-inode", "wrong-parent", "wrong-volume",
 // "wrong-type", "wrong-nlink", "wrong-entry-count", "missing-index", "stray-index", "missing-link",
 // "stray-link", "missing-chunk", "stray-chunk", "chunk-beyond-size", "wrong-allocation", "bad-configuration",
+// "missing-reference", "stray-reference", "missing-history", "missing-history-index", "stray-history",
 // "missing-server-entry", "stray-server-entry", "wrong-list", "missing-hold", "stray-orphan",
 // "wrong-xattr-count", "stray-trash", "stray-hold", "stray-xattr", "stray-policy", "stray-lease", "missing-lease-entry",
 // "stray-session-entry", "stray-result", "unknown-server", "wrong-usage", "wrong-counter". Thread-safety: one thread at a time per reader. Use one snapshot for all pages of a

@@ -64,9 +64,11 @@ class FsckChecker {
   void CheckTrash(std::string_view key);
   void CheckXattr(InodeId inode, std::string_view name);
   void CheckPolicy(InodeId inode);
+  void CheckHistory(std::string_view row, std::string_view stored);
 
   void CheckContent(InodeId inode, const proto::InodeRecord& record);
   void CheckChunk(ChunkId chunk, const proto::ChunkRecord& record);
+  void CheckReferences(ChunkId chunk, const proto::ChunkRecord& record);
   void CheckInodeChunk(InodeId inode, uint64_t index, ChunkId chunk);
   void CheckServerChunk(ServerId server, ChunkId chunk);
   void CheckListed(keys::ChunkList list, ChunkId chunk);

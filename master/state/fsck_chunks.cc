@@ -5,7 +5,9 @@
 #include <string>
 
 #include "common/replication/quorum.h"
+#include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/chunk_refs.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
 
@@ -41,9 +43,11 @@ void FsckChecker::CheckChunk(ChunkId chunk, const proto::ChunkRecord& record) {
   const InodeId inode(record.inode());
   const bool deleting = record.state() == proto::CHUNK_DELETING;
   ++(deleting ? totals_.deleting : totals_.chunks);
-  if (root_ != kRootInode && (deleting || !Covers(inode))) return;
+  if (root_ != kRootInode && (deleting || !(record.shared() ? ChunkIsBelow(reader_, record, root_) : Covers(inode)))) return;
   response_->set_chunks_checked(response_->chunks_checked() + 1);
-  if (!deleting && !InodeExists(reader_, inode)) {
+  if (record.shared()) {
+    CheckReferences(chunk, record);
+  } else if (!deleting && !InodeExists(reader_, inode)) {
     Report("stray-chunk", inode, chunk, "its file, inode " + ToString(inode) + ", does not exist");
   } else if (!deleting && ChunkAtIndex(reader_, inode, record.index()) != chunk) {
     Report("stray-chunk", inode, chunk,
@@ -110,10 +114,12 @@ void FsckChecker::CheckInodeChunk(InodeId inode, uint64_t index, ChunkId chunk) 
   if (!record)
     return Report("missing-chunk", inode, chunk,
                   "chunk " + std::to_string(index) + " of the file has no record");
-  if (record->inode() != inode.value() || record->index() != index) {
+  if (!BelongsTo(*record, inode, index)) {
     Report("missing-chunk", inode, chunk,
            "chunk " + std::to_string(index) + " of the file belongs to inode " +
                std::to_string(record->inode()));
+  } else if (record->shared() && !HasChunkRef(reader_, chunk, inode, 0)) {
+    Report("missing-reference", inode, chunk, "the chunk is shared, and does not list this file");
   }
 }
 

@@ -37,7 +37,7 @@ void MetadataRepairs::Add(const proto::FsckResponse& page) {
   for (const proto::FsckProblem& problem : page.problems()) {
     if (problem.leads_to() != 0) named_.insert(InodeId(problem.leads_to()));
     if (problem.kind() == "stray-chunk") with_chunks_.insert(InodeId(problem.inode()));
-    if (problem.kind() == "missing-chunk") lost_.insert(ChunkId(problem.chunk()));
+    if (problem.kind() == "missing-chunk" || problem.kind() == "missing-reference") lost_.insert(ChunkId(problem.chunk()));
     if (problems_.size() >= kMaxProblems) {
       complete_ = false;
       continue;
@@ -51,6 +51,7 @@ bool MetadataRepairs::Alone(const proto::FsckProblem& problem) const {
   if (problem.kind() == "missing-inode" && problem.leads_to() != 0)
     return !with_chunks_.contains(InodeId(problem.leads_to()));
   if (problem.kind() == "stray-server-entry") return !lost_.contains(ChunkId(problem.chunk()));
+  if (problem.kind() == "stray-reference" && lost_.contains(ChunkId(problem.chunk()))) return false;
   return !named_.contains(InodeId(problem.inode()));
 }
 

@@ -5,6 +5,7 @@
 #include <map>
 #include <set>
 
+#include "master/state/chunk_refs.h"
 #include "master/state/fsck_plan.h"
 #include "master/state/keys.h"
 #include "master/state/records.h"
@@ -357,6 +358,32 @@ TEST_F(FsckTest, DataWhoseInodeIsLostIsKept) {
   EXPECT_EQ(refused.count("stray-chunk"), 1u);
   EXPECT_EQ(LoadChunk(fs_.txn(), chunk_)->state(), proto::CHUNK_SEALED);
   EXPECT_TRUE(LoadDentry(fs_.txn(), dir_, "file").has_value());
+}
+
+TEST_F(FsckTest, ReferencesOfASharedChunkAreRepaired) {
+  MetaTxn& txn = fs_.txn();
+  const InodeId copy = fs_.MustCreate(sub_, "copy");
+  proto::LogCommand clone = fs_.Command(SessionId(0));
+  clone.mutable_clone_slots()->set_source(file_.value());
+  clone.mutable_clone_slots()->set_target(copy.value());
+  clone.mutable_clone_slots()->set_count(1);
+  ASSERT_TRUE(fs_.Apply(clone).ok());
+  const auto unlist = [&](InodeId file) { txn.Delete(Family::kMeta, ChunkRefKey(chunk_, file, 0)); };
+  const std::string volume = keys::Key(uint64_t{0});
+  const std::vector<Damage> damages = {
+      {"missing-reference", [&] { unlist(copy); }},
+      {"stray-reference", [&] { std::ranges::for_each(std::vector{copy, file_}, unlist); }},
+      {"stray-reference", [&] { txn.Delete(Family::kInodeChunks, keys::InodeChunk(copy, 0)); }},
+      {"stray-reference", [&] { txn.Put(Family::kMeta, ChunkRefKey(chunk_, copy, 9), volume); }},
+      {"stray-reference", [&] { txn.Put(Family::kMeta, keys::Key(kReleasedPrefix, chunk_), volume); }}};
+  for (const Damage& damage : damages) {
+    damage.seed();
+    EXPECT_TRUE(Kinds().contains(damage.kind)) << done_;
+    EXPECT_TRUE(RepairAll().empty());
+    ASSERT_TRUE(Kinds().empty()) << done_;
+    EXPECT_EQ(RefsOfChunk(txn, chunk_, *LoadChunk(txn, chunk_)).size(), 2u);
+    ExpectData();
+  }
 }
 
 TEST_F(FsckTest, AChunkToWhoseFileNothingLeadsIsDeleted) {

@@ -3,8 +3,10 @@
 #include <set>
 #include <string>
 
+#include "master/state/chunk_files.h"
 #include "master/state/chunk_ops.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/chunk_refs.h"
 #include "master/state/contains.h"
 #include "master/state/ops/ops.h"
 #include "master/state/pending_shrinks.h"
@@ -77,8 +79,7 @@ void ClearWriter(proto::ChunkRecord* record) {
   record->clear_writer_session();
 }
 
-void GrowFile(Context& c, const proto::ChunkRecord& record, uint64_t length) {
-  const InodeId inode(record.inode());
+void GrowFile(Context& c, InodeId inode, const proto::ChunkRecord& record, uint64_t length) {
   Result<proto::InodeRecord> file = LoadInode(c.txn(), inode);
   if (!file.ok() || length == 0) return;
   const uint64_t size = record.index() * file->chunk_bytes() + length;
@@ -118,14 +119,18 @@ void Seal(Context& c, ChunkId chunk, const proto::ChunkRecord& before,
     *record->mutable_durable() = record->sealed();
   ClearWriter(record);
   // Which of it are holes is not known here; what was recorded holds as long as nothing was written beyond the seal.
-  if (FromProto(op.base()) != FromProto(before.sealed()) || before.length() != record->length())
-    record->clear_allocated_bytes();
+  // A frozen chunk has no writer, so another epoch alone is only the trace of an interrupted repair.
+  const bool same_bytes = FromProto(op.base()) == FromProto(before.sealed()) ||
+                          (op.base().seq() == before.sealed().seq() && IsFrozen(c.txn(), before));
+  if (!same_bytes || before.length() != record->length()) record->clear_allocated_bytes();
   UpdateChunk(c, chunk, &before, *record);
-  ChangeAllocation(c, InodeId(record->inode()), before, *record);
-  if (op.vanished_writer()) GrowFile(c, *record, length_in_file);
   // The recorded mtime covers what was sealed or synced, and may have been set on purpose since.
   const bool unreported = op.vanished_writer() && op.base().seq() > std::max(before.sealed().seq(), before.durable().seq());
-  if (unreported || op.base().seq() < before.sealed().seq()) MarkModified(c, InodeId(record->inode()));
+  for (const InodeId file : LiveFilesOfChunk(c.txn(), *record)) {
+    ChangeAllocation(c, file, before, *record);
+    if (op.vanished_writer()) GrowFile(c, file, *record, length_in_file);
+    if (unreported || op.base().seq() < before.sealed().seq()) MarkModified(c, file);
+  }
   c.effects().chunks_sealed.push_back(chunk);
 }
 
@@ -162,8 +167,9 @@ Status ApplyActivateConfiguration(Context& c, const proto::ActivateConfiguration
   }
   CAIRN_RETURN_IF_ERROR(CheckMembers(chunk, op));
   CAIRN_RETURN_IF_ERROR(CheckFloors(chunk, before, op));
-  CAIRN_ASSIGN_OR_RETURN(const proto::InodeRecord file, LoadInode(c.txn(), inode));
-  if (op.length() > file.chunk_bytes()) return Refuse(chunk, "is longer than chunks of this file can be");
+  const Result<proto::InodeRecord> file = LoadInode(c.txn(), inode);
+  if (!file.ok() && !before.shared()) return file.status();
+  if (!before.shared() && op.length() > file->chunk_bytes()) return Refuse(chunk, "is longer than chunks of this file can be");
   if (!op.sealed() && before.writer_lease() == 0) return Refuse(chunk, "has no writer who could go on");
   proto::ChunkRecord record = before;
   record.set_epoch(op.epoch());
@@ -173,7 +179,7 @@ Status ApplyActivateConfiguration(Context& c, const proto::ActivateConfiguration
   record.clear_detail();
   record.clear_loss();
   ClearPending(&record);
-  CAIRN_ASSIGN_OR_RETURN(const proto::Policy policy, EffectivePolicy(c.txn(), inode));
+  CAIRN_ASSIGN_OR_RETURN(const proto::Policy policy, PolicyOfChunk(c.txn(), before));
   record.set_replicas(std::max(policy.replicas(), op.write_quorum()));
   if (op.sealed()) {
     Seal(c, chunk, before, op, &record);

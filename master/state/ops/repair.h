@@ -46,6 +46,11 @@ Result<std::string> RepairBadConfiguration(Context& c, const RepairSubject& subj
 Result<std::string> RepairServerEntry(Context& c, const RepairSubject& subject);
 Result<std::string> RepairWrongList(Context& c, const RepairSubject& subject);
 Result<std::string> RepairUnknownServer(Context& c, const RepairSubject& subject);
+// repair_refs.cc
+Result<std::string> RepairMissingReference(Context& c, const RepairSubject& subject);
+Result<std::string> RepairStrayReference(Context& c, const RepairSubject& subject);
+// repair_history.cc: every kind that a row of history shows
+Result<std::string> RepairHistory(Context& c, std::string_view kind, std::string_view row);
 // repair_lists.cc
 Result<std::string> RepairHold(Context& c, const RepairSubject& subject);
 Result<std::string> RepairStrayTrash(Context& c, const RepairSubject& subject);

@@ -4,6 +4,7 @@
 #include <string>
 
 #include "common/replication/quorum.h"
+#include "master/state/chunk_files.h"
 #include "master/state/chunk_ops.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/fsck_checker.h"
@@ -94,7 +95,7 @@ Result<std::string> RepairBadConfiguration(Context& c, const RepairSubject& subj
   // Any W that the known copies at the seal fulfil keeps the promise: who recovers the chunk does not go below the seal.
   if (record.write_quorum() == 0 || record.write_quorum() > members.size()) {
     uint32_t quorum = static_cast<uint32_t>(members.size()) / 2 + 1;
-    if (const auto policy = EffectivePolicy(c.txn(), InodeId(before.inode())); policy.ok()) quorum = policy->write_quorum();
+    if (const auto policy = PolicyOfChunk(c.txn(), before); policy.ok()) quorum = policy->write_quorum();
     record.set_write_quorum(std::min(quorum, static_cast<uint32_t>(record.carriers_size())));
   }
   const Status valid = replication::ValidateConfiguration(ConfigurationOf(record));

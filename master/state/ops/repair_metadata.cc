@@ -56,6 +56,7 @@ Result<std::string> Repair(Context& c, const proto::RepairMetadataCmd& op) {
   if (std::none_of(problems.begin(), problems.end(),
                    [&](const proto::FsckProblem& problem) { return problem.kind() == op.kind(); }))
     return Status(StatusCode::kNotFound, "it is not wrong any more");
+  if (FsckFamily(op.record()) == Family::kMeta) return RepairHistory(c, op.kind(), FsckKey(op.record()));
   const auto repair =
       std::find_if(kRepairs.begin(), kRepairs.end(), [&](const auto& entry) { return entry.first == op.kind(); });
   if (repair == kRepairs.end())

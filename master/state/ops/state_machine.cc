@@ -7,6 +7,8 @@
 #include "master/state/clones.h"
 #include "master/state/context.h"
 #include "master/state/effects.h"
+#include "master/state/history_removal.h"
+#include "master/state/history_scope.h"
 #include "master/state/ops/ops.h"
 #include "master/state/usage_ledger.h"
 
@@ -108,6 +110,8 @@ Status Dispatch(Context& c) {
       return ApplyDeleteReleased(c, command.delete_released());
     case proto::LogCommand::kStaging:
       return ApplyStaging(c, command.staging());
+    case proto::LogCommand::kDropHistory:
+      return ApplyDropHistory(c, command.drop_history());
     case proto::LogCommand::OP_NOT_SET:
       break;
   }
@@ -122,6 +126,7 @@ void SetStatus(const Status& status, proto::Reply* reply) {
 // Runs the operation; on an error nothing of it is left but the status.
 void Run(const proto::LogCommand& command, bool preview, MetaTxn* txn, ApplyResult* result) {
   Context context(command, txn, result, preview);
+  const HistoryScope history(txn, command);
   txn->SetSavepoint();
   const Status status = Dispatch(context);
   if (status.ok()) {

@@ -7,6 +7,7 @@
 #include "master/state/acl.h"
 #include "master/state/chunk_ops.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/chunk_refs.h"
 #include "master/state/effects.h"
 #include "master/state/namespace_ops.h"
 #include "master/state/ops/ops.h"
@@ -19,10 +20,11 @@ Status RefuseWriteBack(ChunkId chunk, const std::string& why) {
   return {StatusCode::kFailedPrecondition, "chunk " + ToString(chunk) + ": " + why};
 }
 
-// The chunk of a seal or durable stamp, if it belongs to the inode.
+// The chunk of a seal, if it belongs to the inode.
 Result<proto::ChunkRecord> LoadOwnChunk(Context& c, InodeId inode, ChunkId chunk) {
   std::optional<proto::ChunkRecord> record = LoadChunk(c.txn(), chunk);
-  if (!record || record->inode() != inode.value())
+  // A shared chunk has no writer, so a seal of it changes nothing.
+  if (!record || (record->inode() != inode.value() && !record->shared()))
     return RefuseWriteBack(chunk, "not a chunk of inode " + ToString(inode));
   return *std::move(record);
 }
@@ -130,14 +132,18 @@ Status SealChunk(Context& c, InodeId inode, const WriteLease& lease, const proto
 
 Status RecordDurable(Context& c, InodeId inode, const proto::ChunkDurable& durable) {
   const ChunkId chunk(durable.chunk());
-  // Cut off by a truncation and erased since. (A seal of a chunk that is not known is refused: there are bytes behind it.)
-  if (!LoadChunk(c.txn(), chunk)) return Status::Ok();
-  CAIRN_ASSIGN_OR_RETURN(const proto::ChunkRecord before, LoadOwnChunk(c, inode, chunk));
-  if (before.state() == proto::CHUNK_DELETING) return Status::Ok();
+  // Cut off by a truncation, or forked, since. (A seal of a chunk that is not known is refused: there are bytes behind it.)
+  const std::optional<proto::ChunkRecord> stored = LoadChunk(c.txn(), chunk);
+  if (!stored || stored->state() == proto::CHUNK_DELETING) return Status::Ok();
+  const proto::ChunkRecord& before = *stored;
+  if (before.shared() ? !HasChunkRef(c.txn(), chunk, inode, 0) : before.inode() != inode.value()) return Status::Ok();
   const Stamp stamp = FromProto(durable.stamp());
   if (stamp <= FromProto(before.durable())) return Status::Ok();
   if (stamp.epoch.value() > before.epoch())
     return RefuseWriteBack(chunk, "a durable stamp of epoch " + ToString(stamp.epoch) + ", which is not open yet");
+  // It would bar every repair of data that others depend on.
+  if (before.writer_lease() == 0 && stamp > FromProto(before.sealed()) && IsFrozen(c.txn(), before))
+    return RefuseWriteBack(chunk, "a durable stamp beyond the seal of a frozen chunk");
   proto::ChunkRecord record = before;
   *record.mutable_durable() = durable.stamp();
   UpdateChunk(c, chunk, &before, record);

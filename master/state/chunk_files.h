@@ -1,0 +1,34 @@
+// The files that show a chunk, and the policy and path that follow from them. Use these instead of
+// ChunkRecord.inode wherever a chunk may be sealed. Files of snapshots have the numbers of shown_ids.h.
+//
+// Thread-safety: as the reader.
+#pragma once
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "common/ids.h"
+#include "common/status.h"
+#include "master/store/meta_store.h"
+#include "proto/cairn/state.pb.h"
+
+namespace cairn::master {
+
+// Visits the file of each reference, live and in every readable snapshot, until `visit` returns true.
+bool AnyFileOfChunk(const MetaReader& reader, ChunkId chunk, const proto::ChunkRecord& record,
+                    const std::function<bool(InodeId)>& visit);
+std::vector<InodeId> LiveFilesOfChunk(const MetaReader& reader, const proto::ChunkRecord& record);
+// One for each reference: the live file, or else that of the newest snapshot. Live files come first.
+std::vector<InodeId> FilesOfChunk(const MetaReader& reader, const proto::ChunkRecord& record,
+                                  size_t limit = SIZE_MAX);
+// Of the first of those.
+std::string PathOfChunk(const MetaReader& reader, const proto::ChunkRecord& record);
+
+// A deleted file counts as being in the nearest of its former directories that still exists.
+bool ChunkIsBelow(const MetaReader& reader, const proto::ChunkRecord& record, InodeId directory);
+// The strongest policy among its files: by replicas, then failure domain, then write quorum. Policies are
+// not mixed, because the cluster may be unable to meet the mixture.
+Result<proto::Policy> PolicyOfChunk(const MetaReader& reader, const proto::ChunkRecord& record);
+
+}  // namespace cairn::master

@@ -1,0 +1,21 @@
+// The commands that share a file's chunks with another file, and that delete a released chunk.
+//
+// Thread-safety: as the reader or context given.
+#pragma once
+
+#include <cstddef>
+
+#include "master/state/context.h"
+
+namespace cairn::master {
+
+// Finding a shared chunk's policy looks at every reference, so clones stop adding them here.
+inline constexpr size_t kMaxRefsForClone = 1024;
+
+// Why `caller` cannot give `target` the content of `source`, which may be in a snapshot.
+Status CheckClone(const MetaReader& reader, InodeId source, InodeId target, const proto::Credentials& caller);
+
+Status ApplyCloneSlots(Context& c, const proto::CloneSlotsCmd& op);
+Status ApplyDeleteReleased(Context& c, const proto::DeleteReleasedCmd& op);
+
+}  // namespace cairn::master
