@@ -21,8 +21,11 @@ cairn_library(cairn_cli
           admin/loss_commands.cc admin/metadata_commands.cc admin/quarantine_commands.cc admin/quota_commands.cc admin/security_commands.cc admin/console_command.cc
   DEPS cairn_cli_local cairn_client_snapshots cairn_command_pages OpenSSL::Crypto nlohmann_json::nlohmann_json)
 target_sources(cairn_cli PRIVATE
-  snapshots/list_command.cc snapshots/restore_command.cc snapshots/schedule_command.cc snapshots/snapshot_commands.cc snapshots/snapshot_volume.cc)
+  snapshots/diff_command.cc snapshots/list_command.cc snapshots/restore_command.cc snapshots/schedule_command.cc snapshots/snapshot_commands.cc snapshots/snapshot_volume.cc)
 target_sources(cairn_cli PRIVATE snapshots/receive_target.cc snapshots/stream_commands.cc snapshots/stream_file.cc)
+target_sources(cairn_cli PRIVATE
+  mirror/mirror_commands.cc mirror/mirror_loop.cc mirror/mirror_pair.cc mirror/mirror_pass.cc mirror/mirror_verify.cc
+  mirror/tree_comparison.cc)
 target_compile_definitions(cairn_cli PRIVATE CAIRN_VERSION="${PROJECT_VERSION}")
 
 cairn_binary(cairn SOURCES main.cc DEPS cairn_cli cairn_client)

@@ -31,6 +31,7 @@ add_custom_target(pages DEPENDS ${pages})
 
 set(units ${CMAKE_SOURCE_DIR}/scripts/systemd)
 install(FILES ${units}/cairn-master.service ${units}/cairn-chunkserver.service ${units}/cairn-etcd.service DESTINATION lib/systemd/system COMPONENT server)
+install(FILES ${units}/cairn-mirror@.service DESTINATION lib/systemd/system COMPONENT common)
 install(FILES ${units}/master.conf ${units}/chunkserver.conf ${units}/etcd.conf DESTINATION /etc/cairn COMPONENT server)
 install(FILES ${units}/mnt-cairn.mount DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/cairn-client/examples COMPONENT client)
 install(DIRECTORY ${CMAKE_SOURCE_DIR}/scripts/monitoring/ DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/cairn-server/examples COMPONENT server)

@@ -70,6 +70,22 @@ void AddNotes(const Notes& notes, const char* mark, std::string* text) {
   if (notes.size() > kMostNotes) *text += fmt::format("          {} and {} more (--json has all)\n", mark, notes.size() - kMostNotes);
 }
 
+std::string SnapshotLines(const proto::StatusResponse& status) {
+  uint64_t snapshots = 0;
+  uint64_t lag = 0;
+  int mirrors = 0;
+  for (const proto::VolumeSnapshots& volume : status.snapshots()) {
+    snapshots += volume.count();
+    mirrors += volume.mirrors_size();
+    for (const proto::MirrorLink& link : volume.mirrors()) lag = std::max(lag, link.lag_seconds());
+  }
+  std::string text;
+  if (snapshots != 0) text += fmt::format("Snapshots: {} (cairn snapshot list)\n", snapshots);
+  if (mirrors != 0)
+    text += fmt::format("Mirrors:  {}, at most {} behind (cairn mirror status)\n", mirrors, HumanDuration(static_cast<int64_t>(lag)));
+  return text;
+}
+
 }  // namespace
 
 client::Policy PolicyFrom(const proto::Policy& policy) {
@@ -167,6 +183,7 @@ std::string StatusText(const proto::StatusResponse& status) {
   }
   if (status.has_rebalance()) text += "Balance:  " + RebalanceText(status.rebalance(), "          ");
   if (status.volumes_size() != 0) text += fmt::format("Volumes:  {} (cairn volume list)\n", status.volumes_size());
+  text += SnapshotLines(status);
   if (const proto::QuotaStatus& quotas = status.quotas(); quotas.count() != 0)
     text += fmt::format("Quotas:   {} set, {} full (cairn quota list)\n", quotas.count(), quotas.full());
   if (const proto::UsageCount& usage = status.quotas().usage(); usage.counting())

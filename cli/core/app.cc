@@ -91,6 +91,7 @@ int RunCommandLine(Context& context, int argc, const char* const* argv) {
   RegisterFileCommands(app, context);
   RegisterPolicyCommands(app, context);
   RegisterSnapshotCommands(app, context);
+  RegisterMirrorCommands(app, context);
   RegisterCloneCommand(app, context);
   RegisterAdminCommands(app, context);
   RegisterJoinCommands(app, context);

@@ -54,6 +54,7 @@ void RegisterSnapshotCommands(CLI::App& app, Context& context);
 void RegisterCloneCommand(CLI::App& app, Context& context);
 void RegisterAdminCommands(CLI::App& app, Context& context);   // fsck, chunk, session, master
 void RegisterPolicyCommands(CLI::App& app, Context& context);  // policy
+void RegisterMirrorCommands(CLI::App& app, Context& context);  // mirror
 void RegisterJoinCommands(CLI::App& app, Context& context);    // join, identity show; after the admin commands
 
 // Says what will happen and asks for a "yes" at the terminal. kCancelled without it, kInvalidArgument without a terminal.

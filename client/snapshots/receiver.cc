@@ -113,6 +113,7 @@ proto::ReceiveRequest SnapshotReceiver::BeginRequest(const proto::StreamHeader& 
   begin->set_base_name(header.base_name());
   begin->set_force(options_.force);
   begin->set_resume(options_.resume);
+  begin->set_mirror(options_.mirror);
   return step;
 }
 

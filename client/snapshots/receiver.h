@@ -25,6 +25,7 @@ namespace cairn::client {
 struct ReceiveOptions {
   bool force = false;  // see ReceiveBegin
   bool resume = false;
+  bool mirror = false;
   std::chrono::milliseconds checkpoint_interval{2000};  // with `resume`
   // Small files are gathered up to this size, and written in parallel. No checkpoint falls inside a batch.
   uint64_t batch_bytes = 16 << 20;

@@ -25,6 +25,7 @@
 #include "master/runtime/term.h"
 #include "master/servers/server_registry.h"
 #include "master/sessions/session_registry.h"
+#include "master/snapshots/snapshot_status.h"
 #include "master/state/events.h"
 #include "master/state/queries.h"
 #include "master/state/quotas.h"
@@ -284,6 +285,7 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
   deps_.metadata_admin.AddMetadataStatus(response);
   AddSecurityWarnings(deps_.meta, deps_.options.security, response);
   deps_.volume_admin.List(response->mutable_volumes());
+  AddSnapshotStatus(deps_.meta, deps_.time.TimeNow().seconds(), response);
   if (master_group_) AddMasterGroup(group, response);
 }
 

@@ -294,6 +294,14 @@ const std::vector<Api::Route>& Api::Routes() {
       {"POST", "/api/evict", [](Api&, Calls& calls, const Request& request) { return Submit(calls, &Stub::EvictSession, request); }},
       {"GET", "/api/volumes", [](Api&, Calls& calls, const Request&) { return Ask(calls, &Stub::Volumes, proto::VolumesRequest()); }},
       {"POST", "/api/volumes", [](Api&, Calls& calls, const Request& request) { return Submit(calls, &Stub::Volumes, request); }},
+      {"GET", "/api/snapshots",
+       [](Api&, Calls& calls, const Request& request) {
+         const auto volume = Number(request, "volume", 0);
+         if (!volume.ok()) return ErrorResponse(volume.status());
+         proto::SnapshotsRequest list;
+         list.set_volume(*volume);
+         return Ask(calls, &Stub::Snapshots, list);
+       }},
       {"GET", "/api/quotas", [](Api&, Calls& calls, const Request&) { return Ask(calls, &Stub::Quotas, proto::QuotasRequest()); }},
       {"POST", "/api/quotas", [](Api&, Calls& calls, const Request& request) { return Submit(calls, &Stub::Quotas, request); }},
       {"GET", "/api/identities",

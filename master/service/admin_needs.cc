@@ -46,6 +46,7 @@ NeedTable MakeNeedTable() {
       Always<proto::PreviewPolicyRequest>(kToView),
       Always<proto::ServerChunksRequest>(kToView),
       Always<proto::SessionsRequest>(kToView),
+      Always<proto::SnapshotsRequest>(kToView),
       Always<proto::WhatIfRequest>(kToView),
 
       Always<proto::BreakLocksRequest>(kToOperate),

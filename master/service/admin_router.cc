@@ -56,6 +56,7 @@ class AdminRouter final : public proto::AdminService::CallbackService {
   CAIRN_ROUTE(Browse)
   CAIRN_ROUTE(Security)
   CAIRN_ROUTE(Volumes)
+  CAIRN_ROUTE(Snapshots)
   CAIRN_ROUTE(Quotas)
   CAIRN_ROUTE(Trash)
 #undef CAIRN_ROUTE

@@ -39,6 +39,7 @@
 #include "master/service/metadata_checks.h"
 #include "master/service/open_calls.h"
 #include "master/service/services.h"
+#include "master/snapshots/snapshot_status.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/events.h"
 #include "master/state/queries.h"
@@ -398,6 +399,14 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
   grpc::ServerUnaryReactor* Volumes(grpc::CallbackServerContext* context, const proto::VolumesRequest* request,
                                     proto::VolumesResponse* response) override {
     return AskAction(context, deps_.volume_admin, request, response);
+  }
+
+  grpc::ServerUnaryReactor* Snapshots(grpc::CallbackServerContext* context, const proto::SnapshotsRequest* request,
+                                      proto::SnapshotsResponse* response) override {
+    return Ask(context, [this, request, response](auto finish) {
+      *response = DescribeSnapshots(deps_.meta, request->volume());
+      FinishAfterCommit(finish);
+    });
   }
 
   grpc::ServerUnaryReactor* Quotas(grpc::CallbackServerContext* context, const proto::QuotasRequest* request,

@@ -59,6 +59,40 @@ auto OfQuotas(Read read) {
   };
 }
 
+// Labelled as in OfVolumes; the root volume is "/".
+std::string VolumeLabel(const proto::VolumeSnapshots& volume) { return volume.path().substr(volume.id() == 0 ? 0 : 1); }
+
+std::vector<Sample> SnapshotCounts(const proto::StatusResponse& status) {
+  std::vector<Sample> samples;
+  for (const auto& volume : status.snapshots()) samples.push_back(Of("volume", VolumeLabel(volume).c_str(), volume.count()));
+  return samples;
+}
+
+std::vector<Sample> FailingSchedules(const proto::StatusResponse& status) {
+  uint64_t count = 0;
+  for (const auto& volume : status.snapshots()) count += volume.failing_schedules();
+  return {One(Number(count))};
+}
+
+std::vector<Sample> MirrorsBehind(const proto::StatusResponse& status) {
+  uint64_t count = 0;
+  for (const auto& volume : status.snapshots()) {
+    for (const auto& link : volume.mirrors()) count += link.state() == "late" || link.state() == "failed" ? 1 : 0;
+  }
+  return {One(Number(count))};
+}
+
+std::vector<Sample> MirrorLags(const proto::StatusResponse& status) {
+  std::vector<Sample> samples;
+  for (const auto& volume : status.snapshots()) {
+    for (const auto& link : volume.mirrors()) {
+      samples.push_back({{{"volume", VolumeLabel(volume)}, {"mirror", link.id()}, {"end", link.incoming() ? "target" : "source"}},
+                         Number(link.lag_seconds())});
+    }
+  }
+  return samples;
+}
+
 std::vector<Sample> HungSeconds(const proto::StatusResponse& status) {
   std::vector<Sample> samples;
   for (const auto& server : status.servers()) {
@@ -233,6 +267,10 @@ StatusMetrics::StatusMetrics(metrics::Registry& registry, EventQueue* inbox, Sta
   total("cairn_master_volume_requests_total", "Requests that count towards a volume's rate", OfVolumes(&VolumeInfo::requests));
   total("cairn_master_volume_delayed_requests_total", "Requests that waited for a volume's rate limit", OfVolumes(&VolumeInfo::delayed_requests));
   total("cairn_master_volume_delayed_transfers_total", "Waits for a volume's bandwidth limit", OfVolumes(&VolumeInfo::delayed_transfers));
+  gauge("cairn_master_snapshots", "Snapshots of a volume", &SnapshotCounts);
+  gauge("cairn_master_snapshot_schedules_failing", "Schedules whose last snapshot failed", &FailingSchedules);
+  gauge("cairn_master_mirrors_behind", "Mirrors that are late, or whose last update failed", &MirrorsBehind);
+  gauge("cairn_master_mirror_lag_seconds", "Age of the newest state that reached a mirror's target", &MirrorLags);
   gauge("cairn_master_disk_hung_seconds", "For how long an operation on a hung disk has not returned; 0: it is not hung", &HungSeconds);
   gauge("cairn_master_clock_jumped", "1: the master's clock jumped within the last hour",
         [](const StatusResponse& status) { return Values{One(status.clock_jumped() ? 1 : 0)}; });

@@ -12,6 +12,7 @@
 #include "master/snapshots/snapshot_remover.h"
 #include "master/snapshots/snapshot_taker.h"
 #include "master/state/history_removal.h"
+#include "master/state/mirrors.h"
 #include "master/state/shown_ids.h"
 #include "master/state/snapshots.h"
 
@@ -85,6 +86,7 @@ Progress RemoveSnapshotOp::Run() {
     return Unfinished(deps_.gate.IsClosing(volume()) ? "waiting: the volume is being restored or received"
                                                      : "waiting: clients are updating their caches");
   }
+  if (IsMirrorSnapshot(deps_.meta, volume(), snapshot->name())) return AnswerWhenDurable();  // routine
   deps_.events.Add(Severity::kInfo, "snapshot.removed", SnapshotTitle(deps_.meta, *snapshot) + " was removed",
                    {.by = Actor()});
   return AnswerWhenDurable();

@@ -5,6 +5,7 @@
 #include "master/snapshots/catalog_ops.h"
 #include "master/snapshots/changes_op.h"
 #include "master/snapshots/clone_op.h"
+#include "master/snapshots/mirror_op.h"
 #include "master/snapshots/schedule_runner.h"
 #include "master/snapshots/snapshot_op.h"
 #include "master/snapshots/snapshot_remover.h"
@@ -72,6 +73,8 @@ std::unique_ptr<Operation> SnapshotService::MakeOperation(SessionId session, pro
       return std::make_unique<RestoreSnapshotOp>(std::move(call), parts_->stagings);
     case proto::SnapshotRequest::kReceive:
       return std::make_unique<ReceiveSnapshotOp>(std::move(call), parts_->stagings);
+    case proto::SnapshotRequest::kMirror:
+      return std::make_unique<MirrorOp>(std::move(call), parts_->stagings);
     default:
       return std::make_unique<UnknownSnapshotOp>(parts_->deps.base, session, std::move(call.envelope));
   }

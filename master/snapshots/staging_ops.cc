@@ -9,6 +9,7 @@
 #include "master/snapshots/snapshot_taker.h"
 #include "master/state/contains.h"
 #include "master/state/live_changes.h"
+#include "master/state/mirrors.h"
 #include "master/state/snapshots.h"
 #include "master/state/staging_checks.h"
 
@@ -124,6 +125,8 @@ Progress ReceiveSnapshotOp::Run() {
 
 Progress ReceiveSnapshotOp::Begin(StagingRecord present) {
   const proto::ReceiveBegin& begin = call_.receive().begin();
+  if (begin.mirror() && LoadMirrors(deps_.meta, volume()).promoted())
+    return Fail({StatusCode::kFailedPrecondition, VolumePathOf(deps_.meta, volume()) + " was promoted"});
   if (present.phase() > StagingRecord::RECEIVING) return AwaitTurn(present);
   if (ReadyWithGuid(deps_.meta, volume(), begin.guid())) {
     reply_.mutable_receive()->set_have_snapshot(true);

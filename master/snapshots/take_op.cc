@@ -16,6 +16,7 @@
 #include "master/sessions/volume_gate.h"
 #include "master/snapshots/snapshot_commits.h"
 #include "master/snapshots/snapshot_remover.h"
+#include "master/state/mirrors.h"
 
 namespace cairn::master {
 namespace {
@@ -122,8 +123,8 @@ Progress TakeSnapshotOp::Publish() {
   if (!RecallSnapshotViews(deps_.meta, deps_.leases, deps_.broker, *pending_, id)) return Progress::kWaiting;
   if (const Status ready = CommitSnapshotState(deps_, *pending_, proto::SNAPSHOT_READY); !ready.ok())
     return GiveUp(ready);
-  // Schedules would push everything else out of the event log.
-  if (wanted_.schedule().empty()) {
+  // Schedules and mirrors would push everything else out of the event log.
+  if (wanted_.schedule().empty() && !IsMirrorSnapshot(deps_.meta, wanted_.volume(), wanted_.name())) {
     deps_.events.Add(Severity::kInfo, "snapshot.created", SnapshotTitle(deps_.meta, wanted_) + " was created",
                      {.by = actor_});
   }

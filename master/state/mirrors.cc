@@ -1,5 +1,6 @@
 #include "master/state/mirrors.h"
 
+#include <algorithm>
 #include <string>
 #include <string_view>
 
@@ -32,6 +33,12 @@ proto::MirrorRecord LoadMirrors(const MetaReader& reader, uint64_t volume) {
 
 void SaveMirrors(MetaTxn* txn, uint64_t volume, const proto::MirrorRecord& record) {
   Save(txn, Family::kMeta, MirrorsKey(volume), record);
+}
+
+bool IsMirrorSnapshot(const MetaReader& reader, uint64_t volume, std::string_view name) {
+  const proto::MirrorRecord record = LoadMirrors(reader, volume);
+  return std::ranges::any_of(
+      record.ends(), [name](const auto& end) { return name.starts_with("mirror-" + end.link().id() + "-"); });
 }
 
 void DeleteMirrors(MetaTxn* txn, uint64_t volume) {

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <string_view>
 
 #include "master/store/meta_txn.h"
 #include "proto/cairn/mirrors.pb.h"
@@ -17,6 +18,8 @@ void SetReadOnlyVolume(MetaTxn* txn, uint64_t volume, bool read_only);
 // Empty if there is none.
 proto::MirrorRecord LoadMirrors(const MetaReader& reader, uint64_t volume);
 void SaveMirrors(MetaTxn* txn, uint64_t volume, const proto::MirrorRecord& record);
+// Whether one of the volume's mirrors takes and removes snapshots with such a name.
+bool IsMirrorSnapshot(const MetaReader& reader, uint64_t volume, std::string_view name);
 // For a volume that is removed.
 void DeleteMirrors(MetaTxn* txn, uint64_t volume);
 

@@ -229,6 +229,22 @@ groups:
           summary: Replicas of no file wait for approval
           description: "They take space until their erasure is approved. See `cairn quarantine list`."
 
+      - alert: CairnMirrorBehind
+        expr: cairn_master_mirrors_behind > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A mirror is late or failing
+          description: "`cairn mirror status` shows which, and why."
+
+      - alert: CairnSnapshotScheduleFailing
+        expr: cairn_master_snapshot_schedules_failing > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A snapshot schedule is failing
+          description: "`cairn status` shows which, and why."
+
       - alert: CairnQuotaFull
         expr: cairn_master_quotas_full > 0
         for: 5m

@@ -385,3 +385,29 @@ tests:
             exp_annotations:
               summary: A quota is full
               description: "`cairn quota list` shows which."
+
+  - interval: 1m
+    input_series:
+      - {series: 'cairn_master_mirrors_behind{job="bad"}', values: 1x10}
+      - {series: 'cairn_master_mirrors_behind{job="good"}', values: 0x10}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: CairnMirrorBehind
+        exp_alerts:
+          - exp_labels: {severity: warning, job: bad}
+            exp_annotations:
+              summary: A mirror is late or failing
+              description: "`cairn mirror status` shows which, and why."
+
+  - interval: 1m
+    input_series:
+      - {series: 'cairn_master_snapshot_schedules_failing{job="bad"}', values: 1x10}
+      - {series: 'cairn_master_snapshot_schedules_failing{job="good"}', values: 0x10}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: CairnSnapshotScheduleFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, job: bad}
+            exp_annotations:
+              summary: A snapshot schedule is failing
+              description: "`cairn status` shows which, and why."

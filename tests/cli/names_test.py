@@ -226,6 +226,15 @@ class Tour:
         self.run("snapshot receive", "/received", stream)
         self.run("snapshot receive", TOP, stream, codes=(1,))
         self.run("snapshot restore", "/sent", "first", "--yes")
+        parts = json.loads((self.directory / "cluster.json").read_text())["parts"]
+        target = next(part["address"] for part in parts if part["name"] == "master") + "/received"
+        self.run("mirror run", "/sent", "--to", TOP, "--once", codes=(2,))
+        self.run("mirror run", "/sent", "--to", target, "--once")
+        self.run("mirror verify", "/sent", "--to", target)
+        self.run("mirror status")
+        self.run("mirror promote", "/received")
+        self.run("mirror demote", "/received")
+        self.run("mirror forget", "/sent", NAME, codes=(1,))
         self.run("snapshot create", "/sent", NAME, shows=f"/sent/.snapshots/{NAME}")
         self.run("snapshot list", shows=f"/sent/.snapshots/{NAME}")
         self.run("snapshot remove", "/sent", NAME)

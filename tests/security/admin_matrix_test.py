@@ -24,7 +24,7 @@ GRPC_ROWS = {
         Sessions WhatIf ConsoleLogin FeatureLevel RestoreChanges ChangeServer.preview ChangeDisk.preview
         Fsck.FSCK_CHECK Fsck.FSCK_PREVIEW Quarantine.QUARANTINE_LIST Quarantine.QUARANTINE_LIST_HELD
         Rebalance.REBALANCE_STATUS Rebalance.REBALANCE_PLAN Security.STATUS Security.LIST_IDENTITIES
-        Volumes.LIST Quotas.LIST Trash.TRASH_LIST""",
+        Volumes.LIST Snapshots Quotas.LIST Trash.TRASH_LIST""",
     OPERATE: """BreakLocks EvictSession LogLevel SetServer Handover Remove Digest Digest.place
         ChangeServer.SERVER_ACTION_UNSPECIFIED ChangeServer.SERVER_DRAIN ChangeServer.SERVER_UNDRAIN
         ChangeServer.SERVER_MAINTENANCE ChangeServer.SERVER_REMOVE ChangeDisk.DISK_ACTION_UNSPECIFIED

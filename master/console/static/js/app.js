@@ -21,16 +21,17 @@ import rebalance from "../pages/rebalance.js";
 import server from "../pages/server.js";
 import servers from "../pages/servers.js";
 import sessions from "../pages/sessions.js";
+import snapshots from "../pages/snapshots.js";
 import topology from "../pages/topology.js";
 import trash from "../pages/trash.js";
 import volumes from "../pages/volumes.js";
 
 const kRoundMs = 2000;
 const kPages = { overview, topology, masters, servers, server, rebalance, files, chunk, policy, events, sessions,
-                 volumes, quotas, trash, identities };
+                 volumes, quotas, snapshots, trash, identities };
 const kNav = [["overview", "Overview"], ["topology", "Topology"], ["servers", "Servers"], ["masters", "Masters"],
               ["rebalance", "Rebalance"], ["files", "Files"], ["policy", "Policy"], ["volumes", "Volumes"], ["quotas", "Quotas"],
-              ["trash", "Trash"], ["identities", "Identities"], ["events", "Events"], ["sessions", "Sessions"]];
+              ["snapshots", "Snapshots"], ["trash", "Trash"], ["identities", "Identities"], ["events", "Events"], ["sessions", "Sessions"]];
 const kBelongsTo = { server: "servers", chunk: "files" };
 
 const at = (id) => document.getElementById(id);

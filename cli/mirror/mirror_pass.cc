@@ -1,0 +1,242 @@
+#include "cli/mirror/mirror_pass.h"
+
+#include <fmt/chrono.h>
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <ctime>
+#include <functional>
+#include <utility>
+
+#include "cli/copy/progress.h"
+#include "cli/copy/throttle.h"
+#include "client/snapshots/receiver.h"
+
+namespace cairn::cli {
+namespace {
+
+using proto::MirrorRequest;
+
+constexpr std::chrono::seconds kMirrorReportInterval{2};
+constexpr std::chrono::seconds kMirrorReportPatience{3};
+
+// Passes records on, shows the progress, and calls `report` now and then.
+class ReportingSink final : public client::StreamSink {
+ public:
+  ReportingSink(client::StreamSink& next, Progress& progress, std::function<Status()> report)
+      : next_(next), progress_(progress), report_(std::move(report)) {}
+
+  Status Inode(const proto::InodeImage& image, bool with_content) override {
+    progress_.AddFile();
+    return next_.Inode(image, with_content);
+  }
+  Status Data(uint64_t offset, std::string_view bytes) override {
+    progress_.AddBytes(bytes.size());
+    return next_.Data(offset, bytes);
+  }
+  Status Hole(uint64_t offset, uint64_t length) override { return next_.Hole(offset, length); }
+  Status Reached(const std::string& position) override {
+    CAIRN_RETURN_IF_ERROR(next_.Reached(position));
+    if (std::chrono::steady_clock::now() - reported_ < kMirrorReportInterval) return Status::Ok();
+    reported_ = std::chrono::steady_clock::now();
+    return report_();
+  }
+
+ private:
+  client::StreamSink& next_;
+  Progress& progress_;
+  const std::function<Status()> report_;
+  std::chrono::steady_clock::time_point reported_ = std::chrono::steady_clock::now();
+};
+
+}  // namespace
+
+Result<MirrorOutcome> MirrorPass::Run() {
+  CAIRN_ASSIGN_OR_RETURN(const proto::MirrorResult target, Claim());
+  CAIRN_RETURN_IF_ERROR(Survey());
+  CAIRN_RETURN_IF_ERROR(FinishEarlierPass(target.receiving_guid()));
+  // Only a snapshot shows what clients still buffer, so one is taken even if nothing seems to have changed.
+  CAIRN_ASSIGN_OR_RETURN(const proto::SnapshotRecord snapshot, TakeSnapshot());
+  CAIRN_ASSIGN_OR_RETURN(const bool needed, NeedsSending(snapshot));
+  if (needed) {
+    CAIRN_RETURN_IF_ERROR(Send(snapshot));
+  } else {
+    CAIRN_RETURN_IF_ERROR(ReportSynced(snapshot.created()));
+  }
+  CAIRN_RETURN_IF_ERROR(Survey());
+  CAIRN_RETURN_IF_ERROR(Prune());
+  return outcome_;
+}
+
+// All checks come first: a refused target stays writable, and neither end records a mirror.
+Result<proto::MirrorResult> MirrorPass::Claim() {
+  CAIRN_ASSIGN_OR_RETURN(const proto::MirrorResult before,
+                         target_.Ask(MirrorRequest::CHECK_TARGET, LinkAt(target_)));
+  if (std::ranges::none_of(before.volume().mirrors(), &proto::MirrorLink::incoming)) {
+    CAIRN_RETURN_IF_ERROR(Survey());
+    client::SnapshotReceiver receiver(target_.session, {.force = options_.force});
+    const Status fits = receiver.Check(client::HeaderOf(PlanFor(NewSnapshot()))).status();
+    if (!fits.ok()) return fits.WithContext(target_.name);
+  }
+  CAIRN_RETURN_IF_ERROR(source_.Ask(MirrorRequest::OPEN_SOURCE, LinkAt(source_)).status());
+  return target_.Ask(MirrorRequest::OPEN_TARGET, LinkAt(target_));
+}
+
+Status MirrorPass::Survey() {
+  CAIRN_ASSIGN_OR_RETURN(at_source_, source_.List());
+  CAIRN_ASSIGN_OR_RETURN(at_target_, target_.List());
+  base_ = NewestCommon(at_source_, at_target_);
+  if (base_) outcome_.snapshot = base_->at_source.record().name();
+  return Status::Ok();
+}
+
+Status MirrorPass::FinishEarlierPass(const std::string& receiving_guid) {
+  const auto begun = std::ranges::find_if(at_source_, [&](const proto::SnapshotInfo& snapshot) {
+    return snapshot.record().guid() == receiving_guid && IsOwn(snapshot.record());
+  });
+  if (begun != at_source_.end()) {
+    CAIRN_RETURN_IF_ERROR(Send(begun->record()));
+    CAIRN_RETURN_IF_ERROR(Survey());
+  }
+  return Prune();  // or passes that keep failing would pile up snapshots
+}
+
+Result<proto::SnapshotRecord> MirrorPass::TakeSnapshot() const {
+  const proto::SnapshotRecord wanted = NewSnapshot();
+  proto::SnapshotRequest request;
+  request.mutable_create()->set_name(wanted.name());
+  request.mutable_create()->set_guid(wanted.guid());
+  CAIRN_RETURN_IF_ERROR(source_.Complete(request).status());
+  CAIRN_ASSIGN_OR_RETURN(const SnapshotInfos snapshots, source_.List());
+  for (const proto::SnapshotInfo& snapshot : snapshots) {
+    if (snapshot.record().guid() == wanted.guid()) return snapshot.record();
+  }
+  return Status(StatusCode::kStaleHandle, "snapshot " + wanted.name() + " was removed before it was sent");
+}
+
+Result<bool> MirrorPass::NeedsSending(const proto::SnapshotRecord& snapshot) const {
+  // Anybody else's snapshot may be removed, and is no base to rely on.
+  if (!base_ || !IsOwn(base_->at_source.record())) return true;
+  CAIRN_ASSIGN_OR_RETURN(const bool changed, source_.Changed(base_->at_source.record().id(), snapshot.id()));
+  if (changed) return true;
+  return target_.Changed(base_->at_target.record().id(), 0);
+}
+
+Status MirrorPass::Send(const proto::SnapshotRecord& snapshot) {
+  Throttle throttle(options_.bytes_per_second);
+  client::ReceiveOptions receiving{.force = options_.force, .resume = true, .mirror = true};
+  if (options_.bytes_per_second != 0)
+    receiving.batch_bytes = std::min(receiving.batch_bytes, options_.bytes_per_second);
+  receiving.pace = [&throttle](uint64_t bytes) { throttle.Wait(bytes); };
+  client::SnapshotReceiver receiver(target_.session, receiving);
+  const client::SendPlan plan = PlanFor(snapshot);
+  const Result<proto::ReceiveResult> begun = receiver.Begin(client::HeaderOf(plan));
+  if (!begun.ok()) return begun.status().WithContext(target_.name);
+  if (begun->have_snapshot()) return Status::Ok();
+
+  Progress progress(context_, options_.quiet, "sent");
+  progress.ExpectedIsUnknown();
+  ReportingSink sink(receiver, progress, [&] {
+    proto::MirrorLink link;
+    link.set_sending(true);
+    link.set_sent_bytes(progress.bytes());
+    return Report(link);
+  });
+  Status status = client::SendSnapshot(source_.session, plan, begun->checkpoint(), sink);
+  progress.Finish();
+  if (status.ok()) status = receiver.Commit();
+  // Resuming would insist on this snapshot, although a later one may fit. A failed abort is repeated next
+  // time.
+  if (status.code() == StatusCode::kQuotaExceeded || status.code() == StatusCode::kNoSpace)
+    (void)receiver.Abort();
+  if (!status.ok()) return status.WithContext("sending to " + target_.name);
+
+  outcome_.snapshot = snapshot.name();
+  outcome_.changed = true;
+  outcome_.resumed = outcome_.resumed || !begun->checkpoint().empty();
+  outcome_.totals.inodes += progress.files();
+  outcome_.totals.data_bytes += progress.bytes();
+  return ReportSynced(snapshot.created());
+}
+
+Status MirrorPass::Prune() const {
+  CAIRN_ASSIGN_OR_RETURN(const proto::MirrorResult state, source_.Ask(MirrorRequest::GET));
+  const auto may_go = [&](const proto::SnapshotRecord& snapshot) {
+    return IsOwn(snapshot) && (!base_ || snapshot.guid() != base_->at_source.record().guid()) &&
+           std::ranges::count(state.held_snapshots(), snapshot.name()) == 0;
+  };
+  // A promoted volume keeps what it received: after a disaster, that is the only history left.
+  for (const proto::SnapshotInfo& snapshot : at_source_) {
+    if (may_go(snapshot.record()) && !snapshot.record().received())
+      CAIRN_RETURN_IF_ERROR(source_.Remove(snapshot.record()));
+  }
+  auto own =
+      std::ranges::count_if(at_target_, [this](const auto& snapshot) { return IsOwn(snapshot.record()); });
+  for (const proto::SnapshotInfo& snapshot : at_target_) {
+    if (!IsOwn(snapshot.record())) continue;
+    if (own-- <= options_.keep) break;
+    if (may_go(snapshot.record())) CAIRN_RETURN_IF_ERROR(target_.Remove(snapshot.record()));
+  }
+  return Status::Ok();
+}
+
+Status MirrorPass::Report(proto::MirrorLink link) const {
+  link.set_id(pair_.id());
+  CAIRN_RETURN_IF_ERROR(source_.Ask(MirrorRequest::REPORT, link).status());
+  link.set_incoming(true);
+  return target_.Ask(MirrorRequest::REPORT, link).status();
+}
+
+Status MirrorPass::ReportSynced(const proto::Time& time) const {
+  proto::MirrorLink link;
+  link.set_snapshot(MirrorReportText(outcome_.snapshot));
+  link.set_synced_unix_seconds(time.seconds());
+  link.set_sent_bytes(outcome_.totals.data_bytes);
+  return Report(link);
+}
+
+void MirrorPass::ReportEnd(const Status& failure) const {
+  for (const MirrorEnd* end : {&source_, &target_}) {
+    if (!end->connected()) continue;
+    const auto deadline = std::chrono::steady_clock::now() + kMirrorReportPatience;
+    const client::InterruptScope scope([deadline] { return std::chrono::steady_clock::now() >= deadline; });
+    const Result<proto::MirrorResult> state = end->Ask(MirrorRequest::GET);
+    if (!state.ok()) continue;
+    for (proto::MirrorLink link : state->volume().mirrors()) {
+      // Without the target there is no id, but the source knows its address.
+      const bool ours = pair_.id().empty() ? link.peer() == target_.name : link.id() == pair_.id();
+      if (!ours || link.incoming() != (end == &target_)) continue;
+      link.set_sending(false);
+      if (!Interrupted()) link.set_error(MirrorReportText(Describe(failure)));
+      (void)end->Ask(MirrorRequest::REPORT, link);  // otherwise the growing lag tells
+    }
+  }
+}
+
+proto::MirrorLink MirrorPass::LinkAt(const MirrorEnd& end) const {
+  proto::MirrorLink link;
+  link.set_id(pair_.id());
+  link.set_peer(&end == &target_ ? source_.name : target_.name);
+  link.set_every_seconds(options_.every_seconds);
+  return link;
+}
+
+proto::SnapshotRecord MirrorPass::NewSnapshot() const {
+  const Uuid guid = Uuid::Random();
+  proto::SnapshotRecord snapshot;
+  snapshot.set_guid(&guid, sizeof guid);
+  snapshot.set_name(fmt::format("{}{:%Y%m%dT%H%M%SZ}-{:04x}", MirrorSnapshotPrefix(pair_.id()),
+                                fmt::gmtime(std::time(nullptr)), static_cast<uint16_t>(guid.low)));
+  return snapshot;
+}
+
+client::SendPlan MirrorPass::PlanFor(const proto::SnapshotRecord& snapshot) const {
+  return {.snapshot = snapshot, .base = base_ ? base_->at_source.record() : proto::SnapshotRecord()};
+}
+
+bool MirrorPass::IsOwn(const proto::SnapshotRecord& snapshot) const {
+  return snapshot.name().starts_with(MirrorSnapshotPrefix(pair_.id()));
+}
+
+}  // namespace cairn::cli
