@@ -4,6 +4,7 @@
 
 #include "master/state/chunk_queries.h"
 #include "master/state/fsck_checker.h"
+#include "master/state/history.h"
 #include "master/state/keys.h"
 #include "master/state/queries.h"
 #include "master/state/staging.h"
@@ -16,7 +17,7 @@ constexpr Family kStages[] = {
     Family::kInodes,      Family::kDentries,     Family::kDirIndex,   Family::kLinks,   Family::kChunks,
     Family::kInodeChunks, Family::kServerChunks, Family::kChunkLists, Family::kOrphans, Family::kHolds,
     Family::kTrash,       Family::kXattrs,       Family::kPolicies,   Family::kWriteLeases,
-    Family::kSessionRefs, Family::kResults};
+    Family::kSessionRefs, Family::kResults,      Family::kMeta};
 constexpr size_t kStageCount = std::size(kStages);
 
 constexpr size_t kTotalsBytes = 6 * sizeof(uint64_t);
@@ -67,10 +68,11 @@ Result<proto::FsckResponse> CheckPage(const MetaReader& reader, InodeId inode, c
   uint32_t items = 0;
   const uint32_t limit = std::max<uint32_t>(1, max_items);
   for (; stage < kStageCount; ++stage, after.clear()) {
+    const std::string prefix(kStages[stage] == Family::kMeta ? kKeptRowPrefix : "");
     // The first key above `after`: a zero byte is the smallest thing that can follow.
-    const std::string lower = after.empty() ? std::string() : after + '\0';
+    const std::string lower = after.empty() ? prefix : after + '\0';
     std::string last;
-    for (auto it = reader.Scan(kStages[stage], lower, ""); it->Valid(); it->Next()) {
+    for (auto it = reader.Scan(kStages[stage], lower, keys::After(prefix)); it->Valid(); it->Next()) {
       if (items == limit) {
         response.set_cursor(std::string(1, static_cast<char>(stage)) + Encode(checker.totals()) +
                             (last.empty() ? after : last));

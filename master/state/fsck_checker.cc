@@ -52,6 +52,8 @@ void FsckChecker::Check(Family family, std::string_view key, std::string_view va
                              InodeId(keys::NumberAt(key, 9)));
     case Family::kResults:
       return CheckResult(SessionId(keys::NumberAt(key, 0)), keys::NumberAt(key, 8));
+    case Family::kMeta:
+      return CheckHistory(key, value);
     default:
       return;
   }

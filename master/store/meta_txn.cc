@@ -183,6 +183,7 @@ std::unique_ptr<MetaIterator> MetaTxn::Scan(Family family, std::string_view lowe
 void MetaTxn::Delete(Family family, std::string_view key) { Change(family, key, std::nullopt); }
 
 void MetaTxn::Change(Family family, std::string_view key, std::optional<std::string> value) {
+  if (observer_ != nullptr) observer_->BeforeChange(family, key, value);
   Changes& changes = changes_[static_cast<size_t>(family)];
   auto it = changes.lower_bound(key);
   const bool was_changed = it != changes.end() && it->first == key;

@@ -25,6 +25,13 @@ class MetaTxn final : public MetaReader {
   // nullopt: the key is deleted.
   using Changes = std::map<std::string, std::optional<std::string>, std::less<>>;
 
+  class Observer {
+   public:
+    virtual ~Observer() = default;
+    // Called by Put and Delete, not by a rollback. It may change other keys.
+    virtual void BeforeChange(Family family, std::string_view key, const std::optional<std::string>& after) = 0;
+  };
+
   // cache_bytes: of keys and values of the base that are kept, also from one commit to the next; only for the
   // one transaction through which everything is committed, because what others commit would not be seen. 0:
   // nothing is kept.
@@ -43,6 +50,7 @@ class MetaTxn final : public MetaReader {
     Change(family, key, std::string(std::forward<Value>(value)));
   }
   void Delete(Family family, std::string_view key);
+  void set_observer(Observer* observer) { observer_ = observer; }  // null: none
 
   void SetSavepoint();
   // Undoes what was done since the newest savepoint, and removes it. Precondition: there is one.
@@ -80,6 +88,7 @@ class MetaTxn final : public MetaReader {
   void KeepChanges(Family family);
 
   const std::unique_ptr<MetaReader> base_;
+  Observer* observer_ = nullptr;
   mutable ReadCache cache_;
   std::optional<std::pair<Family, std::string>> absent_;  // from the base
   std::array<std::string, kFamilyCount> ends_;  // the base has no key from there on; empty: not known

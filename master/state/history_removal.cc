@@ -1,0 +1,111 @@
+#include "master/state/history_removal.h"
+
+#include <algorithm>
+#include <vector>
+
+#include "master/state/chunk_queries.h"
+#include "master/state/chunk_refs.h"
+#include "master/state/origins.h"
+#include "master/state/snapshots.h"
+
+namespace cairn::master {
+namespace {
+
+// id:8 -> the last index row that was removed. Without it each slice would step over all earlier deletions.
+constexpr std::string_view kRemovalCursorPrefix = "snapshot/removal/";
+constexpr size_t kKeptRemovedAtOnce = 128;
+constexpr size_t kKeptCountedAtOnce = 512;
+constexpr size_t kMostRefsCounted = 64;
+
+std::vector<std::string> IndexRowsAfter(const MetaReader& reader, uint64_t snapshot,
+                                        const std::string& cursor, size_t limit) {
+  const std::string prefix = keys::Key(kKeptIndexPrefix, snapshot);
+  std::vector<std::string> rows;
+  for (auto it = reader.Scan(Family::kMeta, cursor.starts_with(prefix) ? cursor + '\0' : prefix,
+                             keys::After(prefix));
+       it->Valid() && rows.size() < limit; it->Next())
+    rows.emplace_back(it->key());
+  return rows;
+}
+
+// What the previous snapshot reads for the key.
+std::optional<KeptValue> KeptForPrevious(const MetaReader& reader, const KeptKey& kept, uint64_t previous) {
+  return previous == 0 ? std::nullopt : FirstKept(reader, kept.family, kept.key, previous);
+}
+
+uint64_t BytesFreedWith(const MetaReader& reader, const KeptKey& slot, uint64_t previous) {
+  const auto kept = LoadKept(reader, slot);
+  if (!kept || !kept->value) return 0;
+  const ChunkId chunk(keys::NumberAt(*kept->value, 0));
+  const auto record = LoadChunk(reader, chunk);
+  if (!record) return 0;
+  // Clones may have left several references in this snapshot. The first one counts the chunk.
+  const std::vector<ChunkRef> refs = RefsOfChunk(reader, chunk, *record, kMostRefsCounted + 1);
+  if (refs.empty() || refs.size() > kMostRefsCounted || refs.front().inode != slot.inode()) return 0;
+  const auto stays = [&](const ChunkRef& ref) {
+    if (ref.snapshot != slot.snapshot) return true;
+    const auto earlier =
+        KeptForPrevious(reader, {slot.family, keys::InodeChunk(ref.inode, record->index())}, previous);
+    return earlier && earlier->snapshot == slot.snapshot;
+  };
+  return std::ranges::any_of(refs, stays) ? 0 : AllocatedBytes(*record);
+}
+
+}  // namespace
+
+void HandOverKept(Context& c, const KeptKey& kept, uint64_t previous) {
+  const auto own = LoadKept(c.txn(), kept);
+  const auto earlier = KeptForPrevious(c.txn(), kept, previous);
+  DeleteKept(&c.txn(), kept);
+  if (!own) return;
+  const ChunkId chunk(kept.family == Family::kInodeChunks && own->value ? keys::NumberAt(*own->value, 0) : 0);
+  if (earlier && earlier->snapshot == kept.snapshot) {
+    PutKept(&c.txn(), {kept.family, kept.key, previous}, own->value);
+    if (chunk) MoveKeptRef(c, chunk, kept.inode(), kept.snapshot, previous);
+    return;
+  }
+  if (chunk) DropKeptRef(c, chunk, kept.inode(), kept.snapshot);
+  if (proto::InodeRecord record;
+      kept.family == Family::kInodes && own->value && record.ParseFromString(*own->value))
+    ForgetOriginIfUnused(&c.txn(), kept.inode(), record);
+  // Otherwise an old snapshot would collect a row for every file that came and went after it.
+  if (earlier && !earlier->value && !ValueAtSnapshot(c.txn(), kept.family, kept.key, earlier->snapshot + 1))
+    DeleteKept(&c.txn(), {kept.family, kept.key, earlier->snapshot});
+}
+
+Status ApplyDropHistory(Context& c, const proto::DropHistory& op) {
+  const auto snapshot = SnapshotById(c.txn(), op.volume(), op.snapshot());
+  if (!snapshot) return Status::Ok();
+  if (snapshot->state() != proto::SNAPSHOT_REMOVING)
+    return {StatusCode::kFailedPrecondition,
+            "snapshot " + std::to_string(op.snapshot()) + " is not being removed"};
+  const uint64_t previous = PreviousSnapshot(c.txn(), op.volume(), op.snapshot());
+  const std::string cursor_key = keys::Key(kRemovalCursorPrefix, op.snapshot());
+  const std::vector<std::string> rows = IndexRowsAfter(
+      c.txn(), op.snapshot(), c.txn().Get(Family::kMeta, cursor_key).value_or(""), kKeptRemovedAtOnce);
+  for (const std::string& row : rows) {
+    if (const auto kept = KeptKey::OfIndexRow(row)) HandOverKept(c, *kept, previous);
+  }
+  if (rows.size() == kKeptRemovedAtOnce) {
+    c.txn().Put(Family::kMeta, cursor_key, rows.back());
+  } else {
+    c.txn().Delete(Family::kMeta, cursor_key);
+    DeleteSnapshot(&c.txn(), *snapshot);
+  }
+  return Status::Ok();
+}
+
+bool CountUniqueBytes(const MetaReader& reader, const proto::SnapshotRecord& snapshot, UniqueBytes* count) {
+  const std::vector<std::string> rows =
+      IndexRowsAfter(reader, snapshot.id(), count->cursor, kKeptCountedAtOnce);
+  if (rows.empty()) return true;
+  const uint64_t previous = PreviousSnapshot(reader, snapshot.volume(), snapshot.id());
+  for (const std::string& row : rows) {
+    const auto kept = KeptKey::OfIndexRow(row);
+    if (kept && kept->family == Family::kInodeChunks) count->bytes += BytesFreedWith(reader, *kept, previous);
+  }
+  count->cursor = rows.back();
+  return rows.size() < kKeptCountedAtOnce;
+}
+
+}  // namespace cairn::master
