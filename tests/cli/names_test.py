@@ -237,6 +237,8 @@ class Tour:
         self.run("mirror forget", "/sent", NAME, codes=(1,))
         self.run("snapshot create", "/sent", NAME, shows=f"/sent/.snapshots/{NAME}")
         self.run("snapshot list", shows=f"/sent/.snapshots/{NAME}")
+        self.piped("mkdir", f"/sent/{NAME}.new")
+        self.run("snapshot diff", "/sent", NAME, shows=f"{NAME}.new")
         self.run("snapshot remove", "/sent", NAME)
         self.run("snapshot schedule", "/sent", "--every", "1d", "--keep", "1", "--name", NAME, shows=NAME)
 

@@ -11,5 +11,5 @@ cairn_test(state_test
   DEPS cairn_master_state cairn_meta_store
   TIMEOUT 600)
 cairn_test(fsck_test
-  SOURCES fsck_test.cc usage_test.cc
+  SOURCES fsck_test.cc history_test.cc usage_test.cc
   DEPS cairn_master_state)
