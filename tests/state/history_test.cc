@@ -64,9 +64,16 @@ class HistoryTest : public testing::Test {
     EXPECT_TRUE(fs_.Apply(command).ok());
     return InodeId(command.new_inode());
   }
+  // As the master itself, which needs no lease.
+  ApplyResult Cut(InodeId file, uint64_t chunks) {
+    proto::LogCommand command = fs_.Command(SessionId(0));
+    command.mutable_set_attr()->set_inode(file.value());
+    command.mutable_set_attr()->set_size(chunks * kHistoryChunkBytes);
+    return fs_.Apply(command);
+  }
   // Replaces the file's chunks from `first` on with `count` new ones.
   void Rewrite(InodeId file, uint64_t first, uint32_t count = 1) {
-    ASSERT_TRUE(fs_.Truncate(file, first * kHistoryChunkBytes).ok());
+    ASSERT_TRUE(Cut(file, first).ok());
     ASSERT_TRUE(fs_.Grant(file, kSession, first, count).ok());
     proto::InodeCommit commit;
     commit.set_inode(file.value());
@@ -263,7 +270,7 @@ TEST_P(HistoryModelTest, SnapshotsNeverChangeAndLeaveNothingBehind) {
   }
   EXPECT_EQ(RowsWith(kKeptRowPrefix), 0u);
   EXPECT_EQ(RowsWith("snapshot/"), 1u);  // the last id
-  for (const InodeId file : files_) fs_.Truncate(file, 0);
+  for (const InodeId file : files_) Cut(file, 0);
   EXPECT_EQ(CountersOf(fs_.txn()).chunks, RowsWith(kReleasedPrefix));
 }
 INSTANTIATE_TEST_SUITE_P(Seeds, HistoryModelTest, testing::Range<uint64_t>(1, 13));
