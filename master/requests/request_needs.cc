@@ -89,7 +89,12 @@ Status NeedsOfTrouble(const InodeAccess& access, proto::ChunkTroubleOp* op) {
     return {StatusCode::kLeaseLost, "chunk " + ToString(chunk) + " is not part of the file any more"};
   CAIRN_RETURN_IF_ERROR(access.CheckVolumeIfPresent(op->inode(), Need::kRead));
   CAIRN_RETURN_IF_ERROR(access.Check(frozen ? op->inode() : record->inode(), Need::kOpen));
-  if (!frozen && access.Check(record->inode(), Need::kWriteData).ok()) return Status::Ok();
+  const Rights& rights = access.session.rights;
+  const auto may_write = [&](const ChunkRef& ref) {
+    return rights.pinned ? access.Check(ref.inode.value(), Need::kWriteData).ok()
+                         : rights.To(ref.volume) == proto::ACCESS_WRITE;
+  };
+  if (std::ranges::all_of(RefsOfChunk(access.meta, chunk, *record), may_write)) return Status::Ok();
   // A reader's word must not condemn replicas. It only makes the master ask their servers.
   if (record->state() == proto::CHUNK_OPEN) op->clear_members();
   for (proto::MemberTrouble& member : *op->mutable_members())

@@ -105,6 +105,8 @@ def damaged_blocks_are_replaced(cluster):
             copied = cluster.as_identity(tenant, "cp", f"cairn:/{name}", cluster.scratch / "copy")
             require(copied.returncode == 0, copied.stderr)
             require((cluster.scratch / "copy").read_bytes() == DATA[name], f"{name} shows the damage")
+            if name == CLONE:  # that tenant's word does not count for the other volume
+                (cluster.top / name).read_bytes()
         enough = all if scrub else any
         require(wait_until(lambda: enough(places(*item) for item in blocks.items())), f"{name} stays damaged")
     require_intact(cluster)
