@@ -15,6 +15,7 @@
 #include "cli/admin/target.h"
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
+#include "common/snapshot_inodes.h"
 #include "common/terminal.h"
 
 namespace cairn::cli {
@@ -173,6 +174,8 @@ Status Fsck(Context& context, const FsckOptions& options) {
   {
     Sessions sessions(context, Sessions::Acting::kAdministrator);
     CAIRN_ASSIGN_OR_RETURN(const client::Entry entry, ResolveTarget(sessions, location));
+    if (IsSnapshotInode(entry.attr.inode))
+      return {StatusCode::kInvalidArgument, location.path + ": is in a snapshot; `cairn fsck /` checks snapshots too"};
     request.set_inode(entry.attr.inode.value());
   }
   request.set_max_items(1000);

@@ -21,7 +21,7 @@ def requests(tree):
         "clone": (dict(source=tree.file, target=tree.home), {"volume's owner", "other uid"}),
         "restore": ({}, set()),
         "receive": ({}, set()),
-        "mirror": ({}, set()),
+        "mirror": ({"action": "FORGET"}, set()),
     }
 
 
@@ -49,6 +49,7 @@ def check_requests(world):
         for source, target in ((world.a, world.b), (world.b, world.a)):
             reply = send(session, root=world.b.volume, clone=dict(source=source.file, target=target.file))
             require(code(reply) == "access_denied", f"a clone between tenants: {reply}")
+        require(code(send(session, root=world.a.volume, mirror={})) == "access_denied", "it lists mirrors")
         session.expect("malformed", snapshot=b"\xff")
         session.expect("not_supported", snapshot=b"")
 
@@ -61,3 +62,14 @@ def take(world):
         for name, path in dict(home="", file="/file", link="/link").items():
             setattr(shown, name, session.resolve("/a/.snapshots/s/private/home" + path).attr.inode)
     return shown
+
+
+def check_user_reads_by_the_old_mode(world):
+    cluster, path = world.cluster, "private/home/file"
+    cluster.cairn("chmod", "755", "/a/private")
+    cluster.cairn("snapshot", "create", "/a", "open")
+    refused = cluster.as_identity(world.user, "cat", f"/a/.snapshots/s/{path}")
+    cluster.cairn("chmod", "700", "/a/private")
+    read = cluster.as_identity(world.user, "cat", f"/a/.snapshots/open/{path}")
+    require(refused.returncode == 1 and read.stdout == "contents", f"{refused}, {read}")
+    cluster.cairn("snapshot", "remove", "/a", "open")

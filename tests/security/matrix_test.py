@@ -193,6 +193,11 @@ def each_field_is_checked(_):
             if op == "snapshot":  # see matrix_snapshots.py
                 continue
             for mixed in with_one_field_of(field.message_type, own[op][1], foreign[op][1]):
+                if op == "write_back" and mixed["commits"][0]["durable"] == [{"chunk": world.a.chunk}]:
+                    # Ignored, like a chunk that was forked since. If it counted, this stamp would be refused.
+                    stamp = dict(chunk=world.a.chunk, stamp={"epoch": 2**60})
+                    session.ok(write_back={"commits": [dict(mixed["commits"][0], durable=[stamp])]})
+                    continue
                 reply = session.call(**{op: mixed})
                 if own[op][0] != OWN and b"not a chunk of inode" not in reply.status.message:
                     require_denied(reply, (op, mixed))
@@ -297,6 +302,7 @@ def snapshots_follow_their_volume(cluster):
     require(state() == before, "a request about a snapshot's inode changed the live one")
     read = cluster.as_identity(world.read_only, "cat", "/a/.snapshots/s/private/home/file")
     require(read.stdout == "contents", f"{read}")
+    matrix_snapshots.check_user_reads_by_the_old_mode(world)
     cluster.cairn("snapshot", "remove", "/a", "s")
 
 

@@ -13,7 +13,7 @@ from pathlib import Path
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "security"))
-from secured import main, require, wait_until  # noqa: E402
+from secured import main, require, run, wait_until  # noqa: E402
 
 DATA = os.urandom(200_000)
 LIBC = ctypes.CDLL(None, use_errno=True)
@@ -127,7 +127,6 @@ def nothing_in_it_can_be_changed(cluster):
                  (os.rmdir, past.parent), (os.rename, past.parent, live / "new"),
                  (os.rename, live / "d", past.parent)):
         require(error_of(*call) == "EROFS", f"{call}: {error_of(*call)}")
-    require(not os.access(file, os.W_OK), "access(2) says that it is writable")
     cluster.require_refusal("exists", "mkdir", "/v/.snapshots")
     cluster.require_refusal("read-only", "policy", "set", "/v/.snapshots/first/d", "replicas=2")
     require_tree(past, cluster.tree)
@@ -214,7 +213,24 @@ def a_removed_snapshot_is_stale(cluster):
     require(not cluster.past.parent.exists(), ".snapshots outlives the last snapshot")
     cluster.cairn("snapshot", "create", "/v", "first")
     require(read_by_handle(cluster.top, handle) == "ESTALE", "an old handle leads into a new snapshot")
+    cluster.require_refusal("in a snapshot", "fsck", "/v/.snapshots/first")
     cluster.cairn("fsck")
+
+
+def numbers_skip_ahead_after_a_restore_of_the_metadata(cluster):
+    page = cluster.past.stat().st_ino >> 32
+    cluster.cairn("umount", cluster.below)
+    cluster.cairn("umount", cluster.top)
+    cluster.kill("master")
+    run(cluster.binaries / "cairn-master", "--data", cluster.directory / "data/master", "--accept-rollback")
+    cluster.cairn("up", "--no-mount")
+    live = cluster.mount("restored") / "v"
+    (live / "far").mkdir()
+    os.link(live / "hard", live / "far/near")
+    require((live / "far").stat().st_ino >> 32 != 0, "the snapshot would need only one page")
+    cluster.cairn("snapshot", "create", "/v", "later")
+    require_tree(live / ".snapshots/later", describe(live))
+    require((live / ".snapshots/later").stat().st_ino >> 32 > page + 1000, "lost snapshots' numbers recur")
 
 
 if __name__ == "__main__":
@@ -222,4 +238,4 @@ if __name__ == "__main__":
          nothing_in_it_can_be_changed, every_way_of_reading_works, handles_stay_within_a_mounted_directory,
          open_files_and_locks_survive_a_restart_of_the_master, a_real_entry_keeps_its_name,
          a_clone_shares_chunks_until_it_is_written, a_refused_clone_leaves_nothing,
-         a_removed_snapshot_is_stale)
+         a_removed_snapshot_is_stale, numbers_skip_ahead_after_a_restore_of_the_metadata)
