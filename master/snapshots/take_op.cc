@@ -73,6 +73,8 @@ Progress TakeSnapshotOp::Begin() {
     return Poll();
   began_ = deps_.ids.NextEpoch();
   RecallWriters();
+  if (!writers_.empty())
+    CAIRN_LOG(Info, "{} waits for {} written files", SnapshotTitle(deps_.meta, wanted_), writers_.size());
   return Enter(Phase::kFlushing);
 }
 

@@ -3,6 +3,7 @@
 
 import contextlib
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -25,14 +26,19 @@ def begin_create(cluster, volume, name):
 
 
 @contextlib.contextmanager
-def frozen(*pids):
-    for pid in pids:
-        os.kill(pid, signal.SIGSTOP)
-    try:
+def writing(path, text):
+    """Keeps the file open and unflushed. In this process, each fork would flush it."""
+    script = f"file = open({str(path)!r}, 'wb', 0); file.write(b{text!r}); print(); input()"
+    with subprocess.Popen([sys.executable, "-uc", script], stdin=subprocess.PIPE,
+                          stdout=subprocess.PIPE) as writer:
+        writer.stdout.readline()
         yield
-    finally:
-        for pid in pids:
-            os.kill(pid, signal.SIGCONT)
+        writer.communicate(b"\n")
+
+
+def await_log(cluster, pattern):
+    log = cluster.directory / "log/master.log"
+    require(wait_until(lambda: re.search(pattern, log.read_text()), 20), f"never logged: {pattern}")
 
 
 def up(cluster):
@@ -44,21 +50,15 @@ def start(cluster):
     for name in ("v", "timed"):
         cluster.cairn("volume", "create", name)
     cluster.one, cluster.two = cluster.mount("one"), cluster.mount("two")
-    cluster.two_pid = int(run("pgrep", "--newest", "--full", cluster.two))
     cluster.cairn("snapshot", "create", "/timed", "empty")
 
 
 def buffered_writes_are_in_the_snapshot(cluster):
-    # The writer is a process of its own, since each fork of this one would flush the file.
-    script = "import os, sys; os.write(os.open(sys.argv[1], os.O_CREAT | 1), b'buffered'); print(); input()"
-    with subprocess.Popen([sys.executable, "-uc", script, cluster.one / "v/open"], stdin=subprocess.PIPE,
-                          stdout=subprocess.PIPE) as writer:
-        writer.stdout.readline()
+    with writing(cluster.one / "v/open", "buffered"):
         made = cluster.json("snapshot", "create", cluster.two / "v", "first")
-        writer.communicate(b"\n")
     (cluster.one / "v/open").write_text("later")
-    require(made["path"] == "/v/.snapshots/first" and cluster.cairn("cat", made["path"] + "/open") == "buffered",
-            f"not what was written: {made}")
+    require(made["path"] == "/v/.snapshots/first", str(made))
+    require(cluster.cairn("cat", made["path"] + "/open") == "buffered", "not what was written")
 
 
 def bad_input_changes_nothing(cluster):
@@ -76,7 +76,8 @@ def bad_input_changes_nothing(cluster):
                          ("no schedule", "schedule /v --remove typo")):
         cluster.require_refusal(reason, "snapshot", *line.split())
     cluster.require_refusal("snapshot", "volume", "remove", "timed")
-    require(listed(cluster) == before and not cluster.json("snapshot", "schedule", "/v")["schedules"], "changed")
+    require(listed(cluster) == before, "changed")
+    require(not cluster.json("snapshot", "schedule", "/v")["schedules"], "a refused schedule exists")
 
 
 def one_of_several_commands_gets_a_name(cluster):
@@ -103,16 +104,24 @@ def removing_frees_what_the_list_says(cluster):
 
 
 def a_stopped_writer_is_named_and_holds_up_nobody_else(cluster):
-    with open(cluster.two / "v/slow", "wb", buffering=0) as file:
-        file.write(b"slow")
-    with frozen(cluster.two_pid):
+    one, two = (int(run("pgrep", "--newest", "--full", mount)) for mount in (cluster.one, cluster.two))
+    cluster.cairn("touch", "/v/slow")
+    with writing(cluster.one / "v/open", "early"):
+        os.kill(one, signal.SIGSTOP)
         command = begin_create(cluster, "/v", "patient")
-        line = command.stdout.readline()
-        require("session" in line and "/v/slow" in line, f"no client is named: {line}")
-        (cluster.one / "v/open").write_text("meanwhile")
+        await_log(cluster, "patient of /v waits for")
+        # This lease comes after the first recalls, so it is still out when writers are barred.
+        with writing(cluster.two / "v/slow", "slow"):
+            os.kill(two, signal.SIGSTOP)
+            os.kill(one, signal.SIGCONT)
+            try:
+                await_log(cluster, "patient of /v starts over: .*session .*/v/slow")
+                (cluster.one / "v/open").write_text("meanwhile")
+            finally:
+                os.kill(two, signal.SIGCONT)
     require(command.wait() == 0, command.stdout.read())
-    require(cluster.cairn("cat", "/v/.snapshots/patient/slow", "/v/.snapshots/patient/open") == "slowmeanwhile",
-            "the write waited for the snapshot")
+    kept = cluster.cairn("cat", "/v/.snapshots/patient/slow", "/v/.snapshots/patient/open")
+    require(kept == "slowmeanwhile", "the write waited for the snapshot")
 
 
 def schedules_keep_their_newest_and_survive_a_crash(cluster):
@@ -143,9 +152,8 @@ def too_few_disks_are_refused_and_a_quorum_is_enough(cluster):
 
 
 def a_pending_snapshot_starts_over_after_a_crash(cluster):
-    log = cluster.directory / "log/master.log"
     command = begin_create(cluster, "/strict", "again")
-    require(wait_until(lambda: "snapshot again of /strict is pending" in log.read_text(), 20), "never pending")
+    await_log(cluster, "again of /strict is pending")
     cluster.kill("master")
     up(cluster)
     require(command.wait() == 0, command.stdout.read())
