@@ -10,6 +10,7 @@
 #include "master/snapshots/schedule_runner.h"
 #include "master/snapshots/snapshot_op.h"
 #include "master/state/mirrors.h"
+#include "master/state/snapshot_tally.h"
 #include "master/state/snapshots.h"
 
 namespace cairn::master {
@@ -70,11 +71,9 @@ void AddSnapshotStatus(const MetaReader& meta, int64_t now_seconds, proto::Statu
   }
   const auto add = [&](uint64_t volume) {
     proto::VolumeSnapshots shown = DescribeMirrors(meta, volume, now_seconds);
-    for (const proto::SnapshotRecord& snapshot : SnapshotsOf(meta, volume)) {
-      if (snapshot.state() != proto::SNAPSHOT_READY) continue;
-      shown.set_count(shown.count() + 1);
-      shown.set_newest_unix_seconds(snapshot.created().seconds());
-    }
+    const SnapshotTally tally = LoadSnapshotTally(meta, volume);
+    shown.set_count(static_cast<uint32_t>(tally.count));
+    shown.set_newest_unix_seconds(tally.newest_unix_seconds);
     if (shown.count() == 0 && shown.mirrors().empty() && !shown.read_only() && !failing.contains(volume))
       return;
     shown.set_failing_schedules(failing[volume]);

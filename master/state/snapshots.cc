@@ -5,6 +5,7 @@
 
 #include "master/state/records.h"
 #include "master/state/shown_ids.h"
+#include "master/state/snapshot_tally.h"
 
 namespace cairn::master {
 namespace {
@@ -24,13 +25,16 @@ std::vector<proto::SnapshotRecord> SnapshotsWithPrefix(const MetaReader& reader,
 
 void UpdateSnapshotHead(MetaTxn* txn, uint64_t volume) {
   std::string head;
+  SnapshotTally tally;
   for (const proto::SnapshotRecord& snapshot : SnapshotsOf(*txn, volume)) {
+    if (snapshot.state() == proto::SNAPSHOT_READY) tally = {tally.count + 1, snapshot.created().seconds()};
     if (snapshot.state() != proto::SNAPSHOT_REMOVING) {
       head = keys::Key(snapshot.id());
     } else if (!head.empty()) {
       head += keys::Key(snapshot.id());
     }
   }
+  SaveSnapshotTally(txn, volume, tally);
   const std::string key = keys::Key(kSnapshotHeadPrefix, volume);
   if (!head.empty()) {
     txn->Put(Family::kMeta, key, std::move(head));
