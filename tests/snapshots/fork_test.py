@@ -113,7 +113,7 @@ def a_damaged_block_is_not_copied(cluster):
     mark = file.original[500_000:500_032]
 
     def damaged():
-        return [(path, at) for path in (cluster.directory / "cs1").rglob("*.seg")
+        return [(path, at) for path in (cluster.directory / "data/cs1").rglob("*.seg")
                 if (at := path.read_bytes().find(mark)) >= 0]
 
     (segment, offset), = damaged()
@@ -161,7 +161,9 @@ def a_fork_starts_over_at_a_new_master(cluster):
     cluster.wait_healthy()
     with ThreadPoolExecutor(1) as pool:
         with stopped(cluster, "cs2", "cs3"):
-            writer = pool.submit(file.change, lambda path: write(path, 0))
+            # In another process: children of this one would block in closing its descriptor.
+            writer = pool.submit(file.change, lambda path: run(
+                "dd", "if=/dev/zero", f"of={path}", "count=1", "conv=notrunc,fsync"))
             require(wait_until(lambda: int(cluster.json("status")["chunks_deleting"]) > 0), "no fork began")
             cluster.kill("master")
         cluster.cairn("up")

@@ -70,7 +70,7 @@ void History::OnMasterPowerLoss(const std::function<bool(InodeId)>& kept) {
     for (Binding& binding : bindings) {
       if (!binding.inode || binding.created) continue;
       const bool moved = !binding.makers.empty() && std::any_of(binding.makers.begin(), binding.makers.end(),
-                                                                [&](size_t maker) { return bindings[maker].moves; });
+                                                                [&all = bindings](size_t maker) { return all[maker].moves; });
       if (kept(binding.inode) && !moved) continue;
       // The request is sent again, and makes another one, or moves what the name leads to then.
       if (!kept(binding.inode)) forgotten_.insert(binding.inode);
