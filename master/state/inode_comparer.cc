@@ -24,7 +24,6 @@ proto::InodeImage SettableAttributes(const proto::InodeRecord& record) {
   image.set_gid(record.gid());
   image.set_rdev(record.rdev());
   *image.mutable_mtime() = record.mtime();
-  *image.mutable_btime() = record.btime();
   image.set_symlink_target(record.symlink_target());
   image.set_access_acl(record.access_acl());
   image.set_default_acl(record.default_acl());
@@ -36,6 +35,7 @@ proto::InodeImage ImageOfRecord(const proto::InodeRecord& record) {
   if (IsRegular(record)) image.set_size(record.size());
   *image.mutable_atime() = record.atime();
   *image.mutable_ctime() = record.ctime();
+  *image.mutable_btime() = record.btime();
   return image;
 }
 

@@ -103,7 +103,11 @@ void DetachInode(Context& c, const WantedTree& tree, InodeId inode) {
       record->set_chunk_bytes(wanted->record.chunk_bytes());
       c.ChangeCounters(+1, 0, 0, 0);
     }
-    if (IsDirectory(*record)) record->set_nlink(2);
+    if (IsDirectory(*record)) {
+      record->set_nlink(2);
+      // A kernel that has removed a directory shows it as empty until it takes it for another one.
+      if (AnyRecordOf(c.txn(), inode)) *record->mutable_btime() = c.now();
+    }
     record->set_origin(wanted->record.origin());
     RememberOrigin(&c.txn(), inode, *record);
   }

@@ -34,7 +34,8 @@ void CopyAttributes(const From& from, proto::InodeRecord* to) {
   *to->mutable_atime() = from.atime();
   *to->mutable_mtime() = from.mtime();
   *to->mutable_ctime() = from.ctime();
-  *to->mutable_btime() = from.btime();
+  // Mounts take an inode with another birth time for another file, and fail its open descriptors.
+  if (!to->has_btime()) *to->mutable_btime() = from.btime();
   to->set_symlink_target(from.symlink_target());
   to->set_access_acl(from.access_acl());
   to->set_default_acl(from.default_acl());

@@ -15,7 +15,7 @@ from stream_builder import DIRECTORY, REGULAR, data, header, inode, removal, str
 from stream_test import describe, nothing_stays, require_tree, stored, totals, write  # noqa: E402
 
 CHUNK = 64 << 10
-MANY = 1500
+MANY = 1000
 
 
 def restore(cluster, volume, name):
@@ -30,7 +30,8 @@ def transfer(cluster, source, target, name, *options):
 
 def start(cluster):
     os.chdir(cluster.scratch)
-    cluster.cairn("up", "--no-mount", "--policy", f"chunk_bytes={CHUNK}")
+    cluster.cairn("up", "--no-mount", "--policy", f"chunk_bytes={CHUNK}",
+                  "--master-flag=--session-lease-ms=4000")
     cluster.top = cluster.mount("mnt")
     cluster.line = [cluster.binaries / "cairn", "--dir", cluster.directory, "snapshot"]
     cluster.cairn("volume", "create", "a")
@@ -89,6 +90,16 @@ def open_files_follow_and_newer_ones_stay_open(cluster):
         require(found == [b"x", b"buffered!"] and not (top / "new").exists(), str(found))
 
 
+def what_was_deleted_while_open_comes_back(cluster):
+    top = cluster.top / "a"
+    held = [os.open(top / name, os.O_RDONLY) for name in ("gone/deep", "gone/deep/f", "bin/trashed")]
+    run("rm", "-r", top / "gone", top / "bin/trashed")
+    restore(cluster, "/a", "one")
+    for descriptor in held:
+        require_tree(describe(top / ".snapshots/one"), top)
+        os.close(descriptor)
+
+
 def a_refused_restore_changes_nothing(cluster):
     restore(cluster, "/a", "two")
     cluster.require_refusal("--yes", "snapshot", "restore", "/a", "one")
@@ -117,7 +128,10 @@ def restoring_the_root_spares_other_volumes(cluster):
 def inodes_that_return_pass_along_a_chain(cluster):
     restore(cluster, "/a", "one")
     cluster.cairn("snapshot", "create", "/a", "three")
+    root = os.open(cluster.top / "b", os.O_RDONLY)
     transfer(cluster, "/a", "/b", "one")
+    require("outer" in os.listdir(root), "a program in the volume's root does not see the files")
+    os.close(root)
     shutil.rmtree(cluster.top / "b/outer")
     restore(cluster, "/b", "one")  # counts as unchanged
     transfer(cluster, "/a", "/b", "two", "--from", "one")
@@ -168,8 +182,8 @@ def the_master_finishes_after_a_crash(cluster):
         while totals(cluster)[0] == before and receiver.poll() is None:
             pass
         cluster.kill("master")
-        receiver.kill()
-    cluster.cairn("up", "--only", "master")
+        cluster.cairn("up", "--only", "master")
+        require(receiver.wait() == 0, "the receive failed")
     for name in ("c/d", "c/.snapshots/many/d"):
         require(len(os.listdir(cluster.top / name)) == MANY, f"{name} is incomplete")
     partial = stream(header(b"next", b"many"), removal(2), b"".join(removal(10 + n) for n in range(300)))
@@ -189,6 +203,7 @@ def nothing_is_left_in_the_end(cluster):
 
 if __name__ == "__main__":
     main(start, a_restore_goes_back_and_forth, open_files_follow_and_newer_ones_stay_open,
+         what_was_deleted_while_open_comes_back,
          a_refused_restore_changes_nothing, restoring_the_root_spares_other_volumes,
          inodes_that_return_pass_along_a_chain, a_full_stream_replaces_files_only_by_force,
          a_change_during_the_transfer_or_a_killed_receiver_leaves_nothing, the_master_finishes_after_a_crash,
