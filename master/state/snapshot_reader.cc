@@ -15,20 +15,26 @@ InodeId SubdirectoryOfEntry(const std::string& value) {
   return InodeId(entry.type() == proto::DIRECTORY ? entry.inode() : 0);
 }
 
+// A row continues its key with 0x00, so the rows of "a" may sort above the bound "a\0" that includes "a".
+std::string BoundOfKeptRows(Family family, std::string_view upper) {
+  const bool two_numbers =
+      family == Family::kDirIndex || family == Family::kLinks || family == Family::kInodeChunks;
+  const size_t zero = upper.find('\0', (two_numbers ? 2 : 1) * sizeof(uint64_t));
+  return zero == std::string_view::npos ? std::string(upper) : keys::Key(upper.substr(0, zero), '\1');
+}
+
 }  // namespace
 
 // Merges the live keys with the kept ones, which win.
 class SnapshotReader::Iterator final : public MetaIterator {
  public:
   Iterator(const SnapshotReader& reader, Family family, std::string_view lower, std::string_view upper)
-      : reader_(reader), family_(family), lower_(lower), upper_(upper) {
+      : reader_(reader), family_(family), lower_(lower) {
     if (!upper.empty() && upper <= lower) return;
     live_ = reader.live_.Scan(family, lower, upper);
     if (reader.snapshot_ != 0) {
       const std::string prefix = keys::Key(kKeptValuePrefix, static_cast<char>(family));
-      // The rows of the name "a" sort above the bound "a\0".
-      const std::string end =
-          upper.empty() ? keys::After(prefix) : prefix + upper_ + (upper.back() == '\0' ? "\1" : "");
+      const std::string end = upper.empty() ? keys::After(prefix) : prefix + BoundOfKeptRows(family, upper);
       rows_ = reader.live_.Scan(Family::kMeta, prefix + lower_, end);
       FindKept();
     }
@@ -46,7 +52,6 @@ class SnapshotReader::Iterator final : public MetaIterator {
     for (; rows_->Valid(); rows_->Next()) {
       kept_ = KeptKey::OfValueRow(rows_->key());
       if (!kept_) continue;
-      if (!upper_.empty() && kept_->key >= upper_) break;
       if (kept_->snapshot >= reader_.snapshot_ && kept_->key > key_ && kept_->key >= lower_) return;
     }
     kept_.reset();
@@ -70,7 +75,7 @@ class SnapshotReader::Iterator final : public MetaIterator {
 
   const SnapshotReader& reader_;
   const Family family_;
-  const std::string lower_, upper_;
+  const std::string lower_;
   std::unique_ptr<MetaIterator> live_, rows_;
   std::optional<KeptKey> kept_;  // where rows_ stands
   std::string key_;
