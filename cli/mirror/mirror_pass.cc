@@ -150,7 +150,7 @@ Status MirrorPass::Send(const proto::SnapshotRecord& snapshot) {
   // time.
   if (status.code() == StatusCode::kQuotaExceeded || status.code() == StatusCode::kNoSpace)
     (void)receiver.Abort();
-  if (!status.ok()) return status.WithContext("sending to " + target_.name);
+  if (!status.ok()) return ExplainFailedSend(status);
 
   outcome_.snapshot = snapshot.name();
   outcome_.changed = true;
@@ -158,6 +158,15 @@ Status MirrorPass::Send(const proto::SnapshotRecord& snapshot) {
   outcome_.totals.inodes += progress.files();
   outcome_.totals.data_bytes += progress.bytes();
   return ReportSynced(snapshot.created());
+}
+
+// A promotion shows up as any error about the files that it discarded.
+Status MirrorPass::ExplainFailedSend(const Status& failure) const {
+  if (ExitCodeOf(failure) == kExitFailure) {
+    Status refusal = target_.Ask(MirrorRequest::CHECK_TARGET, LinkAt(target_)).status();
+    if (refusal.code() == StatusCode::kFailedPrecondition) return refusal;
+  }
+  return failure.WithContext("sending to " + target_.name);
 }
 
 Status MirrorPass::Prune() const {

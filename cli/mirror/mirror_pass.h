@@ -46,6 +46,7 @@ class MirrorPass {
   Result<proto::SnapshotRecord> TakeSnapshot() const;
   Result<bool> NeedsSending(const proto::SnapshotRecord& snapshot) const;
   Status Send(const proto::SnapshotRecord& snapshot);
+  Status ExplainFailedSend(const Status& failure) const;
   Status Prune() const;
   Status Report(proto::MirrorLink link) const;
   Status ReportSynced(const proto::Time& time) const;

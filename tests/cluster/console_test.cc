@@ -415,9 +415,14 @@ TEST_F(SecureConsoleTest, TenantsAndTheTrashAreManagedAfterALogin) {
   Change("[data-create]", {{"volume", "atlas"}, {"bytes", "2GiB"}}, "atlas was created");
   Visit("#/quotas");
   Change("[data-create]", {{"path", "/projects"}, {"inodes", "4"}}, "/projects was set");
+  FirstLineOf({"volume", "create", "near"});
+  FirstLineOf({"volume", "create", "far"});
+  FirstLineOf({"mirror", "run", "/near", "--to", cluster_->MasterAddress() + "/far", "--once"});
+  FirstLineOf({"snapshot", "create", "cairn:/", "<b>monday"});
   for (const int width : {360, 1280}) {
     browser_->Resize(width, 740);
-    for (const auto& [page, text] : {std::pair{"#/volumes", " GiB"}, {"#/quotas", "1 of 4"}, {"#/identities", "web1"}, {"#/trash", "/wanted"}}) {
+    for (const auto& [page, text] : {std::pair{"#/volumes", " GiB"}, {"#/quotas", "1 of 4"}, {"#/identities", "web1"},
+                                     {"#/snapshots", "from 127."}, {"#/snapshots?volume=0", "<b>monday"}, {"#/trash", "/wanted"}}) {
       Visit(page);
       EXPECT_TRUE(browser_->Wait(Has("#page", text))) << page;
       ExpectWhole(std::to_string(width) + " " + page);
