@@ -45,7 +45,7 @@ Status SwitchToForkCopy(Context& c, const proto::ForkChunkCmd& op, const proto::
   record.clear_loss();
   record.set_epoch(op.epoch());
   record.mutable_sealed()->set_epoch(op.epoch());
-  *record.mutable_base() = record.sealed();
+  *record.mutable_base() = source.sealed();
   *record.mutable_durable() = record.sealed();
   *record.mutable_carriers() = op.carriers();
   UpdateChunk(c, copy, &*before, record);
