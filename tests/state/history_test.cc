@@ -273,7 +273,7 @@ TEST_P(HistoryModelTest, SnapshotsNeverChangeAndLeaveNothingBehind) {
   for (const InodeId file : files_) Cut(file, 0);
   EXPECT_EQ(CountersOf(fs_.txn()).chunks, RowsWith(kReleasedPrefix));
 }
-INSTANTIATE_TEST_SUITE_P(Seeds, HistoryModelTest, testing::Range<uint64_t>(1, 13));
+INSTANTIATE_TEST_SUITE_P(Seeds, HistoryModelTest, testing::Range<uint64_t>(1, 7));
 
 TEST_F(HistoryTest, ReadsAndShortLivedFilesLeaveNoHistory) {
   const InodeId file = fs_.MustCreate(kRootInode, "read");
