@@ -38,7 +38,7 @@ struct FoundLosses {
 Result<FoundLosses> FindLosses(Context& context, std::vector<std::string> paths) {
   if (paths.empty()) paths.emplace_back("cairn:/");
   FoundLosses found;
-  std::set<uint64_t> seen;
+  std::set<std::pair<uint64_t, uint64_t>> seen;
   ProgressLines progress(context);
   uint64_t checked = 0;
   for (const std::string& path : paths) {
@@ -55,7 +55,7 @@ Result<FoundLosses> FindLosses(Context& context, std::vector<std::string> paths)
     do {
       CAIRN_ASSIGN_OR_RETURN(const auto page, admin.Losses(request));
       for (const proto::LostRange& range : page.ranges()) {
-        if (seen.insert(range.chunk()).second) found.ranges.push_back(range);
+        if (seen.emplace(range.chunk(), range.inode()).second) found.ranges.push_back(range);
       }
       request.set_after(page.next());
       checked += page.chunks_checked();
@@ -71,19 +71,20 @@ Result<FoundLosses> FindLosses(Context& context, std::vector<std::string> paths)
 std::string LossesText(const std::vector<proto::LostRange>& ranges) {
   std::string text;
   std::set<uint64_t> files;
+  std::set<uint64_t> chunks;
   uint64_t bytes = 0;
   for (const proto::LostRange& range : ranges) {
     if (files.insert(range.inode()).second) text += Printable(range.path()) + "\n";
     text += fmt::format("  {} bytes at offset {}: {}\n",
                         range.length() == 0 ? "an unknown number of" : std::to_string(range.length()),
                         range.offset(), Printable(range.reason()));
-    bytes += range.length();
+    if (chunks.insert(range.chunk()).second) bytes += range.length();
   }
   if (ranges.empty()) return "No data is lost";
   return text + fmt::format(
                     "{} files have {} chunks ({}) that cannot be repaired from the servers that are "
                     "up.\nStart the missing servers, or use `cairn loss accept` if they are gone for good",
-                    files.size(), ranges.size(), HumanBytes(bytes));
+                    files.size(), chunks.size(), HumanBytes(bytes));
 }
 
 Status ListLosses(Context& context, const LossSelection& options) {
@@ -99,12 +100,14 @@ Status AcceptLosses(Context& context, const LossSelection& options) {
   if (options.all != options.paths.empty())
     return {StatusCode::kInvalidArgument, "name the files or directories, or give --all, but not both"};
   if (options.reason.empty()) return {StatusCode::kInvalidArgument, "--reason must not be empty"};
-  CAIRN_ASSIGN_OR_RETURN(const auto found, FindLosses(context, options.paths));
+  CAIRN_ASSIGN_OR_RETURN(auto found, FindLosses(context, options.paths));
   if (!options.yes && !found.ranges.empty()) {
     CAIRN_RETURN_IF_ERROR(Confirm(context, LossesText(found.ranges) +
                                                ".\nEach goes on from the best copy that is left, or reads as "
                                                "zeros. This cannot be undone, even if a server comes back."));
   }
+  std::set<uint64_t> chunks;  // a shared one is accepted once
+  std::erase_if(found.ranges, [&](const auto& range) { return !chunks.insert(range.chunk()).second; });
   AdminClient admin(context, found.masters);
   proto::AcceptLossRequest request;
   request.set_reason(EncodeName(options.reason));

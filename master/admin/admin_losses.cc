@@ -49,7 +49,7 @@ Status FillLosses(const LossAdmin::Deps& deps, const proto::LossesRequest& reque
   proto::BrowseRequest browse;
   browse.set_path(request.path().empty() ? "/" : EncodeName(request.path()));
   proto::BrowseResponse found;
-  CAIRN_RETURN_IF_ERROR(BrowseSnapshot(deps.meta, browse, &found));
+  CAIRN_RETURN_IF_ERROR(BrowseSnapshot(ShownReader(deps.meta), browse, &found));
   const InodeId top(found.attr().inode());
 
   const std::vector<ChunkId> page = AllChunks(deps.meta, ChunkId(request.after()), kLossesPage);
@@ -63,9 +63,12 @@ Status FillLosses(const LossAdmin::Deps& deps, const proto::LossesRequest& reque
     const auto record = ChunkRecordOf(deps.meta, chunk);
     const auto loss = record ? deps.losses.LossOf(chunk, *record) : std::nullopt;
     if (!loss) continue;
+    const auto in_scope = [&](InodeId file) { return IsBelow(shown, file, top); };
+    if (top != kRootInode && !AnyFileOfChunk(deps.meta, chunk, *record, in_scope)) continue;
+    // Also those outside the scope: accepting the loss changes them too.
     for (const InodeId inode : FilesOfChunk(deps.meta, *record)) {
       const auto file = InodeRecordOf(shown, inode);
-      if (!file || (top != kRootInode && !IsBelow(shown, inode, top))) continue;
+      if (!file) continue;
       proto::LostRange* range = response->add_ranges();
       range->set_inode(inode.value());
       range->set_path(PathOf(shown, inode));

@@ -1,11 +1,10 @@
 #!/usr/bin/env python3
 """Shared and snapshot-only chunks are looked after like all others.
 
-Usage: shared_chunks_test.py FOLDER-OF-PROGRAMS [--scrub]
-With --scrub the scrubber finds the damaged blocks instead of a reader, which takes a minute longer.
+Usage: shared_chunks_test.py FOLDER-OF-PROGRAMS [--slow]
+--slow adds what waits for fixed delays: the scrubber finds the damaged blocks, and a loss is accepted.
 """
 
-import json
 import os
 import shutil
 import sys
@@ -17,6 +16,7 @@ from secured import attempt, main, require, wait_until  # noqa: E402
 
 CHUNK = 64 << 10
 BLOCK = 4096
+SLOW = "--slow" in sys.argv
 KEPT = "a/.snapshots/s/dir/deleted"
 CLONE = "b/clone"
 DATA = {KEPT: os.urandom(6 * CHUNK), CLONE: os.urandom(6 * CHUNK - 100)}
@@ -46,7 +46,8 @@ def counts(cluster):
 
 
 def findings(cluster, *command):
-    return attempt(cluster.binaries / "cairn", "--dir", cluster.directory, *command).stdout
+    result = attempt(cluster.binaries / "cairn", "--dir", cluster.directory, *command)
+    return result.stdout + result.stderr
 
 
 def require_intact(cluster):
@@ -86,7 +87,6 @@ def damaged_blocks_are_replaced(cluster):
         with open(path, "rb") as file:
             return file.read(16 << 20)
 
-    scrub = "--scrub" in sys.argv
     # Whichever replica a reader picks has a bad block.
     damage = {name: {f"cs{n}": data[n * BLOCK:][:BLOCK] for n in (1, 2, 3)} for name, data in DATA.items()}
     for server, block in (item for blocks in damage.values() for item in blocks.items()):
@@ -94,20 +94,20 @@ def damaged_blocks_are_replaced(cluster):
         for path, at in places(server, block):
             with open(path, "r+b") as file:
                 os.pwrite(file.fileno(), b"bit rot!", at)
-    if scrub:
+    if SLOW:
         cluster.kill("cs1", "cs2", "cs3")
         for progress in cluster.directory.glob("data/cs*/**/scrub_*"):
             progress.unlink()
         cluster.cairn("up")
     for name, blocks in damage.items():
-        if not scrub:  # by a tenant that has only this volume
+        if not SLOW:  # by a tenant that has only this volume
             tenant = cluster.join(f"tenant-{name[0]}", "host", "--volume", name[0])
             copied = cluster.as_identity(tenant, "cp", f"cairn:/{name}", cluster.scratch / "copy")
             require(copied.returncode == 0, copied.stderr)
             require((cluster.scratch / "copy").read_bytes() == DATA[name], f"{name} shows the damage")
             if name == CLONE:  # that tenant's word does not count for the other volume
                 (cluster.top / name).read_bytes()
-        enough = all if scrub else any
+        enough = all if SLOW else any
         require(wait_until(lambda: enough(places(*item) for item in blocks.items())), f"{name} stays damaged")
     require_intact(cluster)
 
@@ -159,13 +159,6 @@ def reports_name_their_files(cluster):
     cluster.kill(*cluster.members[:2])
     require(wait_until(lambda: f"/{KEPT}" in findings(cluster, "fsck", "/a")), "fsck misses the snapshot")
     require("below-policy" in findings(cluster, "fsck", "/b"), "fsck misses the clone")
-    cluster.kill(cluster.members[2])
-
-    def lost():
-        return {each["path"] for each in json.loads(findings(cluster, "loss", "list", "--json"))["ranges"]}
-
-    require(wait_until(lambda: lost() == paths), f"lost: {lost()}")
-    cluster.cairn("up", "--only", cluster.members[2])
 
 
 def only_the_last_reference_needs_a_quorum(cluster):
@@ -184,6 +177,44 @@ def only_the_last_reference_needs_a_quorum(cluster):
     cluster.cairn("fsck", "--metadata-only")
 
 
+def a_clone_of_many_chunks_outlives_its_open_source(cluster):
+    data = os.urandom(300 * CHUNK)
+    with open(cluster.top / "a/large", "w+b", buffering=0) as source:
+        source.write(data)
+        cluster.cairn("clone", "/a/large", "/b/large")
+        os.pwrite(source.fileno(), b"only in the source", 200 * CHUNK)
+        os.unlink(source.name)
+    require(wait_until(lambda: counts(cluster) == (300, 0)), "the source's own chunk stays")
+    require((cluster.top / "b/large").read_bytes() == data, "the clone changed")
+    cluster.cairn("volume", "create", "small", "--quota", "1M")
+    cluster.require_refusal("quota", "clone", "/b/large", "/small/large")
+    cluster.cairn("volume", "create", "apart", "--servers", ",".join(cluster.members))
+    cluster.require_refusal("different servers", "clone", "/b/large", "/apart/large")
+    cluster.cairn("snapshot", "create", "/b", "s")
+    (cluster.top / "b/large").unlink()
+    cluster.cairn("fsck", "--metadata-only")
+    cluster.cairn("snapshot", "remove", "/b", "s")
+    require(wait_until(lambda: counts(cluster) == (0, 0)), "chunks stay")
+
+
+def an_accepted_loss_reaches_every_file(cluster):
+    cluster.cairn("policy", "set", "/a", "--replicas", "1")
+    (cluster.top / "a/f").write_bytes(b"gone")
+    cluster.cairn("snapshot", "create", "/a", "t")
+    names = ("a/.snapshots/t/f", "a/one", "a/two")
+    for name in names[1:]:
+        cluster.cairn("clone", "/a/f", f"/{name}")
+    (cluster.top / "a/f").unlink()
+    require(all((cluster.top / name).read_bytes() == b"gone" for name in names), "wrong content")
+    cluster.kill(*holders(cluster, "a/one")[0])
+    if not wait_until(lambda: all(map(findings(cluster, "loss", "list", "/a/one").count, names))):
+        raise AssertionError(findings(cluster, "loss", "list", "/a/one"))
+    cluster.cairn("loss", "accept", f"/{names[0]}", "--reason", "burnt", "--yes")
+    require(wait_until(lambda: all((cluster.top / name).read_bytes() == bytes(4) for name in names)), "stale")
+    cluster.cairn("fsck", "--metadata-only")
+
+
 main(start, damaged_blocks_are_replaced, rebalancing_moves_them, the_strongest_policy_holds,
      they_leave_a_draining_and_a_dead_server, reports_name_their_files,
-     only_the_last_reference_needs_a_quorum)
+     only_the_last_reference_needs_a_quorum, a_clone_of_many_chunks_outlives_its_open_source,
+     *([an_accepted_loss_reaches_every_file] if SLOW else []))
