@@ -2,13 +2,27 @@
 
 #include <unistd.h>
 
+#include <chrono>
+#include <thread>
+
 #include "cli/admin/admin_client.h"
+#include "cli/admin/progress_lines.h"
 #include "cli/admin/target.h"
 #include "cli/core/format.h"
 #include "common/terminal.h"
 
 namespace cairn::cli {
 namespace {
+
+// The master deletes staged files in the background, and keeps their volume until then.
+constexpr std::chrono::minutes kStagedFilesPatience{2};
+
+bool ShowsNothing(const SnapshotVolume& volume) {
+  const auto empty = IsEmptyDirectory({volume.client, volume.caller}, volume.root);
+  if (!empty.ok() || !*empty) return false;
+  const auto list = volume.List();
+  return list.ok() && list->snapshots().empty();
+}
 
 Status ChangeVolumeAt(const Context& context, const Location& location,
                       proto::VolumesRequest::Action action) {
@@ -35,7 +49,7 @@ Status ReceiveTarget::Open() {
 
 Status ReceiveTarget::Create() {
   const Status made = ChangeVolumeAt(context_, location_, proto::VolumesRequest::CREATE);
-  if (!made.ok()) return made.WithContext(path() + " does not exist, and making that volume failed");
+  if (!made.ok()) return made.WithContext(path() + " is missing or hidden from you, and making it failed");
   created_ = true;
   CAIRN_ASSIGN_OR_RETURN(volume_, OpenSnapshotVolume(sessions_, argument_));
   return Status::Ok();
@@ -43,7 +57,16 @@ Status ReceiveTarget::Create() {
 
 void ReceiveTarget::RemoveIfCreated() {
   if (!created_) return;
-  const Status removed = ChangeVolumeAt(context_, location_, proto::VolumesRequest::REMOVE);
+  const auto deadline = std::chrono::steady_clock::now() + kStagedFilesPatience;
+  ProgressLines progress(context_);
+  Status removed;
+  for (;; std::this_thread::sleep_for(std::chrono::milliseconds(200))) {
+    removed = ChangeVolumeAt(context_, location_, proto::VolumesRequest::REMOVE);
+    if (removed.code() != StatusCode::kNotEmpty || !volume_ || !ShowsNothing(*volume_) ||
+        std::chrono::steady_clock::now() > deadline ||
+        !progress.Tell("the receive failed; deleting what arrived").ok())
+      break;
+  }
   if (!removed.ok())
     PrintMessage(*context_.err, "cairn",
                  "warning: the new volume " + path() + " stays: " + Describe(removed));

@@ -119,7 +119,11 @@ Status RunSnapshotSend(Context& context, const StreamArguments& arguments) {
   client::StreamWriter writer([&file](std::span<const std::byte> bytes) { return file.Write(bytes); });
   CountingSink counter(context, arguments.quiet, "sent", &writer);
   CAIRN_RETURN_IF_ERROR(writer.Begin(client::HeaderOf(plan)));
-  CAIRN_RETURN_IF_ERROR(client::SendSnapshot({volume.client, volume.caller, volume.root}, plan, "", counter));
+  const Status sent = client::SendSnapshot({volume.client, volume.caller, volume.root}, plan, "", counter);
+  if (sent.code() == StatusCode::kStaleHandle)
+    return {sent.code(),
+            "the snapshot or its base was removed meanwhile, so the stream is incomplete; send another"};
+  CAIRN_RETURN_IF_ERROR(sent);
   CAIRN_RETURN_IF_ERROR(writer.End());
   CAIRN_RETURN_IF_ERROR(file.Publish());
   PrintStreamSummary(
@@ -133,7 +137,10 @@ Status AbortReceive(Context& context, const std::string& path) {
   CAIRN_ASSIGN_OR_RETURN(const SnapshotVolume volume, OpenSnapshotVolume(sessions, path));
   proto::SnapshotRequest request;
   request.mutable_receive()->set_abort(true);
-  return volume.Complete(context, request).status();
+  CAIRN_RETURN_IF_ERROR(volume.Complete(context, request).status());
+  const nlohmann::json json = {{"result", "aborted"}, {"volume", volume.location.path}};
+  if (context.json) *context.out << JsonText(json) << '\n';
+  return Status::Ok();
 }
 
 class ReceiveCommand {
@@ -162,7 +169,7 @@ class ReceiveCommand {
       CleanUp();
       // What the master finds invalid came from the stream, not from the command line.
       return {status.code() == StatusCode::kInvalidArgument ? StatusCode::kMalformed : status.code(),
-              status.message()};
+              AtPath(status, target_.path()).message()};
     }
     summary_.volume = target_.path();
     summary_.stream_bytes = reader_.bytes();

@@ -122,16 +122,23 @@ def a_bad_stream_is_refused_and_leaves_no_volume(cluster):
         require(cluster.json("snapshot", "receive", "/b", "one", "--dry-run")["result"] == "checked", "dry")
 
 
+@contextlib.contextmanager
+def half_received(cluster):
+    chunks = totals(cluster)[1]
+    with subprocess.Popen([*cluster.line, "receive", "/b"], stdin=subprocess.PIPE) as receiver:
+        receiver.stdin.write(Path("one").read_bytes()[:-1])
+        receiver.stdin.flush()
+        require(wait_until(lambda: totals(cluster)[1] != chunks), "nothing is staged")
+        yield receiver
+
+
 def an_interrupted_receive_shows_and_leaves_nothing(cluster):
-    with nothing_stays(cluster):
-        chunks = totals(cluster)[1]
-        with subprocess.Popen([*cluster.line, "receive", "/b"], stdin=subprocess.PIPE) as receiver:
-            receiver.stdin.write(Path("one").read_bytes()[:-1])
-            receiver.stdin.flush()
-            require(wait_until(lambda: totals(cluster)[1] != chunks), "nothing is staged")
-            require(cluster.cairn("ls", "/b") == "", "staged files show")
-            receiver.send_signal(signal.SIGINT)
-            require(receiver.wait() == 130, f"exit code {receiver.returncode}")
+    with nothing_stays(cluster), half_received(cluster) as receiver:
+        require(cluster.cairn("ls", "/b") == "", "staged files show")
+        for other in ("one", "--abort"):
+            cluster.require_refusal("is receiving", "snapshot", "receive", "/b", other)
+        receiver.send_signal(signal.SIGINT)
+        require(receiver.wait() == 130, f"exit code {receiver.returncode}")
 
 
 def a_full_stream_keeps_everything(cluster):
@@ -182,8 +189,13 @@ def a_failed_send_keeps_the_old_file(cluster):
     result = attempt("prlimit", f"--fsize={MIB}", *cluster.line, "send", "/a", "one", "-o", "two")
     require(result.returncode == 1 and "File too large" in result.stderr, str(result))
     require(before == (sorted(os.listdir()), Path("two").read_bytes()), "the folder changed")
-    result = cluster.as_user(1600, "snapshot", "send", "/a", "one")
-    require(result.returncode == 1 and len(result.stdout) < 200, "a user reads the files of others")
+
+
+def ordinary_users_neither_send_nor_receive(cluster):
+    cluster.cairn("volume", "grant", "a", "local:1600")
+    for arguments in (("send", "/a", "one"), ("receive", "/a", stored(stream(header(b"x"))), "--force")):
+        result = cluster.as_user(1600, "snapshot", *arguments)
+        require(result.returncode == 1 and "root" in result.stderr, f"{arguments}: {result.stderr}")
 
 
 def streams_built_from_the_grammar_must_form_a_tree(cluster):
@@ -227,6 +239,15 @@ def the_commands_of_the_manual_work(cluster):
     require_tree(describe(cluster.top / "projects"), cluster.top / "restored/.snapshots/tuesday")
 
 
+def a_send_fails_when_its_snapshot_is_removed(cluster):
+    line = [*cluster.line, "send", "/b", "one"]
+    with subprocess.Popen(line, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as sender:
+        sender.stdout.read(2 * MIB)
+        cluster.cairn("snapshot", "remove", "/b", "one")
+        errors = sender.communicate()[1]
+    require(sender.returncode == 1 and b"removed meanwhile" in errors, str(errors))
+
+
 def fsck_finds_nothing(cluster):
     cluster.wait_healthy()
     cluster.cairn("fsck")
@@ -235,6 +256,6 @@ def fsck_finds_nothing(cluster):
 if __name__ == "__main__":
     main(start, a_bad_stream_is_refused_and_leaves_no_volume, an_interrupted_receive_shows_and_leaves_nothing,
          a_full_stream_keeps_everything, an_incremental_stream_holds_only_changed_blocks,
-         changes_can_be_sent_back, a_failed_send_keeps_the_old_file,
+         changes_can_be_sent_back, a_failed_send_keeps_the_old_file, ordinary_users_neither_send_nor_receive,
          streams_built_from_the_grammar_must_form_a_tree, streams_of_version_1_stay_readable,
-         the_commands_of_the_manual_work, fsck_finds_nothing)
+         the_commands_of_the_manual_work, a_send_fails_when_its_snapshot_is_removed, fsck_finds_nothing)
