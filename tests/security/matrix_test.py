@@ -289,7 +289,7 @@ def snapshots_follow_their_volume(cluster):
     matrix_snapshots.check_requests(world)
     before = state()
     shown = rows(matrix_snapshots.take(world))
-    for op in ("snapshot", "bandwidth", "trash_purge", "lock"):  # they neither show nor change its files
+    for op in ("snapshot", "bandwidth", "credit", "trash_purge", "lock"):  # these show and change no file
         del shown[op]
     for identity in (world.owner, world.read_only, world.other_tenant, world.user):
         with world.session(identity) as session:
