@@ -63,7 +63,7 @@ class SnapshotDiffPrinter {
                        {"type", TypeWord(static_cast<client::FileType>(change.type()))}};
     if (!old_path.empty()) row["old_path"] = old_path;
     if (kind.sign == kModified.sign) row["content_changed"] = change.content_changed();
-    out_ << (printed_ ? "," : kJsonStart) << '\n' << JsonText(row, -1);
+    out_ << (printed_ ? "," : kJsonStart) << "\n  " << JsonText(row, -1);
     printed_ = true;
   }
 
