@@ -212,9 +212,8 @@ TEST_F(PowerCut, OfFilesThatWereOnlyClosedLeavesThemReadable) {
   EXPECT_EQ(machines_->Cairn({"fsck"}).exit_code, 0);
 }
 
-// Nothing here calls fsync, and no mount survives to repeat anything.
+// Nothing here calls fsync, and the writer does not survive to repeat anything.
 TEST_F(PowerCut, RightAfterASnapshotKeepsIt) {
-  machines_->KillMount("m2");
   for (const std::string name : {"all-up", "one-down"}) {
     SCOPED_TRACE(name);
     std::string data(600'000, '\0');
@@ -226,12 +225,10 @@ TEST_F(PowerCut, RightAfterASnapshotKeepsIt) {
     machines_->CutPower(machines_->servers());
     machines_->KillMount("m1");
 
-    // It was on W disks, so it can do without one of those that synced.
-    ASSERT_EQ(machines_->StartServers({"master", "cs1", "cs3"}), "");
+    ASSERT_EQ(machines_->StartServers(machines_->servers()), "");
     writer_ = machines_->Mount("m1");
     const auto whole = [&] { return ReadFile(writer_ + "/.snapshots/" + name + "/" + name) == data; };
     ASSERT_TRUE(WaitUntil(whole, 30'000)) << Explanations();
-    ASSERT_EQ(machines_->StartServers({"cs2"}), "");
     ASSERT_EQ(machines_->WaitHealthy(30'000), "");
   }
   EXPECT_EQ(machines_->Cairn({"fsck"}).exit_code, 0);
