@@ -61,7 +61,7 @@ def require_intact(cluster):
 
 def start(cluster):
     flags = ("repair-grace-ms=200", "delete-grace-ms=100", "write-timeout-ms=3000")
-    cluster.cairn("up", "--no-mount", "--policy", "chunk_bytes=64KiB",
+    cluster.cairn("up", "--no-mount", "--policy", "chunk_bytes=64KiB", "--chunkserver-flag=--scrub-rate=0",
                   *(f"--master-flag=--{flag}" for flag in flags))
     cluster.top = top = cluster.mount("top")
     for volume in "ab":
@@ -95,10 +95,9 @@ def damaged_blocks_are_replaced(cluster):
             with open(path, "r+b") as file:
                 os.pwrite(file.fileno(), b"bit rot!", at)
     if SLOW:
-        cluster.kill("cs1", "cs2", "cs3")
-        for progress in cluster.directory.glob("data/cs*/**/scrub_*"):
-            progress.unlink()
-        cluster.cairn("up")
+        for server in damage[KEPT]:
+            cluster.cairn("down", "--only", server)
+        cluster.cairn("up", "--chunkserver-flag=--scrub-rate=8")
     for name, blocks in damage.items():
         if not SLOW:  # by a tenant that has only this volume
             tenant = cluster.join(f"tenant-{name[0]}", "host", "--volume", name[0])
@@ -178,13 +177,13 @@ def only_the_last_reference_needs_a_quorum(cluster):
 
 
 def a_clone_of_many_chunks_outlives_its_open_source(cluster):
-    data = os.urandom(300 * CHUNK)
+    data = os.urandom(140 * CHUNK)  # more than the master handles in one slice
     with open(cluster.top / "a/large", "w+b", buffering=0) as source:
         source.write(data)
         cluster.cairn("clone", "/a/large", "/b/large")
-        os.pwrite(source.fileno(), b"only in the source", 200 * CHUNK)
+        os.pwrite(source.fileno(), b"only in the source", 130 * CHUNK)
         os.unlink(source.name)
-    require(wait_until(lambda: counts(cluster) == (300, 0)), "the source's own chunk stays")
+    require(wait_until(lambda: counts(cluster) == (140, 0)), "the source's own chunk stays")
     require((cluster.top / "b/large").read_bytes() == data, "the clone changed")
     cluster.cairn("volume", "create", "small", "--quota", "1M")
     cluster.require_refusal("quota", "clone", "/b/large", "/small/large")
