@@ -103,6 +103,8 @@ Progress TakeSnapshotOp::Pause() {
   CAIRN_LOG(Info, "{} is pending; writers paused for {} ms", SnapshotTitle(deps_.meta, wanted_),
             (deps_.time.clock().NowNanos() - phase_since_ns_) / kNanosPerMilli);
   pending_ = *std::move(record);
+  // Its base is durable and the receiver has synced the rest, so the closed volume waits for no chunkserver.
+  if (wanted_.received()) return Enter(Phase::kPublishing);
   sync_.emplace(deps_, *pending_, began_, id);
   return Enter(Phase::kSyncing);
 }

@@ -27,7 +27,8 @@ inline constexpr std::string_view kKeptIndexPrefix = "kept/i";
 // Their keys begin with an inode.
 constexpr bool IsVersioned(Family family) {
   return family == Family::kInodes || family == Family::kDentries || family == Family::kDirIndex ||
-         family == Family::kLinks || family == Family::kXattrs || family == Family::kInodeChunks;
+         family == Family::kLinks || family == Family::kXattrs || family == Family::kInodeChunks ||
+         family == Family::kPolicies;
 }
 
 struct KeptKey {

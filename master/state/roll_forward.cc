@@ -38,6 +38,14 @@ void AttachName(Context& c, InodeId inode, proto::FileType type, InodeId parent,
   SaveDirectory(c, *directory);
 }
 
+// Without it, the files that return with the directory could get fewer replicas than they had.
+void RevivePolicy(Context& c, const WantedTree& tree, InodeId directory) {
+  const auto policy = tree.base() != nullptr ? OwnPolicy(*tree.base(), directory) : std::nullopt;
+  if (!policy || OwnPolicy(c.txn(), directory)) return;
+  Save(&c.txn(), Family::kPolicies, keys::Inode(directory), *policy);
+  c.ChangeCounters(0, 0, 0, +1);
+}
+
 void UnpinStagedFile(Context& c, InodeId file) {
   c.txn().Delete(Family::kMeta, StagedFileKey(file));
   for (const SessionId session : HoldersOf(c.txn(), file)) RemoveHold(c, file, session);
@@ -102,6 +110,7 @@ void DetachInode(Context& c, const WantedTree& tree, InodeId inode) {
       record->set_volume(wanted->record.volume());
       record->set_chunk_bytes(wanted->record.chunk_bytes());
       c.ChangeCounters(+1, 0, 0, 0);
+      if (IsDirectory(*record)) RevivePolicy(c, tree, inode);
     }
     if (IsDirectory(*record)) {
       record->set_nlink(2);

@@ -191,6 +191,27 @@ def the_master_finishes_after_a_crash(cluster):
     cluster.cairn("fsck")
 
 
+def a_deleted_directory_returns_with_its_policy(cluster):
+    cluster.cairn("policy", "set", "/a/gone", "--replicas", "2")
+    policy = cluster.json("policy", "get", "/a/gone")
+    cluster.cairn("snapshot", "create", "/a", "policy")
+    shutil.rmtree(cluster.top / "a/gone")
+    restore(cluster, "/a", "policy")
+    require(cluster.json("policy", "get", "/a/gone") == policy, "the policy is lost")
+
+
+def a_commit_waits_for_no_chunkserver(cluster):
+    (cluster.top / "a/never-synced").write_text("data")
+    for name in ("base", "same"):
+        cluster.cairn("snapshot", "create", "/a", name)
+    cluster.cairn("snapshot", "send", "/a", "same", "--from", "base", "-o", "sent")
+    cluster.cairn("snapshot", "remove", "/a", "same")
+    cluster.kill("cs2", "cs3")
+    subprocess.run([*cluster.line, "receive", "/a", "sent", "-q"], check=True, timeout=60)
+    require((cluster.top / "a/.snapshots/same/never-synced").exists(), "the snapshot is missing")
+    cluster.cairn("up", "--only", "cs2,cs3")
+
+
 def nothing_is_left_in_the_end(cluster):
     restore(cluster, "/c", "small")
     for name in "abc":
@@ -207,4 +228,5 @@ if __name__ == "__main__":
          a_refused_restore_changes_nothing, restoring_the_root_spares_other_volumes,
          inodes_that_return_pass_along_a_chain, a_full_stream_replaces_files_only_by_force,
          a_change_during_the_transfer_or_a_killed_receiver_leaves_nothing, the_master_finishes_after_a_crash,
+         a_deleted_directory_returns_with_its_policy, a_commit_waits_for_no_chunkserver,
          nothing_is_left_in_the_end)
