@@ -19,6 +19,11 @@ using std::chrono::steady_clock;
 constexpr int kAttemptsOfOnePass = 5;
 // Failures so far apart are separate outages of a long transfer.
 constexpr std::chrono::minutes kSeparateOutages{5};
+// A refusal may discard all that was sent. The pause keeps such passes to a small share of the time.
+constexpr int kPausePerRefusedPass = 10;
+constexpr std::chrono::seconds kLongestRefusalPause = std::chrono::hours(6);
+// After a longer pass the command does not exit, or its service manager would repeat the transfer at once.
+constexpr std::chrono::seconds kPromptRefusal{10};
 
 bool IsOutage(const Status& status) {
   switch (status.code()) {
@@ -98,10 +103,14 @@ Status RunMirror(Context& context, const MirrorAddresses& addresses, MirrorOptio
     if (!busy) MirrorPass(context, *pair, options).ReportEnd(status);
     pair.reset();
     if (Interrupted()) break;
-    failures = steady_clock::now() - began > kSeparateOutages ? 1 : failures + 1;
-    if ((!passing && !has_worked) || (once && failures >= kAttemptsOfOnePass)) return status;
+    const auto took = std::chrono::floor<std::chrono::seconds>(steady_clock::now() - began);
+    failures = took > kSeparateOutages ? 1 : failures + 1;
+    if (once && (!passing || failures >= kAttemptsOfOnePass)) return status;
+    if (!passing && !has_worked && took < kPromptRefusal) return status;
     const std::chrono::seconds backoff(1U << static_cast<unsigned>(std::min(failures - 1, 6)));
-    const std::chrono::seconds pause = passing ? backoff : std::max(backoff, interval);
+    std::chrono::seconds pause = passing ? backoff : std::max(backoff, interval);
+    if (!passing && !busy)
+      pause = std::max(pause, std::min(kPausePerRefusedPass * took, kLongestRefusalPause));
     PrintMessage(*context.err, "cairn",
                  fmt::format("warning: {}; trying again in {} s", Describe(status), pause.count()));
     AwaitNextPass(steady_clock::now() + pause);

@@ -7,7 +7,7 @@
 
 namespace cairn::cli {
 
-// With an interval, it ends only on a signal or if it is refused before its first success.
+// With an interval, it ends only on a signal or if it is promptly refused before its first success.
 Status RunMirror(Context& context, const MirrorAddresses& addresses, MirrorOptions options);
 
 }  // namespace cairn::cli

@@ -8,6 +8,7 @@
 #include "master/log/id_allocator.h"
 #include "master/log/space_guard.h"
 #include "master/quota/credit_table.h"
+#include "master/requests/read_only_rules.h"
 #include "master/runtime/conversions.h"
 #include "master/runtime/scheduler.h"
 #include "master/sessions/lease_broker.h"
@@ -52,6 +53,7 @@ Progress CloneFileOp::Run() {
 Status CloneFileOp::CheckRequest() const {
   CAIRN_RETURN_IF_ERROR(Access().Check(source_.value(), Need::kReadData));
   CAIRN_RETURN_IF_ERROR(Access().Check(target_.value(), Need::kWriteData));
+  CAIRN_RETURN_IF_ERROR(CheckInodeWritable(deps_.meta, target_.value()));
   CAIRN_RETURN_IF_ERROR(CheckClone(deps_.meta, source_, target_, request_.credentials()));
   return deps_.space.MutationsAllowed();
 }

@@ -139,6 +139,27 @@ def a_snapshot_beyond_the_quota_does_not_block_later_ones(cluster):
     require([one["state"] for one in mirrors(cluster, "b")] == ["ok"], "the failure is still shown")
 
 
+def a_refused_transfer_is_not_repeated_at_once(cluster):
+    (cluster.top / "c/staged").write_bytes(os.urandom(3 * MIB))
+    running = spawn(cluster, *between(cluster, "a", "b"), "--every", "1s", "--rate", "2MiB/s")
+    for name in ("first", "second"):  # the second arrives after a whole pass has succeeded
+        (cluster.top / "a" / name).touch()
+        require(wait_until((cluster.top / "b" / name).exists), "the mirror does not run")
+    cluster.cairn("clone", "/c/staged", "/a/big")
+    warning = running.stderr.readline()
+    running.terminate()
+    running.wait()
+    require("quota" in warning and int(warning.split()[-2]) >= 10, warning)
+    for name in ("a/big", "c/staged"):
+        (cluster.top / name).unlink()
+
+
+def a_target_takes_policies_of_its_own(cluster):
+    cluster.cairn("volume", "set", "b", "--replicas", "2")
+    cluster.cairn("policy", "set", "/b/dir", "--replicas", "3")
+    update(cluster, "a", "b")
+
+
 def a_running_mirror_outlives_the_master_and_a_verify(cluster):
     running = spawn(cluster, *between(cluster, "a", "b"), "--every", "1s", "--keep", "1")
     verifying = spawn(cluster, *between(cluster, "a", "b", "verify"), "--rate", "400KiB/s")
@@ -202,5 +223,6 @@ if __name__ == "__main__":
          a_stopped_transfer_resumes_inside_a_file, promotion_shuts_the_source_out,
          failback_sends_only_changes_and_loses_no_write,
          a_snapshot_beyond_the_quota_does_not_block_later_ones,
+         a_refused_transfer_is_not_repeated_at_once, a_target_takes_policies_of_its_own,
          a_running_mirror_outlives_the_master_and_a_verify, a_target_feeds_another_until_that_is_forgotten,
          verify_finds_differences, an_open_target_needs_a_flag)

@@ -2,6 +2,7 @@
 #include <bit>
 #include <string>
 
+#include "master/state/mirrors.h"
 #include "master/state/ops/ops.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
@@ -88,7 +89,8 @@ Status StorePolicy(Context& c, InodeId inode, const proto::Policy& policy) {
             "a write quorum of " + std::to_string(policy.write_quorum()) + " does not fit the " +
                 std::to_string(result.effective().replicas()) + " replicas inherited"};
   }
-  c.Touch(&record);
+  // A mirror would take a new ctime for a change of the target's own, and stop.
+  if (!IsReadOnlyVolume(c.txn(), record.volume())) c.Touch(&record);
   SaveInode(&c.txn(), inode, record);
   c.effects().inodes.push_back(inode);
   c.effects().policies_changed.emplace_back(inode, before);
