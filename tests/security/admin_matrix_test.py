@@ -44,6 +44,7 @@ HTTP_ROWS = [
     *((OUTSIDER, route, None) for route in ("status", "masters", "history", "session", "parse?size=1K")),
     *((VIEW, route, None) for route in ("sessions", "locks", "rebalance", "events", "chunk?chunk=9", "trash",
                                         "browse?path=/&max=9", "server-chunks?server=1", "volumes", "quotas",
+                                        "snapshots?volume=0",
                                         "identities")),
     (VIEW, "whatif", {"servers": [1]}),
     (VIEW, "server", {"server": 1, "action": "SERVER_DRAIN", "preview": True}),
