@@ -8,7 +8,6 @@ find_package(benchmark REQUIRED)
 find_package(fmt REQUIRED)
 find_package(nlohmann_json REQUIRED)
 find_package(spdlog REQUIRED)
-unset(zstd_INCLUDE_DIRS CACHE)  # an empty cached value would stop its search
 find_package(RocksDB REQUIRED)
 add_library(cairn_rocksdb INTERFACE)
 if(CAIRN_SANITIZE)

@@ -81,8 +81,10 @@ Status PreserveMetadata(Tree& from, const std::string& source, const client::Att
   times.mtime = attr.mtime;
   if (what.times) CAIRN_RETURN_IF_ERROR(to.SetAttributes(copy, times));
   CAIRN_ASSIGN_OR_RETURN(const bool has_owners, PreserveOwners(to, copy, attr, what));
-  if (attr.type == client::FileType::kSymlink || (!what.mode && !what.xattrs)) return Status::Ok();
-  CAIRN_ASSIGN_OR_RETURN(const XattrMap xattrs, from.Xattrs(source, true));
+  const bool is_link = attr.type == client::FileType::kSymlink;
+  if (is_link) what.mode = false;
+  if (!what.mode && !what.xattrs) return Status::Ok();
+  CAIRN_ASSIGN_OR_RETURN(const XattrMap xattrs, from.Xattrs(source, !is_link));
   for (const auto& [name, value] : xattrs) {
     if (!what.xattrs || IsAclName(name)) continue;
     const Status status = to.SetXattr(copy, name, value);

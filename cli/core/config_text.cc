@@ -50,6 +50,7 @@ Result<std::string> NormalizeAddress(const std::string& raw) {
   }
   const size_t colon = text.find(':');
   if (colon == std::string::npos) return text + port_default;
+  if (text.ends_with(':') && !text.ends_with("::")) return bad;  // HOST:PORT:/PATH, as for scp
   if (text.find(':', colon + 1) != std::string::npos) return "[" + text + "]" + port_default;  // bare IPv6
   if (colon == 0 || !ValidPort(text.substr(colon + 1))) return bad;
   return text;

@@ -60,7 +60,7 @@ Result<proto::VolumeSnapshots> AskAboutMirrors(const Context& context, const Sna
 Result<MirroredVolumes> FetchMirrors(Context& context, const std::string& path) {
   if (!path.empty()) {
     Sessions sessions(context, Sessions::Acting::kWithToken);
-    CAIRN_ASSIGN_OR_RETURN(const SnapshotVolume volume, OpenSnapshotVolume(sessions, path));
+    CAIRN_ASSIGN_OR_RETURN(const SnapshotVolume volume, OpenSnapshotVolume(context, sessions, path));
     CAIRN_ASSIGN_OR_RETURN(const auto shown, AskAboutMirrors(context, volume, proto::MirrorRequest::GET));
     return MirroredVolumes{shown};
   }
@@ -118,7 +118,7 @@ Status RunMirrorStatus(Context& context, const std::string& path) {
 
 Status RunMirrorSwitch(Context& context, const std::string& path, proto::MirrorRequest::Action action) {
   Sessions sessions(context, Sessions::Acting::kWithToken);
-  CAIRN_ASSIGN_OR_RETURN(const SnapshotVolume volume, OpenSnapshotVolume(sessions, path));
+  CAIRN_ASSIGN_OR_RETURN(const SnapshotVolume volume, OpenSnapshotVolume(context, sessions, path));
   CAIRN_ASSIGN_OR_RETURN(const auto shown, AskAboutMirrors(context, volume, action));
   if (shown.read_only()) {
     *context.out << shown.path() << " is read-only until `cairn mirror promote`\n";
@@ -137,7 +137,7 @@ Status RunMirrorSwitch(Context& context, const std::string& path, proto::MirrorR
 
 Status RunMirrorForget(Context& context, const std::string& path, const std::string& id) {
   Sessions sessions(context, Sessions::Acting::kWithToken);
-  CAIRN_ASSIGN_OR_RETURN(const SnapshotVolume volume, OpenSnapshotVolume(sessions, path));
+  CAIRN_ASSIGN_OR_RETURN(const SnapshotVolume volume, OpenSnapshotVolume(context, sessions, path));
   CAIRN_ASSIGN_OR_RETURN(const auto shown, AskAboutMirrors(context, volume, proto::MirrorRequest::GET));
   if (std::ranges::count(shown.mirrors(), id, &proto::MirrorLink::id) == 0)
     return {StatusCode::kNotFound,

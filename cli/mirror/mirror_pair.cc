@@ -7,6 +7,7 @@
 
 #include "cli/admin/progress_lines.h"
 #include "cli/admin/target.h"
+#include "cli/snapshots/snapshot_volume.h"
 #include "common/checksum.h"
 #include "common/escape.h"
 
@@ -73,15 +74,9 @@ Status MirrorEnd::Remove(const proto::SnapshotRecord& snapshot) const {
 }
 
 Result<bool> MirrorEnd::Changed(uint64_t from, uint64_t to) const {
-  proto::SnapshotRequest request;
-  request.mutable_changes()->set_from(from);
-  request.mutable_changes()->set_to(to);
-  while (true) {
-    CAIRN_ASSIGN_OR_RETURN(const proto::SnapshotReply reply, Complete(request));
-    const proto::ChangesResult& page = reply.changes();
-    if (page.end() || !page.changes().empty()) return !page.changes().empty();
-    request.mutable_changes()->set_cursor(page.cursor());
-  }
+  Result<bool> changed = session.Changed(from, to);
+  if (!changed.ok()) return changed.status().WithContext(name);
+  return changed;
 }
 
 // The admin token is the source's, so the target is never shown it.
@@ -96,7 +91,7 @@ MirrorPair::MirrorPair(Context& context, const MirrorAddresses& addresses)
 
 Status MirrorPair::Connect() {
   if (!id_.empty()) return Status::Ok();
-  CAIRN_ASSIGN_OR_RETURN(const Location from, ParseTarget(addresses_.path));
+  CAIRN_ASSIGN_OR_RETURN(const Location from, ParseChosenTarget(context_, source_sessions_, addresses_.path));
   const std::string path = WithoutTrailingSlashes(from.path);
   CAIRN_ASSIGN_OR_RETURN(const Location to, ParseMirrorTarget(addresses_.to, path));
   CAIRN_ASSIGN_OR_RETURN(const auto masters, MastersOf(context_, from));
@@ -111,6 +106,7 @@ Status MirrorPair::Connect() {
   const std::string other = GlobalVolumeId(target_);
   if (one == other)
     return {StatusCode::kInvalidArgument, "--to names the source itself; choose another cluster or volume"};
+  NoteVolumesLeftOut(context_, from, source_.session.root);
   const std::string both = std::min(one, other) + std::max(one, other);
   id_ = fmt::format("{:08x}", Crc32c(std::as_bytes(std::span(both))));
   return Status::Ok();

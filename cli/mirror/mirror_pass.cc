@@ -55,6 +55,7 @@ class ReportingSink final : public client::StreamSink {
 Result<MirrorOutcome> MirrorPass::Run() {
   CAIRN_ASSIGN_OR_RETURN(const proto::MirrorResult target, Claim());
   CAIRN_RETURN_IF_ERROR(Survey());
+  CAIRN_RETURN_IF_ERROR(CheckTargetIsNotAhead());
   CAIRN_RETURN_IF_ERROR(FinishEarlierPass(target.receiving_guid()));
   // Only a snapshot shows what clients still buffer, so one is taken even if nothing seems to have changed.
   CAIRN_ASSIGN_OR_RETURN(const proto::SnapshotRecord snapshot, TakeSnapshot());
@@ -89,6 +90,19 @@ Status MirrorPass::Survey() {
   base_ = NewestCommon(at_source_, at_target_);
   if (base_) outcome_.snapshot = base_->at_source.record().name();
   return Status::Ok();
+}
+
+// The target would refuse too, but blame its own files and advise --force.
+Status MirrorPass::CheckTargetIsNotAhead() const {
+  const uint64_t base = base_ ? base_->at_target.record().id() : 0;
+  const auto lost = std::find_if(at_target_.rbegin(), at_target_.rend(), [&](const auto& snapshot) {
+    return IsOwn(snapshot.record()) && snapshot.record().received() && snapshot.record().id() > base;
+  });
+  if (options_.force || lost == at_target_.rend()) return Status::Ok();
+  return {StatusCode::kFailedPrecondition,
+          "the source no longer has " + lost->record().name() +
+              ", which it sent last. After a metadata restore the target may have the only newer data: "
+              "consider failing back. If the snapshot was just removed, --force overwrites the target"};
 }
 
 Status MirrorPass::FinishEarlierPass(const std::string& receiving_guid) {

@@ -42,6 +42,7 @@ class MirrorPass {
  private:
   Result<proto::MirrorResult> Claim();
   Status Survey();
+  Status CheckTargetIsNotAhead() const;
   Status FinishEarlierPass(const std::string& receiving_guid);
   Result<proto::SnapshotRecord> TakeSnapshot() const;
   Result<bool> NeedsSending(const proto::SnapshotRecord& snapshot) const;

@@ -5,10 +5,10 @@
 #include <memory>
 #include <utility>
 
-#include "cli/admin/target.h"
 #include "cli/copy/destination.h"
 #include "cli/copy/interruption.h"
 #include "cli/copy/staged_file.h"
+#include "cli/snapshots/snapshot_volume.h"
 #include "cli/snapshots/tree_cloner.h"
 
 namespace cairn::cli {
@@ -62,9 +62,9 @@ Status RemoveUnfinishedClone(const ClusterPath& where, InodeId parent) {
   return where.client->Rmdir(where.caller, parent, name);
 }
 
-Result<ClusterPath> OpenCloneOperand(Sessions& sessions, const std::string& text) {
+Result<ClusterPath> OpenCloneOperand(const Context& context, Sessions& sessions, const std::string& text) {
   if (text.empty()) return Status(StatusCode::kInvalidArgument, "a path is empty");
-  CAIRN_ASSIGN_OR_RETURN(const Location location, ParseTarget(text));
+  CAIRN_ASSIGN_OR_RETURN(const Location location, ParseChosenTarget(context, sessions, text));
   CAIRN_ASSIGN_OR_RETURN(client::Client * client, sessions.Get(location));
   return ClusterPath{client, CurrentCaller(), WithoutTrailingSlashes(location.path)};
 }
@@ -102,8 +102,8 @@ Status BuildClone(const ClusterPath& from, const std::string& temporary, const s
 Status RunClone(Context& context, const CloneArguments& arguments) {
   Sessions sessions(context);
   const client::InterruptScope scope(CopyInterrupted);
-  CAIRN_ASSIGN_OR_RETURN(const ClusterPath from, OpenCloneOperand(sessions, arguments.source));
-  CAIRN_ASSIGN_OR_RETURN(ClusterPath to, OpenCloneOperand(sessions, arguments.destination));
+  CAIRN_ASSIGN_OR_RETURN(const ClusterPath from, OpenCloneOperand(context, sessions, arguments.source));
+  CAIRN_ASSIGN_OR_RETURN(ClusterPath to, OpenCloneOperand(context, sessions, arguments.destination));
   if (from.client->Stats().cluster_id != to.client->Stats().cluster_id)
     return {StatusCode::kCrossDevice, "the paths are in different clusters; use `cairn cp -a`"};
   to.client = from.client;

@@ -74,7 +74,7 @@ class SnapshotDiffPrinter {
 
 Status RunSnapshotDiff(Context& context, const SnapshotDiffOptions& options) {
   Sessions sessions(context, Sessions::Acting::kWithToken);
-  CAIRN_ASSIGN_OR_RETURN(const SnapshotVolume volume, OpenSnapshotVolume(sessions, options.path));
+  CAIRN_ASSIGN_OR_RETURN(const SnapshotVolume volume, OpenSnapshotVolume(context, sessions, options.path));
   CAIRN_ASSIGN_OR_RETURN(const proto::SnapshotInfo from, volume.Find(options.from));
   proto::SnapshotRequest request;
   request.mutable_changes()->set_paths(true);

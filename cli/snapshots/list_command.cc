@@ -91,7 +91,8 @@ std::string SnapshotListText(const SnapshotsByVolume& lists) {
 
 Status RunSnapshotList(Context& context, const std::optional<std::string>& path) {
   Sessions sessions(context, Sessions::Acting::kWithToken);
-  CAIRN_ASSIGN_OR_RETURN(const SnapshotVolume volume, OpenSnapshotVolume(sessions, path.value_or("cairn:/")));
+  CAIRN_ASSIGN_OR_RETURN(const SnapshotVolume volume,
+                         OpenSnapshotVolume(context, sessions, path.value_or("cairn:/")));
   SnapshotsByVolume lists;
   CAIRN_RETURN_IF_ERROR(path ? AddSnapshotsOf(context, volume, &lists)
                              : AddAllSnapshots(context, volume, &lists));

@@ -39,7 +39,7 @@ Status ChangeVolumeAt(const Context& context, const Location& location,
 Status ReceiveTarget::Open() {
   CAIRN_ASSIGN_OR_RETURN(location_, ParseTarget(argument_));
   CAIRN_RETURN_IF_ERROR(sessions_.Get(location_).status());
-  Result<SnapshotVolume> found = OpenSnapshotVolume(sessions_, argument_);
+  Result<SnapshotVolume> found = OpenSnapshotVolume(context_, sessions_, argument_);
   if (found.ok()) volume_ = *found;
   if (found.code() != StatusCode::kNotFound) return found.status();
   if (WithoutTrailingSlashes(path()) == "/" + BaseName(path())) return Status::Ok();
@@ -51,7 +51,7 @@ Status ReceiveTarget::Create() {
   const Status made = ChangeVolumeAt(context_, location_, proto::VolumesRequest::CREATE);
   if (!made.ok()) return made.WithContext(path() + " is missing or hidden from you, and making it failed");
   created_ = true;
-  CAIRN_ASSIGN_OR_RETURN(volume_, OpenSnapshotVolume(sessions_, argument_));
+  CAIRN_ASSIGN_OR_RETURN(volume_, OpenSnapshotVolume(context_, sessions_, argument_));
   return Status::Ok();
 }
 

@@ -18,7 +18,7 @@ struct SnapshotRestoreOptions {
 
 Status RunSnapshotRestore(Context& context, const SnapshotRestoreOptions& options) {
   Sessions sessions(context, Sessions::Acting::kWithToken);
-  CAIRN_ASSIGN_OR_RETURN(const SnapshotVolume volume, OpenSnapshotVolume(sessions, options.path));
+  CAIRN_ASSIGN_OR_RETURN(const SnapshotVolume volume, OpenSnapshotVolume(context, sessions, options.path));
   CAIRN_ASSIGN_OR_RETURN(const proto::SnapshotInfo snapshot, volume.Find(options.name));
   const std::string path = Printable(volume.location.path);
   const std::string name = "snapshot '" + Printable(options.name) + "'";

@@ -15,6 +15,9 @@
 namespace cairn::cli {
 namespace {
 
+// A volume has room for one more, which is taken before the oldest goes.
+constexpr uint64_t kMostKeptBySchedule = 1023;
+
 struct ScheduleOptions {
   std::string path;
   std::optional<std::string> every;
@@ -34,8 +37,9 @@ Result<proto::SnapshotRequest> ScheduleChange(const Context& context, const Sche
     CAIRN_ASSIGN_OR_RETURN(
         const uint64_t seconds,
         ParseSeconds(*options.every, {.name = "--every", .minimum = kMillisPerSecond, .warn = warn}));
-    CAIRN_ASSIGN_OR_RETURN(const uint64_t keep,
-                           ParseCount(options.keep, {.name = "--keep", .minimum = 1, .maximum = UINT32_MAX}));
+    CAIRN_ASSIGN_OR_RETURN(
+        const uint64_t keep,
+        ParseCount(options.keep, {.name = "--keep", .minimum = 1, .maximum = kMostKeptBySchedule}));
     proto::SnapshotSchedule* schedule = request.mutable_schedule()->mutable_schedule();
     schedule->set_name(options.name.value_or("every-" + ExactDuration(seconds * kMillisPerSecond)));
     schedule->set_every_seconds(seconds);
@@ -73,7 +77,7 @@ std::string ScheduleListText(const proto::SnapshotList& list) {
 Status RunSnapshotSchedule(Context& context, const ScheduleOptions& options) {
   CAIRN_ASSIGN_OR_RETURN(const proto::SnapshotRequest change, ScheduleChange(context, options));
   Sessions sessions(context, Sessions::Acting::kWithToken);
-  CAIRN_ASSIGN_OR_RETURN(const SnapshotVolume volume, OpenSnapshotVolume(sessions, options.path));
+  CAIRN_ASSIGN_OR_RETURN(const SnapshotVolume volume, OpenSnapshotVolume(context, sessions, options.path));
   CAIRN_ASSIGN_OR_RETURN(proto::SnapshotList list, volume.List());
   // The master cannot tell a mistyped name from a repeated request.
   const auto is_removed = [&](const proto::SnapshotSchedule& each) { return each.name() == options.remove; };

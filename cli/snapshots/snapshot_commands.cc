@@ -2,6 +2,7 @@
 #include "cli/snapshots/snapshot_commands.h"
 
 #include <CLI/CLI.hpp>
+#include <algorithm>
 #include <map>
 #include <memory>
 #include <ostream>
@@ -18,11 +19,12 @@ struct SnapshotOperands {
   std::string path;
   std::string name;
   std::vector<std::string> names;
+  bool yes = false;
 };
 
 Status RunSnapshotCreate(Context& context, const SnapshotOperands& operands) {
   Sessions sessions(context, Sessions::Acting::kWithToken);
-  CAIRN_ASSIGN_OR_RETURN(const SnapshotVolume volume, OpenSnapshotVolume(sessions, operands.path));
+  CAIRN_ASSIGN_OR_RETURN(const SnapshotVolume volume, OpenSnapshotVolume(context, sessions, operands.path));
   const Uuid guid = Uuid::Random();
   proto::SnapshotRequest request;
   request.mutable_create()->set_name(operands.name);
@@ -31,6 +33,7 @@ Status RunSnapshotCreate(Context& context, const SnapshotOperands& operands) {
   if (taken.code() == StatusCode::kInterrupted)
     return {taken.code(), "interrupted; the master may still take the snapshot: see `cairn snapshot list`"};
   CAIRN_RETURN_IF_ERROR(taken);
+  NoteVolumesLeftOut(context, volume.location, volume.root);
   CAIRN_ASSIGN_OR_RETURN(const proto::SnapshotInfo snapshot, volume.Find(operands.name));
   *context.out << (context.json ? JsonText(SnapshotInfoJson(volume.location.path, snapshot))
                                 : "created " + Printable(snapshot.path()))
@@ -38,15 +41,30 @@ Status RunSnapshotCreate(Context& context, const SnapshotOperands& operands) {
   return Status::Ok();
 }
 
+Status ConfirmLossOfMirrorBases(Context& context, const SnapshotVolume& volume,
+                                const std::vector<std::string>& names) {
+  proto::SnapshotRequest request;
+  request.mutable_mirror()->set_action(proto::MirrorRequest::GET);
+  CAIRN_ASSIGN_OR_RETURN(const proto::SnapshotReply reply, volume.Complete(context, request));
+  for (const proto::MirrorLink& link : reply.mirror().volume().mirrors()) {
+    if (std::ranges::count(names, link.snapshot()) == 0) continue;
+    CAIRN_RETURN_IF_ERROR(
+        Confirm(context, Printable("The mirror with " + link.peer() + " builds on " + link.snapshot()) +
+                             ". It will need --force, and may send everything again."));
+  }
+  return Status::Ok();
+}
+
 Status RunSnapshotRemove(Context& context, const SnapshotOperands& operands) {
   Sessions sessions(context, Sessions::Acting::kWithToken);
-  CAIRN_ASSIGN_OR_RETURN(const SnapshotVolume volume, OpenSnapshotVolume(sessions, operands.path));
+  CAIRN_ASSIGN_OR_RETURN(const SnapshotVolume volume, OpenSnapshotVolume(context, sessions, operands.path));
   // A mistyped name removes nothing. Oldest first, so that no history is handed to one that goes next.
   std::map<uint64_t, std::string> paths;
   for (const std::string& name : operands.names) {
     CAIRN_ASSIGN_OR_RETURN(const proto::SnapshotInfo snapshot, volume.Find(name));
     paths[snapshot.record().id()] = snapshot.path();
   }
+  if (!operands.yes) CAIRN_RETURN_IF_ERROR(ConfirmLossOfMirrorBases(context, volume, operands.names));
   for (const auto& [id, path] : paths) {
     if (Interrupted()) return {StatusCode::kInterrupted, "interrupted before " + path};
     proto::SnapshotRequest request;
@@ -78,6 +96,7 @@ void RegisterSnapshotCommands(CLI::App& app, Context& context) {
       group->add_subcommand("remove", "Remove snapshots; their space returns in the background");
   remove->add_option("path", operands->path, kSnapshotVolumeHelp)->required();
   remove->add_option("names", operands->names, "The snapshots")->required();
+  remove->add_flag("-y,--yes", operands->yes, "Do not ask about one that a mirror builds on");
   remove->callback([&context, operands] { context.Report(RunSnapshotRemove(context, *operands)); });
 
   RegisterSnapshotScheduleCommand(*group, context);

@@ -2,9 +2,11 @@
 
 #include <utility>
 
+#include "cli/admin/admin_client.h"
 #include "cli/admin/progress_lines.h"
 #include "cli/admin/target.h"
 #include "common/escape.h"
+#include "common/terminal.h"
 
 namespace cairn::cli {
 
@@ -42,9 +44,34 @@ Result<proto::SnapshotInfo> SnapshotVolume::Find(const std::string& name) const 
                 location.path + " has no snapshot '" + EscapeLine(name) + "'; see `cairn snapshot list`");
 }
 
-Result<SnapshotVolume> OpenSnapshotVolume(Sessions& sessions, const std::string& argument) {
+Result<Location> ParseChosenTarget(const Context& context, Sessions& sessions, const std::string& argument) {
+  CAIRN_ASSIGN_OR_RETURN(Location location, ParseTarget(argument));
+  const bool on_mount = !location.masters.empty() && !argument.starts_with("cairn:");
+  if (!on_mount || (context.master.empty() && context.directory.empty())) return location;
+  CAIRN_ASSIGN_OR_RETURN(client::Client* const mounted, sessions.Get(location));
+  CAIRN_ASSIGN_OR_RETURN(client::Client* const chosen, sessions.Get(Location()));
+  if (mounted->Stats().cluster_id == chosen->Stats().cluster_id) return location;
+  return Status(StatusCode::kInvalidArgument,
+                argument +
+                    " is on a mount of another cluster than --master or --dir names; leave that "
+                    "option out, or write cairn:/PATH");
+}
+
+void NoteVolumesLeftOut(const Context& context, const Location& location, InodeId root) {
+  if (root != kRootInode) return;
+  const auto masters = MastersOf(context, location);
+  if (!masters.ok()) return;
+  const auto listed = AdminClient(context, *masters).Volumes(proto::VolumesRequest());
+  if (!listed.ok() || listed->volumes().empty()) return;
+  PrintMessage(*context.err, "cairn",
+               "note: a snapshot of / leaves out the other volumes, such as /" + listed->volumes(0).name() +
+                   "; see `cairn volume list`");
+}
+
+Result<SnapshotVolume> OpenSnapshotVolume(const Context& context, Sessions& sessions,
+                                          const std::string& argument) {
   SnapshotVolume volume;
-  CAIRN_ASSIGN_OR_RETURN(volume.location, ParseTarget(argument));
+  CAIRN_ASSIGN_OR_RETURN(volume.location, ParseChosenTarget(context, sessions, argument));
   CAIRN_ASSIGN_OR_RETURN(volume.client, sessions.Get(volume.location));
   const Result<client::Entry> entry = ResolveTarget(sessions, volume.location);
   if (!entry.ok()) return AtPath(entry.status(), volume.location.path);

@@ -1,7 +1,7 @@
 // The volume that a snapshot command works on.
 //
 //   Sessions sessions(context, Sessions::Acting::kWithToken);
-//   CAIRN_ASSIGN_OR_RETURN(const SnapshotVolume volume, OpenSnapshotVolume(sessions, argument));
+//   CAIRN_ASSIGN_OR_RETURN(const SnapshotVolume volume, OpenSnapshotVolume(context, sessions, argument));
 //
 // Thread-safety: as the client.
 #pragma once
@@ -31,7 +31,14 @@ struct SnapshotVolume {
   Location location;
 };
 
+// ParseTarget, but refuses a path on a mount of another cluster than --master or --dir names.
+Result<Location> ParseChosenTarget(const Context& context, Sessions& sessions, const std::string& argument);
+
+// Tells an administrator that a snapshot of "/" is not one of the whole cluster.
+void NoteVolumesLeftOut(const Context& context, const Location& location, InodeId root);
+
 // Only resolves the path. The master refuses the first request if that is no volume's root.
-Result<SnapshotVolume> OpenSnapshotVolume(Sessions& sessions, const std::string& argument);
+Result<SnapshotVolume> OpenSnapshotVolume(const Context& context, Sessions& sessions,
+                                          const std::string& argument);
 
 }  // namespace cairn::cli

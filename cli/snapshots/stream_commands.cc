@@ -86,7 +86,8 @@ void PrintStreamSummary(const Context& context, bool quiet, const StreamSummary&
     *context.out << EscapeLine(fmt::format(
                         "{}: snapshot {} ({}) {}: {} inodes and {} of data in a stream of {}", summary.volume,
                         header.name(), full ? "full" : "changes since " + header.base_name(),
-                        summary.result == "present" ? "is there already" : summary.result,
+                        summary.result == "present" ? "is there already, so no file was changed"
+                                                    : summary.result,
                         summary.totals.inodes, HumanBytes(summary.totals.data_bytes),
                         HumanBytes(summary.stream_bytes)))
                  << '\n';
@@ -113,8 +114,9 @@ Status RunSnapshotSend(Context& context, const StreamArguments& arguments) {
   CAIRN_RETURN_IF_ERROR(file.OpenOutput(arguments.file));
   Sessions sessions(context, Sessions::Acting::kWithToken);
   const client::InterruptScope scope(CopyInterrupted);
-  CAIRN_ASSIGN_OR_RETURN(const SnapshotVolume volume, OpenSnapshotVolume(sessions, arguments.path));
+  CAIRN_ASSIGN_OR_RETURN(const SnapshotVolume volume, OpenSnapshotVolume(context, sessions, arguments.path));
   CAIRN_ASSIGN_OR_RETURN(const client::SendPlan plan, PlanStream(volume, arguments));
+  if (!arguments.quiet) NoteVolumesLeftOut(context, volume.location, volume.root);
 
   client::StreamWriter writer([&file](std::span<const std::byte> bytes) { return file.Write(bytes); });
   CountingSink counter(context, arguments.quiet, "sent", &writer);
@@ -134,7 +136,7 @@ Status RunSnapshotSend(Context& context, const StreamArguments& arguments) {
 
 Status AbortReceive(Context& context, const std::string& path) {
   Sessions sessions(context, Sessions::Acting::kWithToken);
-  CAIRN_ASSIGN_OR_RETURN(const SnapshotVolume volume, OpenSnapshotVolume(sessions, path));
+  CAIRN_ASSIGN_OR_RETURN(const SnapshotVolume volume, OpenSnapshotVolume(context, sessions, path));
   proto::SnapshotRequest request;
   request.mutable_receive()->set_abort(true);
   CAIRN_RETURN_IF_ERROR(volume.Complete(context, request).status());
@@ -196,19 +198,33 @@ class ReceiveCommand {
     return Status::Ok();
   }
 
+  Status SkipPresent() {
+    if (arguments_.force) {  // which promises a volume equal to the snapshot
+      const SnapshotVolume& volume = *target_.volume();
+      const client::VolumeSession session{volume.client, volume.caller, volume.root};
+      CAIRN_ASSIGN_OR_RETURN(const proto::SnapshotInfo present, volume.Find(summary_.header.name()));
+      CAIRN_ASSIGN_OR_RETURN(const bool changed, session.Changed(present.record().id(), 0));
+      if (changed) {
+        return {StatusCode::kFailedPrecondition,
+                "it has snapshot '" + present.record().name() +
+                    "' already, and has changed since; go back to it with `cairn snapshot restore`"};
+      }
+    }
+    return ReadAll("present", nullptr);  // reading on spares the sender a broken pipe
+  }
+
   Status Check() {
     if (!target_.volume()) return ReadAll("checked", nullptr);
     MakeReceiver();
     CAIRN_ASSIGN_OR_RETURN(const proto::ReceiveResult checked, receiver_->Check(summary_.header));
-    return ReadAll(checked.have_snapshot() ? "present" : "checked", nullptr);
+    return checked.have_snapshot() ? SkipPresent() : ReadAll("checked", nullptr);
   }
 
   Status Receive() {
     if (!target_.volume()) CAIRN_RETURN_IF_ERROR(target_.Create());
     MakeReceiver();
     CAIRN_ASSIGN_OR_RETURN(const proto::ReceiveResult begun, receiver_->Begin(summary_.header));
-    // Reading on spares the sender a broken pipe.
-    if (begun.have_snapshot()) return ReadAll("present", nullptr);
+    if (begun.have_snapshot()) return SkipPresent();
     staging_ = true;
     CAIRN_RETURN_IF_ERROR(ReadAll("received", &*receiver_));
     CAIRN_RETURN_IF_ERROR(receiver_->Flush());

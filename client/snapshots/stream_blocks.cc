@@ -27,6 +27,15 @@ std::string EncodeBlockHead(size_t stored_bytes, size_t content_bytes) {
   return lengths + EncodeU32(Crc32c(std::as_bytes(std::span(lengths))));
 }
 
+// Tapes fill their last block with zeros.
+Result<bool> OnlyPaddingFollows(const StreamInput& input) {
+  for (std::string rest(4096, '\0'); rest.find_first_not_of('\0') == std::string::npos;) {
+    CAIRN_ASSIGN_OR_RETURN(const size_t got, input(std::as_writable_bytes(std::span(rest))));
+    if (got == 0) return true;
+  }
+  return false;
+}
+
 }  // namespace
 
 StreamDigest::StreamDigest() : state_(EVP_MD_CTX_new(), EVP_MD_CTX_free) {
@@ -132,12 +141,11 @@ Result<std::string_view> BlockReader::Next() {
   if (found != expected) return Damaged("its checksum is wrong");
 
   if (content_bytes == 0) {
-    std::byte extra{};
-    CAIRN_ASSIGN_OR_RETURN(const size_t more, input_({&extra, 1}));
-    if (more == 0) return std::string_view();
-    return Status(
-        StatusCode::kMalformed,
-        fmt::format("more data follows the stream's end at byte {}; receive one stream at a time", bytes()));
+    CAIRN_ASSIGN_OR_RETURN(const bool ends, OnlyPaddingFollows(input_));
+    if (ends) return std::string_view();
+    return Status(StatusCode::kMalformed, fmt::format("more data follows the stream's end at byte {0}; "
+                                                      "receive one stream at a time, as with `head -c {0}`",
+                                                      bytes()));
   }
   content_.resize(content_bytes);
   if (ZSTD_decompress(content_.data(), content_bytes, stored_.data(), stored_bytes) != content_bytes)

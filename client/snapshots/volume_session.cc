@@ -21,4 +21,16 @@ Result<proto::SnapshotReply> VolumeSession::Complete(proto::SnapshotRequest requ
   }
 }
 
+Result<bool> VolumeSession::Changed(uint64_t from, uint64_t to) const {
+  proto::SnapshotRequest request;
+  request.mutable_changes()->set_from(from);
+  request.mutable_changes()->set_to(to);
+  while (true) {
+    CAIRN_ASSIGN_OR_RETURN(const proto::SnapshotReply reply, Complete(request));
+    const proto::ChangesResult& page = reply.changes();
+    if (page.end() || !page.changes().empty()) return !page.changes().empty();
+    request.mutable_changes()->set_cursor(page.cursor());
+  }
+}
+
 }  // namespace cairn::client

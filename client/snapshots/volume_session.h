@@ -17,6 +17,8 @@ inline const Caller kContentCaller{};
 struct VolumeSession {
   // Fills in the root, and repeats the request while it is unfinished. An InterruptScope ends the wait.
   Result<proto::SnapshotReply> Complete(proto::SnapshotRequest request) const;
+  // Whether two snapshots differ. `to` 0: the live volume.
+  Result<bool> Changed(uint64_t from, uint64_t to) const;
 
   Client* client = nullptr;
   Caller caller;

@@ -1,8 +1,12 @@
 #include "master/recovery/restore_report.h"
 
+#include <algorithm>
+
 #include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/chunk_refs.h"
 #include "master/state/records.h"
+#include "master/state/snapshots.h"
 
 namespace cairn::master {
 namespace {
@@ -18,6 +22,27 @@ bool HasPlaceForUnseenChunk(const MetaReader& reader, InodeId inode, const proto
   if (file.allocated_bytes() >= file.size()) return false;
   const uint64_t chunks = file.size() / file.chunk_bytes() + 1;
   return ChunksOfInode(reader, inode, 0, chunks).size() < chunks;
+}
+
+// A write to a frozen chunk goes into a new one. Where there are snapshots, later ones may have frozen any.
+bool MayHaveForked(const MetaReader& reader, InodeId inode, const proto::InodeRecord& file, bool any_shared) {
+  if (NewestSnapshot(reader, file.volume()) != 0) return true;
+  if (!any_shared) return false;
+  return std::ranges::any_of(ChunksOfInode(reader, inode, 0, SIZE_MAX),
+                             [&](const ChunkAt& at) { return HasChunkRef(reader, at.chunk, inode, 0); });
+}
+
+// Includes every snapshot: one that was removed after the backup no longer protected the chunk.
+std::vector<InodeId> FilesShowingChunk(const MetaReader& reader, const proto::ChunkRecord& record) {
+  const ChunkId chunk =
+      record.shared() ? ChunkId(record.shared_id())
+                      : ChunkAtIndex(reader, InodeId(record.inode()), record.index()).value_or(ChunkId{});
+  std::vector<InodeId> files;
+  AnyFileOfChunk(reader, chunk, record, [&files](InodeId file) {
+    files.push_back(file);
+    return false;
+  });
+  return files;
 }
 
 }  // namespace
@@ -41,7 +66,8 @@ const char* ChangeName(FileChange change) {
 const char* ChangeDetail(FileChange change) {
   switch (change) {
     case FileChange::kUncertain:
-      return "reads as at the backup; data added since, at its end or in a hole, would be missing";
+      return "reads as at the backup; data written since at its end, in a hole, or over what a snapshot or "
+             "clone shared would be missing";
     case FileChange::kOpen:
       return "was open for writing during the backup; its end may be missing";
     case FileChange::kModified:
@@ -62,6 +88,7 @@ Status RestoreReport::Begin(MetaStore* store, Epoch floor) {
   report.floor_ = floor;
   report.Store();
   const auto backup = store->Snapshot();
+  const bool any_shared = backup->Scan(Family::kMeta, kChunkRefPrefix, keys::After(kChunkRefPrefix))->Valid();
   for (auto it = backup->Scan(Family::kInodes, "", ""); it->Valid(); it->Next()) {
     proto::InodeRecord file;
     if (!file.ParseFromString(std::string(it->value())) || !IsRegular(file) || file.chunk_bytes() == 0)
@@ -69,7 +96,8 @@ Status RestoreReport::Begin(MetaStore* store, Epoch floor) {
     const InodeId inode(keys::NumberAt(it->key(), 0));
     if (WriteLeaseOf(*backup, inode)) {
       report.Note(inode, FileChange::kOpen);
-    } else if (HasPlaceForUnseenChunk(*backup, inode, file)) {
+    } else if (HasPlaceForUnseenChunk(*backup, inode, file) ||
+               MayHaveForked(*backup, inode, file, any_shared)) {
       report.Note(inode, FileChange::kUncertain);
     }
     if (txn.change_count() >= kChangedFilesPage) CAIRN_RETURN_IF_ERROR(store->Commit(&txn));
@@ -114,7 +142,7 @@ void RestoreReport::OnReplica(const replication::ReplicaInfo& info, const proto:
   // A repair or a move changes the epoch only; the number counts mutations.
   if (info.accepted.epoch >= floor_ || info.accepted.seq <= record.sealed().seq()) return;
   if (record.state() == proto::CHUNK_DELETING) return;
-  for (const InodeId file : FilesOfChunk(writer_.reader(), record))
+  for (const InodeId file : FilesShowingChunk(writer_.reader(), record))
     Note(file, info.length < record.length() ? FileChange::kTruncated : FileChange::kModified);
 }
 
@@ -126,7 +154,7 @@ void RestoreReport::OnUnknownReplica(const replication::ReplicaInfo& info) {
 
 void RestoreReport::OnChunkGone(const proto::ChunkRecord& record) {
   if (Epoch(record.epoch()) >= floor_) return;
-  for (const InodeId file : FilesOfChunk(writer_.reader(), record)) Note(file, FileChange::kGone);
+  for (const InodeId file : FilesShowingChunk(writer_.reader(), record)) Note(file, FileChange::kGone);
 }
 
 RestoreReport::Page RestoreReport::Stored(InodeId after) const {

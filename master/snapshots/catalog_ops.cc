@@ -94,7 +94,7 @@ Progress RemoveSnapshotOp::Run() {
 
 Progress ScheduleSnapshotsOp::Run() {
   const proto::SnapshotSchedule& schedule = call_.schedule().schedule();
-  std::string text = "schedule " + EscapeLine(schedule.name()) + " of " + VolumePathOf(deps_.meta, volume());
+  std::string text = "schedule " + EncodeName(schedule.name()) + " of " + VolumePathOf(deps_.meta, volume());
   if (call_.schedule().remove()) {
     if (!schedules_.Remove(volume(), schedule.name())) return AnswerWhenDurable();  // a repeat
     text += " was removed";

@@ -112,7 +112,8 @@ Status MirrorOp::CheckTarget() const {
   for (const End& end : record_.ends()) {
     if (!end.link().incoming()) continue;
     if (end.link().id() != link().id()) {
-      return {StatusCode::kFailedPrecondition, "it mirrors " + EscapeLine(end.link().peer()) +
+      const std::string earlier = end.link().peer() == link().peer() ? "an earlier volume named " : "";
+      return {StatusCode::kFailedPrecondition, "it mirrors " + earlier + EscapeLine(end.link().peer()) +
                                                    "; choose another volume, or run `cairn mirror forget " +
                                                    Path() + " " + end.link().id() + "` there"};
     }
@@ -143,6 +144,12 @@ Status MirrorOp::OpenEnd(bool incoming) {
                                                  " mirrors; drop one with `cairn mirror forget`"};
   }
   End* end = FindEnd();
+  if (!incoming && end != nullptr && end->link().incoming()) {
+    return {StatusCode::kFailedPrecondition,
+            "it is itself a mirror of that target, which may be newer; to reverse the direction, first run "
+            "`cairn mirror promote " +
+                Path() + "`"};
+  }
   if (end == nullptr || end->link().incoming() != incoming) {
     if (end == nullptr) end = record_.add_ends();
     end->Clear();

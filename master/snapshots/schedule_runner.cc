@@ -89,7 +89,7 @@ class ScheduleRunner::Run final : public Operation {
  private:
   bool Take(Entry& entry) {
     const Result<TakeProgress> progress =
-        owner_.taker_.Take(wanted_, "schedule " + EscapeLine(wanted_.schedule()));
+        owner_.taker_.Take(wanted_, "schedule " + EncodeName(wanted_.schedule()));
     if (progress.ok() && !progress->done) return true;
     taken_ = progress.ok();
     if (taken_) {

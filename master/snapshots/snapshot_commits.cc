@@ -37,7 +37,7 @@ Status CommitSnapshotState(const SnapshotDeps& deps, proto::SnapshotRecord recor
 }
 
 std::string SnapshotTitle(const MetaReader& meta, const proto::SnapshotRecord& snapshot) {
-  return "snapshot " + EscapeLine(snapshot.name()) + " of " + VolumePathOf(meta, snapshot.volume());
+  return "snapshot " + EncodeName(snapshot.name()) + " of " + VolumePathOf(meta, snapshot.volume());
 }
 
 }  // namespace cairn::master

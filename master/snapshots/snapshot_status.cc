@@ -66,8 +66,9 @@ void AddSnapshotStatus(const MetaReader& meta, int64_t now_seconds, proto::Statu
     uint32_t& count = failing[schedule.volume()];
     if (schedule.failure().empty()) continue;
     ++count;
-    warnings.push_back(EscapeLine("the snapshot schedule '" + schedule.name() + "' of " +
-                                  VolumePathOf(meta, schedule.volume()) + " failed: " + schedule.failure()));
+    warnings.push_back(EscapeInvalidUtf8("the snapshot schedule '" + EncodeName(schedule.name()) + "' of " +
+                                         VolumePathOf(meta, schedule.volume()) +
+                                         " failed: " + schedule.failure()));
   }
   const auto add = [&](uint64_t volume) {
     proto::VolumeSnapshots shown = DescribeMirrors(meta, volume, now_seconds);

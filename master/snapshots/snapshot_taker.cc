@@ -32,7 +32,8 @@ Status SnapshotTaker::Check(const proto::SnapshotRecord& wanted) const {
     ++count;
     if (other.name() == wanted.name() || other.guid() == wanted.guid()) {
       return {StatusCode::kAlreadyExists, "snapshot '" + EscapeLine(other.name()) +
-                                              "' exists already: remove it, or choose another name"};
+                                              "' exists already: remove it, or choose another " +
+                                              (wanted.received() ? "volume" : "name")};
     }
   }
   if (count < kMaxSnapshotsPerVolume) return Status::Ok();

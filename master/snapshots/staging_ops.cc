@@ -33,6 +33,17 @@ std::optional<proto::SnapshotRecord> ReadyWithGuid(const MetaReader& meta, uint6
   return std::nullopt;
 }
 
+Status CheckNoMirrorFeeds(const MetaReader& meta, uint64_t volume) {
+  const proto::MirrorRecord mirrors = LoadMirrors(meta, volume);
+  for (const proto::MirrorRecord::End& end : mirrors.ends()) {
+    if (!end.link().incoming()) continue;
+    return {StatusCode::kFailedPrecondition,
+            "it mirrors " + EscapeLine(end.link().peer()) +
+                "; to overwrite it, first run `cairn mirror promote` or `cairn mirror forget`"};
+  }
+  return Status::Ok();
+}
+
 }  // namespace
 
 Status StagingOp::CheckIdle(const StagingRecord& present) const {
@@ -152,6 +163,7 @@ Progress ReceiveSnapshotOp::Begin(StagingRecord present) {
 Result<StagingRecord> ReceiveSnapshotOp::NewStaging() const {
   const proto::ReceiveBegin& begin = call_.receive().begin();
   CAIRN_RETURN_IF_ERROR(deps_.space.MutationsAllowed());
+  if (begin.force() && !begin.mirror()) CAIRN_RETURN_IF_ERROR(CheckNoMirrorFeeds(deps_.meta, volume()));
   if (begin.created().nanos() >= kNanosPerSecond || begin.created().seconds() < 0 ||
       begin.created().seconds() >= INT64_MAX / kNanosPerSecond)
     return Status(StatusCode::kInvalidArgument, "the stream's snapshot has an invalid time");

@@ -71,7 +71,7 @@ def bad_input_changes_nothing(cluster):
                          ("volume", "create /v/.snapshots/first s"), ("/none", "list /none"),
                          ("no snapshot 'typo'", "remove /v first typo"), ("--keep", "schedule /v --every 1h"),
                          ("--every", "schedule /v --every 0 --keep 1"),
-                         ("at most", "schedule /v --every 1h --keep 99999"),
+                         ("1023", "schedule /v --every 1h --keep 99999"),
                          ("name", "schedule /v --every 1h --keep 1 --name a/b"),
                          ("no schedule", "schedule /v --remove typo")):
         cluster.require_refusal(reason, "snapshot", *line.split())

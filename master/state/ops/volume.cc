@@ -64,6 +64,8 @@ Status SetVolumePolicy(Context& c, InodeId root, const proto::VolumeSettings& se
 Status SetVolumeOwner(Context& c, InodeId root, const proto::VolumeSettings& settings) {
   if (!settings.has_uid() && !settings.has_gid()) return Status::Ok();
   CAIRN_RETURN_IF_ERROR(CheckNotRolling(c.txn(), root.value()));
+  if (IsReadOnlyVolume(c.txn(), root.value()))
+    return {StatusCode::kReadOnly, "the volume is a read-only mirror; change the owner at its source"};
   CAIRN_ASSIGN_OR_RETURN(Directory directory, OpenDirectory(c.txn(), root));
   if (settings.has_uid()) directory.record.set_uid(settings.uid());
   if (settings.has_gid()) directory.record.set_gid(settings.gid());
