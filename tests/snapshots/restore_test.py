@@ -209,7 +209,8 @@ def a_commit_waits_for_no_chunkserver(cluster):
     cluster.kill("cs2", "cs3")
     subprocess.run([*cluster.line, "receive", "/a", "sent", "-q"], check=True, timeout=60)
     require((cluster.top / "a/.snapshots/same/never-synced").exists(), "the snapshot is missing")
-    cluster.cairn("up", "--only", "cs2,cs3")
+    for server in ("cs2", "cs3"):
+        cluster.cairn("up", "--only", server)
 
 
 def nothing_is_left_in_the_end(cluster):
