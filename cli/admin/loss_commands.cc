@@ -17,6 +17,7 @@
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
 #include "common/escape.h"
+#include "common/snapshot_inodes.h"
 
 namespace cairn::cli {
 namespace {
@@ -81,6 +82,8 @@ std::string LossesText(const std::vector<proto::LostRange>& ranges) {
     if (chunks.insert(range.chunk()).second) bytes += range.length();
   }
   if (ranges.empty()) return "No data is lost";
+  if (IsSnapshotInode(InodeId(*files.rbegin())))
+    text += "If a metadata restore brought back removed snapshots, run `cairn snapshot remove` again.\n";
   return text + fmt::format(
                     "{} files have {} chunks ({}) that cannot be repaired from the servers that are "
                     "up.\nStart the missing servers, or use `cairn loss accept` if they are gone for good",

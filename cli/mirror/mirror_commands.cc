@@ -177,9 +177,9 @@ void RegisterMirrorPairCommands(CLI::App& group, Context& context,
                            ->type_name("DURATION")
                            ->capture_default_str();
   run->add_flag("--once", arguments->once, "Update the target once, and exit")->excludes(every);
-  run->add_option("--keep", arguments->options.keep, "Snapshots that the target keeps")
-      ->check(CLI::Range(1U, kMostKeptByMirror))
-      ->capture_default_str();
+  run->add_option("--keep", arguments->options.keep,
+                  "Snapshots that the target keeps (default: as many as it has, at least 2)")
+      ->check(CLI::Range(1U, kMostKeptByMirror));
   run->add_flag("--force", arguments->options.force,
                 "Discard the target's own changes; without a common snapshot, all its files");
   add("verify", "Read and compare the newest snapshot that source and target share", VerifyMirror);

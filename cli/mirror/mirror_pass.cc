@@ -20,6 +20,7 @@ using proto::MirrorRequest;
 
 constexpr std::chrono::seconds kMirrorReportInterval{2};
 constexpr std::chrono::seconds kMirrorReportPatience{3};
+constexpr int64_t kLeastKeptByDefault = 2;
 
 // Passes records on, shows the progress, and calls `report` now and then.
 class ReportingSink final : public client::StreamSink {
@@ -56,6 +57,7 @@ Result<MirrorOutcome> MirrorPass::Run() {
   CAIRN_ASSIGN_OR_RETURN(const proto::MirrorResult target, Claim());
   CAIRN_RETURN_IF_ERROR(Survey());
   CAIRN_RETURN_IF_ERROR(CheckTargetIsNotAhead());
+  keep_ = CountToKeep();
   CAIRN_RETURN_IF_ERROR(FinishEarlierPass(target.receiving_guid()));
   // Only a snapshot shows what clients still buffer, so one is taken even if nothing seems to have changed.
   CAIRN_ASSIGN_OR_RETURN(const proto::SnapshotRecord snapshot, TakeSnapshot());
@@ -75,6 +77,12 @@ Result<proto::MirrorResult> MirrorPass::Claim() {
   CAIRN_ASSIGN_OR_RETURN(const proto::MirrorResult before,
                          target_.Ask(MirrorRequest::CHECK_TARGET, LinkAt(target_)));
   if (std::ranges::none_of(before.volume().mirrors(), &proto::MirrorLink::incoming)) {
+    // A source that this target feeds refuses to open. That must come before any advice to use --force.
+    CAIRN_ASSIGN_OR_RETURN(const proto::MirrorResult source, source_.Ask(MirrorRequest::GET));
+    for (const proto::MirrorLink& link : source.volume().mirrors()) {
+      if (link.incoming() && link.id() == pair_.id())
+        CAIRN_RETURN_IF_ERROR(source_.Ask(MirrorRequest::OPEN_SOURCE, LinkAt(source_)).status());
+    }
     CAIRN_RETURN_IF_ERROR(Survey());
     client::SnapshotReceiver receiver(target_.session, {.force = options_.force});
     const Status fits = receiver.Check(client::HeaderOf(PlanFor(NewSnapshot()))).status();
@@ -183,6 +191,15 @@ Status MirrorPass::ExplainFailedSend(const Status& failure) const {
   return failure.WithContext("sending to " + target_.name);
 }
 
+// A run by hand must not delete the history that the service keeps.
+int64_t MirrorPass::CountToKeep() const {
+  if (options_.keep != 0) return options_.keep;
+  const int64_t present = std::ranges::count_if(at_target_, [this](const auto& snapshot) {
+    return IsOwn(snapshot.record()) && snapshot.record().received();
+  });
+  return std::max(present, kLeastKeptByDefault);
+}
+
 Status MirrorPass::Prune() const {
   CAIRN_ASSIGN_OR_RETURN(const proto::MirrorResult state, source_.Ask(MirrorRequest::GET));
   const auto may_go = [&](const proto::SnapshotRecord& snapshot) {
@@ -198,7 +215,7 @@ Status MirrorPass::Prune() const {
       std::ranges::count_if(at_target_, [this](const auto& snapshot) { return IsOwn(snapshot.record()); });
   for (const proto::SnapshotInfo& snapshot : at_target_) {
     if (!IsOwn(snapshot.record())) continue;
-    if (own-- <= options_.keep) break;
+    if (own-- <= keep_) break;
     if (may_go(snapshot.record())) CAIRN_RETURN_IF_ERROR(target_.Remove(snapshot.record()));
   }
   return Status::Ok();

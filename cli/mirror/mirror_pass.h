@@ -17,7 +17,7 @@ namespace cairn::cli {
 struct MirrorOptions {
   uint32_t every_seconds = 0;     // 0: once
   uint64_t bytes_per_second = 0;  // 0: no limit
-  uint32_t keep = 2;
+  uint32_t keep = 0;              // 0: as many as the target has
   bool force = false;
   bool quiet = false;
 };
@@ -48,6 +48,7 @@ class MirrorPass {
   Result<bool> NeedsSending(const proto::SnapshotRecord& snapshot) const;
   Status Send(const proto::SnapshotRecord& snapshot);
   Status ExplainFailedSend(const Status& failure) const;
+  int64_t CountToKeep() const;
   Status Prune() const;
   Status Report(proto::MirrorLink link) const;
   Status ReportSynced(const proto::Time& time) const;
@@ -62,6 +63,7 @@ class MirrorPass {
   const MirrorEnd& source_;
   const MirrorEnd& target_;
   const MirrorOptions options_;
+  int64_t keep_ = 0;
 
   // As of the last Survey.
   SnapshotInfos at_source_;

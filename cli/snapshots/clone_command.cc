@@ -110,7 +110,9 @@ Status RunClone(Context& context, const CloneArguments& arguments) {
   CAIRN_ASSIGN_OR_RETURN(const InodeId parent, CheckCloneOperands(from, to));
   const std::string temporary = TemporaryName(to.path);
   Progress progress(context, arguments.quiet, "cloned");
-  if (const Status built = BuildClone(from, temporary, to.path, progress); !built.ok()) {
+  if (Status built = BuildClone(from, temporary, to.path, progress); !built.ok()) {
+    if (IsGone(built) && IsGone(from.Resolve(false).status()))
+      built = {built.code(), from.path + " was removed while it was being cloned"};
     const Status removed = RemoveUnfinishedClone(to.At(temporary), parent);
     return removed.ok() || IsGone(removed) ? built : built.WithContext("leaving " + temporary + " behind");
   }

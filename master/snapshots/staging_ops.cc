@@ -1,7 +1,9 @@
 #include "master/snapshots/staging_ops.h"
 
 #include "common/escape.h"
+#include "master/log/commit_pipeline.h"
 #include "master/log/space_guard.h"
+#include "master/recovery/restore_report.h"
 #include "master/requests/read_only_rules.h"
 #include "master/runtime/round_clock.h"
 #include "master/runtime/scheduler.h"
@@ -10,6 +12,7 @@
 #include "master/state/contains.h"
 #include "master/state/live_changes.h"
 #include "master/state/mirrors.h"
+#include "master/state/shown_ids.h"
 #include "master/state/snapshots.h"
 #include "master/state/staging_checks.h"
 
@@ -40,6 +43,18 @@ Status CheckNoMirrorFeeds(const MetaReader& meta, uint64_t volume) {
     return {StatusCode::kFailedPrecondition,
             "it mirrors " + EscapeLine(end.link().peer()) +
                 "; to overwrite it, first run `cairn mirror promote` or `cairn mirror forget`"};
+  }
+  return Status::Ok();
+}
+
+Status CheckIntactSinceBackup(const SnapshotDeps& deps, uint64_t snapshot) {
+  const RestoreReport report(&deps.pipeline, /*listed=*/nullptr);
+  for (const InodeId page : PagesOf(deps.meta, snapshot)) {
+    const auto files = report.List(InodeId(page.value() - 1)).files;
+    if (files.empty() || PageOf(files.front().first) != page) continue;
+    return {StatusCode::kFailedPrecondition,
+            "the metadata restore left files of this snapshot changed or gone; see `cairn master changes`, "
+            "and dismiss that list to restore it anyway"};
   }
   return Status::Ok();
 }
@@ -90,6 +105,7 @@ Progress RestoreSnapshotOp::Run() {
   const auto snapshot = SnapshotById(deps_.meta, volume(), restore.id());
   if (!snapshot || snapshot->state() != proto::SNAPSHOT_READY)
     return Fail({StatusCode::kNotFound, "the volume has no such snapshot; see `cairn snapshot list`"});
+  if (const Status intact = CheckIntactSinceBackup(deps_, snapshot->id()); !intact.ok()) return Fail(intact);
   if (const Status room = deps_.space.MutationsAllowed(); !room.ok()) return Fail(room);
   if (present.phase() != StagingRecord::DONE) return AwaitTurn(present);
   StagingRecord staging;

@@ -10,6 +10,10 @@
 namespace cairn::master {
 namespace {
 
+// Marks a chunk that two volumes have shared. It stays frozen for its last file: restoring older metadata
+// would show that file's writes in the other volume.
+std::string CrossedChunkKey(ChunkId chunk) { return keys::Key(std::string_view("chunk-crossed/"), chunk); }
+
 ChunkRef LiveRefOf(const MetaReader& reader, InodeId inode) {
   const auto file = InodeRecordOf(reader, inode);
   return {.inode = inode, .volume = file ? file->volume() : 0};
@@ -42,6 +46,9 @@ std::optional<uint64_t> TakeRefRow(Context& c, ChunkId chunk, InodeId inode, uin
 
 void AddChunkRef(Context& c, ChunkId chunk, const proto::ChunkRecord& record, const ChunkRef& ref) {
   if (!record.shared()) PutRefRow(c, chunk, LiveRefOf(c.txn(), InodeId(record.inode())));
+  const std::vector<ChunkRef> other = RefRows(c.txn(), chunk, 1);
+  if (!other.empty() && other.front().volume != ref.volume)
+    c.txn().Put(Family::kMeta, CrossedChunkKey(chunk), "");
   PutRefRow(c, chunk, ref);
   SettleRefs(c, chunk, ref.volume);
 }
@@ -144,9 +151,11 @@ void SettleRefs(Context& c, ChunkId chunk, uint64_t volume) {
   if (!before || before->state() == proto::CHUNK_DELETING) return;
   const std::vector<ChunkRef> refs = RefRows(c.txn(), chunk, 2);
   proto::ChunkRecord record = *before;
-  record.set_shared(refs.size() != 1 || refs.front().snapshot != 0);
+  const bool crossed = c.txn().Get(Family::kMeta, CrossedChunkKey(chunk)).has_value();
+  record.set_shared(crossed || refs.size() != 1 || refs.front().snapshot != 0);
   record.set_shared_id(record.shared() ? chunk.value() : 0);
   if (refs.empty()) {
+    if (crossed) c.txn().Delete(Family::kMeta, CrossedChunkKey(chunk));
     c.txn().Put(Family::kMeta, keys::Key(kReleasedPrefix, chunk), keys::Key(volume));
     c.effects().chunks_released.push_back(chunk);
   } else {

@@ -164,7 +164,6 @@ def only_the_last_reference_needs_a_quorum(cluster):
     cluster.cairn("rm", "/a/second")
     cluster.cairn("snapshot", "remove", "/a", "s")
     require(wait_until(lambda: not int(cluster.json("snapshot", "list", "/a")["removing"])), "not removed")
-    cluster.require_refusal("delete refused", "rm", f"/{CLONE}")
     require(counts(cluster) == (12, 0), f"deleted without a quorum: {counts(cluster)}")
     del DATA[KEPT]
     require_intact(cluster)
@@ -173,6 +172,14 @@ def only_the_last_reference_needs_a_quorum(cluster):
     require(wait_until(lambda: counts(cluster) == (6, 0)), "the snapshot's chunks stay")
     cluster.cairn("rm", f"/{CLONE}")
     require(wait_until(lambda: counts(cluster) == (0, 0)), "the clone's chunks stay")
+    # Within one volume, the last file owns the chunk again.
+    (cluster.top / "a/first").write_bytes(b"data")
+    cluster.cairn("clone", "/a/first", "/a/last")
+    cluster.kill(*list(holders(cluster, "a/last")[0])[1:])
+    cluster.cairn("rm", "/a/first")
+    cluster.require_refusal("delete refused", "rm", "/a/last")
+    cluster.cairn("up")
+    cluster.cairn("rm", "/a/last")
     cluster.cairn("fsck", "--metadata-only")
 
 
