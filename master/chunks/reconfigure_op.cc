@@ -1,6 +1,8 @@
 #include "master/chunks/reconfigure_op.h"
 
 #include <algorithm>
+#include <map>
+#include <string_view>
 #include <utility>
 
 #include "common/log.h"
@@ -12,6 +14,7 @@
 #include "master/log/commit_pipeline.h"
 #include "master/log/event_log.h"
 #include "master/log/id_allocator.h"
+#include "master/recovery/restore_report.h"
 #include "master/runtime/options.h"
 #include "master/runtime/round_clock.h"
 #include "master/runtime/scheduler.h"
@@ -24,9 +27,13 @@
 #include "master/sessions/session_sender.h"
 #include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/chunk_refs.h"
 #include "master/state/contains.h"
+#include "master/state/keys.h"
 #include "master/state/pending_shrinks.h"
 #include "master/state/queries.h"
+#include "master/state/shown_ids.h"
+#include "master/state/snapshots.h"
 #include "master/state/state_machine.h"
 #include "master/store/meta_store.h"
 
@@ -43,6 +50,49 @@ std::string Names(const std::vector<ServerId>& servers) {
   std::string text;
   for (ServerId server : servers) text += (text.empty() ? "" : " ") + ToString(server);
   return text;
+}
+
+// Stored as the detail of a damaged chunk. If the text changes, such a chunk is examined again.
+constexpr std::string_view kOverwrittenDetail =
+    "overwritten after the metadata backup, in which a snapshot or clone shares it; remove those, or let "
+    "them all show the newer data with `cairn loss accept`";
+
+// Whether the procedure is about to give a snapshot or clone what was written after a restored backup.
+bool WouldOverwriteFrozen(const MetaReader& meta, const proto::ChunkRecord& record,
+                          const Reconfiguration& procedure) {
+  const bool has_base = procedure.phase() == Reconfiguration::Phase::kInstalling ||
+                        procedure.phase() == Reconfiguration::Phase::kActivating;
+  return has_base && !procedure.input().accept_loss && !procedure.input().open &&
+         procedure.base().seq > record.sealed().seq() && RestoreReport::ActiveIn(meta) &&
+         IsFrozen(meta, record);
+}
+
+void LogChunkDamaged(CommitPipeline& pipeline, ChunkId chunk, std::string_view detail) {
+  proto::LogCommand command;
+  command.mutable_mark_damaged()->set_chunk(chunk.value());
+  command.mutable_mark_damaged()->set_detail(std::string(detail));
+  pipeline.Apply(command);
+}
+
+// A snapshot with other bytes is no longer the one that was sent, so no stream or mirror may build on it.
+void RenewGuidsOfSnapshots(const Reconfigurations::Deps& deps, ChunkId chunk,
+                           const proto::ChunkRecord& record, Epoch fresh) {
+  std::map<uint64_t, proto::SnapshotRecord> altered;
+  AnyFileOfChunk(deps.meta, chunk, record, [&](InodeId file) {
+    if (const auto origin = OriginOfShown(deps.meta, file)) altered[origin->snapshot.id()] = origin->snapshot;
+    return false;
+  });
+  if (altered.empty()) return;
+  for (auto& [id, snapshot] : altered) {
+    snapshot.mutable_guid()->replace(0, sizeof(uint64_t), keys::Key(fresh.value()));
+    deps.pipeline.Put(Family::kMeta, keys::Key(kSnapshotRecordPrefix, snapshot.volume(), id),
+                      snapshot.SerializeAsString());
+  }
+  deps.events.Add(Severity::kWarning, "snapshot.altered",
+                  fmt::format("{} may have changed in the snapshots that show it ({}). They are no longer a "
+                              "base for earlier streams or mirrors",
+                              PathOfChunk(deps.meta, record), altered.size()),
+                  {.chunk = chunk, .inode = InodeId(record.inode())});
 }
 
 }  // namespace
@@ -295,6 +345,12 @@ Progress ReconfigureOp::Step() {
       deps_.scheduler.WakeAt(deps_.time.now() + kBusyNanos, id);
       return Progress::kWaiting;
     }
+    if (record->detail() == kOverwrittenDetail && !record->has_loss() && IsFrozen(deps_.meta, *record)) {
+      others_ = kOverwrittenDetail;
+      if (request_.give_up_ns != 0) return Finish(Status(StatusCode::kDamaged, WaitReason()));
+      ArmRetry();
+      return Progress::kWaiting;
+    }
     if (MustWaitForOthers(*record, false) || MustWaitForServers(*record)) {
       if (request_.give_up_ns == 0 || deps_.time.now() < request_.give_up_ns) return Progress::kWaiting;
       return Finish(Status(StatusCode::kNoQuorum, WaitReason()));
@@ -308,6 +364,10 @@ Progress ReconfigureOp::Step() {
     if (actions.empty() && WaitedForAll()) {
       procedure_->RequireQuorumOnly();
       actions = procedure_->TakeActions();
+    }
+    if (!activated_ && WouldOverwriteFrozen(deps_.meta, *record, *procedure_)) {
+      LogChunkDamaged(deps_.pipeline, request_.chunk, kOverwrittenDetail);
+      return Finish(Status(StatusCode::kDamaged, std::string(kOverwrittenDetail)));
     }
     if (actions.empty()) break;
     for (auto& action : actions) {
@@ -348,10 +408,7 @@ Progress ReconfigureOp::Step() {
   if (!procedure_->outstanding() && !std::exchange(all_asked_, true) && Undecided()) deps_.repair.look(request_.chunk);
   if (procedure_->damaged() && !procedure_->outstanding() && !reported_damaged_) {
     reported_damaged_ = true;
-    proto::LogCommand command;
-    command.mutable_mark_damaged()->set_chunk(request_.chunk.value());
-    command.mutable_mark_damaged()->set_detail(procedure_->WaitReason());
-    deps_.pipeline.Apply(command);
+    LogChunkDamaged(deps_.pipeline, request_.chunk, procedure_->WaitReason());
     CAIRN_LOG(Warning, "{}", WaitReason());
   }
   if (request_.give_up_ns != 0 && deps_.time.now() >= request_.give_up_ns &&
@@ -498,8 +555,9 @@ void ReconfigureOp::OnActivate(const replication::Activate& activate) {
   // Replicas newer than a sealed record have had a writer that the record knows nothing of (a loss of power
   // took its lease away): its bytes count as much as those of any writer that vanished. Otherwise they would
   // stay beyond the end of the file and come to light when somebody else makes it longer.
+  const bool was_sealed = record->state() == proto::CHUNK_SEALED || record->detail() == kOverwrittenDetail;
   const bool forgotten_writer =
-      (record->state() == proto::CHUNK_SEALED || !procedure_->input().outside.empty()) && activate.config.base > FromProto(record->sealed());
+      (was_sealed || !procedure_->input().outside.empty()) && activate.config.base > FromProto(record->sealed());
   order->set_vanished_writer((request_.purpose == ReconfigurePurpose::kVanishedWriter || forgotten_writer) &&
                              deps_.options.rules.Hold(ServiceRule::kSizeFollowsBytes));
   order->set_below_seal(activate.config.base < FromProto(record->sealed()));
@@ -523,8 +581,11 @@ void ReconfigureOp::OnActivate(const replication::Activate& activate) {
                      {.chunk = request_.chunk, .inode = inode});
   }
   // Mounts may have cached the bytes that were just given up.
-  const bool shared_changed = record->shared() && activate.config.base.seq != record->sealed().seq();
-  if (procedure_->input().accept_loss || shared_changed) deps_.broker.RecallFilesOf(request_.chunk, *record);
+  const bool other_bytes = !procedure_->input().open && activate.config.base.seq != record->sealed().seq();
+  if (procedure_->input().accept_loss || (other_bytes && IsFrozen(deps_.meta, *record))) {
+    deps_.broker.RecallFilesOf(request_.chunk, *record);
+    RenewGuidsOfSnapshots(deps_, request_.chunk, *record, activate.config.epoch);
+  }
   // Whoever holds the base in the new epoch is current, whatever its writer said of it before. A seal tells the same of others.
   if (request_.purpose == ReconfigurePurpose::kLiveWriter) {
     for (ServerId carrier : activate.carriers) deps_.audit.clear(request_.chunk, carrier);

@@ -6,7 +6,6 @@
 #include "master/state/chunk_queries.h"
 #include "master/state/chunk_refs.h"
 #include "master/state/records.h"
-#include "master/state/shown_ids.h"
 #include "master/state/snapshots.h"
 
 namespace cairn::master {
@@ -44,14 +43,6 @@ std::vector<InodeId> FilesShowingChunk(const MetaReader& reader, const proto::Ch
     return false;
   });
   return files;
-}
-
-// A snapshot with other bytes is no longer the one that was sent, so no stream or mirror may build on it.
-// The new guid depends only on the restore, which makes this repeatable.
-void ReplaceSnapshotGuid(BatchWriter& writer, proto::SnapshotRecord snapshot, Epoch floor) {
-  snapshot.mutable_guid()->replace(0, sizeof(uint64_t), keys::Key(floor.value()));
-  writer.Put(Family::kMeta, keys::Key(kSnapshotRecordPrefix, snapshot.volume(), snapshot.id()),
-             snapshot.SerializeAsString());
 }
 
 }  // namespace
@@ -151,11 +142,8 @@ void RestoreReport::OnReplica(const replication::ReplicaInfo& info, const proto:
   // A repair or a move changes the epoch only; the number counts mutations.
   if (info.accepted.epoch >= floor_ || info.accepted.seq <= record.sealed().seq()) return;
   if (record.state() == proto::CHUNK_DELETING) return;
-  for (const InodeId file : FilesShowingChunk(writer_.reader(), record)) {
+  for (const InodeId file : FilesShowingChunk(writer_.reader(), record))
     Note(file, info.length < record.length() ? FileChange::kTruncated : FileChange::kModified);
-    if (const auto origin = OriginOfShown(writer_.reader(), file))
-      ReplaceSnapshotGuid(writer_, origin->snapshot, floor_);
-  }
 }
 
 void RestoreReport::OnUnknownReplica(const replication::ReplicaInfo& info) {

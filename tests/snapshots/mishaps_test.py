@@ -74,6 +74,8 @@ def only_its_mirror_changes_a_target(cluster):
     update(cluster, "a", "b")
     cluster.require_refusal("read-only", "volume", "set", "b", "--owner", "9:9")
     cluster.require_refusal("it mirrors", "snapshot", "receive", "/b", cluster.stream, "--force")
+    (cluster.top / "plain").mkdir()
+    cluster.require_refusal("root of a volume", *between(cluster, "plain", "missing"))
     cluster.require_refusal("not an address", "mirror", "run", "/a", "--to", f"{cluster.masters()}:/b")
 
 
@@ -106,8 +108,12 @@ def restore_older_metadata(cluster):
     cluster.cairn("snapshot", "create", "/forked", "stays")
     volumes(cluster, "mine", "theirs")
     cluster.cairn("clone", "/mine/f", "/theirs/f")
+    volumes(cluster, "twins")
+    cluster.cairn("clone", "/twins/f", "/twins/clone")
     cluster.cairn("master", "backup", cluster.scratch / "backup")
-    cluster.cairn("rm", "/theirs/f")
+    os.truncate(cluster.top / "theirs/f", 0)
+    os.truncate(cluster.top / "twins/clone", 0)
+    overwrite(cluster.top / "twins/f", "private")
     cluster.cairn("snapshot", "remove", "/v", "s")
     for name in ("forked", "v", "mine"):
         overwrite(cluster.top / name / "f", "new")
@@ -129,7 +135,20 @@ def a_write_that_went_into_a_fork_is_listed(cluster):
 def an_altered_snapshot_is_listed_and_not_restored(cluster):
     require_listed(cluster, "/v/.snapshots/s/f")
     cluster.require_refusal("master changes", "snapshot", "restore", "/v", "s", "--yes")
-    cluster.cairn("snapshot", "restore", "/forked", "stays", "--yes")
+
+
+def later_writes_wait_for_a_decision(cluster):
+    def ask(*words):
+        return attempt(cluster.binaries / "cairn", "--dir", cluster.directory, *words).stdout
+
+    for path in ("/v/.snapshots/s/f", "/twins/clone"):
+        cluster.require_refusal("overwritten after", "cat", path)
+        require(wait_until(lambda: path in ask("loss", "list"), 30), f"{path} is not listed")
+    cluster.cairn("rm", "/twins/clone")
+    require(wait_until(lambda: ask("cat", "/twins/f") == "private"), "the last file lacks its newer data")
+    cluster.cairn("loss", "accept", "/v/f", "--reason", "seen", "--yes")
+    require(ask("cat", "/v/.snapshots/s/f") == "new", "the accepted data does not show")
+    require("snapshot.altered" in ask("events", "--json"), "no event")
 
 
 def an_altered_snapshot_is_no_base(cluster):
@@ -139,7 +158,7 @@ def an_altered_snapshot_is_no_base(cluster):
 
 
 def later_writes_do_not_show_in_another_volume(cluster):
-    changes = {one["path"]: one["change"] for one in cluster.json("master", "changes")}
+    changes = {one["path"]: one["change"] for one in cluster.json("master", "changes")["files"]}
     require(changes["/theirs/f"] in ("uncertain", "gone"), f"{changes}")
 
 
@@ -150,4 +169,5 @@ if __name__ == "__main__":
          a_run_without_keep_leaves_the_history, the_base_of_a_mirror_is_guarded,
          a_target_does_not_overwrite_its_source, restore_older_metadata,
          a_write_that_went_into_a_fork_is_listed, an_altered_snapshot_is_listed_and_not_restored,
-         an_altered_snapshot_is_no_base, later_writes_do_not_show_in_another_volume)
+         later_writes_wait_for_a_decision, an_altered_snapshot_is_no_base,
+         later_writes_do_not_show_in_another_volume)
