@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "client/layout/master_trouble.h"
 #include "client/write/chunk_state.h"
 #include "common/checksum.h"
 
@@ -98,6 +99,28 @@ Status FileWriter::Zero(uint64_t offset, uint64_t length, TimeSpec now) {
   return Status::Ok();
 }
 
+// Opening a frozen chunk forks it, which can fail. That must be over before the master is asked to truncate,
+// because a request that its caller gives up counts as carried out.
+Status FileWriter::OpenChunkToCut(uint64_t size) {
+  const uint64_t index = size / shape_.chunk_bytes();
+  const int64_t began_ns = monitor_.Now();
+  for (bool asked = false;;) {
+    const ChunkState& chunk = chunks_.Ensure(index);
+    if (!chunk.place.sealed.epoch || chunk.writable_under(lease_.epoch())) return Status::Ok();
+    if (chunk.place.length <= size % shape_.chunk_bytes() && chunk.log.all_done()) return Status::Ok();
+    const Status& answer = chunk.master_status;
+    if (asked && !chunk.announcing && !answer.ok() && answer.code() != StatusCode::kUnavailable)
+      return answer;
+    if (stalls_.Expired(began_ns))
+      return {StatusCode::kTimeout, "the chunk to truncate could not be opened; see `cairn status`"};
+    announcer_.Announce(index);
+    asked |= chunk.announcing;
+    if (monitor_.Wait(monitor_.Now() + kMasterRetryNanos))
+      return {StatusCode::kInterrupted, "interrupted before a truncation"};
+    CAIRN_RETURN_IF_ERROR(lease_.CheckWritable());
+  }
+}
+
 Result<uint64_t> FileWriter::TruncationSeq(uint64_t size) {
   CAIRN_RETURN_IF_ERROR(lease_.CheckWritable());
   if (size >= shape_.size()) return uint64_t{0};
@@ -112,8 +135,9 @@ Result<uint64_t> FileWriter::TruncationSeq(uint64_t size) {
   }
   if (ready.ok() && size % shape_.chunk_bytes() == 0) return uint64_t{0};
   if (ready.ok()) ready = places_.PlaceForChange(size / shape_.chunk_bytes());
+  if (ready.ok()) ready = OpenChunkToCut(size);
   if (!ready.ok()) {
-    shape_.EndShrink();
+    CancelTruncation();
     return ready;
   }
   ChunkState& chunk = chunks_.Ensure(size / shape_.chunk_bytes());

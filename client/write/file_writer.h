@@ -59,6 +59,7 @@ class FileWriter {
   bool HasRoom(uint64_t bytes, bool waited) const CAIRN_REQUIRES(FileRole::kLock);
   Status WaitForRoom(uint64_t bytes) CAIRN_REQUIRES(FileRole::kLock);
   Status AdmitWrite(uint64_t bytes) CAIRN_REQUIRES(FileRole::kLock);
+  Status OpenChunkToCut(uint64_t size) CAIRN_REQUIRES(FileRole::kLock);
   // Precondition: `offset` lies within the file. May release the lock meanwhile.
   Status ZeroRange(uint64_t offset, uint64_t length) CAIRN_REQUIRES(FileRole::kLock);
   void Touch(TimeSpec now) CAIRN_REQUIRES(FileRole::kLock);

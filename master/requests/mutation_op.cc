@@ -55,6 +55,22 @@ InodeId FreesSnapshotsName(const MetaReader& reader, const proto::Request& reque
   return MayHoldSnapshots(reader, parent) ? parent : InodeId();
 }
 
+// A mount that gives up waiting for a truncation cuts its own view of the file, and sends the request again.
+// After a refusal it would misnumber its writes to the chunks that it takes for gone, so its lease must end.
+void EndLeaseIfCutAlready(const MutationOp::Deps& deps, const Operation& refused, InodeId inode) {
+  deps.size_changes.Remove(refused.session, inode, refused.id);
+  const std::optional<WriteLease> lease = WriteLeaseOf(deps.meta, inode);
+  if (!lease || lease->vanished || lease->session != refused.session) return;
+  if (!deps.size_changes.Pending(refused.session, inode)) return;
+  proto::LogCommand command;
+  command.set_session(refused.session.value());
+  command.mutable_end_write_lease()->set_inode(inode.value());
+  command.mutable_end_write_lease()->set_lease(lease->lease.value());
+  deps.pipeline.Apply(command);
+  deps.broker.LeaseReturned(inode, refused.session, lease->lease, LeaseMode::kNone);
+  if (WriteLeaseOf(deps.meta, inode)) deps.recoveries.Ensure(inode);
+}
+
 }  // namespace
 
 bool MutationOp::BuildCommand(proto::LogCommand* command) const {
@@ -303,7 +319,9 @@ Progress MutationOp::Try() {
   }
   if (preview.effects.fork_needed.inode) {
     const Status forking = opener_.AwaitFork(preview.effects.fork_needed);
-    return forking.ok() ? Progress::kWaiting : Fail(forking);
+    if (forking.ok()) return Progress::kWaiting;
+    if (request_.has_set_attr()) EndLeaseIfCutAlready(deps_, *this, preview.effects.fork_needed.inode);
+    return Fail(forking);
   }
   // The writer itself is deleting the file. A new epoch would lift tombstones that the delete has counted.
   if (std::ranges::any_of(preview.effects.chunks_opened, [this](ChunkId chunk) { return !deps_.deletes.MayStart(chunk); })) {

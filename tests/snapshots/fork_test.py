@@ -188,11 +188,24 @@ def a_slow_fork_outlasts_the_write_timeout(cluster):
     file.check(0)
 
 
+def interrupt_a_truncation(cluster, path):
+    """Kills it during its fork, and returns the size that its mount then shows."""
+    require(wait_until(lambda: int(cluster.json("status")["chunks_deleting"]) == 0), "a copy stays")
+    with stopped(cluster, "cs2", "cs3"):
+        script = f"import os; os.truncate('{path}', {CHUNK + 9})"
+        with subprocess.Popen([sys.executable, "-c", script]) as cut:
+            require(wait_until(lambda: int(cluster.json("status")["chunks_deleting"]) > 0), "no fork began")
+            cut.kill()
+        return int(subprocess.check_output(["stat", "--cached=never", "-c%s", path]))
+
+
 def full_disks_refuse_the_change(cluster):
     file = Frozen(cluster)
     cluster.wait_healthy()
     cluster.kill("cs2", "cs3")
     cluster.cairn("up", "--chunkserver-flag=--reserve-mib=20000")
+    size = interrupt_a_truncation(cluster, file.path)
+    require(bool(OLD) or size == len(file.original), "the mount cut the file, but the master did not")
     for change in (lambda: os.truncate(file.path, 100), lambda: write(file.path, 0)):
         try:
             change()
