@@ -71,6 +71,7 @@ set(CPACK_COMPONENT_COMMON_DESCRIPTION "Cairn distributed file system: command l
 set(CPACK_DEBIAN_SERVER_PACKAGE_DEPENDS "adduser, cairn-common (= ${PROJECT_VERSION})")
 set(CPACK_DEBIAN_SERVER_PACKAGE_SUGGESTS "etcd-server, etcd-client")
 set(CPACK_DEBIAN_CLIENT_PACKAGE_DEPENDS "fuse3, cairn-common (= ${PROJECT_VERSION})")
+set(CPACK_DEBIAN_COMMON_PACKAGE_CONTROL_EXTRA "${units}/debian/common/prerm")
 set(CPACK_DEBIAN_SERVER_PACKAGE_CONTROL_EXTRA "${units}/debian/postinst;${units}/debian/prerm;${units}/debian/conffiles")
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 include(CPack)

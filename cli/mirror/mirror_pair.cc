@@ -32,6 +32,7 @@ Status ConnectMirrorEnd(const Context& context, Sessions& sessions, const Locati
                         MirrorEnd* end) {
   CAIRN_ASSIGN_OR_RETURN(client::Client* const client, sessions.Get(location));
   CAIRN_ASSIGN_OR_RETURN(const client::Entry root, ResolveTarget(sessions, location));
+  end->location = location;
   end->session = {client, CurrentCaller(), root.attr.inode,
                   [lines = ProgressLines(context)](const std::string& text) mutable {
                     (void)lines.Tell(EscapeLine(text));  // the InterruptScope handles signals
@@ -99,6 +100,7 @@ Status MirrorPair::Connect() {
   target_.name = MirrorReportText(to.masters.substr(0, to.masters.find(',')) + to.path);
   if (const Status status = ConnectMirrorEnd(context_, source_sessions_, from, &source_); !status.ok())
     return status.WithContext("source " + source_.name);
+  CAIRN_RETURN_IF_ERROR(source_.Ask(proto::MirrorRequest::GET).status());  // refuses a plain directory
   if (const Status status = ConnectTarget(to); !status.ok())
     return status.WithContext("target " + target_.name);
 
@@ -106,7 +108,6 @@ Status MirrorPair::Connect() {
   const std::string other = GlobalVolumeId(target_);
   if (one == other)
     return {StatusCode::kInvalidArgument, "--to names the source itself; choose another cluster or volume"};
-  NoteVolumesLeftOut(context_, from, source_.session.root);
   const std::string both = std::min(one, other) + std::max(one, other);
   id_ = fmt::format("{:08x}", Crc32c(std::as_bytes(std::span(both))));
   return Status::Ok();

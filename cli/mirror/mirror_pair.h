@@ -33,6 +33,7 @@ struct MirrorEnd {
   bool connected() const { return session.client != nullptr; }
 
   client::VolumeSession session;
+  Location location;
   std::string name;  // HOST:PORT/VOLUME
 };
 

@@ -7,10 +7,12 @@
 #include <chrono>
 #include <ctime>
 #include <functional>
-#include <utility>
+#include <stop_token>
+#include <thread>
 
 #include "cli/copy/progress.h"
 #include "cli/copy/throttle.h"
+#include "cli/snapshots/snapshot_volume.h"
 #include "client/snapshots/receiver.h"
 
 namespace cairn::cli {
@@ -22,11 +24,10 @@ constexpr std::chrono::seconds kMirrorReportInterval{2};
 constexpr std::chrono::seconds kMirrorReportPatience{3};
 constexpr int64_t kLeastKeptByDefault = 2;
 
-// Passes records on, shows the progress, and calls `report` now and then.
+// Passes records on, and counts them.
 class ReportingSink final : public client::StreamSink {
  public:
-  ReportingSink(client::StreamSink& next, Progress& progress, std::function<Status()> report)
-      : next_(next), progress_(progress), report_(std::move(report)) {}
+  ReportingSink(client::StreamSink& next, Progress& progress) : next_(next), progress_(progress) {}
 
   Status Inode(const proto::InodeImage& image, bool with_content) override {
     progress_.AddFile();
@@ -37,19 +38,23 @@ class ReportingSink final : public client::StreamSink {
     return next_.Data(offset, bytes);
   }
   Status Hole(uint64_t offset, uint64_t length) override { return next_.Hole(offset, length); }
-  Status Reached(const std::string& position) override {
-    CAIRN_RETURN_IF_ERROR(next_.Reached(position));
-    if (std::chrono::steady_clock::now() - reported_ < kMirrorReportInterval) return Status::Ok();
-    reported_ = std::chrono::steady_clock::now();
-    return report_();
-  }
+  Status Reached(const std::string& position) override { return next_.Reached(position); }
 
  private:
   client::StreamSink& next_;
   Progress& progress_;
-  const std::function<Status()> report_;
-  std::chrono::steady_clock::time_point reported_ = std::chrono::steady_clock::now();
 };
+
+// Has a thread of its own, because one write over a slow link may take minutes.
+void ReportUntilStopped(const std::stop_token& stop, const std::function<Status()>& report) {
+  const client::InterruptScope scope([&stop] { return stop.stop_requested(); });
+  for (auto last = std::chrono::steady_clock::now(); !stop.stop_requested();) {
+    std::this_thread::sleep_for(std::chrono::milliseconds(20));
+    if (std::chrono::steady_clock::now() - last < kMirrorReportInterval) continue;
+    (void)report();  // the transfer notices an outage itself
+    last = std::chrono::steady_clock::now();
+  }
+}
 
 }  // namespace
 
@@ -87,6 +92,7 @@ Result<proto::MirrorResult> MirrorPass::Claim() {
     client::SnapshotReceiver receiver(target_.session, {.force = options_.force});
     const Status fits = receiver.Check(client::HeaderOf(PlanFor(NewSnapshot()))).status();
     if (!fits.ok()) return fits.WithContext(target_.name);
+    NoteVolumesLeftOut(context_, source_.location, source_.session.root);
   }
   CAIRN_RETURN_IF_ERROR(source_.Ask(MirrorRequest::OPEN_SOURCE, LinkAt(source_)).status());
   return target_.Ask(MirrorRequest::OPEN_TARGET, LinkAt(target_));
@@ -159,14 +165,18 @@ Status MirrorPass::Send(const proto::SnapshotRecord& snapshot) {
 
   Progress progress(context_, options_.quiet, "sent");
   progress.ExpectedIsUnknown();
-  ReportingSink sink(receiver, progress, [&] {
+  ReportingSink sink(receiver, progress);
+  std::jthread reporter(ReportUntilStopped, [&] {
     proto::MirrorLink link;
     link.set_sending(true);
     link.set_sent_bytes(progress.bytes());
     return Report(link);
   });
   Status status = client::SendSnapshot(source_.session, plan, begun->checkpoint(), sink);
+  if (status.ok()) status = receiver.Flush();
   progress.Finish();
+  reporter.request_stop();
+  reporter.join();
   if (status.ok()) status = receiver.Commit();
   // Resuming would insist on this snapshot, although a later one may fit. A failed abort is repeated next
   // time.

@@ -16,6 +16,7 @@
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/lease_table.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/clones.h"
 #include "master/state/queries.h"
 #include "master/state/quotas.h"
 #include "master/state/records.h"
@@ -72,6 +73,12 @@ std::string VolumeSettingsText(const proto::VolumeSettings& settings) {
     servers += (servers.empty() ? "" : ",") + ToString(ServerId(server));
   if (settings.has_servers()) text += " servers=" + (servers.empty() ? "all" : servers);
   return text.empty() ? text : ":" + text;
+}
+
+std::string CrossedChunksWarning(const MetaReader& meta) {
+  if (!meta.Scan(Family::kMeta, kCrossedChunkPrefix, keys::After(kCrossedChunkPrefix))->Valid()) return "";
+  return "if this volume shares cloned files with another, their data may stay on that one's servers; "
+         "replace such clones by copies";
 }
 
 // Empty if no valid identity or usable token has a grant for the volume.
@@ -198,6 +205,8 @@ class ChangeVolumeOp final : public Operation {
       *response.add_volumes() = DescribeVolume(deps_, *volume);
       if (const auto policy = EffectivePolicy(deps_.meta, InodeId(volume->id())); policy.ok())
         response.set_warning(FitOf(*policy, deps_.servers).problem);
+      if (response.warning().empty() && !creates() && request_.settings().has_servers())
+        response.set_warning(CrossedChunksWarning(deps_.meta));
     }
     // No session could bring this command back after a power cut, so none may build on it before the sync.
     if (Status synced = deps_.pipeline.Sync(); !synced.ok()) deps_.pipeline.Fail(std::move(synced));

@@ -162,7 +162,8 @@ Status MirrorOp::OpenEnd(bool incoming) {
         {.by = Actor()});
   }
   end->mutable_link()->set_peer(link().peer());
-  end->mutable_link()->set_every_seconds(link().every_seconds());
+  // One run by hand must not silence the alarm about a dead service.
+  if (link().every_seconds() != 0) end->mutable_link()->set_every_seconds(link().every_seconds());
   if (incoming) end->set_session(session.value());
   Store();
   return Status::Ok();

@@ -4,15 +4,14 @@
 
 #include "master/state/chunk_ops.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/clones.h"
 #include "master/state/history.h"
 #include "master/state/queries.h"
 
 namespace cairn::master {
 namespace {
 
-// Marks a chunk that two volumes have shared. It stays frozen for its last file: restoring older metadata
-// would show that file's writes in the other volume.
-std::string CrossedChunkKey(ChunkId chunk) { return keys::Key(std::string_view("chunk-crossed/"), chunk); }
+std::string CrossedChunkKey(ChunkId chunk) { return keys::Key(kCrossedChunkPrefix, chunk); }
 
 ChunkRef LiveRefOf(const MetaReader& reader, InodeId inode) {
   const auto file = InodeRecordOf(reader, inode);

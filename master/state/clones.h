@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstddef>
+#include <string_view>
 
 #include "master/state/context.h"
 
@@ -11,6 +12,10 @@ namespace cairn::master {
 
 // Finding a shared chunk's policy looks at every reference, so clones stop adding them here.
 inline constexpr size_t kMaxRefsForClone = 1024;
+
+// Marks a chunk that two volumes have shared. It stays frozen for its last file: restoring older metadata
+// would show that file's writes in the other volume.
+inline constexpr std::string_view kCrossedChunkPrefix = "chunk-crossed/";  // chunk:8 -> nothing
 
 // Why `caller` cannot give `target` the content of `source`, which may be in a snapshot.
 Status CheckClone(const MetaReader& reader, InodeId source, InodeId target, const proto::Credentials& caller);

@@ -97,6 +97,7 @@ def only_changes_travel_and_old_snapshots_go(cluster):
 def a_stopped_transfer_resumes_inside_a_file(cluster):
     running = start_slow_transfer(cluster, "big")
     cluster.require_refusal("feeds it", *between(cluster, "a", "b"), "--once")
+    require(wait_until(lambda: int(mirrors(cluster, "b")[0]["sent_bytes"]) >= 4 * MIB), "it stalls")
     running.terminate()
     require(running.wait() == 130 and not (cluster.top / "b/big").exists(), running.stderr.read())
     (cluster.top / "a/later").touch()
@@ -158,6 +159,7 @@ def a_target_takes_policies_of_its_own(cluster):
     cluster.cairn("volume", "set", "b", "--replicas", "2")
     cluster.cairn("policy", "set", "/b/dir", "--replicas", "3")
     update(cluster, "a", "b")
+    require(mirrors(cluster, "b")[0]["every_seconds"] == 1, "--once made it forget the interval")
 
 
 def a_running_mirror_outlives_the_master_and_a_verify(cluster):

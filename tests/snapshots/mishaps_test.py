@@ -54,6 +54,14 @@ def a_clone_keeps_the_attributes_of_a_symlink(cluster):
     require(os.getxattr(cluster.top / "v/clone", "trusted.t", follow_symlinks=False) == b"1", "it differs")
 
 
+def parting_the_servers_of_clones_warns(cluster):
+    volumes(cluster, "left", "right")
+    cluster.cairn("clone", "/left/f", "/right/f")
+    result = attempt(cluster.binaries / "cairn", "--dir", cluster.directory,
+                     "volume", "set", "right", "--servers", "cs1,cs2,cs3")
+    require(result.returncode == 0 and "cloned files" in result.stderr, f"{result}")
+
+
 def only_zeros_may_follow_a_stream(cluster):
     padded = cluster.scratch / "padded"
     padded.write_bytes(Path(cluster.stream).read_bytes() + bytes(10_000))
@@ -165,6 +173,7 @@ def later_writes_do_not_show_in_another_volume(cluster):
 if __name__ == "__main__":
     main(start, a_mount_does_not_override_the_chosen_cluster, a_snapshot_of_the_root_says_what_it_lacks,
          a_clone_keeps_the_attributes_of_a_symlink, only_zeros_may_follow_a_stream,
+         parting_the_servers_of_clones_warns,
          a_forced_receive_does_not_pretend_to_restore, only_its_mirror_changes_a_target,
          a_run_without_keep_leaves_the_history, the_base_of_a_mirror_is_guarded,
          a_target_does_not_overwrite_its_source, restore_older_metadata,

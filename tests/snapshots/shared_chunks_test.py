@@ -175,7 +175,8 @@ def only_the_last_reference_needs_a_quorum(cluster):
     # Within one volume, the last file owns the chunk again.
     (cluster.top / "a/first").write_bytes(b"data")
     cluster.cairn("clone", "/a/first", "/a/last")
-    cluster.kill(*list(holders(cluster, "a/last")[0])[1:])
+    wait_for(cluster, lambda servers: len(servers) == 3, "a/last")
+    cluster.kill(*holders(cluster, "a/last")[0])
     cluster.cairn("rm", "/a/first")
     cluster.require_refusal("delete refused", "rm", "/a/last")
     cluster.cairn("up")

@@ -8,10 +8,10 @@ const kStateKind = { ok: "ok", sending: "info", late: "warn", failed: "bad" };
 const when = (seconds) => (f.n(seconds) ? f.dateTime(seconds * 1000) : "–");
 
 const mirrors = (volumes) => flushCard("Mirrors", null, table(
-  [{ title: "Volume", text: true }, { title: "Other end", text: true }, { title: "State" }, { title: "Lag", num: true },
+  [{ title: "Volume", text: true }, { title: "Other end", text: true }, { title: "ID", wide: true }, { title: "State" }, { title: "Lag", num: true },
    { title: "Sent", num: true, wide: true }, { title: "Problem", text: true }],
   volumes.flatMap((volume) => volume.mirrors.map((one) => [
-    volume.path, `${one.incoming ? "from" : "to"} ${one.peer}`, tag(kStateKind[one.state] || "idle", one.state),
+    volume.path, `${one.incoming ? "from" : "to"} ${one.peer}`, one.id, tag(kStateKind[one.state] || "idle", one.state),
     f.duration(f.n(one.lag_seconds)), f.bytes(one.sent_bytes), one.error || "–"])),
   "There are no mirrors; start one with cairn mirror run"));
 
@@ -22,7 +22,7 @@ const summary = (volumes) => flushCard("Volumes", null, table(
     h("span", { class: "row" }, one.read_only ? "read-only" : "writable", one.failing_schedules > 0 && tag("warn", "a schedule fails"))]),
   "There are no snapshots; take one with cairn snapshot create"));
 
-const details = ({ path }, { snapshots, schedules }) => [
+const details = ({ path, mirrors: links }, { snapshots, schedules }) => [
   flushCard(`Schedules of ${path}`, null, table(
     [{ title: "Name", text: true }, { title: "Every", num: true }, { title: "Keeps", num: true }, { title: "Problem", text: true }],
     schedules.map((one) => [one.name, f.duration(f.n(one.every_seconds)), f.count(one.keep), one.failure || "–"]),
@@ -30,7 +30,8 @@ const details = ({ path }, { snapshots, schedules }) => [
   flushCard(`Snapshots of ${path}`, "newest first", table(
     [{ title: "Name", text: true }, { title: "Taken" }, { title: "Origin", text: true }],
     snapshots.map((one) => [one.name, when(one.created_unix_seconds),
-      one.received ? "received" : one.schedule ? `schedule ${one.schedule}` : "command"]).reverse(),
+      one.received ? "received" : one.schedule ? `schedule ${one.schedule}`
+        : links.some(({ id }) => one.name.startsWith(`mirror-${id}-`)) ? "mirror" : "command"]).reverse(),
     "There are none")),
 ];
 
