@@ -26,7 +26,7 @@ Status CheckLabel(const std::string& what, const std::string& text) {
           "a " + what + " has at most " + std::to_string(kMaxLabel) + " letters, digits, '.', '_' and '-'"};
 }
 
-Status CheckName(const ServerRegistry& servers, ServerId server, const std::string& name) {
+Status CheckServerName(const ServerRegistry& servers, ServerId server, const std::string& name) {
   if (name.empty()) return Status::Ok();
   CAIRN_RETURN_IF_ERROR(CheckLabel("name", name));
   const std::string digits = name.starts_with("cs") ? name.substr(2) : name;
@@ -123,7 +123,7 @@ proto::SetServerResponse TopologyAdmin::SetServer(const proto::SetServerRequest&
   std::optional<std::string> rack = server->rack_set;
   if (request.has_zone()) zone = request.zone().empty() ? std::nullopt : std::optional(request.zone());
   if (request.has_rack()) rack = request.rack().empty() ? std::nullopt : std::optional(request.rack());
-  Status checked = CheckName(deps_.servers, id, labels.name());
+  Status checked = CheckServerName(deps_.servers, id, labels.name());
   if (checked.ok() && zone) checked = CheckLabel("zone", *zone);
   if (checked.ok() && rack) checked = CheckLabel("rack", *rack);
   if (!checked.ok()) return fail(checked);
