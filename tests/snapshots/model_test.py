@@ -215,7 +215,7 @@ def removing_everything_returns_all_space(cluster):
 
         run("rm", "-rf", *top.iterdir())
         require(left()[1] > 0, "the snapshots hold no chunk")
-        each.cairn("snapshot", "remove", "/v", *os.listdir(top / ".snapshots"))
+        each.cairn("snapshot", "remove", "/v", "--yes", *os.listdir(top / ".snapshots"))
         wait_until(lambda: not any(left()))
         require(not any(left()), f"seed {SEED}: inodes, chunks, deleting and replicas left: {left()}")
         each.cairn("fsck")
