@@ -54,8 +54,8 @@ std::string Names(const std::vector<ServerId>& servers) {
 
 // Stored as the detail of a damaged chunk. If the text changes, such a chunk is examined again.
 constexpr std::string_view kOverwrittenDetail =
-    "overwritten after the metadata backup, in which a snapshot or clone shares it; remove those, or let "
-    "them all show the newer data with `cairn loss accept`";
+    "overwritten after the metadata backup, in which a snapshot or clone shares it (`cairn master changes` "
+    "names them); remove those, or let them all show the newer data with `cairn loss accept`";
 
 // Whether the procedure is about to give a snapshot or clone what was written after a restored backup.
 bool WouldOverwriteFrozen(const MetaReader& meta, const proto::ChunkRecord& record,
@@ -71,6 +71,15 @@ void LogChunkDamaged(CommitPipeline& pipeline, ChunkId chunk, std::string_view d
   proto::LogCommand command;
   command.mutable_mark_damaged()->set_chunk(chunk.value());
   command.mutable_mark_damaged()->set_detail(std::string(detail));
+  pipeline.Apply(command);
+}
+
+// Without carriers, readers are told the reason instead of trying replicas that refuse them.
+void HoldOverwrittenChunk(CommitPipeline& pipeline, ChunkId chunk, const proto::ChunkRecord& record) {
+  LogChunkDamaged(pipeline, chunk, kOverwrittenDetail);
+  proto::LogCommand command;
+  command.mutable_report_carriers()->set_chunk(chunk.value());
+  *command.mutable_report_carriers()->mutable_stamp() = record.sealed();
   pipeline.Apply(command);
 }
 
@@ -366,7 +375,7 @@ Progress ReconfigureOp::Step() {
       actions = procedure_->TakeActions();
     }
     if (!activated_ && WouldOverwriteFrozen(deps_.meta, *record, *procedure_)) {
-      LogChunkDamaged(deps_.pipeline, request_.chunk, kOverwrittenDetail);
+      HoldOverwrittenChunk(deps_.pipeline, request_.chunk, *record);
       return Finish(Status(StatusCode::kDamaged, std::string(kOverwrittenDetail)));
     }
     if (actions.empty()) break;

@@ -151,6 +151,8 @@ def later_writes_wait_for_a_decision(cluster):
 
     for path in ("/v/.snapshots/s/f", "/twins/clone"):
         cluster.require_refusal("overwritten after", "cat", path)
+        require_listed(cluster, path)
+    for path in ("/v/f", "/twins/clone"):
         require(wait_until(lambda: path in ask("loss", "list"), 30), f"{path} is not listed")
     cluster.cairn("rm", "/twins/clone")
     require(wait_until(lambda: ask("cat", "/twins/f") == "private"), "the last file lacks its newer data")
