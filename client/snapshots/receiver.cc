@@ -188,13 +188,21 @@ Status SnapshotReceiver::FinishOpenFile() {
 }
 
 Status SnapshotReceiver::Reached(const std::string& position) {
-  if (!options_.resume || std::chrono::steady_clock::now() - checkpointed_ < options_.checkpoint_interval)
+  const uint64_t bytes = totals_.data_bytes - checkpointed_bytes_;
+  const auto elapsed = [this] { return std::chrono::steady_clock::now() - checkpointed_; };
+  if (!options_.resume || (bytes < checkpoint_every_bytes_ && elapsed() < options_.checkpoint_interval))
     return Status::Ok();
   CAIRN_RETURN_IF_ERROR(WriteBatch(/*more_ranges=*/true));
   if (open_) CAIRN_RETURN_IF_ERROR(open_->Sync());
   proto::ReceiveRequest step;
   step.set_checkpoint(position);
   CAIRN_RETURN_IF_ERROR(Call(std::move(step)).status());
+  if (elapsed() < options_.checkpoint_interval / 2) {
+    checkpoint_every_bytes_ *= 2;
+  } else if (elapsed() > options_.checkpoint_interval) {
+    checkpoint_every_bytes_ = std::max(bytes / 2, kLeastCheckpointBytes);
+  }
+  checkpointed_bytes_ = totals_.data_bytes;
   checkpointed_ = std::chrono::steady_clock::now();
   return Status::Ok();
 }

@@ -74,6 +74,11 @@ class SnapshotReceiver final : public StreamSink {
   uint64_t batch_range_bytes_ = 0;
   std::unique_ptr<ContentFile> open_;  // the latest inode's, once its batch is written
   std::chrono::steady_clock::time_point checkpointed_ = std::chrono::steady_clock::now();
+  // Buffers take in seconds what a slow link carries in minutes, so checkpoints also go by bytes: about as
+  // many as the link has shown that it carries in one interval.
+  static constexpr uint64_t kLeastCheckpointBytes = 256 << 10;
+  uint64_t checkpoint_every_bytes_ = kLeastCheckpointBytes;
+  uint64_t checkpointed_bytes_ = 0;
   StreamTotals totals_;
 };
 
