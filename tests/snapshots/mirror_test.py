@@ -11,7 +11,7 @@ from pathlib import Path
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "security"))
 from model_test import require_equal  # noqa: E402
-from secured import Secured, attempt, main, require, wait_until  # noqa: E402
+from secured import Secured, attempt, main, require, run, wait_until  # noqa: E402
 from stream_builder import DIRECTORY, REGULAR, SYMLINK, data, header, inode, stream  # noqa: E402
 
 MIB = 1 << 20
@@ -103,6 +103,24 @@ def a_stopped_transfer_resumes_inside_a_file(cluster):
     (cluster.top / "a/later").touch()
     sent = update(cluster, "a", "b")
     require(sent["resumed"] and 0 < sent["data_bytes"] < 16 * MIB, f"it started over: {sent}")
+
+
+def a_transfer_that_fits_the_buffers_resumes_on_a_slow_link(cluster):
+    def carried():
+        return json.loads(run("tc", "-s", "-j", "qdisc", "show", "dev", "lo"))[0]["bytes"]
+
+    (cluster.top / "a/slow").write_bytes(os.urandom(8 * MIB))
+    cluster.cairn("stat", "/a/slow")  # so that the third replica is complete, too
+    run("tc", "qdisc", "add", "dev", "lo", "root", "tbf", "rate", "32mbit", "burst", "256k", "limit", "1m")
+    running = spawn(cluster, *between(cluster, "a", "b"), "--once")
+    require(wait_until(lambda: carried() > 13 * MIB), "it stalls")  # the source's 8, and some of three copies
+    running.terminate()
+    require(running.wait() == 130, running.stderr.read())
+    run("tc", "qdisc", "del", "dev", "lo", "root")
+    sent = update(cluster, "a", "b")
+    require(sent["resumed"] and sent["data_bytes"] < 8 * MIB, f"it started over: {sent}")
+    (cluster.top / "a/slow").unlink()
+    update(cluster, "a", "b")
 
 
 def promotion_shuts_the_source_out(cluster):
@@ -222,8 +240,8 @@ def an_open_target_needs_a_flag(cluster):
 
 if __name__ == "__main__":
     main(start, a_refused_mirror_changes_nothing, only_changes_travel_and_old_snapshots_go,
-         a_stopped_transfer_resumes_inside_a_file, promotion_shuts_the_source_out,
-         failback_sends_only_changes_and_loses_no_write,
+         a_stopped_transfer_resumes_inside_a_file, a_transfer_that_fits_the_buffers_resumes_on_a_slow_link,
+         promotion_shuts_the_source_out, failback_sends_only_changes_and_loses_no_write,
          a_snapshot_beyond_the_quota_does_not_block_later_ones,
          a_refused_transfer_is_not_repeated_at_once, a_target_takes_policies_of_its_own,
          a_running_mirror_outlives_the_master_and_a_verify, a_target_feeds_another_until_that_is_forgotten,
