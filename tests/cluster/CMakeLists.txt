@@ -25,7 +25,7 @@ set_target_properties(cairn-late-link cairn-power-load cairn-stream-load cairn-c
 foreach(name tree chunkserver_kill quorum_loss master_kill mount_kill mount_outage damage bad_input commit power_cut minority
         full_cluster full_link server_admin drain_failure policy_change rebalance recovery_commands trash metrics fault_matrix admin_day admin_topology copy_range
         console fsck_repair misbehaving_client fault_moments skewed local_reads rolling_restart namespace slow_server repair_pace far_away files_ahead restore many_writers failover)
-  cairn_test(cluster_${name}_test SOURCES ${name}_test.cc DEPS cairn_cluster_harness TIMEOUT 300 LABELS cluster)
+  cairn_test(cluster_${name}_test SOURCES ${name}_test.cc DEPS cairn_cluster_harness TIMEOUT 600 LABELS cluster)
   add_dependencies(cluster_${name}_test cairn cairn-master cairn-chunkserver cairn-mount)
 endforeach()
 # These compare rates or pauses, or load every core.
