@@ -62,7 +62,8 @@ target_sources(cairn_master_core PRIVATE
   snapshots/snapshot_op.cc snapshots/snapshot_remover.cc snapshots/clone_op.cc snapshots/snapshot_service.cc snapshots/snapshot_taker.cc
   snapshots/snapshot_commits.cc snapshots/take_op.cc snapshots/staging_driver.cc snapshots/staging_ops.cc)
 target_sources(cairn_master_core PRIVATE snapshots/mirror_op.cc snapshots/snapshot_status.cc)
-target_sources(cairn_master_core PRIVATE servers/capability_keys.cc sessions/capability_mint.cc)
+target_sources(cairn_master_core PRIVATE servers/capability_keys.cc sessions/capability_mint.cc
+  chunks/altered_chunks.cc)
 target_link_libraries(cairn_master_core PUBLIC cairn_range_digest cairn_security)
 
 add_subdirectory(console)

@@ -1,11 +1,10 @@
 #include "master/chunks/reconfigure_op.h"
 
 #include <algorithm>
-#include <map>
-#include <string_view>
 #include <utility>
 
 #include "common/log.h"
+#include "master/chunks/altered_chunks.h"
 #include "master/chunks/chunk_evidence.h"
 #include "master/chunks/chunk_history.h"
 #include "master/chunks/delete_procedure.h"
@@ -14,7 +13,6 @@
 #include "master/log/commit_pipeline.h"
 #include "master/log/event_log.h"
 #include "master/log/id_allocator.h"
-#include "master/recovery/restore_report.h"
 #include "master/runtime/options.h"
 #include "master/runtime/round_clock.h"
 #include "master/runtime/scheduler.h"
@@ -29,11 +27,8 @@
 #include "master/state/chunk_queries.h"
 #include "master/state/chunk_refs.h"
 #include "master/state/contains.h"
-#include "master/state/keys.h"
 #include "master/state/pending_shrinks.h"
 #include "master/state/queries.h"
-#include "master/state/shown_ids.h"
-#include "master/state/snapshots.h"
 #include "master/state/state_machine.h"
 #include "master/store/meta_store.h"
 
@@ -50,58 +45,6 @@ std::string Names(const std::vector<ServerId>& servers) {
   std::string text;
   for (ServerId server : servers) text += (text.empty() ? "" : " ") + ToString(server);
   return text;
-}
-
-// Stored as the detail of a damaged chunk. If the text changes, such a chunk is examined again.
-constexpr std::string_view kOverwrittenDetail =
-    "overwritten after the metadata backup, in which a snapshot or clone shares it (`cairn master changes` "
-    "names them); remove those, or let them all show the newer data with `cairn loss accept`";
-
-// Whether the procedure is about to give a snapshot or clone what was written after a restored backup.
-bool WouldOverwriteFrozen(const MetaReader& meta, const proto::ChunkRecord& record,
-                          const Reconfiguration& procedure) {
-  const bool has_base = procedure.phase() == Reconfiguration::Phase::kInstalling ||
-                        procedure.phase() == Reconfiguration::Phase::kActivating;
-  return has_base && !procedure.input().accept_loss && !procedure.input().open &&
-         procedure.base().seq > record.sealed().seq() && RestoreReport::ActiveIn(meta) &&
-         IsFrozen(meta, record);
-}
-
-void LogChunkDamaged(CommitPipeline& pipeline, ChunkId chunk, std::string_view detail) {
-  proto::LogCommand command;
-  command.mutable_mark_damaged()->set_chunk(chunk.value());
-  command.mutable_mark_damaged()->set_detail(std::string(detail));
-  pipeline.Apply(command);
-}
-
-// Without carriers, readers are told the reason instead of trying replicas that refuse them.
-void HoldOverwrittenChunk(CommitPipeline& pipeline, ChunkId chunk, const proto::ChunkRecord& record) {
-  LogChunkDamaged(pipeline, chunk, kOverwrittenDetail);
-  proto::LogCommand command;
-  command.mutable_report_carriers()->set_chunk(chunk.value());
-  *command.mutable_report_carriers()->mutable_stamp() = record.sealed();
-  pipeline.Apply(command);
-}
-
-// A snapshot with other bytes is no longer the one that was sent, so no stream or mirror may build on it.
-void RenewGuidsOfSnapshots(const Reconfigurations::Deps& deps, ChunkId chunk,
-                           const proto::ChunkRecord& record, Epoch fresh) {
-  std::map<uint64_t, proto::SnapshotRecord> altered;
-  AnyFileOfChunk(deps.meta, chunk, record, [&](InodeId file) {
-    if (const auto origin = OriginOfShown(deps.meta, file)) altered[origin->snapshot.id()] = origin->snapshot;
-    return false;
-  });
-  if (altered.empty()) return;
-  for (auto& [id, snapshot] : altered) {
-    snapshot.mutable_guid()->replace(0, sizeof(uint64_t), keys::Key(fresh.value()));
-    deps.pipeline.Put(Family::kMeta, keys::Key(kSnapshotRecordPrefix, snapshot.volume(), id),
-                      snapshot.SerializeAsString());
-  }
-  deps.events.Add(Severity::kWarning, "snapshot.altered",
-                  fmt::format("{} may have changed in the snapshots that show it ({}). They are no longer a "
-                              "base for earlier streams or mirrors",
-                              PathOfChunk(deps.meta, record), altered.size()),
-                  {.chunk = chunk, .inode = InodeId(record.inode())});
 }
 
 }  // namespace

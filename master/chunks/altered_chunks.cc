@@ -1,0 +1,63 @@
+#include "master/chunks/altered_chunks.h"
+
+#include <fmt/format.h>
+
+#include <map>
+#include <string>
+
+#include "master/log/commit_pipeline.h"
+#include "master/log/event_log.h"
+#include "master/recovery/restore_report.h"
+#include "master/state/chunk_files.h"
+#include "master/state/chunk_refs.h"
+#include "master/state/keys.h"
+#include "master/state/shown_ids.h"
+#include "master/state/snapshots.h"
+
+namespace cairn::master {
+
+bool WouldOverwriteFrozen(const MetaReader& meta, const proto::ChunkRecord& record,
+                          const replication::Reconfiguration& procedure) {
+  const bool has_base = procedure.phase() == replication::Reconfiguration::Phase::kInstalling ||
+                        procedure.phase() == replication::Reconfiguration::Phase::kActivating;
+  return has_base && !procedure.input().accept_loss && !procedure.input().open &&
+         procedure.base().seq > record.sealed().seq() && RestoreReport::ActiveIn(meta) &&
+         IsFrozen(meta, record);
+}
+
+void LogChunkDamaged(CommitPipeline& pipeline, ChunkId chunk, std::string_view detail) {
+  proto::LogCommand command;
+  command.mutable_mark_damaged()->set_chunk(chunk.value());
+  command.mutable_mark_damaged()->set_detail(std::string(detail));
+  pipeline.Apply(command);
+}
+
+void HoldOverwrittenChunk(CommitPipeline& pipeline, ChunkId chunk, const proto::ChunkRecord& record) {
+  LogChunkDamaged(pipeline, chunk, kOverwrittenDetail);
+  proto::LogCommand command;
+  command.mutable_report_carriers()->set_chunk(chunk.value());
+  *command.mutable_report_carriers()->mutable_stamp() = record.sealed();
+  pipeline.Apply(command);
+}
+
+void RenewGuidsOfSnapshots(const Reconfigurations::Deps& deps, ChunkId chunk,
+                           const proto::ChunkRecord& record, Epoch fresh) {
+  std::map<uint64_t, proto::SnapshotRecord> altered;
+  AnyFileOfChunk(deps.meta, chunk, record, [&](InodeId file) {
+    if (const auto origin = OriginOfShown(deps.meta, file)) altered[origin->snapshot.id()] = origin->snapshot;
+    return false;
+  });
+  if (altered.empty()) return;
+  for (auto& [id, snapshot] : altered) {
+    snapshot.mutable_guid()->replace(0, sizeof(uint64_t), keys::Key(fresh.value()));
+    deps.pipeline.Put(Family::kMeta, keys::Key(kSnapshotRecordPrefix, snapshot.volume(), id),
+                      snapshot.SerializeAsString());
+  }
+  deps.events.Add(Severity::kWarning, "snapshot.altered",
+                  fmt::format("{} may have changed in the snapshots that show it ({}). They are no longer a "
+                              "base for earlier streams or mirrors",
+                              PathOfChunk(deps.meta, record), altered.size()),
+                  {.chunk = chunk, .inode = InodeId(record.inode())});
+}
+
+}  // namespace cairn::master
