@@ -61,7 +61,14 @@ struct ClientOptions {
   std::string admin_token;
   // A directory that `cairn join` filled. Empty: CAIRN_IDENTITY, the usual places, or a master on this machine.
   std::string identity;
+  // Compress file data between this client and chunkservers that can, where it shrinks.
+  bool compress = false;
 };
+
+class ChangeFeed;    // client/feed/change_feed.h
+class RecordFiles;   // client/records/record_files.h
+class Replicas;      // client/replicas/replicas.h
+class Transactions;  // client/transactions/transactions.h
 
 // Told when something cached must go. Called from a thread of the library that holds no lock; the listener may block (it
 // calls into the kernel), must not call the client, and the lease is returned only after it came back.
@@ -246,6 +253,12 @@ class Client {
   // An InterruptScope ends the wait, but not the write-back.
   virtual void Suspend() {}
   virtual void Resume() {}
+
+  // Primitives for programs (docs/programming/). They live as long as the client. Null only in test doubles.
+  virtual RecordFiles* records() { return nullptr; }
+  virtual Transactions* transactions() { return nullptr; }
+  virtual ChangeFeed* feed() { return nullptr; }
+  virtual Replicas* replicas() { return nullptr; }
 
   // The kernel forgot an inode: nothing about it needs to be kept for its sake.
   virtual void Forget(InodeId inode) = 0;

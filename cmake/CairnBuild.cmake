@@ -7,6 +7,7 @@ set(CAIRN_SANITIZE "" CACHE STRING "Value for -fsanitize=, for example address,u
 option(CMAKE_UNITY_BUILD "Compile the sources of a target in batches" ON)
 string(REPLACE "-O3" "-O2" CMAKE_CXX_FLAGS_RELEASE "${CMAKE_CXX_FLAGS_RELEASE}")
 add_compile_options(-ffile-prefix-map=${CMAKE_SOURCE_DIR}/=)
+add_compile_options(-fno-semantic-interposition)  # position-independent code may still inline its own functions
 
 add_library(cairn_flags INTERFACE)
 target_include_directories(cairn_flags INTERFACE ${CMAKE_SOURCE_DIR})

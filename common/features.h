@@ -19,6 +19,7 @@ enum class Feature : uint64_t {
   kMasterDirectory = 1 << 3,     // a peer learns the masters' addresses and the leadership epoch
   kReplicaDigests = 1 << 4,      // a chunkserver reports its replicas as digests of ranges
   kSnapshots = 1 << 5,           // a chunkserver forks chunks and syncs all its disks on command
+  kCompression = 1 << 6,         // a peer decodes compressed payloads on the data plane
   kCourtesySessions = 1 << 8,    // a client revalidates its leases and locks after a lapse
   kCapabilities = 1 << 12,       // the master honours the capabilities in Credentials
   kSecurity = 1 << 16,           // a peer can use TLS and chunk capabilities
@@ -36,7 +37,8 @@ class Features {
         static_cast<uint64_t>(Feature::kCourtesySessions) | static_cast<uint64_t>(Feature::kCapabilities) |
         static_cast<uint64_t>(Feature::kQuarantineCommands) | static_cast<uint64_t>(Feature::kSecurity) |
         static_cast<uint64_t>(Feature::kQuotaCredit) | static_cast<uint64_t>(Feature::kMasterDirectory) |
-        static_cast<uint64_t>(Feature::kReplicaDigests) | static_cast<uint64_t>(Feature::kSnapshots));
+        static_cast<uint64_t>(Feature::kReplicaDigests) | static_cast<uint64_t>(Feature::kSnapshots) |
+        static_cast<uint64_t>(Feature::kCompression));
   }
   // What may be used with a peer that greeted with these bits. Bits of later releases are dropped.
   static constexpr Features SharedWith(uint64_t peer_bits) { return Features(Own().bits_ & peer_bits); }
@@ -56,7 +58,8 @@ inline constexpr uint32_t kHostDomainFeatureLevel = 2;  // policies may name the
 inline constexpr uint32_t kReplicatedFeatureLevel = 3;  // several masters may share a log in etcd
 inline constexpr uint32_t kTenantFeatureLevel = 4;      // security, volumes, usage totals and quotas
 inline constexpr uint32_t kSnapshotFeatureLevel = 5;    // snapshots, clones and mirrors
-inline constexpr uint32_t kMaxFeatureLevel = 5;
+inline constexpr uint32_t kLibraryFeatureLevel = 6;     // transactions and the change feed
+inline constexpr uint32_t kMaxFeatureLevel = 6;
 
 // The level in a greeting. The first release sends none.
 constexpr uint32_t FeatureLevelFromWire(uint32_t level) { return level == 0 ? kFirstFeatureLevel : level; }

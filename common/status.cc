@@ -64,6 +64,8 @@ constexpr CodeRow kCodes[] = {
     {StatusCode::kDamaged, "damaged", EIO},
     {StatusCode::kFailedPrecondition, "failed_precondition", EINVAL},
     {StatusCode::kCapabilityExpired, "capability_expired", EACCES},
+    {StatusCode::kConflict, "conflict", EAGAIN},
+    {StatusCode::kCursorExpired, "cursor_expired", ESTALE},
 };
 
 const CodeRow* FindRow(uint32_t value) {

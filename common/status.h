@@ -75,6 +75,8 @@ enum class StatusCode : uint16_t {
   kDamaged = 58,             // EIO: the chunk waits for members that hold its data; see `cairn chunk explain`
   kFailedPrecondition = 59,  // the request does not fit the present state; the message says why
   kCapabilityExpired = 60,   // a chunkserver wants a fresh capability: get one and ask again
+  kConflict = 61,            // EAGAIN: a precondition of a transaction does not hold; nothing has changed
+  kCursorExpired = 62,       // ESTALE: the change feed no longer has what follows the cursor
 };
 
 // Stable lower-case name of a code, for example "no_quorum".

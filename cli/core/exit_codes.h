@@ -1,4 +1,4 @@
-// Exit codes of `cairn`: those of all binaries (common/daemon.h) and two of its own. Scripts rely on them: do
+// Exit codes of `cairn`: those of all binaries (common/daemon.h) and its own. Scripts rely on them: do
 // not change the values.
 #pragma once
 
@@ -8,6 +8,9 @@
 namespace cairn::cli {
 
 inline constexpr int kExitMismatch = 6;       // --verify or fsck found a difference or a defect
+inline constexpr int kExitConflict = 7;       // a precondition does not hold; nothing has changed
+inline constexpr int kExitUnknownOutcome = 8;  // a transaction may have been committed
+inline constexpr int kExitCursorExpired = 9;  // the change feed cannot go on from the cursor
 inline constexpr int kExitInterrupted = 130;  // Ctrl-C; no partial file is left under a final name
 
 inline int ExitCodeOf(const Status& status) {
@@ -23,6 +26,10 @@ inline int ExitCodeOf(const Status& status) {
       return kExitIdentity;
     case StatusCode::kBusy:
       return kExitInUse;
+    case StatusCode::kConflict:
+      return kExitConflict;
+    case StatusCode::kCursorExpired:
+      return kExitCursorExpired;
     case StatusCode::kInterrupted:
       return kExitInterrupted;
     default:
