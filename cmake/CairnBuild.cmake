@@ -5,6 +5,7 @@ set(CAIRN_SANITIZE "" CACHE STRING "Value for -fsanitize=, for example address,u
 # Most of a compilation is its headers, so the sources of a target are compiled in batches (docs/development/building.md).
 # Names in unnamed namespaces must therefore differ within a target.
 option(CMAKE_UNITY_BUILD "Compile the sources of a target in batches" ON)
+set(CMAKE_UNITY_BUILD_BATCH_SIZE 36 CACHE STRING "Sources per batch; fewer make rebuilds faster and first builds slower")
 string(REPLACE "-O3" "-O2" CMAKE_CXX_FLAGS_RELEASE "${CMAKE_CXX_FLAGS_RELEASE}")
 add_compile_options(-ffile-prefix-map=${CMAKE_SOURCE_DIR}/=)
 add_compile_options(-fno-semantic-interposition)  # position-independent code may still inline its own functions
@@ -30,7 +31,8 @@ endif()
 find_program(CAIRN_CCACHE ccache)
 if(CAIRN_CCACHE)
   # Objects do not depend on where the sources lie, so a second clone finds those of the first.
-  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1 ${CAIRN_CCACHE})
+  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1
+                                  CCACHE_SLOPPINESS=pch_defines,time_macros ${CAIRN_CCACHE})
 endif()
 find_program(CAIRN_MOLD mold)
 if(CAIRN_MOLD)
@@ -59,6 +61,15 @@ function(cairn_daemon name)
   endif()
 endfunction()
 
+# Compiles test code quickly. What it tests is linked as it ships.
+function(cairn_test_code name)
+  target_compile_options(${name} PRIVATE -Og $<$<CONFIG:Release>:-g0>)
+  get_target_property(type ${name} TYPE)
+  if(TARGET cairn_test_headers AND type STREQUAL EXECUTABLE AND NOT name STREQUAL cairn_test_headers)
+    target_precompile_headers(${name} REUSE_FROM cairn_test_headers)
+  endif()
+endfunction()
+
 # cairn_test(NAME [NO_UNITY] SOURCES a.cc ... DEPS lib ... [TIMEOUT seconds] [LABELS label ...])
 # One GoogleTest binary, registered with ctest as one test (run it with --gtest_filter for a single case).
 # NO_UNITY: its files use the same names for different things, and are compiled one by one.
@@ -69,7 +80,7 @@ function(cairn_test name)
   endif()
   add_executable(${name} ${ARG_SOURCES})
   target_link_libraries(${name} PRIVATE cairn_flags ${ARG_DEPS} GTest::gtest GTest::gmock GTest::gtest_main)
-  target_compile_options(${name} PRIVATE -Og)  # the cases only; what they test is linked as it ships
+  cairn_test_code(${name})
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
   if(ARG_NO_UNITY)
     set_target_properties(${name} PROPERTIES UNITY_BUILD OFF)

@@ -22,5 +22,5 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CAIRN_SANITIZE MATCHES "fuzzer-no-
   cairn_binary(cairn-fuzz-security SOURCES security_fuzz.cc DEPS cairn_identity cairn_master_core)
   target_link_options(cairn-fuzz-security PRIVATE -fsanitize=fuzzer)
 endif()
-add_test(NAME coverage_fuzz_test COMMAND ${CMAKE_SOURCE_DIR}/scripts/fuzz --seconds 10)
+add_test(NAME coverage_fuzz_test COMMAND ${CMAKE_SOURCE_DIR}/scripts/fuzz --seconds 10 --unoptimized)
 set_tests_properties(coverage_fuzz_test PROPERTIES TIMEOUT 1800 SKIP_RETURN_CODE 77 LABELS fuzz)
