@@ -131,6 +131,10 @@ MetaTxn::MetaTxn(std::unique_ptr<MetaReader> base, size_t cache_bytes)
 std::optional<std::string> MetaTxn::Get(Family family, std::string_view key) const {
   const Changes& changes = changes_[static_cast<size_t>(family)];
   if (auto it = changes.find(key); it != changes.end()) return it->second;
+  return GetBase(family, key);
+}
+
+std::optional<std::string> MetaTxn::GetBase(Family family, std::string_view key) const {
   if (const std::string& end = ends_[static_cast<size_t>(family)]; !end.empty() && key >= end) return std::nullopt;
   if (absent_ && absent_->first == family && absent_->second == key) return std::nullopt;
   if (family == Family::kDentries && new_names_ && new_names_->Never(key)) return std::nullopt;
@@ -224,6 +228,18 @@ void MetaTxn::DropSavepoint() {
   CAIRN_CHECK(!savepoints_.empty(), "no savepoint to drop");
   savepoints_.pop_back();
   if (savepoints_.empty()) undo_.clear();
+}
+
+MetaTxn::Changes MetaTxn::ValuesAtSavepoint(Family family) const {
+  CAIRN_CHECK(!savepoints_.empty(), "no savepoint to look back to");
+  Changes values;
+  for (size_t i = savepoints_.back(); i < undo_.size(); ++i) {
+    const Undo& undo = undo_[i];
+    const std::string& key = undo.change->first;
+    if (undo.family == family && !values.contains(key))
+      values.emplace(key, undo.was_changed ? undo.old_change : GetBase(family, key));
+  }
+  return values;
 }
 
 void MetaTxn::KeepChanges(Family family) {

@@ -57,6 +57,8 @@ class MetaTxn final : public MetaReader {
   void RollbackToSavepoint();
   // Keeps what was done since the newest savepoint, and removes it. Precondition: there is one.
   void DropSavepoint();
+  // The keys written since the newest savepoint, with the values that they had then. Precondition: there is one.
+  Changes ValuesAtSavepoint(Family family) const;
 
   // Whoever calls this knows that the store has no such key: it will not be looked for there. Only the last such key is remembered.
   void NoteAbsent(Family family, std::string_view key);
@@ -83,6 +85,7 @@ class MetaTxn final : public MetaReader {
     std::optional<std::string> old_change;  // its former entry there
   };
   void Change(Family family, std::string_view key, std::optional<std::string> value);
+  std::optional<std::string> GetBase(Family family, std::string_view key) const;
   std::unique_ptr<MetaIterator> ScanBase(Family family, std::string_view lower, std::string_view upper) const;
   bool HasNoneFrom(Family family, std::string_view key) const;
   void KeepChanges(Family family);
