@@ -76,6 +76,8 @@ Status SetUpLogging(const LogOptions& options) {
   return Status::Ok();
 }
 
+void SilenceLog() { g_level.store(static_cast<int>(LogLevel::kError) + 1, std::memory_order_relaxed); }
+
 bool LogEnabled(LogLevel level) { return static_cast<int>(level) >= g_level.load(std::memory_order_relaxed); }
 
 void LogLine(LogLevel level, std::string_view text) {

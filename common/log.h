@@ -31,6 +31,8 @@ struct LogOptions {
 Status SetUpLogging(const LogOptions& options);
 // Changes the level of the running process. False for an unknown name.
 bool SetLogLevel(std::string_view name);
+// Logs nothing until a level is set.
+void SilenceLog();
 bool LogEnabled(LogLevel level);
 [[gnu::cold]] void LogLine(LogLevel level, std::string_view text);
 void FlushLog();

@@ -23,19 +23,8 @@
 namespace cairn::cli {
 namespace {
 
-std::string Environment(const char* name) {
-  const char* value = std::getenv(name);
-  return value == nullptr ? std::string() : std::string(value);
-}
-
-std::string UserConfigFile() {
-  const std::string base = Environment("XDG_CONFIG_HOME");
-  if (!base.empty()) return base + "/cairn/config";
-  const std::string home = Environment("HOME");
-  return home.empty() ? std::string() : home + "/.config/cairn/config";
-}
-
-std::vector<std::string> ConfigFiles() { return {UserConfigFile(), "/etc/cairn/cairn.conf"}; }
+using config::ConfigFiles;
+using config::Environment;
 
 // A command reads the files several times, but warns once.
 void WarnOfConfig(const Context& context, const std::string& problem) {
@@ -45,17 +34,12 @@ void WarnOfConfig(const Context& context, const std::string& problem) {
   if (context.err != nullptr && told.insert(problem).second) WarnTo(*context.err)(problem);
 }
 
+WarningSink ConfigWarnings(const Context& context) {
+  return [&context](const std::string& problem) { WarnOfConfig(context, problem); };
+}
+
 ClientConfig LoadClientConfig(const Context& context, const std::string& path) {
-  const auto text = ReadTextFile(path);
-  if (!text.ok()) {
-    // The machine's file may be meant for root alone.
-    if (text.code() != StatusCode::kNotFound && text.code() != StatusCode::kAccessDenied)
-      WarnOfConfig(context, text.status().message());
-    return {};
-  }
-  ClientConfig config = ParseClientConfig(*text, path);
-  for (const std::string& problem : config.problems) WarnOfConfig(context, problem);
-  return config;
+  return config::ReadClientConfig(path, ConfigWarnings(context));
 }
 
 std::string PortTextOf(const std::string& address) { return address.substr(address.rfind(':') + 1); }
@@ -95,15 +79,8 @@ Result<std::vector<std::string>> FindMasters(const Context& context) {
   if (!context.master.empty()) return ParseMasters(context.master);
   // --dir names a local cluster: it comes before what the environment says.
   if (context.directory.empty()) {
-    if (const std::string value = Environment("CAIRN_MASTER"); !value.empty()) return ParseMasters(value);
-    if (const std::string named = identity::NamedDirectory(context.identity); !named.empty()) {
-      auto masters = identity::JoinedMasters(named, identity::Purpose::kAdministration);
-      if (!masters.ok() || !masters->empty()) return masters;
-    }
-    for (const std::string& file : ConfigFiles()) {
-      auto masters = LoadClientConfig(context, file).masters;
-      if (!masters.ok() || !masters->empty()) return masters;
-    }
+    auto masters = config::ConfiguredMasters(context.identity, identity::Purpose::kAdministration, ConfigWarnings(context));
+    if (!masters.ok() || !masters->empty()) return masters;
   }
   auto layout = LocalLayout::Load(LocalDirectory(context));
   if (layout.ok()) {
@@ -187,13 +164,6 @@ void CheckConfig(Context& context, const std::string& path) {
     if (!token.empty()) check(ReadAdminToken(token).status());
   }
   if (context.exit_code == kExitOk) *context.out << "# The configuration is valid.\n";
-}
-
-std::string DefaultLocalDirectory() {
-  if (geteuid() == 0) return "/var/lib/cairn/local";
-  if (const std::string base = Environment("XDG_DATA_HOME"); !base.empty()) return base + "/cairn";
-  if (const std::string home = Environment("HOME"); !home.empty()) return home + "/.local/share/cairn";
-  return "/tmp/cairn-" + std::to_string(geteuid());
 }
 
 std::string LocalDirectory(const Context& context) {

@@ -8,24 +8,18 @@
 #include <vector>
 
 #include "cli/core/context.h"
+#include "common/config/default_cluster.h"
 #include "common/status.h"
 
 namespace cairn::cli {
 
-inline constexpr int kDefaultMasterPort = 9400;
+using config::ClientConfig;
+using config::DefaultLocalDirectory;
+using config::kDefaultMasterPort;
+using config::NormalizeAddress;
+using config::ParseClientConfig;
+using config::ParseMasters;
 
-// "host", "host:port", "[v6]:port", "v6" -> "host:port" with the default port where none is given.
-Result<std::string> NormalizeAddress(const std::string& text);
-// The same for a list separated by commas; at least one.
-Result<std::vector<std::string>> ParseMasters(const std::string& text);
-
-struct ClientConfig {
-  Result<std::vector<std::string>> masters = std::vector<std::string>();  // an error if the first `master` is wrong
-  std::string admin_token_file;
-  std::vector<std::string> problems;  // "FILE:LINE: ..." for each line that is ignored
-};
-// `text` comes from DecodeText; `path` is for messages.
-ClientConfig ParseClientConfig(const std::string& text, const std::string& path);
 // `cairn --check-config`: reports on the file, or on the usual ones if `path` is empty. Contacts no server.
 void CheckConfig(Context& context, const std::string& path);
 
@@ -38,8 +32,6 @@ Result<std::vector<std::string>> FindMasters(const Context& context);
 // says where to put it.
 Result<std::string> FindAdminToken(const Context& context, const std::vector<std::string>& masters);
 
-// Root: /var/lib/cairn/local; others: $XDG_DATA_HOME/cairn or ~/.local/share/cairn.
-std::string DefaultLocalDirectory();
 std::string LocalDirectory(const Context& context);
 
 }  // namespace cairn::cli

@@ -1,15 +1,15 @@
-// The part of config.h that reads no file and asks no machine.
+#include "common/config/config_text.h"
+
 #include <algorithm>
 #include <cctype>
 #include <map>
 #include <sstream>
 
-#include "cli/core/config.h"
 #include "common/config_file.h"
 #include "common/input_text.h"
 #include "common/net/address.h"
 
-namespace cairn::cli {
+namespace cairn::config {
 namespace {
 
 bool ValidPort(const std::string& text) {
@@ -96,4 +96,4 @@ ClientConfig ParseClientConfig(const std::string& text, const std::string& path)
   return config;
 }
 
-}  // namespace cairn::cli
+}  // namespace cairn::config
