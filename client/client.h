@@ -136,6 +136,8 @@ struct ClientStats {
   std::string identity_role;
   int64_t certificate_expires_unix_seconds = 0;
   std::shared_ptr<const net::TlsContext> certificate;  // with which to serve these figures over HTTPS
+  uint64_t bytes_compressed = 0;         // file data that was sent or received compressed, at its plain size
+  uint64_t compression_saved_bytes = 0;  // by how much it shrank
 };
 
 class Client {

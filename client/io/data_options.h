@@ -7,6 +7,8 @@
 #include <cstdint>
 #include <string>
 
+#include "common/net/compression_counters.h"
+
 namespace cairn::client {
 
 // Counters of the data path, summed over all files of a client.
@@ -30,6 +32,7 @@ struct DataCounters {
   std::atomic<uint64_t> bytes_copied{0};      // from file to file by chunkservers
   std::atomic<uint64_t> bytes_copied_here{
       0};  // of copies that chunkservers could not make (all) by themselves
+  net::CompressionCounters compression;
 };
 
 // A timeout that never expires: ten years, so that it can still be converted to nanoseconds and added to a
@@ -43,6 +46,7 @@ struct FileDataOptions {
   int64_t read_timeout_ms = 10'000;        // no carrier answered before an error
   int64_t hedge_after_ms = 100;            // at least, before a read asks a second carrier
   int64_t laggard_timeout_ms = 10'000;     // a member that answers nothing for so long is dropped
+  bool compress = false;                   // mutations get a compressed form
   int64_t seal_grace_ms = 200;  // after W replicas confirmed a seal, for the others to be listed as carriers
   int64_t report_again_ms = 2'000;  // while a member is left out of a chunk that is being written
   uint64_t laggard_bytes =

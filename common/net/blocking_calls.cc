@@ -13,6 +13,7 @@
 #include "common/checksum.h"
 #include "common/net/address.h"
 #include "common/net/tls_connect.h"
+#include "common/wire/compression.h"
 #include "common/wire/messages.h"
 
 namespace cairn::net {
@@ -56,7 +57,9 @@ BlockingCalls::Outcome BlockingCalls::Call(const Peer& peer, wire::MessageType t
   }
   SetTimeout(channel.get(), timeout_ms);
   Answer answer;
-  const bool answered = Send(channel.get(), type, meta) && Receive(channel.get(), type, &answer);
+  const uint64_t id = channel->next_id++;
+  const bool answered =
+      Send(channel.get(), type, id, meta) && Receive(channel.get(), type, &answer) && answer.header.request_id == id;
   if (answered) use(answer.meta, answer.data);
   if (!answered)
     channel.reset();  // whatever still arrives there would be taken for the answer to something else
@@ -146,10 +149,13 @@ std::unique_ptr<BlockingCalls::Channel> BlockingCalls::Connect(const Peer& peer,
   hello.kind = options_.kind;
   hello.name = options_.name;
   Answer answer;
-  if (!Send(channel.get(), wire::MessageType::kHello, wire::Encode(hello)) ||
+  const uint64_t id = options_.compression != nullptr ? wire::kCompressionOfferId : channel->next_id++;
+  if (!Send(channel.get(), wire::MessageType::kHello, id, wire::Encode(hello)) ||
       !Receive(channel.get(), wire::MessageType::kHello, &answer)) {
     return nullptr;
   }
+  if (answer.header.request_id == wire::kCompressionAcceptId) channel->compression = options_.compression;
+  if (channel->compression == nullptr && answer.header.request_id != id) return nullptr;
   // Who does not fit is refused with words by the other way to ask.
   const Result<wire::HelloReply> reply = wire::DecodeHelloReply(answer.meta);
   const bool fits = reply.ok() && reply->status.ok() && (!hello.cluster || reply->cluster == hello.cluster) &&
@@ -165,10 +171,10 @@ void BlockingCalls::SetTimeout(Channel* channel, int64_t timeout_ms) {
   setsockopt(channel->stream->fd(), SOL_SOCKET, SO_SNDTIMEO, &time, sizeof time);
 }
 
-bool BlockingCalls::Send(Channel* channel, wire::MessageType type, std::span<const std::byte> meta) {
+bool BlockingCalls::Send(Channel* channel, wire::MessageType type, uint64_t id, std::span<const std::byte> meta) {
   wire::FrameHeader header;
   header.type = static_cast<uint8_t>(type);
-  header.request_id = channel->next_id++;
+  header.request_id = id;
   header.meta_bytes = static_cast<uint32_t>(meta.size());
   header.meta_crc = Crc32c(meta);
   const auto head = wire::EncodeHeader(header);
@@ -190,7 +196,7 @@ bool BlockingCalls::Receive(Channel* channel, wire::MessageType type, Answer* an
       const Result<wire::FrameHeader> header =
           wire::DecodeHeader(std::span<const std::byte>(buffer).first<wire::kHeaderBytes>());
       const uint8_t expected = static_cast<uint8_t>(wire::Bare(type)) | wire::kReplyBit;
-      if (!header.ok() || header->type != expected || header->request_id + 1 != channel->next_id ||
+      if (!header.ok() || header->type != expected ||
           header->meta_bytes > wire::kMaxMetaBytes || header->data_bytes > kMaxDataBytes) {
         return false;
       }
@@ -209,7 +215,18 @@ bool BlockingCalls::Receive(Channel* channel, wire::MessageType type, Answer* an
   const auto bytes = std::span<const std::byte>(buffer);
   answer->meta = bytes.subspan(wire::kHeaderBytes, answer->header.meta_bytes);
   answer->data = bytes.subspan(wire::kHeaderBytes + answer->header.meta_bytes, answer->header.data_bytes);
-  return Crc32c(answer->meta) == answer->header.meta_crc;
+  return Crc32c(answer->meta) == answer->header.meta_crc && (!answer->header.compressed || Decompress(channel, answer));
+}
+
+bool BlockingCalls::Decompress(Channel* channel, Answer* answer) {
+  if (channel->compression == nullptr) return false;
+  const Result<size_t> size = wire::DecodedSize(answer->data, kMaxDataBytes);
+  if (!size.ok()) return false;
+  channel->decoded.resize(*size);
+  if (!wire::Decompress(answer->data, channel->decoded).ok()) return false;
+  channel->compression->Add(*size, answer->data.size());
+  answer->data = channel->decoded;
+  return true;
 }
 
 }  // namespace cairn::net

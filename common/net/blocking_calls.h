@@ -61,6 +61,8 @@ class BlockingCalls {
     uint64_t next_id = 1;
     int64_t idle_since_ns = 0;
     std::vector<std::byte> buffer;  // of the answer
+    std::vector<std::byte> decoded;
+    CompressionCounters* compression = nullptr;  // set if the server has accepted
   };
   struct Answer {
     wire::FrameHeader header;
@@ -78,8 +80,9 @@ class BlockingCalls {
   std::unique_ptr<Channel> Connect(const Peer& peer, int64_t timeout_ms);
   void Give(const Peer& peer, std::unique_ptr<Channel> channel, bool connect_failed);
   static void SetTimeout(Channel* channel, int64_t timeout_ms);
-  static bool Send(Channel* channel, wire::MessageType type, std::span<const std::byte> meta);
+  static bool Send(Channel* channel, wire::MessageType type, uint64_t id, std::span<const std::byte> meta);
   static bool Receive(Channel* channel, wire::MessageType type, Answer* answer);
+  static bool Decompress(Channel* channel, Answer* answer);
 
   const DataClientOptions options_;
   const Clock* const clock_;

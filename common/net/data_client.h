@@ -32,6 +32,7 @@
 #include <string>
 
 #include "common/ids.h"
+#include "common/net/compression_counters.h"
 #include "common/net/link_security.h"
 #include "common/net/shared_bytes.h"
 #include "common/status.h"
@@ -60,6 +61,9 @@ struct DataClientOptions {
   size_t pooled_receive_bytes = 64u << 20;  // receive buffers kept for reuse
   // While its mode is kEnforced, connections use TLS. Older ones are replaced once their requests are answered.
   std::shared_ptr<LinkSecurity> security = nullptr;
+  // If set, connections offer compression and count it here. Servers that accept compress their replies, and get
+  // the compressed form of payloads that have one (compressor.h). Must outlive the client.
+  CompressionCounters* compression = nullptr;
 
   bool NeedsTls() const { return security != nullptr && security->mode() == cairn::security::Mode::kEnforced; }
 };

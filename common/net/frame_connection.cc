@@ -9,6 +9,8 @@
 
 #include "common/check.h"
 #include "common/checksum.h"
+#include "common/net/compressor.h"
+#include "common/wire/compression.h"
 
 namespace cairn::net {
 namespace {
@@ -48,6 +50,11 @@ void FrameConnection::SetLimits(uint32_t max_meta_bytes, uint32_t max_data_bytes
   options_.max_data_bytes = max_data_bytes;
 }
 
+void FrameConnection::EnableCompression(CompressionCounters* counters) {
+  compresses_ = true;
+  compression_counters_ = counters;
+}
+
 size_t FrameConnection::UnackedBytes() const { return closed_ ? 0 : queued_bytes_ + UnackedSocketBytes(stream_->fd()); }
 
 void FrameConnection::UpdateEvents() {
@@ -79,6 +86,14 @@ void FrameConnection::ReadBufferedLater() {
   if (!paused_ && stream_->HasBuffered()) loop_->Post([self = shared_from_this()] { self->OnEvents(EPOLLIN); });
 }
 
+void FrameConnection::ParseLater() {
+  if (std::exchange(parse_posted_, true)) return;
+  loop_->Post([self = shared_from_this()] {
+    self->parse_posted_ = false;
+    self->OnEvents(0);
+  });
+}
+
 void FrameConnection::Close(const Status& why) {
   if (closed_) return;
   const auto self = shared_from_this();
@@ -106,12 +121,13 @@ void FrameConnection::OnEvents(uint32_t epoll_events) {
     send_blocked_ = false;
     Flush();
   }
+  decoded_bytes_ = 0;
   bool alive = ParseFrames();
   size_t taken = 0;
   drained_ = false;
   // A hang-up is found by reading, so that frames sent before it are still seen.
   while (alive && !paused_ && (epoll_events & (EPOLLIN | EPOLLERR | EPOLLHUP)) != 0 && !drained_ &&
-         taken < kMaxReadPerRound) {
+         taken + decoded_bytes_ < kMaxReadPerRound) {
     const size_t before = end_ - begin_ + data_filled_;
     alive = ReadSome();
     if (!alive) break;
@@ -195,6 +211,11 @@ bool FrameConnection::ParseFrames() {
     if (!have_header_) {
       const auto unparsed = Unparsed();
       if (unparsed.size() < wire::kHeaderBytes) return true;
+      // One read can hold frames that decode to gigabytes. Other connections must not wait for all of them.
+      if (decoded_bytes_ >= kMaxReadPerRound) {
+        ParseLater();
+        return true;
+      }
       Result<wire::FrameHeader> header = wire::DecodeHeader(unparsed.first<wire::kHeaderBytes>());
       if (header.ok() &&
           (header->meta_bytes > options_.max_meta_bytes || header->data_bytes > options_.max_data_bytes)) {
@@ -234,13 +255,36 @@ bool FrameConnection::TakeMeta() {
 bool FrameConnection::Dispatch(std::span<const std::byte> meta, SharedBytes data) {
   have_header_ = false;
   if ((header_.type & wire::kReplyBit) != 0) stream_->Release(header_.request_id);
-  owner_->OnFrame(*this, Frame{header_, meta, std::move(data)});
+  Frame frame{header_, meta, std::move(data)};
+  if (header_.compressed) {
+    if (Status decoded = Decompress(frame); !decoded.ok()) {
+      Fail(std::move(decoded));
+      return false;
+    }
+  }
+  owner_->OnFrame(*this, std::move(frame));
   return !closed_ && !failing_;
 }
 
-void FrameConnection::Send(uint8_t type, uint64_t request_id, SharedBytes meta, SharedBytes data) {
-  if (closed_ || failing_) return;
+Status FrameConnection::Decompress(Frame& frame) {
+  if (!compresses_) return {StatusCode::kMalformed, "compressed data came, but the greeting did not agree on that"};
+  CAIRN_ASSIGN_OR_RETURN(const size_t size, wire::DecodedSize(frame.data.bytes, options_.max_data_bytes));
+  const PooledBuffer plain = pool_->Acquire(size);
+  CAIRN_RETURN_IF_ERROR(wire::Decompress(frame.data.bytes, plain.bytes));
+  decoded_bytes_ += size;
+  if (compression_counters_ != nullptr) compression_counters_->Add(size, frame.data.size());
+  frame.compressed = std::exchange(frame.data, WithCompressedSize(plain.Share(), frame.data.size()));
+  return Status::Ok();
+}
+
+size_t FrameConnection::Send(uint8_t type, uint64_t request_id, SharedBytes meta, SharedBytes data) {
+  if (closed_ || failing_) return 0;
   wire::FrameHeader header;
+  if (SharedBytes compressed = compresses_ ? CompressedForm(data) : SharedBytes{}; !compressed.empty()) {
+    if (compression_counters_ != nullptr) compression_counters_->Add(data.size(), compressed.size());
+    header.compressed = true;
+    data = std::move(compressed);
+  }
   header.type = type;
   header.request_id = request_id;
   header.meta_bytes = static_cast<uint32_t>(meta.size());
@@ -252,14 +296,16 @@ void FrameConnection::Send(uint8_t type, uint64_t request_id, SharedBytes meta, 
   // Of an answer nobody tells when it has arrived.
   const bool zero_copy = (type & wire::kReplyBit) == 0 && stream_->Hold(request_id, data);
   queue_.push_back({wire::EncodeHeader(header), std::move(meta), std::move(data), zero_copy});
-  queued_bytes_ += queue_.back().bytes();
+  const size_t bytes = queue_.back().bytes();
+  queued_bytes_ += bytes;
   if (queued_bytes_ > options_.notify_below) was_long_ = true;
-  if (handling_events_ || flush_deferred_ || send_blocked_) return;
+  if (handling_events_ || flush_deferred_ || send_blocked_) return bytes;
   flush_deferred_ = true;
   loop_->DeferSend([self = shared_from_this()] {
     self->flush_deferred_ = false;
     self->Flush();
   });
+  return bytes;
 }
 
 ssize_t FrameConnection::SendSome() {

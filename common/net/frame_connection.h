@@ -27,6 +27,7 @@
 #include <vector>
 
 #include "common/net/buffer_pool.h"
+#include "common/net/compression_counters.h"
 #include "common/net/event_loop.h"
 #include "common/net/shared_bytes.h"
 #include "common/net/stream.h"
@@ -39,6 +40,7 @@ struct Frame {
   wire::FrameHeader header;
   std::span<const std::byte> meta;  // valid during OnFrame only; its checksum has been verified
   SharedBytes data;
+  SharedBytes compressed = {};  // `data` as it arrived, if it was compressed
 };
 
 class FrameConnection final : public FdHandler, public std::enable_shared_from_this<FrameConnection> {
@@ -65,7 +67,8 @@ class FrameConnection final : public FdHandler, public std::enable_shared_from_t
   FrameConnection(EventLoop* loop, std::unique_ptr<Stream> stream, std::string peer, Options options, BufferPool* pool);
   ~FrameConnection() override;
 
-  void Send(uint8_t type, uint64_t request_id, SharedBytes meta, SharedBytes data);
+  // Returns the size of the frame on the wire.
+  size_t Send(uint8_t type, uint64_t request_id, SharedBytes meta, SharedBytes data);
   // Ends the connection and calls OnClosed, unless that has happened already. What is queued is sent as far
   // as the socket takes it at once.
   void Close(const Status& why);
@@ -74,6 +77,10 @@ class FrameConnection final : public FdHandler, public std::enable_shared_from_t
   void ResumeReading();
   // A peer that has not said who it is may not make us hold much.
   void SetLimits(uint32_t max_meta_bytes, uint32_t max_data_bytes);
+  // The peers have agreed on compression: received data is decoded, within the same limit, and payloads leave in
+  // their compressed form if they have one (compressor.h). `counters` may be null.
+  void EnableCompression(CompressionCounters* counters);
+  bool compresses() const { return compresses_; }
 
   const std::string& peer() const { return peer_; }
   const TlsPeer* tls() const { return closed_ ? nullptr : stream_->tls(); }  // null: plaintext, or closed
@@ -108,6 +115,8 @@ class FrameConnection final : public FdHandler, public std::enable_shared_from_t
   bool Dispatch(std::span<const std::byte> meta, SharedBytes data);
   void Fail(Status why);  // Close at the end of the round: safe within calls of the owner
 
+  Status Decompress(Frame& frame);
+  void ParseLater();
   void ReadBufferedLater();
   void Flush();
   ssize_t SendSome();  // as sendmsg(2)
@@ -128,6 +137,8 @@ class FrameConnection final : public FdHandler, public std::enable_shared_from_t
   bool paused_ = false;
   bool handling_events_ = false;
   bool drained_ = false;  // the last read took all there was
+  bool compresses_ = false;
+  CompressionCounters* compression_counters_ = nullptr;
 
   // Receiving: bytes [begin_, end_) of staging_ are not parsed yet.
   std::vector<std::byte> staging_;
@@ -139,6 +150,8 @@ class FrameConnection final : public FdHandler, public std::enable_shared_from_t
   std::vector<std::byte> meta_;  // of the frame whose data is still arriving
   PooledBuffer data_;
   size_t data_filled_ = 0;
+  size_t decoded_bytes_ = 0;  // in this round
+  bool parse_posted_ = false;
   int64_t last_received_ns_ = 0;
 
   // Sending.

@@ -7,17 +7,20 @@
 #include <utility>
 
 #include "common/net/tls_connect.h"
+#include "common/wire/compression.h"
 
 namespace cairn::net {
 namespace {
 
-constexpr uint64_t kHelloId = 0;  // requests are numbered from 1
 // A request is overdue and nothing at all arrived for this long: the peer is taken for dead.
 constexpr int64_t kSilenceNanos = 5 * kNanosPerSecond;
 // Acknowledgements cause no event, so they are polled while requests are outstanding.
 constexpr int64_t kLinkTickNanos = 20 * kNanosPerMilli;
 // A tick that is this late means that the process was stopped.
 constexpr int64_t kStoppedNanos = 500 * kNanosPerMilli;
+
+// Requests are numbered from 1.
+uint64_t HelloId(const DataClientOptions& options) { return options.compression != nullptr ? wire::kCompressionOfferId : 0; }
 
 }  // namespace
 
@@ -136,8 +139,9 @@ void ServerLink::ReconnectIfDrained() {
 
 void ServerLink::SendRequest(uint64_t id, Request& request) {
   request.sent_ns = Now();
-  meter_.OnQueued(wire::kHeaderBytes + request.bytes, request.timing.called_ns);
-  connection_->Send(static_cast<uint8_t>(request.type), id, std::move(request.meta), std::move(request.data));
+  const size_t bytes =
+      connection_->Send(static_cast<uint8_t>(request.type), id, std::move(request.meta), std::move(request.data));
+  meter_.OnQueued(bytes, request.timing.called_ns);
   request.meta = {};
   request.data = {};
 }
@@ -242,7 +246,7 @@ void ServerLink::Greet(std::unique_ptr<Stream> stream) {
   hello.expected_server = peer_.server;
   hello.kind = options_.kind;
   hello.name = options_.name;
-  connection_->Send(static_cast<uint8_t>(wire::MessageType::kHello), kHelloId,
+  connection_->Send(static_cast<uint8_t>(wire::MessageType::kHello), HelloId(options_),
                     SharedBytes::Own(wire::Encode(hello)), {});
 }
 
@@ -282,9 +286,11 @@ void ServerLink::OnFrame(FrameConnection& connection, Frame frame) {
   const auto type = static_cast<wire::MessageType>(frame.header.type & ~wire::kReplyBit);
   const bool is_reply = (frame.header.type & wire::kReplyBit) != 0;
   if (state_ == State::kHello) {
-    if (!is_reply || type != wire::MessageType::kHello || frame.header.request_id != kHelloId) {
+    const bool compresses = options_.compression != nullptr && frame.header.request_id == wire::kCompressionAcceptId;
+    if (!is_reply || type != wire::MessageType::kHello || (!compresses && frame.header.request_id != HelloId(options_))) {
       return AttemptFailed(Status(StatusCode::kMalformed, "the peer did not answer the greeting"));
     }
+    if (compresses) connection.EnableCompression(options_.compression);
     return OnHelloReply(frame);
   }
   const int64_t now = Now();

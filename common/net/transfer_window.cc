@@ -35,13 +35,13 @@ struct TransferWindow::State {
     return next_id++;
   }
 
-  void End(uint64_t id, std::optional<int64_t> delivered_ns) CAIRN_EXCLUDES(mu) {
+  void End(uint64_t id, std::optional<int64_t> delivered_ns, uint64_t rated_bytes) CAIRN_EXCLUDES(mu) {
     const MutexLock lock(mu);
     const auto ended = entries.extract(id);
     if (!ended) return;
     const Entry& entry = ended.mapped();
     if (entry.counted) counted_bytes -= entry.bytes;
-    if (delivered_ns) rate.OnDelivered(entry.start, entry.bytes, *delivered_ns);
+    if (delivered_ns) rate.OnDelivered(entry.start, std::min(entry.bytes, rated_bytes), *delivered_ns);
     last_delivered_ns = delivered_ns.value_or(last_delivered_ns);
     WakeFirst();
   }
@@ -89,9 +89,11 @@ struct TransferWindow::State {
 TransferWindow::Transfer::Transfer(std::shared_ptr<State> state, uint64_t id)
     : state_(std::move(state)), id_(id) {}
 
-TransferWindow::Transfer::~Transfer() { state_->End(id_, std::nullopt); }
+TransferWindow::Transfer::~Transfer() { state_->End(id_, std::nullopt, 0); }
 
-void TransferWindow::Transfer::Delivered(int64_t now_ns) { state_->End(id_, now_ns); }
+void TransferWindow::Transfer::Delivered(int64_t now_ns, uint64_t rated_bytes) {
+  state_->End(id_, now_ns, rated_bytes);
+}
 
 TransferWindow::TransferWindow() : state_(std::make_shared<State>()) {}
 

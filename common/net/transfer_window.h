@@ -35,7 +35,8 @@ class TransferWindow {
     ~Transfer();
     Transfer(const Transfer&) = delete;
     Transfer& operator=(const Transfer&) = delete;
-    void Delivered(int64_t now_ns);
+    // At most `rated_bytes` count towards the rate (RatedBytes in compressor.h).
+    void Delivered(int64_t now_ns, uint64_t rated_bytes = UINT64_MAX);
 
    private:
     const std::shared_ptr<State> state_;

@@ -29,6 +29,7 @@ std::array<std::byte, kHeaderBytes> EncodeHeader(const FrameHeader& header) {
   Store(bytes, 0, kFrameMagic);
   Store(bytes, 4, kWireVersion);
   Store(bytes, 5, header.type);
+  if (header.compressed) Store(bytes, 6, kCompressedFlag);
   Store(bytes, 8, header.request_id);
   Store(bytes, 16, header.meta_bytes);
   Store(bytes, 20, header.data_bytes);
@@ -51,7 +52,8 @@ Result<FrameHeader> DecodeHeader(std::span<const std::byte, kHeaderBytes> bytes)
                                                     " of the data plane, this program version " +
                                                     std::to_string(kWireVersion));
   }
-  if (Load<uint16_t>(bytes, 6) != 0) {
+  const auto flags = Load<uint16_t>(bytes, 6);
+  if (flags != 0 && flags != kCompressedFlag) {
     return Status(StatusCode::kMalformed, "reserved bits of a frame header are set");
   }
   FrameHeader header;
@@ -60,6 +62,7 @@ Result<FrameHeader> DecodeHeader(std::span<const std::byte, kHeaderBytes> bytes)
   header.meta_bytes = Load<uint32_t>(bytes, 16);
   header.data_bytes = Load<uint32_t>(bytes, 20);
   header.meta_crc = Load<uint32_t>(bytes, 24);
+  header.compressed = flags == kCompressedFlag;
   if (header.meta_bytes > kMaxMetaBytes || header.data_bytes > kMaxDataBytes) {
     return Status(StatusCode::kResourceExhausted,
                   "a frame of " + std::to_string(header.meta_bytes) + " + " +

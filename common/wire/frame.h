@@ -5,7 +5,7 @@
 //      0  u32 magic        0x464e5243 ("CRNF")
 //      4  u8  version      kWireVersion
 //      5  u8  type         MessageType; a reply has the type of its request with bit 7 set
-//      6  u16 reserved     0
+//      6  u16 flags        kCompressedFlag or 0
 //      8  u64 request_id   chosen by the requester, echoed in the reply
 //     16  u32 meta_bytes   <= kMaxMetaBytes
 //     20  u32 data_bytes   <= kMaxDataBytes
@@ -35,6 +35,8 @@ inline constexpr uint32_t kMaxDataBytes = 4u << 20;
 inline constexpr uint8_t kReplyBit = 0x80;
 // In the type of a request whose meta part begins with capabilities (common/wire/capabilities.h); never in a reply.
 inline constexpr uint8_t kCapabilityBit = 0x40;
+// The data part is compressed, and data_bytes is its size as sent (common/wire/compression.h).
+inline constexpr uint16_t kCompressedFlag = 0x8000;
 
 // On the wire: do not change the values.
 enum class MessageType : uint8_t {
@@ -65,6 +67,7 @@ struct FrameHeader {
   uint32_t meta_bytes = 0;
   uint32_t data_bytes = 0;
   uint32_t meta_crc = 0;
+  bool compressed = false;
 };
 
 std::array<std::byte, kHeaderBytes> EncodeHeader(const FrameHeader& header);
