@@ -96,8 +96,10 @@ class ChunkServer::Impl {
     peers.name = "chunkserver for copies";
     staging_peers_ = std::make_unique<net::DataClient>(peer_loop_->loop(), peers);
     options_.data.peers = staging_peers_.get();
-    peers.name = "chunkserver as relay";
-    relay_peers_ = std::make_unique<net::DataClient>(peer_loop_->loop(), peers);
+    net::DataClientOptions relay = peers;
+    relay.name = "chunkserver as relay";
+    relay.compression = options_.data.compression = &compression_;
+    relay_peers_ = std::make_unique<net::DataClient>(peer_loop_->loop(), relay);
     options_.data.forwarder = &forwarder_;
     options_.data.access = options_.control.access = &access_;
     options_.data.pace = options_.copier.pace = &pace_;
@@ -198,6 +200,7 @@ class ChunkServer::Impl {
   AccessPolicy& access() { return access_; }
   Scrubber& scrubber() { return *scrubber_; }
   Forwarder::Stats relay_stats() const { return forwarder_.stats(); }
+  const net::CompressionCounters& compression() const { return compression_; }
   size_t queued_reads() const { return readers_->queued(); }
   bool registered() const {
     std::lock_guard lock(mu_);
@@ -252,6 +255,7 @@ class ChunkServer::Impl {
   AccessPolicy access_{{.enforced = [this] { return keyring_->mode() == security::Mode::kEnforced; },
                         .enforced_since_ns = [this] { return keyring_->enforced_since_ns(); }}};
   CopyPace pace_;
+  net::CompressionCounters compression_;
   std::atomic<int64_t> delete_ns_{0};  // when the last tombstone was asked for
   std::vector<std::unique_ptr<net::EventLoopThread>> loops_;
   std::unique_ptr<DiskSet> disks_;
@@ -303,6 +307,7 @@ bool ChunkServer::registered() const { return impl_->registered(); }
 AccessPolicy& ChunkServer::access() { return impl_->access(); }
 Scrubber& ChunkServer::scrubber() { return impl_->scrubber(); }
 Forwarder::Stats ChunkServer::relay_stats() const { return impl_->relay_stats(); }
+const net::CompressionCounters& ChunkServer::compression() const { return impl_->compression(); }
 size_t ChunkServer::queued_reads() const { return impl_->queued_reads(); }
 
 }  // namespace cairn::chunkserver

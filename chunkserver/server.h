@@ -67,6 +67,7 @@ class ChunkServer {
   AccessPolicy& access();
   Scrubber& scrubber();
   Forwarder::Stats relay_stats() const;
+  const net::CompressionCounters& compression() const;
   size_t queued_reads() const;  // those that need the disk and wait for a thread
 
  private:

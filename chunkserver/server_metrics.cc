@@ -77,6 +77,13 @@ std::vector<std::unique_ptr<metrics::Registry::Handle>> AddServerMetrics(metrics
                                       relay(&Forwarder::Stats::failures)));
   handles.push_back(registry.AddGauge("cairn_chunkserver_relay_queued_bytes", "Being forwarded to other chunkservers",
                                       relay(&Forwarder::Stats::queued_bytes)));
+  const auto total = [](const std::atomic<uint64_t>& counter) {
+    return [&counter] { return std::vector<metrics::Sample>{{{}, static_cast<double>(counter)}}; };
+  };
+  handles.push_back(registry.AddTotal("cairn_chunkserver_compressed_bytes_total", "File data sent or received compressed, at its plain size",
+                                      total(server.compression().plain_bytes)));
+  handles.push_back(registry.AddTotal("cairn_chunkserver_compression_saved_bytes_total", "Network traffic that compression saved",
+                                      total(server.compression().saved_bytes)));
   return handles;
 }
 

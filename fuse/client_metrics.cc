@@ -45,6 +45,10 @@ std::vector<std::unique_ptr<metrics::Registry::Handle>> AddClientMetrics(metrics
         [](const ClientStats& stats) { return static_cast<double>(stats.bytes_relayed); });
   total("cairn_mount_relay_fallbacks_total", "Relayed writes that had to be sent again",
         [](const ClientStats& stats) { return static_cast<double>(stats.relay_fallbacks); });
+  total("cairn_mount_compressed_bytes_total", "File data sent or received compressed, at its plain size",
+        [](const ClientStats& stats) { return static_cast<double>(stats.bytes_compressed); });
+  total("cairn_mount_compression_saved_bytes_total", "Network traffic that compression saved",
+        [](const ClientStats& stats) { return static_cast<double>(stats.compression_saved_bytes); });
   total("cairn_mount_lease_recalls_total", "Leases that the master asked back",
         [](const ClientStats& stats) { return static_cast<double>(stats.lease_recalls); });
   handles.push_back(registry.AddGauge("cairn_mount_longest_wait_seconds", "Age of the oldest request that is being served", [&fs] {

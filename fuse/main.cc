@@ -93,6 +93,7 @@ client::ClientOptions ToClientOptions(const MountOptions& mount, const Flags& fl
   if (mount.write_timeout_ms != 0) options.write_timeout_ms = mount.write_timeout_ms;
   options.override_write_timeout = mount.write_timeout_ms != 0;
   options.hard = mount.hard;
+  options.compress = mount.compress;
   if (!ReadOnly(mount)) options.access_times = mount.access_times;
   if (mount.access_times_ms != 0) options.access_times_ms = mount.access_times_ms;
   return options;
@@ -230,6 +231,7 @@ int Main(int argc, char** argv) {
   app.add_option_function<std::vector<std::string>>("-o,--options", apply_options, "Mount options, separated by commas")
       ->allow_extra_args(false);
   app.add_option("--identity", options.identity, "The same as -o identity=DIR")->type_name("DIR");
+  app.add_flag("--compress", options.compress, "The same as -o compress");
   app.add_flag("-f,--foreground", flags.foreground, "Do not go to the background");
   app.add_flag("--unless-mounted", flags.unless_mounted, "Do nothing if the same is mounted there already (for mount -a)");
   app.add_option("--log-file", flags.log_file, "Log there instead of standard error");

@@ -91,12 +91,15 @@ std::string MountStatus::Json() const {
   status["attached"] = session_.Attached();
   status["exit_socket"] = exit_watchers_.name().ToString();
   status["hard"] = options_.hard;
+  status["compress"] = options_.compress;
   status["leases"] = stats.leases;
   status["dirty_bytes"] = stats.dirty_bytes;
   status["locks_held"] = stats.locks_held;
   status["locks_waited_for"] = stats.locks_waiting;
   status["master_requests"] = stats.master_requests;
   status["data_requests"] = stats.data_requests;
+  status["bytes_compressed"] = stats.bytes_compressed;
+  status["compression_saved_bytes"] = stats.compression_saved_bytes;
   status["bytes_relayed"] = stats.bytes_relayed;
   status["relay_fallbacks"] = stats.relay_fallbacks;
   status["servers_down"] = stats.servers_down;

@@ -46,7 +46,8 @@ constexpr auto kAlwaysOn = std::to_array<std::string_view>(
     {"acl", "user_xattr", "default_permissions", "intr", "nomand", "nonempty", "big_writes"});
 // Cairn's own, without and with a value.
 constexpr auto kSwitches =
-    std::to_array<std::string_view>({"hard", "soft", "bg", "fg", "relatime", "strictatime", "diratime", "nodiratime"});
+    std::to_array<std::string_view>({"hard", "soft", "bg", "fg", "relatime", "strictatime", "diratime", "nodiratime",
+                                     "compress", "nocompress"});
 constexpr auto kValueKeys = std::to_array<std::string_view>(
     {"subdir", "names", "uid", "gid", "uidmap", "gidmap", "threads", "kernel_read_ahead_kib", "dirty_limit", "cache",
      "read_ahead", "atime_delay_ms", "request_timeout_ms", "write_timeout_ms", "identity"});
@@ -195,6 +196,10 @@ Status ParseOptionList(const std::string& list, MountOptions& options, const War
       options.hard = part == "hard";
       continue;
     }
+    if (part == "compress" || part == "nocompress") {
+      options.compress = part == "compress";
+      continue;
+    }
     if (part == "bg" || part == "fg") {
       options.background = part == "bg";
       continue;
@@ -246,6 +251,7 @@ const char* OptionHelp() {
   threads=N                  requests served at the same time (2048; no limit with hard)
   dirty_limit=SIZE           written data kept in memory until replicas confirm (128M)
   cache=SIZE, read_ahead=SIZE, kernel_read_ahead_kib=SIZE
+  compress, nocompress       compress file data on the network, for slow links (nocompress)
   soft, hard                 in an outage, fail after the timeouts below, or wait until it ends (soft)
   fg, bg                     if the master is away, fail, or mount anyway and connect in the background (fg)
   write_timeout_ms=TIME      without enough chunkservers before a call fails, reads too (the master's: 10s)

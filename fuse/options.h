@@ -28,6 +28,7 @@ struct MountOptions {
   int64_t access_times_ms = 0;     // 0: the client's default
   IdOptions ids;
   bool hard = false;        // calls wait for the cluster without limit
+  bool compress = false;    // see ClientOptions::compress
   bool background = false;  // mount even if the master is away
   // Requests that a soft mount serves at the same time. A thread is started when none is idle.
   unsigned threads = 2048;

@@ -27,6 +27,8 @@ std::string StatsJson(const client::ClientStats& stats) {
   add("local_read_bytes", stats.local_read_bytes);
   add("bytes_copied", stats.bytes_copied);
   add("bytes_copied_here", stats.bytes_copied_here);
+  add("bytes_compressed", stats.bytes_compressed);
+  add("compression_saved_bytes", stats.compression_saved_bytes);
   add("bytes_relayed", stats.bytes_relayed);
   add("relay_fallbacks", stats.relay_fallbacks);
   add("lease_recalls", stats.lease_recalls);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string>
 
+#include "common/net/compressor.h"
 #include "common/wire/relay.h"
 
 namespace cairn::chunkserver {
@@ -95,8 +96,9 @@ Status RelayGate::Push(const net::Frame& frame) {
                                         std::to_string(wire::kMaxTransferBytes) + " allowed"};
   }
   wire::PushReply reply;
+  const net::SharedBytes onward = net::WithCompressedForm(frame.data, frame.compressed);
   for (const ServerId target : request.targets) {
-    if (ports_.forwarder == nullptr || !ports_.forwarder->Forward(target, request.token, frame.data))
+    if (ports_.forwarder == nullptr || !ports_.forwarder->Forward(target, request.token, onward))
       reply.refused.push_back(target);
   }
   if (request.token) ports_.inbox->Put(request.token, frame.data, ports_.clock->NowNanos());

@@ -24,6 +24,7 @@
 #include "chunkserver/service/server_identity.h"
 #include "chunkserver/service/staging_area.h"
 #include "common/net/address.h"
+#include "common/net/compression_counters.h"
 #include "common/net/data_client.h"
 #include "common/net/event_loop.h"
 #include "common/net/slow_readers.h"
@@ -55,6 +56,7 @@ struct DataServiceOptions {
   Forwarder* forwarder = nullptr;    // of relayed writes; likewise
   AccessPolicy* access = nullptr;    // null: everybody is served; likewise
   std::shared_ptr<net::LinkSecurity> security = nullptr;  // TLS is accepted while it has a context
+  net::CompressionCounters* compression = nullptr;        // may be null, else outlives the service
 };
 
 class DataService {

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/log.h"
+#include "common/wire/compression.h"
 #include "common/wire/relay.h"
 
 namespace cairn::chunkserver {
@@ -22,6 +23,8 @@ constexpr size_t kBatchItemBytes = 128;
 constexpr size_t kBatchBytes = 4096;  // beside its items, which bounds the number of batches too
 // A connection's budget for reads is divided among the disks, but each needs enough to stream.
 constexpr size_t kMaxReadShares = 8;
+// Compressing more would hold up the other connections of the loop.
+constexpr size_t kMaxCompressedOnLoopBytes = 32u << 10;
 
 ChunkId ChunkOfItem(ChunkId chunk) { return chunk; }
 ChunkId ChunkOfItem(const auto& item) { return item.chunk; }
@@ -213,7 +216,12 @@ Status DataSession::Handle(FrameConnection& connection, const Frame& frame) {
 Status DataSession::Greet(FrameConnection& connection, const Frame& frame) {
   CAIRN_ASSIGN_OR_RETURN(const wire::HelloRequest request, wire::DecodeHelloRequest(frame.meta));
   const wire::HelloReply reply = handler_->Hello(request);
-  Send(connection, frame, wire::Encode(reply));
+  Frame answered{.header = frame.header};
+  if (reply.status.ok() && frame.header.request_id == wire::kCompressionOfferId) {
+    answered.header.request_id = wire::kCompressionAcceptId;
+    connection.EnableCompression(limits_.compression);
+  }
+  Send(connection, answered, wire::Encode(reply));
   name_ = request.name;
   for_copies_ = request.kind == wire::PeerKind::kChunkserver;
   // The refusal is sent before the connection ends.
@@ -234,10 +242,16 @@ Status DataSession::Greet(FrameConnection& connection, const Frame& frame) {
 Status DataSession::Read(FrameConnection& connection, const Frame& frame) {
   CAIRN_ASSIGN_OR_RETURN(const wire::ReadRequest request, wire::DecodeReadRequest(frame.meta));
   // What is in memory takes less time than handing it over to another thread and back.
-  const auto start = [this, request]() -> StartedReply {
-    const auto encode = [](ReadAnswer answer) { return Reply{wire::Encode(answer.reply), std::move(answer.data)}; };
+  const auto start = [this, request, compress = connection.compresses()]() -> StartedReply {
+    const auto encode = [this, compress](ReadAnswer answer) {
+      if (compress) answer.data = compressor_.Prepare(std::move(answer.data));
+      return Reply{wire::Encode(answer.reply), std::move(answer.data)};
+    };
     auto started = handler_->StartRead(request);
-    if (auto* answer = std::get_if<ReadAnswer>(&started)) return encode(std::move(*answer));
+    if (auto* answer = std::get_if<ReadAnswer>(&started)) {
+      if (!compress || answer->data.size() <= kMaxCompressedOnLoopBytes) return encode(std::move(*answer));
+      return [encode, ready = std::move(*answer)] { return encode(ready); };
+    }
     return [encode, rest = std::get<1>(std::move(started))] { return encode(rest()); };
   };
   const auto refuse = [](const Status& status) { return Reply{wire::Encode(wire::ReadReply{.status = status}), {}}; };

@@ -20,6 +20,7 @@
 #include "chunkserver/service/request_handler.h"
 #include "chunkserver/service/stager.h"
 #include "chunkserver/service/staging_area.h"
+#include "common/net/compressor.h"
 #include "common/net/event_loop.h"
 #include "common/net/frame_connection.h"
 #include "common/wire/local_reads.h"
@@ -37,6 +38,7 @@ struct SessionLimits {
   PayloadInbox* inbox = nullptr;
   Forwarder* forwarder = nullptr;  // may be null
   AccessPolicy* access = nullptr;  // may be null
+  net::CompressionCounters* compression = nullptr;  // may be null
 };
 
 class DataSession final : public net::FrameConnection::Owner,
@@ -139,6 +141,7 @@ class DataSession final : public net::FrameConnection::Owner,
   AccessGate access_{limits_.access};
   StagingArea staged_;
   ReadAdmission reads_;
+  net::Compressor compressor_;
   std::shared_ptr<DiskDispatcher> dispatcher_;  // set once, by the greeting
   std::shared_ptr<RelayGate> gate_;             // likewise
 };

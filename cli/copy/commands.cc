@@ -141,6 +141,7 @@ void RegisterCopyCommands(CLI::App& app, Context& context) {
       ->allow_extra_args(false);
   cp->add_option("--bwlimit", arguments->rate, "Limit for all jobs together, such as 10MB/s (0: none)")
       ->type_name("RATE");
+  cp->add_flag("--compress", context.compress, kCompressHelp);
   cp->add_flag("--resume", arguments->options.resume,
                "Go on with an interrupted copy; what is there is compared by content. A copy that made its "
                "destination "
@@ -162,6 +163,7 @@ void RegisterCopyCommands(CLI::App& app, Context& context) {
   auto cat_arguments = std::make_shared<Arguments>();
   CLI::App* cat = app.add_subcommand("cat", "Write files to standard output");
   cat->add_option("paths", cat_arguments->paths, "Paths of the cluster")->required();
+  cat->add_flag("--compress", context.compress, kCompressHelp);
   AddNoGlobFlag(*cat, &cat_arguments->globs);
   cat->callback([&context, cat_arguments] { RunCat(context, *cat_arguments); });
 }

@@ -34,6 +34,7 @@ struct Context {
   std::string admin_token_file;  // --admin-token-file; empty: see FindAdminToken
   std::string identity;          // --identity; empty: see identity::KeyringOptions
   bool json = false;
+  bool compress = false;  // --compress, of the commands that move file data
 
   int exit_code = kExitOk;
 
@@ -43,6 +44,8 @@ struct Context {
   // How a command ended: nothing to say of success; what is invalid in a request was so on the command line.
   void Report(const Status& status);
 };
+
+inline constexpr const char* kCompressHelp = "Compress file data on the network, for slow links";
 
 // "host: message (code)" as people read it.
 std::string Describe(const Status& status);

@@ -15,6 +15,7 @@ Result<client::Client*> Sessions::Get(const Location& location) {
   if (slot != nullptr) return slot.get();
   client::ClientOptions options;
   options.identity = context_.identity;
+  options.compress = context_.compress;
   if (location.masters.empty()) {
     CAIRN_ASSIGN_OR_RETURN(options.masters, FindMasters(context_));
   } else {

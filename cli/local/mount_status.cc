@@ -34,6 +34,10 @@ void PrintMount(Context& context, const nlohmann::json& mount) {
     out << "  no identity: run `cairn join TOKEN` here before security is enforced\n";
   }
   if (mount.value("hard", false)) out << "  hard: calls wait until an outage ends\n";
+  if (mount.value("compress", false)) {
+    out << fmt::format("  compression saved {} of {}\n", HumanBytes(mount.value("compression_saved_bytes", uint64_t{0})),
+                       HumanBytes(mount.value("bytes_compressed", uint64_t{0})));
+  }
   if (const auto relayed = mount.value("bytes_relayed", uint64_t{0}); relayed != 0)
     out << fmt::format("  {} written through relays, {} writes sent again\n", HumanBytes(relayed), mount.value("relay_fallbacks", uint64_t{0}));
   for (const auto& server : mount["servers_down"]) out << "  " << EscapeLine(server.get<std::string>()) << " is down\n";

@@ -164,6 +164,7 @@ void RegisterMirrorPairCommands(CLI::App& group, Context& context,
     command->add_flag("--allow-plaintext", addresses.allow_plaintext,
                       "Accept a target that does not enforce TLS");
     command->add_option("--rate", arguments->rate, "Limit the traffic, such as 50MB/s")->type_name("RATE");
+    command->add_flag("--compress", context.compress, kCompressHelp);
     command->add_flag("-q,--quiet", arguments->options.quiet, "No progress and no summary");
     command->add_flag("--json", context.json, "For programs");
     command->callback([&context, arguments, work] {

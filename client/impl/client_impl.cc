@@ -175,6 +175,8 @@ ClientStats ClientImpl::Stats() {
     stats.local_read_bytes = counters_->local_read_bytes.load(std::memory_order_relaxed);
     stats.bytes_copied = counters_->bytes_copied.load(std::memory_order_relaxed);
     stats.bytes_relayed = counters_->bytes_relayed.load(std::memory_order_relaxed);
+    stats.bytes_compressed = counters_->compression.plain_bytes.load(std::memory_order_relaxed);
+    stats.compression_saved_bytes = counters_->compression.saved_bytes.load(std::memory_order_relaxed);
     stats.relay_fallbacks = counters_->relay_fallbacks.load(std::memory_order_relaxed);
     stats.bytes_copied_here = counters_->bytes_copied_here.load(std::memory_order_relaxed);
   }

@@ -110,6 +110,7 @@ Result<std::unique_ptr<Client>> Client::Connect(const ClientOptions& options, Ca
     Uuid::Parse(cluster_id, &data_options.cluster);
     data_options.name = options.name;
     data_options.security = raw->keyring;
+    if (options.compress) data_options.compression = &raw->counters.compression;
     raw->client = std::make_unique<net::DataClient>(raw->loop.loop(), data_options);
     raw->network = std::make_unique<NetTransport>(raw->client.get());
     raw->transport = CapabilityTransport::Create(
@@ -133,6 +134,7 @@ Result<std::unique_ptr<Client>> Client::Connect(const ClientOptions& options, Ca
     raw->context.options.read_ahead_bytes = options.read_ahead_bytes;
     SetTimeouts(options, write_timeout_ms, &raw->context.options);
     raw->context.options.host_id = host_id;
+    raw->context.options.compress = options.compress;
     raw->relay = std::make_shared<RelaySender>(
         RelaySender::Ports{raw->counters, *clock, raw->servers, *raw->transport, raw->scheduler,
                            [host_id](const ServerEntry& server) { return IsRemote(server, host_id); }, Uuid::Random().low,

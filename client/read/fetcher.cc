@@ -5,6 +5,7 @@
 
 #include "client/layout/master_trouble.h"
 #include "common/log.h"
+#include "common/net/compressor.h"
 #include "common/wire/read_reply.h"
 
 namespace cairn::client {
@@ -184,7 +185,7 @@ void Fetcher::AskRemotely(const FetchRef& fetch, ServerId server) {
   caller_.Call(server, MessageType::kRead, net::SharedBytes::Own(wire::Encode(request)), {}, kAskTimeoutMs,
                [self = read_monitor_.Pin(this), fetch, server, slot](
                    const Status& transport, std::span<const std::byte> meta, net::SharedBytes data) {
-                 if (slot && !data.empty()) slot->Delivered(self->read_monitor_.Now());
+                 if (slot && !data.empty()) slot->Delivered(self->read_monitor_.Now(), net::RatedBytes(data));
                  self->OnFetchReply(fetch, server, transport, meta, std::move(data));
                });
 }

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "client/io/transport.h"
+#include "common/net/compressor.h"
 #include "common/wire/read_reply.h"
 
 namespace cairn::client {
@@ -84,7 +85,7 @@ void FilesAhead::AskLocked(const ChunkPlace& place, uint64_t spread) {
   context_.transport->Call({server, entry->address}, wire::MessageType::kRead, net::SharedBytes::Own(wire::Encode(request)), {},
                              now_ns + kGiveUpNanos,
                              [request, bytes, slot, clock = context_.clock](const Status& transport, std::span<const std::byte> meta, net::SharedBytes data) {
-                               if (!data.empty()) slot->Delivered(clock->NowNanos());
+                               if (!data.empty()) slot->Delivered(clock->NowNanos(), net::RatedBytes(data));
                                bytes->set_value(transport.ok() ? Bytes(Verified(request, meta, data.bytes)) : std::nullopt);
                              });
 }

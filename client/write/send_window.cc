@@ -95,7 +95,8 @@ void SendWindow::Submit(ChunkState& chunk) {
     if (next->kind == MutationKind::kWrite && next->checksums.empty()) {
       next->checksums = ChecksumRange(chunk.place.chunk, next->offset, next->data.bytes);
     }
-    budget_.OnSubmitted(bytes);
+    if (options_.compress) next->data = compressor_.Prepare(std::move(next->data));
+    budget_.OnSubmitted(bytes, net::RatedBytes(next->data));
     if (chunk.log.in_flight() == 0) chunk.waiting_since_ns = chunk.asked_ns = monitor_.Now();
     chunk.log.SetSeq(*seq);
     chunks_.MarkUnsynced(chunk);

@@ -15,6 +15,7 @@
 #include "client/write/mutation_sender.h"
 #include "client/write/write_budget.h"
 #include "client/write/write_buffer.h"
+#include "common/net/compressor.h"
 
 namespace cairn::client {
 
@@ -48,6 +49,7 @@ class SendWindow {
   LaggardPacer& pacer_;
   MutationSender& sender_;
 
+  net::Compressor compressor_;
   uint64_t overtaken_bytes_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;  // since a mutation last left in its turn
 };
 

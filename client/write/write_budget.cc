@@ -35,17 +35,24 @@ void WriteBudget::SetAside() {
   if (dirty_budget_.SetAside(dirty_bytes_ - aside_bytes_)) aside_bytes_ = dirty_bytes_;
 }
 
+void WriteBudget::OnSubmitted(uint64_t bytes, uint64_t rated_bytes) {
+  SetInFlight(in_flight_bytes_ + bytes);
+  unrated_bytes_ += bytes - rated_bytes;
+}
+
 void WriteBudget::ConfirmThrough(ChunkState& chunk, uint64_t seq) {
   const uint64_t done = chunk.log.AdvanceDone(seq);
   chunks_.Update(chunk);
   if (done == 0) return;
+  const uint64_t unrated = unrated_bytes_ == 0 ? 0 : unrated_bytes_ * done / in_flight_bytes_;
+  unrated_bytes_ -= unrated;
   SetInFlight(in_flight_bytes_ - done);
   SetRetained(retained_bytes_ + done);
   Release(done);
   if (shared_ == nullptr) return;
   const int64_t now = monitor_.Now();
-  confirmed_.Add(done, now);
-  shared_->OnConfirmed(done, now);
+  confirmed_.Add(done - unrated, now);
+  shared_->OnConfirmed(done - unrated, now);
 }
 
 void WriteBudget::FreeThrough(ChunkState& chunk, uint64_t seq) {
@@ -65,6 +72,7 @@ void WriteBudget::FreeAll(ChunkState& chunk) {
 void WriteBudget::SetInFlight(uint64_t bytes) {
   if (shared_ != nullptr && (bytes == 0) != (in_flight_bytes_ == 0)) shared_->AddSenders(bytes == 0 ? -1 : 1);
   in_flight_bytes_ = bytes;
+  unrated_bytes_ = std::min(unrated_bytes_, bytes);
 }
 
 void WriteBudget::SetRetained(uint64_t bytes) {

@@ -39,7 +39,8 @@ class WriteBudget {
   void Release(uint64_t bytes) CAIRN_REQUIRES(FileRole::kLock);
   // The file is stuck: its bytes must not take the room of files that make progress.
   void SetAside() CAIRN_REQUIRES(FileRole::kLock);
-  void OnSubmitted(uint64_t bytes) CAIRN_REQUIRES(FileRole::kLock) { SetInFlight(in_flight_bytes_ + bytes); }
+  // Once confirmed, they count as `rated_bytes` towards the rate (net::RatedBytes).
+  void OnSubmitted(uint64_t bytes, uint64_t rated_bytes) CAIRN_REQUIRES(FileRole::kLock);
   // A quorum has the log up to `seq`.
   void ConfirmThrough(ChunkState& chunk, uint64_t seq) CAIRN_REQUIRES(FileRole::kLock);
   // No member needs the log up to `seq` any more.
@@ -65,6 +66,7 @@ class WriteBudget {
   uint64_t dirty_bytes_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;      // buffered or logged, not confirmed
   uint64_t aside_bytes_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;      // of these
   uint64_t in_flight_bytes_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;  // submitted, not confirmed
+  uint64_t unrated_bytes_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;    // of these
   uint64_t retained_bytes_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;   // confirmed, kept for slow members
 };
 
