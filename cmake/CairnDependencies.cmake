@@ -25,6 +25,5 @@ pkg_check_modules(fuse3 REQUIRED IMPORTED_TARGET GLOBAL fuse3)
 pkg_check_modules(tcmalloc REQUIRED IMPORTED_TARGET GLOBAL libtcmalloc_minimal)
 pkg_check_modules(isal REQUIRED IMPORTED_TARGET GLOBAL libisal)
 pkg_check_modules(libzstd REQUIRED IMPORTED_TARGET GLOBAL libzstd)  # RocksDB uses the variables zstd_*
-pkg_check_modules(liblz4 REQUIRED IMPORTED_TARGET GLOBAL liblz4)
 find_program(CAIRN_PROTOC protoc REQUIRED)
 find_program(CAIRN_GRPC_PLUGIN grpc_cpp_plugin REQUIRED)
