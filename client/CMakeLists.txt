@@ -1,6 +1,6 @@
 # What is the same for every Client, also for test doubles: path resolution, permission checks and interruption of waits.
 cairn_library(cairn_client_base
-  SOURCES interrupt.cc path.cc permission.cc thread_credentials.cc
+  SOURCES feed/change_feed.cc interrupt.cc path.cc permission.cc thread_credentials.cc
   DEPS cairn_common)
 
 # The data of one file. Each folder uses only those before it.
@@ -55,6 +55,7 @@ cairn_library(cairn_client_files
   DEPS cairn_client_cache cairn_client_session)
 cairn_library(cairn_client_ops
   SOURCES
+    feed/feed_client.cc
     locks/lock_client.cc
     locks/lock_losses.cc
     ops/attribute_reader.cc

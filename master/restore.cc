@@ -17,6 +17,7 @@
 #include "master/recovery/restore_report.h"
 #include "master/replication/log_position.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/feed_log.h"
 #include "master/state/keys.h"
 #include "master/state/lost_disks.h"
 #include "master/state/state_machine.h"
@@ -61,6 +62,7 @@ Status MoveIdsAhead(MetaStore* store) {
                   "the backup refuses new id ranges: " + result.reply.status().message());
   SetAppliedIndex(index, &txn);
   NoteLostDisk(&txn, ServerId{}, Epoch(reserve->epochs_below()));
+  RestartFeeds(&txn, Uuid::Random().low);
   txn.Put(Family::kMeta, kTailBootKey, kRestored);
   if (const auto position = txn.Get(Family::kMeta, kLogPositionKey)) {
     txn.Put(Family::kMeta, kLeftLogKey, *position);

@@ -184,6 +184,7 @@ std::string StatusText(const proto::StatusResponse& status) {
   if (status.has_rebalance()) text += "Balance:  " + RebalanceText(status.rebalance(), "          ");
   if (status.volumes_size() != 0) text += fmt::format("Volumes:  {} (cairn volume list)\n", status.volumes_size());
   text += SnapshotLines(status);
+  if (status.feeds_size() != 0) text += fmt::format("Change feeds: {} (cairn feed status)\n", status.feeds_size());
   if (const proto::QuotaStatus& quotas = status.quotas(); quotas.count() != 0)
     text += fmt::format("Quotas:   {} set, {} full (cairn quota list)\n", quotas.count(), quotas.full());
   if (const proto::UsageCount& usage = status.quotas().usage(); usage.counting())

@@ -9,6 +9,7 @@
 #include "cli/core/command_names.h"
 #include "cli/core/config.h"
 #include "cli/core/find_expression.h"
+#include "cli/feed/feed_commands.h"
 #include "common/command_pages.h"
 #include "common/escape.h"
 #include "common/input_text.h"
@@ -93,6 +94,8 @@ int RunCommandLine(Context& context, int argc, const char* const* argv) {
   RegisterSnapshotCommands(app, context);
   RegisterMirrorCommands(app, context);
   RegisterCloneCommand(app, context);
+  RegisterFeedCommands(app, context);
+  RegisterWatchCommand(app, context);
   RegisterAdminCommands(app, context);
   RegisterJoinCommands(app, context);
   CLI::App* version = app.add_subcommand("version", "Version of this program");

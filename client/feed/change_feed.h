@@ -52,6 +52,8 @@ class Watcher {
   virtual Result<std::optional<Change>> Next(int64_t timeout_ms) = 0;
   // Continues after all that Next has returned. It also moves past changes outside the watched tree.
   virtual std::string cursor() const = 0;
+  // Whether Next has returned all changes from before the watch began.
+  virtual bool caught_up() const = 0;
 };
 
 // 0 keeps the present value, or takes the default.
@@ -74,9 +76,9 @@ class ChangeFeed {
  public:
   virtual ~ChangeFeed() = default;
 
-  // Changes of `path` and below it, within its volume. An empty `since` starts now. kFailedPrecondition if
-  // the volume has no feed, kInvalidArgument if `since` is no cursor, kCursorExpired if changes after it are
-  // gone.
+  // Changes of `path` and below it, within its volume. An empty `since` starts now, and "oldest" with the
+  // oldest change kept. kFailedPrecondition if the volume has no feed, kInvalidArgument if `since` is no
+  // cursor, kCursorExpired if changes after it are gone.
   virtual Result<std::unique_ptr<Watcher>> Watch(const Caller& caller, std::string_view path,
                                                  std::string_view since) = 0;
 

@@ -23,6 +23,7 @@
 #include "client/cache/lease_cache.h"
 #include "client/client.h"
 #include "client/data/file_data.h"
+#include "client/feed/feed_client.h"
 #include "client/files/access_times.h"
 #include "client/files/commit_sender.h"
 #include "client/files/handle_table.h"
@@ -144,6 +145,7 @@ class ClientImpl final : public Client {
                       proto::SnapshotReply* reply) override {
     return SendSnapshotRequest(master_, caller, request, reply);
   }
+  ChangeFeed* feed() override { return &feed_; }
   Result<TreeUsage> GetUsage(const Caller& caller, InodeId directory, UsageQuery query) override {
     return policies_.GetUsage(caller, directory, query);
   }
@@ -283,6 +285,7 @@ class ClientImpl final : public Client {
   LockOps lock_ops_;
   TrashOps trash_;
   PolicyOps policies_;
+  FeedClient feed_{this, &master_};
 };
 
 }  // namespace cairn::client

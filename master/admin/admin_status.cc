@@ -10,6 +10,7 @@
 #include "master/admin/admin_metadata.h"
 #include "master/admin/admin_volumes.h"
 #include "master/control/server_keeper.h"
+#include "master/feed/feed_status.h"
 #include "master/health/findings.h"
 #include "master/health/health_watch.h"
 #include "master/health/master_findings.h"
@@ -286,6 +287,7 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
   AddSecurityWarnings(deps_.meta, deps_.options.security, response);
   deps_.volume_admin.List(response->mutable_volumes());
   AddSnapshotStatus(deps_.meta, deps_.time.TimeNow().seconds(), response);
+  AddFeedStatus(deps_.meta, deps_.time.TimeNow().seconds(), response);
   if (master_group_) AddMasterGroup(group, response);
 }
 

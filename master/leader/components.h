@@ -36,6 +36,7 @@
 #include "master/control/server_keeper.h"
 #include "master/control/server_membership.h"
 #include "master/control/server_messages.h"
+#include "master/feed/feed_service.h"
 #include "master/gc/erasure.h"
 #include "master/gc/reclaim_op.h"
 #include "master/gc/released_chunks.h"
@@ -220,6 +221,9 @@ struct Components {
 
   // snapshots/
   SnapshotService snapshots;
+
+  // feed/
+  FeedService feeds;
 
   // admin/
   MetadataAdmin metadata_admin;

@@ -141,6 +141,7 @@ void Leader::RunRound(std::deque<Event>& events) {
   }
   RunOperations();
   parts_->announcer.Run();
+  parts_->feeds.OnRound();
 }
 
 void Leader::Handle(Event& event) {
@@ -226,6 +227,7 @@ void Leader::RunPeriodic() {
   parts_->volume_limits.Tick();
   parts_->volume_gate.Tick();
   parts_->snapshots.Tick();
+  parts_->feeds.Tick();
   parts_->events.Tick();
 }
 

@@ -55,6 +55,8 @@ std::unique_ptr<Operation> RequestFactory::MakeOperation(SessionId session, prot
       return std::make_unique<UsageRequestOp>(quota, base, session, std::move(request));
     case proto::Request::kSnapshot:
       return snapshot(session, std::move(request));
+    case proto::Request::kFeed:
+      return feed(session, std::move(request));
     case proto::Request::kChunkTrouble:
       return std::make_unique<ChunkTroubleRequestOp>(chunk_trouble, base, session, std::move(request));
     default:

@@ -37,6 +37,7 @@ struct RequestFactory {
   WriterOp::Deps writer;
   ChunkTroubleRequestOp::Deps chunk_trouble;
   std::function<std::unique_ptr<Operation>(SessionId, proto::Request)> snapshot;
+  std::function<std::unique_ptr<Operation>(SessionId, proto::Request)> feed;
 };
 
 }  // namespace cairn::master

@@ -265,6 +265,8 @@ Status CheckRequestNeeds(const InodeAccess& access, proto::Request* request) {
     case Op::kAccessed:
       TrimAccessTimes(access, request->mutable_accessed());
       return Status::Ok();
+    // It names a path, which FeedOp checks at every step.
+    case Op::kFeed:
     // The replies to these are filtered.
     case Op::kTrashList:
     case Op::kCapabilities:

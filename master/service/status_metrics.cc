@@ -62,6 +62,15 @@ auto OfQuotas(Read read) {
 // Labelled as in OfVolumes; the root volume is "/".
 std::string VolumeLabel(const proto::VolumeSnapshots& volume) { return volume.path().substr(volume.id() == 0 ? 0 : 1); }
 
+auto OfFeeds(uint64_t (proto::FeedSummary::*read)() const) {
+  return [read](const proto::StatusResponse& status) {
+    std::vector<Sample> samples;
+    for (const auto& feed : status.feeds())
+      samples.push_back(Of("volume", feed.volume().substr(feed.volume() == "/" ? 0 : 1).c_str(), Number((feed.*read)())));
+    return samples;
+  };
+}
+
 std::vector<Sample> SnapshotCounts(const proto::StatusResponse& status) {
   std::vector<Sample> samples;
   for (const auto& volume : status.snapshots()) samples.push_back(Of("volume", VolumeLabel(volume).c_str(), volume.count()));
@@ -267,6 +276,10 @@ StatusMetrics::StatusMetrics(metrics::Registry& registry, EventQueue* inbox, Sta
   total("cairn_master_volume_requests_total", "Requests that count towards a volume's rate", OfVolumes(&VolumeInfo::requests));
   total("cairn_master_volume_delayed_requests_total", "Requests that waited for a volume's rate limit", OfVolumes(&VolumeInfo::delayed_requests));
   total("cairn_master_volume_delayed_transfers_total", "Waits for a volume's bandwidth limit", OfVolumes(&VolumeInfo::delayed_transfers));
+  total("cairn_master_feed_changes_total", "Changes that a volume's feed has recorded", OfFeeds(&proto::FeedSummary::recorded));
+  gauge("cairn_master_feed_bytes", "Size of a volume's change feed", OfFeeds(&proto::FeedSummary::bytes));
+  gauge("cairn_master_feed_oldest_age_seconds", "Age of the oldest change that a volume's feed keeps",
+        OfFeeds(&proto::FeedSummary::oldest_age_seconds));
   gauge("cairn_master_snapshots", "Snapshots of a volume", &SnapshotCounts);
   gauge("cairn_master_snapshot_schedules_failing", "Schedules whose last snapshot failed", &FailingSchedules);
   gauge("cairn_master_mirrors_behind", "Mirrors that are late, or whose last update failed", &MirrorsBehind);

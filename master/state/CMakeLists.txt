@@ -10,3 +10,4 @@ cairn_library(cairn_master_state
           changes.cc fsck_history.cc history.cc history_removal.cc history_scope.cc inode_comparer.cc ops/repair_history.cc snapshot_reader.cc snapshots.cc
   DEPS cairn_meta_txn cairn_proto cairn_replication cairn_common)
 target_sources(cairn_master_state PRIVATE mirrors.cc)
+target_sources(cairn_master_state PRIVATE feed_capture.cc feed_log.cc feed_places.cc)

@@ -7,6 +7,7 @@
 #include "master/state/clones.h"
 #include "master/state/context.h"
 #include "master/state/effects.h"
+#include "master/state/feed_capture.h"
 #include "master/state/history_removal.h"
 #include "master/state/history_scope.h"
 #include "master/state/ops/ops.h"
@@ -130,6 +131,7 @@ void Run(const proto::LogCommand& command, bool preview, MetaTxn* txn, ApplyResu
   txn->SetSavepoint();
   const Status status = Dispatch(context);
   if (status.ok()) {
+    RecordFeedChanges(context);
     txn->DropSavepoint();
     RemoveDuplicates(&result->effects);
     // A write-back sets the status of its first refused item itself.

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "common/escape.h"
+#include "master/state/feed_log.h"
 #include "master/state/mirrors.h"
 #include "master/state/namespace_ops.h"
 #include "master/state/ops/ops.h"
@@ -155,6 +156,7 @@ Status RemoveVolume(Context& c, const proto::VolumeRecord& volume) {
   RemoveInode(c, root.inode, root.record, /*deleted_by_quorum=*/false);
   c.effects().directories.push_back(root.inode);
   DeleteMirrors(&c.txn(), volume.id());
+  RetireFeed(&c.txn(), volume.id());
   c.txn().Delete(Family::kMeta, VolumeKey(volume.id()));
   return Status::Ok();
 }

@@ -40,10 +40,16 @@ const rateLimits = (one) => [
   f.n(one.bytes_per_second) && f.rate(one.bytes_per_second),
 ].filter(Boolean).join(", ") || "none";
 
+const feeds = (list) => flushCard("Change feeds", null, table(
+  [{ title: "Volume", text: true }, { title: "Changes" }, { title: "Size" }, { title: "Oldest change" }, { title: "Age limit" }],
+  list.map((one) => [
+    one.volume, f.count(f.n(one.changes)), `${f.bytes(one.bytes)} of ${f.bytes(one.max_bytes)}`,
+    f.n(one.changes) ? `${f.duration(f.n(one.oldest_age_seconds))} ago` : "–", f.duration(f.n(one.max_age_seconds))])));
+
 export default {
   title: "Volumes",
   load: () => get("volumes"),
-  view: ({ data }) => [
+  view: ({ data, status }) => [
     head("Volumes", h("button", { type: "button", "data-create": true, onclick: create }, "Create…")),
     flushCard(null, null, table(
       [{ title: "Volume", text: true }, { title: "Space" }, { title: "Inodes" }, { title: "Copies" }, { title: "Servers", text: true },
@@ -56,5 +62,6 @@ export default {
           h("button", { type: "button", "data-limit": one.name, onclick: () => limit(one) }, "Quota…"),
           h("button", { type: "button", "data-remove": one.name, onclick: () => remove(one) }, "Remove…"))]),
       "There are no volumes")),
+    ...(status.feeds?.length ? [feeds(status.feeds)] : []),
   ],
 };

@@ -1,0 +1,23 @@
+// `cairn feed` and `cairn watch`.
+//
+// Thread-safety: the main thread.
+#pragma once
+
+#include <string>
+
+#include "cli/core/context.h"
+#include "cli/files/location.h"
+#include "client/feed/change_feed.h"
+
+namespace cairn::cli {
+
+void RegisterFeedCommands(CLI::App& app, Context& context);
+void RegisterWatchCommand(CLI::App& app, Context& context);
+
+struct FeedTarget {
+  client::ChangeFeed* feed = nullptr;
+  std::string path;  // within the cluster
+};
+Result<FeedTarget> OpenFeedTarget(const Context& context, Sessions& sessions, const std::string& argument);
+
+}  // namespace cairn::cli

@@ -1,0 +1,108 @@
+#include <fmt/format.h>
+#include <poll.h>
+#include <unistd.h>
+
+#include <CLI/CLI.hpp>
+#include <chrono>
+#include <memory>
+#include <optional>
+#include <ostream>
+#include <thread>
+#include <utility>
+
+#include "cli/core/format.h"
+#include "cli/core/json_text.h"
+#include "cli/feed/feed_commands.h"
+#include "common/input_text.h"
+#include "common/terminal.h"
+
+namespace cairn::cli {
+namespace {
+
+constexpr int64_t kWatchPollMs = 500;
+
+struct WatchOperands {
+  std::string path;
+  std::string since;
+  bool no_follow = false;
+};
+
+std::string WatchedChangeJson(const client::Change& change) {
+  nlohmann::json row = {{"kind", client::ChangeKindName(change.kind)},
+                        {"path", change.path},
+                        {"inode", change.inode.value()},
+                        {"type", TypeWord(change.type)},
+                        {"size", change.size},
+                        {"mode", change.mode},
+                        {"uid", change.uid},
+                        {"gid", change.gid},
+                        {"time", change.time.seconds},
+                        {"time_nanos", change.time.nanos},
+                        {"rescan", change.rescan},
+                        {"cursor", change.cursor}};
+  if (change.kind == client::ChangeKind::kRenamed) row["old_path"] = change.old_path;
+  return JsonText(std::move(row), -1);
+}
+
+std::string WatchedChangeText(const client::Change& change) {
+  return fmt::format("{} {:<10} {}{}{}", IsoTime(change.time), client::ChangeKindName(change.kind),
+                     change.old_path.empty() ? "" : Printable(change.old_path) + " -> ",
+                     Printable(change.path), change.rescan ? " (rescan)" : "");
+}
+
+// Otherwise `cairn watch | head -1` would end only at the second change.
+bool WatchOutputIsClosed() {
+  pollfd output{.fd = STDOUT_FILENO, .events = 0, .revents = 0};
+  return poll(&output, 1, 0) == 1 && (output.revents & POLLERR) != 0;
+}
+
+Status RunWatch(Context& context, const WatchOperands& operands) {
+  Sessions sessions(context);
+  CAIRN_ASSIGN_OR_RETURN(const FeedTarget target, OpenFeedTarget(context, sessions, operands.path));
+  const client::InterruptScope interruptible(Interrupted);
+  CAIRN_ASSIGN_OR_RETURN(const auto watcher,
+                         target.feed->Watch(CurrentCaller(), target.path, TrimPadding(operands.since)));
+  bool away = false;
+  while (context.out->good()) {
+    if (Interrupted())
+      return {StatusCode::kInterrupted, "interrupted; continue with --since " + watcher->cursor()};
+    const auto next = watcher->Next(operands.no_follow ? 0 : kWatchPollMs);
+    if (!next.ok() && Interrupted()) continue;
+    if (!operands.no_follow &&
+        (next.code() == StatusCode::kUnavailable || next.code() == StatusCode::kTimeout)) {
+      if (!std::exchange(away, true))
+        PrintMessage(*context.err, "cairn", Describe(next.status()) + "; still trying");
+      std::this_thread::sleep_for(std::chrono::milliseconds(kWatchPollMs));
+      continue;
+    }
+    CAIRN_RETURN_IF_ERROR(next.status());
+    away = false;
+    if (const std::optional<client::Change>& change = *next) {
+      *context.out << (context.json ? WatchedChangeJson(*change) : WatchedChangeText(*change)) << std::endl;
+    } else if (WatchOutputIsClosed()) {
+      break;
+    }
+    if (operands.no_follow && watcher->caught_up()) break;
+  }
+  return Status::Ok();
+}
+
+}  // namespace
+
+void RegisterWatchCommand(CLI::App& app, Context& context) {
+  auto operands = std::make_shared<WatchOperands>();
+  CLI::App* watch = app.add_subcommand("watch", "Print the changes that any client makes at or below a path");
+  watch->add_option("path", operands->path, "In the cluster or on a mount of it; see `cairn feed enable`")
+      ->required();
+  // An unset variable in a script must not skip changes.
+  CLI::Option* since =
+      watch->add_option("--since", operands->since, "Begin after this cursor, or at 'oldest'; default: now")
+          ->type_name("CURSOR")
+          ->check(
+              [](const std::string& text) { return TrimPadding(text).empty() ? "it needs a cursor" : ""; });
+  watch->add_flag("--no-follow", operands->no_follow, "End at the present instead of waiting")->needs(since);
+  watch->add_flag("--json", context.json, "One object per line, with its cursor");
+  watch->callback([&context, operands] { context.Report(RunWatch(context, *operands)); });
+}
+
+}  // namespace cairn::cli
