@@ -35,12 +35,13 @@ class RollingUpgrade:
         """The mounts go on, and the commands of both releases work."""
         self.old.wait_healthy()
         self.require_progress()
+        cp = {self.old: ["cp"], self.new: ["cp", "--compress"]}
         for writer, reader in ((self.old, self.new), (self.new, self.old)):
             self.steps += 1
             source, back = self.model / "copies" / str(self.steps), self.directory / f"back{self.steps}"
-            source.write_bytes(os.urandom(300_000))
-            writer.cairn("cp", source, f"cairn:/copies/{self.steps}")
-            reader.cairn("cp", f"cairn:/copies/{self.steps}", back)
+            source.write_bytes(os.urandom(150_000).hex().encode())
+            writer.cairn(*cp[writer], source, f"cairn:/copies/{self.steps}")
+            reader.cairn(*cp[reader], f"cairn:/copies/{self.steps}", back)
             run("cmp", source, back)
             writer.cairn("server", "set", "cs1", "--name", f"step-{self.steps}")
             require(reader.json("status")["servers"][0]["name"] == f"step-{self.steps}", "cs1 kept its name")
@@ -74,7 +75,7 @@ class RollingUpgrade:
         self.replace(["master", *CHUNKSERVERS[:-1]], self.new)
         self.new.require_refusal(CHUNKSERVERS[-1], "feature-level", "raise")
         self.replace(CHUNKSERVERS[-1:], self.new)
-        self.mounts.append(self.new.mount("new"))
+        self.mounts.append(self.new.mount("new", "--compress"))
         self.loads.append(Load("new-to-old", self.mounts[2], self.mounts[0], self.model))
         self.loads.append(Load("old-to-new", self.mounts[1], self.mounts[2], self.model))
         self.check_service()

@@ -29,6 +29,7 @@
 #include "common/net/address.h"
 #include "common/net/control_connection.h"
 #include "common/quantity.h"
+#include "common/wire/compression.h"
 #include "common/wire/frame.h"
 #include "common/wire/local_reads.h"
 #include "common/wire/messages.h"
@@ -80,6 +81,14 @@ std::optional<Bytes> FrameHeader(Bytes input) {
   if (header->meta_bytes > wire::kMaxMetaBytes || header->data_bytes > wire::kMaxDataBytes) std::abort();
   const auto again = wire::EncodeHeader(*header);
   return Bytes(again.begin(), again.end());
+}
+
+std::optional<Bytes> CompressedData(Bytes input) {
+  const auto size = wire::DecodedSize(input, wire::kMaxDataBytes);
+  if (!size.ok()) return std::nullopt;
+  if (*size > wire::kMaxDataBytes || *size <= input.size()) std::abort();
+  Bytes plain(*size);
+  return wire::Decompress(input, plain).ok() ? wire::Compress(plain) : std::nullopt;
 }
 
 std::optional<Bytes> SegmentRecord(Bytes head) {
@@ -233,6 +242,7 @@ constexpr Decoder kDecoders[] = {
     LogBatch,
     Text<&ParseEtcdList>,
     RewriteStreamRecords,
+    CompressedData,
 };
 
 void Try(std::span<const std::byte> input) {
