@@ -41,7 +41,7 @@ cairn_library(cairn_master_core
     health/findings.cc health/health_watch.cc health/policy_change.cc health/policy_check.cc health/policy_preview.cc
     control/server_announcer.cc control/server_keeper.cc control/server_membership.cc
     control/server_messages.cc
-    requests/chunk_forks.cc
+    requests/chunk_forks.cc requests/transaction_op.cc requests/transaction_request.cc
     requests/chunk_opener.cc requests/chunk_trouble_op.cc requests/delete_ahead.cc requests/inode_waits.cc
     requests/lease_claims.cc requests/lease_request_op.cc requests/lease_returns.cc requests/lock_op.cc
     requests/mutation_op.cc requests/read_op.cc requests/refusal_log.cc requests/request_factory.cc

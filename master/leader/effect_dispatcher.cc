@@ -146,9 +146,12 @@ void EffectDispatcher::UpdatePolicies(const Effects& effects, const proto::LogCo
                      {.inode = changed, .by = actor()});
   }
   // A file may have come under another policy. One with several names follows the next when it loses one.
-  const bool moved = command.rename().parent() != command.rename().new_parent() || command.has_undelete() ||
-                     (command.has_staging() && !effects.directories.empty()) ||
-                     (command.has_unlink() && effects.last_name_gone.empty());
+  const bool moved =
+      command.rename().parent() != command.rename().new_parent() || command.has_undelete() ||
+      (command.has_staging() && !effects.directories.empty()) ||
+      (command.has_transaction() && effects.directories.size() > 1) ||
+      (command.has_transaction() && effects.last_name_gone.empty() && !effects.inodes.empty()) ||
+      (command.has_unlink() && effects.last_name_gone.empty());
   if (moved && LoadCounters(deps_.meta).policies() > 1) deps_.repair.ScanSoon();
   if (!effects.policies_changed.empty()) {
     deps_.repair.StartScan();

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "master/requests/credit_op.h"
+#include "master/requests/transaction_op.h"
 #include "master/requests/usage_op.h"
 
 namespace cairn::master {
@@ -26,6 +27,7 @@ bool IsMutation(proto::Request::OpCase op) {
     case proto::Request::kSetPolicy:
     case proto::Request::kUndelete:
     case proto::Request::kTrashPurge:
+    case proto::Request::kTransaction:
     case proto::Request::kAccessed:
       return true;
     default:
@@ -53,6 +55,8 @@ std::unique_ptr<Operation> RequestFactory::MakeOperation(SessionId session, prot
       return std::make_unique<CreditRequestOp>(quota, base, session, std::move(request));
     case proto::Request::kUsage:
       return std::make_unique<UsageRequestOp>(quota, base, session, std::move(request));
+    case proto::Request::kTransaction:
+      return std::make_unique<TransactionOp>(mutation, base, waits, session, std::move(request));
     case proto::Request::kSnapshot:
       return snapshot(session, std::move(request));
     case proto::Request::kFeed:

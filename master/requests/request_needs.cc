@@ -4,6 +4,7 @@
 #include <string>
 
 #include "master/requests/snapshot_needs.h"
+#include "master/requests/transaction_request.h"
 #include "master/sessions/lease_table.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/chunk_refs.h"
@@ -250,6 +251,8 @@ Status CheckRequestNeeds(const InodeAccess& access, proto::Request* request) {
       return NeedsOfSetPolicy(access, request->set_policy());
     case Op::kSnapshot:
       return CheckSnapshotNeeds(access, *request);
+    case Op::kTransaction:
+      return CheckTransactionNeeds(access, *request);
     case Op::kUndelete:
       return NeedsOfUndelete(access, request->undelete());
     case Op::kReadDir:

@@ -1,5 +1,6 @@
 #include "master/requests/request_subject.h"
 
+#include "master/requests/transaction_request.h"
 #include "master/state/volumes.h"
 
 namespace cairn::master {
@@ -52,6 +53,8 @@ uint64_t PayingInode(const proto::Request& request) {
       return request.get_policy().inode();
     case proto::Request::kUndelete:
       return request.undelete().inode();
+    case proto::Request::kTransaction:
+      return TransactionSubject(request);
     case proto::Request::kUsage:
       return request.usage().inode();
     case proto::Request::kBandwidth:

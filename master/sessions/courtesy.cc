@@ -31,6 +31,17 @@ proto::SessionRecord StoredSession(const MetaReader& meta, SessionId id) {
       .value_or(proto::SessionRecord());
 }
 
+// The client still has their content, and stages it again if it returns.
+void DropStagedPuts(CommitPipeline& pipeline, SessionId id) {
+  proto::LogCommand command;
+  command.set_session(id.value());
+  for (const InodeId inode : HoldsOfSession(pipeline.reader(), id)) {
+    const auto record = InodeRecordOf(pipeline.reader(), inode);
+    if (record && record->staged_by() != 0) command.mutable_close_orphans()->add_inodes(inode.value());
+  }
+  if (command.has_close_orphans()) pipeline.Apply(command);
+}
+
 }  // namespace
 
 uint64_t Courtesy::Store(SessionId id, const std::function<void(proto::SessionRecord&)>& change) {
@@ -77,6 +88,7 @@ void Courtesy::Lapse(Session& session, const std::string& reason) {
     record.set_unconfirmed_since(session.unconfirmed_since);
   });
   deps_.file_locks.SessionLapsed(session);
+  DropStagedPuts(deps_.pipeline, session.id);
   RevokeRecalled(session);
 }
 

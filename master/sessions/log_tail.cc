@@ -17,6 +17,7 @@
 #include "master/state/keys.h"
 #include "master/state/state_machine.h"
 #include "master/store/meta_store.h"
+#include "proto/cairn/transactions.pb.h"
 
 namespace cairn::master {
 namespace {
@@ -40,6 +41,10 @@ uint64_t NumberAt(std::string_view text, size_t at) {
 // What the names of a command led to, as its answer says.
 std::vector<uint64_t> InodesOf(const proto::Reply& reply) {
   if (reply.has_entry()) return {reply.entry().attr().inode()};
+  if (reply.has_transaction()) {
+    proto::TransactionReply outcome;
+    if (outcome.ParseFromString(reply.transaction())) return {outcome.resolved().begin(), outcome.resolved().end()};
+  }
   if (!reply.has_remove()) return {};
   return {reply.remove().inode_attr().inode(), reply.remove().replaced_attr().inode()};
 }

@@ -7,6 +7,7 @@
 #include "master/state/ops/ops.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
+#include "master/state/transactions.h"
 #include "master/state/volumes.h"
 
 namespace cairn::master {
@@ -43,9 +44,30 @@ void Finish(Context& c, InodeId inode, const proto::InodeRecord& record, const D
   if (record.type() == proto::SYMLINK) entry->set_symlink_target(record.symlink_target());
 }
 
+Status LeaseNewFile(Context& c, const proto::CreateOp& op, InodeId inode, const proto::InodeRecord& record) {
+  const Epoch lease = c.NewEpoch();
+  if (!op.want_write() || !c.session() || !lease) return Status::Ok();
+  GrantWriteLease(c, inode, c.session(), lease);
+  proto::Lease* granted = c.reply().add_leases();
+  granted->set_inode(inode.value());
+  granted->set_mode(proto::LEASE_WRITE);
+  granted->set_number(lease.value());
+  // Without enough chunkservers the file is made all the same; the first write is what fails then.
+  if (c.preview() || c.command().placements_size() > 0) {
+    CAIRN_RETURN_IF_ERROR(AnnounceChunks(c, inode, record, lease, c.session(), 0, 1,
+                                         c.reply().mutable_entry()->mutable_layout()));
+  }
+  return Status::Ok();
+}
+
 }  // namespace
 
 Status ApplyCreate(Context& c, const proto::CreateOp& op) {
+  if (op.staged()) {
+    CAIRN_ASSIGN_OR_RETURN(const InodeId inode, StagePutFile(c, op));
+    CAIRN_ASSIGN_OR_RETURN(const proto::InodeRecord record, LoadInode(c.txn(), inode));
+    return LeaseNewFile(c, op, inode, record);
+  }
   std::optional<proto::DentryRecord> existing;
   CAIRN_ASSIGN_OR_RETURN(Directory parent, OpenParent(c, op.parent(), op.name(), &existing));
   if (existing) {
@@ -60,19 +82,7 @@ Status ApplyCreate(Context& c, const proto::CreateOp& op) {
   CAIRN_ASSIGN_OR_RETURN(NewInodeResult made, NewInode(c, &parent, op.name(), proto::REGULAR, op.mode()));
   auto& [inode, record] = made;
   Finish(c, inode, record, parent);
-  const Epoch lease = c.NewEpoch();
-  if (!op.want_write() || !c.session() || !lease) return Status::Ok();
-  GrantWriteLease(c, inode, c.session(), lease);
-  proto::Lease* granted = c.reply().add_leases();
-  granted->set_inode(inode.value());
-  granted->set_mode(proto::LEASE_WRITE);
-  granted->set_number(lease.value());
-  // Without enough chunkservers the file is made all the same; the first write is what fails then.
-  if (c.preview() || c.command().placements_size() > 0) {
-    CAIRN_RETURN_IF_ERROR(AnnounceChunks(c, inode, record, lease, c.session(), 0, 1,
-                                         c.reply().mutable_entry()->mutable_layout()));
-  }
-  return Status::Ok();
+  return LeaseNewFile(c, op, inode, record);
 }
 
 Status ApplyMkdir(Context& c, const proto::MkdirOp& op) {

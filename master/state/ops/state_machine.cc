@@ -11,6 +11,7 @@
 #include "master/state/history_removal.h"
 #include "master/state/history_scope.h"
 #include "master/state/ops/ops.h"
+#include "master/state/transactions.h"
 #include "master/state/usage_ledger.h"
 
 namespace cairn::master {
@@ -111,6 +112,8 @@ Status Dispatch(Context& c) {
       return ApplyDeleteReleased(c, command.delete_released());
     case proto::LogCommand::kStaging:
       return ApplyStaging(c, command.staging());
+    case proto::LogCommand::kTransaction:
+      return ApplyTransaction(c, command.transaction());
     case proto::LogCommand::kDropHistory:
       return ApplyDropHistory(c, command.drop_history());
     case proto::LogCommand::OP_NOT_SET:
