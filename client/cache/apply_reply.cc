@@ -231,7 +231,7 @@ void LeaseCache::ApplyEntryLocked(const proto::Request& request, const proto::En
       if (Node* node = HeldLocked(inode)) node->looked_up = true;
       break;
     case proto::Request::kCreate:
-      ChangedNameLocked(request.create().parent(), request.create().name(), inode);
+      if (!request.create().staged()) ChangedNameLocked(request.create().parent(), request.create().name(), inode);
       break;
     case proto::Request::kMkdir:
       ChangedNameLocked(request.mkdir().parent(), request.mkdir().name(), inode);

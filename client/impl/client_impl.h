@@ -63,6 +63,7 @@
 #include "client/ops/write_ops.h"
 #include "client/ops/xattr_ops.h"
 #include "client/session/session.h"
+#include "client/transactions/transaction_client.h"
 
 namespace cairn::client {
 
@@ -229,6 +230,8 @@ class ClientImpl final : public Client {
   void Suspend() override { suspender_.Suspend(); }
   void Resume() override { suspender_.Resume(); }
 
+  Transactions* transactions() override { return transactions_.get(); }
+
   void Forget(InodeId inode) override { cache_.MakeCold(inode); }
   ClientStats Stats() override;
 
@@ -285,6 +288,7 @@ class ClientImpl final : public Client {
   LockOps lock_ops_;
   TrashOps trash_;
   PolicyOps policies_;
+  const std::unique_ptr<Transactions> transactions_ = MakeTransactions(this, &session_, &master_, &opens_);
   FeedClient feed_{this, &master_};
 };
 

@@ -67,7 +67,13 @@ void SessionEvents::OnReply(const proto::Request& request, const proto::Reply& r
   if (reply.leases_size() > 0) evictor_->EvictIfOverBound();
 }
 
-void SessionEvents::OnUnawaited(const proto::Reply& reply) { kernel_->InvalidateUnawaited(reply); }
+void SessionEvents::OnUnawaited(const proto::Reply& reply) {
+  kernel_->InvalidateUnawaited(reply);
+  // A staged file that nobody will open.
+  const proto::Attr& attr = reply.entry().attr();
+  if (reply.log_index() != 0 && attr.type() == proto::REGULAR && attr.nlink() == 0)
+    holds_->CloseLater(InodeId(attr.inode()));
+}
 
 void SessionEvents::OnRecall(const proto::Recall& recall) { recalls_->OnRecall(recall); }
 

@@ -42,35 +42,16 @@ Result<Created> OpenOps::Create(const Caller& caller, InodeId parent, const std:
                                 CreateMode mode, OpenFlags flags) {
   CAIRN_RETURN_IF_ERROR(CheckName(name));
   for (int attempt = 0;; ++attempt) {
-    proto::Request request;
-    proto::CreateOp* op = request.mutable_create();
-    op->set_parent(parent.value());
-    op->set_name(name);
-    op->set_mode(mode.mode);
+    proto::CreateOp op;
+    op.set_parent(parent.value());
+    op.set_name(name);
+    op.set_mode(mode.mode);
     // Always exclusive on the wire: only so is it certain that permissions of an existing file are not
     // bypassed. A name that exists is opened like any other file then.
-    op->set_exclusive(true);
-    op->set_want_write(flags.write);
-    auto opened = std::make_shared<OpenHandle>();
-    // The open file is there before a recall of the lease that the reply grants, which would report the file
-    // as not open.
-    const auto on_reply = [this, opened](const proto::Reply& reply) {
-      opened->file = files_->Open(InodeId(reply.entry().attr().inode()), reply.entry().attr().chunk_bytes());
-    };
-    auto reply = master_->CallAs(caller, std::move(request), on_reply);
-    if (reply.ok()) {
-      opened->caller = caller;
-      opened->flags = flags;
-      opened->appends.created_file = true;
-      opened->opened_tenure = cache_->Lease(opened->file->inode).tenure;
-      opened->errors_seen = opened->file->data->LastWriteError().number;
-      if (flags.write) written_->Mark(opened->file);
-      const proto::Attr& attr = reply->entry().attr();
-      Created created;
-      created.entry = attributes_->NamedEntry(parent, name, InodeId(attr.inode()), &attr);
-      created.handle = handles_->Add(std::move(opened));
-      return created;
-    }
+    op.set_exclusive(true);
+    op.set_want_write(flags.write);
+    Result<Created> reply = SendCreate(caller, op, flags);
+    if (reply.ok()) return reply;
     if (reply.code() != StatusCode::kAlreadyExists || mode.exclusive || attempt >= 8) return reply.status();
     auto found = lookups_->Lookup(caller, parent, name);
     if (found.code() == StatusCode::kNotFound) continue;  // removed in between
@@ -88,6 +69,46 @@ Result<Created> OpenOps::Create(const Caller& caller, InodeId parent, const std:
     entry->entry_valid_ns = cache_->ExposeName(parent, name, found->attr.inode);
     return Created{.entry = *std::move(entry), .handle = *handle};
   }
+}
+
+Result<Created> OpenOps::SendCreate(const Caller& caller, const proto::CreateOp& op, OpenFlags flags) {
+  proto::Request request;
+  *request.mutable_create() = op;
+  auto opened = std::make_shared<OpenHandle>();
+  // The open file is there before a recall of the lease that the reply grants, which would report the file
+  // as not open.
+  const auto on_reply = [this, opened](const proto::Reply& reply) {
+    opened->file = files_->Open(InodeId(reply.entry().attr().inode()), reply.entry().attr().chunk_bytes());
+  };
+  CAIRN_ASSIGN_OR_RETURN(const proto::Reply reply, master_->CallAs(caller, std::move(request), on_reply));
+  opened->caller = caller;
+  opened->flags = flags;
+  opened->appends.created_file = true;
+  opened->opened_tenure = cache_->Lease(opened->file->inode).tenure;
+  opened->errors_seen = opened->file->data->LastWriteError().number;
+  if (flags.write) written_->Mark(opened->file);
+  const proto::Attr& attr = reply.entry().attr();
+  Created created;
+  created.entry =
+      op.staged() ? Entry{.attr = FromProto(attr)}
+                  : attributes_->NamedEntry(InodeId(op.parent()), op.name(), InodeId(attr.inode()), &attr);
+  created.handle = handles_->Add(std::move(opened));
+  return created;
+}
+
+Result<Created> OpenOps::CreateStaged(const Caller& caller, InodeId directory) {
+  proto::CreateOp op;
+  op.set_parent(directory.value());
+  op.set_want_write(true);
+  op.set_staged(true);
+  Result<Created> created = SendCreate(caller, op, {.write = true});
+  if (created.ok()) files_->HoldIfOpen(created->entry.attr.inode);
+  return created;
+}
+
+void OpenOps::DropAtClose(Handle staged) {
+  if (const HandlePtr open = handles_->Find(staged))
+    (void)files_->MarkOrphan(open->file->inode, open->file.get());
 }
 
 Result<Handle> OpenOps::Open(const Caller& caller, InodeId inode, OpenFlags flags) {

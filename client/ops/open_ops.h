@@ -39,7 +39,13 @@ class OpenOps {
   Result<Handle> Open(const Caller& caller, InodeId inode, OpenFlags flags);
   Status Close(Handle handle);
 
+  // A nameless file for a transaction (CreateOp.staged), open for writing.
+  Result<Created> CreateStaged(const Caller& caller, InodeId directory);
+  // It will get no name: Close frees its quota at once instead of with the next write-back.
+  void DropAtClose(Handle staged);
+
  private:
+  Result<Created> SendCreate(const Caller& caller, const proto::CreateOp& op, OpenFlags flags);
   // For a file whose handle is counted already. Afterwards the master knows, or will ask, that it is open
   // here.
   Result<Attributes> LeasedAttributes(const Caller& caller, const FilePtr& file);
