@@ -36,8 +36,7 @@ std::string WatchedChangeJson(const client::Change& change) {
                         {"mode", change.mode},
                         {"uid", change.uid},
                         {"gid", change.gid},
-                        {"time", change.time.seconds},
-                        {"time_nanos", change.time.nanos},
+                        {"time", {{"seconds", change.time.seconds}, {"nanos", change.time.nanos}}},
                         {"rescan", change.rescan},
                         {"cursor", change.cursor}};
   if (change.kind == client::ChangeKind::kRenamed) row["old_path"] = change.old_path;

@@ -417,11 +417,12 @@ TEST_F(SecureConsoleTest, TenantsAndTheTrashAreManagedAfterALogin) {
   Change("[data-create]", {{"path", "/projects"}, {"inodes", "4"}}, "/projects was set");
   FirstLineOf({"volume", "create", "near"});
   FirstLineOf({"volume", "create", "far"});
+  FirstLineOf({"feed", "enable", "/near"});
   FirstLineOf({"mirror", "run", "/near", "--to", cluster_->MasterAddress() + "/far", "--once"});
   FirstLineOf({"snapshot", "create", "cairn:/", "<b>monday"});
   for (const int width : {360, 1280}) {
     browser_->Resize(width, 740);
-    for (const auto& [page, text] : {std::pair{"#/volumes", " GiB"}, {"#/quotas", "1 of 4"}, {"#/identities", "web1"},
+    for (const auto& [page, text] : {std::pair{"#/volumes", " GiB"}, {"#/quotas", "1 of 4"}, {"#/volumes", "0 B of 64 MiB"}, {"#/identities", "web1"},
                                      {"#/snapshots", "from 127."}, {"#/snapshots?volume=0", "<b>monday"}, {"#/trash", "/wanted"}}) {
       Visit(page);
       EXPECT_TRUE(browser_->Wait(Has("#page", text))) << page;

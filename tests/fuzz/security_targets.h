@@ -15,6 +15,7 @@
 #include "common/security/principal_uri.h"
 #include "common/wire/capabilities.h"
 #include "master/access/seal.h"
+#include "master/feed/feed_cursor.h"
 #include "tests/net/test_authority.h"
 
 namespace cairn::fuzz {
@@ -53,6 +54,7 @@ inline bool AcceptsTokenFields(std::string_view input) {
   return token.ParseFromString(std::string(input)) && AcceptsToken(identity::EncodeToken(token));
 }
 
+inline bool AcceptsFeedCursor(std::string_view input) { return master::FeedCursor::Parse(input).ok(); }
 inline bool AcceptsUri(std::string_view input) { return security::ParsePrincipalUri(input).has_value(); }
 inline bool AcceptsCertificate(std::string_view input) { return security::ReadCertificate(input).ok(); }
 inline bool AcceptsPrivateKey(std::string_view input) { return security::PublicKeyOf(input).ok(); }
@@ -169,6 +171,7 @@ inline std::vector<SecurityTarget> SecurityTargets() {
       {"host", AcceptsHost, "::ffff:10.0.0.1"},
       {"capabilities", AcceptsEnvelope, TextOf(wire::Encode(wire::Envelope{1, {wire::Capability{}}, read}))},
       {"client hello", AcceptsClientHello, ExampleClientHello()},
+      {"feed cursor", AcceptsFeedCursor, master::FeedCursor{1, 2, 3}.Text()},
       {"authority", AcceptsSecurityRecord, FuzzSecurityRecord().SerializeAsString()},
       {"identity.json", AcceptsIdentityJson,
        R"({"name": "web", "role": "admin", "token_id": "ab", "masters": ["m1:9400", "[::1]:9400"], )"

@@ -44,7 +44,7 @@ const feeds = (list) => flushCard("Change feeds", null, table(
   [{ title: "Volume", text: true }, { title: "Changes" }, { title: "Size" }, { title: "Oldest change" }, { title: "Age limit" }],
   list.map((one) => [
     one.volume, f.count(f.n(one.changes)), `${f.bytes(one.bytes)} of ${f.bytes(one.max_bytes)}`,
-    f.n(one.changes) ? `${f.duration(f.n(one.oldest_age_seconds))} ago` : "–", f.duration(f.n(one.max_age_seconds))])));
+    f.n(one.changes) ? `${f.about(f.n(one.oldest_age_seconds))} ago` : "–", f.about(f.n(one.max_age_seconds))])));
 
 export default {
   title: "Volumes",
