@@ -8,6 +8,7 @@ import json
 import re
 
 import matrix_data
+import matrix_feed
 import matrix_snapshots
 from matrix_world import World
 from secured import main, require, run
@@ -37,6 +38,7 @@ def rows(tree, lease=0):
         "get_policy": (NAMES, home),
         "usage": (NAMES, home),
         "snapshot": (NAMES, pb.SnapshotRequest(root=tree.volume, list={}).SerializeToString()),
+        "feed": (NAMES, pb.FeedRequest(action="DESCRIBE", path=b"/a").SerializeToString()),
         "get_xattr": (READS, dict(file, name=b"user.tag")),
         "list_xattr": (READS, file),
         "layout": (READS, file),
@@ -166,7 +168,7 @@ def tenants_get_what_was_granted(_):
     before = state()
     # Without a lease or a right in the trash, these are refused before the path matters.
     for_user = dict(write_back="lease_lost", undelete="not_found", trash_purge="not_permitted",
-                    bandwidth="ok", snapshot="ok")
+                    bandwidth="ok", snapshot="ok", feed="ok")
     for identity, granted, refusal, special in (
             (world.other_tenant, (), "access_denied", {}),
             (world.user, (), "access_denied", for_user),
@@ -190,7 +192,7 @@ def each_field_is_checked(_):
         lease = session.ok(lease=rows(world.b)["lease"][1]).leases[0].number
         own, foreign = rows(world.b, lease), rows(world.a, lease)
         for op, field in cases(pb.Request, "op").items():
-            if op == "snapshot":  # see matrix_snapshots.py
+            if field.message_type is None:  # an envelope, with rows of its own
                 continue
             for mixed in with_one_field_of(field.message_type, own[op][1], foreign[op][1]):
                 if op == "write_back" and mixed["commits"][0]["durable"] == [{"chunk": world.a.chunk}]:
@@ -289,7 +291,8 @@ def snapshots_follow_their_volume(cluster):
     matrix_snapshots.check_requests(world)
     before = state()
     shown = rows(matrix_snapshots.take(world))
-    for op in ("snapshot", "bandwidth", "credit", "trash_purge", "lock"):  # these show and change no file
+    # These show and change no file.
+    for op in ("snapshot", "feed", "bandwidth", "credit", "trash_purge", "lock"):
         del shown[op]
     for identity in (world.owner, world.read_only, world.other_tenant, world.user):
         with world.session(identity) as session:
@@ -321,10 +324,14 @@ def the_right_identity_may_do_everything(cluster):
     require(by_tenant == {"policy.changed", "trash.restored", "trash.emptied"}, f"events: {by_tenant}")
 
 
+def feeds_follow_their_volume(_):
+    matrix_feed.check(world)
+
+
 if __name__ == "__main__":
     main(start, outsiders_get_no_session, joining_needs_a_token_or_an_identity,
          tenants_get_what_was_granted, each_field_is_checked,
          other_volumes_are_invisible, tenants_stay_within_their_volumes_policy,
          only_its_identity_resumes_a_session, chunkservers_ask_for_capabilities,
-         snapshots_follow_their_volume, the_right_identity_may_do_everything,
+         snapshots_follow_their_volume, the_right_identity_may_do_everything, feeds_follow_their_volume,
          a_server_belongs_to_its_identity, only_chunkservers_register)

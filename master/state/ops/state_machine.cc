@@ -134,7 +134,7 @@ void Run(const proto::LogCommand& command, bool preview, MetaTxn* txn, ApplyResu
   txn->SetSavepoint();
   const Status status = Dispatch(context);
   if (status.ok()) {
-    RecordFeedChanges(context);
+    if (!command.has_transaction()) RecordFeedChanges(context);  // a transaction has recorded each step
     txn->DropSavepoint();
     RemoveDuplicates(&result->effects);
     // A write-back sets the status of its first refused item itself.

@@ -8,6 +8,7 @@
 #include "common/transaction_limits.h"
 #include "master/state/contains.h"
 #include "master/state/effects.h"
+#include "master/state/feed_capture.h"
 #include "master/state/ops/ops.h"
 #include "master/state/queries.h"
 #include "master/state/transactions.h"
@@ -205,7 +206,10 @@ Status ApplyTransaction(Context& c, const std::string& serialized) {
     single.set_new_inode(command.new_inodes(index));
     ApplyResult result;
     Context step(single, &c.txn(), &result, c.preview());
+    c.txn().SetSavepoint();
     const Result<InodeId> subject = StepApplier(step, walker, command.commit().steps(index), &reply).Apply();
+    if (subject.ok()) RecordFeedChanges(step);
+    c.txn().DropSavepoint();
     if (!subject.ok())
       return {subject.code(),
               "operation " + std::to_string(index + 1) + " failed: " + subject.status().message()};
