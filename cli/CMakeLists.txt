@@ -27,6 +27,7 @@ target_sources(cairn_cli PRIVATE
   mirror/mirror_commands.cc mirror/mirror_loop.cc mirror/mirror_pair.cc mirror/mirror_pass.cc mirror/mirror_verify.cc
   mirror/tree_comparison.cc)
 target_sources(cairn_cli PRIVATE feed/feed_commands.cc feed/watch_command.cc)
+target_sources(cairn_cli PRIVATE transactions/script.cc transactions/transaction_commands.cc)
 target_compile_definitions(cairn_cli PRIVATE CAIRN_VERSION="${PROJECT_VERSION}")
 
 cairn_binary(cairn SOURCES main.cc DEPS cairn_cli cairn_client)

@@ -10,6 +10,7 @@
 #include "cli/core/config.h"
 #include "cli/core/find_expression.h"
 #include "cli/feed/feed_commands.h"
+#include "cli/transactions/transaction_commands.h"
 #include "common/command_pages.h"
 #include "common/escape.h"
 #include "common/input_text.h"
@@ -23,7 +24,8 @@ cairn: for the cluster's side). The default cluster is, in this order: --master,
 ~/.config/cairn/config or /etc/cairn/cairn.conf, the local cluster started by `cairn up`, the cluster that was joined.
 
 Exit codes: 0 done, 1 failed (also in part), 2 wrong usage, 3 cluster or quorum not reachable, 4 another cluster, server or
-version, 5 something is in use, 6 a comparison or check found differences, 130 interrupted.)";
+version, 5 something is in use, 6 a comparison or check found differences, 7 a precondition does not hold, 8 the outcome is
+unknown, 9 a cursor has expired, 130 interrupted.)";
 
 // The parser takes an argument in square brackets for a list: it would copy 1999 for [1999]. With this in front it does not, and every
 // option takes it off again.
@@ -94,6 +96,7 @@ int RunCommandLine(Context& context, int argc, const char* const* argv) {
   RegisterSnapshotCommands(app, context);
   RegisterMirrorCommands(app, context);
   RegisterCloneCommand(app, context);
+  RegisterTransactionCommands(app, context);
   RegisterFeedCommands(app, context);
   RegisterWatchCommand(app, context);
   RegisterAdminCommands(app, context);

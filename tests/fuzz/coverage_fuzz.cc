@@ -23,6 +23,7 @@
 #include "cli/core/json_file.h"
 #include "cli/core/policy_text.h"
 #include "cli/files/location.h"
+#include "cli/transactions/script.h"
 #include "client/thread_credentials.h"
 #include "common/checksum.h"
 #include "common/escape.h"
@@ -243,6 +244,7 @@ constexpr Decoder kDecoders[] = {
     Text<&ParseEtcdList>,
     RewriteStreamRecords,
     CompressedData,
+    Text<&cli::ParseTransactionScript>,
 };
 
 void Try(std::span<const std::byte> input) {
