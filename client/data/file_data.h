@@ -35,6 +35,7 @@
 
 namespace cairn::client {
 
+class AppendCall;    // client/write_origin.h
 class FilesAhead;    // client/read/files_ahead.h
 class LocalReader;   // client/read/local_reader.h
 class RelaySender;   // client/relay/relay_sender.h
@@ -88,6 +89,13 @@ class FileData {
 
   virtual Result<size_t> Read(uint64_t offset, std::span<std::byte> buffer) = 0;
   virtual Status Write(uint64_t offset, std::span<const std::byte> data, TimeSpec now) = 0;
+  // Appends at `offset`, the end of the file. If this client dies, the file keeps a prefix of such writes, and each of up to
+  // kWholeAppendBytes entirely or not at all; a failed one buffers nothing. Consecutive writes with the same non-null `call` count
+  // as one, unless a flush comes between them. The owner makes one such write at a time.
+  virtual Status WriteWhole(uint64_t offset, std::span<const std::byte> data, TimeSpec now,
+                            const std::shared_ptr<AppendCall>& call) {
+    return Write(offset, data, now);
+  }
   virtual Status Zero(uint64_t offset, uint64_t length, TimeSpec now) = 0;  // within the size
   // Names the bytes of [offset, offset + length), as far as the file reaches, so that chunkservers can copy them: as they are now,
   // flushed. Ends early after `max_bytes` of data or many parts; empty only at the end of the file.

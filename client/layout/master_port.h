@@ -26,6 +26,12 @@ struct ChunkRange {
   bool ahead = false;  // nothing waits to be written there, so a frozen chunk is not forked
 };
 
+// Bytes [begin, end) of a file: one append over several chunks.
+struct AppendSpan {
+  uint64_t begin = 0;
+  uint64_t end = 0;
+};
+
 class MasterPort {
  public:
   virtual ~MasterPort() = default;
@@ -45,6 +51,10 @@ class MasterPort {
       if (results.back().ok()) seals.clear();
     }
     return results;
+  }
+  // Replaces the appends that a recovery keeps entirely or not at all. An older master ignores them.
+  virtual Status DeclareAppends(InodeId inode, Epoch lease, const std::vector<AppendSpan>& spans) {
+    return Status::Ok();
   }
   virtual Result<std::vector<ChunkPlace>> Layout(InodeId inode, uint64_t first, uint32_t count) = 0;
   // The first `count` chunks that exist from `first` on, however far apart; fewer: there are no more.
