@@ -164,6 +164,21 @@ class CourtesyTest : public ::testing::Test {
   Peer b_;
 };
 
+TEST_F(CourtesyTest, TheStagedFilesOfASilentClientAreReclaimed) {
+  proto::Request request;
+  request.mutable_create()->set_parent(kRoot);
+  request.mutable_create()->set_want_write(true);
+  request.mutable_create()->set_staged(true);
+  const proto::EntryResult staged = a_->Call(request).entry();
+  h_.Write(staged.layout(0), 1, 100);
+  h_.Advance(kTermMs);
+  ASSERT_TRUE(InodeExists(h_.core().txn(), InodeId(staged.attr().inode())));
+  Lapse(a_);
+  h_.Advance(kTermMs);
+  EXPECT_TRUE(IsCourtesy(a_));
+  EXPECT_FALSE(InodeExists(h_.core().txn(), InodeId(staged.attr().inode())));
+}
+
 TEST_F(CourtesyTest, OnlyContestedLeasesAreRevoked) {
   const Written kept = Write("kept");
   const Written wanted = Write("wanted");

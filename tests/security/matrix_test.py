@@ -10,6 +10,7 @@ import re
 import matrix_data
 import matrix_feed
 import matrix_snapshots
+import matrix_transactions
 from matrix_world import World
 from secured import main, require, run
 from wire import FRAMES, WIRE_VERSION, Ended, Link, code, pb
@@ -39,6 +40,7 @@ def rows(tree, lease=0):
         "usage": (NAMES, home),
         "snapshot": (NAMES, pb.SnapshotRequest(root=tree.volume, list={}).SerializeToString()),
         "feed": (NAMES, pb.FeedRequest(action="DESCRIBE", path=b"/a").SerializeToString()),
+        "transaction": (READS, pb.TransactionRequest(read_version=file).SerializeToString()),
         "get_xattr": (READS, dict(file, name=b"user.tag")),
         "list_xattr": (READS, file),
         "layout": (READS, file),
@@ -328,10 +330,14 @@ def feeds_follow_their_volume(_):
     matrix_feed.check(world)
 
 
+def transactions_stay_in_their_volume(_):
+    matrix_transactions.check(world)
+
+
 if __name__ == "__main__":
     main(start, outsiders_get_no_session, joining_needs_a_token_or_an_identity,
          tenants_get_what_was_granted, each_field_is_checked,
          other_volumes_are_invisible, tenants_stay_within_their_volumes_policy,
          only_its_identity_resumes_a_session, chunkservers_ask_for_capabilities,
          snapshots_follow_their_volume, the_right_identity_may_do_everything, feeds_follow_their_volume,
-         a_server_belongs_to_its_identity, only_chunkservers_register)
+         transactions_stay_in_their_volume, a_server_belongs_to_its_identity, only_chunkservers_register)

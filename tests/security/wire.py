@@ -28,7 +28,8 @@ def load_protos():
         run("protoc", "-I", ROOT, f"--python_out={folder}", *ROOT.glob("proto/cairn/*.proto"))
         sys.path.insert(0, folder)
         names = {}
-        for name in ("types", "session", "cluster", "identity", "admin", "masters", "snapshot_ops", "feed"):
+        for name in ("types", "session", "cluster", "identity", "admin", "masters", "snapshot_ops",
+                     "transactions", "feed"):
             names.update(vars(importlib.import_module(f"proto.cairn.{name}_pb2")))
         sys.path.remove(folder)
     return SimpleNamespace(**names)
