@@ -1,0 +1,64 @@
+"""The lifetime of the library's handles, and waiting on them."""
+
+import ctypes
+import errno
+import math
+import os
+import time
+from typing import Any, NoReturn, TypeVar
+
+from . import _native
+
+_Self = TypeVar("_Self", bound="Handle")
+_WAIT_SLICE_S = 0.25  # Python runs signal handlers only between calls of the library
+
+
+class Handle:
+    """Belongs to the process that opened it, and keeps its connection alive."""
+
+    _id = 0
+
+    def __init__(self, number: int, connection: "Handle | None" = None) -> None:
+        self._pid = os.getpid()
+        self._connection = connection
+        self._id = number
+
+    @property
+    def usable(self) -> bool:
+        return self._id != 0 and self._pid == os.getpid() and (self._connection or self)._id != 0
+
+    def _call(self, name: str, *arguments: object) -> int:
+        if self._id == 0:
+            raise OSError(errno.EBADF, f"this {type(self).__name__.lower()} is closed")
+        return _native.call(name, self._id, *arguments)
+
+    def _wait(self, name: str, timeout: float | None, pointer: Any) -> bool:
+        """Calls one of the library's *_next functions. False: the time is over."""
+        left = math.inf if timeout is None else timeout
+        if not left >= 0:
+            raise ValueError(f"a timeout must be None or at least 0 seconds, not {timeout}")
+        deadline = time.monotonic() + left
+        while not self._call(name, math.ceil(min(left, _WAIT_SLICE_S) * 1000), ctypes.byref(pointer)):
+            left = deadline - time.monotonic()
+            if left <= 0:
+                return False
+        return True
+
+    def close(self) -> None:
+        usable, number, self._id = self.usable, self._id, 0
+        if usable:
+            _native.call("close", number)
+        self._connection = None
+
+    def __enter__(self: _Self) -> _Self:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()
+
+    def __del__(self) -> None:
+        if self._id:
+            self.close()
+
+    def __reduce__(self) -> NoReturn:
+        raise TypeError(f"a {type(self).__name__} cannot be copied or pickled; pass the connection instead")

@@ -1,0 +1,184 @@
+"""cairn/cairn.h for ctypes, and the checks of arguments that ctypes would truncate silently."""
+
+import ctypes
+import errno
+import functools
+import operator
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from ctypes import c_char_p, c_int, c_int32, c_int64, c_size_t, c_uint32, c_uint64, c_void_p
+from typing import Any, Union
+
+from .errors import Conflict, CursorExpired, UnknownOutcome
+
+Path = Union[str, bytes, "os.PathLike[str]"]
+Data = Union[bytes, bytearray, memoryview]
+
+READ, WRITE, CREATE, EXCLUSIVE, TRUNCATE, APPEND = 0x1, 0x2, 0x4, 0x8, 0x10, 0x20
+SYNC, QUORUM, QUORUM_ALL, NOFOLLOW, COMPRESS = 0x40, 0x80, 0x100, 0x200, 0x400
+MODE_GIVEN = 0x10000
+CURSOR_BYTES = 64
+
+
+def _fields(kind: Any, names: str) -> list[tuple[str, Any]]:
+    return [(name, kind) for name in names.split()]
+
+
+class Options(ctypes.Structure):
+    _fields_ = (_fields(c_uint32, "size flags") + _fields(c_char_p, "identity name")
+                + _fields(c_int64, "connect_timeout_ms request_timeout_ms data_timeout_ms"))
+
+
+class Time(ctypes.Structure):
+    _fields_ = _fields(c_int64, "seconds nanoseconds")
+
+    def total_ns(self) -> int:
+        return int(self.seconds * 1_000_000_000 + self.nanoseconds)
+
+
+class Attributes(ctypes.Structure):
+    _fields_ = (_fields(c_uint64, "inode size allocated_bytes chunk_bytes")
+                + _fields(c_uint32, "mode nlink uid gid") + _fields(Time, "atime mtime ctime btime"))
+
+
+class Entry(ctypes.Structure):
+    _fields_ = [("name", c_char_p), ("attributes", Attributes)]
+
+
+class Replica(ctypes.Structure):
+    _fields_ = _fields(c_char_p, "server address host rack zone") + [("up", c_int32)]
+
+
+class Chunk(ctypes.Structure):
+    _fields_ = (_fields(c_uint64, "offset length id")
+                + [("replica_count", c_size_t), ("replicas", ctypes.POINTER(Replica))])
+
+
+class Bytes(ctypes.Structure):
+    _fields_ = [("data", c_char_p), ("size", c_size_t)]
+
+
+class Record(ctypes.Structure):
+    _fields_ = _fields(c_uint64, "offset next_offset") + [("data", c_void_p), ("size", c_size_t)]
+
+
+class Version(ctypes.Structure):
+    _fields_ = _fields(c_uint64, "inode generation")
+
+
+class Step(ctypes.Structure):
+    _fields_ = (_fields(c_uint32, "kind mode") + _fields(c_char_p, "path target data")
+                + [("size", c_size_t), ("version", Version)])
+
+
+class Change(ctypes.Structure):
+    _fields_ = (_fields(c_uint32, "kind rescan") + _fields(c_char_p, "path old_path cursor")
+                + _fields(c_uint64, "inode size") + [("time", Time)] + _fields(c_uint32, "mode uid gid"))
+
+
+_AT = (c_int64, c_char_p)  # a connection and a path
+_PROTOTYPES: dict[str, tuple[Any, ...]] = {  # the result, then the arguments
+    "last_error": (c_char_p,),
+    "free": (None, c_void_p),
+    "connect": (c_int64, c_char_p, c_void_p),
+    "close": (c_int, c_int64),
+    "stat": (c_int, *_AT, c_uint32, c_void_p),
+    "list": (c_int64, *_AT, c_void_p),
+    "mkdir": (c_int, *_AT, c_uint32),
+    "rmdir": (c_int, *_AT),
+    "unlink": (c_int, *_AT),
+    "rename": (c_int, *_AT, c_char_p, c_uint32),
+    "symlink": (c_int, *_AT, c_char_p),
+    "readlink": (c_int, *_AT, c_void_p),
+    "chmod": (c_int, *_AT, c_uint32),
+    "set_times": (c_int, *_AT, c_void_p, c_void_p),
+    "open": (c_int64, *_AT, c_uint32, c_uint32),
+    "pread": (c_int64, c_int64, c_void_p, c_size_t, c_uint64),
+    "pwrite": (c_int64, c_int64, c_void_p, c_size_t, c_uint64),
+    "fstat": (c_int, c_int64, c_void_p),
+    "truncate": (c_int, c_int64, c_uint64),
+    "flush": (c_int, c_int64),
+    "fsync": (c_int, c_int64),
+    "differences": (c_int64, c_int64, c_void_p),
+    "read_file": (c_int64, *_AT, c_uint32, c_void_p),
+    "write_file": (c_int, *_AT, c_void_p, c_size_t, c_uint32, c_uint32),
+    "copy": (c_int64, *_AT, c_char_p, c_uint32),
+    "locate": (c_int64, *_AT, c_void_p),
+    "producer_open": (c_int64, *_AT, c_uint32, c_uint32),
+    "append": (c_int64, c_int64, c_void_p, c_size_t),
+    "append_batch": (c_int, c_int64, c_void_p, c_size_t, c_void_p, c_void_p),
+    "reader_open": (c_int64, *_AT, c_uint64),
+    "reader_next": (c_int, c_int64, c_int64, c_void_p),
+    "commit": (c_int, c_int64, c_void_p, c_size_t, c_void_p, c_void_p),
+    "version_of": (c_int, *_AT, c_uint32, c_void_p),
+    "get": (c_int64, *_AT, c_void_p, c_void_p),
+    "swap": (c_int, *_AT, c_void_p, c_size_t, c_void_p),
+    "watch_open": (c_int64, *_AT, c_char_p),
+    "watch_next": (c_int, c_int64, c_int64, c_void_p),
+    "watch_cursor": (c_int, c_int64, c_void_p),
+}
+_ERRORS: dict[int, type[OSError]] = {
+    errno.EAGAIN: Conflict, errno.EINPROGRESS: UnknownOutcome, errno.EKEYEXPIRED: CursorExpired}
+
+
+@functools.cache
+def _functions() -> dict[str, Any]:
+    try:
+        library = ctypes.CDLL(os.environ.get("CAIRN_LIBRARY") or "libcairn.so.0")
+        functions = {name: getattr(library, f"cairn_{name}") for name in _PROTOTYPES}
+    except (OSError, AttributeError) as error:
+        raise ImportError(f"{error}; install the package libcairn0, "
+                          "or set CAIRN_LIBRARY to the path of libcairn.so.0") from None
+    for name, function in functions.items():
+        function.restype, *function.argtypes = _PROTOTYPES[name]
+    return functions
+
+
+def call(name: str, *arguments: object) -> int:
+    """Calls cairn_NAME, and raises its error."""
+    functions = _functions()
+    code: int = functions[name](*arguments)
+    if code < 0:
+        message = functions["last_error"]().decode(errors="replace")
+        raise _ERRORS.get(-code, OSError)(-code, message)
+    return code
+
+
+@contextmanager
+def result(kind: Any) -> Iterator[Any]:
+    """A pointer for the library to fill. What it points to is freed at the end."""
+    pointer = ctypes.POINTER(kind)()
+    try:
+        yield pointer
+    finally:
+        _functions()["free"](pointer)
+
+
+def text(value: Path) -> bytes:
+    encoded = os.fsencode(value)
+    if b"\0" in encoded:
+        raise ValueError(f"{value!r} contains a null byte")
+    return encoded
+
+
+def optional_text(value: Path | None) -> bytes | None:
+    return None if value is None else text(value)
+
+
+def data(value: Data) -> bytes:
+    return value if isinstance(value, bytes) else bytes(memoryview(value))
+
+
+def number(what: str, value: int, most: int = 2**63 - 1) -> int:
+    if not 0 <= operator.index(value) <= most:
+        raise ValueError(f"{what} must be from 0 to {most}, not {value}")
+    return operator.index(value)
+
+
+def mode(value: int) -> int:
+    return number("a mode", value, 0o7777)
+
+
+def flag(bit: int, wanted: object) -> int:
+    return bit if wanted else 0

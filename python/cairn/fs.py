@@ -1,0 +1,225 @@
+"""The fsspec file system for cairn://HOST:PORT/PATH, and for cairn:///PATH in the default cluster."""
+
+import errno
+import glob
+import posixpath
+import uuid
+from datetime import datetime, timezone
+from typing import Any
+
+from fsspec.spec import AbstractBufferedFile, AbstractFileSystem
+from fsspec.utils import stringify_path
+
+from .connection import connect
+from .files import Attributes, Chunk, Quorum
+
+_FSSPEC_OPTIONS = ("use_listings_cache", "listings_expiry_time", "max_paths", "asynchronous", "loop")
+
+
+def _split(url: Any) -> tuple[str, str]:
+    """The masters and the path. Unlike in a web address, ?, # and % are part of the name."""
+    masters, path = "", stringify_path(url)
+    if path.startswith("cairn://"):
+        masters, _, path = path.removeprefix("cairn://").partition("/")
+    return masters, "/" + path.strip("/")
+
+
+def _details(path: str, found: Attributes) -> dict[str, Any]:
+    kind = "directory" if found.is_dir else "file" if found.is_file else "link" if found.is_symlink else "other"
+    return {"name": path, "type": kind, "size": found.size, "islink": found.is_symlink, "ino": found.inode,
+            "mode": found.mode, "uid": found.uid, "gid": found.gid, "nlink": found.nlink,
+            "mtime": found.mtime_ns / 1e9, "created": found.btime_ns / 1e9}
+
+
+class CairnFileSystem(AbstractFileSystem):  # type: ignore[misc]
+    """Takes the options of cairn.connect. It caches no listings: the library's leases do that coherently."""
+
+    protocol = "cairn"
+    root_marker = "/"
+
+    def __init__(self, masters: str | None = None, *, quorum: Quorum = False, auto_mkdir: bool = False,
+                 **options: Any) -> None:
+        super().__init__(**{name: options.pop(name) for name in _FSSPEC_OPTIONS if name in options})
+        self.masters, self.quorum, self.auto_mkdir = masters, quorum, auto_mkdir
+        self.connection = connect(masters, **options)
+
+    @classmethod
+    def _strip_protocol(cls, path: Any) -> Any:
+        return [_split(each)[1] for each in path] if isinstance(path, list) else _split(path)[1]
+
+    @staticmethod
+    def _get_kwargs_from_urls(path: str) -> dict[str, str]:
+        masters = _split(path)[0]
+        return {"masters": masters} if masters else {}
+
+    def unstrip_protocol(self, name: str) -> str:
+        return f"cairn://{self.masters or ''}{self._strip_protocol(name)}"
+
+    def info(self, path: str, **kwargs: Any) -> dict[str, Any]:
+        path = self._strip_protocol(path)
+        return _details(path, self.connection.stat(path))
+
+    # The base class answers False after any error, so an outage would look like a missing file.
+    def exists(self, path: str, **kwargs: Any) -> bool:
+        return self.connection.exists(self._strip_protocol(path))
+
+    def isdir(self, path: str) -> bool:
+        return self._type(path) == "directory"
+
+    def isfile(self, path: str) -> bool:
+        return self._type(path) == "file"
+
+    def _type(self, path: str) -> str | None:
+        try:
+            return str(self.info(path)["type"])
+        except (FileNotFoundError, NotADirectoryError):
+            return None
+
+    def ls(self, path: str, detail: bool = False, **kwargs: Any) -> list[Any]:
+        path = self._strip_protocol(path)
+        try:
+            entries = [self._entry(posixpath.join(path, name), found)
+                       for name, found in self.connection.scandir(path).items()]
+        except NotADirectoryError:
+            entries = [self.info(path)]
+        return entries if detail else [entry["name"] for entry in entries]
+
+    def _entry(self, path: str, found: Attributes) -> dict[str, Any]:
+        """A link to a file counts as a file. A link to a directory stays a link, so that walks end."""
+        if found.is_symlink:
+            try:
+                if self.isfile(path):
+                    return self.info(path) | {"islink": True}
+            except OSError as error:
+                if error.errno not in (errno.ELOOP, errno.EACCES):
+                    raise
+        return _details(path, found)
+
+    def created(self, path: str) -> datetime:
+        return datetime.fromtimestamp(self.info(path)["created"], timezone.utc)
+
+    def modified(self, path: str) -> datetime:
+        return datetime.fromtimestamp(self.info(path)["mtime"], timezone.utc)
+
+    def locate(self, path: str) -> list[Chunk]:
+        return self.connection.locate(self._strip_protocol(path))
+
+    def mkdir(self, path: str, create_parents: bool = True, **kwargs: Any) -> None:
+        if create_parents:
+            self.makedirs(path)
+        else:
+            self.connection.mkdir(self._strip_protocol(path))
+
+    def makedirs(self, path: str, exist_ok: bool = False) -> None:
+        if not (exist_ok and self.isdir(path)):
+            self.connection.makedirs(self._strip_protocol(path), exist_ok=exist_ok)
+
+    def rmdir(self, path: str) -> None:
+        self.connection.rmdir(self._strip_protocol(path))
+
+    def rm_file(self, path: str) -> None:
+        self.connection.unlink(self._strip_protocol(path))
+
+    def rm(self, path: str | list[str], recursive: bool = False, maxdepth: int | None = None) -> None:
+        """Never follows a symbolic link."""
+        names = self._strip_protocol(path if isinstance(path, list) else [path])
+        if "/" in names:
+            raise OSError(errno.EBUSY, "the root directory cannot be removed; name its entries")
+        matches = {match for name in names
+                   for match in (self.expand_path(name) if self._is_pattern(name) else [name])}
+        for match in sorted(matches, reverse=True):
+            if recursive:
+                self._remove_tree(match, maxdepth)
+            else:
+                self.rm_file(match)
+
+    def _is_pattern(self, path: str) -> bool:
+        return glob.has_magic(self._strip_protocol(path)) and not self.exists(path)
+
+    def _remove_tree(self, path: str, depth: int | None) -> None:
+        if not self.connection.stat(path, follow_symlinks=False).is_dir:
+            return self.rm_file(path)
+        for name in self.connection.listdir(path) if depth != 0 else ():
+            self._remove_tree(posixpath.join(path, name), depth and depth - 1)
+        self.rmdir(path)
+
+    def cp_file(self, path1: str, path2: str, **kwargs: Any) -> None:
+        if self.info(path1)["type"] == "directory":
+            return self.makedirs(path2, exist_ok=True)
+        self.makedirs(self._parent(path2), exist_ok=True)
+        self.connection.copy(self._strip_protocol(path1), self._strip_protocol(path2))
+
+    def mv(self, path1: Any, path2: Any, recursive: bool = False, **kwargs: Any) -> None:
+        """Renames, into `path2` if that is a directory. Between volumes it fails with EXDEV."""
+        if isinstance(path2, list):
+            pairs = list(zip(path1, path2, strict=True))
+        else:
+            several = isinstance(path1, list) or self._is_pattern(path1)
+            sources = self.expand_path(path1) if several else [self._strip_protocol(path1)]
+            inside = several or str(path2).endswith("/") or self.isdir(path2)
+            pairs = [(source, posixpath.join(path2, posixpath.basename(source)) if inside else path2)
+                     for source in sources]
+        if len({target for _, target in pairs}) < len(pairs):
+            raise OSError(errno.EEXIST, "several sources would get the same name; move them separately")
+        for source, target in pairs:
+            self.connection.rename(self._strip_protocol(source), self._strip_protocol(target))
+
+    def touch(self, path: str, truncate: bool = True, **kwargs: Any) -> None:
+        self.open(path, "wb" if truncate else "ab").close()
+        if not truncate:
+            self.connection.utime(self._strip_protocol(path))
+
+    def chmod(self, path: str, mode: int) -> None:
+        self.connection.chmod(self._strip_protocol(path), mode)
+
+    def _open(self, path: str, mode: str = "rb", **options: Any) -> "CairnFile":
+        if self.auto_mkdir and mode != "rb":
+            self.makedirs(self._parent(path), exist_ok=True)
+        return CairnFile(self, self._strip_protocol(path), mode, **options)
+
+
+class CairnFile(AbstractBufferedFile):  # type: ignore[misc]
+    """Holds the file open, so a reader keeps its content when another file is renamed over it."""
+
+    DEFAULT_BLOCK_SIZE = 1 << 20
+
+    def __init__(self, fs: CairnFileSystem, path: str, mode: str, autocommit: bool = True,
+                 quorum: Quorum | None = None, **options: Any) -> None:
+        if mode not in ("rb", "wb", "ab", "xb") or (mode == "ab" and not autocommit):
+            raise NotImplementedError(f"mode {mode!r} is not available here; use fs.connection.open")
+        self._replace, self._written_path = mode != "xb", path
+        if mode == "rb":
+            self._file = fs.connection.open_raw(path, quorum=fs.quorum if quorum is None else quorum)
+            options["size"] = self._file.stat().size
+        else:
+            if not autocommit:
+                self._written_path = posixpath.join(posixpath.dirname(path), f".fsspec-{uuid.uuid4().hex}")
+            self._file = fs.connection.open_raw(self._written_path, mode)
+        super().__init__(fs, path, mode.replace("x", "w"), autocommit=autocommit, **options)
+        self.loc = self._file.tell()
+
+    def _fetch_range(self, start: int, end: int) -> bytes:
+        return self._file.pread(max(0, min(end, self.size) - start), start)
+
+    def write(self, data: Any) -> int:
+        """Passes the data on at once: the library has its own buffer."""
+        count = self._file.write(data)
+        self.loc += count
+        return count
+
+    def flush(self, force: bool = False) -> None:
+        self._file.flush()
+
+    def close(self) -> None:
+        if not self.closed:
+            with self._file:
+                super().close()
+
+    def commit(self) -> None:
+        self.close()
+        self.fs.connection.rename(self._written_path, self.path, replace=self._replace)
+
+    def discard(self) -> None:
+        self.close()
+        if self._written_path != self.path:
+            self.fs.rm_file(self._written_path)

@@ -1,0 +1,60 @@
+"""Record files: many producers append whole records, and readers follow from an offset."""
+
+import ctypes
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+
+from . import _native
+from ._handle import Handle
+from .errors import PartialAppend, UnknownOutcome
+
+
+@dataclass(frozen=True)
+class Record:
+    offset: int
+    next_offset: int  # a reader that starts there continues after this record
+    data: bytes
+
+
+class Producer(Handle):
+    def append(self, record: _native.Data) -> int:
+        """Returns the record's offset once the write quorum has it."""
+        content = _native.data(record)
+        return self._call("append", content, len(content))
+
+    def extend(self, records: Iterable[_native.Data]) -> list[int]:
+        """Appends a batch in order. Only after PartialAppend or UnknownOutcome can a part of it be stored."""
+        contents = [_native.data(record) for record in records]
+        batch = (_native.Bytes * len(contents))(*((content, len(content)) for content in contents))
+        offsets, stored = (ctypes.c_uint64 * len(contents))(), ctypes.c_size_t()
+        try:
+            self._call("append_batch", batch, len(contents), offsets, ctypes.byref(stored))
+        except UnknownOutcome as error:
+            error.offsets = offsets[:stored.value]
+            raise
+        except OSError as error:
+            if stored.value == 0:
+                raise
+            partial = PartialAppend(error.errno, error.strerror)
+            partial.offsets = offsets[:stored.value]
+            raise partial from None
+        return offsets[:]
+
+
+class Reader(Handle):
+    def next(self, timeout: float | None = None) -> Record | None:
+        """None if no record comes within `timeout` seconds."""
+        with _native.result(_native.Record) as found:
+            if not self._wait("reader_next", timeout, found):
+                return None
+            raw = found[0]
+            return Record(raw.offset, raw.next_offset, ctypes.string_at(raw.data, raw.size))
+
+    def follow(self, timeout: float | None = None) -> Iterator[Record]:
+        """Ends after `timeout` seconds without a record."""
+        while record := self.next(timeout):
+            yield record
+
+    def __iter__(self) -> Iterator[Record]:
+        """Up to the end of the file."""
+        return self.follow(0)
