@@ -4,6 +4,7 @@
 #include <array>
 #include <random>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "common/features.h"
@@ -194,7 +195,7 @@ TEST_F(TransactionTest, RandomStepsLeaveTheMetadataConsistent) {
   EXPECT_GT(committed, 30);
   std::string cursor;
   do {
-    const auto page = CheckPage(h_.core().txn(), InodeId(), cursor, 1000);
+    const auto page = CheckPage(h_.core().txn(), kRootInode, cursor, 1000);
     ASSERT_TRUE(page.ok());
     ASSERT_EQ(page->problems_size(), 0) << page->ShortDebugString();
     cursor = page->cursor();
