@@ -18,6 +18,7 @@ namespace {
 
 constexpr int kMaxSources = 64;
 constexpr uint32_t kMaxListed = 2000;  // in one answer
+constexpr uint32_t kMaxDigestedBytes = 1u << 20;  // other commands wait meanwhile
 
 Result<SyncTask> CheckSync(ChunkId chunk, const proto::SyncCommand& command) {
   SyncTask task;
@@ -54,6 +55,16 @@ Result<SyncTask> CheckFork(ChunkId chunk, const proto::ForkCommand& command) {
   task.length = command.length();
   task.fork_of = LocalSource{ChunkId{command.source()}, FromProto(command.stamp())};
   return task;
+}
+
+Status AddDigests(DiskSet& disks, ChunkId chunk, const proto::DigestCommand& command, proto::ChunkResult* result) {
+  if (command.length() > kMaxDigestedBytes)
+    return {StatusCode::kInvalidArgument, "digests of " + std::to_string(command.length()) + " bytes in one command"};
+  const wire::DigestsRequest request{chunk, FromProto(command.stamp()), command.offset(), command.length()};
+  uint64_t chunk_length = 0;
+  CAIRN_ASSIGN_OR_RETURN(const std::vector<wire::Digest> digests, disks.Digests(request, &chunk_length));
+  for (const wire::Digest& digest : digests) result->add_digests(digest.data(), digest == wire::Digest{} ? 0 : digest.size());
+  return Status::Ok();
 }
 
 bool CopiesData(const proto::ChunkCommand& command) { return command.has_sync() || command.has_fork(); }
@@ -238,6 +249,7 @@ proto::ChunkResult CommandExecutor::ExecuteQuick(const proto::ChunkCommand& comm
   info.chunk = chunk;
   Status status;
   bool gone = false;
+  proto::ChunkResult result;
   if (!chunk) {
     status = Status(StatusCode::kInvalidArgument, "a command names no chunk");
   } else if (status = disks_->CheckResponsive(chunk); status.ok()) {
@@ -274,6 +286,13 @@ proto::ChunkResult CommandExecutor::ExecuteQuick(const proto::ChunkCommand& comm
         status = disks_->Unquarantine(chunk);
         *wants_flush = status.ok();
         break;
+      case proto::ChunkCommand::kDigest:
+        status = AddDigests(*disks_, chunk, command.digest(), &result);
+        break;
+      case proto::ChunkCommand::kOutvote:
+        status = disks_->MarkOutvoted(chunk);
+        *wants_flush = status.ok();
+        break;
       case proto::ChunkCommand::kListQuarantine:
       case proto::ChunkCommand::kList:
       case proto::ChunkCommand::kSync:
@@ -285,7 +304,6 @@ proto::ChunkResult CommandExecutor::ExecuteQuick(const proto::ChunkCommand& comm
         break;
     }
   }
-  proto::ChunkResult result;
   ToProto(status, result.mutable_status());
   if (!status.ok() && !disks_->CheckResponsive(chunk).ok()) {
     result.set_refused_here(true);

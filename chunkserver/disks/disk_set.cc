@@ -445,6 +445,12 @@ Status DiskSet::MarkCorrupt(ChunkId chunk, uint64_t offset) {
   return store->MarkCorrupt(chunk, offset);
 }
 
+Status DiskSet::MarkOutvoted(ChunkId chunk) {
+  const auto held = Hold(chunk);
+  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));
+  return store->MarkOutvoted(chunk);
+}
+
 Status DiskSet::TakeAsItIs(ChunkId chunk) {
   const auto held = Hold(chunk);
   CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));

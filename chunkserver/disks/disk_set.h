@@ -140,6 +140,7 @@ class DiskSet {
   Status SyncInstall(ChunkId chunk, Stamp base);
   void SyncAbandon(ChunkId chunk);
   Status MarkCorrupt(ChunkId chunk, uint64_t offset);
+  Status MarkOutvoted(ChunkId chunk);
   Status TakeAsItIs(ChunkId chunk);
   // Whether a disk failed or lost what was not synced after epoch `since` was given out.
   bool MayHaveForgottenSince(Epoch since) const;

@@ -380,6 +380,16 @@ Status LogChunkStore::MarkCorrupt(ChunkId chunk, uint64_t offset) {
   return MarkDamagedLocked(chunk, present, Damage::kBlocks);
 }
 
+Status LogChunkStore::MarkOutvoted(ChunkId chunk) {
+  CAIRN_ASSIGN_OR_RETURN(const auto lock, LockUnlessHung());
+  CAIRN_RETURN_IF_ERROR(CheckWritable());
+  CAIRN_ASSIGN_OR_RETURN(const Present present, Load(chunk));
+  if (!present.visible)
+    return {StatusCode::kUnknownChunk, "chunk " + ToString(chunk) + " is not on this disk"};
+  CAIRN_LOG(Error, "{}: chunk {} differs from the majority of its replicas", options_.directory, ToString(chunk));
+  return MarkDamagedLocked(chunk, present, Damage::kMissed);
+}
+
 Status LogChunkStore::TakeAsItIs(ChunkId chunk) {
   CAIRN_ASSIGN_OR_RETURN(const auto lock, LockUnlessHung());
   CAIRN_RETURN_IF_ERROR(CheckWritable());

@@ -247,6 +247,8 @@ class ChunkStore {
 
   // A reader or the scrubber found a bad block: remembered (ReplicaInfo.corrupt) until a sync replaced it.
   virtual Status MarkCorrupt(ChunkId chunk, uint64_t offset) = 0;
+  // Other replicas prove it wrong although its checksums match: not read (ReplicaInfo.missed) until a sync replaced it.
+  virtual Status MarkOutvoted(ChunkId chunk) { return MarkCorrupt(chunk, 0); }
   // An operator accepted a loss: a corrupt replica is served again, with holes for its bad blocks. Others stay as they are.
   virtual Status TakeAsItIs(ChunkId chunk) { return Status::Ok(); }
 

@@ -96,6 +96,7 @@ class LogChunkStore final : public ChunkStore, private BlockReader {
   void SyncAbandon(ChunkId chunk) override;
 
   Status MarkCorrupt(ChunkId chunk, uint64_t offset) override;
+  Status MarkOutvoted(ChunkId chunk) override;
   Status TakeAsItIs(ChunkId chunk) override;
   using ChunkStore::Reclaim;
   Result<uint64_t> Reclaim(const Rest& rest) override;

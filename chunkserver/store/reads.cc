@@ -28,8 +28,8 @@ Status CheckReadable(ChunkId chunk, const ChunkEntry& entry, Stamp want, bool ex
   CAIRN_RETURN_IF_ERROR(replication::CheckRead(entry.state, want, exact));
   if (entry.damage != Damage::kMissed) return Status::Ok();
   return {StatusCode::kDamaged, "chunk " + ToString(chunk) +
-                                    " may lack changes here: records of it were lost with a damaged part of the log; it is "
-                                    "repaired from another replica"};
+                                    " may lack changes here: records of it were lost with a damaged part of the log, or "
+                                    "other replicas outvoted it; it is repaired from another replica"};
 }
 
 Status FirstDamage(ChunkId chunk, uint64_t offset, std::span<const std::byte> data,

@@ -44,7 +44,7 @@ void Commander::Flush() {
       ++state.outstanding;
       const proto::SyncCommand& sync = next.command.sync();
       // A range may have to be read from disk, so it travels alone.
-      const bool slow = next.command.has_sync() || next.command.has_fork() || next.command.has_sync_all();
+      const bool slow = next.command.has_sync() || next.command.has_fork() || next.command.has_sync_all() || next.command.has_digest();
       if (!slow && next.command.list().digest().empty()) {
         quick.push_back(std::move(next));
         if (quick.size() == options_.max_batch) SendBatch(server, state, &quick);
@@ -122,6 +122,7 @@ void Commander::OnResult(ServerId server, const proto::CommandResult& result) {
       outcome.bytes_differing = one.bytes_differing();
       outcome.refused_here = one.refused_here();
       outcome.digest_matches = one.digest_matches();
+      outcome.digests.assign(one.digests().begin(), one.digests().end());
       for (const proto::ReplicaInfoProto& replica : one.listed()) outcome.listed.push_back(FromProto(replica));
       outcome.quarantine_until.assign(one.quarantine_until().begin(), one.quarantine_until().end());
     } else {

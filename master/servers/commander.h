@@ -13,6 +13,7 @@
 #include <functional>
 #include <map>
 #include <set>
+#include <string>
 #include <unordered_map>
 #include <vector>
 
@@ -36,6 +37,7 @@ struct CommandOutcome {
   bool digest_matches = false;  // a list: `listed` has only what the digest left out
   std::vector<replication::ReplicaInfo> listed;
   std::vector<uint64_t> quarantine_until;  // for each of `listed`, of a quarantine
+  std::vector<std::string> digests;
 };
 
 // Copying a chunk of up to this size costs round trips and disk syncs rather than bandwidth.
