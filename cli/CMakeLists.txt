@@ -28,6 +28,7 @@ target_sources(cairn_cli PRIVATE
   mirror/tree_comparison.cc)
 target_sources(cairn_cli PRIVATE feed/feed_commands.cc feed/watch_command.cc)
 target_sources(cairn_cli PRIVATE transactions/script.cc transactions/transaction_commands.cc)
+target_sources(cairn_cli PRIVATE records/line_batches.cc records/record_commands.cc)
 target_compile_definitions(cairn_cli PRIVATE CAIRN_VERSION="${PROJECT_VERSION}")
 
 cairn_binary(cairn SOURCES main.cc DEPS cairn_cli cairn_client)

@@ -20,15 +20,21 @@ Status AwaitDescriptor(int fd, short event) {
 
 }  // namespace
 
+Result<size_t> ReadAvailable(int fd, std::span<std::byte> buffer, const std::string& name) {
+  while (true) {
+    CAIRN_RETURN_IF_ERROR(AwaitDescriptor(fd, POLLIN));
+    const ssize_t n = read(fd, buffer.data(), buffer.size());
+    if (n >= 0) return static_cast<size_t>(n);
+    if (errno != EINTR && errno != EAGAIN) return ErrnoStatus(errno, "read " + name);
+  }
+}
+
 Result<size_t> ReadStream(int fd, std::span<std::byte> buffer, const std::string& name) {
   size_t filled = 0;
   while (filled < buffer.size()) {
-    CAIRN_RETURN_IF_ERROR(AwaitDescriptor(fd, POLLIN));
-    const ssize_t n = read(fd, buffer.data() + filled, buffer.size() - filled);
-    if (n < 0 && (errno == EINTR || errno == EAGAIN)) continue;
-    if (n < 0) return ErrnoStatus(errno, "read " + name);
+    CAIRN_ASSIGN_OR_RETURN(const size_t n, ReadAvailable(fd, buffer.subspan(filled), name));
     if (n == 0) break;
-    filled += static_cast<size_t>(n);
+    filled += n;
   }
   return filled;
 }
@@ -42,6 +48,11 @@ Status WriteStream(int fd, std::span<const std::byte> data, const std::string& n
     data = data.subspan(static_cast<size_t>(n));
   }
   return Status::Ok();
+}
+
+bool StandardOutputIsClosed() {
+  pollfd output{.fd = STDOUT_FILENO, .events = 0, .revents = 0};
+  return poll(&output, 1, 0) == 1 && (output.revents & POLLERR) != 0;
 }
 
 Result<size_t> StandardInput::Read(uint64_t, std::span<std::byte> buffer) {

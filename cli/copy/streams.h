@@ -9,10 +9,14 @@
 
 namespace cairn::cli {
 
+// Waits for at least one byte; 0 means the end.
+Result<size_t> ReadAvailable(int fd, std::span<std::byte> buffer, const std::string& name);
 // Fills `buffer`, unless the stream ends.
 Result<size_t> ReadStream(int fd, std::span<std::byte> buffer, const std::string& name);
 // A blocking descriptor can be interrupted only in the main thread, which receives the signals.
 Status WriteStream(int fd, std::span<const std::byte> data, const std::string& name);
+// Whether the reader of the pipe has gone, which a command with nothing to print would not notice.
+bool StandardOutputIsClosed();
 
 class StandardInput final : public Reader {
  public:

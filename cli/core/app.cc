@@ -10,6 +10,7 @@
 #include "cli/core/config.h"
 #include "cli/core/find_expression.h"
 #include "cli/feed/feed_commands.h"
+#include "cli/records/record_commands.h"
 #include "cli/transactions/transaction_commands.h"
 #include "common/command_pages.h"
 #include "common/escape.h"
@@ -97,6 +98,7 @@ int RunCommandLine(Context& context, int argc, const char* const* argv) {
   RegisterMirrorCommands(app, context);
   RegisterCloneCommand(app, context);
   RegisterTransactionCommands(app, context);
+  RegisterRecordCommands(app, context);
   RegisterFeedCommands(app, context);
   RegisterWatchCommand(app, context);
   RegisterAdminCommands(app, context);

@@ -1,6 +1,4 @@
 #include <fmt/format.h>
-#include <poll.h>
-#include <unistd.h>
 
 #include <CLI/CLI.hpp>
 #include <chrono>
@@ -10,6 +8,7 @@
 #include <thread>
 #include <utility>
 
+#include "cli/copy/streams.h"
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
 #include "cli/feed/feed_commands.h"
@@ -49,12 +48,6 @@ std::string WatchedChangeText(const client::Change& change) {
                      Printable(change.path), change.rescan ? " (rescan)" : "");
 }
 
-// Otherwise `cairn watch | head -1` would end only at the second change.
-bool WatchOutputIsClosed() {
-  pollfd output{.fd = STDOUT_FILENO, .events = 0, .revents = 0};
-  return poll(&output, 1, 0) == 1 && (output.revents & POLLERR) != 0;
-}
-
 Status RunWatch(Context& context, const WatchOperands& operands) {
   Sessions sessions(context);
   CAIRN_ASSIGN_OR_RETURN(const FeedTarget target, OpenFeedTarget(context, sessions, operands.path));
@@ -78,7 +71,7 @@ Status RunWatch(Context& context, const WatchOperands& operands) {
     away = false;
     if (const std::optional<client::Change>& change = *next) {
       *context.out << (context.json ? WatchedChangeJson(*change) : WatchedChangeText(*change)) << std::endl;
-    } else if (WatchOutputIsClosed()) {
+    } else if (StandardOutputIsClosed()) {
       break;
     }
     if (operands.no_follow && watcher->caught_up()) break;

@@ -16,6 +16,7 @@ struct FileAppendState {
   uint64_t call_lease = 0;           // the lease that it holds; 0 once a recall has stopped waiting for it
   int call_writes = 0;               // in progress
   int waiting_recalls = 0;
+  int record_writers = 0;  // that have the file open; they get longer turns with the lease
   // During this lease tenure, the kernel's idea of the size is at least least_kernel_size.
   uint64_t tenure = 0;
   uint64_t least_kernel_size = 0;

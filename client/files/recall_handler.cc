@@ -19,6 +19,8 @@ constexpr auto kReturningWait = milliseconds(2'000);  // another recall may wait
 constexpr size_t kAnswersKept = 4'096;
 constexpr int64_t kProgressMs = 1'000;
 constexpr size_t kRecallFlushThreads = 64;
+// Each record waits for its quorum, so an ordinary burst would hold too few to pay for the hand-over.
+constexpr int kBurstsPerRecordTurn = 10;
 
 }  // namespace
 
@@ -141,11 +143,13 @@ bool RecallHandler::MayReadOn(const proto::RecallItem& item) {
 // mount is not at it any more when the recall comes, and gives it back at once.
 void RecallHandler::LetBurstGoOn(OpenFile& file) {
   MutexLock lock(file.mu);
-  const auto end = file.granted + options_.burst;
+  const int scale = file.appends.record_writers > 0 ? kBurstsPerRecordTurn : 1;
+  const auto end = file.granted + scale * options_.burst;
+  const auto gap = scale * options_.burst_gap;
   for (auto now = steady_clock::now(); now < end && !shutdown_->stopping(); now = steady_clock::now()) {
     const bool inside = file.users > 0;
-    if (!inside && now - file.left >= options_.burst_gap) return;
-    const steady_clock::duration pause = inside ? options_.burst_gap : options_.burst_gap - (now - file.left);
+    if (!inside && now - file.left >= gap) return;
+    const steady_clock::duration pause = inside ? gap : gap - (now - file.left);
     file.mu.unlock();
     std::this_thread::sleep_for(std::min({pause, end - now, steady_clock::duration(milliseconds(10))}));
     file.mu.lock();

@@ -118,7 +118,9 @@ ClientImpl::ClientImpl(ClientParts parts)
                   parts.options.write_timeout_ms, std::move(parts.sync_servers)),
       lock_ops_(&locks_, &handles_),
       trash_(&master_),
-      policies_(&master_) {}
+      policies_(&master_),
+      records_({this, &session_, &cache_, &master_, &written_, &handles_, &gate_, &lowering_, &pacer_,
+                &syncs_, &writes_, parts.clock}) {}
 
 Result<std::unique_ptr<ClientImpl>> ClientImpl::Start(ClientParts parts) {
   if (parts.options.hard) parts.options.request_timeout_ms = kNoTimeLimitMs;

@@ -62,6 +62,7 @@
 #include "client/ops/trash_ops.h"
 #include "client/ops/write_ops.h"
 #include "client/ops/xattr_ops.h"
+#include "client/records/record_client.h"
 #include "client/session/session.h"
 #include "client/transactions/transaction_client.h"
 
@@ -146,6 +147,7 @@ class ClientImpl final : public Client {
                       proto::SnapshotReply* reply) override {
     return SendSnapshotRequest(master_, caller, request, reply);
   }
+  RecordFiles* records() override { return &records_; }
   ChangeFeed* feed() override { return &feed_; }
   Result<TreeUsage> GetUsage(const Caller& caller, InodeId directory, UsageQuery query) override {
     return policies_.GetUsage(caller, directory, query);
@@ -288,6 +290,7 @@ class ClientImpl final : public Client {
   LockOps lock_ops_;
   TrashOps trash_;
   PolicyOps policies_;
+  RecordClient records_;
   const std::unique_ptr<Transactions> transactions_ = MakeTransactions(this, &session_, &master_, &opens_);
   FeedClient feed_{this, &master_};
 };

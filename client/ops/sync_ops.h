@@ -43,11 +43,12 @@ class SyncOps {
 
   // Fsync without the handle's pending error.
   Status SyncFile(const FilePtr& file, const Caller& caller, bool data_only);
+  // One attempt at it, for a caller that is inside the gate and does not hold order_mu.
+  Status SyncUnderLease(const FilePtr& file, bool data_only);
   // Remembers which files a mutation that was answered has changed. Does not block.
   void NoteChanges(const proto::Request& request, const proto::Reply& reply);
 
  private:
-  Status SyncUnderLease(const FilePtr& file, bool data_only);
   // The part of a sync that concerns the master: tells it what there is to tell, and waits for its disk where
   // that is needed.
   Status SyncMasterFor(const FilePtr& file, bool data_only);

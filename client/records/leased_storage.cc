@@ -1,0 +1,108 @@
+#include "client/records/leased_storage.h"
+
+#include <shared_mutex>
+#include <span>
+
+#include "client/interrupt.h"
+
+namespace cairn::client {
+namespace {
+
+Status RecordLeaseEnded() { return {StatusCode::kLeaseLost, "the lease on the file ended"}; }
+
+}  // namespace
+
+LeasedStorage::LeasedStorage(const Parts& parts, Handle handle)
+    : parts_(parts),
+      handle_(handle),
+      open_(parts.handles->Find(handle)),
+      file_(open_->file),
+      order_(file_->order_mu, std::defer_lock) {
+  const MutexLock lock(file_->mu);
+  if (open_->flags.write) ++file_->appends.record_writers;
+}
+
+LeasedStorage::~LeasedStorage() {
+  {
+    const MutexLock lock(file_->mu);
+    if (open_->flags.write) --file_->appends.record_writers;
+  }
+  (void)parts_.client->Close(handle_);  // each append has reported its own outcome
+}
+
+// Reads and writes share one limit.
+Status LeasedStorage::Pace(uint64_t bytes) { return parts_.pacer->BeforeWrite(handle_, bytes); }
+
+Status LeasedStorage::Step(LeaseFor purpose, uint64_t around, const Work& work) {
+  const LeaseNeed need{.kind = purpose == LeaseFor::kAppending ? LeaseKind::kWrite : LeaseKind::kRead,
+                       .offset = around};
+  credit_.emplace(parts_.writes->CreditFor(*file_));
+  Status status;
+  for (Attempts attempts; parts_.lowering->Again(file_, &attempts);) {
+    CAIRN_ASSIGN_OR_RETURN(FileUse use, parts_.gate->Enter(file_, need, open_->caller));
+    status = RunInsideGate(purpose, work);
+    if (order_.owns_lock()) order_.unlock();
+    // Also if nothing was written, so that the lease is given back.
+    if (purpose == LeaseFor::kAppending) parts_.written->Mark(file_, /*unsynced=*/false);
+    use.Leave();
+    if (credit_->is_short()) {
+      CAIRN_RETURN_IF_ERROR(credit_->Ask());
+      attempts = {};
+    } else if (status.code() != StatusCode::kLeaseLost) {
+      break;
+    }
+  }
+  return status;
+}
+
+Status LeasedStorage::RunInsideGate(LeaseFor purpose, const Work& work) {
+  if (purpose == LeaseFor::kAppending) CAIRN_RETURN_IF_ERROR(LockInterruptibly(order_));
+  lease_ = Attached(*file_);
+  const std::optional<NodeView> view = parts_.cache->Peek(file_->inode);
+  if (!view || lease_.kind == LeaseKind::kNone) return RecordLeaseEnded();
+  const RecordFileState state{
+      .size = file_->data->Size(), .lease = lease_.tenure, .removed = view->attr.nlink == 0};
+  // The size includes what this client has buffered, which could still be lost.
+  CAIRN_RETURN_IF_ERROR(UnderSameLease(file_->data->Clean() ? Status::Ok() : file_->data->Flush()));
+  return work(state);
+}
+
+Status LeasedStorage::UnderSameLease(Status status) const {
+  if (Attached(*file_) != lease_) return RecordLeaseEnded();
+  return status;
+}
+
+Result<std::string> LeasedStorage::Read(uint64_t offset, size_t length) {
+  std::string bytes(length, '\0');
+  const Result<size_t> read = file_->data->Read(offset, std::as_writable_bytes(std::span(bytes)));
+  CAIRN_RETURN_IF_ERROR(UnderSameLease(read.status()));
+  // Cached bytes pass no chunkserver that would notice a lapse.
+  if (!parts_.session->LeasesValid() || parts_.cache->Lease(file_->inode).tenure != lease_.tenure)
+    return RecordLeaseEnded();
+  bytes.resize(*read);
+  return bytes;
+}
+
+Status LeasedStorage::Submit(uint64_t offset, std::string_view bytes) {
+  std::shared_lock shared(file_->write_mu, std::defer_lock);
+  CAIRN_RETURN_IF_ERROR(LockInterruptibly(shared));
+  if (!credit_->Spend(offset, bytes.size())) return {StatusCode::kQuotaExceeded, "no credit for the records"};
+  CAIRN_RETURN_IF_ERROR(UnderSameLease(Status::Ok()));
+  CAIRN_RETURN_IF_ERROR(file_->data->WriteWhole(offset, std::as_bytes(std::span(bytes)),
+                                                WallTime(*parts_.clock), /*call=*/nullptr));
+  parts_.gate->NoteWrite(*file_, offset, bytes.size());
+  parts_.written->Mark(file_);
+  return Status::Ok();
+}
+
+Status LeasedStorage::Confirm() { return UnderSameLease(file_->data->Flush()); }
+
+Status LeasedStorage::SyncChunks() { return UnderSameLease(file_->data->FlushDurable()); }
+
+Status LeasedStorage::SyncFile() {
+  order_.unlock();  // the commit takes it
+  CAIRN_RETURN_IF_ERROR(parts_.master->TellLostCommands());
+  return UnderSameLease(parts_.syncs->SyncUnderLease(file_, /*data_only=*/true));
+}
+
+}  // namespace cairn::client
