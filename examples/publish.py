@@ -19,8 +19,8 @@ def publish(cluster: cairn.Connection, directory: str, release: str, files: list
     cluster.makedirs(draft)
     try:
         for file in files:
-            with open(file, "rb") as source, cluster.open(f"{draft}/{os.path.basename(file)}", "xb") as target:
-                shutil.copyfileobj(source, target)
+            with open(file, "rb") as source, cluster.open(f"{draft}/{os.path.basename(file)}", "xb") as copy:
+                shutil.copyfileobj(source, copy)
         with cluster.transaction() as transaction:  # it also syncs the files in the draft
             transaction.require_absent(f"{directory}/{release}")
             transaction.rename(draft, f"{directory}/{release}")

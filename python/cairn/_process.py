@@ -20,11 +20,16 @@ streams: "weakref.WeakSet[Closable]" = weakref.WeakSet()  # those that buffer wr
 _connections: "weakref.WeakSet[Closable]" = weakref.WeakSet()
 
 
+def _close(closable: Closable) -> None:
+    with contextlib.suppress(ValueError):  # a stream whose buffer was detached
+        closable.close()
+
+
 def close_each(closables: Sequence[Closable]) -> None:
     """In order, and all of them even if one fails."""
     with contextlib.ExitStack() as stack:
         for closable in reversed(closables):
-            stack.callback(closable.close)
+            stack.callback(_close, closable)
 
 
 def close_at_exit(connection: Closable) -> None:

@@ -149,7 +149,8 @@ class Connection:
 
     def utime(self, path: Path, *, ns: tuple[int, int] | None = None) -> None:
         """Sets the times of access and modification; by default to now."""
-        times = [ctypes.byref(_native.Time(*divmod(_native.number("a time", time), 10**9))) for time in ns or ()]
+        times = [ctypes.byref(_native.Time(*divmod(_native.number("a time", time), 10**9)))
+                 for time in ns or ()]
         self._call("set_times", path, *(times or (None, None)))
 
     def open_raw(self, path: Path, mode: str = "rb", *, quorum: Quorum = False, sync: bool = False) -> File:

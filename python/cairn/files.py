@@ -80,7 +80,8 @@ class Chunk:
 
     @staticmethod
     def _of(raw: _native.Chunk) -> "Chunk":
-        return Chunk(raw.offset, raw.length, raw.id, tuple(map(Replica._of, raw.replicas[:raw.replica_count])))
+        replicas = tuple(map(Replica._of, raw.replicas[:raw.replica_count]))
+        return Chunk(raw.offset, raw.length, raw.id, replicas)
 
 
 def _open_flags(mode: str, quorum: Quorum) -> int:

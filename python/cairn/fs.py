@@ -1,18 +1,22 @@
 """The fsspec file system for cairn://HOST:PORT/PATH, and for cairn:///PATH in the default cluster."""
 
+import contextlib
 import errno
 import glob
 import posixpath
+import stat
 import uuid
 from datetime import datetime, timezone
 from typing import Any
 
+from fsspec import register_implementation
 from fsspec.spec import AbstractBufferedFile, AbstractFileSystem
 from fsspec.utils import stringify_path
 
 from .connection import connect
 from .files import Attributes, Chunk, Quorum
 
+_TYPES = {stat.S_IFDIR: "directory", stat.S_IFREG: "file", stat.S_IFLNK: "link"}
 _FSSPEC_OPTIONS = ("use_listings_cache", "listings_expiry_time", "max_paths", "asynchronous", "loop")
 
 
@@ -25,7 +29,7 @@ def _split(url: Any) -> tuple[str, str]:
 
 
 def _details(path: str, found: Attributes) -> dict[str, Any]:
-    kind = "directory" if found.is_dir else "file" if found.is_file else "link" if found.is_symlink else "other"
+    kind = _TYPES.get(stat.S_IFMT(found.mode), "other")
     return {"name": path, "type": kind, "size": found.size, "islink": found.is_symlink, "ino": found.inode,
             "mode": found.mode, "uid": found.uid, "gid": found.gid, "nlink": found.nlink,
             "mtime": found.mtime_ns / 1e9, "created": found.btime_ns / 1e9}
@@ -94,6 +98,12 @@ class CairnFileSystem(AbstractFileSystem):  # type: ignore[misc]
                 if error.errno not in (errno.ELOOP, errno.EACCES):
                     raise
         return _details(path, found)
+
+    def walk(self, path: str, *arguments: Any, **kwargs: Any) -> Any:
+        """The base class skips a directory that it cannot list, so a data set could silently lose files."""
+        with contextlib.suppress(FileNotFoundError, NotADirectoryError, PermissionError):
+            self.connection.scandir(self._strip_protocol(path))
+        return super().walk(path, *arguments, **kwargs)
 
     def created(self, path: str) -> datetime:
         return datetime.fromtimestamp(self.info(path)["created"], timezone.utc)
@@ -223,3 +233,7 @@ class CairnFile(AbstractBufferedFile):  # type: ignore[misc]
         self.close()
         if self._written_path != self.path:
             self.fs.rm_file(self._written_path)
+
+
+# An installed package is found through its entry point. This serves one that is only on PYTHONPATH.
+register_implementation("cairn", CairnFileSystem, clobber=True)

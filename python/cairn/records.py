@@ -25,7 +25,7 @@ class Producer(Handle):
     def extend(self, records: Iterable[_native.Data]) -> list[int]:
         """Appends a batch in order. Only after PartialAppend or UnknownOutcome can a part of it be stored."""
         contents = [_native.data(record) for record in records]
-        batch = (_native.Bytes * len(contents))(*((content, len(content)) for content in contents))
+        batch = (_native.Bytes * len(contents))(*(_native.Bytes(each, len(each)) for each in contents))
         offsets, stored = (ctypes.c_uint64 * len(contents))(), ctypes.c_size_t()
         try:
             self._call("append_batch", batch, len(contents), offsets, ctypes.byref(stored))

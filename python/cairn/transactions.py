@@ -58,7 +58,8 @@ class Transaction:
 
     def put(self, path: Path, data: Data, mode: int = 0o666) -> None:
         content = _native.data(data)
-        self._add(_Kind.PUT, path, data=content, size=len(content), mode=_native.mode(mode) | _native.MODE_GIVEN)
+        self._add(_Kind.PUT, path, data=content, size=len(content),
+                  mode=_native.mode(mode) | _native.MODE_GIVEN)
 
     def mkdir(self, path: Path, mode: int = 0o777) -> None:
         self._add(_Kind.MKDIR, path, mode=_native.mode(mode) | _native.MODE_GIVEN)
