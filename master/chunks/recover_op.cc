@@ -15,6 +15,7 @@
 #include "master/sessions/lease_table.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
+#include "master/state/spanning_appends.h"
 #include "master/store/meta_store.h"
 
 namespace cairn::master {
@@ -72,7 +73,7 @@ std::optional<uint64_t> Recoveries::EndWithoutRoom(InodeId inode) {
     if (!length || !file || !record || record->state() == proto::CHUNK_DELETING) return std::nullopt;
     if (*length != 0) end = std::max(end, record->index() * file->chunk_bytes() + *length);
   }
-  return end;
+  return SizeProvenBy(deps_.meta, inode, file->chunk_bytes(), end);
 }
 
 Progress RecoverOp::Step() {

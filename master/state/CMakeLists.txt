@@ -9,6 +9,6 @@ cairn_library(cairn_master_state
           live_changes.cc origins.cc roll_forward.cc staging.cc staging_checks.cc wanted_tree.cc ops/staging.cc
           changes.cc fsck_history.cc history.cc history_removal.cc history_scope.cc inode_comparer.cc ops/repair_history.cc snapshot_reader.cc snapshots.cc
   DEPS cairn_meta_txn cairn_proto cairn_replication cairn_common)
-target_sources(cairn_master_state PRIVATE mirrors.cc)
+target_sources(cairn_master_state PRIVATE mirrors.cc spanning_appends.cc)
 target_sources(cairn_master_state PRIVATE feed_capture.cc feed_log.cc feed_places.cc)
 target_sources(cairn_master_state PRIVATE path_walker.cc ops/put.cc ops/transaction.cc)

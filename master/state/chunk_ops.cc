@@ -11,6 +11,7 @@
 #include "master/state/queries.h"
 #include "master/state/staging.h"
 #include "master/state/trash.h"
+#include "master/state/spanning_appends.h"
 
 namespace cairn::master {
 namespace {
@@ -314,15 +315,15 @@ void MarkModified(Context& c, InodeId inode) {
 void ReleaseWriteLease(Context& c, InodeId inode) {
   const std::optional<WriteLease> lease = WriteLeaseOf(c.txn(), inode);
   if (!lease) return;
-  if (Load<proto::WriteLeaseRecord>(c.txn(), Family::kWriteLeases, keys::Inode(inode))->times_follow()) MarkModified(c, inode);
+  proto::WriteLeaseRecord record = *Load<proto::WriteLeaseRecord>(c.txn(), Family::kWriteLeases, keys::Inode(inode));
+  if (record.times_follow()) MarkModified(c, inode);
   const std::vector<ChunkId> open = OpenChunksOf(c.txn(), inode);
   if (open.empty()) {
+    if (!record.spanning_appends().empty()) RemoveIncompleteAppend(c, inode);
     EndWriteLease(c, inode);
     return;
   }
-  proto::WriteLeaseRecord record;
-  record.set_session(lease->session.value());
-  record.set_lease(lease->lease.value());
+  record.clear_times_follow();
   record.set_vanished(true);
   Save(&c.txn(), Family::kWriteLeases, keys::Inode(inode), record);
   c.effects().chunks_to_recover.insert(c.effects().chunks_to_recover.end(), open.begin(), open.end());
@@ -330,7 +331,9 @@ void ReleaseWriteLease(Context& c, InodeId inode) {
 
 void EndVanishedLeaseIfResolved(Context& c, InodeId inode) {
   const std::optional<WriteLease> lease = WriteLeaseOf(c.txn(), inode);
-  if (lease && lease->vanished && OpenChunksOf(c.txn(), inode).empty()) EndWriteLease(c, inode);
+  if (!lease || !lease->vanished || !OpenChunksOf(c.txn(), inode).empty()) return;
+  RemoveIncompleteAppend(c, inode);
+  EndWriteLease(c, inode);
 }
 
 }  // namespace cairn::master

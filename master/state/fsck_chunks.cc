@@ -10,6 +10,7 @@
 #include "master/state/chunk_refs.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
+#include "master/state/spanning_appends.h"
 
 namespace cairn::master {
 
@@ -27,6 +28,9 @@ void FsckChecker::CheckContent(InodeId inode, const proto::InodeRecord& record) 
     const bool written = chunk_record->state() == proto::CHUNK_SEALED && chunk_record->length() > 0;
     if (written && record.chunk_bytes() != 0 &&
         index >= (record.size() + record.chunk_bytes() - 1) / record.chunk_bytes()) {
+      // A part of an append whose rest is still being written or recovered.
+      const uint64_t end = index * record.chunk_bytes() + chunk_record->length();
+      if (SizeProvenBy(reader_, inode, record.chunk_bytes(), end) != end) continue;
       Report("chunk-beyond-size", inode, chunk,
              "chunk " + std::to_string(index) + " lies beyond the size of " +
                  std::to_string(record.size()) + " bytes");

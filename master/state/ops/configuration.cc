@@ -11,6 +11,7 @@
 #include "master/state/ops/ops.h"
 #include "master/state/pending_shrinks.h"
 #include "master/state/queries.h"
+#include "master/state/spanning_appends.h"
 
 namespace cairn::master {
 namespace {
@@ -82,7 +83,7 @@ void ClearWriter(proto::ChunkRecord* record) {
 void GrowFile(Context& c, InodeId inode, const proto::ChunkRecord& record, uint64_t length) {
   Result<proto::InodeRecord> file = LoadInode(c.txn(), inode);
   if (!file.ok() || length == 0) return;
-  const uint64_t size = record.index() * file->chunk_bytes() + length;
+  const uint64_t size = SizeProvenBy(c.txn(), inode, file->chunk_bytes(), record.index() * file->chunk_bytes() + length);
   if (size <= file->size()) return;
   file->set_size(size);
   *file->mutable_mtime() = c.now();

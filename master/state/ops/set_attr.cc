@@ -10,6 +10,7 @@
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
 #include "master/state/xattrs.h"
+#include "master/state/spanning_appends.h"
 
 namespace cairn::master {
 namespace {
@@ -115,6 +116,7 @@ Status ChangeSize(Context& c, const proto::SetAttrOp& op, InodeId inode, proto::
   // Whatever size is recorded: under the lease the file may have grown beyond it, and its holder takes every chunk beyond the
   // new size for gone. A chunk that stayed would be handed out to it again, and its mutations be taken for repeats.
   CAIRN_RETURN_IF_ERROR(ShrinkChunks(c, op, inode, record));
+  ForgetSpanningAppends(c, inode, op.size());
   record->set_size(op.size());
   *record->mutable_mtime() = c.now();
   if (!Capable(*record, c.caller(), kCapFsetid)) record->set_mode(WithoutSetId(record->mode()));

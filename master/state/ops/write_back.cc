@@ -12,6 +12,7 @@
 #include "master/state/namespace_ops.h"
 #include "master/state/ops/ops.h"
 #include "master/state/pending_shrinks.h"
+#include "master/state/spanning_appends.h"
 
 namespace cairn::master {
 namespace {
@@ -108,7 +109,7 @@ Status SealChunk(Context& c, InodeId inode, const WriteLease& lease, const proto
   }
   if (seal.length() > chunk_bytes) return RefuseWriteBack(chunk, "is longer than chunks of this file can be");
   CAIRN_RETURN_IF_ERROR(CheckCarriers(before, seal));
-  *end = std::max(*end, EndOf(before, seal, chunk_bytes));
+  *end = std::max(*end, SizeProvenBy(c.txn(), inode, chunk_bytes, EndOf(before, seal, chunk_bytes)));
   proto::ChunkRecord record = before;
   record.set_state(proto::CHUNK_SEALED);
   *record.mutable_sealed() = seal.stamp();
@@ -162,6 +163,7 @@ Status ApplyCommit(Context& c, const proto::InodeCommit& commit) {
     return {StatusCode::kLeaseLost,
             "write lease " + std::to_string(commit.lease()) + " on inode " + ToString(inode) + " has ended"};
   }
+  CAIRN_RETURN_IF_ERROR(DeclareSpanningAppends(c, commit));
   uint64_t end = 0;
   for (const proto::ChunkSeal& seal : commit.seals()) {
     CAIRN_RETURN_IF_ERROR(SealChunk(c, inode, *lease, seal, record.chunk_bytes(), &end));
