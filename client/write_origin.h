@@ -26,6 +26,8 @@ class AppendCall {
   virtual ~AppendCall() = default;
   // True once no further write will belong to this call.
   virtual bool AwaitEnd(std::chrono::nanoseconds timeout) = 0;
+  // Never waits, and does not hurry the call. May notice the end late, so ask repeatedly.
+  virtual bool SeemsEnded() { return AwaitEnd({}); }
 };
 
 class WriteOrigin {

@@ -62,15 +62,26 @@ class AppendCalls::Call final : public client::AppendCall, public std::enable_sh
     const MutexLock lock(mu_);
     if (ended_) return true;
     if (!awaited_since_) awaited_since_ = Clock::now();
-    if (counted_ && !std::exchange(probing_, true))
-      owner_.readers_.Run([self = shared_from_this()] { self->Probe(); });
+    StartProbe();
     if (serving_ == 0 && !MayGoOn()) EndLocked();
     if (!ended_) changed_.WaitFor(mu_, timeout);
     return ended_;
   }
 
+  bool SeemsEnded() override {
+    const MutexLock lock(mu_);
+    if (ended_ || serving_ != 0) return ended_;
+    StartProbe();
+    return !MayGoOn() || (!counted_ && Clock::now() - served_ > kUncountedGap);
+  }
+
  private:
   using Clock = std::chrono::steady_clock;
+
+  void StartProbe() CAIRN_REQUIRES(mu_) {
+    if (counted_ && !std::exchange(probing_, true))
+      owner_.readers_.Run([self = shared_from_this()] { self->Probe(); });
+  }
 
   void EndLocked() CAIRN_REQUIRES(mu_) {
     ended_ = true;

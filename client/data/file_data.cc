@@ -172,6 +172,9 @@ class FileDataHandle final : public FileData {
   Status Write(uint64_t offset, std::span<const std::byte> data, TimeSpec now) override {
     return file_->pipeline.writer().Write(offset, data, now);
   }
+  Status WriteWhole(uint64_t offset, std::span<const std::byte> data, TimeSpec now, const std::shared_ptr<AppendCall>& call) override {
+    return file_->pipeline.writer().WriteWhole(offset, data, now, call);
+  }
   Status Zero(uint64_t offset, uint64_t length, TimeSpec now) override {
     const FileLock lock(file_->monitor);
     return file_->pipeline.writer().Zero(offset, length, now);

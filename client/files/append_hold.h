@@ -32,6 +32,7 @@ class AppendPiece {
   bool HoldsLease();
   // Inside the gate. Fails if writing at `offset` would tear the call.
   Status CheckContinues(uint64_t offset);
+  const std::shared_ptr<AppendCall>& call() const { return call_; }
   void NoteWritten(uint64_t end);
 
  private:

@@ -125,6 +125,21 @@ std::vector<Result<std::vector<ChunkPlace>>> MasterCalls::AnnounceEach(InodeId i
   return results;
 }
 
+Status MasterCalls::DeclareAppends(InodeId inode, Epoch lease, const std::vector<AppendSpan>& spans) {
+  proto::Request request;
+  proto::InodeCommit* commit = request.mutable_write_back()->add_commits();
+  commit->set_inode(inode.value());
+  commit->set_lease(lease.value());
+  commit->set_keep(proto::LEASE_WRITE);
+  commit->set_times_follow(true);
+  for (const AppendSpan& span : spans) {
+    proto::SpanningAppend* append = commit->add_spanning_appends();
+    append->set_begin(span.begin);
+    append->set_end(span.end);
+  }
+  return CallSystem(std::move(request)).status();
+}
+
 Result<std::vector<ChunkPlace>> MasterCalls::Layout(InodeId inode, uint64_t first, uint32_t count) {
   proto::Request request;
   proto::LayoutOp* op = request.mutable_layout();

@@ -41,6 +41,7 @@ class MasterCalls final : public MasterPort {
   std::vector<Result<std::vector<ChunkPlace>>> AnnounceEach(InodeId inode, Epoch lease,
                                                             const std::vector<ChunkRange>& ranges,
                                                             std::vector<SealedChunk> seals) override;
+  Status DeclareAppends(InodeId inode, Epoch lease, const std::vector<AppendSpan>& spans) override;
   Result<std::vector<ChunkPlace>> Layout(InodeId inode, uint64_t first, uint32_t count) override;
   Result<std::vector<ChunkPlace>> ExistingChunks(InodeId inode, uint64_t first, uint32_t count) override;
   Result<ChunkPlace> ChunkTrouble(InodeId inode, ChunkId chunk, Epoch epoch,

@@ -39,6 +39,11 @@ bool ByteBudget::TryAcquire(uint64_t bytes) {
   return true;
 }
 
+void ByteBudget::Overdraw(uint64_t bytes) {
+  MutexLock lock(mu_);
+  used_bytes_ += bytes;
+}
+
 void ByteBudget::Release(uint64_t bytes) {
   {
     MutexLock lock(mu_);

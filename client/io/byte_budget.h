@@ -25,6 +25,8 @@ class ByteBudget {
   Status Acquire(uint64_t bytes, int64_t timeout_ms);
   // Takes `bytes` if the bound allows it.
   bool TryAcquire(uint64_t bytes);
+  // Takes `bytes` even beyond the bound, for a holder that cannot release anything without them.
+  void Overdraw(uint64_t bytes);
   void Release(uint64_t bytes);
   // Of what was taken, `bytes` will stay for long (no write quorum): others get their room. Such bytes have a bound of their own, kAsideLimits
   // times as large; false: it is reached, and nothing changed.

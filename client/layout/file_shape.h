@@ -30,6 +30,7 @@ class FileShape {
   // While the master logs a truncation, chunks from this index on are neither placed nor written: the client
   // would lose track of them.
   uint64_t shrinking_from() const CAIRN_REQUIRES(FileRole::kLock) { return shrinking_from_; }
+  bool shrinking() const CAIRN_REQUIRES(FileRole::kLock) { return shrinking_from_ != kNoIndex; }
   void BeginShrink(uint64_t index) CAIRN_REQUIRES(FileRole::kLock) { shrinking_from_ = index; }
   void EndShrink() CAIRN_REQUIRES(FileRole::kLock) { shrinking_from_ = kNoIndex; }
 

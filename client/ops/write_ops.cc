@@ -105,7 +105,8 @@ Result<bool> WriteOps::TryWrite(OpenHandle& handle, uint64_t* offset, std::span<
       *offset = write.offset;
       continue;
     }
-    status = file->data->Write(*offset, data, WallTime(*clock_));
+    const TimeSpec now = WallTime(*clock_);
+    status = append ? file->data->WriteWhole(*offset, data, now, piece.call()) : file->data->Write(*offset, data, now);
     shared.unlock();
     if (status.code() == StatusCode::kLeaseLost) continue;
     gate_->NoteWrite(*file, *offset, status.ok() ? data.size() : 0);

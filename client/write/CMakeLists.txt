@@ -1,6 +1,6 @@
 # Write-behind and quorum writes (write_pipeline.h).
 cairn_library(cairn_client_write
-  SOURCES announcer.cc chunk_table.cc commit_tracker.cc dirty_extents.cc disk_syncer.cc file_writer.cc
+  SOURCES announcer.cc append_order.cc chunk_table.cc commit_tracker.cc dirty_extents.cc disk_syncer.cc file_writer.cc
           flusher.cc laggard_pacer.cc lease_closer.cc membership.cc mutation_log.cc mutation_sender.cc place_tracker.cc
           seal_gatherer.cc sealer.cc send_window.cc shared_window.cc staged_piece.cc stall_clock.cc
           sync_watch.cc tail_keeper.cc take_back.cc

@@ -38,13 +38,17 @@ DirtyExtents::Extent* DirtyExtents::LastTouching(uint64_t offset) {
   return &extent;
 }
 
+void DirtyExtents::Reserve(Extent& extent, size_t capacity) {
+  net::PooledBuffer larger = pool_->Acquire(capacity);
+  if (extent.length != 0) std::memcpy(larger.bytes.data(), extent.buffer.bytes.data(), extent.length);
+  extent.buffer = std::move(larger);
+}
+
 void DirtyExtents::Append(Extent& extent, std::span<const std::byte> data) {
   const size_t needed = extent.length + data.size();
   if (needed > extent.buffer.bytes.size()) {
     const bool streams = needed > kStreamBytes && extent.offset == filled_until_;
-    net::PooledBuffer larger = pool_->Acquire(streams ? kSlotBytes : CapacityFor(needed));
-    if (extent.length != 0) std::memcpy(larger.bytes.data(), extent.buffer.bytes.data(), extent.length);
-    extent.buffer = std::move(larger);
+    Reserve(extent, streams ? kSlotBytes : CapacityFor(needed));
   }
   std::memcpy(extent.buffer.bytes.data() + extent.length, data.data(), data.size());
   extent.length = needed;
@@ -52,7 +56,21 @@ void DirtyExtents::Append(Extent& extent, std::span<const std::byte> data) {
   bytes_ += data.size();
 }
 
+void DirtyExtents::WriteAppended(uint64_t offset, std::span<const std::byte> data, size_t expected_bytes) {
+  CAIRN_CHECK(empty() || (appended_ && offset == end()), "appends are buffered alone and in order");
+  if (empty()) extents_[offset].offset = offset;
+  appended_ = true;
+  Extent& extent = extents_.begin()->second;
+  const size_t needed = extent.length + data.size();
+  CAIRN_CHECK(needed <= 2 * kSlotBytes, "buffered appends fit one mutation");
+  if (needed > extent.buffer.bytes.size())
+    Reserve(extent, std::min<size_t>(CapacityFor(std::max(needed, expected_bytes)), 2 * kSlotBytes));
+  Append(extent, data);
+}
+
 uint64_t DirtyExtents::Write(uint64_t offset, std::span<const std::byte> data) {
+  CAIRN_CHECK(!appended(), "appends are logged before other writes are buffered");
+  appended_ = false;
   const uint64_t before = bytes_;
   while (!data.empty()) {
     Extent* extent = LastTouching(offset);

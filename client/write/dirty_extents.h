@@ -18,8 +18,7 @@
 
 namespace cairn::client {
 
-// The largest mutation of written data, and the alignment of those of a stream. At most
-// wire::kMaxTransferBytes.
+// The size and alignment of a stream's mutations. Those of appends are below twice this, which is wire::kMaxTransferBytes.
 inline constexpr uint64_t kSlotBytes = 1u << 20;
 
 // A range of the chunk, or of a buffer that is still to be filled.
@@ -39,7 +38,12 @@ class DirtyExtents {
  public:
   explicit DirtyExtents(net::BufferPool* pool) : pool_(pool) {}
 
-  // Returns the bytes that were not dirty before.
+  // Starts or extends a single extent that ignores slots. Precondition: empty(), or appended() and `offset` is the end.
+  // `expected_bytes` is a hint for the extent's final size.
+  void WriteAppended(uint64_t offset, std::span<const std::byte> data, size_t expected_bytes);
+  bool appended() const { return appended_ && !empty(); }
+
+  // Returns the bytes that were not dirty before. Precondition: not appended().
   uint64_t Write(uint64_t offset, std::span<const std::byte> data);
 
   // Takes out what should be sent now, by offset. With `all`, everything; otherwise extents that reach the
@@ -67,16 +71,18 @@ class DirtyExtents {
     net::PooledBuffer buffer;  // its first byte is at `offset`
     uint64_t end() const { return offset + length; }
   };
-  using Map = std::map<uint64_t, Extent>;  // by offset; extents do not overlap and do not cross a slot
+  using Map = std::map<uint64_t, Extent>;  // by offset; extents do not overlap and only an appended one crosses a slot
 
   Extent* LastTouching(uint64_t offset);
   void Append(Extent& extent, std::span<const std::byte> data);
+  void Reserve(Extent& extent, size_t capacity);
   ReadyExtent Join(Map::iterator first, Map::iterator last);
   Map::const_iterator FirstBeyond(uint64_t offset) const;  // the first extent whose end is greater
 
   net::BufferPool* const pool_;
   Map extents_;
   uint64_t bytes_ = 0;
+  bool appended_ = false;
   uint64_t filled_until_ = UINT64_MAX;  // the end of the slot that was filled last
 };
 

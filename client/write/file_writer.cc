@@ -19,6 +19,13 @@ using replication::MutationKind;
 constexpr size_t kMaxPieces = 8192;
 constexpr size_t kMaxUnconfirmedChunks = 1024;
 constexpr size_t kMaxBufferedChunks = 256;
+// A stalled call must not occupy the buffers of all files for ever.
+constexpr int64_t kUnfinishedAppendNanos = 3 * kNanosPerSecond;
+
+Status CheckWriteEnd(uint64_t offset, uint64_t length) {
+  if (offset + length >= offset && offset + length <= kMaxFileBytes) return Status::Ok();
+  return {StatusCode::kFileTooLarge, "the write ends beyond the largest file size"};
+}
 
 }  // namespace
 
@@ -26,7 +33,8 @@ FileWriter::FileWriter(const FileDataOptions& options, DataCounters& counters, n
                        FileMonitor& monitor, FileShape& shape, ChangeListener& changes,
                        const LeaseState& lease, LayoutCache& layout, ChunkTable& chunks, WriteBudget& budget,
                        CommitTracker& commits, WriteTicker& ticker, WriteBuffer& buffer, PlaceTracker& places,
-                       WriteFailures& failures, Announcer& announcer, SendWindow& window, StallClock& stalls)
+                       WriteFailures& failures, Announcer& announcer, SendWindow& window, StallClock& stalls,
+                       AppendOrder& order)
     : options_(options),
       counters_(counters),
       pool_(pool),
@@ -44,13 +52,12 @@ FileWriter::FileWriter(const FileDataOptions& options, DataCounters& counters, n
       failures_(failures),
       announcer_(announcer),
       window_(window),
-      stalls_(stalls) {}
+      stalls_(stalls),
+      order_(order) {}
 
 Status FileWriter::Write(uint64_t offset, std::span<const std::byte> data, TimeSpec now) {
   if (data.empty()) return Status::Ok();
-  if (offset + data.size() < offset || offset + data.size() > kMaxFileBytes) {
-    return Status(StatusCode::kFileTooLarge, "the write ends beyond the largest file size");
-  }
+  CAIRN_RETURN_IF_ERROR(CheckWriteEnd(offset, data.size()));
   counters_.bytes_written += data.size();
   const uint64_t slot_bytes = std::min(kSlotBytes, shape_.chunk_bytes());
   while (!data.empty()) {
@@ -88,6 +95,54 @@ Status FileWriter::Write(uint64_t offset, std::span<const std::byte> data, TimeS
     offset += n;
   }
   return Status::Ok();
+}
+
+Status FileWriter::WriteWhole(uint64_t offset, std::span<const std::byte> data, TimeSpec now,
+                              const std::shared_ptr<AppendCall>& call) {
+  CAIRN_RETURN_IF_ERROR(CheckWriteEnd(offset, data.size()));
+  counters_.bytes_written += data.size();
+  const bool whole = data.size() <= kWholeAppendBytes;
+  while (!data.empty()) {
+    const size_t n = whole ? data.size() : std::min<uint64_t>(data.size(), kSlotBytes - offset % kSlotBytes);
+    const uint64_t end = offset + n;
+    const FileLock lock(monitor_);
+    CAIRN_RETURN_IF_ERROR(BufferAppend(offset, data.first(n), call));
+    shape_.GrowTo(end);
+    Touch(now);
+    changes_.OnChanged(offset, end);
+    const bool may_grow = buffer_.RunTakes(end, 1) || (call && buffer_.AppendTakes(end, 1));
+    if (!may_grow) window_.LogAndPumpAll();
+    ticker_.ArmIfActive();
+    data = data.subspan(n);
+    offset = end;
+  }
+  return Status::Ok();
+}
+
+Status FileWriter::BufferAppend(uint64_t offset, std::span<const std::byte> data,
+                                const std::shared_ptr<AppendCall>& call) {
+  if (call && call == call_ && buffer_.AppendTakes(offset, data.size())) {
+    CAIRN_RETURN_IF_ERROR(lease_.CheckWritable());
+    budget_.Overdraw(data.size());  // making room could mean sending the call's first part alone
+    buffer_.ExtendAppend(data);
+    return Status::Ok();
+  }
+  call_.reset();
+  CAIRN_RETURN_IF_ERROR(places_.KnowTail());
+  // Before the wait for room, which these bytes may occupy, and again for what other threads wrote during it.
+  if (!buffer_.RunTakes(offset, data.size())) window_.LogAndPumpAll();
+  CAIRN_RETURN_IF_ERROR(AdmitWrite(data.size()));
+  if (!buffer_.RunTakes(offset, data.size())) window_.LogAndPumpAll();
+  buffer_.BeginAppend(offset, data);
+  call_ = call;
+  return Status::Ok();
+}
+
+bool FileWriter::IsIdle(int64_t now_ns) const {
+  const int64_t idle_ns = now_ns - last_write_ns_;
+  if (idle_ns < WriteTicker::kTickMs * kNanosPerMilli) return false;
+  return !call_ || !buffer_.AppendTakes(shape_.size(), 1) || idle_ns >= kUnfinishedAppendNanos ||
+         call_->SeemsEnded();
 }
 
 Status FileWriter::Zero(uint64_t offset, uint64_t length, TimeSpec now) {
@@ -128,7 +183,7 @@ Result<uint64_t> FileWriter::TruncationSeq(uint64_t size) {
   const int64_t began_ns = monitor_.Now();
   Status ready;
   // Announcements come before the truncation at the master.
-  while (ready.ok() && announcer_.busy() && !stalls_.Expired(began_ns)) {
+  while (ready.ok() && (announcer_.busy() || order_.declaring()) && !stalls_.Expired(began_ns)) {
     if (monitor_.Wait(monitor_.Now() + kNanosPerSecond))
       ready = Status(StatusCode::kInterrupted, "interrupted before a truncation");
     if (ready.ok()) ready = lease_.CheckWritable();
@@ -175,6 +230,8 @@ Status FileWriter::Truncate(uint64_t size, TimeSpec now) {
       return known;
     }
   }
+  buffer_.LogRun();
+  order_.OnTruncated(size);
   const uint64_t first_gone = rest == 0 ? boundary : boundary + 1;
   for (auto it = chunks_.lower_bound(first_gone); it != chunks_.end(); ++it) {
     buffer_.Drop(it->second);

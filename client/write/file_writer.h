@@ -14,6 +14,7 @@
 #include "client/layout/layout_cache.h"
 #include "client/layout/lease_state.h"
 #include "client/write/announcer.h"
+#include "client/write/append_order.h"
 #include "client/write/chunk_table.h"
 #include "client/write/commit_tracker.h"
 #include "client/write/place_tracker.h"
@@ -24,9 +25,14 @@
 #include "client/write/write_events.h"
 #include "client/write/write_failures.h"
 #include "client/write/write_ticker.h"
+#include "client/write_origin.h"
+#include "common/checksum.h"
 #include "common/net/buffer_pool.h"
 
 namespace cairn::client {
+
+// The longest append that stays whole: 1 MiB, and room for the frame of a record.
+inline constexpr uint64_t kWholeAppendBytes = kSlotBytes + kBlockBytes;
 
 class FileWriter {
  public:
@@ -34,10 +40,12 @@ class FileWriter {
              FileMonitor& monitor, FileShape& shape, ChangeListener& changes, const LeaseState& lease,
              LayoutCache& layout, ChunkTable& chunks, WriteBudget& budget, CommitTracker& commits,
              WriteTicker& ticker, WriteBuffer& buffer, PlaceTracker& places, WriteFailures& failures,
-             Announcer& announcer, SendWindow& window, StallClock& stalls);
+             Announcer& announcer, SendWindow& window, StallClock& stalls, AppendOrder& order);
 
   Status Write(uint64_t offset, std::span<const std::byte> data, TimeSpec now)
       CAIRN_EXCLUDES(FileRole::kLock);
+  Status WriteWhole(uint64_t offset, std::span<const std::byte> data, TimeSpec now,
+                    const std::shared_ptr<AppendCall>& call) CAIRN_EXCLUDES(FileRole::kLock);
   Status Zero(uint64_t offset, uint64_t length, TimeSpec now) CAIRN_REQUIRES(FileRole::kLock);
   // The number that the truncation of the boundary chunk to `size` would have; 0 when there is nothing to
   // truncate.
@@ -53,9 +61,12 @@ class FileWriter {
       CAIRN_REQUIRES(FileRole::kLock);
   // As Zero, but the file may grow.
   Status WriteHole(uint64_t offset, uint64_t length, TimeSpec now) CAIRN_REQUIRES(FileRole::kLock);
-  int64_t last_write_ns() const CAIRN_REQUIRES(FileRole::kLock) { return last_write_ns_; }
+  // Whether buffered data is unlikely to grow, and should be sent.
+  bool IsIdle(int64_t now_ns) const CAIRN_REQUIRES(FileRole::kLock);
 
  private:
+  Status BufferAppend(uint64_t offset, std::span<const std::byte> data,
+                      const std::shared_ptr<AppendCall>& call) CAIRN_REQUIRES(FileRole::kLock);
   bool HasRoom(uint64_t bytes, bool waited) const CAIRN_REQUIRES(FileRole::kLock);
   Status WaitForRoom(uint64_t bytes) CAIRN_REQUIRES(FileRole::kLock);
   Status AdmitWrite(uint64_t bytes) CAIRN_REQUIRES(FileRole::kLock);
@@ -83,7 +94,9 @@ class FileWriter {
   Announcer& announcer_;
   SendWindow& window_;
   StallClock& stalls_;
+  AppendOrder& order_;
 
+  std::shared_ptr<AppendCall> call_ CAIRN_GUARDED_BY(FileRole::kLock);  // of the latest append; may be null
   int64_t last_write_ns_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;
 };
 

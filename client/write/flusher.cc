@@ -104,6 +104,8 @@ ChunkRange Flusher::ChunksOf(Range range) const {
   constexpr uint64_t kMostChunks = 32;
   // A write that extends the file would expose the bytes that a pending truncation is to remove.
   if (range.length == 0 || !chunks_.DoneThrough(buffer_.last_truncation_number())) return {};
+  // Recovery removes an incomplete append, with whatever was written over it.
+  if (!chunks_.DoneThrough(buffer_.last_span_number())) return {};
   const uint64_t first = range.offset / shape_.chunk_bytes();
   const uint64_t count = (range.offset + range.length - 1) / shape_.chunk_bytes() - first + 1;
   return count > kMostChunks ? ChunkRange{} : ChunkRange{first, static_cast<uint32_t>(count)};

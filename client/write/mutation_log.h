@@ -31,11 +31,13 @@ struct LoggedMutation {
   std::vector<uint32_t> checksums;  // of data; computed once, when the chunk's id is known
   uint64_t number = 0;
   uint64_t seq = 0;  // 0: not submitted
+  bool appended = false;  // subject to AppendOrder
 };
 
 class MutationLog {
  public:
   void Push(LoggedMutation mutation);
+  void MarkLastAppended() { entries_.back().appended = true; }
   // In front of everything. Precondition: nothing is submitted.
   void PushFront(LoggedMutation mutation);
 

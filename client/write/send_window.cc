@@ -22,7 +22,7 @@ constexpr uint64_t kOvertakeBytes = 128u << 10;
 SendWindow::SendWindow(const FileDataOptions& options, DataCounters& counters, FileMonitor& monitor,
                        const FileShape& shape, const LeaseState& lease, ChunkTable& chunks,
                        WriteBudget& budget, WriteBuffer& buffer, Announcer& announcer, LaggardPacer& pacer,
-                       MutationSender& sender)
+                       MutationSender& sender, AppendOrder& order)
     : options_(options),
       counters_(counters),
       monitor_(monitor),
@@ -33,7 +33,8 @@ SendWindow::SendWindow(const FileDataOptions& options, DataCounters& counters, F
       buffer_(buffer),
       announcer_(announcer),
       pacer_(pacer),
-      sender_(sender) {}
+      sender_(sender),
+      order_(order) {}
 
 void SendWindow::Pump(ChunkState& chunk) {
   chunk.blocked = false;
@@ -87,7 +88,7 @@ void SendWindow::Submit(ChunkState& chunk) {
         budget_.in_flight_bytes() == 0 || budget_.in_flight_bytes() + bytes <= share.window_bytes;
     const bool in_turn = !pacer_.Paced(share) && fits && !chunks_.BlockedBefore(next->number);
     const bool overtakes = next->number <= chunk.urgent_number && overtaken_bytes_ + bytes <= kOvertakeBytes;
-    chunk.blocked = !in_turn && !overtakes;
+    chunk.blocked = (!in_turn && !overtakes) || !order_.Allows(chunk, *next);
     if (chunk.blocked) return;
     const Result<uint64_t> seq = chunk.writer->Submit(next->staged != nullptr ? next->length : bytes);
     if (!seq.ok()) return;  // its own bounds; tried again after the next answer
@@ -108,7 +109,9 @@ void SendWindow::Submit(ChunkState& chunk) {
 // The next chunks are placed before a stream gets there.
 void SendWindow::AnnounceAhead(ChunkState& chunk, const LoggedMutation& mutation) {
   const uint64_t end = mutation.offset + mutation.length;
-  const bool follows = std::exchange(chunk.submitted_end, end) == mutation.offset;
+  const uint64_t previous_end = std::exchange(chunk.submitted_end, end);
+  const bool follows =
+      previous_end == mutation.offset || (mutation.appended && previous_end > mutation.offset);
   const bool large = mutation.length >= std::min(kSlotBytes, shape_.chunk_bytes() / 4);
   chunk.streaming = (follows || large) && end > shape_.chunk_bytes() / 2;
   if (chunk.streaming) announcer_.Announce(chunk.index + 1, Announcer::Need::kAhead);

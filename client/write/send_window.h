@@ -9,6 +9,7 @@
 #include "client/layout/file_shape.h"
 #include "client/layout/lease_state.h"
 #include "client/write/announcer.h"
+#include "client/write/append_order.h"
 #include "client/write/chunk_state.h"
 #include "client/write/chunk_table.h"
 #include "client/write/laggard_pacer.h"
@@ -23,7 +24,8 @@ class SendWindow {
  public:
   SendWindow(const FileDataOptions& options, DataCounters& counters, FileMonitor& monitor,
              const FileShape& shape, const LeaseState& lease, ChunkTable& chunks, WriteBudget& budget,
-             WriteBuffer& buffer, Announcer& announcer, LaggardPacer& pacer, MutationSender& sender);
+             WriteBuffer& buffer, Announcer& announcer, LaggardPacer& pacer, MutationSender& sender,
+             AppendOrder& order);
 
   // Submits what the window allows and sends what the writer wants sent.
   void Pump(ChunkState& chunk) CAIRN_REQUIRES(FileRole::kLock);
@@ -48,6 +50,7 @@ class SendWindow {
   Announcer& announcer_;
   LaggardPacer& pacer_;
   MutationSender& sender_;
+  AppendOrder& order_;
 
   net::Compressor compressor_;
   uint64_t overtaken_bytes_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;  // since a mutation last left in its turn

@@ -22,6 +22,11 @@ Status WriteBudget::Acquire(uint64_t bytes, int64_t timeout_ms) {
   return Status::Ok();
 }
 
+void WriteBudget::Overdraw(uint64_t bytes) {
+  dirty_budget_.Overdraw(bytes);
+  dirty_bytes_ += bytes;
+}
+
 void WriteBudget::Release(uint64_t bytes) {
   if (bytes == 0) return;
   dirty_bytes_ -= bytes;

@@ -36,6 +36,7 @@ class WriteBudget {
 
   // As ByteBudget::Acquire. May release the lock meanwhile.
   Status Acquire(uint64_t bytes, int64_t timeout_ms) CAIRN_REQUIRES(FileRole::kLock);
+  void Overdraw(uint64_t bytes) CAIRN_REQUIRES(FileRole::kLock);
   void Release(uint64_t bytes) CAIRN_REQUIRES(FileRole::kLock);
   // The file is stuck: its bytes must not take the room of files that make progress.
   void SetAside() CAIRN_REQUIRES(FileRole::kLock);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/check.h"
 #include "common/checksum.h"
 
 namespace cairn::client {
@@ -12,17 +13,21 @@ using replication::MutationKind;
 
 // Extents of one chunk that are held back in the hope that they grow.
 constexpr size_t kMaxHeldExtents = 256;
+constexpr uint64_t kLongRunBytes = 256u << 10;
 constexpr int64_t kRateNanos = 500 * kNanosPerMilli;
 
 uint64_t WholeBlocks(uint64_t bytes) { return (bytes + kBlockBytes - 1) / kBlockBytes * kBlockBytes; }
 
 }  // namespace
 
-WriteBuffer::WriteBuffer(FileMonitor& monitor, ChunkTable& chunks, WriteBudget& budget, TailKeeper& tails)
-    : monitor_(monitor), chunks_(chunks), budget_(budget), tails_(tails) {}
+WriteBuffer::WriteBuffer(FileMonitor& monitor, const FileShape& shape, ChunkTable& chunks,
+                         WriteBudget& budget, TailKeeper& tails, AppendOrder& order)
+    : monitor_(monitor), shape_(shape), chunks_(chunks), budget_(budget), tails_(tails), order_(order) {}
 
 void WriteBuffer::Add(ChunkState& chunk, uint64_t in_chunk, std::span<const std::byte> piece,
                       uint64_t slot_bytes) {
+  LogRun();
+  stream_.reset();
   const size_t n = piece.size();
   const uint64_t fresh = chunk.dirty.Write(in_chunk, piece);
   budget_.Release(n - fresh);
@@ -35,7 +40,77 @@ void WriteBuffer::Add(ChunkState& chunk, uint64_t in_chunk, std::span<const std:
   }
 }
 
+bool WriteBuffer::RunTakes(uint64_t offset, uint64_t bytes) const {
+  return run_ && offset == run_->end && offset + bytes <= run_->limit;
+}
+
+bool WriteBuffer::AppendTakes(uint64_t offset, uint64_t bytes) const {
+  return run_ && offset == run_->end && offset + bytes - run_->last_append <= kSlotBytes;
+}
+
+void WriteBuffer::BeginAppend(uint64_t offset, std::span<const std::byte> data) {
+  if (!run_) BeginRun(offset, data.size());
+  run_->last_append = offset;
+  ExtendAppend(data);
+}
+
+// A stream sends its partial last block again. Otherwise each member would read that block back from its
+// disk, and copy the whole payload to align it for a direct write.
+void WriteBuffer::BeginRun(uint64_t offset, uint64_t first_bytes) {
+  const std::optional<StreamTail> stream = std::exchange(stream_, std::nullopt);
+  const bool streams = stream && stream->end == offset;
+  const uint64_t repeated = streams ? stream->partial_block.size() : 0;
+  const uint64_t begin = offset - repeated;
+  const uint64_t most = std::min(
+      {kSlotBytes, budget_.share().mutation_bytes, shape_.chunk_bytes() - begin % shape_.chunk_bytes()});
+  run_ = Run{.begin = begin,
+             .end = begin,
+             .limit = begin + most,
+             .expected_bytes = streams ? std::max(most, repeated + first_bytes) : 0};
+  if (repeated == 0) return;
+  budget_.Overdraw(repeated);
+  ExtendAppend(stream->partial_block);
+}
+
+void WriteBuffer::ExtendAppend(std::span<const std::byte> data) {
+  while (!data.empty()) {
+    ChunkState& chunk = chunks_.Ensure(run_->end / shape_.chunk_bytes());
+    const uint64_t in_chunk = run_->end % shape_.chunk_bytes();
+    const uint64_t room = shape_.chunk_bytes() - in_chunk;
+    const size_t n = std::min<uint64_t>(data.size(), room);
+    chunk.dirty.WriteAppended(in_chunk, data.first(n), std::min(run_->expected_bytes, room));
+    chunks_.Update(chunk);
+    run_->end += n;
+    data = data.subspan(n);
+  }
+}
+
+void WriteBuffer::LogRun() {
+  if (!run_) return;
+  const Run run = *std::exchange(run_, std::nullopt);
+  const uint64_t first_number = next_number_;
+  std::span<const std::byte> last;
+  for (uint64_t index = run.begin / shape_.chunk_bytes(); index <= (run.end - 1) / shape_.chunk_bytes();
+       ++index) {
+    ChunkState& chunk = chunks_.at(index);
+    CAIRN_CHECK(chunk.dirty.appended(), "each chunk of a run holds a part of it");
+    ReadyExtent ready = std::move(chunk.dirty.Take(true).front());
+    last = ready.data.bytes;
+    chunk.needs_pump = true;
+    Log(chunk, MutationKind::kWrite, ready.offset, last.size(), std::move(ready.data));
+    chunk.log.MarkLastAppended();
+  }
+  if (last.size() >= kLongRunBytes) {
+    const std::span<const std::byte> partial = last.last(run.end % kBlockBytes);
+    stream_ = StreamTail{run.end, {partial.begin(), partial.end()}};
+  }
+  if (last_number() == first_number) return;
+  last_span_number_ = last_number();
+  order_.AddSpan({run.last_append, run.end}, first_number, last_number());
+}
+
 void WriteBuffer::LogDirty(ChunkState& chunk, bool all) {
+  if (chunk.dirty.appended()) return LogRun();
   for (ReadyExtent& ready : chunk.dirty.Take(all)) LogWrite(chunk, ready.offset, std::move(ready.data));
   chunks_.Update(chunk);
 }
@@ -57,6 +132,7 @@ void WriteBuffer::LogWrite(ChunkState& chunk, uint64_t offset, net::SharedBytes 
 
 void WriteBuffer::Log(ChunkState& chunk, replication::MutationKind kind, uint64_t offset, uint64_t length,
                       net::SharedBytes data, std::shared_ptr<StagedPiece> staged) {
+  stream_.reset();
   tails_.Keep(chunk, kind, offset, length, data.bytes);
   if (chunk.waiting_since_ns == 0) chunk.waiting_since_ns = monitor_.Now();
   chunk.last_logged_ns = monitor_.Now();
@@ -89,6 +165,8 @@ void WriteBuffer::LogTruncationFirst(ChunkState& chunk, uint64_t length) {
 }
 
 void WriteBuffer::Drop(ChunkState& chunk) {
+  if (chunk.dirty.appended()) run_.reset();
+  stream_.reset();
   tails_.Forget(chunk);
   budget_.FreeAll(chunk);
   chunk.held_sends.clear();

@@ -1,14 +1,21 @@
 // Turns changes into mutations in the chunks' logs. Mutations are numbered across the whole file, so that a
 // flush can wait for one number. Sends nothing.
 //
+// Consecutive appends form a run, which is logged at once as one mutation per chunk. Only its last append can
+// span chunks.
+//
 // Thread-safety: guarded by the file lock (client/io/monitor.h).
 #pragma once
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <span>
+#include <vector>
 
 #include "client/io/monitor.h"
+#include "client/layout/file_shape.h"
+#include "client/write/append_order.h"
 #include "client/write/chunk_state.h"
 #include "client/write/chunk_table.h"
 #include "client/write/tail_keeper.h"
@@ -18,12 +25,23 @@ namespace cairn::client {
 
 class WriteBuffer {
  public:
-  WriteBuffer(FileMonitor& monitor, ChunkTable& chunks, WriteBudget& budget, TailKeeper& tails);
+  WriteBuffer(FileMonitor& monitor, const FileShape& shape, ChunkTable& chunks, WriteBudget& budget,
+              TailKeeper& tails, AppendOrder& order);
 
   // Buffers less than a slot, already charged to the budget, and logs what is unlikely to grow further.
   void Add(ChunkState& chunk, uint64_t in_chunk, std::span<const std::byte> piece, uint64_t slot_bytes)
       CAIRN_REQUIRES(FileRole::kLock);
-  // Logs all dirty extents, or only those that reach the end of their slot.
+  // Whether an append of `bytes` at this file offset fits the run. False if there is none.
+  bool RunTakes(uint64_t offset, uint64_t bytes) const CAIRN_REQUIRES(FileRole::kLock);
+  // Whether these bytes can be added to the run's last append.
+  bool AppendTakes(uint64_t offset, uint64_t bytes) const CAIRN_REQUIRES(FileRole::kLock);
+  // Both buffer bytes that are charged to the budget. Precondition: RunTakes, or nothing is dirty.
+  void BeginAppend(uint64_t offset, std::span<const std::byte> data) CAIRN_REQUIRES(FileRole::kLock);
+  // Precondition: AppendTakes.
+  void ExtendAppend(std::span<const std::byte> data) CAIRN_REQUIRES(FileRole::kLock);
+  void LogRun() CAIRN_REQUIRES(FileRole::kLock);
+  // Logs all dirty extents, or only those that reach the end of their slot. A run is logged in all its
+  // chunks.
   void LogDirty(ChunkState& chunk, bool all) CAIRN_REQUIRES(FileRole::kLock);
   // Appends a write, in several mutations if one would occupy a slow link for long.
   void LogWrite(ChunkState& chunk, uint64_t offset, net::SharedBytes data) CAIRN_REQUIRES(FileRole::kLock);
@@ -40,13 +58,35 @@ class WriteBuffer {
   uint64_t bytes_per_second() const CAIRN_REQUIRES(FileRole::kLock) { return bytes_per_second_; }
   uint64_t last_number() const CAIRN_REQUIRES(FileRole::kLock) { return next_number_ - 1; }
   uint64_t last_truncation_number() const CAIRN_REQUIRES(FileRole::kLock) { return last_truncation_number_; }
+  // Of the last part of the latest append over several chunks.
+  uint64_t last_span_number() const CAIRN_REQUIRES(FileRole::kLock) { return last_span_number_; }
 
  private:
+  struct Run {  // offsets in the file
+    uint64_t begin = 0;
+    uint64_t last_append = 0;
+    uint64_t end = 0;
+    uint64_t limit = 0;  // a further append must end here at the latest
+    uint64_t expected_bytes = 0;
+  };
+  struct StreamTail {
+    uint64_t end = 0;  // in the file
+    std::vector<std::byte> partial_block;
+  };
+
+  void BeginRun(uint64_t offset, uint64_t first_bytes) CAIRN_REQUIRES(FileRole::kLock);
+
   FileMonitor& monitor_;
+  const FileShape& shape_;
   ChunkTable& chunks_;
   WriteBudget& budget_;
   TailKeeper& tails_;
+  AppendOrder& order_;
 
+  std::optional<Run> run_ CAIRN_GUARDED_BY(FileRole::kLock);
+  // Set while a long run is the file's latest change.
+  std::optional<StreamTail> stream_ CAIRN_GUARDED_BY(FileRole::kLock);
+  uint64_t last_span_number_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;
   uint64_t next_number_ CAIRN_GUARDED_BY(FileRole::kLock) = 1;
   uint64_t last_truncation_number_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;
   uint64_t logged_bytes_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;  // since rate_since_ns_

@@ -24,7 +24,7 @@ struct EndedFlushes {
 class WriteEvents {
  public:
   virtual ~WriteEvents() = default;
-  // The master opened the chunk for writing.
+  // The master opened the chunk for writing, or answered something else that its mutations waited for.
   virtual void OnOpened(ChunkState& chunk) CAIRN_REQUIRES(FileRole::kLock) = 0;
   // Something happened to the chunk's ChunkWriter.
   virtual void Settle(ChunkState& chunk) CAIRN_REQUIRES(FileRole::kLock) = 0;

@@ -23,7 +23,8 @@ WritePipeline::WritePipeline(const Ports& ports)
       tails_(ports.written),
       ticker_(ports.monitor, *this, chunks_),
       stalls_(ports.options, ports.master, ports.monitor, ticker_),
-      buffer_(ports.monitor, chunks_, budget_, tails_),
+      order_(ports.inode, ports.master, ports.monitor, ports.shape, *this, ports.lease, chunks_),
+      buffer_(ports.monitor, ports.shape, chunks_, budget_, tails_, order_),
       places_(ports.shape, ports.lease, ports.layout, chunks_, tails_, ticker_, buffer_),
       failures_(ports.inode, ports.options, ports.monitor, chunks_, budget_, stalls_),
       announcer_(ports.inode, ports.master, ports.monitor, ports.shape, *this, ports.lease, ports.layout,
@@ -36,7 +37,7 @@ WritePipeline::WritePipeline(const Ports& ports)
       sender_(ports.inode, ports.options, ports.counters, ports.monitor, *this, ports.caller, ports.lease,
               chunks_, failures_, membership_, ports.relay),
       window_(ports.options, ports.counters, ports.monitor, ports.shape, ports.lease, chunks_, budget_,
-              buffer_, announcer_, pacer_, sender_),
+              buffer_, announcer_, pacer_, sender_, order_),
       flusher_(ports.transport, ports.monitor, ports.shape, ports.lease, chunks_, commits_, ticker_, buffer_,
                failures_, pacer_, window_),
       syncer_(ports.options, ports.transport, ports.monitor, *this, ports.caller, ports.lease, ports.layout,
@@ -48,7 +49,7 @@ WritePipeline::WritePipeline(const Ports& ports)
               stalls_),
       writer_(ports.options, ports.counters, ports.pool, ports.monitor, ports.shape, ports.changes,
               ports.lease, ports.layout, chunks_, budget_, commits_, ticker_, buffer_, places_, failures_,
-              announcer_, window_, stalls_),
+              announcer_, window_, stalls_, order_),
       view_(ports.monitor, ports.shape, ports.lease, chunks_, tails_, failures_, sealer_) {
   ports.layout.set_listener(&places_);
 }
@@ -63,6 +64,7 @@ void WritePipeline::Reset() {
   chunks_.EraseFrom(0);
   commits_.Reset();
   announcer_.Reset();
+  order_.Reset();
   budget_.set_expedited(false);
   shape_.EndShrink();
 }
@@ -78,6 +80,11 @@ void WritePipeline::Discard() {
   for (auto& [index, chunk] : chunks_) buffer_.Drop(chunk);
   commits_.DiscardAttributes();
   monitor_.NotifyAll();
+}
+
+void WritePipeline::OnOpened(ChunkState& chunk) {
+  window_.Pump(chunk);
+  if (order_.has_spans()) window_.PumpBlocked();
 }
 
 void WritePipeline::Settle(ChunkState& chunk) {
@@ -99,8 +106,7 @@ void WritePipeline::OnTick(EndedFlushes* ended) {
   buffer_.MeasureRate(now);
   window_.PumpBlocked();
   // Data is not held for long, unless it would only queue behind other data.
-  if (!chunks_.any_blocked() && now - writer_.last_write_ns() >= WriteTicker::kTickMs * kNanosPerMilli)
-    window_.LogAndPumpAll();
+  if (!chunks_.any_blocked() && writer_.IsIdle(now)) window_.LogAndPumpAll();
   const std::set<uint64_t>& active = chunks_.active();
   if (ChunkState* oldest = active.size() > kChunksPerTick ? chunks_.OldestUnconfirmed() : nullptr)
     TickChunk(*oldest, now);

@@ -23,6 +23,7 @@
 #include "client/layout/lease_state.h"
 #include "client/layout/master_port.h"
 #include "client/write/announcer.h"
+#include "client/write/append_order.h"
 #include "client/write/chunk_state.h"
 #include "client/write/chunk_table.h"
 #include "client/write/commit_tracker.h"
@@ -104,7 +105,7 @@ class WritePipeline final : public WriteEvents {
   WriteView& view() { return view_; }
 
  private:
-  void OnOpened(ChunkState& chunk) override CAIRN_REQUIRES(FileRole::kLock) { window_.Pump(chunk); }
+  void OnOpened(ChunkState& chunk) override CAIRN_REQUIRES(FileRole::kLock);
   void Settle(ChunkState& chunk) override CAIRN_REQUIRES(FileRole::kLock);
   bool OnMutationAnswered(ChunkState& chunk, EndedFlushes* ended) override CAIRN_REQUIRES(FileRole::kLock);
   void OnTick(EndedFlushes* ended) override CAIRN_REQUIRES(FileRole::kLock);
@@ -121,6 +122,7 @@ class WritePipeline final : public WriteEvents {
   TailKeeper tails_;
   WriteTicker ticker_;
   StallClock stalls_;
+  AppendOrder order_;
   WriteBuffer buffer_;
   PlaceTracker places_;
   WriteFailures failures_;
