@@ -24,6 +24,7 @@
 #include "cli/core/policy_text.h"
 #include "cli/files/location.h"
 #include "cli/transactions/script.h"
+#include "client/records/record_format.h"
 #include "client/thread_credentials.h"
 #include "common/checksum.h"
 #include "common/escape.h"
@@ -90,6 +91,23 @@ std::optional<Bytes> CompressedData(Bytes input) {
   if (*size > wire::kMaxDataBytes || *size <= input.size()) std::abort();
   Bytes plain(*size);
   return wire::Decompress(input, plain).ok() ? wire::Compress(plain) : std::nullopt;
+}
+
+// Decodes the input as a record file, and as the payload of a record, which needs no lucky checksum.
+std::optional<Bytes> RecordFile(Bytes input) {
+  const std::string_view text(reinterpret_cast<const char*>(input.data()), input.size());
+  const std::string_view payload = text.substr(0, kBlockBytes);
+  std::string framed;
+  client::EncodeRecordFrame(0, {.payload = payload}, &framed);
+  if (client::DecodeRecordFrame(0, framed).content.payload != payload) std::abort();
+  for (size_t at = 0; at < text.size();) {
+    const size_t length = client::DecodeRecordFrame(at, text.substr(at)).length;
+    if (length == 0) return std::nullopt;
+    at += length;
+    const size_t mark_at = at - client::kEndMarkBytes;
+    if (!client::StartsWithEndMark(mark_at, text.substr(mark_at))) std::abort();
+  }
+  return input;
 }
 
 std::optional<Bytes> SegmentRecord(Bytes head) {
@@ -245,6 +263,7 @@ constexpr Decoder kDecoders[] = {
     RewriteStreamRecords,
     CompressedData,
     Text<&cli::ParseTransactionScript>,
+    RecordFile,
 };
 
 void Try(std::span<const std::byte> input) {
