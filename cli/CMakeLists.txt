@@ -15,7 +15,7 @@ cairn_library(cairn_cli
           files/entry_text.cc files/find.cc core/find_expression.cc files/ls.cc files/mkdir.cc copy/move.cc files/operands.cc files/remove.cc files/space.cc
           copy/cluster_tree.cc copy/commands.cc copy/copier.cc copy/local_tree.cc copy/progress.cc copy/verify.cc
           copy/batch.cc copy/content.cc copy/destination.cc copy/exclude.cc copy/file_copier.cc copy/interruption.cc
-          copy/metadata.cc copy/operands.cc copy/reporter.cc copy/staged_file.cc copy/streams.cc copy/throttle.cc
+          copy/metadata.cc copy/operands.cc copy/replica_commands.cc copy/reporter.cc copy/staged_file.cc copy/streams.cc copy/throttle.cc
           admin/join_commands.cc admin/evict_command.cc admin/policy_preview.cc admin/group_commands.cc admin/verify_masters.cc
           admin/volume_commands.cc copy/move_by_copy.cc snapshots/clone_command.cc snapshots/tree_cloner.cc
           admin/loss_commands.cc admin/metadata_commands.cc admin/quarantine_commands.cc admin/quota_commands.cc admin/security_commands.cc admin/console_command.cc

@@ -73,6 +73,7 @@ cairn_library(cairn_client_ops
     ops/trash_ops.cc
     ops/write_ops.cc
     ops/xattr_ops.cc
+    replicas/replica_client.cc
   DEPS cairn_client_files cairn_locks)
 target_sources(cairn_client_ops PRIVATE
   records/leased_storage.cc records/record_appender.cc records/record_client.cc records/record_follower.cc)

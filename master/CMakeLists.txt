@@ -37,6 +37,7 @@ cairn_library(cairn_master_core
     repair/chunk_loss.cc repair/copy_peers.cc repair/power_loss.cc repair/repair_manager.cc
     repair/repair_scanner.cc repair/repair_stats.cc repair/repair_steps.cc repair/repair_writers.cc
     repair/replica_audit.cc repair/replica_check.cc repair/replica_patrol.cc
+    repair/content_comparer.cc requests/compare_op.cc
     rebalance/rebalancer.cc
     health/findings.cc health/health_watch.cc health/policy_change.cc health/policy_check.cc health/policy_preview.cc
     control/server_announcer.cc control/server_keeper.cc control/server_membership.cc

@@ -176,6 +176,10 @@ std::string StatusText(const proto::StatusResponse& status) {
   text += fmt::format("Repair:   {} running, {} queued; {} chunks repaired with {} sent since the start\n",
                       status.repairs_running(), status.repairs_queued(), status.repaired_chunks(),
                       HumanBytes(status.repaired_bytes()));
+  if (status.replicas_outvoted() != 0 || status.chunks_disputed() != 0) {
+    text += fmt::format("Compared: {} replicas outvoted since the start, {} chunks disputed\n", status.replicas_outvoted(),
+                        status.chunks_disputed());
+  }
   if (status.chunks_misplaced() != 0 || status.moved_chunks() != 0) {
     text +=
         fmt::format("Moves:    {} chunks to move, drop or reconfigure; {} moved with {} since the start\n",

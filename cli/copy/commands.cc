@@ -6,6 +6,7 @@
 
 #include "cli/copy/batch.h"
 #include "cli/copy/interruption.h"
+#include "cli/copy/replica_commands.h"
 #include "cli/copy/streams.h"
 #include "cli/files/files.h"
 #include "common/quantity.h"
@@ -20,6 +21,7 @@ struct Arguments {
   std::string target_directory;
   bool archive = false, no_target_directory = false, verify = false, quiet = false;
   std::string rate = "0";
+  std::string quorum = "false";
   Globs globs = Globs::kExpand;
 };
 
@@ -38,6 +40,10 @@ Status WriteStandardOutput(const CopyOperand& from) {
 }
 
 void RunCat(Context& context, const Arguments& arguments) {
+  if (arguments.quorum != "false") {
+    const Operands paths{.arguments = arguments.paths, .literal = arguments.globs == Globs::kLiteral, .brackets_alone = true};
+    return RunQuorumCat(context, paths, arguments.quorum);
+  }
   CopyOperands operands(context, true);
   const client::InterruptScope scope(CopyInterrupted);
   for (const CopyOperand& from : operands.OpenSources(arguments.paths, arguments.globs, "cat")) {
@@ -164,6 +170,8 @@ void RegisterCopyCommands(CLI::App& app, Context& context) {
   CLI::App* cat = app.add_subcommand("cat", "Write files to standard output");
   cat->add_option("paths", cat_arguments->paths, "Paths of the cluster")->required();
   cat->add_flag("--compress", context.compress, kCompressHelp);
+  cat->add_flag("--quorum", cat_arguments->quorum,
+                "Compare a read quorum of replicas, or with --quorum=all every one; report and repair one that differs");
   AddNoGlobFlag(*cat, &cat_arguments->globs);
   cat->callback([&context, cat_arguments] { RunCat(context, *cat_arguments); });
 }
@@ -173,6 +181,7 @@ void RegisterFileCommands(CLI::App& app, Context& context) {
   RegisterChangeCommands(app, context);
   RegisterAttributeCommands(app, context);
   RegisterCopyCommands(app, context);
+  RegisterLocateCommand(app, context);
 }
 
 }  // namespace cairn::cli

@@ -25,10 +25,12 @@
 #include "client/layout/file_shape.h"
 #include "client/layout/layout_cache.h"
 #include "client/layout/lease_state.h"
+#include "client/read/chunk_sources.h"
 #include "client/read/extent_finder.h"
 #include "client/read/fetcher.h"
 #include "client/read/file_reader.h"
 #include "client/read/prefetcher.h"
+#include "client/read/quorum_reader.h"
 #include "client/read/replica_ranker.h"
 #include "client/read/small_reader.h"
 #include "client/write/pending_commit.h"
@@ -75,6 +77,8 @@ struct FileDataParts {
                      shape, lease, layout, pipeline.view(), ranker, fetcher, prefetcher),
         reader(options, *context.counters, monitor, read_monitor, shape, lease, layout, pipeline.view(),
                fetcher, prefetcher, small_reader),
+        quorum_reader({inode, options, *context.counters, *context.master, monitor, shape, caller, lease, layout,
+                       pipeline.flusher(), pipeline.view(), ranker}),
         extents(options, monitor, shape, caller, lease, layout, pipeline.flusher(), pipeline.view(), ranker),
         planner(shape, lease, layout, pipeline.flusher(), pipeline.view(), extents),
         stager(options, *context.servers, monitor, caller, pipeline.chunks(), pipeline.sender(), ranker) {}
@@ -92,6 +96,7 @@ struct FileDataParts {
   WritePipeline pipeline;
   SmallReader small_reader;
   FileReader reader;
+  QuorumReader quorum_reader;
   ExtentFinder extents;
   CopyPlanner planner;
   CopyStager stager;
@@ -168,6 +173,14 @@ class FileDataHandle final : public FileData {
   Result<size_t> Read(uint64_t offset, std::span<std::byte> buffer) override {
     const FileLock lock(file_->monitor);
     return file_->reader.Read(offset, buffer);
+  }
+  Result<size_t> ReadByQuorum(uint64_t offset, std::span<std::byte> buffer, QuorumRead& read) override {
+    const FileLock lock(file_->monitor);
+    return file_->quorum_reader.Read(offset, buffer, read);
+  }
+  Result<std::map<uint64_t, ReadSource>> Sources() override {
+    const FileLock lock(file_->monitor);
+    return ListChunkSources(file_->shape, file_->lease, file_->layout, file_->pipeline.flusher(), file_->pipeline.view());
   }
   Status Write(uint64_t offset, std::span<const std::byte> data, TimeSpec now) override {
     return file_->pipeline.writer().Write(offset, data, now);

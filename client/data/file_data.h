@@ -11,6 +11,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <span>
@@ -25,6 +26,8 @@
 #include "client/io/transport.h"
 #include "client/io/waiter.h"
 #include "client/layout/master_port.h"
+#include "client/layout/read_source.h"
+#include "client/read/quorum_read.h"
 #include "client/types.h"
 #include "client/write/pending_commit.h"
 #include "client/write/write_status.h"
@@ -88,6 +91,14 @@ class FileData {
   virtual Result<std::optional<uint64_t>> Seek(uint64_t offset, bool data) = 0;
 
   virtual Result<size_t> Read(uint64_t offset, std::span<std::byte> buffer) = 0;
+  // As Read, from several replicas that must agree. Adds to `read.findings`, also when it fails.
+  virtual Result<size_t> ReadByQuorum(uint64_t offset, std::span<std::byte> buffer, QuorumRead& read) {
+    return Status(StatusCode::kNotSupported, "this file has no replicas");
+  }
+  // The chunks that hold data, by their offset, each with the length of its range in the file. Flushes first.
+  virtual Result<std::map<uint64_t, ReadSource>> Sources() {
+    return Status(StatusCode::kNotSupported, "this file has no replicas");
+  }
   virtual Status Write(uint64_t offset, std::span<const std::byte> data, TimeSpec now) = 0;
   // Appends at `offset`, the end of the file. If this client dies, the file keeps a prefix of such writes, and each of up to
   // kWholeAppendBytes entirely or not at all; a failed one buffers nothing. Consecutive writes with the same non-null `call` count

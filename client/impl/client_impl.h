@@ -63,6 +63,7 @@
 #include "client/ops/write_ops.h"
 #include "client/ops/xattr_ops.h"
 #include "client/records/record_client.h"
+#include "client/replicas/replica_client.h"
 #include "client/session/session.h"
 #include "client/transactions/transaction_client.h"
 
@@ -149,6 +150,7 @@ class ClientImpl final : public Client {
   }
   RecordFiles* records() override { return &records_; }
   ChangeFeed* feed() override { return &feed_; }
+  Replicas* replicas() override { return servers_ == nullptr ? nullptr : &replicas_; }
   Result<TreeUsage> GetUsage(const Caller& caller, InodeId directory, UsageQuery query) override {
     return policies_.GetUsage(caller, directory, query);
   }
@@ -292,6 +294,7 @@ class ClientImpl final : public Client {
   PolicyOps policies_;
   RecordClient records_;
   const std::unique_ptr<Transactions> transactions_ = MakeTransactions(this, &session_, &master_, &opens_);
+  ReplicaClient replicas_{{&handles_, &reads_, &pacer_, &master_, servers_}};
   FeedClient feed_{this, &master_};
 };
 

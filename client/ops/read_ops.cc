@@ -46,8 +46,21 @@ Result<std::optional<uint64_t>> ReadOps::Seek(Handle number, uint64_t offset, bo
   return result;
 }
 
+Result<std::map<uint64_t, ReadSource>> ReadOps::Sources(Handle number) {
+  const HandlePtr handle = handles_->Find(number);
+  if (!handle || !handle->flags.read) return BadHandle();
+  const FilePtr& file = handle->file;
+  Result<std::map<uint64_t, ReadSource>> result = std::map<uint64_t, ReadSource>();
+  for (Attempts attempts; lowering_->Again(file, &attempts);) {
+    CAIRN_ASSIGN_OR_RETURN(const FileUse use, gate_->Enter(file, {.kind = LeaseKind::kRead}, handle->caller));
+    result = file->data->Sources();
+    if (result.code() != StatusCode::kLeaseLost) break;
+  }
+  return result;
+}
+
 Result<size_t> ReadOps::ReadFile(OpenHandle& handle, uint64_t offset, std::span<std::byte> buffer,
-                                 bool no_atime) {
+                                 bool no_atime, QuorumRead* quorum) {
   const FilePtr& file = handle.file;
   Result<size_t> result = size_t{0};
   for (Attempts attempts; lowering_->Again(file, &attempts, offset, buffer.size());) {
@@ -59,7 +72,8 @@ Result<size_t> ReadOps::ReadFile(OpenHandle& handle, uint64_t offset, std::span<
     CAIRN_ASSIGN_OR_RETURN(const FileUse use, gate_->Enter(file, need, handle.caller));
     CAIRN_RETURN_IF_ERROR(CheckLockKept(handle));
     const uint64_t tenure = Attached(*file).tenure;
-    result = file->data->Read(offset, buffer);
+    result = quorum != nullptr ? file->data->ReadByQuorum(offset, buffer, *quorum)
+                               : file->data->Read(offset, buffer);
     // Not everything that is read is looked at by a chunkserver, which would know of a newer stamp: who was
     // stopped since he entered may have read under a lease that was over meanwhile.
     if (result.ok() && (!session_->LeasesValid() || cache_->Lease(file->inode).tenure != tenure))

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <span>
 
@@ -28,9 +29,12 @@ class ReadOps {
   Result<size_t> Read(Handle number, uint64_t offset, std::span<std::byte> buffer,
                       const std::optional<StatusFlags>& now);
   Result<std::optional<uint64_t>> Seek(Handle number, uint64_t offset, bool data);
+  // As in FileData.
+  Result<std::map<uint64_t, ReadSource>> Sources(Handle number);
 
   // Read for a handle that was found and checked.
-  Result<size_t> ReadFile(OpenHandle& handle, uint64_t offset, std::span<std::byte> buffer, bool no_atime);
+  Result<size_t> ReadFile(OpenHandle& handle, uint64_t offset, std::span<std::byte> buffer, bool no_atime,
+                          QuorumRead* quorum = nullptr);
 
  private:
   Session* const session_;

@@ -38,6 +38,7 @@ bool IsRead(const proto::Request& request) {
     case proto::Request::kBandwidth:
     case proto::Request::kAccess:
     case proto::Request::kCheckWithin:
+    case proto::Request::kCompare:
     case proto::Request::kGetPolicy:
     case proto::Request::kSync:
     // File locks: a new session begins without any, and asks for them as the old one did.

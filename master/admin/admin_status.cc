@@ -19,6 +19,7 @@
 #include "master/log/space_guard.h"
 #include "master/rebalance/rebalancer.h"
 #include "master/recovery/restore_report.h"
+#include "master/repair/content_comparer.h"
 #include "master/repair/repair_manager.h"
 #include "master/runtime/options.h"
 #include "master/runtime/request_metrics.h"
@@ -284,6 +285,7 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
     response->set_health(response->reasons().empty() ? "healthy" : "degraded");
   }
   deps_.metadata_admin.AddMetadataStatus(response);
+  deps_.comparer.FillStatus(response);
   AddSecurityWarnings(deps_.meta, deps_.options.security, response);
   deps_.volume_admin.List(response->mutable_volumes());
   AddSnapshotStatus(deps_.meta, deps_.time.TimeNow().seconds(), response);

@@ -12,6 +12,7 @@
 namespace cairn::master {
 
 class CommitPipeline;
+class ContentComparer;
 class HealthWatch;
 class MetaReader;
 class MetadataAdmin;
@@ -45,6 +46,7 @@ class StatusAdmin {
     ServerKeeper& server_keeper;
     MetadataAdmin& metadata_admin;
     const VolumeAdmin& volume_admin;
+    ContentComparer& comparer;
   };
 
   explicit StatusAdmin(const Deps& deps) : deps_(deps) {}

@@ -59,6 +59,7 @@
 #include "master/recovery/history_gate.h"
 #include "master/recovery/restore_report.h"
 #include "master/repair/chunk_loss.h"
+#include "master/repair/content_comparer.h"
 #include "master/repair/power_loss.h"
 #include "master/repair/repair_manager.h"
 #include "master/repair/replica_audit.h"
@@ -190,6 +191,7 @@ struct Components {
   RepairManager repair;
   ReplicaChecker replica_checker;
   ReplicaPatrol patrol;
+  ContentComparer comparer;
   LossFinder losses;
 
   // rebalance/

@@ -278,6 +278,11 @@ void ReplicaAudit::OnDamage(ServerId server, const proto::DamageReport& damage) 
        "block at byte " + std::to_string(damage.offset()) + " failed its checksum: " + damage.detail());
 }
 
+void ReplicaAudit::OnWrongContent(ChunkId chunk, ServerId server, std::string detail) {
+  const auto record = ChunkRecordOf(deps_.meta, chunk);
+  if (record && IsMember(*record, server)) Note(chunk, server, ReplicaCondition::kCorrupt, std::move(detail));
+}
+
 void ReplicaAudit::OnTrouble(ChunkId chunk, ServerId server, Epoch epoch, const Status& status) {
   auto record = ChunkRecordOf(deps_.meta, chunk);
   if (!record || !IsMember(*record, server) || status.ok()) return;

@@ -93,6 +93,8 @@ class ReplicaAudit {
   // Which chunks one of its disks had, only the server knows: it is asked about all of them.
   void OnDiskFailed(ServerId server);
   void OnDamage(ServerId server, const proto::DamageReport& damage);
+  // A comparison of the members' content found this one wrong.
+  void OnWrongContent(ChunkId chunk, ServerId server, std::string detail);
   // A client could not use this replica.
   void OnTrouble(ChunkId chunk, ServerId server, Epoch epoch, const Status& status);
   // `server` confirmed the seal of this epoch, as its writer says: current, whatever was noted before. But the writer may tell long after

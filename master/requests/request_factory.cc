@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "master/requests/compare_op.h"
 #include "master/requests/credit_op.h"
 #include "master/requests/transaction_op.h"
 #include "master/requests/usage_op.h"
@@ -61,6 +62,8 @@ std::unique_ptr<Operation> RequestFactory::MakeOperation(SessionId session, prot
       return snapshot(session, std::move(request));
     case proto::Request::kFeed:
       return feed(session, std::move(request));
+    case proto::Request::kCompare:
+      return std::make_unique<CompareOp>(comparer, base, session, std::move(request));
     case proto::Request::kChunkTrouble:
       return std::make_unique<ChunkTroubleRequestOp>(chunk_trouble, base, session, std::move(request));
     default:

@@ -20,6 +20,8 @@
 
 namespace cairn::master {
 
+class ContentComparer;
+
 // Whether the result is stored, so that a repeat of the request is answered without applying it again.
 bool IsMutation(proto::Request::OpCase op);
 
@@ -36,6 +38,7 @@ struct RequestFactory {
   FileLockOp::Deps lock;
   WriterOp::Deps writer;
   ChunkTroubleRequestOp::Deps chunk_trouble;
+  ContentComparer& comparer;
   std::function<std::unique_ptr<Operation>(SessionId, proto::Request)> snapshot;
   std::function<std::unique_ptr<Operation>(SessionId, proto::Request)> feed;
 };

@@ -270,6 +270,8 @@ Status CheckRequestNeeds(const InodeAccess& access, proto::Request* request) {
       return Status::Ok();
     // It names a path, which FeedOp checks at every step.
     case Op::kFeed:
+    // CompareOp checks the file once it has decoded the request.
+    case Op::kCompare:
     // The replies to these are filtered.
     case Op::kTrashList:
     case Op::kCapabilities:

@@ -215,6 +215,10 @@ StatusMetrics::StatusMetrics(metrics::Registry& registry, EventQueue* inbox, Sta
         [](const StatusResponse& status) { return Values{One(Number(status.repaired_bytes()))}; });
   total("cairn_master_repaired_chunks_total", "Chunks brought back to their policy",
         [](const StatusResponse& status) { return Values{One(Number(status.repaired_chunks()))}; });
+  total("cairn_master_replicas_outvoted_total", "Replicas with valid checksums that differed from the majority",
+        [](const StatusResponse& status) { return Values{One(Number(status.replicas_outvoted()))}; });
+  gauge("cairn_master_chunks_disputed", "Chunks whose replicas differ and cannot be repaired",
+        [](const StatusResponse& status) { return Values{One(Number(status.chunks_disputed()))}; });
   total("cairn_master_moved_bytes_total", "Sent between chunkservers for drains and rebalancing",
         [](const StatusResponse& status) { return Values{One(Number(status.moved_bytes()))}; });
   total("cairn_master_moved_chunks_total", "Chunks moved by drains and rebalancing",

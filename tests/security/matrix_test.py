@@ -47,6 +47,7 @@ def rows(tree, lease=0):
         "bandwidth": (READS, dict(file, bytes=1)),
         "test_lock": (READS, {"lock": lock}),
         "chunk_trouble": (READS, dict(file, chunk=tree.chunk)),
+        "compare": (READS, pb.CompareRequest(**file, chunk=tree.chunk).SerializeToString()),
         "create": (CHANGES, entry("new")),
         "mkdir": (CHANGES, entry("directory")),
         "mknod": (CHANGES, entry("fifo", type=pb.FIFO)),

@@ -58,6 +58,7 @@ function work(status) {
     facts([
       ["Repairs", `${status.repairs_running} running, ${status.repairs_queued} queued`],
       ["Repaired", `${f.plural(status.repaired_chunks, "chunk")}, ${f.bytes(status.repaired_bytes)} sent`],
+      ["Quorum reads", `${f.plural(status.replicas_outvoted, "replica")} outvoted, ${f.plural(status.chunks_disputed, "chunk")} disputed`],
       ["Moved", `${f.plural(status.moved_chunks, "chunk")}, ${f.bytes(status.moved_bytes)}`],
       ["Balance", h("a", { href: "#/rebalance" }, `${balance.state}${balance.scope && balance.state !== "idle" ? ` (${balance.scope})` : ""}, spread ${balance.spread_percent.toFixed(2)} %`)],
     ]),
