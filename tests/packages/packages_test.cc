@@ -26,7 +26,7 @@ using cluster_test::RunProgram;
 using cluster_test::RunResult;
 using cluster_test::WaitUntil;
 
-constexpr const char* kPackages = "cairn-common cairn-server cairn-client";
+constexpr const char* kPackages = "cairn-common cairn-server cairn-client libcairn0 libcairn-dev python3-cairn";
 
 RunResult Shell(const std::string& text, int timeout_s = 300) {
   return RunProgram({"bash", "-c", "set -euo pipefail\n" + text}, {"DEBIAN_FRONTEND=noninteractive", "LC_ALL=C.UTF-8"}, timeout_s);
@@ -137,6 +137,7 @@ class PackagesTest : public ::testing::Test {
     ASSERT_EQ(unshare(CLONE_NEWNET), 0);
     ASSERT_EQ(Shell("ip link set lo up").exit_code, 0);
     CheckCluster();
+    CheckLibrary();
     CheckUpgrade();
     CheckRemoval();
   }
@@ -150,7 +151,7 @@ class PackagesTest : public ::testing::Test {
     Works("for p in cairn cairn-master cairn-chunkserver cairn-mount; do ldd /usr/bin/$p > /tmp/ldd; ! grep 'not found' /tmp/ldd || exit 1; done");
     Works("test -x /sbin/mount.fuse.cairn; test -s /usr/share/doc/cairn/docs/operations/install.md; test -s /usr/share/doc/cairn-server/examples/alerts.yml");
     Works("test -s /usr/share/doc/cairn/README.md; test -s /usr/share/doc/cairn/docs/operations/upgrades.md");
-    Works("for p in cairn-common cairn-server cairn-client; do test -s /usr/share/doc/$p/copyright; done");
+    Works(std::string("for p in ") + kPackages + "; do test -s /usr/share/doc/$p/copyright; done");
     if (In("command -v systemd-analyze").exit_code == 0) {
       Works("told=$(systemd-analyze verify /lib/systemd/system/cairn-*.service 2>&1 | grep -i cairn || true); test -z \"$told\" || { echo \"$told\"; exit 1; }");
     }
@@ -232,10 +233,25 @@ class PackagesTest : public ::testing::Test {
     StartUnit("s3", "cairn-chunkserver.service", "/etc/cairn/s3.conf");
   }
 
+  void CheckLibrary() {
+    const std::string folder = root_ + "/tmp/library-user";
+    fs::create_directories(folder + "/source");
+    const RunResult copied = Shell("cd " CAIRN_SOURCE_DIR "; cp tests/packages/use_library.sh " + folder +
+                                   "; cp -r LICENSE README.md pyproject.toml docs python " + folder + "/source");
+    ASSERT_EQ(copied.exit_code, 0) << copied.Both();
+    // The overlay shows the checkout and the build, which the packages must not need.
+    std::vector<std::string> hidden;
+    for (const std::string& path : {root_ + CAIRN_BINARY_DIR, root_ + CAIRN_SOURCE_DIR}) {
+      if (mount("tmpfs", path.c_str(), "tmpfs", 0, nullptr) == 0) hidden.insert(hidden.begin(), path);
+    }
+    Works("cd /tmp/library-user; env -i PATH=$PATH HOME=$HOME LC_ALL=$LC_ALL ./use_library.sh");
+    for (const std::string& path : hidden) umount(path.c_str());
+  }
+
   // A newer package with another default configuration, while the daemons run.
   void CheckUpgrade() {
     const RunResult repacked = Shell("cd " + directory_ + R"sh(/debs
-      for deb in cairn-*.deb; do
+      for deb in *.deb; do
         dpkg-deb -R "$deb" ../new
         version=$(dpkg-deb -f "$deb" Version)
         sed -i "s/$version/$version+1/g" ../new/DEBIAN/control
@@ -272,7 +288,7 @@ class PackagesTest : public ::testing::Test {
     while (!units_.empty()) StopUnit(units_.begin()->first);
     Works(std::string("apt-get purge -y -qq ") + kPackages + " >/dev/null 2>&1; test ! -e /etc/cairn/master.conf; test ! -e /etc/cairn/chunkserver.conf");
     Works("test -d /var/lib/cairn/master; test -n \"$(ls /srv/cairn/disk1)\"");  // data is never removed with a package
-    Works("left=$(find /usr /sbin /lib -xdev \\( -name 'cairn*' -o -name '*fuse.cairn' \\)); test -z \"$left\" || { echo \"$left\"; exit 1; }");
+    Works("left=$(find /usr /sbin /lib -xdev \\( -name 'cairn*' -o -name 'libcairn*' -o -name '*fuse.cairn' \\)); test -z \"$left\" || { echo \"$left\"; exit 1; }");
   }
 
   std::string directory_, root_;
@@ -304,7 +320,8 @@ TEST_F(PackagesTest, AreInstalledUsedUpgradedAndRemovedInACleanDebian) {
   BuildPackages();
   EnterRoot();
   ASSERT_FALSE(HasFatalFailure());
-  Works("apt-get update -qq; apt-get install -y -qq --no-install-recommends man-db bsdextrautils bash-completion >/tmp/tools.log 2>&1", 600);
+  Works("apt-get update -qq; apt-get install -y -qq --no-install-recommends man-db bsdextrautils bash-completion "
+        "cmake gcc git ninja-build pkg-config python3-fsspec python3-pandas python3-pip python3-venv python3-wheel >/tmp/tools.log 2>&1", 600);
   InstallAndCheck();
   Figure("packages in a clean Debian: root made in " + std::to_string((root_made - start) / 1000) + " s, installed and checked in " +
          std::to_string((NowMillis() - root_made) / 1000) + " s");

@@ -1,0 +1,50 @@
+// The client's attributes as the structures of cairn.h.
+//
+// Thread-safety: pure functions.
+#pragma once
+
+#include <cairn/cairn.h>
+#include <sys/stat.h>
+
+#include "client/types.h"
+
+namespace cairn::library {
+
+inline uint32_t TypeBits(client::FileType type) {
+  switch (type) {
+    case client::FileType::kRegular:
+      return S_IFREG;
+    case client::FileType::kDirectory:
+      return S_IFDIR;
+    case client::FileType::kSymlink:
+      return S_IFLNK;
+    case client::FileType::kFifo:
+      return S_IFIFO;
+    case client::FileType::kSocket:
+      return S_IFSOCK;
+    case client::FileType::kCharDevice:
+      return S_IFCHR;
+    case client::FileType::kBlockDevice:
+      return S_IFBLK;
+  }
+  return 0;
+}
+
+inline cairn_time Export(client::TimeSpec time) { return {time.seconds, time.nanos}; }
+
+inline cairn_attributes Export(const client::Attributes& attr) {
+  return {.inode = attr.inode.value(),
+          .size = attr.size,
+          .allocated_bytes = attr.blocks_512 * 512,
+          .chunk_bytes = attr.chunk_bytes,
+          .mode = TypeBits(attr.type) | attr.mode,
+          .nlink = attr.nlink,
+          .uid = attr.uid,
+          .gid = attr.gid,
+          .atime = Export(attr.atime),
+          .mtime = Export(attr.mtime),
+          .ctime = Export(attr.ctime),
+          .btime = Export(attr.btime)};
+}
+
+}  // namespace cairn::library

@@ -1,0 +1,111 @@
+// The functions of cairn.h about record files.
+#include <cairn/cairn.h>
+
+#include <algorithm>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "client/records/record_files.h"
+#include "library/block.h"
+#include "library/connection.h"
+#include "library/exclusive.h"
+
+namespace cairn::library {
+namespace {
+
+static_assert(CAIRN_MAX_RECORD_BYTES == client::kMaxRecordBytes);
+static_assert(CAIRN_MAX_BATCH_RECORDS == client::kMaxBatchRecords);
+static_assert(CAIRN_MAX_BATCH_BYTES == client::kMaxBatchBytes);
+
+struct Producer final : Object {
+  static constexpr std::string_view kKind = "a producer";
+  Producer(Connection& connection, std::unique_ptr<client::RecordWriter> opened)
+      : Object(kKind, &connection), writer(std::move(opened)) {}
+
+  const std::unique_ptr<client::RecordWriter> writer;
+};
+
+struct Reader final : Object {
+  static constexpr std::string_view kKind = "a reader";
+  Reader(Connection& connection, std::unique_ptr<client::RecordReader> opened)
+      : Object(kKind, &connection), reader(std::move(opened)) {}
+
+  Exclusive<client::RecordReader> reader;
+};
+
+Result<std::vector<std::string_view>> ImportBatch(const cairn_bytes* records, size_t count) {
+  CAIRN_RETURN_IF_ERROR(CheckBuffer(records, count, "records"));
+  if (count > client::kMaxBatchRecords) {
+    return Status(StatusCode::kArgumentTooBig,
+                  std::to_string(count) + " records exceed the limit of 65536 per batch; split it");
+  }
+  std::vector<std::string_view> batch;
+  batch.reserve(count);
+  for (const cairn_bytes& record : std::span(records, count)) {
+    CAIRN_RETURN_IF_ERROR(CheckBuffer(record.data, record.size, "data"));
+    batch.emplace_back(record.size == 0 ? "" : static_cast<const char*>(record.data), record.size);
+  }
+  return batch;
+}
+
+}  // namespace
+
+extern "C" {
+
+cairn_handle cairn_producer_open(cairn_handle cluster, const char* path, uint32_t flags, uint32_t mode) {
+  return CallOnPath(cluster, path, [&](Connection& c, const std::string& name) -> Result<int64_t> {
+    CAIRN_RETURN_IF_ERROR(CheckFlags(flags, CAIRN_CREATE | CAIRN_SYNC));
+    CAIRN_RETURN_IF_ERROR(CheckMode(mode));
+    const client::RecordWriterOptions options{
+        .create = (flags & CAIRN_CREATE) != 0, .mode = mode, .sync = (flags & CAIRN_SYNC) != 0};
+    CAIRN_ASSIGN_OR_RETURN(auto writer, c.client().records()->OpenWriter(c.caller(), name, options));
+    return HandleTable::Get().Add(std::make_unique<Producer>(c, std::move(writer)));
+  });
+}
+
+int cairn_append_batch(cairn_handle producer, const cairn_bytes* records, size_t count, uint64_t* offsets,
+                       size_t* stored) {
+  if (stored != nullptr) *stored = 0;
+  return CallOn<Producer>(producer, [&](Producer& open) -> Status {
+    CAIRN_ASSIGN_OR_RETURN(const auto batch, ImportBatch(records, count));
+    const client::Appended appended = open.writer->Append(batch);
+    if (offsets != nullptr) std::copy(appended.offsets.begin(), appended.offsets.end(), offsets);
+    if (stored != nullptr) *stored = appended.offsets.size();
+    return appended.status;
+  });
+}
+
+int64_t cairn_append(cairn_handle producer, const void* data, size_t size) {
+  const cairn_bytes record{data, size};
+  uint64_t offset = 0;
+  const int outcome = cairn_append_batch(producer, &record, 1, &offset, nullptr);
+  return outcome < 0 ? outcome : static_cast<int64_t>(offset);
+}
+
+cairn_handle cairn_reader_open(cairn_handle cluster, const char* path, uint64_t offset) {
+  return CallOnPath(cluster, path, [&](Connection& c, const std::string& name) -> Result<int64_t> {
+    CAIRN_ASSIGN_OR_RETURN(auto reader, c.client().records()->OpenReader(c.caller(), name, offset));
+    return HandleTable::Get().Add(std::make_unique<Reader>(c, std::move(reader)));
+  });
+}
+
+int cairn_reader_next(cairn_handle reader, int64_t timeout_ms, cairn_record** record) {
+  const void* const out = ClearResult(record);
+  return CallOn<Reader>(reader, [&](Reader& open) -> Result<int> {
+    CAIRN_RETURN_IF_ERROR(CheckPointer(out, "record"));
+    CAIRN_ASSIGN_OR_RETURN(const auto source, open.reader.Borrow());
+    CAIRN_ASSIGN_OR_RETURN(const auto next, source->Next(TimeoutArgument(timeout_ms)));
+    if (!next) return 0;
+    Block block(sizeof(cairn_record) + next->bytes.size() + 1);
+    *record = block.Array<cairn_record>(1);
+    **record = {next->offset, next->next_offset, block.Text(next->bytes), next->bytes.size()};
+    block.Release();
+    return 1;
+  });
+}
+
+}  // extern "C"
+}  // namespace cairn::library
