@@ -118,6 +118,13 @@ groups:
           summary: Copies are missing and are not being restored
           description: "{{ $value }} chunks have fewer copies than their policy asks for, and none was repaired in ten minutes. `cairn status` and `cairn chunk explain` say what they wait for."
 
+      - alert: CairnReplicasDiffer
+        expr: cairn_master_chunks_disputed > 0 or increase(cairn_master_replicas_outvoted_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Replicas with valid checksums hold different bytes
+          description: "`cairn events` names the files and servers. Check their memory and disks."
+
       - alert: CairnSpaceLow
         expr: cairn_master_free_bytes{kind="usable"} / cairn_master_capacity_bytes{kind="usable"} < 0.15
         for: 10m
