@@ -128,6 +128,16 @@ TEST_F(StoreSyncTest, ASyncAtTheSameStampRepairsADamagedReplica) {
   EXPECT_EQ(*ReadAll(chunk_), old_);
 }
 
+TEST_F(StoreSyncTest, AnOutvotedReplicaIsNotReadUntilASync) {
+  ASSERT_TRUE(store_->MarkOutvoted(chunk_).ok());
+  Reopen();
+  EXPECT_EQ(ReadAll(chunk_).code(), StatusCode::kDamaged);
+  const Stamp accepted = Info(chunk_).accepted;
+  ASSERT_TRUE(store_->SyncStart(chunk_, Epoch{21}, accepted, old_.size()).ok());
+  ASSERT_TRUE(store_->SyncFinish(chunk_, accepted, &info_).ok());
+  EXPECT_EQ(*ReadAll(chunk_), old_);
+}
+
 TEST_F(StoreSyncTest, ReclaimDoesNotTakeARunningShadowAway) {
   ASSERT_TRUE(store_->SyncStart(chunk_, Epoch{21}, base_, 2'000'000).ok());
   const Bytes part = Pattern(1'000'000 / 4096 * 4096, 2);

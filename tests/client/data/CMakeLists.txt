@@ -1,6 +1,6 @@
 cairn_test(client_data_test NO_UNITY
   SOURCES append_test.cc byte_budget_test.cc connection_test.cc copy_test.cc dirty_extents_test.cc fake_chunkserver.cc fake_cluster.cc files_ahead_test.cc flush_then_test.cc handover_test.cc laggards_test.cc lost_truncation_test.cc
-          read_ahead_test.cc read_test.cc seal_test.cc server_sync_test.cc server_trust_test.cc sync_test.cc take_back_test.cc
+          quorum_read_test.cc read_ahead_test.cc read_test.cc seal_test.cc server_sync_test.cc server_trust_test.cc sync_test.cc take_back_test.cc
           shared_window_test.cc write_failures_test.cc write_progress_test.cc write_test.cc written_tails_test.cc
   DEPS cairn_client_data)
 cairn_test(client_local_reads_test
