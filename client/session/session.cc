@@ -81,6 +81,8 @@ void Session::Stop(bool goodbye) {
     message->mutable_goodbye();
     queue_.push_back({std::move(message), nullptr});
     Drain(lock);
+    // Another thread may be writing, and takes the goodbye along. Without it the leases would stay for a term.
+    changed_.wait_for(lock, milliseconds(500), [&] { return !writing_; });
     // The master ends the stream when it has read the goodbye; a broken one is not worth waiting for.
     const auto stream = stream_;
     if (stream && !writing_) {
