@@ -18,6 +18,7 @@ MIB = 1 << 20
 CHUNK = 2 * MIB
 # CRC-32C's polynomial: adding it to a block leaves the checksum as it is.
 SAME_CHECKSUM = bytes.fromhex("f176ec0501")
+DATA: dict[str, Path] = {}  # by server id
 
 
 def command(cluster: Secured, *arguments: str) -> subprocess.CompletedProcess[str]:
@@ -41,10 +42,8 @@ class Stored:
 
     def intact(self, server: str, offset: int) -> list[tuple[Path, int]]:
         """Where the server keeps the right bytes for this offset."""
-        address = next(s["address"] for s in self.cluster.json("status")["servers"] if s["name"] == server)
-        part = next(name for name, own in self.cluster.addresses("cs").items() if own == address)
         mark = self.text[offset:offset + 32].encode()
-        return [(path, at) for path in (self.cluster.directory / "data" / part).rglob("*.seg")
+        return [(path, at) for path in DATA[server].rglob("*.seg")
                 if (at := path.read_bytes().rfind(mark)) >= 0]
 
     def alter(self, server: str, offset: int, pattern: bytes = SAME_CHECKSUM) -> None:
@@ -70,6 +69,9 @@ def counts(cluster: Secured) -> tuple[int, int]:
 
 def start(cluster: Secured) -> None:
     cluster.cairn("up", "--no-mount", "--metrics", "--chunkservers=3", f"--policy=chunk_bytes={CHUNK}")
+    parts = {address: name for name, address in cluster.addresses("cs").items()}
+    for server in cluster.json("status")["servers"]:
+        DATA[f"cs{server['server']}"] = cluster.directory / "data" / parts[server["address"]]
     for name, policy in (("one", "replicas=1"), ("two", "replicas=2"), ("r3", "replicas=3,write_quorum=1")):
         cluster.cairn("mkdir", "/" + name)
         cluster.cairn("policy", "set", "/" + name, policy)
