@@ -184,8 +184,13 @@ Result<std::unique_ptr<Watcher>> FeedClient::Watch(const Caller& caller, std::st
   const MissingFeedPath missing = since.empty() ? MissingFeedPath::kRefuse : MissingFeedPath::kAccept;
   CAIRN_ASSIGN_OR_RETURN(std::string canonical, CanonicalFeedPath(client_, caller, path, missing));
   auto watcher = std::make_unique<FeedWatcher>(master_, caller, std::move(canonical));
-  CAIRN_RETURN_IF_ERROR(watcher->Start(since.substr(0, kMaxCursorBytes + 1)));  // enough to be refused
-  return std::unique_ptr<Watcher>(std::move(watcher));
+  const Status started = watcher->Start(since.substr(0, kMaxCursorBytes + 1));  // enough to be refused
+  if (started.ok()) return std::unique_ptr<Watcher>(std::move(watcher));
+  // The master takes a mistyped or hidden volume for a name in the root volume, and its refusal would
+  // mislead.
+  if (started.code() == StatusCode::kCursorExpired || started.code() == StatusCode::kFailedPrecondition)
+    CAIRN_RETURN_IF_ERROR(ResolvePath(client_, caller, std::string(path), /*follow_last=*/true).status());
+  return started;
 }
 
 Result<FeedStatus> FeedClient::Enable(const Caller& caller, std::string_view volume,

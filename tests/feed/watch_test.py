@@ -9,6 +9,7 @@ import random
 import signal
 import subprocess
 import sys
+import urllib.request
 from pathlib import Path
 from typing import Any
 
@@ -102,7 +103,7 @@ def churn(seed: int) -> None:
 
 
 def start(cluster: Secured) -> None:
-    cluster.cairn("up", "--no-mount", "--master-flag=--session-lease-ms=3000")
+    cluster.cairn("up", "--open", "--no-mount", "--master-flag=--session-lease-ms=3000")
     os.chdir(cluster.directory)
     for volume, mount in (("a", "one"), ("b", "two")):
         cluster.cairn("volume", "create", volume)
@@ -128,7 +129,7 @@ def each_kind_of_change_is_told(cluster: Secured) -> None:
     require(Path("two/a/d/f").read_text() == "DATA", "the write is missing")
     os.setxattr(file, "user.tag", b"1")
     file.rename("one/a/d/g").unlink()
-    cluster.cairn("trash", "restore", "/a/d/g")
+    cluster.cairn("trash", "restore", str(before.st_ino))
     os.rename("one/a/d", "one/a/e")
     require_changes(cluster.cairn(*watch("/a/d", since)),
                     "attributes /a/d/f", "renamed /a/d/g", "removed /a/d/g", "created /a/d/g", "removed /a/d")
@@ -160,6 +161,26 @@ def restores_and_receives_are_told(cluster: Secured) -> None:
     cluster.cairn("fsck")
 
 
+def a_transaction_is_told_whole_or_not_at_all(cluster: Secured) -> None:
+    since, steps = now(cluster), "mkdir /a/t\nput /a/t/f one\nrename /a/t /a/u\nput /a/u/f two\n"
+    Path("script").write_text(steps + "require-absent /a/u\n")
+    cluster.require_refusal("exists", "transaction", "script")
+    require(now(cluster) == since, "an aborted transaction left a change")
+    Path("script").write_text(steps)
+    cluster.cairn("transaction", "script")
+    require_changes(cluster.cairn(*watch("/a", since)),
+                    "created /a/t", "created /a/t/f", "renamed /a/u", "created /a/u/f")
+
+
+def reading_passes_pages_without_a_match(cluster: Secured) -> None:
+    since = now(cluster)
+    for seconds in range(1100):
+        os.utime("one/a/e", (seconds, seconds))
+    os.unlink("one/a/u/f")
+    require_changes(cluster.cairn(*watch("/a/u", since)), "removed /a/u/f")
+    require(len(parse(cluster.cairn(*watch("/a", since)))) == 1101, "changes are lost or repeated")
+
+
 def a_user_sees_only_what_it_could_list(cluster: Secured) -> None:
     for name in ("private", "shared"):
         Path("one/a", name).mkdir(0o700)
@@ -168,9 +189,9 @@ def a_user_sees_only_what_it_could_list(cluster: Secured) -> None:
     os.mkdir("one/a/private/secret")
     os.rename("one/a/private/secret", "one/a/shared/x")
     os.rename("one/a/shared/x", "one/a/private/secret")
-    seen = cluster.as_user(1600, *watch("/a", since)).stdout
-    require_changes(seen, "created /a/shared/x", "removed /a/shared/x")
-    require("secret" not in seen, seen)
+    seen = cluster.as_user(1600, *watch("/a", since))
+    require(seen.returncode == 0 and "secret" not in seen.stdout, str(seen))
+    require_changes(seen.stdout, "created /a/shared/x", "removed /a/shared/x")
     require_exit(cluster.as_user(1601, *watch("/a", since)), 0, "")
     require_exit(cluster.as_user(1600, *watch("/a/private", since)), 1, "denied")
     require_exit(cluster.as_user(1600, "feed", "disable", "/a"), 1, "may not")
@@ -197,6 +218,7 @@ def bad_input_is_refused(cluster: Secured) -> None:
                                ["--max-age", "feed", "enable", "/a", "--max-age", "0"]):
         require_exit(attempt(*line(cluster, *arguments)), EXIT_USAGE, reason)
     cluster.require_refusal("no such file", "watch", "/a/absent")
+    cluster.require_refusal("no such file", *watch("/absent", now(cluster)))
     require_exit(attempt(*line(cluster, *watch("/b", now(cluster)))), EXIT_EXPIRED, "another volume")
 
 
@@ -233,6 +255,11 @@ def status_shows_the_feeds(cluster: Secured) -> None:
     listed = {feed["volume"]: feed["changes"] for feed in cluster.json("feed", "status")["feeds"]}
     shown = {feed["volume"]: int(feed["changes"]) for feed in cluster.json("status")["feeds"]}
     require(listed == shown and listed["/b"] == len(parse(cluster.cairn(*watch("/b", "oldest")))), str(shown))
+    parts = json.loads(Path("cluster.json").read_text())["parts"]
+    address = next(part["metrics"] for part in parts if part["name"] == "master")
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with opener.open(f"http://{address}/metrics") as page:
+        require(f'feed_changes_total{{volume="b"}} {listed["/b"]}\n' in page.read().decode(), "no metric")
     cluster.cairn("volume", "create", "c")
     cluster.cairn("feed", "enable", "/c")
     cluster.cairn("volume", "remove", "c")
@@ -258,6 +285,7 @@ def cursors_expire(cluster: Secured) -> None:
 
 if __name__ == "__main__":
     main(start, each_kind_of_change_is_told, a_rebuilt_tree_equals_the_real_one,
-         restores_and_receives_are_told, a_user_sees_only_what_it_could_list, names_stay_text,
+         restores_and_receives_are_told, a_transaction_is_told_whole_or_not_at_all,
+         reading_passes_pages_without_a_match, a_user_sees_only_what_it_could_list, names_stay_text,
          bad_input_is_refused, a_watcher_outlives_the_master_and_a_writer, status_shows_the_feeds,
          cursors_expire)
