@@ -78,7 +78,7 @@ struct FileDataParts {
         reader(options, *context.counters, monitor, read_monitor, shape, lease, layout, pipeline.view(),
                fetcher, prefetcher, small_reader),
         quorum_reader({inode, options, *context.counters, *context.master, monitor, shape, caller, lease, layout,
-                       pipeline.flusher(), pipeline.view(), ranker}),
+                       pipeline.flusher(), pipeline.view(), ranker, reader}),
         extents(options, monitor, shape, caller, lease, layout, pipeline.flusher(), pipeline.view(), ranker),
         planner(shape, lease, layout, pipeline.flusher(), pipeline.view(), extents),
         stager(options, *context.servers, monitor, caller, pipeline.chunks(), pipeline.sender(), ranker) {}

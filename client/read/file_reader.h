@@ -33,6 +33,7 @@ class FileReader {
   Result<size_t> Read(uint64_t offset, std::span<std::byte> buffer) CAIRN_REQUIRES(FileRole::kLock);
   // See FileData::ExpediteReads. Calls nest.
   void Expedite(bool expedite) { expedited_ += expedite ? 1 : -1; }
+  bool recall_waits() const { return expedited_ != 0; }
 
  private:
   // Waits for room in the read window. Null if the read needs none.

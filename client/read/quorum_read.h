@@ -7,6 +7,7 @@
 #include <map>
 #include <optional>
 
+#include "client/read/read_deadline.h"
 #include "common/ids.h"
 
 namespace cairn::client {
@@ -24,6 +25,8 @@ struct ChunkFindings {
 struct QuorumRead {
   bool all = false;
   std::map<ChunkId, ChunkFindings> findings;
+  // Of unfinished pieces, by offset in the file. A read that starts over under a new lease gets no more time.
+  std::map<uint64_t, ReadDeadline> deadlines;
 };
 
 }  // namespace cairn::client

@@ -93,6 +93,7 @@ Result<size_t> QuorumReader::Read(uint64_t offset, std::span<std::byte> buffer, 
     const size_t bytes = std::min<uint64_t>(length - done, piece - (offset + done) % piece);
     CAIRN_RETURN_IF_ERROR(ReadPiece(offset + done, buffer.subspan(done, bytes), read));
     if (attachment != deps_.lease.attachment()) return LeaseGivenBack();
+    read.deadlines.erase(offset + done);
     done += bytes;
   }
   deps_.counters.bytes_read += length;
@@ -101,7 +102,8 @@ Result<size_t> QuorumReader::Read(uint64_t offset, std::span<std::byte> buffer, 
 
 Status QuorumReader::ReadPiece(uint64_t offset, std::span<std::byte> out, QuorumRead& read) const {
   const uint64_t index = offset / deps_.shape.chunk_bytes();
-  ReadDeadline deadline(deps_.options.read_timeout_ms, deps_.monitor.Now());
+  ReadDeadline& deadline =
+      read.deadlines.try_emplace(offset, deps_.options.read_timeout_ms, deps_.monitor.Now()).first->second;
   for (;;) {
     Status status = TryPiece(offset, out, read, deadline);
     const bool corrupt = status.code() == StatusCode::kCorrupt;
@@ -111,6 +113,7 @@ Status QuorumReader::ReadPiece(uint64_t offset, std::span<std::byte> out, Quorum
     if (!retry_ns) return {corrupt ? StatusCode::kDamaged : StatusCode::kNoQuorum, status.message()};
     deps_.layout.Forget(index, index);
     if (deps_.lease.PauseUntil(*retry_ns)) return Interruption("replicas");
+    if (deps_.reader.recall_waits()) return {StatusCode::kLeaseLost, status.message()};
   }
 }
 
@@ -175,7 +178,8 @@ Result<ReplicaTally> QuorumReader::Collect(const RoundRef& round, std::span<std:
       }
     }
     for (; expected < goal && round->asked < round->order.size(); ++expected) AskNext(round);
-    if (deadline.Expired(now) || round->asked_ns.empty()) return count();
+    const bool in_the_way = expected == round->contents.size() && deps_.reader.recall_waits();
+    if (deadline.Expired(now) || in_the_way || round->asked_ns.empty()) return count();
     if (deps_.monitor.shut_down()) return ShuttingDown();
     if (deps_.monitor.Wait(now + kQuorumPatienceNanos)) return Interruption("replicas");
     if (attachment != deps_.lease.attachment()) return LeaseGivenBack();

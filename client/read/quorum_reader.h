@@ -2,6 +2,9 @@
 //
 //   ask as many as the quorum -> one fails or is silent: ask another -> they differ: ask all
 //
+// A read that waits for a replica gives way to a recall with kLeaseLost: the writer may not need that
+// replica.
+//
 // Thread-safety: immutable; called with the file lock, which it releases while it waits.
 #pragma once
 
@@ -16,6 +19,7 @@
 #include "client/layout/layout_cache.h"
 #include "client/layout/lease_state.h"
 #include "client/layout/master_port.h"
+#include "client/read/file_reader.h"
 #include "client/read/quorum_read.h"
 #include "client/read/read_deadline.h"
 #include "client/read/replica_ranker.h"
@@ -40,6 +44,7 @@ class QuorumReader {
     Flusher& flusher;
     WriteView& view;
     ReplicaRanker& ranker;
+    const FileReader& reader;
   };
 
   explicit QuorumReader(const Deps& deps) : deps_(deps) {}

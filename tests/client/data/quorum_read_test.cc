@@ -91,6 +91,16 @@ TEST(QuorumReads, TooFewReplicasAreAnErrorThatNamesTheMissing) {
   }
 }
 
+TEST(QuorumReads, WaitingForAReplicaDoesNotHoldUpARecall) {
+  FakeCluster cluster({.data = testing::Patient()});
+  auto data = Pattern(100, 1);
+  const auto file = StoredFile(cluster, data);
+  cluster.Kill(3);
+  file->ExpediteReads(true);
+  QuorumRead read{.all = true};
+  EXPECT_EQ(file->ReadByQuorum(0, data, read).code(), StatusCode::kLeaseLost);
+}
+
 TEST(QuorumReads, TheClientsOwnWritesAreSeenAndAreNoDifference) {
   FakeCluster cluster({.data = testing::Patient()});
   auto file = cluster.NewFile();
