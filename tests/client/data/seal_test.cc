@@ -83,13 +83,13 @@ TEST(FileDataSeal, AnIdleChunkIsSealedUnderTheLeaseAndWrittenAgainInAFreshEpoch)
   const Status flushed = file->Flush();
   ASSERT_TRUE(flushed.ok()) << flushed.ToString();
   const ChunkPlace again = cluster.master().Chunk(0);
-  EXPECT_EQ(again.sealed, Stamp(first.config.epoch, 1));
+  EXPECT_EQ(again.sealed, (Stamp{first.config.epoch, 1}));
   EXPECT_GT(again.config.epoch, first.config.epoch);
   EXPECT_EQ(again.config.base, again.sealed);
   EXPECT_EQ(ReadAll(*file, data.size()), data);
   ASSERT_TRUE(cluster.Release(*file).ok());
   const ChunkPlace last = cluster.master().Chunk(0);
-  EXPECT_EQ(last.sealed, Stamp(again.config.epoch, 2));
+  EXPECT_EQ(last.sealed, (Stamp{again.config.epoch, 2}));
   EXPECT_EQ(last.length, data.size());
   file->AttachRead(data.size(), {});
   EXPECT_EQ(ReadAll(*file, data.size()), data);
@@ -190,7 +190,7 @@ TEST(FileDataSeal, ASyncCoversASealedChunkThatIsOpenedAgainMeanwhile) {
     int count = 0;
     for (int number : {1, 2, 3}) {
       const auto replica = cluster.server(number).Find(before.chunk);
-      count += replica && replica->durable >= Stamp(before.config.epoch, 1);
+      count += replica && replica->durable >= (Stamp{before.config.epoch, 1});
     }
     return count;
   };
