@@ -18,7 +18,7 @@ if(NOT CAIRN_SANITIZE)
 endif()
 
 # See fork.cc and process.cc.
-foreach(symbol socket epoll_create1 eventfd pipe2 recvmsg close SSL_do_handshake __cxa_atexit __cxa_thread_atexit
+foreach(symbol socket epoll_create1 eventfd pipe2 recvmsg close getaddrinfo SSL_do_handshake __cxa_atexit __cxa_thread_atexit
                _ZNSt6thread15_M_start_threadESt10unique_ptrINS_6_StateESt14default_deleteIS1_EEPFvvE)
   target_link_options(cairn_shared PRIVATE -Wl,--wrap=${symbol})
 endforeach()

@@ -121,6 +121,11 @@ Status CheckFreeDescriptors() {
 
 }  // namespace
 
+Connection::~Connection() {
+  const ForkDelay delay;  // a thread that ends takes a lock of OpenSSL
+  client_.reset();
+}
+
 Result<client::Attributes> Connection::Resolve(const std::string& path, bool follow_last) const {
   CAIRN_ASSIGN_OR_RETURN(const client::Entry entry,
                          client::ResolvePath(*client_, caller_, path, follow_last));

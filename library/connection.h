@@ -21,6 +21,7 @@ class Connection final : public Object {
 
   Connection(std::unique_ptr<client::Client> client, client::Caller caller)
       : Object(kKind, nullptr), client_(std::move(client)), caller_(std::move(caller)) {}
+  ~Connection() override;
 
   client::Client& client() const { return *client_; }
   const client::Caller& caller() const { return caller_; }
@@ -29,7 +30,7 @@ class Connection final : public Object {
   Result<client::ParentAndName> Parent(const std::string& path) const;
 
  private:
-  const std::unique_ptr<client::Client> client_;
+  std::unique_ptr<client::Client> client_;
   const client::Caller caller_;
 };
 

@@ -2,6 +2,7 @@
 // in client/ or common/ can forget to register a descriptor, and the daemons pay nothing for it.
 #include "library/fork.h"
 
+#include <netdb.h>
 #include <openssl/types.h>
 #include <pthread.h>
 #include <sys/socket.h>
@@ -24,6 +25,8 @@ CAIRN_WRAP("pipe2", int, Pipe, int* ends, int flags);
 CAIRN_WRAP("recvmsg", ssize_t, Receive, int fd, msghdr* message, int flags);
 CAIRN_WRAP("close", int, Close, int fd);
 CAIRN_WRAP("SSL_do_handshake", int, Handshake, SSL* ssl);
+CAIRN_WRAP("getaddrinfo", int, Resolve, const char* host, const char* port, const addrinfo* hints,
+           addrinfo** found);
 
 namespace {
 
@@ -126,6 +129,11 @@ int WrappedClose(int fd) {
     errno = error;
   }
   return RealClose(fd);
+}
+
+int WrappedResolve(const char* host, const char* port, const addrinfo* hints, addrinfo** found) {
+  const ForkDelay delay;
+  return RealResolve(host, port, hints, found);
 }
 
 int WrappedHandshake(SSL* ssl) {

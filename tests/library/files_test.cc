@@ -109,6 +109,8 @@ TEST_F(LibraryTest, RandomCallsEndAsOnALocalFileSystem) {
     if (kind == 7) open_both(CAIRN_CREATE | CAIRN_NOFOLLOW, O_CREAT | O_NOFOLLOW);
     if (kind == 8) open_both(CAIRN_NOFOLLOW, O_NOFOLLOW);
     const int error = theirs < 0 ? errno : 0;
+    // A trailing slash may add a second reason to fail. POSIX leaves open which one is reported.
+    if (ours < 0 && error != 0 && kind >= 4 && (one.ends_with('/') || other.ends_with('/'))) continue;
     ASSERT_EQ(-ours, error) << "step " << step << ", kind " << kind << ": " << one << " " << other;
     errors.insert(error);
   }

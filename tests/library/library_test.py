@@ -98,7 +98,7 @@ def exit_does_not_hang_when_the_cluster_is_gone(cluster):
     result = attempt(sys.executable, "-c", LOADED + f"""
 import struct
 signal.signal(signal.SIGPIPE, signal.SIG_DFL)
-hasty = ctypes.c_int64(lib.cairn_connect(None, struct.pack("IIPPqqq", 48, 0, 0, 0, 0, 0, 1000)))
+hasty = ctypes.c_int64(lib.cairn_connect(None, struct.pack("IIPPqqq", 48, 0, 0, 0, 0, 2000, 1000)))
 lib.cairn_close(cluster)
 file = ctypes.c_int64(lib.cairn_open(hasty, b"/last", 6, 0o666))
 assert file.value > 0, lib.cairn_last_error()

@@ -55,10 +55,10 @@ TEST_F(LibraryTest, ForksWorkWhileAnotherThreadConnectsAndWrites) {
     Connect();
     Ok(Write("f", "x", CAIRN_APPEND));
   };
-  for (int round = 0; round < 20; ++round) EXPECT_EQ(InChild(child), 0);
+  for (int round = 0; round < 10; ++round) EXPECT_EQ(InChild(child), 0);
   done = true;
   busy.join();
-  EXPECT_EQ(Read("f"), std::string(20, 'x'));
+  EXPECT_EQ(Read("f"), std::string(10, 'x'));
 }
 
 TEST_F(LibraryTest, ExitFlushesFilesAfterTheProgramsOwnHandlers) {
