@@ -50,11 +50,17 @@ void RecallHandler::OnRecall(const proto::Recall& recall) {
                          item.keep() == proto::LEASE_READ ? LeaseKind::kRead : LeaseKind::kNone);
     if (item.keep() == proto::LEASE_NONE && !item.deleting()) cache_->NoteContended(InodeId(item.inode()));
     const bool flushes = cache_->Lease(InodeId(item.inode())).kind == LeaseKind::kWrite;
-    (flushes ? flushers_.get() : workers_)->Run([this, item] {
+    if (flushes) ++flushing_;
+    (flushes ? flushers_.get() : workers_)->Run([this, item, flushes] {
       const InterruptScope scope([this] { return shutdown_->GaveUp(); });
       HandleRecall(item);
+      if (flushes) --flushing_;
     });
   }
+}
+
+void RecallHandler::AwaitFlushes() const {
+  while (flushing_ > 0 && !shutdown_->GaveUp()) std::this_thread::sleep_for(milliseconds(1));
 }
 
 bool RecallHandler::BeginRecall(const proto::RecallItem& item) {

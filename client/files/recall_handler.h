@@ -62,6 +62,9 @@ class RecallHandler {
   void OnRecall(const proto::Recall& recall);
   // Finishes the recalls of write leases. Call it after the last OnRecall.
   void Stop() { flushers_.reset(); }
+  // Call before the session ends. The master would fence a flush under way, which then waits until it gives
+  // up.
+  void AwaitFlushes() const;
   // Recalls so far, without repeats.
   uint64_t count() const { return count_.load(std::memory_order_relaxed); }
 
@@ -102,6 +105,7 @@ class RecallHandler {
   const ClientRules rules_;
   const Options options_;
   std::atomic<uint64_t> count_{0};
+  std::atomic<int> flushing_{0};  // unanswered recalls of write leases
 
   Mutex mu_;
   // By inode, lease number and mode to keep.

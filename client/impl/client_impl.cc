@@ -139,6 +139,7 @@ ClientImpl::~ClientImpl() {
   const InterruptScope scope([this] { return shutdown_.GaveUp(); });
   lock_ops_.AbandonLocks();
   write_back_.Stop();
+  recalls_.AwaitFlushes();
   // The session's reader feeds the workers, and both feed the invalidator.
   session_.Stop(true);
   recalls_.Stop();
