@@ -14,6 +14,7 @@
 #include <thread>
 
 #include "client/client.h"
+#include "client/records/record_files.h"
 #include "master/runtime/options.h"
 
 extern char** environ;
@@ -502,6 +503,51 @@ TEST_F(EndToEnd, AClientThatEndsLeavesItsFilesSealedForOthers) {
   ASSERT_TRUE(a->Close(created->handle).ok());
   a.reset();
   EXPECT_EQ(ReadFile(*b, "file"), "flushed");
+}
+
+TEST_F(EndToEnd, RecordWritersAndAReaderShareAClient) {
+  constexpr int kEach = 200;
+  const auto first = a->records()->OpenWriter(root, "/shared-records", {});
+  const auto second = a->records()->OpenWriter(root, "/shared-records", {.sync = true});
+  const auto remote = b->records()->OpenWriter(root, "/shared-records", {});
+  const auto reader = a->records()->OpenReader(root, "/shared-records", 0);
+  ASSERT_TRUE(first.ok() && second.ok() && remote.ok() && reader.ok());
+  std::vector<std::jthread> threads;
+  threads.reserve(4);
+  for (RecordWriter* writer : {first->get(), first->get(), second->get(), remote->get()}) {
+    threads.emplace_back([writer, name = std::to_string(threads.size())] {
+      for (int i = 0; i < kEach; ++i)
+        EXPECT_EQ(writer->Append(std::vector<std::string_view>{name + std::to_string(i)}).status.ToString(), "ok");
+    });
+  }
+  std::vector<int> seen(threads.size());
+  for (size_t i = 0; i < threads.size() * kEach; ++i) {
+    const auto next = (*reader)->Next(60'000);
+    ASSERT_TRUE(next.ok() && next->has_value()) << next.status().ToString();
+    ASSERT_EQ((*next)->bytes.substr(1), std::to_string(seen.at((*next)->bytes.at(0) - '0')++));
+  }
+  threads.clear();
+  EXPECT_FALSE((*reader)->Next(0)->has_value());
+
+  ASSERT_TRUE(a->Unlink(root, kRootInode, "shared-records").ok());
+  EXPECT_EQ((*reader)->Next(0).code(), StatusCode::kStaleHandle);
+  EXPECT_EQ((*first)->Append(std::vector<std::string_view>{"late"}).status.code(), StatusCode::kStaleHandle);
+}
+
+TEST_F(EndToEnd, AReaderDoesNotGetItsOwnClientsUnconfirmedRecord) {
+  const auto writer = a->records()->OpenWriter(root, "/unconfirmed-records", {});
+  const auto reader = a->records()->OpenReader(root, "/unconfirmed-records", 0);
+  ASSERT_TRUE(writer.ok() && reader.ok());
+  for (const size_t server : {0, 1}) cluster->SignalChunkserver(server, SIGSTOP);
+  {
+    const InterruptScope never_waits([] { return true; });
+    EXPECT_EQ((*writer)->Append(std::vector<std::string_view>{"x"}).status.code(), StatusCode::kMayHaveCommitted);
+    EXPECT_EQ((*reader)->Next(0).code(), StatusCode::kInterrupted);
+  }
+  for (const size_t server : {0, 1}) cluster->SignalChunkserver(server, SIGCONT);
+  const auto next = (*reader)->Next(60'000);
+  ASSERT_TRUE(next.ok() && next->has_value()) << next.status().ToString();
+  EXPECT_EQ((*next)->bytes, "x");
 }
 
 // Otherwise everything new costs a request and a recall more, once that many are cached.

@@ -202,7 +202,8 @@ def producers_ride_out_faults(cluster: Secured) -> None:
     Path("small/busy").touch()
     with open(cluster.scratch / "followed", "w") as sink:
         follower = Command(cluster, "read", "/small/busy", "--follow", "--json", stdout=sink)
-    writers = [Command(cluster, "append", "/small/busy", "--json", *flags) for flags in ([], [], ["--sync"])]
+    writers = [Command(cluster, "append", "/small/busy", *flags)
+               for flags in (["--json"], ["--json", "--compress"], ["--json", "--sync"])]
     sent: list[list[tuple[int, str]]] = [[] for _ in writers]
     done = threading.Event()
 
@@ -255,7 +256,7 @@ def an_unconfirmed_record_has_an_unknown_outcome(cluster: Secured) -> None:
     require(wait_until(lambda: fcntl.ioctl(writer.process.stdin, termios.FIONREAD, bytes(4)) == bytes(4)),
             "the line was not read")
     writer.process.send_signal(signal.SIGINT)
-    message = writer.process.stderr.readline()
+    message = next(line for line in writer.process.stderr if line.startswith(b"cairn:"))
     require(b"may be stored: read from offset 40" in message, repr(message))
     for part in ("cs1", "cs2"):
         os.kill(cluster.pid(part), signal.SIGCONT)
