@@ -8,7 +8,7 @@ import tempfile
 import unittest
 
 HERE = pathlib.Path(__file__).resolve()
-SOURCES = "bench chunkserver cli client cmake common fuse master proto scripts tests".split()
+SOURCES = "bench chunkserver cli client cmake common fuse library master proto scripts tests".split()
 PACKAGING = "cmake/CairnPackages.cmake"
 
 
