@@ -103,7 +103,7 @@ def churn(seed: int) -> None:
 
 
 def start(cluster: Secured) -> None:
-    cluster.cairn("up", "--open", "--no-mount", "--master-flag=--session-lease-ms=3000")
+    cluster.cairn("up", "--open", "--metrics", "--no-mount", "--master-flag=--session-lease-ms=3000")
     os.chdir(cluster.directory)
     for volume, mount in (("a", "one"), ("b", "two")):
         cluster.cairn("volume", "create", volume)

@@ -44,6 +44,7 @@ TEST_F(FeedRequests, AChangeEndsThePollOnlyOnceItIsDurable) {
 TEST_F(FeedRequests, AFlushRecallsOnlyWatchedFiles) {
   const uint64_t watched = a_->Create(kRoot, "watched").entry().attr().inode();
   a_->Create(kRoot, "other");
+  a_->answer_recalls = false;
   Ask(proto::FeedRequest::FLUSH, "/watched");
   ASSERT_EQ(a_->recalls.size(), 1U);
   EXPECT_EQ(a_->recalls[0].inode(), watched);
