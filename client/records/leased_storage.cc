@@ -74,11 +74,13 @@ Status LeasedStorage::UnderSameLease(Status status) const {
 
 Result<std::string> LeasedStorage::Read(uint64_t offset, size_t length) {
   std::string bytes(length, '\0');
+  // Under a lost lease the read would ask for an outdated stamp until it timed out.
+  const auto lost = [this] { return parts_.cache->Lease(file_->inode).tenure != lease_.tenure; };
+  const InterruptScope until_lost(lost);
   const Result<size_t> read = file_->data->Read(offset, std::as_writable_bytes(std::span(bytes)));
-  CAIRN_RETURN_IF_ERROR(UnderSameLease(read.status()));
   // Cached bytes pass no chunkserver that would notice a lapse.
-  if (!parts_.session->LeasesValid() || parts_.cache->Lease(file_->inode).tenure != lease_.tenure)
-    return RecordLeaseEnded();
+  if (!parts_.session->LeasesValid() || lost()) return RecordLeaseEnded();
+  CAIRN_RETURN_IF_ERROR(UnderSameLease(read.status()));
   bytes.resize(*read);
   return bytes;
 }

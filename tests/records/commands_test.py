@@ -230,7 +230,7 @@ def producers_ride_out_faults(cluster: Secured) -> None:
             await_progress(0, 1, 2)
             writers[0].process.send_signal(signal.SIGSTOP)
             await_progress(1, 2)
-            await_progress(1, 2)  # its turn has come by now, and its lease was revoked
+            await_progress(1, 2)  # if it held or awaited the lease, that is revoked by now
             writers[0].process.send_signal(signal.SIGCONT)
             await_progress(0, 1, 2)
         finally:
