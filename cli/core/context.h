@@ -55,6 +55,10 @@ void RegisterLocalCommands(CLI::App& app, Context& context);   // up, down, stat
 void RegisterFileCommands(CLI::App& app, Context& context);    // ls, cat, cp, ...
 void RegisterSnapshotCommands(CLI::App& app, Context& context);
 void RegisterCloneCommand(CLI::App& app, Context& context);
+void RegisterRecordCommands(CLI::App& app, Context& context);
+void RegisterTransactionCommands(CLI::App& app, Context& context);
+void RegisterFeedCommands(CLI::App& app, Context& context);
+void RegisterWatchCommand(CLI::App& app, Context& context);
 void RegisterAdminCommands(CLI::App& app, Context& context);   // fsck, chunk, session, master
 void RegisterPolicyCommands(CLI::App& app, Context& context);  // policy
 void RegisterMirrorCommands(CLI::App& app, Context& context);  // mirror

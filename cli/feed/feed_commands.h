@@ -1,4 +1,4 @@
-// `cairn feed` and `cairn watch`.
+// What `cairn feed` and `cairn watch` share.
 //
 // Thread-safety: the main thread.
 #pragma once
@@ -10,9 +10,6 @@
 #include "client/feed/change_feed.h"
 
 namespace cairn::cli {
-
-void RegisterFeedCommands(CLI::App& app, Context& context);
-void RegisterWatchCommand(CLI::App& app, Context& context);
 
 struct FeedTarget {
   client::ChangeFeed* feed = nullptr;

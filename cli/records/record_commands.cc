@@ -1,5 +1,4 @@
-#include "cli/records/record_commands.h"
-
+// `cairn record append` and `cairn record read`.
 #include <fmt/format.h>
 #include <unistd.h>
 
@@ -12,6 +11,7 @@
 
 #include "cli/copy/interruption.h"
 #include "cli/copy/streams.h"
+#include "cli/core/context.h"
 #include "cli/core/json_text.h"
 #include "cli/files/location.h"
 #include "cli/records/line_batches.h"

@@ -1,5 +1,4 @@
-#include "cli/transactions/transaction_commands.h"
-
+// `cairn transaction`, `swap` and `version-of`.
 #include <fcntl.h>
 #include <unistd.h>
 
@@ -12,6 +11,7 @@
 
 #include "cli/copy/interruption.h"
 #include "cli/copy/streams.h"
+#include "cli/core/context.h"
 #include "cli/core/json_text.h"
 #include "cli/files/location.h"
 #include "cli/transactions/script.h"
