@@ -36,6 +36,7 @@ class FeedCapture {
   std::vector<proto::FeedEntry> Run() {
     FindNames();
     FindWrites();
+    FindXattrs();
     AddNames();
     for (const auto& [key, value] : earlier_inodes_) AddInode(InodeId(keys::NumberAt(key, 0)));
     if (before_.overflowed() || after_.overflowed()) AddRescanOfVolume();
@@ -75,13 +76,21 @@ class FeedCapture {
       names->push_back({inode, *std::move(place)});
   }
 
-  // A seal shows a write even if the writer has put size and mtime back.
+  // Size and mtime may be as before a write. A live writer still sends an mtime, often ahead of its seal; of
+  // a dead one there is only the seal that recovery makes.
   void FindWrites() {
+    for (const proto::InodeCommit& commit : c_.command().write_back().commits()) {
+      if (commit.has_mtime()) written_.emplace(commit.inode());
+    }
+    if (c_.command().has_write_back()) return;
     for (const auto& [key, value] : c_.txn().ValuesAtSavepoint(Family::kChunks)) {
       const auto was = ParsedForFeed<proto::ChunkRecord>(value);
       const auto is = ParsedForFeed<proto::ChunkRecord>(c_.txn().Get(Family::kChunks, key));
       if (was.writer_lease() != 0 && was.sealed().seq() != is.sealed().seq()) written_.emplace(is.inode());
     }
+  }
+
+  void FindXattrs() {
     for (const auto& [key, value] : c_.txn().ValuesAtSavepoint(Family::kXattrs)) {
       if (value != c_.txn().Get(Family::kXattrs, key)) xattrs_changed_.emplace(keys::NumberAt(key, 0));
     }
