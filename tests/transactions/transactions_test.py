@@ -42,6 +42,7 @@ def commit(cluster: Secured, *lines: str, uid: int = 0) -> list[str]:
 def refused(cluster: Secured, code: int, reason: str, *lines: str, uid: int = 0) -> None:
     result = feed(cluster, "\n".join(lines), "transaction", uid=uid)
     require(result.returncode == code and reason in result.stderr, f"wanted {code}, {reason}: {result}")
+    require("unresolved writes" not in result.stderr, f"the session ended during a recall: {result}")
 
 
 def version(cluster: Secured, *words: str | Path) -> str:
@@ -232,7 +233,8 @@ def an_unanswered_commit_is_reported_as_unknown(cluster: Secured) -> None:
     require(waited and writer.returncode == UNKNOWN and b"may have been committed" in message, str(message))
 
 
-def the_metadata_is_consistent(cluster: Secured) -> None:
+def nothing_is_left_behind(cluster: Secured) -> None:
+    require(wait_until(lambda: int(cluster.json("status")["sessions"]) == 1, 20), "a goodbye was lost")
     cluster.cairn("fsck")
 
 
@@ -241,4 +243,4 @@ if __name__ == "__main__":
          concurrent_swaps_lose_no_update, random_transactions_agree_with_a_local_file_system,
          limits_are_reached_but_not_passed, put_keeps_and_obeys_permissions,
          volumes_snapshots_and_the_trash_hold, quotas_count_the_net_change,
-         an_unanswered_commit_is_reported_as_unknown, the_metadata_is_consistent)
+         an_unanswered_commit_is_reported_as_unknown, nothing_is_left_behind)
