@@ -132,6 +132,11 @@ Status FileWriter::BufferAppend(uint64_t offset, std::span<const std::byte> data
   // Before the wait for room, which these bytes may occupy, and again for what other threads wrote during it.
   if (!buffer_.RunTakes(offset, data.size())) window_.LogAndPumpAll();
   CAIRN_RETURN_IF_ERROR(AdmitWrite(data.size()));
+  // Another thread may have attached a new lease since the caller asked for the size.
+  if (offset != shape_.size() && last_write_attachment_ != lease_.attachment()) {
+    budget_.Release(data.size());
+    return {StatusCode::kLeaseLost, "the end of the file moved while its lease was away"};
+  }
   if (!buffer_.RunTakes(offset, data.size())) window_.LogAndPumpAll();
   buffer_.BeginAppend(offset, data);
   call_ = call;
@@ -352,6 +357,7 @@ Status FileWriter::ZeroRange(uint64_t offset, uint64_t length) {
 
 void FileWriter::Touch(TimeSpec now) {
   commits_.SetMtime(now);
+  last_write_attachment_ = lease_.attachment();
   last_write_ns_ = monitor_.Now();
 }
 

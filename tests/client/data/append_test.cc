@@ -83,6 +83,18 @@ TEST(WholeAppendTest, AStreamOfLinesNeedsOneMutationPerMebibyte) {
   EXPECT_EQ(ReadBack(cluster, bytes.size()), bytes);
 }
 
+TEST(WholeAppendTest, TheEndOfAnEarlierLeaseIsRefused) {
+  FakeCluster cluster;
+  const auto file = cluster.NewFile();
+  cluster.OpenForWriting(*file);
+  ASSERT_TRUE(file->WriteWhole(0, Pattern(100, 1), {}, nullptr).ok());
+  ASSERT_TRUE(cluster.Release(*file).ok());
+  cluster.OpenForWriting(*file, 500);
+  EXPECT_EQ(file->WriteWhole(100, Pattern(100, 2), {}, nullptr).code(), StatusCode::kLeaseLost);
+  EXPECT_TRUE(file->Clean());
+  EXPECT_TRUE(file->WriteWhole(500, Pattern(100, 2), {}, nullptr).ok());
+}
+
 void MixAppendsWithOtherChanges(uint64_t chunk_bytes) {
   FakeCluster cluster({.chunk_bytes = chunk_bytes});
   const auto file = cluster.NewFile();
