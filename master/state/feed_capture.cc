@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "master/state/chunk_queries.h"
 #include "master/state/feed_log.h"
 #include "master/state/feed_places.h"
 
@@ -149,7 +150,10 @@ class FeedCapture {
     if (was.size() != is.size() || written_.contains(inode) || command.has_clone_slots()) return true;
     // A restore replaces the chunks over several commands, and advances the generation in the last.
     if (command.has_staging()) return was.generation() != is.generation();
-    return command.has_set_attr() ? command.set_attr().has_size() : MtimeChanged(was, is);
+    if (!command.has_set_attr()) return MtimeChanged(was, is);
+    // A writer that sets the mtime this way will send none for its earlier writes.
+    const proto::SetAttrOp& op = command.set_attr();
+    return op.has_size() || ((op.has_mtime() || op.mtime_now()) && WriteLeaseOf(c_.txn(), inode));
   }
 
   bool AttributesChanged(InodeId inode, const proto::InodeRecord& was, const proto::InodeRecord& is) const {

@@ -178,6 +178,22 @@ TEST(FeedModel, LimitsExpireOnlyCursorsThatWouldMissAChange) {
   EXPECT_TRUE(ReadSince(fs, kept.cursor()).ok());
 }
 
+TEST(FeedModel, AnMtimeThatAWriterSetsMayHideWrites) {
+  FileSystem fs;
+  const InodeId file = fs.MustCreate(kRootInode, "file");
+  EnableFeed(fs);
+  proto::SetAttrOp op;
+  op.set_inode(file.value());
+  op.mutable_mtime()->set_seconds(5);
+  fs.SetAttr(op);
+  fs.Grant(file, kSession);
+  fs.SetAttr(op);
+  const proto::FeedReply page = *ReadSince(fs, "oldest");
+  ASSERT_EQ(page.changes_size(), 2);
+  EXPECT_EQ(page.changes(0).kind(), FeedChange::ATTRIBUTES);
+  EXPECT_EQ(page.changes(1).kind(), FeedChange::MODIFIED);
+}
+
 TEST(FeedModel, ARetiredFeedLeavesNoKey) {
   FileSystem fs;
   EnableFeed(fs);
