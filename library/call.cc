@@ -128,9 +128,9 @@ Result<std::string> TextArgument(const char* text, std::string_view name) {
 
 Result<std::string> PathArgument(const char* path, std::string_view name) {
   CAIRN_ASSIGN_OR_RETURN(std::string text, TextArgument(path, name));
-  if (text.starts_with("cairn:/"))
+  if (std::string_view(path).starts_with("cairn:/"))
     return BadArgument(name, "is a URL; give a path within the cluster, such as /data");
-  if (!text.starts_with('/')) text.insert(text.begin(), '/');
+  if (*path != '/') text.insert(text.begin(), '/');
   return text;
 }
 

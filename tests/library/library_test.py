@@ -45,7 +45,7 @@ def only_the_header_is_exported_and_all_is_documented(cluster):
 
 
 def damage_one_replica(cluster):
-    content = b"healthy" + bytes(range(256)) * 64
+    content = b"healthy" + os.urandom(16384)
     with open(cluster.top / "damaged", "wb", buffering=0) as file:
         file.write(content)
         os.fsync(file.fileno())
@@ -59,6 +59,20 @@ def damage_one_replica(cluster):
                         return True
         return False
     require(wait_until(damaged, 30), "cs2 does not have the content")
+
+
+def a_quorum_read_reports_a_damaged_replica_once(cluster):
+    def reported():
+        damage_one_replica(cluster)
+        return re.fullmatch(r"1 0 b.*cs2.*\n", run(sys.executable, "-c", LOADED + """
+file = ctypes.c_int64(lib.cairn_open(cluster, b"/damaged", 0x101, 0))  # CAIRN_READ | CAIRN_QUORUM_ALL
+start, report = ctypes.create_string_buffer(8), ctypes.c_char_p()
+if lib.cairn_pread(file, start, ctypes.c_size_t(7), ctypes.c_uint64(0)) > 0:
+    assert start.value == b"healthy"
+    print(lib.cairn_differences(file, ctypes.byref(report)), lib.cairn_differences(file, None), report.value)
+"""))
+    # The chunkserver's own checks may find the damage first.
+    require(any(reported() for _ in range(5)), "no difference was reported")
 
 
 def the_c_tests_pass_and_nothing_is_logged(cluster):
@@ -110,6 +124,7 @@ lib.cairn_pwrite(file, b"x", ctypes.c_size_t(1), ctypes.c_uint64(0))
 
 
 if __name__ == "__main__":
-    main(start, only_the_header_is_exported_and_all_is_documented, damage_one_replica,
-         the_c_tests_pass_and_nothing_is_logged, exit_ends_the_session_also_after_dlclose,
+    main(start, only_the_header_is_exported_and_all_is_documented,
+         a_quorum_read_reports_a_damaged_replica_once, the_c_tests_pass_and_nothing_is_logged,
+         exit_ends_the_session_also_after_dlclose,
          the_cluster_is_found_as_by_the_command, exit_does_not_hang_when_the_cluster_is_gone)

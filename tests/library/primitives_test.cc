@@ -157,17 +157,6 @@ TEST_F(PrimitivesTest, ReplicasAreLocatedAndCompared) {
 
   Ok(Write("f", "agreed"));
   EXPECT_EQ(Read("f", CAIRN_QUORUM), "agreed");
-
-  // library_test.py has damaged one replica of this file.
-  const cairn_handle file = Ok(cairn_open(cluster_, "/damaged", CAIRN_READ | CAIRN_QUORUM_ALL, 0));
-  char start[8] = {};
-  Ok(cairn_pread(file, start, 7, 0));
-  EXPECT_STREQ(start, "healthy");
-  char* report = nullptr;
-  EXPECT_EQ(cairn_differences(file, &report), 1);
-  EXPECT_THAT(report, testing::HasSubstr("cs2"));
-  cairn_free(report);
-  EXPECT_EQ(cairn_differences(file, nullptr), 0);
 }
 
 }  // namespace
