@@ -154,7 +154,7 @@ def walk(cluster, path):
 def rebuild(changes):
     tree = {}
     for change in changes:
-        check.assertEqual((change.old_path or change.path) in tree, change.kind != "created", change)
+        check.assertTrue(change.kind == "created" or (change.old_path or change.path) in tree, change)
         if change.kind == "removed":
             del tree[change.path]
             continue

@@ -88,7 +88,7 @@ def mistakes_change_nothing(group):
 
         group.cairn("feed", "enable", "/")
         cursor = cluster.watch("/").cursor
-        group.cairn("feed", "disable", "/", "--yes")
+        group.cairn("feed", "disable", "/")
         group.cairn("feed", "enable", "/")
         check.assertRaises(cairn.CursorExpired, cluster.watch, "/", cursor)
     refused(errno.EBADF, producer.append, b"late")
