@@ -4,6 +4,7 @@
 #include <array>
 #include <charconv>
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include "client/client.h"
@@ -19,6 +20,7 @@ using StepKind = TransactionStep::Kind;
 
 constexpr int kCommitAttempts = 3;  // each loss of the session takes the staged files along
 constexpr int kVersionedReadAttempts = 200;
+constexpr int kMaxPutSymlinks = 40;
 
 struct StepKindInfo {
   const char* name;
@@ -40,6 +42,28 @@ constexpr std::array<StepKindInfo, 10> kStepKinds{{
 
 bool GivesNewName(const TransactionStep& step) {
   return step.kind == StepKind::kLink || step.kind == StepKind::kRename;
+}
+
+std::string LastNameOfStep(std::string_view path) {
+  path = path.substr(0, path.find_last_not_of('/') + 1);
+  return std::string(path.substr(path.rfind('/') + 1));
+}
+
+// These two compare single names, because different paths may lead to one directory.
+bool MayDropName(const TransactionStep& earlier, const std::string& path) {
+  const std::string name = LastNameOfStep(path);
+  const bool renames = earlier.kind == StepKind::kRename;
+  return ((renames || earlier.kind == StepKind::kUnlink) && LastNameOfStep(earlier.path) == name) ||
+         (renames && LastNameOfStep(earlier.argument) == name);
+}
+
+bool MayRedirect(const TransactionStep& earlier, const std::string& path) {
+  const auto passes = [&](const std::string& made) {
+    return ("/" + path).find("/" + LastNameOfStep(made) + "/") != std::string::npos;
+  };
+  if (earlier.kind == StepKind::kMkdir) return passes(earlier.path) && passes("..");
+  if (earlier.kind == StepKind::kSymlink) return passes(earlier.path);
+  return GivesNewName(earlier) && passes(earlier.argument);
 }
 
 Status CheckStepPath(const std::string& path) {
@@ -163,20 +187,30 @@ class CommitAttempt {
     }
   }
 
-  Result<Created> CreateFor(const std::string& path) {
-    CAIRN_ASSIGN_OR_RETURN(const InodeId directory, NearestDirectory(path));
-    return ports_.opens->CreateStaged(caller_, directory);
+  bool AnyBefore(size_t index, const auto& affects, const std::string& path) const {
+    return std::ranges::any_of(steps_.first(index), [&](const auto& step) { return affects(step, path); });
+  }
+
+  // Follows symbolic links, dangling ones too: the content needs the policy of the place where it ends up.
+  Result<std::string> PutTarget(size_t index) {
+    std::string path = steps_[index].path;
+    for (int links = 0; links < kMaxPutSymlinks && !AnyBefore(index, MayDropName, path); ++links) {
+      const Result<Entry> found = ResolvePath(client_, caller_, path, /*follow_last=*/false);
+      if (!found.ok() && !IsPathError(found.code())) return found.status();
+      if (!found.ok() || found->attr.type != FileType::kSymlink) break;
+      CAIRN_ASSIGN_OR_RETURN(const std::string target, client_.ReadLink(caller_, found->attr.inode));
+      path.resize(target.starts_with('/') ? 0 : path.rfind('/') + 1);
+      path += target;
+    }
+    return path;
   }
 
   Status Stage(size_t index) {
     const TransactionStep& step = steps_[index];
     if (step.kind != StepKind::kPut) return Status::Ok();
-    Result<Created> created = CreateFor(step.path);
-    if (created.code() == StatusCode::kAccessDenied || created.code() == StatusCode::kStaleHandle) {
-      // A symbolic link may lead to a directory that is writable; or the directory has just been removed.
-      const auto target = ResolveSteps(client_, caller_, step.path, /*follow_last=*/true);
-      created = CreateFor(target.ok() ? target->back().path : step.path);
-    }
+    CAIRN_ASSIGN_OR_RETURN(const std::string target, PutTarget(index));
+    CAIRN_ASSIGN_OR_RETURN(const InodeId directory, NearestDirectory(target));
+    const Result<Created> created = ports_.opens->CreateStaged(caller_, directory);
     if (created.code() == StatusCode::kInvalidArgument)
       return MasterLacksTransactions();  // see CreateOp.staged
     CAIRN_RETURN_IF_ERROR(created.status());
@@ -190,7 +224,11 @@ class CommitAttempt {
 
   Status Sync(size_t index) {
     const TransactionStep& step = steps_[index];
-    if (GivesNewName(step)) return SyncTree(client_, caller_, step.path);
+    if (GivesNewName(step)) {
+      CAIRN_RETURN_IF_ERROR(SyncTree(client_, caller_, step.path));
+      if (!AnyBefore(index, MayRedirect, step.path)) return Status::Ok();
+      return std::exchange(disks_synced_, true) ? Status::Ok() : client_.SyncEverything();
+    }
     if (step.kind != StepKind::kPut || step.argument.empty()) return Status::Ok();
     return client_.Fsync(staged_[index], /*data_only=*/true);
   }
@@ -248,6 +286,7 @@ class CommitAttempt {
   proto::TransactionRequest request_;
   std::optional<size_t> failed_step_;
   bool refused_ = false;
+  bool disks_synced_ = false;
 };
 
 class TransactionClient final : public Transactions {

@@ -203,6 +203,17 @@ def volumes_snapshots_and_the_trash_hold(cluster: Secured) -> None:
     equal((cluster.scratch / "then").read_text(), "old")
 
 
+def a_put_through_a_link_has_the_policy_of_its_target(cluster: Secured) -> None:
+    commit(cluster, "mkdir /single", "symlink ../triple /single/link", "symlink /v/f /single/foreign")
+    cluster.cairn("policy", "set", "/single", "--replicas", "1", "--write-quorum", "1")
+    for content in ("created", "replaced"):
+        commit(cluster, f"put /single/link {content}")
+        copies = len(cluster.json("locate", "/triple")["chunks"][0]["replicas"])
+        require(copies >= 2, f"{content} with {copies} replica")
+    commit(cluster, "unlink /single/foreign", "put /single/foreign here")
+    equal(mounted(cluster, "single/foreign").read_text(), "here")
+
+
 def quotas_count_the_net_change(cluster: Secured) -> None:
     commit(cluster, "mkdir /q")
     cluster.cairn("quota", "set", "/q", "--inodes", "4", "--bytes", "512K")
@@ -242,5 +253,5 @@ if __name__ == "__main__":
     main(start, steps_see_earlier_ones_and_fail_together, a_buffered_write_changes_the_version,
          concurrent_swaps_lose_no_update, random_transactions_agree_with_a_local_file_system,
          limits_are_reached_but_not_passed, put_keeps_and_obeys_permissions,
-         volumes_snapshots_and_the_trash_hold, quotas_count_the_net_change,
-         an_unanswered_commit_is_reported_as_unknown, nothing_is_left_behind)
+         volumes_snapshots_and_the_trash_hold, a_put_through_a_link_has_the_policy_of_its_target,
+         quotas_count_the_net_change, an_unanswered_commit_is_reported_as_unknown, nothing_is_left_behind)
