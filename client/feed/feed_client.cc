@@ -183,13 +183,14 @@ Result<std::unique_ptr<Watcher>> FeedClient::Watch(const Caller& caller, std::st
   // What follows a cursor may be the removal of the path.
   const MissingFeedPath missing = since.empty() ? MissingFeedPath::kRefuse : MissingFeedPath::kAccept;
   CAIRN_ASSIGN_OR_RETURN(std::string canonical, CanonicalFeedPath(client_, caller, path, missing));
+  const std::string top = canonical.substr(0, canonical.find('/', 1));
   auto watcher = std::make_unique<FeedWatcher>(master_, caller, std::move(canonical));
   const Status started = watcher->Start(since.substr(0, kMaxCursorBytes + 1));  // enough to be refused
   if (started.ok()) return std::unique_ptr<Watcher>(std::move(watcher));
   // The master takes a mistyped or hidden volume for a name in the root volume, and its refusal would
   // mislead.
   if (started.code() == StatusCode::kCursorExpired || started.code() == StatusCode::kFailedPrecondition)
-    CAIRN_RETURN_IF_ERROR(ResolvePath(client_, caller, std::string(path), /*follow_last=*/true).status());
+    CAIRN_RETURN_IF_ERROR(ResolvePath(client_, caller, top, /*follow_last=*/true).status());
   return started;
 }
 

@@ -1,6 +1,5 @@
 // Finds the paths of names, and the permissions along them, with a bound on the work. In the feed, the path
-// of
-// "/" is empty, so that every directory's path is a prefix that ends before a slash.
+// of "/" is empty, so that every directory's path is a prefix that ends before a slash.
 //
 // Thread-safety: as the reader. Use an object for one state of the metadata: it caches directories.
 #pragma once

@@ -270,6 +270,7 @@ def cursors_expire(cluster: Secured) -> None:
     since = cluster.json("feed", "enable", "/b", "--max-age", "1s")["oldest_cursor"]
     require(wait_until(lambda: cluster.json("feed", "status", "/b")["feeds"][0]["bytes"] == 0), "none aged")
     require_exit(attempt(*line(cluster, *watch("/b", since))), EXIT_EXPIRED, "limits")
+    require_exit(attempt(*line(cluster, *watch("/b/removed", since))), EXIT_EXPIRED, "limits")
     since = now(cluster, "/b")
     for action in ("disable", "enable"):
         cluster.cairn("feed", action, "/b")
