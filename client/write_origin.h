@@ -28,6 +28,8 @@ class AppendCall {
   virtual bool AwaitEnd(std::chrono::nanoseconds timeout) = 0;
   // Never waits, and does not hurry the call. May notice the end late, so ask repeatedly.
   virtual bool SeemsEnded() { return AwaitEnd({}); }
+  // As AwaitEnd, but true at once if the end could only be guessed from the time that passes.
+  virtual bool AwaitVisibleEnd(std::chrono::nanoseconds timeout) { return AwaitEnd(timeout); }
 };
 
 class WriteOrigin {

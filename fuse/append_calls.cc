@@ -34,6 +34,8 @@ class AppendCalls::Call final : public client::AppendCall, public std::enable_sh
       : owner_(owner), first_(first), count_(count), latest_(first), counted_(count.has_value()) {}
 
   uint64_t handle() const { return first_.handle; }
+  // All hidden threads are number 0.
+  bool Blocks(pid_t thread) const { return thread > 0 && thread == first_.thread && !first_.may_be_async; }
 
   // Adds the request if it belongs to this call.
   bool Continue(const WriteRequest& request, std::optional<uint64_t> count) {
@@ -73,6 +75,14 @@ class AppendCalls::Call final : public client::AppendCall, public std::enable_sh
     if (ended_ || serving_ != 0) return ended_;
     StartProbe();
     return !MayGoOn() || (!counted_ && Clock::now() - served_ > kUncountedGap);
+  }
+
+  bool AwaitVisibleEnd(std::chrono::nanoseconds timeout) override {
+    const MutexLock lock(mu_);
+    if (ended_ || !counted_) return true;
+    StartProbe();
+    if (timeout.count() > 0) changed_.WaitFor(mu_, timeout);
+    return ended_;
   }
 
  private:
@@ -159,6 +169,12 @@ std::shared_ptr<client::AppendCall> AppendCalls::Join(const WriteRequest& reques
 }
 
 void AppendCalls::Served(client::AppendCall& call) { static_cast<Call&>(call).Served(); }
+
+void AppendCalls::Closing(InodeId inode, pid_t thread) {
+  const MutexLock lock(mu_);
+  const auto found = latest_.find(inode);
+  if (found != latest_.end() && found->second->Blocks(thread)) found->second->End();
+}
 
 void AppendCalls::Released(InodeId inode, uint64_t handle) {
   const MutexLock lock(mu_);

@@ -44,6 +44,8 @@ class AppendCalls {
   // As WriteOrigin::JoinCall. A file's requests are joined in order, and Served follows each.
   std::shared_ptr<client::AppendCall> Join(const WriteRequest& request);
   static void Served(client::AppendCall& call);
+  // The thread closes a descriptor of the file, so its own call has returned.
+  void Closing(InodeId inode, pid_t thread);
   void Released(InodeId inode, uint64_t handle);
 
   ThreadCalls& threads() { return threads_; }

@@ -247,6 +247,7 @@ void Flush(fuse_req_t req, fuse_ino_t ino, fuse_file_info* file) {
     fs.ReplyStatus(req, "close", inode, status);
     return true;
   };
+  fs.append_calls().Closing(fs.ToInode(ino), fuse_req_ctx(req)->pid);
   if (OthersAreAtWork() && !fs.client().MayBeLocked(HandleOf(file))) {
     const auto hand_over = [&](client::Confirmed done) { fs.client().FlushThen(HandleOf(file), std::move(done)); };
     if (fs.deferred().Defer(req, scope, hand_over, answer)) return;

@@ -225,6 +225,7 @@ class FileDataHandle final : public FileData {
   }
   Status FlushRange(uint64_t offset, uint64_t length) override {
     const FileLock lock(file_->monitor);
+    if (length == 0) return file_->pipeline.flusher().FlushBetweenCalls();
     return file_->pipeline.flusher().Flush({offset, length});
   }
   void FlushRangeThen(uint64_t offset, uint64_t length, std::function<void(bool)> done) override {

@@ -19,8 +19,6 @@ using replication::MutationKind;
 constexpr size_t kMaxPieces = 8192;
 constexpr size_t kMaxUnconfirmedChunks = 1024;
 constexpr size_t kMaxBufferedChunks = 256;
-// A stalled call must not occupy the buffers of all files for ever.
-constexpr int64_t kUnfinishedAppendNanos = 3 * kNanosPerSecond;
 
 Status CheckWriteEnd(uint64_t offset, uint64_t length) {
   if (offset + length >= offset && offset + length <= kMaxFileBytes) return Status::Ok();
@@ -121,13 +119,12 @@ Status FileWriter::WriteWhole(uint64_t offset, std::span<const std::byte> data, 
 
 Status FileWriter::BufferAppend(uint64_t offset, std::span<const std::byte> data,
                                 const std::shared_ptr<AppendCall>& call) {
-  if (call && call == call_ && buffer_.AppendTakes(offset, data.size())) {
+  if (call && call == buffer_.OpenCall() && buffer_.AppendTakes(offset, data.size())) {
     CAIRN_RETURN_IF_ERROR(lease_.CheckWritable());
     budget_.Overdraw(data.size());  // making room could mean sending the call's first part alone
     buffer_.ExtendAppend(data);
     return Status::Ok();
   }
-  call_.reset();
   CAIRN_RETURN_IF_ERROR(places_.KnowTail());
   // Before the wait for room, which these bytes may occupy, and again for what other threads wrote during it.
   if (!buffer_.RunTakes(offset, data.size())) window_.LogAndPumpAll();
@@ -138,16 +135,15 @@ Status FileWriter::BufferAppend(uint64_t offset, std::span<const std::byte> data
     return {StatusCode::kLeaseLost, "the end of the file moved while its lease was away"};
   }
   if (!buffer_.RunTakes(offset, data.size())) window_.LogAndPumpAll();
-  buffer_.BeginAppend(offset, data);
-  call_ = call;
+  buffer_.BeginAppend(offset, data, call);
   return Status::Ok();
 }
 
 bool FileWriter::IsIdle(int64_t now_ns) const {
   const int64_t idle_ns = now_ns - last_write_ns_;
   if (idle_ns < WriteTicker::kTickMs * kNanosPerMilli) return false;
-  return !call_ || !buffer_.AppendTakes(shape_.size(), 1) || idle_ns >= kUnfinishedAppendNanos ||
-         call_->SeemsEnded();
+  const std::shared_ptr<AppendCall> call = buffer_.OpenCall();
+  return !call || idle_ns >= kUnfinishedAppendNanos || call->SeemsEnded();
 }
 
 Status FileWriter::Zero(uint64_t offset, uint64_t length, TimeSpec now) {

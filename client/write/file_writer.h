@@ -96,7 +96,6 @@ class FileWriter {
   StallClock& stalls_;
   AppendOrder& order_;
 
-  std::shared_ptr<AppendCall> call_ CAIRN_GUARDED_BY(FileRole::kLock);  // of the latest append; may be null
   uint64_t last_write_attachment_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;
   int64_t last_write_ns_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;
 };

@@ -1,8 +1,11 @@
 #include "client/write/flusher.h"
 
+#include <chrono>
+#include <memory>
 #include <optional>
 #include <utility>
 
+#include "client/interrupt.h"
 #include "client/write/chunk_state.h"
 
 namespace cairn::client {
@@ -37,11 +40,33 @@ Status Flusher::Flush(Range range) {
   return Finish(goal);
 }
 
+Status Flusher::FlushBetweenCalls() {
+  const std::shared_ptr<AppendCall> call = buffer_.OpenCall();
+  if (!call || call->AwaitVisibleEnd({})) return Flush();
+  buffer_.CloseRun();
+  const uint64_t run = buffer_.runs_begun();
+  const int64_t deadline_ns = monitor_.Now() + kUnfinishedAppendNanos;
+  for (bool ended = false; !ended && buffer_.OpenCall() && buffer_.runs_begun() == run;) {
+    AboutToWait();
+    ended = monitor_.Unlocked([&] {
+      return call->AwaitVisibleEnd(std::chrono::milliseconds(2)) || monitor_.waiter().Interrupted() ||
+             monitor_.Now() >= deadline_ns;
+    });
+  }
+  if (!buffer_.OpenCall() || buffer_.runs_begun() == run) return Flush();
+  // All that was written before this flush was logged when the newer run began.
+  pacer_.BeginFlush();
+  window_.PumpBlocked();
+  return Finish({.attachment = lease_.attachment(), .number = buffer_.last_number()});
+}
+
 void Flusher::FlushThen(Range range, std::function<void(bool)> done) {
   EndedFlushes ended;
   const Transport::Gather gather(&transport_, Transport::Leaving::kHeld);
   const FileLock lock(monitor_);
-  if (!lease_.writing() || monitor_.shut_down()) return void(ended.all.emplace_back(std::move(done), false));
+  const std::shared_ptr<AppendCall> call = range.length == 0 ? buffer_.OpenCall() : nullptr;
+  if (!lease_.writing() || monitor_.shut_down() || (call && !call->AwaitVisibleEnd({})))
+    return void(ended.all.emplace_back(std::move(done), false));
   open_flushes_.push_back({Begin(range), std::move(done)});
   EndOpenFlushes(&ended, /*tick=*/false);
   if (has_open_flushes()) ticker_.Arm();

@@ -45,6 +45,8 @@ class Flusher {
   // These two are described in FileData. An empty range stands for the whole file.
   Status Flush(Range range = {0, 0}) CAIRN_REQUIRES(FileRole::kLock);
   void FlushThen(Range range, std::function<void(bool)> done) CAIRN_EXCLUDES(FileRole::kLock);
+  // Flushes the whole file without cutting an appending call in two. Not for the thread that serves the call.
+  Status FlushBetweenCalls() CAIRN_REQUIRES(FileRole::kLock);
   // The halves of Flush, for a caller that sends more in between. Each Begin needs its Finish.
   FlushGoal Begin(Range range = {0, 0}) CAIRN_REQUIRES(FileRole::kLock);
   Status Finish(const FlushGoal& goal) CAIRN_REQUIRES(FileRole::kLock);

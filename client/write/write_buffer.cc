@@ -48,9 +48,15 @@ bool WriteBuffer::AppendTakes(uint64_t offset, uint64_t bytes) const {
   return run_ && offset == run_->end && offset + bytes - run_->last_append <= kSlotBytes;
 }
 
-void WriteBuffer::BeginAppend(uint64_t offset, std::span<const std::byte> data) {
+std::shared_ptr<AppendCall> WriteBuffer::OpenCall() const {
+  return run_ && AppendTakes(run_->end, 1) ? run_->call : nullptr;
+}
+
+void WriteBuffer::BeginAppend(uint64_t offset, std::span<const std::byte> data,
+                              std::shared_ptr<AppendCall> call) {
   if (!run_) BeginRun(offset, data.size());
   run_->last_append = offset;
+  run_->call = std::move(call);
   ExtendAppend(data);
 }
 
@@ -63,6 +69,7 @@ void WriteBuffer::BeginRun(uint64_t offset, uint64_t first_bytes) {
   const uint64_t begin = offset - repeated;
   const uint64_t most = std::min(
       {kSlotBytes, budget_.share().mutation_bytes, shape_.chunk_bytes() - begin % shape_.chunk_bytes()});
+  ++runs_begun_;
   run_ = Run{.begin = begin,
              .end = begin,
              .limit = begin + most,

@@ -20,8 +20,13 @@
 #include "client/write/chunk_table.h"
 #include "client/write/tail_keeper.h"
 #include "client/write/write_budget.h"
+#include "client/write_origin.h"
+#include "common/clock.h"
 
 namespace cairn::client {
+
+// A stalled call must not occupy the buffers of all files, or delay a close, for ever.
+inline constexpr int64_t kUnfinishedAppendNanos = 3 * kNanosPerSecond;
 
 class WriteBuffer {
  public:
@@ -36,9 +41,15 @@ class WriteBuffer {
   // Whether these bytes can be added to the run's last append.
   bool AppendTakes(uint64_t offset, uint64_t bytes) const CAIRN_REQUIRES(FileRole::kLock);
   // Both buffer bytes that are charged to the budget. Precondition: RunTakes, or nothing is dirty.
-  void BeginAppend(uint64_t offset, std::span<const std::byte> data) CAIRN_REQUIRES(FileRole::kLock);
+  void BeginAppend(uint64_t offset, std::span<const std::byte> data, std::shared_ptr<AppendCall> call)
+      CAIRN_REQUIRES(FileRole::kLock);
   // Precondition: AppendTakes.
   void ExtendAppend(std::span<const std::byte> data) CAIRN_REQUIRES(FileRole::kLock);
+  // The call that may still add to the run's last append, or null.
+  std::shared_ptr<AppendCall> OpenCall() const CAIRN_REQUIRES(FileRole::kLock);
+  // Keeps further calls out of the run. Precondition: there is one.
+  void CloseRun() CAIRN_REQUIRES(FileRole::kLock) { run_->limit = run_->end; }
+  uint64_t runs_begun() const CAIRN_REQUIRES(FileRole::kLock) { return runs_begun_; }
   void LogRun() CAIRN_REQUIRES(FileRole::kLock);
   // Logs all dirty extents, or only those that reach the end of their slot. A run is logged in all its
   // chunks.
@@ -68,6 +79,7 @@ class WriteBuffer {
     uint64_t end = 0;
     uint64_t limit = 0;  // a further append must end here at the latest
     uint64_t expected_bytes = 0;
+    std::shared_ptr<AppendCall> call;  // of the last append; may be null
   };
   struct StreamTail {
     uint64_t end = 0;  // in the file
@@ -86,6 +98,7 @@ class WriteBuffer {
   std::optional<Run> run_ CAIRN_GUARDED_BY(FileRole::kLock);
   // Set while a long run is the file's latest change.
   std::optional<StreamTail> stream_ CAIRN_GUARDED_BY(FileRole::kLock);
+  uint64_t runs_begun_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;
   uint64_t last_span_number_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;
   uint64_t next_number_ CAIRN_GUARDED_BY(FileRole::kLock) = 1;
   uint64_t last_truncation_number_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;

@@ -11,6 +11,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -43,6 +44,7 @@ class Case:
     size: int
     flags: int = os.O_APPEND
     append: Callable[[int, bytes], int] = os.write
+    closed_meanwhile: bool = False
 
     def record(self, number: int) -> bytes:
         return (b"%09d " % number * (self.size // 10 + 1))[:self.size]
@@ -52,6 +54,7 @@ CASES = [
     Case("large-chunks/lines", 1000),
     Case("large-chunks/largest", MIB),
     Case("large-chunks/segments", 300_000, append=in_segments),
+    Case("large-chunks/closed", 300_000, append=in_segments, closed_meanwhile=True),
     Case("large-chunks/cached", 70_001, 0, through_cache),
     Case("small-chunks/lines", 1000),
     Case("small-chunks/largest", MIB),
@@ -61,8 +64,17 @@ CASES = [
 ]
 
 
+def keep_closing(path: Path) -> None:
+    with suppress(OSError):  # the mount has died
+        while True:
+            os.close(os.open(path, os.O_WRONLY | os.O_APPEND))
+            time.sleep(0.001)
+
+
 def produce(mount: Path, case: Case, count: Any, all_warm: Any) -> None:
     fd = os.open(mount / case.path, os.O_WRONLY | os.O_CREAT | case.flags)
+    if case.closed_meanwhile:
+        threading.Thread(target=keep_closing, args=(mount / case.path,), daemon=True).start()
     warm = BYTES_BEFORE_KILL // case.size
     with suppress(OSError):  # the mount has died
         while case.append(fd, case.record(count.value)) == case.size:

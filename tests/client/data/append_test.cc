@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <atomic>
 #include <chrono>
+#include <future>
 #include <memory>
 #include <random>
 #include <vector>
@@ -40,6 +41,29 @@ TEST(WholeAppendTest, ASplitCallIsOneMutationEvenIfItPausesAndBuffersAreFull) {
   EXPECT_EQ(cluster.counters().mutations, 1u);
   ASSERT_TRUE(cluster.Release(*file).ok());
   EXPECT_EQ(ReadBack(cluster, bytes.size()), bytes);
+}
+
+TEST(WholeAppendTest, ACloseCutsNeitherTheCallUnderWayNorTheNext) {
+  struct EndlessCall final : AppendCall {
+    bool AwaitEnd(std::chrono::nanoseconds timeout) override {
+      if (timeout.count() > 0) awaited = true;
+      return false;
+    }
+    std::atomic<bool> awaited{false};
+  };
+  FakeCluster cluster;
+  const auto file = cluster.NewFile();
+  cluster.OpenForWriting(*file);
+  const auto call = std::make_shared<EndlessCall>();
+  ASSERT_TRUE(file->WriteWhole(0, Pattern(1000, 1), {}, call).ok());
+  file->FlushThen([](bool confirmed) { EXPECT_FALSE(confirmed); });
+  auto closed = std::async(std::launch::async, [&] { return file->FlushRange(0, 0); });
+  ASSERT_TRUE(FakeCluster::Eventually([&] { return call->awaited.load(); }));
+  ASSERT_TRUE(file->WriteWhole(1000, Pattern(1000, 2), {}, call).ok());
+  ASSERT_TRUE(file->WriteWhole(2000, Pattern(300, 3), {}, std::make_shared<EndlessCall>()).ok());
+  EXPECT_TRUE(closed.get().ok());
+  EXPECT_EQ(cluster.counters().mutations, 1u);
+  EXPECT_EQ(file->DirtyBytes(), 300u);
 }
 
 TEST(WholeAppendTest, AChunkWaitsForThePreviousOne) {
