@@ -1,9 +1,26 @@
 #include "client/ops/read_ops.h"
 
+#include <functional>
+
 #include "client/write/written_tails.h"
 #include "common/mutex.h"
 
 namespace cairn::client {
+namespace {
+
+Status LeaseEndedDuringRead() { return {StatusCode::kLeaseLost, "the lease ended while the file was read"}; }
+
+// Inside the gate. Under a lost lease, `read` would ask for an outdated stamp until it timed out.
+template <typename Read>
+auto ReadWhileLeased(LeaseCache& cache, OpenFile& file, const Read& read) -> decltype(read()) {
+  const auto lost = [&, tenure = Attached(file).tenure] { return cache.Lease(file.inode).tenure != tenure; };
+  const InterruptScope until_lost(std::cref(lost));
+  auto result = read();
+  if (lost()) return LeaseEndedDuringRead();
+  return result;
+}
+
+}  // namespace
 
 ReadOps::ReadOps(Session* session, LeaseCache* cache, HandleTable* handles, LeaseGate* gate,
                  AccessTimeTracker* access_times, LeaseLowering* lowering, FilesAhead* files_ahead)
@@ -40,7 +57,7 @@ Result<std::optional<uint64_t>> ReadOps::Seek(Handle number, uint64_t offset, bo
   for (Attempts attempts; lowering_->Again(file, &attempts);) {
     CAIRN_ASSIGN_OR_RETURN(const FileUse use,
                            gate_->Enter(file, {.kind = LeaseKind::kRead, .offset = offset}, handle->caller));
-    result = file->data->Seek(offset, data);
+    result = ReadWhileLeased(*cache_, *file, [&] { return file->data->Seek(offset, data); });
     if (result.code() != StatusCode::kLeaseLost) return result;
   }
   return result;
@@ -71,13 +88,16 @@ Result<size_t> ReadOps::ReadFile(OpenHandle& handle, uint64_t offset, std::span<
     }
     CAIRN_ASSIGN_OR_RETURN(const FileUse use, gate_->Enter(file, need, handle.caller));
     CAIRN_RETURN_IF_ERROR(CheckLockKept(handle));
-    const uint64_t tenure = Attached(*file).tenure;
-    result = quorum != nullptr ? file->data->ReadByQuorum(offset, buffer, *quorum)
-                               : file->data->Read(offset, buffer);
+    bool lapsed = false;
+    result = ReadWhileLeased(*cache_, *file, [&] {
+      Result<size_t> read = quorum != nullptr ? file->data->ReadByQuorum(offset, buffer, *quorum)
+                                              : file->data->Read(offset, buffer);
+      lapsed = !session_->LeasesValid();
+      return read;
+    });
     // Not everything that is read is looked at by a chunkserver, which would know of a newer stamp: who was
     // stopped since he entered may have read under a lease that was over meanwhile.
-    if (result.ok() && (!session_->LeasesValid() || cache_->Lease(file->inode).tenure != tenure))
-      result = Status(StatusCode::kLeaseLost, "the lease ended while the file was read");
+    if (result.ok() && lapsed) result = LeaseEndedDuringRead();
     if (result.ok()) access_times_->NoteRead(handle, no_atime);  // under the lease
     if (result.code() != StatusCode::kLeaseLost) return result;
   }
