@@ -2,10 +2,12 @@
 // in client/ or common/ can forget to register a descriptor, and the daemons pay nothing for it.
 #include "library/fork.h"
 
+#include <fcntl.h>
 #include <netdb.h>
 #include <openssl/types.h>
 #include <pthread.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 #include <cerrno>
 #include <chrono>
@@ -57,10 +59,19 @@ void AfterForkInChild() CAIRN_REQUIRES(fork_state->mu) {
   HandleTable::StartOver();
 }
 
+// A program that has closed a standard stream may still print to it, or dup2 onto it.
+int AboveStandardStreams(int fd) {
+  if (fd < 0 || fd > STDERR_FILENO) return fd;
+  const int moved = fcntl(fd, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
+  if (moved < 0) return fd;
+  RealClose(fd);
+  return moved;
+}
+
 template <typename Open>
 int Registered(const Open& open) {
   const MutexLock lock(fork_state->mu);
-  const int fd = open();
+  const int fd = AboveStandardStreams(open());
   if (fd >= 0) fork_state->descriptors.insert(fd);
   return fd;
 }
@@ -98,6 +109,7 @@ int WrappedEventFd(unsigned count, int flags) {
 int WrappedPipe(int* ends, int flags) {
   const MutexLock lock(fork_state->mu);
   if (RealPipe(ends, flags) != 0) return -1;
+  for (int i = 0; i < 2; ++i) ends[i] = AboveStandardStreams(ends[i]);
   fork_state->descriptors.insert(ends, ends + 2);
   return 0;
 }
@@ -111,7 +123,8 @@ ssize_t WrappedReceive(int fd, msghdr* message, int flags) {
     for (size_t at = 0; CMSG_LEN(at + sizeof(int)) <= part->cmsg_len; at += sizeof(int)) {
       int passed = -1;
       std::memcpy(&passed, CMSG_DATA(part) + at, sizeof(passed));
-      Registered([passed] { return passed; });
+      passed = Registered([passed] { return passed; });
+      std::memcpy(CMSG_DATA(part) + at, &passed, sizeof(passed));
     }
   }
   return received;

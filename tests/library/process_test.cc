@@ -42,6 +42,17 @@ TEST_F(LibraryTest, AChildKeepsNothingOfItsParentAndConnectsAgain) {
   close(own);
 }
 
+TEST_F(LibraryTest, AClosedStandardStreamStaysClosed) {
+  const auto child = [&] {
+    close(STDIN_FILENO);
+    Connect();
+    EXPECT_EQ(fcntl(STDIN_FILENO, F_GETFD), -1);
+    Ok(Write("f", std::string(3 << 20, 'x'), CAIRN_SYNC));
+    EXPECT_EQ(Read("f").size(), 3u << 20);
+  };
+  EXPECT_EQ(InChild(child), 0);
+}
+
 TEST_F(LibraryTest, ForksWorkWhileAnotherThreadConnectsAndWrites) {
   std::atomic<bool> done{false};
   std::thread busy([&done] {
