@@ -25,7 +25,9 @@ def publish(cluster: cairn.Connection, directory: str, release: str, files: list
             transaction.require_absent(f"{directory}/{release}")
             transaction.rename(draft, f"{directory}/{release}")
             transaction.put(f"{directory}/LATEST", release.encode())
-    except (cairn.Conflict, FileExistsError, FileNotFoundError):
+    except cairn.UnknownOutcome:
+        raise  # the draft may yet become the release
+    except OSError:
         for name in cluster.listdir(draft):
             cluster.unlink(f"{draft}/{name}")
         cluster.rmdir(draft)
@@ -40,3 +42,5 @@ if __name__ == "__main__":
             publish(connection, sys.argv[1], sys.argv[2], sys.argv[3:])
         except cairn.Conflict:
             sys.exit(f"release {sys.argv[2]} exists already")
+        except OSError as error:
+            sys.exit(str(error))

@@ -6,6 +6,7 @@
     work_queue.py DIRECTORY SECONDS COMMAND...
 
 Each worker runs COMMAND with a task as its input, and stores the output as DIRECTORY/OFFSET.result.
+If COMMAND fails, the result is "failed: STATUS".
 A task that was claimed more than SECONDS ago is taken over. Workers end when all tasks have results.
 """
 
@@ -46,7 +47,8 @@ def work(cluster: cairn.Connection, directory: str, seconds: float, command: lis
                 if cluster.exists(f"{stem}.result"):
                     del tasks[stem]
                 elif claim(cluster, stem, seconds):
-                    finish(cluster, stem, subprocess.check_output(command, input=task))
+                    ran = subprocess.run(command, input=task, stdout=subprocess.PIPE)
+                    finish(cluster, stem, b"failed: %d\n" % ran.returncode if ran.returncode else ran.stdout)
                     print(f"{stem}.result", flush=True)
             except (cairn.Conflict, cairn.UnknownOutcome):
                 pass  # the next round sees what became of it

@@ -4,6 +4,7 @@ import ctypes
 import errno
 import math
 import os
+import sys
 import time
 from typing import Any, NoReturn, TypeVar
 
@@ -56,8 +57,9 @@ class Handle:
     def __exit__(self, *exception: object) -> None:
         self.close()
 
-    def __del__(self) -> None:
-        if self._id:
+    def __del__(self, exiting: Any = sys.is_finalizing) -> None:
+        # At exit, objects end in any order and a wrapper may still write. The library closes it later.
+        if self._id and not exiting():
             self.close()
 
     def __reduce__(self) -> NoReturn:

@@ -6,55 +6,48 @@ import os
 import sys
 import threading
 import weakref
-from collections.abc import Sequence
-from typing import Protocol
+from collections.abc import Callable, Sequence
+from typing import IO, Any
 
-
-class Closable(Protocol):
-    def close(self) -> None:
-        ...
-
+from ._handle import Handle
 
 connecting = threading.RLock()
-streams: "weakref.WeakSet[Closable]" = weakref.WeakSet()  # those that buffer written data
-_connections: "weakref.WeakSet[Closable]" = weakref.WeakSet()
+streams: "weakref.WeakSet[IO[Any]]" = weakref.WeakSet()  # those that buffer written data
 
 
-def _close(closable: Closable) -> None:
-    with contextlib.suppress(ValueError):  # a stream whose buffer was detached
-        closable.close()
+def _unless_ended(action: Callable[[], None]) -> None:
+    with contextlib.suppress(ValueError):  # a stream that was closed or detached
+        action()
 
 
-def close_each(closables: Sequence[Closable]) -> None:
+def run_each(actions: Sequence[Callable[[], None]]) -> None:
     """In order, and all of them even if one fails."""
     with contextlib.ExitStack() as stack:
-        for closable in reversed(closables):
-            stack.callback(_close, closable)
+        for action in reversed(actions):
+            stack.callback(_unless_ended, action)
 
 
-def close_at_exit(connection: Closable) -> None:
-    """Otherwise other clients would wait for its leases to expire."""
-    workers = sys.modules.get("multiprocessing")
-    if workers and workers.parent_process():  # its forked workers skip atexit
-        workers.util.Finalize(connection, _close_if_alive, (weakref.ref(connection),), exitpriority=-100)
-    _connections.add(connection)
+def _flush_streams() -> None:
+    run_each([stream.flush for stream in streams])
 
 
-def _close_if_alive(connection: "weakref.ref[Closable]") -> None:
-    if connection() is not None:
-        _close_all()
+def close_at_exit(connection: Handle) -> None:
+    """The library does so itself, except in forked workers of multiprocessing, which end with _exit."""
+    workers, reference = sys.modules.get("multiprocessing"), weakref.ref(connection)
 
+    def close() -> None:
+        if alive := reference():
+            run_each([_flush_streams, alive.close])
 
-def _close_all() -> None:
-    close_each([*streams, *_connections])
+    if workers and workers.parent_process():
+        workers.util.Finalize(connection, close, exitpriority=-100)
 
 
 def _forget_parent() -> None:
     global connecting
     connecting = threading.RLock()  # a thread of the parent may have held it
     streams.clear()
-    _connections.clear()
 
 
-atexit.register(_close_all)
+atexit.register(_flush_streams)
 os.register_at_fork(after_in_child=_forget_parent)

@@ -82,7 +82,7 @@ class Connection:
         """Also flushes and closes all that was opened through it."""
         self._closed = True
         if self._handle.usable:
-            _process.close_each([*self._streams, self._handle])
+            _process.run_each([stream.close for stream in self._streams] + [self._handle.close])
 
     def __enter__(self) -> "Connection":
         return self

@@ -5,6 +5,7 @@ import errno
 import io
 import os
 import stat
+import sys
 import warnings
 from dataclasses import dataclass
 from typing import Any, Literal, Union
@@ -175,6 +176,10 @@ class File(io.RawIOBase):
             self._handle.close()
         finally:
             super().close()
+
+    def __del__(self, exiting: Any = sys.is_finalizing) -> None:
+        if not exiting():  # see Handle.__del__
+            self.close()
 
 
 class _Writer(io.BufferedWriter):

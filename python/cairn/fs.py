@@ -1,19 +1,21 @@
 """The fsspec file system for cairn://HOST:PORT/PATH, and for cairn:///PATH in the default cluster."""
 
 import contextlib
+import copy
 import errno
 import glob
 import posixpath
 import stat
-import uuid
+import sys
 from datetime import datetime, timezone
-from typing import Any
+from typing import Any, NoReturn
 
 from fsspec import register_implementation
 from fsspec.spec import AbstractBufferedFile, AbstractFileSystem
 from fsspec.utils import stringify_path
 
-from .connection import connect
+from . import _native, _process
+from .connection import Connection, connect
 from .files import Attributes, Chunk, Quorum
 
 _TYPES = {stat.S_IFDIR: "directory", stat.S_IFREG: "file", stat.S_IFLNK: "link"}
@@ -45,7 +47,18 @@ class CairnFileSystem(AbstractFileSystem):  # type: ignore[misc]
                  **options: Any) -> None:
         super().__init__(**{name: options.pop(name) for name in _FSSPEC_OPTIONS if name in options})
         self.masters, self.quorum, self.auto_mkdir = masters, quorum, auto_mkdir
-        self.connection = connect(masters, **options)
+        self._connection = connect(masters, **options)
+
+    @property
+    def connection(self) -> Connection:
+        if self._connection._closed:  # fsspec caches this instance for other users
+            self._connection = copy.copy(self._connection)
+        return self._connection
+
+    def start_transaction(self) -> NoReturn:
+        raise NotImplementedError("fsspec's transactions are not atomic; use fs.connection.transaction()")
+
+    transaction = property(start_transaction)
 
     @classmethod
     def _strip_protocol(cls, path: Any) -> Any:
@@ -61,7 +74,10 @@ class CairnFileSystem(AbstractFileSystem):  # type: ignore[misc]
 
     def info(self, path: str, **kwargs: Any) -> dict[str, Any]:
         path = self._strip_protocol(path)
-        return _details(path, self.connection.stat(path))
+        try:
+            return _details(path, self.connection.stat(path))
+        except FileNotFoundError:
+            return _details(path, self.connection.stat(path, follow_symlinks=False))
 
     # The base class answers False after any error, so an outage would look like a missing file.
     def exists(self, path: str, **kwargs: Any) -> bool:
@@ -172,6 +188,8 @@ class CairnFileSystem(AbstractFileSystem):  # type: ignore[misc]
         if len({target for _, target in pairs}) < len(pairs):
             raise OSError(errno.EEXIST, "several sources would get the same name; move them separately")
         for source, target in pairs:
+            if self.exists(source):
+                self.makedirs(self._parent(target), exist_ok=True)
             self.connection.rename(self._strip_protocol(source), self._strip_protocol(target))
 
     def touch(self, path: str, truncate: bool = True, **kwargs: Any) -> None:
@@ -181,6 +199,24 @@ class CairnFileSystem(AbstractFileSystem):  # type: ignore[misc]
 
     def chmod(self, path: str, mode: int) -> None:
         self.connection.chmod(self._strip_protocol(path), mode)
+
+    def cat_file(self, path: str, start: int | None = None, end: int | None = None, **kwargs: Any) -> bytes:
+        with self.open(path, **kwargs) as file:
+            return bytes(file._fetch_range(*slice(start, end).indices(file.size)[:2]))
+
+    def pipe_file(self, path: str, value: _native.Data, *arguments: Any, **kwargs: Any) -> None:
+        super().pipe_file(path, _native.data(value), *arguments, **kwargs)  # checked before it truncates
+
+    def get_file(self, rpath: str, *arguments: Any, **kwargs: Any) -> None:
+        if not self.isdir(rpath):
+            self.open(rpath).close()  # fsspec 2022 truncates the local file before it opens this one
+        super().get_file(rpath, *arguments, **kwargs)
+
+    def open(self, path: str, mode: str = "rb", *arguments: Any, **kwargs: Any) -> Any:
+        stream = super().open(path, mode, *arguments, **kwargs)
+        if "r" not in mode and "b" not in mode:
+            _process.streams.add(stream)
+        return stream
 
     def _open(self, path: str, mode: str = "rb", **options: Any) -> "CairnFile":
         if self.auto_mkdir and mode != "rb":
@@ -195,17 +231,16 @@ class CairnFile(AbstractBufferedFile):  # type: ignore[misc]
 
     def __init__(self, fs: CairnFileSystem, path: str, mode: str, autocommit: bool = True,
                  quorum: Quorum | None = None, **options: Any) -> None:
-        if mode not in ("rb", "wb", "ab", "xb") or (mode == "ab" and not autocommit):
+        if not autocommit:
+            fs.start_transaction()
+        if mode not in ("rb", "wb", "ab", "xb"):
             raise NotImplementedError(f"mode {mode!r} is not available here; use fs.connection.open")
-        self._replace, self._written_path = mode != "xb", path
         if mode == "rb":
             self._file = fs.connection.open_raw(path, quorum=fs.quorum if quorum is None else quorum)
             options["size"] = self._file.stat().size
         else:
-            if not autocommit:
-                self._written_path = posixpath.join(posixpath.dirname(path), f".fsspec-{uuid.uuid4().hex}")
-            self._file = fs.connection.open_raw(self._written_path, mode)
-        super().__init__(fs, path, mode.replace("x", "w"), autocommit=autocommit, **options)
+            self._file = fs.connection.open_raw(path, mode)
+        super().__init__(fs, path, mode.replace("x", "w"), **options)
         self.loc = self._file.tell()
 
     def _fetch_range(self, start: int, end: int) -> bytes:
@@ -225,14 +260,9 @@ class CairnFile(AbstractBufferedFile):  # type: ignore[misc]
             with self._file:
                 super().close()
 
-    def commit(self) -> None:
-        self.close()
-        self.fs.connection.rename(self._written_path, self.path, replace=self._replace)
-
-    def discard(self) -> None:
-        self.close()
-        if self._written_path != self.path:
-            self.fs.rm_file(self._written_path)
+    def __del__(self, exiting: Any = sys.is_finalizing) -> None:
+        if not exiting():  # see Handle.__del__
+            self.close()
 
 
 # An installed package is found through its entry point. This serves one that is only on PYTHONPATH.

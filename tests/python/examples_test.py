@@ -42,6 +42,7 @@ def readers_find_whole_releases(group):
                 check.assertEqual({cluster.read(f"/set/{latest.decode()}/{f.name}") for f in files}, {latest})
             check.assertEqual(sorted(rival.wait() for rival in rivals), [0, 1])
             check.assertEqual(cluster.read("/set/LATEST"), release.encode())
+        check.assertEqual(example("publish", "/set", "v4", files[0], group.directory).wait(), 1)
         check.assertEqual(cluster.listdir("/set"), ["LATEST", "v1", "v2", "v3"])
 
 
@@ -56,6 +57,9 @@ def tasks_of_dead_workers_are_taken_over(group):
         check.assertCountEqual(finished, results)
         check.assertEqual([cluster.read(result) for result in results], [task.upper() for task in tasks])
         check.assertEqual(len(cluster.listdir("/q")), len(tasks) + 1)
+        cluster.producer("/q/tasks").extend([b"bad", b"good"])
+        finished = output([example("work_queue", "/q", "2", "grep", "good")])
+        check.assertEqual([cluster.read(result) for result in finished], [b"failed: 1\n", b"good\n"])
 
 
 def the_manual_runs(group):

@@ -137,6 +137,11 @@ def files_left_open_are_flushed(group):
         run(sys.executable, "-c",
             f"import cairn; c = cairn.connect(); f = c.open('/left', 'w'); f.write({ending!r}); {ending}")
         check.assertEqual(group.cairn("cat", "/left"), ending)
+    for opening in ("fsspec.filesystem('cairn').open('/left', 'w')",
+                    "fsspec.open('cairn:///left', 'w').open()",
+                    "io.TextIOWrapper(cairn.connect().open('/left', 'wb'))"):
+        run(sys.executable, "-c", f"import cairn.fs, fsspec, io; f = {opening}; f.write({opening!r})")
+        check.assertEqual(group.cairn("cat", "/left"), opening)
 
 
 def fsspec_reads_writes_and_moves(group):
@@ -155,13 +160,14 @@ def fsspec_reads_writes_and_moves(group):
     check.assertEqual(fs.cat_file("/fs/a/c", 2, -1), b"234")
     fs.connection.symlink("a", "/fs/link")
     fs.rm("/fs/link", recursive=True)
-    with check.assertRaises(KeyError), fs.transaction:
+    with check.assertRaises(NotImplementedError), fs.transaction:
         fs.pipe("/fs/a/b", b"dropped")
-        raise KeyError
-    with fs.transaction:
-        fs.pipe("/fs/a/b", b"new")
-        check.assertEqual(fs.cat("/fs/a/b"), b"012345")
-    check.assertEqual(fs.cat("/fs/a/b"), b"new")
+    check.assertRaises(TypeError, fs.pipe, "/fs/a/b", "text")
+    fs.connection.close()
+    fs.get("/fs/a/b", str(local := group.directory / "local"))
+    check.assertRaises(FileNotFoundError, fs.get_file, "/fs/missing", str(local))
+    check.assertEqual(local.read_bytes(), b"012345")
+    check.assertEqual(fs.cat_file("/fs/a/b", 5, 2), b"")
     check.assertEqual(fs.find("/fs"), ["/fs/a/50% #1.gz", "/fs/a/b", "/fs/a/c"])
     fs.rm("/fs", recursive=True)
     check.assertFalse(fs.exists("/fs"))
