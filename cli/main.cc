@@ -1,4 +1,5 @@
 // `cairn`: file commands, administration, and the local cluster.
+#include <fcntl.h>
 #include <poll.h>
 #include <unistd.h>
 
@@ -10,7 +11,21 @@
 #include "common/daemon.h"
 #include "common/terminal.h"
 
+namespace {
+
+// Otherwise a socket would get the number. Opened the wrong way round, so that using them still fails.
+void OccupyClosedStreams() {
+  // Not inherited: while it is loaded, gRPC tries out an eventfd, and leaks it if its number is 0.
+  if (fcntl(STDIN_FILENO, F_GETFD) == FD_CLOEXEC) close(STDIN_FILENO);
+  for (const int fd : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO}) {
+    if (fcntl(fd, F_GETFD) < 0) (void)open("/dev/null", fd == STDIN_FILENO ? O_WRONLY : O_RDONLY);
+  }
+}
+
+}  // namespace
+
 int main(int argc, char** argv) {
+  OccupyClosedStreams();
   cairn::FilterStandardStreams();
   cairn::cli::Context context;
   context.connect = [](const cairn::client::ClientOptions& options) {
