@@ -13,6 +13,8 @@
 #include "cli/copy/streams.h"
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
+#include "cli/snapshots/snapshot_volume.h"
+#include "client/interrupt.h"
 #include "client/replicas/replicas.h"
 #include "common/input_text.h"
 #include "common/terminal.h"
@@ -94,6 +96,16 @@ Status PrintChunkLocations(Context& context, const ClusterPath& where, client::H
   return Status::Ok();
 }
 
+Status RunLocate(Context& context, const std::string& argument) {
+  Sessions sessions(context);
+  const client::InterruptScope interruptible(Interrupted);
+  CAIRN_ASSIGN_OR_RETURN(const Location location, ParseChosenTarget(context, sessions, argument));
+  CAIRN_ASSIGN_OR_RETURN(client::Client* const session, sessions.Get(location));
+  const ClusterPath where{session, CurrentCaller(), location.path};
+  return WithReplicasOf(where,
+                        [&](client::Handle handle) { return PrintChunkLocations(context, where, handle); });
+}
+
 }  // namespace
 
 void RunQuorumCat(Context& context, const Operands& operands, const std::string& quorum) {
@@ -109,15 +121,9 @@ void RunQuorumCat(Context& context, const Operands& operands, const std::string&
 void RegisterLocateCommand(CLI::App& app, Context& context) {
   auto path = std::make_shared<std::string>();
   CLI::App* locate = app.add_subcommand("locate", "Show which chunkservers hold each part of a file");
-  locate->add_option("path", *path, "Path of the cluster")->required();
+  locate->add_option("path", *path, "In the cluster or on a mount of it")->required();
   locate->add_flag("--json", context.json, "For programs");
-  locate->callback([&context, path] {
-    const Operands operands{.arguments = {*path}, .literal = true};
-    ForEachPath(context, "locate", operands, [&](const ClusterPath& where) {
-      return WithReplicasOf(
-          where, [&](client::Handle handle) { return PrintChunkLocations(context, where, handle); });
-    });
-  });
+  locate->callback([&context, path] { context.Report(RunLocate(context, *path).WithContext("locate")); });
 }
 
 }  // namespace cairn::cli
