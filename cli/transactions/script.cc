@@ -61,6 +61,7 @@ Result<char> TakeScriptEscape(std::string_view& rest) {
 Result<std::string> TakeScriptWord(std::string_view& rest) {
   std::string word;
   char quote = 0;
+  bool has_bare_text = false;
   while (!rest.empty() && (quote != 0 || kScriptBlanks.find(rest.front()) == std::string_view::npos)) {
     const char next = rest.front();
     rest.remove_prefix(1);
@@ -68,12 +69,14 @@ Result<std::string> TakeScriptWord(std::string_view& rest) {
     if (next == quote) {
       quote = 0;
     } else if (quote == 0 && (next == '"' || next == '\'')) {
+      if (has_bare_text) return BadScript(R"(a quote inside a word; quote the whole word, as in '{"a":1}')");
       quote = next;
     } else if (next == '\\' && quote != '\'') {
       CAIRN_ASSIGN_OR_RETURN(const char meant, TakeScriptEscape(rest));
       word += meant;
     } else {
       word += next;
+      has_bare_text |= quote == 0;
     }
   }
   if (quote != 0) return BadScript(R"(a quote is not closed; write a line break as \n)");

@@ -1,5 +1,6 @@
 // `cairn transaction`, `swap` and `version-of`.
 #include <fcntl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
@@ -32,7 +33,7 @@ constexpr char kTransactionHelp[] =
   rename PATH NEW-PATH
   unlink PATH
   rmdir PATH
-Quote words that contain spaces. A # begins a comment.
+Quote words that contain spaces or quotes. A # begins a comment.
 Exit code 7: a precondition does not hold. 8: the outcome is unknown.)";
 
 struct TransactionArguments {
@@ -68,6 +69,14 @@ Result<std::string> ReadTransactionInput(const std::string& file, size_t limit_b
   return content;
 }
 
+// Such as /dev/fd/0, which would be empty once it has been read.
+bool NamesInputStream(const std::string& file) {
+  struct stat named = {};
+  struct stat input = {};
+  return stat(file.c_str(), &named) == 0 && fstat(STDIN_FILENO, &input) == 0 && S_ISFIFO(input.st_mode) &&
+         named.st_dev == input.st_dev && named.st_ino == input.st_ino;
+}
+
 // Turns the line's URLs into paths, and reads its local file.
 Status CompleteScriptLine(ScriptLine& line, std::optional<Location>& cluster) {
   using Kind = client::TransactionStep::Kind;
@@ -82,7 +91,7 @@ Status CompleteScriptLine(ScriptLine& line, std::optional<Location>& cluster) {
     *path = location.path;
   }
   if (!line.from_file) return Status::Ok();
-  if (line.step.argument == "-")
+  if (line.step.argument == "-" || line.step.argument == "/dev/stdin" || NamesInputStream(line.step.argument))
     return {StatusCode::kInvalidArgument, "put-file takes a file, not standard input"};
   CAIRN_ASSIGN_OR_RETURN(line.step.argument, ReadTransactionInput(line.step.argument, kMaxPutBytes));
   return Status::Ok();

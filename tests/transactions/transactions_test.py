@@ -159,6 +159,11 @@ def limits_are_reached_but_not_passed(cluster: Secured) -> None:
     refused(cluster, 1, "16384", *["require-absent " + "/." * 2000 + "/many"] * 9)
     refused(cluster, 1, r"/\033[2J", r"unlink /\033[2J")
     refused(cluster, 2, "no operations", "")
+    refused(cluster, 2, "quote the whole word", 'put /many {"a":1}')
+    refused(cluster, 2, "not standard input", "put-file /many /dev/fd/0")
+    closed = subprocess.run(["sh", "-c", 'exec "$@" <&-', "sh", *command(cluster, "swap", "/many", "absent")],
+                            capture_output=True, text=True, timeout=60)
+    require(closed.returncode != 0 and "standard input" in closed.stderr, str(closed))
     cluster.require_refusal("not a version", "swap", "/many", "1")
     commit(cluster, *lines)
     commit(cluster, *(f"link /many/0 /many/l{n}" for n in range(128)))
@@ -208,7 +213,7 @@ def a_put_through_a_link_has_the_policy_of_its_target(cluster: Secured) -> None:
     cluster.cairn("policy", "set", "/single", "--replicas", "1", "--write-quorum", "1")
     for content in ("created", "replaced"):
         commit(cluster, f"put /single/link {content}")
-        copies = len(cluster.json("locate", "/triple")["chunks"][0]["replicas"])
+        copies = len(cluster.json("locate", mounted(cluster, "triple"))["chunks"][0]["replicas"])
         require(copies >= 2, f"{content} with {copies} replica")
     commit(cluster, "unlink /single/foreign", "put /single/foreign here")
     equal(mounted(cluster, "single/foreign").read_text(), "here")
