@@ -64,6 +64,9 @@ Status AddDigests(DiskSet& disks, ChunkId chunk, const proto::DigestCommand& com
   uint64_t chunk_length = 0;
   CAIRN_ASSIGN_OR_RETURN(const std::vector<wire::Digest> digests, disks.Digests(request, &chunk_length));
   for (const wire::Digest& digest : digests) result->add_digests(digest.data(), digest == wire::Digest{} ? 0 : digest.size());
+  // Otherwise the answer to a later query would call the replica intact, and cancel its repair.
+  if (const auto bad = std::ranges::find(digests, wire::Digest{}); bad != digests.end())
+    (void)disks.MarkCorrupt(chunk, command.offset() + static_cast<uint64_t>(bad - digests.begin()) * wire::kDigestRangeBytes);
   return Status::Ok();
 }
 
