@@ -39,11 +39,18 @@ class Handle:
         if not left >= 0:
             raise ValueError(f"a timeout must be None or at least 0 seconds, not {timeout}")
         deadline = time.monotonic() + left
-        while not self._call(name, math.ceil(min(left, _WAIT_SLICE_S) * 1000), ctypes.byref(pointer)):
+        while True:
+            try:
+                if self._call(name, math.ceil(min(left, _WAIT_SLICE_S) * 1000), ctypes.byref(pointer)):
+                    return True
+            except OSError as error:
+                if error.errno not in (errno.ETIMEDOUT, errno.EHOSTUNREACH) or time.monotonic() >= deadline:
+                    raise
+                time.sleep(_WAIT_SLICE_S)
+                continue
             left = deadline - time.monotonic()
             if left <= 0:
                 return False
-        return True
 
     def close(self) -> None:
         usable, number, self._id = self.usable, self._id, 0

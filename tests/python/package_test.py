@@ -9,6 +9,7 @@ import random
 import signal
 import sys
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import fsspec
 
@@ -175,10 +176,13 @@ def fsspec_reads_writes_and_moves(group):
 
 def an_outage_is_no_missing_file(group):
     fs = CairnFileSystem(request_timeout=1)
+    waiting = ThreadPoolExecutor().submit(fs.connection.watch("/spawned").next, 90)
     group.kill("master")
     check.assertRaises(OSError, fs.exists, "/kept")
     check.assertRaises(OSError, fs.find, "/spawned")
     group.cairn("up")
+    group.cairn("mkdir", "/spawned/later")
+    check.assertEqual(waiting.result().path, "/spawned/later")
 
 
 if __name__ == "__main__":
