@@ -24,4 +24,7 @@ struct PolicyOrigin {
 // The nearest first.
 Result<std::vector<PolicyOrigin>> PolicyOrigins(client::Client& session, const std::string& path);
 
+// ParseTarget, but refuses a path on a mount of another cluster than --master or --dir names.
+Result<Location> ParseChosenTarget(const Context& context, Sessions& sessions, const std::string& argument);
+
 }  // namespace cairn::cli

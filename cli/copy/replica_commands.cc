@@ -10,10 +10,10 @@
 #include <utility>
 #include <vector>
 
+#include "cli/admin/target.h"
 #include "cli/copy/streams.h"
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
-#include "cli/snapshots/snapshot_volume.h"
 #include "client/interrupt.h"
 #include "client/replicas/replicas.h"
 #include "common/input_text.h"

@@ -8,6 +8,7 @@
 #include <ostream>
 #include <vector>
 
+#include "cli/admin/target.h"
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
 #include "cli/snapshots/snapshot_volume.h"

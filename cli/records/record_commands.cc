@@ -9,13 +9,13 @@
 #include <string>
 #include <utility>
 
+#include "cli/admin/target.h"
 #include "cli/copy/interruption.h"
 #include "cli/copy/streams.h"
 #include "cli/core/context.h"
 #include "cli/core/json_text.h"
 #include "cli/files/location.h"
 #include "cli/records/line_batches.h"
-#include "cli/snapshots/snapshot_volume.h"
 #include "client/records/record_files.h"
 #include "client/records/record_storage.h"
 #include "common/escape.h"

@@ -5,6 +5,7 @@
 #include <memory>
 #include <utility>
 
+#include "cli/admin/target.h"
 #include "cli/copy/destination.h"
 #include "cli/copy/interruption.h"
 #include "cli/copy/staged_file.h"

@@ -44,19 +44,6 @@ Result<proto::SnapshotInfo> SnapshotVolume::Find(const std::string& name) const 
                 location.path + " has no snapshot '" + EscapeLine(name) + "'; see `cairn snapshot list`");
 }
 
-Result<Location> ParseChosenTarget(const Context& context, Sessions& sessions, const std::string& argument) {
-  CAIRN_ASSIGN_OR_RETURN(Location location, ParseTarget(argument));
-  const bool on_mount = !location.masters.empty() && !argument.starts_with("cairn:");
-  if (!on_mount || (context.master.empty() && context.directory.empty())) return location;
-  CAIRN_ASSIGN_OR_RETURN(client::Client* const mounted, sessions.Get(location));
-  CAIRN_ASSIGN_OR_RETURN(client::Client* const chosen, sessions.Get(Location()));
-  if (mounted->Stats().cluster_id == chosen->Stats().cluster_id) return location;
-  return Status(StatusCode::kInvalidArgument,
-                argument +
-                    " is on a mount of another cluster than --master or --dir names; leave that "
-                    "option out, or write cairn:/PATH");
-}
-
 void NoteVolumesLeftOut(const Context& context, const Location& location, InodeId root) {
   if (root != kRootInode) return;
   const auto masters = MastersOf(context, location);

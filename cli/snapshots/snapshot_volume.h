@@ -31,9 +31,6 @@ struct SnapshotVolume {
   Location location;
 };
 
-// ParseTarget, but refuses a path on a mount of another cluster than --master or --dir names.
-Result<Location> ParseChosenTarget(const Context& context, Sessions& sessions, const std::string& argument);
-
 // Tells an administrator that a snapshot of "/" is not one of the whole cluster.
 void NoteVolumesLeftOut(const Context& context, const Location& location, InodeId root);
 
