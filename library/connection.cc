@@ -159,6 +159,14 @@ cairn_handle cairn_connect(const char* masters, const cairn_options* options) {
   });
 }
 
+int cairn_cluster_id(cairn_handle cluster, char id[CAIRN_CLUSTER_ID_BYTES]) {
+  return CallOn<Connection>(cluster, [&](Connection& connection) -> Status {
+    CAIRN_RETURN_IF_ERROR(CheckPointer(id, "id"));
+    id[connection.client().Stats().cluster_id.copy(id, CAIRN_CLUSTER_ID_BYTES - 1)] = '\0';
+    return Status::Ok();
+  });
+}
+
 int cairn_close(cairn_handle handle) {
   return Call([&] {
     const client::CallScope scope;  // the timeouts of a connection's files must not add up

@@ -18,7 +18,7 @@ Data = Union[bytes, bytearray, memoryview]
 READ, WRITE, CREATE, EXCLUSIVE, TRUNCATE, APPEND = 0x1, 0x2, 0x4, 0x8, 0x10, 0x20
 SYNC, QUORUM, QUORUM_ALL, NOFOLLOW, COMPRESS = 0x40, 0x80, 0x100, 0x200, 0x400
 MODE_GIVEN = 0x10000
-CURSOR_BYTES = 64
+CURSOR_BYTES, CLUSTER_ID_BYTES = 64, 33
 
 
 def _fields(kind: Any, names: str) -> list[tuple[str, Any]]:
@@ -82,6 +82,7 @@ _PROTOTYPES: dict[str, tuple[Any, ...]] = {  # the result, then the arguments
     "last_error": (c_char_p,),
     "free": (None, c_void_p),
     "connect": (c_int64, c_char_p, c_void_p),
+    "cluster_id": (c_int, c_int64, c_void_p),
     "close": (c_int, c_int64),
     "stat": (c_int, *_AT, c_uint32, c_void_p),
     "list": (c_int64, *_AT, c_void_p),

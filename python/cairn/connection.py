@@ -48,6 +48,9 @@ def connect(masters: str | Sequence[str] | None = None, *, identity: Path | None
     """Without `masters`, finds the cluster as the `cairn` command does. Timeouts are in seconds."""
     if masters is not None and not isinstance(masters, str):
         masters = ",".join(masters)
+    # Read now, so that a child or a pickled copy connects as this one did.
+    masters = os.environ.get("CAIRN_MASTER") or None if masters is None else masters
+    identity = os.environ.get("CAIRN_IDENTITY") or None if identity is None else identity
     connection = Connection(_Settings(
         optional_text(masters), flag(_native.COMPRESS, compress),
         None if identity is None else os.path.abspath(text(identity)), optional_text(name),
@@ -59,7 +62,8 @@ def connect(masters: str | Sequence[str] | None = None, *, identity: Path | None
 class Connection:
     """Threads may share it. After fork or pickling, it connects again at its first use."""
 
-    def __init__(self, settings: _Settings) -> None:
+    def __init__(self, settings: _Settings, cluster_id: str = "") -> None:
+        self.cluster_id = cluster_id
         self._settings = settings
         self._handle = Handle(0)
         self._closed = False
@@ -72,8 +76,16 @@ class Connection:
                     raise OSError(errno.EBADF, "this connection is closed")
                 if not self._handle.usable:
                     self._streams.clear()
-                    self._handle = self._settings.connect()
+                    self._connect()
         return self._handle
+
+    def _connect(self) -> None:
+        handle, found = self._settings.connect(), ctypes.create_string_buffer(_native.CLUSTER_ID_BYTES)
+        handle._call("cluster_id", found)
+        if self.cluster_id not in ("", os.fsdecode(found.value)):
+            handle.close()
+            raise OSError(errno.EXDEV, "this process finds another cluster; name the masters in connect()")
+        self._handle, self.cluster_id = handle, os.fsdecode(found.value)
 
     def _call(self, name: str, path: Path, *arguments: object) -> int:
         return self._session()._call(name, text(path), *arguments)
@@ -91,7 +103,7 @@ class Connection:
         self.close()
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return Connection, (self._settings,)
+        return Connection, (self._settings, self.cluster_id)
 
     def stat(self, path: Path, *, follow_symlinks: bool = True) -> Attributes:
         raw = _native.Attributes()

@@ -4,7 +4,9 @@ import contextlib
 import copy
 import errno
 import glob
+import os
 import posixpath
+import shutil
 import stat
 import sys
 from datetime import datetime, timezone
@@ -48,6 +50,19 @@ class CairnFileSystem(AbstractFileSystem):  # type: ignore[misc]
         super().__init__(**{name: options.pop(name) for name in _FSSPEC_OPTIONS if name in options})
         self.masters, self.quorum, self.auto_mkdir = masters, quorum, auto_mkdir
         self._connection = connect(masters, **options)
+        self._options, self._addresses = options, {"", masters}
+        setattr(self, "_strip_protocol", self._own_path)  # the class method cannot check the cluster
+
+    def _own_path(self, url: Any) -> Any:
+        if isinstance(url, list):
+            return [self._own_path(each) for each in url]
+        masters, path = _split(url)
+        if masters not in self._addresses:
+            with connect(masters, **self._options) as other:
+                if other.cluster_id != self._connection.cluster_id:
+                    raise OSError(errno.EXDEV, "in another cluster, which needs its own file system", url)
+            self._addresses.add(masters)
+        return path
 
     @property
     def connection(self) -> Connection:
@@ -117,9 +132,17 @@ class CairnFileSystem(AbstractFileSystem):  # type: ignore[misc]
 
     def walk(self, path: str, *arguments: Any, **kwargs: Any) -> Any:
         """The base class skips a directory that it cannot list, so a data set could silently lose files."""
-        with contextlib.suppress(FileNotFoundError, NotADirectoryError, PermissionError):
+        with contextlib.suppress(FileNotFoundError, NotADirectoryError):
             self.connection.scandir(self._strip_protocol(path))
         return super().walk(path, *arguments, **kwargs)
+
+    def expand_path(self, path: Any, recursive: bool = False, *arguments: Any, **kwargs: Any) -> Any:
+        """Refuses a link to a directory inside a tree: its copy would be an empty directory."""
+        found = super().expand_path(path, recursive, *arguments, **kwargs)
+        for name in set(found) - set(map(self._parent, found)) if recursive else ():
+            if self.isdir(name) and self.connection.stat(name, follow_symlinks=False).is_symlink:
+                raise OSError(errno.ELOOP, "cannot copy a link to a directory; use `cairn cp -a`", name)
+        return found
 
     def created(self, path: str) -> datetime:
         return datetime.fromtimestamp(self.info(path)["created"], timezone.utc)
@@ -172,7 +195,7 @@ class CairnFileSystem(AbstractFileSystem):  # type: ignore[misc]
     def cp_file(self, path1: str, path2: str, **kwargs: Any) -> None:
         if self.info(path1)["type"] == "directory":
             return self.makedirs(path2, exist_ok=True)
-        self.makedirs(self._parent(path2), exist_ok=True)
+        self.makedirs(self._parent(self._strip_protocol(path2)), exist_ok=True)
         self.connection.copy(self._strip_protocol(path1), self._strip_protocol(path2))
 
     def mv(self, path1: Any, path2: Any, recursive: bool = False, **kwargs: Any) -> None:
@@ -189,7 +212,7 @@ class CairnFileSystem(AbstractFileSystem):  # type: ignore[misc]
             raise OSError(errno.EEXIST, "several sources would get the same name; move them separately")
         for source, target in pairs:
             if self.exists(source):
-                self.makedirs(self._parent(target), exist_ok=True)
+                self.makedirs(self._parent(self._strip_protocol(target)), exist_ok=True)
             self.connection.rename(self._strip_protocol(source), self._strip_protocol(target))
 
     def touch(self, path: str, truncate: bool = True, **kwargs: Any) -> None:
@@ -207,10 +230,22 @@ class CairnFileSystem(AbstractFileSystem):  # type: ignore[misc]
     def pipe_file(self, path: str, value: _native.Data, *arguments: Any, **kwargs: Any) -> None:
         super().pipe_file(path, _native.data(value), *arguments, **kwargs)  # checked before it truncates
 
-    def get_file(self, rpath: str, *arguments: Any, **kwargs: Any) -> None:
+    def get_file(self, rpath: str, lpath: Any = None, *arguments: Any, **kwargs: Any) -> None:
+        self._refuse_same_file(lpath, rpath)
         if not self.isdir(rpath):
             self.open(rpath).close()  # fsspec 2022 truncates the local file before it opens this one
-        super().get_file(rpath, *arguments, **kwargs)
+        super().get_file(rpath, lpath, *arguments, **kwargs)
+
+    def put_file(self, lpath: Any, rpath: str, *arguments: Any, **kwargs: Any) -> None:
+        self._refuse_same_file(lpath, rpath)
+        super().put_file(lpath, rpath, *arguments, **kwargs)
+
+    def _refuse_same_file(self, lpath: Any, rpath: str) -> None:
+        """The local path may be on a mount of the cluster."""
+        if self.isfile(rpath) and isinstance(lpath, (str, os.PathLike)) and os.path.exists(lpath):
+            remote, local = self.connection.stat(self._strip_protocol(rpath)), os.stat(lpath)
+            if (remote.inode, remote.mtime_ns) == (local.st_ino, local.st_mtime_ns):
+                raise shutil.SameFileError(f"{lpath!r} and {rpath!r} are the same file")
 
     def open(self, path: str, mode: str = "rb", *arguments: Any, **kwargs: Any) -> Any:
         stream = super().open(path, mode, *arguments, **kwargs)

@@ -5,11 +5,14 @@ import ctypes
 import errno
 import multiprocessing
 import os
+import pickle
 import random
+import shutil
 import signal
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
 
 import fsspec
 
@@ -174,6 +177,32 @@ def fsspec_reads_writes_and_moves(group):
     check.assertFalse(fs.exists("/fs"))
 
 
+def fsspec_refuses_what_would_lose_data(group):
+    fs, mount = CairnFileSystem(), group.mount("mounted")
+    fs.makedirs("/set/private")
+    fs.pipe("/set/a", b"a")
+    check.assertRaises(shutil.SameFileError, fs.get, "/set/a", str(mount / "set/a"))
+    check.assertRaises(shutil.SameFileError, fs.put, str(mount / "set/a"), "/set/a")
+    run("umount", mount)
+    fs.connection.symlink("private", "/set/link")
+    refused(errno.ELOOP, fs.copy, "/set", "/copy", True)
+
+    fs.chmod("/set/private", 0o700)
+    os.seteuid(1600)
+    user = CairnFileSystem(name="user")
+    os.seteuid(0)
+    check.assertEqual(user.cat("/set/a"), b"a")
+    refused(errno.EACCES, user.find, "/set")
+    user.connection.close()
+
+    other = type(group)(group.directory.parent / "other", group.binaries)
+    other.cairn("up")
+    refused(errno.EXDEV, fs.rm, f"cairn://{other.address('master')}/set/a")
+    check.assertEqual(fs.cat(f"cairn://{group.address('master')}/set/a"), b"a")
+    with mock.patch.dict(os.environ, CAIRN_MASTER=other.address("master")):
+        check.assertEqual(pickle.loads(pickle.dumps(fs.connection)).read("/set/a"), b"a")
+
+
 def an_outage_is_no_missing_file(group):
     fs = CairnFileSystem(request_timeout=1)
     waiting = ThreadPoolExecutor().submit(fs.connection.watch("/spawned").next, 90)
@@ -188,4 +217,4 @@ def an_outage_is_no_missing_file(group):
 if __name__ == "__main__":
     main(start, the_bindings_match_the_header, files_behave_as_local_ones, mistakes_change_nothing,
          ctrl_c_ends_a_wait, children_get_sessions_of_their_own, files_left_open_are_flushed,
-         fsspec_reads_writes_and_moves, an_outage_is_no_missing_file)
+         fsspec_reads_writes_and_moves, fsspec_refuses_what_would_lose_data, an_outage_is_no_missing_file)

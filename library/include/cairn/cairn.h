@@ -29,7 +29,8 @@ extern "C" {
 #define CAIRN_MAX_BATCH_BYTES 67108864
 #define CAIRN_MAX_PUT_BYTES 1048576
 #define CAIRN_MAX_STEPS 128
-#define CAIRN_CURSOR_BYTES 64  // with the final zero
+#define CAIRN_CURSOR_BYTES 64      // with the final zero
+#define CAIRN_CLUSTER_ID_BYTES 33  // with the final zero
 
 // Flags. Each function names those that it takes, and refuses the others.
 #define CAIRN_READ 0x1u
@@ -71,6 +72,8 @@ typedef struct cairn_options {
 // `masters` is "host[:port][,...]", or NULL to find the cluster as the `cairn` command does. `options` may be
 // NULL. The connection keeps the user, groups and umask that the process has now.
 cairn_handle cairn_connect(const char* masters, const cairn_options* options);
+// The 32 hex digits that tell this cluster from others.
+int cairn_cluster_id(cairn_handle cluster, char id[CAIRN_CLUSTER_ID_BYTES]);
 // Closes a handle of any kind, whatever it returns. A file is flushed. A connection closes all that was
 // opened through it. Calls that wait on the handle in other threads are interrupted.
 int cairn_close(cairn_handle handle);
