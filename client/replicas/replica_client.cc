@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/escape.h"
 #include "common/net/address.h"
 #include "proto/cairn/compare.pb.h"
 
@@ -34,8 +35,8 @@ ReplicaLocation LocateReplica(const ServerDirectory& servers, ServerId server) {
   return {.server = server,
           .address = entry->address,
           .host = address.ok() ? address->host : "",
-          .rack = entry->rack,
-          .zone = entry->zone,
+          .rack = DecodeName(entry->rack),
+          .zone = DecodeName(entry->zone),
           .alive = entry->alive};
 }
 

@@ -242,6 +242,25 @@ class Tour:
         self.run("snapshot remove", "/sent", NAME)
         self.run("snapshot schedule", "/sent", "--every", "1d", "--keep", "1", "--name", NAME, shows=NAME)
 
+    def programs(self):
+        path, script = f"/sent/{NAME}.records", self.directory / "script"
+        self.run("feed enable", "/sent")
+        self.run("feed status")
+        self.run("feed cursor", f"/sent/{NAME}")
+        self.run("swap", path, "absent")
+        self.run("swap", path, "absent", codes=(7,))
+        self.run("version-of", path)
+        script.write_text("require-absent " + "".join(f"\\{byte:03o}" for byte in os.fsencode(path)))
+        self.run("transaction", script, codes=(7,))
+        self.run("record append", path)
+        subprocess.run([BINARIES / "cairn", "--dir", self.directory, "record", "append", "-z", path],
+                       input=os.fsencode(NAME), check=True)
+        self.run("record read", path, shows=NAME)
+        self.run("locate", path, shows=LABEL)
+        self.run("watch", "/sent", "--since", "oldest", "--no-follow", shows=path)
+        self.run("feed disable", "/sent")
+        self.piped("rm", "--", path)
+
     def sessions(self):
         with open(self.mount / NAME / NAME) as file:
             fcntl.flock(file, fcntl.LOCK_EX)
@@ -364,7 +383,7 @@ class NamesTest(unittest.TestCase):
         tour = Tour(as_json)
         self.addCleanup(through_pipe, "cairn", "--dir", tour.directory, "down", "--force")
         for step in (tour.start, tour.files, tour.policies, tour.trash, tour.web, tour.sessions,
-                     tour.streams, tour.rebalance, tour.security,
+                     tour.streams, tour.programs, tour.rebalance, tour.security,
                      tour.servers, tour.recovery):
             step()
         if not as_json:
