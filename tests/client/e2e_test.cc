@@ -41,7 +41,10 @@ class Process {
     return *this;
   }
   ~Process() { Kill(); }
-  void Signal(int signal) const { kill(pid_, signal); }
+  void Signal(int signal) const {
+    kill(pid_, signal);
+    if (signal == SIGSTOP) waitpid(pid_, nullptr, WUNTRACED);  // until then, other threads still answer
+  }
   void Kill() {
     if (pid_ <= 0) return;
     kill(pid_, SIGKILL);
