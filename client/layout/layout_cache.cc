@@ -66,7 +66,7 @@ Result<uint64_t> LayoutCache::LoadPage(uint64_t first, uint64_t last) {
     if (shrinks != shape_.shrinks()) continue;  // the answer may be of chunks that went: ask again
     for (const ChunkPlace& place : *places) {
       if (place.index > last) return last + 1;
-      if (Find(place.index) == nullptr) Install(place);
+      if (Find(place.index) == nullptr) InstallLookedUp(place);
     }
     return places->size() < kPage ? last + 1 : places->back().index + 1;
   }
@@ -97,6 +97,13 @@ void LayoutCache::LoadAhead(uint64_t index) {
 
 void LayoutCache::Install(ChunkPlace place) {
   ChunkLayout& chunk = MutableEntry(place.index);
+  const Epoch epoch = place.config.epoch;
+  InstallLookedUp(std::move(place));
+  if (chunk.place.config.epoch == epoch) chunk.granted = epoch;
+}
+
+void LayoutCache::InstallLookedUp(ChunkPlace place) {
+  ChunkLayout& chunk = MutableEntry(place.index);
   if (listener_->HasWriter(place.index)) return;  // this client knows better
   // An answer from before the chunk was opened again, or before the master heard of its seal: in that epoch
   // nothing can be written any more. What is known here holds, also if it was to be asked for: without a
@@ -121,6 +128,7 @@ void LayoutCache::RecordConfiguration(uint64_t index, const ChunkPlace& place) {
   ChunkPlace& known = entries_.at(index).place;
   known = place;
   known.index = index;
+  entries_.at(index).granted = place.config.epoch;
 }
 
 void LayoutCache::RecordSeal(uint64_t index, const SealedChunk& seal) {
@@ -153,7 +161,7 @@ ChunkLayout& LayoutCache::MutableEntry(uint64_t index) {
 }
 
 void LayoutCache::InstallRange(uint64_t first, uint64_t count, const std::vector<ChunkPlace>& places) {
-  for (const ChunkPlace& place : places) Install(place);
+  for (const ChunkPlace& place : places) InstallLookedUp(place);
   for (uint64_t index = first; index < first + count; ++index) {  // what the answer leaves out is a hole
     ChunkLayout& chunk = MutableEntry(index);
     const bool told = std::any_of(places.begin(), places.end(),

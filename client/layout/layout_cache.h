@@ -25,10 +25,14 @@ struct ChunkLayout {
   bool known = false;
   bool loading = false;     // asked for ahead of a reader
   bool read_small = false;  // a map of where its bytes lie is worth asking for at the next small read
+  // The latest epoch that the master gave this writer. One that a lookup shows may belong to a later lease,
+  // if this one was revoked meanwhile, and the replicas would accept it.
+  Epoch granted;
 
   // Announced under `lease` (zero: none is held), and not sealed since.
   bool writable_under(Epoch lease) const {
     return lease && known && place.chunk && place.config.epoch >= lease &&
+           (place.config.epoch == lease || place.config.epoch == granted) &&
            place.sealed.epoch != place.config.epoch;
   }
 };
@@ -85,6 +89,8 @@ class LayoutCache {
   static constexpr uint64_t kNoAttachment = UINT64_MAX;
 
   ChunkLayout& MutableEntry(uint64_t index) CAIRN_REQUIRES(FileRole::kLock);
+  // As Install, but grants no right to write.
+  void InstallLookedUp(ChunkPlace place) CAIRN_REQUIRES(FileRole::kLock);
   void InstallRange(uint64_t first, uint64_t count, const std::vector<ChunkPlace>& places)
       CAIRN_REQUIRES(FileRole::kLock);
 

@@ -27,6 +27,24 @@ struct WatchedCall final : AppendCall {
   std::atomic<bool> ended{false};
 };
 
+TEST(WholeAppendTest, ARevokedWriterCannotUseAnEpochThatItLooksUp) {
+  FakeCluster cluster;
+  const auto revoked = cluster.NewFile();
+  cluster.OpenForWriting(*revoked, 100);
+  const auto successor = cluster.NewFile();
+  cluster.OpenForWriting(*successor);
+  const std::vector<std::byte> bytes = Pattern(5'000, 1);
+  ASSERT_TRUE(successor->WriteWhole(0, bytes, {}, nullptr).ok());
+  ASSERT_TRUE(cluster.Release(*successor).ok());
+  ASSERT_TRUE(cluster.master().Announce(InodeId(7), cluster.master().NewLease(), 0, 1, {}).ok());
+  cluster.master().EndLease();
+
+  const uint64_t mutations = cluster.counters().mutations;
+  const Status written = revoked->WriteWhole(100, Pattern(10, 2), {}, nullptr);
+  EXPECT_EQ((written.ok() ? revoked->Flush() : written).code(), StatusCode::kLeaseLost);
+  EXPECT_EQ(cluster.counters().mutations, mutations);
+}
+
 TEST(WholeAppendTest, ASplitCallIsOneMutationEvenIfItPausesAndBuffersAreFull) {
   FakeCluster cluster({.dirty_limit_bytes = 64 << 10});
   const auto file = cluster.NewFile();
