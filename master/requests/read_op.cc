@@ -189,6 +189,12 @@ Progress ReadOp::TryLayout() {
   if (Status failure; !waits_.Decided(inode, deps_.forgotten.About(inode, layout->chunks()), &failure)) {
     return failure.ok() ? Progress::kWaiting : Fail(failure);
   }
+  // An older client whose write lease was revoked would take a later writer's unused epoch for its own.
+  if (!IsSnapshotInode(inode) && Access().leases.Find(inode, session) == nullptr) {
+    for (proto::ChunkLayout& chunk : *layout->mutable_chunks()) {
+      if (chunk.sealed().epoch() != 0) chunk.set_epoch(chunk.sealed().epoch());
+    }
+  }
   proto::Reply reply;
   *reply.mutable_layout() = *std::move(layout);
   return Reply(std::move(reply));
