@@ -209,7 +209,7 @@ def producers_ride_out_faults(cluster: Secured) -> None:
 
     def produce(number: int) -> None:
         while not done.is_set():
-            text = f"{number} {len(sent[number])} " + "x" * (len(sent[number]) * 37 % 900)
+            text = f"{number} {len(sent[number])} " + "x" * (len(sent[number]) * 557 % 13_500)
             writers[number].send(text.encode())
             sent[number].append((writers[number].row()["offset"], text))
         writers[number].finish()
