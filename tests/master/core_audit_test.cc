@@ -119,6 +119,25 @@ TEST_P(CoreAuditTest, WhatServersReportedOfAnOpenChunkCountsWhenItsWriterNeverBe
   }
 }
 
+TEST_P(CoreAuditTest, AnUnusedEpochIsHiddenFromSessionsWithoutALease) {
+  const auto [inode, layout] = h_.SealedFile(*a_, "f");
+  const proto::Reply opened = a_->Wait(a_->SendLease(inode, proto::LEASE_WRITE, 0, 1));
+  proto::Request request;
+  proto::InodeCommit* commit = request.mutable_write_back()->add_commits();
+  commit->set_inode(inode);
+  commit->set_lease(opened.leases(0).number());
+  commit->set_keep(proto::LEASE_NONE);
+  commit->add_seals()->set_chunk(layout.chunk());
+  commit->mutable_seals(0)->set_never_begun(true);
+  ASSERT_EQ(CodeOf(a_->Call(request)), StatusCode::kOk);
+  const proto::ChunkRecord record = Record(layout.chunk());
+  ASSERT_GT(record.epoch(), record.sealed().epoch());
+
+  request.mutable_layout()->set_inode(inode);
+  request.mutable_layout()->set_count(1);
+  EXPECT_EQ(a_->Call(request).layout().chunks(0).epoch(), record.sealed().epoch());
+}
+
 // A writer may have sealed a chunk long before it tells: what a server confirmed then may be gone.
 TEST_P(CoreAuditTest, WhoLostPowerBetweenItsSealAndTheCommitIsRepaired) {
   const proto::Reply created = a_->Create(1, "f");
