@@ -3,6 +3,8 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 
+#include "client/file_mode.h"
+
 namespace cairn::fuse {
 namespace {
 
@@ -19,25 +21,7 @@ constexpr blksize_t kPreferredIoBytes = 1 << 20;
 
 }  // namespace
 
-mode_t ModeOfType(client::FileType type) {
-  switch (type) {
-    case client::FileType::kRegular:
-      return S_IFREG;
-    case client::FileType::kDirectory:
-      return S_IFDIR;
-    case client::FileType::kSymlink:
-      return S_IFLNK;
-    case client::FileType::kFifo:
-      return S_IFIFO;
-    case client::FileType::kSocket:
-      return S_IFSOCK;
-    case client::FileType::kCharDevice:
-      return S_IFCHR;
-    case client::FileType::kBlockDevice:
-      return S_IFBLK;
-  }
-  return S_IFREG;
-}
+mode_t ModeOfType(client::FileType type) { return client::TypeBits(type); }
 
 client::FileType TypeOfMode(mode_t mode) {
   switch (mode & S_IFMT) {

@@ -4,31 +4,11 @@
 #pragma once
 
 #include <cairn/cairn.h>
-#include <sys/stat.h>
 
+#include "client/file_mode.h"
 #include "client/types.h"
 
 namespace cairn::library {
-
-inline uint32_t TypeBits(client::FileType type) {
-  switch (type) {
-    case client::FileType::kRegular:
-      return S_IFREG;
-    case client::FileType::kDirectory:
-      return S_IFDIR;
-    case client::FileType::kSymlink:
-      return S_IFLNK;
-    case client::FileType::kFifo:
-      return S_IFIFO;
-    case client::FileType::kSocket:
-      return S_IFSOCK;
-    case client::FileType::kCharDevice:
-      return S_IFCHR;
-    case client::FileType::kBlockDevice:
-      return S_IFBLK;
-  }
-  return 0;
-}
 
 inline cairn_time Export(client::TimeSpec time) { return {time.seconds, time.nanos}; }
 

@@ -115,7 +115,7 @@ int cairn_symlink(cairn_handle cluster, const char* target, const char* path);
 // `*target`: free it.
 int cairn_readlink(cairn_handle cluster, const char* path, char** target);
 int cairn_chmod(cairn_handle cluster, const char* path, uint32_t mode);
-// NULL stands for now.
+// NULL means the present time.
 int cairn_set_times(cairn_handle cluster, const char* path, const cairn_time* atime, const cairn_time* mtime);
 
 // ---- Files
