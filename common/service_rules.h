@@ -46,6 +46,12 @@ enum class ServiceRule : uint8_t {
   // Master: repair always finishes.
   kLastCopyIsEnough,    // one copy of a seal that is known to be the last is enough to repair the chunk (repair_manager.cc)
   kFullDisksRecover,    // recovery on full disks takes the lowest safe base, which needs no room (reconfigure_op.cc)
+  // Writers.
+  kWriterKeepsToItsEpochs,  // a writer whose lease was revoked cannot use a later writer's epoch (layout_cache.cc, read_op.cc)
+  kStalledRelayIsReplaced,  // payloads go another way when their relay makes no progress (relay_sender.cc)
+  kRecordIsSoughtFirst,     // a record with an unknown outcome is sent again only if the file lacks it (record_appender.cc)
+  kTransactionRecalls,      // a transaction recalls the leases on what it compares or changes (transaction_op.cc)
+  kCreditIsCounted,         // quota credit that one writer holds is not granted to another (credit_table.cc)
 };
 
 struct ServiceRules {

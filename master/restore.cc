@@ -39,50 +39,6 @@ uint64_t Ahead(uint64_t limit, int64_t wall_ns, int shift) {
   return by_clock > limit ? by_clock : limit + kIdJump;
 }
 
-Status MoveIdsAhead(MetaStore* store) {
-  MetaTxn txn(store->Latest());
-  if (!IsInitialized(txn)) return Status(StatusCode::kFailedPrecondition, "the backup holds no file system");
-  proto::IdLimits limits = ReservedIds(txn);
-  const proto::HistoryMark foreign = ForeignLimits(txn);
-  limits.set_epochs_below(std::max(limits.epochs_below(), foreign.epochs_below()));
-  limits.set_chunks_below(std::max(limits.chunks_below(), foreign.chunks_below()));
-  proto::LogCommand command;
-  const int64_t wall = SystemClock::Get()->WallNanos();
-  command.mutable_now()->set_seconds(wall / kNanosPerSecond);
-  command.mutable_now()->set_nanos(static_cast<uint32_t>(wall % kNanosPerSecond));
-  auto* reserve = command.mutable_reserve_ids();
-  reserve->set_inodes_below(Ahead(limits.inodes_below(), wall, kObjectShift));
-  reserve->set_chunks_below(Ahead(limits.chunks_below(), wall, kObjectShift));
-  reserve->set_epochs_below(Ahead(limits.epochs_below(), wall, kShift));
-  reserve->set_sessions_below(Ahead(limits.sessions_below(), wall, kShift));
-  const uint64_t index = AppliedIndex(txn) + 1;
-  const ApplyResult result = StateMachine().Apply(command, index, &txn);
-  if (!result.ok())
-    return Status(StatusCode::kCorrupt,
-                  "the backup refuses new id ranges: " + result.reply.status().message());
-  SetAppliedIndex(index, &txn);
-  NoteLostDisk(&txn, ServerId{}, Epoch(reserve->epochs_below()));
-  RestartFeeds(&txn, Uuid::Random().low);
-  txn.Put(Family::kMeta, kTailBootKey, kRestored);
-  if (const auto position = txn.Get(Family::kMeta, kLogPositionKey)) {
-    txn.Put(Family::kMeta, kLeftLogKey, *position);
-    DetachFromLog(&txn);
-    CAIRN_LOG(Warning, "this store came from one of several masters and now supersedes them all: do not start it while another one leads, "
-                       "or chunkservers and mounts will desert that one. To repair just this master, rename DATA/meta to DATA/meta.old instead");
-  }
-  // What they hold in the backup may have changed hands since, so they get the grace period and no more.
-  for (SessionEntry& entry : AllSessions(txn)) {
-    entry.record.clear_may_lapse();
-    entry.record.clear_lapsed_wall_ns();
-    txn.Put(Family::kSessions, keys::Session(entry.session), entry.record.SerializeAsString());
-  }
-  // Nobody is waited for at the next start: the operator knows that the metadata is old, and may want to look at it first.
-  for (const ServerEntry& entry : AllServers(txn)) RecordAbilities(&txn, entry.server, {});
-  CAIRN_RETURN_IF_ERROR(store->Commit(&txn));
-  CAIRN_RETURN_IF_ERROR(RestoreReport::Begin(store, Epoch(reserve->epochs_below())));
-  return store->SyncLog();
-}
-
 // Makes a store that may serve out of a copy of `backup`.
 Status PrepareCopy(const std::string& backup, const RocksdbStoreOptions& options, RollbackOptions rollback) {
   namespace fs = std::filesystem;
@@ -126,6 +82,50 @@ Result<std::string> ReplaceByRestoredCopy(const std::string& store_directory, Ro
 }
 
 }  // namespace
+
+Status MoveIdsAhead(MetaStore* store) {
+  MetaTxn txn(store->Latest());
+  if (!IsInitialized(txn)) return Status(StatusCode::kFailedPrecondition, "the backup holds no file system");
+  proto::IdLimits limits = ReservedIds(txn);
+  const proto::HistoryMark foreign = ForeignLimits(txn);
+  limits.set_epochs_below(std::max(limits.epochs_below(), foreign.epochs_below()));
+  limits.set_chunks_below(std::max(limits.chunks_below(), foreign.chunks_below()));
+  proto::LogCommand command;
+  const int64_t wall = SystemClock::Get()->WallNanos();
+  command.mutable_now()->set_seconds(wall / kNanosPerSecond);
+  command.mutable_now()->set_nanos(static_cast<uint32_t>(wall % kNanosPerSecond));
+  auto* reserve = command.mutable_reserve_ids();
+  reserve->set_inodes_below(Ahead(limits.inodes_below(), wall, kObjectShift));
+  reserve->set_chunks_below(Ahead(limits.chunks_below(), wall, kObjectShift));
+  reserve->set_epochs_below(Ahead(limits.epochs_below(), wall, kShift));
+  reserve->set_sessions_below(Ahead(limits.sessions_below(), wall, kShift));
+  const uint64_t index = AppliedIndex(txn) + 1;
+  const ApplyResult result = StateMachine().Apply(command, index, &txn);
+  if (!result.ok())
+    return Status(StatusCode::kCorrupt,
+                  "the backup refuses new id ranges: " + result.reply.status().message());
+  SetAppliedIndex(index, &txn);
+  NoteLostDisk(&txn, ServerId{}, Epoch(reserve->epochs_below()));
+  RestartFeeds(&txn, Uuid::Random().low);
+  txn.Put(Family::kMeta, kTailBootKey, kRestored);
+  if (const auto position = txn.Get(Family::kMeta, kLogPositionKey)) {
+    txn.Put(Family::kMeta, kLeftLogKey, *position);
+    DetachFromLog(&txn);
+    CAIRN_LOG(Warning, "this store came from one of several masters and now supersedes them all: do not start it while another one leads, "
+                       "or chunkservers and mounts will desert that one. To repair just this master, rename DATA/meta to DATA/meta.old instead");
+  }
+  // What they hold in the backup may have changed hands since, so they get the grace period and no more.
+  for (SessionEntry& entry : AllSessions(txn)) {
+    entry.record.clear_may_lapse();
+    entry.record.clear_lapsed_wall_ns();
+    txn.Put(Family::kSessions, keys::Session(entry.session), entry.record.SerializeAsString());
+  }
+  // Nobody is waited for at the next start: the operator knows that the metadata is old, and may want to look at it first.
+  for (const ServerEntry& entry : AllServers(txn)) RecordAbilities(&txn, entry.server, {});
+  CAIRN_RETURN_IF_ERROR(store->Commit(&txn));
+  CAIRN_RETURN_IF_ERROR(RestoreReport::Begin(store, Epoch(reserve->epochs_below())));
+  return store->SyncLog();
+}
 
 std::string UnfinishedRestore(const std::string& store_directory) { return store_directory + ".restoring"; }
 

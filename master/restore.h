@@ -15,6 +15,10 @@ namespace cairn::master {
 // kFailedPrecondition: the target is not empty.
 Status RestoreBackup(const std::string& backup, const std::string& store_directory);
 
+class MetaStore;
+// The step of a restore that changes the copy's records. Durable on return.
+Status MoveIdsAhead(MetaStore* store);
+
 struct RollbackOptions {
   bool supersede_masters = false;  // otherwise the store of one of several masters is refused
 };

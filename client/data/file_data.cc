@@ -50,7 +50,7 @@ struct FileDataParts {
         shape(chunk_bytes),
         caller(*context.counters, *context.clock, *context.servers, *context.transport, *context.executor),
         lease(monitor),
-        layout(inode, *context.master, monitor, shape, lease),
+        layout(inode, *context.master, monitor, shape, lease, context.options.rules),
         ranker(inode, options, *context.clock, *context.servers, *context.transport),
         fetcher(inode, options, *context.counters, *context.servers, *context.master, context.local,
                 read_monitor, caller, ranker),

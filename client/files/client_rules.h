@@ -1,5 +1,5 @@
 // The rules that the threaded client keeps, each of which can be broken on purpose: tests/client/canary_test.cc must then see a promise
-// broken. Those of the parts that the simulator links are ServiceRules (common/service_rules.h). No flag or setting reaches these.
+// broken. Those that only the simulator breaks are ServiceRules (common/service_rules.h). No flag or setting reaches these.
 //
 // Thread-safety: values.
 #pragma once

@@ -35,7 +35,8 @@ SessionOptions SessionOptionsOf(const ClientParts& parts) {
           .quorum_timeout_ms = QuorumTimeoutMs(parts.options),
           .connect_timeout_ms = parts.options.connect_timeout_ms,
           .as_administrator = parts.options.as_administrator,
-          .admin_token = parts.options.admin_token};
+          .admin_token = parts.options.admin_token,
+          .rules = parts.service_rules};
 }
 
 WriteBack::Options WriteBackOptions(const ClientParts& parts) {
@@ -71,7 +72,9 @@ ClientImpl::ClientImpl(ClientParts parts)
       workers_(std::make_unique<Scheduler>(kRecallThreads)),
       events_(&cache_, &locks_, &files_, &holds_, &gate_, &kernel_, &recalls_, &purger_, &evictor_, &commits_,
               &syncs_, workers_.get(), &capabilities_, parts.servers),
-      cache_(parts.options.max_leases, parts.clock, [this] { return session_.ValidUntilNanos(); }),
+      cache_(
+          parts.options.max_leases, parts.clock, [this] { return session_.ValidUntilNanos(); },
+          parts.service_rules),
       session_(SessionOptionsOf(parts), connector_.get(), &events_, parts.clock),
       capabilities_(&session_, parts.capabilities),
       locks_(
@@ -120,7 +123,7 @@ ClientImpl::ClientImpl(ClientParts parts)
       trash_(&master_),
       policies_(&master_),
       records_({this, &session_, &cache_, &master_, &written_, &handles_, &gate_, &lowering_, &pacer_,
-                &syncs_, &writes_, parts.clock}) {}
+                &syncs_, &writes_, parts.clock, parts.service_rules}) {}
 
 Result<std::unique_ptr<ClientImpl>> ClientImpl::Start(ClientParts parts) {
   if (parts.options.hard) parts.options.request_timeout_ms = kNoTimeLimitMs;

@@ -240,6 +240,7 @@ class ClientImpl final : public Client {
   ClientStats Stats() override;
 
   Session& session_for_tests() { return session_; }
+  LeaseCache& cache_for_tests() { return cache_; }
 
  private:
   explicit ClientImpl(ClientParts parts);

@@ -17,6 +17,7 @@
 #include "client/read/files_ahead.h"
 #include "client/session/session.h"
 #include "common/clock.h"
+#include "common/service_rules.h"
 
 namespace cairn::client {
 
@@ -49,6 +50,11 @@ struct ClientParts {
   int64_t burst_us = 2'000;
   int64_t burst_gap_us = 100;
   ClientRules rules;
+  ServiceRules service_rules;
 };
+
+// What Client::Connect uses. Only the simulator passes `rules`.
+Result<ClientParts> ProductionParts(const ClientOptions& options, const Clock* clock,
+                                    ServiceRules rules = {});
 
 }  // namespace cairn::client

@@ -77,8 +77,7 @@ std::string DefaultName() {
 
 }  // namespace
 
-Result<std::unique_ptr<Client>> Client::Connect(const ClientOptions& options, CacheListener* listener,
-                                                const Clock* clock) {
+Result<ClientParts> ProductionParts(const ClientOptions& options, const Clock* clock, ServiceRules rules) {
   auto path = std::make_shared<DataPath>(options);
   ClientParts parts;
   parts.options = options;
@@ -101,10 +100,10 @@ Result<std::unique_ptr<Client>> Client::Connect(const ClientOptions& options, Ca
     const Gather nothing_more(raw->client.get(), sender == Sender::kThisThread ? Gather::Leaving::kAtTheEnd : Gather::Leaving::kByTheLoop);
   };
   parts.sync_servers = [raw = path.get()](int64_t timeout_ms) { return SyncServers(raw->context, timeout_ms); };
-  parts.listener = listener;
+  parts.service_rules = rules;
   parts.clock = clock;
   parts.keep_alive = path;
-  parts.make_data_path = [raw = path.get(), clock, options = parts.options, host_id = parts.host_id](
+  parts.make_data_path = [raw = path.get(), clock, rules, options = parts.options, host_id = parts.host_id](
                              const std::string& cluster_id, MasterPort* master, int64_t write_timeout_ms) {
     net::DataClientOptions data_options;
     Uuid::Parse(cluster_id, &data_options.cluster);
@@ -135,15 +134,23 @@ Result<std::unique_ptr<Client>> Client::Connect(const ClientOptions& options, Ca
     SetTimeouts(options, write_timeout_ms, &raw->context.options);
     raw->context.options.host_id = host_id;
     raw->context.options.compress = options.compress;
+    raw->context.options.rules = rules;
     raw->relay = std::make_shared<RelaySender>(
         RelaySender::Ports{raw->counters, *clock, raw->servers, *raw->transport, raw->scheduler,
                            [host_id](const ServerEntry& server) { return IsRemote(server, host_id); }, Uuid::Random().low,
-                           raw->context.options.laggard_timeout_ms});
+                           raw->context.options.laggard_timeout_ms, rules});
     raw->context.relay = raw->relay.get();
     raw->ahead_context = {raw->transport.get(), &raw->servers, clock, &raw->counters, raw->context.options};
     return
         [raw](InodeId inode, uint64_t chunk_bytes) { return MakeFileData(raw->context, inode, chunk_bytes); };
   };
+  return parts;
+}
+
+Result<std::unique_ptr<Client>> Client::Connect(const ClientOptions& options, CacheListener* listener,
+                                                const Clock* clock) {
+  CAIRN_ASSIGN_OR_RETURN(ClientParts parts, ProductionParts(options, clock));
+  parts.listener = listener;
   CAIRN_ASSIGN_OR_RETURN(std::unique_ptr<ClientImpl> client, ClientImpl::Start(std::move(parts)));
   return std::unique_ptr<Client>(std::move(client));
 }

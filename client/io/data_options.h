@@ -8,6 +8,7 @@
 #include <string>
 
 #include "common/net/compression_counters.h"
+#include "common/service_rules.h"
 
 namespace cairn::client {
 
@@ -54,6 +55,7 @@ struct FileDataOptions {
   std::string host_id;  // of this machine: its own chunkserver is the nearest
   std::string zone;
   int64_t master_timeout_ms = 30'000;  // a write waits at least this long while the master is away
+  ServiceRules rules;
 };
 
 }  // namespace cairn::client

@@ -1,4 +1,4 @@
-// Background work and timers of the data path. Scheduler runs them on threads, the simulator on fibers.
+// Background work and timers of the data path. Scheduler runs them on threads.
 //
 // Thread-safety: all methods may be called from any thread, with locks held: work never runs inside the call.
 #pragma once

@@ -1,5 +1,5 @@
 // The data path's requests to chunkservers. Every method has the contract of its namesake in net::DataClient.
-// NetTransport forwards to one; the simulator has its own network.
+// NetTransport forwards to one; tests have their own network.
 //
 // Thread-safety: all methods may be called from any thread.
 #pragma once

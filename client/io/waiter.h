@@ -1,5 +1,4 @@
-// How the data path blocks its caller. Production waits on the condition variable; the simulator uses it only
-// as a key and switches to another fiber.
+// How the data path blocks its caller. Production waits on the condition variable; tests can hold a waiter.
 //
 // Thread-safety: all methods may be called from any thread.
 #pragma once

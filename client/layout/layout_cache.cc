@@ -10,8 +10,8 @@ constexpr uint64_t kLayoutBatch = 16;
 }  // namespace
 
 LayoutCache::LayoutCache(InodeId inode, MasterPort& master, FileMonitor& monitor, const FileShape& shape,
-                         const LeaseState& lease)
-    : inode_(inode), master_(master), monitor_(monitor), shape_(shape), lease_(lease) {}
+                         const LeaseState& lease, ServiceRules rules)
+    : inode_(inode), master_(master), monitor_(monitor), shape_(shape), lease_(lease), rules_(rules) {}
 
 const ChunkPlace* LayoutCache::Find(uint64_t index) const {
   const auto found = entries_.find(index);
@@ -120,6 +120,7 @@ void LayoutCache::InstallLookedUp(ChunkPlace place) {
   if (chunk.place.chunk && chunk.place.chunk != place.chunk) indexes_.erase(chunk.place.chunk);
   if (place.chunk) indexes_[place.chunk] = place.index;
   listener_->BeforePlace(place);
+  if (!rules_.Hold(ServiceRule::kWriterKeepsToItsEpochs)) chunk.granted = place.config.epoch;
   chunk.place = std::move(place);
   chunk.known = true;
 }

@@ -17,6 +17,7 @@
 #include "client/layout/file_shape.h"
 #include "client/layout/lease_state.h"
 #include "client/layout/master_port.h"
+#include "common/service_rules.h"
 
 namespace cairn::client {
 
@@ -50,7 +51,7 @@ class LayoutCache {
   };
 
   LayoutCache(InodeId inode, MasterPort& master, FileMonitor& monitor, const FileShape& shape,
-              const LeaseState& lease);
+              const LeaseState& lease, ServiceRules rules);
 
   // Must be called before first use.
   void set_listener(Listener* listener) { listener_ = listener; }
@@ -99,6 +100,7 @@ class LayoutCache {
   FileMonitor& monitor_;
   const FileShape& shape_;
   const LeaseState& lease_;
+  const ServiceRules rules_;
 
   Listener* listener_ = nullptr;
   std::map<uint64_t, ChunkLayout> entries_ CAIRN_GUARDED_BY(FileRole::kLock);

@@ -12,6 +12,7 @@
 #include "client/ops/bandwidth_pacer.h"
 #include "client/ops/write_ops.h"
 #include "client/records/record_storage.h"
+#include "common/service_rules.h"
 
 namespace cairn::client {
 
@@ -31,6 +32,7 @@ class LeasedStorage final : public RecordStorage {
     SyncOps* syncs;
     WriteOps* writes;
     const Clock* clock;
+    ServiceRules rules;
   };
 
   // Takes over the open handle.

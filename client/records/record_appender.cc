@@ -21,8 +21,12 @@ Status RecordAppendInterrupted() { return {StatusCode::kInterrupted, "interrupte
 }  // namespace
 
 RecordAppender::RecordAppender(std::unique_ptr<RecordStorage> storage, std::string path, uint64_t producer,
-                               const RecordWriterOptions& options)
-    : storage_(std::move(storage)), path_(std::move(path)), producer_(producer), options_(options) {}
+                               const RecordWriterOptions& options, ServiceRules rules)
+    : storage_(std::move(storage)),
+      path_(std::move(path)),
+      producer_(producer),
+      options_(options),
+      rules_(rules) {}
 
 Status RecordAppender::Start() {
   const auto check = [this](const RecordFileState& file) { return CheckEnd(file); };
@@ -120,7 +124,7 @@ Status RecordAppender::SendWithRetries() {
 Status RecordAppender::Send(const RecordFileState& file) {
   if (!group_.empty()) {
     CAIRN_ASSIGN_OR_RETURN(const std::string found, storage_->Read(group_offset_, group_.size()));
-    if (found == group_) return AcknowledgeGroup();
+    if (found == group_ && rules_.Hold(ServiceRule::kRecordIsSoughtFirst)) return AcknowledgeGroup();
     DropGroup();
   }
   if (file.removed) return {StatusCode::kStaleHandle, "the file was removed or replaced; open it again"};

@@ -20,6 +20,7 @@
 #include "client/records/record_files.h"
 #include "client/records/record_storage.h"
 #include "common/mutex.h"
+#include "common/service_rules.h"
 
 namespace cairn::client {
 
@@ -27,7 +28,7 @@ class RecordAppender final : public RecordWriter {
  public:
   // `path` is for messages.
   RecordAppender(std::unique_ptr<RecordStorage> storage, std::string path, uint64_t producer,
-                 const RecordWriterOptions& options);
+                 const RecordWriterOptions& options, ServiceRules rules = {});
   // Checks that records can follow what the file holds. Call it first.
   Status Start();
 
@@ -58,6 +59,7 @@ class RecordAppender final : public RecordWriter {
   const std::string path_;
   const uint64_t producer_;
   const RecordWriterOptions options_;
+  const ServiceRules rules_;
 
   Mutex mu_;
   CondVar changed_;

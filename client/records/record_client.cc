@@ -45,7 +45,7 @@ Result<std::unique_ptr<RecordWriter>> RecordClient::OpenWriter(const Caller& cal
     handle = CreateRecordFile(*parts_.client, caller, name, options.mode);
   CAIRN_RETURN_IF_ERROR(handle.status());
   auto writer = std::make_unique<RecordAppender>(std::make_unique<LeasedStorage>(parts_, *handle), name,
-                                                 NewProducerId(), options);
+                                                 NewProducerId(), options, parts_.rules);
   CAIRN_RETURN_IF_ERROR(writer->Start());
   return std::unique_ptr<RecordWriter>(std::move(writer));
 }

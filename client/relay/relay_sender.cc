@@ -201,6 +201,7 @@ void RelaySender::OnProbed(const Reply& reply) {
 }
 
 void RelaySender::ArmTick() {
+  if (!ports_.rules.Hold(ServiceRule::kStalledRelayIsReplaced)) return;
   if (deliveries_.empty() || std::exchange(tick_armed_, true)) return;
   ports_.executor.RunAfter(kRelayTickMs, [self = shared_from_this()] { self->Tick(); });
 }

@@ -26,6 +26,7 @@
 #include "client/relay/relay_chooser.h"
 #include "client/relay/stall_detector.h"
 #include "common/mutex.h"
+#include "common/service_rules.h"
 #include "common/wire/relay.h"
 
 namespace cairn::client {
@@ -42,6 +43,7 @@ class RelaySender : public std::enable_shared_from_this<RelaySender> {
     std::function<bool(const ServerEntry&)> is_remote;  // asked once per address
     uint64_t token_prefix = 0;                          // random: keeps the tokens of clients apart
     int64_t timeout_ms = 0;                             // of a request without progress
+    ServiceRules rules;
   };
   struct Route {
     Uuid token;

@@ -54,7 +54,8 @@ Session::Session(SessionOptions options, MasterConnector* connector, SessionObse
       finder_({.addresses = options_.masters,
                .backoff_min_ms = options_.backoff_min_ms,
                .backoff_max_ms = options_.backoff_max_ms,
-               .prober = connector->prober()}) {}
+               .prober = connector->prober()}),
+      term_(options_.rules) {}
 
 Session::~Session() { Stop(false); }
 

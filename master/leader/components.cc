@@ -115,7 +115,7 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
       deletes({options, time, timers, scheduler, meta, ids, servers, commander, history, reconfigurations}),
       recoveries({options, time, scheduler, pipeline, meta, ids, leases, broker, reconfigurations}),
       usage_keeper({time, timers, pipeline, space, events}),
-      credits({time, meta, events, sessions, leases, broker}),
+      credits({time, meta, events, sessions, leases, broker, options.rules}),
       quota_deps{time, scheduler, pipeline, meta, sessions, leases, recoveries, credits},
       erasure({options, time, pipeline, meta, ids, servers, commander}),
       reclaims({options, time, timers, scheduler, pipeline, shown, ids, broker, reconfigurations, deletes,

@@ -191,6 +191,7 @@ Status CreditTable::Refuse(InodeId quota) {
 }
 
 uint64_t CreditTable::Promised(InodeId quota) const {
+  if (!deps_.rules.Hold(ServiceRule::kCreditIsCounted)) return 0;
   const auto account = accounts_.find(quota);
   return account == accounts_.end() ? 0 : account->second.promised_bytes;
 }

@@ -14,6 +14,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "common/service_rules.h"
 #include "master/state/state_machine.h"
 
 namespace cairn::master {
@@ -33,6 +34,7 @@ class CreditTable {
     SessionRegistry& sessions;
     LeaseTable& leases;
     LeaseBroker& broker;
+    ServiceRules rules;
   };
 
   // Of the quota that has the least.

@@ -190,7 +190,8 @@ Progress ReadOp::TryLayout() {
     return failure.ok() ? Progress::kWaiting : Fail(failure);
   }
   // An older client whose write lease was revoked would take a later writer's unused epoch for its own.
-  if (!IsSnapshotInode(inode) && Access().leases.Find(inode, session) == nullptr) {
+  if (!IsSnapshotInode(inode) && Access().leases.Find(inode, session) == nullptr &&
+      rules().Hold(ServiceRule::kWriterKeepsToItsEpochs)) {
     for (proto::ChunkLayout& chunk : *layout->mutable_chunks()) {
       if (chunk.sealed().epoch() != 0) chunk.set_epoch(chunk.sealed().epoch());
     }

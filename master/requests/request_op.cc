@@ -107,6 +107,8 @@ proto::LogCommand RequestOp::NewCommand() const {
   return command;
 }
 
+ServiceRules RequestOp::rules() const { return deps_.options.rules; }
+
 void RequestOp::WakeAfter(int64_t nanos) {
   deps_.scheduler.WakeAt(deps_.time.now() + nanos, id);
 }

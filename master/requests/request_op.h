@@ -5,6 +5,7 @@
 
 #include <utility>
 
+#include "common/service_rules.h"
 #include "master/requests/wait_limit.h"
 #include "master/runtime/operation.h"
 #include "master/sessions/inode_access.h"
@@ -55,6 +56,7 @@ class RequestOp : public Operation {
   Progress Fail(const Status& status);
   proto::LogCommand NewCommand() const;
   void WakeAfter(int64_t nanos);
+  ServiceRules rules() const;
 
   const proto::Request request_;
   WaitLimit wait_limit_;

@@ -174,6 +174,7 @@ void TransactionOp::NoteUses(const Effects& effects, const proto::TransactionRep
 
 // The sender's too: it does not know what its paths lead to, so it could not correct its own cache.
 bool TransactionOp::LeasesAreBack() {
+  if (!rules().Hold(ServiceRule::kTransactionRecalls)) return true;
   bool back = true;
   for (const auto& [inode, use] : uses_) {
     const LeaseMode leave = use == Use::kCompared ? LeaseMode::kRead : LeaseMode::kNone;
