@@ -3,13 +3,15 @@
 #include <algorithm>
 #include <iterator>
 
-#include "chunkserver/store/log_chunk_store.h"
+#include "chunkserver/store/evacuation.h"
 #include "common/check.h"
 #include "common/log.h"
 
 namespace cairn::chunkserver {
 namespace {
 
+constexpr uint64_t kMinAlignedMove = 768ull << 10;
+constexpr uint64_t kMoveMargin = 64 << 10;
 constexpr uint64_t kMoveTogetherBytes = 256ull << 10;  // changes wait meanwhile
 constexpr uint64_t kMovePartBytes = 1ull << 20;
 
@@ -29,17 +31,22 @@ Record StateOf(ChunkId chunk, const ChunkEntry& entry) {
 
 }  // namespace
 
-Status LogChunkStore::Evacuate(uint32_t number) {
+void Evacuator::ReportDamageTo(DamageSink report) {
+  const CheckpointGuard lock(checkpointer_);
+  report_damage_ = std::move(report);
+}
+
+Status Evacuator::Evacuate(uint32_t number, ReclaimPace& pace) {
   CAIRN_ASSIGN_OR_RETURN(const auto file, log_->File(number));
   CAIRN_ASSIGN_OR_RETURN(const uint64_t size, file->Size());
   SegmentScanner scanner(file, 0, size);
   // Small writes of one chunk are moved together, as one record.
   std::map<ChunkId, Written> waiting;
   uint64_t waiting_bytes = 0;
-  const auto move_waiting = [&] {
+  const auto move_waiting = [&]() CAIRN_REQUIRES(checkpoint_lock) {
     for (const auto& [chunk, written] : waiting) {
       CAIRN_RETURN_IF_ERROR(EvacuateWritten(chunk, written));
-      RestFromMoving();
+      pace.RestFromMoving();
     }
     waiting.clear();
     waiting_bytes = 0;
@@ -62,26 +69,26 @@ Status LogChunkStore::Evacuate(uint32_t number) {
         waiting.erase(before);
       }
       CAIRN_RETURN_IF_ERROR(EvacuateRecord(record, item->begin));
-      RestFromMoving();
+      pace.RestFromMoving();
     }
     if (scanner.bad().ok()) return move_waiting();
-    if (truncated_to_.contains(number) && unrecorded_losses_.empty()) return move_waiting();  // its replicas have newer maps
+    if (losses_.TruncationIsRecorded(number)) return move_waiting();  // its replicas have newer maps
     // What a damaged head said is in the index; what lies behind it is found again.
     CAIRN_LOG(Error, "{}: {} is damaged at offset {}: {}", options_.directory, file->path(), scanner.offset(),
               scanner.bad().message());
-    damaged_segments_.insert(number);
+    planner_.NoteDamaged(number);
     if (!scanner.SkipToNextRecord()) return move_waiting();
   }
 }
 
-Status LogChunkStore::EvacuateRecord(const Record& record, LogPosition begin) {
+Status Evacuator::EvacuateRecord(const Record& record, LogPosition begin) {
   if (record.type == RecordType::kSegmentHeader) return Status::Ok();
   LiveBytes live;
   if (record.payload_bytes != 0) {
     CAIRN_ASSIGN_OR_RETURN(live, ReadLive(record.chunk, record.extents));
   }
-  std::lock_guard lock(mu_);
-  CAIRN_RETURN_IF_ERROR(CheckWritable());
+  const WriteGuard lock(writer_);
+  CAIRN_RETURN_IF_ERROR(directory_.CheckWritable());
   if (record.type == RecordType::kEpochFloor) {
     if (record.state.promised != index_->epoch_floor()) return Status::Ok();
     Record again;
@@ -90,12 +97,12 @@ Status LogChunkStore::EvacuateRecord(const Record& record, LogPosition begin) {
     return SayAgain(&again);
   }
   auto entry = index_->Find(record.chunk);
-  if (!entry.ok()) return IndexError(entry.status());
+  if (!entry.ok()) return directory_.IndexError(entry.status());
   if (!*entry) return record.type == RecordType::kErase ? CarryErase(record, begin) : Status::Ok();
 
   CAIRN_RETURN_IF_ERROR(MoveLive(record.chunk, live));
   entry = index_->Find(record.chunk);
-  if (!entry.ok()) return IndexError(entry.status());
+  if (!entry.ok()) return directory_.IndexError(entry.status());
   const ChunkEntry& now = **entry;
   const bool drops = record.drop_begin < record.drop_end || record.type == RecordType::kMap ||
                      record.type == RecordType::kErase;
@@ -105,40 +112,38 @@ Status LogChunkStore::EvacuateRecord(const Record& record, LogPosition begin) {
   if (carries_drop) {
     again.type = RecordType::kMap;
     auto view = index_->Look(record.chunk, 0, UINT64_MAX);
-    if (!view.ok()) return IndexError(view.status());
+    if (!view.ok()) return directory_.IndexError(view.status());
     again.extents = std::move(view->extents);
   }
   return SayAgain(&again);
 }
 
-Status LogChunkStore::EvacuateWritten(ChunkId chunk, const Written& written) {
+Status Evacuator::EvacuateWritten(ChunkId chunk, const Written& written) {
   CAIRN_ASSIGN_OR_RETURN(const LiveBytes live, ReadLive(chunk, written.extents));
-  std::lock_guard lock(mu_);
-  CAIRN_RETURN_IF_ERROR(CheckWritable());
+  const WriteGuard lock(writer_);
+  CAIRN_RETURN_IF_ERROR(directory_.CheckWritable());
   auto entry = index_->Find(chunk);
-  if (!entry.ok()) return IndexError(entry.status());
+  if (!entry.ok()) return directory_.IndexError(entry.status());
   if (!*entry) return Status::Ok();
   CAIRN_RETURN_IF_ERROR(MoveLive(chunk, live));
   entry = index_->Find(chunk);
-  if (!entry.ok()) return IndexError(entry.status());
+  if (!entry.ok()) return directory_.IndexError(entry.status());
   if (!std::binary_search(written.records.begin(), written.records.end(), (*entry)->last_begin)) return Status::Ok();
   Record again = StateOf(chunk, **entry);
   return SayAgain(&again);
 }
 
-Status LogChunkStore::SayAgain(Record* record) {
+Status Evacuator::SayAgain(Record* record) {
   const uint64_t bytes = SizeOf(*record).total_bytes();
   CAIRN_RETURN_IF_ERROR(CheckRoomToMove(bytes));
-  CAIRN_RETURN_IF_ERROR(Commit(record, {}));
-  SaidAgain& said = said_again_[log_->end().segment];
-  if (said.bytes == 0) said.removed_before = removed_segments_;
-  said.bytes += bytes;
+  CAIRN_RETURN_IF_ERROR(writer_.Commit(record, {}));
+  planner_.NoteSaidAgain(bytes);
   return Status::Ok();
 }
 
-Status LogChunkStore::CarryErase(const Record& record, LogPosition begin) {
+Status Evacuator::CarryErase(const Record& record, LogPosition begin) {
   auto grave = index_->FindGrave(record.chunk);
-  if (!grave.ok()) return IndexError(grave.status());
+  if (!grave.ok()) return directory_.IndexError(grave.status());
   if (!*grave || (*grave)->erased_at != begin) return Status::Ok();
   // Segments that were begun after the erasure hold nothing of the chunk, however often it was said again. This one is about to go.
   if (log_->AnyIn((*grave)->first_segment, std::min((*grave)->last_segment, begin.segment - 1))) {
@@ -149,16 +154,16 @@ Status LogChunkStore::CarryErase(const Record& record, LogPosition begin) {
     again.drop_end = (*grave)->last_segment;
     return SayAgain(&again);
   }
-  if (Status dropped = index_->DropGrave(record.chunk); !dropped.ok()) return IndexError(dropped);
+  if (Status dropped = index_->DropGrave(record.chunk); !dropped.ok()) return directory_.IndexError(dropped);
   return Status::Ok();
 }
 
-Result<std::vector<Extent>> LogChunkStore::LiveParts(ChunkId chunk, const std::vector<Extent>& extents) {
+Result<std::vector<Extent>> Evacuator::LiveParts(ChunkId chunk, const std::vector<Extent>& extents) {
   std::vector<Extent> parts;
   for (const Extent& extent : extents) {
     const BlockRange range{extent.block, extent.end_block()};
     const auto touched = index_->Touch(chunk, std::span(&range, 1));
-    if (!touched.ok()) return IndexError(touched.status());
+    if (!touched.ok()) return directory_.IndexError(touched.status());
     for (const Extent* present : touched->extents) {
       const uint64_t first = std::max(present->block, extent.block);
       const uint64_t end = std::min(present->end_block(), extent.end_block());
@@ -172,11 +177,11 @@ Result<std::vector<Extent>> LogChunkStore::LiveParts(ChunkId chunk, const std::v
 }
 
 // Changes go on while the disk is read, which takes seconds at a bad sector. They can only make less of it live.
-Result<LogChunkStore::LiveBytes> LogChunkStore::ReadLive(ChunkId chunk, const std::vector<Extent>& extents) {
+Result<Evacuator::LiveBytes> Evacuator::ReadLive(ChunkId chunk, const std::vector<Extent>& extents) {
   LiveBytes live;
   {
-    std::lock_guard lock(mu_);
-    CAIRN_ASSIGN_OR_RETURN(const Present present, Load(chunk));
+    const WriteGuard lock(writer_);
+    CAIRN_ASSIGN_OR_RETURN(const PresentReplica present, writer_.Load(chunk));
     if (!present.entry) return live;
     CAIRN_ASSIGN_OR_RETURN(live.parts, LiveParts(chunk, extents));
   }
@@ -188,7 +193,7 @@ Result<LogChunkStore::LiveBytes> LogChunkStore::ReadLive(ChunkId chunk, const st
   return live;
 }
 
-Status LogChunkStore::MoveLive(ChunkId chunk, const LiveBytes& live) {
+Status Evacuator::MoveLive(ChunkId chunk, const LiveBytes& live) {
   CAIRN_ASSIGN_OR_RETURN(std::vector<Extent> parts, LiveParts(chunk, live.parts));
   std::sort(parts.begin(), parts.end(), [](const Extent& a, const Extent& b) { return a.block < b.block; });
   size_t next = 0;
@@ -231,32 +236,56 @@ Status LogChunkStore::MoveLive(ChunkId chunk, const LiveBytes& live) {
     }
     const std::span<const std::byte> payload[] = {data};
     CAIRN_RETURN_IF_ERROR(CheckRoomToMove(SizeOf(moved).total_bytes()));
-    CAIRN_RETURN_IF_ERROR(Commit(&moved, payload));
+    CAIRN_RETURN_IF_ERROR(CommitMove(&moved, payload));
   }
   return Status::Ok();
 }
 
-Result<std::optional<uint64_t>> LogChunkStore::Defragment() {
+// Moving must not take what the checkpoint behind it needs: nothing would be given back, and what was moved be kept twice.
+Status Evacuator::CheckRoomToMove(uint64_t bytes) {
+  if (moved_since_asked_ == 0 || moved_since_asked_ + bytes > kMoveGrant) {
+    CAIRN_ASSIGN_OR_RETURN(const FileSystemSpace space, space_.CurrentSpace());
+    free_for_moves_ = space.free_bytes;
+    moved_since_asked_ = 0;
+  }
+  // The index grows with each record, too.
+  if (free_for_moves_ < moved_since_asked_ + bytes + writer_.CheckpointNeeds() + kMoveMargin) {
+    return {StatusCode::kNoSpace, options_.directory + " has " + std::to_string(free_for_moves_) +
+                                      " bytes free, too few to move what lives in mostly dead segments"};
+  }
+  moved_since_asked_ += bytes;
+  moved_bytes_ += bytes;
+  return Status::Ok();
+}
+
+Status Evacuator::CommitMove(Record* record, std::span<const std::span<const std::byte>> payload) {
+  // Alignment costs up to three blocks a record, which can be more than compaction gains.
+  const bool packed = planner_.under_pressure() && SizeOf(*record).payload_bytes < kMinAlignedMove;
+  return writer_.Commit(record, payload, packed ? SegmentLog::Layout::kPacked : SegmentLog::Layout::kFastest);
+}
+
+Result<std::optional<uint64_t>> Evacuator::Defragment() {
   using Step = std::optional<uint64_t>;
-  const std::unique_lock one(checkpoint_mu_, std::try_to_lock);  // no space is given back meanwhile
-  if (!one || hung_ms() != 0 || !defragmenter_->Due()) return Step();
+  const CheckpointGuard one(checkpointer_, std::try_to_lock);  // no space is given back meanwhile
+  if (!one || writer_.hung() || !defragmenter_.Due()) return Step();
   // The old places stay occupied until they are reclaimed.
-  CAIRN_ASSIGN_OR_RETURN(const FileSystemSpace space, CurrentSpace());
-  if (space.free_bytes < 2 * reserve_bytes_ + space.total_bytes / 32 || checkpoint_overdue_) return Step();
-  const auto found = defragmenter_->FindWindow();
-  if (!found.ok()) return IndexError(found.status());
+  CAIRN_ASSIGN_OR_RETURN(const FileSystemSpace space, space_.CurrentSpace());
+  if (space.free_bytes < 2 * space_.reserve_bytes() + space.total_bytes / 32 || writer_.checkpoint_overdue()) return Step();
+  const auto found = defragmenter_.FindWindow();
+  if (!found.ok()) return directory_.IndexError(found.status());
   if (!*found) return Step(0);
   const Defragmenter::Window& window = **found;
-  auto rewrite = defragmenter_->Read(window);
+  auto rewrite = defragmenter_.Read(window);
 
-  CAIRN_ASSIGN_OR_RETURN(const auto lock, LockUnlessHung());
-  CAIRN_RETURN_IF_ERROR(CheckWritable());
+  const WriteGuard lock(writer_, WriteGuard::kUnlessHung);
+  CAIRN_RETURN_IF_ERROR(lock.status());
+  CAIRN_RETURN_IF_ERROR(directory_.CheckWritable());
   const auto now = index_->Survey(window.chunk, window.blocks);
-  if (!now.ok()) return IndexError(now.status());
+  if (!now.ok()) return directory_.IndexError(now.status());
   if (!now->entry || now->extents != window.extents) return Step(0);  // that change has queued the chunk again
   if (rewrite.code() == StatusCode::kCorrupt) {
-    CAIRN_ASSIGN_OR_RETURN(const Present present, Load(window.chunk));
-    CAIRN_RETURN_IF_ERROR(MarkDamagedLocked(window.chunk, present, Damage::kBlocks));
+    CAIRN_ASSIGN_OR_RETURN(const PresentReplica present, writer_.Load(window.chunk));
+    CAIRN_RETURN_IF_ERROR(writer_.MarkDamagedLocked(window.chunk, present, Damage::kBlocks));
     if (report_damage_)
       report_damage_(window.chunk, window.blocks.begin * kBlockBytes, Defragmenter::kWindowBlocks * kBlockBytes, rewrite.status().message());
   }
@@ -265,7 +294,7 @@ Result<std::optional<uint64_t>> LogChunkStore::Defragment() {
   moved.type = RecordType::kMove;
   moved.extents = std::move(rewrite->extents);
   const std::span<const std::byte> payload[] = {rewrite->payload};
-  CAIRN_RETURN_IF_ERROR(Commit(&moved, payload));
+  CAIRN_RETURN_IF_ERROR(CommitMove(&moved, payload));
   defragmented_bytes_ += rewrite->payload.size();
   return Step(rewrite->payload.size());
 }

@@ -5,22 +5,17 @@
 // Reclaim waits for the pins that are older than the index that no longer names the place.
 #include <algorithm>
 
-#include "chunkserver/store/log_chunk_store.h"
+#include "chunkserver/store/reads.h"
 
 namespace cairn::chunkserver {
 
-void LogChunkStore::WarnBeforeGivingBack(std::function<void(std::span<const uint32_t>)> warn) {
-  std::lock_guard lock(checkpoint_mu_);
-  warn_ = std::move(warn);
-}
-
-Result<LocalMap> LogChunkStore::MapLocally(const wire::LocalMapRequest& request) const {
+Result<LocalMap> StoreReader::MapLocally(const wire::LocalMapRequest& request) const {
   LocalMap map;
   map.pin = std::make_shared<const ReadPins::Pin>(&pins_);
   if (request.offset > UINT64_MAX / 2) return Status(StatusCode::kInvalidArgument, "a part beyond every chunk");
   const uint64_t first = request.offset / kBlockBytes;
   const auto view = index_->Look(request.chunk, first, first + wire::kMapPartBlocks);
-  if (!view.ok()) return IndexError(view.status());
+  if (!view.ok()) return directory_.IndexError(view.status());
   if (!view->entry || view->entry->quarantine_until != 0) {
     return Status(StatusCode::kUnknownChunk, "chunk " + ToString(request.chunk) + " is not on this disk");
   }

@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <cstring>
 
-#include "chunkserver/store/log_chunk_store.h"
+#include "chunkserver/store/reads.h"
 #include "common/check.h"
 
 namespace cairn::chunkserver {
@@ -59,12 +59,29 @@ Result<wire::Digest> DigestOf(std::span<const std::byte> range) {
 
 }  // namespace
 
+ReplicaInfo StoreReader::InfoOf(ChunkId chunk, const ChunkEntry& entry) const {
+  ReplicaInfo info;
+  info.chunk = chunk;
+  info.promised = std::max(entry.state.promised, index_->epoch_floor());
+  info.accepted = entry.state.accepted;
+  info.durable = DurableStamp(entry, log_->synced());
+  info.length = entry.state.length;
+  info.sealed = entry.state.sealed;
+  info.tombstone = entry.state.tombstone;
+  // Also after the master set a floor: a replica that has not been written or synced since may lack what it confirmed before.
+  info.amnesic = directory_.amnesic() || entry.state.accepted.epoch < index_->epoch_floor();
+  if (info.amnesic && !directory_.amnesic()) info.floor = index_->epoch_floor();
+  info.corrupt = entry.damage != Damage::kNone;
+  info.missed = entry.damage == Damage::kMissed;
+  return info;
+}
+
 // Bytes [offset, offset + data.size()) of the chunk, offset block aligned, out of extents that cover them or
 // not. Memory behind data up to a whole block may be overwritten. `checksums`, when wanted, gets one per
 // block.
-Status LogChunkStore::Assemble(ChunkId chunk, const std::vector<Extent>& extents, uint64_t offset,
-                               std::span<std::byte> data, ReadMode mode,
-                               std::vector<uint32_t>* checksums) const {
+Status StoreReader::Assemble(ChunkId chunk, const std::vector<Extent>& extents, uint64_t offset,
+                             std::span<std::byte> data, ReadMode mode,
+                             std::vector<uint32_t>* checksums) const {
   const uint64_t first = offset / kBlockBytes;
   const uint64_t end_block = first + BlocksTouched(offset, data.size());
   std::vector<Piece> pieces;  // what the index stores in parts is read in one
@@ -112,7 +129,7 @@ Status LogChunkStore::Assemble(ChunkId chunk, const std::vector<Extent>& extents
   return Status::Ok();
 }
 
-Status LogChunkStore::ReadPiece(const Piece& piece, std::span<std::byte> data, ReadMode mode) const {
+Status StoreReader::ReadPiece(const Piece& piece, std::span<std::byte> data, ReadMode mode) const {
   // Small records lie anywhere and went through the page cache; large ones begin a block and went past it.
   const bool was_cached = piece.at.offset % kBlockBytes != 0;
   ReadHistory& history = data.size() >= kLargePiece ? large_reads_ : small_reads_;
@@ -135,15 +152,15 @@ Status LogChunkStore::ReadPiece(const Piece& piece, std::span<std::byte> data, R
   return file->Read(piece.at.offset, data);
 }
 
-// With mu_ held, unlike the other reads here: it goes through the caches of changes.
-Result<std::optional<uint32_t>> LogChunkStore::ReadBlock(ChunkId chunk, uint64_t block,
-                                                         std::span<std::byte> out) const {
+// With the write lock held, unlike the other reads here: it goes through the caches of changes.
+Result<std::optional<uint32_t>> StoreReader::ReadBlock(ChunkId chunk, uint64_t block,
+                                                       std::span<std::byte> out) const {
   const auto entry = index_->Find(chunk);
-  if (!entry.ok()) return IndexError(entry.status());
+  if (!entry.ok()) return directory_.IndexError(entry.status());
   if (!Visible(*entry)) return std::optional<uint32_t>();
   const BlockRange range{block, block + 1};
   const auto touched = index_->Touch(chunk, std::span(&range, 1), Index::Heat::kUnchanged);
-  if (!touched.ok()) return IndexError(touched.status());
+  if (!touched.ok()) return directory_.IndexError(touched.status());
   if (touched->extents.empty()) return std::optional<uint32_t>();
   const Extent extent = touched->extents.front()->Slice(block, block + 1);
   CAIRN_RETURN_IF_ERROR(log_->Read(extent.at, out.first(extent.bytes)));
@@ -152,22 +169,22 @@ Result<std::optional<uint32_t>> LogChunkStore::ReadBlock(ChunkId chunk, uint64_t
   return std::optional<uint32_t>(extent.bytes);
 }
 
-Status LogChunkStore::Query(ChunkId chunk, ReplicaInfo* info) const {
+Status StoreReader::Query(ChunkId chunk, ReplicaInfo* info) const {
   auto entry = index_->Peek(chunk);
-  if (!entry.ok()) return IndexError(entry.status());
+  if (!entry.ok()) return directory_.IndexError(entry.status());
   if (!Visible(*entry)) return NotHere(chunk);
   *info = InfoOf(chunk, **entry);
   return Status::Ok();
 }
 
-Status LogChunkStore::ForEachAfter(ChunkId after, const std::function<bool(const ReplicaInfo&)>& visit) const {
+Status StoreReader::ForEachAfter(ChunkId after, const std::function<bool(const ReplicaInfo&)>& visit) const {
   const Status done = index_->ForEach(after, [&](ChunkId chunk, const ChunkEntry& entry) {
     return entry.quarantine_until != 0 || visit(InfoOf(chunk, entry));
   });
-  return done.ok() ? done : IndexError(done);
+  return done.ok() ? done : directory_.IndexError(done);
 }
 
-Result<ReadData> LogChunkStore::Read(const wire::ReadRequest& request, bool verify) const {
+Result<ReadData> StoreReader::Read(const wire::ReadRequest& request, bool verify) const {
   const ReadMode mode = verify ? ReadMode::kDisk : ReadMode::kServe;
   const ReadPins::Pin pin(&pins_);
   ReadPlan plan;
@@ -179,18 +196,18 @@ Result<ReadData> LogChunkStore::Read(const wire::ReadRequest& request, bool veri
   return result;
 }
 
-StartedRead LogChunkStore::StartRead(const wire::ReadRequest& request) const {
+StartedRead StoreReader::StartRead(const wire::ReadRequest& request) const {
   const auto pin = std::make_shared<const ReadPins::Pin>(&pins_);
   ReadPlan plan;
   const Status planned = Plan(request, ReadMode::kMemory, &plan);
-  if (planned.code() == StatusCode::kBusy) return ChunkStore::StartRead(request);
+  if (planned.code() == StatusCode::kBusy) return [this, request] { return Read(request, /*verify=*/false); };
   if (!planned.ok()) return Result<ReadData>(planned);
   Result<ReadData> result = Execute(plan, ReadMode::kMemory);
   if (result.code() != StatusCode::kBusy) return result;
   return [this, pin, plan = std::move(plan)] { return Execute(plan, ReadMode::kServe); };
 }
 
-Status LogChunkStore::Plan(const wire::ReadRequest& request, ReadMode mode, ReadPlan* plan) const {
+Status StoreReader::Plan(const wire::ReadRequest& request, ReadMode mode, ReadPlan* plan) const {
   if (request.length == 0 || request.length > wire::kMaxTransferBytes) {
     return {StatusCode::kInvalidArgument, "a read of " + std::to_string(request.length) + " bytes"};
   }
@@ -203,7 +220,7 @@ Status LogChunkStore::Plan(const wire::ReadRequest& request, ReadMode mode, Read
       index_->Look(request.chunk, begin / kBlockBytes, wanted_end / kBlockBytes, mode == ReadMode::kMemory);
   // Recording an error writes to the disk.
   if (!view.ok() && mode == ReadMode::kMemory) return {StatusCode::kBusy, view.status().message()};
-  if (!view.ok()) return IndexError(view.status());
+  if (!view.ok()) return directory_.IndexError(view.status());
   if (!Visible(view->entry)) return NotHere(request.chunk);
   const replication::ReplicaState& state = view->entry->state;
   CAIRN_RETURN_IF_ERROR(CheckReadable(request.chunk, *view->entry, request.want, request.exact));
@@ -218,7 +235,7 @@ Status LogChunkStore::Plan(const wire::ReadRequest& request, ReadMode mode, Read
   return Status::Ok();
 }
 
-Result<ReadData> LogChunkStore::Execute(const ReadPlan& plan, ReadMode mode) const {
+Result<ReadData> StoreReader::Execute(const ReadPlan& plan, ReadMode mode) const {
   ReadData result = plan.answer;
   if (plan.bytes == 0) return result;
   const net::PooledBuffer buffer = read_buffers_.Acquire(RoundUp(plan.bytes, kBlockBytes));
@@ -229,8 +246,8 @@ Result<ReadData> LogChunkStore::Execute(const ReadPlan& plan, ReadMode mode) con
   return result;
 }
 
-Result<std::vector<wire::Digest>> LogChunkStore::Digests(const wire::DigestsRequest& request,
-                                                         uint64_t* chunk_length) const {
+Result<std::vector<wire::Digest>> StoreReader::Digests(const wire::DigestsRequest& request,
+                                                       uint64_t* chunk_length) const {
   constexpr uint64_t kRange = wire::kDigestRangeBytes;
   if (request.offset % kRange != 0 || request.length % kRange != 0 || request.length / kRange > kMaxDigests ||
       request.offset > UINT64_MAX / 2) {
@@ -244,7 +261,7 @@ Result<std::vector<wire::Digest>> LogChunkStore::Digests(const wire::DigestsRequ
   const std::span<std::byte> range = buffer.bytes;
   for (uint64_t at = request.offset; at < request.offset + request.length; at += kRange) {
     auto view = index_->Look(request.chunk, at / kBlockBytes, (at + kRange) / kBlockBytes);
-    if (!view.ok()) return IndexError(view.status());
+    if (!view.ok()) return directory_.IndexError(view.status());
     if (!Visible(view->entry)) return NotHere(request.chunk);
     const replication::ReplicaState& state = view->entry->state;
     if (request.want != Stamp{}) CAIRN_RETURN_IF_ERROR(CheckReadable(request.chunk, *view->entry, request.want, true));
@@ -266,9 +283,9 @@ Result<std::vector<wire::Digest>> LogChunkStore::Digests(const wire::DigestsRequ
   return digests;
 }
 
-Result<wire::ExtentsReply> LogChunkStore::Extents(const wire::ExtentsRequest& request) const {
+Result<wire::ExtentsReply> StoreReader::Extents(const wire::ExtentsRequest& request) const {
   auto view = index_->Look(request.chunk, request.offset / kBlockBytes, UINT64_MAX);
-  if (!view.ok()) return IndexError(view.status());
+  if (!view.ok()) return directory_.IndexError(view.status());
   if (!Visible(view->entry)) return NotHere(request.chunk);
   const replication::ReplicaState& state = view->entry->state;
   CAIRN_RETURN_IF_ERROR(CheckReadable(request.chunk, *view->entry, request.want, request.exact));
@@ -291,13 +308,12 @@ Result<wire::ExtentsReply> LogChunkStore::Extents(const wire::ExtentsRequest& re
   return reply;
 }
 
-Result<uint64_t> LogChunkStore::AllocatedBytes(ChunkId chunk) const {
-  CAIRN_ASSIGN_OR_RETURN(const auto lock, LockUnlessHung());
+Result<uint64_t> StoreReader::AllocatedBytes(ChunkId chunk) const {
   const auto entry = index_->Find(chunk);
-  if (!entry.ok()) return IndexError(entry.status());
+  if (!entry.ok()) return directory_.IndexError(entry.status());
   if (!Visible(*entry)) return NotHere(chunk);
   const auto blocks = index_->AllocatedBlocks(chunk);
-  if (!blocks.ok()) return IndexError(blocks.status());
+  if (!blocks.ok()) return directory_.IndexError(blocks.status());
   return *blocks * kBlockBytes;
 }
 

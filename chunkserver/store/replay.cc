@@ -8,7 +8,7 @@
 #include <algorithm>
 #include <limits>
 
-#include "chunkserver/store/log_chunk_store.h"
+#include "chunkserver/store/replay.h"
 #include "common/log.h"
 
 namespace cairn::chunkserver {
@@ -20,7 +20,13 @@ constexpr LogPosition kEverything{std::numeric_limits<uint32_t>::max(), std::num
 
 }  // namespace
 
-Result<LogPosition> LogChunkStore::SyncedMark(uint32_t number, uint32_t offset) const {
+void LogReplayer::NoteLostRecords(uint32_t number) {
+  directory_.NoteAmnesia();
+  findings_.lost_records = true;
+  findings_.hole = number;
+}
+
+Result<LogPosition> LogReplayer::SyncedMark(uint32_t number, uint32_t offset) const {
   CAIRN_ASSIGN_OR_RETURN(const auto file, log_->File(number));
   CAIRN_ASSIGN_OR_RETURN(const uint64_t size, file->Size());
   SegmentScanner scanner(file, offset, size);
@@ -31,7 +37,7 @@ Result<LogPosition> LogChunkStore::SyncedMark(uint32_t number, uint32_t offset) 
   return mark;
 }
 
-Result<LogPosition> LogChunkStore::LastRecord(uint32_t number, uint32_t offset) const {
+Result<LogPosition> LogReplayer::LastRecord(uint32_t number, uint32_t offset) const {
   CAIRN_ASSIGN_OR_RETURN(const auto file, log_->File(number));
   CAIRN_ASSIGN_OR_RETURN(const uint64_t size, file->Size());
   SegmentScanner scanner(file, offset, size);
@@ -40,8 +46,9 @@ Result<LogPosition> LogChunkStore::LastRecord(uint32_t number, uint32_t offset) 
   return last;
 }
 
-LogPosition LogChunkStore::EndNamedBySuccessor(uint32_t number) const {
-  const auto file = log_->File(number + 1);
+// Where the segment ended when the next one was begun; {0, 0} when that is not known.
+static LogPosition EndNamedBySuccessor(const SegmentLog& log, uint32_t number) {
+  const auto file = log.File(number + 1);
   if (!file.ok()) return {};
   const auto size = (*file)->Size();
   if (!size.ok()) return {};
@@ -49,11 +56,11 @@ LogPosition LogChunkStore::EndNamedBySuccessor(uint32_t number) const {
   return header && header->record.synced.segment == number ? header->record.synced : LogPosition{};
 }
 
-Result<bool> LogChunkStore::CutsOffPredecessor(uint32_t number) const {
-  if (!log_->Exists(number - 1)) return false;
-  const LogPosition end = EndNamedBySuccessor(number - 1);
+Result<bool> CutsOffPredecessor(const SegmentLog& log, uint32_t number) {
+  if (!log.Exists(number - 1)) return false;
+  const LogPosition end = EndNamedBySuccessor(log, number - 1);
   if (end.segment == 0) return false;
-  const auto file = log_->File(end.segment);
+  const auto file = log.File(end.segment);
   if (file.code() == StatusCode::kCorrupt) return false;  // missing
   CAIRN_RETURN_IF_ERROR(file.status());
   CAIRN_ASSIGN_OR_RETURN(const uint64_t size, (*file)->Size());
@@ -61,15 +68,14 @@ Result<bool> LogChunkStore::CutsOffPredecessor(uint32_t number) const {
   return scanner.Next().has_value() || !scanner.bad().ok();
 }
 
-Status LogChunkStore::Replay(Stop stop) {
+Result<ReplayFindings> LogReplayer::Replay(LastStop stop) {
   const LogPosition from = index_->checkpoint();
   const std::vector<uint32_t> segments = log_->Segments();
   const bool rebuild = from == LogPosition{} && !segments.empty();
   if (rebuild)
     CAIRN_LOG(Info, "{}: reading {} segments from the beginning", options_.directory, segments.size());
-  Findings findings;
   LogPosition end;
-  std::set<uint32_t> expected = ListedSegments();
+  std::set<uint32_t> expected = directory_.saved_state().segments;
   expected.insert(segments.begin(), segments.end());
   if (from.segment != 0) {  // reclaim removes only segments before the checkpoint
     expected.insert(from.segment);
@@ -80,13 +86,13 @@ Status LogChunkStore::Replay(Stop stop) {
   for (const uint32_t number : expected) {
     if (number < from.segment) continue;
     if (log_->Exists(number)) {
-      CAIRN_RETURN_IF_ERROR(ReplaySegment(number, number == segments.back(), stop, &end, &findings));
+      CAIRN_RETURN_IF_ERROR(ReplaySegment(number, number == segments.back(), stop, &end));
       continue;
     }
     CAIRN_LOG(Error, "{}: segment {} is missing, and may have held changes that the index does not know", options_.directory, number);
-    amnesic_ = findings.lost_records = true, findings.hole = number;
+    NoteLostRecords(number);
   }
-  if (findings.lost_records) CAIRN_RETURN_IF_ERROR(SetAmnesic());  // before the end is cut off: another start would find nothing
+  if (findings_.lost_records) CAIRN_RETURN_IF_ERROR(directory_.SetAmnesic());  // before the end is cut off: another start would find nothing
   if (end.segment != 0 && end.offset == 0) {
     // Not even the header of the last segment reached the disk: nothing can be in it. The next segment that is begun, in
     // StartAppending, makes that durable with its own name.
@@ -95,20 +101,14 @@ Status LogChunkStore::Replay(Stop stop) {
   }
   const SegmentUses indexed = index_->segments().All();
   const uint32_t newest = indexed.empty() ? 0 : indexed.rbegin()->first;
-  CAIRN_RETURN_IF_ERROR(log_->StartAppending(end, std::max({newest, from.segment, findings.hole})));
-  if (rebuild && findings.lost_records) CAIRN_RETURN_IF_ERROR(DoubtWhatWasSaidAgain(std::vector(expected.begin(), expected.end()), &findings));
-  for (const auto& [chunk, damage] : findings.damaged) {
-    std::lock_guard lock(mu_);
-    CAIRN_ASSIGN_OR_RETURN(const Present present, Load(chunk));
-    CAIRN_RETURN_IF_ERROR(MarkDamagedLocked(chunk, present, damage));
-  }
-  checkpoint_at_start_ = findings.lost_records || findings.saved;
-  return Status::Ok();
+  CAIRN_RETURN_IF_ERROR(log_->StartAppending(end, std::max({newest, from.segment, findings_.hole})));
+  if (rebuild && findings_.lost_records) CAIRN_RETURN_IF_ERROR(DoubtWhatWasSaidAgain(std::vector(expected.begin(), expected.end())));
+  return findings_;
 }
 
 // Whether no record of the chunk is missing between what the index knows and this one. Says no too often when the index is built
 // from segments of which compaction removed some: asked only after records were lost, and of chunks that are as old as that.
-Result<bool> LogChunkStore::FollowsWhatIsKnown(const Record& record, uint32_t hole) {
+Result<bool> LogReplayer::FollowsWhatIsKnown(const Record& record, uint32_t hole) {
   if (record.first_segment > hole) return true;
   const bool replaces_all = record.type == RecordType::kMap || (record.type == RecordType::kErase && record.quarantine_until == 0);
   if (replaces_all || record.ordinal == 0 || record.type == RecordType::kEpochFloor) return true;
@@ -120,29 +120,28 @@ Result<bool> LogChunkStore::FollowsWhatIsKnown(const Record& record, uint32_t ho
 // record of a chunk, no later one shows that it is missing, and the replica would have its newest stamp, with zeros or old bytes in the place of
 // what was moved. Only an index that was built anew depends on these records, so this is asked rarely, and then of every chunk from
 // which a segment is gone.
-Status LogChunkStore::DoubtWhatWasSaidAgain(const std::vector<uint32_t>& segments, Findings* findings) {
-  const auto behind = std::upper_bound(segments.begin(), segments.end(), findings->hole);
+Status LogReplayer::DoubtWhatWasSaidAgain(const std::vector<uint32_t>& segments) {
+  const auto behind = std::upper_bound(segments.begin(), segments.end(), findings_.hole);
   return index_->ForEach(ChunkId{}, [&](ChunkId chunk, const ChunkEntry& entry) {
-    if (entry.last_begin.segment > findings->hole) return true;  // its ordinals have told
+    if (entry.last_begin.segment > findings_.hole) return true;  // its ordinals have told
     const auto first = std::lower_bound(segments.begin(), behind, entry.first_segment);
-    const bool all_there = behind - first == static_cast<std::ptrdiff_t>(findings->hole) - entry.first_segment + 1;
-    if (!all_there) findings->damaged[chunk] = Damage::kMissed;
+    const bool all_there = behind - first == static_cast<std::ptrdiff_t>(findings_.hole) - entry.first_segment + 1;
+    if (!all_there) findings_.damaged[chunk] = Damage::kMissed;
     return true;
   });
 }
 
 // A checkpoint takes the next start past what was found. It has to begin anew then, and find it again.
-Status LogChunkStore::SaveFindings(Findings* findings) {
-  if (findings->saved || (findings->damaged.empty() && !findings->lost_records)) return Status::Ok();
-  findings->saved = true;
-  return UpdateState([&](DiskState* state) {
-    state->amnesic = state->amnesic || findings->lost_records;
+Status LogReplayer::SaveFindings() {
+  if (findings_.saved || (findings_.damaged.empty() && !findings_.lost_records)) return Status::Ok();
+  findings_.saved = true;
+  return directory_.UpdateState([&](DiskState* state) {
+    state->amnesic = state->amnesic || findings_.lost_records;
     state->rebuild_index = true;
   });
 }
 
-Status LogChunkStore::ReplaySegment(uint32_t number, bool last, Stop stop, LogPosition* end,
-                                    Findings* findings) {
+Status LogReplayer::ReplaySegment(uint32_t number, bool last, LastStop stop, LogPosition* end) {
   const LogPosition from = index_->checkpoint();
   const uint32_t begin = number == from.segment ? from.offset : 0;
   CAIRN_ASSIGN_OR_RETURN(const auto file, log_->File(number));
@@ -153,24 +152,24 @@ Status LogChunkStore::ReplaySegment(uint32_t number, bool last, Stop stop, LogPo
         "{}: {} was truncated to {} bytes, {} were on disk at the last checkpoint: its chunks must be synced "
         "from other replicas",
         options_.directory, file->path(), size, begin);
-    if (stop != Stop::kClean) amnesic_ = findings->lost_records = true, findings->hole = number;  // what came after the checkpoint is gone too
+    if (stop != LastStop::kClean) NoteLostRecords(number);  // what came after the checkpoint is gone too
     *end = {};
     return Status::Ok();
   }
   // Below the mark everything was synced. All segments but the last are synced whole; after a mere crash of
   // the process so is, in effect, everything.
   LogPosition mark = kEverything;
-  if (last && stop == Stop::kPowerLoss) {
+  if (last && stop == LastStop::kPowerLoss) {
     CAIRN_ASSIGN_OR_RETURN(mark, SyncedMark(number, begin));
     mark = std::max(mark, from);
   }
   // The process may have been killed while it appended this one.
   LogPosition half_written;
-  if (last && stop == Stop::kProcessCrash) {
+  if (last && stop == LastStop::kProcessCrash) {
     CAIRN_ASSIGN_OR_RETURN(half_written, LastRecord(number, begin));
   }
   // Zeros may stand behind the last record, but also where records were lost.
-  const LogPosition known_end = last ? (mark == kEverything ? from : mark) : EndNamedBySuccessor(number);
+  const LogPosition known_end = last ? (mark == kEverything ? from : mark) : EndNamedBySuccessor(*log_, number);
   SegmentScanner scanner(file, begin, size);
   *end = {number, begin};
   for (;;) {
@@ -179,7 +178,7 @@ Status LogChunkStore::ReplaySegment(uint32_t number, bool last, Stop stop, LogPo
     if (item && !last && known_end.segment == number && item->begin >= known_end) break;
     if (!item) {
       if (scanner.bad().ok() && LogPosition{number, scanner.offset()} < known_end) {
-        amnesic_ = findings->lost_records = true, findings->hole = number;
+        NoteLostRecords(number);
         CAIRN_LOG(Error, "{}: the records of {} end at offset {}, there were more up to {}",
                   options_.directory, file->path(), scanner.offset(), known_end.offset);
       }
@@ -189,8 +188,8 @@ Status LogChunkStore::ReplaySegment(uint32_t number, bool last, Stop stop, LogPo
       const bool below_mark = LogPosition{number, bad_at} < mark;
       if (!below_mark || !scanner.SkipToNextRecord()) {
         // A process that is killed leaves half a record, but no wrong byte and no sector that cannot be read.
-        if (!last || stop == Stop::kClean || (stop == Stop::kProcessCrash && (!scanner.EndsInHalfRecord() || scanner.met_unreadable()))) {
-          amnesic_ = findings->lost_records = true, findings->hole = number;
+        if (!last || stop == LastStop::kClean || (stop == LastStop::kProcessCrash && (!scanner.EndsInHalfRecord() || scanner.met_unreadable()))) {
+          NoteLostRecords(number);
           CAIRN_LOG(Error, "{}: {} is damaged from offset {} on: {}", options_.directory, file->path(),
                     bad_at, why.message());
         } else if (bad_at < size) {
@@ -199,23 +198,23 @@ Status LogChunkStore::ReplaySegment(uint32_t number, bool last, Stop stop, LogPo
         }
         break;
       }
-      amnesic_ = findings->lost_records = true, findings->hole = number;  // of which chunks shows only where others of them follow
+      NoteLostRecords(number);  // of which chunks shows only where others of them follow
       CAIRN_LOG(Error, "{}: {} is damaged between offsets {} and {}: {}", options_.directory, file->path(),
                 bad_at, scanner.offset(), why.message());
       continue;
     }
     const Record& record = item->record;
     if (record.type == RecordType::kSegmentHeader) {
-      if (record.disk != identity_.disk) {
+      if (record.disk != directory_.identity().disk) {
         return {StatusCode::kWrongCluster, file->path() + " belongs to disk " + record.disk.ToString() +
-                                               ", not to " + identity_.disk.ToString() +
+                                               ", not to " + directory_.identity().disk.ToString() +
                                                ": it was copied here; move it away"};
       }
       *end = item->end;
       continue;
     }
     uint64_t bad_block = 0;
-    const bool doubtful = (last && stop == Stop::kPowerLoss) || item->begin == half_written;
+    const bool doubtful = (last && stop == LastStop::kPowerLoss) || item->begin == half_written;
     if (doubtful && options_.rules.Hold(StoreRule::kTornTailIsCut) && !scanner.PayloadMatches(record, &bad_block)) {
       if (item->begin == half_written && scanner.IsTorn(record, bad_block)) {
         CAIRN_LOG(Warning, "{}: {} is cut off at {}: the process ended while it wrote the record there",
@@ -231,20 +230,20 @@ Status LogChunkStore::ReplaySegment(uint32_t number, bool last, Stop stop, LogPo
       }
       CAIRN_LOG(Error, "{}: block {} of chunk {} is damaged in {}", options_.directory, bad_block,
                 ToString(record.chunk), file->path());
-      findings->damaged.emplace(record.chunk, Damage::kBlocks);
+      findings_.damaged.emplace(record.chunk, Damage::kBlocks);
     }
-    if (findings->lost_records) {
-      CAIRN_ASSIGN_OR_RETURN(const bool follows, FollowsWhatIsKnown(record, findings->hole));
-      if (!follows) findings->damaged[record.chunk] = Damage::kMissed;
+    if (findings_.lost_records) {
+      CAIRN_ASSIGN_OR_RETURN(const bool follows, FollowsWhatIsKnown(record, findings_.hole));
+      if (!follows) findings_.damaged[record.chunk] = Damage::kMissed;
     }
     if (record.type == RecordType::kMap) {  // a sync that repaired it, or compaction of what was whole
-      const auto before = findings->damaged.find(record.chunk);
-      if (before != findings->damaged.end() && before->second == Damage::kMissed) findings->damaged.erase(before);
+      const auto before = findings_.damaged.find(record.chunk);
+      if (before != findings_.damaged.end() && before->second == Damage::kMissed) findings_.damaged.erase(before);
     }
     CAIRN_RETURN_IF_ERROR(index_->Apply(record, {item->begin, item->end, kEverything, {}}));
     *end = item->end;
     if (!last && index_->memory_bytes() > kReplayMemoryBytes) {
-      CAIRN_RETURN_IF_ERROR(SaveFindings(findings));
+      CAIRN_RETURN_IF_ERROR(SaveFindings());
       CAIRN_RETURN_IF_ERROR(index_->Freeze(item->end));
       CAIRN_RETURN_IF_ERROR(index_->FinishCheckpoint());
     }

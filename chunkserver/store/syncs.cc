@@ -5,7 +5,7 @@
 // replica is, after it the new one.
 #include <algorithm>
 
-#include "chunkserver/store/log_chunk_store.h"
+#include "chunkserver/store/syncs.h"
 #include "common/check.h"
 
 namespace cairn::chunkserver {
@@ -33,39 +33,7 @@ void Clear(std::map<uint64_t, Extent>* extents, uint64_t begin, uint64_t end) {
 
 }  // namespace
 
-// A damaged or lagging replica has to be repairable on a full disk.
-Status LogChunkStore::CheckRoomToSync(const Present& present, uint64_t bytes) {
-  Status room = CheckRoom(bytes);
-  if (room.code() != StatusCode::kNoSpace || present.state.accepted == Stamp{}) return room;
-  CAIRN_ASSIGN_OR_RETURN(const FileSystemSpace space, CurrentSpace());
-  const uint64_t kept = reserve_bytes_ - reserve_bytes_ / kRepairPartOfReserve + spare_.missing_bytes();
-  return space.free_bytes >= kept + bytes ? Status::Ok() : room;
-}
-
-Status LogChunkStore::SyncStart(ChunkId chunk, Epoch epoch, Stamp base, uint64_t length) {
-  if (!chunk) return {StatusCode::kInvalidArgument, "chunk 0 does not exist"};
-  CAIRN_ASSIGN_OR_RETURN(const auto lock, LockUnlessHung());
-  CAIRN_RETURN_IF_ERROR(CheckWritable());
-  CAIRN_ASSIGN_OR_RETURN(Present present, Load(chunk));
-  const Verdict verdict = CheckSyncStart(present.state, epoch, base);
-  if (verdict.action == Action::kRefuse) return verdict.status;
-  // An obviously full disk refuses a new replica before anything is copied.
-  if (present.state.accepted == Stamp{} && reclaimable_bytes_ <= length) CAIRN_RETURN_IF_ERROR(CheckRoom(length / 16));
-  DropShadow(chunk);
-  if (verdict.action == Action::kApply) {
-    CAIRN_ASSIGN_OR_RETURN(Record record, NewRecord(RecordType::kState, chunk, present));
-    SetNextState(present, verdict.next, &record);
-    CAIRN_RETURN_IF_ERROR(Commit(&record, {}));
-  }
-  Shadow& shadow = shadows_[chunk];
-  shadow.generation = next_generation_++;
-  shadow.base = base;
-  shadow.length = length;
-  return Status::Ok();
-}
-
-Status LogChunkStore::SyncWrite(ChunkId chunk, uint64_t offset, std::span<const std::byte> data,
-                                std::span<const uint32_t> checksums) {
+Status ValidateSyncData(ChunkId chunk, uint64_t offset, std::span<const std::byte> data, std::span<const uint32_t> checksums) {
   const uint64_t first = offset / kBlockBytes;
   if (offset % kBlockBytes != 0 || data.empty() || data.size() > wire::kMaxTransferBytes ||
       offset > UINT64_MAX / 2 || checksums.size() != BlocksTouched(offset, data.size())) {
@@ -82,16 +50,38 @@ Status LogChunkStore::SyncWrite(ChunkId chunk, uint64_t offset, std::span<const 
                                         " arrived damaged (its checksum does not match)"};
     }
   }
-  const auto attempt = [&] { return TrySyncWrite(chunk, offset, data, checksums); };
-  if (Status status = attempt(); status.code() != StatusCode::kNoSpace) return status;
-  return RetryWithRoom(attempt);
+  return Status::Ok();
 }
 
-Status LogChunkStore::TrySyncWrite(ChunkId chunk, uint64_t offset, std::span<const std::byte> data,
-                                   std::span<const uint32_t> checksums) {
-  if (checkpoint_overdue_) CAIRN_RETURN_IF_ERROR(Checkpoint());
-  CAIRN_ASSIGN_OR_RETURN(const auto lock, LockUnlessHung());
-  CAIRN_RETURN_IF_ERROR(CheckWritable());
+Status ReplicaSyncs::SyncStart(ChunkId chunk, Epoch epoch, Stamp base, uint64_t length) {
+  if (!chunk) return {StatusCode::kInvalidArgument, "chunk 0 does not exist"};
+  const WriteGuard lock(writer_, WriteGuard::kUnlessHung);
+  CAIRN_RETURN_IF_ERROR(lock.status());
+  CAIRN_RETURN_IF_ERROR(directory_.CheckWritable());
+  CAIRN_ASSIGN_OR_RETURN(PresentReplica present, writer_.Load(chunk));
+  const Verdict verdict = CheckSyncStart(present.state, epoch, base);
+  if (verdict.action == Action::kRefuse) return verdict.status;
+  // An obviously full disk refuses a new replica before anything is copied.
+  if (present.state.accepted == Stamp{} && admission_.reclaimable_bytes() <= length) CAIRN_RETURN_IF_ERROR(admission_.CheckRoom(length / 16));
+  DropShadow(chunk);
+  if (verdict.action == Action::kApply) {
+    CAIRN_ASSIGN_OR_RETURN(Record record, writer_.NewRecord(RecordType::kState, chunk, present));
+    writer_.SetNextState(present, verdict.next, &record);
+    CAIRN_RETURN_IF_ERROR(writer_.Commit(&record, {}));
+  }
+  Shadow& shadow = shadows_[chunk];
+  shadow.generation = next_generation_++;
+  shadow.base = base;
+  shadow.length = length;
+  return Status::Ok();
+}
+
+Status ReplicaSyncs::TrySyncWrite(ChunkId chunk, uint64_t offset, std::span<const std::byte> data,
+                                  std::span<const uint32_t> checksums) {
+  if (writer_.checkpoint_overdue()) CAIRN_RETURN_IF_ERROR(checkpointer_.Checkpoint());
+  const WriteGuard lock(writer_, WriteGuard::kUnlessHung);
+  CAIRN_RETURN_IF_ERROR(lock.status());
+  CAIRN_RETURN_IF_ERROR(directory_.CheckWritable());
   const auto found = shadows_.find(chunk);
   if (found == shadows_.end()) {
     return {StatusCode::kFailedPrecondition,
@@ -104,16 +94,16 @@ Status LogChunkStore::TrySyncWrite(ChunkId chunk, uint64_t offset, std::span<con
             "sync data of chunk " + ToString(chunk) + " ends at " + std::to_string(end) +
                 ", which is neither a block's end nor the length " + std::to_string(shadow.length)};
   }
-  CAIRN_ASSIGN_OR_RETURN(const Present present, Load(chunk));
-  CAIRN_RETURN_IF_ERROR(CheckRoomToSync(present, data.size() + kRecordHeaderBytes));
-  CAIRN_ASSIGN_OR_RETURN(Record record, NewRecord(RecordType::kShadow, chunk, present));
+  CAIRN_ASSIGN_OR_RETURN(const PresentReplica present, writer_.Load(chunk));
+  CAIRN_RETURN_IF_ERROR(admission_.CheckRoomToSync(present, data.size() + kRecordHeaderBytes));
+  CAIRN_ASSIGN_OR_RETURN(Record record, writer_.NewRecord(RecordType::kShadow, chunk, present));
   Extent extent;
   extent.block = offset / kBlockBytes;
   extent.bytes = static_cast<uint32_t>(data.size());
   extent.checksums.assign(checksums.begin(), checksums.end());
   record.extents.push_back(std::move(extent));
   const std::span<const std::byte> payload[] = {data};
-  CAIRN_RETURN_IF_ERROR(Commit(&record, payload));
+  CAIRN_RETURN_IF_ERROR(writer_.Commit(&record, payload));
   const Extent& placed = record.extents.front();
   Clear(&shadow.extents, placed.block, placed.end_block());
   shadow.segments[placed.at.segment] += placed.bytes;
@@ -121,12 +111,12 @@ Status LogChunkStore::TrySyncWrite(ChunkId chunk, uint64_t offset, std::span<con
   return Status::Ok();
 }
 
-Result<std::vector<Extent>> LogChunkStore::SwappedMap(ChunkId chunk, const Shadow& shadow,
-                                                      const Present& present) {
+Result<std::vector<Extent>> ReplicaSyncs::SwappedMap(ChunkId chunk, const Shadow& shadow,
+                                                     const PresentReplica& present) {
   const uint64_t end_block = BlocksTouched(0, shadow.length);
   std::map<uint64_t, Extent> extents;
   auto view = index_->Look(chunk, 0, end_block);
-  if (!view.ok()) return IndexError(view.status());
+  if (!view.ok()) return directory_.IndexError(view.status());
   for (Extent& extent : view->extents) extents[extent.block] = std::move(extent);
   Clear(&extents, end_block, UINT64_MAX);
   for (const auto& [block, extent] : shadow.extents) {
@@ -139,11 +129,11 @@ Result<std::vector<Extent>> LogChunkStore::SwappedMap(ChunkId chunk, const Shado
     const Extent& last = extents.rbegin()->second;
     if (last.end_block() == end_block && last.Slice(end_block - 1, end_block).bytes > tail) {
       Record record;
-      CAIRN_ASSIGN_OR_RETURN(record, NewRecord(RecordType::kShadow, chunk, present));
-      Edit edit(chunk, &record, this);
+      CAIRN_ASSIGN_OR_RETURN(record, writer_.NewRecord(RecordType::kShadow, chunk, present));
+      Edit edit(chunk, &record, &reader_);
       CAIRN_RETURN_IF_ERROR(edit.Truncate(shadow.length, shadow.length + 1));
       record.drop_begin = record.drop_end = 0;
-      CAIRN_RETURN_IF_ERROR(Commit(&record, edit.payload()));
+      CAIRN_RETURN_IF_ERROR(writer_.Commit(&record, edit.payload()));
       Clear(&extents, end_block - 1, end_block);
       if (!record.extents.empty()) extents[end_block - 1] = record.extents.front();
     }
@@ -154,16 +144,17 @@ Result<std::vector<Extent>> LogChunkStore::SwappedMap(ChunkId chunk, const Shado
   return map;
 }
 
-Status LogChunkStore::SyncFinish(ChunkId chunk, Stamp base, ReplicaInfo* info) {
+Status ReplicaSyncs::SyncFinish(ChunkId chunk, Stamp base, ReplicaInfo* info) {
   uint64_t generation = 0;
   {
-    CAIRN_ASSIGN_OR_RETURN(const auto lock, LockUnlessHung());
+    const WriteGuard lock(writer_, WriteGuard::kUnlessHung);
+    CAIRN_RETURN_IF_ERROR(lock.status());
     const auto found = shadows_.find(chunk);
     if (found == shadows_.end()) {
-      CAIRN_ASSIGN_OR_RETURN(const Present present, Load(chunk));
+      CAIRN_ASSIGN_OR_RETURN(const PresentReplica present, writer_.Load(chunk));
       // A repeat of a finish that was done is answered as done.
       if (present.visible && !present.state.sync_base && present.state.accepted == base) {
-        if (info != nullptr) *info = InfoOf(chunk, *present.entry);
+        if (info != nullptr) *info = reader_.InfoOf(chunk, *present.entry);
         return Status::Ok();
       }
       return {StatusCode::kFailedPrecondition,
@@ -174,21 +165,22 @@ Status LogChunkStore::SyncFinish(ChunkId chunk, Stamp base, ReplicaInfo* info) {
   CAIRN_RETURN_IF_ERROR(log_->Sync(SyncPoint::kShadow));  // the bulk of it without holding up changes
   CAIRN_RETURN_IF_ERROR(SwapIn(chunk, base, generation));
   CAIRN_RETURN_IF_ERROR(log_->Sync(SyncPoint::kShadow));
-  return info == nullptr ? Status::Ok() : Query(chunk, info);
+  return info == nullptr ? Status::Ok() : reader_.Query(chunk, info);
 }
 
 // Safe without a data sync before it: replay stops at a torn shadow record, and never reaches the map behind it.
-Status LogChunkStore::SyncInstall(ChunkId chunk, Stamp base) { return SwapIn(chunk, base, std::nullopt); }
+Status ReplicaSyncs::SyncInstall(ChunkId chunk, Stamp base) { return SwapIn(chunk, base, std::nullopt); }
 
-Status LogChunkStore::SwapIn(ChunkId chunk, Stamp base, std::optional<uint64_t> generation) {
-  CAIRN_ASSIGN_OR_RETURN(const auto lock, LockUnlessHung());
-  CAIRN_RETURN_IF_ERROR(CheckWritable());
+Status ReplicaSyncs::SwapIn(ChunkId chunk, Stamp base, std::optional<uint64_t> generation) {
+  const WriteGuard lock(writer_, WriteGuard::kUnlessHung);
+  CAIRN_RETURN_IF_ERROR(lock.status());
+  CAIRN_RETURN_IF_ERROR(directory_.CheckWritable());
   const auto found = shadows_.find(chunk);
   if (found == shadows_.end() || (generation && found->second.generation != *generation)) {
     return {StatusCode::kFailedPrecondition,
             "the sync of chunk " + ToString(chunk) + " was replaced by a newer one"};
   }
-  CAIRN_ASSIGN_OR_RETURN(Present present, Load(chunk));
+  CAIRN_ASSIGN_OR_RETURN(PresentReplica present, writer_.Load(chunk));
   const Verdict verdict = CheckSyncFinish(present.state, base, found->second.length);
   if (verdict.action == Action::kRefuse) {
     if (found->second.base == base) DropShadow(chunk);  // its segments could not be given back
@@ -200,25 +192,33 @@ Status LogChunkStore::SwapIn(ChunkId chunk, Stamp base, std::optional<uint64_t> 
                 ToString(found->second.base) + ", not to " + ToString(base)};
   }
   if (verdict.action == Action::kApply) {
-    CAIRN_RETURN_IF_ERROR(MakeAbsent(chunk, &present));
-    CAIRN_ASSIGN_OR_RETURN(Record record, NewRecord(RecordType::kMap, chunk, present));
+    CAIRN_RETURN_IF_ERROR(writer_.MakeAbsent(chunk, &present));
+    CAIRN_ASSIGN_OR_RETURN(Record record, writer_.NewRecord(RecordType::kMap, chunk, present));
     CAIRN_ASSIGN_OR_RETURN(record.extents, SwappedMap(chunk, found->second, present));
     record.state = verdict.next;
     record.damage = Damage::kNone;
-    CAIRN_RETURN_IF_ERROR(Commit(&record, {}));
-    defragmenter_->NoteWrite(chunk, present.state.length);
+    CAIRN_RETURN_IF_ERROR(writer_.Commit(&record, {}));
+    defragmenter_.NoteWrite(chunk, present.state.length);
   }
   DropShadow(chunk);
   return Status::Ok();
 }
 
-void LogChunkStore::SyncAbandon(ChunkId chunk) {
-  std::lock_guard lock(mu_);
+void ReplicaSyncs::SyncAbandon(ChunkId chunk) {
+  const WriteGuard lock(writer_);
   DropShadow(chunk);
 }
 
-void LogChunkStore::DropShadow(ChunkId chunk) {
+void ReplicaSyncs::DropShadow(ChunkId chunk) {
   shadows_.erase(chunk);  // its bytes are dead: nothing in the index refers to them
+}
+
+std::set<uint32_t> ReplicaSyncs::PinnedSegments() const {
+  std::set<uint32_t> pinned;
+  for (const auto& [chunk, shadow] : shadows_) {
+    for (const auto& [number, bytes] : shadow.segments) pinned.insert(number);
+  }
+  return pinned;
 }
 
 }  // namespace cairn::chunkserver

@@ -102,7 +102,7 @@ CANARIES = [
            '(void)options_.health->Fail(ErrnoStatus(error, "fdatasync of "',
            'if (!Broken("fsync_error_fails_disk")) (void)options_.health->Fail(ErrnoStatus(error, "fdatasync of "',
            "store_test", "StoreRecoveryTest.AnErrorOfFdatasyncIsNeverForgotten"),
-    Canary("fsync_error_is_amnesia", "chunkserver/store/log_chunk_store.cc",
+    Canary("fsync_error_is_amnesia", "chunkserver/store/store_directory.cc",
            "state->boot = Uuid{};",
            'if (Broken("fsync_error_is_amnesia")) return amnesic_.store(true);  // only until the restart\n'
            "state->boot = Uuid{};",
@@ -253,7 +253,7 @@ CANARIES = [
            "while (Reclaim())",
            'while (!Broken("reclaim_in_background") && Reclaim())',
            "chunkserver_control_test", "ControlTest.SpaceIsReclaimedInTheBackground"),
-    Canary("holes_are_punched", "chunkserver/store/reclaim.cc",
+    Canary("holes_are_punched", "chunkserver/store/reclaim_planner.cc",
            "victims.punch.push_back({number, use.bytes});\n  }\n  // The oldest",
            'if (!Broken("holes_are_punched")) victims.punch.push_back({number, use.bytes});\n'
            "  }\n"
@@ -272,7 +272,7 @@ CANARIES = [
            "if (!foreign.empty()) {",
            'if (!foreign.empty() && !Broken("foreign_files_are_refused")) {',
            "store_test", "StoreDirectoryTest.ForeignFilesAreRefused"),
-    Canary("foreign_disk_is_refused", "chunkserver/store/log_chunk_store.cc",
+    Canary("foreign_disk_is_refused", "chunkserver/store/store_directory.cc",
            "identity_.cluster != options_.cluster",
            '!Broken("foreign_disk_is_refused") && identity_.cluster != options_.cluster',
            "store_test", "StoreDirectoryTest.IdentityIsMadeOnceAndStays"),

@@ -1,0 +1,173 @@
+#include "chunkserver/store/store_directory.h"
+
+#include <string>
+
+#include "common/log.h"
+
+namespace cairn::chunkserver {
+
+Status StoreDirectory::Open() {
+  const std::string& directory = options_.directory;
+  if (directory.empty()) return {StatusCode::kInvalidArgument, "no data directory given"};
+  if (options_.create_if_missing) CAIRN_RETURN_IF_ERROR(MakeDirectories(directory, env_));
+  CAIRN_RETURN_IF_ERROR(InspectDirectory(directory, options_.create_if_missing, &fresh_));
+  CAIRN_RETURN_IF_ERROR(lock_.Take(directory));
+  // Another process may have made it a store since.
+  CAIRN_RETURN_IF_ERROR(InspectDirectory(directory, options_.create_if_missing, &fresh_));
+  CAIRN_RETURN_IF_ERROR(MakeDirectories(directory + "/segments", env_));
+  if (fresh_) {
+    identity_.disk = Uuid::Random();
+    identity_.cluster = options_.cluster;
+    identity_.server = options_.server;
+    identity_.format_version = kStoreFormatVersion;
+    return WriteIdentity(directory, identity_, env_);
+  }
+  CAIRN_ASSIGN_OR_RETURN(identity_, ReadIdentity(directory));
+  if (options_.cluster && identity_.cluster && identity_.cluster != options_.cluster) {
+    return {StatusCode::kWrongCluster, "data directory " + directory + " belongs to cluster " +
+                                           identity_.cluster.ToString() + ", not to " +
+                                           options_.cluster.ToString()};
+  }
+  if (options_.server && identity_.server && identity_.server != options_.server) {
+    return {StatusCode::kWrongCluster, "data directory " + directory + " belongs to chunkserver " +
+                                           ToString(identity_.server) + ", not to " +
+                                           ToString(options_.server)};
+  }
+  return Status::Ok();
+}
+
+Result<LastStop> StoreDirectory::BeginRun(Contents contents) {
+  const Uuid boot = env_->BootId();
+  DiskState left;
+  LastStop stop = LastStop::kClean;
+  if (auto read = ReadState(options_.directory); read.ok()) {
+    left = *read;
+    if (!left.clean) stop = boot && left.boot == boot ? LastStop::kProcessCrash : LastStop::kPowerLoss;
+  } else if (read.code() == StatusCode::kNotFound || read.code() == StatusCode::kCorrupt) {
+    // Without knowing how it was left, nothing that is not provably synced is trusted.
+    if (!fresh_) stop = LastStop::kPowerLoss;
+    if (!fresh_)
+      CAIRN_LOG(Warning, "{}: {}; treated as a loss of power", options_.directory, read.status().message());
+  } else {
+    return read.status();
+  }
+
+  if (contents == Contents::kNoSegments) stop = LastStop::kClean;
+
+  DiskState state;
+  // A start that ends before the log was replayed is followed by one that has to know of the loss of power,
+  // too.
+  state.boot = stop == LastStop::kPowerLoss ? Uuid{} : boot;
+  state.clean = false;
+  state.amnesic =
+      left.amnesic || (stop == LastStop::kPowerLoss && options_.rules.Hold(StoreRule::kPowerLossIsTold));
+  state.rebuild_index = left.rebuild_index;
+  state.scrub = left.scrub;
+  state.segments = left.segments;
+  amnesic_ = state.amnesic;
+  CAIRN_RETURN_IF_ERROR(UpdateState([&](DiskState* saved) { *saved = state; }));
+  return stop;
+}
+
+Status StoreDirectory::SetIdentity(Uuid cluster, Uuid server_uuid, ServerId server) {
+  CAIRN_RETURN_IF_ERROR(CheckWritable());
+  if (identity_.cluster && identity_.cluster != cluster) {
+    return {StatusCode::kWrongCluster, "data directory " + options_.directory + " belongs to cluster " +
+                                           identity_.cluster.ToString() + ", not to " + cluster.ToString()};
+  }
+  if ((identity_.server && identity_.server != server) ||
+      (identity_.server_uuid && identity_.server_uuid != server_uuid)) {
+    return {StatusCode::kWrongCluster, "data directory " + options_.directory + " belongs to chunkserver " +
+                                           ToString(identity_.server) + ", not to " + ToString(server)};
+  }
+  DiskIdentity next = identity_;
+  next.cluster = cluster;
+  next.server_uuid = server_uuid;
+  next.server = server;
+  CAIRN_RETURN_IF_ERROR(WriteIdentity(options_.directory, next, env_));
+  identity_ = next;
+  return Status::Ok();
+}
+
+DiskState StoreDirectory::saved_state() const {
+  const MutexLock lock(mu_);
+  return disk_state_;
+}
+
+Status StoreDirectory::UpdateState(const std::function<void(DiskState*)>& change) {
+  const MutexLock lock(mu_);
+  DiskState next = disk_state_;
+  change(&next);
+  Status written = WriteState(options_.directory, next, env_);
+  if (written.code() == StatusCode::kNoSpace && spare_.Give())
+    written = WriteState(options_.directory, next, env_);
+  CAIRN_RETURN_IF_ERROR(written);
+  disk_state_ = next;
+  return Status::Ok();
+}
+
+ScrubRecord StoreDirectory::scrub_record() const {
+  const MutexLock lock(mu_);
+  return disk_state_.scrub;
+}
+
+Status StoreDirectory::SetScrubRecord(const ScrubRecord& record) {
+  const MutexLock lock(mu_);
+  disk_state_.scrub = record;  // also when the disk is full: it is written with what changes next
+  return WriteState(options_.directory, disk_state_, env_);
+}
+
+Status StoreDirectory::SetAmnesic() {
+  return UpdateState([this](DiskState* state) {
+    state->amnesic = true;
+    amnesic_ = true;
+  });
+}
+
+Status StoreDirectory::ClearAmnesic() {
+  // A failure meanwhile makes the disk amnesic anew; that must not be taken back.
+  CAIRN_RETURN_IF_ERROR(UpdateState([&](DiskState* state) {
+    if (health_.failed()) return;
+    state->amnesic = false;
+    amnesic_ = false;
+  }));
+  return CheckWritable();
+}
+
+Status StoreDirectory::CheckWritable() const { return health_.failed() ? health_.failure() : Status::Ok(); }
+
+// A disk that may have forgotten promises must not give new ones before the master's epoch floor stands in
+// for them: a fenced writer could be confirmed again.
+Status StoreDirectory::CheckTrusted() const {
+  if (!amnesic()) return Status::Ok();
+  return {StatusCode::kUnavailable, options_.directory +
+                                        " may have lost what it confirmed before an unclean stop; it takes "
+                                        "part again once the master was told"};
+}
+
+void StoreDirectory::OnDiskFailure(const Status& error) {
+  CAIRN_LOG(Error, "{}: the disk failed: {}", options_.directory, error.message());
+  // The page cache may hold less than was acknowledged; the next start must know, if the disk still takes the
+  // note.
+  const Status saved = UpdateState([&](DiskState* state) {
+    state->boot = Uuid{};
+    state->amnesic = true;
+    amnesic_ = true;
+  });
+  if (!saved.ok()) {
+    CAIRN_LOG(Error, "{}: the failure could not be recorded: {}", options_.directory, saved.ToString());
+  }
+}
+
+Status StoreDirectory::IndexError(const Status& error) {
+  if (error.code() == StatusCode::kCorrupt) {
+    {
+      const MutexLock lock(mu_);
+      disk_state_.rebuild_index = true;  // OnDiskFailure saves it
+    }
+    return health_.Fail({StatusCode::kIoError, error.message() + "; a restart builds the index again"});
+  }
+  return health_.Fail(error);
+}
+
+}  // namespace cairn::chunkserver
