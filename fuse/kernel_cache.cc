@@ -12,6 +12,7 @@
 #include <mutex>
 #include <thread>
 
+#include "common/backoff.h"
 #include "common/log.h"
 
 namespace cairn::fuse {
@@ -80,7 +81,7 @@ void KernelCache::InvalidateInode(InodeId inode, bool data) {
   int error = drop();
   // If there is no inode after that time, the kernel dropped it and its forget is on the way.
   for (std::chrono::microseconds pause = kFirstPause; error == -ENOENT && counts_.ToldWithin(inode, kAnswerTaken);
-       pause = std::min<std::chrono::microseconds>(2 * pause, kLongestPause)) {
+       pause = Backoff<std::chrono::microseconds>{kFirstPause, kLongestPause}.Next(pause)) {
     std::this_thread::sleep_for(pause);
     error = drop();
     if (error != 0) continue;

@@ -9,6 +9,7 @@
 #include <memory>
 
 #include "client/interrupt.h"
+#include "common/backoff.h"
 #include "fuse/reply_watch.h"
 #include "fuse/thread_state.h"
 
@@ -78,8 +79,9 @@ void PageDropper::Run(std::function<void()> work, const std::function<bool(pid_t
   client::AboutToWait();
   using std::chrono::microseconds;
   const auto deadline = std::chrono::steady_clock::now() + ReplyWatch::kLongestStall;
-  for (microseconds pause(100); done.wait_for(pause) != std::future_status::ready;
-       pause = std::min(2 * pause, microseconds(5000))) {
+  constexpr Backoff kBackoff{microseconds(100), microseconds(5000)};
+  for (microseconds pause = kBackoff.first; done.wait_for(pause) != std::future_status::ready;
+       pause = kBackoff.Next(pause)) {
     const pid_t thread = progress->thread;
     if (thread == 0) continue;
     if (enough(thread)) return;

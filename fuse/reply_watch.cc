@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "client/interrupt.h"
+#include "common/backoff.h"
 #include "common/clock.h"
 #include "fuse/thread_state.h"
 
@@ -96,7 +97,8 @@ void ReplyWatch::Await(InodeId inode, pid_t asking, OnPage on_page) {
   }
   const auto began = std::chrono::steady_clock::now();
   using std::chrono::microseconds;
-  for (microseconds pause(20);; pause = std::min(2 * pause, microseconds(1000))) {
+  constexpr Backoff kBackoff{microseconds(20), microseconds(1000)};
+  for (microseconds pause = kBackoff.first;; pause = kBackoff.Next(pause)) {
     const auto now = std::chrono::steady_clock::now();
     if (now - began >= kLongestStall) on_page = OnPage::kSkip;
     std::erase_if(awaited, [&](const std::shared_ptr<Call>& call) {

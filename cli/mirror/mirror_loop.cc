@@ -9,6 +9,7 @@
 
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
+#include "common/backoff.h"
 #include "common/terminal.h"
 
 namespace cairn::cli {
@@ -107,7 +108,7 @@ Status RunMirror(Context& context, const MirrorAddresses& addresses, MirrorOptio
     failures = took > kSeparateOutages ? 1 : failures + 1;
     if (once && (!passing || failures >= kAttemptsOfOnePass)) return status;
     if (!passing && !has_worked && took < kPromptRefusal) return status;
-    const std::chrono::seconds backoff(1U << static_cast<unsigned>(std::min(failures - 1, 6)));
+    const std::chrono::seconds backoff(Backoff{1, 64}.After(failures - 1));
     std::chrono::seconds pause = passing ? backoff : std::max(backoff, interval);
     if (!passing && !busy)
       pause = std::max(pause, std::min(kPausePerRefusedPass * took, kLongestRefusalPause));

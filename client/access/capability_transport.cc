@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <iterator>
 
+#include "common/backoff.h"
+
 namespace cairn::client {
 namespace {
 
@@ -11,7 +13,7 @@ constexpr size_t kMaxHeldPerLane = 1 << 16;  // their bytes are those of the wri
 
 // A second refusal means that the server lacks the key or the master, and each try sends the data again.
 int64_t RefusalPauseNanos(uint32_t refusals) {
-  return refusals <= 1 ? 0 : (10 * kNanosPerMilli) << std::min(refusals, 6U);
+  return refusals <= 1 ? 0 : Backoff{40 * kNanosPerMilli, 640 * kNanosPerMilli}.After(refusals - 2);
 }
 
 }  // namespace

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "client/interrupt.h"
+#include "common/backoff.h"
 #include "common/log.h"
 
 namespace cairn::client {
@@ -24,7 +25,9 @@ std::shared_ptr<AppendCall> CallHolding(OpenFile& file, uint64_t lease) {
 bool AwaitCallEnd(OpenFile& file, AppendCall& call, const std::function<void()>& waiting) {
   std::chrono::nanoseconds gap{};
   std::chrono::nanoseconds all_gaps{};
-  std::chrono::nanoseconds pause = std::chrono::microseconds(200);
+  constexpr Backoff<std::chrono::nanoseconds> kBackoff{std::chrono::microseconds(200),
+                                                       std::chrono::milliseconds(10)};
+  std::chrono::nanoseconds pause = kBackoff.first;
   uint64_t end = 0;
   // Pauses are added up instead of reading a clock, so time in which the mount did not run does not count.
   while (!call.AwaitEnd(pause)) {
@@ -36,7 +39,7 @@ bool AwaitCallEnd(OpenFile& file, AppendCall& call, const std::function<void()>&
       gap += pause;
       all_gaps += pause;
     }
-    pause = std::min<std::chrono::nanoseconds>(2 * pause, std::chrono::milliseconds(10));
+    pause = kBackoff.Next(pause);
   }
   return true;
 }

@@ -1,6 +1,6 @@
 #include "client/io/laggards.h"
 
-#include <algorithm>
+#include "common/backoff.h"
 
 namespace cairn::client {
 
@@ -10,7 +10,7 @@ void Laggards::LeftOut(ServerId server, int64_t now_ns) {
   any_.store(true, std::memory_order_release);
   if (entry.pause_ns != 0 && now_ns < entry.until_ns()) return;  // other chunks that it was in: the same slowness
   const bool forgiven = entry.pause_ns == 0 || now_ns - entry.until_ns() >= kForgivenAfter * entry.pause_ns;
-  entry.pause_ns = forgiven ? kFirstNanos : std::min(2 * entry.pause_ns, kLongestNanos);
+  entry.pause_ns = Backoff{kFirstNanos, kLongestNanos}.Next(forgiven ? 0 : entry.pause_ns);
   entry.left_out_ns = now_ns;
 }
 

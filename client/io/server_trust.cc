@@ -1,6 +1,6 @@
 #include "client/io/server_trust.h"
 
-#include <algorithm>
+#include "common/backoff.h"
 
 namespace cairn::client {
 
@@ -8,7 +8,7 @@ void ServerTrust::DistrustLocked(Entry& entry, int64_t now_ns) {
   entry.late = entry.good = 0;
   if (now_ns < entry.until_ns) return;  // asked before it was distrusted
   entry.until_ns = now_ns + entry.next_nanos;
-  entry.next_nanos = std::min(2 * entry.next_nanos, kLongestNanos);
+  entry.next_nanos = Backoff{kFirstNanos, kLongestNanos}.Next(entry.next_nanos);
 }
 
 void ServerTrust::Disappointed(ServerId server, int64_t now_ns) {

@@ -9,6 +9,7 @@
 #include <optional>
 
 #include "client/io/scheduler.h"
+#include "common/backoff.h"
 #include "common/checksum.h"
 #include "common/log.h"
 #include "common/net/address.h"
@@ -93,7 +94,7 @@ bool LocalReader::BeginFetch() {
 
 // It does not serve this client, now or at all: asked again later, and more and more rarely.
 void LocalReader::PutOffLocked(Server& server) const {
-  server.not_before_ns = clock_->NowNanos() + std::min(kRefusedNanos << std::min(server.refusals++, 16u), kLongestRefusedNanos);
+  server.not_before_ns = clock_->NowNanos() + Backoff{kRefusedNanos, kLongestRefusedNanos}.After(server.refusals++);
   server.where.reset();
 }
 

@@ -8,6 +8,7 @@
 
 #include "client/interrupt.h"
 #include "client/records/record_format.h"
+#include "common/backoff.h"
 
 namespace cairn::client {
 namespace {
@@ -108,7 +109,8 @@ void RecordAppender::Finish(Batch& batch, const Status& status) {
 Status RecordAppender::SendWithRetries() {
   using std::chrono::milliseconds;
   std::optional<std::chrono::steady_clock::time_point> first_failure;
-  for (milliseconds pause{1};; pause = std::min(2 * pause, kLongestRecordPause)) {
+  constexpr Backoff kBackoff{milliseconds(1), kLongestRecordPause};
+  for (milliseconds pause = kBackoff.first;; pause = kBackoff.Next(pause)) {
     Status status = storage_->Step(LeaseFor::kAppending, checked_.size,
                                    [this](const RecordFileState& file) { return Send(file); });
     if (!IsPassingTrouble(status)) return status;

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "client/interrupt.h"
+#include "common/backoff.h"
 
 namespace cairn::client {
 namespace {
@@ -15,7 +16,7 @@ namespace {
 constexpr size_t kRecordWindowBytes = 4 << 20;
 static_assert(kRecordWindowBytes >= RecordFrameBytes(kMaxRecordBytes));
 constexpr size_t kRememberedProducers = 4096;
-constexpr int64_t kLongestRecordPollMs = 16;
+constexpr Backoff<int64_t> kRecordPollMs{1, 16};
 
 }  // namespace
 
@@ -51,7 +52,7 @@ Status RecordFollower::CheckStart(const RecordFileState& file) {
 Result<std::optional<Record>> RecordFollower::Next(int64_t timeout_ms) {
   using std::chrono::milliseconds;
   const auto began = std::chrono::steady_clock::now();
-  for (int64_t pause_ms = 1;; pause_ms = std::min(2 * pause_ms, kLongestRecordPollMs)) {
+  for (int64_t pause_ms = kRecordPollMs.first;; pause_ms = kRecordPollMs.Next(pause_ms)) {
     Result<std::optional<Record>> next = Poll();
     if (next.ok() && next->has_value()) return next;
     const auto waited = std::chrono::duration_cast<milliseconds>(std::chrono::steady_clock::now() - began);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/backoff.h"
 #include "common/clock.h"
 
 namespace cairn::client {
@@ -48,7 +49,7 @@ void StallDetector::OnProbeFailed(ServerId server, int64_t now_ns) {
 void StallDetector::OnHeard(ServerId server, int64_t now_ns) {
   const int64_t given_up_ns = std::exchange(servers_[server].given_up_ns, 0);
   if (given_up_ns == 0 || now_ns - given_up_ns > kMaxRelayPatienceNanos) return;
-  raised_patience_ns_ = std::min(2 * PatienceNanos(now_ns), kMaxRelayPatienceNanos);
+  raised_patience_ns_ = Backoff{kMinRelayPatienceNanos, kMaxRelayPatienceNanos}.Next(PatienceNanos(now_ns));
   raised_at_ns_ = now_ns;
 }
 

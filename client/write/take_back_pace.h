@@ -6,9 +6,9 @@
 // Thread-safety: none.
 #pragma once
 
-#include <algorithm>
 #include <cstdint>
 
+#include "common/backoff.h"
 #include "common/clock.h"
 
 namespace cairn::client {
@@ -22,7 +22,7 @@ class TakeBackPace {
   bool Due(int64_t now_ns) const { return now_ns >= next_ns_; }
   void Attempted(int64_t now_ns) {
     const bool forgiven = pause_ns_ == 0 || now_ns - next_ns_ >= kForgivenAfter * pause_ns_;
-    pause_ns_ = forgiven ? kFirstNanos : std::min(2 * pause_ns_, kLongestNanos);
+    pause_ns_ = Backoff{kFirstNanos, kLongestNanos}.Next(forgiven ? 0 : pause_ns_);
     next_ns_ = now_ns + pause_ns_;
   }
 

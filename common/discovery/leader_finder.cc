@@ -7,6 +7,7 @@
 #include <map>
 #include <utility>
 
+#include "common/backoff.h"
 #include "common/clock.h"
 #include "common/net/address.h"
 #include "common/threads.h"
@@ -164,8 +165,7 @@ void LeaderFinder::Ended(Outcome outcome) {
     master.retry_ns =
         options_.pause_after_loss_ms == 0 ? 0 : Now() + options_.pause_after_loss_ms * kNanosPerMilli;
   } else {
-    master.backoff_ms =
-        std::min(std::max(2 * master.backoff_ms, options_.backoff_min_ms), options_.backoff_max_ms);
+    master.backoff_ms = Backoff{options_.backoff_min_ms, options_.backoff_max_ms}.Next(master.backoff_ms);
     master.retry_ns = ended.began_ns + master.backoff_ms * kNanosPerMilli;
     master.probe_owed = !several_ && ended.leave != nullptr;
   }

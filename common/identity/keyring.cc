@@ -8,6 +8,7 @@
 #include <atomic>
 #include <utility>
 
+#include "common/backoff.h"
 #include "common/clock.h"
 #include "common/identity/held_identity.h"
 #include "common/identity/join_client.h"
@@ -362,7 +363,7 @@ class ProcessKeyring final : public Keyring {
   }
 
   void NoteRenewal(const Status& outcome) {
-    pause_ns_ = outcome.ok() ? 0 : std::clamp(2 * pause_ns_, kNanosPerSecond, kMaxRenewalPauseNanos);
+    pause_ns_ = outcome.ok() ? 0 : Backoff{kNanosPerSecond, kMaxRenewalPauseNanos}.Next(pause_ns_);
     retry_ns_ = SystemClock::Get()->NowNanos() + pause_ns_;
     if (!outcome.ok() && !stopping_)
       CAIRN_LOG(Warning, "the certificate was not renewed: {}; trying again", outcome.message());

@@ -6,6 +6,7 @@
 #include <cstring>
 #include <utility>
 
+#include "common/backoff.h"
 #include "common/net/tls_connect.h"
 #include "common/wire/compression.h"
 
@@ -316,8 +317,7 @@ void ServerLink::OnClosed(FrameConnection& connection, const Status& why) {
 
 void ServerLink::AttemptFailed(Status why) {
   if (state_ != State::kConnecting && state_ != State::kHello) return;
-  backoff_ms_ =
-      backoff_ms_ == 0 ? options_.backoff_min_ms : std::min(backoff_ms_ * 2, options_.backoff_max_ms);
+  backoff_ms_ = Backoff{options_.backoff_min_ms, options_.backoff_max_ms}.Next(backoff_ms_);
   backoff_until_ns_ = Now() + backoff_ms_ * kNanosPerMilli;
   last_error_ = Name(why);
   Disconnected();

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "common/backoff.h"
 #include "common/log.h"
 #include "master/chunks/chunk_evidence.h"
 #include "master/chunks/chunk_history.h"
@@ -317,8 +318,7 @@ void RepairManager::Finish(ChunkId chunk, const Places& places, bool ok, bool ov
       // Another one may take it. Not when the target's pause is over: the pauses of both double, and could end together again and again.
       attempts.not_before_ns = deps_.time.now() + kElsewhereNanos;
     } else {
-      const uint32_t attempt = std::min<uint32_t>(attempts.failed++, 6);
-      attempts.not_before_ns = deps_.time.now() + std::min(kRetryMaxNanos, kRetryBaseNanos << attempt);
+      attempts.not_before_ns = deps_.time.now() + Backoff{kRetryBaseNanos, kRetryMaxNanos}.After(attempts.failed++);
     }
     queue_.Add(chunk, 0, attempts.not_before_ns);
   }

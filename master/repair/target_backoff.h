@@ -11,11 +11,11 @@
 // Thread-safety: none; one owner.
 #pragma once
 
-#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <string>
 
+#include "common/backoff.h"
 #include "common/ids.h"
 
 namespace cairn::master {
@@ -35,9 +35,7 @@ class TargetBackoff {
     Pause& pause = pauses_[server];
     // Copies that were under way together are one refusal.
     if (now_ns < pause.until_ns) return;
-    const int64_t length = kFirstNanos << std::min<uint32_t>(pause.refusals, 6);
-    ++pause.refusals;
-    pause.until_ns = now_ns + std::min(length, kLongestNanos);
+    pause.until_ns = now_ns + Backoff{kFirstNanos, kLongestNanos}.After(pause.refusals++);
     pause.why = std::move(why);
   }
   // It took a copy, or it is another process with perhaps another disk.

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "common/admin_token.h"
+#include "common/backoff.h"
 #include "common/escape.h"
 #include "common/log.h"
 #include "master/etcd/etcd_client.h"
@@ -31,8 +32,7 @@ namespace {
 
 constexpr int64_t kHandoverWaitNanos = 8 * kNanosPerSecond;
 constexpr int64_t kEtcdWarningNanos = 10 * kNanosPerSecond;
-constexpr int64_t kFirstSeedRetryNanos = 250 * kNanosPerMilli;
-constexpr size_t kMaxSeedRetryDoublings = 7;
+constexpr Backoff kSeedRetryNanos{250 * kNanosPerMilli, 32 * kNanosPerSecond};
 constexpr uint64_t kMaxBackupLagBatches = 1000;
 constexpr size_t kPeerSecretBytes = 32;
 
@@ -315,8 +315,7 @@ Status ElectedLeadership::Seed(const ReplicationView& view) {
   const auto download = std::exchange(download_, nullptr);
   if (!copied->ok()) {
     CAIRN_LOG(Warning, "seeding failed and will be retried: {}", copied->ToString());
-    next_seed_ns_ = context_.clock.NowNanos() +
-                    (kFirstSeedRetryNanos << std::min(seed_failures_++, kMaxSeedRetryDoublings));
+    next_seed_ns_ = context_.clock.NowNanos() + kSeedRetryNanos.After(seed_failures_++);
     return Status::Ok();
   }
   seed_failures_ = 0;

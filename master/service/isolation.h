@@ -9,6 +9,7 @@
 #include <algorithm>
 #include <cstdint>
 
+#include "common/backoff.h"
 #include "common/clock.h"
 
 namespace cairn::master {
@@ -43,15 +44,14 @@ class IsolationWatch {
       silent_ns_ = 0;
       handovers_ = 0;
     }
-    return silent_ns_ >= kPatienceNanos << std::min(handovers_, kMaxDoublings);
+    return silent_ns_ >= kPatienceNanos.After(handovers_);
   }
   // Returns the number of earlier handovers that did not help.
   uint32_t HandOver() { return handovers_++; }
 
  private:
-  static constexpr int64_t kPatienceNanos = 3 * kNanosPerSecond;
+  static constexpr Backoff<int64_t> kPatienceNanos{3 * kNanosPerSecond, 192 * kNanosPerSecond};
   static constexpr int64_t kMaxStepNanos = 300 * kNanosPerMilli;  // the leader's own stall is no silence
-  static constexpr uint32_t kMaxDoublings = 6;
   int64_t looked_ns_ = 0;
   int64_t heard_ns_ = 0;
   int64_t silent_ns_ = 0;
