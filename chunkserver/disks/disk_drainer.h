@@ -8,8 +8,8 @@
 #include <thread>
 
 #include "chunkserver/disks/disk_set.h"
-#include "chunkserver/disks/rate_limiter.h"
 #include "common/clock.h"
+#include "common/rate_limiter.h"
 
 namespace cairn::chunkserver {
 

@@ -13,8 +13,8 @@
 #include <thread>
 #include <vector>
 
-#include "chunkserver/disks/rate_limiter.h"
 #include "chunkserver/store/chunk_store.h"
+#include "common/rate_limiter.h"
 
 namespace cairn::chunkserver {
 

@@ -32,8 +32,8 @@
 #include "chunkserver/disks/copy_pace.h"
 #include "chunkserver/disks/disk_queue.h"
 #include "chunkserver/disks/group_flusher.h"
-#include "chunkserver/disks/rate_limiter.h"
 #include "chunkserver/store/chunk_store.h"
+#include "common/rate_limiter.h"
 #include "common/status.h"
 
 namespace cairn::chunkserver {

@@ -13,9 +13,9 @@
 #include <functional>
 #include <thread>
 
-#include "chunkserver/disks/rate_limiter.h"
 #include "chunkserver/store/chunk_store.h"
 #include "common/clock.h"
+#include "common/rate_limiter.h"
 
 namespace cairn::chunkserver {
 

@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "chunkserver/disks/disk_set.h"
-#include "chunkserver/disks/rate_limiter.h"
+#include "common/rate_limiter.h"
 
 namespace cairn::chunkserver {
 

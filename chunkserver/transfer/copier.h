@@ -27,11 +27,11 @@
 
 #include "chunkserver/disks/copy_pace.h"
 #include "chunkserver/disks/disk_set.h"
-#include "chunkserver/disks/rate_limiter.h"
 #include "chunkserver/transfer/local_copy.h"
 #include "common/clock.h"
 #include "common/net/data_client.h"
 #include "common/net/transfer_window.h"
+#include "common/rate_limiter.h"
 
 namespace cairn::chunkserver {
 

@@ -15,18 +15,13 @@ constexpr uint64_t kThrottleUnitBytes = 4096;
 
 }  // namespace
 
-uint64_t Throttle::StepBytes(uint64_t most) const {
-  if (bytes_per_second_ == 0) return most;
-  const uint64_t units = bytes_per_second_ / kThrottleStepsPerSecond / kThrottleUnitBytes;
-  return std::clamp(units * kThrottleUnitBytes, kThrottleUnitBytes, most);
-}
+Throttle::Throttle(uint64_t bytes_per_second, const Clock* clock)
+    : clock_(clock), limiter_(bytes_per_second, clock, kThrottleStepNanos) {}
 
-int64_t Throttle::Reserve(uint64_t bytes) {
-  if (bytes_per_second_ == 0) return clock_->NowNanos();
-  MutexLock lock(mu_);
-  paid_until_ns_ = std::max(paid_until_ns_, clock_->NowNanos() - kThrottleStepNanos) +
-                   static_cast<int64_t>(bytes * kNanosPerSecond / bytes_per_second_);
-  return paid_until_ns_;
+uint64_t Throttle::StepBytes(uint64_t most) const {
+  if (limiter_.bytes_per_second() == 0) return most;
+  const uint64_t units = limiter_.bytes_per_second() / kThrottleStepsPerSecond / kThrottleUnitBytes;
+  return std::clamp(units * kThrottleUnitBytes, kThrottleUnitBytes, most);
 }
 
 void Throttle::Wait(uint64_t bytes) {

@@ -1,4 +1,4 @@
-// The small engines: worker pool, rate limiter, group flusher, scrubber.
+// The small engines: worker pool, group flusher, scrubber.
 #include <gtest/gtest.h>
 
 #include <atomic>
@@ -8,7 +8,6 @@
 #include "chunkserver/control/command_executor.h"
 #include "chunkserver/transfer/copier.h"
 #include "chunkserver/disks/group_flusher.h"
-#include "chunkserver/disks/rate_limiter.h"
 #include "chunkserver/disks/scrubber.h"
 #include "common/worker_pool.h"
 #include "tests/chunkserver/data_node.h"
@@ -104,24 +103,6 @@ TEST(CommandExecutorTest, OnlyBatchesOfTombstonesRunAtOnce) {
   result.Clear();
   EXPECT_FALSE(executor.ExecuteNow(batch, &result));
   EXPECT_EQ(result.results_size(), 0) << "nothing is done by halves";
-}
-
-TEST(RateLimiterTest, WhatWasTakenIsPaidForBeforeTheNext) {
-  ManualClock clock;
-  RateLimiter limiter(1000, &clock);
-  EXPECT_TRUE(limiter.Take(500));  // at once; the next one waits half a second
-  std::promise<bool> taken;
-  std::thread waiter([&] { taken.set_value(limiter.Take(1)); });
-  limiter.Stop();
-  EXPECT_FALSE(taken.get_future().get());
-  waiter.join();
-  EXPECT_FALSE(limiter.Take(1));
-}
-
-TEST(RateLimiterTest, WithoutALimitNobodyWaits) {
-  ManualClock clock;
-  RateLimiter limiter(0, &clock);
-  for (int i = 0; i < 1000; ++i) EXPECT_TRUE(limiter.Take(UINT32_MAX));
 }
 
 TEST(GroupFlusherTest, TheErrorOfTheDiskReachesEverybodyOfTheGroup) {
