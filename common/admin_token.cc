@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "common/input_text.h"
+#include "common/replace_file.h"
 
 namespace cairn {
 namespace {
@@ -31,33 +32,11 @@ class Descriptor {
   const int fd_;
 };
 
-// Writes a file beside `path` and returns its name.
-Result<std::string> WriteTemporaryToken(const std::string& path, const std::string& token) {
-  CAIRN_ASSIGN_OR_RETURN(const std::string suffix, RandomHex(8));
-  std::string temporary = path + "." + suffix;
-  {
-    const Descriptor file(open(temporary.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600));
-    if (file.get() < 0) return ErrnoStatus(errno, "create " + temporary);
-    const std::string line = token + "\n";
-    if (write(file.get(), line.data(), line.size()) != static_cast<ssize_t>(line.size()) || fsync(file.get()) != 0) {
-      const int error = errno;
-      unlink(temporary.c_str());
-      return ErrnoStatus(error, "write " + temporary);
-    }
-  }
-  return temporary;
-}
-
 // Made under another name and linked: whoever reads the file finds all of it, and of two that make one at the
 // same time both use the first.
 Status MakeToken(const std::string& path) {
   CAIRN_ASSIGN_OR_RETURN(const std::string token, RandomHex(kAdminTokenDigits / 2));
-  CAIRN_ASSIGN_OR_RETURN(const std::string temporary, WriteTemporaryToken(path, token));
-  const int linked = link(temporary.c_str(), path.c_str());
-  const int error = errno;
-  unlink(temporary.c_str());
-  if (linked != 0 && error != EEXIST) return ErrnoStatus(error, "create " + path);
-  return Status::Ok();
+  return ReplaceFile(path, token + "\n", {.keep_existing = true});
 }
 
 }  // namespace
@@ -109,11 +88,7 @@ Result<std::string> ReadAdminToken(const std::string& path) {
 }
 
 Status ReplaceAdminToken(const std::string& path, const std::string& token) {
-  CAIRN_ASSIGN_OR_RETURN(const std::string temporary, WriteTemporaryToken(path, token));
-  if (rename(temporary.c_str(), path.c_str()) == 0) return Status::Ok();
-  const int error = errno;
-  unlink(temporary.c_str());
-  return ErrnoStatus(error, "replace " + path);
+  return ReplaceFile(path, token + "\n");
 }
 
 Result<std::string> LoadOrMakeAdminToken(const std::string& path) {

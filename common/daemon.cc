@@ -16,8 +16,8 @@
 #include <cstdlib>
 #include <filesystem>
 
-#include "common/durable_files.h"
 #include "common/private_files.h"
+#include "common/replace_file.h"
 
 namespace cairn {
 namespace {
@@ -186,33 +186,13 @@ void Daemon::RequestShutdown() {
 bool Daemon::ShutdownRequested() const { return state_->shutdown.load(); }
 
 Status WriteFileAtomically(const std::string& path, const std::string& content) {
-  const std::string temporary = path + ".tmp." + std::to_string(getpid());
-  const int fd = open(temporary.c_str(), O_CREAT | O_TRUNC | O_WRONLY | O_CLOEXEC, 0644);
-  if (fd < 0) return ErrnoStatus(errno, "create " + temporary);
-  PublishFile(fd);
-  auto fail = [&](const char* what) {
-    const Status status = ErrnoStatus(errno, std::string(what) + " " + temporary);
-    close(fd);
-    unlink(temporary.c_str());
-    return status;
+  ReplaceFileOptions options;
+  options.temporary = {".tmp." + std::to_string(getpid()), 0644};
+  options.prepare = [](int fd) {
+    PublishFile(fd);
+    return 0;
   };
-  size_t done = 0;
-  while (done < content.size()) {
-    const ssize_t n = write(fd, content.data() + done, content.size() - done);
-    if (n < 0 && errno == EINTR) continue;
-    if (n < 0) return fail("write");
-    done += static_cast<size_t>(n);
-  }
-  if (fsync(fd) != 0) return fail("fsync");
-  close(fd);
-  if (rename(temporary.c_str(), path.c_str()) != 0) {
-    const Status status = ErrnoStatus(errno, "rename " + temporary + " to " + path);
-    unlink(temporary.c_str());
-    return status;
-  }
-  std::string directory = std::filesystem::path(path).parent_path().string();
-  if (directory.empty()) directory = ".";
-  return SyncDirectory(directory);
+  return ReplaceFile(path, content, options);
 }
 
 Result<std::string> ReadSmallFile(const std::string& path, size_t max_bytes) {

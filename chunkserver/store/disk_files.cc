@@ -19,6 +19,7 @@
 
 #include "chunkserver/store/segment_list.h"
 #include "common/checksum.h"
+#include "common/replace_file.h"
 
 namespace cairn::chunkserver {
 namespace {
@@ -37,24 +38,14 @@ std::string HexCrc(const std::string& text) {
 
 Status WriteFields(const std::string& directory, const char* name, const Fields& fields, StoreEnv* env) {
   const std::string path = directory + "/" + name;
-  const std::string temporary = path + ".tmp";
   std::string text;
   for (const auto& [key, value] : fields) text += key + " " + value + "\n";
   text += "crc " + HexCrc(text) + "\n";
-  const int fd = open(temporary.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0640);
-  if (fd < 0) return ErrnoStatus(errno, "create " + temporary);
-  const ssize_t wrote = write(fd, text.data(), text.size());
-  int error = wrote < 0 ? errno : wrote != static_cast<ssize_t>(text.size()) ? ENOSPC : 0;
-  if (error == 0 && env->SyncFile(fd, SyncPoint::kSmallFile) != 0) error = errno;
-  close(fd);
-  if (error == 0 && rename(temporary.c_str(), path.c_str()) != 0) error = errno;
-  if (error != 0) {
-    unlink(temporary.c_str());
-    return ErrnoStatus(error, "write " + path);
-  }
-  if (env->SyncDirectory(directory, SyncPoint::kSmallFileName) != 0)
-    return ErrnoStatus(errno, "fsync of directory " + directory);
-  return Status::Ok();
+  ReplaceFileOptions options;
+  options.temporary = {".tmp", 0640};
+  options.sync_file = [env](int fd) { return env->SyncFile(fd, SyncPoint::kSmallFile); };
+  options.sync_directory = [&](const std::string&) { return env->SyncDirectory(directory, SyncPoint::kSmallFileName); };
+  return ReplaceFile(path, text, options);
 }
 
 Result<std::map<std::string, std::string>> ReadFields(const std::string& directory, const char* name,

@@ -13,6 +13,7 @@
 #include "cli/core/json_file.h"
 #include "common/input_text.h"
 #include "common/json_names.h"
+#include "common/replace_file.h"
 
 namespace cairn::cli {
 namespace {
@@ -35,16 +36,9 @@ Status MakeDirectory(const std::string& path, mode_t mode) {
 }
 
 Status WriteReplacing(const std::string& path, const std::string& text) {
-  const std::string temporary = path + ".new";
-  const int fd = open(temporary.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-  if (fd < 0) return ErrnoStatus(errno, "open " + temporary);
-  const bool written =
-      write(fd, text.data(), text.size()) == static_cast<ssize_t>(text.size()) && fsync(fd) == 0;
-  const int error = errno;
-  close(fd);
-  if (!written) return ErrnoStatus(error, "write " + temporary);
-  if (rename(temporary.c_str(), path.c_str()) != 0) return ErrnoStatus(errno, "rename to " + path);
-  return Status::Ok();
+  ReplaceFileOptions options;
+  options.temporary = {".new", 0600};
+  return ReplaceFile(path, text, options);
 }
 
 PartKind KindOf(const std::string& name) {

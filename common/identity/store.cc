@@ -11,10 +11,10 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
-#include "common/durable_files.h"
 #include "common/identity/token.h"
 #include "common/input_text.h"
 #include "common/net/address.h"
+#include "common/replace_file.h"
 
 namespace cairn::identity {
 namespace {
@@ -181,18 +181,9 @@ void AddMasters(const std::vector<std::string>& addresses, std::vector<std::stri
 }
 
 Status WritePrivateFile(const std::string& path, const std::string& content, std::optional<FileOwner> owner) {
-  std::string staged = path + ".XXXXXX";
-  const int fd = mkostemp(staged.data(), O_CLOEXEC);
-  if (fd < 0) return ErrnoStatus(errno, "write " + path);
-  errno = ENOSPC;  // the meaning of a short write
-  const bool written = (!owner || fchown(fd, owner->uid, owner->gid) == 0) &&
-                       write(fd, content.data(), content.size()) == std::ssize(content) && fsync(fd) == 0 &&
-                       rename(staged.c_str(), path.c_str()) == 0;
-  const int error = errno;
-  close(fd);
-  if (written) return SyncDirectory(std::filesystem::path(path).parent_path());
-  unlink(staged.c_str());
-  return ErrnoStatus(error, "write " + path);
+  ReplaceFileOptions options;
+  if (owner) options.prepare = [&](int fd) { return fchown(fd, owner->uid, owner->gid); };
+  return ReplaceFile(path, content, options);
 }
 
 Status SaveIdentity(const Identity& identity, std::optional<FileOwner> owner) {

@@ -80,7 +80,6 @@ Result<std::string> ReplaceClusterKey(const SecurityOptions& options) {
   if (former.ok()) CAIRN_RETURN_IF_ERROR(ReplaceAdminToken(path + ".old-" + ClusterKeyId(*former), *former));
   CAIRN_ASSIGN_OR_RETURN(std::string key, RandomHex(kAdminTokenDigits / 2));
   CAIRN_RETURN_IF_ERROR(ReplaceAdminToken(path, key));
-  CAIRN_RETURN_IF_ERROR(SyncFolderOfKey(path));
   return key;
 }
 

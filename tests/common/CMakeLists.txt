@@ -2,3 +2,4 @@ cairn_test(common_test SOURCES backoff_test.cc checksum_test.cc escape_test.cc s
 cairn_test(daemon_test SOURCES daemon_test.cc DEPS cairn_daemon)
 
 cairn_test(command_pages_test SOURCES command_pages_test.cc DEPS cairn_command_pages)
+cairn_test(replace_file_test SOURCES replace_file_test.cc DEPS cairn_admin_token cairn_power_testing)
