@@ -64,8 +64,8 @@ bool CloneFileOp::TakeFiles(Status* failure) {
     return false;
   }
   if (!waits_.Available(source_, failure) || !waits_.Available(target_, failure)) return false;
-  const bool source_idle = deps_.broker.OthersAtMost(source_, SessionId{}, LeaseMode::kRead, false, id);
-  if (deps_.broker.OthersAtMost(target_, SessionId{}, LeaseMode::kNone, false, id) && source_idle)
+  const bool source_idle = clone_deps_.broker.OthersAtMost(source_, SessionId{}, LeaseMode::kRead, false, id);
+  if (clone_deps_.broker.OthersAtMost(target_, SessionId{}, LeaseMode::kNone, false, id) && source_idle)
     return true;
   // Waiting at both keeps the one that is free from being leased again.
   for (const InodeId file : {source_, target_}) deps_.scheduler.inodes().Wait(file, id);
@@ -73,7 +73,7 @@ bool CloneFileOp::TakeFiles(Status* failure) {
 }
 
 bool CloneFileOp::FitsQuota(Status* failure) {
-  CreditTable& credits = deps_.quota.credits;
+  CreditTable& credits = clone_deps_.quota.credits;
   if (!credits.any_quota()) return true;
   const uint64_t wanted = InodeRecordOf(ShownReader(deps_.meta), source_)->allocated_bytes();
   const uint64_t charged = InodeRecordOf(deps_.meta, target_)->allocated_bytes();
@@ -99,17 +99,17 @@ bool CloneFileOp::FitsQuota(Status* failure) {
 
 // Writes that the log has lost would change the clone too when they come to light.
 bool CloneFileOp::SourceIsDecided(Status* failure) {
-  if (deps_.forgotten.None()) return true;
+  if (clone_deps_.forgotten.None()) return true;
   std::vector<ChunkId> chunks;
   for (const ChunkAt& at : ChunksOfInode(ShownReader(deps_.meta), source_, next_index_, kCloneSliceSlots))
     chunks.push_back(at.chunk);
-  return waits_.Decided(source_, deps_.forgotten.About(chunks), failure);
+  return waits_.Decided(source_, clone_deps_.forgotten.About(chunks), failure);
 }
 
 Progress CloneFileOp::ShareSlice() {
   proto::LogCommand command;
   *command.mutable_credentials() = request_.credentials();
-  command.set_new_epoch(deps_.ids.NextEpoch().value());
+  command.set_new_epoch(clone_deps_.ids.NextEpoch().value());
   proto::CloneSlotsCmd* slice = command.mutable_clone_slots();
   slice->set_source(source_.value());
   slice->set_target(target_.value());
@@ -121,7 +121,7 @@ Progress CloneFileOp::ShareSlice() {
   if (target.size() == InodeRecordOf(ShownReader(deps_.meta), source_)->size()) {
     // No client can replay the clone, so nobody may write to the target before it is durable.
     ReleaseFiles();
-    deps_.reconfigurations.HoldWriters(target_, deps_.pipeline.log_index());
+    clone_deps_.reconfigurations.HoldWriters(target_, deps_.pipeline.log_index());
     return AnswerWhenDurable();
   }
   next_index_ = target.size() / target.chunk_bytes();

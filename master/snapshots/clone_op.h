@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <utility>
 
 #include "master/snapshots/snapshot_op.h"
 
@@ -12,7 +13,7 @@ namespace cairn::master {
 
 class CloneFileOp final : public SnapshotOp {
  public:
-  using SnapshotOp::SnapshotOp;
+  CloneFileOp(SnapshotCall call, const CloneDeps& deps) : SnapshotOp(std::move(call)), clone_deps_(deps) {}
   Progress Step() override;
 
  private:
@@ -25,10 +26,11 @@ class CloneFileOp final : public SnapshotOp {
   Progress ShareSlice();
   void ReleaseFiles();
 
+  const CloneDeps& clone_deps_;
   const InodeId source_{call_.clone().source()};
   const InodeId target_{call_.clone().target()};
-  InodeWaits waits_{deps_.waits, *this, wait_limit_};
-  WriterWait writers_{deps_.quota, *this};
+  InodeWaits waits_{clone_deps_.waits, *this, wait_limit_};
+  WriterWait writers_{clone_deps_.quota, *this};
   bool locked_ = false;
   uint64_t next_index_ = 0;
   int credit_recalls_ = 0;

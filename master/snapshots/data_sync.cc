@@ -23,7 +23,7 @@ constexpr size_t kChunksPerSyncCheck = 256;
 
 }  // namespace
 
-DataSync::DataSync(const SnapshotDeps& deps, proto::SnapshotRecord snapshot, Epoch since, OperationId waiter)
+DataSync::DataSync(const DataSyncDeps& deps, proto::SnapshotRecord snapshot, Epoch since, OperationId waiter)
     : deps_(deps),
       snapshot_(std::move(snapshot)),
       since_(since),

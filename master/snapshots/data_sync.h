@@ -22,7 +22,7 @@ class DataSync {
   enum class Outcome : uint8_t { kWaiting, kDurable, kPowerLost, kStuck };
 
   // `since` was given out before the snapshot's writers were recalled. Answers wake `waiter`.
-  DataSync(const SnapshotDeps& deps, proto::SnapshotRecord snapshot, Epoch since, OperationId waiter);
+  DataSync(const DataSyncDeps& deps, proto::SnapshotRecord snapshot, Epoch since, OperationId waiter);
 
   // One slice of work; call it every few milliseconds.
   Outcome Advance();
@@ -47,7 +47,7 @@ class DataSync {
   InodeId FileInSnapshot(ChunkId chunk, const proto::ChunkRecord& record) const;
   Outcome WaitFor(InodeId file, const proto::ChunkRecord& record);
 
-  const SnapshotDeps& deps_;
+  const DataSyncDeps& deps_;
   const proto::SnapshotRecord snapshot_;
   const Epoch since_;
   const OperationId waiter_;

@@ -30,10 +30,10 @@ Result<proto::SnapshotRecord> CommitPendingSnapshot(const SnapshotDeps& deps, pr
   return record;
 }
 
-Status CommitSnapshotState(const SnapshotDeps& deps, proto::SnapshotRecord record,
+Status CommitSnapshotState(CommitPipeline& pipeline, proto::SnapshotRecord record,
                            proto::SnapshotState state) {
   record.set_state(state);
-  return WriteSnapshotDurably(deps.pipeline, [&](MetaTxn* txn) { SaveSnapshot(txn, record); });
+  return WriteSnapshotDurably(pipeline, [&](MetaTxn* txn) { SaveSnapshot(txn, record); });
 }
 
 std::string SnapshotTitle(const MetaReader& meta, const proto::SnapshotRecord& snapshot) {

@@ -13,7 +13,7 @@ namespace cairn::master {
 
 // Returns the record with its id.
 Result<proto::SnapshotRecord> CommitPendingSnapshot(const SnapshotDeps& deps, proto::SnapshotRecord record);
-Status CommitSnapshotState(const SnapshotDeps& deps, proto::SnapshotRecord record,
+Status CommitSnapshotState(CommitPipeline& pipeline, proto::SnapshotRecord record,
                            proto::SnapshotState state);
 
 // "snapshot NAME of /VOLUME", for messages.

@@ -1,4 +1,5 @@
-// What the classes of this folder use of the rest of the master.
+// What each class of this folder uses of the rest of the master. `meta` is always the live state, with real
+// inode ids.
 //
 // Thread-safety: core thread only.
 #pragma once
@@ -10,8 +11,6 @@
 namespace cairn::master {
 
 class Commander;
-class DeleteAhead;
-class Deletes;
 class EventLog;
 class ForgottenWrites;
 class IdAllocator;
@@ -21,32 +20,69 @@ class ServerRegistry;
 class SpaceGuard;
 class Timers;
 class VolumeGate;
-struct TermIdentity;
 
+// For operations and schedules: the catalog and the volumes' gates, without leases or chunkservers.
 struct SnapshotDeps {
-  const CoreOptions& options;
-  const TermIdentity& identity;
   const RoundClock& time;
-  Timers& timers;
   Scheduler& scheduler;
   CommitPipeline& pipeline;
-  const MetaReader& meta;  // the live state, with real inode ids
-  IdAllocator& ids;
+  const MetaReader& meta;
   SpaceGuard& space;
   EventLog& events;
+  SessionRegistry& sessions;
+  VolumeGate& gate;
+};
+
+struct DataSyncDeps {
+  const CoreOptions& options;
+  const RoundClock& time;
+  Scheduler& scheduler;
+  const MetaReader& meta;
   ServerRegistry& servers;
   Commander& commander;
+};
+
+struct SnapshotRemoverDeps {
+  const RoundClock& time;
+  Timers& timers;
+  CommitPipeline& pipeline;
+  const MetaReader& meta;
   SessionRegistry& sessions;
   LeaseTable& leases;
   LeaseBroker& broker;
   VolumeGate& gate;
+};
+
+struct StagingDeps {
+  const RoundClock& time;
+  Timers& timers;
+  Scheduler& scheduler;
+  CommitPipeline& pipeline;
+  const MetaReader& meta;
+  IdAllocator& ids;
+  EventLog& events;
+  SessionRegistry& sessions;
+  VolumeGate& gate;
+};
+
+// What taking a snapshot needs besides SnapshotDeps, to pause writers and sync their data.
+struct TakeDeps {
+  const CoreOptions& options;
+  IdAllocator& ids;
+  LeaseTable& leases;
+  LeaseBroker& broker;
+  ForgottenWrites& forgotten;
+  Recoveries& recoveries;
+  DataSyncDeps sync;
+};
+
+// What cloning a file needs besides SnapshotDeps.
+struct CloneDeps {
+  IdAllocator& ids;
+  LeaseBroker& broker;
   ForgottenWrites& forgotten;
   Reconfigurations& reconfigurations;
-  Deletes& deletes;
-  Recoveries& recoveries;
-  DeleteAhead& delete_ahead;
   const QuotaDeps& quota;
-  const RequestOp::Deps& base;
   const InodeWaits::Deps& waits;
 };
 

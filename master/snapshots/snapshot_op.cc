@@ -18,7 +18,7 @@ constexpr int64_t kUnfinishedAfterNanos = 500 * kNanosPerMilli;
 }  // namespace
 
 SnapshotOp::SnapshotOp(SnapshotCall call)
-    : RequestOp(call.deps.base, call.session, std::move(call.envelope)),
+    : RequestOp(call.base, call.session, std::move(call.envelope)),
       deps_(call.deps),
       call_(std::move(call.request)),
       began_ns_(call.deps.time.now()) {}

@@ -14,6 +14,7 @@ namespace cairn::master {
 
 struct SnapshotCall {
   const SnapshotDeps& deps;
+  const RequestOp::Deps& base;
   SessionId session;
   proto::Request envelope;
   proto::SnapshotRequest request;

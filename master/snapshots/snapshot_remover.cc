@@ -13,7 +13,7 @@
 
 namespace cairn::master {
 
-SnapshotRemover::SnapshotRemover(const SnapshotDeps& deps)
+SnapshotRemover::SnapshotRemover(const SnapshotRemoverDeps& deps)
     : deps_(deps), slices_(deps.time.clock(), deps.timers, [this] { return TrimNext(); }) {}
 
 void SnapshotRemover::Start() {
@@ -36,14 +36,14 @@ Result<bool> SnapshotRemover::Remove(const proto::SnapshotRecord& snapshot, Oper
                                          "' is being received: remove it afterwards");
   }
   if (!RecallSnapshotViews(deps_.meta, deps_.leases, deps_.broker, snapshot, operation)) return false;
-  CAIRN_RETURN_IF_ERROR(CommitSnapshotState(deps_, snapshot, proto::SNAPSHOT_REMOVING));
+  CAIRN_RETURN_IF_ERROR(CommitSnapshotState(deps_.pipeline, snapshot, proto::SNAPSHOT_REMOVING));
   removing_[snapshot.volume()].insert(snapshot.id());
   slices_.Run();
   return true;
 }
 
 void SnapshotRemover::Discard(const proto::SnapshotRecord& snapshot) {
-  const Status status = CommitSnapshotState(deps_, snapshot, proto::SNAPSHOT_REMOVING);
+  const Status status = CommitSnapshotState(deps_.pipeline, snapshot, proto::SNAPSHOT_REMOVING);
   CAIRN_LOG(Info, "discarding the pending {}: {}", SnapshotTitle(deps_.meta, snapshot), status.ToString());
   if (status.ok()) removing_[snapshot.volume()].insert(snapshot.id());
 }

@@ -16,7 +16,7 @@ namespace cairn::master {
 
 class SnapshotRemover {
  public:
-  explicit SnapshotRemover(const SnapshotDeps& deps);
+  explicit SnapshotRemover(const SnapshotRemoverDeps& deps);
 
   // Resumes the removals of earlier terms.
   void Start();
@@ -33,7 +33,7 @@ class SnapshotRemover {
  private:
   bool TrimNext();
 
-  const SnapshotDeps& deps_;
+  const SnapshotRemoverDeps& deps_;
   std::vector<proto::SnapshotRecord> abandoned_;
   std::map<uint64_t, std::set<uint64_t>> removing_;  // snapshots by volume
   uint64_t last_volume_ = 0;                         // volumes take turns

@@ -28,16 +28,16 @@ class UnknownSnapshotOp final : public RequestOp {
 }  // namespace
 
 struct SnapshotService::Parts {
-  explicit Parts(const SnapshotDeps& given) : deps(given) {}
+  explicit Parts(const Deps& given) : deps(given) {}
 
-  const SnapshotDeps deps;
-  SnapshotRemover remover{deps};
-  SnapshotTaker taker{deps, remover};
-  ScheduleRunner schedules{deps, taker, remover};
-  StagingDriver stagings{deps, taker};
+  const Deps deps;
+  SnapshotRemover remover{deps.remover};
+  SnapshotTaker taker{deps.common, deps.take, remover};
+  ScheduleRunner schedules{deps.common, taker, remover};
+  StagingDriver stagings{deps.staging, taker};
 };
 
-SnapshotService::SnapshotService(const SnapshotDeps& deps) : parts_(std::make_unique<Parts>(deps)) {}
+SnapshotService::SnapshotService(const Deps& deps) : parts_(std::make_unique<Parts>(deps)) {}
 
 SnapshotService::~SnapshotService() = default;
 
@@ -54,7 +54,7 @@ void SnapshotService::Tick() {
 }
 
 std::unique_ptr<Operation> SnapshotService::MakeOperation(SessionId session, proto::Request request) {
-  SnapshotCall call{parts_->deps, session, std::move(request), {}};
+  SnapshotCall call{parts_->deps.common, parts_->deps.base, session, std::move(request), {}};
   if (!call.request.ParseFromString(call.envelope.snapshot())) call.request.Clear();
   switch (call.request.op_case()) {
     case proto::SnapshotRequest::kList:
@@ -68,7 +68,7 @@ std::unique_ptr<Operation> SnapshotService::MakeOperation(SessionId session, pro
     case proto::SnapshotRequest::kChanges:
       return std::make_unique<ListChangesOp>(std::move(call));
     case proto::SnapshotRequest::kClone:
-      return std::make_unique<CloneFileOp>(std::move(call));
+      return std::make_unique<CloneFileOp>(std::move(call), parts_->deps.clone);
     case proto::SnapshotRequest::kRestore:
       return std::make_unique<RestoreSnapshotOp>(std::move(call), parts_->stagings);
     case proto::SnapshotRequest::kReceive:

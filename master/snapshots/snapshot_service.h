@@ -11,7 +11,17 @@ namespace cairn::master {
 
 class SnapshotService {
  public:
-  explicit SnapshotService(const SnapshotDeps& deps);
+  // The service only hands these to its parts.
+  struct Deps {
+    const RequestOp::Deps& base;
+    SnapshotDeps common;
+    SnapshotRemoverDeps remover;
+    StagingDeps staging;
+    TakeDeps take;
+    CloneDeps clone;
+  };
+
+  explicit SnapshotService(const Deps& deps);
   ~SnapshotService();
 
   // Picks up what the last term left, before any request is served.

@@ -77,7 +77,7 @@ Result<TakeProgress> SnapshotTaker::Take(const proto::SnapshotRecord& wanted, co
     if (failures_.size() == kMaxTakeFailures) failures_.pop_front();
     failures_.push_back({volume, guid, status});
   };
-  auto operation = std::make_unique<TakeSnapshotOp>(deps_, remover_, wanted, actor, failed);
+  auto operation = std::make_unique<TakeSnapshotOp>(deps_, take_deps_, remover_, wanted, actor, failed);
   running_[volume] = {wanted.guid(), deps_.scheduler.StartOperation(std::move(operation))};
   return TakeProgress{.text = "writers are flushing"};
 }

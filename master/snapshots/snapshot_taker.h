@@ -24,7 +24,8 @@ struct TakeProgress {
 
 class SnapshotTaker {
  public:
-  SnapshotTaker(const SnapshotDeps& deps, SnapshotRemover& remover) : deps_(deps), remover_(remover) {}
+  SnapshotTaker(const SnapshotDeps& deps, const TakeDeps& take_deps, SnapshotRemover& remover)
+      : deps_(deps), take_deps_(take_deps), remover_(remover) {}
 
   // Why Take would refuse at once: a bad or used name or guid, or too many snapshots.
   Status Check(const proto::SnapshotRecord& wanted) const;
@@ -45,6 +46,7 @@ class SnapshotTaker {
   };
 
   const SnapshotDeps& deps_;
+  const TakeDeps& take_deps_;
   SnapshotRemover& remover_;
   std::map<uint64_t, Running> running_;  // by volume
   std::deque<Failure> failures_;         // the latest that nobody has asked for yet

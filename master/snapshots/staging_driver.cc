@@ -132,7 +132,7 @@ class StagingDriver::DriveOp final : public Operation {
   }
 
   StagingDriver& owner_;
-  const SnapshotDeps& deps_;
+  const StagingDeps& deps_;
   const uint64_t volume_;
   Timers::Id timer_{-1, 0};
   int64_t closing_since_ns_ = 0;

@@ -20,7 +20,7 @@ inline constexpr int64_t kStagingPauseNanos = kNanosPerMilli;
 
 class StagingDriver {
  public:
-  StagingDriver(const SnapshotDeps& deps, SnapshotTaker& taker) : deps_(deps), taker_(taker) {}
+  StagingDriver(const StagingDeps& deps, SnapshotTaker& taker) : deps_(deps), taker_(taker) {}
 
   void Start();
   void Tick();
@@ -39,7 +39,7 @@ class StagingDriver {
 
   void Drive(uint64_t volume);
 
-  const SnapshotDeps& deps_;
+  const StagingDeps& deps_;
   SnapshotTaker& taker_;
   std::map<uint64_t, OperationId> running_;  // by volume, until its staging is done
 };

@@ -26,9 +26,10 @@ constexpr std::array<int64_t, 6> kWriterPauseMillis{800, 800, 800, 1600, 3200, 6
 
 }  // namespace
 
-TakeSnapshotOp::TakeSnapshotOp(const SnapshotDeps& deps, SnapshotRemover& remover,
+TakeSnapshotOp::TakeSnapshotOp(const SnapshotDeps& deps, const TakeDeps& take_deps, SnapshotRemover& remover,
                                proto::SnapshotRecord wanted, std::string actor, Failed failed)
     : deps_(deps),
+      take_deps_(take_deps),
       remover_(remover),
       wanted_(std::move(wanted)),
       actor_(std::move(actor)),
@@ -69,9 +70,10 @@ Progress TakeSnapshotOp::Begin() {
     return Poll();
   }
   // After a lost log tail, files may be longer than on record. A server that is down never ends that doubt.
-  if (!deps_.forgotten.None() && now_ns - phase_since_ns_ < deps_.options.write_timeout_ms * kNanosPerMilli)
+  if (!take_deps_.forgotten.None() &&
+      now_ns - phase_since_ns_ < take_deps_.options.write_timeout_ms * kNanosPerMilli)
     return Poll();
-  began_ = deps_.ids.NextEpoch();
+  began_ = take_deps_.ids.NextEpoch();
   RecallWriters();
   if (!writers_.empty())
     CAIRN_LOG(Info, "{} waits for {} written files", SnapshotTitle(deps_.meta, wanted_), writers_.size());
@@ -84,7 +86,7 @@ Progress TakeSnapshotOp::Flush() {
   if (writers_.size() < before) phase_since_ns_ = deps_.time.now();
   // A client that ignores its recall has lost the lease well before this.
   const int64_t patience_ns =
-      3 * (deps_.options.session_lease_ms + deps_.options.write_timeout_ms) * kNanosPerMilli;
+      3 * (take_deps_.options.session_lease_ms + take_deps_.options.write_timeout_ms) * kNanosPerMilli;
   if (deps_.time.now() - phase_since_ns_ < patience_ns) return Poll();
   return GiveUp({StatusCode::kBusy,
                  "after " + FormatSeconds(patience_ns) + ", " + WaitReason() + "; see `cairn status`"});
@@ -105,7 +107,7 @@ Progress TakeSnapshotOp::Pause() {
   pending_ = *std::move(record);
   // Its base is durable and the receiver has synced the rest, so the closed volume waits for no chunkserver.
   if (wanted_.received()) return Enter(Phase::kPublishing);
-  sync_.emplace(deps_, *pending_, began_, id);
+  sync_.emplace(take_deps_.sync, *pending_, began_, id);
   return Enter(Phase::kSyncing);
 }
 
@@ -124,8 +126,9 @@ Progress TakeSnapshotOp::Sync() {
 }
 
 Progress TakeSnapshotOp::Publish() {
-  if (!RecallSnapshotViews(deps_.meta, deps_.leases, deps_.broker, *pending_, id)) return Progress::kWaiting;
-  if (const Status ready = CommitSnapshotState(deps_, *pending_, proto::SNAPSHOT_READY); !ready.ok())
+  if (!RecallSnapshotViews(deps_.meta, take_deps_.leases, take_deps_.broker, *pending_, id))
+    return Progress::kWaiting;
+  if (const Status ready = CommitSnapshotState(deps_.pipeline, *pending_, proto::SNAPSHOT_READY); !ready.ok())
     return GiveUp(ready);
   // Schedules and mirrors would push everything else out of the event log.
   if (wanted_.schedule().empty() && !IsMirrorSnapshot(deps_.meta, wanted_.volume(), wanted_.name())) {
@@ -139,18 +142,18 @@ Progress TakeSnapshotOp::Publish() {
 void TakeSnapshotOp::RecallWriters() {
   writers_.clear();
   for (const InodeId file : deps_.gate.WrittenFiles(wanted_.volume())) {
-    const HeldLease* held = deps_.leases.Find(file, deps_.leases.Writer(file));
+    const HeldLease* held = take_deps_.leases.Find(file, take_deps_.leases.Writer(file));
     writers_.emplace_back(file, held == nullptr ? Epoch() : held->number);
-    deps_.broker.SendRecalls(
-        deps_.leases.RecallOthers(file, SessionId{}, LeaseMode::kRead, false, deps_.time.now()));
+    take_deps_.broker.SendRecalls(
+        take_deps_.leases.RecallOthers(file, SessionId{}, LeaseMode::kRead, false, deps_.time.now()));
   }
 }
 
 bool TakeSnapshotOp::WritersDone() {
   std::erase_if(writers_, [this](const std::pair<InodeId, Epoch>& lease) {
-    const HeldLease* held = deps_.leases.Find(lease.first, deps_.leases.Writer(lease.first));
+    const HeldLease* held = take_deps_.leases.Find(lease.first, take_deps_.leases.Writer(lease.first));
     return (held == nullptr || held->number != lease.second) &&
-           deps_.recoveries.Running(lease.first) == nullptr;
+           take_deps_.recoveries.Running(lease.first) == nullptr;
   });
   return writers_.empty();
 }

@@ -22,8 +22,8 @@ class TakeSnapshotOp final : public Operation {
  public:
   using Failed = std::function<void(const Status&)>;
 
-  TakeSnapshotOp(const SnapshotDeps& deps, SnapshotRemover& remover, proto::SnapshotRecord wanted,
-                 std::string actor, Failed failed);
+  TakeSnapshotOp(const SnapshotDeps& deps, const TakeDeps& take_deps, SnapshotRemover& remover,
+                 proto::SnapshotRecord wanted, std::string actor, Failed failed);
   Progress Step() override;
   std::string WaitReason() const override;
 
@@ -46,6 +46,7 @@ class TakeSnapshotOp final : public Operation {
   void Undo();
 
   const SnapshotDeps& deps_;
+  const TakeDeps& take_deps_;
   SnapshotRemover& remover_;
   const proto::SnapshotRecord wanted_;
   const std::string actor_;
