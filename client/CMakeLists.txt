@@ -16,7 +16,7 @@ add_subdirectory(data)
 # The session with the master (session/) and what is cached under leases (cache/).
 cairn_library(cairn_client_convert
   SOURCES session/convert.cc
-  DEPS cairn_proto cairn_common)
+  DEPS cairn_request_traits cairn_proto cairn_common)
 cairn_library(cairn_client_session
   SOURCES
     session/session.cc

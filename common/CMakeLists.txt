@@ -23,6 +23,7 @@ cairn_library(cairn_command_pages SOURCES command_pages.cc daemon_flags.cc DEPS 
 # (common/replication/CMakeLists.txt)
 add_subdirectory(replication)
 add_subdirectory(locks)
+add_subdirectory(requests)
 add_subdirectory(security)
 add_subdirectory(wire)
 add_subdirectory(net)

@@ -3,6 +3,7 @@
 
 #include "client/cache/lease_cache.h"
 #include "client/session/convert.h"
+#include "common/requests/request_traits.h"
 
 namespace cairn::client {
 
@@ -84,37 +85,9 @@ void LeaseCache::DoubtLocked(const proto::Request& request, const proto::Reply& 
     ForgetNameLocked(parent, name);
     if (Node* node = HeldLocked(InodeId(parent)); node != nullptr && node->directory) DropListingLocked(*node->directory);
   };
-  switch (request.op_case()) {
-    case proto::Request::kCreate:
-      forget_name(request.create().parent(), request.create().name());
-      break;
-    case proto::Request::kMkdir:
-      forget_name(request.mkdir().parent(), request.mkdir().name());
-      break;
-    case proto::Request::kMknod:
-      forget_name(request.mknod().parent(), request.mknod().name());
-      break;
-    case proto::Request::kSymlink:
-      forget_name(request.symlink().parent(), request.symlink().name());
-      break;
-    case proto::Request::kLink:
-      forget_name(request.link().new_parent(), request.link().new_name());
-      break;
-    case proto::Request::kUnlink:
-      forget_name(request.unlink().parent(), request.unlink().name());
-      break;
-    case proto::Request::kRmdir:
-      forget_name(request.rmdir().parent(), request.rmdir().name());
-      break;
-    case proto::Request::kRename:
-      forget_name(request.rename().parent(), request.rename().name());
-      forget_name(request.rename().new_parent(), request.rename().new_name());
-      break;
-    case proto::Request::kUndelete:
-      forget_name(reply.entry().parent_attr().inode(), request.undelete().new_name());
-      break;
-    default:
-      break;
+  for (const RequestTarget& target : TraitsOf(request).targets) {
+    // An undelete may leave the directory to the master.
+    if (target.name != nullptr) forget_name(request.has_undelete() ? reply.entry().parent_attr().inode() : target.inode, *target.name);
   }
   const proto::RemoveResult& removed = reply.remove();
   for (const proto::Attr* attr : {&reply.entry().attr(), &reply.entry().parent_attr(), &reply.layout().attr(), &removed.inode_attr(),
@@ -225,37 +198,22 @@ void LeaseCache::ApplyEntryLocked(const proto::Request& request, const proto::En
   if (!entry.symlink_target().empty()) {
     if (Node* node = HeldLocked(inode)) node->symlink = entry.symlink_target();
   }
-  switch (request.op_case()) {
-    case proto::Request::kLookup:
-      StoreNameLocked(request.lookup().parent(), request.lookup().name(), inode);
-      if (Node* node = HeldLocked(inode)) node->looked_up = true;
-      break;
-    case proto::Request::kCreate:
-      if (!request.create().staged()) ChangedNameLocked(request.create().parent(), request.create().name(), inode);
-      break;
-    case proto::Request::kMkdir:
-      ChangedNameLocked(request.mkdir().parent(), request.mkdir().name(), inode);
-      // Made by this client a moment ago: whoever else puts something into it has to recall the lease first.
-      if (Node* made = HeldLocked(inode); made != nullptr && !made->directory) {
-        made->directory = std::make_unique<Directory>();
-        made->directory->listing_end = made->directory->complete = true;
-      }
-      break;
-    case proto::Request::kMknod:
-      ChangedNameLocked(request.mknod().parent(), request.mknod().name(), inode);
-      break;
-    case proto::Request::kSymlink:
-      ChangedNameLocked(request.symlink().parent(), request.symlink().name(), inode);
-      break;
-    case proto::Request::kLink:
-      ChangedNameLocked(request.link().new_parent(), request.link().new_name(), inode);
-      break;
-    case proto::Request::kUndelete:
-      if (!request.undelete().new_name().empty())
-        ChangedNameLocked(entry.parent_attr().inode(), request.undelete().new_name(), inode);
-      break;
-    default:
-      break;
+  if (request.has_lookup()) {
+    StoreNameLocked(request.lookup().parent(), request.lookup().name(), inode);
+    if (Node* node = HeldLocked(inode)) node->looked_up = true;
+  } else if (request.has_undelete()) {
+    if (!request.undelete().new_name().empty())
+      ChangedNameLocked(entry.parent_attr().inode(), request.undelete().new_name(), inode);
+  } else if (!request.create().staged()) {
+    for (const RequestTarget& target : TraitsOf(request).targets) {
+      if (target.new_name) ChangedNameLocked(target.inode, *target.name, inode);
+    }
+  }
+  if (!request.has_mkdir()) return;
+  // Made by this client a moment ago: whoever else puts something into it has to recall the lease first.
+  if (Node* made = HeldLocked(inode); made != nullptr && !made->directory) {
+    made->directory = std::make_unique<Directory>();
+    made->directory->listing_end = made->directory->complete = true;
   }
 }
 

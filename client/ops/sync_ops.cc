@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "common/mutex.h"
+#include "common/requests/request_traits.h"
 
 namespace cairn::client {
 namespace {
@@ -57,26 +58,15 @@ void SyncOps::NoteChanges(const proto::Request& request, const proto::Reply& rep
       if (request.has_lease()) file.synced_tenure = 0;  // others may have had it; and it may have truncated
     });
   };
-  switch (request.op_case()) {
-    case proto::Request::kWriteBack:
-      for (const proto::InodeCommit& commit : request.write_back().commits()) note(commit.inode());
-      break;
-    case proto::Request::kAnnounce:
-      return note(request.announce().inode());
-    case proto::Request::kLease:
-      return note(request.lease().inode());
-    case proto::Request::kSetAttr:
-      return note(request.set_attr().inode());
-    case proto::Request::kSetXattr:
-      return note(request.set_xattr().inode());
-    case proto::Request::kRemoveXattr:
-      return note(request.remove_xattr().inode());
-    default:
-      if (reply.has_entry()) note(reply.entry().attr().inode());
-      if (reply.has_remove()) {
-        note(reply.remove().inode_attr().inode());
-        note(reply.remove().replaced_attr().inode());
-      }
+  if (request.has_write_back()) {
+    for (const proto::InodeCommit& commit : request.write_back().commits()) note(commit.inode());
+  } else if (const RequestTraits traits = TraitsOf(request); traits.Has(RequestTraits::kDirtiesSubject)) {
+    note(traits.targets.subject());
+  } else if (reply.has_entry()) {
+    note(reply.entry().attr().inode());
+  } else if (reply.has_remove()) {
+    note(reply.remove().inode_attr().inode());
+    note(reply.remove().replaced_attr().inode());
   }
 }
 

@@ -7,6 +7,7 @@
 #include "client/session/convert.h"
 #include "client/session/wait_limit.h"
 #include "common/log.h"
+#include "common/requests/request_traits.h"
 
 namespace cairn::client {
 namespace {
@@ -23,16 +24,9 @@ constexpr auto kPoll = milliseconds(50);  // how soon an interruption is noticed
 
 constexpr auto kRepeatPause = milliseconds(300);
 
-// The write pipeline repeats its own requests, with the state that it has by then.
-bool MayRepeat(const proto::Request& request) {
-  return !request.has_announce() && !request.has_chunk_trouble() && !request.has_write_back();
-}
+bool MayRepeat(const proto::Request& request) { return !TraitsOf(request).Has(RequestTraits::kPipelined); }
 
-// What is sent from inside a file's gate, or to end a lease. None of it is answered with a lease.
-bool NeededToReturnLease(const proto::Request& request) {
-  return !MayRepeat(request) || request.has_layout() || request.has_release() || request.has_close_orphans() ||
-         request.has_sync() || request.set_attr().has_size();
-}
+bool NeededToReturnLease(const proto::Request& request) { return TraitsOf(request).Has(RequestTraits::kReturnsLease); }
 
 Status PauseForChunkservers(steady_clock::time_point until) {
   while (steady_clock::now() < until) {

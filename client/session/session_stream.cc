@@ -8,6 +8,7 @@
 #include "client/session/session.h"
 #include "common/features.h"
 #include "common/log.h"
+#include "common/requests/request_traits.h"
 #include "common/wire/frame.h"
 
 namespace cairn::client {
@@ -21,53 +22,6 @@ constexpr size_t kMaxKeptBytes = 16 << 20;
 constexpr int64_t kWatchfulRenewalMs = 500;
 // One refusal may only mean that the mode just changed, or that the certificate is due for renewal.
 constexpr int kRefusalsBeforeFailing = 3;
-
-// A reply to these never changes anything and can be asked for in another session.
-bool IsRead(const proto::Request& request) {
-  switch (request.op_case()) {
-    case proto::Request::kLookup:
-    case proto::Request::kGetAttr:
-    case proto::Request::kReadDir:
-    case proto::Request::kReadLink:
-    case proto::Request::kGetXattr:
-    case proto::Request::kListXattr:
-    case proto::Request::kStatFs:
-    case proto::Request::kLayout:
-    case proto::Request::kCapabilities:
-    case proto::Request::kUsage:
-    case proto::Request::kBandwidth:
-    case proto::Request::kAccess:
-    case proto::Request::kCheckWithin:
-    case proto::Request::kCompare:
-    case proto::Request::kGetPolicy:
-    case proto::Request::kSync:
-    // File locks: a new session begins without any, and asks for them as the old one did.
-    case proto::Request::kLock:
-    case proto::Request::kTestLock:
-    case proto::Request::kCancelLock:
-    case proto::Request::kReturnLocks:
-      return true;
-    default:
-      return false;
-  }
-}
-
-// These name a lease of the session that was lost.
-bool NeedsLease(const proto::Request& request) {
-  switch (request.op_case()) {
-    case proto::Request::kAnnounce:
-    case proto::Request::kCredit:
-    case proto::Request::kWriteBack:
-    case proto::Request::kChunkTrouble:
-    case proto::Request::kRelease:
-    case proto::Request::kLease:
-    case proto::Request::kCloseOrphans:
-    case proto::Request::kAccessed:  // after what others did meanwhile it would come too late
-      return true;
-    default:
-      return false;
-  }
-}
 
 }  // namespace
 
@@ -283,15 +237,16 @@ void Session::FailForLostSession() {
   answers_.Clear();
   for (auto it = pending_.begin(); it != pending_.end();) {
     const auto& call = it->second;
-    const proto::Request& request = call->message->request();
-    const bool keep = !call->done && (IsRead(request) || (!call->written && !NeedsLease(request)));
+    using Loss = RequestTraits::SessionLoss;
+    const Loss loss = TraitsOf(call->message->request()).session_loss;
+    const bool keep = !call->done && (loss == Loss::kResend || (!call->written && loss == Loss::kInDoubt));
     if (keep) {
       ++it;
       continue;
     }
     if (!call->done) {
       call->failure =
-          NeedsLease(request)
+          loss == Loss::kLeaseLost
               ? Status(StatusCode::kLeaseLost, "the session with the master was lost, and with it the lease")
               : Status(StatusCode::kMayHaveCommitted,
                        "the session with the master was lost before the operation was answered; it may have "

@@ -33,9 +33,11 @@ Progress FileLockOp::Try() {
         return Fail(Status(StatusCode::kNotFound, "nothing waits under this ticket"));
       }
       return Reply({});
-    default:
+    case proto::Request::kReturnLocks:
       deps_.file_locks.Return(session, request_.return_locks());
       return Reply({});
+    default:
+      return Fail(Status(StatusCode::kNotSupported, "this master does not know the request"));
   }
 }
 

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/log.h"
+#include "common/requests/request_traits.h"
 #include "master/chunks/reconfigurations.h"
 #include "master/chunks/reconfigure_op.h"
 #include "master/chunks/recover_op.h"
@@ -35,9 +36,7 @@ std::vector<ChunkId> Sorted(std::vector<ChunkId> chunks) {
   return chunks;
 }
 
-bool Creates(proto::Request::OpCase op) {
-  return op == proto::Request::kCreate || op == proto::Request::kMkdir || op == proto::Request::kMknod || op == proto::Request::kSymlink;
-}
+bool Creates(const proto::Request& request) { return TraitsOf(request).Has(RequestTraits::kCreatesInode); }
 
 bool LeavesWhiteout(const proto::Request& request) { return (request.rename().flags() & RENAME_WHITEOUT) != 0; }
 
@@ -130,11 +129,7 @@ bool MutationOp::BuildCommand(proto::LogCommand* command) const {
 bool MutationOp::NeedsRecalls() const { return request_.op_case() != proto::Request::kAnnounce; }
 
 // Allowed although the master's disk is nearly full: what makes room again.
-bool MutationOp::FreesSpace() const {
-  return request_.op_case() == proto::Request::kUnlink || request_.op_case() == proto::Request::kRmdir ||
-         request_.op_case() == proto::Request::kRemoveXattr ||
-         request_.op_case() == proto::Request::kTrashPurge || (request_.has_set_attr() && request_.set_attr().has_size());
-}
+bool MutationOp::FreesSpace() const { return TraitsOf(request_).Has(RequestTraits::kFreesSpace); }
 
 InodeId MutationOp::ParentForPlacement() const {
   return request_.op_case() == proto::Request::kCreate ? InodeId(request_.create().parent()) : InodeId{};
@@ -282,7 +277,7 @@ Progress MutationOp::Try() {
   command.set_new_epoch(deps_.ids.NextEpoch().value());
   if (!std::exchange(tried_at_once_, true) && !deps_.sessions.InGrace(deps_.time.now()) && quota_.PlainlyFits()) {
     std::optional<Progress> done;
-    if (Creates(request_.op_case())) done = CreateAtOnce(command);
+    if (Creates(request_)) done = CreateAtOnce(command);
     if (request_.has_unlink()) done = UnlinkAtOnce(command);
     if (RemovesNoFile(deps_.meta, request_)) done = LeavesWhiteout(request_) ? CreateAtOnce(command) : ChangeAtOnce(command);
     if (done) return *done;
@@ -411,7 +406,7 @@ std::optional<Progress> MutationOp::ChangeAtOnce(proto::LogCommand& command) {
 Progress MutationOp::ApplyNow(const Effects& preview, proto::LogCommand command) {
   const Status placed = opener_.AddPlacements(preview, ParentForPlacement(), &command);
   if (!placed.ok()) return opener_.WaitsForServers(placed) ? Progress::kWaiting : Fail(placed);
-  if (Creates(request_.op_case()) || LeavesWhiteout(request_)) command.set_new_inode(deps_.ids.NextInode().value());
+  if (Creates(request_) || LeavesWhiteout(request_)) command.set_new_inode(deps_.ids.NextInode().value());
   const bool deletes = request_.has_unlink() && procedure_ != nullptr;
   const InodeId parent(request_.unlink().parent());
   const auto dentry = deletes ? LoadDentry(deps_.meta, parent, request_.unlink().name()) : std::nullopt;

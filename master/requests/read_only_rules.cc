@@ -1,5 +1,6 @@
 #include "master/requests/read_only_rules.h"
 
+#include "common/requests/request_traits.h"
 #include "master/state/mirrors.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
@@ -21,15 +22,11 @@ bool NamesSnapshotsDirectory(const MetaReader& shown, uint64_t parent, std::stri
   return entry && IsSnapshotsDirectory(InodeId(entry->inode()));
 }
 
-Status CheckNameCreatable(const MetaReader& shown, uint64_t parent, const std::string& name) {
-  if (NamesSnapshotsDirectory(shown, parent, name))
-    return {StatusCode::kAlreadyExists, "'" + name + "' exists: it holds the volume's snapshots"};
-  return CheckInodeWritable(shown, parent);
-}
-
-Status CheckNameChangeable(const MetaReader& shown, uint64_t parent, const std::string& name) {
-  return NamesSnapshotsDirectory(shown, parent, name) ? RefuseSnapshotChange()
-                                                      : CheckInodeWritable(shown, parent);
+Status CheckTargetWritable(const MetaReader& shown, const RequestTarget& target) {
+  if (target.name == nullptr || !NamesSnapshotsDirectory(shown, target.inode, *target.name))
+    return CheckInodeWritable(shown, target.inode);
+  if (!target.new_name) return RefuseSnapshotChange();
+  return {StatusCode::kAlreadyExists, "'" + *target.name + "' exists: it holds the volume's snapshots"};
 }
 
 }  // namespace
@@ -44,47 +41,20 @@ Status CheckInodeWritable(const MetaReader& shown, uint64_t inode) {
 }
 
 Status CheckRequestWritable(const MetaReader& shown, const proto::Request& request) {
-  using Op = proto::Request;
-  switch (request.op_case()) {
-    case Op::kCreate:
-      return CheckNameCreatable(shown, request.create().parent(), request.create().name());
-    case Op::kMkdir:
-      return CheckNameCreatable(shown, request.mkdir().parent(), request.mkdir().name());
-    case Op::kMknod:
-      return CheckNameCreatable(shown, request.mknod().parent(), request.mknod().name());
-    case Op::kSymlink:
-      return CheckNameCreatable(shown, request.symlink().parent(), request.symlink().name());
-    case Op::kLink:
-      CAIRN_RETURN_IF_ERROR(
-          CheckNameCreatable(shown, request.link().new_parent(), request.link().new_name()));
-      return CheckInodeWritable(shown, request.link().inode());
-    case Op::kUndelete:
-      CAIRN_RETURN_IF_ERROR(CheckInodeWritable(shown, request.undelete().inode()));
-      return CheckNameCreatable(shown, request.undelete().new_parent(), request.undelete().new_name());
-    case Op::kUnlink:
-      return CheckNameChangeable(shown, request.unlink().parent(), request.unlink().name());
-    case Op::kRmdir:
-      return CheckNameChangeable(shown, request.rmdir().parent(), request.rmdir().name());
-    case Op::kRename:
-      CAIRN_RETURN_IF_ERROR(CheckNameChangeable(shown, request.rename().parent(), request.rename().name()));
-      return CheckNameChangeable(shown, request.rename().new_parent(), request.rename().new_name());
-    case Op::kSetAttr:
-      return CheckInodeWritable(shown, request.set_attr().inode());
-    case Op::kSetXattr:
-      return CheckInodeWritable(shown, request.set_xattr().inode());
-    case Op::kRemoveXattr:
-      return CheckInodeWritable(shown, request.remove_xattr().inode());
-    case Op::kSetPolicy:  // a mirror has policies of its own
-      return IsSnapshotInode(InodeId(request.set_policy().inode())) ? RefuseSnapshotChange() : Status::Ok();
-    case Op::kLease:
-      if (request.lease().mode() != proto::LEASE_WRITE) return Status::Ok();
-      return CheckInodeWritable(shown, request.lease().inode());
-    case Op::kAccess:
-      if ((request.access().mask() & kMayWrite) == 0) return Status::Ok();
-      return CheckInodeWritable(shown, request.access().inode());
-    default:
-      return Status::Ok();
+  using ReadOnly = RequestTraits::ReadOnly;
+  const RequestTraits traits = TraitsOf(request);
+  if (traits.read_only == ReadOnly::kAllowed || traits.read_only == ReadOnly::kHandlerDecides)
+    return Status::Ok();
+  // Without targets, nothing shows that the request is harmless.
+  if (traits.targets.empty()) return {StatusCode::kNotSupported, "this master does not know the request"};
+  for (const RequestTarget& target : traits.targets) {
+    if (traits.read_only == ReadOnly::kRefused) {
+      CAIRN_RETURN_IF_ERROR(CheckTargetWritable(shown, target));
+    } else if (IsSnapshotInode(InodeId(target.inode))) {
+      return RefuseSnapshotChange();
+    }
   }
+  return Status::Ok();
 }
 
 void MarkReadOnly(const MetaReader& shown, proto::Reply* reply) {

@@ -22,9 +22,6 @@ namespace cairn::master {
 
 class ContentComparer;
 
-// Whether the result is stored, so that a repeat of the request is answered without applying it again.
-bool IsMutation(proto::Request::OpCase op);
-
 struct RequestFactory {
   std::unique_ptr<Operation> MakeOperation(SessionId session, proto::Request request) const;
 

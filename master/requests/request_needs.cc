@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string>
 
+#include "common/requests/request_traits.h"
 #include "master/requests/snapshot_needs.h"
 #include "master/requests/transaction_request.h"
 #include "master/sessions/lease_table.h"
@@ -179,68 +180,19 @@ void TrimAccessTimes(const InodeAccess& access, proto::AccessedOp* op) {
   files.erase(std::remove_if(files.begin(), files.end(), refused), files.end());
 }
 
-Status NeedsBoth(const InodeAccess& access, uint64_t first, uint64_t second, Need need) {
-  CAIRN_RETURN_IF_ERROR(access.Check(first, need));
-  return access.Check(second, need);
+Status NeedsOfTargets(const InodeAccess& access, const RequestTargets& targets, Need need) {
+  for (const RequestTarget& target : targets) CAIRN_RETURN_IF_ERROR(access.Check(target.inode, need));
+  return Status::Ok();
 }
 
-}  // namespace
-
-Status CheckRequestNeeds(const InodeAccess& access, proto::Request* request) {
-  if (Unrestricted(access.session.rights) && !request->has_set_policy() && !request->has_snapshot())
-    return Status::Ok();
+Status NeedsByOwnRule(const InodeAccess& access, proto::Request* request) {
   using Op = proto::Request;
   switch (request->op_case()) {
-    case Op::kLookup:
-      return access.Check(request->lookup().parent(), Need::kSee);
-    case Op::kGetAttr:
-      return access.Check(request->get_attr().inode(), Need::kSee);
-    case Op::kReadLink:
-      return access.Check(request->read_link().inode(), Need::kSee);
-    case Op::kGetPolicy:
-      return access.Check(request->get_policy().inode(), Need::kSee);
-    case Op::kGetXattr:
-      return access.Check(request->get_xattr().inode(), Need::kRead);
-    case Op::kListXattr:
-      return access.Check(request->list_xattr().inode(), Need::kRead);
-    case Op::kUsage:
-      return access.Check(request->usage().inode(), Need::kSee);
-    case Op::kLayout:
-      return access.Check(request->layout().inode(), Need::kOpen);
-    case Op::kTestLock:
-      return access.Check(request->test_lock().lock().inode(), Need::kOpen);
-    case Op::kCreate:
-      return access.Check(request->create().parent(), Need::kChange);
-    case Op::kMkdir:
-      return access.Check(request->mkdir().parent(), Need::kChange);
-    case Op::kMknod:
-      return access.Check(request->mknod().parent(), Need::kChange);
-    case Op::kSymlink:
-      return access.Check(request->symlink().parent(), Need::kChange);
-    case Op::kUnlink:
-      return access.Check(request->unlink().parent(), Need::kChange);
-    case Op::kRmdir:
-      return access.Check(request->rmdir().parent(), Need::kChange);
-    case Op::kSetXattr:
-      return access.Check(request->set_xattr().inode(), Need::kChange);
-    case Op::kRemoveXattr:
-      return access.Check(request->remove_xattr().inode(), Need::kChange);
-    case Op::kAnnounce:
-      return access.Check(request->announce().inode(), Need::kWriteData);
-    case Op::kCredit:
-      return access.Check(request->credit().inode(), Need::kWriteData);
     case Op::kBandwidth:
       return access.CheckVolume(request->bandwidth().inode(), Need::kRead);
-    case Op::kAccess:
-      return access.Check(request->access().inode(),
-                          (request->access().mask() & kMayWrite) != 0 ? Need::kChange : Need::kSee);
-    case Op::kCheckWithin:
-      return NeedsBoth(access, request->check_within().inode(), request->check_within().directory(),
-                       Need::kSee);
-    case Op::kLink:
-      return NeedsBoth(access, request->link().inode(), request->link().new_parent(), Need::kChange);
-    case Op::kRename:
-      return NeedsBoth(access, request->rename().parent(), request->rename().new_parent(), Need::kChange);
+    case Op::kLink:  // the source's error comes first
+      CAIRN_RETURN_IF_ERROR(access.Check(request->link().inode(), Need::kChange));
+      return access.Check(request->link().new_parent(), Need::kChange);
     case Op::kLease:
       return NeedsOfLease(access, *request);
     case Op::kLock:
@@ -268,24 +220,35 @@ Status CheckRequestNeeds(const InodeAccess& access, proto::Request* request) {
     case Op::kAccessed:
       TrimAccessTimes(access, request->mutable_accessed());
       return Status::Ok();
-    // It names a path, which FeedOp checks at every step.
-    case Op::kFeed:
-    // CompareOp checks the file once it has decoded the request.
-    case Op::kCompare:
-    // The replies to these are filtered.
-    case Op::kTrashList:
-    case Op::kCapabilities:
-    // These concern only what the session itself holds.
-    case Op::kRelease:
-    case Op::kCloseOrphans:
-    case Op::kCancelLock:
-    case Op::kReturnLocks:
-    case Op::kSync:
+    default:
+      return {StatusCode::kNotSupported, "this master does not know the request"};
+  }
+}
+
+}  // namespace
+
+Status CheckRequestNeeds(const InodeAccess& access, proto::Request* request) {
+  if (Unrestricted(access.session.rights) && !request->has_set_policy() && !request->has_snapshot())
+    return Status::Ok();
+  using Right = RequestTraits::Right;
+  const RequestTraits traits = TraitsOf(*request);
+  switch (traits.right) {
+    case Right::kSee:
+      return NeedsOfTargets(access, traits.targets, Need::kSee);
+    case Right::kRead:
+      return NeedsOfTargets(access, traits.targets, Need::kRead);
+    case Right::kChange:
+      return NeedsOfTargets(access, traits.targets, Need::kChange);
+    case Right::kOpen:
+      return NeedsOfTargets(access, traits.targets, Need::kOpen);
+    case Right::kWriteData:
+      return NeedsOfTargets(access, traits.targets, Need::kWriteData);
+    case Right::kNoRight:
       return Status::Ok();
-    case Op::OP_NOT_SET:
+    case Right::kOwnRule:
       break;
   }
-  return {StatusCode::kNotSupported, "this master does not know the request"};
+  return NeedsByOwnRule(access, request);
 }
 
 void TrimCommit(const InodeAccess& access, proto::InodeCommit* commit) {

@@ -5,6 +5,7 @@
 
 #include "common/features.h"
 #include "common/log.h"
+#include "common/requests/request_traits.h"
 #include "common/wire/frame.h"
 #include "master/log/commit_pipeline.h"
 #include "master/requests/lease_returns.h"
@@ -101,10 +102,11 @@ void SessionMessages::OnRequest(Session& session, proto::Request& request) {
         StatusCode::kResourceExhausted,
         "the session has " + std::to_string(session.in_flight.size()) + " requests outstanding, its limit"));
   }
-  if (IsMutation(request.op_case()) && request.number() > session.newest_request) {
+  const bool stores_result = TraitsOf(request).Has(RequestTraits::kStored);
+  if (stores_result && request.number() > session.newest_request) {
     session.newest_request = request.number();
     deps_.pipeline.NoteAbsent(Family::kResults, keys::StoredResult(session.id, request.number()));
-  } else if (IsMutation(request.op_case())) {
+  } else if (stores_result) {
     if (auto stored = StoredReply(deps_.meta, session.id, request.number())) {
       KeepPresentLeases(deps_.leases, session.id, &*stored);
       FilterReply(deps_.session_access.Of(session), &*stored);

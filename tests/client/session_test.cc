@@ -104,6 +104,17 @@ TEST_F(SessionTest, ALostSessionLosesBufferedWritesAndSaysSoOncePerHandle) {
   EXPECT_TRUE(client->Close(created->handle).ok());
 }
 
+TEST_F(SessionTest, ListingTheTrashIsAskedAgainInANewSession) {
+  auto client = Connect();
+  master.Hold(Op::kTrashList);
+  std::thread lister([&] { EXPECT_NE(client->ListTrash(root, InodeId()).code(), StatusCode::kMayHaveCommitted); });
+  EXPECT_TRUE(master.WaitFor([&] { return master.held_requests() == 1; }));
+  master.ForgetSessions();
+  master.ReleaseHeld();
+  lister.join();
+  EXPECT_EQ(master.Count(Op::kTrashList), 1);
+}
+
 TEST_F(SessionTest, ANewSessionSaysWhatIsOpen) {
   const uint64_t inode = master.AddFile(1, "a");
   auto client = Connect();
