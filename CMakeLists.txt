@@ -1,5 +1,6 @@
 cmake_minimum_required(VERSION 3.25)
-project(cairn VERSION 0.1.0 LANGUAGES CXX)
+include(cmake/CairnVersion.cmake)
+project(cairn VERSION ${CAIRN_VERSION} LANGUAGES CXX)
 
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
@@ -14,6 +15,7 @@ endif()
 list(APPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/cmake)
 include(CairnBuild)
 include(CairnDependencies)
+include(CairnTests)
 
 enable_testing()
 

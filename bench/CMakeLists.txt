@@ -15,5 +15,5 @@ add_library(slow_disk MODULE slow_disk.cc)  # for bench/disks
 # A moment of each, so that they keep working; their figures mean nothing there.
 foreach(bench parts_bench state_bench store_bench)
   add_test(NAME ${bench}_runs COMMAND ${bench} --benchmark_min_time=0.001)
-  set_tests_properties(${bench}_runs PROPERTIES TIMEOUT 300)
+  set_tests_properties(${bench}_runs PROPERTIES TIMEOUT 300 LABELS long)
 endforeach()

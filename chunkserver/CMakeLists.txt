@@ -14,4 +14,4 @@ target_sources(cairn_chunkserver PRIVATE control/directory_keeper.cc control/his
 cairn_daemon(cairn-chunkserver
   SOURCES main.cc
   DEPS cairn_chunkserver cairn_chunk_store cairn_daemon cairn_command_pages cairn_metrics_endpoint)
-target_compile_definitions(cairn-chunkserver PRIVATE CAIRN_VERSION="${PROJECT_VERSION}")
+target_link_libraries(cairn-chunkserver PRIVATE cairn_version)

@@ -24,11 +24,11 @@
 #include "common/net/address.h"
 #include "common/private_files.h"
 #include "common/terminal.h"
+#include "common/version/flag.h"
 
 namespace cairn::chunkserver {
 namespace {
 
-constexpr char kVersion[] = CAIRN_VERSION;
 constexpr uint16_t kDefaultDataPort = 9410;
 constexpr uint16_t kDefaultMasterPort = 9400;
 constexpr uint64_t kMiB = 1ull << 20;
@@ -61,7 +61,7 @@ struct Flags {
   std::vector<std::string> disk_tags;
   uint64_t disk_drain_bytes_per_second = 64 * kMiB;
   std::string address_file;
-  metrics::EndpointOptions metrics{.program = "cairn-chunkserver", .version = CAIRN_VERSION};
+  metrics::EndpointOptions metrics{.program = "cairn-chunkserver", .version = BuildVersion()};
   bool must_exist = false;
   MountGuard mounts;
   uint64_t quarantine_s = StoreOptions{}.quarantine_seconds;
@@ -293,7 +293,7 @@ Status FillOptions(const Flags& flags, ServerOptions* options) {
   options->control.zone = flags.zone;
   options->control.rack = flags.rack;
   options->control.host_id = HostIdentity();
-  options->control.version = kVersion;
+  options->control.version = BuildVersion();
   return Status::Ok();
 }
 
@@ -311,11 +311,12 @@ int Main(int argc, char** argv) {
   CLI::App app("Chunkserver of Cairn: keeps checksummed chunks on local disks and serves them to clients.");
   app.footer(kFooter);
   DaemonFlags parser(app, "cairn-chunkserver");
-  app.set_version_flag("--version", kVersion);
+  app.set_version_flag("--version", BuildVersion());
+  AddBuildInfoFlag(app, "cairn-chunkserver");
   Flags flags;
   flags.daemon.log.program = "chunkserver";
   AddFlags(app, parser, flags);
-  if (const auto page = GeneratedPage(app, {"cairn-chunkserver", CAIRN_VERSION}, argc, argv)) {
+  if (const auto page = GeneratedPage(app, {"cairn-chunkserver", BuildVersion()}, argc, argv)) {
     std::cout << *page;
     return kExitOk;
   }
@@ -359,7 +360,7 @@ int Main(int argc, char** argv) {
                 : unknown_name ? kExitUnavailable
                                : ExitCodeOf(server.status()));
   }
-  CAIRN_LOG(Info, "cairn-chunkserver {} serves {} data director{} at {}", kVersion, flags.data.size(),
+  CAIRN_LOG(Info, "cairn-chunkserver {} serves {} data director{} at {}", BuildInfo(), flags.data.size(),
             flags.data.size() == 1 ? "y" : "ies", (*server)->data_address());
   if (!flags.address_file.empty()) {
     const Status written = WriteFileAtomically(flags.address_file, (*server)->data_address() + "\n");

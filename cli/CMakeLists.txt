@@ -5,30 +5,36 @@ cairn_library(cairn_cli_local
           local/etcd_certificates.cc local/etcd_members.cc local/masters.cc local/waiting.cc
           admin/admin_client.cc admin/status_text.cc admin/security_text.cc admin/status_check.cc admin/group_text.cc admin/master_router.cc core/mount_query.cc
   DEPS cairn_admin_token cairn_client_base cairn_daemon cairn_discovery cairn_identity cairn_mountpoint cairn_grpc cairn_grpc_channel cairn_json_names cairn_proto_text cairn_net cairn_config fmt::fmt)
+cairn_cold_code(cairn_cli_local)
 
-# Command families (each parses its own options).
-cairn_library(cairn_cli
-  SOURCES core/app.cc core/command_names.cc local/commands.cc
-          admin/chunk_commands.cc admin/disk_commands.cc admin/event_commands.cc admin/fsck_command.cc admin/lock_commands.cc admin/master_commands.cc admin/insight_commands.cc admin/policy_commands.cc
-          admin/last_removal.cc admin/measured_failures.cc admin/policy_plan.cc admin/rebalance_commands.cc admin/server_commands.cc admin/target.cc admin/trash_commands.cc
-          files/attributes.cc files/change.cc files/glob.cc files/job_control.cc files/list.cc files/location.cc files/location_text.cc files/walk.cc
-          files/entry_text.cc files/find.cc core/find_expression.cc files/ls.cc files/mkdir.cc copy/move.cc files/operands.cc files/remove.cc files/space.cc
-          copy/cluster_tree.cc copy/commands.cc copy/copier.cc copy/local_tree.cc copy/progress.cc copy/verify.cc
-          copy/batch.cc copy/content.cc copy/destination.cc copy/exclude.cc copy/file_copier.cc copy/interruption.cc
-          copy/metadata.cc copy/operands.cc copy/replica_commands.cc copy/reporter.cc copy/staged_file.cc copy/streams.cc copy/throttle.cc
-          admin/join_commands.cc admin/evict_command.cc admin/policy_preview.cc admin/group_commands.cc admin/verify_masters.cc
-          admin/volume_commands.cc copy/move_by_copy.cc snapshots/clone_command.cc snapshots/tree_cloner.cc
-          admin/loss_commands.cc admin/metadata_commands.cc admin/quarantine_commands.cc admin/quota_commands.cc admin/security_commands.cc admin/console_command.cc
+# Command families (each parses its own options): those that move data or walk trees, then the others.
+cairn_library(cairn_cli_data
+  SOURCES copy/batch.cc copy/cluster_tree.cc copy/commands.cc copy/content.cc copy/copier.cc copy/destination.cc
+          copy/exclude.cc copy/file_copier.cc copy/interruption.cc copy/local_tree.cc copy/metadata.cc copy/move.cc
+          copy/move_by_copy.cc copy/operands.cc copy/progress.cc copy/replica_commands.cc copy/reporter.cc
+          copy/staged_file.cc copy/streams.cc copy/throttle.cc copy/verify.cc core/find_expression.cc
+          files/attributes.cc files/change.cc files/entry_text.cc files/find.cc files/glob.cc files/job_control.cc
+          files/list.cc files/location.cc files/location_text.cc files/ls.cc files/mkdir.cc files/operands.cc
+          files/remove.cc files/space.cc files/walk.cc mirror/mirror_pass.cc mirror/mirror_verify.cc
+          mirror/tree_comparison.cc records/line_batches.cc records/record_commands.cc snapshots/stream_file.cc
+          snapshots/tree_cloner.cc transactions/script.cc transactions/transaction_commands.cc
   DEPS cairn_cli_local cairn_client_snapshots cairn_command_pages OpenSSL::Crypto nlohmann_json::nlohmann_json)
-target_sources(cairn_cli PRIVATE
-  snapshots/diff_command.cc snapshots/list_command.cc snapshots/restore_command.cc snapshots/schedule_command.cc snapshots/snapshot_commands.cc snapshots/snapshot_volume.cc)
-target_sources(cairn_cli PRIVATE snapshots/receive_target.cc snapshots/stream_commands.cc snapshots/stream_file.cc)
-target_sources(cairn_cli PRIVATE
-  mirror/mirror_commands.cc mirror/mirror_loop.cc mirror/mirror_pair.cc mirror/mirror_pass.cc mirror/mirror_verify.cc
-  mirror/tree_comparison.cc)
-target_sources(cairn_cli PRIVATE feed/feed_commands.cc feed/watch_command.cc)
-target_sources(cairn_cli PRIVATE transactions/script.cc transactions/transaction_commands.cc)
-target_sources(cairn_cli PRIVATE records/line_batches.cc records/record_commands.cc)
-target_compile_definitions(cairn_cli PRIVATE CAIRN_VERSION="${PROJECT_VERSION}")
+cairn_library(cairn_cli
+  SOURCES admin/chunk_commands.cc admin/console_command.cc admin/disk_commands.cc admin/event_commands.cc
+          admin/evict_command.cc admin/fsck_command.cc admin/group_commands.cc admin/insight_commands.cc
+          admin/join_commands.cc admin/last_removal.cc admin/lock_commands.cc admin/loss_commands.cc
+          admin/master_commands.cc admin/measured_failures.cc admin/metadata_commands.cc admin/policy_commands.cc
+          admin/policy_plan.cc admin/policy_preview.cc admin/quarantine_commands.cc admin/quota_commands.cc
+          admin/rebalance_commands.cc admin/security_commands.cc admin/server_commands.cc admin/target.cc
+          admin/trash_commands.cc admin/verify_masters.cc admin/volume_commands.cc core/app.cc core/command_names.cc
+          feed/feed_commands.cc feed/watch_command.cc local/commands.cc mirror/mirror_commands.cc mirror/mirror_loop.cc
+          mirror/mirror_pair.cc snapshots/clone_command.cc snapshots/diff_command.cc snapshots/list_command.cc
+          snapshots/receive_target.cc snapshots/restore_command.cc snapshots/schedule_command.cc
+          snapshots/snapshot_commands.cc snapshots/snapshot_volume.cc snapshots/stream_commands.cc
+  DEPS cairn_cli_data)
+cairn_cold_code(cairn_cli)
+target_link_libraries(cairn_cli_data INTERFACE cairn_cli)  # they differ only in optimization
+set_target_properties(cairn_cli cairn_cli_data PROPERTIES UNITY_BUILD_BATCH_SIZE 48)
+target_link_libraries(cairn_cli PRIVATE cairn_version)
 
 cairn_binary(cairn SOURCES main.cc DEPS cairn_cli cairn_client)

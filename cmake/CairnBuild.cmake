@@ -1,4 +1,4 @@
-# Compiler settings and the three helpers by which every target of Cairn is made.
+# Compiler settings and the helpers by which every target of Cairn is made.
 
 set(CAIRN_SANITIZE "" CACHE STRING "Value for -fsanitize=, for example address,undefined")
 
@@ -39,6 +39,12 @@ if(CAIRN_MOLD)
   add_link_options(-fuse-ld=mold)
 endif()
 
+# Ninja's own default ignores memory.
+execute_process(COMMAND env -u CAIRN_JOBS bash ${CMAKE_SOURCE_DIR}/scripts/jobs OUTPUT_VARIABLE jobs
+                OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
+set_property(GLOBAL PROPERTY JOB_POOLS compilers=${jobs})
+set(CMAKE_JOB_POOL_COMPILE compilers)
+
 # cairn_library(NAME SOURCES a.cc ... DEPS lib ...)
 function(cairn_library name)
   cmake_parse_arguments(ARG "" "" "SOURCES;DEPS" ${ARGN})
@@ -61,33 +67,10 @@ function(cairn_daemon name)
   endif()
 endfunction()
 
-# Compiles test code quickly. What it tests is linked as it ships.
-function(cairn_test_code name)
-  target_compile_options(${name} PRIVATE -Og $<$<CONFIG:Release>:-g0>)
-  get_target_property(type ${name} TYPE)
-  if(TARGET cairn_test_headers AND type STREQUAL EXECUTABLE AND NOT name STREQUAL cairn_test_headers)
-    target_precompile_headers(${name} REUSE_FROM cairn_test_headers)
-  endif()
-endfunction()
-
-# cairn_test(NAME [NO_UNITY] SOURCES a.cc ... DEPS lib ... [TIMEOUT seconds] [LABELS label ...])
-# One GoogleTest binary, registered with ctest as one test (run it with --gtest_filter for a single case).
-# NO_UNITY: its files use the same names for different things, and are compiled one by one.
-function(cairn_test name)
-  cmake_parse_arguments(ARG "NO_UNITY" "TIMEOUT" "SOURCES;DEPS;LABELS" ${ARGN})
-  if(NOT ARG_TIMEOUT)
-    set(ARG_TIMEOUT 300)
-  endif()
-  add_executable(${name} ${ARG_SOURCES})
-  target_link_libraries(${name} PRIVATE cairn_flags ${ARG_DEPS} GTest::gtest GTest::gmock GTest::gtest_main)
-  cairn_test_code(${name})
-  set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
-  if(ARG_NO_UNITY)
-    set_target_properties(${name} PROPERTIES UNITY_BUILD OFF)
-  endif()
-  add_test(NAME ${name} COMMAND ${CMAKE_SOURCE_DIR}/tests/isolated $<TARGET_FILE:${name}>)
-  set_tests_properties(${name} PROPERTIES TIMEOUT ${ARG_TIMEOUT} LABELS "${ARG_LABELS}")
-  if(CAIRN_SANITIZE)
-    target_link_libraries(${name} PRIVATE $<TARGET_OBJECTS:cairn_sanitizer_reports>)
+# For code that handles no file data and no request of a client: it compiles faster with less optimization.
+# Not -Og, because the linker may give hot code this target's copy of a template.
+function(cairn_cold_code name)
+  if(NOT CAIRN_SANITIZE)
+    target_compile_options(${name} PRIVATE $<$<CONFIG:Release>:-O1>)
   endif()
 endfunction()

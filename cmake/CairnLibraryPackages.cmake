@@ -23,7 +23,8 @@ install(FILES ${made}/cairn.pc DESTINATION ${libdir}/pkgconfig COMPONENT dev)
 
 # fsspec finds cairn:// through the entry point. pyproject.toml declares the same for pip.
 set(dist_info ${made}/cairn-${PROJECT_VERSION}.dist-info)
-file(CONFIGURE OUTPUT ${dist_info}/METADATA CONTENT "Metadata-Version: 2.1\nName: cairn\nVersion: ${PROJECT_VERSION}\n")
+file(CONFIGURE OUTPUT ${dist_info}/METADATA CONTENT
+     "Metadata-Version: 2.1\nName: cairn\nVersion: ${PROJECT_VERSION}\n\nBuilt from commit ${CAIRN_COMMIT}.\n")
 file(CONFIGURE OUTPUT ${dist_info}/INSTALLER CONTENT "debian\n")
 file(CONFIGURE OUTPUT ${dist_info}/entry_points.txt CONTENT "[fsspec.specs]\ncairn = cairn.fs:CairnFileSystem\n")
 install(DIRECTORY python/cairn ${dist_info} DESTINATION lib/python3/dist-packages COMPONENT python

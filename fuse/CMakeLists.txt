@@ -13,4 +13,4 @@ cairn_library(cairn_fuse
   DEPS cairn_client_base cairn_daemon cairn_json_names cairn_metrics cairn_mountpoint cairn_net nlohmann_json::nlohmann_json PkgConfig::fuse3 Threads::Threads)
 
 cairn_daemon(cairn-mount SOURCES main.cc DEPS cairn_fuse cairn_client cairn_command_pages cairn_metrics_endpoint)
-target_compile_definitions(cairn-mount PRIVATE CAIRN_VERSION="${PROJECT_VERSION}")
+target_link_libraries(cairn-mount PRIVATE cairn_version)

@@ -21,6 +21,7 @@
 #include "common/metrics/endpoint.h"
 #include "common/net/address.h"
 #include "common/terminal.h"
+#include "common/version/flag.h"
 #include "fuse/client_metrics.h"
 #include "fuse/file_system.h"
 #include "fuse/kernel_cache.h"
@@ -42,7 +43,7 @@ struct Flags {
   std::string log_file;
   std::string log_level = "info";
   std::string pid_file;
-  metrics::EndpointOptions metrics{.program = "cairn-mount", .version = CAIRN_VERSION};
+  metrics::EndpointOptions metrics{.program = "cairn-mount", .version = BuildVersion()};
   std::string name;
 };
 
@@ -241,8 +242,9 @@ int Main(int argc, char** argv) {
   app.add_option("--pid-file", flags.pid_file, "Write the process number there once it is mounted");
   app.add_option("--name", flags.name,
                  "Name shown in `cairn session list` (default host:pid:mount:MOUNTPOINT)");
-  app.set_version_flag("--version", std::string("cairn-mount ") + CAIRN_VERSION);
-  if (const auto page = GeneratedPage(app, {"cairn-mount", CAIRN_VERSION}, argc, argv)) {
+  app.set_version_flag("--version", std::string("cairn-mount ") + BuildVersion());
+  AddBuildInfoFlag(app, "cairn-mount");
+  if (const auto page = GeneratedPage(app, {"cairn-mount", BuildVersion()}, argc, argv)) {
     std::cout << *page;
     return kExitOk;
   }

@@ -4,9 +4,9 @@ add_library(cairn_shared SHARED
   transaction_calls.cc watch_calls.cc)
 target_link_libraries(cairn_shared PRIVATE cairn_flags cairn_client cairn_config)
 target_include_directories(cairn_shared PUBLIC $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include>)
-target_compile_definitions(cairn_shared PRIVATE CAIRN_VERSION="${PROJECT_VERSION}")
+target_link_libraries(cairn_shared PRIVATE cairn_version)
 set_target_properties(cairn_shared PROPERTIES
-  OUTPUT_NAME cairn EXPORT_NAME cairn VERSION ${PROJECT_VERSION} SOVERSION 0
+  OUTPUT_NAME cairn EXPORT_NAME cairn VERSION ${PROJECT_VERSION_MAJOR}.${PROJECT_VERSION_MINOR}.0 SOVERSION 0
   LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/lib
   LINK_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/libcairn.map)
 

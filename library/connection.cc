@@ -17,6 +17,7 @@
 #include "common/escape.h"
 #include "common/log.h"
 #include "common/net/socket.h"
+#include "common/version/version.h"
 #include "library/fork.h"
 
 namespace cairn::library {
@@ -138,7 +139,7 @@ Result<client::ParentAndName> Connection::Parent(const std::string& path) const 
 
 extern "C" {
 
-const char* cairn_library_version(void) { return CAIRN_VERSION; }
+const char* cairn_library_version(void) { return cairn::BuildVersion(); }
 
 void cairn_free(void* result) { std::free(result); }
 

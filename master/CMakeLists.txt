@@ -87,4 +87,4 @@ cairn_library(cairn_master
        cairn_console cairn_metrics_endpoint cairn_master_core cairn_meta_store cairn_grpc cairn_grpc_channel cairn_net cairn_proto_text)
 
 cairn_daemon(cairn-master SOURCES main.cc DEPS cairn_master cairn_admin_token cairn_command_pages)
-target_compile_definitions(cairn-master PRIVATE CAIRN_VERSION="${PROJECT_VERSION}")
+target_link_libraries(cairn-master PRIVATE cairn_version)

@@ -19,6 +19,7 @@
 #include "common/net/address.h"
 #include "common/security/certificates.h"
 #include "common/terminal.h"
+#include "common/version/flag.h"
 #include "master/etcd/etcd_client.h"
 #include "master/restore.h"
 #include "master/seed/migration.h"
@@ -420,16 +421,17 @@ int main(int argc, char** argv) {
   cairn::FilterStandardStreams();
   Flags flags;
   flags.daemon.log.program = "master";
-  flags.server.core.version = CAIRN_VERSION;
+  flags.server.core.version = cairn::BuildVersion();
   flags.server.metrics.program = "cairn-master";
-  flags.server.metrics.version = CAIRN_VERSION;
+  flags.server.metrics.version = cairn::BuildVersion();
   CLI::App app{"The metadata service of a Cairn cluster"};
   app.set_version_flag("--version", flags.server.core.version);
+  cairn::AddBuildInfoFlag(app, "cairn-master");
   cairn::DaemonFlags parser(app, "cairn-master");
   AddFlags(&app, parser, &flags);
   AddGroupFlags(&app, parser, &flags);
   AddSecurityFlags(&app, parser, &flags);
-  if (const auto page = cairn::GeneratedPage(app, {"cairn-master", CAIRN_VERSION}, argc, argv)) {
+  if (const auto page = cairn::GeneratedPage(app, {"cairn-master", cairn::BuildVersion()}, argc, argv)) {
     std::cout << *page;
     return cairn::kExitOk;
   }

@@ -34,3 +34,4 @@ endif()
 add_library(cairn_grpc STATIC ${CMAKE_BINARY_DIR}/generated/proto/cairn/admin.grpc.pb.cc
                               ${CMAKE_BINARY_DIR}/generated/proto/cairn/masters.grpc.pb.cc)
 target_link_libraries(cairn_grpc PUBLIC cairn_proto PkgConfig::grpcpp)
+cairn_cold_code(cairn_grpc)

@@ -9,12 +9,14 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND NOT CAIRN_SANITIZE)
     <gmock/gmock.h> <google/protobuf/map_field_inl.h> <google/protobuf/message.h> <nlohmann/json.hpp>)
 endif()
 
+cairn_test_library(cairn_family_main SOURCES support/family_main.cc DEPS GTest::gtest)
+
 # Tests mirror the sources: tests/common tests common/, and so on. Each folder lists its own.
-foreach(folder unity canaries sanitizers structure common copy power locks replication wire net metrics store chunkserver state master replicated_log health recovery client client/data fake_client fuse cli console sim cluster relay accidents compat etcd masters security tenants snapshots coreutils lint docs posix permissions programs export packages coherence appends records transactions feed quorum compression library python bench fuzz)
+foreach(folder unity canaries sanitizers structure common copy power locks replication wire net metrics store chunkserver state master replicated_log health recovery client client/data fake_client fuse cli console sim cluster relay accidents compat etcd masters security tenants snapshots coreutils lint scripts docs posix permissions programs export packages coherence appends records transactions feed quorum compression library python bench fuzz schedule)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})
   endif()
 endforeach()
-foreach(target posix_test cairn_cluster_harness cairn_coherence_worker cairn_fake_client)
+foreach(target posix_test cairn_cluster_harness cairn_coherence_worker cairn_fake_client cairn_store_testing cairn-coherence-worker)
   cairn_test_code(${target})
 endforeach()

@@ -12,6 +12,7 @@
 #include "common/command_pages.h"
 #include "common/escape.h"
 #include "common/input_text.h"
+#include "common/version/flag.h"
 
 namespace cairn::cli {
 namespace {
@@ -87,7 +88,8 @@ int RunCommandLine(Context& context, int argc, const char* const* argv) {
   app.add_option_function<std::string>("--check-config", check_config, "Check the usual configuration files, or this one, then exit: 0 valid, 2 not")
       ->type_name("[FILE]")
       ->expected(0, 1);
-  app.set_version_flag("--version", std::string("cairn ") + CAIRN_VERSION);
+  app.set_version_flag("--version", std::string("cairn ") + BuildVersion());
+  AddBuildInfoFlag(app, "cairn");
   RegisterLocalCommands(app, context);
   RegisterFileCommands(app, context);
   RegisterPolicyCommands(app, context);
@@ -101,12 +103,12 @@ int RunCommandLine(Context& context, int argc, const char* const* argv) {
   RegisterAdminCommands(app, context);
   RegisterJoinCommands(app, context);
   CLI::App* version = app.add_subcommand("version", "Version of this program");
-  version->callback([&context] { *context.out << "cairn " << CAIRN_VERSION << std::endl; });
+  version->callback([&context] { *context.out << "cairn " << BuildVersion() << std::endl; });
   std::vector<std::string> topic;
   CLI::App* help = app.add_subcommand("help", "Help for cairn or for one command");
   help->add_option("command", topic, "Command");
   AddListAliases(app);
-  if (const auto page = GeneratedPage(app, {.program = "cairn", .version = CAIRN_VERSION, .section = 1}, argc, argv)) {
+  if (const auto page = GeneratedPage(app, {.program = "cairn", .version = BuildVersion(), .section = 1}, argc, argv)) {
     *context.out << *page << std::flush;
     return kExitOk;
   }

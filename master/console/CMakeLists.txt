@@ -10,3 +10,4 @@ add_custom_command(
 cairn_library(cairn_console
   SOURCES api.cc assets.cc console.cc history.cc http.cc logins.cc ${console_assets}
   DEPS cairn_admin_token cairn_daemon cairn_grpc cairn_http cairn_json_names cairn_proto_text cairn_metrics cairn_net PkgConfig::httplib nlohmann_json::nlohmann_json)
+cairn_cold_code(cairn_console)

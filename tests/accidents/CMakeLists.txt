@@ -1,7 +1,4 @@
-# Everyday accidents, with real processes: one program for each *_test.cc.
-file(GLOB sources CONFIGURE_DEPENDS *_test.cc)
-foreach(source ${sources})
-  get_filename_component(name ${source} NAME_WE)
-  cairn_test(accident_${name} SOURCES ${source} DEPS cairn_cluster_harness TIMEOUT 400 LABELS cluster)
-  add_dependencies(accident_${name} cairn cairn-master cairn-chunkserver cairn-mount)
-endforeach()
+# Everyday accidents, with real processes: one test for each *_test.cc.
+file(GLOB names CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *_test.cc)
+list(TRANSFORM names REPLACE "_test\\.cc$" "")
+cairn_test_family(accident NAMES ${names} DEPS cairn_cluster_harness TIMEOUT 400 LABELS cluster)

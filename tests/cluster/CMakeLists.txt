@@ -22,24 +22,15 @@ add_executable(cairn-late-link load/late_link.cc)
 target_link_libraries(cairn-late-link PRIVATE cairn_flags)
 set_target_properties(cairn-late-link cairn-power-load cairn-stream-load cairn-call-load cairn-name-load cairn-ledger-load PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
 
-foreach(name tree chunkserver_kill quorum_loss master_kill mount_kill mount_outage damage bad_input commit power_cut minority
+cairn_test_family(cluster
+  NAMES tree chunkserver_kill quorum_loss master_kill mount_kill mount_outage damage bad_input commit power_cut minority
         full_cluster full_link server_admin drain_failure policy_change rebalance recovery_commands trash metrics fault_matrix admin_day admin_topology copy_range
-        console fsck_repair misbehaving_client fault_moments skewed local_reads rolling_restart namespace slow_server repair_pace far_away files_ahead restore many_writers failover)
-  cairn_test(cluster_${name}_test SOURCES ${name}_test.cc DEPS cairn_cluster_harness TIMEOUT 600 LABELS cluster)
-  add_dependencies(cluster_${name}_test cairn cairn-master cairn-chunkserver cairn-mount)
-endforeach()
-# These compare rates or pauses, or load every core.
-foreach(name failover far_away fault_matrix full_link many_writers repair_pace slow_server)
-  set_tests_properties(cluster_${name}_test PROPERTIES RUN_SERIAL TRUE)
-endforeach()
-target_link_libraries(cluster_metrics_test PRIVATE PkgConfig::httplib)
-target_link_libraries(cluster_fsck_repair_test PRIVATE cairn_meta_store cairn_master_state cairn_chunk_store)
-target_link_libraries(cluster_misbehaving_client_test PRIVATE cairn_net cairn_proto)
-target_sources(cluster_console_test PRIVATE browser.cc)
-target_link_libraries(cluster_console_test PRIVATE PkgConfig::httplib)
-foreach(name metrics admin_day)
-  target_compile_definitions(cluster_${name}_test PRIVATE CAIRN_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
-endforeach()
+        console fsck_repair misbehaving_client fault_moments skewed local_reads rolling_restart namespace slow_server repair_pace far_away files_ahead restore many_writers failover
+  DEPS cairn_cluster_harness cairn_meta_store cairn_master_state cairn_chunk_store PkgConfig::httplib
+  TIMEOUT 600 LABELS cluster)
+target_sources(cluster_tests PRIVATE browser.cc)
+target_compile_definitions(cluster_tests PRIVATE CAIRN_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
+set_target_properties(cluster_tests PROPERTIES UNITY_BUILD_BATCH_SIZE 21)
 add_dependencies(cluster_power_cut_test cairn-power-load)
 add_dependencies(cluster_minority_test cairn-stream-load)
 add_dependencies(cluster_fault_matrix_test cairn-stream-load)

@@ -550,7 +550,7 @@ std::string Machines::WhyNotHealthy(bool under_load) const {
 
 std::string Machines::WaitHealthy(int64_t timeout_ms, bool under_load) const {
   std::string why;
-  WaitUntil([&] { return (why = WhyNotHealthy(under_load)).empty(); }, timeout_ms, 50);
+  WaitUntil([&] { return (why = WhyNotHealthy(under_load)).empty(); }, timeout_ms, 150);
   return why;
 }
 

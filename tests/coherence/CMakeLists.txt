@@ -7,10 +7,9 @@ target_link_libraries(cairn_coherence_worker PUBLIC cairn_cluster_harness)
 target_compile_definitions(cairn_coherence_worker PRIVATE
   CAIRN_COHERENCE_WORKER="${CMAKE_BINARY_DIR}/tests/cairn-coherence-worker")
 
-foreach(name absence courtesy handover locks lock_failures meeting open_files programs sharing)
-  cairn_test(coherence_${name}_test SOURCES ${name}_test.cc DEPS cairn_coherence_worker TIMEOUT 300 LABELS cluster)
-  add_dependencies(coherence_${name}_test cairn cairn-master cairn-chunkserver cairn-mount cairn-coherence-worker)
-endforeach()
+cairn_test_family(coherence NAMES absence courtesy handover locks lock_failures meeting open_files programs sharing
+  DEPS cairn_coherence_worker LABELS cluster)
+add_dependencies(coherence_tests cairn-coherence-worker)
 
 add_test(NAME coherence_size_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/size_test.py $<TARGET_FILE_DIR:cairn>)
-set_tests_properties(coherence_size_test PROPERTIES TIMEOUT 400 SKIP_RETURN_CODE 77 LABELS "cluster;fuse" RUN_SERIAL TRUE)
+set_tests_properties(coherence_size_test PROPERTIES TIMEOUT 400 SKIP_RETURN_CODE 77 LABELS "cluster;fuse")

@@ -1,5 +1,6 @@
 # Parsers, and a store on disk, over mutations of valid inputs. Short here; docs/development/testing.md says how to run them long.
-cairn_test(parser_fuzz_test SOURCES parser_fuzz_test.cc DEPS cairn_wire cairn_net cairn_chunk_store cairn_cli)
+cairn_test(parser_fuzz_test SCOPED SOURCES parser_fuzz_test.cc
+  DEPS cairn_wire cairn_net cairn_chunk_store cairn_cli cairn_etcd cairn_fuse cairn_master_seed)
 cairn_test(security_fuzz_test SOURCES security_fuzz_test.cc DEPS cairn_identity cairn_master_core)
 cairn_test(stream_format_test SOURCES stream_format_test.cc DEPS cairn_stream_format)
 cairn_test(store_fuzz_test SOURCES store_fuzz_test.cc DEPS cairn_store_testing)
@@ -18,10 +19,15 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CAIRN_SANITIZE MATCHES "fuzzer-no-
   set_target_properties(cairn-fuzz PROPERTIES UNITY_BUILD OFF)  # sources of several targets
   target_link_libraries(cairn-fuzz PRIVATE cairn_flags cairn_net cairn_wire cairn_replication cairn_meta_txn cairn_stream_format cairn_common fmt::fmt OpenSSL::Crypto)
   target_link_options(cairn-fuzz PRIVATE -fsanitize=fuzzer)
-  cairn_binary(cairn-fuzz-master SOURCES master_fuzz.cc ../master/fake_replicas.cc ../master/fakes.cc DEPS cairn_master_core GTest::gtest)
+  cairn_binary(cairn-fuzz-master SOURCES master_fuzz.cc DEPS cairn_master_fakes cairn_master_core GTest::gtest)
   target_link_options(cairn-fuzz-master PRIVATE -fsanitize=fuzzer)
   cairn_binary(cairn-fuzz-security SOURCES security_fuzz.cc DEPS cairn_identity cairn_master_core)
   target_link_options(cairn-fuzz-security PRIVATE -fsanitize=fuzzer)
 endif()
-add_test(NAME coverage_fuzz_test COMMAND ${CMAKE_SOURCE_DIR}/scripts/fuzz --seconds 10 --unoptimized)
-set_tests_properties(coverage_fuzz_test PROPERTIES TIMEOUT 1800 SKIP_RETURN_CODE 77 LABELS fuzz)
+
+# The same entry points in the ordinary build, with so many mutations of each kept input.
+function(replay_corpus test source corpus mutations)
+  target_sources(${test} PRIVATE ${source} replay_test.cc)
+  target_compile_definitions(${test} PRIVATE CAIRN_CORPUS="${CMAKE_CURRENT_SOURCE_DIR}/${corpus}" CAIRN_MUTATIONS=${mutations})
+endfunction()
+replay_corpus(parser_fuzz_test coverage_fuzz.cc corpus 200)

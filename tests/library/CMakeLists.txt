@@ -1,12 +1,12 @@
 # Links nothing of Cairn but the shared library, as a program would. The script runs it on a cluster.
 cairn_binary(c_api_test SOURCES files_test.cc primitives_test.cc process_test.cc
   DEPS cairn_shared GTest::gtest GTest::gmock GTest::gtest_main)
-add_dependencies(c_api_test cairn cairn-master cairn-chunkserver cairn-mount)
 cairn_test_code(c_api_test)
 set_target_properties(c_api_test PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
 
-# Python cannot load a sanitized library, and sanitizers do not support threads after a fork.
+# Python cannot load a sanitized library. scripts/sanitize runs the release's script with a sanitized c_api_test.
 if(NOT CAIRN_SANITIZE)
+  add_dependencies(c_api_test cairn cairn-master cairn-chunkserver cairn-mount)
   add_test(NAME library_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/library_test.py $<TARGET_FILE:c_api_test>)
   set_tests_properties(library_test PROPERTIES TIMEOUT 300 SKIP_RETURN_CODE 77 LABELS cluster)
 endif()

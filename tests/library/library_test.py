@@ -16,6 +16,8 @@ from secured import attempt, main, require, run, wait_until  # noqa: E402
 PROGRAMS = os.environ.setdefault("CAIRN_BIN_DIR", str(Path(sys.argv[1]).resolve().parents[1] / "bin"))
 LIBRARY = f"{PROGRAMS}/../lib/libcairn.so.0"
 HEADER = ROOT / "library/include/cairn/cairn.h"
+# The cases that sanitizers do not support.
+THREADS_AFTER_FORK = "*.PermissionsHold*:*.AChild*:*.AClosedStandard*:*.Forks*:*.ExitFlushes*:*.ALackOf*"
 LOADED = f"""
 import _ctypes, ctypes, os, signal, sys
 lib = ctypes.CDLL({LIBRARY!r})
@@ -76,7 +78,10 @@ if lib.cairn_pread(file, start, ctypes.c_size_t(7), ctypes.c_uint64(0)) > 0:
 
 
 def the_c_tests_pass_and_nothing_is_logged(cluster):
-    result = subprocess.run(sys.argv[1:], stderr=subprocess.PIPE, errors="replace")
+    command = sys.argv[1:]
+    if sanitized := os.environ.get("CAIRN_SANITIZED_TESTS"):
+        command = [f"{sanitized}/c_api_test", f"--gtest_filter=-{THREADS_AFTER_FORK}"]
+    result = subprocess.run(command, stderr=subprocess.PIPE, errors="replace")
     require(result.returncode == 0 and not result.stderr, f"{result}")
 
 

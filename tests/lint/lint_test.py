@@ -10,7 +10,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 COPIED = ["scripts/lint", ".clang-format", ".clang-tidy", ".flake8", "CMakePresets.json",
-          "cmake/CairnBuild.cmake", "common/mutex.h"]
+          "cmake/CairnBuild.cmake", "common/mutex.h", "scripts/jobs", ".eslintrc.json"]
 PROJECT = """cmake_minimum_required(VERSION 3.25)
 project(sample LANGUAGES CXX)
 set(CMAKE_CXX_STANDARD 20)
@@ -46,6 +46,7 @@ BAD = {
     "scripts/quote": ("#!/bin/sh\nls $1\n", ":2:.*SC2086"),
     "scripts/types": ("#!/usr/bin/env python3\nnumber: int = ''\n", ":2: .*Incompatible types"),
     "tests/tidy_test.cc": (UNTIDY % "Test", ":1:.*modernize-use-nullptr"),
+    "src/page.js": ("export const title = missing?.title;\n", ":1:.*no-undef"),
     "tests/imports.py": ("import os\n", ":1:.*F401"),
     "tests/negation.cc": ('auto negation = "ls; ! touch f; ls";\n', ":1: set -e ignores"),
     "tests/empty.cc": ('auto empty = R"sh(test -z "$(git status)")sh";\n', ":1: .*the command fails"),
@@ -57,7 +58,8 @@ def lint(files: dict[str, str], exempt: list[str], *arguments: str) -> subproces
     with tempfile.TemporaryDirectory() as folder:
         root = Path(folder)
         files = {**files, **{name: (ROOT / name).read_text() for name in COPIED}, "CMakeLists.txt": PROJECT,
-                 "scripts/lint-exempt.txt": "\n".join(exempt + ["scripts/lint", "common/mutex.h"])}
+                 "scripts/lint-exempt.txt": "\n".join(exempt + ["scripts/lint", "scripts/jobs",
+                                                                "common/mutex.h"])}
         for name, text in files.items():
             (root / name).parent.mkdir(exist_ok=True)
             (root / name).write_text(text)

@@ -148,6 +148,10 @@ class PackagesTest : public ::testing::Test {
     Works("for f in /etc/cairn/master.conf /etc/cairn/chunkserver.conf; do test \"$(stat -c '%U %a' $f)\" = 'root 644'; done");
     Works(std::string("told=$(dpkg --verify ") + kPackages + "); test -z \"$told\" || { echo \"$told\"; exit 1; }; dpkg --audit");
     Works("test \"$(cairn --version)\" = \"cairn $(dpkg-query -W -f '${Version}' cairn-common)\"");
+    Works(std::string("commit=$(cairn --build-info | grep -o 'commit [0-9a-z]*'); for p in ") + kPackages + R"sh(; do
+      dpkg --compare-versions "$(dpkg-query -W -f '${Version}' $p)" gt 0.1.0
+      dpkg-query -W -f '${Description}' $p | grep "$commit"
+    done)sh");
     Works("for p in cairn cairn-master cairn-chunkserver cairn-mount; do ldd /usr/bin/$p > /tmp/ldd; ! grep 'not found' /tmp/ldd || exit 1; done");
     Works("test -x /sbin/mount.fuse.cairn; test -s /usr/share/doc/cairn/docs/operations/install.md; test -s /usr/share/doc/cairn-server/examples/alerts.yml");
     Works("test -s /usr/share/doc/cairn/README.md; test -s /usr/share/doc/cairn/docs/operations/upgrades.md");
@@ -237,7 +241,7 @@ class PackagesTest : public ::testing::Test {
     const std::string folder = root_ + "/tmp/library-user";
     fs::create_directories(folder + "/source");
     const RunResult copied = Shell("cd " CAIRN_SOURCE_DIR "; cp tests/packages/use_library.sh " + folder +
-                                   "; cp -r LICENSE README.md pyproject.toml docs python " + folder + "/source");
+                                   "; cp -r --parents LICENSE README.md pyproject.toml setup.py scripts/version docs python " + folder + "/source");
     ASSERT_EQ(copied.exit_code, 0) << copied.Both();
     // The overlay shows the checkout and the build, which the packages must not need.
     std::vector<std::string> hidden;

@@ -39,13 +39,16 @@ git -C source -c user.name=test -c user.email=test@cairn.invalid commit -q -m So
 /usr/bin/python3 -m venv --without-pip --system-site-packages venv
 venv/bin/python -m pip install -q --no-index --no-build-isolation --no-deps --ignore-installed "git+file://$PWD/source"
 venv/bin/python -I - <<'END'
-import importlib.metadata, pathlib, sys
+import importlib.metadata, pathlib, subprocess, sys
 import cairn, fsspec
 assert cairn.__file__.startswith(sys.prefix), cairn.__file__
 assert pathlib.Path(cairn.__file__).with_name("py.typed").exists()
-by_pip, by_apt = ((each.name, each.version, [(point.group, point.name, point.value) for point in each.entry_points])
+by_pip, by_apt = ((each.name, [(point.group, point.name, point.value) for point in each.entry_points])
                   for each in importlib.metadata.distributions() if each.name.startswith("cairn"))
 assert by_pip == by_apt, (by_pip, by_apt)
+versions = [each.version for each in importlib.metadata.distributions(name="cairn")]
+assert versions == [subprocess.getoutput("source/scripts/version").split()[0],
+                    subprocess.getoutput("cairn --version").split()[1]], versions
 with fsspec.open("cairn://127.0.0.1:9400/counter") as file:
     assert file.read() == b"2"
 END

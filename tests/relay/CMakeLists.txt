@@ -3,9 +3,7 @@ cairn_test(relay_test
   SOURCES relay_gate_test.cc relay_network.cc relay_sender_test.cc
   DEPS cairn_client_relay cairn_chunkserver_relay)
 cairn_test(relayed_file_test
-  SOURCES relayed_file_test.cc ../chunkserver/data_node.cc ../client/data/fake_chunkserver.cc
-          ../client/data/fake_cluster.cc
-  DEPS cairn_client_data cairn_chunkserver cairn_memory_store)
+  SOURCES relayed_file_test.cc
+  DEPS cairn_client_data_fakes cairn_chunkserver_fakes cairn_client_data cairn_chunkserver cairn_memory_store)
 cairn_test(cluster_relay_link_test SOURCES relay_link_test.cc DEPS cairn_cluster_harness TIMEOUT 300 LABELS cluster)
-set_tests_properties(cluster_relay_link_test PROPERTIES RUN_SERIAL TRUE)
 add_dependencies(cluster_relay_link_test cairn cairn-master cairn-chunkserver cairn-mount)

@@ -1,0 +1,101 @@
+# The functions that declare tests (docs/development/testing.md).
+
+# Compiles test code quickly. What it tests is linked as it ships.
+function(cairn_test_code name)
+  target_compile_options(${name} PRIVATE -Og $<$<CONFIG:Release>:-g0>)
+  get_target_property(type ${name} TYPE)
+  if(TARGET cairn_test_headers AND type STREQUAL EXECUTABLE AND NOT name STREQUAL cairn_test_headers)
+    target_precompile_headers(${name} REUSE_FROM cairn_test_headers)
+  endif()
+endfunction()
+
+# cairn_test_library(NAME SOURCES a.cc ... DEPS lib ...): fakes and fixtures that several tests share.
+function(cairn_test_library name)
+  cairn_library(${name} ${ARGN})
+  cairn_test_code(${name})
+endfunction()
+
+# Replaces each *_test.cc in the list by a copy that has a namespace of its own.
+function(cairn_scope_sources list)
+  set(script ${CMAKE_SOURCE_DIR}/cmake/ScopeTestSource.cmake)
+  set(scoped)
+  foreach(source ${${list}})
+    if(CMAKE_UNITY_BUILD AND source MATCHES "_test\\.cc$")
+      get_filename_component(original ${source} ABSOLUTE)
+      file(RELATIVE_PATH original ${CMAKE_SOURCE_DIR} ${original})
+      set(source ${CMAKE_BINARY_DIR}/scoped/${original})
+      add_custom_command(OUTPUT ${source} DEPENDS ${CMAKE_SOURCE_DIR}/${original} ${script}
+        COMMAND ${CMAKE_COMMAND} -D SOURCE=${original} -D OUTPUT=${source} -P ${script}
+        WORKING_DIRECTORY ${CMAKE_SOURCE_DIR} VERBATIM)
+    endif()
+    list(APPEND scoped ${source})
+  endforeach()
+  set(${list} ${scoped} PARENT_SCOPE)
+endfunction()
+
+function(cairn_gtest_program name)
+  cairn_binary(${name} ${ARGN})
+  target_link_libraries(${name} PRIVATE GTest::gtest GTest::gmock)
+  cairn_test_code(${name})
+  set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
+  if(CAIRN_SANITIZE)
+    target_link_libraries(${name} PRIVATE $<TARGET_OBJECTS:cairn_sanitizer_reports>)
+  endif()
+endfunction()
+
+# cairn_add_test(NAME COMMAND word ... [TIMEOUT seconds] [LABELS label ...])
+function(cairn_add_test name)
+  cmake_parse_arguments(ARG "" "TIMEOUT" "COMMAND;LABELS" ${ARGN})
+  if(NOT ARG_TIMEOUT)
+    set(ARG_TIMEOUT 300)
+  endif()
+  add_test(NAME ${name} COMMAND ${ARG_COMMAND})
+  set_tests_properties(${name} PROPERTIES TIMEOUT ${ARG_TIMEOUT} LABELS "${ARG_LABELS}")
+endfunction()
+
+# cairn_test(NAME [SCOPED] SOURCES a.cc ... DEPS lib ... [TIMEOUT seconds] [LABELS label ...])
+# One GoogleTest binary, registered with ctest as one test (run it with --gtest_filter for a single case).
+# SCOPED: its *_test.cc files may use the same names for different things.
+function(cairn_test name)
+  cmake_parse_arguments(ARG "SCOPED" "TIMEOUT" "SOURCES;DEPS;LABELS" ${ARGN})
+  if(ARG_SCOPED)
+    cairn_scope_sources(ARG_SOURCES)
+  endif()
+  cairn_gtest_program(${name} SOURCES ${ARG_SOURCES} DEPS ${ARG_DEPS} GTest::gtest_main)
+  cairn_add_test(${name} COMMAND ${CMAKE_SOURCE_DIR}/tests/isolated $<TARGET_FILE:${name}>
+                 TIMEOUT ${ARG_TIMEOUT} LABELS ${ARG_LABELS})
+endfunction()
+
+# cairn_test_family(FAMILY NAMES name ... DEPS lib ... [TIMEOUT seconds] [LABELS label ...])
+# Tests of Cairn's programs that are compiled together, into FAMILY_tests, and run separately:
+# each NAME_test.cc is the test FAMILY_NAME_test, which is a link to that binary.
+function(cairn_test_family family)
+  cmake_parse_arguments(ARG "" "TIMEOUT" "NAMES;DEPS;LABELS" ${ARGN})
+  list(TRANSFORM ARG_NAMES APPEND _test.cc OUTPUT_VARIABLE sources)
+  cairn_scope_sources(sources)
+  cairn_gtest_program(${family}_tests SOURCES ${sources} DEPS ${ARG_DEPS} cairn_family_main)
+  foreach(name ${ARG_NAMES})
+    set(test ${family}_${name}_test)
+    set(link ${CMAKE_BINARY_DIR}/tests/${test})
+    add_custom_command(OUTPUT ${link} COMMAND ln -sf ${family}_tests ${link} VERBATIM)
+    add_custom_target(${test} ALL DEPENDS ${link})
+    add_dependencies(${test} ${family}_tests cairn cairn-master cairn-chunkserver cairn-mount)
+    cairn_add_test(${test} COMMAND ${CMAKE_SOURCE_DIR}/tests/isolated ${link} TIMEOUT ${ARG_TIMEOUT} LABELS ${ARG_LABELS})
+  endforeach()
+endfunction()
+
+# cairn_pytest(NAME test_file.py [TIMEOUT seconds] [LABELS label ...])
+function(cairn_pytest name file)
+  cairn_add_test(${name} ${ARGN}
+    COMMAND ${CMAKE_SOURCE_DIR}/tests/run-pytest ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${CMAKE_CURRENT_SOURCE_DIR}/${file})
+endfunction()
+
+# cairn_long_cases(NAME_test pattern ...): moves the matching GoogleTest cases to NAME_long_test, labelled long.
+function(cairn_long_cases name)
+  list(JOIN ARGN ":" filter)
+  string(REGEX REPLACE "_test$" "_long_test" long ${name})
+  set_property(TEST ${name} APPEND PROPERTY ENVIRONMENT GTEST_FILTER=-${filter})
+  cairn_add_test(${long} TIMEOUT 900 LABELS long
+    COMMAND ${CMAKE_SOURCE_DIR}/tests/isolated ${CMAKE_BINARY_DIR}/tests/${name} --gtest_filter=${filter})
+  set_tests_properties(${long} PROPERTIES FAIL_REGULAR_EXPRESSION "Running 0 tests")
+endfunction()

@@ -1,0 +1,83 @@
+"""The local cluster and its mount, for a user who is not root."""
+
+import contextlib
+import os
+import shutil
+import stat
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import pytest
+
+from cluster import attempt, run
+
+UID = 65534  # nobody: fusermount3 needs a user with a name
+TOP = Path("/var/local")
+HOME = TOP / "home"
+Shell = Callable[[str], str]
+
+
+@pytest.fixture
+def shell(namespaces: None, binaries: Path) -> Iterator[Shell]:
+    """Runs commands as the user, with an empty home and Debian's default FUSE settings."""
+    user = ["setpriv", f"--reuid={UID}", f"--regid={UID}", "--clear-groups", "env", "-i", f"--chdir={HOME}",
+            f"HOME={HOME}", f"PATH={TOP}/bin:/usr/bin:/bin"]
+    with contextlib.ExitStack() as mounts:
+        def mount(*arguments: str | Path) -> None:
+            run("mount", *arguments)
+            mounts.callback(run, "umount", "--lazy", arguments[-1])
+
+        mount("-t", "tmpfs", "-o", "size=16g,mode=755", "tmpfs", TOP)
+        mount("--mkdir", "--bind", binaries, TOP / "bin")
+        HOME.mkdir(0o700)
+        os.chown(HOME, UID, UID)
+        # udev gives the device this mode. Containers have no udev.
+        os.mknod(TOP / "fuse", stat.S_IFCHR, os.stat("/dev/fuse").st_rdev)
+        os.chmod(TOP / "fuse", 0o666)
+        mount("--bind", TOP / "fuse", "/dev/fuse")
+        mount("--bind", "/dev/null", "/etc/fuse.conf")
+        yield lambda script: run(*user, "bash", "-euxo", "pipefail", "-c", script)
+        print(attempt("tail", "-n", "25", *HOME.glob(".local/share/cairn/log/*")).stdout)
+        attempt(*user, "cairn", "down", "--force")
+
+
+def is_mounted() -> bool:
+    return f" {HOME}/cairn fuse.cairn " in Path("/proc/mounts").read_text()
+
+
+def test_the_commands_of_the_readme_work(shell: Shell) -> None:
+    shell("cairn up --mount ~/cairn")
+    assert is_mounted()
+    shell("cp -a /usr/share/common-licenses cairn/doc; diff -r /usr/share/common-licenses cairn/doc")
+    assert shell("stat -c %u cairn/doc") == f"{UID}\n"
+    assert "Apache-2.0" in shell("cairn ls -l /doc")
+    shell("cairn down --only cs2; echo degraded > cairn/file; sync cairn/file; cairn up")
+    assert "3 of 3 up" in shell("cairn status")
+    shell("cairn down")
+    assert not is_mounted()
+    shell("cairn up")
+    assert shell("cat cairn/file; cairn cat /file") == "degraded\n" * 2
+    shell("cairn down --purge --yes")
+    assert not is_mounted() and not (HOME / ".local/share/cairn/data").exists()
+
+
+def test_the_user_administers_the_cluster(shell: Shell) -> None:
+    shell("cairn up --mount ~/cairn; echo old > cairn/file; cairn snapshot create / first")
+    assert shell("echo new > cairn/file; cat cairn/.snapshots/first/file") == "old\n"
+    shell("cairn policy set / trash=1d; cairn quota set / --bytes 1G; cairn fsck; cairn umount ~/cairn")
+    assert not is_mounted()
+
+
+def test_a_killed_mount_is_replaced(shell: Shell) -> None:
+    shell("cairn up --mount ~/cairn --master-flag=--session-lease-ms=4000")
+    shell("echo kept > cairn/file; sync cairn/file")
+    shell("pid=$(cat .local/share/cairn/run/mount.pid); kill -9 $pid; tail --pid=$pid -s 0.1 -f /dev/null")
+    shell("cairn up")
+    assert shell("cat cairn/file") == "kept\n"
+
+
+@pytest.mark.skipif(not shutil.which("etcd"), reason="this needs etcd (scripts/install-packages)")
+def test_standby_masters_are_added_under_the_mount(shell: Shell) -> None:
+    shell("cairn up --mount ~/cairn; echo one > cairn/file; cairn up --masters 3; echo two >> cairn/file")
+    assert "master3" in shell("cairn master list")
+    assert shell("cairn cat /file") == "one\ntwo\n"

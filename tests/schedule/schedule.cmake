@@ -1,0 +1,30 @@
+# When each test runs. A test that is named neither here nor in times.txt runs by default and in `scripts/test quick`.
+
+# The longest tests start first. scripts/test-report --record updates their times, in seconds.
+set(quick_limit_seconds 15)
+file(STRINGS ${CMAKE_CURRENT_LIST_DIR}/times.txt rows)
+foreach(row ${rows})
+  separate_arguments(row)
+  list(POP_FRONT row test seconds)
+  set_tests_properties(${test} PROPERTIES COST ${seconds})
+  if(seconds GREATER quick_limit_seconds)
+    set_tests_properties(${test} PROPERTIES LABELS slow)
+  endif()
+endforeach()
+
+# These measure queues, rates or pauses, so they run alone.
+set_tests_properties(
+  cluster_failover_test cluster_far_away_test cluster_full_link_test cluster_relay_link_test
+  cluster_repair_pace_test cluster_slow_server_test
+  PROPERTIES RUN_SERIAL TRUE LABELS slow)
+
+# These do more with CAIRN_LONG_TESTS.
+set(scalable
+  appends_dead_mount_test cluster_drain_failure_test cluster_mount_outage_test cluster_policy_change_test
+  cluster_rebalance_test cluster_repair_pace_test cluster_server_admin_test cluster_skewed_test cluster_slow_server_test
+  coherence_appends_test coherence_programs_test packages_test programs_databases_test programs_large_directory_test
+  programs_programs_test programs_systems_test snapshots_fork_test snapshots_instant_test)
+set_tests_properties(${scalable} PROPERTIES LABELS sizes)
+if(DEFINED ENV{CAIRN_LONG_TESTS})
+  set_tests_properties(${scalable} PROPERTIES TIMEOUT 14400)
+endif()
