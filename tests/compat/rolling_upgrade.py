@@ -18,6 +18,10 @@ class RollingUpgrade:
     def __init__(self, directory: Path, old: Path, new: Path) -> None:
         self.directory = directory
         self.old, self.new = Cluster(directory, old), Cluster(directory, new)
+        # The first release has one master, no TLS, and no command for its level.
+        self.from_first = "feature-level" not in run(old / "cairn", "--help")
+        self.masters = ["master"] if self.from_first else ["master1", "master2", "master3"]
+        self.old_level = self.new_level = 1
         self.model = directory / "model"
         self.mounts: list[Path] = []
         self.loads: list[Load] = []
@@ -50,11 +54,11 @@ class RollingUpgrade:
     def replace(self, parts: list[str], release: Cluster) -> None:
         for part in parts:
             self.say(f"  {part}")
-            if part == "cs2":  # so that each release also recovers from a crash of the other
+            if part in ("cs2", "master2"):  # so that each release also recovers from a crash of the other
                 release.kill(part)
             else:
                 release.cairn("down", "--only", part)
-            if part != "master":
+            if [part] != self.masters:
                 self.require_progress()  # leaves the server something to catch up on
             release.cairn("up", "--only", part)
             program = Path(f"/proc/{release.pid(part)}/exe").resolve()
@@ -63,7 +67,10 @@ class RollingUpgrade:
 
     def start(self) -> None:
         self.say("the old release, with two mounts that stay to the end")
-        self.old.cairn("up", "--chunkservers", str(len(CHUNKSERVERS)), "--policy", "chunk_bytes=256KiB")
+        self.old.cairn("up", "--chunkservers", str(len(CHUNKSERVERS)), "--policy", "chunk_bytes=256KiB",
+                       *([] if self.from_first else ["--masters", str(len(self.masters))]))
+        if not self.from_first:
+            self.old_level = self.old.feature_level()
         self.old.cairn("mkdir", "/copies")
         (self.model / "copies").mkdir(parents=True)
         self.mounts += [self.old.mount("old1"), self.old.mount("old2")]
@@ -72,20 +79,22 @@ class RollingUpgrade:
 
     def upgrade_and_roll_back(self) -> None:
         self.say("upgrade, master first")
-        self.replace(["master", *CHUNKSERVERS[:-1]], self.new)
-        self.new.require_refusal(CHUNKSERVERS[-1], "feature-level", "raise")
+        self.replace([*self.masters, *CHUNKSERVERS[:-1]], self.new)
+        self.new_level = int(self.new.json("feature-level")["max_feature_level"])
+        if self.new_level > self.old_level:
+            self.new.require_refusal(CHUNKSERVERS[-1], "feature-level", "raise")
         self.replace(CHUNKSERVERS[-1:], self.new)
         self.mounts.append(self.new.mount("new", "--compress"))
         self.loads.append(Load("new-to-old", self.mounts[2], self.mounts[0], self.model))
         self.loads.append(Load("old-to-new", self.mounts[1], self.mounts[2], self.model))
         self.check_service()
         self.say("rollback, master first")
-        self.replace(["master", *CHUNKSERVERS], self.old)
+        self.replace([*self.masters, *CHUNKSERVERS], self.old)
 
     def upgrade_for_good(self) -> None:
         self.say("upgrade again, master last")
-        self.replace([*CHUNKSERVERS, "master"], self.new)
-        require(self.new.feature_level() == 1, "the feature level rose by itself")
+        self.replace([*CHUNKSERVERS, *self.masters], self.new)
+        require(self.new.feature_level() == self.old_level, "the feature level rose by itself")
         self.say("raise the feature level")
         self.new.cairn("feature-level", "raise")
         self.check_service()
@@ -94,14 +103,15 @@ class RollingUpgrade:
         run("umount", *self.mounts)
 
     def verify_after_restart(self) -> None:
-        self.say("the old master refuses the metadata")
         self.new.cairn("down")
-        self.old.require_refusal("reads format 1", "up", "--only", "master")
+        if self.new_level > self.old_level:
+            self.say("the old master refuses the metadata")
+            reason = "reads format 1" if self.from_first else "reads up to format"
+            self.old.require_refusal(reason, "up", "--only", self.masters[0])
         self.say("every file is compared on fresh mounts")
         self.new.cairn("up")
         self.new.wait_healthy()
-        require(self.new.feature_level() == int(self.new.json("feature-level")["max_feature_level"]) > 1,
-                "the feature level is not the highest")
+        require(self.new.feature_level() == self.new_level > 1, "the feature level is not the highest")
         for mount in (self.old.mount("fresh-old"), self.new.mount("fresh-new")):
             for load in self.loads:
                 load.verify(mount)

@@ -1,0 +1,91 @@
+"""This build serves the cluster that release 0356644 wrote: three masters, TLS, snapshots and records."""
+
+import json
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import fixture
+from cluster import run
+from fixture import HOME, MOUNT, content
+from fixture_test import without_new_keys
+from group import Group
+from secure_fixture import ARCHIVE, RECORDS, STABLE_ANSWERS, answer, as_identity, describe_snapshot, pipe
+
+pytestmark = pytest.mark.skipif(not shutil.which("etcd"), reason="this needs etcd (scripts/install-packages)")
+
+
+@pytest.fixture(scope="class")
+def cluster(namespaces: None, binaries: Path, request: pytest.FixtureRequest) -> Iterator[Group]:
+    with fixture.machine(request.cls.boot_id):
+        # In memory, so that other tests' disk traffic cannot stall etcd.
+        run("mount", "-t", "tmpfs", "-o", "size=16g,mode=755", "tmpfs", HOME)
+        run("tar", "-C", HOME, "-xf", ARCHIVE)
+        group = Group(HOME, binaries)
+        try:
+            group.cairn("up")
+            group.wait_healthy()
+            yield group
+        finally:
+            print(group.log_tails())  # shown only after a failure
+            group.cairn("down", "--force")
+            run("umount", "--lazy", HOME)
+
+
+@pytest.fixture
+def expected(cluster: Group) -> Any:
+    return json.loads((HOME / "expected.json").read_text())
+
+
+class TestReadingAfterACrash:
+    boot_id = fixture.FIRST_BOOT
+
+    def test_files_and_snapshots_are_unchanged(self, expected: Any) -> None:
+        assert (MOUNT / "open").read_bytes() == content("open", 20_000)
+        tree = fixture.describe_tree()
+        del tree["open"]
+        assert tree == expected["tree"]
+        assert {name: describe_snapshot(name) for name in ("one", "two")} == expected["snapshots"]
+
+    def test_commands_answer_as_before(self, cluster: Group, expected: Any) -> None:
+        cluster.standbys()
+        for command, before in expected["answers"].items():
+            now = answer(cluster, command)
+            assert fixture.shape(before) - fixture.shape(now) == set(), command
+            if command in STABLE_ANSWERS:
+                assert without_new_keys(now, before) == before, command
+
+    def test_identities_keep_their_rights(self, cluster: Group) -> None:
+        granted = as_identity(cluster, "tenant", "cat", "/team/counter")
+        assert granted.stdout == "0\n", granted.stderr
+        assert as_identity(cluster, "tenant", "cat", "/private").returncode > 0
+        assert "was revoked" in as_identity(cluster, "revoked", "cat", "/team/counter").stderr
+
+
+class TestWritingAfterAReboot:
+    boot_id = fixture.LATER_BOOT
+
+    def test_changes_spare_snapshots_and_survive_a_failover(self, cluster: Group, expected: Any) -> None:
+        cursor = cluster.cairn("feed", "cursor", "/team").strip()
+        with open(MOUNT / "team/shared", "r+b") as file:
+            file.write(b"changed")
+        pipe(cluster, ["new"], "record", "append", "/team/jobs")
+        cluster.cairn("snapshot", "remove", "/team", "two")
+        cluster.standbys()
+        cluster.cairn("master", "verify")
+        leader = cluster.leader()
+        cluster.kill(leader)
+        cluster.leader(other_than=leader)
+
+        assert cluster.cairn("cat", "/team/shared").startswith("changed")
+        assert cluster.cairn("record", "read", "/team/jobs").splitlines() == [*RECORDS, "new"]
+        assert "/team/shared" in cluster.cairn("watch", "/team", "--since", cursor, "--no-follow")
+        assert describe_snapshot("one") == expected["snapshots"]["one"]
+        assert fixture.describe(MOUNT / "team/clone") == expected["tree"]["team/clone"]
+        cluster.cairn("snapshot", "restore", "/team", "one", "--yes")
+        assert cluster.cairn("record", "read", "/team/jobs").splitlines() == RECORDS[:3]
+        assert cluster.feature_level() == 6
+        cluster.cairn("fsck", "--metadata-only")
