@@ -89,13 +89,3 @@ function(cairn_pytest name file)
   cairn_add_test(${name} ${ARGN}
     COMMAND ${CMAKE_SOURCE_DIR}/tests/run-pytest ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${CMAKE_CURRENT_SOURCE_DIR}/${file})
 endfunction()
-
-# cairn_long_cases(NAME_test pattern ...): moves the matching GoogleTest cases to NAME_long_test, labelled long.
-function(cairn_long_cases name)
-  list(JOIN ARGN ":" filter)
-  string(REGEX REPLACE "_test$" "_long_test" long ${name})
-  set_property(TEST ${name} APPEND PROPERTY ENVIRONMENT GTEST_FILTER=-${filter})
-  cairn_add_test(${long} TIMEOUT 900 LABELS long
-    COMMAND ${CMAKE_SOURCE_DIR}/tests/isolated ${CMAKE_BINARY_DIR}/tests/${name} --gtest_filter=${filter})
-  set_tests_properties(${long} PROPERTIES FAIL_REGULAR_EXPRESSION "Running 0 tests")
-endfunction()

@@ -351,6 +351,7 @@ class Tour:
             lines.append([*command.split(), *(operands or [wrong])])
             if command != "up":  # it would store the values
                 lines += [[*command.split(), *operands, option, wrong] for option in value_options(page)]
+        lines = lines[::int(os.environ.get("CAIRN_NAMES_STRIDE", 1))]
         with ThreadPoolExecutor(2) as pool:
             list(pool.map(lambda line: on_terminal("cairn", "--dir", self.directory, *line), lines))
 

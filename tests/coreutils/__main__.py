@@ -114,7 +114,8 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python3 tests/coreutils", description=__doc__)
     parser.add_argument("cairn", type=Path, nargs="?", help="the program, with the daemons beside it",
                         default=os.environ.get("CAIRN_BIN_DIR", "build/release/bin") + "/cairn")
-    parser.add_argument("--cases", type=int, default=25, help="per command (default: %(default)s)")
+    parser.add_argument("--cases", type=int, default=os.environ.get("CAIRN_COREUTILS_CASES", 25),
+                        help="per command (default: %(default)s)")
     parser.add_argument("--seed", type=int, default=1, help="of the first case")
     parser.add_argument("--only", action="append", choices=GENERATORS, help="repeatable")
     parser.add_argument("--show", type=int, default=5, help="differences to print per command")

@@ -91,7 +91,7 @@ def every_client_goes_on_after_each_kill(group):
     for role, count in (WRITERS | {"follow": 1, "watch": 1}).items():
         for _ in range(count):
             Worker(group, role)
-    faults = (kill_clients, kill_chunkserver, kill_leader, kill_one_of_each)
+    faults = (kill_clients, kill_one_of_each, kill_chunkserver, kill_leader)
     for number in range(ROUNDS):
         wait_for_progress()
         faults[number % len(faults)](group)

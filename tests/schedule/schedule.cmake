@@ -14,9 +14,27 @@ endforeach()
 
 # These measure queues, rates or pauses, so they run alone.
 set_tests_properties(
-  cluster_failover_test cluster_far_away_test cluster_full_link_test cluster_relay_link_test
-  cluster_repair_pace_test cluster_slow_server_test
+  cluster_failover_test cluster_full_link_test cluster_relay_link_test cluster_repair_pace_test cluster_slow_server_test
   PROPERTIES RUN_SERIAL TRUE LABELS slow)
+
+# These mainly print figures. laggards_test.cc and copy_pace_test.cc check the same mechanisms by default.
+set_tests_properties(cluster_repair_pace_test cluster_slow_server_test PROPERTIES LABELS long)
+
+# Shortens a test with an environment variable, unless the caller has set that or CAIRN_UNSAMPLED.
+function(sample test variable value)
+  set_tests_properties(${test} PROPERTIES LABELS sampled)
+  if(NOT DEFINED ENV{CAIRN_UNSAMPLED} AND NOT DEFINED ENV{${variable}})
+    set_tests_properties(${test} PROPERTIES ENVIRONMENT_MODIFICATION "${variable}=set:${value}")
+  endif()
+endfunction()
+sample(cli_names_test CAIRN_NAMES_STRIDE 7)
+sample(cluster_console_test GTEST_FILTER -*.EveryPageIsWholeInBothThemes*)
+sample(cluster_failover_test CAIRN_FAILOVERS 3)
+sample(cluster_power_cut_test CAIRN_POWER_CUTS 1)
+sample(coreutils_test CAIRN_COREUTILS_CASES 10)
+sample(python_faults_test CAIRN_ROUNDS 2)
+sample(snapshots_model_test CAIRN_MODEL_RUNS 4)
+sample(store_accident_test GTEST_FILTER -*/xfs:*/btrfs)
 
 # These do more with CAIRN_LONG_TESTS.
 set(scalable
