@@ -178,11 +178,11 @@ int64_t LeaseCache::ExposeLocked(Directory& directory) const {
   return valid_ns;
 }
 
-void LeaseCache::SetWritten(InodeId inode, uint64_t size, std::optional<TimeSpec> mtime,
+void LeaseCache::SetWritten(InodeId inode, uint64_t lease, uint64_t size, std::optional<TimeSpec> mtime,
                             int64_t allocated_change) {
   std::lock_guard lock(mu_);
   Node* node = HeldLocked(inode);
-  if (node == nullptr || !node->has_attr) return;
+  if (node == nullptr || !node->has_attr || node->lease.number != lease) return;
   const int64_t blocks = static_cast<int64_t>(node->attr.blocks_512) + allocated_change / 512;
   node->attr.blocks_512 = static_cast<uint64_t>(std::max<int64_t>(blocks, 0));
   node->attr.size = size;

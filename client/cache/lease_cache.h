@@ -116,7 +116,8 @@ class LeaseCache {
 
   // The holder of the write lease changed the file locally, or told the master about it.
   // allocated_change: bytes that its space grows by.
-  void SetWritten(InodeId inode, uint64_t size, std::optional<TimeSpec> mtime, int64_t allocated_change);
+  // Ignored unless `lease` is still the one held: others may have written before a later one was granted.
+  void SetWritten(InodeId inode, uint64_t lease, uint64_t size, std::optional<TimeSpec> mtime, int64_t allocated_change);
   // A program here read the inode. Its time of last access moves under its lease: at once for whoever asks here; the master is told
   // by TakeAccessed, TakeAccess or Exposure.accessed (the caller sends that before the lease goes). `written`: the time of
   // buffered writes. False: nothing to do, which stays so for a day unless the inode changes.

@@ -72,7 +72,10 @@ bool RecallHandler::BeginRecall(const proto::RecallItem& item) {
     return true;
   }
   running_recalls_.erase({item.inode(), item.number(), item.keep()});
-  workers_->Run([this, answer = it->second.answer] { session_->SendRecallReply(answer); });
+  workers_->Run([this, answer = it->second.answer] {
+    session_->SendRecallReply(answer);
+    if (answer.still_open()) holds_->CloseLater(InodeId(answer.inode()));  // if it was closed since
+  });
   return false;
 }
 
@@ -232,7 +235,8 @@ std::shared_ptr<const void> RecallHandler::ReturnLease(const FilePtr& file, cons
       FillCommit(commit, out);
       out->set_keep(keep_read ? proto::LEASE_READ : proto::LEASE_NONE);
       out->set_still_open(still_open);
-      cache_->SetWritten(file->inode, file->data->Size(), commit.mtime, AllocatedChange(commit));
+      cache_->SetWritten(file->inode, file->attached.number, file->data->Size(), commit.mtime,
+                         AllocatedChange(commit));
     }
     if (covered) {
       {

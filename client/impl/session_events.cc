@@ -64,6 +64,11 @@ void SessionEvents::OnReply(const proto::Request& request, const proto::Reply& r
   if (request.has_get_attr() && reply.leases_size() > 0)
     gate_->NoteReadGrant(InodeId(request.get_attr().inode()));
   if (reply.remove().orphaned()) holds_->NoteOrphan(reply.remove());
+  // With a write lease on a file without a name, the master keeps the file for this session.
+  if (const InodeId inode(reply.layout().attr().inode());
+      inode && request.lease().mode() == proto::LEASE_WRITE && reply.layout().attr().nlink() == 0 &&
+      !files_->HoldIfOpen(inode))
+    holds_->CloseLater(inode);
   if (reply.leases_size() > 0) evictor_->EvictIfOverBound();
 }
 

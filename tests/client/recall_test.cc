@@ -284,6 +284,33 @@ TEST_F(RecallTest, ALaterLeaseIsNotTouchedByARecallOfAnEarlierOne) {
   EXPECT_EQ(master.Total(), before);
 }
 
+TEST_F(RecallTest, ARepeatedAnswerDoesNotKeepAFileThatWasClosedSince) {
+  const uint64_t inode = master.AddFile(1, "a");
+  auto client = Connect(nullptr, 10'000, 3'600'000, /*write_back_ms=*/10);
+  const Handle handle = client->Open(root, InodeId(inode), {}).value();
+  ASSERT_TRUE(master.Recall(inode, proto::LEASE_NONE));
+  proto::MasterMessage again;
+  proto::RecallItem* item = again.mutable_recall()->add_items();
+  item->set_inode(inode);
+  item->set_number(master.AwaitRecallReply(inode).number());
+  ASSERT_TRUE(client->Close(handle).ok());
+  ASSERT_TRUE(master.WaitFor([&] { return master.closed_orphans().size() == 1; }));
+  master.Broadcast(again);
+  EXPECT_TRUE(master.AwaitRecallReply(inode).still_open());
+  EXPECT_TRUE(master.WaitFor([&] { return master.closed_orphans().size() == 2; }));
+}
+
+TEST_F(RecallTest, AWriteLeaseOnAFileWithoutANameDoesNotKeepItAfterTheClose) {
+  auto other = Connect();
+  const InodeId inode = other->Create(root, kRoot, "a", {}, {})->entry.attr.inode;
+  ASSERT_TRUE(other->Unlink(root, kRoot, "a").ok());
+  auto client = Connect(nullptr, 10'000, 3'600'000, /*write_back_ms=*/10);
+  const Handle handle = client->Open(root, inode, {.write = true}).value();
+  ASSERT_TRUE(client->Write(handle, 0, Bytes("late")).ok());
+  ASSERT_TRUE(client->Close(handle).ok());
+  EXPECT_TRUE(master.WaitFor([&] { return master.closed_orphans() == std::vector<uint64_t>{inode.value()}; }));
+}
+
 TEST_F(RecallTest, DeletingAnOpenFileElsewhereKeepsItUntilTheLastClose) {
   const uint64_t inode = master.AddFile(1, "a");
   auto client = Connect(nullptr, 10'000, 3'600'000, /*write_back_ms=*/10);

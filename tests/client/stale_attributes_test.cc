@@ -45,7 +45,7 @@ class StaleAttributes : public ::testing::Test {
 };
 
 TEST_F(StaleAttributes, AListingFromBeforeTheCommitDoesNotShortenTheFile) {
-  cache.SetWritten(InodeId(2), 5'000, TimeSpec{9, 0}, 0);
+  cache.SetWritten(InodeId(2), 7, 5'000, TimeSpec{9, 0}, 0);
   Listed(0);
   EXPECT_EQ(Size(), 5'000u);
   cache.Lower(InodeId(2), 7);
@@ -54,7 +54,7 @@ TEST_F(StaleAttributes, AListingFromBeforeTheCommitDoesNotShortenTheFile) {
 
 // The answer to a recall is not answered: nothing says when the last such listing has come.
 TEST_F(StaleAttributes, NorDoesOneThatComesAfterTheLeaseWasLowered) {
-  cache.SetWritten(InodeId(2), 5'000, TimeSpec{9, 0}, 0);
+  cache.SetWritten(InodeId(2), 7, 5'000, TimeSpec{9, 0}, 0);
   cache.Lower(InodeId(2), 7);
   Listed(0);
   EXPECT_EQ(Size(), 5'000u);
@@ -93,14 +93,21 @@ TEST_F(StaleAttributes, ALeaseThatWasRecalledTwiceStaysRecalledWhenItIsLowered) 
 }
 
 TEST_F(StaleAttributes, ALaterLeaseComesWithTheSizeThatCounts) {
-  cache.SetWritten(InodeId(2), 5'000, TimeSpec{9, 0}, 0);
+  cache.SetWritten(InodeId(2), 7, 5'000, TimeSpec{9, 0}, 0);
   cache.Lower(InodeId(2), 7);
   Answer(proto::LEASE_READ, 9, 100);
   EXPECT_EQ(Size(), 100u);
 }
 
+TEST_F(StaleAttributes, TheLateReturnOfALostLeaseDoesNotShortenTheFile) {
+  cache.DropExcept(LeaseCache::Keep::kNothing, {});
+  Answer(proto::LEASE_READ, 9, 200'000);
+  cache.SetWritten(InodeId(2), 7, 5'000, TimeSpec{9, 0}, 0);
+  EXPECT_EQ(Size(), 200'000u);
+}
+
 TEST_F(StaleAttributes, WhatThisClientChangesAtTheMasterCounts) {
-  cache.SetWritten(InodeId(2), 5'000, TimeSpec{9, 0}, 0);
+  cache.SetWritten(InodeId(2), 7, 5'000, TimeSpec{9, 0}, 0);
   proto::Request request;
   request.mutable_set_attr()->set_inode(2);
   request.mutable_set_attr()->set_size(70);
@@ -113,7 +120,7 @@ TEST_F(StaleAttributes, WhatThisClientChangesAtTheMasterCounts) {
 }
 
 TEST_F(StaleAttributes, AnAnswerToAChangeOfTheModeSaysNothingNewOfTheSize) {
-  cache.SetWritten(InodeId(2), 5'000, TimeSpec{9, 0}, 0);
+  cache.SetWritten(InodeId(2), 7, 5'000, TimeSpec{9, 0}, 0);
   proto::Request request;
   request.mutable_set_attr()->set_inode(2);
   request.mutable_set_attr()->set_mode(0600);
@@ -126,7 +133,7 @@ TEST_F(StaleAttributes, AnAnswerToAChangeOfTheModeSaysNothingNewOfTheSize) {
 }
 
 TEST_F(StaleAttributes, ARepeatedAnswerToATimeThatWasSetEndsWhatWasWrittenBefore) {
-  cache.SetWritten(InodeId(2), 5'000, TimeSpec{9, 0}, 0);
+  cache.SetWritten(InodeId(2), 7, 5'000, TimeSpec{9, 0}, 0);
   cache.Lower(InodeId(2), 7);
   proto::Request request;
   request.mutable_set_attr()->set_inode(2);
