@@ -217,7 +217,10 @@ bool DiskSyncer::OnOpenChunkFlushed(FlushRound& round, ServerId server, ChunkSta
     round.repeat_ns = std::min(round.repeat_ns, monitor_.Now() + (round.early ? 0 : kFlushRetryNanos));
   if (item.status.ok()) {
     writer.OnDurable(server, item.info);
-    if (!overtook) chunk.NoteAllocated(item.allocated_bytes);
+    // The server counted when the request arrived. Later writes are missing, and a seal's count is exact.
+    const bool current =
+        target != round.targets.end() && target->second == writer.last_seq() && !writer.sealing();
+    if (current && !overtook) chunk.NoteAllocated(item.allocated_bytes);
   }
   if (item.status.ok() || overtook) return overtook || writer.durable_seq() != before;
   round.failures[server] = item.status;

@@ -176,7 +176,8 @@ void Sealer::OnSealReply(ServerId server, const std::vector<wire::SealItem>& ite
     news = news || !item.ok();
     chunk->writer->OnSealReply(server, items[i].stamp, item);
     if (item.ok()) chunk->heard_ns.Ensure(server) = now;
-    if (item.ok()) chunk->NoteAllocated(replies[i].allocated_bytes);
+    if (item.ok() && items[i].stamp == chunk->writer->seal_stamp())
+      chunk->NoteAllocated(replies[i].allocated_bytes);
     if (chunk->writer->done_seq() != chunk->last_done_seq) events_.Settle(*chunk);
     membership_.ReportDrops(*chunk);
     if (chunk->writer->seal_settled() && SealOverdue(*chunk)) FinishIdleSeal(*chunk);
