@@ -119,6 +119,11 @@ Status MoveIdsAhead(MetaStore* store) {
     entry.record.clear_may_lapse();
     entry.record.clear_lapsed_wall_ns();
     txn.Put(Family::kSessions, keys::Session(entry.session), entry.record.SerializeAsString());
+    // Their greeting names the files that are still open. Any other would keep its space until the unmount.
+    proto::LogCommand close;
+    close.set_session(entry.session.value());
+    for (const InodeId inode : HoldsOfSession(txn, entry.session)) close.mutable_close_orphans()->add_inodes(inode.value());
+    if (close.has_close_orphans()) StateMachine().Apply(close, index, &txn);
   }
   // Nobody is waited for at the next start: the operator knows that the metadata is old, and may want to look at it first.
   for (const ServerEntry& entry : AllServers(txn)) RecordAbilities(&txn, entry.server, {});

@@ -103,6 +103,7 @@ Progress ReclaimOp::Step() {
     return Progress::kWaiting;
   }
   if (!deps_.broker.OthersAtMost(inode_, SessionId{}, LeaseMode::kNone, true, id)) return Progress::kWaiting;
+  if (!deps_.broker.NobodyHolds({inode_}, id)) return Progress::kWaiting;  // in the grace period, sessions still name their open files
   const std::vector<ChunkId> chunks = ChunksOnlyOf(deps_.meta, inode_);
   for (ChunkId chunk : chunks) {
     if (!deps_.deletes.MayStart(chunk) || !deps_.reconfigurations.YieldsToDelete(chunk))

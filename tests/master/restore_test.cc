@@ -6,8 +6,10 @@
 #include <filesystem>
 #include <fstream>
 
+#include "common/wire/frame.h"
 #include "master/state/chunk_queries.h"
 #include "master/store/rocksdb_store.h"
+#include "tests/master/fakes.h"
 #include "tests/master/test_master.h"
 
 namespace cairn::master {
@@ -107,6 +109,40 @@ TEST_F(RestoreTest, WhatCameAfterTheBackupIsMissingHoweverTheLogIsSynced) {
   TestMaster core(options, store.get(), &clock);
   ASSERT_TRUE(core.Start().ok());
   EXPECT_TRUE(core.tail().MayHaveBeenLost());
+}
+
+TEST(RestoredHolds, OnlyDeletedFilesThatAreStillOpenAreKept) {
+  auto owned = NewMemoryStore(Uuid::Random());
+  MetaStore* store = owned.get();
+  Harness h(Harness::DefaultOptions(), std::move(owned));
+  for (uint32_t i = 1; i <= 3; ++i) h.StartServer(i);
+  const auto reader = h.NewClient(), remover = h.NewClient();
+  reader->Hello();
+  remover->Hello();
+  const auto orphan = [&](const std::string& name) {
+    const auto [inode, layout] = h.SealedFile(*reader, name);
+    reader->GetAttr(inode, true);
+    reader->still_open = true;
+    EXPECT_TRUE(remover->Unlink(kRootInode.value(), name).remove().orphaned());
+    return InodeId(inode);
+  };
+  const InodeId open = orphan("open"), closed = orphan("closed after the backup");
+  remover->Goodbye();
+
+  ASSERT_TRUE(MoveIdsAhead(store).ok());
+  h.RestartMaster();
+  for (uint32_t i = 1; i <= 3; ++i) h.StartServer(i);
+  h.Advance(2'000);
+  auto hello = std::make_shared<proto::ClientMessage>();
+  hello->mutable_hello()->set_wire_version(wire::kWireVersion);
+  hello->mutable_hello()->set_session(reader->session);
+  hello->mutable_hello()->add_open_inodes(open.value());
+  const auto resumed = h.NewClient();
+  resumed->session = reader->session;
+  h.core().inbox().Push(SessionMessageEvent{resumed, hello});
+  h.Advance(60'000);
+  EXPECT_TRUE(InodeExists(h.core().txn(), open));
+  EXPECT_FALSE(InodeExists(h.core().txn(), closed));
 }
 
 TEST_F(RestoreTest, ADirectoryWithDataIsLeftAlone) {
