@@ -300,7 +300,7 @@ std::vector<LogTail::Held> LogTail::Run() {
   for (auto& [session, held] : held_) {
     if (Session* waiting = deps_.sessions.Find(session)) {
       waiting->held = false;  // lives on for a lease, unless it went again
-      if (!waiting->missing) deps_.sessions.Renew(*waiting, deps_.time.now());
+      if (!waiting->missing && waiting->doomed.empty()) deps_.sessions.Renew(*waiting, deps_.time.now());
     }
     if (held.channel != nullptr) ready.push_back(std::move(held));
   }

@@ -81,7 +81,8 @@ void SessionRegistry::MarkPresent(Session& session, int64_t now_ns) {
     --missing_;
   }
   session.held = true;
-  Renew(session, now_ns);
+  // A doomed session is refused until its term is over. If each attempt renewed it, that would be never.
+  if (session.doomed.empty()) Renew(session, now_ns);
 }
 
 void SessionRegistry::MarkMissing(Session& session) {

@@ -30,6 +30,18 @@ TEST_F(LogTailTest, WhatTheLossTookComesBackWhenAllAreBack) {
   EXPECT_EQ(Find(*b, d, "of b"), in_d) << "the same inode as was answered before";
 }
 
+TEST_F(LogTailTest, ADoomedSessionEndsHoweverOftenItBringsWhatCannotBeApplied) {
+  b_->Create(Mkdir(*a_, "d"), "of b", false);
+  h_.LosePower();
+  const SessionId doomed(b_->session);
+  h_.core().parts().lifecycle.StopRenewing(*h_.core().sessions().Find(doomed), "it did not answer a recall in time");
+  for (int second = 0; second < 40; ++second) {
+    const auto attempt = Back(*b_);
+    h_.Advance(1'000);
+  }
+  EXPECT_EQ(h_.core().sessions().Find(doomed), nullptr);
+}
+
 TEST_F(LogTailTest, AWhiteoutComesBackWithItsRename) {
   const uint64_t moved = Mkdir(*a_, "source");
   proto::Request rename;
