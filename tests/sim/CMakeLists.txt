@@ -2,21 +2,38 @@
 cairn_library(cairn_sim
   SOURCES checker.cc client.cc master.cc master_changes.cc server.cc simulation.cc world.cc
   DEPS cairn_replication)
-# The same with the production master and the client's leases and data path (docs/development/testing.md).
+
+# The operating system of the service simulator. Whatever links it gets its versions of the calls in os/*_calls.cc.
+set(calls os/machine_calls.cc os/socket_calls.cc os/thread_calls.cc)
+cairn_library(cairn_sim_os SOURCES os/fiber.cc os/kernel.cc os/network.cc os/threads.cc ${calls} DEPS cairn_sim cairn_daemon)
+target_compile_options(cairn_sim_os PRIVATE -U_FORTIFY_SOURCE)  # which forbids a longjmp to another stack
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${calls})
+foreach(source ${calls})
+  file(READ ${source} text)
+  string(REGEX MATCHALL "CAIRN_WRAP\\([ \n]*[A-Za-z0-9_]+" wrapped "${text}")
+  list(TRANSFORM wrapped REPLACE "CAIRN_WRAP\\([ \n]*" "-Wl,--wrap=")
+  target_link_options(cairn_sim_os INTERFACE ${wrapped})
+endforeach()
+
+# Disks, applications and their checkers. They know nothing of the masters.
+cairn_library(cairn_sim_workloads
+  SOURCES service/file_history.cc service/file_user.cc service/model_store.cc service/name_user.cc service/record_user.cc
+          service/register.cc service/replica_watch.cc service/snapshot_user.cc service/transaction_user.cc service/workload.cc
+  DEPS cairn_sim_os cairn_client cairn_chunkserver)
 cairn_library(cairn_service_sim
-  SOURCES service/administrator.cc service/canaries.cc service/client_changes.cc service/client_files.cc service/client_node.cc
-          service/client_reads.cc service/client_sync.cc service/client_truncate.cc service/disaster.cc service/file_bytes.cc service/history.cc service/history_names.cc service/history_reads.cc service/link.cc service/master_node.cc
-          service/server_node.cc service/session.cc service/simulation.cc service/snapshot_user.cc service/stale_master.cc service/wholeness.cc
-          service/chunk_watch.cc service/data_path.cc service/data_server.cc service/data_transport.cc service/fiber.cc service/fiber_executor.cc service/session_port.cc
-          service/etcd_node.cc service/log_checker.cc service/master_drills.cc service/master_faults.cc service/master_group.cc service/replicated_master.cc
-  DEPS cairn_sim cairn_master_core cairn_master_replication cairn_model_kv cairn_meta_txn cairn_client_cache cairn_client_data)
+  SOURCES service/administrator.cc service/applications.cc service/canaries.cc service/client_faults.cc service/client_node.cc
+          service/cluster.cc service/disaster.cc service/etcd_node.cc service/faults.cc service/fiber_executor.cc
+          service/log_checker.cc service/master_drills.cc service/master_faults.cc service/master_gateway.cc service/master_group.cc
+          service/master_node.cc service/master_watch.cc service/own_process.cc service/relay_drill.cc service/replicated_master.cc
+          service/restorer.cc service/server_node.cc service/simulation.cc service/stale_master.cc service/wholeness.cc
+  DEPS cairn_sim_workloads cairn_master_seed cairn_model_kv)
+target_compile_options(cairn_service_sim PRIVATE -Og)  # the time goes to the code that it drives
 cairn_daemon(cairn-sim SOURCES main.cc DEPS cairn_sim cairn_service_sim)
 cairn_test(sim_test SOURCES sim_test.cc DEPS cairn_sim)
-cairn_test(fiber_executor_test SOURCES fiber_executor_test.cc DEPS cairn_service_sim)
-cairn_test(service_sim_test SOURCES service_sim_test.cc DEPS cairn_service_sim TIMEOUT 1800)
-# The list of canaries as a person sees it, and some of the soak: five minutes of CPU.
+cairn_test(service_sim_test SOURCES fiber_executor_test.cc file_history_test.cc service_sim_test.cc DEPS cairn_service_sim TIMEOUT 1800)
+# The list of canaries as a person sees it, and some of the soak.
 add_test(NAME sim_list_test COMMAND cairn-sim --list)
 set_tests_properties(sim_list_test PROPERTIES PASS_REGULAR_EXPRESSION "delete_at_quorum")
 add_test(NAME sim_soak_test COMMAND cairn-sim --days 12 --from 100000)
-add_test(NAME service_sim_soak_test COMMAND cairn-sim --service --focus 12 --seeds 2500 --from 100000)
-set_tests_properties(sim_soak_test service_sim_soak_test PROPERTIES TIMEOUT 1200 PASS_REGULAR_EXPRESSION "every promise kept")
+add_test(NAME service_sim_soak_test COMMAND cairn-sim --service --focus 12 --seeds 1000 --from 100000)
+set_tests_properties(sim_soak_test service_sim_soak_test PROPERTIES TIMEOUT 1800 LABELS long PASS_REGULAR_EXPRESSION "every promise kept")

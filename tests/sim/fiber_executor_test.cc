@@ -20,21 +20,17 @@ class FiberExecutorTest : public ::testing::Test {
 };
 
 TEST_F(FiberExecutorTest, ANotificationWakesOnlyThoseWhoWaitForIt) {
-  Mutex mu;
-  CondVar changed;
   std::vector<int64_t> woken;
   fibers_.Start([&] {
     fibers_.Start([&] {
       fibers_.Wait(this, 500);
       woken.push_back(world_.now());
     });
-    const MutexLock lock(mu);
-    fibers_.WaitFor(changed, mu, /*timeout_ns=*/900'000'000);
+    fibers_.Wait(&woken, 900);
     woken.push_back(world_.now());
   });
   fibers_.Run([&] {
-    const MutexLock lock(mu);
-    fibers_.NotifyAll(changed);
+    fibers_.Notify(&woken);
   });
   RunAll();
   ASSERT_EQ(woken.size(), 2u);
@@ -57,7 +53,7 @@ TEST_F(FiberExecutorTest, StopUnwindsWorkThatWaitsOrHasNotBegun) {
   const auto owned = std::make_shared<int>(0);
   const auto work = [this, weak = std::weak_ptr(owned)] {
     const auto on_stack = weak.lock();
-    while (!fibers_.Interrupted()) fibers_.Wait(this);
+    while (!fibers_.stopped()) fibers_.Wait(this);
     ++*on_stack;
   };
   fibers_.Start(work);

@@ -8,6 +8,7 @@
 //   cairn-sim --list                           the names of the rules, and within how many seeds each is caught
 //
 // With --service first, each of these runs the whole service with the production master instead of single chunks.
+#include <fmt/ranges.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
@@ -19,6 +20,8 @@
 #include <cstdio>
 #include <cstdlib>
 #include <map>
+#include <optional>
+#include <sstream>
 #include <string>
 #include <thread>
 #include <utility>
@@ -44,6 +47,8 @@ struct SimulationOptions {
   std::string broken;  // rule
   cairn::sim::service::Focus focus = cairn::sim::service::Focus::kAny;
   int64_t away_ms = 0;
+  std::optional<cairn::sim::service::Mix> mix;
+  bool keep_going = false;  // past broken promises, each of which is printed
 };
 
 SimulationResult Simulate(const SimulationOptions& options) {
@@ -52,14 +57,13 @@ SimulationResult Simulate(const SimulationOptions& options) {
                                  .rules = {cairn::sim::RuleByName(options.broken)},
                                  .trace = options.trace});
   }
-  cairn::sim::service::ServiceOptions service{.seed = options.seed, .trace = options.trace, .focus = options.focus, .away_ms = options.away_ms};
+  cairn::sim::service::ServiceOptions service{.focus = options.focus, .mix = options.mix, .away_ms = options.away_ms};
   for (const auto& canary : cairn::sim::service::ServiceCanaries()) {
-    if (options.broken != canary.name) continue;
-    service.service_rules.broken = canary.rule;
-    service.log_rules.broken = canary.log_rule;
-    service.focus = canary.focus;
-    service.drill = canary.drill;
+    if (options.broken == canary.name) service = canary.options;
   }
+  service.seed = options.seed;
+  service.trace = options.trace;
+  service.trace_messages = options.trace && cairn::LogEnabled(cairn::LogLevel::kDebug);
   return cairn::sim::service::SimulateService(service);
 }
 
@@ -76,9 +80,24 @@ constexpr double kDayMs = 24.0 * 3600 * 1000;
 int Usage() {
   std::fprintf(stderr,
                "usage: cairn-sim [--service] [--seed S | --seeds N | --days D | --canaries | --list] [--from S] "
-               "[--canary RULE] [--focus 0..%d] [--away-days D] [--log debug|info|warning|error]\n",
+               "[--canary RULE] [--focus 0..%d] [--with none|FEATURE,...] [--keep-going] [--away-days D] [--log debug|info|warning|error]\n",
                static_cast<int>(cairn::sim::service::kLastFocus));
   return 2;
+}
+
+std::optional<cairn::sim::service::Mix> ParseMix(const std::string& list) {
+  using cairn::sim::service::kIngredientNames;
+  cairn::sim::service::Mix mix = 0;
+  std::istringstream names(list == "none" ? "" : list);
+  for (std::string name; std::getline(names, name, ',');) {
+    const auto known = std::ranges::find(kIngredientNames, name);
+    if (known == std::end(kIngredientNames)) {
+      fmt::print(stderr, "there is no feature \"{}\"; choose from {}\n", name, fmt::join(kIngredientNames, ","));
+      return std::nullopt;
+    }
+    mix |= 1u << (known - std::begin(kIngredientNames));
+  }
+  return mix;
 }
 
 int RunOne(SimulationOptions options) {
@@ -118,7 +137,8 @@ Totals RunShare(SimulationOptions options, uint64_t from, uint64_t count, double
     if (result.failure.empty()) continue;
     totals.failed_seed = options.seed;
     totals.failure = "after " + std::to_string(result.virtual_ms) + " virtual ms: " + result.failure;
-    break;
+    if (!options.keep_going) break;
+    std::fprintf(stderr, "seed %" PRIu64 " %s\n", options.seed, totals.failure.c_str());
   }
   return totals;
 }
@@ -195,7 +215,7 @@ int RunMany(const SimulationOptions& options, uint64_t from, uint64_t count, dou
   const auto start = std::chrono::steady_clock::now();
   const Totals totals = RunShares(options, from, count, days);
   if (totals.failed_seed != 0) {
-    std::printf("seed %" PRIu64 " %s\n", totals.failed_seed, totals.failure.c_str());
+    if (!options.keep_going) std::printf("seed %" PRIu64 " %s\n", totals.failed_seed, totals.failure.c_str());
     return 1;
   }
   rusage used{};
@@ -261,6 +281,10 @@ int main(int argc, char** argv) {
       options.service = true;
       continue;
     }
+    if (flag == "--keep-going") {
+      options.keep_going = true;
+      continue;
+    }
     if (flag == "--canaries") return RunCanaries(options);
     if (flag == "--list") {
       for (const Canary& each : Canaries(options.service))
@@ -282,6 +306,9 @@ int main(int argc, char** argv) {
       const unsigned long focus = std::strtoul(value, nullptr, 10);
       if (focus > static_cast<unsigned long>(cairn::sim::service::kLastFocus)) return Usage();
       options.focus = static_cast<cairn::sim::service::Focus>(focus);
+    } else if (flag == "--with") {
+      options.mix = ParseMix(value);
+      if (!options.mix) return 2;
     } else if (flag == "--away-days") {
       options.away_ms = static_cast<int64_t>(std::max(0.0, std::strtod(value, nullptr)) * kDayMs);
     } else if (flag == "--log") {
@@ -297,11 +324,9 @@ int main(int argc, char** argv) {
       return Usage();
     }
   }
-  if (!canary.empty() && one_seed) {
-    options.broken = canary;
-    return RunOne(options);
-  }
-  if (!canary.empty()) return RunCanary(options, canary, from, count == 0 ? 1000 : count);
+  options.broken = canary;
+  if (!canary.empty() && one_seed) return RunOne(options);
+  if (!canary.empty() && !options.keep_going) return RunCanary(options, canary, from, count == 0 ? 1000 : count);
   if (count == 0 && days <= 0) return RunOne(options);
   return RunMany(options, from, count, days);
 }

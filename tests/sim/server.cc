@@ -35,10 +35,6 @@ void Server::LosePower() {
     const bool written_by_chance = world_.Chance(300);
     if (written_by_chance) {
       ++it;
-    } else if (const auto torn = between_.find(it->first); torn != between_.end() && world_.Chance(600)) {
-      world_.Mark("power loss left a part of what was not synced");
-      it->second = torn->second[world_.Random(torn->second.size())];
-      ++it;
     } else if (synced != disk_.end()) {
       if (synced->second.state != it->second.state) world_.Mark("power loss forgot changes");
       it->second = synced->second;
@@ -58,7 +54,6 @@ void Server::LoseDisk() {
   observer_.OnMemoryLoss(id_);
   live_.clear();
   disk_.clear();
-  between_.clear();
   needs_floor_ = true;
 }
 
@@ -122,7 +117,6 @@ void Server::Settle(ChunkId chunk, const Verdict& verdict, std::optional<Content
     const auto found = live_.find(chunk);
     std::optional<Replica> before;
     if (found != live_.end()) before = found->second;
-    if (before && tears_) between_[chunk].push_back(*before);
     Replica& replica = live_[chunk];
     replica.state = verdict.next;
     if (content) replica.content = std::move(*content);
@@ -138,7 +132,6 @@ Answer Server::Refused(StatusCode code, const std::string& why, ChunkId chunk) c
 void Server::FlushAll() {
   for (auto& [chunk, replica] : live_) replica.durable = replica.state.accepted;
   disk_ = live_;
-  between_.clear();
 }
 
 void Server::FlushNowAndThen() {
@@ -179,7 +172,6 @@ void Server::Begin(ChunkId chunk, Epoch epoch, Stamp base, const ReplyFn& reply)
 void Server::Sync(ChunkId chunk, Epoch epoch, Stamp base, std::vector<ServerId> sources,
                   const ReplyFn& reply) {
   REFUSE_WITHOUT_FLOOR(chunk);
-  if (base.seq > StateOf(chunk).accepted.seq && Full()) return reply(Refused(StatusCode::kNoSpace, "the disk is full", chunk));
   const Verdict verdict = CheckSyncStart(StateOf(chunk), epoch, base, rules_);
   if (verdict.action == Action::kRefuse) return Settle(chunk, verdict, std::nullopt, reply);
   Settle(chunk, verdict, std::nullopt, nullptr);
@@ -224,30 +216,6 @@ void Server::SyncFromNext(ChunkId chunk, Stamp base, std::vector<ServerId> sourc
   });
 }
 
-void Server::Fork(ChunkId chunk, Epoch epoch, ChunkId source, Stamp stamp, const ReplyFn& reply) {
-  REFUSE_WITHOUT_FLOOR(chunk);
-  if (Full()) return reply(Refused(StatusCode::kNoSpace, "the disk is full", chunk));
-  const Stamp base{epoch, stamp.seq};
-  const Verdict start = CheckSyncStart(StateOf(chunk), epoch, base, rules_);
-  if (start.action == Action::kRefuse) return Settle(chunk, start, std::nullopt, reply);
-  Settle(chunk, start, std::nullopt, nullptr);
-  const ReplyFn install = FromDisk([this, chunk, base, reply](const Answer& read) {
-    if (!read.status.ok()) return reply({read.status, Info(chunk), {}, {}});
-    const Verdict finish = CheckSyncFinish(StateOf(chunk), base, read.info.length, rules_);
-    Settle(chunk, finish, read.content, nullptr);
-    FlushAll();
-    world_.Mark(finish.status.ok() ? "a chunk was forked" : "a fork was overtaken");
-    reply({finish.status, Info(chunk), {}, {}});
-  });
-  world_.AfterOn(node(), 1 + static_cast<int64_t>(world_.Random(60)),
-                 [this, source, stamp, install] { Read(source, stamp, true, install); });
-}
-
-void Server::SyncAll(Epoch since, const ReplyFn& reply) {
-  if (since && floor_ > since) return reply(Refused(StatusCode::kFailedPrecondition, "it lost power", {}));
-  Flush({}, reply);
-}
-
 void Server::PrepareDelete(ChunkId chunk, Epoch epoch, const ReplyFn& reply) {
   REFUSE_WITHOUT_FLOOR(chunk);
   const Verdict verdict = CheckPrepareDelete(StateOf(chunk), epoch, rules_);
@@ -270,7 +238,6 @@ void Server::Erase(ChunkId chunk, Epoch epoch, const ReplyFn& reply) {
     world_.Trace(NodeName(node()) + " erases chunk " + std::to_string(chunk.value()));
     live_.erase(chunk);
     disk_.erase(chunk);
-    between_.erase(chunk);
     observer_.OnReplicaChanged(id_, chunk, nullptr, nullptr);
   } else {
     world_.Mark("an erase was refused by a higher promise");
@@ -284,22 +251,8 @@ std::map<ChunkId, ReplicaInfo> Server::Report() const {
   return report;
 }
 
-bool Server::Full() const {
-  if (world_.now() >= full_until_) return false;
-  world_.Mark("a full disk refused data");
-  return true;
-}
-
-ReplyFn Server::FromDisk(const ReplyFn& reply) {
-  if (world_.now() >= slow_until_ || !reply) return reply;
-  return [this, reply, by = slow_by_](const Answer& answer) {
-    world_.AfterOn(node(), by, [reply, answer] { reply(answer); });
-  };
-}
-
 void Server::Mutate(NodeId writer, const replication::Mutation& mutation, uint64_t token,
-                    const ReplyFn& told) {
-  const ReplyFn reply = FromDisk(told);
+                    const ReplyFn& reply) {
   const ChunkId chunk = mutation.chunk;
   REFUSE_WITHOUT_FLOOR(chunk);
   const Verdict verdict = CheckMutation(StateOf(chunk), mutation, rules_);
@@ -309,7 +262,6 @@ void Server::Mutate(NodeId writer, const replication::Mutation& mutation, uint64
     if (verdict.action == Action::kDuplicate) world_.Mark("a duplicate was confirmed");
     return Settle(chunk, verdict, std::nullopt, reply);
   }
-  if (Full()) return reply(Refused(StatusCode::kNoSpace, "the disk is full", chunk));
   observer_.OnMutationApplied(chunk, mutation.epoch, writer);
   const Replica* replica = Find(chunk, false);
   Content content = replica == nullptr ? Content{} : replica->content;
@@ -337,8 +289,7 @@ void Server::Read(ChunkId chunk, Stamp want, bool exact, const ReplyFn& reply) c
   reply({Status::Ok(), Info(chunk), replica->content, replica->state.accepted});
 }
 
-void Server::Flush(ChunkId chunk, const ReplyFn& told) {
-  const ReplyFn reply = FromDisk(told);
+void Server::Flush(ChunkId chunk, const ReplyFn& reply) {
   REFUSE_WITHOUT_FLOOR(chunk);
   FlushAll();
   reply({Status::Ok(), Info(chunk), {}, {}});

@@ -43,8 +43,6 @@ class Server {
   void Fence(ChunkId chunk, Epoch epoch, const ReplyFn& reply);
   void Begin(ChunkId chunk, Epoch epoch, Stamp base, const ReplyFn& reply);
   void Sync(ChunkId chunk, Epoch epoch, Stamp base, std::vector<ServerId> sources, const ReplyFn& reply);
-  void Fork(ChunkId chunk, Epoch epoch, ChunkId source, Stamp stamp, const ReplyFn& reply);
-  void SyncAll(Epoch since, const ReplyFn& reply);
   void PrepareDelete(ChunkId chunk, Epoch epoch, const ReplyFn& reply);
   void AbortDelete(ChunkId chunk, Epoch epoch, const ReplyFn& reply);
   void Erase(ChunkId chunk, Epoch epoch, const ReplyFn& reply);
@@ -58,19 +56,7 @@ class Server {
 
   const Replica* Find(ChunkId chunk, bool on_disk) const;
 
-  // From now on a loss of power may also leave a replica as it was after any change since the last sync.
-  void TearWrites() { tears_ = true; }
-  // Until then it takes no data; deletes, promises and syncs that only take mutations back have their reserve.
-  void FillDisk(int64_t until_ms) { full_until_ = until_ms; }
-  // Until then what it writes is confirmed so much later.
-  void SlowDisk(int64_t until_ms, int64_t by_ms) {
-    slow_until_ = until_ms;
-    slow_by_ = by_ms;
-  }
-
  private:
-  ReplyFn FromDisk(const ReplyFn& reply);
-  bool Full() const;
   replication::ReplicaState StateOf(ChunkId chunk) const;
   ReplicaInfo Info(ChunkId chunk) const;
   // Installs the verdict (state, and content when given) and answers.
@@ -89,14 +75,9 @@ class Server {
   const std::function<Server*(ServerId)> peers_;
   std::map<ChunkId, Replica> live_;
   std::map<ChunkId, Replica> disk_;
-  bool tears_ = false;
-  std::map<ChunkId, std::vector<Replica>> between_;  // the two, if it tears
   Epoch floor_;
   Epoch first_floor_;  // for a canary
   bool needs_floor_ = false;
-  int64_t full_until_ = 0;
-  int64_t slow_until_ = 0;
-  int64_t slow_by_ = 0;
 };
 
 }  // namespace cairn::sim

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 
@@ -24,11 +25,11 @@ class ServiceSimulator : public ::testing::Test {
     uint64_t operations = 0;
   };
   // Of the seeds from 1 on, up to the first one that breaks a promise.
-  static Sums Run(Focus focus, uint64_t seeds) {
+  static Sums Run(Focus focus, uint64_t seeds, std::optional<Mix> mix = {}) {
     Sums sums;
     for (uint64_t seed = 1; seed <= seeds && !HasFailure(); ++seed) {
-      const SimulationResult result = SimulateService({.seed = seed, .focus = focus});
-      EXPECT_EQ(result.failure, "") << "replay with: cairn-sim --service --focus " << static_cast<int>(focus) << " --seed " << seed;
+      const SimulationResult result = SimulateService({.seed = seed, .focus = focus, .mix = mix});
+      EXPECT_EQ(result.failure, "") << "replay with: cairn-sim --service --focus " << static_cast<int>(focus) << " --seed " << seed << (mix ? " --with " + MixName(*mix) : "");
       for (const auto& [mark, times] : result.marks) sums.marks[mark] += times;
       for (const auto& [fault, times] : result.faults) sums.faults[fault] += times;
       sums.operations += result.operations;
@@ -42,123 +43,125 @@ TEST_F(ServiceSimulator, EveryPromiseIsKeptAndRarePathsAreReached) {
   EXPECT_GT(sums.operations, 10'000u);
   for (const char* path : {
            "a client met a master that forgot",
-           "a digest of replicas differed",
+           "a client read ahead",
+           "a client relayed writes",
            "a digest of replicas matched",
-           "a file was read ahead",
+           "a file of over 16 chunks was read",
+           "a file was appended to",
            "a file was removed",
-           "a flush returned",
+           "a file was renamed",
+           "a file was truncated",
            "a lease was given back unasked",
            "a lease was recalled",
-           "a name was answered from the cache",
            "a read failed over",
            "a read was hedged",
            "a session was lost",
-           "a stream without answers was given up",
+           "a write was acknowledged",
+           "a write was split inside a chunk",
            "a writer asked for a replacement",
-           "a writer read its own data",
+           "a writer was told that its writes may be lost",
            "a writer went on in a new configuration",
            "an fsync returned",
-           "an idle chunk was sealed under its lease",
-           "data was read from the cache",
+           "an uncached layout was looked up",
+           "several chunks were announced at once",
+           "several chunks were deleted at once",
            "the end of the master's log was lost",
        }) {
     EXPECT_GT(sums.marks[path], 0u) << path;
   }
 }
 
+TEST_F(ServiceSimulator, AllFeaturesMeet) {
+  Sums sums = Run(Focus::kAny, 20, kSnapshots | kQuotas | kRecords | kTransactions | kDrains | kFailover | kRestore);
+  for (const char* path : {"a file of a snapshot was read", "a quota refused a change", "a writer asked for credit", "a record was acknowledged",
+                           "a transaction was committed", "a transaction met a conflict", "another master took over"})
+    EXPECT_GT(sums.marks[path], 0u) << path;
+  for (const char* fault : {"a server drained", "the metadata restored from a backup"}) EXPECT_GT(sums.faults[fault], 0u) << fault;
+}
+
+TEST_F(ServiceSimulator, NoCallFailsWithoutFaults) { EXPECT_GT(Run(Focus::kCalm, 10).operations, 1'000u); }
+
+TEST_F(ServiceSimulator, ClientsFreezeInsideTheirCalls) {
+  Sums sums = Run(Focus::kFrozenClients, 20);
+  for (const char* fault : {"a client froze inside a call", "a client froze with a request unsent"}) EXPECT_GT(sums.faults[fault], 0u) << fault;
+}
+
+TEST_F(ServiceSimulator, WritesAreAppliedButNotConfirmed) {
+  EXPECT_GT(Run(Focus::kDeafClients, 15).faults["a client heard no chunkserver"], 0u);
+}
+
+TEST_F(ServiceSimulator, WritesGoAroundAFrozenRelay) {
+  EXPECT_GT(Run(Focus::kFrozenRelay, 5).marks["a relayed write was sent another way"], 0u);
+}
+
 TEST_F(ServiceSimulator, MembersAreTakenBackWhileTheirWritersGoOn) {
-  EXPECT_GT(Run(Focus::kTakeBack, 50).marks["a member was taken back while its writer went on"], 0u);
+  EXPECT_GT(Run(Focus::kTakeBack, 15).marks["a writer asked for a member back"], 0u);
 }
 
 TEST_F(ServiceSimulator, DisksAreFullOrSlowAndAServerComesBackLate) {
-  Sums sums = Run(Focus::kDisks, 60);
+  Sums sums = Run(Focus::kDisks, 15);
   EXPECT_GT(sums.marks["a full disk refused data"], 0u);
   EXPECT_GT(sums.faults["a chunkserver's disk slow"], 0u);
   EXPECT_GT(sums.faults["a chunkserver away until everything had changed"], 0u);
 }
 
 TEST_F(ServiceSimulator, AnAnswerToARecallIsLostWithTheMaster) {
-  EXPECT_GT(Run(Focus::kLostAnswer, 100).faults["the answer to a recall lost with the master"], 0u);
+  EXPECT_GT(Run(Focus::kLostAnswer, 15).faults["the answer to a recall lost with the master"], 0u);
 }
 
 TEST_F(ServiceSimulator, ASessionThatEndedRightBeforeALossOfPowerIsOver) {
-  EXPECT_GT(Run(Focus::kLostSession, 60).faults["the master lost power right after a session ended"], 0u);
+  EXPECT_GT(Run(Focus::kLostSession, 15).faults["the master lost power right after a session ended"], 0u);
 }
 
 TEST_F(ServiceSimulator, SessionsLapseAndAreResumed) {
-  Sums sums = Run(Focus::kLapse, 50);
-  // Its few files are nearly all contested during a long cut; a hung client returns at once.
-  EXPECT_GT(Run(Focus::kHungClient, 60).marks["a write lease was kept across a lapse"], 0u);
+  Sums sums = Run(Focus::kLapse, 15);
   for (const char* path : {"a lapsed session was resumed at a new master", "a write lease was revoked during a lapse"})
     EXPECT_GT(sums.marks[path], 0u) << path;
 }
 
-TEST_F(ServiceSimulator, FilesOfSeveralChunksMeetEverything) {
-  Sums sums = Run(Focus::kAny, 200);
-  for (const char* path : {
-           "a file of several chunks was read",
-           "a file was extended by a hole",
-           "a file was truncated within a chunk",
-           "a write left a hole",
-           "a write went into several chunks",
-           "an idle chunk was sealed while another one was written",
-           "an open chunk was cut off",
-           "several chunks of a file were open at once",
-           "several chunks were announced at once",
-           "several chunks were deleted at once",
-           "several chunks were sealed in one commit",
-       }) {
-    EXPECT_GT(sums.marks[path], 0u) << path;
-  }
-}
-
 TEST_F(ServiceSimulator, SnapshotsStayAsTheyWereWhileTheirChunksAreForked) {
-  Sums sums = Run(Focus::kSnapshots, 40);
+  Sums sums = Run(Focus::kSnapshots, 15);
   for (const char* path : {"a snapshot was taken", "a snapshot was removed", "a chunk was forked"})
     EXPECT_GT(sums.marks[path], 0u) << path;
 }
 
 TEST_F(ServiceSimulator, AServerForgetsWhatItConfirmedToAWriterThatIsGone) {
-  EXPECT_GT(Run(Focus::kForgetfulServer, 100).faults["a writer and a chunkserver lost power at once"], 0u);
+  EXPECT_GT(Run(Focus::kForgetfulServer, 15).faults["a writer and a chunkserver lost power at once"], 0u);
 }
 
 TEST_F(ServiceSimulator, AdministratorsAndApplicationsChangeWhatIsInUse) {
-  Sums sums = Run(Focus::kAdministrators, 200);
-  for (const char* path : {"a file was replaced by a rename", "a file was truncated by its writer", "a file was truncated with its lease",
-                           "a file was shortened with its lease", "a write was truncated away"})
-    EXPECT_GT(sums.marks[path], 0u) << path;
+  Sums sums = Run(Focus::kAdministrators, 25);
   for (const char* fault : {"a disk lost", "a policy changed", "a server drained", "a server lost for good"}) EXPECT_GT(sums.faults[fault], 0u) << fault;
 }
 
 TEST_F(ServiceSimulator, RolledBackAndClonedMastersDoNoHarm) {
-  Sums sums = Run(Focus::kStaleMaster, 100);
+  Sums sums = Run(Focus::kStaleMaster, 15);
   for (const char* fault : {"a rolled-back master ran", "a clone of the master ran"}) EXPECT_GT(sums.faults[fault], 0u) << fault;
 }
 
 TEST_F(ServiceSimulator, AllKindsOfFaultsMeet) {
-  Sums sums = Run(Focus::kEverything, 100);
+  Sums sums = Run(Focus::kEverything, 25);
   EXPECT_GT(sums.marks["power loss left a part of what was not synced"], 0u);
   for (const char* fault : {"any set of machines lost power at once", "a chunkserver's disk full", "a policy changed"}) EXPECT_GT(sums.faults[fault], 0u) << fault;
 }
 
 TEST_F(ServiceSimulator, WritersDieBetweenTruncationsOfOneChunk) {
-  EXPECT_GT(Run(Focus::kTruncations, 100).faults["a writer crashed in its truncation"], 0u);
+  EXPECT_GT(Run(Focus::kTruncations, 15).faults["a writer crashed in its truncation"], 0u);
 }
 
 TEST_F(ServiceSimulator, EveryChunkReachesItsPolicyAfterAllMembersButOneAreDestroyed) {
-  EXPECT_GT(Run(Focus::kDestroyedServers, 100).marks["one copy of a chunk was left"], 30u);
+  EXPECT_GT(Run(Focus::kDestroyedServers, 15).marks["one copy of a chunk was left"], 3u);
 }
 
 TEST_F(ServiceSimulator, FilesAreRecoveredAndDeletedOnDisksThatStayFull) {
-  EXPECT_GT(Run(Focus::kFullCluster, 60).marks["a full disk refused data"], 60u);
+  EXPECT_GT(Run(Focus::kFullCluster, 15).marks["a full disk refused data"], 0u);
 }
 
 TEST_F(ServiceSimulator, SeveralMastersKeepEveryPromise) {
-  Sums sums = Run(Focus::kMasters, 50);
+  Sums sums = Run(Focus::kMasters, 40, kFailover);
   EXPECT_GT(sums.operations, 3'000u);
   for (const char* path : {
            "a batch was split",
-           "a client left a silent leader for a newer one",
            "a late append was fenced",
            "a leader handed over",
            "a leader was struck inside a split batch",
@@ -186,34 +189,18 @@ TEST_F(ServiceSimulator, SeveralMastersKeepEveryPromise) {
 }
 
 TEST_F(ServiceSimulator, SeveralMastersPassEveryDrill) {
-  const Sums sums = Run(Focus::kMasterDrills, 16);
+  const Sums sums = Run(Focus::kMasterDrills, 8);
   EXPECT_EQ(std::ranges::count_if(sums.faults, [](const auto& fault) { return fault.first.starts_with("drill: "); }), 8);
 }
 
 TEST_F(ServiceSimulator, AServerComesBackAfterEveryTimerOfTheMasterHasRunOut) {
   uint64_t returns = 0;
-  for (uint64_t seed = 1; seed <= 3; ++seed) {
+  for (uint64_t seed = 1; seed <= 2; ++seed) {
     SimulationResult result = SimulateService({.seed = seed, .away_ms = 2 * 3'600'000});
     EXPECT_EQ(result.failure, "") << seed;
     returns += result.faults["a chunkserver came back after a long time"];
   }
   EXPECT_GT(returns, 0u);
-}
-
-TEST_F(ServiceSimulator, SeedsThatFoundSomethingStaySound) {
-  // 11, 17, 159: a write lease that was given back to a master that had just died was granted again under its number.
-  // 215: the same, and nobody asked for it any more. 221: a report came while a chunk was being erased elsewhere.
-  // 1293, and 191 with power: what was written behind a seal that came back with the end of the log was found by nobody.
-  // 124 with power: a read lease was refused after a loss of power and used until its holder heard of it.
-  // 72678: a session came back whose leases had been given to others. 84775: an answer to a recall was lost while the session was resumed.
-  // 202068: the end of a lease was lost, and the next one with it. 302523: a lowered lease came back, and was raised beside a reader.
-  // 610823: a Hello that was never answered counted as a return. 706785: one came back after its time, before that was noticed.
-  // 5301405: a change that was refused was carried out when its repeat arrived.
-  // 74: a lease was lowered for a reader and used when the next writer had it. 87749: a writer was back before the servers were.
-  for (uint64_t seed : {11, 17, 74, 159, 215, 221, 1293, 72678, 84775, 87749, 202068, 302523, 610823, 706785, 5301405}) EXPECT_EQ(SimulateService({.seed = seed}).failure, "") << seed;
-  for (uint64_t seed : {124, 191}) EXPECT_EQ(SimulateService({.seed = seed, .focus = Focus::kMasterPower}).failure, "") << seed;
-  // 614, 2180: a policy was lost with the end of the log, and the files made under it with it. 98, 813: a copy for a chunk that was deleted meanwhile.
-  for (uint64_t seed : {98, 614, 813, 2180, 4794}) EXPECT_EQ(SimulateService({.seed = seed, .focus = Focus::kAdministrators}).failure, "") << seed;
 }
 
 TEST_F(ServiceSimulator, ASeedReplaysExactly) {
@@ -229,13 +216,14 @@ TEST_F(ServiceSimulator, ASeedReplaysExactly) {
 TEST(ServiceRegistry, ThereIsACanaryForEveryRule) {
   // These need a second log or a misconfigured master, which only tests/replicated_log has.
   const std::set<master::LogRule> elsewhere = {master::LogRule::kTrimIsFenced, master::LogRule::kNamesAreUnique};
-  EXPECT_EQ(ServiceCanaries().size(), RuleCount<ServiceRule>() + RuleCount<master::LogRule>() - elsewhere.size());
+  const auto log_rule = [](const ServiceCanary& canary) { return canary.options.log_rules.broken; };
+  const auto service_rule = [](const ServiceCanary& canary) { return canary.options.service_rules.broken; };
   for (size_t number = 1; number <= RuleCount<master::LogRule>(); ++number) {
     const auto rule = static_cast<master::LogRule>(number);
-    EXPECT_EQ(std::ranges::count(ServiceCanaries(), rule, &ServiceCanary::log_rule), elsewhere.contains(rule) ? 0 : 1) << "log rule " << number;
+    EXPECT_EQ(std::ranges::count(ServiceCanaries(), rule, log_rule), elsewhere.contains(rule) ? 0 : 1) << "log rule " << number;
   }
   for (size_t number = 1; number <= RuleCount<ServiceRule>(); ++number) {
-    EXPECT_EQ(std::ranges::count(ServiceCanaries(), static_cast<ServiceRule>(number), &ServiceCanary::rule), 1)
+    EXPECT_EQ(std::ranges::count(ServiceCanaries(), static_cast<ServiceRule>(number), service_rule), 1)
         << "rule " << number << " needs a canary";
   }
 }

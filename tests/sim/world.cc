@@ -72,10 +72,14 @@ uint64_t World::Incarnation(NodeId node) const {
 }
 void World::Pause(NodeId node, int64_t duration) {
   CountFault("process paused");
+  Trace(NodeName(node) + " pauses for " + std::to_string(duration) + " ms");
   processes_[node].paused_until = now_ + duration;
 }
 
-void World::Cut(NodeId from, NodeId to, int64_t duration) { cut_until_[{from, to}] = now_ + duration; }
+void World::Cut(NodeId from, NodeId to, int64_t duration) {
+  Trace(NodeName(from) + " cannot reach " + NodeName(to) + " for " + std::to_string(duration) + " ms");
+  cut_until_[{from, to}] = now_ + duration;
+}
 bool World::IsCut(NodeId from, NodeId to) const {
   const auto found = cut_until_.find({from, to});
   return found != cut_until_.end() && now_ < found->second;

@@ -70,6 +70,7 @@ class World {
   uint64_t Incarnation(NodeId node) const;
   void Pause(NodeId node, int64_t duration);
   bool IsPaused(NodeId node) const { return IsUp(node) && now_ < processes_.at(node).paused_until; }
+  int64_t PausedUntil(NodeId node) const { return processes_.at(node).paused_until; }
 
   // The network. Cut is one way.
   void Cut(NodeId from, NodeId to, int64_t duration);

@@ -10,7 +10,7 @@ namespace cairn::sim::service {
 
 ServerNode& Administrator::AnyServer() {
   ServerNode* server = servers_[world_.Random(servers_.size())].get();
-  while (Removed(server->server().id())) server = servers_[world_.Random(servers_.size())].get();
+  while (Removed(server->id())) server = servers_[world_.Random(servers_.size())].get();
   return *server;
 }
 
@@ -20,7 +20,7 @@ void Administrator::Act(bool may_lose) {
     case 0:
     case 1:
       world_.CountFault("a server drained");
-      return Change(proto::SERVER_DRAIN, AnyServer().server().id());
+      return Change(proto::SERVER_DRAIN, AnyServer().id());
     case 2:
       return ReturnServers();
     case 3:
@@ -55,7 +55,7 @@ void Administrator::ReturnServers() {
     if (policy.ok() && policy->replicas() > InService()) SetPolicy(InService(), 2);
   }
   for (const auto& server : servers_) {
-    if (!Removed(server->server().id())) Change(proto::SERVER_UNDRAIN, server->server().id());
+    if (!Removed(server->id())) Change(proto::SERVER_UNDRAIN, server->id());
   }
 }
 
@@ -65,16 +65,10 @@ void Administrator::SetPolicy(uint32_t replicas, uint32_t write_quorum) {
   replicas_ = replicas;
   // New files have chunks of another size now and then.
   const uint64_t chunk_bytes = world_.Chance(700) ? master::kMinChunkBytes : master::DefaultPolicy().chunk_bytes();
-  master_.Post([replicas, write_quorum, chunk_bytes](master::TestMaster& core) {
-    proto::LogCommand command;
-    command.mutable_credentials()->set_groups_known(true);
-    command.mutable_set_policy()->set_inode(kRootInode.value());
-    proto::Policy* policy = command.mutable_set_policy()->mutable_policy();
-    *policy = master::DefaultPolicy();
-    policy->set_replicas(replicas);
-    policy->set_write_quorum(write_quorum);
-    policy->set_chunk_bytes(chunk_bytes);
-    core.Apply(command);
+  cluster_.ChangePolicy([replicas, write_quorum, chunk_bytes](proto::Policy& policy) {
+    policy.set_replicas(replicas);
+    policy.set_write_quorum(write_quorum);
+    policy.set_chunk_bytes(chunk_bytes);
   });
 }
 
@@ -88,8 +82,9 @@ void Administrator::LoseDisk() {
 void Administrator::LoseServer() {
   ServerNode& server = AnyServer();
   world_.CountFault("a server lost for good");
-  removed_ = server.server().id();
+  removed_ = server.id();
   server.LoseDisk();
+  server.Destroy();
   if (replicas_ > InService()) SetPolicy(InService(), 2);
   world_.At(world_.now() + 100 + static_cast<int64_t>(world_.Random(6'000)), [this] { Remove(removed_); });
 }

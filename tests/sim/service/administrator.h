@@ -13,15 +13,13 @@
 #include <vector>
 
 #include "proto/cairn/admin.pb.h"
-#include "tests/sim/service/masters.h"
-#include "tests/sim/service/server_node.h"
+#include "tests/sim/service/cluster.h"
 
 namespace cairn::sim::service {
 
 class Administrator {
  public:
-  Administrator(World* world, Masters* master, const std::vector<std::unique_ptr<ServerNode>>* servers)
-      : world_(*world), master_(*master), servers_(*servers) {}
+  explicit Administrator(Cluster* cluster) : cluster_(*cluster), world_(cluster->world), master_(cluster->masters), servers_(cluster->servers) {}
 
   // One deed of those. may_lose: nothing else was lost in this run.
   void Act(bool may_lose);
@@ -40,6 +38,7 @@ class Administrator {
   uint32_t InService() const { return static_cast<uint32_t>(servers_.size()) - (removed_ ? 1 : 0); }
   ServerNode& AnyServer();
 
+  Cluster& cluster_;
   World& world_;
   Masters& master_;
   const std::vector<std::unique_ptr<ServerNode>>& servers_;

@@ -1,18 +1,19 @@
 // The rules of the service, broken one at a time.
-#include <sys/wait.h>
-#include <unistd.h>
-
-#include <csignal>
-#include <cstring>
-
-#include "common/check.h"
 #include "tests/sim/service/simulation.h"
 
 namespace cairn::sim::service {
 namespace {
 
+ServiceCanary Canary(const char* name, ServiceRule rule, Focus focus, uint64_t within_seeds, Mix mix = 0) {
+  return {name, within_seeds, {.service_rules = {rule}, .focus = focus, .mix = mix}};
+}
+
+ServiceCanary ClientCanary(const char* name, client::ClientRule rule, Focus focus, uint64_t within_seeds) {
+  return {name, within_seeds, {.client_rules = {rule}, .focus = focus, .mix = 0}};
+}
+
 ServiceCanary LogCanary(const char* name, master::LogRule rule, const char* drill = "") {
-  return {name, ServiceRule::kNone, *drill == '\0' ? Focus::kMasters : Focus::kMasterDrills, 300, rule, drill};
+  return {name, 300, {.log_rules = {rule}, .focus = *drill == '\0' ? Focus::kMasters : Focus::kMasterDrills, .mix = 0, .drill = drill}};
 }
 
 }  // namespace
@@ -20,33 +21,42 @@ ServiceCanary LogCanary(const char* name, master::LogRule rule, const char* dril
 const std::vector<ServiceCanary>& ServiceCanaries() {
   // Of those with 3000 one seed in some hundred shows it, and which one changes with every version.
   static const std::vector<ServiceCanary> canaries = {
-      {"count_from_sending", ServiceRule::kCountFromSending, Focus::kPartition, 300},
-      {"lease_margin", ServiceRule::kLeaseMargin, Focus::kPartition, 300},
-      {"recall_drops_cache", ServiceRule::kRecallDropsCache, Focus::kAny, 300},
-      {"returned_stays_returned", ServiceRule::kReturnedStaysReturned, Focus::kAny, 1000},
-      {"forgetful_master_ends_reads", ServiceRule::kForgetfulMasterEndsReads, Focus::kMasterPower, 3000},
-      {"recall_before_grant", ServiceRule::kRecallBeforeGrant, Focus::kAny, 300},
-      {"kept_is_held", ServiceRule::kKeptIsHeld, Focus::kAny, 1000},
-      {"term_runs_out", ServiceRule::kTermRunsOut, Focus::kAny, 300},
-      {"evicted_is_not_renewed", ServiceRule::kEvictedIsNotRenewed, Focus::kHungClient, 300},
-      {"grace_period", ServiceRule::kGracePeriod, Focus::kMasterPower, 300},
-      {"lapse_is_remembered", ServiceRule::kLapseIsRemembered, Focus::kLapse, 300},
-      {"ids_reserved_durably", ServiceRule::kIdsReservedDurably, Focus::kMasterPower, 300},
-      {"tail_kept", ServiceRule::kTailKept, Focus::kMasterPower, 300},
-      {"tail_waits_for_all", ServiceRule::kTailWaitsForAll, Focus::kMasterPower, 300},
-      {"lost_stays_lost", ServiceRule::kLostStaysLost, Focus::kLostSession, 3000},
-      {"erase_after_durable_delete", ServiceRule::kEraseAfterDurableDelete, Focus::kMasterPower, 300},
-      {"forgotten_is_asked_for", ServiceRule::kForgottenIsAskedFor, Focus::kForgottenLease, 3000},
-      {"activation_durable", ServiceRule::kActivationDurable, Focus::kMasterPower, 3000},
-      {"fork_is_durable", ServiceRule::kForkIsDurable, Focus::kSnapshots, 300},
-      {"floor_above_all", ServiceRule::kFloorAboveAll, Focus::kForgetfulServer, 1000},
-      {"history_is_witnessed", ServiceRule::kHistoryIsWitnessed, Focus::kStaleMaster, 300},
-      {"unknown_is_kept", ServiceRule::kUnknownIsKept, Focus::kMasterPower, 1000},
-      {"opened_is_recovered", ServiceRule::kOpenedIsRecovered, Focus::kAny, 300},
-      {"size_follows_bytes", ServiceRule::kSizeFollowsBytes, Focus::kAny, 300},
-      {"delete_asks_all_chunks", ServiceRule::kDeleteAsksAllChunks, Focus::kAny, 300},
-      {"last_copy_is_enough", ServiceRule::kLastCopyIsEnough, Focus::kDestroyedServers, 300},
-      {"full_disks_recover", ServiceRule::kFullDisksRecover, Focus::kFullCluster, 300},
+      Canary("count_from_sending", ServiceRule::kCountFromSending, Focus::kPartition, 300),
+      Canary("lease_margin", ServiceRule::kLeaseMargin, Focus::kPartition, 300),
+      Canary("recall_drops_cache", ServiceRule::kRecallDropsCache, Focus::kAny, 300),
+      Canary("returned_stays_returned", ServiceRule::kReturnedStaysReturned, Focus::kCalm, 3000),
+      Canary("forgetful_master_ends_reads", ServiceRule::kForgetfulMasterEndsReads, Focus::kMasterPower, 3000),
+      Canary("recall_before_grant", ServiceRule::kRecallBeforeGrant, Focus::kAny, 300),
+      Canary("kept_is_held", ServiceRule::kKeptIsHeld, Focus::kAny, 1000),
+      Canary("term_runs_out", ServiceRule::kTermRunsOut, Focus::kHungClient, 300),
+      Canary("evicted_is_not_renewed", ServiceRule::kEvictedIsNotRenewed, Focus::kHungClient, 300),
+      Canary("grace_period", ServiceRule::kGracePeriod, Focus::kMasterPower, 300),
+      Canary("lapse_is_remembered", ServiceRule::kLapseIsRemembered, Focus::kLapse, 300),
+      Canary("ids_reserved_durably", ServiceRule::kIdsReservedDurably, Focus::kMasterPower, 300),
+      Canary("tail_kept", ServiceRule::kTailKept, Focus::kMasterPower, 300),
+      Canary("tail_waits_for_all", ServiceRule::kTailWaitsForAll, Focus::kMasterPower, 300),
+      Canary("lost_stays_lost", ServiceRule::kLostStaysLost, Focus::kLostSession, 3000),
+      Canary("erase_after_durable_delete", ServiceRule::kEraseAfterDurableDelete, Focus::kMasterPower, 300),
+      Canary("forgotten_is_asked_for", ServiceRule::kForgottenIsAskedFor, Focus::kForgottenLease, 3000),
+      Canary("activation_durable", ServiceRule::kActivationDurable, Focus::kMasterPower, 3000),
+      Canary("fork_is_durable", ServiceRule::kForkIsDurable, Focus::kSnapshots, 1000),
+      Canary("floor_above_all", ServiceRule::kFloorAboveAll, Focus::kForgetfulServer, 1000),
+      Canary("history_is_witnessed", ServiceRule::kHistoryIsWitnessed, Focus::kStaleMaster, 300),
+      Canary("unknown_is_kept", ServiceRule::kUnknownIsKept, Focus::kMasterPower, 1000),
+      Canary("opened_is_recovered", ServiceRule::kOpenedIsRecovered, Focus::kAny, 300),
+      Canary("size_follows_bytes", ServiceRule::kSizeFollowsBytes, Focus::kAny, 300),
+      Canary("delete_asks_all_chunks", ServiceRule::kDeleteAsksAllChunks, Focus::kAny, 300),
+      Canary("last_copy_is_enough", ServiceRule::kLastCopyIsEnough, Focus::kDestroyedServers, 300),
+      Canary("full_disks_recover", ServiceRule::kFullDisksRecover, Focus::kFullCluster, 300),
+      Canary("writer_keeps_to_its_epochs", ServiceRule::kWriterKeepsToItsEpochs, Focus::kFrozenClients, 1000),
+      Canary("stalled_relay_is_replaced", ServiceRule::kStalledRelayIsReplaced, Focus::kFrozenRelay, 300),
+      Canary("record_is_sought_first", ServiceRule::kRecordIsSoughtFirst, Focus::kDeafClients, 300, kRecords),
+      Canary("transaction_recalls", ServiceRule::kTransactionRecalls, Focus::kCalm, 300, kTransactions),
+      Canary("credit_is_counted", ServiceRule::kCreditIsCounted, Focus::kCalm, 300, kQuotas),
+      ClientCanary("flush_before_answer", client::ClientRule::kFlushBeforeAnswer, Focus::kCalm, 300),
+      ClientCanary("close_waits_for_quorum", client::ClientRule::kCloseWaitsForQuorum, Focus::kCalm, 300),
+      ClientCanary("loss_is_told", client::ClientRule::kLossIsTold, Focus::kFrozenClients, 300),
+      ClientCanary("fsync_reaches_disks", client::ClientRule::kFsyncReachesDisks, Focus::kEverything, 1000),
       LogCanary("append_is_fenced", master::LogRule::kAppendIsFenced),
       LogCanary("ambiguous_is_resent", master::LogRule::kAmbiguousIsResent, "lost replies"),
       LogCanary("window_gates_output", master::LogRule::kWindowGatesOutput, "frozen leader"),
@@ -70,42 +80,14 @@ const std::vector<ServiceCanary>& ServiceCanaries() {
 }
 
 CanaryCatch CatchCanary(const ServiceCanary& canary) {
-  int pipe_ends[2];
-  CAIRN_CHECK(pipe(pipe_ends) == 0);
-  const pid_t child = fork();
-  CAIRN_CHECK(child >= 0);
-  if (child == 0) {
-    close(pipe_ends[0]);
-    for (uint64_t seed = 1; seed <= canary.within_seeds; ++seed) {
-      (void)!write(pipe_ends[1], &seed, sizeof(seed));
-      const SimulationResult result = SimulateService({.seed = seed, .service_rules = {canary.rule}, .log_rules = {canary.log_rule}, .focus = canary.focus, .drill = canary.drill});
-      if (result.failure.empty()) continue;
-      (void)!write(pipe_ends[1], result.failure.data(), result.failure.size());
-      _exit(0);
-    }
-    _exit(1);
+  ServiceOptions options = canary.options;
+  for (options.seed = 1; options.seed <= canary.within_seeds; ++options.seed) {
+    const SimulationResult result = SimulateService(options);
+    if (result.failure.empty()) continue;
+    const ServiceOptions intact{.seed = options.seed, .focus = options.focus, .mix = options.mix, .drill = options.drill};
+    if (SimulateService(intact).failure.empty()) return {options.seed, result.failure};
   }
-  close(pipe_ends[1]);
-  CanaryCatch caught;
-  uint64_t seed = 0;
-  std::string said;
-  for (char buffer[4096]; true;) {
-    const ssize_t got = read(pipe_ends[0], buffer, sizeof(buffer));
-    if (got <= 0) break;
-    said.append(buffer, static_cast<size_t>(got));
-  }
-  close(pipe_ends[0]);
-  size_t at = 0;  // seeds count up from 1, what follows the last one is text
-  for (uint64_t next = 0; at + sizeof(next) <= said.size(); at += sizeof(next)) {
-    std::memcpy(&next, said.data() + at, sizeof(next));
-    if (next != seed + 1) break;
-    seed = next;
-  }
-  int status = 0;
-  waitpid(child, &status, 0);
-  if (WIFEXITED(status) && WEXITSTATUS(status) == 0) caught = {seed, said.substr(at)};
-  if (WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT) caught = {seed, "a check of the program stopped it"};
-  return caught;
+  return {};
 }
 
 }  // namespace cairn::sim::service

@@ -20,33 +20,24 @@ class Disaster {
   static constexpr uint32_t kMaxReplicas = 4;
   static constexpr uint32_t kServersToDestroyFrom = 2 * kMaxReplicas - 1;
 
-  // All of it must outlive the Disaster.
-  struct Stage {
-    World* world;
-    Masters* master;
-    const std::vector<std::unique_ptr<ServerNode>>* servers;
-    const std::vector<std::unique_ptr<ClientNode>>* clients;
-    const Wholeness* wholeness;
-    std::function<void(int64_t duration_ms)> run;
-    std::function<void()> crash_master;  // it restarts by itself
-  };
-
-  explicit Disaster(Stage stage) : stage_(std::move(stage)) {}
+  // The master restarts by itself after `crash_master`.
+  Disaster(Cluster* cluster, const Wholeness* wholeness, std::function<void()> crash_master)
+      : cluster_(*cluster), wholeness_(*wholeness), crash_master_(std::move(crash_master)) {}
 
   // Chooses any N and W, then destroys up to N - 1 members of one chunk.
   void DestroyServers();
-  // Fills the disks one after the other while applications write, and deletes every file.
+  // Fills the disks one after the other while applications write.
   void FillDisks();
 
  private:
-  int64_t Random(uint64_t below) const { return static_cast<int64_t>(stage_.world->Random(below)); }
-  void SetPolicy(uint32_t replicas, uint32_t write_quorum) const;
-  void SetQuiet(bool quiet) const;
-  // Runs until the clients hold no leases and `why_not` is empty; fails the run if that takes too long.
+  int64_t Random(uint64_t below) const { return static_cast<int64_t>(cluster_.world.Random(below)); }
+  // Stops the applications first.
   bool Await(const std::string& goal, const std::function<std::string()>& why_not) const;
   bool AwaitPolicy() const;
 
-  Stage stage_;
+  Cluster& cluster_;
+  const Wholeness& wholeness_;
+  const std::function<void()> crash_master_;
 };
 
 }  // namespace cairn::sim::service

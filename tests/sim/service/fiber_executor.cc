@@ -51,12 +51,6 @@ void FiberExecutor::Wait(const void* key, std::optional<int64_t> timeout_ms) {
   running_->Suspend();
 }
 
-void FiberExecutor::WaitFor(CondVar& changed, Mutex& mu, int64_t timeout_ns) {
-  mu.unlock();
-  Wait(&changed, timeout_ns / kNanosPerMilli + 1);  // never zero: a loop that polls must see time pass
-  mu.lock();
-}
-
 void FiberExecutor::Notify(const void* key) {
   for (auto& [ticket, suspended] : suspended_) {
     if (suspended.key != key) continue;

@@ -1,4 +1,4 @@
-// The threads of one simulated client process, as fibers. Only events of the world resume them, so they stand
+// The threads of one of several masters, as fibers. Only events of the world resume them, so they stand
 // still while the process is paused, and the seed decides their order. They switch only where they wait:
 // races between two waits are left to the tests with real threads.
 //
@@ -6,20 +6,21 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
 #include <vector>
 
-#include "client/io/executor.h"
-#include "client/io/waiter.h"
-#include "tests/sim/service/fiber.h"
+#include "tests/sim/os/fiber.h"
 #include "tests/sim/world.h"
 
 namespace cairn::sim::service {
 
-class FiberExecutor final : public client::Executor, public client::Waiter {
+class FiberExecutor {
  public:
+  using Work = std::function<void()>;
+
   FiberExecutor(World* world, NodeId node) : world_(*world), node_(node) {}
 
   // Runs `work` now, up to its first wait.
@@ -33,11 +34,8 @@ class FiberExecutor final : public client::Executor, public client::Waiter {
   // Work that still runs must have no effect outside of the process.
   bool stopped() const { return stopped_; }
 
-  void Run(Work work) override;
-  void RunAfter(int64_t delay_ms, Work work) override;
-  void WaitFor(CondVar& changed, Mutex& mu, int64_t timeout_ns) override CAIRN_REQUIRES(mu);
-  void NotifyAll(CondVar& changed) override { Notify(&changed); }
-  bool Interrupted() override { return stopped_; }
+  void Run(Work work);
+  void RunAfter(int64_t delay_ms, Work work);
 
  private:
   struct Suspended {

@@ -19,6 +19,11 @@ class LogChecker {
  public:
   explicit LogChecker(World* world) : world_(*world) {}
 
+  void OnNewLog() {
+    checksums_ = {0};
+    elected_at_ = {0};
+    newest_.epoch = 0;
+  }
   // After every write to etcd.
   void OnHead(const proto::LogHead& head);
   // `store` is the position of that master's store.

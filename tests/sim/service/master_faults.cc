@@ -1,7 +1,5 @@
 #include "tests/sim/service/master_faults.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 
 namespace cairn::sim::service {
@@ -92,7 +90,6 @@ void MasterFaults::Strike(ReplicatedMaster& victim) {
     case 8:
       if (world_.IsPaused(victim.node())) return;
       world_.CountFault("master frozen");
-      world_.Trace(NodeName(victim.node()) + " freezes");
       return world_.Pause(victim.node(), Duration());
     default:
       return Partition(victim.node());
@@ -108,7 +105,11 @@ void MasterFaults::Restart(ReplicatedMaster& victim) {
 }
 
 void MasterFaults::Wipe(ReplicatedMaster& victim) {
-  if (std::exchange(one_is_wiped_, true)) return;
+  // After a restore, one master has the only store.
+  const auto has_store = [&](const auto& member) {
+    return member.get() != &victim && member->DurablePosition().sequence() > group_.etcd().Trimmed();
+  };
+  if (std::ranges::none_of(group_.members(), has_store) || std::exchange(one_is_wiped_, true)) return;
   world_.CountFault(victim.leads() ? "the leader's disk wiped" : "a standby's disk wiped");
   victim.Wipe();
   Restart(victim);
@@ -138,8 +139,6 @@ void MasterFaults::Partition(NodeId victim) {
   }
   const int64_t duration_ms = Duration();
   for (const NodeId other : others) {
-    world_.Trace(fmt::format("cut for {} ms: {} {}-{} {}", duration_ms, NodeName(victim), inbound ? "<" : "",
-                             outbound ? ">" : "", NodeName(other)));
     if (outbound) world_.Cut(victim, other, duration_ms);
     if (inbound) world_.Cut(other, victim, duration_ms);
   }

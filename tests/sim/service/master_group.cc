@@ -7,6 +7,9 @@
 #include <utility>
 
 #include "master/replication/batch_codec.h"
+#include "master/replication/log_client.h"
+#include "master/replication/log_position.h"
+#include "master/seed/migration.h"
 
 namespace cairn::sim::service {
 namespace {
@@ -62,12 +65,41 @@ void MasterGroup::ChooseLimits() {
   replication_.compact_ns = 2 * kNanosPerSecond;
 }
 
-std::optional<MasterTerm> MasterGroup::Find(NodeId peer) {
-  for (const auto& member : members_) {
-    if (member->epoch() != 0 && member->leads() && member->Answers(peer))
-      return MasterTerm{member->node(), member->epoch()};
-  }
-  return std::nullopt;
+std::vector<NodeId> MasterGroup::nodes() const {
+  std::vector<NodeId> all(members_.size());
+  std::ranges::transform(members_, all.begin(), &ReplicatedMaster::node);
+  return all;
+}
+
+std::optional<MasterTerm> MasterGroup::TermAt(NodeId node) {
+  if (At(node).epoch() == 0 || !At(node).leads()) return std::nullopt;
+  return MasterTerm{node, At(node).epoch()};
+}
+
+proto::MasterProbe MasterGroup::Probe(NodeId node) {
+  proto::MasterProbe probe;
+  probe.set_leads(TermAt(node).has_value());
+  *probe.mutable_directory() = At(node).Directory();
+  return probe;
+}
+
+// As `--recover-etcd` does it.
+void MasterGroup::Restore(master::MetaStore* store) {
+  std::ranges::for_each(members_, &ReplicatedMaster::Wipe);
+  const master::ModelKv::Limits limits = std::exchange(etcd_.model().limits(), {});
+  proto::LogPosition left;
+  CAIRN_CHECK(left.ParseFromString(*store->Latest()->Get(master::Family::kMeta, master::kLeftLogKey)));
+  CAIRN_CHECK(etcd_.model().ReclaimSpace(0).ok());
+  master::LogClient log(&etcd_.model(), replication_);
+  CAIRN_CHECK(*log.Close(*log.Read(), store->cluster(), left));
+  etcd_.model().limits() = limits;
+  CAIRN_CHECK(master::PrepareMigration(store, "restored").ok());
+  master::MetaTxn txn(store->Latest());
+  txn.Delete(master::Family::kMeta, kMachineNameKey);
+  CAIRN_CHECK(store->Commit(&txn).ok());
+  leader().Install(*store);
+  checker_.OnNewLog();
+  std::ranges::for_each(members_, &ReplicatedMaster::Boot);
 }
 
 void MasterGroup::Push(const MasterTerm& term, master::Event event) {

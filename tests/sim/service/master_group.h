@@ -1,8 +1,6 @@
-// Several masters and their etcd, with limits and clocks chosen by the seed. It routes peers to a leader, and
-// checks what concerns the masters together: at most one is inside its window, a trimmed batch is on some
-// disk, and their stores become equal.
-//
-// Peers do not compare epochs here, like those of the first release, so safety rests on the log alone.
+// Several masters and their etcd, with limits and clocks chosen by the seed. It checks what concerns the
+// masters together: at most one is inside its window, a trimmed batch is on some disk, and their stores
+// become equal.
 //
 // Thread-safety: none.
 #pragma once
@@ -27,7 +25,10 @@ class MasterGroup final : public Masters {
 
   MasterGroup(World* world, Network* network, const Options& options);
 
-  std::optional<MasterTerm> Find(NodeId peer) override;
+  std::vector<NodeId> nodes() const override;
+  std::optional<MasterTerm> TermAt(NodeId node) override;
+  proto::MasterProbe Probe(NodeId node) override;
+  void Restore(master::MetaStore* store) override;
   void Push(const MasterTerm& term, master::Event event) override;
   void OnOutput(const MasterTerm& term) override;
   master::TestMaster* core() override { return leader().Core(epoch()); }

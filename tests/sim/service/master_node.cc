@@ -76,6 +76,7 @@ MasterNode::MasterNode(World* world, const Clock* clock, master::CoreOptions opt
     : world_(*world), clock_(clock), options_(std::move(options)), store_(Uuid{7, 7}) {}
 
 void MasterNode::Boot() {
+  if (up()) return;
   world_.Start(kMaster);
   master::CoreOptions options = options_;
   options.boot_id = std::to_string(boot_);
@@ -103,8 +104,17 @@ bool MasterNode::LosePower() {
   return kept < lost;
 }
 
-bool MasterNode::HasOnDisk(InodeId inode) const {
-  return master::InodeExists(master::MetaTxn(store_.Latest()), inode);
+void MasterNode::Restore(master::MetaStore* store) {
+  CrashProcess();
+  store_.Install(*store);
+  Boot();
+}
+
+proto::MasterProbe MasterNode::Probe(NodeId) {
+  proto::MasterProbe probe;
+  probe.set_cluster_id(store_.cluster().ToString());
+  probe.set_leads(true);
+  return probe;
 }
 
 uint64_t MasterNode::CopyDiskOf(const MasterNode& other) {

@@ -10,22 +10,10 @@
 #include <vector>
 
 #include "master/store/memory_store.h"
+#include "tests/sim/os/node_clock.h"
 #include "tests/sim/service/masters.h"
 
 namespace cairn::sim::service {
-
-// A clock that runs `ppm` millionths faster than the world's, from an origin of its own.
-class NodeClock final : public Clock {
- public:
-  NodeClock(const World* world, int64_t origin_ns, int64_t ppm) : world_(*world), origin_ns_(origin_ns), ppm_(ppm) {}
-  int64_t NowNanos() const override { return origin_ns_ + world_.now() * (1'000'000 + ppm_); }
-  int64_t WallNanos() const override { return 1'700'000'000 * kNanosPerSecond + world_.now() * kNanosPerMilli; }
-
- private:
-  const World& world_;
-  const int64_t origin_ns_;
-  const int64_t ppm_;
-};
 
 // MemoryStore with a disk below: commits are in memory until they are synced.
 class ForgetfulStore final : public master::MetaStore {
@@ -80,12 +68,12 @@ class MasterNode final : public Masters {
  public:
   MasterNode(World* world, const Clock* clock, master::CoreOptions options);
 
+  // Does nothing while it runs.
   void Boot();
   void CrashProcess();
   // True: the end of the log went with it.
   bool LosePower();
-  // What a master that starts now finds.
-  bool HasOnDisk(InodeId inode) const;
+  void Restore(master::MetaStore* store) override;
   // The disk takes until then for a sync.
   void StallDisk(int64_t until) override { stalled_until_ = until; }
   NodeId node() const override { return kMaster; }
@@ -93,7 +81,9 @@ class MasterNode final : public Masters {
   uint64_t CopyDiskOf(const MasterNode& other);
   // Another master answers at this one's address while it is down; null: none does.
   void SetStandIn(MasterNode* other) { stand_in_ = other; }
-  std::optional<MasterTerm> Find(NodeId) override { return up() || stand_in_ != nullptr ? std::optional(MasterTerm()) : std::nullopt; }
+  std::vector<NodeId> nodes() const override { return {kMaster}; }
+  proto::MasterProbe Probe(NodeId) override;
+  std::optional<MasterTerm> TermAt(NodeId) override { return up() || stand_in_ != nullptr ? std::optional(MasterTerm()) : std::nullopt; }
   // What arrives; null while the process is down.
   void Push(const MasterTerm& term, master::Event event) override;
   // Runs `call` in the next round of whichever master answers at this address.

@@ -6,8 +6,11 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <string>
+#include <vector>
 
 #include "tests/master/test_master.h"
+#include "tests/sim/os/network.h"
 #include "tests/sim/world.h"
 
 namespace cairn::sim::service {
@@ -22,12 +25,15 @@ class Masters {
  public:
   virtual ~Masters() = default;
 
-  // A master that would accept a connection from `peer` now.
-  virtual std::optional<MasterTerm> Find(NodeId peer) = 0;
-  // Whether a peer that has heard nothing from `term` for `silent_ms` has found a newer leader.
-  bool IsSuperseded(const MasterTerm& term, NodeId peer, int64_t silent_ms) {
-    return silent_ms >= 1'000 && Find(peer).value_or(term).epoch > term.epoch;
+  virtual std::vector<NodeId> nodes() const = 0;
+  std::vector<std::string> addresses() const {
+    std::vector<std::string> all;
+    for (const NodeId each : nodes()) all.push_back(AddressOf(each));
+    return all;
   }
+  // The term in which the master on that machine accepts connections now.
+  virtual std::optional<MasterTerm> TermAt(NodeId node) = 0;
+  virtual proto::MasterProbe Probe(NodeId node) = 0;
   // Drops the event if the term is over.
   virtual void Push(const MasterTerm& term, master::Event event) = 0;
   // Called for every message that a master sends to a peer.
@@ -44,6 +50,8 @@ class Masters {
   virtual NodeId node() const = 0;
   // Syncs on that machine take until then.
   virtual void StallDisk(int64_t until) = 0;
+  // Stops all masters, and starts them with nothing but this restored store.
+  virtual void Restore(master::MetaStore* store) = 0;
 };
 
 }  // namespace cairn::sim::service

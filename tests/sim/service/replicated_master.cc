@@ -180,6 +180,8 @@ void ReplicatedMaster::RunRound() {
     deps_.checker.OnTermBegun({node_, process.epoch}, Position());
     auto core = std::make_unique<master::TestMaster>(core_options_, store_.get(), &clock_);
     status = core->NewTerm(&process.replicator.log());
+    core->parts().identity.directory = Directory();
+    core->parts().identity.directory.set_epoch(process.epoch);
     process.core = std::move(core);
   }
   process.committing = false;
@@ -243,6 +245,13 @@ master::TestMaster* ReplicatedMaster::Core(uint64_t epoch) const {
 }
 
 uint64_t ReplicatedMaster::epoch() const { return up() && process_->core != nullptr ? process_->epoch : 0; }
+
+proto::MasterDirectory ReplicatedMaster::Directory() const {
+  proto::MasterDirectory directory;
+  directory.set_log_id(Position().log_id());
+  directory.set_epoch(epoch());
+  return directory;
+}
 
 bool ReplicatedMaster::committing() const { return up() && process_->committing; }
 

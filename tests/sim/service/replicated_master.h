@@ -10,8 +10,8 @@
 #include <string>
 
 #include "master/replication/replicator.h"
+#include "tests/sim/os/network.h"
 #include "tests/sim/service/etcd_node.h"
-#include "tests/sim/service/link.h"
 #include "tests/sim/service/log_checker.h"
 #include "tests/sim/service/master_node.h"
 
@@ -36,6 +36,8 @@ class ReplicatedMaster {
   void Crash();
   void LosePower();
   void Wipe();
+  // While it is down.
+  void Install(const master::MetaStore& contents) { store_->Install(contents); }
   // These two take effect between two rounds. After a clean stop the process is down until Boot.
   void StopCleanly();
   void HandOver();
@@ -53,6 +55,8 @@ class ReplicatedMaster {
   // Null unless it is in the term with this epoch.
   master::TestMaster* Core(uint64_t epoch) const;
   uint64_t epoch() const;
+  // While it is up. Peers are configured with all addresses.
+  proto::MasterDirectory Directory() const;
   bool committing() const;
   void Push(uint64_t epoch, master::Event event);
 

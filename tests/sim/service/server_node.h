@@ -1,70 +1,48 @@
-// A simulated chunkserver (tests/sim/server.h) that talks to the production master: registers, sends heartbeats and
-// reports, carries out commands.
+// A machine that runs the production ChunkServer on one model of a disk.
 //
 // Thread-safety: none.
 #pragma once
 
-#include <memory>
+#include <deque>
+#include <string>
+#include <vector>
 
-#include "tests/sim/server.h"
-#include "tests/sim/service/link.h"
-#include "tests/sim/service/masters.h"
+#include "tests/sim/os/kernel.h"
+#include "tests/sim/service/model_store.h"
+#include "tests/sim/service/timeline.h"
 
 namespace cairn::sim::service {
 
 class ServerNode {
  public:
-  ServerNode(World* world, Network* network, Masters* master, ReplicaObserver* observer, ServerId id,
-             replication::Rules rules, std::function<Server*(ServerId)> peers);
-  ~ServerNode();
+  ServerNode(Kernel* kernel, Timeline* timeline, ReplicaWatch* watch, NodeId node,
+             std::vector<std::string> masters);
 
-  Server& server() { return server_; }
-  NodeId node() const { return server_.node(); }
+  NodeId node() const { return node_; }
+  ServerId id() const { return ServerId(node_); }
+  ModelStore& disk() { return disks_.back(); }
+  // Of the history mark that would survive a power cut.
+  uint64_t WitnessedLogIndex() const;
+
+  // Does nothing while it runs, or after Destroy.
   void Boot();
-  void Crash();
+  void Crash() { kernel_.Kill(node_); }
   void LosePower();
+  // It goes on under its id, as a server that has other disks would.
   void LoseDisk();
-  bool registered() const { return registered_; }
-  // Otherwise it is of a release that keeps no history marks. Before Boot.
-  void KeepHistory() { keeps_history_ = true; }
-  // Otherwise it sends full reports, as the first release does.
-  void ReportByDigests() { reports_by_digests_ = true; }
-  const proto::HistoryMark& history() const { return history_; }
+  void Destroy();
+  bool destroyed() const { return destroyed_; }
 
  private:
-  class Channel;
-  void Connect();
-  void Register();
-  void OnMessage(const proto::MasterToChunkserver& message);
-  void Execute(const proto::Command& command);
-  static void Carry(Server& server, const proto::ChunkCommand& command, const ReplyFn& reply);
-  void List(const proto::ChunkCommand& command, proto::ChunkResult* result);
-  void SendReport();
-  void TellWrittenIn(const proto::WrittenInRequest& request);
-  void KeeperForever();
-  void SendUp(std::shared_ptr<proto::ChunkserverMessage> message);
-  proto::DiskInfo Disk() const;
+  void Run();
 
-  World& world_;
-  Network& network_;
-  Masters& master_;
-  Server server_;
-  std::shared_ptr<Link> link_;
-  std::shared_ptr<Channel> channel_;
-  std::string cluster_id_;  // empty until the master gave it its id
-  bool registered_ = false;
-  bool keeps_history_ = false;
-  bool reports_by_digests_ = false;
-  proto::HistoryMark history_;
-  uint64_t disk_number_ = 1;
-  bool missing_disks_taken_ = false;
-  uint64_t floor_ = 0;  // the last one that it was given
-  int64_t heard_at_ = 0;
+  Kernel& kernel_;
+  Timeline& timeline_;
+  ReplicaWatch& watch_;
+  const NodeId node_;
+  const std::vector<std::string> masters_;
+  std::deque<ModelStore> disks_;
+  bool destroyed_ = false;
 };
-
-// The wire's values of the simulator's.
-void ToProto(const Status& status, proto::StatusProto* to);
-void ToProto(Stamp stamp, proto::Stamp* to);
-Stamp FromProto(const proto::Stamp& stamp);
 
 }  // namespace cairn::sim::service

@@ -1,135 +1,94 @@
 #include "tests/sim/service/snapshot_user.h"
 
-#include <algorithm>
-#include <utility>
+#include <fmt/format.h>
 
-#include "master/state/chunk_queries.h"
-#include "master/state/records.h"
-#include "master/state/snapshot_reader.h"
-#include "master/state/snapshots.h"
+#include <vector>
+
+#include "proto/cairn/snapshot_ops.pb.h"
 
 namespace cairn::sim::service {
+namespace {
 
-SnapshotUser::SnapshotUser(World* world, Network* network, Masters* master, History* history,
-                           const Clock* clock, NodeId node)
-    : world_(*world),
-      master_(*master),
-      history_(*history),
-      node_(node),
-      session_(world, network, master, clock, node, {}, this) {}
-
-void SnapshotUser::Boot() {
-  world_.Start(node_);
-  session_.Boot();
-  TickForever();
+Result<proto::SnapshotReply> AskUntilFinished(const App& app, proto::SnapshotRequest request) {
+  request.set_root(kRootInode.value());
+  for (;; Kernel::Get()->threads().Sleep(10)) {
+    proto::SnapshotReply reply;
+    CAIRN_RETURN_IF_ERROR(app.client.SnapshotCall(app.caller, request, &reply));
+    if (!reply.unfinished()) return reply;
+  }
 }
 
-void SnapshotUser::TickForever() {
-  world_.AfterOn(node_, 1 + static_cast<int64_t>(world_.Random(500)), [this] { TickForever(); });
-  if (!master_.up()) return;
-  CheckKept();
-  if (asking_ || mode_ == Mode::kRest) return;
-  const auto all = master::AllSnapshots(master_.core()->txn());
-  if (mode_ == Mode::kWork && all.size() <= world_.Random(4)) return Create();
-  if (!all.empty()) Remove(all[world_.Random(all.size())]);
+}  // namespace
+
+Status RemoveSnapshots(const App& app, const std::string& prefix) {
+  proto::SnapshotRequest request;
+  request.mutable_list();
+  CAIRN_ASSIGN_OR_RETURN(const proto::SnapshotReply all, AskUntilFinished(app, request));
+  for (const auto& snapshot : all.list().snapshots()) {
+    if (!snapshot.record().name().starts_with(prefix)) continue;
+    request.mutable_remove()->set_id(snapshot.record().id());
+    CAIRN_RETURN_IF_ERROR(AskUntilFinished(app, request).status());
+  }
+  return Status::Ok();
 }
 
-void SnapshotUser::Create() {
-  const std::string name = std::to_string(++created_);
+void SnapshotUser::Step(const App& app) {
+  World& world = site_.world;
+  std::vector<Taken*> kept;
+  for (Taken& snapshot : taken_) {
+    if (!snapshot.removed) kept.push_back(&snapshot);
+  }
+  if (kept.size() <= world.Random(3)) return void(site_.Note(app, "snapshot", Take(app)));
+  Taken& snapshot = *kept[world.Random(kept.size())];
+  const std::string& name = snapshot.instant.reader;
+  if (world.Chance(700))
+    return void(site_.Note(app, "read of " + name,
+                           Check(app, snapshot, kFileNames[world.Random(kFileNames.size())])));
+  snapshot.removed = true;
+  if (site_.Note(app, "removal of " + name, RemoveSnapshots(app, name))) world.Mark("a snapshot was removed");
+}
+
+Status SnapshotUser::Take(const App& app) {
+  const Tick began = site_.timeline.Now();
+  const std::string name = fmt::format("{}-snapshot-{:06}", site_.name, began);
+  site_.world.Trace(app.name() + " takes " + name);
   proto::SnapshotRequest request;
   request.mutable_create()->set_name(name);
-  request.mutable_create()->set_guid(name + std::string(16 - name.size(), '-'));
-  kept_.try_emplace(name);
-  Ask(std::move(request), [this, name] {
-    world_.Mark("a snapshot was taken");
-    kept_.at(name).promised = true;
-  });
+  request.mutable_create()->set_guid(fmt::format("{:016}", began));
+  CAIRN_RETURN_IF_ERROR(AskUntilFinished(app, request).status());
+  site_.world.Mark("a snapshot was taken");
+  taken_.push_back({{name, nullptr, began, site_.timeline.Now(), /*binds=*/false}});
+  return Status::Ok();
 }
 
-void SnapshotUser::Remove(const proto::SnapshotRecord& snapshot) {
-  proto::SnapshotRequest request;
-  request.mutable_remove()->set_id(snapshot.id());
-  kept_.at(snapshot.name()).promised = false;
-  Ask(std::move(request), [this] { world_.Mark("a snapshot was removed"); });
+Status SnapshotUser::Check(const App& app, Taken& snapshot, const std::string& file) {
+  const std::string& name = snapshot.instant.reader;
+  const auto directory =
+      client::ResolvePath(app.client, app.caller, "/.snapshots/" + name + "/" + site_.name, true);
+  if (directory.code() == StatusCode::kNotFound && !snapshot.removed) site_.Require(name, "it is gone");
+  CAIRN_RETURN_IF_ERROR(directory.status());
+  const Result<client::Entry> entry = app.client.Lookup(app.caller, directory->attr.inode, file);
+  Result<FileView> view = FileView();
+  if (entry.code() != StatusCode::kNotFound)
+    view = entry.ok() ? files_.ReadWhole(app, entry->attr) : entry.status();
+  if (snapshot.removed) return Status::Ok();
+  CAIRN_RETURN_IF_ERROR(view.status());
+  if (snapshot.files.try_emplace(file, *view).first->second != *view)
+    site_.Require(name, "file " + file + " changed");
+  const InodeId inode = entry.ok() ? entry->attr.inode : InodeId();
+  names_.Observe(file, inode, snapshot.instant);
+  if (inode) files_.Observe(inode, *view, snapshot.instant);
+  if (inode) site_.world.Mark("a file of a snapshot was read");
+  return Status::Ok();
 }
 
-void SnapshotUser::Ask(proto::SnapshotRequest request, const std::function<void()>& succeeded) {
-  request.set_root(kRootInode.value());
-  proto::Request outer;
-  outer.set_snapshot(request.SerializeAsString());
-  asking_ = true;
-  session_.Call(std::move(outer),
-                [this, request, succeeded](const Status& status, const proto::Reply& reply) {
-                  world_.Trace("snapshot request " + request.ShortDebugString() + ": " + status.ToString());
-                  proto::SnapshotReply inner;
-                  asking_ = status.ok() && inner.ParseFromString(reply.snapshot()) && inner.unfinished();
-                  if (asking_)
-                    return world_.AfterOn(node_, 10, [this, request, succeeded] { Ask(request, succeeded); });
-                  if (status.ok()) succeeded();
-                });
-}
-
-void SnapshotUser::Look() {
-  if (!master_.up()) return;
-  const uint64_t log_index = master_.core()->parts().pipeline.log_index();
-  if (std::exchange(seen_log_index_, log_index) == log_index) return;
-  for (const proto::SnapshotRecord& record : master::AllSnapshots(master_.core()->txn())) {
-    Kept& kept = kept_.at(record.name());
-    if (record.state() != proto::SNAPSHOT_PENDING) continue;
-    if (std::exchange(kept.record, record.SerializeAsString()) == record.SerializeAsString()) continue;
-    world_.Trace("snapshot " + record.name() + " is recorded");
-    kept.files.reset();
-    kept.then.emplace(history_);
-  }
-}
-
-void SnapshotUser::CheckKept() {
-  for (auto& [name, kept] : kept_) {
-    const auto record = master::SnapshotByName(master_.core()->txn(), 0, name);
-    if (!record || record->state() != proto::SNAPSHOT_READY) {
-      if (kept.promised) world_.Fail("promise of snapshots: snapshot " + name + " is gone");
-      continue;
+Status SnapshotUser::Verify(const App& app) {
+  for (Taken& snapshot : taken_) {
+    for (const char* file : kFileNames) {
+      if (!snapshot.removed) CAIRN_RETURN_IF_ERROR(Check(app, snapshot, file));
     }
-    const Files files = Read(*record);
-    if (kept.files && *kept.files != files)
-      world_.Fail("promise of snapshots: snapshot " + name + " changed");
-    kept.files = files;
-    if (!kept.then) continue;
-    for (const auto& [inode, cells] : files)
-      kept.then->OnReadDone(kept.then->OnReadStart(inode), {cells.size(), cells}, "snapshot " + name);
-    kept.then.reset();
   }
-}
-
-SnapshotUser::Files SnapshotUser::Read(const proto::SnapshotRecord& snapshot) {
-  const master::SnapshotReader reader(master_.core()->txn(), snapshot);
-  Files files;
-  for (const char* name : {"a", "b", "c", "d"}) {
-    const auto dentry = master::LoadDentry(reader, kRootInode, name);
-    if (!dentry) continue;
-    const InodeId inode(dentry->inode());
-    const proto::InodeRecord file = *master::LoadInode(reader, inode);
-    FileView view{.size = file.size() / kCellBytes};
-    for (const master::ChunkAt& at : master::ChunksOfInode(reader, inode, 0, SIZE_MAX)) {
-      const auto chunk = master::ChunkRecordOf(reader, at.chunk);
-      if (!chunk || chunk->writer_lease() != 0 || chunk->state() == proto::CHUNK_DELETING) {
-        world_.Fail("promise of snapshots: chunk " + ToString(at.chunk) + " is open or deleted");
-        continue;
-      }
-      Cells cells = history_.CellsAt(at.chunk, master::FromProto(chunk->sealed()));
-      cells.resize(
-          std::min<uint64_t>(cells.size(), master::LayoutOf(at.chunk, *chunk).length() / kCellBytes));
-      view.Put(at.index * (file.chunk_bytes() / kCellBytes), cells);
-    }
-    view.cells.resize(view.size);
-    files[inode] = std::move(view.cells);
-  }
-  return files;
-}
-
-std::string SnapshotUser::WhatIsLeft() {
-  if (!master_.up()) return "the master is down";
-  return asking_ || !master::AllSnapshots(master_.core()->txn()).empty() ? "a snapshot" : "";
+  return Status::Ok();
 }
 
 }  // namespace cairn::sim::service

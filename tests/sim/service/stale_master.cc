@@ -11,8 +11,8 @@ void StaleMaster::Act() {
     return;
   }
   // Partitions may leave the copy alone with any one server, and one that saw nothing newer cannot object.
-  const auto saw_newer = [this](const auto& server) { return server->history().log_index() > copied_index_; };
-  if (std::all_of(servers_.begin(), servers_.end(), saw_newer)) RunCopy();
+  const auto saw_newer = [this](const auto& server) { return server->WitnessedLogIndex() > copied_index_; };
+  if (std::ranges::all_of(cluster_.servers, saw_newer)) RunCopy();
 }
 
 void StaleMaster::RunCopy() {

@@ -7,23 +7,20 @@
 // Thread-safety: none.
 #pragma once
 
-#include <memory>
-#include <vector>
+#include <cstdint>
 
-#include "tests/sim/service/master_node.h"
-#include "tests/sim/service/server_node.h"
+#include "tests/sim/service/cluster.h"
 
 namespace cairn::sim::service {
 
 class StaleMaster {
  public:
-  StaleMaster(World* world, Network* network, const Clock* clock, MasterNode* master,
-              const std::vector<std::unique_ptr<ServerNode>>* servers)
-      : world_(*world),
-        network_(*network),
-        master_(*master),
-        servers_(*servers),
-        copy_(world, clock, master->options()) {}
+  explicit StaleMaster(Cluster* cluster)
+      : cluster_(*cluster),
+        world_(cluster->world),
+        network_(cluster->kernel.network()),
+        master_(*cluster->single),
+        copy_(&world_, &cluster->master_clock, master_.options()) {}
 
   // Takes a copy, or starts the one that was taken.
   void Act();
@@ -31,10 +28,10 @@ class StaleMaster {
  private:
   void RunCopy();
 
+  Cluster& cluster_;
   World& world_;
   Network& network_;
   MasterNode& master_;
-  const std::vector<std::unique_ptr<ServerNode>>& servers_;
   MasterNode copy_;
   uint64_t copied_index_ = 0;  // 0: there is no copy
 };

@@ -48,7 +48,6 @@ std::string Wholeness::WhyNotClosed(const proto::ChunkRecord& record) const {
     for (const master::HeldLease& held : master_.core()->leases().Holders(InodeId(record.inode())))
       why += ", held by " + ToString(held.session) + " as " + ToString(held.number) + (held.recalled ? " recalled" : "");
   }
-  for (const auto& client : clients_) why += "; " + NodeName(client->node()) + " is session " + std::to_string(client->session_id());
   return why;
 }
 
@@ -57,14 +56,14 @@ std::string Wholeness::WhyNot(ChunkId chunk, const proto::ChunkRecord& record) c
   const auto policy = master::PolicyOfChunk(master_.core()->txn(), record);
   if (record.members_size() < static_cast<int>(policy.ok() ? std::min(policy->replicas(), record.replicas()) : record.replicas()))
     return "it has " + std::to_string(record.members_size()) + " members; next: " + master_.core()->repair().NextAttempt(chunk);
-  const Stamp sealed = FromProto(record.sealed());
+  const Stamp sealed = master::FromProto(record.sealed());
   for (uint32_t member : record.members()) {
-    const Replica* replica = servers_[member - 1]->server().Find(chunk, false);
+    const StoredReplica* replica = servers_[member - 1]->disk().Find(chunk);
     // A writer may have begun another epoch on it since. In an older one the same number is that of something else.
     const bool current = replica != nullptr && replica->state.accepted >= sealed && replica->state.accepted.seq == sealed.seq;
-    if (!current || replica->corrupt)
+    if (!current || replica->HasDamage())
       return ToString(ServerId(member)) + " does not hold " + ToString(sealed) + " but " +
-             (replica == nullptr ? "nothing" : ToString(replica->state.accepted) + (replica->corrupt ? ", damaged" : "")) +
+             (replica == nullptr ? "nothing" : ToString(replica->state.accepted) + (replica->HasDamage() ? ", damaged" : "")) +
              "; to the master it is " + ConditionOf(chunk, ServerId(member)) + "; next: " + master_.core()->repair().NextAttempt(chunk);
   }
   return {};
@@ -72,7 +71,7 @@ std::string Wholeness::WhyNot(ChunkId chunk, const proto::ChunkRecord& record) c
 
 bool Wholeness::InService(ServerId server) const {
   const master::ServerInfo* info = master_.core()->servers().Find(server);
-  return info != nullptr && info->mode != proto::SERVER_REMOVED;
+  return info != nullptr && info->mode != proto::SERVER_REMOVED && !servers_[server.value() - 1]->destroyed();
 }
 
 std::string Wholeness::WhyNotAsPolicySays() const {
@@ -92,9 +91,10 @@ std::string Wholeness::WhyNotAsPolicySays() const {
 std::string Wholeness::WhatIsLeftOver() const {
   if (!master_.up()) return "the master is down";
   for (const auto& server : servers_) {
-    const ServerId id = server->server().id();
+    const ServerId id = server->id();
     if (!InService(id)) continue;
-    for (const auto& [chunk, info] : server->server().Report()) {
+    for (const ReplicaInfo& info : server->disk().Report()) {
+      const ChunkId chunk = info.chunk;
       if (info.accepted == Stamp{}) continue;
       const auto record = master::ChunkRecordOf(master_.core()->txn(), chunk);
       const bool member = record && std::count(record->members().begin(), record->members().end(), id.value()) > 0;
@@ -107,60 +107,30 @@ std::string Wholeness::WhatIsLeftOver() const {
 std::string Wholeness::WhoHasBytes() const {
   if (!master_.up()) return "the master is down";
   for (const auto& server : servers_) {
-    if (!InService(server->server().id())) continue;
-    for (const auto& [chunk, info] : server->server().Report()) {
-      if (info.accepted != Stamp{}) return ToString(server->server().id()) + " has a copy of chunk " + ToString(chunk) + " at " + ToString(info.accepted);
+    if (!InService(server->id())) continue;
+    for (const ReplicaInfo& info : server->disk().Report()) {
+      const ChunkId chunk = info.chunk;
+      if (info.accepted == Stamp{}) continue;
+      const auto record = master::ChunkRecordOf(master_.core()->txn(), chunk).value_or(proto::ChunkRecord());
+      return ToString(server->id()) + " has a copy of chunk " + ToString(chunk) + ", whose file " +
+             std::to_string(master::HoldersOf(master_.core()->txn(), InodeId(record.inode())).size()) + " sessions hold: " + record.ShortDebugString();
     }
   }
   return {};
 }
 
-bool Wholeness::EverythingIsThreefold() const {
-  if (!master_.up()) return false;
-  bool all = true;
+ChunkId Wholeness::AnyThreefold() const {
+  if (!master_.up()) return {};
+  std::vector<ChunkId> chunks;
   ForEachChunk([&](ChunkId chunk, const proto::ChunkRecord& record) {
-    if (!WhyNot(chunk, record).empty() || record.carriers_size() < 3) all = false;
+    if (WhyNot(chunk, record).empty() && record.carriers_size() >= 3) chunks.push_back(chunk);
   });
-  return all;
+  return chunks.empty() ? ChunkId() : chunks[world_.Random(chunks.size())];
 }
 
 std::string Wholeness::ConditionOf(ChunkId chunk, ServerId server) const {
   const auto* difference = master_.core()->audit().Find(chunk, server);
   return difference == nullptr ? "as it should be" : master::ConditionName(difference->condition) + " (" + difference->detail + ")";
-}
-
-void Wholeness::CheckContents() const {
-  std::map<InodeId, std::vector<std::pair<ChunkId, proto::ChunkRecord>>> files;
-  ForEachChunk([&](ChunkId chunk, const proto::ChunkRecord& record) {
-    if (!record.shared()) files[InodeId(record.inode())].emplace_back(chunk, record);  // without clones, only snapshots have the others
-  });
-  for (const auto& [inode, chunks] : files) {
-    const auto file = master::LoadInode(master_.core()->txn(), inode);
-    const uint64_t size = file.ok() ? file->size() / kCellBytes : 0;
-    int members = 0;
-    for (const auto& [chunk, record] : chunks) members = std::max(members, record.members_size());
-    for (int i = 0; i < members && world_.failure().empty(); ++i) {  // each replica of each chunk once
-      FileView view{.size = size};
-      for (const auto& [chunk, record] : chunks) {
-        const uint32_t member = record.members(std::min(i, record.members_size() - 1));
-        Cells cells = history_.mutations().CellsAfter(servers_[member - 1]->server().Find(chunk, false)->content);
-        cells.resize(std::min<uint64_t>(cells.size(), master::LayoutOf(chunk, record).length() / kCellBytes));  // as readers do
-        if (file.ok()) view.Put(record.index() * (file->chunk_bytes() / kCellBytes), cells);
-      }
-      history_.OnReadDone(history_.OnReadStart(inode), view, "the end of the run at replica " + std::to_string(i));
-    }
-  }
-  if (world_.failure().empty()) CheckMetadata();
-  const master::MetaReader& txn = master_.core()->txn();
-  for (const char* name : {"a", "b", "c", "d"}) {
-    proto::LookupOp op;
-    op.set_parent(kRoot);
-    op.set_name(name);
-    proto::Credentials root;
-    root.set_groups_known(true);
-    const auto entry = master::Lookup(txn, op, root);
-    history_.OnLookedUp(name, world_.now(), entry.ok() ? InodeId(entry->attr().inode()) : InodeId{}, "the end of the run");
-  }
 }
 
 // Names, sizes, chunks and lists of the master agree with one another (what `cairn fsck` looks at).

@@ -1,5 +1,4 @@
-// What must have become of the simulated service when the faults are over: every chunk has all its copies, and what replicas and names say
-// agrees with what applications were told.
+// What must have become of the simulated service when the faults are over: every chunk has all its copies, and the metadata is consistent.
 //
 // Thread-safety: none.
 #pragma once
@@ -9,28 +8,22 @@
 #include <string>
 #include <vector>
 
-#include "tests/sim/service/client_node.h"
-#include "tests/sim/service/history.h"
-#include "tests/sim/service/masters.h"
-#include "tests/sim/service/server_node.h"
+#include "tests/sim/service/cluster.h"
 
 namespace cairn::sim::service {
 
 class Wholeness {
  public:
-  Wholeness(World* world, Masters* master, History* history, const std::vector<std::unique_ptr<ServerNode>>* servers,
-            const std::vector<std::unique_ptr<ClientNode>>* clients)
-      : world_(*world), master_(*master), history_(*history), servers_(*servers), clients_(*clients) {}
+  explicit Wholeness(Cluster* cluster) : world_(cluster->world), master_(cluster->masters), servers_(cluster->servers) {}
 
   // Empty: everything is whole.
   std::string WhyNot() const;
   std::string WhyNotAsPolicySays() const;
   // A copy that nobody asks for; empty: there is none.
   std::string WhatIsLeftOver() const;
-  // What is damaged then can be mended from two intact copies.
-  bool EverythingIsThreefold() const;
-  // What a reader would be shown now.
-  void CheckContents() const;
+  // A chunk that could be mended from two intact copies; none if there is no such chunk.
+  ChunkId AnyThreefold() const;
+  void CheckMetadata() const;
   // A server in service that still has bytes; empty: nobody.
   std::string WhoHasBytes() const;
 
@@ -39,15 +32,12 @@ class Wholeness {
   void ForEachChunk(const EachChunk& fn) const;
   std::string WhyNot(ChunkId chunk, const proto::ChunkRecord& record) const;
   std::string WhyNotClosed(const proto::ChunkRecord& record) const;
-  void CheckMetadata() const;
   std::string ConditionOf(ChunkId chunk, ServerId server) const;
   bool InService(ServerId server) const;
 
   World& world_;
   Masters& master_;
-  History& history_;
   const std::vector<std::unique_ptr<ServerNode>>& servers_;
-  const std::vector<std::unique_ptr<ClientNode>>& clients_;
 };
 
 }  // namespace cairn::sim::service

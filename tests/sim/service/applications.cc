@@ -1,0 +1,84 @@
+#include "tests/sim/service/applications.h"
+
+#include <utility>
+
+namespace cairn::sim::service {
+namespace {
+
+FileUser::Options ChooseFileOptions(const Cluster& cluster) {
+  World& world = cluster.world;
+  const Focus focus = cluster.options.focus;
+  FileUser::Options options;
+  if (world.Chance(300)) options.files = world.Between(1, 2);
+  if (world.Chance(300)) options.span_cells = 768;
+  if (world.Chance(200)) options.append_permille = 900;
+  if (world.Chance(200)) options.large_permille = 400;
+  if (focus == Focus::kTruncations) options.truncate_permille = 350;
+  if (focus == Focus::kFrozenClients)
+    options = {
+        .files = 1, .span_cells = 768, .append_permille = 700, .truncate_permille = 10, .large_permille = 30};
+  options.holes = !cluster.without_holes;
+  return options;
+}
+
+}  // namespace
+
+Applications::Applications(Cluster* cluster, std::string directory)
+    : site_{cluster->kernel, cluster->world, cluster->timeline, std::move(directory)},
+      names_(&site_),
+      files_(&site_, &names_, &cluster->replicas, ChooseFileOptions(*cluster)),
+      records_(&site_),
+      transactions_(&site_),
+      snapshots_(&site_, &names_, &files_) {
+  Add(&files_, 10);
+  Add(&names_, cluster->options.focus == Focus::kFrozenClients ? 0 : cluster->world.Chance(300) ? 10 : 2);
+  if (cluster->Has(kRecords)) Add(&records_, cluster->world.Chance(300) ? 30 : 3);
+  if (cluster->Has(kTransactions)) Add(&transactions_, 3);
+  if (cluster->Has(kSnapshots)) Add(&snapshots_, 3);
+}
+
+void Applications::Add(Workload* workload, size_t weight) {
+  chosen_.push_back(workload);
+  tickets_.insert(tickets_.end(), weight, workload);
+}
+
+Status Applications::Prepare(const App& app) {
+  CAIRN_ASSIGN_OR_RETURN(const client::Entry made,
+                         app.client.Mkdir(app.caller, kRootInode, site_.name, 0755));
+  site_.directory = made.attr.inode;
+  for (Workload* workload : chosen_) CAIRN_RETURN_IF_ERROR(workload->Prepare(app));
+  return app.client.FsyncInode(site_.directory);
+}
+
+void Applications::Step(const App& app) {
+  World& world = site_.world;
+  if (!world.Chance(suspend_permille_)) return tickets_[world.Random(tickets_.size())]->Step(app);
+  // As a command that is stopped at the terminal, which gives every lease back beside its other calls.
+  const client::InterruptScope patience(
+      [&world, until_ms = world.now() + 1'000] { return world.now() > until_ms; });
+  app.client.Suspend();
+  app.client.Resume();
+}
+
+Status Applications::Verify(const App& app) {
+  for (Workload* workload : chosen_) CAIRN_RETURN_IF_ERROR(workload->Verify(app));
+  return Status::Ok();
+}
+
+void Applications::List(const App& app) const {
+  const auto entries =
+      app.client.ReadDirectory(app.caller, site_.directory, 0, 100, /*with_attributes=*/false);
+  if (!entries.ok()) return;
+  for (const client::DirectoryEntry& entry : *entries) (void)app.client.GetAttr(app.caller, entry.inode);
+}
+
+Status Applications::Clear(const App& app) {
+  CAIRN_RETURN_IF_ERROR(RemoveSnapshots(app, site_.name));
+  CAIRN_ASSIGN_OR_RETURN(const auto entries, app.client.ReadDirectory(app.caller, site_.directory, 0, 100,
+                                                                      /*with_attributes=*/false));
+  for (const client::DirectoryEntry& entry : entries)
+    CAIRN_RETURN_IF_ERROR(app.client.Unlink(app.caller, site_.directory, entry.name));
+  return Status::Ok();
+}
+
+}  // namespace cairn::sim::service

@@ -1,0 +1,191 @@
+#include "tests/sim/service/cluster.h"
+
+#include <utility>
+
+#include "common/features.h"
+#include "master/state/queries.h"
+#include "tests/sim/service/disaster.h"
+
+namespace cairn::sim::service {
+namespace {
+
+constexpr int64_t kDriftPpm = 15'000;
+
+master::CoreOptions MasterOptions(const ServiceRules& rules) {
+  master::CoreOptions options;
+  options.session_lease_ms = 4'000;
+  options.courtesy_ms = 12'000;
+  options.write_timeout_ms = 3'000;
+  options.delete_grace_ms = 500;
+  options.delete_ahead_after = 1;  // most of it in vain: whoever else wants the file must not notice
+  options.command_timeout_ms = 1'500;
+  options.sync_timeout_ms = 4'000;
+  options.repair_grace_ms = 1'000;
+  options.server_silence_ms = 2'000;
+  options.lower_writer_after_ms = 1'500;
+  options.heartbeat_ms = 500;
+  options.max_unknown_replicas = 10'000;  // nobody is there to approve their erasure
+  options.min_free_bytes = 0;
+  options.version = "simulated";
+  options.rules = rules;
+  return options;
+}
+
+Mix ChooseMix(World& world, const ServiceOptions& options) {
+  Mix drawn = 0;
+  for (size_t bit = 0; bit < std::size(kIngredientNames); ++bit) drawn |= world.Chance(400) ? 1 << bit : 0;
+  const Mix mix = options.mix.value_or(drawn);
+  switch (options.focus) {
+    case Focus::kAdministrators:
+      return mix | kDrains;
+    case Focus::kSnapshots:
+      return mix | kSnapshots;
+    case Focus::kMasters:
+      return mix | kFailover;
+    case Focus::kMasterDrills:
+      return (mix & ~(kDrains | kRestore)) | kFailover;
+    case Focus::kMasterPower:
+    case Focus::kLostSession:
+    case Focus::kForgottenLease:
+      return mix & ~kFailover;
+    case Focus::kStaleMaster:
+      return mix & ~(kFailover | kRestore);
+    case Focus::kDestroyedServers:
+    case Focus::kFullCluster:
+    case Focus::kCalm:
+      return mix & ~(kDrains | kRestore);
+    case Focus::kFrozenRelay:
+      return mix & kFailover;
+    default:
+      return mix;
+  }
+}
+
+}  // namespace
+
+Cluster::Cluster(Kernel* os, const ServiceOptions& chosen)
+    : options(chosen),
+      kernel(*os),
+      world(os->world()),
+      mix(ChooseMix(world, options)),
+      timeline(&world),
+      replicas(&world),
+      master_clock(NewClock()),
+      masters(MakeMasters()),
+      gateway(&world, &kernel.network(), &masters) {
+  world.Trace("with " + MixName(mix));
+
+  const int64_t count =
+      options.focus == Focus::kDestroyedServers ? Disaster::kServersToDestroyFrom : world.Between(3, 5);
+  for (NodeId node = 1; node <= count; ++node) {
+    kernel.AddMachine(node, NewClock());
+    servers.push_back(std::make_unique<ServerNode>(&kernel, &timeline, &replicas, node, masters.addresses()));
+  }
+  gateway.trace_messages = options.trace_messages;
+  ImitateOlderPeers();
+}
+
+NodeClock Cluster::NewClock() {
+  int64_t ppm = world.Between(-kDriftPpm, kDriftPpm);
+  if (options.focus == Focus::kPartition)
+    ppm = ppm < 0 ? -kDriftPpm : kDriftPpm;  // where a term that is short by little matters
+  return {&world, world.Between(1'000, 1'000'000) * kNanosPerSecond, ppm};
+}
+
+Masters& Cluster::MakeMasters() {
+  const master::CoreOptions core = MasterOptions(options.service_rules);
+  if (!Has(kFailover)) return *(single = std::make_unique<MasterNode>(&world, &master_clock, core));
+  const int count =
+      options.focus != Focus::kMasterDrills && world.Chance(400) ? static_cast<int>(world.Between(2, 5)) : 3;
+  return *(group = std::make_unique<MasterGroup>(
+               &world, &kernel.network(), MasterGroup::Options{count, kDriftPpm, core, options.log_rules}));
+}
+
+// Some peers lack a feature, so that sessions also end instead of lapsing, and servers also send full
+// reports.
+void Cluster::ImitateOlderPeers() {
+  const auto older = [seed = options.seed](const Connection& end) { return (seed + end.peer()) % 4 == 0; };
+  const auto clear = [](auto* greeting, Feature feature) {
+    greeting->set_features(greeting->features() & ~static_cast<uint64_t>(feature));
+  };
+  const bool marks = options.focus == Focus::kStaleMaster || world.Chance(500);
+  gateway.from_client.emplace_back([=](Connection& end, proto::ClientMessage& message) {
+    if (message.has_hello() && older(end)) clear(message.mutable_hello(), Feature::kCourtesySessions);
+    return true;
+  });
+  gateway.from_server.emplace_back([=](Connection& end, proto::ChunkserverMessage& message) {
+    if (message.has_register_() && older(end)) clear(message.mutable_register_(), Feature::kReplicaDigests);
+    if (message.has_register_() && !marks) clear(message.mutable_register_(), Feature::kHistoryMarks);
+    return true;
+  });
+  gateway.to_server.emplace_back([=](Connection& end, proto::MasterToChunkserver& message) {
+    if (message.has_register_reply() && older(end))
+      clear(message.mutable_register_reply(), Feature::kReplicaDigests);
+    return true;
+  });
+}
+
+ClientNode& Cluster::AddClient(ClientNode::Options client) {
+  const NodeId node = kFirstClient + static_cast<int>(clients.size());
+  kernel.AddMachine(node, NewClock());
+  if (world.Chance(300)) kernel.network().SetRate(node, world.Between(2'000, 20'000));
+  client.service_rules = options.service_rules;
+  client.client_rules = options.client_rules;
+  client.client = {.masters = masters.addresses(),
+                   .name = NodeName(node),
+                   .request_timeout_ms = 20'000,
+                   .hard = world.Chance(200)};
+  if (world.Chance(300)) client.client.window_bytes = 64 << 10;
+  if (world.Chance(300)) client.client.read_ahead_bytes = 64 << 10;
+  if (world.Chance(250)) client.client.max_leases = world.Between(2, 5);
+  client.client.compress = world.Chance(100);
+  return *clients.emplace_back(std::make_unique<ClientNode>(&kernel, &timeline, node, std::move(client)));
+}
+
+void Cluster::SetQuiet(bool quiet) {
+  for (const auto& client : clients) client->SetQuiet(quiet);
+}
+
+void Cluster::ChangePolicy(std::function<void(proto::Policy&)> change) {
+  masters.Post([change = std::move(change)](master::TestMaster& core) {
+    proto::LogCommand command;
+    command.mutable_credentials()->set_groups_known(true);
+    command.mutable_set_policy()->set_inode(kRootInode.value());
+    change(*command.mutable_set_policy()->mutable_policy() =
+               *master::EffectivePolicy(core.txn(), kRootInode));
+    core.Apply(command);
+  });
+}
+
+void Cluster::RunFor(int64_t duration_ms) {
+  bool reached = false;
+  world.At(world.now() + duration_ms, [&reached] { reached = true; });
+  for (int64_t checked_ms = 0; !reached && world.RunOne();) {
+    if (group && std::exchange(checked_ms, world.now()) != world.now()) group->CheckWindows();
+  }
+}
+
+bool Cluster::Await(const std::string& goal, int64_t patience_ms,
+                    const std::function<std::string()>& why_not) {
+  for (const int64_t began_ms = world.now(); world.failure().empty();
+       RunFor(20 + (world.now() - began_ms) / 10)) {
+    std::string why = masters.up() ? why_not() : "no master leads";
+    for (const auto& client : clients) {
+      if (!client->idle() && why.empty()) why = "a call of " + NodeName(client->node()) + " does not return";
+    }
+    if (why.empty()) return true;
+    if (world.now() - began_ms >= patience_ms) world.Fail("liveness: " + goal + ": " + why);
+  }
+  return false;
+}
+
+bool Cluster::Do(const std::string& goal, const std::function<Status(const App&)>& work) {
+  Status status(StatusCode::kTimeout, "no answer");
+  return Await(goal, 90'000, [&] {
+    if (status.ok()) return std::string();
+    if (clients.back()->idle()) clients.back()->Start([&](const App& app) { status = work(app); });
+    return status.ToString();
+  });
+}
+
+}  // namespace cairn::sim::service

@@ -1,0 +1,198 @@
+#include "tests/sim/service/master_watch.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "client/impl/client_impl.h"
+#include "master/state/chunk_queries.h"
+#include "master/state/records.h"
+#include "master/state/usage_records.h"
+#include "tests/sim/service/name_user.h"
+
+namespace cairn::sim::service {
+
+MasterWatch::MasterWatch(Cluster* cluster) : cluster_(*cluster), world_(cluster->world) {
+  cluster->gateway.from_client.emplace_back([this](Connection&, proto::ClientMessage& message) {
+    OnRequest(message.request());
+    CheckSeals(message.recall_reply().commit());
+    for (const auto& commit : message.request().write_back().commits()) CheckSeals(commit);
+    return true;
+  });
+  cluster->gateway.to_client.emplace_back([this](Connection& end, proto::MasterMessage& message) {
+    OnOutput(end.peer(), message);
+    return true;
+  });
+  cluster->gateway.from_server.emplace_back([this](Connection&, proto::ChunkserverMessage& message) {
+    for (const auto& result : message.result().results()) {
+      if (result.digest_matches()) world_.Mark("a digest of replicas matched");
+    }
+    return true;
+  });
+  cluster->gateway.to_server.emplace_back([this](Connection&, proto::MasterToChunkserver& message) {
+    for (const auto& command : message.command().chunks()) {
+      if (command.has_fork()) world_.Mark("a chunk was forked");
+      if (command.has_sync()) world_.Mark("a replica was copied");
+    }
+    return true;
+  });
+  LookForever();
+}
+
+void MasterWatch::OnRequest(const proto::Request& request) {
+  if (request.has_layout()) world_.Mark("an uncached layout was looked up");
+  if (request.has_credit()) world_.Mark("a writer asked for credit");
+  if (request.has_release()) world_.Mark("a lease was given back unasked");
+  if (request.announce().count() > 1) world_.Mark("several chunks were announced at once");
+  if (request.chunk_trouble().need_replacement()) world_.Mark("a writer asked for a replacement");
+  for (const proto::MemberTrouble& member : request.chunk_trouble().members()) {
+    if (member.status().code() == 0) world_.Mark("a writer asked for a member back");
+  }
+}
+
+void MasterWatch::OnOutput(NodeId client, const proto::MasterMessage& message) {
+  LookAtSessions();
+  if (message.has_recall()) world_.Mark("a lease was recalled");
+  if (const auto& removed = message.reply().remove(); removed.has_inode_attr() && !removed.orphaned())
+    CheckTombstones(InodeId(removed.inode_attr().inode()));
+  if (!message.has_hello_reply()) return;
+  const proto::HelloReply& hello = message.hello_reply();
+  if (hello.status().code() == static_cast<uint32_t>(StatusCode::kSessionUnknown))
+    world_.Mark("a session was lost");
+  if (hello.status().code() != 0) return;
+  sessions_[client] =
+      std::max(sessions_[client], SessionId(hello.session()));  // a dead process may be answered later
+  const bool new_master = std::exchange(greeted_by_[client], hello.incarnation()) != hello.incarnation();
+  if (hello.forgot()) world_.Mark("a client met a master that forgot");
+  if (hello.lost_commands() > 0) world_.Mark("commands were lost for good");
+  if (hello.lapse() != 0 && new_master) world_.Mark("a lapsed session was resumed at a new master");
+  if (hello.revoked_writes_size() > 0) world_.Mark("a write lease was revoked during a lapse");
+}
+
+void MasterWatch::LookForever() {
+  world_.At(world_.now() + 100, [this] { LookForever(); });
+  if (!cluster_.masters.up()) return recalls_.clear();
+  if (cluster_.masters.committing()) return;
+  LookAtSessions();
+  CheckRecalls();
+  CheckQuota();
+}
+
+// A session that the master has ended is over from then on, whenever its client hears of it.
+void MasterWatch::LookAtSessions() {
+  master::TestMaster* core = cluster_.masters.core();
+  if (core == nullptr) return;
+  if (core->log().tail_may_be_missing()) cluster_.timeline.OnMasterRecovering();
+  for (const auto& [client, id] : sessions_) {
+    const master::Session* session = core->sessions().Find(id);
+    const bool lost = session == nullptr
+                          ? ended_.insert(id).second
+                          : session->courtesy && lapses_.emplace(core->incarnation(), session->lapse).second;
+    if (lost) cluster_.timeline.OnClientLost();
+  }
+}
+
+void MasterWatch::CheckRecalls() {
+  constexpr int64_t kRecallMs = 40'000;
+  master::TestMaster& core = *cluster_.masters.core();
+  const auto before = std::exchange(recalls_, {});
+  for (const auto& [id, session] : core.sessions().all()) {
+    for (const master::RecallOrder& order : core.leases().PendingRecalls(id)) {
+      const std::pair key(id, order.number.value());
+      recalls_[key] = before.contains(key) ? before.at(key) : world_.now();
+      if (world_.now() - recalls_[key] < kRecallMs) continue;
+      world_.Fail(fmt::format("session {} has its lease on inode {} {} ms after the recall", id.value(),
+                              order.inode.value(), kRecallMs));
+    }
+  }
+}
+
+// Recovery and repair fill holes, and a restore keeps newer bytes. Neither is refused for a quota.
+bool MasterWatch::UsageIsExact() const {
+  return cluster_.without_holes && !cluster_.timeline.MayLose() && !cluster_.Has(kRestore);
+}
+
+void MasterWatch::CheckSeals(const proto::InodeCommit& commit) {
+  for (const auto& seal : commit.seals()) {
+    if (!UsageIsExact() || seal.never_begun() || seal.allocated_bytes() >= seal.length()) continue;
+    world_.Fail(fmt::format("chunk {} is charged for {} of its {} bytes", seal.chunk(),
+                            seal.allocated_bytes(), seal.length()));
+  }
+}
+
+void MasterWatch::CheckQuota() {
+  if (!UsageIsExact()) return;
+  const auto quota = master::LoadQuota(cluster_.masters.core()->txn(), kRootInode);
+  if (quota && quota->used().bytes > quota->limit.bytes)
+    world_.Fail(fmt::format("{} bytes are used of a quota of {}", quota->used().bytes, quota->limit.bytes));
+}
+
+// Promise 5, for as long as nobody has been told to erase the chunk.
+void MasterWatch::CheckTombstones(InodeId inode) {
+  master::TestMaster* core = cluster_.masters.core();
+  if (core == nullptr || cluster_.timeline.ServerForgot()) return;
+  size_t chunks = 0;
+  for (const ChunkId chunk : master::AllChunks(core->txn(), {}, SIZE_MAX)) {
+    const proto::ChunkRecord record = *master::ChunkRecordOf(core->txn(), chunk);
+    // Those that a truncation had cut off go without being asked for.
+    if (record.inode() != inode.value() || record.state() != proto::CHUNK_DELETING ||
+        !record.deleted_by_quorum())
+      continue;
+    const int64_t since_ns =
+        record.deleting_since().seconds() * kNanosPerSecond + record.deleting_since().nanos();
+    if (core->wall() - since_ns >= core->options().delete_grace_ms * kNanosPerMilli) continue;
+    if (++chunks == 2) world_.Mark("several chunks were deleted at once");
+    const auto tombstones = std::count_if(
+        record.members().begin(), record.members().end(),
+        [&](uint32_t member) { return cluster_.servers[member - 1]->disk().HasTombstone(chunk); });
+    // Of one that was never sealed, R are enough too.
+    const int quorum = static_cast<int>(record.write_quorum());
+    if (tombstones >=
+        (record.sealed().epoch() != 0 ? quorum : std::min(quorum, record.members_size() - quorum + 1)))
+      continue;
+    world_.Fail(fmt::format("promise 5: inode {} is deleted with {} tombstones of chunk {}", inode.value(),
+                            tombstones, chunk.value()));
+  }
+}
+
+master::TestMaster* MasterWatch::SettledLeader() {
+  master::TestMaster* core = cluster_.masters.core();
+  return core == nullptr || core->sessions().InGrace(core->now()) || core->tail().HasHeld() ? nullptr : core;
+}
+
+void MasterWatch::CheckLease(NodeId client, InodeId inode) {
+  master::TestMaster* core = SettledLeader();
+  if (core == nullptr) return;
+  // After a restart, a writer on record may have given its lease back before this one was granted. It waits.
+  const master::HeldLease* own = core->leases().Find(inode, sessions_[client]);
+  const SessionId writer = core->leases().Writer(inode);
+  if ((own != nullptr && own->recalled) || !writer || writer == sessions_[client]) return;
+  world_.Fail(fmt::format("{} uses a lease on inode {}, which session {} may write", NodeName(client),
+                          inode.value(), writer.value()));
+}
+
+// Other threads run while the client takes a lock, so each look at the leader follows the one at the cache.
+void MasterWatch::Inspect(NodeId node, client::ClientImpl& client, const Site& site) {
+  using Known = client::LeaseCache::Name;
+  client::Session& session = client.session_for_tests();
+  const uint64_t requests = session.requests();
+  const bool answered = session.AllAnswered();
+  for (const char* name : kFileNames) {
+    InodeId cached;
+    const Known known = client.cache_for_tests().FindName(site.directory, name, &cached);
+    master::TestMaster* core = SettledLeader();
+    if (core == nullptr || site.rolled_back) return;
+    const InodeId stored(
+        master::LoadDentry(core->txn(), site.directory, name).value_or(proto::DentryRecord()).inode());
+    const master::HeldLease* held = core->leases().Find(site.directory, sessions_[node]);
+    const bool not_told = cluster_.timeline.MasterForgotLately() &&
+                          (!session.Connected() || (held != nullptr && held->recalled));
+    if (known != Known::kUnknown && answered && session.requests() == requests && !not_told &&
+        cached != stored)
+      world_.Fail(fmt::format("{} caches inode {} under the name {}; the master has {}", NodeName(node),
+                              cached.value(), name, stored.value()));
+    if (stored && client.cache_for_tests().Find(stored) && !site.rolled_back) CheckLease(node, stored);
+  }
+}
+
+}  // namespace cairn::sim::service

@@ -1,0 +1,45 @@
+// Checks what applications cannot see, by looking into the leader: no client caches under a lease that
+// another one holds against it, recalls end, deletes have their tombstones, and usage stays within its quota.
+// It also tells the timeline of lost sessions, and marks rare messages.
+//
+// Thread-safety: none, except that a thread of the client calls Inspect.
+#pragma once
+
+#include <map>
+#include <set>
+#include <utility>
+
+#include "tests/sim/service/cluster.h"
+
+namespace cairn::sim::service {
+
+class MasterWatch {
+ public:
+  explicit MasterWatch(Cluster* cluster);
+
+  void Inspect(NodeId node, client::ClientImpl& client, const Site& site);
+
+ private:
+  void OnRequest(const proto::Request& request);
+  void OnOutput(NodeId client, const proto::MasterMessage& message);
+  void LookForever();
+  void LookAtSessions();
+  void CheckRecalls();
+  bool UsageIsExact() const;
+  void CheckSeals(const proto::InodeCommit& commit);
+  void CheckQuota();
+  void CheckTombstones(InodeId inode);
+  void CheckLease(NodeId client, InodeId inode);
+  // Null while it does not know what it has given out.
+  master::TestMaster* SettledLeader();
+
+  Cluster& cluster_;
+  World& world_;
+  std::map<NodeId, SessionId> sessions_;
+  std::map<NodeId, uint64_t> greeted_by_;  // incarnations of the master
+  std::set<SessionId> ended_;
+  std::set<std::pair<uint64_t, uint64_t>> lapses_;             // by incarnation of the master
+  std::map<std::pair<SessionId, uint64_t>, int64_t> recalls_;  // by session and lease: unanswered since
+};
+
+}  // namespace cairn::sim::service

@@ -1,0 +1,92 @@
+#include "tests/sim/service/record_user.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstdlib>
+#include <map>
+#include <set>
+#include <vector>
+
+namespace cairn::sim::service {
+
+Status RecordUser::Prepare(const App& app) {
+  return app.client.records()->OpenWriter(app.caller, path_, {}).status();
+}
+
+void RecordUser::Step(const App& app) {
+  World& world = site_.world;
+  if (world.Chance(200)) return void(site_.Note(app, "read of the records", Verify(app)));
+  const client::RecordWriterOptions options{.create = false, .sync = world.Chance(200), .retry_ms = 10'000};
+  const auto writer = app.client.records()->OpenWriter(app.caller, path_, options);
+  if (!site_.Note(app, "open of the records", writer.status())) return;
+  for (int64_t left = world.Between(1, 5); left > 0; --left) Produce(app, **writer, options.sync);
+}
+
+void RecordUser::Produce(const App& app, client::RecordWriter& writer, bool sync) {
+  World& world = site_.world;
+  const size_t first = sent_.size();
+  std::vector<std::string_view> batch(world.Between(1, 3));
+  for (std::string_view& record : batch) {
+    const std::string filler(world.Random(world.Chance(20) ? 40'000 : 300), 'r');
+    record = sent_.emplace_back(Sent{std::to_string(sent_.size()) + filler}).bytes;
+  }
+  const client::Appended appended = writer.Append(batch);
+  site_.Note(app, fmt::format("append of {} records from {}", batch.size(), first), appended.status);
+  for (size_t i = 0; i < batch.size(); ++i) {
+    Sent& sent = sent_[first + i];
+    if (i < appended.offsets.size()) {
+      world.Mark("a record was acknowledged");
+      NoteStored(first + i, appended.offsets[i]);
+      if (sync) sent.synced = site_.timeline.Now();
+    } else if (appended.status.code() != StatusCode::kMayHaveCommitted) {
+      sent.refused = true;
+      if (sent.offset && !site_.timeline.MayLose()) Fail(first + i, "was read, and then refused");
+    }
+  }
+}
+
+void RecordUser::Fail(size_t index, const std::string& how) const {
+  site_.Require("records", fmt::format("record {} {}", index, how));
+}
+
+void RecordUser::NoteStored(size_t index, uint64_t offset) {
+  Sent& sent = sent_[index];
+  if (sent.offset.value_or(offset) != offset && !site_.timeline.MayLose())
+    Fail(index, fmt::format("is at the offsets {} and {}", *sent.offset, offset));
+  sent.offset = offset;
+  sent.stored = std::min(sent.stored, site_.timeline.Now());
+}
+
+Status RecordUser::Verify(const App& app) {
+  const Tick began = site_.timeline.Now();
+  const auto reader = app.client.records()->OpenReader(app.caller, path_, 0);
+  std::set<size_t> seen;
+  std::map<uint64_t, size_t> last_of_producer;
+  for (;;) {
+    const auto next = reader.ok() ? (*reader)->Next(/*timeout_ms=*/0) : reader.status();
+    if (next.code() == StatusCode::kCorrupt || next.code() == StatusCode::kInvalidArgument) {
+      if (site_.timeline.MayLose())
+        break;  // a power failure damages the file where it takes unsynced records
+    }
+    CAIRN_RETURN_IF_ERROR(next.status());
+    const std::optional<client::Record>& record = *next;
+    if (!record) break;
+    const size_t index = std::strtoull(record->bytes.c_str(), nullptr, 10);
+    if (index >= sent_.size() || sent_[index].bytes != record->bytes) {
+      Fail(index, "is not as it was sent");
+      continue;
+    }
+    if (sent_[index].refused) Fail(index, "was refused, and is read");
+    if (!seen.insert(index).second) Fail(index, "is read twice");
+    if (std::exchange(last_of_producer[record->producer], index) > index) Fail(index, "is out of order");
+    NoteStored(index, record->offset);
+  }
+  for (size_t index = 0; index < sent_.size(); ++index) {
+    const Tick promised = site_.timeline.MayLose() ? sent_[index].synced : sent_[index].stored;
+    if (promised < began && !seen.contains(index)) Fail(index, "is missing for " + app.name());
+  }
+  return Status::Ok();
+}
+
+}  // namespace cairn::sim::service

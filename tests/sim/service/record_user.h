@@ -1,0 +1,42 @@
+// Producers and readers of one record file. Readers must get each acknowledged record once, whole, in its
+// producer's order and at the offset that the producer was told, and never a refused one.
+//
+// Thread-safety: as Workload.
+#pragma once
+
+#include <deque>
+#include <optional>
+#include <string>
+
+#include "client/records/record_files.h"
+#include "tests/sim/service/workload.h"
+
+namespace cairn::sim::service {
+
+class RecordUser final : public Workload {
+ public:
+  explicit RecordUser(const Site* site) : site_(*site), path_("/" + site->name + "/queue") {}
+
+  Status Prepare(const App& app) override;
+  void Step(const App& app) override;
+  Status Verify(const App& app) override;
+
+ private:
+  struct Sent {
+    std::string bytes;  // begin with its index in sent_
+    std::optional<uint64_t> offset;
+    Tick stored = kNever;  // when it was acknowledged or first read
+    Tick synced = kNever;
+    bool refused = false;
+  };
+
+  void Produce(const App& app, client::RecordWriter& writer, bool sync);
+  void NoteStored(size_t index, uint64_t offset);
+  void Fail(size_t index, const std::string& how) const;
+
+  const Site& site_;
+  const std::string path_;
+  std::deque<Sent> sent_;
+};
+
+}  // namespace cairn::sim::service

@@ -1,0 +1,38 @@
+// Checks every change of every replica: equal stamps mean equal bytes, a stamp never goes back, and an epoch
+// of a chunk has one writer.
+//
+// Thread-safety: none.
+#pragma once
+
+#include <map>
+#include <set>
+#include <span>
+#include <utility>
+
+#include "common/replication/types.h"
+#include "tests/sim/world.h"
+
+namespace cairn::sim::service {
+
+struct StoredReplica;
+
+class ReplicaWatch {
+ public:
+  explicit ReplicaWatch(World* world) : world_(*world) {}
+
+  // Null stands for no replica.
+  void OnChanged(ServerId server, ChunkId chunk, const StoredReplica* before, const StoredReplica* after);
+  void OnMutation(const replication::Mutation& mutation, std::span<const std::byte> data);
+  // Whether enough servers have ever stored some of this write.
+  bool HasQuorum(uint64_t write) { return appliers_[write].size() >= least_write_quorum; }
+
+  uint32_t least_write_quorum = 2;  // of any policy in this run
+
+ private:
+  World& world_;
+  std::map<std::pair<ChunkId, Stamp>, uint64_t> fingerprints_;
+  std::map<std::pair<ChunkId, Epoch>, NodeId> writers_;
+  std::map<uint32_t, std::set<ServerId>> appliers_;
+};
+
+}  // namespace cairn::sim::service

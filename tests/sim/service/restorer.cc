@@ -1,0 +1,49 @@
+#include "tests/sim/service/restorer.h"
+
+#include "common/check.h"
+#include "master/restore.h"
+#include "master/state/chunk_queries.h"
+
+namespace cairn::sim::service {
+
+void Restorer::BackUp() {
+  if (!cluster_.masters.up()) return;
+  cluster_.world.Trace("the metadata is backed up");
+  backup_ = ForgetfulStore::CopyOf(cluster_.masters.core()->store());
+}
+
+void Restorer::Restore() {
+  World& world = cluster_.world;
+  world.CountFault("the metadata restored from a backup");
+  world.Trace("the metadata is restored");
+  for (const auto& server : cluster_.servers) {
+    if (!world.IsUp(server->node())) continue;
+    server->Crash();
+    world.At(world.now() + world.Between(50, 500), [&server] { server->Boot(); });
+  }
+  CAIRN_CHECK(master::MoveIdsAhead(backup_.get()).ok());
+  cluster_.kernel.network().ProcessGone(cluster_.masters.node());
+  cluster_.masters.Restore(backup_.get());
+}
+
+void Restorer::AcceptLosses() {
+  if (!backup_) return;
+  cluster_.masters.Post([this](master::TestMaster& core) {
+    for (const ChunkId chunk : master::AllChunks(*backup_->Latest(), {}, SIZE_MAX)) {
+      const auto record = master::ChunkRecordOf(core.txn(), chunk);
+      if (!record || !core.parts().losses.LossOf(chunk, *record)) continue;
+      proto::AcceptLossRequest request;
+      request.set_chunk(chunk.value());
+      request.set_reason("restored");
+      request.set_operator_("simulated");
+      request.set_only_if_lost(true);
+      core.parts().loss_admin.AnswerAcceptLoss(
+          request, [&world = cluster_.world](const proto::AcceptLossResponse& response) {
+            world.Trace("the operator accepts a loss: " + response.ShortDebugString());
+            if (response.status().code() == 0) world.Mark("a loss was accepted after a restore");
+          });
+    }
+  });
+}
+
+}  // namespace cairn::sim::service

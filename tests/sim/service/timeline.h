@@ -1,0 +1,82 @@
+// Orders the calls of all applications, and knows whether the faults so far excuse the loss of changes that
+// were acknowledged but not synced (promise 3).
+//
+// Thread-safety: none.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+
+#include "tests/sim/world.h"
+
+namespace cairn::sim::service {
+
+using Tick = uint64_t;
+inline constexpr Tick kNever = UINT64_MAX;
+
+// One life of a client.
+struct Process {
+  NodeId node = 0;
+  Tick died = kNever;
+};
+
+class Timeline {
+ public:
+  explicit Timeline(const World* world) : world_(*world) {}
+
+  // Later than every tick before.
+  Tick Now() { return ++now_; }
+
+  void OnServerForgot() {
+    ++servers_forgot_;
+    server_forgot_ = Now();
+  }
+  // The end of its log went with its power.
+  void OnMasterForgot() {
+    master_forgot_ = Now();
+    recovering_ms_ = master_forgot_ms_ = world_.now();
+    LookAtTail();
+  }
+  // The master still waits for what clients bring back.
+  void OnMasterRecovering() { recovering_ms_ = world_.now(); }
+  // It died, or its session ended or lapsed.
+  void OnClientLost() {
+    client_lost_ms_ = world_.now();
+    LookAtTail();
+  }
+
+  // W is at least two, so one server that forgets loses nothing.
+  bool MayLose() const { return servers_forgot_ >= 2 || tail_lost_; }
+  // Whether a change that began then may be lost by now, so that a sync would come too late.
+  bool MayHaveLost(Tick began) const { return MayLose() && began < std::max(server_forgot_, master_forgot_); }
+  bool ServerForgot() const { return servers_forgot_ > 0; }
+  bool MasterForgotSince(Tick tick) const { return master_forgot_ > tick; }
+  bool MasterForgotLately() const { return recovering_ms_ && world_.now() - *recovering_ms_ < kTailMs; }
+
+  // A single master may lose power in this run, and so undo a change that it has shown but not answered.
+  bool master_may_forget = false;
+
+ private:
+  static constexpr int64_t kTailMs =
+      15'000;  // a disk stalls for up to 8 s, a session outlives its client by 4 s
+
+  // Clients bring the end of the log back, unless they went at about the same time.
+  void LookAtTail() {
+    if (!master_forgot_ms_ || !client_lost_ms_) return;
+    tail_lost_ |=
+        *client_lost_ms_ > *master_forgot_ms_ - kTailMs && *client_lost_ms_ < *recovering_ms_ + kTailMs;
+  }
+
+  const World& world_;
+  Tick now_ = 0;
+  int servers_forgot_ = 0;
+  Tick server_forgot_ = 0;
+  Tick master_forgot_ = 0;
+  std::optional<int64_t> master_forgot_ms_;
+  std::optional<int64_t> recovering_ms_;
+  std::optional<int64_t> client_lost_ms_;
+  bool tail_lost_ = false;
+};
+
+}  // namespace cairn::sim::service
