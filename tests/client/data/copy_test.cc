@@ -345,7 +345,8 @@ TEST_F(CopyTest, MembersThatDieBetweenStageAndMutationAreReplaced) {
   cluster_->server(1).Refuse(MessageType::kMutateStaged, Status(StatusCode::kIoError, "the disk failed"));
   cluster_->server(2).Refuse(MessageType::kMutateStaged, Status(StatusCode::kIoError, "the disk failed"));
   std::thread copy([&] {
-    const auto copied = target_->CopyParts(0, parts, kLater, {});
+    // All at once, or the server might die before it has staged the later pieces, which ends the copy early.
+    const auto copied = target_->CopyParts(0, parts, kLater, {.at_once = true});
     ASSERT_TRUE(copied.ok()) << copied.status().ToString();
     EXPECT_EQ(*copied, content_.size());
   });
