@@ -1,13 +1,17 @@
 # When each test runs. A test that is named neither here nor in times.txt runs by default and in `scripts/test quick`.
 
 # The longest tests start first. scripts/test-report --record updates their times, in seconds.
-set(quick_limit_seconds 15)
+# `quick` takes the shortest ones that fit its budget, which six tests at a time use up in under three minutes.
+set(quick_budget_seconds 1000)
 file(STRINGS ${CMAKE_CURRENT_LIST_DIR}/times.txt rows)
+list(TRANSFORM rows REPLACE "(.+) (.+)" "\\2 \\1")
+list(SORT rows COMPARE NATURAL)
 foreach(row ${rows})
   separate_arguments(row)
-  list(POP_FRONT row test seconds)
+  list(POP_FRONT row seconds test)
   set_tests_properties(${test} PROPERTIES COST ${seconds})
-  if(seconds GREATER quick_limit_seconds)
+  math(EXPR quick_budget_seconds "${quick_budget_seconds} - ${seconds}")
+  if(quick_budget_seconds LESS 0)
     set_tests_properties(${test} PROPERTIES LABELS slow)
   endif()
 endforeach()
