@@ -26,6 +26,11 @@ if(CAIRN_SANITIZE)
   target_link_libraries(cairn_flags INTERFACE $<TARGET_OBJECTS:cairn_sanitizer_defaults>)
   # What no sanitizer sees: v[i] beyond the size but within the capacity, front() of nothing, the value of an empty optional.
   target_compile_definitions(cairn_flags INTERFACE _GLIBCXX_ASSERTIONS)
+  if(CMAKE_BUILD_TYPE STREQUAL "Release")  # scripts/sanitize
+    # Calls and traps in place of inlined checks and messages save a fifth of the compile time.
+    target_compile_options(cairn_flags INTERFACE
+      -Og --param=asan-instrumentation-with-call-threshold=0 -fsanitize-undefined-trap-on-error)
+  endif()
 endif()
 
 find_program(CAIRN_CCACHE ccache)
@@ -70,7 +75,5 @@ endfunction()
 # For code that handles no file data and no request of a client: it compiles faster with less optimization.
 # Not -Og, because the linker may give hot code this target's copy of a template.
 function(cairn_cold_code name)
-  if(NOT CAIRN_SANITIZE)
-    target_compile_options(${name} PRIVATE $<$<CONFIG:Release>:-O1>)
-  endif()
+  target_compile_options(${name} PRIVATE $<$<CONFIG:Release>:-O1>)
 endfunction()

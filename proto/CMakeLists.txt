@@ -27,7 +27,8 @@ add_library(cairn_proto STATIC ${pb_sources})
 set_target_properties(cairn_proto PROPERTIES UNITY_BUILD OFF)  # protoc gives the tables of every file the same names
 target_include_directories(cairn_proto PUBLIC ${CMAKE_BINARY_DIR}/generated)
 target_link_libraries(cairn_proto PUBLIC protobuf::libprotobuf Threads::Threads)
-if(CAIRN_SANITIZE)
+# scripts/sanitize leaves generated code as it ships, so ccache has it already. The presets sanitize it.
+if(CAIRN_SANITIZE AND NOT CMAKE_BUILD_TYPE STREQUAL "Release")
   target_link_libraries(cairn_proto PRIVATE cairn_flags)
   target_link_libraries(cairn_etcd_proto PRIVATE cairn_flags)
 endif()
