@@ -50,7 +50,11 @@ ResumeClaims SessionEvents::Claims(bool resuming) {
     file.held_at_master = true;
     claims.open_inodes.push_back(file.inode.value());
   });
-  for (proto::LeaseClaim& claim : claims.leases) claim.set_open(claimed_open_.contains(claim.inode()));
+  claimed_writes_.clear();
+  for (proto::LeaseClaim& claim : claims.leases) {
+    claim.set_open(claimed_open_.contains(claim.inode()));
+    if (claim.mode() == proto::LEASE_WRITE) claimed_writes_.emplace_back(claim.inode());
+  }
   return claims;
 }
 
@@ -101,6 +105,11 @@ void SessionEvents::OnResumed(const proto::HelloReply& reply, bool restarted, bo
   for (const uint64_t inode : reply.rejected_claims()) {
     if (claimed_open_.contains(inode) && !files_->HoldIfOpen(InodeId(inode)))
       holds_->CloseLater(InodeId(inode));
+  }
+  // A new master grants a claimed write lease again if its return went unanswered, with the hold of OnReply.
+  for (const InodeId inode : claimed_writes_) {
+    const std::optional<NodeView> view = cache_->Peek(inode);
+    if (restarted && view && view->attr.nlink == 0 && !files_->HoldIfOpen(inode)) holds_->CloseLater(inode);
   }
   purger_->PurgeRejected(reply, restarted, lost_tail);
 }

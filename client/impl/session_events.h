@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <unordered_set>
+#include <vector>
 
 #include "client/cache/lease_cache.h"
 #include "client/files/kernel_invalidator.h"
@@ -60,6 +61,7 @@ class SessionEvents final : public SessionObserver {
   CapabilityLink* const capabilities_;
   ServerDirectory* const servers_;
   std::unordered_set<uint64_t> claimed_open_;  // LeaseClaim.open in the last Hello
+  std::vector<InodeId> claimed_writes_;
 };
 
 }  // namespace cairn::client

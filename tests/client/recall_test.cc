@@ -300,6 +300,19 @@ TEST_F(RecallTest, ARepeatedAnswerDoesNotKeepAFileThatWasClosedSince) {
   EXPECT_TRUE(master.WaitFor([&] { return master.closed_orphans().size() == 2; }));
 }
 
+TEST_F(RecallTest, AClaimedWriteLeaseDoesNotKeepAClosedFileWithoutAName) {
+  auto other = Connect();
+  const InodeId inode = other->Create(root, kRoot, "a", {}, {})->entry.attr.inode;
+  ASSERT_TRUE(other->Unlink(root, kRoot, "a").ok());
+  auto client = Connect(nullptr, 10'000, 3'600'000, /*write_back_ms=*/10);
+  const Handle handle = client->Open(root, inode, {.write = true}).value();
+  ASSERT_TRUE(client->Write(handle, 0, Bytes("late")).ok());
+  ASSERT_TRUE(client->Close(handle).ok());
+  ASSERT_TRUE(master.WaitFor([&] { return master.closed_orphans().size() == 1; }));
+  master.Restart();
+  EXPECT_TRUE(master.WaitFor([&] { return master.closed_orphans().size() == 2; }));
+}
+
 TEST_F(RecallTest, AWriteLeaseOnAFileWithoutANameDoesNotKeepItAfterTheClose) {
   auto other = Connect();
   const InodeId inode = other->Create(root, kRoot, "a", {}, {})->entry.attr.inode;

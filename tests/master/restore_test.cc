@@ -8,6 +8,7 @@
 
 #include "common/wire/frame.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/queries.h"
 #include "master/store/rocksdb_store.h"
 #include "tests/master/fakes.h"
 #include "tests/master/test_master.h"
