@@ -1,6 +1,8 @@
 #include "cli/local/up.h"
 
 #include <fmt/format.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <filesystem>
@@ -11,6 +13,7 @@
 
 #include "cli/admin/admin_client.h"
 #include "cli/core/config.h"
+#include "cli/core/format.h"
 #include "cli/core/policy_text.h"
 #include "cli/local/cluster.h"
 #include "cli/local/etcd_members.h"
@@ -170,8 +173,9 @@ Status StartParts(Context& context, LocalCluster& cluster, const UpOptions& opti
     if (options.only.empty() || !options.policy.empty())
       CAIRN_RETURN_IF_ERROR(cluster.InitializeRoot(options.policy));
   }
-  CAIRN_RETURN_IF_ERROR(cluster.StartAndAwait(cluster.Select(PartKind::kMount, options.only)));
-  return Status::Ok();
+  const Status mounted = cluster.StartAndAwait(cluster.Select(PartKind::kMount, options.only));
+  if (mounted.ok()) return mounted;
+  return {mounted.code(), mounted.message() + " (`cairn up --no-mount` forgets the mount)"};
 }
 
 // A part that did not start may have refused its new flags, and would refuse them at every later `cairn up`.
@@ -187,10 +191,21 @@ void RestoreFlags(const LocalLayout& before, LocalCluster& cluster, const std::s
   if (failed(PartKind::kMount)) cluster.layout().mount_flags = before.mount_flags;
 }
 
+// Root's daemons would leave files that the owner cannot open.
+Status RefuseRootInClusterOfUser(const std::string& directory) {
+  struct stat info {};
+  if (geteuid() != 0 || stat((directory + "/cluster.json").c_str(), &info) != 0 || info.st_uid == 0) return Status::Ok();
+  return {StatusCode::kFailedPrecondition,
+          fmt::format("the cluster in {} belongs to {}, who could not use it after root started it; run `cairn up` as that user, "
+                      "or give the directory to root with `chown -R`",
+                      directory, UserName(info.st_uid))};
+}
+
 }  // namespace
 
 Status RunUp(Context& context, const UpOptions& options) {
   const std::string directory = LocalDirectory(context);
+  CAIRN_RETURN_IF_ERROR(RefuseRootInClusterOfUser(directory));
   if (!options.policy.empty())
     CAIRN_RETURN_IF_ERROR(ParsePolicy(options.policy, {}, WarnTo(*context.err)).status());  // before anything is started
   CAIRN_ASSIGN_OR_RETURN(Plan plan, MakePlan(directory, options));    // wrong options leave nothing behind

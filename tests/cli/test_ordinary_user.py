@@ -68,6 +68,14 @@ def test_the_user_administers_the_cluster(shell: Shell) -> None:
     assert not is_mounted()
 
 
+def test_root_does_not_lock_the_owner_out(shell: Shell) -> None:
+    shell("cairn up")
+    as_root = [TOP / "bin/cairn", "--dir", HOME / ".local/share/cairn"]
+    run(*as_root, "down", "--only", "cs2")
+    assert attempt(*as_root, "up").returncode != 0
+    assert "3 of 3 up" in shell("cairn up; cairn status")
+
+
 def test_a_killed_mount_is_replaced(shell: Shell) -> None:
     shell("cairn up --mount ~/cairn --master-flag=--session-lease-ms=4000")
     shell("echo kept > cairn/file; sync cairn/file")
