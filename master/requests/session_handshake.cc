@@ -206,6 +206,8 @@ void SessionHandshake::Answer(const std::shared_ptr<SessionChannel>& channel, co
   session->host = channel->host();
   session->learns_masters = learns_masters;
   session->asks_for_credit = Features::SharedWith(hello.features()).Has(Feature::kQuotaCredit);
+  if (hello.features() == 0)
+    CAIRN_LOG(Info, "session {} is a client of the first release: upgrade it", session->id.value());
   reply->set_session(session->id.value());
   reply->set_last_request(LastStoredRequest(deps_.meta, session->id));
   session->newest_request = std::max(session->newest_request, reply->last_request());
