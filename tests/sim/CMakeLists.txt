@@ -22,7 +22,7 @@ cairn_library(cairn_sim_workloads
   DEPS cairn_sim_os cairn_client cairn_chunkserver)
 cairn_library(cairn_service_sim
   SOURCES service/administrator.cc service/applications.cc service/canaries.cc service/client_faults.cc service/client_node.cc
-          service/cluster.cc service/disaster.cc service/etcd_node.cc service/faults.cc service/fiber_executor.cc
+          service/cluster.cc service/disaster.cc service/etcd_node.cc service/faults.cc service/fiber_executor.cc service/grant_watch.cc
           service/log_checker.cc service/master_drills.cc service/master_faults.cc service/master_gateway.cc service/master_group.cc
           service/master_node.cc service/master_watch.cc service/own_process.cc service/relay_drill.cc service/replicated_master.cc
           service/restorer.cc service/server_node.cc service/simulation.cc service/stale_master.cc service/wholeness.cc
@@ -31,6 +31,8 @@ target_compile_options(cairn_service_sim PRIVATE -Og)  # the time goes to the co
 cairn_daemon(cairn-sim SOURCES main.cc DEPS cairn_sim cairn_service_sim)
 cairn_test(sim_test SOURCES sim_test.cc DEPS cairn_sim)
 cairn_test(service_sim_test SOURCES fiber_executor_test.cc file_history_test.cc service_sim_test.cc DEPS cairn_service_sim TIMEOUT 1800)
+cairn_add_test(sim_command_test
+  COMMAND ${CMAKE_SOURCE_DIR}/tests/run-pytest $<TARGET_FILE:cairn-sim> ${CMAKE_CURRENT_SOURCE_DIR}/test_command.py)
 # The list of canaries as a person sees it, and some of the soak.
 add_test(NAME sim_list_test COMMAND cairn-sim --list)
 set_tests_properties(sim_list_test PROPERTIES PASS_REGULAR_EXPRESSION "delete_at_quorum")

@@ -1,26 +1,23 @@
-// cairn-sim: runs the protocol simulator.
-//
-//   cairn-sim --seed 17                        one run with a readable trace
-//   cairn-sim --seeds 1000 [--from 5000]       on every core, up to the first broken promise; prints the rare paths reached
-//   cairn-sim --days 24                        the soak: as many seeds as make so many simulated days
-//   cairn-sim --canary no_gaps [--seeds 200]   with one rule broken: the first seed that catches it
-//   cairn-sim --canaries                       every rule broken in turn: a table of who is caught where
-//   cairn-sim --list                           the names of the rules, and within how many seeds each is caught
-//
-// With --service first, each of these runs the whole service with the production master instead of single chunks.
+// cairn-sim: runs the protocol simulator, or with --service the whole service (docs/development/simulator.md).
 #include <fmt/ranges.h>
 #include <sys/mman.h>
+#include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <atomic>
+#include <charconv>
 #include <chrono>
 #include <cinttypes>
+#include <cmath>
+#include <csignal>
 #include <cstdio>
 #include <cstdlib>
 #include <map>
 #include <optional>
+#include <set>
 #include <sstream>
 #include <string>
 #include <thread>
@@ -78,11 +75,41 @@ std::vector<Canary> Canaries(bool service) {
 constexpr double kDayMs = 24.0 * 3600 * 1000;
 
 int Usage() {
-  std::fprintf(stderr,
-               "usage: cairn-sim [--service] [--seed S | --seeds N | --days D | --canaries | --list] [--from S] "
-               "[--canary RULE] [--focus 0..%d] [--with none|FEATURE,...] [--keep-going] [--away-days D] [--log debug|info|warning|error]\n",
-               static_cast<int>(cairn::sim::service::kLastFocus));
-  return 2;
+  fmt::print(R"(usage: cairn-sim [--service] [OPTION ...]
+  --service            simulate the whole service instead of single chunks
+  --seed S             one run, with its trace
+  --seeds N, --days D  N runs, or enough for D simulated days, on every core; stops at a broken promise
+  --from S             the first seed of that range (default 1)
+  --keep-going         print every failing seed of the range
+  --canary RULE        break one rule, and find a seed that notices
+  --canaries, --list   do that for every rule, or list the rules
+  --log LEVEL          debug adds the masters' messages to a trace
+With --service:
+  --with LIST          none, or some of {}
+  --focus N            concentrate the faults, 0 to {}; see docs/development/simulator.md
+  --away-days D        a chunkserver returns after D days
+Exit status: 1 for a broken promise, 2 for bad usage. A search for a canary (without --seed
+or --keep-going) instead gives 1 if it is not caught.
+)",
+             fmt::join(cairn::sim::service::kIngredientNames, ","), static_cast<int>(cairn::sim::service::kLastFocus));
+  return 0;
+}
+
+void PrintReplay(const SimulationOptions& options, uint64_t seed) {
+  std::string command = options.service ? "cairn-sim --service" : "cairn-sim";
+  if (!options.broken.empty()) command += " --canary " + options.broken;
+  if (options.focus != SimulationOptions().focus) command += fmt::format(" --focus {}", static_cast<int>(options.focus));
+  if (options.mix) command += " --with " + cairn::sim::service::MixName(*options.mix);
+  if (options.away_ms != 0) command += fmt::format(" --away-days {}", static_cast<double>(options.away_ms) / kDayMs);
+  fmt::print("replay with: {} --seed {}\n", command, seed);
+}
+
+void ShowProgress(uint64_t seed) {
+  static auto shown = std::chrono::steady_clock::now();
+  const auto now = std::chrono::steady_clock::now();
+  if (now - shown < std::chrono::seconds(15)) return;
+  shown = now;
+  fmt::print(stderr, "running seed {}\n", seed);
 }
 
 std::optional<cairn::sim::service::Mix> ParseMix(const std::string& list) {
@@ -117,16 +144,20 @@ struct Totals {
   uint64_t events = 0;
   uint64_t operations = 0;
   uint64_t seeds = 0;
+  uint64_t failures = 0;
   int64_t virtual_ms = 0;
   uint64_t failed_seed = 0;  // not 0: the first of them that broke a promise
   std::string failure;
 };
 
-// Every `jobs`th seed: `count` altogether, or as many as make `days`. Ends with the first failure. *running: the seed at work.
-Totals RunShare(SimulationOptions options, uint64_t from, uint64_t count, double days, uint64_t job, uint64_t jobs, uint64_t* running) {
+// Every `jobs`th seed: `count` altogether, or as many as make `days`. *running: the seed at work. `failed`: a seed at which all jobs end, or 0.
+Totals RunShare(SimulationOptions options, uint64_t from, uint64_t count, double days, uint64_t job, uint64_t jobs, uint64_t* running,
+                std::atomic_ref<uint64_t> failed) {
   Totals totals;
   for (uint64_t i = job; days > 0 ? static_cast<double>(totals.virtual_ms) < days * kDayMs / static_cast<double>(jobs) : i < count; i += jobs) {
+    if (failed != 0 && from + i > failed) break;
     *running = options.seed = from + i;
+    if (job == 0) ShowProgress(options.seed);
     const SimulationResult result = Simulate(options);
     for (const auto& [mark, times] : result.marks) totals.marks[mark] += times;
     for (const auto& [kind, times] : result.faults) totals.faults[kind] += times;
@@ -135,9 +166,13 @@ Totals RunShare(SimulationOptions options, uint64_t from, uint64_t count, double
     totals.virtual_ms += result.virtual_ms;
     ++totals.seeds;
     if (result.failure.empty()) continue;
+    ++totals.failures;
     totals.failed_seed = options.seed;
     totals.failure = "after " + std::to_string(result.virtual_ms) + " virtual ms: " + result.failure;
-    if (!options.keep_going) break;
+    if (!options.keep_going) {
+      failed = options.seed;
+      break;
+    }
     std::fprintf(stderr, "seed %" PRIu64 " %s\n", options.seed, totals.failure.c_str());
   }
   return totals;
@@ -150,6 +185,7 @@ void Write(const Totals& totals, std::FILE* out) {
   std::fprintf(out, "events %" PRIu64 " \noperations %" PRIu64 " \nseeds %" PRIu64 " \nvirtual_ms %" PRId64 " \n", totals.events,
                totals.operations, totals.seeds, totals.virtual_ms);
   if (totals.failed_seed != 0) {
+    fmt::print(out, "failures {} \n", totals.failures);
     std::string failure = totals.failure;
     std::replace(failure.begin(), failure.end(), '\n', ' ');
     std::fprintf(out, "failed %" PRIu64 " %s\n", totals.failed_seed, failure.c_str());
@@ -167,6 +203,7 @@ void Add(const std::string& line, Totals* totals) {
   if (kind == "fault") totals->faults[name] += value;
   if (kind == "events") totals->events += value;
   if (kind == "operations") totals->operations += value;
+  if (kind == "failures") totals->failures += value;
   if (kind == "seeds") totals->seeds += value;
   if (kind == "virtual_ms") totals->virtual_ms += static_cast<int64_t>(value);
   if (kind == "failed" && (totals->failed_seed == 0 || value < totals->failed_seed)) {
@@ -179,7 +216,7 @@ void Add(const std::string& line, Totals* totals) {
 Totals RunShares(const SimulationOptions& options, uint64_t from, uint64_t count, double days) {
   const uint64_t jobs = std::max(1u, std::thread::hardware_concurrency());
   // Shared, so that a run that ends its process can be named.
-  auto* running = static_cast<uint64_t*>(mmap(nullptr, jobs * sizeof(uint64_t), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0));
+  auto* running = static_cast<uint64_t*>(mmap(nullptr, (jobs + 1) * sizeof(uint64_t), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0));
   CAIRN_CHECK(running != MAP_FAILED, "no memory");
   std::vector<std::pair<pid_t, std::FILE*>> children;
   for (uint64_t job = 0; job < jobs; ++job) {
@@ -188,9 +225,10 @@ Totals RunShares(const SimulationOptions& options, uint64_t from, uint64_t count
     const pid_t child = fork();
     CAIRN_CHECK(child >= 0, "no process");
     if (child == 0) {
+      prctl(PR_SET_PDEATHSIG, SIGKILL);
       close(ends[0]);
       std::FILE* out = fdopen(ends[1], "w");
-      Write(RunShare(options, from, count, days, job, jobs, &running[job]), out);
+      Write(RunShare(options, from, count, days, job, jobs, &running[job], std::atomic_ref(running[jobs])), out);
       std::fclose(out);
       std::_Exit(0);
     }
@@ -216,6 +254,8 @@ int RunMany(const SimulationOptions& options, uint64_t from, uint64_t count, dou
   const Totals totals = RunShares(options, from, count, days);
   if (totals.failed_seed != 0) {
     if (!options.keep_going) std::printf("seed %" PRIu64 " %s\n", totals.failed_seed, totals.failure.c_str());
+    if (options.keep_going) fmt::print("{} of {} seeds failed\n", totals.failures, totals.seeds);
+    PrintReplay(options, totals.failed_seed);
     return 1;
   }
   rusage used{};
@@ -237,9 +277,10 @@ int RunMany(const SimulationOptions& options, uint64_t from, uint64_t count, dou
 int RunCanary(SimulationOptions options, const std::string& name, uint64_t from, uint64_t count) {
   options.broken = name;
   for (options.seed = from; options.seed < from + count; ++options.seed) {
+    ShowProgress(options.seed);
     const SimulationResult result = Simulate(options);
     if (result.failure.empty()) continue;
-    std::printf("%-28s seed %-5" PRIu64 " %s\n", name.c_str(), options.seed, result.failure.c_str());
+    std::printf("%-28s caught by seed %-5" PRIu64 " %s\n", name.c_str(), options.seed, result.failure.c_str());
     return 0;
   }
   std::printf("%-28s NOT CAUGHT within %" PRIu64 " seeds\n", name.c_str(), count);
@@ -255,7 +296,7 @@ int RunCanaries(const SimulationOptions& options) {
         std::printf("%-28s NOT CAUGHT within %" PRIu64 " seeds\n", canary.name, canary.within_seeds);
         ++escaped;
       } else {
-        std::printf("%-28s seed %-5" PRIu64 " %s\n", canary.name, caught.seed, caught.how.c_str());
+        std::printf("%-28s caught by seed %-5" PRIu64 " %s\n", canary.name, caught.seed, caught.how.c_str());
       }
       std::fflush(stdout);
     }
@@ -265,68 +306,107 @@ int RunCanaries(const SimulationOptions& options) {
   return escaped == 0 ? 0 : 1;
 }
 
+struct CommandLine {
+  SimulationOptions options;
+  std::set<std::string> flags;
+  uint64_t from = 1;
+  uint64_t count = 0;
+  double days = 0;
+
+  bool Has(const char* flag) const { return flags.contains(flag); }
+};
+
+[[noreturn]] void Refuse(const std::string& why) {
+  fmt::print(stderr, "cairn-sim: {}\n", why);
+  std::exit(2);
+}
+
+template <typename Number>
+Number ParseNumber(const std::string& flag, std::string_view text, Number least, Number most) {
+  Number number{};
+  const auto [end, error] = std::from_chars(text.begin(), text.end(), number);
+  if (error != std::errc() || end != text.end() || !(number >= least && number <= most))
+    Refuse(fmt::format("{} needs a number from {} to {}, not {:?}", flag, least, most, text));
+  return number;
+}
+
+CommandLine Parse(int argc, char** argv) {
+  using cairn::sim::service::Focus;
+  constexpr uint64_t kLastSeed = INT64_MAX;
+  CommandLine line;
+  SimulationOptions& options = line.options;
+  for (int i = 1; i < argc; ++i) {
+    const std::string flag = argv[i];
+    line.flags.insert(flag);
+    const auto value = [&]() -> std::string {
+      if (++i == argc) Refuse(flag + " needs a value");
+      return argv[i];
+    };
+    if (flag == "--service") {
+      options.service = true;
+    } else if (flag == "--keep-going") {
+      options.keep_going = true;
+    } else if (flag == "--seed") {
+      options.seed = ParseNumber<uint64_t>(flag, value(), 1, kLastSeed);
+    } else if (flag == "--seeds") {
+      line.count = ParseNumber<uint64_t>(flag, value(), 1, kLastSeed);
+    } else if (flag == "--from") {
+      line.from = ParseNumber<uint64_t>(flag, value(), 1, kLastSeed);
+    } else if (flag == "--days") {
+      line.days = ParseNumber(flag, value(), 0.0001, 10'000.0);
+    } else if (flag == "--focus") {
+      options.focus = static_cast<Focus>(ParseNumber(flag, value(), 0, static_cast<int>(cairn::sim::service::kLastFocus)));
+    } else if (flag == "--with") {
+      options.mix = ParseMix(value());
+      if (!options.mix) std::exit(2);
+    } else if (flag == "--away-days") {
+      options.away_ms = std::llround(ParseNumber(flag, value(), 0.0, 10'000.0) * kDayMs);
+    } else if (flag == "--log") {
+      if (!cairn::SetLogLevel(value())) Refuse("--log needs debug, info, warning or error");
+    } else if (flag == "--canary") {
+      options.broken = value();
+    } else if (flag != "--canaries" && flag != "--list" && flag != "--help" && flag != "-h") {
+      Refuse(fmt::format("unknown option {:?}; see --help", flag));
+    }
+  }
+  return line;
+}
+
+// An option that was silently ignored would make a run look like proof of what it never tried.
+void RefuseContradictions(const CommandLine& line) {
+  if (line.Has("--seed") + line.Has("--seeds") + line.Has("--days") + line.Has("--canaries") + line.Has("--list") > 1)
+    Refuse("choose one of --seed, --seeds, --days, --canaries and --list");
+  if (line.Has("--canary") && (line.Has("--days") || line.Has("--canaries"))) Refuse("--canary goes with --seed or --seeds");
+  if (line.Has("--from") && (line.Has("--seed") || !(line.Has("--seeds") || line.Has("--days") || line.Has("--canary"))))
+    Refuse("--from begins a range of --seeds or --days");
+  for (const char* flag : {"--focus", "--with", "--away-days"}) {
+    if (!line.Has(flag)) continue;
+    if (!line.options.service) Refuse(fmt::format("{} needs --service", flag));
+    if (line.Has("--canary") || line.Has("--canaries")) Refuse(fmt::format("a canary has its own faults and features; leave out {}", flag));
+  }
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
   cairn::SetLogLevel("error");  // the production master logs what it meets
-  SimulationOptions options;
-  uint64_t from = 1;
-  uint64_t count = 0;
-  double days = 0;
-  std::string canary;
-  bool one_seed = false;
-  for (int i = 1; i < argc; ++i) {
-    const std::string flag = argv[i];
-    if (flag == "--service") {
-      options.service = true;
-      continue;
-    }
-    if (flag == "--keep-going") {
-      options.keep_going = true;
-      continue;
-    }
-    if (flag == "--canaries") return RunCanaries(options);
-    if (flag == "--list") {
-      for (const Canary& each : Canaries(options.service))
-        std::printf("%-28s %5" PRIu64 " seeds\n", each.rule, each.within_seeds);
-      return 0;
-    }
-    if (i + 1 >= argc) return Usage();
-    const char* value = argv[++i];
-    if (flag == "--seed") {
-      options.seed = std::strtoull(value, nullptr, 10);
-      one_seed = true;
-    } else if (flag == "--seeds") {
-      count = std::strtoull(value, nullptr, 10);
-    } else if (flag == "--from") {
-      from = std::strtoull(value, nullptr, 10);
-    } else if (flag == "--days") {
-      days = std::strtod(value, nullptr);
-    } else if (flag == "--focus") {
-      const unsigned long focus = std::strtoul(value, nullptr, 10);
-      if (focus > static_cast<unsigned long>(cairn::sim::service::kLastFocus)) return Usage();
-      options.focus = static_cast<cairn::sim::service::Focus>(focus);
-    } else if (flag == "--with") {
-      options.mix = ParseMix(value);
-      if (!options.mix) return 2;
-    } else if (flag == "--away-days") {
-      options.away_ms = static_cast<int64_t>(std::max(0.0, std::strtod(value, nullptr)) * kDayMs);
-    } else if (flag == "--log") {
-      if (!cairn::SetLogLevel(value)) return Usage();
-    } else if (flag == "--canary") {
-      canary = value;
-      const std::vector<Canary> known = Canaries(options.service);
-      if (std::none_of(known.begin(), known.end(), [&canary](const Canary& each) { return canary == each.rule; })) {
-        std::fprintf(stderr, "there is no rule \"%s\"; --list prints their names\n", value);
-        return 2;
-      }
-    } else {
-      return Usage();
-    }
+  CommandLine line = Parse(argc, argv);
+  const SimulationOptions& options = line.options;
+  if (line.Has("--help") || line.Has("-h")) return Usage();
+  RefuseContradictions(line);
+  if (line.Has("--canaries")) return RunCanaries(options);
+  const std::vector<Canary> canaries = Canaries(options.service);
+  if (line.Has("--list")) {
+    for (const Canary& each : canaries) std::printf("%-28s caught within %5" PRIu64 " seeds\n", each.rule, each.within_seeds);
+    return 0;
   }
-  options.broken = canary;
-  if (!canary.empty() && one_seed) return RunOne(options);
-  if (!canary.empty() && !options.keep_going) return RunCanary(options, canary, from, count == 0 ? 1000 : count);
-  if (count == 0 && days <= 0) return RunOne(options);
-  return RunMany(options, from, count, days);
+  if (line.Has("--canary")) {
+    const auto canary = std::ranges::find(canaries, options.broken, &Canary::rule);
+    if (canary == canaries.end()) Refuse(fmt::format("there is no rule {:?}; --list and --service --list print their names", options.broken));
+    if (line.Has("--seed")) return RunOne(options);
+    if (line.count == 0) line.count = canary->within_seeds;
+    if (!options.keep_going) return RunCanary(options, options.broken, line.from, line.count);
+  }
+  if (line.count == 0 && line.days <= 0) return RunOne(options);
+  return RunMany(options, line.from, line.count, line.days);
 }

@@ -9,6 +9,7 @@ ClientFaults::ClientFaults(Cluster* cluster) : cluster_(*cluster), world_(cluste
   cluster->gateway.to_client.emplace_back([this](Connection& end, proto::MasterMessage& message) {
     if (message.has_recall() && to_hang_.erase(end.peer()) != 0) {
       world_.CountFault("a client hung");
+      world_.Trace(NodeName(end.peer()) + " ignores recalls from now on");
       hung_.insert(&end);
     }
     for (const proto::Lease& lease : message.reply().leases()) {

@@ -52,8 +52,10 @@ void FileUser::Act(OpenFile& file) {
 }
 
 void FileUser::Write(OpenFile& file) {
-  const uint64_t cells =
-      world_.Chance(options_.large_permille) ? world_.Between(16, 80) : world_.Between(1, 4);
+  constexpr uint64_t kSplitCells = 200;  // the client splits a write of this size into several mutations
+  uint64_t cells = world_.Between(1, 4);
+  if (world_.Chance(options_.large_permille))
+    cells = world_.Chance(80) ? kSplitCells : world_.Between(16, 80);
   const uint64_t first =
       file.size < options_.span_cells && world_.Chance(500) ? file.size : world_.Random(options_.span_cells);
   FileHistory& history = HistoryOf(file.inode);

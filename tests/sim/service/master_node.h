@@ -74,6 +74,7 @@ class MasterNode final : public Masters {
   // True: the end of the log went with it.
   bool LosePower();
   void Restore(master::MetaStore* store) override;
+  const master::MetaStore& disk() const { return store_.disk(); }
   // The disk takes until then for a sync.
   void StallDisk(int64_t until) override { stalled_until_ = until; }
   NodeId node() const override { return kMaster; }

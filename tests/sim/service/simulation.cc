@@ -7,6 +7,7 @@
 #include "tests/sim/service/cluster.h"
 #include "tests/sim/service/disaster.h"
 #include "tests/sim/service/faults.h"
+#include "tests/sim/service/grant_watch.h"
 #include "tests/sim/service/master_drills.h"
 #include "tests/sim/service/master_watch.h"
 #include "tests/sim/service/own_process.h"
@@ -148,6 +149,7 @@ class Simulation {
   const ServiceOptions& options_ = cluster_.options;
   World& world_ = cluster_.world;
   MasterWatch watch_{&cluster_};
+  GrantWatch grants_{&cluster_};
   Wholeness wholeness_{&cluster_};
   Faults faults_{&cluster_, &wholeness_};
   Restorer restorer_{&cluster_};

@@ -112,8 +112,10 @@ std::string Wholeness::WhoHasBytes() const {
       const ChunkId chunk = info.chunk;
       if (info.accepted == Stamp{}) continue;
       const auto record = master::ChunkRecordOf(master_.core()->txn(), chunk).value_or(proto::ChunkRecord());
-      return ToString(server->id()) + " has a copy of chunk " + ToString(chunk) + ", whose file " +
-             std::to_string(master::HoldersOf(master_.core()->txn(), InodeId(record.inode())).size()) + " sessions hold: " + record.ShortDebugString();
+      std::string why = ToString(server->id()) + " has a copy of chunk " + std::to_string(chunk.value());
+      for (const SessionId holder : master::HoldersOf(master_.core()->txn(), InodeId(record.inode())))
+        why += ", kept for session " + ToString(holder);
+      return why + ": " + record.ShortDebugString();
     }
   }
   return {};
