@@ -29,9 +29,7 @@ TEST_F(FiberExecutorTest, ANotificationWakesOnlyThoseWhoWaitForIt) {
     fibers_.Wait(&woken, 900);
     woken.push_back(world_.now());
   });
-  fibers_.Run([&] {
-    fibers_.Notify(&woken);
-  });
+  fibers_.Run([&] { fibers_.Notify(&woken); });
   RunAll();
   ASSERT_EQ(woken.size(), 2u);
   EXPECT_LT(woken[0], 100);

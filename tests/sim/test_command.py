@@ -6,11 +6,12 @@ from pathlib import Path
 
 import pytest
 
-PROGRAM = Path(os.environ.get("CAIRN_BIN_DIR") or Path(__file__).parents[2] / "build/release/bin") / "cairn-sim"
+BINARIES = Path(os.environ.get("CAIRN_BIN_DIR") or Path(__file__).parents[2] / "build/release/bin")
 
 
 def simulate(arguments):
-    return subprocess.run([PROGRAM, *arguments.split()], capture_output=True, text=True, check=False)
+    command = [BINARIES / "cairn-sim", *arguments.split()]
+    return subprocess.run(command, capture_output=True, text=True, check=False, timeout=120)
 
 
 @pytest.mark.parametrize(

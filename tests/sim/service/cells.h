@@ -26,7 +26,7 @@ struct Cell {
 
 inline std::vector<std::byte> BytesOfWrite(Cell first, uint64_t cells) {
   std::vector<std::byte> bytes(cells * kCellBytes);
-  for (Cell cell = first; cell.index < cells; ++cell.index) {
+  for (Cell cell = first; cell.index != cells; ++cell.index) {
     std::byte* to = &bytes[cell.index * kCellBytes];
     std::memcpy(to, &cell, sizeof(cell));
     for (size_t filled = sizeof(cell); filled < kCellBytes; filled *= 2) std::memcpy(to + filled, to, filled);

@@ -79,7 +79,7 @@ bool ClientFaults::OnRequest(Connection& end, const proto::Request& request) {
   const NodeId node = end.peer();
   if (crash_truncators_ && request.set_attr().has_size() && world_.Chance(200)) {
     world_.CountFault("a writer crashed in its truncation");
-    world_.AfterOn(node, world_.Random(2) * world_.Between(0, 50),
+    world_.AfterOn(node, static_cast<int64_t>(world_.Random(2)) * world_.Between(0, 50),
                    [this, node] { Crash(*cluster_.clients[node - kFirstClient]); });
   }
   // Rare kinds of request are preferred, and so is a writer's lookup: it is still answered when the lease is
