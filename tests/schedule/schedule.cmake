@@ -50,3 +50,8 @@ set_tests_properties(${scalable} PROPERTIES LABELS sizes)
 if(DEFINED ENV{CAIRN_LONG_TESTS})
   set_tests_properties(${scalable} PROPERTIES TIMEOUT 14400)
 endif()
+
+# Under scripts/sanitize.
+if(DEFINED ENV{CAIRN_SANITIZED_TESTS})
+  set_tests_properties(library_test store_test PROPERTIES TIMEOUT 1200)
+endif()
