@@ -17,6 +17,6 @@ foreach(folder unity canaries sanitizers structure common copy power locks repli
     add_subdirectory(${folder})
   endif()
 endforeach()
-foreach(target posix_test cairn_cluster_harness cairn_coherence_worker cairn_fake_client cairn_store_testing cairn-coherence-worker)
+foreach(target posix_test cairn_cluster_harness cairn_coherence_worker cairn_fake_client cairn_store_testing)
   cairn_test_code(${target})
 endforeach()

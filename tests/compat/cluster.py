@@ -44,12 +44,12 @@ def run(*command: str | Path) -> str:
     return result.stdout
 
 
-def wait_until(condition: Callable[[], bool], timeout_s: float = 90) -> bool:
+def wait_until(condition: Callable[[], bool], timeout_s: float = 90, pause_s: float = 0.2) -> bool:
     deadline = time.monotonic() + timeout_s
     while not condition():
         if time.monotonic() > deadline:
             return False
-        time.sleep(0.2)
+        time.sleep(pause_s)
     return True
 
 
@@ -76,6 +76,13 @@ class Cluster:
 
     def pid(self, part: str) -> int:
         return int((self.directory / "run" / f"{part}.pid").read_text())
+
+    def freeze(self, part: str | int) -> None:
+        """Takes a name or a process id. Threads go on serving until the main one has taken the signal."""
+        pid = self.pid(part) if isinstance(part, str) else part
+        os.kill(pid, signal.SIGSTOP)
+        status = Path(f"/proc/{pid}/status")
+        require(wait_until(lambda: "State:\tT" in status.read_text(), pause_s=0.002), f"{part} did not stop")
 
     def kill(self, *parts: str) -> None:
         pids = [self.pid(part) for part in parts]

@@ -14,7 +14,7 @@ class Umount(MountTest):
     @contextlib.contextmanager
     def stopped(self, *servers):
         for pid in servers:
-            os.kill(pid, signal.SIGSTOP)
+            self.cluster.freeze(pid)
         try:
             yield
         finally:
@@ -55,7 +55,7 @@ class Umount(MountTest):
     def test_reports_a_failed_sync(self):
         mount = self.mount("write_timeout_ms=200")
         (mount / self.home / "d").mkdir()
-        os.kill(self.cluster.pid("master"), signal.SIGSTOP)
+        self.cluster.freeze("master")
         self.addCleanup(os.kill, self.cluster.pid("master"), signal.SIGCONT)
         self.assertIn("its last sync failed", self.umount(mount))
 

@@ -45,9 +45,6 @@ class Group(Cluster):
     def standbys(self, count: int = 2) -> list[str]:
         return self.wait_role("standby", count)
 
-    def freeze(self, part: str) -> None:
-        os.kill(self.pid(part), signal.SIGSTOP)
-
     def thaw(self, part: str) -> None:
         os.kill(self.pid(part), signal.SIGCONT)
 

@@ -177,7 +177,7 @@ def bad_arguments_are_refused(cluster: Secured) -> None:
 def a_frozen_server_is_passed_over(cluster: Secured) -> None:
     file = Stored(cluster, "/patient")
     for part in ("cs1", "cs2"):  # one of them is among the first two that are asked
-        os.kill(cluster.pid(part), signal.SIGSTOP)
+        cluster.freeze(part)
         require(file.read("--quorum") == "", "silence counts as a difference")
         os.kill(cluster.pid(part), signal.SIGCONT)
 

@@ -251,7 +251,7 @@ def an_unconfirmed_record_has_an_unknown_outcome(cluster: Secured) -> None:
     writer.send(b"a")
     writer.row()
     for part in ("cs1", "cs2"):
-        os.kill(cluster.pid(part), signal.SIGSTOP)
+        cluster.freeze(part)
     writer.send(b"b")
     require(wait_until(lambda: fcntl.ioctl(writer.process.stdin, termios.FIONREAD, bytes(4)) == bytes(4)),
             "the line was not read")

@@ -101,7 +101,7 @@ def only_the_right_master_hears_the_token(cluster):
     other.cairn("up", "--chunkservers", "1")
     command = ("join", token(cluster, "host", "careful"), "--identity", "careful", "--master")
     fails(cairn(cluster, *command, other.masters()), 4, "no master of the token's cluster")
-    os.kill(other.pid("master"), signal.SIGSTOP)
+    other.freeze("master")
     works(cairn(cluster, *command, f"{other.masters()},{cluster.masters()}"))
     works(cairn(cluster, "ls", "/", "--master", f"{other.masters()},{cluster.masters()}"))
     os.kill(other.pid("master"), signal.SIGCONT)

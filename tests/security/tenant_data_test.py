@@ -157,7 +157,7 @@ def rotation_costs_no_replica_even_of_a_suspended_mount(cluster):
             cluster.cairn("security", "rotate-keys")
         require(wait_until(lambda: use() == "capability_expired", 30), "the old key lives on")
         with old_capability(cluster, identities["reader"]) as use:
-            os.kill(pid, signal.SIGSTOP)
+            cluster.freeze(pid)
             cluster.cairn("security", "rotate-keys")
             expired = wait_until(lambda: use() == "capability_expired", 30)
             os.kill(pid, signal.SIGCONT)

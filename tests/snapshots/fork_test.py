@@ -127,7 +127,7 @@ def a_damaged_block_is_not_copied(cluster):
 @contextlib.contextmanager
 def stopped(cluster, *parts):
     for part in parts:
-        os.kill(cluster.pid(part), signal.SIGSTOP)
+        cluster.freeze(part)
     try:
         yield
     finally:

@@ -107,12 +107,12 @@ def a_stopped_writer_is_named_and_holds_up_nobody_else(cluster):
     one, two = (int(run("pgrep", "--newest", "--full", mount)) for mount in (cluster.one, cluster.two))
     cluster.cairn("touch", "/v/slow")
     with writing(cluster.one / "v/open", "early"):
-        os.kill(one, signal.SIGSTOP)
+        cluster.freeze(one)
         command = begin_create(cluster, "/v", "patient")
         await_log(cluster, "patient of /v waits for")
         # This lease comes after the first recalls, so it is still out when writers are barred.
         with writing(cluster.two / "v/slow", "slow"):
-            os.kill(two, signal.SIGSTOP)
+            cluster.freeze(two)
             os.kill(one, signal.SIGCONT)
             try:
                 await_log(cluster, "patient of /v starts over: .*session .*/v/slow")

@@ -239,7 +239,7 @@ def an_unanswered_commit_is_reported_as_unknown(cluster: Secured) -> None:
     with subprocess.Popen(command(cluster, "cat", "/held"), stdout=subprocess.PIPE) as reader:
         assert reader.stdout
         reader.stdout.read(1)
-        reader.send_signal(signal.SIGSTOP)
+        cluster.freeze(reader.pid)
         with subprocess.Popen(command(cluster, "transaction", str(script)), stderr=subprocess.PIPE) as writer:
             waited = wait_until(lambda: int(cluster.json("status")["requests_in_work"]) > 0)
             writer.send_signal(signal.SIGINT)
