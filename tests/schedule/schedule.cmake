@@ -1,7 +1,7 @@
 # When each test runs. A test that is named neither here nor in times.txt runs by default and in `scripts/test quick`.
 
 # The longest tests start first. scripts/test-report --record updates their times, in seconds.
-# `quick` takes the shortest ones that fit its budget, which six tests at a time use up in under three minutes.
+# `quick` takes the shortest ones that fit its budget, which six tests at a time use up in about three minutes.
 set(quick_budget_seconds 1000)
 file(STRINGS ${CMAKE_CURRENT_LIST_DIR}/times.txt rows)
 list(TRANSFORM rows REPLACE "(.+) (.+)" "\\2 \\1")
