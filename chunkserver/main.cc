@@ -294,6 +294,7 @@ Status FillOptions(const Flags& flags, ServerOptions* options) {
   options->control.rack = flags.rack;
   options->control.host_id = HostIdentity();
   options->control.version = BuildVersion();
+  options->control.probe_peers = true;
   return Status::Ok();
 }
 

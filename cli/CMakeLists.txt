@@ -27,6 +27,7 @@ cairn_library(cairn_cli
           admin/policy_plan.cc admin/policy_preview.cc admin/quarantine_commands.cc admin/quota_commands.cc
           admin/rebalance_commands.cc admin/security_commands.cc admin/server_commands.cc admin/target.cc
           admin/trash_commands.cc admin/verify_masters.cc admin/volume_commands.cc core/app.cc core/command_names.cc
+          doctor/doctor_command.cc doctor/machine_checks.cc doctor/single_failures.cc
           feed/feed_commands.cc feed/watch_command.cc local/commands.cc mirror/mirror_commands.cc mirror/mirror_loop.cc
           mirror/mirror_pair.cc snapshots/clone_command.cc snapshots/diff_command.cc snapshots/list_command.cc
           snapshots/receive_target.cc snapshots/restore_command.cc snapshots/schedule_command.cc

@@ -10,6 +10,7 @@
 #include "cli/core/context.h"
 #include "common/daemon.h"
 #include "common/terminal.h"
+#include "common/version/version.h"
 
 namespace {
 
@@ -28,7 +29,8 @@ int main(int argc, char** argv) {
   OccupyClosedStreams();
   cairn::FilterStandardStreams();
   cairn::cli::Context context;
-  context.connect = [](const cairn::client::ClientOptions& options) {
+  context.connect = [](cairn::client::ClientOptions options) {
+    options.version = cairn::BuildVersion();
     return cairn::client::Client::Connect(options);
   };
   context.out = &std::cout;

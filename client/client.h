@@ -63,6 +63,7 @@ struct ClientOptions {
   std::string identity;
   // Compress file data between this client and chunkservers that can, where it shrinks.
   bool compress = false;
+  std::string version;  // of the program, shown to administrators
 };
 
 class ChangeFeed;    // client/feed/change_feed.h

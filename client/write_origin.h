@@ -38,7 +38,8 @@ class WriteOrigin {
     kByDescriptor,  // O_APPEND decides
     kAtEnd,         // RWF_APPEND
     kAtOffset,      // RWF_NOAPPEND
-    kAsynchronous,  // O_APPEND decides, and asking again for this handle is pointless
+    kHidden,        // the flags cannot be seen, so O_APPEND decides
+    kAsynchronous,  // likewise, and asking again for this handle is pointless
   };
 
   virtual ~WriteOrigin() = default;
@@ -49,6 +50,8 @@ class WriteOrigin {
   virtual std::shared_ptr<AppendCall> JoinCall() = 0;
   // False: JoinCall may have taken several calls for one.
   virtual bool CallIsCertain() = 0;
+  // Whether the write begins where the kernel would put one with RWF_APPEND, in a file that others change.
+  virtual bool BeginsAtKernelSize() { return false; }
 };
 
 class WriteOriginScope {

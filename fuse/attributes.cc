@@ -23,21 +23,44 @@ void GetAttr(fuse_req_t req, fuse_ino_t ino, fuse_file_info* file) {
   fuse_reply_attr(req, &attr, ToSeconds(answer->entry.valid_ns));
 }
 
+enum class Truncator : uint8_t { kProgram, kKernel, kUnknown };
+
+// After a failed direct write past its end of a file, the kernel truncates to that end (fuse_direct_IO), although another mount may have
+// written behind it. The request looks like ftruncate(2), and the write may never have arrived here.
+Truncator WhoTruncates(FileSystem& fs, const KernelSizes::Call& call, uint64_t size) {
+  if (!fs.sizes().MayHaveHad(call.inode, size)) return Truncator::kProgram;
+  ThreadCalls& threads = fs.append_calls().threads();
+  if (threads.IsRingWorker(call.thread)) return Truncator::kUnknown;
+  const CurrentCall current = threads.CurrentOfSender(call.thread, /*may_be_async=*/false);
+  if (current.truncates) return Truncator::kProgram;
+  return current.submits || current.kind == CurrentCall::Kind::kWrite ? Truncator::kKernel : Truncator::kUnknown;
+}
+
+// The kernel ignores the error. A program's next attempt works, because the kernel then has another size.
+void RefuseTruncation(FileSystem& fs, fuse_req_t req, const KernelSizes::Call& call) {
+  (void)fs.sizes().Settle(call, KernelSizes::Purpose::kStat, AttributesFor(req, call.inode));
+  fs.sizes().ForgetEarlierSizes(call.inode);
+  fs.ReplyError(req, "setattr", call.inode, {StatusCode::kStaleHandle, "the file has grown since the kernel saw its size; try again"});
+}
+
 void SetAttr(fuse_req_t req, fuse_ino_t ino, struct stat* attr, int to_set, fuse_file_info* file) {
   FileSystem& fs = FileSystemOf(req);
   const RequestScope scope(req);
   client::SetAttributes change = ToSetAttributes(*attr, to_set);
+  const KernelSizes::Call call{fs.ToInode(ino), fuse_req_ctx(req)->pid};
   // The kernel lets only a handle that is open for writing come here.
   if (file != nullptr && change.size) {
     change.by_handle = HandleOf(file);
-    if (fs.failed_direct_writes().Undoes(fuse_req_ctx(req)->pid, file->fh)) return GetAttr(req, ino, nullptr);
+    const Truncator who = WhoTruncates(fs, call, *change.size);
+    if (who == Truncator::kKernel) return GetAttr(req, ino, nullptr);
+    change.only_grow = who == Truncator::kUnknown;
   }
   if (const Status mapped = fs.ids().ToCluster(&change); !mapped.ok())
     return fs.ReplyError(req, "setattr", fs.ToInode(ino), mapped);
   const uint64_t moment = fs.kernel_cache().Moment();
   const auto entry = fs.copy_ups().SetAttr(CallerOf(req), fs.ToInode(ino), change);
   if (!entry.ok()) return fs.ReplyError(req, "setattr", fs.ToInode(ino), entry.status());
-  const KernelSizes::Call call{fs.ToInode(ino), fuse_req_ctx(req)->pid};
+  if (change.only_grow && entry->attr.size > *change.size) return RefuseTruncation(fs, req, call);
   const auto answer = change.size ? KernelSizes::Answer{*entry, fs.sizes().Truncated(call, entry->attr.size, moment)}
                                   : fs.sizes().Impose(call, *entry, moment, AttributesFor(req, call.inode));
   // Not to be kept: the kernel takes them also when it was told in the meantime that they have changed (kernel_cache.h).

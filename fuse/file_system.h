@@ -20,7 +20,6 @@
 #include "fuse/deferred_answers.h"
 #include "fuse/device_turns.h"
 #include "fuse/error_log.h"
-#include "fuse/failed_direct_writes.h"
 #include "fuse/first_contact.h"
 #include "fuse/id_map.h"
 #include "fuse/interrupted_locks.h"
@@ -86,7 +85,6 @@ class FileSystem {
   RequestsInProgress& requests() { return requests_; }
   InterruptedLocks& interrupted_locks() { return *interrupted_locks_; }
   RetriedPaths& retried_paths() { return *retried_paths_; }
-  FailedDirectWrites& failed_direct_writes() { return failed_direct_writes_; }
   SharedMappings& shared_mappings() { return shared_mappings_; }
   StalePages& stale_pages() { return stale_pages_; }
   KernelSizes& sizes() { return sizes_; }
@@ -142,7 +140,6 @@ class FileSystem {
   RequestsInProgress requests_;
   std::unique_ptr<InterruptedLocks> interrupted_locks_;
   std::unique_ptr<RetriedPaths> retried_paths_;
-  FailedDirectWrites failed_direct_writes_;
   SharedMappings shared_mappings_;
   StalePages stale_pages_;
   KernelSizes sizes_;

@@ -19,8 +19,8 @@
 namespace cairn::fuse {
 namespace {
 
-// What an answer to copy_file_range can count, in whole blocks.
-constexpr size_t kMaxCopyBytes = UINT32_MAX / 4096 * 4096;
+// What an answer to copy_file_range can count, in whole pages of up to 64 KiB.
+constexpr size_t kMaxCopyBytes = UINT32_MAX / 65536 * 65536;
 // Files of at most so much the kernel copies from its pages: one request at most to read them, none that waits to write them. Chunkservers
 // would be asked for holes, to stage the bytes, and to write them, one after the other.
 constexpr uint64_t kMaxPageCopyBytes = 128u << 10;
@@ -31,6 +31,7 @@ bool PastPages(const fuse_file_info* file) { return (file->fh & kPastPages) != 0
 void SetHandle(FileSystem& fs, fuse_file_info* file, InodeId inode, client::Handle handle) {
   file->fh = static_cast<uint64_t>(handle);
   fs.sizes().Opened(inode);
+  if ((file->flags & O_DIRECT) != 0) fs.sizes().MarkDirect(inode);
   if (fs.client().OpenedShared(handle)) fs.sizes().MarkShared(inode);
   file->keep_cache = fs.client().MayKeepCache(handle) ? 1 : 0;
   // The client appends where the file ends; the kernel would fill its pages where it believes the end to be, which other mounts move.
@@ -157,14 +158,14 @@ struct WriteAnswer {
   fuse_req_t req;
   InodeId inode;
   size_t size;
-  uint64_t handle;
   bool direct;
   std::shared_ptr<StalePages::Write> past_pages;
   KernelSizes::Extension extension;
 
   bool operator()(const Status& written, bool may_wait) const {
     FileSystem& fs = FileSystemOf(req);
-    if (!may_wait && fs.sizes().EndMayWait(inode, extension)) return false;
+    const bool stale_size = written.code() == StatusCode::kStaleHandle;
+    if (!may_wait && (stale_size || fs.sizes().EndMayWait(inode, extension))) return false;
     if (past_pages != nullptr && !past_pages->End(may_wait)) return false;
     // The kernel drops the attributes when an asynchronous write is submitted, and may have asked again since.
     if (direct) fs.kernel_cache().InvalidateInode(inode, /*data=*/false);
@@ -174,7 +175,8 @@ struct WriteAnswer {
       return true;
     }
     fs.sizes().FailExtension(inode, extension);
-    if (direct) fs.failed_direct_writes().Note(fuse_req_ctx(req)->pid, handle);
+    // So that the program's next attempt works.
+    if (stale_size) (void)fs.sizes().Settle({inode, fuse_req_ctx(req)->pid}, KernelSizes::Purpose::kStat, AttributesFor(req, inode));
     fs.ReplyError(req, "write", inode, written);
     return true;
   }
@@ -202,11 +204,13 @@ void Write(fuse_req_t req, fuse_ino_t ino, const char* data, size_t size, off_t 
   // What the kernel writes back is no older than its pages, and waits for them.
   const bool past_pages = PastPages(file) && file->writepage == 0;
   if (!PastPages(file)) fs.shared_mappings().Filled(inode);
+  if (flags.direct) fs.sizes().MarkDirect(inode);
   const uint64_t end = flags.append ? StalePages::kFileEnd : at + size;
   // Writing pages back never moves the kernel's size.
   const KernelSizes::Extension extension{.offset = at, .end = file->writepage == 0 ? at + size : 0, .through_pages = file->lock_owner == 0};
   fs.sizes().BeginExtension(inode, extension, flags.direct ? bytes.first(0) : bytes);  // a direct write may outlive its buffer
-  const WriteAnswer answer{req, inode, size, file->fh, flags.direct,
+  const WriteAnswer answer{req, inode, size,
+                           flags.direct,
                            past_pages ? std::make_shared<StalePages::Write>(fs.stale_pages(), inode, at, end) : nullptr, extension};
   if (past_pages && (file->fh & kPastPages) != 0 && !fs.direct_drops_pages()) fs.sizes().DropPagesBeforeWrite(inode, at, at + size);
   const client::Caller caller = CallerOf(req);
@@ -217,7 +221,7 @@ void Write(fuse_req_t req, fuse_ino_t ino, const char* data, size_t size, off_t 
   std::optional<ServedWrite> origin;
   if (file->writepage == 0) {
     // Only requests that bypass the page cache name a lock owner.
-    origin.emplace(fs.append_calls(), fs.write_order(),
+    origin.emplace(fs.append_calls(), fs.write_order(), fs.sizes(),
                    WriteRequest{.inode = inode, .handle = file->fh, .thread = fuse_req_ctx(req)->pid, .offset = at, .size = size,
                                 .through_cache = file->lock_owner == 0, .may_be_async = flags.direct});
   }

@@ -114,6 +114,31 @@ void KernelSizes::MarkShared(InodeId inode) {
   if (File* file = FindOpen(inode)) file->open->shared = true;
 }
 
+void KernelSizes::MarkDirect(InodeId inode) {
+  const MutexLock lock(mu_);
+  if (File* file = FindOpen(inode)) file->open->direct = true;
+}
+
+bool KernelSizes::MayHaveHad(InodeId inode, uint64_t size) {
+  const MutexLock lock(mu_);
+  File* file = FindOpen(inode);
+  if (file == nullptr || size > file->high) return false;
+  // Grow does not take the inode's lock, so it can overtake the request.
+  if (file->open->direct) return size >= std::min(file->low, file->open->raised_from);
+  return size >= (IsShared(inode, *file->open) ? file->low : file->high);
+}
+
+void KernelSizes::ForgetEarlierSizes(InodeId inode) {
+  const MutexLock lock(mu_);
+  if (File* file = FindOpen(inode)) file->open->raised_from = UINT64_MAX;
+}
+
+bool KernelSizes::IsEndOfSharedFile(InodeId inode, uint64_t offset) {
+  const MutexLock lock(mu_);
+  File* file = FindOpen(inode);
+  return file != nullptr && offset == file->high && IsShared(inode, *file->open);
+}
+
 bool KernelSizes::IsShared(InodeId inode, OpenState& open) {
   return open.shared || cache_.ChangedSince(inode, open.current_moment);
 }
@@ -213,6 +238,7 @@ ReplyWatch::Pending KernelSizes::Truncated(const Call& call, uint64_t size, uint
   File& file = files_[call.inode];
   ReplyWatch::Pending pending = LetThrough(call, file, size);
   file.low = size;
+  if (file.open) file.open->raised_from = UINT64_MAX;
   if (!cache_.ChangedSince(call.inode, moment)) {
     file.high = pass.open() ? pass.announced()->highest : size;
   } else if (file.open) {
@@ -290,6 +316,9 @@ bool KernelSizes::Grow(const Pass& pass, Purpose purpose, const client::Attribut
     if (pass.announced()->lowest < size) return false;
     if (size == file.open->writing_to && !file.open->tail_was_read && purpose != Purpose::kImposed)
       return true;
+    // Not for the first open, whose handle and pass are the only users.
+    if (size > file.high && (purpose != Purpose::kOpen || file.open->users > 2))
+      file.open->raised_from = std::min(file.open->raised_from, file.low);
     file.MayRiseTo(size);  // from here on, Fill adds no padding below it
     // Raising the size makes the kernel discard this very reply, which it needs for its permission checks.
     by_reply = purpose == Purpose::kStat && file.permissions_changed;

@@ -73,11 +73,19 @@ class KernelSizes {
   void Opened(InodeId inode);
   // Another mount has changed the open file lately.
   void MarkShared(InodeId inode);
+  // A descriptor of the open file has O_DIRECT.
+  void MarkDirect(InodeId inode);
   void Released(InodeId inode);
   void Forgotten(InodeId inode);
 
   // Whether the kernel's size is known to be true. Never blocks.
   bool IsCurrent(InodeId inode);
+  // Whether `size` may have been the kernel's own when it sent the truncation that is being served.
+  bool MayHaveHad(InodeId inode, uint64_t size);
+  // Call after a truncation was refused and the size settled.
+  void ForgetEarlierSizes(InodeId inode);
+  // Whether the kernel believes that a file which other mounts change ends at `offset`.
+  bool IsEndOfSharedFile(InodeId inode, uint64_t offset);
   // Fetches the attributes and, if the file is open, brings the kernel's size in line with them.
   Result<Answer> Settle(const Call& call, Purpose purpose, const Fetch& fetch);
   // Call before a lookup or listing returns `attr`. Never blocks. False: the kernel must not cache them.
@@ -123,7 +131,9 @@ class KernelSizes {
     PaddedPages padded;
     bool padding_is_known = false;  // at first, pages may be left from an earlier open
     bool tail_was_read = false;
-    bool shared = false;  // its pages may be dropped at any time
+    bool direct = false;
+    uint64_t raised_from = UINT64_MAX;  // the lowest size that Grow has replaced since the last truncation
+    bool shared = false;                // its pages may be dropped at any time
     Fills fills;
     CachedWrite write;
     uint64_t resizes = 0;  // replies that may have changed the size

@@ -119,7 +119,8 @@ struct Connection {
 int64_t AttemptMs(const client::ClientOptions& options) { return options.connect_timeout_ms + options.request_timeout_ms; }
 
 // One attempt, which is bounded even for a hard mount.
-Result<Connection> Connect(const client::ClientOptions& client_options, const MountOptions& options, KernelCache& cache, int64_t limit_ms) {
+Result<Connection> Connect(client::ClientOptions client_options, const MountOptions& options, KernelCache& cache, int64_t limit_ms) {
+  client_options.version = BuildVersion();
   const auto deadline = std::chrono::steady_clock::now() + std::chrono::milliseconds(limit_ms);
   const client::InterruptScope limit([deadline] { return std::chrono::steady_clock::now() >= deadline; });
   auto client = client::Client::Connect(client_options, &cache);

@@ -12,6 +12,7 @@
 #include "client/interrupt.h"
 #include "common/backoff.h"
 #include "common/clock.h"
+#include "fuse/thread_calls.h"
 #include "fuse/thread_state.h"
 
 namespace cairn::fuse {
@@ -32,7 +33,7 @@ bool MaySleepOnPage(pid_t thread) {
   std::string function;  // "0" if it is withheld, or the thread has just woken
   std::ifstream("/proc/" + std::to_string(thread) + "/wchan") >> function;
   const auto names = [&](const char* part) { return function.find(part) != std::string::npos; };
-  return function == "0" || names("folio") || names("page") || names("mapping");
+  return !ProcIsOurs() || function == "0" || names("folio") || names("page") || names("mapping");
 }
 
 }  // namespace

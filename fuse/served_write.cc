@@ -16,26 +16,10 @@ namespace {
 using Placement = client::WriteOrigin::Placement;
 
 constexpr uint32_t kRwfNoAppend = 0x20;  // Linux 6.9
-constexpr auto kSenderSleepWait = std::chrono::seconds(5);
-
-// The sender of a synchronous request is about to sleep, but may have been preempted on the way.
-CurrentCall SendersCall(ThreadCalls& threads, const WriteRequest& request) {
-  constexpr int kQuickAttempts = 4;
-  const auto deadline = std::chrono::steady_clock::now() + kSenderSleepWait;
-  for (int attempt = 1;; ++attempt) {
-    const CurrentCall call = threads.Current(request.thread);
-    if (call.kind != CurrentCall::Kind::kRunning || std::chrono::steady_clock::now() > deadline) return call;
-    if (attempt == kQuickAttempts) {
-      if (request.may_be_async && ThreadCalls::UsesAsyncIo(request.thread)) return call;
-      client::AboutToWait();
-    }
-    std::this_thread::sleep_for(std::chrono::microseconds(std::min(attempt * attempt, 1000)));
-  }
-}
 
 Placement PlacementOf(ThreadCalls& threads, const WriteRequest& request) {
-  const CurrentCall call = SendersCall(threads, request);
-  const Placement unknown = request.may_be_async ? Placement::kAsynchronous : Placement::kByDescriptor;
+  const CurrentCall call = threads.CurrentOfSender(request.thread, request.may_be_async);
+  const Placement unknown = request.may_be_async ? Placement::kAsynchronous : Placement::kHidden;
   if (call.kind != CurrentCall::Kind::kWrite) return unknown;
   if ((call.write_flags & (RWF_APPEND | kRwfNoAppend)) == 0) return Placement::kByDescriptor;
   // The flags may be those of another call. Obeying them would move an ordinary write.
@@ -52,8 +36,9 @@ Placement PlacementOfDirectWrite(AppendCalls& calls, const WriteRequest& request
   calls.readers().Run(
       [&calls, request, promise] { promise->set_value(PlacementOf(calls.threads(), request)); });
   client::AboutToWait();
-  return found.wait_for(kSenderSleepWait) == std::future_status::ready ? found.get()
-                                                                       : Placement::kAsynchronous;
+  return found.wait_for(ThreadCalls::kSenderSleepWait) == std::future_status::ready
+             ? found.get()
+             : Placement::kAsynchronous;
 }
 
 }  // namespace
@@ -75,7 +60,7 @@ std::shared_ptr<client::AppendCall> ServedWrite::JoinCall() { return call_ = cal
 bool ServedWrite::CallIsCertain() {
   ThreadCalls& threads = calls_.threads();
   return threads.FinishedWrites(request_.thread) && !threads.IsRingWorker(request_.thread) &&
-         SendersCall(threads, request_).kind == CurrentCall::Kind::kWrite;
+         threads.CurrentOfSender(request_.thread, request_.may_be_async).kind == CurrentCall::Kind::kWrite;
 }
 
 }  // namespace cairn::fuse

@@ -7,14 +7,15 @@
 
 #include "client/write_origin.h"
 #include "fuse/append_calls.h"
+#include "fuse/kernel_sizes.h"
 #include "fuse/write_order.h"
 
 namespace cairn::fuse {
 
 class ServedWrite final : public client::WriteOrigin {
  public:
-  ServedWrite(AppendCalls& calls, WriteOrder& order, const WriteRequest& request)
-      : calls_(calls), order_(order), request_(request) {}
+  ServedWrite(AppendCalls& calls, WriteOrder& order, KernelSizes& sizes, const WriteRequest& request)
+      : calls_(calls), order_(order), sizes_(sizes), request_(request) {}
   ~ServedWrite() override;
   ServedWrite(const ServedWrite&) = delete;
   ServedWrite& operator=(const ServedWrite&) = delete;
@@ -22,10 +23,12 @@ class ServedWrite final : public client::WriteOrigin {
   Result<Placement> FindPlacement() override;
   std::shared_ptr<client::AppendCall> JoinCall() override;
   bool CallIsCertain() override;
+  bool BeginsAtKernelSize() override { return sizes_.IsEndOfSharedFile(request_.inode, request_.offset); }
 
  private:
   AppendCalls& calls_;
   WriteOrder& order_;
+  KernelSizes& sizes_;
   const WriteRequest request_;
   std::shared_ptr<client::AppendCall> call_;
   const client::WriteOriginScope scope_{this};

@@ -14,6 +14,7 @@
 #include <utility>
 
 #include "client/interrupt.h"
+#include "fuse/thread_calls.h"
 
 namespace cairn::fuse {
 namespace {
@@ -71,7 +72,7 @@ Mapped LookInMapsText(pid_t thread, const std::string& device, uint64_t inode) {
 
 Mapped LookForSharedMapping(pid_t thread, const std::string& device, uint64_t inode) {
   unsigned major = 0, minor = 0;
-  if (std::sscanf(device.c_str(), "%u:%u", &major, &minor) != 2) return Mapped::kUnknown;
+  if (!ProcIsOurs() || std::sscanf(device.c_str(), "%u:%u", &major, &minor) != 2) return Mapped::kUnknown;
   const MapsFile file(thread);
   if (file.fd() < 0) return Mapped::kUnknown;
   MapQuery query{};

@@ -11,6 +11,9 @@
 #include <sstream>
 #include <string_view>
 #include <system_error>
+#include <thread>
+
+#include "client/interrupt.h"
 
 namespace cairn::fuse {
 namespace {
@@ -18,11 +21,6 @@ namespace {
 std::string ThreadEntryPath(pid_t thread, const char* name) {
   const std::string id = std::to_string(thread);
   return "/proc/" + id + "/task/" + id + "/" + name;
-}
-
-bool ProcShowsOwnPid() {
-  std::error_code error;
-  return std::filesystem::read_symlink("/proc/self", error) == std::to_string(getpid());
 }
 
 }  // namespace
@@ -37,7 +35,9 @@ CurrentCall ParseCurrentCall(const std::string& text) {
   if (!(fields >> number)) return {};
   if (std::ranges::count(kWrites, number) == 0) {
     if (std::ranges::count(kWritesOnI386OrArm, number) != 0) return {};
-    return {.kind = CurrentCall::Kind::kOther};
+    return {.kind = CurrentCall::Kind::kOther,
+            .truncates = number == SYS_ftruncate,
+            .submits = number == SYS_io_submit};
   }
   uint64_t flags = 0;
   for (int i = 0; number == SYS_pwritev2 && i < kFlagsArgument; ++i) {
@@ -78,7 +78,27 @@ class ThreadCalls::File {
   const int fd_;
 };
 
-ThreadCalls::ThreadCalls() : proc_is_ours_(ProcShowsOwnPid()) {}
+bool ProcIsOurs() {
+  static const bool ours = [] {
+    std::error_code error;
+    return std::filesystem::read_symlink("/proc/self", error) == std::to_string(getpid());
+  }();
+  return ours;
+}
+
+CurrentCall ThreadCalls::CurrentOfSender(pid_t thread, bool may_be_async) {
+  constexpr int kQuickAttempts = 4;
+  const auto deadline = std::chrono::steady_clock::now() + kSenderSleepWait;
+  for (int attempt = 1;; ++attempt) {
+    const CurrentCall call = Current(thread);
+    if (call.kind != CurrentCall::Kind::kRunning || std::chrono::steady_clock::now() > deadline) return call;
+    if (attempt == kQuickAttempts) {
+      if (may_be_async && UsesAsyncIo(thread)) return call;
+      client::AboutToWait();
+    }
+    std::this_thread::sleep_for(std::chrono::microseconds(std::min(attempt * attempt, 1000)));
+  }
+}
 
 std::optional<uint64_t> ThreadCalls::FinishedWrites(pid_t thread) {
   return ParseFinishedWrites(Read(thread, kIo));
@@ -98,7 +118,7 @@ bool ThreadCalls::UsesAsyncIo(pid_t thread) {
 
 std::string ThreadCalls::Read(pid_t thread, Entry entry) {
   constexpr std::array<const char*, kEntries> kNames = {"io", "syscall", "comm"};
-  if (thread <= 0 || !proc_is_ours_) return {};
+  if (thread <= 0 || !ProcIsOurs()) return {};
   const size_t slot = static_cast<size_t>(thread) % kCachedThreads * kEntries + entry;
   std::shared_ptr<const File> file;
   {

@@ -10,6 +10,7 @@
 #include <sys/types.h>
 
 #include <array>
+#include <chrono>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -28,19 +29,25 @@ struct CurrentCall {
   };
   Kind kind = Kind::kHidden;
   uint32_t write_flags = 0;  // RWF_*
+  bool truncates = false;    // ftruncate
+  bool submits = false;      // io_submit
 };
 
 // Parse /proc/TID/syscall, and `syscw` of /proc/TID/io, as described in proc(5).
 CurrentCall ParseCurrentCall(const std::string& text);
 std::optional<uint64_t> ParseFinishedWrites(const std::string& text);
 
+// Whether /proc numbers threads as requests do. If not, it describes other processes.
+bool ProcIsOurs();
+
 class ThreadCalls {
  public:
-  ThreadCalls();
-
   // Rises when one of the kWrite calls returns. Empty if the thread is hidden or gone.
   std::optional<uint64_t> FinishedWrites(pid_t thread);
   CurrentCall Current(pid_t thread);
+  // The sender of a synchronous request is about to sleep, but may have been preempted on the way.
+  CurrentCall CurrentOfSender(pid_t thread, bool may_be_async);
+  static constexpr std::chrono::seconds kSenderSleepWait{5};
   // Such a thread makes no calls, and shows the one during which it was created.
   bool IsRingWorker(pid_t thread);
   // Whether its process has set up Linux AIO or io_uring.
@@ -54,7 +61,6 @@ class ThreadCalls {
   // Empty after any error.
   std::string Read(pid_t thread, Entry entry);
 
-  const bool proc_is_ours_;  // /proc numbers threads as requests do
   Mutex mu_;
   // Opening costs several times as much as reading.
   std::array<std::shared_ptr<const File>, kCachedThreads * kEntries> files_ CAIRN_GUARDED_BY(mu_);

@@ -6,6 +6,8 @@
 #include <sstream>
 #include <string_view>
 
+#include "fuse/thread_calls.h"
+
 namespace cairn::fuse {
 
 ThreadState ParseThreadState(const std::string& stat) {
@@ -29,6 +31,7 @@ ThreadState ParseThreadState(const std::string& stat) {
 ThreadState InspectThread(pid_t thread) {
   // A missing file would prove nothing: /proc may hide other users' processes.
   if (kill(thread, 0) != 0 && errno == ESRCH) return {.kind = ThreadState::Kind::kIdle};
+  if (!ProcIsOurs()) return {};
   const std::string id = std::to_string(thread);
   const auto read = [&id](const char* name) {
     std::ostringstream text;

@@ -155,7 +155,9 @@ cairn_handle cairn_connect(const char* masters, const cairn_options* options) {
       CAIRN_ASSIGN_OR_RETURN(const std::string list, TextArgument(masters, "masters"));
       CAIRN_ASSIGN_OR_RETURN(chosen.masters, config::ParseMasters(list));
     }
-    CAIRN_ASSIGN_OR_RETURN(auto connected, client::Client::Connect(chosen));
+    client::ClientOptions versioned = chosen;
+    versioned.version = cairn::BuildVersion();
+    CAIRN_ASSIGN_OR_RETURN(auto connected, client::Client::Connect(versioned));
     return HandleTable::Get().Add(std::make_unique<Connection>(std::move(connected), ThisUser()));
   });
 }

@@ -64,7 +64,7 @@ target_sources(cairn_master_core PRIVATE
   snapshots/snapshot_commits.cc snapshots/take_op.cc snapshots/staging_driver.cc snapshots/staging_ops.cc)
 target_sources(cairn_master_core PRIVATE snapshots/mirror_op.cc snapshots/snapshot_status.cc)
 target_sources(cairn_master_core PRIVATE servers/capability_keys.cc sessions/capability_mint.cc
-  chunks/altered_chunks.cc)
+  chunks/altered_chunks.cc health/peer_findings.cc health/silent_writers.cc)
 target_sources(cairn_master_core PRIVATE
   feed/feed_cursor.cc feed/feed_op.cc feed/feed_service.cc feed/feed_view.cc feed/manage_feed_op.cc feed/watch_ops.cc)
 target_link_libraries(cairn_master_core PUBLIC cairn_range_digest cairn_request_traits cairn_security)
@@ -81,7 +81,7 @@ cairn_library(cairn_master
     service/admin_gate.cc service/admin_needs.cc service/https_certificate.cc service/login_codes.cc
     service/admin_router.cc service/admin_tokens.cc service/elected_leadership.cc service/group_view.cc
     service/leader_forwarder.cc service/log_metrics.cc service/master_service.cc service/open_calls.cc service/peer_channel.cc
-    service/authority.cc service/join_service.cc service/local_issuer.cc
+    service/authority.cc service/host_watch.cc service/join_service.cc service/local_issuer.cc
     service/reception.cc service/seed_download.cc service/serving_term.cc service/sole_leadership.cc
   DEPS cairn_admin_token cairn_etcd cairn_master_replication cairn_master_seed
        cairn_console cairn_metrics_endpoint cairn_master_core cairn_meta_store cairn_grpc cairn_grpc_channel cairn_net cairn_proto_text)

@@ -6,6 +6,7 @@
 #include <cstdlib>
 #include <filesystem>
 #include <iostream>
+#include <future>
 
 #include "common/admin_token.h"
 #include "common/command_pages.h"
@@ -27,6 +28,7 @@
 #include "master/seed/seed_receiver.h"
 #include "master/service/master_server.h"
 #include "master/store/rocksdb_store.h"
+#include "common/net/tls_context.h"
 
 namespace {
 
@@ -236,7 +238,7 @@ Status ReadOperatorCa(Flags& flags) {
                                                " days left; Cairn goes on after that, but browsers and Prometheus refuse it");
     }
   }
-  return cairn::security::CheckAuthority({security.ca_certificate, security.ca_key});
+  return cairn::net::TlsContext::CheckIssuer({security.ca_certificate, security.ca_key});
 }
 
 void PlaceClusterKey(Flags& flags) {
@@ -343,6 +345,7 @@ int Serve(Flags& flags, const std::string& store_directory, cairn::Daemon& daemo
 
   flags.server.core.metadata_sync_always = flags.metadata_sync == "always";
   flags.server.core.min_free_bytes = flags.min_free_bytes;
+  flags.server.backups.mounts = flags.mounts;
   auto server = cairn::master::MasterServer::Start(flags.server, *std::move(store), cairn::SystemClock::Get(),
                                                    [](const Status&) {
                                                      // What is in memory and what is on disk may differ now:
@@ -365,7 +368,12 @@ int Serve(Flags& flags, const std::string& store_directory, cairn::Daemon& daemo
   if (!ready.ok()) return Fail(flags, ready);
   daemon.WaitForShutdown();
   CAIRN_LOG(Info, "shutting down");
-  (*server)->Stop();
+  auto stopped = std::async(std::launch::async, [&server] { (*server)->Stop(); });
+  if (stopped.wait_for(std::chrono::seconds(45)) != std::future_status::ready) {
+    CAIRN_LOG(Error, "a backup or a disk holds up the stop, so the master ends without it; nothing acknowledged is lost");
+    cairn::FlushLog();
+    std::_Exit(cairn::kExitFailure);
+  }
   cairn::FlushLog();
   return cairn::kExitOk;
 }
@@ -422,6 +430,7 @@ int main(int argc, char** argv) {
   Flags flags;
   flags.daemon.log.program = "master";
   flags.server.core.version = cairn::BuildVersion();
+  flags.server.core.build = cairn::BuildInfo();
   flags.server.metrics.program = "cairn-master";
   flags.server.metrics.version = cairn::BuildVersion();
   CLI::App app{"The metadata service of a Cairn cluster"};

@@ -44,6 +44,8 @@ Status PrepareCopy(const std::string& backup, const RocksdbStoreOptions& options
   namespace fs = std::filesystem;
   const std::string& unfinished = options.directory;
   std::error_code error;
+  if ((fs::weakly_canonical(backup, error) / "").string().starts_with((fs::weakly_canonical(unfinished, error) / "").string()))
+    return Status(StatusCode::kFailedPrecondition, "a restore works in " + unfinished + ": move the backup elsewhere");
   fs::remove_all(unfinished, error);
   if (error) return Status(StatusCode::kIoError, "remove " + unfinished + ": " + error.message());
   CAIRN_RETURN_IF_ERROR(MakeDirectoriesDurably(unfinished));

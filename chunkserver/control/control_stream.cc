@@ -23,6 +23,7 @@
 #include "common/net/message_socket.h"
 #include "common/wire/frame.h"
 #include "proto/cairn/cluster.pb.h"
+#include "chunkserver/control/peer_prober.h"
 
 namespace cairn::chunkserver {
 namespace {
@@ -116,6 +117,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
                  .prober = identity::ProberOf(options_.keyring)}) {}
 
   void Start() {
+    if (options_.probe_peers) prober_.emplace(options_.keyring, clock_);
     thread_ = std::thread([this] {
       pthread_setname_np(pthread_self(), "control");
       Run();
@@ -130,6 +132,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
     }
     finder_.Stop();
     if (thread_.joinable()) thread_.join();
+    prober_.reset();
   }
 
   bool registered() const { return registered_; }
@@ -255,6 +258,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
       }
       for (const auto& [server, address] : message.peers().by_server()) {
         if (callbacks_.peer) callbacks_.peer(ServerId{server}, address);
+        if (prober_) prober_->SetServer(ServerId{server}, address);
       }
       if (message.has_security()) TakeMode(master, *stream, message.security().mode());
       if (message.has_history()) history_.Set(message.history());
@@ -340,6 +344,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
   Status TakeDirectory(Uuid cluster, const proto::MasterDirectory& directory) {
     CAIRN_RETURN_IF_ERROR(finder_.Accept(cluster.ToString(), directory));
     directory_.Set(finder_.directory());
+    if (prober_) prober_->SetMasters(cluster, directory);
     return Status::Ok();
   }
 
@@ -448,6 +453,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
     heartbeat->set_load(callbacks_.load());
     if (callbacks_.traffic) *heartbeat->mutable_traffic() = callbacks_.traffic();
     heartbeat->set_wall_nanos(clock_->WallNanos());
+    if (prober_) prober_->Report(heartbeat);
     heartbeat->set_missing_disks_taken(missing_disks_taken_);
     for (const ChunkId chunk : executor_->TakeAdvancingSyncs()) heartbeat->add_advancing_syncs(chunk.value());
     for (const DiskStatus& disk : disks_->States()) ToProto(disk, heartbeat->add_disks());
@@ -464,6 +470,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
   DirectoryKeeper directory_;
   SecurityKeeper known_security_;
   discovery::LeaderFinder finder_;
+  std::optional<PeerProber> prober_;
 
   // Of the control thread.
   bool ever_registered_ = false;

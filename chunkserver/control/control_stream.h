@@ -38,6 +38,7 @@ struct ControlStreamOptions {
   size_t max_queued_messages = 1024;
   AccessPolicy* access = nullptr;  // is kept up to date; may be null
   std::shared_ptr<identity::Keyring> keyring;  // null: plaintext
+  bool probe_peers = false;                    // see peer_prober.h
 };
 
 class ControlStream {

@@ -57,9 +57,8 @@ Result<std::map<std::string, std::string>> ReadFields(const std::string& directo
       return Status(StatusCode::kNotFound, path + " does not exist");
     return ErrnoStatus(errno, "open " + path);
   }
-  std::ostringstream content;
-  content << file.rdbuf();
-  const std::string text = content.str();
+  std::string text(1 << 20, '\0');  // a longer file fails its checksum
+  text.resize(static_cast<size_t>(file.read(text.data(), std::ssize(text)).gcount()));
   const size_t crc_at = text.rfind("crc ");
   if (crc_at == std::string::npos || text.substr(crc_at) != "crc " + HexCrc(text.substr(0, crc_at)) + "\n") {
     return Status(StatusCode::kCorrupt, path + " is damaged (its checksum does not match)");

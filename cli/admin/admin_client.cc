@@ -23,6 +23,7 @@
 #include "common/proto_text.h"
 #include "proto/cairn/admin.grpc.pb.h"
 #include "proto/cairn/masters.grpc.pb.h"
+#include "common/net/name_cache.h"
 
 namespace cairn::cli {
 namespace {
@@ -88,7 +89,7 @@ Status ConnectionFailure(const Status& status, const std::string& master) {
 
 Result<AdminChannel> NewAdminChannel(const std::string& master, identity::Keyring& keyring, int64_t timeout_ms, const std::function<bool()>& give_up) {
   CAIRN_ASSIGN_OR_RETURN(const net::HostPort where, net::ParseHostPort(master, kDefaultMasterPort));
-  const auto addresses = net::Resolve(where);
+  const auto addresses = net::ResolveCached(where, give_up);
   if (!addresses.ok()) return addresses.status().WithContext("master " + master + " cannot be reached");
   grpc::ChannelArguments arguments;
   arguments.SetMaxReceiveMessageSize(64 << 20);
@@ -96,7 +97,8 @@ Result<AdminChannel> NewAdminChannel(const std::string& master, identity::Keyrin
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);  // or it would inherit the back-off of the channel that it replaces
   const auto tls = keyring.ForMaster(where.ToString(), timeout_ms, give_up);
   if (!tls.ok()) return ConnectionFailure(tls.status(), master);
-  if (*tls == nullptr) return grpc::CreateCustomChannel(net::GrpcTarget(*addresses), grpc::InsecureChannelCredentials(), arguments);
+  // gRPC would wait for a silent address until the call has timed out.
+  if (*tls == nullptr && addresses->size() == 1) return grpc::CreateCustomChannel(net::GrpcTarget(*addresses), grpc::InsecureChannelCredentials(), arguments);
   auto channel = net::DialGrpcOverTls(where.ToString(), *tls, arguments, timeout_ms, give_up);
   if (!channel.ok()) return ConnectionFailure(keyring.Explain(channel.status()), master);
   return channel;

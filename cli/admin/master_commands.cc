@@ -43,9 +43,10 @@ Status ListSessions(Context& context, bool with_leases) {
   *context.out << fmt::format("{:>10} {:>12} {:>12} {:>12} {:>8}  {}\n", "SESSION", "RENEWED", "READ LEASES",
                               "WRITE LEASES", "ORPHANS", "CLIENT");
   for (const auto& session : response.sessions()) {
+    const std::string version = session.client_version().empty() ? "" : " (" + session.client_version() + ")";
     *context.out << fmt::format("{:>10} {:>9} ms {:>12} {:>12} {:>8}  {}\n", session.session(),
                                 session.last_renewal_ms(), session.read_leases(), session.write_leases(),
-                                session.open_orphans(), Printable(session.client_name()));
+                                session.open_orphans(), Printable(session.client_name() + version));
     if (!session.ending().empty()) *context.out << fmt::format("{:>10} is ending: {}\n", "", Printable(session.ending()));
     if (session.courtesy())
       *context.out << fmt::format("{:>10} courtesy session: keeps what nobody else needs for another {} s\n", "", session.courtesy_left_ms() / 1000);

@@ -19,6 +19,7 @@
 #include "common/input_text.h"
 #include "common/mutex.h"
 #include "common/net/address.h"
+#include "common/net/name_cache.h"
 
 namespace cairn::cli {
 namespace {
@@ -59,7 +60,7 @@ bool SameHost(const sockaddr& a, const sockaddr& b) {
 
 bool IsThisMachine(const std::string& address) {
   const auto where = net::ParseHostPort(address, kDefaultMasterPort);
-  const auto resolved = where.ok() ? net::Resolve(*where) : Result<std::vector<net::SocketAddress>>(where.status());
+  const auto resolved = where.ok() ? net::ResolveCached(*where) : Result<std::vector<net::SocketAddress>>(where.status());
   if (!resolved.ok()) return false;
   // Not by bind(2): with ip_nonlocal_bind that takes any address.
   ifaddrs* interfaces = nullptr;

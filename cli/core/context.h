@@ -55,6 +55,7 @@ void RegisterLocalCommands(CLI::App& app, Context& context);   // up, down, stat
 void RegisterFileCommands(CLI::App& app, Context& context);    // ls, cat, cp, ...
 void RegisterSnapshotCommands(CLI::App& app, Context& context);
 void RegisterCloneCommand(CLI::App& app, Context& context);
+void RegisterDoctorCommand(CLI::App& app, Context& context);
 void RegisterRecordCommands(CLI::App& app, Context& context);
 void RegisterTransactionCommands(CLI::App& app, Context& context);
 void RegisterFeedCommands(CLI::App& app, Context& context);

@@ -117,7 +117,7 @@ std::string_view LastFlag(const CLI::App& command, std::initializer_list<std::st
 bool UserAgrees(Context& context, const std::string& question) {
   *context.err << "cairn: " << EscapeLine(question) << "? " << std::flush;
   std::string answer;
-  std::getline(std::cin, answer);
+  for (char c = 0; answer.size() < 4096 && std::cin.get(c) && c != '\n';) answer += c;
   return answer.starts_with('y') || answer.starts_with('Y');
 }
 

@@ -2,6 +2,8 @@
 
 #include <filesystem>
 #include <optional>
+#include <fnmatch.h>
+#include <unistd.h>
 
 #include "cli/core/config.h"
 #include "cli/local/cluster.h"
@@ -11,9 +13,30 @@
 #include "fuse/mountpoint.h"
 
 namespace cairn::cli {
+namespace {
+
+bool IsOfLocalCluster(const std::string& name) {
+  constexpr const char* kNames =
+      "@(master*([0-9])|cs+([0-9])|etcd+([0-9])|etcdctl|mount|lock|console-url|cluster-key|metrics-targets.json)"
+      "*(.@(pid|address|log|err|console-url|deleting|new|tmp|+([0-9])|before-*))";
+  return fnmatch(kNames, name.c_str(), FNM_EXTMATCH) == 0;
+}
+
+}  // namespace
+
 Status PurgeLocalCluster(const std::string& directory) {
   std::error_code error;
-  for (const char* name : {"data", "log", "run", "etcd-tls", "etcd-tls.new", "cluster.json"}) {
+  // The directory may have had folders of these names before it had a cluster.
+  for (const char* name : {"data", "log", "run"}) {
+    const std::string folder = directory + "/" + name;
+    for (const auto& entry : std::filesystem::directory_iterator(folder, error)) {
+      if (!IsOfLocalCluster(entry.path().filename())) continue;
+      std::filesystem::remove_all(entry.path(), error);
+      if (error) return {StatusCode::kIoError, "remove " + entry.path().string() + ": " + error.message()};
+    }
+    rmdir(folder.c_str());
+  }
+  for (const char* name : {"etcd-tls", "etcd-tls.new", "cluster.json"}) {
     std::filesystem::remove_all(directory + "/" + name, error);
     if (error) return {StatusCode::kIoError, "remove " + directory + "/" + name + ": " + error.message()};
   }
@@ -53,7 +76,8 @@ Status RunDown(Context& context, const DownOptions& options) {
   }
   if (options.purge) {
     CAIRN_RETURN_IF_ERROR(PurgeLocalCluster(directory));
-    *context.out << "Removed " << EscapeLine(directory) << std::endl;
+    const bool rest = access(directory.c_str(), F_OK) == 0;
+    *context.out << "Removed " << EscapeLine(directory) << (rest ? ", except for files that are not the cluster's" : "") << std::endl;
   }
   return Status::Ok();
 }

@@ -61,8 +61,19 @@ HeldLease LeaseCache::Lease(InodeId inode) {
   return node == nullptr ? HeldLease{} : node->lease;
 }
 
+void LeaseCache::BeginChange(InodeId parent, const std::string& name) {
+  std::lock_guard lock(mu_);
+  changing_.emplace(parent, name);
+}
+
+void LeaseCache::EndChange(InodeId parent, const std::string& name) {
+  std::lock_guard lock(mu_);
+  changing_.erase(changing_.find({parent, name}));
+}
+
 LeaseCache::Name LeaseCache::FindName(InodeId parent, const std::string& name, InodeId* child) {
   std::lock_guard lock(mu_);
+  if (!changing_.empty() && changing_.contains({parent, name})) return Name::kUnknown;
   Node* node = UsableLocked(parent);
   if (node == nullptr || node->directory == nullptr) return Name::kUnknown;
   const auto it = node->directory->names.find(name);
@@ -136,6 +147,8 @@ void LeaseCache::EndAhead(InodeId directory, uint32_t unused) {
 
 std::optional<ListingPage> LeaseCache::List(InodeId directory, uint64_t cursor, size_t max) {
   std::lock_guard lock(mu_);
+  const auto changing = changing_.lower_bound({directory, ""});
+  if (changing != changing_.end() && changing->first == directory) return std::nullopt;
   Node* node = UsableLocked(directory);
   if (node == nullptr || node->directory == nullptr) return std::nullopt;
   const Directory& dir = *node->directory;

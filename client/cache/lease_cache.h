@@ -21,6 +21,7 @@
 #include <unordered_map>
 #include <unordered_set>
 #include <vector>
+#include <set>
 
 #include "client/cache/absent_xattrs.h"
 #include "client/cache/prefetch_budget.h"
@@ -84,6 +85,10 @@ class LeaseCache {
   HeldLease Lease(InodeId inode);
   enum class Name { kUnknown, kAbsent, kPresent };
   Name FindName(InodeId parent, const std::string& name, InodeId* child);
+  // While this client changes a name, the cache knows neither it nor its directory's listing. The master recalls
+  // nothing from the sender, so other clients may see the change before the reply is here.
+  void BeginChange(InodeId parent, const std::string& name);
+  void EndChange(InodeId parent, const std::string& name);
   std::optional<std::string> SymlinkTarget(InodeId inode);
   // The layout that came with the lease `number`; empty when none did.
   std::vector<ChunkPlace> Layout(InodeId inode, uint64_t number);
@@ -251,6 +256,7 @@ class LeaseCache {
   // Guarded by mu_:
   Lru<InodeId, Node> nodes_;
   uint64_t next_tenure_ = 1;
+  std::multiset<std::pair<InodeId, std::string>> changing_;
   PrefetchBudget prefetch_;
   size_t names_ = 0;  // of all directories, with listings
   std::unordered_set<InodeId> accessed_;  // to be told to the master

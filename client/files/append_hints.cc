@@ -37,9 +37,23 @@ Result<bool> AskWhetherAppends(OpenHandle& handle, const RequestedWrite& write, 
   const bool appends = placement == Placement::kAtEnd || (write.append && placement != Placement::kAtOffset);
   const MutexLock lock(handle.file->mu);
   handle.appends.asked = true;
+  handle.appends.hidden = placement == Placement::kHidden || placement == Placement::kAsynchronous;
   handle.appends.overridden |= appends != write.append;
   handle.appends.asynchronous |= placement == Placement::kAsynchronous;
   return appends;
+}
+
+Status CheckHiddenAppend(OpenHandle& handle, const RequestedWrite& write, WriteOrigin& origin) {
+  OpenFile& file = *handle.file;
+  // Two programs that replace one file at the same time expect no error.
+  if (const MutexLock lock(file.mu); write.append || !handle.appends.hidden || handle.flags.truncate)
+    return Status::Ok();
+  if (write.offset >= file.data->Size() || !origin.BeginsAtKernelSize()) return Status::Ok();
+  // Nor do programs that each fill their own part of a file.
+  std::vector<std::byte> present(write.length);
+  CAIRN_RETURN_IF_ERROR(file.data->Read(write.offset, present).status());
+  if (std::ranges::all_of(present, [](std::byte each) { return each == std::byte{0}; })) return Status::Ok();
+  return {StatusCode::kStaleHandle, "another mount has moved the end of the file; try again"};
 }
 
 void NotePlaced(OpenHandle& handle, const RequestedWrite& write, uint64_t offset) {

@@ -26,6 +26,9 @@ struct RequestedWrite {
 bool NeedsPlacement(OpenHandle& handle, const RequestedWrite& write, const HeldLease& held);
 // Asks `origin` whether the write appends. Call it outside the gate.
 Result<bool> AskWhetherAppends(OpenHandle& handle, const RequestedWrite& write, WriteOrigin& origin);
+// Inside the gate. kStaleHandle if the write may have RWF_APPEND unseen, and would then overwrite another
+// mount's data.
+Status CheckHiddenAppend(OpenHandle& handle, const RequestedWrite& write, WriteOrigin& origin);
 // Inside the gate, after the write went to `offset`.
 void NotePlaced(OpenHandle& handle, const RequestedWrite& write, uint64_t offset);
 

@@ -28,6 +28,7 @@ struct HandleAppendState {
   bool asked = false;
   bool overridden = false;  // some call had RWF_APPEND or RWF_NOAPPEND
   bool asynchronous = false;
+  bool hidden = false;  // the flags of the latest call that was asked about
 };
 
 }  // namespace cairn::client

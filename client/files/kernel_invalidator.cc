@@ -1,5 +1,7 @@
 #include "client/files/kernel_invalidator.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
@@ -21,7 +23,7 @@ constexpr uint64_t kPageBytesPerMilli = 4u << 20;  // of a large file they take 
 constexpr auto kMostForPages = milliseconds(200);
 constexpr auto kPagesWaitContended =
     milliseconds(20);  // when an operation of this mount waits for the same lease
-constexpr uint64_t kPageBytes = 4096;
+const uint64_t kPageBytes = static_cast<uint64_t>(getpagesize());
 
 // Work in the kernel that is waited for with a bound.
 struct Invalidation {

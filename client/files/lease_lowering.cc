@@ -108,7 +108,7 @@ void LeaseLowering::LowerIdle(std::vector<FilePtr> files, LeaseKind keep, bool o
 }
 
 // Writes that full disks refused stay buffered for a while after their file was closed with that error. A
-// truncation would queue behind them and fail as well.
+// reader would see bytes that then vanish, and a truncation would queue behind them and fail as well.
 void LeaseLowering::GiveUpRefusedWrites(InodeId inode) {
   const FilePtr file = files_->Find(inode);
   if (!file || file->data->LastWriteError().status.code() != StatusCode::kNoSpace || file->data->Clean())
@@ -180,8 +180,10 @@ void LeaseLowering::SealForCommit(CommitItem& item) {
   } else {
     // Replicas may be sealed already, so nothing more can be written under this lease: it is given back with
     // what could be sealed, and the master brings the rest to an end when enough members are there.
-    CAIRN_LOG(Warning, "inode {}: giving back a lease with unresolved writes: {}", ToString(file->inode),
-              commit.status().ToString());
+    // Only the seal fails if the file is just being deleted or replaced.
+    if (!file->data->Clean())
+      CAIRN_LOG(Warning, "inode {}: giving back a lease with unresolved writes: {}", ToString(file->inode),
+                commit.status().ToString());
     item.commit = file->data->TakeCommit();
     item.keep = LeaseKind::kNone;
   }

@@ -5,6 +5,7 @@
 
 #include "client/permission.h"
 #include "client/session/convert.h"
+#include "common/requests/request_traits.h"
 
 namespace cairn::client {
 
@@ -20,9 +21,20 @@ bool WorthAnotherTry(const Status& status) {
   }
 }
 
-MasterCalls::MasterCalls(Session* session) : session_(session) {}
+MasterCalls::MasterCalls(Session* session, LeaseCache* cache) : session_(session), cache_(cache) {}
 
 Result<proto::Reply> MasterCalls::CallAs(const Caller& caller, proto::Request request, OnReplyFn on_reply) {
+  std::vector<std::pair<InodeId, std::string>> names;
+  for (const RequestTarget& target : TraitsOf(request).targets) {
+    if (target.name != nullptr) names.emplace_back(InodeId(target.inode), *target.name);
+  }
+  for (const auto& [parent, name] : names) cache_->BeginChange(parent, name);
+  Result<proto::Reply> reply = SendAs(caller, std::move(request), std::move(on_reply));
+  for (const auto& [parent, name] : names) cache_->EndChange(parent, name);
+  return reply;
+}
+
+Result<proto::Reply> MasterCalls::SendAs(const Caller& caller, proto::Request request, OnReplyFn on_reply) {
   proto::Credentials* credentials = request.mutable_credentials();
   credentials->set_uid(caller.uid);
   credentials->set_gid(caller.gid);

@@ -8,6 +8,7 @@
 #include <functional>
 #include <vector>
 
+#include "client/cache/lease_cache.h"
 #include "client/data/file_data.h"
 #include "client/session/session.h"
 
@@ -20,7 +21,7 @@ class MasterCalls final : public MasterPort {
  public:
   using OnReplyFn = std::function<void(const proto::Reply&)>;  // see CallOptions::on_reply
 
-  explicit MasterCalls(Session* session);
+  MasterCalls(Session* session, LeaseCache* cache);
 
   // Sends on behalf of `caller`; with groups when the master asks for them.
   Result<proto::Reply> CallAs(const Caller& caller, proto::Request request, OnReplyFn on_reply = nullptr);
@@ -50,7 +51,10 @@ class MasterCalls final : public MasterPort {
   uint64_t ForkAdvances() const override { return session_->fork_advances(); }
 
  private:
+  Result<proto::Reply> SendAs(const Caller& caller, proto::Request request, OnReplyFn on_reply);
+
   Session* const session_;
+  LeaseCache* const cache_;
 };
 
 }  // namespace cairn::client

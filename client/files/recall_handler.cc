@@ -292,8 +292,10 @@ PendingCommit RecallHandler::FlushForRecall(const FilePtr& file,
   } else {
     // Given back all the same; the master recovers the chunks that stay unsealed, and handles hear of
     // what is lost.
-    CAIRN_LOG(Warning, "inode {}: giving back a lease with unresolved writes: {}", ToString(file->inode),
-              sealed.status().ToString());
+    // Only the seal fails if the file is just being deleted or replaced.
+    if (!file->data->Clean())
+      CAIRN_LOG(Warning, "inode {}: giving back a lease with unresolved writes: {}", ToString(file->inode),
+                sealed.status().ToString());
     commit = file->data->TakeCommit();
     *keep_read = false;  // what is read after the recovery may be something else
   }

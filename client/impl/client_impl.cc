@@ -30,6 +30,7 @@ void AddIdentityStats(const identity::Keyring& keyring, ClientStats* stats) {
 SessionOptions SessionOptionsOf(const ClientParts& parts) {
   return {.masters = parts.options.masters,
           .name = parts.options.name,
+          .version = parts.options.version,
           .host_id = parts.host_id,
           .request_timeout_ms = parts.options.request_timeout_ms,
           .quorum_timeout_ms = QuorumTimeoutMs(parts.options),
@@ -83,7 +84,7 @@ ClientImpl::ClientImpl(ClientParts parts)
             if (const HandlePtr open = handles_.Find(handle)) open->lock_lost = true;
           },
           RunLaterOn(workers_.get()), parts.lock_hold_back_ms),
-      master_(&session_),
+      master_(&session_, &cache_),
       files_(&written_, parts.clock),
       handles_(parts.rules),
       holds_(&master_, &files_),

@@ -6,6 +6,7 @@
 #include "client/files/open_file.h"
 #include "client/session/convert.h"
 #include "common/mutex.h"
+#include "common/net/name_cache.h"
 
 namespace cairn::client {
 namespace {
@@ -97,6 +98,7 @@ void SessionEvents::OnServers(const google::protobuf::RepeatedPtrField<proto::Se
   std::vector<ServerEntry> entries;
   entries.reserve(servers.size());
   for (const auto& server : servers) entries.push_back(FromProto(server));
+  for (const ServerEntry& entry : entries) net::PrefetchAddress(entry.address);
   servers_->Update(entries);
 }
 

@@ -112,7 +112,7 @@ void OpenOps::DropAtClose(Handle staged) {
 }
 
 Result<Handle> OpenOps::Open(const Caller& caller, InodeId inode, OpenFlags flags) {
-  if (flags.write && !flags.truncate) lowering_->GiveUpRefusedWrites(inode);
+  if (!flags.truncate) lowering_->GiveUpRefusedWrites(inode);
   CAIRN_ASSIGN_OR_RETURN(const Entry entry, attributes_->CachedOrFetched(caller, inode));
   if (entry.attr.type == FileType::kDirectory) {
     return Status(StatusCode::kIsDirectory, "inode " + ToString(inode) + " is a directory");

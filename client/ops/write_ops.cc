@@ -91,6 +91,9 @@ Result<bool> WriteOps::TryWrite(OpenHandle& handle, uint64_t* offset, std::span<
                            gate_->Enter(file, {.kind = LeaseKind::kWrite, .offset = around, .length = data.size()}, handle.caller));
     CAIRN_RETURN_IF_ERROR(CheckLockKept(handle));
     if (unchecked && NeedsPlacement(handle, write, Attached(*file))) return false;
+    status = origin == nullptr ? Status::Ok() : CheckHiddenAppend(handle, write, *origin);
+    if (status.code() == StatusCode::kLeaseLost) continue;
+    CAIRN_RETURN_IF_ERROR(status);
     // Appends of one mount follow one another; those of several mounts do because only one holds the lease.
     std::unique_lock order(file->order_mu, std::defer_lock);
     if (append) {

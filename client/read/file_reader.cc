@@ -5,6 +5,7 @@
 #include <optional>
 #include <utility>
 
+#include "client/interrupt.h"
 #include "client/layout/read_source.h"
 #include "client/read/read_ahead.h"
 #include "common/checksum.h"
@@ -14,6 +15,9 @@ namespace {
 
 // More gaps than this between buffered writes are read in one piece.
 constexpr size_t kMaxGaps = 4;
+// The master recalls read leases before it repairs replicas that are ahead of its record, and withholds the
+// layout until then. So a reader that gets nowhere for this long lets a recall pass, and starts again.
+constexpr int64_t kYieldToRecallNanos = 500 * kNanosPerMilli;
 
 // What another look at the layout, or a little patience, may cure.
 bool MayRetry(StatusCode code) {
@@ -71,7 +75,8 @@ FileReader::FileReader(const FileDataOptions& options, DataCounters& counters, F
       small_reader_(small_reader) {}
 
 Result<size_t> FileReader::Read(uint64_t offset, std::span<std::byte> buffer) {
-  ReadDeadline deadline(options_.read_timeout_ms, monitor_.Now());
+  const int64_t began_ns = monitor_.Now();
+  ReadDeadline deadline(options_.read_timeout_ms, began_ns);
   for (;;) {
     // First, because the stamp to ask for may change during the wait.
     CAIRN_ASSIGN_OR_RETURN(Fetcher::Turn turn, AwaitTurn(offset, buffer.size(), deadline));
@@ -85,6 +90,8 @@ Result<size_t> FileReader::Read(uint64_t offset, std::span<std::byte> buffer) {
       return n;
     }
     if (!MayRetry(status.code())) return status;
+    if (status.code() == StatusCode::kStaleReplica && !lease_.epoch() && YieldsToRecall(began_ns))
+      return LeaseGivenBack();
     const std::optional<int64_t> retry_ns = deadline.NextAttempt(status.code(), monitor_.Now());
     if (!retry_ns) return FinalError(status);
     layout_.Forget(offset / shape_.chunk_bytes(), (offset + n - 1) / shape_.chunk_bytes());
@@ -111,11 +118,26 @@ Result<Fetcher::Turn> FileReader::AwaitTurn(uint64_t offset, uint64_t length, Re
   return turn;
 }
 
+bool FileReader::YieldsToRecall(int64_t since_ns) const {
+  return recall_waits() && monitor_.Now() - since_ns >= kYieldToRecallNanos;
+}
+
+Status FileReader::LoadLayout(uint64_t offset, uint64_t end) {
+  bool yielded = false;
+  const auto yields = [&, writes = static_cast<bool>(lease_.epoch()), since_ns = monitor_.Now()] {
+    yielded |= !writes && YieldsToRecall(since_ns);
+    return yielded;
+  };
+  const InterruptScope until_recalled(std::cref(yields));
+  const Status loaded = layout_.Load(offset / shape_.chunk_bytes(), (end - 1) / shape_.chunk_bytes());
+  return yielded && !loaded.ok() ? LeaseGivenBack() : loaded;
+}
+
 Status FileReader::ReadOnce(uint64_t offset, std::span<std::byte> buffer, Fetcher::Turn turn,
                             ReadDeadline& deadline) {
   const uint64_t attachment = lease_.attachment();
   const uint64_t end = offset + buffer.size();
-  CAIRN_RETURN_IF_ERROR(layout_.Load(offset / shape_.chunk_bytes(), (end - 1) / shape_.chunk_bytes()));
+  CAIRN_RETURN_IF_ERROR(LoadLayout(offset, end));
   if (view_.ReadTail(offset, buffer)) return Status::Ok();
   const bool was_ahead = small_reader_.ReadFileAhead(offset, buffer);
   if (attachment != lease_.attachment()) return LeaseGivenBack();

@@ -39,6 +39,8 @@ class FileReader {
   // Waits for room in the read window. Null if the read needs none.
   Result<Fetcher::Turn> AwaitTurn(uint64_t offset, uint64_t length, ReadDeadline& deadline)
       CAIRN_REQUIRES(FileRole::kLock);
+  bool YieldsToRecall(int64_t since_ns) const;
+  Status LoadLayout(uint64_t offset, uint64_t end) CAIRN_REQUIRES(FileRole::kLock);
   Status ReadOnce(uint64_t offset, std::span<std::byte> buffer, Fetcher::Turn turn, ReadDeadline& deadline)
       CAIRN_REQUIRES(FileRole::kLock);
   Status PlanChunk(uint64_t offset, std::span<std::byte> out, std::vector<ReadPart>* parts)

@@ -15,6 +15,7 @@
 #include "common/net/address.h"
 #include "common/net/data_client.h"
 #include "common/net/local_socket.h"
+#include "common/net/name_cache.h"
 
 namespace cairn::client {
 namespace {
@@ -103,7 +104,7 @@ void LocalReader::AskWhere(const ServerEntry& entry) {
   const auto use = [&](std::span<const std::byte> meta, std::span<const std::byte>) { reply = wire::DecodeLocalReply(meta); };
   auto outcome = net::DataClient::Outcome::kNotTried;
   if (const Result<net::HostPort> where = net::ParseHostPort(entry.address); where.ok()) {
-    const Result<std::vector<net::SocketAddress>> addresses = net::Resolve(*where);
+    const Result<std::vector<net::SocketAddress>> addresses = net::ResolveCached(*where);
     for (size_t i = 0; addresses.ok() && i < addresses->size() && outcome == net::DataClient::Outcome::kNotTried; ++i) {
       // On a connection of its own: a server that does not know the question ends it.
       outcome = transport_->CallBlocking({entry.server, (*addresses)[i].ToString()}, wire::MessageType::kLocal, {}, kExchangeMs, use);

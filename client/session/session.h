@@ -48,6 +48,7 @@ namespace cairn::client {
 struct SessionOptions {
   std::vector<std::string> masters;
   std::string name;
+  std::string version;
   std::string host_id;
   int64_t request_timeout_ms = 30'000;
   int64_t quorum_timeout_ms = 0;  // for requests that wait for chunkservers; 0: the master's write timeout

@@ -109,6 +109,7 @@ Status Session::Handshake(const std::shared_ptr<MasterStream>& stream, const std
   hello->set_wire_version(wire::kWireVersion);
   hello->set_features(Features::Own().bits());
   hello->set_client_name(options_.name);
+  hello->set_client_version(options_.version);
   hello->set_host_id(options_.host_id);
   hello->set_as_administrator(options_.as_administrator);
   hello->set_admin_token(options_.admin_token);

@@ -252,11 +252,12 @@ void MutationSender::TakeBackSends(ChunkState& chunk, ServerId server) {
 void MutationSender::FetchStaged(const std::shared_ptr<StagedPiece>& piece) {
   if (piece->fetching || monitor_.Now() < piece->fetch_again_ns) return;
   piece->fetching = true;
-  const wire::ReadRequest request{.chunk = piece->source,
-                                  .want = piece->stamp,
-                                  .exact = true,
-                                  .offset = piece->source_offset,
-                                  .length = piece->length};
+  const wire::ReadRequest request{
+      .chunk = piece->source,
+      .want = {std::max(piece->stamp.epoch, piece->later_epoch), piece->stamp.seq},
+      .exact = true,
+      .offset = piece->source_offset,
+      .length = piece->length};
   caller_.Call(piece->carriers[piece->fetch_from], MessageType::kRead,
                net::SharedBytes::Own(wire::Encode(request)), {}, kAskTimeoutMs,
                [self = monitor_.Pin(this), piece](const Status& transport, std::span<const std::byte> meta,
@@ -273,7 +274,7 @@ void MutationSender::OnStagedFetched(const std::shared_ptr<StagedPiece>& piece, 
   if (status.ok())
     status = wire::CheckReadReply(piece->source, piece->source_offset, piece->length, *reply, data.bytes);
   const uint64_t skip = status.ok() ? piece->source_offset - reply->offset : 0;
-  if (status.ok() && (reply->stamp != piece->stamp || data.size() < skip + piece->length))
+  if (status.ok() && (reply->stamp.seq != piece->stamp.seq || data.size() < skip + piece->length))
     status = Status(StatusCode::kStaleReplica, "it answered with another stamp or less than was staged");
   if (status.ok()) {
     data.bytes = data.bytes.subspan(skip, piece->length);
@@ -284,14 +285,38 @@ void MutationSender::OnStagedFetched(const std::shared_ptr<StagedPiece>& piece, 
   const FileLock lock(monitor_);
   piece->fetching = false;
   if (monitor_.shut_down()) return;
+  const bool asked = static_cast<bool>(std::exchange(piece->later_epoch, Epoch{}));
   if (!status.ok()) {
-    StagedFetchFailed(piece, status.WithContext(ToString(piece->carriers[piece->fetch_from])));
-    return;
+    const Status why = status.WithContext(ToString(piece->carriers[piece->fetch_from]));
+    if (why.code() == StatusCode::kStaleReplica && !asked) return FindStagedEpoch(piece, why);
+    return StagedFetchFailed(piece, why);
   }
   piece->bytes = std::move(data);
   ChunkState* chunk = chunks_.FindById(piece->chunk);
   if (chunk != nullptr && chunk->writer != nullptr) SendAllHeld(*chunk);
   piece->bytes = {};  // whoever needs them later has them fetched again
+}
+
+// Repair moves a chunk to a new epoch without changing a byte. The staged checksums confirm that.
+void MutationSender::FindStagedEpoch(const std::shared_ptr<StagedPiece>& piece, const Status& why) {
+  piece->fetching = true;
+  const auto answered = [self = monitor_.Pin(this), piece, why](const Status& transport,
+                                                                std::span<const std::byte> meta,
+                                                                const net::SharedBytes&) {
+    const Result<wire::BatchReply> reply = transport.ok() ? wire::DecodeBatchReply(meta) : transport;
+    const FileLock lock(self->monitor_);
+    piece->fetching = false;
+    if (self->monitor_.shut_down()) return;
+    if (!reply.ok()) return self->StagedFetchFailed(piece, reply.status());
+    const Stamp has = reply->items.empty() ? Stamp{} : reply->items.front().info.accepted;
+    if (has.seq != piece->stamp.seq || has.epoch <= piece->stamp.epoch)
+      return self->StagedFetchFailed(piece, why);
+    piece->later_epoch = has.epoch;
+    self->FetchStaged(piece);
+  };
+  caller_.Call(piece->carriers[piece->fetch_from], MessageType::kQuery,
+               net::SharedBytes::Own(wire::Encode(wire::QueryRequest{{piece->source}})), {}, kAskTimeoutMs,
+               answered);
 }
 
 // The next carrier; after the last one the members that wait for the bytes are left out of the chunk. A

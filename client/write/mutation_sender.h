@@ -60,6 +60,8 @@ class MutationSender {
   void OnStagedFetched(const std::shared_ptr<StagedPiece>& piece, const Status& transport,
                        std::span<const std::byte> meta, net::SharedBytes data)
       CAIRN_EXCLUDES(FileRole::kLock);
+  void FindStagedEpoch(const std::shared_ptr<StagedPiece>& piece, const Status& why)
+      CAIRN_REQUIRES(FileRole::kLock);
   void StagedFetchFailed(const std::shared_ptr<StagedPiece>& piece, const Status& why)
       CAIRN_REQUIRES(FileRole::kLock);
 

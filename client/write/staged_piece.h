@@ -42,6 +42,7 @@ struct StagedPiece {
 
   net::SharedBytes bytes;   // while somebody needs them
   bool fetching = false;
+  Epoch later_epoch;        // in which the present carrier has the same mutation of the source; zero: not asked
   size_t fetch_from = 0;    // index in carriers
   int64_t fetch_again_ns = 0;
   bool gone = true;         // every carrier asked in this round said that it has not got the stamp

@@ -10,6 +10,7 @@
 #include "common/backoff.h"
 #include "common/clock.h"
 #include "common/net/address.h"
+#include "common/net/name_cache.h"
 #include "common/threads.h"
 
 namespace cairn::discovery {
@@ -149,6 +150,7 @@ Status LeaderFinder::Accept(const std::string& cluster_id, const proto::MasterDi
   }
   attempt_.master->forgotten = false;
   for (const std::string& address : directory_.addresses()) Learn(address);
+  for (const Master& master : masters_) net::PrefetchAddress(master.address);
   StartProbers();
   changed_.NotifyAll();
   return Status::Ok();

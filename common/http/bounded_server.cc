@@ -157,6 +157,7 @@ void BoundedServer::Serve(const Job& job, net::Stream* connection) {
   for (size_t left = options_.limits.max_requests; left > 0 && stream.AwaitRequest(); --left) {
     bool last = left == 1 || Now() >= old, closed = false;
     const auto look = [this, &last, connection](httplib::Request& request) {
+      request.ranges.clear();  // the library would copy the answer for each; RFC 9110 lets a server ignore them
       request.headers.erase(kHttpsHeader);
       if (connection->tls() != nullptr) request.set_header(kHttpsHeader, "1");
       last |= CheckBody(request, options_.max_body_bytes).has_value();

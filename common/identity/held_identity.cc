@@ -23,10 +23,10 @@ Result<HeldIdentity::Ptr> HoldAtAge(Identity identity, int64_t age_seconds) {
   const int64_t life = std::clamp<int64_t>(
       identity.facts.expires_unix_seconds - identity.facts.issued_unix_seconds, 1, kLongestLifeSeconds);
   const int64_t age = age_seconds < -kHarmlessSkewSeconds ? life : std::clamp<int64_t>(age_seconds, 0, life);
-  const int64_t renew_ns =
-      SystemClock::Get()->NowNanos() + life * kNanosPerSecond / 2 - age * kNanosPerSecond;
-  return std::make_shared<const HeldIdentity>(
-      HeldIdentity{std::move(identity), *std::move(context), renew_ns});
+  const Clock& clock = *SystemClock::Get();
+  const int64_t left_ns = life * kNanosPerSecond / 2 - age * kNanosPerSecond;
+  return std::make_shared<const HeldIdentity>(HeldIdentity{
+      std::move(identity), *std::move(context), clock.NowNanos() + left_ns, clock.WallNanos() + left_ns});
 }
 
 }  // namespace

@@ -29,7 +29,8 @@ struct HeldIdentity {
 
   Identity identity;
   std::shared_ptr<const net::TlsContext> context;
-  int64_t renew_ns = 0;  // Clock::NowNanos
+  int64_t renew_ns = 0;       // Clock::NowNanos
+  int64_t renew_wall_ns = 0;  // the same moment, unless the wall clock is corrected
 };
 
 }  // namespace cairn::identity

@@ -150,7 +150,8 @@ class ProcessKeyring final : public Keyring {
   }
 
   bool Due(const Held& identity) const {
-    return refused_ || SystemClock::Get()->NowNanos() >= identity->renew_ns;
+    return refused_ || SystemClock::Get()->NowNanos() >= identity->renew_ns ||
+           SystemClock::Get()->WallNanos() >= identity->renew_wall_ns;
   }
 
   // Returns what is held afterwards, which is another thread's find if that replaced `before` first. An
@@ -339,7 +340,7 @@ class ProcessKeyring final : public Keyring {
       std::optional<proto::MasterProbe> unused;
       if (const Held present = held(); !present) {
         (void)Find(dial, &unused);  // the next dial reports a failure
-      } else if (SystemClock::Get()->NowNanos() >= std::max(present->renew_ns, retry_ns_)) {
+      } else if (Due(present) && SystemClock::Get()->NowNanos() >= retry_ns_) {
         NoteRenewal(Renew(present, dial));
       } else if (!first && !present->local() && std::exchange(noted_leader_, dial.address) != dial.address &&
                  std::ranges::count(present->identity.masters, dial.address) == 0) {

@@ -53,8 +53,7 @@ class Keyring : public net::LinkSecurity {
   // The master at `address` stated the mode. Enforcement ends only `over_tls`. From the first mode other than
   // open, a thread looks for an identity and renews it. Never blocks.
   virtual void Told(const std::string& address, security::Mode mode, bool over_tls) = 0;
-  // A master refused the certificate, perhaps as expired by its own clock: it is renewed soon.
-  virtual void Refused() = 0;
+
   // Clock::NowNanos when this process saw the mode rise to enforced; 0 if it never knew a lower one.
   virtual int64_t enforced_since_ns() const = 0;
   virtual std::optional<IdentityFacts> facts() const = 0;

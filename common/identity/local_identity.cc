@@ -8,6 +8,7 @@
 #include "common/discovery/master_probe.h"
 #include "common/identity/join_client.h"
 #include "common/net/local_socket.h"
+#include "common/net/name_cache.h"
 
 namespace cairn::identity {
 namespace {
@@ -38,7 +39,7 @@ bool IsOwnAddress(const net::SocketAddress& address) {
 Result<proto::MasterProbe> ProbeOwnMachine(const std::string& address, int64_t timeout_ms,
                                            const std::function<bool()>& give_up) {
   CAIRN_ASSIGN_OR_RETURN(const net::HostPort where, net::ParseHostPort(address));
-  const auto resolved = net::Resolve(where);
+  const auto resolved = net::ResolveCached(where);
   Result<proto::MasterProbe> probe = NoLocalMaster();
   if (!resolved.ok()) return probe;
   for (const net::SocketAddress& each : *resolved) {

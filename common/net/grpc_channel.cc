@@ -1,5 +1,6 @@
 #include "common/net/grpc_channel.h"
 
+#include <fcntl.h>
 #include <grpcpp/create_channel_posix.h>
 
 #include <utility>
@@ -20,6 +21,11 @@ Result<std::shared_ptr<grpc::Channel>> DialGrpcOverTls(const std::string& addres
   };
   const TlsDial dial{.context = std::move(context), .alpn = kAlpnGrpc};
   CAIRN_ASSIGN_OR_RETURN(auto stream, DialStream(address, dial, timeout_ms, give_up));
+  if (!dial.context) {
+    const int fd = fcntl(stream->fd(), F_DUPFD_CLOEXEC, 0);
+    if (fd < 0) return ErrnoStatus(errno, "connect to " + address);
+    return grpc::CreateCustomInsecureChannelFromFd(address, fd, arguments);
+  }
   const auto bridged = std::make_shared<Bridged>();
   CAIRN_ASSIGN_OR_RETURN(Socket end, bridged->bridge.Carry(std::move(stream)));
   bridged->channel = grpc::CreateCustomInsecureChannelFromFd(address, end.Release(), arguments);

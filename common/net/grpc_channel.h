@@ -19,7 +19,7 @@ class ChannelArguments;
 namespace cairn::net {
 
 // Blocks until the handshake is done, and fails as DialStream does. The channel never reconnects. Its calls
-// fail once the last copy of the returned pointer is gone.
+// fail once the last copy of the returned pointer is gone. With a null context it is plaintext.
 Result<std::shared_ptr<grpc::Channel>> DialGrpcOverTls(const std::string& address,
                                                        std::shared_ptr<const TlsContext> context,
                                                        const grpc::ChannelArguments& arguments,

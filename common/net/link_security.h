@@ -27,6 +27,8 @@ class LinkSecurity {
   virtual std::shared_ptr<const TlsContext> context() const = 0;
   // Connections to chunkservers use TLS exactly when this is kEnforced. Cheap enough for every request.
   virtual security::Mode mode() const = 0;
+  // A peer refused the certificate, perhaps as expired by its own clock: it is renewed soon. Never blocks.
+  virtual void Refused() {}
 };
 
 }  // namespace cairn::net

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/threads.h"
+#include "common/net/name_cache.h"
 
 namespace cairn::net {
 
@@ -47,7 +48,11 @@ void Resolver::Run() {
     const auto [where, done] = std::move(queue_.front());
     queue_.pop_front();
     lock.unlock();
-    done(Resolve(where));
+    auto found = ResolveCached(where, [this] {
+      const std::lock_guard asking(mu_);
+      return stopping_;
+    });
+    done(std::move(found));
     lock.lock();
   }
 }

@@ -22,7 +22,7 @@ class Resolver {
   using Callback = std::function<void(Result<std::vector<SocketAddress>>)>;
 
   Resolver() = default;
-  ~Resolver();  // waits for the lookups that are running; the others are dropped
+  ~Resolver();  // lookups that are running fail; the others are dropped
   Resolver(const Resolver&) = delete;
   Resolver& operator=(const Resolver&) = delete;
 

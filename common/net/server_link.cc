@@ -254,6 +254,11 @@ void ServerLink::Greet(std::unique_ptr<Stream> stream) {
 void ServerLink::OnHelloReply(const Frame& frame) {
   Result<wire::HelloReply> reply = wire::DecodeHelloReply(frame.meta);
   if (!reply.ok()) return AttemptFailed(reply.status());
+  if (reply->status.code() == StatusCode::kAccessDenied && options_.security != nullptr) {
+    options_.security->Refused();
+    // Renewal cures that, so callers wait as they do for an outage.
+    if (reply->status.message().find(kNotRenewed) != std::string::npos) return AttemptFailed({StatusCode::kUnavailable, reply->status.message()});
+  }
   if (!reply->status.ok()) return AttemptFailed(reply->status);
   if (options_.cluster && reply->cluster != options_.cluster) {
     return AttemptFailed(Status(

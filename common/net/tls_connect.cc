@@ -8,6 +8,7 @@
 #include <cstring>
 #include <utility>
 
+#include "common/net/name_cache.h"
 #include "common/net/tls_handshake.h"
 
 namespace cairn::net {
@@ -129,7 +130,7 @@ Result<std::unique_ptr<Stream>> DialStream(const std::string& address, const Tls
                                            int64_t timeout_ms, const std::function<bool()>& give_up) {
   const auto where = ParseHostPort(address);
   if (!where.ok()) return CannotConnect(where.status().message());
-  const auto addresses = Resolve(*where);
+  const auto addresses = ResolveCached(*where, give_up);
   if (!addresses.ok()) return CannotConnect(addresses.status().message());
   // Not before: a name service whose first server is dead answers after 5 s.
   const Clock& clock = *SystemClock::Get();

@@ -90,6 +90,20 @@ Result<std::shared_ptr<const TlsContext>> TlsContext::Create(std::string_view au
   return std::shared_ptr<const TlsContext>(std::move(context));
 }
 
+Status TlsContext::CheckIssuer(const security::KeyPair& authority) {
+  CAIRN_RETURN_IF_ERROR(security::CheckAuthority(authority));
+  security::KeyPair own;
+  security::CertificateOrder order{.lifetime_seconds = 1};
+  CAIRN_ASSIGN_OR_RETURN(own.key, security::NewPrivateKey());
+  CAIRN_ASSIGN_OR_RETURN(order.public_key, security::PublicKeyOf(own.key));
+  CAIRN_ASSIGN_OR_RETURN(own.certificate, security::IssueCertificate(authority, order));
+  const auto context = Create(authority.certificate, own);
+  if (context.ok()) return Status::Ok();
+  return {StatusCode::kInvalidArgument,
+          "TLS would reject this CA (" + context.status().message() +
+              "); its chain needs SHA-256 or better, and RSA keys of at least 2048 bits"};
+}
+
 Result<std::shared_ptr<const TlsContext>> TlsContext::Pinned(std::string_view fingerprint) {
   if (fingerprint.size() != SHA256_DIGEST_LENGTH) {
     return Status(StatusCode::kInvalidArgument, "an authority's fingerprint has 32 bytes");

@@ -20,6 +20,9 @@ inline constexpr std::string_view kAlpnJoin = "cairn-join";
 inline constexpr std::string_view kAlpnGrpc = "h2";
 inline constexpr std::string_view kAlpnHttp = "http/1.1";
 
+// In the refusal of an expired certificate. Peers look for it: do not change the text.
+inline constexpr std::string_view kNotRenewed = "and was not renewed";
+
 // What a handshake showed of the other end.
 struct TlsPeer {
   std::string alpn;
@@ -41,6 +44,8 @@ class TlsContext {
   static Result<std::shared_ptr<const TlsContext>> Pinned(std::string_view fingerprint);
   // Serves HTTPS with a certificate of any authority.
   static Result<std::shared_ptr<const TlsContext>> ForHttps(const security::KeyPair& own);
+  // Whether TLS accepts the certificates that this authority would issue.
+  static Status CheckIssuer(const security::KeyPair& authority);
   ~TlsContext();
 
   const security::Principal& principal() const { return principal_; }

@@ -163,10 +163,9 @@ Status TlsHandshake::JudgeClient() {
   const int64_t overdue_seconds =
       SystemClock::Get()->WallNanos() / kNanosPerSecond - x509::UnixSeconds(X509_get0_notAfter(certificate));
   if (overdue_seconds > kExpiryGraceSeconds) {
-    return {StatusCode::kAccessDenied,
-            "the certificate of " + security::Describe(principal) + " expired " +
-                std::to_string(overdue_seconds / 86'400) +
-                " days ago and was not renewed; check the clocks of both machines"};
+    return {StatusCode::kAccessDenied, "the certificate of " + security::Describe(principal) + " expired " +
+                                           std::to_string(overdue_seconds / 86'400) + " days ago " +
+                                           std::string(kNotRenewed) + "; check the clocks of both machines"};
   }
   peer.principal = principal;
   return Status::Ok();

@@ -175,6 +175,15 @@ Result<CertificateFacts> ReadCertificate(std::string_view certificate) {
   return facts;
 }
 
+std::vector<int64_t> ExpiriesOf(std::string_view certificates) {
+  std::vector<int64_t> expiries;
+  const auto chain = x509::ParseChain(certificates);
+  if (!chain.ok()) return expiries;
+  for (const x509::Certificate& each : *chain)
+    expiries.push_back(x509::UnixSeconds(X509_get0_notAfter(each.get())));
+  return expiries;
+}
+
 Result<std::string> Fingerprint(std::string_view certificate) {
   CAIRN_ASSIGN_OR_RETURN(const auto chain, x509::ParseChain(certificate));
   return x509::Sha256Of(chain.front().get());

@@ -41,6 +41,8 @@ Status CheckAuthority(const KeyPair& authority);
 Result<std::string> IssueCertificate(const KeyPair& authority, const CertificateOrder& order);
 // Does not verify the signature.
 Result<CertificateFacts> ReadCertificate(std::string_view certificate);
+// When each certificate of a chain or bundle expires, in Unix seconds; empty if the text has none.
+std::vector<int64_t> ExpiriesOf(std::string_view certificates);
 // The 32 bytes of SHA-256 over the first certificate's DER form.
 Result<std::string> Fingerprint(std::string_view certificate);
 

@@ -33,6 +33,7 @@
 #include "master/state/quotas.h"
 #include "master/state/trash.h"
 #include "master/store/meta_store.h"
+#include "master/health/peer_findings.h"
 
 namespace cairn::master {
 namespace {
@@ -190,6 +191,8 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
   response->set_cluster_id(deps_.identity.cluster_id);
   response->set_incarnation(deps_.identity.incarnation);
   response->set_version(deps_.options.version);
+  response->set_build(deps_.options.build);
+  response->set_unix_ms(deps_.time.wall() / kNanosPerMilli);
   for (const auto& [id, server] : deps_.servers.all()) AddServer(deps_, server, response);
   AddSlowServers(deps_.servers, response);
   if (auto quotas = QuotaStatusOf(deps_.meta)) *response->mutable_quotas() = *std::move(quotas);
@@ -250,6 +253,8 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
                           (server.in_maintenance() ? ", in maintenance" : ""));
   }
   AddServerFindings(deps_.servers, deps_.sessions, response);
+  AddPeerFindings(deps_.servers, deps_.time.now(), response);
+  deps_.health.silent_writers().AddFindings(response);
   AddPolicyFindings(response);
   auto reason = [&](uint64_t count, const std::string& text) {
     if (count == 0) return;

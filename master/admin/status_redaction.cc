@@ -35,8 +35,8 @@ std::string HiddenFindings(int count) {
 void RemoveNames(proto::StatusResponse* status) {
   const int reasons = status->reasons_size();
   const int warnings = status->warnings_size();
-  KeepNumbersAnd({"cluster_id", "health", "version", "servers", "root_policy", "policies", "metadata",
-                  "master_group", "rebalance", "operations", "security"},
+  KeepNumbersAnd({"cluster_id", "health", "version", "build", "servers", "root_policy", "policies",
+                  "metadata", "master_group", "rebalance", "operations", "security"},
                  status);
   status->set_without_names(true);
   if (reasons > 0) status->add_reasons(HiddenFindings(reasons));

@@ -69,6 +69,12 @@ void ServerMembership::OnRegister(const std::shared_ptr<ServerChannel>& channel,
   Status check = CheckChunkserver(deps_.meta, channel->principal());  // again: the message may have waited
   if (check.ok())
     check = deps_.servers.CheckRegister(request, deps_.identity.cluster_id, deps_.time.now(), &known);
+  if (check.code() == StatusCode::kAlreadyExists && known != nullptr) {
+    ServerInfo::Twin& twin = deps_.servers.Find(known->id)->twin;
+    twin.where = request.data_address() + " on host " + request.host_name();
+    twin.last_ns = deps_.time.now();
+    if (twin.first_ns == 0) twin.first_ns = twin.last_ns;
+  }
   if (check.ok() && known != nullptr) check = CheckServerOwner(deps_.meta, *known, channel->principal());
   const ServerAbilities abilities{Features::SharedWith(request.features()),
                                   FeatureLevelFromWire(request.max_feature_level())};

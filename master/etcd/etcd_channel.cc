@@ -52,6 +52,8 @@ Status TranslateEtcdError(const grpc::Status& status, bool tls) {
   if (text.ends_with("too many requests")) return {StatusCode::kUnavailable, "it is overloaded"};
   if (text.ends_with("user name is empty"))
     return {StatusCode::kAccessDenied, "it requires a user: give --etcd-cert with that common name"};
+  if (text.ends_with("permission denied"))
+    return {StatusCode::kAccessDenied, text + ": give the user of --etcd-cert etcd's role root"};
   switch (status.error_code()) {
     case grpc::StatusCode::DEADLINE_EXCEEDED:
       return {StatusCode::kTimeout, "no answer in time"};
@@ -115,6 +117,11 @@ Status EtcdChannel::Call(const EtcdCall& call) const {
     if (!waiting.ok()) context.TryCancel();
   }
   if (!answer.ok()) return waiting.ok() ? TranslateEtcdError(answer, tls_) : waiting;
+  if (tls_ && call.peer_certificate != nullptr) {
+    const auto peer = context.auth_context();
+    for (const grpc::string_ref& pem : peer->FindPropertyValues("x509_pem_cert"))
+      call.peer_certificate->assign(pem.data(), pem.size());
+  }
   if (call.response == nullptr) return Status::Ok();
   grpc::Slice whole;
   if (!response.DumpToSingleSlice(&whole).ok() ||

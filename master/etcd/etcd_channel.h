@@ -31,6 +31,7 @@ struct EtcdCall {
   // Asked at short intervals while the answer is outstanding. An error cancels the call and becomes its
   // result.
   std::function<Status()> keep_waiting;
+  std::string* peer_certificate = nullptr;  // gets the member's, as PEM
 };
 
 class EtcdChannel {

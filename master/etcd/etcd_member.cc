@@ -2,10 +2,12 @@
 
 #include <pthread.h>
 
+#include <algorithm>
 #include <chrono>
 #include <utility>
 
 #include "common/clock.h"
+#include "common/net/name_cache.h"
 #include "common/threads.h"
 #include "proto/cairn/etcd.pb.h"
 
@@ -75,21 +77,21 @@ Status EtcdMember::Call(const EtcdCall& call) {
 }
 
 Status EtcdMember::Connect() {
-  // While the name service is down, the last addresses are the best guess.
-  auto addresses = net::Resolve(address_);
-  if (addresses.ok()) {
-    resolved_ = *std::move(addresses);
-  } else if (resolved_.empty()) {
-    return addresses.status();
-  }
+  const auto stopping = [this] {
+    MutexLock lock(mu_);
+    return stopping_;
+  };
+  CAIRN_ASSIGN_OR_RETURN(auto addresses, net::ResolveCached(address_, stopping));
+  // gRPC waits for a silent first address for longer than any request lasts.
+  std::ranges::rotate(addresses, addresses.begin() + static_cast<ptrdiff_t>(failures_ % addresses.size()));
   std::optional<EtcdCredentials> credentials;
   if (tls_) {
     auto read = ReadEtcdCredentials(*tls_);
     if (!read.ok()) return {StatusCode::kAccessDenied, read.status().message()};
     credentials = *std::move(read);
   }
-  status_channel_.emplace(address_, resolved_, credentials);
-  std::optional<EtcdChannel> channel(std::in_place, address_, resolved_, credentials);
+  status_channel_.emplace(address_, addresses, credentials);
+  std::optional<EtcdChannel> channel(std::in_place, address_, addresses, credentials);
   MutexLock lock(mu_);
   channel_.swap(channel);
   return Status::Ok();
@@ -97,6 +99,7 @@ Status EtcdMember::Connect() {
 
 Result<EtcdMemberView> EtcdMember::AskStatus() {
   proto::etcd::StatusResponse response;
+  std::string certificate;
   const auto running = [this] {
     MutexLock lock(mu_);
     return stopping_ ? Status(StatusCode::kCancelled, "shutting down") : Status::Ok();
@@ -106,13 +109,18 @@ Result<EtcdMemberView> EtcdMember::AskStatus() {
                              .response = &response,
                              .deadline_ns = SystemClock::Get()->NowNanos() + kStatusTimeoutNs,
                              .needs_leader = false,
-                             .keep_waiting = running}));
+                             .keep_waiting = running,
+                             .peer_certificate = &certificate}));
+  CountVoters();
   const proto::etcd::Header& header = response.header();
   EtcdMemberView view{.reported = {.version = response.version(),
                                    .leads = response.leader_id() == header.member_id(),
                                    .has_leader = response.leader_id() != 0,
                                    .database_bytes = static_cast<uint64_t>(response.database_bytes()),
-                                   .used_bytes = static_cast<uint64_t>(response.used_bytes())},
+                                   .used_bytes = static_cast<uint64_t>(response.used_bytes()),
+                                   .revision = header.revision(),
+                                   .voters = voters_,
+                                   .certificate = std::move(certificate)},
                       .cluster_id = header.cluster_id(),
                       .member_id = header.member_id(),
                       .term = header.raft_term(),
@@ -123,6 +131,20 @@ Result<EtcdMemberView> EtcdMember::AskStatus() {
     if (errors.find(alarm) != std::string::npos) view.reported.alarms.emplace_back(alarm);
   }
   return view;
+}
+
+void EtcdMember::CountVoters() {
+  const int64_t now_ns = SystemClock::Get()->NowNanos();
+  if (now_ns < count_voters_ns_) return;
+  count_voters_ns_ = now_ns + kStatusIntervalNs;
+  proto::etcd::MemberListResponse list;
+  const Status status = status_channel_->Call({.method = "/etcdserverpb.Cluster/MemberList",
+                                               .response = &list,
+                                               .deadline_ns = now_ns + kStatusLateNs,
+                                               .needs_leader = false});
+  if (status.ok())
+    voters_ = static_cast<uint32_t>(
+        std::ranges::count_if(list.members(), [](const auto& member) { return !member.learner(); }));
 }
 
 void EtcdMember::Run() {
@@ -151,6 +173,7 @@ void EtcdMember::Run() {
     view_ = answer.ok() ? *answer : EtcdMemberView{.reported = {.status = answer.status()}};
     view_.asked_ns = std::exchange(asking_since_ns_, 0);
     reconnect_ |= !answer.ok();
+    failures_ += answer.ok() ? 0 : 1;
   }
 }
 

@@ -37,13 +37,16 @@ class EtcdMember {
   void Run();
   Status Connect();
   Result<EtcdMemberView> AskStatus();
+  void CountVoters();
 
   const net::HostPort address_;
   const std::optional<EtcdOptions> tls_;
   std::thread thread_;
 
   // Used by the thread alone.
-  std::vector<net::SocketAddress> resolved_;
+  size_t failures_ = 0;
+  uint32_t voters_ = 0;
+  int64_t count_voters_ns_ = 0;
   std::optional<EtcdChannel> status_channel_;
 
   mutable Mutex mu_;

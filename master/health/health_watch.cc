@@ -13,6 +13,7 @@
 namespace cairn::master {
 
 void HealthWatch::Tick() {
+  silent_writers_.Tick();
   if (deps_.repair.settled() && !deps_.repair.scanning()) awaiting_scan_ = false;
   for (const auto& [id, server] : deps_.servers.all()) {
     if (!server.up) continue;

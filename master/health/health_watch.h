@@ -12,6 +12,7 @@
 
 #include "common/ids.h"
 #include "master/health/policy_census.h"
+#include "master/health/silent_writers.h"
 
 namespace cairn::master {
 
@@ -32,7 +33,9 @@ class HealthWatch {
     const RepairManager& repair;
   };
 
-  explicit HealthWatch(const Deps& deps) : deps_(deps) {}
+  HealthWatch(const Deps& deps, const SilentWriters::Deps& writers) : deps_(deps), silent_writers_(writers) {}
+
+  const SilentWriters& silent_writers() const { return silent_writers_; }
 
   void Tick();
 
@@ -52,6 +55,7 @@ class HealthWatch {
   void WatchDisks(const ServerInfo& server);
 
   const Deps deps_;
+  SilentWriters silent_writers_;
   PolicyCensus census_;
   bool awaiting_scan_ = false;
   std::set<ServerId> unreachable_;

@@ -3,7 +3,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <map>
 #include <string>
+#include <utility>
 
 namespace cairn::master {
 namespace {
@@ -29,9 +31,47 @@ void JudgeMaster(const proto::MasterStatus& master, proto::MasterGroupStatus* gr
     group->add_warnings(fmt::format("{} is {} s ({} log entries) behind: check its disk and its network", who,
                                     master.lag_ms() / 1000, master.lag_entries()));
   }
+  if (!master.unfit().empty())
+    group->add_reasons(who + (master.role() == "leader" ? " is at risk: " : " cannot take over: ") +
+                       master.unfit());
   // The status of the metadata reports the leader's.
   if (master.role() == "standby" && !master.backup_error().empty()) {
     group->add_warnings(WithCause("the scheduled backup of " + who + " failed", master.backup_error()));
+  }
+}
+
+// Masters often share a certificate or a name service, so equal warnings become one.
+void AddHostWarnings(proto::MasterGroupStatus* group) {
+  std::map<std::string, std::string> names;
+  for (const proto::MasterStatus& master : group->masters()) {
+    for (const std::string& warning : master.warnings())
+      names[warning] += (names[warning].empty() ? "" : ", ") + master.name();
+  }
+  for (const auto& [warning, who] : names) group->add_warnings(fmt::format("on {}, {}", who, warning));
+}
+
+void JudgeEtcdLayout(proto::MasterGroupStatus* group) {
+  const uint32_t voters = group->etcd().voters();
+  if (voters == 0) return;
+  if (voters < 3)
+    return group->add_warnings(fmt::format(
+        "etcd cannot lose a member, because only {} can vote: add or promote members until three can",
+        voters));
+  if (std::cmp_greater(voters, group->etcd().members_size())) {
+    group->add_warnings(
+        fmt::format("etcd has {} voting members, but --etcd lists {}: list them all, or remove those that "
+                    "are gone (`etcdctl member list`)",
+                    voters, group->etcd().members_size()));
+  }
+  std::map<std::string, uint32_t> by_host;
+  for (const proto::EtcdMemberStatus& member : group->etcd().members())
+    ++by_host[member.address().substr(0, member.address().rfind(':'))];
+  for (const auto& [host, count] : by_host) {
+    // All on one host is a trial cluster, and no accident.
+    if (by_host.size() > 1 && 2 * count >= voters)
+      group->add_warnings(
+          fmt::format("etcd loses its quorum with host {}, which has {} of its {} members: move one", host,
+                      count, voters));
   }
 }
 
@@ -55,6 +95,7 @@ void JudgeEtcdMember(const proto::EtcdMemberStatus& member, proto::MasterGroupSt
 void JudgeMasterGroup(proto::MasterGroupStatus* group) {
   group->clear_reasons();
   group->clear_warnings();
+  AddHostWarnings(group);
   if (!group->has_etcd()) return;
   if (!group->etcd().quorum()) {
     group->add_reasons(
@@ -67,6 +108,7 @@ void JudgeMasterGroup(proto::MasterGroupStatus* group) {
   }
   for (const proto::MasterStatus& master : group->masters()) JudgeMaster(master, group);
   for (const proto::EtcdMemberStatus& member : group->etcd().members()) JudgeEtcdMember(member, group);
+  JudgeEtcdLayout(group);
 }
 
 void AddMasterGroup(const proto::MasterGroupStatus& group, proto::StatusResponse* status) {

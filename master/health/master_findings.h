@@ -7,7 +7,7 @@
 
 namespace cairn::master {
 
-// Derives `reasons` and `warnings` from the other fields. A single master has none.
+// Derives `reasons` and `warnings` from the other fields.
 void JudgeMasterGroup(proto::MasterGroupStatus* group);
 
 // Adds a judged group to an otherwise complete status: its findings, its effect on the health, and the

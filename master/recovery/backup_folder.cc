@@ -1,6 +1,9 @@
 #include "master/recovery/backup_folder.h"
 
+#include <fcntl.h>
 #include <fmt/format.h>
+#include <fnmatch.h>
+#include <sys/stat.h>
 
 #include <algorithm>
 #include <charconv>
@@ -8,7 +11,6 @@
 #include <filesystem>
 
 #include "common/durable_files.h"
-#include "common/private_files.h"
 #include "master/recovery/restore_report.h"
 #include "master/store/shared_keys.h"
 
@@ -16,7 +18,8 @@ namespace cairn::master {
 namespace {
 
 constexpr const char* kBackupTimeFormat = "-%Y%m%dT%H%M%SZ";
-constexpr const char* kUnfinishedSuffix = ".tmp";  // RocksDB's, for a checkpoint that is being made
+constexpr const char* kUnfinishedSuffix = ".tmp";
+constexpr const char* kStagingSuffix = ".tmp-??????";  // of MetaStore::Checkpoint
 
 }  // namespace
 
@@ -24,8 +27,16 @@ BackupFolder::BackupFolder(MetaStore* store, std::string directory, size_t keep)
     : store_(store),
       directory_(std::move(directory)),
       prefix_(store->cluster().ToString().substr(0, 8) + "-"),
-      keep_(keep) {
-  for (const Backup& backup : WithSuffix("")) CloseToOthers(backup.path);
+      keep_(keep) {}
+
+Status BackupFolder::Prepare() const {
+  CAIRN_RETURN_IF_ERROR(MakeDirectoriesDurably(directory_));
+  (void)utimensat(AT_FDCWD, directory_.c_str(), nullptr, 0);  // no cache can answer this
+  std::error_code error;
+  for (const char* suffix : {kUnfinishedSuffix, kStagingSuffix}) {
+    for (const Backup& unfinished : WithSuffix(suffix)) std::filesystem::remove_all(unfinished.path, error);
+  }
+  return Status::Ok();
 }
 
 std::string BackupFolder::Name(uint64_t number, int64_t unix_seconds) const {
@@ -50,7 +61,8 @@ std::vector<BackupFolder::Backup> BackupFolder::WithSuffix(const std::string& su
     tm parts{};
     if (strptime(time, kBackupTimeFormat, &parts) == nullptr) continue;
     backup.unix_seconds = timegm(&parts);
-    if (name == Name(backup.number, backup.unix_seconds) + suffix) backups.push_back(std::move(backup));
+    if (fnmatch((Name(backup.number, backup.unix_seconds) + suffix).c_str(), name.c_str(), 0) == 0)
+      backups.push_back(std::move(backup));
   }
   std::sort(backups.begin(), backups.end(),
             [](const Backup& a, const Backup& b) { return a.number < b.number; });
@@ -60,10 +72,8 @@ std::vector<BackupFolder::Backup> BackupFolder::WithSuffix(const std::string& su
 Status BackupFolder::Add(int64_t unix_seconds) {
   if (store_->Latest()->Get(Family::kMeta, kHistoryConflictKey))
     return {StatusCode::kFailedPrecondition, "the metadata is out of date; `cairn status` says what to do"};
-  CAIRN_RETURN_IF_ERROR(MakeDirectoriesDurably(directory_));
+  CAIRN_RETURN_IF_ERROR(Prepare());
   std::error_code error;
-  for (const Backup& unfinished : WithSuffix(kUnfinishedSuffix))
-    std::filesystem::remove_all(unfinished.path, error);
   const std::vector<Backup> older = List();
   CAIRN_RETURN_IF_ERROR(
       store_->Checkpoint(directory_ + "/" + Name(older.empty() ? 1 : older.back().number + 1, unix_seconds)));

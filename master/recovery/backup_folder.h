@@ -27,6 +27,8 @@ class BackupFolder {
   BackupFolder(MetaStore* store, std::string directory, size_t keep);
 
   std::vector<Backup> List() const { return WithSuffix(""); }  // oldest first
+  // Creates the directory and clears away unfinished backups. Like List, it does not use the store.
+  Status Prepare() const;
   // Makes one, and only then removes the oldest beyond `keep`.
   Status Add(int64_t unix_seconds);
 

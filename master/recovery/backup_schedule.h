@@ -1,14 +1,17 @@
-// A thread that backs the metadata up at an interval.
+// A thread that backs the metadata up at an interval. The directory may be a share that hangs, so other
+// threads work in it, and this one reports them when they are late.
 //
 // Thread-safety: constructed and destroyed by one thread; the callbacks run on its own.
 #pragma once
 
 #include <condition_variable>
 #include <functional>
+#include <optional>
 #include <string>
 #include <thread>
 
 #include "common/clock.h"
+#include "common/mount_guard.h"
 #include "common/mutex.h"
 #include "master/recovery/backup_folder.h"
 
@@ -18,6 +21,7 @@ struct BackupOptions {
   std::string directory;  // empty: no schedule
   int64_t interval_seconds = 3600;
   size_t keep = 24;
+  MountGuard mounts;
 };
 
 struct BackupState {
@@ -39,12 +43,17 @@ class BackupSchedule {
 
  private:
   void Run();
-  bool Pause();  // false: it is stopping
+  bool Pause(std::chrono::milliseconds time);  // false: it is stopping
+  // Runs `job` on a thread of its own. A job that does not use the store is left behind at a stop.
+  enum class Store : uint8_t { kUnused, kUsed };
+  Status Supervise(std::function<Status()> job, Store store);
+  Status BackUp(int64_t unix_seconds);
 
-  const int64_t interval_seconds_;
+  const BackupOptions options_;
   const Clock* const clock_;
   const Callbacks callbacks_;
   BackupFolder folder_;
+  BackupState state_;  // of the thread
   Mutex mu_;
   std::condition_variable_any wake_;
   bool stopping_ CAIRN_GUARDED_BY(mu_) = false;

@@ -69,6 +69,9 @@ struct KvMemberStatus {
   uint64_t database_bytes = 0;
   uint64_t used_bytes = 0;  // without the free pages
   std::vector<std::string> alarms;
+  int64_t revision = 0;     // that it has applied
+  uint32_t voters = 0;      // of its cluster; 0: not known
+  std::string certificate;  // PEM; empty without TLS
 };
 
 class KvService {

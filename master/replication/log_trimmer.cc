@@ -1,6 +1,7 @@
 #include "master/replication/log_trimmer.h"
 
 #include <algorithm>
+#include <bit>
 
 #include "common/log.h"
 #include "master/replication/trim_policy.h"
@@ -18,8 +19,13 @@ void LogTrimmer::Run(const LogState& state, const proto::LogPosition& durable) {
   if (clock_.NowNanos() < next_compaction_ns_ || !client_.Holds(LogRule::kHistoryIsCompacted)) return;
   next_compaction_ns_ = clock_.NowNanos() + client_.options().compact_ns;
   // Nobody reads old revisions, so none is kept.
-  if (client_.kv().Compact(client_.revision(), client_.options().attempt_ns).ok())
+  const Status compacted = client_.kv().Compact(client_.revision(), client_.options().attempt_ns);
+  if (compacted.ok()) {
     ++client_.counters().compactions;
+    client_.counters().failed_compactions = 0;
+  } else if (std::has_single_bit(++client_.counters().failed_compactions)) {
+    CAIRN_LOG(Warning, "etcd's history was not compacted: {}", compacted.message());
+  }
 }
 
 void LogTrimmer::MakeRoom(const proto::LogPosition& durable) {

@@ -216,6 +216,7 @@ void SessionHandshake::Answer(const std::shared_ptr<SessionChannel>& channel, co
   reply->set_forgot((after_restart || hello.incarnation() != 0) &&
                     deps_.tail.MayHaveForgotten(hello.incarnation()) &&
                     deps_.options.rules.Hold(ServiceRule::kForgetfulMasterEndsReads));
+  session->client_version = hello.client_version().substr(0, kMaxNameBytesOfClient);
   deps_.courtesy.SetMayLapse(*session,
                              deps_.options.courtesy_ms > 0 &&
                                  Features::SharedWith(hello.features()).Has(Feature::kCourtesySessions));

@@ -56,6 +56,7 @@ struct CoreOptions {
   // Of the machine: while it is the same, the end of the log cannot have been lost. Empty: not known.
   std::string boot_id;
   std::string version;                   // of this program, for people
+  std::string build;                     // the same with the commit
   metrics::Registry* metrics = nullptr;  // where requests are counted; none: they are not
 };
 

@@ -213,6 +213,8 @@ std::shared_ptr<ServerChannel> ServerRegistry::Accept(ServerId id, const proto::
   server.up = true;
   server.reached = false;
   server.unreachable.clear();
+  server.peers.clear();
+  server.twin = {};
   server.reported = false;
   server.heard_ns = now_ns;
   server.registered_ns = now_ns;
@@ -226,6 +228,8 @@ std::vector<proto::DiskInfo> ServerRegistry::Heartbeat(ServerInfo& server, const
                                                        int64_t wall_ns) {
   server.heard_ns = now_ns;
   server.load = heartbeat.load();
+  constexpr int kMaxPeers = 128;
+  server.peers.assign(heartbeat.peers().begin(), heartbeat.peers().begin() + std::min(heartbeat.peers_size(), kMaxPeers));
   server.traffic = heartbeat.traffic();
   server.latency.Update(heartbeat.traffic(), now_ns);
   if (heartbeat.wall_nanos() != 0) server.clock_skew_ns = heartbeat.wall_nanos() - wall_ns;

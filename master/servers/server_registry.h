@@ -62,6 +62,13 @@ struct ServerInfo {
   LatencyWatch latency;
   bool reached = false;       // the last probe of `address` succeeded (service/address_prober.h)
   std::string unreachable;    // why several probes in a row failed; empty: they did not
+  std::vector<proto::PeerReport> peers;  // at the last heartbeat
+  // Another process that was refused under this server's id during this connection.
+  struct Twin {
+    std::string where;
+    int64_t first_ns = 0;
+    int64_t last_ns = 0;
+  } twin;
   std::vector<proto::DiskInfo> disks;
   std::shared_ptr<ServerChannel> channel;
   // What an administrator decided (recorded).

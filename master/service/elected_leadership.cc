@@ -16,16 +16,21 @@
 
 #include "common/admin_token.h"
 #include "common/backoff.h"
+#include "common/daemon.h"
 #include "common/escape.h"
 #include "common/log.h"
+#include "common/net/name_cache.h"
+#include "common/net/tls_connect.h"
 #include "master/etcd/etcd_client.h"
 #include "master/leader/components.h"
 #include "master/service/group_view.h"
+#include "master/service/host_watch.h"
 #include "master/service/isolation.h"
 #include "master/service/leadership.h"
 #include "master/service/log_metrics.h"
 #include "master/service/seed_download.h"
 #include "master/service/serving_term.h"
+#include "master/state/queries.h"
 
 namespace cairn::master {
 namespace {
@@ -35,6 +40,7 @@ constexpr int64_t kEtcdWarningNanos = 10 * kNanosPerSecond;
 constexpr Backoff kSeedRetryNanos{250 * kNanosPerMilli, 32 * kNanosPerSecond};
 constexpr uint64_t kMaxBackupLagBatches = 1000;
 constexpr size_t kPeerSecretBytes = 32;
+constexpr uint64_t kFailedCompactionsToReport = 3;
 
 class ElectedLeadership final : public Leadership {
  public:
@@ -58,8 +64,8 @@ class ElectedLeadership final : public Leadership {
   }
   void NoteProbe() override {
     MutexLock lock(mu_);
-    search_.Probed(context_.clock.NowNanos());
-    alert_until_ns_ = context_.clock.NowNanos() + kNanosPerSecond;
+    if (search_.Probed(context_.clock.NowNanos()))
+      alert_until_ns_ = context_.clock.NowNanos() + kNanosPerSecond;
   }
   Status Handover(const proto::HandoverRequest& request, proto::HandoverResponse* response) override;
   Status Remove(const proto::RemoveMasterRequest& request, proto::RemoveMasterResponse* response) override;
@@ -99,12 +105,16 @@ class ElectedLeadership final : public Leadership {
   bool StoreIsCurrent() const;
   std::string Details() const;
   Result<std::string> BeginHandover(const proto::HandoverRequest& request);
+  Status CheckFit(const proto::MasterStatus& standby) const;
+  Result<std::string> FitSuccessor(Replicator& replicator, const std::string& wanted) const;
 
   MasterContext& context_;
   const GroupOptions& settings_;
   ReplicationOptions options_;  // constant once the threads run
   std::unique_ptr<KvService> etcd_;
   GroupView group_;
+  HostWatch host_{context_};
+  const std::string host_id_ = HostIdentity();
   Lent<Replicator> lent_replicator_;
   const LogMetrics metrics_;
   std::vector<std::thread> threads_;
@@ -266,7 +276,15 @@ Status ElectedLeadership::RunEtcdWatch() {
   do {
     context_.authority->Unlock();
     auto members = etcd_->Members(kNanosPerSecond);
-    group_.Sample(View().end.sequence(), std::move(members));
+    const ReplicationView view = View();
+    group_.Sample(view, std::move(members));
+    // A standby has no other occasion to learn the names that it will need as the leader.
+    for (const MemberView& member : view.members) net::PrefetchAddress(member.record.address());
+    if (const auto store = context_.store.Borrow()) {
+      for (const ServerEntry& server : AllServers(*store->Snapshot())) {
+        if (server.record.mode() != proto::SERVER_REMOVED) net::PrefetchAddress(server.record.address());
+      }
+    }
   } while (Pause(kNanosPerSecond));
   return Status::Ok();
 }
@@ -391,15 +409,20 @@ Status ElectedLeadership::Tick(Leader& leader, MemberEvents& events) {
     return Status::Ok();
   leader.SetDirectory(DirectoryOf(view));
   events.Record(view, leader.parts().events);
+  group_.SampleServers(view, leader.parts().servers);
   if (leader.parts().pipeline.has_uncommitted()) leader.inbox().Wake();
   return HandOverIfIsolated(leader.parts(), view);
 }
 
 Status ElectedLeadership::HandOverIfIsolated(Components& parts, const ReplicationView& view) {
   if (parts.servers.all().empty() || parts.gate.state() == HistoryGate::State::kConflict) return Status::Ok();
+  // A chunkserver on this machine proves nothing about the network, unless there are no others.
+  const bool alone = std::ranges::all_of(parts.servers.all(), [this](const auto& each) {
+    return each.second.host_id == host_id_ || each.second.mode == proto::SERVER_REMOVED;
+  });
   int64_t heard_ns = 0;
   for (const auto& [id, server] : parts.servers.all()) {
-    if (server.up) heard_ns = std::max(heard_ns, server.heard_ns);
+    if (server.up && (alone || server.host_id != host_id_)) heard_ns = std::max(heard_ns, server.heard_ns);
   }
   if (!isolation_.Isolated(parts.time.now(), heard_ns)) return Status::Ok();
   const std::vector<std::string> reachable = StandbysThatPeersAsk(view);
@@ -442,7 +465,14 @@ bool ElectedLeadership::StoreIsCurrent() const {
 }
 
 std::string ElectedLeadership::Details() const {
-  proto::MasterStatus details;
+  proto::MasterStatus details = host_.Findings();
+  group_.Report(&details);
+  if (const auto replicator = lent_replicator_.Borrow();
+      replicator != nullptr && replicator->View().role == MasterRole::kLeader &&
+      replicator->counters().failed_compactions >= kFailedCompactionsToReport)
+    details.add_warnings(
+        "compacting etcd fails, so it will fill up; see the log, and check that the masters have etcd's role "
+        "root");
   details.set_cluster_key_id(context_.authority->key_id());
   const bool standby = View().role == MasterRole::kStandby;
   MutexLock lock(mu_);
@@ -490,6 +520,34 @@ proto::MasterProbe ElectedLeadership::Probe() const {
   return probe;
 }
 
+Status ElectedLeadership::CheckFit(const proto::MasterStatus& standby) const {
+  constexpr int64_t kConnectMs = 1'500;
+  const std::string refusal = standby.name() + " cannot take over: ";
+  if (!standby.unfit().empty()) return {StatusCode::kFailedPrecondition, refusal + standby.unfit()};
+  // The chunkservers' reports are some seconds old.
+  const auto reached = net::DialStream(standby.address(), {}, kConnectMs);
+  if (reached.ok()) return Status::Ok();
+  return {StatusCode::kFailedPrecondition,
+          fmt::format("{}the leader cannot reach it at {} ({}); check its firewall, --listen and --advertise",
+                      refusal, standby.address(), reached.status().message())};
+}
+
+Result<std::string> ElectedLeadership::FitSuccessor(Replicator& replicator, const std::string& wanted) const {
+  CAIRN_ASSIGN_OR_RETURN(std::string best, replicator.ChooseSuccessor(wanted));
+  const proto::MasterGroupStatus group = Group();
+  Status fit;
+  for (const proto::MasterStatus& master : group.masters()) {
+    if (master.name() == best) fit = CheckFit(master);
+  }
+  if (fit.ok()) return best;
+  for (const proto::MasterStatus& other : group.masters()) {
+    if (wanted.empty() && other.name() != best && replicator.ChooseSuccessor(other.name()).ok() &&
+        CheckFit(other).ok())
+      return other.name();
+  }
+  return fit;
+}
+
 Result<std::string> ElectedLeadership::BeginHandover(const proto::HandoverRequest& request) {
   const auto changing = [] {
     return Status(StatusCode::kUnavailable, "the leader is changing already; see `cairn master list`");
@@ -497,7 +555,7 @@ Result<std::string> ElectedLeadership::BeginHandover(const proto::HandoverReques
   const auto term = context_.term.Borrow();
   const auto replicator = lent_replicator_.Borrow();
   if (term == nullptr || replicator == nullptr) return changing();
-  CAIRN_ASSIGN_OR_RETURN(std::string successor, replicator->ChooseSuccessor(request.name()));
+  CAIRN_ASSIGN_OR_RETURN(std::string successor, FitSuccessor(*replicator, request.name()));
   const std::string text = fmt::format("master {} hands over to {}", name(), successor);
   CAIRN_RETURN_IF_ERROR(term->Commit([text, by = request.operator_()](Components& parts) {
     parts.events.Add(Severity::kInfo, "master.handover", text, {.by = by});

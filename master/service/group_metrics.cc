@@ -53,9 +53,10 @@ GroupMetrics::GroupMetrics(metrics::Registry& registry,
         [](const auto& group) { return SampleIf(group.epoch() != 0, group.epoch()); });
   gauge("cairn_master_etcd_quorum", "1: this master reaches a quorum of etcd",
         [](const auto& group) { return SampleIf(group.has_etcd(), group.etcd().quorum()); });
-  gauge(
-      "cairn_master_member_ready", "1: that master leads, or is a standby that can take over",
-      PerMaster([](const auto& master) { return master.role() == "leader" || master.role() == "standby"; }));
+  gauge("cairn_master_member_ready", "1: that master leads, or is a standby that can take over",
+        PerMaster([](const auto& master) {
+          return master.role() == "leader" || (master.role() == "standby" && master.unfit().empty());
+        }));
   gauge("cairn_master_member_lag_entries", "Log entries that a master has not applied",
         PerMaster([](const auto& master) { return master.lag_entries(); }));
   gauge("cairn_master_member_lag_seconds", "For how long a master has been behind the log",

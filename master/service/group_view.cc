@@ -5,13 +5,18 @@
 #include <algorithm>
 
 #include "common/escape.h"
+#include "common/security/certificates.h"
 #include "master/health/master_findings.h"
+#include "master/health/peer_findings.h"
 #include "master/log/event_log.h"
+#include "master/service/host_watch.h"
 
 namespace cairn::master {
 namespace {
 
 constexpr size_t kLogEndsKept = 3600;
+constexpr size_t kEtcdStallSamples = 8;
+constexpr int64_t kMasterSkewSeconds = 60;
 
 const char* RoleOfMember(const MemberView& member, const ReplicationView& view) {
   if (member.record.name() == view.leader) return "leader";
@@ -36,6 +41,8 @@ proto::MasterStatus StatusOfMember(const MemberView& member, const ReplicationVi
   status.set_max_feature_level(record.max_feature_level());
   status.set_console_url(EscapeInvalidUtf8(record.console_url()));
   if (status.role() == "down") {
+    status.clear_warnings();
+    status.clear_unfit();
     status.set_detail(record.state() == proto::LogMember::STOPPED ? "stopped" : "it does not report to etcd");
   } else if (status.role() == "blocked" || (status.role() == "seeding" && status.detail().empty())) {
     status.set_detail(EscapeInvalidUtf8(record.reason()));
@@ -99,9 +106,76 @@ std::optional<proto::SecurityRecord> NewestSecurityRecord(const ReplicationView&
   return newest;
 }
 
-void GroupView::Sample(uint64_t end_sequence, std::vector<KvMemberStatus> etcd_members) {
+bool GroupView::Settled(const std::string& name) const {
+  const auto since = up_since_ns_.find(name);
+  return since != up_since_ns_.end() && clock_.NowNanos() - since->second >= kPeerReportAgeNanos;
+}
+
+// A member with a hung disk reports a good status, but its revision stands still.
+void GroupView::JudgeEtcdMembers() {
+  int64_t highest = 0;
+  for (const KvMemberStatus& member : etcd_members_) highest = std::max(highest, member.revision);
+  revisions_.push_back(highest);
+  if (revisions_.size() > kEtcdStallSamples) revisions_.pop_front();
+  etcd_warnings_.clear();
+  for (KvMemberStatus& member : etcd_members_) {
+    if (Settled(member.endpoint) && member.revision < std::ranges::min(revisions_))
+      member.alarms.emplace_back(
+          "it no longer applies changes; check its disk and its links to the other members");
+    for (const int64_t expiry : security::ExpiriesOf(member.certificate)) {
+      const std::string finding = ExpiryFinding("the certificate of etcd member " + member.endpoint,
+                                                expiry - clock_.WallNanos() / kNanosPerSecond);
+      if (!finding.empty()) etcd_warnings_.push_back(finding + "; replace it and restart that member");
+    }
+  }
+}
+
+void GroupView::SampleServers(const ReplicationView& view, const ServerRegistry& servers) {
+  MutexLock lock(mu_);
+  unreached_epoch_ = view.epoch;
+  for (const MemberView& member : view.members)
+    unreached_[member.record.name()] = WhoCannotReach(servers, member.record.name(), member.record.address());
+}
+
+void GroupView::Report(proto::MasterStatus* details) const {
+  details->set_unix_seconds(clock_.WallNanos() / kNanosPerSecond);
+  MutexLock lock(mu_);
+  for (const KvMemberStatus& member : etcd_members_) {
+    if (!member.status.ok()) details->add_etcd_unreached(member.endpoint);
+  }
+}
+
+void GroupView::AddRisks(const MemberView& member, const ReplicationView& view,
+                         proto::MasterStatus* status) const {
+  if (!member.follows() || !view.etcd.ok() || !Settled(member.record.name())) return;
+  const auto unreached = unreached_.find(member.record.name());
+  if (status->unfit().empty() && unreached_epoch_ == view.epoch && unreached != unreached_.end())
+    status->set_unfit(unreached->second);
+  for (const std::string& endpoint : status->etcd_unreached()) {
+    if (Settled(endpoint))
+      status->add_warnings("etcd member " + endpoint + " cannot be reached; check the network between them");
+  }
+  const int64_t skew_seconds = status->unix_seconds() - clock_.WallNanos() / kNanosPerSecond;
+  if (status->unix_seconds() != 0 && std::abs(skew_seconds) > kMasterSkewSeconds)
+    status->add_warnings(
+        fmt::format("the clock differs from the leader's by {} minutes; check the time service of both",
+                    skew_seconds / 60));
+}
+
+void GroupView::Sample(const ReplicationView& view, std::vector<KvMemberStatus> etcd_members) {
+  const uint64_t end_sequence = view.end.sequence();
   MutexLock lock(mu_);
   etcd_members_ = std::move(etcd_members);
+  std::map<std::string, int64_t> up;
+  for (const MemberView& member : view.members) {
+    if (member.follows()) up[member.record.name()] = clock_.NowNanos();
+  }
+  for (const KvMemberStatus& member : etcd_members_) {
+    if (member.status.ok()) up[member.endpoint] = clock_.NowNanos();
+  }
+  std::erase_if(up_since_ns_, [&](const auto& each) { return !up.contains(each.first); });
+  up_since_ns_.merge(up);
+  JudgeEtcdMembers();
   if (!ends_.empty() && ends_.back().sequence > end_sequence) ends_.clear();  // another log
   if (ends_.empty() || ends_.back().sequence < end_sequence)
     ends_.push_back({clock_.NowNanos(), end_sequence});
@@ -128,13 +202,18 @@ proto::MasterGroupStatus GroupView::Describe(const ReplicationView& view, const 
   etcd->set_problem(EscapeInvalidUtf8(view.etcd.message()));
   etcd->set_quota_bytes(quota_bytes_);
   MutexLock lock(mu_);
-  for (const KvMemberStatus& member : etcd_members_) *etcd->add_members() = StatusOfEtcdMember(member);
+  for (const KvMemberStatus& member : etcd_members_) {
+    *etcd->add_members() = StatusOfEtcdMember(member);
+    if (member.leads || etcd->voters() == 0) etcd->set_voters(member.voters);
+  }
   for (const MemberView& member : view.members) {
     proto::MasterStatus* status = group.add_masters();
     *status = StatusOfMember(member, view);
+    AddRisks(member, view, status);
     if (status->lag_entries() != 0) status->set_lag_ms(LagMillis(member));
   }
   JudgeMasterGroup(&group);
+  for (const std::string& warning : etcd_warnings_) group.add_warnings(warning);
   return group;
 }
 

@@ -18,6 +18,7 @@
 namespace cairn::master {
 
 class EventLog;
+class ServerRegistry;
 
 proto::MasterDirectory DirectoryOf(const ReplicationView& view);
 
@@ -33,7 +34,11 @@ class GroupView {
   GroupView(const Clock& clock, uint64_t etcd_quota_bytes) : clock_(clock), quota_bytes_(etcd_quota_bytes) {}
 
   // Call about once a second.
-  void Sample(uint64_t end_sequence, std::vector<KvMemberStatus> etcd_members);
+  void Sample(const ReplicationView& view, std::vector<KvMemberStatus> etcd_members);
+  // On the leader's core thread: takes over which masters the chunkservers cannot reach.
+  void SampleServers(const ReplicationView& view, const ServerRegistry& servers);
+  // Adds what other masters should know of this one's view of etcd.
+  void Report(proto::MasterStatus* details) const;
   // LogMember::details must be a MasterStatus with the fields that the log does not know.
   proto::MasterGroupStatus Describe(const ReplicationView& view, const std::string& own_name) const;
 
@@ -43,12 +48,22 @@ class GroupView {
     uint64_t sequence = 0;
   };
   uint64_t LagMillis(const MemberView& member) const CAIRN_REQUIRES(mu_);
+  void JudgeEtcdMembers() CAIRN_REQUIRES(mu_);
+  void AddRisks(const MemberView& member, const ReplicationView& view, proto::MasterStatus* status) const
+      CAIRN_REQUIRES(mu_);
+  // Of a master's name or an etcd endpoint: it has been up for longer than reports about it can be old.
+  bool Settled(const std::string& name) const CAIRN_REQUIRES(mu_);
 
   const Clock& clock_;
   const uint64_t quota_bytes_;
   mutable Mutex mu_;
   std::deque<LogEnd> ends_ CAIRN_GUARDED_BY(mu_);  // ascending
   std::vector<KvMemberStatus> etcd_members_ CAIRN_GUARDED_BY(mu_);
+  std::deque<int64_t> revisions_ CAIRN_GUARDED_BY(mu_);  // etcd's highest in the last samples
+  std::vector<std::string> etcd_warnings_ CAIRN_GUARDED_BY(mu_);
+  std::map<std::string, int64_t> up_since_ns_ CAIRN_GUARDED_BY(mu_);
+  std::map<std::string, std::string> unreached_ CAIRN_GUARDED_BY(mu_);  // WhoCannotReach, by name
+  uint64_t unreached_epoch_ CAIRN_GUARDED_BY(mu_) = 0;
 };
 
 // Records an election, and the masters that come and go during its term.

@@ -17,9 +17,11 @@ namespace cairn::master {
 // On a standby: tells a peer's search, which probes at least twice a second, from a command's single probe.
 class SearchWatch {
  public:
-  void Probed(int64_t now_ns) {
+  // False for a probe that stands alone, such as a chunkserver's routine one.
+  bool Probed(int64_t now_ns) {
     if (now_ns - last_ns_ > kGapNanos) first_ns_ = now_ns;
     last_ns_ = now_ns;
+    return first_ns_ != now_ns;
   }
   bool Searching(int64_t now_ns) const {
     return now_ns - last_ns_ <= kGapNanos && last_ns_ - first_ns_ >= kNanosPerSecond;

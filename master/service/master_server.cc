@@ -26,6 +26,7 @@ namespace {
 constexpr int kMaxCallsOfConnection = 64;
 constexpr int kGrpcHandshakeMs = 10'000;
 constexpr int kMaxBlockingCalls = 128;
+constexpr size_t kMaxGrpcBufferBytes = size_t{128} << 20;  // of all connections; beyond it gRPC cancels calls
 
 }  // namespace
 
@@ -77,7 +78,9 @@ Status MasterServer::State::StartGrpc() {
       grpc::InsecureServerCredentials());
   builder.RegisterService(admin.get());
   builder.RegisterService(masters.get());
-  builder.SetResourceQuota(grpc::ResourceQuota().SetMaxThreads(kMaxBlockingCalls));
+  builder.SetResourceQuota(grpc::ResourceQuota().SetMaxThreads(kMaxBlockingCalls).Resize(kMaxGrpcBufferBytes));
+  // gRPC unpacks a message before it checks its size.
+  for (const auto algorithm : {GRPC_COMPRESS_DEFLATE, GRPC_COMPRESS_GZIP}) builder.SetCompressionAlgorithmSupportStatus(algorithm, false);
   builder.SetMaxReceiveMessageSize(kMaxGrpcMessageBytes);
   builder.SetMaxSendMessageSize(kMaxGrpcMessageBytes);
   builder.AddChannelArgument(GRPC_ARG_HTTP2_BDP_PROBE, 0);

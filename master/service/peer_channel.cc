@@ -7,6 +7,7 @@
 #include "common/net/address.h"
 #include "common/net/grpc_channel.h"
 #include "common/net/grpc_target.h"
+#include "common/net/name_cache.h"
 
 namespace cairn::master {
 
@@ -17,7 +18,7 @@ Result<std::shared_ptr<grpc::Channel>> ConnectToMaster(const std::string& addres
   constexpr std::chrono::milliseconds kPoll(50);
   CAIRN_ASSIGN_OR_RETURN(const net::HostPort where, net::ParseHostPort(address));
   // Not by gRPC's own resolver, which ignores nsswitch.conf.
-  CAIRN_ASSIGN_OR_RETURN(const auto resolved, net::Resolve(where));
+  CAIRN_ASSIGN_OR_RETURN(const auto resolved, net::ResolveCached(where, give_up));
   grpc::ChannelArguments arguments;
   arguments.SetMaxReceiveMessageSize(kMaxGrpcMessageBytes);
   arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);

@@ -3,8 +3,10 @@
 
 #include "common/features.h"
 #include "common/log.h"
+#include "master/health/master_findings.h"
 #include "master/log/local_log.h"
 #include "master/log/log_syncer.h"
+#include "master/service/host_watch.h"
 #include "master/service/leadership.h"
 #include "master/service/serving_term.h"
 
@@ -81,6 +83,7 @@ class SoleLeadership final : public Leadership {
     group.set_leader(name_);
     group.set_answered_by(name_);
     proto::MasterStatus* self = group.add_masters();
+    *self = host_.Findings();
     self->set_name(name_);
     self->set_role("leader");
     self->set_version(context_.options.core.version);
@@ -88,6 +91,7 @@ class SoleLeadership final : public Leadership {
     MutexLock lock(mu_);
     self->set_address(address_);
     self->set_console_url(console_url_);
+    JudgeMasterGroup(&group);
     return group;
   }
 
@@ -113,6 +117,7 @@ class SoleLeadership final : public Leadership {
   MasterContext& context_;
   const std::string name_;
   const std::string cluster_id_;
+  HostWatch host_{context_};
   std::unique_ptr<DigestingStore> store_;
   LocalLog log_;
   std::unique_ptr<ServingTerm> term_;

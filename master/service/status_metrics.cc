@@ -289,6 +289,9 @@ StatusMetrics::StatusMetrics(metrics::Registry& registry, EventQueue* inbox, Sta
   gauge("cairn_master_mirrors_behind", "Mirrors that are late, or whose last update failed", &MirrorsBehind);
   gauge("cairn_master_mirror_lag_seconds", "Age of the newest state that reached a mirror's target", &MirrorLags);
   gauge("cairn_master_disk_hung_seconds", "For how long an operation on a hung disk has not returned; 0: it is not hung", &HungSeconds);
+  gauge("cairn_master_findings", "Reasons and warnings that cairn status shows", [](const StatusResponse& status) {
+    return Values{Of("kind", "reason", status.reasons_size()), Of("kind", "warning", status.warnings_size())};
+  });
   gauge("cairn_master_clock_jumped", "1: the master's clock jumped within the last hour",
         [](const StatusResponse& status) { return Values{One(status.clock_jumped() ? 1 : 0)}; });
   gauge("cairn_master_server_unreachable", "1: it is up, but its advertised address does not work", [](const StatusResponse& status) {

@@ -33,6 +33,7 @@ class SessionChannel;
 struct Session {
   SessionId id;
   std::string client_name;
+  std::string client_version;
   std::string host_id;
   std::string host;        // address of its machine, as its stream says; empty: not connected yet
   int64_t renewed_ns = 0;  // when the last sign of life that counts arrived

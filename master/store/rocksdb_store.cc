@@ -188,12 +188,18 @@ class RocksdbStore final : public MetaStore {
     CAIRN_RETURN_IF_ERROR(
         ToStatus(rocksdb::Checkpoint::Create(database_.db.get(), &raw), "back up", directory_));
     const std::unique_ptr<rocksdb::Checkpoint> checkpoint(raw);
-    CAIRN_RETURN_IF_ERROR(ToStatus(checkpoint->CreateCheckpoint(directory), "back up to " + directory + " from", directory_));
-    Status status = MarkFile(SyncedMarkPath(directory)).Write(std::array{sequence});
-    if (status.ok()) status = VerifyRocksdbStore(directory);
-    if (status.ok()) status = SyncTree(directory);
-    if (!status.ok()) std::filesystem::remove_all(directory, error);
-    return status;
+    // RocksDB first empties NAME.tmp, so it gets a name inside a directory that is new.
+    const std::string target = directory.substr(0, directory.find_last_not_of('/') + 1);
+    std::string staging = target + ".tmp-XXXXXX";
+    if (mkdtemp(staging.data()) == nullptr) return ErrnoStatus(errno, "back up to " + directory);
+    const std::string copy = staging + "/meta";
+    Status status = ToStatus(checkpoint->CreateCheckpoint(copy), "back up to " + directory + " from", directory_);
+    if (status.ok()) status = MarkFile(SyncedMarkPath(copy)).Write(std::array{sequence});
+    if (status.ok()) status = VerifyRocksdbStore(copy);
+    if (status.ok()) status = SyncTree(copy);
+    if (status.ok() && rename(copy.c_str(), target.c_str()) != 0) status = ErrnoStatus(errno, "back up to " + directory);
+    std::filesystem::remove_all(staging, error);
+    return status.ok() ? SyncDirectory(target + "/..") : status;
   }
 
   Uuid cluster() const override { return cluster_; }

@@ -165,6 +165,22 @@ groups:
           summary: "No master leads"
           description: "The cluster serves nothing. `cairn master list` says why."
 
+      - alert: CairnNoMaster
+        expr: count by (job) (up{job=~"cairn.*", part=~"master.*"}) unless count by (job) (cairn_master_health)
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No master answers"
+          description: "The cluster serves nothing. Start the master, or check its disk."
+
+      - alert: CairnNeedsAttention
+        expr: sum by (job) (cairn_master_findings) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster may not survive the next failure"
+          description: "`cairn status` names the risk and the remedy."
+
       - alert: CairnNoEtcdQuorum
         expr: cairn_master_etcd_quorum == 0
         for: 30s

@@ -411,3 +411,22 @@ tests:
             exp_annotations:
               summary: A snapshot schedule is failing
               description: "`cairn status` shows which, and why."
+
+  - name: the only master is gone or hangs
+    interval: 15s
+    input_series:
+      - series: up{job="cairn", part="master"}
+        values: 1x4 0x16
+      - series: cairn_master_health{job="cairn", state="healthy"}
+        values: 1x4 stale
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: CairnNoMaster
+        exp_alerts: []
+      - eval_time: 3m
+        alertname: CairnNoMaster
+        exp_alerts:
+          - exp_labels: {severity: critical, job: cairn}
+            exp_annotations:
+              summary: No master answers
+              description: The cluster serves nothing. Start the master, or check its disk.

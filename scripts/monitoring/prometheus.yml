@@ -17,6 +17,8 @@ scrape_configs:
       - targets: ["client1.example:9421"]
         labels: {part: mount}
 
+  # DIR is private to its owner, so Prometheus needs a copy:
+  #   install -m 644 DIR/run/metrics-targets.json /etc/prometheus/cairn-local.json
   - job_name: cairn-local
     file_sd_configs:
-      - files: ["/var/lib/cairn/local/run/metrics-targets.json"]
+      - files: ["/etc/prometheus/cairn-local.json"]

@@ -268,6 +268,7 @@ class Tour:
             self.run("lock break", FILE, "--all", shows=FILE)
         self.run("session list", "--leases")
         self.run("top", "-n", "1", "--seconds", "0.1")
+        self.run("doctor", codes=(1, 2))
         self.run("console login")
         self.run("session evict", self.query("session", "list")[0]["session"], "--reason", NAME, "--no-wait")
         self.run("umount", self.mount)

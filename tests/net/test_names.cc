@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "common/check.h"
+#include "common/net/name_cache.h"
 
 namespace cairn::net {
 namespace {
@@ -29,6 +30,7 @@ TestName::TestName(std::string host, std::vector<uint16_t> ports, std::function<
 TestName::~TestName() {
   std::lock_guard lock(mu);
   names.erase(host_);
+  ForgetHost(host_);
 }
 
 SilentPort::SilentPort() {

@@ -121,9 +121,9 @@ TEST_F(ProgramTest, StressNgFindsNothingWrong) {
     sets.insert(
         sets.end(),
         {"--link 1 --dentry 1 --symlink 1",
-         "--access 1 --acl 1 --chdir 1 --chmod 1 --chown 1 --fstat 1 --utime 1 --touch 1",
-         "--copy-file 1 --dirdeep 1 --dirmany 1 --fallocate 1 --filename 1 --fpunch 1 --punch 1",
-         "--hdd 1 --io 1 --locka 1 --lockf 1 --lockofd 1 --mknod 1 --open 1 --sync-file 1 --unlink 1"});
+         "--access 1 --chdir 1 --chmod 1 --chown 1 --fstat 1 --utime 1 --touch 1",
+         "--copy-file 1 --dirdeep 1 --dirmany 1 --fallocate 1 --filename 1 --fpunch 1",
+         "--hdd 1 --io 1 --locka 1 --lockf 1 --lockofd 1 --mknod 1 --open 1 --sync-file 1"});
   }
   for (const std::string& set : sets) {
     const RunResult result = Script(

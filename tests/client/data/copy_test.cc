@@ -389,6 +389,24 @@ TEST_F(CopyTest, ASourceThatChangesBeforeTheQuorumHasTheCopyEndsTheLease) {
   EXPECT_EQ(target_->LastWriteError().number, 1u);
 }
 
+TEST_F(CopyTest, ASourceThatOnlyChangesItsEpochIsStillFetched) {
+  Start({}, Pattern(100'000, 23));
+  const auto parts = Plan(0, content_.size());
+  for (int number : {1, 2, 3}) cluster_->server(number).RepairAfterStage();
+  const auto copied = target_->CopyParts(0, parts, kLater, {});
+  ASSERT_TRUE(copied.ok()) << copied.status().ToString();
+  EXPECT_GT(cluster_->counters().bytes_copied_here, 0u);
+  EXPECT_TRUE(ReadAll(*target_) == content_);
+}
+
+TEST_F(CopyTest, AReaderOfReplicasAheadOfTheRecordLetsARecallPass) {
+  Start({}, Pattern(100'000, 24));
+  for (int number : {1, 2, 3}) cluster_->server(number).Refuse(MessageType::kRead, Status(StatusCode::kStaleReplica, "at a newer stamp"));
+  source_->ExpediteReads(true);
+  std::vector<std::byte> got(1000);
+  EXPECT_EQ(source_->Read(0, got).code(), StatusCode::kLeaseLost);
+}
+
 TEST_F(CopyTest, AReaderWaitsForWhatIsOnItsWay) {
   Start({}, Pattern(2 * kMiB, 20));
   ASSERT_TRUE(target_->Write(0, Pattern(2 * kMiB, 21), kNow).ok());

@@ -251,6 +251,10 @@ wire::StageReply FakeChunkserver::Stage(const wire::StageRequest& request) {
   wire::StageReply reply{.token = next_token_++, .checksums = ChecksumRange(request.chunk, request.offset, bytes)};
   if (stage_wrong_) reply.checksums.front() ^= 1;
   staged_[reply.token].assign(bytes.begin(), bytes.end());
+  if (repair_after_stage_) {
+    found->second.state.accepted.epoch = Epoch(request.want.epoch.value() + 1);
+    staged_.clear();
+  }
   return reply;
 }
 
@@ -353,9 +357,13 @@ void FakeChunkserver::Answer(net::FrameConnection& connection, uint8_t type, uin
                                    : MutateStaged(*request));
       break;
     }
-    case MessageType::kQuery:  // only sent empty, as a probe
-      answer = wire::Encode(wire::BatchReply{});
+    case MessageType::kQuery: {
+      const auto request = wire::DecodeQueryRequest(meta);
+      wire::BatchReply reply;
+      for (const ChunkId chunk : request->chunks) reply.items.push_back({.info = Info(chunk)});
+      answer = wire::Encode(reply);
       break;
+    }
     default:
       CAIRN_CHECK(false, "unexpected message");
   }

@@ -59,6 +59,8 @@ class FakeChunkserver {
   void ForgetStaged();
   // Answers stage requests with checksums of other bytes.
   void StageWrong(bool wrong) { stage_wrong_ = wrong; }
+  // After staging, the source moves to a new epoch and what was staged is forgotten.
+  void RepairAfterStage() { repair_after_stage_ = true; }
   size_t staged();
 
   std::map<wire::MessageType, int> requests();
@@ -105,6 +107,7 @@ class FakeChunkserver {
   std::atomic<uint64_t> read_bytes_{0};
   std::atomic<uint64_t> bad_checksums_{0};
   std::atomic<bool> stage_wrong_{false};
+  std::atomic<bool> repair_after_stage_{false};
 };
 
 }  // namespace cairn::client::testing

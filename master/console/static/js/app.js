@@ -65,6 +65,8 @@ function drawHeadline() {
   const { status } = app;
   const up = status.servers.filter((one) => one.state === "up").length;
   show(at("headline"), tag(app.lost ? "idle" : healthKind(status.health), app.lost ? "unknown" : status.health),
+       !app.lost && status.warnings.length > 0 && h("a", { id: "warnings", href: "#/", title: status.warnings.join("\n") },
+         tag("warn", [`${status.warnings.length}`, h("span", { class: "wide" }, status.warnings.length === 1 ? "\u00a0warning" : "\u00a0warnings")])),
        securityMode(status) !== "enforced" && h("a", { id: "open", class: "wide", href: "#/identities" }, tag("warn", "open cluster")),
        h("span", { class: "detail narrow" }, `${up}/${status.servers.length} up`),
        h("span", { class: "detail wide" }, h("span", { id: "up" }, `${up} of ${status.servers.length} servers up`), h("span", {}, ` · cluster ${status.cluster_id.slice(0, 8)} · Cairn ${status.version}`)));

@@ -1,0 +1,81 @@
+#include "master/health/peer_findings.h"
+
+#include <fmt/format.h>
+
+#include <map>
+
+#include "common/escape.h"
+
+namespace cairn::master {
+namespace {
+
+class Complaints {
+ public:
+  void Add(ServerId by, const std::string& problem) {
+    if (++count_ <= kNamed) names_ += (names_.empty() ? "" : ", ") + ToString(by);
+    if (problem_.empty()) problem_ = problem.substr(0, kMaxProblemBytes);
+  }
+
+  std::string About(const std::string& whom, const char* remedy) const {
+    if (count_ == 0) return {};
+    const std::string more = count_ > kNamed ? fmt::format(" and {} more", count_ - kNamed) : "";
+    return EscapeInvalidUtf8(
+        fmt::format("{}{} cannot reach {} ({}); {}", names_, more, whom, problem_, remedy));
+  }
+
+ private:
+  static constexpr size_t kNamed = 3;
+  static constexpr size_t kMaxProblemBytes = 300;
+
+  size_t count_ = 0;
+  std::string names_;
+  std::string problem_;
+};
+
+}  // namespace
+
+void AddPeerFindings(const ServerRegistry& servers, int64_t now_ns, proto::StatusResponse* status) {
+  std::map<ServerId, Complaints> unreached;
+  for (const auto& [id, server] : servers.all()) {
+    if (!server.up) continue;
+    // Not a quick restart: the first process was heard well after the second one came.
+    if (server.twin.first_ns != 0 && server.heard_ns - server.twin.first_ns > kPeerReportAgeNanos / 4 &&
+        now_ns - server.twin.last_ns < kPeerReportAgeNanos) {
+      status->add_reasons(
+          EscapeInvalidUtf8(fmt::format("{} has a clone at {}: stop the one with the copied disks, empty its "
+                                        "data directories and start it as a new server",
+                                        servers.Describe(id), server.twin.where)));
+    }
+    for (const proto::PeerReport& report : server.peers) {
+      const ServerInfo* peer = servers.Find(ServerId(report.server()));
+      if (peer == nullptr || !peer->up || !peer->unreachable.empty() || peer->address != report.address())
+        continue;
+      // All servers register together with a new leader, which says nothing about their links.
+      const bool returned =
+          !peer->downs_ns.empty() || peer->registered_ns - server.registered_ns > kPeerReportAgeNanos / 4;
+      if (returned && now_ns - peer->registered_ns < kPeerReportAgeNanos) continue;
+      unreached[peer->id].Add(id, report.problem());
+    }
+  }
+  for (const auto& [id, complaints] : unreached)
+    status->add_reasons(complaints.About(
+        ToString(id), "repair needs that link: check the network and firewalls between them"));
+}
+
+std::string WhoCannotReach(const ServerRegistry& servers, const std::string& name,
+                           const std::string& address) {
+  Complaints complaints;
+  for (const auto& [id, server] : servers.all()) {
+    for (const proto::PeerReport& report : server.peers) {
+      if (!server.up || report.server() != 0 || report.address() != address) continue;
+      if (!report.problem().empty()) {
+        complaints.Add(id, report.problem());
+      } else if (!report.master_name().empty() && report.master_name() != name) {
+        complaints.Add(id, "master " + report.master_name() + " answers there");
+      }
+    }
+  }
+  return complaints.About("it", "check its firewall, --listen and --advertise");
+}
+
+}  // namespace cairn::master

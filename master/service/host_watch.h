@@ -1,0 +1,42 @@
+// Watches what a master needs from its machine and cannot repair: certificates that an operator provides, and
+// the name service. It has a thread of its own, because it reads files.
+//
+// Thread-safety: any thread.
+#pragma once
+
+#include <string>
+#include <thread>
+
+#include "common/mutex.h"
+#include "proto/cairn/admin.pb.h"
+
+namespace cairn::master {
+
+struct MasterContext;
+
+// Such as "`what` expires in 12 days"; empty while more than 30 are left.
+std::string ExpiryFinding(const std::string& what, int64_t left_seconds);
+
+class HostWatch {
+ public:
+  explicit HostWatch(const MasterContext& context);
+  ~HostWatch();
+  HostWatch(const HostWatch&) = delete;
+  HostWatch& operator=(const HostWatch&) = delete;
+
+  // Only `warnings` and `unfit` are set.
+  proto::MasterStatus Findings() const;
+
+ private:
+  proto::MasterStatus Look() const;
+  void Run();
+
+  const MasterContext& context_;
+  mutable Mutex mu_;
+  CondVar stopped_;
+  bool stopping_ CAIRN_GUARDED_BY(mu_) = false;
+  proto::MasterStatus findings_ CAIRN_GUARDED_BY(mu_);
+  std::thread thread_;
+};
+
+}  // namespace cairn::master

@@ -1,0 +1,136 @@
+"""The packages under a real systemd; scripts/systemd-test runs this. Each test builds on the one before."""
+
+import os
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+from cluster import attempt, run, wait_until
+
+SERVERS = "cairn-master cairn-chunkserver"
+WRITER = """[Unit]
+RequiresMountsFor=/mnt/cairn
+[Service]
+ExecStart=/bin/sh -ec 'while :; do echo x >> /mnt/cairn/log; echo x >> /root/log; sleep 0.1; done'
+ExecStopPost=/bin/sh -ec 'sleep 3; echo last | dd of=/mnt/cairn/last conv=fsync'
+"""
+
+
+class Container:
+    def __init__(self, folder):
+        self.root = folder / "root"
+        run("mount", "-t", "tmpfs", "tmpfs", folder)
+        run("mount", "-t", "tmpfs", "tmpfs", "/run")
+        for name in ("root", "upper", "work"):
+            (folder / name).mkdir()
+        run("mount", "-t", "overlay", "-o", f"lowerdir=/,upperdir={folder}/upper,workdir={folder}/work",
+            "overlay", self.root)
+        # None of this machine's services, mounts or clusters.
+        for name in ("etc/systemd/system", "etc/cairn", "var/lib/cairn", "srv/cairn", "etc/init.d"):
+            shutil.rmtree(self.root / name, ignore_errors=True)
+        (self.root / "etc/systemd/system").mkdir()
+        (self.root / "etc/fstab").write_text("")
+        (self.root / "etc/machine-id").write_text("1" * 32 + "\n")
+
+    def boot(self):
+        self.process = subprocess.Popen(
+            ["systemd-nspawn", "--boot", "--directory", self.root, "--private-network", "--register=no",
+             "--keep-unit", "--link-journal=no", "--console=read-only", "--bind=/dev/fuse"])
+        self.wait("systemctl is-active multi-user.target")
+
+    def halt(self):
+        self.process.terminate()  # an orderly shutdown
+        self.process.wait(120)
+
+    def attempt(self, script):
+        init = attempt("pgrep", "--parent", str(self.process.pid), "--exact", "systemd").stdout.strip()
+        return attempt("nsenter", "--target", init or "none", "--all", "--root", "--wd", "sh", "-ec", script)
+
+    def run(self, script):
+        result = self.attempt(script)
+        assert result.returncode == 0, result.stdout + result.stderr
+        return result.stdout
+
+    def wait(self, script):
+        if not wait_until(lambda: self.attempt(script).returncode == 0, 90, 1):
+            self.run(f"journalctl -n 40 --no-pager; {script}")
+
+    def install(self, packages):
+        for name in ("common", "server", "client"):
+            shutil.copy(next(Path(packages).glob(f"cairn-{name}_*.deb")), self.root / f"root/{name}.deb")
+        self.run("cd /root; dpkg --force-confold -i common.deb server.deb client.deb")
+
+
+@pytest.fixture(scope="module")
+def host(namespaces, tmp_path_factory):
+    if "CAIRN_OLD_PACKAGES" not in os.environ:
+        pytest.skip("scripts/systemd-test builds the packages and runs this")
+    folder = tmp_path_factory.mktemp("systemd")
+    container = Container(folder)
+    container.boot()
+    yield container
+    container.halt()
+    run("umount", "--lazy", folder)
+
+
+def test_the_old_release_installs_and_joins(host):
+    host.install(os.environ["CAIRN_OLD_PACKAGES"])
+    host.run("""echo 'certificate-lifetime = 20' >> /etc/cairn/master.conf
+        echo 'backup-dir = "/var/backups/cairn"' >> /etc/cairn/master.conf
+        echo 'master = 127.0.0.1:9400' >> /etc/cairn/cairn.conf
+        systemctl enable --now cairn-master""")
+    host.wait("cairn token create --role chunkserver | cairn join -")
+    host.run("install -d -o cairn -g cairn /srv/cairn/disk1; systemctl enable --now cairn-chunkserver")
+    host.wait("cairn policy set / replicas=1")
+    host.run("""echo '127.0.0.1:9400 /mnt/cairn fuse.cairn _netdev,nofail,allow_other,bg 0 0' > /etc/fstab
+        systemctl daemon-reload; systemctl enable remote-fs.target; systemctl start mnt-cairn.mount""")
+    host.wait("echo old | dd of=/mnt/cairn/old conv=fsync")
+
+
+def test_an_upgrade_keeps_the_files(host, binaries):
+    host.install(binaries.parent / "packages")
+    host.run(f"systemctl restart {SERVERS}")
+    host.wait("cairn status --check && grep -x old /mnt/cairn/old")
+    host.run("systemctl restart mnt-cairn.mount; cairn master backup /var/backups/cairn/by-hand")
+    host.wait("cairn doctor | grep '^ok *versions'")
+
+
+def test_the_chunkserver_stores_its_renewed_certificate(host):
+    host.run("touch /root/before")
+    host.wait("find /etc/cairn -user cairn -name '*.pem' -newer /root/before | grep .")
+
+
+def test_servers_are_restarted_however_often_they_fail(host):
+    host.run(f"""for i in $(seq 100); do systemctl kill -s KILL {SERVERS} || true; sleep 0.1; done""")
+    host.wait("systemctl is-active cairn-master && cairn cat /old")
+
+
+def test_a_writer_ends_before_the_servers_at_a_reboot(host):
+    (host.root / "etc/systemd/system/writer.service").write_text(WRITER)
+    host.wait("echo probe | dd of=/mnt/cairn/probe conv=fsync")
+    host.run("systemctl daemon-reload; systemctl start writer")
+    host.wait("[ $(wc -l < /root/log) -gt 10 ]")
+    host.halt()
+    host.boot()
+    host.wait("grep -x last /mnt/cairn/last")
+    assert host.run("cat /mnt/cairn/log").startswith(host.run("cat /root/log"))
+
+
+def test_the_mirrors_unit_copies_a_volume(host):
+    host.run("""cairn volume create projects; echo mirrored > /mnt/cairn/projects/file
+        cairn up --dir /srv/b; b="cairn --master $(cat /srv/b/run/master.address)"
+        $b volume create projects
+        $b token create --role host --volume projects | cairn join - --identity /etc/cairn/site-b
+        echo "MIRROR=/projects --to $(cat /srv/b/run/master.address) --to-identity /etc/cairn/site-b" \\
+          > /etc/cairn/mirror-projects.conf
+        systemctl enable --now cairn-mirror@projects""")
+    host.wait("cairn --master $(cat /srv/b/run/master.address) cat /projects/file | grep -x mirrored")
+
+
+def test_a_master_starts_while_its_backup_share_hangs(host):
+    host.run("""exec 7<>/dev/fuse
+        mount -i -t fuse -o fd=7,rootmode=40000,user_id=0,group_id=0,allow_other share /var/backups/cairn
+        sleep 100 > /dev/null 2>&1 &""")
+    host.run("systemctl restart cairn-master")
+    host.wait("cairn mkdir -p /served && cairn status --check | grep 'has waited'")

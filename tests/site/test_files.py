@@ -1,0 +1,134 @@
+"""Nothing destroys data silently, whatever /proc shows, and no error is false."""
+
+import ctypes
+import errno
+import mmap
+import os
+import platform
+import struct
+import subprocess
+
+import pytest
+from cluster import Cluster, attempt, run, wait_until
+
+THEIRS = b"x" * 65536
+
+
+@pytest.fixture(scope="module")
+def cluster(namespaces, binaries, tmp_path_factory):
+    folder = tmp_path_factory.mktemp("files")
+    run("mount", "-t", "tmpfs", "tmpfs", folder)
+    made = Cluster(folder / "cluster", binaries)
+    made.cairn("up")
+    made.other, made.plain, made.boxed = made.mount("other"), made.mount("plain"), folder / "boxed"
+    made.boxed.mkdir()
+    boxed = subprocess.Popen(["unshare", "--pid", "--kill-child", binaries / "cairn-mount", "--foreground",
+                              made.address("master"), made.boxed])
+    assert wait_until(made.boxed.is_mount)
+    yield made
+    boxed.kill()
+    run("umount", "--lazy", folder)
+
+
+def behind_its_back(cluster, mount, name, flags=0):
+    """Opens an empty file, which another mount then fills."""
+    (cluster.other / name).touch()
+    fd = os.open(getattr(cluster, mount) / name, os.O_WRONLY | flags)
+    with open(cluster.other / name, "r+b", buffering=0) as file:
+        file.write(THEIRS)
+        os.fsync(file)
+    return fd
+
+
+def aio_write(fd, address, size, offset):
+    calls = {"x86_64": (206, 209, 208, 207), "aarch64": (0, 2, 4, 1)}.get(platform.machine())
+    if not calls:
+        pytest.skip("the numbers of the AIO calls are not known for this processor")
+    setup, submit, events, destroy = calls
+    call, one, context = ctypes.CDLL(None).syscall, ctypes.c_long(1), ctypes.c_ulong()
+    block = ctypes.create_string_buffer(struct.pack("16xHhIQQq16x", 1, 0, fd, address, size, offset))
+    done = (ctypes.c_int64 * 4)()
+    assert call(setup, one, ctypes.byref(context)) == 0
+    assert call(submit, context, one, ctypes.byref(ctypes.pointer(block))) == 1
+    assert call(events, context, one, one, done, None) == 1
+    call(destroy, context)
+    return done[2]
+
+
+@pytest.mark.parametrize("mount", ["plain", "boxed"])
+@pytest.mark.parametrize("error", [errno.EFAULT, errno.EDQUOT])
+def test_a_failed_direct_write_keeps_what_others_wrote(cluster, mount, error):
+    folder = f"{mount}{error}"
+    (cluster.other / folder).mkdir()
+    cluster.cairn("quota", "set", f"/{folder}", "--bytes", "512KiB")
+    fd = behind_its_back(cluster, mount, f"{folder}/f", os.O_DIRECT)
+    memory = mmap.mmap(-1, 1 << 20)
+    address = 4096 if error == errno.EFAULT else ctypes.addressof(ctypes.c_char.from_buffer(memory))
+    assert aio_write(fd, address, 1 << 20, 1 << 20) == -error
+    os.close(fd)
+    assert (cluster.other / folder / "f").read_bytes() == THEIRS
+
+
+def test_a_truncation_in_doubt_is_refused_once(cluster):
+    os.ftruncate(behind_its_back(cluster, "plain", "seen"), 0)
+    assert (cluster.other / "seen").read_bytes() == b""
+    fd = behind_its_back(cluster, "boxed", "unseen")
+    with pytest.raises(OSError, match="Stale"):
+        os.ftruncate(fd, 0)
+    assert (cluster.other / "unseen").read_bytes() == THEIRS
+    os.ftruncate(fd, 0)
+    assert (cluster.other / "unseen").read_bytes() == b""
+
+
+def test_an_unseen_append_flag_overwrites_nothing(cluster):
+    fd = behind_its_back(cluster, "boxed", "log")
+    with pytest.raises(OSError, match="Stale"):
+        os.pwritev(fd, [b"mine"], 0, os.RWF_APPEND)
+    os.pwritev(fd, [b"mine"], 0, os.RWF_APPEND)
+    os.close(fd)
+    assert (cluster.other / "log").read_bytes() == THEIRS + b"mine"
+
+
+def test_a_backup_leaves_its_neighbours_alone(cluster, tmp_path):
+    (tmp_path / "nightly.tmp").mkdir()
+    (tmp_path / "nightly.tmp/notes").write_text("keep")
+    cluster.cairn("master", "backup", tmp_path / "nightly")
+    assert (tmp_path / "nightly.tmp/notes").read_text() == "keep"
+    assert sorted(os.listdir(tmp_path)) == ["nightly", "nightly.tmp"]
+
+
+def test_a_purge_removes_only_the_cluster(namespaces, binaries, tmp_path):
+    (tmp_path / "data").mkdir()
+    (tmp_path / "data/master.csv").write_text("keep")
+    Cluster(tmp_path, binaries).cairn("up")
+    Cluster(tmp_path, binaries).cairn("down", "--purge", "--yes")
+    assert sorted(tmp_path.rglob("*")) == [tmp_path / "data", tmp_path / "data/master.csv"]
+
+
+def test_sessions_and_the_status_name_their_release(cluster):
+    status = cluster.json("status")
+    assert status["build"].startswith(status["version"] + " (commit ")
+    assert {session["client_version"] for session in cluster.json("session", "list")} == {status["version"]}
+
+
+def test_replacing_files_logs_no_lost_writes(cluster):
+    for number in range(600):
+        mount = cluster.other if number % 50 == 0 else cluster.plain
+        (mount / "next").write_text(str(number))
+        (mount / "next").rename(mount / f"current{number % 200}")
+    assert "unresolved" not in (cluster.directory / "log/plain").read_text()
+
+
+def test_bytes_that_full_disks_refused_are_not_read(namespaces, binaries, tmp_path):
+    run("mount", "-t", "tmpfs", "tmpfs", tmp_path)
+    small = Cluster(tmp_path, binaries)
+    disks = [tmp_path / "data" / name for name in ("cs1", "cs2", "cs3")]
+    for disk in disks:
+        disk.mkdir(parents=True)
+        run("mount", "-t", "tmpfs", "-o", "size=200m", "tmpfs", disk)
+    small.cairn("up")
+    own, other = small.mount("own"), small.mount("other")
+    filled = attempt("dd", "if=/dev/zero", f"of={own}/f", "bs=1M", "count=400", "conv=fsync")
+    assert "No space left" in filled.stderr
+    assert len((own / "f").read_bytes()) == len((other / "f").read_bytes())
+    run("umount", "--lazy", tmp_path)

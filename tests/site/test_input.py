@@ -1,0 +1,142 @@
+"""Oversized input is refused at every port and in every file, within a memory cap."""
+
+import contextlib
+import gzip
+import http.client
+import json
+import os
+import re
+import resource
+import socket
+import struct
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+from cluster import Cluster, attempt, run
+
+MIB = 1 << 20
+PARTS = ("master", "cs1", "mount")
+
+
+def memory(pid, kind):
+    return int(re.search(rf"{kind}:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())[1]) << 10
+
+
+@pytest.fixture(scope="module")
+def started(namespaces, binaries, tmp_path_factory):
+    made = Cluster(tmp_path_factory.mktemp("input"), binaries)
+    made.cairn("up", "--open", "--metrics", "--mount", tmp_path_factory.mktemp("mount"))
+    for pid in map(made.pid, PARTS):
+        resource.prlimit(pid, resource.RLIMIT_DATA, (memory(pid, "VmData") + 800 * MIB,) * 2)
+    yield made
+    made.cairn("down", "--purge", "--yes")
+
+
+@pytest.fixture
+def cluster(started):
+    before = {pid: memory(pid, "VmHWM") for pid in map(started.pid, PARTS)}
+    yield started
+    assert max(memory(pid, "VmHWM") - peak for pid, peak in before.items()) < 300 * MIB
+    started.wait_healthy()
+
+
+def web_addresses(cluster):
+    targets = json.loads((cluster.directory / "run/metrics-targets.json").read_text())
+    console = (cluster.directory / "run/console-url").read_text().split("/")[2]
+    return [console] + [each["targets"][0] for each in targets if each["labels"]["part"] in PARTS]
+
+
+def connect(address):
+    return socket.create_connection(address.split(":"), timeout=30)
+
+
+def test_ranges_are_ignored(cluster):
+    for address in web_addresses(cluster):
+        client = http.client.HTTPConnection(address)
+        client.request("GET", "/metrics", headers={"Range": "bytes=0-" + ",0-" * 2600})
+        answer = client.getresponse()
+        assert answer.status != 206 and len(answer.read()) < MIB
+
+
+@pytest.mark.parametrize("head", [b"", b"GET /", b"GET / HTTP/1.1\r\nX: ", b"\x16\x03\x01",
+                                  b"POST / HTTP/1.1\r\nContent-Length: 9999999999\r\n\r\n"])
+def test_endless_input_ends_the_connection(cluster, head):
+    for address in [cluster.address("master"), cluster.address("cs1"), *web_addresses(cluster)]:
+        with connect(address) as peer, pytest.raises(ConnectionError):
+            peer.sendall(head)
+            for _ in range(200):
+                peer.sendall(b"\xff" * MIB)
+
+
+def grpc_call(address, pieces, encoding="identity"):
+    """Sends the pieces of one request, within HTTP/2's flow control. Returns how many were taken."""
+    def frame(kind, flags, stream, body=b""):
+        return struct.pack(">I", len(body))[1:] + struct.pack(">BBI", kind, flags, stream) + body
+
+    headers = {":method": "POST", ":scheme": "http", ":path": "/cairn.proto.MasterService/List",
+               ":authority": "x", "content-type": "application/grpc", "te": "trailers",
+               "grpc-encoding": encoding}
+    block = b"".join(b"\0%c%s%c%s" % (len(k), k.encode(), len(v), v.encode()) for k, v in headers.items())
+    window, sent = [65535, 65535], 0
+    with connect(address) as peer, peer.makefile("rb") as answers:
+        with contextlib.suppress(ConnectionError, struct.error):
+            peer.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0) + frame(1, 4, 1, block))
+            while True:
+                while sent < len(pieces) and min(window) >= len(pieces[sent]):
+                    peer.sendall(frame(0, int(sent == len(pieces) - 1), 1, pieces[sent]))
+                    window, sent = [left - len(pieces[sent]) for left in window], sent + 1
+                length, kind, flags, stream = struct.unpack(">IBBI", b"\0" + answers.read(9))
+                body = answers.read(length)
+                if kind in (1, 3, 7):  # the answer, a reset, or the end of the connection
+                    break
+                if kind == 8:
+                    window[stream] += int.from_bytes(body, "big")
+                if kind in (4, 6) and not flags:
+                    peer.sendall(frame(kind, 1, 0, body if kind == 6 else b""))
+    return sent
+
+
+def test_huge_grpc_messages_are_cut_off(cluster):
+    pieces = [struct.pack(">BI", 0, 1 << 30)] + [bytes(16384)] * 65536
+    with ThreadPoolExecutor(4) as pool:
+        assert max(pool.map(grpc_call, [cluster.address("master")] * 4, [pieces] * 4)) < len(pieces) / 2
+
+
+def test_compressed_grpc_messages_are_not_unpacked(cluster):
+    packed = gzip.compress(bytes(500 * MIB), 1)
+    pieces = [packed[at:at + 16384] for at in range(0, len(packed), 16384)]
+    assert grpc_call(cluster.address("master"), [struct.pack(">BI", 1, len(packed)), *pieces], "gzip") > 0
+
+
+@pytest.mark.parametrize("line", [
+    "cairn-master --config @", "cairn-chunkserver --config @", "cairn --check-config @",
+    "cairn-master --data d --ca-cert @ --ca-key @", "cairn-master --data d --admin-token-file @",
+    "cairn-master --data d --etcd 127.0.0.1:1 --etcd-cacert @",
+    "cairn-master --data d --secure --cluster-key-file @",
+    "cairn-master --data d --console 127.0.0.1:0 --console-cert @ --console-key @",
+    "cairn join - < @", "cairn transaction < @", "cairn record append /records < @",
+    "cairn snapshot receive / < @", "cairn --admin-token-file @ master backup /none",
+    "cairn rebalance apply @", "cairn cp -r --exclude-from @ . cairn:///x"])
+def test_a_huge_file_is_refused(cluster, tmp_path, monkeypatch, line):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("CAIRN_MASTER", cluster.address("master"))
+    Path("huge").touch(0o600)
+    os.truncate("huge", 64 << 30)
+    result = attempt("prlimit", f"--data={1024 * MIB}", "timeout", "60", "sh", "-c",
+                     f"{cluster.binaries}/{line.replace('@', 'huge')}")
+    os.unlink("huge")
+    print(result.stderr)
+    assert 0 < result.returncode < 10 and 0 < len(result.stderr) < 2000 and "alloc" not in result.stderr
+
+
+@pytest.mark.parametrize("bits, digest, code", [(2048, "sha256", 0), (2048, "sha1", 2), (1024, "sha256", 2)])
+def test_a_ca_that_tls_rejects_is_refused(binaries, tmp_path, monkeypatch, bits, digest, code):
+    monkeypatch.chdir(tmp_path)
+    new = "openssl req -x509 -nodes -days 400 -newkey".split()
+    run(*new, "rsa:2048", "-subj", "/CN=root", "-keyout", "root.key", "-out", "root.pem")
+    run(*new, f"rsa:{bits}", f"-{digest}", "-subj", "/CN=ca", "-CA", "root.pem", "-CAkey", "root.key",
+        "-keyout", "ca.key", "-out", "ca.pem")
+    result = attempt(binaries / "cairn-master", "--data=d", "--secure", "--ca-cert=ca.pem", "--ca-key=ca.key",
+                     "--check-config")
+    assert (result.returncode, "TLS would reject" in result.stderr) == (code, code != 0)
