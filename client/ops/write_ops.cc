@@ -208,8 +208,8 @@ Status WriteOps::TruncateFile(const Caller& caller, const FilePtr& file, uint64_
   Status status;
   for (Attempts attempts; lowering_->Again(file, &attempts);) {
     bool truncate_with_lease = false;
-    if (size == 0) {
-      // Without the write lease, truncation comes with the request for it: one round trip.
+    if (size == 0 && !only_grow) {
+ // Without the write lease, truncation comes with the request for it: one round trip.
       truncate_with_lease = cache_->Lease(file->inode).kind != LeaseKind::kWrite;
     }
     LeaseNeed need{.kind = LeaseKind::kWrite, .truncate_to_zero = truncate_with_lease, .open_for_write = open_for_write};

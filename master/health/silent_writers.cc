@@ -70,7 +70,7 @@ void SilentWriters::Judge(ChunkId chunk, const std::vector<replication::ReplicaI
   if (found == chunks_.end() || !record) return;
   Watched& watched = found->second;
   const auto session = deps_.sessions.all().find(watched.writer);
- if (session == deps_.sessions.all().end() || !session->second.courtesy) return;
+  if (session == deps_.sessions.all().end() || !session->second.courtesy) return;
 
   // What fewer than W members have was never acknowledged.
   const Stamp lowest = std::ranges::min(answers, {}, &ReplicaInfo::accepted).accepted;

@@ -15,6 +15,19 @@ class RoundTrips : public ClientTest {
   }
 };
 
+TEST_F(RoundTrips, ANameThatThisClientIsChangingIsNotTakenFromTheCache) {
+  master.AddFile(1, "a");
+  auto client = Connect();
+  ASSERT_TRUE(client->GetAttr(root, kRoot).ok());
+  ASSERT_TRUE(client->Lookup(root, kRoot, "a").ok());
+  master.Hold(proto::Request::kUnlink);
+  std::thread remover([&] { EXPECT_TRUE(client->Unlink(root, kRoot, "a").ok()); });
+  EXPECT_TRUE(master.WaitFor([&] { return master.held_requests() == 1; }));
+  EXPECT_EQ(Cost([&] { (void)client->Lookup(root, kRoot, "a"); }), 1);
+  master.ReleaseHeld();
+  remover.join();
+}
+
 TEST_F(RoundTrips, AFirstLookupIsOneAndUnderTheLeaseNone) {
   const InodeId file(master.AddFile(1, "a"));
   auto client = Connect();
