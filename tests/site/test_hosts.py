@@ -61,7 +61,7 @@ def test_a_dead_mounts_missing_copy_is_named_and_the_remedy_works(site):
         site.start("cs3")
         site.wait_finding("/dead", "lack a copy")
         session = re.search(r"session evict (\d+)", " ".join(site.findings()))[1]
-        assert site.cairn("session", "evict", session, "--yes").returncode == 0
+        assert site.cairn("session", "evict", session).returncode == 0
         site.wait_ok()
     assert (site.far / "dead").read_bytes() == b"first second"
 
