@@ -42,8 +42,8 @@ void AddPeerFindings(const ServerRegistry& servers, int64_t now_ns, proto::Statu
     if (server.twin.first_ns != 0 && server.heard_ns - server.twin.first_ns > kPeerReportAgeNanos / 4 &&
         now_ns - server.twin.last_ns < kPeerReportAgeNanos) {
       status->add_reasons(
-          EscapeInvalidUtf8(fmt::format("{} has a clone at {}: stop the one with the copied disks, empty its "
-                                        "data directories and start it as a new server",
+          EscapeInvalidUtf8(fmt::format("{} has a clone: it also runs at {}, and either may be the copy; "
+                                        "stop the copy, empty its data directories and start it anew",
                                         servers.Describe(id), server.twin.where)));
     }
     for (const proto::PeerReport& report : server.peers) {

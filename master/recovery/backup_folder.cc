@@ -1,14 +1,18 @@
 #include "master/recovery/backup_folder.h"
 
+#include <dirent.h>
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <fnmatch.h>
+#include <sys/file.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <charconv>
 #include <ctime>
 #include <filesystem>
+#include <memory>
 
 #include "common/durable_files.h"
 #include "master/recovery/restore_report.h"
@@ -21,6 +25,14 @@ constexpr const char* kBackupTimeFormat = "-%Y%m%dT%H%M%SZ";
 constexpr const char* kUnfinishedSuffix = ".tmp";
 constexpr const char* kStagingSuffix = ".tmp-??????";  // of MetaStore::Checkpoint
 
+// Masters that share a directory take turns, or each would clear away the other's unfinished backup.
+// Where the file system has no locks, they go on without.
+std::unique_ptr<DIR, int (*)(DIR*)> TakeTurnIn(const std::string& directory) {
+  std::unique_ptr<DIR, int (*)(DIR*)> held(opendir(directory.c_str()), closedir);
+  if (held) (void)TEMP_FAILURE_RETRY(flock(dirfd(held.get()), LOCK_EX));
+  return held;
+}
+
 }  // namespace
 
 BackupFolder::BackupFolder(MetaStore* store, std::string directory, size_t keep)
@@ -32,6 +44,7 @@ BackupFolder::BackupFolder(MetaStore* store, std::string directory, size_t keep)
 Status BackupFolder::Prepare() const {
   CAIRN_RETURN_IF_ERROR(MakeDirectoriesDurably(directory_));
   (void)utimensat(AT_FDCWD, directory_.c_str(), nullptr, 0);  // no cache can answer this
+  const auto turn = TakeTurnIn(directory_);
   std::error_code error;
   for (const char* suffix : {kUnfinishedSuffix, kStagingSuffix}) {
     for (const Backup& unfinished : WithSuffix(suffix)) std::filesystem::remove_all(unfinished.path, error);
@@ -73,6 +86,7 @@ Status BackupFolder::Add(int64_t unix_seconds) {
   if (store_->Latest()->Get(Family::kMeta, kHistoryConflictKey))
     return {StatusCode::kFailedPrecondition, "the metadata is out of date; `cairn status` says what to do"};
   CAIRN_RETURN_IF_ERROR(Prepare());
+  const auto turn = TakeTurnIn(directory_);
   std::error_code error;
   const std::vector<Backup> older = List();
   CAIRN_RETURN_IF_ERROR(

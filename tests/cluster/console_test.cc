@@ -326,9 +326,9 @@ TEST_F(ConsoleTest, TheHeaderCountsWarningsOfAHealthyCluster) {
   ASSERT_EQ(cluster_->Cairn({"volume", "create", "mirrored"}).exit_code, 0);
   ASSERT_EQ(cluster_->Cairn({"volume", "create", "copy"}).exit_code, 0);
   const std::string target = cluster_->MasterAddress() + "/copy";
-  ASSERT_EQ(cluster_->Cairn({"mirror", "run", "/mirrored", "--to", target, "--once"}).exit_code, 0);
+  ASSERT_EQ(cluster_->Cairn({"mirror", "run", "/mirrored", "--to", target, "--once", "--allow-plaintext"}).exit_code, 0);
   ASSERT_EQ(cluster_->Cairn({"mirror", "promote", "/copy"}).exit_code, 0);
-  ASSERT_NE(cluster_->Cairn({"mirror", "run", "/mirrored", "--to", target, "--once"}).exit_code, 0);
+  ASSERT_NE(cluster_->Cairn({"mirror", "run", "/mirrored", "--to", target, "--once", "--allow-plaintext"}).exit_code, 0);
   Visit("#/servers");
   EXPECT_TRUE(browser_->Wait(Has("#headline", "warning")));
 }

@@ -53,7 +53,7 @@ class PackagesTest : public ::testing::Test {
   void BuildPackages() {
     const RunResult made = Shell("cd " CAIRN_BINARY_DIR " && cpack --config CPackConfig.cmake -B " + directory_ +
                                  "/cpack -D CPACK_DEBIAN_COMPRESSION_TYPE=gzip -D CPACK_PACKAGE_DIRECTORY=" + directory_ + "/debs; rm -r " +
-                                 directory_ + "/debs/_CPack_Packages");
+                                 directory_ + "/debs/_CPack_Packages", 600);
     ASSERT_EQ(made.exit_code, 0) << made.Both();
   }
 

@@ -2,12 +2,28 @@
 
 #include <gtest/gtest.h>
 
+#include <thread>
+
 #include "master/recovery/restore_report.h"
 #include "master/store/rocksdb_store.h"
 #include "tests/state/temp_dir.h"
 
 namespace cairn::master {
 namespace {
+
+TEST(BackupFolder, MastersThatShareADirectoryLeaveEachOthersWorkAlone) {
+  const TempDir dir;
+  const auto store = *OpenRocksdbStore({.directory = dir.Sub("m")});
+  BackupFolder folder(store.get(), dir.Sub("backups"), 2);
+  const std::jthread other([folder](const std::stop_token& stop) {
+    while (!stop.stop_requested()) {
+      EXPECT_TRUE(folder.Prepare().ok());
+      std::this_thread::sleep_for(std::chrono::milliseconds(1));
+    }
+  });
+  for (int i = 0; i < 5; ++i) EXPECT_EQ(folder.Add(1'000 + i).message(), "");
+  EXPECT_EQ(folder.List().size(), 2u);
+}
 
 TEST(BackupFolder, KeepsTheLastOnesWhateverTheClockSaysAndRemovesNothingElse) {
   const TempDir dir;

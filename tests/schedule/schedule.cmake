@@ -21,6 +21,9 @@ set_tests_properties(
   cluster_failover_test cluster_full_link_test cluster_relay_link_test cluster_repair_pace_test cluster_slow_server_test
   PROPERTIES RUN_SERIAL TRUE LABELS slow)
 
+# A browser, or a site with its own etcd, needs the processor time of several tests.
+set_tests_properties(cluster_console_test site_etcd_test site_hosts_test site_network_test PROPERTIES PROCESSORS 2)
+
 # These mainly print figures. laggards_test.cc and copy_pace_test.cc check the same mechanisms by default.
 set_tests_properties(cluster_repair_pace_test cluster_slow_server_test PROPERTIES LABELS long)
 

@@ -7,7 +7,7 @@ import signal
 import uuid
 
 import pytest
-from cluster import run, wait_until
+from cluster import attempt, run, wait_until
 from three_hosts import Site
 
 
@@ -55,15 +55,24 @@ def test_a_dead_mounts_missing_copy_is_named_and_the_remedy_works(site):
     with site.writer_then_failover():
         with dying_writer(site, "dead") as fd:
             site.drop("meta skgid 0 ip daddr 10.9.0.3 tcp dport 9410")
-            os.write(fd, b" second")
-        site.stop("cs3")  # with it goes what TCP would still deliver
+            os.write(fd, b" second line")
+            site.processes["cs3"].send_signal(signal.SIGSTOP)  # a dead process's socket escapes the rule
+        site.stop("cs3")
         run("nft", "flush chain inet site out")
         site.start("cs3")
-        site.wait_finding("/dead", "lack a copy")
-        session = re.search(r"session evict (\d+)", " ".join(site.findings()))[1]
-        assert site.cairn("session", "evict", session).returncode == 0
+
+        def remedies():
+            return re.findall(r"lack a copy.* /dead: .* evict (\d+)", "\n".join(site.findings()))
+
+        def copied():  # repair needs no help if the mount reported the server before it died
+            return attempt("grep", "-rqF", " second line", site.folder / "cs3").returncode == 0
+
+        assert wait_until(lambda: remedies() or copied(), 60, 2), site.findings()
+        for session in remedies():
+            assert site.cairn("session", "evict", session).returncode == 0
+        assert wait_until(copied, 60, 2)
         site.wait_ok()
-    assert (site.far / "dead").read_bytes() == b"first second"
+    assert (site.far / "dead").read_bytes() == b"first second line"
 
 
 def test_files_that_wait_for_a_server_after_a_power_cut_are_listed(site):
