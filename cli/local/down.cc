@@ -1,9 +1,10 @@
 #include <fmt/format.h>
+#include <fnmatch.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include <filesystem>
 #include <optional>
-#include <fnmatch.h>
-#include <unistd.h>
 
 #include "cli/core/config.h"
 #include "cli/local/cluster.h"
@@ -22,6 +23,30 @@ bool IsOfLocalCluster(const std::string& name) {
   return fnmatch(kNames, name.c_str(), FNM_EXTMATCH) == 0;
 }
 
+// A name proves nothing: a server refuses a directory that already holds somebody's files.
+bool WasUsedByServer(const std::filesystem::path& directory) {
+  std::error_code error;
+  if (!std::filesystem::is_directory(directory, error) || directory.has_extension()) return true;
+  for (const char* mark : {"meta/IDENTITY", "admin-token", "IDENTITY", "member/snap"}) {
+    if (std::filesystem::exists(directory / mark, error)) return true;
+  }
+  return std::filesystem::is_empty(directory, error);
+}
+
+Status RemoveWithinFileSystem(const std::string& path) {
+  std::error_code error;
+  struct stat top{}, below{};
+  if (lstat(path.c_str(), &top) == 0 && S_ISDIR(top.st_mode)) {
+    for (std::filesystem::recursive_directory_iterator it(path, error), end; !error && it != end; it.increment(error)) {
+      // On overlayfs, only directories have the device of their mount.
+      if (lstat(it->path().c_str(), &below) == 0 && S_ISDIR(below.st_mode) && below.st_dev != top.st_dev)
+        return {StatusCode::kIoError, it->path().string() + " is another file system; unmount it and repeat the command"};
+    }
+  }
+  std::filesystem::remove_all(path, error);
+  return error ? Status(StatusCode::kIoError, "remove " + path + ": " + error.message()) : Status::Ok();
+}
+
 }  // namespace
 
 Status PurgeLocalCluster(const std::string& directory) {
@@ -30,9 +55,8 @@ Status PurgeLocalCluster(const std::string& directory) {
   for (const char* name : {"data", "log", "run"}) {
     const std::string folder = directory + "/" + name;
     for (const auto& entry : std::filesystem::directory_iterator(folder, error)) {
-      if (!IsOfLocalCluster(entry.path().filename())) continue;
-      std::filesystem::remove_all(entry.path(), error);
-      if (error) return {StatusCode::kIoError, "remove " + entry.path().string() + ": " + error.message()};
+      if (IsOfLocalCluster(entry.path().filename()) && WasUsedByServer(entry.path()))
+        CAIRN_RETURN_IF_ERROR(RemoveWithinFileSystem(entry.path()));
     }
     rmdir(folder.c_str());
   }

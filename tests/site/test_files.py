@@ -105,6 +105,22 @@ def test_a_purge_removes_only_the_cluster(namespaces, binaries, tmp_path):
     assert sorted(tmp_path.rglob("*")) == [tmp_path / "data", tmp_path / "data/master.csv"]
 
 
+def test_a_purge_spares_folders_that_are_named_like_servers(namespaces, binaries, tmp_path):
+    own = [tmp_path / "data" / name / "notes" for name in ("master", "master2024", "cs101", "cs1/usb")]
+    for path in own:
+        path.parent.mkdir(parents=True)
+    run("mount", "-t", "tmpfs", "tmpfs", own[-1].parent)
+    for path in (*own, tmp_path / "data/cs1/IDENTITY"):
+        path.write_text("keep")
+    cairn = (binaries / "cairn", "--dir", tmp_path)
+    assert attempt(*cairn, "up").returncode != 0
+    assert "unmount it" in attempt(*cairn, "down", "--purge", "--yes").stderr
+    assert own[-1].exists()
+    run("umount", own.pop().parent)
+    run(*cairn, "down", "--purge", "--yes")
+    assert all(path.exists() for path in own)
+
+
 def test_sessions_and_the_status_name_their_release(cluster):
     status = cluster.json("status")
     assert status["build"].startswith(status["version"] + " (commit ")
