@@ -161,7 +161,7 @@ TEST_F(LocalTest, AnOccupiedPortIsNotFree) {
 TEST_F(LocalTest, PurgeRemovesOnlyWhatIsTheClusters) {
   LocalLayout layout(directory_ + "/d");
   ASSERT_TRUE(layout.Save().ok());
-  std::ofstream(layout.directory() + "/data/file") << "x";
+  std::ofstream(layout.directory() + "/data/cluster-key") << "x";
   std::ofstream(layout.directory() + "/mine") << "x";
   ASSERT_TRUE(PurgeLocalCluster(layout.directory()).ok());
   EXPECT_TRUE(std::filesystem::exists(layout.directory() + "/mine"));

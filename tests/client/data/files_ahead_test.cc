@@ -146,6 +146,7 @@ TEST_F(FilesAheadTest, AFileThatWasWrittenSinceIsReadAnew) {
 }
 
 TEST_F(FilesAheadTest, WhatFailsItsChecksumIsReadElsewhereAndReported) {
+  context_.options.hedge_after_ms = 60'000;  // a hedged read may end before the bad replica has answered
   Make(1, 20);
   Read(1);
   for (uint64_t inode = 3; inode <= 20; ++inode) {
