@@ -30,6 +30,7 @@
 #include "master/service/log_metrics.h"
 #include "master/service/seed_download.h"
 #include "master/service/serving_term.h"
+#include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
 
 namespace cairn::master {

@@ -109,7 +109,7 @@ TEST_F(ConsoleApi, AnswersAreThoseOfTheAdministrationService) {
     json expected = json::parse(ToJson(response));
     EXPECT_EQ(expected["servers"].size(), 3u);
     for (json* one : {&status, &expected}) {
-      (*one)["durable_index"] = (*one)["grace_left_ms"] = "later";  // move by themselves
+      (*one)["durable_index"] = (*one)["grace_left_ms"] = (*one)["unix_ms"] = "later";  // move by themselves
       for (auto& server : (*one)["servers"]) server["last_heartbeat_ms"] = "later";
     }
     EXPECT_EQ(status, expected);
