@@ -110,7 +110,8 @@ TEST(PolicyChange, FewerThenMoreReplicasAndAnotherQuorumWhileTheFilesAreWritten)
     const int64_t start = NowMillis();
     const RunResult set = cluster->Cairn({"policy", "set", "cairn:/d", policy, "--wait"}, 180);
     ASSERT_EQ(set.exit_code, 0) << set.Both();
-    EXPECT_NE(set.out.find(" chunks to change: "), std::string::npos) << set.out;
+    // The master may be done before the command first looks, and then no progress is shown.
+    EXPECT_NE(set.out.find("Every chunk is stored as its policy says"), std::string::npos) << set.out;
     for (int i = 0; i < files; i += files / 10) EXPECT_EQ(ShapeOf(*cluster, Name(i)), wanted) << policy << " was told to be done, " << Name(i);
     EXPECT_TRUE(Converges(*cluster, wanted, files, 20'000)) << policy << cluster->Status().dump(1);
     Figure("policy " + policy + " on " + std::to_string(files) + " files at rest: all of them after " +

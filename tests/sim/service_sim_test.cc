@@ -130,7 +130,7 @@ TEST_F(ServiceSimulator, AServerForgetsWhatItConfirmedToAWriterThatIsGone) {
 }
 
 TEST_F(ServiceSimulator, AdministratorsAndApplicationsChangeWhatIsInUse) {
-  Sums sums = Run(Focus::kAdministrators, 25);
+  Sums sums = Run(Focus::kAdministrators, 70);
   for (const char* fault : {"a disk lost", "a policy changed", "a server drained", "a server lost for good"}) EXPECT_GT(sums.faults[fault], 0u) << fault;
 }
 

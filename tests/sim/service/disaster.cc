@@ -17,8 +17,12 @@ bool Disaster::AwaitPolicy() const {
     const master::MetaReader& txn = cluster_.masters.core()->txn();
     for (const auto& server : cluster_.servers) {
       const ServerId id = server->id();
-      if (!cluster_.world.IsUp(server->node()) && !master::ChunksOfServer(txn, id, {}, 1).empty()) {
-        return ToString(id) + " is gone, and still a member";
+      if (cluster_.world.IsUp(server->node())) continue;
+      for (const ChunkId chunk : master::ChunksOfServer(txn, id, {}, 100'000)) {
+        // A deleted chunk stays on record until its last member has erased it or is removed.
+        const auto record = master::ChunkRecordOf(txn, chunk);
+        if (!record || record->state() != proto::CHUNK_DELETING)
+          return ToString(id) + " is gone, and still a member";
       }
     }
     const std::string why = wholeness_.WhyNot();

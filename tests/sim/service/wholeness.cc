@@ -14,6 +14,15 @@
 
 namespace cairn::sim::service {
 
+// A deleted chunk that a destroyed server will never erase is no concern of repair.
+static bool AwaitsDestroyedServer(const proto::ChunkRecord& record, const auto& servers) {
+  if (record.state() != proto::CHUNK_DELETING) return false;
+  for (const uint32_t member : record.members()) {
+    if (servers[member - 1]->destroyed()) return true;
+  }
+  return false;
+}
+
 void Wholeness::ForEachChunk(const EachChunk& fn) const {
   const master::MetaReader& txn = master_.core()->txn();
   for (auto it = txn.Scan(master::Family::kChunks, "", ""); it->Valid(); it->Next()) {
@@ -28,7 +37,7 @@ std::string Wholeness::WhyNot() const {
   if (!master_.up()) return "the master is down";
   std::string why;
   ForEachChunk([&](ChunkId chunk, const proto::ChunkRecord& record) {
-    if (!why.empty()) return;
+    if (!why.empty() || AwaitsDestroyedServer(record, servers_)) return;
     why = WhyNot(chunk, record);
     if (!why.empty()) why = "chunk " + ToString(chunk) + ": " + why;
   });
@@ -79,7 +88,7 @@ std::string Wholeness::WhyNotAsPolicySays() const {
   const master::MetaReader& txn = master_.core()->txn();
   ForEachChunk([&](ChunkId chunk, const proto::ChunkRecord& record) {
     const auto policy = master::PolicyOfChunk(txn, record);
-    if (!why.empty() || !policy.ok()) return;
+    if (!why.empty() || !policy.ok() || AwaitsDestroyedServer(record, servers_)) return;
     const std::string has = std::to_string(record.write_quorum()) + " of " + std::to_string(record.members_size());
     const std::string wants = std::to_string(policy->write_quorum()) + " of " + std::to_string(policy->replicas());
     if (has != wants)
