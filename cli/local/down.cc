@@ -60,10 +60,11 @@ Status PurgeLocalCluster(const std::string& directory) {
     }
     rmdir(folder.c_str());
   }
-  for (const char* name : {"etcd-tls", "etcd-tls.new", "cluster.json"}) {
-    std::filesystem::remove_all(directory + "/" + name, error);
-    if (error) return {StatusCode::kIoError, "remove " + directory + "/" + name + ": " + error.message()};
+  for (const char* name : {"/etcd-tls/", "/etcd-tls.new/"}) {
+    for (const char* file : {"ca.pem", "cert.pem", "key.pem"}) std::filesystem::remove(directory + name + file, error);
+    rmdir((directory + name).c_str());
   }
+  CAIRN_RETURN_IF_ERROR(RemoveWithinFileSystem(directory + "/cluster.json"));
   std::filesystem::remove(directory, error);  // only if nothing of the user's own is left in it
   return Status::Ok();
 }

@@ -22,7 +22,7 @@ std::string EtcdTlsFolder(const LocalLayout& layout) { return layout.directory()
 
 Status EnsureEtcdCertificates(const LocalLayout& layout) {
   const std::string folder = EtcdTlsFolder(layout);
-  if (!layout.etcd_tls || access(folder.c_str(), F_OK) == 0) return Status::Ok();
+  if (!layout.etcd_tls || access((folder + "/ca.pem").c_str(), F_OK) == 0) return Status::Ok();
   const int64_t now = SystemClock::Get()->WallNanos() / kNanosPerSecond;
   CAIRN_ASSIGN_OR_RETURN(const security::KeyPair authority, security::NewAuthority("Cairn etcd", now));
   CAIRN_ASSIGN_OR_RETURN(const std::string key, security::NewPrivateKey());
@@ -38,7 +38,8 @@ Status EnsureEtcdCertificates(const LocalLayout& layout) {
   CAIRN_RETURN_IF_ERROR(WriteFileAtomically(draft + "/key.pem", key));
   if (chmod((draft + "/key.pem").c_str(), 0600) != 0) return ErrnoStatus(errno, "chmod in " + draft);
   CAIRN_RETURN_IF_ERROR(SyncTree(draft));
-  if (rename(draft.c_str(), folder.c_str()) != 0) return ErrnoStatus(errno, "rename to " + folder);
+  if (rename(draft.c_str(), folder.c_str()) != 0)
+    return ErrnoStatus(errno, "create " + folder + ", which must be absent or empty");
   return SyncDirectory(layout.directory());
 }
 

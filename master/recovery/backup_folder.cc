@@ -9,7 +9,9 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <charconv>
+#include <cstdlib>
 #include <ctime>
 #include <filesystem>
 #include <memory>
@@ -22,7 +24,7 @@ namespace cairn::master {
 namespace {
 
 constexpr const char* kBackupTimeFormat = "-%Y%m%dT%H%M%SZ";
-constexpr const char* kUnfinishedSuffix = ".tmp";
+
 constexpr const char* kStagingSuffix = ".tmp-??????";  // of MetaStore::Checkpoint
 
 // Masters that share a directory take turns, or each would clear away the other's unfinished backup.
@@ -46,8 +48,10 @@ Status BackupFolder::Prepare() const {
   (void)utimensat(AT_FDCWD, directory_.c_str(), nullptr, 0);  // no cache can answer this
   const auto turn = TakeTurnIn(directory_);
   std::error_code error;
-  for (const char* suffix : {kUnfinishedSuffix, kStagingSuffix}) {
-    for (const Backup& unfinished : WithSuffix(suffix)) std::filesystem::remove_all(unfinished.path, error);
+  // A copy that somebody gave such a name has neither folder, and stays.
+  for (const Backup& unfinished : WithSuffix(kStagingSuffix)) {
+    for (const char* own : {"/meta", "/meta.tmp"}) std::filesystem::remove_all(unfinished.path + own, error);
+    std::filesystem::remove(unfinished.path, error);
   }
   return Status::Ok();
 }
@@ -95,8 +99,10 @@ Status BackupFolder::Add(int64_t unix_seconds) {
   if (RestoreReport::ActiveIn(*store_->Snapshot())) return Status::Ok();
   for (size_t i = 0; i + keep_ <= older.size(); ++i) {
     // Half a backup must not keep its name.
-    const std::string doomed = older[i].path + kUnfinishedSuffix;
-    std::filesystem::rename(older[i].path, doomed, error);
+    std::string doomed = older[i].path + ".tmp-XXXXXX";
+    if (mkdtemp(doomed.data()) == nullptr)
+      return ErrnoStatus(errno, "remove the old backup " + older[i].path);
+    std::filesystem::rename(older[i].path, doomed + "/meta", error);
     if (!error) std::filesystem::remove_all(doomed, error);
     if (error) return ErrnoStatus(error.value(), "remove the old backup " + older[i].path);
   }

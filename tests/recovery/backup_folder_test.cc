@@ -31,12 +31,13 @@ TEST(BackupFolder, KeepsTheLastOnesWhateverTheClockSaysAndRemovesNothingElse) {
   BackupFolder folder(store.get(), dir.Sub("backups"), 2);
   ASSERT_TRUE(folder.Add(4'000'000'000).ok());
   const std::string first = folder.List().at(0).path;
-  const std::vector<std::string> others = {first + "-keep", dir.Sub("backups/photos"),
+  const std::vector<std::string> others = {first + "-keep", first + ".tmp/CURRENT",
+                                           first + ".tmp-monday/CURRENT", dir.Sub("backups/photos"),
                                            dir.Sub("backups/00000000-000001-20200101T000000Z")};
-  for (const std::string& other : others) std::filesystem::create_directory(other);
-  std::filesystem::create_directory(first + ".tmp");
+  for (const std::string& other : others) std::filesystem::create_directories(other);
+  std::filesystem::create_directories(first + ".tmp-a1B2c3/meta.tmp");
   ASSERT_TRUE(folder.Add(2'000).ok());
-  EXPECT_FALSE(std::filesystem::exists(first + ".tmp"));
+  EXPECT_FALSE(std::filesystem::exists(first + ".tmp-a1B2c3"));
   ASSERT_TRUE(folder.Add(1'000).ok());
 
   const auto kept = folder.List();

@@ -97,12 +97,14 @@ def test_a_backup_leaves_its_neighbours_alone(cluster, tmp_path):
     assert sorted(os.listdir(tmp_path)) == ["nightly", "nightly.tmp"]
 
 
-def test_a_purge_removes_only_the_cluster(namespaces, binaries, tmp_path):
-    (tmp_path / "data").mkdir()
-    (tmp_path / "data/master.csv").write_text("keep")
+@pytest.mark.parametrize("name", ["data/master.csv", "etcd-tls/own.pem"])
+def test_a_purge_removes_only_the_cluster(namespaces, binaries, tmp_path, name):
+    own = tmp_path / name
+    own.parent.mkdir()
+    own.write_text("keep")
     Cluster(tmp_path, binaries).cairn("up")
     Cluster(tmp_path, binaries).cairn("down", "--purge", "--yes")
-    assert sorted(tmp_path.rglob("*")) == [tmp_path / "data", tmp_path / "data/master.csv"]
+    assert sorted(tmp_path.rglob("*")) == [own.parent, own]
 
 
 def test_a_purge_spares_folders_that_are_named_like_servers(namespaces, binaries, tmp_path):
