@@ -67,6 +67,7 @@ class DaemonFlags {
   // `validate` checks the values together, and changes nothing outside the process. Returns the exit code if
   // the program is done (help, --check-config, an error), and nothing if it should start.
   std::optional<int> Parse(int argc, const char* const* argv, const std::function<Status()>& validate);
+  bool check_only() const { return check_only_; }
 
  private:
   class FileReader;

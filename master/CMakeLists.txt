@@ -82,9 +82,10 @@ cairn_library(cairn_master
     service/admin_router.cc service/admin_tokens.cc service/elected_leadership.cc service/group_view.cc
     service/leader_forwarder.cc service/log_metrics.cc service/master_service.cc service/open_calls.cc service/peer_channel.cc
     service/authority.cc service/host_watch.cc service/join_service.cc service/local_issuer.cc
-    service/reception.cc service/seed_download.cc service/serving_term.cc service/sole_leadership.cc
+    service/reception.cc service/seed_download.cc service/serving_term.cc service/sole_leadership.cc service/successor.cc
   DEPS cairn_admin_token cairn_etcd cairn_master_replication cairn_master_seed
        cairn_console cairn_metrics_endpoint cairn_master_core cairn_meta_store cairn_grpc cairn_grpc_channel cairn_net cairn_proto_text)
 
-cairn_daemon(cairn-master SOURCES main.cc DEPS cairn_master cairn_admin_token cairn_command_pages)
+cairn_daemon(cairn-master SOURCES main.cc service/bounded_inflate.cc DEPS cairn_master cairn_admin_token cairn_command_pages)
 target_link_libraries(cairn-master PRIVATE cairn_version)
+target_link_options(cairn-master PRIVATE LINKER:--export-dynamic-symbol=inflate)

@@ -444,7 +444,13 @@ int main(int argc, char** argv) {
     std::cout << *page;
     return cairn::kExitOk;
   }
-  const auto validate = [&flags] { return Validate(flags); };
+  const auto validate = [&]() -> Status {
+    if (parser.check_only()) {  // a start reports it later, with another exit code
+      const auto token = cairn::ReadAdminToken(flags.token_file());
+      if (token.code() == StatusCode::kMalformed) return token.status();
+    }
+    return Validate(flags);
+  };
   if (const auto exit_code = parser.Parse(argc, argv, validate)) return *exit_code;
   return Run(flags);
 }

@@ -84,7 +84,7 @@ void AddServer(const StatusAdmin::Deps& deps, const ServerInfo& server, proto::S
   status->set_downs_last_hour(ServerRegistry::DownsLastHour(server, deps.time.now()));
   if (status->downs_last_hour() >= kFlapping && !removed) {
     response->add_warnings(ToString(server.id) + " went down " + std::to_string(status->downs_last_hour()) +
-                           " times within the last hour");
+                           " times within the last hour; look for the cause in its log, power and network");
   }
   status->set_server(server.id.value());
   status->set_address(server.address);

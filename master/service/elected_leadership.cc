@@ -20,7 +20,6 @@
 #include "common/escape.h"
 #include "common/log.h"
 #include "common/net/name_cache.h"
-#include "common/net/tls_connect.h"
 #include "master/etcd/etcd_client.h"
 #include "master/leader/components.h"
 #include "master/service/group_view.h"
@@ -30,6 +29,7 @@
 #include "master/service/log_metrics.h"
 #include "master/service/seed_download.h"
 #include "master/service/serving_term.h"
+#include "master/service/successor.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
 
@@ -106,8 +106,6 @@ class ElectedLeadership final : public Leadership {
   bool StoreIsCurrent() const;
   std::string Details() const;
   Result<std::string> BeginHandover(const proto::HandoverRequest& request);
-  Status CheckFit(const proto::MasterStatus& standby) const;
-  Result<std::string> FitSuccessor(Replicator& replicator, const std::string& wanted) const;
 
   MasterContext& context_;
   const GroupOptions& settings_;
@@ -521,34 +519,6 @@ proto::MasterProbe ElectedLeadership::Probe() const {
   return probe;
 }
 
-Status ElectedLeadership::CheckFit(const proto::MasterStatus& standby) const {
-  constexpr int64_t kConnectMs = 1'500;
-  const std::string refusal = standby.name() + " cannot take over: ";
-  if (!standby.unfit().empty()) return {StatusCode::kFailedPrecondition, refusal + standby.unfit()};
-  // The chunkservers' reports are some seconds old.
-  const auto reached = net::DialStream(standby.address(), {}, kConnectMs);
-  if (reached.ok()) return Status::Ok();
-  return {StatusCode::kFailedPrecondition,
-          fmt::format("{}the leader cannot reach it at {} ({}); check its firewall, --listen and --advertise",
-                      refusal, standby.address(), reached.status().message())};
-}
-
-Result<std::string> ElectedLeadership::FitSuccessor(Replicator& replicator, const std::string& wanted) const {
-  CAIRN_ASSIGN_OR_RETURN(std::string best, replicator.ChooseSuccessor(wanted));
-  const proto::MasterGroupStatus group = Group();
-  Status fit;
-  for (const proto::MasterStatus& master : group.masters()) {
-    if (master.name() == best) fit = CheckFit(master);
-  }
-  if (fit.ok()) return best;
-  for (const proto::MasterStatus& other : group.masters()) {
-    if (wanted.empty() && other.name() != best && replicator.ChooseSuccessor(other.name()).ok() &&
-        CheckFit(other).ok())
-      return other.name();
-  }
-  return fit;
-}
-
 Result<std::string> ElectedLeadership::BeginHandover(const proto::HandoverRequest& request) {
   const auto changing = [] {
     return Status(StatusCode::kUnavailable, "the leader is changing already; see `cairn master list`");
@@ -556,7 +526,7 @@ Result<std::string> ElectedLeadership::BeginHandover(const proto::HandoverReques
   const auto term = context_.term.Borrow();
   const auto replicator = lent_replicator_.Borrow();
   if (term == nullptr || replicator == nullptr) return changing();
-  CAIRN_ASSIGN_OR_RETURN(std::string successor, FitSuccessor(*replicator, request.name()));
+  CAIRN_ASSIGN_OR_RETURN(std::string successor, FitSuccessor(context_, *replicator, Group(), request.name()));
   const std::string text = fmt::format("master {} hands over to {}", name(), successor);
   CAIRN_RETURN_IF_ERROR(term->Commit([text, by = request.operator_()](Components& parts) {
     parts.events.Add(Severity::kInfo, "master.handover", text, {.by = by});

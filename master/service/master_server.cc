@@ -79,8 +79,6 @@ Status MasterServer::State::StartGrpc() {
   builder.RegisterService(admin.get());
   builder.RegisterService(masters.get());
   builder.SetResourceQuota(grpc::ResourceQuota().SetMaxThreads(kMaxBlockingCalls).Resize(kMaxGrpcBufferBytes));
-  // gRPC unpacks a message before it checks its size.
-  for (const auto algorithm : {GRPC_COMPRESS_DEFLATE, GRPC_COMPRESS_GZIP}) builder.SetCompressionAlgorithmSupportStatus(algorithm, false);
   builder.SetMaxReceiveMessageSize(kMaxGrpcMessageBytes);
   builder.SetMaxSendMessageSize(kMaxGrpcMessageBytes);
   builder.AddChannelArgument(GRPC_ARG_HTTP2_BDP_PROBE, 0);

@@ -88,25 +88,29 @@ def grpc_call(address, pieces, encoding="identity"):
                     window, sent = [left - len(pieces[sent]) for left in window], sent + 1
                 length, kind, flags, stream = struct.unpack(">IBBI", b"\0" + answers.read(9))
                 body = answers.read(length)
-                if kind in (1, 3, 7):  # the answer, a reset, or the end of the connection
+                if kind == 0:
+                    return sent, body
+                if kind in (3, 7) or (kind == 1 and flags & 1):  # a reset, or an end without an answer
                     break
                 if kind == 8:
                     window[stream] += int.from_bytes(body, "big")
                 if kind in (4, 6) and not flags:
                     peer.sendall(frame(kind, 1, 0, body if kind == 6 else b""))
-    return sent
+    return sent, None
 
 
 def test_huge_grpc_messages_are_cut_off(cluster):
     pieces = [struct.pack(">BI", 0, 1 << 30)] + [bytes(16384)] * 65536
     with ThreadPoolExecutor(4) as pool:
-        assert max(pool.map(grpc_call, [cluster.address("master")] * 4, [pieces] * 4)) < len(pieces) / 2
+        assert max(pool.map(grpc_call, [cluster.address("master")] * 4, [pieces] * 4))[0] < len(pieces) / 2
 
 
-def test_compressed_grpc_messages_are_not_unpacked(cluster):
-    packed = gzip.compress(bytes(500 * MIB), 1)
-    pieces = [packed[at:at + 16384] for at in range(0, len(packed), 16384)]
-    assert grpc_call(cluster.address("master"), [struct.pack(">BI", 1, len(packed)), *pieces], "gzip") > 0
+@pytest.mark.parametrize("size, answered", [(MIB // 2, True), (4 * MIB, False), (500 * MIB, False)])
+def test_compressed_grpc_messages_are_unpacked_up_to_a_limit(cluster, size, answered):
+    packed = gzip.compress(b"\x7a\x7e".ljust(128) * (size // 128), 6)  # an unknown field, repeated
+    pieces = [struct.pack(">BI", 1, len(packed))]
+    pieces += [packed[at:at + 16384] for at in range(0, len(packed), 16384)]
+    assert bool(grpc_call(cluster.address("master"), pieces, "gzip")[1]) == answered
 
 
 @pytest.mark.parametrize("line", [
@@ -140,3 +144,9 @@ def test_a_ca_that_tls_rejects_is_refused(binaries, tmp_path, monkeypatch, bits,
     result = attempt(binaries / "cairn-master", "--data=d", "--secure", "--ca-cert=ca.pem", "--ca-key=ca.key",
                      "--check-config")
     assert (result.returncode, "TLS would reject" in result.stderr) == (code, code != 0)
+
+
+def test_a_check_of_the_configuration_reads_the_admin_token(binaries, tmp_path):
+    (tmp_path / "admin-token").touch(0o600)
+    result = attempt(binaries / "cairn-master", f"--data={tmp_path}", "--check-config")
+    assert result.returncode == 2 and "admin-token" in result.stderr

@@ -1,6 +1,7 @@
 """Firewalls and the name service."""
 
 import json
+import signal
 import socket
 
 import pytest
@@ -42,6 +43,15 @@ def test_an_unreachable_standby_is_named_and_gets_no_handover(site):
         site.wait_finding(f"master {standby}", "cannot take over", "firewall")
         code, results = doctor(site)
         assert code == 1 and any(each["check"] == "ports" and standby in each["text"] for each in results)
+
+
+def test_a_standby_that_has_just_frozen_gets_no_handover(site):
+    site.heal()
+    leader, standby = site.leader(), site.standby()
+    site.processes[standby].send_signal(signal.SIGSTOP)
+    refused = site.cairn("master", "handover", standby)
+    site.processes[standby].send_signal(signal.SIGCONT)
+    assert "cannot take over" in refused.stderr and site.leader() == leader
 
 
 def test_a_leader_that_only_its_own_host_reaches_yields(site):
