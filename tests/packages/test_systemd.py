@@ -82,7 +82,7 @@ def test_the_old_release_installs_and_joins(host):
         systemctl enable --now cairn-master""")
     host.wait("cairn token create --role chunkserver | cairn join -")
     host.run("install -d -o cairn -g cairn /srv/cairn/disk1; systemctl enable --now cairn-chunkserver")
-    host.wait("cairn policy set / replicas=1")
+    host.wait("cairn policy set / replicas=1,write_quorum=1")
     host.run("""echo '127.0.0.1:9400 /mnt/cairn fuse.cairn _netdev,nofail,allow_other,bg 0 0' > /etc/fstab
         systemctl daemon-reload; systemctl enable remote-fs.target; systemctl start mnt-cairn.mount""")
     host.wait("echo old | dd of=/mnt/cairn/old conv=fsync")
