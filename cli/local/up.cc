@@ -160,7 +160,7 @@ Status StartParts(Context& context, LocalCluster& cluster, const UpOptions& opti
   // New ones register one after the other, so that the master numbers them as they are named here.
   std::vector<LocalPart*> known;
   for (LocalPart* part : chunkservers) {
-    if (std::filesystem::exists(cluster.layout().DataDirectory(part->name)) || !masters.CanServe()) {
+    if (std::error_code error; std::filesystem::exists(cluster.layout().DataDirectory(part->name) + "/IDENTITY", error) || !masters.CanServe()) {
       known.push_back(part);
       continue;
     }
