@@ -29,6 +29,9 @@ uint32_t BlockChecksum(ChunkId chunk, uint64_t block, std::span<const std::byte>
 // Checksum of a piece: as BlockChecksum but not padded. Equal to BlockChecksum when data is a full block.
 uint32_t PieceChecksum(ChunkId chunk, uint64_t block, std::span<const std::byte> data);
 
+// Turns the checksums of consecutive blocks of `from` into those of the same bytes in `to`, without the bytes. A wrong one stays wrong.
+void ConvertChecksums(ChunkId from, ChunkId to, uint64_t first_block, std::span<uint32_t> checksums);
+
 // Number of blocks that the byte range [offset, offset + length) touches; 0 for length 0.
 constexpr uint64_t BlocksTouched(uint64_t offset, uint64_t length) {
   return length == 0 ? 0 : (offset + length - 1) / kBlockBytes - offset / kBlockBytes + 1;

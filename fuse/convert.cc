@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include "client/file_mode.h"
+#include "common/snapshot_inodes.h"
 
 namespace cairn::fuse {
 namespace {
@@ -44,7 +45,7 @@ client::FileType TypeOfMode(mode_t mode) {
 
 struct stat ToStat(const client::Attributes& attr, fuse_ino_t ino) {
   struct stat result {};
-  result.st_ino = ino;
+  result.st_ino = StatInode(ino);
   result.st_mode = ModeOfType(attr.type) | (attr.mode & 07777);
   result.st_nlink = attr.nlink;
   result.st_uid = attr.uid;

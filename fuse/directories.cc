@@ -11,6 +11,7 @@
 #include <memory>
 #include <vector>
 
+#include "common/snapshot_inodes.h"
 #include "fuse/file_system.h"
 
 namespace cairn::fuse {
@@ -52,7 +53,7 @@ class Listing {
 // Without a node id the kernel takes just name, number and type.
 fuse_entry_param NameOnly(fuse_ino_t ino, client::FileType type) {
   fuse_entry_param param{};
-  param.attr.st_ino = ino;
+  param.attr.st_ino = StatInode(ino);
   param.attr.st_mode = ModeOfType(type);
   return param;
 }

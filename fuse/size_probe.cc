@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "client/interrupt.h"
+#include "common/snapshot_inodes.h"
 
 namespace cairn::fuse {
 namespace {
@@ -25,7 +26,7 @@ int OpenPrivately(int directory, const std::string& path) {
 void ClosePrivately(int fd) { syscall(SYS_close, fd); }
 
 std::optional<struct statx> ProbeStat(int fd, const std::string& path, int sync) {
-  struct statx info{};
+  struct statx info {};
   if (syscall(SYS_statx, fd, path.c_str(), AT_EMPTY_PATH | sync, STATX_SIZE | STATX_INO, &info) != 0)
     return std::nullopt;
   return info;
@@ -35,7 +36,7 @@ std::optional<struct statx> ProbeStat(int fd, const std::string& path, int sync)
 std::optional<uint64_t> CachedSizeAt(const std::string& descriptor, InodeId inode) {
   if (descriptor.empty()) return std::nullopt;
   const auto info = ProbeStat(AT_FDCWD, descriptor, AT_STATX_DONT_SYNC);
-  if (!info || info->stx_ino != inode.value()) return std::nullopt;
+  if (!info || info->stx_ino != StatInode(inode.value())) return std::nullopt;
   return info->stx_size;
 }
 

@@ -16,6 +16,7 @@
 #include "master/recovery/lineage.h"
 #include "master/recovery/restore_report.h"
 #include "master/replication/log_position.h"
+#include "master/state/adoption.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/feed_log.h"
 #include "master/state/keys.h"
@@ -37,6 +38,20 @@ constexpr int kShift = 5;  // 31 million a second; 63 bits last for thousands of
 uint64_t Ahead(uint64_t limit, int64_t wall_ns, int shift) {
   const uint64_t by_clock = static_cast<uint64_t>(std::max<int64_t>(wall_ns, 0)) >> shift;
   return by_clock > limit ? by_clock : limit + kIdJump;
+}
+
+// They may have been finished and written since. On record they would be erased; unknown, they can be adopted.
+void ForgetUnfinishedForks(MetaTxn* txn, uint64_t log_index) {
+  for (const ChunkId chunk : DeletingChunks(*txn, {}, SIZE_MAX)) {
+    const auto record = ChunkRecordOf(*txn, chunk);
+    if (!record || !record->has_lineage() || record->sealed().epoch() != 0) continue;
+    for (const uint32_t member : record->members()) {
+      proto::LogCommand command;
+      command.mutable_chunk_erased()->set_chunk(chunk.value());
+      command.mutable_chunk_erased()->set_server(member);
+      StateMachine().Apply(command, log_index, txn);
+    }
+  }
 }
 
 // Makes a store that may serve out of a copy of `backup`.
@@ -108,6 +123,8 @@ Status MoveIdsAhead(MetaStore* store) {
                   "the backup refuses new id ranges: " + result.reply.status().message());
   SetAppliedIndex(index, &txn);
   NoteLostDisk(&txn, ServerId{}, Epoch(reserve->epochs_below()));
+  BeginAdoption(&txn, reserve->inodes_below());
+  ForgetUnfinishedForks(&txn, index);
   RestartFeeds(&txn, Uuid::Random().low);
   txn.Put(Family::kMeta, kTailBootKey, kRestored);
   if (const auto position = txn.Get(Family::kMeta, kLogPositionKey)) {

@@ -9,7 +9,9 @@
 #include <vector>
 
 #include "chunkserver/control/proto_values.h"
+#include "chunkserver/control/sharing.h"
 #include "chunkserver/service/request_handler.h"
+#include "common/lineage_proto.h"
 #include "common/net/address.h"
 #include "common/replication/range_digest.h"
 
@@ -19,6 +21,15 @@ namespace {
 constexpr int kMaxSources = 64;
 constexpr uint32_t kMaxListed = 2000;  // in one answer
 constexpr uint32_t kMaxDigestedBytes = 1u << 20;  // other commands wait meanwhile
+
+Status AddSources(const google::protobuf::RepeatedPtrField<proto::ServerAddress>& sources, SyncTask* task) {
+  if (sources.size() > kMaxSources) return {StatusCode::kInvalidArgument, "a sync names " + std::to_string(sources.size()) + " sources"};
+  for (const proto::ServerAddress& source : sources) {
+    CAIRN_RETURN_IF_ERROR(net::ParseHostPort(source.address()).status());
+    task->sources.push_back({ServerId{source.server()}, source.address()});
+  }
+  return Status::Ok();
+}
 
 Result<SyncTask> CheckSync(ChunkId chunk, const proto::SyncCommand& command) {
   SyncTask task;
@@ -33,15 +44,8 @@ Result<SyncTask> CheckSync(ChunkId chunk, const proto::SyncCommand& command) {
     return Status(StatusCode::kInvalidArgument,
                   "a sync to a length of " + std::to_string(task.length) + " bytes");
   }
-  if (command.sources_size() > kMaxSources) {
-    return Status(StatusCode::kInvalidArgument,
-                  "a sync names " + std::to_string(command.sources_size()) + " sources");
-  }
-  for (const proto::ServerAddress& source : command.sources()) {
-    const Result<net::HostPort> address = net::ParseHostPort(source.address());
-    if (!address.ok()) return address.status();
-    task.sources.push_back({ServerId{source.server()}, source.address()});
-  }
+  task.lineage = LineageOf(command.lineage());
+  CAIRN_RETURN_IF_ERROR(AddSources(command.sources(), &task));
   return task;
 }
 
@@ -54,7 +58,23 @@ Result<SyncTask> CheckFork(ChunkId chunk, const proto::ForkCommand& command) {
   task.base = {task.epoch, command.stamp().seq()};
   task.length = command.length();
   task.fork_of = LocalSource{ChunkId{command.source()}, FromProto(command.stamp())};
+  task.lineage = LineageOf(command.lineage());
+  CAIRN_RETURN_IF_ERROR(AddSources(command.holders(), &task));
   return task;
+}
+
+Status ReadAside(const DiskSet& disks, uint64_t offset, replication::ReplicaInfo* info, proto::ChunkResult* result) {
+  constexpr uint32_t kAsidePieceBytes = 256u << 10;
+  if (offset % kAsidePieceBytes != 0) return {StatusCode::kInvalidArgument, "a piece begins at a multiple of 256 KiB"};
+  CAIRN_ASSIGN_OR_RETURN(const ReadData read, disks.ReadAside({info->chunk, Stamp{}, /*exact=*/false, offset, kAsidePieceBytes}));
+  info->accepted = read.stamp;
+  info->length = read.chunk_length;
+  if (!read.data.empty()) result->set_data(read.data.bytes.data(), read.data.size());
+  return Status::Ok();
+}
+
+void AddAllocation(const DiskSet& disks, ChunkId chunk, proto::ChunkResult* result) {
+  if (const auto allocated = disks.AllocatedBytes(chunk); allocated.ok()) result->set_allocated_bytes(*allocated);
 }
 
 Status AddDigests(DiskSet& disks, ChunkId chunk, const proto::DigestCommand& command, proto::ChunkResult* result) {
@@ -267,6 +287,7 @@ proto::ChunkResult CommandExecutor::ExecuteQuick(const proto::ChunkCommand& comm
         status =
             disks_->Begin(chunk, Epoch{command.begin().epoch()}, FromProto(command.begin().base()), &info);
         if (status.ok() && command.begin().as_it_is()) status = disks_->TakeAsItIs(chunk);
+        if (status.ok()) AddAllocation(*disks_, chunk, &result);
         *wants_flush = status.ok() && command.begin().durable();
         break;
       case proto::ChunkCommand::kSeal:
@@ -291,6 +312,12 @@ proto::ChunkResult CommandExecutor::ExecuteQuick(const proto::ChunkCommand& comm
         break;
       case proto::ChunkCommand::kDigest:
         status = AddDigests(*disks_, chunk, command.digest(), &result);
+        break;
+      case proto::ChunkCommand::kSharing:
+        status = MeasureSharing(*disks_, command.sharing(), result.mutable_sharing());
+        break;
+      case proto::ChunkCommand::kReadAside:
+        status = ReadAside(*disks_, command.read_aside().offset(), &info, &result);
         break;
       case proto::ChunkCommand::kOutvote:
         status = disks_->MarkOutvoted(chunk);

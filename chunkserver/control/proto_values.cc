@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/escape.h"
+#include "common/lineage_proto.h"
 
 namespace cairn::chunkserver {
 
@@ -37,6 +38,7 @@ void ToProto(const replication::ReplicaInfo& info, proto::ReplicaInfoProto* to) 
   if (info.floor) to->set_epoch_floor(info.floor->value());
   to->set_corrupt(info.corrupt);
   to->set_missed(info.missed);
+  if (info.lineage.inode) StoreLineage(info.lineage, to->mutable_lineage());
 }
 
 void ToProto(const DiskStatus& disk, proto::DiskInfo* to) {

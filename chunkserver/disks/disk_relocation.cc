@@ -64,6 +64,43 @@ Result<uint32_t> DiskSet::DiskBeside(size_t from, uint64_t bytes) const {
                                           " MiB of room; add a disk, or drain the server");
 }
 
+std::optional<DiskSet::Relative> DiskSet::NearestRelative(ChunkId chunk, ChunkId family,
+                                                          const std::function<bool(const Relative&)>& eligible) const {
+  // One that is being written would change during the copy.
+  const auto distance = [chunk](const ReplicaInfo& info) {
+    return std::pair(info.sealed < info.accepted.epoch && info.durable != info.accepted,
+                     std::max(chunk, info.chunk).value() - std::min(chunk, info.chunk).value());
+  };
+  std::optional<Relative> nearest;
+  for (uint32_t disk = 0; family && disk < slots_.size(); ++disk) {
+    if (!FailureOf(disk).ok() || !HangOf(disk).ok() || draining(disk)) continue;
+    const StoreUsage usage = ExpectedUsage(disk, 0);
+    for (const ReplicaInfo& info : slots_[disk].disk.store->Lenders(family)) {
+      const bool full = slots_.size() > 1 && usage.free_bytes + usage.reclaimable_bytes <= usage.reserve_bytes + info.length / 8;
+      if (full || info.chunk == chunk || Locate(info.chunk) != static_cast<int>(disk) || !eligible({disk, info})) continue;
+      if (!nearest || distance(info) < distance(nearest->info)) nearest = {disk, info};
+    }
+  }
+  return nearest;
+}
+
+std::optional<ReplicaInfo> DiskSet::PlaceWithRelative(ChunkId chunk, ChunkId family, ChunkId only) {
+  const int own = Locate(chunk);
+  const bool placed = own >= 0 && FailureOf(static_cast<uint32_t>(own)).ok();
+  const auto relative = NearestRelative(chunk, family, [&](const Relative& each) {
+    return (!placed || static_cast<int>(each.disk) == own) && (!only || each.info.chunk == only);
+  });
+  if (!relative) return std::nullopt;
+  if (placed) return relative->info;
+  Shard& shard = ShardOf(chunk);
+  std::lock_guard lock(shard.mu);
+  const auto found = shard.disk_of.find(chunk);
+  const int now = found == shard.disk_of.end() ? -1 : static_cast<int>(found->second);
+  if (now != own || shard.moving.contains(chunk) || awaits_master_.load(std::memory_order_acquire)) return std::nullopt;
+  shard.disk_of[chunk] = relative->disk;
+  return relative->info;
+}
+
 Status DiskSet::CopyReplica(ChunkStore& from, ChunkStore& to, const ReplicaInfo& info, RateLimiter* limiter) const {
   for (uint64_t offset = 0; offset < info.length; offset += kPieceBytes) {
     const auto length = static_cast<uint32_t>(std::min<uint64_t>(kPieceBytes, info.length - offset));
@@ -74,7 +111,7 @@ Status DiskSet::CopyReplica(ChunkStore& from, ChunkStore& to, const ReplicaInfo&
       return {StatusCode::kBusy, "chunk " + ToString(info.chunk) + " changed while it was copied"};
     for (uint64_t at = 0; at < read.data.size(); at += kRunBytes) {
       const auto run = read.data.bytes.subspan(at, std::min<uint64_t>(kRunBytes, read.data.size() - at));
-      if (AllZero(run)) continue;
+      if (AllZero(run) && !info.lineage.family) continue;  // a relative may have data there
       const std::span<const uint32_t> checksums(read.checksums);
       CAIRN_RETURN_IF_ERROR(to.SyncWrite(info.chunk, offset + at, run,
                                          checksums.subspan(at / kBlockBytes, BlocksTouched(0, run.size()))));
@@ -140,7 +177,10 @@ Status DiskSet::Relocate(ChunkId chunk, size_t from, RateLimiter* limiter) {
   if (before.tombstone) return {StatusCode::kBusy, "it is being deleted"};
   if (before.corrupt) return {StatusCode::kCorrupt, "it holds a damaged block; it moves when that is repaired"};
   CAIRN_ASSIGN_OR_RETURN(const uint64_t bytes, old_store.AllocatedBytes(chunk));
-  CAIRN_ASSIGN_OR_RETURN(const uint32_t target, DiskBeside(from, bytes));
+  const auto relative = NearestRelative(chunk, before.lineage.family, [&](const Relative& each) {
+    return each.disk != from && slots_[each.disk].disk.storage_class == slots_[from].disk.storage_class;
+  });
+  CAIRN_ASSIGN_OR_RETURN(const uint32_t target, relative ? Result<uint32_t>(relative->disk) : DiskBeside(from, bytes));
   ChunkStore& new_store = *slots_[target].disk.store;
   if (old_store.amnesic() || new_store.amnesic())
     return {StatusCode::kBusy, "a disk may have forgotten changes, and the master was not told yet"};
@@ -166,7 +206,9 @@ Status DiskSet::Relocate(ChunkId chunk, size_t from, RateLimiter* limiter) {
     return cleared.WithContext("an older copy on " + slots_[target].disk.path + " is in the way");
   CAIRN_RETURN_IF_ERROR(new_store.SyncStart(chunk, epoch, before.accepted, before.length));
   ReplicaInfo copy;
-  Status status = CopyReplica(old_store, new_store, before, limiter);
+  const ReplicaInfo lender = relative ? relative->info : ReplicaInfo{};
+  Status status = new_store.SyncPrepare(chunk, {before.lineage, lender.chunk, lender.accepted, /*zeros_are_holes=*/true});
+  if (status.ok()) status = CopyReplica(old_store, new_store, before, limiter);
   if (status.ok()) {
     status = new_store.SyncFinish(chunk, before.accepted, &copy);
   } else {

@@ -401,6 +401,21 @@ Status DiskSet::SyncStart(ChunkId chunk, Epoch epoch, Stamp base, uint64_t lengt
   return store->SyncStart(chunk, epoch, base, length);
 }
 
+Status DiskSet::SyncPrepare(ChunkId chunk, const SyncPlan& plan) {
+  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));
+  return store->SyncPrepare(chunk, plan);
+}
+
+Result<std::vector<PlacedBlocks>> DiskSet::Placement(ChunkId chunk, Stamp stamp) const {
+  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));
+  return store->Placement(chunk, stamp);
+}
+
+Result<ReadData> DiskSet::ReadAside(const wire::ReadRequest& request) const {
+  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(request.chunk));
+  return store->ReadAside(request);
+}
+
 Status DiskSet::SyncWrite(ChunkId chunk, uint64_t offset, std::span<const std::byte> data,
                           std::span<const uint32_t> checksums) {
   CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));

@@ -21,6 +21,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <set>
 #include <shared_mutex>
 #include <span>
@@ -129,9 +130,14 @@ class DiskSet {
                                             uint64_t* chunk_length) const;
   Result<wire::ExtentsReply> Extents(const wire::ExtentsRequest& request) const;
   Result<uint64_t> AllocatedBytes(ChunkId chunk) const;
+  Result<std::vector<PlacedBlocks>> Placement(ChunkId chunk, Stamp stamp) const;
+  Result<ReadData> ReadAside(const wire::ReadRequest& request) const;
   // *disk: the store whose segments the map names.
   Result<LocalMap> MapLocally(const wire::LocalMapRequest& request, const ChunkStore** disk) const;
   Status SyncStart(ChunkId chunk, Epoch epoch, Stamp base, uint64_t length);
+  // Before SyncStart: the nearest relative that the chunk can borrow from, or just `only`. A new chunk is placed on its disk.
+  std::optional<replication::ReplicaInfo> PlaceWithRelative(ChunkId chunk, ChunkId family, ChunkId only);
+  Status SyncPrepare(ChunkId chunk, const SyncPlan& plan);
   Status SyncWrite(ChunkId chunk, uint64_t offset, std::span<const std::byte> data,
                    std::span<const uint32_t> checksums);
   // Is there room for `bytes` of sync data on the chunk's disk? kNoSpace, with the numbers, before anything is fetched.
@@ -209,6 +215,12 @@ class DiskSet {
   Result<uint32_t> DiskForNewChunk() const;
   // The disk with most room that may take what is on `from`.
   Result<uint32_t> DiskBeside(size_t from, uint64_t bytes) const;
+  // Among the disks that are `eligible`, take new data, and have room.
+  struct Relative {
+    uint32_t disk;
+    replication::ReplicaInfo info;
+  };
+  std::optional<Relative> NearestRelative(ChunkId chunk, ChunkId family, const std::function<bool(const Relative&)>& eligible) const;
   class Moving;
   // A copy in the state `old` that is not the one that is served; while the chunk is `moving`. kBusy: it may still be needed.
   Status EraseOld(ChunkId chunk, size_t disk, const replication::ReplicaInfo& old);

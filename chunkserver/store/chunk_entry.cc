@@ -43,6 +43,8 @@ ChunkEntry NextEntry(const ChunkEntry* old, const Record& record, const SegmentL
   entry.last_end = place.end;
   if (record.type == RecordType::kMap) {
     entry.map_at = place.begin;
+    entry.lineage = record.lineage;
+    entry.map_bytes = record.lineage.family ? place.end.offset - place.begin.offset : 0;
     entry.end_block = 0;
   }
   if (record.drop_begin < record.drop_end && record.drop_end >= entry.end_block) {
@@ -53,6 +55,16 @@ ChunkEntry NextEntry(const ChunkEntry* old, const Record& record, const SegmentL
       entry.end_block = std::max(entry.end_block, extent.end_block());
   }
   return entry;
+}
+
+Record StateOf(ChunkId chunk, const ChunkEntry& entry) {
+  Record record;
+  record.chunk = chunk;
+  record.state = entry.state;
+  record.damage = entry.damage;
+  record.first_segment = entry.first_segment;
+  record.quarantine_until = entry.quarantine_until;
+  return record;
 }
 
 std::string EncodeEntry(const ChunkEntry& entry) {
@@ -81,6 +93,10 @@ std::string EncodeEntry(const ChunkEntry& entry) {
   out.U64(entry.pending.seq);
   out.U64(entry.pending_end.Pack());
   out.U16(entry.ordinal);
+  if (entry.lineage != replication::Lineage{}) {
+    WriteLineage(entry.lineage, &out);
+    out.U32(entry.map_bytes);
+  }
   return std::string(out.view());
 }
 
@@ -114,6 +130,10 @@ std::optional<ChunkEntry> DecodeEntry(std::string_view text) {
   entry.pending = stamp();
   entry.pending_end = LogPosition::Unpack(in.U64());
   if (in.left() != 0) entry.ordinal = in.U16();  // older versions said no more
+  if (in.left() != 0) {
+    entry.lineage = ReadLineage(&in);
+    entry.map_bytes = in.U32();
+  }
   if (!in.ok() || in.left() != 0) return std::nullopt;
   return entry;
 }

@@ -30,12 +30,17 @@ struct ChunkEntry {
   Stamp durable;
   Stamp pending;
   LogPosition pending_end;
+  replication::Lineage lineage;
+  uint32_t map_bytes = 0;  // in a family: of the record at map_at
   bool operator==(const ChunkEntry&) const = default;
 };
 
 Stamp DurableStamp(const ChunkEntry& entry, LogPosition synced);
 // The entry after `record`, which lies at `place`.
 ChunkEntry NextEntry(const ChunkEntry* old, const Record& record, const SegmentLog::Place& place);
+
+// A record that changes nothing.
+Record StateOf(ChunkId chunk, const ChunkEntry& entry);
 
 std::string EncodeEntry(const ChunkEntry& entry);
 std::optional<ChunkEntry> DecodeEntry(std::string_view text);
@@ -50,7 +55,9 @@ struct Grave {
   uint32_t last_segment = 0;
 };
 
-// What a segment holds.
+inline constexpr uint64_t kMovedHeadBytes = kRecordHeaderBytes + 24;  // of a record with one extent of one block
+
+// What a segment holds. Shared bytes count once. A family's extents are moved together and do not count; its maps do, as so many heads.
 struct SegmentUse {
   uint64_t bytes = 0;    // that extents refer to; the rest of its payload is dead
   uint64_t extents = 0;  // that refer to them. Each needs the head of a record, wherever its bytes are

@@ -129,6 +129,22 @@ struct LocalMap {
   std::shared_ptr<const void> pin;  // while this lives, none of the bytes is given back
 };
 
+struct SyncPlan {
+  replication::Lineage lineage;
+  // A relative on this disk. The shadow then begins as a view of its blocks, and shares those that stay equal. The sync fails with
+  // kStaleReplica if the lender changes meanwhile.
+  ChunkId lender;
+  Stamp lender_stamp;
+  bool zeros_are_holes = false;
+};
+
+// Consecutive blocks of a chunk that lie together. Equal addresses on one disk mean the same stored block.
+struct PlacedBlocks {
+  uint64_t first = 0;
+  uint64_t end = 0;
+  uint64_t address = 0;  // of the first, in bytes
+};
+
 class ChunkStore {
  public:
   static Result<std::unique_ptr<ChunkStore>> Open(const StoreOptions& options);
@@ -215,6 +231,12 @@ class ChunkStore {
   // What the holes of the chunk leave of its length, in whole blocks.
   virtual Result<uint64_t> AllocatedBytes(ChunkId chunk) const = 0;
 
+  // `stamp`: exactly that, or zero for any.
+  virtual Result<std::vector<PlacedBlocks>> Placement(ChunkId chunk, Stamp stamp) const {
+    return Status(StatusCode::kNotSupported, "this store shares no blocks");
+  }
+  // A verified read at any stamp, also of a replica in quarantine.
+  virtual Result<ReadData> ReadAside(const wire::ReadRequest& request) const { return Status(StatusCode::kNotSupported, "this store has no quarantine"); }
   // kNotSupported: not of this store, or not of this chunk.
   virtual Result<LocalMap> MapLocally(const wire::LocalMapRequest& request) const {
     return Status(StatusCode::kNotSupported, "this store has no files to read");
@@ -235,6 +257,10 @@ class ChunkStore {
   // (which begins as a view of the present bytes), Finish makes it durable and swaps it in together with its
   // stamp. One sync per chunk.
   virtual Status SyncStart(ChunkId chunk, Epoch epoch, Stamp base, uint64_t length) = 0;
+  // Optional, before the first SyncWrite.
+  virtual Status SyncPrepare(ChunkId chunk, const SyncPlan& plan) { return Status::Ok(); }
+  // The undamaged replicas that a chunk of the family may borrow from.
+  virtual std::vector<replication::ReplicaInfo> Lenders(ChunkId family) const { return {}; }
   virtual Status SyncWrite(ChunkId chunk, uint64_t offset, std::span<const std::byte> data,
                            std::span<const uint32_t> checksums) = 0;
   virtual Status SyncFinish(ChunkId chunk, Stamp base, replication::ReplicaInfo* info) = 0;

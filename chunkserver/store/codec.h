@@ -9,6 +9,8 @@
 #include <string_view>
 #include <vector>
 
+#include "common/replication/types.h"
+
 namespace cairn::chunkserver {
 
 static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__,
@@ -73,5 +75,11 @@ class ByteReader {
   std::span<const std::byte> bytes_;
   bool ok_ = true;
 };
+
+inline void WriteLineage(const replication::Lineage& lineage, ByteWriter* out) {
+  for (const uint64_t value : {lineage.family.value(), lineage.inode.value(), lineage.index, lineage.seq}) out->U64(value);
+}
+
+inline replication::Lineage ReadLineage(ByteReader* in) { return {ChunkId(in->U64()), InodeId(in->U64()), in->U64(), in->U64()}; }
 
 }  // namespace cairn::chunkserver

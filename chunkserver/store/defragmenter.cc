@@ -90,7 +90,9 @@ Result<std::optional<Defragmenter::Window>> Defragmenter::FindWindow() {
     if (!WorthDefragmenting(entry) || blocks.begin >= entry.end_block) {
       chunk_ = {};
     } else if (AvoidableSeeks(view.extents) >= kMinSeeks) {
-      return std::optional(Window{chunk_, blocks, std::move(view.extents)});
+      CAIRN_ASSIGN_OR_RETURN(const bool shared,
+                             index_.families().MayShare({entry.lineage.family, view.extents}));
+      if (!shared) return std::optional(Window{chunk_, blocks, std::move(view.extents)});
     }
   }
   return std::optional<Window>();

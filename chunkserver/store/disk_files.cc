@@ -69,10 +69,10 @@ Result<std::map<std::string, std::string>> ReadFields(const std::string& directo
   std::string value;
   while (lines >> key >> value) fields[key] = value;
   const auto format = fields.find(kind);
-  if (format == fields.end() || format->second != std::to_string(kStoreFormatVersion)) {
+  if (format == fields.end() || (format->second != std::to_string(kStoreFormatVersion) && format->second != std::to_string(kSharingFormatVersion))) {
     return Status(StatusCode::kVersionMismatch,
                   path + " has format " + (format == fields.end() ? "unknown" : format->second) +
-                      ", this program reads format " + std::to_string(kStoreFormatVersion) +
+                      ", this program reads format " + std::to_string(kStoreFormatVersion) + " or " + std::to_string(kSharingFormatVersion) +
                       ": use the version of Cairn that wrote it, or an empty directory");
   }
   return fields;
@@ -124,7 +124,7 @@ Status MakeDirectories(const std::string& directory, StoreEnv* env) {
 Result<DiskIdentity> ReadIdentity(const std::string& directory) {
   CAIRN_ASSIGN_OR_RETURN(const auto fields, ReadFields(directory, kIdentity, "cairn-disk"));
   DiskIdentity identity;
-  identity.format_version = kStoreFormatVersion;
+  identity.format_version = static_cast<uint32_t>(std::stoul(fields.at("cairn-disk")));
   const auto server = fields.find("server");
   uint32_t number = 0;
   if (!ParseUuid(fields, "disk", &identity.disk) || !ParseUuid(fields, "cluster", &identity.cluster) ||
@@ -139,7 +139,7 @@ Result<DiskIdentity> ReadIdentity(const std::string& directory) {
 
 Status WriteIdentity(const std::string& directory, const DiskIdentity& identity, StoreEnv* env) {
   return WriteFields(directory, kIdentity,
-                     {{"cairn-disk", std::to_string(kStoreFormatVersion)},
+                     {{"cairn-disk", std::to_string(std::max(identity.format_version, kStoreFormatVersion))},
                       {"disk", identity.disk.ToString()},
                       {"cluster", identity.cluster.ToString()},
                       {"server_uuid", identity.server_uuid.ToString()},

@@ -14,6 +14,8 @@
 namespace cairn::chunkserver {
 
 inline constexpr uint32_t kStoreFormatVersion = 2;
+// IDENTITY names this from the first record with a lineage on. Older programs would take such a record for damage.
+inline constexpr uint32_t kSharingFormatVersion = 3;
 
 struct DiskState {
   Uuid boot;             // of the machine when the store was opened

@@ -2,6 +2,8 @@
 // Defragmenting moves blocks by the same records.
 #include <algorithm>
 #include <iterator>
+#include <set>
+#include <utility>
 
 #include "chunkserver/store/evacuation.h"
 #include "common/check.h"
@@ -19,16 +21,6 @@ bool Continues(const Extent& extent, const Extent& next) {
   return extent.end_block() == next.block && extent.bytes % kBlockBytes == 0;
 }
 
-Record StateOf(ChunkId chunk, const ChunkEntry& entry) {
-  Record record;
-  record.chunk = chunk;
-  record.state = entry.state;
-  record.damage = entry.damage;
-  record.first_segment = entry.first_segment;
-  record.quarantine_until = entry.quarantine_until;
-  return record;
-}
-
 }  // namespace
 
 void Evacuator::ReportDamageTo(DamageSink report) {
@@ -37,6 +29,99 @@ void Evacuator::ReportDamageTo(DamageSink report) {
 }
 
 Status Evacuator::Evacuate(uint32_t number, ReclaimPace& pace) {
+  CAIRN_RETURN_IF_ERROR(EvacuateFamilies(number, pace));
+  CAIRN_RETURN_IF_ERROR(EvacuateRecords(number, pace));
+  return EvacuateFamilies(number, pace);  // of forks that were made meanwhile
+}
+
+Status Evacuator::EvacuateFamilies(uint32_t number, ReclaimPace& pace) {
+  if (index_->segments().Get(number).bytes == 0) return Status::Ok();
+  const auto families = index_->families().In(number);
+  if (!families.ok()) return directory_.IndexError(families.status());
+  for (const ChunkId family : *families) {
+    auto shared = SharedBlocks::Collect(*index_, family, number);  // a block that this misses keeps the segment
+    if (!shared.ok()) return directory_.IndexError(shared.status());
+    if (shared->by_offset().empty()) continue;
+    {
+      // To stop between two members would leave the blocks in both places.
+      const WriteGuard lock(writer_);
+      CAIRN_RETURN_IF_ERROR(CheckRoomToMove(shared->cost_bytes()));
+    }
+    std::vector<Extent> part;
+    uint64_t bytes = 0;
+    for (const auto& [offset, block] : shared->by_offset()) {
+      AppendBlock({block.number, block.bytes, {number, offset}, {block.checksum}}, &part);
+      bytes += block.bytes;
+      if (bytes < kMovePartBytes && offset != shared->by_offset().rbegin()->first) continue;
+      CAIRN_RETURN_IF_ERROR(MoveShared(family, std::exchange(part, {}), &*shared));
+      bytes = 0;
+      pace.RestFromMoving();
+    }
+    CAIRN_RETURN_IF_ERROR(RemapMembers(family, *shared));
+  }
+  return Status::Ok();
+}
+
+Status Evacuator::MoveShared(ChunkId family, std::vector<Extent> extents, SharedBlocks* shared) {
+  std::vector<std::byte> data;
+  std::vector<Extent> readable;
+  for (Extent& extent : extents) {
+    std::vector<std::byte> bytes(extent.bytes);
+    const bool read = log_->Read(extent.at, bytes).ok();
+    for (uint32_t skip = 0; skip < extent.bytes; skip += kBlockBytes) {
+      SharedBlocks::Block& block = shared->by_offset().at(extent.at.offset + skip);
+      block.damaged = !read || BlockChecksum(family, block.number, std::span(bytes).subspan(skip, block.bytes)) != block.checksum;
+    }
+    if (!read) continue;
+    data.insert(data.end(), bytes.begin(), bytes.end());
+    readable.push_back(std::move(extent));
+  }
+  const WriteGuard lock(writer_);
+  CAIRN_RETURN_IF_ERROR(directory_.CheckWritable());
+  const auto now = index_->families().Find(family);
+  if (!now.ok()) return directory_.IndexError(now.status());
+  if (now->members.empty() || readable.empty()) return Status::Ok();
+  const ChunkId writer = now->members.front();  // every record is of some chunk
+  CAIRN_ASSIGN_OR_RETURN(const PresentReplica present, writer_.Load(writer));
+  Record shadow = StateOf(writer, present.entry.value());
+  shadow.type = RecordType::kShadow;
+  shadow.extents = readable;
+  for (Extent& extent : shadow.extents) ConvertChecksums(family, writer, extent.block, extent.checksums);
+  const std::span<const std::byte> payload[] = {data};
+  CAIRN_RETURN_IF_ERROR(CommitMove(&shadow, payload));
+  for (size_t i = 0; i < readable.size(); ++i) {
+    for (uint32_t skip = 0; skip < readable[i].bytes; skip += kBlockBytes)
+      shared->by_offset().at(readable[i].at.offset + skip).moved_to = LogPosition::Unpack(shadow.extents[i].at.Pack() + skip);
+  }
+  return Status::Ok();
+}
+
+Status Evacuator::RemapMembers(ChunkId family, const SharedBlocks& shared) {
+  for (std::set<ChunkId> done;;) {
+    if (writer_.checkpoint_overdue()) CAIRN_RETURN_IF_ERROR(checkpointer_.CheckpointLocked());
+    const WriteGuard lock(writer_);
+    CAIRN_RETURN_IF_ERROR(directory_.CheckWritable());
+    const auto now = index_->families().Find(family);  // one that is still to do may have been forked
+    if (!now.ok()) return directory_.IndexError(now.status());
+    const auto member = std::ranges::find_if(now->members, [&](ChunkId chunk) { return !done.contains(chunk); });
+    if (member == now->members.end()) return Status::Ok();
+    done.insert(*member);
+    const auto view = index_->Survey(*member, {0, kAllBlocks});
+    if (!view.ok()) return directory_.IndexError(view.status());
+    std::vector<uint64_t> damaged;
+    Record map = StateOf(*member, view->entry.value());
+    map.type = RecordType::kMap;
+    map.extents = shared.Remap(view->extents, &damaged);
+    if (!damaged.empty()) {
+      CAIRN_LOG(Error, "{}: block {} of chunk {} is damaged", options_.directory, damaged.front(), ToString(*member));
+      if (report_damage_) report_damage_(*member, damaged.front() * kBlockBytes, kBlockBytes, "a block cannot be read, or does not match its checksum");
+      map.damage = std::max(map.damage, Damage::kBlocks);
+    }
+    if (map.extents != view->extents || map.damage != view->entry->damage) CAIRN_RETURN_IF_ERROR(writer_.Commit(&map, {}));
+  }
+}
+
+Status Evacuator::EvacuateRecords(uint32_t number, ReclaimPace& pace) {
   CAIRN_ASSIGN_OR_RETURN(const auto file, log_->File(number));
   CAIRN_ASSIGN_OR_RETURN(const uint64_t size, file->Size());
   SegmentScanner scanner(file, 0, size);
@@ -137,7 +222,7 @@ Status Evacuator::SayAgain(Record* record) {
   const uint64_t bytes = SizeOf(*record).total_bytes();
   CAIRN_RETURN_IF_ERROR(CheckRoomToMove(bytes));
   CAIRN_RETURN_IF_ERROR(writer_.Commit(record, {}));
-  planner_.NoteSaidAgain(bytes);
+  if (!record->lineage.family) planner_.NoteSaidAgain(bytes);  // the index counts a family's maps
   return Status::Ok();
 }
 
@@ -195,6 +280,11 @@ Result<Evacuator::LiveBytes> Evacuator::ReadLive(ChunkId chunk, const std::vecto
 
 Status Evacuator::MoveLive(ChunkId chunk, const LiveBytes& live) {
   CAIRN_ASSIGN_OR_RETURN(std::vector<Extent> parts, LiveParts(chunk, live.parts));
+  if (parts.empty()) return Status::Ok();
+  CAIRN_ASSIGN_OR_RETURN(const PresentReplica present, writer_.Load(chunk));
+  const auto shared = index_->families().MayShareIn(parts.front().at.segment, present.entry.value().lineage.family);
+  if (!shared.ok()) return directory_.IndexError(shared.status());
+  if (*shared) return Status::Ok();  // left to EvacuateFamilies
   std::sort(parts.begin(), parts.end(), [](const Extent& a, const Extent& b) { return a.block < b.block; });
   size_t next = 0;
   while (next < parts.size()) {
@@ -283,6 +373,9 @@ Result<std::optional<uint64_t>> Evacuator::Defragment() {
   const auto now = index_->Survey(window.chunk, window.blocks);
   if (!now.ok()) return directory_.IndexError(now.status());
   if (!now->entry || now->extents != window.extents) return Step(0);  // that change has queued the chunk again
+  const auto shared = index_->families().MayShare({now->entry->lineage.family, now->extents});
+  if (!shared.ok()) return directory_.IndexError(shared.status());
+  if (*shared) return Step(0);
   if (rewrite.code() == StatusCode::kCorrupt) {
     CAIRN_ASSIGN_OR_RETURN(const PresentReplica present, writer_.Load(window.chunk));
     CAIRN_RETURN_IF_ERROR(writer_.MarkDamagedLocked(window.chunk, present, Damage::kBlocks));

@@ -16,6 +16,7 @@
 #include "chunkserver/store/reclaim_pace.h"
 #include "chunkserver/store/reclaim_planner.h"
 #include "chunkserver/store/record_writer.h"
+#include "chunkserver/store/shared_blocks.h"
 #include "chunkserver/store/store_files.h"
 
 namespace cairn::chunkserver {
@@ -73,6 +74,12 @@ class Evacuator {
     std::map<uint32_t, Part> by_offset;  // in the segment
   };
 
+  // A family's blocks are written once as shadows, and then each member gets a map that names them.
+  Status EvacuateFamilies(uint32_t number, ReclaimPace& pace) CAIRN_REQUIRES(checkpoint_lock);
+  Status MoveShared(ChunkId family, std::vector<Extent> extents, SharedBlocks* shared)
+      CAIRN_REQUIRES(checkpoint_lock);
+  Status RemapMembers(ChunkId family, const SharedBlocks& shared) CAIRN_REQUIRES(checkpoint_lock);
+  Status EvacuateRecords(uint32_t number, ReclaimPace& pace) CAIRN_REQUIRES(checkpoint_lock);
   Status EvacuateRecord(const Record& record, LogPosition begin) CAIRN_REQUIRES(checkpoint_lock);
   Status EvacuateWritten(ChunkId chunk, const Written& written) CAIRN_REQUIRES(checkpoint_lock);
   Result<LiveBytes> ReadLive(ChunkId chunk, const std::vector<Extent>& extents)

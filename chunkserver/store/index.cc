@@ -49,6 +49,7 @@ struct Index::Change {
   IndexBatch batch;
   std::map<uint32_t, Use> live;      // by segment
   std::vector<Extent> put;
+  std::vector<Extent> dropped;       // only of a chunk in a family
   std::vector<uint64_t> removed;     // by first block; where none was put instead
   int64_t blocks = 0;  // more held by extents than before
   std::optional<ChunkEntry> next;
@@ -183,6 +184,7 @@ Status Index::ReplaceExtents(const Record& record, const ChunkEntry& old, Change
       --use.extents;
       change->blocks -= static_cast<int64_t>(extent->end_block() - extent->block);
       change->removed.push_back(extent->block);
+      if (old.lineage.family) change->dropped.push_back(*extent);
       for (const Extent& part : rest) PutExtent(record.chunk, part, change);
     }
   }
@@ -196,6 +198,23 @@ Status Index::ReplaceExtents(const Record& record, const ChunkEntry& old, Change
   std::erase_if(change->removed, [&put](uint64_t block) { return std::binary_search(put.begin(), put.end(), block); });
   for (const uint64_t block : change->removed) change->batch.Delete(keys::ExtentAt(record.chunk, block));
   return Status::Ok();
+}
+
+Status Index::CountSharing(const Record& record, LogPosition at, const ChunkEntry& old, Change* change) {
+  const ChunkEntry next = change->next.value_or(ChunkEntry{});
+  for (const Extent& extent : change->dropped) ++change->live[extent.at.segment].extents;
+  std::vector<Extent> older;  // than the record, whose own payload nobody else has
+  for (const Extent& extent : change->put) {
+    if (next.lineage.family) --change->live[extent.at.segment].extents;
+    if (extent.at < at) older.push_back(extent);
+  }
+  CAIRN_ASSIGN_OR_RETURN(const auto shared,
+                         families_.SharedGrowth(record.chunk, {old.lineage.family, change->dropped}, {next.lineage.family, older}));
+  for (const auto& [segment, bytes] : shared) change->live[segment].bytes -= bytes;
+  if (next.map_at == old.map_at) return Status::Ok();
+  if (old.map_bytes != 0) change->live[old.map_at.segment].extents -= static_cast<int64_t>(old.map_bytes / kMovedHeadBytes);
+  change->live[at.segment].extents += static_cast<int64_t>(next.map_bytes / kMovedHeadBytes);
+  return families_.Enroll(record, old.lineage.family, at, &change->batch);
 }
 
 void Index::UpdateHotExtents(const Record& record, const Change& change) {
@@ -250,6 +269,8 @@ Status Index::Apply(const Record& record, const SegmentLog::Place& place) {
   } else if (old && old->quarantine_until != 0) {
     change.batch.Delete(keys::Quarantine(chunk));
   }
+  if (record.lineage.family || (old && old->lineage.family))
+    CAIRN_RETURN_IF_ERROR(CountSharing(record, place.begin, old.value_or(ChunkEntry{}), &change));
   memory_bytes_ += change.batch.MemoryBytes();
   CAIRN_RETURN_IF_ERROR(db_->Write(change.batch));
 
@@ -336,6 +357,8 @@ Status Index::DropGrave(ChunkId chunk) {
 Status Index::ForgetSegment(uint32_t number) {
   IndexBatch batch;
   batch.Delete(keys::Segment(number));
+  CAIRN_ASSIGN_OR_RETURN(const std::vector<ChunkId> sharing, families_.In(number));
+  for (const ChunkId family : sharing) batch.Delete(keys::SharedIn(number, family));
   CAIRN_RETURN_IF_ERROR(db_->Write(batch));
   used_ -= segments_.Get(number).bytes;
   segments_.Erase(number);

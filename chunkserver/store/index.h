@@ -25,6 +25,7 @@
 
 #include "chunkserver/store/chunk_entry.h"
 #include "chunkserver/store/entry_cache.h"
+#include "chunkserver/store/families.h"
 #include "chunkserver/store/hot_extents.h"
 #include "chunkserver/store/seen_chunks.h"
 #include "chunkserver/store/segment_log.h"
@@ -71,6 +72,7 @@ class Index {
   enum class Heat : bool { kCounts, kUnchanged };  // kUnchanged: the change that it is for will ask again
   Result<Touched> Touch(ChunkId chunk, std::span<const BlockRange> ranges, Heat heat = Heat::kCounts);
   const SegmentTable& segments() const { return segments_; }  // from any thread
+  const Families& families() const { return families_; }
   uint64_t chunks() const { return chunks_; }
   uint64_t quarantined_chunks() const { return quarantined_; }
   uint64_t used_bytes() const { return used_; }
@@ -114,6 +116,8 @@ class Index {
   Status Load();
   Status SaveSegments(size_t at_least);
   Status ReplaceExtents(const Record& record, const ChunkEntry& old, Change* change);
+  // Corrects the change's accounting for a chunk that is or was in a family.
+  Status CountSharing(const Record& record, LogPosition at, const ChunkEntry& old, Change* change);
   void UpdateHotExtents(const Record& record, const Change& change);
   static void PutExtent(ChunkId chunk, const Extent& extent, Change* change);
   void Remember(ChunkId chunk, const ChunkEntry& entry, bool is_new, int64_t more_blocks);
@@ -122,6 +126,7 @@ class Index {
   const std::unique_ptr<IndexDb> db_;
   mutable ViewCache views_;
   SegmentTable segments_;
+  const Families families_{*db_, *this};
 
   // Guarded by the caller's lock.
   LogPosition checkpoint_;

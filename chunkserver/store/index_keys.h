@@ -2,6 +2,7 @@
 // directly before its extents.
 //   c CHUNK e          entry          c CHUNK x BLOCK   extent        g CHUNK   grave
 //   q CHUNK            end of quarantine (u64)          l SEGMENT       SegmentUse (3 u64)
+//   f FAMILY           Family         s SEGMENT FAMILY  a map of that family has named the segment
 //   m position | m floor | m totals | m format
 // Thread-safety: pure functions.
 #pragma once
@@ -42,6 +43,12 @@ inline std::string ExtentAt(ChunkId chunk, uint64_t block) {
 inline std::string GraveOf(ChunkId chunk) { return WithNumber('g', chunk.value()); }
 inline std::string Quarantine(ChunkId chunk) { return WithNumber('q', chunk.value()); }
 inline std::string Segment(uint32_t number) { return WithNumber('l', number); }
+inline std::string FamilyOf(ChunkId family) { return WithNumber('f', family.value()); }
+inline std::string SharedIn(uint32_t segment, ChunkId family) {
+  std::string key = WithNumber('s', segment);
+  AppendBigEndian(&key, family.value());
+  return key;
+}
 
 inline bool IsEntry(std::string_view key) { return key.size() == kChunkPrefixBytes + 1 && key[0] == 'c'; }
 inline bool IsExtentOf(std::string_view key, std::string_view entry_key) {

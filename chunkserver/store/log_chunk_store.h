@@ -116,6 +116,8 @@ class LogChunkStore final : public ChunkStore {
     CAIRN_RETURN_IF_ERROR(lock.status());
     return reader_.AllocatedBytes(chunk);
   }
+  Result<std::vector<PlacedBlocks>> Placement(ChunkId chunk, Stamp stamp) const override { return reader_.Placement(chunk, stamp); }
+  Result<ReadData> ReadAside(const wire::ReadRequest& request) const override { return reader_.ReadAside(request); }
   Result<LocalMap> MapLocally(const wire::LocalMapRequest& request) const override {
     return reader_.MapLocally(request);
   }
@@ -129,6 +131,8 @@ class LogChunkStore final : public ChunkStore {
   Status SyncStart(ChunkId chunk, Epoch epoch, Stamp base, uint64_t length) override {
     return syncs_.SyncStart(chunk, epoch, base, length);
   }
+  Status SyncPrepare(ChunkId chunk, const SyncPlan& plan) override { return syncs_.SyncPrepare(chunk, plan); }
+  std::vector<replication::ReplicaInfo> Lenders(ChunkId family) const override { return reader_.Lenders(family); }
   Status SyncWrite(ChunkId chunk, uint64_t offset, std::span<const std::byte> data,
                    std::span<const uint32_t> checksums) override;
   Status SyncFinish(ChunkId chunk, Stamp base, replication::ReplicaInfo* info) override {

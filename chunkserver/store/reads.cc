@@ -73,6 +73,7 @@ ReplicaInfo StoreReader::InfoOf(ChunkId chunk, const ChunkEntry& entry) const {
   if (info.amnesic && !directory_.amnesic()) info.floor = index_->epoch_floor();
   info.corrupt = entry.damage != Damage::kNone;
   info.missed = entry.damage == Damage::kMissed;
+  info.lineage = entry.lineage;
   return info;
 }
 
@@ -221,9 +222,9 @@ Status StoreReader::Plan(const wire::ReadRequest& request, ReadMode mode, ReadPl
   // Recording an error writes to the disk.
   if (!view.ok() && mode == ReadMode::kMemory) return {StatusCode::kBusy, view.status().message()};
   if (!view.ok()) return directory_.IndexError(view.status());
-  if (!Visible(view->entry)) return NotHere(request.chunk);
+  if (plan->as_it_is ? !view->entry : !Visible(view->entry)) return NotHere(request.chunk);
   const replication::ReplicaState& state = view->entry->state;
-  CAIRN_RETURN_IF_ERROR(CheckReadable(request.chunk, *view->entry, request.want, request.exact));
+  CAIRN_RETURN_IF_ERROR(CheckReadable(request.chunk, *view->entry, plan->as_it_is ? state.accepted : request.want, request.exact));
   plan->chunk = request.chunk;
   plan->answer.stamp = state.accepted;
   plan->answer.chunk_length = state.length;
@@ -315,6 +316,38 @@ Result<uint64_t> StoreReader::AllocatedBytes(ChunkId chunk) const {
   const auto blocks = index_->AllocatedBlocks(chunk);
   if (!blocks.ok()) return directory_.IndexError(blocks.status());
   return *blocks * kBlockBytes;
+}
+
+Result<ReadData> StoreReader::ReadAside(const wire::ReadRequest& request) const {
+  const ReadPins::Pin pin(&pins_);
+  ReadPlan plan{.as_it_is = true};
+  CAIRN_RETURN_IF_ERROR(Plan(request, ReadMode::kDisk, &plan));
+  CAIRN_ASSIGN_OR_RETURN(ReadData result, Execute(plan, ReadMode::kDisk));
+  CAIRN_RETURN_IF_ERROR(FirstDamage(request.chunk, result.offset, result.data.bytes, result.checksums));
+  return result;
+}
+
+std::vector<ReplicaInfo> StoreReader::Lenders(ChunkId family) const {
+  auto found = index_->families().Find(family);
+  // Replicas that await their erasure count here, but not at the master.
+  if (!family || !found.ok() || found->members.size() >= 2 * replication::kMaxFamilyChunks) return {};
+  // The first chunk joins its family when it first lends.
+  if (!std::ranges::binary_search(found->members, family)) found->members.push_back(family);
+  std::vector<ReplicaInfo> lenders;
+  for (const ChunkId member : found->members) {
+    if (ReplicaInfo info; Query(member, &info).ok() && !info.corrupt && !info.tombstone && info.length != 0) lenders.push_back(info);
+  }
+  return lenders;
+}
+
+Result<std::vector<PlacedBlocks>> StoreReader::Placement(ChunkId chunk, Stamp stamp) const {
+  const auto view = index_->Survey(chunk, {0, kAllBlocks});
+  if (!view.ok()) return directory_.IndexError(view.status());
+  if (!Visible(view->entry)) return NotHere(chunk);
+  CAIRN_RETURN_IF_ERROR(CheckReadable(chunk, *view->entry, stamp == Stamp{} ? view->entry->state.accepted : stamp, /*exact=*/true));
+  std::vector<PlacedBlocks> placed;
+  for (const Extent& extent : view->extents) placed.push_back({extent.block, extent.end_block(), extent.at.Pack()});
+  return placed;
 }
 
 }  // namespace cairn::chunkserver

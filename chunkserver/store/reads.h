@@ -33,6 +33,9 @@ class StoreReader final : public BlockReader {
   Result<std::vector<wire::Digest>> Digests(const wire::DigestsRequest& request,
                                             uint64_t* chunk_length) const;
   Result<wire::ExtentsReply> Extents(const wire::ExtentsRequest& request) const;
+  std::vector<replication::ReplicaInfo> Lenders(ChunkId family) const;
+  Result<std::vector<PlacedBlocks>> Placement(ChunkId chunk, Stamp stamp) const;
+  Result<ReadData> ReadAside(const wire::ReadRequest& request) const;
   Result<LocalMap> MapLocally(const wire::LocalMapRequest& request) const;
   Result<uint64_t> AllocatedBytes(ChunkId chunk) const CAIRN_REQUIRES(write_lock);
 
@@ -58,6 +61,7 @@ class StoreReader final : public BlockReader {
   };
   // A read that was looked up: the answer without its bytes, and where they are.
   struct ReadPlan {
+    bool as_it_is = false;  // set by the caller: at any stamp, also in quarantine
     ChunkId chunk;
     ReadData answer;
     uint64_t bytes = 0;

@@ -251,6 +251,29 @@ Result<std::vector<std::pair<uint64_t, uint64_t>>> ReclaimRounds::DeadRanges(uin
     }
     if (from < end) dead.emplace_back(from, end);
   }
+  if (dead.empty() || !options_.rules.Hold(StoreRule::kSharedBlocksAreKept)) return dead;
+  return WithoutSharedBlocks(number, dead);
+}
+
+// Only after the writers were asked: a fork in between would be missed. What no member has any more, none can get again.
+Result<ReclaimRounds::Ranges> ReclaimRounds::WithoutSharedBlocks(uint32_t number, const Ranges& ranges) {
+  const auto families = index_->families().In(number);
+  if (!families.ok()) return directory_.IndexError(families.status());
+  std::map<uint64_t, uint64_t> kept;
+  for (const ChunkId family : *families) {
+    const WriteGuard lock(writer_);
+    auto shared = SharedBlocks::Collect(*index_, family, number);
+    if (!shared.ok()) return directory_.IndexError(shared.status());
+    for (const auto& [offset, block] : shared->by_offset()) kept[offset] = offset + block.bytes;
+  }
+  Ranges dead;
+  for (auto [from, end] : ranges) {
+    for (auto block = kept.lower_bound(from); block != kept.end() && block->first < end; ++block) {
+      if (block->first > from) dead.emplace_back(from, block->first);
+      from = block->second;
+    }
+    if (from < end) dead.emplace_back(from, end);
+  }
   return dead;
 }
 

@@ -58,6 +58,7 @@ class ReclaimRounds {
  private:
   using Punch = ReclaimPlanner::Punch;
   using Victims = ReclaimPlanner::Victims;
+  using Ranges = std::vector<std::pair<uint64_t, uint64_t>>;
 
   Result<uint64_t> ReclaimLocked(const Rest& rest) CAIRN_REQUIRES(checkpoint_lock);
   Result<uint64_t> ReclaimRound(ReclaimPace& pace) CAIRN_REQUIRES(checkpoint_lock);
@@ -70,6 +71,7 @@ class ReclaimRounds {
       CAIRN_REQUIRES(checkpoint_lock);
   Result<std::vector<std::pair<uint64_t, uint64_t>>> DeadRanges(uint32_t number)
       CAIRN_REQUIRES(checkpoint_lock);
+  Result<Ranges> WithoutSharedBlocks(uint32_t number, const Ranges& ranges) CAIRN_REQUIRES(checkpoint_lock);
   static Status CutToNothing(const SegmentFile& file, ReclaimPace& pace);
   Result<bool> IsEmpty(uint32_t number);
 

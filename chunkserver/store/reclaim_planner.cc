@@ -15,7 +15,6 @@ constexpr uint64_t kMinActiveBytes = 1ull << 20;  // a smaller active segment is
 constexpr uint64_t kLookAgainAfter = 16;          // segments
 constexpr uint64_t kMaxPunchedPerCall =
     1ull << 30;  // bytes of segments, whose heads are read; no checkpoint is taken meanwhile
-constexpr uint64_t kMovedHeadBytes = kRecordHeaderBytes + 24;  // of a record with one extent of one block
 constexpr uint64_t kIdleAfterSeconds = 3;
 constexpr uint64_t kMaxCompactedPerRound = uint64_t{128} << 20;
 // Dead space that is spread more thinly comes back too slowly to be offered for new chunks.
@@ -161,7 +160,7 @@ Result<uint64_t> ReclaimPlanner::OccupiedBytes(uint32_t number) {
   uint64_t& bytes = occupied_bytes_[number];
   if (bytes != 0) return bytes;
   CAIRN_ASSIGN_OR_RETURN(const auto file, log_->File(number));
-  struct stat info{};
+  struct stat info {};
   if (fstat(file->fd(), &info) != 0) return ErrnoStatus(errno, "stat " + file->path());
   bytes = static_cast<uint64_t>(space_.btrfs() ? info.st_size : std::min(info.st_size, info.st_blocks * 512));
   return bytes;

@@ -13,11 +13,16 @@ constexpr uint8_t kFlagDamagedBlocks = 1;
 constexpr uint8_t kFlagSyncBase = 2;
 constexpr uint8_t kFlagAligned = 4;
 constexpr uint8_t kFlagMissed = 8;
+constexpr uint8_t kFlagLineage = 16;  // the table ends in one
+constexpr uint32_t kLineageBytes = 32;
+constexpr uint32_t kFlagsAt = 9;  // in the header
 constexpr uint32_t kExtentBytes = 20;
 constexpr uint32_t kExtentCountAt = 20;  // in the header
 constexpr uint32_t kUuidBytes = 16;
 
 bool HasPayload(RecordType type) { return type != RecordType::kMap; }
+
+bool HasLineage(const Record& record) { return record.lineage != replication::Lineage{}; }
 
 Status Malformed(LogPosition at, const char* what) {
   return {StatusCode::kMalformed, ToString(at) + ": " + what};
@@ -50,7 +55,7 @@ RecordSize SizeOf(const Record& record) {
     size.table_bytes = kUuidBytes;
     return size;
   }
-  uint64_t table = 0;
+  uint64_t table = HasLineage(record) ? kLineageBytes : 0;
   uint64_t payload = 0;
   for (const Extent& extent : record.extents) {
     table += kExtentBytes + 4 * extent.checksums.size();
@@ -72,7 +77,8 @@ std::vector<std::byte> EncodeHead(const Record& record, LogPosition at) {
   out.U8(static_cast<uint8_t>((record.damage == Damage::kBlocks ? kFlagDamagedBlocks : 0) |
                               (record.damage == Damage::kMissed ? kFlagMissed : 0) |
                               (record.state.sync_base ? kFlagSyncBase : 0) |
-                              (record.aligned ? kFlagAligned : 0)));
+                              (record.aligned ? kFlagAligned : 0) |
+                              (HasLineage(record) ? kFlagLineage : 0)));
   out.U16(record.ordinal);
   out.U32(size.table_bytes);
   out.U32(size.payload_bytes);
@@ -108,6 +114,7 @@ std::vector<std::byte> EncodeHead(const Record& record, LogPosition at) {
       out.U32(placed ? extent.at.offset : 0);
     }
     for (const Extent& extent : record.extents) out.U32s(extent.checksums);
+    if (HasLineage(record)) WriteLineage(record.lineage, &out);
   }
   CAIRN_CHECK(out.bytes().size() == size.head_bytes());
   out.Set32(4, Crc32c(std::span(out.bytes()).subspan(8)));
@@ -144,7 +151,7 @@ uint64_t PeekExtentsEnd(std::span<const std::byte> header) {
 }
 
 uint64_t TableBytesByExtents(std::span<const std::byte> header_and_extents) {
-  uint64_t table = 0;
+  uint64_t table = (ByteReader(header_and_extents.subspan(kFlagsAt)).U8() & kFlagLineage) != 0 ? kLineageBytes : 0;
   for (ByteReader in(header_and_extents.subspan(kRecordHeaderBytes)); in.left() >= kExtentBytes;) {
     in.U64();
     table += kExtentBytes + 4 * BlocksTouched(0, in.U32());
@@ -212,6 +219,10 @@ Result<Record> DecodeHead(std::span<const std::byte> head, LogPosition at) {
     if (extent.bytes == 0) return Malformed(at, "an extent without bytes");
   }
   for (Extent& extent : record.extents) extent.checksums = in.U32s(BlocksTouched(0, extent.bytes));
+  if ((flags & kFlagLineage) != 0) {
+    record.lineage = ReadLineage(&in);
+    if (record.type != RecordType::kMap || !HasLineage(record)) return Malformed(at, "a misplaced lineage");
+  }
   const uint64_t expected = HasPayload(record.type) ? payload : 0;
   if (!in.ok() || in.left() != 0 || expected != record.payload_bytes)
     return Malformed(at, "a malformed extent table");

@@ -91,6 +91,7 @@ struct Record {
   uint32_t previous_end = 0;   // of the record before this one in the segment; behind it zeros, if anything
   LogPosition synced;  // known to be on disk when this record was made: damage below it is not a torn tail
   Uuid disk;           // kSegmentHeader
+  replication::Lineage lineage;  // kMap
   std::vector<Extent> extents;  // in payload order; for kMap, `at` is part of the record
   uint32_t payload_bytes = 0;   // sum of extent bytes, 0 for kMap
 };

@@ -80,6 +80,9 @@ Status RecordWriter::CountRecord(Record* record) {
   const auto entry = index_->Find(record->chunk);
   if (!entry.ok()) return directory_.IndexError(entry.status());
   record->ordinal = OrdinalAfter(*entry ? (*entry)->ordinal : 0);
+  if (record->type == RecordType::kMap && *entry && record->lineage == replication::Lineage{} &&
+      options_.rules.Hold(StoreRule::kMapsNameTheFamily))
+    record->lineage = (*entry)->lineage;
   return Status::Ok();
 }
 

@@ -84,8 +84,18 @@ Status StoreDirectory::SetIdentity(Uuid cluster, Uuid server_uuid, ServerId serv
   next.cluster = cluster;
   next.server_uuid = server_uuid;
   next.server = server;
+  if (format_raised_) next.format_version = kSharingFormatVersion;
   CAIRN_RETURN_IF_ERROR(WriteIdentity(options_.directory, next, env_));
   identity_ = next;
+  return Status::Ok();
+}
+
+Status StoreDirectory::RequireSharingFormat() {
+  if (format_raised_ || identity_.format_version >= kSharingFormatVersion) return Status::Ok();
+  DiskIdentity next = identity_;
+  next.format_version = kSharingFormatVersion;
+  CAIRN_RETURN_IF_ERROR(WriteIdentity(options_.directory, next, env_));
+  format_raised_ = true;
   return Status::Ok();
 }
 

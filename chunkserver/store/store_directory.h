@@ -34,6 +34,8 @@ class StoreDirectory {
   SpareSpace& spare() { return spare_; }
   const DiskIdentity& identity() const { return identity_; }
   Status SetIdentity(Uuid cluster, Uuid server_uuid, ServerId server) CAIRN_REQUIRES(write_lock);
+  // Call before a record with a lineage is written.
+  Status RequireSharingFormat() CAIRN_REQUIRES(write_lock);
 
   // The file STATE.
   DiskState saved_state() const;
@@ -60,8 +62,9 @@ class StoreDirectory {
   DiskHealth health_;
   DirectoryLock lock_;
   SpareSpace spare_;
-  bool fresh_ = false;     // Open found no store here
-  DiskIdentity identity_;  // after Open, changed only by SetIdentity
+  bool fresh_ = false;                                       // Open found no store here
+  DiskIdentity identity_;                                    // after Open, changed only by SetIdentity
+  bool format_raised_ CAIRN_GUARDED_BY(write_lock) = false;  // since Open
   std::atomic<bool> amnesic_{false};
 
   mutable Mutex mu_;

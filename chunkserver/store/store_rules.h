@@ -1,4 +1,4 @@
-// The rules of the chunk store, each of which can be broken on purpose: tests/store/store_power_test.cc must then see a promise broken.
+// The rules of the chunk store, each of which can be broken on purpose: a test in tests/store must then see a promise broken.
 // Those that are a sync are SyncPoints (store_env.h). No flag or setting reaches these.
 //
 // Thread-safety: values.
@@ -16,6 +16,9 @@ enum class StoreRule : uint8_t {
   kReadersBeforeSpace,     // and after those who looked them up have read them
   kVerifyBeforeMerge,      // a partial write gives no new checksum to a damaged block
   kReserveIsKept,          // writes leave room for deletes
+  kSharedBlocksAreKept,    // no hole is punched where a relative of the chunk that wrote it has blocks
+  kMapsNameTheFamily,      // also those of compaction, so that a rebuilt index knows who shares
+  kForksInheritSegments,   // the loss of a segment is noticed for those who only borrowed from it
   kCount,
 };
 

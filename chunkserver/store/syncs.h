@@ -39,6 +39,7 @@ class ReplicaSyncs {
 
   // As in ChunkStore.
   Status SyncStart(ChunkId chunk, Epoch epoch, Stamp base, uint64_t length);
+  Status SyncPrepare(ChunkId chunk, const SyncPlan& plan);
   Status SyncFinish(ChunkId chunk, Stamp base, replication::ReplicaInfo* info);
   Status SyncInstall(ChunkId chunk, Stamp base);
   void SyncAbandon(ChunkId chunk);
@@ -57,13 +58,20 @@ class ReplicaSyncs {
     uint64_t generation = 0;
     Stamp base;
     uint64_t length = 0;
+    SyncPlan plan;
+    uint32_t lender_fingerprint = 0;
+    std::vector<BlockRange> holes;          // in the view that it began as
     std::map<uint64_t, Extent> extents;     // by first block, disjoint
     std::map<uint32_t, uint64_t> segments;  // bytes per segment: these segments are not reclaimed meanwhile
   };
 
+  // The lender's bytes there; none if there is no lender, or it cannot be read.
+  Result<std::optional<ReadData>> ReadLender(ChunkId chunk, uint64_t offset, size_t length);
+  // Checks that the lender is as it was, and returns its extents for `map`.
+  Result<std::vector<Extent>> Borrow(const Shadow& shadow, Record* map) CAIRN_REQUIRES(write_lock);
   Status SwapIn(ChunkId chunk, Stamp base, std::optional<uint64_t> generation);
-  Result<std::vector<Extent>> SwappedMap(ChunkId chunk, const Shadow& shadow, const PresentReplica& present)
-      CAIRN_REQUIRES(write_lock);
+  Result<std::vector<Extent>> SwappedMap(ChunkId chunk, const Shadow& shadow, const PresentReplica& present,
+                                         std::vector<Extent> view) CAIRN_REQUIRES(write_lock);
 
   StoreDirectory& directory_;
   SegmentLog* const log_;

@@ -64,6 +64,16 @@ class Copier::Run {
         started_ns_(copier->clock_->NowNanos()),
         limiter_(task.rate_bytes_per_second, copier->clock_) {}
 
+  // Call first. An intact replica stays its own basis.
+  bool FindLender() {
+    if (!task_.lineage.family) return false;
+    if (ReplicaInfo own; copier_->disks_->Query(task_.chunk, &own).ok() && own.length != 0 && !own.corrupt) return false;
+    lender_ = copier_->disks_->PlaceWithRelative(task_.chunk, task_.lineage.family, IsLocalFork() ? task_.fork_of->chunk : ChunkId{})
+                  .value_or(ReplicaInfo{});
+    if (IsLocalFork() && (lender_.accepted != task_.fork_of->stamp || lender_.length != task_.length)) lender_ = {};
+    return static_cast<bool>(lender_.chunk);
+  }
+
   SyncOutcome Execute() {
     if (Start() && Copy()) outcome_.status = Here(copier_->disks_->SyncFinish(task_.chunk, task_.base, &outcome_.info));
     return End();
@@ -74,7 +84,8 @@ class Copier::Run {
     outcome_.status = Check();
     if (outcome_.status.ok()) outcome_.status = Here(copier_->disks_->SyncStart(task_.chunk, task_.epoch, task_.base, task_.length));
     started_ = outcome_.status.ok();
-    return started_;
+    if (!started_) return false;
+    return Note(copier_->disks_->SyncPrepare(task_.chunk, {task_.lineage, lender_.chunk, lender_.accepted, /*zeros_are_holes=*/!IsLocalFork()}));
   }
   // Asks for all of a small chunk where digests could save nothing.
   void Prefetch() {
@@ -86,7 +97,7 @@ class Copier::Run {
     whole_ = Read({0, task_.length}, source_);
   }
   bool Copy() {
-    if (started_) outcome_.status = task_.fork_of ? CopyFork() : whole_.valid() ? CopyWhole() : CopyDifferences();
+    if (outcome_.status.ok()) outcome_.status = IsLocalFork() ? CopyFork() : whole_.valid() ? CopyWhole() : CopyDifferences();
     return outcome_.status.ok();
   }
   bool Install() { return Note(copier_->disks_->SyncInstall(task_.chunk, task_.base)); }
@@ -149,7 +160,14 @@ class Copier::Run {
     return status;
   }
 
+  bool IsLocalFork() const { return task_.fork_of && task_.sources.empty(); }
+  // What the sources are asked for.
+  LocalSource Wanted() const { return task_.fork_of.value_or(LocalSource{task_.chunk, task_.base}); }
+  // Whose bytes the shadow begins with.
+  ChunkId Basis() const { return lender_.chunk ? lender_.chunk : task_.chunk; }
+
   Status CopyFork() {
+    if (lender_.chunk) return Status::Ok();
     return Here(CopyLocally(*copier_->disks_, *task_.fork_of, task_.chunk, task_.length, [this] {
       copier_->NoteAdvance(task_.chunk);
       return Over() ? Cancelled() : Status::Ok();
@@ -200,7 +218,7 @@ class Copier::Run {
       ReplicaInfo own;
       CAIRN_RETURN_IF_ERROR(copier_->disks_->Query(task_.chunk, &own));
       // Only a replica at the base can go without a block: its own one still fails the checksum.
-      if (own.accepted != task_.base || own.length != task_.length || own.missed) return NoSource();
+      if (lender_.chunk || own.accepted != task_.base || own.length != task_.length || own.missed) return NoSource();
       lost_offset_ = piece.offset;
     }
     for (const BlockSalvage::Part& part : salvage.FoundParts()) {
@@ -275,8 +293,9 @@ class Copier::Run {
     static const Digest zeros = DigestOfZeros();
     std::vector<Digest> digests(ranges, zeros);
     ReplicaInfo info;
-    const Status known = copier_->disks_->Query(task_.chunk, &info);
-    if (known.code() == StatusCode::kUnknownChunk) return digests;
+    const Status known = copier_->disks_->Query(Basis(), &info);
+    if (lender_.chunk) info.accepted = {};  // its epoch may change; the store notices if its bytes do
+    if (known.code() == StatusCode::kUnknownChunk && !lender_.chunk) return digests;
     CAIRN_RETURN_IF_ERROR(Here(known));
     const uint64_t present = std::min(ranges, (info.length + kDigestRangeBytes - 1) / kDigestRangeBytes);
     for (uint64_t first = 0; first < present; first += kOwnRangesPerStep) {
@@ -295,7 +314,7 @@ class Copier::Run {
   bool OwnRanges(Stamp at, uint64_t first, uint64_t count, std::vector<Digest>* digests) const {
     uint64_t chunk_length = 0;
     const Result<std::vector<Digest>> found = copier_->disks_->Digests(
-        {task_.chunk, at, first * kDigestRangeBytes, count * kDigestRangeBytes}, &chunk_length);
+        {Basis(), at, first * kDigestRangeBytes, count * kDigestRangeBytes}, &chunk_length);
     if (!found.ok()) return false;
     for (uint64_t i = 0; i < std::min<uint64_t>(count, found->size()); ++i)
       (*digests)[first + i] = (*found)[i];
@@ -303,7 +322,7 @@ class Copier::Run {
   }
 
   Result<std::vector<Digest>> SourceDigests(uint64_t first, uint64_t count) {
-    const wire::DigestsRequest request{task_.chunk, task_.base, first * kDigestRangeBytes,
+    const wire::DigestsRequest request{Wanted().chunk, Wanted().stamp, first * kDigestRangeBytes,
                                        count * kDigestRangeBytes};
     std::optional<Turn> turn;
     if (!WaitForTurn(&turn)) return Cancelled();
@@ -377,7 +396,7 @@ class Copier::Run {
   }
 
   wire::Bytes ReadMeta(const Piece& piece) const {
-    return wire::Encode(wire::ReadRequest{task_.chunk, task_.base, /*exact=*/true, piece.offset,
+    return wire::Encode(wire::ReadRequest{Wanted().chunk, Wanted().stamp, /*exact=*/true, piece.offset,
                                           static_cast<uint32_t>(piece.length)});
   }
 
@@ -385,10 +404,11 @@ class Copier::Run {
     CAIRN_RETURN_IF_ERROR(reply.status);
     CAIRN_ASSIGN_OR_RETURN(wire::ReadReply read, wire::DecodeReadReply(reply.meta));
     CAIRN_RETURN_IF_ERROR(read.status);
-    if (read.stamp != task_.base || read.offset != piece.offset || reply.data.size() < piece.length ||
+    if (read.stamp != Wanted().stamp || read.offset != piece.offset || reply.data.size() < piece.length ||
         read.checksums.size() != BlocksTouched(read.offset, reply.data.size())) {
       return Status(StatusCode::kMalformed, "it answered a read with other bytes than those asked for");
     }
+    if (task_.fork_of) ConvertChecksums(task_.fork_of->chunk, task_.chunk, read.offset / kBlockBytes, read.checksums);
     return read;
   }
 
@@ -478,6 +498,7 @@ class Copier::Run {
   const int64_t started_ns_;
   RateLimiter limiter_;
   SyncOutcome outcome_;
+  ReplicaInfo lender_;  // without a chunk: none
   size_t source_ = 0;
   bool started_ = false;
   bool met_damage_ = false;
@@ -500,6 +521,10 @@ Copier::Copier(DiskSet* disks, net::DataClient* peers, const Clock* clock, Copie
 
 SyncOutcome Copier::Sync(const SyncTask& task) {
   std::atomic<bool> replaced{false};
+  // Relatives that arrive together would each be stored in full. A copy that a client waits for takes that risk.
+  const bool awaited = task.urgency == CopyUrgency::kSomebodyWaits && task.rate_bytes_per_second == 0;
+  const ChunkId turn = awaited ? ChunkId{} : task.lineage.family;
+  bool has_turn = false;
   {
     std::unique_lock lock(mu_);
     for (auto earlier = running_.find(task.chunk); earlier != running_.end(); earlier = running_.find(task.chunk)) {
@@ -507,9 +532,19 @@ SyncOutcome Copier::Sync(const SyncTask& task) {
       ended_.wait(lock);
     }
     running_.emplace(task.chunk, &replaced);
+    while (turn && !replaced && !(has_turn = families_.insert(turn).second)) {
+      advancing_.insert(task.chunk);
+      ended_.wait_for(lock, std::chrono::milliseconds(200));
+    }
   }
-  SyncOutcome outcome = Run(this, task, replaced).Execute();
+  Run run(this, task, replaced);
+  const bool borrows = run.FindLender();
+  SyncOutcome outcome = run.Execute();
+  const StatusCode code = outcome.status.code();
+  if (borrows && (code == StatusCode::kStaleReplica || code == StatusCode::kCorrupt || code == StatusCode::kUnknownChunk))
+    outcome = Run(this, task, replaced).Execute();  // safety before space
   std::lock_guard lock(mu_);
+  if (has_turn) families_.erase(turn);
   running_.erase(task.chunk);
   advancing_.erase(task.chunk);
   ended_.notify_all();

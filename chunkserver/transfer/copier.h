@@ -9,6 +9,8 @@
 //      A range that is damaged at every source is put together block by block (block_salvage.h).
 //   4. The store makes the result durable and swaps it in together with the stamp.
 //
+// A chunk with a relative on this server is compared with that, and shares the equal blocks.
+//
 // One at a time for each chunk: both would write into one shadow, and the bytes that the first one had brought would be missing in what the
 // second one calls whole. The later one goes on when the earlier one, which nobody waits for any more, has given up.
 //
@@ -43,7 +45,8 @@ struct SyncTask {
   std::vector<net::Peer> sources;      // tried in order
   uint64_t rate_bytes_per_second = 0;  // 0: no limit of its own
   CopyUrgency urgency = CopyUrgency::kSomebodyWaits;
-  std::optional<LocalSource> fork_of = std::nullopt;  // in place of `sources`
+  std::optional<LocalSource> fork_of = std::nullopt;  // read from `sources`, or without any from this server
+  replication::Lineage lineage = {};
 };
 
 struct SyncOutcome {
@@ -97,6 +100,7 @@ class Copier {
   // Guarded by mu_; of the Sync that runs, set when somebody waits to take its place.
   std::unordered_map<ChunkId, std::atomic<bool>*> running_;
   std::unordered_set<ChunkId> advancing_;  // guarded by mu_; among running_
+  std::unordered_set<ChunkId> families_;   // guarded by mu_; of which a member is being fetched
 };
 
 }  // namespace cairn::chunkserver

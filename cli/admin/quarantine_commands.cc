@@ -1,8 +1,10 @@
-// quarantine list, restore, approve.
+// quarantine list, restore, approve, export.
 #include <fmt/format.h>
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
+#include <filesystem>
+#include <map>
 #include <memory>
 
 #include "cli/admin/admin.h"
@@ -13,6 +15,7 @@
 #include "cli/core/config.h"
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
+#include "common/replace_file.h"
 
 namespace cairn::cli {
 namespace {
@@ -21,27 +24,33 @@ struct QuarantineOptions {
   std::string server;  // empty: all
   bool all = false;
   bool yes = false;
+  uint64_t chunk = 0;
+  std::string file;
 };
 
 using SetAside = std::vector<proto::QuarantinedReplica>;
+
+Result<std::vector<uint32_t>> ChosenServers(AdminClient& admin, const QuarantineOptions& options) {
+  CAIRN_ASSIGN_OR_RETURN(const auto status, admin.ClusterStatus());
+  if (!status.metadata().history_detail().empty())
+    return Status(StatusCode::kUnavailable, status.metadata().history_detail());
+  std::vector<uint32_t> servers;
+  for (const proto::ServerStatus& server : status.servers()) servers.push_back(server.server());
+  if (options.server.empty()) return servers;
+  CAIRN_ASSIGN_OR_RETURN(const uint32_t only, FindServer(admin, options.server));
+  std::erase_if(servers, [only](uint32_t server) { return server != only; });
+  if (servers.empty())
+    return Status(StatusCode::kNotFound,
+                  "there is no server " + Printable(options.server) + "; see `cairn server list`");
+  return servers;
+}
 
 // A server that cannot be asked is reported and fails the command, but does not keep the others from it.
 Result<SetAside> OnEveryServer(Context& context, const QuarantineOptions& options,
                                std::initializer_list<proto::QuarantineAction> actions) {
   CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
   AdminClient admin(context, masters);
-  CAIRN_ASSIGN_OR_RETURN(const auto status, admin.ClusterStatus());
-  if (!status.metadata().history_detail().empty())
-    return Status(StatusCode::kUnavailable, status.metadata().history_detail());
-  std::vector<uint32_t> servers;
-  for (const proto::ServerStatus& server : status.servers()) servers.push_back(server.server());
-  if (!options.server.empty()) {
-    CAIRN_ASSIGN_OR_RETURN(const uint32_t only, FindServer(admin, options.server));
-    std::erase_if(servers, [only](uint32_t server) { return server != only; });
-    if (servers.empty())
-      return Status(StatusCode::kNotFound,
-                    "there is no server " + Printable(options.server) + "; see `cairn server list`");
-  }
+  CAIRN_ASSIGN_OR_RETURN(const std::vector<uint32_t> servers, ChosenServers(admin, options));
   SetAside replicas;
   ProgressLines progress(context);
   const auto ask = [&](uint32_t server) -> Status {
@@ -92,6 +101,76 @@ Status PrintSetAside(Context& context, const SetAside& replicas, const std::stri
   return Status::Ok();
 }
 
+std::string FileOfSetAside(const proto::QuarantinedReplica& replica) {
+  if (!replica.path().empty()) return Printable(replica.path());
+  return replica.origin().empty()
+             ? "-"
+             : fmt::format("(was chunk {} of {})", replica.origin_index(), Printable(replica.origin()));
+}
+
+// The replicas of a chunk that have one stamp, and so the same bytes.
+struct ExportedVersion {
+  std::pair<uint64_t, uint64_t> stamp;
+  uint64_t length = 0;
+  std::vector<uint32_t> servers;
+};
+
+Result<proto::QuarantineResponse> ReadSetAside(AdminClient& admin, uint32_t server, uint64_t chunk,
+                                               uint64_t offset) {
+  proto::QuarantineRequest request;
+  request.set_action(proto::QUARANTINE_READ);
+  request.set_server(server);
+  request.set_chunk(chunk);
+  request.set_offset(offset);
+  return admin.Quarantine(request);
+}
+
+Result<ExportedVersion> NewestVersion(Context& context, AdminClient& admin,
+                                      const QuarantineOptions& options) {
+  CAIRN_ASSIGN_OR_RETURN(const std::vector<uint32_t> servers, ChosenServers(admin, options));
+  ExportedVersion newest;
+  for (const uint32_t server : servers) {
+    const auto first = ReadSetAside(admin, server, options.chunk, 0);
+    if (first.code() == StatusCode::kInterrupted || first.code() == StatusCode::kNotPermitted)
+      return first.status();
+    if (!first.ok() && first.code() != StatusCode::kUnknownChunk)
+      *context.err << "cairn: skipped: " << Printable(first.status().message()) << '\n';
+    if (!first.ok() || first->replicas().empty()) continue;
+    const std::pair stamp(first->stamp().epoch(), first->stamp().seq());
+    if (stamp > newest.stamp) newest = {stamp, first->replicas(0).length(), {}};
+    if (stamp == newest.stamp) newest.servers.push_back(server);
+  }
+  if (!newest.servers.empty()) return newest;
+  return Status(StatusCode::kNotFound,
+                fmt::format("no server gave chunk {}; see `cairn quarantine list`", options.chunk));
+}
+
+Status ExportQuarantine(Context& context, const QuarantineOptions& options) {
+  if (std::error_code error; std::filesystem::exists(std::filesystem::symlink_status(options.file, error)))
+    return {StatusCode::kAlreadyExists, Printable(options.file) + " exists: name a new file"};
+  CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
+  AdminClient admin(context, masters);
+  CAIRN_ASSIGN_OR_RETURN(const ExportedVersion version, NewestVersion(context, admin, options));
+  ProgressLines progress(context);
+  std::string bytes;
+  for (size_t failures = 0; bytes.size() < version.length;) {
+    CAIRN_RETURN_IF_ERROR(
+        progress.Tell("read " + HumanBytes(bytes.size()) + " of " + HumanBytes(version.length)));
+    const auto piece = ReadSetAside(admin, version.servers[failures], options.chunk, bytes.size());
+    if (!piece.ok() && ++failures < version.servers.size()) continue;
+    CAIRN_RETURN_IF_ERROR(piece.status());
+    if (piece->data().empty() || std::pair(piece->stamp().epoch(), piece->stamp().seq()) != version.stamp)
+      return {StatusCode::kBusy, "the chunk changed while it was read: it belongs to a file, so copy that"};
+    bytes += piece->data();
+    failures = 0;
+  }
+  CAIRN_RETURN_IF_ERROR(ReplaceFile(options.file, bytes));
+  *context.out << (context.json ? JsonText({{"file", options.file}, {"bytes", bytes.size()}})
+                                : "wrote " + HumanBytes(bytes.size()) + " to " + Printable(options.file))
+               << '\n';
+  return Status::Ok();
+}
+
 Status ListQuarantine(Context& context, const QuarantineOptions& options) {
   CAIRN_ASSIGN_OR_RETURN(
       const auto replicas,
@@ -104,7 +183,7 @@ Status ListQuarantine(Context& context, const QuarantineOptions& options) {
     text +=
         fmt::format(kRow, ToString(ServerId(replica.server())), replica.chunk(), HumanBytes(replica.length()),
                     replica.state(), erased == 0 ? "after approval" : IsoTime({.seconds = erased}),
-                    replica.path().empty() ? "-" : Printable(replica.path()));
+                    FileOfSetAside(replica));
   }
   text += fmt::format("{} in quarantine; {} held until `cairn quarantine approve`",
                       CountInState(replicas, "quarantined"), CountInState(replicas, "held"));
@@ -152,6 +231,9 @@ void RegisterQuarantineCommands(CLI::App& app, Context& context) {
       ->add_flag("--all", options->all, "Also those of no file; they are then held");
   add("approve", "Let the held replicas go into quarantine, to be erased when it ends", ApproveQuarantine)
       ->add_flag("--yes", options->yes, "Do not ask");
+  CLI::App* save = add("export", "Save the newest replica of a chunk in a local file", ExportQuarantine);
+  save->add_option("chunk", options->chunk, "As `list` shows it")->required();
+  save->add_option("file", options->file, "A new file")->required();
 }
 
 }  // namespace cairn::cli

@@ -15,6 +15,7 @@
 #include "cli/core/config.h"
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
+#include "cli/snapshots/snapshot_commands.h"
 #include "common/quantity.h"
 
 namespace cairn::cli {
@@ -32,9 +33,11 @@ struct VolumeFlag {
   void (*store)(VolumeSettings&, uint64_t);
 };
 
-constexpr std::array<VolumeFlag, 6> kVolumeFlags = {{
+constexpr std::array<VolumeFlag, 7> kVolumeFlags = {{
     {"--quota", "SIZE", "Most file data, counting one copy; 0: no limit", ParseSize, INT64_MAX,
      [](VolumeSettings& to, uint64_t value) { to.set_quota_bytes(value); }},
+    {"--snapshot-quota", "SIZE", "Most that only snapshots hold; 0: no limit; default: twice --quota",
+     ParseSize, INT64_MAX, [](VolumeSettings& to, uint64_t value) { to.set_snapshot_quota_bytes(value); }},
     {"--inodes", "N", "Most files and directories; 0: no limit", ParseCount, INT64_MAX,
      [](VolumeSettings& to, uint64_t value) { to.set_quota_inodes(value); }},
     {"--replicas", "N", "Copies of each chunk; 0: as for /", ParseCount, UINT32_MAX,
@@ -77,6 +80,10 @@ Result<VolumeSettings> ReadVolumeFlags(Context& context, AdminClient& admin, con
     QuantityOptions options{.name = flag.name, .maximum = flag.maximum};
     if (flag.parse != ParseCount) options.warn = WarnTo(*context.err);
     const auto text = command[flag.name]->as<std::string>();
+    if (text == "default" && flag.name == std::string_view("--snapshot-quota")) {
+      settings.set_default_snapshot_quota(true);
+      continue;
+    }
     CAIRN_ASSIGN_OR_RETURN(const uint64_t value, flag.parse(text == "none" ? "0" : text, options));
     flag.store(settings, value);
   }
@@ -115,6 +122,10 @@ std::string VolumeTable(const proto::VolumesResponse& response) {
                         limit(volume.quota_inodes(), count), volume.replicas(), volume.write_quorum(),
                         limit(volume.requests_per_second(), count),
                         limit(volume.bytes_per_second(), ExactRate), servers.empty() ? "all" : servers);
+  }
+  for (const auto& volume : response.volumes()) {
+    if (volume.snapshot_bytes() != 0)
+      text += SnapshotSpaceText("/" + volume.name(), volume.snapshot_bytes(), volume.snapshot_quota_bytes());
   }
   return text;
 }

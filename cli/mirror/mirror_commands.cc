@@ -31,6 +31,7 @@ struct MirrorArguments {
   std::string rate = "0";
   std::string id;
   bool once = false;
+  bool compress = true;
 };
 
 Result<MirrorOptions> ParseMirrorOptions(const MirrorArguments& arguments) {
@@ -164,10 +165,12 @@ void RegisterMirrorPairCommands(CLI::App& group, Context& context,
     command->add_flag("--allow-plaintext", addresses.allow_plaintext,
                       "Accept a target that does not enforce TLS");
     command->add_option("--rate", arguments->rate, "Limit the traffic, such as 50MB/s")->type_name("RATE");
-    command->add_flag("--compress", context.compress, kCompressHelp);
+    command->add_flag("--compress,!--no-compress", arguments->compress,
+                      "Compress file data on the network (the default)");
     command->add_flag("-q,--quiet", arguments->options.quiet, "No progress and no summary");
     command->add_flag("--json", context.json, "For programs");
     command->callback([&context, arguments, work] {
+      context.compress = arguments->compress;
       const Result<MirrorOptions> options = ParseMirrorOptions(*arguments);
       context.Report(options.ok() ? work(context, arguments->addresses, *options) : options.status());
     });

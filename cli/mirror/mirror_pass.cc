@@ -124,10 +124,30 @@ Status MirrorPass::FinishEarlierPass(const std::string& receiving_guid) {
     return snapshot.record().guid() == receiving_guid && IsOwn(snapshot.record());
   });
   if (begun != at_source_.end()) {
-    CAIRN_RETURN_IF_ERROR(Send(begun->record()));
+    // The next transfer discards what has arrived of this one.
+    if (Status sent = Send(begun->record()); !sent.ok() && !IsDeadEnd(begun->record())) return sent;
     CAIRN_RETURN_IF_ERROR(Survey());
   }
   return Prune();  // or passes that keep failing would pile up snapshots
+}
+
+bool MirrorPass::IsDeadEnd(const proto::SnapshotRecord& snapshot) const {
+  if (Interrupted()) return false;
+  if (unreadable_key_.empty()) return unsendable_;
+  // Its servers may come back, so what was sent is kept for as long as the volume has that file.
+  proto::SnapshotRequest request;
+  request.mutable_changes()->set_from(snapshot.id());
+  request.mutable_changes()->set_paths(true);
+  for (;;) {
+    const auto reply = source_.Complete(request);
+    if (!reply.ok()) return false;
+    for (const proto::InodeChange& change : reply->changes().changes()) {
+      if (change.image().key() == unreadable_key_)
+        return change.image().removed() || change.content_changed();
+    }
+    if (reply->changes().end()) return false;
+    request.mutable_changes()->set_cursor(reply->changes().cursor());
+  }
 }
 
 Result<proto::SnapshotRecord> MirrorPass::TakeSnapshot() const {
@@ -172,7 +192,7 @@ Status MirrorPass::Send(const proto::SnapshotRecord& snapshot) {
     link.set_sent_bytes(progress.bytes());
     return Report(link);
   });
-  Status status = client::SendSnapshot(source_.session, plan, begun->checkpoint(), sink);
+  Status status = client::SendSnapshot(source_.session, plan, begun->checkpoint(), sink, &unreadable_key_);
   if (status.ok()) status = receiver.Flush();
   progress.Finish();
   reporter.request_stop();
@@ -182,6 +202,8 @@ Status MirrorPass::Send(const proto::SnapshotRecord& snapshot) {
   // time.
   if (status.code() == StatusCode::kQuotaExceeded || status.code() == StatusCode::kNoSpace)
     (void)receiver.Abort();
+  unsendable_ = !status.ok() && ExitCodeOf(status) == kExitFailure && status.code() != StatusCode::kIoError &&
+                status.code() != StatusCode::kLeaseLost;
   if (!status.ok()) return ExplainFailedSend(status);
 
   outcome_.snapshot = snapshot.name();
@@ -205,7 +227,7 @@ Status MirrorPass::ExplainFailedSend(const Status& failure) const {
 int64_t MirrorPass::CountToKeep() const {
   if (options_.keep != 0) return options_.keep;
   const int64_t present = std::ranges::count_if(at_target_, [this](const auto& snapshot) {
-    return IsOwn(snapshot.record()) && snapshot.record().received();
+    return IsOwn(snapshot.record()) && snapshot.record().received() && !snapshot.held();
   });
   return std::max(present, kLeastKeptByDefault);
 }
@@ -213,7 +235,8 @@ int64_t MirrorPass::CountToKeep() const {
 Status MirrorPass::Prune() const {
   CAIRN_ASSIGN_OR_RETURN(const proto::MirrorResult state, source_.Ask(MirrorRequest::GET));
   const auto may_go = [&](const proto::SnapshotRecord& snapshot) {
-    return IsOwn(snapshot) && (!base_ || snapshot.guid() != base_->at_source.record().guid()) &&
+    return IsOwn(snapshot) && !snapshot.held() &&
+           (!base_ || snapshot.guid() != base_->at_source.record().guid()) &&
            std::ranges::count(state.held_snapshots(), snapshot.name()) == 0;
   };
   // A promoted volume keeps what it received: after a disaster, that is the only history left.

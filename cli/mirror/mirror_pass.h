@@ -44,6 +44,8 @@ class MirrorPass {
   Status Survey();
   Status CheckTargetIsNotAhead() const;
   Status FinishEarlierPass(const std::string& receiving_guid);
+  // After Send has failed: whether a new snapshot may get further.
+  bool IsDeadEnd(const proto::SnapshotRecord& snapshot) const;
   Result<proto::SnapshotRecord> TakeSnapshot() const;
   Result<bool> NeedsSending(const proto::SnapshotRecord& snapshot) const;
   Status Send(const proto::SnapshotRecord& snapshot);
@@ -71,6 +73,9 @@ class MirrorPass {
   std::optional<CommonSnapshot> base_;
 
   MirrorOutcome outcome_;
+  // Why the last transfer failed, if it was for what the snapshot contains.
+  bool unsendable_ = false;
+  std::string unreadable_key_;
 };
 
 }  // namespace cairn::cli

@@ -67,7 +67,14 @@ nlohmann::json SnapshotListJson(const SnapshotsByVolume& lists) {
     for (const proto::SnapshotInfo& snapshot : list.snapshots())
       rows.emplace_back(SnapshotInfoJson(volume, snapshot))["unique_bytes"] = snapshot.unique_bytes();
   }
-  return {{"snapshots", rows}, {"removing", removing}};
+  nlohmann::json volumes = nlohmann::json::array();
+  for (const auto& [volume, list] : lists) {
+    if (list.snapshots().empty()) continue;
+    volumes.push_back({{"volume", volume},
+                       {"snapshot_bytes", list.snapshot_bytes()},
+                       {"snapshot_quota_bytes", list.snapshot_quota_bytes()}});
+  }
+  return {{"snapshots", rows}, {"removing", removing}, {"volumes", volumes}};
 }
 
 std::string SnapshotListText(const SnapshotsByVolume& lists) {
@@ -78,11 +85,16 @@ std::string SnapshotListText(const SnapshotsByVolume& lists) {
     removing += list.removing();
     for (const proto::SnapshotInfo& snapshot : list.snapshots()) {
       rows += fmt::format(kRow, IsoTime({snapshot.record().created().seconds(), 0}),
-                          HumanBytes(snapshot.unique_bytes()), Printable(snapshot.path()));
+                          HumanBytes(snapshot.unique_bytes()),
+                          Printable(snapshot.path()) + (snapshot.held() ? "  (on hold)" : ""));
     }
   }
   std::string text = rows.empty() ? "no snapshots; take one with `cairn snapshot create PATH NAME`\n"
                                   : fmt::format(kRow, "CREATED", "FREES", "SNAPSHOT") + rows;
+  for (const auto& [volume, list] : lists) {
+    if (list.snapshot_bytes() != 0)
+      text += SnapshotSpaceText(volume, list.snapshot_bytes(), list.snapshot_quota_bytes());
+  }
   if (removing != 0)
     text +=
         fmt::format("still freeing the space of {} removed snapshot{}\n", removing, removing == 1 ? "" : "s");
@@ -101,6 +113,11 @@ Status RunSnapshotList(Context& context, const std::optional<std::string>& path)
 }
 
 }  // namespace
+
+std::string SnapshotSpaceText(const std::string& volume, uint64_t bytes, uint64_t quota_bytes) {
+  return fmt::format("the snapshots of {} hold {}{}\n", Printable(volume), HumanBytes(bytes),
+                     quota_bytes == 0 ? "" : "; their limit is " + HumanBytes(quota_bytes));
+}
 
 void RegisterSnapshotListCommand(CLI::App& group, Context& context) {
   CLI::App* list = group.add_subcommand("list", "Show snapshots, and what removing each would free");

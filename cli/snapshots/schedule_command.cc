@@ -55,7 +55,8 @@ nlohmann::json ScheduleListJson(const proto::SnapshotList& list) {
                     {"every_seconds", schedule.every_seconds()},
                     {"keep", schedule.keep()},
                     {"last_taken", schedule.last_taken()},
-                    {"failure", schedule.failure()}});
+                    {"failure", schedule.failure()},
+                    {"held", schedule.held()}});
   }
   return {{"schedules", rows}};
 }
@@ -67,7 +68,7 @@ std::string ScheduleListText(const proto::SnapshotList& list) {
   for (const proto::SnapshotSchedule& schedule : list.schedules()) {
     text += fmt::format(kRow, ExactDuration(schedule.every_seconds() * kMillisPerSecond), schedule.keep(),
                         schedule.last_taken() == 0 ? "not yet" : IsoTime({schedule.last_taken(), 0}),
-                        Printable(schedule.name()));
+                        Printable(schedule.name()) + (schedule.held() ? "  (on hold)" : ""));
     if (!schedule.failure().empty())
       text += "  the last attempt failed: " + Printable(schedule.failure()) + "\n";
   }

@@ -1,4 +1,4 @@
-// The group `snapshot`, with create and remove.
+// The group `snapshot`, with create, remove, hold and release.
 #include "cli/snapshots/snapshot_commands.h"
 
 #include <CLI/CLI.hpp>
@@ -20,6 +20,7 @@ struct SnapshotOperands {
   std::string name;
   std::vector<std::string> names;
   bool yes = false;
+  bool schedule = false;
 };
 
 Status RunSnapshotCreate(Context& context, const SnapshotOperands& operands) {
@@ -38,6 +39,27 @@ Status RunSnapshotCreate(Context& context, const SnapshotOperands& operands) {
   *context.out << (context.json ? JsonText(SnapshotInfoJson(volume.location.path, snapshot))
                                 : "created " + Printable(snapshot.path()))
                << '\n';
+  return Status::Ok();
+}
+
+Status RunSnapshotHold(Context& context, const SnapshotOperands& operands, bool held) {
+  Sessions sessions(context, Sessions::Acting::kWithToken);
+  CAIRN_ASSIGN_OR_RETURN(const SnapshotVolume volume, OpenSnapshotVolume(context, sessions, operands.path));
+  for (const std::string& name : operands.names) {
+    proto::SnapshotRequest request;
+    request.mutable_hold()->set_held(held);
+    request.mutable_hold()->set_schedule(name);
+    if (!operands.schedule) {
+      CAIRN_ASSIGN_OR_RETURN(const proto::SnapshotInfo snapshot, volume.Find(name));
+      if (!held && snapshot.held() && !snapshot.record().held())
+        return {StatusCode::kFailedPrecondition,
+                Printable(name) + " is held through its schedule: release that, with --schedule"};
+      request.mutable_hold()->set_snapshot(snapshot.record().id());
+    }
+    CAIRN_RETURN_IF_ERROR(volume.Complete(context, request).status());
+    *context.out << (operands.schedule ? "schedule " : "snapshot ") << Printable(name)
+                 << (held ? " is on hold" : " is released") << '\n';
+  }
   return Status::Ok();
 }
 
@@ -99,6 +121,15 @@ void RegisterSnapshotCommands(CLI::App& app, Context& context) {
   remove->add_flag("-y,--yes", operands->yes, "Do not ask about one that a mirror builds on");
   remove->callback([&context, operands] { context.Report(RunSnapshotRemove(context, *operands)); });
 
+  for (const bool held : {true, false}) {
+    CLI::App* hold =
+        held ? group->add_subcommand("hold", "Protect snapshots or schedules from the volume's owner")
+             : group->add_subcommand("release", "Lift a hold");
+    hold->add_option("path", operands->path, kSnapshotVolumeHelp)->required();
+    hold->add_option("names", operands->names, "The snapshots")->required();
+    hold->add_flag("--schedule", operands->schedule, "The names are those of schedules");
+    hold->callback([&context, operands, held] { context.Report(RunSnapshotHold(context, *operands, held)); });
+  }
   RegisterSnapshotScheduleCommand(*group, context);
   RegisterSnapshotStreamCommands(*group, context);
 }

@@ -21,7 +21,8 @@ inline nlohmann::json SnapshotInfoJson(const std::string& volume, const proto::S
           {"created", record.created().seconds()},
           {"path", snapshot.path()},
           {"schedule", record.schedule()},
-          {"received", record.received()}};
+          {"received", record.received()},
+          {"held", snapshot.held()}};
 }
 
 }  // namespace cairn::cli

@@ -1,4 +1,4 @@
-// Finds the 4 KiB blocks in which a file differs between two snapshots. It reads only chunks that the master
+// Finds the 4 KiB blocks in which a file differs between two snapshots. It reads only ranges that the master
 // reports as different, and skips holes. Blocks of zeros count as holes.
 //
 // Thread-safety: none.

@@ -43,10 +43,13 @@ class ChangeSender {
     }
   }
 
+  const std::string& unreadable_key() const { return unreadable_key_; }
+
  private:
   struct Batched {
     const proto::InodeChange* change = nullptr;
     std::vector<ContentRange> ranges;
+    Status read;
   };
 
   Status SendPage(const proto::ChangesResult& page) {
@@ -77,10 +80,16 @@ class ChangeSender {
           std::ranges::move(ranges, std::back_inserter(item.ranges));
           return Status::Ok();
         };
-        return AboutFile(DiffContent(source_, *item.change, 0, keep), item.change->image());
+        item.read = AboutFile(DiffContent(source_, *item.change, 0, keep), item.change->image());
+        return item.read;
       });
     }
-    CAIRN_RETURN_IF_ERROR(RunInParallel(reads));
+    if (Status read = RunInParallel(reads); !read.ok()) {
+      const auto failed = std::ranges::find_if(
+          batch, [&](const Batched& item) { return item.read.message() == read.message(); });
+      if (failed != batch.end()) unreadable_key_ = failed->change->image().key();
+      return read;
+    }
     for (const Batched& item : batch) {
       CAIRN_RETURN_IF_ERROR(sink_.Inode(item.change->image(), HasContent(*item.change)));
       CAIRN_RETURN_IF_ERROR(SendRanges(item.ranges));
@@ -99,6 +108,7 @@ class ChangeSender {
                                       return sent;
                                     });
     CAIRN_RETURN_IF_ERROR(sent);
+    if (!read.ok()) unreadable_key_ = change.image().key();
     CAIRN_RETURN_IF_ERROR(AboutFile(read, change.image()));
     return ReachEndOf(change);
   }
@@ -126,6 +136,7 @@ class ChangeSender {
   const SendPlan& plan_;
   StreamSink& sink_;
   proto::StreamPosition position_;
+  std::string unreadable_key_;
 };
 
 }  // namespace
@@ -141,8 +152,11 @@ proto::StreamHeader HeaderOf(const SendPlan& plan) {
 }
 
 Status SendSnapshot(const VolumeSession& source, const SendPlan& plan, const std::string& position,
-                    StreamSink& sink) {
-  return ChangeSender(source, plan, position, sink).Run();
+                    StreamSink& sink, std::string* unreadable_key) {
+  ChangeSender sender(source, plan, position, sink);
+  Status status = sender.Run();
+  if (unreadable_key != nullptr) *unreadable_key = sender.unreadable_key();
+  return status;
 }
 
 }  // namespace cairn::client

@@ -18,7 +18,8 @@ struct SendPlan {
 proto::StreamHeader HeaderOf(const SendPlan& plan);
 
 // `position`: empty, or from StreamSink::Reached. One of another plan or cluster counts as empty.
+// `unreadable_key`, if given, gets the InodeImage.key of a file whose content could not be read.
 Status SendSnapshot(const VolumeSession& source, const SendPlan& plan, const std::string& position,
-                    StreamSink& sink);
+                    StreamSink& sink, std::string* unreadable_key = nullptr);
 
 }  // namespace cairn::client

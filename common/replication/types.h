@@ -40,6 +40,18 @@ struct Mutation {
   uint64_t length = 0;  // bytes; 0 for kTruncate
 };
 
+// Where a chunk came from. Its replicas store this, so it outlives the master's metadata.
+struct Lineage {
+  ChunkId family;  // replicas of one family on one disk may share blocks; named after its first chunk
+  InodeId inode;   // the file that it was forked for; none if it is no fork
+  uint64_t index = 0;  // its number in that file
+  uint64_t seq = 0;    // its mutation count at the fork
+
+  bool operator==(const Lineage&) const = default;
+};
+// Bounds the work of finding out who else has a block. A further fork is copied, and begins a new family.
+inline constexpr size_t kMaxFamilyChunks = 128;
+
 // What a replica reports about itself. Travels in replies, reports and recovery.
 struct ReplicaInfo {
   ChunkId chunk;
@@ -55,6 +67,7 @@ struct ReplicaInfo {
   std::optional<Epoch> floor;
   bool corrupt = false;  // holds at least one block that failed its checksum
   bool missed = false;   // with corrupt: records of it were lost, any block may be old. Not in frames of the data plane
+  Lineage lineage = {};  // not in frames of the data plane
   bool operator==(const ReplicaInfo&) const = default;
 };
 

@@ -46,6 +46,7 @@ class QuarantineCall : public std::enable_shared_from_this<QuarantineCall> {
           {StatusCode::kNotSupported,
            ToString(server_) + " runs a release that cannot list or restore its quarantine; upgrade it"});
     }
+    if (request_.action() == proto::QUARANTINE_READ) return Read();
     proto::ChunkCommand command;
     command.set_chunk(request_.after());
     command.mutable_list_quarantine()->set_max_replicas(kQuarantinePage);
@@ -78,6 +79,19 @@ class QuarantineCall : public std::enable_shared_from_this<QuarantineCall> {
     return replica;
   }
 
+  void Read() {
+    proto::ChunkCommand command;
+    command.set_chunk(request_.chunk());
+    command.mutable_read_aside()->set_offset(request_.offset());
+    Send(std::move(command), [self = shared_from_this()](const CommandOutcome& outcome) {
+      if (!outcome.status.ok()) return self->Fail(outcome.status.WithContext(ToString(self->server_)));
+      self->Add(ChunkId(self->request_.chunk()), outcome.info.length, "read");
+      self->response_.set_data(outcome.data);
+      *self->response_.mutable_stamp() = ToProto(outcome.info.accepted);
+      self->done_(self->response_);
+    });
+  }
+
   void AnswerHeld() {
     const bool approve = request_.action() == proto::QUARANTINE_APPROVE;
     const auto& held = deps_.audit.strays().Held(server_);
@@ -103,6 +117,11 @@ class QuarantineCall : public std::enable_shared_from_this<QuarantineCall> {
     for (size_t i = 0; i < outcome.listed.size(); ++i) {
       const replication::ReplicaInfo& info = outcome.listed[i];
       proto::QuarantinedReplica* replica = Add(info.chunk, info.length, "quarantined");
+      if (const InodeId file = info.lineage.inode) {
+        replica->set_origin(InodeExists(deps_.meta, file) ? PathOf(deps_.meta, file)
+                                                          : "inode " + ToString(file));
+        replica->set_origin_index(info.lineage.index);
+      }
       if (i < outcome.quarantine_until.size()) replica->set_erased_unix_seconds(outcome.quarantine_until[i]);
       const bool of_a_file = request_.action() == proto::QUARANTINE_RESTORE && !replica->path().empty();
       if (!of_a_file && request_.action() != proto::QUARANTINE_RESTORE_ALL) continue;

@@ -20,6 +20,7 @@
 #include "master/state/queries.h"
 #include "master/state/quotas.h"
 #include "master/state/records.h"
+#include "master/state/snapshot_quota.h"
 #include "master/state/trash.h"
 #include "master/state/volumes.h"
 
@@ -42,6 +43,8 @@ proto::VolumeInfo DescribeVolume(const VolumeAdmin::Deps& deps, const proto::Vol
   info.set_used_inodes(quota.used_inodes());
   info.set_quota_bytes(quota.limits().bytes());
   info.set_quota_inodes(quota.limits().inodes());
+  info.set_snapshot_bytes(LoadSnapshotBytes(deps.meta, root.value()));
+  info.set_snapshot_quota_bytes(SnapshotQuotaOf(deps.meta, root.value()).bytes);
   if (const auto policy = EffectivePolicy(deps.meta, root); policy.ok()) {
     info.set_replicas(policy->replicas());
     info.set_write_quorum(policy->write_quorum());

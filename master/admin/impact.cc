@@ -7,6 +7,7 @@
 #include "common/clock.h"
 #include "master/placement/no_place.h"
 #include "master/servers/usable_space.h"
+#include "master/state/chunk_families.h"
 #include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
@@ -82,7 +83,11 @@ class Walk {
   void Count(ServerId server, ChunkId chunk) {
     const auto record = ChunkRecordOf(reader_, chunk);
     if (!record || record->state() == proto::CHUNK_DELETING) return;
-    impact_->set_bytes(impact_->bytes() + record->length());  // of each server's copy
+    // The first of a family on this server may need blocks of older members that are elsewhere.
+    const uint64_t family = record->lineage().family();
+    const bool first = family == 0 || families_.emplace(server, family).second;
+    const uint64_t bytes = first ? record->length() : StoredBytesOf(reader_, chunk, *record);
+    impact_->set_bytes(impact_->bytes() + bytes);  // of each server's copy
     uint32_t gone_members = 0;
     uint32_t members_up = 0;
     uint32_t copies = 0;
@@ -108,7 +113,7 @@ class Walk {
     }
     const proto::Policy& policy = PolicyOf(*record);
     impact_->set_chunks(impact_->chunks() + 1);
-    impact_->set_bytes_to_copy(impact_->bytes_to_copy() + record->length() * gone_members);
+    impact_->set_bytes_to_copy(impact_->bytes_to_copy() + bytes * gone_members);
     if (copies < policy.replicas()) impact_->set_chunks_below_policy(impact_->chunks_below_policy() + 1);
     if (members_up < record->write_quorum()) {
       impact_->set_chunks_unwritable(impact_->chunks_unwritable() + 1);
@@ -150,6 +155,7 @@ class Walk {
   Harm unwritable_, unreadable_, lost_, homeless_;
   std::map<std::string, uint64_t> homeless_reasons_;
   std::map<std::pair<std::string, ServerSet>, std::vector<PlacementServer>> candidates_;
+  std::set<std::pair<ServerId, uint64_t>> families_;
   InodeId policy_inode_;
   proto::Policy policy_;
 };

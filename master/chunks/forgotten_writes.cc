@@ -9,6 +9,7 @@
 #include "master/log/commit_pipeline.h"
 #include "master/log/id_allocator.h"
 #include "master/log/metadata_log.h"
+#include "master/recovery/fork_adoption.h"
 #include "master/recovery/restore_report.h"
 #include "master/runtime/options.h"
 #include "master/runtime/round_clock.h"
@@ -18,6 +19,7 @@
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/lease_table.h"
 #include "master/sessions/session_registry.h"
+#include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/keys.h"
 #include "master/state/queries.h"
@@ -143,7 +145,11 @@ void ForgottenWrites::OnAnswer(ServerId server, const proto::WrittenInReply& rep
   for (const proto::ReplicaInfoProto& replica : reply.replicas()) {
     const replication::ReplicaInfo info = FromProto(replica);
     const auto record = ChunkRecordOf(deps_.meta, info.chunk);
-    if (record) OnReplica(server, info, *record);  // a chunk of which nothing is on record: nobody can read it
+    if (record) {
+      OnReplica(server, info, *record);
+    } else {
+      deps_.adoption.OnUnknownReplica(server, info);
+    }
   }
   if (reply.last() && asked_.contains(server)) answered_[server] = !reply.uncertain();
 }
@@ -277,6 +283,9 @@ ServerId ForgottenWrites::Ahead(ChunkId chunk, const Newer& newer, const proto::
 std::optional<ForgottenWrites::Doubt> ForgottenWrites::About(ChunkId chunk) {
   if (None() || !deps_.options.rules.Hold(ServiceRule::kForgottenIsAskedFor)) return std::nullopt;
   const auto record = ChunkRecordOf(deps_.meta, chunk);
+  for (const InodeId file : record && !deps_.adoption.empty() ? LiveFilesOfChunk(deps_.meta, *record) : std::vector<InodeId>()) {
+    if (auto doubt = AboutForksOf(file)) return doubt;
+  }
   if (!record || record->state() != proto::CHUNK_SEALED) return std::nullopt;  // whoever ends its lease or its recovery sees to it
   if (const auto newer = newer_.find(chunk); newer != newer_.end()) {
     if (const ServerId ahead = Ahead(chunk, newer->second, *record)) {
@@ -359,6 +368,7 @@ std::optional<ForgottenWrites::Doubt> ForgottenWrites::About(const std::vector<C
 
 std::optional<ForgottenWrites::Doubt> ForgottenWrites::About(InodeId inode, const Layout& shown) {
   if (None()) return std::nullopt;
+  if (auto doubt = AboutForksOf(inode)) return doubt;
   std::vector<ChunkId> chunks;
   if (const auto resolving = resolving_.find(inode); resolving != resolving_.end()) chunks.push_back(resolving->second);
   for (const proto::ChunkLayout& chunk : shown) chunks.push_back(ChunkId(chunk.chunk()));
@@ -368,6 +378,25 @@ std::optional<ForgottenWrites::Doubt> ForgottenWrites::About(InodeId inode, cons
     for (const ChunkAt& at : ChunksOfInode(deps_.meta, inode, last, kSizeChunks)) chunks.push_back(at.chunk);
   }
   return About(chunks);
+}
+
+std::optional<ForgottenWrites::Doubt> ForgottenWrites::AboutForksOf(InodeId inode) {
+  if (!deps_.adoption.Pending(inode)) return std::nullopt;
+  int64_t since_ns = DecidesSince();
+  for (const auto& [server, came_ns] : came_ns_) since_ns = std::max(since_ns, came_ns);
+  return Doubt{"a backup was restored, and the file is about to get the chunks that were written since", since_ns};
+}
+
+uint64_t ForgottenWrites::HighestSeq(ChunkId chunk) const {
+  uint64_t seq = ChunkRecordOf(deps_.meta, chunk).value_or(proto::ChunkRecord()).sealed().seq();
+  if (const auto newer = newer_.find(chunk); newer != newer_.end()) {
+    for (const auto& [server, stamp] : newer->second.accepted) seq = std::max(seq, stamp.seq);
+  }
+  return seq;
+}
+
+bool ForgottenWrites::AllUpAnswered() {
+  return MayDecide() && std::ranges::all_of(deps_.servers.all(), [&](const auto& server) { return !server.second.up || answered_.contains(server.first); });
 }
 
 bool ForgottenWrites::EverybodyAnswered() const {
@@ -398,7 +427,7 @@ void ForgottenWrites::Tick() {
     if (sealed) Resolve(chunk, *record, ahead, &newer);
   }
   // Not before all of it is on record: the next master would show the older seals.
-  if (epochs_.empty() || !newer_.empty() || !EverybodyAnswered()) return;
+  if (epochs_.empty() || !newer_.empty() || !deps_.adoption.empty() || !EverybodyAnswered()) return;
   epochs_.clear();
   deciding_.clear();
   answered_early_.clear();

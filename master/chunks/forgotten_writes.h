@@ -38,6 +38,7 @@ namespace cairn::master {
 
 class Commander;
 class CommitPipeline;
+class ForkAdoption;
 class IdAllocator;
 class LeaseBroker;
 class LeaseTable;
@@ -70,6 +71,7 @@ class ForgottenWrites {
     MemberChooser& chooser;
     Reconfigurations& reconfigurations;
     Commander& commander;
+    ForkAdoption& adoption;
   };
 
   explicit ForgottenWrites(const Deps& deps) : deps_(deps) {}
@@ -92,6 +94,10 @@ class ForgottenWrites {
 
   // Nothing can be undecided, as it is nearly always.
   bool None() const { return epochs_.empty() && newer_.empty(); }
+  bool EverybodyAnswered() const;
+  bool AllUpAnswered();
+  // The highest mutation count of the chunk that is on record or was heard of.
+  uint64_t HighestSeq(ChunkId chunk) const;
   // No write epoch of the chunk can have been lost with the end of the log or with a restore.
   bool KnowsLastEpoch(ChunkId chunk, const proto::ChunkRecord& record) const;
   // As in replication::ReconfigureInput.
@@ -135,7 +141,7 @@ class ForgottenWrites {
   void AskAbout(ServerId server, ChunkId chunk);
   void Store();
   void AskAll();
-  bool EverybodyAnswered() const;
+  std::optional<Doubt> AboutForksOf(InodeId inode);
   bool MayDecide();
   int64_t DecidesSince();
   // Has the configuration procedure put on record what `ahead` has, once nobody reads the file from a cache any more.

@@ -463,6 +463,7 @@ void ReconfigureOp::Perform(replication::ReconfigureAction action) {
     Command(begin->server, std::move(command), timeout_ms,
             [this, server = begin->server](Reconfiguration& procedure, const CommandOutcome& outcome) {
               if (outcome.info.corrupt) corrupt_.insert(server);
+              if (outcome.allocated_bytes) allocated_ = {outcome.info.accepted, *outcome.allocated_bytes};
               procedure.OnBeginReply(server, outcome.status, outcome.info);
             });
   } else if (const auto* sync = std::get_if<replication::SyncMember>(&action)) {
@@ -472,6 +473,7 @@ void ReconfigureOp::Perform(replication::ReconfigureAction action) {
     order->set_epoch(sync->epoch.value());
     *order->mutable_base() = ToProto(sync->base);
     order->set_length(sync->length);
+    if (const auto record = ChunkRecordOf(deps_.meta, request_.chunk); record && record->has_lineage()) *order->mutable_lineage() = record->lineage();
     const bool awaited = procedure_->input().open && !activated_;  // nobody can use the file meanwhile
     order->set_rate_bytes_per_s(awaited ? 0 : deps_.options.repair_bytes_per_second);
     for (ServerId source : sync->sources) {
@@ -504,6 +506,7 @@ void ReconfigureOp::OnActivate(const replication::Activate& activate) {
   order->set_length(activate.length);
   for (ServerId carrier : activate.carriers) order->add_carriers(carrier.value());
   order->set_sealed(activate.sealed);
+  if (allocated_.first == activate.stamp) order->set_allocated_bytes(allocated_.second);
   // Replicas newer than a sealed record have had a writer that the record knows nothing of (a loss of power
   // took its lease away): its bytes count as much as those of any writer that vanished. Otherwise they would
   // stay beyond the end of the file and come to light when somebody else makes it longer.

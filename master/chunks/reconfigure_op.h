@@ -76,6 +76,7 @@ class ReconfigureOp final : public Operation {
   std::unique_ptr<replication::Reconfiguration> procedure_;
   std::set<ServerId> concerned_;  // by any attempt
   std::set<ServerId> corrupt_;    // began with bad blocks
+  std::pair<Stamp, uint64_t> allocated_;  // the bytes without holes of a member that began there
   std::optional<std::vector<ServerId>> given_up_;  // down when the loss was accepted
   std::optional<uint64_t> length_without_room_;
   StatusCode sync_error_ = StatusCode::kOk;  // of the last sync that failed in this attempt

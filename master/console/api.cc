@@ -302,6 +302,7 @@ const std::vector<Api::Route>& Api::Routes() {
          list.set_volume(*volume);
          return Ask(calls, &Stub::Snapshots, list);
        }},
+      {"POST", "/api/snapshots", [](Api&, Calls& calls, const Request& request) { return Submit(calls, &Stub::Snapshots, request); }},
       {"GET", "/api/quotas", [](Api&, Calls& calls, const Request&) { return Ask(calls, &Stub::Quotas, proto::QuotasRequest()); }},
       {"POST", "/api/quotas", [](Api&, Calls& calls, const Request& request) { return Submit(calls, &Stub::Quotas, request); }},
       {"GET", "/api/identities",

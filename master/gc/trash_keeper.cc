@@ -10,6 +10,7 @@
 #include "master/state/chunk_queries.h"
 #include "master/state/chunk_refs.h"
 #include "master/state/queries.h"
+#include "master/state/snapshot_quota.h"
 #include "master/state/trash_clock.h"
 #include "master/store/meta_store.h"
 
@@ -63,6 +64,7 @@ void TrashKeeper::Tick() {
     deps_.pipeline.Write([&](MetaTxn* txn) { RecordTrashClock(txn, deps_.time.wall() / kNanosPerSecond, 0); });
   }
   if (swept) PurgeExpired();
+  PurgeBeyondQuotas();
   PurgeForSpace();
 }
 
@@ -73,6 +75,19 @@ void TrashKeeper::PurgeExpired() {
       command.mutable_trash_purge()->add_inodes(inode.value());
     }
     if (command.trash_purge().inodes_size() == 0 || !deps_.pipeline.Apply(command).ok()) return;
+  }
+}
+
+void TrashKeeper::PurgeBeyondQuotas() {
+  for (const uint64_t volume : VolumesWithTrash(deps_.meta)) {
+    if (deps_.reclaims.size() - deps_.reclaims.paused() >= kMaxReclaims || deps_.reclaims.paused() >= kMaxPaused) return;
+    proto::LogCommand command;
+    for (const InodeId inode : TrashBeyondQuota(deps_.meta, volume, kMaxReclaims)) command.mutable_trash_purge()->add_inodes(inode.value());
+    if (!command.has_trash_purge() || !deps_.pipeline.Apply(command).ok()) continue;
+    next_ns_ = 0;  // it has to keep up with whoever deletes
+    deps_.events.Add(Severity::kWarning, "trash.purged-early",
+                     std::to_string(command.trash_purge().inodes_size()) + " of the oldest files in the trash of " + PathOf(deps_.meta, InodeId(volume)) +
+                         " are deleted before their time: it is at its limit, which `cairn volume set --snapshot-quota` raises");
   }
 }
 

@@ -41,6 +41,7 @@ class TrashKeeper {
  private:
   void PurgeExpired();
   void PurgeForSpace();
+  void PurgeBeyondQuotas();
   bool HasCopyOn(const std::set<ServerId>& servers, InodeId inode, size_t* looks) const;
 
   const Deps deps_;

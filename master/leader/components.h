@@ -56,6 +56,7 @@
 #include "master/quota/writer_wait.h"
 #include "master/rebalance/rebalancer.h"
 #include "master/recovery/backup_schedule.h"
+#include "master/recovery/fork_adoption.h"
 #include "master/recovery/history_gate.h"
 #include "master/recovery/restore_report.h"
 #include "master/repair/chunk_loss.h"
@@ -193,6 +194,7 @@ struct Components {
   ReplicaPatrol patrol;
   ContentComparer comparer;
   LossFinder losses;
+  ForkAdoption adoption;
 
   // rebalance/
   Rebalancer rebalancer;

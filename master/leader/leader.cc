@@ -216,6 +216,7 @@ void Leader::RunPeriodic() {
     parts_->courtesy.ReleaseOrphans();
   parts_->audit.Tick();
   parts_->patrol.Tick();
+  parts_->adoption.Tick();
   parts_->forgotten.Tick();
   parts_->erasure.Tick();
   parts_->server_keeper.Tick();  // sees a drain before the last of it is moved

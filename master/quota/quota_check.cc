@@ -8,6 +8,9 @@
 #include "master/sessions/session_registry.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/contains.h"
+#include "master/state/keys.h"
+#include "master/state/metadata_allowance.h"
+#include "master/state/queries.h"
 #include "master/state/quotas.h"
 #include "master/state/records.h"
 #include "master/state/trash.h"
@@ -64,7 +67,7 @@ Status QuotaCheck::Verdict(const Demand& demand) const {
     if (GrowsBeyond(growth.bytes, left.bytes) || GrowsBeyond(growth.inodes, left.inodes))
       return deps_.credits.Refuse(quota);
   }
-  return Status::Ok();
+  return CheckMetadataFits(deps_.meta, demand.metadata_quotas, demand.metadata_bytes);
 }
 
 QuotaCheck::Demand QuotaCheck::DemandOfRequest() {
@@ -73,6 +76,16 @@ QuotaCheck::Demand QuotaCheck::DemandOfRequest() {
   if (request_.has_mkdir()) AddCreation(request_.mkdir().parent(), request_.mkdir().name(), &demand);
   if (request_.has_mknod()) AddCreation(request_.mknod().parent(), request_.mknod().name(), &demand);
   if (request_.has_symlink()) AddCreation(request_.symlink().parent(), request_.symlink().name(), &demand);
+  if (request_.has_link())
+    demand.metadata_quotas = QuotasOver(deps_.meta, InodeId(request_.link().new_parent()));
+  if (request_.has_set_xattr()) AddXattr(request_.set_xattr(), &demand);
+  if (const InodeId file(request_.announce().inode()); file) {
+    // Data is refused for this only to a file that has left empty chunks behind.
+    const auto record = InodeRecordOf(deps_.meta, file);
+    if (record && record->emptied_chunks() != 0 &&
+        !ChunkAtIndex(deps_.meta, file, request_.announce().first()))
+      demand.metadata_quotas = QuotasOfInode(deps_.meta, file);
+  }
   if (request_.has_rename()) AddRename(request_.rename(), &demand);
   if (request_.has_undelete()) {
     const proto::UndeleteOp& op = request_.undelete();
@@ -102,7 +115,18 @@ void QuotaCheck::AddCreation(uint64_t parent, const std::string& name, Demand* d
   const std::vector<InodeId> quotas = QuotasOver(deps_.meta, InodeId(parent));
   if (quotas.empty() || LoadDentry(deps_.meta, InodeId(parent), name)) return;
   AddGrowth(quotas, {.inodes = 1}, &demand->growth);
+  demand->metadata_quotas = quotas;
   AddUncreditedWrite(InodeId(parent), demand);
+}
+
+void QuotaCheck::AddXattr(const proto::SetXattrOp& op, Demand* demand) const {
+  const InodeId inode(op.inode());
+  const auto charge = LoadCharge(deps_.meta, inode);
+  const auto old = deps_.meta.Get(Family::kXattrs, keys::Xattr(inode, op.name()));
+  if (!charge || (old && old->size() >= op.value().size())) return;
+  demand->metadata_quotas = QuotasOfInode(deps_.meta, inode);
+  demand->metadata_bytes =
+      op.name().size() + op.value().size() + (charge->named ? 0 : charge->usage[Usage::kMetadata]);
 }
 
 void QuotaCheck::AddRename(const proto::RenameOp& op, Demand* demand) {
@@ -111,6 +135,7 @@ void QuotaCheck::AddRename(const proto::RenameOp& op, Demand* demand) {
   const bool whiteout = (op.flags() & RENAME_WHITEOUT) != 0;
   if (from == to && !whiteout) return;
   if (whiteout) AddGrowth(from, {.inodes = 1}, &demand->growth);
+  if (whiteout) demand->metadata_quotas = from;
   AddMove(ChargedAt(deps_.meta, op.parent(), op.name()), from, to, demand);
   const InodeId target = ChargedAt(deps_.meta, op.new_parent(), op.new_name());
   if ((op.flags() & RENAME_EXCHANGE) != 0) return AddMove(target, to, from, demand);

@@ -29,10 +29,13 @@ class QuotaCheck {
   struct Demand {
     std::map<InodeId, QuotaAmount> growth;  // by quota; may be negative
     std::vector<InodeId> entering;          // files and trees that come under another quota
+    std::vector<InodeId> metadata_quotas;
+    uint64_t metadata_bytes = kMetadataRowBytes;  // added under those
   };
 
   Demand DemandOfRequest();
   void AddCreation(uint64_t parent, const std::string& name, Demand* demand) const;
+  void AddXattr(const proto::SetXattrOp& op, Demand* demand) const;
   void AddRename(const proto::RenameOp& op, Demand* demand);
   void AddMove(InodeId inode, const std::vector<InodeId>& from, const std::vector<InodeId>& to,
                Demand* demand);

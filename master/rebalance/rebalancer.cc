@@ -7,6 +7,7 @@
 #include "common/quantity.h"
 #include "master/log/commit_pipeline.h"
 #include "master/log/event_log.h"
+#include "master/rebalance/move_group.h"
 #include "master/repair/repair_manager.h"
 #include "master/runtime/round_clock.h"
 #include "master/state/chunk_files.h"
@@ -64,9 +65,9 @@ bool ParseWindow(const std::string& window, int* from, int* to) {
   return true;
 }
 
-BalanceChunk ChunkOf(ChunkId chunk, const proto::ChunkRecord& record, const proto::Policy& policy,
+BalanceChunk ChunkOf(ChunkId chunk, uint64_t bytes, const proto::ChunkRecord& record, const proto::Policy& policy,
                      const ServerRegistry& servers) {
-  BalanceChunk out{.chunk = chunk, .bytes = record.length(), .members = {}, .may_take = {}};
+  BalanceChunk out{.chunk = chunk, .bytes = bytes, .members = {}, .may_take = {}};
   for (uint32_t member : record.members()) out.members.push_back(ServerId(member));
   auto domain = ParseFailureDomain(policy.failure_domain());
   if (domain.ok()) out.domain = *domain;
@@ -84,13 +85,15 @@ BalanceChunk ChunkOf(ChunkId chunk, const proto::ChunkRecord& record, const prot
 
 // The chunk's policy if it may move at all. Otherwise the model learns why it stays.
 std::optional<proto::Policy> PolicyIfMovable(const MetaReader& reader, const BalanceScope& scope,
-                                             const std::optional<proto::ChunkRecord>& record, ServerId source, BalanceModel* model) {
+                                             const std::optional<proto::ChunkRecord>& record, ServerId source, BalanceModel* model, ChunkId chunk, MoveGroup* group) {
   if (!record) return std::nullopt;
   auto policy = PolicyOfChunk(reader, *record);
   if (!policy.ok()) return std::nullopt;
+  *group = GroupLedBy(reader, chunk, *record, *policy);
+  if (group->chunks.empty()) return std::nullopt;
   if (!scope.Covers(reader, *record, *policy)) {
     model->Stays(source, MoveObstacle::kOutOfScope);
-  } else if (record->state() != proto::CHUNK_SEALED) {
+  } else if (record->state() != proto::CHUNK_SEALED || !group->sealed) {
     model->Stays(source, MoveObstacle::kNotSealed);
   } else if (record->length() > 0) {
     return *policy;
@@ -146,9 +149,10 @@ proto::RebalancePlan PlanRebalance(const MetaReader& reader, const ServerRegistr
       if (model.Source() != source) break;  // goes on there when it is the fullest again
       cursor = chunk;
       auto record = ChunkRecordOf(reader, chunk);
-      const auto policy = PolicyIfMovable(reader, scope, record, *source, &model);
+      MoveGroup group;
+      const auto policy = PolicyIfMovable(reader, scope, record, *source, &model, chunk, &group);
       if (!policy) continue;
-      BalanceChunk one = ChunkOf(chunk, *record, *policy, servers);
+      BalanceChunk one = ChunkOf(chunk, group.bytes, *record, *policy, servers);
       if (const auto known = moved.find(chunk); known != moved.end()) one.members = known->second;
       const auto target = model.Target(*source, one);
       if (!target) continue;
@@ -156,7 +160,7 @@ proto::RebalancePlan PlanRebalance(const MetaReader& reader, const ServerRegistr
       std::replace(one.members.begin(), one.members.end(), *source, *target);
       moved[chunk] = std::move(one.members);
       fewest = std::min<uint32_t>(fewest, static_cast<uint32_t>(record->carriers_size()));
-      plan.set_moves(plan.moves() + 1);
+      plan.set_moves(plan.moves() + group.chunks.size());
       plan.set_bytes(plan.bytes() + one.bytes);
       if (plan.examples_size() < kMaxExampleMoves) {
         proto::PlannedMove* move = plan.add_examples();
@@ -321,6 +325,7 @@ std::string Rebalancer::Hindered() {
 void Rebalancer::Tick() {
   if (deps_.time.now() < next_ns_) return;
   next_ns_ = deps_.time.now() + kRebalancePeriodNanos;
+  MoveFollowers();
   proto::RebalanceRecord& record = Record();
   if (dirty_ && deps_.time.now() >= next_save_ns_) Save();
   if (record.state() == "paused") return;
@@ -371,7 +376,7 @@ void Rebalancer::Run() {
   }
   while (running_ < kMaxRunning && governor_.MayStart() && StartOne()) {
   }
-  if (running_ == 0 && !model_->Source()) {
+  if (running_ == 0 && followers_.empty() && !model_->Source()) {
     const std::string limit = model_->LimitedBy();
     futile_.reset();
     if (!limit.empty() && !Record().by_hand() && Record().moved_chunks() == 0) {
@@ -382,7 +387,35 @@ void Rebalancer::Run() {
   }
 }
 
+RepairManager::MoveStart Rebalancer::StartMove(const Move& move, uint64_t bytes) {
+  const auto done = [this, round = round_, move, bytes](bool ok) {
+    --running_;
+    if (ok) {
+      Record().set_moved_chunks(Record().moved_chunks() + 1);
+      Record().set_moved_bytes(Record().moved_bytes() + bytes);
+      dirty_ = true;
+    } else if (round == round_ && model_ && bytes != 0) {
+      model_->Undo(move.from, move.to, bytes);
+    }
+  };
+  const std::string reason = "rebalancing: " + ToString(move.from) + " is fuller than " + ToString(move.to);
+  const auto started = deps_.repair.Move(move.chunk, move.from, move.to, reason, effective_rate_, done);
+  if (started == RepairManager::MoveStart::kStarted) ++running_;
+  return started;
+}
+
+// Also after a pause or a cancellation: half a family in each place takes twice the room.
+void Rebalancer::MoveFollowers() {
+  for (; !followers_.empty() && running_ < kMaxRunning; followers_.pop_front()) {
+    const Move& move = followers_.front();
+    const auto record = ChunkRecordOf(deps_.meta, move.chunk);
+    if (!record || record->state() != proto::CHUNK_SEALED || !IsMember(*record, move.from) || IsMember(*record, move.to)) continue;
+    if (deps_.servers.IsUp(move.to) && StartMove(move, 0) == RepairManager::MoveStart::kNoPlace) return;
+  }
+}
+
 bool Rebalancer::StartOne() {
+  if (!followers_.empty()) return false;
   size_t looks = 0;
   const BalanceScope scope = Scope();
   while (const auto source = model_->Source()) {
@@ -395,30 +428,19 @@ bool Rebalancer::StartOne() {
     for (ChunkId chunk : page) {
       if (++looks > kLooksPerTick) return false;  // goes on with the next tick
       auto record = ChunkRecordOf(deps_.meta, chunk);
-      const auto policy = PolicyIfMovable(deps_.meta, scope, record, *source, &*model_);
+      MoveGroup group;
+      const auto policy = PolicyIfMovable(deps_.meta, scope, record, *source, &*model_, chunk, &group);
       if (!policy) {
         cursor = chunk;
         continue;
       }
-      const BalanceChunk one = ChunkOf(chunk, *record, *policy, deps_.servers);
+      const BalanceChunk one = ChunkOf(chunk, group.bytes, *record, *policy, deps_.servers);
       const auto target = model_->Target(*source, one);
       if (!target) {
         cursor = chunk;
         continue;
       }
-      const auto started = deps_.repair.Move(
-          chunk, *source, *target,
-          "rebalancing: " + ToString(*source) + " is fuller than " + ToString(*target), effective_rate_,
-          [this, round = round_, from = *source, to = *target, bytes = one.bytes](bool ok) {
-            --running_;
-            if (ok) {
-              Record().set_moved_chunks(Record().moved_chunks() + 1);
-              Record().set_moved_bytes(Record().moved_bytes() + bytes);
-              dirty_ = true;
-            } else if (round == round_ && model_) {
-              model_->Undo(from, to, bytes);
-            }
-          });
+      const auto started = StartMove({group.chunks.front(), *source, *target}, one.bytes);
       if (started == RepairManager::MoveStart::kNoPlace)
         return false;  // the same chunk again when a place is free
       cursor = chunk;
@@ -426,7 +448,7 @@ bool Rebalancer::StartOne() {
         model_->Stays(*source, MoveObstacle::kBusy);
         continue;
       }
-      ++running_;
+      for (size_t i = 1; i < group.chunks.size(); ++i) followers_.push_back({group.chunks[i], *source, *target});
       model_->Move(*source, *target, one.bytes);
       governor_.Charge(one.bytes);
       return true;

@@ -8,6 +8,7 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <map>
 #include <optional>
 #include <set>
@@ -18,6 +19,7 @@
 #include "common/status.h"
 #include "master/rebalance/rebalance_planner.h"
 #include "master/rebalance/rebalance_scope.h"
+#include "master/repair/repair_manager.h"
 #include "master/servers/server_registry.h"
 #include "master/store/meta_store.h"
 #include "proto/cairn/admin.pb.h"
@@ -27,7 +29,6 @@ namespace cairn::master {
 
 class CommitPipeline;
 class EventLog;
-class RepairManager;
 class RoundClock;
 
 inline constexpr double kAutomaticThresholdPercent = 10;
@@ -63,6 +64,12 @@ class Rebalancer {
   void Run();
   // Starts one move off the fullest server; false when nothing could be started now.
   bool StartOne();
+  struct Move {
+    ChunkId chunk;
+    ServerId from, to;
+  };
+  RepairManager::MoveStart StartMove(const Move& move, uint64_t bytes);
+  void MoveFollowers();
   std::string Hindered();
 
   const Deps deps_;
@@ -70,6 +77,7 @@ class Rebalancer {
   std::optional<BalanceModel> model_;
   MoveGovernor governor_;
   std::map<ServerId, ChunkId> cursors_;
+  std::deque<Move> followers_;  // the rest of one MoveGroup
   uint64_t effective_rate_ = 0;
   std::string yielding_;
   size_t running_ = 0;

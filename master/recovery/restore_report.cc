@@ -157,6 +157,16 @@ void RestoreReport::OnChunkGone(const proto::ChunkRecord& record) {
   for (const InodeId file : FilesShowingChunk(writer_.reader(), record)) Note(file, FileChange::kGone);
 }
 
+void RestoreReport::OnAdopted(InodeId inode, FileChange change) {
+  if (!active()) return;
+  const std::string key = keys::Key(kChangedFilePrefix, inode);
+  if (writer_.reader().Get(Family::kMeta, key) == keys::Key(static_cast<char>(FileChange::kGone))) {
+    writer_.Delete(Family::kMeta, key);
+    --certain_;
+  }
+  Note(inode, change);
+}
+
 RestoreReport::Page RestoreReport::Stored(InodeId after) const {
   Page page;
   auto it = writer_.reader().Scan(Family::kMeta, keys::Key(kChangedFilePrefix, after, '\0'),

@@ -53,6 +53,8 @@ class RestoreReport {
   void OnUnknownReplica(const replication::ReplicaInfo& info);
   // Most members do not have what the record says.
   void OnChunkGone(const proto::ChunkRecord& record);
+  // A fork has taken the place of a chunk, which therefore is no longer missed.
+  void OnAdopted(InodeId inode, FileChange change);
 
   Page List(InodeId after) const;
   // Forgets one page. Returns where to go on; zero: the report has ended.

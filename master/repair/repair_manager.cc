@@ -1,6 +1,7 @@
 #include "master/repair/repair_manager.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "common/log.h"
@@ -20,6 +21,7 @@
 #include "master/servers/server_registry.h"
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/lease_table.h"
+#include "master/state/chunk_families.h"
 #include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
@@ -146,6 +148,7 @@ bool RepairManager::LookOn() {
 ChunkFacts RepairManager::FactsOf(ChunkId chunk, const proto::ChunkRecord& record) const {
   ChunkFacts facts;
   facts.chunk = chunk;
+  facts.family = record.lineage().family();
   facts.open = record.state() == proto::CHUNK_OPEN;
   const auto tried = attempts_.find(chunk);
   facts.recovering =
@@ -221,7 +224,17 @@ RepairPlan RepairManager::PlanOf(const ChunkFacts& facts) const {
       server.refusal = "its disk does not respond";
     }
   }
-  return PlanRepair(facts, servers, options, facts.chunk.value(), deps_.time.now());
+  RepairPlan plan = PlanRepair(facts, servers, options, facts.chunk.value(), deps_.time.now());
+  if (facts.family == 0 || (plan.action != RepairAction::kReplace && plan.action != RepairAction::kCopySpare)) return plan;
+  // Beside its relatives the copy takes only the room of what differs.
+  std::set<ServerId> homes;
+  for (const ChunkId relative : ChunksOfFamily(deps_.meta, facts.family)) {
+    if (const auto record = ChunkRecordOf(deps_.meta, relative)) homes.insert(record->members().begin(), record->members().end());
+  }
+  if (const auto last = family_targets_.find(facts.family); last != family_targets_.end()) homes.insert(last->second);
+  for (PlacementServer& server : servers) server.accepting = server.accepting && server.reachable && homes.contains(server.server);
+  RepairPlan together = PlanRepair(facts, servers, options, facts.family, deps_.time.now());
+  return together.action == plan.action ? together : plan;
 }
 
 int64_t RepairManager::WaitNanos(int64_t least_ns) const {

@@ -199,6 +199,7 @@ class RepairManager {
   RepairLimits hung_limits_{1, 1};  // for repairs that cannot do without a hung server
   uint32_t awaited_ = 0;            // running repairs for which a writer waits
   std::map<ChunkId, RunningCopy> copies_;
+  std::map<uint64_t, ServerId> family_targets_;  // of the latest copy, which may not be on record yet; bounded
   CopyPeers peers_;
   RepairScanner scanner_;
   ScanSchedule scans_;

@@ -192,6 +192,9 @@ void RepairManager::SyncMember(ChunkId chunk, const proto::ChunkRecord& record, 
   sync->set_epoch(deps_.ids.NextEpoch().value());
   *sync->mutable_base() = record.sealed();
   sync->set_length(record.length());
+  if (record.has_lineage()) *sync->mutable_lineage() = record.lineage();
+  if (family_targets_.size() >= deps_.options.repair_queue_capacity) family_targets_.clear();
+  if (record.lineage().family() != 0) family_targets_[record.lineage().family()] = plan.target;
   const bool awaited = places.limits == nullptr;
   const uint64_t limit = awaited ? 0 : deps_.options.repair_bytes_per_second;
   sync->set_rate_bytes_per_s(limit == 0 || plan.bytes_per_second == 0 ? std::max(limit, plan.bytes_per_second)

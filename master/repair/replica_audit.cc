@@ -21,6 +21,7 @@
 #include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
 #include "master/sessions/session_registry.h"
+#include "master/state/adoption.h"
 #include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/keys.h"
@@ -485,6 +486,10 @@ void ReplicaAudit::Tick() {
       const bool may_return = deps_.pipeline.durable_index() < deps_.pipeline.committed_index() || deps_.log.tail_may_be_missing();
       if (may_return && deps_.options.rules.Hold(ServiceRule::kUnknownIsKept)) {
         Postpone(later.server, later.info, 0);
+        continue;
+      }
+      if (SlotMayAdopt(deps_.meta, chunk, later.info.lineage.inode, later.info.lineage.index)) {
+        Postpone(later.server, later.info, kSurplusFirstNanos);
         continue;
       }
       EraseStray(later);

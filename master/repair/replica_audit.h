@@ -107,6 +107,8 @@ class ReplicaAudit {
   void Missing(ServerId server, ChunkId chunk);
   // Asks the replica itself and compares its answer, if there is one.
   void Query(ChunkId chunk, ServerId server);
+  // Tells the restore report if most members lack the chunk.
+  void NoteIfGoneSinceBackup(ChunkId chunk);
   // The same for a listed replica of which no report tells anything: asked until it is answered.
   void Ask(ChunkId chunk, ServerId server);
   // It may have a copy although it is no member: asked, and the copy is erased once the others are verified.
@@ -158,7 +160,6 @@ class ReplicaAudit {
   void ForgetAnswers(ServerId server);
   void Postpone(ServerId server, const replication::ReplicaInfo& info, int64_t delay_ns);
   void EraseStray(const Later& copy);
-  void NoteIfGoneSinceBackup(ChunkId chunk);
   void ListLeftOut();
   // Whether the record says so. A chunk that is being deleted has one server less to be erased from.
   bool ShouldHave(ServerId server, ChunkId chunk);

@@ -7,6 +7,7 @@
 
 #include "common/log.h"
 #include "master/chunks/chunk_history.h"
+#include "master/chunks/next_members.h"
 #include "master/chunks/reconfigurations.h"
 #include "master/gc/erasure.h"
 #include "master/log/commit_pipeline.h"
@@ -20,8 +21,10 @@
 #include "master/servers/server_registry.h"
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/session_sender.h"
+#include "master/state/chunk_families.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/contains.h"
+#include "master/store/feature_level.h"
 
 namespace cairn::master {
 namespace {
@@ -33,6 +36,19 @@ constexpr int64_t kForkPauseNanos = 500 * kNanosPerMilli;
 // The least wait for the copies beyond the quorum. A missing one has to be repaired over the network.
 constexpr int64_t kForkGraceNanos = 250 * kNanosPerMilli;
 
+proto::Lineage LineageOfFork(const MetaReader& meta, const proto::ForkChunkCmd& fork,
+                             const proto::ChunkRecord& source) {
+  proto::Lineage lineage;
+  lineage.set_inode(fork.inode());
+  lineage.set_index(source.index());
+  lineage.set_seq(source.sealed().seq());
+  const uint64_t family = source.lineage().family();
+  if (source.length() > kSmallChunkBytes &&
+      ChunksOfFamily(meta, family).size() < replication::kMaxFamilyChunks)
+    lineage.set_family(family != 0 ? family : fork.source());
+  return lineage;
+}
+
 }  // namespace
 
 struct ChunkForks::Fork {
@@ -42,6 +58,7 @@ struct ChunkForks::Fork {
   std::set<OperationId> waiters;
   int write_quorum = 0;
   int full_disks = 0;
+  std::vector<ServerId> without_room;    // also in earlier attempts
   std::map<ServerId, uint64_t> copying;  // with Commander::ForkAdvances as last seen
   std::string problems;
   int64_t began_ns = 0;
@@ -111,6 +128,7 @@ Status ChunkForks::Start(const ForkPtr& fork) {
   *fork->command.mutable_stamp() = record->sealed();
   fork->command.set_copy(deps_.ids.NextChunk().value());
   fork->command.set_epoch(deps_.ids.NextEpoch().value());
+  if (HasSharing(meta)) *fork->command.mutable_lineage() = LineageOfFork(meta, fork->command, *record);
   CAIRN_RETURN_IF_ERROR(Log(*fork));
   deps_.erasure.Hold(ChunkId(fork->command.copy()));
 
@@ -120,10 +138,18 @@ Status ChunkForks::Start(const ForkPtr& fork) {
   *order.mutable_fork()->mutable_stamp() = record->sealed();
   order.mutable_fork()->set_epoch(fork->command.epoch());
   order.mutable_fork()->set_length(record->length());
+  if (fork->command.has_lineage()) *order.mutable_fork()->mutable_lineage() = fork->command.lineage();
+  const auto holders = fork->copying;
+  proto::ChunkCommand fetch = order;
+  for (const auto& [holder, advances] : holders)
+    *fetch.mutable_fork()->add_holders() = deps_.servers.Address(*deps_.servers.Find(holder));
+  if (!fork->command.members().empty()) fork->copying.clear();
+  for (const uint32_t member : fork->command.members())
+    fork->copying[ServerId(member)] = deps_.commander.ForkAdvances(ServerId(member));
   fork->began_ns = fork->advanced_ns = deps_.time.now();
   const int64_t deadline_ns = deps_.time.now() + deps_.options.sync_timeout_ms * kNanosPerMilli;
   for (const auto& [server, advances] : fork->copying)
-    deps_.commander.Send(server, order, deadline_ns,
+    deps_.commander.Send(server, holders.contains(server) ? order : fetch, deadline_ns,
                          std::bind_front(&ChunkForks::OnAnswer, this, fork, server));
   return Status::Ok();
 }
@@ -148,7 +174,10 @@ void ChunkForks::OnAnswer(const ForkPtr& fork, ServerId server, const CommandOut
     fork->command.add_carriers(server.value());
   } else {
     fork->NoteProblem(ToString(server) + ": " + outcome.status.message());
-    if (code == StatusCode::kNoSpace) ++fork->full_disks;
+    if (code == StatusCode::kNoSpace) {
+      ++fork->full_disks;
+      fork->without_room.push_back(server);
+    }
   }
   if (fork->copying.empty()) return Finish(fork);
   if (outcome.status.ok() && fork->command.carriers_size() == fork->write_quorum) {
@@ -168,6 +197,7 @@ void ChunkForks::Finish(const ForkPtr& fork) {
   for (const OperationId waiter : fork->waiters) deps_.scheduler.Wake(waiter);
   if (!fork->failure.ok()) {
     deps_.erasure.Add(copy, deps_.pipeline.log_index());
+    if (fork->failure.code() == StatusCode::kNoSpace && StartElsewhere(*fork)) return;
     deps_.timers.At(deps_.time.now() + kForkPauseNanos, [this, fork] { Forget(fork); });
     return;
   }
@@ -176,6 +206,21 @@ void ChunkForks::Finish(const ForkPtr& fork) {
   if (deps_.options.rules.Hold(ServiceRule::kForkIsDurable))
     deps_.reconfigurations.HoldWriters(InodeId(fork->command.inode()), deps_.pipeline.log_index());
   Forget(fork);
+}
+
+bool ChunkForks::StartElsewhere(const Fork& failed) {
+  const auto record = ChunkRecordOf(deps_.pipeline.reader(), ChunkId(failed.command.source()));
+  if (!record || !failed.command.has_lineage()) return false;
+  const auto fork = std::make_shared<Fork>(
+      Fork{.index = failed.index, .writer = failed.writer, .without_room = failed.without_room});
+  fork->command.set_inode(failed.command.inode());
+  fork->command.set_lease(failed.command.lease());
+  const std::vector<ServerId> with_room(failed.command.carriers().begin(), failed.command.carriers().end());
+  for (const ServerId member : deps_.chooser.MembersAround(*record, with_room, failed.without_room))
+    fork->command.add_members(member.value());
+  if (fork->command.members_size() < failed.write_quorum || !Start(fork).ok()) return false;
+  forks_.insert_or_assign({InodeId(fork->command.inode()), fork->index}, fork);
+  return true;
 }
 
 void ChunkForks::Forget(const ForkPtr& fork) {

@@ -1,8 +1,10 @@
 // Gives a file its own copy of a frozen chunk, before the holder of its write lease changes the chunk:
 //
 //   1. A new chunk is recorded in the deleting queue, and its erasure is held back.
-//   2. Each carrier of the frozen chunk copies its replica to the new id, durably.
-//   3. With W copies, the file's slot switches to the new chunk. Otherwise the erasure goes ahead.
+//   2. Each carrier of the frozen chunk copies its replica to the new id, durably. Large ones share their
+//   blocks.
+//   3. With W copies, the file's slot switches to the new chunk. Otherwise the erasure goes ahead, and
+//      if disks were full, it begins again with other servers.
 //   4. When the switch is durable, the waiting requests continue. No client could replay it.
 //
 // Thread-safety: core thread only.
@@ -25,6 +27,7 @@ class CommitPipeline;
 class Erasure;
 class IdAllocator;
 class LeaseBroker;
+class MemberChooser;
 class Reconfigurations;
 class RepairManager;
 class ReplicaAudit;
@@ -54,12 +57,13 @@ class ChunkForks {
     Erasure& erasure;
     ReplicaAudit& audit;
     RepairManager& repair;
+    MemberChooser& chooser;
   };
 
   explicit ChunkForks(const Deps& deps) : deps_(deps) {}
 
   // Starts or joins the fork of the chunk at `index`. Ok: the request will be woken, and looks at the file
-  // again. kNoQuorum: it failed a moment ago, but may work later. kNoSpace: the carriers' disks are full.
+  // again. kNoQuorum: it failed a moment ago, but may work later. kNoSpace: too few servers have room.
   Status Await(InodeId inode, uint64_t index, const Operation& request);
 
  private:
@@ -70,6 +74,7 @@ class ChunkForks {
   Status Log(const Fork& fork);
   void OnAnswer(const ForkPtr& fork, ServerId server, const CommandOutcome& outcome);
   void Finish(const ForkPtr& fork);
+  bool StartElsewhere(const Fork& failed);
   void Forget(const ForkPtr& fork);
   void ArmWatch();
   // Tells writers that their forks advance, and ends those that do not.

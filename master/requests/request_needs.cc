@@ -12,6 +12,7 @@
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
+#include "master/state/schedules.h"
 #include "master/state/trash.h"
 #include "master/state/xattrs.h"
 
@@ -126,11 +127,14 @@ Status NeedsOfSetPolicy(const InodeAccess& access, const proto::SetPolicyOp& op)
   if (inode == top) return refuse("change the policy of a whole volume");
   CAIRN_ASSIGN_OR_RETURN(const proto::Policy limit, EffectivePolicy(access.meta, top));
   const proto::Policy before = OwnPolicy(access.meta, inode).value_or(proto::Policy());
+  if ((op.policy().replicas() != before.replicas() || op.policy().write_quorum() != before.write_quorum()) &&
+      VolumeHasHolds(access.meta, record.volume()))
+    return refuse("change the number of copies while snapshots of the volume are on hold");
   // Quotas count one copy, wherever it is stored.
   if (op.policy().replicas() > std::max(limit.replicas(), before.replicas()))
     return refuse("ask for more than the volume's " + std::to_string(limit.replicas()) + " replicas");
   if (op.policy().storage_class() != before.storage_class()) return refuse("change the storage class");
-  // Quotas count neither the trash nor chunks.
+  // The trash and the records of chunks come on top of a quota.
   if (op.policy().trash_seconds() > std::max(limit.trash_seconds(), before.trash_seconds()))
     return refuse("keep deleted files longer than the volume does");
   if (const uint64_t bytes = op.policy().chunk_bytes();

@@ -14,7 +14,7 @@ struct SnapshotNeed {
   const char* action;
   proto::AdminLevel admin;  // suffices by itself
   Need volume;              // otherwise this is needed, and the right uid
-  enum : uint8_t { kAnybody, kOwnerOrRoot, kRoot } uid;
+  enum : uint8_t { kAnybody, kOwnerOrRoot, kRoot, kNobody } uid;
 };
 
 std::optional<SnapshotNeed> SnapshotNeedOf(const proto::SnapshotRequest& request) {
@@ -27,7 +27,10 @@ std::optional<SnapshotNeed> SnapshotNeedOf(const proto::SnapshotRequest& request
     case Op::kSchedule:
       return {{"take, remove or schedule snapshots", proto::ADMIN_OPERATE, Need::kChange,
                SnapshotNeed::kOwnerOrRoot}};
+    case Op::kHold:
+      return {{"hold or release snapshots", proto::ADMIN_OPERATE, Need::kRead, SnapshotNeed::kNobody}};
     case Op::kChanges:
+    case Op::kDifferences:
       return {{"compare or send snapshots", proto::ADMIN_OWN, Need::kRead, SnapshotNeed::kRoot}};
     case Op::kRestore:
     case Op::kReceive:
@@ -61,6 +64,9 @@ Status CheckSnapshotNeeds(const InodeAccess& access, const proto::Request& envel
   if (!need) return {StatusCode::kNotSupported, "this master does not know that request about snapshots"};
   if (access.session.rights.admin >= need->admin) return Status::Ok();
   CAIRN_RETURN_IF_ERROR(access.Check(request.root(), need->volume));
+  if (need->uid == SnapshotNeed::kNobody)
+    return {StatusCode::kNotPermitted,
+            std::string("only an administrator of level operate may ") + need->action};
   const proto::Credentials& caller = envelope.credentials();
   if (need->uid == SnapshotNeed::kAnybody || IsRoot(caller)) return Status::Ok();
   CAIRN_ASSIGN_OR_RETURN(const proto::InodeRecord root, LoadInode(access.meta, InodeId(request.root())));

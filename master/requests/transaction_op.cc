@@ -18,6 +18,7 @@
 #include "master/runtime/scheduler.h"
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/session_registry.h"
+#include "master/state/metadata_allowance.h"
 #include "master/state/records.h"
 #include "master/state/transactions.h"
 #include "master/state/usage_ledger.h"
@@ -203,6 +204,9 @@ bool TransactionOp::FitsQuotas(proto::LogCommand& command, const Effects& effect
   }
   if (!writers_.Done()) return false;
   for (const auto& [quota, growth] : QuotaGrowthOf(deps_.pipeline, command, effects.directories)) {
+    if (growth.inodes > 0)
+      *failure = CheckMetadataFits(deps_.meta, {quota}, growth.inodes * kMetadataRowBytes);
+    if (!failure->ok()) return false;
     const bool bytes_fit = growth.bytes <= credits.RoomIn({quota}).bytes;
     if (!bytes_fit && settled_.insert(quota).second) {  // writers may hold credit that they do not need
       writers_.Add(credits.WrittenBelow(quota));

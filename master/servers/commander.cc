@@ -4,6 +4,7 @@
 #include <limits>
 
 #include "common/check.h"
+#include "common/lineage_proto.h"
 
 namespace cairn::master {
 
@@ -20,6 +21,7 @@ replication::ReplicaInfo FromProto(const proto::ReplicaInfoProto& info) {
   if (info.has_epoch_floor()) result.floor = Epoch(info.epoch_floor());
   result.corrupt = info.corrupt();
   result.missed = info.missed();
+  result.lineage = LineageOf(info.lineage());
   return result;
 }
 
@@ -44,7 +46,8 @@ void Commander::Flush() {
       ++state.outstanding;
       const proto::SyncCommand& sync = next.command.sync();
       // A range may have to be read from disk, so it travels alone.
-      const bool slow = next.command.has_sync() || next.command.has_fork() || next.command.has_sync_all() || next.command.has_digest();
+      const bool slow = next.command.has_sync() || next.command.has_fork() || next.command.has_sync_all() || next.command.has_digest() ||
+                        next.command.has_sharing() || next.command.has_read_aside();
       if (!slow && next.command.list().digest().empty()) {
         quick.push_back(std::move(next));
         if (quick.size() == options_.max_batch) SendBatch(server, state, &quick);
@@ -121,6 +124,9 @@ void Commander::OnResult(ServerId server, const proto::CommandResult& result) {
       outcome.bytes_transferred = one.bytes_transferred();
       outcome.bytes_differing = one.bytes_differing();
       outcome.refused_here = one.refused_here();
+      if (one.has_allocated_bytes()) outcome.allocated_bytes = one.allocated_bytes();
+      if (one.has_sharing()) outcome.sharing = one.sharing();
+      outcome.data = one.data();
       outcome.digest_matches = one.digest_matches();
       outcome.digests.assign(one.digests().begin(), one.digests().end());
       for (const proto::ReplicaInfoProto& replica : one.listed()) outcome.listed.push_back(FromProto(replica));

@@ -12,6 +12,7 @@
 #include <deque>
 #include <functional>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <unordered_map>
@@ -38,6 +39,9 @@ struct CommandOutcome {
   std::vector<replication::ReplicaInfo> listed;
   std::vector<uint64_t> quarantine_until;  // for each of `listed`, of a quarantine
   std::vector<std::string> digests;
+  std::optional<uint64_t> allocated_bytes;
+  proto::Sharing sharing;
+  std::string data;
 };
 
 // Copying a chunk of up to this size costs round trips and disk syncs rather than bandwidth.

@@ -46,7 +46,6 @@ NeedTable MakeNeedTable() {
       Always<proto::PreviewPolicyRequest>(kToView),
       Always<proto::ServerChunksRequest>(kToView),
       Always<proto::SessionsRequest>(kToView),
-      Always<proto::SnapshotsRequest>(kToView),
       Always<proto::WhatIfRequest>(kToView),
 
       Always<proto::BreakLocksRequest>(kToOperate),
@@ -81,6 +80,10 @@ NeedTable MakeNeedTable() {
       Depending<proto::SecurityRequest>([](const auto& r) {
         using Request = proto::SecurityRequest;
         return r.action() == Request::STATUS || r.action() == Request::LIST_IDENTITIES ? kToView : kToOwn;
+      }),
+      Depending<proto::SnapshotsRequest>([](const auto& r) {
+        if (r.action() == proto::SnapshotsRequest::LIST) return kToView;
+        return r.action() == proto::SnapshotsRequest::CREATE ? kToOperate : kToOwn;
       }),
       Depending<proto::TrashRequest>(
           [](const auto& r) { return r.action() == proto::TRASH_LIST ? kToView : kToOwn; }),

@@ -39,7 +39,7 @@
 #include "master/service/metadata_checks.h"
 #include "master/service/open_calls.h"
 #include "master/service/services.h"
-#include "master/snapshots/snapshot_status.h"
+#include "master/snapshots/snapshot_service.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/events.h"
 #include "master/state/queries.h"
@@ -403,10 +403,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
 
   grpc::ServerUnaryReactor* Snapshots(grpc::CallbackServerContext* context, const proto::SnapshotsRequest* request,
                                       proto::SnapshotsResponse* response) override {
-    return Ask(context, [this, request, response](auto finish) {
-      *response = DescribeSnapshots(deps_.meta, request->volume());
-      FinishAfterCommit(finish);
-    });
+    return AskAction(context, deps_.snapshots, request, response);
   }
 
   grpc::ServerUnaryReactor* Quotas(grpc::CallbackServerContext* context, const proto::QuotasRequest* request,

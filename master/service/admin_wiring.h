@@ -31,6 +31,7 @@ inline AdminRoutes AdminRoutesOf(Components& parts, MetaStore& store) {
           .security_admin = parts.security_admin,
           .volume_admin = parts.volume_admin,
           .quota_admin = parts.quota_admin,
+          .snapshots = parts.snapshots,
           .trash_admin = parts.trash_admin,
           .events = parts.events,
           .store = store};

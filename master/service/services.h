@@ -32,6 +32,7 @@ class OpenCalls;
 class PolicyChecker;
 class QuarantineAdmin;
 class QuotaAdmin;
+class SnapshotService;
 class Rebalancer;
 class RefusalLog;
 class ReplicaChecker;
@@ -68,6 +69,7 @@ struct AdminRoutes {
   SecurityAdmin& security_admin;
   VolumeAdmin& volume_admin;
   QuotaAdmin& quota_admin;
+  SnapshotService& snapshots;
   TrashAdmin& trash_admin;
   EventLog& events;
   MetaStore& store;

@@ -71,9 +71,10 @@ auto OfFeeds(uint64_t (proto::FeedSummary::*read)() const) {
   };
 }
 
-std::vector<Sample> SnapshotCounts(const proto::StatusResponse& status) {
+template <auto kRead>
+std::vector<Sample> OfSnapshots(const proto::StatusResponse& status) {
   std::vector<Sample> samples;
-  for (const auto& volume : status.snapshots()) samples.push_back(Of("volume", VolumeLabel(volume).c_str(), volume.count()));
+  for (const auto& volume : status.snapshots()) samples.push_back(Of("volume", VolumeLabel(volume).c_str(), (volume.*kRead)()));
   return samples;
 }
 
@@ -284,7 +285,9 @@ StatusMetrics::StatusMetrics(metrics::Registry& registry, EventQueue* inbox, Sta
   gauge("cairn_master_feed_bytes", "Size of a volume's change feed", OfFeeds(&proto::FeedSummary::bytes));
   gauge("cairn_master_feed_oldest_age_seconds", "Age of the oldest change that a volume's feed keeps",
         OfFeeds(&proto::FeedSummary::oldest_age_seconds));
-  gauge("cairn_master_snapshots", "Snapshots of a volume", &SnapshotCounts);
+  gauge("cairn_master_snapshots", "Snapshots of a volume", &OfSnapshots<&proto::VolumeSnapshots::count>);
+  gauge("cairn_master_snapshot_bytes", "What only the snapshots of a volume hold", &OfSnapshots<&proto::VolumeSnapshots::snapshot_bytes>);
+  gauge("cairn_master_snapshot_quota_bytes", "The limit on that; 0: none", &OfSnapshots<&proto::VolumeSnapshots::snapshot_quota_bytes>);
   gauge("cairn_master_snapshot_schedules_failing", "Schedules whose last snapshot failed", &FailingSchedules);
   gauge("cairn_master_mirrors_behind", "Mirrors that are late, or whose last update failed", &MirrorsBehind);
   gauge("cairn_master_mirror_lag_seconds", "Age of the newest state that reached a mirror's target", &MirrorLags);

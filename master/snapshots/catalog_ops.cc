@@ -14,43 +14,34 @@
 #include "master/state/history_removal.h"
 #include "master/state/mirrors.h"
 #include "master/state/shown_ids.h"
+#include "master/state/snapshot_quota.h"
 #include "master/state/snapshots.h"
+#include "master/store/feature_level.h"
 
 namespace cairn::master {
 namespace {
 
-constexpr int64_t kSizeSliceNanos = 2 * kNanosPerMilli;
-constexpr int kSizeSlicesPerReply = 100;
+constexpr int64_t kSizePollNanos = 4 * kNanosPerMilli;
+constexpr int64_t kSizeReplyNanos = 500 * kNanosPerMilli;
 
 }  // namespace
 
-bool ListSnapshotsOp::CountSizes(const std::vector<proto::SnapshotRecord>& snapshots) {
-  const int64_t until_ns = deps_.time.clock().NowNanos() + kSizeSliceNanos;
-  for (const proto::SnapshotRecord& record : snapshots) {
-    if (record.id() < cursor_.snapshot() || record.state() != proto::SNAPSHOT_READY) continue;
-    if (record.id() > cursor_.snapshot()) cursor_.clear_within();
-    for (bool complete = false; !complete;) {
-      UniqueBytes count{.cursor = cursor_.within()};
-      complete = CountUniqueBytes(deps_.meta, record, &count);
-      unique_bytes_[record.id()] += count.bytes;
-      cursor_.set_snapshot(record.id() + (complete ? 1 : 0));
-      cursor_.set_within(complete ? std::string() : count.cursor);
-      if (deps_.time.clock().NowNanos() >= until_ns) return false;
-    }
-  }
-  return true;
-}
-
 Progress ListSnapshotsOp::Run() {
-  const std::vector<proto::SnapshotRecord> snapshots = SnapshotsOf(deps_.meta, volume());
-  const bool counted = !call_.list().has_sizes() || CountSizes(snapshots);
-  if (!counted && ++slices_ < kSizeSlicesPerReply) {
-    WakeAfter(2 * kSizeSliceNanos);
+  // A time that another master named may lie ahead.
+  const int64_t named_ns = call_.list().sizes().asked_ns();
+  const int64_t asked_ns = named_ns == 0 ? arrived_ns_ : std::min(named_ns, arrived_ns_);
+  const SnapshotSpace* space = call_.list().has_sizes() ? meter_.Measure(volume(), asked_ns) : nullptr;
+  const bool counting = call_.list().has_sizes() && space == nullptr;
+  if (counting && deps_.time.now() - arrived_ns_ < kSizeReplyNanos) {
+    WakeAfter(kSizePollNanos);
     return Progress::kWaiting;
   }
+  const std::vector<proto::SnapshotRecord> snapshots = SnapshotsOf(deps_.meta, volume());
   proto::SnapshotReply reply;
   proto::SnapshotList* list = reply.mutable_list();
-  if (!counted) *list->mutable_more_sizes() = cursor_;
+  if (counting) list->mutable_more_sizes()->set_asked_ns(asked_ns);
+  if (space != nullptr) list->set_snapshot_bytes(space->bytes);
+  list->set_snapshot_quota_bytes(SnapshotQuotaOf(deps_.meta, volume()).bytes);
   const std::string directory = (volume() == 0 ? "" : VolumePathOf(deps_.meta, volume())) + "/" +
                                 SnapshotsDirectoryName(deps_.meta, volume());
   for (const proto::SnapshotRecord& record : snapshots) {
@@ -59,7 +50,9 @@ Progress ListSnapshotsOp::Run() {
     proto::SnapshotInfo* info = list->add_snapshots();
     *info->mutable_record() = record;
     info->set_root(ShownInode(deps_.meta, record.id(), InodeId(call_.root())).value());
-    info->set_unique_bytes(unique_bytes_[record.id()]);
+    if (space != nullptr && space->unique_bytes.contains(record.id()))
+      info->set_unique_bytes(space->unique_bytes.at(record.id()));
+    info->set_held(IsOnHold(deps_.meta, record));
     info->set_path(directory + "/" + record.name());
   }
   for (proto::SnapshotSchedule& schedule : SchedulesOf(deps_.meta, volume()))
@@ -72,7 +65,7 @@ Progress CreateSnapshotOp::Run() {
   wanted.set_volume(volume());
   wanted.set_name(call_.create().name());
   wanted.set_guid(call_.create().guid());
-  const Result<TakeProgress> progress = taker_.Take(wanted, Actor());
+  const Result<TakeProgress> progress = taker_.Take(wanted, Actor(), asker());
   if (!progress.ok()) return Fail(progress.status());
   return progress->done ? AnswerWhenDurable() : Unfinished("waiting: " + progress->text);
 }
@@ -80,6 +73,12 @@ Progress CreateSnapshotOp::Run() {
 Progress RemoveSnapshotOp::Run() {
   const auto snapshot = SnapshotById(deps_.meta, volume(), call_.remove().id());
   if (!snapshot || snapshot->state() != proto::SNAPSHOT_READY) return AnswerWhenDurable();  // a repeat
+  if (IsOnHold(deps_.meta, *snapshot)) {
+    return Fail({StatusCode::kNotPermitted,
+                 SnapshotTitle(deps_.meta, *snapshot) +
+                     " is on hold: an administrator can lift that with `cairn snapshot release" +
+                     (snapshot->held() ? "`" : " --schedule`")});
+  }
   const Result<bool> removed = remover_.Remove(*snapshot, id);
   if (!removed.ok()) return Fail(removed.status());
   if (!*removed) {
@@ -95,6 +94,10 @@ Progress RemoveSnapshotOp::Run() {
 Progress ScheduleSnapshotsOp::Run() {
   const proto::SnapshotSchedule& schedule = call_.schedule().schedule();
   std::string text = "schedule " + EncodeName(schedule.name()) + " of " + VolumePathOf(deps_.meta, volume());
+  if (ScheduleIsOnHold(deps_.meta, volume(), schedule.name()))
+    return Fail(
+        {StatusCode::kNotPermitted,
+         text + " is on hold: an administrator can lift that with `cairn snapshot release --schedule`"});
   if (call_.schedule().remove()) {
     if (!schedules_.Remove(volume(), schedule.name())) return AnswerWhenDurable();  // a repeat
     text += " was removed";
@@ -104,6 +107,28 @@ Progress ScheduleSnapshotsOp::Run() {
             " and keeps " + std::to_string(schedule.keep());
   }
   deps_.events.Add(Severity::kInfo, "snapshot.schedule", text, {.by = Actor()});
+  return AnswerWhenDurable();
+}
+
+Progress HoldSnapshotsOp::Run() {
+  const proto::HoldRequest& hold = call_.hold();
+  if (!HasSharing(deps_.meta))
+    return Fail({StatusCode::kNotSupported, "holds need feature level 7: run `cairn feature-level raise`"});
+  std::string title = "schedule " + EncodeName(hold.schedule().substr(0, kMaxNameBytes)) + " of " +
+                      VolumePathOf(deps_.meta, volume());
+  if (hold.has_schedule()) {
+    if (!schedules_.SetHold(volume(), hold.schedule(), hold.held()))
+      return Fail({StatusCode::kNotFound, "there is no " + title + "; see `cairn snapshot schedule PATH`"});
+  } else {
+    auto snapshot = SnapshotById(deps_.meta, volume(), hold.snapshot());
+    if (!snapshot || snapshot->state() != proto::SNAPSHOT_READY)
+      return Fail({StatusCode::kNotFound, "the volume has no such snapshot; see `cairn snapshot list`"});
+    title = SnapshotTitle(deps_.meta, *snapshot);
+    snapshot->set_held(hold.held());
+    deps_.pipeline.Write([&](MetaTxn* txn) { SaveSnapshot(txn, *snapshot); });
+  }
+  deps_.events.Add(Severity::kInfo, "snapshot.hold",
+                   title + (hold.held() ? " was put on hold" : " was released"), {.by = Actor()});
   return AnswerWhenDurable();
 }
 

@@ -1,4 +1,4 @@
-// The requests that list, create, remove and schedule snapshots.
+// The requests that list, create, remove, hold and schedule snapshots.
 //
 // Thread-safety: core thread only.
 #pragma once
@@ -17,17 +17,15 @@ class SnapshotTaker;
 
 class ListSnapshotsOp final : public SnapshotOp {
  public:
-  explicit ListSnapshotsOp(SnapshotCall call) : SnapshotOp(std::move(call)), cursor_(call_.list().sizes()) {}
+  ListSnapshotsOp(SnapshotCall call, SpaceMeter& meter)
+      : SnapshotOp(std::move(call)), meter_(meter), arrived_ns_(deps_.time.now()) {}
 
  private:
   bool Changes() const override { return false; }
   Progress Run() override;
-  // One slice. True when all snapshots are counted.
-  bool CountSizes(const std::vector<proto::SnapshotRecord>& snapshots);
 
-  proto::SizeCursor cursor_;
-  std::map<uint64_t, uint64_t> unique_bytes_;  // by snapshot
-  int slices_ = 0;
+  SpaceMeter& meter_;
+  const int64_t arrived_ns_;
 };
 
 class CreateSnapshotOp final : public SnapshotOp {
@@ -54,6 +52,17 @@ class RemoveSnapshotOp final : public SnapshotOp {
 class ScheduleSnapshotsOp final : public SnapshotOp {
  public:
   ScheduleSnapshotsOp(SnapshotCall call, ScheduleRunner& schedules)
+      : SnapshotOp(std::move(call)), schedules_(schedules) {}
+
+ private:
+  Progress Run() override;
+
+  ScheduleRunner& schedules_;
+};
+
+class HoldSnapshotsOp final : public SnapshotOp {
+ public:
+  HoldSnapshotsOp(SnapshotCall call, ScheduleRunner& schedules)
       : SnapshotOp(std::move(call)), schedules_(schedules) {}
 
  private:

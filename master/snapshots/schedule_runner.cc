@@ -20,25 +20,12 @@
 namespace cairn::master {
 namespace {
 
-constexpr std::string_view kSchedulePrefix = "snapshot-schedule/";
 constexpr size_t kMaxSchedulesPerVolume = 8;
 constexpr size_t kMaxScheduleNameBytes = 64;
 constexpr uint64_t kMaxScheduleSeconds = 366 * 24 * 3600;
 constexpr int64_t kScheduleRetrySeconds = 60;
 constexpr int64_t kSchedulePollNanos = 20 * kNanosPerMilli;
 constexpr int kScheduleStartsPerTick = 4;  // at midnight, all are due
-
-std::string ScheduleKey(uint64_t volume, std::string_view name) {
-  return keys::Key(kSchedulePrefix, volume, name);
-}
-
-std::vector<proto::SnapshotSchedule> SchedulesUnder(const MetaReader& meta, std::string_view prefix) {
-  std::vector<proto::SnapshotSchedule> schedules;
-  for (auto it = meta.Scan(Family::kMeta, prefix, KeyAfter(prefix)); it->Valid(); it->Next())
-    CAIRN_CHECK(schedules.emplace_back().ParseFromString(std::string(it->value())),
-                "a stored schedule cannot be parsed");
-  return schedules;
-}
 
 // Also after the clock was set back by more than an interval, which must not suspend the schedule.
 bool ScheduleIsDue(const proto::SnapshotSchedule& schedule, int64_t now_s) {
@@ -62,14 +49,6 @@ proto::SnapshotRecord ScheduledSnapshot(const proto::SnapshotSchedule& schedule,
 }
 
 }  // namespace
-
-std::vector<proto::SnapshotSchedule> AllSchedules(const MetaReader& meta) {
-  return SchedulesUnder(meta, kSchedulePrefix);
-}
-
-std::vector<proto::SnapshotSchedule> SchedulesOf(const MetaReader& meta, uint64_t volume) {
-  return SchedulesUnder(meta, ScheduleKey(volume, ""));
-}
 
 // Takes one snapshot, and then removes the schedule's oldest.
 class ScheduleRunner::Run final : public Operation {
@@ -112,7 +91,7 @@ class ScheduleRunner::Run final : public Operation {
   bool RemoveOldest(const proto::SnapshotSchedule& schedule) {
     std::vector<proto::SnapshotRecord> own = SnapshotsOf(deps_.meta, schedule.volume());
     std::erase_if(own, [&](const proto::SnapshotRecord& each) {
-      return each.state() != proto::SNAPSHOT_READY || each.schedule() != schedule.name();
+      return each.state() != proto::SNAPSHOT_READY || each.schedule() != schedule.name() || each.held();
     });
     for (size_t i = 0; i + schedule.keep() < own.size(); ++i) {
       if (owner_.remover_.Remove(own[i], id).ok()) return true;  // one in use is left to a later run
@@ -194,6 +173,14 @@ bool ScheduleRunner::Remove(uint64_t volume, const std::string& name) {
   const std::string key = ScheduleKey(volume, name);
   if (entries_.erase(key) == 0) return false;
   deps_.pipeline.Delete(Family::kMeta, key);
+  return true;
+}
+
+bool ScheduleRunner::SetHold(uint64_t volume, const std::string& name, bool held) {
+  const auto found = entries_.find(ScheduleKey(volume, name));
+  if (found == entries_.end()) return false;
+  found->second.schedule.set_held(held);
+  Store(found->second.schedule);
   return true;
 }
 

@@ -9,16 +9,13 @@
 #include <vector>
 
 #include "master/snapshots/snapshot_deps.h"
+#include "master/state/schedules.h"
 #include "proto/cairn/snapshots.pb.h"
 
 namespace cairn::master {
 
 class SnapshotRemover;
 class SnapshotTaker;
-
-// By volume, then name.
-std::vector<proto::SnapshotSchedule> AllSchedules(const MetaReader& meta);
-std::vector<proto::SnapshotSchedule> SchedulesOf(const MetaReader& meta, uint64_t volume);
 
 class ScheduleRunner {
  public:
@@ -30,8 +27,9 @@ class ScheduleRunner {
 
   // Adds a schedule, or changes the interval and retention of the one with that name.
   Status Set(uint64_t volume, const proto::SnapshotSchedule& wanted);
-  // False if there was none.
+  // These return false if there is none.
   bool Remove(uint64_t volume, const std::string& name);
+  bool SetHold(uint64_t volume, const std::string& name, bool held);
 
  private:
   class Run;

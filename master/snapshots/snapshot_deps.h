@@ -86,4 +86,13 @@ struct CloneDeps {
   const InodeWaits::Deps& waits;
 };
 
+// For asking chunkservers which blocks chunks share.
+struct SharingDeps {
+  const CoreOptions& options;
+  const RoundClock& time;
+  Timers& timers;
+  ServerRegistry& servers;
+  Commander& commander;
+};
+
 }  // namespace cairn::master

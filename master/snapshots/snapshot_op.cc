@@ -80,6 +80,12 @@ std::string SnapshotOp::Actor() const {
   return asking.principal.anonymous() ? uid : asking.rights.name + " (" + uid + ")";
 }
 
+SpaceMeter::Asker SnapshotOp::asker() const {
+  return deps_.sessions.Find(session)->rights.admin >= proto::ADMIN_OPERATE
+             ? SpaceMeter::Asker::kAdministrator
+             : SpaceMeter::Asker::kTenant;
+}
+
 std::string VolumePathOf(const MetaReader& meta, uint64_t volume) {
   const auto record = VolumeById(meta, volume);
   return record ? "/" + EscapeLine(record->name()) : "/";

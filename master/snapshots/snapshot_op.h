@@ -8,6 +8,7 @@
 
 #include "master/requests/request_op.h"
 #include "master/snapshots/snapshot_deps.h"
+#include "master/snapshots/space_meter.h"
 #include "proto/cairn/snapshot_ops.pb.h"
 
 namespace cairn::master {
@@ -38,6 +39,7 @@ class SnapshotOp : public RequestOp {
   uint64_t volume() const { return volume_; }
   // Who asks, for EventAbout::by.
   std::string Actor() const;
+  SpaceMeter::Asker asker() const;
 
   const SnapshotDeps& deps_;
   const proto::SnapshotRequest call_;

@@ -3,9 +3,11 @@
 // Thread-safety: core thread only.
 #pragma once
 
+#include <functional>
 #include <memory>
 
 #include "master/snapshots/snapshot_deps.h"
+#include "proto/cairn/mirrors.pb.h"
 
 namespace cairn::master {
 
@@ -19,6 +21,7 @@ class SnapshotService {
     StagingDeps staging;
     TakeDeps take;
     CloneDeps clone;
+    SharingDeps sharing;
   };
 
   explicit SnapshotService(const Deps& deps);
@@ -28,6 +31,9 @@ class SnapshotService {
   void Start();
   void Tick();
   std::unique_ptr<Operation> MakeOperation(SessionId session, proto::Request request);
+  // For AdminService.
+  void Answer(const proto::SnapshotsRequest& request,
+              const std::function<void(proto::SnapshotsResponse)>& done);
 
  private:
   struct Parts;

@@ -10,6 +10,7 @@
 #include "master/snapshots/schedule_runner.h"
 #include "master/snapshots/snapshot_op.h"
 #include "master/state/mirrors.h"
+#include "master/state/snapshot_quota.h"
 #include "master/state/snapshot_tally.h"
 #include "master/state/snapshots.h"
 
@@ -78,6 +79,8 @@ void AddSnapshotStatus(const MetaReader& meta, int64_t now_seconds, proto::Statu
     if (shown.count() == 0 && shown.mirrors().empty() && !shown.read_only() && !failing.contains(volume))
       return;
     shown.set_failing_schedules(failing[volume]);
+    shown.set_snapshot_bytes(LoadSnapshotBytes(meta, volume));
+    shown.set_snapshot_quota_bytes(SnapshotQuotaOf(meta, volume).bytes);
     AddMirrorWarnings(shown, &warnings);
     *status->add_snapshots() = std::move(shown);
   };
@@ -90,7 +93,8 @@ void AddSnapshotStatus(const MetaReader& meta, int64_t now_seconds, proto::Statu
                          " more schedules or mirrors need attention");
 }
 
-proto::SnapshotsResponse DescribeSnapshots(const MetaReader& meta, uint64_t volume) {
+proto::SnapshotsResponse DescribeSnapshots(const MetaReader& meta, uint64_t volume,
+                                           const SnapshotSpace* space) {
   proto::SnapshotsResponse response;
   for (const proto::SnapshotRecord& snapshot : SnapshotsOf(meta, volume)) {
     if (snapshot.state() != proto::SNAPSHOT_READY) continue;
@@ -99,12 +103,18 @@ proto::SnapshotsResponse DescribeSnapshots(const MetaReader& meta, uint64_t volu
     shown.set_created_unix_seconds(snapshot.created().seconds());
     shown.set_schedule(EncodeName(snapshot.schedule()));
     shown.set_received(snapshot.received());
+    shown.set_id(snapshot.id());
+    shown.set_held(IsOnHold(meta, snapshot));
+    if (space != nullptr)
+      shown.set_unique_bytes(
+          space->unique_bytes.contains(snapshot.id()) ? space->unique_bytes.at(snapshot.id()) : 0);
   }
   for (const proto::SnapshotSchedule& schedule : SchedulesOf(meta, volume)) {
     proto::SnapshotsResponse::Schedule& shown = *response.add_schedules();
     shown.set_name(EncodeName(schedule.name()));
     shown.set_every_seconds(schedule.every_seconds());
     shown.set_keep(schedule.keep());
+    shown.set_held(schedule.held());
     shown.set_failure(EscapeInvalidUtf8(schedule.failure()));
   }
   return response;

@@ -5,6 +5,7 @@
 
 #include <cstdint>
 
+#include "master/state/history_count.h"
 #include "master/store/meta_store.h"
 #include "proto/cairn/admin.pb.h"
 
@@ -14,6 +15,8 @@ namespace cairn::master {
 proto::VolumeSnapshots DescribeMirrors(const MetaReader& meta, uint64_t volume, int64_t now_seconds);
 // With warnings about schedules and mirrors. `status` lists the volumes already.
 void AddSnapshotStatus(const MetaReader& meta, int64_t now_seconds, proto::StatusResponse* status);
-proto::SnapshotsResponse DescribeSnapshots(const MetaReader& meta, uint64_t volume);
+// `space` may be null.
+proto::SnapshotsResponse DescribeSnapshots(const MetaReader& meta, uint64_t volume,
+                                           const SnapshotSpace* space);
 
 }  // namespace cairn::master

@@ -11,6 +11,7 @@
 #include "master/snapshots/snapshot_remover.h"
 #include "master/snapshots/take_op.h"
 #include "master/state/records.h"
+#include "master/state/schedules.h"
 #include "master/state/snapshots.h"
 
 namespace cairn::master {
@@ -36,12 +37,22 @@ Status SnapshotTaker::Check(const proto::SnapshotRecord& wanted) const {
                                               (wanted.received() ? "volume" : "name")};
     }
   }
+  // The volume's owner can stop a schedule on hold neither by taking its names, nor its room.
+  if (IsOnHold(deps_.meta, wanted)) return Status::Ok();
+  for (const proto::SnapshotSchedule& schedule : SchedulesOf(deps_.meta, wanted.volume())) {
+    constexpr size_t kStampBytes = sizeof "20270131T140000Z";  // with the dash
+    if (schedule.held() && wanted.name().starts_with(schedule.name() + "-") &&
+        wanted.name().size() == schedule.name().size() + kStampBytes)
+      return {StatusCode::kNotPermitted, "such names belong to the schedule '" + EncodeName(schedule.name()) +
+                                             "', which is on hold: choose another"};
+  }
   if (count < kMaxSnapshotsPerVolume) return Status::Ok();
   return {StatusCode::kNoSpace, "a volume has at most " + std::to_string(kMaxSnapshotsPerVolume) +
                                     " snapshots: make room with `cairn snapshot remove`"};
 }
 
-Result<TakeProgress> SnapshotTaker::Take(const proto::SnapshotRecord& wanted, const std::string& actor) {
+Result<TakeProgress> SnapshotTaker::Take(const proto::SnapshotRecord& wanted, const std::string& actor,
+                                         SpaceMeter::Asker asker) {
   if (!remover_.DiscardAbandoned()) return TakeProgress{.text = "clients are reconnecting to the master"};
   const uint64_t volume = wanted.volume();
   std::erase_if(running_, [this](const auto& entry) {
@@ -72,6 +83,10 @@ Result<TakeProgress> SnapshotTaker::Take(const proto::SnapshotRecord& wanted, co
   if (!wanted.received()) {
     CAIRN_RETURN_IF_ERROR(deps_.space.MutationsAllowed());
     if (deps_.gate.IsClosing(volume)) return TakeProgress{.text = "the volume is being restored or received"};
+    CAIRN_ASSIGN_OR_RETURN(const bool room, IsOnHold(deps_.meta, wanted)
+                                                ? Result<bool>(true)
+                                                : meter_.HasRoom(volume, wanted.guid(), asker));
+    if (!room) return TakeProgress{.text = "the space of the snapshots is being counted"};
   }
   const auto failed = [this, volume, guid = wanted.guid()](const Status& status) {
     if (failures_.size() == kMaxTakeFailures) failures_.pop_front();

@@ -9,6 +9,7 @@
 #include <string>
 
 #include "master/snapshots/snapshot_deps.h"
+#include "master/snapshots/space_meter.h"
 #include "proto/cairn/snapshots.pb.h"
 
 namespace cairn::master {
@@ -24,15 +25,17 @@ struct TakeProgress {
 
 class SnapshotTaker {
  public:
-  SnapshotTaker(const SnapshotDeps& deps, const TakeDeps& take_deps, SnapshotRemover& remover)
-      : deps_(deps), take_deps_(take_deps), remover_(remover) {}
+  SnapshotTaker(const SnapshotDeps& deps, const TakeDeps& take_deps, SnapshotRemover& remover,
+                SpaceMeter& meter)
+      : deps_(deps), take_deps_(take_deps), remover_(remover), meter_(meter) {}
 
   // Why Take would refuse at once: a bad or used name or guid, or too many snapshots.
   Status Check(const proto::SnapshotRecord& wanted) const;
   // Starts taking `wanted` (volume, name, guid; optionally created, schedule, received), or tells how far
   // that is. Call it until it is done or fails; a call after a failure starts over. While the volume's gate
   // is closed, only a received snapshot is taken.
-  Result<TakeProgress> Take(const proto::SnapshotRecord& wanted, const std::string& actor);
+  Result<TakeProgress> Take(const proto::SnapshotRecord& wanted, const std::string& actor,
+                            SpaceMeter::Asker asker = SpaceMeter::Asker::kTenant);
 
  private:
   struct Running {
@@ -48,6 +51,7 @@ class SnapshotTaker {
   const SnapshotDeps& deps_;
   const TakeDeps& take_deps_;
   SnapshotRemover& remover_;
+  SpaceMeter& meter_;
   std::map<uint64_t, Running> running_;  // by volume
   std::deque<Failure> failures_;         // the latest that nobody has asked for yet
 };

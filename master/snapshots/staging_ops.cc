@@ -59,24 +59,69 @@ Status CheckIntactSinceBackup(const SnapshotDeps& deps, uint64_t snapshot) {
   return Status::Ok();
 }
 
-}  // namespace
-
-Status StagingOp::CheckIdle(const StagingRecord& present) const {
-  const Session* receiver = deps_.sessions.Find(SessionId(present.session()));
-  if (present.phase() != StagingRecord::RECEIVING || receiver == nullptr || receiver->id == session ||
+// Refuses while another session is receiving into the volume.
+Status CheckStagingIdle(const SnapshotDeps& deps, const StagingCaller& caller, const StagingRecord& present) {
+  const Session* receiver = deps.sessions.Find(SessionId(present.session()));
+  if (present.phase() != StagingRecord::RECEIVING || receiver == nullptr || receiver->id == caller.session ||
       receiver->channel == nullptr || receiver->courtesy)
     return Status::Ok();
   return {StatusCode::kBusy, "session " + ToString(receiver->id) + " (" + EscapeLine(receiver->client_name) +
                                  ") is receiving snapshot '" + EncodeName(present.received().name()) +
-                                 "' into " + VolumePathOf(deps_.meta, volume()) +
+                                 "' into " + VolumePathOf(deps.meta, caller.volume) +
                                  ": wait for it, or stop it"};
 }
 
-Progress StagingOp::AwaitTurn(const StagingRecord& present) {
-  if (const Status idle = CheckIdle(present); !idle.ok()) return Fail(idle);
+Result<TakeProgress> AwaitStagingTurn(const SnapshotDeps& deps, StagingDriver& driver,
+                                      const StagingCaller& caller, const StagingRecord& present) {
+  CAIRN_RETURN_IF_ERROR(CheckStagingIdle(deps, caller, present));
   if (present.phase() == StagingRecord::RECEIVING)
-    driver_.End(present, {StatusCode::kFailedPrecondition, "the transfer was discarded by " + Actor()});
-  return Unfinished("an earlier restore or receive is " + driver_.Describe(present));
+    driver.End(present, {StatusCode::kFailedPrecondition, "the transfer was discarded by " + caller.actor});
+  return TakeProgress{.text = "an earlier restore or receive is " + driver.Describe(present)};
+}
+
+StagingRecord OwnedBy(const MetaReader& meta, const StagingCaller& caller, const std::string& token,
+                      StagingRecord staging) {
+  staging.set_volume(caller.volume);
+  staging.set_token(token);
+  *staging.mutable_succeeded() = LoadStaging(meta, caller.volume).succeeded();
+  staging.set_session(caller.session.value());
+  staging.set_actor(caller.actor);
+  return staging;
+}
+
+}  // namespace
+
+Result<TakeProgress> RestoreSnapshot(const SnapshotDeps& deps, StagingDriver& driver,
+                                     const StagingCaller& caller,
+                                     const proto::RestoreSnapshotRequest& restore) {
+  if (restore.token().size() != kStagingTokenBytes) return BadStagingToken();
+  const StagingRecord present = LoadStaging(deps.meta, caller.volume);
+  if (present.token() == restore.token()) {
+    if (present.phase() != StagingRecord::DONE) return TakeProgress{.text = driver.Describe(present)};
+    CAIRN_RETURN_IF_ERROR(OutcomeOf(present));
+    return TakeProgress{.done = true};
+  }
+  if (Contains(present.succeeded(), restore.token())) return TakeProgress{.done = true};
+  CAIRN_RETURN_IF_ERROR(CheckInodeWritable(deps.meta, RootOfVolume(caller.volume).value()));
+  const auto snapshot = SnapshotById(deps.meta, caller.volume, restore.id());
+  if (!snapshot || snapshot->state() != proto::SNAPSHOT_READY)
+    return Status(StatusCode::kNotFound, "the volume has no such snapshot; see `cairn snapshot list`");
+  CAIRN_RETURN_IF_ERROR(CheckIntactSinceBackup(deps, snapshot->id()));
+  CAIRN_RETURN_IF_ERROR(deps.space.MutationsAllowed());
+  if (present.phase() != StagingRecord::DONE) return AwaitStagingTurn(deps, driver, caller, present);
+
+  StagingRecord staging;
+  staging.set_phase(StagingRecord::CLOSING);
+  staging.set_base(snapshot->id());
+  staging.set_base_name(snapshot->name());
+  staging.set_force(true);
+  driver.Store(OwnedBy(deps.meta, caller, restore.token(), std::move(staging)));
+  return TakeProgress{.text = "starting"};
+}
+
+Progress StagingOp::AwaitTurn(const StagingRecord& present) {
+  const auto turn = AwaitStagingTurn(deps_, driver_, caller(), present);
+  return turn.ok() ? Unfinished(turn->text) : Fail(turn.status());
 }
 
 Progress StagingOp::AwaitOutcome(const StagingRecord& staging) {
@@ -86,35 +131,13 @@ Progress StagingOp::AwaitOutcome(const StagingRecord& staging) {
 }
 
 void StagingOp::StoreAsOwn(StagingRecord staging, const std::string& token) {
-  staging.set_volume(volume());
-  staging.set_token(token);
-  *staging.mutable_succeeded() = LoadStaging(deps_.meta, volume()).succeeded();
-  staging.set_session(session.value());
-  staging.set_actor(Actor());
-  driver_.Store(std::move(staging));
+  driver_.Store(OwnedBy(deps_.meta, caller(), token, std::move(staging)));
 }
 
 Progress RestoreSnapshotOp::Run() {
-  const proto::RestoreSnapshotRequest& restore = call_.restore();
-  if (restore.token().size() != kStagingTokenBytes) return Fail(BadStagingToken());
-  const StagingRecord present = LoadStaging(deps_.meta, volume());
-  if (present.token() == restore.token()) return AwaitOutcome(present);
-  if (Contains(present.succeeded(), restore.token())) return AnswerWhenDurable();
-  if (const Status writable = CheckInodeWritable(deps_.meta, call_.root()); !writable.ok())
-    return Fail(writable);
-  const auto snapshot = SnapshotById(deps_.meta, volume(), restore.id());
-  if (!snapshot || snapshot->state() != proto::SNAPSHOT_READY)
-    return Fail({StatusCode::kNotFound, "the volume has no such snapshot; see `cairn snapshot list`"});
-  if (const Status intact = CheckIntactSinceBackup(deps_, snapshot->id()); !intact.ok()) return Fail(intact);
-  if (const Status room = deps_.space.MutationsAllowed(); !room.ok()) return Fail(room);
-  if (present.phase() != StagingRecord::DONE) return AwaitTurn(present);
-  StagingRecord staging;
-  staging.set_phase(StagingRecord::CLOSING);
-  staging.set_base(snapshot->id());
-  staging.set_base_name(snapshot->name());
-  staging.set_force(true);
-  StoreAsOwn(std::move(staging), restore.token());
-  return Unfinished("starting");
+  const auto progress = RestoreSnapshot(deps_, driver_, caller(), call_.restore());
+  if (!progress.ok()) return Fail(progress.status());
+  return progress->done ? AnswerWhenDurable() : Unfinished(progress->text);
 }
 
 Progress ReceiveSnapshotOp::Run() {
@@ -159,9 +182,12 @@ Progress ReceiveSnapshotOp::Begin(StagingRecord present) {
     reply_.mutable_receive()->set_have_snapshot(true);
     return AnswerWhenDurable(reply_);
   }
-  if (const Status idle = CheckIdle(present); !idle.ok()) return Fail(idle);
+  if (const Status idle = CheckStagingIdle(deps_, caller(), present); !idle.ok()) return Fail(idle);
   Result<StagingRecord> staging = NewStaging();
   if (!staging.ok()) return Fail(staging.status());
+  const Result<bool> room = meter_.HasRoom(volume(), begin.guid(), asker());
+  if (!room.ok()) return Fail(room.status());
+  if (!*room) return Unfinished("counting the space of the snapshots");
   if (begin.check_only()) return Answer(reply_);
   if (present.phase() == StagingRecord::RECEIVING) {
     const bool same_stream = present.received().guid() == begin.guid() && present.base() == staging->base();
@@ -250,7 +276,8 @@ Progress ReceiveSnapshotOp::Abort(const StagingRecord& staging) {
   if ((!token.empty() && token != staging.token()) || staging.phase() == StagingRecord::DONE ||
       !staging.has_received())
     return AnswerWhenDurable();
-  if (const Status idle = CheckIdle(staging); token.empty() && !idle.ok()) return Fail(idle);
+  if (const Status idle = CheckStagingIdle(deps_, caller(), staging); token.empty() && !idle.ok())
+    return Fail(idle);
   if (staging.phase() <= StagingRecord::CHECKING)
     driver_.End(staging, {StatusCode::kFailedPrecondition, "the transfer was aborted by " + Actor()});
   return Unfinished(driver_.Describe(staging));

@@ -17,6 +17,7 @@
 #include "master/snapshots/snapshot_commits.h"
 #include "master/snapshots/snapshot_remover.h"
 #include "master/state/mirrors.h"
+#include "master/state/queries.h"
 
 namespace cairn::master {
 namespace {
@@ -142,6 +143,7 @@ Progress TakeSnapshotOp::Publish() {
 void TakeSnapshotOp::RecallWriters() {
   writers_.clear();
   for (const InodeId file : deps_.gate.WrittenFiles(wanted_.volume())) {
+    if (const auto record = InodeRecordOf(deps_.meta, file); record && record->receiving()) continue;
     const HeldLease* held = take_deps_.leases.Find(file, take_deps_.leases.Writer(file));
     writers_.emplace_back(file, held == nullptr ? Epoch() : held->number);
     take_deps_.broker.SendRecalls(

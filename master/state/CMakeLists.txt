@@ -5,6 +5,7 @@ cairn_library(cairn_master_state
           ops/accessed.cc ops/configuration.cc ops/create.cc ops/event.cc ops/fork.cc ops/lease.cc ops/policy.cc ops/rebalance.cc ops/remove.cc ops/rename.cc ops/repair_chunks.cc ops/repair_counts.cc ops/repair_lists.cc ops/repair_metadata.cc ops/repair_names.cc ops/server.cc ops/session.cc
           ops/set_attr.cc ops/trash.cc ops/write_back.cc ops/xattr.cc trash_clock.cc
           chunk_files.cc chunk_refs.cc fsck_refs.cc ops/clones.cc ops/repair_refs.cc
+          adoption.cc chunk_families.cc history_count.cc metadata_allowance.cc past_policies.cc schedules.cc snapshot_quota.cc
           fsck_usage.cc quotas.cc usage_ledger.cc usage_records.cc shown_ids.cc shown_reader.cc
           live_changes.cc origins.cc roll_forward.cc staging.cc staging_checks.cc wanted_tree.cc ops/staging.cc
           changes.cc fsck_history.cc history.cc history_removal.cc history_scope.cc inode_comparer.cc ops/repair_history.cc snapshot_reader.cc snapshots.cc

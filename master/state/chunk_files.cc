@@ -8,6 +8,7 @@
 
 #include "master/state/chunk_queries.h"
 #include "master/state/chunk_refs.h"
+#include "master/state/past_policies.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
 #include "master/state/shown_ids.h"
@@ -109,13 +110,15 @@ bool ChunkIsBelow(const MetaReader& reader, const proto::ChunkRecord& record, In
 }
 
 Result<proto::Policy> PolicyOfChunk(const MetaReader& reader, const proto::ChunkRecord& record) {
-  if (!record.shared()) return EffectivePolicy(reader, InodeId(record.inode()));
-  if (LoadCounters(reader).policies() <= (OwnPolicy(reader, kRootInode) ? 1 : 0))
-    return EffectivePolicy(reader, kRootInode);
+  if (!IsFrozen(reader, record)) return EffectivePolicy(reader, InodeId(record.inode()));
+  if (!PoliciesDiffer(reader)) return EffectivePolicy(reader, kRootInode);
   proto::Policy strongest;
   for (const ChunkRef& ref : RefsOfRecord(reader, record)) {
     CAIRN_ASSIGN_OR_RETURN(proto::Policy policy, EffectivePolicy(reader, LivePlaceOf(reader, ref)));
     if (StrengthOf(policy) > StrengthOf(strongest)) strongest = std::move(policy);
+    for (proto::Policy& past : PastPolicies(reader, ref, record.index())) {
+      if (StrengthOf(past) > StrengthOf(strongest)) strongest = std::move(past);
+    }
   }
   if (strongest.replicas() != 0) return strongest;
   // Until it is deleted, a released chunk stays on its last volume's servers.

@@ -27,8 +27,9 @@ std::string PathOfChunk(const MetaReader& reader, const proto::ChunkRecord& reco
 
 // A deleted file counts as being in the nearest of its former directories that still exists.
 bool ChunkIsBelow(const MetaReader& reader, const proto::ChunkRecord& record, InodeId directory);
-// The strongest policy among its files: by replicas, then failure domain, then write quorum. Policies are
-// not mixed, because the cluster may be unable to meet the mixture.
+// The strongest policy among its files, where they are and where snapshots show them: by replicas, then
+// failure domain, then write quorum. Policies are not mixed, because the cluster may be unable to meet the
+// mixture.
 Result<proto::Policy> PolicyOfChunk(const MetaReader& reader, const proto::ChunkRecord& record);
 
 }  // namespace cairn::master

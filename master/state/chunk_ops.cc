@@ -5,6 +5,8 @@
 #include <utility>
 
 #include "common/checksum.h"
+#include "master/state/adoption.h"
+#include "master/state/chunk_families.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/chunk_refs.h"
 #include "master/state/pending_shrinks.h"
@@ -12,6 +14,7 @@
 #include "master/state/staging.h"
 #include "master/state/trash.h"
 #include "master/state/spanning_appends.h"
+#include "master/store/feature_level.h"
 
 namespace cairn::master {
 namespace {
@@ -68,6 +71,7 @@ void UpdateLists(Context& c, ChunkId chunk, const proto::ChunkRecord* before,
   SetListed(c, ChunkList::kDeleting, InodeId(0), chunk, in_state(before, proto::CHUNK_DELETING),
             in_state(after, proto::CHUNK_DELETING));
   UpdateServers(c, chunk, before, after);
+  UpdateFamilyRow(&c.txn(), chunk, before, after);
 }
 
 Status AllocateChunk(Context& c, InodeId inode, uint64_t index, Epoch lease, SessionId session,
@@ -155,6 +159,7 @@ Status OpenChunk(Context& c, InodeId inode, uint64_t index, ChunkId chunk, Epoch
             "opening chunk " + ToString(chunk) + " needs an epoch above " + ToString(taken)};
   }
   const proto::ChunkRecord before = *record;
+  CloseSlotToAdoption(&c.txn(), inode, index);
   AdoptShrinks(&*record, lease);
   record->clear_went_back();
   record->set_state(proto::CHUNK_OPEN);
@@ -250,6 +255,7 @@ uint64_t DeleteChunks(Context& c, InodeId inode, uint64_t first, bool deleted_by
   uint64_t allocated = 0;
   int64_t count = 0;
   for (const ChunkAt& at : ChunksOfInode(c.txn(), inode, first, SIZE_MAX)) {
+    CloseSlotToAdoption(&c.txn(), inode, at.index);
     const std::optional<proto::ChunkRecord> record = LoadChunk(c.txn(), at.chunk);
     if (record && IsFrozen(c.txn(), *record)) {
       allocated += static_cast<uint64_t>(-ReplaceSlot(c, inode, at.index, ChunkId{}));
@@ -268,11 +274,13 @@ uint64_t DeleteChunks(Context& c, InodeId inode, uint64_t first, bool deleted_by
 void ChangeAllocation(Context& c, InodeId inode, const proto::ChunkRecord& before, const proto::ChunkRecord& after) {
   const uint64_t old_bytes = AllocatedBytes(before);
   const uint64_t new_bytes = AllocatedBytes(after);
-  if (old_bytes == new_bytes) return;
+  const bool emptied = new_bytes == 0 && after.sealed().seq() != before.sealed().seq() && HasSharing(c.txn());
+  if (old_bytes == new_bytes && !emptied) return;
   Result<proto::InodeRecord> record = LoadInode(c.txn(), inode);
   if (!record.ok()) return;
   CAIRN_CHECK(record->allocated_bytes() >= old_bytes, "the space of a file fell below that of its chunks");
   record->set_allocated_bytes(record->allocated_bytes() - old_bytes + new_bytes);
+  if (emptied) record->set_emptied_chunks(record->emptied_chunks() + 1);
   SaveInode(&c.txn(), inode, *record);
   if (record->nlink() > 0) return;
   CountTrashAnew(c, inode, *record);

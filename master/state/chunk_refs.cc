@@ -2,6 +2,7 @@
 
 #include <optional>
 
+#include "master/state/adoption.h"
 #include "master/state/chunk_ops.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/clones.h"
@@ -122,9 +123,10 @@ std::vector<ChunkId> ChunksOnlyOf(const MetaReader& reader, InodeId inode) {
 int64_t ReplaceSlot(Context& c, InodeId inode, uint64_t index, ChunkId chunk) {
   const ChunkId old = ChunkAtIndex(c.txn(), inode, index).value_or(ChunkId{});
   if (old == chunk) return 0;
+  CloseSlotToAdoption(&c.txn(), inode, index);
   const std::string key = keys::InodeChunk(inode, index);
   const ChunkRef ref = LiveRefOf(c.txn(), inode);
-  const uint64_t kept_for = old ? KeepingSnapshot(c.txn(), ref.volume, Family::kInodeChunks, key) : 0;
+  const uint64_t kept_for = old ? KeepingSnapshotOfSlot(c.txn(), inode, index) : 0;
   const auto freed = static_cast<int64_t>(old ? LeaveSlot(c, old, ref, index, kept_for) : 0);
   if (!chunk) {
     c.txn().Delete(Family::kInodeChunks, key);

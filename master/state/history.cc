@@ -22,12 +22,6 @@ std::optional<KeptKey> CheckedKeptKey(char family, std::string key, uint64_t sna
   return kept;
 }
 
-std::unique_ptr<MetaIterator> ScanVersions(const MetaReader& reader, Family family, std::string_view key,
-                                           uint64_t first) {
-  const std::string start = keys::Key(kKeptValuePrefix, static_cast<char>(family), key);
-  return reader.Scan(Family::kMeta, start + keys::Key('\0', first), start + '\1');
-}
-
 // Merges the numbers that follow `prefix` in the index, from `first` on, into the `limit` lowest of `found`.
 void MergeIndexedNumbers(const MetaReader& reader, const std::string& prefix, uint64_t first, size_t limit,
                          std::set<uint64_t>* found) {
@@ -134,8 +128,9 @@ uint64_t KeepingSnapshot(const MetaReader& reader, uint64_t volume, Family famil
 uint64_t KeepingSnapshotOfSlot(const MetaReader& reader, InodeId inode, uint64_t index) {
   if (!AnyVolumeHasSnapshots(reader)) return 0;
   const auto file = InodeRecordOf(reader, inode);
-  return file ? KeepingSnapshot(reader, file->volume(), Family::kInodeChunks, keys::InodeChunk(inode, index))
-              : 0;
+  return file && !file->receiving()
+             ? KeepingSnapshot(reader, file->volume(), Family::kInodeChunks, keys::InodeChunk(inode, index))
+             : 0;
 }
 
 std::vector<uint64_t> SnapshotsInSpan(const MetaReader& reader, const HistorySpan& span) {
@@ -168,6 +163,12 @@ std::vector<uint64_t> ChangedSlots(const MetaReader& reader, const std::vector<u
                         first, limit, &found);
   }
   return {found.begin(), found.end()};
+}
+
+std::unique_ptr<MetaIterator> ScanVersions(const MetaReader& reader, Family family, std::string_view key,
+                                           uint64_t first) {
+  const std::string start = keys::Key(kKeptValuePrefix, static_cast<char>(family), key);
+  return reader.Scan(Family::kMeta, start + keys::Key('\0', first), start + '\1');
 }
 
 }  // namespace cairn::master

@@ -50,6 +50,9 @@ struct KeptValue {
 };
 std::optional<std::string> DecodeKept(std::string_view stored);
 
+// The key's value rows, from snapshot `first` on.
+std::unique_ptr<MetaIterator> ScanVersions(const MetaReader& reader, Family family, std::string_view key,
+                                           uint64_t first);
 // What is kept under exactly that snapshot.
 std::optional<KeptValue> LoadKept(const MetaReader& reader, const KeptKey& kept);
 // What is kept under the first snapshot from `snapshot` on.

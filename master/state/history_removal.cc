@@ -14,8 +14,8 @@ namespace {
 // id:8 -> the last index row that was removed. Without it each slice would step over all earlier deletions.
 constexpr std::string_view kRemovalCursorPrefix = "snapshot/removal/";
 constexpr size_t kKeptRemovedAtOnce = 128;
-constexpr size_t kKeptCountedAtOnce = 512;
-constexpr size_t kMostRefsCounted = 64;
+
+}  // namespace
 
 std::vector<std::string> IndexRowsAfter(const MetaReader& reader, uint64_t snapshot,
                                         const std::string& cursor, size_t limit) {
@@ -32,26 +32,6 @@ std::vector<std::string> IndexRowsAfter(const MetaReader& reader, uint64_t snaps
 std::optional<KeptValue> KeptForPrevious(const MetaReader& reader, const KeptKey& kept, uint64_t previous) {
   return previous == 0 ? std::nullopt : FirstKept(reader, kept.family, kept.key, previous);
 }
-
-uint64_t BytesFreedWith(const MetaReader& reader, const KeptKey& slot, uint64_t previous) {
-  const auto kept = LoadKept(reader, slot);
-  if (!kept || !kept->value) return 0;
-  const ChunkId chunk(keys::NumberAt(*kept->value, 0));
-  const auto record = LoadChunk(reader, chunk);
-  if (!record) return 0;
-  // Clones may have left several references in this snapshot. The first one counts the chunk.
-  const std::vector<ChunkRef> refs = RefsOfChunk(reader, chunk, *record, kMostRefsCounted + 1);
-  if (refs.empty() || refs.size() > kMostRefsCounted || refs.front().inode != slot.inode()) return 0;
-  const auto stays = [&](const ChunkRef& ref) {
-    if (ref.snapshot != slot.snapshot) return true;
-    const auto earlier =
-        KeptForPrevious(reader, {slot.family, keys::InodeChunk(ref.inode, record->index())}, previous);
-    return earlier && earlier->snapshot == slot.snapshot;
-  };
-  return std::ranges::any_of(refs, stays) ? 0 : AllocatedBytes(*record);
-}
-
-}  // namespace
 
 void HandOverKept(Context& c, const KeptKey& kept, uint64_t previous) {
   const auto own = LoadKept(c.txn(), kept);
@@ -93,19 +73,6 @@ Status ApplyDropHistory(Context& c, const proto::DropHistory& op) {
     DeleteSnapshot(&c.txn(), *snapshot);
   }
   return Status::Ok();
-}
-
-bool CountUniqueBytes(const MetaReader& reader, const proto::SnapshotRecord& snapshot, UniqueBytes* count) {
-  const std::vector<std::string> rows =
-      IndexRowsAfter(reader, snapshot.id(), count->cursor, kKeptCountedAtOnce);
-  if (rows.empty()) return true;
-  const uint64_t previous = PreviousSnapshot(reader, snapshot.volume(), snapshot.id());
-  for (const std::string& row : rows) {
-    const auto kept = KeptKey::OfIndexRow(row);
-    if (kept && kept->family == Family::kInodeChunks) count->bytes += BytesFreedWith(reader, *kept, previous);
-  }
-  count->cursor = rows.back();
-  return rows.size() < kKeptCountedAtOnce;
 }
 
 }  // namespace cairn::master

@@ -1,4 +1,4 @@
-// Removing a snapshot's history, and what that would free. The previous snapshot inherits each kept value
+// Removing a snapshot's history. The previous snapshot inherits each kept value
 // unless it has one of its own.
 //
 // Thread-safety: as the reader or context given.
@@ -18,12 +18,10 @@ Status ApplyDropHistory(Context& c, const proto::DropHistory& op);
 // The same for one kept value. `previous`: of PreviousSnapshot.
 void HandOverKept(Context& c, const KeptKey& kept, uint64_t previous);
 
-// The bytes, in one replica, of the chunks that only one snapshot refers to.
-struct UniqueBytes {
-  uint64_t bytes = 0;
-  std::string cursor;
-};
-// Adds one slice to `count`, which begins empty. True: it is complete.
-bool CountUniqueBytes(const MetaReader& reader, const proto::SnapshotRecord& snapshot, UniqueBytes* count);
+// The snapshot's rows in the index of kept values, behind `cursor`.
+std::vector<std::string> IndexRowsAfter(const MetaReader& reader, uint64_t snapshot,
+                                        const std::string& cursor, size_t limit);
+// What the previous snapshot reads for the key.
+std::optional<KeptValue> KeptForPrevious(const MetaReader& reader, const KeptKey& kept, uint64_t previous);
 
 }  // namespace cairn::master

@@ -33,7 +33,8 @@ void HistoryScope::BeforeChange(Family family, std::string_view key, const Value
 void HistoryScope::LearnVolume(InodeId inode, const Value& record) {
   proto::InodeRecord parsed;
   if (!record || !parsed.ParseFromString(*record)) return;
-  const std::vector<uint64_t>& snapshots = snapshots_[inode] = SnapshotsFromNewest(txn_, parsed.volume());
+  const std::vector<uint64_t>& snapshots = snapshots_[inode] =
+      parsed.receiving() ? std::vector<uint64_t>() : SnapshotsFromNewest(txn_, parsed.volume());
   const auto early = early_.extract(inode);
   if (!early || snapshots.empty()) return;
   for (const auto& [place, before] : early.mapped())

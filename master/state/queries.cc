@@ -187,11 +187,11 @@ Result<proto::LayoutResult> Layout(const MetaReader& reader, const proto::Layout
   return result;
 }
 
-Result<proto::Policy> EffectivePolicy(const MetaReader& reader, InodeId inode) {
+static Result<proto::Policy> PolicyAt(const MetaReader& reader, InodeId inode, uint64_t policies) {
   proto::Policy policy;
   const auto root = Load<proto::Policy>(reader, Family::kPolicies, keys::Inode(kRootInode));
   // Usually only the root has a policy: then the walk, one read per level, is not needed.
-  if (LoadCounters(reader).policies() > (root ? 1 : 0)) {
+  if (policies > (root ? 1 : 0)) {
     InodeId at = inode;
     InodeId volume;
     for (int depth = 0; depth < kMaxDepth && at != kRootInode && at && !IsComplete(policy); ++depth) {
@@ -227,6 +227,10 @@ Result<proto::Policy> EffectivePolicy(const MetaReader& reader, InodeId inode) {
     policy.set_write_quorum(policy.replicas() / 2 + 1);
   return policy;
 }
+
+Result<proto::Policy> EffectivePolicy(const MetaReader& reader, InodeId inode) { return PolicyAt(reader, inode, LoadCounters(reader).policies()); }
+
+Result<proto::Policy> WalkToPolicy(const MetaReader& reader, InodeId inode) { return PolicyAt(reader, inode, UINT64_MAX); }
 
 std::optional<proto::Policy> OwnPolicy(const MetaReader& reader, InodeId inode) {
   return Load<proto::Policy>(reader, Family::kPolicies, keys::Inode(inode));

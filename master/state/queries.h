@@ -46,6 +46,8 @@ Result<proto::LayoutResult> Layout(const MetaReader& reader, const proto::Layout
 
 // The policy in force for an inode (its own or inherited, complete), and with the own part.
 Result<proto::Policy> EffectivePolicy(const MetaReader& reader, InodeId inode);
+// The same for a reader that shows more policies than are counted.
+Result<proto::Policy> WalkToPolicy(const MetaReader& reader, InodeId inode);
 std::optional<proto::Policy> OwnPolicy(const MetaReader& reader, InodeId inode);
 Result<proto::PolicyResult> GetPolicy(const MetaReader& reader, InodeId inode);
 

@@ -5,10 +5,14 @@
 
 #include "master/state/chunk_queries.h"
 #include "master/state/chunk_refs.h"
+#include "master/state/history.h"
+#include "master/state/metadata_allowance.h"
 #include "master/state/namespace_ops.h"
 #include "master/state/origins.h"
 #include "master/state/queries.h"
+#include "master/state/snapshots.h"
 #include "master/state/trash.h"
+#include "master/store/feature_level.h"
 
 namespace cairn::master {
 namespace {
@@ -72,6 +76,17 @@ bool RemoveParked(Context& c, InodeId root, InodeId inode, std::string* cursor) 
   return true;
 }
 
+// A received file gets a name. Earlier snapshots must not come to hold its chunks.
+void BeginHistory(Context& c, InodeId inode, proto::InodeRecord* record) {
+  if (const uint64_t newest = NewestSnapshot(c.txn(), record->volume()); newest != 0) {
+    PutKept(&c.txn(), {Family::kInodes, keys::Inode(inode), newest}, std::nullopt);
+    for (const ChunkAt& at : ChunksOfInode(c.txn(), inode, 0, SIZE_MAX))
+      PutKept(&c.txn(), {Family::kInodeChunks, keys::InodeChunk(inode, at.index), newest}, std::nullopt);
+  }
+  record->clear_receiving();
+  SaveInode(&c.txn(), inode, *record);
+}
+
 void SyncXattrs(Context& c, InodeId inode, const XattrMap& wanted, proto::InodeRecord* record) {
   const XattrMap present = StoredXattrs(c.txn(), inode, *record);
   for (const auto& [name, value] : present) {
@@ -83,6 +98,7 @@ void SyncXattrs(Context& c, InodeId inode, const XattrMap& wanted, proto::InodeR
       c.txn().Put(Family::kXattrs, keys::Xattr(inode, name), value);
   }
   record->set_xattrs(static_cast<uint32_t>(wanted.size()));
+  CountXattrBytes(c.txn(), inode, record);
 }
 
 }  // namespace
@@ -102,6 +118,7 @@ void DetachInode(Context& c, const WantedTree& tree, InodeId inode) {
     return;
   } else {
     if (record) {
+      if (record->receiving()) BeginHistory(c, inode, &*record);
       DropFromTrash(c, inode);
       c.txn().Delete(Family::kOrphans, keys::Inode(inode));
       if (IsStagedFile(c.txn(), inode)) UnpinStagedFile(c, inode);

@@ -19,14 +19,27 @@ constexpr uint64_t kPageCount = (kSnapshotsDirectoryBits - kSnapshotInodeBit) / 
 // which skips those that the backup does not know.
 constexpr int kInodesToPagesShift = 21;
 
+// Whether StatInode gives an existing page the same numbers.
+bool CollidesInStat(const MetaReader& reader, InodeId page) {
+  for (uint64_t twin = kSnapshotInodeBit + page.value() % kShortInodeSpan;;) {
+    const auto it = reader.Scan(Family::kMeta, keys::Key(kPagePrefix, twin), keys::After(kPagePrefix));
+    if (!it->Valid()) return false;
+    const uint64_t found = keys::NumberAt(it->key(), kPagePrefix.size());
+    if (found == twin) return true;
+    twin += (found - twin + kShortInodeSpan - 1) / kShortInodeSpan * kShortInodeSpan;
+  }
+}
+
 InodeId AllocatePage(MetaTxn* txn) {
   const auto stored = txn->Get(Family::kMeta, kNextPageKey);
   uint64_t next = std::max<uint64_t>(stored ? keys::NumberAt(*stored, 0) : 0,
                                      ReservedIds(*txn).inodes_below() >> kInodesToPagesShift);
   InodeId page;
+  const uint64_t once_around = next + kShortInodeSpan / kInodesPerPage;
   do {
     page = InodeId(kSnapshotInodeBit + next++ % kPageCount * kInodesPerPage);
-  } while (txn->Get(Family::kMeta, keys::Key(kPagePrefix, page)));
+  } while (next < once_around ? CollidesInStat(*txn, page)
+                              : txn->Get(Family::kMeta, keys::Key(kPagePrefix, page)).has_value());
   txn->Put(Family::kMeta, kNextPageKey, keys::Key(next));
   return page;
 }

@@ -36,7 +36,6 @@ struct ShownOrigin {
 // nullopt unless `shown` is in a page of a snapshot that is ready.
 std::optional<ShownOrigin> OriginOfShown(const MetaReader& reader, InodeId shown);
 
-inline constexpr uint64_t kSnapshotsDirectoryBits = uint64_t{0xff} << 56;
 constexpr InodeId SnapshotsDirectory(uint64_t volume) { return InodeId(kSnapshotsDirectoryBits | volume); }
 constexpr bool IsSnapshotsDirectory(InodeId inode) { return inode.value() >= kSnapshotsDirectoryBits; }
 

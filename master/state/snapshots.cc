@@ -5,6 +5,7 @@
 
 #include "master/state/records.h"
 #include "master/state/shown_ids.h"
+#include "master/state/snapshot_quota.h"
 #include "master/state/snapshot_tally.h"
 
 namespace cairn::master {
@@ -42,6 +43,7 @@ void UpdateSnapshotHead(MetaTxn* txn, uint64_t volume) {
     return;
   }
   txn->Delete(Family::kMeta, key);
+  SaveSnapshotBytes(txn, volume, 0);
   if (!txn->Scan(Family::kMeta, kSnapshotHeadPrefix, keys::After(kSnapshotHeadPrefix))->Valid())
     txn->Delete(Family::kMeta, kAnySnapshotKey);
 }

@@ -6,6 +6,7 @@
 
 #include "common/escape.h"
 #include "master/state/acl.h"
+#include "master/state/metadata_allowance.h"
 #include "master/state/origins.h"
 #include "master/state/queries.h"
 #include "master/state/quotas.h"
@@ -159,6 +160,10 @@ Result<bool> CheckStagedInode(MetaTxn* txn, const WantedTree& tree, InodeId inod
       if (!done) return false;
     }
     staging->set_added_inodes(staging->added_inodes() - 1);
+    staging->set_added_metadata_bytes(
+        staging->added_metadata_bytes() -
+        static_cast<int64_t>(live->xattr_bytes() +
+                             (IsDirectory(*live) ? 1 : live->nlink()) * kMetadataRowBytes));
     staging->set_added_bytes(staging->added_bytes() - static_cast<int64_t>(live->allocated_bytes()));
   }
   if (!wanted) return true;
@@ -191,14 +196,17 @@ Status CheckStagedUsage(const MetaReader& live, InodeId root, const proto::Stagi
                        " inodes");
     }
   }
-  return Status::Ok();
+  const int64_t added = staging.added_metadata_bytes() + static_cast<int64_t>(staging.metadata_bytes());
+  return added <= 0 ? Status::Ok()
+                    : CheckMetadataFits(live, QuotasOver(live, root), static_cast<uint64_t>(added));
 }
 
 Status CheckReceivedSoFar(const MetaReader& live, InodeId root, const proto::StagingRecord& staging) {
   for (const InodeId directory : QuotasOver(live, root)) {
     const QuotaRecord quota = LoadQuota(live, directory).value_or(QuotaRecord());
     // The stream may also list every present inode as removed.
-    if ((quota.limit.bytes != 0 && std::cmp_greater(staging.written_bytes(), quota.limit.bytes)) ||
+    if (staging.metadata_bytes() > MetadataAllowance(live, quota) ||
+        (quota.limit.bytes != 0 && std::cmp_greater(staging.written_bytes(), quota.limit.bytes)) ||
         (quota.limit.inodes != 0 &&
          staging.inodes() > quota.limit.inodes + std::max(quota.limit.inodes, quota.named.inodes)))
       return QuotaExceeded(live, directory).WithContext("the stream is larger than the whole quota");

@@ -7,8 +7,11 @@
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
+#include "master/state/snapshot_quota.h"
 #include "master/state/staging.h"
 #include "master/state/trash_clock.h"
+#include "master/state/usage_records.h"
+#include "master/store/feature_level.h"
 
 namespace cairn::master {
 namespace {
@@ -78,6 +81,11 @@ bool KeepInTrash(Context& c, InodeId inode, const proto::InodeRecord& record, In
   *trash.mutable_expires() = c.now();
   trash.mutable_expires()->set_seconds(c.now().seconds() + static_cast<int64_t>(seconds));
   trash.set_bytes(record.allocated_bytes());
+  if (record.volume() != 0 && HasSharing(c.txn())) {
+    trash.set_volume(record.volume());
+    trash.set_metadata_bytes(kMetadataRowBytes + ChargeOf(inode, record.SerializeAsString()).usage[Usage::kMetadata]);
+    AddToVolumeTrash(&c.txn(), inode, trash);
+  }
   Save(&c.txn(), Family::kTrash, keys::Trash(inode), trash);
   c.txn().Put(Family::kTrash, keys::TrashListed(keys::TrashList::kExpiry, Sortable(trash.expires()), inode),
               NewExpiryValue(&c.txn(), c.now().seconds()));
@@ -98,6 +106,7 @@ void DropFromTrash(Context& c, InodeId inode) {
   c.txn().Delete(Family::kTrash,
                  keys::TrashListed(keys::TrashList::kDeleted, Sortable(trash->deleted()), inode));
   ChangeTrashCounters(c, -1, trash->bytes());
+  TakeFromVolumeTrash(&c.txn(), inode, *trash);
 }
 
 void CountTrashAnew(Context& c, InodeId inode, const proto::InodeRecord& record) {
@@ -106,7 +115,9 @@ void CountTrashAnew(Context& c, InodeId inode, const proto::InodeRecord& record)
   proto::Counters counters = LoadCounters(c.txn());
   counters.set_trash_bytes(counters.trash_bytes() - trash->bytes() + record.allocated_bytes());
   Save(&c.txn(), Family::kMeta, keys::kCounters, counters);
+  TakeFromVolumeTrash(&c.txn(), inode, *trash);
   trash->set_bytes(record.allocated_bytes());
+  AddToVolumeTrash(&c.txn(), inode, *trash);
   Save(&c.txn(), Family::kTrash, keys::Trash(inode), *trash);
 }
 

@@ -47,7 +47,7 @@ std::string Varints(std::initializer_list<uint64_t> values) {
 }
 
 // By field number: the value of each number, and the length of each string or message.
-using InodeFields = std::array<uint64_t, proto::InodeRecord::kVolumeFieldNumber + 1>;
+using InodeFields = std::array<uint64_t, proto::InodeRecord::kEmptiedChunksFieldNumber + 1>;
 
 InodeFields FieldsOfInode(std::string_view record) {
   enum WireType : uint8_t { kFixed64 = 1, kDelimited = 2, kFixed32 = 5 };
@@ -96,6 +96,12 @@ InodeCharge ChargeOf(InodeId inode, std::string_view record) {
   charge.named = fields[Record::kNlinkFieldNumber] > 0;
   if (charge.named && inode != kRootInode) charge.parent = InodeId(fields[Record::kParentFieldNumber]);
   Usage& usage = charge.usage;
+  usage[Usage::kMetadata] = fields[Record::kXattrBytesFieldNumber];
+  if (const uint64_t emptied = fields[Record::kEmptiedChunksFieldNumber]; emptied != 0) {
+    const uint64_t slots =
+        fields[Record::kSizeFieldNumber] / std::max<uint64_t>(fields[Record::kChunkBytesFieldNumber], 1) + 1;
+    usage[Usage::kMetadata] += std::min(emptied, slots) * kMetadataRowBytes;
+  }
   if (!charge.directory) {
     usage[Usage::kFiles] = 1;
     usage[Usage::kAllocated] = fields[Record::kAllocatedBytesFieldNumber];

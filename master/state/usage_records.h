@@ -29,6 +29,7 @@ struct Usage {
     kPrivate,  // directories that not everybody may list
     kOwners,   // the sum of OwnerMark over those that their owner may list
     kVolumes,
+    kMetadata,  // bytes of extended attributes and of the records of empty chunks
     kFieldCount
   };
 
@@ -42,6 +43,9 @@ struct Usage {
 
   std::array<uint64_t, kFieldCount> values{};
 };
+
+// What a name, or the record of an empty chunk, is taken to cost the master.
+inline constexpr uint64_t kMetadataRowBytes = 256;
 
 // A hash of the uid: n directories all belong to one user if their marks add up to n times that user's.
 uint64_t OwnerMark(uint32_t uid);

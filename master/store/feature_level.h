@@ -35,4 +35,6 @@ inline void SetFeatureLevel(MetaTxn* txn, uint32_t level) {
   txn->Put(Family::kMeta, kFeatureLevelKey, std::to_string(level));
 }
 
+inline bool HasSharing(const MetaReader& reader) { return FeatureLevel(reader) >= kSharingFeatureLevel; }
+
 }  // namespace cairn::master

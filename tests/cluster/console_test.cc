@@ -443,6 +443,12 @@ TEST_F(SecureConsoleTest, TenantsAndTheTrashAreManagedAfterALogin) {
   Change("[data-restore='/wanted']", {}, "was restored");
   EXPECT_TRUE(std::filesystem::exists(cluster_->Path("wanted")));
   Change("[data-purge='/unwanted']", {}, "was purged");
+  Visit("#/snapshots");
+  Change("[data-take='/near']", {{"name", "empty"}}, "empty was taken");
+  std::filesystem::create_directory(cluster_->Path("near/mistake"));
+  browser_->Run(Click("[data-volume='/near']"));
+  Change("[data-restore=empty]", {}, "was restored to empty");
+  EXPECT_FALSE(std::filesystem::exists(cluster_->Path("near/mistake")));
   Visit("#/quotas");
   Change("[data-remove='/projects']", {}, "/projects was removed");
   Visit("#/volumes");

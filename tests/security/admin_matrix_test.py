@@ -24,17 +24,18 @@ GRPC_ROWS = {
         Sessions WhatIf ConsoleLogin FeatureLevel RestoreChanges ChangeServer.preview ChangeDisk.preview
         Fsck.FSCK_CHECK Fsck.FSCK_PREVIEW Quarantine.QUARANTINE_LIST Quarantine.QUARANTINE_LIST_HELD
         Rebalance.REBALANCE_STATUS Rebalance.REBALANCE_PLAN Security.STATUS Security.LIST_IDENTITIES
-        Volumes.LIST Snapshots Quotas.LIST Trash.TRASH_LIST""",
+        Volumes.LIST Snapshots.LIST Quotas.LIST Trash.TRASH_LIST""",
     OPERATE: """BreakLocks EvictSession LogLevel SetServer Handover Remove Digest Digest.place
         ChangeServer.SERVER_ACTION_UNSPECIFIED ChangeServer.SERVER_DRAIN ChangeServer.SERVER_UNDRAIN
         ChangeServer.SERVER_MAINTENANCE ChangeServer.SERVER_REMOVE ChangeDisk.DISK_ACTION_UNSPECIFIED
         ChangeDisk.DISK_DRAIN ChangeDisk.DISK_UNDRAIN ChangeDisk.DISK_FORGET Quotas.SET Quotas.REMOVE
         Rebalance.REBALANCE_APPLY Rebalance.REBALANCE_PAUSE Rebalance.REBALANCE_RESUME
-        Rebalance.REBALANCE_CANCEL Rebalance.REBALANCE_SET""",
+        Rebalance.REBALANCE_CANCEL Rebalance.REBALANCE_SET Snapshots.CREATE""",
     OWN: """AcceptLoss Backup FeatureLevel.raise RestoreChanges.dismiss Fsck.FSCK_REPAIR
         Quarantine.QUARANTINE_RESTORE Quarantine.QUARANTINE_RESTORE_ALL Quarantine.QUARANTINE_APPROVE
         Security.ENABLE Security.ENFORCE Security.RELAX Security.ROTATE_KEYS Security.CREATE_TOKEN
         Security.LIST_TOKENS Security.REVOKE_TOKEN Security.REVOKE_IDENTITY Security.GRANT_VOLUME
+        Snapshots.RESTORE Quarantine.QUARANTINE_READ
         Volumes.CREATE Volumes.SET Volumes.REMOVE Trash.TRASH_RESTORE Trash.TRASH_PURGE""",
     MASTER: "Seed",
 }
@@ -54,6 +55,8 @@ HTTP_ROWS = [
     (OPERATE, "handover", {"name": "nobody"}),
     (OPERATE, "remove-master", {"name": "nobody"}),
     (OPERATE, "quotas", {"action": "REMOVE", "inode": 1}),
+    (OPERATE, "snapshots", {"action": "CREATE"}),
+    (OWN, "snapshots", {"action": "RESTORE"}),
     (OWN, "volumes", {"action": "REMOVE"}),
     (OWN, "security", {"action": "REVOKE_IDENTITY", "name": "nobody"}),
     (OWN, "trash", {"action": "TRASH_PURGE", "inode": 1}),

@@ -19,6 +19,8 @@ def requests(tree):
         "schedule": ({}, keepers),
         "changes": ({"to": 2**40}, {"read-only"}),
         "clone": (dict(source=tree.file, target=tree.home), {"volume's owner", "other uid"}),
+        "hold": ({}, {"operate"}),
+        "differences": ({}, {"read-only"}),
         "restore": ({}, set()),
         "receive": ({}, set()),
         "mirror": ({"action": "FORGET"}, set()),
@@ -43,8 +45,8 @@ def check_requests(world):
         with world.session(identity, as_administrator=True) as session:
             for op, (fields, allowed) in requests(world.a).items():
                 reply = send(session, uid, root=world.a.volume, **{op: fields})
-                require((code(reply) not in REFUSALS) == (name in {"root", "own", *allowed}),
-                        f"{name}, {op}: {reply}")
+                may = name in {"own", *allowed} or (name == "root" and op != "hold")
+                require((code(reply) not in REFUSALS) == may, f"{name}, {op}: {reply}")
     with world.session(world.other_tenant) as session:
         for source, target in ((world.a, world.b), (world.b, world.a)):
             reply = send(session, root=world.b.volume, clone=dict(source=source.file, target=target.file))

@@ -94,6 +94,10 @@ TEST_F(ServiceSimulator, WritesGoAroundAFrozenRelay) {
   EXPECT_GT(Run(Focus::kFrozenRelay, 5).marks["a relayed write was sent another way"], 0u);
 }
 
+TEST_F(ServiceSimulator, ARestoreKeepsFilesWhoseSnapshotsRotated) {
+  EXPECT_GT(Run(Focus::kRotatedRestore, 30).marks["a replica borrowed from a relative"], 0u);
+}
+
 TEST_F(ServiceSimulator, MembersAreTakenBackWhileTheirWritersGoOn) {
   EXPECT_GT(Run(Focus::kTakeBack, 15).marks["a writer asked for a member back"], 0u);
 }

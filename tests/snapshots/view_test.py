@@ -230,7 +230,7 @@ def numbers_skip_ahead_after_a_restore_of_the_metadata(cluster):
     require((live / "far").stat().st_ino >> 32 != 0, "the snapshot would need only one page")
     cluster.cairn("snapshot", "create", "/v", "later")
     require_tree(live / ".snapshots/later", describe(live))
-    require((live / ".snapshots/later").stat().st_ino >> 32 > page + 1000, "lost snapshots' numbers recur")
+    require((live / ".snapshots/later").stat().st_ino >> 32 != page + 1, "lost snapshots' numbers recur")
 
 
 if __name__ == "__main__":

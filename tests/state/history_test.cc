@@ -6,6 +6,7 @@
 
 #include "master/state/changes.h"
 #include "master/state/chunk_refs.h"
+#include "master/state/history_count.h"
 #include "master/state/history_removal.h"
 #include "master/state/snapshot_reader.h"
 #include "master/state/snapshots.h"
@@ -260,12 +261,12 @@ TEST_P(HistoryModelTest, SnapshotsNeverChangeAndLeaveNothingBehind) {
   for (const uint64_t id : removing_) Remove(id);
   while (!copies_.empty()) {
     const uint64_t id = copies_.extract(AnyOf(copies_).first).key();
-    UniqueBytes promised;
-    for (bool done = false; !done;)
-      done = CountUniqueBytes(fs_.txn(), *SnapshotById(fs_.txn(), 0, id), &promised);
+    HistoryCount promised(fs_.txn(), 0);
+    while (promised.Step()) {
+    }
     const size_t released = RowsWith(kReleasedPrefix);
     Remove(id);
-    EXPECT_EQ((RowsWith(kReleasedPrefix) - released) * kHistoryChunkBytes, promised.bytes);
+    EXPECT_EQ((RowsWith(kReleasedPrefix) - released) * kHistoryChunkBytes, promised.space().unique_bytes[id]);
     CheckAll();
   }
   EXPECT_EQ(RowsWith(kKeptRowPrefix), 0u);

@@ -308,7 +308,8 @@ class StorePowerCanaries : public StorePowerTest {
       &StorePowerCanaries::Removed, &StorePowerCanaries::Moved, &StorePowerCanaries::Copied,
       &StorePowerCanaries::Floor, &StorePowerCanaries::ClosedFull, &StorePowerCanaries::Torn,
       &StorePowerCanaries::Defragmented};
-  static constexpr std::array<std::pair<StoreRule, Story>, static_cast<size_t>(StoreRule::kCount) - 1> kRules = {{
+  // The later rules have their canaries in sharing_test.cc.
+  static constexpr std::array<std::pair<StoreRule, Story>, static_cast<size_t>(StoreRule::kSharedBlocksAreKept) - 1> kRules = {{
       {StoreRule::kTornTailIsCut, &StorePowerCanaries::Torn},
       {StoreRule::kPowerLossIsTold, &StorePowerCanaries::SmallFiles},
       {StoreRule::kCheckpointBeforeSpace, &StorePowerCanaries::Moved},

@@ -119,11 +119,13 @@ void Seal(Context& c, ChunkId chunk, const proto::ChunkRecord& before,
   if (FromProto(record->durable()) > FromProto(record->sealed()))
     *record->mutable_durable() = record->sealed();
   ClearWriter(record);
-  // Which of it are holes is not known here; what was recorded holds as long as nothing was written beyond the seal.
+  // What was recorded of its holes holds as long as nothing was written beyond the seal.
   // A frozen chunk has no writer, so another epoch alone is only the trace of an interrupted repair.
   const bool same_bytes = FromProto(op.base()) == FromProto(before.sealed()) ||
                           (op.base().seq() == before.sealed().seq() && IsFrozen(c.txn(), before));
   if (!same_bytes || before.length() != record->length()) record->clear_allocated_bytes();
+  if (op.has_allocated_bytes() && !record->has_allocated_bytes() && !(same_bytes && IsFrozen(c.txn(), before)))
+    record->set_allocated_bytes(op.allocated_bytes());
   UpdateChunk(c, chunk, &before, *record);
   // The recorded mtime covers what was sealed or synced, and may have been set on purpose since.
   const bool unreported = op.vanished_writer() && op.base().seq() > std::max(before.sealed().seq(), before.durable().seq());

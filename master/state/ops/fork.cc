@@ -21,7 +21,8 @@ Status RecordForkCopy(Context& c, const proto::ForkChunkCmd& op, const proto::Ch
   record.set_replicas(source.replicas());
   record.set_write_quorum(source.write_quorum());
   record.set_epoch(op.epoch());
-  *record.mutable_members() = source.members();
+  *record.mutable_members() = op.members().empty() ? source.members() : op.members();
+  if (op.has_lineage()) *record.mutable_lineage() = op.lineage();
   *record.mutable_deleting_since() = c.now();
   UpdateChunk(c, copy, nullptr, record);
   c.ChangeCounters(0, 0, +1, 0);
@@ -48,6 +49,14 @@ Status SwitchToForkCopy(Context& c, const proto::ForkChunkCmd& op, const proto::
   *record.mutable_base() = source.sealed();
   *record.mutable_durable() = record.sealed();
   *record.mutable_carriers() = op.carriers();
+  if (!op.members().empty()) *record.mutable_members() = op.members();
+  record.clear_lineage();
+  if (op.has_lineage()) *record.mutable_lineage() = op.lineage();
+  if (op.lineage().family() == op.source() && source.lineage().family() == 0) {
+    proto::ChunkRecord first = source;
+    first.mutable_lineage()->set_family(op.source());
+    UpdateChunk(c, ChunkId(op.source()), &source, first);
+  }
   UpdateChunk(c, copy, &*before, record);
   c.ChangeCounters(0, +1, -1, 0);
   (void)ReplaceSlot(c, InodeId(op.inode()), record.index(), copy);  // both take the same space

@@ -1,4 +1,5 @@
 // Policies of directories.
+#include <algorithm>
 #include <bit>
 #include <string>
 
@@ -6,6 +7,7 @@
 #include "master/state/ops/ops.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
+#include "master/state/snapshots.h"
 #include "master/state/volumes.h"
 #include "master/store/feature_level.h"
 
@@ -89,8 +91,10 @@ Status StorePolicy(Context& c, InodeId inode, const proto::Policy& policy) {
             "a write quorum of " + std::to_string(policy.write_quorum()) + " does not fit the " +
                 std::to_string(result.effective().replicas()) + " replicas inherited"};
   }
-  // A mirror would take a new ctime for a change of the target's own, and stop.
-  if (!IsReadOnlyVolume(c.txn(), record.volume())) c.Touch(&record);
+  // The next stream would take a new ctime for a change of the target's own, and stop.
+  const bool target = IsReadOnlyVolume(c.txn(), record.volume()) ||
+                      std::ranges::any_of(SnapshotsOf(c.txn(), record.volume()), &proto::SnapshotRecord::received);
+  if (!target) c.Touch(&record);
   SaveInode(&c.txn(), inode, record);
   c.effects().inodes.push_back(inode);
   c.effects().policies_changed.emplace_back(inode, before);

@@ -5,6 +5,7 @@
 #include "master/state/chunk_ops.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/chunk_refs.h"
+#include "master/state/metadata_allowance.h"
 #include "master/state/ops/ops.h"
 #include "master/state/pending_shrinks.h"
 #include "master/state/permissions.h"
@@ -20,6 +21,7 @@ void DropCapability(Context& c, InodeId inode, proto::InodeRecord* record) {
   if (record->xattrs() == 0 || !c.txn().Get(Family::kXattrs, key)) return;
   c.txn().Delete(Family::kXattrs, key);
   record->set_xattrs(record->xattrs() - 1);
+  CountXattrBytes(c.txn(), inode, record);
 }
 
 Status ChangeOwner(Context& c, const proto::SetAttrOp& op, InodeId inode, proto::InodeRecord* record) {

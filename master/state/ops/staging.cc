@@ -6,11 +6,13 @@
 #include <vector>
 
 #include "master/state/live_changes.h"
+#include "master/state/metadata_allowance.h"
 #include "master/state/ops/ops.h"
 #include "master/state/origins.h"
 #include "master/state/queries.h"
 #include "master/state/roll_forward.h"
 #include "master/state/staging_checks.h"
+#include "master/store/feature_level.h"
 
 namespace cairn::master {
 namespace {
@@ -30,6 +32,7 @@ void MakeContentFile(Context& c, const WantedTree& tree, const proto::StagingCmd
   record.set_mode(0600);
   record.set_uid(c.caller().uid());
   record.set_volume(op.volume());
+  record.set_receiving(HasSharing(c.txn()));
   record.set_size(base ? base->size() : 0);
   record.set_chunk_bytes(base ? base->chunk_bytes() : tree.ChunkBytesIn(directory));
   c.Touch(&record);
@@ -59,6 +62,9 @@ Status StageImage(Context& c, const WantedTree& tree, const proto::StagingCmd& o
     staging->set_inodes(staging->inodes() + 1);
     c.txn().Put(Family::kMeta, StagingKey(op.volume(), StagingTable::kKeys, image.key()), keys::Inode(inode));
   }
+  staging->set_metadata_bytes(staging->metadata_bytes() -
+                              std::min(staging->metadata_bytes(), MetadataBytesOf(staged.image())) +
+                              MetadataBytesOf(image));
   *staged.mutable_image() = image;
   if (op.with_content() && staged.content() == 0) {
     staged.set_content(unused.value());

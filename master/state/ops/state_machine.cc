@@ -84,6 +84,8 @@ Status Dispatch(Context& c) {
       return ApplyMarkDamaged(c, command.mark_damaged());
     case proto::LogCommand::kForkChunk:
       return ApplyForkChunk(c, command.fork_chunk());
+    case proto::LogCommand::kAdoptChunk:
+      return ApplyAdoptChunk(c, command.adopt_chunk());
     case proto::LogCommand::kDecideSeal:
       return ApplyDecideSeal(c, command.decide_seal());
     case proto::LogCommand::kSetServerMode:

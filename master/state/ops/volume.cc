@@ -84,6 +84,13 @@ Status ConfigureVolume(Context& c, proto::VolumeRecord volume, const proto::Volu
   }
   if (settings.has_requests_per_second()) volume.set_requests_per_second(settings.requests_per_second());
   if (settings.has_bytes_per_second()) volume.set_bytes_per_second(settings.bytes_per_second());
+  if (settings.default_snapshot_quota()) volume.clear_snapshot_quota_bytes();
+  if (settings.has_snapshot_quota_bytes()) {
+    if (!HasSharing(c.txn()))
+      return {StatusCode::kFailedPrecondition,
+              "snapshot quotas need feature level 7: run `cairn feature-level raise`"};
+    volume.set_snapshot_quota_bytes(settings.snapshot_quota_bytes());
+  }
   Save(&c.txn(), Family::kMeta, VolumeKey(volume.id()), volume);
   CAIRN_RETURN_IF_ERROR(SetVolumePolicy(c, root, settings));
   CAIRN_RETURN_IF_ERROR(SetVolumeOwner(c, root, settings));

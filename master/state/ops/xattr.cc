@@ -1,5 +1,6 @@
 // setxattr, removexattr.
 #include "master/state/acl.h"
+#include "master/state/metadata_allowance.h"
 #include "master/state/ops/ops.h"
 #include "master/state/permissions.h"
 #include "master/state/xattrs.h"
@@ -24,6 +25,7 @@ Status CheckListSize(Context& c, InodeId inode, const std::string& name) {
 }
 
 void FinishXattrChange(Context& c, InodeId inode, proto::InodeRecord* record) {
+  CountXattrBytes(c.txn(), inode, record);
   c.Touch(record);
   SaveInode(&c.txn(), inode, *record);
   c.effects().inodes.push_back(inode);

@@ -40,6 +40,7 @@ const std::vector<ServiceCanary>& ServiceCanaries() {
       Canary("forgotten_is_asked_for", ServiceRule::kForgottenIsAskedFor, Focus::kForgottenLease, 300),
       Canary("activation_durable", ServiceRule::kActivationDurable, Focus::kMasterPower, 300),
       Canary("fork_is_durable", ServiceRule::kForkIsDurable, Focus::kSnapshots, 1000),
+      Canary("forks_are_adopted", ServiceRule::kForksAreAdopted, Focus::kRotatedRestore, 300),
       Canary("floor_above_all", ServiceRule::kFloorAboveAll, Focus::kForgetfulServer, 1000),
       Canary("history_is_witnessed", ServiceRule::kHistoryIsWitnessed, Focus::kStaleMaster, 300),
       Canary("unknown_is_kept", ServiceRule::kUnknownIsKept, Focus::kMasterPower, 1000),

@@ -54,6 +54,8 @@ Mix ChooseMix(World& world, const ServiceOptions& options) {
     case Focus::kFullCluster:
     case Focus::kCalm:
       return mix & ~(kDrains | kRestore);
+    case Focus::kRotatedRestore:
+      return (mix & kFailover) | kRestore;
     case Focus::kFrozenRelay:
       return mix & kFailover;
     default:

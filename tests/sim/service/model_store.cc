@@ -70,7 +70,8 @@ ModelStore::Info ModelStore::InfoOf(ChunkId chunk) const {
           .tombstone = state.tombstone,
           .amnesic = amnesic_ || below_floor,
           .floor = below_floor && !amnesic_ ? std::optional(floor_) : std::nullopt,
-          .corrupt = replica.marked_corrupt};
+          .corrupt = replica.marked_corrupt,
+          .lineage = replica.lineage};
 }
 
 std::vector<ModelStore::Info> ModelStore::Report() const {
@@ -361,6 +362,25 @@ Status ModelStore::SyncStart(ChunkId chunk, Epoch epoch, Stamp base, uint64_t le
   return Status::Ok();
 }
 
+Status ModelStore::SyncPrepare(ChunkId chunk, const chunkserver::SyncPlan& plan) {
+  if (!shadows_.contains(chunk)) return NoSync();
+  if (plan.lender) {
+    CAIRN_ASSIGN_OR_RETURN(const StoredReplica* lender,
+                           Readable(plan.lender, plan.lender_stamp, /*exact=*/true));
+    shadows_.at(chunk).lent = lender->blocks;
+  }
+  shadows_.at(chunk).plan = plan;
+  return Status::Ok();
+}
+
+std::vector<ModelStore::Info> ModelStore::Lenders(ChunkId family) const {
+  std::vector<Info> lenders = Report();
+  std::erase_if(lenders, [family](const Info& info) {
+    return (info.chunk != family && info.lineage.family != family) || info.corrupt || info.length == 0;
+  });
+  return lenders;
+}
+
 Status ModelStore::SyncWrite(ChunkId chunk, uint64_t offset, Bytes data,
                              std::span<const uint32_t> checksums) {
   WaitIfSlow();
@@ -380,7 +400,18 @@ Status ModelStore::SyncInstall(ChunkId chunk, Stamp base) {
   const auto taken = shadows_.extract(chunk);
   if (taken.empty()) return NoSync();
   const Shadow& shadow = taken.mapped();
+  const ChunkId lender = shadow.plan.lender;
+  if (lender && (Find(lender) == nullptr || Find(lender)->blocks != shadow.lent))
+    return {StatusCode::kStaleReplica, "the lender has changed"};
+  if (lender) world_.Mark("a replica borrowed from a relative");
   const auto swap_in = [&](StoredReplica& replica) {
+    if (!replica.lineage.inode) replica.lineage = shadow.plan.lineage;
+    for (size_t i = 0; lender && i < replica.blocks.size(); ++i) {
+      const auto block =
+          i < shadow.lent.size() && shadow.lent[i] ? std::make_shared<StoredBlock>(*shadow.lent[i]) : nullptr;
+      if (block) ConvertChecksums(lender, chunk, i, std::span(&block->checksum, 1));
+      replica.blocks[i] = block;
+    }
     for (size_t i = 0; i < shadow.blocks.size(); ++i) {
       if (shadow.blocks[i]) replica.blocks[i] = shadow.blocks[i];
     }

@@ -35,6 +35,7 @@ struct StoredReplica {
   StoredBlocks blocks;
   bool marked_corrupt = false;
   bool quarantined = false;
+  replication::Lineage lineage;
 };
 
 class ReplicaWatch;
@@ -92,6 +93,8 @@ class ModelStore final : public chunkserver::ChunkStore {
   Result<uint64_t> AllocatedBytes(ChunkId chunk) const override;
 
   Status SyncStart(ChunkId chunk, Epoch epoch, Stamp base, uint64_t length) override;
+  Status SyncPrepare(ChunkId chunk, const chunkserver::SyncPlan& plan) override;
+  std::vector<Info> Lenders(ChunkId family) const override;
   Status SyncWrite(ChunkId chunk, uint64_t offset, Bytes data, std::span<const uint32_t> checksums) override;
   Status SyncFinish(ChunkId chunk, Stamp base, Info* info) override;
   Status SyncInstall(ChunkId chunk, Stamp base) override;
@@ -103,6 +106,8 @@ class ModelStore final : public chunkserver::ChunkStore {
   struct Shadow {
     uint64_t length = 0;
     StoredBlocks blocks;
+    chunkserver::SyncPlan plan;
+    StoredBlocks lent;
   };
 
   // As the protocol sees it: without bytes if it is absent or in quarantine.

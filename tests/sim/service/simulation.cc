@@ -12,6 +12,7 @@
 #include "tests/sim/service/master_watch.h"
 #include "tests/sim/service/own_process.h"
 #include "tests/sim/service/relay_drill.h"
+#include "tests/sim/service/restore_drill.h"
 #include "tests/sim/service/restorer.h"
 #include "tests/sim/service/wholeness.h"
 
@@ -87,6 +88,7 @@ class Simulation {
     const Focus focus = options_.focus;
     InUse().site().errors_allowed = focus != Focus::kCalm && focus != Focus::kFrozenRelay && focus != Focus::kMasterDrills;
     if (focus == Focus::kFrozenRelay) return RunRelayDrill(cluster_, InUse().site());
+    if (focus == Focus::kRotatedRestore) return RunRestoreDrill(cluster_, restorer_, InUse().site());
     cluster_.SetQuiet(false);
     if (focus == Focus::kCalm) return cluster_.RunFor(options_.hostile_ms / 2);
     if (focus == Focus::kMasterDrills) return drills_->Run(options_.drill, options_.seed);

@@ -33,8 +33,9 @@ namespace cairn::sim::service {
 // kSnapshots: as kEverything, while snapshots are taken and removed (snapshot_user.h).
 // kFrozenClients: clients append to one file of many chunks, and freeze inside their calls.
 // kFrozenRelay: relay_drill.h. kCalm: no faults, and no call may fail. kDeafClients: the answers of chunkservers are held up.
-enum class Focus : uint8_t { kNone, kMasterPower, kPartition, kHungClient, kAny, kTakeBack, kDisks, kLostSession, kForgottenLease, kLostAnswer, kAdministrators, kForgetfulServer, kEverything, kTruncations, kDestroyedServers, kFullCluster, kStaleMaster, kLapse, kMasters, kMasterDrills, kSnapshots, kFrozenClients, kFrozenRelay, kCalm, kDeafClients };
-inline constexpr Focus kLastFocus = Focus::kDeafClients;
+// kRotatedRestore: restore_drill.h.
+enum class Focus : uint8_t { kNone, kMasterPower, kPartition, kHungClient, kAny, kTakeBack, kDisks, kLostSession, kForgottenLease, kLostAnswer, kAdministrators, kForgetfulServer, kEverything, kTruncations, kDestroyedServers, kFullCluster, kStaleMaster, kLapse, kMasters, kMasterDrills, kSnapshots, kFrozenClients, kFrozenRelay, kCalm, kDeafClients, kRotatedRestore };
+inline constexpr Focus kLastFocus = Focus::kRotatedRestore;
 
 // The features that meet in a run.
 enum Ingredient : uint32_t { kSnapshots = 1, kQuotas = 2, kRecords = 4, kTransactions = 8, kDrains = 16, kFailover = 32, kRestore = 64 };

@@ -20,6 +20,13 @@ Result<proto::SnapshotReply> AskUntilFinished(const App& app, proto::SnapshotReq
 
 }  // namespace
 
+Status TakeSnapshot(const App& app, const std::string& name, const std::string& guid) {
+  proto::SnapshotRequest request;
+  request.mutable_create()->set_name(name);
+  request.mutable_create()->set_guid(guid);
+  return AskUntilFinished(app, request).status();
+}
+
 Status RemoveSnapshots(const App& app, const std::string& prefix) {
   proto::SnapshotRequest request;
   request.mutable_list();
@@ -52,10 +59,7 @@ Status SnapshotUser::Take(const App& app) {
   const Tick began = site_.timeline.Now();
   const std::string name = fmt::format("{}-snapshot-{:06}", site_.name, began);
   site_.world.Trace(app.name() + " takes " + name);
-  proto::SnapshotRequest request;
-  request.mutable_create()->set_name(name);
-  request.mutable_create()->set_guid(fmt::format("{:016}", began));
-  CAIRN_RETURN_IF_ERROR(AskUntilFinished(app, request).status());
+  CAIRN_RETURN_IF_ERROR(TakeSnapshot(app, name, fmt::format("{:016}", began)));
   site_.world.Mark("a snapshot was taken");
   taken_.push_back({{name, nullptr, began, site_.timeline.Now(), /*binds=*/false}});
   return Status::Ok();

@@ -38,6 +38,7 @@ class SnapshotUser final : public Workload {
   std::deque<Taken> taken_;
 };
 
+Status TakeSnapshot(const App& app, const std::string& name, const std::string& guid);
 // Removes those whose names begin with `prefix`.
 Status RemoveSnapshots(const App& app, const std::string& prefix);
 

@@ -1,0 +1,79 @@
+// After a metadata restore, gives files the forks that were made for them since the backup. The chunk that
+// the backup names may be gone with its last snapshot, and then the fork has the only copy of its bytes.
+//
+//   1. ForgottenWrites asks every server what it accepted since the backup, and passes on unknown forks.
+//   2. When all servers that are up have answered, each slot takes its newest fork, if a read quorum of
+//      that was seen or no server is missing. Readers and writers of the file wait until then.
+//   3. The configuration procedure fences the fork and completes its replicas.
+//
+// Thread-safety: core thread only.
+#pragma once
+
+#include <map>
+#include <optional>
+
+#include "common/replication/types.h"
+#include "master/state/records.h"
+#include "proto/cairn/log.pb.h"
+
+namespace cairn::master {
+
+class CommitPipeline;
+class ForgottenWrites;
+class LeaseBroker;
+class LeaseTable;
+class MemberChooser;
+class Reconfigurations;
+class ReplicaAudit;
+class RestoreReport;
+class RoundClock;
+class Scheduler;
+struct CoreOptions;
+
+class ForkAdoption {
+ public:
+  struct Deps {
+    const CoreOptions& options;
+    const RoundClock& time;
+    Scheduler& scheduler;
+    CommitPipeline& pipeline;
+    const MetaReader& meta;
+    LeaseTable& leases;
+    LeaseBroker& broker;
+    RestoreReport& report;
+    MemberChooser& chooser;
+    ForgottenWrites& forgotten;
+    Reconfigurations& reconfigurations;
+    ReplicaAudit& audit;
+  };
+
+  explicit ForkAdoption(const Deps& deps) : deps_(deps) {}
+
+  void OnUnknownReplica(ServerId server, const replication::ReplicaInfo& info);
+  void Tick();
+
+  bool empty() const { return files_.empty(); }
+  // The file is about to change.
+  bool Pending(InodeId inode) const;
+
+ private:
+  using Holders = std::map<ServerId, replication::ReplicaInfo>;
+  using Forks = std::map<ChunkId, Holders>;
+  struct File {
+    std::map<uint64_t, Forks> slots;
+    bool awaits_servers = false;  // and is served as the backup has it
+  };
+
+  void Settle(InodeId inode, File& file);
+  // The fork that the slot should have, if any.
+  const Holders* Choose(InodeId inode, uint64_t index, const Forks& forks) const;
+  // False: too few of its servers have answered.
+  bool Adopt(const Holders& holders);
+  proto::AdoptChunkCmd CommandFor(const Holders& holders, const proto::Policy& policy) const;
+
+  const Deps deps_;
+  std::map<InodeId, File> files_;  // no larger than the servers' answers
+  InodeId cursor_;
+};
+
+}  // namespace cairn::master

@@ -1,0 +1,105 @@
+#include "tests/sim/service/restore_drill.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <vector>
+
+#include "tests/sim/service/snapshot_user.h"
+
+namespace cairn::sim::service {
+namespace {
+
+class RotatedFile {
+ public:
+  RotatedFile(Cluster& cluster, const Site& site)
+      : cluster_(cluster), bytes_(cluster.world.Between(1, 100) * 4096, std::byte{1}) {
+    cluster_.Do("a file is made", [&](const App& app) -> Status {
+      CAIRN_ASSIGN_OR_RETURN(const client::Created file,
+                             app.client.Create(app.caller, site.directory, "rotated", {}, {.write = true}));
+      inode_ = file.entry.attr.inode;
+      return app.client.Close(file.handle);
+    });
+    Store(0, bytes_.size());
+  }
+
+  void Rotate() {
+    ++round_;
+    cluster_.Do("a snapshot is rotated", [&](const App& app) -> Status {
+      CAIRN_RETURN_IF_ERROR(
+          TakeSnapshot(app, fmt::format("rotated-{:08}", round_), fmt::format("rotated-{:08}", round_)));
+      return RemoveSnapshots(app, fmt::format("rotated-{:08}", round_ - 1));
+    });
+    const size_t offset = cluster_.world.Random(bytes_.size() / 4096) * 4096;
+    std::ranges::fill(std::span(bytes_).subspan(offset, 4096), static_cast<std::byte>(round_ + 1));
+    Store(offset, 4096);
+  }
+
+  void Check() {
+    cluster_.Do("a restore keeps the file readable", [&](const App& app) -> Status {
+      CAIRN_ASSIGN_OR_RETURN(const client::Handle handle,
+                             app.client.Open(app.caller, inode_, {.direct = true}));
+      std::vector<std::byte> found(bytes_.size());
+      const Status read = app.client.Read(handle, 0, found).status();
+      CAIRN_RETURN_IF_ERROR(app.client.Close(handle));
+      if (read.ok() && found != bytes_) cluster_.world.Fail("a restore lost writes that are on the disks");
+      return read;
+    });
+  }
+
+ private:
+  void Store(size_t offset, size_t length) {
+    cluster_.Do("the file is written", [&](const App& app) -> Status {
+      CAIRN_ASSIGN_OR_RETURN(const client::Handle handle,
+                             app.client.Open(app.caller, inode_, {.write = true, .sync = true}));
+      const Status written =
+          app.client.Write(handle, offset, std::span(bytes_).subspan(offset, length)).status();
+      CAIRN_RETURN_IF_ERROR(app.client.Close(handle));
+      return written;
+    });
+  }
+
+  Cluster& cluster_;
+  std::vector<std::byte> bytes_;
+  InodeId inode_;
+  int round_ = 0;
+};
+
+void TroubleOneServer(Cluster& cluster) {
+  World& world = cluster.world;
+  ServerNode& server = *cluster.servers[world.Random(cluster.servers.size())];
+  if (world.Chance(300)) {
+    server.disk().Fill(world.now() + 3'000);
+  } else if (world.Chance(400) && world.IsUp(server.node())) {
+    server.Crash();
+    world.At(world.now() + world.Between(100, 3'000), [&server] { server.Boot(); });
+  } else if (world.Chance(300)) {
+    cluster.ChangePolicy([replicas = world.Between(2, 3)](proto::Policy& policy) {
+      policy.set_replicas(static_cast<uint32_t>(replicas));
+    });
+  }
+}
+
+}  // namespace
+
+void RunRestoreDrill(Cluster& cluster, Restorer& restorer, const Site& site) {
+  World& world = cluster.world;
+  RotatedFile file(cluster, site);
+  if (world.Chance(500)) file.Rotate();
+  restorer.BackUp();
+  world.At(world.now() + world.Between(0, 300), [&restorer] { restorer.BackUp(); });
+  for (int64_t left = world.Between(1, 4); left > 0; --left) {
+    TroubleOneServer(cluster);
+    file.Rotate();
+    cluster.RunFor(world.Between(3'100, 8'000));
+  }
+  restorer.Restore();
+  cluster.RunFor(20'000);
+  file.Check();
+  cluster.Do("the snapshots go", [](const App& app) { return RemoveSnapshots(app, "rotated-"); });
+  file.Rotate();
+  file.Check();
+  cluster.Do("the snapshots go", [](const App& app) { return RemoveSnapshots(app, "rotated-"); });
+}
+
+}  // namespace cairn::sim::service

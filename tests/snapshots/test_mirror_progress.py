@@ -1,0 +1,101 @@
+"""A mirror always finds its way forward, at a cost that follows the change."""
+
+import os
+import subprocess
+
+import pytest
+from cluster import attempt, run, wait_until
+from history import MIB, History
+
+
+@pytest.fixture
+def cluster(namespaces, binaries, tmp_path):
+    with History.started(tmp_path, binaries) as made:
+        made.cairn("volume", "create", "copy")
+        made.copy = made.top.parent / "copy"
+        yield made
+
+
+def update(cluster, *options):
+    result = cluster.mirror(*options)
+    assert result.returncode == 0, result.stderr
+    run("diff", "-r", cluster.top, cluster.copy)
+
+
+def network_bytes():
+    return int(run("grep", "lo:", "/proc/net/dev").split()[1])
+
+
+def test_an_unsendable_file_stops_it_only_while_it_exists(cluster):
+    update(cluster)
+    run("mkdir", *(cluster.top / str(number) for number in range(300)), cluster.top / "tagged")
+    for number in range(200):
+        os.setxattr(cluster.top / "tagged", f"user.{number}", os.urandom(65000))
+    assert cluster.mirror().returncode != 0
+    (cluster.top / "tagged").rmdir()
+    update(cluster)
+
+
+def test_lost_data_stops_it_only_while_the_volume_has_it(cluster):
+    cluster.cairn("volume", "set", "v", "--replicas=1", "--servers=cs1")
+    cluster.write("rewritten", 0, b"the base's version")
+    update(cluster)
+    cluster.write("lost", 0, b"a file that was never sent")
+    cluster.take("sealed")
+    for segment in (cluster.disk("cs1") / "segments").iterdir():
+        with open(segment, "r+b") as file:
+            stored = file.read()
+            for text in (b"the base's", b"a file that"):
+                os.pwrite(file.fileno(), b"X", stored.index(text))
+    assert "lost" in cluster.mirror().stderr
+    (cluster.top / "lost").unlink()
+    (cluster.top / "rewritten").write_text("new")
+    update(cluster)
+
+
+def test_a_policy_on_the_target_does_not_stop_the_next_stream(cluster):
+    cairn = f"{cluster.binaries}/cairn --dir {cluster.directory} snapshot"
+    cluster.take("one")
+    run("sh", "-c", f"{cairn} send /v one | {cairn} receive /copy")
+    cluster.cairn("policy", "set", "/copy", "replicas=2")
+    cluster.write("f", 0, b"new")
+    cluster.take("two")
+    run("sh", "-c", f"{cairn} send /v two --from one | {cairn} receive /copy")
+    assert (cluster.copy / "f").read_bytes() == b"new"
+
+
+def test_traffic_is_compressed_and_follows_the_change(cluster):
+    def traffic():
+        before = network_bytes()
+        assert cluster.mirror().returncode == 0
+        return network_bytes() - before
+
+    cluster.write("text", 0, b"a line of text\n" * MIB)
+    assert traffic() < 5 * MIB
+    cluster.write("image", 0, os.urandom(80 * MIB))
+    update(cluster)
+    for at in (5, 30 * MIB + 4000, 70 * MIB, 81 * MIB):
+        cluster.write("image", at, os.urandom(200))
+    run("fallocate", "--punch-hole", "--offset=1000000", "--length=50000", cluster.top / "image")
+    assert traffic() < 8 * MIB
+    update(cluster)
+    assert wait_until(lambda: 190 * MIB < cluster.used()["cs1"] < 192 * MIB), cluster.used()
+
+
+def test_a_stalled_transfer_does_not_hold_up_the_targets_snapshots(cluster):
+    cluster.write("f", 0, os.urandom(6 * MIB))
+    cairn = (cluster.binaries / "cairn", "--dir", cluster.directory)
+    with subprocess.Popen([*cairn, "mirror", "run", "/v", "--once", "--rate=1MB/s",
+                           "--to", f"{cluster.masters()}/copy"]) as mirror:
+        assert wait_until(lambda: int(cluster.json("status")["chunks"]) == 2, pause_s=0.05)
+        cluster.freeze(mirror.pid)
+        taken = attempt(*cairn, "snapshot", "create", "/copy", "meanwhile")
+        run("kill", "-CONT", str(mirror.pid))
+    assert taken.returncode == mirror.returncode == 0
+    assert "meanwhile of /copy waits" not in run("grep", "-rh", "meanwhile", cluster.directory / "log")
+    update(cluster)
+    assert os.listdir(cluster.copy / ".snapshots/meanwhile") == []
+    (cluster.top / "f").unlink()
+    update(cluster, "--keep=1")
+    assert wait_until(lambda: int(cluster.json("status")["chunks"]) == 0)
+    cluster.cairn("fsck")
