@@ -15,7 +15,7 @@
 #include "cli/core/config.h"
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
-#include "cli/snapshots/snapshot_commands.h"
+#include "cli/core/snapshot_space_text.h"
 #include "common/quantity.h"
 
 namespace cairn::cli {

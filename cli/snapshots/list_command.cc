@@ -9,6 +9,7 @@
 
 #include "cli/admin/progress_lines.h"
 #include "cli/core/format.h"
+#include "cli/core/snapshot_space_text.h"
 #include "cli/snapshots/snapshot_commands.h"
 #include "cli/snapshots/snapshot_json.h"
 #include "cli/snapshots/snapshot_volume.h"
@@ -113,11 +114,6 @@ Status RunSnapshotList(Context& context, const std::optional<std::string>& path)
 }
 
 }  // namespace
-
-std::string SnapshotSpaceText(const std::string& volume, uint64_t bytes, uint64_t quota_bytes) {
-  return fmt::format("the snapshots of {} hold {}{}\n", Printable(volume), HumanBytes(bytes),
-                     quota_bytes == 0 ? "" : "; their limit is " + HumanBytes(quota_bytes));
-}
 
 void RegisterSnapshotListCommand(CLI::App& group, Context& context) {
   CLI::App* list = group.add_subcommand("list", "Show snapshots, and what removing each would free");

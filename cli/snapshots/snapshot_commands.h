@@ -7,9 +7,6 @@
 
 namespace cairn::cli {
 
-// One line: what only the volume's snapshots hold. `quota_bytes` 0: no limit.
-std::string SnapshotSpaceText(const std::string& volume, uint64_t bytes, uint64_t quota_bytes);
-
 // These add to the group `snapshot`.
 void RegisterSnapshotListCommand(CLI::App& group, Context& context);
 void RegisterSnapshotDiffCommand(CLI::App& group, Context& context);

@@ -1,7 +1,5 @@
 #include "master/state/metadata_allowance.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 
 #include "master/state/keys.h"
@@ -28,10 +26,10 @@ Status CheckMetadataFits(const MetaReader& reader, const std::vector<InodeId>& q
                                 (total[Usage::kEntries] + quota.unlinked.inodes) * kMetadataRowBytes));
     const uint64_t allowed = MetadataAllowance(reader, quota);
     if (static_cast<uint64_t>(used) + bytes <= allowed) continue;
-    return {StatusCode::kQuotaExceeded,
-            fmt::format("names and extended attributes take {} of the {} bytes that the quota of {} allows "
-                        "them: delete some, or raise it with `cairn quota set`",
-                        used, allowed, PathOf(reader, directory))};
+    return {StatusCode::kQuotaExceeded, "names and extended attributes take " + std::to_string(used) +
+                                            " of the " + std::to_string(allowed) +
+                                            " bytes that the quota of " + PathOf(reader, directory) +
+                                            " allows them: delete some, or raise it with `cairn quota set`"};
   }
   return Status::Ok();
 }
