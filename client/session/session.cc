@@ -48,7 +48,8 @@ Session::Session(SessionOptions options, MasterConnector* connector, SessionObse
       finder_({.addresses = options_.masters,
                .backoff_min_ms = options_.backoff_min_ms,
                .backoff_max_ms = options_.backoff_max_ms,
-               .prober = connector->prober()}),
+               .prober = connector->prober(),
+               .check_ms = options_.standby_check_ms}),
       term_(options_.rules) {}
 
 Session::~Session() { Stop(false); }

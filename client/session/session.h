@@ -57,6 +57,7 @@ struct SessionOptions {
   std::string admin_token;
   int64_t backoff_min_ms = 50;
   int64_t backoff_max_ms = 1'000;
+  int64_t standby_check_ms = 15'000;
   size_t max_outstanding = 4'096;  // requests without a reply; callers wait beyond it
   ServiceRules rules;
 };

@@ -353,6 +353,7 @@ void Session::EnqueueRenew(SteadyTime now) {
   auto message = std::make_shared<proto::ClientMessage>();
   if (!term_.waiting()) oldest_renewal_ = now;
   message->mutable_renew()->set_number(term_.Sent(clock_->NowNanos()));
+  for (const std::string& address : finder_.Unreached()) message->mutable_renew()->add_unreached_masters(address);
   queue_.push_back({std::move(message), nullptr});
   next_renewal_ = now + milliseconds(renewal_ms_);
   renew_now_ = false;

@@ -29,6 +29,8 @@ constexpr int64_t kSlowProbeNanos = 500 * kNanosPerMilli;
 // A probe may cost a TLS handshake, so a master that is slow to answer gets this many times as long to rest,
 // up to kSlowProbeNanos. Otherwise the probes of many peers keep it from serving any.
 constexpr int64_t kRestPerAnswerTime = 10;
+constexpr int kFailedProbesToReport = 3;
+constexpr int kRechecksPerCheck = 5;
 
 int64_t Now() { return SystemClock::Get()->NowNanos(); }
 
@@ -145,6 +147,7 @@ Status LeaderFinder::Accept(const std::string& cluster_id, const proto::MasterDi
     master.forgotten = !Lists(options_.addresses, master.address);
     master.reason = "no answer yet";
     master.refuses = false;
+    master.failed_probes = 0;
     master.retry_ns = attempt_.began_ns;
     master.backoff_ms = 0;
   }
@@ -184,6 +187,16 @@ proto::MasterDirectory LeaderFinder::directory() const {
   return directory_;
 }
 
+std::vector<std::string> LeaderFinder::Unreached() const {
+  MutexLock lock(mu_);
+  std::vector<std::string> addresses;
+  for (const Master& master : masters_) {
+    if (master.failed_probes == kFailedProbesToReport && NextCheck(master, 0) != INT64_MAX)
+      addresses.push_back(master.address);
+  }
+  return addresses;
+}
+
 void LeaderFinder::Learn(const std::string& address) {
   const auto known = std::ranges::find(masters_, address, &Master::address);
   if (known != masters_.end()) {
@@ -214,6 +227,15 @@ int64_t LeaderFinder::SearchStart() const {
   return !attempt_.accepted && masters_.size() > 1 ? heard_ns + kFirstContactNanos : INT64_MAX;
 }
 
+int64_t LeaderFinder::NextCheck(const Master& master, int64_t probed_ns) const {
+  if (options_.check_ms == 0 || !several_ || !attempt_.accepted || attempt_.master == &master ||
+      !Lists(directory_.addresses(), master.address))
+    return INT64_MAX;
+  const int64_t pause_ns =
+      options_.check_ms * kNanosPerMilli / (master.failed_probes == 0 ? 1 : kRechecksPerCheck);
+  return std::max(probed_ns, attempt_.began_ns) + pause_ns;
+}
+
 void LeaderFinder::RunProber(Master* master) {
   pthread_setname_np(pthread_self(), "probe");
   int64_t probed_ns = 0;  // the interval counts from here
@@ -224,6 +246,7 @@ void LeaderFinder::RunProber(Master* master) {
     if (const int64_t took_ns = Now() - probed_ns; probe.ok())
       probed_ns += took_ns + std::min(kRestPerAnswerTime * took_ns, kSlowProbeNanos);
     MutexLock lock(mu_);
+    master->failed_probes = probe.ok() ? 0 : std::min(master->failed_probes + 1, kFailedProbesToReport);
     TakeProbe(*master, probe);
     changed_.NotifyAll();
   }
@@ -240,7 +263,8 @@ bool LeaderFinder::AwaitTurn(Master& master, int64_t probed_ns) {
     }
     const int64_t now_ns = Now();
     const bool fast = several_ && now_ns - start_ns < kFastSearchNanos;
-    const int64_t due_ns = std::max(start_ns, probed_ns + (fast ? kFastProbeNanos : kSlowProbeNanos));
+    const int64_t search_ns = std::max(start_ns, probed_ns + (fast ? kFastProbeNanos : kSlowProbeNanos));
+    const int64_t due_ns = std::min(search_ns, NextCheck(master, probed_ns));
     if (now_ns >= due_ns) return true;
     changed_.WaitFor(mu_, std::chrono::nanoseconds(due_ns - now_ns));
   }

@@ -33,6 +33,7 @@ struct FinderOptions {
   int64_t pause_after_loss_ms = 0;  // before an address that served is tried again
   int64_t silence_ms = 1'000;       // the owner must hear from a healthy leader more often than this
   Prober prober = ProbeMaster;      // null: never probe
+  int64_t check_ms = 0;             // how often standbys are probed while the leader serves; 0: never
 };
 
 class LeaderFinder {
@@ -63,6 +64,8 @@ class LeaderFinder {
   void Stop();
   // The directory last accepted. For a single master at an address that was learned, it holds that address.
   proto::MasterDirectory directory() const;
+  // The standbys that this machine could not follow after a failover. Needs check_ms.
+  std::vector<std::string> Unreached() const;
 
  private:
   struct Master {
@@ -73,6 +76,7 @@ class LeaderFinder {
     bool refuses = false;                         // its last probe was denied to this identity
     int64_t retry_ns = 0;
     int64_t backoff_ms = 0;
+    int failed_probes = 0;    // in a row
     bool probe_owed = false;  // it refused a connection, so it may be a standby
     bool probing = false;     // its thread is running
     std::thread thread;
@@ -92,6 +96,7 @@ class LeaderFinder {
   Status NoLeader() const CAIRN_REQUIRES(mu_);
   // From when on the masters are to be probed; INT64_MAX: never.
   int64_t SearchStart() const CAIRN_REQUIRES(mu_);
+  int64_t NextCheck(const Master& master, int64_t probed_ns) const CAIRN_REQUIRES(mu_);
   void RunProber(Master* master);
   // Waits until `master` is to be probed again. False: its thread is to end.
   bool AwaitTurn(Master& master, int64_t probed_ns);

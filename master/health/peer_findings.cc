@@ -2,9 +2,11 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <map>
 
 #include "common/escape.h"
+#include "master/sessions/session_registry.h"
 
 namespace cairn::master {
 namespace {
@@ -76,6 +78,20 @@ std::string WhoCannotReach(const ServerRegistry& servers, const std::string& nam
     }
   }
   return complaints.About("it", "check its firewall, --listen and --advertise");
+}
+
+std::string ClientsThatCannotReach(const SessionRegistry& sessions, const std::string& address) {
+  std::string first;
+  size_t count = 0;
+  for (const auto& [id, session] : sessions.all()) {
+    if (session.channel == nullptr || std::ranges::count(session.unreached_masters, address) == 0) continue;
+    if (++count == 1) first = fmt::format("session {} at {}", id.value(), session.host);
+  }
+  if (count == 0) return {};
+  return EscapeInvalidUtf8(
+      fmt::format("a takeover would cut off {}{}, which cannot reach it; run `cairn doctor` there, and check "
+                  "its firewall and name service",
+                  first, count == 1 ? "" : fmt::format(" and {} more", count - 1)));
 }
 
 }  // namespace cairn::master

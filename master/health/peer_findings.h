@@ -1,4 +1,4 @@
-// What the chunkservers' probes (chunkserver/control/peer_prober.h) and registrations say about the network.
+// What the probes of chunkservers and clients, and registrations, say about the network.
 //
 // Thread-safety: pure functions.
 #pragma once
@@ -10,6 +10,8 @@
 
 namespace cairn::master {
 
+class SessionRegistry;
+
 // For so long after a peer's return, reports about it may still be of its absence.
 inline constexpr int64_t kPeerReportAgeNanos = 8'000'000'000;
 
@@ -19,5 +21,7 @@ void AddPeerFindings(const ServerRegistry& servers, int64_t now_ns, proto::Statu
 // Which chunkservers cannot reach this master, and what to do; empty if none says so.
 std::string WhoCannotReach(const ServerRegistry& servers, const std::string& name,
                            const std::string& address);
+// The same for clients. Any tenant can say so, therefore it is only a warning and stops no handover.
+std::string ClientsThatCannotReach(const SessionRegistry& sessions, const std::string& address);
 
 }  // namespace cairn::master

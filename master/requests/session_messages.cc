@@ -131,6 +131,12 @@ void SessionMessages::OnRequest(Session& session, proto::Request& request) {
 }
 
 void SessionMessages::OnRenew(Session& session, const proto::Renew& renew) {
+  constexpr size_t kMaxUnreached = 16;
+  constexpr size_t kMaxAddressBytes = 300;
+  session.unreached_masters.clear();
+  for (const std::string& address : renew.unreached_masters()) {
+    if (session.unreached_masters.size() < kMaxUnreached) session.unreached_masters.push_back(address.substr(0, kMaxAddressBytes));
+  }
   if (!session.doomed.empty() && deps_.options.rules.Hold(ServiceRule::kEvictedIsNotRenewed)) return;
   deps_.sessions.Renew(session, deps_.time.now());
   proto::MasterMessage message;

@@ -408,7 +408,7 @@ Status ElectedLeadership::Tick(Leader& leader, MemberEvents& events) {
     return Status::Ok();
   leader.SetDirectory(DirectoryOf(view));
   events.Record(view, leader.parts().events);
-  group_.SampleServers(view, leader.parts().servers);
+  group_.SamplePeers(view, leader.parts().servers, leader.parts().sessions);
   if (leader.parts().pipeline.has_uncommitted()) leader.inbox().Wake();
   return HandOverIfIsolated(leader.parts(), view);
 }

@@ -118,23 +118,31 @@ void GroupView::JudgeEtcdMembers() {
   revisions_.push_back(highest);
   if (revisions_.size() > kEtcdStallSamples) revisions_.pop_front();
   etcd_warnings_.clear();
+  etcd_reasons_.clear();
   for (KvMemberStatus& member : etcd_members_) {
     if (Settled(member.endpoint) && member.revision < std::ranges::min(revisions_))
       member.alarms.emplace_back(
           "it no longer applies changes; check its disk and its links to the other members");
     for (const int64_t expiry : security::ExpiriesOf(member.certificate)) {
-      const std::string finding = ExpiryFinding("the certificate of etcd member " + member.endpoint,
-                                                expiry - clock_.WallNanos() / kNanosPerSecond);
-      if (!finding.empty()) etcd_warnings_.push_back(finding + "; replace it and restart that member");
+      const int64_t left_seconds = expiry - clock_.WallNanos() / kNanosPerSecond;
+      const std::string finding =
+          ExpiryFinding("the certificate of etcd member " + member.endpoint, left_seconds);
+      std::vector<std::string>& findings = left_seconds <= 0 ? etcd_reasons_ : etcd_warnings_;
+      if (!finding.empty()) findings.push_back(finding + "; replace it and restart that member");
     }
   }
 }
 
-void GroupView::SampleServers(const ReplicationView& view, const ServerRegistry& servers) {
+void GroupView::SamplePeers(const ReplicationView& view, const ServerRegistry& servers,
+                            const SessionRegistry& sessions) {
   MutexLock lock(mu_);
   unreached_epoch_ = view.epoch;
-  for (const MemberView& member : view.members)
+  cut_off_.clear();
+  for (const MemberView& member : view.members) {
     unreached_[member.record.name()] = WhoCannotReach(servers, member.record.name(), member.record.address());
+    if (member.record.name() != view.leader)
+      cut_off_[member.record.name()] = ClientsThatCannotReach(sessions, member.record.address());
+  }
 }
 
 void GroupView::Report(proto::MasterStatus* details) const {
@@ -151,6 +159,10 @@ void GroupView::AddRisks(const MemberView& member, const ReplicationView& view,
   const auto unreached = unreached_.find(member.record.name());
   if (status->unfit().empty() && unreached_epoch_ == view.epoch && unreached != unreached_.end())
     status->set_unfit(unreached->second);
+  const auto cut_off = cut_off_.find(member.record.name());
+  if (status->unfit().empty() && unreached_epoch_ == view.epoch && cut_off != cut_off_.end() &&
+      !cut_off->second.empty())
+    status->add_warnings(cut_off->second);
   for (const std::string& endpoint : status->etcd_unreached()) {
     if (Settled(endpoint))
       status->add_warnings("etcd member " + endpoint + " cannot be reached; check the network between them");
@@ -214,6 +226,7 @@ proto::MasterGroupStatus GroupView::Describe(const ReplicationView& view, const 
   }
   JudgeMasterGroup(&group);
   for (const std::string& warning : etcd_warnings_) group.add_warnings(warning);
+  for (const std::string& reason : etcd_reasons_) group.add_reasons(reason);
   return group;
 }
 

@@ -19,6 +19,7 @@ namespace cairn::master {
 
 class EventLog;
 class ServerRegistry;
+class SessionRegistry;
 
 proto::MasterDirectory DirectoryOf(const ReplicationView& view);
 
@@ -35,8 +36,9 @@ class GroupView {
 
   // Call about once a second.
   void Sample(const ReplicationView& view, std::vector<KvMemberStatus> etcd_members);
-  // On the leader's core thread: takes over which masters the chunkservers cannot reach.
-  void SampleServers(const ReplicationView& view, const ServerRegistry& servers);
+  // On the leader's core thread: takes over which masters chunkservers and clients cannot reach.
+  void SamplePeers(const ReplicationView& view, const ServerRegistry& servers,
+                   const SessionRegistry& sessions);
   // Adds what other masters should know of this one's view of etcd.
   void Report(proto::MasterStatus* details) const;
   // LogMember::details must be a MasterStatus with the fields that the log does not know.
@@ -61,8 +63,10 @@ class GroupView {
   std::vector<KvMemberStatus> etcd_members_ CAIRN_GUARDED_BY(mu_);
   std::deque<int64_t> revisions_ CAIRN_GUARDED_BY(mu_);  // etcd's highest in the last samples
   std::vector<std::string> etcd_warnings_ CAIRN_GUARDED_BY(mu_);
+  std::vector<std::string> etcd_reasons_ CAIRN_GUARDED_BY(mu_);
   std::map<std::string, int64_t> up_since_ns_ CAIRN_GUARDED_BY(mu_);
   std::map<std::string, std::string> unreached_ CAIRN_GUARDED_BY(mu_);  // WhoCannotReach, by name
+  std::map<std::string, std::string> cut_off_ CAIRN_GUARDED_BY(mu_);    // ClientsThatCannotReach, by name
   uint64_t unreached_epoch_ CAIRN_GUARDED_BY(mu_) = 0;
 };
 

@@ -56,6 +56,7 @@ struct Session {
   std::map<uint64_t, Status> refused;
   bool unclaimed = false;  // recorded before this start: its read leases and locks are not known yet
   bool learns_masters = false;  // its client has Feature::kMasterDirectory
+  std::vector<std::string> unreached_masters;  // as in its last renewal
   bool asks_for_credit = false;  // its client has Feature::kQuotaCredit
   bool overdrawn = false;        // it wrote more than its credit
   // See courtesy.h.

@@ -45,6 +45,15 @@ def test_an_unreachable_standby_is_named_and_gets_no_handover(site):
         assert code == 1 and any(each["check"] == "ports" and standby in each["text"] for each in results)
 
 
+def test_a_mount_that_cannot_reach_a_standby_is_named(site):
+    with site.writer_then_failover():
+        standby = site.standby()
+        site.drop(f"meta skgid 0 ip daddr 10.9.0.{standby[-1]} tcp dport 9400")
+        site.wait_finding(standby, "would cut off session", "and 1 more")
+        site.heal()
+        assert wait_until(lambda: not any("cut off" in finding for finding in site.findings()))
+
+
 def test_a_standby_that_has_just_frozen_gets_no_handover(site):
     site.heal()
     leader, standby = site.leader(), site.standby()
