@@ -281,7 +281,8 @@ proto::ChunkResult CommandExecutor::ExecuteQuick(const proto::ChunkCommand& comm
         status = disks_->Query(chunk, &info);
         break;
       case proto::ChunkCommand::kFence:
-        status = disks_->Fence(chunk, Epoch{command.fence().epoch()}, &info);
+        if (command.fence().unquarantine()) status = disks_->Unquarantine(chunk);
+        if (status.ok() || status.code() == StatusCode::kUnknownChunk) status = disks_->Fence(chunk, Epoch{command.fence().epoch()}, &info);
         break;
       case proto::ChunkCommand::kBegin:
         status =

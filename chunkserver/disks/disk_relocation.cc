@@ -71,12 +71,18 @@ std::optional<DiskSet::Relative> DiskSet::NearestRelative(ChunkId chunk, ChunkId
     return std::pair(info.sealed < info.accepted.epoch && info.durable != info.accepted,
                      std::max(chunk, info.chunk).value() - std::min(chunk, info.chunk).value());
   };
-  std::optional<Relative> nearest;
+  std::map<uint32_t, uint64_t> rooms;
+  uint64_t most_room = 0;
   for (uint32_t disk = 0; family && disk < slots_.size(); ++disk) {
     if (!FailureOf(disk).ok() || !HangOf(disk).ok() || draining(disk)) continue;
     const StoreUsage usage = ExpectedUsage(disk, 0);
+    rooms[disk] = std::max(usage.free_bytes + usage.reclaimable_bytes, usage.reserve_bytes) - usage.reserve_bytes;
+    most_room = std::max(most_room, rooms[disk]);
+  }
+  std::optional<Relative> nearest;
+  for (const auto& [disk, room] : rooms) {
     for (const ReplicaInfo& info : slots_[disk].disk.store->Lenders(family)) {
-      const bool full = slots_.size() > 1 && usage.free_bytes + usage.reclaimable_bytes <= usage.reserve_bytes + info.length / 8;
+      const bool full = room <= info.length / 8 && most_room > info.length;
       if (full || info.chunk == chunk || Locate(info.chunk) != static_cast<int>(disk) || !eligible({disk, info})) continue;
       if (!nearest || distance(info) < distance(nearest->info)) nearest = {disk, info};
     }

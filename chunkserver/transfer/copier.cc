@@ -28,6 +28,8 @@ constexpr uint64_t kOwnRangesPerStep = 64;
 // Fewer small chunks cost what a client's write of them does, and do not rest.
 constexpr size_t kMinPacedGroup = 16;
 constexpr size_t kMaxFailureText = 2000;
+// A relative that has just arrived changes its stamp when its move is activated.
+constexpr int kBorrowingAttempts = 3;
 // A copy that takes so long does not rest as long, and then not at all.
 constexpr int64_t kOverdueNanos = 120 * kNanosPerSecond;
 constexpr int64_t kPressingNanos = 240 * kNanosPerSecond;
@@ -537,12 +539,14 @@ SyncOutcome Copier::Sync(const SyncTask& task) {
       ended_.wait_for(lock, std::chrono::milliseconds(200));
     }
   }
-  Run run(this, task, replaced);
-  const bool borrows = run.FindLender();
-  SyncOutcome outcome = run.Execute();
-  const StatusCode code = outcome.status.code();
-  if (borrows && (code == StatusCode::kStaleReplica || code == StatusCode::kCorrupt || code == StatusCode::kUnknownChunk))
-    outcome = Run(this, task, replaced).Execute();  // safety before space
+  SyncOutcome outcome;
+  for (int attempt = 0;; ++attempt) {
+    Run run(this, task, replaced);
+    const bool borrows = attempt < kBorrowingAttempts && run.FindLender();  // then safety before space
+    outcome = run.Execute();
+    const StatusCode code = outcome.status.code();
+    if (!borrows || (code != StatusCode::kStaleReplica && code != StatusCode::kCorrupt && code != StatusCode::kUnknownChunk)) break;
+  }
   std::lock_guard lock(mu_);
   if (has_turn) families_.erase(turn);
   running_.erase(task.chunk);

@@ -45,8 +45,9 @@ void PrintChangedFiles(std::ostream& out, const proto::RestoreChangesResponse& a
   }
   out << fmt::format("{} files changed or may have changed since the backup\n", all.files_size());
   for (const auto& [change, detail] : legend) out << fmt::format("  {}: {}\n", change, detail);
-  out << "Not listed: if a volume got its first snapshot, or a file its first clone, after the backup,\n"
-         "  later overwrites there are undone\n";
+  out << "Not listed: below feature level 7, overwrites are undone where the first snapshot or clone came "
+         "after the backup\n"
+         "Repeat any `cairn snapshot restore` and `cairn snapshot hold` made since the backup\n";
   if (!all.not_reported().empty()) {
     out << fmt::format("The list may grow: {} did not report yet\n", fmt::join(all.not_reported(), ", "));
   } else if (!all.files().empty()) {

@@ -13,6 +13,7 @@
 #include "master/log/commit_pipeline.h"
 #include "master/log/event_log.h"
 #include "master/log/id_allocator.h"
+#include "master/recovery/restore_report.h"
 #include "master/runtime/options.h"
 #include "master/runtime/round_clock.h"
 #include "master/runtime/scheduler.h"
@@ -449,6 +450,9 @@ void ReconfigureOp::Perform(replication::ReconfigureAction action) {
   if (const auto* fence = std::get_if<replication::FenceMember>(&action)) {
     proto::ChunkCommand command;
     command.mutable_fence()->set_epoch(fence->epoch.value());
+    // The restore of an older backup may have set the replicas aside. An open chunk would then pass for never written.
+    const auto record = ChunkRecordOf(deps_.meta, request_.chunk);
+    command.mutable_fence()->set_unquarantine(procedure_->input().open && record && RestoreReport::IsFromBackup(deps_.meta, *record));
     Command(fence->server, std::move(command), timeout_ms,
             [server = fence->server](Reconfiguration& procedure, const CommandOutcome& outcome) {
               procedure.OnFenceReply(server, outcome.status, outcome.info);

@@ -73,7 +73,7 @@ const char* ChangeDetail(FileChange change) {
     case FileChange::kModified:
       return "was written after the backup; parts that went into new chunks are missing";
     case FileChange::kTruncated:
-      return "was shortened after the backup; it has its old size, with zeros after its new end";
+      return "was shortened after the backup; it has its old size, with zeros or old data after its new end";
     case FileChange::kGone:
       return "a chunk was not on its servers, as after a delete or a truncation; `cairn loss list` shows "
              "whether it is still missing";
@@ -118,6 +118,11 @@ RestoreReport::RestoreReport(BatchWriter* writer, Listed listed)
 
 bool RestoreReport::ActiveIn(const MetaReader& reader) {
   return reader.Get(Family::kMeta, kRestoreReportKey).has_value();
+}
+
+bool RestoreReport::IsFromBackup(const MetaReader& reader, const proto::ChunkRecord& record) {
+  const auto stored = reader.Get(Family::kMeta, kRestoreReportKey);
+  return stored && record.epoch() < keys::NumberAt(*stored, 0);
 }
 
 void RestoreReport::Store() {

@@ -42,6 +42,8 @@ class RestoreReport {
   static Status Begin(MetaStore* store, Epoch floor);
   // Whether `reader` has a report that was not dismissed.
   static bool ActiveIn(const MetaReader& reader);
+  // Whether it has one, and the record's configuration is still that of the backup.
+  static bool IsFromBackup(const MetaReader& reader, const proto::ChunkRecord& record);
 
   // `listed` hears of each change that replicas bring to light.
   RestoreReport(BatchWriter* writer, Listed listed);

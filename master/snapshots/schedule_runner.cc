@@ -9,6 +9,7 @@
 #include "master/log/commit_pipeline.h"
 #include "master/log/event_log.h"
 #include "master/log/space_guard.h"
+#include "master/recovery/restore_report.h"
 #include "master/runtime/scheduler.h"
 #include "master/snapshots/snapshot_commits.h"
 #include "master/snapshots/snapshot_remover.h"
@@ -93,7 +94,9 @@ class ScheduleRunner::Run final : public Operation {
     std::erase_if(own, [&](const proto::SnapshotRecord& each) {
       return each.state() != proto::SNAPSHOT_READY || each.schedule() != schedule.name() || each.held();
     });
-    for (size_t i = 0; i + schedule.keep() < own.size(); ++i) {
+    // Those of a restored backup wait for the review: a hold or a longer retention set since is forgotten.
+    const size_t spared = RestoreReport::ActiveIn(deps_.meta) ? schedule.keep() : 0;
+    for (size_t i = spared; i + schedule.keep() < own.size(); ++i) {
       if (owner_.remover_.Remove(own[i], id).ok()) return true;  // one in use is left to a later run
     }
     return false;

@@ -85,6 +85,12 @@ Status ApplyAdoptChunk(Context& c, const proto::AdoptChunkCmd& op) {
     DropChunk(c, old, *replaced);
     file.set_allocated_bytes(file.allocated_bytes() - AllocatedBytes(*replaced));
   }
+  const ChunkId family(op.lineage().family());
+  if (const auto first = LoadChunk(c.txn(), family); first && first->lineage().family() == 0) {
+    proto::ChunkRecord enrolled = *first;
+    enrolled.mutable_lineage()->set_family(family.value());
+    UpdateChunk(c, family, &*first, enrolled);
+  }
   UpdateChunk(c, chunk, nullptr, AdoptedRecord(op));
   c.ChangeCounters(0, +1, 0, 0);
   file.set_allocated_bytes(file.allocated_bytes() +

@@ -85,6 +85,62 @@ def test_a_fork_goes_elsewhere_when_its_servers_are_full(cluster):
     assert cluster.holders("/v/image") == {"cs4", "cs5", "cs6"}
 
 
+def test_a_server_that_was_full_catches_up_without_whole_copies(cluster):
+    image = Image(cluster, 12 * MIB)
+    cluster.fill("cs3")
+    image.turn("full")
+    (cluster.disk("cs3") / "filler").unlink()
+    assert wait_until(lambda: cluster.used()["cs3"] >= 12 * MIB + 12 * 4096), cluster.used()
+    cluster.wait_healthy()
+    assert cluster.used()["cs3"] < 14 * MIB
+    image.check()
+
+
+def test_adopted_forks_count_only_their_changes(cluster):
+    image = Image(cluster, 4 * MIB)
+    cluster.take("one")
+    cluster.back_up()
+    image.turn("two")
+    cluster.restore_metadata()
+    assert (cluster.top / "image").read_bytes() == image.bytes
+    listing = ("snapshot", "list", "/v")
+    assert wait_until(lambda: 0 < cluster.json(*listing)["volumes"][0]["snapshot_bytes"] < MIB)
+
+
+def test_a_second_restore_finds_open_chunks_that_the_first_set_aside(cluster):
+    cluster.back_up()
+    with open(cluster.top / "open", "wb", buffering=0) as file:
+        file.write(b"synced")
+        os.fsync(file.fileno())
+        cluster.cairn("master", "backup", cluster.scratch / "newer")
+    cluster.restore_metadata()
+    assert wait_until(lambda: cluster.cairn("quarantine", "list").count("quarantined") >= 3)
+    shutil.rmtree(cluster.scratch / "backup")
+    (cluster.scratch / "newer").rename(cluster.scratch / "backup")
+    cluster.restore_metadata()
+    assert (cluster.top / "open").stat().st_size == 6
+    cluster.cairn("quarantine", "restore")
+    assert (cluster.top / "open").read_bytes() == b"synced"
+
+
+def test_a_schedule_spares_the_snapshots_of_a_backup_until_the_review(cluster):
+    def names():
+        return [each["name"] for each in cluster.json("snapshot", "list", "/v")["snapshots"]]
+
+    schedule = ("snapshot", "schedule", "/v", "--name=turn", "--keep=1", "--every")
+    cluster.cairn(*schedule, "365d")
+    assert wait_until(names)
+    seen = set(names())
+    first = min(seen)
+    cluster.back_up()
+    cluster.restore_metadata()
+    cluster.cairn(*schedule, "1s")
+    assert wait_until(lambda: seen.update(names()) or len(seen) > 4)
+    assert first in names() and wait_until(lambda: len(names()) == 2)
+    cluster.cairn("master", "changes", "--dismiss")
+    assert wait_until(lambda: first not in names())
+
+
 def test_a_restore_adopts_forks_and_exports_the_rest(cluster):
     old = {"small": b"old\n", "large": os.urandom(MIB)}
     for name, content in old.items():
