@@ -239,6 +239,9 @@ class Tour:
         self.run("snapshot list", shows=f"/sent/.snapshots/{NAME}")
         self.piped("mkdir", f"/sent/{NAME}.new")
         self.run("snapshot diff", "/sent", NAME, shows=f"{NAME}.new")
+        self.run("snapshot hold", "/sent", NAME)
+        self.run("snapshot remove", "/sent", NAME, codes=(1,))
+        self.run("snapshot release", "/sent", NAME)
         self.run("snapshot remove", "/sent", NAME)
         self.run("snapshot schedule", "/sent", "--every", "1d", "--keep", "1", "--name", NAME, shows=NAME)
 
@@ -321,6 +324,7 @@ class Tour:
 
     def recovery(self):
         self.run("quarantine list")
+        self.run("quarantine export", "1", f"{NAME}.chunk", codes=(1,))
         self.run("quarantine restore", "--all")
         self.run("quarantine approve", "--yes")
         self.run("feature-level")

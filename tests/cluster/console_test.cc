@@ -397,6 +397,7 @@ class SecureConsoleTest : public ConsoleTest {
     return result.out.substr(0, result.out.find('\n'));
   }
   void Change(const std::string& button, const std::vector<std::pair<std::string, std::string>>& fields, const std::string& outcome) {
+    ASSERT_TRUE(browser_->Wait("return !!document.querySelector(" + nlohmann::json(button).dump() + ")")) << button;
     browser_->Run(Click(button));
     for (const auto& [name, text] : fields) browser_->Run(Type("#dialog input[name=" + name + "]", text));
     browser_->Run("document.querySelector('#dialog form').requestSubmit()");

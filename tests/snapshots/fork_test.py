@@ -107,7 +107,7 @@ def holes_stay_holes(cluster):
     require(used == 3 * 4096, f"three blocks take {used} bytes")
 
 
-def a_damaged_block_is_not_copied(cluster):
+def a_shared_bad_block_is_repaired(cluster):
     file = Frozen(cluster, CHUNK)
     cluster.wait_healthy()
     mark = file.original[500_000:500_032]
@@ -120,8 +120,15 @@ def a_damaged_block_is_not_copied(cluster):
     write(segment, offset, bytes(32))
     file.change(lambda path: write(path, 0))
     file.check(0)
-    require(wait_until(lambda: sum(path.read_bytes().count(mark) for path, _ in damaged()) >= 2),
+
+    def intact(path):
+        result = subprocess.run([cluster.binaries / "cairn", "--dir", cluster.directory, "cat",
+                                 "--quorum=all", path], capture_output=True)
+        return result.returncode == 0 and not result.stderr
+
+    require(wait_until(lambda: intact(f"/{file.name}") and intact(f"/.snapshots/{file.name}/{file.name}")),
             "cs1 did not get intact replicas of both chunks")
+    require(bool(damaged()), "cs1 did not store the block again")
 
 
 @contextlib.contextmanager
@@ -173,7 +180,15 @@ def a_fork_starts_over_at_a_new_master(cluster):
 
 def a_slow_fork_outlasts_the_write_timeout(cluster):
     cluster.cairn("policy", "set", "/", "--chunk-size=64MiB")
-    file = Frozen(cluster, 48 << 20)
+
+    def fill_family(path):
+        """A fork shares blocks, and is quick, until its family has 128 chunks."""
+        for number in range(127):
+            if path.parent == cluster.top:
+                cluster.cairn("snapshot", "create", "/", f"turn{number}")
+            write(path, 0)
+
+    file = Frozen(cluster, 48 << 20, fill_family)
     cluster.cairn("policy", "set", "/", f"--chunk-size={CHUNK}")
     cluster.wait_healthy()
     pids = [cluster.pid(server) for server in SERVERS]
@@ -186,6 +201,8 @@ def a_slow_fork_outlasts_the_write_timeout(cluster):
         finally:
             brake.terminate()
     file.check(0)
+    volume, = cluster.json("snapshot", "list", "/")["volumes"]
+    require(volume["snapshot_bytes"] >= 48 << 20, "the fork did not copy")
 
 
 def interrupt_a_truncation(cluster, path):
@@ -220,6 +237,6 @@ def full_disks_refuse_the_change(cluster):
 
 if __name__ == "__main__":
     slow = [a_slow_fork_outlasts_the_write_timeout] if os.environ.get("CAIRN_LONG_TESTS") and not OLD else []
-    main(start, only_changed_chunks_are_copied, holes_stay_holes, a_damaged_block_is_not_copied,
+    main(start, only_changed_chunks_are_copied, holes_stay_holes, a_shared_bad_block_is_repaired,
          a_quorum_is_enough, a_fork_starts_over_at_a_new_master, *slow, full_disks_refuse_the_change,
          require_no_leftovers)
