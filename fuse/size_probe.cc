@@ -26,7 +26,7 @@ int OpenPrivately(int directory, const std::string& path) {
 void ClosePrivately(int fd) { syscall(SYS_close, fd); }
 
 std::optional<struct statx> ProbeStat(int fd, const std::string& path, int sync) {
-  struct statx info {};
+  struct statx info{};
   if (syscall(SYS_statx, fd, path.c_str(), AT_EMPTY_PATH | sync, STATX_SIZE | STATX_INO, &info) != 0)
     return std::nullopt;
   return info;

@@ -63,7 +63,7 @@ target_sources(cairn_master_core PRIVATE
   snapshots/snapshot_op.cc snapshots/snapshot_remover.cc snapshots/clone_op.cc snapshots/snapshot_service.cc snapshots/snapshot_taker.cc
   snapshots/snapshot_commits.cc snapshots/take_op.cc snapshots/staging_driver.cc snapshots/staging_ops.cc)
 target_sources(cairn_master_core PRIVATE snapshots/mirror_op.cc snapshots/snapshot_status.cc
-  snapshots/differences_op.cc snapshots/space_meter.cc rebalance/move_group.cc recovery/fork_adoption.cc)
+  snapshots/differences_op.cc snapshots/space_meter.cc rebalance/move_group.cc chunks/fork_adoption.cc)
 target_sources(cairn_master_core PRIVATE servers/capability_keys.cc sessions/capability_mint.cc
   chunks/altered_chunks.cc health/peer_findings.cc health/silent_writers.cc)
 target_sources(cairn_master_core PRIVATE

@@ -11,7 +11,7 @@
 #include "chunkserver/control/proto_values.h"
 #include "chunkserver/control/sharing.h"
 #include "chunkserver/service/request_handler.h"
-#include "common/lineage_proto.h"
+#include "common/replication/lineage_proto.h"
 #include "common/net/address.h"
 #include "common/replication/range_digest.h"
 

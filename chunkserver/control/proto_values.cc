@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "common/escape.h"
-#include "common/lineage_proto.h"
+#include "common/replication/lineage_proto.h"
 
 namespace cairn::chunkserver {
 

@@ -160,7 +160,7 @@ Result<uint64_t> ReclaimPlanner::OccupiedBytes(uint32_t number) {
   uint64_t& bytes = occupied_bytes_[number];
   if (bytes != 0) return bytes;
   CAIRN_ASSIGN_OR_RETURN(const auto file, log_->File(number));
-  struct stat info {};
+  struct stat info{};
   if (fstat(file->fd(), &info) != 0) return ErrnoStatus(errno, "stat " + file->path());
   bytes = static_cast<uint64_t>(space_.btrfs() ? info.st_size : std::min(info.st_size, info.st_blocks * 512));
   return bytes;

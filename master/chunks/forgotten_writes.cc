@@ -9,7 +9,7 @@
 #include "master/log/commit_pipeline.h"
 #include "master/log/id_allocator.h"
 #include "master/log/metadata_log.h"
-#include "master/recovery/fork_adoption.h"
+#include "master/chunks/fork_adoption.h"
 #include "master/recovery/restore_report.h"
 #include "master/runtime/options.h"
 #include "master/runtime/round_clock.h"

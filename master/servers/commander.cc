@@ -4,7 +4,7 @@
 #include <limits>
 
 #include "common/check.h"
-#include "common/lineage_proto.h"
+#include "common/replication/lineage_proto.h"
 
 namespace cairn::master {
 

@@ -7,7 +7,6 @@
 #include "master/state/chunk_queries.h"
 #include "master/state/chunk_refs.h"
 #include "master/state/keys.h"
-#include "master/state/ops/ops.h"
 #include "master/state/queries.h"
 #include "master/state/trash.h"
 

@@ -4,6 +4,7 @@
 // Thread-safety: as the reader or transaction given.
 #pragma once
 
+#include "master/state/context.h"
 #include "master/state/records.h"
 
 namespace cairn::master {
@@ -16,5 +17,7 @@ void EndAdoption(MetaTxn* txn);
 
 void CloseSlotToAdoption(MetaTxn* txn, InodeId inode, uint64_t index);
 bool SlotMayAdopt(const MetaReader& reader, ChunkId fork, InodeId inode, uint64_t index);
+
+Status ApplyAdoptChunk(Context& c, const proto::AdoptChunkCmd& op);
 
 }  // namespace cairn::master

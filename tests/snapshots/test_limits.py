@@ -47,7 +47,8 @@ def test_the_owner_cannot_lift_a_hold(cluster):
     cluster.cairn("up")
     for line in (*(f"snapshot remove /v {name}" for name in os.listdir(cluster.top / ".snapshots")),
                  "snapshot release /v kept", "snapshot release /v --schedule daily",
-                 "snapshot schedule /v --remove=daily", "snapshot schedule /v --every=1s --keep=1 --name=daily",
+                 "snapshot schedule /v --remove=daily",
+                 "snapshot schedule /v --every=1s --keep=1 --name=daily",
                  "snapshot create /v daily-20990101T000000Z", "policy set /v/d replicas=1,write_quorum=1"):
         refused = cluster.tenant(*line.split())
         assert refused.returncode != 0 and "hold" in refused.stderr, line

@@ -50,7 +50,6 @@ Status ApplyActivateConfiguration(Context& c, const proto::ActivateConfiguration
 Status ApplyReportCarriers(Context& c, const proto::ReportCarriersCmd& op);
 Status ApplyMarkDamaged(Context& c, const proto::MarkDamagedCmd& op);
 Status ApplyForkChunk(Context& c, const proto::ForkChunkCmd& op);
-Status ApplyAdoptChunk(Context& c, const proto::AdoptChunkCmd& op);
 Status ApplyDecideSeal(Context& c, const proto::DecideSealCmd& op);
 Status ApplyAcceptLoss(Context& c, const proto::AcceptLossCmd& op);
 Status ApplyChunkErased(Context& c, const proto::ChunkErasedCmd& op);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "master/state/adoption.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/clones.h"
 #include "master/state/context.h"

@@ -40,7 +40,7 @@ class RotatedFile {
       CAIRN_ASSIGN_OR_RETURN(const client::Handle handle,
                              app.client.Open(app.caller, inode_, {.direct = true}));
       std::vector<std::byte> found(bytes_.size());
-      const Status read = app.client.Read(handle, 0, found).status();
+      Status read = app.client.Read(handle, 0, found).status();
       CAIRN_RETURN_IF_ERROR(app.client.Close(handle));
       if (read.ok() && found != bytes_) cluster_.world.Fail("a restore lost writes that are on the disks");
       return read;
@@ -52,8 +52,7 @@ class RotatedFile {
     cluster_.Do("the file is written", [&](const App& app) -> Status {
       CAIRN_ASSIGN_OR_RETURN(const client::Handle handle,
                              app.client.Open(app.caller, inode_, {.write = true, .sync = true}));
-      const Status written =
-          app.client.Write(handle, offset, std::span(bytes_).subspan(offset, length)).status();
+      Status written = app.client.Write(handle, offset, std::span(bytes_).subspan(offset, length)).status();
       CAIRN_RETURN_IF_ERROR(app.client.Close(handle));
       return written;
     });

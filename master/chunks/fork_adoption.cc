@@ -1,16 +1,15 @@
-#include "master/recovery/fork_adoption.h"
+#include "master/chunks/fork_adoption.h"
 
 #include <algorithm>
 #include <tuple>
 
-#include "common/lineage_proto.h"
 #include "common/log.h"
+#include "common/replication/lineage_proto.h"
 #include "master/chunks/forgotten_writes.h"
 #include "master/chunks/next_members.h"
 #include "master/chunks/reconfigurations.h"
 #include "master/log/commit_pipeline.h"
 #include "master/recovery/restore_report.h"
-#include "master/repair/replica_audit.h"
 #include "master/runtime/options.h"
 #include "master/runtime/round_clock.h"
 #include "master/runtime/scheduler.h"
@@ -78,8 +77,7 @@ void ForkAdoption::Settle(InodeId inode, File& file) {
   file.awaits_servers = true;
   deps_.scheduler.WakeInode(inode);
   if (settled == 0) return;
-  for (const ChunkAt& at : ChunksOfInode(deps_.meta, inode, 0, SIZE_MAX))
-    deps_.audit.NoteIfGoneSinceBackup(at.chunk);
+  for (const ChunkAt& at : ChunksOfInode(deps_.meta, inode, 0, SIZE_MAX)) deps_.note_if_gone(at.chunk);
 }
 
 const ForkAdoption::Holders* ForkAdoption::Choose(InodeId inode, uint64_t index, const Forks& forks) const {
@@ -146,7 +144,7 @@ bool ForkAdoption::Adopt(const Holders& holders) {
   deps_.reconfigurations.HoldWriters(inode, deps_.pipeline.log_index());
   deps_.report.OnAdopted(inode,
                          newest.length < replaced.length() ? FileChange::kTruncated : FileChange::kModified);
-  for (const uint32_t member : replaced.members()) deps_.audit.Query(old, ServerId(member));
+  for (const uint32_t member : replaced.members()) deps_.query(old, ServerId(member));
   ReconfigureRequest request;
   request.chunk = newest.chunk;
   request.purpose = replication::ReconfigurePurpose::kRepair;

@@ -9,8 +9,10 @@
 // Thread-safety: core thread only.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <optional>
+#include <utility>
 
 #include "common/replication/types.h"
 #include "master/state/records.h"
@@ -24,7 +26,6 @@ class LeaseBroker;
 class LeaseTable;
 class MemberChooser;
 class Reconfigurations;
-class ReplicaAudit;
 class RestoreReport;
 class RoundClock;
 class Scheduler;
@@ -44,10 +45,12 @@ class ForkAdoption {
     MemberChooser& chooser;
     ForgottenWrites& forgotten;
     Reconfigurations& reconfigurations;
-    ReplicaAudit& audit;
+    // The replica audit, which lies above this folder.
+    std::function<void(ChunkId, ServerId)> query;
+    std::function<void(ChunkId)> note_if_gone;
   };
 
-  explicit ForkAdoption(const Deps& deps) : deps_(deps) {}
+  explicit ForkAdoption(Deps deps) : deps_(std::move(deps)) {}
 
   void OnUnknownReplica(ServerId server, const replication::ReplicaInfo& info);
   void Tick();
