@@ -1,4 +1,5 @@
 // The library as a guest in another program's process: loading, threads and exit.
+#include <cairn/cairn.h>
 #include <openssl/crypto.h>
 #include <pthread.h>
 #include <unistd.h>
@@ -14,6 +15,7 @@
 #include "client/interrupt.h"
 #include "common/log.h"
 #include "common/threads.h"
+#include "library/call.h"
 #include "library/fork.h"
 #include "library/handle_table.h"
 #include "library/wrap.h"
@@ -73,6 +75,13 @@ class BlockedSignals {
 };
 
 }  // namespace
+
+extern "C" void cairn_close_all(void) {
+  Call([] {
+    CloseConnectionsAtExit(nullptr);
+    return Status::Ok();
+  });
+}
 
 // Static objects are never destroyed: threads use them until the process is gone.
 int WrappedAtExit(Destructor, void*, void*) { return 0; }

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "client/records/record_files.h"
+#include "client/records/record_storage.h"
 #include "library/block.h"
 #include "library/connection.h"
 #include "library/exclusive.h"
@@ -97,7 +98,14 @@ int cairn_reader_next(cairn_handle reader, int64_t timeout_ms, cairn_record** re
   return CallOn<Reader>(reader, [&](Reader& open) -> Result<int> {
     CAIRN_RETURN_IF_ERROR(CheckPointer(out, "record"));
     CAIRN_ASSIGN_OR_RETURN(const auto source, open.reader.Borrow());
-    CAIRN_ASSIGN_OR_RETURN(const auto next, source->Next(TimeoutArgument(timeout_ms)));
+    auto found = source->Next(TimeoutArgument(timeout_ms));
+    // With EIO, a follower could not tell an outage from damage.
+    const bool keeps_its_code = found.code() == StatusCode::kTimeout ||
+                                found.code() == StatusCode::kDamaged ||
+                                found.code() == StatusCode::kResourceExhausted;
+    if (client::IsPassingTrouble(found.status()) && !keeps_its_code)
+      return Status(StatusCode::kUnavailable, found.status().message());
+    CAIRN_ASSIGN_OR_RETURN(const auto next, std::move(found));
     if (!next) return 0;
     Block block(sizeof(cairn_record) + next->bytes.size() + 1);
     *record = block.Array<cairn_record>(1);

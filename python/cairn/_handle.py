@@ -1,17 +1,13 @@
-"""The lifetime of the library's handles, and waiting on them."""
+"""The lifetime of the library's handles."""
 
-import ctypes
 import errno
-import math
 import os
 import sys
-import time
 from typing import Any, NoReturn, TypeVar
 
 from . import _native
 
 _Self = TypeVar("_Self", bound="Handle")
-_WAIT_SLICE_S = 0.25  # Python runs signal handlers only between calls of the library
 
 
 class Handle:
@@ -32,25 +28,6 @@ class Handle:
         if self._id == 0:
             raise OSError(errno.EBADF, f"this {type(self).__name__.lower()} is closed")
         return _native.call(name, self._id, *arguments)
-
-    def _wait(self, name: str, timeout: float | None, pointer: Any) -> bool:
-        """Calls one of the library's *_next functions. False: the time is over."""
-        left = math.inf if timeout is None else timeout
-        if not left >= 0:
-            raise ValueError(f"a timeout must be None or at least 0 seconds, not {timeout}")
-        deadline = time.monotonic() + left
-        while True:
-            try:
-                if self._call(name, math.ceil(min(left, _WAIT_SLICE_S) * 1000), ctypes.byref(pointer)):
-                    return True
-            except OSError as error:
-                if error.errno not in (errno.ETIMEDOUT, errno.EHOSTUNREACH) or time.monotonic() >= deadline:
-                    raise
-                time.sleep(_WAIT_SLICE_S)
-                continue
-            left = deadline - time.monotonic()
-            if left <= 0:
-                return False
 
     def close(self) -> None:
         usable, number, self._id = self.usable, self._id, 0

@@ -84,6 +84,7 @@ _PROTOTYPES: dict[str, tuple[Any, ...]] = {  # the result, then the arguments
     "connect": (c_int64, c_char_p, c_void_p),
     "cluster_id": (c_int, c_int64, c_void_p),
     "close": (c_int, c_int64),
+    "close_all": (None,),
     "stat": (c_int, *_AT, c_uint32, c_void_p),
     "list": (c_int64, *_AT, c_void_p),
     "mkdir": (c_int, *_AT, c_uint32),
@@ -146,6 +147,15 @@ def call(name: str, *arguments: object) -> int:
     return code
 
 
+def free(pointer: Any) -> None:
+    _functions()["free"](pointer)
+
+
+def close_all_after_finalization() -> None:
+    if hasattr(ctypes, "pythonapi") and _functions.cache_info().currsize:
+        ctypes.pythonapi.Py_AtExit(_functions()["close_all"])
+
+
 @contextmanager
 def result(kind: Any) -> Iterator[Any]:
     """A pointer for the library to fill. What it points to is freed at the end."""
@@ -153,7 +163,7 @@ def result(kind: Any) -> Iterator[Any]:
     try:
         yield pointer
     finally:
-        _functions()["free"](pointer)
+        free(pointer)
 
 
 def text(value: Path) -> bytes:

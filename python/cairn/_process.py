@@ -9,6 +9,7 @@ import weakref
 from collections.abc import Callable, Sequence
 from typing import IO, Any
 
+from . import _native
 from ._handle import Handle
 
 connecting = threading.RLock()
@@ -31,6 +32,13 @@ def _flush_streams() -> None:
     run_each([stream.flush for stream in streams])
 
 
+def _at_exit() -> None:
+    # After Ctrl-C, Python ends by that signal, without the C library's exit handlers.
+    if isinstance(getattr(sys, "last_value", None), KeyboardInterrupt):
+        _native.close_all_after_finalization()
+    _flush_streams()
+
+
 def close_at_exit(connection: Handle) -> None:
     """The library does so itself, except in forked workers of multiprocessing, which end with _exit."""
     workers, reference = sys.modules.get("multiprocessing"), weakref.ref(connection)
@@ -49,5 +57,5 @@ def _forget_parent() -> None:
     streams.clear()
 
 
-atexit.register(_flush_streams)
+atexit.register(_at_exit)
 os.register_at_fork(after_in_child=_forget_parent)

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from . import _native
-from ._handle import Handle
+from ._source import Source, following
 
 Kind = Literal["created", "removed", "renamed", "modified", "attributes"]
 _KINDS: dict[int, Kind] = {1: "created", 2: "removed", 3: "renamed", 4: "modified", 5: "attributes"}
@@ -28,28 +28,32 @@ class Change:
     time_ns: int
 
 
-class Watch(Handle):
+def _change(raw: _native.Change) -> Change:
+    return Change(_KINDS[raw.kind], os.fsdecode(raw.path), raw.old_path and os.fsdecode(raw.old_path),
+                  raw.cursor.decode(), bool(raw.rescan), raw.inode, raw.size, raw.mode, raw.uid, raw.gid,
+                  raw.time.total_ns())
+
+
+class Watch(Source):
+    _before_held = ""
+
     @property
     def cursor(self) -> str:
         """Continues after all changes returned so far."""
+        if self._held:
+            return self._before_held
         cursor = ctypes.create_string_buffer(_native.CURSOR_BYTES)
         self._call("watch_cursor", cursor)
         return os.fsdecode(cursor.value)
 
     def next(self, timeout: float | None = None) -> Change | None:
         """None if no change comes within `timeout` seconds."""
-        with _native.result(_native.Change) as found:
-            if not self._wait("watch_next", timeout, found):
-                return None
-            raw = found[0]
-            return Change(_KINDS[raw.kind], os.fsdecode(raw.path), raw.old_path and os.fsdecode(raw.old_path),
-                          raw.cursor.decode(), bool(raw.rescan), raw.inode, raw.size, raw.mode, raw.uid,
-                          raw.gid, raw.time.total_ns())
+        self._before_held = self.cursor
+        return self._next("watch_next", _native.Change, _change, timeout)
 
     def follow(self, timeout: float | None = None) -> Iterator[Change]:
         """Ends after `timeout` seconds without a change."""
-        while change := self.next(timeout):
-            yield change
+        yield from following(self.next, timeout)
 
     def __iter__(self) -> Iterator[Change]:
         """Up to the present."""

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from . import _native
 from ._handle import Handle
+from ._source import Source, following
 from .errors import PartialAppend, UnknownOutcome
 
 
@@ -41,19 +42,18 @@ class Producer(Handle):
         return offsets[:]
 
 
-class Reader(Handle):
+def _record(raw: _native.Record) -> Record:
+    return Record(raw.offset, raw.next_offset, ctypes.string_at(raw.data, raw.size))
+
+
+class Reader(Source):
     def next(self, timeout: float | None = None) -> Record | None:
         """None if no record comes within `timeout` seconds."""
-        with _native.result(_native.Record) as found:
-            if not self._wait("reader_next", timeout, found):
-                return None
-            raw = found[0]
-            return Record(raw.offset, raw.next_offset, ctypes.string_at(raw.data, raw.size))
+        return self._next("reader_next", _native.Record, _record, timeout)
 
     def follow(self, timeout: float | None = None) -> Iterator[Record]:
         """Ends after `timeout` seconds without a record."""
-        while record := self.next(timeout):
-            yield record
+        yield from following(self.next, timeout)
 
     def __iter__(self) -> Iterator[Record]:
         """Up to the end of the file."""

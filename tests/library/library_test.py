@@ -37,8 +37,10 @@ def start(cluster):
 
 def only_the_header_is_exported_and_all_is_documented(cluster):
     declared = set(re.findall(r"(?m)^\w.*?\b(cairn_\w+)\(", HEADER.read_text()))
-    symbols = set(run("nm", "-D", "--defined-only", "--format=just-symbols", LIBRARY).split()) - {"CAIRN_0.1"}
-    require(symbols == {f"{name}@@CAIRN_0.1" for name in declared} and declared, f"{sorted(symbols)}")
+    symbols = set(run("nm", "-D", "--defined-only", "--format=just-symbols", LIBRARY).split())
+    nodes = dict.fromkeys(declared, "CAIRN_0.1") | {"cairn_close_all": "CAIRN_0.2"}
+    wanted = {f"{name}@@{node}" for name, node in nodes.items()}
+    require(symbols - set(nodes.values()) == wanted and declared, f"{sorted(symbols)}")
     missing = declared - set(re.findall(r"\w+", (ROOT / "docs/programming/c.md").read_text()))
     require(not missing, f"not in the manual: {missing}")
     dynamic = run("readelf", "-d", LIBRARY)

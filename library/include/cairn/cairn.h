@@ -77,6 +77,8 @@ int cairn_cluster_id(cairn_handle cluster, char id[CAIRN_CLUSTER_ID_BYTES]);
 // Closes a handle of any kind, whatever it returns. A file is flushed. A connection closes all that was
 // opened through it. Calls that wait on the handle in other threads are interrupted.
 int cairn_close(cairn_handle handle);
+// Closes every connection of the process, as exit does. For a program that is about to end in another way.
+void cairn_close_all(void);
 
 // ---- Names
 
@@ -193,6 +195,7 @@ int cairn_append_batch(cairn_handle producer, const cairn_bytes* records, size_t
 cairn_handle cairn_reader_open(cairn_handle cluster, const char* path, uint64_t offset);
 // Returns 1, or 0 if no record comes within the timeout (negative: no limit). `*record`: free it.
 // -EBUSY while another thread is in a call on this handle.
+// After -EHOSTUNREACH or -ETIMEDOUT, servers are away, and the call can be repeated.
 int cairn_reader_next(cairn_handle reader, int64_t timeout_ms, cairn_record** record);
 
 // ---- Transactions
