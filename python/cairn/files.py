@@ -137,9 +137,14 @@ class File(io.RawIOBase):
         return count
 
     def readall(self) -> bytes:
+        """Ends at the first short read, or it would follow a growing file forever."""
         parts = []
-        while part := self.read(max(self.stat().size - self._position, io.DEFAULT_BUFFER_SIZE)):
+        wanted = max(self.stat().size - self._position, 0) + io.DEFAULT_BUFFER_SIZE
+        while part := self.read(wanted):
             parts.append(part)
+            if len(part) < wanted:
+                break
+            wanted *= 2
         return b"".join(parts)
 
     def _read_at(self, buffer: memoryview, offset: int) -> int:

@@ -8,15 +8,19 @@ import os
 import posixpath
 import shutil
 import stat
-import sys
 from datetime import datetime, timezone
-from typing import Any, NoReturn
+from typing import Any
 
 from fsspec import register_implementation
-from fsspec.spec import AbstractBufferedFile, AbstractFileSystem
+from fsspec.callbacks import Callback
+from fsspec.core import get_compression
+from fsspec.spec import AbstractFileSystem
 from fsspec.utils import stringify_path
 
 from . import _native, _process
+from ._fs_connections import shared_connection
+from ._fs_files import CairnFile as CairnFile, compressing
+from ._fs_transaction import FileTransaction
 from .connection import Connection, connect
 from .files import Attributes, Chunk, Quorum
 
@@ -30,6 +34,14 @@ def _split(url: Any) -> tuple[str, str]:
     if path.startswith("cairn://"):
         masters, _, path = path.removeprefix("cairn://").partition("/")
     return masters, "/" + path.strip("/")
+
+
+def _ancestors(path: str) -> list[str]:
+    return [path[:at] or "/" for at, character in enumerate(path) if character == "/"]
+
+
+def _writing(mode: str) -> str:
+    return "xb" if mode == "create" else "wb"
 
 
 def _details(path: str, found: Attributes) -> dict[str, Any]:
@@ -49,7 +61,8 @@ class CairnFileSystem(AbstractFileSystem):  # type: ignore[misc]
                  **options: Any) -> None:
         super().__init__(**{name: options.pop(name) for name in _FSSPEC_OPTIONS if name in options})
         self.masters, self.quorum, self.auto_mkdir = masters, quorum, auto_mkdir
-        self._connection = connect(masters, **options)
+        self._connection = shared_connection(masters, options)
+        self._transaction: FileTransaction | None = None
         self._options, self._addresses = options, {"", masters}
         setattr(self, "_strip_protocol", self._own_path)  # the class method cannot check the cluster
 
@@ -70,10 +83,15 @@ class CairnFileSystem(AbstractFileSystem):  # type: ignore[misc]
             self._connection = copy.copy(self._connection)
         return self._connection
 
-    def start_transaction(self) -> NoReturn:
-        raise NotImplementedError("fsspec's transactions are not atomic; use fs.connection.transaction()")
+    @property
+    def transaction(self) -> FileTransaction:
+        if self._transaction is None:
+            self._transaction = FileTransaction(self)
+        return self._transaction
 
-    transaction = property(start_transaction)
+    def start_transaction(self) -> FileTransaction:
+        self.transaction.start()
+        return self.transaction
 
     @classmethod
     def _strip_protocol(cls, path: Any) -> Any:
@@ -120,15 +138,24 @@ class CairnFileSystem(AbstractFileSystem):  # type: ignore[misc]
         return entries if detail else [entry["name"] for entry in entries]
 
     def _entry(self, path: str, found: Attributes) -> dict[str, Any]:
-        """A link to a file counts as a file. A link to a directory stays a link, so that walks end."""
+        """A link counts as what it leads to. One that leads back stays a link, so that walks end."""
         if found.is_symlink:
             try:
-                if self.isfile(path):
+                if self.isfile(path) or self.isdir(path) and not self._leads_back(path):
                     return self.info(path) | {"islink": True}
             except OSError as error:
                 if error.errno not in (errno.ELOOP, errno.EACCES):
                     raise
         return _details(path, found)
+
+    def _leads_back(self, path: str) -> bool:
+        return self.connection.stat(path).inode in {self.connection.stat(up).inode for up in _ancestors(path)}
+
+    def _is_link(self, path: str) -> bool:
+        try:
+            return self.connection.stat(path, follow_symlinks=False).is_symlink
+        except (FileNotFoundError, NotADirectoryError):
+            return False
 
     def walk(self, path: str, *arguments: Any, **kwargs: Any) -> Any:
         """The base class skips a directory that it cannot list, so a data set could silently lose files."""
@@ -136,13 +163,35 @@ class CairnFileSystem(AbstractFileSystem):  # type: ignore[misc]
             self.connection.scandir(self._strip_protocol(path))
         return super().walk(path, *arguments, **kwargs)
 
-    def expand_path(self, path: Any, recursive: bool = False, *arguments: Any, **kwargs: Any) -> Any:
-        """Refuses a link to a directory inside a tree: its copy would be an empty directory."""
-        found = super().expand_path(path, recursive, *arguments, **kwargs)
-        for name in set(found) - set(map(self._parent, found)) if recursive else ():
-            if self.isdir(name) and self.connection.stat(name, follow_symlinks=False).is_symlink:
-                raise OSError(errno.ELOOP, "cannot copy a link to a directory; use `cairn cp -a`", name)
-        return found
+    def expand_path(self, path: Any, recursive: bool = False, maxdepth: int | None = None,
+                    **kwargs: Any) -> Any:
+        """A name that exists is no pattern."""
+        names = self._strip_protocol([path] if isinstance(path, (str, os.PathLike)) else list(path))
+        literal = set(filter(self._looks_like_a_pattern, names))
+        found = literal.union(*(self.find(name, maxdepth, withdirs=True) for name in literal if recursive))
+        with contextlib.suppress(FileNotFoundError):
+            found.update(super().expand_path(sorted(set(names) - literal), recursive, maxdepth, **kwargs))
+        if not found:
+            raise FileNotFoundError(errno.ENOENT, "nothing matches", path)
+        for name in found - set(map(self._parent, found)) if recursive else ():
+            if self._is_link(name) and self.isdir(name) and self._leads_back(name):
+                raise OSError(errno.ELOOP, "cannot copy a link to a directory above; use `cairn cp -a`", name)
+        return sorted(found)
+
+    def _looks_like_a_pattern(self, path: str) -> bool:
+        return glob.has_magic(path) and not self._is_pattern(path)
+
+    def _matches(self, paths: Any) -> list[str]:
+        """What to remove or move. No wildcard leads through a link."""
+        found = set()
+        for name in self._strip_protocol(paths if isinstance(paths, list) else [paths]):
+            if not self._is_pattern(name):
+                found.add(name)
+                continue
+            for match in self.expand_path(name):
+                if not any(map(self._is_link, set(_ancestors(match)) - set(_ancestors(name)))):
+                    found.add(match)
+        return sorted(found)
 
     def created(self, path: str) -> datetime:
         return datetime.fromtimestamp(self.info(path)["created"], timezone.utc)
@@ -174,16 +223,15 @@ class CairnFileSystem(AbstractFileSystem):  # type: ignore[misc]
         names = self._strip_protocol(path if isinstance(path, list) else [path])
         if "/" in names:
             raise OSError(errno.EBUSY, "the root directory cannot be removed; name its entries")
-        matches = {match for name in names
-                   for match in (self.expand_path(name) if self._is_pattern(name) else [name])}
-        for match in sorted(matches, reverse=True):
+        for match in reversed(self._matches(names)):
             if recursive:
                 self._remove_tree(match, maxdepth)
             else:
                 self.rm_file(match)
 
     def _is_pattern(self, path: str) -> bool:
-        return glob.has_magic(self._strip_protocol(path)) and not self.exists(path)
+        path = self._strip_protocol(path)
+        return glob.has_magic(path) and not self._is_link(path) and not self.exists(path)
 
     def _remove_tree(self, path: str, depth: int | None) -> None:
         if not self.connection.stat(path, follow_symlinks=False).is_dir:
@@ -191,6 +239,19 @@ class CairnFileSystem(AbstractFileSystem):  # type: ignore[misc]
         for name in self.connection.listdir(path) if depth != 0 else ():
             self._remove_tree(posixpath.join(path, name), depth and depth - 1)
         self.rmdir(path)
+
+    def copy(self, path1: Any, path2: Any, *arguments: Any, **kwargs: Any) -> None:
+        super().copy(*self._as_pair(path1, path2, self.isdir), *arguments, **kwargs)
+
+    def get(self, rpath: Any, lpath: Any, *arguments: Any, **kwargs: Any) -> None:
+        super().get(*self._as_pair(rpath, lpath, os.path.isdir), *arguments, **kwargs)
+
+    def _as_pair(self, source: Any, target: Any, isdir: Any) -> tuple[Any, Any]:
+        """The base class copies whatever looks like a pattern into a directory."""
+        if (isinstance(source, str) and not isinstance(target, list) and glob.has_magic(source)
+                and self.isfile(source) and not str(target).endswith("/") and not isdir(target)):
+            return [source], [os.fspath(target)]
+        return source, target
 
     def cp_file(self, path1: str, path2: str, **kwargs: Any) -> None:
         if self.info(path1)["type"] == "directory":
@@ -204,7 +265,7 @@ class CairnFileSystem(AbstractFileSystem):  # type: ignore[misc]
             pairs = list(zip(path1, path2, strict=True))
         else:
             several = isinstance(path1, list) or self._is_pattern(path1)
-            sources = self.expand_path(path1) if several else [self._strip_protocol(path1)]
+            sources = self._matches(path1)
             inside = several or str(path2).endswith("/") or self.isdir(path2)
             pairs = [(source, posixpath.join(path2, posixpath.basename(source)) if inside else path2)
                      for source in sources]
@@ -227,8 +288,16 @@ class CairnFileSystem(AbstractFileSystem):  # type: ignore[misc]
         with self.open(path, **kwargs) as file:
             return bytes(file._fetch_range(*slice(start, end).indices(file.size)[:2]))
 
-    def pipe_file(self, path: str, value: _native.Data, *arguments: Any, **kwargs: Any) -> None:
-        super().pipe_file(path, _native.data(value), *arguments, **kwargs)  # checked before it truncates
+    def pipe_file(self, path: str, value: _native.Data, mode: str = "overwrite", **kwargs: Any) -> None:
+        content = _native.data(value)  # checked before it truncates
+        with self._open_with_parents(path, _writing(mode), **kwargs) as file:
+            file.write(content)
+
+    def _open_with_parents(self, path: str, mode: str, **kwargs: Any) -> Any:
+        with contextlib.suppress(FileNotFoundError):
+            return self.open(path, mode, **kwargs)
+        self.makedirs(self._parent(self._strip_protocol(path)), exist_ok=True)
+        return self.open(path, mode, **kwargs)
 
     def get_file(self, rpath: str, lpath: Any = None, *arguments: Any, **kwargs: Any) -> None:
         self._refuse_same_file(lpath, rpath)
@@ -236,9 +305,17 @@ class CairnFileSystem(AbstractFileSystem):  # type: ignore[misc]
             self.open(rpath).close()  # fsspec 2022 truncates the local file before it opens this one
         super().get_file(rpath, lpath, *arguments, **kwargs)
 
-    def put_file(self, lpath: Any, rpath: str, *arguments: Any, **kwargs: Any) -> None:
+    def put_file(self, lpath: Any, rpath: str, callback: Any = None, mode: str = "overwrite",
+                 **kwargs: Any) -> None:
         self._refuse_same_file(lpath, rpath)
-        super().put_file(lpath, rpath, *arguments, **kwargs)
+        if os.path.isdir(lpath):
+            return self.makedirs(rpath, exist_ok=mode != "create")
+        progress = Callback.as_callback(callback)
+        with open(lpath, "rb") as source, self._open_with_parents(rpath, _writing(mode), **kwargs) as target:
+            progress.set_size(os.fstat(source.fileno()).st_size)
+            while block := source.read(self.blocksize):
+                target.write(block)
+                progress.relative_update(len(block))
 
     def _refuse_same_file(self, lpath: Any, rpath: str) -> None:
         """The local path may be on a mount of the cluster."""
@@ -247,57 +324,23 @@ class CairnFileSystem(AbstractFileSystem):  # type: ignore[misc]
             if (remote.inode, remote.mtime_ns) == (local.st_ino, local.st_mtime_ns):
                 raise shutil.SameFileError(f"{lpath!r} and {rpath!r} are the same file")
 
-    def open(self, path: str, mode: str = "rb", *arguments: Any, **kwargs: Any) -> Any:
-        stream = super().open(path, mode, *arguments, **kwargs)
-        if "r" not in mode and "b" not in mode:
+    def open(self, path: str, mode: str = "rb", block_size: Any = None, cache_options: Any = None,
+             compression: str | None = None, **kwargs: Any) -> Any:
+        if compression and "b" in mode and "r" not in mode:
+            compression = get_compression(self._strip_protocol(path), compression)  # before it truncates
+            file = super().open(path, mode, block_size, cache_options, **kwargs)
+            return compressing(file, compression, mode[0])
+        stream = super().open(path, mode, block_size, cache_options, compression, **kwargs)
+        if "b" not in mode and stream.writable():
             _process.streams.add(stream)
         return stream
 
-    def _open(self, path: str, mode: str = "rb", **options: Any) -> "CairnFile":
-        if self.auto_mkdir and mode != "rb":
+    def _open(self, path: str, mode: str = "rb", **options: Any) -> Any:
+        if self.auto_mkdir and "r" not in mode:
             self.makedirs(self._parent(path), exist_ok=True)
+        if "+" in mode and options.get("autocommit", True):
+            return self.connection.open(self._strip_protocol(path), mode)
         return CairnFile(self, self._strip_protocol(path), mode, **options)
-
-
-class CairnFile(AbstractBufferedFile):  # type: ignore[misc]
-    """Holds the file open, so a reader keeps its content when another file is renamed over it."""
-
-    DEFAULT_BLOCK_SIZE = 1 << 20
-
-    def __init__(self, fs: CairnFileSystem, path: str, mode: str, autocommit: bool = True,
-                 quorum: Quorum | None = None, **options: Any) -> None:
-        if not autocommit:
-            fs.start_transaction()
-        if mode not in ("rb", "wb", "ab", "xb"):
-            raise NotImplementedError(f"mode {mode!r} is not available here; use fs.connection.open")
-        if mode == "rb":
-            self._file = fs.connection.open_raw(path, quorum=fs.quorum if quorum is None else quorum)
-            options["size"] = self._file.stat().size
-        else:
-            self._file = fs.connection.open_raw(path, mode)
-        super().__init__(fs, path, mode.replace("x", "w"), **options)
-        self.loc = self._file.tell()
-
-    def _fetch_range(self, start: int, end: int) -> bytes:
-        return self._file.pread(max(0, min(end, self.size) - start), start)
-
-    def write(self, data: Any) -> int:
-        """Passes the data on at once: the library has its own buffer."""
-        count = self._file.write(data)
-        self.loc += count
-        return count
-
-    def flush(self, force: bool = False) -> None:
-        self._file.flush()
-
-    def close(self) -> None:
-        if not self.closed:
-            with self._file:
-                super().close()
-
-    def __del__(self, exiting: Any = sys.is_finalizing) -> None:
-        if not exiting():  # see Handle.__del__
-            self.close()
 
 
 # An installed package is found through its entry point. This serves one that is only on PYTHONPATH.

@@ -4,3 +4,8 @@ foreach(name examples faults package)
   set_tests_properties(python_${name}_test PROPERTIES TIMEOUT 500 SKIP_RETURN_CODE 77 LABELS cluster
                                                       ENVIRONMENT "CAIRN_SANITIZE=${CAIRN_SANITIZE}")
 endforeach()
+if(NOT CAIRN_SANITIZE)
+  foreach(name fsspec interrupts)
+    cairn_pytest(python_${name}_test test_${name}.py TIMEOUT 500 LABELS cluster)
+  endforeach()
+endif()

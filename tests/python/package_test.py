@@ -164,8 +164,6 @@ def fsspec_reads_writes_and_moves(group):
     check.assertEqual(fs.cat_file("/fs/a/c", 2, -1), b"234")
     fs.connection.symlink("a", "/fs/link")
     fs.rm("/fs/link", recursive=True)
-    with check.assertRaises(NotImplementedError), fs.transaction:
-        fs.pipe("/fs/a/b", b"dropped")
     check.assertRaises(TypeError, fs.pipe, "/fs/a/b", "text")
     fs.connection.close()
     fs.get("/fs/a/b", str(local := group.directory / "local"))
@@ -184,7 +182,7 @@ def fsspec_refuses_what_would_lose_data(group):
     check.assertRaises(shutil.SameFileError, fs.get, "/set/a", str(mount / "set/a"))
     check.assertRaises(shutil.SameFileError, fs.put, str(mount / "set/a"), "/set/a")
     run("umount", mount)
-    fs.connection.symlink("private", "/set/link")
+    fs.connection.symlink(".", "/set/link")
     refused(errno.ELOOP, fs.copy, "/set", "/copy", True)
 
     fs.chmod("/set/private", 0o700)

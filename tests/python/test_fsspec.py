@@ -1,0 +1,130 @@
+"""The fsspec file system against the local one, and where it must promise more."""
+
+import os
+import random
+from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
+
+import cairn
+import fsspec
+import pytest
+from cairn.fs import CairnFileSystem
+
+
+@pytest.fixture
+def fs(servers):
+    return CairnFileSystem()
+
+
+@pytest.fixture
+def top(fs, tmp_path):
+    """A directory of this name is in both file systems."""
+    fs.makedirs(tmp_path)
+    return str(tmp_path)
+
+
+@pytest.mark.parametrize("mode", ["rb", "wb", "r+b", "w+b"])
+def test_open_files_behave_as_local_ones(fs, top, mode):
+    def trace(system, opener):
+        chance, path, seen = random.Random(1), f"{top}/50% größer #1", []
+        lengths = chance.choices([0, 9, 900, 65535, 200_000], [9, 9, 9, 1, 1], k=99)
+        system.pipe_file(path, b"\n".join(b"x" * length for length in lengths))
+        calls = [("seek", 700_000)]
+        calls += [("read", 3000), ("readline", 20), ("readline", 0), ("readline", 0)] * (mode != "wb")
+        calls += [("write", 3000), ("truncate", 900_000)] * (mode != "rb")
+        with opener(path, mode) as file:
+            for name, most in chance.choices(calls, k=300):
+                number = chance.randrange(most) if most else -1
+                argument = chance.randbytes(number) if name == "write" else number
+                seen.append((name, hash(getattr(file, name)(argument)), file.tell()))
+        return seen, hash(system.cat_file(path))
+
+    assert trace(fs, fs.open) == trace(fsspec.filesystem("file"), open)
+
+
+def test_an_exclusive_create_does_not_rest_on_a_look(fs, top):
+    fs.pipe_file(f"{top}/new/lock", b"first", mode="create")
+    with mock.patch.object(fs, "exists", return_value=False):
+        pytest.raises(FileExistsError, fs.pipe_file, f"{top}/new/lock", b"second", mode="create")
+        pytest.raises(FileExistsError, fs.put_file, __file__, f"{top}/new/lock", mode="create")
+    assert fs.cat(f"{top}/new/lock") == b"first"
+
+
+def test_a_name_that_exists_is_no_pattern(fs, top):
+    odd, plain = f"{top}/scan[1]", f"{top}/scan1"
+    fs.pipe({odd: b"odd", plain: b"plain"})
+    fs.copy(odd, f"{top}/copy")
+    fs.get(odd, f"{top}/local")
+    assert fs.cat(odd) == fs.cat(f"{top}/copy") == fsspec.filesystem("file").cat(f"{top}/local") == b"odd"
+    fs.mv([odd], f"{top}/done/")
+    assert fs.find(top) == [f"{top}/copy", f"{top}/done/scan[1]", plain]
+
+
+def test_searches_follow_links_and_removals_do_not(fs, top):
+    fs.pipe({f"{top}/set/new/part": b"new", f"{top}/archive/part": b"old"})
+    fs.connection.symlink("../archive", f"{top}/set/old")
+    fs.copy(f"{top}/set", f"{top}/copy", recursive=True)
+    assert fs.cat(f"{top}/copy/old/part") == b"old"
+    fs.connection.symlink("../set", f"{top}/archive/back")
+    assert fs.find(f"{top}/set") == [f"{top}/set/{name}" for name in ("new/part", "old/back", "old/part")]
+    fs.rm(f"{top}/set/*/part")
+    fs.rm(f"{top}/set", recursive=True)
+    assert fs.cat(f"{top}/archive/part") == b"old"
+
+
+def test_a_transaction_publishes_all_files_or_none(fs, top):
+    a, b = f"{top}/a", f"{top}/b"
+    fs.pipe(a, b"old")
+    fs.chmod(a, 0o600)
+    with pytest.raises(KeyError), fs.transaction:
+        fs.pipe({a: b"dropped", b: b"dropped"})
+        raise KeyError
+    with pytest.raises(cairn.Conflict), fs.transaction:
+        fs.pipe(b, b"dropped")
+        fs.pipe_file(a, b"taken", mode="create")
+    with pytest.raises(OSError, match="128"), fs.transaction:
+        fs.pipe({f"{top}/{number}": b"" for number in range(129)})
+    assert fs.ls(top) == [a]
+    with fs.transaction:
+        fs.pipe(a, b"new")
+        with fs.open(b, "w", compression="gzip") as file:
+            file.write("text")
+        assert fs.cat(a) == b"old" and not fs.exists(b)
+    assert fs.ls(top) == [a, b] and fs.cat(a) == b"new" and fs.info(a)["mode"] & 0o777 == 0o600
+    assert fs.open(b, "r", compression="gzip").read() == "text"
+
+
+def test_threads_share_a_connection_unless_their_umask_differs(fs):
+    def of_a_thread():
+        with ThreadPoolExecutor(1) as pool:
+            return pool.submit(CairnFileSystem, skip_instance_cache=True).result().connection
+
+    assert of_a_thread() is fs.connection
+    before = os.umask(0o177)
+    try:
+        assert of_a_thread() is not fs.connection
+    finally:
+        os.umask(before)
+
+
+def test_reading_a_growing_file_ends(fs, top):
+    with fs.open(f"{top}/log", "ab") as writer, fs.connection.open_raw(f"{top}/log") as reader:
+        plain_read = reader.read
+
+        def read(size):
+            assert writer.write(b"x") and writer.tell() < 100
+            return plain_read(size)
+
+        reader.read = read
+        assert reader.readall() == b"x"
+
+
+@pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
+def test_closing_a_compressed_file_needs_the_quorum(servers, top):
+    fs = CairnFileSystem(data_timeout=1)
+    files = [fs.open(f"{top}/{kind}", "w", compression=kind) for kind in ("gzip", "bz2", "xz")]
+    servers.kill("cs1", "cs2", "cs3")
+    for file in files:
+        with pytest.raises(OSError), file.detach() as binary:
+            binary.write(b"rows")
+    servers.cairn("up")
