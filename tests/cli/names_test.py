@@ -324,7 +324,7 @@ class Tour:
 
     def recovery(self):
         self.run("quarantine list")
-        self.run("quarantine export", "1", f"{NAME}.chunk", codes=(1,))
+        self.run("quarantine export", "1", f"{NAME}.chunk", shows=f"{NAME}.chunk")
         self.run("quarantine restore", "--all")
         self.run("quarantine approve", "--yes")
         self.run("feature-level")
