@@ -84,10 +84,13 @@ class CairnFile(AbstractBufferedFile):  # type: ignore[misc]
     def close(self) -> None:
         if not self.closed:
             self._window, self._incomplete = b"", True
-            with self._file:
-                if self._staged:
-                    self._file.fsync()
-                super().close()
+            try:
+                with contextlib.closing(self._file):
+                    if self._staged:
+                        self._file.fsync()
+                    super().close()
+            finally:
+                self._closed = True  # fsspec 2022 leaves it open after an error
             self._incomplete = False
 
     def publish_in(self, transaction: Transaction) -> None:

@@ -84,7 +84,6 @@ _PROTOTYPES: dict[str, tuple[Any, ...]] = {  # the result, then the arguments
     "connect": (c_int64, c_char_p, c_void_p),
     "cluster_id": (c_int, c_int64, c_void_p),
     "close": (c_int, c_int64),
-    "close_all": (None,),
     "stat": (c_int, *_AT, c_uint32, c_void_p),
     "list": (c_int64, *_AT, c_void_p),
     "mkdir": (c_int, *_AT, c_uint32),
@@ -134,6 +133,7 @@ def _functions() -> dict[str, Any]:
                           "or set CAIRN_LIBRARY to the path of libcairn.so.0") from None
     for name, function in functions.items():
         function.restype, *function.argtypes = _PROTOTYPES[name]
+    functions["close_all"] = getattr(library, "cairn_close_all", None)  # older libraries lack it
     return functions
 
 
@@ -152,7 +152,7 @@ def free(pointer: Any) -> None:
 
 
 def close_all_after_finalization() -> None:
-    if hasattr(ctypes, "pythonapi") and _functions.cache_info().currsize:
+    if hasattr(ctypes, "pythonapi") and _functions.cache_info().currsize and _functions()["close_all"]:
         ctypes.pythonapi.Py_AtExit(_functions()["close_all"])
 
 

@@ -9,7 +9,7 @@ import posixpath
 import weakref
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import IO, Any
+from typing import IO, Any, TypeVar
 
 from . import _native, _process
 from ._handle import Handle
@@ -18,6 +18,8 @@ from .feed import Watch
 from .files import Attributes, Chunk, File, Quorum, buffered
 from .records import Producer, Reader
 from .transactions import Transaction, Version, raw_version
+
+_Opened = TypeVar("_Opened")
 
 
 @dataclass(frozen=True)
@@ -89,6 +91,10 @@ class Connection:
 
     def _call(self, name: str, path: Path, *arguments: object) -> int:
         return self._session()._call(name, text(path), *arguments)
+
+    def _own(self, opened: _Opened) -> _Opened:
+        """For a subclass that cannot leave it to the end of the session to close things."""
+        return opened
 
     def close(self) -> None:
         """Also flushes and closes all that was opened through it."""
@@ -166,7 +172,7 @@ class Connection:
         self._call("set_times", path, *(times or (None, None)))
 
     def open_raw(self, path: Path, mode: str = "rb", *, quorum: Quorum = False, sync: bool = False) -> File:
-        return File(self._session(), path, mode, quorum, sync)
+        return self._own(File(self._session(), path, mode, quorum, sync))
 
     def open(self, path: Path, mode: str = "r", *, encoding: str = "utf-8", errors: str | None = None,
              newline: str | None = None, quorum: Quorum = False, sync: bool = False) -> IO[Any]:
@@ -205,10 +211,11 @@ class Connection:
 
     def producer(self, path: Path, *, create: bool = True, mode: int = 0o666, sync: bool = False) -> Producer:
         flags = flag(_native.CREATE, create) | flag(_native.SYNC, sync)
-        return Producer(self._call("producer_open", path, flags, _native.mode(mode)), self._handle)
+        return self._own(Producer(self._call("producer_open", path, flags, _native.mode(mode)), self._handle))
 
     def reader(self, path: Path, offset: int = 0) -> Reader:
-        return Reader(self._call("reader_open", path, _native.number("an offset", offset)), self._handle)
+        number = self._call("reader_open", path, _native.number("an offset", offset))
+        return self._own(Reader(number, self._handle))
 
     def transaction(self) -> Transaction:
         return Transaction(self._session)
@@ -233,4 +240,4 @@ class Connection:
 
     def watch(self, path: Path, since: str | None = None) -> Watch:
         """Changes at and below `path`, after the cursor `since` or from now."""
-        return Watch(self._call("watch_open", path, optional_text(since)), self._handle)
+        return self._own(Watch(self._call("watch_open", path, optional_text(since)), self._handle))

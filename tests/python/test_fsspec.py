@@ -9,6 +9,7 @@ import cairn
 import fsspec
 import pytest
 from cairn.fs import CairnFileSystem
+from cluster import wait_until
 
 
 @pytest.fixture
@@ -94,17 +95,25 @@ def test_a_transaction_publishes_all_files_or_none(fs, top):
     assert fs.open(b, "r", compression="gzip").read() == "text"
 
 
-def test_threads_share_a_connection_unless_their_umask_differs(fs):
+def test_threads_share_a_session_but_close_only_their_own_files(servers, top):
     def of_a_thread():
         with ThreadPoolExecutor(1) as pool:
-            return pool.submit(CairnFileSystem, skip_instance_cache=True).result().connection
+            return pool.submit(CairnFileSystem, name="shared", skip_instance_cache=True).result()
 
-    assert of_a_thread() is fs.connection
+    one, other = of_a_thread(), of_a_thread()
+    assert servers.cairn("session", "list").count("shared") == 1
+    with one.open(f"{top}/one", "wb") as closed, other.open(f"{top}/other", "wb") as kept:
+        one.connection.close()
+        pytest.raises(OSError, closed.write, b"x")
+        assert kept.write(b"x") == 1
     before = os.umask(0o177)
-    try:
-        assert of_a_thread() is not fs.connection
-    finally:
-        os.umask(before)
+    private = of_a_thread()
+    os.umask(before)
+    private.touch(f"{top}/private")
+    assert private.info(f"{top}/private")["mode"] & 0o777 == 0o600
+    other.connection.close()
+    private.connection.close()
+    assert wait_until(lambda: "shared" not in servers.cairn("session", "list"), 20)
 
 
 def test_reading_a_growing_file_ends(fs, top):
@@ -119,7 +128,6 @@ def test_reading_a_growing_file_ends(fs, top):
         assert reader.readall() == b"x"
 
 
-@pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
 def test_closing_a_compressed_file_needs_the_quorum(servers, top):
     fs = CairnFileSystem(data_timeout=1)
     files = [fs.open(f"{top}/{kind}", "w", compression=kind) for kind in ("gzip", "bz2", "xz")]
