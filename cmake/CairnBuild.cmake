@@ -26,6 +26,11 @@ if(CAIRN_SANITIZE)
   target_link_libraries(cairn_flags INTERFACE $<TARGET_OBJECTS:cairn_sanitizer_defaults>)
   # What no sanitizer sees: v[i] beyond the size but within the capacity, front() of nothing, the value of an empty optional.
   target_compile_definitions(cairn_flags INTERFACE _GLIBCXX_ASSERTIONS)
+  if(CAIRN_SANITIZE MATCHES thread)
+    # With gcc's macro, protobuf's headers add members to every map field, which the installed library lacks.
+    target_compile_options(cairn_flags INTERFACE -U__SANITIZE_THREAD__)
+    target_compile_definitions(cairn_flags INTERFACE CAIRN_THREAD_SANITIZER _GLIBCXX_TSAN=1)
+  endif()
   if(CMAKE_BUILD_TYPE STREQUAL "Release")  # scripts/sanitize
     # Calls and traps in place of inlined checks and messages save a fifth of the compile time.
     target_compile_options(cairn_flags INTERFACE

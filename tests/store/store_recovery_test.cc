@@ -16,7 +16,7 @@ namespace fs = std::filesystem;
 using replication::ReplicaInfo;
 
 TEST_F(StoreRecoveryTest, AKilledProcessLosesNothingThatWasApplied) {
-#ifdef __SANITIZE_THREAD__
+#ifdef CAIRN_THREAD_SANITIZER
   GTEST_SKIP() << "the thread sanitizer does not follow the threads of a forked process";
 #endif
   int applied[2];

@@ -20,7 +20,7 @@
 #define CAIRN_IF_ASAN(...)
 #endif
 
-#if defined(__SANITIZE_THREAD__) || CAIRN_HAS_FEATURE(thread_sanitizer)
+#ifdef CAIRN_THREAD_SANITIZER
 #include <sanitizer/tsan_interface.h>
 #define CAIRN_IF_TSAN(...) __VA_ARGS__
 #else
