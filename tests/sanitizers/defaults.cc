@@ -23,6 +23,7 @@ const char* __tsan_default_suppressions() {
       "race:libgrpc++.so\n"
       "race:libabsl_\n"
       "race:libupb.so\n"
+      "race:libprotobuf.so\n"
       "race:^grpc::\n"
       "race:^grpc_core::\n"
       "race:^google::protobuf::\n"
@@ -37,8 +38,10 @@ const char* __tsan_default_suppressions() {
       // remove_all opens directories with openat, which gcc 12 does not know. So closing one seems to race with the accept that had the same
       // descriptor number before, if gRPC closed that connection.
       "race:closedir$\n"
+      "race:httplib::Server::listen_internal\n"  // likewise its accept
       // RocksDB's IncBackgroundThreadsIfNeeded unlocks by a tail call, so the unlock seems ours while its lock is ignored above.
       "mutex:IndexDb::Open\n"
+      "mutex:DigestResponse::\n"  // and so do the map fields of protobuf
       // gcc 12 does not know pthread_mutex_clocklock, by which a timed_mutex is taken.
       "mutex:std::timed_mutex::unlock\n";
 }
