@@ -64,6 +64,9 @@ struct ClientOptions {
   // Compress file data between this client and chunkservers that can, where it shrinks.
   bool compress = false;
   std::string version;  // of the program, shown to administrators
+  // For programs that may be killed: others then wait for a fraction of a second, not for a lease term. The price is
+  // frequent renewals while the client is in use, and no reads or writes while the master is away.
+  bool brief_leases = false;
 };
 
 class ChangeFeed;    // client/feed/change_feed.h

@@ -16,6 +16,7 @@ enum class ServiceRule : uint8_t {
   // Client: how long leases may be used, and what a lease that ends takes along.
   kCountFromSending,       // a term is counted from sending the renewal, not from its answer (lease_term.h)
   kLeaseMargin,            // the client ends its term early, the master ends it late: clocks differ
+  kBriefTermIsKept,        // a client that promised a brief term keeps to it, whatever its socket seems to be (lease_term.h)
   kRecallDropsCache,       // what was cached under a lease goes with it (lease_cache.cc)
   kReturnedStaysReturned,  // a lease that was given back does not come to life with a late reply (lease_cache.cc)
   kForgetfulMasterEndsReads,  // a master that forgot what it had answered ends what was cached (lease_cache.cc, session_messages.cc)
@@ -51,6 +52,7 @@ enum class ServiceRule : uint8_t {
   kWriterKeepsToItsEpochs,  // a writer whose lease was revoked cannot use a later writer's epoch (layout_cache.cc, read_op.cc)
   kStalledRelayIsReplaced,  // payloads go another way when their relay makes no progress (relay_sender.cc)
   kRecordIsSoughtFirst,     // a record with an unknown outcome is sent again only if the file lacks it (record_appender.cc)
+  kTrimmedIsUndecided,      // nor is it sent again if its place was trimmed meanwhile (record_appender.cc)
   kTransactionRecalls,      // a transaction recalls the leases on what it compares or changes (transaction_op.cc)
   kCreditIsCounted,         // quota credit that one writer holds is not granted to another (credit_table.cc)
 };

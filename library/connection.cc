@@ -157,6 +157,7 @@ cairn_handle cairn_connect(const char* masters, const cairn_options* options) {
     }
     client::ClientOptions versioned = chosen;
     versioned.version = cairn::BuildVersion();
+    versioned.brief_leases = true;
     CAIRN_ASSIGN_OR_RETURN(auto connected, client::Client::Connect(versioned));
     return HandleTable::Get().Add(std::make_unique<Connection>(std::move(connected), ThisUser()));
   });

@@ -37,7 +37,8 @@ SessionOptions SessionOptionsOf(const ClientParts& parts) {
           .connect_timeout_ms = parts.options.connect_timeout_ms,
           .as_administrator = parts.options.as_administrator,
           .admin_token = parts.options.admin_token,
-          .rules = parts.service_rules};
+          .rules = parts.service_rules,
+          .brief_leases = parts.options.brief_leases};
 }
 
 WriteBack::Options WriteBackOptions(const ClientParts& parts) {

@@ -92,7 +92,7 @@ Result<size_t> ReadOps::ReadFile(OpenHandle& handle, uint64_t offset, std::span<
     result = ReadWhileLeased(*cache_, *file, [&] {
       Result<size_t> read = quorum != nullptr ? file->data->ReadByQuorum(offset, buffer, *quorum)
                                               : file->data->Read(offset, buffer);
-      lapsed = !session_->LeasesValid();
+      lapsed = read.ok() && !session_->ConfirmLeases();
       return read;
     });
     // Not everything that is read is looked at by a chunkserver, which would know of a newer stamp: who was

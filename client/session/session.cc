@@ -70,8 +70,22 @@ Status Session::Start() {
                                               std::to_string(options_.connect_timeout_ms) + " ms");
 }
 
+void Session::SeekLeader(std::unique_lock<std::mutex>& lock) {
+  constexpr auto kFailover = milliseconds(8'000);
+  const uint64_t before = term_.last_sent();
+  const SteadyTime deadline = steady_clock::now() + kFailover;
+  while (answered_renewal_ <= before && refused_.ok() && !TermIsOver() && steady_clock::now() < deadline && !ThreadInterrupted()) {
+    renew_now_ = true;
+    keeper_wake_.notify_all();
+    changed_.wait_for(lock, kPoll);
+  }
+}
+
 void Session::Stop(bool goodbye) {
+  // A new leader that hears no goodbye keeps everybody waiting for a whole term.
+  const bool may_fail_over = goodbye && options_.brief_leases && finder_.directory().log_id() != 0;
   std::unique_lock lock(mu_);
+  if (may_fail_over && !stopping_) SeekLeader(lock);
   if (goodbye && ready_ && !stopping_) {
     auto message = std::make_shared<proto::ClientMessage>();
     message->mutable_goodbye();
@@ -176,6 +190,7 @@ Result<Session::Ticket> Session::Begin(proto::Request request, const CallOptions
   Ticket ticket;
   ticket.call_ = call;
   if (ready_) {
+    if (BriefTermIsDue()) EnqueueRenew(steady_clock::now());  // so that the reply's leases can be used
     queue_.push_back({call->message, call});
     Drain(lock);
   }
@@ -273,6 +288,19 @@ void Session::Drain(std::unique_lock<std::mutex>& lock) {
   }
   writing_ = false;
   changed_.notify_all();
+}
+
+int64_t Session::ValidUntilNanos() const {
+  if (!options_.brief_leases) return term_.valid_until_ns();
+  leases_used_.store(true, std::memory_order_relaxed);
+  return std::min(term_.valid_until_ns(), term_.brief_until_ns());
+}
+
+bool Session::ConfirmLeases() { return LeasesValid() || (options_.brief_leases && !Away() && WaitLeasesValid(2'000).ok()); }
+
+bool Session::BriefTermIsDue() const {
+  return options_.brief_leases && !term_.waiting() &&
+         term_.brief_until_ns() - clock_->NowNanos() < term_.brief_ms() * kNanosPerMilli / 2;
 }
 
 Status Session::WaitLeasesValid(int64_t timeout_ms) {

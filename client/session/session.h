@@ -60,6 +60,7 @@ struct SessionOptions {
   int64_t standby_check_ms = 15'000;
   size_t max_outstanding = 4'096;  // requests without a reply; callers wait beyond it
   ServiceRules rules;
+  bool brief_leases = false;
 };
 
 struct ResumeClaims {
@@ -139,11 +140,13 @@ class Session {
   uint64_t newest_index() const { return newest_index_.load(); }
 
   // Until when leases may be used, on the clock given.
-  int64_t ValidUntilNanos() const { return term_.valid_until_ns(); }
+  int64_t ValidUntilNanos() const;
   bool LeasesValid() const { return clock_->NowNanos() < ValidUntilNanos(); }
+  // The same after work that may have outlasted a brief term, which it renews. The caller then checks that it still has its lease.
+  bool ConfirmLeases();
   // These take no lock. Away: disconnected, a renewal is overdue, or the leases have lapsed.
   bool Connected() const { return ready_; }
-  bool Away() const { return !ready_ || renewal_overdue_ || !LeasesValid(); }
+  bool Away() const { return !ready_ || renewal_overdue_ || TermIsOver(); }
   // Counts Notice.fork_advancing.
   uint64_t fork_advances() const { return fork_advances_; }
   // Waits until leases may be used again (or were lost and a new session began).
@@ -210,6 +213,10 @@ class Session {
   // With mu_ held. The keeper cannot give up a dead stream while it is itself blocked in writing to it.
   void CancelBlockedWrite();
   void EnqueueRenew(SteadyTime now);
+  bool TermIsOver() const { return clock_->NowNanos() >= term_.valid_until_ns(); }
+  bool BriefTermIsDue() const;
+  // Waits a little for a leader that answers.
+  void SeekLeader(std::unique_lock<std::mutex>& lock);
   std::string OutageSuffixLocked() const;
   Result<proto::Reply> Await(std::unique_lock<std::mutex>& lock, const std::shared_ptr<Pending>& call,
                              SteadyTime deadline);
@@ -237,6 +244,7 @@ class Session {
   std::atomic<uint32_t> lost_commands_{0};
   std::atomic<uint64_t> answered_renewal_{0};
   std::atomic<bool> renewal_overdue_{false};
+  mutable std::atomic<bool> leases_used_{false};  // since the last renewal
 
   // Owned by the reader:
   proto::MasterMessage incoming_;

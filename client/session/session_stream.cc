@@ -216,6 +216,7 @@ void Session::Established(const std::shared_ptr<MasterStream>& stream, const pro
   next_renewal_ = steady_clock::now() + milliseconds(renewal_ms_);
   term_.Start(sent_ns, lease_ms_ * kNanosPerMilli);
   queue_.clear();
+  if (options_.brief_leases) EnqueueRenew(steady_clock::now());
   const auto request = [&](const std::shared_ptr<Pending>& call) {
     if (call->done) return;
     call->sent_again = call->written;
@@ -353,6 +354,8 @@ void Session::EnqueueRenew(SteadyTime now) {
   auto message = std::make_shared<proto::ClientMessage>();
   if (!term_.waiting()) oldest_renewal_ = now;
   message->mutable_renew()->set_number(term_.Sent(clock_->NowNanos()));
+  if (options_.brief_leases) message->mutable_renew()->set_brief_term_ms(static_cast<uint32_t>(term_.brief_ms()));
+  leases_used_ = false;
   for (const std::string& address : finder_.Unreached()) message->mutable_renew()->add_unreached_masters(address);
   queue_.push_back({std::move(message), nullptr});
   next_renewal_ = now + milliseconds(renewal_ms_);
@@ -365,7 +368,7 @@ void Session::KeeperMain() {
     const auto now = steady_clock::now();
     renewal_overdue_ = term_.waiting() && now - oldest_renewal_ > milliseconds(lease_ms_ / 5);
     if (ready_) {
-      if (now >= next_renewal_ || (renew_now_ && !term_.waiting())) EnqueueRenew(now);
+      if (now >= next_renewal_ || (renew_now_ && !term_.waiting()) || (leases_used_ && BriefTermIsDue())) EnqueueRenew(now);
       if (!queue_.empty()) Drain(lock);
       // A master that answers nothing for 40 % of a lease is given up while there is time to find another
       // one.
@@ -377,7 +380,8 @@ void Session::KeeperMain() {
       stream_->Cancel();  // connected, but hello is not answered
     }
     if (stopping_) break;
-    const auto next = ready_ ? std::min(next_renewal_, now + milliseconds(250)) : now + milliseconds(100);
+    const auto pause = milliseconds(options_.brief_leases ? LeaseTerm::kBriefTermMs / 3 : 250);
+    const auto next = ready_ ? std::min(next_renewal_, now + pause) : now + milliseconds(100);
     keeper_wake_.wait_until(lock, next);
   }
 }

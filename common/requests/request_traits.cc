@@ -148,9 +148,9 @@ RequestTraits TraitsOf(const proto::Request& r) {
     case Op::kTransaction:
       return {kTransactionOp, kInDoubt, kOwnRule, kHandlerDecides, {}, kMutates};
     case Op::kFeed:  // the operation checks the path at every step
-      return {kFeedOp, kInDoubt, kNoRight, kAllowed, {}, 0};
+      return {kFeedOp, kInDoubt, kNoRight, kAllowed, {}, kMetered};
     case Op::kCompare:  // the operation checks the file
-      return {kCompareOp, kResend, kNoRight, kAllowed, {}, 0};
+      return {kCompareOp, kResend, kNoRight, kAllowed, {}, kMetered};
 
     case Op::OP_NOT_SET:
       break;

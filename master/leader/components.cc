@@ -80,7 +80,7 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
           {options, time, timers, pipeline, events, servers, sessions, leases, broker, contests, file_locks}),
       tail({options, log, time, pipeline, meta, sessions}),
       lifecycle({options, time, scheduler, outbox, pipeline, meta, events, sessions, leases, file_locks, tail,
-                 courtesy}),
+                 courtesy, timers}),
       gate(&pipeline, &servers, identity.cluster_id, options.rules),
       restore_report(&pipeline,
                      [this](InodeId inode, FileChange change) {

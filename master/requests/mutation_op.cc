@@ -23,6 +23,7 @@
 #include "master/sessions/session_registry.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/contains.h"
+#include "master/state/feed_log.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
 #include "master/state/shown_ids.h"
@@ -43,6 +44,15 @@ bool LeavesWhiteout(const proto::Request& request) { return (request.rename().fl
 bool RemovesNoFile(const MetaReader& reader, const proto::Request& request) {
   if (request.has_rename()) return !LoadDentry(reader, InodeId(request.rename().new_parent()), request.rename().new_name());
   return request.has_link() || request.has_set_xattr() || request.has_remove_xattr() || (request.has_set_attr() && !request.set_attr().has_size());
+}
+
+// Whether the feed would announce the file's size. Not for requests that the answer to a recall waits for.
+bool AnnouncesSize(const MetaReader& reader, const proto::Request& request, InodeId inode) {
+  const proto::SetAttrOp& op = request.set_attr();
+  const bool plain = request.has_rename() || (RemovesNoFile(reader, request) && !op.has_mtime() && !op.mtime_now());
+  if (!plain || !AnyFeedIsStored(reader)) return false;
+  const Result<proto::InodeRecord> record = LoadInode(reader, inode);
+  return record.ok() && FeedOf(reader, record->volume());
 }
 
 // The directory whose snapshots may take over the name that the request frees; otherwise none.
@@ -177,7 +187,12 @@ bool MutationOp::Unimpeded(const Effects& effects, Status* failure) {
     free = false;
     impeded_[inode] = deleting;
   }
-  return free || !StillImpeded();
+  if (!free && StillImpeded()) return false;
+  // The size on record lags behind the sender's own writes.
+  return std::ranges::all_of(effects.inodes, [&](InodeId inode) {
+    return Contains(effects.last_name_gone, inode) || !AnnouncesSize(deps_.meta, request_, inode) ||
+           deps_.broker.OthersAtMost(inode, SessionId(), LeaseMode::kRead, false, id);
+  });
 }
 
 // Whether others have not given back yet what was in the way. It waits at all of these: who reads there all the time would have the one again

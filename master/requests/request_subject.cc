@@ -3,6 +3,8 @@
 #include "common/requests/request_traits.h"
 #include "master/requests/transaction_request.h"
 #include "master/state/volumes.h"
+#include "proto/cairn/compare.pb.h"
+#include "proto/cairn/feed.pb.h"
 
 namespace cairn::master {
 namespace {
@@ -15,7 +17,16 @@ uint64_t SubjectIfFlagged(const proto::Request& request, RequestTraits::Flag fla
 
 }  // namespace
 
-uint64_t PayingInode(const proto::Request& request) {
+uint64_t PayingInode(const InodeAccess& access, const proto::Request& request) {
+  // Their operations check the rights only later, and a stranger must not use up a volume's limit.
+  const auto if_visible = [&](uint64_t inode) { return access.Check(inode, Need::kSee).ok() ? inode : 0; };
+  if (proto::CompareRequest compare; request.has_compare() && compare.ParseFromString(request.compare()))
+    return if_visible(compare.inode());
+  if (proto::FeedRequest feed;
+      request.has_feed() && feed.ParseFromString(request.feed()) && feed.path().starts_with('/')) {
+    const auto volume = VolumeByName(access.meta, feed.path().substr(1, feed.path().find('/', 1) - 1));
+    return volume.ok() ? if_visible(volume->id()) : 0;
+  }
   return SubjectIfFlagged(request, RequestTraits::kMetered);
 }
 

@@ -5,6 +5,7 @@
 
 #include <cstdint>
 
+#include "master/sessions/inode_access.h"
 #include "master/sessions/lease_table.h"
 #include "proto/cairn/session.pb.h"
 
@@ -14,7 +15,7 @@ class MetaReader;
 
 // The inode whose volume pays for a request. 0 for what must never wait: requests that a client needs in
 // order to write back or return a lease, and locks, whose order matters.
-uint64_t PayingInode(const proto::Request& request);
+uint64_t PayingInode(const InodeAccess& access, const proto::Request& request);
 
 // The inode at whose VolumeGate a request waits. None for the way through "/" to another volume.
 InodeId GatedInode(const MetaReader& meta, const proto::Request& request);

@@ -119,7 +119,7 @@ void SessionHandshake::OnHello(const std::shared_ptr<SessionChannel>& channel, c
 }
 
 void SessionHandshake::OnClosed(const SessionChannel* channel) {
-  if (Session* session = deps_.sessions.FindByChannel(channel)) deps_.sessions.Detach(*session);
+  if (Session* session = deps_.sessions.FindByChannel(channel)) deps_.lifecycle.OnStreamClosed(*session);
   deps_.tail.Closed(channel);
 }
 

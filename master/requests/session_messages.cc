@@ -124,7 +124,7 @@ void SessionMessages::OnRequest(Session& session, proto::Request& request) {
   deps_.metrics.CountRequest(static_cast<int>(request.op_case()));
   if (request.has_capabilities()) return deps_.to_sessions.AnswerCapabilities(session, request);
   const uint64_t number = request.number();
-  const VolumeLimits::Cost cost = deps_.limits.Assess(session, request);
+  const VolumeLimits::Cost cost = deps_.limits.Assess(session, deps_.session_access.Of(session), request);
   const OperationId id = deps_.scheduler.StartOperation(deps_.requests.MakeOperation(session.id, std::move(request)));
   session.in_flight[number] = id;
   deps_.limits.Charge(cost, id);
@@ -139,6 +139,8 @@ void SessionMessages::OnRenew(Session& session, const proto::Renew& renew) {
   }
   if (!session.doomed.empty() && deps_.options.rules.Hold(ServiceRule::kEvictedIsNotRenewed)) return;
   deps_.sessions.Renew(session, deps_.time.now());
+  if (const int64_t brief_ns = renew.brief_term_ms() * kNanosPerMilli; brief_ns != 0)
+    session.brief_until_ns = std::max(session.brief_until_ns.value_or(0), deps_.time.now() + brief_ns + brief_ns / 32);
   proto::MasterMessage message;
   proto::RenewReply* reply = message.mutable_renew_reply();
   reply->set_number(renew.number());

@@ -29,7 +29,7 @@ namespace {
 
 bool StepNeedsNoSpace(const proto::TransactionStep& step) {
   return IsPrecondition(step) || step.kind() == proto::TransactionStep::UNLINK ||
-         step.kind() == proto::TransactionStep::RMDIR;
+         step.kind() == proto::TransactionStep::RMDIR || step.kind() == proto::TransactionStep::TRIM;
 }
 
 // By how much the command would raise the usage of each quota over `directories`. Changes nothing.

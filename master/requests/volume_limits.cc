@@ -52,9 +52,10 @@ void VolumeLimits::Reload() {
   std::erase_if(volumes_, [&](const auto& entry) { return !present.contains(entry.first); });
 }
 
-VolumeLimits::Cost VolumeLimits::Assess(Session& session, const proto::Request& request) {
+VolumeLimits::Cost VolumeLimits::Assess(Session& session, const InodeAccess& access,
+                                        const proto::Request& request) {
   if (volumes_.empty()) return {};
-  const InodeId inode(PayingInode(request));
+  const InodeId inode(PayingInode(access, request));
   if (!inode || inode == kRootInode) return {};  // every tenant passes through "/"
   const auto record = LoadInode(deps_.meta, inode);
   if (!record.ok()) return {};

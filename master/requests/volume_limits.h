@@ -13,6 +13,7 @@
 #include <optional>
 
 #include "master/runtime/timers.h"
+#include "master/sessions/inode_access.h"
 #include "master/sessions/session_registry.h"
 #include "proto/cairn/volumes.pb.h"
 
@@ -52,7 +53,7 @@ class VolumeLimits {
   // Reads the volumes: at the start of a term, and after each change.
   void Reload();
   // For an authorised request, before its operation starts.
-  Cost Assess(Session& session, const proto::Request& request);
+  Cost Assess(Session& session, const InodeAccess& access, const proto::Request& request);
   // Right after it has started.
   void Charge(const Cost& cost, OperationId operation);
   void Tick();

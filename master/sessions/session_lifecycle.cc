@@ -11,6 +11,7 @@
 #include "master/runtime/options.h"
 #include "master/runtime/round_clock.h"
 #include "master/runtime/scheduler.h"
+#include "master/runtime/timers.h"
 #include "master/sessions/courtesy.h"
 #include "master/sessions/file_locks.h"
 #include "master/sessions/inode_access.h"
@@ -88,6 +89,20 @@ void SessionLifecycle::EndExpiredSessions() {
       }
     }
   }
+}
+
+void SessionLifecycle::OnStreamClosed(Session& session) {
+  constexpr int64_t kReconnectNanos = 250 * kNanosPerMilli;
+  deps_.sessions.Detach(session);
+  if (!session.brief_until_ns) return;
+  const int64_t due_ns = std::max(*session.brief_until_ns, deps_.time.now() + kReconnectNanos);
+  if (due_ns >= session.expires_ns) return;
+  session.brief_until_ns = due_ns;
+  deps_.timers.At(due_ns, [this, id = session.id, due_ns] {
+    Session* gone = deps_.sessions.Find(id);
+    if (gone == nullptr || gone->channel != nullptr || gone->held || gone->brief_until_ns != due_ns) return;
+    if (MayLapse(*gone)) Lapse(*gone, "its connection closed without a goodbye");
+  });
 }
 
 bool SessionLifecycle::MayLapse(const Session& session) const {

@@ -21,6 +21,7 @@ class MetaReader;
 class Outbox;
 class RoundClock;
 class Scheduler;
+class Timers;
 struct CoreOptions;
 
 enum class SessionEnd : uint8_t {
@@ -43,6 +44,7 @@ class SessionLifecycle {
     FileLocks& file_locks;
     const LogTail& tail;
     Courtesy& courtesy;
+    Timers& timers;
   };
 
   explicit SessionLifecycle(const Deps& deps) : deps_(deps) {}
@@ -56,6 +58,8 @@ class SessionLifecycle {
 
   void EndSession(Session& session, SessionEnd end, const std::string& reason);
   void EndExpiredSessions();
+  // A session with a brief term lapses soon, unless its client comes back.
+  void OnStreamClosed(Session& session);
   // Closes its stream and abandons its requests.
   void Disconnect(Session& session, const Status& why);
   // Ends the session, without a lapse, as soon as its client has stopped using its leases.

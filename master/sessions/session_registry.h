@@ -61,6 +61,7 @@ struct Session {
   bool overdrawn = false;        // it wrote more than its credit
   // See courtesy.h.
   bool may_lapse = false;
+  std::optional<int64_t> brief_until_ns;  // see Renew.brief_term_ms
   bool courtesy = false;           // it has lapsed, and ends at expires_ns
   uint64_t lapse = 0;              // as in SessionRecord
   uint64_t unconfirmed_since = 0;  // as in SessionRecord
