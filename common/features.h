@@ -59,7 +59,8 @@ inline constexpr uint32_t kReplicatedFeatureLevel = 3;  // several masters may s
 inline constexpr uint32_t kTenantFeatureLevel = 4;      // security, volumes, usage totals and quotas
 inline constexpr uint32_t kSnapshotFeatureLevel = 5;    // snapshots, clones and mirrors
 inline constexpr uint32_t kLibraryFeatureLevel = 6;     // transactions and the change feed
-inline constexpr uint32_t kSharingFeatureLevel = 7;     // forks that share blocks, holds, snapshot quotas
+inline constexpr uint32_t kSharingFeatureLevel =
+    7;  // forks that share blocks, holds, snapshot quotas, queues
 inline constexpr uint32_t kMaxFeatureLevel = 7;
 
 // The level in a greeting. The first release sends none.

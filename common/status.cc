@@ -66,6 +66,8 @@ constexpr CodeRow kCodes[] = {
     {StatusCode::kCapabilityExpired, "capability_expired", EACCES},
     {StatusCode::kConflict, "conflict", EAGAIN},
     {StatusCode::kCursorExpired, "cursor_expired", ESTALE},
+    {StatusCode::kTrimmed, "trimmed", ESTALE},
+    {StatusCode::kSealed, "sealed", ESHUTDOWN},
 };
 
 const CodeRow* FindRow(uint32_t value) {

@@ -77,6 +77,8 @@ enum class StatusCode : uint16_t {
   kCapabilityExpired = 60,   // a chunkserver wants a fresh capability: get one and ask again
   kConflict = 61,            // EAGAIN: a precondition of a transaction does not hold; nothing has changed
   kCursorExpired = 62,       // ESTALE: the change feed no longer has what follows the cursor
+  kTrimmed = 63,             // ESTALE: a record file no longer has the offset
+  kSealed = 64,              // ESHUTDOWN: a record file takes no more records
 };
 
 // Stable lower-case name of a code, for example "no_quorum".

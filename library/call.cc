@@ -5,6 +5,7 @@
 
 #include <array>
 #include <cerrno>
+#include <chrono>
 #include <cstring>
 #include <exception>
 #include <new>
@@ -19,6 +20,20 @@ constexpr size_t kMaxTextBytes = 4096;
 
 // Of fixed size, so that running out of memory can be reported.
 thread_local std::array<char, 2048> last_error{};
+
+struct CancelRule {
+  const volatile int* flag = nullptr;
+  int64_t limit_ms = 0;
+  std::chrono::steady_clock::time_point deadline;  // of the present call
+  bool fired = false;
+};
+thread_local CancelRule cancel_rule;
+
+bool CallIsCancelled() {
+  CancelRule& rule = cancel_rule;
+  return rule.fired |= (rule.flag != nullptr && __atomic_load_n(rule.flag, __ATOMIC_RELAXED) != 0) ||
+                       (rule.limit_ms > 0 && std::chrono::steady_clock::now() >= rule.deadline);
+}
 
 int Fail(int error, std::string_view message) noexcept {
   size_t length = 0;
@@ -50,6 +65,8 @@ int ErrorNumber(StatusCode code) {
       return CAIRN_EUNKNOWN;
     case StatusCode::kCursorExpired:
       return CAIRN_EEXPIRED;
+    case StatusCode::kTrimmed:
+      return CAIRN_ETRIMMED;
     case StatusCode::kWouldBlock:
       return EBUSY;
     case StatusCode::kResourceExhausted:
@@ -76,7 +93,8 @@ int Outcome(const Status& status) {
   const int error = ErrorNumber(status.code());
   std::string message = EscapeLine(status.message());
   if (message.empty() || message.ends_with(": ")) message += std::generic_category().message(error);
-  if (status.code() == StatusCode::kInterrupted) message += " (the handle was closed during the call)";
+  if (status.code() == StatusCode::kInterrupted && !cancel_rule.fired)
+    message += " (the handle was closed during the call)";
   return Fail(error, message);
 }
 
@@ -93,6 +111,16 @@ int OutcomeOfException() noexcept {
   } catch (...) {
     return Fail(EIO, "internal error");
   }
+}
+
+client::InterruptScope CancelScope() {
+  cancel_rule.fired = false;
+  cancel_rule.deadline = std::chrono::steady_clock::now() + std::chrono::milliseconds(cancel_rule.limit_ms);
+  return client::InterruptScope(CallIsCancelled);
+}
+
+Status CheckNotCancelled() {
+  return CallIsCancelled() ? Status(StatusCode::kInterrupted, "interrupted") : Status::Ok();
 }
 
 NoCancellation::NoCancellation() { pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &before_); }
@@ -141,3 +169,7 @@ Status AtPath(const Status& status, const std::string& path) {
 }  // namespace cairn::library
 
 const char* cairn_last_error(void) { return cairn::library::last_error.data(); }
+
+void cairn_cancel_when(const volatile int* flag, int64_t limit_ms) {
+  cairn::library::cancel_rule = {.flag = flag, .limit_ms = cairn::library::TimeoutArgument(limit_ms)};
+}

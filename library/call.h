@@ -34,11 +34,16 @@ class NoCancellation {
   int before_ = 0;
 };
 
+// Applies cairn_cancel_when to the waits of one call, and to long work that does not wait.
+client::InterruptScope CancelScope();
+Status CheckNotCancelled();
+
 // `body` returns a Status, a Result<int> or a Result<int64_t>.
 template <typename Body>
 auto Call(const Body& body) noexcept -> decltype(Outcome(body())) {
   const NoCancellation no_cancellation;
   try {
+    const client::InterruptScope cancellable = CancelScope();
     return Outcome(body());
   } catch (...) {
     return OutcomeOfException();

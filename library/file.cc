@@ -128,6 +128,7 @@ Result<size_t> File::Read(uint64_t offset, std::span<std::byte> buffer) {
   CAIRN_RETURN_IF_ERROR(CheckRange(offset, buffer.size()));
   size_t done = 0;
   while (done < buffer.size()) {
+    if (done != 0) CAIRN_RETURN_IF_ERROR(CheckNotCancelled());
     const auto piece = buffer.subspan(done, std::min(buffer.size() - done, kPieceBytes));
     CAIRN_ASSIGN_OR_RETURN(const size_t got, Has(kQuorumFlags) ? ReadByQuorum(offset + done, piece)
                                                                : client_.Read(handle_, offset + done, piece));
@@ -163,6 +164,7 @@ Status File::Write(uint64_t offset, std::span<const std::byte> data) {
     CAIRN_RETURN_IF_ERROR(client_.Write(handle_, offset, piece).status());
     offset += piece.size();
     data = data.subspan(piece.size());
+    if (!data.empty()) CAIRN_RETURN_IF_ERROR(CheckNotCancelled());
   }
   return Status::Ok();
 }
@@ -179,6 +181,7 @@ Result<int64_t> File::CopyFrom(File& source) {
   CAIRN_RETURN_IF_ERROR(Truncate(0));
   uint64_t done = 0;
   while (done < attr.size) {
+    if (done != 0) CAIRN_RETURN_IF_ERROR(CheckNotCancelled());
     CAIRN_ASSIGN_OR_RETURN(const uint64_t copied,
                            client_.CopyRange(source.handle_, done, handle_, done, attr.size - done));
     if (copied == 0) break;

@@ -20,6 +20,7 @@ namespace {
 static_assert(CAIRN_MAX_RECORD_BYTES == client::kMaxRecordBytes);
 static_assert(CAIRN_MAX_BATCH_RECORDS == client::kMaxBatchRecords);
 static_assert(CAIRN_MAX_BATCH_BYTES == client::kMaxBatchBytes);
+static_assert(CAIRN_START == client::kRecordsStart && CAIRN_END == client::kRecordsEnd);
 
 struct Producer final : Object {
   static constexpr std::string_view kKind = "a producer";
@@ -36,6 +37,20 @@ struct Reader final : Object {
 
   Exclusive<client::RecordReader> reader;
 };
+
+cairn_queue* ExportQueue(const client::QueueState& state) {
+  size_t bytes = sizeof(cairn_queue);
+  for (const client::ConsumerState& one : state.consumers)
+    bytes += sizeof(cairn_consumer) + one.name.size() + 1;
+  Block block(bytes);
+  auto* const queue = block.Array<cairn_queue>(1);
+  auto* next = block.Array<cairn_consumer>(state.consumers.size());
+  *queue = {state.start, state.end, state.sealed, state.consumers.size(), next};
+  for (const client::ConsumerState& one : state.consumers)
+    *next++ = {block.Text(one.name), one.offset, one.lag_bytes};
+  block.Release();
+  return queue;
+}
 
 Result<std::vector<std::string_view>> ImportBatch(const cairn_bytes* records, size_t count) {
   CAIRN_RETURN_IF_ERROR(CheckBuffer(records, count, "records"));
@@ -112,6 +127,65 @@ int cairn_reader_next(cairn_handle reader, int64_t timeout_ms, cairn_record** re
     **record = {next->offset, next->next_offset, block.Text(next->bytes), next->bytes.size()};
     block.Release();
     return 1;
+  });
+}
+
+int cairn_queue_status(cairn_handle cluster, const char* path, cairn_queue** queue) {
+  const void* const out = ClearResult(queue);
+  return CallOnPath(cluster, path, [&](Connection& c, const std::string& file) -> Status {
+    CAIRN_RETURN_IF_ERROR(CheckPointer(out, "queue"));
+    CAIRN_ASSIGN_OR_RETURN(const auto state, c.client().records()->Describe(c.caller(), file));
+    *queue = ExportQueue(state);
+    return Status::Ok();
+  });
+}
+
+int64_t cairn_trim(cairn_handle cluster, const char* path, int64_t before, int64_t older_than_seconds,
+                   int64_t keep_bytes, uint32_t flags) {
+  return CallOnPath(cluster, path, [&](Connection& c, const std::string& file) -> Result<int64_t> {
+    CAIRN_RETURN_IF_ERROR(CheckFlags(flags, CAIRN_CONSUMED | CAIRN_FORCE));
+    if (std::min({before, older_than_seconds, keep_bytes}) < -1)
+      return Status(StatusCode::kInvalidArgument, "a rule is negative; only -1 leaves it out");
+    const auto rule = [](int64_t given) { return given < 0 ? std::nullopt : std::optional<uint64_t>(given); };
+    const client::TrimOptions options{rule(before), rule(older_than_seconds), rule(keep_bytes),
+                                      (flags & CAIRN_CONSUMED) != 0, (flags & CAIRN_FORCE) != 0};
+    CAIRN_ASSIGN_OR_RETURN(const auto trimmed, c.client().records()->Trim(c.caller(), file, options));
+    return static_cast<int64_t>(trimmed.start);
+  });
+}
+
+int64_t cairn_seal(cairn_handle cluster, const char* path) {
+  return CallOnPath(cluster, path, [&](Connection& c, const std::string& file) -> Result<int64_t> {
+    CAIRN_ASSIGN_OR_RETURN(const uint64_t end, c.client().records()->Seal(c.caller(), file));
+    return static_cast<int64_t>(end);
+  });
+}
+
+cairn_handle cairn_consumer_open(cairn_handle cluster, const char* path, const char* name, uint64_t first,
+                                 cairn_advance* advance) {
+  return CallOnPath(cluster, path, [&](Connection& c, const std::string& file) -> Result<int64_t> {
+    CAIRN_RETURN_IF_ERROR(CheckPointer(advance, "advance"));
+    CAIRN_ASSIGN_OR_RETURN(const std::string consumer, TextArgument(name, "name"));
+    CAIRN_ASSIGN_OR_RETURN(auto opened,
+                           c.client().records()->OpenConsumer(c.caller(), file, consumer, first));
+    *advance = {opened.inode.value(), opened.reader->offset(), opened.reader->offset()};
+    return HandleTable::Get().Add(std::make_unique<Reader>(c, std::move(opened.reader)));
+  });
+}
+
+int64_t cairn_consumer_set(cairn_handle cluster, const char* path, const char* name, uint64_t offset) {
+  return CallOnPath(cluster, path, [&](Connection& c, const std::string& file) -> Result<int64_t> {
+    CAIRN_ASSIGN_OR_RETURN(const std::string consumer, TextArgument(name, "name"));
+    CAIRN_ASSIGN_OR_RETURN(const uint64_t set,
+                           c.client().records()->SetConsumer(c.caller(), file, consumer, offset));
+    return static_cast<int64_t>(set);
+  });
+}
+
+int cairn_consumer_remove(cairn_handle cluster, const char* path, const char* name) {
+  return CallOnPath(cluster, path, [&](Connection& c, const std::string& file) -> Status {
+    CAIRN_ASSIGN_OR_RETURN(const std::string consumer, TextArgument(name, "name"));
+    return c.client().records()->RemoveConsumer(c.caller(), file, consumer);
   });
 }
 

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cstring>
 #include <optional>
 #include <string>
 #include <vector>
@@ -23,7 +24,7 @@ using StepKind = client::TransactionStep::Kind;
 constexpr std::array kStepKinds = {
     StepKind::kRequireAbsent, StepKind::kRequireInode, StepKind::kRequireVersion, StepKind::kPut,
     StepKind::kMkdir,         StepKind::kSymlink,      StepKind::kLink,           StepKind::kRename,
-    StepKind::kUnlink,        StepKind::kRmdir};
+    StepKind::kUnlink,        StepKind::kRmdir,        StepKind::kAdvance};
 
 client::FileVersion ImportVersion(const cairn_version& version) {
   return {InodeId(version.inode), version.generation};
@@ -58,6 +59,17 @@ Result<client::TransactionStep> ImportStep(const cairn_step& given) {
   CAIRN_RETURN_IF_ERROR(CheckMode(step.mode.value_or(0)));
   if (given.kind == CAIRN_PUT) {
     CAIRN_ASSIGN_OR_RETURN(step.argument, ImportContent(given.data, given.size));
+  } else if (given.kind == CAIRN_ADVANCE) {
+    cairn_advance advance{};
+    if (given.data == nullptr || given.size != sizeof advance)
+      return Status(StatusCode::kInvalidArgument, "data and size must be those of a cairn_advance");
+    std::memcpy(&advance, given.data, sizeof advance);
+    if (advance.from > INT64_MAX)
+      return Status(StatusCode::kInvalidArgument, "`from` must be the consumer's offset");
+    CAIRN_ASSIGN_OR_RETURN(step.argument, TextArgument(given.target, "target"));
+    step.version.inode = InodeId(advance.inode);
+    step.from_offset = advance.from;
+    step.offset = advance.to;
   } else if (given.kind == CAIRN_SYMLINK) {
     CAIRN_ASSIGN_OR_RETURN(step.argument, TextArgument(given.target, "target"));
   } else if (given.kind == CAIRN_LINK || given.kind == CAIRN_RENAME) {

@@ -189,6 +189,12 @@ std::string StatusText(const proto::StatusResponse& status) {
   if (status.volumes_size() != 0) text += fmt::format("Volumes:  {} (cairn volume list)\n", status.volumes_size());
   text += SnapshotLines(status);
   if (status.feeds_size() != 0) text += fmt::format("Change feeds: {} (cairn feed status)\n", status.feeds_size());
+  if (status.consumers_size() != 0) {
+    const auto& last = *std::max_element(status.consumers().begin(), status.consumers().end(),
+                                         [](const auto& a, const auto& b) { return a.lag_bytes() < b.lag_bytes(); });
+    text += fmt::format("Consumers: {}, at most {} behind (cairn record status {})\n", status.consumers_size(),
+                        HumanBytes(last.lag_bytes()), Printable(last.path()));
+  }
   if (const proto::QuotaStatus& quotas = status.quotas(); quotas.count() != 0)
     text += fmt::format("Quotas:   {} set, {} full (cairn quota list)\n", quotas.count(), quotas.full());
   if (const proto::UsageCount& usage = status.quotas().usage(); usage.counting())

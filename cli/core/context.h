@@ -34,6 +34,7 @@ struct Context {
   std::string admin_token_file;  // --admin-token-file; empty: see FindAdminToken
   std::string identity;          // --identity; empty: see identity::KeyringOptions
   bool json = false;
+  bool brief_leases = false;  // of commands that run until somebody ends them
   bool compress = false;  // --compress, of the commands that move file data
 
   int exit_code = kExitOk;

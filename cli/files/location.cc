@@ -16,6 +16,7 @@ Result<client::Client*> Sessions::Get(const Location& location) {
   client::ClientOptions options;
   options.identity = context_.identity;
   options.compress = context_.compress;
+  options.brief_leases = context_.brief_leases;
   if (location.masters.empty()) {
     CAIRN_ASSIGN_OR_RETURN(options.masters, FindMasters(context_));
   } else {

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
+#include <chrono>
 #include <memory>
 #include <optional>
 #include <ostream>
@@ -16,8 +17,10 @@
 #include "cli/core/json_text.h"
 #include "cli/files/location.h"
 #include "cli/records/line_batches.h"
+#include "cli/records/queue_commands.h"
 #include "client/records/record_files.h"
 #include "client/records/record_storage.h"
+#include "client/transactions/transactions.h"
 #include "common/escape.h"
 #include "common/quantity.h"
 #include "common/terminal.h"
@@ -29,23 +32,16 @@ constexpr int64_t kRecordWaitMs = 500;
 
 struct RecordOperands {
   std::string path;
-  std::string from = "0";
+  std::string from = "start";
+  std::optional<std::string> consumer;
+  std::optional<std::string> limit;
+  bool no_commit = false;
   bool follow = false;
   bool sync = false;
   bool zero_terminated = false;
 
   char delimiter() const { return zero_terminated ? '\0' : '\n'; }
 };
-
-Result<ClusterPath> OpenRecordPath(const Context& context, Sessions& sessions, const std::string& argument) {
-  client::Caller caller = CurrentCaller();
-  caller.umask = ProcessUmask();
-  CAIRN_ASSIGN_OR_RETURN(const Location location, ParseChosenTarget(context, sessions, argument));
-  CAIRN_ASSIGN_OR_RETURN(client::Client* const session, sessions.Get(location));
-  if (session->records() == nullptr)
-    return Status(StatusCode::kNotSupported, "this client has no record files");
-  return ClusterPath{session, std::move(caller), location.path};
-}
 
 Status AppendInputLines(Context& context, client::RecordWriter& writer, char delimiter, uint64_t* stored) {
   LineBatches input(STDIN_FILENO, delimiter, writer.max_record_bytes());
@@ -96,13 +92,63 @@ void PrintRecord(Context& context, const client::Record& record, char delimiter)
   }
 }
 
-Status PrintRecords(Context& context, client::RecordReader& reader, const RecordOperands& operands) {
+// Commits a consumer's offset once its records have left the process.
+class PrintedOffset {
+ public:
+  PrintedOffset(Context& context, const ClusterPath& file, const client::Consumer& consumer,
+                const RecordOperands& operands)
+      : out_(*context.out),
+        file_(file),
+        reader_(*consumer.reader),
+        step_{.kind = client::TransactionStep::Kind::kAdvance,
+              .path = file.path,
+              .argument = operands.no_commit ? "" : operands.consumer.value_or(""),
+              .version = {consumer.inode},
+              .from_offset = reader_.offset()} {}
+
+  Status CommitIfDue() {
+    if (step_.argument.empty() || std::chrono::steady_clock::now() < due_) return Status::Ok();
+    const Status status = Commit();
+    due_ = std::chrono::steady_clock::now() + std::chrono::seconds(1);
+    return client::IsPassingTrouble(status) ? Status::Ok() : status;
+  }
+
+  Status Commit() {
+    if (step_.argument.empty() || !out_.flush().good()) return Status::Ok();
+    const DeferInterrupt for_a_known_outcome(DeferInterrupt::kForOneRequest);
+    while (in_doubt_ || step_.from_offset != reader_.offset()) {
+      if (!in_doubt_) step_.offset = reader_.offset();
+      Status status = file_.client->transactions()->Commit(file_.caller, {&step_, 1}, nullptr).status();
+      in_doubt_ |= status.code() == StatusCode::kMayHaveCommitted;
+      // The repeat of a commit that took effect conflicts with it.
+      if (!status.ok() && !(in_doubt_ && status.code() == StatusCode::kConflict)) return status;
+      in_doubt_ = false;
+      step_.from_offset = step_.offset;
+    }
+    return Status::Ok();
+  }
+
+ private:
+  std::ostream& out_;
+  const ClusterPath& file_;
+  const client::RecordReader& reader_;
+  client::TransactionStep step_;
+  bool in_doubt_ = false;
+  std::chrono::steady_clock::time_point due_;
+};
+
+Status PrintRecords(Context& context, client::RecordReader& reader, PrintedOffset& printed, uint64_t left,
+                    const RecordOperands& operands) {
   bool away = false;
-  while (context.out->good() && (operands.follow || !reader.caught_up())) {
+  while (left > 0 && context.out->good() && (operands.follow || !reader.caught_up())) {
+    CAIRN_RETURN_IF_ERROR(printed.CommitIfDue());
+    const client::InterruptScope interruptible(Interrupted);
+    if (Interrupted() && operands.consumer) return {StatusCode::kInterrupted, "interrupted"};
     if (Interrupted())
       return {StatusCode::kInterrupted, fmt::format("interrupted; continue with --from {}", reader.offset())};
     const auto next = reader.Next(operands.follow ? kRecordWaitMs : 0);
     if (next.code() == StatusCode::kInterrupted && Interrupted()) continue;
+    if (next.code() == StatusCode::kSealed) break;
     if (operands.follow && client::IsPassingTrouble(next.status())) {
       if (!std::exchange(away, true))
         PrintMessage(*context.err, "cairn", Describe(next.status()) + "; still trying");
@@ -111,6 +157,7 @@ Status PrintRecords(Context& context, client::RecordReader& reader, const Record
     CAIRN_RETURN_IF_ERROR(next.status());
     away = false;
     if (next->has_value()) {
+      --left;
       PrintRecord(context, **next, operands.delimiter());
       if (operands.follow) context.out->flush();
     } else if (!operands.follow || StandardOutputIsClosed()) {
@@ -121,14 +168,25 @@ Status PrintRecords(Context& context, client::RecordReader& reader, const Record
 }
 
 Status RunRecordRead(Context& context, const RecordOperands& operands) {
-  CAIRN_ASSIGN_OR_RETURN(const uint64_t from, ParseCount(operands.from, {.name = "--from"}));
+  CAIRN_ASSIGN_OR_RETURN(const uint64_t from, ParseRecordOffset(operands.from, "--from"));
+  CAIRN_ASSIGN_OR_RETURN(const uint64_t limit, operands.limit
+                                                   ? ParseCount(*operands.limit, {.name = "--limit"})
+                                                   : Result<uint64_t>(UINT64_MAX));
   Sessions sessions(context);
   CAIRN_ASSIGN_OR_RETURN(const ClusterPath file, OpenRecordPath(context, sessions, operands.path));
-  const client::InterruptScope interruptible(Interrupted);
-  CAIRN_ASSIGN_OR_RETURN(const auto reader, file.client->records()->OpenReader(file.caller, file.path, from));
-  Status status = PrintRecords(context, *reader, operands);
+  const client::InterruptScope interruptible(CopyInterrupted);
+  client::RecordFiles& records = *file.client->records();
+  client::Consumer source;
+  if (operands.consumer) {
+    CAIRN_ASSIGN_OR_RETURN(source, records.OpenConsumer(file.caller, file.path, *operands.consumer, from));
+  } else {
+    CAIRN_ASSIGN_OR_RETURN(source.reader, records.OpenReader(file.caller, file.path, from));
+  }
+  PrintedOffset printed(context, file, source, operands);
+  const Status status = PrintRecords(context, *source.reader, printed, limit, operands);
   context.out->flush();
-  return status;
+  const Status committed = printed.Commit();
+  return status.ok() ? committed : status;
 }
 
 }  // namespace
@@ -139,12 +197,14 @@ void RegisterRecordCommands(CLI::App& app, Context& context) {
   auto operands = std::make_shared<RecordOperands>();
   const auto add = [&](const char* name, const char* help, decltype(&RunRecordRead) run) {
     CLI::App* command = group->add_subcommand(name, help);
-    command->add_option("path", operands->path, "A record file, in the cluster or on a mount of it")
-        ->required();
+    command->add_option("path", operands->path, kRecordPathHelp)->required();
     command->add_flag("-z,--zero-terminated", operands->zero_terminated,
                       "Lines end with NUL instead of a newline");
     command->add_flag("--compress", context.compress, kCompressHelp);
-    return command->callback([&context, operands, run] { context.Report(run(context, *operands)); });
+    return command->callback([&context, operands, run] {
+      context.brief_leases = true;
+      context.Report(run(context, *operands));
+    });
   };
 
   CLI::App* append =
@@ -153,10 +213,21 @@ void RegisterRecordCommands(CLI::App& app, Context& context) {
   append->add_flag("--json", context.json, "Print the offset of each confirmed record, one object per line");
 
   CLI::App* print = add("read", "Print records, one per line", &RunRecordRead);
-  print->add_option("--from", operands->from, "Begin at this offset or next_offset of a record; default: 0")
+  print
+      ->add_option("--from", operands->from,
+                   "Begin at a record's offset or next_offset, at the start (default) or at the end")
       ->type_name("OFFSET");
   print->add_flag("-f,--follow", operands->follow, "Wait for more records at the end");
   print->add_flag("--json", context.json, "One object per line, with offsets")->excludes("--zero-terminated");
+  print->add_option("--limit", operands->limit, "Print at most so many records")->type_name("COUNT");
+  print
+      ->add_option(
+          "--consumer", operands->consumer,
+          "Continue at this consumer's offset, and commit what was printed; a new one begins at --from")
+      ->type_name("NAME");
+  print->add_flag("--no-commit", operands->no_commit, "Leave the commit to `cairn transaction`")
+      ->needs("--consumer");
+  RegisterQueueCommands(*group, context);
 }
 
 }  // namespace cairn::cli

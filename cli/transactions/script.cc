@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/input_text.h"
+#include "common/queue_attributes.h"
 
 namespace cairn::cli {
 namespace {
@@ -19,7 +20,7 @@ struct ScriptVerb {
   size_t operands;  // without the mode
   std::string_view usage;
 };
-constexpr std::array<ScriptVerb, 11> kScriptVerbs{{
+constexpr std::array<ScriptVerb, 12> kScriptVerbs{{
     {"require-absent", ScriptKind::kRequireAbsent, 1, "PATH"},
     {"require-inode", ScriptKind::kRequireInode, 2, "PATH INODE"},
     {"require-version", ScriptKind::kRequireVersion, 2, "PATH VERSION"},
@@ -31,8 +32,9 @@ constexpr std::array<ScriptVerb, 11> kScriptVerbs{{
     {"rename", ScriptKind::kRename, 2, "PATH NEW-PATH"},
     {"unlink", ScriptKind::kUnlink, 1, "PATH"},
     {"rmdir", ScriptKind::kRmdir, 1, "PATH"},
+    {"advance", ScriptKind::kAdvance, 4, "PATH CONSUMER FROM TO"},
 }};
-constexpr size_t kMostScriptWords = 4;
+constexpr size_t kMostScriptWords = 5;
 constexpr std::string_view kScriptBlanks = " \t\r";
 constexpr std::string_view kScriptMode = "mode=";
 
@@ -122,6 +124,12 @@ Result<ScriptLine> ParseScriptWords(std::vector<std::string> words) {
     const auto number = client::ParseFileVersion(words[2] + ".0");
     const bool bare = verb.kind == ScriptKind::kRequireInode && number.ok();
     CAIRN_ASSIGN_OR_RETURN(line.step.version, bare ? number : client::ParseFileVersion(words[2]));
+  } else if (verb.kind == ScriptKind::kAdvance) {
+    const auto from = ParseQueueOffset(words[3]), to = ParseQueueOffset(words[4]);
+    if (!from || !to) return BadScript(QuoteInput(words[from ? 4 : 3]) + " is not an offset");
+    line.step.argument = std::move(words[2]);
+    line.step.from_offset = *from;
+    line.step.offset = *to;
   } else if (verb.operands == 2) {
     line.step.argument = std::move(words[2]);
   }

@@ -33,6 +33,7 @@ constexpr char kTransactionHelp[] =
   rename PATH NEW-PATH
   unlink PATH
   rmdir PATH
+  advance PATH CONSUMER FROM TO
 Quote words that contain spaces or quotes. A # begins a comment.
 Exit code 7: a precondition does not hold. 8: the outcome is unknown.)";
 

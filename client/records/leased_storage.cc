@@ -1,9 +1,11 @@
 #include "client/records/leased_storage.h"
 
+#include <algorithm>
 #include <shared_mutex>
 #include <span>
 
 #include "client/interrupt.h"
+#include "common/queue_attributes.h"
 
 namespace cairn::client {
 namespace {
@@ -33,6 +35,32 @@ LeasedStorage::~LeasedStorage() {
 // Reads and writes share one limit.
 Status LeasedStorage::Pace(uint64_t bytes) { return parts_.pacer->BeforeWrite(handle_, bytes); }
 
+Result<std::string> LeasedStorage::Attribute(std::string_view name) {
+  Result<std::string> value = parts_.client->GetXattr(open_->caller, inode(), std::string(name));
+  return value.code() == StatusCode::kNoAttribute ? std::string() : value;
+}
+
+Result<std::optional<uint64_t>> LeasedStorage::OffsetIn(std::string_view name) {
+  CAIRN_ASSIGN_OR_RETURN(const std::string text, Attribute(name));
+  const std::optional<uint64_t> offset = ParseQueueOffset(text);
+  if (offset || text.empty()) return offset;
+  return Status(StatusCode::kCorrupt,
+                "its attribute " + std::string(name) + " is not an offset; correct or remove it");
+}
+
+Result<uint64_t> LeasedStorage::FirstOffset() {
+  CAIRN_ASSIGN_OR_RETURN(const std::optional<uint64_t> start, OffsetIn(kQueueStartXattr));
+  return start.value_or(0);
+}
+
+Status LeasedStorage::NoteTime(const TimeMark& mark) {
+  CAIRN_ASSIGN_OR_RETURN(const std::string before, Attribute(kQueueTimesXattr));
+  const std::string after = WithTimeMark(before, mark);
+  return after == before
+             ? Status::Ok()
+             : parts_.client->SetXattr(open_->caller, inode(), std::string(kQueueTimesXattr), after, 0);
+}
+
 Status LeasedStorage::Step(LeaseFor purpose, uint64_t around, const Work& work) {
   const LeaseNeed need{.kind = purpose == LeaseFor::kAppending ? LeaseKind::kWrite : LeaseKind::kRead,
                        .offset = around};
@@ -60,8 +88,11 @@ Status LeasedStorage::RunInsideGate(LeaseFor purpose, const Work& work) {
   lease_ = Attached(*file_);
   const std::optional<NodeView> view = parts_.cache->Peek(file_->inode);
   if (!view || lease_.kind == LeaseKind::kNone) return RecordLeaseEnded();
-  const RecordFileState state{
-      .size = file_->data->Size(), .lease = lease_.tenure, .removed = view->attr.nlink == 0};
+  const RecordFileState state{.size = file_->data->Size(),
+                              .lease = lease_.tenure,
+                              .removed = view->attr.nlink == 0,
+                              .modified_seconds = std::max(view->attr.mtime, file_->data->Mtime()).seconds,
+                              .now_seconds = WallTime(*parts_.clock).seconds};
   // The size includes what this client has buffered, which could still be lost.
   CAIRN_RETURN_IF_ERROR(UnderSameLease(file_->data->Clean() ? Status::Ok() : file_->data->Flush()));
   return work(state);
@@ -79,7 +110,7 @@ Result<std::string> LeasedStorage::Read(uint64_t offset, size_t length) {
   const InterruptScope until_lost(lost);
   const Result<size_t> read = file_->data->Read(offset, std::as_writable_bytes(std::span(bytes)));
   // Cached bytes pass no chunkserver that would notice a lapse.
-  if (!parts_.session->LeasesValid() || lost()) return RecordLeaseEnded();
+  if (!parts_.session->ConfirmLeases() || lost()) return RecordLeaseEnded();
   CAIRN_RETURN_IF_ERROR(UnderSameLease(read.status()));
   bytes.resize(*read);
   return bytes;

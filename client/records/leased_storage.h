@@ -43,12 +43,20 @@ class LeasedStorage final : public RecordStorage {
 
   uint64_t chunk_bytes() const override { return file_->chunk_bytes; }
   Status Pace(uint64_t bytes) override;
+  Result<uint64_t> FirstOffset() override;
+  Status NoteTime(const TimeMark& mark) override;
   Status Step(LeaseFor purpose, uint64_t around, const Work& work) override;
   Result<std::string> Read(uint64_t offset, size_t length) override;
   Status Submit(uint64_t offset, std::string_view bytes) override;
   Status Confirm() override;
   Status SyncChunks() override;
   Status SyncFile() override;
+
+  Handle handle() const { return handle_; }
+  InodeId inode() const { return file_->inode; }
+  // Extended attributes, outside steps. Empty if absent.
+  Result<std::string> Attribute(std::string_view name);
+  Result<std::optional<uint64_t>> OffsetIn(std::string_view name);
 
  private:
   Status RunInsideGate(LeaseFor purpose, const Work& work);

@@ -113,6 +113,8 @@ Status RecordAppender::SendWithRetries() {
   for (milliseconds pause = kBackoff.first;; pause = kBackoff.Next(pause)) {
     Status status = storage_->Step(LeaseFor::kAppending, checked_.size,
                                    [this](const RecordFileState& file) { return Send(file); });
+    if (status.ok() && time_mark_.offset != 0)
+      (void)storage_->NoteTime(std::exchange(time_mark_, {}));  // a later mark covers its records
     if (!IsPassingTrouble(status)) return status;
     const auto now = std::chrono::steady_clock::now();
     if (!first_failure) first_failure = now;
@@ -127,6 +129,11 @@ Status RecordAppender::Send(const RecordFileState& file) {
   if (!group_.empty()) {
     CAIRN_ASSIGN_OR_RETURN(const std::string found, storage_->Read(group_offset_, group_.size()));
     if (found == group_ && rules_.Hold(ServiceRule::kRecordIsSoughtFirst)) return AcknowledgeGroup();
+    if (found.starts_with(std::string(kEndMarkBytes, '\0')) &&
+        rules_.Hold(ServiceRule::kTrimmedIsUndecided)) {
+      group_.clear();
+      return {StatusCode::kTrimmed, "it was trimmed before the outcome of an append was known"};
+    }
     DropGroup();
   }
   if (file.removed) return {StatusCode::kStaleHandle, "the file was removed or replaced; open it again"};
@@ -134,6 +141,11 @@ Status RecordAppender::Send(const RecordFileState& file) {
   // Otherwise a power failure could keep the new chunk and lose the end of the one before it.
   if (file.size != 0 && file.size % storage_->chunk_bytes() == 0)
     CAIRN_RETURN_IF_ERROR(storage_->SyncChunks());
+
+  // The mtime is about to be overwritten. Only the first producer of each period finds it in an earlier one.
+  if (file.size != 0 && file.modified_seconds / kTimeMarkSeconds < file.now_seconds / kTimeMarkSeconds) {
+    CAIRN_ASSIGN_OR_RETURN(time_mark_, TimeMarkAt(*storage_, file.size, file));
+  }
 
   FormGroup(file.size);
   if (Status submitted = storage_->Submit(group_offset_, group_); !submitted.ok()) {
@@ -148,14 +160,8 @@ Status RecordAppender::Send(const RecordFileState& file) {
 // Readers stop at foreign bytes, and would never reach a record that was acknowledged behind them.
 Status RecordAppender::CheckEnd(const RecordFileState& file) {
   if (file.size != 0 && (file.size != checked_.size || file.lease != checked_.lease)) {
-    const uint64_t mark_at = file.size - std::min<uint64_t>(file.size, kEndMarkBytes);
-    CAIRN_ASSIGN_OR_RETURN(const std::string mark, storage_->Read(mark_at, kEndMarkBytes));
-    if (!StartsWithEndMark(mark_at, mark)) {
-      CAIRN_RETURN_IF_ERROR(CheckIsRecordFile(*storage_));
-      return {StatusCode::kCorrupt, fmt::format("its {} bytes do not end with a whole record; `cairn record "
-                                                "read` tells where the damage begins",
-                                                file.size)};
-    }
+    CAIRN_ASSIGN_OR_RETURN(const RecordsEnd end, FindRecordsEnd(*storage_, file.size));
+    if (end.sealed) return {StatusCode::kSealed, "it is sealed and takes no more records; use a new file"};
   }
   checked_ = file;
   return Status::Ok();

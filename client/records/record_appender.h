@@ -70,6 +70,7 @@ class RecordAppender final : public RecordWriter {
   std::string group_;  // empty: nothing is unconfirmed
   uint64_t group_offset_ = 0;
   uint64_t next_sequence_ = 0;
+  TimeMark time_mark_;       // to be stored
   RecordFileState checked_;  // known to end with a whole frame
 };
 

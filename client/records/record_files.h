@@ -28,6 +28,10 @@ inline constexpr size_t kMaxRecordBytes = size_t{1} << 20;
 inline constexpr size_t kMaxBatchRecords = 65'536;
 inline constexpr size_t kMaxBatchBytes = size_t{64} << 20;
 
+// In place of an offset: the oldest record that is left, and the next one to be appended.
+inline constexpr uint64_t kRecordsStart = UINT64_MAX - 1;
+inline constexpr uint64_t kRecordsEnd = UINT64_MAX;
+
 struct RecordWriterOptions {
   bool create = true;    // the file, if it is missing
   uint32_t mode = 0666;  // of a new file; Caller.umask is applied
@@ -69,12 +73,47 @@ class RecordReader {
   // The next record; nullopt if there is none within timeout_ms (negative: no limit). With 0, nullopt means
   // that every record acknowledged before this call was delivered. kCorrupt for damage, kStaleHandle if the
   // file was truncated, or removed or replaced and read to its end. After an error the call may be repeated,
-  // and nothing is skipped.
+  // and nothing is skipped. kTrimmed if the next record is gone. kSealed instead of waiting at the end of a
+  // sealed file.
   virtual Result<std::optional<Record>> Next(int64_t timeout_ms) = 0;
   // Continues after all that Next has returned.
   virtual uint64_t offset() const = 0;
   // Whether Next has returned all records from before the reader was opened.
   virtual bool caught_up() const = 0;
+};
+
+struct ConsumerState {
+  std::string name;
+  uint64_t offset = 0;
+  uint64_t lag_bytes = 0;
+};
+
+struct QueueState {
+  uint64_t start = 0;
+  uint64_t end = 0;
+  bool sealed = false;
+  std::vector<ConsumerState> consumers;  // by name
+};
+
+// A record goes if any of these applies to it.
+struct TrimOptions {
+  std::optional<uint64_t> before;  // a record boundary
+  std::optional<uint64_t> older_than_seconds;
+  std::optional<uint64_t> keep_bytes;
+  bool consumed = false;  // there are consumers, and all have committed it
+  bool force = false;     // otherwise what a consumer has not committed stays
+};
+
+struct Trimmed {
+  uint64_t start = 0;
+  uint64_t bytes = 0;   // by which the start has moved
+  std::string held_by;  // the consumer that kept it from moving further
+};
+
+// To commit, pass `inode` and the reader's first and present offset in a TransactionStep::Kind::kAdvance.
+struct Consumer {
+  InodeId inode;
+  std::unique_ptr<RecordReader> reader;
 };
 
 class RecordFiles {
@@ -86,6 +125,19 @@ class RecordFiles {
   // kInvalidArgument unless the file is empty or a record file, and `offset` is a record boundary.
   virtual Result<std::unique_ptr<RecordReader>> OpenReader(const Caller& caller, std::string_view path,
                                                            uint64_t offset) = 0;
+
+  virtual Result<QueueState> Describe(const Caller& caller, const std::string& path) = 0;
+  // Frees old records. The offsets of the others stay.
+  virtual Result<Trimmed> Trim(const Caller& caller, const std::string& path, const TrimOptions& options) = 0;
+  // Durably ends the file: writers get kSealed. Returns the end. May be repeated.
+  virtual Result<uint64_t> Seal(const Caller& caller, const std::string& path) = 0;
+  // Reads from the committed offset. A consumer that does not exist is created at `first`.
+  virtual Result<Consumer> OpenConsumer(const Caller& caller, const std::string& path,
+                                        const std::string& name, uint64_t first) = 0;
+  // Creates or moves a consumer, and returns its offset.
+  virtual Result<uint64_t> SetConsumer(const Caller& caller, const std::string& path, const std::string& name,
+                                       uint64_t offset) = 0;
+  virtual Status RemoveConsumer(const Caller& caller, const std::string& path, const std::string& name) = 0;
 };
 
 }  // namespace cairn::client

@@ -9,6 +9,7 @@
 
 #include "client/interrupt.h"
 #include "common/backoff.h"
+#include "common/queue_attributes.h"
 
 namespace cairn::client {
 namespace {
@@ -24,12 +25,32 @@ RecordFollower::RecordFollower(std::unique_ptr<RecordStorage> storage, std::stri
     : storage_(std::move(storage)), path_(std::move(path)), offset_(offset) {}
 
 Status RecordFollower::Start() {
-  const auto check = [this](const RecordFileState& file) { return CheckStart(file); };
-  return storage_->Step(LeaseFor::kReading, 0, check).WithContext(path_);
+  for (const uint64_t asked = offset_;; offset_ = asked) {
+    CAIRN_ASSIGN_OR_RETURN(const uint64_t start, storage_->FirstOffset());
+    if (asked == kRecordsStart) offset_ = start;
+    if (offset_ < start) return OffsetIsTrimmed(offset_, start).WithContext(path_);
+    const auto check = [&](const RecordFileState& file) { return CheckStart(file, start); };
+    const Status status = Explain(storage_->Step(LeaseFor::kReading, start, check));
+    if (status.code() != StatusCode::kTrimmed || asked != kRecordsStart) return status.WithContext(path_);
+  }
 }
 
-Status RecordFollower::CheckStart(const RecordFileState& file) {
+Status RecordFollower::Explain(const Status& status) {
+  const StatusCode code = status.code();
+  if (code != StatusCode::kStaleHandle && code != StatusCode::kCorrupt &&
+      code != StatusCode::kInvalidArgument)
+    return status;
+  const Result<uint64_t> start = storage_->FirstOffset();
+  if (IsPassingTrouble(start.status()) || start.code() == StatusCode::kInterrupted) return start.status();
+  return start.ok() && offset_ < *start ? OffsetIsTrimmed(offset_, *start) : status;
+}
+
+Status RecordFollower::CheckStart(const RecordFileState& file, uint64_t start) {
   size_at_start_ = file.size;
+  if (offset_ == kRecordsEnd) {
+    CAIRN_ASSIGN_OR_RETURN(const RecordsEnd end, FindRecordsEnd(*storage_, file.size));
+    offset_ = end.offset;
+  }
   if (offset_ >= kEndMarkBytes && offset_ <= file.size) {
     CAIRN_ASSIGN_OR_RETURN(last_mark_, storage_->Read(offset_ - kEndMarkBytes, kEndMarkBytes));
     if (StartsWithEndMark(offset_ - kEndMarkBytes, last_mark_)) return Status::Ok();
@@ -37,7 +58,7 @@ Status RecordFollower::CheckStart(const RecordFileState& file) {
     CAIRN_ASSIGN_OR_RETURN(const std::string head, storage_->Read(offset_, kRecordHeadBytes));
     if (StartsWithRecordHead(offset_, head)) return Status::Ok();
   }
-  CAIRN_RETURN_IF_ERROR(CheckIsRecordFile(*storage_));
+  if (start == 0) CAIRN_RETURN_IF_ERROR(CheckIsRecordFile(*storage_));
   if (offset_ == 0) return Status::Ok();
   if (offset_ > file.size) {
     return {StatusCode::kInvalidArgument,
@@ -45,8 +66,8 @@ Status RecordFollower::CheckStart(const RecordFileState& file) {
                         offset_, file.size)};
   }
   return {StatusCode::kInvalidArgument,
-          fmt::format("offset {} is not a record boundary; use 0, or the offset or next_offset of a record",
-                      offset_)};
+          fmt::format("offset {} is not a record boundary; use {}, or the offset or next_offset of a record",
+                      offset_, start)};
 }
 
 Result<std::optional<Record>> RecordFollower::Next(int64_t timeout_ms) {
@@ -55,6 +76,9 @@ Result<std::optional<Record>> RecordFollower::Next(int64_t timeout_ms) {
   for (int64_t pause_ms = kRecordPollMs.first;; pause_ms = kRecordPollMs.Next(pause_ms)) {
     Result<std::optional<Record>> next = Poll();
     if (next.ok() && next->has_value()) return next;
+    if (!next.ok()) next = Explain(next.status());
+    if (at_seal_ && timeout_ms != 0)
+      return Status(StatusCode::kSealed, path_ + ": it is sealed, and all records were read");
     const auto waited = std::chrono::duration_cast<milliseconds>(std::chrono::steady_clock::now() - began);
     const int64_t left_ms = timeout_ms < 0 ? pause_ms : timeout_ms - waited.count();
     if (!next.ok() && (left_ms <= 0 || !IsPassingTrouble(next.status())))
@@ -71,6 +95,8 @@ Result<std::optional<Record>> RecordFollower::Poll() {
   // A fresh window begins at offset_, so it holds the next frame whole unless that is damaged.
   for (bool fresh = false;;) {
     const RecordFrame frame = DecodeRecordFrame(offset_, unread_);
+    at_seal_ = frame.kind == Kind::kSeal;
+    if (at_seal_) return std::optional<Record>();
     if (frame.kind == Kind::kIncomplete || frame.kind == Kind::kDamaged) {
       if (fresh && unread_.empty()) return std::optional<Record>();
       if (fresh) return DescribeDamage();

@@ -29,7 +29,9 @@ class RecordFollower final : public RecordReader {
   bool caught_up() const override { return offset_ >= size_at_start_; }
 
  private:
-  Status CheckStart(const RecordFileState& file);
+  Status CheckStart(const RecordFileState& file, uint64_t start);
+  // Gives kTrimmed for what looks like damage because the bytes were freed.
+  Status Explain(const Status& status);
   // Next without waiting.
   Result<std::optional<Record>> Poll();
   Status Fetch(const RecordFileState& file);
@@ -40,6 +42,7 @@ class RecordFollower final : public RecordReader {
   const std::string path_;
   uint64_t offset_;
   uint64_t size_at_start_ = 0;
+  bool at_seal_ = false;
   RecordFileState fetched_;  // at the last fetch
   std::string last_mark_;    // the bytes before offset_; they differ in a file that was written anew
   std::string window_;

@@ -9,6 +9,7 @@ namespace cairn::client {
 namespace {
 
 constexpr std::string_view kRecordPaddingTag = "\211PAD";
+constexpr std::string_view kRecordSealTag = "\211END";
 constexpr size_t kRecordCheckBytes = sizeof(uint32_t);
 
 template <typename Integer>
@@ -76,6 +77,12 @@ void EncodeRecordPadding(uint64_t offset, size_t length, std::string* out) {
   }
 }
 
+std::string RecordSeal(uint64_t offset) {
+  std::string seal(kRecordSealTag);
+  PutRecordField(~RecordCheck(offset, kRecordSealTag), &seal);
+  return seal;
+}
+
 bool StartsWithRecordHead(uint64_t offset, std::string_view bytes) {
   return bytes.starts_with(kRecordMagic) &&
          HasRecordCheck(offset, bytes, kRecordHeadBytes - kRecordCheckBytes);
@@ -89,6 +96,7 @@ RecordFrame DecodeRecordFrame(uint64_t offset, std::string_view bytes) {
   using Kind = RecordFrame::Kind;
   if (bytes.starts_with(kRecordPaddingTag) && StartsWithEndMark(offset, bytes))
     return {.kind = Kind::kPadding, .length = kEndMarkBytes};
+  if (bytes.size() == kEndMarkBytes && bytes == RecordSeal(offset)) return {.kind = Kind::kSeal};
   if (bytes.size() < kRecordHeadBytes) return {.kind = Kind::kIncomplete};
   if (!StartsWithRecordHead(offset, bytes)) return {.kind = Kind::kDamaged};
 

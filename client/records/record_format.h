@@ -29,9 +29,11 @@ struct RecordContent {
 // These add to `out` the bytes that belong at the aligned file position `offset`.
 void EncodeRecordFrame(uint64_t offset, const RecordContent& content, std::string* out);
 void EncodeRecordPadding(uint64_t offset, size_t length, std::string* out);
+// It has the size of an end mark but is none, so that older writers refuse the file too.
+std::string RecordSeal(uint64_t offset);
 
 struct RecordFrame {
-  enum class Kind : uint8_t { kRecord, kPadding, kIncomplete, kDamaged };
+  enum class Kind : uint8_t { kRecord, kPadding, kSeal, kIncomplete, kDamaged };
   Kind kind = Kind::kDamaged;
   size_t length = 0;      // of a record's frame, or of padding
   RecordContent content;  // points into the input

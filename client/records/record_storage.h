@@ -15,6 +15,7 @@
 #include <string>
 #include <string_view>
 
+#include "client/records/time_marks.h"
 #include "common/status.h"
 
 namespace cairn::client {
@@ -26,6 +27,8 @@ struct RecordFileState {
   uint64_t size = 0;
   uint64_t lease = 0;  // while it stays the same, no other client has written
   bool removed = false;
+  int64_t modified_seconds = 0;  // since 1970
+  int64_t now_seconds = 0;
 };
 
 class RecordStorage {
@@ -36,6 +39,9 @@ class RecordStorage {
   virtual uint64_t chunk_bytes() const = 0;
   // Waits for the volume's bandwidth limit. Call it outside steps.
   virtual Status Pace(uint64_t bytes) = 0;
+  // Also outside steps: the offset before which the file is trimmed, and a mark for trimming by age.
+  virtual Result<uint64_t> FirstOffset() = 0;
+  virtual Status NoteTime(const TimeMark& mark) = 0;
   // Runs `work` under the lease, and may run it again if it fails. `around`: where it will probably work.
   virtual Status Step(LeaseFor purpose, uint64_t around, const Work& work) = 0;
 
@@ -53,6 +59,17 @@ class RecordStorage {
 
 // kInvalidArgument unless the file is empty or begins like a record file. Within a step.
 Status CheckIsRecordFile(RecordStorage& storage);
+
+// Where the next record would go. Within a step. kCorrupt unless the file ends with a whole frame.
+struct RecordsEnd {
+  uint64_t offset = 0;
+  bool sealed = false;
+};
+Result<RecordsEnd> FindRecordsEnd(RecordStorage& storage, uint64_t size);
+// The mark that the file's mtime gives for `end`. Within a step.
+Result<TimeMark> TimeMarkAt(RecordStorage& storage, uint64_t end, const RecordFileState& file);
+// Returns the end.
+Result<uint64_t> SealRecordFile(RecordStorage& storage);
 
 // Whether a step that failed in this way may succeed later without anybody's intervention.
 bool IsPassingTrouble(const Status& status);

@@ -10,7 +10,9 @@
 #include "client/client.h"
 #include "client/files/master_calls.h"
 #include "client/ops/open_ops.h"
+#include "client/records/record_files.h"
 #include "client/transactions/tree_sync.h"
+#include "common/queue_attributes.h"
 #include "proto/cairn/transactions.pb.h"
 
 namespace cairn::client {
@@ -27,7 +29,7 @@ struct StepKindInfo {
   proto::TransactionStep::Kind sent;
 };
 // In the order of TransactionStep::Kind.
-constexpr std::array<StepKindInfo, 10> kStepKinds{{
+constexpr std::array<StepKindInfo, 12> kStepKinds{{
     {"require-absent", proto::TransactionStep::REQUIRE_ABSENT},
     {"require-inode", proto::TransactionStep::REQUIRE_INODE},
     {"require-version", proto::TransactionStep::REQUIRE_VERSION},
@@ -38,6 +40,8 @@ constexpr std::array<StepKindInfo, 10> kStepKinds{{
     {"rename", proto::TransactionStep::RENAME},
     {"unlink", proto::TransactionStep::UNLINK},
     {"rmdir", proto::TransactionStep::RMDIR},
+    {"advance", proto::TransactionStep::ADVANCE},
+    {"trim", proto::TransactionStep::TRIM},
 }};
 
 bool GivesNewName(const TransactionStep& step) {
@@ -92,6 +96,12 @@ Result<proto::TransactionStep> EncodeStep(const TransactionStep& step) {
     CAIRN_RETURN_IF_ERROR(CheckStepPath(step.argument));
     sent.set_argument(step.argument);
   }
+  if (step.kind == StepKind::kAdvance) {
+    CAIRN_RETURN_IF_ERROR(CheckConsumerName(step.argument));
+    sent.set_argument(step.argument);
+  }
+  sent.set_from_offset(step.from_offset);
+  sent.set_offset(step.offset);
   sent.set_inode(step.version.inode.value());
   sent.set_generation(step.version.generation);
   sent.set_mode(step.mode.value_or(step.kind == StepKind::kMkdir ? 0777 : 0666));
@@ -222,8 +232,22 @@ class CommitAttempt {
     return client_.Write(created->handle, 0, std::as_bytes(std::span(step.argument))).status();
   }
 
+  // After a power failure, an offset beyond the surviving records would skip those that come next.
+  Status SyncRecords(const TransactionStep& step) {
+    CAIRN_ASSIGN_OR_RETURN(const auto way, ResolveSteps(client_, caller_, step.path, /*follow_last=*/true));
+    if (step.version.inode && step.version.inode != way.back().entry.attr.inode)
+      return {StatusCode::kConflict, "it was replaced; open it again"};
+    if (step.offset > INT64_MAX) return {StatusCode::kInvalidArgument, "the offset is beyond the end"};
+    // If it is trimmed, only the master can tell whether the consumer has moved as well.
+    const Status boundary = client_.records()->OpenReader(caller_, step.path, step.offset).status();
+    return boundary.ok() || boundary.code() == StatusCode::kTrimmed
+               ? SyncTree(client_, caller_, way.back().path)
+               : boundary;
+  }
+
   Status Sync(size_t index) {
     const TransactionStep& step = steps_[index];
+    if (step.kind == StepKind::kAdvance || step.kind == StepKind::kTrim) return SyncRecords(step);
     if (GivesNewName(step)) {
       CAIRN_RETURN_IF_ERROR(SyncTree(client_, caller_, step.path));
       if (!AnyBefore(index, MayRedirect, step.path)) return Status::Ok();

@@ -48,6 +48,9 @@ struct TransactionStep {
     kRename,   // from `path` to `argument`, which it replaces
     kUnlink,
     kRmdir,
+    // Of the record file `path`, which must be version.inode if that is given.
+    kAdvance,  // moves the consumer `argument` from `from_offset` to `offset`
+    kTrim,     // for RecordFiles::Trim
   };
 
   Kind kind = Kind::kRequireAbsent;
@@ -55,6 +58,8 @@ struct TransactionStep {
   std::string argument;
   FileVersion version;
   std::optional<uint32_t> mode;  // of a new file (0666) or directory (0777); Caller.umask is applied to it
+  uint64_t from_offset = 0;      // or one of the values in common/queue_attributes.h
+  uint64_t offset = 0;
 };
 
 struct VersionedContent {

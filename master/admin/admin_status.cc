@@ -9,6 +9,7 @@
 #include "master/access/seal.h"
 #include "master/admin/admin_metadata.h"
 #include "master/admin/admin_volumes.h"
+#include "master/admin/consumer_status.h"
 #include "master/control/server_keeper.h"
 #include "master/feed/feed_status.h"
 #include "master/health/findings.h"
@@ -295,6 +296,7 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
   deps_.volume_admin.List(response->mutable_volumes());
   AddSnapshotStatus(deps_.meta, deps_.time.TimeNow().seconds(), response);
   AddFeedStatus(deps_.meta, deps_.time.TimeNow().seconds(), response);
+  AddConsumerStatus(deps_.meta, response);
   if (master_group_) AddMasterGroup(group, response);
 }
 

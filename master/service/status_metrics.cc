@@ -62,6 +62,12 @@ auto OfQuotas(Read read) {
 // Labelled as in OfVolumes; the root volume is "/".
 std::string VolumeLabel(const proto::VolumeSnapshots& volume) { return volume.path().substr(volume.id() == 0 ? 0 : 1); }
 
+std::vector<Sample> ConsumerLags(const proto::StatusResponse& status) {
+  std::vector<Sample> samples;
+  for (const auto& one : status.consumers()) samples.push_back({{{"path", one.path()}, {"consumer", one.name()}}, Number(one.lag_bytes())});
+  return samples;
+}
+
 auto OfFeeds(uint64_t (proto::FeedSummary::*read)() const) {
   return [read](const proto::StatusResponse& status) {
     std::vector<Sample> samples;
@@ -282,6 +288,7 @@ StatusMetrics::StatusMetrics(metrics::Registry& registry, EventQueue* inbox, Sta
   total("cairn_master_volume_delayed_requests_total", "Requests that waited for a volume's rate limit", OfVolumes(&VolumeInfo::delayed_requests));
   total("cairn_master_volume_delayed_transfers_total", "Waits for a volume's bandwidth limit", OfVolumes(&VolumeInfo::delayed_transfers));
   total("cairn_master_feed_changes_total", "Changes that a volume's feed has recorded", OfFeeds(&proto::FeedSummary::recorded));
+  gauge("cairn_master_consumer_lag_bytes", "Bytes of a record file behind a consumer's committed offset", &ConsumerLags);
   gauge("cairn_master_feed_bytes", "Size of a volume's change feed", OfFeeds(&proto::FeedSummary::bytes));
   gauge("cairn_master_feed_oldest_age_seconds", "Age of the oldest change that a volume's feed keeps",
         OfFeeds(&proto::FeedSummary::oldest_age_seconds));

@@ -251,10 +251,10 @@ void DeleteChunk(Context& c, ChunkId chunk, const proto::ChunkRecord& before, bo
   c.effects().chunks_deleting.push_back(chunk);
 }
 
-uint64_t DeleteChunks(Context& c, InodeId inode, uint64_t first, bool deleted_by_quorum) {
+uint64_t DeleteChunks(Context& c, InodeId inode, uint64_t first, bool deleted_by_quorum, size_t limit) {
   uint64_t allocated = 0;
   int64_t count = 0;
-  for (const ChunkAt& at : ChunksOfInode(c.txn(), inode, first, SIZE_MAX)) {
+  for (const ChunkAt& at : ChunksOfInode(c.txn(), inode, first, limit)) {
     CloseSlotToAdoption(&c.txn(), inode, at.index);
     const std::optional<proto::ChunkRecord> record = LoadChunk(c.txn(), at.chunk);
     if (record && IsFrozen(c.txn(), *record)) {

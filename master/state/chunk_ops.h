@@ -32,7 +32,7 @@ Status NeedFork(Context& c, InodeId inode, uint64_t index);
 void DeleteChunk(Context& c, ChunkId chunk, const proto::ChunkRecord& before, bool deleted_by_quorum);
 // Moves the chunks of an inode with index >= first to the deleting queue; frozen ones only leave the file.
 // Returns the bytes that they had allocated.
-uint64_t DeleteChunks(Context& c, InodeId inode, uint64_t first, bool deleted_by_quorum);
+uint64_t DeleteChunks(Context& c, InodeId inode, uint64_t first, bool deleted_by_quorum, size_t limit = SIZE_MAX);
 
 // Corrects the inode's space for a chunk whose recorded length or holes changed. Loads and saves the inode.
 void ChangeAllocation(Context& c, InodeId inode, const proto::ChunkRecord& before, const proto::ChunkRecord& after);

@@ -12,6 +12,7 @@
 #include "master/state/origins.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
+#include "master/state/queues.h"
 #include "master/state/trash.h"
 #include "master/state/usage_ledger.h"
 
@@ -194,7 +195,10 @@ void EraseInode(Context& c, InodeId inode, const proto::InodeRecord& record, boo
     std::vector<std::string> names;
     for (auto it = c.txn().Scan(Family::kXattrs, prefix, keys::After(prefix)); it->Valid(); it->Next())
       names.emplace_back(it->key());
-    for (const std::string& key : names) c.txn().Delete(Family::kXattrs, key);
+    for (const std::string& key : names) {
+      c.txn().Delete(Family::kXattrs, key);
+      IndexConsumers(&c.txn(), inode, std::string_view(key).substr(prefix.size()));
+    }
   }
   if (IsDirectory(record) && c.txn().Get(Family::kPolicies, prefix)) {
     c.txn().Delete(Family::kPolicies, prefix);

@@ -10,6 +10,7 @@
 #include "master/state/namespace_ops.h"
 #include "master/state/origins.h"
 #include "master/state/queries.h"
+#include "master/state/queues.h"
 #include "master/state/snapshots.h"
 #include "master/state/trash.h"
 #include "master/store/feature_level.h"
@@ -91,11 +92,13 @@ void SyncXattrs(Context& c, InodeId inode, const XattrMap& wanted, proto::InodeR
   const XattrMap present = StoredXattrs(c.txn(), inode, *record);
   for (const auto& [name, value] : present) {
     if (!wanted.contains(name)) c.txn().Delete(Family::kXattrs, keys::Xattr(inode, name));
+    IndexConsumers(&c.txn(), inode, name);
   }
   for (const auto& [name, value] : wanted) {
     const auto found = present.find(name);
     if (found == present.end() || found->second != value)
       c.txn().Put(Family::kXattrs, keys::Xattr(inode, name), value);
+    IndexConsumers(&c.txn(), inode, name);
   }
   record->set_xattrs(static_cast<uint32_t>(wanted.size()));
   CountXattrBytes(c.txn(), inode, record);

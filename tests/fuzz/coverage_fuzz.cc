@@ -25,6 +25,7 @@
 #include "cli/files/location.h"
 #include "cli/transactions/script.h"
 #include "client/records/record_format.h"
+#include "client/records/time_marks.h"
 #include "client/thread_credentials.h"
 #include "common/checksum.h"
 #include "common/escape.h"
@@ -97,6 +98,7 @@ std::optional<Bytes> CompressedData(Bytes input) {
 std::optional<Bytes> RecordFile(Bytes input) {
   const std::string_view text(reinterpret_cast<const char*>(input.data()), input.size());
   const std::string_view payload = text.substr(0, kBlockBytes);
+  if (client::ParseTimeMarks(client::WithTimeMark(text, {.offset = 4096})).back().offset != 4096) std::abort();
   std::string framed;
   client::EncodeRecordFrame(0, {.payload = payload}, &framed);
   if (client::DecodeRecordFrame(0, framed).content.payload != payload) std::abort();

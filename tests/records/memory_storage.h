@@ -19,6 +19,7 @@ struct MemoryRecordFile {
   uint64_t chunk_bytes = 4096;
   uint64_t synced_bytes = 0;
   uint64_t steps = 0;
+  uint64_t start = 0;
   uint64_t mutations = 0;
   bool removed = false;
   unsigned failure_percent = 0;
@@ -33,6 +34,8 @@ class MemoryRecordStorage final : public RecordStorage {
 
   uint64_t chunk_bytes() const override { return file_.chunk_bytes; }
   Status Pace(uint64_t) override { return Status::Ok(); }
+  Result<uint64_t> FirstOffset() override { return file_.start; }
+  Status NoteTime(const TimeMark&) override { return Status::Ok(); }
   Status Step(LeaseFor, uint64_t, const Work& work) override {
     const std::lock_guard lock(file_.lease);
     CAIRN_RETURN_IF_ERROR(MaybeFail());

@@ -225,5 +225,46 @@ TEST_F(RecordsTest, AReaderDropsDuplicates) {
   EXPECT_EQ(ReadAll(), (Texts{"a", "b", "c"}));
 }
 
+TEST_F(RecordsTest, ARecordIsNotSentAgainIfItsPlaceWasTrimmedBeforeTheOutcomeWasKnown) {
+  file.on_confirm = [this, first = true]() mutable {
+    if (!std::exchange(first, false)) return Status::Ok();
+    std::fill_n(file.bytes.begin(), file.bytes.size() - kEndMarkBytes, 0);
+    return Status(StatusCode::kLeaseLost, "frozen");
+  };
+  RecordAppender writer = Writer();
+  EXPECT_EQ(writer.Append(Batch{"one"}).status.code(), StatusCode::kMayHaveCommitted);
+  EXPECT_EQ(writer.Append(Batch{"two"}).offsets, std::vector<uint64_t>{40});
+}
+
+TEST_F(RecordsTest, AnEmptyFileCanBeSealedAndASealIsNoEndMark) {
+  MemoryRecordStorage storage(file);
+  ASSERT_TRUE(SealRecordFile(storage).ok());
+  EXPECT_FALSE(StartsWithEndMark(0, file.bytes));
+  EXPECT_EQ(ReadAll(kRecordsEnd), Texts());
+  EXPECT_TRUE(ending.ok());
+  EXPECT_EQ(Writer().Append(Batch{"late"}).status.code(), StatusCode::kSealed);
+}
+
+TEST(TimeMarksTest, StayBoundedAndAreThinnedInProportionToTheirAge) {
+  std::mt19937 random(1);
+  std::string text;
+  TimeMark newest;
+  for (int i = 0; i < 20'000; ++i) {
+    newest = {newest.offset + 40 + random() % 1000 * 8, newest.unix_seconds + kTimeMarkSeconds,
+              static_cast<uint32_t>(random())};
+    text = WithTimeMark(text, newest);
+  }
+  const std::vector<TimeMark> marks = ParseTimeMarks(text);
+  ASSERT_EQ(marks.back(), newest);
+  for (size_t i = 1; i < marks.size(); ++i)
+    EXPECT_LE(marks[i].unix_seconds - marks[i - 1].unix_seconds,
+              (newest.unix_seconds - marks[i].unix_seconds) / 4 + kTimeMarkSeconds);
+  for (int i = 0; i < 2'000; ++i) {
+    std::string damaged = text;
+    damaged[random() % damaged.size()] = static_cast<char>(random());
+    EXPECT_EQ(ParseTimeMarks(WithTimeMark(damaged, newest)).back().offset, newest.offset);
+  }
+}
+
 }  // namespace
 }  // namespace cairn::client

@@ -90,6 +90,12 @@ TEST_F(ServiceSimulator, WritesAreAppliedButNotConfirmed) {
   EXPECT_GT(Run(Focus::kDeafClients, 15).faults["a client heard no chunkserver"], 0u);
 }
 
+TEST_F(ServiceSimulator, AClosedConnectionDoesNotProveThatTheClientIsGone) {
+  EXPECT_GT(Run(Focus::kOneSidedResets, 15).faults["one side of a connection was reset"], 0u);
+}
+
+TEST_F(ServiceSimulator, RecordsAreConsumedAndTrimmed) { EXPECT_GT(Run(Focus::kTrimmers, 20).marks["records were trimmed"], 0u); }
+
 TEST_F(ServiceSimulator, WritesGoAroundAFrozenRelay) {
   EXPECT_GT(Run(Focus::kFrozenRelay, 5).marks["a relayed write was sent another way"], 0u);
 }

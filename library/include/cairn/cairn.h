@@ -23,6 +23,8 @@ extern "C" {
 #define CAIRN_ECONFLICT EAGAIN      // a precondition does not hold; nothing has changed
 #define CAIRN_EUNKNOWN EINPROGRESS  // the change may or may not have happened
 #define CAIRN_EEXPIRED EKEYEXPIRED  // the feed no longer has the changes after the cursor
+#define CAIRN_ETRIMMED EIDRM        // the record file no longer has the offset
+#define CAIRN_ESEALED ESHUTDOWN     // the record file takes, or has, no more records
 
 #define CAIRN_MAX_RECORD_BYTES 1048576
 #define CAIRN_MAX_BATCH_RECORDS 65536
@@ -44,6 +46,8 @@ extern "C" {
 #define CAIRN_QUORUM_ALL 0x100u  // compare all replicas
 #define CAIRN_NOFOLLOW 0x200u    // do not follow a symbolic link at the end of the path
 #define CAIRN_COMPRESS 0x400u    // compress file data on the network
+#define CAIRN_CONSUMED 0x800u    // trim what every consumer has committed
+#define CAIRN_FORCE 0x1000u      // trim past consumers
 
 // A connection, file, producer, reader or watch. Positive, and never reused. One that is closed, of another
 // kind, or from before a fork gives -EBADF.
@@ -55,6 +59,11 @@ const char* cairn_library_version(void);
 const char* cairn_last_error(void);
 // Frees a result that is marked "free it", with all that it points to. Accepts NULL.
 void cairn_free(void* result);
+
+// From now on, a call of this thread gives up within about 0.1 s once `*flag` is not 0, or once it has lasted
+// `limit_ms`. A signal handler or another thread may set the flag. NULL and 0 mean never. The call then
+// returns -ECANCELED or CAIRN_EUNKNOWN, and a change that it had sent may still happen, once.
+void cairn_cancel_when(const volatile int* flag, int64_t limit_ms);
 
 // ---- Connections
 
@@ -171,6 +180,10 @@ int64_t cairn_locate(cairn_handle cluster, const char* path, cairn_chunk** chunk
 
 // ---- Record files
 
+// In place of an offset: the oldest record that is left, and the next one to be appended.
+#define CAIRN_START (UINT64_MAX - 1)
+#define CAIRN_END UINT64_MAX
+
 typedef struct cairn_bytes {
   const void* data;
   size_t size;
@@ -191,12 +204,52 @@ int64_t cairn_append(cairn_handle producer, const void* data, size_t size);
 // `offsets`. Both may be NULL. After CAIRN_EUNKNOWN, further ones may be there too.
 int cairn_append_batch(cairn_handle producer, const cairn_bytes* records, size_t count, uint64_t* offsets,
                        size_t* stored);
-// `offset` is 0, or a record's offset or next_offset.
+// `offset` is a record's offset or next_offset, 0, CAIRN_START or CAIRN_END.
 cairn_handle cairn_reader_open(cairn_handle cluster, const char* path, uint64_t offset);
 // Returns 1, or 0 if no record comes within the timeout (negative: no limit). `*record`: free it.
 // -EBUSY while another thread is in a call on this handle.
+// CAIRN_ESEALED instead of waiting at the end of a sealed file.
 // After -EHOSTUNREACH or -ETIMEDOUT, servers are away, and the call can be repeated.
 int cairn_reader_next(cairn_handle reader, int64_t timeout_ms, cairn_record** record);
+
+// ---- Queues
+
+typedef struct cairn_consumer {
+  const char* name;
+  uint64_t offset;  // as committed
+  uint64_t lag_bytes;
+} cairn_consumer;
+
+typedef struct cairn_queue {
+  uint64_t start;
+  uint64_t end;
+  uint64_t sealed;  // 0 or 1
+  size_t consumer_count;
+  const cairn_consumer* consumers;
+} cairn_queue;
+
+// The `data` of a CAIRN_ADVANCE step, which gives CAIRN_ECONFLICT unless the consumer is at `from`.
+typedef struct cairn_advance {
+  uint64_t inode;
+  uint64_t from;
+  uint64_t to;  // the next_offset of the last record that is done
+} cairn_advance;
+
+// `*queue`: free it.
+int cairn_queue_status(cairn_handle cluster, const char* path, cairn_queue** queue);
+// Frees the records that lie before an offset, are older than an age, or do not fit a size; -1 leaves a rule
+// out. Returns the first offset that is left. Flags: CAIRN_CONSUMED, CAIRN_FORCE.
+int64_t cairn_trim(cairn_handle cluster, const char* path, int64_t before, int64_t older_than_seconds,
+                   int64_t keep_bytes, uint32_t flags);
+// Ends the file for good, and returns its last offset. May be repeated.
+int64_t cairn_seal(cairn_handle cluster, const char* path);
+// Returns a reader at the consumer's offset, which `advance` gets as `from` and `to`. A new consumer begins
+// at `first`.
+cairn_handle cairn_consumer_open(cairn_handle cluster, const char* path, const char* name, uint64_t first,
+                                 cairn_advance* advance);
+// Creates or moves a consumer, and returns its offset.
+int64_t cairn_consumer_set(cairn_handle cluster, const char* path, const char* name, uint64_t offset);
+int cairn_consumer_remove(cairn_handle cluster, const char* path, const char* name);
 
 // ---- Transactions
 
@@ -216,7 +269,8 @@ enum {
   CAIRN_LINK = 7,             // `path` gets the further name `target`
   CAIRN_RENAME = 8,           // from `path` to `target`
   CAIRN_UNLINK = 9,           // path
-  CAIRN_RMDIR = 10            // path
+  CAIRN_RMDIR = 10,           // path
+  CAIRN_ADVANCE = 11          // the consumer `target` of `path`; data and size of a cairn_advance
 };
 
 // Add it to a step's mode where that may be 0 and mean no permissions.

@@ -10,6 +10,7 @@
 #include "master/state/pending_shrinks.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
+#include "master/state/queues.h"
 #include "master/state/xattrs.h"
 #include "master/state/spanning_appends.h"
 
@@ -120,6 +121,10 @@ Status ChangeSize(Context& c, const proto::SetAttrOp& op, InodeId inode, proto::
   CAIRN_RETURN_IF_ERROR(ShrinkChunks(c, op, inode, record));
   ForgetSpanningAppends(c, inode, op.size());
   record->set_size(op.size());
+  if (record->xattrs() > 0) {
+    ClampQueueOffsets(&c.txn(), inode, op.size());
+    CountXattrBytes(c.txn(), inode, record);
+  }
   *record->mutable_mtime() = c.now();
   if (!Capable(*record, c.caller(), kCapFsetid)) record->set_mode(WithoutSetId(record->mode()));
   if (!Capable(*record, c.caller(), kCapSetfcap)) DropCapability(c, inode, record);

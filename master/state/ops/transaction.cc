@@ -10,6 +10,7 @@
 #include "master/state/effects.h"
 #include "master/state/feed_capture.h"
 #include "master/state/ops/ops.h"
+#include "master/state/ops/queue_steps.h"
 #include "master/state/queries.h"
 #include "master/state/transactions.h"
 #include "master/state/usage_ledger.h"
@@ -49,6 +50,9 @@ class StepApplier {
         return Unlink();
       case Step::RMDIR:
         return Rmdir();
+      case Step::ADVANCE:
+      case Step::TRIM:
+        return ChangeQueue();
       default:
         return Status(StatusCode::kNotSupported, "this master does not know the operation; upgrade it");
     }
@@ -177,6 +181,16 @@ class StepApplier {
     CAIRN_ASSIGN_OR_RETURN(const WalkedPath place, Entry(step_.path()));
     CAIRN_RETURN_IF_ERROR(ApplyRmdir(c_, OpAt<proto::RmdirOp>(place)));
     return InodeId();
+  }
+
+  Result<InodeId> ChangeQueue() {
+    CAIRN_ASSIGN_OR_RETURN(const WalkedPath place, FileEntry(step_.path(), Last::kFollow));
+    if (!place.inode) return Status(StatusCode::kNotFound, "no entry '" + place.name + "'");
+    if (step_.inode() != 0 && step_.inode() != place.inode.value())
+      return Status(StatusCode::kConflict, "it was replaced; open it again");
+    CAIRN_RETURN_IF_ERROR(ApplyQueueStep(c_, place.inode, step_));
+    reply_.add_compared(place.inode.value());
+    return place.inode;
   }
 
   Context& c_;

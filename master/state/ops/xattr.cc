@@ -3,6 +3,7 @@
 #include "master/state/metadata_allowance.h"
 #include "master/state/ops/ops.h"
 #include "master/state/permissions.h"
+#include "master/state/queues.h"
 #include "master/state/xattrs.h"
 
 namespace cairn::master {
@@ -97,6 +98,7 @@ Status ApplySetXattr(Context& c, const proto::SetXattrOp& op) {
     record.set_xattrs(record.xattrs() + 1);
   }
   c.txn().Put(Family::kXattrs, key, op.value());
+  IndexConsumers(&c.txn(), inode, op.name());
   FinishXattrChange(c, inode, &record);
   return Status::Ok();
 }
@@ -116,6 +118,7 @@ Status ApplyRemoveXattr(Context& c, const proto::RemoveXattrOp& op) {
     return {StatusCode::kNoAttribute, "no attribute '" + op.name() + "'"};
   }
   c.txn().Delete(Family::kXattrs, key);
+  IndexConsumers(&c.txn(), inode, op.name());
   record.set_xattrs(record.xattrs() - 1);
   FinishXattrChange(c, inode, &record);
   return Status::Ok();

@@ -196,6 +196,14 @@ void Network::PowerGone(NodeId node) {
   }
 }
 
+void Network::ResetOneSide(NodeId from, NodeId to) {
+  world_.CountFault("one side of a connection was reset");
+  for (Connection& end : connections_) {
+    if (end.connected_ && !end.closed_ && end.node() == from && end.peer() == to)
+      end.Transmit({Connection::Segment::Kind::kReset});
+  }
+}
+
 void Network::ResetOne() {
   std::vector<Connection*> alive;
   for (Connection& end : connections_) {

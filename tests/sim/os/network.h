@@ -100,6 +100,8 @@ class Network {
   // Its peers hear nothing until it is up again, or their keep-alive expires.
   void PowerGone(NodeId node);
   void ResetOne();
+  // As a firewall may: only `to` is told that its connections from `from` are gone.
+  void ResetOneSide(NodeId from, NodeId to);
 
  private:
   friend class Connection;

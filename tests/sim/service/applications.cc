@@ -27,7 +27,8 @@ Applications::Applications(Cluster* cluster, std::string directory)
     : site_{cluster->kernel, cluster->world, cluster->timeline, std::move(directory)},
       names_(&site_),
       files_(&site_, &names_, &cluster->replicas, ChooseFileOptions(*cluster)),
-      records_(&site_),
+      records_(&site_, cluster->options.focus == Focus::kTrimmers ||
+                           (cluster->options.focus == Focus::kEverything && cluster->world.Chance(400))),
       transactions_(&site_),
       snapshots_(&site_, &names_, &files_) {
   Add(&files_, 10);

@@ -141,6 +141,8 @@ ClientNode& Cluster::AddClient(ClientNode::Options client) {
   if (world.Chance(300)) client.client.read_ahead_bytes = 64 << 10;
   if (world.Chance(250)) client.client.max_leases = world.Between(2, 5);
   client.client.compress = world.Chance(100);
+  client.client.brief_leases =
+      options.focus == Focus::kOneSidedResets || (options.focus == Focus::kEverything && world.Chance(300));
   return *clients.emplace_back(std::make_unique<ClientNode>(&kernel, &timeline, node, std::move(client)));
 }
 

@@ -43,7 +43,8 @@ void Faults::Begin(int64_t duration_ms) {
     for (const Focus each : all) {
       if (world_.Chance(400)) foci_.push_back(each);
     }
-  } else if (focus == Focus::kForgetfulServer || std::ranges::count(all, focus) != 0) {
+  } else if (focus == Focus::kOneSidedResets || focus == Focus::kTrimmers ||
+             focus == Focus::kForgetfulServer || std::ranges::count(all, focus) != 0) {
     foci_ = {focus};
   } else if (focus != Focus::kNone) {
     foci_ = {all[world_.Random(all.size())]};
@@ -169,6 +170,13 @@ void Faults::FocusedFault(Focus focus) {
       return world_.Chance(300) ? clients_.Hang(AnyClient()) : CommonFault();
     case Focus::kFrozenClients:
       return clients_.Freeze(AnyClient());
+    case Focus::kOneSidedResets: {
+      const NodeId client = AnyClient().node();
+      cluster_.kernel.network().ResetOneSide(client, masters_.node());
+      world_.Cut(masters_.node(), client, world_.Between(500, 2'500));
+      return;
+    }
+    case Focus::kTrimmers:
     case Focus::kDeafClients:
       return clients_.Deafen(AnyClient());
     case Focus::kTakeBack:

@@ -8,6 +8,8 @@
 #include <set>
 #include <vector>
 
+#include "client/transactions/transactions.h"
+
 namespace cairn::sim::service {
 
 Status RecordUser::Prepare(const App& app) {
@@ -16,6 +18,7 @@ Status RecordUser::Prepare(const App& app) {
 
 void RecordUser::Step(const App& app) {
   World& world = site_.world;
+  if (trims_ && world.Chance(400)) return void(site_.Note(app, "consumption of the records", Consume(app)));
   if (world.Chance(200)) return void(site_.Note(app, "read of the records", Verify(app)));
   const client::RecordWriterOptions options{.create = false, .sync = world.Chance(200), .retry_ms = 10'000};
   const auto writer = app.client.records()->OpenWriter(app.caller, path_, options);
@@ -46,6 +49,32 @@ void RecordUser::Produce(const App& app, client::RecordWriter& writer, bool sync
   }
 }
 
+Status RecordUser::Consume(const App& app) {
+  client::RecordFiles& records = *app.client.records();
+  CAIRN_ASSIGN_OR_RETURN(const auto consumer,
+                         records.OpenConsumer(app.caller, path_, "c", client::kRecordsStart));
+  client::TransactionStep step{.kind = client::TransactionStep::Kind::kAdvance,
+                               .path = path_,
+                               .argument = "c",
+                               .from_offset = consumer.reader->offset()};
+  std::vector<size_t> taken;
+  while (true) {
+    CAIRN_ASSIGN_OR_RETURN(const auto record, consumer.reader->Next(/*timeout_ms=*/0));
+    if (!record) break;
+    NoteStored(taken.emplace_back(std::stoull(record->bytes)), record->offset);
+  }
+  for (const size_t index : taken) sent_[index].consumed = true;
+  step.offset = consumer.reader->offset();
+  CAIRN_RETURN_IF_ERROR(app.client.transactions()->Commit(app.caller, {&step, 1}, nullptr).status());
+  for (const size_t index : taken) {
+    if (std::exchange(sent_[index].committed, true) && !site_.timeline.MayLose())
+      Fail(index, "is committed twice");
+  }
+  CAIRN_ASSIGN_OR_RETURN(const auto trimmed, records.Trim(app.caller, path_, {.keep_bytes = 0}));
+  if (trimmed.bytes != 0) site_.world.Mark("records were trimmed");
+  return Status::Ok();
+}
+
 void RecordUser::Fail(size_t index, const std::string& how) const {
   site_.Require("records", fmt::format("record {} {}", index, how));
 }
@@ -60,7 +89,7 @@ void RecordUser::NoteStored(size_t index, uint64_t offset) {
 
 Status RecordUser::Verify(const App& app) {
   const Tick began = site_.timeline.Now();
-  const auto reader = app.client.records()->OpenReader(app.caller, path_, 0);
+  const auto reader = app.client.records()->OpenReader(app.caller, path_, client::kRecordsStart);
   std::set<size_t> seen;
   std::map<uint64_t, size_t> last_of_producer;
   for (;;) {
@@ -84,7 +113,8 @@ Status RecordUser::Verify(const App& app) {
   }
   for (size_t index = 0; index < sent_.size(); ++index) {
     const Tick promised = site_.timeline.MayLose() ? sent_[index].synced : sent_[index].stored;
-    if (promised < began && !seen.contains(index)) Fail(index, "is missing for " + app.name());
+    if (promised < began && !seen.contains(index) && !sent_[index].consumed)
+      Fail(index, "is missing for " + app.name());
   }
   return Status::Ok();
 }

@@ -15,7 +15,9 @@ namespace cairn::sim::service {
 
 class RecordUser final : public Workload {
  public:
-  explicit RecordUser(const Site* site) : site_(*site), path_("/" + site->name + "/queue") {}
+  // With `trims`, a consumer commits each record once, and the file is trimmed behind it.
+  RecordUser(const Site* site, bool trims)
+      : site_(*site), path_("/" + site->name + "/queue"), trims_(trims) {}
 
   Status Prepare(const App& app) override;
   void Step(const App& app) override;
@@ -28,14 +30,18 @@ class RecordUser final : public Workload {
     Tick stored = kNever;  // when it was acknowledged or first read
     Tick synced = kNever;
     bool refused = false;
+    bool consumed = false;  // a commit was sent
+    bool committed = false;
   };
 
   void Produce(const App& app, client::RecordWriter& writer, bool sync);
+  Status Consume(const App& app);
   void NoteStored(size_t index, uint64_t offset);
   void Fail(size_t index, const std::string& how) const;
 
   const Site& site_;
   const std::string path_;
+  const bool trims_;
   std::deque<Sent> sent_;
 };
 

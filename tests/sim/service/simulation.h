@@ -33,9 +33,10 @@ namespace cairn::sim::service {
 // kSnapshots: as kEverything, while snapshots are taken and removed (snapshot_user.h).
 // kFrozenClients: clients append to one file of many chunks, and freeze inside their calls.
 // kFrozenRelay: relay_drill.h. kCalm: no faults, and no call may fail. kDeafClients: the answers of chunkservers are held up.
-// kRotatedRestore: restore_drill.h.
-enum class Focus : uint8_t { kNone, kMasterPower, kPartition, kHungClient, kAny, kTakeBack, kDisks, kLostSession, kForgottenLease, kLostAnswer, kAdministrators, kForgetfulServer, kEverything, kTruncations, kDestroyedServers, kFullCluster, kStaleMaster, kLapse, kMasters, kMasterDrills, kSnapshots, kFrozenClients, kFrozenRelay, kCalm, kDeafClients, kRotatedRestore };
-inline constexpr Focus kLastFocus = Focus::kRotatedRestore;
+// kRotatedRestore: restore_drill.h. kOneSidedResets: the master sees the connections of living clients close.
+// kTrimmers: as kDeafClients, while record files are consumed and trimmed.
+enum class Focus : uint8_t { kNone, kMasterPower, kPartition, kHungClient, kAny, kTakeBack, kDisks, kLostSession, kForgottenLease, kLostAnswer, kAdministrators, kForgetfulServer, kEverything, kTruncations, kDestroyedServers, kFullCluster, kStaleMaster, kLapse, kMasters, kMasterDrills, kSnapshots, kFrozenClients, kFrozenRelay, kCalm, kDeafClients, kRotatedRestore, kOneSidedResets, kTrimmers };
+inline constexpr Focus kLastFocus = Focus::kTrimmers;
 
 // The features that meet in a run.
 enum Ingredient : uint32_t { kSnapshots = 1, kQuotas = 2, kRecords = 4, kTransactions = 8, kDrains = 16, kFailover = 32, kRestore = 64 };

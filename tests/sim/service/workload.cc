@@ -10,8 +10,8 @@ void Site::Require(const std::string& subject, const std::string& broken) const 
 
 bool Site::Note(const App& app, const std::string& call, const Status& status) const {
   using enum StatusCode;
-  constexpr StatusCode kOrdinary[] = {kOk,          kNotFound,      kAlreadyExists,
-                                      kStaleHandle, kQuotaExceeded, kConflict};
+  constexpr StatusCode kOrdinary[] = {kOk,       kNotFound, kAlreadyExists, kStaleHandle, kQuotaExceeded,
+                                      kConflict, kTrimmed};
   if (world.tracing()) world.Trace(app.name() + ": " + call + ": " + status.ToString());
   if (status.code() == kQuotaExceeded) world.Mark("a quota refused a change");
   if (!errors_allowed && std::ranges::count(kOrdinary, status.code()) == 0)

@@ -46,6 +46,10 @@ const feeds = (list) => flushCard("Change feeds", null, table(
     one.volume, f.count(f.n(one.changes)), `${f.bytes(one.bytes)} of ${f.bytes(one.max_bytes)}`,
     f.n(one.changes) ? `${f.about(f.n(one.oldest_age_seconds))} ago` : "–", f.about(f.n(one.max_age_seconds))])));
 
+const consumers = (status) => flushCard(`Consumers of record files${status.more_consumers ? " (not all)" : ""}`, null, table(
+  [{ title: "File", text: true }, { title: "Consumer", text: true }, { title: "Offset" }, { title: "Lag" }],
+  status.consumers.map((one) => [one.path, one.name, `${one.offset}${one.trimmed ? " (trimmed)" : ""}`, f.bytes(one.lag_bytes)])));
+
 export default {
   title: "Volumes",
   load: () => get("volumes"),
@@ -63,5 +67,6 @@ export default {
           h("button", { type: "button", "data-remove": one.name, onclick: () => remove(one) }, "Remove…"))]),
       "There are no volumes")),
     ...(status.feeds?.length ? [feeds(status.feeds)] : []),
+    ...(status.consumers?.length ? [consumers(status)] : []),
   ],
 };
