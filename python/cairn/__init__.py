@@ -5,14 +5,16 @@
 """
 
 from .connection import Connection, connect
-from .errors import Conflict, CursorExpired, PartialAppend, ReplicaWarning, UnknownOutcome
+from .errors import Conflict, CursorExpired, PartialAppend, ReplicaWarning, Sealed, Trimmed, UnknownOutcome
 from .feed import Change, Watch
 from .files import Attributes, Chunk, File, Replica
-from .records import Producer, Reader, Record
+from .queues import Consumer, ConsumerStatus, QueueStatus
+from .records import END, START, Position, Producer, Reader, Record
 from .transactions import ABSENT, Transaction, Version
 
 __all__ = [
-    "ABSENT", "Attributes", "Change", "Chunk", "Conflict", "Connection", "CursorExpired", "File",
-    "PartialAppend", "Producer", "Reader", "Record", "Replica", "ReplicaWarning", "Transaction",
-    "UnknownOutcome", "Version", "Watch", "connect",
+    "ABSENT", "END", "START", "Attributes", "Change", "Chunk", "Conflict", "Connection", "Consumer",
+    "ConsumerStatus", "CursorExpired", "File", "PartialAppend", "Position", "Producer", "QueueStatus",
+    "Reader", "Record", "Replica", "ReplicaWarning", "Sealed", "Transaction", "Trimmed", "UnknownOutcome",
+    "Version", "Watch", "connect",
 ]

@@ -6,6 +6,7 @@ import sys
 from typing import Any, NoReturn, TypeVar
 
 from . import _native
+from ._interrupts import interruptible
 
 _Self = TypeVar("_Self", bound="Handle")
 
@@ -29,6 +30,7 @@ class Handle:
             raise OSError(errno.EBADF, f"this {type(self).__name__.lower()} is closed")
         return _native.call(name, self._id, *arguments)
 
+    @interruptible
     def close(self) -> None:
         usable, number, self._id = self.usable, self._id, 0
         if usable:

@@ -10,13 +10,15 @@ from contextlib import contextmanager
 from ctypes import c_char_p, c_int, c_int32, c_int64, c_size_t, c_uint32, c_uint64, c_void_p
 from typing import Any, Union
 
-from .errors import Conflict, CursorExpired, UnknownOutcome
+from ._interrupts import cancel_flag, handles_signals, interruptible
+from .errors import Conflict, CursorExpired, Sealed, Trimmed, UnknownOutcome
 
 Path = Union[str, bytes, "os.PathLike[str]"]
 Data = Union[bytes, bytearray, memoryview]
 
 READ, WRITE, CREATE, EXCLUSIVE, TRUNCATE, APPEND = 0x1, 0x2, 0x4, 0x8, 0x10, 0x20
 SYNC, QUORUM, QUORUM_ALL, NOFOLLOW, COMPRESS = 0x40, 0x80, 0x100, 0x200, 0x400
+CONSUMED, FORCE = 0x800, 0x1000
 MODE_GIVEN = 0x10000
 CURSOR_BYTES, CLUSTER_ID_BYTES = 64, 33
 
@@ -63,6 +65,19 @@ class Record(ctypes.Structure):
     _fields_ = _fields(c_uint64, "offset next_offset") + [("data", c_void_p), ("size", c_size_t)]
 
 
+class Consumer(ctypes.Structure):
+    _fields_ = [("name", c_char_p)] + _fields(c_uint64, "offset lag_bytes")
+
+
+class Queue(ctypes.Structure):
+    _fields_ = (_fields(c_uint64, "start end sealed")
+                + [("consumer_count", c_size_t), ("consumers", ctypes.POINTER(Consumer))])
+
+
+class Advance(ctypes.Structure):
+    _fields_ = _fields(c_uint64, "inode start to")
+
+
 class Version(ctypes.Structure):
     _fields_ = _fields(c_uint64, "inode generation")
 
@@ -107,7 +122,6 @@ _PROTOTYPES: dict[str, tuple[Any, ...]] = {  # the result, then the arguments
     "copy": (c_int64, *_AT, c_char_p, c_uint32),
     "locate": (c_int64, *_AT, c_void_p),
     "producer_open": (c_int64, *_AT, c_uint32, c_uint32),
-    "append": (c_int64, c_int64, c_void_p, c_size_t),
     "append_batch": (c_int, c_int64, c_void_p, c_size_t, c_void_p, c_void_p),
     "reader_open": (c_int64, *_AT, c_uint64),
     "reader_next": (c_int, c_int64, c_int64, c_void_p),
@@ -118,9 +132,22 @@ _PROTOTYPES: dict[str, tuple[Any, ...]] = {  # the result, then the arguments
     "watch_open": (c_int64, *_AT, c_char_p),
     "watch_next": (c_int, c_int64, c_int64, c_void_p),
     "watch_cursor": (c_int, c_int64, c_void_p),
+    "close_all": (None,),
+    "cancel_when": (None, c_void_p, c_int64),
+    "queue_status": (c_int, *_AT, c_void_p),
+    "trim": (c_int64, *_AT, c_int64, c_int64, c_int64, c_uint32),
+    "seal": (c_int64, *_AT),
+    "consumer_open": (c_int64, *_AT, c_char_p, c_uint64, c_void_p),
+    "consumer_set": (c_int64, *_AT, c_char_p, c_uint64),
+    "consumer_remove": (c_int, *_AT, c_char_p),
 }
+# These can be repeated and are mostly quick. The main thread tries them itself, which saves two wake-ups.
+_REPEATABLE = frozenset("cluster_id stat list readlink pread pwrite fstat differences read_file reader_next "
+                        "watch_next watch_cursor".split())
+_FIRST_TRY_MS, _FIRST_TRY_BYTES = 40, 4 << 20
 _ERRORS: dict[int, type[OSError]] = {
-    errno.EAGAIN: Conflict, errno.EINPROGRESS: UnknownOutcome, errno.EKEYEXPIRED: CursorExpired}
+    errno.EAGAIN: Conflict, errno.EINPROGRESS: UnknownOutcome, errno.EKEYEXPIRED: CursorExpired,
+    errno.EIDRM: Trimmed, errno.ESHUTDOWN: Sealed}
 
 
 @functools.cache
@@ -129,22 +156,39 @@ def _functions() -> dict[str, Any]:
         library = ctypes.CDLL(os.environ.get("CAIRN_LIBRARY") or "libcairn.so.0")
         functions = {name: getattr(library, f"cairn_{name}") for name in _PROTOTYPES}
     except (OSError, AttributeError) as error:
-        raise ImportError(f"{error}; install the package libcairn0, "
+        raise ImportError(f"{error}; install or upgrade the package libcairn0, "
                           "or set CAIRN_LIBRARY to the path of libcairn.so.0") from None
     for name, function in functions.items():
         function.restype, *function.argtypes = _PROTOTYPES[name]
-    functions["close_all"] = getattr(library, "cairn_close_all", None)  # older libraries lack it
     return functions
 
 
-def call(name: str, *arguments: object) -> int:
-    """Calls cairn_NAME, and raises its error."""
+def _call_here(name: str, arguments: tuple[Any, ...], limit_ms: int = 0) -> int:
     functions = _functions()
-    code: int = functions[name](*arguments)
+    try:
+        functions["cancel_when"](cancel_flag.get(), limit_ms)
+        code: int = functions[name](*arguments)
+    finally:
+        functions["cancel_when"](None, 0)
     if code < 0:
         message = functions["last_error"]().decode(errors="replace")
         raise _ERRORS.get(-code, OSError)(-code, message)
     return code
+
+
+_call_aside = interruptible(_call_here)
+
+
+def call(name: str, *arguments: Any) -> int:
+    """Calls cairn_NAME, and raises its error."""
+    large = name in ("pread", "pwrite") and arguments[2] > _FIRST_TRY_BYTES
+    if name in _REPEATABLE and not large and handles_signals():
+        try:
+            return _call_here(name, arguments, _FIRST_TRY_MS + (arguments[1] if "_next" in name else 0))
+        except OSError as error:
+            if error.errno != errno.ECANCELED:
+                raise
+    return _call_aside(name, arguments)
 
 
 def free(pointer: Any) -> None:
@@ -152,7 +196,7 @@ def free(pointer: Any) -> None:
 
 
 def close_all_after_finalization() -> None:
-    if hasattr(ctypes, "pythonapi") and _functions.cache_info().currsize and _functions()["close_all"]:
+    if hasattr(ctypes, "pythonapi") and _functions.cache_info().currsize:
         ctypes.pythonapi.Py_AtExit(_functions()["close_all"])
 
 

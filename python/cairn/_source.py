@@ -9,6 +9,7 @@ from typing import Any, TypeVar
 
 from . import _native
 from ._handle import Handle
+from .errors import Sealed
 
 _Item = TypeVar("_Item")
 _WAIT_SLICE_S = 0.25  # Python runs signal handlers only between calls of the library
@@ -16,7 +17,10 @@ _WAIT_SLICE_S = 0.25  # Python runs signal handlers only between calls of the li
 
 def following(take: Callable[[float | None], _Item | None], timeout: float | None) -> Iterator[_Item]:
     while True:  # `while item := ...` would jump back, and run handlers, before the item is yielded
-        item = take(timeout)
+        try:
+            item = take(timeout)
+        except Sealed:
+            return
         if item is None:
             return
         yield item
@@ -27,6 +31,7 @@ class Source(Handle):
 
     _held: Any = None  # what the library gave, and an exception kept from the caller
     _spent: Any = None  # what was returned last; freeing it at once would take a call
+    _last: Any = None  # the same, converted
 
     def _next(self, name: str, kind: Any, convert: Callable[[Any], _Item],
               timeout: float | None) -> _Item | None:
@@ -41,7 +46,7 @@ class Source(Handle):
         except BaseException:
             self._held = found or self._held
             raise
-        self._spent = found
+        self._spent, self._last = found, item
         return item
 
     def _wait(self, name: str, timeout: float | None, pointer: Any) -> bool:

@@ -13,10 +13,12 @@ from typing import IO, Any, TypeVar
 
 from . import _native, _process
 from ._handle import Handle
+from ._interrupts import interruptible
 from ._native import Data, Path, flag, optional_text, text
 from .feed import Watch
 from .files import Attributes, Chunk, File, Quorum, buffered
-from .records import Producer, Reader
+from .queues import Consumer, QueueStatus
+from .records import START, Position, Producer, Reader, raw_offset
 from .transactions import Transaction, Version, raw_version
 
 _Opened = TypeVar("_Opened")
@@ -30,6 +32,7 @@ class _Settings:
     name: bytes | None
     timeouts_ms: tuple[int, ...]
 
+    @interruptible
     def connect(self) -> Handle:
         options = _native.Options(ctypes.sizeof(_native.Options), self.flags, self.identity, self.name,
                                   *self.timeouts_ms)
@@ -179,7 +182,9 @@ class Connection:
         """As the built-in open."""
         io.TextIOWrapper(io.BytesIO(), encoding, errors, newline)  # a wrong option must not truncate the file
         file = buffered(self.open_raw(path, mode, quorum=quorum, sync=sync))
-        stream: IO[Any] = file if "b" in mode else io.TextIOWrapper(file, encoding, errors, newline)
+        stream: IO[Any] = file
+        if "b" not in mode:  # an interrupt would drop what the wrapper holds back
+            stream = io.TextIOWrapper(file, encoding, errors, newline, write_through=True)
         if stream.writable():
             self._streams.add(stream)
             _process.streams.add(stream)
@@ -209,13 +214,44 @@ class Connection:
             count = self._call("locate", path, ctypes.byref(chunks))
             return [Chunk._of(chunk) for chunk in chunks[:count]]
 
+    @interruptible
     def producer(self, path: Path, *, create: bool = True, mode: int = 0o666, sync: bool = False) -> Producer:
         flags = flag(_native.CREATE, create) | flag(_native.SYNC, sync)
         return self._own(Producer(self._call("producer_open", path, flags, _native.mode(mode)), self._handle))
 
-    def reader(self, path: Path, offset: int = 0) -> Reader:
-        number = self._call("reader_open", path, _native.number("an offset", offset))
-        return self._own(Reader(number, self._handle))
+    @interruptible
+    def reader(self, path: Path, offset: int | Position = START) -> Reader:
+        return self._own(Reader(self._call("reader_open", path, raw_offset(offset)), self._handle))
+
+    def consumer(self, path: Path, name: str, *, first: int | Position = START) -> Consumer:
+        """Reads from the consumer's committed offset. A new one begins at `first`."""
+        return self._own(Consumer(self._session(), path, name, first))
+
+    def set_consumer(self, path: Path, name: str, offset: int | Position) -> int:
+        """Creates or moves a consumer, and returns its offset."""
+        return self._call("consumer_set", path, text(name), raw_offset(offset))
+
+    def remove_consumer(self, path: Path, name: str) -> None:
+        self._call("consumer_remove", path, text(name))
+
+    def queue_status(self, path: Path) -> QueueStatus:
+        with _native.result(_native.Queue) as queue:
+            self._call("queue_status", path, ctypes.byref(queue))
+            return QueueStatus._of(queue[0])
+
+    def trim(self, path: Path, *, before: int | None = None, older_than: float | None = None,
+             keep_bytes: int | None = None, consumed: bool = False, force: bool = False) -> int:
+        """Frees old records, and returns the first offset that is left. `older_than` is in seconds."""
+        if older_than is not None and not 0 <= older_than < math.inf:
+            raise ValueError(f"older_than must be at least 0 seconds, not {older_than}")
+        seconds = None if older_than is None else math.ceil(older_than)
+        rules = [-1 if value is None else _native.number(name, value)
+                 for name, value in (("before", before), ("older_than", seconds), ("keep_bytes", keep_bytes))]
+        return self._call("trim", path, *rules, flag(_native.CONSUMED, consumed) | flag(_native.FORCE, force))
+
+    def seal(self, path: Path) -> int:
+        """Ends a record file for good, and returns its last offset."""
+        return self._call("seal", path)
 
     def transaction(self) -> Transaction:
         return Transaction(self._session)
@@ -238,6 +274,7 @@ class Connection:
         self._call("swap", path, content, len(content), ctypes.byref(raw))
         return Version._of(raw)
 
+    @interruptible
     def watch(self, path: Path, since: str | None = None) -> Watch:
         """Changes at and below `path`, after the cursor `since` or from now."""
         return self._own(Watch(self._call("watch_open", path, optional_text(since)), self._handle))

@@ -23,5 +23,13 @@ class CursorExpired(OSError):
     """The feed no longer has the changes after the cursor."""
 
 
+class Trimmed(OSError):
+    """The record file no longer has the offset."""
+
+
+class Sealed(OSError):
+    """The record file takes no more records, and a reader would wait in vain."""
+
+
 class ReplicaWarning(RuntimeWarning):
     """A quorum read outvoted a replica. The bytes returned are the majority's."""

@@ -12,6 +12,7 @@ from typing import Any, Literal, Union
 
 from . import _native
 from ._handle import Handle
+from ._interrupts import interruptible
 from .errors import ReplicaWarning
 
 Quorum = Union[bool, Literal["all"]]
@@ -97,8 +98,12 @@ def _open_flags(mode: str, quorum: Quorum) -> int:
 class File(io.RawIOBase):
     """An unbuffered binary file. It has no `name`, because libraries take that for a local path."""
 
+    _handle = Handle(0)  # for close(), should opening fail
+    _buffered = False
+    _unreported = b""  # appended, but an exception kept write() from saying so
+
+    @interruptible
     def __init__(self, connection: Handle, path: _native.Path, mode: str, quorum: Quorum, sync: bool) -> None:
-        self._handle = Handle(0)  # for close(), should opening fail
         self._flags = _open_flags(mode, quorum) | _native.flag(_native.SYNC, sync)
         self._handle = Handle(connection._call("open", _native.text(path), self._flags, 0o666), connection)
         self._position = self.stat().size if "a" in mode else 0
@@ -158,10 +163,23 @@ class File(io.RawIOBase):
 
     def write(self, data: Any) -> int:
         content = _native.data(data)
-        self._position += self._handle._call("pwrite", content, len(content), self._position)
-        if self._flags & _native.APPEND:
-            self._position = self.stat().size
-        return len(content)
+        # A buffer whose flush was interrupted offers the same bytes again.
+        if not self._flags & _native.APPEND:
+            count = self._handle._call("pwrite", content, len(content), self._position)
+            self._position += count
+            return count
+        if not (self._buffered and self._unreported and content.startswith(self._unreported)):
+            self._append(content)
+        count = len(self._unreported)
+        self._unreported = b""
+        return count
+
+    @interruptible
+    def _append(self, content: bytes) -> None:
+        self._unreported = b""
+        self._handle._call("pwrite", content, len(content), 0)
+        self._unreported = content
+        self._position = self.stat().size
 
     def truncate(self, size: int | None = None) -> int:
         size = self._position if size is None else _native.number("a size", size)
@@ -192,15 +210,24 @@ class _Writer(io.BufferedWriter):
         super().flush()
         self.raw.flush()
 
+    @interruptible
+    def close(self) -> None:
+        super().close()
+
 
 class _Random(io.BufferedRandom):
     def flush(self) -> None:
         super().flush()
         self.raw.flush()
 
+    @interruptible
+    def close(self) -> None:
+        super().close()
+
 
 def buffered(file: File) -> Any:
     """Adds a buffer whose flush() reaches the write quorum, so that flushed data outlives the process."""
     if not file.writable():
         return io.BufferedReader(file, _BUFFER_BYTES)
+    file._buffered = True
     return _Random(file, _BUFFER_BYTES) if file.readable() else _Writer(file, _BUFFER_BYTES)

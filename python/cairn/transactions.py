@@ -4,12 +4,18 @@ import ctypes
 import enum
 from collections.abc import Callable
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from . import _native
 from ._handle import Handle
+from ._interrupts import interruptible
 from ._native import Data, Path
+from .records import Record
 
-_Kind = enum.IntEnum("_Kind", "ABSENT INODE VERSION PUT MKDIR SYMLINK LINK RENAME UNLINK RMDIR")
+if TYPE_CHECKING:
+    from .queues import Consumer
+
+_Kind = enum.IntEnum("_Kind", "ABSENT INODE VERSION PUT MKDIR SYMLINK LINK RENAME UNLINK RMDIR ADVANCE")
 
 
 @dataclass(frozen=True)
@@ -43,6 +49,7 @@ class Transaction:
     def __init__(self, connection: Callable[[], Handle]) -> None:
         self._connection = connection
         self._steps: list[_native.Step] = []
+        self._advances: list[tuple[_native.Step, "Consumer", Record | None]] = []
         self._ended = False
         self.versions: list[Version] = []  # after success: of what each step made, moved or compared
         self.failed_step: int | None = None  # after a failure: the index of the step at fault
@@ -79,12 +86,39 @@ class Transaction:
     def rmdir(self, path: Path) -> None:
         self._add(_Kind.RMDIR, path)
 
+    def advance(self, consumer: "Consumer", record: Record | None = None) -> None:
+        """Commits the consumer's records through `record`; by default all that it has returned by then."""
+        if any(other is consumer for _, other, _ in self._advances):
+            raise ValueError("this transaction advances the consumer already")
+        self._add(_Kind.ADVANCE, consumer._path, target=consumer._name, size=ctypes.sizeof(_native.Advance))
+        self._advances.append((self._steps[-1], consumer, record))
+
+    @interruptible
     def commit(self) -> list[Version]:
         self._require_open()
+        try:
+            moves = [(step, consumer, consumer._advance(record)) for step, consumer, record in self._advances]
+            for step, _, move in moves:
+                step.data = bytes(move)
+            self._send()
+            for _, consumer, move in moves:
+                consumer._at.start = move.to
+            self._advances.clear()
+        finally:
+            self._end()
+        return self.versions
+
+    def _end(self) -> None:
+        """A consumer that went on would commit records whose output was never stored."""
         self._ended = True
+        while self._advances:
+            self._advances[-1][1]._failed = True
+            self._advances.pop()
+
+    def _send(self) -> None:
         count = len(self._steps)
         if count == 0:
-            return []
+            return
         steps, versions = (_native.Step * count)(*self._steps), (_native.Version * count)()
         failed = ctypes.c_int64(-1)
         try:
@@ -92,7 +126,6 @@ class Transaction:
         finally:
             self.failed_step = failed.value if failed.value >= 0 else None
         self.versions = [Version._of(version) for version in versions]
-        return self.versions
 
     def _add(self, kind: _Kind, path: Path, **fields: object) -> None:
         self._require_open()
@@ -106,6 +139,8 @@ class Transaction:
         return self
 
     def __exit__(self, error_type: object, *details: object) -> None:
-        if error_type is None and not self._ended:
-            self.commit()
-        self._ended = True
+        try:
+            if error_type is None and not self._ended:
+                self.commit()
+        finally:
+            self._end()

@@ -11,7 +11,8 @@ from secured import Secured
 def servers(binaries, tmp_path_factory):
     made = Secured(tmp_path_factory.mktemp("python") / "cluster", binaries)
     os.environ.pop("CAIRN_MASTER", None)
-    made.cairn("up", "--no-mount", "--master-flag=--session-lease-ms=60000")  # a session left behind shows
+    # With so long a term, a session that is left behind shows.
+    made.cairn("up", "--no-mount", "--open", "--metrics", "--master-flag=--session-lease-ms=60000")
     os.environ.update(CAIRN_MASTER=made.masters(), CAIRN_LIBRARY=str(binaries.parent / "lib/libcairn.so.0"),
                       PYTHONPATH=str(Path(__file__).resolve().parents[2] / "python"))
     yield made
