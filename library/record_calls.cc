@@ -1,4 +1,6 @@
 // The functions of cairn.h about record files.
+#include "library/record_calls.h"
+
 #include <cairn/cairn.h>
 
 #include <algorithm>
@@ -20,7 +22,8 @@ namespace {
 static_assert(CAIRN_MAX_RECORD_BYTES == client::kMaxRecordBytes);
 static_assert(CAIRN_MAX_BATCH_RECORDS == client::kMaxBatchRecords);
 static_assert(CAIRN_MAX_BATCH_BYTES == client::kMaxBatchBytes);
-static_assert(CAIRN_START == client::kRecordsStart && CAIRN_END == client::kRecordsEnd);
+static_assert(CAIRN_START == client::kRecordsStart && CAIRN_END == client::kRecordsEnd &&
+              CAIRN_EXISTING == client::kExistingConsumer);
 
 struct Producer final : Object {
   static constexpr std::string_view kKind = "a producer";
@@ -36,6 +39,10 @@ struct Reader final : Object {
       : Object(kKind, &connection), reader(std::move(opened)) {}
 
   Exclusive<client::RecordReader> reader;
+  // Of the record returned last. Another thread may commit while one waits for the next.
+  Mutex mu;
+  uint64_t offset CAIRN_GUARDED_BY(mu) = 0;
+  std::string mark CAIRN_GUARDED_BY(mu);
 };
 
 cairn_queue* ExportQueue(const client::QueueState& state) {
@@ -68,6 +75,18 @@ Result<std::vector<std::string_view>> ImportBatch(const cairn_bytes* records, si
 }
 
 }  // namespace
+
+Status AddReadMark(int64_t reader, client::TransactionStep* step) {
+  CAIRN_ASSIGN_OR_RETURN(Object* const object, HandleTable::Get().Enter(reader, Reader::kKind));
+  const Entered entered(object);
+  auto& open = static_cast<Reader&>(*object);
+  const MutexLock lock(open.mu);
+  step->read_offset = open.offset;
+  step->read_mark = open.mark;
+  if (step->offset <= std::max(open.offset, step->from_offset)) return Status::Ok();
+  return {StatusCode::kInvalidArgument,
+          "the consumer has not read as far as offset " + std::to_string(step->offset)};
+}
 
 extern "C" {
 
@@ -122,6 +141,9 @@ int cairn_reader_next(cairn_handle reader, int64_t timeout_ms, cairn_record** re
       return Status(StatusCode::kUnavailable, found.status().message());
     CAIRN_ASSIGN_OR_RETURN(const auto next, std::move(found));
     if (!next) return 0;
+    const MutexLock lock(open.mu);
+    open.offset = source->offset();
+    open.mark = source->mark();
     Block block(sizeof(cairn_record) + next->bytes.size() + 1);
     *record = block.Array<cairn_record>(1);
     **record = {next->offset, next->next_offset, block.Text(next->bytes), next->bytes.size()};
@@ -168,8 +190,10 @@ cairn_handle cairn_consumer_open(cairn_handle cluster, const char* path, const c
     CAIRN_ASSIGN_OR_RETURN(const std::string consumer, TextArgument(name, "name"));
     CAIRN_ASSIGN_OR_RETURN(auto opened,
                            c.client().records()->OpenConsumer(c.caller(), file, consumer, first));
-    *advance = {opened.inode.value(), opened.reader->offset(), opened.reader->offset()};
-    return HandleTable::Get().Add(std::make_unique<Reader>(c, std::move(opened.reader)));
+    const uint64_t offset = opened.reader->offset();
+    *advance = {HandleTable::Get().Add(std::make_unique<Reader>(c, std::move(opened.reader))),
+                opened.inode.value(), offset, offset};
+    return advance->reader;
   });
 }
 

@@ -11,6 +11,7 @@
 #include "client/transactions/transactions.h"
 #include "library/block.h"
 #include "library/connection.h"
+#include "library/record_calls.h"
 
 namespace cairn::library {
 namespace {
@@ -64,12 +65,14 @@ Result<client::TransactionStep> ImportStep(const cairn_step& given) {
     if (given.data == nullptr || given.size != sizeof advance)
       return Status(StatusCode::kInvalidArgument, "data and size must be those of a cairn_advance");
     std::memcpy(&advance, given.data, sizeof advance);
-    if (advance.from > INT64_MAX)
-      return Status(StatusCode::kInvalidArgument, "`from` must be the consumer's offset");
+    if (advance.from > INT64_MAX || advance.to < advance.from)
+      return Status(StatusCode::kInvalidArgument,
+                    "`from` must be the consumer's offset, and not beyond `to`");
     CAIRN_ASSIGN_OR_RETURN(step.argument, TextArgument(given.target, "target"));
     step.version.inode = InodeId(advance.inode);
     step.from_offset = advance.from;
     step.offset = advance.to;
+    if (advance.reader != 0) CAIRN_RETURN_IF_ERROR(AddReadMark(advance.reader, &step));
   } else if (given.kind == CAIRN_SYMLINK) {
     CAIRN_ASSIGN_OR_RETURN(step.argument, TextArgument(given.target, "target"));
   } else if (given.kind == CAIRN_LINK || given.kind == CAIRN_RENAME) {

@@ -8,9 +8,10 @@ namespace {
 
 bool IsAclName(const std::string& name) { return name.starts_with("system.posix_acl_"); }
 
-// These vouch for the old content.
+// These vouch for the old content, or are offsets into it.
 bool EndsWithWrite(const std::string& name) {
-  return name == client::kCapability || name == "security.ima" || name == "security.evm";
+  return name == client::kCapability || name == "security.ima" || name == "security.evm" ||
+         name.starts_with("user.cairn.queue.");
 }
 
 bool SameOwners(const client::Attributes& a, const client::Attributes& b) {

@@ -117,7 +117,10 @@ class PrintedOffset {
     if (step_.argument.empty() || !out_.flush().good()) return Status::Ok();
     const DeferInterrupt for_a_known_outcome(DeferInterrupt::kForOneRequest);
     while (in_doubt_ || step_.from_offset != reader_.offset()) {
-      if (!in_doubt_) step_.offset = reader_.offset();
+      if (!in_doubt_) {
+        step_.offset = step_.read_offset = reader_.offset();
+        step_.read_mark = reader_.mark();
+      }
       Status status = file_.client->transactions()->Commit(file_.caller, {&step_, 1}, nullptr).status();
       in_doubt_ |= status.code() == StatusCode::kMayHaveCommitted;
       // The repeat of a commit that took effect conflicts with it.
@@ -178,7 +181,9 @@ Status RunRecordRead(Context& context, const RecordOperands& operands) {
   client::RecordFiles& records = *file.client->records();
   client::Consumer source;
   if (operands.consumer) {
-    CAIRN_ASSIGN_OR_RETURN(source, records.OpenConsumer(file.caller, file.path, *operands.consumer, from));
+    CAIRN_ASSIGN_OR_RETURN(source,
+                           records.OpenConsumer(file.caller, file.path, *operands.consumer,
+                                                operands.no_commit ? client::kExistingConsumer : from));
   } else {
     CAIRN_ASSIGN_OR_RETURN(source.reader, records.OpenReader(file.caller, file.path, from));
   }

@@ -38,6 +38,20 @@ Result<std::optional<uint64_t>> QueueFile::OffsetOf(const std::string& consumer)
   return storage_->OffsetIn(ConsumerXattr(consumer));
 }
 
+Status QueueFile::ExplainHole(uint64_t offset, const Status& refusal) {
+  CAIRN_ASSIGN_OR_RETURN(const uint64_t data, FirstData());
+  if (data == INT64_MAX) return refusal;
+  CAIRN_ASSIGN_OR_RETURN(const std::string bytes, Read(data, kMaxRecordBytes));
+  const size_t skip = std::min(bytes.find_first_not_of('\0'), bytes.size()) / kEndMarkBytes * kEndMarkBytes;
+  const uint64_t start = data + skip + kEndMarkBytes;
+  if (offset >= start || !StartsWithEndMark(data + skip, std::string_view(bytes).substr(skip)))
+    return refusal;
+  return {StatusCode::kTrimmed,
+          path_ + ": " + OffsetIsTrimmed(offset, start).message() +
+              ", but the file's attributes lack that trim; run `cairn record trim --force --before " +
+              std::to_string(start) + "`"};
+}
+
 Result<uint64_t> QueueFile::MoveConsumer(const std::string& name, uint64_t from, uint64_t to) {
   CAIRN_ASSIGN_OR_RETURN(const auto reader, client_.records()->OpenReader(caller_, path_, to));
   const uint64_t offset = reader->offset();

@@ -23,6 +23,10 @@ class QueueFile {
   InodeId inode() const { return storage_->inode(); }
   Result<QueueState> Describe();
   Result<std::optional<uint64_t>> OffsetOf(const std::string& consumer);
+  // kTrimmed if `offset` was freed by a trim that the attributes do not show: after a restore of the
+  // metadata, or in
+  // a plain copy. Otherwise `refusal`.
+  Status ExplainHole(uint64_t offset, const Status& refusal);
   // These give kConflict if somebody else was faster, and may then be repeated.
   Result<uint64_t> MoveConsumer(const std::string& name, uint64_t from, uint64_t to);
   Result<Trimmed> Trim(const TrimOptions& options, int64_t now_seconds);

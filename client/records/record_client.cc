@@ -71,7 +71,12 @@ Result<std::unique_ptr<RecordReader>> RecordClient::OpenReader(const Caller& cal
   CAIRN_ASSIGN_OR_RETURN(const Handle handle, OpenRecordFile(*parts_.client, caller, name, {}));
   auto reader =
       std::make_unique<RecordFollower>(std::make_unique<LeasedStorage>(parts_, handle), name, offset);
-  CAIRN_RETURN_IF_ERROR(reader->Start());
+  const Status started = reader->Start();
+  if (started.code() == StatusCode::kInvalidArgument) {
+    CAIRN_ASSIGN_OR_RETURN(const auto queue, OpenQueue(caller, name, {}));
+    return queue->ExplainHole(reader->offset(), started);
+  }
+  CAIRN_RETURN_IF_ERROR(started);
   return std::unique_ptr<RecordReader>(std::move(reader));
 }
 
@@ -109,6 +114,9 @@ Result<Consumer> RecordClient::OpenConsumer(const Caller& caller, const std::str
   return NamingFile(path, RetryIfOvertaken([&]() -> Result<Consumer> {
                       CAIRN_ASSIGN_OR_RETURN(const auto queue, OpenQueue(caller, path, {}));
                       CAIRN_ASSIGN_OR_RETURN(const std::optional<uint64_t> stored, queue->OffsetOf(name));
+                      if (!stored && first == kExistingConsumer)
+                        return Status(StatusCode::kNotFound,
+                                      "there is no consumer " + name + "; see `cairn record consumer set`");
                       CAIRN_ASSIGN_OR_RETURN(const uint64_t offset,
                                              stored ? Result<uint64_t>(*stored)
                                                     : queue->MoveConsumer(name, kNewConsumer, first));

@@ -31,6 +31,8 @@ inline constexpr size_t kMaxBatchBytes = size_t{64} << 20;
 // In place of an offset: the oldest record that is left, and the next one to be appended.
 inline constexpr uint64_t kRecordsStart = UINT64_MAX - 1;
 inline constexpr uint64_t kRecordsEnd = UINT64_MAX;
+// For OpenConsumer: it is not created.
+inline constexpr uint64_t kExistingConsumer = UINT64_MAX - 2;
 
 struct RecordWriterOptions {
   bool create = true;    // the file, if it is missing
@@ -78,6 +80,8 @@ class RecordReader {
   virtual Result<std::optional<Record>> Next(int64_t timeout_ms) = 0;
   // Continues after all that Next has returned.
   virtual uint64_t offset() const = 0;
+  // Equal for two readers at one offset only if the same records lie before it.
+  virtual std::string mark() const = 0;
   // Whether Next has returned all records from before the reader was opened.
   virtual bool caught_up() const = 0;
 };

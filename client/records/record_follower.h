@@ -26,6 +26,7 @@ class RecordFollower final : public RecordReader {
 
   Result<std::optional<Record>> Next(int64_t timeout_ms) override;
   uint64_t offset() const override { return offset_; }
+  std::string mark() const override { return last_mark_; }
   bool caught_up() const override { return offset_ >= size_at_start_; }
 
  private:

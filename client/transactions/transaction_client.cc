@@ -238,11 +238,18 @@ class CommitAttempt {
     if (step.version.inode && step.version.inode != way.back().entry.attr.inode)
       return {StatusCode::kConflict, "it was replaced; open it again"};
     if (step.offset > INT64_MAX) return {StatusCode::kInvalidArgument, "the offset is beyond the end"};
+    CAIRN_RETURN_IF_ERROR(SyncTree(client_, caller_, way.back().path));
     // If it is trimmed, only the master can tell whether the consumer has moved as well.
+    if (step.read_offset != 0) {
+      const auto again = client_.records()->OpenReader(caller_, step.path, step.read_offset);
+      if (again.ok() ? (*again)->mark() != step.read_mark : again.code() == StatusCode::kInvalidArgument)
+        return {StatusCode::kConflict,
+                "the file was truncated or restored after the records were read; read them again"};
+      if (again.code() != StatusCode::kTrimmed && (!again.ok() || step.offset == step.read_offset))
+        return again.status();
+    }
     const Status boundary = client_.records()->OpenReader(caller_, step.path, step.offset).status();
-    return boundary.ok() || boundary.code() == StatusCode::kTrimmed
-               ? SyncTree(client_, caller_, way.back().path)
-               : boundary;
+    return boundary.code() == StatusCode::kTrimmed ? Status::Ok() : boundary;
   }
 
   Status Sync(size_t index) {

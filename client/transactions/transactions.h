@@ -60,6 +60,10 @@ struct TransactionStep {
   std::optional<uint32_t> mode;  // of a new file (0666) or directory (0777); Caller.umask is applied to it
   uint64_t from_offset = 0;      // or one of the values in common/queue_attributes.h
   uint64_t offset = 0;
+  // Optional, for kAdvance: offset() and mark() of the reader. kConflict if the file no longer has what it
+  // read.
+  uint64_t read_offset = 0;
+  std::string read_mark;
 };
 
 struct VersionedContent {

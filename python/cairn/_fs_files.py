@@ -18,6 +18,18 @@ from .transactions import Transaction
 _LINE_WINDOW_BYTES = 64 << 10
 
 
+def _link_target(connection: Any, path: str) -> str:
+    """Where a write to `path` would go."""
+    for _ in range(40):
+        try:
+            path = posixpath.join(posixpath.dirname(path), connection.readlink(path))
+        except OSError as error:
+            if error.errno not in (errno.ENOENT, errno.EINVAL):
+                raise
+            return path
+    raise OSError(errno.ELOOP, "too many symbolic links", path)
+
+
 class CairnFile(AbstractBufferedFile):  # type: ignore[misc]
     """Holds the file open, so a reader keeps its content when another file is renamed over it."""
 
@@ -36,6 +48,7 @@ class CairnFile(AbstractBufferedFile):  # type: ignore[misc]
         elif autocommit:
             self._file = fs.connection.open_raw(path, mode)
         else:
+            path = path if self._exclusive else _link_target(fs.connection, path)
             self._staged = posixpath.join(posixpath.dirname(path), f".cairn-staged-{uuid.uuid4().hex}")
             self._file = fs.connection.open_raw(self._staged, "xb")
             with contextlib.suppress(FileNotFoundError):
@@ -75,7 +88,7 @@ class CairnFile(AbstractBufferedFile):  # type: ignore[misc]
     def write(self, data: Any) -> int:
         """Passes the data on at once: the library has its own buffer."""
         count = self._file.write(data)
-        self.loc += count
+        self.loc = self._file.tell()
         return count
 
     def flush(self, force: bool = False) -> None:

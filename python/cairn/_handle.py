@@ -6,7 +6,7 @@ import sys
 from typing import Any, NoReturn, TypeVar
 
 from . import _native
-from ._interrupts import interruptible
+from ._interrupts import cleanup
 
 _Self = TypeVar("_Self", bound="Handle")
 
@@ -30,7 +30,7 @@ class Handle:
             raise OSError(errno.EBADF, f"this {type(self).__name__.lower()} is closed")
         return _native.call(name, self._id, *arguments)
 
-    @interruptible
+    @cleanup
     def close(self) -> None:
         usable, number, self._id = self.usable, self._id, 0
         if usable:

@@ -9,15 +9,18 @@ import _thread
 import contextvars
 import ctypes
 import functools
+import math
 import os
 import queue
 import sys
 import threading
+import time
 from collections.abc import Callable
 from typing import Any, TypeVar, cast
 
 _Function = TypeVar("_Function", bound=Callable[..., Any])
 _GRACE_S = 0.25
+_CLEANUP_S = 10.0
 _POLL_S = 0.1  # a signal that another thread receives does not wake the main one
 
 _main = threading.main_thread().ident
@@ -53,8 +56,9 @@ class _Job:
         self.done = True
         self.running.release()
 
-    def wait(self) -> None:
-        while not self.done:
+    def wait(self, limit_s: float = math.inf) -> None:
+        deadline = time.monotonic() + limit_s
+        while not self.done and time.monotonic() < deadline:
             self.running.acquire(True, _POLL_S)
 
     def stop(self) -> None:
@@ -92,7 +96,22 @@ def _without_helper(work: Callable[[], Any]) -> Any:
         _main = _thread.get_ident()
 
 
-def interruptible(function: _Function) -> _Function:
+def _wait_for_cleanup(job: _Job) -> None:
+    """In an outage, the timeouts of all that a program closes after Ctrl-C would add up."""
+    ending = sys.exc_info()[1]
+    if isinstance(ending, KeyboardInterrupt):
+        job.wait(getattr(ending, "_cairn_patience_s", _CLEANUP_S))
+        if not job.done:
+            setattr(ending, "_cairn_patience_s", _GRACE_S)
+            raise ending
+    job.wait()
+
+
+def cleanup(function: _Function) -> _Function:
+    return interruptible(function, _wait_for_cleanup)
+
+
+def interruptible(function: _Function, wait: Callable[[_Job], None] = _Job.wait) -> _Function:
     @functools.wraps(function)
     def call(*arguments: Any, **options: Any) -> Any:
         if not handles_signals():
@@ -103,7 +122,7 @@ def interruptible(function: _Function) -> _Function:
             return _without_helper(job.work)
         try:
             inbox.put(job)
-            job.wait()
+            wait(job)
             if job.error is not None:
                 raise job.error
             return job.result

@@ -20,6 +20,7 @@ READ, WRITE, CREATE, EXCLUSIVE, TRUNCATE, APPEND = 0x1, 0x2, 0x4, 0x8, 0x10, 0x2
 SYNC, QUORUM, QUORUM_ALL, NOFOLLOW, COMPRESS = 0x40, 0x80, 0x100, 0x200, 0x400
 CONSUMED, FORCE = 0x800, 0x1000
 MODE_GIVEN = 0x10000
+EXISTING = 2**64 - 3
 CURSOR_BYTES, CLUSTER_ID_BYTES = 64, 33
 
 
@@ -75,7 +76,7 @@ class Queue(ctypes.Structure):
 
 
 class Advance(ctypes.Structure):
-    _fields_ = _fields(c_uint64, "inode start to")
+    _fields_ = _fields(c_uint64, "reader inode start to")
 
 
 class Version(ctypes.Structure):
@@ -145,6 +146,7 @@ _PROTOTYPES: dict[str, tuple[Any, ...]] = {  # the result, then the arguments
 _REPEATABLE = frozenset("cluster_id stat list readlink pread pwrite fstat differences read_file reader_next "
                         "watch_next watch_cursor".split())
 _FIRST_TRY_MS, _FIRST_TRY_BYTES = 40, 4 << 20
+_limit_ms = 0
 _ERRORS: dict[int, type[OSError]] = {
     errno.EAGAIN: Conflict, errno.EINPROGRESS: UnknownOutcome, errno.EKEYEXPIRED: CursorExpired,
     errno.EIDRM: Trimmed, errno.ESHUTDOWN: Sealed}
@@ -166,7 +168,7 @@ def _functions() -> dict[str, Any]:
 def _call_here(name: str, arguments: tuple[Any, ...], limit_ms: int = 0) -> int:
     functions = _functions()
     try:
-        functions["cancel_when"](cancel_flag.get(), limit_ms)
+        functions["cancel_when"](cancel_flag.get(), limit_ms or _limit_ms)
         code: int = functions[name](*arguments)
     finally:
         functions["cancel_when"](None, 0)
@@ -189,6 +191,11 @@ def call(name: str, *arguments: Any) -> int:
             if error.errno != errno.ECANCELED:
                 raise
     return _call_aside(name, arguments)
+
+
+def limit_every_call() -> None:
+    global _limit_ms
+    _limit_ms = 1000
 
 
 def free(pointer: Any) -> None:

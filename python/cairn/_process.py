@@ -2,6 +2,8 @@
 
 import atexit
 import contextlib
+import errno
+import functools
 import os
 import sys
 import threading
@@ -28,15 +30,29 @@ def run_each(actions: Sequence[Callable[[], None]]) -> None:
             stack.callback(_unless_ended, action)
 
 
+def _flush_for_exit(stream: IO[Any]) -> None:
+    try:
+        stream.flush()
+    except (OSError, KeyboardInterrupt) as error:
+        if getattr(error, "errno", errno.ETIMEDOUT) in (errno.ETIMEDOUT, errno.EHOSTUNREACH):
+            _native.limit_every_call()  # or each stream would wait out the outage three times
+        raise
+
+
 def _flush_streams() -> None:
-    run_each([stream.flush for stream in streams])
+    run_each([functools.partial(_flush_for_exit, stream) for stream in streams])
 
 
 def _at_exit() -> None:
     # After Ctrl-C, Python ends by that signal, without the C library's exit handlers.
-    if isinstance(getattr(sys, "last_value", None), KeyboardInterrupt):
-        _native.close_all_after_finalization()
-    _flush_streams()
+    ending = getattr(sys, "last_value", None)
+    if not isinstance(ending, KeyboardInterrupt):
+        return _flush_streams()
+    _native.close_all_after_finalization()
+    try:
+        raise ending  # see _interrupts.cleanup
+    except KeyboardInterrupt:
+        _flush_streams()
 
 
 def close_at_exit(connection: Handle) -> None:

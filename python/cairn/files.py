@@ -12,7 +12,7 @@ from typing import Any, Literal, Union
 
 from . import _native
 from ._handle import Handle
-from ._interrupts import interruptible
+from ._interrupts import cleanup, interruptible
 from .errors import ReplicaWarning
 
 Quorum = Union[bool, Literal["all"]]
@@ -186,6 +186,7 @@ class File(io.RawIOBase):
         self._handle._call("truncate", size)
         return size
 
+    @cleanup
     def flush(self) -> None:
         """Waits until the write quorum has the data."""
         if self._handle.usable and self.writable():
@@ -206,21 +207,23 @@ class File(io.RawIOBase):
 
 
 class _Writer(io.BufferedWriter):
+    @cleanup
     def flush(self) -> None:
         super().flush()
         self.raw.flush()
 
-    @interruptible
+    @cleanup
     def close(self) -> None:
         super().close()
 
 
 class _Random(io.BufferedRandom):
+    @cleanup
     def flush(self) -> None:
         super().flush()
         self.raw.flush()
 
-    @interruptible
+    @cleanup
     def close(self) -> None:
         super().close()
 

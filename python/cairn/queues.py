@@ -2,6 +2,7 @@
 
 import ctypes
 import errno
+import threading
 from dataclasses import dataclass
 
 from . import _native
@@ -44,6 +45,9 @@ class Consumer(Reader):
     def _open(self, first: int) -> None:
         at = _native.Advance()
         number = self._session._call("consumer_open", self._path, self._name, first, ctypes.byref(at))
+        if self._at.inode not in (0, at.inode):
+            _native.call("close", number)
+            raise OSError(errno.ESTALE, "the record file was renamed or replaced; open the consumer again")
         self.close()
         Handle.__init__(self, number, self._session)
         self._at, self._last, self._failed = at, None, False
@@ -53,8 +57,11 @@ class Consumer(Reader):
         return int(self._at.start)
 
     def next(self, timeout: float | None = None) -> Record | None:
+        # One thread's commit would pass the records that another is still working on.
+        if vars(self).setdefault("_thread", threading.get_ident()) != threading.get_ident():
+            raise RuntimeError("another thread reads this consumer; open one for each thread")
         if self._failed and self.usable:
-            self._open(self.committed)
+            self._open(_native.EXISTING)
         try:
             return Reader.next(self, timeout)
         except Trimmed as error:
@@ -80,4 +87,5 @@ class Consumer(Reader):
         record = record or self._last
         if record and record.next_offset < self.committed:
             raise ValueError(f"the record at {record.offset} is committed already")
-        return _native.Advance(self._at.inode, self.committed, record.next_offset if record else self.committed)
+        to = record.next_offset if record else self.committed
+        return _native.Advance(self._at.reader, self._at.inode, self.committed, to)

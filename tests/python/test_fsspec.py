@@ -136,3 +136,10 @@ def test_closing_a_compressed_file_needs_the_quorum(servers, top):
         with pytest.raises(OSError), file.detach() as binary:
             binary.write(b"rows")
     servers.cairn("up")
+
+
+def test_a_transaction_writes_through_a_link(fs, top):
+    fs.connection.symlink("target", f"{top}/link")
+    with fs.transaction:
+        fs.pipe_file(f"{top}/link", b"new")
+    assert fs.cat_file(f"{top}/target") == b"new"

@@ -187,6 +187,21 @@ def test_a_signal_ends_every_call_in_an_outage(servers, frozen):
         assert cluster.read("/afterwards") == b"works"
 
 
+def test_closing_after_ctrl_c_does_not_wait_out_an_outage(servers, monkeypatch):
+    monkeypatch.setattr("cairn._interrupts._CLEANUP_S", 0.5)
+    with cairn.connect(request_timeout=3600, data_timeout=3600) as cluster:
+        try:
+            with pytest.raises(KeyboardInterrupt), cluster.open("/unwound", "w") as file:
+                for part in ("cs1", "cs2"):
+                    servers.freeze(part)
+                file.write("x")
+                raise KeyboardInterrupt
+        finally:
+            for part in ("cs1", "cs2"):
+                os.kill(servers.pid(part), signal.SIGCONT)
+        assert file.closed
+
+
 def use_file(job):
     global kept
     kept, (path, content) = cairn.connect(name="worker"), job

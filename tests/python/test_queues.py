@@ -8,6 +8,7 @@ import random
 import subprocess
 import time
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 
 import cairn
 import pytest
@@ -135,6 +136,55 @@ def test_a_file_that_is_written_anew_skips_nothing(cluster, log):
     cluster.trim(log, consumed=True)
     cluster.write(log, b"")
     assert fill(cluster, log, 4) == offsets_of(cluster.consumer(log, "c"))
+
+
+def test_a_copy_over_a_queue_inherits_no_offsets(servers, cluster, volume, log):
+    cluster.set_consumer(log, "c", fill(cluster, log, 3)[2])
+    offsets = fill(cluster, f"{volume}/new", 4)
+    servers.cairn("cp", f"cairn:{volume}/new", f"cairn:{log}")
+    assert offsets_of(cluster.consumer(log, "c")) == offsets
+
+
+def test_a_trim_that_the_attributes_lack_is_named_and_can_be_repeated(cluster, log):
+    offsets = fill(cluster, log)
+    cluster.trim(log, before=offsets[250])
+    cluster.copy(log, f"{log}.copy")
+    with pytest.raises(cairn.Trimmed, match=f"--before {offsets[250]}"):
+        cluster.reader(f"{log}.copy")
+    cluster.trim(f"{log}.copy", before=offsets[250], force=True)
+    assert offsets_of(cluster.reader(f"{log}.copy")) == offsets[250:]
+
+
+def test_a_commit_of_records_that_are_gone_skips_no_others(cluster, log):
+    fill(cluster, log, 3)
+    consumer = cluster.consumer(log, "c")
+    offsets = offsets_of(consumer)
+    cluster.write(log, b"")
+    fill(cluster, log, 3)
+    with pytest.raises(cairn.Conflict):
+        consumer.commit()
+    assert offsets_of(consumer) == offsets
+
+
+def test_only_one_thread_reads_a_consumer(cluster, log):
+    fill(cluster, log, 2)
+    consumer = cluster.consumer(log, "c")
+    consumer.next()
+    assert isinstance(ThreadPoolExecutor().submit(consumer.next).exception(), RuntimeError)
+
+
+def test_a_consumer_never_changes_to_another_file(cluster, log):
+    fill(cluster, log, 3)
+    consumer = cluster.consumer(log, "c")
+    cluster.rename(log, f"{log}.old")
+    fill(cluster, log, 3)
+    with pytest.raises(cairn.Conflict):
+        consumer.commit()
+    with pytest.raises(FileNotFoundError):
+        consumer.next(0)
+    cluster.set_consumer(log, "c", 0)
+    with pytest.raises(OSError, match="renamed or replaced"):
+        consumer.next(0)
 
 
 def test_snapshots_and_streams_keep_records_and_offsets_together(servers, cluster, volume, log, tmp_path):

@@ -183,6 +183,8 @@ int64_t cairn_locate(cairn_handle cluster, const char* path, cairn_chunk** chunk
 // In place of an offset: the oldest record that is left, and the next one to be appended.
 #define CAIRN_START (UINT64_MAX - 1)
 #define CAIRN_END UINT64_MAX
+// For cairn_consumer_open: -ENOENT unless the consumer exists.
+#define CAIRN_EXISTING (UINT64_MAX - 2)
 
 typedef struct cairn_bytes {
   const void* data;
@@ -230,6 +232,7 @@ typedef struct cairn_queue {
 
 // The `data` of a CAIRN_ADVANCE step, which gives CAIRN_ECONFLICT unless the consumer is at `from`.
 typedef struct cairn_advance {
+  cairn_handle reader;  // unless 0, the file must still have the records that this open reader returned
   uint64_t inode;
   uint64_t from;
   uint64_t to;  // the next_offset of the last record that is done

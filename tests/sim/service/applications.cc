@@ -5,6 +5,12 @@
 namespace cairn::sim::service {
 namespace {
 
+bool ChooseTrimming(const Cluster& cluster) {
+  const Focus focus = cluster.options.focus;
+  return !cluster.without_holes &&
+         (focus == Focus::kTrimmers || (focus == Focus::kEverything && cluster.world.Chance(400)));
+}
+
 FileUser::Options ChooseFileOptions(const Cluster& cluster) {
   World& world = cluster.world;
   const Focus focus = cluster.options.focus;
@@ -27,8 +33,7 @@ Applications::Applications(Cluster* cluster, std::string directory)
     : site_{cluster->kernel, cluster->world, cluster->timeline, std::move(directory)},
       names_(&site_),
       files_(&site_, &names_, &cluster->replicas, ChooseFileOptions(*cluster)),
-      records_(&site_, cluster->options.focus == Focus::kTrimmers ||
-                           (cluster->options.focus == Focus::kEverything && cluster->world.Chance(400))),
+      records_(&site_, ChooseTrimming(*cluster)),
       transactions_(&site_),
       snapshots_(&site_, &names_, &files_) {
   Add(&files_, 10);
