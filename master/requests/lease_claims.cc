@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 #include <vector>
 
 #include "master/log/commit_pipeline.h"
@@ -16,6 +17,21 @@
 
 namespace cairn::master {
 namespace {
+
+// A restore brings back holds on files that were closed since. They would keep a deleted file until the
+// session ends.
+void DropClosedHolds(const LeaseClaims::Deps& deps, const Session& session, const proto::Hello& hello) {
+  std::set<uint64_t> open(hello.open_inodes().begin(), hello.open_inodes().end());
+  for (const proto::LeaseClaim& claim : hello.claims()) {
+    if (claim.open() || claim.mode() == proto::LEASE_WRITE || !session.may_lapse) open.insert(claim.inode());
+  }
+  proto::LogCommand command;
+  command.set_session(session.id.value());
+  for (const InodeId inode : HoldsOfSession(deps.meta, session.id)) {
+    if (!open.contains(inode.value())) command.mutable_close_orphans()->add_inodes(inode.value());
+  }
+  if (command.has_close_orphans()) deps.pipeline.Apply(command);
+}
 
 // A client that gave a write lease back (or lowered it) to the master before, and whose answer was lost,
 // holds it on record still. It must not be granted the same lease again: its epoch has mutations of the
@@ -98,6 +114,7 @@ void LeaseClaims::TakeClaims(Session& session, const proto::Hello& hello, bool a
     const HeldLease* held = deps_.leases.Find(inode, session.id);
     deps_.broker.LeaseReturned(inode, session.id, held->number, LeaseMode::kNone);
   }
+  if (after_restart && reply->forgot()) DropClosedHolds(deps_, session, hello);
   proto::LogCommand command;
   command.mutable_hold_open()->set_session(session.id.value());
   for (uint64_t inode : open) {

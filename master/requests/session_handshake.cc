@@ -192,6 +192,13 @@ void SessionHandshake::Answer(const std::shared_ptr<SessionChannel>& channel, co
       send();
       return;
     }
+    if (session->courtesy) {
+      // It lapsed while this Hello was held. Served so, it would lose leases without a recall.
+      deps_.outbox.AfterCommit([channel] {
+        channel->Close(Status(StatusCode::kUnavailable, "the session lapsed; say Hello again"));
+      });
+      return;
+    }
     after_restart = std::exchange(session->unclaimed, false);
     session->returned = false;
     if (session->channel != nullptr && session->channel != channel) {

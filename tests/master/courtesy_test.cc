@@ -262,6 +262,34 @@ TEST_F(CourtesyTest, AnOpenFileWhoseLeaseWasRevokedSurvivesALaterUnlink) {
   EXPECT_FALSE(InodeExists(h_.core().txn(), InodeId(file.inode)));
 }
 
+TEST_F(CourtesyTest, ASessionThatLapsesWhileItsHelloIsHeldIsNotServed) {
+  h_.KeepDisk();
+  h_.LosePower();
+  StartServers();
+  SendHello(a_);  // held until the other client is given up
+  h_.core().sessions().Find(SessionId(a_.hello.session()))->doomed = "it did not answer a recall";
+  FallSilent(a_);
+  h_.Advance(2 * kTermMs);
+  ASSERT_TRUE(IsCourtesy(a_));
+  EXPECT_FALSE(a_->hello.has_value());
+  Connect(a_);
+  EXPECT_FALSE(IsCourtesy(a_));
+}
+
+TEST_F(CourtesyTest, AMasterThatForgotKeepsOnlyFilesThatAreStillOpen) {
+  const uint64_t open = NewFile("open");
+  a_.hello.add_open_inodes(open);
+  a_.hello.add_open_inodes(NewFile("closed"));
+  a_.hello.set_incarnation(Connect(a_).incarnation());
+  h_.KeepDisk();
+  h_.LosePower();
+  StartServers();
+  a_.hello.mutable_open_inodes()->RemoveLast();
+  SendHello(b_);
+  ASSERT_TRUE(Connect(a_).forgot());
+  EXPECT_THAT(HoldsOfSession(h_.core().txn(), SessionId(a_.hello.session())), ElementsAre(InodeId(open)));
+}
+
 TEST_F(CourtesyTest, ItEndsAtItsBoundDespiteARestart) {
   const Written file = Write("f");
   Lapse(a_);
