@@ -15,7 +15,7 @@ cairn_library(cairn_cli_data
           copy/staged_file.cc copy/streams.cc copy/throttle.cc copy/verify.cc core/find_expression.cc
           files/attributes.cc files/change.cc files/entry_text.cc files/find.cc files/glob.cc files/job_control.cc
           files/list.cc files/location.cc files/location_text.cc files/ls.cc files/mkdir.cc files/operands.cc
-          files/remove.cc files/space.cc files/walk.cc mirror/mirror_pass.cc mirror/mirror_verify.cc
+          files/overlapped_calls.cc files/remove.cc files/space.cc files/walk.cc mirror/mirror_pass.cc mirror/mirror_verify.cc
           mirror/tree_comparison.cc records/line_batches.cc records/queue_commands.cc records/record_commands.cc snapshots/stream_file.cc
           snapshots/tree_cloner.cc transactions/script.cc transactions/transaction_commands.cc
   DEPS cairn_cli_local cairn_client_snapshots cairn_command_pages OpenSSL::Crypto nlohmann_json::nlohmann_json)

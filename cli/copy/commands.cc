@@ -155,10 +155,11 @@ void RegisterCopyCommands(CLI::App& app, Context& context) {
   cp->add_flag("--verify", arguments->verify,
                "Afterwards read both sides anew and compare them (not with -)");
   cp->add_flag("-q,--quiet", arguments->quiet, "No progress");
-  cp->add_option("-j,--jobs", arguments->options.jobs, "Files copied at once (default 4)")
+  cp->add_option("-j,--jobs", arguments->options.jobs, "Files copied at once (default 4, and 32 small ones)")
       ->check(CLI::Range(1, 64));
   AddNoGlobFlag(*cp, &arguments->globs);
-  cp->callback([&context, arguments, into] {
+  cp->callback([&context, arguments, into, cp] {
+    if (cp->count("--jobs") != 0 || cp->count("--bwlimit") != 0) arguments->options.small_jobs = arguments->options.jobs;
     if (into->count() != 0) {
       arguments->paths.push_back(arguments->target_directory);
       arguments->options.target = TargetKind::kDirectory;

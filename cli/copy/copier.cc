@@ -6,12 +6,14 @@
 #include "cli/copy/exclude.h"
 #include "cli/copy/interruption.h"
 #include "cli/copy/metadata.h"
+#include "common/threads.h"
 
 namespace cairn::cli {
 namespace {
 
 using client::FileType;
 
+constexpr uint64_t kSmallFileBytes = 256 << 10;
 constexpr size_t kQueueBound = 1024;
 
 // cp(1) makes a directory without these, and later grants them by the umask, even under a default ACL.
@@ -42,6 +44,11 @@ bool Copier::Run(const std::string& source, const std::string& destination) {
   std::vector<std::thread> workers(
       info->attr.type == FileType::kDirectory ? static_cast<size_t>(options_.jobs) : 1);
   for (std::thread& worker : workers) worker = std::thread([this] { Worker(); });
+  while (info->attr.type == FileType::kDirectory && std::ssize(workers) < options_.small_jobs) {
+    std::thread further = StartThread([this] { Worker(); });
+    if (!further.joinable()) break;
+    workers.push_back(std::move(further));
+  }
   Walk({source, destination, *info});
   progress_.ExpectedIsComplete();
   {
@@ -192,7 +199,18 @@ void Copier::Worker() {
     }
     room_.NotifyOne();
     if (Interrupted()) continue;
-    const auto outcome = files_.Copy(task, nullptr);
+    const bool large = task.info.attr.size > kSmallFileBytes;
+    if (large) {
+      MutexLock lock(mu_);
+      while (large_copies_ == options_.jobs) large_ended_.Wait(mu_);
+      ++large_copies_;
+    }
+    const auto outcome = Interrupted() ? Result<CopyOutcome>(CopyOutcome::kSkipped) : files_.Copy(task, nullptr);
+    if (large) {
+      MutexLock lock(mu_);
+      --large_copies_;
+      large_ended_.NotifyOne();
+    }
     if (outcome.ok() && (*outcome == CopyOutcome::kSkipped || *outcome == CopyOutcome::kAlreadyEqual)) {
       progress_.ExpectLess(1, task.info.attr.size);
     } else if (outcome.ok()) {

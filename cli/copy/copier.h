@@ -81,6 +81,8 @@ class Copier {
   Mutex mu_;
   CondVar work_, room_;
   std::deque<CopyTask> queue_ CAIRN_GUARDED_BY(mu_);  // bounded
+  CondVar large_ended_;
+  int large_copies_ CAIRN_GUARDED_BY(mu_) = 0;
   bool walked_ CAIRN_GUARDED_BY(mu_) = false;
   std::vector<CopiedFile> copied_ CAIRN_GUARDED_BY(mu_);
   std::map<FileKey, std::string> link_targets_

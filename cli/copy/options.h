@@ -39,6 +39,7 @@ struct CopyOptions {
   std::vector<std::string> excludes = {};
   uint64_t bytes_per_second = 0;  // 0: no limit
   int jobs = 4;
+  int small_jobs = 32;  // at least `jobs`; small files mostly wait for round trips
 };
 
 }  // namespace cairn::cli

@@ -9,6 +9,7 @@
 #include "cli/files/files.h"
 #include "cli/files/location.h"
 #include "cli/files/operands.h"
+#include "cli/files/overlapped_calls.h"
 #include "cli/files/walk.h"
 
 namespace cairn::cli {
@@ -27,21 +28,27 @@ class TreeChanger final : public TreeVisitor {
   TreeChanger(Context& context, const char* command, bool recursive, const ClusterPath& where, const Change& change)
       : context_(context), command_(command), recursive_(recursive), where_(where), change_(change) {}
 
+  Status Finish() { return calls_.Drain(); }
+
  private:
   Result<bool> Enter(const Visited& at) override {
     if (at.depth > 0 && at.attr.type == FileType::kSymlink) return false;
-    const Status status = Apply(at);
-    if (status.code() == StatusCode::kInterrupted) return status;
-    if (!status.ok()) context_.Fail(status.WithContext(command_));
+    const auto apply = [this, path = at.path, inode = at.attr.inode, set = change_(at.attr)] {
+      return set.ok() ? where_.client->SetAttr(where_.caller, inode, *set).status().WithContext(path) : set.status();
+    };
+    CAIRN_RETURN_IF_ERROR(calls_.Start(apply, std::bind_front(&TreeChanger::Report, this)));
+    // A directory's new mode decides whether it can be listed.
+    if (at.attr.type == FileType::kDirectory) CAIRN_RETURN_IF_ERROR(calls_.Drain());
     return recursive_;
   }
   Status Leave(const Visited& at, const Status& listed) override {
     if (!listed.ok()) context_.Fail(listed.WithContext(at.path).WithContext(command_));
     return Status::Ok();
   }
-  Status Apply(const Visited& at) {
-    CAIRN_ASSIGN_OR_RETURN(const SetAttributes set, change_(at.attr));
-    return where_.client->SetAttr(where_.caller, at.attr.inode, set).status().WithContext(at.path);
+  Status Report(const Status& status) {
+    if (status.code() == StatusCode::kInterrupted) return status;
+    if (!status.ok()) context_.Fail(status.WithContext(command_));
+    return Status::Ok();
   }
 
   Context& context_;
@@ -49,13 +56,16 @@ class TreeChanger final : public TreeVisitor {
   const bool recursive_;
   const ClusterPath& where_;
   const Change& change_;
+  OverlappedCalls calls_;
 };
 
 void ApplyToTree(Context& context, const char* command, const Operands& operands, bool recursive, const Change& change) {
   ForEachPath(context, command, operands, [&](const ClusterPath& where) -> Status {
     CAIRN_ASSIGN_OR_RETURN(const Entry entry, where.Resolve(true));
     TreeChanger changer(context, command, recursive, where, change);
-    return WalkTree(where, InodeId(), BaseName(where.path), entry.attr, changer);
+    const Status walked = WalkTree(where, InodeId(), BaseName(where.path), entry.attr, changer);
+    const Status finished = changer.Finish();
+    return walked.ok() ? finished : walked;
   });
 }
 

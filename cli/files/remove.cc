@@ -6,6 +6,7 @@
 #include "cli/core/format.h"
 #include "cli/files/files.h"
 #include "cli/files/operands.h"
+#include "cli/files/overlapped_calls.h"
 #include "cli/files/walk.h"
 #include "common/input_text.h"
 
@@ -52,8 +53,10 @@ class Remover final : public TreeVisitor {
       if (!empty.ok()) return AtPath(empty.status(), where_.path);
       if (!*empty) return {StatusCode::kNotEmpty, where_.path + ": directory not empty (use -r)"};
     }
-    return WalkTree(where_, place.parent, place.name, entry->attr, *this,
-                    protect_ ? WalkDetail::kPrefetch : WalkDetail::kNames);
+    const Status walked = WalkTree(where_, place.parent, place.name, entry->attr, *this,
+                                   protect_ ? WalkDetail::kPrefetch : WalkDetail::kNames);
+    const Status drained = calls_.Drain();
+    return walked.ok() ? drained : walked;
   }
 
  private:
@@ -74,6 +77,7 @@ class Remover final : public TreeVisitor {
   }
 
   Status Leave(const Visited& at, const Status& listed) override {
+    CAIRN_RETURN_IF_ERROR(calls_.Drain());
     if (at.depth >= kept_levels_) return Remove(at, listed);
     kept_levels_ = at.depth;
     if (!listed.ok()) context_.Fail(listed.WithContext("rm: " + at.path));
@@ -83,17 +87,24 @@ class Remover final : public TreeVisitor {
   // A directory that could not be listed may be empty, so it is tried too.
   Status Remove(const Visited& at, const Status& listed) {
     if (!Permitted("remove", at)) return Status::Ok();
-    Status status = RemoveEntry(where_, at);
+    const auto remove = [this, path = at.path, name = at.name, attr = at.attr, parent = at.parent,
+                         depth = at.depth] { return RemoveEntry(where_, {path, name, attr, parent, depth}); };
+    CAIRN_RETURN_IF_ERROR(
+        calls_.Start(remove, std::bind_front(&Remover::Removed, this, at.path, at.depth, listed)));
+    return options_.interactive ? calls_.Drain() : Status::Ok();
+  }
+
+  Status Removed(const std::string& path, size_t depth, const Status& listed, const Status& status) {
     // Without a master, every further entry would wait for its own timeout.
     if (status.code() == StatusCode::kInterrupted || status.code() == StatusCode::kUnavailable ||
         status.code() == StatusCode::kTimeout) {
-      return status.WithContext(at.path);
+      return status.WithContext(path);
     }
     if (status.ok()) {
-      if (options_.verbose) *context_.out << "removed " << Printable(at.path) << "\n";
+      if (options_.verbose) *context_.out << "removed " << Printable(path) << "\n";
     } else if (!options_.force || !(IsGone(status) || status.code() == StatusCode::kNotDirectory)) {
-      context_.Fail(AtPath(listed.ok() ? status : listed, at.path).WithContext("rm"));
-      kept_levels_ = at.depth;
+      context_.Fail(AtPath(listed.ok() ? status : listed, path).WithContext("rm"));
+      kept_levels_ = std::max(kept_levels_, depth);
     }
     return Status::Ok();
   }
@@ -112,6 +123,7 @@ class Remover final : public TreeVisitor {
   const ClusterPath& where_;
   const bool protect_;      // ask before removing what is write-protected
   size_t kept_levels_ = 0;  // so many directories of the current path hold something that stays
+  OverlappedCalls calls_;
 };
 
 std::string InteractiveSwitch(const std::string& when) {
