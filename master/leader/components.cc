@@ -66,7 +66,7 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
       sessions(SessionOptionsOf(options)),
       leases(LeaseOptionsOf(options)),
       mint({meta, capability_keys, leases}),
-      to_sessions({outbox, mint, sessions, std::bind_front(&CreditTable::Attach, &credits)}),
+      to_sessions({outbox, pipeline, mint, sessions, std::bind_front(&CreditTable::Attach, &credits)}),
       broker({options, time, metrics, scheduler, outbox, meta, ids, sessions, leases,
               [this](InodeId inode) {
                 return forgotten.About(inode).has_value() || volume_gate.Holds(inode, LeaseMode::kRead);
@@ -252,6 +252,7 @@ CommitPipeline::Hooks Components::PipelineHooks() {
             broker.FlushRecalls();
             tail.Attach(&outbox);
           },
+      .wake = [this] { inbox.Wake(); },
   };
 }
 

@@ -76,7 +76,7 @@ void Leader::SetDirectory(const proto::MasterDirectory& directory) {
 }
 
 int64_t Leader::NextWakeup() const {
-  if (!parts_->fair_queue.empty()) return parts_->time.now();
+  if (!parts_->fair_queue.empty() || parts_->pipeline.MayLand()) return parts_->time.now();
   // If the round's own commit made the log durable, nobody else wakes those who waited for that.
   if (parts_->server_messages.has_reports() || parts_->pipeline.HasDurableCalls()) return parts_->time.now();
   return std::min({next_periodic_ns_, parts_->timers.NextTime(), parts_->commander.NextDeadline()});
@@ -155,6 +155,7 @@ void Leader::Handle(Event& event) {
   } else if (auto* server_closed = std::get_if<ServerClosedEvent>(&event)) {
     parts_->membership.Closed(server_closed->channel, "its stream broke");
   } else if (auto* call = std::get_if<CallEvent>(&event)) {
+    parts_->pipeline.Land();  // not all answers to administrators pass the outbox
     call->call();
   }
 }

@@ -22,7 +22,15 @@ CommitPipeline::CommitPipeline(MetadataLog& log, Outbox& outbox, const RoundCloc
       time_(time),
       timers_(timers),
       hooks_(std::move(hooks)),
-      txn_(log.store().Latest(), kReadCacheBytes) {}
+      txn_(log.store().Latest(), kReadCacheBytes) {
+  const MutexLock lock(waker_->mu);
+  waker_->wake = hooks_.wake;
+}
+
+void CommitPipeline::StopWaking() {
+  const MutexLock lock(waker_->mu);
+  waker_->wake = nullptr;
+}
 
 void CommitPipeline::Start() {
   if (!IsInitialized(txn_)) Initialize(time_.TimeNow(), &txn_);
@@ -118,9 +126,54 @@ void CommitPipeline::RunDurable() {
   }
 }
 
-Status CommitPipeline::Commit() {
+void CommitPipeline::BeginRound() {
+  if (failed_.ok() && !log_.leads()) failed_ = log_.ConfirmLeadership();
+  if (MayLand()) Land();
+}
+
+void CommitPipeline::TakeOff() {
   hooks_.before_commit();
-  if (!txn_.empty()) {
+  SetAppliedIndex(log_index_, &txn_);
+  hooks_.before_append();
+  const auto wake = [waker = waker_] {
+    const MutexLock lock(waker->mu);
+    if (waker->wake) waker->wake();
+  };
+  if (!log_.BeginAppend(txn_, wake)) return;
+  in_flight_index_ = log_index_;
+  txn_.SetAside();
+  hooks_.before_release();
+  std::swap(outbox_.in_flight_, outbox_.open_);
+}
+
+void CommitPipeline::Land() {
+  if (!in_flight_index_ || !failed_.ok()) return;
+  failed_ = txn_.CommitAside([this, index = *in_flight_index_] { return log_.Append(&txn_, index); });
+  if (failed_.ok()) failed_ = log_.ConfirmLeadership();
+  if (!failed_.ok()) return;
+  in_flight_index_.reset();
+  outbox_.early_.Release(durable_index());
+  outbox_.in_flight_.Release(durable_index());
+}
+
+Status CommitPipeline::CommitOrOverlap() {
+  constexpr size_t kMaxOpenBytes = 1 << 20;
+  if (!log_.replicated() || !answers_.empty() || txn_.change_bytes() > kMaxOpenBytes) return Commit();
+  if (MayLand()) Land();
+  CAIRN_RETURN_IF_ERROR(failed_);
+  if (!in_flight_index_ && !txn_.empty()) TakeOff();
+  if (!in_flight_index_) return Commit();
+  CAIRN_RETURN_IF_ERROR(log_.ConfirmLeadership());
+  outbox_.early_.Release(durable_index());
+  return Status::Ok();
+}
+
+Status CommitPipeline::Commit() {
+  Land();
+  if (in_flight_index_) return failed_;
+  hooks_.before_commit();
+  // A command that changed nothing has an index too, and somebody may wait for it.
+  if (!txn_.empty() || (sync_wanted_ && log_index_ > committed_index())) {
     CAIRN_RETURN_IF_ERROR(txn_.status());
     SetAppliedIndex(log_index_, &txn_);
     hooks_.before_append();
@@ -137,7 +190,8 @@ Status CommitPipeline::Commit() {
   if (std::exchange(sync_wanted_, false)) log_.RequestSync();
   CAIRN_RETURN_IF_ERROR(log_.ConfirmLeadership());
   hooks_.before_release();
-  outbox_.Release(durable_index());
+  outbox_.early_.Release(durable_index());
+  outbox_.open_.Release(durable_index());
   return Status::Ok();
 }
 
@@ -154,7 +208,7 @@ bool CommitPipeline::CommitAndSync() {
 }
 
 Status CommitPipeline::EndRound() {
-  if (failed_.ok()) failed_ = Commit();
+  if (failed_.ok()) failed_ = CommitOrOverlap();
   for (const auto& answer : std::exchange(answers_, {})) answer(failed_);
   return failed_;
 }

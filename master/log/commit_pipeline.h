@@ -7,17 +7,22 @@
 // A reply that was sent therefore survives a crash of the process. One that must also survive a loss of power
 // is put into the outbox by a WhenDurable call.
 //
-// Thread-safety: core thread only, except committed_index() and durable_index().
+// With a replicated log, a round ends while its batch is in flight. Later rounds read through that batch and
+// build the next; their output waits for both.
+//
+// Thread-safety: core thread only, except StopWaking(), committed_index() and durable_index().
 #pragma once
 
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "common/mutex.h"
 #include "master/log/batch_writer.h"
 #include "master/log/metadata_log.h"
 #include "master/log/outbox.h"
@@ -43,9 +48,15 @@ class CommitPipeline final : public BatchWriter {
     std::function<void()> before_append;
     // The last chance to add to the outbox. Must not write.
     std::function<void()> before_release;
+    // From any thread: a round is due.
+    std::function<void()> wake;
   };
 
   CommitPipeline(MetadataLog& log, Outbox& outbox, const RoundClock& time, Timers& timers, Hooks hooks);
+
+  ~CommitPipeline() override { StopWaking(); }
+  // A batch in flight may outlive what `wake` calls.
+  void StopWaking();
 
   // Begins the term, and initializes an empty store. Call once, before any write.
   void Start();
@@ -91,14 +102,17 @@ class CommitPipeline final : public BatchWriter {
   void HoldAnswer(std::function<void(const Status&)> answer) { answers_.push_back(std::move(answer)); }
   // Fails the term if its leadership has run out and cannot be renewed. A leader that was frozen then handles
   // nothing, and so sends not even the refusals that bypass the outbox.
-  void BeginRound() {
-    if (failed_.ok() && !log_.leads()) failed_ = log_.ConfirmLeadership();
-  }
+  void BeginRound();
+  // Waits for the batch in flight, and releases its output. See status().
+  void Land();
+  bool MayLand() const { return in_flight_index_ && log_.AppendIsDecided(); }
+  // As MetaTxn::uncommitted_reads.
+  uint64_t uncommitted_reads() const { return txn_.uncommitted_reads(); }
   // For work outside rounds that may outlast the window. The next commit reports a failure.
   void KeepLeading() const { (void)log_.ConfirmLeadership(); }
   // Commits unless the term has failed, then releases those answers. An error ends the term.
   Status EndRound();
-  // At the end of a round, true only if the log is full.
+  // Of the open batch. When held answers are released, true only if the log is full.
   bool has_uncommitted() const { return !txn_.empty(); }
 
   // Runs `call` once `log_index` is on disk, and asks for the log to be synced right after this round's
@@ -123,6 +137,15 @@ class CommitPipeline final : public BatchWriter {
   void Fail(Status status) { failed_ = std::move(status); }
 
  private:
+  struct Waker {
+    Mutex mu;
+    std::function<void()> wake CAIRN_GUARDED_BY(mu);
+  };
+
+  // Sends the open batch if the log can take it without waiting.
+  void TakeOff();
+  Status CommitOrOverlap();
+
   MetadataLog& log_;
   Outbox& outbox_;
   const RoundClock& time_;
@@ -132,6 +155,8 @@ class CommitPipeline final : public BatchWriter {
   StateMachine machine_;
   MetaTxn txn_;
   uint64_t log_index_ = 0;
+  const std::shared_ptr<Waker> waker_ = std::make_shared<Waker>();
+  std::optional<uint64_t> in_flight_index_;
   Status failed_;
   std::vector<std::function<void(const Status&)>> answers_;
   std::multimap<uint64_t, std::function<void()>> when_durable_;

@@ -9,6 +9,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 
 #include "master/store/meta_store.h"
 #include "master/store/meta_txn.h"
@@ -25,6 +26,12 @@ class MetadataLog {
   // Commits `batch`, whose last command has the index `last_index`, and empties it. After kNoSpace the batch
   // is unchanged and may be appended again; any other error ends the term.
   virtual Status Append(MetaTxn* batch, uint64_t last_index) = 0;
+  // Begins to commit `batch` without waiting. The next Append must be of the same batch, and waits only until
+  // AppendIsDecided. Another thread calls `decided` then. False: nothing was begun, so use Append alone.
+  virtual bool BeginAppend(const MetaTxn& /*batch*/, const std::function<void()>& /*decided*/) {
+    return false;
+  }
+  virtual bool AppendIsDecided() const { return true; }
   // Returns when everything committed before the call is durable.
   virtual Status Sync() = 0;
   // Asks for the same without waiting.

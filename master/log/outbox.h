@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <unordered_set>
 #include <utility>
 #include <vector>
 
@@ -17,13 +18,15 @@ namespace cairn::master {
 class Outbox {
  public:
   void ToSession(std::shared_ptr<SessionChannel> channel, proto::MasterMessage message) {
-    to_sessions_.emplace_back(std::move(channel), std::move(message));
+    open_.to_sessions.emplace_back(std::move(channel), std::move(message));
   }
+  // For a message that depends on no uncommitted change. It waits only behind earlier ones to its channel.
+  void ToSessionEarly(std::shared_ptr<SessionChannel> channel, proto::MasterMessage message);
   void ToServer(std::shared_ptr<ServerChannel> channel, proto::MasterToChunkserver message) {
-    to_servers_.emplace_back(std::move(channel), std::move(message));
+    open_.to_servers.emplace_back(std::move(channel), std::move(message));
   }
   // Runs `call` after the messages were sent.
-  void AfterCommit(std::function<void()> call) { calls_.push_back(std::move(call)); }
+  void AfterCommit(std::function<void()> call) { open_.calls.push_back(std::move(call)); }
 
   // The first message that waits for `channel`; an empty one is added if there is none.
   proto::MasterMessage& FirstTo(const std::shared_ptr<SessionChannel>& channel);
@@ -31,11 +34,27 @@ class Outbox {
 
  private:
   friend class CommitPipeline;
-  void Release(uint64_t durable_index);
+  // What waits for one batch.
+  class Output {
+   public:
+    bool Holds(const SessionChannel* channel);
+    void Release(uint64_t durable_index);
 
-  std::vector<std::pair<std::shared_ptr<SessionChannel>, proto::MasterMessage>> to_sessions_;
-  std::vector<std::pair<std::shared_ptr<ServerChannel>, proto::MasterToChunkserver>> to_servers_;
-  std::vector<std::function<void()>> calls_;
+    std::vector<std::pair<std::shared_ptr<SessionChannel>, proto::MasterMessage>> to_sessions;
+    std::vector<std::pair<std::shared_ptr<ServerChannel>, proto::MasterToChunkserver>> to_servers;
+    std::vector<std::function<void()>> calls;
+
+    void DiscardMessages();
+
+   private:
+    std::unordered_set<const SessionChannel*> channels_;  // of the first `indexed_` messages
+    size_t indexed_ = 0;
+  };
+
+  // In the order of their release.
+  Output early_;
+  Output in_flight_;
+  Output open_;
 };
 
 }  // namespace cairn::master

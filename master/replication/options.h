@@ -64,6 +64,8 @@ struct ReplicationOptions {
 
   // Blocks the calling thread between two attempts. Required.
   std::function<void(int64_t nanos)> sleep;
+  // Optional. Runs `work` in another thread, and returns a function that waits for its end.
+  std::function<std::function<void()>(std::function<void()> work)> run_aside;
 
   int64_t window_ns = 2 * kNanosPerSecond;
   int64_t drift_percent = 10;

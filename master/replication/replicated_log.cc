@@ -12,18 +12,21 @@ namespace cairn::master {
 
 void ReplicatedLog::Lead(const proto::LogHead& head, int64_t sent_ns) {
   head_ = head;
+  append_begun_ = false;
   term_status_ = Status::Ok();
   OpenWindow(sent_ns);
 }
 
 Status ReplicatedLog::Resign(const std::string& successor, const std::string& reason) {
+  AwaitFlight();  // the store then gets that batch as a standby does
   if (!term_status_.ok()) return Status::Ok();
   if (client_.Holds(LogRule::kSilentBeforeResign)) window_end_ns_ = INT64_MIN;
   proto::LogHead next = head_;
   next.set_resigned(true);
   next.set_successor(successor);
   // Trying for as long as the window lasts would save the others no time.
-  CAIRN_RETURN_IF_ERROR(WriteHead(std::move(next), std::nullopt, client_.options().window_ns / 2));
+  CAIRN_RETURN_IF_ERROR(
+      WriteHead(PrepareWrite(std::move(next), std::nullopt), client_.options().window_ns / 2));
   (void)EndTerm(reason);
   return Status::Ok();
 }
@@ -38,16 +41,47 @@ void ReplicatedLog::TailRecovered(MetaTxn* batch) {
   if (std::exchange(tail_may_be_missing_, false)) batch->Put(Family::kMeta, kTailBootKey, kStoppedWhole);
 }
 
-Status ReplicatedLog::Append(MetaTxn* batch, uint64_t last_index) {
-  CAIRN_RETURN_IF_ERROR(term_status_);
-  CAIRN_RETURN_IF_ERROR(batch->status());
+bool ReplicatedLog::BeginAppend(const MetaTxn& batch, const std::function<void()>& decided) {
+  const ReplicationOptions& options = client_.options();
+  if (!options.run_aside || !term_status_.ok() || !batch.status().ok() ||
+      batch.change_bytes() > options.part_bytes)
+    return false;
   const int64_t start_ns = clock_.NowNanos();
-  const std::string bytes = EncodeBatch(*batch, client_.options().rules);
-  CAIRN_RETURN_IF_ERROR(WriteBatch(bytes));
+  const std::string bytes = EncodeBatch(batch, options.rules);
+  if (bytes.size() > options.part_bytes) return false;
+  std::string_view rest = bytes;
+  flight_ = std::make_shared<Flight>();
+  flight_->write = PreparePart(PositionAfter(head_.end(), head_.epoch(), bytes), 0, rest);
+  flight_->await = options.run_aside([this, flight = flight_, decided, start_ns, size = bytes.size()] {
+    flight->sent_ns = SendUntilDecided(flight->write.txn, client_.options().give_up_ns);
+    if (flight->sent_ns.ok()) CountAppend(size, start_ns);
+    flight->decided = true;
+    decided();
+  });
+  append_begun_ = true;
+  return true;
+}
+
+void ReplicatedLog::AwaitFlight() {
+  if (flight_ == nullptr) return;
+  const std::shared_ptr<Flight> flight = std::move(flight_);
+  std::exchange(flight->await, nullptr)();
+  (void)TakeOutcome(flight->write, flight->sent_ns);  // term_status_ has an error
+}
+
+void ReplicatedLog::CountAppend(size_t bytes, int64_t start_ns) {
   ReplicationCounters& counters = client_.counters();
   ++counters.appends;
-  counters.append_bytes += bytes.size();
+  counters.append_bytes += bytes;
   counters.append_nanos += static_cast<uint64_t>(clock_.NowNanos() - start_ns);
+}
+
+Status ReplicatedLog::Append(MetaTxn* batch, uint64_t last_index) {
+  AwaitFlight();
+  CAIRN_RETURN_IF_ERROR(term_status_);
+  CAIRN_RETURN_IF_ERROR(batch->status());
+  if (!std::exchange(append_begun_, false))
+    CAIRN_RETURN_IF_ERROR(WriteBatch(EncodeBatch(*batch, client_.options().rules)));
 
   SetLogPosition(batch, head_.end());
   if (const Status stored = store_.Commit(batch); !stored.ok()) {
@@ -61,29 +95,38 @@ Status ReplicatedLog::Append(MetaTxn* batch, uint64_t last_index) {
   return Status::Ok();
 }
 
-Status ReplicatedLog::WriteBatch(std::string_view bytes) {
-  const ReplicationOptions& options = client_.options();
-  const size_t part_bytes = client_.Holds(LogRule::kBatchesAreSplit) ? options.part_bytes : SIZE_MAX;
-  const proto::LogPosition end = PositionAfter(head_.end(), head_.epoch(), bytes);
-  if (bytes.size() > part_bytes) ++client_.counters().split_batches;
+ReplicatedLog::HeadWrite ReplicatedLog::PreparePart(const proto::LogPosition& end, uint32_t part,
+                                                    std::string_view& rest) const {
   proto::LogRecord record;
-  for (uint32_t part = 0; !record.commit(); ++part) {
-    record.mutable_data()->assign(bytes.substr(0, part_bytes));
-    bytes.remove_prefix(record.data().size());
-    proto::LogHead next = head_;
-    if (bytes.empty()) {
-      record.set_commit(true);
-      record.set_epoch(head_.epoch());
-      record.set_checksum(end.checksum());
-      *next.mutable_end() = end;
-    }
-    KvPair pair{client_.keys().Record(end.sequence(), part), record.SerializeAsString()};
-    CAIRN_RETURN_IF_ERROR(WriteHead(std::move(next), std::move(pair), options.give_up_ns));
+  record.mutable_data()->assign(
+      rest.substr(0, client_.Holds(LogRule::kBatchesAreSplit) ? client_.options().part_bytes : SIZE_MAX));
+  rest.remove_prefix(record.data().size());
+  proto::LogHead next = head_;
+  if (rest.empty()) {
+    record.set_commit(true);
+    record.set_epoch(head_.epoch());
+    record.set_checksum(end.checksum());
+    *next.mutable_end() = end;
   }
+  return PrepareWrite(std::move(next),
+                      KvPair{client_.keys().Record(end.sequence(), part), record.SerializeAsString()});
+}
+
+Status ReplicatedLog::WriteBatch(std::string_view bytes) {
+  const int64_t start_ns = clock_.NowNanos();
+  const proto::LogPosition end = PositionAfter(head_.end(), head_.epoch(), bytes);
+  std::string_view rest = bytes;
+  for (uint32_t part = 0; part == 0 || !rest.empty(); ++part) {
+    if (part == 1) ++client_.counters().split_batches;
+    CAIRN_RETURN_IF_ERROR(WriteHead(PreparePart(end, part, rest), client_.options().give_up_ns));
+  }
+  CountAppend(bytes.size(), start_ns);
   return Status::Ok();
 }
 
 Status ReplicatedLog::ConfirmLeadership() {
+  if (!AppendIsDecided() && leads()) return Status::Ok();  // that append will renew it
+  AwaitFlight();
   CAIRN_RETURN_IF_ERROR(term_status_);
   const int64_t now_ns = clock_.NowNanos();
   if (now_ns < next_beat_ns() && leads()) return Status::Ok();
@@ -91,13 +134,14 @@ Status ReplicatedLog::ConfirmLeadership() {
   // A write that took longer than the window proves nothing about the present, so another one follows.
   const int64_t give_up_ns = client_.options().give_up_ns;
   for (int writes = 0; writes < 3; ++writes) {
-    CAIRN_RETURN_IF_ERROR(WriteHead(head_, std::nullopt, give_up_ns));
+    CAIRN_RETURN_IF_ERROR(WriteHead(PrepareWrite(head_, std::nullopt), give_up_ns));
     if (leads()) return Status::Ok();
   }
   return EndTerm("etcd answers too slowly; check its disks and the network");
 }
 
-Status ReplicatedLog::WriteHead(proto::LogHead next, std::optional<KvPair> record, int64_t patience_ns) {
+ReplicatedLog::HeadWrite ReplicatedLog::PrepareWrite(proto::LogHead next,
+                                                     std::optional<KvPair> record) const {
   next.set_beat(head_.beat() + 1);
   const std::string key = client_.keys().Head();
   KvTxn txn;
@@ -105,9 +149,12 @@ Status ReplicatedLog::WriteHead(proto::LogHead next, std::optional<KvPair> recor
   txn.puts.push_back({key, next.SerializeAsString()});
   if (record) txn.puts.push_back(*std::move(record));
   txn.else_reads.push_back(SingleKey(key));
-  const Result<int64_t> sent_ns = SendUntilDecided(txn, patience_ns);
+  return {std::move(next), std::move(txn)};
+}
+
+Status ReplicatedLog::TakeOutcome(const HeadWrite& write, const Result<int64_t>& sent_ns) {
   if (!sent_ns.ok()) return EndTerm(sent_ns.status().message());
-  head_ = std::move(next);
+  head_ = write.next;
   if (!head_.resigned()) OpenWindow(*sent_ns);
   return Status::Ok();
 }

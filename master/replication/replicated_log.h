@@ -10,6 +10,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -23,6 +24,8 @@ class ReplicatedLog final : public MetadataLog {
  public:
   ReplicatedLog(LogClient* client, MetaStore* store, const Clock* clock)
       : client_(*client), store_(*store), clock_(*clock) {}
+
+  ~ReplicatedLog() override { AwaitFlight(); }
 
   // This master won an election by writing `head`, with a request sent at `sent_ns`.
   void Lead(const proto::LogHead& head, int64_t sent_ns);
@@ -38,6 +41,9 @@ class ReplicatedLog final : public MetadataLog {
   const MetaStore& store() const override { return store_; }
   // Never returns kNoSpace: a full etcd or a full disk ends the term.
   Status Append(MetaTxn* batch, uint64_t last_index) override;
+  // Not for a batch of several parts.
+  bool BeginAppend(const MetaTxn& batch, const std::function<void()>& decided) override;
+  bool AppendIsDecided() const override { return flight_ == nullptr || flight_->decided; }
   Status Sync() override { return Status::Ok(); }
   void RequestSync() override {}
   uint64_t committed_index() const override { return index_; }
@@ -51,10 +57,32 @@ class ReplicatedLog final : public MetadataLog {
   void TailRecovered(MetaTxn* batch) override;
 
  private:
+  // Replaces the head by `next`, and puts `record`.
+  struct HeadWrite {
+    proto::LogHead next;
+    KvTxn txn;
+  };
+  // A write in another thread, which owns `sent_ns` until it has ended.
+  struct Flight {
+    HeadWrite write;
+    std::function<void()> await;
+    Result<int64_t> sent_ns = Status(StatusCode::kCancelled, "the master stops");
+    std::atomic<bool> decided{false};
+  };
+
+  HeadWrite PrepareWrite(proto::LogHead next, std::optional<KvPair> record) const;
+  // `rest` is the batch from this part on, and loses the part.
+  HeadWrite PreparePart(const proto::LogPosition& end, uint32_t part, std::string_view& rest) const;
   Status WriteBatch(std::string_view bytes);
-  // Replaces the head by `next` and puts `record`, retrying for `patience_ns`. An error ends the term.
-  Status WriteHead(proto::LogHead next, std::optional<KvPair> record, int64_t patience_ns);
-  // Returns a time that is not later than the execution of `txn`, whose first put is the head.
+  // Retries for `patience_ns`. An error ends the term.
+  Status WriteHead(const HeadWrite& write, int64_t patience_ns) {
+    return TakeOutcome(write, SendUntilDecided(write.txn, patience_ns));
+  }
+  Status TakeOutcome(const HeadWrite& write, const Result<int64_t>& sent_ns);
+  // Must precede every other write.
+  void AwaitFlight();
+  void CountAppend(size_t bytes, int64_t start_ns);
+  // Any thread. Returns a time that is not later than the execution of `txn`, whose first put is the head.
   Result<int64_t> SendUntilDecided(const KvTxn& txn, int64_t patience_ns);
   void OpenWindow(int64_t sent_ns);
   Status EndTerm(const std::string& reason);
@@ -66,6 +94,8 @@ class ReplicatedLog final : public MetadataLog {
   Status term_status_{StatusCode::kUnavailable, "this master does not lead"};
   Status store_status_;
   proto::LogHead head_;
+  std::shared_ptr<Flight> flight_;
+  bool append_begun_ = false;
   int64_t renewed_ns_ = 0;
   bool tail_may_be_missing_ = false;
   std::atomic<int64_t> window_end_ns_{INT64_MIN};

@@ -71,7 +71,10 @@ Status RoleMachine::Step() {
   if (in_term_) {
     StepAsLeader();
   } else {
-    CAIRN_RETURN_IF_ERROR(StepAsStandby());
+    if (Status stepped = StepAsStandby(); !stepped.ok()) {
+      if (stepped.code() != StatusCode::kNoSpace) return stepped;
+      Become(MasterRole::kRefused, stepped.message());  // it founds the log when it has room
+    }
     // Reads may work while writes do not.
     if (view_.role == MasterRole::kJoining && view_.etcd.ok() && !reported.ok()) NoteEtcdError(reported);
   }

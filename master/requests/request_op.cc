@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/log.h"
+#include "common/requests/request_traits.h"
 #include "master/log/metadata_log.h"
 #include "master/requests/read_only_rules.h"
 #include "master/requests/reply_filter.h"
@@ -60,6 +61,9 @@ Progress RequestOp::Step() {
     Abandon();
     return Progress::kFinished;
   }
+  // Only the first step: a later one may rest on what an earlier one read.
+  const bool may_pass = !std::exchange(stepped_, true) && deps_.log.replicated() && TraitsOf(request_).handler == RequestTraits::Handler::kReadOp;
+  read_mark_ = may_pass ? deps_.to_sessions.Mark() : std::nullopt;
   if (taken_up_ns_ == 0) taken_up_ns_ = deps_.metrics.Now();
   if (deps_.log.tail_may_be_missing() && deps_.sessions.InGrace(deps_.time.now())) {
     deps_.scheduler.WaitForGrace(id);
@@ -83,7 +87,8 @@ Progress RequestOp::Reply(proto::Reply reply) {
   reply.set_number(request_.number());
   deps_.metrics.Answered(request_.op_case(), taken_up_ns_, reply.status().code() == 0);
   if (taken_up_ns_ != 0) LogAnswer(session, request_, reply, deps_.metrics.Now() - taken_up_ns_);
-  deps_.to_sessions.Answer(session, std::move(reply));
+  if (read_mark_ && !rules().Hold(ServiceRule::kReadAwaitsWhatItSaw)) read_mark_ = deps_.to_sessions.Mark();
+  deps_.to_sessions.Answer(session, std::move(reply), read_mark_);
   return Progress::kFinished;
 }
 

@@ -3,6 +3,7 @@
 // Thread-safety: core thread only.
 #pragma once
 
+#include <optional>
 #include <utility>
 
 #include "common/service_rules.h"
@@ -64,6 +65,8 @@ class RequestOp : public Operation {
  private:
   const Deps& deps_;
   bool ended_ = false;
+  bool stepped_ = false;
+  std::optional<uint64_t> read_mark_;  // see SessionSender
   int64_t taken_up_ns_ = 0;  // 0: not yet
 };
 

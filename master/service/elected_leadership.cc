@@ -20,6 +20,7 @@
 #include "common/escape.h"
 #include "common/log.h"
 #include "common/net/name_cache.h"
+#include "common/worker_pool.h"
 #include "master/etcd/etcd_client.h"
 #include "master/leader/components.h"
 #include "master/service/group_view.h"
@@ -111,6 +112,7 @@ class ElectedLeadership final : public Leadership {
   const GroupOptions& settings_;
   ReplicationOptions options_;  // constant once the threads run
   std::unique_ptr<KvService> etcd_;
+  WorkerPool appender_{"append", /*threads=*/1, /*max_queued=*/1};
   GroupView group_;
   HostWatch host_{context_};
   const std::string host_id_ = HostIdentity();
@@ -156,6 +158,12 @@ Status ElectedLeadership::Open() {
   context_.authority->Follow(*store_);
   options_.unfit_to_lead = [this] { return context_.authority->key_status().message(); };
   options_.sleep = [](int64_t nanos) { std::this_thread::sleep_for(std::chrono::nanoseconds(nanos)); };
+  options_.run_aside = [this](std::function<void()> work) {
+    const auto task = std::make_shared<std::packaged_task<void()>>(std::move(work));
+    const std::shared_future<void> ended = task->get_future();
+    if (!appender_.TrySubmit([task] { (*task)(); })) (*task)();
+    return [ended] { ended.wait(); };
+  };
   CAIRN_ASSIGN_OR_RETURN(options_.new_peer_secret, RandomHex(kPeerSecretBytes));
   CAIRN_ASSIGN_OR_RETURN(etcd_, ConnectEtcd(settings_.etcd));
   return Status::Ok();
@@ -431,7 +439,7 @@ Status ElectedLeadership::HandOverIfIsolated(Components& parts, const Replicatio
                    fmt::format("no chunkserver reaches master {} at {}, so it hands over to {}: "
                                "check its network, its firewall and --advertise",
                                options_.name, options_.address, successor));
-  CAIRN_RETURN_IF_ERROR(parts.pipeline.EndRound());
+  CAIRN_RETURN_IF_ERROR(parts.pipeline.Commit());
   MutexLock lock(mu_);
   term_end_.successor = successor;
   changed_.NotifyAll();

@@ -63,6 +63,7 @@ void ServingTerm::Stop() {
     connections_.CloseAll({StatusCode::kUnavailable, "the master stops serving"});
   });
   core_.Stop();
+  leader_->parts().pipeline.StopWaking();
   calls_.EndTerm();
   leader_->inbox().Close();
 }

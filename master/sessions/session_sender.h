@@ -4,6 +4,7 @@
 #pragma once
 
 #include <functional>
+#include <optional>
 #include <utility>
 
 #include "common/ids.h"
@@ -12,6 +13,7 @@
 namespace cairn::master {
 
 class CapabilityMint;
+class CommitPipeline;
 class Outbox;
 class SessionRegistry;
 struct Session;
@@ -20,6 +22,7 @@ class SessionSender {
  public:
   struct Deps {
     Outbox& outbox;
+    const CommitPipeline& pipeline;
     CapabilityMint& mint;
     SessionRegistry& sessions;
     // Adds the quota credit of the write leases in a reply.
@@ -28,10 +31,14 @@ class SessionSender {
 
   explicit SessionSender(Deps deps) : deps_(std::move(deps)) {}
 
+  // A message with the mark from before its content was read need not wait for changes that it did not see.
+  using ReadMark = std::optional<uint64_t>;
+  ReadMark Mark() const;
+
   // Dropped if the session is not connected; held back while its Hello is unanswered.
-  void Send(SessionId id, proto::MasterMessage message);
+  void Send(SessionId id, proto::MasterMessage message, ReadMark mark = {});
   // Also marks the request as no longer in flight.
-  void Answer(SessionId id, proto::Reply reply);
+  void Answer(SessionId id, proto::Reply reply, ReadMark mark = {});
   void AnswerCapabilities(const Session& session, const proto::Request& request);
 
  private:

@@ -130,11 +130,19 @@ MetaTxn::MetaTxn(std::unique_ptr<MetaReader> base, size_t cache_bytes)
 
 std::optional<std::string> MetaTxn::Get(Family family, std::string_view key) const {
   const Changes& changes = changes_[static_cast<size_t>(family)];
-  if (auto it = changes.find(key); it != changes.end()) return it->second;
+  if (auto it = changes.find(key); it != changes.end()) {
+    ++uncommitted_reads_;
+    return it->second;
+  }
   return GetBase(family, key);
 }
 
 std::optional<std::string> MetaTxn::GetBase(Family family, std::string_view key) const {
+  const Changes& aside = aside_.changes[static_cast<size_t>(family)];
+  if (auto it = aside.find(key); it != aside.end()) {
+    ++uncommitted_reads_;
+    return it->second;
+  }
   if (const std::string& end = ends_[static_cast<size_t>(family)]; !end.empty() && key >= end) return std::nullopt;
   if (absent_ && absent_->first == family && absent_->second == key) return std::nullopt;
   if (family == Family::kDentries && new_names_ && new_names_->Never(key)) return std::nullopt;
@@ -177,11 +185,37 @@ std::unique_ptr<MetaIterator> MetaTxn::ScanBase(Family family, std::string_view 
 
 std::unique_ptr<MetaIterator> MetaTxn::Scan(Family family, std::string_view lower,
                                             std::string_view upper) const {
-  const Changes& changes = changes_[static_cast<size_t>(family)];
-  auto base = ScanBase(family, lower, upper);
-  if (changes.empty() || (!upper.empty() && upper <= lower)) return base;
-  return std::make_unique<MergedIterator>(std::move(base), changes.lower_bound(lower),
-                                          upper.empty() ? changes.end() : changes.lower_bound(upper));
+  auto merged = ScanBase(family, lower, upper);
+  if (!upper.empty() && upper <= lower) return merged;
+  for (const Changes* layer : {&aside_.changes[static_cast<size_t>(family)], &changes(family)}) {
+    const auto first = layer->lower_bound(lower), end = upper.empty() ? layer->end() : layer->lower_bound(upper);
+    if (first == end) continue;
+    ++uncommitted_reads_;
+    merged = std::make_unique<MergedIterator>(std::move(merged), first, end);
+  }
+  return merged;
+}
+
+void MetaTxn::SwapChanges(Batch& other) {
+  CAIRN_CHECK(savepoints_.empty(), "a batch ends inside a savepoint");
+  changes_.swap(other.changes);
+  std::swap(change_count_, other.count);
+  std::swap(change_bytes_, other.bytes);
+}
+
+void MetaTxn::SetAside() {
+  CAIRN_CHECK(aside_.count == 0, "a batch is set aside already");
+  SwapChanges(aside_);
+}
+
+Status MetaTxn::CommitAside(const std::function<Status()>& commit) {
+  Batch later;
+  SwapChanges(later);
+  SwapChanges(aside_);
+  Status status = commit();
+  SwapChanges(aside_);  // what a failed commit left
+  SwapChanges(later);
+  return status;
 }
 
 void MetaTxn::Delete(Family family, std::string_view key) { Change(family, key, std::nullopt); }

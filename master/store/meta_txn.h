@@ -68,6 +68,13 @@ class MetaTxn final : public MetaReader {
   // The same for Family::kDentries, whose keys come in any order: of those from `key` on hardly any is looked for that was never committed.
   void ExpectNoNamesFrom(std::string_view key);
 
+  // For a log that is slow to commit. SetAside leaves the transaction empty, but still reading the changes so far. CommitAside runs
+  // `commit` with just those as its changes; what was changed since is back afterwards. Precondition: no savepoint.
+  void SetAside();
+  Status CommitAside(const std::function<Status()>& commit);
+  // Grows with every Get or Scan that may have seen a change which is not committed.
+  uint64_t uncommitted_reads() const { return uncommitted_reads_; }
+
   // Forgets all changes and savepoints.
   void Clear();
   // As Clear: the store has made the changes part of the base.
@@ -78,6 +85,11 @@ class MetaTxn final : public MetaReader {
   const Changes& changes(Family family) const { return changes_[static_cast<size_t>(family)]; }
 
  private:
+  struct Batch {
+    std::array<Changes, kFamilyCount> changes;
+    size_t count = 0;
+    size_t bytes = 0;
+  };
   struct Undo {
     Family family;
     Changes::iterator change;
@@ -89,6 +101,7 @@ class MetaTxn final : public MetaReader {
   std::unique_ptr<MetaIterator> ScanBase(Family family, std::string_view lower, std::string_view upper) const;
   bool HasNoneFrom(Family family, std::string_view key) const;
   void KeepChanges(Family family);
+  void SwapChanges(Batch& other);
 
   const std::unique_ptr<MetaReader> base_;
   Observer* observer_ = nullptr;
@@ -97,6 +110,8 @@ class MetaTxn final : public MetaReader {
   std::array<std::string, kFamilyCount> ends_;  // the base has no key from there on; empty: not known
   std::optional<NewKeys> new_names_;
   std::array<Changes, kFamilyCount> changes_;
+  Batch aside_;
+  mutable uint64_t uncommitted_reads_ = 0;
   std::vector<Undo> undo_;
   std::vector<size_t> savepoints_;  // sizes of undo_
   size_t change_count_ = 0;

@@ -500,6 +500,17 @@ TEST_F(CoreFilesTest, ACommitThatAsksForDurabilityIsAnsweredAfterASyncThatItBrin
   EXPECT_EQ(asked_at, 0u);
 }
 
+TEST(CoreSyncAlwaysTest, AnIndexWithoutAChangeBecomesDurableToo) {
+  CoreOptions options = Harness::DefaultOptions();
+  options.metadata_sync_always = true;
+  Harness h(options);
+  h.Settle();
+  bool called = false;
+  h.core().Post([&](TestMaster& core) { core.parts().pipeline.WhenDurable(core.parts().pipeline.NextIndex(), [&] { called = true; }); });
+  for (int round = 0; round < 2; ++round) ASSERT_TRUE(h.core().RunOnce(0).ok());
+  EXPECT_TRUE(called);
+}
+
 TEST(CoreSyncAlwaysTest, WhoWaitsForTheDiskGoesOnInTheNextRoundWhichIsDueAtOnce) {
   CoreOptions options = Harness::DefaultOptions();
   options.metadata_sync_always = true;

@@ -137,6 +137,23 @@ class Counting final : public MetaReader {
   int* const reads_;
 };
 
+TEST_P(MetaStoreTest, ABatchSetAsideIsReadAndCommittedWithoutTheNext) {
+  MetaTxn txn(store_->Latest(), /*cache_bytes=*/1 << 20);
+  for (const char* key : {"a", "b"}) txn.Put(Family::kInodes, key, "1");
+  txn.SetAside();
+  txn.Delete(Family::kInodes, "a");
+  EXPECT_FALSE(txn.Get(Family::kInodes, "c") || txn.Scan(Family::kInodes, "c", "")->Valid());
+  EXPECT_EQ(txn.uncommitted_reads(), 0u);
+  EXPECT_EQ(txn.Get(Family::kInodes, "b"), "1");
+  EXPECT_EQ(txn.uncommitted_reads(), 1u);
+  EXPECT_EQ(txn.Scan(Family::kInodes, "", "")->key(), "b");
+  EXPECT_GT(txn.uncommitted_reads(), 1u);
+  ASSERT_TRUE(txn.CommitAside([&] { return store_->Commit(&txn); }).ok());
+  EXPECT_EQ(store_->Latest()->Get(Family::kInodes, "a"), "1");
+  EXPECT_EQ(txn.Get(Family::kInodes, "a"), std::nullopt);
+  EXPECT_EQ(txn.change_count(), 1u);
+}
+
 TEST_P(MetaStoreTest, TheCommittersReadsAreKeptAndFollowItsCommits) {
   int reads = 0;
   MetaTxn txn(std::make_unique<Counting>(store_->Latest(), &reads), /*cache_bytes=*/1 << 20);

@@ -51,6 +51,7 @@ const std::vector<ServiceCanary>& ServiceCanaries() {
       Canary("full_disks_recover", ServiceRule::kFullDisksRecover, Focus::kFullCluster, 300),
       Canary("writer_keeps_to_its_epochs", ServiceRule::kWriterKeepsToItsEpochs, Focus::kFrozenClients, 1000),
       Canary("stalled_relay_is_replaced", ServiceRule::kStalledRelayIsReplaced, Focus::kFrozenRelay, 300),
+      Canary("read_awaits_what_it_saw", ServiceRule::kReadAwaitsWhatItSaw, Focus::kMasters, 100),
       Canary("brief_term_is_kept", ServiceRule::kBriefTermIsKept, Focus::kOneSidedResets, 300),
       Canary("trimmed_is_undecided", ServiceRule::kTrimmedIsUndecided, Focus::kTrimmers, 300, kRecords),
       Canary("record_is_sought_first", ServiceRule::kRecordIsSoughtFirst, Focus::kDeafClients, 300, kRecords),

@@ -109,9 +109,8 @@ void MasterGroup::Push(const MasterTerm& term, master::Event event) {
 void MasterGroup::OnOutput(const MasterTerm& term) {
   const ReplicatedMaster& sender = At(term.node);
   checker_.OnOutput(term, sender.Position());
-  master::TestMaster* sending = sender.Core(term.epoch);
-  if (sending == nullptr || sending->parts().pipeline.has_uncommitted())
-    world_.Fail(NodeName(term.node) + " sends output before its batch is committed");
+  // The next batch may be open. MasterWatch compares what is said with the store.
+  if (sender.Core(term.epoch) == nullptr) world_.Fail(NodeName(term.node) + " sends output outside its term");
 }
 
 void MasterGroup::Post(std::function<void(master::TestMaster&)> call) {

@@ -52,6 +52,7 @@ void MasterWatch::OnRequest(const proto::Request& request) {
 
 void MasterWatch::OnOutput(NodeId client, const proto::MasterMessage& message) {
   LookAtSessions();
+  CheckCommitted(message);
   if (message.has_recall()) world_.Mark("a lease was recalled");
   if (const auto& removed = message.reply().remove(); removed.has_inode_attr() && !removed.orphaned())
     CheckTombstones(InodeId(removed.inode_attr().inode()));
@@ -67,6 +68,19 @@ void MasterWatch::OnOutput(NodeId client, const proto::MasterMessage& message) {
   if (hello.lost_commands() > 0) world_.Mark("commands were lost for good");
   if (hello.lapse() != 0 && new_master) world_.Mark("a lapsed session was resumed at a new master");
   if (hello.revoked_writes_size() > 0) world_.Mark("a write lease was revoked during a lapse");
+}
+
+void MasterWatch::CheckCommitted(const proto::MasterMessage& message) {
+  master::TestMaster* core = cluster_.masters.core();
+  if (core == nullptr || !message.has_reply()) return;
+  const bool changed = message.reply().has_entry() || message.reply().has_remove() ||
+                       message.reply().has_transaction() || message.reply().has_write_back();
+  if (changed && message.reply().log_index() > core->parts().log.committed_index())
+    world_.Fail(fmt::format("command {} is answered before it is committed", message.reply().log_index()));
+  const proto::Attr& shown = message.reply().entry().attr();
+  const auto stored = master::InodeRecordOf(*core->parts().log.store().Latest(), InodeId(shown.inode()));
+  if (stored && stored->generation() < shown.generation())
+    world_.Fail(fmt::format("inode {} is shown with a change that is not committed", shown.inode()));
 }
 
 void MasterWatch::LookForever() {
@@ -122,6 +136,10 @@ void MasterWatch::CheckSeals(const proto::InodeCommit& commit) {
 
 void MasterWatch::CheckQuota() {
   if (!UsageIsExact()) return;
+  // A new master does not know the credit of a writer that stays away.
+  for (const auto& [id, session] : cluster_.masters.core()->sessions().all())
+    credit_forgotten_ |= session.unclaimed && session.courtesy;
+  if (credit_forgotten_) return;
   const auto quota = master::LoadQuota(cluster_.masters.core()->txn(), kRootInode);
   if (quota && quota->used().bytes > quota->limit.bytes)
     world_.Fail(fmt::format("{} bytes are used of a quota of {}", quota->used().bytes, quota->limit.bytes));

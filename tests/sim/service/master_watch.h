@@ -22,6 +22,7 @@ class MasterWatch {
  private:
   void OnRequest(const proto::Request& request);
   void OnOutput(NodeId client, const proto::MasterMessage& message);
+  void CheckCommitted(const proto::MasterMessage& message);
   void LookForever();
   void LookAtSessions();
   void CheckRecalls();
@@ -33,6 +34,7 @@ class MasterWatch {
   // Null while it does not know what it has given out.
   master::TestMaster* SettledLeader();
 
+  bool credit_forgotten_ = false;
   Cluster& cluster_;
   World& world_;
   std::map<NodeId, SessionId> sessions_;

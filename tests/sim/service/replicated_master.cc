@@ -42,6 +42,19 @@ ReplicatedMaster::ReplicatedMaster(Deps deps, NodeId node, const NodeClock& cloc
       options_(std::move(replication)) {
   options_.name = options_.address = NodeName(node);
   options_.sleep = [this](int64_t nanos) { process_->fibers.Wait(nullptr, nanos / kNanosPerMilli); };
+  options_.run_aside = [this](const std::function<void()>& work) {
+    Process& process = *process_;
+    const auto ended = std::make_shared<bool>(false);
+    process.fibers.Run([&process, ended, work] {
+      work();
+      *ended = true;
+      process.fibers.Notify(ended.get());
+      process.fibers.Notify(&process);
+    });
+    return [&process, ended] {
+      while (!*ended) process.fibers.Wait(ended.get());
+    };
+  };
   FormatDisk();
 }
 
