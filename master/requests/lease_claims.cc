@@ -23,7 +23,7 @@ namespace {
 void DropClosedHolds(const LeaseClaims::Deps& deps, const Session& session, const proto::Hello& hello) {
   std::set<uint64_t> open(hello.open_inodes().begin(), hello.open_inodes().end());
   for (const proto::LeaseClaim& claim : hello.claims()) {
-    if (claim.open() || claim.mode() == proto::LEASE_WRITE || !session.may_lapse) open.insert(claim.inode());
+    if (claim.open() || !session.may_lapse) open.insert(claim.inode());
   }
   proto::LogCommand command;
   command.set_session(session.id.value());

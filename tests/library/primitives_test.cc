@@ -24,6 +24,47 @@ class PrimitivesTest : public LibraryTest {
   }
 };
 
+TEST_F(PrimitivesTest, AQueueIsConsumedTrimmedAndSealed) {
+  const Path path = At("q");
+  const cairn_handle producer = Ok(cairn_producer_open(cluster_, path, CAIRN_CREATE, 0660));
+  for (const char* job : {"a", "b"}) Ok(cairn_append(producer, job, 1));
+  cairn_advance advance{};
+  EXPECT_THAT(cairn_consumer_open(cluster_, path, "c", CAIRN_EXISTING, &advance),
+              Fails(ENOENT, "no consumer"));
+  EXPECT_THAT(cairn_consumer_open(cluster_, path, "a b", CAIRN_START, &advance), Fails(EINVAL, "name"));
+  const cairn_handle reader = Ok(cairn_consumer_open(cluster_, path, "c", CAIRN_START, &advance));
+  const cairn_step step{CAIRN_ADVANCE, 0, path, "c", &advance, sizeof advance, {}};
+  advance.to = 40;
+  EXPECT_THAT(cairn_commit(cluster_, &step, 1, nullptr, nullptr), Fails(EINVAL, "not read"));
+  cairn_record* record = nullptr;
+  EXPECT_EQ(cairn_reader_next(reader, 0, &record), 1);
+  cairn_free(record);
+  Ok(cairn_commit(cluster_, &step, 1, nullptr, nullptr));
+  EXPECT_THAT(cairn_commit(cluster_, &step, 1, nullptr, nullptr), Fails(CAIRN_ECONFLICT, "offset 40"));
+  EXPECT_EQ(cairn_trim(cluster_, path, -1, 3600, 8, 0), 40);
+  EXPECT_THAT(cairn_reader_open(cluster_, path, 0), Fails(CAIRN_ETRIMMED, "begin at 40"));
+  EXPECT_EQ(cairn_seal(cluster_, path), 80);
+  EXPECT_THAT(cairn_append(producer, "c", 1), Fails(CAIRN_ESEALED, "sealed"));
+  cairn_queue* queue = nullptr;
+  ASSERT_EQ(cairn_queue_status(cluster_, path, &queue), 0);
+  EXPECT_STREQ(queue->consumers[0].name, "c");
+  EXPECT_EQ(queue->consumers[0].lag_bytes, 40u);
+  cairn_free(queue);
+}
+
+TEST_F(PrimitivesTest, AFlagOrALimitCancelsAWait) {
+  Ok(Write("q", ""));
+  const cairn_handle reader = Ok(cairn_reader_open(cluster_, At("q"), CAIRN_END));
+  cairn_record* record = nullptr;
+  const int raised = 1;
+  cairn_cancel_when(&raised, 0);
+  EXPECT_EQ(cairn_reader_next(reader, -1, &record), -ECANCELED);
+  cairn_cancel_when(nullptr, 20);
+  EXPECT_EQ(cairn_reader_next(reader, -1, &record), -ECANCELED);
+  cairn_cancel_when(nullptr, 0);
+  EXPECT_EQ(cairn_reader_next(reader, 50, &record), 0);
+}
+
 TEST_F(PrimitivesTest, RecordsAreReadAtTheirOffsets) {
   EXPECT_THAT(cairn_producer_open(cluster_, At("q"), 0, 0), Fails(ENOENT, "/q"));
   const cairn_handle producer = Ok(cairn_producer_open(cluster_, At("q"), CAIRN_CREATE | CAIRN_SYNC, 0660));

@@ -98,7 +98,8 @@ def patient(monkeypatch):
 
 def test_a_producer_knows_what_an_interrupted_append_stored(servers, patient):
     with cairn.connect() as cluster, cluster.producer("/counted") as producer:
-        under_signals(lambda: producer.append(b"%d" % producer.appended), lambda: producer.appended == 500, 2e-3)
+        under_signals(lambda: producer.append(b"%d" % producer.appended),
+                      lambda: producer.appended == 500, 2e-3)
         assert [int(record.data) for record in cluster.reader("/counted")] == list(range(500))
 
 
@@ -155,8 +156,8 @@ def blocking_calls(cluster, folder):
                 cluster.open, cluster.read, cluster.locate, cluster.producer, cluster.reader, cluster.get,
                 cluster.version_of, cluster.watch, cluster.queue_status]
     names = [functools.partial(call, new) for call in of_paths]
-    names += [lambda: cluster.rename(new, file), lambda: cluster.symlink("a", new), source.stat, target.truncate,
-              lambda: cluster.chmod(file, 0o600), lambda: cluster.consumer(log, "c"),
+    names += [lambda: cluster.rename(new, file), lambda: cluster.symlink("a", new), source.stat,
+              target.truncate, lambda: cluster.chmod(file, 0o600), lambda: cluster.consumer(log, "c"),
               lambda: cluster.trim(log, keep_bytes=0), lambda: cairn.connect(connect_timeout=3600)]
     return data, names
 

@@ -229,7 +229,8 @@ def test_the_commands_consume_and_show_the_lag(servers, cluster, volume, log):
     assert [int(one["lag_bytes"]) for one in listed()] == [40]
     parts = json.loads((servers.directory / "cluster.json").read_text())["parts"]
     address = next(part["metrics"] for part in parts if part["name"] == "master")
-    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://{address}/metrics") as page:
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with opener.open(f"http://{address}/metrics") as page:
         assert f'cairn_master_consumer_lag_bytes{{consumer="sh",path="{log}"}} 40' in page.read().decode()
     trimmed = json.loads(command(servers, "record", "trim", log, "--keep", 0, "--json").stdout)
     assert trimmed == {"start": 80, "trimmed_bytes": 80, "held_by": "sh"}
@@ -268,7 +269,7 @@ def consume(cluster, volume):
 
 def test_each_output_is_made_once_in_bounded_space_under_kills(servers, cluster, volume, log):
     def start(role):
-        process = multiprocessing.get_context("fork").Process(target=role, args=(cluster, volume), daemon=True)
+        process = multiprocessing.get_context("fork").Process(target=role, args=(cluster, volume))
         process.start()
         return process
 
