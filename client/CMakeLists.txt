@@ -76,7 +76,7 @@ cairn_library(cairn_client_ops
     replicas/replica_client.cc
   DEPS cairn_client_files cairn_locks)
 target_sources(cairn_client_ops PRIVATE
-  records/leased_storage.cc records/queue_file.cc records/record_appender.cc records/record_client.cc records/record_follower.cc)
+  records/leased_storage.cc records/queue_file.cc records/queue_steps.cc records/record_appender.cc records/record_client.cc records/record_follower.cc)
 target_sources(cairn_client_ops PRIVATE transactions/transaction_client.cc transactions/tree_sync.cc)
 cairn_library(cairn_client_core
   SOURCES impl/capability_link.cc impl/client_impl.cc impl/session_events.cc

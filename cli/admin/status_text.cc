@@ -193,7 +193,7 @@ std::string StatusText(const proto::StatusResponse& status) {
     const auto& last = *std::max_element(status.consumers().begin(), status.consumers().end(),
                                          [](const auto& a, const auto& b) { return a.lag_bytes() < b.lag_bytes(); });
     text += fmt::format("Consumers: {}, at most {} behind (cairn record status {})\n", status.consumers_size(),
-                        HumanBytes(last.lag_bytes()), Printable(last.path()));
+                        HumanBytes(last.lag_bytes()), last.path());
   }
   if (const proto::QuotaStatus& quotas = status.quotas(); quotas.count() != 0)
     text += fmt::format("Quotas:   {} set, {} full (cairn quota list)\n", quotas.count(), quotas.full());

@@ -25,8 +25,8 @@ struct QueueOperands {
   bool force = false;
 };
 
-Status PrintQueueOutcome(Context& context, nlohmann::json json, const std::string& text) {
-  *context.out << (context.json ? JsonText(std::move(json)) : text) << '\n';
+Status PrintQueueOutcome(Context& context, const nlohmann::json& json, const std::string& text) {
+  *context.out << (context.json ? JsonText(json) : text) << '\n';
   return Status::Ok();
 }
 

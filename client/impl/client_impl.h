@@ -62,6 +62,7 @@
 #include "client/ops/trash_ops.h"
 #include "client/ops/write_ops.h"
 #include "client/ops/xattr_ops.h"
+#include "client/records/queue_steps.h"
 #include "client/records/record_client.h"
 #include "client/replicas/replica_client.h"
 #include "client/session/session.h"
@@ -294,7 +295,8 @@ class ClientImpl final : public Client {
   TrashOps trash_;
   PolicyOps policies_;
   RecordClient records_;
-  const std::unique_ptr<Transactions> transactions_ = MakeTransactions(this, &session_, &master_, &opens_);
+  const std::unique_ptr<Transactions> transactions_ =
+      MakeTransactions(this, &session_, &master_, &opens_, &PrepareQueueStep);
   ReplicaClient replicas_{{&handles_, &reads_, &pacer_, &master_, servers_}};
   FeedClient feed_{this, &master_};
 };

@@ -28,11 +28,12 @@ inline constexpr size_t kMaxRecordBytes = size_t{1} << 20;
 inline constexpr size_t kMaxBatchRecords = 65'536;
 inline constexpr size_t kMaxBatchBytes = size_t{64} << 20;
 
-// In place of an offset: the oldest record that is left, and the next one to be appended.
-inline constexpr uint64_t kRecordsStart = UINT64_MAX - 1;
-inline constexpr uint64_t kRecordsEnd = UINT64_MAX;
+// In place of an offset: the oldest record that is left, and the next one to be appended. Far from the
+// negative error numbers that a program may pass by mistake.
+inline constexpr uint64_t kRecordsStart = 0x8000'0000'0000'0001;
+inline constexpr uint64_t kRecordsEnd = 0x8000'0000'0000'0002;
 // For OpenConsumer: it is not created.
-inline constexpr uint64_t kExistingConsumer = UINT64_MAX - 2;
+inline constexpr uint64_t kExistingConsumer = 0x8000'0000'0000'0003;
 
 struct RecordWriterOptions {
   bool create = true;    // the file, if it is missing

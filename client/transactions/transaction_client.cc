@@ -10,7 +10,6 @@
 #include "client/client.h"
 #include "client/files/master_calls.h"
 #include "client/ops/open_ops.h"
-#include "client/records/record_files.h"
 #include "client/transactions/tree_sync.h"
 #include "common/queue_attributes.h"
 #include "proto/cairn/transactions.pb.h"
@@ -138,6 +137,7 @@ struct TransactionPorts {
   Session* session;
   MasterCalls* master;
   OpenOps* opens;
+  StepPreparer prepare_queue_step;
 };
 
 // Owns the staged files until the master has decided.
@@ -232,29 +232,10 @@ class CommitAttempt {
     return client_.Write(created->handle, 0, std::as_bytes(std::span(step.argument))).status();
   }
 
-  // After a power failure, an offset beyond the surviving records would skip those that come next.
-  Status SyncRecords(const TransactionStep& step) {
-    CAIRN_ASSIGN_OR_RETURN(const auto way, ResolveSteps(client_, caller_, step.path, /*follow_last=*/true));
-    if (step.version.inode && step.version.inode != way.back().entry.attr.inode)
-      return {StatusCode::kConflict, "it was replaced; open it again"};
-    if (step.offset > INT64_MAX) return {StatusCode::kInvalidArgument, "the offset is beyond the end"};
-    CAIRN_RETURN_IF_ERROR(SyncTree(client_, caller_, way.back().path));
-    // If it is trimmed, only the master can tell whether the consumer has moved as well.
-    if (step.read_offset != 0) {
-      const auto again = client_.records()->OpenReader(caller_, step.path, step.read_offset);
-      if (again.ok() ? (*again)->mark() != step.read_mark : again.code() == StatusCode::kInvalidArgument)
-        return {StatusCode::kConflict,
-                "the file was truncated or restored after the records were read; read them again"};
-      if (again.code() != StatusCode::kTrimmed && (!again.ok() || step.offset == step.read_offset))
-        return again.status();
-    }
-    const Status boundary = client_.records()->OpenReader(caller_, step.path, step.offset).status();
-    return boundary.code() == StatusCode::kTrimmed ? Status::Ok() : boundary;
-  }
-
   Status Sync(size_t index) {
     const TransactionStep& step = steps_[index];
-    if (step.kind == StepKind::kAdvance || step.kind == StepKind::kTrim) return SyncRecords(step);
+    if (step.kind == StepKind::kAdvance || step.kind == StepKind::kTrim)
+      return ports_.prepare_queue_step(client_, caller_, step);
     if (GivesNewName(step)) {
       CAIRN_RETURN_IF_ERROR(SyncTree(client_, caller_, step.path));
       if (!AnyBefore(index, MayRedirect, step.path)) return Status::Ok();
@@ -423,8 +404,9 @@ class TransactionClient final : public Transactions {
 }  // namespace
 
 std::unique_ptr<Transactions> MakeTransactions(Client* client, Session* session, MasterCalls* master,
-                                               OpenOps* opens) {
-  return std::make_unique<TransactionClient>(TransactionPorts{client, session, master, opens});
+                                               OpenOps* opens, StepPreparer prepare_queue_step) {
+  return std::make_unique<TransactionClient>(
+      TransactionPorts{client, session, master, opens, prepare_queue_step});
 }
 
 }  // namespace cairn::client

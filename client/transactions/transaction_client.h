@@ -14,8 +14,10 @@ class MasterCalls;
 class OpenOps;
 class Session;
 
+using StepPreparer = Status (*)(Client& client, const Caller& caller, const TransactionStep& step);
+
 // All arguments must outlive the result.
 std::unique_ptr<Transactions> MakeTransactions(Client* client, Session* session, MasterCalls* master,
-                                               OpenOps* opens);
+                                               OpenOps* opens, StepPreparer prepare_queue_step);
 
 }  // namespace cairn::client

@@ -2,7 +2,6 @@
 
 #include <string>
 
-#include "common/escape.h"
 #include "common/queue_attributes.h"
 #include "master/state/queries.h"
 #include "master/state/queues.h"
@@ -17,7 +16,7 @@ void AddConsumerStatus(const MetaReader& meta, proto::StatusResponse* status) {
   for (const InodeId inode : files) {
     const Result<proto::InodeRecord> record = LoadInode(meta, inode);
     if (!record.ok() || record->nlink() == 0) continue;
-    const std::string path = EscapeLine(PathOf(meta, inode));
+    const std::string path = PathOf(meta, inode);
     const uint64_t start = QueueStartOf(meta, inode);
     for (const auto& [name, offset] : ConsumersOf(meta, inode)) {
       if (status->consumers_size() == kMaxListed) return status->set_more_consumers(true);

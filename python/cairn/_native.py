@@ -20,7 +20,7 @@ READ, WRITE, CREATE, EXCLUSIVE, TRUNCATE, APPEND = 0x1, 0x2, 0x4, 0x8, 0x10, 0x2
 SYNC, QUORUM, QUORUM_ALL, NOFOLLOW, COMPRESS = 0x40, 0x80, 0x100, 0x200, 0x400
 CONSUMED, FORCE = 0x800, 0x1000
 MODE_GIVEN = 0x10000
-EXISTING = 2**64 - 3
+START, END, EXISTING = 2**63 + 1, 2**63 + 2, 2**63 + 3
 CURSOR_BYTES, CLUSTER_ID_BYTES = 64, 33
 
 
@@ -76,7 +76,7 @@ class Queue(ctypes.Structure):
 
 
 class Advance(ctypes.Structure):
-    _fields_ = _fields(c_uint64, "reader inode start to")
+    _fields_ = _fields(c_uint64, "reader inode from to")
 
 
 class Version(ctypes.Structure):

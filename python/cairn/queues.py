@@ -54,7 +54,7 @@ class Consumer(Reader):
 
     @property
     def committed(self) -> int:
-        return int(self._at.start)
+        return int(self._at.to)
 
     def next(self, timeout: float | None = None) -> Record | None:
         # One thread's commit would pass the records that another is still working on.

@@ -23,8 +23,8 @@ class Record:
 class Position(enum.Enum):
     """In place of an offset."""
 
-    START = 2**64 - 2  # the oldest record that is left
-    END = 2**64 - 1  # the next one to be appended
+    START = _native.START  # the oldest record that is left
+    END = _native.END  # the next one to be appended
 
 
 START, END = Position.START, Position.END

@@ -102,7 +102,7 @@ class Transaction:
                 step.data = bytes(move)
             self._send()
             for _, consumer, move in moves:
-                consumer._at.start = move.to
+                consumer._at = move
             self._advances.clear()
         finally:
             self._end()

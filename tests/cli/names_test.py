@@ -259,6 +259,12 @@ class Tour:
         subprocess.run([BINARIES / "cairn", "--dir", self.directory, "record", "append", "-z", path],
                        input=os.fsencode(NAME), check=True)
         self.run("record read", path, shows=NAME)
+        self.run("record consumer set", path, "c", "start")
+        self.run("record status", path, shows=path)
+        self.run("status")
+        self.run("record trim", path, "--consumed")
+        self.run("record consumer remove", path, "c")
+        self.run("record seal", path)
         self.run("locate", path, shows=LABEL)
         self.run("watch", "/sent", "--since", "oldest", "--no-follow", shows=path)
         self.run("feed disable", "/sent")

@@ -38,7 +38,8 @@ def start(cluster):
 def only_the_header_is_exported_and_all_is_documented(cluster):
     declared = set(re.findall(r"(?m)^\w.*?\b(cairn_\w+)\(", HEADER.read_text()))
     symbols = set(run("nm", "-D", "--defined-only", "--format=just-symbols", LIBRARY).split())
-    nodes = dict.fromkeys(declared, "CAIRN_0.1") | {"cairn_close_all": "CAIRN_0.2"}
+    later = "cancel_when close_all consumer_open consumer_remove consumer_set queue_status seal trim".split()
+    nodes = dict.fromkeys(declared, "CAIRN_0.1") | {f"cairn_{name}": "CAIRN_0.2" for name in later}
     wanted = {f"{name}@@{node}" for name, node in nodes.items()}
     require(symbols - set(nodes.values()) == wanted and declared, f"{sorted(symbols)}")
     missing = declared - set(re.findall(r"\w+", (ROOT / "docs/programming/c.md").read_text()))

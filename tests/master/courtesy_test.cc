@@ -267,7 +267,10 @@ TEST_F(CourtesyTest, ASessionThatLapsesWhileItsHelloIsHeldIsNotServed) {
   h_.LosePower();
   StartServers();
   SendHello(a_);  // held until the other client is given up
-  h_.core().sessions().Find(SessionId(a_.hello.session()))->doomed = "it did not answer a recall";
+  ASSERT_FALSE(a_->hello.has_value());
+  Session& held = *h_.core().sessions().Find(SessionId(a_.hello.session()));
+  held.doomed = "it did not answer a recall";
+  held.expires_ns = 0;
   FallSilent(a_);
   h_.Advance(2 * kTermMs);
   ASSERT_TRUE(IsCourtesy(a_));

@@ -132,7 +132,7 @@ TEST(RequestTraitsTest, FlagsAreSetOnTheListedRequests) {
       creations + "link unlink rmdir rename set_attr set_xattr remove_xattr undelete transaction ";
   const std::string metered = changes +
                               "lookup get_attr read_dir read_link get_xattr list_xattr stat_fs access "
-                              "check_within lease get_policy usage bandwidth ";
+                              "check_within lease get_policy usage bandwidth feed compare ";
   const std::map<RequestTraits::Flag, std::string> expected = {
       {kCreatesInode, creations},
       {kStored, changes + "announce write_back close_orphans set_policy trash_purge accessed"},

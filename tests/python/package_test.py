@@ -35,8 +35,8 @@ def start(group):
 def the_bindings_match_the_header(group):
     claims = []
     for name, value in vars(_native).items():
-        if isinstance(value, int):
-            claims.append(f"CAIRN_{name} == {value}")
+        if isinstance(value, int) and not name.startswith("_"):
+            claims.append(f"CAIRN_{name} == {value}u")
         elif isinstance(value, type(ctypes.Structure)):
             struct = f"cairn_{name.lower()}"
             claims.append(f"sizeof({struct}) == {ctypes.sizeof(value)}")

@@ -181,10 +181,10 @@ int64_t cairn_locate(cairn_handle cluster, const char* path, cairn_chunk** chunk
 // ---- Record files
 
 // In place of an offset: the oldest record that is left, and the next one to be appended.
-#define CAIRN_START (UINT64_MAX - 1)
-#define CAIRN_END UINT64_MAX
+#define CAIRN_START UINT64_C(0x8000000000000001)
+#define CAIRN_END UINT64_C(0x8000000000000002)
 // For cairn_consumer_open: -ENOENT unless the consumer exists.
-#define CAIRN_EXISTING (UINT64_MAX - 2)
+#define CAIRN_EXISTING UINT64_C(0x8000000000000003)
 
 typedef struct cairn_bytes {
   const void* data;
