@@ -127,7 +127,7 @@ TEST_F(PrimitivesTest, ATransactionAppliesAllKindsOfStepOrNone) {
   EXPECT_THAT(commit(10), Fails(EINVAL, "takes no version"));
   steps[9] = {.kind = CAIRN_PUT, .path = hard, .data = "", .size = CAIRN_MAX_PUT_BYTES + 1};
   EXPECT_THAT(commit(10), Fails(EFBIG, "1 MiB"));
-  steps[9].kind = 11;
+  steps[9].kind = CAIRN_ADVANCE + 1;
   EXPECT_THAT(commit(10), Fails(EINVAL, "steps[9]: unknown kind"));
   EXPECT_EQ(Read("old"), "x");
 
