@@ -79,7 +79,7 @@ def test_traffic_is_compressed_and_follows_the_change(cluster):
     run("fallocate", "--punch-hole", "--offset=1000000", "--length=50000", cluster.top / "image")
     assert traffic() < 8 * MIB
     update(cluster)
-    assert wait_until(lambda: 190 * MIB < cluster.used()["cs1"] < 192 * MIB), cluster.used()
+    assert wait_until(lambda: abs(cluster.used()["cs1"] - 2 * (15 + 80) * MIB) < MIB), cluster.used()
 
 
 def test_a_stalled_transfer_does_not_hold_up_the_targets_snapshots(cluster):
