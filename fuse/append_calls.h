@@ -32,6 +32,7 @@ struct WriteRequest {
   uint64_t size = 0;
   bool through_cache = false;  // the kernel copied the bytes into its pages
   bool may_be_async = false;   // O_DIRECT: the thread may have gone on
+  bool may_append = false;     // KernelSizes::MayBeAppend, when the request arrived
 };
 
 class AppendCalls {

@@ -208,6 +208,7 @@ void Write(fuse_req_t req, fuse_ino_t ino, const char* data, size_t size, off_t 
   const uint64_t end = flags.append ? StalePages::kFileEnd : at + size;
   // Writing pages back never moves the kernel's size.
   const KernelSizes::Extension extension{.offset = at, .end = file->writepage == 0 ? at + size : 0, .through_pages = file->lock_owner == 0};
+  const bool may_append = fs.sizes().MayBeAppend(inode, extension);
   fs.sizes().BeginExtension(inode, extension, flags.direct ? bytes.first(0) : bytes);  // a direct write may outlive its buffer
   const WriteAnswer answer{req, inode, size,
                            flags.direct,
@@ -223,7 +224,7 @@ void Write(fuse_req_t req, fuse_ino_t ino, const char* data, size_t size, off_t 
     // Only requests that bypass the page cache name a lock owner.
     origin.emplace(fs.append_calls(), fs.write_order(), fs.sizes(),
                    WriteRequest{.inode = inode, .handle = file->fh, .thread = fuse_req_ctx(req)->pid, .offset = at, .size = size,
-                                .through_cache = file->lock_owner == 0, .may_be_async = flags.direct});
+                                .through_cache = file->lock_owner == 0, .may_be_async = flags.direct, .may_append = may_append});
   }
   if (ready.ok() && flags.direct && !flags.sync && !flags.append && OthersAreAtWork()) {
     const auto hand_over = [&](client::Confirmed done) { fs.client().WriteThen(HandleOf(file), at, bytes, std::move(done)); };

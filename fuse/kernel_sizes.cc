@@ -133,10 +133,23 @@ void KernelSizes::ForgetEarlierSizes(InodeId inode) {
   if (File* file = FindOpen(inode)) file->open->raised_from = UINT64_MAX;
 }
 
-bool KernelSizes::IsEndOfSharedFile(InodeId inode, uint64_t offset) {
+bool KernelSizes::MayBeAppend(InodeId inode, const Extension& write) {
+  constexpr uint64_t kLeastSplitBytes = 512 << 10;
   const MutexLock lock(mu_);
   File* file = FindOpen(inode);
-  return file != nullptr && offset == file->high && IsShared(inode, *file->open);
+  if (file == nullptr || write.end == 0) return false;
+  OpenState& open = *file->open;
+  if (!open.direct) return write.offset == file->high;
+  // The kernel sends all parts of a direct write, even after one has failed.
+  const bool may = write.offset >= file->high || write.offset == open.split_at;
+  open.split_at = may && write.end - write.offset >= kLeastSplitBytes ? write.end : UINT64_MAX;
+  return may;
+}
+
+bool KernelSizes::IsShared(InodeId inode) {
+  const MutexLock lock(mu_);
+  const File* file = FindOpen(inode);
+  return file != nullptr && IsShared(inode, *file->open);
 }
 
 bool KernelSizes::IsShared(InodeId inode, OpenState& open) {

@@ -73,6 +73,7 @@ class KernelSizes {
   void Opened(InodeId inode);
   // Another mount has changed the open file lately.
   void MarkShared(InodeId inode);
+  bool IsShared(InodeId inode);
   // A descriptor of the open file has O_DIRECT.
   void MarkDirect(InodeId inode);
   void Released(InodeId inode);
@@ -84,8 +85,9 @@ class KernelSizes {
   bool MayHaveHad(InodeId inode, uint64_t size);
   // Call after a truncation was refused and the size settled.
   void ForgetEarlierSizes(InodeId inode);
-  // Whether the kernel believes that a file which other mounts change ends at `offset`.
-  bool IsEndOfSharedFile(InodeId inode, uint64_t offset);
+  // Whether the write may be part of a call that began at the kernel's end of the file.
+  // Call it first: while a write waits for its lease, another thread may learn the true size.
+  bool MayBeAppend(InodeId inode, const Extension& write);
   // Fetches the attributes and, if the file is open, brings the kernel's size in line with them.
   Result<Answer> Settle(const Call& call, Purpose purpose, const Fetch& fetch);
   // Call before a lookup or listing returns `attr`. Never blocks. False: the kernel must not cache them.
@@ -132,6 +134,7 @@ class KernelSizes {
     bool padding_is_known = false;  // at first, pages may be left from an earlier open
     bool tail_was_read = false;
     bool direct = false;
+    uint64_t split_at = UINT64_MAX;     // where a direct write that MayBeAppend may go on
     uint64_t raised_from = UINT64_MAX;  // the lowest size that Grow has replaced since the last truncation
     bool shared = false;                // its pages may be dropped at any time
     Fills fills;

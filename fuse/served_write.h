@@ -23,7 +23,7 @@ class ServedWrite final : public client::WriteOrigin {
   Result<Placement> FindPlacement() override;
   std::shared_ptr<client::AppendCall> JoinCall() override;
   bool CallIsCertain() override;
-  bool BeginsAtKernelSize() override { return sizes_.IsEndOfSharedFile(request_.inode, request_.offset); }
+  bool BeginsAtKernelSize() override { return request_.may_append && sizes_.IsShared(request_.inode); }
 
  private:
   AppendCalls& calls_;

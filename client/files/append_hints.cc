@@ -45,11 +45,9 @@ Result<bool> AskWhetherAppends(OpenHandle& handle, const RequestedWrite& write, 
 
 Status CheckHiddenAppend(OpenHandle& handle, const RequestedWrite& write, WriteOrigin& origin) {
   OpenFile& file = *handle.file;
-  // Two programs that replace one file at the same time expect no error.
-  if (const MutexLock lock(file.mu); write.append || !handle.appends.hidden || handle.flags.truncate)
-    return Status::Ok();
+  if (const MutexLock lock(file.mu); write.append || !handle.appends.hidden) return Status::Ok();
   if (write.offset >= file.data->Size() || !origin.BeginsAtKernelSize()) return Status::Ok();
-  // Nor do programs that each fill their own part of a file.
+  // Programs that each fill their own part of a file expect no error.
   std::vector<std::byte> present(write.length);
   CAIRN_RETURN_IF_ERROR(file.data->Read(write.offset, present).status());
   if (std::ranges::all_of(present, [](std::byte each) { return each == std::byte{0}; })) return Status::Ok();

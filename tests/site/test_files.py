@@ -40,13 +40,13 @@ def behind_its_back(cluster, mount, name, flags=0):
     return fd
 
 
-def aio_write(fd, address, size, offset):
+def aio_write(fd, address, size, offset, flags=0):
     calls = {"x86_64": (206, 209, 208, 207), "aarch64": (0, 2, 4, 1)}.get(platform.machine())
     if not calls:
         pytest.skip("the numbers of the AIO calls are not known for this processor")
     setup, submit, events, destroy = calls
     call, one, context = ctypes.CDLL(None).syscall, ctypes.c_long(1), ctypes.c_ulong()
-    block = ctypes.create_string_buffer(struct.pack("16xHhIQQq16x", 1, 0, fd, address, size, offset))
+    block = ctypes.create_string_buffer(struct.pack("12xIHhIQQq16x", flags, 1, 0, fd, address, size, offset))
     done = (ctypes.c_int64 * 4)()
     assert call(setup, one, ctypes.byref(context)) == 0
     assert call(submit, context, one, ctypes.byref(ctypes.pointer(block))) == 1
@@ -80,13 +80,27 @@ def test_a_truncation_in_doubt_is_refused_once(cluster):
     assert (cluster.other / "unseen").read_bytes() == b""
 
 
-def test_an_unseen_append_flag_overwrites_nothing(cluster):
-    fd = behind_its_back(cluster, "boxed", "log")
+@pytest.mark.parametrize("flags", [0, os.O_TRUNC])
+def test_an_unseen_append_flag_overwrites_nothing(cluster, flags):
+    fd = behind_its_back(cluster, "boxed", f"log{flags}", flags)
     with pytest.raises(OSError, match="Stale"):
         os.pwritev(fd, [b"mine"], 0, os.RWF_APPEND)
     os.pwritev(fd, [b"mine"], 0, os.RWF_APPEND)
     os.close(fd)
-    assert (cluster.other / "log").read_bytes() == THEIRS + b"mine"
+    assert (cluster.other / f"log{flags}").read_bytes() == THEIRS + b"mine"
+
+
+@pytest.mark.parametrize("mount", ["plain", "boxed"])
+def test_no_part_of_an_asynchronous_append_overwrites(cluster, mount):
+    name, theirs = f"long-{mount}", THEIRS * 128
+    fd = behind_its_back(cluster, mount, name, os.O_DIRECT)
+    (cluster.other / name).write_bytes(theirs)
+    memory = mmap.mmap(-1, 4 << 20)
+    address = ctypes.addressof(ctypes.c_char.from_buffer(memory))
+    assert aio_write(fd, address, len(memory), 0, os.RWF_APPEND) == -errno.ESTALE
+    assert aio_write(fd, address, len(memory), 0, os.RWF_APPEND) == len(memory)
+    os.close(fd)
+    assert (cluster.other / name).read_bytes() == theirs + bytes(len(memory))
 
 
 def test_a_backup_leaves_its_neighbours_alone(cluster, tmp_path):
