@@ -8,6 +8,7 @@
 #include "common/input_text.h"
 #include "common/net/name_cache.h"
 #include "common/security/certificates.h"
+#include "master/etcd/etcd_links.h"
 #include "master/service/master_context.h"
 
 namespace cairn::master {
@@ -75,8 +76,16 @@ proto::MasterStatus HostWatch::Look() const {
 
 void HostWatch::Run() {
   pthread_setname_np(pthread_self(), "host-watch");
-  while (true) {
+  std::set<std::string> unlinked, unlinked_before;
+  for (uint64_t look = 1;; ++look) {
     proto::MasterStatus found = Look();
+    if (look % 5 == 0 || !unlinked.empty())
+      unlinked_before = std::exchange(unlinked, EtcdMembersWithBrokenLinks(context_.options.group.etcd));
+    if (!unlinked.empty() && unlinked == unlinked_before)
+      found.add_warnings(
+          fmt::format("etcd may not survive the loss of a member, because a link is broken at {}; check the "
+                      "network and the peer ports",
+                      fmt::join(unlinked, " and ")));
     const MutexLock lock(mu_);
     findings_ = std::move(found);
     if (!stopping_) stopped_.WaitFor(mu_, std::chrono::seconds(3));

@@ -1,5 +1,5 @@
-// Watches what a master needs from its machine and cannot repair: certificates that an operator provides, and
-// the name service. It has a thread of its own, because it reads files.
+// Watches what a master needs from its machine and cannot repair: certificates that an operator provides, the
+// name service, and the links between etcd's members. It has a thread of its own, because it reads files.
 //
 // Thread-safety: any thread.
 #pragma once

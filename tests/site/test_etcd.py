@@ -50,6 +50,15 @@ def test_a_standby_that_misses_a_member_is_named(site):
         site.wait_finding(f"on {standby}", "h3.test:2379 cannot be reached")
 
 
+def test_a_broken_link_between_followers_is_named(site):
+    site.heal()
+    members = site.status()["master_group"]["etcd"]["members"]
+    one, other = (member["address"][1] for member in members if member["role"] == "follower")
+    site.drop(f"meta skgid 10{one} ip daddr 10.9.0.{other} tcp dport 2380")
+    site.drop(f"meta skgid 10{other} ip daddr 10.9.0.{one} tcp dport 2380")
+    site.wait_finding("a link is broken", f"h{one}.test:2379 and h{other}.test:2379")
+
+
 def test_a_voter_that_never_started_is_named(site):
     with site.writer_then_failover():
         added = site.etcdctl("member", "add", "ghost", "--peer-urls=http://10.9.0.1:2390")
