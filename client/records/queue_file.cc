@@ -34,6 +34,24 @@ Result<QueueState> QueueFile::Describe() {
   return state;
 }
 
+Status QueueFile::CheckConsumersAreWithin() {
+  CAIRN_ASSIGN_OR_RETURN(const auto attributes, client_.ListXattr(caller_, inode()));
+  if (std::ranges::none_of(attributes,
+                           [](const std::string& name) { return name.starts_with(kQueueConsumerPrefix); }))
+    return Status::Ok();
+  const Result<QueueState> state = Describe();
+  if (!state.ok())
+    return IsPassingTrouble(state.status()) || state.code() == StatusCode::kInterrupted ? state.status()
+                                                                                        : Status::Ok();
+  for (const ConsumerState& consumer : state->consumers) {
+    if (consumer.offset > state->end)
+      return {StatusCode::kInvalidArgument,
+              path_ + ": consumer " + consumer.name +
+                  " is beyond the end and would miss new records; move it with `cairn record consumer set`"};
+  }
+  return Status::Ok();
+}
+
 Result<std::optional<uint64_t>> QueueFile::OffsetOf(const std::string& consumer) {
   return storage_->OffsetIn(ConsumerXattr(consumer));
 }

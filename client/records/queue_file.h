@@ -22,6 +22,9 @@ class QueueFile {
 
   InodeId inode() const { return storage_->inode(); }
   Result<QueueState> Describe();
+  // A copy of a file in use, or a truncation, can leave one beyond the end, where it would miss what is
+  // appended.
+  Status CheckConsumersAreWithin();
   Result<std::optional<uint64_t>> OffsetOf(const std::string& consumer);
   // kTrimmed if `offset` was freed by a trim that the attributes do not show: after a restore of the
   // metadata, or in

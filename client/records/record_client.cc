@@ -62,6 +62,8 @@ Result<std::unique_ptr<RecordWriter>> RecordClient::OpenWriter(const Caller& cal
   auto writer = std::make_unique<RecordAppender>(std::make_unique<LeasedStorage>(parts_, *handle), name,
                                                  NewProducerId(), options, parts_.rules);
   CAIRN_RETURN_IF_ERROR(writer->Start());
+  if (const auto queue = OpenQueue(caller, name, {}); queue.ok())
+    CAIRN_RETURN_IF_ERROR((*queue)->CheckConsumersAreWithin());
   return std::unique_ptr<RecordWriter>(std::move(writer));
 }
 
