@@ -239,6 +239,7 @@ class FindParser {
       if (word != known.first) continue;
       const FindAction action = known.second;
       prunes_ |= action == FindAction::kPrune;
+      result_.deletes_last = action == FindAction::kDelete && !result_.deletes && rest_.empty();
       result_.deletes |= action == FindAction::kDelete;
       result_.may_stat |= action == FindAction::kList;
       result_.has_action |= action != FindAction::kPrune && action != FindAction::kQuit;

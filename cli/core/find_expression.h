@@ -38,6 +38,7 @@ struct FindExpression {
   bool contents_first = false;
   bool has_action = false;  // if not, the caller prints what matches
   bool deletes = false;
+  bool deletes_last = false;  // nothing depends on whether a deletion worked
   bool may_stat = false;
 };
 

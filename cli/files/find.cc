@@ -12,6 +12,7 @@
 #include "cli/files/entry_text.h"
 #include "cli/files/files.h"
 #include "cli/files/operands.h"
+#include "cli/files/overlapped_calls.h"
 #include "cli/files/walk.h"
 
 namespace cairn::cli {
@@ -43,6 +44,7 @@ class Finder final : TreeVisitor, FindCandidate {
     const WalkDetail detail =
         expression_.may_stat || context_.json ? WalkDetail::kPrefetch : WalkDetail::kNames;
     const Status walked = WalkTree(where, InodeId(), BaseName(where.path), top.attr, *this, detail);
+    CAIRN_RETURN_IF_ERROR(unlinks_.Drain());
     return quit_ ? Status::Ok() : walked;
   }
 
@@ -75,6 +77,7 @@ class Finder final : TreeVisitor, FindCandidate {
   Status Leave(const Visited& at, const Status& listed) override {
     CAIRN_RETURN_IF_ERROR(Tolerate(at, listed));
     if (!expression_.contents_first) return Status::Ok();
+    CAIRN_RETURN_IF_ERROR(unlinks_.Drain());
     current_ = {.at = &at, .attr = entered_[at.depth]};
     return Evaluate();
   }
@@ -134,9 +137,21 @@ class Finder final : TreeVisitor, FindCandidate {
   }
 
   bool Delete() {
-    const Status removed = RemoveEntry(*where_, *current_.at);
-    quit_ = removed.code() == StatusCode::kUnavailable || removed.code() == StatusCode::kTimeout;
-    if (!removed.ok()) context_.Fail(AtPath(removed, path()).WithContext("find"));
+    if (!expression_.deletes_last || current_.at->depth == 0 || type() == client::FileType::kDirectory)
+      return Report(path(), RemoveEntry(*where_, *current_.at));
+    const auto unlink = [where = where_, parent = current_.at->parent, name = name()] {
+      return where->client->Unlink(where->caller, parent, name);
+    };
+    const auto done = [this, path = path()](const Status& removed) {
+      Report(path, removed);
+      return Status::Ok();
+    };
+    return unlinks_.Start(unlink, done).ok();
+  }
+
+  bool Report(const std::string& path, const Status& removed) {
+    quit_ |= removed.code() == StatusCode::kUnavailable || removed.code() == StatusCode::kTimeout;
+    if (!removed.ok()) context_.Fail(AtPath(removed, path).WithContext("find"));
     return removed.ok();
   }
 
@@ -162,6 +177,7 @@ class Finder final : TreeVisitor, FindCandidate {
   Current current_;
   std::vector<std::optional<client::Attributes>> entered_;  // by depth, when contents come first
   bool quit_ = false;
+  OverlappedCalls unlinks_;
   nlohmann::json rows_ = nlohmann::json::array();
 };
 

@@ -1,5 +1,8 @@
+#include "cli/files/listings_ahead.h"
 #include "cli/files/walk.h"
 
+#include <deque>
+#include <map>
 #include <utility>
 #include <vector>
 
@@ -23,7 +26,20 @@ struct Level {
   std::vector<DirectoryEntry> page;
   size_t next = 0;  // in page
   uint64_t cursor = 0;
+  size_t looked_ahead = 0;                     // in page
+  std::map<size_t, std::future<void>> listed;  // by position in page
 };
+
+// Before the walk enters the level's current entry. Only then, so that a walk of limited depth lists nothing below it.
+void ListAhead(ListingsAhead& ahead, Level& level) {
+  const auto current = level.listed.extract(level.next - 1);
+  level.listed.erase(level.listed.begin(), level.listed.lower_bound(level.next));
+  size_t& at = level.looked_ahead;
+  for (at = std::max(at, level.next); at < level.page.size() && level.listed.size() < ListingsAhead::kWindow; ++at) {
+    if (level.page[at].type == FileType::kDirectory) level.listed[at] = ahead.Start(level.page[at].inode);
+  }
+  if (current && current.mapped().valid()) current.mapped().wait();
+}
 
 // The next entry; nullptr at the end.
 Result<DirectoryEntry*> Next(const ClusterPath& where, Level& level, size_t depth, WalkDetail detail) {
@@ -33,7 +49,8 @@ Result<DirectoryEntry*> Next(const ClusterPath& where, Level& level, size_t dept
     if (level.next == level.page.size()) {
       CAIRN_ASSIGN_OR_RETURN(level.page, where.client->ReadDirectory(where.caller, level.attr.inode, level.cursor,
                                                                      depth < kDeep ? kPage : kDeepPage, detail != WalkDetail::kNames));
-      level.next = 0;
+      level.next = level.looked_ahead = 0;
+      level.listed.clear();
       if (level.page.empty()) return nullptr;
       if (detail == WalkDetail::kAttributes) CAIRN_RETURN_IF_ERROR(MaySearch(where, level.attr.inode));
       level.cursor = level.page.back().cursor;
@@ -57,7 +74,8 @@ Status WalkTree(const ClusterPath& where, InodeId parent, const std::string& nam
   };
   CAIRN_ASSIGN_OR_RETURN(const bool down, enter({path, name, attr, parent, 0}));
   if (!down) return Status::Ok();
-  std::vector<Level> levels;
+  ListingsAhead ahead(where, detail != WalkDetail::kNames);
+  std::deque<Level> levels;
   levels.push_back({.parent = parent, .name = name, .attr = attr, .path_bytes = path.size()});
   while (!levels.empty()) {
     Level& level = levels.back();
@@ -76,6 +94,7 @@ Status WalkTree(const ClusterPath& where, InodeId parent, const std::string& nam
     CAIRN_ASSIGN_OR_RETURN(const bool into,
                            enter({path, entry.name, known, level.attr.inode, levels.size()}));
     if (!into) continue;
+    if (levels.size() < kDeep) ListAhead(ahead, level);
     // Not its page, which others of it may still be in: the entry itself is used up.
     Level below{.parent = level.attr.inode, .name = std::move(entry.name), .attr = known, .path_bytes = path.size()};
     levels.push_back(std::move(below));

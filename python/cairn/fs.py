@@ -3,7 +3,9 @@
 import contextlib
 import copy
 import errno
+import functools
 import glob
+import itertools
 import os
 import posixpath
 import shutil
@@ -18,6 +20,7 @@ from fsspec.spec import AbstractFileSystem
 from fsspec.utils import stringify_path
 
 from . import _native, _process
+from ._fs_bulk import Plan, overlap
 from ._fs_connections import shared_connection
 from ._fs_files import CairnFile as CairnFile, compressing
 from ._fs_transaction import FileTransaction
@@ -223,11 +226,13 @@ class CairnFileSystem(AbstractFileSystem):  # type: ignore[misc]
         names = self._strip_protocol(path if isinstance(path, list) else [path])
         if "/" in names:
             raise OSError(errno.EBUSY, "the root directory cannot be removed; name its entries")
-        for match in reversed(self._matches(names)):
-            if recursive:
+        matches = self._matches(names)[::-1]
+        if recursive:
+            for match in matches:
                 self._remove_tree(match, maxdepth)
-            else:
-                self.rm_file(match)
+        else:
+            for _, siblings in itertools.groupby(matches, lambda match: match.count("/")):
+                overlap(self.rm_file, [(match,) for match in siblings])
 
     def _is_pattern(self, path: str) -> bool:
         path = self._strip_protocol(path)
@@ -236,15 +241,68 @@ class CairnFileSystem(AbstractFileSystem):  # type: ignore[misc]
     def _remove_tree(self, path: str, depth: int | None) -> None:
         if not self.connection.stat(path, follow_symlinks=False).is_dir:
             return self.rm_file(path)
-        for name in self.connection.listdir(path) if depth != 0 else ():
-            self._remove_tree(posixpath.join(path, name), depth and depth - 1)
+        files = []
+        for name, found in self.connection.scandir(path).items() if depth != 0 else ():
+            if found.is_dir:
+                self._remove_tree(posixpath.join(path, name), depth and depth - 1)
+            else:
+                files.append((posixpath.join(path, name),))
+        overlap(self.rm_file, files)
         self.rmdir(path)
 
     def copy(self, path1: Any, path2: Any, *arguments: Any, **kwargs: Any) -> None:
-        super().copy(*self._as_pair(path1, path2, self.isdir), *arguments, **kwargs)
+        def copy_one(source: str, target: str) -> None:
+            with contextlib.suppress(*[FileNotFoundError] * bool(kwargs.get("recursive"))):  # as fsspec does
+                self.cp_file(source, target)
+
+        self._transfer("copy", copy_one, *self._as_pair(path1, path2, self.isdir), *arguments, **kwargs)
 
     def get(self, rpath: Any, lpath: Any, *arguments: Any, **kwargs: Any) -> None:
-        super().get(*self._as_pair(rpath, lpath, os.path.isdir), *arguments, **kwargs)
+        pair = self._as_pair(rpath, lpath, os.path.isdir)
+        self._transfer("get", self.get_file, *pair, *arguments, **kwargs)
+
+    def put(self, lpath: Any, rpath: Any, *arguments: Any, **kwargs: Any) -> None:
+        self._transfer("put", self.put_file, lpath, rpath, *arguments, **kwargs)
+
+    def _transfer(self, method: str, transfer_one: Any, *arguments: Any, **kwargs: Any) -> None:
+        """Transactions and progress callbacks belong to one thread."""
+        if self._intrans or len(arguments) > 2 or set(kwargs) - {"recursive", "maxdepth"}:
+            getattr(super(), method)(*arguments, **kwargs)
+            return
+        plan = Plan(self)
+        getattr(AbstractFileSystem, method)(plan, *arguments, **kwargs)
+        plan.run(transfer_one, lambda name: posixpath.normpath(_split(str(name))[1]))
+
+    def pipe(self, path: Any, value: Any = None, **kwargs: Any) -> None:
+        several = isinstance(path, dict) and len(set(map(self._strip_protocol, path))) == len(path)
+        if several and not self._intrans:
+            overlap(functools.partial(self.pipe_file, **kwargs), list(path.items()))
+        else:
+            super().pipe(path, value, **kwargs)
+
+    def cat(self, path: Any, recursive: bool = False, on_error: str = "raise", **kwargs: Any) -> Any:
+        names = self.expand_path(path, recursive, kwargs.pop("maxdepth", None))
+        if len(names) == 1 and not isinstance(path, list) and names[0] == self._strip_protocol(path):
+            return self.cat_file(names[0], **kwargs)
+
+        def read(name: str) -> bytes | Exception:
+            try:
+                return self.cat_file(name, **kwargs)
+            except Exception as error:
+                if on_error == "raise":
+                    raise
+                return error
+
+        found = zip(names, overlap(read, [(name,) for name in names]))
+        return {name: each for name, each in found if on_error == "return" or not isinstance(each, Exception)}
+
+    def cat_ranges(self, paths: Any, starts: Any, ends: Any, *arguments: Any, **kwargs: Any) -> Any:
+        read = super().cat_ranges
+        if not isinstance(paths, list):
+            return read(paths, starts, ends, *arguments, **kwargs)
+        bounds = (each if isinstance(each, list) else [each] * len(paths) for each in (starts, ends))
+        return overlap(lambda path, start, end: read([path], [start], [end], *arguments, **kwargs)[0],
+                       list(zip(paths, *bounds, strict=True)))
 
     def _as_pair(self, source: Any, target: Any, isdir: Any) -> tuple[Any, Any]:
         """The base class copies whatever looks like a pattern into a directory."""

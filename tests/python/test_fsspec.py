@@ -2,6 +2,7 @@
 
 import os
 import random
+import threading
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
@@ -143,3 +144,41 @@ def test_a_transaction_writes_through_a_link(fs, top):
     with fs.transaction:
         fs.pipe_file(f"{top}/link", b"new")
     assert fs.cat_file(f"{top}/target") == b"new"
+
+
+def test_bulk_calls_overlap(fs, top):
+    def overlapping(method, call):
+        """Every call but the first waits for another one."""
+        real, seen, met = getattr(fs, method), [], threading.Barrier(2, timeout=20)
+
+        def meet(*arguments, **options):
+            seen.append(arguments)
+            if len(seen) > 1:
+                met.wait()
+            return real(*arguments, **options)
+
+        with mock.patch.object(fs, method, meet):
+            return call()
+
+    a, b, c, d = ([f"{top}/{kind}{number}" for number in range(9)] for kind in "abcd")
+    contents = [os.urandom(99) for _ in a]
+    overlapping("pipe_file", lambda: fs.pipe(dict(zip(a, contents))))
+    overlapping("cp_file", lambda: fs.copy(a, b))
+    overlapping("get_file", lambda: fs.get(b, c))
+    overlapping("put_file", lambda: fs.put(c, d))
+    assert overlapping("cat_file", lambda: fs.cat(d)) == dict(zip(d, contents))
+    assert overlapping("cat_file", lambda: fs.cat_ranges(d, 1, 5)) == [each[1:5] for each in contents]
+    overlapping("rm_file", lambda: fs.rm(top, recursive=True))
+    assert not fs.exists(top)
+
+
+def test_bulk_calls_report_errors_and_keep_an_order_that_matters(fs, top):
+    names = [f"{top}/{number}" for number in range(9)]
+    fs.pipe({name: name.encode() for name in names})
+    fs.copy(names[:-1], names[1:])
+    assert set(fs.cat(names).values()) == {names[0].encode()}
+    fs.rm(names[5])
+    pytest.raises(FileNotFoundError, fs.cat, names)
+    assert len(fs.cat(names, on_error="omit")) == 8
+    assert isinstance(fs.cat(names, on_error="return")[names[5]], FileNotFoundError)
+    pytest.raises(NotADirectoryError, fs.pipe, dict.fromkeys([*names, f"{names[0]}/below"], b""))
