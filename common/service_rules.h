@@ -29,6 +29,8 @@ enum class ServiceRule : uint8_t {
   kLapseIsRemembered,   // a new master does not believe the claims of a session that had lapsed (courtesy.cc)
   // Master: what may be said before it is on disk.
   kIdsReservedDurably,       // ids and epochs come from ranges reserved on disk before their first use (core.cc)
+  kBudgetRecalls,            // a lease over the budget is recalled, not forgotten (lease_broker.cc)
+  kVolumeUseIsRecorded,      // a new master knows in which volumes a missing session may hold leases (session_volumes.cc)
   kReadAwaitsWhatItSaw,      // a read passes a batch in flight only if it saw none of its changes (request_op.cc)
   kTailKept,                 // clients keep what is not on the master's disk yet (log_tail.cc)
   kTailWaitsForAll,          // the log's end is applied in its order, when all clients brought it (core.cc)

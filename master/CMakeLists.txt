@@ -7,7 +7,7 @@ add_subdirectory(replication)
 cairn_library(cairn_master_cores
   SOURCES
     runtime/conversions.cc
-    placement/copysets.cc placement/no_place.cc placement/placement.cc
+    placement/copysets.cc placement/no_place.cc placement/placement.cc placement/placement_index.cc servers/chunk_placer.cc
     servers/commander.cc servers/disk_roster.cc servers/latency_watch.cc servers/policy_fit.cc
     servers/server_registry.cc servers/usable_space.cc
     sessions/lease_table.cc sessions/session_registry.cc
@@ -57,7 +57,7 @@ cairn_library(cairn_master_core
     leader/components.cc leader/effect_dispatcher.cc leader/leader.cc
   DEPS cairn_metrics cairn_master_cores cairn_locks cairn_replication cairn_daemon cairn_meta_txn cairn_master_state
        cairn_admin_token cairn_identity OpenSSL::Crypto)
-target_sources(cairn_master_core PRIVATE repair/range_comparison.cc)
+target_sources(cairn_master_core PRIVATE repair/range_comparison.cc repair/range_reader.cc sessions/session_volumes.cc)
 target_sources(cairn_master_core PRIVATE
   sessions/volume_gate.cc requests/request_subject.cc snapshots/catalog_ops.cc snapshots/data_sync.cc snapshots/schedule_runner.cc
   snapshots/snapshot_op.cc snapshots/snapshot_remover.cc snapshots/clone_op.cc snapshots/snapshot_service.cc snapshots/snapshot_taker.cc
@@ -82,7 +82,7 @@ cairn_library(cairn_master
     service/admin_gate.cc service/admin_needs.cc service/https_certificate.cc service/login_codes.cc
     service/admin_router.cc service/admin_tokens.cc service/elected_leadership.cc service/group_view.cc
     service/leader_forwarder.cc service/log_metrics.cc service/master_service.cc service/open_calls.cc service/peer_channel.cc
-    service/authority.cc service/host_watch.cc service/join_service.cc service/local_issuer.cc
+    service/authority.cc service/handshake_pool.cc service/host_watch.cc service/join_service.cc service/local_issuer.cc
     service/reception.cc service/seed_download.cc service/serving_term.cc service/sole_leadership.cc service/successor.cc
   DEPS cairn_admin_token cairn_etcd cairn_master_replication cairn_master_seed
        cairn_console cairn_metrics_endpoint cairn_master_core cairn_meta_store cairn_grpc cairn_grpc_channel cairn_net cairn_proto_text)

@@ -7,6 +7,7 @@
 #include <filesystem>
 #include <iostream>
 #include <future>
+#include <thread>
 
 #include "common/admin_token.h"
 #include "common/command_pages.h"
@@ -27,6 +28,7 @@
 #include "master/seed/new_authority.h"
 #include "master/seed/seed_receiver.h"
 #include "master/service/master_server.h"
+#include "master/store/cache_size.h"
 #include "master/store/rocksdb_store.h"
 #include "common/net/tls_context.h"
 
@@ -55,7 +57,7 @@ struct Flags {
   std::string ca_key_file;
   std::string admin_token_file;
   std::string metadata_sync = "periodic";
-  uint64_t cache_bytes = 64 << 20;
+  uint64_t cache_bytes = 0;
   uint64_t min_free_bytes = 256 << 20;
   cairn::DaemonOptions daemon;
   cairn::master::MasterServerOptions server;
@@ -120,8 +122,7 @@ void AddFlags(CLI::App* app, cairn::DaemonFlags& parser, Flags* flags) {
                      "How often the master checks that each chunkserver answers at its advertised address; 0: never", 0, kMillisPerHour);
   parser.AddQuantity("--server-silence-ms", core.server_silence_ms, kMillisecondsFlag,
                      "A chunkserver without heartbeat for so long is down", kMillisPerSecond, 10 * kMillisPerMinute);
-  app->add_option("--max-repairs", core.max_repairs, "Repairs at a time in the cluster")
-      ->capture_default_str();
+  app->add_option("--max-repairs", core.max_repairs, "Repairs at a time in the cluster (default: one per chunkserver, at least 16)");
   app->add_option("--max-repairs-per-server", core.max_repairs_per_server,
                   "Repairs at a time that touch one server")
       ->capture_default_str();
@@ -139,8 +140,12 @@ void AddFlags(CLI::App* app, cairn::DaemonFlags& parser, Flags* flags) {
       ->capture_default_str();
   app->add_option("--max-read-leases", core.max_read_leases_per_session, "Read leases of one session")
       ->capture_default_str();
+  app->add_option("--lease-budget", core.lease_budget, "Read leases of all sessions together")
+      ->check(CLI::Range(1'000, 1'000'000'000))
+      ->capture_default_str();
+  core.comparison_threads = std::clamp(std::thread::hardware_concurrency() / 4, 1u, 8u);
   app->add_flag("--root-squash", core.root_squash, "Treat uid 0 of clients as nobody (65534)");
-  parser.AddQuantity("--cache-mib", flags->cache_bytes, cairn::kMibFlag, "Cache of the metadata store");
+  parser.AddQuantity("--cache-mib", flags->cache_bytes, cairn::kMibFlag, "Cache of the metadata store; 0: a sixteenth of the memory, from 64 MiB to 16 GiB");
   parser.AddQuantity("--min-free-mib", flags->min_free_bytes, cairn::kMibFlag,
                      "Free space of the data directory below which changes are refused");
   app->add_option("--restore", flags->restore, "Put this backup into the (empty) data directory, then exit");
@@ -328,7 +333,7 @@ Status Validate(Flags& flags) {
 int Serve(Flags& flags, const std::string& store_directory, cairn::Daemon& daemon) {
   cairn::master::RocksdbStoreOptions store_options;
   store_options.directory = store_directory;
-  store_options.cache_bytes = flags.cache_bytes;
+  store_options.cache_bytes = flags.cache_bytes != 0 ? flags.cache_bytes : cairn::master::DefaultCacheBytes();
   auto store = cairn::master::OpenRocksdbStore(store_options);
   if (!store.ok()) return Fail(flags, store.status());
   auto& group = flags.server.group;

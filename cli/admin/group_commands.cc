@@ -57,11 +57,12 @@ Result<proto::HandoverResponse> HandOverOnce(AdminClient& admin, const proto::Ha
   return response;
 }
 
-Status RunHandover(Context& context, const std::string& name) {
+Status RunHandover(Context& context, const std::string& name, const CLI::Option& force) {
   CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
   AdminClient admin(context, masters);
   proto::HandoverRequest request;
   request.set_name(name);
+  request.set_force(force.count() > 0 && force.as<bool>());
   request.set_operator_(UserName(getuid()));
   CAIRN_ASSIGN_OR_RETURN(const auto response, HandOverOnce(admin, request));
   *context.out << (context.json ? JsonText(ToJson(response)) : response.outcome()) << '\n';
@@ -98,7 +99,9 @@ void RegisterGroupCommands(CLI::App& master, Context& context) {
   auto name = std::make_shared<std::string>();
   CLI::App* handover = master.add_subcommand("handover", "Make a standby the leader");
   handover->add_option("name", *name, "The standby (default: the one with the least lag)");
-  handover->callback([&context, name] { context.Report(RunHandover(context, *name)); });
+  const CLI::Option* force = handover->add_flag("--force")->description(
+      "Even if its clock differs, or some clients cannot reach it");
+  handover->callback([&context, name, force] { context.Report(RunHandover(context, *name, *force)); });
 
   CLI::App* remove = master.add_subcommand("remove", "Forget a master that has been stopped for good");
   remove->add_option("name", *name, "As `cairn master list` shows it")->required();

@@ -30,6 +30,7 @@
 #include "client/files/append_state.h"
 #include "client/files/credit_account.h"
 #include "client/files/uncommitted_attributes.h"
+#include "client/files/write_turn.h"
 #include "client/interrupt.h"
 #include "client/session/convert.h"
 #include "common/clock.h"
@@ -119,6 +120,7 @@ struct OpenFile {
   // When the flush for a recall last made progress, which extends the waits at the gate.
   std::chrono::steady_clock::time_point flush_advanced CAIRN_GUARDED_BY(mu){};
   FileAppendState appends CAIRN_GUARDED_BY(mu);
+  WriteTurn turn CAIRN_GUARDED_BY(mu);
   CreditAccount credit CAIRN_GUARDED_BY(mu);
 };
 using FilePtr = std::shared_ptr<OpenFile>;

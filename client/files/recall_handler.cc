@@ -150,18 +150,24 @@ bool RecallHandler::MayReadOn(const proto::RecallItem& item) {
 // A lease that changed hands for every record of a burst would cost each of them a hand-over. So it stays for
 // a moment after it was granted, while one operation closely follows the other. Who takes turns with another
 // mount is not at it any more when the recall comes, and gives it back at once.
-void RecallHandler::LetBurstGoOn(OpenFile& file) {
-  MutexLock lock(file.mu);
-  const int scale = file.appends.record_writers > 0 ? kBurstsPerRecordTurn : 1;
-  const auto end = file.granted + scale * options_.burst;
-  const auto gap = scale * options_.burst_gap;
-  for (auto now = steady_clock::now(); now < end && !shutdown_->stopping(); now = steady_clock::now()) {
-    const bool inside = file.users > 0;
-    if (!inside && now - file.left >= gap) return;
-    const steady_clock::duration pause = inside ? gap : gap - (now - file.left);
-    file.mu.unlock();
-    std::this_thread::sleep_for(std::min({pause, end - now, steady_clock::duration(milliseconds(10))}));
-    file.mu.lock();
+void RecallHandler::LetBurstGoOn(OpenFile& file, milliseconds allowed_turn) {
+  while (!shutdown_->stopping()) {
+    const uint64_t dirty_bytes = allowed_turn.count() == 0 ? 0 : file.data->DirtyBytes();
+    steady_clock::duration pause{};
+    {
+      const MutexLock lock(file.mu);
+      const int scale = file.appends.record_writers > 0 ? kBurstsPerRecordTurn : 1;
+      steady_clock::duration length = scale * options_.burst;
+      steady_clock::duration gap = scale * options_.burst_gap;
+      if (const auto turn = file.turn.Length(allowed_turn, dirty_bytes); turn > length) {
+        length = turn;
+        gap = WriteTurn::kLongestPause;
+      }
+      const auto now = steady_clock::now();
+      pause = std::min(file.users > 0 ? gap : file.left + gap - now, file.granted + length - now);
+    }
+    if (pause <= steady_clock::duration::zero()) return;
+    std::this_thread::sleep_for(std::min<steady_clock::duration>(pause, milliseconds(10)));
   }
 }
 
@@ -195,7 +201,10 @@ std::shared_ptr<const void> RecallHandler::ReturnLease(const FilePtr& file, cons
   bool keep_read = MayReadOn(item);
   const std::function<void(uint64_t)> progress = ProgressReporter(*file, item);
   file->data->Expedite();
-  if (!item.deleting() && cache_->Lease(file->inode).kind == LeaseKind::kWrite) LetBurstGoOn(*file);
+  const bool hands_over = !item.deleting() && cache_->Lease(file->inode).kind == LeaseKind::kWrite;
+  if (hands_over) LetBurstGoOn(*file, milliseconds(item.turn_ms()));
+  const auto turn_ended = steady_clock::now();
+  const uint64_t dirty_bytes = file->data->DirtyBytes();
   file->data->ExpediteReads(true);
   const uint64_t entered_before = keep_read ? 0 : DropPagesUnderLease(file);
   BeginTransitionBetweenAppends(*file, item.number(), [&] { progress(file->data->DirtyBytes()); });
@@ -256,6 +265,8 @@ std::shared_ptr<const void> RecallHandler::ReturnLease(const FilePtr& file, cons
   } else {
     (void)access_times_->DropLease(file->inode, item.number());  // a file exposes no names
   }
+  if (const MutexLock lock(file->mu); hands_over)
+    file->turn.OnHandedOver(steady_clock::now() - turn_ended, dirty_bytes);
   EndTransition(*file);
   const bool failed_to_keep = item.keep() == proto::LEASE_READ;
   // Operations that entered after the pages were dropped may have brought some back.

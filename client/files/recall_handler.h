@@ -83,7 +83,7 @@ class RecallHandler {
   bool MayReadOn(const proto::RecallItem& item);
   // A function of the dirty bytes left, which reports to the master once a second.
   std::function<void(uint64_t)> ProgressReporter(OpenFile& file, const proto::RecallItem& item);
-  void LetBurstGoOn(OpenFile& file);
+  void LetBurstGoOn(OpenFile& file, std::chrono::milliseconds allowed_turn);
   // What is returned lives until the answer is on its way.
   [[nodiscard]] std::shared_ptr<const void> ReturnLease(const FilePtr& file, const proto::RecallItem& item,
                                                         proto::RecallReply* answer);

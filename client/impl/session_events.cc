@@ -85,6 +85,11 @@ void SessionEvents::OnUnawaited(const proto::Reply& reply) {
     holds_->CloseLater(InodeId(attr.inode()));
 }
 
+// The file may have been closed since, and a restored master takes the answer for new.
+void SessionEvents::OnAnswerRepeated(const proto::RecallReply& answer) {
+  if (answer.still_open()) holds_->CloseLater(InodeId(answer.inode()));
+}
+
 void SessionEvents::OnRecall(const proto::Recall& recall) { recalls_->OnRecall(recall); }
 
 void SessionEvents::OnReconfigured(const proto::Reconfigured& notice) {

@@ -35,6 +35,7 @@ class SessionEvents final : public SessionObserver {
   ResumeClaims Claims(bool resuming) override;
   void OnReply(const proto::Request& request, const proto::Reply& reply, bool sent_again) override;
   void OnUnawaited(const proto::Reply& reply) override;
+  void OnAnswerRepeated(const proto::RecallReply& answer) override;
   void OnRecall(const proto::Recall& recall) override;
   void OnReconfigured(const proto::Reconfigured& notice) override;
   void OnServers(const google::protobuf::RepeatedPtrField<proto::ServerAddress>& servers) override;

@@ -61,7 +61,10 @@ Result<uint64_t> WriteOps::Write(Handle number, uint64_t offset, std::span<const
 
 Status WriteOps::WriteFile(OpenHandle& handle, uint64_t* offset, std::span<const std::byte> data, bool append) {
   WriteOrigin* const origin = WriteOriginScope::Current();
-  RequestedWrite write{.offset = *offset, .length = data.size(), .append = append};
+  { OpenFile& file = *handle.file; const MutexLock lock(file.mu);
+if (append) file.turn.OnAppendOrLock();
+file.turn.OnWrite(std::chrono::steady_clock::now() - file.left); }
+RequestedWrite write{.offset = *offset, .length = data.size(), .append = append};
   if (origin == nullptr) return TryWrite(handle, offset, data, write, /*unchecked=*/false).status();
   if (!NeedsPlacement(handle, write, cache_->Lease(handle.file->inode))) {
     CAIRN_ASSIGN_OR_RETURN(const bool written, TryWrite(handle, offset, data, write, /*unchecked=*/!append));

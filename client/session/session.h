@@ -80,6 +80,8 @@ class SessionObserver {
   // After OnReply: its caller had given up, and has told his own of a failure.
   virtual void OnUnawaited(const proto::Reply& reply) {}
   virtual void OnRecall(const proto::Recall& recall) = 0;
+  // The answer is queued again for a new stream. Unlike the others, this is called under the session's lock.
+  virtual void OnAnswerRepeated(const proto::RecallReply&) {}
   virtual void OnReconfigured(const proto::Reconfigured& notice) = 0;
   virtual void OnServers(const google::protobuf::RepeatedPtrField<proto::ServerAddress>& servers) = 0;
   // Before the rest of the message that brought them. `renewal`: that is the reply to one.
@@ -212,6 +214,7 @@ class Session {
   void FailForLostSession();
   // With mu_ held. The keeper cannot give up a dead stream while it is itself blocked in writing to it.
   void CancelBlockedWrite();
+  void SetRenewalInterval(int64_t wanted_ms);
   void EnqueueRenew(SteadyTime now);
   bool TermIsOver() const { return clock_->NowNanos() >= term_.valid_until_ns(); }
   bool BriefTermIsDue() const;
@@ -273,6 +276,7 @@ class Session {
   SteadyTime next_renewal_{};
   bool renew_now_ = false;
   bool paused_ = false;
+  bool several_masters_ = false;
   uint64_t session_ = 0;
   uint64_t incarnation_ = 0;
   int64_t lease_ms_ = 10'000;

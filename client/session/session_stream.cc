@@ -212,7 +212,8 @@ void Session::Established(const std::shared_ptr<MasterStream>& stream, const pro
   cluster_id_ = reply.cluster_id();
   if (reply.lease_ms() > 0) lease_ms_ = reply.lease_ms();
   if (reply.write_timeout_ms() > 0) write_timeout_ms_ = reply.write_timeout_ms();
-  renewal_ms_ = reply.directory().log_id() == 0 ? lease_ms_ / 5 : std::min(lease_ms_ / 5, kWatchfulRenewalMs);
+  several_masters_ = reply.directory().log_id() != 0;
+  SetRenewalInterval(several_masters_ ? kWatchfulRenewalMs : lease_ms_);
   next_renewal_ = steady_clock::now() + milliseconds(renewal_ms_);
   term_.Start(sent_ns, lease_ms_ * kNanosPerMilli);
   queue_.clear();
@@ -222,7 +223,10 @@ void Session::Established(const std::shared_ptr<MasterStream>& stream, const pro
     call->sent_again = call->written;
     queue_.push_back({call->message, call});
   };
-  answers_.Resume(pending_, term_.last_sent(), request, [&](const auto& message) { queue_.push_back({message, nullptr}); });
+  answers_.Resume(pending_, term_.last_sent(), request, [&](const auto& message) {
+    queue_.push_back({message, nullptr});
+    observer_->OnAnswerRepeated(message->recall_reply());
+  });
   last_error_ = Status::Ok();
   refused_ = Status::Ok();
   refusals_ = 0;
@@ -346,8 +350,14 @@ void Session::HandleRenewed(const proto::RenewReply& reply) {
   if (!term_.Renewed(reply.number(), clock_->NowNanos())) return;
   answers_.Confirmed(reply.number());
   answered_renewal_ = reply.number();
+  if (several_masters_) SetRenewalInterval(std::max<int64_t>(kWatchfulRenewalMs, reply.interval_ms()));
   oldest_renewal_ = steady_clock::now();
   changed_.notify_all();
+}
+
+void Session::SetRenewalInterval(int64_t wanted_ms) {
+  renewal_ms_ = std::min(lease_ms_ / 5, wanted_ms);
+  finder_.AllowLongerSilence(several_masters_ ? std::max<int64_t>(0, renewal_ms_ - kWatchfulRenewalMs) : 0);
 }
 
 void Session::EnqueueRenew(SteadyTime now) {

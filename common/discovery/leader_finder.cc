@@ -223,7 +223,8 @@ void LeaderFinder::StartProbers() {
 int64_t LeaderFinder::SearchStart() const {
   const int64_t heard_ns = heard_ns_.load(std::memory_order_relaxed);
   if (attempt_.master == nullptr) return several_ ? heard_ns : INT64_MAX;
-  if (attempt_.term.log_id() != 0) return heard_ns + options_.silence_ms * kNanosPerMilli;
+  if (attempt_.term.log_id() != 0)
+    return heard_ns + (options_.silence_ms + extra_silence_ms_) * kNanosPerMilli;
   return !attempt_.accepted && masters_.size() > 1 ? heard_ns + kFirstContactNanos : INT64_MAX;
 }
 

@@ -57,6 +57,8 @@ class LeaderFinder {
   Status Accept(const std::string& cluster_id, const proto::MasterDirectory& directory);
   // A message has arrived. Takes no lock.
   void Heard();
+  // Adds to silence_ms from now on. Takes no lock.
+  void AllowLongerSilence(int64_t extra_ms) { extra_silence_ms_ = extra_ms; }
   void Ended(Outcome outcome);
 
   // True if the present attempt is pointless: another master leads, or Stop was called.
@@ -105,6 +107,7 @@ class LeaderFinder {
 
   const FinderOptions options_;
   std::atomic<int64_t> heard_ns_{0};
+  std::atomic<int64_t> extra_silence_ms_{0};
   std::atomic<bool> stopped_{false};  // changes under mu_
 
   mutable Mutex mu_;

@@ -16,6 +16,7 @@ namespace cairn::net {
 namespace {
 
 constexpr size_t kStagingBytes = 64u << 10;
+constexpr size_t kFirstStagingBytes = 4u << 10;  // a master has thousands of connections that say little
 // While a large payload arrives, only this much of what follows it is taken along: those bytes are copied
 // once more.
 constexpr size_t kTailBytes = 16u << 10;
@@ -27,7 +28,7 @@ constexpr size_t kGatherParts = 96;
 FrameConnection::FrameConnection(EventLoop* loop, std::unique_ptr<Stream> stream, std::string peer, Options options,
                                  BufferPool* pool)
     : loop_(loop), stream_(std::move(stream)), peer_(std::move(peer)), options_(options), pool_(pool) {
-  staging_.resize(kStagingBytes);
+  staging_.resize(kFirstStagingBytes);
 }
 
 FrameConnection::~FrameConnection() = default;
@@ -147,6 +148,7 @@ void FrameConnection::OnEvents(uint32_t epoll_events) {
 bool FrameConnection::ReadSome() {
   // Room for the rest of the meta part, or for a header and more.
   const size_t needed = have_header_ && !receiving_data_ ? header_.meta_bytes : wire::kHeaderBytes;
+  if (end_ == staging_.size() && end_ < kStagingBytes) staging_.resize(kStagingBytes);
   if (begin_ == end_) begin_ = end_ = 0;
   if (begin_ + needed > staging_.size() || begin_ > staging_.size() / 2) {
     std::memmove(staging_.data(), staging_.data() + begin_, end_ - begin_);

@@ -4,7 +4,6 @@
 #include <algorithm>
 #include <map>
 
-#include "master/control/server_announcer.h"
 #include "master/control/server_keeper.h"
 #include "master/control/server_membership.h"
 #include "master/log/event_log.h"
@@ -68,7 +67,6 @@ Status ServerAdmin::ApplyServerChange(const proto::ChangeServerRequest& request,
     case proto::SERVER_UNDRAIN:
       CAIRN_RETURN_IF_ERROR(
           keeper.SetMode(id, proto::SERVER_IN_SERVICE, 0, request.reason(), request.operator_(), 0));
-      deps_.announcer.TellServers();
       kind = "server.in-service";
       *outcome = name + " is in service again";
       break;

@@ -16,7 +16,6 @@ class EventLog;
 class MetaReader;
 class RepairManager;
 class RoundClock;
-class ServerAnnouncer;
 class ServerKeeper;
 class ServerMembership;
 class ServerRegistry;
@@ -29,7 +28,6 @@ class ServerAdmin {
     EventLog& events;
     ServerRegistry& servers;
     RepairManager& repair;
-    ServerAnnouncer& announcer;
     ServerKeeper& server_keeper;
     ServerMembership& membership;
   };

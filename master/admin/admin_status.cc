@@ -27,6 +27,7 @@
 #include "master/runtime/round_clock.h"
 #include "master/runtime/term.h"
 #include "master/servers/server_registry.h"
+#include "master/sessions/lease_table.h"
 #include "master/sessions/session_registry.h"
 #include "master/snapshots/snapshot_status.h"
 #include "master/state/events.h"
@@ -241,6 +242,8 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
     *response->add_recent_events() = ToProto(event);
   }
   response->set_sessions(deps_.sessions.alive());
+  response->set_read_leases(deps_.leases.read_leases());
+  response->set_read_lease_budget(deps_.options.lease_budget);
   response->set_courtesy_sessions(deps_.sessions.courtesy_count());
   for (const auto& [id, session] : deps_.sessions.all())
     response->set_requests_in_work(response->requests_in_work() + session.in_flight.size());

@@ -14,6 +14,7 @@ namespace cairn::master {
 class CommitPipeline;
 class ContentComparer;
 class HealthWatch;
+class LeaseTable;
 class MetaReader;
 class MetadataAdmin;
 class Rebalancer;
@@ -47,6 +48,7 @@ class StatusAdmin {
     MetadataAdmin& metadata_admin;
     const VolumeAdmin& volume_admin;
     ContentComparer& comparer;
+    const LeaseTable& leases;
   };
 
   explicit StatusAdmin(const Deps& deps) : deps_(deps) {}

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "master/runtime/round_clock.h"
+#include "master/runtime/timers.h"
 #include "master/servers/server_registry.h"
 #include "master/sessions/session_registry.h"
 #include "master/sessions/session_sender.h"
@@ -11,22 +12,22 @@ namespace cairn::master {
 namespace {
 
 constexpr int64_t kAnnounceNanos = 200 * kNanosPerMilli;
+constexpr int64_t kSlicePauseNanos = 20 * kNanosPerMilli;
+constexpr size_t kEntriesPerSlice = 4'000;
+constexpr size_t kEntriesPerMessage = 30;  // what sending one costs
 
 }  // namespace
 
 void ServerAnnouncer::Run() {
-  if (!tell_servers_ || deps_.time.now() < next_ns_) return;
-  tell_servers_ = false;
-  next_ns_ = deps_.time.now() + kAnnounceNanos;
-  proto::MasterMessage message;
-  for (proto::ServerAddress& address : deps_.servers.Addresses()) {
-    *message.mutable_notice()->mutable_servers()->add_servers() = std::move(address);
-  }
-  for (const auto& [id, session] : deps_.sessions.all()) {
-    if (session.channel == nullptr) continue;
-    deps_.to_sessions.Send(id, message);
-    deps_.sessions.Find(id)->servers_version = deps_.servers.version();
-  }
+  if (deps_.time.now() < next_ns_) return;
+  if (!cursor_ && std::exchange(version_, deps_.servers.version()) == deps_.servers.version()) return;
+  const auto& sessions = deps_.sessions.all();
+  auto next = sessions.lower_bound(cursor_);
+  for (size_t work = 0; next != sessions.end() && work < kEntriesPerSlice; ++next)
+    work += kEntriesPerMessage + deps_.to_sessions.TellServers(*deps_.sessions.Find(next->first));
+  cursor_ = next == sessions.end() ? SessionId() : next->first;
+  next_ns_ = deps_.time.now() + (cursor_ ? kSlicePauseNanos : kAnnounceNanos);
+  if (cursor_) deps_.timers.At(next_ns_, [] {});
 }
 
 }  // namespace cairn::master

@@ -1,9 +1,11 @@
-// Tells sessions when the list of chunkservers has changed.
+// Tells idle sessions of changed chunkservers, a slice of them per round.
 //
 // Thread-safety: core thread only.
 #pragma once
 
 #include <cstdint>
+
+#include "common/ids.h"
 
 namespace cairn::master {
 
@@ -11,11 +13,13 @@ class RoundClock;
 class ServerRegistry;
 class SessionRegistry;
 class SessionSender;
+class Timers;
 
 class ServerAnnouncer {
  public:
   struct Deps {
     const RoundClock& time;
+    Timers& timers;
     const ServerRegistry& servers;
     SessionRegistry& sessions;
     SessionSender& to_sessions;
@@ -23,14 +27,13 @@ class ServerAnnouncer {
 
   explicit ServerAnnouncer(const Deps& deps) : deps_(deps) {}
 
-  // Clients hear of the servers (addresses, places, who is up) soon. Many changes at a time cost one message.
-  void TellServers() { tell_servers_ = true; }
-  // Once per round: sends the list if it is due.
+  // Once per round. Many changes at a time cost one message.
   void Run();
 
  private:
   const Deps deps_;
-  bool tell_servers_ = false;
+  uint64_t version_ = 0;  // of the registry when the last pass began
+  SessionId cursor_;      // where that pass goes on; zero: it is complete
   int64_t next_ns_ = 0;
 };
 

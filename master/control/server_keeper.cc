@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "common/log.h"
-#include "master/control/server_announcer.h"
 #include "master/health/health_watch.h"
 #include "master/log/commit_pipeline.h"
 #include "master/log/event_log.h"
@@ -42,7 +41,6 @@ Status ServerKeeper::SetLabels(ServerId server, const proto::SetServerLabelsCmd&
   CAIRN_RETURN_IF_ERROR(Apply(server, command));
   deps_.repair.OnServerReported(server);  // what is in one failure domain may be another matter now
   deps_.health.AwaitScan();
-  deps_.announcer.TellServers();
   return Status::Ok();
 }
 

@@ -26,7 +26,6 @@ class MetaReader;
 class MetadataLog;
 class RepairManager;
 class RoundClock;
-class ServerAnnouncer;
 class ServerRegistry;
 struct ServerInfo;
 
@@ -42,7 +41,6 @@ class ServerKeeper {
     ServerRegistry& servers;
     RepairManager& repair;
     HealthWatch& health;
-    ServerAnnouncer& announcer;
   };
 
   explicit ServerKeeper(const Deps& deps) : deps_(deps) {}

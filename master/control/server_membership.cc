@@ -6,7 +6,6 @@
 #include "master/access/access_records.h"
 #include "master/chunks/forgotten_writes.h"
 #include "master/control/server_access.h"
-#include "master/control/server_announcer.h"
 #include "master/control/server_keeper.h"
 #include "master/log/commit_pipeline.h"
 #include "master/log/event_log.h"
@@ -166,7 +165,6 @@ void ServerMembership::OnRegister(const std::shared_ptr<ServerChannel>& channel,
   if (joined_since) deps_.forgotten.OnJoinedSince(id);
   deps_.forgotten.OnRegistered(id, is_new && !joined_since, request.answers_written_in());
   deps_.resume_procedures(id);
-  deps_.announcer.TellServers();
 }
 
 void ServerMembership::IntroducePeers(const ServerInfo& server) {
@@ -219,7 +217,6 @@ void ServerMembership::Down(ServerInfo& server, const std::string& reason) {
   deps_.audit.OnDown(id);
   deps_.forgotten.OnDown(id);
   deps_.repair.OnServerDown(id);
-  deps_.announcer.TellServers();
 }
 
 }  // namespace cairn::master

@@ -26,7 +26,6 @@ class RepairManager;
 class ReplicaAudit;
 class RequestMetrics;
 class RoundClock;
-class ServerAnnouncer;
 class ServerKeeper;
 class ServerSender;
 class SilenceClock;
@@ -53,7 +52,6 @@ class ServerMembership {
     ForgottenWrites& forgotten;
     ReplicaAudit& audit;
     RepairManager& repair;
-    ServerAnnouncer& announcer;
     ServerKeeper& server_keeper;
     // Lets the chunk procedures that wait for this server continue.
     std::function<void(ServerId)> resume_procedures;

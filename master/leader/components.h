@@ -87,6 +87,7 @@
 #include "master/runtime/term.h"
 #include "master/runtime/timers.h"
 #include "master/servers/capability_keys.h"
+#include "master/servers/chunk_placer.h"
 #include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
 #include "master/servers/server_sender.h"
@@ -100,6 +101,7 @@
 #include "master/sessions/session_lifecycle.h"
 #include "master/sessions/session_registry.h"
 #include "master/sessions/session_sender.h"
+#include "master/sessions/session_volumes.h"
 #include "master/sessions/volume_gate.h"
 #include "master/snapshots/snapshot_service.h"
 #include "master/state/shown_reader.h"
@@ -144,12 +146,14 @@ struct Components {
 
   // servers/
   ServerRegistry servers;
+  ChunkPlacer placer{servers};
   ServerSender to_servers;
   CapabilityKeys capability_keys;
   Commander commander;
 
   // sessions/
   SessionRegistry sessions;
+  SessionVolumes session_volumes;
   LeaseTable leases;
   CapabilityMint mint;
   SessionSender to_sessions;

@@ -14,6 +14,7 @@ namespace cairn::master {
 namespace {
 
 constexpr size_t kMaxEventsPerRound = 4096;
+constexpr int64_t kServeNanos = 10 * kNanosPerMilli;  // then answers leave, and the leadership is renewed
 constexpr int64_t kPeriodNanos = 200 * kNanosPerMilli;
 constexpr int64_t kCommitRiseNanos = 50'000;
 constexpr int64_t kClockJumpSeconds = 2;  // a leap second is none
@@ -54,6 +55,7 @@ Status Leader::Start() {
 
   parts_->volume_limits.Reload();
   parts_->lifecycle.Start();
+  parts_->session_volumes.Start();
   parts_->effects.LoadState();
   parts_->session_access.Start();
   parts_->server_access.Start();
@@ -76,7 +78,8 @@ void Leader::SetDirectory(const proto::MasterDirectory& directory) {
 }
 
 int64_t Leader::NextWakeup() const {
-  if (!parts_->fair_queue.empty() || parts_->pipeline.MayLand()) return parts_->time.now();
+  if (!events_.empty() || !parts_->inbox.empty() || !parts_->fair_queue.empty() || parts_->pipeline.MayLand())
+    return parts_->time.now();
   // If the round's own commit made the log durable, nobody else wakes those who waited for that.
   if (parts_->server_messages.has_reports() || parts_->pipeline.HasDurableCalls()) return parts_->time.now();
   return std::min({next_periodic_ns_, parts_->timers.NextTime(), parts_->commander.NextDeadline()});
@@ -84,10 +87,10 @@ int64_t Leader::NextWakeup() const {
 
 Status Leader::RunOnce(int64_t max_wait_ns) {
   const int64_t wait = std::clamp<int64_t>(NextWakeup() - parts_->time.clock().NowNanos(), 0, max_wait_ns);
-  std::deque<Event> events = parts_->inbox.Drain(kMaxEventsPerRound, std::chrono::nanoseconds(wait));
+  if (events_.empty()) events_ = parts_->inbox.Drain(kMaxEventsPerRound, std::chrono::nanoseconds(wait));
   parts_->pipeline.BeginRound();
-  BeginRound(events.size());
-  if (parts_->pipeline.status().ok()) RunRound(events);
+  BeginRound();
+  if (parts_->pipeline.status().ok()) RunRound();
   if (parts_->fair_queue.empty()) return parts_->pipeline.EndRound();
   const int64_t before_ns = parts_->time.clock().NowNanos();
   Status status = parts_->pipeline.EndRound();
@@ -96,7 +99,7 @@ Status Leader::RunOnce(int64_t max_wait_ns) {
   return status;
 }
 
-void Leader::BeginRound(size_t events) {
+void Leader::BeginRound() {
   const RoundClock before = parts_->time;
   parts_->time.BeginRound();
   const int64_t pause_ns = parts_->time.now() - before.now();
@@ -105,10 +108,10 @@ void Leader::BeginRound(size_t events) {
     parts_->events.Add(
         Severity::kWarning, "master.stalled",
         "the master stood still for " + FormatSeconds(pause_ns) + ": check its disk and its machine");
-  parts_->silence.OnRound(parts_->time.now(), pause_ns, events, parts_->inbox.pushed());
+  parts_->silence.OnRound(parts_->time.now(), pause_ns);
 }
 
-void Leader::RunRound(std::deque<Event>& events) {
+void Leader::RunRound() {
   const int64_t now_ns = parts_->time.now();
   if (!parts_->gate.open()) parts_->sessions.StartGrace(now_ns);  // clients cannot come back yet
   if (parts_->lifecycle.GraceJustEnded()) {  // whoever waited for that goes before what comes now
@@ -117,17 +120,7 @@ void Leader::RunRound(std::deque<Event>& events) {
     parts_->lifecycle.LookAtGrace();
     RunOperations();
   }
-  const auto serve = [this, now_ns](Event& event) {
-    if (parts_->pipeline.status().ok()) parts_->id_reserver.EnsureIds();
-    if (!parts_->pipeline.status().ok()) return;
-    if (parts_->server_access.Admit(event) && parts_->gate.Admit(event, now_ns)) Handle(event);
-    RunOperations();
-  };
-  const bool shared = parts_->volume_limits.has_volumes() || !parts_->fair_queue.empty();
-  for (Event& event : events) {
-    if (!shared || !parts_->fair_queue.Take(event)) serve(event);
-  }
-  if (shared) parts_->fair_queue.Run(commit_ns_, serve);
+  ServeEvents();
   if (!parts_->pipeline.status().ok()) return;
   if (!parts_->gate.open()) RunGate();
   parts_->sessions.HeardUntil(parts_->silence.heard_ns());
@@ -142,6 +135,26 @@ void Leader::RunRound(std::deque<Event>& events) {
   RunOperations();
   parts_->announcer.Run();
   parts_->feeds.OnRound();
+}
+
+void Leader::ServeEvents() {
+  const int64_t now_ns = parts_->time.now();
+  const uint64_t arrived = parts_->inbox.pushed();
+  const size_t waiting = events_.size();
+  const auto serve = [this, now_ns](Event& event) {
+    if (parts_->pipeline.status().ok()) parts_->id_reserver.EnsureIds();
+    if (!parts_->pipeline.status().ok()) return;
+    if (parts_->server_access.Admit(event) && parts_->gate.Admit(event, now_ns)) Handle(event);
+    RunOperations();
+  };
+  const bool shared = parts_->volume_limits.has_volumes() || !parts_->fair_queue.empty();
+  while (!events_.empty()) {
+    if (!shared || !parts_->fair_queue.Take(events_.front())) serve(events_.front());
+    events_.pop_front();
+    if (parts_->time.clock().NowNanos() - now_ns > kServeNanos) break;
+  }
+  if (shared) parts_->fair_queue.Run(commit_ns_, serve);
+  parts_->silence.OnServed(now_ns, waiting - events_.size(), arrived);
 }
 
 void Leader::Handle(Event& event) {
@@ -211,6 +224,7 @@ void Leader::RunPeriodic() {
   }
   parts_->lifecycle.ExpireLockRecalls();
   parts_->capability_keys.Tick();
+  parts_->broker.KeepBudget();
   parts_->courtesy.Tick();
   if (std::string why;
       parts_->sessions.courtesy_count() > 0 && !parts_->trash_keeper.ShortOfSpace(&why).empty())

@@ -46,8 +46,9 @@ class Leader {
   Components& parts() { return *parts_; }
 
  private:
-  void BeginRound(size_t events);
-  void RunRound(std::deque<Event>& events);
+  void BeginRound();
+  void RunRound();
+  void ServeEvents();
   // `step_ns`: how much further the wall clock moved than the monotonic one since the last round.
   void NoteClockStep(int64_t step_ns);
   void Handle(Event& event);
@@ -57,6 +58,7 @@ class Leader {
   void RunPeriodic();
 
   const std::unique_ptr<Components> parts_;
+  std::deque<Event> events_;  // taken from the inbox, and not served yet
   int64_t next_periodic_ns_ = 0;
   int64_t commit_ns_ = 0;  // of the latest round that left messages in the fair queue
   bool halted_ = false;

@@ -161,8 +161,12 @@ Status CommitPipeline::CommitOrOverlap() {
   if (!log_.replicated() || !answers_.empty() || txn_.change_bytes() > kMaxOpenBytes) return Commit();
   if (MayLand()) Land();
   CAIRN_RETURN_IF_ERROR(failed_);
-  if (!in_flight_index_ && !txn_.empty()) TakeOff();
-  if (!in_flight_index_) return Commit();
+  if (!in_flight_index_ && !txn_.empty() && !log_.AppendIsDecided()) {
+    timers_.At(time_.now() + kNanosPerMilli, [] {});  // a heartbeat is in flight
+  } else {
+    if (!in_flight_index_ && !txn_.empty()) TakeOff();
+    if (!in_flight_index_) return Commit();
+  }
   CAIRN_RETURN_IF_ERROR(log_.ConfirmLeadership());
   outbox_.early_.Release(durable_index());
   return Status::Ok();

@@ -13,64 +13,10 @@ namespace {
 
 constexpr int kUnreachableCost = 1 << 20;  // above anything that Shared returns
 
-// splitmix64: small, seeded, the same everywhere (std:: distributions differ between libraries).
-uint64_t NextRandom(uint64_t* state) {
-  *state += 0x9E3779B97F4A7C15ull;
-  uint64_t z = *state;
-  z = (z ^ (z >> 30)) * 0xBF58476D1CE4E5B9ull;
-  z = (z ^ (z >> 27)) * 0x94D049BB133111EBull;
-  return z ^ (z >> 31);
-}
-
 const PlacementServer* PickWeighted(const std::vector<const PlacementServer*>& candidates, uint64_t* random) {
-  // Weights in MiB so that the sum stays far from overflow; every candidate keeps a chance.
-  uint64_t total = 0;
-  for (const PlacementServer* server : candidates) total += (server->free_bytes >> 20) + 1;
-  uint64_t point = NextRandom(random) % total;
-  for (const PlacementServer* server : candidates) {
-    const uint64_t weight = (server->free_bytes >> 20) + 1;
-    if (point < weight) return server;
-    point -= weight;
-  }
-  return candidates.back();
-}
-
-// A copyset of which all members may take a chunk, at random by their free space, which one in many sets shares out among them.
-const std::vector<ServerId>* PickCopyset(const std::vector<std::vector<ServerId>>& sets,
-                                         const std::vector<const PlacementServer*>& open, uint64_t* random) {
-  struct Member {
-    uint64_t free_mib = 0;
-    uint64_t sets = 0;
-  };
-  std::unordered_map<ServerId, Member> members;
-  for (const PlacementServer* server : open) {
-    if (server->reachable) members[server->server].free_mib = (server->free_bytes >> 20) + 1;
-  }
-  for (const auto& set : sets) {
-    for (ServerId member : set) ++members[member].sets;
-  }
-  std::vector<uint64_t> weights;
-  uint64_t total = 0;
-  for (const auto& set : sets) {
-    uint64_t weight = 0;
-    for (ServerId member : set) {
-      const Member& one = members[member];
-      if (one.free_mib == 0) {
-        weight = 0;
-        break;
-      }
-      weight += one.free_mib / one.sets + 1;
-    }
-    weights.push_back(weight);
-    total += weight;
-  }
-  if (total == 0) return nullptr;
-  uint64_t point = NextRandom(random) % total;
-  for (size_t i = 0; i < sets.size(); ++i) {
-    if (point < weights[i]) return &sets[i];
-    point -= weights[i];
-  }
-  return nullptr;
+  WeightedChoice<const PlacementServer*> choice;
+  for (const PlacementServer* server : candidates) choice.Add(server, server->weight());
+  return choice.Draw(random);
 }
 
 // The sets of these servers. The last ones are remembered: they are a function of what changes rarely.
@@ -143,6 +89,36 @@ Result<FailureDomain> ParseFailureDomain(const std::string& text) {
                 "failure domain \"" + text + "\" is none of host, server, rack and zone");
 }
 
+WeightedChoice<std::vector<ServerId>> WeighCopysets(const PlacementRequest& request, const std::vector<PlacementServer>& servers,
+                                                    const std::vector<const PlacementServer*>& open) {
+  const auto& sets = CopysetsFor(request, servers);
+  struct Member {
+    uint64_t free_mib = 0;
+    uint64_t sets = 0;
+  };
+  std::unordered_map<ServerId, Member> members;
+  for (const PlacementServer* server : open) {
+    if (server->reachable) members[server->server].free_mib = server->weight();
+  }
+  for (const auto& set : sets) {
+    for (ServerId member : set) ++members[member].sets;
+  }
+  WeightedChoice<std::vector<ServerId>> choice;
+  for (const auto& set : sets) {
+    uint64_t weight = 0;
+    for (ServerId member : set) {
+      const Member& one = members[member];
+      if (one.free_mib == 0) {
+        weight = 0;
+        break;
+      }
+      weight += one.free_mib / one.sets + 1;
+    }
+    if (weight != 0) choice.Add(set, weight);
+  }
+  return choice;
+}
+
 Result<std::vector<ServerId>> Place(const PlacementRequest& request,
                                     const std::vector<PlacementServer>& servers, uint64_t seed) {
   std::vector<ServerId> result = request.keep;
@@ -181,7 +157,7 @@ Result<std::vector<ServerId>> Place(const PlacementRequest& request,
   static const std::vector<std::vector<ServerId>> kNone;
   const auto& sets = request.scatter_width > 0 ? CopysetsFor(request, servers) : kNone;
   if (request.scatter_width > 0 && request.keep.empty()) {
-    if (const auto* set = PickCopyset(sets, open, &random)) return *set;
+    if (const auto choice = WeighCopysets(request, servers, open); !choice.empty()) return choice.Draw(&random);
   }
   while (result.size() < request.replicas) {
     std::vector<const PlacementServer*> best;

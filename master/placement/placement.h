@@ -17,6 +17,7 @@
 
 #include "common/ids.h"
 #include "common/status.h"
+#include "master/placement/weighted_choice.h"
 
 namespace cairn::master {
 
@@ -55,6 +56,10 @@ struct PlacementServer {
   std::string_view closed_as = "out of service";  // why it is not accepting, for messages
   bool disks_failed = false;                      // why it is full, for messages
   bool outside_volume = false;                    // why it is not in the class, for messages
+
+  // In MiB, so that sums stay far from overflow; every server keeps a chance.
+  uint64_t weight() const { return (free_bytes >> 20) + 1; }
+  bool first_choice() const { return up && !full && accepting && reachable; }
 };
 
 // Two servers with equal keys are in one failure domain. A server without a rack (zone) is a domain of its own: an unset label
@@ -77,5 +82,9 @@ struct PlacementRequest {
 // has the numbers.
 Result<std::vector<ServerId>> Place(const PlacementRequest& request,
                                     const std::vector<PlacementServer>& servers, uint64_t seed);
+
+// The copysets whose members are all `open`, by their free space, which a server in many sets shares out among them.
+WeightedChoice<std::vector<ServerId>> WeighCopysets(const PlacementRequest& request, const std::vector<PlacementServer>& servers,
+                                                    const std::vector<const PlacementServer*>& open);
 
 }  // namespace cairn::master

@@ -8,6 +8,7 @@
 #include "master/runtime/round_clock.h"
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/session_registry.h"
+#include "master/sessions/session_volumes.h"
 #include "master/state/quotas.h"
 #include "master/state/usage_records.h"
 
@@ -70,7 +71,7 @@ void CreditTable::OnApplied(const Effects& effects) {
 void CreditTable::OnGranted(const LeaseChange& lease) {
   Erase(lease.inode);
   // During the grace period, a grant is one of an earlier term that is applied again.
-  if (deps_.sessions.InGrace(deps_.time.now())) return Refresh(lease.inode);
+  if (deps_.volumes.InGrace(lease.inode)) return Refresh(lease.inode);
   Credit credit{.quotas = ByteQuotasOf(deps_.meta, lease.inode), .known = true};
   if (credit.quotas.empty()) return;
   credit.allocated_bytes = AllocatedOfFile(deps_.meta, lease.inode);

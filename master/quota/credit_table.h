@@ -24,6 +24,7 @@ class LeaseBroker;
 class LeaseTable;
 class RoundClock;
 class SessionRegistry;
+class SessionVolumes;
 
 class CreditTable {
  public:
@@ -34,6 +35,7 @@ class CreditTable {
     SessionRegistry& sessions;
     LeaseTable& leases;
     LeaseBroker& broker;
+    const SessionVolumes& volumes;
     ServiceRules rules;
   };
 

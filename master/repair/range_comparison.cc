@@ -115,7 +115,7 @@ void RangeComparison::Work() {
 
 void RangeComparison::Step(ServerId server, Pass& pass) {
   const std::optional<CommandOutcome> answer = std::exchange(pass.answer, std::nullopt);
-  if (!answer) return SendRange(server, pass);
+  if (!answer) return ReadRange(server, pass);
 
   const Status status = CheckListing(*answer, pass.cursor, pass.through);
   if (status.ok()) {
@@ -138,12 +138,12 @@ void RangeComparison::Step(ServerId server, Pass& pass) {
   } else if (pass.failing) {
     pass.resume_ns = deps_.time.now() + kRangeRetryNanos;
   } else {
-    SendRange(server, pass);
+    ReadRange(server, pass);
   }
   if (became_usable) hooks_.usable(server);
 }
 
-void RangeComparison::SendRange(ServerId server, Pass& pass) {
+void RangeComparison::ReadRange(ServerId server, Pass& pass) {
   if (hooks_.congested(server)) {
     pass.resume_ns = deps_.time.now();
     return;
@@ -151,7 +151,17 @@ void RangeComparison::SendRange(ServerId server, Pass& pass) {
   // New chunks need no comparison, and might be created faster than they are compared.
   if (pass.cursor >= pass.first_new)
     pass.cursor = std::max(pass.cursor, ChunkId(hooks_.next_chunk().value() - 1));
-  pass.recorded = ChunksOfServer(deps_.meta, server, pass.cursor, kRangeChunks);
+  reader_.Read(server, pass.cursor, kRangeChunks,
+               [this, server, number = pass.number](const RangeReader::Range& range) {
+                 const auto current = passes_.find(server);
+                 if (current != passes_.end() && current->second.number == number)
+                   SendRange(server, current->second, range);
+               });
+}
+
+void RangeComparison::SendRange(ServerId server, Pass& pass, const RangeReader::Range& range) {
+  pass.recorded.clear();
+  for (const RecordedReplica& replica : range) pass.recorded.push_back(replica.chunk);
   pass.through = pass.recorded.size() == kRangeChunks ? pass.recorded.back() : kHighestChunk;
   pass.excluded.clear();
 
@@ -161,8 +171,8 @@ void RangeComparison::SendRange(ServerId server, Pass& pass) {
   list->set_max_replicas(kMaxListed);
   list->set_through(pass.through.value());
   std::vector<replication::ReplicaInfo> expected;
-  for (const ChunkId chunk : pass.recorded) {
-    if (const std::optional<Stamp> stamp = hooks_.expected(server, chunk)) {
+  for (const auto& [chunk, stamp] : range) {
+    if (stamp && !hooks_.suspect(server, chunk)) {
       expected.push_back({.chunk = chunk, .accepted = *stamp});
     } else {
       pass.excluded.push_back(chunk);

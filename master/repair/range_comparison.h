@@ -18,6 +18,8 @@
 #include <set>
 #include <vector>
 
+#include "master/repair/range_reader.h"
+#include "master/runtime/options.h"
 #include "master/servers/commander.h"
 
 namespace cairn::metrics {
@@ -29,7 +31,6 @@ namespace cairn::master {
 class MetaReader;
 class RoundClock;
 class Timers;
-struct CoreOptions;
 
 class RangeComparison {
  public:
@@ -43,10 +44,11 @@ class RangeComparison {
     Timers& timers;
     const MetaReader& meta;
     Commander& commander;
+    const MetaStore& store;
   };
   struct Hooks {
-    // The stamp at which the replica needs no attention; nullopt if it must be listed in any case.
-    std::function<std::optional<Stamp>(ServerId, ChunkId)> expected;
+    // It is known to differ from its record, so it must be listed in any case.
+    std::function<bool(ServerId, ChunkId)> suspect;
     std::function<void(ServerId, const replication::ReplicaInfo&)> listed;
     // On record for the server, but neither listed nor covered by a matching digest.
     std::function<void(ServerId, ChunkId)> absent;
@@ -96,7 +98,8 @@ class RangeComparison {
   void Schedule(ServerId server);
   void Work();
   void Step(ServerId server, Pass& pass);
-  void SendRange(ServerId server, Pass& pass);
+  void ReadRange(ServerId server, Pass& pass);
+  void SendRange(ServerId server, Pass& pass, const RangeReader::Range& range);
   void TakeRange(ServerId server, Pass& pass, const CommandOutcome& answer);
 
   const Deps deps_;
@@ -109,6 +112,7 @@ class RangeComparison {
   uint64_t last_pass_ = 0;
   int64_t spent_ns_ = 0;  // since the last pause
   bool armed_ = false;    // a timer will call Work
+  RangeReader reader_{{deps_.time, deps_.timers, deps_.meta, deps_.store}, deps_.options.comparison_threads};
 };
 
 }  // namespace cairn::master

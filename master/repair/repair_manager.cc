@@ -69,8 +69,8 @@ RepairManager::RepairManager(const Deps& deps)
     : deps_(deps),
       queue_(deps_.options.repair_queue_capacity),
       limits_(static_cast<uint32_t>(deps_.options.max_repairs_per_server),
-              static_cast<uint32_t>(deps_.options.max_repairs)),
-      writers_limits_(1, static_cast<uint32_t>(deps_.options.max_repairs)),
+              MaxRepairs()),
+      writers_limits_(1, MaxRepairs()),
       peers_({deps_.options, deps_.time, deps_.servers, deps_.commander}),
       scanner_(deps_.meta, deps_.servers, [this](ChunkId chunk) { Evaluate(chunk, false); }),
       stats_(deps_.options.repair_queue_capacity),
@@ -115,7 +115,14 @@ void RepairManager::ResumeInterrupted(ChunkId after) {
 
 void RepairManager::StartScan() { scanner_.Scan(ServerId{}); }
 
+uint32_t RepairManager::MaxRepairs() const {
+  constexpr size_t kLeast = 16;
+  return static_cast<uint32_t>(deps_.options.max_repairs != 0 ? deps_.options.max_repairs : std::max(kLeast, deps_.servers.all().size()));
+}
+
 void RepairManager::Tick() {
+  limits_.SetClusterLimit(MaxRepairs());
+  writers_limits_.SetClusterLimit(MaxRepairs());
   AbandonHungCopies();
   stats_.MeasureSpeed(deps_.time.now(), limits_.running() > 0);
   const bool held = !hold_.over();
@@ -214,6 +221,17 @@ RepairPlan RepairManager::PlanOf(const ChunkFacts& facts) const {
   const RepairOptions options{.grace_ns = deps_.options.repair_grace_ms * kNanosPerMilli,
                               .retry_ns = WaitNanos(kRetryBaseNanos),
                               .wish_retry_ns = WaitNanos(kWishRetryNanos)};
+  // Most chunks are healthy, or wait for a member to return. Neither depends on the other servers.
+  std::vector<ServerId> members;
+  for (const MemberFacts& member : facts.members) {
+    if (member.condition == ReplicaCondition::kCurrent || member.condition == ReplicaCondition::kDown) members.push_back(member.server);
+  }
+  if (members.size() == facts.members.size() && facts.spares.empty()) {
+    ChunkFacts alone = facts;
+    alone.scatter_width = 0;  // or the copysets would be built anew
+    RepairPlan plan = PlanRepair(alone, deps_.servers.ForPlacement(members, facts.storage_class, facts.allowed), options, 0, deps_.time.now());
+    if ((plan.action == RepairAction::kNothing || plan.action == RepairAction::kWait) && !plan.stuck && !plan.wish) return plan;
+  }
   auto servers = deps_.servers.ForPlacement(facts.storage_class, facts.allowed);
   for (PlacementServer& server : servers) {
     if (const TargetBackoff::Pause* pause = refusing_.Waiting(server.server, deps_.time.now())) {
@@ -351,7 +369,7 @@ bool RepairManager::WorthLowering(ChunkId chunk, const proto::ChunkRecord& recor
 void RepairManager::LowerWriter(const proto::ChunkRecord& record) {
   const InodeId inode(record.inode());
   const SessionId writer = deps_.leases.Writer(inode);
-  if (!writer || awaited_ >= deps_.options.max_repairs) return;
+  if (!writer || awaited_ >= MaxRepairs()) return;
   deps_.broker.SendRecalls(deps_.leases.RecallOne(inode, writer, LeaseMode::kNone, false, deps_.time.now()));
 }
 

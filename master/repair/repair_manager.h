@@ -170,6 +170,7 @@ class RepairManager {
   // A little of everything that is to be looked at; false when nothing is left.
   bool LookOn();
   // How long a chunk waits for something that nobody will tell of: longer when many do.
+  uint32_t MaxRepairs() const;
   int64_t WaitNanos(int64_t least_ns) const;
   void Pump();
   void Evaluate(ChunkId chunk, bool may_start);

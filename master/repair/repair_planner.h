@@ -163,6 +163,7 @@ class RepairLimits {
 
   RepairLimits(uint32_t per_server, uint32_t cluster)
       : per_server_(per_server * kFull), cluster_(cluster * kFull) {}
+  void SetClusterLimit(uint32_t repairs) { cluster_ = repairs * kFull; }
   bool HasRoom() const { return taken_ < cluster_; }
   bool HasRoom(ServerId server, uint32_t weight) const { return Taken(server) + weight <= per_server_; }
   // The first of them that has no room; zero: all have.
@@ -178,7 +179,7 @@ class RepairLimits {
 
  private:
   const uint32_t per_server_;
-  const uint32_t cluster_;
+  uint32_t cluster_;
   uint32_t taken_ = 0;
   uint32_t running_ = 0;
   std::unordered_map<ServerId, uint32_t> by_server_;

@@ -128,7 +128,7 @@ bool RepairManager::Execute(ChunkId chunk, const proto::ChunkRecord& record, con
   if (record.state() != proto::CHUNK_SEALED || (InUse(chunk, inode) && !spare) || plan.sources.empty()) return false;
   Places places = PlacesFor(plan, record.length());
   const bool slow = plan.action != RepairAction::kConfigure && peers_.TooSlow(plan.target);
-  const bool hold = waiter == Waiter::kLoweredWriter && !slow && !spare && awaited_ < deps_.options.max_repairs;
+  const bool hold = waiter == Waiter::kLoweredWriter && !slow && !spare && awaited_ < MaxRepairs();
   if (peers_.NeedsHungServer(plan)) {
     places.limits = &hung_limits_;
     places.weight = std::max(places.weight, RepairLimits::kAlone);

@@ -54,11 +54,11 @@ ReplicaAudit::ReplicaAudit(const Deps& deps)
     : deps_(deps),
       strays_(deps_.options.max_unknown_replicas),
       finding_(deps_.time.clock(), deps_.timers, [this] { return FindMissing(); }),
-      comparison_({deps_.options, deps_.time, deps_.timers, deps_.meta, deps_.commander}, ComparisonHooks()) {}
+      comparison_({deps_.options, deps_.time, deps_.timers, deps_.meta, deps_.commander, deps_.log.store()}, ComparisonHooks()) {}
 
 RangeComparison::Hooks ReplicaAudit::ComparisonHooks() {
   return {
-      .expected = std::bind_front(&ReplicaAudit::ExpectedStamp, this),
+      .suspect = [this](ServerId server, ChunkId chunk) { return Find(chunk, server) != nullptr; },
       .listed = [this](ServerId server, const replication::ReplicaInfo& info) { Compare(server, info, /*reported=*/true); },
       .absent =
           [this](ServerId server, ChunkId chunk) {
@@ -72,14 +72,6 @@ RangeComparison::Hooks ReplicaAudit::ComparisonHooks() {
           },
       .next_chunk = [this] { return deps_.ids.chunks_next(); },
   };
-}
-
-// Exactly the case in which Compare does nothing, if the replica has no tombstone and is not corrupt.
-std::optional<Stamp> ReplicaAudit::ExpectedStamp(ServerId server, ChunkId chunk) const {
-  const auto record = ChunkRecordOf(deps_.meta, chunk);
-  if (!record || record->state() != proto::CHUNK_SEALED) return std::nullopt;
-  if (!IsMember(*record, server) || !IsCarrier(*record, server) || Find(chunk, server) != nullptr) return std::nullopt;
-  return FromProto(record->sealed());
 }
 
 bool ReplicaAudit::Congested(ServerId server) const {

@@ -151,7 +151,6 @@ class ReplicaAudit {
   };
 
   RangeComparison::Hooks ComparisonHooks();
-  std::optional<Stamp> ExpectedStamp(ServerId server, ChunkId chunk) const;
   bool Congested(ServerId server) const;
   void Note(ChunkId chunk, ServerId server, ReplicaCondition condition, std::string detail);
   void Erase(const Later& copy, Epoch epoch, bool quarantine, const std::string& why);

@@ -19,6 +19,7 @@ KvTxn IfLogUnchanged(const LogKeys& keys, const LogState& seen) {
 }  // namespace
 
 Result<KvReply> LogClient::Txn(const KvTxn& txn) {
+  ++counters_.etcd_requests;
   Result<KvReply> reply = kv_.Txn(txn, options_.attempt_ns);
   if (reply.ok()) {
     if (reply->reads.size() != (reply->succeeded ? txn.reads : txn.else_reads).size())

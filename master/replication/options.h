@@ -104,6 +104,7 @@ struct ReplicationCounters {
   std::atomic<uint64_t> trims{0};
   std::atomic<uint64_t> compactions{0};
   std::atomic<uint64_t> failed_compactions{0};  // since the last one that worked
+  std::atomic<uint64_t> etcd_requests{0};
   std::atomic<uint64_t> etcd_errors{0};
 };
 

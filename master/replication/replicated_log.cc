@@ -43,23 +43,28 @@ void ReplicatedLog::TailRecovered(MetaTxn* batch) {
 
 bool ReplicatedLog::BeginAppend(const MetaTxn& batch, const std::function<void()>& decided) {
   const ReplicationOptions& options = client_.options();
+  AwaitFlight();
   if (!options.run_aside || !term_status_.ok() || !batch.status().ok() ||
       batch.change_bytes() > options.part_bytes)
     return false;
-  const int64_t start_ns = clock_.NowNanos();
   const std::string bytes = EncodeBatch(batch, options.rules);
   if (bytes.size() > options.part_bytes) return false;
   std::string_view rest = bytes;
-  flight_ = std::make_shared<Flight>();
-  flight_->write = PreparePart(PositionAfter(head_.end(), head_.epoch(), bytes), 0, rest);
-  flight_->await = options.run_aside([this, flight = flight_, decided, start_ns, size = bytes.size()] {
-    flight->sent_ns = SendUntilDecided(flight->write.txn, client_.options().give_up_ns);
-    if (flight->sent_ns.ok()) CountAppend(size, start_ns);
-    flight->decided = true;
-    decided();
-  });
+  BeginFlight(PreparePart(PositionAfter(head_.end(), head_.epoch(), bytes), 0, rest), bytes.size(), decided);
   append_begun_ = true;
   return true;
+}
+
+void ReplicatedLog::BeginFlight(HeadWrite write, size_t batch_bytes, const std::function<void()>& decided) {
+  flight_ = std::make_shared<Flight>();
+  flight_->write = std::move(write);
+  flight_->await = client_.options().run_aside(
+      [this, flight = flight_, decided, start_ns = clock_.NowNanos(), batch_bytes] {
+        flight->sent_ns = SendUntilDecided(flight->write.txn, client_.options().give_up_ns);
+        if (flight->sent_ns.ok() && batch_bytes != 0) CountAppend(batch_bytes, start_ns);
+        flight->decided = true;
+        decided();
+      });
 }
 
 void ReplicatedLog::AwaitFlight() {
@@ -131,6 +136,10 @@ Status ReplicatedLog::ConfirmLeadership() {
   const int64_t now_ns = clock_.NowNanos();
   if (now_ns < next_beat_ns() && leads()) return Status::Ok();
   if (!client_.Holds(LogRule::kWindowGatesOutput) && !leads()) return Status::Ok();
+  if (client_.options().run_aside && window_end_ns_ > now_ns + client_.options().window_ns / 2) {
+    BeginFlight(PrepareWrite(head_, std::nullopt), 0, [] {});
+    return Status::Ok();
+  }
   // A write that took longer than the window proves nothing about the present, so another one follows.
   const int64_t give_up_ns = client_.options().give_up_ns;
   for (int writes = 0; writes < 3; ++writes) {

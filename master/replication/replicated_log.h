@@ -79,6 +79,8 @@ class ReplicatedLog final : public MetadataLog {
     return TakeOutcome(write, SendUntilDecided(write.txn, patience_ns));
   }
   Status TakeOutcome(const HeadWrite& write, const Result<int64_t>& sent_ns);
+  // A heartbeat has no `batch_bytes`.
+  void BeginFlight(HeadWrite write, size_t batch_bytes, const std::function<void()>& decided);
   // Must precede every other write.
   void AwaitFlight();
   void CountAppend(size_t bytes, int64_t start_ns);

@@ -12,6 +12,7 @@
 #include "master/runtime/round_clock.h"
 #include "master/runtime/scheduler.h"
 #include "master/runtime/term.h"
+#include "master/servers/chunk_placer.h"
 #include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
 #include "master/state/chunk_queries.h"
@@ -36,13 +37,7 @@ Status ChunkOpener::AddPlacements(const Effects& effects, InodeId parent, proto:
   for (const InodeChunk& needed : effects.placements_needed) {
     const InodeId owner = needed.inode ? needed.inode : parent;
     CAIRN_ASSIGN_OR_RETURN(const proto::Policy policy, EffectivePolicy(deps_.meta, owner));
-    PlacementRequest request;
-    request.replicas = policy.replicas();
-    request.write_quorum = policy.write_quorum();
-    CAIRN_ASSIGN_OR_RETURN(request.domain, ParseFailureDomain(policy.failure_domain()));
-    request.scatter_width = policy.scatter_width();
-    auto placed = Place(request, deps_.servers.ForPlacement(policy.storage_class(), ServersOf(policy)),
-                        deps_.seeds.NextSeed());
+    auto placed = deps_.placer.PlaceNew(policy, deps_.seeds.NextSeed(), deps_.time.now());
     if (!placed.ok()) {
       deps_.refusals.RememberRefusal(owner, placed.status());
       return placed.status();

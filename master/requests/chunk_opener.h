@@ -14,6 +14,7 @@
 namespace cairn::master {
 
 class ChunkForks;
+class ChunkPlacer;
 class Commander;
 class IdAllocator;
 class MetaReader;
@@ -39,6 +40,7 @@ class ChunkOpener {
     RepairManager& repair;
     RefusalLog& refusals;
     ChunkForks& forks;
+    ChunkPlacer& placer;
   };
 
   ChunkOpener(const Deps& deps, const Operation& operation, const proto::Request& request, WaitLimit& limit)

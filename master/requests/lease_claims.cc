@@ -70,8 +70,9 @@ void LeaseClaims::TakeClaims(Session& session, const proto::Hello& hello, bool a
     if (trusted && held == nullptr && InodeExists(deps_.meta, inode)) {
       // A claim that contradicts what another session holds under a higher number loses; one with a higher
       // number wins.
-      for (const HeldLease& other : deps_.leases.Holders(inode)) {
-        if (other.mode == LeaseMode::kRead && other.number < number && mode == LeaseMode::kWrite) {
+      for (const HeldLease& other :
+           mode == LeaseMode::kWrite ? deps_.leases.Holders(inode) : std::vector<HeldLease>()) {
+        if (other.mode == LeaseMode::kRead && other.number < number) {
           deps_.broker.SendRecalls(
               deps_.leases.RecallOne(inode, other.session, LeaseMode::kNone, false, deps_.time.now()));
         }

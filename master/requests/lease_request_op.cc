@@ -60,10 +60,8 @@ Progress LeaseRequestOp::Try() {
   const HeldLease* held = deps_.leases.Find(inode, session);
   const bool has_it = held != nullptr && held->mode >= mode && !held->recalled;
   if (!has_it) {
-    if (deps_.sessions.InGrace(deps_.time.now())) {
-      deps_.scheduler.WaitForGrace(id);
-      return Progress::kWaiting;
-    }
+    // A reader conflicts only with a writer, and those are on record.
+    if (mode == LeaseMode::kWrite && WaitsForGrace(inode)) return Progress::kWaiting;
     const bool without_room = deps_.recoveries.EndWithoutRoom(inode).has_value();
     if (without_room && mode == LeaseMode::kWrite && op.truncate_to_zero() && !StoredReply(deps_.meta, session, request_.number())) {
       if (!deps_.broker.OthersAtMost(inode, session, LeaseMode::kNone, false, id)) return Progress::kWaiting;

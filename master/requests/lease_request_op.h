@@ -53,6 +53,8 @@ class LeaseRequestOp final : public RequestOp {
         waits_(waits, *this, wait_limit_),
         opener_(opener, *this, request_, wait_limit_) {}
 
+  bool TakesTurns() const override { return request_.lease().mode() == proto::LEASE_WRITE; }
+
  protected:
   Progress Try() override;
 

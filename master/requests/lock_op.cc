@@ -18,21 +18,17 @@ using locks::LockType;
 }  // namespace
 
 Progress FileLockOp::Try() {
-  // Everything waits here, also what only gives back: requests of one session stay in order.
-  if (deps_.sessions.InGrace(deps_.time.now())) {
-    deps_.scheduler.WaitForGrace(id);
-    return Progress::kWaiting;
-  }
+  if (request_.has_cancel_lock() && deps_.file_locks.Cancel(session, request_.cancel_lock().ticket())) return Reply({});
+  // Everything waits here, also what only gives back: a session's requests about one file stay in order.
+  const InodeId inode(std::max({request_.lock().lock().inode(), request_.test_lock().lock().inode(), request_.return_locks().inode()}));
+  if (WaitsForGrace(inode)) return Progress::kWaiting;
   switch (request_.op_case()) {
     case proto::Request::kLock:
       return Lock();
     case proto::Request::kTestLock:
       return Test();
     case proto::Request::kCancelLock:
-      if (!deps_.file_locks.Cancel(session, request_.cancel_lock().ticket())) {
-        return Fail(Status(StatusCode::kNotFound, "nothing waits under this ticket"));
-      }
-      return Reply({});
+      return Fail(Status(StatusCode::kNotFound, "nothing waits under this ticket"));
     case proto::Request::kReturnLocks:
       deps_.file_locks.Return(session, request_.return_locks());
       return Reply({});

@@ -12,17 +12,11 @@ namespace cairn::master {
 
 class FileLocks;
 class MetaReader;
-class RoundClock;
-class Scheduler;
-class SessionRegistry;
 
 class FileLockOp final : public RequestOp {
  public:
   struct Deps {
-    const RoundClock& time;
-    Scheduler& scheduler;
     const MetaReader& meta;
-    const SessionRegistry& sessions;
     FileLocks& file_locks;
   };
 

@@ -37,6 +37,14 @@ std::vector<ChunkId> Sorted(std::vector<ChunkId> chunks) {
   return chunks;
 }
 
+std::vector<InodeId> TouchedInodes(const Effects& effects) {
+  std::vector<InodeId> touched = effects.inodes;
+  for (InodeId inode : effects.directories) touched.push_back(inode);
+  for (InodeId inode : effects.last_name_gone) touched.push_back(inode);
+  for (const LeaseChange& granted : effects.leases_granted) touched.push_back(granted.inode);
+  return touched;
+}
+
 bool Creates(const proto::Request& request) { return TraitsOf(request).Has(RequestTraits::kCreatesInode); }
 
 bool LeavesWhiteout(const proto::Request& request) { return (request.rename().flags() & RENAME_WHITEOUT) != 0; }
@@ -163,10 +171,7 @@ void MutationOp::Abandon() {
 }
 
 bool MutationOp::Unimpeded(const Effects& effects, Status* failure) {
-  std::vector<InodeId> touched = effects.inodes;
-  for (InodeId inode : effects.directories) touched.push_back(inode);
-  for (InodeId inode : effects.last_name_gone) touched.push_back(inode);
-  for (const LeaseChange& granted : effects.leases_granted) touched.push_back(granted.inode);
+  const std::vector<InodeId> touched = TouchedInodes(effects);
   bool free = true;
   for (InodeId inode : touched) {
     if (!inode) continue;  // the one that the command makes
@@ -315,10 +320,10 @@ Progress MutationOp::Try() {
     return Fail(failure);
   }
   if (NeedsRecalls()) {
-    if (deps_.sessions.InGrace(deps_.time.now())) {
-      deps_.scheduler.WaitForGrace(id);
-      return Progress::kWaiting;
-    }
+    std::vector<InodeId> touched = TouchedInodes(preview.effects);
+    std::erase(touched, InodeId());
+    if (touched.empty()) touched.push_back(kRootInode);
+    if (std::ranges::any_of(touched, [this](InodeId inode) { return WaitsForGrace(inode); })) return Progress::kWaiting;
     TakePrepared(preview.effects);
     Status failure;
     if (!Unimpeded(preview.effects, &failure)) {

@@ -16,6 +16,7 @@
 #include "master/runtime/scheduler.h"
 #include "master/sessions/session_registry.h"
 #include "master/sessions/session_sender.h"
+#include "master/sessions/session_volumes.h"
 #include "master/sessions/volume_gate.h"
 
 namespace cairn::master {
@@ -81,8 +82,18 @@ Progress RequestOp::Step() {
 
 InodeAccess RequestOp::Access() const { return deps_.access.Of(*deps_.sessions.Find(session)); }
 
+bool RequestOp::WaitsForGrace(InodeId inode) {
+  if (!deps_.volumes.InGrace(inode)) return false;
+  deps_.scheduler.WaitForGrace(id);
+  return true;
+}
+
 Progress RequestOp::Reply(proto::Reply reply) {
-  if (const Session* asking = deps_.sessions.Find(session)) FilterReply(deps_.access.Of(*asking), &reply);
+  if (Session* asking = deps_.sessions.Find(session)) {
+FilterReply(deps_.access.Of(*asking), &reply);
+if (request_.has_lock()) deps_.volumes.NoteUse(*asking, InodeId(request_.lock().lock().inode()));
+for (const proto::Lease& lease : reply.leases()) { if (deps_.volumes.NoteUse(*asking, InodeId(lease.inode()))) read_mark_.reset(); }
+}
   MarkReadOnly(deps_.access.shown(), &reply);
   reply.set_number(request_.number());
   deps_.metrics.Answered(request_.op_case(), taken_up_ns_, reply.status().code() == 0);

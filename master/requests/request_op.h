@@ -22,6 +22,7 @@ class Scheduler;
 class SessionAccess;
 class SessionRegistry;
 class SessionSender;
+class SessionVolumes;
 class VolumeGate;
 struct CoreOptions;
 
@@ -37,6 +38,7 @@ class RequestOp : public Operation {
     const SessionAccess& access;
     SessionSender& to_sessions;
     VolumeGate& gate;
+    SessionVolumes& volumes;
   };
 
   RequestOp(const Deps& deps, SessionId asking, proto::Request request);
@@ -53,6 +55,8 @@ class RequestOp : public Operation {
 
   // Only within Try.
   InodeAccess Access() const;
+  // True if a missing session may hold something on the inode; the operation is woken when that may have changed.
+  bool WaitsForGrace(InodeId inode);
   Progress Reply(proto::Reply reply);
   Progress Fail(const Status& status);
   proto::LogCommand NewCommand() const;

@@ -28,6 +28,7 @@
 #include "master/sessions/session_lifecycle.h"
 #include "master/sessions/session_registry.h"
 #include "master/sessions/session_sender.h"
+#include "master/sessions/session_volumes.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/state_machine.h"
 #include "master/store/meta_store.h"
@@ -184,6 +185,7 @@ void SessionHandshake::Answer(const std::shared_ptr<SessionChannel>& channel, co
       return;
     }
     session = &deps_.sessions.Add(id, open->client_name(), open->host_id(), deps_.time.now());
+    deps_.volumes.OnOpened(*session);
     CAIRN_LOG(Info, "session {} opened by {}", id.value(), open->client_name());
   } else {
     session = deps_.sessions.Find(SessionId(hello.session()));
@@ -210,7 +212,7 @@ void SessionHandshake::Answer(const std::shared_ptr<SessionChannel>& channel, co
   deps_.session_access.Bind(*session, channel->principal(), hello, reply);
   deps_.sessions.Attach(*session, channel, deps_.time.now());
   session->greeted = hello.session() != 0;
-  session->host = channel->host();
+  deps_.sessions.SetHost(*session, channel->host());
   session->learns_masters = learns_masters;
   session->asks_for_credit = Features::SharedWith(hello.features()).Has(Feature::kQuotaCredit);
   if (hello.features() == 0)
@@ -231,6 +233,7 @@ void SessionHandshake::Answer(const std::shared_ptr<SessionChannel>& channel, co
   const proto::Hello claimed = PermittedClaims(deps_.session_access.Of(*session), hello, reply);
   deps_.claims.TakeClaims(*session, claimed, after_restart, reply);
   deps_.file_locks.Claim(*session, claimed, after_restart, reply);
+  if (after_restart) deps_.volumes.OnReturned(*session);
   const int64_t grace_left = deps_.sessions.GraceLeft(deps_.time.now());
   reply->set_grace_left_ms(static_cast<uint32_t>(grace_left / kNanosPerMilli));
   if (grace_left == 0) deps_.scheduler.WakeGraceWaiters();

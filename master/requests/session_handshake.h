@@ -27,6 +27,7 @@ class SessionAccess;
 class SessionLifecycle;
 class SessionRegistry;
 class SessionSender;
+class SessionVolumes;
 class VolumeLimits;
 struct CoreOptions;
 struct TermIdentity;
@@ -54,6 +55,7 @@ class SessionHandshake {
     LeaseClaims& claims;
     Courtesy& courtesy;
     VolumeLimits& limits;
+    SessionVolumes& volumes;
   };
 
   explicit SessionHandshake(const Deps& deps) : deps_(deps) {}

@@ -145,11 +145,8 @@ void SessionMessages::OnRenew(Session& session, const proto::Renew& renew) {
   proto::RenewReply* reply = message.mutable_renew_reply();
   reply->set_number(renew.number());
   reply->set_bandwidth_limits(deps_.limits.limits_bandwidth());
-  if (session.servers_version != deps_.servers.version()) {
-    session.servers_version = deps_.servers.version();
-    for (proto::ServerAddress& address : deps_.servers.Addresses())
-      *reply->add_servers() = std::move(address);
-  }
+  // About 2,000 renewals a second in all.
+  if (const size_t count = deps_.sessions.all().size(); count > 1'000) reply->set_interval_ms(static_cast<uint32_t>(std::min<size_t>(count / 2, 2'000)));
   deps_.to_sessions.Send(session.id, std::move(message));
 }
 

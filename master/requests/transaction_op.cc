@@ -76,10 +76,7 @@ Progress TransactionOp::Try() {
   if (reply_)
     return deps_.pipeline.durable_index() < reply_index_ ? Progress::kWaiting : Reply(*std::move(reply_));
   if (const Status allowed = CheckAllowed(); !allowed.ok()) return WaitOrFail(allowed);
-  if (deps_.sessions.InGrace(deps_.time.now())) {
-    deps_.scheduler.WaitForGrace(id);
-    return Progress::kWaiting;
-  }
+  if (call_->has_commit() && WaitsForGrace(InodeId(call_->commit().root()))) return Progress::kWaiting;
   return call_->has_commit() ? Commit() : ReadVersion();
 }
 

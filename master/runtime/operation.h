@@ -32,6 +32,8 @@ class Operation {
   virtual void OnSessionEnded() {}
   // What it waits for, for the messages of those who wait for it in turn. Empty: nothing to tell.
   virtual std::string WaitReason() const { return {}; }
+  // It asks for a write lease, and can wait for the present writer to finish a turn.
+  virtual bool TakesTurns() const { return false; }
 
   OperationId id = 0;
   SessionId session;  // zero: the master's own

@@ -43,8 +43,10 @@ struct CoreOptions {
   size_t max_write_leases_per_session = 100'000;
   size_t max_requests_per_session = 4'096;
   size_t max_read_leases_per_session = 100'000;
+  size_t lease_budget = 2'000'000;         // read leases of all sessions
   size_t max_repairs_per_server = 4;
-  size_t max_repairs = 16;
+  size_t max_repairs = 0;                  // 0: as many as there are servers, and at least 16
+  size_t comparison_threads = 0;           // read the records for replica comparisons; 0: the core thread does
   size_t repair_queue_capacity = 100'000;
   size_t max_unknown_replicas = 100;       // of one server in an hour; more are erased only when an operator approves
   uint64_t repair_bytes_per_second = 0;    // per sync; 0: no limit

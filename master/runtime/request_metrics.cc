@@ -21,6 +21,12 @@ void RequestMetrics::Answered(int op, int64_t taken_up_ns, bool ok) {
   if (!ok) kind.refused->Add();
 }
 
+void RequestMetrics::RoundEnded(int64_t began_ns) {
+  if (registry_ == nullptr) return;
+  if (rounds_ == nullptr) rounds_ = &registry_->GetHistogram("cairn_master_round_seconds", "Rounds of the core thread; a new request waits for the end of one");
+  rounds_->Record(clock_->NowNanos() - began_ns);
+}
+
 void RequestMetrics::Recalled(size_t leases) {
   if (registry_ == nullptr) return;
   if (recalls_ == nullptr)

@@ -20,6 +20,7 @@ class RequestMetrics {
   // `op`: field number of proto::Request's oneof. What is measured includes waits for other clients and for
   // chunkservers.
   void Answered(int op, int64_t taken_up_ns, bool ok);
+  void RoundEnded(int64_t began_ns);
   void Recalled(size_t leases);
   // Writers go on without this server, which had not confirmed what a quorum had, or refused it. 0: so that the server is in the answers.
   void LeftBehind(uint32_t server, uint64_t writers = 1);
@@ -36,6 +37,7 @@ class RequestMetrics {
   metrics::Registry* const registry_;  // may be null
   const Clock* const clock_;
   std::array<Kind, 256> kinds_{};  // by field number, looked up at the first use
+  metrics::LatencyHistogram* rounds_ = nullptr;
   metrics::Counter* recalls_ = nullptr;
   std::unordered_map<int, uint64_t> request_counts_;
 };

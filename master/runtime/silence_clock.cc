@@ -13,8 +13,11 @@ constexpr int64_t kMaxLeasesBehind = 6;
 
 }  // namespace
 
-void SilenceClock::OnRound(int64_t now_ns, int64_t pause_ns, size_t events, uint64_t arrived) {
+void SilenceClock::OnRound(int64_t now_ns, int64_t pause_ns) {
   if (pause_ns > kPauseNanos) listens_again_ns_ = now_ns + std::min(pause_ns, lease_ns_);
+}
+
+void SilenceClock::OnServed(int64_t now_ns, size_t events, uint64_t arrived) {
   events_taken_ += events;
   int64_t heard_ns = events_taken_ == arrived ? now_ns : heard_ns_;
   if (events_taken_ >= backlog_.events) {

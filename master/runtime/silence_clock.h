@@ -15,9 +15,10 @@ class SilenceClock {
   explicit SilenceClock(int64_t lease_ns) : lease_ns_(lease_ns) {}
 
   void Start(int64_t now_ns) { heard_ns_ = now_ns; }
-  // A round begins `pause_ns` after the last one and takes `events` out of the inbox, which has received
-  // `arrived` in all.
-  void OnRound(int64_t now_ns, int64_t pause_ns, size_t events, uint64_t arrived);
+  // A round begins `pause_ns` after the last one.
+  void OnRound(int64_t now_ns, int64_t pause_ns);
+  // It has served `events`. At its start, the inbox had received `arrived` in all.
+  void OnServed(int64_t now_ns, size_t events, uint64_t arrived);
 
   // Everything that arrived before this time has been taken from the inbox.
   int64_t heard_ns() const { return heard_ns_; }

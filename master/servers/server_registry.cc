@@ -19,6 +19,27 @@ constexpr uint32_t kMaxJoinedSince = 10'000;  // numbers of new servers follow t
 
 bool Usable(const proto::DiskInfo& disk) { return !disk.failed(); }
 
+PlacementServer PlacementOf(const ServerInfo& server, const std::string& storage_class, const ServerSet& allowed) {
+  const bool hung = server.hung(storage_class);  // not "full": writers must not get ENOSPC for it
+  PlacementServer result{.server = server.id,
+                         .up = server.up,
+                         .full = !hung && server.full(storage_class),
+                         .accepting = !hung && server.mode == proto::SERVER_IN_SERVICE && !server.in_maintenance(),
+                         .in_class = server.in_class(storage_class),
+                         .free_bytes = server.free_bytes(storage_class),
+                         .host_id = server.host_id,
+                         .rack = server.rack,
+                         .zone = server.zone,
+                         .reachable = server.unreachable.empty(),
+                         .closed_as = hung ? "hung" : server.in_maintenance() ? "in maintenance" : "being drained",
+                         .disks_failed = std::ranges::all_of(server.disks, [](const proto::DiskInfo& disk) { return disk.failed(); })};
+  if (allowed.Has(server.id)) return result;
+  result.in_class = result.accepting = result.full = false;
+  result.outside_volume = true;
+  result.closed_as = "outside the volume";
+  return result;
+}
+
 void PlaceInTopology(ServerInfo& server) {
   server.zone = server.zone_set.value_or(server.own_zone);
   server.rack = server.rack_set.value_or(server.own_rack);
@@ -125,7 +146,9 @@ void ServerRegistry::TakeRecord(ServerId id, const proto::ServerRecord& record) 
   server->zone_set = record.has_zone_set() ? std::optional(record.zone_set()) : std::nullopt;
   server->rack_set = record.has_rack_set() ? std::optional(record.rack_set()) : std::nullopt;
   server->roster.assign(record.disks().begin(), record.disks().end());
+  const std::pair before(server->zone, server->rack);
   PlaceInTopology(*server);
+  if (before != std::pair(server->zone, server->rack)) NoteChange(*server);
 }
 
 uint32_t ServerRegistry::DownsLastHour(const ServerInfo& server, int64_t now_ns) {
@@ -220,7 +243,7 @@ std::shared_ptr<ServerChannel> ServerRegistry::Accept(ServerId id, const proto::
   server.registered_ns = now_ns;
   by_channel_[channel.get()] = id;
   server.channel = std::move(channel);
-  ++version_;
+  NoteChange(server);
   return replaced;
 }
 
@@ -254,7 +277,7 @@ void ServerRegistry::MarkDown(ServerInfo& server, int64_t now_ns) {
   server.down_since_ns = now_ns;
   server.downs_ns.push_back(now_ns);
   if (server.downs_ns.size() > kMaxDowns) server.downs_ns.pop_front();
-  ++version_;
+  NoteChange(server);
 }
 
 std::vector<ServerId> ServerRegistry::Silent(int64_t now_ns) const {
@@ -319,25 +342,7 @@ std::string ServerRegistry::DownReason(ServerId id, int64_t now_ns) const {
 std::vector<PlacementServer> ServerRegistry::ForPlacement(const std::string& storage_class, const ServerSet& allowed) const {
   std::vector<PlacementServer> result;
   for (const auto& [id, server] : servers_) {
-    if (server.mode == proto::SERVER_REMOVED) continue;
-    const bool hung = server.hung(storage_class);  // not "full": writers must not get ENOSPC for it
-    result.push_back({.server = id,
-                      .up = server.up,
-                      .full = !hung && server.full(storage_class),
-                      .accepting = !hung && server.mode == proto::SERVER_IN_SERVICE && !server.in_maintenance(),
-                      .in_class = server.in_class(storage_class),
-                      .free_bytes = server.free_bytes(storage_class),
-                      .host_id = server.host_id,
-                      .rack = server.rack,
-                      .zone = server.zone,
-                      .reachable = server.unreachable.empty(),
-                      .closed_as = hung ? "hung" : server.in_maintenance() ? "in maintenance" : "being drained",
-                      .disks_failed = std::ranges::all_of(server.disks, [](const proto::DiskInfo& disk) { return disk.failed(); })});
-    if (allowed.Has(id)) continue;
-    PlacementServer& outside = result.back();
-    outside.in_class = outside.accepting = outside.full = false;
-    outside.outside_volume = true;
-    outside.closed_as = "outside the volume";
+    if (server.mode != proto::SERVER_REMOVED) result.push_back(PlacementOf(server, storage_class, allowed));
   }
   return result;
 }
@@ -358,6 +363,32 @@ proto::ServerAddress ServerRegistry::Address(const ServerInfo& server) const {
 std::vector<proto::ServerAddress> ServerRegistry::Addresses() const {
   std::vector<proto::ServerAddress> result;
   for (const auto& [id, server] : servers_) {
+    if (server.mode != proto::SERVER_REMOVED) result.push_back(Address(server));
+  }
+  return result;
+}
+
+std::vector<PlacementServer> ServerRegistry::ForPlacement(const std::vector<ServerId>& ids, const std::string& storage_class,
+                                                          const ServerSet& allowed) const {
+  std::vector<PlacementServer> result;
+  result.reserve(ids.size());
+  for (const ServerId id : ids) {
+    const ServerInfo* server = Find(id);
+    if (server != nullptr && server->mode != proto::SERVER_REMOVED) result.push_back(PlacementOf(*server, storage_class, allowed));
+  }
+  return result;
+}
+
+void ServerRegistry::NoteChange(ServerInfo& server) {
+  by_change_.erase(server.changed);
+  server.changed = ++version_;
+  by_change_[version_] = server.id;
+}
+
+std::vector<proto::ServerAddress> ServerRegistry::AddressesChangedAfter(uint64_t version) const {
+  std::vector<proto::ServerAddress> result;
+  for (auto it = by_change_.upper_bound(version); it != by_change_.end(); ++it) {
+    const ServerInfo& server = servers_.at(it->second);
     if (server.mode != proto::SERVER_REMOVED) result.push_back(Address(server));
   }
   return result;

@@ -51,6 +51,7 @@ struct ServerInfo {
   std::string version;
   Features features;  // shared with this master; none until it registers
   uint64_t incarnation = 0;
+  uint64_t changed = 0;  // the registry's version when clients last had to hear of it
   bool up = false;
   bool reported = false;      // its full replica report of this connection is complete
   int64_t down_since_ns = 0;  // valid while down
@@ -156,8 +157,11 @@ class ServerRegistry {
 
   // Servers outside `allowed` are listed as not in the class, and not accepting.
   std::vector<PlacementServer> ForPlacement(const std::string& storage_class, const ServerSet& allowed = {}) const;
+  // Only these servers, for questions that concern no others.
+  std::vector<PlacementServer> ForPlacement(const std::vector<ServerId>& ids, const std::string& storage_class, const ServerSet& allowed) const;
   proto::ServerAddress Address(const ServerInfo& server) const;
   std::vector<proto::ServerAddress> Addresses() const;
+  std::vector<proto::ServerAddress> AddressesChangedAfter(uint64_t version) const;
   // Grows with every change that clients should hear of.
   uint64_t version() const { return version_; }
   // Grows with every TakeRecord.
@@ -165,10 +169,13 @@ class ServerRegistry {
   ClusterSpace Space() const;
 
  private:
+  void NoteChange(ServerInfo& server);
+
   const Options options_;
   uint64_t version_ = 1;
   uint64_t records_version_ = 0;
   std::map<ServerId, ServerInfo> servers_;
+  std::map<uint64_t, ServerId> by_change_;
   std::unordered_map<const ServerChannel*, ServerId> by_channel_;
 };
 

@@ -534,7 +534,7 @@ Result<std::string> ElectedLeadership::BeginHandover(const proto::HandoverReques
   const auto term = context_.term.Borrow();
   const auto replicator = lent_replicator_.Borrow();
   if (term == nullptr || replicator == nullptr) return changing();
-  CAIRN_ASSIGN_OR_RETURN(std::string successor, FitSuccessor(context_, *replicator, Group(), request.name()));
+  CAIRN_ASSIGN_OR_RETURN(std::string successor, FitSuccessor(context_, *replicator, Group(), request));
   const std::string text = fmt::format("master {} hands over to {}", name(), successor);
   CAIRN_RETURN_IF_ERROR(term->Commit([text, by = request.operator_()](Components& parts) {
     parts.events.Add(Severity::kInfo, "master.handover", text, {.by = by});

@@ -155,23 +155,28 @@ void GroupView::Report(proto::MasterStatus* details) const {
 
 void GroupView::AddRisks(const MemberView& member, const ReplicationView& view,
                          proto::MasterStatus* status) const {
-  if (!member.follows() || !view.etcd.ok() || !Settled(member.record.name())) return;
+  if (!member.follows() || !view.etcd.ok()) return;
+  const auto add_risk = [status](const std::string& risk) {
+    status->add_warnings(risk);
+    status->set_handover_risk(risk);
+  };
+  const int64_t skew_seconds = status->unix_seconds() - clock_.WallNanos() / kNanosPerSecond;
+  if (status->unix_seconds() != 0 && std::abs(skew_seconds) > kMasterSkewSeconds)
+    add_risk(fmt::format("the clock differs from the leader's by {} minutes; check the time service of both",
+                         skew_seconds / 60));
+  if (!Settled(member.record.name())) return;
   const auto unreached = unreached_.find(member.record.name());
   if (status->unfit().empty() && unreached_epoch_ == view.epoch && unreached != unreached_.end())
     status->set_unfit(unreached->second);
+
   const auto cut_off = cut_off_.find(member.record.name());
   if (status->unfit().empty() && unreached_epoch_ == view.epoch && cut_off != cut_off_.end() &&
       !cut_off->second.empty())
-    status->add_warnings(cut_off->second);
+    add_risk(cut_off->second);
   for (const std::string& endpoint : status->etcd_unreached()) {
     if (Settled(endpoint))
       status->add_warnings("etcd member " + endpoint + " cannot be reached; check the network between them");
   }
-  const int64_t skew_seconds = status->unix_seconds() - clock_.WallNanos() / kNanosPerSecond;
-  if (status->unix_seconds() != 0 && std::abs(skew_seconds) > kMasterSkewSeconds)
-    status->add_warnings(
-        fmt::format("the clock differs from the leader's by {} minutes; check the time service of both",
-                    skew_seconds / 60));
 }
 
 void GroupView::Sample(const ReplicationView& view, std::vector<KvMemberStatus> etcd_members) {

@@ -69,9 +69,7 @@ void Reception::OnTls(net::Socket socket, const std::string& peer, const std::sh
   const net::TlsAccept accept{context_.authority->context(),
                               {net::kAlpnFrames, net::kAlpnProbe, net::kAlpnJoin, net::kAlpnGrpc}};
   if (accept.context == nullptr) return;
-  const auto route = [this, peer, slot](Result<std::unique_ptr<net::Stream>> accepted) {
-    if (!accepted.ok()) return;
-    std::unique_ptr<net::Stream> stream = *std::move(accepted);
+  const auto route = [this, peer, slot](std::unique_ptr<net::Stream> stream) {
     const std::string protocol = stream->tls()->alpn;
     if (protocol == net::kAlpnProbe) {
       Answer(std::move(stream), peer, slot);
@@ -83,7 +81,7 @@ void Reception::OnTls(net::Socket socket, const std::string& peer, const std::sh
       to_secure_grpc_(std::move(stream), peer, slot);
     }
   };
-  net::AcceptTls(thread_.loop(), std::move(socket), accept, route);
+  handshakes_.Accept(std::move(socket), accept, route);
 }
 
 Status Reception::CheckLink(const net::Stream& stream) const {

@@ -10,6 +10,7 @@
 #include <string>
 
 #include "master/service/connections.h"
+#include "master/service/handshake_pool.h"
 #include "master/service/join_service.h"
 #include "master/service/leadership.h"
 #include "master/service/local_issuer.h"
@@ -53,6 +54,7 @@ class Reception {
   net::EventLoopThread thread_;
   JoinService joins_;
   LocalIssuer local_issuer_;
+  HandshakePool handshakes_{thread_.loop()};
   ServicePort port_;
 };
 

@@ -88,6 +88,7 @@ ServicePort::ServicePort(net::EventLoop* loop, size_t max_connections, size_t ma
       server_({loop},
               {.max_connections = max_connections,
                .max_connections_per_host = max_connections_per_host,
+               .backlog = 4096,  // after a failover, everybody connects at once
                .socket_buffer_bytes = 0},
               [handlers = handlers_](net::EventLoop* own, net::Socket socket, std::string peer,
                                      std::shared_ptr<void> slot) {

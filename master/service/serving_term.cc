@@ -130,7 +130,7 @@ void ServingTerm::Round() {
     over_ = true;
     return hooks_.failed(status);
   }
-  if (!leader_->inbox().empty()) WakeCore();
+  leader_->parts().metrics.RoundEnded(leader_->parts().time.now());
   loop->CancelTimer(next_round_);
   next_round_ = loop->AddTimer(leader_->NextWakeup(), [this] { Round(); });
 }

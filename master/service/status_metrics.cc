@@ -236,6 +236,10 @@ StatusMetrics::StatusMetrics(metrics::Registry& registry, EventQueue* inbox, Sta
         [](const StatusResponse& status) { return Values{One(Number(status.trash_bytes()))}; });
   gauge("cairn_master_sessions", "Clients connected",
         [](const StatusResponse& status) { return Values{One(Number(status.sessions()))}; });
+  gauge("cairn_master_read_leases", "Read leases of all clients",
+        [](const StatusResponse& status) { return Values{One(Number(status.read_leases()))}; });
+  gauge("cairn_master_read_lease_budget", "The limit on those",
+        [](const StatusResponse& status) { return Values{One(Number(status.read_lease_budget()))}; });
   gauge("cairn_master_courtesy_sessions", "Silent clients that keep the leases and locks which nobody else needs",
         [](const StatusResponse& status) { return Values{One(Number(status.courtesy_sessions()))}; });
   gauge("cairn_master_history", "1 for what the chunkservers say of the metadata; only confirmed metadata is served",

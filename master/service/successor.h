@@ -7,11 +7,13 @@
 
 #include "master/replication/replicator.h"
 #include "master/service/leadership.h"
+#include "proto/cairn/masters.pb.h"
 
 namespace cairn::master {
 
 // `wanted` is empty for any standby. kFailedPrecondition says why it cannot take over.
 Result<std::string> FitSuccessor(const MasterContext& context, Replicator& replicator,
-                                 const proto::MasterGroupStatus& group, const std::string& wanted);
+                                 const proto::MasterGroupStatus& group,
+                                 const proto::HandoverRequest& request);
 
 }  // namespace cairn::master

@@ -51,8 +51,8 @@ void LeaseBroker::OfferReadLease(InodeId inode, SessionId session, proto::Reply*
   if (held != nullptr && held->mode == LeaseMode::kWrite) return;
   if (held != nullptr && held->recalled) return;
   if (held == nullptr) {
-    if (deps_.sessions.InGrace(deps_.time.now()) || deps_.scheduler.inodes().HasWaiters(inode) ||
-        deps_.scheduler.inodes().Locked(inode))
+    if (deps_.leases.read_leases() >= deps_.options.lease_budget ||
+        deps_.scheduler.inodes().HasWaiters(inode) || deps_.scheduler.inodes().Locked(inode))
       return;
     if (!deps_.leases.Compatible(inode, session, LeaseMode::kRead)) return;
     auto recorded = WriteLeaseOf(deps_.meta, inode);
@@ -77,6 +77,28 @@ void LeaseBroker::OfferReadLease(InodeId inode, SessionId session, proto::Reply*
 void LeaseBroker::LeaseReturned(InodeId inode, SessionId session, Epoch number, LeaseMode keep) {
   deps_.leases.Returned(inode, session, number, keep);
   deps_.scheduler.WakeInode(inode);
+}
+
+void LeaseBroker::KeepBudget() {
+  constexpr size_t kRecallsAtOnce = 4'096;
+  // The last tenth keeps room for active clients while the answers come in.
+  const std::vector<RecallOrder> orders =
+      deps_.leases.RecallSurplus(deps_.options.lease_budget * 9 / 10, kRecallsAtOnce, deps_.time.now());
+  if (deps_.options.rules.Hold(ServiceRule::kBudgetRecalls)) return SendRecalls(orders);
+  for (const RecallOrder& order : orders)
+    LeaseReturned(order.inode, order.session, order.number, LeaseMode::kNone);
+}
+
+uint32_t LeaseBroker::TurnMillis(InodeId inode, const HeldLease& lease) const {
+  if (lease.mode != LeaseMode::kWrite || lease.recall_to != LeaseMode::kNone || lease.recalled_by_master)
+    return 0;
+  uint32_t writers = 0;
+  for (const OperationId id : deps_.scheduler.inodes().Waiters(inode)) {
+    const Operation* waiter = deps_.scheduler.FindOperation<Operation>(id);
+    if (waiter == nullptr || !waiter->TakesTurns()) return 0;
+    ++writers;
+  }
+  return writers == 0 ? 0 : 1'000 / writers;  // each is served within about a second
 }
 
 Status LeaseBroker::RoomForWriteLease(SessionId session) const {
@@ -170,6 +192,7 @@ void LeaseBroker::FlushRecalls() {
       item->set_number(order.number.value());
       item->set_keep(static_cast<proto::LeaseMode>(order.keep));
       item->set_deleting(order.deleting);
+      item->set_turn_ms(TurnMillis(order.inode, *lease));
     }
     if (message.has_recall()) deps_.outbox.ToSession(holder->channel, std::move(message));
   }

@@ -53,10 +53,13 @@ class LeaseBroker {
   bool NobodyHolds(const std::vector<InodeId>& inodes, OperationId operation);
   // Recalls every lease on the inode. Nobody waits for them.
   void RecallAll(InodeId inode);
-  // A read lease if nothing stands against it (grace, writers, waiting operations); adds it to the reply.
+  // A read lease if nothing stands against it (the budget, writers, waiting operations); adds it to the
+  // reply.
   void OfferReadLease(InodeId inode, SessionId session, proto::Reply* reply);
   // The session gave a lease back (recall answered, released, lowered by a write-back).
   void LeaseReturned(InodeId inode, SessionId session, Epoch number, LeaseMode keep);
+  // Periodically: recalls read leases when the budget is nearly used up.
+  void KeepBudget();
   // Why the session gets no further write lease (it has as many as it may), or ok.
   Status RoomForWriteLease(SessionId session) const;
 
@@ -77,6 +80,9 @@ class LeaseBroker {
   void FlushRecalls();
 
  private:
+  // For RecallItem.turn_ms.
+  uint32_t TurnMillis(InodeId inode, const HeldLease& lease) const;
+
   const Deps deps_;
   std::map<SessionId, std::vector<RecallOrder>> recall_outbox_;
 };

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <limits>
+#include <map>
+#include <queue>
 
 #include "common/check.h"
 #include "common/snapshot_inodes.h"
@@ -10,11 +12,7 @@ namespace cairn::master {
 
 const HeldLease* LeaseTable::Find(InodeId inode, SessionId session) const {
   auto it = by_inode_.find(inode);
-  if (it == by_inode_.end()) return nullptr;
-  for (const HeldLease& lease : it->second) {
-    if (lease.session == session) return &lease;
-  }
-  return nullptr;
+  return it == by_inode_.end() ? nullptr : it->second.Find(session);
 }
 
 HeldLease* LeaseTable::FindMutable(InodeId inode, SessionId session) {
@@ -23,23 +21,20 @@ HeldLease* LeaseTable::FindMutable(InodeId inode, SessionId session) {
 
 std::vector<HeldLease> LeaseTable::Holders(InodeId inode) const {
   auto it = by_inode_.find(inode);
-  return it == by_inode_.end() ? std::vector<HeldLease>{} : it->second;
+  return it == by_inode_.end() ? std::vector<HeldLease>{} : std::vector<HeldLease>(it->second.begin(), it->second.end());
 }
 
 SessionId LeaseTable::Writer(InodeId inode) const {
   auto it = by_inode_.find(inode);
-  if (it == by_inode_.end()) return SessionId{};
-  for (const HeldLease& lease : it->second) {
-    if (lease.mode == LeaseMode::kWrite) return lease.session;
-  }
-  return SessionId{};
+  return it == by_inode_.end() ? SessionId{} : it->second.writer();
 }
 
 bool LeaseTable::OthersHoldMore(InodeId inode, SessionId session, LeaseMode leave) const {
   auto it = by_inode_.find(inode);
   if (it == by_inode_.end()) return false;
-  return std::any_of(it->second.begin(), it->second.end(),
-                     [&](const HeldLease& lease) { return lease.session != session && lease.mode > leave; });
+  const LeaseHolders& holders = it->second;
+  if (leave == LeaseMode::kNone) return holders.size() > 1 || holders.Find(session) == nullptr;
+  return leave == LeaseMode::kRead && holders.writer() && holders.writer() != session;
 }
 
 bool LeaseTable::Compatible(InodeId inode, SessionId session, LeaseMode mode) const {
@@ -61,6 +56,7 @@ void LeaseTable::Index(InodeId inode, const HeldLease& lease) {
     session.writes.insert(inode);
   } else {
     session.reads.Put(inode);
+    ++read_leases_;
   }
   if (lease.recalled) {
     recalls_.emplace(lease.recall_deadline_ns, inode, lease.session);
@@ -78,6 +74,7 @@ void LeaseTable::Unindex(InodeId inode, const HeldLease& lease) {
     session.writes.erase(inode);
   } else {
     CAIRN_CHECK(session.reads.Erase(inode));
+    --read_leases_;
   }
   if (session.reads.empty() && session.writes.empty()) by_session_.erase(it);
 }
@@ -86,13 +83,13 @@ void LeaseTable::Erase(InodeId inode, SessionId session) {
   auto it = by_inode_.find(inode);
   if (it == by_inode_.end()) return;
   auto& leases = it->second;
-  auto found = std::find_if(leases.begin(), leases.end(),
-                            [&](const HeldLease& lease) { return lease.session == session; });
-  if (found == leases.end()) return;
+  const HeldLease* found = leases.Find(session);
+  if (found == nullptr) return;
   Unindex(inode, *found);
-  leases.erase(found);
-  if (leases.empty() && IsSnapshotInode(inode)) in_snapshots_.erase(inode);
-  if (leases.empty()) by_inode_.erase(it);
+  leases.Remove(session);
+  if (leases.size() > 0) return;
+  if (IsSnapshotInode(inode)) in_snapshots_.erase(inode);
+  by_inode_.erase(it);
 }
 
 std::vector<RecallOrder> LeaseTable::Grant(InodeId inode, SessionId session, LeaseMode mode, Epoch number,
@@ -102,7 +99,7 @@ std::vector<RecallOrder> LeaseTable::Grant(InodeId inode, SessionId session, Lea
               "a lease was granted against one that is held");
   Erase(inode, session);
   HeldLease lease{.session = session, .mode = mode, .number = number};
-  by_inode_[inode].push_back(lease);
+  by_inode_[inode].Add(lease);
   Index(inode, lease);
 
   std::vector<RecallOrder> orders;
@@ -122,7 +119,7 @@ std::vector<RecallOrder> LeaseTable::Grant(InodeId inode, SessionId session, Lea
 std::vector<RecallOrder> LeaseTable::HoldForRecall(InodeId inode, SessionId session, Epoch number, int64_t now_ns) {
   CAIRN_CHECK(FindMutable(inode, session) == nullptr);
   const HeldLease lease{.session = session, .mode = LeaseMode::kRead, .number = number};
-  by_inode_[inode].push_back(lease);
+  by_inode_[inode].Add(lease);
   Index(inode, lease);
   return RecallOne(inode, session, LeaseMode::kNone, false, now_ns);
 }
@@ -157,7 +154,7 @@ std::vector<RecallOrder> LeaseTable::RecallOthers(InodeId inode, SessionId sessi
                                                   bool deleting, int64_t now_ns) {
   std::vector<RecallOrder> orders;
   auto it = by_inode_.find(inode);
-  if (it == by_inode_.end()) return orders;
+  if (it == by_inode_.end() || it->second.Repeats({session, leave, deleting})) return orders;
   for (HeldLease& lease : it->second) {
     if (lease.session != session) StartRecall(inode, lease, leave, deleting, now_ns, &orders);
     lease.recalled_by_master |= lease.recalled && !session;
@@ -171,6 +168,30 @@ std::vector<RecallOrder> LeaseTable::RecallOne(InodeId inode, SessionId session,
   if (HeldLease* lease = FindMutable(inode, session)) {
     StartRecall(inode, *lease, leave, deleting, now_ns, &orders);
     lease->recalled_by_master = lease->recalled;
+  }
+  return orders;
+}
+
+std::vector<RecallOrder> LeaseTable::RecallSurplus(size_t keep, size_t most, int64_t now_ns) {
+  if (read_leases_ <= keep + recalls_.size()) return {};
+  std::priority_queue<std::pair<size_t, SessionId>> largest;
+  for (const auto& [session, held] : by_session_) largest.emplace(held.reads.size() - std::min(held.reads.size(), held.recalled.size()), session);
+  std::map<SessionId, size_t> shares;
+  for (size_t left = std::min(most, read_leases_ - keep - recalls_.size()); left > 0 && largest.top().first > 0;) {
+    const auto [count, session] = largest.top();
+    const size_t share = std::min(left, count / 16 + 1);
+    largest.pop();
+    largest.emplace(count - share, session);
+    shares[session] += share;
+    left -= share;
+  }
+  std::vector<RecallOrder> orders;
+  for (const auto& [session, share] : shares) {
+    const size_t goal = orders.size() + share;
+    for (const auto& read : by_session_.at(session).reads) {
+      StartRecall(read.first, *FindMutable(read.first, session), LeaseMode::kNone, false, now_ns, &orders);
+      if (orders.size() == goal) break;
+    }
   }
   return orders;
 }

@@ -22,22 +22,9 @@
 
 #include "common/ids.h"
 #include "common/lru.h"
+#include "master/sessions/lease_holders.h"
 
 namespace cairn::master {
-
-enum class LeaseMode : uint8_t { kNone = 0, kRead = 1, kWrite = 2 };
-
-struct HeldLease {
-  SessionId session;
-  LeaseMode mode = LeaseMode::kNone;
-  Epoch number;
-  bool recalled = false;
-  bool recalled_by_master = false;  // for repair or the like, and not only for a client's request
-  bool deleting = false;
-  LeaseMode recall_to = LeaseMode::kNone;  // valid while recalled
-  int64_t recall_deadline_ns = 0;
-  uint64_t dirty_bytes = UINT64_MAX;  // last progress reported; only less of it extends the deadline
-};
 
 // One recall that has to be sent to its session.
 struct RecallOrder {
@@ -60,7 +47,7 @@ class LeaseTable {
 
   // The session's lease on the inode; nullptr when it has none.
   const HeldLease* Find(InodeId inode, SessionId session) const;
-  // Every lease on the inode, in order of grant.
+  // Every lease on the inode.
   std::vector<HeldLease> Holders(InodeId inode) const;
   // Session that holds `write`; zero when nobody does.
   SessionId Writer(InodeId inode) const;
@@ -85,6 +72,8 @@ class LeaseTable {
   // Recalls the lease of one session, whatever the others hold.
   std::vector<RecallOrder> RecallOne(InodeId inode, SessionId session, LeaseMode leave, bool deleting,
                                      int64_t now_ns);
+  // Recalls up to `most` read leases, so that no more than `keep` stay: the least recently used ones of the sessions that hold most.
+  std::vector<RecallOrder> RecallSurplus(size_t keep, size_t most, int64_t now_ns);
   // Does any session but `session` hold more than `leave`?
   bool OthersHoldMore(InodeId inode, SessionId session, LeaseMode leave) const;
 
@@ -115,6 +104,7 @@ class LeaseTable {
   }
   size_t ReadLeaseCount(SessionId session) const;
   size_t WriteLeaseCount(SessionId session) const;
+  size_t read_leases() const { return read_leases_; }
   size_t size() const;  // leases in the table
 
  private:
@@ -133,7 +123,8 @@ class LeaseTable {
                    std::vector<RecallOrder>* orders);
 
   const Options options_;
-  std::unordered_map<InodeId, std::vector<HeldLease>> by_inode_;
+  std::unordered_map<InodeId, LeaseHolders> by_inode_;
+  size_t read_leases_ = 0;
   std::set<InodeId> in_snapshots_;  // of the keys of by_inode_
   std::unordered_map<SessionId, PerSession> by_session_;
   std::set<std::tuple<int64_t, InodeId, SessionId>> recalls_;  // by deadline

@@ -27,7 +27,7 @@ void SessionRegistry::InheritTerm(int64_t lease_ns, int64_t now_ns) {
 void SessionRegistry::StartGrace(int64_t now_ns) {
   grace_end_ns_ = std::max(now_ns + options_.lease_ns + options_.drift_ns, inherited_until_ns_);
   for (auto& [id, session] : sessions_) {
-    if (session.missing) session.expires_ns = grace_end_ns_;
+    if (session.missing) SetExpiry(session, grace_end_ns_);
   }
 }
 
@@ -70,8 +70,19 @@ void SessionRegistry::Attach(Session& session, std::shared_ptr<SessionChannel> c
 }
 
 size_t SessionRegistry::OfHost(const std::string& host) const {
-  return static_cast<size_t>(
-      std::count_if(sessions_.begin(), sessions_.end(), [&](const auto& entry) { return entry.second.host == host; }));
+  const auto found = of_host_.find(host);
+  return found == of_host_.end() ? 0 : found->second;
+}
+
+void SessionRegistry::SetHost(Session& session, std::string host) {
+  if (!session.host.empty() && --of_host_[session.host] == 0) of_host_.erase(session.host);
+  session.host = std::move(host);
+  if (!session.host.empty()) ++of_host_[session.host];
+}
+
+void SessionRegistry::SetExpiry(Session& session, int64_t when_ns) {
+  session.expires_ns = when_ns;
+  first_expiry_ns_ = std::min(first_expiry_ns_, when_ns);
 }
 
 void SessionRegistry::MarkPresent(Session& session, int64_t now_ns) {
@@ -89,7 +100,7 @@ void SessionRegistry::MarkMissing(Session& session) {
   if (session.missing || session.ended || !session.returned) return;
   session.missing = true;
   session.returned = false;
-  session.expires_ns = grace_end_ns_;  // held: not before what it brought is applied
+  SetExpiry(session, grace_end_ns_);  // held: not before what it brought is applied
   ++missing_;
 }
 
@@ -102,10 +113,12 @@ void SessionRegistry::Detach(Session& session) {
 void SessionRegistry::Renew(Session& session, int64_t now_ns) {
   session.renewed_ns = now_ns;
   // A client that missed the answer to its Hello still counts on the inherited term.
-  session.expires_ns = std::max(now_ns + options_.lease_ns + options_.drift_ns, inherited_until_ns_);
+  SetExpiry(session, std::max(now_ns + options_.lease_ns + options_.drift_ns, inherited_until_ns_));
 }
 
 std::vector<SessionId> SessionRegistry::Expired(int64_t now_ns) const {
+  if (now_ns < first_expiry_ns_) return {};
+  first_expiry_ns_ = NextDeadline();
   std::vector<SessionId> expired;
   for (const auto& [id, session] : sessions_) {
     if (!session.ended && !session.held && session.expires_ns <= std::min(now_ns, heard_ns_)) expired.push_back(id);
@@ -125,6 +138,7 @@ void SessionRegistry::Remove(SessionId id) {
   auto it = sessions_.find(id);
   if (it == sessions_.end()) return;
   Detach(it->second);
+  SetHost(it->second, "");
   if (it->second.missing) --missing_;
   courtesy_.erase(id);
   sessions_.erase(it);
@@ -135,7 +149,7 @@ void SessionRegistry::BeginCourtesy(Session& session, int64_t until_ns) {
   session.returned = false;
   session.doomed.clear();
   session.courtesy = true;
-  session.expires_ns = until_ns;
+  SetExpiry(session, until_ns);
   courtesy_.insert(session.id);
 }
 

@@ -66,6 +66,7 @@ struct Session {
   uint64_t lapse = 0;              // as in SessionRecord
   uint64_t unconfirmed_since = 0;  // as in SessionRecord
   std::optional<int64_t> resumed_ns;
+  std::optional<std::set<uint64_t>> volumes;  // see session_volumes.h; none: any
   std::optional<uint64_t> last_volume;  // see requests/volume_limits.h
   // See requests/session_access.h.
   security::Principal principal;
@@ -133,11 +134,14 @@ class SessionRegistry {
   // Earliest moment at which Expired may answer something new.
   int64_t NextDeadline() const;
   size_t alive() const;
+  void SetHost(Session& session, std::string host);
   size_t OfHost(const std::string& host) const;
   const std::map<SessionId, Session>& all() const { return sessions_; }
   const Options& options() const { return options_; }
 
  private:
+  void SetExpiry(Session& session, int64_t when_ns);
+
   const Options options_;
   int64_t heard_ns_ = std::numeric_limits<int64_t>::max();
   int64_t grace_end_ns_ = 0;
@@ -146,6 +150,8 @@ class SessionRegistry {
   size_t grace_holds_ = 0;
   std::map<SessionId, Session> sessions_;
   std::set<SessionId> courtesy_;
+  std::unordered_map<std::string, size_t> of_host_;
+  mutable int64_t first_expiry_ns_ = 0;  // a lower bound, which spares each Hello a look at all sessions
   std::unordered_map<const SessionChannel*, SessionId> by_channel_;
 };
 

@@ -15,6 +15,7 @@ namespace cairn::master {
 class CapabilityMint;
 class CommitPipeline;
 class Outbox;
+class ServerRegistry;
 class SessionRegistry;
 struct Session;
 
@@ -25,6 +26,7 @@ class SessionSender {
     const CommitPipeline& pipeline;
     CapabilityMint& mint;
     SessionRegistry& sessions;
+    const ServerRegistry& servers;
     // Adds the quota credit of the write leases in a reply.
     std::function<void(proto::Reply*)> attach_credit;
   };
@@ -37,6 +39,9 @@ class SessionSender {
 
   // Dropped if the session is not connected; held back while its Hello is unanswered.
   void Send(SessionId id, proto::MasterMessage message, ReadMark mark = {});
+  // Sends the servers that changed since the session last heard, and returns their number. Send does that
+  // first, so no layout names a server that its client does not know.
+  size_t TellServers(Session& session);
   // Also marks the request as no longer in flight.
   void Answer(SessionId id, proto::Reply reply, ReadMark mark = {});
   void AnswerCapabilities(const Session& session, const proto::Request& request);

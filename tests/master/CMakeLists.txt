@@ -18,5 +18,5 @@ cairn_test(master_fuzz_test
   DEPS cairn_master_fakes cairn_master_core)
 target_sources(master_core_test PRIVATE feature_level_test.cc range_comparison_test.cc)
 cairn_test(master_courtesy_test
-  SOURCES compare_requests_test.cc courtesy_test.cc feed_model_test.cc feed_requests_test.cc queues_test.cc request_traits_test.cc transaction_test.cc volumes_test.cc
+  SOURCES compare_requests_test.cc courtesy_test.cc feed_model_test.cc feed_requests_test.cc large_cluster_test.cc queues_test.cc request_traits_test.cc transaction_test.cc volumes_test.cc
   DEPS cairn_master_fakes cairn_master_core)

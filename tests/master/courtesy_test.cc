@@ -270,7 +270,7 @@ TEST_F(CourtesyTest, ASessionThatLapsesWhileItsHelloIsHeldIsNotServed) {
   ASSERT_FALSE(a_->hello.has_value());
   Session& held = *h_.core().sessions().Find(SessionId(a_.hello.session()));
   held.doomed = "it did not answer a recall";
-  held.expires_ns = 0;
+  h_.core().sessions().Renew(held, -kTermMs * kNanosPerMilli);  // its term is over
   FallSilent(a_);
   h_.Advance(2 * kTermMs);
   ASSERT_TRUE(IsCourtesy(a_));

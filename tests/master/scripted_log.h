@@ -14,6 +14,9 @@ struct ScriptedLog final : MetadataLog {
     if (on_append) on_append();
     return outcome.ok() ? real->Append(batch, last_index) : outcome;
   }
+  bool replicated() const override { return holds_appends; }
+  bool BeginAppend(const MetaTxn&, const std::function<void()>&) override { return begun = true; }
+  bool AppendIsDecided() const override { return !begun || !holds_appends; }
   Status Sync() override { return real->Sync(); }
   void RequestSync() override { real->RequestSync(); }
   uint64_t committed_index() const override { return real->committed_index(); }
@@ -29,6 +32,8 @@ struct ScriptedLog final : MetadataLog {
 
   MetadataLog* real = nullptr;
   Status outcome;
+  bool holds_appends = false;  // like a slow etcd
+  bool begun = false;
   std::atomic<bool> deposed{false};
   std::function<void()> on_append;
 };

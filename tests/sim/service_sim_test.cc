@@ -94,6 +94,10 @@ TEST_F(ServiceSimulator, AClosedConnectionDoesNotProveThatTheClientIsGone) {
   EXPECT_GT(Run(Focus::kOneSidedResets, 15).faults["one side of a connection was reset"], 0u);
 }
 
+TEST_F(ServiceSimulator, AMissingClientHoldsUpOnlyItsVolume) {
+  EXPECT_GT(Run(Focus::kVolumes, 16).marks["a name was removed during the grace period"], 0u);
+}
+
 TEST_F(ServiceSimulator, RecordsAreConsumedAndTrimmed) { EXPECT_GT(Run(Focus::kTrimmers, 20).marks["records were trimmed"], 0u); }
 
 TEST_F(ServiceSimulator, WritesGoAroundAFrozenRelay) {

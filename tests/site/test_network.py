@@ -6,7 +6,7 @@ import socket
 
 import pytest
 from cluster import wait_until
-from three_hosts import Site
+from three_hosts import FAKETIME, Site
 
 
 @pytest.fixture(scope="module")
@@ -50,8 +50,22 @@ def test_a_mount_that_cannot_reach_a_standby_is_named(site):
         standby = site.standby()
         site.drop(f"meta skgid 0 ip daddr 10.9.0.{standby[-1]} tcp dport 9400")
         site.wait_finding(standby, "would cut off session", "and 1 more")
+        refused = site.cairn("master", "handover", standby)
+        assert refused.returncode != 0 and "would cut off" in refused.stderr and "--force" in refused.stderr
         site.heal()
         assert wait_until(lambda: not any("cut off" in finding for finding in site.findings()))
+
+
+def test_a_standby_with_a_wrong_clock_gets_a_handover_only_by_force(site):
+    site.heal()
+    standby = site.standby()
+    site.stop(standby, signal.SIGTERM)
+    site.start(standby, [*FAKETIME, "FAKETIME=+3m"])
+    site.wait_finding(standby, "clock differs")
+    assert "clock differs" in site.cairn("master", "handover", standby).stderr and site.leader() != standby
+    assert wait_until(lambda: site.cairn("master", "handover", "--force", standby).returncode == 0)
+    assert site.leader() == standby
+    site.stop(standby, signal.SIGTERM)
 
 
 def test_a_standby_that_has_just_frozen_gets_no_handover(site):

@@ -18,6 +18,8 @@ from cluster import attempt, run, wait_until
 
 HOSTS = (1, 2, 3)
 MASTERS = ",".join(f"h{n}.test:9400" for n in HOSTS)
+FAKETIME = ["env", "LD_PRELOAD=" + glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")[0],
+            "FAKETIME_DONT_FAKE_MONOTONIC=1", "FAKETIME_FORCE_MONOTONIC_FIX=0", "NO_FAKE_STAT=1"]
 NEW_CERTIFICATE = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes".split()
 
 
@@ -28,10 +30,7 @@ class Site:
         run("mount", "-t", "tmpfs", "-o", "size=8g", "tmpfs", folder)
         if fake_clock:
             self.set_clock("+0d")
-            self.clock = ["env", "LD_PRELOAD=" + glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")[0],
-                          f"FAKETIME_TIMESTAMP_FILE={folder}/clock", "FAKETIME_CACHE_DURATION=1",
-                          "FAKETIME_DONT_FAKE_MONOTONIC=1", "FAKETIME_FORCE_MONOTONIC_FIX=0",
-                          "NO_FAKE_STAT=1"]
+            self.clock = [*FAKETIME, f"FAKETIME_TIMESTAMP_FILE={folder}/clock", "FAKETIME_CACHE_DURATION=1"]
         os.environ["RESOLV_MULTI"] = "on"
         self.publish_names()
         (folder / "resolv.conf").write_text("nameserver 127.0.0.1\n")

@@ -49,9 +49,11 @@ void Applications::Add(Workload* workload, size_t weight) {
 }
 
 Status Applications::Prepare(const App& app) {
-  CAIRN_ASSIGN_OR_RETURN(const client::Entry made,
-                         app.client.Mkdir(app.caller, kRootInode, site_.name, 0755));
-  site_.directory = made.attr.inode;
+  auto made = app.client.Mkdir(app.caller, kRootInode, site_.name, 0755);
+  if (made.code() == StatusCode::kAlreadyExists)
+    made = app.client.Lookup(app.caller, kRootInode, site_.name);  // a volume
+  CAIRN_RETURN_IF_ERROR(made.status());
+  site_.directory = made->attr.inode;
   for (Workload* workload : chosen_) CAIRN_RETURN_IF_ERROR(workload->Prepare(app));
   return app.client.FsyncInode(site_.directory);
 }

@@ -52,6 +52,8 @@ const std::vector<ServiceCanary>& ServiceCanaries() {
       Canary("writer_keeps_to_its_epochs", ServiceRule::kWriterKeepsToItsEpochs, Focus::kFrozenClients, 1000),
       Canary("stalled_relay_is_replaced", ServiceRule::kStalledRelayIsReplaced, Focus::kFrozenRelay, 300),
       Canary("read_awaits_what_it_saw", ServiceRule::kReadAwaitsWhatItSaw, Focus::kMasters, 100),
+      Canary("budget_recalls", ServiceRule::kBudgetRecalls, Focus::kVolumes, 100),
+      Canary("volume_use_is_recorded", ServiceRule::kVolumeUseIsRecorded, Focus::kVolumes, 100),
       Canary("brief_term_is_kept", ServiceRule::kBriefTermIsKept, Focus::kOneSidedResets, 300),
       Canary("trimmed_is_undecided", ServiceRule::kTrimmedIsUndecided, Focus::kTrimmers, 300, kRecords),
       Canary("record_is_sought_first", ServiceRule::kRecordIsSoughtFirst, Focus::kDeafClients, 300, kRecords),

@@ -56,6 +56,8 @@ Mix ChooseMix(World& world, const ServiceOptions& options) {
       return mix & ~(kDrains | kRestore);
     case Focus::kRotatedRestore:
       return (mix & kFailover) | kRestore;
+    case Focus::kVolumes:
+      return mix & (kFailover | kQuotas | kDrains);
     case Focus::kFrozenRelay:
       return mix & kFailover;
     default:
@@ -95,7 +97,10 @@ NodeClock Cluster::NewClock() {
 }
 
 Masters& Cluster::MakeMasters() {
-  const master::CoreOptions core = MasterOptions(options.service_rules);
+  master::CoreOptions core = MasterOptions(options.service_rules);
+  if (options.focus == Focus::kVolumes ? options.seed % 2 == 1
+                                       : options.focus == Focus::kEverything && options.seed % 7 == 0)
+    core.lease_budget = 8;
   if (!Has(kFailover)) return *(single = std::make_unique<MasterNode>(&world, &master_clock, core));
   const int count =
       options.focus != Focus::kMasterDrills && world.Chance(400) ? static_cast<int>(world.Between(2, 5)) : 3;

@@ -43,7 +43,7 @@ void Faults::Begin(int64_t duration_ms) {
     for (const Focus each : all) {
       if (world_.Chance(400)) foci_.push_back(each);
     }
-  } else if (focus == Focus::kOneSidedResets || focus == Focus::kTrimmers ||
+  } else if (focus == Focus::kOneSidedResets || focus == Focus::kTrimmers || focus == Focus::kVolumes ||
              focus == Focus::kForgetfulServer || std::ranges::count(all, focus) != 0) {
     foci_ = {focus};
   } else if (focus != Focus::kNone) {
@@ -183,6 +183,7 @@ void Faults::FocusedFault(Focus focus) {
       return StopServer(AnyServer(), false);
     case Focus::kLostSession:
       return CutPowerAfterSession();
+    case Focus::kVolumes:
     case Focus::kLapse:
       return CutOffBeyondTerm();
     case Focus::kDisks:
@@ -313,6 +314,7 @@ void Faults::CutOffBeyondTerm() {
   world_.CountFault("a client cut off for longer than its term");
   Separate(masters_.node(), AnyClient().node(), duration_ms);
   After(duration_ms, [this] { one_lost_ = false; });
+  if (cluster_.options.focus == Focus::kVolumes) return StopMaster(false);
   if (world_.Chance(700)) After(world_.Between(0, duration_ms), [this] { StopMaster(master_power_); });
 }
 

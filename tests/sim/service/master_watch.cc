@@ -77,6 +77,8 @@ void MasterWatch::CheckCommitted(const proto::MasterMessage& message) {
                        message.reply().has_transaction() || message.reply().has_write_back();
   if (changed && message.reply().log_index() > core->parts().log.committed_index())
     world_.Fail(fmt::format("command {} is answered before it is committed", message.reply().log_index()));
+  if (message.reply().has_remove() && core->sessions().InGrace(core->now()))
+    world_.Mark("a name was removed during the grace period");
   const proto::Attr& shown = message.reply().entry().attr();
   const auto stored = master::InodeRecordOf(*core->parts().log.store().Latest(), InodeId(shown.inode()));
   if (stored && stored->generation() < shown.generation())
@@ -173,13 +175,14 @@ void MasterWatch::CheckTombstones(InodeId inode) {
   }
 }
 
-master::TestMaster* MasterWatch::SettledLeader() {
+master::TestMaster* MasterWatch::SettledLeader(InodeId inode) {
   master::TestMaster* core = cluster_.masters.core();
-  return core == nullptr || core->sessions().InGrace(core->now()) || core->tail().HasHeld() ? nullptr : core;
+  return core == nullptr || core->parts().session_volumes.InGrace(inode) || core->tail().HasHeld() ? nullptr
+                                                                                                   : core;
 }
 
 void MasterWatch::CheckLease(NodeId client, InodeId inode) {
-  master::TestMaster* core = SettledLeader();
+  master::TestMaster* core = SettledLeader(inode);
   if (core == nullptr) return;
   // After a restart, a writer on record may have given its lease back before this one was granted. It waits.
   const master::HeldLease* own = core->leases().Find(inode, sessions_[client]);
@@ -198,7 +201,7 @@ void MasterWatch::Inspect(NodeId node, client::ClientImpl& client, const Site& s
   for (const char* name : kFileNames) {
     InodeId cached;
     const Known known = client.cache_for_tests().FindName(site.directory, name, &cached);
-    master::TestMaster* core = SettledLeader();
+    master::TestMaster* core = SettledLeader(site.directory);
     if (core == nullptr || site.rolled_back) return;
     const InodeId stored(
         master::LoadDentry(core->txn(), site.directory, name).value_or(proto::DentryRecord()).inode());

@@ -32,7 +32,7 @@ class MasterWatch {
   void CheckTombstones(InodeId inode);
   void CheckLease(NodeId client, InodeId inode);
   // Null while it does not know what it has given out.
-  master::TestMaster* SettledLeader();
+  master::TestMaster* SettledLeader(InodeId inode);
 
   bool credit_forgotten_ = false;
   Cluster& cluster_;

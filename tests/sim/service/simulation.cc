@@ -26,7 +26,7 @@ class Simulation {
  public:
   Simulation(Kernel* kernel, const ServiceOptions& options) : cluster_(kernel, options) {
     sites_.emplace_back(&cluster_, "first");
-    if (cluster_.Has(kRestore)) sites_.emplace_back(&cluster_, "second");
+    if (cluster_.Has(kRestore) || options.focus == Focus::kVolumes) sites_.emplace_back(&cluster_, "second");
     if (cluster_.group) drills_.emplace(&world_, cluster_.group.get(), [this](int64_t duration_ms) { cluster_.RunFor(duration_ms); });
   }
 
@@ -52,8 +52,10 @@ class Simulation {
   Applications& InUse() { return sites_.front().site().rolled_back ? sites_.back() : sites_.front(); }
 
   void AddClient() {
-    const auto inspect = [this](NodeId node, client::ClientImpl& client) { watch_.Inspect(node, client, InUse().site()); };
-    cluster_.AddClient({.step = [this](const App& app) { InUse().Step(app); }, .inspect = inspect}).Boot();
+    const bool second = options_.focus == Focus::kVolumes && cluster_.clients.size() % 2 == 1;
+    const auto used = [this, second]() -> Applications& { return second ? sites_.back() : InUse(); };
+    const auto inspect = [this, used](NodeId node, client::ClientImpl& client) { watch_.Inspect(node, client, used().site()); };
+    cluster_.AddClient({.step = [used](const App& app) { used().Step(app); }, .inspect = inspect}).Boot();
   }
 
   void Boot() {
@@ -66,7 +68,7 @@ class Simulation {
       server->Boot();
       cluster_.Await("a server joins", 20'000, [&] { return server->disk().identity().server == server->id() ? "" : "it has no id"; });
     }
-    for (int64_t count = world_.Between(2, 3); count > 0; --count) AddClient();
+    for (int64_t count = options_.focus == Focus::kVolumes ? 4 : world_.Between(2, 3); count > 0; --count) AddClient();
   }
 
   void Prepare() {
@@ -81,7 +83,18 @@ class Simulation {
         core.parts().quota_admin.Answer(request, [](const auto& response) { CAIRN_CHECK(response.quotas_size() == 1); });
       });
     }
+    if (options_.focus == Focus::kVolumes) CreateVolumes();
     for (Applications& site : sites_) cluster_.Do("the applications start", [&](const App& app) { return site.Prepare(app); });
+  }
+
+  void CreateVolumes() {
+    for (Applications& site : sites_) {
+      proto::VolumesRequest request;
+      request.set_action(proto::VolumesRequest::CREATE);
+      request.set_name(site.site().name);
+      cluster_.masters.Post([request](master::TestMaster& core) { core.parts().volume_admin.Answer(request, [](const auto&) {}); });
+    }
+    cluster_.RunFor(1'000);
   }
 
   void Disturb() {
@@ -130,6 +143,7 @@ class Simulation {
 
   // By the client that came after the faults, which has no data cached.
   void Verify() {
+    if (options_.focus == Focus::kVolumes) cluster_.Do("everything can be read", [this](const App& app) { return sites_.back().Verify(app); });
     if (cluster_.Do("everything can be read", [this](const App& app) { return InUse().Verify(app); })) wholeness_.CheckMetadata();
   }
 

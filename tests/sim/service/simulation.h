@@ -35,8 +35,9 @@ namespace cairn::sim::service {
 // kFrozenRelay: relay_drill.h. kCalm: no faults, and no call may fail. kDeafClients: the answers of chunkservers are held up.
 // kRotatedRestore: restore_drill.h. kOneSidedResets: the master sees the connections of living clients close.
 // kTrimmers: as kDeafClients, while record files are consumed and trimmed.
-enum class Focus : uint8_t { kNone, kMasterPower, kPartition, kHungClient, kAny, kTakeBack, kDisks, kLostSession, kForgottenLease, kLostAnswer, kAdministrators, kForgetfulServer, kEverything, kTruncations, kDestroyedServers, kFullCluster, kStaleMaster, kLapse, kMasters, kMasterDrills, kSnapshots, kFrozenClients, kFrozenRelay, kCalm, kDeafClients, kRotatedRestore, kOneSidedResets, kTrimmers };
-inline constexpr Focus kLastFocus = Focus::kTrimmers;
+// kVolumes: two clients work in each of two volumes, and one is cut off as the master goes. Odd seeds have a tiny lease budget.
+enum class Focus : uint8_t { kNone, kMasterPower, kPartition, kHungClient, kAny, kTakeBack, kDisks, kLostSession, kForgottenLease, kLostAnswer, kAdministrators, kForgetfulServer, kEverything, kTruncations, kDestroyedServers, kFullCluster, kStaleMaster, kLapse, kMasters, kMasterDrills, kSnapshots, kFrozenClients, kFrozenRelay, kCalm, kDeafClients, kRotatedRestore, kOneSidedResets, kTrimmers, kVolumes };
+inline constexpr Focus kLastFocus = Focus::kVolumes;
 
 // The features that meet in a run.
 enum Ingredient : uint32_t { kSnapshots = 1, kQuotas = 2, kRecords = 4, kTransactions = 8, kDrains = 16, kFailover = 32, kRestore = 64 };

@@ -124,6 +124,7 @@ export default {
         card("Master", null, facts([
           status.master_group?.etcd && ["Leader", leadership(status.master_group)],
           ["Sessions", h("a", { href: "#/sessions" }, f.n(status.courtesy_sessions) ? `${status.sessions}, and ${status.courtesy_sessions} silent` : String(status.sessions))],
+          ["Read leases", `${status.read_leases ?? 0} of ${status.read_lease_budget ?? "any number"}`],
           ["Log", `entry ${status.log_index}`],
           ["On disk", `up to ${status.durable_index}`],
           ["Version", status.version],
