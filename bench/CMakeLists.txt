@@ -3,6 +3,7 @@ cairn_binary(mount_bench SOURCES mount_bench.cc DEPS nlohmann_json::nlohmann_jso
 cairn_binary(shared_bench SOURCES shared_bench.cc DEPS nlohmann_json::nlohmann_json)
 cairn_binary(scale_bench SOURCES scale_bench.cc DEPS nlohmann_json::nlohmann_json)
 cairn_binary(crowd_bench SOURCES crowd_bench.cc DEPS cairn_client nlohmann_json::nlohmann_json)
+cairn_binary(mock_peers SOURCES mock/main.cc mock/peer.cc mock/session.cc DEPS cairn_client)
 cairn_binary(library_bench SOURCES library_bench.cc DEPS cairn_shared)
 cairn_binary(data_path_bench SOURCES data_path_bench.cc DEPS cairn_client_data cairn_chunkserver cairn_chunk_store)
 cairn_binary(store_bench SOURCES store_bench.cc DEPS cairn_chunk_store benchmark::benchmark)

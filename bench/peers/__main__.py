@@ -13,11 +13,12 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 import link
 import link_workloads
 import remote_cairn
+import remote_masters
 import report
 import systems
 import workloads
 
-NETWORKED = (*report.PEERS, "cairn-open", "cairn")
+NETWORKED = (*report.PEERS, "cairn-open", "cairn", "cairn3")
 MOST_REPLICATION_S = 5  # leaving the third copy for later is no speed
 
 
@@ -31,7 +32,7 @@ def main():
     parser.add_argument("--mib", type=int, default=1024, help="MiB of the streams (default: 1024)")
     parser.add_argument("--files", type=int, default=6000, help="files of the tree (default: 6000)")
     parser.add_argument("--one-core", action="store_true", help=systems.ONE_CORE_HELP)
-    parser.add_argument("--out", help="where the tables go (default: docs/benchmarks, with --one-core build/one-core)")
+    parser.add_argument("--out", help="where the tables go (default: build/co-located, with --link docs/benchmarks, with --one-core build/one-core)")
     parser.add_argument("--work", help="where the systems keep their data (default: a new directory in /var/tmp, removed at the end)")
     parser.add_argument("--against", metavar="BIN", help="run only Cairn, in turns with the programs of another build, and print the ratios")
     arguments = parser.parse_args()
@@ -42,7 +43,7 @@ def main():
     if linked:
         if arguments.link < 0:
             parser.error("--link takes Mbit/s, or 0 for no limit")
-        systems.ALL = {name: systems.ALL[name] for name in NETWORKED} | {"cairn": remote_cairn.RemoteCairn, "cairn-open": remote_cairn.OpenRemoteCairn}
+        systems.ALL = {name: systems.ALL[name] for name in NETWORKED} | {"cairn": remote_cairn.RemoteCairn, "cairn-open": remote_cairn.OpenRemoteCairn, "cairn3": remote_masters.RemoteThreeMasters}
     wanted = arguments.systems.split(",") if arguments.systems else list(systems.ALL)
     if arguments.masters and (linked or arguments.against):
         parser.error("--masters goes with neither --link nor --against")
@@ -61,7 +62,7 @@ def main():
         parser.error(f"unknown system {unknown[0]}; there are {', '.join(systems.ALL)}")
     if arguments.rounds < 1 or arguments.mib < 4 or arguments.files < 100:
         parser.error("at least 1 round, 4 MiB and 100 files")
-    out = pathlib.Path(arguments.out or systems.REPOSITORY / ("build/one-core" if arguments.one_core else "docs/benchmarks"))
+    out = pathlib.Path(arguments.out or systems.REPOSITORY / ("build/one-core" if arguments.one_core else "docs/benchmarks" if linked else "build/co-located"))
     if arguments.one_core:
         systems.keep_to_one_core()
 

@@ -11,10 +11,13 @@ import shutil
 import signal
 import threading
 import time
+from collections.abc import Callable
 
 import streams
+from creates import create_files
 from link import Link
 from remote_cairn import PORTS, RemoteCairn
+from remote_masters import RemoteThreeMasters
 from systems import System, processes, run
 from workloads import Inputs, Recorder, settle
 
@@ -101,6 +104,53 @@ class LinkWorkloads:
             clone = ("git", "clone", "-q", "--no-hardlinks", self.inputs.repository, root / "clone")
             timed("git clone, 1 ms", "s", lambda: run(*clone), writes=True)
 
+    def changes(self) -> None:
+        def measure(row: str, work: Callable[[], object], count: int = self.files) -> None:
+            three = self.system if isinstance(self.system, RemoteThreeMasters) else None
+            before = three.etcd_requests() if three else 0
+            self.recorder.timed(row, "files/s", work, count)
+            if three:
+                requests = three.etcd_requests() - before
+                self.recorder.add(f"etcd per file: {row}", "requests", requests / count)
+            settle(self.system)
+
+        one, many, more = self.system.mount_point / "one", self.system.mount_point / "many", 4 * self.files
+        measure("create 4 KiB, 1 process", lambda: create_files(one, self.files, 4096, 1))
+        measure("create 4 KiB, 16 processes", lambda: create_files(many, more, 4096, 16), more)
+        paths = list(one.glob("*/*/*"))
+        measure("rename", lambda: [path.rename(f"{path}r") for path in paths])
+        measure("rm -rf", lambda: run("rm", "-rf", one))
+
+    def commands(self) -> None:
+        """Cairn's own commands; for the other systems, coreutils on the mount."""
+        prefix: tuple[object, ...] = ()
+        target = str(self.system.mount_point / "copy")
+        if isinstance(cairn := self.system, RemoteCairn):
+            prefix, target = (*cairn.on_client, cairn.binary, *cairn.identity), f"cairn://{cairn.master}/copy"
+        with self.link.delayed(ROUND_TRIP_S):
+            self.recorder.timed("cp -r (Cairn: its command), 1 ms", "s",
+                                lambda: run(*prefix, "cp", "-r", self.inputs.tree, target), writes=True)
+            self.recorder.timed("rm -r (Cairn: its command), 1 ms", "s",
+                                lambda: run(*prefix, "rm", "-r", target))
+
+    def shared(self) -> None:
+        if not isinstance(cairn := self.system, RemoteCairn):
+            return
+        points, part = [cairn.work / f"mount{number}" for number in range(4)], self.mib * streams.MIB // 4
+        mounts = [cairn.mount_at(point) for point in points]
+
+        def write(number: int, name: str) -> None:
+            run("dd", "if=/dev/zero", f"of={points[number] / name}", "bs=128K", f"count={part >> 17}",
+                f"seek={number * part >> 17}", "conv=notrunc,fsync")
+
+        for label, names in (("four files", "abcd"), ("parts of one file", "eeee")):
+            with concurrent.futures.ThreadPoolExecutor(4) as pool:
+                self.recorder.timed(f"four mounts write {label}", "MB/s",
+                                    lambda: list(pool.map(write, range(4), names)), 4 * part / 1e6, True)
+        run("umount", *points)
+        for mount in mounts:
+            mount.wait(60)
+
     def names(self) -> None:
         """Cairn runs as on a kernel before 6.16; the other systems keep their defaults."""
         run("tar", "-xf", self.inputs.tar, "-C", self.system.mount_point)
@@ -172,5 +222,5 @@ class LinkWorkloads:
         return max(waits[half:])
 
 
-GROUPS = {group.__name__: group for group in (LinkWorkloads.stream, LinkWorkloads.direct, LinkWorkloads.small,
-                                              LinkWorkloads.names, LinkWorkloads.relay, LinkWorkloads.image)}
+GROUPS = {name: getattr(LinkWorkloads, name)
+          for name in "stream direct small changes commands shared names relay image".split()}

@@ -8,12 +8,12 @@ from typing import Any
 
 from systems import ADDRESS, REPOSITORY, Cairn, System, run, wait_for
 
-MASTER = f"{ADDRESS}:9400"
 PORTS = {"cs1": 9411, "cs2": 9412, "cs3": 9413}
 
 
 class RemoteCairn(Cairn):
     secure = True
+    master = f"{ADDRESS}:9400"
 
     def __init__(self, work: pathlib.Path, name: str = "cairn",
                  programs: pathlib.Path = REPOSITORY / "build/release/bin") -> None:
@@ -26,8 +26,7 @@ class RemoteCairn(Cairn):
     def start(self) -> None:
         # Another build (--against) may be older than security.
         self.secure = self.secure and "--secure" in run(self.programs / "cairn-master", "--help")
-        self.start_part("master")
-        wait_for("the master listens", (self.work / "master.address").exists)
+        self.start_masters()
         for part in PORTS:
             self.start_part(part)
         wait_for("all chunkservers have registered", lambda: len(self.ask("status")["servers"]) == len(PORTS))
@@ -37,39 +36,54 @@ class RemoteCairn(Cairn):
                          "3 replicas, write quorum 2, `--no-local-reads`, otherwise defaults")
         self.mount()
 
+    def start_masters(self) -> None:
+        self.start_part("master")
+        wait_for("the master listens", (self.work / "master.address").exists)
+
     def join(self) -> None:
         directory = self.work / "identity"
         self.identity = ["--identity", str(directory)]
         if not directory.exists():
-            create = [str(self.binary), "token", "create", "--role", "host", "--master", MASTER]
-            token = subprocess.run(create, check=True, capture_output=True, text=True).stdout
-            run(*self.on_client, self.binary, "join", "-", *self.identity, input=token)
+            self.join_as("host", directory)
+
+    def join_as(self, role: str, directory: pathlib.Path) -> None:
+        create = [str(self.binary), "token", "create", "--role", role, "--master", self.master]
+        token = subprocess.run(create, check=True, capture_output=True, text=True).stdout
+        run(*self.on_client, self.binary, "join", "-", "--identity", directory, input=token)
 
     def start_part(self, part: str) -> None:
-        program, flags = "cairn-master", ["--listen", MASTER] + (["--secure"] if self.secure else [])
+        program, flags = "cairn-master", ["--listen", self.master] + (["--secure"] if self.secure else [])
         if part in PORTS:
             program = "cairn-chunkserver"
-            flags = ["--listen", f"{ADDRESS}:{PORTS[part]}", "--master", MASTER, "--no-local-reads"]
+            flags = ["--listen", f"{ADDRESS}:{PORTS[part]}", "--master", self.master, "--no-local-reads"]
+        self.spawn_part(part, program, flags)
+
+    def spawn_part(self, part: str, program: str, flags: list[str]) -> None:
         self.spawn(self.programs / program, *flags, "--data", self.work / part,
                    "--address-file", self.work / f"{part}.address", log=f"{part}.log")
         self.parts[part] = self.daemons[-1]
 
     def ask(self, *command: str) -> Any:
-        return json.loads(run(self.binary, *command, "--master", MASTER, "--json"))
+        return json.loads(run(self.binary, *command, "--master", self.master, "--json"))
 
     def mount(self) -> None:
+        self.parts["mount"] = self.mount_at(self.mount_point)
+
+    def mount_at(self, point: pathlib.Path) -> subprocess.Popen[bytes]:
         identity = f",identity={self.identity[-1]}" if self.identity else ""
-        self.spawn(*self.on_client, self.programs / "cairn-mount", MASTER, self.mount_point, "--foreground",
+        point.mkdir(exist_ok=True)
+        self.spawn(*self.on_client, self.programs / "cairn-mount", self.master, point, "--foreground",
                    "-o", self.mount_options + identity, log="mount.log")
-        self.parts["mount"] = self.daemons[-1]
-        wait_for("Cairn is mounted", self.mount_point.is_mount)
+        wait_for("Cairn is mounted", point.is_mount)
+        process: subprocess.Popen[bytes] = self.daemons[-1]
+        return process
 
     def unmount(self) -> None:
         System.unmount(self)
         self.parts["mount"].wait(60)
 
     def verify(self) -> None:
-        run(self.binary, "fsck", "--master", MASTER)
+        run(self.binary, "fsck", "--master", self.master)
 
     def stop(self) -> None:
         System.stop(self)

@@ -3,7 +3,7 @@
 import json
 import statistics
 
-LESS_IS_BETTER = ("s", "ms", "µs", "MiB", "bytes/byte")
+LESS_IS_BETTER = ("s", "ms", "µs", "MiB", "bytes/byte", "requests")
 PEERS = ("moosefs", "glusterfs", "cephfs")
 
 
@@ -82,8 +82,8 @@ def markdown(rows, systems, facts, mode):
         block("Security", "The medians of cairn, with TLS, against plaintext; more than 1 is better.", ["workload", "against cairn-open", "against MooseFS"],
               [[workload, *(ratio("cairn", other, *row) for other in ("cairn-open", "moosefs"))] for workload, row in table.items()])
     if "cairn3" in names:
-        block("Three masters", "The medians of cairn3 against the others; more than 1 is better.", ["workload", "against one master", "against CephFS"],
-              [[workload, *(ratio("cairn3", other, *row) for other in ("cairn", "cephfs"))] for workload, row in table.items()])
+        block("Three masters", "The medians of cairn3 against the others; more than 1 is better.", ["workload", "against one master", "against CephFS", "against MooseFS"],
+              [[workload, *(ratio("cairn3", other, *row) for other in ("cairn", "cephfs", "moosefs"))] for workload, row in table.items()])
     cpu = [[workload, *cells(by_system, cpu_cell)] for workload, (_, by_system) in table.items()]
     block("CPU seconds", "Of program, client and servers together, while the workload ran at the sizes above.", ["workload", *names],
           [row for row in cpu if set(row[1:]) != {"–"}])
@@ -94,7 +94,7 @@ def chart(rows, systems):
     """One group of bars a workload, each relative to the best of its row."""
     colours = {"local": "#9aa5b1", "mergerfs": "#c3cad2", "moosefs": "#d9a441", "glusterfs": "#7a9e5f", "cephfs": "#b5654a", "skeleton": "#9dbfe3", "other": "#9aa5b1", "cairn": "#2b6cb0", "cairn-open": "#38a3a5", "cairn3": "#6b46c1"}
     table = {workload: content for workload, content in collect(rows).items()
-             if not workload.startswith(("resident", "round trip", "longest", "mount's CPU"))}
+             if not workload.startswith(("resident", "round trip", "longest", "mount's CPU", "etcd"))}
     names = [system for system in systems if any(row["system"] == system for row in rows)]
     bar, gap, left, width = 9, 12, 260, 420
     height = 50 + len(table) * (len(names) * bar + gap)

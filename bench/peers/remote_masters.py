@@ -1,0 +1,66 @@
+"""RemoteCairn with three masters and three etcd members, all over TLS."""
+# mypy: allow-untyped-calls
+
+import pathlib
+import urllib.request
+
+from remote_cairn import RemoteCairn
+from systems import ADDRESS, REPOSITORY, run, wait_for
+
+MASTERS = ("master", "master2", "master3")
+ETCD_PORTS = (2301, 2302, 2303)
+
+
+class RemoteThreeMasters(RemoteCairn):
+    master = ",".join(f"{ADDRESS}:{9400 + number}" for number in range(3))
+
+    def __init__(self, work: pathlib.Path, programs: pathlib.Path = REPOSITORY / "build/release/bin") -> None:
+        super().__init__(work, "cairn3", programs)
+        self.etcd_ports = list(ETCD_PORTS)  # as the masters dial them
+        self.master_flags: list[str] = []
+
+    def start(self) -> None:
+        super().start()
+        self.settings += "; three masters and three etcd members share the cores and the disk with the rest"
+
+    def start_masters(self) -> None:
+        certificate, key = self.work / "etcd.pem", self.work / "etcd.key"
+        run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
+            "-subj", "/CN=etcd", "-addext", "subjectAltName=IP:127.0.0.1",
+            "-out", certificate, "-keyout", key)
+        self.start_etcd([f"cert-file={certificate}", f"key-file={key}", f"trusted-ca-file={certificate}"])
+        for number, name in enumerate(MASTERS):
+            self.spawn_part(name, "cairn-master", [
+                f"--name={name}", f"--listen={ADDRESS}:{9400 + number}", "--secure",
+                f"--metrics-address=127.0.0.1:{9490 + number}",
+                f"--cluster-key-file={self.work}/master/cluster-key",
+                "--etcd=" + ",".join(f"127.0.0.1:{port}" for port in self.etcd_ports),
+                f"--etcd-cacert={certificate}", f"--etcd-cert={certificate}", f"--etcd-key={key}",
+                *self.master_flags])
+            wait_for(f"{name} listens", (self.work / f"{name}.address").exists)
+            wait_for("there is a cluster key", (self.work / "master/cluster-key").exists)
+        wait_for("two standbys follow", lambda: self.roles().count("standby") == 2)
+
+    def start_etcd(self, tls: list[str]) -> None:
+        peers = {port: f"https://127.0.0.1:{port + 10}" for port in ETCD_PORTS}
+        for port, peer in peers.items():
+            own = f"https://127.0.0.1:{port}"
+            self.spawn("etcd", f"--name={port}", f"--data-dir={self.work}/etcd{port}",
+                       f"--listen-client-urls={own}", f"--advertise-client-urls={own}",
+                       f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}",
+                       "--initial-cluster=" + ",".join(f"{name}={url}" for name, url in peers.items()),
+                       "--heartbeat-interval=50", "--election-timeout=500", "--pre-vote=true",
+                       "--snapshot-count=5000", "--enable-grpc-gateway=false",
+                       *(side + flag for side in ("--", "--peer-") for flag in tls), log=f"etcd{port}.log")
+
+    def roles(self) -> list[str]:
+        return [master["role"] for master in self.ask("master", "list")["masters"]]
+
+    def metrics(self, name: str) -> dict[str, float]:
+        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with direct.open(f"http://127.0.0.1:{9490 + MASTERS.index(name)}/metrics") as page:
+            lines = [line.rsplit(" ", 1) for line in page.read().decode().splitlines() if line[:1].isalpha()]
+        return {series: float(value) for series, value in lines}
+
+    def etcd_requests(self) -> float:
+        return sum(self.metrics(name).get("cairn_master_etcd_requests_total", 0) for name in MASTERS)
