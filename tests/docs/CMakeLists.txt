@@ -1,1 +1,2 @@
 add_test(NAME docs_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/docs_test.py)
+cairn_pytest(docs_tutorial_test test_tutorial.py TIMEOUT 300 LABELS cluster fuse)
