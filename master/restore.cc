@@ -138,6 +138,13 @@ Status MoveIdsAhead(MetaStore* store) {
     entry.record.clear_may_lapse();
     entry.record.clear_lapsed_wall_ns();
     txn.Put(Family::kSessions, keys::Session(entry.session), entry.record.SerializeAsString());
+    // A writer has gone on since. Given its open chunks again, it would reuse stamps for other bytes.
+    for (const WriteLease& held : WriteLeasesOfSession(txn, entry.session)) {
+      proto::LogCommand end;
+      end.mutable_end_write_lease()->set_inode(held.inode.value());
+      end.mutable_end_write_lease()->set_lease(held.lease.value());
+      if (!held.vanished) StateMachine().Apply(end, index, &txn);
+    }
     // Their greeting names the files that are still open. Any other would keep its space until the unmount.
     proto::LogCommand close;
     close.set_session(entry.session.value());

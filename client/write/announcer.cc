@@ -12,8 +12,6 @@ namespace {
 constexpr uint32_t kAnnounceAhead = 4;
 constexpr size_t kAnnounceBatch = 64;
 constexpr uint32_t kAnnounceWorkers = 4;
-// Seconds of attempts, by when a write-back that carries the seal has arrived.
-constexpr int kOutdatedAnswers = 40;
 
 }  // namespace
 
@@ -136,11 +134,9 @@ void Announcer::OnAnnounced(uint64_t shrinks, ChunkRange range, Result<std::vect
                         !chunk.writable_under(lease_.epoch());
     if (chunk.writable_under(lease_.epoch())) {
       chunk.master_status = Status::Ok();
-      chunk.outdated_answers = 0;
     } else if (chunk.left_sealed) {
       if (chunk.log.not_submitted() != 0) Announce(index);
     } else {
-      if (places.ok() && chunk.place.sealed.epoch && !RemindOfSeal(chunk)) return;
       // Soon, if only the news of a seal has not got there yet.
       chunk.retry_at_ns =
           monitor_.Now() +
@@ -152,22 +148,6 @@ void Announcer::OnAnnounced(uint64_t shrinks, ChunkRange range, Result<std::vect
     // Without a place the next tick tries again.
     if (chunk.writable_under(lease_.epoch())) events_.OnOpened(chunk);
   }
-}
-
-// A master that was restored from a backup may not know of a seal that it once recorded.
-bool Announcer::RemindOfSeal(ChunkState& chunk) {
-  const ChunkPlace& place = chunk.place;
-  if (++chunk.outdated_answers == kOutdatedAnswers) {
-    commits_.Restore({.seals = {{.chunk = place.chunk,
-                                 .stamp = place.sealed,
-                                 .length = place.length,
-                                 .carriers = place.carriers,
-                                 .allocated_bytes = place.allocated_bytes}}});
-  }
-  if (chunk.outdated_answers < 2 * kOutdatedAnswers) return true;
-  lease_.Lose({StatusCode::kLeaseLost,
-               "the master's record of chunk " + ToString(place.chunk) + " is older than the chunk"});
-  return false;
 }
 
 }  // namespace cairn::client

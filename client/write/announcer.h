@@ -37,8 +37,6 @@ class Announcer {
 
  private:
   void Enqueue(ChunkRange range) CAIRN_REQUIRES(FileRole::kLock);
-  // False if that did not help, and the lease was given up.
-  bool RemindOfSeal(ChunkState& chunk) CAIRN_REQUIRES(FileRole::kLock);
   void StartWorker() CAIRN_REQUIRES(FileRole::kLock);
   void Work(uint64_t attachment) CAIRN_EXCLUDES(FileRole::kLock);
   std::vector<ChunkRange> TakeBatch() CAIRN_REQUIRES(FileRole::kLock);

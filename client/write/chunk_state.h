@@ -53,7 +53,6 @@ struct ChunkState {
   // Calls to the master under way, and when to try again after a failure.
   bool announcing = false;
   bool announce_queued = false;  // behind other announcements of the file
-  int outdated_answers = 0;      // announcements in a row that were answered with an epoch that has ended
   bool left_sealed = false;      // by an announcement ahead: it is frozen, and only a write opens it
   bool reconfiguring = false;
   int64_t retry_at_ns = 0;

@@ -266,7 +266,9 @@ Status DiskSyncer::CheckTimeout(Sync& sync) {
   // Disks that answer with errors are no outage that a long timeout is meant to bridge.
   const bool refused =
       round.unanswered.empty() && !round.failures.empty() &&
-      std::ranges::all_of(round.failures, [](const auto& failure) {
+      std::ranges::all_of(round.failures, [&](const auto& failure) {
+        // No server has it, as after the restore of an older backup.
+        if (failure.second.code() == StatusCode::kUnknownChunk) return round.durable.empty();
         return failure.second.code() == StatusCode::kIoError || failure.second.code() == StatusCode::kNoSpace;
       });
   const int64_t latest_ns = sync.progress_ns + SyncWatch::kTimeoutsPerSync * PatienceNanos(options_);

@@ -72,6 +72,21 @@ TEST_F(RestoreTest, ABackupComesBackWithIdsFarAheadOfEverythingHandedOut) {
   EXPECT_GT(core.ids().NextChunk().value(), before.chunks_below() + (1ull << 39));
 }
 
+TEST_F(RestoreTest, AWriterDoesNotGetTheOpenChunksOfTheBackupAgain) {
+  Harness harness;
+  for (uint32_t i = 1; i <= 3; ++i) harness.StartServer(i);
+  const auto writer = harness.NewClient();
+  writer->Hello();
+  const proto::Lease lease = writer->Create(kRootInode.value(), "f").leases(0);
+  ASSERT_TRUE(MoveIdsAhead(&harness.core().store()).ok());
+  harness.RestartMaster();
+  proto::LeaseClaim claim;
+  claim.set_inode(lease.inode());
+  claim.set_mode(lease.mode());
+  claim.set_number(lease.number());
+  EXPECT_EQ(harness.NewClient()->Hello(writer->session, {claim}).rejected_claims_size(), 1);
+}
+
 TEST_F(RestoreTest, WhatIsRestoredAgainBeginsAboveTheFirstOne) {
   const std::string backup = Backup();
   proto::IdLimits limits[2];

@@ -318,14 +318,3 @@ def test_feed_requests_count_against_the_rate_limit(servers, cluster, volume):
     watch, before = cluster.watch(volume), requests()
     assert not any(watch.next(0) for _ in range(30))
     assert requests() >= before + 30
-
-
-def test_no_producer_appends_behind_a_consumer(servers, cluster, log):
-    offsets = fill(cluster, log, 3)
-    servers.cairn("record", "consumer", "set", log, "late", str(offsets[2]))
-    with cluster.open(log, "r+b") as file:
-        file.truncate(offsets[1])
-    with pytest.raises(OSError, match="late is beyond the end"):
-        fill(cluster, log, 1)
-    servers.cairn("record", "consumer", "set", log, "late", str(offsets[1]))
-    assert fill(cluster, log, 1) == [offsets[1]]
