@@ -215,6 +215,9 @@ std::string StatusText(const proto::StatusResponse& status) {
   if (!status.security().empty()) text += SecurityModeLine(status.security());
   const uint64_t silent = status.courtesy_sessions();
   text += fmt::format("Sessions: {}{}\n", status.sessions(), silent == 0 ? "" : fmt::format(", and {} silent (courtesy)", silent));
+  if (status.read_leases() > status.read_lease_budget() / 5 * 4)
+    text += fmt::format("Read leases: {} of {}; raise the masters' lease-budget to let clients cache more\n", status.read_leases(),
+                        status.read_lease_budget());
   if (status.grace_left_ms() != 0) {
     text += fmt::format("Restart:  new leases are granted in {} ms at the latest\n", status.grace_left_ms());
   }

@@ -6,11 +6,26 @@
 #include <unistd.h>
 
 #include <cstring>
+#include <fstream>
 #include <nlohmann/json.hpp>
 
 #include "fuse/mountpoint.h"
 
 namespace cairn::cli {
+
+namespace {
+
+// A killed mount's other threads can wait in the kernel for a request that nobody will answer.
+bool MainThreadHasEnded(int connection) {
+  ucred peer{};
+  socklen_t size = sizeof peer;
+  std::string line;
+  return getsockopt(connection, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 &&
+         std::getline(std::ifstream("/proc/" + std::to_string(peer.pid) + "/stat"), line) &&
+         line.find("(cairn-mount) Z ") != std::string::npos;
+}
+
+}  // namespace
 
 Result<std::string> AskMount(const std::string& device) {
   const int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
@@ -31,7 +46,11 @@ Result<std::string> AskMount(const std::string& device) {
   while (true) {
     pollfd ready{.fd = fd, .events = POLLIN, .revents = 0};
     if (poll(&ready, 1, kMountAnswerMs) <= 0) {
+      const bool killed = MainThreadHasEnded(fd);
       close(fd);
+      if (killed)
+        return Status(StatusCode::kCancelled,
+                      "its process was killed and is stuck in the kernel (`cairn umount` frees it)");
       return Status(StatusCode::kTimeout, "its process does not answer (stopped?)");
     }
     const ssize_t got = read(fd, piece, sizeof piece);

@@ -22,7 +22,7 @@ using client::SetAttributes;
 
 using Change = std::function<Result<SetAttributes>(const Attributes&)>;
 
-// Applies a change to a path and, with recursive, to everything below it. Symlinks below are left alone.
+// Applies a change to a path and, with recursive, to everything below it. Symlinks below are not followed, and have no mode.
 class TreeChanger final : public TreeVisitor {
  public:
   TreeChanger(Context& context, const char* command, bool recursive, const ClusterPath& where, const Change& change)
@@ -32,7 +32,7 @@ class TreeChanger final : public TreeVisitor {
 
  private:
   Result<bool> Enter(const Visited& at) override {
-    if (at.depth > 0 && at.attr.type == FileType::kSymlink) return false;
+    if (at.depth > 0 && at.attr.type == FileType::kSymlink && command_ == std::string_view("chmod")) return false;
     const auto apply = [this, path = at.path, inode = at.attr.inode, set = change_(at.attr)] {
       return set.ok() ? where_.client->SetAttr(where_.caller, inode, *set).status().WithContext(path) : set.status();
     };

@@ -137,7 +137,10 @@ class Finder final : TreeVisitor, FindCandidate {
   }
 
   bool Delete() {
-    if (!expression_.deletes_last || current_.at->depth == 0 || type() == client::FileType::kDirectory)
+    // Removing one of several names changes what -links and -ctime see under the others.
+    const bool linked = expression_.may_stat && (Stat() == nullptr || Stat()->nlink > 1);
+    if (!expression_.deletes_last || linked || current_.at->depth == 0 ||
+        type() == client::FileType::kDirectory)
       return Report(path(), RemoveEntry(*where_, *current_.at));
     const auto unlink = [where = where_, parent = current_.at->parent, name = name()] {
       return where->client->Unlink(where->caller, parent, name);

@@ -110,6 +110,22 @@ bool LocalCluster::ServesConsole() const {
          });
 }
 
+Status LocalCluster::CheckNewFlags(PartKind kind) {
+  for (const LocalPart* part : Select(kind, "")) {
+    if (Running(*part) == 0) continue;
+    CAIRN_ASSIGN_OR_RETURN(std::vector<std::string> line, CommandLine(*part, {}));
+    line.emplace_back("--check-config");
+    const std::string output = layout_.ErrorFile(part->name) + ".check";
+    const bool accepted = RunForOutput(line, output).ok();
+    const std::string complaint = TailOf(output, 3);
+    unlink(output.c_str());
+    if (!accepted) return {StatusCode::kInvalidArgument, "the new flags are refused: " + complaint.substr(0, complaint.find('\n'))};
+    *context_.err << "A running " << BinaryName(kind) << " gets the new flags at its next start.\n";
+    break;
+  }
+  return Status::Ok();
+}
+
 Status LocalCluster::ChooseEtcdAddresses() {
   for (LocalPart* member : Select(PartKind::kEtcd, "")) {
     if (member->address.empty()) CAIRN_RETURN_IF_ERROR(ChooseAddress(member->name, member->address));

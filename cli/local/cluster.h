@@ -30,6 +30,8 @@ class LocalCluster {
   LocalLayout& layout() { return layout_; }
   // One `cairn up` or `down` at a time per directory: kBusy if another one runs.
   Status Lock();
+  // If a daemon of this kind runs, has it check the flags that it will get, and says when they apply.
+  Status CheckNewFlags(PartKind kind);
 
   // The parts of a kind, or that of them which is named `only`.
   std::vector<LocalPart*> Select(PartKind kind, const std::string& only);

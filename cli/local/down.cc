@@ -1,12 +1,15 @@
+#include <sys/mount.h>
 #include <fmt/format.h>
 #include <fnmatch.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <filesystem>
+#include <fstream>
 #include <optional>
 
 #include "cli/core/config.h"
+#include "cli/core/mount_query.h"
 #include "cli/local/cluster.h"
 #include "cli/local/mount_exit.h"
 #include "cli/local/up.h"
@@ -133,9 +136,15 @@ Status RunUmount(Context& context, const std::string& mountpoint, bool lazy) {
   if (unmounted.code() != StatusCode::kBusy) return unmounted;
   CAIRN_ASSIGN_OR_RETURN(const auto state, fuse::ProbeMount(path, 5'000));
   if (state == fuse::MountState::kAlive) return unmounted;
+  const std::string abort = "/sys/fs/fuse/connections/" + mounted->device.substr(mounted->device.find(':') + 1) + "/abort";
+  if (AskMount(mounted->device).code() == StatusCode::kCancelled) {
+    if (umount2(path.c_str(), UMOUNT_NOFOLLOW | MNT_FORCE | MNT_DETACH) == 0) return Status::Ok();
+    std::ofstream(abort) << 1;  // which its owner may
+  }
   // Its users wait for servers that do not answer, and cannot leave: it goes out of their way.
   CAIRN_RETURN_IF_ERROR(fuse::Unmount(path, {.lazy = true}));
   *context.err << EscapeLine(path) << ": it is in use and does not answer; detached, it ends when its last user is gone\n";
+  if (state == fuse::MountState::kHanging) *context.err << "To fail their calls now, write 1 to " << abort << "\n";
   return Status::Ok();
 }
 

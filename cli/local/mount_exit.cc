@@ -31,7 +31,7 @@ Result<nlohmann::json> MountStatusField(const std::string& device, const char* k
 Result<net::Socket> WatchMountExit(const std::string& device) {
   const auto field = MountStatusField(device, "exit_socket");
   if (field.code() == StatusCode::kUnavailable) {
-    return Status(StatusCode::kUnavailable, "its process is not running in this network namespace");
+    return Status(StatusCode::kUnavailable, "its process has ended, or runs in another network namespace");
   }
   if (!field.ok()) return field.status();
   Uuid name;

@@ -219,6 +219,9 @@ Status RunUp(Context& context, const UpOptions& options) {
   // Later, a missing key is a loss that a new one would only hide.
   if (!plan.layout.initialized) CAIRN_RETURN_IF_ERROR(LoadOrMakeAdminToken(plan.layout.DataDirectory("cluster-key")).status());
   cluster.layout() = std::move(plan.layout);
+  if (before.ok() && before->master_flags != cluster.layout().master_flags) CAIRN_RETURN_IF_ERROR(cluster.CheckNewFlags(PartKind::kMaster));
+  if (before.ok() && before->chunkserver_flags != cluster.layout().chunkserver_flags)
+    CAIRN_RETURN_IF_ERROR(cluster.CheckNewFlags(PartKind::kChunkserver));
   CAIRN_RETURN_IF_ERROR(cluster.layout().Save());
 
   if (const Status started = StartParts(context, cluster, options, plan.masters); !started.ok()) {

@@ -50,6 +50,14 @@ def test_a_standby_that_misses_a_member_is_named(site):
         site.wait_finding(f"on {standby}", "h3.test:2379 cannot be reached")
 
 
+def test_a_voter_that_never_started_is_named(site):
+    with site.writer_then_failover():
+        added = site.etcdctl("member", "add", "ghost", "--peer-urls=http://10.9.0.1:2390")
+        site.wait_finding("4 voting members")
+        assert "the loss of an etcd member stops service" in site.cairn("doctor").stdout
+    site.etcdctl("member", "remove", re.search(r"Member +(\w+) added", added)[1])
+
+
 def test_a_broken_link_between_followers_is_named(site):
     site.heal()
     members = site.status()["master_group"]["etcd"]["members"]
@@ -57,11 +65,3 @@ def test_a_broken_link_between_followers_is_named(site):
     site.drop(f"meta skgid 10{one} ip daddr 10.9.0.{other} tcp dport 2380")
     site.drop(f"meta skgid 10{other} ip daddr 10.9.0.{one} tcp dport 2380")
     site.wait_finding("a link is broken", f"h{one}.test:2379 and h{other}.test:2379")
-
-
-def test_a_voter_that_never_started_is_named(site):
-    with site.writer_then_failover():
-        added = site.etcdctl("member", "add", "ghost", "--peer-urls=http://10.9.0.1:2390")
-        site.wait_finding("4 voting members")
-        assert "the loss of an etcd member stops service" in site.cairn("doctor").stdout
-    site.etcdctl("member", "remove", re.search(r"Member +(\w+) added", added)[1])

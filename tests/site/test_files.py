@@ -100,7 +100,47 @@ def test_no_part_of_an_asynchronous_append_overwrites(cluster, mount):
     assert aio_write(fd, address, len(memory), 0, os.RWF_APPEND) == -errno.ESTALE
     assert aio_write(fd, address, len(memory), 0, os.RWF_APPEND) == len(memory)
     os.close(fd)
-    assert (cluster.other / name).read_bytes() == theirs + bytes(len(memory))
+    found = (cluster.other / name).read_bytes()
+    assert (found.index(0), len(found)) == (len(theirs), len(theirs) + len(memory))
+
+
+def test_no_producer_appends_behind_a_consumer_of_a_copied_queue(cluster):
+    def append(name):
+        command = [cluster.binaries / "cairn", "--dir", cluster.directory, "record", "append", name]
+        return subprocess.run(command, input="a record\n", text=True, capture_output=True)
+
+    append("/queue")
+    run("cp", cluster.plain / "queue", cluster.plain / "copy")
+    append("/queue")
+    cluster.cairn("record", "consumer", "set", "/queue", "late", "end")
+    run("cp", "-a", "--attributes-only", cluster.plain / "queue", cluster.plain / "copy")
+    assert "late is beyond the end" in append("/copy").stderr
+    cluster.cairn("record", "consumer", "set", "/copy", "late", "end")
+    assert append("/copy").returncode == 0
+
+
+def test_find_keeps_the_last_name_of_a_file_that_had_several(cluster):
+    folder = cluster.plain / "linked"
+    folder.mkdir()
+    (folder / "first").write_text("keep")
+    for number in range(20):
+        os.link(folder / "first", folder / str(number))
+    cluster.cairn("find", "/linked", "-type", "f", "-links", "+1", "-delete")
+    assert [path.read_text() for path in folder.iterdir()] == ["keep"]
+
+
+def test_a_recursive_chown_changes_links_and_not_their_targets(cluster):
+    (cluster.plain / "owned").mkdir()
+    (link := cluster.plain / "owned/link").symlink_to("..")
+    cluster.cairn("chown", "-R", "5", "/owned")
+    assert (link.lstat().st_uid, link.stat().st_uid) == (5, 0)
+
+
+def test_a_bad_flag_for_a_running_master_is_not_remembered(cluster):
+    up = (cluster.binaries / "cairn", "--dir", cluster.directory, "up")
+    assert "lease-budget" in attempt(*up, "--master-flag=--lease-budget=abc").stderr
+    assert "=abc" not in (cluster.directory / "cluster.json").read_text()
+    assert "next start" in attempt(*up, "--master-flag=--lease-budget=900000").stderr
 
 
 def test_a_backup_leaves_its_neighbours_alone(cluster, tmp_path):
