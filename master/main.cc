@@ -57,7 +57,7 @@ struct Flags {
   std::string ca_key_file;
   std::string admin_token_file;
   std::string metadata_sync = "periodic";
-  uint64_t cache_bytes = 0;
+  uint64_t cache_bytes = cairn::master::DefaultCacheBytes();
   uint64_t min_free_bytes = 256 << 20;
   cairn::DaemonOptions daemon;
   cairn::master::MasterServerOptions server;
@@ -145,7 +145,8 @@ void AddFlags(CLI::App* app, cairn::DaemonFlags& parser, Flags* flags) {
       ->capture_default_str();
   core.comparison_threads = std::clamp(std::thread::hardware_concurrency() / 4, 1u, 8u);
   app->add_flag("--root-squash", core.root_squash, "Treat uid 0 of clients as nobody (65534)");
-  parser.AddQuantity("--cache-mib", flags->cache_bytes, cairn::kMibFlag, "Cache of the metadata store; 0: a sixteenth of the memory, from 64 MiB to 16 GiB");
+  parser.AddQuantity("--cache-mib", flags->cache_bytes, cairn::kMibFlag, "Cache of the metadata store (default: a sixteenth of the memory, from 64 MiB to 16 GiB)")
+      ->default_str("");
   parser.AddQuantity("--min-free-mib", flags->min_free_bytes, cairn::kMibFlag,
                      "Free space of the data directory below which changes are refused");
   app->add_option("--restore", flags->restore, "Put this backup into the (empty) data directory, then exit");
@@ -333,7 +334,7 @@ Status Validate(Flags& flags) {
 int Serve(Flags& flags, const std::string& store_directory, cairn::Daemon& daemon) {
   cairn::master::RocksdbStoreOptions store_options;
   store_options.directory = store_directory;
-  store_options.cache_bytes = flags.cache_bytes != 0 ? flags.cache_bytes : cairn::master::DefaultCacheBytes();
+  store_options.cache_bytes = flags.cache_bytes;
   auto store = cairn::master::OpenRocksdbStore(store_options);
   if (!store.ok()) return Fail(flags, store.status());
   auto& group = flags.server.group;

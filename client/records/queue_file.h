@@ -22,7 +22,7 @@ class QueueFile {
 
   InodeId inode() const { return storage_->inode(); }
   Result<QueueState> Describe();
-  // A copy of a file in use, or a truncation, can leave one beyond the end, where it would miss what is
+  // A copy of a file in use can leave one beyond the end, where it would miss what is
   // appended.
   Status CheckConsumersAreWithin();
   Result<std::optional<uint64_t>> OffsetOf(const std::string& consumer);

@@ -278,6 +278,9 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
   if (response->grace_left_ms() > 0) {
     response->add_reasons(group.has_etcd() ? "the leader changed: writes wait for the clients to reconnect"
                                            : "the master restarted: writes wait for its earlier clients to reconnect");
+    const auto& sessions = deps_.sessions.all();
+    if (const auto missing = std::ranges::find_if(sessions, [](const auto& each) { return each.second.missing; }); missing != sessions.end())
+      response->add_notes("session " + ToString(missing->first) + " has not reconnected yet; see `cairn session list`");
   }
   if (const std::string jump = deps_.health.ClockWarning(); !jump.empty()) {
     response->set_clock_jumped(true);

@@ -117,7 +117,7 @@ void RepairManager::StartScan() { scanner_.Scan(ServerId{}); }
 
 uint32_t RepairManager::MaxRepairs() const {
   constexpr size_t kLeast = 16;
-  return static_cast<uint32_t>(deps_.options.max_repairs != 0 ? deps_.options.max_repairs : std::max(kLeast, deps_.servers.all().size()));
+  return static_cast<uint32_t>(std::min<size_t>(deps_.options.max_repairs.value_or(std::max(kLeast, deps_.servers.all().size())), 1 << 20));
 }
 
 void RepairManager::Tick() {

@@ -322,7 +322,7 @@ Progress MutationOp::Try() {
   if (NeedsRecalls()) {
     std::vector<InodeId> touched = TouchedInodes(preview.effects);
     std::erase(touched, InodeId());
-    if (touched.empty()) touched.push_back(kRootInode);
+    if (touched.empty()) touched.emplace_back(request_.create().parent());  // of a staged file; otherwise none, which waits
     if (std::ranges::any_of(touched, [this](InodeId inode) { return WaitsForGrace(inode); })) return Progress::kWaiting;
     TakePrepared(preview.effects);
     Status failure;

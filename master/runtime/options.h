@@ -3,6 +3,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 
 #include "common/service_rules.h"
@@ -45,7 +46,7 @@ struct CoreOptions {
   size_t max_read_leases_per_session = 100'000;
   size_t lease_budget = 2'000'000;         // read leases of all sessions
   size_t max_repairs_per_server = 4;
-  size_t max_repairs = 0;                  // 0: as many as there are servers, and at least 16
+  std::optional<size_t> max_repairs;  // none: as many as there are servers, and at least 16
   size_t comparison_threads = 0;           // read the records for replica comparisons; 0: the core thread does
   size_t repair_queue_capacity = 100'000;
   size_t max_unknown_replicas = 100;       // of one server in an hour; more are erased only when an operator approves

@@ -64,8 +64,10 @@ class ElectedLeadership final : public Leadership {
   bool IsPeerSecret(const std::string& secret) const override {
     return !secret.empty() && SameSecret(secret, View().identity.peer_secret());
   }
-  void NoteProbe() override {
+  void NoteProbe(const security::Principal& asker) override {
     MutexLock lock(mu_);
+    if (asker.anonymous() || asker.role == security::Role::kChunkserver)
+      servers_search_.Probed(context_.clock.NowNanos());
     if (search_.Probed(context_.clock.NowNanos()))
       alert_until_ns_ = context_.clock.NowNanos() + kNanosPerSecond;
   }
@@ -142,6 +144,7 @@ class ElectedLeadership final : public Leadership {
   BackupState backup_state_ CAIRN_GUARDED_BY(mu_);
   std::string seed_state_ CAIRN_GUARDED_BY(mu_);
   SearchWatch search_ CAIRN_GUARDED_BY(mu_);
+  SearchWatch servers_search_ CAIRN_GUARDED_BY(mu_);  // a burst of new clients looks like a search too
   int64_t alert_until_ns_ CAIRN_GUARDED_BY(mu_) = 0;  // peers look for the leader
 };
 
@@ -483,7 +486,7 @@ std::string ElectedLeadership::Details() const {
   details.set_cluster_key_id(context_.authority->key_id());
   const bool standby = View().role == MasterRole::kStandby;
   MutexLock lock(mu_);
-  details.set_detail(standby && search_.Searching(context_.clock.NowNanos())
+  details.set_detail(standby && servers_search_.Searching(context_.clock.NowNanos())
                          ? kPeersSearchDetail
                          : EscapeInvalidUtf8(seed_state_));
   details.set_backup_interval_seconds(static_cast<uint64_t>(backup_state_.interval_seconds));

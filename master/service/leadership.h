@@ -32,7 +32,7 @@ class Leadership {
   virtual bool IsPeerSecret(const std::string& secret) const = 0;
 
   // A peer has sent a probe.
-  virtual void NoteProbe() {}
+  virtual void NoteProbe(const security::Principal& asker) {}
 
   // For the leader. They fill in all of the response but its status.
   virtual Status Handover(const proto::HandoverRequest& request, proto::HandoverResponse* response) = 0;

@@ -140,7 +140,7 @@ proto::MasterProbe Reception::ProbeFor(const security::Principal& asker) {
     probe.set_leads(full.leads());
     if (!full.leads()) probe.set_reason("this master does not lead");
   } else {
-    leadership_.NoteProbe();
+    leadership_.NoteProbe(asker);
   }
   probe.set_security(static_cast<proto::SecurityMode>(mode));
   if (mode != security::Mode::kOpen) probe.set_local_socket(local_issuer_.socket_name().ToString());

@@ -75,6 +75,10 @@ TEST_F(LargeClusterTest, AMissingClientHoldsUpOnlyChangesInItsVolumes) {
 
   EXPECT_EQ(a_->Wait(a_->SendLease(cached, proto::LEASE_READ)).leases_size(), 1);
   EXPECT_TRUE(ChangesAtOnce(unused));
+  proto::Request staged;
+  staged.mutable_create()->set_parent(unused);
+  staged.mutable_create()->set_staged(true);
+  EXPECT_EQ(CodeOf(a_->Call(staged)), StatusCode::kOk);
   EXPECT_TRUE(a_->HasReply(SendLock(*a_, free)));
   EXPECT_TRUE(a_->HasReply(a_->SendLease(free, proto::LEASE_WRITE)));
   EXPECT_FALSE(a_->HasReply(a_->SendLease(written, proto::LEASE_READ)));

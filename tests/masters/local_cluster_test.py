@@ -3,6 +3,7 @@
 
 import json
 import os
+import time
 
 from group import Group, attempt, main, require, run
 
@@ -83,6 +84,7 @@ def the_printed_steps_recover_a_lost_etcd(group: Group) -> None:
     group.require_refusal("etcd1 and etcd2 have lost their data", "up")
     group.wipe("etcd3")
     group.cairn("up", "--only", "etcd1")
+    time.sleep(2)  # a leader may answer for so long after its last write to etcd
     result = attempt(group.binaries / "cairn", "--dir", group.directory, "up")
     steps = [line for line in result.stderr.splitlines() if line.startswith("  ")]
     require("cannot join" in result.stderr and len(steps) == 3, str(result))
