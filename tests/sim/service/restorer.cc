@@ -27,7 +27,12 @@ void Restorer::Restore() {
 }
 
 void Restorer::AcceptLosses() {
-  if (!backup_) return;
+  World& site = cluster_.world;
+  // A server that will return may hold the last copy, and needs a moment to say so.
+  for (const auto& server : cluster_.servers) {
+    if (!server->destroyed() && !site.IsUp(server->node())) accept_from_ms_ = site.now() + 5'000;
+  }
+  if (!backup_ || site.now() < accept_from_ms_) return;
   cluster_.masters.Post([this](master::TestMaster& core) {
     for (const ChunkId chunk : master::AllChunks(*backup_->Latest(), {}, SIZE_MAX)) {
       const auto record = master::ChunkRecordOf(core.txn(), chunk);

@@ -23,6 +23,7 @@ class Restorer {
  private:
   Cluster& cluster_;
   std::unique_ptr<master::MetaStore> backup_;
+  int64_t accept_from_ms_ = 0;
 };
 
 }  // namespace cairn::sim::service
