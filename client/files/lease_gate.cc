@@ -127,6 +127,7 @@ Status LeaseGate::Acquire(const FilePtr& file, const LeaseNeed& need, const Call
     // given back.
     op->set_count(kind == LeaseKind::kRead ? kLayoutChunks : need.truncate_to_zero || need.offset ? 1 : 0);
     if (need.offset && file->chunk_bytes != 0) op->set_first(*need.offset / file->chunk_bytes);
+    if (need.truncated_earlier != nullptr && *need.truncated_earlier) return request;
     op->set_truncate_to_zero(need.truncate_to_zero);
     op->set_open_for_write(need.open_for_write);
     op->set_shrink_to(need.shrink_to);
@@ -140,6 +141,7 @@ Status LeaseGate::Acquire(const FilePtr& file, const LeaseNeed& need, const Call
   if (!entered) {
     return Status(StatusCode::kUnavailable, "the master granted no lease on inode " + ToString(file->inode));
   }
+  if (need.truncated_earlier != nullptr) *need.truncated_earlier |= reply->layout().truncated_earlier();
   NoteGrant(*file, need, held_before);
   return Status::Ok();
 }

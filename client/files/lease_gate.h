@@ -32,8 +32,9 @@ struct LeaseNeed {
   // Of what is read or written there: the kernel may have these pages locked until it is answered.
   uint64_t length = 0;
   bool truncate_to_zero = false;
-  bool open_for_write = false;  // the truncation is through a descriptor
-  uint64_t shrink_to = 0;       // as in LeaseOp, if the lease has to be requested
+  bool open_for_write = false;        // the truncation is through a descriptor
+  uint64_t shrink_to = 0;             // as in LeaseOp, if the lease has to be requested
+  bool* truncated_earlier = nullptr;  // set as in LayoutResult; the truncation is then not asked for again
 };
 
 class LeaseGate {

@@ -220,7 +220,13 @@ Status WriteOps::TruncateFile(const Caller& caller, const FilePtr& file, uint64_
       need.shrink_to = size;
       if (file->chunk_bytes != 0 && size % file->chunk_bytes != 0) need.offset = size;  // the chunk that is cut off
     }
+    bool truncated_earlier = false;
+    need.truncated_earlier = &truncated_earlier;
     CAIRN_ASSIGN_OR_RETURN(const FileUse use, gate_->Enter(file, need, caller));
+    if (truncated_earlier) {
+      written_->Mark(file);  // so that the lease is given back
+      return Status::Ok();
+    }
     std::unique_lock order(file->order_mu, std::defer_lock);
     CAIRN_RETURN_IF_ERROR(LockInterruptibly(order));
     if (only_grow && size <= file->data->Size()) return Status::Ok();

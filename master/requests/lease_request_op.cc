@@ -187,16 +187,23 @@ Progress LeaseRequestOp::GrantWrite(InodeId inode) {
     truncated_ = true;
   }
   // Who has the lease announces by itself: it knows what it has sealed meanwhile.
-  if (truncating && size == 0 && count > 0) {
-    proto::LogCommand command;
-    auto* announce = command.mutable_announce();
-    announce->set_inode(inode.value());
-    announce->set_lease(deps_.leases.Find(inode, session)->number.value());
-    announce->set_first(op.first());
-    announce->set_count(op.count());
-    if (const auto stopped = ApplyPlaced(inode, std::move(command))) return *stopped;
-  }
+  if (truncating && size == 0 && count > 0) AnnounceIfPossible(inode);
   return Answer(inode);
+}
+
+// Never waits: the lease could be recalled meanwhile, and an older client that then finds the file written again would truncate it a second time.
+void LeaseRequestOp::AnnounceIfPossible(InodeId inode) {
+  proto::LogCommand command;
+  command.set_session(session.value());
+  *command.mutable_credentials() = request_.credentials();
+  command.set_new_epoch(deps_.ids.NextEpoch().value());
+  auto* announce = command.mutable_announce();
+  announce->set_inode(inode.value());
+  announce->set_lease(deps_.leases.Find(inode, session)->number.value());
+  announce->set_first(request_.lease().first());
+  announce->set_count(request_.lease().count());
+  const ApplyResult preview = deps_.pipeline.Preview(command);
+  if (preview.ok() && opener_.AddPlacements(preview.effects, inode, &command).ok()) deps_.pipeline.Apply(command);
 }
 
 std::optional<Progress> LeaseRequestOp::ApplyPlaced(InodeId inode, proto::LogCommand command) {
@@ -204,7 +211,7 @@ std::optional<Progress> LeaseRequestOp::ApplyPlaced(InodeId inode, proto::LogCom
   *command.mutable_credentials() = request_.credentials();
   command.set_new_epoch(deps_.ids.NextEpoch().value());
   ApplyResult preview = deps_.pipeline.Preview(command);
-  if (command.has_grant_write_lease() && command.grant_write_lease().count() > 0) {
+  if (command.grant_write_lease().count() > 0) {
     // What is announced with a lease is to save a round trip. Where it cannot be done now (the chunk is damaged or being moved, too
     // few servers are up) the holder announces by itself, and waits or hears why then.
     if (preview.ok() && opener_.AddPlacements(preview.effects, inode, &command).ok()) {
@@ -221,7 +228,6 @@ std::optional<Progress> LeaseRequestOp::ApplyPlaced(InodeId inode, proto::LogCom
   if (!gave_up.ok()) return Fail(gave_up);
   if (!preview.ok()) return Reply(std::move(preview.reply));
   const Status placed = opener_.AddPlacements(preview.effects, inode, &command);
-  if (placed.code() == StatusCode::kNoSpace && truncated_) return std::nullopt;  // the truncation stands; a write hears of the lack of space
   if (!placed.ok()) return opener_.WaitsForServers(placed) ? Progress::kWaiting : Fail(placed);
   ApplyResult result = deps_.pipeline.Apply(command);
   if (!result.ok()) return Reply(std::move(result.reply));
@@ -256,6 +262,10 @@ Progress LeaseRequestOp::Answer(InodeId inode) {
   }
   if (const auto end = deps_.recoveries.EndWithoutRoom(inode); end && *end > reply.layout().attr().size())
     reply.mutable_layout()->mutable_attr()->set_size(*end);
+  if (const proto::LeaseOp& op = request_.lease(); op.truncate_to_zero() || op.shrink_to() != 0) {
+    const bool resized = reply.layout().attr().size() != (op.truncate_to_zero() ? 0 : op.shrink_to());
+    reply.mutable_layout()->set_truncated_earlier(resized && StoredReply(deps_.meta, session, request_.number()));
+  }
   reply.set_log_index(deps_.pipeline.log_index());
   deps_.scheduler.WakeInode(inode);
   return Reply(std::move(reply));

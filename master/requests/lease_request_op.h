@@ -60,6 +60,7 @@ class LeaseRequestOp final : public RequestOp {
 
  private:
   Progress GrantWrite(InodeId inode);
+  void AnnounceIfPossible(InodeId inode);
   // Places what the command needs and applies it; nullopt: it was applied.
   std::optional<Progress> ApplyPlaced(InodeId inode, proto::LogCommand command);
   Result<proto::LayoutResult> WantedLayout(InodeId inode) const;

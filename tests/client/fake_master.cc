@@ -178,6 +178,11 @@ void FakeMaster::RefuseLocks() {
   locks_refused_ = true;
 }
 
+void FakeMaster::HaveTruncatedEarlier() {
+  std::lock_guard lock(mu_);
+  truncated_earlier_ = true;
+}
+
 void FakeMaster::BreakLocks() {
   std::lock_guard lock(mu_);
   locks_broken_ = true;

@@ -50,6 +50,7 @@ class FakeMaster {
   void BreakLocks();    // what a hello claims is lost
   void RefuseLocks();  // all from now on
   void BreakStreams();
+  void HaveTruncatedEarlier();  // from now on: a LeaseOp is answered as if the file had been written since its truncation
   void BeOlder();  // from the next session on: a master that does not know InodeCommit.add_mode
   // The next request of this kind waits until ReleaseHeld.
   void Hold(proto::Request::OpCase op);
@@ -127,6 +128,7 @@ class FakeMaster {
   std::condition_variable_any changed_;
   std::map<uint64_t, Inode> inodes_;
   std::map<uint64_t, SessionState> sessions_;
+  bool truncated_earlier_ = false;
   uint64_t next_inode_ = 2;
   uint64_t next_number_ = 100;
   uint64_t next_session_ = 1;

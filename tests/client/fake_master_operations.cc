@@ -139,7 +139,8 @@ Status FakeMaster::ExecuteFile(SessionState& session, const proto::Request& requ
       const auto& op = request.lease();
       lease_requests_.push_back(op);
       if (!inodes_.contains(op.inode())) return Status(StatusCode::kStaleHandle, "gone");
-      if (op.truncate_to_zero()) inodes_[op.inode()].attr.set_size(0);
+      reply->mutable_layout()->set_truncated_earlier(truncated_earlier_);
+      if (op.truncate_to_zero() && !truncated_earlier_) inodes_[op.inode()].attr.set_size(0);
       Grant(session, op.inode(), op.mode(), reply);
       *reply->mutable_layout()->mutable_attr() = inodes_[op.inode()].attr;
       return Status::Ok();

@@ -312,6 +312,24 @@ TEST_F(RoundTrips, AnOlderMasterIsToldOfAShrinkAfterTheLease) {
   EXPECT_EQ(master.AttrOf(inode.value()).size(), 4u);
 }
 
+TEST_F(RoundTrips, WhatWasWrittenSinceATruncationIsNotCutByItsLateAnswer) {
+  auto writer = Connect();
+  auto created = writer->Create(root, kRoot, "a", {}, {.write = true});
+  ASSERT_TRUE(created.ok());
+  ASSERT_TRUE(writer->Write(created->handle, 0, Bytes("0123456789")).ok());
+  ASSERT_TRUE(writer->Close(created->handle).ok());
+  writer.reset();
+  const InodeId inode = created->entry.attr.inode;
+  master.HaveTruncatedEarlier();
+  for (const uint64_t size : {0u, 4u}) {
+    auto client = Connect();
+    ASSERT_TRUE(client->GetAttr(root, inode).ok());
+    EXPECT_TRUE(client->SetAttr(root, inode, {.size = size}).ok());
+    client.reset();
+    EXPECT_EQ(master.AttrOf(inode.value()).size(), 10u);
+  }
+}
+
 TEST_F(RoundTrips, AGuessDisplacesNoLeases) {
   for (int i = 0; i < 300; ++i) master.AddFile(1, "f" + std::to_string(i));
   auto client = Connect(nullptr, /*max_leases=*/500);

@@ -88,6 +88,48 @@ TEST_F(CoreFilesTest, ASecondTruncationOfTheHolderLeavesItsChunkAlone) {
   EXPECT_EQ(Record(given.layout().chunks(0).chunk()).state(), proto::CHUNK_OPEN);
 }
 
+TEST_F(CoreFilesTest, ATruncationThatIsDoneIsAnsweredWithoutWaitingForServers) {
+  const uint64_t inode = h_.SealedFile(*a_, "f").first;
+  for (uint32_t i = 2; i <= 3; ++i) h_.StopServer(i);
+  proto::Request request;
+  request.mutable_lease()->set_inode(inode);
+  request.mutable_lease()->set_mode(proto::LEASE_WRITE);
+  request.mutable_lease()->set_count(1);
+  request.mutable_lease()->set_truncate_to_zero(true);
+  const uint64_t number = a_->Send(request);
+  h_.Advance(100);
+  ASSERT_TRUE(a_->HasReply(number));
+  const proto::Reply reply = a_->Wait(number);
+  EXPECT_EQ(CodeOf(reply), StatusCode::kOk);
+  EXPECT_EQ(reply.layout().attr().size(), 0u);
+  EXPECT_EQ(reply.layout().chunks_size(), 0);
+}
+
+TEST_F(CoreFilesTest, ATruncationThatIsSentAgainSaysThatTheSizeHasChangedSince) {
+  for (const uint64_t size : {0u, 100u}) {
+    const uint64_t inode = h_.SealedFile(*a_, "f" + std::to_string(size), 5000).first;
+    proto::Request request, grow;
+    request.mutable_lease()->set_inode(inode);
+    request.mutable_lease()->set_mode(proto::LEASE_WRITE);
+    request.mutable_lease()->set_count(1);
+    request.mutable_lease()->set_truncate_to_zero(size == 0);
+    request.mutable_lease()->set_shrink_to(size);
+    const proto::Reply first = a_->Call(request);
+    EXPECT_EQ(first.layout().attr().size(), size);
+    EXPECT_FALSE(first.layout().truncated_earlier());
+    grow.mutable_set_attr()->set_inode(inode);
+    grow.mutable_set_attr()->set_size(7000);
+    ASSERT_EQ(CodeOf(a_->Call(grow)), StatusCode::kOk);
+    a_->replies.erase(first.number());
+    const uint64_t next = std::exchange(a_->next_number, first.number());
+    const proto::Reply again = a_->Call(request);
+    a_->next_number = next;
+    EXPECT_EQ(again.layout().attr().size(), 7000u);
+    EXPECT_TRUE(again.layout().truncated_earlier());
+    EXPECT_FALSE(a_->Call(request).layout().truncated_earlier()) << "a new request is left to the holder";
+  }
+}
+
 TEST_F(CoreFilesTest, AShrinkComesWithANewLeaseAndNeverGrowsTheFile) {
   const auto ask = [&](uint64_t inode, uint64_t size) {
     proto::Request request;
