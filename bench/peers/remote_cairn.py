@@ -8,12 +8,13 @@ from typing import Any
 
 from systems import ADDRESS, REPOSITORY, Cairn, System, run, wait_for
 
+MASTER = f"{ADDRESS}:9400"
 PORTS = {"cs1": 9411, "cs2": 9412, "cs3": 9413}
 
 
 class RemoteCairn(Cairn):
     secure = True
-    master = f"{ADDRESS}:9400"
+    master = MASTER
 
     def __init__(self, work: pathlib.Path, name: str = "cairn",
                  programs: pathlib.Path = REPOSITORY / "build/release/bin") -> None:
