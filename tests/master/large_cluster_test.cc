@@ -202,6 +202,7 @@ TEST_F(LargeClusterTest, CommandsToChunkserversWaitForTheBatchInFlight) {
 TEST(PlacementIndexTest, SpreadsAsFarAsPlaceAndWeighsByFreeSpace) {
   for (const uint32_t zones : {1, 2, 5}) {
     std::vector<PlacementServer> servers;
+    servers.reserve(100);
     for (uint32_t i = 0; i < 100; ++i) {
       servers.push_back({.server = ServerId(i + 1),
                          .up = i != 50,
