@@ -399,6 +399,17 @@ bool ForgottenWrites::AllUpAnswered() {
   return MayDecide() && std::ranges::all_of(deps_.servers.all(), [&](const auto& server) { return !server.second.up || answered_.contains(server.first); });
 }
 
+bool ForgottenWrites::Settled() const { return None() && deps_.adoption.unfenced().empty(); }
+
+std::optional<ForgottenWrites::Doubt> ForgottenWrites::AboutSharing(const std::vector<ChunkId>& chunks) {
+  const auto& unfenced = deps_.adoption.unfenced();
+  for (const ChunkId chunk : chunks) {
+    if (const auto found = unfenced.find(chunk); found != unfenced.end())
+      return Doubt{"a backup was restored, and chunk " + ToString(chunk) + " is being recovered", found->second};
+  }
+  return About(chunks);
+}
+
 bool ForgottenWrites::EverybodyAnswered() const {
   const auto& servers = deps_.servers.all();
   return std::all_of(servers.begin(), servers.end(), [&](const auto& server) {

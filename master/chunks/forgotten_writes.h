@@ -94,6 +94,8 @@ class ForgottenWrites {
 
   // Nothing can be undecided, as it is nearly always.
   bool None() const { return epochs_.empty() && newer_.empty(); }
+  // And no record is about to move forward, which a snapshot of it would forbid.
+  bool Settled() const;
   bool EverybodyAnswered() const;
   bool AllUpAnswered();
   // The highest mutation count of the chunk that is on record or was heard of.
@@ -121,6 +123,7 @@ class ForgottenWrites {
   };
   std::optional<Doubt> About(ChunkId chunk);
   std::optional<Doubt> About(const std::vector<ChunkId>& chunks);
+  std::optional<Doubt> AboutSharing(const std::vector<ChunkId>& chunks);  // with a clone
   // The same for the chunks given, and for those that the size of the file depends on.
   using Layout = google::protobuf::RepeatedPtrField<proto::ChunkLayout>;
   std::optional<Doubt> About(InodeId inode, const Layout& shown = {});

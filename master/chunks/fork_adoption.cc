@@ -149,7 +149,9 @@ bool ForkAdoption::Adopt(const Holders& holders) {
   request.chunk = newest.chunk;
   request.purpose = replication::ReconfigurePurpose::kRepair;
   request.reason = "it was adopted after a metadata restore";
-  deps_.reconfigurations.Start(std::move(request), nullptr);
+  unfenced_[newest.chunk] = deps_.time.now();
+  deps_.reconfigurations.Start(std::move(request),
+                               [this, chunk = newest.chunk](const Status&) { unfenced_.erase(chunk); });
   return true;
 }
 

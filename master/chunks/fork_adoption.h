@@ -56,6 +56,8 @@ class ForkAdoption {
   void Tick();
 
   bool empty() const { return files_.empty(); }
+  // Adopted chunks whose writers may still add to what the record says, and since when.
+  const std::map<ChunkId, int64_t>& unfenced() const { return unfenced_; }
   // The file is about to change.
   bool Pending(InodeId inode) const;
 
@@ -77,6 +79,7 @@ class ForkAdoption {
   const Deps deps_;
   std::map<InodeId, File> files_;  // no larger than the servers' answers
   InodeId cursor_;
+  std::map<ChunkId, int64_t> unfenced_;
 };
 
 }  // namespace cairn::master

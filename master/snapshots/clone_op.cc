@@ -99,11 +99,11 @@ bool CloneFileOp::FitsQuota(Status* failure) {
 
 // Writes that the log has lost would change the clone too when they come to light.
 bool CloneFileOp::SourceIsDecided(Status* failure) {
-  if (clone_deps_.forgotten.None()) return true;
+  if (clone_deps_.forgotten.Settled()) return true;
   std::vector<ChunkId> chunks;
   for (const ChunkAt& at : ChunksOfInode(ShownReader(deps_.meta), source_, next_index_, kCloneSliceSlots))
     chunks.push_back(at.chunk);
-  return waits_.Decided(source_, clone_deps_.forgotten.About(chunks), failure);
+  return waits_.Decided(source_, clone_deps_.forgotten.AboutSharing(chunks), failure);
 }
 
 Progress CloneFileOp::ShareSlice() {

@@ -71,7 +71,7 @@ Progress TakeSnapshotOp::Begin() {
     return Poll();
   }
   // After a lost log tail, files may be longer than on record. A server that is down never ends that doubt.
-  if (!take_deps_.forgotten.None() &&
+  if (!take_deps_.forgotten.Settled() &&
       now_ns - phase_since_ns_ < take_deps_.options.write_timeout_ms * kNanosPerMilli)
     return Poll();
   began_ = take_deps_.ids.NextEpoch();

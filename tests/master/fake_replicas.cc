@@ -18,6 +18,7 @@ proto::ReplicaInfoProto FakeReplicas::Info(ChunkId chunk) const {
   info.set_sealed(replica->state.sealed.value());
   info.set_tombstone(replica->state.tombstone.value());
   info.set_corrupt(replica->corrupt);
+  if (replica->forked_for) info.mutable_lineage()->set_inode(replica->forked_for.value());
   return info;
 }
 

@@ -27,6 +27,7 @@ class FakeReplicas {
     replication::ReplicaState state;
     Stamp durable;
     bool corrupt = false;
+    InodeId forked_for{};
     int bad_block = 0;  // with corrupt: which one; 0: all
   };
   using Lookup = std::function<FakeReplicas*(uint32_t server)>;

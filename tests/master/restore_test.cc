@@ -10,6 +10,7 @@
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
 #include "master/store/rocksdb_store.h"
+#include "proto/cairn/snapshot_ops.pb.h"
 #include "tests/master/fakes.h"
 #include "tests/master/test_master.h"
 
@@ -159,6 +160,60 @@ TEST(RestoredHolds, OnlyDeletedFilesThatAreStillOpenAreKept) {
   h.Advance(60'000);
   EXPECT_TRUE(InodeExists(h.core().txn(), open));
   EXPECT_FALSE(InodeExists(h.core().txn(), closed));
+}
+
+TEST(AdoptedChunks, NoSnapshotOrCloneSharesOneBeforeItsWriterIsFenced) {
+  for (const bool clone : {false, true}) {
+    SCOPED_TRACE(clone ? "clone" : "snapshot");
+    Harness h;
+    for (uint32_t i = 1; i <= 3; ++i) h.StartServer(i);
+    auto client = h.NewClient();
+    client->Hello();
+    const auto [inode, layout] = h.SealedFile(*client, "f");
+    const uint64_t target = client->Create(kRootInode.value(), "g", false).entry().attr().inode();
+    client->Goodbye();
+    ASSERT_TRUE(MoveIdsAhead(&h.core().store()).ok());
+    h.RestartMaster();
+    h.servers_scan_forever = true;
+    for (uint32_t i = 1; i <= 3; ++i) h.StartServer(i);
+    h.servers_scan_forever = false;
+    proto::WrittenInRequest all;
+    all.add_epochs()->set_below(UINT64_MAX);
+    const ChunkId fork(layout.chunk() + 100);
+    const Stamp reported{Epoch(layout.epoch() + 100), 10};
+    for (uint32_t i = 1; i <= 3; ++i) {
+      h.replicas(i).all()[fork] = {.state = {.promised = reported.epoch, .accepted = reported, .length = 2000},
+                                   .durable = reported,
+                                   .forked_for = InodeId(inode)};
+      h.server(i).TellWrittenIn(all);
+      h.server(i).mute = true;
+      ASSERT_TRUE(h.replicas(i).Mutate(fork, reported.epoch, 11, std::nullopt, 3000).ok());
+    }
+    for (int step = 0; step < 1000 && !ChunkRecordOf(h.core().txn(), fork); ++step) h.Advance(100);
+    ASSERT_TRUE(ChunkRecordOf(h.core().txn(), fork));
+    proto::Request request;
+    *request.mutable_credentials() = Root();
+    proto::SnapshotRequest share;
+    share.set_root(kRootInode.value());
+    if (clone) {
+      share.mutable_clone()->set_source(inode);
+      share.mutable_clone()->set_target(target);
+    } else {
+      share.mutable_create()->set_name("s");
+      share.mutable_create()->set_guid(std::string(16, 'g'));
+    }
+    request.set_snapshot(share.SerializeAsString());
+    client = h.NewClient();
+    client->Hello();
+    const uint64_t number = client->Send(request);
+    h.Advance(300);
+    for (uint32_t i = 1; i <= 3; ++i) h.server(i).AnswerHeld();
+    h.Advance(3'000);
+    EXPECT_EQ(client->Wait(number).status().message(), "");
+    const proto::ChunkRecord record = *ChunkRecordOf(h.core().txn(), fork);
+    EXPECT_EQ(record.detail(), "");
+    EXPECT_EQ(record.length(), 3000u);
+  }
 }
 
 TEST_F(RestoreTest, ADirectoryWithDataIsLeftAlone) {
