@@ -1,5 +1,6 @@
 #include "master/service/connections.h"
 
+#include <fcntl.h>
 #include <sys/stat.h>
 
 #include <algorithm>
@@ -17,7 +18,8 @@ constexpr int64_t kSweepNanos = kNanosPerSecond;
 // 0: not open any more.
 ino_t InodeOf(int fd) {
   struct stat attributes {};
-  return fstat(fd, &attributes) == 0 && S_ISSOCK(attributes.st_mode) ? attributes.st_ino : 0;
+  // The number may be another thread's by now, which ThreadSanitizer would report of fstat.
+  return fstatat(fd, "", &attributes, AT_EMPTY_PATH) == 0 && S_ISSOCK(attributes.st_mode) ? attributes.st_ino : 0;
 }
 
 }  // namespace

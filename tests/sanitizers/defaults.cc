@@ -30,8 +30,8 @@ const char* __tsan_default_suppressions() {
       // gRPC calls OpenSSL under those locks. Two threads in one TlsStream still show, on the stream's own members.
       "called_from_lib:libssl.so\n"
       "called_from_lib:libcrypto.so\n"
-      // GrpcConnections learns that gRPC has closed a connection by examining its descriptor, which may have been reused.
-      "race:GrpcConnections::Admit\n"
+      // Nor does it see the guard of a function's static set of methods there.
+      "called_from_lib:libcpp-httplib.so\n"
       // The console asks its own master over gRPC: bytes that one thread wrote are parsed by another. (Templates are named with their result
       // in front, which the line above does not match.)
       "race:google::protobuf::internal::MergeFromImpl*ZeroCopyInputStream\n"
