@@ -77,9 +77,9 @@ cairn_library(cairn_client_ops
   DEPS cairn_client_files cairn_locks)
 target_sources(cairn_client_ops PRIVATE
   records/leased_storage.cc records/queue_file.cc records/queue_steps.cc records/record_appender.cc records/record_client.cc records/record_follower.cc)
-target_sources(cairn_client_ops PRIVATE transactions/transaction_client.cc transactions/tree_sync.cc)
+target_sources(cairn_client_ops PRIVATE objects/objects.cc transactions/transaction_client.cc transactions/tree_sync.cc)
 cairn_library(cairn_client_core
-  SOURCES impl/capability_link.cc impl/client_impl.cc impl/session_events.cc
+  SOURCES impl/capability_link.cc impl/client_handover.cc impl/client_impl.cc impl/session_events.cc
   DEPS cairn_client_access cairn_client_ops)
 # What the mount and the CLI link.
 cairn_library(cairn_client

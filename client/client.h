@@ -28,6 +28,7 @@ class TlsContext;
 }
 
 namespace cairn::proto {
+class ClientHandover;
 class SnapshotReply;
 class SnapshotRequest;
 }  // namespace cairn::proto
@@ -67,9 +68,15 @@ struct ClientOptions {
   // For programs that may be killed: others then wait for a fraction of a second, not for a lease term. The price is
   // frequent renewals while the client is in use, and no reads or writes while the master is away.
   bool brief_leases = false;
+  bool as_gateway = false;  // prefer an identity of that role
+  // Continues the session, handles and locks of another client (client/handover.h). Connect then waits for no master.
+  const proto::ClientHandover* inherited = nullptr;
+  const GroupMap* inherited_groups = nullptr;  // for the callers of those handles
 };
 
 class ChangeFeed;    // client/feed/change_feed.h
+class Handover;      // client/handover.h
+class Objects;       // client/objects/objects.h
 class RecordFiles;   // client/records/record_files.h
 class Replicas;      // client/replicas/replicas.h
 class Transactions;  // client/transactions/transactions.h
@@ -265,6 +272,8 @@ class Client {
   virtual Transactions* transactions() { return nullptr; }
   virtual ChangeFeed* feed() { return nullptr; }
   virtual Replicas* replicas() { return nullptr; }
+  virtual Objects* objects() { return nullptr; }
+  virtual Handover* handover() { return nullptr; }
 
   // The kernel forgot an inode: nothing about it needs to be kept for its sake.
   virtual void Forget(InodeId inode) = 0;

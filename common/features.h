@@ -60,8 +60,9 @@ inline constexpr uint32_t kTenantFeatureLevel = 4;      // security, volumes, us
 inline constexpr uint32_t kSnapshotFeatureLevel = 5;    // snapshots, clones and mirrors
 inline constexpr uint32_t kLibraryFeatureLevel = 6;     // transactions and the change feed
 inline constexpr uint32_t kSharingFeatureLevel =
-    7;  // forks that share blocks, holds, snapshot quotas, queues
-inline constexpr uint32_t kMaxFeatureLevel = 7;
+    7;                                              // forks that share blocks, holds, snapshot quotas, queues
+inline constexpr uint32_t kObjectFeatureLevel = 8;  // S3 keys, gateways and content tags
+inline constexpr uint32_t kMaxFeatureLevel = 8;
 
 // The level in a greeting. The first release sends none.
 constexpr uint32_t FeatureLevelFromWire(uint32_t level) { return level == 0 ? kFirstFeatureLevel : level; }

@@ -1,5 +1,6 @@
 #include "common/log.h"
 
+#include <fcntl.h>
 #include <spdlog/sinks/rotating_file_sink.h>
 #include <spdlog/sinks/stdout_sinks.h>
 #include <spdlog/spdlog.h>
@@ -61,8 +62,10 @@ Status SetUpLogging(const LogOptions& options) {
     if (options.file.empty()) {
       sink = std::make_shared<spdlog::sinks::stderr_sink_mt>();
     } else {
+      spdlog::file_event_handlers events;
+      events.after_open = [](const auto&, std::FILE* file) { (void)fcntl(fileno(file), F_SETFD, FD_CLOEXEC); };
       sink = std::make_shared<spdlog::sinks::rotating_file_sink_mt>(options.file, options.rotate_bytes,
-                                                                    options.rotate_files);
+                                                                    options.rotate_files, false, events);
     }
     auto logger = std::make_shared<spdlog::logger>(EscapeLine(options.program), sink);
     logger->set_level(spdlog::level::debug);  // filtered by g_level before formatting

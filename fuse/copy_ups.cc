@@ -1,6 +1,7 @@
 #include "fuse/copy_ups.h"
 
 #include "fuse/checked_client.h"
+#include "proto/cairn/handover.pb.h"
 
 namespace cairn::fuse {
 
@@ -44,6 +45,22 @@ Result<client::Entry> CopyUps::SetAttr(const client::Caller& caller, InodeId ino
     CAIRN_RETURN_IF_ERROR(checked.SetXattr(caller, inode, client::kCapability, *capability, 0));
   if (!sets_owner || after.attr.mode == before.attr.mode) return after;
   return checked.SetAttr(caller, inode, {.mode = before.attr.mode});
+}
+
+void CopyUps::Export(proto::KernelHandover* record) {
+  const MutexLock lock(mu_);
+  for (const auto& [inode, place] : candidates_) {
+    proto::KernelHandover::CopyUp* copy = record->add_copy_ups();
+    copy->set_inode(inode.value());
+    copy->set_directory(place.directory.value());
+    copy->set_name(place.name);
+  }
+}
+
+void CopyUps::Import(const proto::KernelHandover& record) {
+  const MutexLock lock(mu_);
+  for (const auto& copy : record.copy_ups())
+    candidates_.Put(InodeId(copy.inode()), {InodeId(copy.directory()), copy.name()});
 }
 
 }  // namespace cairn::fuse

@@ -15,6 +15,10 @@
 #include "common/lru.h"
 #include "common/mutex.h"
 
+namespace cairn::proto {
+class KernelHandover;
+}
+
 namespace cairn::fuse {
 
 class FileSystem;
@@ -28,6 +32,10 @@ class CopyUps {
   // As CheckedClient::SetAttr, but restores what setting a copy's size and owner clears.
   Result<client::Entry> SetAttr(const client::Caller& caller, InodeId inode,
                                 const client::SetAttributes& change);
+
+  // For a restart of the mount.
+  void Export(proto::KernelHandover* record);
+  void Import(const proto::KernelHandover& record);
 
  private:
   struct Place {

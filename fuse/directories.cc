@@ -120,7 +120,7 @@ void ReadDirectory(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, co
 
 void OpenDir(fuse_req_t req, fuse_ino_t, fuse_file_info* file) {
   // Permissions were checked by the kernel (default_permissions), and by the master when entries are read.
-  static std::atomic<uint64_t> opened{0};
+  static std::atomic<uint64_t> opened(SystemClock::Get()->NowNanos());  // above those of a process that this one replaced
   file->fh = ++opened << 1 | ((file->flags & O_NOATIME) != 0 ? kNoAccessTime : 0);
   fuse_reply_open(req, file);
 }

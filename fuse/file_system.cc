@@ -161,4 +161,22 @@ void FileSystem::ReplyEntry(fuse_req_t req, const client::Entry& entry, std::opt
   if (fuse_reply_entry(req, &param) != 0) Forget(entry.attr.inode, 1);
 }
 
+void FileSystem::Export(proto::KernelHandover* record) {
+  kernel_cache_.Export(record);
+  gate_.Export(record);
+  copy_ups_.Export(record);
+  shared_mappings_.Export(record);
+  stale_pages_.Export(record);
+  sizes_.Export(record);
+}
+
+void FileSystem::Import(const proto::KernelHandover& record) {
+  kernel_cache_.Import(record);
+  gate_.Import(record);
+  copy_ups_.Import(record);
+  shared_mappings_.Import(record);
+  stale_pages_.Import(record);
+  sizes_.Import(record);
+}
+
 }  // namespace cairn::fuse

@@ -27,6 +27,7 @@
 #include "fuse/kernel_retries.h"
 #include "fuse/kernel_sizes.h"
 #include "fuse/lookup_counts.h"
+#include "fuse/request_gate.h"
 #include "fuse/request_scope.h"
 #include "fuse/requests_in_progress.h"
 #include "fuse/retried_paths.h"
@@ -64,6 +65,9 @@ class FileSystem {
   // Once. client(), interrupted_locks(), retried_paths(), deferred() and the root are valid only after it.
   void SetClient(client::Client& client, InodeId root);
   client::ClientStats Stats();
+  // For a restart of the mount: all that the kernel was told.
+  void Export(proto::KernelHandover* record);
+  void Import(const proto::KernelHandover& record);
 
   // Requests that are still waiting after this time fail, so that the mount can end.
   void EndWaitsAfter(int64_t delay_ms);
@@ -76,6 +80,7 @@ class FileSystem {
   FirstContact& first_contact() { return first_contact_; }
   CallerWatch& callers() { return callers_; }
   KernelRetries& kernel_retries() { return kernel_retries_; }
+  RequestGate& gate() { return gate_; }
   WriteOrder& write_order() { return write_order_; }
   AppendCalls& append_calls() { return append_calls_; }
   CopyUps& copy_ups() { return copy_ups_; }
@@ -130,6 +135,7 @@ class FileSystem {
   FirstContact first_contact_;
   CallerWatch callers_;
   KernelRetries kernel_retries_;
+  RequestGate gate_;
   WriteOrder write_order_;
   AppendCalls append_calls_;
   std::atomic<int64_t> waits_end_ns_{INT64_MAX};

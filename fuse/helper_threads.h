@@ -18,6 +18,11 @@ class HelperThreads {
   void Finish();  // returns when all work that was given is done
   void Run(std::function<void()> work);
 
+  bool Idle() {
+    const std::lock_guard lock(mu_);
+    return queue_.empty() && idle_ == threads_.size();
+  }
+
  private:
   void Main();
 

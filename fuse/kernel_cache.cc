@@ -14,6 +14,7 @@
 
 #include "common/backoff.h"
 #include "common/log.h"
+#include "proto/cairn/handover.pb.h"
 
 namespace cairn::fuse {
 namespace {
@@ -137,6 +138,7 @@ int64_t KernelCache::NameTimeoutNanos(int64_t valid_ns) {
 }
 
 void KernelCache::InvalidateNames(InodeId directory) {
+  std::this_thread::sleep_until(inherited_until_);
   paths_.AwaitExpired(directory);
   if (!epochs_) return;
   listings_.AwaitTaken(directory, [this] { DropNames(); });  // after a lapse of the lease they may be wrong already
@@ -161,6 +163,26 @@ KernelCache::Time KernelCache::DropNames() {
     CAIRN_LOG(Warning, "the kernel did not drop its names: errno {}", errno);
   }
   return {};
+}
+
+void KernelCache::Export(proto::KernelHandover* record) {
+  counts_.Export(record);
+  const bool tracked = paths_.Tracks() || listings_.Tracks();
+  const Time taken = std::chrono::steady_clock::now() + (tracked ? kAnswerTaken : 2 * PathCache::kTimeout);
+  record->set_answers_until_ns(std::max(taken, inherited_until_).time_since_epoch().count());
+  record->set_epochs(epochs_);
+  record->set_name_timeouts(name_timeouts_);
+  record->set_overlay_layer(overlay_layer_);
+  record->set_names_until_ns(names_until_.load().time_since_epoch().count());
+}
+
+void KernelCache::Import(const proto::KernelHandover& record) {
+  counts_.Import(record);
+  inherited_until_ = Time(Time::duration(record.answers_until_ns()));
+  epochs_ = record.epochs();
+  name_timeouts_ = record.name_timeouts();
+  overlay_layer_ = record.overlay_layer();
+  names_until_ = Time(Time::duration(record.names_until_ns()));
 }
 
 }  // namespace cairn::fuse

@@ -37,6 +37,10 @@
 
 struct fuse_session;
 
+namespace cairn::proto {
+class KernelHandover;
+}
+
 namespace cairn::fuse {
 
 class KernelCache final : public client::CacheListener {
@@ -78,6 +82,12 @@ class KernelCache final : public client::CacheListener {
   // Raises the kernel's size to `size`, which is positive, if it is lower. Then waits for the lock of the last page.
   void RaiseSize(InodeId inode, uint64_t size);
 
+  // For a restart of the mount.
+  void Export(proto::KernelHandover* record);
+  void Import(const proto::KernelHandover& record);
+  // Holds back all notifications. Owns nothing if one is under way.
+  std::unique_lock<std::shared_mutex> TryHold() { return {mu_, std::try_to_lock}; }
+
  private:
   static constexpr size_t kSlots = 4096;
   static size_t SlotOf(InodeId inode) { return inode.value() % kSlots; }
@@ -93,6 +103,7 @@ class KernelCache final : public client::CacheListener {
   std::atomic<bool> epochs_{false};
   std::atomic<bool> name_timeouts_{false};
   std::atomic<Time> names_until_{};  // of all that the kernel was given
+  Time inherited_until_{};           // answers of the process that this one replaced may not be taken yet
   std::mutex names_mu_;              // one DropNames at a time
   std::atomic<bool> overlay_layer_{false};  // set under names_mu_
   Submounts submounts_;

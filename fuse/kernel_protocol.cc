@@ -15,6 +15,7 @@
 #include <utility>
 
 #include "fuse/file_system.h"
+#include "proto/cairn/handover.pb.h"
 
 namespace cairn::fuse {
 namespace {
@@ -26,6 +27,8 @@ thread_local bool drops_set_id = false;
 thread_local uint64_t serving = 0;  // its number, until it is answered
 thread_local bool large = false;    // it, or its answer
 thread_local bool beside_others = false;
+thread_local bool replaying = false;  // an INIT that another process has answered
+thread_local std::optional<RequestGate::Pass> gate_pass;
 thread_local std::optional<WriteOrder::Piece> served_piece;
 thread_local FileSystem* keeps_turn = nullptr;  // at the device of that one, though beside others: until it waits
 
@@ -66,6 +69,8 @@ bool OneAtATime(const fuse_in_header& header, const fuse_write_in& write) {
 }
 
 ssize_t ReadDevice(FileSystem& fs, int fd, void* buffer, size_t size) {
+  gate_pass.emplace(fs.gate());
+  if (const size_t length = fs.gate().TakeWithdrawn({static_cast<char*>(buffer), size}); length != 0) return static_cast<ssize_t>(length);
   WriteOrder::Reader reader(fs.write_order());
   const ssize_t got = read(fd, buffer, size);
   // Unmounted: libfuse's loop ends only when all its threads have returned.
@@ -85,6 +90,7 @@ ssize_t ReadRequest(int fd, void* buffer, size_t size, void* user_data) {
   FileSystem& fs = *static_cast<FileSystem*>(user_data);
   DeviceTurns& turns = fs.device_turns();
   if (fs.first_contact().made()) fs.deferred().SendUnless([&] { return turns.RequestIsThere(); });
+  gate_pass.reset();
   const ssize_t got = turns.Read([&] { return ReadDevice(fs, fd, buffer, size); },
                                  large ? DeviceTurns::Company::kBesideOthers : DeviceTurns::Company::kAlone);
   offered_in = 0;
@@ -97,6 +103,7 @@ ssize_t ReadRequest(int fd, void* buffer, size_t size, void* user_data) {
   fuse_in_header header{};
   std::memcpy(&header, buffer, sizeof header);
   serving = header.unique;
+  fs.gate().NoteRequest({static_cast<const char*>(buffer), static_cast<size_t>(got)});
   fuse_write_in write{};
   if (header.opcode == FUSE_WRITE) drops_set_id = Follows(buffer, got, &write) && (write.write_flags & FUSE_WRITE_KILL_SUIDGID) != 0;
   const bool direct_write = (write.flags & O_DIRECT) != 0;
@@ -141,14 +148,20 @@ void ExtendInit(iovec& body) {
 ssize_t WriteReply(int fd, iovec* parts, int count, void* user_data) {
   fuse_out_header header{};
   std::memcpy(&header, parts[0].iov_base, sizeof header);
+  RequestGate& gate = static_cast<FileSystem*>(user_data)->gate();
   if (serving != 0 && header.unique == serving) {
     serving = 0;
     EndWriteTurn(*static_cast<FileSystem*>(user_data));
-    if (header.unique == offered_in && header.error == 0 && count == 2) ExtendInit(parts[1]);
+    if (header.unique == offered_in && header.error == 0 && count == 2) {
+      ExtendInit(parts[1]);
+      gate.NoteInitReply({static_cast<const char*>(parts[1].iov_base), parts[1].iov_len});
+    }
     large = large || header.len >= kLargeBytes;
     if (header.len < kLargeBytes) static_cast<FileSystem*>(user_data)->device_turns().BackSoon();
   }
-  return writev(fd, parts, count);
+  const ssize_t written = replaying || gate.Swallows(header.unique, header.error) ? header.len : writev(fd, parts, count);
+  gate.NoteReply(header.unique);
+  return written;
 }
 
 }  // namespace
@@ -163,6 +176,23 @@ Status ExtendProtocol(fuse_session* session, FileSystem& fs) {
   const fuse_custom_io io = {.writev = WriteReply, .read = ReadRequest, .splice_receive = nullptr, .splice_send = nullptr};
   const int error = fuse_session_custom_io(session, &io, fuse_session_fd(session));
   return error == 0 ? Status::Ok() : ErrnoStatus(-error, "reading the session's device by the mount itself");
+}
+
+Status ReplayInit(fuse_session* session, FileSystem& fs, const proto::KernelHandover& record) {
+  std::string request = record.init_request();
+  fuse_in_header header{};
+  std::memcpy(&header, request.data(), std::min(request.size(), sizeof header));
+  fs.gate().NoteRequest(request);
+  serving = header.unique;
+  if (Follows(request.data(), std::ssize(request), &offered)) offered_in = header.unique;
+  const fuse_buf buffer{.size = request.size(), .mem = request.data()};
+  replaying = true;
+  fuse_session_process_buf(session, &buffer);
+  replaying = false;
+  proto::KernelHandover own;
+  fs.gate().Export(&own);
+  if (own.init_reply() == record.init_reply()) return Status::Ok();
+  return {StatusCode::kVersionMismatch, "it needs other features of the kernel than the mount has; unmount and mount again"};
 }
 
 bool WriteDropsSetId() { return drops_set_id; }

@@ -18,12 +18,18 @@
 
 struct fuse_session;
 
+namespace cairn::proto {
+class KernelHandover;
+}
+
 namespace cairn::fuse {
 
 class FileSystem;
 
 // Once, between mounting the session and its loop; `fs` is the session's user data. After an error the session works, more slowly.
 Status ExtendProtocol(fuse_session* session, FileSystem& fs);
+// After it, for a mount that another process began. Fails if this one would have answered INIT differently.
+Status ReplayInit(fuse_session* session, FileSystem& fs, const proto::KernelHandover& record);
 
 // Of the write request that this thread serves: set-id bits are to be taken away.
 bool WriteDropsSetId();

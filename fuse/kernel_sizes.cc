@@ -8,6 +8,7 @@
 
 #include "client/interrupt.h"
 #include "common/log.h"
+#include "proto/cairn/handover.pb.h"
 
 namespace cairn::fuse {
 namespace {
@@ -595,6 +596,40 @@ void KernelSizes::DropPagesBeforeWrite(InodeId inode, uint64_t offset, uint64_t 
   }
   if (alone) return cache_.DropPages(inode, offset, end);  // nobody can have a page locked
   dropper_.Drop(inode, offset, end, {});
+}
+
+void KernelSizes::Export(proto::KernelHandover* record) {
+  const MutexLock lock(mu_);
+  for (const auto& [inode, file] : files_) {
+    proto::KernelHandover::Size* size = record->add_sizes();
+    size->set_inode(inode.value());
+    size->set_low(file.low);
+    size->set_high(file.high);
+    size->set_permissions(file.permissions);
+    size->set_permissions_changed(file.permissions_changed);
+    if (!file.open) continue;
+    size->set_handles(file.open->users);
+    size->set_direct(file.open->direct);
+    size->set_shared(IsShared(inode, *file.open));
+    size->set_split_at(file.open->split_at);
+    size->set_raised_from(file.open->raised_from);
+  }
+}
+
+void KernelSizes::Import(const proto::KernelHandover& record) {
+  const MutexLock lock(mu_);
+  for (const proto::KernelHandover::Size& size : record.sizes()) {
+    File& file = files_[InodeId(size.inode())] = {size.low(), size.high(), size.permissions(),
+                                                  size.permissions_changed(), nullptr};
+    if (size.handles() == 0) continue;
+    file.open = std::make_shared<OpenState>();
+    file.open->users = size.handles();
+    file.open->direct = size.direct();
+    file.open->shared = size.shared();
+    file.open->split_at = size.split_at();
+    file.open->raised_from = size.raised_from();
+    file.open->tail_was_read = true;
+  }
 }
 
 }  // namespace cairn::fuse

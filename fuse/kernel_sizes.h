@@ -36,6 +36,10 @@
 #include "fuse/reply_watch.h"
 #include "fuse/size_probe.h"
 
+namespace cairn::proto {
+class KernelHandover;
+}
+
 namespace cairn::fuse {
 
 class KernelSizes {
@@ -111,6 +115,11 @@ class KernelSizes {
   void Misplaced(InodeId inode, uint64_t offset, uint64_t end);
   // For direct writes on kernels that leave the pages of the range in place.
   void DropPagesBeforeWrite(InodeId inode, uint64_t offset, uint64_t end);
+
+  // For a restart of the mount.
+  void Export(proto::KernelHandover* record);
+  void Import(const proto::KernelHandover& record);
+  bool Idle() { return probe_.Idle() && dropper_.Idle(); }
 
  private:
   // The extreme sizes that were announced since a size was fetched. They show whether it is outdated.

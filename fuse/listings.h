@@ -36,6 +36,9 @@ class Listings {
   // Before names are dropped. `before_waiting` is called if there is a listing to wait for.
   void AwaitTaken(InodeId directory, const std::function<void()>& before_waiting);
 
+  // Whether some listing may not be taken yet.
+  bool Tracks() const { return any_; }
+
  private:
   struct Given {
     InodeId directory;

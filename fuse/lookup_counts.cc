@@ -1,4 +1,5 @@
 #include "fuse/lookup_counts.h"
+#include "proto/cairn/handover.pb.h"
 
 namespace cairn::fuse {
 
@@ -64,6 +65,25 @@ size_t LookupCounts::size() const {
     total += shard.counts.size();
   }
   return total;
+}
+
+void LookupCounts::Export(proto::KernelHandover* record) {
+  const auto add = [&](InodeId inode, uint64_t times, ShownPermissions::Packed shown) {
+    for (const uint64_t number : {inode.value(), times, shown[0], shown[1]}) record->add_lookups(number);
+  };
+  add(InodeId(), 0, Shown(1).Pack());  // the root
+  for (const Shard& shard : shards_) {
+    const std::lock_guard lock(shard.mu);
+    for (const auto& [inode, told] : shard.counts) add(inode, told.times, told.shown.Pack());
+  }
+}
+
+void LookupCounts::Import(const proto::KernelHandover& record) {
+  for (int at = 0; at + 4 <= record.lookups_size(); at += 4) {
+    const InodeId inode(record.lookups(at));
+    if (inode) Add(inode, record.lookups(at + 1));
+    VisitShown(inode ? inode.value() : 1, [&](ShownPermissions& shown) { shown.Unpack({record.lookups(at + 2), record.lookups(at + 3)}); });
+  }
 }
 
 }  // namespace cairn::fuse

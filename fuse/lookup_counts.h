@@ -12,6 +12,10 @@
 #include "common/ids.h"
 #include "fuse/shown_permissions.h"
 
+namespace cairn::proto {
+class KernelHandover;
+}
+
 namespace cairn::fuse {
 
 class LookupCounts {
@@ -27,6 +31,10 @@ class LookupCounts {
   void OfferShown(uint64_t node, const client::Attributes& attr);
   void ReplaceShown(uint64_t node, const client::Attributes& attr);
   ShownPermissions Shown(uint64_t node);
+
+  // For a restart of the mount.
+  void Export(proto::KernelHandover* record);
+  void Import(const proto::KernelHandover& record);
 
  private:
   struct Told {

@@ -29,6 +29,8 @@
 #include "fuse/mount_status.h"
 #include "fuse/mountpoint.h"
 #include "fuse/options.h"
+#include "fuse/restarter.h"
+#include "fuse/succession.h"
 
 namespace cairn::fuse {
 namespace {
@@ -45,6 +47,7 @@ struct Flags {
   std::string pid_file;
   metrics::EndpointOptions metrics{.program = "cairn-mount", .version = BuildVersion()};
   std::string name;
+  std::vector<std::string> option_lists;
 };
 
 void LibraryLog(fuse_log_level level, const char* format, va_list arguments) {
@@ -145,7 +148,55 @@ Result<Connection> KeepConnecting(const client::ClientOptions& client_options, c
   }
 }
 
-int Serve(const Flags& flags, const MountOptions& options) {
+// With what a configuration file said, and without relative paths.
+std::vector<std::string> ArgumentsForRestart(const Flags& flags, const MountOptions& options) {
+  std::vector<std::string> line{"cairn-mount", flags.source, options.mountpoint, "--foreground"};
+  const auto add = [&line](const char* flag, const std::string& value) {
+    if (!value.empty()) line.insert(line.end(), {flag, value});
+  };
+  std::error_code error;
+  for (const std::string& list : flags.option_lists) add("-o", list);
+  add("--identity", options.identity);
+  add("--log-file", std::filesystem::absolute(flags.log_file, error));
+  add("--log-level", flags.log_level);
+  add("--metrics-address", flags.metrics.address);
+  add("--pid-file", std::filesystem::absolute(flags.pid_file, error));
+  add("--name", flags.name);
+  if (options.compress) line.emplace_back("--compress");
+  return line;
+}
+
+// Whether this program could continue the session of the mount that has started it.
+int RehearseTakeover(const Flags& flags, const MountOptions& options, const proto::MountHandover& record) {
+  client::ClientOptions client_options = ToClientOptions(options, flags);
+  for (const std::string& known : record.client().directory().addresses()) client_options.masters.push_back(known);
+  client_options.connect_timeout_ms = 5'000;
+  Status fit = SetUpLogging({.program = "cairn-mount", .file = flags.log_file, .level = "error"});
+  const auto trial = client::Client::Connect(client_options);
+  if (!trial.ok()) fit = trial.status();
+  if (fit.ok() && SessionOwner((*trial)->Stats()) != record.identity())
+    fit = {StatusCode::kAccessDenied, "it would be " + SessionOwner((*trial)->Stats()) + ", and the mount is " + record.identity()};
+  if (fit.ok()) ConcludeSuccession(record, BuildVersion());
+  std::cerr << fit.message();
+  return fit.ok() ? kExitOk : kExitFailure;
+}
+
+// Sets `connection`, and gives its client to `fs`.
+Status ResumeSession(client::ClientOptions options, const proto::MountHandover& record, FileSystem& fs, Connection* connection) {
+  options.version = BuildVersion();
+  options.inherited = &record.client();
+  options.inherited_groups = &fs.ids();
+  CAIRN_ASSIGN_OR_RETURN(connection->client, client::Client::Connect(options, &fs.kernel_cache()));
+  fs.SetClient(*connection->client, InodeId(record.root()));
+  // Calls that began before the master's answer would take the leases and delegations for lapsed.
+  for (int waited_ms = 0; waited_ms < 1'000 && fs.Stats().state != "connected"; ++waited_ms) std::this_thread::sleep_for(std::chrono::milliseconds(1));
+  return Status::Ok();
+}
+
+// Empties `inherited` once this process has taken the mount over.
+int Serve(const Flags& flags, const MountOptions& options, std::optional<proto::MountHandover>& inherited) {
+  std::error_code no_proc;
+  const std::string program = inherited ? inherited->program() : std::filesystem::read_symlink("/proc/self/exe", no_proc).string();
   DaemonOptions process_options;
   process_options.log.program = "cairn-mount";
   process_options.log.file = flags.log_file;
@@ -161,7 +212,8 @@ int Serve(const Flags& flags, const MountOptions& options) {
   KernelCache cache;  // outlives the client, which calls it
   const Ids ids(options.ids);  // likewise
   const client::ClientOptions client_options = ToClientOptions(options, flags);
-  auto connection = Connect(client_options, options, cache, options.background ? kForegroundAttemptMs : AttemptMs(client_options));
+  auto connection = inherited ? Connection()
+                              : Connect(client_options, options, cache, options.background ? kForegroundAttemptMs : AttemptMs(client_options));
   if (!connection.ok() && !(options.background && ExitCodeOf(connection.status()) == kExitUnavailable))
     return Fail(flags, connection.status());
 
@@ -171,7 +223,7 @@ int Serve(const Flags& flags, const MountOptions& options) {
   if (!options.hard) fs_options.contact_timeout_ms = client_options.request_timeout_ms;
   FileSystem fs(cache, fs_options, SystemClock::Get(), flags.metrics.address.empty() ? nullptr : &operations);
   if (connection.ok()) {
-    fs.SetClient(*connection->client, connection->root);
+    if (!inherited) fs.SetClient(*connection->client, connection->root);
   } else {
     fs.first_contact().NoteFailure(connection.status());
     const std::string notice = connection.status().message() + "; connecting in the background";
@@ -183,12 +235,20 @@ int Serve(const Flags& flags, const MountOptions& options) {
   metrics::EndpointOptions endpoint_options = flags.metrics;
   endpoint_options.tls = [&fs] { return fs.Stats().certificate; };
   const auto endpoint = metrics::Endpoint::Start(endpoint_options, registry);
-  if (!endpoint.ok()) return Fail(flags, endpoint.status());
-  auto mount = MountSession::Mount(fs, cache, options, [&process] { process.RequestShutdown(); });
+  if (!endpoint.ok() && !inherited) return Fail(flags, endpoint.status());
+  if (!endpoint.ok()) CAIRN_LOG(Warning, "no metrics are served: {}", endpoint.status().message());
+  const auto ended = [&process] { process.RequestShutdown(); };
+  const auto resume = [&] { return ResumeSession(client_options, *inherited, fs, &*connection); };
+  auto mount = inherited ? MountSession::Resume(fs, cache, options, ended, *inherited, resume) : MountSession::Mount(fs, cache, options, ended);
+  if (!mount.ok() && inherited) GiveBack(*inherited, mount.status().message());
   if (!mount.ok()) return Fail(flags, mount.status());
   CAIRN_LOG(Info, "{} is mounted at {}", options.masters.front(), options.mountpoint);
-  auto status = std::make_unique<MountStatus>(fs, options, **mount, SystemClock::Get());
-  if (const Status ready = process.Ready(); !ready.ok()) {
+  std::optional<Restarter> restarter(std::in_place, fs, **mount, program, ArgumentsForRestart(flags, options));
+  auto status = std::make_unique<MountStatus>(fs, options, **mount, SystemClock::Get(), restarter->name(), BuildVersion());
+  const bool restarted = inherited.has_value();
+  if (restarted) ConcludeSuccession(*std::exchange(inherited, std::nullopt), BuildVersion());
+  if (const Status ready = process.Ready(); !ready.ok() && !restarted) {
+    restarter.reset();
     (*mount)->Stop();
     return Fail(flags, ready);
   }
@@ -201,6 +261,7 @@ int Serve(const Flags& flags, const MountOptions& options) {
       CAIRN_LOG(Info, "connected to the master");
     });
     process.WaitForShutdown();
+    restarter.reset();
   }
   (*mount)->Stop();
   const Status synced = connection.ok() ? connection->client->SyncAll() : Status::Ok();
@@ -213,8 +274,7 @@ int Serve(const Flags& flags, const MountOptions& options) {
   return kExitOk;
 }
 
-int Main(int argc, char** argv) {
-  FilterStandardStreams();
+int Run(int argc, char** argv, std::optional<proto::MountHandover>& inherited) {
   Flags flags;
   CLI::App app("Mounts a Cairn cluster");
   app.footer(OptionHelp());
@@ -226,6 +286,7 @@ int Main(int argc, char** argv) {
   parser.RequireToStart(app.add_option("mountpoint", flags.mountpoint, "An existing directory"));
   const auto apply_options = [&](const std::vector<std::string>& lists) {
     for (const std::string& list : lists) {
+      flags.option_lists.push_back(list);
       if (const Status parsed = ParseOptionList(list, options, parser.warn()); !parsed.ok())
         throw CLI::ValidationError(parsed.message());
     }
@@ -257,6 +318,10 @@ int Main(int argc, char** argv) {
   };
   if (const auto exit_code = parser.Parse(argc, argv, validate)) return *exit_code;
   options.identity = identity::NamedDirectory(options.identity);  // before the daemon leaves this directory
+  if (inherited) {
+    options.mountpoint = flags.mountpoint;  // nobody would answer a look at it
+    return inherited->rehearsal() ? RehearseTakeover(flags, options, *inherited) : Serve(flags, options, inherited);
+  }
   std::error_code error;
   // Only the parent is resolved: the mount point itself may be a dead mount that answers nothing.
   const auto absolute = std::filesystem::absolute(flags.mountpoint, error).lexically_normal();
@@ -270,7 +335,19 @@ int Main(int argc, char** argv) {
     const auto state = ProbeMount(options.mountpoint, 30'000);
     if (present && present->source == SourceName(options) && state.ok() && *state == MountState::kAlive) return kExitOk;
   }
-  return Serve(flags, options);
+  return Serve(flags, options, inherited);
+}
+
+int Main(int argc, char** argv) {
+  FilterStandardStreams();
+  auto inherited = TakeInheritance(&argc, argv);
+  if (!inherited.ok()) {
+    PrintMessage(std::cerr, "cairn-mount", inherited.status().message());
+    return ExitCodeOf(inherited.status());
+  }
+  const int exit_code = Run(argc, argv, *inherited);
+  if (*inherited) GiveBack(**inherited, fmt::format("it could not start (exit code {})", exit_code));
+  return exit_code;
 }
 
 }  // namespace

@@ -13,6 +13,7 @@
 #include "common/log.h"
 #include "fuse/kernel_protocol.h"
 #include "fuse/mountpoint.h"
+#include "proto/cairn/handover.pb.h"
 
 namespace cairn::fuse {
 namespace {
@@ -54,16 +55,7 @@ Status MountSession::Begin() {
                                   ? "/dev/fuse (is the fuse module loaded?)"
                                   : "/dev/fuse (an ordinary user needs mode 0666, as Debian sets it)");
   }
-  std::string library_options = LibraryOptions(options_);
-  char program[] = "cairn-mount";
-  char flag[] = "-o";
-  char* arguments[] = {program, flag, library_options.data(), nullptr};
-  fuse_args args = FUSE_ARGS_INIT(3, arguments);
-  const fuse_lowlevel_ops& operations = fs_.first_contact().made() ? FileSystem::Operations() : OperationsAwaitingContact();
-  session_ = fuse_session_new(&args, &operations, sizeof(fuse_lowlevel_ops), &fs_);
-  fuse_opt_free_args(&args);
-  if (session_ == nullptr)
-    return {StatusCode::kInvalidArgument, "mount options were refused: " + library_options};
+  CAIRN_RETURN_IF_ERROR(NewSession(fs_.first_contact().made() ? FileSystem::Operations() : OperationsAwaitingContact()));
   if (fuse_session_mount(session_, options_.mountpoint.c_str()) != 0) {
     fuse_session_destroy(session_);
     session_ = nullptr;
@@ -73,11 +65,56 @@ Status MountSession::Begin() {
   if (const Status extended = ExtendProtocol(session_, fs_); !extended.ok())
     CAIRN_LOG(Warning, "small requests will be slower: {}", extended.ToString());
   if (const auto mounted = FindMount(options_.mountpoint); mounted) device_ = mounted->device;
+  cache_.Attach(session_, fs_.options().root, device_);
+  StartLoop();
+
+  const auto state = ProbeMount(options_.mountpoint, kProbeTimeoutMs);
+  if (!state.ok() || *state != MountState::kAlive) {
+    Stop();
+    return {StatusCode::kIoError, "mounted at " + options_.mountpoint + ", but it does not answer"};
+  }
+  if (options_.cache_names && fs_.first_contact().made()) cache_.CacheNames();
+  RaiseReadAhead();
+  return Status::Ok();
+}
+
+Result<std::unique_ptr<MountSession>> MountSession::Resume(FileSystem& fs, KernelCache& cache, const MountOptions& options,
+                                                           std::function<void()> ended, const proto::MountHandover& record,
+                                                           const std::function<Status()>& connect) {
+  std::unique_ptr<MountSession> mount(new MountSession(fs, cache, options, std::move(ended)));
+  mount->stopped_ = true;  // until it serves, its end must not unmount
+  mount->device_ = record.device();
+  CAIRN_RETURN_IF_ERROR(mount->NewSession(FileSystem::Operations()));
+  if (fuse_session_mount(mount->session_, ("/dev/fd/" + std::to_string(record.fuse_fd())).c_str()) != 0)
+    return Status(StatusCode::kIoError, "libfuse does not take the mount's descriptor");
+  CAIRN_RETURN_IF_ERROR(ExtendProtocol(mount->session_, fs));
+  CAIRN_RETURN_IF_ERROR(ReplayInit(mount->session_, fs, record.kernel()));
+  cache.Attach(mount->session_, InodeId(record.root()), record.device());
+  fs.Import(record.kernel());
+  CAIRN_RETURN_IF_ERROR(connect());
+  mount->stopped_ = false;
+  mount->StartLoop();
+  return mount;
+}
+
+Status MountSession::NewSession(const fuse_lowlevel_ops& operations) {
+  std::string library_options = LibraryOptions(options_);
+  char program[] = "cairn-mount";
+  char flag[] = "-o";
+  char* arguments[] = {program, flag, library_options.data(), nullptr};
+  fuse_args args = FUSE_ARGS_INIT(3, arguments);
+  session_ = fuse_session_new(&args, &operations, sizeof(fuse_lowlevel_ops), &fs_);
+  fuse_opt_free_args(&args);
+  if (session_ == nullptr)
+    return {StatusCode::kInvalidArgument, "mount options were refused: " + library_options};
+  return Status::Ok();
+}
+
+void MountSession::StartLoop() {
   if (const size_t colon = device_.find(':'); colon != std::string::npos)
     abort_fd_ = open(("/sys/fs/fuse/connections/" + device_.substr(colon + 1) + "/abort").c_str(), O_WRONLY | O_CLOEXEC);
   fs_.shared_mappings().SetDevice(device_);
   fs_.sizes().probe().SetMount(options_.mountpoint, device_);
-  cache_.Attach(session_, fs_.options().root, device_);
 
   // Interrupts the loop's wait when the session is to end without the kernel's help; see Stop and WriteOrder.
   // Not one that the daemon blocks to receive it.
@@ -99,15 +136,6 @@ Status MountSession::Begin() {
     loop_ended_cv_.notify_all();
     if (ended_) ended_();
   });
-
-  const auto state = ProbeMount(options_.mountpoint, kProbeTimeoutMs);
-  if (!state.ok() || *state != MountState::kAlive) {
-    Stop();
-    return {StatusCode::kIoError, "mounted at " + options_.mountpoint + ", but it does not answer"};
-  }
-  if (options_.cache_names && fs_.first_contact().made()) cache_.CacheNames();
-  RaiseReadAhead();
-  return Status::Ok();
 }
 
 void MountSession::SetClient(client::Client& client, InodeId root) {

@@ -17,6 +17,10 @@
 #include "fuse/file_system.h"
 #include "fuse/options.h"
 
+namespace cairn::proto {
+class MountHandover;
+}
+
 namespace cairn::fuse {
 
 class MountSession {
@@ -25,6 +29,11 @@ class MountSession {
   static Result<std::unique_ptr<MountSession>> Mount(FileSystem& fs, KernelCache& cache,
                                                      const MountOptions& options,
                                                      std::function<void()> ended);
+  // Continues the mount of the process that this one replaced. `connect` gives `fs` its client, once `cache` reaches the kernel.
+  // After a failure the mount is untouched.
+  static Result<std::unique_ptr<MountSession>> Resume(FileSystem& fs, KernelCache& cache, const MountOptions& options,
+                                                      std::function<void()> ended, const proto::MountHandover& record,
+                                                      const std::function<Status()>& connect);
   ~MountSession();
   MountSession(const MountSession&) = delete;
   MountSession& operator=(const MountSession&) = delete;
@@ -36,11 +45,14 @@ class MountSession {
   void Stop();
   // Whether the kernel still has the file system, at any mount point. From any thread.
   bool Attached();
+  int fd() const { return fuse_session_fd(session_); }  // before Stop
   const std::string& device() const { return device_; }  // "0:53"
 
  private:
   MountSession(FileSystem& fs, KernelCache& cache, const MountOptions& options, std::function<void()> ended);
   Status Begin();
+  Status NewSession(const fuse_lowlevel_ops& operations);
+  void StartLoop();
   bool StillMounted() const;
   void RaiseReadAhead() const;
 

@@ -35,8 +35,10 @@ std::vector<RequestsInProgress::Request> RequestsInProgress::All() const {
 }
 
 MountStatus::MountStatus(FileSystem& fs, const MountOptions& options, MountSession& session,
-                         const Clock* clock)
-    : fs_(fs), session_(session), options_(options), clock_(clock), started_ns_(clock->NowNanos()) {
+                         const Clock* clock,
+                         Uuid restart_socket, std::string version)
+    : fs_(fs), session_(session), options_(options), clock_(clock), started_ns_(clock->NowNanos()),
+      restart_socket_(restart_socket), version_(std::move(version)) {
   wake_ = eventfd(0, EFD_CLOEXEC);
   if (const Status listening = Listen(); !listening.ok())
     CAIRN_LOG(Warning, "`cairn mount status` does not know of this mount yet: {}", listening.message());
@@ -90,6 +92,8 @@ std::string MountStatus::Json() const {
   status["state"] = stats.state;
   status["attached"] = session_.Attached();
   status["exit_socket"] = exit_watchers_.name().ToString();
+  status["restart_socket"] = restart_socket_.ToString();
+  status["version"] = version_;
   status["hard"] = options_.hard;
   status["compress"] = options_.compress;
   status["leases"] = stats.leases;

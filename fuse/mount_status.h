@@ -18,7 +18,8 @@ namespace cairn::fuse {
 
 class MountStatus {
  public:
-  MountStatus(FileSystem& fs, const MountOptions& options, MountSession& session, const Clock* clock);
+  MountStatus(FileSystem& fs, const MountOptions& options, MountSession& session, const Clock* clock, Uuid restart_socket = {},
+              std::string version = "");
   ~MountStatus();
   MountStatus(const MountStatus&) = delete;
   MountStatus& operator=(const MountStatus&) = delete;
@@ -38,6 +39,8 @@ class MountStatus {
   const MountOptions options_;
   const Clock* const clock_;
   const int64_t started_ns_;
+  const Uuid restart_socket_;
+  const std::string version_;
   int wake_ = -1;
 
   ExitWatchers exit_watchers_;

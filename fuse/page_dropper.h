@@ -61,6 +61,8 @@ class PageDropper {
   // Returns when `work` is done, or when `enough` holds for the thread that runs it.
   void Run(std::function<void()> work, const std::function<bool(pid_t)>& enough);
 
+  bool Idle() { return threads_.Idle(); }
+
  private:
   using Range = std::pair<uint64_t, uint64_t>;
   std::optional<Range> SkipFill(InodeId inode, Range range);

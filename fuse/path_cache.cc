@@ -130,4 +130,13 @@ PathCache::Time& PathCache::LastConsumed(InodeId parent) {
   return parent ? consumed_[parent.value() % consumed_.size()] : moved_consumed_;
 }
 
+bool PathCache::Tracks() {
+  std::vector<Tracked> replies;
+  {
+    const MutexLock lock(mu_);
+    replies = tracked_;
+  }
+  return !std::ranges::all_of(replies, [this](const Tracked& reply) { return Settle(reply.grant); });
+}
+
 }  // namespace cairn::fuse

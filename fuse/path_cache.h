@@ -49,6 +49,9 @@ class PathCache {
   // Returns when the kernel trusts none of the names in `parent` that were granted before the call.
   void AwaitExpired(InodeId parent);
 
+  // Whether some reply may not be consumed yet.
+  bool Tracks();
+
  private:
   using Time = std::chrono::steady_clock::time_point;
 

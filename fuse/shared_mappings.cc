@@ -15,6 +15,7 @@
 
 #include "client/interrupt.h"
 #include "fuse/thread_calls.h"
+#include "proto/cairn/handover.pb.h"
 
 namespace cairn::fuse {
 namespace {
@@ -172,6 +173,15 @@ void SharedMappings::Before(InodeId inode, uint64_t number_in_kernel, pid_t thre
     await_write_back_(inode);
     then();
   });
+}
+
+void SharedMappings::Export(proto::KernelHandover* record) {
+  const std::lock_guard lock(mu_);
+  for (const auto& [handle, inode] : handles_) (*record->mutable_mappable_handles())[handle] = inode.value();
+}
+
+void SharedMappings::Import(const proto::KernelHandover& record) {
+  for (const auto& mappable : record.mappable_handles()) Opened(InodeId(mappable.second), mappable.first);
 }
 
 }  // namespace cairn::fuse

@@ -30,6 +30,10 @@
 #include "fuse/kernel_cache.h"
 #include "fuse/scan_budget.h"
 
+namespace cairn::proto {
+class KernelHandover;
+}
+
 namespace cairn::fuse {
 
 enum class Mapped : uint8_t { kNo, kYes, kUnknown };
@@ -63,6 +67,11 @@ class SharedMappings {
 
   // Returns when whoever waited was called.
   void Finish() { threads_.Finish(); }
+
+  // For a restart of the mount.
+  void Export(proto::KernelHandover* record);
+  void Import(const proto::KernelHandover& record);
+  bool Idle() { return threads_.Idle(); }
 
  private:
   struct Mappable {

@@ -7,6 +7,7 @@
 // Thread-safety: a value.
 #pragma once
 
+#include <array>
 #include <cstdint>
 
 #include "client/types.h"
@@ -33,6 +34,20 @@ class ShownPermissions {
   bool Current(const client::Attributes& attr) const {
     return state_ == State::kKnown && uid_ == attr.uid && gid_ == attr.gid && (mode_ & ~attr.mode) == 0 &&
            has_acl_ == attr.has_acl;
+  }
+
+  // For a restart of the mount: do not change the layout.
+  using Packed = std::array<uint64_t, 2>;
+  Packed Pack() const {
+    return {uint64_t{uid_} << 32 | gid_,
+            static_cast<uint64_t>(state_) << 17 | (has_acl_ ? 1U << 16 : 0U) | mode_};
+  }
+  void Unpack(Packed packed) {
+    uid_ = static_cast<uint32_t>(packed[0] >> 32);
+    gid_ = static_cast<uint32_t>(packed[0]);
+    mode_ = static_cast<uint16_t>(packed[1]);
+    has_acl_ = (packed[1] >> 16 & 1) != 0;
+    state_ = static_cast<State>(packed[1] >> 17);
   }
 
  private:

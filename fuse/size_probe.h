@@ -41,6 +41,8 @@ class SizeProbe {
   // The kernel's present size of the inode, if `thread` is probing it.
   std::optional<uint64_t> SizeSeenBy(pid_t thread, InodeId inode);
 
+  bool Idle() { return threads_.Idle(); }
+
  private:
   // Guarded by mu_, except for the first two members, which are constant.
   struct Attempt {

@@ -4,6 +4,7 @@
 #include <memory>
 
 #include "fuse/kernel_protocol.h"
+#include "proto/cairn/handover.pb.h"
 
 namespace cairn::fuse {
 namespace {
@@ -81,6 +82,17 @@ void StalePages::Drop(std::unique_lock<std::mutex>& lock, InodeId inode, uint64_
   });
   LetOthersRead();
   done_.wait_for(lock, kPatience, [&] { return *dropped; });
+}
+
+void StalePages::Export(proto::KernelHandover* record) {
+  const std::lock_guard lock(mu_);
+  for (const auto& [inode, handles] : open_to_append_) {
+    for (size_t count = 0; count < handles; ++count) record->add_appended_inodes(inode.value());
+  }
+}
+
+void StalePages::Import(const proto::KernelHandover& record) {
+  for (const uint64_t inode : record.appended_inodes()) OpenedToAppend(InodeId(inode));
 }
 
 }  // namespace cairn::fuse

@@ -28,6 +28,10 @@
 #include "fuse/helper_threads.h"
 #include "fuse/kernel_cache.h"
 
+namespace cairn::proto {
+class KernelHandover;
+}
+
 namespace cairn::fuse {
 
 class StalePages {
@@ -68,6 +72,11 @@ class StalePages {
     const Clock::time_point submitted_;  // at the earliest
     bool ended_ = false;
   };
+
+  // For a restart of the mount.
+  void Export(proto::KernelHandover* record);
+  void Import(const proto::KernelHandover& record);
+  bool Idle() { return threads_.Idle(); }
 
  private:
   struct UnderWay {

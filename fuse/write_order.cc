@@ -110,4 +110,9 @@ bool WriteOrder::HasEarlierPiece(const Piece& piece) const {
   });
 }
 
+void WriteOrder::InterruptReaders() {
+  const MutexLock lock(mu_);
+  for (const Reader* reader : readers_) pthread_kill(reader->thread_, SIGRTMIN);
+}
+
 }  // namespace cairn::fuse

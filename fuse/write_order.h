@@ -65,6 +65,9 @@ class WriteOrder {
   void NoteFailedAppend(const Piece& piece, uint64_t bytes, const Status& failure);
   Status CheckAppend(const Piece& piece);
 
+  // Makes the reads of the device that are under way return.
+  void InterruptReaders();
+
  private:
   struct FailedAppend {
     uint64_t next_offset = 0;

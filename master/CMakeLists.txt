@@ -25,7 +25,7 @@ cairn_library(cairn_master_core
     log/commit_pipeline.cc log/event_log.cc log/id_reserver.cc log/local_log.cc log/log_syncer.cc
     log/outbox.cc log/space_guard.cc
     access/access_records.cc access/access_state.cc access/cluster_key.cc access/grants.cc access/identities.cc
-    access/join_tokens.cc access/rights.cc access/seal.cc access/token_addresses.cc admin/admin_security.cc
+    access/join_tokens.cc access/rights.cc access/s3_keys.cc access/seal.cc access/token_addresses.cc admin/admin_security.cc
     servers/hung_servers.cc servers/server_sender.cc
     sessions/file_locks.cc sessions/lease_broker.cc sessions/log_tail.cc
     sessions/courtesy.cc sessions/lock_contests.cc sessions/session_lifecycle.cc sessions/session_sender.cc
@@ -42,7 +42,7 @@ cairn_library(cairn_master_core
     health/findings.cc health/health_watch.cc health/policy_change.cc health/policy_check.cc health/policy_preview.cc
     control/server_announcer.cc control/server_keeper.cc control/server_membership.cc
     control/server_messages.cc
-    requests/chunk_forks.cc requests/transaction_op.cc requests/transaction_request.cc
+    requests/chunk_forks.cc requests/object_op.cc requests/transaction_op.cc requests/transaction_request.cc
     requests/chunk_opener.cc requests/chunk_trouble_op.cc requests/delete_ahead.cc requests/inode_waits.cc
     requests/lease_claims.cc requests/lease_request_op.cc requests/lease_returns.cc requests/lock_op.cc
     requests/mutation_op.cc requests/read_op.cc requests/refusal_log.cc requests/request_factory.cc

@@ -103,6 +103,15 @@ std::string SecurityOutput(const Context& context, SecurityRequest::Action actio
       return context.json ? json_of({"tokens"}) : TokenListText(response);
     case SecurityRequest::LIST_IDENTITIES:
       return context.json ? json_of({"identities"}) : IdentityListText(response);
+    case SecurityRequest::LIST_S3_KEYS:
+      return context.json ? json_of({"keys"}) : S3KeyListText(response);
+    case SecurityRequest::CREATE_S3_KEY: {
+      if (!context.json) return S3KeyExports(response);
+      nlohmann::json key = ToJson(response.keys(0));
+      key["secret_access_key"] = response.secret_access_key();
+      key["warnings"] = ToJson(response)["warnings"];
+      return JsonText(key) + "\n";
+    }
     case SecurityRequest::CREATE_TOKEN:
       return context.json ? json_of({"token", "tokens", "outcome", "warnings"}) : response.token() + "\n";
     default:
@@ -116,7 +125,8 @@ Status RunSecurityCommand(Context& context, SecurityRequest::Action action, cons
   request.set_operator_(UserName(getuid()));
   request.set_name(EscapeInvalidUtf8(given.name));
   request.set_force(given.force);
-  if (action == SecurityRequest::CREATE_TOKEN) CAIRN_RETURN_IF_ERROR(FillTokenRequest(given, &request));
+  if (action == SecurityRequest::CREATE_TOKEN || action == SecurityRequest::CREATE_S3_KEY)
+    CAIRN_RETURN_IF_ERROR(FillTokenRequest(given, &request));
   if (action == SecurityRequest::GRANT_VOLUME) {
     request.set_volume(EncodeName(given.volume));
     if (!given.withdraw)
@@ -141,27 +151,43 @@ Status RunSecurityCommand(Context& context, SecurityRequest::Action action, cons
   return Status::Ok();
 }
 
+// An unset shell variable must not select a default that grants more.
+std::string NeedsValue(const std::string& value) { return value.empty() ? "needs a value" : ""; }
+
+void AddS3KeyOptions(CLI::App& create, SecurityArguments& given) {
+  create.add_option("name", given.name, "Of the key, for people")->required();
+  create.add_option("--uid", given.uid, "The numeric user id that it acts as")->required()->check(NeedsValue);
+  create.add_option("--gid", given.gid, "The primary group (default: as --uid)")->check(NeedsValue);
+  create.add_option("--groups", given.groups, "Further groups, separated by commas")
+      ->delimiter(',')
+      ->allow_extra_args(false);
+  create
+      .add_option("--volume", given.volumes,
+                  "Whose top directories are its buckets (default: /, the root volume)")
+      ->check(NeedsValue)
+      ->allow_extra_args(false);
+  create.add_flag("--read-only", given.read_only, "It changes nothing");
+}
+
 void AddTokenOptions(CLI::App& create, SecurityArguments& given) {
-  // An unset shell variable must not select a default that grants more.
-  const auto filled = [](const std::string& value) -> std::string {
-    return value.empty() ? "needs a value" : "";
-  };
-  create.add_option("--role", given.role, "chunkserver, host, user, admin or master")->required();
+  create.add_option("--role", given.role, "chunkserver, host, user, gateway, admin or master")->required();
   create.add_option("--name", given.name, "Of the identity (default: the joining machine's host name)");
   create
       .add_option("--volume", given.volumes,
-                  "Hosts and users: NAME or NAME:ro (repeatable; default: /, the root volume)")
-      ->check(filled);
-  create.add_flag("--all-volumes", given.all_volumes, "Hosts and users: every volume, also later ones");
-  create.add_flag("--read-only", given.read_only, "Hosts and users: no changes in any volume");
-  CLI::Option* uid = create.add_option("--uid", given.uid, "Users: the numeric user id")->check(filled);
+                  "Hosts, users and gateways: NAME or NAME:ro (repeatable; default: /, the root volume)")
+      ->check(NeedsValue);
+  create.add_flag("--all-volumes", given.all_volumes,
+                  "Hosts, users and gateways: every volume, also later ones");
+  create.add_flag("--read-only", given.read_only, "Hosts, users and gateways: no changes in any volume");
+  CLI::Option* uid = create.add_option("--uid", given.uid, "Users: the numeric user id")->check(NeedsValue);
   create.add_option("--gid", given.gid, "Users: the primary group (default: as --uid)")
       ->needs(uid)
-      ->check(filled);
+      ->check(NeedsValue);
   create.add_option("--groups", given.groups, "Users: further groups, separated by commas")
       ->needs(uid)
       ->delimiter(',');
-  create.add_option("--level", given.level, "Administrators: view, operate or own (default)")->check(filled);
+  create.add_option("--level", given.level, "Administrators: view, operate or own (default)")
+      ->check(NeedsValue);
   create.add_option("--expires", given.expires, "How long the token can be used (default: 1h)");
   create.add_option("--uses", given.uses, "How many machines may join with it (default: 1)");
   create
@@ -201,6 +227,17 @@ void RegisterSecurityCommands(CLI::App& app, Context& context) {
   add(tokens, "list", SecurityRequest::LIST_TOKENS, "The tokens that can still be used");
   add(tokens, "revoke", SecurityRequest::REVOKE_TOKEN, "Make a token unusable")
       ->add_option("id", given->name, "The token, or its id or name from `cairn token list`")
+      ->required();
+
+  CLI::App* keys = app.add_subcommand("s3", "Access over S3")
+                       ->require_subcommand(1)
+                       ->add_subcommand("key", "Access keys")
+                       ->require_subcommand(1);
+  AddS3KeyOptions(*add(keys, "create", SecurityRequest::CREATE_S3_KEY, "Print a new key and its secret"),
+                  *given);
+  add(keys, "list", SecurityRequest::LIST_S3_KEYS, "The keys, without their secrets");
+  add(keys, "revoke", SecurityRequest::REVOKE_S3_KEY, "Make a key and its presigned URLs unusable")
+      ->add_option("name", given->name, "Its name or id")
       ->required();
 
   const char* const identity_help =

@@ -80,4 +80,20 @@ std::string IdentityListText(const proto::SecurityResponse& response) {
   return AlignSecurityRows(rows);
 }
 
+std::string S3KeyListText(const proto::SecurityResponse& response) {
+  if (response.keys().empty()) return "there are no keys; `cairn s3 key create` makes one\n";
+  std::vector<std::vector<std::string>> rows = {{"NAME", "ID", "CREATED", "BY", "ACCESS"}};
+  for (const proto::S3KeyInfo& key : response.keys()) {
+    rows.push_back({key.name(), key.access_key_id(), IsoTime({.seconds = key.created_unix_seconds()}),
+                    key.created_by(),
+                    key.problem().empty() ? AccessColumn(key.access()) : "none: " + key.problem()});
+  }
+  return AlignSecurityRows(rows);
+}
+
+std::string S3KeyExports(const proto::SecurityResponse& response) {
+  return "export AWS_ACCESS_KEY_ID=" + response.keys(0).access_key_id() +
+         "\nexport AWS_SECRET_ACCESS_KEY=" + response.secret_access_key() + "\n";
+}
+
 }  // namespace cairn::cli

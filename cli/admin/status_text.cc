@@ -215,6 +215,7 @@ std::string StatusText(const proto::StatusResponse& status) {
   if (!status.security().empty()) text += SecurityModeLine(status.security());
   const uint64_t silent = status.courtesy_sessions();
   text += fmt::format("Sessions: {}{}\n", status.sessions(), silent == 0 ? "" : fmt::format(", and {} silent (courtesy)", silent));
+  for (const std::string& gateway : status.s3_gateways()) text += "S3 gateway: " + gateway + "\n";
   if (status.read_leases() > status.read_lease_budget() / 5 * 4)
     text += fmt::format("Read leases: {} of {}; raise the masters' lease-budget to let clients cache more\n", status.read_leases(),
                         status.read_lease_budget());

@@ -45,6 +45,7 @@ PartKind KindOf(const std::string& name) {
   if (name == "master" || PartNumber(name, "master") != 0) return PartKind::kMaster;
   if (PartNumber(name, "etcd") != 0) return PartKind::kEtcd;
   if (name == "mount") return PartKind::kMount;
+  if (name == "s3") return PartKind::kGateway;
   return PartKind::kChunkserver;
 }
 
@@ -68,6 +69,8 @@ const char* BinaryName(PartKind kind) {
       return "cairn-chunkserver";
     case PartKind::kMount:
       return "cairn-mount";
+    case PartKind::kGateway:
+      return "cairn-s3";
     case PartKind::kEtcd:
       return "etcd";
   }

@@ -6,7 +6,7 @@
 //   D/data/NAME/       its data
 //   D/data/cluster-key shared by the masters; D/etcd-tls/ the certificates of their etcd
 //
-// Names: `master`, `cs1`, `cs2`, ..., `mount`. With several masters, `master1`, ... and `etcd1`, ... replace `master`.
+// Names: `master`, `cs1`, `cs2`, ..., `mount`, `s3`. With several masters, `master1`, ... and `etcd1`, ... replace `master`.
 // Thread-safety: values.
 #pragma once
 
@@ -17,7 +17,7 @@
 
 namespace cairn::cli {
 
-enum class PartKind { kMaster, kChunkserver, kMount, kEtcd };
+enum class PartKind { kMaster, kChunkserver, kMount, kEtcd, kGateway };
 
 struct LocalPart {
   std::string name;

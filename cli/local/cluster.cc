@@ -181,6 +181,9 @@ Result<std::vector<std::string>> LocalCluster::CommandLine(const LocalPart& part
   if (part.kind == PartKind::kMount) {
     add({fmt::format("{}", fmt::join(masters, ",")), part.mountpoint, "--foreground"});
     if (geteuid() == 0) add({"-o", "allow_other"});
+  } else if (part.kind == PartKind::kGateway) {
+    for (const std::string& master : masters) add({"--master", master});
+    add({"--listen", part.address, "--address-file", layout_.AddressFile(part.name), "--domain", "localhost"});
   } else {
     if (part.kind == PartKind::kChunkserver) {
       for (const std::string& master : masters) add({"--master", master});
@@ -195,6 +198,7 @@ Result<std::vector<std::string>> LocalCluster::CommandLine(const LocalPart& part
   add({"--log-file", layout_.LogFile(part.name), "--pid-file", layout_.PidFile(part.name)});
   if (layout_.metrics) add({"--metrics-address", part.metrics});
   if (part.kind == PartKind::kMaster && ServesConsole()) add({"--console", part.console, "--console-url-file", layout_.ConsoleUrlFile(part.name)});
+  if (part.kind == PartKind::kGateway) return line;
   for (const std::string& flag : layout_.FlagsOf(part.kind)) line.push_back(flag);
   return line;
 }
@@ -213,7 +217,7 @@ Status LocalCluster::Start(LocalPart& part, StartOptions options) {
   CAIRN_RETURN_IF_ERROR(ChooseAddresses(part));
   CAIRN_RETURN_IF_ERROR(EnsureEtcdCertificates(layout_));
   CAIRN_ASSIGN_OR_RETURN(const auto line, CommandLine(part, options));
-  if (part.kind != PartKind::kMount) {
+  if (part.kind != PartKind::kMount && part.kind != PartKind::kGateway) {
     std::error_code error;
     std::filesystem::create_directories(layout_.DataDirectory(part.name), error);
     if (error)

@@ -32,6 +32,8 @@ void RegisterLocalCommands(CLI::App& app, Context& context) {
       ->allow_extra_args(false);
   up->add_option("--mount-flag", up_options->mount_flags, "A further flag for the mount")
       ->allow_extra_args(false);
+  up->add_flag_callback("--s3", [up_options] { up_options->s3 = true; }, "Also start an S3 gateway, and make a key for it (remembered)");
+  up->add_flag_callback("--no-s3", [up_options] { up_options->s3 = false; }, "Stop and forget the gateway")->excludes("--s3");
   up->add_flag("--metrics", up_options->metrics,
                "Every part serves Prometheus metrics on a port of its own (remembered); "
                "DIR/run/metrics-targets.json lists "
@@ -69,6 +71,12 @@ void RegisterLocalCommands(CLI::App& app, Context& context) {
   mount_status->add_option("mount", *status_path, "One mount (default: all)");
   mount_status->add_flag("--json", context.json, "For programs");
   mount_status->callback([&context, status_path] { context.Report(RunMountStatus(context, *status_path)); });
+  auto program = std::make_shared<std::string>();
+  CLI::App* restart = mount->add_subcommand("restart", "Run a mount's program anew, after an upgrade; open files and locks stay");
+  restart->add_option("mount", *status_path, "Where it is mounted")->required();
+  restart->add_option("--program", *program, "The new cairn-mount (default: the file at the path that the mount runs from)");
+  restart->add_flag("--json", context.json, "For programs");
+  restart->callback([&context, status_path, program] { context.Report(RunMountRestart(context, *status_path, *program)); });
 
   auto mountpoint = std::make_shared<std::string>();
   auto lazy = std::make_shared<bool>(false);

@@ -21,7 +21,7 @@ namespace {
 
 bool IsOfLocalCluster(const std::string& name) {
   constexpr const char* kNames =
-      "@(master*([0-9])|cs+([0-9])|etcd+([0-9])|etcdctl|mount|lock|console-url|cluster-key|metrics-targets.json)"
+      "@(master*([0-9])|cs+([0-9])|etcd+([0-9])|etcdctl|mount|s3|s3.env|lock|console-url|cluster-key|metrics-targets.json)"
       "*(.@(pid|address|log|err|console-url|deleting|new|tmp|+([0-9])|before-*))";
   return fnmatch(kNames, name.c_str(), FNM_EXTMATCH) == 0;
 }
@@ -89,7 +89,7 @@ Status RunDown(Context& context, const DownOptions& options) {
     CAIRN_RETURN_IF_ERROR(cluster.Lock());
     // The mount first (it flushes to the chunkservers), the masters and their etcd last.
     Status first_error;
-    for (const PartKind kind : {PartKind::kMount, PartKind::kChunkserver, PartKind::kMaster, PartKind::kEtcd}) {
+    for (const PartKind kind : {PartKind::kMount, PartKind::kGateway, PartKind::kChunkserver, PartKind::kMaster, PartKind::kEtcd}) {
       for (const LocalPart& part : cluster.layout().parts()) {
         if (part.kind != kind || (!options.only.empty() && options.only != part.name)) continue;
         Status stopped = cluster.Stop(part, options.force || options.purge);

@@ -149,7 +149,7 @@ Status LocalMasters::Start(const std::string& only) {
 
 // Mounts and chunkservers would wait at the old addresses for ever.
 Status LocalMasters::StopFollowers() {
-  for (const PartKind kind : {PartKind::kMount, PartKind::kChunkserver}) {
+  for (const PartKind kind : {PartKind::kMount, PartKind::kGateway, PartKind::kChunkserver}) {
     for (const LocalPart* part : cluster_.Select(kind, "")) {
       if (cluster_.Running(*part) == 0) continue;
       cluster_.Progress(part->name, "is restarted, because the master's address changed");

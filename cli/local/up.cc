@@ -17,6 +17,7 @@
 #include "cli/core/policy_text.h"
 #include "cli/local/cluster.h"
 #include "cli/local/etcd_members.h"
+#include "cli/local/gateway.h"
 #include "cli/local/masters.h"
 #include "common/admin_token.h"
 #include "common/escape.h"
@@ -99,6 +100,7 @@ Status ApplyOptions(const UpOptions& options, bool is_new, LocalLayout& layout) 
   if (!options.mount_flags.empty()) layout.mount_flags = options.mount_flags;
   layout.metrics |= options.metrics;
   if (!options.console.empty()) CAIRN_RETURN_IF_ERROR(ApplyConsole(options.console, layout));
+  if (options.s3 == true && layout.Find("s3") == nullptr) layout.Add({.name = "s3"});
   if (options.no_mount) layout.Remove("mount");
   if (!options.mountpoint.empty()) {
     std::error_code error;
@@ -127,6 +129,7 @@ void TellOutcome(Context& context, LocalCluster& cluster, const UpOptions& optio
   for (const LocalPart* master : cluster.Select(PartKind::kMaster, "")) {
     if (cluster.Running(*master) != 0) TellConsole(context, layout, *master, !options.console.empty());
   }
+  TellLocalGateway(context, cluster);
 }
 
 struct Plan {
@@ -174,7 +177,7 @@ Status StartParts(Context& context, LocalCluster& cluster, const UpOptions& opti
       CAIRN_RETURN_IF_ERROR(cluster.InitializeRoot(options.policy));
   }
   const Status mounted = cluster.StartAndAwait(cluster.Select(PartKind::kMount, options.only));
-  if (mounted.ok()) return mounted;
+  if (mounted.ok()) return UpdateLocalGateway(context, cluster, options);
   return {mounted.code(), mounted.message() + " (`cairn up --no-mount` forgets the mount)"};
 }
 

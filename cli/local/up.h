@@ -2,6 +2,7 @@
 // Thread-safety: one thread.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -17,6 +18,7 @@ struct UpOptions {
   std::string policy;
   bool open = false;     // a new cluster has no security
   std::string only;      // name of one part
+  std::optional<bool> s3;  // whether there is a gateway; none: as before
   bool metrics = false;  // every part serves metrics from now on
   std::string console;   // "on", "off", or where the master serves the web console; empty: as before
   // Further flags of the daemons; replace those remembered, if any are given.
@@ -35,6 +37,8 @@ Status RunDown(Context& context, const DownOptions& options);
 Status RunStatus(Context& context);
 // What the mounts of this machine do and wait for; `path` empty: all.
 Status RunMountStatus(Context& context, const std::string& path);
+// `program` is empty for the path that the mount runs from.
+Status RunMountRestart(Context& context, const std::string& path, const std::string& program);
 // Id of the cluster whose mount has this device ("0:53"); empty when none has, or it does not answer.
 std::string MountedCluster(const std::string& device);
 // Again and again until an interrupt.

@@ -4,6 +4,7 @@
 #include "client/cache/lease_cache.h"
 #include "client/session/convert.h"
 #include "common/requests/request_traits.h"
+#include "proto/cairn/handover.pb.h"
 
 namespace cairn::client {
 
@@ -289,6 +290,40 @@ void LeaseCache::ApplyListingLocked(const proto::ReadDirOp& op, const proto::Rea
   names_ += result.entries_size();
   directory.listing_end = result.end();
   directory.complete = directory.complete || result.end();
+}
+
+void LeaseCache::Export(proto::ClientHandover* record) {
+  std::lock_guard lock(mu_);
+  for (const auto& [inode, node] : nodes_) {
+    proto::ClientHandover::CachedLease* cached = record->add_leases();
+    proto::Lease* lease = cached->mutable_lease();
+    lease->set_inode(inode.value());
+    lease->set_mode(node.lease.kind == LeaseKind::kWrite ? proto::LEASE_WRITE : proto::LEASE_READ);
+    lease->set_number(node.lease.number);
+    if (node.credit_bytes) lease->set_credit_bytes(*node.credit_bytes);
+    cached->set_doubtful(node.doubtful);
+    cached->set_pages(node.may_have_pages);
+    if (node.directory != nullptr) cached->set_names_until_ns(node.directory->kernel_until_ns);
+    if (!node.has_attr) continue;
+    *cached->mutable_attr() = ToProto(node.attr);
+    cached->mutable_attr()->set_parent(node.parent.value());
+    cached->mutable_attr()->set_has_xattrs(node.has_xattrs);
+  }
+}
+
+void LeaseCache::Import(const proto::ClientHandover& record) {
+  std::lock_guard lock(mu_);
+  for (const proto::ClientHandover::CachedLease& cached : record.leases()) {
+    GrantLocked(cached.lease());
+    StoreAttrLocked(cached.attr());
+    Node* node = HeldLocked(InodeId(cached.lease().inode()));
+    if (node == nullptr) continue;
+    node->doubtful = cached.doubtful();
+    node->may_have_pages = cached.pages();
+    if (cached.names_until_ns() == 0) continue;
+    node->directory = std::make_unique<Directory>();
+    node->directory->kernel_until_ns = cached.names_until_ns();
+  }
 }
 
 }  // namespace cairn::client

@@ -32,6 +32,10 @@
 #include "common/lru.h"
 #include "common/service_rules.h"
 
+namespace cairn::proto {
+class ClientHandover;
+}
+
 namespace cairn::client {
 
 enum class LeaseKind : uint8_t { kNone = 0, kRead = 1, kWrite = 2 };
@@ -176,6 +180,10 @@ class LeaseCache {
   std::vector<Exposure> DropExcept(Keep keep, const std::unordered_set<uint64_t>& rejected);
 
   size_t leases();
+
+  // For a handover: the leases and attributes, and what the kernel may have. Names and layouts are fetched again.
+  void Export(proto::ClientHandover* record);
+  void Import(const proto::ClientHandover& record);
 
  private:
   struct Directory {

@@ -61,6 +61,7 @@ bool HandleTable::OpenedShared(Handle handle) {
 Status HandleTable::TakeError(OpenHandle& handle) {
   const WriteError error = handle.file->data->LastWriteError();
   MutexLock lock(handle.mu);
+  if (!handle.inherited_error.ok()) return std::exchange(handle.inherited_error, Status::Ok());
   const uint64_t losses = handle.file->attribute_losses;
   const bool write_failed = error.number > handle.errors_seen;
   if ((!write_failed && losses == handle.attribute_losses_seen) || !rules_.Hold(ClientRule::kLossIsTold))
@@ -71,6 +72,25 @@ Status HandleTable::TakeError(OpenHandle& handle) {
   }
   if (write_failed) handle.file->write_failure_told = true;
   return write_failed ? error.status : AttributesLost(handle.file->inode);
+}
+
+HandleTable::Contents HandleTable::Export() {
+  MutexLock lock(mu_);
+  return {by_number_, next_handle_};
+}
+
+void HandleTable::Import(Contents contents) {
+  MutexLock lock(mu_);
+  by_number_ = std::move(contents.by_number);
+  next_handle_ = contents.next_handle;
+}
+
+Status UntoldError(OpenHandle& handle) {
+  const WriteError error = handle.file->data->LastWriteError();
+  MutexLock lock(handle.mu);
+  if (error.number > handle.errors_seen) return error.status;
+  return handle.file->attribute_losses == handle.attribute_losses_seen ? handle.inherited_error
+                                                                       : AttributesLost(handle.file->inode);
 }
 
 }  // namespace cairn::client

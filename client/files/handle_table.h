@@ -19,6 +19,9 @@ Status CheckLockKept(const OpenHandle& handle);
 // The flags of one read or write: `now` if given, otherwise those of the open.
 StatusFlags FlagsNow(const OpenHandle& handle, const std::optional<StatusFlags>& now);
 
+// What HandleTable::TakeError would return, without taking it.
+Status UntoldError(OpenHandle& handle);
+
 class HandleTable {
  public:
   explicit HandleTable(ClientRules rules);
@@ -33,6 +36,14 @@ class HandleTable {
   bool OpenedShared(Handle handle);
   // The file's latest write-behind failure, once per handle.
   Status TakeError(OpenHandle& handle);
+
+  // For a handover.
+  struct Contents {
+    std::unordered_map<uint64_t, HandlePtr> by_number;
+    uint64_t next_handle = 1;
+  };
+  Contents Export();
+  void Import(Contents contents);
 
  private:
   const ClientRules rules_;

@@ -82,7 +82,7 @@ void KernelInvalidator::InvalidateInode(const Exposure& exposure) {
 void KernelInvalidator::InvalidateInodeBounded(InodeId inode, const FilePtr& file) {
   if (listener_ == nullptr) return;
   auto work = std::make_shared<Invalidation>();
-  invalidators_->Run([this, inode, work] {
+  Run([this, inode, work] {
     listener_->InvalidateInode(inode, /*data=*/rules_.Hold(ClientRule::kPagesBeforeAnswer));
     work->Finish();
   });
@@ -109,7 +109,7 @@ void KernelInvalidator::InvalidateAttributes(InodeId inode) {
 
 void KernelInvalidator::InvalidateLater(InodeId inode) {
   if (listener_ == nullptr) return;
-  invalidators_->Run([this, inode] { listener_->InvalidateInode(inode, /*data=*/true); });
+  Run([this, inode] { listener_->InvalidateInode(inode, /*data=*/true); });
 }
 
 // The kernel follows the changes that it asks for by itself, but of this one it believes that it failed.
@@ -126,7 +126,7 @@ void KernelInvalidator::InvalidateUnawaited(const proto::Reply& reply) {
     exposures.push_back(cache_->ExposureOf(InodeId(attr->inode())));
     exposures.back().pages = false;
   }
-  invalidators_->Run([this, exposures = std::move(exposures)] {
+  Run([this, exposures = std::move(exposures)] {
     for (const Exposure& exposure : exposures) InvalidateExposure(exposure);
   });
 }
@@ -142,7 +142,7 @@ bool KernelInvalidator::InvalidateAround(InodeId inode, OpenFile& file) {
   }
   std::sort(awaited.begin(), awaited.end());
   auto work = std::make_shared<Invalidation>();
-  invalidators_->Run([this, inode, awaited = std::move(awaited), work] {
+  Run([this, inode, awaited = std::move(awaited), work] {
     uint64_t begin = 0;
     for (const auto& [offset, end] : awaited) {
       if (offset == end) continue;
@@ -155,6 +155,14 @@ bool KernelInvalidator::InvalidateAround(InodeId inode, OpenFile& file) {
   });
   (void)work->WaitFor(kMostForPages);  // one more operation may have come, and locked others
   return true;
+}
+
+void KernelInvalidator::Run(std::function<void()> work) {
+  ++unfinished_;
+  invalidators_->Run([this, work = std::move(work)] {
+    work();
+    --unfinished_;
+  });
 }
 
 }  // namespace cairn::client

@@ -5,6 +5,8 @@
 // Thread-safety: any thread, until Stop.
 #pragma once
 
+#include <atomic>
+#include <functional>
 #include <memory>
 
 #include "client/cache/lease_cache.h"
@@ -36,13 +38,17 @@ class KernelInvalidator {
   // What a mutation changed whose caller had given up, without waiting.
   void InvalidateUnawaited(const proto::Reply& reply);
 
+  bool idle() const { return unfinished_ == 0; }
+
  private:
+  void Run(std::function<void()> work);
   bool InvalidateAround(InodeId inode, OpenFile& file);
 
   LeaseCache* const cache_;
   OpenFileTable* const files_;
   CacheListener* const listener_;
   const ClientRules rules_;
+  std::atomic<int> unfinished_{0};
   std::unique_ptr<Scheduler> invalidators_;
 };
 

@@ -27,6 +27,8 @@ class LeaseEvictor {
   // Gives back all of them, also those in use, and waits for the master.
   void ReleaseReadLeases();
 
+  bool evicting() const { return evicting_; }
+
  private:
   void Evict();
   void Release(const std::vector<std::pair<InodeId, uint64_t>>& leases);

@@ -142,11 +142,13 @@ bool LeaseLowering::BeginLowering(const FilePtr& file, LeaseKind keep, bool only
     return false;
   item->file = file;
   item->keep = keep;
+  bool appends = false;
   {
     MutexLock lock(file->mu);
     item->still_open = file->handles > 0;
+    appends = file->appends.call_lease != 0;
   }
-  if (item->still_open && keep != LeaseKind::kNone) {  // opened again just now
+  if (item->still_open && keep != LeaseKind::kNone && (only_if_idle || appends)) {  // opened again just now
     EndTransition(*file);
     return false;
   }

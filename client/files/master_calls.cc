@@ -36,19 +36,10 @@ Result<proto::Reply> MasterCalls::CallAs(const Caller& caller, proto::Request re
 
 Result<proto::Reply> MasterCalls::SendAs(const Caller& caller, proto::Request request, OnReplyFn on_reply) {
   proto::Credentials* credentials = request.mutable_credentials();
-  credentials->set_uid(caller.uid);
-  credentials->set_gid(caller.gid);
-  credentials->set_umask(caller.umask);
-  if (caller.capabilities) credentials->set_capabilities(*caller.capabilities);
-  for (const CapabilityGrant& grant : caller.grants) {
-    proto::CapabilityGrant* sent = credentials->add_grants();
-    sent->set_uid(grant.uid);
-    sent->set_gid(grant.gid);
-    sent->set_capabilities(grant.capabilities);
-  }
+  *credentials = ToProto(caller);
   if (caller.pid == 0 || !caller.groups.empty()) {
     credentials->set_groups_known(true);
-    for (const uint32_t group : caller.groups) credentials->add_groups(group);
+
     return session_->Call(std::move(request), {.on_reply = std::move(on_reply)});
   }
   proto::Request again = request;

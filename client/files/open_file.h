@@ -167,6 +167,7 @@ struct OpenHandle {
   Mutex mu;
   uint64_t errors_seen = 0;  // guarded by mu once the handle is in its table; WriteError::number
   uint64_t attribute_losses_seen = 0;  // likewise
+  Status inherited_error;              // likewise; not reported before a handover
 };
 using HandlePtr = std::shared_ptr<OpenHandle>;
 

@@ -68,6 +68,11 @@ class RecallHandler {
   // Recalls so far, without repeats.
   uint64_t count() const { return count_.load(std::memory_order_relaxed); }
 
+  bool idle() {
+    const MutexLock lock(mu_);
+    return running_recalls_.empty() && flushing_ == 0;
+  }
+
  private:
   struct AnsweredRecall {
     proto::LeaseMode keep;

@@ -98,4 +98,16 @@ Status WrittenFileSet::TakeLosses() {
   return LostWhileClosed(first);
 }
 
+std::vector<InodeId> WrittenFileSet::UntoldLosses() {
+  MutexLock lock(mu_);
+  std::vector<InodeId> inodes;
+  for (const auto& loss : untold_losses_) inodes.push_back(loss.first);
+  return inodes;
+}
+
+void WrittenFileSet::InheritLoss(InodeId inode) {
+  MutexLock lock(mu_);
+  untold_losses_.Put(inode);
+}
+
 }  // namespace cairn::client

@@ -36,6 +36,10 @@ class WrittenFileSet {
   // The same for all files.
   Status TakeLosses();
 
+  // For a handover.
+  std::vector<InodeId> UntoldLosses();
+  void InheritLoss(InodeId inode);
+
  private:
   void KeepLossIfClosed(const OpenFile& file) CAIRN_REQUIRES(mu_) CAIRN_REQUIRES(file.mu);
 

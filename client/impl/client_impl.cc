@@ -130,10 +130,19 @@ ClientImpl::ClientImpl(ClientParts parts)
 Result<std::unique_ptr<ClientImpl>> ClientImpl::Start(ClientParts parts) {
   if (parts.options.hard) parts.options.request_timeout_ms = kNoTimeLimitMs;
   auto make_data_path = std::move(parts.make_data_path);
+  const ClientOptions options = parts.options;
   std::unique_ptr<ClientImpl> client(new ClientImpl(std::move(parts)));
-  CAIRN_RETURN_IF_ERROR(client->session_.Start());
+  if (options.inherited != nullptr) {
+    client->session_.Inherit(*options.inherited);
+  } else {
+    CAIRN_RETURN_IF_ERROR(client->session_.Start());
+  }
   client->files_.SetDataFactory(
       make_data_path(client->session_.cluster_id(), &client->master_, client->session_.write_timeout_ms()));
+  if (options.inherited != nullptr) {
+    client->handover_.Inherit(*options.inherited, options.inherited_groups);
+    CAIRN_RETURN_IF_ERROR(client->session_.Start());
+  }
   client->write_back_.Start();
   return client;
 }

@@ -40,11 +40,13 @@
 #include "client/files/suspender.h"
 #include "client/files/write_back.h"
 #include "client/files/written_file_set.h"
+#include "client/impl/client_handover.h"
 #include "client/impl/client_parts.h"
 #include "client/impl/session_events.h"
 #include "client/io/scheduler.h"
 #include "client/io/server_directory.h"
 #include "client/locks/lock_client.h"
+#include "client/objects/objects.h"
 #include "client/ops/attribute_reader.h"
 #include "client/ops/attribute_writer.h"
 #include "client/ops/bandwidth_pacer.h"
@@ -236,6 +238,8 @@ class ClientImpl final : public Client {
   void Resume() override { suspender_.Resume(); }
 
   Transactions* transactions() override { return transactions_.get(); }
+  Objects* objects() override { return &objects_; }
+  Handover* handover() override { return &handover_; }
 
   void Forget(InodeId inode) override { cache_.MakeCold(inode); }
   ClientStats Stats() override;
@@ -244,6 +248,8 @@ class ClientImpl final : public Client {
   LeaseCache& cache_for_tests() { return cache_; }
 
  private:
+  friend class ClientHandover;
+
   explicit ClientImpl(ClientParts parts);
 
   const std::shared_ptr<void> keep_alive_;  // first, so that it goes last
@@ -297,6 +303,8 @@ class ClientImpl final : public Client {
   RecordClient records_;
   const std::unique_ptr<Transactions> transactions_ =
       MakeTransactions(this, &session_, &master_, &opens_, &PrepareQueueStep);
+  ClientHandover handover_{this};
+  Objects objects_{&session_, &master_, &opens_, &syncs_};
   ReplicaClient replicas_{{&handles_, &reads_, &pacer_, &master_, servers_}};
   FeedClient feed_{this, &master_};
 };

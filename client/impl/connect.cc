@@ -83,12 +83,15 @@ Result<ClientParts> ProductionParts(const ClientOptions& options, const Clock* c
   parts.options = options;
   if (parts.options.name.empty()) parts.options.name = DefaultName();
   parts.host_id = HostIdentity();
-  const auto purpose = options.as_administrator ? identity::Purpose::kAdministration : identity::Purpose::kFiles;
+  const auto purpose = options.as_administrator ? identity::Purpose::kAdministration
+                       : options.as_gateway     ? identity::Purpose::kGateway
+                                                : identity::Purpose::kFiles;
   CAIRN_ASSIGN_OR_RETURN(path->keyring,
                          identity::Keyring::Open({.purpose = purpose, .directory = options.identity, .masters = options.masters}));
   parts.connector = MakeFrameConnector(path->keyring);
   parts.servers = &path->servers;
   parts.counters = &path->counters;
+  if (options.inherited != nullptr) ++path->counters.mutations;  // its predecessor's, which the last sync must cover
   parts.files_ahead = &path->ahead;
   parts.capabilities = &path->capabilities;
   parts.gather_seals = [raw = path.get()](const std::function<void()>& work) {

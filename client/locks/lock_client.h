@@ -41,6 +41,10 @@
 #include "client/types.h"
 #include "common/locks/lock_table.h"
 
+namespace cairn::proto {
+class ClientHandover;
+}
+
 namespace cairn::client {
 
 class LockClient {
@@ -84,6 +88,11 @@ class LockClient {
   void OnSessionLost();
 
   uint64_t decided_here() const { return decided_here_.load(std::memory_order_relaxed); }
+
+  // For a handover. Requests that wait end as after a signal. Export fails while any request is under way.
+  void WithdrawWaits();
+  bool Export(proto::ClientHandover* record) const;
+  void Import(const proto::ClientHandover& record);
 
  private:
   using SteadyTime = std::chrono::steady_clock::time_point;

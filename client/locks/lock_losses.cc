@@ -5,6 +5,7 @@
 #include "client/locks/lock_client.h"
 #include "client/locks/lock_values.h"
 #include "common/log.h"
+#include "proto/cairn/handover.pb.h"
 
 namespace cairn::client {
 
@@ -188,6 +189,44 @@ void LockClient::OnSessionLost() {
     }
   }
   Finish(std::move(finished));
+}
+
+void LockClient::WithdrawWaits() {
+  std::lock_guard lock(mu_);
+  for (auto& [ticket, op] : ops_) {
+    if (op.state != State::kWaiting) continue;
+    op.cancel = true;
+    SendCancel(ticket, op, true);
+  }
+}
+
+bool LockClient::Export(proto::ClientHandover* record) const {
+  std::lock_guard lock(mu_);
+  for (const Lock& held : table_.Held()) Fill(held, record->mutable_hello()->add_locks());
+  for (const auto& [inode, used] : delegated_) record->mutable_hello()->add_delegated_locks(inode.value());
+  for (const auto& [inode, file] : files_) {
+    for (const auto& [owner, handles] : file.handles_of) {
+      for (const uint64_t handle : handles) {
+        proto::ClientHandover::LockUse* use = record->add_lock_uses();
+        use->set_inode(inode.value());
+        use->set_owner(owner);
+        use->set_handle(handle);
+      }
+    }
+  }
+  record->set_next_lock_ticket(next_ticket_);
+  return ops_.empty();
+}
+
+void LockClient::Import(const proto::ClientHandover& record) {
+  std::lock_guard lock(mu_);
+  for (const proto::FileLock& held : record.hello().locks()) table_.Assign(FromProto(held));
+  for (const uint64_t inode : record.hello().delegated_locks()) delegated_[InodeId(inode)] = ++uses_;
+  for (const auto& use : record.lock_uses()) files_[InodeId(use.inode())].handles_of[use.owner()].insert(use.handle());
+  for (const auto& handle : record.handles()) {
+    if (handle.lock_lost()) lost_handles_.insert(handle.number());
+  }
+  next_ticket_ = record.next_lock_ticket();
 }
 
 }  // namespace cairn::client

@@ -86,6 +86,45 @@ Attributes FromProto(const proto::Attr& attr) {
   return out;
 }
 
+proto::Credentials ToProto(const Caller& caller) {
+  proto::Credentials out;
+  out.set_uid(caller.uid);
+  out.set_gid(caller.gid);
+  out.set_umask(caller.umask);
+  for (const uint32_t group : caller.groups) out.add_groups(group);
+  if (caller.capabilities) out.set_capabilities(*caller.capabilities);
+  for (const CapabilityGrant& grant : caller.grants) {
+    proto::CapabilityGrant* sent = out.add_grants();
+    sent->set_uid(grant.uid);
+    sent->set_gid(grant.gid);
+    sent->set_capabilities(grant.capabilities);
+  }
+  return out;
+}
+
+proto::Attr ToProto(const Attributes& attr) {
+  proto::Attr out;
+  out.set_inode(attr.inode.value());
+  out.set_type(ToProto(attr.type));
+  out.set_mode(attr.mode);
+  out.set_nlink(attr.nlink);
+  out.set_uid(attr.uid);
+  out.set_gid(attr.gid);
+  out.set_rdev(attr.rdev);
+  out.set_size(attr.size);
+  out.set_blocks_512(attr.blocks_512);
+  out.set_chunk_bytes(attr.chunk_bytes);
+  out.set_volume(attr.volume);
+  out.set_read_only(attr.read_only);
+  out.set_generation(attr.generation);
+  out.set_has_acl(attr.has_acl);
+  *out.mutable_atime() = ToProto(attr.atime);
+  *out.mutable_mtime() = ToProto(attr.mtime);
+  *out.mutable_ctime() = ToProto(attr.ctime);
+  *out.mutable_btime() = ToProto(attr.btime);
+  return out;
+}
+
 ChunkPlace FromProto(const proto::ChunkLayout& layout) {
   ChunkPlace place;
   place.index = layout.index();

@@ -16,6 +16,8 @@ Status FromProto(const proto::StatusProto& status);
 proto::StatusProto ToProto(const Status& status);
 
 Attributes FromProto(const proto::Attr& attr);
+proto::Credentials ToProto(const Caller& caller);  // without groups_known
+proto::Attr ToProto(const Attributes& attr);
 TimeSpec FromProto(const proto::Time& time);
 proto::Time ToProto(TimeSpec time);
 TimeSpec TimeFromNanos(int64_t wall_ns);

@@ -56,8 +56,10 @@ Session::~Session() { Stop(false); }
 
 Status Session::Start() {
   if (options_.masters.empty()) return Status(StatusCode::kInvalidArgument, "no master address was given");
+  const bool inherited = session_ != 0;
   reader_ = std::thread([this] { ReaderMain(); });
   keeper_ = std::thread([this] { KeeperMain(); });
+  if (inherited) return Status::Ok();
   const auto deadline = steady_clock::now() + milliseconds(options_.connect_timeout_ms);
   std::unique_lock lock(mu_);
   while (!ready_ && !final_error_ && steady_clock::now() < deadline) {

@@ -43,6 +43,10 @@
 #include "common/clock.h"
 #include "common/discovery/leader_finder.h"
 
+namespace cairn::proto {
+class ClientHandover;
+}
+
 namespace cairn::client {
 
 struct SessionOptions {
@@ -175,6 +179,12 @@ class Session {
   std::string OutageSuffix() const;
   // Breaks the present stream, as a failing network would; the session resumes by itself.
   void BreakStream();
+
+  // For a handover. Freeze fails unless everything is answered and durable; after it nothing is sent until Thaw.
+  bool Freeze(proto::ClientHandover* record);
+  void Thaw();
+  // Before Start, which then returns at once.
+  void Inherit(const proto::ClientHandover& record);
 
  private:
   // A request without a delivered reply. Guarded by mu_, except that `message` never changes once it was

@@ -10,6 +10,7 @@
 #include "common/log.h"
 #include "common/requests/request_traits.h"
 #include "common/wire/frame.h"
+#include "proto/cairn/handover.pb.h"
 
 namespace cairn::client {
 namespace {
@@ -394,6 +395,44 @@ void Session::KeeperMain() {
     const auto next = ready_ ? std::min(next_renewal_, now + pause) : now + milliseconds(100);
     keeper_wake_.wait_until(lock, next);
   }
+}
+
+bool Session::Freeze(proto::ClientHandover* record) {
+  *record->mutable_directory() = directory();
+  std::lock_guard lock(mu_);
+  if (!ready_ || writing_ || !queue_.empty() || !pending_.empty() || !Durable(newest_index())) return false;
+  writing_ = true;  // also keeps the reader from saying Hello on another stream
+  write_began_ = steady_clock::now();
+  proto::Hello* hello = record->mutable_hello();
+  hello->set_cluster_id(cluster_id_);
+  hello->set_session(session_);
+  hello->set_incarnation(incarnation_);
+  hello->set_lapse(lapse_);
+  record->set_next_request(next_number_);
+  record->set_may_lapse(may_lapse_);
+  record->set_lost_commands(lost_commands_);
+  record->set_write_timeout_ms(write_timeout_ms_);
+  record->set_durable_index(durable_index_);
+  return true;
+}
+
+void Session::Thaw() {
+  std::unique_lock lock(mu_);
+  writing_ = false;
+  Drain(lock);
+}
+
+void Session::Inherit(const proto::ClientHandover& record) {
+  finder_.Remember(record.hello().cluster_id(), record.directory());
+  cluster_id_ = record.hello().cluster_id();
+  session_ = record.hello().session();
+  incarnation_ = record.hello().incarnation();
+  lapse_ = record.hello().lapse();
+  next_number_ = record.next_request();
+  may_lapse_ = record.may_lapse();
+  lost_commands_ = record.lost_commands();
+  write_timeout_ms_ = record.write_timeout_ms();
+  newest_index_ = durable_index_ = record.durable_index();
 }
 
 }  // namespace cairn::client

@@ -272,13 +272,7 @@ class CommitAttempt {
       refused_ = true;
       return Blame(number - 1, {status.code(), std::string(text.substr(after + kAfter.size()))});
     }
-    const StatusCode code = status.code();
-    const bool unanswered = code == StatusCode::kTimeout || code == StatusCode::kInterrupted ||
-                            code == StatusCode::kCancelled || code == StatusCode::kMayHaveCommitted ||
-                            (code == StatusCode::kAccessDenied && !ports_.session->Connected());
-    if (!unanswered) return status;
-    return {StatusCode::kMayHaveCommitted,
-            "the transaction may have been committed; check before you repeat it: " + status.message()};
+    return WithDoubtIfUnanswered(status, *ports_.session);
   }
 
   Status Blame(size_t index, const Status& status) {
@@ -407,6 +401,16 @@ std::unique_ptr<Transactions> MakeTransactions(Client* client, Session* session,
                                                OpenOps* opens, StepPreparer prepare_queue_step) {
   return std::make_unique<TransactionClient>(
       TransactionPorts{client, session, master, opens, prepare_queue_step});
+}
+
+Status WithDoubtIfUnanswered(const Status& status, Session& session) {
+  const StatusCode code = status.code();
+  const bool unanswered = code == StatusCode::kTimeout || code == StatusCode::kInterrupted ||
+                          code == StatusCode::kCancelled || code == StatusCode::kMayHaveCommitted ||
+                          (code == StatusCode::kAccessDenied && !session.Connected());
+  if (!unanswered) return status;
+  return {StatusCode::kMayHaveCommitted,
+          "the transaction may have been committed; check before you repeat it: " + status.message()};
 }
 
 }  // namespace cairn::client

@@ -20,4 +20,7 @@ using StepPreparer = Status (*)(Client& client, const Caller& caller, const Tran
 std::unique_ptr<Transactions> MakeTransactions(Client* client, Session* session, MasterCalls* master,
                                                OpenOps* opens, StepPreparer prepare_queue_step);
 
+// Turns the error of a commit that the master did not answer into kMayHaveCommitted.
+Status WithDoubtIfUnanswered(const Status& status, Session& session);
+
 }  // namespace cairn::client

@@ -133,6 +133,14 @@ Status LeaderFinder::Check(const proto::MasterDirectory& directory) const {
   return CheckEpoch(directory_, directory);
 }
 
+void LeaderFinder::Remember(const std::string& cluster_id, const proto::MasterDirectory& directory) {
+  MutexLock lock(mu_);
+  cluster_id_ = cluster_id;
+  directory_ = directory;
+  several_ = options_.prober && directory.log_id() != 0;
+  for (const std::string& address : directory_.addresses()) Learn(address);
+}
+
 Status LeaderFinder::Accept(const std::string& cluster_id, const proto::MasterDirectory& directory) {
   MutexLock lock(mu_);
   CAIRN_RETURN_IF_ERROR(CheckEpoch(directory_, directory));

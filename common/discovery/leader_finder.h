@@ -42,6 +42,9 @@ class LeaderFinder {
 
   explicit LeaderFinder(FinderOptions options);
   ~LeaderFinder();
+
+  // In place of the options' `cluster_id` and `remembered`, before the first attempt.
+  void Remember(const std::string& cluster_id, const proto::MasterDirectory& directory);
   LeaderFinder(const LeaderFinder&) = delete;
   LeaderFinder& operator=(const LeaderFinder&) = delete;
 

@@ -26,7 +26,9 @@ constexpr char kPackagedState[] = "/var/lib/cairn";
 
 // The packaged daemons run as this user.
 std::optional<FileOwner> ServiceOwner(security::Role role) {
-  if (geteuid() != 0 || (role != security::Role::kChunkserver && role != security::Role::kMaster)) return {};
+  if (geteuid() != 0 || (role != security::Role::kChunkserver && role != security::Role::kMaster &&
+                         role != security::Role::kGateway))
+    return {};
   passwd entry{};
   passwd* found = nullptr;
   std::array<char, 4096> buffer{};

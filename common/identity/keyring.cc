@@ -44,6 +44,7 @@ bool OpenToAll(const std::string& path, mode_t right) {
 Status NoIdentity(Purpose purpose) {
   const std::string role = purpose == Purpose::kChunkserver      ? "chunkserver"
                            : purpose == Purpose::kAdministration ? "admin"
+                           : purpose == Purpose::kGateway        ? "gateway"
                            : geteuid() == 0                      ? "host"
                                                                  : "user --uid " + std::to_string(geteuid());
   return {

@@ -31,7 +31,8 @@ std::vector<security::Role> RolesFor(Purpose purpose) {
   using enum security::Role;
   if (purpose == Purpose::kChunkserver) return {kChunkserver};
   if (purpose == Purpose::kFiles) return {kHost, kUser, kAdmin};
-  return {kAdmin, kHost, kUser, kChunkserver};
+  if (purpose == Purpose::kGateway) return {kGateway, kAdmin};
+  return {kAdmin, kHost, kUser, kChunkserver, kGateway};
 }
 
 Status ParseDetails(const std::string& text, Identity* identity) {
@@ -136,7 +137,9 @@ Result<std::vector<Identity>> FindIdentities(const std::string& named, Purpose p
                 "the identity in " + named + " has the role " +
                     std::string(security::RoleName(all.front().facts.principal.role)) +
                     "; this needs the role " +
-                    (purpose == Purpose::kChunkserver ? "chunkserver" : "host, user or admin"));
+                    (purpose == Purpose::kChunkserver ? "chunkserver"
+                     : purpose == Purpose::kGateway   ? "gateway"
+                                                      : "host, user or admin"));
 }
 
 Result<std::vector<std::string>> JoinedMasters(const std::string& named, Purpose purpose) {

@@ -16,7 +16,7 @@ namespace cairn::identity {
 inline constexpr char kMachineIdentities[] = "/etc/cairn/identities";
 
 // Chooses among the identities of a machine.
-enum class Purpose : uint8_t { kFiles, kAdministration, kChunkserver };
+enum class Purpose : uint8_t { kFiles, kAdministration, kChunkserver, kGateway };
 
 struct Identity {
   std::string directory;               // empty for a local certificate

@@ -149,6 +149,8 @@ RequestTraits TraitsOf(const proto::Request& r) {
       return {kTransactionOp, kInDoubt, kOwnRule, kHandlerDecides, {}, kMutates};
     case Op::kFeed:  // the operation checks the path at every step
       return {kFeedOp, kInDoubt, kNoRight, kAllowed, {}, kMetered};
+    case Op::kObjects:  // the operation checks the volume
+      return {kObjectOp, kResend, kNoRight, kAllowed, {}, kMetered};
     case Op::kCompare:  // the operation checks the file
       return {kCompareOp, kResend, kNoRight, kAllowed, {}, kMetered};
 

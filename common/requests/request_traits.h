@@ -55,6 +55,7 @@ struct RequestTraits {
     kSnapshotOp,
     kFeedOp,
     kCompareOp,
+    kObjectOp,
     kTroubleOp,
   };
   // What the client does with an unanswered request when its session is lost.

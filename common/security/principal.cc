@@ -5,8 +5,8 @@
 namespace cairn::security {
 namespace {
 
-constexpr std::array<std::string_view, 6> kRoleNames = {"none", "master", "chunkserver",
-                                                        "host", "user",   "admin"};
+constexpr std::array<std::string_view, 7> kRoleNames = {"none", "master", "chunkserver", "host",
+                                                        "user", "admin",  "gateway"};
 
 }  // namespace
 

@@ -14,7 +14,15 @@
 namespace cairn::security {
 
 // Stored, and equal to proto::Role: do not change the values.
-enum class Role : uint8_t { kNone = 0, kMaster = 1, kChunkserver = 2, kHost = 3, kUser = 4, kAdmin = 5 };
+enum class Role : uint8_t {
+  kNone = 0,
+  kMaster = 1,
+  kChunkserver = 2,
+  kHost = 3,
+  kUser = 4,
+  kAdmin = 5,
+  kGateway = 6
+};
 
 // Stored, and equal to proto::SecurityMode: do not change the values.
 enum class Mode : uint8_t {

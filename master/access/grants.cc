@@ -8,6 +8,7 @@
 #include "common/escape.h"
 #include "common/input_text.h"
 #include "common/security/principal.h"
+#include "master/state/objects.h"
 #include "master/state/volumes.h"
 
 namespace cairn::master {
@@ -74,12 +75,14 @@ Result<proto::AccessGrant> ResolveGrant(const MetaReader& meta, const proto::Acc
   using security::Role;
   const Role role = security::ParseRole(AsciiLower(info.role())).value_or(Role::kNone);
   if (role == Role::kNone)
-    return BadGrant("--role is chunkserver, host, user, admin or master, not " + QuoteInput(info.role()));
-  const bool tenant = role == Role::kHost || role == Role::kUser;
+    return BadGrant("--role is chunkserver, host, user, gateway, admin or master, not " +
+                    QuoteInput(info.role()));
+  const bool tenant = role == Role::kHost || role == Role::kUser || role == Role::kGateway;
+  if (role == Role::kGateway) CAIRN_RETURN_IF_ERROR(CheckObjectsEnabled(meta));
   if (role != Role::kAdmin && !info.level().empty()) return BadGrant("--level is only for --role admin");
   if (role != Role::kUser && info.has_user()) return BadGrant("--uid is only for --role user");
   if (!tenant && (info.all_volumes() || info.read_only() || !info.volumes().empty()))
-    return BadGrant("--volume, --all-volumes and --read-only are only for --role host or user");
+    return BadGrant("--volume, --all-volumes and --read-only are only for --role host or user, or gateway");
   proto::AccessGrant grant;
   grant.set_role(static_cast<proto::Role>(role));
   if (role == Role::kAdmin) CAIRN_RETURN_IF_ERROR(ResolveAdminLevel(info, &grant));

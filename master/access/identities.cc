@@ -152,8 +152,9 @@ Result<std::string> Identities::GrantVolume(const proto::SecurityRequest& reques
   const auto refuse = [&](const char* why) {
     return Status(StatusCode::kFailedPrecondition, identity.name() + why);
   };
-  if (grant.role() != proto::ROLE_HOST && grant.role() != proto::ROLE_USER)
-    return refuse(" is neither a host nor a user, and only those are granted volumes");
+  if (grant.role() != proto::ROLE_HOST && grant.role() != proto::ROLE_USER &&
+      grant.role() != proto::ROLE_GATEWAY)
+    return refuse(" is neither a host nor a user nor a gateway, and only those are granted volumes");
   if (wanted < grant.all_volumes())
     return refuse(" has all volumes: to restrict it, revoke the identity and let it join with --volume");
   auto& volumes = *grant.mutable_volumes();

@@ -14,14 +14,18 @@
 #include "master/access/grants.h"
 #include "master/access/identities.h"
 #include "master/access/join_tokens.h"
+#include "master/access/s3_keys.h"
 #include "master/access/seal.h"
 #include "master/access/token_addresses.h"
 #include "master/log/commit_pipeline.h"
 #include "master/log/event_log.h"
 #include "master/runtime/channels.h"
+#include "master/runtime/round_clock.h"
 #include "master/servers/capability_keys.h"
 #include "master/servers/server_registry.h"
 #include "master/sessions/session_registry.h"
+#include "master/state/queries.h"
+#include "master/state/snapshots.h"
 #include "master/store/feature_level.h"
 
 namespace cairn::master {
@@ -52,6 +56,9 @@ void SecurityAdmin::Answer(const Request& request, std::function<void(Response)>
   } else if (request.action() == Request::LIST_TOKENS) {
     for (const proto::TokenRecord& token : deps_.tokens.Usable())
       *response.add_tokens() = DescribeJoinToken(deps_.meta, token);
+  } else if (request.action() == Request::LIST_S3_KEYS) {
+    for (const proto::S3KeyRecord& key : AllS3Keys(deps_.meta))
+      *response.add_keys() = S3Keys(deps_.meta, deps_.access).Describe(key);
   } else if (const auto outcome = Change(request, &response); outcome.ok()) {
     response.set_outcome(*outcome);
     CommitPipeline& pipeline = deps_.pipeline;
@@ -133,6 +140,8 @@ std::vector<std::string> SecurityAdmin::MastersWithoutKey() const {
 
 Result<std::string> SecurityAdmin::Change(const Request& request, Response* response) {
   if (request.action() == Request::ENABLE) return Enable(request, response);
+  if (request.action() == Request::CREATE_S3_KEY) return CreateS3Key(request, response);
+  if (request.action() == Request::REVOKE_S3_KEY) return RevokeS3Key(request);
   if (deps_.access.mode() == security::Mode::kOpen) {
     return Status(StatusCode::kFailedPrecondition,
                   "this cluster is open and has no identities: run `cairn security enable` first");
@@ -197,6 +206,12 @@ Result<std::string> SecurityAdmin::Enforce(const Request& request, Response* res
     }
     response->add_warnings(problem);
   }
+  if (!deps_.access.enforced() && !request.force() &&
+      std::ranges::any_of(AllS3Keys(deps_.meta), &proto::S3KeyRecord::open)) {
+    return Status(StatusCode::kFailedPrecondition,
+                  "S3 keys from before `cairn security enable` would stop working, since anybody could read "
+                  "them. Replace and revoke them, or add --force");
+  }
   return SetMode(security::Mode::kEnforced, request);
 }
 
@@ -251,12 +266,42 @@ Result<std::string> SecurityAdmin::RevokeIdentity(const Request& request, Respon
     if (server.channel != nullptr && server.channel->principal().id == revoked.id())
       response->add_warnings(deps_.servers.Describe(id) + " uses it, and is down until it joins again");
   }
+  if (revoked.grant().role() == proto::ROLE_GATEWAY)
+    response->add_warnings("it may know the secrets of its volumes' S3 keys: see `cairn s3 key list`");
   if (revoked.grant().level() == proto::ADMIN_OWN)
     response->add_warnings(
         "tokens and identities that it created stay valid: see `cairn token list` and `cairn events`");
   if (!deps_.access.enforced())
     response->add_warnings("it can still connect without an identity until `cairn security enforce`");
   return deps_.identities.Revoke(revoked, request.operator_());
+}
+
+Result<std::string> SecurityAdmin::CreateS3Key(const Request& request, Response* response) {
+  const S3Keys s3_keys(deps_.meta, deps_.access);
+  CAIRN_ASSIGN_OR_RETURN(const proto::S3KeyRecord key,
+                         s3_keys.Make(request, deps_.time.wall() / kNanosPerSecond));
+  deps_.pipeline.Put(Family::kMeta, S3KeyRecordKey(key.id()), key.SerializeAsString());
+  *response->add_keys() = s3_keys.Describe(key);
+  response->set_secret_access_key(s3_keys.SecretOf(key));
+  if (key.open())
+    response->add_warnings("this cluster is open, so anybody who reaches the master can read the key");
+  const proto::Credentials& user = key.grant().user();
+  const auto [volume, access] = *key.grant().volumes().begin();
+  if (access == proto::ACCESS_WRITE &&
+      !CheckAccess(deps_.meta, RootOfVolume(volume), kMayWrite | kMayExecute, user).ok())
+    response->add_warnings(fmt::format(
+        "uid {} may not write to the volume's top directory, so the key cannot create buckets", user.uid()));
+  std::string outcome = fmt::format("S3 key {} ({}) acts as uid {}", key.name(), key.id(), user.uid());
+  deps_.events.Add(Severity::kInfo, "s3.key-created", outcome, {.by = request.operator_()});
+  return outcome;
+}
+
+Result<std::string> SecurityAdmin::RevokeS3Key(const Request& request) {
+  CAIRN_ASSIGN_OR_RETURN(const proto::S3KeyRecord key, S3Keys(deps_.meta, deps_.access).Find(request.name()));
+  deps_.pipeline.Delete(Family::kMeta, S3KeyRecordKey(key.id()));
+  std::string outcome = fmt::format("S3 key {} ({}) is revoked", key.name(), key.id());
+  deps_.events.Add(Severity::kInfo, "s3.key-revoked", outcome, {.by = request.operator_()});
+  return outcome;
 }
 
 }  // namespace cairn::master

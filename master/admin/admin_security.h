@@ -22,6 +22,7 @@ class EventLog;
 class Identities;
 class JoinTokens;
 class MetaReader;
+class RoundClock;
 class ServerRegistry;
 class SessionRegistry;
 struct CoreOptions;
@@ -39,6 +40,7 @@ class SecurityAdmin {
     const ServerRegistry& servers;
     const SessionRegistry& sessions;
     CapabilityKeys& capability_keys;
+    const RoundClock& time;
   };
 
   explicit SecurityAdmin(const Deps& deps) : deps_(deps) {}
@@ -62,6 +64,8 @@ class SecurityAdmin {
   Result<std::string> SetMode(security::Mode mode, const Request& request);
   Result<std::string> CreateToken(const Request& request, Response* response);
   Result<std::string> RevokeIdentity(const Request& request, Response* response);
+  Result<std::string> CreateS3Key(const Request& request, Response* response);
+  Result<std::string> RevokeS3Key(const Request& request);
 
   const Deps deps_;
   std::function<proto::MasterGroupStatus()> group_ = [] { return proto::MasterGroupStatus(); };

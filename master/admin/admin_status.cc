@@ -4,6 +4,7 @@
 #include <cstdlib>
 
 #include "common/escape.h"
+#include "common/object_names.h"
 #include "master/access/access_records.h"
 #include "master/access/cluster_key.h"
 #include "master/access/seal.h"
@@ -247,6 +248,10 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
   response->set_courtesy_sessions(deps_.sessions.courtesy_count());
   for (const auto& [id, session] : deps_.sessions.all())
     response->set_requests_in_work(response->requests_in_work() + session.in_flight.size());
+  for (const auto& [id, session] : deps_.sessions.all()) {
+    if (session.channel != nullptr && session.client_name.starts_with(kGatewaySessionPrefix))
+      response->add_s3_gateways(EscapeLine(session.client_name.substr(kGatewaySessionPrefix.size())));
+  }
   response->set_grace_left_ms(static_cast<uint32_t>(deps_.sessions.GraceLeft(deps_.time.now()) / kNanosPerMilli));
   response->set_log_index(deps_.pipeline.log_index());
   response->set_durable_index(deps_.pipeline.durable_index());

@@ -311,6 +311,12 @@ const std::vector<Api::Route>& Api::Routes() {
          list.set_action(proto::SecurityRequest::LIST_IDENTITIES);
          return Ask(calls, &Stub::Security, list);
        }},
+      {"GET", "/api/s3-keys",
+       [](Api&, Calls& calls, const Request&) {
+         proto::SecurityRequest list;
+         list.set_action(proto::SecurityRequest::LIST_S3_KEYS);
+         return Ask(calls, &Stub::Security, list);
+       }},
       {"POST", "/api/security", [](Api&, Calls& calls, const Request& request) { return Submit(calls, &Stub::Security, request); }},
       {"GET", "/api/trash",
        [](Api&, Calls& calls, const Request& request) {

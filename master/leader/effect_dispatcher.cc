@@ -28,6 +28,7 @@
 #include "master/sessions/lease_table.h"
 #include "master/sessions/session_registry.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/objects.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
 #include "master/state/trash.h"
@@ -152,7 +153,8 @@ void EffectDispatcher::UpdatePolicies(const Effects& effects, const proto::LogCo
       (command.has_transaction() && effects.directories.size() > 1) ||
       (command.has_transaction() && effects.last_name_gone.empty() && !effects.inodes.empty()) ||
       (command.has_unlink() && effects.last_name_gone.empty());
-  if (moved && LoadCounters(deps_.meta).policies() > 1) deps_.repair.ScanSoon();
+  if (moved && LoadCounters(deps_.meta).policies() > 1 && !IsObjectTransaction(command.transaction()))
+    deps_.repair.ScanSoon();
   if (!effects.policies_changed.empty()) {
     deps_.repair.StartScan();
     deps_.health.AwaitScan();

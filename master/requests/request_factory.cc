@@ -5,6 +5,7 @@
 #include "common/requests/request_traits.h"
 #include "master/requests/compare_op.h"
 #include "master/requests/credit_op.h"
+#include "master/requests/object_op.h"
 #include "master/requests/transaction_op.h"
 #include "master/requests/usage_op.h"
 
@@ -32,6 +33,8 @@ std::unique_ptr<Operation> RequestFactory::MakeOperation(SessionId session, prot
       return feed(session, std::move(request));
     case Handler::kCompareOp:
       return std::make_unique<CompareOp>(comparer, base, session, std::move(request));
+    case Handler::kObjectOp:
+      return std::make_unique<ObjectOp>(read, access, base, waits, session, std::move(request));
     case Handler::kTroubleOp:
       return std::make_unique<ChunkTroubleRequestOp>(chunk_trouble, base, session, std::move(request));
     case Handler::kMutationOp:

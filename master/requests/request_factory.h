@@ -20,6 +20,7 @@
 
 namespace cairn::master {
 
+class AccessState;
 class ContentComparer;
 
 struct RequestFactory {
@@ -36,6 +37,7 @@ struct RequestFactory {
   WriterOp::Deps writer;
   ChunkTroubleRequestOp::Deps chunk_trouble;
   ContentComparer& comparer;
+  const AccessState& access;
   std::function<std::unique_ptr<Operation>(SessionId, proto::Request)> snapshot;
   std::function<std::unique_ptr<Operation>(SessionId, proto::Request)> feed;
 };

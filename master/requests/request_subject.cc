@@ -5,6 +5,7 @@
 #include "master/state/volumes.h"
 #include "proto/cairn/compare.pb.h"
 #include "proto/cairn/feed.pb.h"
+#include "proto/cairn/objects.pb.h"
 
 namespace cairn::master {
 namespace {
@@ -12,6 +13,8 @@ namespace {
 uint64_t SubjectIfFlagged(const proto::Request& request, RequestTraits::Flag flag) {
   const RequestTraits traits = TraitsOf(request);
   if (!traits.Has(flag)) return 0;
+  if (proto::ObjectRequest call; request.has_objects() && call.ParseFromString(request.objects()))
+    return call.root();
   return request.has_transaction() ? TransactionSubject(request) : traits.targets.subject();
 }
 
@@ -20,6 +23,7 @@ uint64_t SubjectIfFlagged(const proto::Request& request, RequestTraits::Flag fla
 uint64_t PayingInode(const InodeAccess& access, const proto::Request& request) {
   // Their operations check the rights only later, and a stranger must not use up a volume's limit.
   const auto if_visible = [&](uint64_t inode) { return access.Check(inode, Need::kSee).ok() ? inode : 0; };
+  if (request.has_objects()) return if_visible(SubjectIfFlagged(request, RequestTraits::kMetered));
   if (proto::CompareRequest compare; request.has_compare() && compare.ParseFromString(request.compare()))
     return if_visible(compare.inode());
   if (proto::FeedRequest feed;

@@ -19,6 +19,8 @@
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/session_registry.h"
 #include "master/state/metadata_allowance.h"
+#include "master/state/objects.h"
+#include "master/state/quotas.h"
 #include "master/state/records.h"
 #include "master/state/transactions.h"
 #include "master/state/usage_ledger.h"
@@ -29,7 +31,23 @@ namespace {
 
 bool StepNeedsNoSpace(const proto::TransactionStep& step) {
   return IsPrecondition(step) || step.kind() == proto::TransactionStep::UNLINK ||
-         step.kind() == proto::TransactionStep::RMDIR || step.kind() == proto::TransactionStep::TRIM;
+         step.kind() == proto::TransactionStep::RMDIR || step.kind() == proto::TransactionStep::TRIM ||
+         step.kind() == proto::TransactionStep::PRUNE;
+}
+
+Status CheckAttributesFit(const MetaReader& meta, const proto::CommitTransaction& commit,
+                          const proto::TransactionReply& outcome) {
+  uint64_t bytes = 0;
+  for (const proto::TransactionStep& step : commit.steps()) {
+    for (const proto::ObjectAttribute& attribute : step.attributes())
+      bytes += attribute.has_value() ? attribute.ByteSizeLong() : 0;
+  }
+  if (bytes == 0) return Status::Ok();
+  for (const uint64_t inode : outcome.resolved()) {
+    if (InodeExists(meta, InodeId(inode)))
+      CAIRN_RETURN_IF_ERROR(CheckMetadataFits(meta, QuotasOfInode(meta, InodeId(inode)), bytes));
+  }
+  return Status::Ok();
 }
 
 // By how much the command would raise the usage of each quota over `directories`. Changes nothing.
@@ -88,6 +106,9 @@ Status TransactionOp::CheckAllowed() const {
   if (root != kRootInode.value() && !VolumeById(deps_.meta, root))
     return {StatusCode::kNotFound, "the transaction's volume does not exist; see `cairn volume list`"};
   const auto& steps = call_->commit().steps();
+  if (call_->commit().objects() ||
+      std::ranges::any_of(steps, [](const auto& step) { return !step.content_tag().empty(); }))
+    CAIRN_RETURN_IF_ERROR(CheckObjectsEnabled(deps_.meta));
   if (!std::all_of(steps.begin(), steps.end(), IsPrecondition))
     CAIRN_RETURN_IF_ERROR(CheckInodeWritable(deps_.meta, root));
   return std::all_of(steps.begin(), steps.end(), StepNeedsNoSpace) ? Status::Ok()
@@ -149,8 +170,8 @@ proto::LogCommand TransactionOp::BuildCommand() {
     *transaction.mutable_commit() = call_->commit();
     for (const proto::TransactionStep& step : call_->commit().steps()) {
       using Step = proto::TransactionStep;
-      const bool creates =
-          step.kind() == Step::PUT || step.kind() == Step::MKDIR || step.kind() == Step::SYMLINK;
+      const bool creates = step.kind() == Step::PUT || step.kind() == Step::MKDIR ||
+                           step.kind() == Step::SYMLINK || step.kind() == Step::ENSURE_DIRECTORY;
       transaction.add_new_inodes(creates ? deps_.ids.NextInode().value() : 0);
     }
     command_ = transaction.SerializeAsString();
@@ -200,6 +221,8 @@ bool TransactionOp::FitsQuotas(proto::LogCommand& command, const Effects& effect
     if (settled_.emplace(top).second) writers_.AddTree(InodeId(top));
   }
   if (!writers_.Done()) return false;
+  *failure = CheckAttributesFit(deps_.meta, call_->commit(), outcome);
+  if (!failure->ok()) return false;
   for (const auto& [quota, growth] : QuotaGrowthOf(deps_.pipeline, command, effects.directories)) {
     if (growth.inodes > 0)
       *failure = CheckMetadataFits(deps_.meta, {quota}, growth.inodes * kMetadataRowBytes);

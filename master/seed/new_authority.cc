@@ -9,6 +9,7 @@
 #include "common/security/principal.h"
 #include "master/access/access_records.h"
 #include "master/access/cluster_key.h"
+#include "master/access/s3_keys.h"
 #include "master/access/seal.h"
 #include "master/replication/log_position.h"
 #include "master/state/state_machine.h"
@@ -70,6 +71,10 @@ Result<std::string> ReplaceAuthority(const std::string& store_directory, const S
     report += fmt::format("  {} ({})\n", identity.name(),
                           security::RoleName(static_cast<security::Role>(identity.grant().role())));
   }
+  for (const proto::S3KeyRecord& s3_key : AllS3Keys(txn)) {
+    txn.Delete(Family::kMeta, S3KeyRecordKey(s3_key.id()));
+    report += fmt::format("  {} (S3 key; create it again)\n", s3_key.name());
+  }
   CAIRN_RETURN_IF_ERROR(store->Commit(&txn));
   CAIRN_RETURN_IF_ERROR(store->SyncLog());
   return report;
@@ -89,6 +94,7 @@ std::string SecurityAfterRestore(const std::string& store_directory, const Secur
       "security is {}, as it was then: identities revoked since are valid again, and those that joined since "
       "must join again; check `cairn identity list` and `cairn token list`",
       security::ModeName(static_cast<security::Mode>(record.mode())));
+  if (!AllS3Keys(*(*store)->Latest()).empty()) text += ", and likewise `cairn s3 key list`";
   const Status unsealed = key.ok() ? UnsealAuthority(record, *key).status() : key.status();
   if (!unsealed.ok())
     text += ". The master cannot start yet, because " + ExplainMissingKey(options, unsealed);

@@ -79,7 +79,10 @@ NeedTable MakeNeedTable() {
       Depending<proto::RestoreChangesRequest>([](const auto& r) { return r.dismiss() ? kToOwn : kToView; }),
       Depending<proto::SecurityRequest>([](const auto& r) {
         using Request = proto::SecurityRequest;
-        return r.action() == Request::STATUS || r.action() == Request::LIST_IDENTITIES ? kToView : kToOwn;
+        return r.action() == Request::STATUS || r.action() == Request::LIST_IDENTITIES ||
+                       r.action() == Request::LIST_S3_KEYS
+                   ? kToView
+                   : kToOwn;
       }),
       Depending<proto::SnapshotsRequest>([](const auto& r) {
         if (r.action() == proto::SnapshotsRequest::LIST) return kToView;

@@ -12,4 +12,4 @@ cairn_library(cairn_master_state
   DEPS cairn_meta_txn cairn_proto cairn_replication cairn_common)
 target_sources(cairn_master_state PRIVATE mirrors.cc spanning_appends.cc)
 target_sources(cairn_master_state PRIVATE feed_capture.cc feed_log.cc feed_places.cc)
-target_sources(cairn_master_state PRIVATE path_walker.cc ops/put.cc ops/queue_steps.cc ops/transaction.cc queues.cc)
+target_sources(cairn_master_state PRIVATE object_lister.cc objects.cc path_walker.cc ops/put.cc ops/queue_steps.cc ops/transaction.cc queues.cc)

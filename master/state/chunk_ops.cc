@@ -311,7 +311,15 @@ void NoteTimesFollow(Context& c, InodeId inode, bool times_follow) {
   Save(&c.txn(), Family::kWriteLeases, keys::Inode(inode), *record);
 }
 
+void DropContentTag(Context& c, InodeId inode) {
+  Result<proto::InodeRecord> file = LoadInode(c.txn(), inode);
+  if (!file.ok() || file->content_tag().empty()) return;
+  file->clear_content_tag();
+  SaveInode(&c.txn(), inode, *file);
+}
+
 void MarkModified(Context& c, InodeId inode) {
+  DropContentTag(c, inode);
   Result<proto::InodeRecord> file = LoadInode(c.txn(), inode);
   if (!file.ok()) return;
   *file->mutable_mtime() = c.now();

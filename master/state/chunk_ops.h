@@ -50,5 +50,7 @@ void EndVanishedLeaseIfResolved(Context& c, InodeId inode);
 void NoteTimesFollow(Context& c, InodeId inode, bool times_follow);
 // The file's bytes changed, and no writer will tell when.
 void MarkModified(Context& c, InodeId inode);
+// Before the content can differ from what was put.
+void DropContentTag(Context& c, InodeId inode);
 
 }  // namespace cairn::master

@@ -27,10 +27,16 @@ Result<WalkedPath> PathWalker::Walk(std::string_view path, Last last) {
   std::deque<std::string> names;
   CAIRN_RETURN_IF_ERROR(Prepend(path, &names));
   CAIRN_ASSIGN_OR_RETURN(WalkedPath at, Unnamed(kRootInode));
-  for (int symlinks = 0; !names.empty();) {
+  uint32_t depth = 0;
+  for (int symlinks = 0; !names.empty(); ++depth) {
+    if (IsDirectory(at.record)) {
+      last_directory_ = at.inode;
+      last_directory_depth_ = depth;
+    }
     CAIRN_ASSIGN_OR_RETURN(WalkedPath next, Descend(at, names.front()));
     names.pop_front();
-    if (next.record.type() != proto::SYMLINK || (names.empty() && last == Last::kItself)) {
+    if (next.record.type() != proto::SYMLINK || links_ == Links::kNeverFollow ||
+        (names.empty() && last == Last::kItself)) {
       at = std::move(next);
       continue;
     }

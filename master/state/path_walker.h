@@ -29,11 +29,17 @@ class PathWalker {
  public:
   enum class Last : bool { kItself, kFollow };
 
-  PathWalker(const MetaReader& meta, const proto::Credentials& caller, InodeId volume_root)
-      : meta_(meta), caller_(caller), root_(volume_root) {}
+  enum class Links : bool { kFollow, kNeverFollow };
+
+  PathWalker(const MetaReader& meta, const proto::Credentials& caller, InodeId volume_root,
+             Links links = Links::kFollow)
+      : meta_(meta), caller_(caller), root_(volume_root), links_(links) {}
 
   // kNotFound only if a directory on the way is missing. kCrossDevice if the path leaves the volume.
   Result<WalkedPath> Walk(std::string_view path, Last last);
+  // The directory that the last walk searched last, and how many names it had passed before.
+  InodeId last_directory() const { return last_directory_; }
+  uint32_t last_directory_depth() const { return last_directory_depth_; }
 
  private:
   Result<WalkedPath> Unnamed(InodeId directory) const;
@@ -43,6 +49,9 @@ class PathWalker {
   const MetaReader& meta_;
   const proto::Credentials& caller_;
   const InodeId root_;
+  const Links links_;
+  InodeId last_directory_;
+  uint32_t last_directory_depth_ = 0;
   int names_left_ = kMaxWalkedNames;
 };
 

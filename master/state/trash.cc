@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "common/object_names.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
@@ -75,6 +76,8 @@ bool KeepInTrash(Context& c, InodeId inode, const proto::InodeRecord& record, In
   trash.set_parent(directory.value());
   trash.set_name(std::string(name));
   const std::string above = PathOf(c.txn(), directory);
+  // The parts of multipart uploads would keep every large object twice.
+  if ((above + "/" + trash.name() + "/").find(std::string("/") + kUploadsDirectory + "/") != std::string::npos) return false;
   trash.set_path((above == "/" ? "" : above) + "/" + std::string(name));
   trash.set_deleted_by(c.caller().uid());
   *trash.mutable_deleted() = c.now();

@@ -39,6 +39,11 @@ void CopyAttributes(const From& from, proto::InodeRecord* to) {
   to->set_symlink_target(from.symlink_target());
   to->set_access_acl(from.access_acl());
   to->set_default_acl(from.default_acl());
+  if constexpr (requires { from.content_tag(); }) {
+    to->set_content_tag(from.content_tag());
+  } else {
+    to->clear_content_tag();
+  }
 }
 
 // The chunks of a file in some state. Without a reader there are none.

@@ -284,6 +284,21 @@ groups:
           summary: "A chunkserver is slow"
           description: "1 % of the writes at {{ $labels.instance }} take more than {{ $value }} s: look at its disks."
 
+      - alert: CairnS3Failing
+        expr: sum by (job, instance) (rate(cairn_s3_requests_total{status=~"500|503"}[2m])) > 0 or on (job, instance) cairn_s3_connected == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: An S3 gateway fails requests
+          description: "The log of {{ $labels.instance }} says why."
+
+      - alert: CairnS3CertificateExpires
+        expr: (cairn_s3_certificate_expiry_timestamp_seconds > 0) - time() < 30 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: An S3 gateway's certificate expires within 30 days
+          description: "Replace tls-cert and tls-key of {{ $labels.instance }}."
+
       - alert: CairnMountDisconnected
         expr: cairn_mount_connected == 0
         for: 1m

@@ -430,3 +430,30 @@ tests:
             exp_annotations:
               summary: No master answers
               description: The cluster serves nothing. Start the master, or check its disk.
+
+  - name: one gateway fails and has an old certificate, and another only refuses
+    interval: 1m
+    input_series:
+      - series: cairn_s3_requests_total{instance="a", status="503"}
+        values: 0+5x10
+      - series: cairn_s3_requests_total{instance="b", status="501"}
+        values: 0+5x10
+      - series: cairn_s3_certificate_expiry_timestamp_seconds{instance="a"}
+        values: 86400x10
+      - series: cairn_s3_certificate_expiry_timestamp_seconds{instance="b"}
+        values: 0x10
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: CairnS3Failing
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations:
+              summary: An S3 gateway fails requests
+              description: The log of a says why.
+      - eval_time: 9m
+        alertname: CairnS3CertificateExpires
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations:
+              summary: An S3 gateway's certificate expires within 30 days
+              description: Replace tls-cert and tls-key of a.

@@ -16,6 +16,8 @@ scrape_configs:
         labels: {part: chunkserver}
       - targets: ["client1.example:9421"]
         labels: {part: mount}
+      - targets: ["gateway1.example:9431"]
+        labels: {part: s3}
 
   # DIR is private to its owner, so Prometheus needs a copy:
   #   install -m 644 DIR/run/metrics-targets.json /etc/prometheus/cairn-local.json

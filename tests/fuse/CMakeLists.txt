@@ -2,3 +2,4 @@ cairn_test(fuse_unit_test SOURCES append_calls_test.cc device_turns_test.cc id_m
 # Through the real kernel; skipped where /dev/fuse is not accessible.
 cairn_test(fuse_posix_test SOURCES ids_test.cc posix_test.cc mounted_test.cc DEPS cairn_fuse cairn_fake_client LABELS fuse)
 cairn_test(fuse_mount_test SOURCES mount_test.cc mounted_test.cc waiting_test.cc DEPS cairn_fuse cairn_fake_client LABELS fuse)
+cairn_pytest(fuse_restart_test test_restart.py TIMEOUT 600 LABELS cluster fuse sampled)

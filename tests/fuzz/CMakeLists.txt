@@ -14,13 +14,15 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CAIRN_SANITIZE MATCHES "fuzzer-no-
     ${CMAKE_SOURCE_DIR}/chunkserver/store/chunk_entry.cc ${CMAKE_SOURCE_DIR}/chunkserver/store/record.cc
     ${CMAKE_SOURCE_DIR}/cli/core/format.cc ${CMAKE_SOURCE_DIR}/cli/core/parse.cc ${CMAKE_SOURCE_DIR}/cli/core/policy_text.cc
     ${CMAKE_SOURCE_DIR}/common/config/config_text.cc ${CMAKE_SOURCE_DIR}/cli/core/json_file.cc ${CMAKE_SOURCE_DIR}/cli/files/location_text.cc ${CMAKE_SOURCE_DIR}/cli/core/find_expression.cc
-    ${CMAKE_SOURCE_DIR}/client/thread_credentials.cc ${CMAKE_SOURCE_DIR}/master/etcd/etcd_options.cc ${CMAKE_SOURCE_DIR}/master/replication/batch_codec.cc
+    ${CMAKE_SOURCE_DIR}/client/interrupt.cc ${CMAKE_SOURCE_DIR}/client/thread_credentials.cc ${CMAKE_SOURCE_DIR}/master/etcd/etcd_options.cc ${CMAKE_SOURCE_DIR}/master/replication/batch_codec.cc
     ${CMAKE_SOURCE_DIR}/fuse/id_map.cc ${CMAKE_SOURCE_DIR}/fuse/options.cc ${CMAKE_SOURCE_DIR}/fuse/thread_state.cc ${CMAKE_SOURCE_DIR}/fuse/thread_calls.cc)
   set_target_properties(cairn-fuzz PROPERTIES UNITY_BUILD OFF)  # sources of several targets
   target_link_libraries(cairn-fuzz PRIVATE cairn_flags cairn_net cairn_wire cairn_replication cairn_meta_txn cairn_stream_format cairn_common fmt::fmt OpenSSL::Crypto)
   target_link_options(cairn-fuzz PRIVATE -fsanitize=fuzzer)
   cairn_binary(cairn-fuzz-master SOURCES master_fuzz.cc DEPS cairn_master_fakes cairn_master_core GTest::gtest)
   target_link_options(cairn-fuzz-master PRIVATE -fsanitize=fuzzer)
+  cairn_binary(cairn-fuzz-s3 SOURCES s3_fuzz.cc DEPS cairn_s3_wire)
+  target_link_options(cairn-fuzz-s3 PRIVATE -fsanitize=fuzzer)
   cairn_binary(cairn-fuzz-security SOURCES security_fuzz.cc DEPS cairn_identity cairn_master_core)
   target_link_options(cairn-fuzz-security PRIVATE -fsanitize=fuzzer)
 endif()

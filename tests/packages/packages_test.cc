@@ -26,7 +26,7 @@ using cluster_test::RunProgram;
 using cluster_test::RunResult;
 using cluster_test::WaitUntil;
 
-constexpr const char* kPackages = "cairn-common cairn-server cairn-client libcairn0 libcairn-dev python3-cairn";
+constexpr const char* kPackages = "cairn-common cairn-server cairn-client cairn-s3 libcairn0 libcairn-dev python3-cairn";
 
 RunResult Shell(const std::string& text, int timeout_s = 300) {
   return RunProgram({"bash", "-c", "set -euo pipefail\n" + text}, {"DEBIAN_FRONTEND=noninteractive", "LC_ALL=C.UTF-8"}, timeout_s);

@@ -1,5 +1,6 @@
 """The packages under a real systemd; scripts/systemd-test runs this. Each test builds on the one before."""
 
+import json
 import os
 import shutil
 import subprocess
@@ -99,6 +100,22 @@ def test_an_upgrade_keeps_the_files(host, binaries):
 def test_the_chunkserver_stores_its_renewed_certificate(host):
     host.run("touch /root/before")
     host.wait("find /etc/cairn -user cairn -name '*.pem' -newer /root/before | grep .")
+
+
+def test_the_gateways_unit_serves_files(host, binaries):
+    shutil.copy(next((binaries.parent / "packages").glob("cairn-s3_*.deb")), host.root / "root/s3.deb")
+    host.run("""dpkg -i /root/s3.deb; cairn feature-level raise
+        cairn token create --role gateway | cairn join -; systemctl enable --now cairn-s3
+        mkdir /mnt/cairn/bucket; echo served > /mnt/cairn/bucket/file""")
+    key = json.loads(host.run("cairn s3 key create app --uid 0 --json"))
+    host.wait(f"s3cmd --config=/dev/null --no-ssl --host=127.0.0.1:9420 --host-bucket=127.0.0.1:9420 "
+              f"--access_key={key['access_key_id']} --secret_key={key['secret_access_key']} "
+              "get s3://bucket/file - | grep -x served")
+
+
+def test_a_mounts_unit_outlasts_a_restart_of_its_process(host):
+    host.run("""exec 7< /mnt/cairn/old; cairn mount restart /mnt/cairn
+        grep -x old <&7; systemctl is-active mnt-cairn.mount""")
 
 
 def test_servers_are_restarted_however_often_they_fail(host):

@@ -48,6 +48,7 @@ def rows(tree, lease=0):
         "test_lock": (READS, {"lock": lock}),
         "chunk_trouble": (READS, dict(file, chunk=tree.chunk)),
         "compare": (READS, pb.CompareRequest(**file, chunk=tree.chunk).SerializeToString()),
+        "objects": (READS, pb.ObjectRequest(root=tree.volume, stat=file).SerializeToString()),
         "create": (CHANGES, entry("new")),
         "mkdir": (CHANGES, entry("directory")),
         "mknod": (CHANGES, entry("fifo", type=pb.FIFO)),

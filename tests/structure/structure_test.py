@@ -15,6 +15,7 @@ LAYERS = {
     "chunkserver": {"common"},
     "client": {"common"},
     "fuse": {"common", "client"},
+    "s3": {"common", "client"},
     "library": {"common", "client"},
     "cli": {"common", "client", "fuse"},  # fuse: to recognize mount points
 }

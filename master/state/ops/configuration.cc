@@ -131,6 +131,7 @@ void Seal(Context& c, ChunkId chunk, const proto::ChunkRecord& before,
   const bool unreported = op.vanished_writer() && op.base().seq() > std::max(before.sealed().seq(), before.durable().seq());
   for (const InodeId file : LiveFilesOfChunk(c.txn(), *record)) {
     ChangeAllocation(c, file, before, *record);
+    if (op.base().seq() != before.sealed().seq()) DropContentTag(c, file);
     if (op.vanished_writer()) GrowFile(c, file, *record, length_in_file);
     if (unreported || op.base().seq() < before.sealed().seq()) MarkModified(c, file);
   }

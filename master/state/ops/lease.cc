@@ -39,6 +39,7 @@ Status ApplyGrantWriteLease(Context& c, const proto::GrantWriteLeaseCmd& op) {
   if (!lease) return {StatusCode::kFailedPrecondition, "the command carries no lease number"};
   if (!held) {
     GrantWriteLease(c, inode, session, lease);
+    if (!record.content_tag().empty()) DropContentTag(c, inode);
     // Under the lease the session is asked whether it has the file open; a hold from before would outlive its
     // close.
     RemoveHold(c, inode, session);

@@ -60,6 +60,7 @@ Status TrimQueue(Context& c, InodeId inode, const proto::TransactionStep& step) 
   const uint64_t freed = DeleteChunks(c, inode, 0, /*deleted_by_quorum=*/true, static_cast<size_t>(count));
   record.set_allocated_bytes(record.allocated_bytes() - std::min(freed, record.allocated_bytes()));
   *record.mutable_mtime() = c.now();
+  record.clear_content_tag();
   SaveInode(&c.txn(), inode, record);
   // As any change of the content.
   proto::SetAttrOp privileges;

@@ -99,6 +99,7 @@ Result<std::string> RepairChunkBeyondSize(Context& c, const RepairSubject& subje
   }
   std::string done = FromTo("the size of the file", record.size(), size);
   record.set_size(size);
+  record.clear_content_tag();
   SaveSubject(c, subject, &record);
   return done;
 }

@@ -121,6 +121,7 @@ Status ChangeSize(Context& c, const proto::SetAttrOp& op, InodeId inode, proto::
   CAIRN_RETURN_IF_ERROR(ShrinkChunks(c, op, inode, record));
   ForgetSpanningAppends(c, inode, op.size());
   record->set_size(op.size());
+  record->clear_content_tag();
   if (record->xattrs() > 0) {
     ClampQueueOffsets(&c.txn(), inode, op.size());
     CountXattrBytes(c.txn(), inode, record);

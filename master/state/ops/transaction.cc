@@ -5,12 +5,15 @@
 #include <vector>
 
 #include "common/features.h"
+#include "common/object_names.h"
 #include "common/transaction_limits.h"
 #include "master/state/contains.h"
 #include "master/state/effects.h"
 #include "master/state/feed_capture.h"
+#include "master/state/objects.h"
 #include "master/state/ops/ops.h"
 #include "master/state/ops/queue_steps.h"
+#include "master/state/permissions.h"
 #include "master/state/queries.h"
 #include "master/state/transactions.h"
 #include "master/state/usage_ledger.h"
@@ -53,6 +56,12 @@ class StepApplier {
       case Step::ADVANCE:
       case Step::TRIM:
         return ChangeQueue();
+      case Step::ENSURE_DIRECTORY:
+        return EnsureDirectory();
+      case Step::SET_ATTRIBUTES:
+        return SetAttributes();
+      case Step::PRUNE:
+        return Prune();
       default:
         return Status(StatusCode::kNotSupported, "this master does not know the operation; upgrade it");
     }
@@ -113,6 +122,7 @@ class StepApplier {
   Result<InodeId> Put() {
     CAIRN_ASSIGN_OR_RETURN(const WalkedPath place, FileEntry(step_.path(), Last::kFollow));
     CAIRN_RETURN_IF_ERROR(PublishPutFile(c_, InodeId(step_.inode()), place, step_.mode()));
+    if (!step_.content_tag().empty()) CAIRN_RETURN_IF_ERROR(TagObject(c_, step_));
     return InodeId(step_.inode());
   }
 
@@ -183,6 +193,32 @@ class StepApplier {
     return InodeId();
   }
 
+  Result<InodeId> EnsureDirectory() {
+    CAIRN_ASSIGN_OR_RETURN(const WalkedPath place, walker_.Walk(step_.path() + "/", Last::kItself));
+    if (place.inode) return place.inode;
+    CAIRN_ASSIGN_OR_RETURN(const InodeId made, Mkdir());
+    CAIRN_RETURN_IF_ERROR(ApplyObjectAttributes(c_, made, step_));
+    return made;
+  }
+
+  Result<InodeId> SetAttributes() {
+    CAIRN_ASSIGN_OR_RETURN(const WalkedPath place, Entry(step_.path()));
+    if (!place.inode) return Status(StatusCode::kNotFound, "no entry '" + place.name + "'");
+    CAIRN_RETURN_IF_ERROR(ApplyObjectAttributes(c_, place.inode, step_));
+    return place.inode;
+  }
+
+  // A policy or a quota would go with its directory.
+  Result<InodeId> Prune() {
+    const Result<WalkedPath> place = walker_.Walk(step_.path(), Last::kItself);
+    if (!place.ok() || !place->parent || place->record.size() != 0 ||
+        !HasDirectoryMark(c_.txn(), place->inode, place->record, kImplicitDirectory) ||
+        OwnPolicy(c_.txn(), place->inode) || Contains(QuotasOver(c_.txn(), place->inode), place->inode))
+      return InodeId();
+    CAIRN_ASSIGN_OR_RETURN(const proto::InodeRecord parent, LoadInode(c_.txn(), place->parent));
+    return CheckRemoveEntry(parent, place->record, c_.caller()).ok() ? Rmdir() : InodeId();
+  }
+
   Result<InodeId> ChangeQueue() {
     CAIRN_ASSIGN_OR_RETURN(const WalkedPath place, FileEntry(step_.path(), Last::kFollow));
     if (!place.inode) return Status(StatusCode::kNotFound, "no entry '" + place.name + "'");
@@ -212,7 +248,9 @@ Status ApplyTransaction(Context& c, const std::string& serialized) {
   proto::TransactionCmd command;
   if (!command.ParseFromString(serialized) || command.new_inodes_size() != command.commit().steps_size())
     return {StatusCode::kMalformed, "the transaction cannot be decoded"};
-  PathWalker walker(c.txn(), c.caller(), InodeId(command.commit().root()));
+  PathWalker walker(
+      c.txn(), c.caller(), InodeId(command.commit().root()),
+      command.commit().objects() ? PathWalker::Links::kNeverFollow : PathWalker::Links::kFollow);
   proto::LogCommand single = c.command();
   single.clear_transaction();
   proto::TransactionReply reply;

@@ -13,6 +13,7 @@ import chunk from "../pages/chunk.js";
 import events from "../pages/events.js";
 import files from "../pages/files.js";
 import identities from "../pages/identities.js";
+import s3 from "../pages/s3.js";
 import masters from "../pages/masters.js";
 import overview from "../pages/overview.js";
 import policy from "../pages/policy.js";
@@ -28,10 +29,11 @@ import volumes from "../pages/volumes.js";
 
 const kRoundMs = 2000;
 const kPages = { overview, topology, masters, servers, server, rebalance, files, chunk, policy, events, sessions,
-                 volumes, quotas, snapshots, trash, identities };
+                 volumes, quotas, snapshots, trash, identities, s3 };
 const kNav = [["overview", "Overview"], ["topology", "Topology"], ["servers", "Servers"], ["masters", "Masters"],
               ["rebalance", "Rebalance"], ["files", "Files"], ["policy", "Policy"], ["volumes", "Volumes"], ["quotas", "Quotas"],
-              ["snapshots", "Snapshots"], ["trash", "Trash"], ["identities", "Identities"], ["events", "Events"], ["sessions", "Sessions"]];
+              ["snapshots", "Snapshots"], ["trash", "Trash"], ["identities", "Identities"], ["s3", "S3"],
+              ["events", "Events"], ["sessions", "Sessions"]];
 const kBelongsTo = { server: "servers", chunk: "files" };
 
 const at = (id) => document.getElementById(id);

@@ -1,0 +1,88 @@
+#include "s3/api/call.h"
+
+#include "common/input_text.h"
+#include "s3/wire/text.h"
+
+namespace cairn::s3 {
+namespace {
+
+constexpr uint64_t kXmlBudgetBytes = 16 << 20;
+constexpr size_t kXmlPieceBytes = 16 << 10;
+constexpr int64_t kHeartbeatNanos = 5 * kNanosPerSecond;
+
+}  // namespace
+
+Status AnswerXml(Exchange& exchange, int status, XmlWriter& xml) {
+  if (exchange.status() == 0) {
+    exchange.headers()["Content-Type"] = "application/xml";
+    return exchange.Answer(status, std::string(kXmlDeclaration) + xml.Finish());
+  }
+  CAIRN_RETURN_IF_ERROR(exchange.Write(xml.Finish()));
+  return exchange.End();
+}
+
+Result<Payload> Call::OpenContent(ChecksumKind kept_kind) {
+  // Or a body that runs until the connection closes would empty the object.
+  if (request().body_bytes && !request().headers.contains("content-length"))
+    return Refuse(kMissingContentLength, "the request needs a Content-Length");
+  CAIRN_ASSIGN_OR_RETURN(const StatedChecksum checksum, ChecksumInHeaders(request()));
+  return Payload::Open(request(), chain_, std::bind_front(&Exchange::ReadBody, &exchange_),
+                       {.max_bytes = kMaxPutBytes, .checksum = checksum, .kept_kind = kept_kind});
+}
+
+Result<pugi::xml_node> Call::ReadXml(std::string_view root) {
+  Payload::Options options{.max_bytes = kMaxXmlBytes, .too_large = kMaxMessageLengthExceeded};
+  if (root != "CompleteMultipartUpload") {  // whose checksum is that of the object
+    CAIRN_ASSIGN_OR_RETURN(options.checksum, ChecksumInHeaders(request()));
+  }
+  CAIRN_ASSIGN_OR_RETURN(
+      Payload payload,
+      Payload::Open(request(), chain_, std::bind_front(&Exchange::ReadBody, &exchange_), options));
+  std::string text;
+  for (std::string piece(kXmlPieceBytes, '\0'); !payload.ended();) {
+    CAIRN_ASSIGN_OR_RETURN(const size_t length, payload.Read(piece));
+    text.append(piece, 0, length);
+    if (text.size() == length) continue;  // small documents always have room
+    reserved_bytes_ += length;
+    if ((xml_bytes_ += length) > kXmlBudgetBytes)
+      return Refuse(kSlowDown, "too many large requests are under way; try again");
+  }
+  if (text.empty()) return pugi::xml_node();
+  CAIRN_ASSIGN_OR_RETURN(document_, ParseXml(text, root));
+  return document_->document_element();
+}
+
+Heartbeat Call::KeepAlive() {
+  return [this, last_ns = SystemClock::Get()->NowNanos()]() mutable {
+    const int64_t now_ns = SystemClock::Get()->NowNanos();
+    if (now_ns - last_ns < kHeartbeatNanos) return Status::Ok();
+    last_ns = now_ns;
+    if (exchange_.status() != 0) return exchange_.Write(" ");
+    exchange_.headers()["Content-Type"] = "application/xml";
+    exchange_.Begin(200, std::nullopt);
+    return exchange_.Write(kXmlDeclaration);
+  };
+}
+
+Status Receive(Payload& payload, StagedObject* content) {
+  std::string buffer(std::min<uint64_t>(payload.length().value_or(kTransferBytes) + 1, kTransferBytes), '\0');
+  while (!payload.ended()) {
+    CAIRN_ASSIGN_OR_RETURN(const size_t length, payload.Read(buffer));
+    CAIRN_RETURN_IF_ERROR(content->Append({buffer.data(), length}));
+  }
+  return content->Finish(payload.tag());
+}
+
+Result<uint64_t> NumberIn(const Fields& fields, const std::string& name, uint64_t absent) {
+  const std::string_view text = ValueOf(fields, name);
+  const auto number = text.empty() ? absent : ParseNumber(text);
+  if (!number) return Refuse(kInvalidArgument, name + " must be a number from 0, not " + QuoteInput(text));
+  return *number;
+}
+
+Result<uint64_t> PageSizeIn(const Fields& fields, const std::string& name) {
+  CAIRN_ASSIGN_OR_RETURN(const uint64_t wanted, NumberIn(fields, name, kMaxPageEntries));
+  return std::min(wanted, kMaxPageEntries);
+}
+
+}  // namespace cairn::s3

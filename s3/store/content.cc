@@ -1,0 +1,144 @@
+#include "s3/store/content.h"
+
+#include "client/objects/objects.h"
+#include "proto/cairn/snapshot_ops.pb.h"
+
+namespace cairn::s3 {
+namespace {
+
+constexpr uint64_t kCopyStepBytes = 64 << 20;
+constexpr uint64_t kMinClonedBytes = 1 << 20;
+
+Status ChangedWhileRead() {
+  return {StatusCode::kStaleHandle, "the file was changed while it was read; try again"};
+}
+
+}  // namespace
+
+Result<std::unique_ptr<ObjectReader>> ObjectReader::Open(const Volume& volume, const Entry& entry,
+                                                         InodeId directory) {
+  std::unique_ptr<ObjectReader> reader(new ObjectReader(volume, entry, directory));
+  if (SizeOf(entry) == 0) return reader;
+  CAIRN_ASSIGN_OR_RETURN(reader->handle_,
+                         volume.client().Open(volume.caller(), InodeId(entry.attr().inode()), {}));
+  CAIRN_RETURN_IF_ERROR(reader->CheckUnchanged());
+  return reader;
+}
+
+ObjectReader::~ObjectReader() {
+  if (handle_ != client::Handle::kNone) (void)volume_.client().Close(handle_);  // nothing was written
+}
+
+Status ObjectReader::CheckUnchanged() const {
+  if (handle_ == client::Handle::kNone) return Status::Ok();
+  // The cached generation is exact, because this session never writes to a file that has a name.
+  CAIRN_ASSIGN_OR_RETURN(const client::Entry now,
+                         volume_.client().GetAttr(volume_.caller(), InodeId(entry_.attr().inode())));
+  const uint64_t lost_names = entry_.attr().nlink() - std::min(entry_.attr().nlink(), now.attr.nlink);
+  if (now.attr.generation == entry_.attr().generation() + lost_names) return Status::Ok();
+  if (entry_.content_tag().empty()) return ChangedWhileRead();
+  CAIRN_ASSIGN_OR_RETURN(const Entry fresh, volume_.Refresh(entry_));
+  return fresh.content_tag() == entry_.content_tag() ? Status::Ok() : ChangedWhileRead();
+}
+
+Status ObjectReader::Stream(ByteRange range, const std::function<Status(std::string_view)>& take) const {
+  for (std::string piece; range.length > 0; range.offset += piece.size()) {
+    piece.resize(std::min<uint64_t>(range.length, kTransferBytes));
+    CAIRN_ASSIGN_OR_RETURN(
+        const size_t length,
+        volume_.client().Read(handle_, range.offset, std::as_writable_bytes(std::span(piece))));
+    if (length != piece.size()) return ChangedWhileRead();
+    range.length -= length;
+    if (range.length == 0) CAIRN_RETURN_IF_ERROR(CheckUnchanged());
+    CAIRN_RETURN_IF_ERROR(take(piece));
+  }
+  return Status::Ok();
+}
+
+Result<std::unique_ptr<StagedObject>> StagedObject::Create(const Volume& volume, InodeId directory,
+                                                           uint64_t expected_bytes) {
+  const Result<client::Created> file = volume.client().objects()->Stage(volume.caller(), directory);
+  // The directory was pruned into the trash, or the session was lost, and any file with it.
+  if (file.code() == StatusCode::kNotFound || file.code() == StatusCode::kMayHaveCommitted)
+    return Status(StatusCode::kStaleHandle, file.status().message());
+  CAIRN_RETURN_IF_ERROR(file.status());
+  std::unique_ptr<StagedObject> staged(new StagedObject(volume, directory, *file));
+  if (expected_bytes > kTransferBytes)
+    CAIRN_RETURN_IF_ERROR(volume.client().CheckQuota(file->handle, 0, expected_bytes));
+  return staged;
+}
+
+StagedObject::~StagedObject() {
+  if (may_be_published_) {
+    (void)volume_.client().Close(file_.handle);  // it is synced
+  } else {
+    volume_.client().objects()->Discard(file_.handle);
+  }
+}
+
+Status StagedObject::Append(std::string_view bytes) {
+  if (bytes.empty()) return Status::Ok();
+  return volume_.client()
+      .Write(file_.handle, std::exchange(size_, size_ + bytes.size()), std::as_bytes(std::span(bytes)))
+      .status();
+}
+
+Status StagedObject::Append(const ObjectReader& source, const Heartbeat& heartbeat) {
+  const uint64_t total = SizeOf(source.entry());
+  for (uint64_t done = 0; done < total;) {
+    CAIRN_ASSIGN_OR_RETURN(const uint64_t copied,
+                           volume_.client().CopyRange(source.handle_, done, file_.handle, size_,
+                                                      std::min(total - done, kCopyStepBytes)));
+    if (copied == 0) return ChangedWhileRead();
+    done += copied;
+    size_ += copied;
+    CAIRN_RETURN_IF_ERROR(heartbeat());
+  }
+  return source.CheckUnchanged();
+}
+
+// Under another policy, the chunks would not be on the copy's write quorum when it is answered.
+bool StagedObject::MayShareChunksOf(const ObjectReader& source) const {
+  if (SizeOf(source.entry()) < kMinClonedBytes ||
+      source.entry().attr().chunk_bytes() != file_.entry.attr.chunk_bytes)
+    return false;
+  const auto from = volume_.client().GetPolicy(volume_.caller(), source.directory_);
+  const auto to = volume_.client().GetPolicy(volume_.caller(), directory_);
+  return from.ok() && to.ok() && from->effective == to->effective;
+}
+
+Status StagedObject::CloneOrCopy(const ObjectReader& source, const Heartbeat& heartbeat) {
+  if (!MayShareChunksOf(source)) return Append(source, heartbeat);
+  proto::SnapshotRequest request;
+  request.mutable_clone()->set_source(source.entry().attr().inode());
+  request.mutable_clone()->set_target(file_.entry.attr.inode.value());
+  proto::SnapshotReply reply;
+  const Status cloned = volume_.client().SnapshotCall(volume_.caller(), request, &reply);
+  if (cloned.code() == StatusCode::kTooManyLinks) return Append(source, heartbeat);
+  CAIRN_RETURN_IF_ERROR(cloned);
+  size_ = SizeOf(source.entry());
+  CAIRN_RETURN_IF_ERROR(
+      volume_.client().Fsync(source.handle_, /*data_only=*/true));  // a mount may only have closed it
+  return source.CheckUnchanged();
+}
+
+Status StagedObject::Finish(const proto::ContentTag& tag) {
+  tag_ = tag;
+  return size_ == 0 ? Status::Ok() : volume_.client().objects()->Sync(file_.handle);
+}
+
+Steps::Step& StagedObject::AddPut(const std::string& path, const Fields& attributes, Steps* steps) const {
+  Steps::Step& put = steps->Add(Steps::Step::PUT, path, attributes);
+  put.set_inode(file_.entry.attr.inode.value());
+  put.set_offset(size_);
+  put.set_content_tag(tag_.SerializeAsString());
+  return put;
+}
+
+Status StagedObject::Commit(Steps steps) {
+  Status committed = volume_.Commit(std::move(steps));
+  may_be_published_ |= committed.ok() || committed.code() == StatusCode::kMayHaveCommitted;
+  return committed;
+}
+
+}  // namespace cairn::s3

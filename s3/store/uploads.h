@@ -1,0 +1,68 @@
+// The multipart uploads of one bucket, as files that every gateway sees:
+//
+//   BUCKET/.cairn-s3/open-ID/00001    a part; the directory has the future object's attributes
+//   BUCKET/.cairn-s3/done-ID/         completed or aborted; keeps the answer for a retry
+//
+// One rename ends an upload, so of a racing completion and abort exactly one succeeds.
+//
+// Thread-safety: any thread.
+#pragma once
+
+#include <map>
+
+#include "s3/store/objects.h"
+
+namespace cairn::s3 {
+
+inline constexpr uint64_t kMaxParts = 10'000;
+inline constexpr char kPartsAttribute[] = "parts";
+
+struct Upload {
+  std::string id;  // sorts by the time of creation
+  Entry directory;
+  proto::UploadRecord record;
+};
+
+class Uploads {
+ public:
+  Uploads(const Volume& volume, const std::string& bucket);
+
+  // Returns the id.
+  Result<std::string> Create(const Target& target, proto::UploadRecord record) const;
+  // NoSuchUpload unless it is open, and for this key.
+  Result<Upload> Find(const std::string& key, std::string_view id) const;
+  Result<Upload> FindCompleted(const std::string& key, std::string_view id) const;
+  Status ForEachOpen(const std::function<void(Upload)>& visit) const;
+
+  Result<std::unique_ptr<StagedObject>> StagePart(const Upload& upload, uint64_t expected_bytes) const;
+  Status PublishPart(const Upload& upload, uint64_t number, StagedObject* content) const;
+  // At most `limit` of those above `after`.
+  Result<std::map<uint64_t, Entry>> Parts(const Upload& upload, uint64_t after = 0,
+                                          size_t limit = kMaxParts) const;
+
+  // Leaves the parts for DeleteParts.
+  Status Complete(const Upload& upload, const std::vector<Entry>& parts, const proto::ContentTag& tag,
+                  const Conditions& conditions, const Heartbeat& heartbeat) const;
+  Status DeleteParts(const Upload& ended) const;
+  Status Abort(const Upload& upload) const;
+
+  // Removes the uploads of all users that were last changed before these times, and the parts of ended ones.
+  struct Expiry {
+    int64_t open_unix_seconds = INT64_MAX;
+    int64_t done_unix_seconds = INT64_MAX;
+  };
+  Status Sweep(const Entry& bucket, Expiry expiry) const;
+
+ private:
+  std::string OpenPath(std::string_view id) const;
+  std::string DonePath(std::string_view id) const;
+  Result<Upload> FindAt(const std::string& path, const std::string& key, std::string_view id) const;
+  Steps Retire(const Upload& upload) const;
+  Status Erase(const Upload& ended) const;
+
+  const Volume& volume_;
+  const std::string bucket_;
+  const std::string top_;
+};
+
+}  // namespace cairn::s3

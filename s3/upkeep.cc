@@ -1,0 +1,74 @@
+#include "s3/upkeep.h"
+
+#include <condition_variable>
+
+#include "common/escape.h"
+#include "common/log.h"
+#include "s3/store/uploads.h"
+#include "s3/wire/errors.h"
+#include "s3/wire/text.h"
+
+namespace cairn::s3 {
+namespace {
+
+constexpr int64_t kSweepSeconds = 600;
+constexpr int64_t kAnswerKeptSeconds = 3600;
+constexpr int64_t kCertificateCheckSeconds = 5;
+constexpr int64_t kCertificateWarningSeconds = int64_t{30} * 86'400;
+
+// Logs a failure once for as long as it stays the same.
+std::jthread Repeat(int64_t seconds, std::function<Status()> work) {
+  return std::jthread([seconds, work = std::move(work)](const std::stop_token& stop) {
+    const client::InterruptScope stopping([&] { return stop.stop_requested(); });
+    std::mutex unshared;
+    std::unique_lock lock(unshared);
+    std::condition_variable_any timer;
+    for (std::string last; !stop.stop_requested();
+         timer.wait_for(lock, stop, std::chrono::seconds(seconds), [] { return false; })) {
+      const std::string problem = work().message();
+      if (std::exchange(last, problem) != problem && !problem.empty() && !stop.stop_requested())
+        CAIRN_LOG(Warning, "{}", EscapeLine(problem));
+    }
+  });
+}
+
+}  // namespace
+
+Upkeep::Upkeep(Cluster* cluster, CertificateFiles* certificate, int64_t upload_expiry_seconds)
+    : cluster_(*cluster),
+      certificate_(certificate),
+      upload_expiry_seconds_(upload_expiry_seconds),
+      sweeper_(Repeat(std::min(kSweepSeconds, upload_expiry_seconds), [this] { return SweepUploads(); })) {
+  if (certificate != nullptr)
+    renewer_ = Repeat(kCertificateCheckSeconds, [this] { return CheckCertificate(); });
+}
+
+Status Upkeep::SweepUploads() {
+  cluster_.CloseIdleSessions();
+  CAIRN_ASSIGN_OR_RETURN(const std::vector<Volume> volumes, cluster_.AllVolumes());
+  const int64_t now = time(nullptr);
+  const Uploads::Expiry expiry{now - upload_expiry_seconds_,
+                               now - std::min(kAnswerKeptSeconds, upload_expiry_seconds_)};
+  Status failure;
+  for (const Volume& volume : volumes) {
+    const Status listed = volume.ForEachChild("", {}, [&](const Entry& bucket) {
+      if (!IsDirectory(bucket) || !MayBeBucket(bucket.name())) return true;
+      const Status swept = Uploads(volume, bucket.name()).Sweep(bucket, expiry);
+      if (swept.ok() || swept.code() == StatusCode::kReadOnly) return true;
+      failure = swept.WithContext("expiring the uploads of bucket " + bucket.name());
+      return !Is(swept, kServiceUnavailable);
+    });
+    if (!listed.ok()) failure = listed.WithContext("expiring uploads");
+  }
+  return failure;
+}
+
+Status Upkeep::CheckCertificate() {
+  CAIRN_RETURN_IF_ERROR(certificate_->Reload());
+  const int64_t expires = certificate_->expires_unix_seconds();
+  if (expires - time(nullptr) > kCertificateWarningSeconds) return Status::Ok();
+  return {StatusCode::kFailedPrecondition,
+          "the certificate of --tls-cert is valid only until " + IsoDate(expires) + ": replace its files"};
+}
+
+}  // namespace cairn::s3

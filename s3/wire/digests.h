@@ -1,0 +1,44 @@
+// The checksums that S3 clients send. Digests are raw bytes; CRCs are big-endian.
+//
+// Thread-safety: one thread per Digest.
+#pragma once
+
+#include <openssl/types.h>
+
+#include <array>
+#include <memory>
+#include <string>
+#include <string_view>
+
+#include "common/status.h"
+#include "proto/cairn/objects.pb.h"
+
+namespace cairn::s3 {
+
+using proto::ChecksumKind;
+
+std::string ChecksumName(ChecksumKind kind);    // "CRC32C"
+std::string ChecksumHeader(ChecksumKind kind);  // "x-amz-checksum-crc32c"
+// In either case. An empty name is CHECKSUM_NONE.
+Result<ChecksumKind> ParseChecksumName(std::string_view name);
+bool IsCrc(ChecksumKind kind);
+
+class Digest {
+ public:
+  explicit Digest(ChecksumKind kind);
+  void Add(std::string_view bytes);
+  // Once. Empty for CHECKSUM_NONE.
+  std::string Finish();
+
+ private:
+  ChecksumKind kind_;
+  uint64_t crc_ = 0;
+  std::unique_ptr<EVP_MD_CTX, void (*)(EVP_MD_CTX*)> hash_;
+};
+
+std::string DigestOf(ChecksumKind kind, std::string_view bytes);
+// The CRC of two texts in a row, from theirs.
+std::string CombineCrcs(ChecksumKind kind, std::string_view first, std::string_view second,
+                        uint64_t second_bytes);
+
+}  // namespace cairn::s3

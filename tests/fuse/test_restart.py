@@ -1,0 +1,248 @@
+"""`cairn mount restart`: programs keep their files, mappings and locks."""
+
+import contextlib
+import errno
+import fcntl
+import itertools
+import mmap
+import multiprocessing
+import os
+import random
+import shutil
+import signal
+import sqlite3
+import subprocess
+import urllib.request
+
+import pytest
+from cluster import attempt, run, wait_until
+from history import MIB, History
+
+RESTARTS = 100 if os.environ.get("CAIRN_UNSAMPLED") else 20
+
+
+class Mounts(History):
+    """`top` and `other` show the same volume."""
+
+    def restart(self, *options):
+        return self.json("mount", "restart", self.top.parent, *options)
+
+    def refuses(self, reason, *options):
+        self.require_refusal(reason, "mount", "restart", str(self.top.parent), *map(str, options))
+
+    def status(self):
+        return self.json("mount", "status", self.top)[0]
+
+
+@pytest.fixture(scope="module")
+def mounts(namespaces, binaries, tmp_path_factory):
+    with Mounts.started(tmp_path_factory.mktemp("restart"), binaries) as made:
+        made.other = made.mount("other") / "v"
+        yield made
+        made.cairn("umount", "--lazy", made.other.parent)
+
+
+def is_locked(path, lock=fcntl.flock):
+    with open(path, "r+") as file, contextlib.suppress(BlockingIOError):
+        lock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        return False
+    return True
+
+
+def test_open_things_stay(mounts):
+    top, other = mounts.top, mounts.other
+    (top / "many").mkdir()
+    for number in range(1500):
+        os.mknod(top / f"many/{number:040}")
+    listing = os.scandir(top / "many")
+    names = [next(listing).name for _ in range(100)]
+    deleted, removed, mapped = (open(top / name, "w+b", buffering=0) for name in "abc")
+    for file in (deleted, removed, mapped):
+        file.write(b"x" * 8192)
+    (top / "a").unlink()
+    mapping = mmap.mmap(mapped.fileno(), 0)
+    mapping[:5] = b"dirty"
+    mounts.restart()
+    (other / "b").unlink()
+    mounts.restart()
+    for file in (deleted, removed):
+        file.write(b"y")
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        assert os.pread(file.fileno(), 9, 8190) == b"xxy"
+    mapping.flush()
+    assert (other / "c").read_bytes()[:6] == b"dirtyx"
+    assert sorted(int(name) for name in names + [entry.name for entry in listing]) == list(range(1500))
+    inodes = int(mounts.json("status")["inodes"])
+    for file in (mapping, deleted, removed, mapped):
+        file.close()
+    assert wait_until(lambda: int(mounts.json("status")["inodes"]) == inodes - 2)
+
+
+def test_what_the_kernel_cached_before_is_recalled_afterwards(mounts):
+    top, other = mounts.top / "cached", mounts.other / "cached"
+    top.mkdir()
+    for name in ("open", "closed", "gone"):
+        (top / name).write_text("before")
+    with open(top / "open") as file:
+        assert (file.read(), (top / "closed").read_text()) == ("before", "before")
+        assert not (top / "new").exists()
+        mounts.restart()
+        for name in ("open", "closed"):
+            (other / name).write_text("AFTER!")
+        (other / "gone").rename(other / "new")
+        assert (os.pread(file.fileno(), 9, 0), (top / "closed").read_text()) == (b"AFTER!", "AFTER!")
+    assert (top / "new").exists() and not (top / "gone").exists()
+
+
+def test_locks_stay_held_and_waits_go_on(mounts):
+    top, other = mounts.top, mounts.other
+    with open(top / "mine", "w") as mine, open(other / "theirs", "w") as theirs:
+        fcntl.lockf(mine, fcntl.LOCK_EX)
+        for file in (mine, theirs):
+            fcntl.flock(file, fcntl.LOCK_EX)
+        mounts.restart()  # while this mount decides the file's locks itself
+        paths = top / "theirs", top / "theirs", top / "mine", other / "mine"
+        waiters = [subprocess.Popen(["flock", path, "true"]) for path in paths]
+        for _ in range(3):
+            assert wait_until(lambda: mounts.status()["locks_waited_for"] == 3)
+            mounts.restart()
+        assert is_locked(other / "mine") and is_locked(other / "mine", fcntl.lockf)
+        assert [waiter.poll() for waiter in waiters] == [None] * 4
+        waiters[0].terminate()
+        assert waiters[0].wait(60) == -signal.SIGTERM
+    assert [waiter.wait(60) for waiter in waiters[1:]] == [0] * 3
+    assert not is_locked(other / "mine", fcntl.lockf)
+
+
+def exercise(folders, going):
+    """As fsx, through both mounts in turn."""
+    rng, model = random.Random(1), bytearray()
+    files = [os.open(folder / "fsx", os.O_RDWR | os.O_CREAT) for folder in folders]
+    for _ in going:
+        fd, at, data = rng.choice(files), rng.randrange(200_000), rng.randbytes(rng.randrange(1, 30_000))
+        action = rng.choice(["write", "write", "truncate", "map"])
+        if action == "truncate":
+            os.ftruncate(fd, at)
+            model = model.ljust(at, b"\0")[:at]
+        else:
+            if action == "map" and at + len(data) <= len(model):
+                with mmap.mmap(fd, len(model)) as mapping:
+                    mapping[at:at + len(data)] = data
+                    mapping.flush()
+            else:
+                assert os.pwrite(fd, data, at) == len(data)
+            model = model.ljust(at, b"\0")
+            model[at:at + len(data)] = data
+        same = os.pread(rng.choice(files), MIB, 0) == model
+        assert same, action
+
+
+def count_in_sqlite(folders, going):
+    databases = [sqlite3.connect(folder / "db", timeout=120, isolation_level=None) for folder in folders]
+    databases[0].execute("create table t (n)")
+    for number in going:
+        databases[number % 2].execute("insert into t values (?)", [number])
+        assert databases[number // 2 % 2].execute("select count(*) from t").fetchall() == [(number + 1,)]
+    assert databases[0].execute("pragma integrity_check").fetchall() == [("ok",)]
+
+
+def record(writer, number):
+    """Some take several requests."""
+    return b"%d %d %b\n" % (writer, number, b"x" * (MIB + 9 if number % 500 == 7 else 50))
+
+
+def append(folders, going):
+    with open(folders[0] / "log", "ab", buffering=0) as file:
+        for number in going:
+            file.write(record(os.getpid(), number))
+            os.stat(folders[1] / "log")
+
+
+def try_the_lock(folders, going):
+    with open(folders[0] / "held", "w") as held:
+        fcntl.flock(held, fcntl.LOCK_EX)
+        assert all(is_locked(folders[1] / "held") for _ in going)
+
+
+def test_restarts_under_load_cause_no_error_gap_or_duplicate(mounts):
+    both, stop = [mounts.top, mounts.other], multiprocessing.Event()
+    going = itertools.takewhile(lambda _: not stop.wait(0.002), itertools.count())
+    jobs = [(job, both) for job in (exercise, count_in_sqlite, append, try_the_lock)] + [(append, both[::-1])]
+    workers = [multiprocessing.Process(target=job, args=(folders, going)) for job, folders in jobs]
+    for worker in workers:
+        worker.start()
+    try:
+        pauses = sorted(mounts.restart()["paused_ms"] for _ in range(RESTARTS))
+    finally:
+        stop.set()
+        for worker in workers:
+            worker.join()
+    print(f"pauses: median {pauses[RESTARTS // 2]} ms, longest {pauses[-1]} ms")
+    assert [worker.exitcode for worker in workers] == [0] * len(workers)
+    counts = {workers[2].pid: itertools.count(), workers[4].pid: itertools.count()}
+    for line in (mounts.other / "log").read_bytes().splitlines(keepends=True):
+        writer = int(line.split()[0])
+        same = line == record(writer, next(counts[writer]))
+        assert same, line[:30]
+    assert all(next(count) > 0 for count in counts.values())
+
+
+def test_a_failing_successor_or_an_absent_master_leaves_the_mount_serving(mounts, tmp_path):
+    fickle = tmp_path / "fickle"  # passes the rehearsal, and then fails
+    fickle.write_text(f'#!/bin/sh\nexec {mounts.binaries}/cairn-mount $(mkdir $0.ran || echo --wrong) "$@"\n')
+    fickle.chmod(0o755)
+    with open(mounts.top / "kept", "wb", buffering=0) as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        for program, reason in (("/bin/true", "cannot take over"), ("/bin/false", "cannot take over"),
+                                (tmp_path / "absent", "No such file"), (fickle, "gave the mount back"),
+                                (shutil.copy(fickle, mounts.top), "on the mount itself")):
+            file.write(b"x")
+            mounts.refuses(reason, "--program", program)
+        mounts.kill("master")
+        mounts.refuses("goes on as before")
+        mounts.cairn("up")
+        os.fsync(file.fileno())
+        mounts.restart()
+        assert is_locked(mounts.other / "kept") and (mounts.other / "kept").read_bytes() == b"xxxxx"
+
+
+def test_a_failed_write_is_reported_after_the_restart(namespaces, binaries, tmp_path):
+    with Mounts.started(tmp_path, binaries, "--master-flag=--write-timeout-ms=2s") as mounts:
+        first, second = (os.open(mounts.top / "f", os.O_WRONLY | os.O_CREAT) for _ in range(2))
+        os.write(first, b"kept")
+        # A child that inherits the descriptor would take its error when it closes it.
+        helper = subprocess.Popen(["sh", "-ec", 'read _; "$@" up; "$@" mount restart "$0"', mounts.top.parent,
+                                   binaries / "cairn", "--dir", mounts.directory], stdin=subprocess.PIPE)
+        mounts.kill("cs1", "cs2")
+        os.write(first, b"lost")
+        with pytest.raises(OSError):
+            os.close(first)
+        helper.communicate(b"\n")
+        assert helper.returncode == 0
+        with pytest.raises(OSError) as error:
+            os.close(second)
+        assert error.value.errno == errno.EIO
+
+
+def test_an_upgrade_runs_the_new_file_with_the_same_options_and_survives_a_failover(mounts, tmp_path):
+    with Mounts.started(tmp_path, mounts.binaries, "--masters=3") as cluster:
+        program = shutil.copy(cluster.binaries / "cairn-mount", tmp_path)
+        (tmp_path / "m").mkdir()
+        leader = cluster.json("status")["master_group"]["leader"]
+        run("env", "-C", tmp_path, program, cluster.address(leader), "m", "-o", "hard,subdir=/v",
+            "--log-file=log", "--pid-file", tmp_path / "pid", "--metrics-address=127.0.0.1:9431")
+        process = f"/proc/{int((tmp_path / 'pid').read_text())}"
+        os.replace(shutil.copy(program, tmp_path / "new"), program)
+        with open(tmp_path / "m/f", "wb", buffering=0) as file:
+            fcntl.flock(file, fcntl.LOCK_EX)
+            cluster.cairn("mount", "restart", tmp_path / "m")
+            cluster.kill(leader)
+            for _ in range(3):
+                file.write(b"x")
+                cluster.cairn("mount", "restart", tmp_path / "m")
+            assert is_locked(cluster.top / "f") and (cluster.top / "f").read_bytes() == b"xxx"
+        assert os.path.samefile(f"{process}/exe", program)
+        descriptors = attempt("ls", "-l", f"{process}/fd").stdout
+        assert [descriptors.count(name) for name in ("/log\n", "/dev/fuse", "handover")] == [1, 1, 0]
+        assert urllib.request.urlopen("http://127.0.0.1:9431/health").status == 200
+        cluster.cairn("umount", tmp_path / "m")

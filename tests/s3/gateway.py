@@ -1,0 +1,194 @@
+"""Gateways and keys of a local cluster, with boto3 and with requests that are signed by hand."""
+
+import contextlib
+import hashlib
+import hmac
+import http.client
+import itertools
+import os
+import re
+import socket
+import subprocess
+import time
+import urllib.parse
+
+import boto3
+import botocore.config
+import botocore.exceptions
+from cluster import run, wait_until
+from history import History
+
+MIB = 1 << 20
+NUMBERS = itertools.count()
+
+# Clients must find no credentials, proxy or endpoint but those that a test gives them.
+for variable in [name for name in os.environ if re.match(r"(?i)AWS_|.*_proxy$", name)]:
+    del os.environ[variable]
+os.environ.update(AWS_EC2_METADATA_DISABLED="true", AWS_CONFIG_FILE=os.devnull,
+                  AWS_SHARED_CREDENTIALS_FILE=os.devnull, AWS_DEFAULT_REGION="us-east-1")
+
+
+def outcome(call, *arguments, **options):
+    """S3's error code, or 'ok'."""
+    try:
+        call(*arguments, **options)
+    except botocore.exceptions.ClientError as error:
+        return error.response["Error"]["Code"]
+    return "ok"
+
+
+def sha256(data):
+    return hashlib.sha256(data).hexdigest()
+
+
+class Signed:
+    """The head of a request, with Signature Version 4."""
+
+    def __init__(self, address, key, method, target, headers, age_s=0):
+        self.time = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime(time.time() - age_s))
+        self.scope = f"{self.time[:8]}/us-east-1/s3/aws4_request"
+        self.secret = b"AWS4" + key["secret_access_key"].encode()
+        for part in self.scope.split("/"):
+            self.secret = hmac.digest(self.secret, part.encode(), "sha256")
+        usual = {"host": address, "x-amz-date": self.time, "x-amz-content-sha256": "UNSIGNED-PAYLOAD"}
+        headers = {name: value for name, value in sorted((usual | headers).items()) if value is not None}
+        path, _, query = target.partition("?")
+        query = urllib.parse.urlencode(sorted(urllib.parse.parse_qsl(query, True)))
+        lines = [f"{name}:{value}" for name, value in headers.items()]
+        canonical = [method, path, query, *lines, "", ";".join(headers), headers["x-amz-content-sha256"]]
+        self.sign("", sha256("\n".join(canonical).encode()))
+        lines.append(f"authorization: AWS4-HMAC-SHA256 Credential={key['access_key_id']}/{self.scope}, "
+                     f"SignedHeaders={';'.join(headers)}, Signature={self.last}")
+        self.head = "\r\n".join([f"{method} {target} HTTP/1.1", *lines, "", ""]).encode()
+
+    def sign(self, kind, *lines):
+        text = "\n".join(["AWS4-HMAC-SHA256" + kind, self.time, self.scope, *lines])
+        self.last = hmac.digest(self.secret, text.encode(), "sha256").hex()
+        return self.last.encode()
+
+    def chunk(self, data):
+        signature = self.sign("-PAYLOAD", self.last, sha256(b""), sha256(data))
+        return b"%x;chunk-signature=%b\r\n%b" % (len(data), signature, data and data + b"\r\n")
+
+
+def connect(address):
+    host, port = address.split(":")
+    return socket.create_connection((host, int(port)), timeout=120)
+
+
+def answer(connection):
+    """S3's error code, or else the HTTP status."""
+    with connection, http.client.HTTPResponse(connection) as response:
+        response.begin()
+        code = re.search(rb"<Code>(\w+)<", response.read())
+        return code[1].decode() if code else response.status
+
+
+class Gateway:
+    def __init__(self, site, *flags):
+        self.site, self.https = site, "--tls-cert" in flags
+        name = f"gateway{next(NUMBERS)}"
+        found = site.directory / "run" / name
+        self.process = subprocess.Popen([
+            site.binaries / "cairn-s3", "--master", ",".join(site.addresses("master").values()), *flags,
+            "--listen=127.0.0.1:0", "--address-file", found, "--log-file", site.directory / "log" / name])
+        site.gateways.append(self)
+        assert wait_until(lambda: found.exists() or self.process.poll() is not None, pause_s=0.02)
+        self.address = found.read_text().strip()
+        self.url = ("https://" if self.https else "http://") + self.address
+
+    def client(self, key=None, **options):
+        key = key or self.site.key
+        return boto3.client(
+            "s3", endpoint_url=self.url, verify=str(self.site.certificate) if self.https else None,
+            aws_access_key_id=key["access_key_id"], aws_secret_access_key=key["secret_access_key"],
+            config=botocore.config.Config(**{"retries": {"max_attempts": 0}} | options))
+
+    def send(self, data):
+        connection = connect(self.address)
+        connection.sendall(data)
+        return connection
+
+    def begin(self, method, target, body=b"", headers=None, key=None, age_s=0):
+        headers = {"content-length": len(body)} | (headers or {})
+        signed = Signed(self.address, key or self.site.key, method, target, headers, age_s)
+        return self.send(signed.head + body)
+
+    def ask(self, *arguments, **options):
+        return answer(self.begin(*arguments, **options))
+
+
+class Bucket:
+    """Passes boto3's calls on, with its name."""
+
+    def __init__(self, client, name, path):
+        self.client, self.name, self.path = client, name, path
+
+    def __getattr__(self, call):
+        return lambda **options: getattr(self.client, call)(Bucket=self.name, **options)
+
+    def through(self, client):
+        return Bucket(client, self.name, self.path)
+
+    def put(self, key, body=b"", **options):
+        return self.put_object(Key=key, Body=body, **options)["ETag"]
+
+    def get(self, key, **options):
+        return self.get_object(Key=key, **options)["Body"].read()
+
+    def etag(self, key):
+        return self.head_object(Key=key)["ETag"]
+
+    def keys(self, call="list_objects_v2", **options):
+        names = []
+        for page in self.client.get_paginator(call).paginate(Bucket=self.name, **options):
+            entries = [*page.get("Contents", []), *page.get("Versions", []), *page.get("CommonPrefixes", [])]
+            names += sorted(entry.get("Key") or entry["Prefix"] for entry in entries)
+        return names
+
+    def upload(self, key, *bodies):
+        """The arguments that name the upload, and those that complete it."""
+        upload = {"Key": key, "UploadId": self.create_multipart_upload(Key=key)["UploadId"]}
+        parts = [{"PartNumber": n, "ETag": self.upload_part(**upload, PartNumber=n, Body=body)["ETag"]}
+                 for n, body in enumerate(bodies, 1)]
+        return upload, upload | {"MultipartUpload": {"Parts": parts}}
+
+
+class Site(History):
+    """The volume /v belongs to uid 1000, who has `key`."""
+
+    @classmethod
+    @contextlib.contextmanager
+    def serving(cls, *arguments, **options):
+        with cls.started(*arguments, **options) as site, site.with_gateway():
+            yield site
+
+    @contextlib.contextmanager
+    def with_gateway(self):
+        self.gateways, self.certificate = [], self.directory / "cert.pem"
+        os.chown(self.top, 1000, 1000)
+        self.key = self.new_key("--volume=v", "--uid=1000")
+        try:
+            self.gateway = Gateway(self)
+            self.s3 = self.gateway.client()
+            yield
+        finally:
+            for each in self.gateways:
+                each.process.terminate()
+            codes = {each.process.wait() for each in self.gateways}
+        assert codes <= {0, -9}
+
+    def new_key(self, *options):
+        return self.json("s3", "key", "create", f"key{next(NUMBERS)}", *options)
+
+    def new_certificate(self):
+        """Returns the gateway's flags."""
+        key = self.directory / "key.pem"
+        run(*"openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN=s3".split(),
+            "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", key, "-out", self.certificate)
+        return "--tls-cert", self.certificate, "--tls-key", key
+
+    def bucket(self):
+        name = f"bucket{next(NUMBERS)}"
+        self.s3.create_bucket(Bucket=name)
+        return Bucket(self.s3, name, self.top / name)
