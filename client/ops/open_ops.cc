@@ -1,5 +1,6 @@
 #include "client/ops/open_ops.h"
 
+#include <algorithm>
 #include <chrono>
 #include <memory>
 #include <thread>
@@ -210,7 +211,11 @@ Result<Attributes> OpenOps::LeasedAttributes(const Caller& caller, const FilePtr
     CAIRN_ASSIGN_OR_RETURN(const proto::Reply reply, asked);
     const Entry granted = attributes_->EntryOf(file->inode, nullptr);
     if (granted.attr.inode == file->inode && granted.valid_ns > 0) return granted.attr;
-    {
+    // Without a grant, the hold may be that of an earlier handle, and have ended while the file is being
+    // deleted.
+    if (!first || std::any_of(reply.leases().begin(), reply.leases().end(), [&](const proto::Lease& lease) {
+          return lease.inode() == file->inode.value();
+        })) {
       MutexLock lock(file->mu);
       // Recalled already, and the master was told that it is open.
       if (file->held_at_master)
