@@ -195,8 +195,7 @@ Status ResumeSession(client::ClientOptions options, const proto::MountHandover& 
 
 // Empties `inherited` once this process has taken the mount over.
 int Serve(const Flags& flags, const MountOptions& options, std::optional<proto::MountHandover>& inherited) {
-  std::error_code no_proc;
-  const std::string program = inherited ? inherited->program() : std::filesystem::read_symlink("/proc/self/exe", no_proc).string();
+  const std::string program = inherited ? inherited->program() : OwnProgram();
   DaemonOptions process_options;
   process_options.log.program = "cairn-mount";
   process_options.log.file = flags.log_file;

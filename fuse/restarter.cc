@@ -1,9 +1,12 @@
 #include "fuse/restarter.h"
 
 #include <fcntl.h>
+#include <linux/magic.h>
+#include <linux/major.h>
 #include <poll.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
 #include <sys/sysmacros.h>
 
 #include <filesystem>
@@ -39,6 +42,23 @@ Result<std::string> ReceiveProgram(const net::Socket& asker) {
   return message.substr(kRestartVerb.size(), length - kRestartVerb.size());
 }
 
+struct statx PlaceOf(const char* path) {
+  struct statx place{};
+  (void)statx(AT_FDCWD, path, 0, STATX_MNT_ID, &place);
+  return place;
+}
+
+// Whether its file system keeps its data in another, which could be the mount.
+bool MayBeStacked(const std::string& program) {
+  const struct statx place = PlaceOf(program.c_str());
+  if (place.stx_mnt_id == PlaceOf("/").stx_mnt_id || place.stx_mnt_id == PlaceOf("/proc/self/exe").stx_mnt_id)
+    return false;
+  struct statfs system{};
+  (void)statfs(program.c_str(), &system);
+  return system.f_type == OVERLAYFS_SUPER_MAGIC || system.f_type == FUSE_SUPER_MAGIC ||
+         place.stx_dev_major == LOOP_MAJOR;
+}
+
 // Nobody answers the kernel while it loads the program.
 Result<std::string> ResolveOutside(const std::string& program, const std::string& device) {
   std::error_code error;
@@ -51,6 +71,10 @@ Result<std::string> ResolveOutside(const std::string& program, const std::string
         return Status(StatusCode::kInvalidArgument, program + " is on the mount itself: copy it elsewhere");
     }
   }
+  if (MayBeStacked(program))
+    return Status(
+        StatusCode::kInvalidArgument,
+        program + " is on an overlay, FUSE or loop file system, which may need the mount: copy it elsewhere");
   return program;
 }
 

@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <spawn.h>
+#include <sys/auxv.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
@@ -10,6 +11,7 @@
 #include <array>
 #include <charconv>
 #include <csignal>
+#include <filesystem>
 #include <thread>
 
 #include "common/clock.h"
@@ -67,7 +69,21 @@ std::optional<int> AwaitRehearsal(pid_t child) {
   return status;
 }
 
+std::string HowItEnded(int status) {
+  return WIFSIGNALED(status) ? fmt::format("it was ended by signal {}", WTERMSIG(status))
+                             : fmt::format("it exited with code {}", WEXITSTATUS(status));
+}
+
 }  // namespace
+
+std::string OwnProgram() {
+  std::error_code error;
+  // NOLINTNEXTLINE(performance-no-int-to-ptr): the kernel passes an address
+  const auto called = std::filesystem::absolute(reinterpret_cast<const char*>(getauxval(AT_EXECFN)), error);
+  return std::filesystem::equivalent(called, "/proc/self/exe", error)
+             ? called
+             : std::filesystem::read_symlink("/proc/self/exe", error);
+}
 
 Status Rehearse(const proto::MountHandover& record) {
   const Bequest bequest(record);
@@ -87,8 +103,9 @@ Status Rehearse(const proto::MountHandover& record) {
   said.resize(std::max<ssize_t>(0, pread(output.fd(), said.data(), said.size(), 0)));
   if (status == 0 && said.find(kRehearsed) != std::string::npos) return Status::Ok();
   std::ranges::replace(said, '\n', ' ');
-  if (status == 0 || said.find(kHandoverFlag) != std::string::npos) said = "it is not a cairn-mount that can";
-  if (said.empty()) said = status ? "it failed without a message" : "it hung";
+  if (status == 0 || said.find(kHandoverFlag) != std::string::npos)
+    said = "it is not cairn-mount, or of a release without restarts";
+  if (said.empty()) said = status ? HowItEnded(*status) : "it hung";
   return {StatusCode::kFailedPrecondition,
           record.program() + " cannot take over: " + std::string(TrimPadding(said))};
 }
@@ -141,7 +158,8 @@ void ConcludeSuccession(const proto::MountHandover& record, const std::string& v
   const int64_t paused_ms = (SystemClock::Get()->NowNanos() - record.paused_ns()) / kNanosPerMilli;
   CAIRN_LOG(Info, "restarted as {} after a pause of {} ms", version, paused_ms);
   const std::string answer =
-      record.failure().empty() ? fmt::format("{}{} {}", kRestarted, paused_ms, version) : record.failure();
+      record.failure().empty() ? fmt::format("{}{} {}\n{}", kRestarted, paused_ms, version, record.program())
+                               : record.failure();
   (void)net::SendLocally(net::Socket(record.asker_fd()), std::as_bytes(std::span(answer)),
                          {});  // it may have left
 }

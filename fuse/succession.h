@@ -29,4 +29,7 @@ void GiveBack(proto::MountHandover record, const std::string& why);
 // Tells whoever asked for the restart, and closes what only served the handover.
 void ConcludeSuccession(const proto::MountHandover& record, const std::string& version);
 
+// The path by which this process was started. Symbolic links are kept, since an upgrade may change them.
+std::string OwnProgram();
+
 }  // namespace cairn::fuse

@@ -24,7 +24,7 @@ void RegisterLocalCommands(CLI::App& app, Context& context) {
   up->add_flag("--open", up_options->open, "Create the cluster without TLS and identities: every user of the machine controls it");
   up->add_option("--policy", up_options->policy,
                  "Policy of the root directory, e.g. replicas=3,write_quorum=2,chunk_bytes=64MiB");
-  up->add_option("--only", up_options->only, "Start just this part: master (or master1, ..., etcd1, ...), cs1, cs2, ..., mount");
+  up->add_option("--only", up_options->only, "Start just this part: master (or master1, ..., etcd1, ...), cs1, cs2, ..., mount, s3");
   up->add_option("--master-flag", up_options->master_flags,
                  "A further flag for the master, e.g. --master-flag=--root-squash (repeatable, remembered)")
       ->allow_extra_args(false);
@@ -45,7 +45,7 @@ void RegisterLocalCommands(CLI::App& app, Context& context) {
   auto down_options = std::make_shared<DownOptions>();
   CLI::App* down = app.add_subcommand("down", "Stop the local cluster; its data stays");
   down->add_option("--dir", context.directory, "Where it keeps data, logs and pid files");
-  down->add_option("--only", down_options->only, "Stop just this part: master (or master1, ..., etcd1, ...), cs1, cs2, ..., mount");
+  down->add_option("--only", down_options->only, "Stop just this part: master (or master1, ..., etcd1, ...), cs1, cs2, ..., mount, s3");
   down->add_flag("--purge", down_options->purge, "Remove all data afterwards, after asking");
   down->add_flag("--yes", down_options->yes, "Do not ask");
   down->add_flag("--force", down_options->force, "Detach the mount even while files are open on it");

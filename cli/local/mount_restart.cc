@@ -1,6 +1,7 @@
 // `cairn mount restart`: the other end of fuse/restarter.h.
 
 #include <fmt/format.h>
+#include <poll.h>
 
 #include <filesystem>
 #include <sstream>
@@ -35,14 +36,21 @@ Result<std::string> AskForRestart(const std::string& device, const std::string& 
   CAIRN_ASSIGN_OR_RETURN(const net::Socket socket, net::ConnectLocally(name, kRestartAnswerMs));
   std::string message = "restart " + program;
   (void)net::SendLocally(socket, std::as_bytes(std::span(message)), {});  // or no answer comes either
+  pollfd answer{socket.fd(), POLLIN, 0};
+  for (int64_t waited_ms = 0; poll(&answer, 1, 100) <= 0; waited_ms += 100) {
+    if (Interrupted()) return Status(StatusCode::kInterrupted, "interrupted; the mount goes on serving");
+    if (waited_ms > kRestartAnswerMs)
+      return Status(StatusCode::kTimeout, "its process gave no answer; see `cairn mount status`");
+  }
   message.resize(16 << 10);
   std::vector<net::Socket> none;
   const Result<size_t> length =
       net::ReceiveLocally(socket, std::as_writable_bytes(std::span(message)), 0, &none);
   if (length.ok()) return message.substr(0, *length);
   return Status(StatusCode::kFailedPrecondition,
-                "its process gave no answer. Only root and the mount's own user can restart it, one at a "
-                "time; see `cairn mount status`");
+                geteuid() == 0
+                    ? "another restart came first, or its process has ended; see `cairn mount status`"
+                    : "only root and the mount's own user can restart it, one at a time");
 }
 
 }  // namespace
@@ -63,11 +71,14 @@ Status RunMountRestart(Context& context, const std::string& path, const std::str
   int64_t paused_ms = 0;
   std::string version;
   std::getline(words >> paused_ms >> std::ws, version);
+  std::string running;
+  std::getline(words, running, '\0');
   *context.out << (context.json ? JsonText(nlohmann::json{{"mountpoint", mount->mountpoint},
                                                           {"version", version},
+                                                          {"program", running},
                                                           {"paused_ms", paused_ms}})
-                                : EscapeLine(fmt::format("{} runs {}; programs were paused for {} ms",
-                                                         mount->mountpoint, version, paused_ms)))
+                                : EscapeLine(fmt::format("{} runs {} from {}; programs were paused for {} ms",
+                                                         mount->mountpoint, version, running, paused_ms)))
                << '\n';
   return Status::Ok();
 }

@@ -68,6 +68,11 @@ def test_the_user_administers_the_cluster(shell: Shell) -> None:
     assert not is_mounted()
 
 
+def test_the_user_restarts_the_mount(shell: Shell) -> None:
+    shell("cairn up --mount ~/cairn; exec 3> cairn/file; echo 1 >&3; cairn mount restart cairn; echo 2 >&3")
+    assert shell("cairn umount ~/cairn > /dev/null; cairn cat /file") == "1\n2\n"
+
+
 def test_root_does_not_lock_the_owner_out(shell: Shell) -> None:
     shell("cairn up")
     as_root = [TOP / "bin/cairn", "--dir", HOME / ".local/share/cairn"]

@@ -193,7 +193,7 @@ def test_a_failing_successor_or_an_absent_master_leaves_the_mount_serving(mounts
     fickle.chmod(0o755)
     with open(mounts.top / "kept", "wb", buffering=0) as file:
         fcntl.flock(file, fcntl.LOCK_EX)
-        for program, reason in (("/bin/true", "cannot take over"), ("/bin/false", "cannot take over"),
+        for program, reason in (("/bin/true", "cannot take over"), ("/bin/false", "exited with code 1"),
                                 (tmp_path / "absent", "No such file"), (fickle, "gave the mount back"),
                                 (shutil.copy(fickle, mounts.top), "on the mount itself")):
             file.write(b"x")
@@ -204,6 +204,28 @@ def test_a_failing_successor_or_an_absent_master_leaves_the_mount_serving(mounts
         os.fsync(file.fileno())
         mounts.restart()
         assert is_locked(mounts.other / "kept") and (mounts.other / "kept").read_bytes() == b"xxxxx"
+
+
+def test_a_program_on_an_overlay_of_the_mount_is_refused(mounts, tmp_path):
+    shutil.copy("/bin/true", mounts.top)
+    run("mount", "-t", "overlay", "overlay", "-o", f"lowerdir={mounts.top}:{mounts.directory}/log", tmp_path)
+    try:
+        mounts.refuses("may need the mount", "--program", tmp_path / "true")
+    finally:
+        run("umount", tmp_path)
+
+
+def test_a_waiting_command_can_be_interrupted(mounts, tmp_path):
+    slow = tmp_path / "slow"
+    slow.write_text("#!/bin/sh\ntouch $0.runs\nwhile [ -e $0.runs ]; do sleep 0.1; done\n")
+    slow.chmod(0o755)
+    command = subprocess.Popen([mounts.binaries / "cairn", "mount", "restart", mounts.top.parent,
+                                "--program", slow], stderr=subprocess.PIPE)
+    assert wait_until((tmp_path / "slow.runs").exists)
+    command.terminate()
+    assert b"it hung" not in command.communicate()[1]
+    (tmp_path / "slow.runs").unlink()
+    mounts.restart()
 
 
 def test_a_failed_write_is_reported_after_the_restart(namespaces, binaries, tmp_path):
@@ -226,7 +248,8 @@ def test_a_failed_write_is_reported_after_the_restart(namespaces, binaries, tmp_
 
 def test_an_upgrade_runs_the_new_file_with_the_same_options_and_survives_a_failover(mounts, tmp_path):
     with Mounts.started(tmp_path, mounts.binaries, "--masters=3") as cluster:
-        program = shutil.copy(cluster.binaries / "cairn-mount", tmp_path)
+        program = tmp_path / "cairn-mount"
+        program.symlink_to(cluster.binaries / "cairn-mount")
         (tmp_path / "m").mkdir()
         leader = cluster.json("status")["master_group"]["leader"]
         run("env", "-C", tmp_path, program, cluster.address(leader), "m", "-o", "hard,subdir=/v",
