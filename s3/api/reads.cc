@@ -94,14 +94,15 @@ Status SendObject(Call& call, const Entry& entry, const ObjectReader* reader) {
   if (partial)
     headers["Content-Range"] =
         fmt::format("bytes {}-{}/{}", range.offset, range.offset + range.length - 1, SizeOf(entry));
-  const auto send = [&](std::string_view piece) {
+  const auto deliver = [&](std::string_view piece) {
     if (exchange.status() == 0) {
       exchange.headers().merge(headers);
       exchange.Begin(partial ? 206 : 200, range.length);
     }
     return exchange.Write(piece);
   };
-  CAIRN_RETURN_IF_ERROR(reader != nullptr && range.length != 0 ? reader->Stream(range, send) : send(""));
+  CAIRN_RETURN_IF_ERROR(reader != nullptr && range.length != 0 ? reader->Stream(range, deliver)
+                                                               : deliver(""));
   return exchange.End();
 }
 

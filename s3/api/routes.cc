@@ -65,7 +65,7 @@ bool IsSupportedHeader(const Request& request, std::string_view name, std::strin
       "source-expected-bucket-owner";
   constexpr std::string_view kWithoutEffect =
       "api-version bypass-governance-retention object-ownership optional-object-attributes request-payer "
-      "security-token te user-agent";
+      "object-annotation-directive security-token te user-agent";
   if (name == "content-range" || name == "if-unmodified-since")
     return request.method == "GET" || request.method == "HEAD";
   if (!name.starts_with(kPrefix) || value.empty()) return true;

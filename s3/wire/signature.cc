@@ -113,7 +113,7 @@ Result<std::string> CanonicalRest(const Claim& claim, const Request& request) {
   for (const std::string_view name : covered) {
     std::string value(request.Header(name));
     std::ranges::replace(value, '\t', ' ');
-    value.erase(std::ranges::unique(value, [](char a, char b) { return a == ' ' && b == ' '; }).begin(),
+    value.erase(std::unique(value.begin(), value.end(), [](char a, char b) { return a == ' ' && b == ' '; }),
                 value.end());
     text += fmt::format("{}:{}\n", name, value);
   }

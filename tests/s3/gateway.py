@@ -80,7 +80,10 @@ def answer(connection):
     """S3's error code, or else the HTTP status."""
     with connection, http.client.HTTPResponse(connection) as response:
         response.begin()
-        code = re.search(rb"<Code>(\w+)<", response.read())
+        body = response.read()
+        if response.status >= 500:
+            print(body)  # shown only after a failure
+        code = re.search(rb"<Code>(\w+)<", body)
         return code[1].decode() if code else response.status
 
 

@@ -112,6 +112,8 @@ def test_a_copy_shares_chunks_and_stays_apart(site, bucket):
     site.write(f"{bucket.name}/f", 0, b"changed")
     assert md5(bucket.get("g")) == bucket.etag("g") == etag
     assert bucket.head_object(Key="g")["Metadata"] == {"a": "b"}
+    current_cli = {"x-amz-copy-source": f"{bucket.name}/g", "x-amz-object-annotation-directive": "EXCLUDE"}
+    assert site.gateway.ask("PUT", f"/{bucket.name}/h", headers=current_cli) == 200
 
 
 def test_racing_conditional_puts_have_one_winner(site, bucket, second):
@@ -129,7 +131,7 @@ def test_puts_gets_and_deletes_race_over_keys_and_parents_without_an_error(site,
     def work(seed):
         rng, gateway = random.Random(seed), (site.gateway, second)[seed % 2]
         return {gateway.ask(method, f"/{bucket.name}/a/b/{rng.randrange(2)}", b"x" * (method == "PUT"))
-                for method in rng.choices(["PUT", "GET", "DELETE"], k=100)}
+                for method in rng.choices(["PUT", "GET", "DELETE"], k=600)}
 
     with ThreadPoolExecutor(6) as pool:
         assert set().union(*pool.map(work, range(6))) == {200, 204, "NoSuchKey"}
