@@ -134,6 +134,7 @@ class Tour:
         self.run("up", "--mount", self.mount, "--metrics", "--chunkservers", "3", *labels, *verbose,
                  shows=NAME)
         self.run("mount status", self.mount, shows=self.mount)
+        self.run("mount restart", self.mount, shows=self.mount)
         self.run("version")
         self.run("help", NAME, shows=NAME, codes=(2,))
 
@@ -324,6 +325,10 @@ class Tour:
         self.run("token revoke", NAME, codes=(1,))
         self.run("identity revoke", NAME, codes=(1,))
         self.run("volume grant", "/", "local:1600")
+        self.run("s3 key create", NAME, "--uid=0", codes=(1, 2))
+        self.run("s3 key create", "app", "--uid=0")
+        self.run("s3 key list")
+        self.run("s3 key revoke", NAME, codes=(1,))
         for command in ("token list", "identity list", "security status", "security enable",
                         "security rotate-keys", "security relax", "security enforce"):
             self.run(command)

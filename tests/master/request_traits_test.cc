@@ -86,7 +86,8 @@ TEST(RequestTraitsTest, EveryHandlerKnowsItsRequests) {
   EXPECT_EQ(client->Call({}).status().message(), unknown);
   for (const auto& [name, request] : OneOfEachRequest()) {
     SCOPED_TRACE(name);
-    if (request.has_transaction() || request.has_feed()) continue;  // an empty one names no action
+    if (request.has_transaction() || request.has_feed() || request.has_objects())
+      continue;  // an empty one names no action
     EXPECT_NE(client->Call(request).status().message(), unknown);
   }
 }

@@ -259,7 +259,7 @@ class PackagesTest : public ::testing::Test {
         dpkg-deb -R "$deb" ../new
         version=$(dpkg-deb -f "$deb" Version)
         sed -i "s/$version/$version+1/g" ../new/DEBIAN/control
-        test ! -d ../new/etc/cairn || echo '# of the newer package' | tee -a ../new/etc/cairn/master.conf >> ../new/etc/cairn/chunkserver.conf
+        test ! -f ../new/etc/cairn/master.conf || echo '# of the newer package' | tee -a ../new/etc/cairn/master.conf >> ../new/etc/cairn/chunkserver.conf
         mkdir -p ../newer; dpkg-deb -Znone -b ../new ../newer/"${deb%.deb}-newer.deb" >/dev/null; rm -r ../new
       done
       rm *.deb; mv ../newer/*.deb .)sh");

@@ -83,7 +83,7 @@ TEST_F(MountHelperTest, ADirectoryOfAnyNameHasAState) {
   const std::string mount = local_ + "/b\xfcro";
   const RunResult result = RunProgram({"bash", "-c", R"sh(
     set -eu; mkdir "$X"; ")sh" CAIRN_BIN_DIR R"sh(/cairn-mount" "$A" "$X"
-    ")sh" CAIRN_BIN_DIR R"sh(/cairn" mount status > /dev/null; test -d "$X/m"; umount "$X")sh"},
+    ")sh" CAIRN_BIN_DIR R"sh(/cairn" mount status "$X" > /dev/null; test -d "$X/m"; umount "$X")sh"},
                                       {"X=" + mount, "A=" + cluster_->MasterAddress()}, 30);
   EXPECT_EQ(result.exit_code, 0) << result.Both();
 }
