@@ -9,6 +9,8 @@
 #include <thread>
 #include <utility>
 
+#include "chunkserver/cold/cold_jobs.h"
+#include "chunkserver/cold/cold_reads.h"
 #include "chunkserver/control/security_keeper.h"
 #include "chunkserver/service/data_metrics.h"
 #include "chunkserver/service/local_read_server.h"
@@ -101,6 +103,7 @@ class ChunkServer::Impl {
     relay.compression = options_.data.compression = &compression_;
     relay_peers_ = std::make_unique<net::DataClient>(peer_loop_->loop(), relay);
     options_.data.forwarder = &forwarder_;
+    StartDecoding(peers);
     options_.data.access = options_.control.access = &access_;
     options_.data.pace = options_.copier.pace = &pace_;
     if (options_.local_reads) {
@@ -122,6 +125,7 @@ class ChunkServer::Impl {
     peers_ = std::make_unique<net::DataClient>(peer_loop_->loop(), peers);
     copier_ = std::make_unique<Copier>(disks_.get(), peers_.get(), clock_, options_.copier);
     options_.commands.on_delete = [this] { delete_ns_.store(clock_->NowNanos(), std::memory_order_relaxed); };
+    options_.commands.run_cold = std::bind_front(&ColdJobs::Run, ColdJobs(disks_.get(), copier_.get(), &*fragments_));
     options_.commands.execute_now = disks_->count() == 1;
     executor_ = std::make_unique<CommandExecutor>(disks_.get(), copier_.get(), options_.commands);
     scrubber_ = std::make_unique<Scrubber>(disks_.get(), clock_, damage, options_.scrubber);
@@ -147,12 +151,13 @@ class ChunkServer::Impl {
                                    peers_->SetCluster(cluster);
                                    staging_peers_->SetCluster(cluster);
                                    relay_peers_->SetCluster(cluster);
+                                   fragment_peers_->SetCluster(cluster);
                                  },
                                  std::move(refused), [this] { return Load(); },
                                  options_.data.metrics == nullptr
                                      ? std::function<proto::Traffic()>()
                                      : [metrics = options_.data.metrics] { return metrics->Traffic(); },
-                                 std::bind_front(&Forwarder::SetAddress, &forwarder_)});
+                                 std::bind_front(&Forwarder::SetAddress, &forwarder_), std::bind_front(&ColdReads::OnLocated, &*cold_reads_)});
     {
       std::lock_guard lock(mu_);
       control_ = stream;
@@ -179,12 +184,14 @@ class ChunkServer::Impl {
     if (scrubber_) scrubber_->Stop();
     if (executor_) executor_->Stop();
     if (readers_) readers_->Stop();
+    if (cold_reads_) cold_reads_->threads().Stop();
     control.reset();
     executor_.reset();
     copier_.reset();
     peers_.reset();
     staging_peers_.reset();
     relay_peers_.reset();
+    fragment_peers_.reset();
     if (peer_loop_) peer_loop_->Stop();
     // Answers of flushes are posted to the loops: the disks go while those still run.
     disks_.reset();
@@ -228,13 +235,30 @@ class ChunkServer::Impl {
     return std::min(pace_.QuietNanos(now_ns), now_ns - delete_ns_.load(std::memory_order_relaxed));
   }
 
-  void ReportDamage(ChunkId chunk, uint64_t offset, uint64_t length, const std::string& detail) {
-    std::shared_ptr<ControlStream> control;
-    {
-      std::lock_guard lock(mu_);
-      control = control_;
-    }
-    if (control) control->ReportDamage(chunk, offset, length, detail);
+  std::shared_ptr<ControlStream> Control() const {
+    std::lock_guard lock(mu_);
+    return control_;
+  }
+
+  void ReportDamage(ChunkId chunk, uint64_t offset, uint64_t length, const std::string& detail, ServerId holder = {}) {
+    if (const auto control = Control()) control->ReportDamage(chunk, offset, length, detail, holder);
+  }
+
+  // With connections of its own: a read of a fragment must not queue behind a staged read that waits for it.
+  void StartDecoding(net::DataClientOptions peers) {
+    peers.name = "chunkserver for fragments";
+    fragment_peers_ = std::make_unique<net::DataClient>(peer_loop_->loop(), peers);
+    const auto read = [this](const net::Peer& peer, const wire::ReadRequest& request, net::DataClient::Callback done) {
+      fragment_peers_->Call(peer, wire::MessageType::kRead, net::SharedBytes::Own(wire::Encode(request)), {},
+                            clock_->NowNanos() + options_.copier.request_timeout_ms * kNanosPerMilli, std::move(done));
+    };
+    const auto damaged = [this](ChunkId fragment, ServerId holder, uint64_t offset) {
+      ReportDamage(fragment, offset, kBlockBytes, "a decoder got wrong bytes from " + ToString(holder), holder);
+    };
+    fragments_.emplace(FragmentReader::Ports{read, damaged, clock_});
+    options_.data.cold = &cold_reads_.emplace(disks_.get(), &*fragments_, clock_, [this](ChunkId chunk) {
+      if (const auto control = Control()) control->LocateStripe(chunk);
+    });
   }
 
   // Share of the time that the event loops worked since the last heartbeat.
@@ -267,6 +291,9 @@ class ChunkServer::Impl {
   std::unique_ptr<net::DataClient> peers_;
   std::unique_ptr<net::DataClient> staging_peers_;
   std::unique_ptr<net::DataClient> relay_peers_;
+  std::unique_ptr<net::DataClient> fragment_peers_;
+  std::optional<FragmentReader> fragments_;
+  std::optional<ColdReads> cold_reads_;
   Forwarder forwarder_{[this](const net::Peer& peer, net::SharedBytes meta, net::SharedBytes payload, net::DataClient::Callback done) {
     relay_peers_->Call(peer, wire::MessageType::kPush, std::move(meta), std::move(payload),
                        peer_loop_->loop()->clock()->NowNanos() + kForwardTimeoutNanos, std::move(done));

@@ -3,7 +3,7 @@ cairn_library(cairn_cli_local
   SOURCES core/config.cc core/context.cc core/format.cc core/json_file.cc core/parse.cc core/policy_text.cc
           local/cluster.cc local/down.cc core/layout.cc local/mount_exit.cc local/mount_restart.cc local/mount_status.cc core/process.cc core/signals.cc local/status.cc local/up.cc
           local/etcd_certificates.cc local/etcd_members.cc local/gateway.cc local/masters.cc local/waiting.cc
-          admin/admin_client.cc admin/status_text.cc admin/security_text.cc admin/status_check.cc admin/group_text.cc admin/master_router.cc core/mount_query.cc
+          admin/admin_client.cc admin/status_text.cc admin/cold_text.cc admin/security_text.cc admin/status_check.cc admin/group_text.cc admin/master_router.cc core/mount_query.cc
   DEPS cairn_admin_token cairn_client_base cairn_daemon cairn_discovery cairn_identity cairn_mountpoint cairn_grpc cairn_grpc_channel cairn_json_names cairn_proto_text cairn_net cairn_config fmt::fmt)
 cairn_cold_code(cairn_cli_local)
 

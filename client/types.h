@@ -151,6 +151,16 @@ struct StatusFlags {
   bool no_atime = false;
 };
 
+// What becomes of chunks that nobody changes; an absent field is inherited.
+struct ColdPolicy {
+  std::optional<uint64_t> after_seconds;     // 0: nothing becomes cold
+  std::optional<std::string> storage_class;  // empty: as for other chunks
+  std::optional<uint32_t> data_fragments;    // k; 0: no erasure code
+  uint32_t parity_fragments = 0;             // m; 0: N - 1
+  std::optional<bool> compress;
+  bool operator==(const ColdPolicy&) const = default;
+};
+
 // How files below a directory are stored; 0 or empty is inherited from the parent directory.
 struct Policy {
   uint32_t replicas = 0;       // N
@@ -160,6 +170,7 @@ struct Policy {
   std::string storage_class;   // tag that disks must carry
   std::optional<uint32_t> scatter_width;  // copysets: how many others a server shares chunks with; 0: any; absent: inherited
   std::optional<uint64_t> trash_seconds;  // how long deleted files are kept; 0: not at all; absent: inherited
+  ColdPolicy cold = {};
   bool operator==(const Policy&) const = default;
 };
 struct PolicyPair {

@@ -62,7 +62,8 @@ inline constexpr uint32_t kLibraryFeatureLevel = 6;     // transactions and the 
 inline constexpr uint32_t kSharingFeatureLevel =
     7;                                              // forks that share blocks, holds, snapshot quotas, queues
 inline constexpr uint32_t kObjectFeatureLevel = 8;  // S3 keys, gateways and content tags
-inline constexpr uint32_t kMaxFeatureLevel = 8;
+inline constexpr uint32_t kColdFeatureLevel = 9;    // cold policies and erasure-coded chunks
+inline constexpr uint32_t kMaxFeatureLevel = 9;
 
 // The level in a greeting. The first release sends none.
 constexpr uint32_t FeatureLevelFromWire(uint32_t level) { return level == 0 ? kFirstFeatureLevel : level; }

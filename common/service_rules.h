@@ -58,6 +58,15 @@ enum class ServiceRule : uint8_t {
   kTrimmedIsUndecided,      // nor is it sent again if its place was trimmed meanwhile (record_appender.cc)
   kTransactionRecalls,      // a transaction recalls the leases on what it compares or changes (transaction_op.cc)
   kCreditIsCounted,         // quota credit that one writer holds is not granted to another (credit_table.cc)
+  // Cold data.
+  kStripeIsVerified,     // a stripe is decoded and compared before it replaces replicas (cooler.cc)
+  kWritersBeatCooling,   // a stripe is discarded if its chunk was written meanwhile (cooler.cc)
+  kFragmentsAreApart,    // each fragment has a failure domain of its own (cooler.cc)
+  kSwitchIsDurable,      // the former form stays until the switch is on disk (form_switch.cc)
+  kNewFormIsWhole,       // and until every holder of the new form has confirmed it (replica_audit.cc)
+  kWarmingNeedsQuorum,   // replicas replace a stripe when W of them exist (warmer.cc)
+  kFragmentsConfirmDelete,  // a majority of the fragments has a tombstone before a delete (delete_procedure.cc)
+  kFormsAreAdopted,      // a metadata restore takes up the conversions since the backup (form_adoption.cc)
 };
 
 struct ServiceRules {

@@ -12,7 +12,7 @@ cairn_library(cairn_master_cores
     servers/server_registry.cc servers/usable_space.cc
     sessions/lease_table.cc sessions/session_registry.cc
     chunks/chunk_history.cc
-    repair/chunk_policy.cc repair/repair_planner.cc
+    repair/chunk_policy.cc repair/repair_planner.cc repair/stripe_planner.cc servers/cold_placement.cc
     rebalance/rebalance_planner.cc rebalance/rebalance_scope.cc
     health/policy_census.cc health/master_findings.cc
   DEPS cairn_common cairn_proto cairn_master_state)
@@ -38,6 +38,7 @@ cairn_library(cairn_master_core
     repair/repair_scanner.cc repair/repair_stats.cc repair/repair_steps.cc repair/repair_writers.cc
     repair/replica_audit.cc repair/replica_check.cc repair/replica_patrol.cc
     repair/content_comparer.cc requests/compare_op.cc
+    chunks/form_adoption.cc repair/stripes.cc cold/cold_keeper.cc cold/cooler.cc cold/form_switch.cc cold/warmer.cc
     rebalance/rebalancer.cc
     health/findings.cc health/health_watch.cc health/policy_change.cc health/policy_check.cc health/policy_preview.cc
     control/server_announcer.cc control/server_keeper.cc control/server_membership.cc

@@ -90,7 +90,7 @@ Status AddDigests(DiskSet& disks, ChunkId chunk, const proto::DigestCommand& com
   return Status::Ok();
 }
 
-bool CopiesData(const proto::ChunkCommand& command) { return command.has_sync() || command.has_fork(); }
+bool CopiesData(const proto::ChunkCommand& command) { return command.has_sync() || command.has_fork() || command.has_cold(); }
 
 Status SyncAllDisks(DiskSet& disks, Epoch since) {
   const auto synced = std::make_shared<std::promise<Status>>();
@@ -120,7 +120,7 @@ std::vector<std::vector<int>> GroupSyncs(const proto::Command& command) {
     const proto::ChunkCommand& one = command.chunks(i);
     if (!CopiesData(one)) continue;
     const uint64_t length = one.has_fork() ? one.fork().length() : one.sync().length();
-    if (length > Copier::kSmallBytes) {
+    if (length > Copier::kSmallBytes || one.has_cold()) {
       groups.push_back({i});
       continue;
     }
@@ -213,7 +213,7 @@ void CommandExecutor::Execute(proto::Command command, Done done) {
   for (const std::vector<int>& group : syncs) {
     const auto sync = [this, batch, group] { RunSyncs(batch, group); };
     const proto::ChunkCommand& first = batch->command.chunks(group.front());
-    const bool awaited = first.sync().urgency() == proto::COPY_NOW;
+    const bool awaited = first.sync().urgency() == proto::COPY_NOW && first.cold().urgency() == proto::COPY_NOW;
     // The rebalancer says that of its long copies, too: these leave the second pool free as long as the first one has room.
     WorkerPool& forks = first.fork().length() > Copier::kSmallBytes ? large_forks_ : small_forks_;
     const bool taken = first.has_fork() ? forks.TrySubmit(sync)
@@ -328,6 +328,7 @@ proto::ChunkResult CommandExecutor::ExecuteQuick(const proto::ChunkCommand& comm
       case proto::ChunkCommand::kList:
       case proto::ChunkCommand::kSync:
       case proto::ChunkCommand::kFork:
+      case proto::ChunkCommand::kCold:
       case proto::ChunkCommand::kSyncAll:
       case proto::ChunkCommand::KIND_NOT_SET:
         status = Status(StatusCode::kNotSupported,
@@ -409,6 +410,12 @@ void CommandExecutor::RunSyncs(const std::shared_ptr<Batch>& batch, const std::v
   std::vector<int> places;
   for (int index : group) {
     const proto::ChunkCommand& command = batch->command.chunks(index);
+    if (command.has_cold() && options_.run_cold) {
+      proto::ChunkResult result = options_.run_cold(command);
+      std::lock_guard lock(batch->mu);
+      *batch->result.mutable_results(index) = std::move(result);
+      continue;
+    }
     const ChunkId chunk{command.chunk()};
     Result<SyncTask> task = command.has_fork() ? CheckFork(chunk, command.fork()) : CheckSync(chunk, command.sync());
     if (!task.ok()) {

@@ -26,6 +26,7 @@ struct CommandExecutorOptions {
   size_t max_queued_chunks = 65'536;  // chunk commands taken and not answered
   std::function<void()> on_delete;    // told of each tombstone, by any thread; may be empty
   bool execute_now = true;            // false: ExecuteNow declines, so that a hung disk cannot block its caller
+  std::function<proto::ChunkResult(const proto::ChunkCommand&)> run_cold = nullptr;  // empty: ColdCommands are refused
 };
 
 class CommandExecutor {

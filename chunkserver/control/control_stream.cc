@@ -137,7 +137,16 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
 
   bool registered() const { return registered_; }
 
-  void ReportDamage(ChunkId chunk, uint64_t offset, uint64_t length, const std::string& detail) {
+  void LocateStripe(ChunkId chunk) {
+    std::unique_lock lock(mu_);
+    const std::shared_ptr<Outbox> outbox = registered_ ? outbox_ : nullptr;
+    lock.unlock();
+    proto::ChunkserverMessage message;
+    message.set_locate_stripe(chunk.value());
+    if (outbox) (void)outbox->TryPush(std::move(message));
+  }
+
+  void ReportDamage(ChunkId chunk, uint64_t offset, uint64_t length, const std::string& detail, ServerId holder) {
     std::shared_ptr<Outbox> outbox;
     {
       std::lock_guard lock(mu_);
@@ -155,6 +164,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
     damage->set_chunk(chunk.value());
     damage->set_offset(offset);
     damage->set_length(length);
+    damage->set_holder(holder.value());
     damage->set_detail(EscapeInvalidUtf8(detail));
     if (outbox) (void)outbox->TryPush(std::move(message));
   }
@@ -252,6 +262,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
       if (options_.access != nullptr && message.has_security()) options_.access->Update(message.security());
       if (options_.access != nullptr && message.has_heartbeat_reply()) options_.access->Confirm(message.heartbeat_reply().sent_nanos());
       if (message.has_command()) Execute(*stream, outbox, std::move(*message.mutable_command()));
+      if (message.has_stripe() && callbacks_.stripe) callbacks_.stripe(std::move(*message.mutable_stripe()));
       if (message.has_heartbeat_reply()) TakeDrains(message.heartbeat_reply().draining_disks());
       if (message.has_written_in() && !answerer.joinable()) {
         answerer = std::thread([this, outbox, epochs = message.written_in().epochs()] { TellWrittenIn(epochs, outbox.get()); });
@@ -495,9 +506,10 @@ ControlStream::~ControlStream() { Stop(); }
 
 void ControlStream::Start() { impl_->Start(); }
 void ControlStream::Stop() { impl_->Stop(); }
-void ControlStream::ReportDamage(ChunkId chunk, uint64_t offset, uint64_t length, const std::string& detail) {
-  impl_->ReportDamage(chunk, offset, length, detail);
+void ControlStream::ReportDamage(ChunkId chunk, uint64_t offset, uint64_t length, const std::string& detail, ServerId holder) {
+  impl_->ReportDamage(chunk, offset, length, detail, holder);
 }
+void ControlStream::LocateStripe(ChunkId chunk) { impl_->LocateStripe(chunk); }
 bool ControlStream::registered() const { return impl_->registered(); }
 
 }  // namespace cairn::chunkserver

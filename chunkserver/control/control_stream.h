@@ -51,6 +51,7 @@ class ControlStream {
     std::function<uint32_t()> load;  // 0..1000
     std::function<proto::Traffic()> traffic;  // may be null
     std::function<void(ServerId, const std::string& address)> peer;  // where another server is; may be null
+    std::function<void(proto::StripeLayout)> stripe = nullptr;       // answers LocateStripe; may be null
   };
 
   ControlStream(DiskSet* disks, ServerIdentity* identity, CommandExecutor* executor, const Clock* clock,
@@ -62,7 +63,9 @@ class ControlStream {
 
   // Tells the master of a bad block; dropped while there is no stream (the next full report says `corrupt`)
   // and when the same chunk was reported within the last seconds.
-  void ReportDamage(ChunkId chunk, uint64_t offset, uint64_t length, const std::string& detail);
+  void ReportDamage(ChunkId chunk, uint64_t offset, uint64_t length, const std::string& detail, ServerId holder = {});
+  // Dropped while there is no master.
+  void LocateStripe(ChunkId chunk);
   bool registered() const;
 
  private:

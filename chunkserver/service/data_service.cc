@@ -119,7 +119,7 @@ class DataService::Impl : public std::enable_shared_from_this<Impl> {
     auto session = std::make_shared<DataSession>(
         loop, own.stand_in.get(), &handler_, readers_, &stager_, staging_,
         SessionLimits{options_.max_requests_in_work, options_.max_answer_bytes, options_.metrics, options_.pace, options_.staging,
-                      options_.local, &inbox_, options_.forwarder, options_.access, options_.compression},
+                      options_.local, &inbox_, options_.forwarder, options_.access, options_.compression, options_.cold},
         std::move(slot),
         [&own](FrameConnection& closed) { own.connections.erase(closed.shared_from_this()); });
     const FrameConnection::Options limits{.max_meta_bytes = DataSession::kMaxGreetingBytes,

@@ -35,6 +35,7 @@
 namespace cairn::chunkserver {
 
 class AccessPolicy;  // chunkserver/access/access_policy.h
+class ColdReads;  // chunkserver/cold/cold_reads.h
 class Forwarder;  // chunkserver/relay/forwarder.h
 
 struct DataServiceOptions {
@@ -57,6 +58,7 @@ struct DataServiceOptions {
   AccessPolicy* access = nullptr;    // null: everybody is served; likewise
   std::shared_ptr<net::LinkSecurity> security = nullptr;  // TLS is accepted while it has a context
   net::CompressionCounters* compression = nullptr;        // may be null, else outlives the service
+  ColdReads* cold = nullptr;                              // likewise
 };
 
 class DataService {

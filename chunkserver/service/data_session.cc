@@ -6,6 +6,7 @@
 #include <type_traits>
 #include <utility>
 
+#include "chunkserver/cold/cold_reads.h"
 #include "common/log.h"
 #include "common/wire/compression.h"
 #include "common/wire/relay.h"
@@ -81,7 +82,8 @@ void DataSession::RunBatch(FrameConnection& connection, const Frame& frame, cons
   std::map<uint32_t, Part> parts;
   for (size_t i = 0; i < items.size(); ++i) {
     const ChunkId chunk = ChunkOfItem(items[i]);
-    const Result<uint32_t> disk = !chunk && access_.enforced() ? RefusedItem() : dispatcher_->Route(chunk, kAbsent);
+    const Result<uint32_t> disk = !chunk && access_.enforced() ? RefusedItem()
+                                  : std::is_same_v<Item, ChunkId> ? RouteToEitherForm(chunk) : dispatcher_->Route(chunk, kAbsent);
     join->reply.items[i].info.chunk = chunk;
     join->reply.items[i].status = disk.status();
     if (!disk.ok()) continue;
@@ -245,7 +247,7 @@ Status DataSession::Read(FrameConnection& connection, const Frame& frame) {
   const auto start = [this, request, compress = connection.compresses()]() -> StartedReply {
     const auto encode = [this, compress](ReadAnswer answer) {
       if (compress) answer.data = compressor_.Prepare(std::move(answer.data));
-      return Reply{wire::Encode(answer.reply), std::move(answer.data)};
+      return Reply{wire::Encode(answer.reply), std::move(answer.data), answer.reply.status.code()};
     };
     auto started = handler_->StartRead(request);
     if (auto* answer = std::get_if<ReadAnswer>(&started)) {
@@ -255,10 +257,14 @@ Status DataSession::Read(FrameConnection& connection, const Frame& frame) {
     return [encode, rest = std::get<1>(std::move(started))] { return encode(rest()); };
   };
   const auto refuse = [](const Status& status) { return Reply{wire::Encode(wire::ReadReply{.status = status}), {}}; };
+  const auto decode = [this, request, compress = connection.compresses()] {
+    ReadAnswer answer = AnswerOf(limits_.cold->Read(request));
+    return Reply{wire::Encode(answer.reply), compress ? compressor_.Prepare(answer.data) : answer.data, answer.reply.status.code()};
+  };
   if (const Status possible = handler_->CheckRead(request); !possible.ok()) {
     Finish(Accept(connection, frame), refuse(possible));
   } else {
-    AdmitRead({Accept(connection, frame), request.chunk, request.length + 2 * kBlockBytes, start, refuse});
+    AdmitRead({Accept(connection, frame), request.chunk, request.length + 2 * kBlockBytes, start, refuse, decode});
   }
   return Status::Ok();
 }
@@ -274,16 +280,41 @@ Status DataSession::Digests(FrameConnection& connection, const Frame& frame) {
 
 Status DataSession::Extents(FrameConnection& connection, const Frame& frame) {
   CAIRN_ASSIGN_OR_RETURN(const wire::ExtentsRequest request, wire::DecodeExtentsRequest(frame.meta));
-  const auto work = [this, request] { return Reply{wire::Encode(handler_->Extents(request)), {}}; };
+  const auto encode = [](const wire::ExtentsReply& reply) { return Reply{wire::Encode(reply), {}, reply.status.code()}; };
+  const auto work = [=, this] { return encode(handler_->Extents(request)); };
+  const auto decode = [=, this] {
+    const Result<wire::ExtentsReply> reply = limits_.cold->Extents(request);
+    return encode(reply.ok() ? *reply : wire::ExtentsReply{.status = reply.status()});
+  };
   AdmitRead({Accept(connection, frame), request.chunk, wire::kMaxExtents * sizeof(wire::DataRange),
              [work] { return StartedReply(work); },
-             [](const Status& status) { return Reply{wire::Encode(wire::ExtentsReply{.status = status}), {}}; }});
+             [](const Status& status) { return Reply{wire::Encode(wire::ExtentsReply{.status = status}), {}}; }, decode});
   return Status::Ok();
+}
+
+Result<uint32_t> DataSession::RouteToEitherForm(ChunkId chunk) {
+  Result<uint32_t> disk = dispatcher_->Route(chunk, DiskSet::Absent::kRefuse);
+  for (size_t position = 0; !disk.ok() && position < kMaxFragments && !IsFragment(chunk); ++position) {
+    if (auto other = dispatcher_->Route(FragmentId(chunk, position), DiskSet::Absent::kRefuse); other.ok()) return other;
+  }
+  return disk;
+}
+
+void DataSession::EndRead(const std::shared_ptr<DiskRead>& read, Reply reply) {
+  if (reply.code != StatusCode::kOk && read->decode && limits_.cold != nullptr && !IsFragment(read->chunk)) {
+    const bool taken = limits_.cold->threads().TrySubmit([this, read, reply, decode = std::exchange(read->decode, nullptr)] {
+      const Reply decoded = decode();
+      dispatcher_->Deliver([this, read, answer = decoded.code == StatusCode::kUnknownChunk ? reply : decoded] { EndRead(read, answer); });
+    });
+    if (taken) return;
+  }
+  reads_.Finished(read->disk, read->bytes);
+  Finish(read->call, std::move(reply));
 }
 
 void DataSession::AdmitRead(DiskRead admitted) {
   const auto read = std::make_shared<DiskRead>(std::move(admitted));
-  const Result<uint32_t> disk = dispatcher_->Route(read->chunk, DiskSet::Absent::kRefuse);
+  const Result<uint32_t> disk = RouteToEitherForm(read->chunk);
   if (!disk.ok()) return Finish(read->call, read->refuse(disk.status()));
   read->disk = *disk;
   if (!reads_.Add(*disk, read->bytes, [this, read] { StartRead(read); })) Finish(read->call, read->refuse(TooManyReads()));
@@ -300,10 +331,7 @@ void DataSession::StartRead(const std::shared_ptr<DiskRead>& read) {
 
 DiskDispatcher::Completion DataSession::ContinueRead(const std::shared_ptr<DiskRead>& read) {
   const auto completion = [this, read](Reply reply) -> DiskDispatcher::Completion {
-    return [this, read, reply = std::move(reply)]() mutable {
-      reads_.Finished(read->disk, read->bytes);
-      Finish(read->call, std::move(reply));
-    };
+    return [this, read, reply = std::move(reply)]() mutable { EndRead(read, std::move(reply)); };
   };
   StartedReply started = read->start();
   if (auto* reply = std::get_if<Reply>(&started)) return completion(std::move(*reply));

@@ -28,6 +28,8 @@
 
 namespace cairn::chunkserver {
 
+class ColdReads;
+
 struct SessionLimits {
   size_t max_requests_in_work;
   size_t max_answer_bytes;
@@ -39,6 +41,7 @@ struct SessionLimits {
   Forwarder* forwarder = nullptr;  // may be null
   AccessPolicy* access = nullptr;  // may be null
   net::CompressionCounters* compression = nullptr;  // may be null
+  ColdReads* cold = nullptr;  // may be null
 };
 
 class DataSession final : public net::FrameConnection::Owner,
@@ -66,6 +69,7 @@ class DataSession final : public net::FrameConnection::Owner,
   struct Reply {
     wire::Bytes meta;
     net::SharedBytes data;
+    StatusCode code = StatusCode::kOk;  // of a DiskRead that can be decoded
   };
   // A request whose answer comes later.
   struct Call {
@@ -84,6 +88,7 @@ class DataSession final : public net::FrameConnection::Owner,
     size_t bytes = 0;                     // how large the answer may get
     std::function<StartedReply()> start;  // does not block
     Reply (*refuse)(const Status&) = nullptr;
+    std::function<Reply()> decode = nullptr;  // the same from fragments; it blocks
     uint32_t disk = 0;
   };
   using BatchDone = std::function<void(wire::BatchReply)>;
@@ -106,6 +111,9 @@ class DataSession final : public net::FrameConnection::Owner,
   template <typename Item, typename Run>
   void RunBatch(net::FrameConnection& connection, const net::Frame& frame, const std::vector<Item>& items, Run run);
   void FlushAll(const Call& call);
+  // For a chunk that is not here, the disk of a fragment of it.
+  Result<uint32_t> RouteToEitherForm(ChunkId chunk);
+  void EndRead(const std::shared_ptr<DiskRead>& read, Reply reply);
   void AdmitRead(DiskRead admitted);
   void StartRead(const std::shared_ptr<DiskRead>& read);
   // From any thread. Null: the pool has taken the read over.

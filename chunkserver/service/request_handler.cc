@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "chunkserver/cold/cold_reads.h"
 #include "common/checksum.h"
 
 namespace cairn::chunkserver {
@@ -14,6 +15,14 @@ namespace {
 // Without an answer of the index the whole length counts.
 uint64_t AllocatedOr(const ReplicaInfo& info, const Result<uint64_t>& allocated) {
   return allocated.ok() ? *allocated : (info.length + kBlockBytes - 1) / kBlockBytes * kBlockBytes;
+}
+
+// To clients, a verified fragment stands for the whole chunk, which is on disk since before that verification.
+void AnswerForFragment(const DiskSet& disks, ChunkId chunk, wire::ReplicaItem* item) {
+  if (!item->status.ok() && item->status.code() != StatusCode::kUnknownChunk) return;
+  const auto fragment = FindFragment(disks, chunk);
+  if (fragment && fragment->accepted > item->info.accepted)
+    *item = {.info = {.chunk = chunk, .accepted = fragment->accepted, .durable = fragment->accepted}};
 }
 
 }  // namespace
@@ -108,14 +117,14 @@ Status RequestHandler::CheckRead(const wire::ReadRequest& request) const {
 }
 
 ReadAnswer RequestHandler::Answer(const wire::ReadRequest& request, Result<ReadData> read) const {
+  if (read.code() == StatusCode::kCorrupt) damage_(request.chunk, request.offset, request.length, read.status().message());
+  return AnswerOf(std::move(read));
+}
+
+ReadAnswer AnswerOf(Result<ReadData> read) {
   ReadAnswer answer;
-  if (!read.ok()) {
-    answer.reply.status = read.status();
-    if (read.code() == StatusCode::kCorrupt) {
-      damage_(request.chunk, request.offset, request.length, read.status().message());
-    }
-    return answer;
-  }
+  answer.reply.status = read.status();
+  if (!read.ok()) return answer;
   answer.reply.stamp = read->stamp;
   answer.reply.chunk_length = read->chunk_length;
   answer.reply.offset = read->offset;
@@ -155,6 +164,7 @@ wire::BatchReply RequestHandler::Query(const wire::QueryRequest& request) const 
   for (size_t i = 0; i < request.chunks.size(); ++i) {
     reply.items[i].status = disks_->Query(request.chunks[i], &reply.items[i].info);
     reply.items[i].info.chunk = request.chunks[i];
+    AnswerForFragment(*disks_, request.chunks[i], &reply.items[i]);
   }
   return reply;
 }
@@ -194,7 +204,13 @@ void RequestHandler::Flush(wire::FlushRequest request, std::function<void(wire::
   // Asked now: after the sync each question would wait for the store's lock, behind a write.
   std::vector<Result<uint64_t>> allocated;
   for (const ChunkId chunk : shared->chunks) allocated.push_back(disks_->AllocatedBytes(chunk));
-  disks_->Flush(shared->chunks, [disks = disks_, shared, allocated = std::move(allocated),
+  // A replica with unsynced writes is spared the search for fragments.
+  std::vector<bool> idle;
+  for (const ChunkId chunk : shared->chunks) {
+    ReplicaInfo info;
+    idle.push_back(!disks_->Query(chunk, &info).ok() || info.durable == info.accepted);
+  }
+  disks_->Flush(shared->chunks, [disks = disks_, shared, idle = std::move(idle), allocated = std::move(allocated),
                                  done = std::move(done)](std::span<const Status> flushed) {
     wire::BatchReply reply;
     reply.items.resize(shared->chunks.size());
@@ -204,6 +220,7 @@ void RequestHandler::Flush(wire::FlushRequest request, std::function<void(wire::
       item.info.chunk = shared->chunks[i];
       if (item.status.ok()) item.allocated_bytes = AllocatedOr(item.info, allocated[i]);
       if (item.status.ok()) item.status = flushed[i];
+      if (idle[i]) AnswerForFragment(*disks, shared->chunks[i], &item);
     }
     done(std::move(reply));
   });

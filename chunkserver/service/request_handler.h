@@ -25,6 +25,8 @@ struct ReadAnswer {
   net::SharedBytes data;
 };
 
+ReadAnswer AnswerOf(Result<ReadData> read);
+
 class RequestHandler {
  public:
   RequestHandler(DiskSet* disks, const ServerIdentity* identity, DamageSink damage);

@@ -77,6 +77,7 @@ class Copier::Run {
   }
 
   SyncOutcome Execute() {
+    if (task_.work) return ExecuteWork();
     if (Start() && Copy()) outcome_.status = Here(copier_->disks_->SyncFinish(task_.chunk, task_.base, &outcome_.info));
     return End();
   }
@@ -142,6 +143,16 @@ class Copier::Run {
     size_t source;
     std::future<Reply> reply;
   };
+
+  SyncOutcome ExecuteWork() {
+    std::optional<Turn> turn;
+    Note(task_.work([&](uint64_t bytes) {
+      turn.reset();
+      copier_->NoteAdvance(task_.chunk);
+      return limiter_.Take(bytes) && copier_->limiter_.Take(bytes) && WaitForTurn(&turn) ? Status::Ok() : Cancelled();
+    }));
+    return outcome_;
+  }
 
   Status Check() const {
     if (!task_.chunk || !task_.base.epoch || task_.epoch < task_.base.epoch) {

@@ -37,6 +37,9 @@
 
 namespace cairn::chunkserver {
 
+// Called between pieces of about so many bytes. It rests, reports progress, and fails if the work is to stop.
+using CopyStep = std::function<Status(uint64_t bytes)>;
+
 struct SyncTask {
   ChunkId chunk;
   Epoch epoch;
@@ -47,6 +50,7 @@ struct SyncTask {
   CopyUrgency urgency = CopyUrgency::kSomebodyWaits;
   std::optional<LocalSource> fork_of = std::nullopt;  // read from `sources`, or without any from this server
   replication::Lineage lineage = {};
+  std::function<Status(const CopyStep&)> work = nullptr;  // runs in place of the sync, at its pace and alone on the chunk
 };
 
 struct SyncOutcome {

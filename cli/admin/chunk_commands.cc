@@ -163,14 +163,17 @@ std::string ExplainText(const proto::ExplainChunkResponse& chunk) {
       "chunk {} ({}), number {} of {}\n", chunk.chunk(), ToString(ChunkId{chunk.chunk()}), chunk.index(),
       chunk.path().empty() ? fmt::format("inode {}", chunk.inode()) : chunk.path());
   text += fmt::format("  state     {}, {} bytes\n", chunk.state(), chunk.length());
-  text += fmt::format("  policy    {} replicas, write quorum {}\n", chunk.replicas(), chunk.write_quorum());
+  if (chunk.members().empty() || !chunk.members(0).has_fragment())
+    text += fmt::format("  policy    {} replicas, write quorum {}\n", chunk.replicas(), chunk.write_quorum());
+  if (!chunk.cold().empty()) text += "  cold      " + Printable(chunk.cold()) + "\n";
   text += fmt::format("  stamps    epoch {}, base {}, sealed {}, durable {}\n", chunk.epoch(),
                       StampText(chunk.base()), StampText(chunk.sealed()), StampText(chunk.durable()));
   if (chunk.writer_session() != 0) text += fmt::format("  writer    session {}\n", chunk.writer_session());
   for (const auto& member : chunk.members()) {
-    text += fmt::format("  cs{:<4} {:<22} {:<11} accepted {:<10} durable {:<10} promised {} {}{}\n",
+    text += fmt::format("  cs{:<4} {:<22} {:<11} accepted {:<10} durable {:<10} promised {} {}{}{}\n",
                         member.server(), member.address(), member.state(), StampText(member.accepted()),
-                        StampText(member.durable()), member.promised(), member.detail().empty() ? "" : "- ",
+                        StampText(member.durable()), member.promised(),
+                        member.has_fragment() ? fmt::format("fragment {} ", member.fragment()) : "", member.detail().empty() ? "" : "- ",
                         member.detail());
   }
   for (const std::string& reason : chunk.reasons()) text += "  because   " + reason + "\n";

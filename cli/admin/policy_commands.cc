@@ -12,6 +12,7 @@
 #include <thread>
 
 #include "cli/admin/admin_client.h"
+#include "cli/admin/cold_text.h"
 #include "cli/admin/measured_failures.h"
 #include "cli/admin/policy_plan.h"
 #include "cli/admin/policy_preview.h"
@@ -48,6 +49,10 @@ constexpr PolicyFlag kPolicyFlags[] = {
     {"--chunk-size", "chunk_bytes", "Of new files: 64KiB to 1GiB"},
     {"--scatter-width", "scatter_width", "Copysets: with how many others a server shares chunks; off: all"},
     {"--trash", "trash", "How long deleted files are kept: 24h, 7d, off"},
+    {"--cold-after", "cold_after", "How long unchanged until a chunk is cold: 30d, off"},
+    {"--cold-code", "cold_code", "Erasure code of cold chunks, data + parity: 4+2, off"},
+    {"--cold-compress", "cold_compress", "Of cold chunks: zstd, off"},
+    {"--cold-class", "cold_class", "Cold chunks move to servers with this tag; off: they do not"},
 };
 
 // Where each value in effect comes from: the nearest directory on the way up that sets it.
@@ -94,7 +99,7 @@ Status WaitUntilChanged(Context& context, const Location& location) {
   while (!Interrupted()) {
     CAIRN_ASSIGN_OR_RETURN(const auto status, admin.ClusterStatus());
     const uint64_t work = status.repairs_running() + status.repairs_queued();
-    const uint64_t left = status.chunks_misplaced() + status.chunks_below_policy();
+    const uint64_t left = status.chunks_misplaced() + status.chunks_below_policy() + status.cold().cooling_chunks() + status.cold().warming_chunks();
     if (!status.scanning() && left == 0 && work == 0) {
       if (!context.json) *context.out << "Every chunk is stored as its policy says" << std::endl;
       return Status::Ok();
@@ -102,6 +107,8 @@ Status WaitUntilChanged(Context& context, const Location& location) {
     std::string text = fmt::format("{} chunks to change: {} lack copies, {} have copies to move, drop or confirm{}", left,
                                    status.chunks_below_policy(), status.chunks_misplaced(),
                                    status.scanning() ? "; still looking for more" : "");
+    if (status.has_cold()) text += "\n  cold data: " + ColdStatusText(status.cold());
+    if (!status.cold().problem().empty()) text += "\n  " + Printable(status.cold().problem());
     // The counts are of the whole cluster, so another directory's policy can keep them from reaching 0.
     for (const proto::PolicyStatus& policy : status.policies()) {
       if (!policy.satisfiable()) text += "\n  cannot be met at " + Printable(policy.path()) + ": " + Printable(policy.problem());
@@ -127,6 +134,12 @@ Status RunPolicy(Context& context, const PolicyOptions& options, bool set) {
     CAIRN_ASSIGN_OR_RETURN(const client::Policy wanted, ParsePolicy(options.policy, policy.own, WarnTo(*context.err)));
     if (options.preview) return ShowPolicyPreview(context, location, entry.attr.inode, wanted);
     CAIRN_ASSIGN_OR_RETURN(policy, session->SetPolicy(caller, entry.attr.inode, wanted));
+    if (wanted.cold != client::ColdPolicy() && policy.effective.cold == client::ColdPolicy()) {
+      // It would keep the keys without knowing them, and they would take effect with its upgrade.
+      policy.own.cold = {};
+      CAIRN_RETURN_IF_ERROR(session->SetPolicy(caller, entry.attr.inode, policy.own).status());
+      return {StatusCode::kNotSupported, "the cold_ keys were not set: the master is too old; upgrade it"};
+    }
   }
   CAIRN_ASSIGN_OR_RETURN(const auto origins, PolicyOrigins(*session, location.path));
   PrintPolicy(context, location.path, policy, SourcesOf(origins));
@@ -260,7 +273,7 @@ void RegisterPolicyCommands(CLI::App& app, Context& context) {
   set->add_option("path", options->path, "Directory")->required();
   set->add_option("policy", options->policy,
                   "Any of these, joined by commas: replicas=N write_quorum=W chunk_bytes=64MiB failure_domain=server|host|rack|zone "
-                  "storage_class=TAG scatter_width=4|off trash=24h|off; "
+                  "storage_class=TAG scatter_width=4|off trash=24h|off cold_after=30d cold_code=4+2 cold_compress=zstd cold_class=TAG; "
                   "KEY=inherit clears one; or with the options below");
   for (const PolicyFlag& flag : kPolicyFlags) {
     set->add_option_function<std::string>(

@@ -6,11 +6,13 @@
 #include <ostream>
 
 #include "cli/admin/admin_client.h"
+#include "cli/admin/cold_text.h"
 #include "cli/admin/status_text.h"
 #include "cli/admin/target.h"
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
 #include "cli/core/policy_text.h"
+#include "client/cold_policy.h"
 
 namespace cairn::cli {
 namespace {
@@ -26,6 +28,7 @@ proto::PreviewPolicyRequest PreviewRequest(InodeId directory, const client::Poli
   policy->set_storage_class(own.storage_class);
   if (own.scatter_width) policy->set_scatter_width(*own.scatter_width);
   if (own.trash_seconds) policy->set_trash_seconds(*own.trash_seconds);
+  client::StoreColdPolicy(own.cold, policy->mutable_cold());
   return request;
 }
 
@@ -47,6 +50,7 @@ std::string PolicyPreviewText(const proto::PreviewPolicyResponse& preview) {
   text +=
       fmt::format("{} of {} chunks would change: {} to copy, {} to free\n", preview.chunks_to_change(),
                   preview.chunks(), HumanBytes(preview.bytes_to_copy()), HumanBytes(preview.bytes_to_free()));
+  text += ColdPreviewText(preview.cold());
   for (const std::string& problem : preview.problems()) text += "problem: " + Printable(problem) + "\n";
   return text + fmt::format("The servers {} meet this policy. Nothing was changed.",
                             preview.problems().empty() ? "can" : "cannot");
@@ -72,6 +76,8 @@ void WarnOfUnmetPolicy(Context& context, const Location& location, InodeId direc
   if (!masters.ok()) return;
   const auto preview = AdminClient(context, *masters).PreviewPolicy(PreviewRequest(directory, own));
   if (!preview.ok()) return;
+  for (const std::string& warning : preview->cold().warnings())
+    *context.err << "cairn: warning: " << Printable(warning) << '\n';
   for (const std::string& problem : preview->problems()) {
     *context.err << "cairn: warning: " << Printable(problem) << '\n';
   }

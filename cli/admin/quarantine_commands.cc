@@ -16,6 +16,7 @@
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
 #include "common/replace_file.h"
+#include "common/replication/fragments.h"
 
 namespace cairn::cli {
 namespace {
@@ -146,6 +147,10 @@ Result<ExportedVersion> NewestVersion(Context& context, AdminClient& admin,
 }
 
 Status ExportQuarantine(Context& context, const QuarantineOptions& options) {
+  if (IsFragment(ChunkId(options.chunk)))
+    return {
+        StatusCode::kNotSupported,
+        "this is a fragment of an erasure-coded chunk; only metadata that knows its file can bring it back"};
   if (std::error_code error; std::filesystem::exists(std::filesystem::symlink_status(options.file, error)))
     return {StatusCode::kAlreadyExists, Printable(options.file) + " exists: name a new file"};
   CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
@@ -183,7 +188,7 @@ Status ListQuarantine(Context& context, const QuarantineOptions& options) {
     text +=
         fmt::format(kRow, ToString(ServerId(replica.server())), replica.chunk(), HumanBytes(replica.length()),
                     replica.state(), erased == 0 ? "after approval" : IsoTime({.seconds = erased}),
-                    FileOfSetAside(replica));
+                    FileOfSetAside(replica) + (IsFragment(ChunkId(replica.chunk())) ? " (a fragment)" : ""));
   }
   text += fmt::format("{} in quarantine; {} held until `cairn quarantine approve`",
                       CountInState(replicas, "quarantined"), CountInState(replicas, "held"));

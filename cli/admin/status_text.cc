@@ -5,10 +5,12 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "cli/admin/cold_text.h"
 #include "cli/admin/group_text.h"
 #include "cli/admin/security_text.h"
 #include "cli/core/format.h"
 #include "cli/core/policy_text.h"
+#include "client/cold_policy.h"
 #include "common/json_names.h"
 #include "common/proto_text.h"
 
@@ -95,7 +97,8 @@ client::Policy PolicyFrom(const proto::Policy& policy) {
           .failure_domain = policy.failure_domain(),
           .storage_class = policy.storage_class(),
           .scatter_width = policy.has_scatter_width() ? std::optional(policy.scatter_width()) : std::nullopt,
-          .trash_seconds = policy.has_trash_seconds() ? std::optional(policy.trash_seconds()) : std::nullopt};
+          .trash_seconds = policy.has_trash_seconds() ? std::optional(policy.trash_seconds()) : std::nullopt,
+          .cold = client::ColdPolicyFrom(policy.cold())};
 }
 
 nlohmann::json PolicyJson(const client::Policy& policy) {
@@ -108,6 +111,7 @@ nlohmann::json PolicyJson(const client::Policy& policy) {
           {"scatter_width", policy.scatter_width ? nlohmann::json(*policy.scatter_width) : nlohmann::json(nullptr)},
           {"trash_seconds",
            policy.trash_seconds ? nlohmann::json(*policy.trash_seconds) : nlohmann::json(nullptr)}};
+  if (policy.cold != client::ColdPolicy()) json["cold"] = ColdPolicyJson(policy.cold);
   AddDecodedNames(json);
   return json;
 }
@@ -215,6 +219,7 @@ std::string StatusText(const proto::StatusResponse& status) {
   if (!status.security().empty()) text += SecurityModeLine(status.security());
   const uint64_t silent = status.courtesy_sessions();
   text += fmt::format("Sessions: {}{}\n", status.sessions(), silent == 0 ? "" : fmt::format(", and {} silent (courtesy)", silent));
+  if (status.has_cold()) text += "Cold:     " + ColdStatusText(status.cold()) + "\n";
   for (const std::string& gateway : status.s3_gateways()) text += "S3 gateway: " + gateway + "\n";
   if (status.read_leases() > status.read_lease_budget() / 5 * 4)
     text += fmt::format("Read leases: {} of {}; raise the masters' lease-budget to let clients cache more\n", status.read_leases(),

@@ -19,7 +19,8 @@ Status InvalidPolicy(const std::string& message) { return {StatusCode::kInvalidA
 
 Status CheckPolicyKey(const std::string& key) {
   const std::vector<std::string> keys = {"replicas",      "write_quorum",  "chunk_bytes", "failure_domain",
-                                         "storage_class", "scatter_width", "trash"};
+                                         "storage_class", "scatter_width", "trash",
+                                         "cold_after", "cold_code", "cold_compress", "cold_class"};
   if (std::find(keys.begin(), keys.end(), key) != keys.end()) return Status::Ok();
   std::string all;
   for (const std::string& each : keys) all += (all.empty() ? "" : ", ") + each;
@@ -33,6 +34,40 @@ Result<uint64_t> ParseChunkSize(const std::string& value) {
     if (binary.ok()) return binary;
   }
   return ParseSize(value, {.name = "chunk_bytes"});
+}
+
+Status ParseColdCode(const std::string& value, client::ColdPolicy* cold) {
+  const size_t plus = value.find('+');
+  const Result<uint64_t> data = ParseCount(std::string(TrimPadding(value.substr(0, plus))), {});
+  const Result<uint64_t> parity = plus == std::string::npos ? Result<uint64_t>(0) : ParseCount(std::string(TrimPadding(value.substr(plus + 1))), {});
+  if (!data.ok() || !parity.ok() || *data == 0 || (*parity == 0 && plus != std::string::npos) || *data > kMaxReplicas || *parity > kMaxReplicas - *data)
+    return InvalidPolicy("cold_code is DATA+PARITY, such as 4+2, each from 1 and at most 16 together, or off; not " + QuoteInput(value));
+  cold->data_fragments = static_cast<uint32_t>(*data);
+  cold->parity_fragments = static_cast<uint32_t>(*parity);
+  return Status::Ok();
+}
+
+// `value` is `written` in lower case, and empty for "inherit".
+Status ParseColdKey(const std::string& key, const std::string& written, const std::string& value, const WarningSink& warn, client::ColdPolicy* cold) {
+  const auto off_or_inherited = [&](auto& field) {
+    field.reset();
+    if (value == "off") field.emplace();
+    return value == "off" || value.empty();
+  };
+  if (key == "cold_class" && !off_or_inherited(cold->storage_class)) cold->storage_class = written;
+  if (key == "cold_compress" && !off_or_inherited(cold->compress)) {
+    if (value != "zstd" && value != "on") return InvalidPolicy("cold_compress is zstd or off, not " + QuoteInput(written));
+    cold->compress = true;
+  }
+  if (key == "cold_after" && !off_or_inherited(cold->after_seconds)) {
+    const auto seconds = ParseSeconds(written, {.name = key, .warn = warn});
+    if (!seconds.ok()) return InvalidPolicy(seconds.status().message());
+    if (*seconds == 0) return InvalidPolicy("cold_after is at least 1s, or off");
+    cold->after_seconds = *seconds;
+  }
+  if (key != "cold_code") return Status::Ok();
+  cold->parity_fragments = 0;
+  return off_or_inherited(cold->data_fragments) ? Status::Ok() : ParseColdCode(value, cold);
 }
 
 }  // namespace
@@ -55,6 +90,10 @@ Result<client::Policy> ParsePolicy(const std::string& text, const client::Policy
     std::string value = key == "storage_class" ? written : AsciiLower(written);
     if (value == "inherit") value.clear();
     any = true;
+    if (key.starts_with("cold_")) {
+      CAIRN_RETURN_IF_ERROR(ParseColdKey(key, written, value, warn, &policy.cold));
+      continue;
+    }
     if (key == "failure_domain") {
       if (!value.empty() && value != "host" && value != "server" && value != "rack" && value != "zone") {
         return InvalidPolicy("failure_domain is host, server, rack or zone, not '" + value + "'");
@@ -130,6 +169,12 @@ std::vector<std::pair<std::string, std::string>> PolicyFields(const client::Poli
   if (policy.scatter_width)
     fields.emplace_back("scatter_width", *policy.scatter_width == 0 ? std::string("off") : std::to_string(*policy.scatter_width));
   if (policy.trash_seconds) fields.emplace_back("trash", DurationText(*policy.trash_seconds));
+  const client::ColdPolicy& cold = policy.cold;
+  const std::string parity = cold.parity_fragments == 0 ? "" : "+" + std::to_string(cold.parity_fragments);
+  if (cold.after_seconds) fields.emplace_back("cold_after", DurationText(*cold.after_seconds));
+  if (cold.data_fragments) fields.emplace_back("cold_code", *cold.data_fragments == 0 ? "off" : std::to_string(*cold.data_fragments) + parity);
+  if (cold.compress) fields.emplace_back("cold_compress", *cold.compress ? "zstd" : "off");
+  if (cold.storage_class) fields.emplace_back("cold_class", cold.storage_class->empty() ? "off" : *cold.storage_class);
   return fields;
 }
 

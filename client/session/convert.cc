@@ -1,5 +1,6 @@
 #include "client/session/convert.h"
 
+#include "client/cold_policy.h"
 #include "common/escape.h"
 #include "common/features.h"
 
@@ -167,7 +168,8 @@ Policy FromProto(const proto::Policy& policy) {
           .failure_domain = policy.failure_domain(),
           .storage_class = policy.storage_class(),
           .scatter_width = policy.has_scatter_width() ? std::optional(policy.scatter_width()) : std::nullopt,
-          .trash_seconds = policy.has_trash_seconds() ? std::optional(policy.trash_seconds()) : std::nullopt};
+          .trash_seconds = policy.has_trash_seconds() ? std::optional(policy.trash_seconds()) : std::nullopt,
+          .cold = ColdPolicyFrom(policy.cold())};
 }
 
 proto::Policy ToProto(const Policy& policy) {
@@ -179,6 +181,7 @@ proto::Policy ToProto(const Policy& policy) {
   out.set_storage_class(EscapeInvalidUtf8(policy.storage_class));
   if (policy.scatter_width) out.set_scatter_width(*policy.scatter_width);
   if (policy.trash_seconds) out.set_trash_seconds(*policy.trash_seconds);
+  StoreColdPolicy(policy.cold, out.mutable_cold());
   return out;
 }
 

@@ -3,12 +3,16 @@
 #include <algorithm>
 #include <memory>
 
+#include "common/escape.h"
 #include "common/log.h"
 #include "master/chunks/chunk_history.h"
 #include "master/chunks/delete_procedure.h"
+#include "master/chunks/form_adoption.h"
 #include "master/chunks/next_members.h"
 #include "master/chunks/reconfigurations.h"
 #include "master/chunks/reconfigure_op.h"
+#include "master/cold/cold_keeper.h"
+#include "master/cold/warmer.h"
 #include "master/log/commit_pipeline.h"
 #include "master/log/event_log.h"
 #include "master/recovery/history_gate.h"
@@ -87,6 +91,7 @@ void FillRecord(const ChunkAdmin::Deps& deps, ChunkId chunk, Explanation* explan
   const RepairPlan plan = deps.repair.PlanOf(chunk, record);
   if (!plan.reason.empty()) response.add_reasons(plan.reason);
   if (deps.deletes.Concerns(chunk)) response.add_reasons("a delete is being decided or taken back");
+  response.set_cold(EscapeInvalidUtf8(deps.cold.Explain(chunk, record)));
   response.set_next_attempt(deps.repair.NextAttempt(chunk));
 }
 
@@ -136,13 +141,13 @@ void FindOutside(const ChunkAdmin::Deps& deps, ChunkId chunk, const proto::Chunk
     if (--found->waiting == 0) found->done(std::move(found->servers));
   };
   for (const auto& [id, server] : deps.servers.all()) {
-    if (!server.up || std::find(record.members().begin(), record.members().end(), id.value()) != record.members().end()) continue;
+    if (!server.up || IsRecordedCopy(record, id, chunk)) continue;
     ++found->waiting;
     proto::ChunkCommand command;
     command.set_chunk(chunk.value());
     command.mutable_query();
-    deps.commander.Send(id, std::move(command), deps.time.now() + kQueryNanos, [found, finish_one, id = id](const CommandOutcome& outcome) {
-      if (outcome.status.ok() && outcome.has_info && outcome.info.accepted != Stamp{}) found->servers.push_back(id);
+    deps.commander.Send(id, std::move(command), deps.time.now() + kQueryNanos, [found, finish_one, id = id, least = IsCoded(record) ? record.sealed().seq() : 0](const CommandOutcome& outcome) {
+      if (outcome.status.ok() && outcome.has_info && outcome.info.accepted != Stamp{} && outcome.info.accepted.seq >= least) found->servers.push_back(id);
       finish_one();
     });
   }
@@ -158,7 +163,7 @@ void ChunkAdmin::ExplainChunk(const proto::ExplainChunkRequest& request, std::fu
     *explanation->response.mutable_status() = ToProto(Status(code, std::move(message)));
     explanation->done(std::move(explanation->response));
   };
-  ChunkId chunk(request.chunk());
+  ChunkId chunk = WholeChunkOf(ChunkId(request.chunk()));
   if (!chunk) {
     auto found = ChunkAtIndex(ShownReader(deps_.meta), InodeId(request.inode()), request.index());
     if (!found) {
@@ -184,6 +189,7 @@ void ChunkAdmin::ExplainChunk(const proto::ExplainChunkRequest& request, std::fu
   for (int i = 0; i < members.size(); ++i) {
     proto::ReplicaStatus* replica = explanation->response.add_members();
     replica->set_server(members[i]);
+    if (IsCoded(*record)) replica->set_fragment(PositionOf(StoredIdAt(chunk, *record, ServerId(members[i]))));
     if (const ServerInfo* server = deps_.servers.Find(ServerId(members[i])))
       replica->set_address(server->address);
   }
@@ -197,7 +203,7 @@ void ChunkAdmin::ExplainChunk(const proto::ExplainChunkRequest& request, std::fu
       continue;
     }
     proto::ChunkCommand command;
-    command.set_chunk(chunk.value());
+    command.set_chunk(StoredIdAt(chunk, *record, server).value());
     command.mutable_query();
     deps_.commander.Send(server, std::move(command), deps_.time.now() + kQueryNanos,
                          [this, explanation, finish_one, chunk, i](const CommandOutcome& outcome) {
@@ -258,9 +264,22 @@ void ChunkAdmin::AcceptLoss(const proto::AcceptLossRequest& request, std::functi
     respond(outcome,
             outcome.ok() ? "the chunk goes on with the newest data that was left" : outcome.message());
   };
-  FindOutside(deps_, chunk, *record, [this, chunk, finished](std::vector<ServerId> outside) {
-    const auto now = ChunkRecordOf(deps_.meta, chunk);
+  FindOutside(deps_, chunk, *record, [this, chunk, finished, respond](std::vector<ServerId> outside) {
+    auto now = ChunkRecordOf(deps_.meta, chunk);
     if (!now) return finished(Status(StatusCode::kNotFound, "chunk " + ToString(chunk) + " was deleted meanwhile"));
+    if (IsCoded(*now)) {
+      if (deps_.forms.PendingSince(chunk)) return finished(Status::Ok());  // its adoption waited for this
+      const auto salvaged = [respond](const Status& outcome) {
+        respond(outcome, outcome.ok() ? "what its lost fragments held now reads as zeros, in pieces of 64 KiB throughout the chunk, also in snapshots and clones"
+                                      : outcome.message());
+      };
+      // Replicas that its cooling has left behind are whole, unlike what can be salvaged.
+      const Status begun = outside.empty() ? deps_.warmer.Start(chunk, Warmer::Purpose::kAcceptedLoss, salvaged)
+                                           : deps_.forms.AdoptReplicas(chunk, *now, outside);
+      if (!begun.ok()) return finished(begun);
+      if (std::exchange(outside, {}).empty()) return;
+      now = ChunkRecordOf(deps_.meta, chunk);
+    }
     if (ReconfigureOp* running = deps_.reconfigurations.Running(chunk)) {
       running->AddListener(finished);
       running->DeclareLossAccepted(MembersAfterLoss(deps_, *now), std::move(outside));

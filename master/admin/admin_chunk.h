@@ -9,6 +9,9 @@
 
 namespace cairn::master {
 
+class ColdKeeper;
+class Warmer;
+class FormAdoption;
 class ChunkHistory;
 class Commander;
 class CommitPipeline;
@@ -43,6 +46,9 @@ class ChunkAdmin {
     const ReplicaAudit& audit;
     RepairManager& repair;
     LossFinder& losses;
+    FormAdoption& forms;
+    Warmer& warmer;
+    const ColdKeeper& cold;
   };
 
   explicit ChunkAdmin(const Deps& deps) : deps_(deps) {}

@@ -16,6 +16,7 @@
 #include "master/servers/server_registry.h"
 #include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/cold.h"
 #include "master/state/queries.h"
 #include "master/state/shown_reader.h"
 #include "master/store/meta_store.h"
@@ -108,12 +109,18 @@ void LossAdmin::AnswerAcceptLoss(const proto::AcceptLossRequest& request,
     *response.mutable_status() = ToProto(search->refusal);
     done(response);
   };
-  const ChunkId chunk(request.chunk());
+  std::vector<std::pair<ServerId, ChunkId>> places;
   for (const ServerId server : ServersWithQuarantine(deps_.servers)) {
+    places.emplace_back(server, ChunkId(request.chunk()));
+    for (size_t position = 0; position < kMaxFragments; ++position)
+      places.emplace_back(server, FragmentId(ChunkId(request.chunk()), position));
+  }
+  for (const auto& [server, chunk] : places) {
     proto::ChunkCommand command;
     command.set_chunk(chunk.value() - 1);  // the first one after it
     command.mutable_list_quarantine()->set_max_replicas(1);
-    const auto answered = [search, finish_one, server, chunk](const CommandOutcome& outcome) {
+    const auto answered = [search, finish_one, server = server,
+                           chunk = chunk](const CommandOutcome& outcome) {
       if (!outcome.status.ok()) {
         search->refusal =
             outcome.status.WithContext("nothing was given up, because the quarantine of " + ToString(server) +

@@ -19,6 +19,7 @@
 #include "master/servers/server_registry.h"
 #include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/cold.h"
 #include "master/state/queries.h"
 #include "master/store/meta_store.h"
 
@@ -72,7 +73,7 @@ class QuarantineCall : public std::enable_shared_from_this<QuarantineCall> {
     replica->set_chunk(chunk.value());
     replica->set_length(length);
     replica->set_state(state);
-    const auto record = ChunkRecordOf(deps_.meta, chunk);
+    const auto record = ChunkRecordOf(deps_.meta, WholeChunkOf(chunk));
     if (record && record->state() != proto::CHUNK_DELETING)
       replica->set_path(PathOfChunk(deps_.meta, *record));
     if (response_.replicas_size() == kQuarantinePage) response_.set_next(chunk.value());
@@ -80,6 +81,8 @@ class QuarantineCall : public std::enable_shared_from_this<QuarantineCall> {
   }
 
   void Read() {
+    if (IsFragment(ChunkId(request_.chunk())))
+      return Fail({StatusCode::kNotSupported, "a fragment alone is not a part of its file"});
     proto::ChunkCommand command;
     command.set_chunk(request_.chunk());
     command.mutable_read_aside()->set_offset(request_.offset());
@@ -143,9 +146,10 @@ class QuarantineCall : public std::enable_shared_from_this<QuarantineCall> {
 
   // The audit would set it aside again at once.
   bool Superseded(const replication::ReplicaInfo& info) {
-    const auto record = ChunkRecordOf(deps_.meta, info.chunk);
-    return record && record->state() == proto::CHUNK_SEALED && !IsMember(*record, server_) &&
-           info.accepted < FromProto(record->sealed()) && info.accepted.seq > record->sealed().seq();
+    const auto record = ChunkRecordOf(deps_.meta, WholeChunkOf(info.chunk));
+    return record && record->state() == proto::CHUNK_SEALED &&
+           !IsRecordedCopy(*record, server_, info.chunk) && info.accepted < FromProto(record->sealed()) &&
+           info.accepted.seq > record->sealed().seq();
   }
 
   void OnRestored(const CommandOutcome& outcome, proto::QuarantinedReplica* replica) {
@@ -154,12 +158,13 @@ class QuarantineCall : public std::enable_shared_from_this<QuarantineCall> {
     replica->clear_erased_unix_seconds();
     ++restored_;
     const ChunkId chunk(replica->chunk());
-    const auto record = ChunkRecordOf(deps_.meta, chunk);
+    const auto record = ChunkRecordOf(deps_.meta, WholeChunkOf(chunk));
     if (!record) return deps_.audit.strays().Hold(server_, chunk, replica->length());
     deps_.ids.Pass(outcome.info.promised);  // another master may have erased it
     deps_.forgotten.OnReplica(server_, outcome.info, *record);
     deps_.audit.Query(chunk, server_);
-    deps_.repair.Look(chunk);
+    if (IsCoded(*record)) deps_.audit.LookForSurplus(chunk, server_);
+    deps_.repair.Look(WholeChunkOf(chunk));
   }
 
   void FinishOne() {

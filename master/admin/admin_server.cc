@@ -11,6 +11,7 @@
 #include "master/runtime/round_clock.h"
 #include "master/servers/server_registry.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/cold.h"
 #include "master/store/meta_store.h"
 
 namespace cairn::master {
@@ -128,7 +129,8 @@ void ServerAdmin::ExplainServerChunks(const proto::ServerChunksRequest& request,
   const std::vector<ChunkId> page = ChunksOfServer(deps_.meta, id, ChunkId{}, limit);
   response->set_complete(page.size() < limit);
   std::map<std::string, proto::WaitingGroup> groups;
-  for (ChunkId chunk : page) {
+  for (const ChunkId stored : page) {
+    const ChunkId chunk = WholeChunkOf(stored);
     auto record = ChunkRecordOf(deps_.meta, chunk);
     if (!record) continue;
     std::string reason = "deleted; its copy is erased when the server can be reached";

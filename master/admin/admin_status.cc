@@ -11,6 +11,7 @@
 #include "master/admin/admin_metadata.h"
 #include "master/admin/admin_volumes.h"
 #include "master/admin/consumer_status.h"
+#include "master/cold/cold_keeper.h"
 #include "master/control/server_keeper.h"
 #include "master/feed/feed_status.h"
 #include "master/health/findings.h"
@@ -303,6 +304,7 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
   }
   deps_.metadata_admin.AddMetadataStatus(response);
   deps_.comparer.FillStatus(response);
+  deps_.cold.FillStatus(response);
   AddSecurityWarnings(deps_.meta, deps_.options.security, response);
   deps_.volume_admin.List(response->mutable_volumes());
   AddSnapshotStatus(deps_.meta, deps_.time.TimeNow().seconds(), response);

@@ -11,6 +11,7 @@
 
 namespace cairn::master {
 
+class ColdKeeper;
 class CommitPipeline;
 class ContentComparer;
 class HealthWatch;
@@ -49,6 +50,7 @@ class StatusAdmin {
     const VolumeAdmin& volume_admin;
     ContentComparer& comparer;
     const LeaseTable& leases;
+    const ColdKeeper& cold;
   };
 
   explicit StatusAdmin(const Deps& deps) : deps_(deps) {}

@@ -10,6 +10,7 @@
 #include "master/state/chunk_families.h"
 #include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/cold.h"
 #include "master/state/queries.h"
 #include "master/state/shown_reader.h"
 
@@ -41,7 +42,7 @@ class Walk {
       impact->add_servers(server.value());
       for (ChunkId after;;) {
         const std::vector<ChunkId> page = ChunksOfServer(reader_, server, after, kImpactPage);
-        for (ChunkId chunk : page) Count(server, chunk);
+        for (ChunkId chunk : page) Count(server, WholeChunkOf(chunk));
         if (page.size() < kImpactPage) break;
         after = page.back();
       }
@@ -71,7 +72,7 @@ class Walk {
   }
 
   const proto::Policy& PolicyOf(const proto::ChunkRecord& record) {
-    const InodeId inode(record.shared() ? 0 : record.inode());
+    const InodeId inode(record.shared() || record.aged() ? 0 : record.inode());
     if (!inode || inode != policy_inode_) {
       policy_inode_ = inode;
       auto policy = PolicyOfChunk(reader_, record);
@@ -86,7 +87,7 @@ class Walk {
     // The first of a family on this server may need blocks of older members that are elsewhere.
     const uint64_t family = record->lineage().family();
     const bool first = family == 0 || families_.emplace(server, family).second;
-    const uint64_t bytes = first ? record->length() : StoredBytesOf(reader_, chunk, *record);
+    const uint64_t bytes = first ? BytesPerMember(*record) : StoredBytesOf(reader_, chunk, *record);
     impact_->set_bytes(impact_->bytes() + bytes);  // of each server's copy
     uint32_t gone_members = 0;
     uint32_t members_up = 0;
@@ -112,32 +113,35 @@ class Walk {
       copies_up += carries && info->dependable();
     }
     const proto::Policy& policy = PolicyOf(*record);
+    const uint32_t wanted = IsCoded(*record) ? record->replicas() : policy.replicas();
     impact_->set_chunks(impact_->chunks() + 1);
     impact_->set_bytes_to_copy(impact_->bytes_to_copy() + bytes * gone_members);
-    if (copies < policy.replicas()) impact_->set_chunks_below_policy(impact_->chunks_below_policy() + 1);
-    if (members_up < record->write_quorum()) {
+    if (copies < wanted) impact_->set_chunks_below_policy(impact_->chunks_below_policy() + 1);
+    if (members_up < std::max(record->write_quorum(), MembersToRead(*record))) {
       impact_->set_chunks_unwritable(impact_->chunks_unwritable() + 1);
       unwritable_.Add(FilesOfChunk(reader_, *record));
     }
-    if (copies_up == 0) {
+    if (copies_up < MembersToRead(*record)) {
       impact_->set_chunks_unreadable(impact_->chunks_unreadable() + 1);
       unreadable_.Add(FilesOfChunk(reader_, *record));
     }
-    if (copies == 0) {
+    if (copies < MembersToRead(*record)) {
       impact_->set_chunks_lost(impact_->chunks_lost() + 1);
       lost_.Add(FilesOfChunk(reader_, *record));
     }
     request.replicas = static_cast<uint32_t>(request.keep.size()) + gone_members;
-    request.replicas = std::min(request.replicas, policy.replicas());  // a lower N needs no new home
+    request.replicas = std::min(request.replicas, wanted);  // a lower N needs no new home
     request.write_quorum = 0;
     auto domain = ParseFailureDomain(policy.failure_domain());
     if (domain.ok()) request.domain = *domain;
-    request.scatter_width = policy.scatter_width();
+    request.scatter_width = IsCoded(*record) ? 0 : policy.scatter_width();
     const auto placed = Place(request, Candidates(policy), chunk.value());
     if (!placed.ok() || placed->size() < request.replicas) {
       impact_->set_chunks_homeless(impact_->chunks_homeless() + 1);
       homeless_.Add(FilesOfChunk(reader_, *record));
-      ++homeless_reasons_[NoPlaceReason(request, Candidates(policy))];
+      const std::string code =
+          IsCoded(*record) ? "; they are coded as " + CodeOf(record->stripe()).Text() + ", so add a server or set a smaller cold_code first" : "";
+      ++homeless_reasons_[NoPlaceReason(request, Candidates(policy)) + code];
     }
   }
 
@@ -203,7 +207,7 @@ std::vector<std::string> Refusals(proto::ServerAction action, ServerId server, b
       if (impact.chunks_lost() > 0) {
         refusals.push_back(Number(impact.chunks_lost(), "chunks of ") +
                            Number(impact.files_lost(),
-                                  "files have their only current copy on " + name + ": they would be lost"));
+                                  "files have their only current copy, or a fragment that they need, on " + name + ": they would be lost"));
       }
       if (impact.chunks() > 0) {
         refusals.push_back(

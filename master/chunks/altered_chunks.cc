@@ -8,6 +8,7 @@
 #include "master/log/commit_pipeline.h"
 #include "master/log/event_log.h"
 #include "master/recovery/restore_report.h"
+#include "master/runtime/conversions.h"
 #include "master/state/chunk_files.h"
 #include "master/state/chunk_refs.h"
 #include "master/state/keys.h"
@@ -25,6 +26,12 @@ bool WouldOverwriteFrozen(const MetaReader& meta, const proto::ChunkRecord& reco
          IsFrozen(meta, record);
 }
 
+Status LogFormChange(CommitPipeline& pipeline, const proto::ChangeFormCmd& change) {
+  proto::LogCommand command;
+  *command.mutable_change_form() = change;
+  return FromProto(pipeline.Apply(command).reply.status());
+}
+
 void LogChunkDamaged(CommitPipeline& pipeline, ChunkId chunk, std::string_view detail) {
   proto::LogCommand command;
   command.mutable_mark_damaged()->set_chunk(chunk.value());
@@ -40,24 +47,25 @@ void HoldOverwrittenChunk(CommitPipeline& pipeline, ChunkId chunk, const proto::
   pipeline.Apply(command);
 }
 
-void RenewGuidsOfSnapshots(const Reconfigurations::Deps& deps, ChunkId chunk,
+void RenewGuidsOfSnapshots(CommitPipeline& pipeline, EventLog& events, ChunkId chunk,
                            const proto::ChunkRecord& record, Epoch fresh) {
   std::map<uint64_t, proto::SnapshotRecord> altered;
-  AnyFileOfChunk(deps.meta, chunk, record, [&](InodeId file) {
-    if (const auto origin = OriginOfShown(deps.meta, file)) altered[origin->snapshot.id()] = origin->snapshot;
+  AnyFileOfChunk(pipeline.reader(), chunk, record, [&](InodeId file) {
+    if (const auto origin = OriginOfShown(pipeline.reader(), file))
+      altered[origin->snapshot.id()] = origin->snapshot;
     return false;
   });
   if (altered.empty()) return;
   for (auto& [id, snapshot] : altered) {
     snapshot.mutable_guid()->replace(0, sizeof(uint64_t), keys::Key(fresh.value()));
-    deps.pipeline.Put(Family::kMeta, keys::Key(kSnapshotRecordPrefix, snapshot.volume(), id),
-                      snapshot.SerializeAsString());
+    pipeline.Put(Family::kMeta, keys::Key(kSnapshotRecordPrefix, snapshot.volume(), id),
+                 snapshot.SerializeAsString());
   }
-  deps.events.Add(Severity::kWarning, "snapshot.altered",
-                  fmt::format("{} may have changed in the snapshots that show it ({}). They are no longer a "
-                              "base for earlier streams or mirrors",
-                              PathOfChunk(deps.meta, record), altered.size()),
-                  {.chunk = chunk, .inode = InodeId(record.inode())});
+  events.Add(Severity::kWarning, "snapshot.altered",
+             fmt::format("{} may have changed in the snapshots that show it ({}). They are no longer a "
+                         "base for earlier streams or mirrors",
+                         PathOfChunk(pipeline.reader(), record), altered.size()),
+             {.chunk = chunk, .inode = InodeId(record.inode())});
 }
 
 }  // namespace cairn::master

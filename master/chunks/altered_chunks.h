@@ -16,6 +16,8 @@ inline constexpr std::string_view kOverwrittenDetail =
     "overwritten after the metadata backup, in which a snapshot or clone shares it (`cairn master changes` "
     "names them); remove those, or let them all show the newer data with `cairn loss accept`";
 
+Status LogFormChange(CommitPipeline& pipeline, const proto::ChangeFormCmd& change);
+
 // Whether the procedure is about to give a snapshot or clone what was written after a restored backup.
 bool WouldOverwriteFrozen(const MetaReader& meta, const proto::ChunkRecord& record,
                           const replication::Reconfiguration& procedure);
@@ -26,7 +28,7 @@ void LogChunkDamaged(CommitPipeline& pipeline, ChunkId chunk, std::string_view d
 void HoldOverwrittenChunk(CommitPipeline& pipeline, ChunkId chunk, const proto::ChunkRecord& record);
 
 // A snapshot with other bytes is no longer the one that was sent, so no stream or mirror may build on it.
-void RenewGuidsOfSnapshots(const Reconfigurations::Deps& deps, ChunkId chunk,
+void RenewGuidsOfSnapshots(CommitPipeline& pipeline, EventLog& events, ChunkId chunk,
                            const proto::ChunkRecord& record, Epoch fresh);
 
 }  // namespace cairn::master

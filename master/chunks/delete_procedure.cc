@@ -15,6 +15,7 @@
 #include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/cold.h"
 #include "master/store/meta_store.h"
 
 namespace cairn::master {
@@ -81,7 +82,7 @@ void Deletes::OnServerUp(ServerId server) {
 void Deletes::AbortStray(ChunkId chunk, ServerId server) {
   if (Concerns(chunk) || !deps_.servers.IsUp(server)) return;
   proto::ChunkCommand command;
-  command.set_chunk(chunk.value());
+  command.set_chunk(StoredIdAt(deps_.meta, chunk, server).value());
   command.mutable_abort_delete()->set_epoch(deps_.ids.NextEpoch().value());
   deps_.commander.Send(server, std::move(command), deps_.time.now() + deps_.options.command_timeout_ms * kNanosPerMilli,
                        [this, chunk, server](const CommandOutcome& outcome) {
@@ -96,6 +97,7 @@ void DeleteProcedure::Prepare() {
     auto record = ChunkRecordOf(deps_.meta, chunk);
     CAIRN_CHECK(record.has_value());
     targets.push_back({chunk, ConfigurationOf(*record), /*never_sealed=*/record->sealed().epoch() == 0});
+    any_coded_ |= IsCoded(*record) && deps_.options.rules.Hold(ServiceRule::kFragmentsConfirmDelete);
     if (!deps_.options.rules.Hold(ServiceRule::kDeleteAsksAllChunks)) break;
   }
   decision_.emplace(std::move(targets), deps_.ids.NextEpoch());
@@ -124,7 +126,7 @@ void DeleteProcedure::Perform() {
         server = one.server;
         command.mutable_abort_delete()->set_epoch(one.epoch.value());
       }
-      command.set_chunk(chunk.value());
+      command.set_chunk((any_coded_ ? StoredIdAt(deps_.meta, chunk, server) : chunk).value());
       const ServerInfo* info = deps_.servers.Find(server);
       if (info != nullptr && info->mode == proto::SERVER_REMOVED) {
         // Declared lost. Should it be taken back, the record decides, so nothing can come back from it: as good as a tombstone. Otherwise a file whose copies all were on

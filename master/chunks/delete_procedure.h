@@ -111,6 +111,7 @@ class DeleteProcedure : public std::enable_shared_from_this<DeleteProcedure> {
   int64_t deadline_ns_ = 0;
   bool retry_armed_ = false;
   bool again_armed_ = false;
+  bool any_coded_ = false;
   bool superseded_ = false;
 };
 

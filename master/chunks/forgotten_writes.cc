@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/log.h"
+#include "master/chunks/form_adoption.h"
 #include "master/chunks/next_members.h"
 #include "master/chunks/reconfigurations.h"
 #include "master/chunks/reconfigure_op.h"
@@ -21,6 +22,7 @@
 #include "master/sessions/session_registry.h"
 #include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/cold.h"
 #include "master/state/keys.h"
 #include "master/state/queries.h"
 #include "master/store/meta_store.h"
@@ -144,10 +146,11 @@ void ForgottenWrites::AskAll() {
 void ForgottenWrites::OnAnswer(ServerId server, const proto::WrittenInReply& reply) {
   for (const proto::ReplicaInfoProto& replica : reply.replicas()) {
     const replication::ReplicaInfo info = FromProto(replica);
-    const auto record = ChunkRecordOf(deps_.meta, info.chunk);
+    const auto record = ChunkRecordOf(deps_.meta, WholeChunkOf(info.chunk));
     if (record) {
       OnReplica(server, info, *record);
     } else {
+      deps_.forms.OnCopy(server, info, nullptr);
       deps_.adoption.OnUnknownReplica(server, info);
     }
   }
@@ -189,6 +192,7 @@ void ForgottenWrites::OnReported(ServerId server) {
 }
 
 void ForgottenWrites::OnReplica(ServerId server, const replication::ReplicaInfo& info, const proto::ChunkRecord& record) {
+  if (IsFragment(info.chunk) || IsCoded(record)) return deps_.forms.OnCopy(server, info, &record);
   deps_.restore_report.OnReplica(info, record);
   // The end of an open chunk's lease may still come back, with a seal that is older than what is here.
   const bool sealed = record.state() == proto::CHUNK_SEALED;
@@ -287,6 +291,11 @@ std::optional<ForgottenWrites::Doubt> ForgottenWrites::About(ChunkId chunk) {
     if (auto doubt = AboutForksOf(file)) return doubt;
   }
   if (!record || record->state() != proto::CHUNK_SEALED) return std::nullopt;  // whoever ends its lease or its recovery sees to it
+  if (auto doubt = AboutForm(chunk)) return doubt;
+  if (IsCoded(*record)) {  // its warming would be on disk before any write
+    const std::string silent = NotAsked(*record, /*also_down=*/false);
+    return silent.empty() ? std::nullopt : std::optional(Doubt{silent, DecidesSince()});
+  }
   if (const auto newer = newer_.find(chunk); newer != newer_.end()) {
     if (const ServerId ahead = Ahead(chunk, newer->second, *record)) {
       Resolve(chunk, *record, ahead, &newer->second);  // before its turn
@@ -399,6 +408,30 @@ bool ForgottenWrites::AllUpAnswered() {
   return MayDecide() && std::ranges::all_of(deps_.servers.all(), [&](const auto& server) { return !server.second.up || answered_.contains(server.first); });
 }
 
+bool ForgottenWrites::None() const { return epochs_.empty() && newer_.empty() && !deps_.forms.busy(); }
+
+Stamp ForgottenWrites::NewestReplica(ChunkId chunk) const {
+  Stamp newest;
+  const auto take = [&](const std::map<ServerId, Stamp>& replicas) {
+    for (const auto& [server, stamp] : replicas) newest = std::max(newest, stamp);
+  };
+  if (newer_.contains(chunk)) take(newer_.at(chunk).accepted);
+  if (outside_.contains(chunk)) take(outside_.at(chunk));
+  return newest;
+}
+
+void ForgottenWrites::ForgetReplicas(ChunkId chunk) {
+  if (newer_.contains(chunk)) newer_.at(chunk).accepted.clear();
+  outside_.erase(chunk);
+}
+
+std::optional<ForgottenWrites::Doubt> ForgottenWrites::AboutForm(ChunkId chunk) {
+  const auto since_ns = deps_.forms.PendingSince(chunk);
+  if (!since_ns) return std::nullopt;
+  return Doubt{"a backup was restored, and chunk " + ToString(chunk) + " was cooled or warmed since; see `cairn status`",
+               std::max(*since_ns, DecidesSince())};
+}
+
 bool ForgottenWrites::Settled() const { return None() && deps_.adoption.unfenced().empty(); }
 
 std::optional<ForgottenWrites::Doubt> ForgottenWrites::AboutSharing(const std::vector<ChunkId>& chunks) {
@@ -438,7 +471,7 @@ void ForgottenWrites::Tick() {
     if (sealed) Resolve(chunk, *record, ahead, &newer);
   }
   // Not before all of it is on record: the next master would show the older seals.
-  if (epochs_.empty() || !newer_.empty() || !deps_.adoption.empty() || !EverybodyAnswered()) return;
+  if (epochs_.empty() || !newer_.empty() || !deps_.adoption.empty() || deps_.forms.busy() || !EverybodyAnswered()) return;
   epochs_.clear();
   deciding_.clear();
   answered_early_.clear();

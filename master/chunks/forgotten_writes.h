@@ -36,6 +36,7 @@
 
 namespace cairn::master {
 
+class FormAdoption;
 class Commander;
 class CommitPipeline;
 class ForkAdoption;
@@ -72,6 +73,7 @@ class ForgottenWrites {
     Reconfigurations& reconfigurations;
     Commander& commander;
     ForkAdoption& adoption;
+    FormAdoption& forms;
   };
 
   explicit ForgottenWrites(const Deps& deps) : deps_(deps) {}
@@ -93,11 +95,16 @@ class ForgottenWrites {
   void Tick();
 
   // Nothing can be undecided, as it is nearly always.
-  bool None() const { return epochs_.empty() && newer_.empty(); }
+  bool None() const;
   // And no record is about to move forward, which a snapshot of it would forbid.
   bool Settled() const;
   bool EverybodyAnswered() const;
   bool AllUpAnswered();
+  // One of these two, or there is nothing to ask.
+  bool Heard(bool also_down) { return epochs_.empty() ? MayDecide() : also_down ? EverybodyAnswered() : AllUpAnswered(); }
+  // Of the replicas that are ahead of the record.
+  Stamp NewestReplica(ChunkId chunk) const;
+  void ForgetReplicas(ChunkId chunk);
   // The highest mutation count of the chunk that is on record or was heard of.
   uint64_t HighestSeq(ChunkId chunk) const;
   // No write epoch of the chunk can have been lost with the end of the log or with a restore.
@@ -122,6 +129,7 @@ class ForgottenWrites {
     uint64_t log_index = 0;  // it is over when this is on disk; 0: when others have answered
   };
   std::optional<Doubt> About(ChunkId chunk);
+  std::optional<Doubt> AboutForm(ChunkId chunk);  // that part of it: see FormAdoption
   std::optional<Doubt> About(const std::vector<ChunkId>& chunks);
   std::optional<Doubt> AboutSharing(const std::vector<ChunkId>& chunks);  // with a clone
   // The same for the chunks given, and for those that the size of the file depends on.

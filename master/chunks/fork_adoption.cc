@@ -17,6 +17,7 @@
 #include "master/sessions/lease_table.h"
 #include "master/state/adoption.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/cold.h"
 #include "master/state/queries.h"
 
 namespace cairn::master {
@@ -32,13 +33,25 @@ const replication::ReplicaInfo& NewestReplica(const std::map<ServerId, replicati
 }  // namespace
 
 void ForkAdoption::OnUnknownReplica(ServerId server, const replication::ReplicaInfo& info) {
+  if (IsFragment(info.chunk)) return OnUnknownFragment(server, info);
   const replication::Lineage& lineage = info.lineage;
   if (!lineage.inode || info.missed || !deps_.options.rules.Hold(ServiceRule::kForksAreAdopted) ||
       !SlotMayAdopt(deps_.meta, info.chunk, lineage.inode, lineage.index))
     return;
   File& file = files_[lineage.inode];
-  file.slots[lineage.index][info.chunk][server] = info;
+  replication::ReplicaInfo& known = file.slots[lineage.index][info.chunk][server];
+  if (info.accepted >= known.accepted) known = info;
   file.awaits_servers = false;
+}
+
+// The fork goes on record as if it had replicas from just before its cooling. FormAdoption corrects that.
+void ForkAdoption::OnUnknownFragment(ServerId server, replication::ReplicaInfo info) {
+  if (!IsVerified(info.accepted)) return;
+  const ChunkId old = ChunkAtIndex(deps_.meta, info.lineage.inode, info.lineage.index).value_or(ChunkId{});
+  info.length = ChunkRecordOf(deps_.meta, old).value_or(proto::ChunkRecord()).length();
+  info.chunk = WholeChunkOf(info.chunk);
+  info.accepted.epoch = Epoch(info.accepted.epoch.value() - 1);
+  OnUnknownReplica(server, info);
 }
 
 bool ForkAdoption::Pending(InodeId inode) const {
@@ -144,7 +157,8 @@ bool ForkAdoption::Adopt(const Holders& holders) {
   deps_.reconfigurations.HoldWriters(inode, deps_.pipeline.log_index());
   deps_.report.OnAdopted(inode,
                          newest.length < replaced.length() ? FileChange::kTruncated : FileChange::kModified);
-  for (const uint32_t member : replaced.members()) deps_.query(old, ServerId(member));
+  for (const uint32_t member : replaced.members())
+    deps_.query(StoredIdAt(old, replaced, ServerId(member)), ServerId(member));
   ReconfigureRequest request;
   request.chunk = newest.chunk;
   request.purpose = replication::ReconfigurePurpose::kRepair;

@@ -69,6 +69,7 @@ class ForkAdoption {
     bool awaits_servers = false;  // and is served as the backup has it
   };
 
+  void OnUnknownFragment(ServerId server, replication::ReplicaInfo info);
   void Settle(InodeId inode, File& file);
   // The fork that the slot should have, if any.
   const Holders* Choose(InodeId inode, uint64_t index, const Forks& forks) const;

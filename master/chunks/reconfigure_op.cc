@@ -292,7 +292,14 @@ Progress ReconfigureOp::Step() {
   }
 
   auto record = ChunkRecordOf(deps_.meta, request_.chunk);
-  if (!record || record->state() == proto::CHUNK_DELETING) return Finish(Status::Ok());
+  if (!record || record->state() == proto::CHUNK_DELETING || record->has_stripe()) return Finish(Status::Ok());
+  if (const auto doubt = deps_.forgotten.AboutForm(request_.chunk)) {
+    procedure_.reset();
+    others_ = doubt->reason;
+    if (request_.give_up_ns != 0) return Finish(Status(StatusCode::kNoQuorum, WaitReason()));
+    ArmRetry();
+    return Progress::kWaiting;
+  }
   if (procedure_ == nullptr) {
     if (deps_.deletes.Concerns(request_.chunk)) {
       deps_.scheduler.WakeAt(deps_.time.now() + kBusyNanos, id);
@@ -543,7 +550,7 @@ void ReconfigureOp::OnActivate(const replication::Activate& activate) {
   const bool other_bytes = !procedure_->input().open && activate.config.base.seq != record->sealed().seq();
   if (procedure_->input().accept_loss || (other_bytes && IsFrozen(deps_.meta, *record))) {
     deps_.broker.RecallFilesOf(request_.chunk, *record);
-    RenewGuidsOfSnapshots(deps_, request_.chunk, *record, activate.config.epoch);
+    RenewGuidsOfSnapshots(deps_.pipeline, deps_.events, request_.chunk, *record, activate.config.epoch);
   }
   // Whoever holds the base in the new epoch is current, whatever its writer said of it before. A seal tells the same of others.
   if (request_.purpose == ReconfigurePurpose::kLiveWriter) {

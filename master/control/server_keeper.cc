@@ -13,6 +13,7 @@
 #include "master/servers/disk_roster.h"
 #include "master/servers/server_registry.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/cold.h"
 #include "master/state/events.h"
 #include "master/state/state_machine.h"
 #include "master/store/meta_store.h"
@@ -216,7 +217,8 @@ void ServerKeeper::ForgetDeleted(ServerId server) {
     cursor = ChunkId(first.value() - 1);
   }
   const std::vector<ChunkId> page = ChunksOfServer(deps_.meta, server, cursor, kForgetPage);
-  for (ChunkId chunk : page) {
+  for (const ChunkId stored : page) {
+    const ChunkId chunk = WholeChunkOf(stored);
     auto record = ChunkRecordOf(deps_.meta, chunk);
     if (!record || record->state() != proto::CHUNK_DELETING) continue;
     proto::LogCommand command;

@@ -5,11 +5,13 @@
 #include "master/control/server_membership.h"
 #include "master/log/outbox.h"
 #include "master/repair/replica_audit.h"
+#include "master/repair/stripes.h"
 #include "master/runtime/conversions.h"
 #include "master/runtime/options.h"
 #include "master/runtime/round_clock.h"
 #include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
+#include "master/servers/server_sender.h"
 
 namespace cairn::master {
 
@@ -86,6 +88,12 @@ void ServerMessages::Handle(const std::shared_ptr<ServerChannel>& channel, proto
     case proto::ChunkserverMessage::kWrittenIn:
       deps_.forgotten.OnAnswer(server->id, message.written_in());
       break;
+    case proto::ChunkserverMessage::kLocateStripe: {
+      proto::MasterToChunkserver answer;
+      *answer.mutable_stripe() = deps_.stripes.Locate(ChunkId(message.locate_stripe()));
+      deps_.to_servers.SendToServer(server->id, std::move(answer));
+      break;
+    }
     case proto::ChunkserverMessage::kDamage:
       deps_.audit.OnDamage(server->id, message.damage());
       break;

@@ -13,6 +13,8 @@
 
 namespace cairn::master {
 
+class Stripes;
+class ServerSender;
 class Commander;
 class ForgottenWrites;
 class Outbox;
@@ -33,6 +35,8 @@ class ServerMessages {
     ForgottenWrites& forgotten;
     ReplicaAudit& audit;
     ServerMembership& membership;
+    ServerSender& to_servers;
+    const Stripes& stripes;
   };
 
   explicit ServerMessages(const Deps& deps) : deps_(deps) {}

@@ -10,6 +10,7 @@
 #include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/cold.h"
 #include "master/store/meta_store.h"
 
 namespace cairn::master {
@@ -90,7 +91,7 @@ bool Erasure::Send(ChunkId chunk, Entry& entry) {
     ++entry.running;
     ++running_;
     proto::ChunkCommand command;
-    command.set_chunk(chunk.value());
+    command.set_chunk(StoredIdAt(chunk, *record, server).value());
     command.mutable_erase()->set_epoch(epoch.value());
     deps_.commander.Send(
         server, std::move(command), deps_.time.now() + deps_.options.command_timeout_ms * kNanosPerMilli,

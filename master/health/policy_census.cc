@@ -12,9 +12,9 @@ void PolicyCensus::Count(const MetaReader& reader, InodeId directory) {
   if (!record || record->nlink() == 0) return;  // nothing is written below a directory in the trash
   const auto policy = EffectivePolicy(reader, directory);
   if (!policy.ok()) return;
-  const auto rules = std::make_tuple(policy->replicas(), policy->write_quorum(), policy->failure_domain(),
-                                     policy->storage_class(),
-                                     std::vector(policy->servers().begin(), policy->servers().end()));
+  const auto rules = std::make_tuple(
+      policy->replicas(), policy->write_quorum(), policy->failure_domain(), policy->storage_class(),
+      std::vector(policy->servers().begin(), policy->servers().end()), policy->cold().SerializeAsString());
   if (const auto known = index_.find(rules); known != index_.end()) {
     ++counted_[known->second].directories;
   } else if (counted_.size() < kMaxRules) {

@@ -43,7 +43,8 @@ class PolicyCensus {
 
   InodeId top_;
   std::string next_key_;  // empty: a new pass
-  std::map<std::tuple<uint32_t, uint32_t, std::string, std::string, std::vector<uint32_t>>, size_t>
+  std::map<std::tuple<uint32_t, uint32_t, std::string, std::string, std::vector<uint32_t>, std::string>,
+           size_t>
       index_;  // into counted_
   std::vector<PolicyUse> counted_;
   std::vector<PolicyUse> uses_;

@@ -1,10 +1,14 @@
 #include "master/health/policy_preview.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <map>
 #include <utility>
 
+#include "common/clock.h"
 #include "master/repair/chunk_policy.h"
+#include "master/servers/cold_placement.h"
 #include "master/servers/commander.h"
 #include "master/servers/policy_fit.h"
 #include "master/servers/usable_space.h"
@@ -46,9 +50,11 @@ class PolicyChangeCount {
     uint64_t copy_bytes = 0;
   };
 
-  void Add(const proto::ChunkRecord& record) {
+  void Add(proto::ChunkRecord record) {
+    const ColdGoal goal = ColdGoalOf(reader_, record);
+    record.set_aged(goal.due_seconds <= SystemClock::Get()->WallNanos() / kNanosPerSecond);
     const auto policy = PolicyOfChunk(reader_, record);
-    if (!policy.ok()) return;
+    if (!policy.ok() || AddCold(record, goal)) return;
     ChunkFacts facts;
     facts.domain = FailureDomainOf(*policy);
     facts.storage_class = policy->storage_class();
@@ -70,6 +76,43 @@ class PolicyChangeCount {
     demand.copy_bytes += added * bytes;
   }
 
+  // False if the chunk has replicas and keeps them for now.
+  bool AddCold(const proto::ChunkRecord& record, const ColdGoal& goal) {
+    if (!goal.wanted && !IsCoded(record)) return false;
+    proto::ColdPreview& cold = *response_->mutable_cold();
+    if (!goal.kept.empty()) cold.set_kept_chunks(cold.kept_chunks() + 1);
+    if (goal.code.data == 0 && !IsCoded(record)) return false;
+    const uint64_t bytes = AllocatedBytes(record);
+    const uint64_t before = IsCoded(record) ? BytesOfStripe(record.stripe()) : bytes * record.members_size();
+    proto::Stripe planned;
+    planned.set_data_fragments(goal.code.data);
+    planned.set_parity_fragments(goal.code.parity);
+    planned.set_length(record.length());
+    planned.set_payload_bytes(bytes);
+    const uint64_t after = goal.code.data == 0 ? bytes * goal.policy.replicas() : BytesOfStripe(planned);
+    const auto saved = static_cast<int64_t>(before - after);
+    if (!record.aged()) {
+      cold.set_chunks_later(cold.chunks_later() + 1);
+      cold.set_saved_bytes_later(cold.saved_bytes_later() + saved);
+      return false;
+    }
+    response_->set_chunks(response_->chunks() + 1);
+    if (goal.code == CodeOf(record.stripe())) return true;
+    response_->set_chunks_to_change(response_->chunks_to_change() + 1);
+    response_->set_bytes_to_copy(response_->bytes_to_copy() + after);
+    response_->set_bytes_to_free(response_->bytes_to_free() + before);
+    if (goal.code.data != 0) {
+      cold.set_chunks_now(cold.chunks_now() + 1);
+      cold.set_saved_bytes_now(cold.saved_bytes_now() + saved);
+      return true;
+    }
+    Demand& demand = demands_[goal.policy.SerializeAsString()];
+    demand.policy = goal.policy;
+    demand.data_bytes += bytes;
+    demand.copy_bytes += after - std::min(before, after);
+    return true;
+  }
+
   void CheckSpace() {
     for (const auto& [key, demand] : demands_) {
       if (demand.copy_bytes == 0) continue;
@@ -88,6 +131,31 @@ class PolicyChangeCount {
   proto::PreviewPolicyResponse* const response_;
   std::map<std::string, Demand> demands_;  // by policy
 };
+
+void PreviewColdPolicy(const proto::PolicyStatus& use, const ServerRegistry& servers,
+                       proto::PreviewPolicyResponse* response) {
+  const proto::Policy& policy = use.policy();
+  if (!policy.has_cold()) return;
+  const auto warn = [&](const std::string& text) {
+    response->mutable_cold()->add_warnings(use.path() + ": " + text);
+  };
+  if (!policy.cold().has_after_seconds()) warn("nothing becomes cold without cold_after");
+  if (policy.cold().after_seconds() == 0) return;
+  for (const Status& check : {CheckCode(policy), CheckColdFits(policy, servers)}) {
+    if (!check.ok()) return response->add_problems(use.path() + ": " + check.message());
+  }
+  const ColdCode code = CodeOf(policy);
+  if (code.data == 0 && policy.cold().storage_class().empty())
+    warn("cold_after does nothing without cold_code, cold_compress or cold_class");
+  if (code.data == 0) return;
+  if (code.parity + 1 < policy.replicas())
+    warn(fmt::format("at {}, data survives fewer losses than with {} replicas", code.Text(),
+                     policy.replicas()));
+  if (const Status spare = CheckColdFits(policy, servers, 1); !spare.ok()) warn(spare.message());
+  response->mutable_cold()->add_survives(
+      fmt::format("{}: at {}, data survives the loss of any {} {}s at once; with its replicas, of {}",
+                  use.path(), code.Text(), code.parity, policy.failure_domain(), policy.replicas() - 1));
+}
 
 }  // namespace
 
@@ -123,6 +191,7 @@ Status PreviewPolicy(std::unique_ptr<MetaReader> snapshot, const ServerRegistry&
     if (!status.satisfiable() || !status.writable()) {
       response->add_problems(status.path() + ": " + status.problem());
     }
+    PreviewColdPolicy(status, servers, response);
     *response->add_policies() = std::move(status);
   }
   if (request.count_chunks()) PolicyChangeCount(trial, servers, response).Run(top);

@@ -29,9 +29,13 @@
 #include "master/chunks/delete_procedure.h"
 #include "master/chunks/forgotten_writes.h"
 #include "master/chunks/fork_adoption.h"
+#include "master/chunks/form_adoption.h"
 #include "master/chunks/next_members.h"
 #include "master/chunks/reconfigurations.h"
 #include "master/chunks/recover_op.h"
+#include "master/cold/cold_keeper.h"
+#include "master/cold/cooler.h"
+#include "master/cold/warmer.h"
 #include "master/control/server_access.h"
 #include "master/control/server_announcer.h"
 #include "master/control/server_keeper.h"
@@ -66,6 +70,7 @@
 #include "master/repair/replica_audit.h"
 #include "master/repair/replica_check.h"
 #include "master/repair/replica_patrol.h"
+#include "master/repair/stripes.h"
 #include "master/requests/chunk_forks.h"
 #include "master/requests/delete_ahead.h"
 #include "master/requests/lease_claims.h"
@@ -199,6 +204,14 @@ struct Components {
   ContentComparer comparer;
   LossFinder losses;
   ForkAdoption adoption;
+  FormAdoption form_adoption;
+  const Stripes stripes;
+
+  // cold/
+  FormSwitch form_switch;
+  Cooler cooler;
+  Warmer warmer;
+  ColdKeeper cold_keeper;
 
   // rebalance/
   Rebalancer rebalancer;

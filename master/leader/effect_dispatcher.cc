@@ -8,6 +8,7 @@
 #include "master/chunks/chunk_history.h"
 #include "master/chunks/reconfigurations.h"
 #include "master/chunks/recover_op.h"
+#include "master/cold/cold_keeper.h"
 #include "master/gc/erasure.h"
 #include "master/gc/reclaim_op.h"
 #include "master/gc/released_chunks.h"
@@ -143,7 +144,7 @@ void EffectDispatcher::UpdatePolicies(const Effects& effects, const proto::LogCo
     if (command.has_change_volume()) break;  // has an event of its own
     deps_.events.Add(Severity::kInfo, "policy.changed",
                      "the policy of " + PathOf(deps_.meta, changed) + ": " +
-                         PolicyChangeText(before, command.set_policy().policy()),
+                         PolicyChangeText(before, OwnPolicy(deps_.meta, changed).value_or(proto::Policy())),
                      {.inode = changed, .by = actor()});
   }
   // A file may have come under another policy. One with several names follows the next when it loses one.
@@ -158,6 +159,7 @@ void EffectDispatcher::UpdatePolicies(const Effects& effects, const proto::LogCo
   if (!effects.policies_changed.empty()) {
     deps_.repair.StartScan();
     deps_.health.AwaitScan();
+    deps_.cold.OnPoliciesChanged();
   }
 }
 

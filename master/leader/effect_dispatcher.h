@@ -8,6 +8,7 @@
 
 namespace cairn::master {
 
+class ColdKeeper;
 class ChunkHistory;
 class CommitPipeline;
 class CreditTable;
@@ -54,6 +55,7 @@ class EffectDispatcher {
     RepairManager& repair;
     HealthWatch& health;
     CreditTable& credits;
+    ColdKeeper& cold;
   };
 
   explicit EffectDispatcher(const Deps& deps) : deps_(deps) {}

@@ -232,10 +232,13 @@ void Leader::RunPeriodic() {
   parts_->audit.Tick();
   parts_->patrol.Tick();
   parts_->adoption.Tick();
+  parts_->form_adoption.Tick();
   parts_->forgotten.Tick();
   parts_->erasure.Tick();
   parts_->server_keeper.Tick();  // sees a drain before the last of it is moved
   parts_->repair.Tick();
+  parts_->warmer.Tick();
+  parts_->cold_keeper.Tick();
   parts_->health.Tick();
   parts_->usage_keeper.Tick();
   parts_->trash_keeper.Tick();

@@ -4,12 +4,13 @@
 
 #include "master/state/chunk_families.h"
 #include "master/state/chunk_files.h"
+#include "master/state/cold.h"
 
 namespace cairn::master {
 
 MoveGroup GroupLedBy(const MetaReader& reader, ChunkId chunk, const proto::ChunkRecord& record,
                      const proto::Policy& policy) {
-  MoveGroup group{.chunks = {chunk}, .bytes = record.length()};
+  MoveGroup group{.chunks = {chunk}, .bytes = BytesPerMember(record)};
   for (const ChunkId relative : ChunksOfFamily(reader, record.lineage().family())) {
     const auto other = relative == chunk ? std::nullopt : LoadChunk(reader, relative);
     if (!other || !std::is_permutation(other->members().begin(), other->members().end(),

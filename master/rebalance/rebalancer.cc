@@ -12,6 +12,7 @@
 #include "master/runtime/round_clock.h"
 #include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/cold.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
 
@@ -71,7 +72,7 @@ BalanceChunk ChunkOf(ChunkId chunk, uint64_t bytes, const proto::ChunkRecord& re
   for (uint32_t member : record.members()) out.members.push_back(ServerId(member));
   auto domain = ParseFailureDomain(policy.failure_domain());
   if (domain.ok()) out.domain = *domain;
-  out.scatter_width = policy.scatter_width();
+  out.scatter_width = IsCoded(record) ? 0 : policy.scatter_width();
   if (!policy.storage_class().empty() || !policy.servers().empty()) {
     out.may_take.emplace();
     out.in_class.emplace();
@@ -145,9 +146,10 @@ proto::RebalancePlan PlanRebalance(const MetaReader& reader, const ServerRegistr
       model.Exhausted(*source);
       continue;
     }
-    for (ChunkId chunk : page) {
+    for (const ChunkId stored : page) {
+      const ChunkId chunk = WholeChunkOf(stored);
       if (model.Source() != source) break;  // goes on there when it is the fullest again
-      cursor = chunk;
+      cursor = stored;
       auto record = ChunkRecordOf(reader, chunk);
       MoveGroup group;
       const auto policy = PolicyIfMovable(reader, scope, record, *source, &model, chunk, &group);
@@ -425,25 +427,26 @@ bool Rebalancer::StartOne() {
       model_->Exhausted(*source);
       continue;
     }
-    for (ChunkId chunk : page) {
+    for (const ChunkId stored : page) {
+      const ChunkId chunk = WholeChunkOf(stored);
       if (++looks > kLooksPerTick) return false;  // goes on with the next tick
       auto record = ChunkRecordOf(deps_.meta, chunk);
       MoveGroup group;
       const auto policy = PolicyIfMovable(deps_.meta, scope, record, *source, &*model_, chunk, &group);
       if (!policy) {
-        cursor = chunk;
+        cursor = stored;
         continue;
       }
       const BalanceChunk one = ChunkOf(chunk, group.bytes, *record, *policy, deps_.servers);
       const auto target = model_->Target(*source, one);
       if (!target) {
-        cursor = chunk;
+        cursor = stored;
         continue;
       }
       const auto started = StartMove({group.chunks.front(), *source, *target}, one.bytes);
       if (started == RepairManager::MoveStart::kNoPlace)
         return false;  // the same chunk again when a place is free
-      cursor = chunk;
+      cursor = stored;
       if (started == RepairManager::MoveStart::kNotNow) {
         model_->Stays(*source, MoveObstacle::kBusy);
         continue;

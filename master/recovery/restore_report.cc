@@ -14,7 +14,8 @@ namespace {
 // In family kMeta.
 constexpr std::string_view kRestoreReportKey =
     "restore/report";  // floor:8 certain:8 uncertain:8 new_chunks:8
-constexpr std::string_view kChangedFilePrefix = "restore/file/";  // inode:8 -> FileChange
+constexpr std::string_view kChangedFilePrefix =
+    "restore/file/";  // inode:8 -> FileChange, and after kGone the one that it hides
 constexpr size_t kChangedFilesPage = 1000;
 
 bool HasPlaceForUnseenChunk(const MetaReader& reader, InodeId inode, const proto::InodeRecord& file) {
@@ -132,13 +133,18 @@ void RestoreReport::Store() {
 
 void RestoreReport::Note(InodeId inode, FileChange change) {
   const std::string key = keys::Key(kChangedFilePrefix, inode);
+  std::string hidden;
   if (const auto stored = writer_.reader().Get(Family::kMeta, key)) {
     const auto before = static_cast<FileChange>(stored->front());
+    if (before == FileChange::kGone && change != before &&
+        (stored->size() == 1 || static_cast<FileChange>(stored->back()) < change))
+      writer_.Put(Family::kMeta, key, keys::Key(stored->front(), static_cast<char>(change)));
     if (before >= change) return;
+    if (change == FileChange::kGone) hidden = *stored;
     --CountOf(before);
   }
   ++CountOf(change);
-  writer_.Put(Family::kMeta, key, keys::Key(static_cast<char>(change)));
+  writer_.Put(Family::kMeta, key, keys::Key(static_cast<char>(change)) + hidden);
   Store();
   listed_(inode, change);
 }
@@ -164,12 +170,19 @@ void RestoreReport::OnChunkGone(const proto::ChunkRecord& record) {
 
 void RestoreReport::OnAdopted(InodeId inode, FileChange change) {
   if (!active()) return;
-  const std::string key = keys::Key(kChangedFilePrefix, inode);
-  if (writer_.reader().Get(Family::kMeta, key) == keys::Key(static_cast<char>(FileChange::kGone))) {
-    writer_.Delete(Family::kMeta, key);
-    --certain_;
-  }
+  WithdrawGone(inode);
   Note(inode, change);
+}
+
+bool RestoreReport::WithdrawGone(InodeId inode) {
+  const std::string key = keys::Key(kChangedFilePrefix, inode);
+  const auto stored = writer_.reader().Get(Family::kMeta, key);
+  if (!stored || static_cast<FileChange>(stored->front()) != FileChange::kGone) return false;
+  writer_.Delete(Family::kMeta, key);
+  --certain_;
+  Store();
+  if (stored->size() > 1) Note(inode, static_cast<FileChange>(stored->back()));
+  return true;
 }
 
 RestoreReport::Page RestoreReport::Stored(InodeId after) const {

@@ -57,6 +57,9 @@ class RestoreReport {
   void OnChunkGone(const proto::ChunkRecord& record);
   // A fork has taken the place of a chunk, which therefore is no longer missed.
   void OnAdopted(InodeId inode, FileChange change);
+  // A chunk has turned up. False if the file was not listed as gone; otherwise it is listed as it would have
+  // been without that.
+  bool WithdrawGone(InodeId inode);
 
   Page List(InodeId after) const;
   // Forgets one page. Returns where to go on; zero: the report has ended.

@@ -5,6 +5,7 @@
 #include "master/chunks/reconfigurations.h"
 #include "master/chunks/reconfigure_op.h"
 #include "master/repair/repair_manager.h"
+#include "master/repair/stripe_planner.h"
 #include "master/servers/server_registry.h"
 #include "master/state/chunk_queries.h"
 
@@ -37,6 +38,13 @@ std::optional<ChunkLoss> LossFinder::LossOf(ChunkId chunk, const proto::ChunkRec
   const auto count = [&facts](ReplicaCondition condition) {
     return static_cast<size_t>(std::ranges::count(facts.members, condition, &MemberFacts::condition));
   };
+  if (facts.data_fragments != 0) {
+    if (FragmentSources(facts).size() < facts.data_fragments)
+      return ChunkLoss{LossKind::kNoCopy, TooFewFragments(facts)};
+    if (count(ReplicaCondition::kCurrent) >= facts.data_fragments || !deps_.repair.HealingFailed(chunk))
+      return std::nullopt;
+    return ChunkLoss{LossKind::kBadBlocks, "the same block is bad in too many fragments"};
+  }
   const size_t up = facts.members.size() - count(ReplicaCondition::kDown);
   if (const ReconfigureOp* procedure = deps_.reconfigurations.Running(chunk)) {
     if (procedure->source_is_corrupt()) return ChunkLoss{LossKind::kBadBlocks, procedure->WaitReason()};

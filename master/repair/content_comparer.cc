@@ -98,6 +98,8 @@ Status ContentComparer::Prepare(Job& job, uint64_t offset) const {
   auto record = ChunkRecordOf(deps_.meta, job.chunk);
   if (!record || record->state() != proto::CHUNK_SEALED)
     return {StatusCode::kBusy, "the chunk is being changed; read it again later"};
+  if (record->has_stripe())
+    return {StatusCode::kNotSupported, "the chunk is erasure-coded, and has no replicas to compare"};
   if (offset >= record->length())
     return {StatusCode::kInvalidArgument, fmt::format("the chunk ends before byte {}", offset)};
   if (running_.contains(job.chunk) || running_.size() >= kMaxContentComparisons)

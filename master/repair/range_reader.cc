@@ -9,6 +9,7 @@
 #include "master/runtime/conversions.h"
 #include "master/runtime/round_clock.h"
 #include "master/runtime/timers.h"
+#include "master/state/cold.h"
 #include "master/state/queries.h"
 #include "master/store/meta_store.h"
 
@@ -21,7 +22,7 @@ RangeReader::Range ReadRecordedRange(const MetaReader& meta, ServerId server, Ch
     return std::find(servers.begin(), servers.end(), server.value()) != servers.end();
   };
   for (const ChunkId chunk : ChunksOfServer(meta, server, after, count)) {
-    const auto record = ChunkRecordOf(meta, chunk);
+    const auto record = ChunkRecordOf(meta, WholeChunkOf(chunk));
     const bool carries = record && record->state() == proto::CHUNK_SEALED && listed(record->members()) &&
                          listed(record->carriers());
     range.push_back({chunk, carries ? std::optional(FromProto(record->sealed())) : std::nullopt});

@@ -14,6 +14,7 @@
 #include "master/repair/chunk_policy.h"
 #include "master/repair/power_loss.h"
 #include "master/repair/replica_audit.h"
+#include "master/repair/stripes.h"
 #include "master/runtime/options.h"
 #include "master/runtime/round_clock.h"
 #include "master/runtime/timers.h"
@@ -24,6 +25,7 @@
 #include "master/state/chunk_families.h"
 #include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/cold.h"
 #include "master/state/queries.h"
 #include "master/store/meta_store.h"
 
@@ -59,6 +61,7 @@ Present CountServers(const ServerRegistry& servers) {
 
 // Of a chunk without a valid copy: the corrupt ones cannot complete one another.
 bool OnlyBadCopies(const ChunkFacts& facts, bool healing_failed) {
+  if (facts.data_fragments != 0) return healing_failed;
   const auto corrupt = std::ranges::count(facts.members, ReplicaCondition::kCorrupt, &MemberFacts::condition);
   return facts.spares.empty() && (corrupt == 1 || (corrupt > 1 && healing_failed));
 }
@@ -203,13 +206,18 @@ ChunkFacts RepairManager::FactsOf(ChunkId chunk, const proto::ChunkRecord& recor
   for (const auto& [server, stamp] : deps_.evidence.Spares(chunk)) {
     if (stamp == FromProto(record.sealed()) && !IsMember(record, server) && deps_.servers.IsUp(server)) facts.spares.push_back(server);
   }
+  if (record.aged() && policy.ok() && !policy->cold().storage_class().empty()) {
+    if (const auto warm = WarmPolicyOfChunk(deps_.meta, record); warm.ok()) facts.warm_class = warm->storage_class();
+  }
+  if (IsCoded(record)) deps_.stripes.AddFacts(record, &facts);
   return facts;
 }
 
 void RepairManager::OnCopyOutside(ServerId server, const replication::ReplicaInfo& info, const proto::ChunkRecord& record) {
   if (info.corrupt || info.accepted == Stamp{} || info.accepted < FromProto(record.sealed())) return;
+  if (IsFragment(info.chunk) != IsCoded(record)) return;
   deps_.evidence.AddSpare(info.chunk, server, info.accepted);
-  Look(info.chunk);
+  Look(WholeChunkOf(info.chunk));
 }
 
 bool RepairManager::HealingFailed(ChunkId chunk) const {
@@ -243,6 +251,13 @@ RepairPlan RepairManager::PlanOf(const ChunkFacts& facts) const {
     }
   }
   RepairPlan plan = PlanRepair(facts, servers, options, facts.chunk.value(), deps_.time.now());
+  if (plan.stuck && facts.warm_class && !plan.wish) {
+    ChunkFacts warm = facts;
+    warm.storage_class = *std::exchange(warm.warm_class, std::nullopt);
+    const RepairPlan instead = PlanOf(warm);
+    // Not a move back from the cold class, which the next plan would undo.
+    if (instead.target && !instead.wish) return instead;
+  }
   if (facts.family == 0 || (plan.action != RepairAction::kReplace && plan.action != RepairAction::kCopySpare)) return plan;
   // Beside its relatives the copy takes only the room of what differs.
   std::set<ServerId> homes;
@@ -282,16 +297,17 @@ void RepairManager::Evaluate(ChunkId chunk, bool may_start) {
               .below_policy = plan.valid_copies < facts.replicas,
               .stuck = plan.valid_copies < facts.replicas && (plan.stuck || (plan.valid_copies == 0 && HealingFailed(chunk))),
               .damaged = record->state() == proto::CHUNK_DAMAGED || undecided ||
-                         (plan.valid_copies == 0 && OnlyBadCopies(facts, HealingFailed(chunk))),
+                         (plan.valid_copies < MembersToRead(*record) && OnlyBadCopies(facts, HealingFailed(chunk))),
               .misplaced = plan.wish,
-              .violated = plan.wish ? ViolatedRule(facts, deps_.servers) : PolicyRule::kNone});
-  if (plan.valid_copies == 0) {
+              .violated = plan.wish && (!facts.warm_class || plan.stuck) ? ViolatedRule(facts, deps_.servers) : PolicyRule::kNone});
+  if (plan.valid_copies == 0 && !IsCoded(*record)) {
     // The seal may survive on a server whose comparison has not come this far.
     if (deps_.audit.AllCopiesKnown(chunk)) deps_.power_loss.RecoverFromPowerLoss(facts, *record, stats_.counters().damaged);
   }
   if (facts.recovering && Preserve(chunk, *record)) return;
   if (plan.action == RepairAction::kNothing) {
     if (!open) deps_.evidence.Forget(chunk);
+    deps_.stripes.ForgetSpares(chunk, *record);
     queue_.Remove(chunk);
     attempts_.erase(chunk);
     lower_since_.erase(chunk);
@@ -339,7 +355,7 @@ int64_t RepairManager::PauseOf(ChunkId chunk) const {
 }
 
 bool RepairManager::ResumeProcedure(ChunkId chunk, const proto::ChunkRecord& record) {
-  if (deps_.reconfigurations.AtWork(chunk) || deps_.deletes.Concerns(chunk))
+  if (IsCoded(record) || deps_.reconfigurations.AtWork(chunk) || deps_.deletes.Concerns(chunk))
     return false;
   if (record.writer_lease() != 0 || record.state() == proto::CHUNK_OPEN) {
     const auto lease = WriteLeaseOf(deps_.meta, InodeId(record.inode()));

@@ -30,6 +30,7 @@
 
 namespace cairn::master {
 
+class Stripes;
 class ChunkEvidence;
 class ChunkHistory;
 class Commander;
@@ -75,6 +76,7 @@ class RepairManager {
     Recoveries& recoveries;
     PowerLossRecovery& power_loss;
     ReplicaAudit& audit;
+    const Stripes& stripes;
   };
 
   explicit RepairManager(const Deps& deps);

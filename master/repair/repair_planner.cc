@@ -7,6 +7,7 @@
 
 #include "common/check.h"
 #include "master/placement/no_place.h"
+#include "master/repair/stripe_planner.h"
 
 namespace cairn::master {
 namespace {
@@ -422,6 +423,7 @@ class Planner {
 
 RepairPlan PlanRepair(const ChunkFacts& chunk, const std::vector<PlacementServer>& servers,
                       const RepairOptions& options, uint64_t seed, int64_t now_ns) {
+  if (chunk.data_fragments != 0) return PlanStripeRepair(chunk, servers, options, seed, now_ns);
   return Planner(chunk, servers, options, seed, now_ns).Run();
 }
 
@@ -429,7 +431,8 @@ uint32_t RepairQueue::RankOf(const RepairPlan& plan, const ChunkFacts& chunk) {
   const uint32_t below = plan.valid_copies < chunk.write_quorum ? 0 : 1;
   // What lacks nothing comes after everything that does; the first to be left to the next scan is what nothing can be done for.
   const uint32_t group = plan.stuck ? kWaits + 10'000 : plan.action == RepairAction::kWait ? kWaits : plan.wish ? 10'000 : 0;
-  return group + std::min<uint32_t>(plan.valid_copies, 1000) * 2 + below;
+  const uint32_t losses_to_go = plan.valid_copies - std::min(plan.valid_copies, std::max(1U, chunk.data_fragments) - 1);
+  return group + std::min<uint32_t>(losses_to_go, 1000) * 2 + below;
 }
 
 void RepairQueue::Add(ChunkId chunk, uint32_t rank, int64_t not_before_ns, bool first) {

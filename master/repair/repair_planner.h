@@ -59,6 +59,14 @@ struct ChunkFacts {
   uint64_t family = 0;           // as in master/state/chunk_families.h
   bool seal_is_last = false;     // as in replication::ReconfigureInput: one current copy is enough to change the configuration
   std::vector<ServerId> spares;  // servers that are up and hold the seal without being members
+  std::optional<std::string> warm_class = std::nullopt;  // takes a missing copy if the cold class, storage_class, cannot
+  // Of an erasure-coded chunk. Then `replicas` is k + m, and `write_quorum` fragments survive as many losses as W replicas.
+  uint32_t data_fragments = 0;
+  struct Fragment {
+    ServerId holder;
+    ServerId spare;
+  };
+  std::vector<Fragment> fragments = {};  // by position
 };
 
 enum class RepairAction : uint8_t {
@@ -84,6 +92,8 @@ struct RepairPlan {
   bool stuck = false;         // kWait: nothing can be done before somebody comes back, or room is made or added
   uint32_t valid_copies = 0;  // on servers that are up
   uint64_t bytes_per_second = 0;  // of this copy; 0: no limit of its own
+  bool coded = false;
+  uint32_t position = 0;          // of the fragment that `target` gets, in place of its holder
 };
 
 struct RepairOptions {

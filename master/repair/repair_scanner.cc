@@ -3,6 +3,7 @@
 #include <vector>
 
 #include "master/state/chunk_queries.h"
+#include "master/state/cold.h"
 
 namespace cairn::master {
 namespace {
@@ -49,7 +50,7 @@ void RepairScanner::RunScan(std::deque<Scanning>* scans) {
   const std::vector<ChunkId> page = scan.server ? ChunksOfServer(meta_, scan.server, scan.cursor, kStep)
                                                 : AllChunks(meta_, scan.cursor, kStep);
   if (!page.empty()) scans->front().cursor = page.back();
-  for (ChunkId chunk : page) evaluate_(chunk);
+  for (ChunkId chunk : page) evaluate_(WholeChunkOf(chunk));
   scan.again = scans->front().again;
   scans->pop_front();
   if (page.size() == kStep) {

@@ -13,11 +13,13 @@
 #include "master/log/id_allocator.h"
 #include "master/repair/repair_manager.h"
 #include "master/repair/replica_audit.h"
+#include "master/repair/stripes.h"
 #include "master/runtime/operation.h"
 #include "master/runtime/options.h"
 #include "master/runtime/round_clock.h"
 #include "master/runtime/scheduler.h"
 #include "master/runtime/timers.h"
+#include "master/servers/cold_placement.h"
 #include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
 #include "master/state/chunk_queries.h"
@@ -174,6 +176,8 @@ RepairManager::MoveStart RepairManager::Move(ChunkId chunk, ServerId from, Serve
     if (ServerId(member) != from) plan.members.push_back(ServerId(member));
   }
   plan.members.push_back(to);
+  plan.coded = IsCoded(*record);
+  plan.position = PositionOf(StoredIdAt(chunk, *record, from));
   plan.valid_copies = static_cast<uint32_t>(plan.sources.size());
   if (!limits_.HasRoom() || !limits_.HasRoom(to, PlacesFor(plan, record->length()).weight))
     return MoveStart::kNoPlace;
@@ -199,7 +203,7 @@ void RepairManager::SyncMember(ChunkId chunk, const proto::ChunkRecord& record, 
   const uint64_t limit = awaited ? 0 : deps_.options.repair_bytes_per_second;
   sync->set_rate_bytes_per_s(limit == 0 || plan.bytes_per_second == 0 ? std::max(limit, plan.bytes_per_second)
                                                                       : std::min(limit, plan.bytes_per_second));
-  const bool endangered = plan.valid_copies <= 1 && !plan.wish;
+  const bool endangered = plan.valid_copies <= MembersToRead(record) && !plan.wish;
   const bool own_rate = plan.bytes_per_second != 0;  // of the rebalancer, which looks after clients itself
   sync->set_urgency(awaited || own_rate ? proto::COPY_NOW : endangered ? proto::COPY_ENDANGERED : proto::COPY_BACKGROUND);
   const ServerId first = places.servers.back();
@@ -212,6 +216,12 @@ void RepairManager::SyncMember(ChunkId chunk, const proto::ChunkRecord& record, 
                         ToString(first) + ": " + plan.reason);
   peers_.OnCopyStarted(plan.target, record.length());
   const int64_t deadline_ns = deps_.time.now() + peers_.CopyTimeoutNanos(plan.target, sync->rate_bytes_per_s());
+  if (IsCoded(record)) {
+    proto::ChunkCommand fetch = ColdOrder(proto::ColdCommand::FETCH, record, deps_.stripes.Locate(chunk), Epoch(sync->epoch()), sync->urgency());
+    fetch.mutable_cold()->set_position(plan.position);
+    fetch.mutable_cold()->set_rate_bytes_per_s(sync->rate_bytes_per_s());
+    command = std::move(fetch);
+  }
   const uint64_t call = deps_.commander.Send(
       plan.target, std::move(command), deadline_ns,
       [this, chunk, plan, sealed = FromProto(record.sealed())](const CommandOutcome& outcome) {
@@ -236,6 +246,8 @@ void RepairManager::OnCopied(ChunkId chunk, Stamp stamp, const RepairPlan& plan,
       for (ServerId source : plan.sources) deps_.audit.Query(chunk, source);
     }
     const auto now = ChunkRecordOf(deps_.meta, chunk);
+    if (plan.coded) deps_.audit.LookForSurplus(FragmentId(chunk, plan.position), plan.target);
+    if (now) deps_.stripes.ForgetSpares(chunk, *now);
     const bool changed = now && (now->state() == proto::CHUNK_OPEN || FromProto(now->sealed()) != stamp);
     Finish(chunk, places, false, changed && plan.action != RepairAction::kCopySpare);
     if (const auto tried = attempts_.find(chunk); tried != attempts_.end()) {
@@ -245,6 +257,12 @@ void RepairManager::OnCopied(ChunkId chunk, Stamp stamp, const RepairPlan& plan,
     return;
   }
   refusing_.Forget(plan.target);
+  if (plan.coded) {
+    return deps_.stripes.Record(chunk, stamp, plan, [this, chunk, places, moved = plan.wish](bool recorded) {
+      if (recorded) moved ? stats_.CountMovedChunk() : stats_.CountRepairedChunk();
+      Finish(chunk, places, recorded);
+    });
+  }
   if (plan.action == RepairAction::kReplace) return Replace(chunk, plan, places);
   if (plan.action == RepairAction::kCopySpare) {
     deps_.evidence.AddSpare(chunk, plan.target, stamp);

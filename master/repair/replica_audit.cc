@@ -7,6 +7,7 @@
 #include "master/chunks/chunk_history.h"
 #include "master/chunks/delete_procedure.h"
 #include "master/chunks/forgotten_writes.h"
+#include "master/chunks/form_adoption.h"
 #include "master/chunks/reconfigurations.h"
 #include "master/gc/erasure.h"
 #include "master/log/commit_pipeline.h"
@@ -24,6 +25,7 @@
 #include "master/state/adoption.h"
 #include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/cold.h"
 #include "master/state/keys.h"
 #include "master/state/queries.h"
 #include "master/store/meta_store.h"
@@ -45,8 +47,10 @@ bool IsCarrier(const proto::ChunkRecord& record, ServerId server) {
          record.carriers().end();
 }
 
+bool IsDraft(const replication::ReplicaInfo& info) { return IsFragment(info.chunk) && !IsVerified(info.accepted); }
+
 // A tombstone shows that its file was deleted, and a promise alone holds nothing.
-bool MayBeWanted(const replication::ReplicaInfo& info) { return !info.tombstone && info.length != 0; }
+bool MayBeWanted(const replication::ReplicaInfo& info) { return !info.tombstone && info.length != 0 && !IsDraft(info); }
 
 }  // namespace
 
@@ -58,11 +62,11 @@ ReplicaAudit::ReplicaAudit(const Deps& deps)
 
 RangeComparison::Hooks ReplicaAudit::ComparisonHooks() {
   return {
-      .suspect = [this](ServerId server, ChunkId chunk) { return Find(chunk, server) != nullptr; },
+      .suspect = [this](ServerId server, ChunkId chunk) { return Find(WholeChunkOf(chunk), server) != nullptr; },
       .listed = [this](ServerId server, const replication::ReplicaInfo& info) { Compare(server, info, /*reported=*/true); },
       .absent =
           [this](ServerId server, ChunkId chunk) {
-            if (ShouldHave(server, chunk)) Ask(chunk, server);
+            if (ShouldHave(server, chunk)) Ask(WholeChunkOf(chunk), server);
           },
       .congested = std::bind_front(&ReplicaAudit::Congested, this),
       .usable =
@@ -140,8 +144,9 @@ void ReplicaAudit::OnReport(ServerId server, const proto::ReplicaReport& report)
 }
 
 void ReplicaAudit::Compare(ServerId server, const replication::ReplicaInfo& info, bool reported) {
-  const ChunkId chunk = info.chunk;
+  const ChunkId chunk = WholeChunkOf(info.chunk);
   auto record = ChunkRecordOf(deps_.meta, chunk);
+  deps_.forms.OnCopy(server, info, record ? &*record : nullptr);
   if (!record) {
     deps_.restore_report.OnUnknownReplica(info);
     if (chunk.value() >= deps_.ids.chunks_reserved_below()) {
@@ -149,13 +154,13 @@ void ReplicaAudit::Compare(ServerId server, const replication::ReplicaInfo& info
                 ToString(server), ToString(chunk));
       return;
     }
-    if (deps_.meta.Get(Family::kServerChunks, keys::ServerChunk(server, chunk))) {
+    if (deps_.meta.Get(Family::kServerChunks, keys::ServerChunk(server, info.chunk))) {
       // Deleting a chunk takes it from this list, too: the record was lost, and what is here may be acknowledged data.
       CAIRN_LOG(Error, "{} holds chunk {}, whose record is lost; it is kept, see cairn fsck --repair", ToString(server),
                 ToString(chunk));
       return;
     }
-    if (MayBeWanted(info)) strays_.Found(server, chunk);
+    if (MayBeWanted(info)) strays_.Found(server, info.chunk);
     // A session that is still missing may bring its unrecorded tail back, so wait for the end of the grace
     // period.
     const bool waits = deps_.options.rules.Hold(ServiceRule::kUnknownIsKept);
@@ -163,7 +168,7 @@ void ReplicaAudit::Compare(ServerId server, const replication::ReplicaInfo& info
              waits ? deps_.sessions.GraceLeft(deps_.time.now()) + deps_.options.delete_grace_ms * kNanosPerMilli : 0);
     return;
   }
-  if (!IsMember(*record, server)) {  // also of a chunk that is being deleted: only its members are told to erase it
+  if (!IsRecordedCopy(*record, server, info.chunk)) {  // also of a chunk that is being deleted: only its members are told to erase it
     deps_.repair.OnCopyOutside(server, info, *record);
     Postpone(server, info, kSurplusFirstNanos);
     return;
@@ -184,24 +189,25 @@ void ReplicaAudit::Compare(ServerId server, const replication::ReplicaInfo& info
   } else if (info.accepted == sealed) {
     Clear(chunk, server);
     if (!IsCarrier(*record, server)) AddCarrier(chunk, sealed, server);
-  } else if (info.accepted < sealed) {
+  } else if (info.accepted < sealed || IsCoded(*record)) {
     Note(chunk, server, ReplicaCondition::kStale,
          "accepted " + ToString(info.accepted) + ", sealed is " + ToString(sealed));
   }
 }
 
-bool ReplicaAudit::ShouldHave(ServerId server, ChunkId chunk) {
+bool ReplicaAudit::ShouldHave(ServerId server, ChunkId stored) {
+  const ChunkId chunk = WholeChunkOf(stored);
   auto record = ChunkRecordOf(deps_.meta, chunk);
   if (!record) return false;
   if (record->state() == proto::CHUNK_DELETING) {  // nothing there to erase any more
     deps_.erasure.Add(chunk, deps_.pipeline.log_index());
     return false;
   }
-  return record->state() == proto::CHUNK_SEALED && IsMember(*record, server);
+  return record->state() == proto::CHUNK_SEALED && IsRecordedCopy(*record, server, stored);
 }
 
-void ReplicaAudit::Missing(ServerId server, ChunkId chunk) {
-  if (ShouldHave(server, chunk)) Note(chunk, server, ReplicaCondition::kMissing, "the server does not have it");
+void ReplicaAudit::Missing(ServerId server, ChunkId stored) {
+  if (ShouldHave(server, stored)) Note(WholeChunkOf(stored), server, ReplicaCondition::kMissing, "the server does not have it");
 }
 
 void ReplicaAudit::Note(ChunkId chunk, ServerId server, ReplicaCondition condition, std::string detail) {
@@ -216,7 +222,7 @@ void ReplicaAudit::Note(ChunkId chunk, ServerId server, ReplicaCondition conditi
 
 void ReplicaAudit::NoteIfGoneSinceBackup(ChunkId chunk) {
   const auto record = ChunkRecordOf(deps_.meta, chunk);
-  if (!record) return;
+  if (!record || deps_.forms.PendingSince(chunk)) return;
   const auto without = std::count_if(record->members().begin(), record->members().end(), [&](uint32_t member) {
     const ReplicaDifference* difference = Find(chunk, ServerId(member));
     return difference != nullptr && difference->condition != ReplicaCondition::kCorrupt;
@@ -263,11 +269,13 @@ void ReplicaAudit::ForgetChunk(ChunkId chunk) {
 }
 
 void ReplicaAudit::OnDamage(ServerId server, const proto::DamageReport& damage) {
-  auto record = ChunkRecordOf(deps_.meta, ChunkId(damage.chunk()));
-  if (!record || !IsMember(*record, server)) return;
+  const ChunkId stored(damage.chunk());
+  if (IsFragment(stored) && damage.holder() != 0) server = ServerId(damage.holder());  // its repair begins with a check
+  auto record = ChunkRecordOf(deps_.meta, WholeChunkOf(stored));
+  if (!record || !IsRecordedCopy(*record, server, stored)) return;
   CAIRN_LOG(Warning, "{}: chunk {} is damaged at byte {}: {}", ToString(server),
             ToString(ChunkId(damage.chunk())), damage.offset(), damage.detail());
-  Note(ChunkId(damage.chunk()), server, ReplicaCondition::kCorrupt,
+  Note(WholeChunkOf(stored), server, ReplicaCondition::kCorrupt,
        "block at byte " + std::to_string(damage.offset()) + " failed its checksum: " + damage.detail());
 }
 
@@ -279,7 +287,7 @@ void ReplicaAudit::OnWrongContent(ChunkId chunk, ServerId server, std::string de
 void ReplicaAudit::OnTrouble(ChunkId chunk, ServerId server, Epoch epoch, const Status& status) {
   auto record = ChunkRecordOf(deps_.meta, chunk);
   if (!record || !IsMember(*record, server) || status.ok()) return;
-  if (status.code() == StatusCode::kCorrupt) {
+  if (status.code() == StatusCode::kCorrupt && !IsCoded(*record)) {  // a decoder may fail through no fault of its fragment
     Note(chunk, server, ReplicaCondition::kCorrupt, "a reader found: " + status.message());
   } else if (record->state() == proto::CHUNK_OPEN) {
     // Its writer goes on without it: out of this epoch until a sync. What was said of an earlier epoch is settled.
@@ -292,10 +300,14 @@ void ReplicaAudit::OnTrouble(ChunkId chunk, ServerId server, Epoch epoch, const 
   }
 }
 
-void ReplicaAudit::LookForSurplus(ChunkId chunk, ServerId server) {
-  const auto record = ChunkRecordOf(deps_.meta, chunk);
-  if (!record || !IsMember(*record, server)) Query(chunk, server);
+void ReplicaAudit::LookForSurplus(ChunkId stored, ServerId server) {
+  const auto record = ChunkRecordOf(deps_.meta, WholeChunkOf(stored));
+  if (!record || !IsRecordedCopy(*record, server, stored)) QueryStored(stored, server);
 }
+
+void ReplicaAudit::Discard(ChunkId stored, ServerId server) { Postpone(server, {.chunk = stored}, kSurplusFirstNanos, /*discarded=*/true); }
+
+
 
 void ReplicaAudit::LookForBytes(ChunkId chunk, ServerId server) {
   if (!deps_.servers.IsUp(server)) return;  // it reports what it has when it is back
@@ -322,7 +334,9 @@ bool ReplicaAudit::Unknown(ChunkId chunk, ServerId server) const {
   return it != unknown_.end() && it->second.contains(chunk);
 }
 
-void ReplicaAudit::Query(ChunkId chunk, ServerId server) {
+void ReplicaAudit::Query(ChunkId chunk, ServerId server) { QueryStored(StoredIdAt(deps_.meta, chunk, server), server); }
+
+void ReplicaAudit::QueryStored(ChunkId chunk, ServerId server) {
   if (!deps_.servers.IsUp(server)) return;
   proto::ChunkCommand command;
   command.set_chunk(chunk.value());
@@ -331,31 +345,36 @@ void ReplicaAudit::Query(ChunkId chunk, ServerId server) {
                        [this, chunk, server](const CommandOutcome& outcome) { OnAnswer(chunk, server, outcome); });
 }
 
-void ReplicaAudit::OnAnswer(ChunkId chunk, ServerId server, const CommandOutcome& outcome) {
-  const bool unknown = Unknown(chunk, server);
+void ReplicaAudit::OnAnswer(ChunkId stored, ServerId server, const CommandOutcome& outcome) {
+  const ChunkId chunk = WholeChunkOf(stored);
+  bool unknown = Unknown(chunk, server);
+  if (unknown && stored != StoredIdAt(deps_.meta, chunk, server)) {  // this answers for another form
+    Query(chunk, server);
+    unknown = false;
+  }
   const StatusCode code = outcome.status.code();
   const bool has = outcome.answered && outcome.status.ok() && outcome.has_info;
   const bool has_not = outcome.answered && code == StatusCode::kUnknownChunk;
   const bool disk_failed = outcome.answered && code == StatusCode::kIoError && unknown;  // nor did it report the chunk
   if (has || has_not || disk_failed) {
     if (unknown) unknown_[server].erase(chunk);
-    if (!has) return Missing(server, chunk);
+    if (!has) return Missing(server, stored);
     replication::ReplicaInfo info = outcome.info;
-    info.chunk = chunk;
+    info.chunk = stored;
     return Compare(server, info);
   }
   if (!unknown) return;
   // Too busy, or its answer was lost: nothing is known yet, and no report will say it.
   deps_.timers.At(deps_.time.now() + kAskAgainNanos, [this, chunk, server] {
     if (!Unknown(chunk, server)) return;
-    if (ShouldHave(server, chunk)) return Query(chunk, server);
+    if (ShouldHave(server, StoredIdAt(deps_.meta, chunk, server))) return Query(chunk, server);
     unknown_[server].erase(chunk);
   });
 }
 
-void ReplicaAudit::Postpone(ServerId server, const replication::ReplicaInfo& info, int64_t delay_ns) {
+void ReplicaAudit::Postpone(ServerId server, const replication::ReplicaInfo& info, int64_t delay_ns, bool discarded) {
   if (!postponed_.emplace(server, info.chunk).second) return;
-  later_.push_back({server, info, deps_.time.now() + delay_ns});
+  later_.push_back({server, info, deps_.time.now() + delay_ns, discarded});
   if (later_.size() <= kMaxLater) return;
   const Later& oldest = later_.front();
   const auto first = left_out_.try_emplace(oldest.server, oldest.info.chunk).first;
@@ -388,8 +407,8 @@ void ReplicaAudit::ListLeftOut() {
                            left->second = ChunkId(outcome.listed.back().chunk.value() + 1);
                          }
                          for (const replication::ReplicaInfo& info : outcome.listed) {
-                           const auto record = ChunkRecordOf(deps_.meta, info.chunk);
-                           if (!record || !IsMember(*record, server)) Compare(server, info, /*reported=*/true);
+                           const auto record = ChunkRecordOf(deps_.meta, WholeChunkOf(info.chunk));
+          if (!record || !IsRecordedCopy(*record, server, info.chunk)) Compare(server, info, /*reported=*/true);
                          }
                        });
 }
@@ -397,7 +416,9 @@ void ReplicaAudit::ListLeftOut() {
 void ReplicaAudit::Erase(const Later& copy, Epoch epoch, bool quarantine, const std::string& why) {
   const ChunkId chunk = copy.info.chunk;
   CAIRN_LOG(Info, "{} erases chunk {}: {}", ToString(copy.server), ToString(chunk), why);
-  deps_.history.Add(chunk, deps_.time.wall(), ToString(copy.server) + " erases its copy: " + why);
+  const std::string what = IsFragment(chunk) ? " of fragment " + std::to_string(PositionOf(chunk)) : "";
+  deps_.history.Add(WholeChunkOf(chunk), deps_.time.wall(), ToString(copy.server) + " erases its copy" + what + ": " + why);
+  deps_.forms.OnErasing(copy.server, chunk);
   proto::ChunkCommand command;
   command.set_chunk(chunk.value());
   command.mutable_erase()->set_epoch(epoch.value());
@@ -409,14 +430,14 @@ void ReplicaAudit::Erase(const Later& copy, Epoch epoch, bool quarantine, const 
                            return;  // its disk failed: until it reports again
                          CAIRN_LOG(Warning, "{} did not erase chunk {}: {}", ToString(copy.server), ToString(copy.info.chunk),
                                    outcome.status.ToString());
-                         Postpone(copy.server, copy.info, kSurplusRetryNanos);
+                         Postpone(copy.server, copy.info, kSurplusRetryNanos, copy.discarded);
                        });
 }
 
 void ReplicaAudit::EraseStray(const Later& copy) {
   const bool none_held = strays_.Held(copy.server).empty();
   if (!MayBeWanted(copy.info) || strays_.MayErase(copy.server, copy.info.chunk, copy.info.length, deps_.time.now())) {
-    Erase(copy, deps_.ids.NextEpoch(), !copy.info.tombstone, "it belongs to no file");
+    Erase(copy, deps_.ids.NextEpoch(), !copy.info.tombstone && !copy.discarded && !IsDraft(copy.info), "it belongs to no file");
   } else if (none_held) {
     deps_.events.Add(
         Severity::kWarning, "quarantine.held",
@@ -433,10 +454,15 @@ std::unordered_set<ChunkId> ReplicaAudit::ToBeErased(ServerId server) const {
   return chunks;
 }
 
+bool ReplicaAudit::InWork(ChunkId chunk) const {
+  return deps_.reconfigurations.AtWork(chunk) || deps_.repair.Busy(chunk) || deps_.converting(chunk) || deps_.forms.PendingSince(chunk);
+}
+
 bool ReplicaAudit::IsSurplusErasable(ChunkId chunk, bool newer) const {
   auto record = ChunkRecordOf(deps_.meta, chunk);
   if (!record || record->state() != proto::CHUNK_SEALED) return false;
-  if (deps_.reconfigurations.AtWork(chunk) || deps_.repair.Busy(chunk)) return false;
+  if (InWork(chunk)) return false;
+  if (IsCoded(*record) && !deps_.options.rules.Hold(ServiceRule::kNewFormIsWhole)) return true;
   if (newer && deps_.forgotten.MayGoBehind(chunk)) return false;
   // Only when the copies that stay are all there now, on servers that are up.
   uint32_t current = 0;
@@ -447,6 +473,7 @@ bool ReplicaAudit::IsSurplusErasable(ChunkId chunk, bool newer) const {
     if (comparison_.Running(id)) continue;
     if (IsCarrier(*record, id) && deps_.servers.IsUp(id) && Find(chunk, id) == nullptr && !Unknown(chunk, id)) ++current;
   }
+  if (IsCoded(*record)) return current >= record->replicas();
   // A chunk that had no more members than a lower N asks for needed no new configuration, and has the old N on record.
   const auto policy = PolicyOfChunk(deps_.meta, *record);
   const uint32_t replicas = policy.ok() ? std::min(record->replicas(), policy->replicas()) : record->replicas();
@@ -470,38 +497,43 @@ void ReplicaAudit::Tick() {
       continue;
     }
     postponed_.erase({later.server, chunk});
-    if (!up) continue;
-    auto record = ChunkRecordOf(deps_.meta, chunk);
-    if (record) strays_.Forget(later.server, chunk);
-    if (!record) {
-      // A delete that is not on disk yet could come back, and so could the record with what clients still have of the log.
-      const bool may_return = deps_.pipeline.durable_index() < deps_.pipeline.committed_index() || deps_.log.tail_may_be_missing();
-      if (may_return && deps_.options.rules.Hold(ServiceRule::kUnknownIsKept)) {
-        Postpone(later.server, later.info, 0);
-        continue;
-      }
-      if (SlotMayAdopt(deps_.meta, chunk, later.info.lineage.inode, later.info.lineage.index)) {
-        Postpone(later.server, later.info, kSurplusFirstNanos);
-        continue;
-      }
-      EraseStray(later);
-    } else if (IsMember(*record, later.server)) {
-      if (record->state() == proto::CHUNK_DELETING) deps_.erasure.Add(chunk, deps_.pipeline.log_index());
-    } else {
-      const Stamp sealed = FromProto(record->sealed());
-      const bool newer = later.info.accepted > sealed;
-      if (IsSurplusErasable(chunk, newer)) {
-        // Its space is wanted (a full disk is being emptied). What is newer than the record should not be; it is not thrown away.
-        // A fresh epoch: a copy that was made, or an attempt that was given up, had it promise more than the record's. Whoever makes it a
-        // member again does so in a higher one.
-        // One with a higher number in an older epoch has come too late after a restore, when others had gone on from less.
-        Erase(later, deps_.ids.NextEpoch(), newer || later.info.accepted.seq > sealed.seq,
-              newer ? "it is newer than the record, which others confirm" : "surplus: the chunk has all its copies elsewhere");
-      } else {
-        Postpone(later.server, later.info, kSurplusRetryNanos);
-      }
-    }
+    if (up) SettleCopy(later);
   }
+}
+
+void ReplicaAudit::SettleCopy(const Later& copy) {
+  const ChunkId chunk = WholeChunkOf(copy.info.chunk);
+  const auto record = ChunkRecordOf(deps_.meta, chunk);
+  if (record) {
+    strays_.Forget(copy.server, copy.info.chunk);
+    if (!IsRecordedCopy(*record, copy.server, copy.info.chunk)) return SettleSurplus(copy, *record);
+    if (record->state() == proto::CHUNK_DELETING) deps_.erasure.Add(chunk, deps_.pipeline.log_index());
+    return;
+  }
+  // A delete that is not on disk yet could come back, and so could the record with what clients still have of the log.
+  const bool may_return = deps_.pipeline.durable_index() < deps_.pipeline.committed_index() || deps_.log.tail_may_be_missing();
+  if (may_return && deps_.options.rules.Hold(ServiceRule::kUnknownIsKept)) return Postpone(copy.server, copy.info, 0, copy.discarded);
+  if (SlotMayAdopt(deps_.meta, chunk, copy.info.lineage.inode, copy.info.lineage.index))
+    return Postpone(copy.server, copy.info, kSurplusFirstNanos);
+  EraseStray(copy);
+}
+
+void ReplicaAudit::SettleSurplus(const Later& copy, const proto::ChunkRecord& record) {
+  const Stamp sealed = FromProto(record.sealed());
+  const bool more_writes = copy.info.accepted.seq > sealed.seq;
+  const bool converted = IsFragment(copy.info.chunk) || IsCoded(record);
+  const bool newer = copy.info.accepted > sealed && (more_writes || !converted);
+  deps_.forms.OnCopy(copy.server, copy.info, &record);  // the record may have changed its form
+  if (!IsSurplusErasable(WholeChunkOf(copy.info.chunk), newer)) {
+    if (converted) deps_.repair.OnCopyOutside(copy.server, copy.info, record);
+    return Postpone(copy.server, copy.info, kSurplusRetryNanos, copy.discarded);
+  }
+  // Its space is wanted (a full disk is being emptied). What is newer than the record should not be; it is not thrown away.
+  // A fresh epoch: a copy that was made, or an attempt that was given up, had it promise more than the record's. Whoever makes it a
+  // member again does so in a higher one.
+  // One with a higher number in an older epoch has come too late after a restore, when others had gone on from less.
+  Erase(copy, deps_.ids.NextEpoch(), newer || more_writes,
+        newer ? "it is newer than the record, which others confirm" : "surplus: the chunk has all its copies elsewhere");
 }
 
 bool ReplicaAudit::FindMissing() {
@@ -514,11 +546,15 @@ bool ReplicaAudit::FindMissing() {
   const std::vector<ChunkId> page = ChunksOfServer(deps_.meta, server, report.cursor, kAuditPage);
   for (ChunkId chunk : page) {
     report.cursor = chunk;
-    if (chunk.value() >= report.chunks_below) break;
+    if (!IsFragment(chunk) && chunk.value() >= report.chunks_below) {
+      report.cursor = FragmentId({}, 0);
+      if (ChunksOfServer(deps_.meta, server, report.cursor, 1).empty()) break;
+      return true;
+    }
     // A report is as old as its beginning: the server may have been given the chunk since, by a recovery or by its writer.
-    if ((report.outdated || !report.seen.contains(chunk)) && ShouldHave(server, chunk)) Ask(chunk, server);
+    if ((report.outdated || !report.seen.contains(chunk)) && ShouldHave(server, chunk)) Ask(WholeChunkOf(chunk), server);
   }
-  if (page.size() < kAuditPage || report.cursor.value() >= report.chunks_below) {
+  if (page.size() < kAuditPage || report.cursor == FragmentId({}, 0)) {
     report.seen = {};
     report.chunks_below = 0;  // done
     report.outdated = false;

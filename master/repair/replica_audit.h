@@ -12,6 +12,7 @@
 //   accepted below the seal, corrupt, missing   -> repaired
 //   accepted == seal, not listed as carrier     -> recorded as carrier
 //
+// A fragment is judged like a replica. A copy in the form that the record does not have is that of no member.
 // Older chunkservers report every replica. Of the others, only what RangeComparison lists is looked at.
 //
 // Thread-safety: none; owned by the core thread.
@@ -37,6 +38,7 @@
 
 namespace cairn::master {
 
+class FormAdoption;
 class ChunkHistory;
 class Commander;
 class CommitPipeline;
@@ -83,6 +85,8 @@ class ReplicaAudit {
     Deletes& deletes;
     Erasure& erasure;
     RepairManager& repair;
+    FormAdoption& forms;
+    std::function<bool(ChunkId)> converting;
   };
 
   explicit ReplicaAudit(const Deps& deps);
@@ -104,7 +108,7 @@ class ReplicaAudit {
   // missing.
   // reported: from a report of all replicas, not an answer of just now.
   void Compare(ServerId server, const replication::ReplicaInfo& info, bool reported = false);
-  void Missing(ServerId server, ChunkId chunk);
+  void Missing(ServerId server, ChunkId stored);
   // Asks the replica itself and compares its answer, if there is one.
   void Query(ChunkId chunk, ServerId server);
   // Tells the restore report if most members lack the chunk.
@@ -112,11 +116,16 @@ class ReplicaAudit {
   // The same for a listed replica of which no report tells anything: asked until it is answered.
   void Ask(ChunkId chunk, ServerId server);
   // It may have a copy although it is no member: asked, and the copy is erased once the others are verified.
-  void LookForSurplus(ChunkId chunk, ServerId server);
+  void LookForSurplus(ChunkId stored, ServerId server);
+  // The same for what a conversion has made or replaced, without asking and without quarantine.
+  void Discard(ChunkId stored, ServerId server);
+  
   // Of a chunk that was dropped as never begun: who was not heard may have bytes, which nobody asks for. Where there is only a promise it
   // stays, since it keeps out what the writer may still send.
   void LookForBytes(ChunkId chunk, ServerId server);
   void Tick();
+  // A repair, a configuration procedure or a conversion is changing its copies.
+  bool InWork(ChunkId chunk) const;
 
   const ReplicaDifference* Find(ChunkId chunk, ServerId server) const;
   void Clear(ChunkId chunk, ServerId server);
@@ -148,20 +157,24 @@ class ReplicaAudit {
     ServerId server;
     replication::ReplicaInfo info;
     int64_t not_before_ns = 0;
+    bool discarded = false;
   };
 
   RangeComparison::Hooks ComparisonHooks();
   bool Congested(ServerId server) const;
   void Note(ChunkId chunk, ServerId server, ReplicaCondition condition, std::string detail);
   void Erase(const Later& copy, Epoch epoch, bool quarantine, const std::string& why);
-  void OnAnswer(ChunkId chunk, ServerId server, const CommandOutcome& outcome);
+  void OnAnswer(ChunkId stored, ServerId server, const CommandOutcome& outcome);
   bool Unknown(ChunkId chunk, ServerId server) const;
   void ForgetAnswers(ServerId server);
-  void Postpone(ServerId server, const replication::ReplicaInfo& info, int64_t delay_ns);
+  void Postpone(ServerId server, const replication::ReplicaInfo& info, int64_t delay_ns, bool discarded = false);
+  void QueryStored(ChunkId stored, ServerId server);
+  void SettleCopy(const Later& copy);
+  void SettleSurplus(const Later& copy, const proto::ChunkRecord& record);
   void EraseStray(const Later& copy);
   void ListLeftOut();
   // Whether the record says so. A chunk that is being deleted has one server less to be erased from.
-  bool ShouldHave(ServerId server, ChunkId chunk);
+  bool ShouldHave(ServerId server, ChunkId stored);
   // Some of what one server should have; false when nothing is left to look for.
   bool FindMissing();
   bool IsSurplusErasable(ChunkId chunk, bool newer) const;

@@ -25,6 +25,7 @@
 #include "master/servers/server_registry.h"
 #include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/cold.h"
 #include "master/state/keys.h"
 #include "master/state/queries.h"
 #include "master/store/meta_store.h"
@@ -171,7 +172,7 @@ class ReplicaCheck : public std::enable_shared_from_this<ReplicaCheck> {
   }
 
   std::optional<proto::FsckProblem> Differs(ChunkId chunk, const std::optional<ReplicaInfo>& info) const {
-    const auto record = ChunkRecordOf(deps_.meta, chunk);
+    const auto record = ChunkRecordOf(deps_.meta, WholeChunkOf(chunk));
     const std::string who = ToString(server_);
     if (!record) {
       if (!info || info->accepted == Stamp{} || inode_ || erased_.contains(chunk)) return std::nullopt;  // a promise alone is no copy
@@ -179,16 +180,15 @@ class ReplicaCheck : public std::enable_shared_from_this<ReplicaCheck> {
       // One that is listed for this server has lost its record: the check of the metadata tells.
       if (deps_.meta.Get(Family::kServerChunks, keys::ServerChunk(server_, chunk))) return std::nullopt;
       return Problem("unknown-replica", chunk, nullptr,
-                     chunk.value() >= deps_.ids.chunks_reserved_below()
+                     WholeChunkOf(chunk).value() >= deps_.ids.chunks_reserved_below()
                          ? who + " holds a chunk that this cluster never allocated; it is left alone"
                          : who + " holds a chunk that belongs to no file; it goes into quarantine and is erased");
     }
     if (!InScope(*record)) return std::nullopt;
     // Whoever works on it knows better.
-    if (record->state() != proto::CHUNK_SEALED || deps_.repair.Busy(chunk) || deps_.reconfigurations.AtWork(chunk))
+    if (record->state() != proto::CHUNK_SEALED || deps_.audit.InWork(WholeChunkOf(chunk)))
       return std::nullopt;
-    const auto& members = record->members();
-    if (std::find(members.begin(), members.end(), server_.value()) == members.end()) {
+    if (!IsRecordedCopy(*record, server_, chunk)) {
       if (!info || erased_.contains(chunk)) return std::nullopt;
       return Problem("surplus-replica", chunk, &*record, who + " holds a copy that the chunk does not need; it is erased when the others are verified");
     }
@@ -211,7 +211,7 @@ class ReplicaCheck : public std::enable_shared_from_this<ReplicaCheck> {
   proto::FsckProblem Problem(const char* kind, ChunkId chunk, const proto::ChunkRecord* record, std::string detail) const {
     proto::FsckProblem problem;
     problem.set_kind(kind);
-    problem.set_chunk(chunk.value());
+    problem.set_chunk((record == nullptr ? chunk : WholeChunkOf(chunk)).value());
     problem.set_server(server_.value());
     problem.set_detail(std::move(detail));
     if (record != nullptr) {

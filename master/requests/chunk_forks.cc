@@ -9,6 +9,7 @@
 #include "master/chunks/chunk_history.h"
 #include "master/chunks/next_members.h"
 #include "master/chunks/reconfigurations.h"
+#include "master/cold/warmer.h"
 #include "master/gc/erasure.h"
 #include "master/log/commit_pipeline.h"
 #include "master/log/id_allocator.h"
@@ -81,6 +82,9 @@ Status ChunkForks::Await(InodeId inode, uint64_t index, const Operation& request
   const std::optional<WriteLease> lease = WriteLeaseOf(deps_.pipeline.reader(), inode);
   if (!lease || lease->vanished || lease->session != request.session)
     return {StatusCode::kLeaseLost, "inode " + ToString(inode) + " changes under its write lease only"};
+  const ChunkId chunk = ChunkAtIndex(deps_.pipeline.reader(), inode, index).value_or(ChunkId{});
+  if (const auto record = ChunkRecordOf(deps_.pipeline.reader(), chunk); record && record->has_stripe())
+    return deps_.warmer.Await(chunk, request);
   auto found = forks_.find({inode, index});
   if (found == forks_.end() || found->second->command.lease() != lease->lease.value()) {
     if (found != forks_.end()) Finish(ForkPtr(found->second));

@@ -21,6 +21,7 @@
 
 namespace cairn::master {
 
+class Warmer;
 class ChunkHistory;
 class Commander;
 class CommitPipeline;
@@ -58,12 +59,14 @@ class ChunkForks {
     ReplicaAudit& audit;
     RepairManager& repair;
     MemberChooser& chooser;
+    Warmer& warmer;
   };
 
   explicit ChunkForks(const Deps& deps) : deps_(deps) {}
 
-  // Starts or joins the fork of the chunk at `index`. Ok: the request will be woken, and looks at the file
-  // again. kNoQuorum: it failed a moment ago, but may work later. kNoSpace: too few servers have room.
+  // Starts or joins the fork of the chunk at `index`, or first its warming. Ok: the request will be woken,
+  // and looks at the file again. kNoQuorum: it failed a moment ago, but may work later. kNoSpace: too few
+  // servers have room.
   Status Await(InodeId inode, uint64_t index, const Operation& request);
 
  private:

@@ -18,6 +18,8 @@
 #include "master/requests/size_changes.h"
 #include "master/runtime/round_clock.h"
 #include "master/runtime/scheduler.h"
+#include "master/servers/cold_placement.h"
+#include "master/servers/server_registry.h"
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/lease_table.h"
 #include "master/sessions/session_registry.h"
@@ -313,6 +315,9 @@ Progress MutationOp::Try() {
       return Reply(std::move(preview.reply));
     }
     return Reply(deps_.pipeline.Apply(command).reply);  // stores the outcome for a repeat
+  }
+  for (const auto& [directory, before] : preview.effects.policies_changed) {
+    if (const Status fits = CheckColdChange(before, preview.reply.policy(), deps_.servers); !fits.ok()) return Fail(fits);
   }
   if (Status failure; !quota_.Admit(&failure)) {
     if (failure.ok()) return Progress::kWaiting;

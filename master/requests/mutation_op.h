@@ -22,6 +22,7 @@
 
 namespace cairn::master {
 
+class ServerRegistry;
 class CommitPipeline;
 class DeleteAhead;
 class IdAllocator;
@@ -54,6 +55,7 @@ class MutationOp final : public RequestOp {
     SizeChanges& size_changes;
     DeleteAhead& delete_ahead;
     const QuotaDeps& quota;
+    const ServerRegistry& servers;
   };
 
   MutationOp(const Deps& deps, const RequestOp::Deps& base, const InodeWaits::Deps& waits,

@@ -55,6 +55,7 @@ struct CoreOptions {
   int64_t clock_skew_warning_ms = 2'000;
   int delete_ahead_after = 3;            // unlinks in a row before tombstones are prepared for the next ones
   SecurityOptions security;
+  uint64_t min_coded_bytes = 1 << 20;  // the simulator's chunks are smaller
   ServiceRules rules;                    // the simulator breaks one at a time
   // Of the machine: while it is the same, the end of the log cannot have been lost. Empty: not known.
   std::string boot_id;

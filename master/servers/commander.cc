@@ -28,7 +28,8 @@ replication::ReplicaInfo FromProto(const proto::ReplicaInfoProto& info) {
 uint64_t Commander::Send(ServerId server, proto::ChunkCommand command, int64_t deadline_ns, Done done) {
   const uint64_t id = next_call_++;
   calls_[id] = Call{server, 0, deadline_ns, std::move(done), command.has_sync() || command.has_begin() || command.has_fence(),
-                    command.has_sync() || command.has_fork() ? command.chunk() : 0, command.has_fork()};
+                    command.has_sync() || command.has_fork() || command.has_cold() ? command.chunk() : 0,
+                    command.has_fork() || command.cold().kind() == proto::ColdCommand::DECODE};
   deadlines_[{deadline_ns, id}] = id;
   servers_[server].waiting.push_back({id, std::move(command)});
   return id;
@@ -47,7 +48,7 @@ void Commander::Flush() {
       const proto::SyncCommand& sync = next.command.sync();
       // A range may have to be read from disk, so it travels alone.
       const bool slow = next.command.has_sync() || next.command.has_fork() || next.command.has_sync_all() || next.command.has_digest() ||
-                        next.command.has_sharing() || next.command.has_read_aside();
+                        next.command.has_sharing() || next.command.has_read_aside() || next.command.has_cold();
       if (!slow && next.command.list().digest().empty()) {
         quick.push_back(std::move(next));
         if (quick.size() == options_.max_batch) SendBatch(server, state, &quick);

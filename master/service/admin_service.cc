@@ -41,6 +41,7 @@
 #include "master/service/services.h"
 #include "master/snapshots/snapshot_service.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/cold.h"
 #include "master/state/events.h"
 #include "master/state/queries.h"
 #include "master/state/state_machine.h"
@@ -271,8 +272,8 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
           const std::vector<ChunkId> page = ChunksOfServer(*snapshot, server, after, kPage);
           response->set_chunks(response->chunks() + page.size());
           for (ChunkId chunk : page) {
-            if (auto record = ChunkRecordOf(*snapshot, chunk))
-              response->set_bytes(response->bytes() + record->length());
+            if (auto record = ChunkRecordOf(*snapshot, WholeChunkOf(chunk)))
+              response->set_bytes(response->bytes() + BytesPerMember(*record));
           }
           if (page.size() < kPage) break;
           after = page.back();

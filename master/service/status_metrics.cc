@@ -232,6 +232,16 @@ StatusMetrics::StatusMetrics(metrics::Registry& registry, EventQueue* inbox, Sta
         [](const StatusResponse& status) { return Values{One(Number(status.moved_chunks()))}; });
   gauge("cairn_master_use_spread_ratio", "How full the fullest server is minus the emptiest, 0 to 1",
         [](const StatusResponse& status) { return Values{One(status.rebalance().spread_percent() / 100)}; });
+  gauge("cairn_master_cold_chunks", "Chunks that are erasure-coded, due to be converted, or kept as replicas", [](const StatusResponse& status) {
+    const proto::ColdStatus& cold = status.cold();
+    return Values{Of("state", "coded", Number(cold.coded_chunks())), Of("state", "cooling", Number(cold.cooling_chunks())),
+                  Of("state", "warming", Number(cold.warming_chunks())), Of("state", "kept", Number(cold.kept_chunks()))};
+  });
+  gauge("cairn_master_cold_bytes", "The data in coded chunks, their fragments, and the saving against replicas", [](const StatusResponse& status) {
+    const proto::ColdStatus& cold = status.cold();
+    return Values{Of("kind", "data", Number(cold.data_bytes())), Of("kind", "stored", Number(cold.stored_bytes())),
+                  Of("kind", "saved", static_cast<double>(cold.saved_bytes()))};
+  });
   gauge("cairn_master_trash_bytes", "Deleted files that are kept",
         [](const StatusResponse& status) { return Values{One(Number(status.trash_bytes()))}; });
   gauge("cairn_master_sessions", "Clients connected",

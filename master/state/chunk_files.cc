@@ -8,6 +8,7 @@
 
 #include "master/state/chunk_queries.h"
 #include "master/state/chunk_refs.h"
+#include "master/state/cold.h"
 #include "master/state/past_policies.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
@@ -110,16 +111,28 @@ bool ChunkIsBelow(const MetaReader& reader, const proto::ChunkRecord& record, In
 }
 
 Result<proto::Policy> PolicyOfChunk(const MetaReader& reader, const proto::ChunkRecord& record) {
+  Result<proto::Policy> policy = WarmPolicyOfChunk(reader, record);
+  if (!policy.ok() || !record.aged() || policy->cold().after_seconds() == 0 || SharesBlocks(reader, record))
+    return policy;
+  return OnColdClass(*std::move(policy));
+}
+
+Result<proto::Policy> WarmPolicyOfChunk(const MetaReader& reader, const proto::ChunkRecord& record) {
   if (!IsFrozen(reader, record)) return EffectivePolicy(reader, InodeId(record.inode()));
   if (!PoliciesDiffer(reader)) return EffectivePolicy(reader, kRootInode);
   proto::Policy strongest;
+  bool cold_differs = false;
+  const auto consider = [&](proto::Policy& policy) {
+    cold_differs |= strongest.replicas() != 0 &&
+                    policy.cold().SerializeAsString() != strongest.cold().SerializeAsString();
+    if (StrengthOf(policy) > StrengthOf(strongest)) strongest = std::move(policy);
+  };
   for (const ChunkRef& ref : RefsOfRecord(reader, record)) {
     CAIRN_ASSIGN_OR_RETURN(proto::Policy policy, EffectivePolicy(reader, LivePlaceOf(reader, ref)));
-    if (StrengthOf(policy) > StrengthOf(strongest)) strongest = std::move(policy);
-    for (proto::Policy& past : PastPolicies(reader, ref, record.index())) {
-      if (StrengthOf(past) > StrengthOf(strongest)) strongest = std::move(past);
-    }
+    consider(policy);
+    for (proto::Policy& past : PastPolicies(reader, ref, record.index())) consider(past);
   }
+  if (cold_differs) strongest.clear_cold();
   if (strongest.replicas() != 0) return strongest;
   // Until it is deleted, a released chunk stays on its last volume's servers.
   const auto released = reader.Get(Family::kMeta, keys::Key(kReleasedPrefix, record.shared_id()));

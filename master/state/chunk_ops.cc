@@ -9,6 +9,7 @@
 #include "master/state/chunk_families.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/chunk_refs.h"
+#include "master/state/cold.h"
 #include "master/state/pending_shrinks.h"
 #include "master/state/queries.h"
 #include "master/state/staging.h"
@@ -41,18 +42,17 @@ bool HasMember(const proto::ChunkRecord* record, uint32_t server) {
 
 void UpdateServers(Context& c, ChunkId chunk, const proto::ChunkRecord* before,
                    const proto::ChunkRecord* after) {
-  if (before != nullptr) {
-    for (const uint32_t server : before->members()) {
-      if (!HasMember(after, server))
-        c.txn().Delete(Family::kServerChunks, keys::ServerChunk(ServerId(server), chunk));
+  // Visits the rows that only `record` has.
+  const auto rows = [chunk](const proto::ChunkRecord* record, const proto::ChunkRecord* other, const auto& visit) {
+    if (record == nullptr) return;
+    for (const uint32_t member : record->members()) {
+      const ServerId server(member);
+      const ChunkId stored = StoredIdAt(chunk, *record, server);
+      if (other == nullptr || !IsRecordedCopy(*other, server, stored)) visit(keys::ServerChunk(server, stored));
     }
-  }
-  if (after != nullptr) {
-    for (const uint32_t server : after->members()) {
-      if (!HasMember(before, server))
-        c.txn().Put(Family::kServerChunks, keys::ServerChunk(ServerId(server), chunk), "");
-    }
-  }
+  };
+  rows(before, after, [&](const std::string& key) { c.txn().Delete(Family::kServerChunks, key); });
+  rows(after, before, [&](const std::string& key) { c.txn().Put(Family::kServerChunks, key, ""); });
 }
 
 void UpdateLists(Context& c, ChunkId chunk, const proto::ChunkRecord* before,
@@ -144,7 +144,7 @@ Status OpenChunk(Context& c, InodeId inode, uint64_t index, ChunkId chunk, Epoch
     *layouts->Add() = LayoutOf(chunk, *record);
     return Status::Ok();
   }
-  if (IsFrozen(c.txn(), *record)) {
+  if (IsFrozen(c.txn(), *record) || IsCoded(*record)) {
     const proto::AnnounceOp& announce = c.command().announce();
     if (c.command().has_announce() && !announce.ahead() && announce.first() == index) return NeedFork(c, inode, index);
     *layouts->Add() = LayoutOf(chunk, *record);
@@ -177,7 +177,15 @@ Status OpenChunk(Context& c, InodeId inode, uint64_t index, ChunkId chunk, Epoch
 
 void UpdateChunk(Context& c, ChunkId chunk, const proto::ChunkRecord* before,
                  const proto::ChunkRecord& after) {
-  SaveChunk(&c.txn(), chunk, after);
+  if (before != nullptr && before->sealed().seq() != after.sealed().seq()) {
+    proto::ChunkRecord changed = after;
+    changed.set_changed_seconds(c.now().seconds());
+    changed.set_aged(IsCoded(after));
+    if (before->aged()) c.effects().chunks_configured.push_back(chunk);  // it leaves the cold storage class
+    SaveChunk(&c.txn(), chunk, changed);
+  } else {
+    SaveChunk(&c.txn(), chunk, after);
+  }
   UpdateLists(c, chunk, before, &after);
 }
 
@@ -195,7 +203,7 @@ Status NeedFork(Context& c, InodeId inode, uint64_t index) {
   c.effects().fork_needed = {inode, index};
   if (c.preview()) return Status::Ok();
   return {StatusCode::kFailedPrecondition,
-          "chunk " + std::to_string(index) + " of inode " + ToString(inode) + " is shared with a snapshot or clone"};
+          "chunk " + std::to_string(index) + " of inode " + ToString(inode) + " is erasure-coded, or shared with a snapshot or clone"};
 }
 
 Status AnnounceChunks(Context& c, InodeId inode, const proto::InodeRecord& record, Epoch lease,

@@ -51,7 +51,7 @@ std::vector<ChunkAt> ChunksOfInode(const MetaReader& reader, InodeId inode, uint
 std::optional<ChunkId> ChunkAtIndex(const MetaReader& reader, InodeId inode, uint64_t index);
 // Indexes in [first, first + count) without a chunk: what an announce of that range allocates, in order.
 std::vector<uint64_t> MissingChunks(const MetaReader& reader, InodeId inode, uint64_t first, uint32_t count);
-// Chunks that list `server` as a member (deleting ones too), in id order.
+// Chunks that list `server` as a member (deleting ones too), in order of their stored ids (cold.h).
 std::vector<ChunkId> ChunksOfServer(const MetaReader& reader, ServerId server, ChunkId after, size_t limit);
 // All chunks in id order.
 std::vector<ChunkId> AllChunks(const MetaReader& reader, ChunkId after, size_t limit);

@@ -8,6 +8,7 @@
 #include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/chunk_refs.h"
+#include "master/state/cold.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
 #include "master/state/spanning_appends.h"
@@ -71,7 +72,7 @@ void FsckChecker::CheckChunk(ChunkId chunk, const proto::ChunkRecord& record) {
     if (!Known(ServerId(member))) {
       Report("unknown-server", inode, chunk, "its member cs" + std::to_string(member) + " never joined this cluster");
     }
-    if (!reader_.Get(Family::kServerChunks, keys::ServerChunk(ServerId(member), chunk))) {
+    if (!reader_.Get(Family::kServerChunks, keys::ServerChunk(ServerId(member), StoredIdAt(chunk, record, ServerId(member))))) {
       Report("missing-server-entry", inode, chunk,
              "it is not in the list of its member cs" + std::to_string(member));
     }
@@ -127,11 +128,11 @@ void FsckChecker::CheckInodeChunk(InodeId inode, uint64_t index, ChunkId chunk) 
   }
 }
 
-void FsckChecker::CheckServerChunk(ServerId server, ChunkId chunk) {
+void FsckChecker::CheckServerChunk(ServerId server, ChunkId stored) {
   if (root_ != kRootInode) return;
+  const ChunkId chunk = WholeChunkOf(stored);
   const auto record = LoadChunk(reader_, chunk);
-  if (!record || std::find(record->members().begin(), record->members().end(), server.value()) ==
-                     record->members().end()) {
+  if (!record || !IsRecordedCopy(*record, server, stored)) {
     Report("stray-server-entry", record ? InodeId(record->inode()) : InodeId{}, chunk,
            "it is in the list of " + ToString(server) + ", which is not a member");
   }

@@ -4,7 +4,6 @@
 #include "common/object_names.h"
 #include "master/state/keys.h"
 #include "master/state/object_lister.h"
-#include "master/state/ops/ops.h"
 #include "master/state/path_walker.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
@@ -15,8 +14,6 @@
 namespace cairn::master {
 namespace {
 
-constexpr size_t kMaxContentTagBytes = 128;
-constexpr int kMaxAttributesOfStep = 1024;
 constexpr size_t kObjectAttributeBudgetBytes = 256 << 10;
 constexpr size_t kChildrenPerPage = 1000;
 
@@ -114,37 +111,6 @@ Result<proto::ObjectReply> QueryObjects(const MetaReader& reader, const proto::O
   CAIRN_RETURN_IF_ERROR(CheckMode(top->record, caller, kMayRead));
   if (request.has_list()) return ListObjectsBelow(reader, top->inode, request.list(), caller);
   return ChildrenOf(reader, top->inode, request.children(), caller);
-}
-
-Status ApplyObjectAttributes(Context& c, InodeId inode, const proto::TransactionStep& step) {
-  if (step.attributes_size() > kMaxAttributesOfStep)
-    return {StatusCode::kArgumentTooBig, "too many attributes"};
-  for (const proto::ObjectAttribute& attribute : step.attributes()) {
-    const auto named = [&](auto op) {
-      op.set_inode(inode.value());
-      op.set_name(kObjectXattrPrefix + attribute.name());
-      return op;
-    };
-    proto::SetXattrOp set = named(proto::SetXattrOp());
-    set.set_value(attribute.value());
-    Status applied =
-        attribute.has_value() ? ApplySetXattr(c, set) : ApplyRemoveXattr(c, named(proto::RemoveXattrOp()));
-    if (!applied.ok() && applied.code() != StatusCode::kNoAttribute) return applied;
-  }
-  return Status::Ok();
-}
-
-Status TagObject(Context& c, const proto::TransactionStep& step) {
-  if (step.content_tag().size() > kMaxContentTagBytes)
-    return {StatusCode::kArgumentTooBig, "the content tag is too long"};
-  const InodeId inode(step.inode());
-  CAIRN_ASSIGN_OR_RETURN(proto::InodeRecord record, LoadInode(c.txn(), inode));
-  // A preview comes before the writer's last commit.
-  if (!WriteLeaseOf(c.txn(), inode) && record.size() != step.offset())
-    return {StatusCode::kLeaseLost, "a part of the staged content was lost; try again"};
-  record.set_content_tag(step.content_tag());
-  SaveInode(&c.txn(), inode, record);
-  return ApplyObjectAttributes(c, inode, step);
 }
 
 bool IsObjectTransaction(const std::string& serialized) {

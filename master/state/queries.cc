@@ -61,11 +61,17 @@ void Inherit(const proto::Policy& source, proto::Policy* policy) {
   if (!policy->has_trash_seconds() && source.has_trash_seconds())
     policy->set_trash_seconds(source.trash_seconds());
   if (!policy->has_scatter_width() && source.has_scatter_width()) policy->set_scatter_width(source.scatter_width());
+  if (!source.has_cold()) return;
+  proto::ColdPolicy cold = source.cold();
+  if (policy->cold().has_data_fragments()) cold.clear_parity_fragments();
+  cold.MergeFrom(policy->cold());
+  *policy->mutable_cold() = std::move(cold);
 }
 
 bool IsComplete(const proto::Policy& policy) {
   return policy.replicas() != 0 && policy.chunk_bytes() != 0 && !policy.failure_domain().empty() &&
-         !policy.storage_class().empty() && policy.has_trash_seconds() && policy.has_scatter_width();
+         !policy.storage_class().empty() && policy.has_trash_seconds() && policy.has_scatter_width() &&
+         policy.cold().has_after_seconds() && policy.cold().has_storage_class() && policy.cold().has_data_fragments() && policy.cold().has_compress();
 }
 
 }  // namespace

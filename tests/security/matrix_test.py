@@ -269,7 +269,7 @@ def only_chunkservers_register(cluster):
     clients = (world.right, world.read_only, world.user, world.owner)
     for identity in (*world.outsiders.values(), revoked, *clients):
         for kind in cases(pb.ChunkserverMessage, "kind"):
-            message = pb.ChunkserverMessage(**{kind: forged if kind == "register" else {}})
+            message = pb.ChunkserverMessage(**{kind: {"register": forged, "locate_stripe": 1}.get(kind, {})})
             require_denied(first_answer(identity, message, "kChunkserver"), (identity, kind), "wrong_cluster")
     require(len(cluster.json("status")["servers"]) == len(status["servers"]), "a refused server is listed")
     with Link(world.master, world.chunkserver) as link:

@@ -22,12 +22,14 @@ cairn_library(cairn_sim_workloads
   DEPS cairn_sim_os cairn_client cairn_chunkserver)
 cairn_library(cairn_service_sim
   SOURCES service/administrator.cc service/applications.cc service/canaries.cc service/client_faults.cc service/client_node.cc
-          service/cluster.cc service/disaster.cc service/etcd_node.cc service/faults.cc service/fiber_executor.cc service/grant_watch.cc
+          service/cluster.cc service/cold_seasons.cc service/cold_watch.cc
+          service/disaster.cc service/etcd_node.cc service/faults.cc service/fiber_executor.cc service/grant_watch.cc
           service/log_checker.cc service/master_drills.cc service/master_faults.cc service/master_gateway.cc service/master_group.cc
           service/master_node.cc service/master_watch.cc service/own_process.cc service/relay_drill.cc service/replicated_master.cc
           service/restore_drill.cc service/restorer.cc service/server_node.cc service/simulation.cc service/stale_master.cc service/wholeness.cc
   DEPS cairn_sim_workloads cairn_master_seed cairn_model_kv)
 target_compile_options(cairn_service_sim PRIVATE -Og)  # the time goes to the code that it drives
+target_link_options(cairn_service_sim INTERFACE -Wl,--wrap=ec_encode_data)
 cairn_daemon(cairn-sim SOURCES main.cc DEPS cairn_sim cairn_service_sim)
 cairn_test(sim_test SOURCES sim_test.cc DEPS cairn_sim)
 cairn_test(service_sim_test SOURCES fiber_executor_test.cc file_history_test.cc service_sim_test.cc DEPS cairn_service_sim TIMEOUT 1800)

@@ -79,6 +79,14 @@ TEST_F(ServiceSimulator, AllFeaturesMeet) {
   for (const char* fault : {"a server drained", "the metadata restored from a backup"}) EXPECT_GT(sums.faults[fault], 0u) << fault;
 }
 
+TEST_F(ServiceSimulator, ChunksCoolAndWarmAmongFaults) {
+  Sums sums = Run(Focus::kConversions, 25);
+  for (const char* path : {"a chunk was cooled", "a chunk was warmed", "a coded chunk was read", "a coded chunk was deleted", "a fragment was rebuilt or moved"})
+    EXPECT_GT(sums.marks[path], 0u) << path;
+  for (const char* fault : {"a step of a conversion was disturbed", "a server computed a wrong fragment"}) EXPECT_GT(sums.faults[fault], 0u) << fault;
+  EXPECT_GT(Run(Focus::kRotatedRestore, 20, kCold).marks["a forgotten stripe was found"], 0u);
+}
+
 TEST_F(ServiceSimulator, NoCallFailsWithoutFaults) { EXPECT_GT(Run(Focus::kCalm, 10).operations, 1'000u); }
 
 TEST_F(ServiceSimulator, ClientsFreezeInsideTheirCalls) {

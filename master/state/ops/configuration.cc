@@ -106,7 +106,9 @@ void ActivateNeverBegun(Context& c, ChunkId chunk, const proto::ChunkRecord& bef
   c.effects().chunks_sealed.push_back(chunk);
 }
 
-void Seal(Context& c, ChunkId chunk, const proto::ChunkRecord& before,
+}  // namespace
+
+void SealRecovered(Context& c, ChunkId chunk, const proto::ChunkRecord& before,
           const proto::ActivateConfigurationCmd& op, proto::ChunkRecord* record) {
   record->set_state(proto::CHUNK_SEALED);
   *record->mutable_sealed() = ToProto({Epoch(op.epoch()), op.base().seq()});
@@ -131,18 +133,17 @@ void Seal(Context& c, ChunkId chunk, const proto::ChunkRecord& before,
   const bool unreported = op.vanished_writer() && op.base().seq() > std::max(before.sealed().seq(), before.durable().seq());
   for (const InodeId file : LiveFilesOfChunk(c.txn(), *record)) {
     ChangeAllocation(c, file, before, *record);
-    if (op.base().seq() != before.sealed().seq()) DropContentTag(c, file);
+    if (op.base().seq() != before.sealed().seq() || before.has_loss()) DropContentTag(c, file);
     if (op.vanished_writer()) GrowFile(c, file, *record, length_in_file);
     if (unreported || op.base().seq() < before.sealed().seq()) MarkModified(c, file);
   }
   c.effects().chunks_sealed.push_back(chunk);
 }
 
-}  // namespace
-
 Status ApplyBeginReconfiguration(Context& c, const proto::BeginReconfigurationCmd& op) {
   const ChunkId chunk(op.chunk());
   CAIRN_ASSIGN_OR_RETURN(const proto::ChunkRecord before, LoadLiveChunk(c, chunk));
+  if (before.has_stripe()) return Refuse(chunk, "is erasure-coded");
   if (op.epoch() <= std::max(before.epoch(), before.pending_epoch())) {
     return {StatusCode::kFenced, "chunk " + ToString(chunk) + " needs an epoch above " +
                                      std::to_string(std::max(before.epoch(), before.pending_epoch()))};
@@ -186,7 +187,7 @@ Status ApplyActivateConfiguration(Context& c, const proto::ActivateConfiguration
   CAIRN_ASSIGN_OR_RETURN(const proto::Policy policy, PolicyOfChunk(c.txn(), before));
   record.set_replicas(std::max(policy.replicas(), op.write_quorum()));
   if (op.sealed()) {
-    Seal(c, chunk, before, op, &record);
+    SealRecovered(c, chunk, before, op, &record);
   } else {
     record.set_state(proto::CHUNK_OPEN);
     UpdateChunk(c, chunk, &before, record);

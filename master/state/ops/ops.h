@@ -49,6 +49,10 @@ Status ApplyBeginReconfiguration(Context& c, const proto::BeginReconfigurationCm
 Status ApplyActivateConfiguration(Context& c, const proto::ActivateConfigurationCmd& op);
 Status ApplyReportCarriers(Context& c, const proto::ReportCarriersCmd& op);
 Status ApplyMarkDamaged(Context& c, const proto::MarkDamagedCmd& op);
+Status ApplyChangeForm(Context& c, const proto::ChangeFormCmd& op);
+// Stores `record` as sealed by this activation, and brings its files in line.
+void SealRecovered(Context& c, ChunkId chunk, const proto::ChunkRecord& before, const proto::ActivateConfigurationCmd& op,
+                   proto::ChunkRecord* record);
 Status ApplyForkChunk(Context& c, const proto::ForkChunkCmd& op);
 Status ApplyDecideSeal(Context& c, const proto::DecideSealCmd& op);
 Status ApplyAcceptLoss(Context& c, const proto::AcceptLossCmd& op);

@@ -3,6 +3,7 @@
 #include <bit>
 #include <string>
 
+#include "master/state/cold.h"
 #include "master/state/mirrors.h"
 #include "master/state/ops/ops.h"
 #include "master/state/permissions.h"
@@ -40,6 +41,9 @@ Status CheckPolicy(const proto::Policy& policy) {
     return {StatusCode::kInvalidArgument, "scatter_width is " + std::to_string(policy.scatter_width()) +
                                               ", at most " + std::to_string(kMaxScatterWidth) + " is possible"};
   }
+  constexpr uint64_t kMaxColdDays = 36'500;
+  if (policy.cold().after_seconds() > kMaxColdDays * 86400 || policy.cold().storage_class().size() > 255)
+    return {StatusCode::kInvalidArgument, "cold_after is at most " + std::to_string(kMaxColdDays) + " days, and cold_class 255 bytes"};
   const std::string& domain = policy.failure_domain();
   if (!domain.empty() && domain != "host" && domain != "server" && domain != "rack" && domain != "zone") {
     return {StatusCode::kInvalidArgument, "failure domain '" + domain + "': host, server, rack or zone are known"};
@@ -49,7 +53,8 @@ Status CheckPolicy(const proto::Policy& policy) {
 
 bool IsEmpty(const proto::Policy& policy) {
   return policy.replicas() == 0 && policy.write_quorum() == 0 && policy.chunk_bytes() == 0 && policy.servers().empty() &&
-         policy.failure_domain().empty() && policy.storage_class().empty() && !policy.has_trash_seconds() && !policy.has_scatter_width();
+         policy.failure_domain().empty() && policy.storage_class().empty() && !policy.has_trash_seconds() && !policy.has_scatter_width() &&
+         !policy.has_cold();
 }
 
 }  // namespace
@@ -60,6 +65,8 @@ Status ApplySetPolicy(Context& c, const proto::SetPolicyOp& op) {
   if (!IsRoot(c.caller())) return {StatusCode::kNotPermitted, "only root sets policies"};
   proto::Policy policy = op.policy();
   policy.clear_servers();
+  if (!policy.has_cold()) *policy.mutable_cold() = OwnPolicy(c.txn(), inode).value_or(proto::Policy()).cold();
+  if (policy.cold().ByteSizeLong() == 0) policy.clear_cold();
   if (IsVolumeRoot(inode, record)) *policy.mutable_servers() = OwnPolicy(c.txn(), inode).value_or(proto::Policy()).servers();
   return StorePolicy(c, inode, policy);
 }
@@ -71,6 +78,12 @@ Status StorePolicy(Context& c, InodeId inode, const proto::Policy& policy) {
     return {StatusCode::kFailedPrecondition,
             "the failure domain 'host' needs feature level " + std::to_string(kHostDomainFeatureLevel) + ", and the cluster is at " +
                 std::to_string(FeatureLevel(c.txn())) + ": upgrade all servers, then run `cairn feature-level raise`"};
+  }
+  if (policy.has_cold()) {
+    if (FeatureLevel(c.txn()) < kColdFeatureLevel)
+      return {StatusCode::kFailedPrecondition, "cold data needs feature level " + std::to_string(kColdFeatureLevel) +
+                                                   ": upgrade all servers, then run `cairn feature-level raise`"};
+    c.txn().Put(Family::kMeta, kColdUsedKey, "");
   }
   const std::string key = keys::Inode(inode);
   const auto stored = c.txn().Get(Family::kPolicies, key);
@@ -91,6 +104,7 @@ Status StorePolicy(Context& c, InodeId inode, const proto::Policy& policy) {
             "a write quorum of " + std::to_string(policy.write_quorum()) + " does not fit the " +
                 std::to_string(result.effective().replicas()) + " replicas inherited"};
   }
+  if (policy.cold().has_data_fragments() || result.effective().cold().after_seconds() != 0) CAIRN_RETURN_IF_ERROR(CheckCode(result.effective()));
   // The next stream would take a new ctime for a change of the target's own, and stop.
   const bool target = IsReadOnlyVolume(c.txn(), record.volume()) ||
                       std::ranges::any_of(SnapshotsOf(c.txn(), record.volume()), &proto::SnapshotRecord::received);

@@ -7,6 +7,7 @@
 #include "master/state/chunk_files.h"
 #include "master/state/chunk_ops.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/cold.h"
 #include "master/state/fsck_checker.h"
 #include "master/state/ops/repair.h"
 #include "master/state/queries.h"
@@ -115,7 +116,7 @@ Result<std::string> RepairBadConfiguration(Context& c, const RepairSubject& subj
 Result<std::string> RepairServerEntry(Context& c, const RepairSubject& subject) {
   if (subject.family == Family::kServerChunks) {
     const ChunkId listed(keys::NumberAt(subject.key, 4));
-    if (!subject.alone && !LoadChunk(c.txn(), listed)) {
+    if (!subject.alone && !LoadChunk(c.txn(), WholeChunkOf(listed))) {
       return NotRepairable("a file lists the chunk, whose record is lost: this entry keeps the copy from being erased until the metadata is "
                            "restored from a backup or the file is removed");
     }
@@ -125,7 +126,7 @@ Result<std::string> RepairServerEntry(Context& c, const RepairSubject& subject) 
   const ChunkId chunk(keys::NumberAt(subject.key, 0));
   const proto::ChunkRecord record = *LoadChunk(c.txn(), chunk);
   for (const uint32_t member : record.members())
-    c.txn().Put(Family::kServerChunks, keys::ServerChunk(ServerId(member), chunk), "");
+    c.txn().Put(Family::kServerChunks, keys::ServerChunk(ServerId(member), StoredIdAt(chunk, record, ServerId(member))), "");
   c.effects().chunks_configured.push_back(chunk);
   return std::string("all its members list it");
 }

@@ -94,7 +94,7 @@ Status ShrinkChunks(Context& c, const proto::SetAttrOp& op, InodeId inode, proto
   if (!cut || !BelongsTo(*cut, inode, boundary)) return Status::Ok();  // damaged: opening it says so
   const bool open = cut->writer_lease() != 0;
   if (!open && cut->length() <= rest) return Status::Ok();
-  if (!open && IsFrozen(c.txn(), *cut)) return NeedFork(c, inode, boundary);
+  if (!open && (IsFrozen(c.txn(), *cut) || cut->has_stripe())) return NeedFork(c, inode, boundary);
   const proto::ChunkRecord before = *cut;
   const std::optional<WriteLease> lease = WriteLeaseOf(c.txn(), inode);
   AddShrink(&*cut, lease ? lease->lease : Epoch{}, rest, op.shrink_seq());

@@ -85,6 +85,8 @@ Status Dispatch(Context& c) {
       return ApplyMarkDamaged(c, command.mark_damaged());
     case proto::LogCommand::kForkChunk:
       return ApplyForkChunk(c, command.fork_chunk());
+    case proto::LogCommand::kChangeForm:
+      return ApplyChangeForm(c, command.change_form());
     case proto::LogCommand::kAdoptChunk:
       return ApplyAdoptChunk(c, command.adopt_chunk());
     case proto::LogCommand::kDecideSeal:

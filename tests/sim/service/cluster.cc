@@ -26,24 +26,27 @@ master::CoreOptions MasterOptions(const ServiceRules& rules) {
   options.heartbeat_ms = 500;
   options.max_unknown_replicas = 10'000;  // nobody is there to approve their erasure
   options.min_free_bytes = 0;
+  options.min_coded_bytes = 1;
   options.version = "simulated";
   options.rules = rules;
   return options;
 }
 
 Mix ChooseMix(World& world, const ServiceOptions& options) {
-  Mix drawn = 0;
-  for (size_t bit = 0; bit < std::size(kIngredientNames); ++bit) drawn |= world.Chance(400) ? 1 << bit : 0;
+  Mix drawn = options.seed % 3 == 0 ? Mix{kCold} : 0;
+  for (Mix each = 1; each < kCold; each *= 2) drawn |= world.Chance(400) ? each : 0;
   const Mix mix = options.mix.value_or(drawn);
   switch (options.focus) {
     case Focus::kAdministrators:
       return mix | kDrains;
     case Focus::kSnapshots:
       return mix | kSnapshots;
+    case Focus::kConversions:
+      return mix | kCold;
     case Focus::kMasters:
       return mix | kFailover;
     case Focus::kMasterDrills:
-      return (mix & ~(kDrains | kRestore)) | kFailover;
+      return (mix & ~(kDrains | kRestore | kCold)) | kFailover;
     case Focus::kMasterPower:
     case Focus::kLostSession:
     case Focus::kForgottenLease:
@@ -51,11 +54,12 @@ Mix ChooseMix(World& world, const ServiceOptions& options) {
     case Focus::kStaleMaster:
       return mix & ~(kFailover | kRestore);
     case Focus::kDestroyedServers:
+      return mix & ~(kDrains | kRestore | kCold);
     case Focus::kFullCluster:
     case Focus::kCalm:
       return mix & ~(kDrains | kRestore);
     case Focus::kRotatedRestore:
-      return (mix & kFailover) | kRestore;
+      return (mix & (kFailover | kCold)) | kRestore;
     case Focus::kVolumes:
       return mix & (kFailover | kQuotas | kDrains);
     case Focus::kFrozenRelay:
@@ -79,12 +83,14 @@ Cluster::Cluster(Kernel* os, const ServiceOptions& chosen)
       gateway(&world, &kernel.network(), &masters) {
   world.Trace("with " + MixName(mix));
 
-  const int64_t count =
+  int64_t count =
       options.focus == Focus::kDestroyedServers ? Disaster::kServersToDestroyFrom : world.Between(3, 5);
+  if (options.focus == Focus::kConversions) count = 6;
   for (NodeId node = 1; node <= count; ++node) {
     kernel.AddMachine(node, NewClock());
     servers.push_back(std::make_unique<ServerNode>(&kernel, &timeline, &replicas, node, masters.addresses()));
   }
+  if (options.focus == Focus::kConversions) servers[1]->ShareHostWith(*servers[0]);
   gateway.trace_messages = options.trace_messages;
   ImitateOlderPeers();
 }

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "master/state/cold.h"
+
 namespace cairn::sim::service {
 
 Faults::Faults(Cluster* cluster, const Wholeness* wholeness)
@@ -62,6 +64,7 @@ void Faults::Begin(int64_t duration_ms) {
     every_ms_ *= 8;
   }
   if (focus == Focus::kTruncations) clients_.CrashTruncators();
+  if (focus == Focus::kConversions) StrikeConversions();
   if (master_faults_) master_faults_->Begin(until_);
   NextFault();
 }
@@ -155,8 +158,11 @@ void Faults::CommonFault() {
       if (corrupted_ || server_power_ || cluster_.options.focus == Focus::kForgetfulServer ||
           (administrator_ && administrator_->lost()))
         return;
-      if (const ChunkId chunk = wholeness_.AnyThreefold())
-        corrupted_ = AnyServer().disk().DamageOneBlock(chunk);
+      if (const ChunkId chunk = wholeness_.AnyThreefold()) {
+        ServerNode& server = AnyServer();
+        corrupted_ =
+            server.disk().DamageOneBlock(master::StoredIdAt(masters_.core()->txn(), chunk, server.id()));
+      }
   }
 }
 
@@ -197,6 +203,25 @@ void Faults::FocusedFault(Focus focus) {
     default:
       return Blackout();
   }
+}
+
+void Faults::StrikeConversions() {
+  every_ms_ *= 3;
+  const int permille = static_cast<int>(world_.Between(10, 80));
+  cluster_.gateway.to_server.emplace_back([this, permille](Connection&, proto::MasterToChunkserver& message) {
+    for (const auto& command : message.command().chunks()) {
+      if ((!command.has_cold() && !IsFragment(ChunkId(command.chunk()))) || !world_.Chance(permille))
+        continue;
+      After(world_.Between(0, 30), [this] {
+        world_.CountFault("a step of a conversion was disturbed");
+        if (world_.Chance(400)) return StopServer(AnyServer(), server_power_);
+        if (world_.Chance(300))
+          return master_power_ && cluster_.single ? CutPowerOfBusyMaster() : StopMaster(false);
+        world_.Chance(500) ? DiskFault() : CommonFault();
+      });
+    }
+    return true;
+  });
 }
 
 // Much is unsynced when the power goes, perhaps with that of a client.

@@ -34,6 +34,7 @@ class Faults {
   void CommonFault();
   // The ends of several rules have to meet in one moment; these try for that.
   void FocusedFault(Focus focus);
+  void StrikeConversions();
   void CutPowerOfBusyMaster();
   void DelayRenewals();
   void CutPowerAfterSession();

@@ -6,6 +6,7 @@
 
 #include "client/impl/client_impl.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/cold.h"
 #include "master/state/records.h"
 #include "master/state/usage_records.h"
 #include "tests/sim/service/name_user.h"
@@ -143,7 +144,14 @@ void MasterWatch::CheckQuota() {
     credit_forgotten_ |= session.unclaimed && session.courtesy;
   if (credit_forgotten_) return;
   const auto quota = master::LoadQuota(cluster_.masters.core()->txn(), kRootInode);
-  if (quota && quota->used().bytes > quota->limit.bytes)
+  if (!quota) return;
+  // A deleted file stops counting with its last hold, and counts again if somebody has opened it meanwhile.
+  uint64_t deleted_bytes = 0;
+  for (const InodeId orphan : master::Orphans(cluster_.masters.core()->txn(), {}, SIZE_MAX)) {
+    if (const auto charge = master::LoadCharge(cluster_.masters.core()->txn(), orphan))
+      deleted_bytes += charge->usage[master::Usage::kAllocated];
+  }
+  if (quota->used().bytes > quota->limit.bytes + deleted_bytes)
     world_.Fail(fmt::format("{} bytes are used of a quota of {}", quota->used().bytes, quota->limit.bytes));
 }
 
@@ -162,9 +170,11 @@ void MasterWatch::CheckTombstones(InodeId inode) {
         record.deleting_since().seconds() * kNanosPerSecond + record.deleting_since().nanos();
     if (core->wall() - since_ns >= core->options().delete_grace_ms * kNanosPerMilli) continue;
     if (++chunks == 2) world_.Mark("several chunks were deleted at once");
-    const auto tombstones = std::count_if(
-        record.members().begin(), record.members().end(),
-        [&](uint32_t member) { return cluster_.servers[member - 1]->disk().HasTombstone(chunk); });
+    const auto tombstones =
+        std::count_if(record.members().begin(), record.members().end(), [&](uint32_t member) {
+          return cluster_.servers[member - 1]->disk().HasTombstone(
+              master::StoredIdAt(chunk, record, ServerId(member)));
+        });
     // Of one that was never sealed, R are enough too.
     const int quorum = static_cast<int>(record.write_quorum());
     if (tombstones >=

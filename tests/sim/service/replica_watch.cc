@@ -17,6 +17,7 @@ void ReplicaWatch::OnChanged(ServerId server, ChunkId chunk, const StoredReplica
                              ToString(state.accepted), state.length, state.promised.value(),
                              state.sealed.value(), state.tombstone.value()));
   }
+  holders_[{chunk, state.accepted}].insert(server);
   uint64_t fingerprint = state.length;  // the same whether zeros are stored or are holes
   for (size_t i = 0; i < after->blocks.size(); ++i) {
     const auto& block = after->blocks[i];

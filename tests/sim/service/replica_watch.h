@@ -25,6 +25,8 @@ class ReplicaWatch {
   void OnMutation(const replication::Mutation& mutation, std::span<const std::byte> data);
   // Whether enough servers have ever stored some of this write.
   bool HasQuorum(uint64_t write) { return appliers_[write].size() >= least_write_quorum; }
+  // How many servers have ever had it.
+  size_t CopiesOf(ChunkId chunk, Stamp stamp) { return holders_[{chunk, stamp}].size(); }
 
   uint32_t least_write_quorum = 2;  // of any policy in this run
 
@@ -32,6 +34,7 @@ class ReplicaWatch {
   World& world_;
   std::map<std::pair<ChunkId, Stamp>, uint64_t> fingerprints_;
   std::map<std::pair<ChunkId, Epoch>, NodeId> writers_;
+  std::map<std::pair<ChunkId, Stamp>, std::set<ServerId>> holders_;
   std::map<uint32_t, std::set<ServerId>> appliers_;
 };
 

@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <vector>
 
 #include "tests/sim/service/snapshot_user.h"
@@ -30,8 +29,12 @@ class RotatedFile {
           TakeSnapshot(app, fmt::format("rotated-{:08}", round_), fmt::format("rotated-{:08}", round_)));
       return RemoveSnapshots(app, fmt::format("rotated-{:08}", round_ - 1));
     });
+    Overwrite();
+  }
+
+  void Overwrite() {
     const size_t offset = cluster_.world.Random(bytes_.size() / 4096) * 4096;
-    std::ranges::fill(std::span(bytes_).subspan(offset, 4096), static_cast<std::byte>(round_ + 1));
+    bytes_[offset] = static_cast<std::byte>(++writes_);
     Store(offset, 4096);
   }
 
@@ -62,6 +65,7 @@ class RotatedFile {
   std::vector<std::byte> bytes_;
   InodeId inode_;
   int round_ = 0;
+  int writes_ = 1;
 };
 
 void TroubleOneServer(Cluster& cluster) {
@@ -85,12 +89,17 @@ void RunRestoreDrill(Cluster& cluster, Restorer& restorer, const Site& site) {
   World& world = cluster.world;
   RotatedFile file(cluster, site);
   if (world.Chance(500)) file.Rotate();
+  if (cluster.Has(kCold)) cluster.RunFor(world.Between(0, 6'000));
   restorer.BackUp();
   world.At(world.now() + world.Between(0, 300), [&restorer] { restorer.BackUp(); });
   for (int64_t left = world.Between(1, 4); left > 0; --left) {
     TroubleOneServer(cluster);
-    file.Rotate();
+    cluster.Has(kCold) && world.Chance(600) ? file.Overwrite() : file.Rotate();
     cluster.RunFor(world.Between(3'100, 8'000));
+  }
+  if (cluster.Has(kCold) && world.Chance(500)) {
+    file.Overwrite();
+    cluster.RunFor(world.Between(100, 3'000));
   }
   restorer.Restore();
   cluster.RunFor(20'000);

@@ -30,7 +30,7 @@ void ServerNode::Run() {
       .copier = {.request_timeout_ms = 1'500},
       .scrubber = {.first_pass_after_ms = 15'000, .pass_interval_ms = 30'000},
       .control = {.masters = masters_,
-                  .host_id = NodeName(node_),
+                  .host_id = NodeName(host_),
                   .version = "simulated",
                   .backoff_max_ms = 300,
                   .silence_ms = 2'500},

@@ -20,6 +20,8 @@ class ServerNode {
 
   NodeId node() const { return node_; }
   ServerId id() const { return ServerId(node_); }
+  NodeId host() const { return host_; }
+  void ShareHostWith(const ServerNode& other) { host_ = other.host_; }
   ModelStore& disk() { return disks_.back(); }
   // Of the history mark that would survive a power cut.
   uint64_t WitnessedLogIndex() const;
@@ -40,6 +42,7 @@ class ServerNode {
   Timeline& timeline_;
   ReplicaWatch& watch_;
   const NodeId node_;
+  NodeId host_ = node_;
   const std::vector<std::string> masters_;
   std::deque<ModelStore> disks_;
   bool destroyed_ = false;

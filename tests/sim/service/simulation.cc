@@ -5,6 +5,8 @@
 
 #include "tests/sim/service/applications.h"
 #include "tests/sim/service/cluster.h"
+#include "tests/sim/service/cold_seasons.h"
+#include "tests/sim/service/cold_watch.h"
 #include "tests/sim/service/disaster.h"
 #include "tests/sim/service/faults.h"
 #include "tests/sim/service/grant_watch.h"
@@ -74,6 +76,7 @@ class Simulation {
   void Prepare() {
     const uint64_t chunk_bytes = master::kMinChunkBytes << (world_.Chance(600) ? 0 : world_.Chance(500) ? 2 : 10);
     cluster_.ChangePolicy([chunk_bytes](proto::Policy& policy) { policy.set_chunk_bytes(chunk_bytes); });
+    if (cluster_.Has(kCold)) SetColdPolicy(cluster_);
     if (cluster_.Has(kQuotas)) {
       proto::QuotasRequest request;
       request.set_action(proto::QuotasRequest::SET);
@@ -103,6 +106,7 @@ class Simulation {
     if (focus == Focus::kFrozenRelay) return RunRelayDrill(cluster_, InUse().site());
     if (focus == Focus::kRotatedRestore) return RunRestoreDrill(cluster_, restorer_, InUse().site());
     cluster_.SetQuiet(false);
+    if (cluster_.Has(kCold)) BeginColdSeasons(cluster_, options_.hostile_ms / (focus == Focus::kCalm ? 2 : 1));
     if (focus == Focus::kCalm) return cluster_.RunFor(options_.hostile_ms / 2);
     if (focus == Focus::kMasterDrills) return drills_->Run(options_.drill, options_.seed);
     const int64_t restore_ms = cluster_.Has(kRestore) ? world_.Between(1'000, options_.hostile_ms / 2) : 0;
@@ -166,6 +170,7 @@ class Simulation {
   World& world_ = cluster_.world;
   MasterWatch watch_{&cluster_};
   GrantWatch grants_{&cluster_};
+  ColdWatch cold_{&cluster_};
   Wholeness wholeness_{&cluster_};
   Faults faults_{&cluster_, &wholeness_};
   Restorer restorer_{&cluster_};

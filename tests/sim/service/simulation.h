@@ -36,12 +36,13 @@ namespace cairn::sim::service {
 // kRotatedRestore: restore_drill.h. kOneSidedResets: the master sees the connections of living clients close.
 // kTrimmers: as kDeafClients, while record files are consumed and trimmed.
 // kVolumes: two clients work in each of two volumes, and one is cut off as the master goes. Odd seeds have a tiny lease budget.
-enum class Focus : uint8_t { kNone, kMasterPower, kPartition, kHungClient, kAny, kTakeBack, kDisks, kLostSession, kForgottenLease, kLostAnswer, kAdministrators, kForgetfulServer, kEverything, kTruncations, kDestroyedServers, kFullCluster, kStaleMaster, kLapse, kMasters, kMasterDrills, kSnapshots, kFrozenClients, kFrozenRelay, kCalm, kDeafClients, kRotatedRestore, kOneSidedResets, kTrimmers, kVolumes };
-inline constexpr Focus kLastFocus = Focus::kVolumes;
+// kConversions: faults strike at the steps of cooling and warming, and two of six servers share a host.
+enum class Focus : uint8_t { kNone, kMasterPower, kPartition, kHungClient, kAny, kTakeBack, kDisks, kLostSession, kForgottenLease, kLostAnswer, kAdministrators, kForgetfulServer, kEverything, kTruncations, kDestroyedServers, kFullCluster, kStaleMaster, kLapse, kMasters, kMasterDrills, kSnapshots, kFrozenClients, kFrozenRelay, kCalm, kDeafClients, kRotatedRestore, kOneSidedResets, kTrimmers, kVolumes, kConversions };
+inline constexpr Focus kLastFocus = Focus::kConversions;
 
 // The features that meet in a run.
-enum Ingredient : uint32_t { kSnapshots = 1, kQuotas = 2, kRecords = 4, kTransactions = 8, kDrains = 16, kFailover = 32, kRestore = 64 };
-inline constexpr const char* kIngredientNames[] = {"snapshots", "quotas", "records", "transactions", "drains", "failover", "restore"};
+enum Ingredient : uint32_t { kSnapshots = 1, kQuotas = 2, kRecords = 4, kTransactions = 8, kDrains = 16, kFailover = 32, kRestore = 64, kCold = 128 };
+inline constexpr const char* kIngredientNames[] = {"snapshots", "quotas", "records", "transactions", "drains", "failover", "restore", "cold"};
 using Mix = uint32_t;
 // As `--with` takes it.
 std::string MixName(Mix mix);

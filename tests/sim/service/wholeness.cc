@@ -9,6 +9,7 @@
 #include "master/repair/replica_audit.h"
 #include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/cold.h"
 #include "master/state/fsck.h"
 #include "master/state/queries.h"
 
@@ -63,11 +64,11 @@ std::string Wholeness::WhyNotClosed(const proto::ChunkRecord& record) const {
 std::string Wholeness::WhyNot(ChunkId chunk, const proto::ChunkRecord& record) const {
   if (record.state() != proto::CHUNK_SEALED || record.pending_epoch() != 0) return WhyNotClosed(record);
   const auto policy = master::PolicyOfChunk(master_.core()->txn(), record);
-  if (record.members_size() < static_cast<int>(policy.ok() ? std::min(policy->replicas(), record.replicas()) : record.replicas()))
+  if (record.members_size() < static_cast<int>(policy.ok() && !master::IsCoded(record) ? std::min(policy->replicas(), record.replicas()) : record.replicas()))
     return "it has " + std::to_string(record.members_size()) + " members; next: " + master_.core()->repair().NextAttempt(chunk);
   const Stamp sealed = master::FromProto(record.sealed());
   for (uint32_t member : record.members()) {
-    const StoredReplica* replica = servers_[member - 1]->disk().Find(chunk);
+    const StoredReplica* replica = servers_[member - 1]->disk().Find(master::StoredIdAt(chunk, record, ServerId(member)));
     // A writer may have begun another epoch on it since. In an older one the same number is that of something else.
     const bool current = replica != nullptr && replica->state.accepted >= sealed && replica->state.accepted.seq == sealed.seq;
     if (!current || replica->HasDamage())
@@ -88,7 +89,7 @@ std::string Wholeness::WhyNotAsPolicySays() const {
   const master::MetaReader& txn = master_.core()->txn();
   ForEachChunk([&](ChunkId chunk, const proto::ChunkRecord& record) {
     const auto policy = master::PolicyOfChunk(txn, record);
-    if (!why.empty() || !policy.ok() || AwaitsDestroyedServer(record, servers_)) return;
+    if (!why.empty() || !policy.ok() || master::IsCoded(record) || AwaitsDestroyedServer(record, servers_)) return;
     const std::string has = std::to_string(record.write_quorum()) + " of " + std::to_string(record.members_size());
     const std::string wants = std::to_string(policy->write_quorum()) + " of " + std::to_string(policy->replicas());
     if (has != wants)
@@ -105,8 +106,8 @@ std::string Wholeness::WhatIsLeftOver() const {
     for (const ReplicaInfo& info : server->disk().Report()) {
       const ChunkId chunk = info.chunk;
       if (info.accepted == Stamp{}) continue;
-      const auto record = master::ChunkRecordOf(master_.core()->txn(), chunk);
-      const bool member = record && std::count(record->members().begin(), record->members().end(), id.value()) > 0;
+      const auto record = master::ChunkRecordOf(master_.core()->txn(), WholeChunkOf(chunk));
+      const bool member = record && master::IsRecordedCopy(*record, id, chunk);
       if (!member) return ToString(id) + " has a copy of chunk " + ToString(chunk) + (record ? ", of which it is no member" : ", which is gone");
     }
   }
@@ -120,7 +121,7 @@ std::string Wholeness::WhoHasBytes() const {
     for (const ReplicaInfo& info : server->disk().Report()) {
       const ChunkId chunk = info.chunk;
       if (info.accepted == Stamp{}) continue;
-      const auto record = master::ChunkRecordOf(master_.core()->txn(), chunk).value_or(proto::ChunkRecord());
+      const auto record = master::ChunkRecordOf(master_.core()->txn(), WholeChunkOf(chunk)).value_or(proto::ChunkRecord());
       std::string why = ToString(server->id()) + " has a copy of chunk " + std::to_string(chunk.value());
       for (const SessionId holder : master::HoldersOf(master_.core()->txn(), InodeId(record.inode())))
         why += ", kept for session " + ToString(holder);

@@ -10,6 +10,8 @@ function where(argument) {
   return /^0x[0-9a-f]+$/i.test(text) ? BigInt(text).toString() : text;
 }
 
+const isFragment = (member) => Number.isInteger(member.fragment);
+
 export default {
   title: (route) => `Chunk ${route.argument}`,
   load: (route) => get("chunk", { chunk: where(route.argument) }),
@@ -24,7 +26,8 @@ export default {
           ["File", chunk.path ? h("a", { href: fileHref(chunk.path, chunk.inode) }, chunk.path) : `inode ${chunk.inode}`],
           ["Number", `${chunk.index} (the file has ${f.plural(chunk.chunks_of_inode, "chunk")})`],
           ["Length", `${f.bytes(chunk.length)} (${chunk.length} bytes)`],
-          ["Policy", `${chunk.replicas} copies, ${chunk.write_quorum} confirm a write`],
+          ["Policy", chunk.members.some(isFragment) ? null : `${chunk.replicas} copies, ${chunk.write_quorum} confirm a write`],
+          ["Cold", chunk.cold || null],
           ["Epoch", chunk.epoch],
           ["Sealed", h("code", {}, f.stamp(chunk.sealed))], ["Durable", h("code", {}, f.stamp(chunk.durable))], ["Base", h("code", {}, f.stamp(chunk.base))],
           ["Writer", f.n(chunk.writer_session) ? h("a", { href: "#/sessions" }, `session ${chunk.writer_session}`) : null],
@@ -35,7 +38,7 @@ export default {
       flushCard("Copies", "as the servers say now", table(
         [{ title: "Server" }, { title: "State" }, { title: "Accepted" }, { title: "Durable", wide: true }, { title: "Promised", num: true, wide: true }, { title: "Length", num: true }, { title: "Detail", text: true }],
         chunk.members.map((member) => [serverLink(member.server), tag(memberKind(member.state), member.state), h("code", {}, f.stamp(member.accepted)),
-          h("code", {}, f.stamp(member.durable)), member.promised, f.bytes(member.length), member.detail]),
+          h("code", {}, f.stamp(member.durable)), member.promised, f.bytes(member.length), [isFragment(member) && `fragment ${member.fragment}`, member.detail].filter(Boolean).join(": ")]),
         "No server holds a copy")),
       flushCard("History", "since the master started", chunk.history.length
         ? h("div", { class: "card-body" }, h("ul", { class: "list history" }, [...chunk.history].reverse().map((line) => h("li", {}, line))))

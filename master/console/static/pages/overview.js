@@ -65,6 +65,18 @@ function work(status) {
     balance.state !== "idle" && planned > 0 && bar(moved / planned, { kind: "", label: f.percent(moved, planned) })));
 }
 
+function coldData(cold) {
+  const saved = f.n(cold.saved_bytes), done = f.n(cold.data_bytes), all = done + f.n(cold.cooling_bytes);
+  return card("Cold data", null, h("div", { class: "stack" },
+    h("p", { class: "big" }, f.bytes(Math.abs(saved)), h("small", {}, saved < 0 ? " more than replicas" : " saved")),
+    done < all && bar(done / all, { kind: "", label: f.percent(done, all) }),
+    facts([
+      ["Coded", `${f.bytes(done)} in ${f.plural(cold.coded_chunks, "chunk")}, stored in ${f.bytes(cold.stored_bytes)}`],
+      ["To convert", `${f.plural(cold.cooling_chunks, "chunk")} to fragments, ${cold.warming_chunks} to replicas`],
+      ["Small or shared", f.plural(cold.kept_chunks, "chunk")],
+    ])));
+}
+
 function attention(status) {
   const rows = [];
   for (const server of status.servers) {
@@ -120,7 +132,7 @@ export default {
   load: () => history.update(),
   view({ status, group, render }) {
     return [
-      h("div", { class: "grid" }, health(status), capacity(status), chunks(status), work(status), attention(status),
+      h("div", { class: "grid" }, health(status), capacity(status), chunks(status), work(status), status.cold && coldData(status.cold), attention(status),
         card("Master", null, facts([
           status.master_group?.etcd && ["Leader", leadership(status.master_group)],
           ["Sessions", h("a", { href: "#/sessions" }, f.n(status.courtesy_sessions) ? `${status.sessions}, and ${status.courtesy_sessions} silent` : String(status.sessions))],

@@ -15,10 +15,17 @@ const kFields = [
 ];
 const isSet = (policy, field) => policy[field] !== undefined && policy[field] !== null && (field === "trash_seconds" || (policy[field] !== "" && f.n(policy[field]) !== 0) || (typeof policy[field] === "string" && Number.isNaN(Number(policy[field]))));
 
+function coldText({ cold, replicas }) {
+  if (!f.n(cold?.after_seconds)) return "";
+  return [`cold after ${f.about(cold.after_seconds)}`, cold.data_fragments && `coded ${cold.data_fragments}+${cold.parity_fragments || replicas - 1}`,
+    cold.compress && "compressed", cold.storage_class && `on class ${cold.storage_class}`].filter(Boolean).join(", ");
+}
+
 export function policyText(policy) {
   const parts = [`${policy.replicas} copies`, `${policy.write_quorum} confirm a write`, `on different ${policy.failure_domain || "server"}s`, `chunks of ${f.bytes(policy.chunk_bytes)}`];
   if (policy.storage_class) parts.push(`class ${policy.storage_class}`);
   parts.push(f.n(policy.trash_seconds) ? `trash ${f.about(policy.trash_seconds)}` : "no trash");
+  if (coldText(policy)) parts.push(coldText(policy));
   return parts.join(", ");
 }
 
@@ -51,6 +58,7 @@ export default {
           return [name, h("b", {}, isSet(browse.policy, field) || field === "trash_seconds" ? format(value) : h("span", { class: "muted" }, "any")),
             from ? (from.path === browse.path ? "set here" : h("span", {}, "inherited from ", h("a", { href: policyHref(from.path) }, from.path))) : h("span", { class: "muted" }, "built in")];
         }))),
+      coldText(browse.policy) && h("p", {}, `Chunks that nobody changes become ${coldText(browse.policy)}.`),
       h("p", { class: "muted small" }, "To change it: ", h("code", {}, `cairn policy set ${browse.path} replicas=3,write_quorum=2`), ". Existing files follow by themselves."),
       inUse(status.policies),
     ];

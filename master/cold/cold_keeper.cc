@@ -1,0 +1,216 @@
+#include "master/cold/cold_keeper.h"
+
+#include <fmt/format.h>
+
+#include "common/backoff.h"
+#include "common/escape.h"
+#include "master/chunks/altered_chunks.h"
+#include "master/chunks/form_adoption.h"
+#include "master/cold/cooler.h"
+#include "master/cold/form_switch.h"
+#include "master/cold/warmer.h"
+#include "master/log/commit_pipeline.h"
+#include "master/log/event_log.h"
+#include "master/repair/repair_manager.h"
+#include "master/runtime/options.h"
+#include "master/runtime/round_clock.h"
+#include "master/runtime/timers.h"
+#include "master/servers/cold_placement.h"
+#include "master/servers/server_registry.h"
+#include "master/state/chunk_files.h"
+#include "master/state/queries.h"
+#include "master/store/feature_level.h"
+
+namespace cairn::master {
+namespace {
+
+constexpr size_t kColdScanPage = 32;
+constexpr size_t kMaxDueChunks = 10'000;
+constexpr size_t kColdTriesPerTick = 64;
+constexpr size_t kServersPerConversion = 4;
+constexpr int64_t kPassNanosPerChunk = kNanosPerMilli;
+constexpr Backoff<int64_t> kConversionBackoff{2 * kNanosPerSecond, 3600 * kNanosPerSecond};
+
+// The chunk was in use.
+bool IsHarmless(const Status& outcome) { return outcome.code() == StatusCode::kConflict; }
+
+}  // namespace
+
+ColdKeeper::ColdKeeper(const Deps& deps)
+    : deps_(deps), scanning_(deps.time.clock(), deps.timers, [this] { return ScanOn(); }) {}
+
+void ColdKeeper::Tick() {
+  if (!deps_.repair.settled() || !deps_.meta.Get(Family::kMeta, kColdUsedKey)) return;
+  if (!cursor_ && (deps_.time.now() >= next_pass_ns_ || passes_owed_ > 0)) cursor_.emplace();
+  if (cursor_) scanning_.Run();
+  StartConversions();
+}
+
+void ColdKeeper::OnPoliciesChanged() {
+  passes_owed_ = cursor_ ? 2 : 1;
+  setbacks_.clear();
+}
+
+ColdKeeper::Need ColdKeeper::NeedOf(ChunkId chunk, const proto::ChunkRecord& record,
+                                    const ColdGoal& goal) const {
+  if (record.state() != proto::CHUNK_SEALED) return Need::kNothing;
+  if (IsCoded(record)) {
+    if (goal.code != CodeOf(record.stripe())) return Need::kWarming;
+    // Servers have left for good, and only replicas can be whole again.
+    const auto leaves = [this](uint32_t holder) {
+      const ServerInfo* server = deps_.servers.Find(ServerId(holder));
+      return server == nullptr || server->mode == proto::SERVER_REMOVED ||
+             server->mode == proto::SERVER_DRAINING;
+    };
+    const bool homeless = std::any_of(record.holders().begin(), record.holders().end(), leaves) &&
+                          !CheckColdFits(goal.policy, deps_.servers).ok();
+    return homeless && deps_.repair.PlanOf(chunk, record).stuck ? Need::kWarming : Need::kNothing;
+  }
+  if (!goal.wanted) return record.aged() ? Need::kAgeing : Need::kNothing;
+  if (deps_.time.TimeNow().seconds() < goal.due_seconds) return Need::kNothing;
+  if (goal.code.data != 0) return Need::kCooling;
+  return record.aged() || goal.policy.cold().storage_class().empty() ? Need::kNothing : Need::kAgeing;
+}
+
+bool ColdKeeper::ScanOn() {
+  if (!cursor_) return false;
+  const std::vector<ChunkId> page = AllChunks(deps_.meta, *cursor_, kColdScanPage);
+  for (const ChunkId chunk : page) {
+    const auto record = ChunkRecordOf(deps_.meta, chunk);
+    if (record && record->state() != proto::CHUNK_DELETING) Survey(chunk, *record);
+    cursor_ = chunk;
+  }
+  if (page.size() == kColdScanPage) return true;
+  cursor_.reset();
+  counted_ = std::exchange(counting_, {});
+  passes_owed_ = std::max(passes_owed_ - 1, 0);
+  if (!std::exchange(overflowed_, false)) resume_after_ = {};
+  next_pass_ns_ = deps_.time.now() + kNanosPerSecond +
+                  static_cast<int64_t>(CountersOf(deps_.meta).chunks) * kPassNanosPerChunk;
+  std::erase_if(setbacks_, [this](const auto& each) {
+    return deps_.time.now() > each.second.retry_ns + 3600 * kNanosPerSecond;
+  });
+  return false;
+}
+
+void ColdKeeper::Survey(ChunkId chunk, const proto::ChunkRecord& record) {
+  const ColdGoal goal = ColdGoalOf(deps_.meta, record, deps_.options.min_coded_bytes);
+  const uint64_t bytes = AllocatedBytes(record);
+  if (IsCoded(record)) {
+    const uint64_t stored = BytesOfStripe(record.stripe());
+    counting_.set_coded_chunks(counting_.coded_chunks() + 1);
+    counting_.set_data_bytes(counting_.data_bytes() + bytes);
+    counting_.set_stored_bytes(counting_.stored_bytes() + stored);
+    counting_.set_saved_bytes(counting_.saved_bytes() +
+                              static_cast<int64_t>(bytes * goal.policy.replicas() - stored));
+  } else if (!goal.kept.empty() && deps_.time.TimeNow().seconds() >= goal.due_seconds) {
+    counting_.set_kept_chunks(counting_.kept_chunks() + 1);
+  }
+  switch (NeedOf(chunk, record, goal)) {
+    case Need::kNothing:
+      return;
+    case Need::kAgeing:
+      (void)LogFormChange(deps_.pipeline,
+                          FormChange(proto::ChangeFormCmd::AGE, chunk, record, {}));  // or in the next pass
+      return;
+    case Need::kCooling:
+      counting_.set_cooling_chunks(counting_.cooling_chunks() + 1);
+      counting_.set_cooling_bytes(counting_.cooling_bytes() + bytes);
+      break;
+    case Need::kWarming:
+      counting_.set_warming_chunks(counting_.warming_chunks() + 1);
+      break;
+  }
+  if (const auto setback = setbacks_.find(chunk); setback != setbacks_.end()) {
+    if (counting_.problem().empty() && !IsHarmless(setback->second.why))
+      counting_.set_problem(EscapeInvalidUtf8(PathOfChunk(deps_.meta, record) +
+                                              " cannot be converted: " + setback->second.why.message()));
+    if (deps_.time.now() < setback->second.retry_ns) return;
+  }
+  overflowed_ |= due_.size() >= kMaxDueChunks;
+  if (!overflowed_ && chunk > resume_after_) due_.insert(resume_after_ = chunk);
+}
+
+void ColdKeeper::StartConversions() {
+  const RepairCounters repair = deps_.repair.counters();
+  if (repair.below_quorum > repair.stuck && repair.running > 0) return;
+  const auto up =
+      std::ranges::count_if(deps_.servers.all(), [](const auto& server) { return server.second.up; });
+  const size_t limit = std::max<size_t>(1, static_cast<size_t>(up) / kServersPerConversion);
+  for (size_t tries = 0; tries < kColdTriesPerTick && running_ < limit && !due_.empty(); ++tries)
+    Convert(due_.extract(due_.begin()).value());
+}
+
+void ColdKeeper::Convert(ChunkId chunk) {
+  const auto record = ChunkRecordOf(deps_.meta, chunk);
+  if (!record || deps_.forms.Running(chunk)) return;
+  if (setbacks_.contains(chunk) && deps_.time.now() < setbacks_.at(chunk).retry_ns) return;
+  const ColdGoal goal = ColdGoalOf(deps_.meta, *record, deps_.options.min_coded_bytes);
+  const Need need = NeedOf(chunk, *record, goal);
+  if (need != Need::kCooling && need != Need::kWarming) return;
+  const auto done = [this, chunk, need](const Status& outcome) {
+    --running_;
+    NoteOutcome(chunk, outcome);
+    if (!outcome.ok()) return;
+    if (need == Need::kWarming)
+      due_.insert(chunk);  // for another code, before all the others take the space of replicas too
+    StartConversions();
+    if (running_ == 0 && due_.empty())
+      next_pass_ns_ = std::min(next_pass_ns_, deps_.time.now() + (next_pass_ns_ - deps_.time.now()) / 10);
+  };
+  const Status started = need == Need::kCooling ? deps_.cooler.Start(chunk, *record, goal, done)
+                                                : deps_.warmer.Start(chunk, Warmer::Purpose::kPolicy, done);
+  if (started.ok()) {
+    ++running_;
+  } else if (setbacks_.size() < kMaxDueChunks || setbacks_.contains(chunk)) {
+    setbacks_[chunk].why = started;
+    setbacks_[chunk].retry_ns = deps_.time.now();
+  }
+}
+
+void ColdKeeper::NoteOutcome(ChunkId chunk, const Status& outcome) {
+  if (outcome.ok() || IsHarmless(outcome)) {
+    setbacks_.erase(chunk);
+    return;
+  }
+  if (setbacks_.size() >= kMaxDueChunks) setbacks_.erase(setbacks_.begin());
+  Setback& setback = setbacks_[chunk];
+  setback.why = outcome;
+  setback.retry_ns = deps_.time.now() + kConversionBackoff.After(setback.failures++);
+  if (deps_.time.now() < next_event_ns_) return;
+  next_event_ns_ = deps_.time.now() + 60 * kNanosPerSecond;
+  deps_.events.Add(Severity::kWarning, "cold.failed",
+                   "chunk " + ToString(chunk) + " stays as it is: " + outcome.message(), {.chunk = chunk});
+}
+
+void ColdKeeper::FillStatus(proto::StatusResponse* status) const {
+  if (!deps_.adoption.empty() && FeatureLevel(deps_.meta) < kColdFeatureLevel)
+    status->add_warnings(
+        "chunks were erasure-coded after the restored backup: run `cairn feature-level raise` to get them "
+        "back");
+  if (!deps_.meta.Get(Family::kMeta, kColdUsedKey)) return;
+  *status->mutable_cold() = counted_;
+  if (passes_owed_ > 0) status->set_scanning(true);
+  if (!counted_.problem().empty()) status->add_warnings(counted_.problem());
+}
+
+std::string ColdKeeper::Explain(ChunkId chunk, const proto::ChunkRecord& record) const {
+  const ColdGoal goal = ColdGoalOf(deps_.meta, record, deps_.options.min_coded_bytes);
+  if (!goal.wanted && !IsCoded(record)) return "";
+  const ColdCode code = CodeOf(record.stripe());
+  std::string text = IsCoded(record) ? fmt::format("coded as {}{}: {} bytes for {} of data", code.Text(),
+                                                   code.compressed ? " with zstd" : "",
+                                                   BytesOfStripe(record.stripe()), AllocatedBytes(record))
+                                     : "replicas";
+  const Need need = NeedOf(chunk, record, goal);
+  if (deps_.forms.Running(chunk)) return text + "; it is being converted";
+  if (need == Need::kCooling || need == Need::kWarming)
+    return text + "; it waits to be converted" +
+           (setbacks_.contains(chunk) ? ": " + setbacks_.at(chunk).why.message() : "");
+  if (!goal.kept.empty()) return fmt::format("{}; it is not coded because {}", text, goal.kept);
+  if (const int64_t left = goal.due_seconds - deps_.time.TimeNow().seconds(); left > 0)
+    return fmt::format("{}; it becomes cold in {} h {} min", text, (left + 59) / 3600, (left + 59) / 60 % 60);
+  return text;
+}
+
+}  // namespace cairn::master

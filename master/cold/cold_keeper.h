@@ -1,0 +1,84 @@
+// Walks over all chunks in the background, counts cold data, and converts a few chunks at a time to what
+// their policies ask for. It remembers a bounded number of chunks; the next pass finds the rest.
+//
+// Thread-safety: core thread only.
+#pragma once
+
+#include <map>
+#include <set>
+
+#include "master/runtime/slices.h"
+#include "master/state/cold.h"
+#include "proto/cairn/admin.pb.h"
+
+namespace cairn::master {
+
+class CommitPipeline;
+class Cooler;
+struct CoreOptions;
+class EventLog;
+class FormAdoption;
+class FormSwitch;
+class RepairManager;
+class RoundClock;
+class ServerRegistry;
+class Timers;
+class Warmer;
+
+class ColdKeeper {
+ public:
+  struct Deps {
+    const CoreOptions& options;
+    const RoundClock& time;
+    Timers& timers;
+    CommitPipeline& pipeline;
+    const MetaReader& meta;
+    EventLog& events;
+    const ServerRegistry& servers;
+    const FormAdoption& adoption;
+    const RepairManager& repair;
+    const FormSwitch& forms;
+    Cooler& cooler;
+    Warmer& warmer;
+  };
+
+  explicit ColdKeeper(const Deps& deps);
+
+  void Tick();
+  void OnPoliciesChanged();
+  void FillStatus(proto::StatusResponse* status) const;
+  // For people. Empty if the chunk has replicas and no cold policy.
+  std::string Explain(ChunkId chunk, const proto::ChunkRecord& record) const;
+
+ private:
+  enum class Need : uint8_t { kNothing, kAgeing, kCooling, kWarming };
+  struct Setback {
+    uint32_t failures = 0;
+    int64_t retry_ns = 0;
+    Status why;
+  };
+
+  Need NeedOf(ChunkId chunk, const proto::ChunkRecord& record, const ColdGoal& goal) const;
+  bool ScanOn();
+  void Survey(ChunkId chunk, const proto::ChunkRecord& record);
+  void StartConversions();
+  void Convert(ChunkId chunk);
+  void NoteOutcome(ChunkId chunk, const Status& outcome);
+
+  const Deps deps_;
+  Slices scanning_;
+  std::optional<ChunkId> cursor_;  // during a pass
+  int64_t next_pass_ns_ = 0;
+  int passes_owed_ = 1;  // until the counts reflect the policies
+  proto::ColdStatus counting_;
+  proto::ColdStatus counted_;
+  std::set<ChunkId> due_;
+  ChunkId
+      resume_after_;  // where due_ overflowed, so that chunks which keep failing do not crowd out the rest
+  bool overflowed_ = false;
+  std::map<ChunkId, Setback> setbacks_;
+  size_t running_ = 0;
+  int64_t next_event_ns_ = 0;
+};
+
+}  // namespace cairn::master

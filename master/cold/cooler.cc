@@ -1,0 +1,166 @@
+#include "master/cold/cooler.h"
+
+#include <fmt/format.h>
+
+#include "master/chunks/forgotten_writes.h"
+#include "master/cold/form_switch.h"
+#include "master/log/id_allocator.h"
+#include "master/repair/repair_manager.h"
+#include "master/runtime/options.h"
+#include "master/runtime/round_clock.h"
+#include "master/runtime/term.h"
+#include "master/servers/cold_placement.h"
+#include "master/servers/commander.h"
+#include "master/servers/server_registry.h"
+#include "master/state/chunk_files.h"
+
+namespace cairn::master {
+
+struct Cooler::Job {
+  ChunkId chunk;
+  proto::ChunkRecord record;
+  Converted done;
+  proto::Stripe stripe;
+  std::vector<ServerId> holders;
+  ServerId encoder;
+  ServerId verifier;
+  Stamp draft;
+  size_t unanswered = 0;
+  Status failure;
+  std::string answer;
+};
+
+Status Cooler::CheckIdle(ChunkId chunk, const proto::ChunkRecord& record) const {
+  CAIRN_RETURN_IF_ERROR(deps_.forms.CheckUndisputed(chunk, record));
+  const auto written = [this](InodeId file) { return WriteLeaseOf(deps_.meta, file).has_value(); };
+  if (record.shrink_pending() || deps_.repair.Busy(chunk) || !deps_.forgotten.SealIsLast(chunk, record) ||
+      std::ranges::any_of(LiveFilesOfChunk(deps_.meta, record), written))
+    return {StatusCode::kConflict, "its file is open for writing, or it is being repaired"};
+  return Status::Ok();
+}
+
+// Returns the first, which is odd.
+Epoch Cooler::TwoEpochs() {
+  for (Epoch first = deps_.ids.NextEpoch();;) {
+    const Epoch second = deps_.ids.NextEpoch();
+    if (second.value() == VerifiedEpoch(first.value())) return first;
+    first = second;
+  }
+}
+
+Status Cooler::Start(ChunkId chunk, const proto::ChunkRecord& record, const ColdGoal& goal, Converted done) {
+  CAIRN_RETURN_IF_ERROR(CheckIdle(chunk, record));
+  const std::vector<MemberFacts> members = deps_.repair.FactsOf(chunk, record).members;
+  if (members.empty() ||
+      std::ranges::count(members, ReplicaCondition::kCurrent, &MemberFacts::condition) != std::ssize(members))
+    return {StatusCode::kConflict, "its replicas are repaired first"};
+  const auto job = std::make_shared<Job>(Job{.chunk = chunk, .record = record, .done = std::move(done)});
+  proto::Policy policy = OnColdClass(goal.policy);
+  policy.clear_scatter_width();
+  if (!deps_.options.rules.Hold(ServiceRule::kFragmentsAreApart)) policy.set_failure_domain("server");
+  const uint64_t seed = deps_.seeds.NextSeed();
+  job->holders = PlaceCopies(policy, deps_.servers, goal.code.fragments(),
+                             AllocatedBytes(record) / goal.code.data, {}, seed);
+  if (job->holders.size() < goal.code.fragments()) {
+    return {
+        StatusCode::kUnavailable,
+        fmt::format("the code {} needs {} {}s that are up and have room, and there are {}", goal.code.Text(),
+                    goal.code.fragments(), policy.failure_domain(), job->holders.size())};
+  }
+  job->encoder = members[seed % members.size()].server;
+  job->verifier = members[(seed % members.size() + 1) % members.size()].server;
+  job->draft = {TwoEpochs(), record.sealed().seq()};
+  job->stripe.set_data_fragments(goal.code.data);
+  job->stripe.set_parity_fragments(goal.code.parity);
+  job->stripe.set_compressed(goal.code.compressed);
+  job->stripe.set_length(record.length());
+  deps_.forms.Begin(chunk);
+  Send(job, job->encoder, Order(*job, proto::ColdCommand::ENCODE, {}), &Cooler::Distribute);
+  return Status::Ok();
+}
+
+proto::ChunkCommand Cooler::Order(const Job& job, proto::ColdCommand::Kind kind,
+                                  const std::vector<ServerId>& sources) const {
+  proto::StripeLayout layout = StripeLayoutAt(job.chunk, job.draft, sources, deps_.servers);
+  *layout.mutable_stripe() = job.stripe;
+  return ColdOrder(kind, job.record, std::move(layout), job.draft.epoch, proto::COPY_BACKGROUND);
+}
+
+void Cooler::Send(const JobPtr& job, ServerId server, proto::ChunkCommand command, Step next) {
+  ++job->unanswered;
+  const int64_t timeout_ms = deps_.servers.IsUp(server) ? deps_.options.sync_timeout_ms : 0;
+  deps_.commander.Send(server, std::move(command), deps_.time.now() + timeout_ms * kNanosPerMilli,
+                       [this, job, server, next](const CommandOutcome& outcome) {
+                         if (job->failure.ok()) job->failure = outcome.status.WithContext(ToString(server));
+                         job->answer = outcome.data;
+                         if (--job->unanswered != 0) return;
+                         if (!job->failure.ok()) return Finish(job, job->failure);
+                         (this->*next)(job);
+                       });
+}
+
+void Cooler::Distribute(const JobPtr& job) {
+  const ColdCode code = CodeOf(job->stripe);
+  if (!job->stripe.ParseFromString(job->answer) || CodeOf(job->stripe) != code ||
+      job->stripe.length() != job->record.length())
+    return Finish(
+        job, {StatusCode::kMalformed, ToString(job->encoder) + " made another stripe than it was told to"});
+  for (uint32_t position = 0; position < code.fragments(); ++position) {
+    std::vector<ServerId> sources(code.fragments());
+    sources[position] = job->encoder;
+    proto::ChunkCommand fetch = Order(*job, proto::ColdCommand::FETCH, sources);
+    fetch.mutable_cold()->set_position(position);
+    Send(job, job->holders[position], std::move(fetch), &Cooler::Verify);
+  }
+}
+
+void Cooler::Verify(const JobPtr& job) {
+  if (!deps_.options.rules.Hold(ServiceRule::kStripeIsVerified)) return Confirm(job);
+  Send(job, job->verifier, Order(*job, proto::ColdCommand::VERIFY, job->holders), &Cooler::Confirm);
+}
+
+void Cooler::Confirm(const JobPtr& job) {
+  for (size_t position = 0; position < job->holders.size(); ++position) {
+    proto::ChunkCommand command;
+    command.set_chunk(FragmentId(job->chunk, position).value());
+    command.mutable_begin()->set_epoch(VerifiedEpoch(job->draft.epoch.value()));
+    *command.mutable_begin()->mutable_base() = ToProto(job->draft);
+    command.mutable_begin()->set_durable(true);
+    Send(job, job->holders[position], std::move(command), &Cooler::Switch);
+  }
+}
+
+void Cooler::Switch(const JobPtr& job) { Finish(job, TrySwitch(*job)); }
+
+Status Cooler::TrySwitch(const Job& job) {
+  const proto::ChunkRecord now = ChunkRecordOf(deps_.meta, job.chunk).value_or(proto::ChunkRecord());
+  const bool writers_win = deps_.options.rules.Hold(ServiceRule::kWritersBeatCooling);
+  if (writers_win) CAIRN_RETURN_IF_ERROR(CheckIdle(job.chunk, now));
+  const ColdGoal goal = ColdGoalOf(deps_.meta, now, deps_.options.min_coded_bytes);
+  const bool apart = InDifferentDomains(goal.policy, deps_.servers, job.holders) ||
+                     !deps_.options.rules.Hold(ServiceRule::kFragmentsAreApart);
+  if (goal.code != CodeOf(job.stripe) || !apart)
+    return {StatusCode::kConflict, "its policy or its servers have changed meanwhile"};
+  proto::ChangeFormCmd change =
+      FormChange(proto::ChangeFormCmd::COOL, job.chunk, writers_win ? job.record : now, job.holders);
+  *change.mutable_stamp() = ToProto(Stamp{Epoch(VerifiedEpoch(job.draft.epoch.value())), job.draft.seq});
+  *change.mutable_stripe() = job.stripe;
+  return deps_.forms.Switch(change, fmt::format("coded as {} by {}, and verified by {}", goal.code.Text(),
+                                                ToString(job.encoder), ToString(job.verifier)));
+}
+
+void Cooler::Finish(const JobPtr& job, const Status& outcome) {
+  FormSwitch::Copies made;
+  for (size_t position = 0; position < job->holders.size(); ++position) {
+    for (const ServerId server : {job->encoder, job->holders[position]})
+      made.emplace_back(FragmentId(job->chunk, position), server);
+  }
+  const auto now = ChunkRecordOf(deps_.meta, job->chunk);
+  const bool overtaken = !outcome.ok() && (!now || now->epoch() != job->record.epoch());
+  deps_.forms.End(
+      job->chunk, std::move(made),
+      std::bind_front(job->done,
+                      overtaken ? Status(StatusCode::kConflict, "it has changed meanwhile") : outcome));
+}
+
+}  // namespace cairn::master
