@@ -1,6 +1,6 @@
 #include "s3/upkeep.h"
 
-#include <condition_variable>
+#include <future>
 
 #include "common/escape.h"
 #include "common/log.h"
@@ -20,11 +20,10 @@ constexpr int64_t kCertificateWarningSeconds = int64_t{30} * 86'400;
 std::jthread Repeat(int64_t seconds, std::function<Status()> work) {
   return std::jthread([seconds, work = std::move(work)](const std::stop_token& stop) {
     const client::InterruptScope stopping([&] { return stop.stop_requested(); });
-    std::mutex unshared;
-    std::unique_lock lock(unshared);
-    std::condition_variable_any timer;
-    for (std::string last; !stop.stop_requested();
-         timer.wait_for(lock, stop, std::chrono::seconds(seconds), [] { return false; })) {
+    std::promise<void> stopped;
+    const std::future<void> timer = stopped.get_future();
+    const std::stop_callback wake(stop, [&] { stopped.set_value(); });
+    for (std::string last; !stop.stop_requested(); timer.wait_for(std::chrono::seconds(seconds))) {
       const std::string problem = work().message();
       if (std::exchange(last, problem) != problem && !problem.empty() && !stop.stop_requested())
         CAIRN_LOG(Warning, "{}", EscapeLine(problem));

@@ -34,6 +34,18 @@ constexpr Backoff<int64_t> kConversionBackoff{2 * kNanosPerSecond, 3600 * kNanos
 // The chunk was in use.
 bool IsHarmless(const Status& outcome) { return outcome.code() == StatusCode::kConflict; }
 
+// Each server yields only to its own clients, but those of one host share its processors.
+size_t ConversionsAtOnce(const ServerRegistry& servers) {
+  size_t up = 0;
+  std::set<std::string_view> hosts;
+  for (const auto& [id, server] : servers.all()) {
+    if (!server.up) continue;
+    ++up;
+    hosts.insert(server.host_id);
+  }
+  return std::max<size_t>(1, std::min(up / kServersPerConversion, hosts.size()));
+}
+
 }  // namespace
 
 ColdKeeper::ColdKeeper(const Deps& deps)
@@ -134,9 +146,7 @@ void ColdKeeper::Survey(ChunkId chunk, const proto::ChunkRecord& record) {
 void ColdKeeper::StartConversions() {
   const RepairCounters repair = deps_.repair.counters();
   if (repair.below_quorum > repair.stuck && repair.running > 0) return;
-  const auto up =
-      std::ranges::count_if(deps_.servers.all(), [](const auto& server) { return server.second.up; });
-  const size_t limit = std::max<size_t>(1, static_cast<size_t>(up) / kServersPerConversion);
+  const size_t limit = due_.empty() ? 0 : ConversionsAtOnce(deps_.servers);
   for (size_t tries = 0; tries < kColdTriesPerTick && running_ < limit && !due_.empty(); ++tries)
     Convert(due_.extract(due_.begin()).value());
 }

@@ -44,7 +44,8 @@ Result<pugi::xml_node> Call::ReadXml(std::string_view root) {
     text.append(piece, 0, length);
     if (text.size() == length) continue;  // small documents always have room
     reserved_bytes_ += length;
-    if ((xml_bytes_ += length) > kXmlBudgetBytes)
+    const uint64_t in_use = xml_bytes_ += length;
+    if (in_use > kXmlBudgetBytes)
       return Refuse(kSlowDown, "too many large requests are under way; try again");
   }
   if (text.empty()) return pugi::xml_node();
