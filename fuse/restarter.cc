@@ -147,12 +147,14 @@ Status Restarter::Restart(const net::Socket& asker, const std::stop_token& stop)
     Status failure = Attempt(record, patience_ns, give_up);
     fs_.gate().SetClosed(false);
     const StatusCode code = failure.code();
-    if (code != StatusCode::kWouldBlock && code != StatusCode::kInterrupted && code != StatusCode::kBusy)
+    const bool no_quorum = code == StatusCode::kNoQuorum;  // its servers may just be coming back
+    if (!no_quorum && code != StatusCode::kWouldBlock && code != StatusCode::kInterrupted &&
+        code != StatusCode::kBusy)
       return failure;
     if (give_up())
       return failure.WithContext("the mount did not come to rest within 10 s (see `cairn mount status`)");
     if (code == StatusCode::kBusy) patience_ns = kDrainPatience.Next(patience_ns);
-    std::this_thread::sleep_for(std::chrono::milliseconds(5));
+    std::this_thread::sleep_for(std::chrono::milliseconds(no_quorum ? 200 : 5));
   }
 }
 
