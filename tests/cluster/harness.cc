@@ -339,6 +339,19 @@ nlohmann::json LocalCluster::Status() const {
   return nlohmann::json::parse(result.out, nullptr, false);
 }
 
+bool WaitForMovesAfterRestart(const std::function<nlohmann::json()>& status) {
+  std::optional<std::string> moved_first;
+  return WaitUntil(
+      [&] {
+        const nlohmann::json now = status();
+        if (!now.is_object() || now.value("health", "") != "healthy") return false;
+        const std::string moved = now["rebalance"].value("moved_chunks", "0");
+        if (!moved_first) moved_first = moved;
+        return moved != *moved_first || now["rebalance"].value("state", "") == "idle";
+      },
+      120'000);
+}
+
 bool LocalCluster::WaitHealthy(int64_t timeout_ms) const {
   return WaitUntil(
       [this] {

@@ -112,4 +112,8 @@ class LocalCluster {
 // Asks one chunkserver over its data plane what it holds of a chunk, independently of the master.
 Result<replication::ReplicaInfo> QueryReplica(const std::string& address, ChunkId chunk, const std::string& identity);
 
+// A restarted master counts no chunk below its policy until its first scan, which finds what the kill interrupted.
+// Waits until that is repaired and rebalancing goes on.
+bool WaitForMovesAfterRestart(const std::function<nlohmann::json()>& status);
+
 }  // namespace cairn::cluster_test

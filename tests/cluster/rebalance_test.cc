@@ -98,7 +98,7 @@ TEST(Rebalance, TwoEmptyServersAreFilledAsPlannedAcrossAKillOfTheMaster) {
   master_away.store(true);
   cluster->Kill("master");
   cluster->Up({"--only", "master"});
-  ASSERT_TRUE(WaitUntil([&] { return Count(cluster->Status(), "chunks_below_policy") == 0; }, 60'000));
+  ASSERT_TRUE(WaitForMovesAfterRestart([&] { return cluster->Status(); }));
   master_away.store(false);
   EXPECT_TRUE(
       WaitUntil([&] { return cluster->Status()["rebalance"].value("state", "") == "idle"; }, 180'000, 300))

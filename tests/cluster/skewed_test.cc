@@ -134,7 +134,7 @@ TEST_F(SkewedTest, TwoEmptyServersJoinThreeThatAreNearlyFullUnderLoad) {
   watching.store(false);
   machines_->Kill("master");
   EXPECT_EQ(machines_->StartServers({"master"}), "");
-  ASSERT_TRUE(WaitUntil([&] { return Number(machines_->Status(), "chunks_below_policy") == 0; }, 60'000));
+  ASSERT_TRUE(WaitForMovesAfterRestart([&] { return machines_->Status(); }));
   watching.store(true);
   EXPECT_NE(Balance().value("state", ""), "idle") << "the master was to die in the middle";
   EXPECT_TRUE(WaitUntil([&] { return Balance().value("state", "") == "idle"; }, 600'000, 300)) << Balance().dump(1);
