@@ -88,6 +88,7 @@ Result<FileUse> LeaseGate::Enter(const FilePtr& file, const LeaseNeed& need, con
     if (held.kind >= need.kind && cache_->Peek(file->inode)) {
       if (AttachEntered(*file, held)) return use;
     }
+    if (need.truncated != nullptr && *need.truncated != Truncated::kNotYet) *need.truncated = Truncated::kEarlier;
     use.Leave();
     std::this_thread::sleep_for(milliseconds(1));  // what was granted is just being given back
   }
@@ -127,7 +128,7 @@ Status LeaseGate::Acquire(const FilePtr& file, const LeaseNeed& need, const Call
     // given back.
     op->set_count(kind == LeaseKind::kRead ? kLayoutChunks : need.truncate_to_zero || need.offset ? 1 : 0);
     if (need.offset && file->chunk_bytes != 0) op->set_first(*need.offset / file->chunk_bytes);
-    if (need.truncated_earlier != nullptr && *need.truncated_earlier) return request;
+    if (need.truncated != nullptr && *need.truncated != Truncated::kNotYet) return request;
     op->set_truncate_to_zero(need.truncate_to_zero);
     op->set_open_for_write(need.open_for_write);
     op->set_shrink_to(need.shrink_to);
@@ -141,7 +142,8 @@ Status LeaseGate::Acquire(const FilePtr& file, const LeaseNeed& need, const Call
   if (!entered) {
     return Status(StatusCode::kUnavailable, "the master granted no lease on inode " + ToString(file->inode));
   }
-  if (need.truncated_earlier != nullptr) *need.truncated_earlier |= reply->layout().truncated_earlier();
+  if (need.truncated != nullptr && reply->layout().truncated()) *need.truncated = Truncated::kUnderThisLease;
+  if (need.truncated != nullptr && reply->layout().truncated_earlier()) *need.truncated = Truncated::kEarlier;
   NoteGrant(*file, need, held_before);
   return Status::Ok();
 }

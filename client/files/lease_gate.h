@@ -22,6 +22,9 @@
 
 namespace cairn::client {
 
+// When the master logged a truncation. A second one would cut off what others have written since.
+enum class Truncated : uint8_t { kNotYet, kUnderThisLease, kEarlier };
+
 // What an operation needs of a lease.
 struct LeaseNeed {
   LeaseKind kind = LeaseKind::kRead;
@@ -32,9 +35,9 @@ struct LeaseNeed {
   // Of what is read or written there: the kernel may have these pages locked until it is answered.
   uint64_t length = 0;
   bool truncate_to_zero = false;
-  bool open_for_write = false;        // the truncation is through a descriptor
-  uint64_t shrink_to = 0;             // as in LeaseOp, if the lease has to be requested
-  bool* truncated_earlier = nullptr;  // set as in LayoutResult; the truncation is then not asked for again
+  bool open_for_write = false;     // the truncation is through a descriptor
+  uint64_t shrink_to = 0;          // as in LeaseOp, if the lease has to be requested
+  Truncated* truncated = nullptr;  // set by the gate, which then does not ask for it again
 };
 
 class LeaseGate {

@@ -220,10 +220,10 @@ Status WriteOps::TruncateFile(const Caller& caller, const FilePtr& file, uint64_
       need.shrink_to = size;
       if (file->chunk_bytes != 0 && size % file->chunk_bytes != 0) need.offset = size;  // the chunk that is cut off
     }
-    bool truncated_earlier = false;
-    need.truncated_earlier = &truncated_earlier;
+    Truncated truncated = Truncated::kNotYet;
+    need.truncated = &truncated;
     CAIRN_ASSIGN_OR_RETURN(const FileUse use, gate_->Enter(file, need, caller));
-    if (truncated_earlier) {
+    if (truncated == Truncated::kEarlier) {
       written_->Mark(file);  // so that the lease is given back
       return Status::Ok();
     }
@@ -246,6 +246,7 @@ Status WriteOps::TruncateFile(const Caller& caller, const FilePtr& file, uint64_
       op->set_open_for_write(open_for_write);
       auto seq = file->data->TruncationSeq(size);
       if (seq.code() == StatusCode::kLeaseLost) {
+        if (truncated != Truncated::kNotYet) return Status::Ok();
         status = seq.status();
         continue;
       }
@@ -272,10 +273,13 @@ Status WriteOps::TruncateFile(const Caller& caller, const FilePtr& file, uint64_
         }
         return logged;
       }
+      truncated = Truncated::kUnderThisLease;
     }
     const uint64_t size_before = file->data->Size();
     status = file->data->Truncate(size, now);
     if (status.ok()) NoteResized(*file, size_before, size);
+    // What the master has logged holds without this writer.
+    if (status.code() == StatusCode::kLeaseLost && truncated != Truncated::kNotYet) return Status::Ok();
     if (status.code() == StatusCode::kLeaseLost) continue;
     written_->Mark(file);
     break;

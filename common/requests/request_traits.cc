@@ -112,7 +112,8 @@ RequestTraits TraitsOf(const proto::Request& r) {
     // Leases. A writer may finish its work in a volume that has become read-only.
     case Op::kLease: {
       const auto read_only = r.lease().mode() == proto::LEASE_WRITE ? kRefused : kAllowed;
-      return {kLeaseOp, kLeaseLost, kOwnRule, read_only, Of(r.lease()), kMetered | kDirtiesSubject};
+      const auto loss = r.lease().truncate_to_zero() || r.lease().shrink_to() != 0 ? kInDoubt : kLeaseLost;
+      return {kLeaseOp, loss, kOwnRule, read_only, Of(r.lease()), kMetered | kDirtiesSubject};
     }
     case Op::kAnnounce: {
       const int flags = kStored | kPipelined | kDirtiesSubject;

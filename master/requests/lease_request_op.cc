@@ -264,7 +264,9 @@ Progress LeaseRequestOp::Answer(InodeId inode) {
     reply.mutable_layout()->mutable_attr()->set_size(*end);
   if (const proto::LeaseOp& op = request_.lease(); op.truncate_to_zero() || op.shrink_to() != 0) {
     const bool resized = reply.layout().attr().size() != (op.truncate_to_zero() ? 0 : op.shrink_to());
-    reply.mutable_layout()->set_truncated_earlier(resized && StoredReply(deps_.meta, session, request_.number()));
+    const bool stored = StoredReply(deps_.meta, session, request_.number()).has_value();
+    reply.mutable_layout()->set_truncated(stored);
+    reply.mutable_layout()->set_truncated_earlier(resized && stored);
   }
   reply.set_log_index(deps_.pipeline.log_index());
   deps_.scheduler.WakeInode(inode);

@@ -21,6 +21,7 @@ struct Replicas {
   std::map<uint64_t, std::string> on_disk;  // guarded by mu: what a loss of power would leave of them
   std::vector<std::string> log;  // guarded by mu: "flush 7", "seal 7", "durable 7", "detach 7", "discard 7"
   std::function<void(uint64_t inode)> before_seal;  // set before use; called without mu
+  std::function<void(FileData&)> before_truncate;   // likewise
   std::function<void(uint64_t inode)> after_read;   // likewise
   std::function<void(FileData&, std::function<void(bool)> done)> flush_then;  // likewise; empty: nothing is confirmed so
   Status flush_error;                               // guarded by mu: given to the next flushes
@@ -138,6 +139,7 @@ class FakeFileData final : public FileData {
   Result<uint64_t> TruncationSeq(uint64_t) override { return uint64_t{0}; }
   void CancelTruncation() override {}
   Status Truncate(uint64_t size, TimeSpec now) override {
+    if (replicas_->before_truncate) replicas_->before_truncate(*this);
     std::lock_guard lock(mu_);
     if (mode_ != 2) return Status(StatusCode::kLeaseLost, "detached");
     LoadLocked();

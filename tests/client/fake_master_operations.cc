@@ -140,6 +140,7 @@ Status FakeMaster::ExecuteFile(SessionState& session, const proto::Request& requ
       lease_requests_.push_back(op);
       if (!inodes_.contains(op.inode())) return Status(StatusCode::kStaleHandle, "gone");
       reply->mutable_layout()->set_truncated_earlier(truncated_earlier_);
+      reply->mutable_layout()->set_truncated(op.truncate_to_zero());
       if (op.truncate_to_zero() && !truncated_earlier_) inodes_[op.inode()].attr.set_size(0);
       Grant(session, op.inode(), op.mode(), reply);
       *reply->mutable_layout()->mutable_attr() = inodes_[op.inode()].attr;

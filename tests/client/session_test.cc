@@ -115,6 +115,37 @@ TEST_F(SessionTest, ListingTheTrashIsAskedAgainInANewSession) {
   EXPECT_EQ(master.Count(Op::kTrashList), 1);
 }
 
+TEST_F(SessionTest, ATruncationInDoubtIsNotRepeatedInANewSession) {
+  for (const uint64_t size : {0u, 4u}) {
+    const InodeId inode(master.AddFile(1, std::to_string(size), 0644, 0, 0, 10));
+    auto client = Connect();
+    ASSERT_TRUE(client->GetAttr(root, inode).ok());
+    master.Hold(Op::kLease);
+    std::thread cut([&] { EXPECT_EQ(client->SetAttr(root, inode, {.size = size}).code(), StatusCode::kMayHaveCommitted); });
+    EXPECT_TRUE(master.WaitFor([&] { return master.held_requests() == 1; }));
+    master.ForgetSessions();
+    master.ReleaseHeld();
+    cut.join();
+    EXPECT_EQ(master.AttrOf(inode.value()).size(), 10u);
+  }
+}
+
+TEST_F(SessionTest, ALoggedTruncationIsNotRepeatedWhenItsLeaseIsLost) {
+  int tries = 0;
+  replicas.before_truncate = [&](FileData& data) {
+    if (++tries > 1) return;
+    data.Detach();
+    master.ForgetSessions();
+  };
+  for (const uint64_t size : {0u, 4u}) {
+    tries = 0;
+    const InodeId inode(master.AddFile(1, std::to_string(size), 0644, 0, 0, 10));
+    EXPECT_TRUE(Connect()->SetAttr(root, inode, {.size = size}).ok());
+    EXPECT_EQ(tries, 1);
+    EXPECT_EQ(master.AttrOf(inode.value()).size(), size);
+  }
+}
+
 TEST_F(SessionTest, ANewSessionSaysWhatIsOpen) {
   const uint64_t inode = master.AddFile(1, "a");
   auto client = Connect();

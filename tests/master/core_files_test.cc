@@ -117,6 +117,7 @@ TEST_F(CoreFilesTest, ATruncationThatIsSentAgainSaysThatTheSizeHasChangedSince) 
     const proto::Reply first = a_->Call(request);
     EXPECT_EQ(first.layout().attr().size(), size);
     EXPECT_FALSE(first.layout().truncated_earlier());
+    EXPECT_TRUE(first.layout().truncated());
     grow.mutable_set_attr()->set_inode(inode);
     grow.mutable_set_attr()->set_size(7000);
     ASSERT_EQ(CodeOf(a_->Call(grow)), StatusCode::kOk);
@@ -127,6 +128,7 @@ TEST_F(CoreFilesTest, ATruncationThatIsSentAgainSaysThatTheSizeHasChangedSince) 
     EXPECT_EQ(again.layout().attr().size(), 7000u);
     EXPECT_TRUE(again.layout().truncated_earlier());
     EXPECT_FALSE(a_->Call(request).layout().truncated_earlier()) << "a new request is left to the holder";
+    EXPECT_FALSE(a_->Call(request).layout().truncated());
   }
 }
 
