@@ -8,6 +8,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <cstring>
 #include <filesystem>
 #include <fstream>
 #include <ostream>
@@ -276,7 +277,7 @@ Status LocalCluster::Await(const LocalPart& part) {
 
 Status LocalCluster::StartAndAwait(const std::vector<LocalPart*>& parts) {
   Status first_error;
-  std::vector<const LocalPart*> starting;
+  std::vector<LocalPart*> starting;
   for (LocalPart* part : parts) {
     if (const pid_t pid = Running(*part); pid != 0) {
       if (!Started(*part)) Progress(part->name, fmt::format("already running (pid {})", pid));
@@ -287,8 +288,14 @@ Status LocalCluster::StartAndAwait(const std::vector<LocalPart*>& parts) {
     const Status started = Start(*part);
     if (!started.ok() && first_error.ok()) first_error = started.WithContext(part->name);
   }
-  for (const LocalPart* part : starting) {
-    const Status ready = Await(*part);
+  for (LocalPart* part : starting) {
+    Status ready = Await(*part);
+    // Another program can take a port between its choice and the daemon's start.
+    if (!ready.ok() && TailOf(layout_.ErrorFile(part->name), 1).find(std::strerror(EADDRINUSE)) != std::string::npos) {
+      std::erase_if(started_, [&](const auto& child) { return child.first == part->name; });
+      ready = Start(*part);
+      if (ready.ok()) ready = Await(*part);
+    }
     if (!ready.ok() && first_error.ok()) first_error = ready;
   }
   return first_error;

@@ -6,4 +6,5 @@ add_test(NAME input_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/input_test.py $<TAR
 set_tests_properties(input_test PROPERTIES TIMEOUT 400 LABELS cluster)
 add_test(NAME cli_names_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/names_test.py $<TARGET_FILE:cairn>)
 set_tests_properties(cli_names_test PROPERTIES TIMEOUT 900 SKIP_RETURN_CODE 77 LABELS "cluster;fuse")
+cairn_pytest(cli_ports_test test_ports.py LABELS cluster)
 cairn_pytest(cli_ordinary_user_test test_ordinary_user.py LABELS cluster fuse)
