@@ -62,7 +62,10 @@ std::string DescribeProblems(std::span<const MemberProblem> problems) {
   std::string text;
   for (const MemberProblem& problem : problems) {
     if (!text.empty()) text += ", ";
-    text += ToString(problem.server) + " (" + problem.status.ToString() + ")";
+    // Every holder of a stripe lists the same missing fragments. Details follow a semicolon, and are given once.
+    const std::string whole = problem.status.ToString();
+    const std::string summary = whole.substr(0, whole.find(';'));
+    text += ToString(problem.server) + " (" + (text.find(summary) == std::string::npos ? whole : summary) + ")";
   }
   return text;
 }

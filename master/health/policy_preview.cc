@@ -82,6 +82,8 @@ class PolicyChangeCount {
     proto::ColdPreview& cold = *response_->mutable_cold();
     if (!goal.kept.empty()) cold.set_kept_chunks(cold.kept_chunks() + 1);
     if (goal.code.data == 0 && !IsCoded(record)) return false;
+    if (!IsCoded(record) && !response_->problems().empty() && !CheckColdFits(goal.policy, servers_).ok())
+      return false;
     const uint64_t bytes = AllocatedBytes(record);
     const uint64_t before = IsCoded(record) ? BytesOfStripe(record.stripe()) : bytes * record.members_size();
     proto::Stripe planned;

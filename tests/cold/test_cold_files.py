@@ -4,7 +4,7 @@ import json
 import os
 
 import pytest
-from cluster import run
+from cluster import attempt, run
 from history import MIB
 
 
@@ -16,6 +16,9 @@ def test_a_policy_is_previewed_checked_applied_and_removed(start):
                            ("cold_code=15+2", "at most 16"), ("cold_compress=gzip", "zstd or off"),
                            ("cold_code=4+1,write_quorum=3", "parit"), ("cold_class=tape", "tape")):
         site.require_refusal(reason, "policy", "set", "/v", "cold_after=1s," + policy)
+    unmet = attempt(site.binaries / "cairn", "--dir", site.directory, "policy", "set", "/v",
+                    "cold_after=1h,cold_code=6+2", "--preview", "--json")
+    assert json.loads(unmet.stdout)["cold"]["saved_bytes_later"] == "0"
     preview = site.json("policy", "set", "/v", "cold_after=1h,cold_code=4+2", "--preview")["cold"]
     assert 23 * MIB < int(preview["saved_bytes_later"]) <= 24 * MIB and "2" in preview["survives"][0]
     assert "to be rebuilt" in preview["warnings"][0] and "cold" not in site.json("status")
