@@ -157,7 +157,8 @@ class ChunkServer::Impl {
                                  options_.data.metrics == nullptr
                                      ? std::function<proto::Traffic()>()
                                      : [metrics = options_.data.metrics] { return metrics->Traffic(); },
-                                 std::bind_front(&Forwarder::SetAddress, &forwarder_), std::bind_front(&ColdReads::OnLocated, &*cold_reads_)});
+                                 std::bind_front(&Forwarder::SetAddress, &forwarder_), std::bind_front(&ColdReads::OnLocated, &*cold_reads_),
+                                 [this] { return QuietNanos() < 2 * kNanosPerSecond; }});
     {
       std::lock_guard lock(mu_);
       control_ = stream;

@@ -462,6 +462,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
     heartbeat->set_sent_nanos(clock_->NowNanos());
     if (options_.access != nullptr) heartbeat->set_key_generation(options_.access->newest_generation());
     heartbeat->set_load(callbacks_.load());
+    heartbeat->set_serves_clients(callbacks_.serves_clients && callbacks_.serves_clients());
     if (callbacks_.traffic) *heartbeat->mutable_traffic() = callbacks_.traffic();
     heartbeat->set_wall_nanos(clock_->WallNanos());
     if (prober_) prober_->Report(heartbeat);

@@ -52,6 +52,7 @@ class ControlStream {
     std::function<proto::Traffic()> traffic;  // may be null
     std::function<void(ServerId, const std::string& address)> peer;  // where another server is; may be null
     std::function<void(proto::StripeLayout)> stripe = nullptr;       // answers LocateStripe; may be null
+    std::function<bool()> serves_clients = nullptr;                  // may be null
   };
 
   ControlStream(DiskSet* disks, ServerIdentity* identity, CommandExecutor* executor, const Clock* clock,

@@ -28,6 +28,8 @@ constexpr size_t kColdScanPage = 32;
 constexpr size_t kMaxDueChunks = 10'000;
 constexpr size_t kColdTriesPerTick = 64;
 constexpr size_t kServersPerConversion = 4;
+constexpr int64_t kRestPerConversion = 5;  // times what it took
+constexpr int64_t kLongestConversionRestNanos = 5 * kNanosPerSecond;
 constexpr int64_t kPassNanosPerChunk = kNanosPerMilli;
 constexpr Backoff<int64_t> kConversionBackoff{2 * kNanosPerSecond, 3600 * kNanosPerSecond};
 
@@ -44,6 +46,11 @@ size_t ConversionsAtOnce(const ServerRegistry& servers) {
     hosts.insert(server.host_id);
   }
   return std::max<size_t>(1, std::min(up / kServersPerConversion, hosts.size()));
+}
+
+bool ClientsAreServed(const ServerRegistry& servers) {
+  return std::ranges::any_of(servers.all(),
+                             [](const auto& each) { return each.second.up && each.second.serves_clients; });
 }
 
 }  // namespace
@@ -147,7 +154,11 @@ void ColdKeeper::StartConversions() {
   const RepairCounters repair = deps_.repair.counters();
   if (repair.below_quorum > repair.stuck && repair.running > 0) return;
   const size_t limit = due_.empty() ? 0 : ConversionsAtOnce(deps_.servers);
-  for (size_t tries = 0; tries < kColdTriesPerTick && running_ < limit && !due_.empty(); ++tries)
+  std::erase_if(rests_until_ns_, [this](int64_t until_ns) {
+    return deps_.time.now() >= until_ns || !ClientsAreServed(deps_.servers);
+  });
+  for (size_t tries = 0;
+       tries < kColdTriesPerTick && running_ + rests_until_ns_.size() < limit && !due_.empty(); ++tries)
     Convert(due_.extract(due_.begin()).value());
 }
 
@@ -158,10 +169,13 @@ void ColdKeeper::Convert(ChunkId chunk) {
   const ColdGoal goal = ColdGoalOf(deps_.meta, *record, deps_.options.min_coded_bytes);
   const Need need = NeedOf(chunk, *record, goal);
   if (need != Need::kCooling && need != Need::kWarming) return;
-  const auto done = [this, chunk, need](const Status& outcome) {
+  const auto done = [this, chunk, need, began_ns = deps_.time.now()](const Status& outcome) {
     --running_;
     NoteOutcome(chunk, outcome);
     if (!outcome.ok()) return;
+    const int64_t rest_ns =
+        std::min(kRestPerConversion * (deps_.time.now() - began_ns), kLongestConversionRestNanos);
+    rests_until_ns_.push_back(deps_.time.now() + rest_ns);
     if (need == Need::kWarming)
       due_.insert(chunk);  // for another code, before all the others take the space of replicas too
     StartConversions();

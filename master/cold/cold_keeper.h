@@ -6,6 +6,7 @@
 
 #include <map>
 #include <set>
+#include <vector>
 
 #include "master/runtime/slices.h"
 #include "master/state/cold.h"
@@ -78,6 +79,7 @@ class ColdKeeper {
   bool overflowed_ = false;
   std::map<ChunkId, Setback> setbacks_;
   size_t running_ = 0;
+  std::vector<int64_t> rests_until_ns_;  // each takes the place of a conversion
   int64_t next_event_ns_ = 0;
 };
 

@@ -251,6 +251,7 @@ std::vector<proto::DiskInfo> ServerRegistry::Heartbeat(ServerInfo& server, const
                                                        int64_t wall_ns) {
   server.heard_ns = now_ns;
   server.load = heartbeat.load();
+  server.serves_clients = heartbeat.serves_clients();
   constexpr int kMaxPeers = 128;
   server.peers.assign(heartbeat.peers().begin(), heartbeat.peers().begin() + std::min(heartbeat.peers_size(), kMaxPeers));
   server.traffic = heartbeat.traffic();

@@ -59,6 +59,7 @@ struct ServerInfo {
   int64_t registered_ns = 0;  // of this connection
   int64_t clock_skew_ns = 0;  // its wall clock minus ours, at the last heartbeat
   uint32_t load = 0;          // 0..1000
+  bool serves_clients = false;
   proto::Traffic traffic;     // at the last heartbeat
   LatencyWatch latency;
   bool reached = false;       // the last probe of `address` succeeded (service/address_prober.h)
