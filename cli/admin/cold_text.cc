@@ -40,7 +40,7 @@ std::string ColdPreviewText(const proto::ColdPreview& cold) {
   std::string text;
   if (!cold.survives().empty()) {
     text =
-        fmt::format("Coded now: {} chunks, {}. When old enough: {} more, {}. Compression is not counted.\n",
+        fmt::format("To code now: {} chunks, {}. When old enough: {} more, {}. Compression is not counted.\n",
                     cold.chunks_now(), SavingText(cold.saved_bytes_now()), cold.chunks_later(),
                     SavingText(cold.saved_bytes_later()));
   }

@@ -24,7 +24,7 @@ cairn: for the cluster's side). The default cluster is, in this order: --master,
 
 Exit codes: 0 done, 1 failed (also in part), 2 wrong usage, 3 cluster or quorum not reachable, 4 another cluster, server or
 version, 5 something is in use, 6 a comparison or check found differences, 7 a precondition does not hold, 8 the outcome is
-unknown, 9 a cursor has expired, 130 interrupted.)";
+unknown, 9 a cursor has expired, 10 the record file is sealed, 130 interrupted.)";
 
 // The parser takes an argument in square brackets for a list: it would copy 1999 for [1999]. With this in front it does not, and every
 // option takes it off again.

@@ -96,8 +96,11 @@ const kMember = { current: "ok", stale: "warn", missing: "bad", corrupt: "bad", 
 const kChunk = { sealed: "ok", open: "info", recovering: "warn", deleting: "info", damaged: "bad" };
 export const memberKind = (state) => kMember[state] || "idle";
 export const chunkTag = (chunk) => tag(kChunk[chunk.state] || "idle", chunk.state);
+export const isFragment = (member) => Number.isInteger(member.fragment);
+
 export const memberTags = (chunk) => h("span", { class: "row" }, chunk.members.map((member) =>
-  h("span", { title: member.state }, tag(memberKind(member.state), f.serverName(member.server)))));
+  h("span", { title: member.state }, tag(memberKind(member.state), f.serverName(member.server)))),
+  chunk.members.some(isFragment) && h("span", { class: "muted" }, "fragments"));
 
 // What the absence of servers means; `refusals` say why a change is refused. Only what applies to `action` is shown.
 export function impactView(impact, refusals = [], action = "") {

@@ -2,15 +2,13 @@
 import { get } from "../js/api.js";
 import { h } from "../js/dom.js";
 import * as f from "../js/format.js";
-import { card, chunkTag, empty, facts, flushCard, head, memberKind, serverLink, table, tag } from "../js/parts.js";
+import { card, chunkTag, empty, facts, flushCard, head, isFragment, memberKind, serverLink, table, tag } from "../js/parts.js";
 import { fileHref } from "../js/paths.js";
 
 function where(argument) {
   const text = argument.trim();
   return /^0x[0-9a-f]+$/i.test(text) ? BigInt(text).toString() : text;
 }
-
-const isFragment = (member) => Number.isInteger(member.fragment);
 
 export default {
   title: (route) => `Chunk ${route.argument}`,
@@ -35,7 +33,7 @@ export default {
         card("What it waits for", null, chunk.reasons.length || chunk.next_attempt
           ? h("div", { class: "stack" }, chunk.reasons.map((reason) => h("p", { class: "note warn" }, reason)), chunk.next_attempt && h("p", {}, chunk.next_attempt))
           : h("p", { class: "muted" }, "Nothing: it is as its policy asks for."))),
-      flushCard("Copies", "as the servers say now", table(
+      flushCard(chunk.members.some(isFragment) ? "Fragments" : "Copies", "as the servers say now", table(
         [{ title: "Server" }, { title: "State" }, { title: "Accepted" }, { title: "Durable", wide: true }, { title: "Promised", num: true, wide: true }, { title: "Length", num: true }, { title: "Detail", text: true }],
         chunk.members.map((member) => [serverLink(member.server), tag(memberKind(member.state), member.state), h("code", {}, f.stamp(member.accepted)),
           h("code", {}, f.stamp(member.durable)), member.promised, f.bytes(member.length), [isFragment(member) && `fragment ${member.fragment}`, member.detail].filter(Boolean).join(": ")]),

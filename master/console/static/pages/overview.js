@@ -132,7 +132,7 @@ export default {
   load: () => history.update(),
   view({ status, group, render }) {
     return [
-      h("div", { class: "grid" }, health(status), capacity(status), chunks(status), work(status), status.cold && coldData(status.cold), attention(status),
+      h("div", { class: "grid" }, health(status), capacity(status), chunks(status), work(status), attention(status),
         card("Master", null, facts([
           status.master_group?.etcd && ["Leader", leadership(status.master_group)],
           ["Sessions", h("a", { href: "#/sessions" }, f.n(status.courtesy_sessions) ? `${status.sessions}, and ${status.courtesy_sessions} silent` : String(status.sessions))],
@@ -144,6 +144,7 @@ export default {
           ["Last backup", lastBackup(status.metadata)],
           ["Quarantine", `${f.plural(status.metadata.quarantined_replicas, "replica")}, ${status.metadata.held_replicas} held`],
         ]))),
+      status.cold && coldData(status.cold),
       head("Load", segments("Range", kRanges, state.seconds, (seconds) => { state.seconds = seconds; render(); })),
       charts(group),
       card("Recent events", h("a", { href: "#/events" }, "all events"),

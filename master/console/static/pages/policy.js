@@ -30,7 +30,7 @@ export function policyText(policy) {
 }
 
 function inUse(policies) {
-  const state = (one) => (!one.writable ? tag("bad", "not writable") : one.problem ? tag("warn", "too few copies") : tag("ok", "met"));
+  const state = (one) => (!one.writable ? tag("bad", "not writable") : one.problem ? tag("warn", "too few copies") : tag("ok", coldText(one.policy) ? "met for writes" : "met"));
   return flushCard("Policies in use", null, table(
     [{ title: "Directory", text: true }, { title: "State" }, { title: "Free", num: true }, { title: "Details", text: true }],
     policies.map((one) => [h("a", { href: policyHref(one.path) }, one.path), state(one), f.bytes(one.usable_free_bytes),
@@ -60,6 +60,7 @@ export default {
         }))),
       coldText(browse.policy) && h("p", {}, `Chunks that nobody changes become ${coldText(browse.policy)}.`),
       h("p", { class: "muted small" }, "To change it: ", h("code", {}, `cairn policy set ${browse.path} replicas=3,write_quorum=2`), ". Existing files follow by themselves."),
+      status.cold?.problem && h("p", { class: "note warn" }, status.cold.problem),
       inUse(status.policies),
     ];
   },
