@@ -70,8 +70,10 @@ void CreditTable::OnApplied(const Effects& effects) {
 
 void CreditTable::OnGranted(const LeaseChange& lease) {
   Erase(lease.inode);
-  // During the grace period, a grant is one of an earlier term that is applied again.
-  if (deps_.volumes.InGrace(lease.inode)) return Refresh(lease.inode);
+  // A grant of an earlier term is applied again during the grace period, or at its end while the session is
+  // held.
+  const Session* writer = deps_.sessions.Find(lease.session);
+  if (deps_.volumes.InGrace(lease.inode) || (writer != nullptr && writer->held)) return Refresh(lease.inode);
   Credit credit{.quotas = ByteQuotasOf(deps_.meta, lease.inode), .known = true};
   if (credit.quotas.empty()) return;
   credit.allocated_bytes = AllocatedOfFile(deps_.meta, lease.inode);

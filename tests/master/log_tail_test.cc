@@ -42,6 +42,35 @@ TEST_F(LogTailTest, ADoomedSessionEndsHoweverOftenItBringsWhatCannotBeApplied) {
   EXPECT_EQ(h_.core().sessions().Find(doomed), nullptr);
 }
 
+TEST_F(LogTailTest, AWriteLeaseThatComesBackHasAnUnknownCredit) {
+  proto::QuotasRequest quota;
+  quota.set_action(proto::QuotasRequest::SET);
+  quota.set_inode(kRoot);
+  quota.set_bytes(1 << 20);
+  h_.core().parts().quota_admin.Answer(quota, [](const auto& response) { EXPECT_EQ(response.quotas_size(), 1); });
+  h_.Advance(1'000);
+  h_.KeepDisk();
+  proto::Request request;
+  request.mutable_lease()->set_inode(a_->Create(kRoot, "file", false).entry().attr().inode());
+  request.mutable_lease()->set_mode(proto::LEASE_WRITE);
+  const proto::Reply granted = a_->Call(request);
+  ASSERT_EQ(granted.leases_size(), 1);
+  h_.LosePower();
+  const auto b = Back(*b_);
+  const auto a = h_.NewClient();
+  a->answer_recalls = false;
+  std::vector<proto::LeaseClaim> claims;
+  for (const proto::Lease& lease : granted.leases()) {
+    proto::LeaseClaim& claim = claims.emplace_back();
+    claim.set_inode(lease.inode());
+    claim.set_mode(lease.mode());
+    claim.set_number(lease.number());
+  }
+  a->SendHello(a_->session, claims, a_->kept);
+  ASSERT_TRUE(a->hello);
+  EXPECT_TRUE(h_.core().parts().credits.Uncertain({kRootInode}));
+}
+
 TEST_F(LogTailTest, AWhiteoutComesBackWithItsRename) {
   const uint64_t moved = Mkdir(*a_, "source");
   proto::Request rename;
