@@ -22,6 +22,18 @@ constexpr uint32_t kMaxHedges = 2;  // two silent replicas of three must not kee
 constexpr uint32_t kLocalBytes = 128u << 10;
 constexpr int64_t kLocalTimeoutMs = 1000;  // others are asked before that
 
+// Its servers say that they do not have this version, and only those that are down have yet to answer.
+bool SeemsMoved(const Fetch& fetch, const ServerDirectory& servers) {
+  const std::vector<MemberProblem> refusals = fetch.reader->Reportable();
+  const auto no_hope = [&](ServerId server) {
+    const auto refusal = std::ranges::find(refusals, server, &MemberProblem::server);
+    if (refusal != refusals.end()) return refusal->status.code() != StatusCode::kCorrupt;
+    const auto entry = servers.Find(server);
+    return entry && !entry->alive;
+  };
+  return !refusals.empty() && std::ranges::all_of(fetch.servers, no_hope);
+}
+
 }  // namespace
 
 Fetcher::Fetcher(InodeId inode, const FileDataOptions& options, DataCounters& counters,
@@ -81,6 +93,9 @@ Status Fetcher::Wait(const FetchRef& fetch, ReadDeadline& deadline) {
     const bool expired = deadline.Expired(now);
     if (fetch->finished) break;
     if (read_monitor_.shut_down()) return ShuttingDown();
+    if (!deadline.retried() && SeemsMoved(*fetch, servers_))
+      return {StatusCode::kUnavailable,
+              "chunk " + ToString(fetch->chunk) + " is on none of its servers that are up"};
     if (expired) {
       std::vector<MemberProblem> problems = fetch->reader->problems();
       for (const Fetch::Asked& asked : fetch->unanswered)
@@ -240,12 +255,13 @@ void Fetcher::Settle(const FetchRef& fetch) {
         fetch->reader->Failure("chunk " + ToString(fetch->chunk) + " at " + ToString(fetch->want));
   } else {
     Poll(fetch);
+    if (SeemsMoved(*fetch, servers_)) read_monitor_.NotifyAll();
     return;
   }
   const std::vector<MemberProblem> problems = fetch->reader->Reportable();
   if (!problems.empty()) {
     std::string text =
-        fmt::format("inode {}: chunk {} at {} is not as it should be on {}", ToString(inode_),
+        fmt::format("inode {}: chunk {} at {} has moved, or needs repair, on {}", ToString(inode_),
                     ToString(fetch->chunk), ToString(fetch->want), replication::DescribeProblems(problems));
     if (text != last_warning_) CAIRN_LOG(Warning, "{}", text);
     last_warning_ = std::move(text);

@@ -36,6 +36,7 @@ class ReadDeadline {
   bool Expired(int64_t now_ns);
   // Every replica refused the present attempt, whatever its status says.
   void OnRefused() { refused_ = true; }
+  bool retried() const { return retried_; }
   // An attempt failed. Returns when to make the next, or nothing to give up.
   std::optional<int64_t> NextAttempt(StatusCode code, int64_t now_ns);
 

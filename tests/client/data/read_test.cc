@@ -185,6 +185,24 @@ TEST(FileDataRead, AMissingReplicaIsNeverAHole) {
   }
 }
 
+TEST(FileDataRead, AnOutdatedLayoutIsReplacedWithoutWaitingForAServerThatIsDown) {
+  FakeCluster cluster({.data = testing::ShortTimeouts()});
+  const auto data = Pattern(300'000, 15);
+  Store(cluster, data);
+  cluster.server(1).Refuse(MessageType::kRead, Status(StatusCode::kUnknownChunk, "it has moved"));
+  cluster.server(2).Hold();
+  ServerEntry down = *cluster.directory().Find(ServerId(2));
+  down.alive = false;
+  cluster.directory().Update({down});
+  auto outdated = cluster.master().Chunks();
+  for (ChunkPlace& place : outdated) place.config.members = place.carriers = {ServerId(1), ServerId(2)};
+  auto file = cluster.NewFile();
+  file->AttachRead(data.size(), outdated);
+  std::vector<std::byte> got(data.size());
+  ASSERT_TRUE(file->Read(0, got).ok());
+  EXPECT_EQ(got, data);
+}
+
 TEST(FileDataRead, ReplicasWithDifferentBadBlocksAreReadTogether) {
   FakeCluster cluster;
   const auto data = Pattern(kMiB, 7);
