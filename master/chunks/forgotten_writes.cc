@@ -410,6 +410,12 @@ bool ForgottenWrites::AllUpAnswered() {
 
 bool ForgottenWrites::None() const { return epochs_.empty() && newer_.empty() && !deps_.forms.busy(); }
 
+bool ForgottenWrites::MayGoBehind(ChunkId chunk, const proto::ChunkRecord& record) const {
+  // What a forgotten move left has a newer epoch, but no write that the members lack.
+  const auto written = [&](const auto& copy) { return copy.second.seq != record.sealed().seq(); };
+  return !None() || (outside_.contains(chunk) && std::ranges::any_of(outside_.at(chunk), written));
+}
+
 Stamp ForgottenWrites::NewestReplica(ChunkId chunk) const {
   Stamp newest;
   const auto take = [&](const std::map<ServerId, Stamp>& replicas) {

@@ -112,7 +112,7 @@ class ForgottenWrites {
   // As in replication::ReconfigureInput.
   bool SealIsLast(ChunkId chunk, const proto::ChunkRecord& record) const;
   // Copies that are newer than the record are kept: it may have to follow them.
-  bool MayGoBehind(ChunkId chunk) const { return !None() || outside_.contains(chunk); }
+  bool MayGoBehind(ChunkId chunk, const proto::ChunkRecord& record) const;
   // After a restore the members on record may have nothing of a chunk any more, or something old. Nothing is decided about it before all servers
   // that are up said what they have; about one that would be given up as empty, not before the others on record did. Who did not, for people;
   // empty: nobody has to.

@@ -463,7 +463,7 @@ bool ReplicaAudit::IsSurplusErasable(ChunkId chunk, bool newer) const {
   if (!record || record->state() != proto::CHUNK_SEALED) return false;
   if (InWork(chunk)) return false;
   if (IsCoded(*record) && !deps_.options.rules.Hold(ServiceRule::kNewFormIsWhole)) return true;
-  if (newer && deps_.forgotten.MayGoBehind(chunk)) return false;
+  if (newer && deps_.forgotten.MayGoBehind(chunk, *record)) return false;
   // Only when the copies that stay are all there now, on servers that are up.
   uint32_t current = 0;
   for (uint32_t member : record->members()) {
