@@ -14,13 +14,16 @@
 namespace cairn::sim::service {
 
 MasterWatch::MasterWatch(Cluster* cluster) : cluster_(*cluster), world_(cluster->world) {
-  cluster->gateway.from_client.emplace_back([this](Connection&, proto::ClientMessage& message) {
+  cluster->gateway.from_client.emplace_back([this](Connection& end, proto::ClientMessage& message) {
+    if (message.has_hello()) sessions_at_[&end] = {};
+    if (message.has_request()) asking_[end.peer()] = std::max(asking_[end.peer()], sessions_at_[&end]);
     OnRequest(message.request());
     CheckSeals(message.recall_reply().commit());
     for (const auto& commit : message.request().write_back().commits()) CheckSeals(commit);
     return true;
   });
   cluster->gateway.to_client.emplace_back([this](Connection& end, proto::MasterMessage& message) {
+    if (message.has_hello_reply()) sessions_at_[&end] = SessionId(message.hello_reply().session());
     OnOutput(end.peer(), message);
     return true;
   });
@@ -195,9 +198,9 @@ void MasterWatch::CheckLease(NodeId client, InodeId inode) {
   master::TestMaster* core = SettledLeader(inode);
   if (core == nullptr) return;
   // After a restart, a writer on record may have given its lease back before this one was granted. It waits.
-  const master::HeldLease* own = core->leases().Find(inode, sessions_[client]);
+  const master::HeldLease* own = core->leases().Find(inode, asking_[client]);
   const SessionId writer = core->leases().Writer(inode);
-  if ((own != nullptr && own->recalled) || !writer || writer == sessions_[client]) return;
+  if ((own != nullptr && own->recalled) || !writer || writer == asking_[client]) return;
   world_.Fail(fmt::format("{} uses a lease on inode {}, which session {} may write", NodeName(client),
                           inode.value(), writer.value()));
 }
@@ -215,7 +218,7 @@ void MasterWatch::Inspect(NodeId node, client::ClientImpl& client, const Site& s
     if (core == nullptr || site.rolled_back) return;
     const InodeId stored(
         master::LoadDentry(core->txn(), site.directory, name).value_or(proto::DentryRecord()).inode());
-    const master::HeldLease* held = core->leases().Find(site.directory, sessions_[node]);
+    const master::HeldLease* held = core->leases().Find(site.directory, asking_[node]);
     const bool not_told = cluster_.timeline.MasterForgotLately() &&
                           (!session.Connected() || (held != nullptr && held->recalled));
     if (known != Known::kUnknown && answered && session.requests() == requests && !not_told &&

@@ -38,6 +38,8 @@ class MasterWatch {
   Cluster& cluster_;
   World& world_;
   std::map<NodeId, SessionId> sessions_;
+  std::map<const Connection*, SessionId> sessions_at_;
+  std::map<NodeId, SessionId> asking_;  // the newest with a request: a late hello opens one that nobody uses
   std::map<NodeId, uint64_t> greeted_by_;  // incarnations of the master
   std::set<SessionId> ended_;
   std::set<std::pair<uint64_t, uint64_t>> lapses_;             // by incarnation of the master

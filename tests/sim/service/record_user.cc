@@ -89,14 +89,21 @@ void RecordUser::NoteStored(size_t index, uint64_t offset) {
 
 Status RecordUser::Verify(const App& app) {
   const Tick began = site_.timeline.Now();
-  const auto reader = app.client.records()->OpenReader(app.caller, path_, client::kRecordsStart);
+  auto reader = app.client.records()->OpenReader(app.caller, path_, client::kRecordsStart);
   std::set<size_t> seen;
   std::map<uint64_t, size_t> last_of_producer;
   for (;;) {
     const auto next = reader.ok() ? (*reader)->Next(/*timeout_ms=*/0) : reader.status();
-    if (next.code() == StatusCode::kCorrupt || next.code() == StatusCode::kInvalidArgument) {
-      if (site_.timeline.MayLose())
-        break;  // a power failure damages the file where it takes unsynced records
+    // A power failure damages the file where it takes unsynced records. Synced ones may follow.
+    if ((next.code() == StatusCode::kCorrupt || next.code() == StatusCode::kInvalidArgument) &&
+        site_.timeline.MayLose()) {
+      constexpr std::string_view kAdvice = "read from offset ";
+      const std::string message = next.status().message();
+      const size_t at = message.find(kAdvice);
+      if (at == std::string::npos) break;
+      reader = app.client.records()->OpenReader(app.caller, path_,
+                                                std::stoull(message.substr(at + kAdvice.size())));
+      continue;
     }
     CAIRN_RETURN_IF_ERROR(next.status());
     const std::optional<client::Record>& record = *next;
