@@ -86,7 +86,7 @@ std::string LossesText(const std::vector<proto::LostRange>& ranges) {
     text += "If a metadata restore brought back removed snapshots, run `cairn snapshot remove` again.\n";
   return text + fmt::format(
                     "{} files have {} chunks ({}) that cannot be repaired from the servers that are "
-                    "up.\nStart the missing servers, or use `cairn loss accept` if they are gone for good",
+                    "up.\nStart any missing servers, or use `cairn loss accept` if they are gone for good",
                     files.size(), chunks.size(), HumanBytes(bytes));
 }
 

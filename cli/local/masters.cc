@@ -85,23 +85,33 @@ std::string QuotedForShell(const std::string& word) {
   return quoted + "'";
 }
 
-std::string EtcdRecoverySteps(const LocalLayout& layout) {
+std::string ProgramForShell(const std::string& name) {
   const Result<std::string> folder = BinaryDirectory();
-  const std::string programs = folder.ok() ? *folder + "/" : "";
-  const std::string tool =
-      QuotedForShell(programs + "cairn") + " --dir " + QuotedForShell(layout.directory());
-  const std::string master =
-      QuotedForShell(programs + "cairn-master") + " --data " + QuotedForShell(layout.DataDirectory(""));
+  return QuotedForShell(folder.ok() ? *folder + "/" + name : name);
+}
+
+std::string MasterCommand(const LocalLayout& layout, const std::string& name) {
+  return ProgramForShell("cairn-master") + " --data " + QuotedForShell(layout.DataDirectory("")) + name;
+}
+
+std::string RecoverEtcdCommand(const LocalLayout& layout, const std::string& name) {
   std::string flags;
   for (const std::string& flag : EtcdClientTlsFlags(layout, "--etcd-")) flags += " " + QuotedForShell(flag);
   for (const std::string& flag : layout.master_flags) flags += " " + QuotedForShell(flag);
+  return fmt::format("{} --etcd {}{} --recover-etcd", MasterCommand(layout, name), EtcdEndpoints(layout),
+                     flags);
+}
+
+std::string EtcdRecoverySteps(const LocalLayout& layout) {
+  const std::string tool = ProgramForShell("cairn") + " --dir " + QuotedForShell(layout.directory());
   return fmt::format(
       "To recover, leave etcd running, stop the masters and compare their stores:\n"
-      "  for m in {0}; do {1} down --only $m; {2}$m --show-position; done\n"
+      "  for m in {0}; do {1} down --only $m; {2} --show-position; done\n"
       "Set NEWEST to the name with the highest sequence (if the logs differ, the highest epochs), and run:\n"
-      "  {2}$NEWEST --etcd {3}{4} --recover-etcd\n"
+      "  {3}\n"
       "  {1} up\n",
-      fmt::join(layout.NamesOf(PartKind::kMaster), " "), tool, master, EtcdEndpoints(layout), flags);
+      fmt::join(layout.NamesOf(PartKind::kMaster), " "), tool, MasterCommand(layout, "$m"),
+      RecoverEtcdCommand(layout, "$NEWEST"));
 }
 
 }  // namespace
@@ -192,6 +202,10 @@ Status LocalMasters::AwaitLeader() {
   WaitUntil(kLeaderTimeoutMs, settled, kPollMs);
   if (last.message().find("if etcd was lost") != std::string::npos)
     *context_.err << EtcdRecoverySteps(layout_);
+  if (last.message().find("this is a restored backup") != std::string::npos)
+    *context_.err << "To go on from a restored backup, stop the masters and move the other stores aside.\n"
+                  << "Then set RESTORED to that master's name, and run:\n  "
+                  << RecoverEtcdCommand(layout_, "$RESTORED") << "\n";
   return Interrupted() ? Status(StatusCode::kInterrupted, "interrupted while waiting for a leader") : last;
 }
 

@@ -12,6 +12,7 @@
 #include "master/runtime/conversions.h"
 #include "master/runtime/round_clock.h"
 #include "master/runtime/scheduler.h"
+#include "master/servers/cold_placement.h"
 #include "master/servers/policy_fit.h"
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/lease_table.h"
@@ -206,8 +207,11 @@ class ChangeVolumeOp final : public Operation {
                      {.by = request_.operator_()});
     if (const auto volume = VolumeByName(deps_.meta, request_.name()); volume.ok()) {
       *response.add_volumes() = DescribeVolume(deps_, *volume);
-      if (const auto policy = EffectivePolicy(deps_.meta, InodeId(volume->id())); policy.ok())
+      if (const auto policy = EffectivePolicy(deps_.meta, InodeId(volume->id())); policy.ok()) {
         response.set_warning(FitOf(*policy, deps_.servers).problem);
+        if (response.warning().empty() && policy->cold().after_seconds() != 0)
+          response.set_warning(CheckColdFits(*policy, deps_.servers).message());
+      }
       if (response.warning().empty() && !creates() && request_.settings().has_servers())
         response.set_warning(CrossedChunksWarning(deps_.meta));
     }

@@ -35,7 +35,7 @@ Status Cooler::CheckIdle(ChunkId chunk, const proto::ChunkRecord& record) const 
   const auto written = [this](InodeId file) { return WriteLeaseOf(deps_.meta, file).has_value(); };
   if (record.shrink_pending() || deps_.repair.Busy(chunk) || !deps_.forgotten.SealIsLast(chunk, record) ||
       std::ranges::any_of(LiveFilesOfChunk(deps_.meta, record), written))
-    return {StatusCode::kConflict, "its file is open for writing, or it is being repaired"};
+    return {StatusCode::kConflict, "its file is still open where it was written, or it is being repaired"};
   return Status::Ok();
 }
 

@@ -155,8 +155,8 @@ void PreviewColdPolicy(const proto::PolicyStatus& use, const ServerRegistry& ser
                      policy.replicas()));
   if (const Status spare = CheckColdFits(policy, servers, 1); !spare.ok()) warn(spare.message());
   response->mutable_cold()->add_survives(
-      fmt::format("{0}: {3}s that may be lost at once: {2} when coded as {1}, {4} with replicas",
-                  use.path(), code.Text(), code.parity, policy.failure_domain(), policy.replicas() - 1));
+      fmt::format("{0}: {3}s that may be lost at once: {2} when coded as {1}, {4} with replicas", use.path(),
+                  code.Text(), code.parity, policy.failure_domain(), policy.replicas() - 1));
 }
 
 }  // namespace

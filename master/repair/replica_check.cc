@@ -193,7 +193,7 @@ class ReplicaCheck : public std::enable_shared_from_this<ReplicaCheck> {
       return Problem("surplus-replica", chunk, &*record, who + " holds a copy that the chunk does not need; it is erased when the others are verified");
     }
     const Stamp sealed = FromProto(record->sealed());
-    if (!info) return Problem("missing-replica", chunk, &*record, who + " does not have its copy; it is made again");
+    if (!info) return Problem("missing-replica", chunk, &*record, who + " does not have its copy; it is made again if others remain");
     if (info->corrupt) return Problem("corrupt-replica", chunk, &*record, who + " has a copy with a damaged block; it is repaired");
     if (info->accepted == sealed) return std::nullopt;
     return Problem("wrong-stamp", chunk, &*record,

@@ -32,6 +32,9 @@ def test_a_policy_is_previewed_checked_applied_and_removed(start):
     site.cairn("fsck")
     site.policy("cold_after=1s,cold_code=3+2", "--wait")
     assert len(site.servers_of("b")) == 5
+    narrowed = attempt(site.binaries / "cairn", "--dir", site.directory, "volume", "set", "v",
+                       "--servers", "cs1,cs2,cs3")
+    assert "at 3+2 needs 5" in narrowed.stdout + narrowed.stderr
     site.policy("cold_after=inherit", "--wait")
     assert len(site.servers_of("a")) == 3 and not any(site.coded("a", "b"))
     site.takes_at_most(3.05)
