@@ -11,6 +11,10 @@ from pathlib import Path
 sys.path.append(str(Path(__file__).resolve().parents[1] / "compat"))
 from cluster import Cluster, attempt, enter_namespaces, require, run, wait_until  # noqa: E402
 
+# Python 3.11.2 stops all threads during vfork. The child closes files of a mount, which may wait for
+# a thread that forwards that mount's connections.
+subprocess._USE_VFORK = False
+
 __all__ = ["Secured", "attempt", "main", "require", "run", "wait_until"]
 
 
