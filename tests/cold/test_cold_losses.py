@@ -63,6 +63,7 @@ def test_a_wrong_encoder_or_rebuilder_erases_nothing(start, binaries):
         run("env", f"LD_PRELOAD={library}", "ASAN_OPTIONS=verify_asan_link_order=0", binaries / "cairn",
             "--dir", site.directory, "up")
 
+    assert (binaries / "libwrong_encoder.so").exists(), "build the target wrong_encoder"
     site = start(5)
     site.store("f", size=4 * MIB)
     restart(binaries / "libwrong_encoder.so")
