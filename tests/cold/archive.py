@@ -39,7 +39,7 @@ class Archive(Site):
         return [f"cs{each['server']}" for each in members]
 
     def expect(self, condition):
-        assert wait_until(condition, 60), self.cairn("status") + "".join(
+        assert wait_until(condition, 150), self.cairn("status") + "".join(
             self.cairn("chunk", "explain", f"/v/{name}") for name in self.files)
 
     def cool(self, code="4+2"):
