@@ -7,6 +7,7 @@
 #include "client/impl/client_impl.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/cold.h"
+#include "master/state/queries.h"
 #include "master/state/records.h"
 #include "master/state/usage_records.h"
 #include "tests/sim/service/name_user.h"
