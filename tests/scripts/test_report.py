@@ -31,6 +31,7 @@ class Sample(unittest.TestCase):
     pytest.param(["printf", "ok: one (0.1 s)\nok two\n"], (2, 0, 0), "2 Python", id="steps"),
     pytest.param(["sh", "-c", "echo skipped: no etcd; exit 77"], (0, 0, 1), "sample: no etcd", id="skip"),
     pytest.param(["printf", r"\377\001"], (1, 0, 0), "1 other", id="binary-output"),
+    pytest.param(["sh", "-c", "seq 99; python3 -c 1/0; seq 99; exit 1"], (0, 1, 0), "by zero", id="cause"),
     pytest.param(["./not-built"], (0, 1, 0), "failed: sample", id="missing"),
 ])
 def test_cases_are_counted(tmp_path: Path, command: list[str], counts: tuple[int, ...], note: str) -> None:
