@@ -96,6 +96,10 @@ const ForgottenWrites::Range* ForgottenWrites::RangeOf(Epoch epoch) const {
   return range == epochs_.end() ? nullptr : &*range;
 }
 
+bool ForgottenWrites::EndedByRestore(Epoch lease) const {
+  return std::ranges::any_of(epochs_, [&](const Range& range) { return IsRestored(range) && lease.value() < range.first; });
+}
+
 void ForgottenWrites::OnJoinedSince(ServerId server) {
   if (std::none_of(epochs_.begin(), epochs_.end(), IsRestored)) {
     if (epochs_.empty()) {  // nobody else has to say anything more

@@ -98,6 +98,8 @@ class ForgottenWrites {
   bool None() const;
   // And no record is about to move forward, which a snapshot of it would forbid.
   bool Settled() const;
+  // A restore ends the write leases that its backup knows. Their chunks are then recovered, and fence their writers.
+  bool EndedByRestore(Epoch lease) const;
   bool EverybodyAnswered() const;
   bool AllUpAnswered();
   // One of these two, or there is nothing to ask.

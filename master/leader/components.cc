@@ -212,7 +212,7 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
                .access = access,
                .snapshot = std::bind_front(&SnapshotService::MakeOperation, &snapshots),
                .feed = std::bind_front(&FeedService::MakeOperation, &feeds)},
-      claims({time, pipeline, meta, ids, leases, broker, delete_ahead}),
+      claims({time, pipeline, meta, ids, leases, broker, delete_ahead, forgotten}),
       handshake({options, identity,  time,           scheduler, outbox,      pipeline,      meta,
                  ids,     servers,   sessions,       leases,    to_sessions, broker,        file_locks,
                  tail,    lifecycle, session_access, claims,    courtesy,    volume_limits, session_volumes}),

@@ -5,6 +5,7 @@
 #include <set>
 #include <vector>
 
+#include "master/chunks/forgotten_writes.h"
 #include "master/log/commit_pipeline.h"
 #include "master/log/id_allocator.h"
 #include "master/requests/delete_ahead.h"
@@ -93,7 +94,7 @@ void LeaseClaims::TakeClaims(Session& session, const proto::Hello& hello, bool a
         if (reply->forgot())
           deps_.leases.RecallOne(inode, session.id, LeaseMode::kNone, false,
                                  deps_.time.now());  // sent by Answer
-      } else if (free && number < deps_.ids.epochs_below()) {
+      } else if (free && number < deps_.ids.epochs_below() && !deps_.forgotten.EndedByRestore(number)) {
         deps_.delete_ahead.GiveWay(inode);
         proto::LogCommand command;
         command.set_new_epoch(number.value());

@@ -9,6 +9,7 @@ namespace cairn::master {
 
 class CommitPipeline;
 class DeleteAhead;
+class ForgottenWrites;
 class IdAllocator;
 class LeaseBroker;
 class LeaseTable;
@@ -25,6 +26,7 @@ class LeaseClaims {
     LeaseTable& leases;
     LeaseBroker& broker;
     DeleteAhead& delete_ahead;
+    const ForgottenWrites& forgotten;
   };
 
   explicit LeaseClaims(const Deps& deps) : deps_(deps) {}

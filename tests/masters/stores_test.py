@@ -7,9 +7,11 @@ Usage: stores_test.py BINARIES [SCENARIO...]. The scenarios mostly wait, so two 
 import os
 import shutil
 import signal
+import subprocess
 import sys
 import tempfile
 import threading
+import time
 import traceback
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -149,6 +151,32 @@ def restored_etcd_and_the_newest_store(site: Deployment) -> None:
     site.check_files()
     site.cairn("master", "verify")
     site.cairn("master", "changes", "--dismiss")
+
+
+def a_writer_returns_after_its_file_was_recovered(site: Deployment) -> None:
+    site.start_all()
+    path = site.mount() / "open"
+    # In a process of its own: every child of this one would close the file, and wait for the frozen mount.
+    script = 'exec 3>"$0"; printf "before " >&3; sync "$0"; echo; read; printf "and after" >&3; sync "$0"'
+    command = ["bash", "-ec", script, path]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as writer:
+        require(writer.stdout.readline() == b"\n", "the first write failed")
+        site.stop(*reversed(MASTERS))
+        destroy_etcd(site)
+        site.start_etcd()
+        site.offline("m1", "--recover-etcd")
+        site.processes["mount"].send_signal(signal.SIGSTOP)
+        try:
+            site.start("m1")
+            site.wait_for_chunkservers()
+            time.sleep(1)  # the end of the recovery cannot be looked up during the grace period
+        finally:
+            site.processes["mount"].send_signal(signal.SIGCONT)
+        os.mkdir(path.parent / "back")
+        writer.communicate(b"\n")
+    require(writer.returncode == 0, "the write after the recovery failed")
+    site.files["open"] = "before and after"
+    site.check_files("back")
 
 
 def empty_etcd_and_a_lagging_store(site: Deployment) -> None:
@@ -355,7 +383,7 @@ SCENARIOS = {scenario.__name__: scenario for scenario in (
     seeding_under_load, migration_and_back, restored_etcd_and_the_newest_store,
     empty_etcd_and_a_lagging_store, recovery_from_the_wrong_store_is_corrected, migration_in_the_wrong_order,
     a_stale_leader_outgrows_the_newest_store, an_address_has_one_master, a_standby_loses_its_store,
-    backups_from_a_standby)}
+    backups_from_a_standby, a_writer_returns_after_its_file_was_recovered)}
 
 
 def passes(name: str) -> bool:
