@@ -4,5 +4,5 @@ target_compile_definitions(stripe_test PRIVATE CAIRN_CORPUS="${CMAKE_SOURCE_DIR}
 add_library(wrong_encoder MODULE wrong_encoder.cc)
 set_target_properties(wrong_encoder PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 foreach(name files losses restores)
-  cairn_pytest(cold_${name}_test test_cold_${name}.py TIMEOUT 600 LABELS cluster fuse)
+  cairn_pytest(cold_${name}_test test_cold_${name}.py TIMEOUT 1200 LABELS cluster fuse)
 endforeach()

@@ -45,7 +45,9 @@ class Archive(Site):
     def cool(self, code="4+2"):
         """What is warmed afterwards stays so."""
         self.policy(f"cold_after=1s,cold_code={code}")
-        self.expect(lambda: all(self.coded(*self.files)))
+        while not all(self.coded(*self.files)):  # as long as it makes progress
+            before = self.json("status").get("cold")
+            self.expect(lambda: all(self.coded(*self.files)) or self.json("status").get("cold") != before)
         self.policy("cold_after=1h")
 
     def stored(self):

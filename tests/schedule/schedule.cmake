@@ -16,6 +16,9 @@ foreach(row ${rows})
   endif()
 endforeach()
 
+# Too long for `quick`. Having no recorded time, they start last, apart from the tests of failovers.
+set_tests_properties(cold_files_test cold_losses_test cold_restores_test s3_clients_test s3_faults_test PROPERTIES LABELS slow)
+
 # These measure queues, rates or pauses, so they run alone.
 set_tests_properties(
   cluster_failover_test cluster_full_link_test cluster_relay_link_test cluster_repair_pace_test cluster_slow_server_test
