@@ -27,6 +27,8 @@ enum class ServiceRule : uint8_t {
   kEvictedIsNotRenewed, // a holder that did not answer a recall is not renewed any more (session_messages.cc)
   kGracePeriod,         // a new master gives nothing away while sessions may still hold leases (session_registry.cc)
   kLapseIsRemembered,   // a new master does not believe the claims of a session that had lapsed (courtesy.cc)
+  kGoodbyeIsConfirmed,  // a goodbye is repeated to the next leader, which would else wait for the session (session.cc)
+  kOpenedIsGreeted,     // a leader that hands over first answers the sessions that it has recorded (leader.cc)
   // Master: what may be said before it is on disk.
   kIdsReservedDurably,       // ids and epochs come from ranges reserved on disk before their first use (core.cc)
   kBudgetRecalls,            // a lease over the budget is recalled, not forgotten (lease_broker.cc)

@@ -30,7 +30,6 @@ class FrameStream final : public MasterStream {
     return message.SerializeToArray(outgoing_.data(), static_cast<int>(outgoing_.size())) &&
            socket_->Write(outgoing_);
   }
-  void WritesDone() override { socket_->WritesDone(); }
   bool Read(proto::MasterMessage* message) override {
     if (keyring_) identity::EndIfPlaintextIsOver(*keyring_, *socket_);
     const auto bytes = socket_->Read();
@@ -45,6 +44,7 @@ class FrameStream final : public MasterStream {
     return false;
   }
   void Cancel() override { socket_->Cancel(); }
+  bool EndedSession() const override { return socket_->end().code() == StatusCode::kSessionUnknown; }
 
   Status Finish() override {
     const Status end = socket_->end();
@@ -68,7 +68,7 @@ class FrameStream final : public MasterStream {
     *needs_token_ = true;
     proto::ClientMessage goodbye;
     goodbye.mutable_goodbye();
-    if (Write(goodbye)) WritesDone();
+    if (Write(goodbye)) socket_->WritesDone();
   }
 
   void NoteSecurity(const proto::MasterMessage& message) {

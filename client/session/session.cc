@@ -72,41 +72,41 @@ Status Session::Start() {
                                               std::to_string(options_.connect_timeout_ms) + " ms");
 }
 
-void Session::SeekLeader(std::unique_lock<std::mutex>& lock) {
+void Session::EnqueueGoodbye() {
+  auto message = std::make_shared<proto::ClientMessage>();
+  message->mutable_goodbye();
+  queue_.push_back({std::move(message), nullptr});
+}
+
+bool Session::RepeatsGoodbye() const { return several_masters_ && options_.rules.Hold(ServiceRule::kGoodbyeIsConfirmed); }
+
+void Session::SayGoodbye(std::unique_lock<std::mutex>& lock) {
+  constexpr auto kAnswer = milliseconds(500);
   constexpr auto kFailover = milliseconds(8'000);
-  const uint64_t before = term_.last_sent();
-  const SteadyTime deadline = steady_clock::now() + kFailover;
-  while (answered_renewal_ <= before && refused_.ok() && !TermIsOver() && steady_clock::now() < deadline && !ThreadInterrupted()) {
-    renew_now_ = true;
-    keeper_wake_.notify_all();
-    changed_.wait_for(lock, kPoll);
+  leaving_ = true;
+  if (ready_) {
+    EnqueueGoodbye();
+    Drain(lock);
+    // Another thread may be writing, and takes the goodbye along. Without it the leases would stay for a term.
+    changed_.wait_for(lock, kAnswer, [&] { return !writing_; });
+    changed_.wait_for(lock, kAnswer, [&] { return !ready_; });
   }
+  // A new leader that hears no goodbye keeps everybody waiting for a whole term.
+  const SteadyTime deadline = steady_clock::now() + kFailover;
+  while (RepeatsGoodbye() && !stopping_ && refused_.ok() && !TermIsOver() && steady_clock::now() < deadline && !ThreadInterrupted())
+    changed_.wait_for(lock, kPoll);
+}
+
+bool Session::StopIfLeaving() {
+  std::lock_guard lock(mu_);
+  stopping_ |= leaving_;
+  changed_.notify_all();
+  return leaving_;
 }
 
 void Session::Stop(bool goodbye) {
-  // A new leader that hears no goodbye keeps everybody waiting for a whole term.
-  const bool may_fail_over = goodbye && options_.brief_leases && finder_.directory().log_id() != 0;
   std::unique_lock lock(mu_);
-  if (may_fail_over && !stopping_) SeekLeader(lock);
-  if (goodbye && ready_ && !stopping_) {
-    auto message = std::make_shared<proto::ClientMessage>();
-    message->mutable_goodbye();
-    queue_.push_back({std::move(message), nullptr});
-    Drain(lock);
-    // Another thread may be writing, and takes the goodbye along. Without it the leases would stay for a term.
-    changed_.wait_for(lock, milliseconds(500), [&] { return !writing_; });
-    // The master ends the stream when it has read the goodbye; a broken one is not worth waiting for.
-    const auto stream = stream_;
-    if (stream && !writing_) {
-      stopping_ = true;
-      writing_ = true;
-      lock.unlock();
-      stream->WritesDone();
-      lock.lock();
-      writing_ = false;
-      changed_.wait_for(lock, milliseconds(500), [&] { return !ready_; });
-    }
-  }
+  if (goodbye && !stopping_) SayGoodbye(lock);
   stopping_ = true;
   finder_.Stop();
   if (stream_) stream_->Cancel();

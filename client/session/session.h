@@ -228,8 +228,12 @@ class Session {
   void EnqueueRenew(SteadyTime now);
   bool TermIsOver() const { return clock_->NowNanos() >= term_.valid_until_ns(); }
   bool BriefTermIsDue() const;
-  // Waits a little for a leader that answers.
-  void SeekLeader(std::unique_lock<std::mutex>& lock);
+  // With several masters, waits through a failover until a leader confirms that the session is over.
+  void SayGoodbye(std::unique_lock<std::mutex>& lock);
+  void EnqueueGoodbye();
+  bool RepeatsGoodbye() const;
+  // For the reader, without mu_, when another stream could do nothing for a goodbye.
+  bool StopIfLeaving();
   std::string OutageSuffixLocked() const;
   Result<proto::Reply> Await(std::unique_lock<std::mutex>& lock, const std::shared_ptr<Pending>& call,
                              SteadyTime deadline);
@@ -295,6 +299,7 @@ class Session {
   std::string cluster_id_;
   Status last_error_;
   bool final_error_ = false;  // trying again cannot help (first contact only)
+  bool leaving_ = false;      // every stream ends with a goodbye
   bool stopping_ = false;
 
   std::thread reader_;

@@ -88,6 +88,7 @@ Status Session::RunStream(const std::string& address) {
     // A refusal in words is better than what gRPC says about a stream that this side cancelled.
     return status.code() == StatusCode::kCancelled ? finish : status;
   }
+  if (stream->EndedSession() || !RepeatsGoodbye()) StopIfLeaving();
   std::lock_guard lock(mu_);
   if (!stopping_)
     CAIRN_LOG(Info, "connection to the master was lost, resuming the session: {}", finish.message());
@@ -146,6 +147,7 @@ Status Session::Handshake(const std::shared_ptr<MasterStream>& stream, const std
     status = Status(StatusCode::kSessionUnknown, "it was downgraded, and cannot tell what was revoked while this client was away");
   if (status.code() == StatusCode::kSessionUnknown) {
     stream->Cancel();
+    if (StopIfLeaving()) return Status::Ok();
     CAIRN_LOG(Warning, "the master does not know this session any more: {}", status.message());
     bool restarted = false;
     {
@@ -228,6 +230,7 @@ void Session::Established(const std::shared_ptr<MasterStream>& stream, const pro
     queue_.push_back({message, nullptr});
     observer_->OnAnswerRepeated(message->recall_reply());
   });
+  if (leaving_) EnqueueGoodbye();
   last_error_ = Status::Ok();
   refused_ = Status::Ok();
   refusals_ = 0;

@@ -24,8 +24,6 @@ class MasterStream {
   virtual ~MasterStream() = default;
   // Blocks while flow control asks for it. False: the stream is broken, Read will say so too.
   virtual bool Write(const proto::ClientMessage& message) = 0;
-  // Nothing more will be written; what was written still arrives.
-  virtual void WritesDone() = 0;
   // Blocks for the next message. False: the stream has ended; Finish says why.
   virtual bool Read(proto::MasterMessage* message) = 0;
   // Ends Read and Write soon.
@@ -33,6 +31,8 @@ class MasterStream {
   // After Read answered false. kWrongCluster and kVersionMismatch are final, everything else is worth another
   // attempt.
   virtual Status Finish() = 0;
+  // After Read answered false: the master said that the session is over, and not only this stream.
+  virtual bool EndedSession() const = 0;
 };
 
 class MasterConnector {

@@ -99,6 +99,14 @@ Status Leader::RunOnce(int64_t max_wait_ns) {
   return status;
 }
 
+// The next leader would wait a whole term for a recorded session whose client never learned its id.
+Status Leader::Finish() {
+  if (!parts_->options.rules.Hold(ServiceRule::kOpenedIsGreeted)) return Status::Ok();
+  if (!parts_->pipeline.status().ok() || !parts_->pipeline.CommitAndSync()) return parts_->pipeline.status();
+  parts_->pipeline.RunDurable();
+  return parts_->pipeline.status().ok() ? parts_->pipeline.Commit() : parts_->pipeline.status();
+}
+
 void Leader::BeginRound() {
   const RoundClock before = parts_->time;
   parts_->time.BeginRound();

@@ -35,6 +35,8 @@ class Leader {
   Status Start();
   // One round; waits up to `max_wait_ns` for something to do. An error ends the term.
   Status RunOnce(int64_t max_wait_ns);
+  // In place of another round, before a handover or a stop: commits what was served, and sends its answers.
+  Status Finish();
   // When the next round is due although nothing comes in, on the clock given.
   int64_t NextWakeup() const;
 

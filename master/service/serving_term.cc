@@ -56,9 +56,12 @@ Status ServingTerm::Start(const proto::MasterDirectory& directory) {
 void ServingTerm::Stop() {
   if (calls_.term_ended()) return;
   if (!over_) calls_.AwaitNone(kLastAnswers);
-  over_ = true;
   // Peers see at once that this leader is gone, instead of waiting for their next renewal.
   core_.loop()->Post([this] {
+    if (!over_.exchange(true) && admin_ != nullptr && log_.replicated()) {
+      if (const Status finished = leader_->Finish(); !finished.ok()) hooks_.failed(finished);
+      core_.loop()->RunSends();
+    }
     connections_.StopSweep();
     connections_.CloseAll({StatusCode::kUnavailable, "the master stops serving"});
   });

@@ -20,7 +20,7 @@ class FakeStream final : public MasterStream {
     master_->Handle(channel_, message);
     return true;
   }
-  void WritesDone() override { Cancel(); }
+  bool EndedSession() const override { return false; }
   bool Read(proto::MasterMessage* message) override {
     std::unique_lock lock(channel_->mu);
     channel_->changed.wait(lock, [&] { return channel_->broken || !channel_->outbox.empty(); });

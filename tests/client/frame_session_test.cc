@@ -51,6 +51,7 @@ class EchoMaster {
   std::atomic<bool> recall_follows{false};  // right behind each answer comes a recall of the inode with its number
 
   std::atomic<int> probes{0};
+  std::atomic<int> goodbyes{0};
   std::atomic<bool> forget_sessions{false};
 
   // As one of several masters. It greets with `greeting`, unless the probe says that it does not lead.
@@ -162,7 +163,9 @@ class EchoMaster {
     } else if (in.has_renew()) {
       out.mutable_renew_reply()->set_number(in.renew().number());
     } else {
-      return connection.End(Status::Ok());  // goodbye
+      ++goodbyes;
+      if (role_ && !role_->leads()) return connection.End(Status(StatusCode::kUnavailable, "the master stops serving"));
+      return connection.End(Status(StatusCode::kSessionUnknown, "it said goodbye"));
     }
     Send(connection, out);
     if (in.has_request() && recall_follows) Send(connection, Recall(in.request().number()));
@@ -464,6 +467,33 @@ class SeveralMasters : public ::testing::Test {
 TEST_F(SeveralMasters, TheAddressOfAStandbyIsEnough) {
   ASSERT_TRUE(Connect({addresses[2]}).ok());
   EXPECT_EQ(session->leader(), addresses[0]);
+}
+
+TEST_F(SeveralMasters, AConfirmedGoodbyeNeedsNoFurtherConnection) {
+  ASSERT_TRUE(Connect({addresses[0]}).ok());
+  session->Stop(true);
+  EXPECT_EQ(masters[0].goodbyes, 1);
+  EXPECT_EQ(masters[0].hellos, 1);
+}
+
+TEST_F(SeveralMasters, AnUnconfirmedGoodbyeGoesToTheNextLeader) {
+  ASSERT_TRUE(Connect({addresses[0]}).ok());
+  StandBy(0);
+  Lead(1, Directory(6));
+  session->Stop(true);
+  EXPECT_EQ(masters[1].goodbyes, 1);
+}
+
+TEST_F(SeveralMasters, AGoodbyeThatArrivedUnconfirmedOpensNoNewSession) {
+  ASSERT_TRUE(Connect({addresses[0]}).ok());
+  masters[1].forget_sessions = true;
+  StandBy(0);
+  auto stopped = std::async(std::launch::async, [this] { session->Stop(true); });
+  ASSERT_TRUE(Soon([&] { return masters[0].goodbyes == 1; }));
+  Lead(1, Directory(6));
+  stopped.get();
+  EXPECT_EQ(masters[1].hellos, 1);
+  EXPECT_EQ(observer.sessions_lost, 0);
 }
 
 TEST_F(SeveralMasters, AFrozenFirstAddressIsPassedOver) {

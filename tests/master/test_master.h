@@ -29,6 +29,7 @@ class TestMaster {
   // Replaces the leader by one that writes to `log`: log() itself, or a wrapper of it.
   Status NewTerm(MetadataLog* log) { return leader_.emplace(options_, log, clock_).Start(); }
   Status RunOnce(int64_t max_wait_ns) { return leader_->RunOnce(max_wait_ns); }
+  Status Finish() { return leader_->Finish(); }
   int64_t NextWakeup() const { return leader_->NextWakeup(); }
   bool Post(std::function<void(TestMaster&)> call) {
     return inbox().Post([this, call = std::move(call)] { call(*this); });

@@ -41,6 +41,11 @@ def get(g: Group, url: str) -> str:
     return str(answer.read().decode())
 
 
+def require_no_lost_session(g: Group) -> None:
+    if "session" in g.cairn("events", "--kind", "session.", "--json"):
+        raise AssertionError("a session expired:\n" + g.cairn("events", "--kind", "session."))
+
+
 def bad_flags_are_named(g: Group) -> None:
     check = (g.binaries / "cairn-master", "--check-config")
     for flags, complaint in (("--etcd 127.0.0.1:1 --listen 0.0.0.0:9400", "--advertise"),
@@ -105,6 +110,7 @@ def handovers_disturb_no_file_and_no_process(g: Group) -> None:
     require(all(os.path.exists(f"/proc/{pid}") for pid in pids), "a master died")
     events = g.cairn("events", "--kind", "master.")
     require(f"hands over to {successor}" in events and "leads in place of" in events, events)
+    require_no_lost_session(g)
 
 
 def rebalancing_outlives_a_frozen_leader(g: Group) -> None:
@@ -182,7 +188,7 @@ def service_returns_with_the_quorum(g: Group) -> None:
     g.standbys()
     for number in range(FILES):
         require((g.directory / "other" / str(number)).read_bytes() == CONTENT, f"file {number} differs")
-    require("session" not in g.cairn("events", "--kind", "session.", "--json"), "a session expired")
+    require_no_lost_session(g)
     g.cairn("master", "verify")
 
 

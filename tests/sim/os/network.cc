@@ -178,6 +178,12 @@ Connection* Network::Connect(NodeId from, NodeId to) {
   return near;
 }
 
+void Network::CloseAll(NodeId node) {
+  for (Connection& end : connections_) {
+    if (end.node_ == node) end.Close();
+  }
+}
+
 void Network::ProcessGone(NodeId node) {
   for (Connection& end : connections_) {
     if (end.node_ != node || end.closed_) continue;

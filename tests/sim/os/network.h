@@ -95,7 +95,8 @@ class Network {
   void Listen(NodeId node, Accept accept) { machines_[node].accept = std::move(accept); }
   void SetRate(NodeId node, int64_t bytes_per_ms) { machines_[node].bytes_per_ms = bytes_per_ms; }
   Connection* Connect(NodeId from, NodeId to);
-  // Closes its connections.
+  void CloseAll(NodeId node);
+  // Closes its connections, and resets some.
   void ProcessGone(NodeId node);
   // Its peers hear nothing until it is up again, or their keep-alive expires.
   void PowerGone(NodeId node);

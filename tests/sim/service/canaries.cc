@@ -12,6 +12,10 @@ ServiceCanary ClientCanary(const char* name, client::ClientRule rule, Focus focu
   return {name, within_seeds, {.client_rules = {rule}, .focus = focus, .mix = 0}};
 }
 
+ServiceCanary DrillCanary(const char* name, ServiceRule rule, const char* drill) {
+  return {name, 100, {.service_rules = {rule}, .focus = Focus::kMasterDrills, .mix = 0, .drill = drill}};
+}
+
 ServiceCanary LogCanary(const char* name, master::LogRule rule, const char* drill = "") {
   return {name, 300, {.log_rules = {rule}, .focus = *drill == '\0' ? Focus::kMasters : Focus::kMasterDrills, .mix = 0, .drill = drill}};
 }
@@ -71,6 +75,8 @@ const std::vector<ServiceCanary>& ServiceCanaries() {
       ClientCanary("close_waits_for_quorum", client::ClientRule::kCloseWaitsForQuorum, Focus::kCalm, 300),
       ClientCanary("loss_is_told", client::ClientRule::kLossIsTold, Focus::kFrozenClients, 300),
       ClientCanary("fsync_reaches_disks", client::ClientRule::kFsyncReachesDisks, Focus::kEverything, 1000),
+      DrillCanary("goodbye_is_confirmed", ServiceRule::kGoodbyeIsConfirmed, "handover"),
+      DrillCanary("opened_is_greeted", ServiceRule::kOpenedIsGreeted, "handover"),
       LogCanary("append_is_fenced", master::LogRule::kAppendIsFenced),
       LogCanary("ambiguous_is_resent", master::LogRule::kAmbiguousIsResent, "lost replies"),
       LogCanary("window_gates_output", master::LogRule::kWindowGatesOutput, "frozen leader"),

@@ -48,6 +48,16 @@ void ClientNode::Start(std::function<void(const App&)> work) {
   });
 }
 
+void ClientNode::Visit() {
+  Start([this](const App&) {
+    client::ClientOptions visitor = options_.client;
+    visitor.name = "visitor";
+    const auto client = client::ClientImpl::Start(
+        *client::ProductionParts(visitor, SystemClock::Get(), options_.service_rules));
+    if (!client.ok()) world_.Fail("liveness: a visitor cannot connect: " + client.status().ToString());
+  });
+}
+
 void ClientNode::SetQuiet(bool quiet) {
   quiet_ = quiet;
   freeze_ms_ = 0;

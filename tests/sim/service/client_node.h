@@ -44,8 +44,10 @@ class ClientNode {
   void SetQuiet(bool quiet);
   // It is connected, and in no step.
   bool idle() const { return app_ && busy_ == 0; }
-  // Runs `work` on a new thread. Precondition: idle.
+  // Runs `work` on a new thread. Precondition: it is connected.
   void Start(std::function<void(const App&)> work);
+  // Another program on this machine connects and leaves again, as a short command does.
+  void Visit();
   // The process freezes at some lock that the next step takes.
   void FreezeInNextStep(int64_t duration_ms) { freeze_ms_ = duration_ms; }
   uint64_t finished_steps() const { return finished_; }

@@ -87,6 +87,10 @@ void MasterDrills::FreezeLeader() {
 
 void MasterDrills::HandOver() {
   const NodeId old_leader = group_.node();
+  for (int visitors = 0; visitors < 8; ++visitors) {
+    visit_();
+    run_(world_.Between(1, 10));
+  }
   group_.leader().HandOver();
   AwaitNewLeader(1'000);
   Require(group_.node() != old_leader, "the leader handed over to itself");

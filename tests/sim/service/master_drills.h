@@ -16,9 +16,10 @@ namespace cairn::sim::service {
 
 class MasterDrills {
  public:
-  // `run` advances the world.
-  MasterDrills(World* world, MasterGroup* group, std::function<void(int64_t duration_ms)> run)
-      : world_(*world), group_(*group), run_(std::move(run)) {}
+  // `run` advances the world. `visit` starts a client that connects and leaves.
+  MasterDrills(World* world, MasterGroup* group, std::function<void(int64_t duration_ms)> run,
+               std::function<void()> visit)
+      : world_(*world), group_(*group), run_(std::move(run)), visit_(std::move(visit)) {}
 
   // Without a name, consecutive seeds choose each drill in turn. Needs at least three masters.
   void Run(std::string_view name, uint64_t seed);
@@ -43,6 +44,7 @@ class MasterDrills {
   World& world_;
   MasterGroup& group_;
   const std::function<void(int64_t)> run_;
+  const std::function<void()> visit_;
 };
 
 }  // namespace cairn::sim::service

@@ -197,11 +197,13 @@ void ReplicatedMaster::RunRound() {
     core->parts().identity.directory.set_epoch(process.epoch);
     process.core = std::move(core);
   }
+  if (status.ok() && process.successor && !process.fibers.stopped()) status = process.core->Finish();
   process.committing = false;
   if (process.fibers.stopped() || (status.ok() && !process.successor)) return;
   if (status.code() != StatusCode::kUnavailable) FailUnlessOk(status);
   world_.Mark(status.ok() ? "a leader handed over" : "a term ended in the middle of a round");
   const std::string successor = process.successor.value_or("");
+  if (status.ok()) deps_.network.CloseAll(node_);
   EndTerm();
   (void)process.replicator.Resign(successor);  // after an error the others wait out the window
   process.step.next_ns = 0;

@@ -29,7 +29,10 @@ class Simulation {
   Simulation(Kernel* kernel, const ServiceOptions& options) : cluster_(kernel, options) {
     sites_.emplace_back(&cluster_, "first");
     if (cluster_.Has(kRestore) || options.focus == Focus::kVolumes) sites_.emplace_back(&cluster_, "second");
-    if (cluster_.group) drills_.emplace(&world_, cluster_.group.get(), [this](int64_t duration_ms) { cluster_.RunFor(duration_ms); });
+    if (cluster_.group) {
+      drills_.emplace(&world_, cluster_.group.get(), [this](int64_t duration_ms) { cluster_.RunFor(duration_ms); },
+                      [this] { cluster_.clients.front()->Visit(); });
+    }
   }
 
   // Returns the steps that applications finished.
