@@ -117,8 +117,8 @@ def rebalancing_outlives_a_frozen_leader(g: Group) -> None:
     g.up("--chunkservers", "3")
     g.cairn("server", "set", "cs3", "--rack", "kept")
     g.cairn("rebalance", "auto", "off")
-    g.cairn("rebalance", "apply", "--threshold", "0", "--rate", "256KiB")
     old, standby, urls = g.leader(), g.standbys()[0], consoles(g)
+    g.cairn("rebalance", "apply", "--threshold", "0", "--rate", "32KiB")  # two minutes' work
     g.freeze(old)
     forwarded = get(g, urls[standby] + "api/status")
     require(TIMED_OUT not in forwarded, "a forwarded call waited for the frozen leader")
