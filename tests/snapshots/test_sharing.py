@@ -57,8 +57,9 @@ def test_versions_stay_shared_through_rebalancing_a_drain_and_a_loss(cluster):
 
     def settled():
         cluster.wait_healthy()
-        assert wait_until(lambda: sum(cluster.used("chunks").values()) == 3 * 6 * 7), cluster.used("chunks")
-        assert sum(cluster.used().values()) < 3 * 27 * MIB, cluster.used()
+        # Servers report at different moments, so the count alone can be right in the middle of a move.
+        assert wait_until(lambda: sum(cluster.used("chunks").values()) == 3 * 6 * 7
+                          and sum(cluster.used().values()) < 3 * 27 * MIB), cluster.cairn("status")
 
     settled()
     cluster.cairn("up", "--chunkservers", "6")
