@@ -1,4 +1,4 @@
-// The inode numbers under which clients see snapshots (master/state/shown_ids.h).
+// The inode numbers under which clients see snapshots (master/state/snapshots/shown_ids.h).
 //
 // Thread-safety: pure functions.
 #pragma once

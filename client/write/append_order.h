@@ -3,7 +3,7 @@
 //
 // A chunk gets its appends only after the previous chunk has confirmed the earlier ones. An append over
 // several chunks is first declared to the master, whose recovery removes it if its last part is missing
-// (master/state/spanning_appends.h).
+// (master/state/chunks/spanning_appends.h).
 //
 // Thread-safety: guarded by the file lock (client/io/monitor.h).
 #pragma once

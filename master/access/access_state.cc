@@ -6,7 +6,7 @@
 #include "master/access/seal.h"
 #include "master/log/commit_pipeline.h"
 #include "master/runtime/term.h"
-#include "master/state/usage_ledger.h"
+#include "master/state/tenants/usage_ledger.h"
 #include "master/store/feature_level.h"
 
 namespace cairn::master {

@@ -8,8 +8,8 @@
 #include "common/escape.h"
 #include "common/input_text.h"
 #include "common/security/principal.h"
-#include "master/state/objects.h"
-#include "master/state/volumes.h"
+#include "master/state/tenants/volumes.h"
+#include "master/state/transactions/objects.h"
 
 namespace cairn::master {
 namespace {

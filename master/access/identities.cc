@@ -14,7 +14,7 @@
 #include "master/access/grants.h"
 #include "master/log/event_log.h"
 #include "master/runtime/round_clock.h"
-#include "master/state/volumes.h"
+#include "master/state/tenants/volumes.h"
 
 namespace cairn::master {
 namespace {

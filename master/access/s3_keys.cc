@@ -8,10 +8,10 @@
 #include "master/access/access_state.h"
 #include "master/access/grants.h"
 #include "master/access/seal.h"
-#include "master/state/objects.h"
 #include "master/state/records.h"
-#include "master/state/snapshots.h"
-#include "master/state/volumes.h"
+#include "master/state/snapshots/snapshots.h"
+#include "master/state/tenants/volumes.h"
+#include "master/state/transactions/objects.h"
 
 namespace cairn::master {
 namespace {

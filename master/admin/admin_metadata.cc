@@ -14,8 +14,8 @@
 #include "master/repair/replica_audit.h"
 #include "master/servers/server_registry.h"
 #include "master/state/queries.h"
-#include "master/state/shown_reader.h"
-#include "master/state/usage_ledger.h"
+#include "master/state/snapshots/shown_reader.h"
+#include "master/state/tenants/usage_ledger.h"
 #include "master/store/feature_level.h"
 #include "master/store/meta_store.h"
 

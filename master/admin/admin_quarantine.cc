@@ -17,9 +17,9 @@
 #include "master/runtime/round_clock.h"
 #include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
-#include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/cold.h"
+#include "master/state/chunks/chunk_files.h"
+#include "master/state/chunks/cold.h"
 #include "master/state/queries.h"
 #include "master/store/meta_store.h"
 

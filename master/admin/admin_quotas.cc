@@ -10,8 +10,8 @@
 #include "master/quota/credit_table.h"
 #include "master/runtime/conversions.h"
 #include "master/state/queries.h"
-#include "master/state/quotas.h"
-#include "master/state/usage_records.h"
+#include "master/state/tenants/quotas.h"
+#include "master/state/tenants/usage_records.h"
 
 namespace cairn::master {
 namespace {

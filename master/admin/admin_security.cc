@@ -25,7 +25,7 @@
 #include "master/servers/server_registry.h"
 #include "master/sessions/session_registry.h"
 #include "master/state/queries.h"
-#include "master/state/snapshots.h"
+#include "master/state/snapshots/snapshots.h"
 #include "master/store/feature_level.h"
 
 namespace cairn::master {

@@ -11,7 +11,7 @@
 #include "master/runtime/round_clock.h"
 #include "master/servers/server_registry.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/cold.h"
+#include "master/state/chunks/cold.h"
 #include "master/store/meta_store.h"
 
 namespace cairn::master {

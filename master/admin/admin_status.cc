@@ -34,7 +34,7 @@
 #include "master/snapshots/snapshot_status.h"
 #include "master/state/events.h"
 #include "master/state/queries.h"
-#include "master/state/quotas.h"
+#include "master/state/tenants/quotas.h"
 #include "master/state/trash.h"
 #include "master/store/meta_store.h"
 #include "master/health/peer_findings.h"

@@ -17,13 +17,13 @@
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/lease_table.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/clones.h"
+#include "master/state/chunks/clones.h"
 #include "master/state/queries.h"
-#include "master/state/quotas.h"
 #include "master/state/records.h"
-#include "master/state/snapshot_quota.h"
+#include "master/state/snapshots/snapshot_quota.h"
+#include "master/state/tenants/quotas.h"
+#include "master/state/tenants/volumes.h"
 #include "master/state/trash.h"
-#include "master/state/volumes.h"
 
 namespace cairn::master {
 namespace {

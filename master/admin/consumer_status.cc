@@ -4,8 +4,8 @@
 
 #include "common/queue_attributes.h"
 #include "master/state/queries.h"
-#include "master/state/queues.h"
 #include "master/state/records.h"
+#include "master/state/transactions/queues.h"
 
 namespace cairn::master {
 

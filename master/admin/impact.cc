@@ -7,12 +7,12 @@
 #include "common/clock.h"
 #include "master/placement/no_place.h"
 #include "master/servers/usable_space.h"
-#include "master/state/chunk_families.h"
-#include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/cold.h"
+#include "master/state/chunks/chunk_families.h"
+#include "master/state/chunks/chunk_files.h"
+#include "master/state/chunks/cold.h"
 #include "master/state/queries.h"
-#include "master/state/shown_reader.h"
+#include "master/state/snapshots/shown_reader.h"
 
 namespace cairn::master {
 namespace {

@@ -9,11 +9,11 @@
 #include "master/log/event_log.h"
 #include "master/recovery/restore_report.h"
 #include "master/runtime/conversions.h"
-#include "master/state/chunk_files.h"
-#include "master/state/chunk_refs.h"
+#include "master/state/chunks/chunk_files.h"
+#include "master/state/chunks/chunk_refs.h"
 #include "master/state/keys.h"
-#include "master/state/shown_ids.h"
-#include "master/state/snapshots.h"
+#include "master/state/snapshots/shown_ids.h"
+#include "master/state/snapshots/snapshots.h"
 
 namespace cairn::master {
 

@@ -15,9 +15,9 @@
 #include "master/runtime/scheduler.h"
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/lease_table.h"
-#include "master/state/adoption.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/cold.h"
+#include "master/state/chunks/adoption.h"
+#include "master/state/chunks/cold.h"
 #include "master/state/queries.h"
 
 namespace cairn::master {

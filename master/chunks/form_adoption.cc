@@ -16,12 +16,12 @@
 #include "master/servers/server_registry.h"
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/lease_table.h"
-#include "master/state/adoption.h"
-#include "master/state/chunk_files.h"
-#include "master/state/chunk_refs.h"
+#include "master/state/chunks/adoption.h"
+#include "master/state/chunks/chunk_files.h"
+#include "master/state/chunks/chunk_refs.h"
 #include "master/state/contains.h"
 #include "master/state/lost_disks.h"
-#include "master/state/shown_reader.h"
+#include "master/state/snapshots/shown_reader.h"
 
 namespace cairn::master {
 namespace {

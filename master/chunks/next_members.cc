@@ -4,7 +4,7 @@
 
 #include "master/placement/placement.h"
 #include "master/runtime/term.h"
-#include "master/state/chunk_files.h"
+#include "master/state/chunks/chunk_files.h"
 #include "master/state/queries.h"
 #include "master/store/meta_store.h"
 

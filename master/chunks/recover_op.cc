@@ -14,8 +14,8 @@
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/lease_table.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/chunks/spanning_appends.h"
 #include "master/state/queries.h"
-#include "master/state/spanning_appends.h"
 #include "master/store/meta_store.h"
 
 namespace cairn::master {

@@ -17,7 +17,7 @@
 #include "master/runtime/timers.h"
 #include "master/servers/cold_placement.h"
 #include "master/servers/server_registry.h"
-#include "master/state/chunk_files.h"
+#include "master/state/chunks/chunk_files.h"
 #include "master/state/queries.h"
 #include "master/store/feature_level.h"
 

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "master/runtime/slices.h"
-#include "master/state/cold.h"
+#include "master/state/chunks/cold.h"
 #include "proto/cairn/admin.pb.h"
 
 namespace cairn::master {

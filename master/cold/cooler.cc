@@ -12,7 +12,7 @@
 #include "master/servers/cold_placement.h"
 #include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
-#include "master/state/chunk_files.h"
+#include "master/state/chunks/chunk_files.h"
 
 namespace cairn::master {
 

@@ -12,7 +12,7 @@
 #include <memory>
 
 #include "master/cold/form_switch.h"
-#include "master/state/cold.h"
+#include "master/state/chunks/cold.h"
 #include "proto/cairn/cluster.pb.h"
 
 namespace cairn::master {

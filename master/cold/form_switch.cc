@@ -10,7 +10,7 @@
 #include "master/runtime/options.h"
 #include "master/runtime/round_clock.h"
 #include "master/sessions/session_registry.h"
-#include "master/state/cold.h"
+#include "master/state/chunks/cold.h"
 
 namespace cairn::master {
 

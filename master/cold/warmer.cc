@@ -18,7 +18,7 @@
 #include "master/servers/server_registry.h"
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/session_sender.h"
-#include "master/state/chunk_files.h"
+#include "master/state/chunks/chunk_files.h"
 
 namespace cairn::master {
 namespace {

@@ -13,7 +13,7 @@
 #include "master/servers/disk_roster.h"
 #include "master/servers/server_registry.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/cold.h"
+#include "master/state/chunks/cold.h"
 #include "master/state/events.h"
 #include "master/state/state_machine.h"
 #include "master/store/meta_store.h"

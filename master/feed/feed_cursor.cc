@@ -4,7 +4,7 @@
 
 #include <charconv>
 
-#include "master/state/feed_log.h"
+#include "master/state/feed/feed_log.h"
 
 namespace cairn::master {
 

@@ -7,12 +7,12 @@
 #include "master/feed/feed_cursor.h"
 #include "master/log/commit_pipeline.h"
 #include "master/runtime/scheduler.h"
-#include "master/state/feed_log.h"
-#include "master/state/feed_places.h"
+#include "master/state/feed/feed_log.h"
+#include "master/state/feed/feed_places.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
-#include "master/state/volumes.h"
+#include "master/state/tenants/volumes.h"
 
 namespace cairn::master {
 

@@ -6,7 +6,7 @@
 #include "master/feed/watch_ops.h"
 #include "master/log/commit_pipeline.h"
 #include "master/runtime/scheduler.h"
-#include "master/state/feed_log.h"
+#include "master/state/feed/feed_log.h"
 
 namespace cairn::master {
 namespace {

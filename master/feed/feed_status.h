@@ -6,8 +6,8 @@
 #include <cstdint>
 
 #include "common/escape.h"
-#include "master/state/feed_log.h"
-#include "master/state/feed_places.h"
+#include "master/state/feed/feed_log.h"
+#include "master/state/feed/feed_places.h"
 #include "proto/cairn/admin.pb.h"
 
 namespace cairn::master {

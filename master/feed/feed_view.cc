@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "master/feed/feed_cursor.h"
-#include "master/state/feed_log.h"
+#include "master/state/feed/feed_log.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
 

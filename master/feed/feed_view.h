@@ -10,7 +10,7 @@
 #include <string_view>
 
 #include "common/status.h"
-#include "master/state/feed_places.h"
+#include "master/state/feed/feed_places.h"
 #include "proto/cairn/feed.pb.h"
 
 namespace cairn::master {

@@ -15,7 +15,7 @@
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/lease_table.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/chunk_refs.h"
+#include "master/state/chunks/chunk_refs.h"
 #include "master/state/queries.h"
 #include "master/state/trash.h"
 #include "master/store/meta_store.h"

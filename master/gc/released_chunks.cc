@@ -14,7 +14,7 @@
 #include "master/runtime/scheduler.h"
 #include "master/servers/server_registry.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/chunk_refs.h"
+#include "master/state/chunks/chunk_refs.h"
 
 namespace cairn::master {
 namespace {

@@ -8,9 +8,9 @@
 #include "master/runtime/round_clock.h"
 #include "master/servers/server_registry.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/chunk_refs.h"
+#include "master/state/chunks/chunk_refs.h"
 #include "master/state/queries.h"
-#include "master/state/snapshot_quota.h"
+#include "master/state/snapshots/snapshot_quota.h"
 #include "master/state/trash_clock.h"
 #include "master/store/meta_store.h"
 

@@ -12,8 +12,8 @@
 #include "master/servers/commander.h"
 #include "master/servers/policy_fit.h"
 #include "master/servers/usable_space.h"
-#include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/chunks/chunk_files.h"
 #include "master/state/queries.h"
 #include "master/state/state_machine.h"
 

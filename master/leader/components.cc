@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "master/state/queries.h"
-#include "master/state/shown_reader.h"
+#include "master/state/snapshots/shown_reader.h"
 
 namespace cairn::master {
 namespace {

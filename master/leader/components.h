@@ -109,7 +109,7 @@
 #include "master/sessions/session_volumes.h"
 #include "master/sessions/volume_gate.h"
 #include "master/snapshots/snapshot_service.h"
-#include "master/state/shown_reader.h"
+#include "master/state/snapshots/shown_reader.h"
 #include "master/store/meta_store.h"
 
 namespace cairn::master {

@@ -29,9 +29,9 @@
 #include "master/sessions/lease_table.h"
 #include "master/sessions/session_registry.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/objects.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
+#include "master/state/transactions/objects.h"
 #include "master/state/trash.h"
 #include "master/store/meta_store.h"
 

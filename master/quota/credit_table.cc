@@ -9,8 +9,8 @@
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/session_registry.h"
 #include "master/sessions/session_volumes.h"
-#include "master/state/quotas.h"
-#include "master/state/usage_records.h"
+#include "master/state/tenants/quotas.h"
+#include "master/state/tenants/usage_records.h"
 
 namespace cairn::master {
 namespace {

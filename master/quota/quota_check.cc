@@ -9,12 +9,12 @@
 #include "master/state/chunk_queries.h"
 #include "master/state/contains.h"
 #include "master/state/keys.h"
-#include "master/state/metadata_allowance.h"
 #include "master/state/queries.h"
-#include "master/state/quotas.h"
 #include "master/state/records.h"
+#include "master/state/tenants/metadata_allowance.h"
+#include "master/state/tenants/quotas.h"
+#include "master/state/tenants/usage_ledger.h"
 #include "master/state/trash.h"
-#include "master/state/usage_ledger.h"
 
 namespace cairn::master {
 namespace {

@@ -10,7 +10,7 @@
 
 #include "common/status.h"
 #include "master/quota/writer_wait.h"
-#include "master/state/usage_records.h"
+#include "master/state/tenants/usage_records.h"
 #include "proto/cairn/session.pb.h"
 
 namespace cairn::master {

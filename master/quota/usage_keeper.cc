@@ -3,7 +3,7 @@
 #include "master/log/commit_pipeline.h"
 #include "master/log/event_log.h"
 #include "master/log/space_guard.h"
-#include "master/state/usage_ledger.h"
+#include "master/state/tenants/usage_ledger.h"
 
 namespace cairn::master {
 

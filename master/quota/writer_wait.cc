@@ -8,7 +8,7 @@
 #include "master/runtime/scheduler.h"
 #include "master/sessions/lease_table.h"
 #include "master/sessions/session_registry.h"
-#include "master/state/usage_ledger.h"
+#include "master/state/tenants/usage_ledger.h"
 
 namespace cairn::master {
 namespace {

@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "master/state/chunk_families.h"
-#include "master/state/chunk_files.h"
-#include "master/state/cold.h"
+#include "master/state/chunks/chunk_families.h"
+#include "master/state/chunks/chunk_files.h"
+#include "master/state/chunks/cold.h"
 
 namespace cairn::master {
 

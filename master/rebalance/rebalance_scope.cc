@@ -4,7 +4,7 @@
 #include <iterator>
 
 #include "master/servers/server_selection.h"
-#include "master/state/chunk_files.h"
+#include "master/state/chunks/chunk_files.h"
 #include "master/state/queries.h"
 
 namespace cairn::master {

@@ -10,9 +10,9 @@
 #include "master/rebalance/move_group.h"
 #include "master/repair/repair_manager.h"
 #include "master/runtime/round_clock.h"
-#include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/cold.h"
+#include "master/state/chunks/chunk_files.h"
+#include "master/state/chunks/cold.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
 

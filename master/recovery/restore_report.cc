@@ -2,11 +2,11 @@
 
 #include <algorithm>
 
-#include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/chunk_refs.h"
+#include "master/state/chunks/chunk_files.h"
+#include "master/state/chunks/chunk_refs.h"
 #include "master/state/records.h"
-#include "master/state/snapshots.h"
+#include "master/state/snapshots/snapshots.h"
 
 namespace cairn::master {
 namespace {

@@ -16,8 +16,8 @@
 #include "master/runtime/round_clock.h"
 #include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
-#include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/chunks/chunk_files.h"
 #include "proto/cairn/admin.pb.h"
 
 namespace cairn::master {

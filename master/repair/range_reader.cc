@@ -9,7 +9,7 @@
 #include "master/runtime/conversions.h"
 #include "master/runtime/round_clock.h"
 #include "master/runtime/timers.h"
-#include "master/state/cold.h"
+#include "master/state/chunks/cold.h"
 #include "master/state/queries.h"
 #include "master/store/meta_store.h"
 

@@ -22,10 +22,10 @@
 #include "master/servers/server_registry.h"
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/lease_table.h"
-#include "master/state/chunk_families.h"
-#include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/cold.h"
+#include "master/state/chunks/chunk_families.h"
+#include "master/state/chunks/chunk_files.h"
+#include "master/state/chunks/cold.h"
 #include "master/state/queries.h"
 #include "master/store/meta_store.h"
 

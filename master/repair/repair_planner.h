@@ -56,7 +56,7 @@ struct ChunkFacts {
   std::string storage_class;  // of the policy; for whoever lists the servers
   ServerSet allowed = {};     // likewise
   std::vector<MemberFacts> members;
-  uint64_t family = 0;           // as in master/state/chunk_families.h
+  uint64_t family = 0;           // as in master/state/chunks/chunk_families.h
   bool seal_is_last = false;     // as in replication::ReconfigureInput: one current copy is enough to change the configuration
   std::vector<ServerId> spares;  // servers that are up and hold the seal without being members
   std::optional<std::string> warm_class = std::nullopt;  // takes a missing copy if the cold class, storage_class, cannot

@@ -3,7 +3,7 @@
 #include <vector>
 
 #include "master/state/chunk_queries.h"
-#include "master/state/cold.h"
+#include "master/state/chunks/cold.h"
 
 namespace cairn::master {
 namespace {

@@ -22,8 +22,8 @@
 #include "master/servers/server_registry.h"
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/session_sender.h"
-#include "master/state/chunk_families.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/chunks/chunk_families.h"
 #include "master/state/contains.h"
 #include "master/store/feature_level.h"
 

@@ -2,7 +2,7 @@
 
 #include "master/runtime/round_clock.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/chunk_refs.h"
+#include "master/state/chunks/chunk_refs.h"
 #include "master/state/records.h"
 #include "proto/cairn/compare.pb.h"
 

@@ -2,8 +2,8 @@
 
 #include "master/quota/credit_table.h"
 #include "master/sessions/lease_table.h"
-#include "master/state/quotas.h"
-#include "master/state/usage_records.h"
+#include "master/state/tenants/quotas.h"
+#include "master/state/tenants/usage_records.h"
 
 namespace cairn::master {
 

@@ -13,7 +13,7 @@
 #include "master/runtime/scheduler.h"
 #include "master/runtime/timers.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/chunk_refs.h"
+#include "master/state/chunks/chunk_refs.h"
 #include "master/state/keys.h"
 #include "master/state/records.h"
 #include "master/store/meta_store.h"

@@ -25,10 +25,10 @@
 #include "master/sessions/session_registry.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/contains.h"
-#include "master/state/feed_log.h"
+#include "master/state/feed/feed_log.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
-#include "master/state/shown_ids.h"
+#include "master/state/snapshots/shown_ids.h"
 #include "master/store/meta_store.h"
 
 namespace cairn::master {

@@ -6,9 +6,9 @@
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/session_registry.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/objects.h"
 #include "master/state/queries.h"
-#include "master/state/volumes.h"
+#include "master/state/tenants/volumes.h"
+#include "master/state/transactions/objects.h"
 
 namespace cairn::master {
 namespace {

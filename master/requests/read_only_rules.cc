@@ -1,11 +1,11 @@
 #include "master/requests/read_only_rules.h"
 
 #include "common/requests/request_traits.h"
-#include "master/state/mirrors.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
-#include "master/state/shown_ids.h"
-#include "master/state/staging.h"
+#include "master/state/snapshots/shown_ids.h"
+#include "master/state/streams/mirrors.h"
+#include "master/state/streams/staging.h"
 
 namespace cairn::master {
 namespace {

@@ -15,9 +15,9 @@
 #include "master/sessions/lease_table.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
-#include "master/state/quotas.h"
-#include "master/state/shown_ids.h"
-#include "master/state/snapshots.h"
+#include "master/state/snapshots/shown_ids.h"
+#include "master/state/snapshots/snapshots.h"
+#include "master/state/tenants/quotas.h"
 #include "master/state/trash.h"
 #include "master/store/meta_store.h"
 

@@ -8,11 +8,11 @@
 #include "master/requests/transaction_request.h"
 #include "master/sessions/lease_table.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/chunk_refs.h"
+#include "master/state/chunks/chunk_refs.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
-#include "master/state/schedules.h"
+#include "master/state/snapshots/schedules.h"
 #include "master/state/trash.h"
 #include "master/state/xattrs.h"
 

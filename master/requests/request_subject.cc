@@ -2,7 +2,7 @@
 
 #include "common/requests/request_traits.h"
 #include "master/requests/transaction_request.h"
-#include "master/state/volumes.h"
+#include "master/state/tenants/volumes.h"
 #include "proto/cairn/compare.pb.h"
 #include "proto/cairn/feed.pb.h"
 #include "proto/cairn/objects.pb.h"

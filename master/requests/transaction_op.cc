@@ -18,13 +18,13 @@
 #include "master/runtime/scheduler.h"
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/session_registry.h"
-#include "master/state/metadata_allowance.h"
-#include "master/state/objects.h"
-#include "master/state/quotas.h"
 #include "master/state/records.h"
-#include "master/state/transactions.h"
-#include "master/state/usage_ledger.h"
-#include "master/state/volumes.h"
+#include "master/state/tenants/metadata_allowance.h"
+#include "master/state/tenants/quotas.h"
+#include "master/state/tenants/usage_ledger.h"
+#include "master/state/tenants/volumes.h"
+#include "master/state/transactions/objects.h"
+#include "master/state/transactions/transactions.h"
 
 namespace cairn::master {
 namespace {

@@ -6,8 +6,8 @@
 #include "master/state/namespace_ops.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
-#include "master/state/quotas.h"
-#include "master/state/usage_ledger.h"
+#include "master/state/tenants/quotas.h"
+#include "master/state/tenants/usage_ledger.h"
 
 namespace cairn::master {
 namespace {

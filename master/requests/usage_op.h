@@ -9,7 +9,7 @@
 
 #include "master/quota/writer_wait.h"
 #include "master/requests/request_op.h"
-#include "master/state/usage_records.h"
+#include "master/state/tenants/usage_records.h"
 
 namespace cairn::master {
 

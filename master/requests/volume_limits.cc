@@ -12,7 +12,7 @@
 #include "master/sessions/lease_table.h"
 #include "master/sessions/session_sender.h"
 #include "master/state/records.h"
-#include "master/state/volumes.h"
+#include "master/state/tenants/volumes.h"
 
 namespace cairn::master {
 namespace {

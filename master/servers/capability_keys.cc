@@ -12,7 +12,7 @@
 #include "master/runtime/round_clock.h"
 #include "master/servers/server_registry.h"
 #include "master/servers/server_sender.h"
-#include "master/state/volumes.h"
+#include "master/state/tenants/volumes.h"
 
 namespace cairn::master {
 namespace {

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "master/servers/server_registry.h"
-#include "master/state/cold.h"
+#include "master/state/chunks/cold.h"
 #include "proto/cairn/cluster.pb.h"
 
 namespace cairn::master {

@@ -41,7 +41,7 @@
 #include "master/service/services.h"
 #include "master/snapshots/snapshot_service.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/cold.h"
+#include "master/state/chunks/cold.h"
 #include "master/state/events.h"
 #include "master/state/queries.h"
 #include "master/state/state_machine.h"

@@ -7,10 +7,10 @@
 #include "master/servers/capability_keys.h"
 #include "master/sessions/inode_access.h"
 #include "master/sessions/session_registry.h"
-#include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/chunks/chunk_files.h"
 #include "master/state/queries.h"
-#include "master/state/shown_reader.h"
+#include "master/state/snapshots/shown_reader.h"
 #include "master/state/state_machine.h"
 
 namespace cairn::master {

@@ -8,8 +8,8 @@
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
-#include "master/state/staging.h"
 #include "master/state/state_machine.h"
+#include "master/state/streams/staging.h"
 
 namespace cairn::master {
 namespace {

@@ -8,8 +8,8 @@
 #include "master/runtime/round_clock.h"
 #include "master/runtime/scheduler.h"
 #include "master/sessions/session_registry.h"
-#include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/chunks/chunk_files.h"
 #include "master/store/meta_store.h"
 
 namespace cairn::master {

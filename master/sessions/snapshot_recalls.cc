@@ -4,8 +4,8 @@
 #include <vector>
 
 #include "master/sessions/lease_broker.h"
-#include "master/state/shown_ids.h"
-#include "master/state/snapshots.h"
+#include "master/state/snapshots/shown_ids.h"
+#include "master/state/snapshots/snapshots.h"
 
 namespace cairn::master {
 

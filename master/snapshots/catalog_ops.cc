@@ -11,11 +11,11 @@
 #include "master/snapshots/snapshot_commits.h"
 #include "master/snapshots/snapshot_remover.h"
 #include "master/snapshots/snapshot_taker.h"
-#include "master/state/history_removal.h"
-#include "master/state/mirrors.h"
-#include "master/state/shown_ids.h"
-#include "master/state/snapshot_quota.h"
-#include "master/state/snapshots.h"
+#include "master/state/snapshots/history_removal.h"
+#include "master/state/snapshots/shown_ids.h"
+#include "master/state/snapshots/snapshot_quota.h"
+#include "master/state/snapshots/snapshots.h"
+#include "master/state/streams/mirrors.h"
 #include "master/store/feature_level.h"
 
 namespace cairn::master {

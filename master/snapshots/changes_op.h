@@ -7,7 +7,7 @@
 
 #include "master/sessions/volume_gate.h"
 #include "master/snapshots/snapshot_op.h"
-#include "master/state/changes.h"
+#include "master/state/streams/changes.h"
 
 namespace cairn::master {
 

@@ -14,11 +14,11 @@
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/volume_gate.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/clones.h"
+#include "master/state/chunks/clones.h"
 #include "master/state/queries.h"
-#include "master/state/quotas.h"
-#include "master/state/shown_reader.h"
-#include "master/state/usage_records.h"
+#include "master/state/snapshots/shown_reader.h"
+#include "master/state/tenants/quotas.h"
+#include "master/state/tenants/usage_records.h"
 
 namespace cairn::master {
 namespace {

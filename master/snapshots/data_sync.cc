@@ -10,9 +10,9 @@
 #include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/chunk_refs.h"
+#include "master/state/chunks/chunk_refs.h"
 #include "master/state/queries.h"
-#include "master/state/snapshot_reader.h"
+#include "master/state/snapshots/snapshot_reader.h"
 
 namespace cairn::master {
 namespace {

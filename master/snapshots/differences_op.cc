@@ -4,8 +4,8 @@
 #include "master/servers/server_registry.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
-#include "master/state/shown_ids.h"
-#include "master/state/shown_reader.h"
+#include "master/state/snapshots/shown_ids.h"
+#include "master/state/snapshots/shown_reader.h"
 
 namespace cairn::master {
 

@@ -12,8 +12,8 @@
 #include "master/sessions/session_registry.h"
 #include "master/sessions/volume_gate.h"
 #include "master/snapshots/snapshot_status.h"
-#include "master/state/mirrors.h"
-#include "master/state/volumes.h"
+#include "master/state/streams/mirrors.h"
+#include "master/state/tenants/volumes.h"
 
 namespace cairn::master {
 namespace {

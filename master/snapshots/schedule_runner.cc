@@ -15,8 +15,8 @@
 #include "master/snapshots/snapshot_remover.h"
 #include "master/snapshots/snapshot_taker.h"
 #include "master/state/records.h"
-#include "master/state/snapshots.h"
-#include "master/state/volumes.h"
+#include "master/state/snapshots/snapshots.h"
+#include "master/state/tenants/volumes.h"
 
 namespace cairn::master {
 namespace {

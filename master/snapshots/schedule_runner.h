@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "master/snapshots/snapshot_deps.h"
-#include "master/state/schedules.h"
+#include "master/state/snapshots/schedules.h"
 #include "proto/cairn/snapshots.pb.h"
 
 namespace cairn::master {

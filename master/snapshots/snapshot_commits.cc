@@ -5,8 +5,8 @@
 #include "common/escape.h"
 #include "master/log/commit_pipeline.h"
 #include "master/snapshots/snapshot_op.h"
-#include "master/state/snapshots.h"
-#include "master/state/volumes.h"
+#include "master/state/snapshots/snapshots.h"
+#include "master/state/tenants/volumes.h"
 
 namespace cairn::master {
 namespace {

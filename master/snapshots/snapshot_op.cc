@@ -6,7 +6,7 @@
 #include "master/log/commit_pipeline.h"
 #include "master/runtime/scheduler.h"
 #include "master/state/records.h"
-#include "master/state/volumes.h"
+#include "master/state/tenants/volumes.h"
 #include "master/store/feature_level.h"
 
 namespace cairn::master {

@@ -8,8 +8,8 @@
 #include "master/sessions/snapshot_recalls.h"
 #include "master/sessions/volume_gate.h"
 #include "master/snapshots/snapshot_commits.h"
-#include "master/state/snapshots.h"
-#include "master/state/staging.h"
+#include "master/state/snapshots/snapshots.h"
+#include "master/state/streams/staging.h"
 
 namespace cairn::master {
 

@@ -13,7 +13,7 @@
 #include "master/snapshots/snapshot_status.h"
 #include "master/snapshots/snapshot_taker.h"
 #include "master/snapshots/staging_ops.h"
-#include "master/state/volumes.h"
+#include "master/state/tenants/volumes.h"
 #include "master/store/feature_level.h"
 
 namespace cairn::master {

@@ -9,10 +9,10 @@
 #include "common/escape.h"
 #include "master/snapshots/schedule_runner.h"
 #include "master/snapshots/snapshot_op.h"
-#include "master/state/mirrors.h"
-#include "master/state/snapshot_quota.h"
-#include "master/state/snapshot_tally.h"
-#include "master/state/snapshots.h"
+#include "master/state/snapshots/snapshot_quota.h"
+#include "master/state/snapshots/snapshot_tally.h"
+#include "master/state/snapshots/snapshots.h"
+#include "master/state/streams/mirrors.h"
 
 namespace cairn::master {
 namespace {

@@ -5,7 +5,7 @@
 
 #include <cstdint>
 
-#include "master/state/history_count.h"
+#include "master/state/snapshots/history_count.h"
 #include "master/store/meta_store.h"
 #include "proto/cairn/admin.pb.h"
 

@@ -11,8 +11,8 @@
 #include "master/snapshots/snapshot_remover.h"
 #include "master/snapshots/take_op.h"
 #include "master/state/records.h"
-#include "master/state/schedules.h"
-#include "master/state/snapshots.h"
+#include "master/state/snapshots/schedules.h"
+#include "master/state/snapshots/snapshots.h"
 
 namespace cairn::master {
 namespace {

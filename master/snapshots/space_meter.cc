@@ -10,12 +10,12 @@
 #include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
 #include "master/snapshots/snapshot_op.h"
-#include "master/state/chunk_families.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/chunk_refs.h"
-#include "master/state/snapshot_quota.h"
-#include "master/state/snapshots.h"
-#include "master/state/volumes.h"
+#include "master/state/chunks/chunk_families.h"
+#include "master/state/chunks/chunk_refs.h"
+#include "master/state/snapshots/snapshot_quota.h"
+#include "master/state/snapshots/snapshots.h"
+#include "master/state/tenants/volumes.h"
 
 namespace cairn::master {
 namespace {

@@ -10,7 +10,7 @@
 
 #include "master/runtime/slices.h"
 #include "master/snapshots/snapshot_deps.h"
-#include "master/state/history_count.h"
+#include "master/state/snapshots/history_count.h"
 
 namespace cairn::master {
 

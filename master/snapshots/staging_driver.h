@@ -9,7 +9,7 @@
 #include <string>
 
 #include "master/snapshots/snapshot_deps.h"
-#include "master/state/staging.h"
+#include "master/state/streams/staging.h"
 
 namespace cairn::master {
 

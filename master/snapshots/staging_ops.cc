@@ -10,11 +10,11 @@
 #include "master/sessions/session_registry.h"
 #include "master/snapshots/snapshot_taker.h"
 #include "master/state/contains.h"
-#include "master/state/live_changes.h"
-#include "master/state/mirrors.h"
-#include "master/state/shown_ids.h"
-#include "master/state/snapshots.h"
-#include "master/state/staging_checks.h"
+#include "master/state/snapshots/shown_ids.h"
+#include "master/state/snapshots/snapshots.h"
+#include "master/state/streams/live_changes.h"
+#include "master/state/streams/mirrors.h"
+#include "master/state/streams/staging_checks.h"
 
 namespace cairn::master {
 namespace {

@@ -16,8 +16,8 @@
 #include "master/sessions/volume_gate.h"
 #include "master/snapshots/snapshot_commits.h"
 #include "master/snapshots/snapshot_remover.h"
-#include "master/state/mirrors.h"
 #include "master/state/queries.h"
+#include "master/state/streams/mirrors.h"
 
 namespace cairn::master {
 namespace {

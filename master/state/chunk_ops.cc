@@ -5,16 +5,16 @@
 #include <utility>
 
 #include "common/checksum.h"
-#include "master/state/adoption.h"
-#include "master/state/chunk_families.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/chunk_refs.h"
-#include "master/state/cold.h"
+#include "master/state/chunks/adoption.h"
+#include "master/state/chunks/chunk_families.h"
+#include "master/state/chunks/chunk_refs.h"
+#include "master/state/chunks/cold.h"
+#include "master/state/chunks/spanning_appends.h"
 #include "master/state/pending_shrinks.h"
 #include "master/state/queries.h"
-#include "master/state/staging.h"
+#include "master/state/streams/staging.h"
 #include "master/state/trash.h"
-#include "master/state/spanning_appends.h"
 #include "master/store/feature_level.h"
 
 namespace cairn::master {

@@ -4,10 +4,10 @@
 
 #include "master/state/chunk_queries.h"
 #include "master/state/fsck_checker.h"
-#include "master/state/history.h"
 #include "master/state/keys.h"
 #include "master/state/queries.h"
-#include "master/state/staging.h"
+#include "master/state/snapshots/history.h"
+#include "master/state/streams/staging.h"
 
 namespace cairn::master {
 namespace {

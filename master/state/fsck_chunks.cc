@@ -5,13 +5,13 @@
 #include <string>
 
 #include "common/replication/quorum.h"
-#include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/chunk_refs.h"
-#include "master/state/cold.h"
+#include "master/state/chunks/chunk_files.h"
+#include "master/state/chunks/chunk_refs.h"
+#include "master/state/chunks/cold.h"
+#include "master/state/chunks/spanning_appends.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
-#include "master/state/spanning_appends.h"
 
 namespace cairn::master {
 

@@ -4,11 +4,11 @@
 #include <algorithm>
 #include <string>
 
-#include "master/state/fsck_usage.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
+#include "master/state/tenants/fsck_usage.h"
+#include "master/state/tenants/volumes.h"
 #include "master/state/trash.h"
-#include "master/state/volumes.h"
 
 namespace cairn::master {
 

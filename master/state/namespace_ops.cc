@@ -9,12 +9,12 @@
 #include "master/state/chunk_ops.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/contains.h"
-#include "master/state/origins.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
-#include "master/state/queues.h"
+#include "master/state/streams/origins.h"
+#include "master/state/tenants/usage_ledger.h"
+#include "master/state/transactions/queues.h"
 #include "master/state/trash.h"
-#include "master/state/usage_ledger.h"
 
 namespace cairn::master {
 namespace {

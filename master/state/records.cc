@@ -1,7 +1,7 @@
 #include "master/state/records.h"
 
 #include "master/state/state_machine.h"
-#include "master/state/usage_ledger.h"
+#include "master/state/tenants/usage_ledger.h"
 
 namespace cairn::master {
 

@@ -8,10 +8,10 @@
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
-#include "master/state/snapshot_quota.h"
-#include "master/state/staging.h"
+#include "master/state/snapshots/snapshot_quota.h"
+#include "master/state/streams/staging.h"
+#include "master/state/tenants/usage_records.h"
 #include "master/state/trash_clock.h"
-#include "master/state/usage_records.h"
 #include "master/store/feature_level.h"
 
 namespace cairn::master {

@@ -9,7 +9,7 @@
 
 #include "master/feed/feed_cursor.h"
 #include "master/feed/feed_view.h"
-#include "master/state/feed_log.h"
+#include "master/state/feed/feed_log.h"
 #include "master/state/records.h"
 #include "tests/state/state_fixture.h"
 

@@ -1,5 +1,5 @@
 // Volumes in the master's core: limits, fair scheduling, and their commands among leases and restarts.
-#include "master/state/volumes.h"
+#include "master/state/tenants/volumes.h"
 
 #include "tests/master/core_fixture.h"
 

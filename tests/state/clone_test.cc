@@ -1,6 +1,6 @@
 // Clones share chunks until the last reference goes.
-#include "master/state/chunk_refs.h"
-#include "master/state/clones.h"
+#include "master/state/chunks/chunk_refs.h"
+#include "master/state/chunks/clones.h"
 #include "tests/state/chunk_fixture.h"
 
 namespace cairn::master {

@@ -5,7 +5,7 @@
 #include <map>
 #include <set>
 
-#include "master/state/chunk_refs.h"
+#include "master/state/chunks/chunk_refs.h"
 #include "master/state/fsck_plan.h"
 #include "master/state/keys.h"
 #include "master/state/records.h"

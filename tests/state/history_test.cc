@@ -4,12 +4,12 @@
 #include <random>
 #include <set>
 
-#include "master/state/changes.h"
-#include "master/state/chunk_refs.h"
-#include "master/state/history_count.h"
-#include "master/state/history_removal.h"
-#include "master/state/snapshot_reader.h"
-#include "master/state/snapshots.h"
+#include "master/state/chunks/chunk_refs.h"
+#include "master/state/snapshots/history_count.h"
+#include "master/state/snapshots/history_removal.h"
+#include "master/state/snapshots/snapshot_reader.h"
+#include "master/state/snapshots/snapshots.h"
+#include "master/state/streams/changes.h"
 #include "tests/state/state_fixture.h"
 
 namespace cairn::master {

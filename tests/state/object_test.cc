@@ -3,8 +3,8 @@
 #include <random>
 #include <set>
 
-#include "master/state/objects.h"
 #include "master/state/records.h"
+#include "master/state/transactions/objects.h"
 #include "tests/state/state_fixture.h"
 
 namespace cairn::master {

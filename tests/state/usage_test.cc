@@ -4,9 +4,9 @@
 #include <random>
 
 #include "master/state/fsck_plan.h"
-#include "master/state/quotas.h"
 #include "master/state/records.h"
-#include "master/state/usage_ledger.h"
+#include "master/state/tenants/quotas.h"
+#include "master/state/tenants/usage_ledger.h"
 #include "master/store/feature_level.h"
 #include "tests/state/state_fixture.h"
 

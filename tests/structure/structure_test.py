@@ -42,11 +42,16 @@ def includes(sources):
             yield path, header
 
 
+def component(path):
+    """Its folder. The state machine's features share a transaction with its core, so they count as one."""
+    return re.sub(r"^master/state/(?!ops$).*", "master/state", posixpath.dirname(path))
+
+
 def folder_cycle(sources):
     """One include for each step of a cycle between folders; empty if there is none."""
     graph = {}
     for path, header in includes(sources):
-        user, used = posixpath.dirname(path), posixpath.dirname(header)
+        user, used = component(path), component(header)
         if user != used and posixpath.basename(path) != "main.cc":  # nothing can include a main.cc
             graph.setdefault(user, {})[used] = f"{path} includes {header}"
     try:

@@ -1,4 +1,4 @@
-#include "master/state/clones.h"
+#include "master/state/chunks/clones.h"
 
 #include <algorithm>
 #include <string>
@@ -6,11 +6,11 @@
 
 #include "master/state/chunk_ops.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/chunk_refs.h"
+#include "master/state/chunks/chunk_refs.h"
 #include "master/state/ops/ops.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
-#include "master/state/shown_reader.h"
+#include "master/state/snapshots/shown_reader.h"
 #include "master/state/trash.h"
 
 namespace cairn::master {

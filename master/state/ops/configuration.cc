@@ -3,15 +3,15 @@
 #include <set>
 #include <string>
 
-#include "master/state/chunk_files.h"
 #include "master/state/chunk_ops.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/chunk_refs.h"
+#include "master/state/chunks/chunk_files.h"
+#include "master/state/chunks/chunk_refs.h"
+#include "master/state/chunks/spanning_appends.h"
 #include "master/state/contains.h"
 #include "master/state/ops/ops.h"
 #include "master/state/pending_shrinks.h"
 #include "master/state/queries.h"
-#include "master/state/spanning_appends.h"
 
 namespace cairn::master {
 namespace {

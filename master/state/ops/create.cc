@@ -7,8 +7,8 @@
 #include "master/state/ops/ops.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
-#include "master/state/transactions.h"
-#include "master/state/volumes.h"
+#include "master/state/tenants/volumes.h"
+#include "master/state/transactions/transactions.h"
 
 namespace cairn::master {
 namespace {

@@ -3,7 +3,7 @@
 
 #include "master/state/chunk_ops.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/chunk_refs.h"
+#include "master/state/chunks/chunk_refs.h"
 #include "master/state/ops/ops.h"
 
 namespace cairn::master {

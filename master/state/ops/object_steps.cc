@@ -1,10 +1,10 @@
 // What a gateway's transactions add to their steps: attributes and content tags.
 
 #include "common/object_names.h"
-#include "master/state/objects.h"
 #include "master/state/ops/ops.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
+#include "master/state/transactions/objects.h"
 
 namespace cairn::master {
 namespace {

@@ -3,13 +3,13 @@
 #include <bit>
 #include <string>
 
-#include "master/state/cold.h"
-#include "master/state/mirrors.h"
+#include "master/state/chunks/cold.h"
 #include "master/state/ops/ops.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
-#include "master/state/snapshots.h"
-#include "master/state/volumes.h"
+#include "master/state/snapshots/snapshots.h"
+#include "master/state/streams/mirrors.h"
+#include "master/state/tenants/volumes.h"
 #include "master/store/feature_level.h"
 
 namespace cairn::master {

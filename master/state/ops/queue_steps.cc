@@ -8,8 +8,8 @@
 #include "master/state/chunk_queries.h"
 #include "master/state/ops/ops.h"
 #include "master/state/permissions.h"
-#include "master/state/queues.h"
 #include "master/state/records.h"
+#include "master/state/transactions/queues.h"
 #include "master/store/feature_level.h"
 
 namespace cairn::master {

@@ -3,8 +3,8 @@
 #include "master/state/ops/ops.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
+#include "master/state/tenants/volumes.h"
 #include "master/state/trash.h"
-#include "master/state/volumes.h"
 
 namespace cairn::master {
 namespace {

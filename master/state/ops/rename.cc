@@ -5,7 +5,7 @@
 #include "master/state/ops/ops.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
-#include "master/state/volumes.h"
+#include "master/state/tenants/volumes.h"
 
 namespace cairn::master {
 namespace {

@@ -4,10 +4,10 @@
 #include <string>
 
 #include "common/replication/quorum.h"
-#include "master/state/chunk_files.h"
 #include "master/state/chunk_ops.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/cold.h"
+#include "master/state/chunks/chunk_files.h"
+#include "master/state/chunks/cold.h"
 #include "master/state/fsck_checker.h"
 #include "master/state/ops/repair.h"
 #include "master/state/queries.h"

@@ -3,11 +3,11 @@
 #include <string>
 
 #include "master/state/chunk_queries.h"
-#include "master/state/fsck_usage.h"
 #include "master/state/ops/repair.h"
 #include "master/state/pending_shrinks.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
+#include "master/state/tenants/fsck_usage.h"
 #include "master/state/trash.h"
 
 namespace cairn::master {

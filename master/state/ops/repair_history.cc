@@ -1,11 +1,11 @@
 // Repairs of the values kept for snapshots.
 #include <string>
 
-#include "master/state/chunk_refs.h"
-#include "master/state/history_removal.h"
+#include "master/state/chunks/chunk_refs.h"
 #include "master/state/ops/repair.h"
-#include "master/state/origins.h"
-#include "master/state/snapshots.h"
+#include "master/state/snapshots/history_removal.h"
+#include "master/state/snapshots/snapshots.h"
+#include "master/state/streams/origins.h"
 
 namespace cairn::master {
 

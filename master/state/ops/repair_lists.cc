@@ -8,8 +8,8 @@
 #include "master/state/ops/repair.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
+#include "master/state/tenants/usage_ledger.h"
 #include "master/state/trash.h"
-#include "master/state/usage_ledger.h"
 
 namespace cairn::master {
 

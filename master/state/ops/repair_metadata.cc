@@ -9,7 +9,7 @@
 #include "master/state/ops/ops.h"
 #include "master/state/ops/repair.h"
 #include "master/state/records.h"
-#include "master/state/staging.h"
+#include "master/state/streams/staging.h"
 
 namespace cairn::master {
 namespace {

@@ -9,8 +9,8 @@
 #include "master/state/ops/repair.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
+#include "master/state/tenants/volumes.h"
 #include "master/state/trash.h"
-#include "master/state/volumes.h"
 
 namespace cairn::master {
 namespace {

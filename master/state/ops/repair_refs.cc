@@ -1,10 +1,10 @@
 // Repairs of the references of shared chunks.
 #include <string>
 
-#include "master/state/chunk_refs.h"
+#include "master/state/chunks/chunk_refs.h"
 #include "master/state/ops/repair.h"
 #include "master/state/queries.h"
-#include "master/state/snapshots.h"
+#include "master/state/snapshots/snapshots.h"
 
 namespace cairn::master {
 

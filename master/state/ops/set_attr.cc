@@ -4,15 +4,15 @@
 #include "master/state/acl.h"
 #include "master/state/chunk_ops.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/chunk_refs.h"
-#include "master/state/metadata_allowance.h"
+#include "master/state/chunks/chunk_refs.h"
+#include "master/state/chunks/spanning_appends.h"
 #include "master/state/ops/ops.h"
 #include "master/state/pending_shrinks.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
-#include "master/state/queues.h"
+#include "master/state/tenants/metadata_allowance.h"
+#include "master/state/transactions/queues.h"
 #include "master/state/xattrs.h"
-#include "master/state/spanning_appends.h"
 
 namespace cairn::master {
 namespace {

@@ -1,17 +1,17 @@
 // Staging a received inode, and the steps of a restore or a receive.
-#include "master/state/staging.h"
+#include "master/state/streams/staging.h"
 
 #include <algorithm>
 #include <string>
 #include <vector>
 
-#include "master/state/live_changes.h"
-#include "master/state/metadata_allowance.h"
 #include "master/state/ops/ops.h"
-#include "master/state/origins.h"
 #include "master/state/queries.h"
-#include "master/state/roll_forward.h"
-#include "master/state/staging_checks.h"
+#include "master/state/streams/live_changes.h"
+#include "master/state/streams/origins.h"
+#include "master/state/streams/roll_forward.h"
+#include "master/state/streams/staging_checks.h"
+#include "master/state/tenants/metadata_allowance.h"
 #include "master/store/feature_level.h"
 
 namespace cairn::master {

@@ -3,17 +3,17 @@
 #include <algorithm>
 #include <utility>
 
-#include "master/state/adoption.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/clones.h"
+#include "master/state/chunks/adoption.h"
+#include "master/state/chunks/clones.h"
 #include "master/state/context.h"
 #include "master/state/effects.h"
-#include "master/state/feed_capture.h"
-#include "master/state/history_removal.h"
-#include "master/state/history_scope.h"
+#include "master/state/feed/feed_capture.h"
 #include "master/state/ops/ops.h"
-#include "master/state/transactions.h"
-#include "master/state/usage_ledger.h"
+#include "master/state/snapshots/history_removal.h"
+#include "master/state/snapshots/history_scope.h"
+#include "master/state/tenants/usage_ledger.h"
+#include "master/state/transactions/transactions.h"
 
 namespace cairn::master {
 namespace {

@@ -5,8 +5,8 @@
 #include "master/state/ops/ops.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
-#include "master/state/staging.h"
-#include "master/state/volumes.h"
+#include "master/state/streams/staging.h"
+#include "master/state/tenants/volumes.h"
 
 namespace cairn::master {
 namespace {

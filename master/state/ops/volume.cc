@@ -5,15 +5,15 @@
 #include <string>
 
 #include "common/escape.h"
-#include "master/state/feed_log.h"
-#include "master/state/mirrors.h"
+#include "master/state/feed/feed_log.h"
 #include "master/state/namespace_ops.h"
 #include "master/state/ops/ops.h"
 #include "master/state/queries.h"
-#include "master/state/quotas.h"
-#include "master/state/snapshots.h"
-#include "master/state/staging.h"
-#include "master/state/volumes.h"
+#include "master/state/snapshots/snapshots.h"
+#include "master/state/streams/mirrors.h"
+#include "master/state/streams/staging.h"
+#include "master/state/tenants/quotas.h"
+#include "master/state/tenants/volumes.h"
 #include "master/store/feature_level.h"
 
 namespace cairn::master {

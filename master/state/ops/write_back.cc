@@ -7,12 +7,12 @@
 #include "master/state/acl.h"
 #include "master/state/chunk_ops.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/chunk_refs.h"
+#include "master/state/chunks/chunk_refs.h"
+#include "master/state/chunks/spanning_appends.h"
 #include "master/state/effects.h"
 #include "master/state/namespace_ops.h"
 #include "master/state/ops/ops.h"
 #include "master/state/pending_shrinks.h"
-#include "master/state/spanning_appends.h"
 
 namespace cairn::master {
 namespace {

@@ -1,9 +1,9 @@
 // setxattr, removexattr.
 #include "master/state/acl.h"
-#include "master/state/metadata_allowance.h"
 #include "master/state/ops/ops.h"
 #include "master/state/permissions.h"
-#include "master/state/queues.h"
+#include "master/state/tenants/metadata_allowance.h"
+#include "master/state/transactions/queues.h"
 #include "master/state/xattrs.h"
 
 namespace cairn::master {

@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 
 #include "chunkserver/cold/erasure_code.h"
-#include "master/state/cold.h"
+#include "master/state/chunks/cold.h"
 
 namespace cairn::sim::service {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "master/state/cold.h"
+#include "master/state/chunks/cold.h"
 
 namespace cairn::sim::service {
 

@@ -6,10 +6,10 @@
 
 #include "client/impl/client_impl.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/cold.h"
+#include "master/state/chunks/cold.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
-#include "master/state/usage_records.h"
+#include "master/state/tenants/usage_records.h"
 #include "tests/sim/service/name_user.h"
 
 namespace cairn::sim::service {

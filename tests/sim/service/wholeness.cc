@@ -7,9 +7,9 @@
 
 #include "master/repair/repair_manager.h"
 #include "master/repair/replica_audit.h"
-#include "master/state/chunk_files.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/cold.h"
+#include "master/state/chunks/chunk_files.h"
+#include "master/state/chunks/cold.h"
 #include "master/state/fsck.h"
 #include "master/state/queries.h"
 

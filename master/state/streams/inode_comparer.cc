@@ -1,0 +1,173 @@
+#include "master/state/streams/inode_comparer.h"
+
+#include "master/state/chunk_queries.h"
+#include "master/state/queries.h"
+#include "master/state/records.h"
+#include "master/state/snapshots/shown_ids.h"
+#include "master/state/snapshots/snapshots.h"
+#include "master/state/streams/origins.h"
+
+namespace cairn::master {
+namespace {
+
+constexpr size_t kSlotsComparedAtOnce = 1024;
+constexpr int kMostChangedRanges = 1024;
+constexpr int kMostChangedPaths = 1000;
+constexpr size_t kMostChangedPathBytes = 8192;
+
+// What chmod, chown, touch and setfacl set, and what never changes.
+proto::InodeImage SettableAttributes(const proto::InodeRecord& record) {
+  proto::InodeImage image;
+  image.set_type(record.type());
+  image.set_mode(record.mode());
+  image.set_uid(record.uid());
+  image.set_gid(record.gid());
+  image.set_rdev(record.rdev());
+  *image.mutable_mtime() = record.mtime();
+  image.set_symlink_target(record.symlink_target());
+  image.set_access_acl(record.access_acl());
+  image.set_default_acl(record.default_acl());
+  return image;
+}
+
+proto::InodeImage ImageOfRecord(const proto::InodeRecord& record) {
+  proto::InodeImage image = SettableAttributes(record);
+  if (IsRegular(record)) image.set_size(record.size());
+  *image.mutable_atime() = record.atime();
+  *image.mutable_ctime() = record.ctime();
+  *image.mutable_btime() = record.btime();
+  return image;
+}
+
+template <typename Message>
+bool SameEncoding(const Message& a, const Message& b) {
+  return a.SerializeAsString() == b.SerializeAsString();
+}
+
+}  // namespace
+
+InodeComparer::InodeComparer(const MetaReader& live, uint64_t volume, const proto::ChangesRequest& request)
+    : live_(live),
+      root_(RootOfVolume(volume)),
+      paths_(request.paths()),
+      from_{request.from(), {live, volume, request.from()}, {}},
+      to_{request.to(), {live, volume, request.to()}, {}} {
+  if (request.from() != 0) between_ = SnapshotsInSpan(live, {volume, request.from(), request.to()});
+}
+
+std::optional<proto::InodeChange> InodeComparer::Compare(InodeId inode) {
+  const Version before = from_.snapshot == 0 ? Version() : Read(from_, inode);
+  const Version after = Read(to_, inode);
+  if (!before.exists() && !after.exists()) return std::nullopt;
+  proto::InodeChange change;
+  if (after.exists() && IsRegular(after.record)) CompareContent(inode, before, after, &change);
+  if (before.exists() && after.exists()) {
+    change.set_attributes_changed(
+        before.xattrs != after.xattrs ||
+        !SameEncoding(SettableAttributes(before.record), SettableAttributes(after.record)));
+    if (!change.content_changed() && !change.attributes_changed() && before.names == after.names &&
+        SameEncoding(before.record.ctime(), after.record.ctime()))
+      return std::nullopt;
+  }
+  if (before.exists()) change.set_old_inode(ShownInode(live_, from_.snapshot, inode).value());
+  if (after.exists()) {
+    change.set_new_inode(ShownInode(live_, to_.snapshot, inode).value());
+    *change.mutable_image() = ImageOfRecord(after.record);
+  }
+  const proto::InodeRecord& record = after.exists() ? after.record : before.record;
+  change.set_type(record.type());
+  change.mutable_image()->set_key(ImageKeyOf(live_, inode, record));
+  change.mutable_image()->set_removed(!after.exists());
+  if (paths_) {
+    AddPaths(before, after, &change);
+  } else {
+    AddNamesAndXattrs(after, change.mutable_image());
+  }
+  return change;
+}
+
+InodeComparer::Version InodeComparer::Read(const Side& side, InodeId inode) {
+  Version version;
+  version.record = InodeRecordOf(side.reader, inode).value_or(proto::InodeRecord());
+  version.names = StoredNames(side.reader, inode, version.record);
+  version.xattrs = StoredXattrs(side.reader, inode, version.record);
+  reads_ += 1 + version.names.size() + version.xattrs.size();
+  return version;
+}
+
+const proto::InodeRecord& InodeComparer::DirectoryIn(Side& side, InodeId directory) {
+  const auto [known, added] = side.directories.try_emplace(directory);
+  if (added) {
+    known->second = InodeRecordOf(side.reader, directory).value_or(proto::InodeRecord());
+    ++reads_;
+  }
+  return known->second;
+}
+
+void InodeComparer::CompareContent(InodeId inode, const Version& before, const Version& after,
+                                   proto::InodeChange* change) {
+  const bool resized = before.record.size() != after.record.size();
+  if (before.record.chunk_bytes() != after.record.chunk_bytes()) {  // also if the file is new
+    change->set_content_changed(resized || after.record.size() != 0);
+    return;
+  }
+  AddDifferingSlots(inode, after.record.chunk_bytes(), change);
+  if (resized && change->ranges().empty()) change->add_ranges();  // none would mean the whole file
+  change->set_content_changed(!change->ranges().empty());
+}
+
+void InodeComparer::AddDifferingSlots(InodeId inode, uint64_t chunk_bytes, proto::InodeChange* change) {
+  for (uint64_t first = 0;;) {
+    const std::vector<uint64_t> slots = ChangedSlots(live_, between_, inode, first, kSlotsComparedAtOnce);
+    reads_ += between_.size() + 2 * slots.size();
+    for (const uint64_t index : slots) {
+      if (ChunkAtIndex(from_.reader, inode, index) == ChunkAtIndex(to_.reader, inode, index)) continue;
+      proto::InodeChange::Range* range = change->add_ranges();
+      const bool last = change->ranges_size() == kMostChangedRanges;
+      range->set_begin(index * chunk_bytes);
+      range->set_end(last ? UINT64_MAX : range->begin() + chunk_bytes);
+      if (last) return;
+    }
+    if (slots.size() < kSlotsComparedAtOnce) return;
+    first = slots.back() + 1;
+  }
+}
+
+void InodeComparer::AddNamesAndXattrs(const Version& version, proto::InodeImage* image) {
+  for (const auto& [directory, name] : version.names) {
+    proto::ImageName* added = image->add_names();
+    added->set_parent(ImageKeyOf(live_, directory, DirectoryIn(to_, directory)));
+    added->set_name(name);
+  }
+  for (const auto& [name, value] : version.xattrs) {
+    proto::ImageXattr* added = image->add_xattrs();
+    added->set_name(name);
+    added->set_value(value);
+  }
+}
+
+void InodeComparer::AddPaths(const Version& before, const Version& after, proto::InodeChange* change) {
+  for (const auto& name : before.names) {
+    if (!after.names.contains(name) && change->removed_paths_size() < kMostChangedPaths)
+      change->add_removed_paths(PathIn(from_, name));
+  }
+  for (const auto& name : after.names) {
+    if (!before.names.contains(name) && change->added_paths_size() < kMostChangedPaths)
+      change->add_added_paths(PathIn(to_, name));
+  }
+  const NameSet& names = after.exists() ? after.names : before.names;
+  change->set_path(names.empty() ? "." : PathIn(after.exists() ? to_ : from_, *names.begin()));
+}
+
+std::string InodeComparer::PathIn(Side& side, const NameSet::value_type& name) {
+  std::string path = name.second;
+  for (InodeId at = name.first; at != root_;) {
+    if (!at || path.size() > kMostChangedPathBytes) return "(far below)/" + path;
+    const proto::InodeRecord& directory = DirectoryIn(side, at);
+    path.insert(0, directory.name() + '/');
+    at = InodeId(directory.parent());
+  }
+  return path;
+}
+
+}  // namespace cairn::master
