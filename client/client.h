@@ -93,6 +93,9 @@ class CacheListener {
   // The names of a directory, also those that were known not to exist. May wait for seconds to pass, but for no request: that may be waiting
   // for this recall.
   virtual void InvalidateNames(InodeId directory) = 0;
+  // This client has removed the inode's last name; called by the thread that did. True: the listener answers for the inode from now on,
+  // so the client does not keep its attributes.
+  virtual bool KeepRemoved(const Attributes&, const std::string& /*link_target*/) { return false; }
 };
 
 struct Created {
@@ -165,6 +168,8 @@ class Client {
   virtual Result<Entry> SetAttr(const Caller&, InodeId inode, const SetAttributes&) = 0;
   virtual Status Access(const Caller&, InodeId inode, uint32_t mask) = 0;
   virtual Result<std::string> ReadLink(const Caller&, InodeId inode) = 0;
+  // As ReadLink, if that needs no request.
+  virtual std::optional<std::string> CachedLinkTarget(InodeId) { return std::nullopt; }
   virtual Result<Created> Create(const Caller&, InodeId parent, const std::string& name, CreateMode, OpenFlags) = 0;
   virtual Result<Entry> Mkdir(const Caller&, InodeId parent, const std::string& name, uint32_t mode) = 0;
   virtual Result<Entry> Mknod(const Caller&, InodeId parent, const std::string& name, FileType, uint32_t mode, uint64_t rdev) = 0;
@@ -180,6 +185,8 @@ class Client {
   // A program read the directory or the target of the symbolic link: its time of last access moves as access_times says. (For
   // files, Read does that.)
   virtual void NoteAccess(InodeId inode) = 0;
+  // Replaces ClientOptions::access_times.
+  virtual void SetAccessTimes(AccessTimes) {}
   virtual Result<InodeId> ParentOf(const Caller&, InodeId directory) = 0;
   // kStaleHandle unless the inode is `directory` or has a name below it. kNotSupported with a master of the first release.
   virtual Status CheckWithin(InodeId /*inode*/, InodeId /*directory*/) { return {StatusCode::kNotSupported, "this client cannot locate inodes"}; }

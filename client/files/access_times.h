@@ -10,6 +10,7 @@
 // Thread-safety: any thread; the pending times are in the LeaseCache.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <optional>
 
@@ -25,6 +26,8 @@ class AccessTimeTracker {
  public:
   AccessTimeTracker(Session* session, LeaseCache* cache, KernelInvalidator* kernel, const Clock* clock,
                     AccessTimes mode);
+
+  void SetMode(AccessTimes mode) { mode_ = mode; }
 
   // Call inside the file's gate.
   void NoteRead(const OpenHandle& handle, bool no_atime);
@@ -47,7 +50,7 @@ class AccessTimeTracker {
   LeaseCache* const cache_;
   KernelInvalidator* const kernel_;
   const Clock* const clock_;
-  const AccessTimes mode_;
+  std::atomic<AccessTimes> mode_;
 };
 
 }  // namespace cairn::client

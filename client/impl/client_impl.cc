@@ -103,6 +103,7 @@ ClientImpl::ClientImpl(ClientParts parts)
       purger_(&session_, &cache_, &written_, &files_, &kernel_, workers_.get(), parts.rules),
       evictor_(&cache_, &shutdown_, &master_, &files_, &kernel_, &access_times_, workers_.get()),
       suspender_(&session_, &cache_, &shutdown_, &files_, &lowering_, &evictor_, workers_.get()),
+      removed_(parts.listener),
       attributes_(&session_, &cache_, &master_, &files_, &gate_, &commits_, &removed_, parts.rules),
       lookups_(&session_, &cache_, &master_, &attributes_),
       names_(&cache_, &master_, &written_, &files_, &attributes_, &lookups_, &removed_),

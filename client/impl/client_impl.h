@@ -93,6 +93,7 @@ class ClientImpl final : public Client {
   Result<std::string> ReadLink(const Caller& caller, InodeId inode) override {
     return lookups_.ReadLink(caller, inode);
   }
+  std::optional<std::string> CachedLinkTarget(InodeId inode) override { return cache_.SymlinkTarget(inode); }
   Result<Created> Create(const Caller& caller, InodeId parent, const std::string& name, CreateMode mode,
                          OpenFlags flags) override {
     return opens_.Create(caller, parent, name, mode, flags);
@@ -127,6 +128,7 @@ class ClientImpl final : public Client {
     return lookups_.ReadDirectory(caller, inode, cursor, max, with_attributes);
   }
   void NoteAccess(InodeId inode) override { access_times_.NoteAccess(inode); }
+  void SetAccessTimes(AccessTimes mode) override { access_times_.SetMode(mode); }
   Result<InodeId> ParentOf(const Caller& caller, InodeId directory) override {
     return lookups_.ParentOf(caller, directory);
   }

@@ -137,25 +137,33 @@ Result<proto::Reply> NamespaceOps::RemoveName(const Caller& caller, InodeId pare
       const auto found = lookups_->Lookup(caller, parent, name);
       child = found.ok() ? found->attr.inode : InodeId(kNoInode);
     }
+    // The master's reply lacks what was written here and is not committed yet.
+    const Attributes cached = caller.from_kernel ? attributes_->EntryOf(child, nullptr).attr : Attributes();
+    std::string target;  // for descriptors that were opened with O_PATH
+    if (cached.type == FileType::kSymlink) {
+      if (auto read = lookups_->ReadLink(caller, child); read.ok()) target = *std::move(read);
+    }
     // The last attempt claims that it is open: then it is kept until the answer is here, whichever it is.
     const OpenFileTable::Leaving leaving =
         attempt == kRemovalAttempts ? OpenFileTable::Leaving() : files_->LeaveIfClosed(child);
     const bool open_here = !leaving;
     Result<proto::Reply> reply = master_->CallAs(caller, request(child, open_here));
     if (reply.code() == StatusCode::kFailedPrecondition && attempt < kRemovalAttempts) continue;
-    if (reply.ok()) NameRemoved(reply->remove());
+    if (reply.ok()) NameRemoved(reply->remove(), cached, target);
     return reply;
   }
 }
 
-void NamespaceOps::NameRemoved(const proto::RemoveResult& result) {
+void NamespaceOps::NameRemoved(const proto::RemoveResult& result, const Attributes& cached,
+                               const std::string& target) {
   // Rename: the inode that was replaced; unlink: the inode that was removed.
   const proto::Attr& gone = result.has_replaced_attr() ? result.replaced_attr() : result.inode_attr();
   const bool directory = result.has_replaced_attr() && gone.type() == proto::DIRECTORY;
   if (gone.inode() == 0 || (gone.nlink() != 0 && !directory)) return;
-  if (gone.type() == proto::SYMLINK) return;  // whoever followed it meanwhile looks again
-  if (gone.type() != proto::REGULAR) return removed_->Add(FromProto(gone));
   const InodeId inode(gone.inode());
+  const bool same = cached.inode == inode;
+  if (gone.type() != proto::REGULAR) return removed_->Add(FromProto(gone), same ? target : "");
+  removed_->Add(same ? cached : FromProto(gone));
   const FilePtr file = files_->Find(inode);
   if (result.orphaned()) {
     const OpenFileTable::Leaving leaving = files_->MarkOrphan(inode, file.get());

@@ -44,7 +44,7 @@ class NamespaceOps {
   // leads to.
   Result<proto::Reply> RemoveName(const Caller& caller, InodeId parent, const std::string& name,
                                   bool mostly_new, const RemovalRequest& request);
-  void NameRemoved(const proto::RemoveResult& result);
+  void NameRemoved(const proto::RemoveResult& result, const Attributes& cached, const std::string& target);
 
   LeaseCache* const cache_;
   MasterCalls* const master_;

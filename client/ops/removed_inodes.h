@@ -5,7 +5,7 @@
 
 #include <optional>
 
-#include "client/types.h"
+#include "client/client.h"
 #include "common/lru.h"
 #include "common/mutex.h"
 
@@ -13,9 +13,14 @@ namespace cairn::client {
 
 class RemovedInodes {
  public:
-  void Add(Attributes attr) {
+  explicit RemovedInodes(CacheListener* listener) : listener_(listener) {}  // may be null
+
+  void Add(Attributes attr, const std::string& link_target = {}) {
     attr.nlink = 0;
-    attr.size = 0;
+    const bool has_content = attr.type == FileType::kRegular || attr.type == FileType::kSymlink;
+    if (!has_content) attr.size = 0;
+    if (listener_ != nullptr && listener_->KeepRemoved(attr, link_target)) return;
+    if (has_content) return;  // whoever found it meanwhile looks again
     const MutexLock lock(mu_);
     removed_.Put(attr.inode, attr);
     if (removed_.size() > kMost) removed_.PopOldest();
@@ -28,6 +33,7 @@ class RemovedInodes {
 
  private:
   static constexpr size_t kMost = 1'024;  // removed last; those before answer ESTALE
+  CacheListener* const listener_;
   mutable Mutex mu_;
   Lru<InodeId, Attributes> removed_ CAIRN_GUARDED_BY(mu_);
 };
