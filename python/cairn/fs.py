@@ -23,6 +23,7 @@ from . import _native, _process
 from ._fs_bulk import Plan, overlap
 from ._fs_connections import shared_connection
 from ._fs_files import CairnFile as CairnFile, compressing
+from ._fs_search import Aliases, AllPaths
 from ._fs_transaction import FileTransaction
 from .connection import Connection, connect
 from .files import Attributes, Chunk, Quorum
@@ -160,20 +161,28 @@ class CairnFileSystem(AbstractFileSystem):  # type: ignore[misc]
         except (FileNotFoundError, NotADirectoryError):
             return False
 
-    def walk(self, path: str, *arguments: Any, **kwargs: Any) -> Any:
-        """The base class skips a directory that it cannot list, so a data set could silently lose files."""
-        with contextlib.suppress(FileNotFoundError, NotADirectoryError):
-            self.connection.scandir(self._strip_protocol(path))
-        return super().walk(path, *arguments, **kwargs)
+    def walk(self, path: str, maxdepth: int | None = None, *arguments: Any, **kwargs: Any) -> Any:
+        """Lists a directory once, however many links lead to it."""
+        steps = AllPaths(self).walk(path, maxdepth, *arguments, **kwargs)
+        return Aliases(self).walk_once(steps, self._strip_protocol(path), maxdepth)
+
+    def glob(self, path: str, *arguments: Any, **kwargs: Any) -> Any:
+        """Chooses among the matches, because a pattern may match a link but not what it leads to."""
+        found = AllPaths(self).glob(path, *arguments, **kwargs)
+        names = sorted(Aliases(self).distinct(found))
+        return {name: found[name] for name in names} if isinstance(found, dict) else names
 
     def expand_path(self, path: Any, recursive: bool = False, maxdepth: int | None = None,
                     **kwargs: Any) -> Any:
-        """A name that exists is no pattern."""
+        """A name that exists is no pattern. The copy of a tree needs every path in it."""
         names = self._strip_protocol([path] if isinstance(path, (str, os.PathLike)) else list(path))
         literal = set(filter(self._looks_like_a_pattern, names))
-        found = literal.union(*(self.find(name, maxdepth, withdirs=True) for name in literal if recursive))
+        tree = AllPaths(self)
+        found = literal.union(*(tree.find(name, maxdepth, withdirs=True) for name in literal if recursive))
         with contextlib.suppress(FileNotFoundError):
-            found.update(super().expand_path(sorted(set(names) - literal), recursive, maxdepth, **kwargs))
+            found.update(AbstractFileSystem.expand_path(tree if recursive else self,
+                                                        sorted(set(names) - literal), recursive, maxdepth,
+                                                        **kwargs))
         if not found:
             raise FileNotFoundError(errno.ENOENT, "nothing matches", path)
         for name in found - set(map(self._parent, found)) if recursive else ():
@@ -191,7 +200,9 @@ class CairnFileSystem(AbstractFileSystem):  # type: ignore[misc]
             if not self._is_pattern(name):
                 found.add(name)
                 continue
-            for match in self.expand_path(name):
+            if not (matches := AllPaths(self).glob(name)):
+                raise FileNotFoundError(errno.ENOENT, "nothing matches", name)
+            for match in matches:
                 if not any(map(self._is_link, set(_ancestors(match)) - set(_ancestors(name)))):
                     found.add(match)
         return sorted(found)

@@ -74,6 +74,39 @@ def test_searches_follow_links_and_removals_do_not(fs, top):
     assert fs.cat(f"{top}/archive/part") == b"old"
 
 
+@pytest.mark.parametrize("links, found", [
+    ({"a": "day", "latest": "day"}, ["_raw", "day"]),
+    ({"latest": "old", "old": "../archive"}, ["_raw", "day", "old"]),
+    ({"shown": "_raw"}, ["day", "shown"])])
+def test_a_search_lists_a_file_once(fs, top, links, found):
+    fs.pipe({f"{top}/{name}/in/part": b"1" for name in ("set/day", "set/_raw", "archive")})
+    for name, target in links.items():
+        fs.connection.symlink(target, f"{top}/set/{name}")
+    parts = [f"{top}/set/{name}/in/part" for name in found]
+    assert fs.find(f"{top}/set") == fs.glob(f"{top}/set/**/part") == parts
+    assert sorted(fs.cat(f"{top}/set/*/in/*")) == parts
+    assert fs.du(f"{top}/set") == sum(len(files) for _, _, files in fs.walk(f"{top}/set")) == len(parts)
+    fs.copy(f"{top}/set", f"{top}/copy", recursive=True)
+    for name in links:
+        assert fs.glob(f"{top}/set/{name}*/in/*") == [f"{top}/set/{name}/in/part"]
+        assert fs.cat(f"{top}/copy/{name}/in/part") == b"1"
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="changing the user needs root")
+def test_a_private_directory_fails_only_the_patterns_that_reach_it(fs):
+    fs.pipe({"/years/2026/a": b"", "/years/private/a": b""})
+    fs.chmod("/years/private", 0o700)
+    os.seteuid(1234)
+    try:
+        user = CairnFileSystem(name="another user")
+    finally:
+        os.seteuid(0)
+    assert user.glob("/years/20*/a") == user.expand_path("/years/2*/*", recursive=True) == ["/years/2026/a"]
+    for pattern in ("/years/*/a", "/years/**/a"):
+        with pytest.raises(PermissionError):
+            user.glob(pattern)
+
+
 def test_a_transaction_publishes_all_files_or_none(fs, top):
     a, b = f"{top}/a", f"{top}/b"
     fs.pipe(a, b"old")
