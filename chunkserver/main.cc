@@ -354,7 +354,7 @@ int Main(int argc, char** argv) {
         (*daemon)->RequestShutdown();
       });
   if (!server.ok()) {
-    const bool in_use = server.status().message().find("in use") != std::string::npos;
+    const bool in_use = server.status().cause() == Cause::kAddressInUse;
     const bool unknown_name = server.code() == StatusCode::kUnavailable && !in_use;
     return Fail(flags, server.status(),
                 in_use         ? kExitInUse

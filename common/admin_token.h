@@ -17,8 +17,6 @@ inline constexpr char kAdminTokenMetadata[] = "cairn-admin-token";
 inline constexpr char kCallerMetadata[] = "cairn-caller-bin";
 inline constexpr char kConsoleMetadata[] = "cairn-console";
 inline constexpr char kQueryOnlyMetadata[] = "cairn-query-only";
-// Ends a refusal that the token would lift, so that the CLI tries it.
-inline constexpr char kAdminTokenHint[] = "or show the administrator's token, the file 'admin-token' of the master";
 inline constexpr size_t kLoginCodeDigits = 32;  // from `cairn console login`
 
 // The token in `path`. kNotFound: there is no such file; kNotPermitted: others may read it, too, or we may

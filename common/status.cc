@@ -91,20 +91,42 @@ int StatusCodeToErrno(StatusCode code) {
 
 bool IsKnownStatusCode(uint32_t value) { return FindRow(value) != nullptr; }
 
-Status::Status(StatusCode code, std::string message) : code_(code), message_(std::move(message)) {}
+struct Status::Error {
+  std::string message;
+  ErrorDetail detail;
+};
+
+Status::Status(StatusCode code, std::string message) : Status(code, std::move(message), {}) {}
+Status::Status(StatusCode code, const char* message) : Status(code, message != nullptr ? message : "", {}) {}
+Status::Status(StatusCode code, std::string message, ErrorDetail detail)
+    : code_(code), error_(new Error{std::move(message), detail}) {}
+
+Status::Error* Status::Copy(const Error* error) { return new Error(*error); }
+void Status::Free(Error* error) noexcept { delete error; }
+
+const std::string& Status::message() const noexcept {
+  static const std::string none;
+  return error_ != nullptr ? error_->message : none;
+}
+
+ErrorDetail Status::detail() const noexcept { return error_ != nullptr ? error_->detail : ErrorDetail{}; }
 
 void internal::NoValue(const Status& error) { CheckFailed(__FILE__, __LINE__, "ok()", error.ToString()); }
 
 std::string Status::ToString() const {
   if (ok()) return "ok";
   std::string text(StatusCodeName(code_));
-  if (!message_.empty()) text.append(": ").append(message_);
+  if (!message().empty()) text.append(": ").append(message());
   return text;
 }
 
 Status Status::WithContext(std::string_view context) const {
   if (ok()) return *this;
-  return {code_, std::string(context) + ": " + message_};
+  return {code_, std::string(context) + ": " + message(), detail()};
+}
+
+Status Status::WithContextOnce(std::string_view context) const {
+  return message().starts_with(std::string(context) + ":") ? *this : WithContext(context);
 }
 
 Status ErrnoStatus(int error, std::string_view what) {

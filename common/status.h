@@ -8,9 +8,11 @@
 #pragma once
 
 #include <cstdint>
+#include <new>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 #include <variant>
 
@@ -88,24 +90,69 @@ int StatusCodeToErrno(StatusCode code);
 // Whether a number received from a peer is one of the codes above.
 bool IsKnownStatusCode(uint32_t value);
 
+// Tells apart failures that share a code. Released programs see the code, so it cannot be split.
+// Travels on the wire: do not change the values.
+enum class Cause : uint16_t {
+  kNone = 0,
+  kUnknownRequest = 1,   // the master is older than the request
+  kStepFailed = 2,       // a transaction was refused; `number` is the step, counted from 1
+  kNotRenewed = 3,       // the caller's certificate has expired
+  kNoLeader = 4,         // no master leads, so nothing was done
+  kNeedsAdminToken = 5,  // the administrator's token would lift the refusal
+  kEtcdLost = 6,         // etcd lacks changes that a master has applied
+  kOtherLog = 7,         // etcd holds another log than the master's store has followed
+  kAddressInUse = 8,     // another socket listens there
+  kLostInHandshake = 9,  // the peer hung up during the TLS handshake
+  kOwnMasterDown = 10,   // the master that would give this machine an identity does not answer
+  kS3Refusal = 11,       // `number` is the HTTP status, and `name` the S3 error code
+};
+
+// What callers may decide by, besides the code. They never decide by the message.
+struct ErrorDetail {
+  Cause cause = Cause::kNone;
+  uint32_t number = 0;
+  std::string_view name;  // a literal
+};
+
+// Success costs two words. All that an error needs is out of line, since nearly every function handles one.
 class [[nodiscard]] Status {
  public:
   Status() = default;
   // Cold: the compiler moves the code that words an error out of the way of the rest (docs/development/building.md).
   [[gnu::cold]] Status(StatusCode code, std::string message);
+  [[gnu::cold]] Status(StatusCode code, const char* message);
+  [[gnu::cold]] Status(StatusCode code, std::string message, ErrorDetail detail);
+  Status(const Status& other) : code_(other.code_), error_(other.error_ ? Copy(other.error_) : nullptr) {}
+  Status(Status&& other) noexcept : code_(other.code_), error_(other.error_) { other.error_ = nullptr; }
+  Status& operator=(Status other) noexcept {
+    code_ = other.code_;
+    std::swap(error_, other.error_);
+    return *this;
+  }
+  ~Status() {
+    if (error_ != nullptr) Free(error_);
+  }
   static Status Ok() { return {}; }
 
   bool ok() const { return code_ == StatusCode::kOk; }
   StatusCode code() const { return code_; }
-  const std::string& message() const { return message_; }
+  const std::string& message() const noexcept;
+  ErrorDetail detail() const noexcept;
+  Cause cause() const { return detail().cause; }
   // "no_quorum: write refused: ..." or "ok".
   [[gnu::cold]] std::string ToString() const;
   // The same status with `context + ": "` before its message.
   [[gnu::cold]] Status WithContext(std::string_view context) const;
+  // The same, unless the message already begins so.
+  [[gnu::cold]] Status WithContextOnce(std::string_view context) const;
 
  private:
+  struct Error;
+  static Error* Copy(const Error* error);
+  static void Free(Error* error) noexcept;
+
   StatusCode code_ = StatusCode::kOk;
-  std::string message_;
+  Error* error_ = nullptr;  // owned
 };
 
 // A Status from errno: "open /data/x: No space left on device"; ENOSPC, ENOENT, EACCES, EEXIST, EPERM keep
@@ -116,22 +163,38 @@ namespace internal {
 [[noreturn, gnu::cold]] void NoValue(const Status& error);
 }  // namespace internal
 
+// A plain union, because a std::variant for each of several hundred types is slow to compile.
 template <typename T>
 class [[nodiscard]] Result {
  public:
-  Result(T value) : state_(std::move(value)) {}        // NOLINT(google-explicit-constructor)
-  [[gnu::cold]] Result(Status status) : state_(std::move(status)) {  // NOLINT(google-explicit-constructor)
-    CAIRN_CHECK(!std::get<Status>(state_).ok(), "a Result made from a Status needs an error");
+  Result(T value) : value_(std::move(value)) {}        // NOLINT(google-explicit-constructor)
+  [[gnu::cold]] Result(Status status) : status_(std::move(status)) {  // NOLINT(google-explicit-constructor)
+    CAIRN_CHECK(!ok(), "a Result made from a Status needs an error");
+  }
+  Result(const Result& other) requires std::is_copy_constructible_v<T> : status_(other.status_) {
+    if (ok()) new (&value_) T(other.value_);
+  }
+  Result(Result&& other) noexcept : status_(std::move(other.status_)) {
+    if (ok()) new (&value_) T(std::move(other.value_));
+  }
+  Result& operator=(Result other) noexcept {
+    if (ok()) value_.~T();
+    status_ = std::move(other.status_);
+    if (ok()) new (&value_) T(std::move(other.value_));
+    return *this;
+  }
+  ~Result() {
+    if (ok()) value_.~T();
   }
 
-  bool ok() const { return std::holds_alternative<T>(state_); }
-  Status status() const { return ok() ? Status::Ok() : std::get<Status>(state_); }
-  StatusCode code() const { return ok() ? StatusCode::kOk : std::get<Status>(state_).code(); }
+  bool ok() const { return status_.ok(); }
+  Status status() const { return status_; }
+  StatusCode code() const { return status_.code(); }
 
   // Precondition: ok().
-  T& value() & { return ValueOf(state_); }
-  const T& value() const& { return ValueOf(state_); }
-  T&& value() && { return std::move(ValueOf(state_)); }
+  T& value() & { return NeedValue(), value_; }
+  const T& value() const& { return NeedValue(), value_; }
+  T&& value() && { return std::move(value()); }
   T& operator*() & { return value(); }
   const T& operator*() const& { return value(); }
   T&& operator*() && { return std::move(*this).value(); }
@@ -139,13 +202,14 @@ class [[nodiscard]] Result {
   const T* operator->() const { return &value(); }
 
  private:
-  static auto& ValueOf(auto& state) {
-    auto* const value = std::get_if<T>(&state);
-    if (value == nullptr) internal::NoValue(*std::get_if<Status>(&state));
-    return *value;
+  void NeedValue() const {
+    if (!ok()) internal::NoValue(status_);
   }
 
-  std::variant<T, Status> state_;
+  Status status_;
+  union {
+    T value_;  // alive if ok(); a moved-from Status keeps its code
+  };
 };
 
 }  // namespace cairn

@@ -163,7 +163,7 @@ Result<std::string> PathArgument(const char* path, std::string_view name) {
 }
 
 Status AtPath(const Status& status, const std::string& path) {
-  return status.ok() || status.message().starts_with(path + ":") ? status : status.WithContext(path);
+  return status.ok() ? status : status.WithContextOnce(path);
 }
 
 }  // namespace cairn::library

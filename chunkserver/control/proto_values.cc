@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/escape.h"
+#include "common/peer_errors.h"
 #include "common/replication/lineage_proto.h"
 
 namespace cairn::chunkserver {
@@ -14,17 +15,9 @@ void ToProto(Stamp stamp, proto::Stamp* to) {
   to->set_seq(stamp.seq);
 }
 
-Status FromProto(const proto::StatusProto& status) {
-  if (status.code() == 0) return Status::Ok();
-  const StatusCode code =
-      IsKnownStatusCode(status.code()) ? static_cast<StatusCode>(status.code()) : StatusCode::kIoError;
-  return Status(code, status.message());
-}
+Status FromProto(const proto::StatusProto& status) { return DecodeStatus(status); }
 
-void ToProto(const Status& status, proto::StatusProto* to) {
-  to->set_code(static_cast<uint32_t>(status.code()));
-  if (!status.ok()) to->set_message(status.message());
-}
+void ToProto(const Status& status, proto::StatusProto* to) { EncodeStatus(status, to); }
 
 void ToProto(const replication::ReplicaInfo& info, proto::ReplicaInfoProto* to) {
   to->set_chunk(info.chunk.value());

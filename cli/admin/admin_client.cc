@@ -20,6 +20,7 @@
 #include "common/net/address.h"
 #include "common/net/grpc_channel.h"
 #include "common/net/grpc_target.h"
+#include "common/peer_errors.h"
 #include "common/proto_text.h"
 #include "proto/cairn/admin.grpc.pb.h"
 #include "proto/cairn/masters.grpc.pb.h"
@@ -34,7 +35,6 @@ constexpr int64_t kLeaderWaitMs = 15'000;
 constexpr int64_t kReportLeaderWaitMs = 5'000;  // one failover, within the usual timeout of a monitoring check
 constexpr int64_t kPollLeaderWaitMs = 1'000;
 constexpr int64_t kReportTimeoutMs = 5'000;
-constexpr char kNoLeaderPrefix[] = "no leader: ";  // masters.proto
 constexpr int64_t kLongCallTimeoutMs = 3'600'000;  // backup of a large master, and what looks at every chunk of a server
 
 // The library tells its whole way there, with the reason at the end.
@@ -45,13 +45,14 @@ std::string LastReason(const std::string& text) {
 
 Status FromGrpc(const grpc::Status& status, const std::string& master) {
   const std::string who = "master " + master;
+  const auto quoted = [&](StatusCode code) { return Status(code, who + ": " + status.error_message(), RecognizePeerText(code, status.error_message())); };
   switch (status.error_code()) {
     case grpc::StatusCode::OK:
       return Status::Ok();
     case grpc::StatusCode::CANCELLED:
       return {StatusCode::kUnavailable, who + " stopped or was replaced during the call"};
     case grpc::StatusCode::UNAVAILABLE:
-      if (status.error_message().starts_with(kNoLeaderPrefix)) return {StatusCode::kUnavailable, who + ": " + status.error_message()};
+      if (Status said = quoted(StatusCode::kUnavailable); said.cause() == Cause::kNoLeader) return said;
       return {StatusCode::kUnavailable,
               who + " cannot be reached (" + LastReason(status.error_message()) +
                   "): start it (systemctl start cairn-master there, or `cairn up` for a local cluster), or name another one with --master"};
@@ -61,21 +62,16 @@ Status FromGrpc(const grpc::Status& status, const std::string& master) {
       return {StatusCode::kNotSupported,
               who + " does not offer this operation: it is of another version, or no master"};
     case grpc::StatusCode::FAILED_PRECONDITION:
-      return {StatusCode::kFailedPrecondition, who + ": " + status.error_message()};
+      return quoted(StatusCode::kFailedPrecondition);
     case grpc::StatusCode::PERMISSION_DENIED:
     case grpc::StatusCode::UNAUTHENTICATED:
-      return {StatusCode::kNotPermitted, who + ": " + status.error_message()};
+      return quoted(StatusCode::kNotPermitted);
     default:
-      return {StatusCode::kIoError, who + ": " + status.error_message()};
+      return quoted(StatusCode::kIoError);
   }
 }
 
-Status FromProto(const proto::StatusProto& status) {
-  if (status.code() == 0) return Status::Ok();
-  const auto code =
-      IsKnownStatusCode(status.code()) ? static_cast<StatusCode>(status.code()) : StatusCode::kIoError;
-  return {code, status.message()};
-}
+Status FromProto(const proto::StatusProto& status) { return DecodeStatus(status); }
 
 using AdminChannel = std::shared_ptr<grpc::Channel>;
 
@@ -83,7 +79,7 @@ using AdminChannel = std::shared_ptr<grpc::Channel>;
 Status ConnectionFailure(const Status& status, const std::string& master) {
   if (status.code() == StatusCode::kTimeout) return FromGrpc({grpc::StatusCode::DEADLINE_EXCEEDED, ""}, master);
   if (status.code() != StatusCode::kUnavailable && status.code() != StatusCode::kCancelled) return status;
-  if (status.message().find("`cairn join") != std::string::npos) return status;  // that master is not at fault
+  if (status.cause() == Cause::kOwnMasterDown) return status;  // that master is not at fault
   return FromGrpc({grpc::StatusCode::UNAVAILABLE, status.message()}, master);
 }
 
@@ -156,7 +152,7 @@ struct AdminClient::Impl {
       channels.erase(address);
       return Attempt(rpc, address, canceller);
     }
-    const bool lacks_level = first == grpc::StatusCode::PERMISSION_DENIED && answer.error_message().find(kAdminTokenHint) != std::string::npos;
+    const bool lacks_level = first == grpc::StatusCode::PERMISSION_DENIED && FromGrpc(answer, address).cause() == Cause::kNeedsAdminToken;
     // A token that was named is checked even if the identity would do: it may be meant for another cluster.
     const bool named_token = first == grpc::StatusCode::ABORTED && context != nullptr && !context->admin_token_file.empty();
     const bool shows_token = (first == grpc::StatusCode::UNAUTHENTICATED || lacks_level || named_token) && context != nullptr && MayShowToken(*context);
@@ -173,7 +169,7 @@ struct AdminClient::Impl {
     const Status status = FromGrpc(answer, address);
     if (status.code() != StatusCode::kUnavailable && status.code() != StatusCode::kTimeout) return {status};
     channels.erase(address);
-    if (!changes || patient || answer.error_message().starts_with(kNoLeaderPrefix)) return {status};
+    if (!changes || patient || status.cause() == Cause::kNoLeader) return {status};
     return {Status(status.code(), "master " + address + " did not confirm the change (" + LastReason(answer.error_message()) +
                                       "), so it may or may not have been made: check (`cairn events`, `cairn status`) before you repeat it"),
             false};

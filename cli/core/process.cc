@@ -161,13 +161,14 @@ Result<pid_t> Spawn(const std::vector<std::string>& arguments, const std::string
   return pid;
 }
 
-std::string ChildEnded(pid_t pid) {
+std::string ChildEnded(pid_t pid, int* exit_code) {
   int status = 0;
   if (waitpid(pid, &status, WNOHANG) != pid) return {};
   if (WIFSIGNALED(status)) {
     return "was killed by signal " + std::to_string(WTERMSIG(status)) + " (" + strsignal(WTERMSIG(status)) +
            ")";
   }
+  if (exit_code != nullptr) *exit_code = WEXITSTATUS(status);
   return "exited with code " + std::to_string(WEXITSTATUS(status));
 }
 

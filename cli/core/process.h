@@ -30,7 +30,7 @@ Result<pid_t> Spawn(const std::vector<std::string>& arguments, const std::string
                     const std::vector<std::string>& environment = {});
 
 // If the child `pid` has ended: "exited with code 1" or "was killed by signal 9 (Killed)"; else empty.
-std::string ChildEnded(pid_t pid);
+std::string ChildEnded(pid_t pid, int* exit_code = nullptr);
 
 struct StopResult {
   bool was_running = false;

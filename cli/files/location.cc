@@ -94,7 +94,7 @@ std::string WithoutTrailingSlashes(std::string path) {
 }
 
 Status AtPath(const Status& status, const std::string& path) {
-  return status.message().starts_with(path + ": ") ? status : status.WithContext(path);
+  return status.WithContextOnce(path);
 }
 
 bool IsGone(const Status& status) { return status.code() == StatusCode::kStaleHandle || status.code() == StatusCode::kNotFound; }

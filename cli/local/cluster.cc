@@ -20,6 +20,7 @@
 #include "cli/local/etcd_members.h"
 #include "cli/local/waiting.h"
 #include "common/admin_token.h"
+#include "common/daemon.h"
 #include "common/escape.h"
 #include "common/identity/local_identity.h"
 #include "fuse/mountpoint.h"
@@ -240,11 +241,12 @@ Status LocalCluster::Await(const LocalPart& part) {
       std::find_if(started_.begin(), started_.end(), [&](const auto& c) { return c.first == part.name; });
   if (child == started_.end()) return Status::Ok();
   std::string ended;
+  int exit_code = 0;
   Status identities;
   Status answer;
   AdminClient admin(layout_.AddressesOf(PartKind::kMaster));
   const bool ready = WaitUntil(kStartTimeoutMs, [&] {
-    ended = ChildEnded(child->second);
+    ended = ChildEnded(child->second, &exit_code);
     if (!ended.empty()) return true;
     if (part.kind == PartKind::kMount) {
       const auto state = fuse::ProbeMount(part.mountpoint, 5'000);
@@ -261,7 +263,8 @@ Status LocalCluster::Await(const LocalPart& part) {
   CAIRN_RETURN_IF_ERROR(identities);
   if (!ended.empty()) {
     unlink(layout_.PidFile(part.name).c_str());
-    return StartFailed(part, ended);
+    const Status failed = StartFailed(part, ended);
+    return {failed.code(), failed.message(), {exit_code == kExitInUse ? Cause::kAddressInUse : Cause::kNone}};
   }
   if (!ready) {
     const auto stopped = StopDaemon(layout_.PidFile(part.name), BinaryName(part.kind), kStopPatienceMs);
@@ -291,7 +294,7 @@ Status LocalCluster::StartAndAwait(const std::vector<LocalPart*>& parts) {
   for (LocalPart* part : starting) {
     Status ready = Await(*part);
     // Another program can take a port between its choice and the daemon's start.
-    if (!ready.ok() && TailOf(layout_.ErrorFile(part->name), 1).find(std::strerror(EADDRINUSE)) != std::string::npos) {
+    if (ready.cause() == Cause::kAddressInUse) {
       std::erase_if(started_, [&](const auto& child) { return child.first == part->name; });
       ready = Start(*part);
       if (ready.ok()) ready = Await(*part);

@@ -20,6 +20,7 @@
 #include "common/durable_files.h"
 #include "common/escape.h"
 #include "common/features.h"
+#include "common/peer_errors.h"
 #include "proto/cairn/masters.pb.h"
 
 namespace cairn::cli {
@@ -40,7 +41,10 @@ Status CheckJoined(const std::string& name, const proto::MasterGroupStatus& grou
   const auto self = std::find_if(group.masters().begin(), group.masters().end(),
                                  [&](const auto& m) { return m.name() == name; });
   const std::string role = self == group.masters().end() ? "starting" : self->role();
-  if (role == "blocked") return {StatusCode::kFailedPrecondition, name + " cannot join: " + self->detail()};
+  if (role == "blocked") {
+    constexpr StatusCode kCode = StatusCode::kFailedPrecondition;
+    return {kCode, name + " cannot join: " + self->detail(), RecognizePeerText(kCode, self->detail())};
+  }
   if (group.leader().empty())
     return {StatusCode::kUnavailable, "no master leads: " + group.no_leader_reason()};
   if (role != "leader" && role != "standby")
@@ -200,9 +204,8 @@ Status LocalMasters::AwaitLeader() {
     return last.ok() || blocked == kBlockedPolls;
   };
   WaitUntil(kLeaderTimeoutMs, settled, kPollMs);
-  if (last.message().find("if etcd was lost") != std::string::npos)
-    *context_.err << EtcdRecoverySteps(layout_);
-  if (last.message().find("this is a restored backup") != std::string::npos)
+  if (last.cause() == Cause::kEtcdLost) *context_.err << EtcdRecoverySteps(layout_);
+  if (last.cause() == Cause::kOtherLog)
     *context_.err << "To go on from a restored backup, stop the masters and move the other stores aside.\n"
                   << "Then set RESTORED to that master's name, and run:\n  "
                   << RecoverEtcdCommand(layout_, "$RESTORED") << "\n";

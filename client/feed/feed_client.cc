@@ -27,7 +27,7 @@ Result<proto::FeedReply> SendFeedRequest(MasterCalls& master, const Caller& call
     if (answer.code() != StatusCode::kSessionUnknown && answer.code() != StatusCode::kMayHaveCommitted) break;
     answer = master.CallAs(caller, envelope);  // every action is idempotent
   }
-  if (answer.status().message().ends_with("this master does not know the request")) {
+  if (answer.status().cause() == Cause::kUnknownRequest) {
     return Status(StatusCode::kNotSupported,
                   "this master has no change feeds: upgrade it, then run `cairn feature-level raise`");
   }

@@ -11,7 +11,7 @@ Status SendSnapshotRequest(MasterCalls& master, const Caller& caller, const prot
   proto::Request envelope;
   envelope.set_snapshot(request.SerializeAsString());
   const Result<proto::Reply> answer = master.CallAs(caller, std::move(envelope));
-  if (answer.status().message().ends_with("this master does not know the request")) {
+  if (answer.status().cause() == Cause::kUnknownRequest) {
     return {StatusCode::kNotSupported,
             "this master has no snapshots or clones: upgrade it, then run `cairn feature-level raise`"};
   }

@@ -33,8 +33,8 @@ Result<Handle> CreateRecordFile(Client& client, const Caller& caller, const std:
 
 template <typename T>
 Result<T> NamingFile(const std::string& path, Result<T> result) {
-  if (result.ok() || result.status().message().starts_with(path + ":")) return result;
-  return result.status().WithContext(path);
+  if (result.ok()) return result;
+  return result.status().WithContextOnce(path);
 }
 
 // A consumer or a trimmer may move between the look at the file and the change.

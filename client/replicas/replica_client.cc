@@ -71,7 +71,7 @@ Result<std::set<ServerId>> ReplicaClient::Report(const OpenHandle& handle, Chunk
   proto::Request envelope;
   envelope.set_compare(request.SerializeAsString());
   const Result<proto::Reply> answer = deps_.master->CallAs(handle.caller, std::move(envelope));
-  if (answer.status().message().ends_with("this master does not know the request"))
+  if (answer.status().cause() == Cause::kUnknownRequest)
     return Status(StatusCode::kNotSupported, "this master cannot compare replicas; upgrade it");
   CAIRN_RETURN_IF_ERROR(answer.status());
   proto::CompareReply reply;

@@ -3,6 +3,7 @@
 #include "client/cold_policy.h"
 #include "common/escape.h"
 #include "common/features.h"
+#include "common/peer_errors.h"
 
 namespace cairn::client {
 namespace {
@@ -16,17 +17,11 @@ void Fill(Stamp stamp, proto::Stamp* out) {
 
 }  // namespace
 
-Status FromProto(const proto::StatusProto& status) {
-  if (status.code() == 0) return Status::Ok();
-  const auto code =
-      IsKnownStatusCode(status.code()) ? static_cast<StatusCode>(status.code()) : StatusCode::kIoError;
-  return Status(code, status.message());
-}
+Status FromProto(const proto::StatusProto& status) { return DecodeStatus(status); }
 
 proto::StatusProto ToProto(const Status& status) {
   proto::StatusProto out;
-  out.set_code(static_cast<uint32_t>(status.code()));
-  out.set_message(status.message());
+  EncodeStatus(status, &out);
   return out;
 }
 

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -123,8 +122,7 @@ struct TransactionPorts {
     proto::Request envelope;
     envelope.set_transaction(request.SerializeAsString());
     const Result<proto::Reply> answer = master->CallAs(caller, std::move(envelope));
-    if (answer.status().message().ends_with("this master does not know the request"))
-      return MasterLacksTransactions();
+    if (answer.status().cause() == Cause::kUnknownRequest) return MasterLacksTransactions();
     CAIRN_RETURN_IF_ERROR(answer.status());
     proto::TransactionReply reply;
     if (reply.ParseFromString(answer->transaction()) &&
@@ -261,16 +259,10 @@ class CommitAttempt {
   }
 
   Status Explain(const Status& status) {
-    constexpr std::string_view kBefore = "operation ";
-    constexpr std::string_view kAfter = " failed: ";
-    const std::string_view text = status.message();
-    const size_t after = text.find(kAfter, kBefore.size());
-    size_t number = 0;
-    if (text.starts_with(kBefore) && after != std::string_view::npos)
-      (void)std::from_chars(text.data() + kBefore.size(), text.data() + after, number);
-    if (number >= 1 && number <= steps_.size()) {
+    const size_t number = status.detail().number;
+    if (status.cause() == Cause::kStepFailed && number >= 1 && number <= steps_.size()) {
       refused_ = true;
-      return Blame(number - 1, {status.code(), std::string(text.substr(after + kAfter.size()))});
+      return Blame(number - 1, status);
     }
     return WithDoubtIfUnanswered(status, *ports_.session);
   }

@@ -6,6 +6,7 @@
 #include "common/clock.h"
 #include "common/mutex.h"
 #include "common/net/message_socket.h"
+#include "common/peer_errors.h"
 #include "common/threads.h"
 
 namespace cairn::identity {
@@ -70,12 +71,7 @@ class JoinRace {
 
 }  // namespace
 
-Status StatusOf(const proto::JoinReply& reply) {
-  const uint32_t code = reply.status().code();
-  if (code == 0) return Status::Ok();
-  return {IsKnownStatusCode(code) ? static_cast<StatusCode>(code) : StatusCode::kIoError,
-          reply.status().message()};
-}
+Status StatusOf(const proto::JoinReply& reply) { return DecodeStatus(reply.status()); }
 
 Result<proto::JoinReply> AskMaster(const std::string& address,
                                    const std::shared_ptr<const net::TlsContext>& context,

@@ -132,8 +132,8 @@ class ProcessKeyring final : public Keyring {
   Status Explain(const Status& failure) const override {
     const Held present = held();
     // An open cluster's master just hangs up.
-    const bool foreign = failure.code() == StatusCode::kWrongCluster ||
-                         failure.message().find("lost in the TLS handshake") != std::string::npos;
+    const bool foreign =
+        failure.code() == StatusCode::kWrongCluster || failure.cause() == Cause::kLostInHandshake;
     if (!present || present->local() || !foreign) return failure;
     return {failure.code(), failure.message() + " (the identity in use is " + present->identity.directory +
                                 "; remove that directory if its cluster is gone or has a new authority)"};
@@ -257,9 +257,10 @@ class ProcessKeyring final : public Keyring {
       auto local = HoldLocal(nullptr, {address, dial.timeout_ms, dial.give_up});
       if (address != dial.address &&
           (local.code() == StatusCode::kUnavailable || local.code() == StatusCode::kTimeout)) {
-        return Status(StatusCode::kUnavailable, "this machine has no identity while its own master " +
-                                                    address +
-                                                    " is down; start that, or run `cairn join TOKEN` here");
+        return Status(StatusCode::kUnavailable,
+                      "this machine has no identity while its own master " + address +
+                          " is down; start that, or run `cairn join TOKEN` here",
+                      {Cause::kOwnMasterDown});
       }
       if (local.code() != StatusCode::kNotFound) return local;
     }

@@ -95,8 +95,7 @@ Status FrameServer::Start(const HostPort& where) {
   }
   // One family of a dual-stack name may be missing on this machine; none at all is an error, and so is a busy
   // port.
-  if (listeners_.empty() ||
-      (!first_error.ok() && first_error.message().find("in use") != std::string::npos)) {
+  if (listeners_.empty() || first_error.cause() == Cause::kAddressInUse) {
     Stop();
     return first_error;
   }

@@ -257,7 +257,7 @@ void ServerLink::OnHelloReply(const Frame& frame) {
   if (reply->status.code() == StatusCode::kAccessDenied && options_.security != nullptr) {
     options_.security->Refused();
     // Renewal cures that, so callers wait as they do for an outage.
-    if (reply->status.message().find(kNotRenewed) != std::string::npos) return AttemptFailed({StatusCode::kUnavailable, reply->status.message()});
+    if (reply->status.cause() == Cause::kNotRenewed) return AttemptFailed({StatusCode::kUnavailable, reply->status.message()});
   }
   if (!reply->status.ok()) return AttemptFailed(reply->status);
   if (options_.cluster && reply->cluster != options_.cluster) {

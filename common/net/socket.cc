@@ -109,7 +109,8 @@ Result<Socket> Listen(const SocketAddress& at, int backlog, bool ipv6_only) {
   const auto failed = [&at](const char* what) {
     return Status(
         errno == EADDRINUSE || errno == EADDRNOTAVAIL ? StatusCode::kUnavailable : StatusCode::kIoError,
-        std::string("cannot ") + what + " " + at.ToString() + ": " + std::strerror(errno));
+        std::string("cannot ") + what + " " + at.ToString() + ": " + std::strerror(errno),
+        {errno == EADDRINUSE ? Cause::kAddressInUse : Cause::kNone});
   };
   Socket socket(::socket(at.family(), SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
   if (!socket) return failed("make a socket for");

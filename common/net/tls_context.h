@@ -20,9 +20,6 @@ inline constexpr std::string_view kAlpnJoin = "cairn-join";
 inline constexpr std::string_view kAlpnGrpc = "h2";
 inline constexpr std::string_view kAlpnHttp = "http/1.1";
 
-// In the refusal of an expired certificate. Peers look for it: do not change the text.
-inline constexpr std::string_view kNotRenewed = "and was not renewed";
-
 // What a handshake showed of the other end.
 struct TlsPeer {
   std::string alpn;

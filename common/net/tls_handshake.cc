@@ -8,6 +8,7 @@
 
 #include "common/clock.h"
 #include "common/net/tls_context_impl.h"
+#include "common/peer_errors.h"
 
 namespace cairn::net {
 namespace {
@@ -20,7 +21,8 @@ constexpr int64_t kExpiryGraceSeconds = int64_t{2} * 86'400;
 Result<TlsHandshake::Next> WaitUnlessLost(TlsHandshake::Next next) {
   if (errno == EAGAIN || errno == EINTR) return next;
   return Status(StatusCode::kUnavailable,
-                std::string("connection lost in the TLS handshake: ") + std::strerror(errno));
+                std::string("connection lost in the TLS handshake: ") + std::strerror(errno),
+                {Cause::kLostInHandshake});
 }
 
 X509* FindPinned(const SSL* ssl, const std::string& fingerprint) {
@@ -163,9 +165,11 @@ Status TlsHandshake::JudgeClient() {
   const int64_t overdue_seconds =
       SystemClock::Get()->WallNanos() / kNanosPerSecond - x509::UnixSeconds(X509_get0_notAfter(certificate));
   if (overdue_seconds > kExpiryGraceSeconds) {
-    return {StatusCode::kAccessDenied, "the certificate of " + security::Describe(principal) + " expired " +
-                                           std::to_string(overdue_seconds / 86'400) + " days ago " +
-                                           std::string(kNotRenewed) + "; check the clocks of both machines"};
+    return {StatusCode::kAccessDenied,
+            "the certificate of " + security::Describe(principal) + " expired " +
+                std::to_string(overdue_seconds / 86'400) + " days ago " + kNotRenewedText +
+                "; check the clocks of both machines",
+            {Cause::kNotRenewed}};
   }
   peer.principal = principal;
   return Status::Ok();

@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "common/ids.h"
+#include "common/peer_errors.h"
 #include "common/status.h"
 
 namespace cairn::wire {
@@ -104,7 +105,8 @@ class Reader {
     if (!IsKnownStatusCode(code)) {
       return Status(StatusCode::kIoError, "unknown status " + std::to_string(code) + ": " + message);
     }
-    return Status(static_cast<StatusCode>(code), std::move(message));
+    const ErrorDetail detail = RecognizePeerText(static_cast<StatusCode>(code), message);
+    return Status(static_cast<StatusCode>(code), std::move(message), detail);
   }
   // Number of items of a list, each at least `item_bytes` long. 0 after a failure.
   uint32_t GetCount(uint32_t max_items, size_t item_bytes) {

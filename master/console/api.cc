@@ -12,6 +12,7 @@
 #include "common/escape.h"
 #include "common/json_names.h"
 #include "common/log.h"
+#include "common/peer_errors.h"
 #include "common/proto_text.h"
 #include "common/quantity.h"
 #include "proto/cairn/admin.grpc.pb.h"
@@ -56,10 +57,7 @@ Status FromGrpc(const grpc::Status& status) {
   }
 }
 
-Status FromProto(const proto::StatusProto& status) {
-  if (status.code() == 0) return Status::Ok();
-  return {IsKnownStatusCode(status.code()) ? static_cast<StatusCode>(status.code()) : StatusCode::kIoError, status.message()};
-}
+Status FromProto(const proto::StatusProto& status) { return DecodeStatus(status); }
 
 Response Answer(const google::protobuf::Message& message) {
   Response response;

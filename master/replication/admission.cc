@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "common/peer_errors.h"
 #include "master/replication/log_position.h"
 #include "master/state/state_machine.h"
 #include "master/store/feature_level.h"
@@ -69,11 +70,12 @@ LogAdmission AdmitToLog(const StoreFacts& store, const LogState& state) {
   if (previous.log_id() != 0 && store.position.log_id() == previous.log_id() &&
       store.position.sequence() <= previous.sequence())
     return {kSeed, "this store belongs to the preceding log"};
-  return {kRefuse,
-          "etcd holds another log of this cluster, which may lack changes that this store has; to give them "
-          "up and join, stop this master and move DATA/meta aside, to DATA/meta.old; to keep them, or if "
-          "this is a restored backup, stop all masters, move the other stores aside and run --recover-etcd "
-          "on this one (docs/operations/recovery.md)"};
+  return {
+      kRefuse,
+      fmt::format("etcd holds another log of this cluster, which may lack changes that this store has; to "
+                  "give them up and join, stop this master and move DATA/meta aside, to DATA/meta.old; to "
+                  "keep them, or {} on this one (docs/operations/recovery.md)",
+                  kOtherLogAdvice)};
 }
 
 const proto::LogMember* MemberAheadOfLog(const LogState& state) {

@@ -14,10 +14,6 @@
 
 namespace cairn::master {
 
-inline constexpr std::string_view kEtcdRecoveryAdvice =
-    "if etcd was lost or restored, stop all masters and run `cairn-master --data DIR --etcd ... "
-    "--recover-etcd` on the one with the newest store";
-
 struct StoreFacts {
   Uuid cluster;
   proto::LogPosition position;

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/peer_errors.h"
 #include "master/replication/log_position.h"
 
 namespace cairn::master {

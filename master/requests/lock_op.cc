@@ -2,6 +2,7 @@
 #include "master/requests/lock_op.h"
 
 #include "common/log.h"
+#include "common/peer_errors.h"
 #include "master/runtime/round_clock.h"
 #include "master/runtime/scheduler.h"
 #include "master/sessions/file_locks.h"
@@ -33,7 +34,7 @@ Progress FileLockOp::Try() {
       deps_.file_locks.Return(session, request_.return_locks());
       return Reply({});
     default:
-      return Fail(Status(StatusCode::kNotSupported, "this master does not know the request"));
+      return Fail(UnknownRequest());
   }
 }
 

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/log.h"
+#include "common/peer_errors.h"
 #include "common/requests/request_traits.h"
 #include "master/chunks/reconfigurations.h"
 #include "master/chunks/reconfigure_op.h"
@@ -290,7 +291,7 @@ Progress MutationOp::Try() {
   }
   proto::LogCommand command;
   if (!BuildCommand(&command)) {
-    return Fail(Status(StatusCode::kNotSupported, "this master does not know the request"));
+    return Fail(UnknownRequest());
   }
   // Without a lease the file is made all the same; who wants to write to it asks again, and is told why not.
   if (command.has_create() && command.create().want_write() && !deps_.broker.RoomForWriteLease(session).ok())

@@ -1,5 +1,6 @@
 #include "master/requests/object_op.h"
 
+#include "common/peer_errors.h"
 #include "master/access/s3_keys.h"
 #include "master/chunks/forgotten_writes.h"
 #include "master/chunks/recover_op.h"
@@ -44,8 +45,7 @@ Result<proto::ObjectReply> ObjectOp::Query() {
   CAIRN_RETURN_IF_ERROR(CheckObjectsEnabled(deps_.meta));
   if (request_.objects().size() > kMaxObjectRequestBytes || !call_.ParseFromString(request_.objects()))
     return Status(StatusCode::kMalformed, "the request is too long, or cannot be decoded");
-  if (call_.op_case() == proto::ObjectRequest::OP_NOT_SET)
-    return Status(StatusCode::kNotSupported, "this master does not know the request");
+  if (call_.op_case() == proto::ObjectRequest::OP_NOT_SET) return UnknownRequest();
   const InodeAccess asking = Access();
   const S3Keys s3_keys(deps_.meta, access_);
   if (call_.has_access_key())

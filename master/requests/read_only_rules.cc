@@ -1,5 +1,6 @@
 #include "master/requests/read_only_rules.h"
 
+#include "common/peer_errors.h"
 #include "common/requests/request_traits.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
@@ -46,7 +47,7 @@ Status CheckRequestWritable(const MetaReader& shown, const proto::Request& reque
   if (traits.read_only == ReadOnly::kAllowed || traits.read_only == ReadOnly::kHandlerDecides)
     return Status::Ok();
   // Without targets, nothing shows that the request is harmless.
-  if (traits.targets.empty()) return {StatusCode::kNotSupported, "this master does not know the request"};
+  if (traits.targets.empty()) return UnknownRequest();
   for (const RequestTarget& target : traits.targets) {
     if (traits.read_only == ReadOnly::kRefused) {
       CAIRN_RETURN_IF_ERROR(CheckTargetWritable(shown, target));

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <limits>
 
+#include "common/peer_errors.h"
 #include "master/chunks/forgotten_writes.h"
 #include "master/chunks/recover_op.h"
 #include "master/log/metadata_log.h"
@@ -100,7 +101,7 @@ Progress ReadOp::Try() {
       return Reply(std::move(reply));
     }
     default:
-      return Fail(Status(StatusCode::kNotSupported, "this master does not know the request"));
+      return Fail(UnknownRequest());
   }
 }
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string>
 
+#include "common/peer_errors.h"
 #include "common/requests/request_traits.h"
 #include "master/requests/snapshot_needs.h"
 #include "master/requests/transaction_request.h"
@@ -225,7 +226,7 @@ Status NeedsByOwnRule(const InodeAccess& access, proto::Request* request) {
       TrimAccessTimes(access, request->mutable_accessed());
       return Status::Ok();
     default:
-      return {StatusCode::kNotSupported, "this master does not know the request"};
+      return UnknownRequest();
   }
 }
 

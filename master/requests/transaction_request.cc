@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string>
 
+#include "common/peer_errors.h"
 #include "common/transaction_limits.h"
 
 namespace cairn::master {
@@ -23,8 +24,7 @@ Result<proto::TransactionRequest> DecodeTransaction(const proto::Request& reques
                                                     " operations, with paths of at most " +
                                                     std::to_string(kMaxTransactionPathBytes) + " bytes");
   }
-  if (call.op_case() == proto::TransactionRequest::OP_NOT_SET)
-    return Status(StatusCode::kNotSupported, "this master does not know the request");
+  if (call.op_case() == proto::TransactionRequest::OP_NOT_SET) return UnknownRequest();
   return call;
 }
 

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/log.h"
+#include "common/peer_errors.h"
 #include "master/log/commit_pipeline.h"
 #include "master/log/space_guard.h"
 #include "master/requests/lease_returns.h"
@@ -37,7 +38,7 @@ Progress WriterOp::Try() {
       return Reply(deps_.pipeline.Apply(command).reply);
     }
     default:
-      return Fail(Status(StatusCode::kNotSupported, "this master does not know the request"));
+      return Fail(UnknownRequest());
   }
 }
 

@@ -2,19 +2,15 @@
 
 #include <algorithm>
 
+#include "common/peer_errors.h"
+
 namespace cairn::master {
 
-Status FromProto(const proto::StatusProto& status) {
-  if (status.code() == 0) return Status::Ok();
-  const auto code =
-      IsKnownStatusCode(status.code()) ? static_cast<StatusCode>(status.code()) : StatusCode::kIoError;
-  return Status(code, status.message());
-}
+Status FromProto(const proto::StatusProto& status) { return DecodeStatus(status); }
 
 proto::StatusProto ToProto(const Status& status) {
   proto::StatusProto result;
-  result.set_code(static_cast<uint32_t>(status.code()));
-  if (!status.ok()) result.set_message(status.message());
+  EncodeStatus(status, &result);
   return result;
 }
 

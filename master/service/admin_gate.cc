@@ -7,6 +7,7 @@
 #include "common/admin_token.h"
 #include "common/escape.h"
 #include "common/net/grpc_bridge.h"
+#include "common/peer_errors.h"
 #include "master/service/admin_needs.h"
 #include "master/service/master_context.h"
 

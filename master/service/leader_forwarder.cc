@@ -6,6 +6,7 @@
 #include <chrono>
 
 #include "common/admin_token.h"
+#include "common/peer_errors.h"
 #include "master/service/generated_services.h"
 #include "master/service/peer_channel.h"
 
@@ -20,7 +21,7 @@ constexpr std::chrono::seconds kLongestHandover(15);
 
 // Tells the caller that nothing was done (masters.proto).
 grpc::Status NoLeader(const std::string& reason) {
-  return {grpc::StatusCode::UNAVAILABLE, "no leader: " + reason};
+  return {grpc::StatusCode::UNAVAILABLE, kNoLeaderPrefix + reason};
 }
 
 grpc::Status CallUnless(const std::function<bool()>& abort, const std::shared_ptr<grpc::Channel>& channel,

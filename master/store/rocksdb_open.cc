@@ -47,10 +47,12 @@ Status ToStatus(const rocksdb::Status& status, std::string_view what, const std:
             text + "; the metadata is damaged: keep the directory for analysis and restore a backup, or, if another master has an intact "
                    "store, rename DATA/meta to DATA/meta.old and restart this one"};
   }
-  if (text.find("LOCK") != std::string::npos || text.find("lock hold") != std::string::npos) {
+  // RocksDB has no codes for these. Its text is "ACTION: PATH: REASON", and the path may contain any word.
+  const std::string_view said = status.getState() != nullptr ? status.getState() : "";
+  if (said.starts_with("While lock file") || said.starts_with("lock hold by current process")) {
     return {StatusCode::kBusy, text + "; another process uses this directory: stop it first"};
   }
-  if (text.find("Permission denied") != std::string::npos) {
+  if (said.ends_with("Permission denied")) {
     return {StatusCode::kAccessDenied, text + "; start the master as the owner of the directory"};
   }
   return {StatusCode::kIoError, text};

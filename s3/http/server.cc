@@ -150,8 +150,7 @@ Result<std::unique_ptr<Server>> Server::Listen(const ServerOptions& options) {
   for (const net::SocketAddress& address : addresses) {
     Result<net::Socket> listener = net::Listen(address, SOMAXCONN, /*ipv6_only=*/addresses.size() > 1);
     failure = listener.status();
-    if (failure.message().find("in use") != std::string::npos)
-      return Status(StatusCode::kBusy, failure.message());
+    if (failure.cause() == Cause::kAddressInUse) return Status(StatusCode::kBusy, failure.message());
     if (listener.ok()) server->listeners_.push_back(*std::move(listener));
   }
   if (server->listeners_.empty()) return failure;

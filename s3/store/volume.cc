@@ -116,11 +116,7 @@ Status Volume::Commit(Steps steps) const {
     step.set_path(path_ + "/" + step.path());
     if (step.kind() == Steps::Step::RENAME) step.set_argument(path_ + "/" + step.argument());
   }
-  Status committed = client_->objects()->Commit(caller_, steps.commit_);
-  // The number of a step means nothing to an S3 client.
-  if (!committed.message().starts_with("operation ")) return committed;
-  return {committed.code(),
-          committed.message().substr(committed.message().find(' ', committed.message().find(':')) + 1)};
+  return client_->objects()->Commit(caller_, steps.commit_);
 }
 
 Volume Volume::AsOwnerOf(const Entry& entry) const {

@@ -1,33 +1,16 @@
 #include "s3/wire/errors.h"
 
-#include <fmt/format.h>
-
-#include <charconv>
-
 namespace cairn::s3 {
-namespace {
-
-// "S3 404 NoSuchKey: text"
-constexpr std::string_view kErrorMark = "S3 ";
-constexpr size_t kErrorCodeAt = kErrorMark.size() + 4;
-
-bool IsRefusal(const Status& status) {
-  return status.code() == StatusCode::kFailedPrecondition && status.message().starts_with(kErrorMark);
-}
-
-}  // namespace
 
 Status Refuse(Error error, std::string_view message) {
   return {StatusCode::kFailedPrecondition,
-          fmt::format("{}{} {}: {}", kErrorMark, error.http_status, error.code, message)};
+          std::string(message),
+          {Cause::kS3Refusal, static_cast<uint32_t>(error.http_status), error.code}};
 }
 
 Error ErrorOf(const Status& status) {
-  if (const std::string_view text = status.message(); IsRefusal(status)) {
-    Error error{text.substr(kErrorCodeAt, text.find(':') - kErrorCodeAt)};
-    (void)std::from_chars(text.begin() + kErrorMark.size(), text.end(), error.http_status);
-    return error;
-  }
+  if (const ErrorDetail detail = status.detail(); detail.cause == Cause::kS3Refusal)
+    return {detail.name, static_cast<int>(detail.number)};
   switch (status.code()) {
     case StatusCode::kAccessDenied:
     case StatusCode::kNotPermitted:
@@ -65,7 +48,7 @@ std::string MessageOf(const Status& status) {
            "; a new object needs room beside its parts and beside the one that it replaces";
   if (status.code() == StatusCode::kDamaged)
     return status.message() + "; an administrator can run `cairn loss list`";
-  return IsRefusal(status) ? status.message().substr(status.message().find(':') + 2) : status.message();
+  return status.message();
 }
 
 }  // namespace cairn::s3

@@ -61,7 +61,7 @@ inline constexpr Error kSlowDown{"SlowDown", 503};
 inline constexpr Error kXAmzContentSHA256Mismatch{"XAmzContentSHA256Mismatch", 400};
 
 Status Refuse(Error error, std::string_view message);
-// Of any failure. The code may point into `status`.
+// Of any failure.
 Error ErrorOf(const Status& status);
 std::string MessageOf(const Status& status);
 inline bool Is(const Status& status, Error error) {

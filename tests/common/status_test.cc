@@ -36,6 +36,23 @@ Result<int> Quarter(int value) {
   return Half(half);
 }
 
+TEST(Result, CopiesAndAssignmentsDestroyEachValueOnce) {
+  const auto shared = std::make_shared<int>(1);
+  {
+    Result<std::shared_ptr<int>> value = shared;
+    Result<std::shared_ptr<int>> error = Status(StatusCode::kBusy, "taken", {Cause::kAddressInUse});
+    auto copy = value;
+    EXPECT_EQ(shared.use_count(), 3);
+    copy = error;
+    EXPECT_EQ(shared.use_count(), 2);
+    error = std::move(value);
+    EXPECT_EQ(*error, shared);
+    EXPECT_EQ(copy.status().WithContextOnce("a").WithContextOnce("a").message(), "a: taken");
+    EXPECT_EQ(copy.status().cause(), Cause::kAddressInUse);
+  }
+  EXPECT_EQ(shared.use_count(), 1);
+}
+
 TEST(Result, ErrorsPropagate) {
   EXPECT_EQ(*Quarter(8), 2);
   EXPECT_EQ(Quarter(6).code(), StatusCode::kInvalidArgument);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/peer_errors.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/adoption.h"
 #include "master/state/chunks/clones.h"
@@ -127,10 +128,7 @@ Status Dispatch(Context& c) {
   return {StatusCode::kMalformed, "a command of a kind that this version does not know"};
 }
 
-void SetStatus(const Status& status, proto::Reply* reply) {
-  reply->mutable_status()->set_code(static_cast<uint32_t>(status.code()));
-  reply->mutable_status()->set_message(status.message());
-}
+void SetStatus(const Status& status, proto::Reply* reply) { EncodeStatus(status, reply->mutable_status()); }
 
 // Runs the operation; on an error nothing of it is left but the status.
 void Run(const proto::LogCommand& command, bool preview, MetaTxn* txn, ApplyResult* result) {

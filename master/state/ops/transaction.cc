@@ -263,8 +263,8 @@ Status ApplyTransaction(Context& c, const std::string& serialized) {
     if (subject.ok()) RecordFeedChanges(step);
     c.txn().DropSavepoint();
     if (!subject.ok())
-      return {subject.code(),
-              "operation " + std::to_string(index + 1) + " failed: " + subject.status().message()};
+      return {
+          subject.code(), subject.status().message(), {Cause::kStepFailed, static_cast<uint32_t>(index + 1)}};
     reply.add_versions()->set_inode(subject->value());
     AppendEffects(std::move(result.effects), &c.effects());
   }
