@@ -42,6 +42,7 @@ struct SimulationOptions {
   uint64_t seed = 1;
   bool trace = false;
   std::string broken;  // rule
+  bool intact = false;  // only the faults and features of that canary
   cairn::sim::service::Focus focus = cairn::sim::service::Focus::kAny;
   int64_t away_ms = 0;
   std::optional<cairn::sim::service::Mix> mix;
@@ -51,13 +52,14 @@ struct SimulationOptions {
 SimulationResult Simulate(const SimulationOptions& options) {
   if (!options.service) {
     return cairn::sim::Simulate({.seed = options.seed,
-                                 .rules = {cairn::sim::RuleByName(options.broken)},
+                                 .rules = {cairn::sim::RuleByName(options.intact ? "" : options.broken)},
                                  .trace = options.trace});
   }
   cairn::sim::service::ServiceOptions service{.focus = options.focus, .mix = options.mix, .away_ms = options.away_ms};
   for (const auto& canary : cairn::sim::service::ServiceCanaries()) {
     if (options.broken == canary.name) service = canary.options;
   }
+  if (options.intact) service = WithAllRules(service);
   service.seed = options.seed;
   service.trace = options.trace;
   service.trace_messages = options.trace && cairn::LogEnabled(cairn::LogLevel::kDebug);
@@ -83,13 +85,14 @@ int Usage() {
   --keep-going         print every failing seed of the range
   --canary RULE        break one rule, and find a seed that notices
   --canaries, --list   do that for every rule, or list the rules
+  --intact             with --canary and --seed: the same run without breaking the rule
   --log LEVEL          debug adds the masters' messages to a trace
 With --service:
   --with LIST          none, or some of {}
   --focus N            concentrate the faults, 0 to {}; see docs/development/simulator.md
   --away-days D        a chunkserver returns after D days
 Exit status: 1 for a broken promise, 2 for bad usage. A search for a canary (without --seed
-or --keep-going) instead gives 1 if it is not caught.
+or --keep-going) instead gives 1 if it is not caught, or if a seed fails with all rules intact.
 )",
              fmt::join(cairn::sim::service::kIngredientNames, ","), static_cast<int>(cairn::sim::service::kLastFocus));
   return 0;
@@ -97,7 +100,7 @@ or --keep-going) instead gives 1 if it is not caught.
 
 void PrintReplay(const SimulationOptions& options, uint64_t seed) {
   std::string command = options.service ? "cairn-sim --service" : "cairn-sim";
-  if (!options.broken.empty()) command += " --canary " + options.broken;
+  if (!options.broken.empty()) command += " --canary " + options.broken + (options.intact ? " --intact" : "");
   if (options.focus != SimulationOptions().focus) command += fmt::format(" --focus {}", static_cast<int>(options.focus));
   if (options.mix) command += " --with " + cairn::sim::service::MixName(*options.mix);
   if (options.away_ms != 0) command += fmt::format(" --away-days {}", static_cast<double>(options.away_ms) / kDayMs);
@@ -276,32 +279,22 @@ int RunMany(const SimulationOptions& options, uint64_t from, uint64_t count, dou
 // 0: caught.
 int RunCanary(SimulationOptions options, const std::string& name, uint64_t from, uint64_t count) {
   options.broken = name;
-  for (options.seed = from; options.seed < from + count; ++options.seed) {
-    ShowProgress(options.seed);
-    const SimulationResult result = Simulate(options);
-    if (result.failure.empty()) continue;
-    std::printf("%-28s caught by seed %-5" PRIu64 " %s\n", name.c_str(), options.seed, result.failure.c_str());
-    return 0;
-  }
-  std::printf("%-28s NOT CAUGHT within %" PRIu64 " seeds\n", name.c_str(), count);
-  return 1;
+  const auto runs = [&options](bool intact) {
+    return [&options, intact](uint64_t seed) {
+      options.seed = seed;
+      options.intact = intact;
+      ShowProgress(seed);
+      return Simulate(options).failure;
+    };
+  };
+  const auto found = cairn::sim::SearchCanary(from, count, runs(false), runs(true));
+  std::printf("%-28s %s\n", name.c_str(), found.verdict.c_str());
+  std::fflush(stdout);
+  return found.caught ? 0 : 1;
 }
 
 int RunCanaries(const SimulationOptions& options) {
   int escaped = 0;
-  if (options.service) {
-    for (const auto& canary : cairn::sim::service::ServiceCanaries()) {
-      const auto caught = cairn::sim::service::CatchCanary(canary);
-      if (caught.seed == 0) {
-        std::printf("%-28s NOT CAUGHT within %" PRIu64 " seeds\n", canary.name, canary.within_seeds);
-        ++escaped;
-      } else {
-        std::printf("%-28s caught by seed %-5" PRIu64 " %s\n", canary.name, caught.seed, caught.how.c_str());
-      }
-      std::fflush(stdout);
-    }
-    return escaped == 0 ? 0 : 1;
-  }
   for (const Canary& canary : Canaries(options.service)) escaped += RunCanary(options, canary.rule, 1, canary.within_seeds);
   return escaped == 0 ? 0 : 1;
 }
@@ -346,6 +339,8 @@ CommandLine Parse(int argc, char** argv) {
       options.service = true;
     } else if (flag == "--keep-going") {
       options.keep_going = true;
+    } else if (flag == "--intact") {
+      options.intact = true;
     } else if (flag == "--seed") {
       options.seed = ParseNumber<uint64_t>(flag, value(), 1, kLastSeed);
     } else if (flag == "--seeds") {
@@ -377,6 +372,7 @@ void RefuseContradictions(const CommandLine& line) {
   if (line.Has("--seed") + line.Has("--seeds") + line.Has("--days") + line.Has("--canaries") + line.Has("--list") > 1)
     Refuse("choose one of --seed, --seeds, --days, --canaries and --list");
   if (line.Has("--canary") && (line.Has("--days") || line.Has("--canaries"))) Refuse("--canary goes with --seed or --seeds");
+  if (line.Has("--intact") && !(line.Has("--canary") && line.Has("--seed"))) Refuse("--intact goes with --canary and --seed");
   if (line.Has("--from") && (line.Has("--seed") || !(line.Has("--seeds") || line.Has("--days") || line.Has("--canary"))))
     Refuse("--from begins a range of --seeds or --days");
   for (const char* flag : {"--focus", "--with", "--away-days"}) {

@@ -263,7 +263,8 @@ class ServiceCanaryTest : public ::testing::TestWithParam<ServiceCanary> {};
 
 TEST_P(ServiceCanaryTest, IsCaught) {
   SetLogLevel("error");
-  EXPECT_NE(CatchCanary(GetParam()).seed, 0u) << "nobody noticed that " << GetParam().name << " is broken";
+  const CanaryCatch found = CatchCanary(GetParam());
+  EXPECT_TRUE(found.caught) << found.verdict << "\nreplay with: cairn-sim --service --canary " << GetParam().name << " --intact --seed N";
 }
 
 INSTANTIATE_TEST_SUITE_P(EachRule, ServiceCanaryTest, ::testing::ValuesIn(QuickCanaries()),

@@ -7,6 +7,7 @@
 #include <string>
 
 #include "tests/sim/canaries.h"
+#include "tests/sim/canary_search.h"
 #include "tests/sim/rule_count.h"
 #include "tests/sim/simulation.h"
 
@@ -89,10 +90,19 @@ class CanaryTest : public ::testing::TestWithParam<Canary> {};
 TEST_P(CanaryTest, IsCaught) {
   const Rule broken = RuleByName(GetParam().rule);
   ASSERT_NE(broken, Rule::kNone);
-  for (uint64_t seed = 1; seed <= GetParam().within_seeds; ++seed) {
-    if (!Simulate({.seed = seed, .rules = Rules{broken}}).failure.empty()) return;
-  }
-  FAIL() << "nobody noticed that " << GetParam().rule << " is broken";
+  const CanaryCatch found = SearchCanary(
+      1, GetParam().within_seeds, [&](uint64_t seed) { return Simulate({.seed = seed, .rules = Rules{broken}}).failure; },
+      [](uint64_t seed) { return Simulate({.seed = seed}).failure; });
+  EXPECT_TRUE(found.caught) << found.verdict;
+}
+
+TEST(Canaries, ASeedThatFailsWithAllRulesIntactFailsTheSearch) {
+  const auto broken = [](uint64_t seed) { return seed >= 2 ? "lost" : ""; };
+  const auto intact = [](uint64_t seed) { return seed == 2 ? "torn" : ""; };
+  EXPECT_FALSE(SearchCanary(1, 9, broken, intact).caught);
+  EXPECT_EQ(SearchCanary(1, 9, broken, intact).verdict, "seed 2 FAILS WITH ALL RULES INTACT: torn");
+  EXPECT_TRUE(SearchCanary(3, 9, broken, intact).caught);
+  EXPECT_FALSE(SearchCanary(1, 1, broken, intact).caught);
 }
 
 INSTANTIATE_TEST_SUITE_P(EachRule, CanaryTest, ::testing::ValuesIn(kCanaries),

@@ -24,6 +24,7 @@ def simulate(arguments):
         ("--sed 1", "unknown option"),
         ("--seed 1 --seeds 2", "choose one"),
         ("--from 5", "--from begins a range"),
+        ("--intact --seed 1", "--intact goes with"),
         ("--with quotas", "--with needs --service"),
         ("--service --with quota", "choose from"),
         ("--service --canary tail_kept --focus 1", "leave out --focus"),
@@ -44,3 +45,4 @@ def test_a_failure_replays_with_the_printed_command():
     replayed = simulate(found.stdout.split("replay with: cairn-sim")[1])
     assert replayed.returncode == 1
     assert replayed.stdout.splitlines()[-1].split("virtual ms: ")[1] in found.stderr
+    assert simulate(found.stdout.split("replay with: cairn-sim")[1] + " --intact").returncode == 0

@@ -99,15 +99,21 @@ const std::vector<ServiceCanary>& ServiceCanaries() {
   return canaries;
 }
 
+ServiceOptions WithAllRules(ServiceOptions options) {
+  options.service_rules = {};
+  options.log_rules = {};
+  options.client_rules = {};
+  return options;
+}
+
 CanaryCatch CatchCanary(const ServiceCanary& canary) {
-  ServiceOptions options = canary.options;
-  for (options.seed = 1; options.seed <= canary.within_seeds; ++options.seed) {
-    const SimulationResult result = SimulateService(options);
-    if (result.failure.empty()) continue;
-    const ServiceOptions intact{.seed = options.seed, .focus = options.focus, .mix = options.mix, .drill = options.drill};
-    if (SimulateService(intact).failure.empty()) return {options.seed, result.failure};
-  }
-  return {};
+  const auto runs = [](ServiceOptions options) {
+    return [options](uint64_t seed) mutable {
+      options.seed = seed;
+      return SimulateService(options).failure;
+    };
+  };
+  return SearchCanary(1, canary.within_seeds, runs(canary.options), runs(WithAllRules(canary.options)));
 }
 
 }  // namespace cairn::sim::service

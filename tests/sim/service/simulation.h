@@ -10,6 +10,7 @@
 #include "client/files/client_rules.h"
 #include "common/service_rules.h"
 #include "master/replication/options.h"
+#include "tests/sim/canary_search.h"
 #include "tests/sim/simulation.h"
 
 #include <optional>
@@ -71,11 +72,9 @@ struct ServiceCanary {
 };
 const std::vector<ServiceCanary>& ServiceCanaries();
 
-// Runs seeds with the rule broken until one fails that passes with the rule. A check of the program itself may be what catches it.
-struct CanaryCatch {
-  uint64_t seed = 0;  // 0: nobody noticed
-  std::string how;
-};
+// The same run with no rule broken.
+ServiceOptions WithAllRules(ServiceOptions options);
+// A check of the program itself may be what catches it.
 CanaryCatch CatchCanary(const ServiceCanary& canary);
 
 }  // namespace cairn::sim::service
