@@ -14,6 +14,7 @@ endif()
 
 list(APPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/cmake)
 include(CairnBuild)
+include(CairnCodeKinds)
 include(CairnDependencies)
 include(CairnTests)
 
@@ -31,4 +32,5 @@ add_subdirectory(s3)
 add_subdirectory(tests)
 add_subdirectory(bench)
 
+cairn_apply_code_kinds()
 include(CairnPackages)

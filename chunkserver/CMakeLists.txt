@@ -20,3 +20,4 @@ cairn_daemon(cairn-chunkserver
   SOURCES main.cc
   DEPS cairn_chunkserver cairn_chunk_store cairn_daemon cairn_command_pages cairn_metrics_endpoint)
 target_link_libraries(cairn-chunkserver PRIVATE cairn_version)
+cairn_cold_code(cairn-chunkserver)

@@ -7,8 +7,8 @@ cairn_library(cairn_cli_local
   DEPS cairn_admin_token cairn_client_base cairn_daemon cairn_discovery cairn_identity cairn_mountpoint cairn_grpc cairn_grpc_channel cairn_json_names cairn_proto_text cairn_net cairn_config fmt::fmt)
 cairn_cold_code(cairn_cli_local)
 
-# Command families (each parses its own options): those that move data or walk trees, then the others.
-cairn_library(cairn_cli_data
+# Command families (each parses its own options). The client and OpenSSL do the work on file data.
+cairn_library(cairn_cli
   SOURCES copy/batch.cc copy/cluster_tree.cc copy/commands.cc copy/content.cc copy/copier.cc copy/destination.cc
           copy/exclude.cc copy/file_copier.cc copy/interruption.cc copy/local_tree.cc copy/metadata.cc copy/move.cc
           copy/move_by_copy.cc copy/operands.cc copy/progress.cc copy/replica_commands.cc copy/reporter.cc
@@ -18,9 +18,7 @@ cairn_library(cairn_cli_data
           files/overlapped_calls.cc files/remove.cc files/space.cc files/walk.cc mirror/mirror_pass.cc mirror/mirror_verify.cc
           mirror/tree_comparison.cc records/line_batches.cc records/queue_commands.cc records/record_commands.cc snapshots/stream_file.cc
           snapshots/tree_cloner.cc transactions/script.cc transactions/transaction_commands.cc
-  DEPS cairn_cli_local cairn_client_snapshots cairn_command_pages OpenSSL::Crypto nlohmann_json::nlohmann_json)
-cairn_library(cairn_cli
-  SOURCES admin/chunk_commands.cc admin/console_command.cc admin/disk_commands.cc admin/event_commands.cc
+          admin/chunk_commands.cc admin/console_command.cc admin/disk_commands.cc admin/event_commands.cc
           admin/evict_command.cc admin/fsck_command.cc admin/group_commands.cc admin/insight_commands.cc
           admin/join_commands.cc admin/last_removal.cc admin/lock_commands.cc admin/loss_commands.cc
           admin/master_commands.cc admin/measured_failures.cc admin/metadata_commands.cc admin/policy_commands.cc
@@ -32,10 +30,9 @@ cairn_library(cairn_cli
           mirror/mirror_pair.cc snapshots/clone_command.cc snapshots/diff_command.cc snapshots/list_command.cc
           snapshots/receive_target.cc snapshots/restore_command.cc snapshots/schedule_command.cc
           snapshots/snapshot_commands.cc snapshots/snapshot_volume.cc snapshots/stream_commands.cc
-  DEPS cairn_cli_data)
+  DEPS cairn_cli_local cairn_client_snapshots cairn_command_pages OpenSSL::Crypto nlohmann_json::nlohmann_json)
 cairn_cold_code(cairn_cli)
-target_link_libraries(cairn_cli_data INTERFACE cairn_cli)  # they differ only in optimization
-set_target_properties(cairn_cli cairn_cli_data PROPERTIES UNITY_BUILD_BATCH_SIZE 48)
 target_link_libraries(cairn_cli PRIVATE cairn_version)
 
 cairn_binary(cairn SOURCES main.cc DEPS cairn_cli cairn_client)
+cairn_cold_code(cairn)

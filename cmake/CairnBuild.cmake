@@ -5,21 +5,19 @@ set(CAIRN_SANITIZE "" CACHE STRING "Value for -fsanitize=, for example address,u
 # Most of a compilation is its headers, so the sources of a target are compiled in batches (docs/development/building.md).
 # Names in unnamed namespaces must therefore differ within a target.
 option(CMAKE_UNITY_BUILD "Compile the sources of a target in batches" ON)
-set(CMAKE_UNITY_BUILD_BATCH_SIZE 36 CACHE STRING "Sources per batch; fewer make rebuilds faster and first builds slower")
+set(CMAKE_UNITY_BUILD_BATCH_SIZE 52 CACHE STRING "Sources per batch; fewer make rebuilds faster and first builds slower")
 string(REPLACE "-O3" "-O2" CMAKE_CXX_FLAGS_RELEASE "${CMAKE_CXX_FLAGS_RELEASE}")
 add_compile_options(-ffile-prefix-map=${CMAKE_SOURCE_DIR}/=)
 add_compile_options(-fno-semantic-interposition)  # position-independent code may still inline its own functions
+add_compile_options(-fPIC)  # also in programs, so that they can share precompiled headers with libraries
 
 add_library(cairn_flags INTERFACE)
-target_include_directories(cairn_flags INTERFACE ${CMAKE_SOURCE_DIR})
+target_include_directories(cairn_flags INTERFACE ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR}/generated)
 target_compile_options(cairn_flags INTERFACE
   -Wall -Wextra -Wpedantic -Wshadow -Wnon-virtual-dtor -Woverloaded-virtual -Wno-unused-parameter
   -Wno-missing-field-initializers -Wno-restrict -fno-omit-frame-pointer
   $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)  # it takes the sources of a batch for headers
 target_compile_definitions(cairn_flags INTERFACE _GNU_SOURCE _FILE_OFFSET_BITS=64)
-if(CMAKE_BUILD_TYPE STREQUAL "Release")
-  target_compile_options(cairn_flags INTERFACE -g1)
-endif()
 if(CAIRN_SANITIZE)
   target_compile_options(cairn_flags INTERFACE -fsanitize=${CAIRN_SANITIZE} -fno-sanitize-recover=all)
   target_link_options(cairn_flags INTERFACE -fsanitize=${CAIRN_SANITIZE})
@@ -34,7 +32,7 @@ if(CAIRN_SANITIZE)
   if(CMAKE_BUILD_TYPE STREQUAL "Release")  # scripts/sanitize
     # Calls and traps in place of inlined checks and messages save a fifth of the compile time.
     target_compile_options(cairn_flags INTERFACE
-      -Og --param=asan-instrumentation-with-call-threshold=0 -fsanitize-undefined-trap-on-error)
+      -g1 -Og --param=asan-instrumentation-with-call-threshold=0 -fsanitize-undefined-trap-on-error)
   endif()
 endif()
 
@@ -60,6 +58,7 @@ function(cairn_library name)
   cmake_parse_arguments(ARG "" "" "SOURCES;DEPS" ${ARGN})
   add_library(${name} STATIC ${ARG_SOURCES})
   target_link_libraries(${name} PUBLIC cairn_flags ${ARG_DEPS})
+  cairn_code_kind(${name} hot)
 endfunction()
 
 # cairn_binary(NAME SOURCES a.cc ... DEPS lib ...)
@@ -67,6 +66,7 @@ function(cairn_binary name)
   cmake_parse_arguments(ARG "" "" "SOURCES;DEPS" ${ARGN})
   add_executable(${name} ${ARG_SOURCES})
   target_link_libraries(${name} PRIVATE cairn_flags ${ARG_DEPS})
+  cairn_code_kind(${name} hot)
 endfunction()
 
 # The same for a process that serves requests: with an allocator for many small objects from many threads (docs/development/building.md).
@@ -75,10 +75,4 @@ function(cairn_daemon name)
   if(NOT CAIRN_SANITIZE)
     target_link_libraries(${name} PRIVATE PkgConfig::tcmalloc)
   endif()
-endfunction()
-
-# For code that handles no file data and no request of a client: it compiles faster with less optimization.
-# Not -Og, because the linker may give hot code this target's copy of a template.
-function(cairn_cold_code name)
-  target_compile_options(${name} PRIVATE $<$<CONFIG:Release>:-O1>)
 endfunction()

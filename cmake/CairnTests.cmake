@@ -1,14 +1,5 @@
 # The functions that declare tests (docs/development/testing.md).
 
-# Compiles test code quickly. What it tests is linked as it ships.
-function(cairn_test_code name)
-  target_compile_options(${name} PRIVATE -Og $<$<CONFIG:Release>:-g0>)
-  get_target_property(type ${name} TYPE)
-  if(TARGET cairn_test_headers AND type STREQUAL EXECUTABLE AND NOT name STREQUAL cairn_test_headers)
-    target_precompile_headers(${name} REUSE_FROM cairn_test_headers)
-  endif()
-endfunction()
-
 # cairn_test_library(NAME SOURCES a.cc ... DEPS lib ...): fakes and fixtures that several tests share.
 function(cairn_test_library name)
   cairn_library(${name} ${ARGN})

@@ -5,6 +5,7 @@ add_library(cairn_shared SHARED
 target_link_libraries(cairn_shared PRIVATE cairn_flags cairn_client cairn_config)
 target_include_directories(cairn_shared PUBLIC $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include>)
 target_link_libraries(cairn_shared PRIVATE cairn_version)
+cairn_code_kind(cairn_shared hot)
 set_target_properties(cairn_shared PROPERTIES
   OUTPUT_NAME cairn EXPORT_NAME cairn VERSION ${PROJECT_VERSION_MAJOR}.${PROJECT_VERSION_MINOR}.0 SOVERSION 0
   LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/lib

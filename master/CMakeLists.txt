@@ -75,19 +75,28 @@ add_subdirectory(console)
 add_subdirectory(etcd)
 add_subdirectory(seed)
 
-# With gRPC around it.
-cairn_library(cairn_master
-  SOURCES
-    service/admin_service.cc service/connections.cc service/frame_service.cc service/master_server.cc service/metadata_checks.cc service/service_port.cc service/utf8_responses.cc
-    service/status_metrics.cc service/group_metrics.cc service/address_prober.cc recovery/backup_folder.cc recovery/backup_schedule.cc
-    service/admin_gate.cc service/admin_needs.cc service/https_certificate.cc service/login_codes.cc
-    service/admin_router.cc service/admin_tokens.cc service/elected_leadership.cc service/group_view.cc
-    service/leader_forwarder.cc service/log_metrics.cc service/master_service.cc service/open_calls.cc service/peer_channel.cc
-    service/authority.cc service/handshake_pool.cc service/host_watch.cc service/join_service.cc service/local_issuer.cc
-    service/reception.cc service/seed_download.cc service/serving_term.cc service/sole_leadership.cc service/successor.cc
+# With sockets around it.
+cairn_library(cairn_master_serving
+  SOURCES service/connections.cc service/elected_leadership.cc service/frame_service.cc service/log_metrics.cc
+          service/serving_term.cc service/sole_leadership.cc
   DEPS cairn_admin_token cairn_etcd cairn_master_replication cairn_master_seed
        cairn_console cairn_metrics_endpoint cairn_master_core cairn_meta_store cairn_grpc cairn_grpc_channel cairn_net cairn_proto_text)
 
+# Start-up, joining and administration over gRPC.
+cairn_library(cairn_master
+  SOURCES
+    service/admin_service.cc service/master_server.cc service/metadata_checks.cc service/service_port.cc service/utf8_responses.cc
+    service/status_metrics.cc service/group_metrics.cc service/address_prober.cc recovery/backup_folder.cc recovery/backup_schedule.cc
+    service/admin_gate.cc service/admin_needs.cc service/https_certificate.cc service/login_codes.cc
+    service/admin_router.cc service/admin_tokens.cc service/group_view.cc
+    service/leader_forwarder.cc service/master_service.cc service/open_calls.cc service/peer_channel.cc
+    service/authority.cc service/handshake_pool.cc service/host_watch.cc service/join_service.cc service/local_issuer.cc
+    service/reception.cc service/seed_download.cc service/successor.cc
+  DEPS cairn_master_serving)
+cairn_cold_code(cairn_master)
+target_link_libraries(cairn_master_serving INTERFACE cairn_master)  # they differ only in optimization
+
 cairn_daemon(cairn-master SOURCES main.cc service/bounded_inflate.cc DEPS cairn_master cairn_admin_token cairn_command_pages)
 target_link_libraries(cairn-master PRIVATE cairn_version)
+cairn_cold_code(cairn-master)
 target_link_options(cairn-master PRIVATE LINKER:--export-dynamic-symbol=inflate)

@@ -25,6 +25,10 @@ set_target_properties(cairn_etcd_proto PROPERTIES UNITY_BUILD OFF)  # scripts/li
 # Messages only; the gRPC stubs (whose headers are expensive to include) are a library of their own.
 add_library(cairn_proto STATIC ${pb_sources})
 set_target_properties(cairn_proto PROPERTIES UNITY_BUILD OFF)  # protoc gives the tables of every file the same names
+if(CMAKE_CXX_COMPILER_ID STREQUAL GNU)
+  target_precompile_headers(cairn_proto PRIVATE
+    <google/protobuf/extension_set.h> <google/protobuf/map_field_inl.h> <google/protobuf/wire_format.h>)
+endif()
 target_include_directories(cairn_proto PUBLIC ${CMAKE_BINARY_DIR}/generated)
 target_link_libraries(cairn_proto PUBLIC protobuf::libprotobuf Threads::Threads)
 # scripts/sanitize leaves generated code as it ships, so ccache has it already. The presets sanitize it.
@@ -35,4 +39,4 @@ endif()
 add_library(cairn_grpc STATIC ${CMAKE_BINARY_DIR}/generated/proto/cairn/admin.grpc.pb.cc
                               ${CMAKE_BINARY_DIR}/generated/proto/cairn/masters.grpc.pb.cc)
 target_link_libraries(cairn_grpc PUBLIC cairn_proto PkgConfig::grpcpp)
-cairn_cold_code(cairn_grpc)
+cairn_optimize(cairn_grpc cold)

@@ -2,3 +2,4 @@
 cairn_library(cairn_master_seed
   SOURCES ../restore.cc digesting_store.cc migration.cc new_authority.cc seed_page.cc seed_receiver.cc seed_sender.cc
   DEPS cairn_master_core cairn_master_replication cairn_meta_store OpenSSL::Crypto)
+cairn_cold_code(cairn_master_seed)

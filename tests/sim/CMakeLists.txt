@@ -28,7 +28,7 @@ cairn_library(cairn_service_sim
           service/master_node.cc service/master_watch.cc service/own_process.cc service/relay_drill.cc service/replicated_master.cc
           service/restore_drill.cc service/restorer.cc service/server_node.cc service/simulation.cc service/stale_master.cc service/wholeness.cc
   DEPS cairn_sim_workloads cairn_master_seed cairn_model_kv)
-target_compile_options(cairn_service_sim PRIVATE -Og)  # the time goes to the code that it drives
+cairn_test_code(cairn_service_sim)  # the time goes to the code that it drives
 target_link_options(cairn_service_sim INTERFACE -Wl,--wrap=ec_encode_data)
 cairn_daemon(cairn-sim SOURCES main.cc DEPS cairn_sim cairn_service_sim)
 cairn_test(sim_test SOURCES sim_test.cc DEPS cairn_sim)
