@@ -98,7 +98,9 @@ Status RunFusermount(const std::string& path, UnmountOptions options) {
             "unmount " + path + ": fusermount3 is not installed (Debian package fuse3)"};
   }
   while (message.ends_with('\n')) message.pop_back();
-  const bool busy = message.find("busy") != std::string::npos;
+  // fusermount3 has one exit code for all failures. A user's own mount is refused when it is in use.
+  const auto left = FindMount(path);
+  const bool busy = !options.lazy && left && left->HasSuperOption("user_id=" + std::to_string(getuid()));
   return {busy ? StatusCode::kBusy : StatusCode::kIoError, "unmount " + path + ": " + message};
 }
 
@@ -121,7 +123,7 @@ std::optional<MountInfo> FindMountIn(const std::string& mountinfo, const std::st
     if (separator == std::string::npos) continue;
     std::stringstream rest(line.substr(separator + 3));
     MountInfo info{.mountpoint = mountpoint, .device = device, .root = Unescape(root), .options = options};
-    for (std::string* field : {&info.type, &info.source}) std::getline(rest, *field, ' ');
+    for (std::string* field : {&info.type, &info.source, &info.super_options}) std::getline(rest, *field, ' ');
     info.source = Unescape(info.source);
     found = std::move(info);
   }

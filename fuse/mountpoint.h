@@ -17,6 +17,9 @@ struct MountInfo {
   std::string type;    // "fuse.cairn"
   std::string source;  // "cairn://host:port"
   std::string options;
+  std::string super_options;  // of the file system, which its bind mounts share: "rw,user_id=0,group_id=0"
+
+  bool HasSuperOption(const std::string& option) const { return ("," + super_options + ",").find("," + option + ",") != std::string::npos; }
 };
 
 // Name of the socket, in the abstract namespace, at which a mount tells its state (fuse/mount_status.h); with the leading zero byte.

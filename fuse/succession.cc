@@ -15,6 +15,7 @@
 #include <thread>
 
 #include "common/clock.h"
+#include "common/daemon.h"
 #include "common/input_text.h"
 #include "common/log.h"
 #include "common/net/local_socket.h"
@@ -24,6 +25,7 @@ namespace {
 
 constexpr std::string_view kHandoverFlag = "--handover=";
 constexpr std::chrono::seconds kRehearsalTime{15};
+// Part of the format, not a message: do not change it.
 constexpr std::string_view kRehearsed = "ready to take over";
 
 // The record in a file that survives execve, and the arguments that name it.
@@ -103,9 +105,10 @@ Status Rehearse(const proto::MountHandover& record) {
   said.resize(std::max<ssize_t>(0, pread(output.fd(), said.data(), said.size(), 0)));
   if (status == 0 && said.find(kRehearsed) != std::string::npos) return Status::Ok();
   std::ranges::replace(said, '\n', ' ');
-  if (status == 0 || said.find(kHandoverFlag) != std::string::npos)
-    said = "it is not cairn-mount, or of a release without restarts";
+  if (status == 0) said = "it is not cairn-mount, or of a release without restarts";
   if (said.empty()) said = status ? HowItEnded(*status) : "it hung";
+  if (status && WIFEXITED(*status) && WEXITSTATUS(*status) == kExitUsage)
+    said = "it refuses the mount's options, or is of a release without restarts: " + said;
   return {StatusCode::kFailedPrecondition,
           record.program() + " cannot take over: " + std::string(TrimPadding(said))};
 }

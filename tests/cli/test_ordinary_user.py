@@ -73,6 +73,13 @@ def test_the_user_restarts_the_mount(shell: Shell) -> None:
     assert shell("cairn umount ~/cairn > /dev/null; cairn cat /file") == "1\n2\n"
 
 
+def test_a_busy_mount_is_recognised_whatever_fusermount_says(shell: Shell) -> None:
+    (HOME / "fusermount3").write_text('#!/bin/sh\nexec /usr/bin/fusermount3 "$@" 2> /dev/null\n')
+    (HOME / "fusermount3").chmod(0o755)
+    shell("cairn up --mount ~/cairn; exec 3< cairn; PATH=~:$PATH cairn down --force")
+    assert not is_mounted()
+
+
 def test_root_does_not_lock_the_owner_out(shell: Shell) -> None:
     shell("cairn up")
     as_root = [TOP / "bin/cairn", "--dir", HOME / ".local/share/cairn"]
