@@ -40,6 +40,7 @@ class WriteOrigin {
     kAtOffset,      // RWF_NOAPPEND
     kHidden,        // the flags cannot be seen, so O_APPEND decides
     kAsynchronous,  // likewise, and asking again for this handle is pointless
+    kPerhapsAtEnd,  // RWF_APPEND shows for this file, but may belong to a later call
   };
 
   virtual ~WriteOrigin() = default;
@@ -52,6 +53,8 @@ class WriteOrigin {
   virtual bool CallIsCertain() = 0;
   // Whether the write begins where the kernel would put one with RWF_APPEND, in a file that others change.
   virtual bool BeginsAtKernelSize() { return false; }
+  // Whether hidden flags may be RWF_APPEND even on a handle that was never seen to use it.
+  virtual bool SuspectsAppends() { return false; }
 };
 
 class WriteOriginScope {

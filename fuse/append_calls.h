@@ -20,6 +20,7 @@
 #include "common/ids.h"
 #include "common/mutex.h"
 #include "fuse/helper_threads.h"
+#include "fuse/hidden_callers.h"
 #include "fuse/thread_calls.h"
 
 namespace cairn::fuse {
@@ -33,6 +34,7 @@ struct WriteRequest {
   bool through_cache = false;  // the kernel copied the bytes into its pages
   bool may_be_async = false;   // O_DIRECT: the thread may have gone on
   bool may_append = false;     // KernelSizes::MayBeAppend, when the request arrived
+  bool guarded = false;        // MountOptions::append_guard
 };
 
 class AppendCalls {
@@ -50,6 +52,7 @@ class AppendCalls {
   void Released(InodeId inode, uint64_t handle);
 
   ThreadCalls& threads() { return threads_; }
+  HiddenCallers& hidden() { return hidden_; }
   // For reading /proc where that may block.
   HelperThreads& readers() { return readers_; }
 
@@ -58,6 +61,7 @@ class AppendCalls {
 
   const uint64_t least_split_bytes_;
   ThreadCalls threads_;
+  HiddenCallers hidden_;
   Mutex mu_;
   std::unordered_map<InodeId, std::shared_ptr<Call>> latest_ CAIRN_GUARDED_BY(mu_);  // of open files
   HelperThreads readers_{8};                                                         // ends first

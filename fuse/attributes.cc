@@ -2,10 +2,16 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
+#include "client/session/convert.h"
 #include "fuse/file_system.h"
 
 namespace cairn::fuse {
 namespace {
+
+void ReplyRemoved(fuse_req_t req, fuse_ino_t ino, const KeptInode& removed) {
+  const struct stat attr = FileSystemOf(req).StatOf(removed.attr, ino);  // which also keeps them
+  fuse_reply_attr(req, &attr, 0);
+}
 
 void GetAttr(fuse_req_t req, fuse_ino_t ino, fuse_file_info* file) {
   using Purpose = KernelSizes::Purpose;
@@ -17,6 +23,7 @@ void GetAttr(fuse_req_t req, fuse_ino_t ino, fuse_file_info* file) {
   const auto answer = fs.sizes().Settle({inode, fuse_req_ctx(req)->pid}, purpose, AttributesFor(req, inode));
   if (ino == FUSE_ROOT_ID && answer.code() == StatusCode::kStaleHandle)
     fs.errors().Report("getattr", inode, {answer.code(), "the mounted directory or volume was removed: unmount it"});
+  if (const auto removed = fs.Removed(inode, answer.status())) return ReplyRemoved(req, ino, *removed);
   if (!answer.ok()) return fs.ReplyError(req, "getattr", inode, answer.status());
   const struct stat attr = fs.StatOf(answer->entry.attr, ino);
   fs.stale_pages().BeforeAttributes(inode);
@@ -59,6 +66,10 @@ void SetAttr(fuse_req_t req, fuse_ino_t ino, struct stat* attr, int to_set, fuse
     return fs.ReplyError(req, "setattr", fs.ToInode(ino), mapped);
   const uint64_t moment = fs.kernel_cache().Moment();
   const auto entry = fs.copy_ups().SetAttr(CallerOf(req), fs.ToInode(ino), change);
+  if (auto removed = fs.Removed(call.inode, entry.status()); removed && removed->attr.type != client::FileType::kRegular) {
+    removed->Apply(change, client::TimeFromNanos(fs.WallNanos()));
+    return ReplyRemoved(req, ino, *removed);
+  }
   if (!entry.ok()) return fs.ReplyError(req, "setattr", fs.ToInode(ino), entry.status());
   if (change.only_grow && entry->attr.size > *change.size) return RefuseTruncation(fs, req, call);
   const auto answer = change.size ? KernelSizes::Answer{*entry, fs.sizes().Truncated(call, entry->attr.size, moment)}
@@ -79,7 +90,8 @@ void StatFs(fuse_req_t req, fuse_ino_t ino) {
   FileSystem& fs = FileSystemOf(req);
   const RequestScope scope(req);
   const InodeId inode = ino == 0 ? fs.options().root : fs.ToInode(ino);
-  const auto usage = fs.client().StatFs(inode);
+  auto usage = fs.client().StatFs(inode);
+  if (fs.Removed(inode, usage.status())) usage = fs.client().StatFs(fs.options().root);
   if (!usage.ok()) return fs.ReplyError(req, "statfs", inode, usage.status());
   constexpr uint64_t kUnit = 4096;
   struct statvfs result {};

@@ -109,6 +109,7 @@ void ReadDirectory(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, co
   const uint64_t cursor = offset <= kAfterDotDot ? 0 : static_cast<uint64_t>(offset - kAfterDotDot);
   const size_t max = std::clamp<size_t>(size / (plus ? kPlusEntryBytes : kPlainEntryBytes), 4, kMaxEntries);
   const auto entries = fs.client().ReadDirectory(caller, directory, cursor, max, plus);
+  if (fs.Removed(directory, entries.status())) return ReplyEntries(fs, {}, FileSystem::kNotKept, listing);
   if (!entries.ok()) return fs.ReplyError(req, "readdir", directory, entries.status());
   if ((file->fh & kNoAccessTime) == 0 && fs.options().directory_access_times) fs.client().NoteAccess(directory);
   std::optional<uint64_t> kept;

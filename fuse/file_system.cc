@@ -79,8 +79,15 @@ void FileSystem::Forget(InodeId inode, uint64_t count) {
   client_->Forget(inode);
 }
 
+std::optional<KeptInode> FileSystem::Removed(InodeId inode, const Status& failure) {
+  // An open file that the master no longer has is lost, which its program must learn.
+  if (failure.code() != StatusCode::kStaleHandle || inode == options_.root || sizes_.IsOpen(inode)) return std::nullopt;
+  return counts().Kept(inode);
+}
+
 struct stat FileSystem::StatOf(const client::Attributes& attr, fuse_ino_t ino) const {
   kernel_cache_.counts().OfferShown(ino, attr);
+  kernel_cache_.counts().Keep(attr);
   return ToStat(ids().ToLocal(attr), ino);
 }
 
@@ -129,6 +136,7 @@ fuse_entry_param FileSystem::TellEntry(const client::Entry& entry, std::optional
   param.ino = ToIno(inode);
   param.generation = param.ino == FUSE_ROOT_ID ? 0 : HandleGeneration(entry.attr);  // the kernel made the root with 0
   param.attr = StatOf(entry.attr, param.ino);
+  if (entry.attr.type == client::FileType::kSymlink) counts().KeepLinkTarget(inode, client_->CachedLinkTarget(inode).value_or(""));
   param.attr_timeout = moment && !kernel_cache_.ChangedSince(inode, *moment) ? ToSeconds(entry.valid_ns) : 0;
   param.entry_timeout = ToSeconds(kernel_cache_.NameTimeoutNanos(entry.entry_valid_ns));
   return param;

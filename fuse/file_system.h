@@ -42,6 +42,7 @@ struct FileSystemOptions {
   bool directory_access_times = true;
   const Ids* ids = &Ids::Same();  // outlives the client
   std::optional<int64_t> contact_timeout_ms;  // of requests that come before SetClient; none: no limit
+  bool append_guard = false;                  // see MountOptions
 };
 
 class FileSystem {
@@ -73,6 +74,7 @@ class FileSystem {
   void EndWaitsAfter(int64_t delay_ms);
   bool WaitsEnded() const { return NowNanos() >= waits_end_ns_.load(); }
   int64_t NowNanos() const { return clock_->NowNanos(); }
+  int64_t WallNanos() const { return clock_->WallNanos(); }
 
   static const fuse_lowlevel_ops& Operations();
 
@@ -116,6 +118,9 @@ class FileSystem {
   // as told: the answer has to follow, or counts().Remove.
   static constexpr std::optional<uint64_t> kNotKept = std::nullopt;
   fuse_entry_param TellEntry(const client::Entry& entry, std::optional<uint64_t> moment);
+
+  // What is left of the inode, if `failure` says that the master has deleted it (kept_inode.h).
+  std::optional<KeptInode> Removed(InodeId inode, const Status& failure);
 
   // Takes back `count` of the times that the kernel was told of the inode.
   void Forget(InodeId inode, uint64_t count);

@@ -221,10 +221,12 @@ void Write(fuse_req_t req, fuse_ino_t ino, const char* data, size_t size, off_t 
   if (ready.ok() && append != nullptr) ready = fs.write_order().CheckAppend(*append);
   std::optional<ServedWrite> origin;
   if (file->writepage == 0) {
+    if (fuse_req_ctx(req)->pid == 0) fs.append_calls().hidden().Check(0);
     // Only requests that bypass the page cache name a lock owner.
     origin.emplace(fs.append_calls(), fs.write_order(), fs.sizes(),
                    WriteRequest{.inode = inode, .handle = file->fh, .thread = fuse_req_ctx(req)->pid, .offset = at, .size = size,
-                                .through_cache = file->lock_owner == 0, .may_be_async = flags.direct, .may_append = may_append});
+                                .through_cache = file->lock_owner == 0, .may_be_async = flags.direct, .may_append = may_append,
+                                .guarded = fs.options().append_guard});
   }
   if (ready.ok() && flags.direct && !flags.sync && !flags.append && OthersAreAtWork()) {
     const auto hand_over = [&](client::Confirmed done) { fs.client().WriteThen(HandleOf(file), at, bytes, std::move(done)); };

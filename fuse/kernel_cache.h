@@ -63,6 +63,12 @@ class KernelCache final : public client::CacheListener {
   int64_t NameTimeoutNanos(int64_t valid_ns);
   uint64_t invalidations() const { return invalidations_.load(std::memory_order_relaxed); }
 
+  bool KeepRemoved(const client::Attributes& attr, const std::string& link_target) override {
+    counts_.Keep(attr);
+    counts_.KeepLinkTarget(attr.inode, link_target);
+    return true;
+  }
+
   LookupCounts& counts() { return counts_; }
   Listings& listings() { return listings_; }
   PathCache& paths() { return paths_; }

@@ -147,6 +147,11 @@ bool KernelSizes::MayBeAppend(InodeId inode, const Extension& write) {
   return may;
 }
 
+bool KernelSizes::IsOpen(InodeId inode) {
+  const MutexLock lock(mu_);
+  return FindOpen(inode) != nullptr;
+}
+
 bool KernelSizes::IsShared(InodeId inode) {
   const MutexLock lock(mu_);
   const File* file = FindOpen(inode);

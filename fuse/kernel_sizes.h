@@ -78,6 +78,7 @@ class KernelSizes {
   // Another mount has changed the open file lately.
   void MarkShared(InodeId inode);
   bool IsShared(InodeId inode);
+  bool IsOpen(InodeId inode);
   // A descriptor of the open file has O_DIRECT.
   void MarkDirect(InodeId inode);
   void Released(InodeId inode);

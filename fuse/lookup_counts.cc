@@ -1,4 +1,6 @@
 #include "fuse/lookup_counts.h"
+
+#include "client/session/convert.h"
 #include "proto/cairn/handover.pb.h"
 
 namespace cairn::fuse {
@@ -58,6 +60,33 @@ ShownPermissions LookupCounts::Shown(uint64_t node) {
   return result;
 }
 
+void LookupCounts::Keep(const client::Attributes& attr) {
+  if (!KeptInode::Wanted(attr)) return;
+  Shard& shard = shards_[IndexOf(attr.inode)];
+  const std::lock_guard lock(shard.mu);
+  const auto it = shard.counts.find(attr.inode);
+  if (it == shard.counts.end()) return;
+  std::unique_ptr<KeptInode>& kept = it->second.kept;
+  if (!kept) kept = std::make_unique<KeptInode>();
+  kept->attr = attr;
+  kept->attr.nlink = 0;
+}
+
+void LookupCounts::KeepLinkTarget(InodeId inode, const std::string& target) {
+  if (target.empty()) return;
+  Shard& shard = shards_[IndexOf(inode)];
+  const std::lock_guard lock(shard.mu);
+  if (const auto it = shard.counts.find(inode); it != shard.counts.end() && it->second.kept) it->second.kept->link_target = target;
+}
+
+std::optional<KeptInode> LookupCounts::Kept(InodeId inode) const {
+  const Shard& shard = shards_[IndexOf(inode)];
+  const std::lock_guard lock(shard.mu);
+  const auto it = shard.counts.find(inode);
+  if (it == shard.counts.end() || !it->second.kept) return std::nullopt;
+  return *it->second.kept;
+}
+
 size_t LookupCounts::size() const {
   size_t total = 0;
   for (const Shard& shard : shards_) {
@@ -74,7 +103,13 @@ void LookupCounts::Export(proto::KernelHandover* record) {
   add(InodeId(), 0, Shown(1).Pack());  // the root
   for (const Shard& shard : shards_) {
     const std::lock_guard lock(shard.mu);
-    for (const auto& [inode, told] : shard.counts) add(inode, told.times, told.shown.Pack());
+    for (const auto& [inode, told] : shard.counts) {
+      add(inode, told.times, told.shown.Pack());
+      if (!told.kept) continue;
+      proto::KernelHandover::KeptInode* kept = record->add_kept_inodes();
+      *kept->mutable_attr() = client::ToProto(told.kept->attr);
+      kept->set_link_target(told.kept->link_target);
+    }
   }
 }
 
@@ -83,6 +118,10 @@ void LookupCounts::Import(const proto::KernelHandover& record) {
     const InodeId inode(record.lookups(at));
     if (inode) Add(inode, record.lookups(at + 1));
     VisitShown(inode ? inode.value() : 1, [&](ShownPermissions& shown) { shown.Unpack({record.lookups(at + 2), record.lookups(at + 3)}); });
+  }
+  for (const auto& kept : record.kept_inodes()) {
+    Keep(client::FromProto(kept.attr()));
+    KeepLinkTarget(InodeId(kept.attr().inode()), kept.link_target());
   }
 }
 

@@ -6,10 +6,13 @@
 #include <array>
 #include <chrono>
 #include <cstdint>
+#include <memory>
 #include <mutex>
+#include <optional>
 #include <unordered_map>
 
 #include "common/ids.h"
+#include "fuse/kept_inode.h"
 #include "fuse/shown_permissions.h"
 
 namespace cairn::proto {
@@ -32,6 +35,11 @@ class LookupCounts {
   void ReplaceShown(uint64_t node, const client::Attributes& attr);
   ShownPermissions Shown(uint64_t node);
 
+  // Likewise kept for as long as the kernel knows the inode. An empty target leaves the known one.
+  void Keep(const client::Attributes& attr);
+  void KeepLinkTarget(InodeId inode, const std::string& target);
+  std::optional<KeptInode> Kept(InodeId inode) const;
+
   // For a restart of the mount.
   void Export(proto::KernelHandover* record);
   void Import(const proto::KernelHandover& record);
@@ -41,6 +49,7 @@ class LookupCounts {
     uint64_t times = 0;
     std::chrono::steady_clock::time_point last;
     ShownPermissions shown;
+    std::unique_ptr<KeptInode> kept;
   };
   struct Shard {
     mutable std::mutex mu;

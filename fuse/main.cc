@@ -29,6 +29,7 @@
 #include "fuse/mount_status.h"
 #include "fuse/mountpoint.h"
 #include "fuse/options.h"
+#include "fuse/remount.h"
 #include "fuse/restarter.h"
 #include "fuse/succession.h"
 
@@ -218,7 +219,7 @@ int Serve(const Flags& flags, const MountOptions& options, std::optional<proto::
 
   metrics::Registry registry;
   OperationMetrics operations(registry);
-  FileSystemOptions fs_options{.directory_access_times = options.directory_access_times, .ids = &ids};
+  FileSystemOptions fs_options{.directory_access_times = options.directory_access_times, .ids = &ids, .append_guard = options.append_guard};
   if (!options.hard) fs_options.contact_timeout_ms = client_options.request_timeout_ms;
   FileSystem fs(cache, fs_options, SystemClock::Get(), flags.metrics.address.empty() ? nullptr : &operations);
   if (connection.ok()) {
@@ -242,6 +243,7 @@ int Serve(const Flags& flags, const MountOptions& options, std::optional<proto::
   if (!mount.ok() && inherited) GiveBack(*inherited, mount.status().message());
   if (!mount.ok()) return Fail(flags, mount.status());
   CAIRN_LOG(Info, "{} is mounted at {}", options.masters.front(), options.mountpoint);
+  fs.append_calls().hidden().CheckMachine();
   std::optional<Restarter> restarter(std::in_place, fs, **mount, program, ArgumentsForRestart(flags, options));
   auto status = std::make_unique<MountStatus>(fs, options, **mount, SystemClock::Get(), restarter->name(), BuildVersion());
   const bool restarted = inherited.has_value();
@@ -329,6 +331,12 @@ int Run(int argc, char** argv, std::optional<proto::MountHandover>& inherited) {
   options.mountpoint = error ? trimmed.string() : (parent / trimmed.filename()).string();
   if (const auto target = std::filesystem::canonical(options.mountpoint, error); !error)
     options.mountpoint = target;
+  if (options.remount) {
+    const auto say = [](const std::string& text) { PrintMessage(std::cerr, "cairn-mount", text); };
+    const Status changed = Remount(options, say);
+    if (!changed.ok()) say(changed.message());
+    return changed.ok() ? kExitOk : ExitCodeOf(changed);
+  }
   if (flags.unless_mounted) {
     const auto present = FindMount(options.mountpoint);
     const auto state = ProbeMount(options.mountpoint, 30'000);

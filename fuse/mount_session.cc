@@ -92,6 +92,7 @@ Result<std::unique_ptr<MountSession>> MountSession::Resume(FileSystem& fs, Kerne
   cache.Attach(mount->session_, InodeId(record.root()), record.device());
   fs.Import(record.kernel());
   CAIRN_RETURN_IF_ERROR(connect());
+  mount->FollowReadOnly();
   mount->stopped_ = false;
   mount->StartLoop();
   return mount;
@@ -142,6 +143,16 @@ void MountSession::SetClient(client::Client& client, InodeId root) {
   cache_.Attach(session_, root, device_);
   if (options_.cache_names) cache_.CacheNames();
   fs_.SetClient(client, root);
+  FollowReadOnly();
+}
+
+bool MountSession::FollowReadOnly() {
+  bool read_only = ReadOnly(options_);
+  for (const MountInfo& mount : AllMounts()) {
+    if (mount.device == device_) read_only = mount.HasSuperOption("ro");
+  }
+  fs_.client().SetAccessTimes(read_only ? client::AccessTimes::kNever : options_.access_times);
+  return read_only;
 }
 
 void MountSession::RaiseReadAhead() const {

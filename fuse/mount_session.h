@@ -47,6 +47,9 @@ class MountSession {
   bool Attached();
   int fd() const { return fuse_session_fd(session_); }  // before Stop
   const std::string& device() const { return device_; }  // "0:53"
+  const MountOptions& options() const { return options_; }
+  // Stops access times if the kernel has the mount read-only now, and resumes them if not. Returns which. Needs the client.
+  bool FollowReadOnly();
 
  private:
   MountSession(FileSystem& fs, KernelCache& cache, const MountOptions& options, std::function<void()> ended);

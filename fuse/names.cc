@@ -194,7 +194,12 @@ void ReadLink(fuse_req_t req, fuse_ino_t ino) {
       return;
     }
   }
+  if (const auto removed = fs.Removed(fs.ToInode(ino), target.status()); removed && !removed->link_target.empty()) {
+    fuse_reply_readlink(req, removed->link_target.c_str());
+    return;
+  }
   if (!target.ok()) return fs.ReplyError(req, "readlink", fs.ToInode(ino), target.status());
+  fs.counts().KeepLinkTarget(fs.ToInode(ino), *target);
   fs.client().NoteAccess(fs.ToInode(ino));
   fuse_reply_readlink(req, target->c_str());
 }

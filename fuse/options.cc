@@ -5,6 +5,7 @@
 #include <charconv>
 #include <sstream>
 #include <string_view>
+#include <tuple>
 
 #include "common/quantity.h"
 
@@ -38,7 +39,7 @@ constexpr std::array<std::string_view, 16> kPassedOn = {
 // Meant for mount(8), systemd or fstab.
 constexpr auto kIgnored = std::to_array<std::string_view>(
     {"defaults", "auto", "noauto", "user", "nouser", "users", "nousers", "owner", "noowner", "group", "nogroup", "_netdev",
-     "nofail", "lazytime", "nolazytime", "iversion", "noiversion", "silent", "loud", "nointr"});
+     "nofail", "lazytime", "nolazytime", "iversion", "noiversion", "silent", "loud", "nointr", "seclabel"});
 // Likewise, with a value. The table of mounts shows the last two.
 constexpr auto kIgnoredKeys = std::to_array<std::string_view>({"comment", "user", "user_id", "group_id"});
 // What every mount does anyway.
@@ -47,7 +48,7 @@ constexpr auto kAlwaysOn = std::to_array<std::string_view>(
 // Cairn's own, without and with a value.
 constexpr auto kSwitches =
     std::to_array<std::string_view>({"hard", "soft", "bg", "fg", "relatime", "strictatime", "diratime", "nodiratime",
-                                     "compress", "nocompress"});
+                                     "compress", "nocompress", "append_guard", "noappend_guard", "remount"});
 constexpr auto kValueKeys = std::to_array<std::string_view>(
     {"subdir", "names", "uid", "gid", "uidmap", "gidmap", "threads", "kernel_read_ahead_kib", "dirty_limit", "cache",
      "read_ahead", "atime_delay_ms", "request_timeout_ms", "write_timeout_ms", "identity"});
@@ -68,7 +69,6 @@ Status RefuseOption(const std::string& key, const std::string& option) {
   if (key == "rsize" || key == "wsize" || key == "vers" || key == "nfsvers" || key == "proto" || key == "actimeo" || key == "noac" ||
       key == "nolock" || key == "nconnect")
     return Invalid("mount option " + key + " belongs to NFS; leave it out");
-  if (key == "remount") return Invalid("the options of a mount cannot be changed: unmount it, and mount it again");
   std::vector<std::string> names;
   const auto add = [&names](const auto&... lists) { (names.insert(names.end(), lists.begin(), lists.end()), ...); };
   add(kValueKeys, kSwitches, kPassedOn, kAlwaysOn, kIgnored);
@@ -188,8 +188,10 @@ Status ParseOptionList(const std::string& list, MountOptions& options, const War
       std::string value = option.substr(equals + 1);
       value.erase(0, value.find_first_not_of(" \t"));  // at the end, spaces may belong to a path
       CAIRN_RETURN_IF_ERROR(ParseAssignment(part, value, options, warn));
+      options.words.push_back(part + "=" + value);
       continue;
     }
+    options.words.push_back(part);
     if (Contains(kIgnored, part) || Contains(kAlwaysOn, part)) continue;
     if (ParseAccessTimes(part, options)) continue;
     if (part == "hard" || part == "soft") {
@@ -198,6 +200,14 @@ Status ParseOptionList(const std::string& list, MountOptions& options, const War
     }
     if (part == "compress" || part == "nocompress") {
       options.compress = part == "compress";
+      continue;
+    }
+    if (part == "append_guard" || part == "noappend_guard") {
+      options.append_guard = part == "append_guard";
+      continue;
+    }
+    if (part == "remount") {
+      options.remount = true;
       continue;
     }
     if (part == "bg" || part == "fg") {
@@ -211,6 +221,21 @@ Status ParseOptionList(const std::string& list, MountOptions& options, const War
     return RefuseOption(part, option);
   }
   return Status::Ok();
+}
+
+Status CheckRemountOption(const MountOptions& running, const std::string& word) {
+  const auto has = [&running](const std::string& one) { return std::ranges::count(running.words, one) != 0; };
+  const auto fixed = [](const MountOptions& o) {
+    return std::tuple(o.subdirectory.empty() ? "/" : o.subdirectory, o.identity, o.cache_names, o.access_times, o.directory_access_times,
+                      o.access_times_ms, o.ids.show_uid, o.ids.show_gid, o.hard, o.compress, o.append_guard, o.threads, o.read_ahead_kib,
+                      o.dirty_limit_bytes, o.cache_bytes, o.read_ahead_bytes, o.request_timeout_ms, o.write_timeout_ms);
+  };
+  // mount(8) repeats the table of mounts, which shows relatime for strictatime too, and allow_other for allow_root.
+  if (has(word) || word == "relatime" || (word == "allow_other" && has("allow_root"))) return Status::Ok();
+  const bool adds = word.starts_with("uidmap=") || word.starts_with("gidmap=") || word.starts_with("allow_") || word == "auto_unmount";
+  MountOptions wanted = running;
+  if (!adds && ParseOptionList(word, wanted).ok() && fixed(wanted) == fixed(running)) return Status::Ok();
+  return Invalid("a remount cannot change the option " + QuoteInput(word) + ": leave it out, or unmount and mount again");
 }
 
 bool ReadOnly(const MountOptions& options) {
@@ -252,6 +277,8 @@ const char* OptionHelp() {
   dirty_limit=SIZE           written data kept in memory until replicas confirm (128M)
   cache=SIZE, read_ahead=SIZE, kernel_read_ahead_kib=SIZE
   compress, nocompress       compress file data on the network, for slow links (nocompress)
+  append_guard, noappend_guard   ESTALE for a write that may be an unseen RWF_APPEND over another mount's data (noappend_guard)
+  remount                    change ro, nosuid, nodev, noexec and sync of the mount that is there
   soft, hard                 in an outage, fail after the timeouts below, or wait until it ends (soft)
   fg, bg                     if the master is away, fail, or mount anyway and connect in the background (fg)
   write_timeout_ms=TIME      without enough chunkservers before a call fails, reads too (the master's: 10s)

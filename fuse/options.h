@@ -30,6 +30,10 @@ struct MountOptions {
   bool hard = false;        // calls wait for the cluster without limit
   bool compress = false;    // see ClientOptions::compress
   bool background = false;  // mount even if the master is away
+  // Refuse a write with hidden flags if it would overwrite another mount's data had it RWF_APPEND. Plain writes can then fail too.
+  bool append_guard = false;
+  bool remount = false;            // change the mount that is there (remount.h)
+  std::vector<std::string> words;  // the options as given, with canonical keys
   // Requests that a soft mount serves at the same time. A thread is started when none is idle.
   unsigned threads = 2048;
   unsigned read_ahead_kib = 2048;  // the kernel's; 0: leave as it is
@@ -45,6 +49,8 @@ Status ParseSource(const std::string& source, MountOptions& options);
 // Applies a comma-separated list as after -o. Options that concern only mount(8) and fstab are accepted and
 // ignored; an unknown one is an error, not a silent surprise.
 Status ParseOptionList(const std::string& list, MountOptions& options, const WarningSink& warn = {});
+// Refuses a word of MountOptions::words that asks for something other than `running` has, unless a remount can change it.
+Status CheckRemountOption(const MountOptions& running, const std::string& word);
 // Whether `ro` was asked for.
 bool ReadOnly(const MountOptions& options);
 // What the list of mounts shows as the source: cairn://host:port/directory.

@@ -16,6 +16,7 @@
 #include "common/escape.h"
 #include "common/log.h"
 #include "common/net/local_socket.h"
+#include "fuse/remount.h"
 #include "fuse/succession.h"
 
 namespace cairn::fuse {
@@ -31,15 +32,13 @@ bool AwaitInput(const net::Socket& socket, int timeout_ms) {
   return poll(&watched, 1, timeout_ms) > 0;
 }
 
-Result<std::string> ReceiveProgram(const net::Socket& asker) {
+Result<std::string> ReceiveRequest(const net::Socket& asker) {
   std::string message(PATH_MAX + kRestartVerb.size(), '\0');
   std::vector<net::Socket> none;
   (void)AwaitInput(asker, 2000);
   CAIRN_ASSIGN_OR_RETURN(const size_t length,
                          net::ReceiveLocally(asker, std::as_writable_bytes(std::span(message)), 0, &none));
-  if (!message.starts_with(kRestartVerb))
-    return Status(StatusCode::kNotSupported, "this mount does not know the request");
-  return message.substr(kRestartVerb.size(), length - kRestartVerb.size());
+  return message.substr(0, length);
 }
 
 struct statx PlaceOf(const char* path) {
@@ -104,17 +103,36 @@ void Restarter::Main(const std::stop_token& stop) {
     // After a failed attempt, the master may confirm a withdrawal at any time.
     if (fs_.gate().has_withdrawn()) fs_.write_order().InterruptReaders();
     if (!AwaitInput(*listener_, wait_ms)) continue;
-    wait_ms = 100;
     const Result<net::Socket> asker = net::AcceptLocally(*listener_);
     if (!asker.ok() || !*asker) continue;
-    const std::string why = Restart(*asker, stop).message();
-    CAIRN_LOG(Warning, "not restarted: {}", EscapeLine(why));
-    (void)net::SendLocally(*asker, std::as_bytes(std::span(why)), {});  // it may have left
+    const Result<std::string> request = ReceiveRequest(*asker);
+    Status outcome = request.status();
+    if (request.ok() && request->starts_with(kRestartVerb)) {
+      wait_ms = 100;
+      outcome = Restart(request->substr(kRestartVerb.size()), *asker, stop);
+      CAIRN_LOG(Warning, "not restarted: {}", EscapeLine(outcome.message()));
+    } else if (request.ok()) {
+      outcome = ServeRemount(*request, *asker, stop);
+    }
+    const std::string answer = outcome.ok() ? std::string(kRemountAccepted) : outcome.message();
+    (void)net::SendLocally(*asker, std::as_bytes(std::span(answer)), {});  // it may have left
   }
 }
 
-Status Restarter::Restart(const net::Socket& asker, const std::stop_token& stop) {
-  CAIRN_ASSIGN_OR_RETURN(const std::string named, ReceiveProgram(asker));
+Status Restarter::ServeRemount(const std::string& request, const net::Socket& asker,
+                               const std::stop_token& stop) {
+  if (request.starts_with(kCheckOptionVerb))
+    return CheckRemountOption(session_.options(), request.substr(kCheckOptionVerb.size()));
+  if (request != kRemountedVerb) return {StatusCode::kNotSupported, "this mount does not know the request"};
+  if (!fs_.first_contact().made()) return Status::Ok();
+  const bool read_only = session_.FollowReadOnly();
+  CAIRN_LOG(Info, "remounted {}", read_only ? "read-only" : "read-write");
+  // The kernel syncs a file system that becomes read-only, but FUSE does not pass that on.
+  const client::InterruptScope scope([&] { return stop.stop_requested() || net::EndedLocally(asker); });
+  return read_only ? fs_.client().SyncEverything() : Status::Ok();
+}
+
+Status Restarter::Restart(const std::string& named, const net::Socket& asker, const std::stop_token& stop) {
   const client::ClientStats stats = fs_.Stats();
   if (stats.state != "connected")
     return {StatusCode::kUnavailable, "the mount needs its master for this: " + stats.state};

@@ -1,6 +1,6 @@
 // Serves `cairn mount restart` (docs/design/mount-restart.md). The command connects to the local socket
 // name() and sends "restart " and perhaps a program. It gets the reason for a refusal, or the successor's
-// answer.
+// answer. The socket also takes the requests of remount.h.
 //
 // Thread-safety: construct and destroy from one thread, while the session serves.
 #pragma once
@@ -21,8 +21,9 @@ class Restarter {
 
  private:
   void Main(const std::stop_token& stop);
+  Status ServeRemount(const std::string& request, const net::Socket& asker, const std::stop_token& stop);
   // These two return only if they fail.
-  Status Restart(const net::Socket& asker, const std::stop_token& stop);
+  Status Restart(const std::string& named, const net::Socket& asker, const std::stop_token& stop);
   Status Attempt(proto::MountHandover record, int64_t patience_ns, const std::function<bool()>& give_up);
   Status Drain(const std::function<bool()>& give_up);
   bool WaitsInKernel();

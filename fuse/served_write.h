@@ -24,6 +24,7 @@ class ServedWrite final : public client::WriteOrigin {
   std::shared_ptr<client::AppendCall> JoinCall() override;
   bool CallIsCertain() override;
   bool BeginsAtKernelSize() override { return request_.may_append && sizes_.IsShared(request_.inode); }
+  bool SuspectsAppends() override { return request_.guarded; }
 
  private:
   AppendCalls& calls_;

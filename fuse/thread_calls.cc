@@ -40,10 +40,12 @@ CurrentCall ParseCurrentCall(const std::string& text) {
             .submits = number == SYS_io_submit};
   }
   uint64_t flags = 0;
+  int fd = -1;
   for (int i = 0; number == SYS_pwritev2 && i < kFlagsArgument; ++i) {
     if (!(fields >> std::hex >> flags)) return {};
+    if (i == 0) fd = static_cast<int>(flags);
   }
-  return {.kind = CurrentCall::Kind::kWrite, .write_flags = static_cast<uint32_t>(flags)};
+  return {.kind = CurrentCall::Kind::kWrite, .write_flags = static_cast<uint32_t>(flags), .fd = fd};
 }
 
 std::optional<uint64_t> ParseFinishedWrites(const std::string& text) {
@@ -114,6 +116,15 @@ bool ThreadCalls::UsesAsyncIo(pid_t thread) {
     if (line.ends_with("/[aio] (deleted)") || line.ends_with(":[io_uring]")) return true;
   }
   return false;
+}
+
+std::optional<uint64_t> ThreadCalls::InodeOf(pid_t thread, int fd) {
+  std::ifstream info(ThreadEntryPath(thread, "fdinfo/") + std::to_string(fd));
+  uint64_t inode = 0;
+  for (std::string word; info >> word;) {
+    if (word == "ino:" && info >> inode) return inode;
+  }
+  return std::nullopt;
 }
 
 std::string ThreadCalls::Read(pid_t thread, Entry entry) {

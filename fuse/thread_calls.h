@@ -29,6 +29,7 @@ struct CurrentCall {
   };
   Kind kind = Kind::kHidden;
   uint32_t write_flags = 0;  // RWF_*
+  int fd = -1;               // of pwritev2
   bool truncates = false;    // ftruncate
   bool submits = false;      // io_submit
 };
@@ -52,6 +53,8 @@ class ThreadCalls {
   bool IsRingWorker(pid_t thread);
   // Whether its process has set up Linux AIO or io_uring.
   static bool UsesAsyncIo(pid_t thread);
+  // The st_ino of one of its descriptors. Sends no request to the file system.
+  static std::optional<uint64_t> InodeOf(pid_t thread, int fd);
 
  private:
   enum Entry : uint8_t { kIo, kSyscall, kComm, kEntries };

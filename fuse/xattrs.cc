@@ -47,6 +47,13 @@ void ReplyValue(fuse_req_t req, std::string_view value, size_t size) {
   }
 }
 
+// Extended attributes end with the inode's last name. The error stays for a regular file, which makes the kernel look for its
+// replacement, and for an ACL, without which the mode could grant more.
+bool WentWithName(FileSystem& fs, InodeId inode, const Status& failure, const char* name = "") {
+  const auto removed = fs.Removed(inode, failure);
+  return removed && removed->attr.type != client::FileType::kRegular && !(removed->attr.has_acl && IsAclName(name));
+}
+
 void GetXattr(fuse_req_t req, fuse_ino_t ino, const char* name, size_t size) {
   FileSystem& fs = FileSystemOf(req);
   const RequestScope scope(req);
@@ -58,6 +65,7 @@ void GetXattr(fuse_req_t req, fuse_ino_t ino, const char* name, size_t size) {
     if (const auto error = fs.errors().LastError(inode)) return ReplyValue(req, *error, size);
   }
   const auto value = CheckedClient(fs).GetXattr(CallerOf(req), inode, name);
+  if (WentWithName(fs, inode, value.status(), name)) return fs.ReplyError(req, "getxattr", inode, {StatusCode::kNoAttribute, name});
   if (!value.ok()) return fs.ReplyError(req, "getxattr", inode, value.status());
   ReplyValue(req, IsAclName(name) ? fs.ids().AclToLocal(*value) : *value, size);
 }
@@ -66,6 +74,7 @@ void ListXattr(fuse_req_t req, fuse_ino_t ino, size_t size) {
   FileSystem& fs = FileSystemOf(req);
   const RequestScope scope(req);
   const auto names = CheckedClient(fs).ListXattr(CallerOf(req), fs.ToInode(ino));
+  if (WentWithName(fs, fs.ToInode(ino), names.status())) return ReplyValue(req, "", size);
   if (!names.ok()) return fs.ReplyError(req, "listxattr", fs.ToInode(ino), names.status());
   std::string list;
   for (const std::string& name : *names) list.append(name).push_back('\0');

@@ -3,17 +3,19 @@
 // Thread-safety: any thread.
 #pragma once
 
+#include <nlohmann/json_fwd.hpp>
 #include <string>
+#include <vector>
 
-#include "common/status.h"
+#include "fuse/ask_mount.h"
 
 namespace cairn::cli {
 
-inline constexpr int kMountAnswerMs = 2'000;
+using fuse::AskMount;
+using fuse::kMountAnswerMs;
 
-// The status, in JSON, of the mount that has this device. kUnavailable: its process is gone; kTimeout: it
-// does not answer.
-Result<std::string> AskMount(const std::string& device);
+// From the answer to AskMount.
+std::vector<std::string> MountWarnings(const nlohmann::json& status);
 // The masters that it has learned of, separated by commas. Empty with a single master, or without an answer.
 std::string MastersKnownToMount(const std::string& device);
 

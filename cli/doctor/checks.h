@@ -20,6 +20,9 @@ using DoctorResults = std::vector<DoctorResult>;
 
 void CheckKernelAndFuse(DoctorResults& results);
 
+// Adds only the warnings of this machine's mounts.
+void CheckMounts(DoctorResults& results);
+
 // Resolves the configured masters, and the masters and chunkservers of `status`, and connects to every
 // address.
 void CheckNamesAndPorts(const std::vector<std::string>& masters, const proto::StatusResponse& status,

@@ -85,6 +85,7 @@ Status CheckClusterFromHere(const Context& context, DoctorResults& results) {
 void RunDoctor(Context& context) {
   DoctorResults results;
   CheckKernelAndFuse(results);
+  CheckMounts(results);
   if (const Status checked = CheckClusterFromHere(context, results); !checked.ok())
     results.push_back({"cluster", CheckState::kCritical, checked.message()});
   constexpr std::array kStates{"ok", "warning", "critical"};

@@ -7,11 +7,15 @@
 #include <deque>
 #include <future>
 #include <map>
+#include <nlohmann/json.hpp>
+#include <set>
 
+#include "cli/core/mount_query.h"
 #include "cli/doctor/checks.h"
 #include "common/clock.h"
 #include "common/net/name_cache.h"
 #include "common/net/tls_connect.h"
+#include "fuse/mountpoint.h"
 
 namespace cairn::cli {
 namespace {
@@ -57,6 +61,17 @@ void CheckKernelAndFuse(DoctorResults& results) {
     results.push_back({"fuse", CheckState::kWarning, "fusermount3 is missing; to mount here, install fuse3"});
   } else {
     results.push_back({"fuse", CheckState::kOk, "/dev/fuse can be opened"});
+  }
+}
+
+void CheckMounts(DoctorResults& results) {
+  std::set<std::string> asked;  // bind mounts share a process
+  for (const fuse::MountInfo& mount : fuse::AllMounts()) {
+    if (!asked.insert(mount.device).second) continue;
+    const auto answer = AskMount(mount.device);
+    if (!answer.ok()) continue;
+    for (const std::string& warning : MountWarnings(nlohmann::json::parse(*answer, nullptr, false)))
+      results.push_back({"mounts", CheckState::kWarning, mount.mountpoint + ": " + warning});
   }
 }
 

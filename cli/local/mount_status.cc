@@ -33,6 +33,7 @@ void PrintMount(Context& context, const nlohmann::json& mount) {
   } else if (mount.value("security", "") == "switching") {
     out << "  no identity: run `cairn join TOKEN` here before security is enforced\n";
   }
+  for (const std::string& warning : MountWarnings(mount)) out << "  warning: " << EscapeLine(warning) << "\n";
   if (mount.value("hard", false)) out << "  hard: calls wait until an outage ends\n";
   if (mount.value("compress", false)) {
     out << fmt::format("  compression saved {} of {}\n", HumanBytes(mount.value("compression_saved_bytes", uint64_t{0})),

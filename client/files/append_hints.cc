@@ -37,15 +37,21 @@ Result<bool> AskWhetherAppends(OpenHandle& handle, const RequestedWrite& write, 
   const bool appends = placement == Placement::kAtEnd || (write.append && placement != Placement::kAtOffset);
   const MutexLock lock(handle.file->mu);
   handle.appends.asked = true;
-  handle.appends.hidden = placement == Placement::kHidden || placement == Placement::kAsynchronous;
-  handle.appends.overridden |= appends != write.append;
+  handle.appends.hidden = placement == Placement::kHidden || placement == Placement::kAsynchronous ||
+                          placement == Placement::kPerhapsAtEnd;
+  handle.appends.overridden |= appends != write.append || placement == Placement::kPerhapsAtEnd;
   handle.appends.asynchronous |= placement == Placement::kAsynchronous;
   return appends;
 }
 
 Status CheckHiddenAppend(OpenHandle& handle, const RequestedWrite& write, WriteOrigin& origin) {
   OpenFile& file = *handle.file;
-  if (const MutexLock lock(file.mu); write.append || !handle.appends.hidden) return Status::Ok();
+  {
+    const MutexLock lock(file.mu);
+    if (write.append || !handle.appends.hidden) return Status::Ok();
+    // A plain write looks the same, and must not fail on a guess.
+    if (!handle.appends.overridden && !origin.SuspectsAppends()) return Status::Ok();
+  }
   if (write.offset >= file.data->Size() || !origin.BeginsAtKernelSize()) return Status::Ok();
   // Programs that each fill their own part of a file expect no error.
   std::vector<std::byte> present(write.length);

@@ -27,7 +27,7 @@ bool NeedsPlacement(OpenHandle& handle, const RequestedWrite& write, const HeldL
 // Asks `origin` whether the write appends. Call it outside the gate.
 Result<bool> AskWhetherAppends(OpenHandle& handle, const RequestedWrite& write, WriteOrigin& origin);
 // Inside the gate. kStaleHandle if the write may have RWF_APPEND unseen, and would then overwrite another
-// mount's data.
+// mount's data. Only for a handle that has used the flag, unless `origin` suspects all.
 Status CheckHiddenAppend(OpenHandle& handle, const RequestedWrite& write, WriteOrigin& origin);
 // Inside the gate, after the write went to `offset`.
 void NotePlaced(OpenHandle& handle, const RequestedWrite& write, uint64_t offset);

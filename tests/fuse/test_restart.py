@@ -1,4 +1,4 @@
-"""`cairn mount restart`: programs keep their files, mappings and locks."""
+"""`cairn mount restart` and remounts: programs keep their files, mappings and locks."""
 
 import contextlib
 import errno
@@ -11,8 +11,10 @@ import random
 import shutil
 import signal
 import sqlite3
+import stat
 import subprocess
 import urllib.request
+from pathlib import Path
 
 import pytest
 from cluster import attempt, run, wait_until
@@ -76,6 +78,103 @@ def test_open_things_stay(mounts):
     for file in (mapping, deleted, removed, mapped):
         file.close()
     assert wait_until(lambda: int(mounts.json("status")["inodes"]) == inodes - 2)
+
+
+def make_inode(path, kind):
+    if kind == stat.S_IFDIR:
+        path.mkdir()
+    elif kind == stat.S_IFLNK:
+        path.symlink_to("target")
+    elif kind == stat.S_IFREG:
+        path.write_text("123456")
+    else:
+        os.mknod(path, kind | 0o600, os.makedev(1, 3))  # /dev/null, if it is a character device
+
+
+@pytest.mark.parametrize("remover", ["top", "other"])
+@pytest.mark.parametrize("how", ["removed", "replaced"])
+def test_a_descriptor_of_any_type_outlives_its_name(mounts, remover, how):
+    here, there = (getattr(mounts, side) / (remover + how) for side in ("top", remover))
+    here.mkdir()
+    opened = {stat.S_IFIFO: os.O_RDWR, stat.S_IFCHR: os.O_RDWR, stat.S_IFDIR: os.O_RDONLY}
+    kinds = [*opened, stat.S_IFSOCK, stat.S_IFBLK, stat.S_IFLNK] + [stat.S_IFREG] * (remover == "top")
+    fds = {}
+    for kind in kinds:
+        make_inode(here / str(kind), kind)
+        fds[kind] = os.open(here / str(kind), opened.get(kind, os.O_PATH | os.O_NOFOLLOW))
+        if how == "replaced":
+            make_inode(there / "new", kind)
+            (there / "new").replace(there / str(kind))
+        else:
+            (os.rmdir if kind == stat.S_IFDIR else os.unlink)(there / str(kind))
+    for kind in opened:
+        os.fchmod(fds[kind], 0o751)
+    mounts.restart()
+    assert os.readlink("", dir_fd=fds[stat.S_IFLNK]) == "target"
+    assert os.listdir(fds[stat.S_IFDIR]) == []
+    assert os.write(fds[stat.S_IFIFO], b"x") and os.read(fds[stat.S_IFIFO], 1) == b"x"
+    for kind, fd in fds.items():
+        found = os.fstat(fd)
+        assert (stat.S_IFMT(found.st_mode), found.st_nlink) == (kind, 0) and os.fstatvfs(fd).f_blocks
+        assert found.st_size == 6 or kind not in (stat.S_IFLNK, stat.S_IFREG)
+        if kind in opened:
+            assert (stat.S_IMODE(found.st_mode), os.listxattr(fd)) == (0o751, [])
+            os.close(os.open(f"/proc/self/fd/{fd}", opened[kind]))
+        os.close(fd)
+
+
+def test_a_working_directory_outlives_any_number_of_removals(mounts, monkeypatch):
+    (work := mounts.top / "work").mkdir()
+    monkeypatch.chdir(work)
+    for _ in range(1100):
+        work.rmdir()
+        work.mkdir()
+    assert (os.stat(".").st_nlink, os.listdir()) == (0, [])
+
+
+@pytest.fixture
+def remount(mounts, tmp_path, monkeypatch):
+    """Runs mount(8) with the helper installed, and with tmp_path/fstab."""
+    (tmp_path / "fstab").touch()
+    (tmp_path / "sbin").mkdir()
+    shutil.copy(Path(__file__).parents[2] / "scripts/mount.fuse.cairn", tmp_path / "sbin")
+    monkeypatch.setenv("CAIRN_MOUNT", str(mounts.binaries / "cairn-mount"))
+    monkeypatch.setenv("CAIRN_MOUNT_LOG", str(tmp_path / "log"))
+    run("mount", "-t", "overlay", "overlay", "-o", f"lowerdir={tmp_path}/sbin:/sbin", "/sbin")
+    yield lambda path, options: attempt("mount", "-nT", tmp_path / "fstab", "-o", f"remount,{options}", path)
+    run("umount", "--lazy", "/sbin")
+
+
+@pytest.mark.parametrize("first", ["ro", "rw"])
+def test_a_remount_switches_writing_and_access_times_and_outlasts_a_restart(mounts, remount, first):
+    path = mounts.mount(first, "-o", f"{first},noexec,strictatime,allow_root,subdir=/v")
+    for mode in ("rw", "ro") if first == "ro" else ("ro", "rw"):
+        result = remount(path, mode)
+        assert (result.returncode, result.stderr) == (0, "")
+        for name in (f"{first}{mode}1", f"{first}{mode}2"):
+            (mounts.top / name).write_text("x")
+            os.utime(mounts.top / name, (1, 1))
+            assert (path / name).read_text() == "x" and os.statvfs(path).f_flag & os.ST_NOEXEC
+            mounts.cairn("mount", "restart", path)  # which also sends the access time
+            assert ((mounts.top / name).stat().st_atime > 1) == (mode == "rw")
+            assert (attempt("touch", path / name).returncode == 0) == (mode == "rw")
+    mounts.cairn("umount", path)
+
+
+def test_a_remount_takes_the_fstab_and_refuses_what_it_cannot_do(mounts, remount, tmp_path):
+    options = "_netdev,hard,bg,cache=32M,uidmap=0:0:9,noatime,subdir=/v"
+    path = mounts.mount("listed", "-o", options)
+    (tmp_path / "fstab").write_text(f"{mounts.address('master')} {path} fuse.cairn {options} 0 0\n")
+    for option in ("soft", "cache=1G", "uidmap=20:20", "allow_other"):
+        result = remount(path, f"ro,{option}")
+        assert result.returncode != 0 and f"cannot change the option '{option}'" in result.stderr
+    with open(path / "last", "wb", buffering=0) as file:
+        file.write(b"buffered")
+        assert "is busy" in remount(path, "ro").stderr
+    result = remount(path, "ro,cache=32MiB")
+    assert (result.returncode, result.stderr) == (0, "") and os.statvfs(path).f_flag & os.ST_RDONLY
+    assert (mounts.top / "last").read_bytes() == b"buffered"
+    mounts.cairn("umount", path)
 
 
 def test_what_the_kernel_cached_before_is_recalled_afterwards(mounts):

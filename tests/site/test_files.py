@@ -1,10 +1,13 @@
 """Nothing destroys data silently, whatever /proc shows, and no error is false."""
 
+import contextlib
 import ctypes
 import errno
+import json
 import mmap
 import os
 import platform
+import shutil
 import struct
 import subprocess
 
@@ -20,13 +23,17 @@ def cluster(namespaces, binaries, tmp_path_factory):
     run("mount", "-t", "tmpfs", "tmpfs", folder)
     made = Cluster(folder / "cluster", binaries)
     made.cairn("up")
-    made.other, made.plain, made.boxed = made.mount("other"), made.mount("plain"), folder / "boxed"
-    made.boxed.mkdir()
-    boxed = subprocess.Popen(["unshare", "--pid", "--kill-child", binaries / "cairn-mount", "--foreground",
-                              made.address("master"), made.boxed])
-    assert wait_until(made.boxed.is_mount)
+    made.other, made.plain = made.mount("other"), made.mount("plain")
+    made.guarded = made.mount("guarded", "-o", "append_guard")
+    made.boxed, made.guarded_box, boxes = folder / "boxed", folder / "guarded_box", []
+    for path, options in (made.boxed, "defaults"), (made.guarded_box, "append_guard"):
+        path.mkdir()
+        boxes.append(subprocess.Popen(["unshare", "--pid", "--kill-child", binaries / "cairn-mount", "-f",
+                                       made.address("master"), path, "-o", options]))
+        assert wait_until(path.is_mount)
     yield made
-    boxed.kill()
+    for box in boxes:
+        box.kill()
     run("umount", "--lazy", folder)
 
 
@@ -40,18 +47,27 @@ def behind_its_back(cluster, mount, name, flags=0):
     return fd
 
 
-def aio_write(fd, address, size, offset, flags=0):
+@contextlib.contextmanager
+def aio_context():
     calls = {"x86_64": (206, 209, 208, 207), "aarch64": (0, 2, 4, 1)}.get(platform.machine())
     if not calls:
         pytest.skip("the numbers of the AIO calls are not known for this processor")
     setup, submit, events, destroy = calls
-    call, one, context = ctypes.CDLL(None).syscall, ctypes.c_long(1), ctypes.c_ulong()
+    call, context = ctypes.CDLL(None).syscall, ctypes.c_ulong()
+    assert call(setup, ctypes.c_long(1), ctypes.byref(context)) == 0
+    try:
+        yield context, submit, events
+    finally:
+        call(destroy, context)
+
+
+def aio_write(fd, address, size, offset, flags=0):
+    call, one = ctypes.CDLL(None).syscall, ctypes.c_long(1)
     block = ctypes.create_string_buffer(struct.pack("12xIHhIQQq16x", flags, 1, 0, fd, address, size, offset))
     done = (ctypes.c_int64 * 4)()
-    assert call(setup, one, ctypes.byref(context)) == 0
-    assert call(submit, context, one, ctypes.byref(ctypes.pointer(block))) == 1
-    assert call(events, context, one, one, done, None) == 1
-    call(destroy, context)
+    with aio_context() as (context, submit, events):
+        assert call(submit, context, one, ctypes.byref(ctypes.pointer(block))) == 1
+        assert call(events, context, one, one, done, None) == 1
     return done[2]
 
 
@@ -80,9 +96,70 @@ def test_a_truncation_in_doubt_is_refused_once(cluster):
     assert (cluster.other / "unseen").read_bytes() == b""
 
 
+@pytest.mark.parametrize("mount", ["plain", "boxed"])
+@pytest.mark.parametrize("flags, offset", [(0, 0), (os.O_DIRECT, 0), (os.O_DIRECT, 8192)])
+def test_a_plain_write_is_not_taken_for_an_append(cluster, mount, flags, offset):
+    name, memory = f"image-{mount}-{flags}-{offset}", mmap.mmap(-1, 4096)
+    fd = behind_its_back(cluster, mount, name, flags)
+    assert aio_write(fd, ctypes.addressof(ctypes.c_char.from_buffer(memory)), 4096, offset) == 4096
+    os.close(fd)
+    assert (cluster.other / name).read_bytes() == THEIRS[:offset] + bytes(4096) + THEIRS[offset + 4096:]
+
+
+@pytest.mark.parametrize("engine", ["libaio", "io_uring"])
+def test_fio_writes_one_file_through_two_mounts(cluster, engine):
+    fio = ["fio", f"--ioengine={engine}", "--direct=1", "--iodepth=8", "--rw=write", "--fallocate=none",
+           "--create_on_open=1", "--size=2m"]
+    here, there = (f"--filename={mount / engine}" for mount in (cluster.plain, cluster.other))
+    if not shutil.which("fio") or attempt(*fio, "--name=trial", there + ".trial").returncode:
+        pytest.skip(f"this needs fio with {engine}")
+    run(*fio, "--name=a", here, "--rate=4m", "--name=b", there, "--bs=64k", "--rate=6m")
+
+
+def test_a_descriptor_that_has_used_the_append_flag_is_guarded(cluster):
+    fd, memory = behind_its_back(cluster, "plain", "known"), mmap.mmap(-1, 4096)
+    os.pwritev(fd, [b"mine"], 0, os.RWF_APPEND)
+    os.fstat(fd)
+    with open(cluster.other / "known", "ab") as file:
+        file.write(THEIRS)
+    address = ctypes.addressof(ctypes.c_char.from_buffer(memory))
+    assert [aio_write(fd, address, 4096, 0, os.RWF_APPEND) for _ in range(2)] == [-errno.ESTALE, 4096]
+    os.close(fd)
+    assert (cluster.other / "known").read_bytes() == THEIRS + b"mine" + THEIRS + bytes(4096)
+
+
+def test_a_direct_append_beside_asynchronous_io_is_guarded(cluster):
+    fd, memory = behind_its_back(cluster, "plain", "beside", os.O_DIRECT), mmap.mmap(-1, 4096)
+    with aio_context(), pytest.raises(OSError, match="Stale"):
+        os.pwritev(fd, [memory], 0, os.RWF_APPEND)
+    os.close(fd)
+    assert (cluster.other / "beside").read_bytes() == THEIRS
+
+
+@pytest.mark.parametrize("wrapper, cause", [
+    ("unshare --pid --kill-child", "/proc is not"),
+    ("setpriv --bounding-set=-sys_ptrace", "trac")], ids=["namespace", "capability"])
+def test_hidden_callers_are_reported(cluster, tmp_path, wrapper, cause):
+    cluster.hiding = path = tmp_path / "m"
+    path.mkdir()
+    process = subprocess.Popen([*wrapper.split(), cluster.binaries / "cairn-mount", "-f",
+                                cluster.address("master"), path, "--log-file", tmp_path / "log"])
+    assert wait_until(path.is_mount)
+    with open(behind_its_back(cluster, "hiding", tmp_path.name), "wb") as file:
+        file.write(b"mine")
+    assert wait_until(lambda: "callers are hidden" in (tmp_path / "log").read_text(), 10)
+    assert cause in cluster.cairn("mount", "status", path)
+    assert cluster.json("mount", "status", path)[0]["callers_hidden"]
+    assert not cluster.json("mount", "status", cluster.plain)[0]["callers_hidden"]
+    results = attempt(cluster.binaries / "cairn", "--dir", cluster.directory, "doctor", "--json").stdout
+    assert [each["state"] for each in json.loads(results) if str(path) in each["text"]] == ["warning"]
+    run("umount", path)
+    process.wait()
+
+
 @pytest.mark.parametrize("flags", [0, os.O_TRUNC])
 def test_an_unseen_append_flag_overwrites_nothing(cluster, flags):
-    fd = behind_its_back(cluster, "boxed", f"log{flags}", flags)
+    fd = behind_its_back(cluster, "guarded_box", f"log{flags}", flags)
     with pytest.raises(OSError, match="Stale"):
         os.pwritev(fd, [b"mine"], 0, os.RWF_APPEND)
     os.pwritev(fd, [b"mine"], 0, os.RWF_APPEND)
@@ -90,7 +167,7 @@ def test_an_unseen_append_flag_overwrites_nothing(cluster, flags):
     assert (cluster.other / f"log{flags}").read_bytes() == THEIRS + b"mine"
 
 
-@pytest.mark.parametrize("mount", ["plain", "boxed"])
+@pytest.mark.parametrize("mount", ["guarded", "guarded_box"])
 def test_no_part_of_an_asynchronous_append_overwrites(cluster, mount):
     name, theirs = f"long-{mount}", THEIRS * 128
     fd = behind_its_back(cluster, mount, name, os.O_DIRECT)
