@@ -49,7 +49,10 @@ Result<FileUse> LeaseGate::Enter(const FilePtr& file, const LeaseNeed& need, con
   WaitLimit limit(DeadlineAfter(request_timeout_ms_));
   bool must_ask = need.truncate_to_zero;
   while (true) {
-    if (!session_->LeasesValid()) CAIRN_RETURN_IF_ERROR(session_->WaitLeasesValid(TimeLeftMs(request_timeout_ms_)));
+    if (!session_->LeasesValid()) {
+      CAIRN_RETURN_IF_ERROR(session_->WaitLeasesValid(TimeLeftMs(request_timeout_ms_)));
+      limit.Skip();
+    }
     if (!must_ask) {
       CAIRN_ASSIGN_OR_RETURN(FileUse use, EnterGate(file, DeadlineAfter(request_timeout_ms_)));
       const HeldLease held = cache_->Lease(file->inode);

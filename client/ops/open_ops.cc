@@ -183,7 +183,7 @@ Status OpenOps::Close(Handle handle) {
 }
 
 Result<Attributes> OpenOps::LeasedAttributes(const Caller& caller, const FilePtr& file) {
-  const Deadline deadline = DeadlineAfter(request_timeout_ms_);
+  Deadline deadline = DeadlineAfter(request_timeout_ms_);
   CAIRN_RETURN_IF_ERROR(files_->AwaitNotLeaving(file->inode, deadline));
   for (bool first = true;; first = false) {
     if (!first && !session_->LeasesValid()) {
@@ -221,6 +221,8 @@ Result<Attributes> OpenOps::LeasedAttributes(const Caller& caller, const FilePtr
       if (file->held_at_master)
         return FromProto(reply.has_entry() ? reply.entry().attr() : reply.layout().attr());
     }
+    // The first answer may have waited out a pause of the master, and so be older than a brief term.
+    if (first) deadline = DeadlineAfter(request_timeout_ms_);
     if (steady_clock::now() >= deadline)
       return Status(StatusCode::kTimeout,
                     "inode " + ToString(file->inode) + ": no lease to open it; others keep using it");

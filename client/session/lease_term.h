@@ -44,6 +44,11 @@ class LeaseTerm {
   }
   // A renewal is about to be sent; answers its number.
   uint64_t Sent(int64_t now_ns) {
+    // This client may soon leave the stream of a paused master, which must then give it time to connect again.
+    if (waiting()) {
+      const int64_t silence_ms = (now_ns - sent_.begin()->second.sent_ns) / kNanosPerMilli;
+      brief_ms_ = std::max(brief_ms_, std::min({3 * silence_ms, kReconnectMs, lease_ns_ / kNanosPerMilli}));
+    }
     sent_.emplace(next_number_, Renewal{now_ns, brief_ms_});
     return next_number_++;
   }
@@ -72,6 +77,8 @@ class LeaseTerm {
   int64_t valid_until_ns() const { return valid_until_ns_.load(std::memory_order_acquire); }
 
  private:
+  static constexpr int64_t kReconnectMs = 2'000;
+
   struct Renewal {
     int64_t sent_ns;
     int64_t brief_ms;

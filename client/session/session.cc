@@ -28,6 +28,8 @@ bool MayRepeat(const proto::Request& request) { return !TraitsOf(request).Has(Re
 
 bool NeededToReturnLease(const proto::Request& request) { return TraitsOf(request).Has(RequestTraits::kReturnsLease); }
 
+bool LeaseCouldSpare(const proto::Request& request) { return TraitsOf(request).Has(RequestTraits::kSparedByLease); }
+
 Status PauseForChunkservers(steady_clock::time_point until) {
   while (steady_clock::now() < until) {
     AboutToWait(Awaited::kChunkservers);
@@ -232,6 +234,7 @@ Result<proto::Reply> Session::Await(std::unique_lock<std::mutex>& lock, const st
     if (call->done || call->applying) continue;
     const bool interrupted = ThreadInterrupted();
     CancelBlockedWrite();
+    if (LeaseCouldSpare(call->message->request()) && OnlyBriefTermIsOver()) limit.Skip();
     limit.NoteProgress(recall_advanced_);
     if (!interrupted && refused_.ok() && !limit.Expired()) continue;
     call->abandoned = true;
@@ -314,7 +317,9 @@ Status Session::WaitLeasesValid(int64_t timeout_ms) {
     if (ThreadInterrupted())
       return Status(StatusCode::kInterrupted, "interrupted while waiting for the master");
     CancelBlockedWrite();
-    if (limit.Expired()) {
+    if (OnlyBriefTermIsOver()) {
+      limit.Skip();
+    } else if (limit.Expired()) {
       ChargeFailedWait(timeout_ms);
       return last_error_.ok() ? Status(StatusCode::kUnavailable, "the master does not answer renewals")
                               : last_error_;

@@ -228,6 +228,8 @@ class Session {
   void EnqueueRenew(SteadyTime now);
   bool TermIsOver() const { return clock_->NowNanos() >= term_.valid_until_ns(); }
   bool BriefTermIsDue() const;
+  // A client without brief terms would not be waiting now, so this time counts against no time limit.
+  bool OnlyBriefTermIsOver() const { return options_.brief_leases && !LeasesValid() && !TermIsOver(); }
   // With several masters, waits through a failover until a leader confirms that the session is over.
   void SayGoodbye(std::unique_lock<std::mutex>& lock);
   void EnqueueGoodbye();

@@ -21,6 +21,11 @@ class WaitLimit {
     polled_ = now;
     return now >= deadline_;
   }
+  // The time since the last poll does not count.
+  void Skip(Time now = std::chrono::steady_clock::now()) {
+    if (deadline_ != Time::max()) deadline_ += now - polled_;
+    polled_ = now;
+  }
   // What is awaited made progress at `when`: the whole time is allowed again from then.
   void NoteProgress(Time when) {
     if (when > deadline_ - allowed_ && deadline_ != Time::max()) deadline_ = when + allowed_;

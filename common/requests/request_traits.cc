@@ -33,22 +33,23 @@ RequestTraits TraitsOf(const proto::Request& r) {
   using enum RequestTraits::ReadOnly;
   using enum RequestTraits::Flag;
   constexpr int kMutates = kStored | kMetered;
+  constexpr int kCached = kMetered | kSparedByLease;
 
   // Columns: handler, session loss, right, read-only, targets, flags.
   switch (r.op_case()) {
     // Reads.
     case Op::kLookup:
-      return {kReadOp, kResend, kSee, kAllowed, Inode(r.lookup().parent()), kMetered};
+      return {kReadOp, kResend, kSee, kAllowed, Inode(r.lookup().parent()), kCached};
     case Op::kGetAttr:
-      return {kReadOp, kResend, kSee, kAllowed, Of(r.get_attr()), kMetered};
+      return {kReadOp, kResend, kSee, kAllowed, Of(r.get_attr()), kCached};
     case Op::kReadDir:
-      return {kReadOp, kResend, kOwnRule, kAllowed, Of(r.read_dir()), kMetered};
+      return {kReadOp, kResend, kOwnRule, kAllowed, Of(r.read_dir()), kCached};
     case Op::kReadLink:
-      return {kReadOp, kResend, kSee, kAllowed, Of(r.read_link()), kMetered};
+      return {kReadOp, kResend, kSee, kAllowed, Of(r.read_link()), kCached};
     case Op::kGetXattr:
-      return {kReadOp, kResend, kRead, kAllowed, Of(r.get_xattr()), kMetered};
+      return {kReadOp, kResend, kRead, kAllowed, Of(r.get_xattr()), kCached};
     case Op::kListXattr:
-      return {kReadOp, kResend, kRead, kAllowed, Of(r.list_xattr()), kMetered};
+      return {kReadOp, kResend, kRead, kAllowed, Of(r.list_xattr()), kCached};
     case Op::kStatFs:
       return {kReadOp, kResend, kOwnRule, kAllowed, Of(r.stat_fs()), kMetered};
     case Op::kLayout:
@@ -62,9 +63,8 @@ RequestTraits TraitsOf(const proto::Request& r) {
       return {kReadOp, kResend, kSee, kAllowed, targets, kMetered};
     }
     case Op::kAccess:
-      if ((r.access().mask() & W_OK) == 0)
-        return {kReadOp, kResend, kSee, kAllowed, Of(r.access()), kMetered};
-      return {kReadOp, kResend, kChange, kRefused, Of(r.access()), kMetered};
+      if ((r.access().mask() & W_OK) == 0) return {kReadOp, kResend, kSee, kAllowed, Of(r.access()), kCached};
+      return {kReadOp, kResend, kChange, kRefused, Of(r.access()), kCached};
     case Op::kUsage:
       return {kUsageOp, kResend, kSee, kAllowed, Of(r.usage()), kMetered};
     case Op::kTrashList:  // the reply is filtered
@@ -90,8 +90,8 @@ RequestTraits TraitsOf(const proto::Request& r) {
     case Op::kRename:
       return {kMutationOp, kInDoubt, kChange, kRefused, BothNames(r.rename()), kMutates};
     case Op::kSetAttr: {
-      const int flags =
-          kMutates | kDirtiesSubject | (r.set_attr().has_size() ? kFreesSpace | kReturnsLease : 0);
+      const int flags = kMutates | kDirtiesSubject | kSparedByLease |
+                        (r.set_attr().has_size() ? kFreesSpace | kReturnsLease : 0);
       return {kMutationOp, kInDoubt, kOwnRule, kRefused, Of(r.set_attr()), flags};
     }
     case Op::kSetXattr:
@@ -113,7 +113,7 @@ RequestTraits TraitsOf(const proto::Request& r) {
     case Op::kLease: {
       const auto read_only = r.lease().mode() == proto::LEASE_WRITE ? kRefused : kAllowed;
       const auto loss = r.lease().truncate_to_zero() || r.lease().shrink_to() != 0 ? kInDoubt : kLeaseLost;
-      return {kLeaseOp, loss, kOwnRule, read_only, Of(r.lease()), kMetered | kDirtiesSubject};
+      return {kLeaseOp, loss, kOwnRule, read_only, Of(r.lease()), kCached | kDirtiesSubject};
     }
     case Op::kAnnounce: {
       const int flags = kStored | kPipelined | kDirtiesSubject;

@@ -94,6 +94,7 @@ struct RequestTraits {
     kReturnsLease = 1 << 6,
     // Also, the session never repeats it: the write pipeline does, with the state that it has by then.
     kPipelined = kReturnsLease | 1 << 7,
+    kSparedByLease = 1 << 8,  // a client with a valid lease may not need to send it
   };
 
   bool Has(Flag flag) const { return (flags & flag) == flag; }

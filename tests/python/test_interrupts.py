@@ -8,6 +8,7 @@ import random
 import signal
 import subprocess
 import sys
+import time
 from concurrent.futures import ThreadPoolExecutor, wait
 
 import cairn
@@ -218,6 +219,33 @@ def test_killed_workers_hold_nobody_up_for_a_term(servers):
         cluster.mkdir("/beside-the-pool")
         cluster.write("/pool/input", b"y")
         assert [cluster.read(f"/pool/{n}") for n in range(4)] == [b"output"] * 4
+
+
+@pytest.mark.parametrize("idle_s, pause_s", [(0, 1.8), (0.5, 1.5), (0.5, 3)])
+def test_work_under_leases_outlasts_a_pause_of_the_master(servers, tmp_path, idle_s, pause_s):
+    def repeat(call):
+        while time.monotonic() < end:
+            call()
+            time.sleep(0.02)
+
+    with cairn.connect(request_timeout=1) as cluster, ThreadPoolExecutor(9) as pool:
+        cluster.makedirs(tmp_path)
+        old, new, log = (tmp_path / name for name in ("old", "new", "log"))
+        cluster.write(old, b"x" * 100_000)
+        source, target, producer = cluster.open_raw(old), cluster.open(new, "wb"), cluster.producer(log)
+        calls = [lambda: source.read(1), lambda: (target.write(b"x"), target.flush()),
+                 lambda: cluster.stat(old), lambda: cluster.read(old), lambda: cluster.scandir(tmp_path),
+                 lambda: cluster.chmod(new, 0o600), lambda: cluster.exists(tmp_path / "none"),
+                 lambda: producer.append(b"x")]
+        for call in calls:
+            call()
+        time.sleep(idle_s)
+        servers.freeze("master")
+        end = time.monotonic() + pause_s
+        running = [pool.submit(repeat, call) for call in calls]
+        time.sleep(pause_s)
+        os.kill(servers.pid("master"), signal.SIGCONT)
+        assert [each.exception() for each in running] == [None] * len(calls)
 
 
 def test_the_goodbye_finds_the_next_leader(servers, binaries, tmp_path):
