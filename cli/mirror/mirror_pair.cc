@@ -80,6 +80,28 @@ Result<bool> MirrorEnd::Changed(uint64_t from, uint64_t to) const {
   return changed;
 }
 
+Result<std::optional<std::vector<proto::FileRange>>> MirrorEnd::AlteredRanges(uint64_t snapshot) const {
+  constexpr size_t kMostRanges = 1024;  // of ChangesRequest.resend
+  proto::SnapshotRequest request;
+  request.mutable_changes()->set_from(snapshot);
+  request.mutable_changes()->set_to(snapshot);
+  request.mutable_changes()->set_with_altered(true);
+  for (std::vector<proto::FileRange> ranges;;) {
+    CAIRN_ASSIGN_OR_RETURN(const proto::SnapshotReply reply, Complete(request));
+    for (const proto::InodeChange& change : reply.changes().changes()) {
+      for (const auto& range : change.ranges()) {
+        ranges.emplace_back().set_key(change.image().key());
+        ranges.back().set_begin(range.begin());
+        ranges.back().set_end(range.end());
+      }
+    }
+    if (!reply.changes().with_altered() || ranges.size() > kMostRanges)
+      return std::optional<std::vector<proto::FileRange>>();
+    if (reply.changes().end()) return std::optional(std::move(ranges));
+    request.mutable_changes()->set_cursor(reply.changes().cursor());
+  }
+}
+
 // The admin token is the source's, so the target is never shown it.
 MirrorPair::MirrorPair(Context& context, const MirrorAddresses& addresses)
     : context_(context),
@@ -135,6 +157,21 @@ std::optional<CommonSnapshot> NewestCommon(const SnapshotInfos& source, const Sn
     }
   }
   return std::nullopt;
+}
+
+std::optional<CommonSnapshot> NewestOnceCommon(const SnapshotInfos& source, const SnapshotInfos& target) {
+  for (size_t i = target.size(); i-- > 0;) {
+    const auto shared = [&](const std::string& guid) { return HasOrHadGuid(target[i], guid); };
+    for (const proto::SnapshotInfo& candidate : source) {
+      if (shared(candidate.record().guid()) || std::ranges::any_of(candidate.former_guids(), shared))
+        return CommonSnapshot{candidate, target[i]};
+    }
+  }
+  return std::nullopt;
+}
+
+bool HasOrHadGuid(const proto::SnapshotInfo& snapshot, const std::string& guid) {
+  return snapshot.record().guid() == guid || std::ranges::count(snapshot.former_guids(), guid) != 0;
 }
 
 std::string MirrorReportText(const std::string& text) {

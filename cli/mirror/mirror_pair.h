@@ -30,6 +30,8 @@ struct MirrorEnd {
   Status Remove(const proto::SnapshotRecord& snapshot) const;
   // `to` 0: the live volume.
   Result<bool> Changed(uint64_t from, uint64_t to) const;
+  // Where the snapshot was altered; nullopt if the master cannot tell, or a request could not name it all.
+  Result<std::optional<std::vector<proto::FileRange>>> AlteredRanges(uint64_t snapshot) const;
   bool connected() const { return session.client != nullptr; }
 
   client::VolumeSession session;
@@ -68,8 +70,13 @@ inline std::string MirrorSnapshotPrefix(const std::string& id) { return "mirror-
 struct CommonSnapshot {
   proto::SnapshotInfo at_source;
   proto::SnapshotInfo at_target;
+
+  bool identical() const { return at_source.record().guid() == at_target.record().guid(); }
 };
 std::optional<CommonSnapshot> NewestCommon(const SnapshotInfos& source, const SnapshotInfos& target);
+// The same, but either copy may have been altered since.
+std::optional<CommonSnapshot> NewestOnceCommon(const SnapshotInfos& source, const SnapshotInfos& target);
+bool HasOrHadGuid(const proto::SnapshotInfo& snapshot, const std::string& guid);
 
 // Escaped, and cut to what a MirrorLink takes.
 std::string MirrorReportText(const std::string& text);

@@ -101,8 +101,32 @@ Result<proto::MirrorResult> MirrorPass::Claim() {
 Status MirrorPass::Survey() {
   CAIRN_ASSIGN_OR_RETURN(at_source_, source_.List());
   CAIRN_ASSIGN_OR_RETURN(at_target_, target_.List());
-  base_ = NewestCommon(at_source_, at_target_);
+  CAIRN_RETURN_IF_ERROR(ChooseBase());
   if (base_) outcome_.snapshot = base_->at_source.record().name();
+  return Status::Ok();
+}
+
+Status MirrorPass::ChooseBase() {
+  base_ = NewestCommon(at_source_, at_target_);
+  resend_.clear();
+  const auto altered = NewestOnceCommon(at_source_, at_target_);
+  if (!altered || altered->identical()) return Status::Ok();
+  if (!options_.force && !HasOrHadGuid(altered->at_target, altered->at_source.record().guid())) {
+    if (!IsOwn(altered->at_target.record()) || !altered->at_target.record().received()) return Status::Ok();
+    return {
+        StatusCode::kFailedPrecondition,
+        "the source no longer has " + altered->at_source.record().name() +
+            " as it was sent: a loss or a metadata restore has altered it (see `cairn events`). Copy back "
+            "what only the target has; then --force overwrites the altered files there"};
+  }
+  if (!HasOrHadGuid(altered->at_source, altered->at_target.record().guid())) {
+    CAIRN_ASSIGN_OR_RETURN(auto ranges, target_.AlteredRanges(altered->at_target.record().id()));
+    // An older master at the source would ignore the ranges.
+    CAIRN_ASSIGN_OR_RETURN(const auto at_source, source_.AlteredRanges(altered->at_source.record().id()));
+    if (!ranges || !at_source) return Status::Ok();
+    resend_ = *std::move(ranges);
+  }
+  base_ = altered;
   return Status::Ok();
 }
 
@@ -165,7 +189,7 @@ Result<proto::SnapshotRecord> MirrorPass::TakeSnapshot() const {
 
 Result<bool> MirrorPass::NeedsSending(const proto::SnapshotRecord& snapshot) const {
   // Anybody else's snapshot may be removed, and is no base to rely on.
-  if (!base_ || !IsOwn(base_->at_source.record())) return true;
+  if (!base_ || !IsOwn(base_->at_source.record()) || !base_->identical()) return true;
   CAIRN_ASSIGN_OR_RETURN(const bool changed, source_.Changed(base_->at_source.record().id(), snapshot.id()));
   if (changed) return true;
   return target_.Changed(base_->at_target.record().id(), 0);
@@ -236,7 +260,8 @@ Status MirrorPass::Prune() const {
   CAIRN_ASSIGN_OR_RETURN(const proto::MirrorResult state, source_.Ask(MirrorRequest::GET));
   const auto may_go = [&](const proto::SnapshotRecord& snapshot) {
     return IsOwn(snapshot) && !snapshot.held() &&
-           (!base_ || snapshot.guid() != base_->at_source.record().guid()) &&
+           (!base_ || (snapshot.guid() != base_->at_source.record().guid() &&
+                       snapshot.guid() != base_->at_target.record().guid())) &&
            std::ranges::count(state.held_snapshots(), snapshot.name()) == 0;
   };
   // A promoted volume keeps what it received: after a disaster, that is the only history left.
@@ -305,7 +330,13 @@ proto::SnapshotRecord MirrorPass::NewSnapshot() const {
 }
 
 client::SendPlan MirrorPass::PlanFor(const proto::SnapshotRecord& snapshot) const {
-  return {.snapshot = snapshot, .base = base_ ? base_->at_source.record() : proto::SnapshotRecord()};
+  if (!base_) return {.snapshot = snapshot};
+  client::SendPlan plan{.snapshot = snapshot, .base = base_->at_source.record(), .resend = resend_};
+  if (!base_->identical()) {
+    plan.base.set_guid(base_->at_target.record().guid());  // an older master there looks for no other
+    plan.other_base_guids = {base_->at_source.record().guid(), plan.base.guid()};
+  }
+  return plan;
 }
 
 bool MirrorPass::IsOwn(const proto::SnapshotRecord& snapshot) const {

@@ -42,6 +42,7 @@ class MirrorPass {
  private:
   Result<proto::MirrorResult> Claim();
   Status Survey();
+  Status ChooseBase();
   Status CheckTargetIsNotAhead() const;
   Status FinishEarlierPass(const std::string& receiving_guid);
   // After Send has failed: whether a new snapshot may get further.
@@ -71,6 +72,7 @@ class MirrorPass {
   SnapshotInfos at_source_;
   SnapshotInfos at_target_;
   std::optional<CommonSnapshot> base_;
+  std::vector<proto::FileRange> resend_;  // where the target's copy of the base was altered
 
   MirrorOutcome outcome_;
   // Why the last transfer failed, if it was for what the snapshot contains.

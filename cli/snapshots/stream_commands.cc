@@ -103,7 +103,9 @@ Result<client::SendPlan> PlanStream(const SnapshotVolume& volume, const StreamAr
                   fmt::format("--from {} is not older than {}; see `cairn snapshot list`", *arguments.base,
                               arguments.name));
   }
-  return client::SendPlan{.snapshot = snapshot.record(), .base = base.record()};
+  return client::SendPlan{.snapshot = snapshot.record(),
+                          .base = base.record(),
+                          .other_base_guids = {base.former_guids().begin(), base.former_guids().end()}};
 }
 
 Status RunSnapshotSend(Context& context, const StreamArguments& arguments) {

@@ -72,6 +72,8 @@ class FileVersion {
     return lost_ ? offset : *next;
   }
 
+  void Distrust() { lost_ = true; }
+
   uint64_t size() const { return size_; }
 
  private:
@@ -125,7 +127,7 @@ Status DiffRange(FileVersion& before, FileVersion& after, uint64_t at, uint64_t 
 // `end`.
 proto::DifferencesResult UnsharedRanges(const VolumeSession& source, const proto::InodeChange& change,
                                         uint64_t offset, uint64_t end) {
-  if (end - offset >= kDiffWindowBytes) {
+  if (end - offset >= kDiffWindowBytes && !change.base_altered()) {
     proto::SnapshotRequest request;
     request.mutable_differences()->set_old_inode(change.old_inode());
     request.mutable_differences()->set_new_inode(change.new_inode());
@@ -150,6 +152,7 @@ Status DiffContent(const VolumeSession& source, const proto::InodeChange& change
   FileVersion after(source);
   CAIRN_RETURN_IF_ERROR(after.Open(InodeId(change.new_inode())));
   if (change.old_inode() != 0) CAIRN_RETURN_IF_ERROR(before.Open(InodeId(change.old_inode())));
+  if (change.base_altered()) before.Distrust();
   // The master's ranges narrow the search only where both versions have bytes.
   const uint64_t common = change.ranges().empty() ? 0 : std::min(size, before.size());
   for (const auto& range : change.ranges()) {

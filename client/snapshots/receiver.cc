@@ -110,6 +110,7 @@ proto::ReceiveRequest SnapshotReceiver::BeginRequest(const proto::StreamHeader& 
   begin->set_guid(header.guid());
   *begin->mutable_created() = header.created();
   begin->set_base_guid(header.base_guid());
+  *begin->mutable_former_base_guids() = header.former_base_guids();
   begin->set_base_name(header.base_name());
   begin->set_force(options_.force);
   begin->set_resume(options_.resume);

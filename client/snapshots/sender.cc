@@ -24,8 +24,9 @@ class ChangeSender {
   ChangeSender(const VolumeSession& source, const SendPlan& plan, const std::string& position,
                StreamSink& sink)
       : source_(source), plan_(plan), sink_(sink) {
-    const std::string identity = source.client->Stats().cluster_id + "/" + std::to_string(plan.base.id()) +
-                                 "/" + std::to_string(plan.snapshot.id());
+    std::string identity = source.client->Stats().cluster_id + "/" + std::to_string(plan.base.id()) + "/" +
+                           std::to_string(plan.snapshot.id());
+    for (const std::string& guid : plan.other_base_guids) identity += guid;
     if (!position_.ParseFromString(position) || position_.source() != identity) position_.Clear();
     position_.set_source(identity);
   }
@@ -35,8 +36,12 @@ class ChangeSender {
     request.mutable_changes()->set_from(plan_.base.id());
     request.mutable_changes()->set_to(plan_.snapshot.id());
     request.mutable_changes()->set_cursor(position_.cursor());
+    request.mutable_changes()->set_with_altered(!plan_.other_base_guids.empty());
+    request.mutable_changes()->mutable_resend()->Add(plan_.resend.begin(), plan_.resend.end());
     for (;;) {
       CAIRN_ASSIGN_OR_RETURN(const proto::SnapshotReply reply, source_.Complete(request));
+      if (request.changes().with_altered() && !reply.changes().with_altered())
+        return {StatusCode::kNotSupported, "the master cannot build on an altered snapshot; upgrade it"};
       CAIRN_RETURN_IF_ERROR(SendPage(reply.changes()));
       if (reply.changes().end()) return Status::Ok();
       request.mutable_changes()->set_cursor(reply.changes().cursor());
@@ -147,6 +152,7 @@ proto::StreamHeader HeaderOf(const SendPlan& plan) {
   header.set_guid(plan.snapshot.guid());
   *header.mutable_created() = plan.snapshot.created();
   header.set_base_guid(plan.base.guid());
+  for (const std::string& guid : plan.other_base_guids) header.add_former_base_guids(guid);
   header.set_base_name(plan.base.name());
   return header;
 }

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
 #include "client/snapshots/stream_sink.h"
 #include "client/snapshots/volume_session.h"
@@ -13,6 +14,10 @@ namespace cairn::client {
 struct SendPlan {
   proto::SnapshotRecord snapshot;
   proto::SnapshotRecord base;  // id 0: a full stream
+  // Other guids that the receiver's copy of the base may have. It differs from `base` only where that was
+  // altered, and in `resend`.
+  std::vector<std::string> other_base_guids;
+  std::vector<proto::FileRange> resend;
 };
 
 proto::StreamHeader HeaderOf(const SendPlan& plan);

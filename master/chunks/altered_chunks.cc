@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <map>
+#include <set>
 #include <string>
 
 #include "master/log/commit_pipeline.h"
@@ -12,6 +13,7 @@
 #include "master/state/chunks/chunk_files.h"
 #include "master/state/chunks/chunk_refs.h"
 #include "master/state/keys.h"
+#include "master/state/snapshots/alterations.h"
 #include "master/state/snapshots/shown_ids.h"
 #include "master/state/snapshots/snapshots.h"
 
@@ -50,20 +52,27 @@ void HoldOverwrittenChunk(CommitPipeline& pipeline, ChunkId chunk, const proto::
 void RenewGuidsOfSnapshots(CommitPipeline& pipeline, EventLog& events, ChunkId chunk,
                            const proto::ChunkRecord& record, Epoch fresh) {
   std::map<uint64_t, proto::SnapshotRecord> altered;
+  std::set<AlterationRow> rows;
   AnyFileOfChunk(pipeline.reader(), chunk, record, [&](InodeId file) {
-    if (const auto origin = OriginOfShown(pipeline.reader(), file))
+    if (const auto origin = OriginOfShown(pipeline.reader(), file)) {
       altered[origin->snapshot.id()] = origin->snapshot;
+      rows.insert(
+          AlteredChunkRow(pipeline.reader(), origin->snapshot.volume(), origin->inode, record.index()));
+    }
     return false;
   });
   if (altered.empty()) return;
   for (auto& [id, snapshot] : altered) {
-    snapshot.mutable_guid()->replace(0, sizeof(uint64_t), keys::Key(fresh.value()));
+    const std::string guid = keys::Key(fresh.value()) + snapshot.guid().substr(sizeof(uint64_t));
+    rows.insert(NewGuidRow(pipeline.reader(), snapshot, guid));
+    snapshot.set_guid(guid);
     pipeline.Put(Family::kMeta, keys::Key(kSnapshotRecordPrefix, snapshot.volume(), id),
                  snapshot.SerializeAsString());
   }
+  for (const auto& [key, value] : rows) pipeline.Put(Family::kMeta, key, value);
   events.Add(Severity::kWarning, "snapshot.altered",
-             fmt::format("{} may have changed in the snapshots that show it ({}). They are no longer a "
-                         "base for earlier streams or mirrors",
+             fmt::format("{} may have changed in the snapshots that show it ({}). Mirrors and earlier "
+                         "streams may still have its old data",
                          PathOfChunk(pipeline.reader(), record), altered.size()),
              {.chunk = chunk, .inode = InodeId(record.inode())});
 }

@@ -27,7 +27,8 @@ void LogChunkDamaged(CommitPipeline& pipeline, ChunkId chunk, std::string_view d
 // Without carriers, readers are told the reason instead of trying replicas that refuse them.
 void HoldOverwrittenChunk(CommitPipeline& pipeline, ChunkId chunk, const proto::ChunkRecord& record);
 
-// A snapshot with other bytes is no longer the one that was sent, so no stream or mirror may build on it.
+// A snapshot with other bytes is no longer the one that was sent, so streams that build on it carry the
+// chunk.
 void RenewGuidsOfSnapshots(CommitPipeline& pipeline, EventLog& events, ChunkId chunk,
                            const proto::ChunkRecord& record, Epoch fresh);
 

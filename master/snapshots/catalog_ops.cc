@@ -11,6 +11,7 @@
 #include "master/snapshots/snapshot_commits.h"
 #include "master/snapshots/snapshot_remover.h"
 #include "master/snapshots/snapshot_taker.h"
+#include "master/state/snapshots/alterations.h"
 #include "master/state/snapshots/history_removal.h"
 #include "master/state/snapshots/shown_ids.h"
 #include "master/state/snapshots/snapshot_quota.h"
@@ -52,6 +53,7 @@ Progress ListSnapshotsOp::Run() {
     info->set_root(ShownInode(deps_.meta, record.id(), InodeId(call_.root())).value());
     if (space != nullptr && space->unique_bytes.contains(record.id()))
       info->set_unique_bytes(space->unique_bytes.at(record.id()));
+    for (const std::string& guid : FormerGuids(deps_.meta, record)) info->add_former_guids(guid);
     info->set_held(IsOnHold(deps_.meta, record));
     info->set_path(directory + "/" + record.name());
   }

@@ -24,6 +24,7 @@ using proto::StagingRecord;
 constexpr size_t kStagingTokenBytes = 16;
 constexpr size_t kMaxCheckpointBytes = 4096;
 constexpr int kMaxInodesPerStage = 256;
+constexpr int kFormerGuidsTried = 16;
 constexpr int kPagesCheckedAtBegin = 4;
 
 Status BadStagingToken() { return {StatusCode::kInvalidArgument, "the request needs a token of 16 bytes"}; }
@@ -221,7 +222,9 @@ Result<StagingRecord> ReceiveSnapshotOp::NewStaging() const {
   *snapshot->mutable_created() = begin.created();
   snapshot->set_received(true);
   if (!begin.base_guid().empty()) {
-    const auto base = ReadyWithGuid(deps_.meta, volume(), begin.base_guid());
+    auto base = ReadyWithGuid(deps_.meta, volume(), begin.base_guid());
+    for (int i = 0; !base && i < std::min(begin.former_base_guids_size(), kFormerGuidsTried); ++i)
+      base = ReadyWithGuid(deps_.meta, volume(), begin.former_base_guids(i));
     if (!base) {
       return Status(StatusCode::kFailedPrecondition,
                     "the stream builds on the sender's snapshot '" +

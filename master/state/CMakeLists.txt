@@ -12,7 +12,7 @@ cairn_library(cairn_master_state
           chunks/adoption.cc chunks/chunk_families.cc chunks/chunk_files.cc chunks/chunk_refs.cc chunks/cold.cc
           chunks/fsck_refs.cc chunks/spanning_appends.cc
           feed/feed_capture.cc feed/feed_log.cc feed/feed_places.cc
-          snapshots/fsck_history.cc snapshots/history.cc snapshots/history_count.cc snapshots/history_removal.cc
+          snapshots/fsck_history.cc snapshots/alterations.cc snapshots/history.cc snapshots/history_count.cc snapshots/history_removal.cc
           snapshots/history_scope.cc snapshots/past_policies.cc snapshots/schedules.cc snapshots/shown_ids.cc
           snapshots/shown_reader.cc snapshots/snapshot_quota.cc snapshots/snapshot_reader.cc snapshots/snapshots.cc
           streams/changes.cc streams/inode_comparer.cc streams/live_changes.cc streams/mirrors.cc streams/origins.cc

@@ -161,10 +161,11 @@ def later_writes_wait_for_a_decision(cluster):
     require("snapshot.altered" in ask("events", "--json"), "no event")
 
 
-def an_altered_snapshot_is_no_base(cluster):
+def a_stream_carries_what_was_altered_in_its_base(cluster):
     cluster.cairn("snapshot", "create", "/v", "next")
     cluster.cairn("snapshot", "send", "/v", "next", "--from", "s", "-o", cluster.stream)
-    cluster.require_refusal("does not have", "snapshot", "receive", "/copy", cluster.stream, "--force")
+    cluster.cairn("snapshot", "receive", "/copy", cluster.stream, "--force")
+    require(cluster.cairn("cat", "/copy/f") == "new", "the copy differs from its source")
 
 
 def later_writes_do_not_show_in_another_volume(cluster):
@@ -180,5 +181,5 @@ if __name__ == "__main__":
          a_run_without_keep_leaves_the_history, the_base_of_a_mirror_is_guarded,
          a_target_does_not_overwrite_its_source, restore_older_metadata,
          a_write_that_went_into_a_fork_is_listed, an_altered_snapshot_is_listed_and_not_restored,
-         later_writes_wait_for_a_decision, an_altered_snapshot_is_no_base,
+         later_writes_wait_for_a_decision, a_stream_carries_what_was_altered_in_its_base,
          later_writes_do_not_show_in_another_volume)

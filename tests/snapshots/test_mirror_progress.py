@@ -1,6 +1,8 @@
 """A mirror always finds its way forward, at a cost that follows the change."""
 
+import json
 import os
+import statistics
 import subprocess
 
 import pytest
@@ -51,6 +53,42 @@ def test_lost_data_stops_it_only_while_the_volume_has_it(cluster):
     (cluster.top / "lost").unlink()
     (cluster.top / "rewritten").write_text("new")
     update(cluster)
+
+
+@pytest.mark.parametrize("loser, way", [("v", "mirror"), ("copy", "mirror"), ("v", "stream")])
+def test_an_accepted_loss_costs_only_the_lost_chunks(cluster, loser, way):
+    def transfer(name, *base):
+        if way == "stream":
+            cluster.take(name)
+            cluster.cairn("snapshot", "send", "/v", name, *base, "-o", cluster.directory / name)
+            return cluster.json("snapshot", "receive", "/copy", cluster.directory / name)["data_bytes"]
+        result = cluster.mirror("--json", *["--force"] * (name == "three"))
+        assert result.returncode == 0, result.stderr
+        return json.loads(result.stdout)["data_bytes"]
+
+    cluster.write("big", 0, os.urandom(4 * MIB))
+    (cluster.top / "scratch").mkdir()
+    transfer("one")
+    cluster.cairn("policy", "set", f"/{loser}/scratch", "replicas=1,write_quorum=1")
+    names = [f"scratch/{number}" for number in range(7)]
+    for name in names:
+        cluster.write(name, 0, b"lost")
+    transfer("two", "--from=one")
+    assert wait_until(lambda: all(len(cluster.holders(f"/{loser}/{name}")) == 1 for name in names))
+    holder = {name: cluster.holders(f"/{loser}/{name}").pop() for name in names}
+    server = statistics.mode(holder.values())
+    kept, removed, extended, *_ = lost = [name for name in names if holder[name] == server]
+    cluster.lose(server)
+    listing = (cluster.binaries / "cairn", "--dir", cluster.directory, "loss", "list")
+    assert wait_until(lambda: all(name in attempt(*listing).stdout for name in lost))
+    cluster.cairn("loss", "accept", "--all", "--yes", "--reason=burnt")
+    (cluster.top / removed).unlink()
+    cluster.write(extended, 10_000, b"more")
+    if (loser, way) == ("v", "mirror"):  # the target has the only good copy
+        assert "--force" in cluster.mirror().stderr and (cluster.copy / kept).read_bytes() == b"lost"
+    assert transfer("three", "--from=two") < MIB
+    run("diff", "-r", cluster.top, cluster.copy)
+    assert transfer("four", "--from=three") == 0
 
 
 def test_a_policy_on_the_target_does_not_stop_the_next_stream(cluster):

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "master/state/records.h"
+#include "master/state/snapshots/alterations.h"
 #include "master/state/snapshots/shown_ids.h"
 #include "master/state/snapshots/snapshot_quota.h"
 #include "master/state/snapshots/snapshot_tally.h"
@@ -118,6 +119,7 @@ void DeleteSnapshot(MetaTxn* txn, const proto::SnapshotRecord& record) {
   txn->Delete(Family::kMeta, keys::Key(kSnapshotRecordPrefix, record.volume(), record.id()));
   txn->Delete(Family::kMeta, keys::Key(kSnapshotVolumePrefix, record.id()));
   DropPages(txn, record.id());
+  DropAlterations(txn, record);
   UpdateSnapshotHead(txn, record.volume());
 }
 

@@ -1,5 +1,6 @@
 #include "master/state/streams/changes.h"
 
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -15,6 +16,7 @@ namespace {
 constexpr size_t kInodesPerChangesPage = 256;
 constexpr size_t kReadsPerChangesPage = 1024;
 constexpr size_t kBytesPerChangesPage = 1 << 20;
+constexpr int kMaxResentRanges = 1024;
 constexpr size_t kMaxInodeChangeBytes = 12 << 20;  // with a page before it, this still fits a message
 
 Status BadChangesCursor() {
@@ -27,6 +29,7 @@ class ChangesPage {
   ChangesPage(const MetaReader& live, uint64_t volume, const proto::ChangesRequest& request)
       : comparer_(live, volume, request) {
     result_.set_cursor(request.cursor());
+    result_.set_with_altered(request.with_altered());
   }
 
   bool full() const {
@@ -34,6 +37,7 @@ class ChangesPage {
            bytes_ >= kBytesPerChangesPage;
   }
   const std::string& cursor() const { return result_.cursor(); }
+  const InodeComparer& comparer() const { return comparer_; }
 
   // Moves the cursor, and lists the inode if one is given and it differs.
   Status Step(std::string cursor, InodeId inode = {}) {
@@ -67,7 +71,11 @@ class ChangesPage {
 Status FillFromHistory(const MetaReader& live, const HistorySpan& span, ChangesPage* page) {
   if (!page->cursor().empty() && page->cursor().size() != sizeof(uint64_t)) return BadChangesCursor();
   const InodeId after(page->cursor().empty() ? 0 : keys::NumberAt(page->cursor(), 0));
-  const std::vector<InodeId> inodes = ChangedInodes(live, span, after, kInodesPerChangesPage);
+  // The page is full before it passes the end of a list that was cut off.
+  std::set<InodeId> inodes;
+  for (const InodeId inode : ChangedInodes(live, span, after, kInodesPerChangesPage)) inodes.insert(inode);
+  for (const InodeId inode : page->comparer().AlteredAfter(after, kInodesPerChangesPage))
+    inodes.insert(inode);
   for (const InodeId inode : inodes) {
     if (page->full()) return Status::Ok();
     CAIRN_RETURN_IF_ERROR(page->Step(keys::Inode(inode), inode));
@@ -134,6 +142,8 @@ Result<proto::ChangesResult> ListChanges(const MetaReader& live, uint64_t volume
                                                "; it may just have been removed: see `cairn snapshot list`");
     }
   }
+  if (request.resend_size() > kMaxResentRanges)
+    return Status(StatusCode::kInvalidArgument, "one request names at most 1024 ranges to resend");
   ChangesPage page(live, volume, request);
   CAIRN_RETURN_IF_ERROR(
       request.from() == 0

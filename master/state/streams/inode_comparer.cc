@@ -1,8 +1,11 @@
 #include "master/state/streams/inode_comparer.h"
 
+#include <algorithm>
+
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
+#include "master/state/snapshots/alterations.h"
 #include "master/state/snapshots/shown_ids.h"
 #include "master/state/snapshots/snapshots.h"
 #include "master/state/streams/origins.h"
@@ -48,11 +51,24 @@ bool SameEncoding(const Message& a, const Message& b) {
 
 InodeComparer::InodeComparer(const MetaReader& live, uint64_t volume, const proto::ChangesRequest& request)
     : live_(live),
+      volume_(volume),
       root_(RootOfVolume(volume)),
       paths_(request.paths()),
+      with_altered_(request.with_altered()),
       from_{request.from(), {live, volume, request.from()}, {}},
       to_{request.to(), {live, volume, request.to()}, {}} {
   if (request.from() != 0) between_ = SnapshotsInSpan(live, {volume, request.from(), request.to()});
+  for (const proto::FileRange& range : request.resend()) {
+    if (range.key().size() == kImageKeyBytes)
+      resend_[InodeOfImageKey(live, volume, range.key())].emplace_back(range.begin(), range.end());
+  }
+}
+
+std::vector<InodeId> InodeComparer::AlteredAfter(InodeId after, size_t limit) const {
+  if (!with_altered_) return {};
+  std::vector<InodeId> inodes = AlteredInodes(live_, volume_, after, limit);
+  for (auto it = resend_.upper_bound(after); it != resend_.end(); ++it) inodes.push_back(it->first);
+  return inodes;
 }
 
 std::optional<proto::InodeChange> InodeComparer::Compare(InodeId inode) {
@@ -62,6 +78,8 @@ std::optional<proto::InodeChange> InodeComparer::Compare(InodeId inode) {
   proto::InodeChange change;
   if (after.exists() && IsRegular(after.record)) CompareContent(inode, before, after, &change);
   if (before.exists() && after.exists()) {
+    if (with_altered_ && IsRegular(after.record))
+      AddAlteredRanges(inode, before.record.chunk_bytes(), &change);
     change.set_attributes_changed(
         before.xattrs != after.xattrs ||
         !SameEncoding(SettableAttributes(before.record), SettableAttributes(after.record)));
@@ -130,6 +148,31 @@ void InodeComparer::AddDifferingSlots(InodeId inode, uint64_t chunk_bytes, proto
     }
     if (slots.size() < kSlotsComparedAtOnce) return;
     first = slots.back() + 1;
+  }
+}
+
+void InodeComparer::AddAlteredRanges(InodeId inode, uint64_t chunk_bytes, proto::InodeChange* change) {
+  ByteRanges ranges;
+  for (const uint64_t index : AlteredSlots(live_, volume_, from_.snapshot, inode, kMostChangedRanges))
+    ranges.emplace_back(index * chunk_bytes, (index + 1) * chunk_bytes);
+  reads_ += 1 + ranges.size();
+  if (std::ssize(ranges) == kMostChangedRanges) ranges.back().second = UINT64_MAX;
+  if (const auto asked = resend_.find(inode); asked != resend_.end())
+    ranges.insert(ranges.end(), asked->second.begin(), asked->second.end());
+  if (ranges.empty()) return;
+  change->set_base_altered(true);
+  if (change->content_changed() && change->ranges().empty()) return;  // the whole file
+  change->set_content_changed(true);
+  for (const auto& range : change->ranges()) ranges.emplace_back(range.begin(), range.end());
+  std::ranges::sort(ranges);
+  change->clear_ranges();
+  proto::InodeChange::Range* last = nullptr;
+  for (const auto& [begin, end] : ranges) {
+    if (last == nullptr || begin > last->end()) {
+      last = change->add_ranges();
+      last->set_begin(begin);
+    }
+    last->set_end(std::max(last->end(), end));
   }
 }
 
