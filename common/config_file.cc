@@ -10,6 +10,12 @@
 namespace cairn {
 namespace {
 
+// Comments and empty lines count against neither.
+constexpr size_t kMaxConfigValues = 10'000;  // and lines
+constexpr size_t kMaxConfigMib = 1;
+// Without a bound, each of a line's unclosed typographic quotes would be followed to its end.
+constexpr int kMaxInnerQuotes = 8;
+
 struct QuotedString {
   std::string content;
   size_t length = 0;  // in the source, with the quotes
@@ -24,8 +30,10 @@ std::optional<QuotedString> LeadingQuoted(std::string_view text) {
   for (const auto& [open, close] : kQuotes) {
     if (!text.starts_with(open)) continue;
     std::string content;
+    int inner = 0;
     for (size_t at = open.size(); at < text.size() && text[at] != '\n'; ++at) {
       if (text.substr(at).starts_with(close)) return QuotedString{content, at + close.size()};
+      if (text.substr(at).starts_with(open) && ++inner > kMaxInnerQuotes) break;
       if (text[at] == '\\' && text.substr(at + 1).starts_with(close)) ++at;
       content += text[at];
     }
@@ -54,6 +62,7 @@ std::string Unquote(std::string_view text) {
 
 std::string_view WithoutComment(std::string_view line) {
   line = TrimPadding(line);
+  if (line.find('#') == std::string_view::npos && line.find(';') == std::string_view::npos) return line;
   size_t at = FindUnquoted(line, "#;");
   while (at > 0 && at < line.size() && line[at] == ';' && !IsOneOf(line[at - 1], " \t\"']"))
     at += 1 + FindUnquoted(line.substr(at + 1), "#;");
@@ -98,32 +107,61 @@ void SetValue(std::string_view value, ConfigEntry& entry) {
 class ConfigParser {
  public:
   explicit ConfigParser(std::string_view text) {
-    while (!text.empty()) {
+    size_t bytes = 0;
+    for (size_t number = 1; !text.empty(); ++number) {
       const std::string_view line = text.substr(0, text.find('\n'));
-      lines_.push_back(WithoutComment(line));
       text.remove_prefix(std::min(line.size() + 1, text.size()));
+      const std::string_view bare = line.empty() ? line : WithoutComment(line);
+      if (bare.empty()) continue;
+      bytes += bare.size();
+      if (lines_.size() == kMaxConfigValues || bytes > kMaxConfigMib << 20) {
+        unread_line_ = number;
+        break;
+      }
+      lines_.push_back({bare, number, BracketBalance(bare)});
     }
   }
 
   std::vector<ConfigEntry> Parse() {
     std::vector<ConfigEntry> entries;
-    while (next_ < lines_.size()) {
-      const std::string_view line = lines_[next_++];
+    for (size_t values = 0; next_ < lines_.size();) {
+      const std::string_view line = lines_[next_++].text;
       if (line.starts_with('[') && line.ends_with(']')) {
         section_ = CanonicalKey(Unquote(line.substr(1, line.size() - 2)));
         if (section_ == "default" || section_ == "[default]") section_.clear();
-      } else if (!line.empty()) {
-        entries.push_back(ParseEntry(line));
+        continue;
       }
+      ConfigEntry entry = ParseEntry(line);
+      // A quoted list of addresses is split later.
+      for (const std::string& item : entry.items)
+        values += 1 + static_cast<size_t>(std::ranges::count(item, ','));
+      if (values > kMaxConfigValues) {
+        unread_line_ = entry.line;
+        break;
+      }
+      entries.push_back(std::move(entry));
+    }
+    if (unread_line_ != 0) {
+      entries.push_back({.line = unread_line_,
+                         .error = "a configuration has at most " + std::to_string(kMaxConfigValues) +
+                                  " lines or values and " + std::to_string(kMaxConfigMib) +
+                                  " MiB, not counting comments; is this the right file?",
+                         .over_limit = true});
     }
     return entries;
   }
 
  private:
+  struct Line {
+    std::string_view text;  // without comment and padding; not empty
+    size_t number;
+    int bracket_balance;
+  };
+
   ConfigEntry ParseEntry(std::string_view line) {
     const size_t equals = line.find('=');
     ConfigEntry entry;
-    entry.line = next_;
+    entry.line = lines_[next_ - 1].number;
     entry.section = section_;
     entry.name = Unquote(line.substr(0, equals));
     entry.has_value = equals != std::string_view::npos;
@@ -143,14 +181,15 @@ class ConfigParser {
   // Appends the lines up to the closing bracket. Consumes none if there is no such bracket.
   bool CompleteList(std::string& value) {
     size_t end = next_;
-    for (int open = BracketBalance(value); open > 0; open += BracketBalance(lines_[end++])) {
+    for (int open = BracketBalance(value); open > 0; open += lines_[end++].bracket_balance) {
       if (end == lines_.size() || open > 1) return false;
     }
-    while (next_ < end) value.append("\n").append(lines_[next_++]);
+    while (next_ < end) value.append("\n").append(lines_[next_++].text);
     return true;
   }
 
-  std::vector<std::string_view> lines_;  // without comments and padding
+  std::vector<Line> lines_;
+  size_t unread_line_ = 0;  // the first beyond the limits
   size_t next_ = 0;
   std::string section_;
 };

@@ -26,6 +26,7 @@ struct ConfigEntry {
   std::string value;               // the value as one string
   bool explicit_list = false;      // several items in brackets or quotes, so `value` makes no sense
   std::string error;               // why the line cannot be read; the lines after it still are
+  bool over_limit = false;         // with `error`: the file is too long, and is read no further
 };
 
 // `text` comes from DecodeText.

@@ -72,6 +72,8 @@ class DaemonFlags::FileReader : public CLI::ConfigBase {
     const auto text = ReadTextStream(input, Path());
     if (!text.ok()) throw CLI::ConfigError(EscapeLine(text.status().message()));
     const std::vector<ConfigEntry> entries = ParseConfig(*text);
+    if (!entries.empty() && entries.back().over_limit)
+      throw CLI::ConfigError(EscapeLine(Locate({&entries.back()}) + entries.back().error));
     std::map<size_t, std::string> errors;  // by line
     std::map<CLI::Option*, Entries> given;
     for (const ConfigEntry& entry : entries) {
@@ -95,7 +97,7 @@ class DaemonFlags::FileReader : public CLI::ConfigBase {
     }
     std::string message;
     for (const auto& [line, error] : errors)
-      message += (message.empty() ? "" : "\n" + flags_.program_ + ": ") + EscapeLine(error);
+      message += (message.empty() ? "" : "\n" + flags_.program_ + ": ") + EscapeLine(ShortenMessage(error));
     if (!message.empty()) throw CLI::ConfigError(message);
     return {};
   }
@@ -115,7 +117,7 @@ class DaemonFlags::FileReader : public CLI::ConfigBase {
     std::string location = Path();
     for (const ConfigEntry* entry : entries)
       location += (entry == entries.front() ? ':' : ',') + std::to_string(entry->line);
-    return location + ": ";
+    return ShortenMessage(location) + ": ";
   }
 
   Result<CLI::Option*> Find(const ConfigEntry& entry) const {

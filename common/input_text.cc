@@ -13,6 +13,8 @@ namespace cairn {
 namespace {
 
 constexpr size_t kMaxTextMib = 16;
+constexpr ptrdiff_t kMaxJsonValues = 131'072;
+constexpr ptrdiff_t kMaxJsonControls = 1'000'000;
 constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
 
 void AppendCodePoint(uint32_t point, std::string& text) {
@@ -72,6 +74,8 @@ std::string DecodeText(std::string_view bytes) {
   const bool utf16 = bytes.starts_with("\xFF\xFE") || bytes.starts_with("\xFE\xFF");
   const std::string converted = utf16 ? Utf16ToUtf8(bytes) : std::string();
   std::string_view rest = utf16 ? converted : bytes;
+  if (rest.find('\r') == std::string_view::npos && rest.find(kByteOrderMark) == std::string_view::npos)
+    return std::string(rest);
   std::string text;
   while (!rest.empty()) {
     // At the start of any line, since files get concatenated.
@@ -102,6 +106,15 @@ Result<std::string> ReadTextFile(const std::string& path) {
   std::ifstream file(path, std::ios::binary);
   if (!file) return ErrnoStatus(errno == ENOTDIR ? ENOENT : errno, "open " + path);
   return ReadTextStream(file, path);
+}
+
+Status CheckJsonSize(std::string_view text) {
+  if (std::ranges::count_if(text, [](char c) { return c == ',' || c == '[' || c == '{'; }) > kMaxJsonValues)
+    return {StatusCode::kMalformed, "it has more than " + std::to_string(kMaxJsonValues) + " values"};
+  if (std::ranges::count_if(text, [](unsigned char c) { return c < ' '; }) > kMaxJsonControls)
+    return {StatusCode::kMalformed, "it has more than " + std::to_string(kMaxJsonControls) +
+                                        " line ends and other control characters"};
+  return Status::Ok();
 }
 
 std::string_view TrimPadding(std::string_view text) {
@@ -137,8 +150,15 @@ std::string QuoteInput(std::string_view text) {
   return '\'' + EscapeLine(text.substr(0, kMaxBytes)) + (text.size() > kMaxBytes ? "...'" : "'");
 }
 
+std::string ShortenMessage(const std::string& message) {
+  constexpr size_t kEndBytes = 500;
+  if (message.size() <= 2 * kEndBytes) return message;
+  return message.substr(0, kEndBytes) + "..." + message.substr(message.size() - kEndBytes);
+}
+
 std::string NearestName(std::string_view typed, const std::vector<std::string>& names) {
-  const std::string key = CanonicalKey(typed);
+  constexpr size_t kMaxComparedBytes = 256;
+  const std::string key = CanonicalKey(typed.substr(0, kMaxComparedBytes));
   std::string nearest;
   std::pair<bool, size_t> least{true, SIZE_MAX};
   for (const std::string& name : names) {

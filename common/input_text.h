@@ -23,6 +23,9 @@ std::string DecodeText(std::string_view bytes);
 // DecodeText of a stream, file or pipe of at most 16 MiB. Errors name the path.
 Result<std::string> ReadTextStream(std::istream& stream, const std::string& path);
 Result<std::string> ReadTextFile(const std::string& path);
+// Call before parsing JSON from a file. Parsed values, and the parser's message about a run of line ends,
+// take many times the memory of their text.
+Status CheckJsonSize(std::string_view text);
 
 // Strips white space from both ends, including the no-break and zero-width spaces of pasted text.
 std::string_view TrimPadding(std::string_view text);
@@ -31,6 +34,8 @@ std::string AsciiLower(std::string_view text);
 std::string CanonicalKey(std::string_view key);
 // For a message: in single quotes, shortened, with control characters escaped.
 std::string QuoteInput(std::string_view text);
+// For a message of a library that repeats its input: without its middle, if it is very long.
+std::string ShortenMessage(const std::string& message);
 
 // The name that `typed` is most likely a misspelling or the beginning of; empty if none is close. The first
 // wins a tie.

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
+#include <climits>
 #include <cstdio>
 #include <filesystem>
 #include <fstream>
@@ -73,9 +74,9 @@ std::string MountRecordPath(const std::string& records, const std::string& direc
 
 Path RecordedMount(const std::string& record) {
   std::ifstream file(record);
-  std::string point;
-  std::getline(file, point, '\0');
-  return point;
+  std::string point(PATH_MAX, '\0');
+  file.read(point.data(), std::ssize(point));
+  return point.substr(0, point.find('\0'));
 }
 
 }  // namespace

@@ -56,11 +56,11 @@ Status IdMap::AddRange(const std::string& where, std::string text) {
     const bool digits =
         !word.empty() && word.size() <= 10 && word.find_first_not_of("0123456789") == std::string::npos;
     if (!digits || found == numbers.size())
-      return InvalidMap(where + ": '" + text + "' is not LOCAL:CLUSTER or LOCAL:CLUSTER:COUNT");
+      return InvalidMap(where + ": " + QuoteInput(text) + " is not LOCAL:CLUSTER or LOCAL:CLUSTER:COUNT");
     numbers[found] = std::stoull(word);
   }
   const auto [local, cluster, count] = numbers;
-  if (found < 2) return InvalidMap(where + ": '" + text + "' is not LOCAL:CLUSTER or LOCAL:CLUSTER:COUNT");
+  if (found < 2) return InvalidMap(where + ": " + QuoteInput(text) + " is not LOCAL:CLUSTER or LOCAL:CLUSTER:COUNT");
   if (count == 0 || std::max(local, cluster) + count > kNoId) {
     return InvalidMap(where + ": ids are from 0 to " + std::to_string(kNoId - 1) + ", at least one of them");
   }
@@ -89,6 +89,7 @@ Status IdMap::Add(const std::string& option, const std::string& text) {
   size_t number = 0;
   for (std::string line; std::getline(file, line);) {
     ++number;
+    if (line.empty()) continue;
     line = std::string(TrimPadding(line.substr(0, line.find('#'))));
     if (line.empty()) continue;
     CAIRN_RETURN_IF_ERROR(AddRange("option " + option + ": " + text + ":" + std::to_string(number), line));

@@ -31,6 +31,8 @@ Result<Masters> LocalMasters() {
   const auto text = ReadTextFile(path);
   Masters masters;
   if (!text.ok()) return masters;
+  const Status damaged(StatusCode::kUnavailable, path + " is damaged; name the masters, or set CAIRN_MASTER");
+  if (!CheckJsonSize(*text).ok()) return damaged;
   try {
     const auto layout = nlohmann::json::parse(*text);
     for (const auto& part : layout.at("parts")) {
@@ -39,7 +41,7 @@ Result<Masters> LocalMasters() {
         masters.push_back(std::move(address));
     }
   } catch (const nlohmann::json::exception&) {
-    return Status(StatusCode::kUnavailable, path + " is damaged; name the masters, or set CAIRN_MASTER");
+    return damaged;
   }
   return masters;
 }

@@ -100,7 +100,7 @@ Status FromJson(const nlohmann::json& json, google::protobuf::Message* message) 
     if (problem.ends_with("STRING") || problem.ends_with("BYTES") || problem.ends_with("ENUM")) expected = "text in quotes";
     problem = problem.substr(0, type) + "; expected " + expected;
   }
-  return {StatusCode::kMalformed, problem};
+  return {StatusCode::kMalformed, ShortenMessage(problem)};
 }
 
 // Tables print server 2 as cs2.

@@ -4,6 +4,8 @@
 #include <nlohmann/json.hpp>
 #include <stdexcept>
 
+#include "common/input_text.h"
+
 namespace cairn::cli {
 namespace {
 
@@ -35,6 +37,7 @@ Status CheckJsonTypes(const nlohmann::json& value, const nlohmann::json& example
 }  // namespace
 
 Result<nlohmann::json> ParseJsonLike(const std::string& text, const char* example) {
+  CAIRN_RETURN_IF_ERROR(CheckJsonSize(text));
   const auto limit_depth = [](int depth, nlohmann::json::parse_event_t /*event*/, nlohmann::json& /*value*/) {
     if (depth > kMaxJsonDepth) throw std::length_error("values are nested too deeply");
     return true;
@@ -47,7 +50,7 @@ Result<nlohmann::json> ParseJsonLike(const std::string& text, const char* exampl
   } catch (const std::exception& error) {
     std::string message = error.what();
     if (message.starts_with("[json.")) message.erase(0, message.find(' ') + 1);
-    return Status(StatusCode::kMalformed, message.substr(0, message.find("; last read")));
+    return Status(StatusCode::kMalformed, ShortenMessage(message.substr(0, message.find("; last read"))));
   }
 }
 

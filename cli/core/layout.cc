@@ -114,7 +114,7 @@ Result<LocalLayout> LocalLayout::Load(const std::string& directory) {
                    .console = item.value("console", ""),
                    .peer = item.value("peer", "")};
     if (KindOf(part.name) == PartKind::kChunkserver && ChunkserverNumber(part.name) == 0) {
-      return Status(StatusCode::kMalformed, path + ": unknown part '" + part.name + "'");
+      return Status(StatusCode::kMalformed, path + ": unknown part " + QuoteInput(part.name));
     }
     part.kind = KindOf(part.name);
     layout.parts_.push_back(std::move(part));

@@ -6,7 +6,6 @@
 
 #include <algorithm>
 #include <filesystem>
-#include <fstream>
 #include <optional>
 #include <ostream>
 #include <vector>
@@ -20,6 +19,7 @@
 #include "cli/local/gateway.h"
 #include "cli/local/masters.h"
 #include "common/admin_token.h"
+#include "common/daemon.h"
 #include "common/escape.h"
 #include "common/net/address.h"
 
@@ -45,8 +45,8 @@ Status ApplyConsole(const std::string& wanted, LocalLayout& layout) {
 
 // Where the console is, or what to do to have it.
 void TellConsole(Context& context, const LocalLayout& layout, const LocalPart& master, bool changed) {
-  std::string url;
-  std::getline(std::ifstream(layout.ConsoleUrlFile(master.name)), url);
+  const auto saved = ReadSmallFile(layout.ConsoleUrlFile(master.name));
+  const std::string url = saved.ok() ? saved->substr(0, saved->find('\n')) : "";
   const bool as_wanted = !url.empty() == layout.console && (url.empty() || master.console.empty() || url == "http://" + master.console + "/");
   if (changed && !as_wanted) {
     *context.out << "The console changes when the master starts the next time: cairn down --only " << master.name << "; cairn up" << std::endl;

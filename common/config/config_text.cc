@@ -12,6 +12,8 @@
 namespace cairn::config {
 namespace {
 
+constexpr size_t kMaxProblems = 20;
+
 bool ValidPort(const std::string& text) {
   if (text.empty() || text.size() > 5) return false;
   for (const char c : text) {
@@ -37,8 +39,9 @@ Status AddMasters(const ConfigEntry& entry, std::vector<std::string>& masters) {
 
 Result<std::string> NormalizeAddress(const std::string& raw) {
   const std::string text(TrimPadding(raw));
-  const Status bad(StatusCode::kInvalidArgument,
-                   "'" + raw + "' is not an address (expected host, host:port, or [IPv6]:port)");
+  const Status bad(
+      StatusCode::kInvalidArgument,
+      "'" + ShortenMessage(raw) + "' is not an address (expected host, host:port, or [IPv6]:port)");
   if (text.empty() || text.find_first_of(" \t/") != std::string::npos) return bad;
   const std::string port_default = ":" + std::to_string(kDefaultMasterPort);
   if (text.front() == '[') {
@@ -74,7 +77,10 @@ ClientConfig ParseClientConfig(const std::string& text, const std::string& path)
   std::map<std::string, ConfigEntry> first_of_key;
   for (const ConfigEntry& entry : ParseConfig(text)) {
     const std::string where = path + ":" + std::to_string(entry.line), key = CanonicalKey(entry.name);
-    const auto ignore = [&](const std::string& why) { config.problems.push_back(where + ": " + why); };
+    const auto ignore = [&](const std::string& why) {
+      if (config.problems.size() < kMaxProblems || entry.over_limit)
+        config.problems.push_back(where + ": " + why);
+    };
     if (!entry.error.empty() && key != "master") {
       ignore(entry.error);
     } else if (std::find(keys.begin(), keys.end(), key) == keys.end()) {

@@ -21,7 +21,7 @@ struct ClientConfig {
   Result<std::vector<std::string>> masters =
       std::vector<std::string>();  // an error if the first `master` is wrong
   std::string admin_token_file;
-  std::vector<std::string> problems;  // "FILE:LINE: ..." for each line that is ignored
+  std::vector<std::string> problems;  // "FILE:LINE: ..." for the first lines that are ignored
 };
 // `text` comes from DecodeText; `path` is for messages.
 ClientConfig ParseClientConfig(const std::string& text, const std::string& path);

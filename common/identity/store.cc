@@ -36,6 +36,7 @@ std::vector<security::Role> RolesFor(Purpose purpose) {
 }
 
 Status ParseDetails(const std::string& text, Identity* identity) {
+  CAIRN_RETURN_IF_ERROR(CheckJsonSize(text).WithContext("identity.json"));
   try {
     const auto details = nlohmann::json::parse(text);
     identity->name = details.value("name", "");

@@ -60,9 +60,14 @@ Status Failure(StatusCode code, std::string what) {
 }
 
 Result<std::vector<Certificate>> ParseChain(std::string_view pem) {
+  constexpr size_t kMaxCertificates = 1024;
   const Bio bio = Reading(pem);
   std::vector<Certificate> chain;
-  while (X509* next = PEM_read_bio_X509(bio.get(), nullptr, NoPassphrase, nullptr)) chain.emplace_back(next);
+  while (X509* next = PEM_read_bio_X509(bio.get(), nullptr, NoPassphrase, nullptr)) {
+    chain.emplace_back(next);
+    if (chain.size() > kMaxCertificates)
+      return Failure(StatusCode::kInvalidArgument, "more than 1024 certificates");
+  }
   if (chain.empty() || ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE) {
     return Failure(StatusCode::kInvalidArgument, "not a certificate in PEM form");
   }

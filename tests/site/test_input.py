@@ -69,6 +69,15 @@ def test_endless_input_ends_the_connection(cluster, head):
                 peer.sendall(b"\xff" * MIB)
 
 
+@pytest.mark.parametrize("unit", ["[", '{"a":', "\n", "1"])
+def test_the_console_refuses_hostile_json(cluster, unit):
+    address = web_addresses(cluster)[0]
+    client = http.client.HTTPConnection(address)
+    client.request("POST", "/api/login", unit * (65_000 // len(unit)),
+                   {"Content-Type": "application/json", "Origin": f"http://{address}"})
+    assert client.getresponse().status == 400
+
+
 def grpc_call(address, pieces, encoding="identity"):
     """Sends the pieces of one request, within HTTP/2's flow control. Returns how many were taken."""
     def frame(kind, flags, stream, body=b""):
@@ -113,25 +122,62 @@ def test_compressed_grpc_messages_are_unpacked_up_to_a_limit(cluster, size, answ
     assert bool(grpc_call(cluster.address("master"), pieces, "gzip")[1]) == answered
 
 
-@pytest.mark.parametrize("line", [
-    "cairn-master --config @", "cairn-chunkserver --config @", "cairn --check-config @",
-    "cairn-master --data d --ca-cert @ --ca-key @", "cairn-master --data d --admin-token-file @",
-    "cairn-master --data d --etcd 127.0.0.1:1 --etcd-cacert @",
-    "cairn-master --data d --secure --cluster-key-file @",
-    "cairn-master --data d --console 127.0.0.1:0 --console-cert @ --console-key @",
-    "cairn join - < @", "cairn transaction < @", "cairn record append /records < @",
+# A beginning, what is repeated up to just under 16 MiB, and an end.
+SHAPES = {
+    "settings": ("", "a=1\n", ""), "empty lines": ("", "\n", "wrong"), "one word": ("", "a", ""),
+    "list": ("a = ", "b,", ""), "open quotes": ("a =", " \u201c", ""), "open lists": ("", "]=[\n", ""),
+    "nesting": ("", "[", ""), "objects": ("[", "{},", "{}]"), "number": ("", "1", ""),
+    "name": ('{"format": 1, "parts": [{"name": "', "a", '"}]}'), "path": ("mkdir ", "/a", ""),
+    "version": ("require-version /a ", "1", ""), "PEM": ("-----BEGIN CERTIFICATE-----\n", "AAAA\n", ""),
+}
+MASTER = "cairn-master --data d --listen 127.0.0.1:0"
+# Each reads the wrong file under one of NAMES.
+NAMES = ("@", "cairn/cluster.json", "id/identity.json", "id/certificate.pem")
+READERS = [
+    "cairn-master --config @", "cairn-chunkserver --config @", "cairn-s3 --config @",
+    "cairn --check-config @", f"{MASTER} --ca-cert @ --ca-key @", f"{MASTER} --admin-token-file @",
+    f"{MASTER} --etcd 127.0.0.1:1 --etcd-cacert @", f"{MASTER} --secure --cluster-key-file @",
+    f"{MASTER} --console 127.0.0.1:0 --console-cert @ --console-key @",
+    "cairn-s3 --master $CAIRN_MASTER --listen 127.0.0.1:0 --tls-cert @ --tls-key @",
+    "cairn-mount $CAIRN_MASTER none -o uidmap=$PWD/@",
+    "cairn join - < @", "cairn transaction < @", "cairn record append -z /records < @",
     "cairn snapshot receive / < @", "cairn --admin-token-file @ master backup /none",
-    "cairn rebalance apply @", "cairn cp -r --exclude-from @ . cairn:///x"])
-def test_a_huge_file_is_refused(cluster, tmp_path, monkeypatch, line):
+    "cairn rebalance apply --plan @", "cairn --dir cairn status", "cairn --identity id ls /",
+    "env -u CAIRN_MASTER XDG_DATA_HOME=. unshare --map-user=1000 python3 -c 'import cairn; cairn.connect()'",
+]
+
+
+@pytest.mark.parametrize("shape", [*SHAPES, "64 GiB"])
+def test_every_reader_refuses_a_wrong_file(cluster, tmp_path, monkeypatch, shape):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("CAIRN_MASTER", cluster.address("master"))
-    Path("huge").touch(0o600)
-    os.truncate("huge", 64 << 30)
-    result = attempt("prlimit", f"--data={1024 * MIB}", "timeout", "60", "sh", "-c",
-                     f"{cluster.binaries}/{line.replace('@', 'huge')}")
-    os.unlink("huge")
-    print(result.stderr)
-    assert 0 < result.returncode < 10 and 0 < len(result.stderr) < 2000 and "alloc" not in result.stderr
+    monkeypatch.setenv("PATH", str(cluster.binaries), prepend=":")
+    monkeypatch.setenv("PYTHONPATH", str(Path(__file__).resolve().parents[2] / "python"))
+    monkeypatch.setenv("CAIRN_LIBRARY", str(cluster.binaries.parent / "lib/libcairn.so.0"))
+    head, unit, end = SHAPES.get(shape, SHAPES["one word"])
+    wrong = Path("wrong")
+    wrong.touch(0o600)
+    wrong.write_bytes((head + unit * (16_000_000 // len(unit.encode())) + end).encode())
+    if shape not in SHAPES:
+        os.truncate(wrong, 64 << 30)
+    for name in map(Path, NAMES):
+        name.parent.mkdir(exist_ok=True)
+        name.hardlink_to(wrong)
+    failures = {}
+    for line in READERS:
+        result = attempt("prlimit", f"--data={512 * MIB}", "--core=0", "--cpu=10", "timeout", "60",
+                         "sh", "-c", line)
+        said = result.stderr
+        print(f"{line}: {said[-200:]}")
+        if not (0 < result.returncode < 10 and 0 < len(said) < 4000) or re.search("alloc|memory", said):
+            failures[line] = result.returncode, len(said)
+    os.truncate(wrong, 0)
+    assert not failures
+
+
+def test_comments_do_not_count_against_the_limits_of_a_configuration(binaries, tmp_path):
+    (tmp_path / "long").write_text("# a comment\n\n" * 200_000 + f"data = {tmp_path}/d\n")
+    run(binaries / "cairn-master", "--config", tmp_path / "long", "--check-config")
 
 
 @pytest.mark.parametrize("bits, digest, code", [(2048, "sha256", 0), (2048, "sha1", 2), (1024, "sha256", 2)])
