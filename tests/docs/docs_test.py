@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Checks that references within, from and to the manual resolve, in the repository and in the packages."""
+"""Checks that references within, from and to the manual resolve, in the repository and in the packages,
+and that remarks on old releases stand only on the upgrade page and the development pages."""
 
 import os
 import pathlib
@@ -8,8 +9,15 @@ import tempfile
 import unittest
 
 HERE = pathlib.Path(__file__).resolve()
-SOURCES = "bench chunkserver cli client cmake common fuse library master proto scripts tests".split()
+SOURCES = "bench chunkserver cli client cmake common fuse library master proto s3 scripts tests".split()
 PACKAGING = "cmake/CairnPackages.cmake"
+UPGRADES = "docs/operations/upgrades.md"
+OLD_RELEASE = re.compile(r"""\b(?:
+    (?:first|second|previous|last|earlier|old|older)\s+releases?
+  | (?:older|earlier)\s+(?:mount|master|chunkserver|client|gateway|program|peer)s?
+  | releases?\s+\d+\.\d+ | predates?
+  | eadb0ee\w* | 0356644\w* | 8859c7a\w*
+)\b""", re.I | re.X)
 
 
 def files(root, *names):
@@ -83,6 +91,13 @@ def page_problems(root, pages, places):
                 yield f"{page}: names missing {path}"
 
 
+def release_problems(pages):
+    for page, text in pages.items():
+        if page != UPGRADES and not page.startswith("docs/development/"):
+            for remark in OLD_RELEASE.findall(re.sub(r"\]\([^)]*\)", "", text)):  # an anchor may name a release
+                yield f"{page}: '{' '.join(remark.split())}' belongs in {UPGRADES}"
+
+
 def source_problems(root, places):
     for source in files(root, "CMakeLists.txt", *SOURCES):
         text = (root / source).read_text(errors="replace")
@@ -101,7 +116,7 @@ def problems(root):
     pages = {name: (root / name).read_text(encoding="utf-8") for name in names}
     places = installed(root)
     return [*link_problems(root, pages, places), *page_problems(root, pages, places),
-            *source_problems(root, places)]
+            *release_problems(pages), *source_problems(root, places)]
 
 
 def install_rules(*rules):
@@ -136,6 +151,9 @@ class DocsTest(unittest.TestCase):
             ("README.md", "[a](docs/a.md#comment-xy)", "no heading"),
             ("README.md", "[a](cli/a.cc)", "dead in the packages"),
             ("README.md", "`cli/b.cc`", "names missing cli/b.cc"),
+            ("docs/a.md", "Mounts of the first\nrelease wait.", "'first release' belongs in"),
+            ("docs/a.md", "Older masters wait.", "'Older masters' belongs in"),
+            ("README.md", "Since 0356644.", "'0356644' belongs in"),
             ("docs/b.md", "[self](b.md)", "not reachable"),
             (PACKAGING, install_rules("FILES README.md", "DIRECTORY docs/"), "dead in the packages"),
             (PACKAGING, install_rules("FILES README.md"), "docs/a.md: not installed"),
