@@ -74,6 +74,17 @@ class Cluster:
     def feature_level(self) -> int:
         return int(self.json("feature-level")["feature_level"])
 
+    def can_restart_mounts(self) -> bool:
+        return "\n  restart " in run(self.binaries / "cairn", "mount", "--help")
+
+    def take_over(self, mountpoint: Path) -> Any:
+        """Restarts a running mount into this release's program."""
+        program = self.binaries / "cairn-mount"
+        answer = self.json("mount", "restart", mountpoint, "--program", program)
+        pid = self.json("mount", "status", mountpoint)[0]["pid"]
+        require(program.samefile(f"/proc/{pid}/exe"), f"{mountpoint} does not run {program}")
+        return answer
+
     def pid(self, part: str) -> int:
         return int((self.directory / "run" / f"{part}.pid").read_text())
 

@@ -24,6 +24,7 @@ class RollingUpgrade:
         self.old_level = self.new_level = 1
         self.model = directory / "model"
         self.mounts: list[Path] = []
+        self.restarted: Path | None = None
         self.loads: list[Load] = []
         self.steps = 0
         self.started = time.monotonic()
@@ -65,6 +66,11 @@ class RollingUpgrade:
             require(program.parent == release.binaries, f"{part} runs {program}")
             self.check_service()
 
+    def restart_mount(self, release: Cluster) -> None:
+        if self.restarted:
+            self.say(f"  a running mount, paused for {release.take_over(self.restarted)['paused_ms']} ms")
+            self.require_progress()
+
     def start(self) -> None:
         self.say("the old release, with two mounts that stay to the end")
         self.old.cairn("up", "--chunkservers", str(len(CHUNKSERVERS)), "--policy", "chunk_bytes=256KiB",
@@ -75,6 +81,10 @@ class RollingUpgrade:
         (self.model / "copies").mkdir(parents=True)
         self.mounts += [self.old.mount("old1"), self.old.mount("old2")]
         self.loads.append(Load("old-to-old", self.mounts[0], self.mounts[1], self.model))
+        if self.old.can_restart_mounts():
+            self.restarted = self.old.mount("restarted")
+            self.mounts.append(self.restarted)
+            self.loads.append(Load("restarted-to-old", self.restarted, self.mounts[0], self.model))
         self.check_service()
 
     def upgrade_and_roll_back(self) -> None:
@@ -84,16 +94,19 @@ class RollingUpgrade:
         if self.new_level > self.old_level:
             self.new.require_refusal(CHUNKSERVERS[-1], "feature-level", "raise")
         self.replace(CHUNKSERVERS[-1:], self.new)
+        self.restart_mount(self.new)
         self.mounts.append(self.new.mount("new", "--compress"))
-        self.loads.append(Load("new-to-old", self.mounts[2], self.mounts[0], self.model))
-        self.loads.append(Load("old-to-new", self.mounts[1], self.mounts[2], self.model))
+        self.loads.append(Load("new-to-old", self.mounts[-1], self.mounts[0], self.model))
+        self.loads.append(Load("old-to-new", self.mounts[1], self.mounts[-1], self.model))
         self.check_service()
         self.say("rollback, master first")
         self.replace([*self.masters, *CHUNKSERVERS], self.old)
+        self.restart_mount(self.old)
 
     def upgrade_for_good(self) -> None:
         self.say("upgrade again, master last")
         self.replace([*CHUNKSERVERS, *self.masters], self.new)
+        self.restart_mount(self.new)
         require(self.new.feature_level() == self.old_level, "the feature level rose by itself")
         self.say("raise the feature level")
         self.new.cairn("feature-level", "raise")
