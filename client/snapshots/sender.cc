@@ -90,9 +90,12 @@ class ChangeSender {
       });
     }
     if (Status read = RunInParallel(reads); !read.ok()) {
-      const auto failed = std::ranges::find_if(
-          batch, [&](const Batched& item) { return item.read.message() == read.message(); });
-      if (failed != batch.end()) unreadable_key_ = failed->change->image().key();
+      // The first failure interrupts the other reads.
+      for (const Batched& item : batch) {
+        if (item.read.code() != read.code() || read.code() == StatusCode::kInterrupted) continue;
+        unreadable_key_ = item.change->image().key();
+        return item.read;
+      }
       return read;
     }
     for (const Batched& item : batch) {

@@ -29,6 +29,12 @@ MAY_CALL_SOCKETS = {
     "fuse/kernel_protocol.cc",  # /dev/fuse
     "fuse/kernel_cache.cc",  # /dev/fuse
 }
+TEXT_DECISION = re.compile(
+    r"(?:message|what)\(\)\)?\.(?:r?find|starts_with|ends_with)\(|message\(\) ==|find\(std::strerror")
+MAY_DECIDE_BY_TEXT = {
+    "common/status.cc",  # not to repeat a path
+    "common/daemon_flags.cc",  # CLI11 names the option only there
+}
 
 
 def product_sources():
@@ -89,6 +95,10 @@ class StructureTest(unittest.TestCase):
     def test_only_the_stream_does_tcp_io(self):
         callers = {path for path, text in self.sources.items() if SOCKET_CALL.search(text)}
         self.assertEqual(callers, MAY_CALL_SOCKETS)
+
+    def test_errors_are_told_apart_by_code_or_cause(self):
+        readers = {path for path, text in self.sources.items() if TEXT_DECISION.search(text)}
+        self.assertEqual(readers, MAY_DECIDE_BY_TEXT)
 
 
 if __name__ == "__main__":
