@@ -17,6 +17,9 @@ target_compile_options(cairn_flags INTERFACE
   -Wall -Wextra -Wpedantic -Wshadow -Wnon-virtual-dtor -Woverloaded-virtual -Wno-unused-parameter
   -Wno-missing-field-initializers -Wno-restrict -fno-omit-frame-pointer
   $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)  # it takes the sources of a batch for headers
+if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 13)
+  target_compile_options(cairn_flags INTERFACE -Wno-array-bounds)  # it misreads the move of a long std::string
+endif()
 target_compile_definitions(cairn_flags INTERFACE _GNU_SOURCE _FILE_OFFSET_BITS=64)
 if(CAIRN_SANITIZE)
   target_compile_options(cairn_flags INTERFACE -fsanitize=${CAIRN_SANITIZE} -fno-sanitize-recover=all)

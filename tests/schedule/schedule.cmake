@@ -1,5 +1,25 @@
 # When each test runs. A test that is named neither here nor in times.txt runs by default and in `scripts/test quick`.
 
+# variations(OF TEST ...): these run only in `scripts/test full`, since the test OF covers their feature by default.
+function(variations of)
+  set_tests_properties(${ARGN} PROPERTIES LABELS full)
+endfunction()
+variations(cli_commands_test cli_names_test)
+variations(cluster_fault_matrix_test cluster_minority_test cluster_far_away_test cluster_many_writers_test)
+variations(cluster_full_cluster_test accident_repair_test masters_space_test)
+variations(cluster_mount_outage_test coherence_absence_test)
+variations(cluster_recovery_commands_test cluster_restore_test cold_restores_test snapshots_mishaps_test)
+variations(cluster_relay_link_test cluster_full_link_test)
+variations(cluster_server_admin_test cluster_admin_day_test cluster_drain_failure_test cluster_skewed_test)
+variations(coherence_sharing_test coherence_handover_test coherence_meeting_test coherence_programs_test)
+variations(master_health_test accident_status_test site_etcd_test site_hosts_test)
+variations(masters_local_cluster_test masters_admin_test masters_large_batch_test masters_stores_test masters_terms_test)
+variations(posix_cairn_test posix_local_test programs_large_directory_test programs_programs_test programs_systems_test skeleton_test)
+variations(security_join_test security_authority_test security_cluster_key_test security_machines_test)
+variations(site_input_test cluster_bad_input_test cluster_misbehaving_client_test)
+variations(snapshots_mirror_test snapshots_disaster_test)
+variations(snapshots_model_test snapshots_shared_chunks_test)
+
 # The longest tests start first. scripts/test-report --record updates their times, in seconds.
 # `quick` takes the shortest ones that fit its budget, which six tests at a time use up in about three minutes.
 set(quick_budget_seconds 1000)
@@ -16,9 +36,6 @@ foreach(row ${rows})
   endif()
 endforeach()
 
-# Too long for `quick`. Having no recorded time, they start last, apart from the tests of failovers.
-set_tests_properties(cold_files_test cold_losses_test cold_restores_test s3_clients_test s3_faults_test PROPERTIES LABELS slow)
-
 # These measure queues, rates or pauses, so they run alone.
 set_tests_properties(
   cluster_failover_test cluster_full_link_test cluster_relay_link_test cluster_repair_pace_test cluster_slow_server_test
@@ -30,21 +47,29 @@ set_tests_properties(cluster_console_test site_etcd_test site_hosts_test site_ne
 # These mainly print figures. laggards_test.cc and copy_pace_test.cc check the same mechanisms by default.
 set_tests_properties(cluster_repair_pace_test cluster_slow_server_test PROPERTIES LABELS long)
 
-# Shortens a test with an environment variable, unless the caller has set that or CAIRN_UNSAMPLED.
+# Shortens a test with an environment variable, unless the caller has set that or CAIRN_UNSAMPLED, as `full` does.
 function(sample test variable value)
   set_tests_properties(${test} PROPERTIES LABELS sampled)
   if(NOT DEFINED ENV{CAIRN_UNSAMPLED} AND NOT DEFINED ENV{${variable}})
     set_tests_properties(${test} PROPERTIES ENVIRONMENT_MODIFICATION "${variable}=set:${value}")
   endif()
 endfunction()
-sample(cli_names_test CAIRN_NAMES_STRIDE 7)
-sample(cluster_console_test GTEST_FILTER -*.EveryPageIsWholeInBothThemes*)
+function(sample_cases test expression)
+  sample(${test} PYTEST_ADDOPTS "-k '${expression}'")
+endfunction()
+sample(cluster_console_test GTEST_FILTER *.ValuesAreThe*:*.ChangesShow*:AdminTokenTest.*)
 sample(cluster_failover_test CAIRN_FAILOVERS 3)
 sample(cluster_power_cut_test CAIRN_POWER_CUTS 1)
 sample(coreutils_test CAIRN_COREUTILS_CASES 10)
 sample(python_faults_test CAIRN_ROUNDS 2)
 sample(snapshots_model_test CAIRN_MODEL_RUNS 4)
 sample(store_accident_test GTEST_FILTER -*/xfs:*/btrfs)
+sample_cases(cold_losses_test "two_destroyed or a_delete or rotten")
+sample_cases(s3_clients_test "boto3 or https_refuses")
+sample_cases(site_input_test "not every_reader or settings or GiB")
+sample_cases(site_network_test "doctor_finds or unreachable_standby")
+sample_cases(snapshots_mirror_progress_test "accepted_loss")
+sample_cases(snapshots_sharing_test "stay_shared or restore_adopts")
 
 # These do more with CAIRN_LONG_TESTS.
 set(scalable
@@ -60,4 +85,6 @@ endif()
 # Under scripts/sanitize.
 if(DEFINED ENV{CAIRN_SANITIZED_TESTS})
   set_tests_properties(library_test store_test PROPERTIES TIMEOUT 1200)
+else()
+  sample(accident_old_metadata_test GTEST_FILTER *.AMasterOnAnOldCopy*)
 endif()

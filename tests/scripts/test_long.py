@@ -27,7 +27,7 @@ def test_a_stage_runs_singly(script: Path) -> None:
     assert [log.read_text() for log in script.parents[1].glob("build/long/*")] == ["ran thread\n"]
 
 
-@pytest.mark.parametrize("arguments", ["long thread adress", "qiuck"])
+@pytest.mark.parametrize("arguments", ["long thread adress", "qiuck", "full cluster"])
 def test_a_misspelling_runs_nothing(script: Path, arguments: str) -> None:
     result = attempt(script, *arguments.split())
     assert (result.returncode, result.stdout) == (2, "")
