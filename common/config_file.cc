@@ -15,6 +15,7 @@ constexpr size_t kMaxConfigValues = 10'000;  // and lines
 constexpr size_t kMaxConfigMib = 1;
 // Without a bound, each of a line's unclosed typographic quotes would be followed to its end.
 constexpr int kMaxInnerQuotes = 8;
+constexpr size_t kShortestSecret = 32;
 
 struct QuotedString {
   std::string content;
@@ -170,6 +171,9 @@ class ConfigParser {
       entry.error = "the line contains a NUL byte; save the file as UTF-8 text";
     } else if (entry.name.empty() || entry.name.find_first_of(" \t:") != std::string::npos) {
       entry.error = "expected `name = value`, not " + QuoteInput(line);
+    } else if (line.size() >= kShortestSecret &&
+               line.find_first_not_of("0123456789abcdef") == std::string_view::npos) {
+      entry.error = "this line looks like a key or a token, so it is not shown; is this the right file?";
     } else if (value.starts_with('[') && !CompleteList(value)) {
       entry.error = "the list of " + QuoteInput(entry.name) + " has no closing ]";
     } else {

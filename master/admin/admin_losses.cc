@@ -128,7 +128,10 @@ void LossAdmin::AnswerAcceptLoss(const proto::AcceptLossRequest& request,
       } else if (!outcome.listed.empty() && outcome.listed.front().chunk == chunk) {
         search->refusal = {
             StatusCode::kFailedPrecondition,
-            ToString(server) + " has a copy in quarantine: run `cairn quarantine restore` first"};
+            ToString(server) +
+                " has a copy in quarantine: run `cairn quarantine restore` first. If its file has gone on "
+                "without that copy, save it with `cairn quarantine export`, and accept the loss while " +
+                ToString(server) + " is stopped"};
       }
       finish_one();
     };

@@ -226,10 +226,14 @@ Result<StagingRecord> ReceiveSnapshotOp::NewStaging() const {
     for (int i = 0; !base && i < std::min(begin.former_base_guids_size(), kFormerGuidsTried); ++i)
       base = ReadyWithGuid(deps_.meta, volume(), begin.former_base_guids(i));
     if (!base) {
+      const bool differs = SnapshotByName(deps_.meta, volume(), begin.base_name()).has_value();
       return Status(StatusCode::kFailedPrecondition,
                     "the stream builds on the sender's snapshot '" +
                         EncodeName(begin.base_name().substr(0, kMaxNameBytes)) + "', which " +
-                        VolumePathOf(deps_.meta, volume()) + " does not have: receive that one first");
+                        VolumePathOf(deps_.meta, volume()) + " does not have: " +
+                        (differs ? "its snapshot of that name is another one, or a loss has altered it; send "
+                                   "from an earlier snapshot, or in full"
+                                 : "receive that one first"));
     }
     staging.set_base(base->id());
     staging.set_base_name(base->name());

@@ -175,6 +175,14 @@ def test_every_reader_refuses_a_wrong_file(cluster, tmp_path, monkeypatch, shape
     assert not failures
 
 
+@pytest.mark.parametrize("name", ["admin-token", "cluster-key"])
+def test_a_secret_that_is_given_as_a_configuration_is_not_shown(cluster, binaries, name):
+    path = next(cluster.directory.rglob(name))
+    for program, flag in (("cairn-master", "--config"), ("cairn", "--check-config")):
+        result = attempt(binaries / program, flag, path)
+        assert result.returncode != 0 and path.read_text()[:16] not in result.stdout + result.stderr
+
+
 def test_comments_do_not_count_against_the_limits_of_a_configuration(binaries, tmp_path):
     (tmp_path / "long").write_text("# a comment\n\n" * 200_000 + f"data = {tmp_path}/d\n")
     run(binaries / "cairn-master", "--config", tmp_path / "long", "--check-config")

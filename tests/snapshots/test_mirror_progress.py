@@ -91,6 +91,16 @@ def test_an_accepted_loss_costs_only_the_lost_chunks(cluster, loser, way):
     assert transfer("four", "--from=three") == 0
 
 
+def test_a_base_that_only_has_the_right_name_is_explained(cluster):
+    cairn = f"{cluster.binaries}/cairn --dir {cluster.directory} snapshot"
+    cluster.take("one")
+    run("sh", "-c", f"{cairn} send /v one | {cairn} receive /copy && {cairn} create /copy two")
+    for name in ("two", "three"):
+        cluster.take(name)
+    refused = attempt("sh", "-c", f"{cairn} send /v three --from two | {cairn} receive /copy")
+    assert "send from an earlier snapshot" in refused.stderr
+
+
 def test_a_policy_on_the_target_does_not_stop_the_next_stream(cluster):
     cairn = f"{cluster.binaries}/cairn --dir {cluster.directory} snapshot"
     cluster.take("one")
