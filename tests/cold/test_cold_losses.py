@@ -8,6 +8,8 @@ import pytest
 from cluster import attempt, run
 from history import MIB
 
+TREE = "/usr/lib/gcc" if os.environ.get("CAIRN_UNSAMPLED") else os.path.dirname(__file__)
+
 
 def try_cairn(site, *arguments):
     return attempt(site.binaries / "cairn", "--dir", site.directory, *arguments)
@@ -15,7 +17,7 @@ def try_cairn(site, *arguments):
 
 def test_a_tree_survives_two_destroyed_servers_twice_and_names_what_three_take(start):
     site = start(8)
-    run("cp", "-a", "/usr/lib/gcc", site.top)
+    run("cp", "-a", TREE, site.top / "tree")
     site.store("large", size=40 * MIB)
     site.cool("4+2,cold_compress=zstd")
     site.expect(lambda: site.stored() < 1.55 * int(run("du", "-sb", site.top).split()[0]))
@@ -23,7 +25,7 @@ def test_a_tree_survives_two_destroyed_servers_twice_and_names_what_three_take(s
         gone = site.servers_of("large")[:2]
         site.destroy(*gone)
         site.check()
-        run("diff", "-r", "--no-dereference", "/usr/lib/gcc", site.mount(gone[0]) / "v/gcc")
+        run("diff", "-r", "--no-dereference", TREE, site.mount(gone[0]) / "v/tree")
         run("umount", site.directory / gone[0])
         if repaired:
             site.expect(lambda: not site.holders("/v/large") & set(gone)
