@@ -13,8 +13,8 @@ cairn_library(cairn_cli
           copy/exclude.cc copy/file_copier.cc copy/interruption.cc copy/local_tree.cc copy/metadata.cc copy/move.cc
           copy/move_by_copy.cc copy/operands.cc copy/progress.cc copy/replica_commands.cc copy/reporter.cc
           copy/staged_file.cc copy/streams.cc copy/throttle.cc copy/verify.cc core/find_expression.cc
-          files/attributes.cc files/change.cc files/entry_text.cc files/find.cc files/glob.cc files/job_control.cc
-          files/list.cc files/location.cc files/location_text.cc files/ls.cc files/mkdir.cc files/operands.cc
+          files/attributes.cc files/change.cc files/find.cc files/glob.cc files/job_control.cc
+          files/location.cc files/location_text.cc files/ls.cc files/mkdir.cc files/operands.cc
           files/overlapped_calls.cc files/remove.cc files/space.cc files/walk.cc mirror/mirror_pass.cc mirror/mirror_verify.cc
           mirror/tree_comparison.cc records/line_batches.cc records/queue_commands.cc records/record_commands.cc snapshots/stream_file.cc
           snapshots/tree_cloner.cc transactions/script.cc transactions/transaction_commands.cc
@@ -30,6 +30,7 @@ cairn_library(cairn_cli
           mirror/mirror_pair.cc snapshots/clone_command.cc snapshots/diff_command.cc snapshots/list_command.cc
           snapshots/receive_target.cc snapshots/restore_command.cc snapshots/schedule_command.cc
           snapshots/snapshot_commands.cc snapshots/snapshot_volume.cc snapshots/stream_commands.cc
+          files/entry_text.cc files/list.cc  # last, since they declare the name `json`
   DEPS cairn_cli_local cairn_client_snapshots cairn_command_pages OpenSSL::Crypto nlohmann_json::nlohmann_json)
 cairn_cold_code(cairn_cli)
 target_link_libraries(cairn_cli PRIVATE cairn_version)

@@ -35,10 +35,11 @@ class FragmentAnswers {
 
   std::optional<FragmentAnswer> Await() {
     const MutexLock lock(mu_);
+    std::optional<FragmentAnswer> answer;
     while (answers_.empty()) {
-      if (!arrived_.WaitFor(mu_, kFragmentPatience)) return std::nullopt;
+      if (!arrived_.WaitFor(mu_, kFragmentPatience)) return answer;
     }
-    FragmentAnswer answer = std::move(answers_.front());
+    answer.emplace(std::move(answers_.front()));
     answers_.pop_front();
     return answer;
   }

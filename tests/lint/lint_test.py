@@ -10,12 +10,14 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 COPIED = ["scripts/lint", ".clang-format", ".clang-tidy", ".flake8", "CMakePresets.json",
-          "cmake/CairnBuild.cmake", "common/mutex.h", "scripts/jobs", ".eslintrc.json"]
+          "cmake/CairnBuild.cmake", "cmake/CairnCodeKinds.cmake", "common/mutex.h",
+          "scripts/jobs", ".eslintrc.json"]
 PROJECT = """cmake_minimum_required(VERSION 3.25)
 project(sample LANGUAGES CXX)
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 include(cmake/CairnBuild.cmake)
+include(cmake/CairnCodeKinds.cmake)
 file(GLOB sources src/*.cc tests/*.cc)
 cairn_library(sample SOURCES ${sources})
 """
