@@ -10,10 +10,9 @@ SCRIPT = Path(__file__).resolve().parents[2] / "scripts/progress"
 
 
 @pytest.mark.parametrize("slowness", [0.5, 1, 3])
-def test_the_estimate_follows_the_weight_of_steps_and_the_pace_of_the_machine(tmp_path, slowness):
+def test_the_estimate_follows_the_weight_of_steps_and_the_pace_of_the_machine(slowness):
     progress = runpy.run_path(str(SCRIPT))
-    (tmp_path / "times").write_text("short 12000\nlong 36000\nbuilt 99999\n")
-    phase = progress["Phase"](r"made (\w+)", tmp_path / "times", at_once=2)
+    phase = progress["Phase"](r"made (\w+)", {"short": 12000, "long": 36000, "built": 99999}, at_once=2)
     phase.plan("made short\nmade long\n")
     lines = [(6000 * slowness, "made short"), (24000 * slowness, "made long")]
     first, last = progress["annotate"](lines, [phase])
