@@ -18,7 +18,8 @@ target_compile_options(cairn_flags INTERFACE
   -Wno-missing-field-initializers -Wno-restrict -fno-omit-frame-pointer
   $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)  # it takes the sources of a batch for headers
 if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 13)
-  target_compile_options(cairn_flags INTERFACE -Wno-array-bounds)  # it misreads the move of a long std::string
+  # It misreads the move of a long std::string.
+  target_compile_options(cairn_flags INTERFACE -Wno-array-bounds -Wno-stringop-overflow -Wno-stringop-overread)
 endif()
 target_compile_definitions(cairn_flags INTERFACE _GNU_SOURCE _FILE_OFFSET_BITS=64)
 if(CAIRN_SANITIZE)
