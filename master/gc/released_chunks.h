@@ -1,5 +1,5 @@
-// Deletes the chunks that lost their last reference outside an unlink (master/state/chunks/chunk_refs.h). Each has
-// a quorum delete of its own, so one whose servers are away holds up no other. Refusals are retried.
+// Deletes the chunks that lost their last reference outside an unlink (master/state/chunks/chunk_refs.h).
+// Each has a quorum delete of its own, so one whose servers are away holds up no other. Refusals are retried.
 //
 // Thread-safety: core thread only.
 #pragma once

@@ -94,7 +94,7 @@ def page_problems(root, pages, places):
 def release_problems(pages):
     for page, text in pages.items():
         if page != UPGRADES and not page.startswith("docs/development/"):
-            for remark in OLD_RELEASE.findall(re.sub(r"\]\([^)]*\)", "", text)):  # an anchor may name a release
+            for remark in OLD_RELEASE.findall(re.sub(r"\]\([^)]*\)", "", text)):  # anchors may name releases
                 yield f"{page}: '{' '.join(remark.split())}' belongs in {UPGRADES}"
 
 
