@@ -29,6 +29,8 @@ void DropClosedHolds(const LeaseClaims::Deps& deps, const Session& session, cons
   proto::LogCommand command;
   command.set_session(session.id.value());
   for (const InodeId inode : HoldsOfSession(deps.meta, session.id)) {
+    const auto record = InodeRecordOf(deps.meta, inode);
+    if (record && record->staged_by() == session.id.value()) continue;  // its creation may be repeated
     if (!open.contains(inode.value())) command.mutable_close_orphans()->add_inodes(inode.value());
   }
   if (command.has_close_orphans()) deps.pipeline.Apply(command);

@@ -14,6 +14,7 @@
 #include "master/sessions/inode_access.h"
 #include "master/sessions/lease_broker.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/queries.h"
 #include "master/state/state_machine.h"
 #include "master/store/meta_store.h"
 
@@ -60,6 +61,10 @@ void LeaseReturns::NoteOpen(SessionId session, InodeId inode, bool still_open) {
   const std::vector<SessionId> holders = HoldersOf(deps_.meta, inode);
   const bool noted = std::find(holders.begin(), holders.end(), session) != holders.end();
   if (noted == still_open) return;
+  // The client may not have the answer to its creation yet. It closes a staged file explicitly.
+  if (!still_open &&
+      InodeRecordOf(deps_.meta, inode).value_or(proto::InodeRecord()).staged_by() == session.value())
+    return;
   proto::LogCommand command;
   if (still_open) {
     command.mutable_hold_open()->set_session(session.value());

@@ -162,6 +162,26 @@ TEST_F(TransactionTest, PublishesOnlyWhatItsSessionStagedAndOnlyOnce) {
   EXPECT_EQ(CodeOf(a_->Call(Commit({put}))), StatusCode::kOk);
 }
 
+// The client never got the answer, so it neither claims the file nor has it open.
+TEST_F(TransactionTest, AStagedFileWhoseCreationIsRepeatedAfterARestartCanBePublished) {
+  for (const bool power : {false, true}) {
+    proto::Request stage;
+    stage.set_number(a_->next_number++);
+    stage.mutable_create()->set_parent(kRoot);
+    stage.mutable_create()->set_staged(true);
+    stage.mutable_create()->set_want_write(true);
+    const uint64_t staged = a_->Call(stage).entry().attr().inode();
+    h_.KeepDisk();
+    power ? h_.LosePower() : h_.RestartMaster();
+    for (uint32_t server = 1; server <= 3; ++server) h_.StartServer(server);
+    Reconnect(a_);
+    Reconnect(b_);
+    h_.Advance(2000);
+    EXPECT_EQ(a_->Call(stage).entry().attr().inode(), staged);
+    EXPECT_EQ(CodeOf(a_->Call(Commit({At(Step::PUT, "f", staged)}))), StatusCode::kOk) << power;
+  }
+}
+
 TEST_F(TransactionTest, RefusesWhatItCannotTake) {
   const Step absent = At(Step::REQUIRE_ABSENT, "f");
   EXPECT_EQ(CodeOf(a_->Call(Commit(std::vector(129, absent)))), StatusCode::kInvalidArgument);
