@@ -55,6 +55,7 @@ struct StoreOptions {
   uint64_t quarantine_seconds = 86'400;  // how long Erase with quarantine keeps the bytes; 0 also ends earlier quarantines
   StoreEnv* env = nullptr;             // null: the real machine; tests provoke failures and boots through it
   StoreRules rules;
+  std::function<void()> opening_advanced = [] {};  // called again and again while Open makes progress
 };
 
 // Written once into the directory (identity file), checked at every start.

@@ -13,7 +13,7 @@ bool AdjacentInChunk(const Extent& extent, const Extent& next) {
   return extent.block * kBlockBytes + extent.bytes == next.block * kBlockBytes;
 }
 
-uint64_t AvoidableSeeks(const std::vector<Extent>& extents) {
+uint64_t AvoidableSeeks(std::span<const Extent> extents) {
   uint64_t seeks = 0;
   for (size_t i = 1; i < extents.size(); ++i) {
     const Extent& before = extents[i - 1];
@@ -38,7 +38,7 @@ void Defragmenter::NoteWrite(ChunkId chunk, uint64_t old_length) {
   written_s_ = env_.SteadySeconds();
   if (BlocksTouched(0, old_length) < kMinSeeks || backlog_.contains(chunk)) return;
   if (backlog_.size() < kMaxBacklog) {
-    backlog_.Put(chunk, written_s_);
+    backlog_.Put(chunk, {written_s_, log_.end()});
     return;
   }
   if (passes_left_ == 0) pass_wanted_s_ = written_s_;
@@ -50,13 +50,19 @@ size_t Defragmenter::backlog() const {
   return backlog_.size();
 }
 
+LogPosition Defragmenter::AdvanceExamined() {
+  const MutexLock lock(mu_);
+  if (!chunk_ && passes_left_ == 0) examined_ = backlog_.empty() ? log_.end() : backlog_.begin()->second.end;
+  return examined_;
+}
+
 bool Defragmenter::DueSince(uint64_t since_s) const {
   return env_.SteadySeconds() >= std::min(written_s_ + kRestSeconds, since_s + kPatienceSeconds);
 }
 
 bool Defragmenter::Due() const {
   const MutexLock lock(mu_);
-  return chunk_ || (!backlog_.empty() && DueSince(backlog_.begin()->second)) ||
+  return chunk_ || (!backlog_.empty() && DueSince(backlog_.begin()->second.at_s)) ||
          (passes_left_ > 0 && DueSince(pass_wanted_s_));
 }
 
@@ -64,13 +70,14 @@ Status Defragmenter::ChooseChunk() {
   next_block_ = 0;
   {
     const MutexLock lock(mu_);
-    if (!backlog_.empty() && DueSince(backlog_.begin()->second)) chunk_ = backlog_.PopOldest().first;
+    if (!backlog_.empty() && DueSince(backlog_.begin()->second.at_s)) chunk_ = backlog_.PopOldest().first;
     if (chunk_ || passes_left_ == 0) return Status::Ok();
   }
   int seen = 0;
   CAIRN_RETURN_IF_ERROR(index_.ForEach(passed_, [&](ChunkId chunk, const ChunkEntry& entry) {
     passed_ = chunk;
-    if (WorthDefragmenting(entry)) chunk_ = chunk;
+    // Blocks stop being shared without a record of this chunk.
+    if (WorthDefragmenting(entry) && (entry.last_end >= examined_ || entry.lineage.family)) chunk_ = chunk;
     return ++seen < kChunksPerSearch && !chunk_;
   }));
   if (seen > 0) return Status::Ok();
@@ -80,8 +87,22 @@ Status Defragmenter::ChooseChunk() {
   return Status::Ok();
 }
 
+// One look for many windows: most chunks need nothing, and each look reads several blocks of the index.
+Status Defragmenter::SkipTidyWindows() {
+  const uint64_t end = next_block_ + kWindowsPerSearch * kWindowBlocks;
+  CAIRN_ASSIGN_OR_RETURN(const Index::View view, index_.Survey(chunk_, {next_block_, end}));
+  for (; next_block_ < end; next_block_ += kWindowBlocks) {
+    const auto first = std::ranges::upper_bound(view.extents, next_block_, {}, &Extent::end_block);
+    const auto last = std::ranges::lower_bound(view.extents, next_block_ + kWindowBlocks, {}, &Extent::block);
+    if (AvoidableSeeks({first, last}) >= kMinSeeks) return Status::Ok();
+  }
+  if (!view.entry || end >= view.entry->end_block) chunk_ = {};
+  return Status::Ok();
+}
+
 Result<std::optional<Defragmenter::Window>> Defragmenter::FindWindow() {
   if (!chunk_) CAIRN_RETURN_IF_ERROR(ChooseChunk());
+  if (chunk_ && next_block_ == 0) CAIRN_RETURN_IF_ERROR(SkipTidyWindows());
   for (int i = 0; i < kWindowsPerSearch && chunk_; ++i) {
     const BlockRange blocks{next_block_, next_block_ + kWindowBlocks};
     next_block_ = blocks.end;

@@ -3,7 +3,7 @@
 // A chunk is examined in windows of 1 MiB. A window is rewritten when reading it needs kMinSeeks more seeks
 // than its holes explain. A write adds at most two and a rewrite removes all, so each write causes at most
 // 128 KiB of rewriting. Written chunks are examined once the disk has rested, or has stayed busy for long.
-// One pass over the index finds those of an earlier run, so nothing has to be stored.
+// A pass over the chunk list finds those that an earlier run wrote and did not examine.
 //
 // Thread-safety: NoteWrite and the counters from any thread; the rest from one thread at a time, while no
 // space is reclaimed.
@@ -48,10 +48,18 @@ class Defragmenter {
   // kCorrupt: a block is unreadable or fails its checksum.
   Result<Rewrite> Read(const Window& window) const;
   size_t backlog() const;
+  // Chunks whose last record ends before the result have been examined. Not beside a write.
+  LogPosition AdvanceExamined();
 
  private:
+  struct FirstWrite {
+    uint64_t at_s = 0;
+    LogPosition end;
+  };
+
   bool DueSince(uint64_t since_s) const CAIRN_REQUIRES(mu_);
   Status ChooseChunk();
+  Status SkipTidyWindows();
 
   const Index& index_;
   const SegmentLog& log_;
@@ -59,9 +67,10 @@ class Defragmenter {
   ChunkId chunk_;  // being examined, from next_block_ on
   uint64_t next_block_ = 0;
   ChunkId passed_;  // the last chunk that the running pass has seen
+  LogPosition examined_ = index_.defragmented();
 
   mutable Mutex mu_;
-  Lru<ChunkId, uint64_t> backlog_ CAIRN_GUARDED_BY(mu_);  // with the time of the first write
+  Lru<ChunkId, FirstWrite> backlog_ CAIRN_GUARDED_BY(mu_);
   uint64_t written_s_ CAIRN_GUARDED_BY(mu_);
   uint64_t pass_wanted_s_ CAIRN_GUARDED_BY(mu_);
   int passes_left_ CAIRN_GUARDED_BY(mu_) = 1;

@@ -27,6 +27,7 @@ namespace {
 constexpr const char* kIdentity = "IDENTITY";
 constexpr const char* kState = "STATE";
 constexpr const char* kLock = "LOCK";
+constexpr size_t kMaxFieldsBytes = 64u << 20;  // more than the longest list of segments takes; a longer file fails its checksum
 
 using Fields = std::vector<std::pair<std::string, std::string>>;
 
@@ -57,8 +58,9 @@ Result<std::map<std::string, std::string>> ReadFields(const std::string& directo
       return Status(StatusCode::kNotFound, path + " does not exist");
     return ErrnoStatus(errno, "open " + path);
   }
-  std::string text(1 << 20, '\0');  // a longer file fails its checksum
-  text.resize(static_cast<size_t>(file.read(text.data(), std::ssize(text)).gcount()));
+  std::string text;
+  for (std::array<char, 8192> part; file && text.size() < kMaxFieldsBytes;)
+    text.append(part.data(), static_cast<size_t>(file.read(part.data(), std::ssize(part)).gcount()));
   const size_t crc_at = text.rfind("crc ");
   if (crc_at == std::string::npos || text.substr(crc_at) != "crc " + HexCrc(text.substr(0, crc_at)) + "\n") {
     return Status(StatusCode::kCorrupt, path + " is damaged (its checksum does not match)");

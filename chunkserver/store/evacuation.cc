@@ -357,7 +357,9 @@ Status Evacuator::CommitMove(Record* record, std::span<const std::span<const std
 Result<std::optional<uint64_t>> Evacuator::Defragment() {
   using Step = std::optional<uint64_t>;
   const CheckpointGuard one(checkpointer_, std::try_to_lock);  // no space is given back meanwhile
-  if (!one || writer_.hung() || !defragmenter_.Due()) return Step();
+  if (!one || writer_.hung()) return Step();
+  if (const WriteGuard lock(writer_, WriteGuard::kUnlessHung); lock.status().ok()) index_->SetDefragmented(defragmenter_.AdvanceExamined());
+  if (!defragmenter_.Due()) return Step();
   // The old places stay occupied until they are reclaimed.
   CAIRN_ASSIGN_OR_RETURN(const FileSystemSpace space, space_.CurrentSpace());
   if (space.free_bytes < 2 * space_.reserve_bytes() + space.total_bytes / 32 || writer_.checkpoint_overdue()) return Step();

@@ -17,6 +17,7 @@ namespace {
 
 constexpr uint32_t kIndexFormat = 2;
 constexpr size_t kMaxUnsavedSegments = 256;  // bounds the work of Freeze
+constexpr uint64_t kListBuildMemoryBytes = 32u << 20;
 
 // What a record replaces, as disjoint ranges in order.
 std::vector<BlockRange> ReplacedRanges(const Record& record) {
@@ -87,6 +88,11 @@ Status Index::Load() {
   checkpoint_ = LogPosition::Unpack(ByteReader(*position).U64());
   if (floor) epoch_floor_ = ByteReader(*floor).U64();
   chunks_ = ByteReader(*totals).U64();
+  // An older version moves the checkpoint without this mark, and changes no entry without moving the checkpoint.
+  CAIRN_ASSIGN_OR_RETURN(const auto listed, db_->Get(std::string(keys::kListed)));
+  has_chunk_list_ = listed == position;
+  CAIRN_ASSIGN_OR_RETURN(const auto defragmented, db_->Get(std::string(keys::kDefragmented)));
+  if (defragmented) defragmented_ = LogPosition::Unpack(ByteReader(*defragmented).U64());
   rocksdb::ReadOptions read;
   read.total_order_seek = true;
   CAIRN_ASSIGN_OR_RETURN(const auto it, db_->Scan("", read));
@@ -115,6 +121,47 @@ Status Index::Load() {
   }
   seen_ = SeenChunks(highest);
   return Status::Ok();
+}
+
+Status Index::BuildChunkList(const std::function<void()>& advanced) {
+  const auto save = [this] {
+    const Status frozen = Freeze(checkpoint_);
+    return frozen.ok() ? FinishCheckpoint() : frozen;
+  };
+  const auto write = [&](std::string key, std::optional<std::string> value) -> Status {
+    IndexBatch batch;
+    batch.changes.emplace_back(std::move(key), std::move(value));
+    CAIRN_RETURN_IF_ERROR(db_->Write(batch));
+    advanced();
+    memory_bytes_ += batch.MemoryBytes();
+    return memory_bytes_ < kListBuildMemoryBytes ? Status::Ok() : save();
+  };
+  {
+    CAIRN_ASSIGN_OR_RETURN(const auto stale, db_->Scan("e"));
+    for (stale->Seek("e"); stale->Valid() && stale->key().starts_with("e"); stale->Next())
+      CAIRN_RETURN_IF_ERROR(write(stale->key().ToString(), std::nullopt));
+    CAIRN_RETURN_IF_ERROR(FromRocks(stale->status(), "read the index in " + options_.directory));
+  }
+  Status written;
+  CAIRN_RETURN_IF_ERROR(ForEach(ChunkId{}, [&](ChunkId chunk, const ChunkEntry& entry) {
+    written = write(keys::Listed(chunk), EncodeEntry(entry));
+    return written.ok();
+  }));
+  CAIRN_RETURN_IF_ERROR(written);
+  has_chunk_list_ = true;
+  return save();
+}
+
+void Index::PutEntry(ChunkId chunk, const ChunkEntry& entry, IndexBatch* batch) const {
+  std::string value = EncodeEntry(entry);
+  if (has_chunk_list_) batch->Put(keys::Listed(chunk), value);
+  batch->Put(keys::Entry(chunk), std::move(value));
+}
+
+void Index::SetDefragmented(LogPosition position) {
+  if (position == defragmented_) return;
+  defragmented_ = position;
+  memory_bytes_ = std::max<uint64_t>(memory_bytes_, 1);  // or the checkpoint of an idle disk would be skipped
 }
 
 Result<std::optional<ChunkEntry>> Index::Find(ChunkId chunk) {
@@ -247,6 +294,7 @@ Status Index::Apply(const Record& record, const SegmentLog::Place& place) {
   }
   if (gone) {
     change.batch.Delete(keys::Entry(chunk));
+    if (has_chunk_list_) change.batch.Delete(keys::Listed(chunk));
     ByteWriter grave;
     grave.U64(place.begin.Pack());
     grave.U32(record.first_segment);
@@ -255,7 +303,7 @@ Status Index::Apply(const Record& record, const SegmentLog::Place& place) {
     grave_of_ = {};
   } else {
     change.next = NextEntry(old ? &*old : nullptr, record, place);
-    change.batch.Put(keys::Entry(chunk), EncodeEntry(*change.next));
+    PutEntry(chunk, *change.next, &change.batch);
     if (!old && !never_here) {
       CAIRN_ASSIGN_OR_RETURN(const auto grave, FindGrave(chunk));
       if (grave) change.batch.Delete(keys::GraveOf(chunk));
@@ -319,7 +367,7 @@ Status Index::ApplyStates(std::span<const Record> records, std::span<const Segme
     CAIRN_ASSIGN_OR_RETURN(const auto old, Find(records[i].chunk));
     CAIRN_CHECK(old && records[i].type == RecordType::kState && records[i].extents.empty());
     next.push_back(NextEntry(&*old, records[i], places[i]));
-    batch.Put(keys::Entry(records[i].chunk), EncodeEntry(next.back()));
+    PutEntry(records[i].chunk, next.back(), &batch);
   }
   memory_bytes_ += batch.MemoryBytes();
   CAIRN_RETURN_IF_ERROR(db_->Write(batch));
@@ -388,6 +436,8 @@ Status Index::Freeze(LogPosition position) {
   format.U32(kIndexFormat);
   batch.Put(std::string(keys::kFormat), std::string(format.view()));
   batch.Put(std::string(keys::kPosition), number(position.Pack()));
+  if (has_chunk_list_) batch.Put(std::string(keys::kListed), number(position.Pack()));
+  batch.Put(std::string(keys::kDefragmented), number(defragmented_.Pack()));
   batch.Put(std::string(keys::kTotals), number(chunks_));
   CAIRN_RETURN_IF_ERROR(SaveSegments(0));
   CAIRN_RETURN_IF_ERROR(db_->Write(batch));

@@ -36,6 +36,7 @@
 namespace cairn::chunkserver {
 
 class IndexDb;
+struct IndexBatch;
 
 struct IndexOptions {
   std::string directory;
@@ -49,6 +50,13 @@ class Index {
   static Result<std::unique_ptr<Index>> Open(const IndexOptions& options, bool create);
   static Status Destroy(const std::string& directory);
   ~Index();
+
+  // The chunk list repeats the entries apart from the extents, which spares ForEach a read for each large chunk. Older versions do not keep it
+  // up to date; it is then unused until it is built again.
+  bool has_chunk_list() const { return has_chunk_list_; }
+  // Before the first Apply. Needs up to kListBytesPerChunk on disk.
+  static constexpr uint64_t kListBytesPerChunk = 512;
+  Status BuildChunkList(const std::function<void()>& advanced);
 
   // Where replay begins: {0, 0} is the very beginning.
   LogPosition checkpoint() const { return checkpoint_; }
@@ -83,6 +91,9 @@ class Index {
   // Bytes of memory that the next checkpoint will write.
   uint64_t memory_bytes() const { return memory_bytes_; }
   Status Freeze(LogPosition position);
+  // Chunks whose last record ends before this need no defragmenting. Saved with the next checkpoint.
+  LogPosition defragmented() const { return defragmented_; }
+  void SetDefragmented(LogPosition position);
 
   Status FinishCheckpoint();
   // Files that a compaction replaced while somebody was reading from them stay until the next checkpoint, which on a full disk may need
@@ -90,6 +101,8 @@ class Index {
   void RemoveOldFiles();
   // The entry without the cache.
   Result<std::optional<ChunkEntry>> Peek(ChunkId chunk) const;
+  // The same, cheaper for many chunks in ascending order.
+  Result<std::optional<ChunkEntry>> PeekListed(ChunkId chunk) const;
   // Entry and the extents that touch blocks [begin, end), as of one moment.
   struct View {
     std::optional<ChunkEntry> entry;
@@ -114,6 +127,8 @@ class Index {
   struct Change;  // of one record: the batch, and what it does to the accounting
   Index(const IndexOptions& options, std::unique_ptr<IndexDb> db);
   Status Load();
+  Result<std::optional<ChunkEntry>> EntryAt(const std::string& key, ChunkId chunk) const;
+  void PutEntry(ChunkId chunk, const ChunkEntry& entry, IndexBatch* batch) const;
   Status SaveSegments(size_t at_least);
   Status ReplaceExtents(const Record& record, const ChunkEntry& old, Change* change);
   // Corrects the change's accounting for a chunk that is or was in a family.
@@ -127,9 +142,11 @@ class Index {
   mutable ViewCache views_;
   SegmentTable segments_;
   const Families families_{*db_, *this};
+  bool has_chunk_list_ = true;  // constant once the store is open
 
   // Guarded by the caller's lock.
   LogPosition checkpoint_;
+  LogPosition defragmented_;
   std::atomic<uint64_t> epoch_floor_{0};
   uint64_t chunks_ = 0;
   uint64_t quarantined_ = 0;

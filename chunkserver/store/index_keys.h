@@ -3,7 +3,8 @@
 //   c CHUNK e          entry          c CHUNK x BLOCK   extent        g CHUNK   grave
 //   q CHUNK            end of quarantine (u64)          l SEGMENT       SegmentUse (3 u64)
 //   f FAMILY           Family         s SEGMENT FAMILY  a map of that family has named the segment
-//   m position | m floor | m totals | m format
+//   e CHUNK            the entry again: the chunk list
+//   m position | m floor | m totals | m format | m listed | m defragmented
 // Thread-safety: pure functions.
 #pragma once
 
@@ -19,6 +20,8 @@ inline constexpr std::string_view kPosition = "mposition";
 inline constexpr std::string_view kFloor = "mfloor";
 inline constexpr std::string_view kTotals = "mtotals";
 inline constexpr std::string_view kFormat = "mformat";
+inline constexpr std::string_view kListed = "mlisted";
+inline constexpr std::string_view kDefragmented = "mdefragmented";
 inline constexpr size_t kChunkPrefixBytes = 9;
 
 inline void AppendBigEndian(std::string* out, uint64_t value) {
@@ -40,6 +43,7 @@ inline std::string ExtentAt(ChunkId chunk, uint64_t block) {
   AppendBigEndian(&key, block);
   return key;
 }
+inline std::string Listed(ChunkId chunk) { return WithNumber('e', chunk.value()); }
 inline std::string GraveOf(ChunkId chunk) { return WithNumber('g', chunk.value()); }
 inline std::string Quarantine(ChunkId chunk) { return WithNumber('q', chunk.value()); }
 inline std::string Segment(uint32_t number) { return WithNumber('l', number); }

@@ -11,6 +11,7 @@ namespace cairn::chunkserver {
 namespace {
 
 constexpr uint64_t kFewBlocks = 8;
+constexpr size_t kListingReadBytes = 1u << 20;
 
 }  // namespace
 
@@ -18,8 +19,14 @@ Status Index::Malformed(const char* what, ChunkId chunk) const {
   return {StatusCode::kCorrupt, "the index in " + options_.directory + " has a malformed " + what + " of chunk " + ToString(chunk)};
 }
 
-Result<std::optional<ChunkEntry>> Index::Peek(ChunkId chunk) const {
-  CAIRN_ASSIGN_OR_RETURN(const auto value, db_->Get(keys::Entry(chunk)));
+Result<std::optional<ChunkEntry>> Index::Peek(ChunkId chunk) const { return EntryAt(keys::Entry(chunk), chunk); }
+
+Result<std::optional<ChunkEntry>> Index::PeekListed(ChunkId chunk) const {
+  return has_chunk_list_ ? EntryAt(keys::Listed(chunk), chunk) : Peek(chunk);
+}
+
+Result<std::optional<ChunkEntry>> Index::EntryAt(const std::string& key, ChunkId chunk) const {
+  CAIRN_ASSIGN_OR_RETURN(const auto value, db_->Get(key));
   if (!value) return std::optional<ChunkEntry>();
   auto entry = DecodeEntry(*value);
   if (!entry) return Malformed("entry", chunk);
@@ -165,20 +172,21 @@ Result<Index::View> Index::LookInDb(ChunkId chunk, uint64_t begin, uint64_t end,
 Status Index::ForEach(ChunkId after, const std::function<bool(ChunkId, const ChunkEntry&)>& visit) const {
   rocksdb::ReadOptions once;
   once.fill_cache = false;  // what is in use stays there
-  CAIRN_ASSIGN_OR_RETURN(const auto it, db_->Scan("c", once));
-  const std::string end = "d";
+  if (!after) once.readahead_size = kListingReadBytes;  // the others want only a page
+  const std::string prefix = has_chunk_list_ ? "e" : "c";
+  CAIRN_ASSIGN_OR_RETURN(const auto it, db_->Scan(prefix, once));
   // Over the extents to the next chunk.
-  const auto behind = [](ChunkId chunk) { return keys::WithNumber('c', chunk.value()) + 'y'; };
-  it->Seek(after ? behind(after) : "c");
-  while (it->Valid() && it->key().compare(end) < 0) {
+  const auto behind = [&prefix](ChunkId chunk) { return keys::WithNumber(prefix[0], chunk.value()) + 'y'; };
+  it->Seek(after ? behind(after) : prefix);
+  while (it->Valid() && it->key().starts_with(prefix)) {
     const std::string_view key = it->key().ToStringView();
     const ChunkId chunk = keys::ChunkOf(key);
-    if (keys::IsEntry(key)) {
+    if (has_chunk_list_ || keys::IsEntry(key)) {
       const auto entry = DecodeEntry(it->value().ToStringView());
       if (!entry) return Malformed("entry", chunk);
       if (!visit(chunk, *entry)) return Status::Ok();
     }
-    it->Seek(behind(chunk));
+    has_chunk_list_ ? it->Next() : it->Seek(behind(chunk));
   }
   return FromRocks(it->status(), "read the index in " + options_.directory);
 }

@@ -39,9 +39,24 @@ Status OpenIndex(StoreFiles* files, bool rebuild) {
   return Status::Ok();
 }
 
+Status EnsureChunkList(StoreFiles* files) {
+  Index& index = *files->index;
+  if (index.has_chunk_list()) return Status::Ok();
+  const StoreOptions& options = files->directory.options();
+  const uint64_t chunks = index.chunks() + index.quarantined_chunks();
+  CAIRN_ASSIGN_OR_RETURN(const FileSystemSpace space, files->space.CurrentSpace());
+  if (space.free_bytes < chunks * Index::kListBytesPerChunk + files->space.reserve_bytes() / 2) {
+    CAIRN_LOG(Warning, "{}: no room for the list of its chunks; it loads slowly until a start finds room", options.directory);
+    return Status::Ok();
+  }
+  CAIRN_LOG(Info, "{}: building the list of its {} chunks", options.directory, chunks);
+  return index.BuildChunkList(options.opening_advanced);
+}
+
 Result<ReplayFindings> RecoverIndex(StoreFiles* files, LastStop stop, bool rebuild) {
   CAIRN_RETURN_IF_ERROR(OpenIndex(files, rebuild));
-  Result<ReplayFindings> replayed = LogReplayer(*files).Replay(stop);
+  const Status listed = EnsureChunkList(files);
+  Result<ReplayFindings> replayed = listed.ok() ? LogReplayer(*files).Replay(stop) : listed;
   if (replayed.code() != StatusCode::kCorrupt || rebuild) return replayed;
   // Damage that showed only while reading the index.
   CAIRN_LOG(Warning, "{}: building the index again from the segments: {}", files->directory.options().directory,

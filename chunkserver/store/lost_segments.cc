@@ -23,6 +23,7 @@ constexpr size_t kSegmentsPerCheck = 4096;
 
 Status LostSegments::SaveSegmentList(std::span<const uint32_t> leaving) {
   const std::vector<uint32_t> present = log_->Segments();
+  if (leaving.empty() && unrecorded_losses_.empty() && directory_.ListsSegments(present)) return Status::Ok();
   std::set<uint32_t> numbers(present.begin(), present.end());
   for (const auto& [number, bytes] : unrecorded_losses_) numbers.insert(number);
   for (const uint32_t number : leaving) numbers.erase(number);
@@ -110,8 +111,7 @@ Status LostSegments::RecordLosses() {
   return Status::Ok();
 }
 
-Status LostSegments::CheckSegments(const std::set<uint32_t>& numbers) {
-  for (const uint32_t number : numbers) CAIRN_RETURN_IF_ERROR(CheckSegment(number));
+Status LostSegments::SaveFindings() {
   Status status = RecordLosses();
   if (status.ok()) status = SaveSegmentList({});
   return status.code() == StatusCode::kNoSpace ? Status::Ok() : status;  // the next check continues
@@ -123,7 +123,11 @@ Status LostSegments::CheckSegmentsAtStart() {
     if (use.bytes > 0) numbers.insert(number);
   }
   const CheckpointGuard one(checkpointer_);
-  return CheckSegments(numbers);
+  for (const uint32_t number : numbers) {
+    CAIRN_RETURN_IF_ERROR(CheckSegment(number));
+    options_.opening_advanced();
+  }
+  return SaveFindings();
 }
 
 Result<std::set<ChunkId>> LostSegments::FindLostReplicas() {
@@ -134,7 +138,8 @@ Result<std::set<ChunkId>> LostSegments::FindLostReplicas() {
   for (size_t i = 0; i < std::min(present.size(), kSegmentsPerCheck); ++i) {
     numbers.insert(present[segments_checked_++ % present.size()]);
   }
-  CAIRN_RETURN_IF_ERROR(CheckSegments(numbers));
+  for (const uint32_t number : numbers) CAIRN_RETURN_IF_ERROR(CheckSegment(number));
+  CAIRN_RETURN_IF_ERROR(SaveFindings());
   return std::exchange(lost_replicas_, {});
 }
 

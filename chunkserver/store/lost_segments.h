@@ -44,7 +44,7 @@ class LostSegments {
   }
 
  private:
-  Status CheckSegments(const std::set<uint32_t>& numbers) CAIRN_REQUIRES(checkpoint_lock);
+  Status SaveFindings() CAIRN_REQUIRES(checkpoint_lock);
   Status CheckSegment(uint32_t number) CAIRN_REQUIRES(checkpoint_lock);
   Status RecordLosses() CAIRN_REQUIRES(checkpoint_lock);
   Status RecordLossOf(ChunkId chunk) CAIRN_REQUIRES(checkpoint_lock);

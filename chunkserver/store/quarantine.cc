@@ -6,6 +6,7 @@ namespace cairn::chunkserver {
 namespace {
 
 constexpr size_t kQuarantinesPerCall = 4096;
+constexpr uint64_t kSearchedPerSecond = 20'000;
 
 }  // namespace
 
@@ -21,7 +22,7 @@ Result<std::vector<QuarantinedReplica>> ReplicaQuarantine::ListQuarantine(ChunkI
     if (!chunks.ok()) return directory_.IndexError(chunks.status());
     if (chunks->empty()) break;
     for (const ChunkId chunk : *chunks) {
-      const auto found = index_->Peek(chunk);
+      const auto found = index_->PeekListed(chunk);
       if (!found.ok()) return directory_.IndexError(found.status());
       const ChunkEntry entry = found->value_or(ChunkEntry{});
       if (entry.quarantine_until != 0) list.push_back({reader_.InfoOf(chunk, entry), entry.quarantine_until});
@@ -50,8 +51,13 @@ Status ReplicaQuarantine::Unquarantine(ChunkId chunk) {
 
 Status ReplicaQuarantine::EndQuarantines() {
   const uint64_t expired = quarantine_clock_.ExpiredUpTo(env_->WallSeconds(), env_->SteadySeconds());
+  if (env_->SteadySeconds() < next_search_s_) return Status::Ok();
   auto ended = index_->QuarantinesEndingBy(expired, kQuarantinesPerCall);
   if (!ended.ok()) return directory_.IndexError(ended.status());
+  if (ended->size() < kQuarantinesPerCall) {  // all were searched, and there may be millions
+    const WriteGuard lock(writer_);
+    next_search_s_ = env_->SteadySeconds() + index_->quarantined_chunks() / kSearchedPerSecond;
+  }
   for (const ChunkId chunk : *ended) {
     const WriteGuard lock(writer_);
     CAIRN_ASSIGN_OR_RETURN(PresentReplica present, writer_.Load(chunk));

@@ -40,6 +40,7 @@ class ReplicaQuarantine {
   StoreReader& reader_;
   ReplicaSyncs& syncs_;
 
+  uint64_t next_search_s_ CAIRN_GUARDED_BY(checkpoint_lock) = 0;
   QuarantineClock quarantine_clock_ CAIRN_GUARDED_BY(checkpoint_lock) =
       QuarantineClock(options_.quarantine_seconds, env_->WallSeconds(), env_->SteadySeconds());
 };

@@ -203,6 +203,7 @@ Status LogReplayer::ReplaySegment(uint32_t number, bool last, LastStop stop, Log
                 bad_at, scanner.offset(), why.message());
       continue;
     }
+    options_.opening_advanced();
     const Record& record = item->record;
     if (record.type == RecordType::kSegmentHeader) {
       if (record.disk != directory_.identity().disk) {

@@ -1,5 +1,6 @@
 #include "chunkserver/store/store_directory.h"
 
+#include <algorithm>
 #include <string>
 
 #include "common/log.h"
@@ -102,6 +103,11 @@ Status StoreDirectory::RequireSharingFormat() {
 DiskState StoreDirectory::saved_state() const {
   const MutexLock lock(mu_);
   return disk_state_;
+}
+
+bool StoreDirectory::ListsSegments(std::span<const uint32_t> ascending) const {
+  const MutexLock lock(mu_);
+  return std::ranges::equal(ascending, disk_state_.segments);
 }
 
 Status StoreDirectory::UpdateState(const std::function<void(DiskState*)>& change) {

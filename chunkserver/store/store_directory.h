@@ -39,6 +39,7 @@ class StoreDirectory {
 
   // The file STATE.
   DiskState saved_state() const;
+  bool ListsSegments(std::span<const uint32_t> ascending) const;  // exactly these
   Status UpdateState(const std::function<void(DiskState*)>& change);
   ScrubRecord scrub_record() const;
   Status SetScrubRecord(const ScrubRecord& record);

@@ -94,6 +94,20 @@ TEST_F(DefragmenterTest, FragmentsFromBeforeARestartAreRewrittenOnce) {
   }
 }
 
+TEST_F(DefragmenterTest, ARestartExaminesOnlyWhatWasStillWaiting) {
+  for (uint64_t chunk = 2; chunk < 30; ++chunk)
+    ASSERT_TRUE(Write(ChunkId{chunk}, kWindow, Pattern(1, 1)).ok());
+  Scatter();
+  ASSERT_TRUE(Write(ChunkId{30}, 0, Pattern(1, 1)).ok());
+  ASSERT_EQ(Defragment(), 0u);
+  Reopen();
+  watched_.now_s += Defragmenter::kRestSeconds;
+  int steps = 0;
+  while (*store_->Defragment()) ++steps;
+  EXPECT_LT(steps, 10);
+  EXPECT_EQ(CheckImage(), 2u);
+}
+
 TEST_F(DefragmenterTest, ADiskThatNeverRestsIsDefragmentedEventually) {
   Scatter();
   watched_.now_s += Defragmenter::kPatienceSeconds;

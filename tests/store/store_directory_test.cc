@@ -4,6 +4,7 @@
 
 #include <fstream>
 
+#include "chunkserver/store/disk_files.h"
 #include "tests/store/store_fixture.h"
 
 namespace cairn::chunkserver {
@@ -134,6 +135,15 @@ TEST_F(StoreDirectoryTest, AMissingStateIsTreatedAsALossOfPower) {
   OpenStore();
   EXPECT_TRUE(store_->amnesic());
   EXPECT_EQ(*ReadAll(ChunkId{1}), Pattern(10, 1));
+}
+
+TEST_F(StoreDirectoryTest, TheStateOfAVeryLargeDiskIsReadBack) {
+  DiskState state;
+  for (uint32_t i = 0; i < 120'000; ++i) state.segments.insert(1'000'000'000 + 2 * i);
+  ASSERT_TRUE(WriteState(root_, state, &env_).ok());
+  ASSERT_GT(fs::file_size(root_ + "/STATE"), 1u << 20);
+  const Result<DiskState> read = ReadState(root_);
+  EXPECT_TRUE(read.ok() && read->segments == state.segments);
 }
 
 TEST_F(StoreDirectoryTest, HowFarScrubbingIsStaysWithTheDisk) {
