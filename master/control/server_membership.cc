@@ -167,6 +167,18 @@ void ServerMembership::OnRegister(const std::shared_ptr<ServerChannel>& channel,
   deps_.resume_procedures(id);
 }
 
+void ServerMembership::OnLoading(const std::shared_ptr<ServerChannel>& channel,
+                                 const proto::Loading& notice) {
+  ServerInfo* const server = deps_.servers.Find(ServerId(notice.server()));
+  if (server == nullptr || server->uuid != notice.server_uuid() ||
+      notice.cluster_id() != deps_.identity.cluster_id)
+    return channel->Close({StatusCode::kWrongCluster, "this master has not recorded the chunkserver"});
+  Status check = CheckChunkserver(deps_.meta, channel->principal());
+  if (check.ok()) check = CheckServerOwner(deps_.meta, *server, channel->principal());
+  if (check.ok()) ServerRegistry::NoteLoading(*server, notice.progress(), deps_.time.now());
+  channel->Close(check);
+}
+
 void ServerMembership::IntroducePeers(const ServerInfo& server) {
   if (!server.features.Has(Feature::kRelayedWrites)) return;
   proto::MasterToChunkserver newcomer;

@@ -60,6 +60,7 @@ class ServerMembership {
   explicit ServerMembership(Deps deps) : deps_(std::move(deps)) {}
 
   void OnRegister(const std::shared_ptr<ServerChannel>& channel, const proto::Register& request);
+  void OnLoading(const std::shared_ptr<ServerChannel>& channel, const proto::Loading& notice);
   void OnHeartbeat(ServerInfo& server, const proto::Heartbeat& heartbeat);
   // The stream has ended.
   void Closed(const std::shared_ptr<ServerChannel>& channel, const std::string& reason);

@@ -19,7 +19,7 @@ namespace {
 
 // After a start every chunkserver reports all that it has, and clients want to go on: so long a round looks at reports.
 constexpr int64_t kReportsNanos = 2 * kNanosPerMilli;
-// Background copies rest for nine times as long as their last step took.
+// Background copies rest between their steps.
 constexpr int64_t kCommandTimeoutsPerSyncStep = 6;
 
 }  // namespace
@@ -66,6 +66,7 @@ void ServerMessages::Handle(const std::shared_ptr<ServerChannel>& channel, proto
     deps_.membership.OnRegister(channel, message.register_());
     return;
   }
+  if (message.has_loading()) return deps_.membership.OnLoading(channel, message.loading());
   ServerInfo* server = deps_.servers.FindByChannel(channel.get());
   if (server == nullptr) {
     channel->Close(

@@ -1,5 +1,7 @@
 #include "master/servers/server_registry.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstdlib>
 
@@ -54,6 +56,12 @@ uint64_t FreeAboveReserve(const proto::DiskInfo& disk) {
 std::string HungText(const proto::DiskInfo& disk) {
   return "an operation has not returned for " + std::to_string(disk.hung_ms() / 1000) +
          " s; it gets no new chunks. Check the device and the kernel log";
+}
+
+std::string ScrubWarning(const proto::DiskInfo& disk) {
+  if (disk.failed() || !disk.scrub().behind()) return {};
+  return fmt::format("its scrub needs another {} h and will miss its period of {} h; raise --scrub-rate or --scrub-period-hours",
+                     disk.scrub().left_s() / 3600, disk.scrub().period_s() / 3600);
 }
 
 std::string UnreachableText(const ServerInfo& server) {
@@ -238,6 +246,7 @@ std::shared_ptr<ServerChannel> ServerRegistry::Accept(ServerId id, const proto::
   server.unreachable.clear();
   server.peers.clear();
   server.twin = {};
+  server.loading = {};
   server.reported = false;
   server.heard_ns = now_ns;
   server.registered_ns = now_ns;
@@ -267,6 +276,14 @@ std::vector<proto::DiskInfo> ServerRegistry::Heartbeat(ServerInfo& server, const
   }
   server.disks.assign(heartbeat.disks().begin(), heartbeat.disks().end());
   return failed;
+}
+
+void ServerRegistry::NoteLoading(ServerInfo& server, const proto::LoadingProgress& progress, int64_t now_ns) {
+  ServerInfo::Loading& loading = server.loading;
+  if (server.up || (loading.since_ns && progress.steps() == loading.progress.steps())) return;
+  if (!loading.since_ns) loading.since_ns = now_ns;  // not anew for each process: it may crash in a loop
+  loading.progress = progress;
+  loading.until_ns = std::min(now_ns + kLoadingStallNanos, *loading.since_ns + kLongestLoadingNanos);
 }
 
 void ServerRegistry::MarkDown(ServerInfo& server, int64_t now_ns) {
@@ -337,7 +354,12 @@ std::string ServerRegistry::DownReason(ServerId id, int64_t now_ns) const {
   const ServerInfo* server = Find(id);
   if (server == nullptr) return ToString(id) + " is not known";
   if (server->up) return "";
-  return ToString(id) + " down since " + FormatSeconds(now_ns - server->down_since_ns);
+  std::string reason = ToString(id) + " down since " + FormatSeconds(now_ns - server->down_since_ns);
+  if (!server->loading.since_ns) return reason;
+  const proto::LoadingProgress& progress = server->loading.progress;
+  return fmt::format("{}, {}: {} of {} disks open, {} of {} replicas listed", reason,
+                     now_ns < server->loading.until_ns ? "loading" : "did not finish loading in time", progress.opened_disks(),
+                     progress.disks(), progress.listed_chunks(), progress.chunks());
 }
 
 std::vector<PlacementServer> ServerRegistry::ForPlacement(const std::string& storage_class, const ServerSet& allowed) const {

@@ -35,6 +35,8 @@ uint64_t FreeAboveReserve(const proto::DiskInfo& disk);
 inline bool IsHung(const proto::DiskInfo& disk) { return disk.hung_ms() != 0 && !disk.failed(); }
 // For how long, and what to do.
 std::string HungText(const proto::DiskInfo& disk);
+// Empty unless the disk's scrub will miss its period.
+std::string ScrubWarning(const proto::DiskInfo& disk);
 
 // Whether `tags` ("ssd,fast") contain `tag`; every disk carries the empty one.
 bool HasTag(const std::string& tags, const std::string& tag);
@@ -71,6 +73,12 @@ struct ServerInfo {
     int64_t first_ns = 0;
     int64_t last_ns = 0;
   } twin;
+  // What it has said of its start since it was last up.
+  struct Loading {
+    proto::LoadingProgress progress;
+    std::optional<int64_t> since_ns;
+    int64_t until_ns = 0;  // repair waits for it until then, as for a maintenance
+  } loading;
   std::vector<proto::DiskInfo> disks;
   std::shared_ptr<ServerChannel> channel;
   // What an administrator decided (recorded).
@@ -116,6 +124,10 @@ class ServerRegistry {
     int64_t silence_ns = 5'000'000'000;
   };
 
+  // Repair waits for a loading server for so long after its last progress, and so long in all.
+  static constexpr int64_t kLoadingStallNanos = 60'000'000'000;
+  static constexpr int64_t kLongestLoadingNanos = 3'600'000'000'000;
+
   explicit ServerRegistry(const Options& options) : options_(options) {}
 
   // A server from the recorded state at start.
@@ -135,6 +147,7 @@ class ServerRegistry {
                                         std::shared_ptr<ServerChannel> channel, int64_t now_ns);
   // Returns the disks that failed since what the server said before.
   std::vector<proto::DiskInfo> Heartbeat(ServerInfo& server, const proto::Heartbeat& heartbeat, int64_t now_ns, int64_t wall_ns);
+  static void NoteLoading(ServerInfo& server, const proto::LoadingProgress& progress, int64_t now_ns);
   void MarkDown(ServerInfo& server, int64_t now_ns);
   // How often it went down within the last hour.
   static uint32_t DownsLastHour(const ServerInfo& server, int64_t now_ns);
