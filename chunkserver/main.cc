@@ -10,9 +10,11 @@
 #include <thread>
 #include <vector>
 
+#include "chunkserver/control/loading_reporter.h"
 #include "chunkserver/server.h"
 #include "chunkserver/server_metrics.h"
 #include "chunkserver/store/chunk_store.h"
+#include "chunkserver/store/disk_files.h"
 #include "chunkserver/store/file_system.h"
 #include "common/command_pages.h"
 #include "common/daemon.h"
@@ -32,6 +34,7 @@ namespace {
 constexpr uint16_t kDefaultDataPort = 9410;
 constexpr uint16_t kDefaultMasterPort = 9400;
 constexpr uint64_t kMiB = 1ull << 20;
+constexpr size_t kSyncsPerDisk = 4;
 
 constexpr char kFooter[] = R"(Exit codes:
   0  stopped by SIGTERM or SIGINT
@@ -59,7 +62,7 @@ struct Flags {
   std::string rack;
   std::string storage_class;
   std::vector<std::string> disk_tags;
-  uint64_t disk_drain_bytes_per_second = 64 * kMiB;
+  uint64_t disk_drain_bytes_per_second = 0;
   std::string address_file;
   metrics::EndpointOptions metrics{.program = "cairn-chunkserver", .version = BuildVersion()};
   bool must_exist = false;
@@ -69,12 +72,13 @@ struct Flags {
   uint64_t reserve_bytes = 0;
   uint64_t index_cache_bytes = 32 * kMiB;
   uint64_t direct_bytes = StoreOptions{}.direct_bytes;
-  uint64_t scrub_bytes_per_second = 8 * kMiB;
+  uint64_t scrub_bytes_per_second = 0;
+  int64_t scrub_period_ms = ScrubberOptions{}.period_ms;
   int64_t scrub_interval_ms = kMillisPerDay;
   int64_t reclaim_patience_s = ReclaimOptions{}.patience_ms / 1000;
   uint64_t defragment_bytes_per_second = ReclaimOptions{}.defragment_bytes_per_second;
   uint64_t sync_bytes_per_second = 0;
-  size_t max_syncs = 4;
+  size_t max_syncs = 0;
   size_t max_connections = 4096;
   size_t max_connections_per_host = 1024;
   size_t io_threads = 0;
@@ -111,7 +115,7 @@ void AddFlags(CLI::App& app, DaemonFlags& parser, Flags& f) {
   app.add_option("--disk-tags", f.disk_tags,
                  "tags of one disk instead: DIRECTORY=ssd,fast, the directory as in --data; may be repeated");
   parser.AddQuantity("--disk-drain-rate", f.disk_drain_bytes_per_second, kMibPerSecondFlag,
-                     "how fast disks are drained to others of this server; 0: no limit");
+                     "how fast disks are drained to others of this server; 0: no limit (default: drains yield to clients)");
   app.add_option("--metrics-address", f.metrics.address,
                  "serve Prometheus metrics at http://host:port/metrics (default: not at all)")
       ->check(address)
@@ -134,16 +138,18 @@ void AddFlags(CLI::App& app, DaemonFlags& parser, Flags& f) {
   parser.AddQuantity("--defragment-rate", f.defragment_bytes_per_second, kMibPerSecondFlag,
                      "how fast each disk is rewritten to defragment overwritten chunks; 0 switches that off", 0, 100'000 * kMiB);
   parser.AddQuantity("--scrub-rate", f.scrub_bytes_per_second, kMibPerSecondFlag,
-                     "how fast each disk is read to find damaged blocks, each read counting as 64 KiB or more; 0 switches scrubbing off");
+                     "how fast each disk is read to find damaged blocks, each read counting as 64 KiB or more; 0 switches scrubbing off "
+                     "(default: as the period needs, yielding to clients)");
+  parser.AddQuantity("--scrub-period-hours", f.scrub_period_ms, kHoursFlag,
+                     "a scrub should end within this time", kMillisPerHour, 365 * kMillisPerDay);
   parser.AddQuantity("--scrub-interval-hours", f.scrub_interval_ms, kHoursFlag,
                      "a scrub starts at most this often", kMillisPerHour, 365 * kMillisPerDay);
   parser.AddQuantity("--reclaim-patience-s", f.reclaim_patience_s, kSecondsFlag,
                      "a disk with ample room waits so long at most for clients to pause before it gives space back; 0: not at all", 0, kMillisPerDay);
   parser.AddQuantity("--sync-rate", f.sync_bytes_per_second, kMibPerSecondFlag,
                      "how fast data is fetched for repair, all syncs together; 0: no limit");
-  app.add_option("--max-syncs", f.max_syncs, "copies made here at the same time; as many again while somebody waits for those")
-      ->capture_default_str()
-      ->check(CLI::Range(1, 64));
+  app.add_option("--max-syncs", f.max_syncs, "copies made here at the same time; as many again while somebody waits for those (default: 4 per disk)")
+      ->check(CLI::Range(1, 1024));
   app.add_option("--max-connections", f.max_connections, "connections of the data plane")
       ->capture_default_str()
       ->check(CLI::Range(1, 100'000));
@@ -218,46 +224,50 @@ void WarnOfOverlappingDisks(const std::vector<std::string>& data, const WarningS
   }
 }
 
+void OpenDisk(const Flags& flags, LoadProgress* progress, Disk* disk) {
+  StoreOptions options;
+  options.directory = disk->path;
+  options.create_if_missing = !flags.must_exist;
+  options.reserve_bytes = flags.reserve_bytes;
+  options.index_cache_bytes = flags.index_cache_bytes;
+  options.direct_bytes = flags.direct_bytes;
+  options.quarantine_seconds = flags.quarantine_s;
+  options.opening_advanced = [progress] { ++progress->opening_steps; };
+  const Status mounted = flags.mounts.Check(disk->path);
+  Result<std::unique_ptr<ChunkStore>> store = mounted.ok() ? ChunkStore::Open(options) : mounted;
+  disk->file_system_id = FileSystemId(disk->path);
+  disk->open_error = store.status();
+  if (!store.ok()) return;
+  flags.mounts.Remember(disk->path);
+  ExitWhenMountedOver(disk->path);
+  disk->store = *std::move(store);
+  progress->chunks += disk->store->Usage().chunks;
+  ++progress->opened_disks;
+}
+
 // A disk that cannot be read takes only its own chunks away; one that belongs to somebody else ends the
 // start.
-Result<std::vector<Disk>> OpenDisks(const Flags& flags) {
-  std::vector<Disk> disks;
-  for (const std::string& given : flags.data) {
+Result<std::vector<Disk>> OpenDisks(const Flags& flags, LoadProgress* progress) {
+  std::vector<Disk> disks(flags.data.size());
+  OnEachDisk(disks.size(), [&](uint32_t i) {
     std::error_code error;
-    const std::string path = std::filesystem::absolute(given, error).lexically_normal().string();
-    StoreOptions options;
-    options.directory = path;
-    options.create_if_missing = !flags.must_exist;
-    options.reserve_bytes = flags.reserve_bytes;
-    options.index_cache_bytes = flags.index_cache_bytes;
-    options.direct_bytes = flags.direct_bytes;
-    options.quarantine_seconds = flags.quarantine_s;
-    Disk disk;
-    disk.path = path;
-    disk.storage_class = TagsOf(flags, given);
-    const Status mounted = flags.mounts.Check(path);
-    Result<std::unique_ptr<ChunkStore>> store = mounted.ok() ? ChunkStore::Open(options) : mounted;
-    if (store.ok()) {
-      flags.mounts.Remember(path);
-      ExitWhenMountedOver(path);
-      disk.store = *std::move(store);
-    } else if ((store.code() == StatusCode::kIoError || store.code() == StatusCode::kCorrupt) && flags.data.size() > 1) {
-      disk.open_error = store.status();
-      CAIRN_LOG(Error, "disk {} cannot be used, its chunks are not served: {}", path,
-                store.status().message());
-    } else {
-      return store.status();
-    }
-    disk.file_system_id = FileSystemId(path);
-    disks.push_back(std::move(disk));
+    disks[i].path = std::filesystem::absolute(flags.data[i], error).lexically_normal().string();
+    disks[i].storage_class = TagsOf(flags, flags.data[i]);
+    OpenDisk(flags, progress, &disks[i]);
+  });
+  for (const Disk& disk : disks) {
+    if (disk.store) continue;
+    const StatusCode code = disk.open_error.code();
+    if ((code != StatusCode::kIoError && code != StatusCode::kCorrupt) || disks.size() == 1) return disk.open_error;
+    CAIRN_LOG(Error, "disk {} cannot be used, its chunks are not served: {}", disk.path, disk.open_error.message());
   }
   return disks;
 }
 
-Status FillOptions(const Flags& flags, ServerOptions* options) {
+Status FillOptions(const CLI::App& app, const Flags& flags, ServerOptions* options) {
   CAIRN_RETURN_IF_ERROR(CheckDiskTags(flags));
   if (!flags.metrics.address.empty()) CAIRN_RETURN_IF_ERROR(net::ParseHostPort(flags.metrics.address).status());
-  options->disk_drain_bytes_per_second = flags.disk_drain_bytes_per_second;
+  if (app.count("--disk-drain-rate") != 0) options->disk_drain_bytes_per_second = flags.disk_drain_bytes_per_second;
   CAIRN_ASSIGN_OR_RETURN(options->listen, net::ParseHostPort(flags.listen, kDefaultDataPort));
   if (!flags.advertise.empty()) {
     CAIRN_ASSIGN_OR_RETURN(const net::HostPort advertise,
@@ -283,9 +293,12 @@ Status FillOptions(const Flags& flags, ServerOptions* options) {
   options->local_reads = !flags.no_local_reads;
   options->data.max_connections = flags.max_connections;
   options->data.max_connections_per_host = flags.max_connections_per_host;
-  options->commands.syncs = flags.max_syncs;
+  options->commands.syncs = flags.max_syncs != 0 ? flags.max_syncs : kSyncsPerDisk * flags.data.size();
+  options->commands.quick_threads = std::max(options->commands.quick_threads, flags.data.size());
   options->copier.rate_bytes_per_second = flags.sync_bytes_per_second;
-  options->scrubber.rate_bytes_per_second = flags.scrub_bytes_per_second;
+  options->scrubber.period_ms = flags.scrub_period_ms;
+  options->scrubber.fixed_rate = app.count("--scrub-rate") != 0;
+  if (options->scrubber.fixed_rate) options->scrubber.rate_bytes_per_second = flags.scrub_bytes_per_second;
   options->scrubber.pass_interval_ms = flags.scrub_interval_ms;
   options->reclaim.patience_ms = flags.reclaim_patience_s * 1000;
   options->reclaim.defragment_bytes_per_second = flags.defragment_bytes_per_second;
@@ -324,7 +337,7 @@ int Main(int argc, char** argv) {
   ServerOptions options;
   const auto validate = [&] {
     WarnOfOverlappingDisks(flags.data, parser.warn());
-    return FillOptions(flags, &options);
+    return FillOptions(app, flags, &options);
   };
   if (const auto exit_code = parser.Parse(argc, argv, validate)) return *exit_code;
 
@@ -340,7 +353,11 @@ int Main(int argc, char** argv) {
     PrintMessage(std::cerr, "cairn-chunkserver", daemon.status().message());
     return ExitCodeOf(daemon.status());
   }
-  Result<std::vector<Disk>> disks = OpenDisks(flags);
+  LoadProgress progress;
+  options.load_progress = &progress;
+  auto loading = std::make_unique<LoadingReporter>(
+      LoadingReporter::Options{flags.data, ReadIdentity, options.control.masters, options.identity}, &progress);
+  Result<std::vector<Disk>> disks = OpenDisks(flags, &progress);
   if (!disks.ok()) return Fail(flags, disks.status(), ExitCodeOf(disks.status()));
 
   metrics::Registry registry;
@@ -353,6 +370,7 @@ int Main(int argc, char** argv) {
         was_refused = true;
         (*daemon)->RequestShutdown();
       });
+  loading.reset();
   if (!server.ok()) {
     const bool in_use = server.status().cause() == Cause::kAddressInUse;
     const bool unknown_name = server.code() == StatusCode::kUnavailable && !in_use;

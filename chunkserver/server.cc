@@ -68,7 +68,7 @@ class ChunkServer::Impl {
   ~Impl() { Stop(); }
 
   Status Start(std::vector<Disk> disks, std::function<void(const Status&)> refused) {
-    CAIRN_ASSIGN_OR_RETURN(disks_, DiskSet::Make(std::move(disks)));
+    CAIRN_ASSIGN_OR_RETURN(disks_, DiskSet::Make(std::move(disks), options_.load_progress));
     const DiskIdentity on_disk = disks_->identity();
     if (on_disk.cluster) disks_->AwaitMaster();  // before anybody can ask; a server that never joined promised nothing
     IdentityValues values{on_disk.cluster, on_disk.server, on_disk.server_uuid, BootUuid(),
@@ -128,9 +128,12 @@ class ChunkServer::Impl {
     options_.commands.run_cold = std::bind_front(&ColdJobs::Run, ColdJobs(disks_.get(), copier_.get(), &*fragments_));
     options_.commands.execute_now = disks_->count() == 1;
     executor_ = std::make_unique<CommandExecutor>(disks_.get(), copier_.get(), options_.commands);
+    const ClientsActive clients = [this] { return QuietNanos() < 5 * CopyPace::kQuietNanos; };  // one may be waiting for a seek
+    options_.scrubber.clients = clients;
     scrubber_ = std::make_unique<Scrubber>(disks_.get(), clock_, damage, options_.scrubber);
     scrubber_->Start();
-    drainer_ = std::make_unique<DiskDrainer>(disks_.get(), options_.disk_drain_bytes_per_second, clock_);
+    const std::optional<uint64_t> drain_rate = options_.disk_drain_bytes_per_second;
+    drainer_ = std::make_unique<DiskDrainer>(disks_.get(), drain_rate.value_or(0), clock_, drain_rate ? nullptr : clients);
     drainer_->Start();
     for (ChunkStore* store : disks_->stores()) {  // each its own: one that hangs must not let the others fill up
       usage_.emplace_back(disks_.get(), store, clock_);
@@ -179,10 +182,10 @@ class ChunkServer::Impl {
     if (service_) service_->Stop();
     reclaimers_.clear();
     monitors_.clear();
-    local_reads_.reset();
     usage_.clear();
     drainer_.reset();
     if (scrubber_) scrubber_->Stop();
+    local_reads_.reset();  // after all that ask QuietNanos
     if (executor_) executor_->Stop();
     if (readers_) readers_->Stop();
     if (cold_reads_) cold_reads_->threads().Stop();
@@ -217,7 +220,7 @@ class ChunkServer::Impl {
 
  private:
   Status OpenKeyring(Uuid cluster) {
-    const KnownSecurity known = SecurityKeeper(*disks_).Get();
+    const KnownSecurity known = SecurityKeeper(disks_->WorkingDirectories()).Get();
     CAIRN_ASSIGN_OR_RETURN(keyring_, identity::Keyring::Open({.purpose = identity::Purpose::kChunkserver,
                                                               .directory = options_.identity,
                                                               .masters = options_.control.masters,

@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -44,7 +45,8 @@ struct ServerOptions {
   ControlStreamOptions control;  // data_address is filled in
   ReclaimOptions reclaim;
   DiskMonitorOptions monitor;
-  uint64_t disk_drain_bytes_per_second = 64u << 20;  // 0: no limit
+  std::optional<uint64_t> disk_drain_bytes_per_second;  // 0: no limit; without one, drains yield to clients
+  LoadProgress* load_progress = nullptr;                // is kept up to date during Start; may be null
 };
 
 class ChunkServer {

@@ -39,6 +39,10 @@ std::vector<std::unique_ptr<metrics::Registry::Handle>> AddServerMetrics(metrics
       samples.push_back({{{"path", disk.path}}, static_cast<double>(disk.usage.defragmented_bytes)});
     return samples;
   }));
+  gauge("cairn_chunkserver_scrub_left_seconds", "Time left of the running scrub",
+        [](const DiskStatus& disk) { return static_cast<double>(disk.scrub_outlook.left_s); });
+  gauge("cairn_chunkserver_scrub_behind", "1: the running scrub will miss its period",
+        [](const DiskStatus& disk) { return disk.scrub_outlook.behind ? 1.0 : 0.0; });
   const auto scrub = [&](const char* name, const char* help, double (*read)(const ScrubProgress&)) {
     handles.push_back(registry.AddGauge(name, help, [&server, read] {
       std::vector<metrics::Sample> samples;

@@ -28,8 +28,8 @@ Status CutOffRefusal(MessageType type) {
 
 // Chunkservers know the keys, so their capabilities would prove nothing. They may only look at replicas.
 Status CheckServerRequest(Role role, MessageType type) {
-  if (role == Role::kChunkserver &&
-      (type == MessageType::kRead || type == MessageType::kDigests || type == MessageType::kQuery))
+  if (role == Role::kChunkserver && (type == MessageType::kRead || type == MessageType::kDigests ||
+                                     type == MessageType::kExtents || type == MessageType::kQuery))
     return Status::Ok();
   return {StatusCode::kAccessDenied,
           "this request is not for identities of role " + std::string(security::RoleName(role))};

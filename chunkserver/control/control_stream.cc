@@ -51,14 +51,6 @@ bool IsFinal(StatusCode code) {
   return code == StatusCode::kWrongCluster || code == StatusCode::kVersionMismatch;
 }
 
-std::vector<std::string> WorkingDirectories(const DiskSet& disks) {
-  std::vector<std::string> directories;
-  for (const DiskStatus& disk : disks.States()) {
-    if (disk.failure.ok()) directories.push_back(disk.path);
-  }
-  return directories;
-}
-
 // Messages on one connection. The reader answers quick commands itself, beside the writer of everything else.
 class Stream {
  public:
@@ -104,9 +96,9 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
         clock_(clock),
         options_(std::move(options)),
         callbacks_(std::move(callbacks)),
-        history_(WorkingDirectories(*disks)),
-        directory_(WorkingDirectories(*disks)),
-        known_security_(*disks),
+        history_(disks->WorkingDirectories()),
+        directory_(disks->WorkingDirectories()),
+        known_security_(disks->WorkingDirectories()),
         finder_({.addresses = options_.masters,
                  .cluster_id = identity->Get().cluster ? identity->Get().cluster.ToString() : "",
                  .remembered = directory_.Get(),

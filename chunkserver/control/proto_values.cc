@@ -54,7 +54,10 @@ void ToProto(const DiskStatus& disk, proto::DiskInfo* to) {
   to->set_draining(disk.draining);
   to->set_drain_note(EscapeInvalidUtf8(disk.drain_note));
   proto::ScrubStatus* scrub = to->mutable_scrub();
-  scrub->set_rate_bytes_per_s(disk.scrub_bytes_per_second);
+  scrub->set_rate_bytes_per_s(disk.scrub_outlook.bytes_per_second);
+  scrub->set_period_s(disk.scrub_outlook.period_s);
+  scrub->set_left_s(disk.scrub_outlook.left_s);
+  scrub->set_behind(disk.scrub_outlook.behind);
   if (disk.scrub.running) {
     scrub->set_started_unix_ms(disk.scrub.started_unix_ms);
     scrub->set_done_bytes(disk.scrub.bytes);

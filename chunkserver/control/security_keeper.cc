@@ -4,7 +4,6 @@
 #include <memory>
 #include <utility>
 
-#include "chunkserver/disks/disk_set.h"
 #include "common/log.h"
 #include "common/mark_file.h"
 #include "common/threads.h"
@@ -24,11 +23,10 @@ void WriteSecurityMark(const std::string& path, const KnownSecurity& known) {
 
 }  // namespace
 
-SecurityKeeper::SecurityKeeper(const DiskSet& disks) {
-  for (const DiskStatus& disk : disks.States()) {
-    if (!disk.failure.ok()) continue;
+SecurityKeeper::SecurityKeeper(const std::vector<std::string>& directories) {
+  for (const std::string& directory : directories) {
     Mark& mark = marks_.emplace_back();
-    mark.path = disk.path + "/index/SECURITY";
+    mark.path = directory + "/index/SECURITY";
     if (const auto numbers = MarkFile(mark.path).Read(2)) {
       mark.known.enforced = numbers->at(0) != 0;
       if (numbers->at(1) != kNoIssuer) mark.known.issuer_uid = static_cast<uint32_t>(numbers->at(1));

@@ -12,8 +12,6 @@
 
 namespace cairn::chunkserver {
 
-class DiskSet;
-
 struct KnownSecurity {
   bool operator==(const KnownSecurity&) const = default;
 
@@ -23,7 +21,7 @@ struct KnownSecurity {
 
 class SecurityKeeper {
  public:
-  explicit SecurityKeeper(const DiskSet& disks);
+  explicit SecurityKeeper(const std::vector<std::string>& directories);
   ~SecurityKeeper();
   SecurityKeeper(const SecurityKeeper&) = delete;
   SecurityKeeper& operator=(const SecurityKeeper&) = delete;

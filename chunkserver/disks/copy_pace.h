@@ -1,12 +1,12 @@
 // When copies from other chunkservers may go on while clients are being served. Pure: the clock is passed in, nobody sleeps here.
 //
-// While no client asks for anything, copies go as fast as they can. As soon as one does they take turns, one piece at a time, and rest after
-// each for a multiple of the time that it took: that needs no figure for what the disk or the network can do, and follows when they get slower.
+// Without clients, copies go as fast as they can. Beside clients they run in bursts, on all disks at once. After a burst the link and each
+// disk rest for a multiple of the time that it kept them busy. That needs no figure for what a disk or the link can do. If each disk chose
+// its own moments, twelve of them would keep the link busy all the time.
 //
-//   wait = pace.Begin(kBackground, now)      0: copy one piece now; else ask again after so long
-//   ... 10 ms ...
-//   pace.Ended(kBackground, began, now)      clients are served: 90 ms rest, a tenth of the full speed
-//                                            kLastCopy: 10 ms rest, half of it
+//   wait = pace.Begin(kBackground, disk, now, &piece)   0: copy one piece now; else ask again after so long
+//   pace.Arrived(piece, now)                            its bytes have crossed the link
+//   pace.Ended(piece, now)                              they are on the disk
 //
 // Requests of clients that came within kQuietNanos count as being served: a program that asks 200 times a second is never without one.
 // Thread-safety: all methods may be called from any thread; ClientServed takes no lock.
@@ -14,11 +14,10 @@
 
 #include <atomic>
 #include <cstdint>
-#include <mutex>
-#include <set>
-#include <utility>
+#include <map>
 
 #include "common/clock.h"
+#include "common/mutex.h"
 
 namespace cairn::chunkserver {
 
@@ -31,26 +30,45 @@ enum class CopyUrgency : uint8_t {
 class CopyPace {
  public:
   static constexpr int64_t kQuietNanos = 20 * kNanosPerMilli;
-  static constexpr int64_t kBackgroundRest = 9;  // times what the piece took
+  static constexpr int64_t kBurstNanos = 250 * kNanosPerMilli;  // pieces may begin for so long
+  static constexpr int64_t kBackgroundRest = 3;                 // times what the burst took
   static constexpr int64_t kLastCopyRest = 1;
-  static constexpr int64_t kLongestRestNanos = kNanosPerSecond;  // one piece that took very long says little about the next
-  static constexpr int64_t kStuckNanos = 15 * kNanosPerSecond;   // pieces under way for so long hold nobody up: their disk hangs
+  static constexpr int64_t kLongestRestNanos = 2 * kNanosPerSecond;  // one piece that took very long says little about the next
+  static constexpr int kAnyDisk = -1;                                // for work that is spread over the disks
+
+  struct Piece {
+    int disk = kAnyDisk;
+    bool charged = false;
+    int64_t link_since_ns = 0;  // when its burst began
+    int64_t disk_since_ns = 0;  // when its disk joined that burst
+  };
 
   void ClientServed(int64_t now_ns) { client_ns_.store(now_ns, std::memory_order_relaxed); }
   int64_t QuietNanos(int64_t now_ns) const { return now_ns - client_ns_.load(std::memory_order_relaxed); }
   bool Busy(int64_t now_ns) const { return QuietNanos(now_ns) < kQuietNanos; }
 
-  // 0: a piece may be copied, which must be followed by Ended. Otherwise: after how long to ask again; soon enough to notice that it became quiet.
-  int64_t Begin(CopyUrgency urgency, int64_t now_ns);
-  void Ended(CopyUrgency urgency, int64_t began_ns, int64_t now_ns);
+  // 0: a piece may be copied. Otherwise: after how long to ask again; soon enough to notice that it became quiet.
+  int64_t Begin(CopyUrgency urgency, int disk, int64_t now_ns, Piece* piece);
+  void Arrived(const Piece& piece, int64_t now_ns);
+  void Ended(const Piece& piece, int64_t now_ns);
 
  private:
+  // The link, or a disk.
+  struct Resource {
+    void Charge(int64_t from_ns, int64_t to_ns);
+    int64_t RestLeft(CopyUrgency urgency, int64_t now_ns) const;
+    void Join(int64_t now_ns, int64_t burst_end_ns);
+
+    int64_t since_ns = 0;  // its part of the newest burst
+    int64_t until_ns = 0;
+    int64_t background_at_ns = 0;  // when it has rested
+    int64_t last_copy_at_ns = 0;
+  };
+
   std::atomic<int64_t> client_ns_{-kQuietNanos};
-  std::mutex mu_;
-  // guarded by mu_:
-  int64_t background_at_ns_ = 0;  // when the next one may begin while clients are served
-  int64_t last_copy_at_ns_ = 0;
-  std::multiset<std::pair<int64_t, CopyUrgency>> under_way_;  // pieces of copies that nobody waits for, by when they began
+  Mutex mu_;
+  Resource link_ CAIRN_GUARDED_BY(mu_);
+  std::map<int, Resource> disks_ CAIRN_GUARDED_BY(mu_);
 };
 
 }  // namespace cairn::chunkserver

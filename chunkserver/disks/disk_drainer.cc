@@ -42,7 +42,10 @@ uint64_t DiskDrainer::DrainOnce() {
       after = page.back();
       for (ChunkId chunk : page) {
         if (limiter_.stopped() || !disks_->draining(disk)) return moved;
+        const int64_t began_ns = clock_->NowNanos();
         const Status status = disks_->Relocate(chunk, disk, &limiter_);
+        // Reads and writes alternate, so half of the time is about a quarter of either disk's.
+        RestBesideClients(clients_, clock_->NowNanos() - began_ns, limiter_);
         if (status.ok()) {
           ++moved;
           continue;

@@ -1,4 +1,5 @@
-// Empties disks that an administrator drains: their replicas move to other disks of the server, one after the other, at a set rate.
+// Empties disks that an administrator drains: their replicas move to other disks of the server, one after the other, at a set rate or
+// yielding to clients.
 //
 // What cannot move now is tried again in the next round, and the disk's note says why (it travels with the heartbeats).
 // Thread-safety: Start and Stop from one thread; DrainOnce from one thread at a time.
@@ -6,7 +7,9 @@
 
 #include <cstdint>
 #include <thread>
+#include <utility>
 
+#include "chunkserver/disks/client_rest.h"
 #include "chunkserver/disks/disk_set.h"
 #include "common/clock.h"
 #include "common/rate_limiter.h"
@@ -16,8 +19,8 @@ namespace cairn::chunkserver {
 class DiskDrainer {
  public:
   // 0: no limit.
-  DiskDrainer(DiskSet* disks, uint64_t bytes_per_second, const Clock* clock)
-      : disks_(disks), limiter_(bytes_per_second, clock) {}
+  DiskDrainer(DiskSet* disks, uint64_t bytes_per_second, const Clock* clock, ClientsActive clients = nullptr)
+      : disks_(disks), clock_(clock), clients_(std::move(clients)), limiter_(bytes_per_second, clock) {}
   ~DiskDrainer() { Stop(); }
 
   void Start();
@@ -27,6 +30,8 @@ class DiskDrainer {
 
  private:
   DiskSet* const disks_;
+  const Clock* const clock_;
+  const ClientsActive clients_;
   RateLimiter limiter_;
   std::thread thread_;
 };

@@ -1,4 +1,5 @@
 // The disks of a server when it starts: whose they are, which chunks they have, and what was promised while one of them was away.
+#include <algorithm>
 #include <tuple>
 #include <utility>
 
@@ -9,14 +10,15 @@ namespace cairn::chunkserver {
 
 using replication::ReplicaInfo;
 
-Result<std::unique_ptr<DiskSet>> DiskSet::Make(std::vector<Disk> disks) {
+Result<std::unique_ptr<DiskSet>> DiskSet::Make(std::vector<Disk> disks, LoadProgress* progress) {
   std::unique_ptr<DiskSet> set(new DiskSet(std::move(disks)));
   if (set->stores().empty()) {
     if (set->slots_.empty()) return Status(StatusCode::kInvalidArgument, "no data directory was given");
     return set->slots_.front().disk.open_error.WithContext("no data directory works");
   }
   CAIRN_RETURN_IF_ERROR(set->CheckIdentities());
-  CAIRN_RETURN_IF_ERROR(set->LoadChunks());
+  LoadProgress unwatched;
+  CAIRN_RETURN_IF_ERROR(set->LoadChunks(progress != nullptr ? progress : &unwatched));
   CAIRN_RETURN_IF_ERROR(set->DistrustAbsence());
   set->RefreshUsage();
   return set;
@@ -53,31 +55,55 @@ Status DiskSet::CheckIdentities() const {
   return Status::Ok();
 }
 
-Status DiskSet::LoadChunks() {
-  if (slots_.size() == 1) return Status::Ok();
-  std::vector<Superseded> again;
-  for (uint32_t i = 0; i < slots_.size(); ++i) {
-    if (!slots_[i].disk.store) continue;
-    const ChunkStore& store = *slots_[i].disk.store;
-    const Status listed = store.ForEach([&](const ReplicaInfo& info) {
-      if (!ShardOf(info.chunk).disk_of.emplace(info.chunk, i).second) again.push_back({info.chunk, i});
-      return true;
-    });
-    if (listed.ok()) continue;
-    if (!store.failed()) return listed;
-    CAIRN_LOG(Error, "{} fails already while it is read, the other disks go on without it: {}", slots_[i].disk.path, listed.message());
-  }
-  for (const auto& [chunk, disk] : again) CAIRN_RETURN_IF_ERROR(SettleDuplicate(chunk, disk));
-  // Promises for a chunk in quarantine are kept with it, so it stays bound to its disk.
+Status DiskSet::LoadChunksOf(uint32_t disk, LoadProgress* progress, std::vector<Superseded>* duplicates) {
+  const ChunkStore* const store = slots_[disk].disk.store.get();
+  if (store == nullptr) return Status::Ok();
+  const Status listed = store->ForEach([&](const ReplicaInfo& info) {
+    ++progress->listed_chunks;
+    Shard& shard = ShardOf(info.chunk);
+    std::lock_guard lock(shard.mu);
+    const int other = shard.disk_of.Find(info.chunk);
+    if (other >= 0) duplicates->push_back({info.chunk, std::max(disk, static_cast<uint32_t>(other))});
+    if (other < 0 || std::cmp_less(disk, other)) shard.disk_of.Set(info.chunk, disk);
+    return true;
+  });
+  if (listed.ok() || !store->failed()) return listed;
+  CAIRN_LOG(Error, "{} fails already while it is read, the other disks go on without it: {}", slots_[disk].disk.path, listed.message());
+  return Status::Ok();
+}
+
+// Promises for a chunk in quarantine are kept with it, so it stays bound to its disk.
+void DiskSet::LoadQuarantineOf(uint32_t disk, LoadProgress* progress) {
   constexpr size_t kPage = 4096;
-  for (uint32_t i = 0; i < slots_.size(); ++i) {
-    for (ChunkId after; FailureOf(i).ok();) {
-      const auto page = slots_[i].disk.store->ListQuarantine(after, kPage);
-      if (!page.ok() || page->empty()) break;  // an error has failed the disk
-      for (const QuarantinedReplica& replica : *page) ShardOf(replica.info.chunk).disk_of.emplace(replica.info.chunk, i);
-      after = page->back().info.chunk;
+  for (ChunkId after; FailureOf(disk).ok(); ++progress->opening_steps) {
+    const auto page = slots_[disk].disk.store->ListQuarantine(after, kPage);
+    if (!page.ok() || page->empty()) break;  // an error has failed the disk
+    for (const QuarantinedReplica& replica : *page) {
+      after = replica.info.chunk;
+      Shard& shard = ShardOf(after);
+      std::lock_guard lock(shard.mu);
+      const int other = shard.disk_of.Find(after);
+      // Of two in quarantine, every start must choose the same.
+      if (other < 0 || (std::cmp_less(disk, other) && slots_[static_cast<size_t>(other)].disk.store->InQuarantine(after)))
+        shard.disk_of.Set(after, disk);
     }
   }
+}
+
+Status DiskSet::LoadChunks(LoadProgress* progress) {
+  if (slots_.size() == 1) return Status::Ok();
+  std::vector<Status> listed(count());
+  std::vector<std::vector<Superseded>> duplicates(count());
+  OnEachDisk(count(), [&](uint32_t disk) { listed[disk] = LoadChunksOf(disk, progress, &duplicates[disk]); });
+  for (const Status& status : listed) CAIRN_RETURN_IF_ERROR(status);
+  std::vector<Superseded> again;
+  for (const auto& some : duplicates) again.insert(again.end(), some.begin(), some.end());
+  std::ranges::sort(again, {}, [](const Superseded& each) { return std::pair(each.disk, each.chunk); });
+  for (const auto& [chunk, disk] : again) {
+    CAIRN_RETURN_IF_ERROR(SettleDuplicate(chunk, disk));
+    ++progress->opening_steps;
+  }
+  OnEachDisk(count(), [&](uint32_t disk) { LoadQuarantineOf(disk, progress); });
   if (!superseded_.empty()) {
     CAIRN_LOG(Warning, "{} chunks are on two disks of this server, of which one was away or was being drained: the newer copy of each is "
                        "served, the other one will be erased", superseded_.size());
@@ -111,18 +137,20 @@ Status DiskSet::Distrust(const std::string& why) {
 // more than the promise of a sync that never brought anything. Of two that hold the same the one that was made since is believed: it is known
 // to be on its disk, and promised more.
 Status DiskSet::SettleDuplicate(ChunkId chunk, uint32_t disk) {
-  uint32_t& serving = ShardOf(chunk).disk_of[chunk];
+  ChunkLocations& disk_of = ShardOf(chunk).disk_of;
+  auto serving = static_cast<uint32_t>(disk_of.Find(chunk));
   ReplicaInfo kept;
   ReplicaInfo other;
   if (!slots_[disk].disk.store->Query(chunk, &other).ok()) return Status::Ok();
   if (slots_[serving].disk.store->failed() || !slots_[serving].disk.store->Query(chunk, &kept).ok()) {
-    serving = disk;  // that disk listed it before it failed
+    disk_of.Set(chunk, disk);  // that disk listed it before it failed
     return Status::Ok();
   }
   const auto rank = [](const ReplicaInfo& info) { return std::tuple(info.accepted, !info.corrupt, info.promised, info.sealed); };
   if (rank(kept) < rank(other)) {
     std::swap(kept, other);
     std::swap(serving, disk);
+    disk_of.Set(chunk, serving);
   }
   superseded_.push_back({chunk, disk});
   // What the server promised while the disk was away binds this copy, too. An amnesic disk gets a floor above all that.

@@ -100,10 +100,9 @@ std::optional<ReplicaInfo> DiskSet::PlaceWithRelative(ChunkId chunk, ChunkId fam
   if (placed) return relative->info;
   Shard& shard = ShardOf(chunk);
   std::lock_guard lock(shard.mu);
-  const auto found = shard.disk_of.find(chunk);
-  const int now = found == shard.disk_of.end() ? -1 : static_cast<int>(found->second);
+  const int now = shard.disk_of.Find(chunk);
   if (now != own || shard.moving.contains(chunk) || awaits_master_.load(std::memory_order_acquire)) return std::nullopt;
-  shard.disk_of[chunk] = relative->disk;
+  shard.disk_of.Set(chunk, relative->disk);
   return relative->info;
 }
 
@@ -242,7 +241,7 @@ Status DiskSet::Relocate(ChunkId chunk, size_t from, RateLimiter* limiter) {
     } else {
       {
         std::lock_guard lock(shard.mu);
-        shard.disk_of[chunk] = target;
+        shard.disk_of.Set(chunk, target);
       }
       // Whoever lists, or works on a chunk of this shard, must not wait for that disk; `moving` keeps this one from a third.
       alone.unlock();

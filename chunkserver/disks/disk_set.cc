@@ -65,7 +65,7 @@ std::vector<DiskStatus> DiskSet::States() const {
   std::vector<DiskStatus> states;
   for (uint32_t i = 0; i < slots_.size(); ++i) {
     const Disk& disk = slots_[i].disk;
-    DiskStatus state{disk.path, disk.file_system_id, disk.storage_class, {}, {}, false, FailureOf(i), false, {}, {}, 0};
+    DiskStatus state{disk.path, disk.file_system_id, disk.storage_class, {}, {}, false, FailureOf(i), false, {}, {}, {}};
     state.queue = queue(i).depth();
     if (disk.store) {
       state.disk = disk.store->identity().disk;
@@ -78,7 +78,7 @@ std::vector<DiskStatus> DiskSet::States() const {
       state.draining = slots_[i].draining;
       state.drain_note = slots_[i].drain_note;
       state.scrub = slots_[i].scrub;
-      state.scrub_bytes_per_second = slots_[i].scrub_rate;
+      state.scrub_outlook = slots_[i].scrub_outlook;
     }
     states.push_back(std::move(state));
   }
@@ -136,8 +136,7 @@ int DiskSet::Locate(ChunkId chunk) const {
   if (slots_.size() == 1) return 0;
   Shard& shard = ShardOf(chunk);
   std::lock_guard lock(shard.mu);
-  const auto found = shard.disk_of.find(chunk);
-  return found == shard.disk_of.end() ? -1 : static_cast<int>(found->second);
+  return shard.disk_of.Find(chunk);
 }
 
 Result<uint32_t> DiskSet::Route(ChunkId chunk, Absent absent) {
@@ -169,6 +168,20 @@ StoreUsage DiskSet::ExpectedUsage(uint32_t disk, uint64_t usual_bytes) const {
   return usage;
 }
 
+size_t DiskSet::ChunksBeingWritten(uint32_t disk) const {
+  const size_t queued = queue(disk).depth().chunks;
+  std::lock_guard lock(usage_mu_);
+  return queued + slots_[disk].incoming.size();
+}
+
+void DiskSet::NoteIncoming(ChunkId chunk, const ChunkStore* store) {
+  std::lock_guard lock(usage_mu_);
+  for (Slot& slot : slots_) {
+    slot.incoming.erase(chunk);
+    if (store != nullptr && slot.disk.store.get() == store) slot.incoming.insert(chunk);
+  }
+}
+
 Result<uint32_t> DiskSet::DiskForNewChunk() const {
   const uint64_t usual_bytes = UsualChunkBytes();
   int best = -1;
@@ -181,7 +194,7 @@ Result<uint32_t> DiskSet::DiskForNewChunk() const {
     const StoreUsage usage = ExpectedUsage(i, usual_bytes);
     // A draining disk is better than none. Nearly full ones come after busy ones, and are compared by their space alone.
     const bool nearly_full = usage.free_bytes <= 2 * usage.reserve_bytes + usage.total_bytes / 32;
-    const std::pair<bool, size_t> rank(draining(i), nearly_full ? SIZE_MAX : queue(i).depth().chunks);
+    const std::pair<bool, size_t> rank(draining(i), nearly_full ? SIZE_MAX : ChunksBeingWritten(i));
     bool better = best < 0;
     if (!better && rank != best_rank) {
       better = rank < best_rank;
@@ -205,14 +218,13 @@ Result<uint32_t> DiskSet::LocateOrPlace(ChunkId chunk, bool replace_failed) {
   if (slots_.size() == 1) return uint32_t{0};
   Shard& shard = ShardOf(chunk);
   std::lock_guard lock(shard.mu);
-  const auto found = shard.disk_of.find(chunk);
-  if (found != shard.disk_of.end() && (!replace_failed || FailureOf(found->second).ok()))
-    return found->second;
+  const int found = shard.disk_of.Find(chunk);
+  if (found >= 0 && (!replace_failed || FailureOf(static_cast<uint32_t>(found)).ok())) return static_cast<uint32_t>(found);
   if (shard.moving.contains(chunk)) {
     return Status(StatusCode::kBusy, "chunk " + ToString(chunk) + " was being copied from the disk that failed; try again");
   }
   CAIRN_ASSIGN_OR_RETURN(const uint32_t disk, DiskForNewChunk());
-  shard.disk_of[chunk] = disk;
+  shard.disk_of.Set(chunk, disk);
   std::lock_guard count(usage_mu_);
   ++slots_[disk].placed;
   return disk;
@@ -327,7 +339,7 @@ Status DiskSet::Erase(ChunkId chunk, Epoch epoch, bool quarantine) {
     Shard& shard = ShardOf(chunk);
     std::lock_guard lock(shard.mu);
     // Whoever begins it anew meanwhile is served by the disk that is recorded here: only forget what is gone.
-    if (gone()) shard.disk_of.erase(chunk);
+    if (gone()) shard.disk_of.Erase(chunk);
   }
   return Status::Ok();
 }
@@ -398,7 +410,10 @@ Result<LocalMap> DiskSet::MapLocally(const wire::LocalMapRequest& request, const
 Status DiskSet::SyncStart(ChunkId chunk, Epoch epoch, Stamp base, uint64_t length) {
   const auto held = Hold(chunk);
   CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindOrPlace(chunk, /*replace_failed=*/true));
-  return store->SyncStart(chunk, epoch, base, length);
+  NoteIncoming(chunk, store);  // first: other syncs choose their disks while this one waits for its own
+  const Status started = store->SyncStart(chunk, epoch, base, length);
+  if (!started.ok()) NoteIncoming(chunk, nullptr);
+  return started;
 }
 
 Status DiskSet::SyncPrepare(ChunkId chunk, const SyncPlan& plan) {
@@ -438,18 +453,21 @@ Status DiskSet::SyncRoom(ChunkId chunk, uint64_t bytes, CopyUrgency urgency) con
 }
 
 Status DiskSet::SyncFinish(ChunkId chunk, Stamp base, ReplicaInfo* info) {
+  NoteIncoming(chunk, nullptr);
   const auto held = Hold(chunk);
   CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));
   return store->SyncFinish(chunk, base, info);
 }
 
 Status DiskSet::SyncInstall(ChunkId chunk, Stamp base) {
+  NoteIncoming(chunk, nullptr);
   const auto held = Hold(chunk);
   CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));
   return store->SyncInstall(chunk, base);
 }
 
 void DiskSet::SyncAbandon(ChunkId chunk) {
+  NoteIncoming(chunk, nullptr);
   const Result<ChunkStore*> store = Find(chunk);
   if (store.ok()) (*store)->SyncAbandon(chunk);
 }
@@ -490,12 +508,12 @@ void DiskSet::NoteDrain(size_t disk, const std::string& note) {
   slots_[disk].drain_note = slots_[disk].draining ? note : std::string();
 }
 
-void DiskSet::NoteScrub(const ChunkStore* disk, const ScrubRecord& record, uint64_t bytes_per_second) {
+void DiskSet::NoteScrub(const ChunkStore* disk, const ScrubRecord& record, const ScrubOutlook& outlook) {
   std::lock_guard lock(usage_mu_);
   for (Slot& slot : slots_) {
     if (slot.disk.store.get() != disk) continue;
     slot.scrub = record;
-    slot.scrub_rate = bytes_per_second;
+    slot.scrub_outlook = outlook;
   }
 }
 
@@ -608,6 +626,14 @@ std::vector<std::pair<std::string, ChunkStore*>> DiskSet::named_stores() const {
     if (slot.disk.store) result.emplace_back(slot.disk.path, slot.disk.store.get());
   }
   return result;
+}
+
+std::vector<std::string> DiskSet::WorkingDirectories() const {
+  std::vector<std::string> directories;
+  for (uint32_t i = 0; i < slots_.size(); ++i) {
+    if (FailureOf(i).ok()) directories.push_back(slots_[i].disk.path);
+  }
+  return directories;
 }
 
 std::vector<ChunkStore*> DiskSet::stores() const {

@@ -30,9 +30,12 @@
 #include <unordered_set>
 #include <vector>
 
+#include "chunkserver/disks/chunk_locations.h"
 #include "chunkserver/disks/copy_pace.h"
 #include "chunkserver/disks/disk_queue.h"
 #include "chunkserver/disks/group_flusher.h"
+#include "chunkserver/disks/loading.h"
+#include "chunkserver/disks/scrub_pace.h"
 #include "chunkserver/store/chunk_store.h"
 #include "common/rate_limiter.h"
 #include "common/status.h"
@@ -59,7 +62,7 @@ struct DiskStatus {
   bool draining = false;
   std::string drain_note;  // what keeps its last chunks there
   ScrubRecord scrub;
-  uint64_t scrub_bytes_per_second = 0;  // 0: it is not scrubbed
+  ScrubOutlook scrub_outlook;
   uint64_t hung_ms = 0;                 // 0: it is not hung
   DiskQueueDepth queue;
 };
@@ -68,7 +71,7 @@ class DiskSet {
  public:
   // Finds out which disk holds which chunk. Fails when the disks do not belong together (kWrongCluster) or
   // none works.
-  static Result<std::unique_ptr<DiskSet>> Make(std::vector<Disk> disks);
+  static Result<std::unique_ptr<DiskSet>> Make(std::vector<Disk> disks, LoadProgress* progress = nullptr);
   ~DiskSet();
 
   // Cluster, server and server uuid recorded on the disks; zero while not joined.
@@ -88,7 +91,7 @@ class DiskSet {
   void SetDraining(const std::set<Uuid>& disks);
   void NoteDrain(size_t disk, const std::string& note);
   // What States() says of it; `disk` is a store of this set.
-  void NoteScrub(const ChunkStore* disk, const ScrubRecord& record, uint64_t bytes_per_second);
+  void NoteScrub(const ChunkStore* disk, const ScrubRecord& record, const ScrubOutlook& outlook);
   size_t count() const { return slots_.size(); }
   bool draining(size_t disk) const;
   // The disk of the chunk, or -1.
@@ -168,6 +171,7 @@ class DiskSet {
   // The stores that work, for background work.
   std::vector<ChunkStore*> stores() const;
   std::vector<std::pair<std::string, ChunkStore*>> named_stores() const;  // with the paths of their disks
+  std::vector<std::string> WorkingDirectories() const;
 
  private:
   static constexpr size_t kShards = 64;
@@ -180,11 +184,12 @@ class DiskSet {
     bool draining = false;   // guarded by usage_mu_
     std::string drain_note;  // guarded by usage_mu_
     ScrubRecord scrub;       // guarded by usage_mu_
-    uint64_t scrub_rate = 0; // guarded by usage_mu_
+    ScrubOutlook scrub_outlook;            // guarded by usage_mu_
+    std::unordered_set<ChunkId> incoming;  // of running syncs; guarded by usage_mu_
   };
   struct Shard {
     mutable std::mutex mu;
-    std::unordered_map<ChunkId, uint32_t> disk_of;  // guarded by mu; only used when there are several disks
+    ChunkLocations disk_of;  // guarded by mu; only used when there are several disks
     // Being copied to another disk, guarded by mu: until that has ended they get no third one, also when theirs fails. The copy would
     // mix with a newer replica, or take its place.
     std::unordered_set<ChunkId> moving;
@@ -200,7 +205,10 @@ class DiskSet {
 
   explicit DiskSet(std::vector<Disk> disks);
   Status CheckIdentities() const;
-  Status LoadChunks();
+  Status LoadChunks(LoadProgress* progress);
+  // Of the disks that have a chunk, the first is recorded and the others are added to `duplicates`.
+  Status LoadChunksOf(uint32_t disk, LoadProgress* progress, std::vector<Superseded>* duplicates);
+  void LoadQuarantineOf(uint32_t disk, LoadProgress* progress);
   // While a disk is missing nobody can tell which chunks this server never had.
   Status DistrustAbsence();
   // `disk` has the chunk as well as the one that is recorded for it.
@@ -213,6 +221,8 @@ class DiskSet {
   // Over all disks: one whose chunks happen to be small, or that has none, would else get nearly all new ones.
   uint64_t UsualChunkBytes() const;
   Result<uint32_t> DiskForNewChunk() const;
+  size_t ChunksBeingWritten(uint32_t disk) const;  // by clients and by syncs
+  void NoteIncoming(ChunkId chunk, const ChunkStore* store);  // null: its sync has ended
   // The disk with most room that may take what is on `from`.
   Result<uint32_t> DiskBeside(size_t from, uint64_t bytes) const;
   // Among the disks that are `eligible`, take new data, and have room.

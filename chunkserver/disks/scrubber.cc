@@ -15,9 +15,6 @@ namespace {
 using replication::ReplicaInfo;
 
 constexpr uint32_t kScrubPieceBytes = 1u << 20;
-// What the rate is charged for each place that is read. By their bytes alone small files, and chunks that were overwritten here and there,
-// would be 2,000 reads a second: more than a spinning disk can do, and a tenth of a core.
-constexpr uint64_t kLeastBytesPerRead = 64u << 10;
 // Chunks listed at a time: the list of a disk with millions is not copied whole.
 constexpr size_t kChunksListedAtATime = 1024;
 // What was read since is read again after a crash. Each time costs a sync of a small file.
@@ -29,9 +26,11 @@ constexpr int64_t kAfterFailureMs = 60'000;
 Scrubber::Scrubber(DiskSet* disks, const Clock* clock, DamageSink damage, ScrubberOptions options)
     : disks_(disks), clock_(clock), damage_(std::move(damage)), options_(options) {
   for (const auto& [path, store] : disks_->named_stores()) {
-    scrubs_.push_back(std::make_unique<DiskScrub>(path, store, options_.rate_bytes_per_second, clock_));
-    scrubs_.back()->record = store->scrub_record();
-    disks_->NoteScrub(store, scrubs_.back()->record, options_.rate_bytes_per_second);
+    scrubs_.push_back(std::make_unique<DiskScrub>(path, store, options_, clock_));
+    DiskScrub& disk = *scrubs_.back();
+    disk.record = store->scrub_record();
+    disk.usage = store->Usage();
+    disks_->NoteScrub(store, disk.record, disk.limiter.Plan(disk.record, disk.usage));
   }
 }
 
@@ -48,7 +47,7 @@ void Scrubber::Start() {
 }
 
 void Scrubber::Stop() {
-  for (const auto& disk : scrubs_) disk->limiter.Stop();
+  for (const auto& disk : scrubs_) disk->limiter.sleeper().Stop();
   for (const auto& disk : scrubs_) {
     if (disk->thread.joinable()) disk->thread.join();
   }
@@ -63,9 +62,9 @@ int64_t Scrubber::DueInMs(const ScrubRecord& record, int64_t pass_interval_ms, i
 void Scrubber::Run(DiskScrub& disk) {
   // A new disk has its first pass while that costs nothing. Later it would read what was checked on arrival a moment ago, beside those who fill it.
   int64_t least_ms = disk.store->Usage().chunks == 0 ? 0 : options_.first_pass_after_ms;
-  while (disk.limiter.Sleep(std::max(least_ms, DueInMs(RecordOf(disk), options_.pass_interval_ms, UnixMs())) * kNanosPerMilli)) {
+  while (disk.limiter.sleeper().Sleep(std::max(least_ms, DueInMs(RecordOf(disk), options_.pass_interval_ms, UnixMs())) * kNanosPerMilli)) {
     const bool complete = Pass(disk);
-    if (disk.limiter.stopped()) return;
+    if (disk.limiter.sleeper().stopped()) return;
     const ScrubRecord record = RecordOf(disk);
     if (complete) {
       CAIRN_LOG(Info, "{}: scrubbed {} chunks, {} bytes in {} s: {} bad blocks", disk.path, record.chunks, record.bytes,
@@ -97,12 +96,13 @@ bool Scrubber::Pass(DiskScrub& disk) {
     record = {.started_unix_ms = UnixMs(), .last_complete_unix_ms = record.last_complete_unix_ms, .running = true};
     const Status counted = disk.store->ForEach([&](const ReplicaInfo& info) {
       record.total_bytes += info.length;
-      return !disk.limiter.stopped();
+      return !disk.limiter.sleeper().stopped();
     });
-    if (!counted.ok() || disk.limiter.stopped()) return false;
+    if (!counted.ok() || disk.limiter.sleeper().stopped()) return false;
     Note(disk, record, Save::kNow);
   }
   while (!disk.store->failed()) {
+    disk.usage = disk.store->Usage();
     std::vector<ReplicaInfo> batch;
     const Status listed = disk.store->ForEachAfter(record.last, [&](const ReplicaInfo& info) {
       batch.push_back(info);
@@ -143,7 +143,7 @@ void Scrubber::Note(DiskScrub& disk, const ScrubRecord& record, Save save) {
     const std::lock_guard lock(mu_);
     disk.record = record;
   }
-  disks_->NoteScrub(disk.store, record, options_.rate_bytes_per_second);
+  disks_->NoteScrub(disk.store, record, disk.limiter.Plan(record, disk.usage));
   const int64_t now = clock_->NowNanos();
   if ((save == Save::kNowAndThen && now - disk.saved_ns < kSaveNanos) || disk.store->failed()) return;
   disk.saved_ns = now;
@@ -167,14 +167,16 @@ bool Scrubber::ScrubChunk(DiskScrub& disk, const ReplicaInfo& listed, ScrubRecor
     const auto length = static_cast<uint32_t>(std::min<uint64_t>(kScrubPieceBytes, info.length - offset));
     if (!disk.limiter.Take(length)) return false;
     const auto again = [&] { return disks_->Read({info.chunk, info.accepted, /*exact=*/false, offset, length}, /*verify=*/true); };
+    const int64_t began_ns = clock_->NowNanos();
     Result<ReadData> read = again();
+    disk.limiter.RestAfterRead(clock_->NowNanos() - began_ns);
     for (int tries = 0; tries < 3 && read.code() == StatusCode::kStaleReplica; ++tries) {  // another writer has begun
       if (!disks_->Query(listed.chunk, &info).ok()) return true;
       read = again();
     }
     if (read.ok()) {
       record->bytes += length;
-      const uint64_t cost = read->extents * kLeastBytesPerRead;
+      const uint64_t cost = read->extents * ScrubPace::kLeastBytesPerRead;
       if (cost > length && !disk.limiter.Take(cost - length)) return false;
     } else if (read.code() == StatusCode::kCorrupt) {
       record->bytes += length;

@@ -1,4 +1,4 @@
-// Reads every stored block again and again at a set rate and compares it with its checksum, so that damage is
+// Reads every stored block again and again (scrub_pace.h) and compares it with its checksum, so that damage is
 // found while other replicas can still repair it.
 //
 // Each disk has a thread and a rate of its own: a slow one, or one with ten times the data, holds up no other. How far it is stays with the
@@ -16,16 +16,9 @@
 #include <vector>
 
 #include "chunkserver/disks/disk_set.h"
-#include "common/rate_limiter.h"
+#include "chunkserver/disks/scrub_pace.h"
 
 namespace cairn::chunkserver {
-
-struct ScrubberOptions {
-  uint64_t rate_bytes_per_second = 8u << 20;  // of each disk; 0: no scrubbing in the background
-  int64_t first_pass_after_ms = 60'000;       // of the start of the process; at once for an empty disk
-  int64_t pass_interval_ms =
-      24 * 3600 * 1000ll;  // from the start of one pass to the start of the next, at least
-};
 
 struct ScrubResult {
   uint64_t chunks = 0;
@@ -54,13 +47,14 @@ class Scrubber {
 
  private:
   struct DiskScrub {
-    DiskScrub(std::string disk_path, ChunkStore* disk_store, uint64_t bytes_per_second, const Clock* clock)
-        : path(std::move(disk_path)), store(disk_store), limiter(bytes_per_second, clock) {}
+    DiskScrub(std::string disk_path, ChunkStore* disk_store, const ScrubberOptions& options, const Clock* clock)
+        : path(std::move(disk_path)), store(disk_store), limiter(options, clock) {}
     const std::string path;
     ChunkStore* const store;
-    RateLimiter limiter;
+    ScrubPace limiter;
     std::thread thread;
     int64_t saved_ns = 0;  // of whoever scrubs it
+    StoreUsage usage;      // likewise; as of the last batch
     ScrubRecord record;    // guarded by mu_
   };
 

@@ -93,10 +93,7 @@ class Copier::Run {
   // Asks for all of a small chunk where digests could save nothing.
   void Prefetch() {
     if (task_.fork_of) return;
-    ReplicaInfo own;
-    const Status known = copier_->disks_->Query(task_.chunk, &own);
-    const bool empty = known.ok() ? own.length == 0 : known.code() == StatusCode::kUnknownChunk;
-    if (task_.length == 0 || !empty || !copier_->limiter_.Take(task_.length)) return;
+    if (task_.length == 0 || !HasNoBytes() || !copier_->limiter_.Take(task_.length)) return;
     whole_ = Read({0, task_.length}, source_);
   }
   bool Copy() {
@@ -125,17 +122,18 @@ class Copier::Run {
   // One step of work that goes on beside clients (copy_pace.h).
   class Turn {
    public:
-    Turn(const Run& run, CopyUrgency urgency, int64_t began_ns) : run_(&run), urgency_(urgency), began_ns_(began_ns) {}
+    Turn(const Copier* copier, const CopyPace::Piece& piece) : copier_(copier), piece_(piece) {}
     ~Turn() {
-      if (run_ != nullptr) run_->copier_->options_.pace->Ended(urgency_, began_ns_, run_->copier_->clock_->NowNanos());
+      if (copier_ != nullptr) copier_->options_.pace->Ended(piece_, copier_->clock_->NowNanos());
     }
-    Turn(Turn&& other) noexcept : run_(std::exchange(other.run_, nullptr)), urgency_(other.urgency_), began_ns_(other.began_ns_) {}
+    Turn(Turn&& other) noexcept : copier_(std::exchange(other.copier_, nullptr)), piece_(other.piece_) {}
     Turn& operator=(Turn&&) = delete;
 
+    void Arrived() const { copier_->options_.pace->Arrived(piece_, copier_->clock_->NowNanos()); }
+
    private:
-    const Run* run_;
-    CopyUrgency urgency_;
-    int64_t began_ns_;
+    const Copier* copier_;
+    CopyPace::Piece piece_;
   };
   struct Fetch {
     std::optional<Turn> turn;
@@ -178,6 +176,12 @@ class Copier::Run {
   LocalSource Wanted() const { return task_.fork_of.value_or(LocalSource{task_.chunk, task_.base}); }
   // Whose bytes the shadow begins with.
   ChunkId Basis() const { return lender_.chunk ? lender_.chunk : task_.chunk; }
+
+  bool HasNoBytes() const {
+    ReplicaInfo own;
+    const Status known = copier_->disks_->Query(task_.chunk, &own);
+    return known.ok() ? own.length == 0 : known.code() == StatusCode::kUnknownChunk;
+  }
 
   Status CopyFork() {
     if (lender_.chunk) return Status::Ok();
@@ -240,7 +244,35 @@ class Copier::Run {
     return Status::Ok();
   }
 
-  Status CopyDifferences() {
+  // The source answers from its index, whereas digests would make it read the chunk twice. nullopt: use digests after all.
+  Result<std::optional<std::deque<Piece>>> StoredPieces() {
+    std::optional<std::deque<Piece>> pieces;
+    if (task_.length <= kSmallBytes || lender_.chunk || !HasNoBytes()) return pieces;
+    Reply reply;
+    for (size_t attempt = 0;; ++attempt, NextSource(source_)) {
+      if (attempt == task_.sources.size()) return NoSource();
+      reply = Await(Ask(wire::MessageType::kExtents, wire::Encode(wire::ExtentsRequest{Wanted().chunk, Wanted().stamp}), source_));
+      if (reply.status.code() != StatusCode::kTimeout) break;
+      NoteFailure(source_, reply.status);
+    }
+    if (!reply.status.ok()) return pieces;
+    const Result<wire::ExtentsReply> stored = wire::DecodeExtentsReply(reply.meta);
+    if (!stored.ok() || !stored->status.ok() || stored->chunk_length != task_.length || stored->complete_to != task_.length) return pieces;
+    pieces.emplace();
+    uint64_t next = 0;
+    for (const wire::DataRange& range : stored->ranges) {
+      const uint64_t end = std::min(task_.length, range.offset + range.length);
+      for (next = std::max(next, range.offset / kDigestRangeBytes); next * kDigestRangeBytes < end; ++next) AddRange(next, &*pieces);
+    }
+    if (copier_->disks_->SyncRoom(task_.chunk, outcome_.bytes_differing, task_.urgency).ok()) return pieces;
+    outcome_.bytes_differing = 0;  // digests also find stored zeros, which need no room
+    pieces.reset();
+    return pieces;
+  }
+
+  Result<std::deque<Piece>> DifferingPieces() {
+    CAIRN_ASSIGN_OR_RETURN(auto stored, StoredPieces());
+    if (stored) return *std::move(stored);
     const uint64_t ranges = (task_.length + kDigestRangeBytes - 1) / kDigestRangeBytes;
     CAIRN_ASSIGN_OR_RETURN(const std::vector<Digest> own, OwnDigests(ranges));
     std::deque<Piece> pieces;
@@ -253,6 +285,11 @@ class Copier::Run {
         if (!same) AddRange(first + i, &pieces);
       }
     }
+    return pieces;
+  }
+
+  Status CopyDifferences() {
+    CAIRN_ASSIGN_OR_RETURN(std::deque<Piece> pieces, DifferingPieces());
     // A disk that fills up in the middle would have cost the transfer, and every attempt after it again.
     CAIRN_RETURN_IF_ERROR(Here(copier_->disks_->SyncRoom(task_.chunk, outcome_.bytes_differing, task_.urgency)));
     CAIRN_RETURN_IF_ERROR(FetchPieces(std::move(pieces)));
@@ -268,10 +305,16 @@ class Copier::Run {
     CopyPace* const pace = copier_->options_.pace;
     if (pace == nullptr || task_.length <= kSmallBytes) return 0;
     const int64_t now = copier_->clock_->NowNanos();
-    const CopyUrgency urgency = UrgencyAt(now);
-    const int64_t wait = pace->Begin(urgency, now);
-    if (wait == 0) turn->emplace(*this, urgency, now);
+    CopyPace::Piece piece;
+    const int64_t wait = pace->Begin(UrgencyAt(now), copier_->disks_->Locate(task_.chunk), now, &piece);
+    if (wait == 0) turn->emplace(copier_, piece);
     return wait;
+  }
+  // Sources do not rest. With one read at a time, the master bounds their load by the number of copies.
+  size_t ReadsAtOnce() const {
+    const CopyPace* const pace = copier_->options_.pace;
+    const int64_t now = copier_->clock_->NowNanos();
+    return pace != nullptr && pace->Busy(now) && UrgencyAt(now) != CopyUrgency::kSomebodyWaits ? 1 : copier_->options_.window;
   }
   // An older master gives a copy up after ten minutes, and the next one starts from nothing: one of a large chunk has to end before that,
   // however busy the server is.
@@ -371,7 +414,7 @@ class Copier::Run {
     std::deque<Fetch> under_way;
     bool paid = false;  // the next piece, by the limits on bytes: nobody else's turn is held up for that
     while (!pieces.empty() || !under_way.empty()) {
-      while (!pieces.empty() && under_way.size() < copier_->options_.window) {
+      while (!pieces.empty() && under_way.size() < ReadsAtOnce()) {
         if (!under_way.empty() && !copier_->window_.HasRoom()) break;
         const Piece piece = pieces.front();
         if (!paid && (!limiter_.Take(piece.length) || !copier_->limiter_.Take(piece.length))) return Cancelled();
@@ -392,6 +435,7 @@ class Copier::Run {
       if (Over()) return Cancelled();
       const Result<wire::ReadReply> read = Verify(fetch.piece, reply);
       if (!read.ok()) {
+        if (read.code() == StatusCode::kCorrupt) HaveSourceCheck(fetch.piece, fetch.source);
         NoteFailure(fetch.source, read.status());
         NextSource(fetch.source);
         if (++fetch.piece.attempts < task_.sources.size()) {
@@ -401,11 +445,18 @@ class Copier::Run {
         }
         continue;
       }
+      if (fetch.turn) fetch.turn->Arrived();
       outcome_.bytes_transferred += reply.data.size();
       CAIRN_RETURN_IF_ERROR(
           Here(copier_->disks_->SyncWrite(task_.chunk, read->offset, reply.data.bytes, read->checksums)));
     }
     return Status::Ok();
+  }
+
+  // A source verifies its blocks for digests, not for reads. It then marks and reports the damage.
+  void HaveSourceCheck(const Piece& piece, size_t source) {
+    const uint64_t length = (piece.length + kDigestRangeBytes - 1) / kDigestRangeBytes * kDigestRangeBytes;
+    Await(Ask(wire::MessageType::kDigests, wire::Encode(wire::DigestsRequest{Wanted().chunk, Wanted().stamp, piece.offset, length}), source));
   }
 
   wire::Bytes ReadMeta(const Piece& piece) const {
@@ -582,12 +633,10 @@ void Copier::RunTogether(std::span<Run* const> runs) {
 }
 
 std::vector<SyncOutcome> Copier::SyncGroup(std::span<const SyncTask> tasks) {
-  // Beside clients groups take turns and use half of the time. A tenth would be slower than single, unpaced copies.
-  bool paced = options_.pace != nullptr && tasks.size() >= kMinPacedGroup && tasks.front().urgency != CopyUrgency::kSomebodyWaits;
-  int64_t began_ns = 0;
+  bool paced = options_.pace != nullptr && tasks.size() >= kMinPacedGroup;
+  CopyPace::Piece piece;
   while (paced) {
-    began_ns = clock_->NowNanos();
-    const int64_t wait_ns = options_.pace->Begin(CopyUrgency::kLastCopy, began_ns);
+    const int64_t wait_ns = options_.pace->Begin(tasks.front().urgency, CopyPace::kAnyDisk, clock_->NowNanos(), &piece);
     if (wait_ns == 0) break;
     paced = limiter_.Sleep(wait_ns);
   }
@@ -601,7 +650,7 @@ std::vector<SyncOutcome> Copier::SyncGroup(std::span<const SyncTask> tasks) {
     together.push_back(&runs[i].emplace(this, tasks[i], replaced[i], &silent));
   }
   RunTogether(together);
-  if (paced) options_.pace->Ended(CopyUrgency::kLastCopy, began_ns, clock_->NowNanos());
+  if (paced) options_.pace->Ended(piece, clock_->NowNanos());
   std::vector<SyncOutcome> outcomes(tasks.size());
   for (size_t i = 0; i < tasks.size(); ++i) {
     if (!runs[i]) continue;

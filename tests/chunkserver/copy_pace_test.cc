@@ -2,72 +2,80 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
+#include <vector>
+
 namespace cairn::chunkserver {
 namespace {
 
 constexpr int64_t kMs = kNanosPerMilli;
-constexpr int64_t kPieceNanos = 10 * kMs;
 
-// Copies for ten seconds while clients ask every `client_ms` (0: never); the share of the time in which pieces were copied.
-double Share(CopyUrgency urgency, int64_t client_ms) {
-  CopyPace pace;
-  int64_t busy = 0;
-  int64_t now = 0;
-  const int64_t end = 10 * kNanosPerSecond;
-  const auto clients_ask = [&] {
-    if (client_ms != 0) pace.ClientServed(now / (client_ms * kMs) * client_ms * kMs);
+struct Load {
+  CopyUrgency urgency = CopyUrgency::kBackground;
+  int64_t client_ms = 5;                 // between requests; 0: there are none
+  int64_t link_ms = 0;                   // for a piece
+  std::vector<int64_t> disk_ms = {10};   // likewise; each disk has one copy
+};
+struct Shares {
+  double link = 0;
+  std::vector<double> disks;
+};
+
+// Of the time, in which copies use them.
+Shares SharesOf(const Load& load) {
+  constexpr int64_t kEndMs = 100'000;
+  struct Copy {
+    CopyPace::Piece piece;
+    int64_t arrives_ms = -1, ends_ms = -1;
   };
-  while (now < end) {
-    clients_ask();
-    if (const int64_t wait = pace.Begin(urgency, now); wait != 0) {
-      now += std::min(wait, kMs);
-      continue;
+  CopyPace pace;
+  std::vector<Copy> copies(load.disk_ms.size());
+  Shares shares{.disks = std::vector<double>(copies.size())};
+  for (int64_t ms = 0, link_free_ms = 0; ms < kEndMs; ++ms) {
+    if (load.client_ms != 0 && ms % load.client_ms == 0) pace.ClientServed(ms * kMs);
+    for (size_t disk = 0; disk < copies.size(); ++disk) {
+      Copy& copy = copies[disk];
+      if (ms == copy.arrives_ms) pace.Arrived(copy.piece, ms * kMs);
+      if (ms == copy.ends_ms) pace.Ended(copy.piece, ms * kMs);
+      if (ms < copy.ends_ms || pace.Begin(load.urgency, static_cast<int>(disk), ms * kMs, &copy.piece) != 0) continue;
+      copy.arrives_ms = link_free_ms = std::max(link_free_ms, ms) + load.link_ms;
+      copy.ends_ms = copy.arrives_ms + load.disk_ms[disk];
+      shares.link += static_cast<double>(load.link_ms) / kEndMs;
+      shares.disks[disk] += static_cast<double>(load.disk_ms[disk]) / kEndMs;
     }
-    const int64_t began = now;
-    now += kPieceNanos;
-    clients_ask();
-    pace.Ended(urgency, began, now);
-    busy += kPieceNanos;
   }
-  return static_cast<double>(busy) / static_cast<double>(end);
+  return shares;
 }
 
-TEST(CopyPaceTest, WithoutClientsCopiesAreNotHeldUp) {
-  EXPECT_GT(Share(CopyUrgency::kBackground, 0), 0.99);
-  CopyPace pace;
-  for (int i = 0; i < 16; ++i) EXPECT_EQ(pace.Begin(CopyUrgency::kBackground, 0), 0) << "side by side, too";
+TEST(CopyPaceTest, WithoutClientsCopiesAreNotHeldUp) { EXPECT_GT(SharesOf({.client_ms = 0}).disks[0], 0.99); }
+
+TEST(CopyPaceTest, BesideClientsAQuarterIsLeftAndAHalfForLastCopies) {
+  EXPECT_NEAR(SharesOf({}).disks[0], 0.25, 0.02);
+  EXPECT_NEAR(SharesOf({.urgency = CopyUrgency::kLastCopy}).disks[0], 0.5, 0.02);
+  EXPECT_GT(SharesOf({.urgency = CopyUrgency::kSomebodyWaits}).disks[0], 0.99);
 }
 
-TEST(CopyPaceTest, BesideClientsATenthIsLeftAndAHalfForLastCopies) {
-  EXPECT_NEAR(Share(CopyUrgency::kBackground, 5), 0.1, 0.02);
-  EXPECT_NEAR(Share(CopyUrgency::kLastCopy, 5), 0.5, 0.05);
-  EXPECT_GT(Share(CopyUrgency::kSomebodyWaits, 5), 0.99);
+TEST(CopyPaceTest, AFewRequestsCostCopiesLittle) { EXPECT_GT(SharesOf({.client_ms = 500}).disks[0], 0.85); }
+
+TEST(CopyPaceTest, EachOfTwelveDisksGivesAQuarterAndASlowOneHoldsUpNoOther) {
+  Load load{.disk_ms = std::vector<int64_t>(12, 10)};
+  load.disk_ms[0] = 480;
+  for (const double share : SharesOf(load).disks) EXPECT_NEAR(share, 0.25, 0.03);
 }
 
-TEST(CopyPaceTest, AFewRequestsCostCopiesLittle) { EXPECT_GT(Share(CopyUrgency::kBackground, 500), 0.85); }
-
-TEST(CopyPaceTest, BesideClientsOneCopyAtATimeIsMade) {
-  CopyPace pace;
-  pace.ClientServed(kNanosPerSecond);
-  EXPECT_EQ(pace.Begin(CopyUrgency::kBackground, kNanosPerSecond), 0);
-  EXPECT_GT(pace.Begin(CopyUrgency::kBackground, kNanosPerSecond), 0);
-  EXPECT_EQ(pace.Begin(CopyUrgency::kLastCopy, kNanosPerSecond), 0) << "a last copy waits for its like only";
-  EXPECT_GT(pace.Begin(CopyUrgency::kLastCopy, kNanosPerSecond), 0);
-  EXPECT_EQ(pace.Begin(CopyUrgency::kSomebodyWaits, kNanosPerSecond), 0);
-  pace.Ended(CopyUrgency::kBackground, kNanosPerSecond, kNanosPerSecond + kPieceNanos);
-  pace.Ended(CopyUrgency::kLastCopy, kNanosPerSecond, kNanosPerSecond + kPieceNanos);
-  pace.ClientServed(kNanosPerSecond + 2 * kPieceNanos);
-  EXPECT_GT(pace.Begin(CopyUrgency::kBackground, kNanosPerSecond + 2 * kPieceNanos), 0) << "it rests";
-  EXPECT_EQ(pace.Begin(CopyUrgency::kLastCopy, kNanosPerSecond + 2 * kPieceNanos), 0) << "this one rested enough";
+TEST(CopyPaceTest, TwelveDisksTogetherTakeAQuarterOfASlowLink) {
+  EXPECT_NEAR(SharesOf({.link_ms = 20, .disk_ms = std::vector<int64_t>(12, 5)}).link, 0.25, 0.02);
 }
 
 TEST(CopyPaceTest, APieceThatTookVeryLongIsNotFollowedByAnEndlessRest) {
   CopyPace pace;
-  EXPECT_EQ(pace.Begin(CopyUrgency::kBackground, 0), 0);
+  CopyPace::Piece piece;
+  EXPECT_EQ(pace.Begin(CopyUrgency::kBackground, 0, 0, &piece), 0);
   const int64_t end = 30 * kNanosPerSecond;
-  pace.Ended(CopyUrgency::kBackground, 0, end);
-  pace.ClientServed(end + kNanosPerSecond);
-  EXPECT_EQ(pace.Begin(CopyUrgency::kBackground, end + kNanosPerSecond), 0);
+  pace.Arrived(piece, end);
+  pace.Ended(piece, end);
+  pace.ClientServed(end + CopyPace::kLongestRestNanos);
+  EXPECT_EQ(pace.Begin(CopyUrgency::kBackground, 0, end + CopyPace::kLongestRestNanos, &piece), 0);
 }
 
 }  // namespace

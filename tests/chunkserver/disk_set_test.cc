@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include <condition_variable>
+#include <random>
 #include <set>
 
 #include "chunkserver/disks/disk_drainer.h"
@@ -36,6 +38,57 @@ class DiskSetTest : public testing::Test {
 TEST_F(DiskSetTest, NewChunksGoWhereMostSpaceIs) {
   for (uint64_t i = 1; i <= 30; ++i) ASSERT_TRUE(Write(ChunkId{i}, 1 << 20).ok());
   for (MemoryStore* store : stores_) EXPECT_EQ(store->Usage().chunks, 10u);
+}
+
+TEST_F(DiskSetTest, ConcurrentCopiesSpreadOverTheDisksAndSingleOnesGoToTheEmptiest) {
+  stores_[1]->SetFree(4ull << 30);
+  disks_->RefreshUsage();
+  const auto start = [&](uint64_t chunk) {
+    EXPECT_TRUE(disks_->SyncStart(ChunkId{chunk}, kEpoch, {kEpoch, 1}, 0).ok());
+    return disks_->Locate(ChunkId{chunk});
+  };
+  EXPECT_EQ((std::set{start(1), start(2), start(3)}).size(), 3u);
+  for (uint64_t chunk = 4; chunk < 8; ++chunk) {
+    EXPECT_EQ(start(chunk), 1);
+    if (chunk % 2 == 0) {
+      disks_->SyncAbandon(ChunkId{chunk});
+    } else {
+      EXPECT_TRUE(disks_->SyncFinish(ChunkId{chunk}, {kEpoch, 1}, &info_).ok());
+    }
+  }
+}
+
+TEST(DiskLoadingTest, AllDisksAreListedAtOnce) {
+  std::mutex mu;
+  std::condition_variable changed;
+  size_t listing = 0;
+  std::vector<Disk> disks(3);
+  for (Disk& disk : disks) {
+    auto store = std::make_unique<MemoryStore>();
+    store->on_list = [&] {
+      std::unique_lock lock(mu);
+      ++listing;
+      changed.notify_all();
+      EXPECT_TRUE(changed.wait_for(lock, std::chrono::seconds(30), [&] { return listing == 3; }));
+    };
+    disk.store = std::move(store);
+  }
+  EXPECT_TRUE(DiskSet::Make(std::move(disks)).ok());
+  EXPECT_EQ(listing, 3u);
+}
+
+TEST(ChunkLocationsTest, AgreesWithAnArrayUnderRandomChanges) {
+  std::mt19937 random(1);
+  for (const size_t chunks : {size_t{12}, size_t{4000}}) {
+    ChunkLocations table;
+    std::vector<int> model(chunks, -1);
+    for (int step = 0; step < 100'000; ++step) {
+      const size_t id = random() % chunks;
+      ASSERT_EQ(table.Find(ChunkId{id}), model[id]);
+      model[id] = random() % 3 == 0 ? -1 : static_cast<int>(random() % 256);
+      model[id] < 0 ? table.Erase(ChunkId{id}) : table.Set(ChunkId{id}, static_cast<uint32_t>(model[id]));
+    }
+  }
 }
 
 TEST_F(DiskSetTest, ChunksAreNotTakenForSmallerOnADiskThatHasNoneYet) {

@@ -195,6 +195,7 @@ Status MemoryStore::Query(ChunkId chunk, ReplicaInfo* info) const {
 }
 
 Status MemoryStore::ForEach(const std::function<bool(const ReplicaInfo&)>& visit) const {
+  if (on_list) on_list();
   std::vector<ReplicaInfo> all;
   {
     std::lock_guard lock(mu_);
@@ -247,6 +248,7 @@ Result<ReadData> MemoryStore::Read(const wire::ReadRequest& request, bool verify
 
 Result<std::vector<wire::Digest>> MemoryStore::Digests(const wire::DigestsRequest& request,
                                                        uint64_t* chunk_length) const {
+  ++digest_requests;
   std::lock_guard lock(mu_);
   CAIRN_RETURN_IF_ERROR(CheckDisk());
   const auto found = replicas_.find(request.chunk);

@@ -31,6 +31,8 @@ class MemoryStore final : public ChunkStore {
   std::function<void()> on_read;  // runs before each read
   std::function<void()> on_mutate;  // runs before each mutation
   std::function<void()> on_reclaim;
+  std::function<void()> on_list;
+  mutable std::atomic<int> digest_requests{0};
   std::function<void()> on_usage;  // runs before the space is told
   bool fails_after_sync = false;  // as soon as one has finished
   int flushes() const { return flushes_; }

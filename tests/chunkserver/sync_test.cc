@@ -200,6 +200,11 @@ TEST_P(SyncTest, AMissingReplicaIsFetchedWhole) {
   EXPECT_GE(disks(1).States()[0].usage.used_bytes, kLength);
 }
 
+TEST_P(SyncTest, TheSourceOfAMissingReplicaComputesNoDigests) {
+  ASSERT_EQ(Sync(1, Fill(0, Epoch{5}, Pattern(kLength, 1)), kLength, {0}).status().code(), 0u);
+  for (const MemoryStore* store : servers_[0].stores) EXPECT_EQ(store->digest_requests, 0);
+}
+
 TEST_P(SyncTest, ADiskWithoutRoomForAllOfItRefusesBeforeAnythingIsFetched) {
   if (GetParam() != StoreKind::kMemory) GTEST_SKIP() << "the space of the real store is the test machine's";
   const auto content = Pattern(kLength, 1);

@@ -113,7 +113,7 @@ def others_get_what_was_granted(world, chunks):
         chunks.expect(identity, read or own, write or own, [READS] if reads else [], "access_denied")
         chunks.expect(identity, chunks.read, chunks.write, [], "capability_expired")  # copied
         chunks.expect(identity, None, None, [], "capability_expired")
-    chunks.expect(world.chunkserver, chunks.read, chunks.write, ["kRead", "kDigests", "kQuery"],
+    chunks.expect(world.chunkserver, chunks.read, chunks.write, ["kRead", "kDigests", "kExtents", "kQuery"],
                   "access_denied")
 
 
