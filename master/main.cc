@@ -122,10 +122,9 @@ void AddFlags(CLI::App* app, cairn::DaemonFlags& parser, Flags* flags) {
                      "How often the master checks that each chunkserver answers at its advertised address; 0: never", 0, kMillisPerHour);
   parser.AddQuantity("--server-silence-ms", core.server_silence_ms, kMillisecondsFlag,
                      "A chunkserver without heartbeat for so long is down", kMillisPerSecond, 10 * kMillisPerMinute);
-  app->add_option("--max-repairs", core.max_repairs, "Repairs at a time in the cluster (default: one per chunkserver, at least 16)");
+  app->add_option("--max-repairs", core.max_repairs, "Repairs at a time in the cluster (default: one per disk, at least 16)");
   app->add_option("--max-repairs-per-server", core.max_repairs_per_server,
-                  "Repairs at a time that touch one server")
-      ->capture_default_str();
+                  "Repairs at a time that touch one server (default: 4 per disk)");
   parser.AddQuantity("--repair-bytes-per-second", core.repair_bytes_per_second, cairn::kBytesPerSecondFlag,
                      "Per repair; 0: no limit");
   app->add_option("--max-sessions", core.max_sessions, "Client sessions at a time")->capture_default_str();

@@ -113,6 +113,7 @@ void DropServerPrefixes(nlohmann::json& request) {
 
 Status SavePlan(const std::string& path, SavedPlan plan) {
   RewriteStrings(plan.request, EscapeInvalidUtf8);
+  plan.response.mutable_state()->clear_progress();  // older releases refuse a file with a key that they do not know
   const nlohmann::json json{{"kind", kPlanKind},
                             {"format", kPlanFormat},
                             {"saved_unix_s", plan.saved_s},
@@ -306,7 +307,7 @@ void RegisterRebalanceCommands(CLI::App& app, Context& context) {
   add("pause", "Start no further moves, also not automatically", proto::REBALANCE_PAUSE);
   add("resume", "Go on", proto::REBALANCE_RESUME);
   add("cancel", "End it; what was moved stays where it is", proto::REBALANCE_CANCEL);
-  CLI::App* rate = add("set-rate", "Limit all moves together to so many bytes per second (0: 32MiB, the default); counts at once and for later",
+  CLI::App* rate = add("set-rate", "Limit all moves together to so many bytes per second (0, the default: the disks set the pace); counts at once and for later",
                        proto::REBALANCE_SET);
   rate->add_option("rate", options->rate, "For example 64MiB")->required();
   CLI::App* automatic = window(

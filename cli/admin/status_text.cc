@@ -72,6 +72,18 @@ void AddNotes(const Notes& notes, const char* mark, std::string* text) {
   if (notes.size() > kMostNotes) *text += fmt::format("          {} and {} more (--json has all)\n", mark, notes.size() - kMostNotes);
 }
 
+std::string TimeLeftText(uint64_t seconds) { return seconds == 0 ? "" : ", " + HumanDuration(static_cast<int64_t>(seconds)) + " left"; }
+
+std::string JobLines(const proto::StatusResponse& status) {
+  std::string text;
+  for (const proto::JobProgress& job : status.jobs()) {
+    if (job.kind() == "rebalance") continue;  // it has a line of its own
+    text += fmt::format("{:<10}{}: {} of {} {}{}\n", text.empty() ? "Jobs:" : "", job.kind(), job.done(), job.total(), job.unit(),
+                        TimeLeftText(job.seconds_left()));
+  }
+  return text;
+}
+
 std::string SnapshotLines(const proto::StatusResponse& status) {
   uint64_t snapshots = 0;
   uint64_t lag = 0;
@@ -132,9 +144,13 @@ std::string RebalanceText(const proto::RebalanceStatus& state, const std::string
                         state.scope().empty() ? "" : ", only " + Printable(state.scope()), HumanBytes(moved),
                         planned == 0 ? "" : " of " + HumanBytes(planned), state.moved_chunks(), state.moves_running());
     if (state.state() == "running") {
-      text += fmt::format(", {}/s of {}/s", HumanBytes(state.effective_bytes_per_second()), HumanBytes(state.bytes_per_second()));
-      if (planned > moved && state.effective_bytes_per_second() > 0)
-        text += ", " + HumanDuration(static_cast<int64_t>((planned - moved) / state.effective_bytes_per_second() + 1)) + " left";
+      text += fmt::format(", {}/s", HumanBytes(state.effective_bytes_per_second()));
+      if (state.bytes_per_second() != 0) text += fmt::format(" of {}/s", HumanBytes(state.bytes_per_second()));
+      if (state.has_progress()) {
+        text += TimeLeftText(state.progress().seconds_left());
+      } else if (planned > moved && state.effective_bytes_per_second() > 0) {  // an older master
+        text += TimeLeftText((planned - moved) / state.effective_bytes_per_second() + 1);
+      }
       if (!state.yielding().empty()) text += "\n" + indent + state.yielding();
     }
   }
@@ -151,6 +167,8 @@ std::string ScrubText(const proto::ScrubStatus& scrub) {
   if (scrub.started_unix_ms() != 0) {
     const uint64_t percent = scrub.total_bytes() == 0 ? 100 : scrub.done_bytes() * 100 / scrub.total_bytes();
     text = fmt::format("{} % of {} read at {}/s at most, ", percent, HumanBytes(scrub.total_bytes()), HumanBytes(scrub.rate_bytes_per_s()));
+    if (scrub.left_s() != 0) text += "about " + HumanDuration(static_cast<int64_t>(scrub.left_s())) + " left, ";
+    if (scrub.behind()) text += "behind its period, ";
   }
   text += scrub.bad_blocks() == 0 ? "no bad blocks" : fmt::format("{} bad blocks", scrub.bad_blocks());
   if (scrub.rate_bytes_per_s() == 0) text = "is not scrubbed (--scrub-rate 0)";
@@ -189,6 +207,7 @@ std::string StatusText(const proto::StatusResponse& status) {
         fmt::format("Moves:    {} chunks to move, drop or reconfigure; {} moved with {} since the start\n",
                     status.chunks_misplaced(), status.moved_chunks(), HumanBytes(status.moved_bytes()));
   }
+  text += JobLines(status);
   if (status.has_rebalance()) text += "Balance:  " + RebalanceText(status.rebalance(), "          ");
   if (status.volumes_size() != 0) text += fmt::format("Volumes:  {} (cairn volume list)\n", status.volumes_size());
   text += SnapshotLines(status);

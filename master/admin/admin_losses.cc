@@ -24,7 +24,7 @@
 namespace cairn::master {
 namespace {
 
-constexpr size_t kLossesPage = 1000;  // clients wait meanwhile
+constexpr size_t kLossesPage = 250;  // clients wait meanwhile
 
 std::vector<ServerId> ServersWithQuarantine(const ServerRegistry& servers) {
   std::vector<ServerId> found;

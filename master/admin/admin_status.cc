@@ -102,6 +102,7 @@ void AddServer(const StatusAdmin::Deps& deps, const ServerInfo& server, proto::S
   status->set_host_id(server.host_id);
   status->set_host_name(server.host_name);
   status->set_state(server.up ? "up" : "down");
+  if (!server.up && deps.time.now() < server.loading.until_ns) *status->mutable_loading() = server.loading.progress;
   status->set_version(server.version);
   status->set_chunks(server.chunks());
   status->set_last_heartbeat_ms(static_cast<uint64_t>(
@@ -134,6 +135,7 @@ void AddServer(const StatusAdmin::Deps& deps, const ServerInfo& server, proto::S
     }
     if (removed) continue;
     const std::string where = ToString(server.id) + " disk " + disk.path();
+    if (const std::string late = ScrubWarning(disk); server.up && !late.empty()) response->add_warnings(where + ": " + late);
     if (disk.failed()) {
       response->add_warnings(where + " failed: " + disk.problem());
     } else if (disk.draining()) {
@@ -277,7 +279,8 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
   reason(repair.against_class, " chunks violate their policy's storage class (cairn fsck lists them)");
   reason(repair.against_server_set, " chunks have copies outside their volume's servers (cairn fsck lists them)");
   reason(repair.against_quorum, " chunks violate their policy's write quorum (cairn fsck lists them)");
-  if (deps_.health.awaiting_scan()) response->add_reasons("chunks are still being checked against their policies");
+  deps_.health.FillStatus(response);
+  if (response->rebalance().has_progress()) *response->add_jobs() = response->rebalance().progress();
   const proto::MasterGroupStatus group = master_group_ ? master_group_() : proto::MasterGroupStatus();
   // A new leader's counts are zero before its first scan; a command that waits for them must not take that for the end.
   if (group.has_etcd() && deps_.health.awaiting_scan()) response->set_scanning(true);

@@ -36,7 +36,7 @@ void RemoveNames(proto::StatusResponse* status) {
   const int reasons = status->reasons_size();
   const int warnings = status->warnings_size();
   KeepNumbersAnd({"cluster_id", "health", "version", "build", "servers", "root_policy", "policies",
-                  "metadata", "master_group", "rebalance", "operations", "security"},
+                  "metadata", "master_group", "rebalance", "operations", "security", "jobs"},
                  status);
   status->set_without_names(true);
   if (reasons > 0) status->add_reasons(HiddenFindings(reasons));

@@ -11,6 +11,7 @@
 #include "master/cold/warmer.h"
 #include "master/log/commit_pipeline.h"
 #include "master/log/event_log.h"
+#include "master/repair/copy_slots.h"
 #include "master/repair/repair_manager.h"
 #include "master/runtime/options.h"
 #include "master/runtime/round_clock.h"
@@ -27,7 +28,7 @@ namespace {
 constexpr size_t kColdScanPage = 32;
 constexpr size_t kMaxDueChunks = 10'000;
 constexpr size_t kColdTriesPerTick = 64;
-constexpr size_t kServersPerConversion = 4;
+constexpr size_t kDisksPerConversion = 4;
 constexpr int64_t kRestPerConversion = 5;  // times what it took
 constexpr int64_t kLongestConversionRestNanos = 5 * kNanosPerSecond;
 constexpr int64_t kPassNanosPerChunk = kNanosPerMilli;
@@ -38,30 +39,32 @@ bool IsHarmless(const Status& outcome) { return outcome.code() == StatusCode::kC
 
 // Each server yields only to its own clients, but those of one host share its processors.
 size_t ConversionsAtOnce(const ServerRegistry& servers) {
-  size_t up = 0;
-  std::set<std::string_view> hosts;
+  size_t disks = 0;
+  std::map<std::string_view, size_t> by_host;
   for (const auto& [id, server] : servers.all()) {
     if (!server.up) continue;
-    ++up;
-    hosts.insert(server.host_id);
+    disks += WorkingDisks(server);
+    size_t& slots = by_host[server.host_id];
+    slots = std::max({slots, size_t{1}, WorkingDisks(server) / kDisksPerConversion});
   }
-  return std::max<size_t>(1, std::min(up / kServersPerConversion, hosts.size()));
-}
-
-bool ClientsAreServed(const ServerRegistry& servers) {
-  return std::ranges::any_of(servers.all(),
-                             [](const auto& each) { return each.second.up && each.second.serves_clients; });
+  size_t of_hosts = 0;
+  for (const auto& [host, slots] : by_host) of_hosts += slots;
+  return std::max<size_t>(1, std::min(disks / kDisksPerConversion, of_hosts));
 }
 
 }  // namespace
 
 ColdKeeper::ColdKeeper(const Deps& deps)
-    : deps_(deps), scanning_(deps.time.clock(), deps.timers, [this] { return ScanOn(); }) {}
+    : deps_(deps),
+      scanning_(deps.time.clock(), deps.timers, [this] { return ScanOn(); }),
+      feeding_(deps.time.clock(), deps.timers, [this] { return FeedOn(); }) {}
 
 void ColdKeeper::Tick() {
   if (!deps_.repair.settled() || !deps_.meta.Get(Family::kMeta, kColdUsedKey)) return;
   if (!cursor_ && (deps_.time.now() >= next_pass_ns_ || passes_owed_ > 0)) cursor_.emplace();
   if (cursor_) scanning_.Run();
+  feeding_.Run();
+  meter_.Update(deps_.time.now(), std::max(left_, left_in_pass_));
   StartConversions();
 }
 
@@ -92,7 +95,7 @@ ColdKeeper::Need ColdKeeper::NeedOf(ChunkId chunk, const proto::ChunkRecord& rec
 }
 
 bool ColdKeeper::ScanOn() {
-  if (!cursor_) return false;
+  if (!cursor_ || deps_.time.overloaded()) return false;
   const std::vector<ChunkId> page = AllChunks(deps_.meta, *cursor_, kColdScanPage);
   for (const ChunkId chunk : page) {
     const auto record = ChunkRecordOf(deps_.meta, chunk);
@@ -103,7 +106,7 @@ bool ColdKeeper::ScanOn() {
   cursor_.reset();
   counted_ = std::exchange(counting_, {});
   passes_owed_ = std::max(passes_owed_ - 1, 0);
-  if (!std::exchange(overflowed_, false)) resume_after_ = {};
+  left_ = std::exchange(left_in_pass_, 0);
   next_pass_ns_ = deps_.time.now() + kNanosPerSecond +
                   static_cast<int64_t>(CountersOf(deps_.meta).chunks) * kPassNanosPerChunk;
   std::erase_if(setbacks_, [this](const auto& each) {
@@ -140,17 +143,45 @@ void ColdKeeper::Survey(ChunkId chunk, const proto::ChunkRecord& record) {
       counting_.set_warming_chunks(counting_.warming_chunks() + 1);
       break;
   }
+  ++left_in_pass_;
   if (const auto setback = setbacks_.find(chunk); setback != setbacks_.end()) {
     if (counting_.problem().empty() && !IsHarmless(setback->second.why))
       counting_.set_problem(EscapeInvalidUtf8(PathOfChunk(deps_.meta, record) +
                                               " cannot be converted: " + setback->second.why.message()));
     if (deps_.time.now() < setback->second.retry_ns) return;
   }
-  overflowed_ |= due_.size() >= kMaxDueChunks;
-  if (!overflowed_ && chunk > resume_after_) due_.insert(resume_after_ = chunk);
+  if (due_.contains(chunk)) return;
+  if (feed_cursor_) {
+    feed_again_ |= chunk <= *feed_cursor_ && !deps_.forms.Running(chunk);
+  } else if (due_.size() < QueueCapacity()) {
+    due_.insert(chunk);
+  } else {
+    feed_cursor_ = ChunkId(chunk.value() - 1);
+  }
+}
+
+size_t ColdKeeper::QueueCapacity() const {
+  return std::min(kMaxDueChunks, deps_.options.repair_queue_capacity);
+}
+
+bool ColdKeeper::FeedOn() {
+  if (!feed_cursor_ || due_.size() >= QueueCapacity() || deps_.time.overloaded()) return false;
+  const std::vector<ChunkId> page = AllChunks(deps_.meta, *feed_cursor_, kColdScanPage);
+  for (const ChunkId chunk : page) {
+    feed_cursor_ = chunk;
+    const auto record = ChunkRecordOf(deps_.meta, chunk);
+    if (!record || record->state() != proto::CHUNK_SEALED) continue;
+    const Need need = NeedOf(chunk, *record, ColdGoalOf(deps_.meta, *record, deps_.options.min_coded_bytes));
+    if (need == Need::kCooling || need == Need::kWarming) due_.insert(chunk);
+  }
+  if (page.size() == kColdScanPage) return true;
+  feed_cursor_.reset();
+  if (std::exchange(feed_again_, false)) feed_cursor_.emplace();
+  return false;
 }
 
 void ColdKeeper::StartConversions() {
+  if (deps_.time.overloaded()) return;
   const RepairCounters repair = deps_.repair.counters();
   if (repair.below_quorum > repair.stuck && repair.running > 0) return;
   const size_t limit = due_.empty() ? 0 : ConversionsAtOnce(deps_.servers);
@@ -173,6 +204,8 @@ void ColdKeeper::Convert(ChunkId chunk) {
     --running_;
     NoteOutcome(chunk, outcome);
     if (!outcome.ok()) return;
+    if (left_ > 0) --left_;
+    if (left_in_pass_ > 0 && cursor_ && chunk <= *cursor_) --left_in_pass_;
     const int64_t rest_ns =
         std::min(kRestPerConversion * (deps_.time.now() - began_ns), kLongestConversionRestNanos);
     rests_until_ns_.push_back(deps_.time.now() + rest_ns);
@@ -214,6 +247,7 @@ void ColdKeeper::FillStatus(proto::StatusResponse* status) const {
         "back");
   if (!deps_.meta.Get(Family::kMeta, kColdUsedKey)) return;
   *status->mutable_cold() = counted_;
+  meter_.AddTo("cooling", status);
   if (passes_owed_ > 0) status->set_scanning(true);
   if (!counted_.problem().empty()) status->add_warnings(counted_.problem());
 }

@@ -1,5 +1,6 @@
 // Walks over all chunks in the background, counts cold data, and converts a few chunks at a time to what
-// their policies ask for. It remembers a bounded number of chunks; the next pass finds the rest.
+// their policies ask for. It queues a bounded number of chunks. When a pass finds more, it goes on counting,
+// and a second cursor follows at the speed of the conversions.
 //
 // Thread-safety: core thread only.
 #pragma once
@@ -8,6 +9,7 @@
 #include <set>
 #include <vector>
 
+#include "master/repair/job_meter.h"
 #include "master/runtime/slices.h"
 #include "master/state/chunks/cold.h"
 #include "proto/cairn/admin.pb.h"
@@ -62,21 +64,26 @@ class ColdKeeper {
   Need NeedOf(ChunkId chunk, const proto::ChunkRecord& record, const ColdGoal& goal) const;
   bool ScanOn();
   void Survey(ChunkId chunk, const proto::ChunkRecord& record);
+  bool FeedOn();
+  size_t QueueCapacity() const;
   void StartConversions();
   void Convert(ChunkId chunk);
   void NoteOutcome(ChunkId chunk, const Status& outcome);
 
   const Deps deps_;
   Slices scanning_;
+  Slices feeding_;
   std::optional<ChunkId> cursor_;  // during a pass
   int64_t next_pass_ns_ = 0;
   int passes_owed_ = 1;  // until the counts reflect the policies
   proto::ColdStatus counting_;
   proto::ColdStatus counted_;
   std::set<ChunkId> due_;
-  ChunkId
-      resume_after_;  // where due_ overflowed, so that chunks which keep failing do not crowd out the rest
-  bool overflowed_ = false;
+  std::optional<ChunkId> feed_cursor_;  // from where due_ overflowed; meanwhile passes queue nothing
+  bool feed_again_ = false;             // a pass found a chunk behind that cursor
+  uint64_t left_ = 0;                   // chunks to convert
+  uint64_t left_in_pass_ = 0;           // the same, up to cursor_
+  JobMeter meter_;
   std::map<ChunkId, Setback> setbacks_;
   size_t running_ = 0;
   std::vector<int64_t> rests_until_ns_;  // each takes the place of a conversion

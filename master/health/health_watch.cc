@@ -1,9 +1,11 @@
 #include "master/health/health_watch.h"
 
+#include <algorithm>
 #include <cstdlib>
 
 #include "master/log/event_log.h"
 #include "master/repair/repair_manager.h"
+#include "master/repair/replica_audit.h"
 #include "master/runtime/round_clock.h"
 #include "master/servers/server_registry.h"
 #include "master/state/queries.h"
@@ -11,6 +13,11 @@
 #include "master/store/meta_store.h"
 
 namespace cairn::master {
+
+void HealthWatch::Start(bool log_is_whole) {
+  AwaitScan();
+  mark_.Start(log_is_whole);
+}
 
 void HealthWatch::Tick() {
   silent_writers_.Tick();
@@ -22,9 +29,34 @@ void HealthWatch::Tick() {
     WatchDisks(server);
   }
   if (LoadCounters(deps_.meta).policies() > PolicyCensus::kPage) census_.Step(deps_.meta);
+  mark_.Tick(!awaiting_scan_);
+  const RepairCounters repair = deps_.repair.counters();
+  repairs_.Update(deps_.time.now(), repair.below_policy - repair.stuck);
+  moves_.Update(deps_.time.now(), repair.misplaced);
+  scans_.Update(deps_.time.now(), deps_.repair.ChunksToScan());
+  comparisons_.Update(deps_.time.now(), deps_.audit.ReplicasToCompare());
 }
 
-void HealthWatch::AwaitScan() { awaiting_scan_ = CountersOf(deps_.meta).chunks > 0; }
+void HealthWatch::AwaitScan() {
+  awaiting_scan_ = CountersOf(deps_.meta).chunks > 0;
+  mark_.Doubt();
+}
+
+void HealthWatch::FillStatus(proto::StatusResponse* status) const {
+  if (awaiting_scan_ && mark_.holds()) {
+    status->add_notes(
+        "the previous leader knew of no fault on these servers; their chunks are being checked again");
+  } else if (awaiting_scan_) {
+    status->add_reasons("chunks are still being checked against their policies");
+  }
+  const auto drains = [](const auto& each) {
+    return each.second.mode == proto::SERVER_DRAINING && each.second.chunks() > 0;
+  };
+  repairs_.AddTo("repair", status);
+  moves_.AddTo(std::ranges::any_of(deps_.servers.all(), drains) ? "drain" : "policy", status);
+  scans_.AddTo("scan", status);
+  comparisons_.AddTo("compare", status);
+}
 
 void HealthWatch::WatchAddress(const ServerInfo& server) {
   if (!server.unreachable.empty() && unreachable_.insert(server.id).second) {

@@ -11,8 +11,10 @@
 #include <vector>
 
 #include "common/ids.h"
+#include "master/health/health_mark.h"
 #include "master/health/policy_census.h"
 #include "master/health/silent_writers.h"
+#include "master/repair/job_meter.h"
 
 namespace cairn::master {
 
@@ -31,17 +33,23 @@ class HealthWatch {
     EventLog& events;
     const ServerRegistry& servers;
     const RepairManager& repair;
+    const ReplicaAudit& audit;
   };
 
-  HealthWatch(const Deps& deps, const SilentWriters::Deps& writers) : deps_(deps), silent_writers_(writers) {}
+  HealthWatch(const Deps& deps, const SilentWriters::Deps& writers, const HealthMark::Deps& mark)
+      : deps_(deps), silent_writers_(writers), mark_(mark) {}
 
   const SilentWriters& silent_writers() const { return silent_writers_; }
 
+  void Start(bool log_is_whole);
   void Tick();
+  void OnRound() { mark_.OnRound(); }
 
   // Chunks may violate their policy without being counted until the repair loop has scanned them.
   void AwaitScan();
   bool awaiting_scan() const { return awaiting_scan_; }
+  // Says so, and lists the progress of the repair loop's jobs.
+  void FillStatus(proto::StatusResponse* status) const;
 
   void OnClockJump(int64_t jump_seconds);
   // Empty unless the clock jumped within the last hour.
@@ -56,6 +64,11 @@ class HealthWatch {
 
   const Deps deps_;
   SilentWriters silent_writers_;
+  HealthMark mark_;
+  JobMeter repairs_;
+  JobMeter moves_;
+  JobMeter scans_;
+  JobMeter comparisons_;
   PolicyCensus census_;
   bool awaiting_scan_ = false;
   std::set<ServerId> unreachable_;

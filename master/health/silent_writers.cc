@@ -20,27 +20,35 @@ namespace cairn::master {
 namespace {
 
 constexpr int64_t kSilentRoundNanos = 2 * kNanosPerSecond;
-constexpr size_t kSilentChunksPerRound = 256;
+constexpr size_t kSilentChunksPerRound = 512;
 
 }  // namespace
 
 void SilentWriters::Tick() {
   if (deps_.time.now() < next_ns_) return;
   next_ns_ = deps_.time.now() + kSilentRoundNanos;
-  std::map<ChunkId, Watched> before = std::exchange(chunks_, {});
+  std::map<InodeId, SessionId> files;
   for (const auto& [id, session] : deps_.sessions.all()) {
     if (!session.courtesy) continue;
-    for (const InodeId inode : deps_.leases.WriteLeases(id)) {
-      for (const ChunkId chunk : OpenChunksOf(deps_.meta, inode))
-        chunks_[chunk] = {id, inode, before[chunk].lacks_copy};
+    for (const InodeId inode : deps_.leases.WriteLeases(id)) files[inode] = id;
+  }
+  std::erase_if(chunks_, [&](const auto& each) {
+    const auto file = files.find(each.second.inode);
+    return file == files.end() || file->second != each.second.writer;
+  });
+  auto file = files.lower_bound(read_through_.inode);
+  for (size_t i = 0; i < kSilentChunksPerRound && file != files.end(); ++i) {
+    if (read_through_.inode != file->first) read_through_ = {file->first, ChunkId{}};
+    const std::vector<ListedChunk> next = OpenChunks(deps_.meta, read_through_, 1);
+    if (next.empty() || next.front().inode != file->first) {
+      ++file;
+      continue;
     }
+    read_through_ = next.front();
+    chunks_.try_emplace(read_through_.chunk, Watched{file->second, file->first});
+    Ask(read_through_.chunk);
   }
-  auto next = chunks_.upper_bound(asked_through_);
-  if (next == chunks_.end()) next = chunks_.begin();
-  for (size_t i = 0; i < kSilentChunksPerRound && next != chunks_.end(); ++i, ++next) {
-    asked_through_ = next->first;
-    Ask(next->first);
-  }
+  if (file == files.end()) read_through_ = {};
 }
 
 void SilentWriters::Ask(ChunkId chunk) {

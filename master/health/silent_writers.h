@@ -12,6 +12,7 @@
 
 #include "common/ids.h"
 #include "common/replication/types.h"
+#include "master/state/chunk_queries.h"
 #include "proto/cairn/admin.pb.h"
 
 namespace cairn::master {
@@ -53,7 +54,7 @@ class SilentWriters {
 
   const Deps deps_;
   std::map<ChunkId, Watched> chunks_;
-  ChunkId asked_through_;
+  ListedChunk read_through_;  // of the open chunks
   int64_t next_ns_ = 0;
 };
 

@@ -122,6 +122,8 @@ MoveObstacle BalanceModel::Obstacle(ServerId source, ServerId target, const Bala
   // Its free space is that of the beginning.
   if (place.full || place.free_bytes < chunk.bytes + use.used - std::min(use.used, use.before)) return MoveObstacle::kNoSpace;
   if (chunk.scatter_width > 0 && copyset != target) return MoveObstacle::kCopyset;
+  // Neither needs it: while a new server fills, the others would pass around the chunks that it has already.
+  if (Ratio(source) <= Mean() + threshold_ && Ratio(target) >= Mean()) return MoveObstacle::kTooLarge;
   // Only forward: after the move the target is still no fuller than the source is then.
   const Use& from = use_.at(source);
   const double target_after = static_cast<double>(use.used + chunk.bytes) / static_cast<double>(use.capacity);
@@ -145,13 +147,30 @@ std::optional<ServerId> BalanceModel::Target(ServerId source, const BalanceChunk
   return best;
 }
 
-void BalanceModel::Move(ServerId source, ServerId target, uint64_t bytes) {
+void BalanceModel::Move(ServerId source, ServerId target, uint64_t bytes, uint64_t times) {
   Use& from = use_.at(source);
   Use& to = use_.at(target);
-  from.used -= std::min(from.used, bytes);
-  to.used += bytes;
-  ++from.moves_out;
-  ++to.moves_in;
+  from.used -= std::min(from.used, bytes * times);
+  to.used += bytes * times;
+  from.moves_out += times;
+  to.moves_in += times;
+}
+
+bool BalanceModel::RetryBusy() {
+  if (Balanced() || std::ranges::none_of(obstacles_, [](const auto& entry) { return entry.second.contains(MoveObstacle::kBusy); })) return false;
+  exhausted_.clear();
+  obstacles_.clear();
+  return true;
+}
+
+uint64_t BalanceModel::BytesToBalance() const {
+  double excess = 0;
+  double lack = 0;
+  for (const auto& [id, use] : use_) {
+    excess += std::max(0.0, Ratio(id) - Mean() - threshold_) * static_cast<double>(use.capacity);
+    lack += std::max(0.0, Mean() - threshold_ - Ratio(id)) * static_cast<double>(use.capacity);
+  }
+  return static_cast<uint64_t>(std::max(excess, lack));
 }
 
 void BalanceModel::Undo(ServerId source, ServerId target, uint64_t bytes) {
@@ -217,10 +236,12 @@ std::vector<uint64_t> UseAfter(std::vector<DiskUse> disks, int64_t change) {
   return after;
 }
 
+double MoveGovernor::Share(const ForegroundLoad& load) {
+  return std::min(ShareAt(load.busy, kQuietBusy, kBusy), ShareAt(load.slowdown, kQuietSlowdown, kSlowdown));
+}
+
 uint64_t MoveGovernor::Update(uint64_t bytes_per_second, const ForegroundLoad& load, int64_t now_ns) {
-  const double share =
-      std::min(ShareAt(load.busy, kQuietBusy, kBusy), ShareAt(load.slowdown, kQuietSlowdown, kSlowdown));
-  const double rate = static_cast<double>(bytes_per_second) * share;
+  const double rate = static_cast<double>(bytes_per_second) * Share(load);
   const double passed = updated_ns_ == 0 ? 0 : static_cast<double>(now_ns - updated_ns_) / 1e9;
   updated_ns_ = now_ns;
   tokens_ = std::min(tokens_ + rate * passed, rate * kBurstSeconds);

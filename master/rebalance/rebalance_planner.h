@@ -70,11 +70,16 @@ class BalanceModel {
   std::optional<ServerId> Target(ServerId source, const BalanceChunk& chunk);
   // Counts a chunk that the caller leaves on `source`, for LimitedBy. Target counts its own.
   void Stays(ServerId source, MoveObstacle why) { ++obstacles_[source][why]; }
-  void Move(ServerId source, ServerId target, uint64_t bytes);
+  void Move(ServerId source, ServerId target, uint64_t bytes, uint64_t times = 1);
   // The move did not take place.
   void Undo(ServerId source, ServerId target, uint64_t bytes);
 
+  // If chunks stayed only because they were busy, forgets what was exhausted and why, and returns true.
+  bool RetryBusy();
+
   bool Balanced() const;
+  // The least that must move until it is.
+  uint64_t BytesToBalance() const;
   // Fullest minus emptiest, percent of capacity.
   double SpreadPercent() const;
   // Whether it is about these servers still: one that came up, went down or is drained asks for a new model.
@@ -127,6 +132,8 @@ struct ForegroundLoad {
 // nothing.
 class MoveGovernor {
  public:
+  // From 1 down to a tenth.
+  static double Share(const ForegroundLoad& load);
   // Answers the rate in force.
   uint64_t Update(uint64_t bytes_per_second, const ForegroundLoad& load, int64_t now_ns);
   // May a move start? It is charged in full; what is owed is waited off first.

@@ -7,12 +7,10 @@
 #include "common/quantity.h"
 #include "master/log/commit_pipeline.h"
 #include "master/log/event_log.h"
-#include "master/rebalance/move_group.h"
+#include "master/repair/copy_slots.h"
 #include "master/repair/repair_manager.h"
 #include "master/runtime/round_clock.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/chunks/chunk_files.h"
-#include "master/state/chunks/cold.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
 
@@ -23,10 +21,8 @@ constexpr int64_t kRebalancePeriodNanos = 200 * kNanosPerMilli;
 constexpr int64_t kAutomaticPeriodNanos = 60 * kNanosPerSecond;
 constexpr int64_t kFutilePeriodNanos = 3600 * kNanosPerSecond;
 constexpr int64_t kSavePeriodNanos = 5 * kNanosPerSecond;
-constexpr size_t kMaxRunning = 8;
-constexpr size_t kRebalancePage = 64;
-constexpr size_t kLooksPerTick = 512;
-constexpr int kMaxExampleMoves = 10;
+constexpr size_t kLooksPerStep = 128;
+constexpr int64_t kSearchPauseNanos = 10 * kNanosPerMilli;  // after a step that found little to move
 
 std::string Percent(double value) {
   char text[32];
@@ -34,8 +30,8 @@ std::string Percent(double value) {
   return text;
 }
 
-uint64_t RateOf(const proto::RebalanceRecord& record) {
-  return record.bytes_per_second() == 0 ? kDefaultMoveRate : record.bytes_per_second();
+std::string RateLimitText(const proto::RebalanceRecord& record) {
+  return record.bytes_per_second() == 0 ? "paced by the disks" : "at most " + ExactRate(record.bytes_per_second());
 }
 
 double AutomaticThreshold(const proto::RebalanceRecord& record) {
@@ -66,56 +62,6 @@ bool ParseWindow(const std::string& window, int* from, int* to) {
   return true;
 }
 
-BalanceChunk ChunkOf(ChunkId chunk, uint64_t bytes, const proto::ChunkRecord& record, const proto::Policy& policy,
-                     const ServerRegistry& servers) {
-  BalanceChunk out{.chunk = chunk, .bytes = bytes, .members = {}, .may_take = {}};
-  for (uint32_t member : record.members()) out.members.push_back(ServerId(member));
-  auto domain = ParseFailureDomain(policy.failure_domain());
-  if (domain.ok()) out.domain = *domain;
-  out.scatter_width = IsCoded(record) ? 0 : policy.scatter_width();
-  if (!policy.storage_class().empty() || !policy.servers().empty()) {
-    out.may_take.emplace();
-    out.in_class.emplace();
-    for (const PlacementServer& place : servers.ForPlacement(policy.storage_class(), ServersOf(policy))) {
-      if (place.in_class) out.in_class->insert(place.server);
-      if (place.in_class && !place.full && place.free_bytes >= out.bytes) out.may_take->insert(place.server);
-    }
-  }
-  return out;
-}
-
-// The chunk's policy if it may move at all. Otherwise the model learns why it stays.
-std::optional<proto::Policy> PolicyIfMovable(const MetaReader& reader, const BalanceScope& scope,
-                                             const std::optional<proto::ChunkRecord>& record, ServerId source, BalanceModel* model, ChunkId chunk, MoveGroup* group) {
-  if (!record) return std::nullopt;
-  auto policy = PolicyOfChunk(reader, *record);
-  if (!policy.ok()) return std::nullopt;
-  *group = GroupLedBy(reader, chunk, *record, *policy);
-  if (group->chunks.empty()) return std::nullopt;
-  if (!scope.Covers(reader, *record, *policy)) {
-    model->Stays(source, MoveObstacle::kOutOfScope);
-  } else if (record->state() != proto::CHUNK_SEALED || !group->sealed) {
-    model->Stays(source, MoveObstacle::kNotSealed);
-  } else if (record->length() > 0) {
-    return *policy;
-  }
-  return std::nullopt;
-}
-
-void AddDisks(const std::vector<proto::DiskInfo>& disks, int64_t change, proto::ServerUse* server) {
-  std::vector<DiskUse> uses;
-  for (const proto::DiskInfo& disk : disks)
-    uses.push_back({.used_bytes = disk.used_bytes(), .free_bytes = disk.free_bytes(), .accepting = !disk.draining()});
-  const std::vector<uint64_t> after = UseAfter(std::move(uses), change);
-  for (size_t i = 0; i < disks.size(); ++i) {
-    proto::DiskUse* one = server->add_disks();
-    one->set_path(disks[i].path());
-    one->set_capacity_bytes(CapacityOf(disks[i]));
-    one->set_used_bytes(disks[i].used_bytes());
-    one->set_used_after(after[i]);
-  }
-}
-
 }  // namespace
 
 Status CheckWindow(const std::string& window) {
@@ -128,67 +74,6 @@ bool InWindow(const std::string& window, int minute) {
   int from = 0, to = 0;
   if (window.empty() || !ParseWindow(window, &from, &to) || from == to) return true;
   return from < to ? minute >= from && minute < to : minute >= from || minute < to;
-}
-
-proto::RebalancePlan PlanRebalance(const MetaReader& reader, const ServerRegistry& servers,
-                                   const BalanceScope& scope, double threshold_percent,
-                                   uint64_t bytes_per_second, uint64_t measured_bytes_per_second) {
-  proto::RebalancePlan plan;
-  plan.set_scope(scope.Text(reader));
-  BalanceModel model(scope.Servers(servers), threshold_percent);
-  std::map<ServerId, ChunkId> cursors;
-  std::map<ChunkId, std::vector<ServerId>> moved;  // their members by then
-  uint32_t fewest = UINT32_MAX;
-  while (const auto source = model.Source()) {
-    ChunkId& cursor = cursors[*source];
-    const std::vector<ChunkId> page = ChunksOfServer(reader, *source, cursor, kRebalancePage);
-    if (page.empty()) {
-      model.Exhausted(*source);
-      continue;
-    }
-    for (const ChunkId stored : page) {
-      const ChunkId chunk = WholeChunkOf(stored);
-      if (model.Source() != source) break;  // goes on there when it is the fullest again
-      cursor = stored;
-      auto record = ChunkRecordOf(reader, chunk);
-      MoveGroup group;
-      const auto policy = PolicyIfMovable(reader, scope, record, *source, &model, chunk, &group);
-      if (!policy) continue;
-      BalanceChunk one = ChunkOf(chunk, group.bytes, *record, *policy, servers);
-      if (const auto known = moved.find(chunk); known != moved.end()) one.members = known->second;
-      const auto target = model.Target(*source, one);
-      if (!target) continue;
-      model.Move(*source, *target, one.bytes);
-      std::replace(one.members.begin(), one.members.end(), *source, *target);
-      moved[chunk] = std::move(one.members);
-      fewest = std::min<uint32_t>(fewest, static_cast<uint32_t>(record->carriers_size()));
-      plan.set_moves(plan.moves() + group.chunks.size());
-      plan.set_bytes(plan.bytes() + one.bytes);
-      if (plan.examples_size() < kMaxExampleMoves) {
-        proto::PlannedMove* move = plan.add_examples();
-        move->set_chunk(chunk.value());
-        move->set_from(source->value());
-        move->set_to(target->value());
-        move->set_bytes(one.bytes);
-      }
-    }
-  }
-  if (fewest != UINT32_MAX) plan.set_fewest_copies(fewest);
-  for (const auto& [id, use] : model.use()) {
-    proto::ServerUse* server = plan.add_servers();
-    server->set_server(id.value());
-    server->set_capacity_bytes(use.capacity);
-    server->set_used_bytes(use.before);
-    server->set_used_after(use.used);
-    server->set_moves_out(use.moves_out);
-    server->set_moves_in(use.moves_in);
-    AddDisks(scope.Disks(*servers.Find(id)), static_cast<int64_t>(use.used - use.before), server);
-  }
-  plan.set_limited_by(model.LimitedBy());
-  uint64_t rate = bytes_per_second == 0 ? kDefaultMoveRate : bytes_per_second;
-  if (measured_bytes_per_second > 0) rate = std::min(rate, measured_bytes_per_second);
-  if (plan.bytes() > 0) plan.set_eta_seconds(plan.bytes() / rate + 1);
-  return plan;
 }
 
 proto::RebalanceRecord& Rebalancer::Record() {
@@ -220,13 +105,14 @@ void Rebalancer::Start(bool by_hand, const proto::RebalanceScope& scope, double 
   record.set_moved_chunks(0);
   record.set_moved_bytes(0);
   record.set_planned_bytes(planned_bytes);
+  meter_ = {};
   model_.reset();
   Save();
   const std::string limit = Scope().Text(deps_.meta);
   deps_.events.Add(Severity::kInfo, "rebalance.started",
                    std::string(by_hand ? "rebalancing by hand" : "automatic rebalancing") +
                        (limit.empty() ? "" : " (" + limit + ")") + ", until all servers are within " + Percent(threshold) +
-                       " of the mean, at most " + ExactRate(RateOf(record)),
+                       " of the mean, " + RateLimitText(record),
                    {.by = by});
 }
 
@@ -282,9 +168,10 @@ Status Rebalancer::Change(const proto::RebalanceRequest& request, uint64_t plann
     default:
       return Status::Ok();
   }
+  meter_ = {};  // the speed so far says nothing about the new settings
   Save();
   deps_.events.Add(Severity::kInfo, "rebalance.changed",
-                   "rebalancing is " + record.state() + ", at most " + ExactRate(RateOf(record)) +
+                   "rebalancing is " + record.state() + ", " + RateLimitText(record) +
                        ", automatic " + (record.automatic_off() ? "off" : "on") +
                        (record.window().empty() ? "" : ", within " + record.window()),
                    {.by = request.operator_()});
@@ -298,8 +185,19 @@ void Rebalancer::FillStatus(proto::RebalanceStatus* status) {
   status->set_automatic(!record.automatic_off());
   status->set_threshold_percent(record.threshold_percent());
   status->set_automatic_threshold_percent(AutomaticThreshold(record));
-  status->set_bytes_per_second(RateOf(record));
-  status->set_effective_bytes_per_second(record.state() == "running" ? effective_rate_ : 0);
+  status->set_bytes_per_second(record.bytes_per_second());
+  if (record.state() == "running") {
+    status->set_effective_bytes_per_second(record.bytes_per_second() != 0 ? pace_.bytes_per_second : static_cast<uint64_t>(meter_.per_second()));
+    proto::JobProgress* progress = status->mutable_progress();
+    progress->set_kind("rebalance");
+    progress->set_unit("bytes");
+    progress->set_done(record.moved_bytes());
+    progress->set_total(std::max(record.planned_bytes(), record.moved_bytes()));
+    progress->set_seconds_left(meter_.seconds_left());
+  } else {
+    status->set_effective_bytes_per_second(0);
+    status->clear_progress();
+  }
   status->set_yielding(record.state() == "running" ? yielding_ : "");
   status->set_window(record.window());
   status->set_in_window(InWindow(record.window(), MinuteOfDay(deps_.time.wall())));
@@ -315,6 +213,7 @@ void Rebalancer::FillStatus(proto::RebalanceStatus* status) {
 
 std::string Rebalancer::Hindered() {
   if (!deps_.repair.settled()) return "the servers have not all reported since the master started";
+  if (deps_.time.overloaded()) return "the master is overloaded: its clients come first";
   const RepairManager::Counters repair = deps_.repair.counters();
   // Where only room is missing, moves make it; where a server or a copy is missing for good, to wait for the repair would be for ever, too.
   if (repair.below_policy > repair.stuck)
@@ -327,7 +226,7 @@ std::string Rebalancer::Hindered() {
 void Rebalancer::Tick() {
   if (deps_.time.now() < next_ns_) return;
   next_ns_ = deps_.time.now() + kRebalancePeriodNanos;
-  MoveFollowers();
+  if (!followers_.empty()) StartMovesAt(deps_.time.now());
   proto::RebalanceRecord& record = Record();
   if (dirty_ && deps_.time.now() >= next_save_ns_) Save();
   if (record.state() == "paused") return;
@@ -349,10 +248,10 @@ void Rebalancer::ConsiderAutomatic() {
   // Servers of unequal size whose chunks may go nowhere else stay uneven: once an hour is enough to find that out again.
   if (deps_.time.now() < futile_until_ns_ && futile_ && futile_->SameServers(servers)) return;
   // To half of what starts it, so that it does not start again with the next file.
-  Start(false, {}, threshold / 2, 0, "");
+  Start(false, {}, threshold / 2, BalanceModel(servers, threshold / 2).BytesToBalance(), "");
 }
 
-void Rebalancer::Run() {
+void Rebalancer::YieldToClients() {
   ForegroundLoad load;
   std::string slowest;
   for (const auto& [id, server] : deps_.servers.all()) {
@@ -363,22 +262,34 @@ void Rebalancer::Run() {
     load.slowdown = slowdown.times;
     slowest = ToString(id) + ": " + slowdown.text;
   }
-  effective_rate_ = governor_.Update(RateOf(Record()), load, deps_.time.now());
-  yielding_ = Hindered();
-  if (!yielding_.empty()) return;
-  if (effective_rate_ < RateOf(Record())) {
+  const uint64_t limit = Record().bytes_per_second();
+  if (limit == 0 && !ClientsAreServed(deps_.servers)) load = {};  // it is that of the moves themselves
+  const uint64_t rate = governor_.Update(limit, load, deps_.time.now());
+  pace_ = {.bytes_per_second = limit == 0 ? 0 : std::max<uint64_t>(rate, 1), .small_share = limit == 0 ? MoveGovernor::Share(load) : 1};
+  yielding_.clear();
+  if (MoveGovernor::Share(load) < 1) {
     yielding_ = "it yields to clients (" + (slowest.empty() ? std::string() : "at " + slowest + "; ") +
                 "the busiest server's load is " + std::to_string(load.busy / 10) + " %)";
+  }
+}
+
+void Rebalancer::Run() {
+  meter_.Update(deps_.time.now(), Record().planned_bytes() - std::min(Record().planned_bytes(), Record().moved_bytes()));
+  YieldToClients();
+  if (std::string hindrance = Hindered(); !hindrance.empty()) {
+    yielding_ = std::move(hindrance);
+    return;
   }
   const std::vector<BalanceServer> servers = Scope().Servers(deps_.servers);
   if (!model_ || !model_->SameServers(servers)) {
     model_.emplace(servers, Record().threshold_percent());
-    cursors_.clear();
+    finder_.Rewind();
     ++round_;
   }
-  while (running_ < kMaxRunning && governor_.MayStart() && StartOne()) {
-  }
+  StartMoves();
   if (running_ == 0 && followers_.empty() && !model_->Source()) {
+    // A chunk that has to leave two servers was busy with its first move when the second came up.
+    if (std::exchange(moved_in_pass_, false) && model_->RetryBusy()) return finder_.Rewind();
     const std::string limit = model_->LimitedBy();
     futile_.reset();
     if (!limit.empty() && !Record().by_hand() && Record().moved_chunks() == 0) {
@@ -392,7 +303,10 @@ void Rebalancer::Run() {
 RepairManager::MoveStart Rebalancer::StartMove(const Move& move, uint64_t bytes) {
   const auto done = [this, round = round_, move, bytes](bool ok) {
     --running_;
+    // At the end of the round, so that the slots of a whole batch form a batch again. Failures wait for the next tick.
     if (ok) {
+      StartMovesAt(deps_.time.now());
+      moved_in_pass_ = true;
       Record().set_moved_chunks(Record().moved_chunks() + 1);
       Record().set_moved_bytes(Record().moved_bytes() + bytes);
       dirty_ = true;
@@ -401,63 +315,66 @@ RepairManager::MoveStart Rebalancer::StartMove(const Move& move, uint64_t bytes)
     }
   };
   const std::string reason = "rebalancing: " + ToString(move.from) + " is fuller than " + ToString(move.to);
-  const auto started = deps_.repair.Move(move.chunk, move.from, move.to, reason, effective_rate_, done);
+  const auto started = deps_.repair.Move(move.chunk, move.from, move.to, reason, pace_, done);
   if (started == RepairManager::MoveStart::kStarted) ++running_;
   return started;
 }
 
-// Also after a pause or a cancellation: half a family in each place takes twice the room.
-void Rebalancer::MoveFollowers() {
-  for (; !followers_.empty() && running_ < kMaxRunning; followers_.pop_front()) {
-    const Move& move = followers_.front();
-    const auto record = ChunkRecordOf(deps_.meta, move.chunk);
-    if (!record || record->state() != proto::CHUNK_SEALED || !IsMember(*record, move.from) || IsMember(*record, move.to)) continue;
-    if (deps_.servers.IsUp(move.to) && StartMove(move, 0) == RepairManager::MoveStart::kNoPlace) return;
-  }
+void Rebalancer::StartMovesAt(int64_t when_ns) {
+  if (std::exchange(armed_, true)) return;
+  deps_.timers.At(when_ns, [this] {
+    armed_ = false;
+    StartMoves();
+  });
 }
 
-bool Rebalancer::StartOne() {
-  if (!followers_.empty()) return false;
-  size_t looks = 0;
+void Rebalancer::StartMoves() {
+  const bool may_move = Record().state() == "running" && model_ && Hindered().empty();
   const BalanceScope scope = Scope();
-  while (const auto source = model_->Source()) {
-    ChunkId& cursor = cursors_[*source];
-    const std::vector<ChunkId> page = ChunksOfServer(deps_.meta, *source, cursor, kRebalancePage);
-    if (page.empty()) {
-      model_->Exhausted(*source);
-      continue;
-    }
-    for (const ChunkId stored : page) {
-      const ChunkId chunk = WholeChunkOf(stored);
-      if (++looks > kLooksPerTick) return false;  // goes on with the next tick
-      auto record = ChunkRecordOf(deps_.meta, chunk);
-      MoveGroup group;
-      const auto policy = PolicyIfMovable(deps_.meta, scope, record, *source, &*model_, chunk, &group);
-      if (!policy) {
-        cursor = stored;
-        continue;
-      }
-      const BalanceChunk one = ChunkOf(chunk, group.bytes, *record, *policy, deps_.servers);
-      const auto target = model_->Target(*source, one);
-      if (!target) {
-        cursor = stored;
-        continue;
-      }
-      const auto started = StartMove({group.chunks.front(), *source, *target}, one.bytes);
-      if (started == RepairManager::MoveStart::kNoPlace)
-        return false;  // the same chunk again when a place is free
-      cursor = stored;
-      if (started == RepairManager::MoveStart::kNotNow) {
-        model_->Stays(*source, MoveObstacle::kBusy);
-        continue;
-      }
+  const size_t before = running_;
+  for (size_t looks = 0; looks < kLooksPerStep; ++looks) {
+    if (!(followers_.empty() ? may_move && TryNextChunk(scope) : TryNextFollower())) return;
+    if (deps_.timers.RoundIsSpent()) break;
+  }
+  StartMovesAt(deps_.time.now() + (running_ > before + kLooksPerStep / 8 ? kNanosPerMilli : kSearchPauseNanos));
+}
+
+// Also after a pause or a cancellation: half a family in each place takes twice the room.
+bool Rebalancer::TryNextFollower() {
+  const Move& move = followers_.front();
+  const auto record = ChunkRecordOf(deps_.meta, move.chunk);
+  const bool due = record && record->state() == proto::CHUNK_SEALED && IsMember(*record, move.from) && !IsMember(*record, move.to);
+  if (due && deps_.servers.IsUp(move.to) && StartMove(move, 0) == RepairManager::MoveStart::kNoPlace) return false;
+  followers_.pop_front();
+  return true;
+}
+
+bool Rebalancer::TryNextChunk(const BalanceScope& scope) {
+  const bool limited = Record().bytes_per_second() != 0;
+  const auto source = model_->Source();
+  if (!source || (limited && !governor_.MayStart())) return false;
+  const ChunkId chunk = finder_.Peek(*source);
+  if (!chunk) {
+    model_->Exhausted(*source);
+    return true;
+  }
+  const auto found = finder_.Examine(chunk, *source, scope, &*model_);
+  if (const auto target = found ? model_->Target(*source, found->chunk) : std::nullopt) {
+    const MoveGroup& group = found->group;
+    const ServerInfo& taker = *deps_.servers.Find(*target);
+    if (!taker.up || taker.mode != proto::SERVER_IN_SERVICE) return false;  // the next tick makes a new model
+    const auto started = StartMove({group.chunks.front(), *source, *target}, group.bytes);
+    if (started == RepairManager::MoveStart::kNoPlace) return false;  // the same chunk again when a place is free
+    if (started == RepairManager::MoveStart::kNotNow) {
+      model_->Stays(*source, MoveObstacle::kBusy);
+    } else {
       for (size_t i = 1; i < group.chunks.size(); ++i) followers_.push_back({group.chunks[i], *source, *target});
-      model_->Move(*source, *target, one.bytes);
-      governor_.Charge(one.bytes);
-      return true;
+      model_->Move(*source, *target, group.bytes);
+      if (limited) governor_.Charge(group.bytes);
     }
   }
-  return false;
+  finder_.Pop(*source);
+  return true;
 }
 
 }  // namespace cairn::master

@@ -17,8 +17,11 @@
 
 #include "common/ids.h"
 #include "common/status.h"
+#include "master/rebalance/move_finder.h"
 #include "master/rebalance/rebalance_planner.h"
+#include "master/rebalance/rebalance_preview.h"
 #include "master/rebalance/rebalance_scope.h"
+#include "master/repair/job_meter.h"
 #include "master/repair/repair_manager.h"
 #include "master/servers/server_registry.h"
 #include "master/store/meta_store.h"
@@ -33,12 +36,12 @@ class RoundClock;
 
 inline constexpr double kAutomaticThresholdPercent = 10;
 inline constexpr double kPlanThresholdPercent = 1;
-inline constexpr uint64_t kDefaultMoveRate = 32ull << 20;
 
 class Rebalancer {
  public:
   struct Deps {
     const RoundClock& time;
+    Timers& timers;
     CommitPipeline& pipeline;
     const MetaReader& meta;
     EventLog& events;
@@ -52,6 +55,7 @@ class Rebalancer {
   // Apply, pause, resume, cancel, set. `planned_bytes`: of the preview, for the progress.
   Status Change(const proto::RebalanceRequest& request, uint64_t planned_bytes);
   void FillStatus(proto::RebalanceStatus* status);
+  CopySpeed copy_speed() const { return deps_.repair.copy_speed(); }
 
  private:
   proto::RebalanceRecord& Record();
@@ -62,23 +66,31 @@ class Rebalancer {
   void Finish(const std::string& how, const std::string& by = "");
   void ConsiderAutomatic();
   void Run();
-  // Starts one move off the fullest server; false when nothing could be started now.
-  bool StartOne();
+  void YieldToClients();
+  // Fills the free slots with moves.
+  void StartMoves();
+  void StartMovesAt(int64_t when_ns);
+  // Looks at the fullest server's next chunk, and moves it if it should; false when nothing can be started now.
+  bool TryNextChunk(const BalanceScope& scope);
   struct Move {
     ChunkId chunk;
     ServerId from, to;
   };
   RepairManager::MoveStart StartMove(const Move& move, uint64_t bytes);
-  void MoveFollowers();
+  // False when there is no slot for it.
+  bool TryNextFollower();
   std::string Hindered();
 
   const Deps deps_;
   std::optional<proto::RebalanceRecord> record_;
   std::optional<BalanceModel> model_;
   MoveGovernor governor_;
-  std::map<ServerId, ChunkId> cursors_;
+  MoveFinder finder_{deps_.meta, deps_.servers};
+  bool moved_in_pass_ = false;  // since finder_ was rewound
+  bool armed_ = false;          // a timer will call StartMoves
+  JobMeter meter_;
   std::deque<Move> followers_;  // the rest of one MoveGroup
-  uint64_t effective_rate_ = 0;
+  RepairManager::MovePace pace_;
   std::string yielding_;
   size_t running_ = 0;
   uint64_t round_ = 0;  // answers of moves of an earlier round are only counted down
@@ -95,9 +107,5 @@ class Rebalancer {
 Status CheckWindow(const std::string& window);
 // Whether `minute` of the day (0..1439) is inside; an empty window is always.
 bool InWindow(const std::string& window, int minute);
-// What apply would do, over a view of the metadata; beside the core.
-proto::RebalancePlan PlanRebalance(const MetaReader& reader, const ServerRegistry& servers, const BalanceScope& scope,
-                                   double threshold_percent, uint64_t bytes_per_second,
-                                   uint64_t measured_bytes_per_second);
 
 }  // namespace cairn::master

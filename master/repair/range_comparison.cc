@@ -105,11 +105,16 @@ void RangeComparison::Work() {
     const int64_t begin_ns = clock.NowNanos();
     Step(server, passes_.at(server));
     spent_ns_ += clock.NowNanos() - begin_ns;
+    if (deps_.timers.RoundIsSpent()) {
+      deps_.timers.At(deps_.time.now(), [this] { Work(); });
+      return;
+    }
   }
   armed_ = spent_ns_ >= kComparisonSliceNanos;
   if (!armed_) return;
-  const int64_t pause_ns =
+  const int64_t paced_ns =
       std::min(kPausePerWork * std::exchange(spent_ns_, 0), kLongestComparisonPauseNanos);
+  const int64_t pause_ns = deps_.time.overloaded() ? kLongestComparisonPauseNanos : paced_ns;
   deps_.timers.At(clock.NowNanos() + pause_ns, [this] { Work(); });
 }
 

@@ -68,6 +68,8 @@ class RangeComparison {
   void Tick();
 
   bool Running(ServerId server) const { return passes_.contains(server); }
+  // About how many replicas a running comparison has behind it.
+  uint64_t Compared(ServerId server) const { return passes_.at(server).ranges * kRangeChunks; }
   // A server is in use although its comparison is not complete, and that comparison advances.
   bool InBackground() const;
 

@@ -12,6 +12,7 @@
 #include "master/chunks/reconfigure_op.h"
 #include "master/chunks/recover_op.h"
 #include "master/repair/chunk_policy.h"
+#include "master/repair/copy_slots.h"
 #include "master/repair/power_loss.h"
 #include "master/repair/replica_audit.h"
 #include "master/repair/stripes.h"
@@ -38,6 +39,12 @@ constexpr size_t kInterruptedPage = 1000;
 constexpr int64_t kInterruptedPauseNanos = 10 * kNanosPerMilli;
 constexpr size_t kDuePerPump = 64;
 constexpr size_t kTriesPerPump = 256;  // then clients have their turn
+constexpr uint32_t kMostSmallCopies = 2048;  // they cost the master's time, which does not grow with the disks
+constexpr uint32_t kOverloadedRepairs = 4;   // so that lasting overload does not stop repair
+
+bool HasLostDisk(const ServerInfo& server) {
+  return std::ranges::any_of(server.disks, &proto::DiskInfo::failed) || std::ranges::any_of(server.roster, &proto::DiskRecord::missing);
+}
 
 bool Carries(const proto::ChunkRecord& record, ServerId server) {
   return std::find(record.carriers().begin(), record.carriers().end(), server.value()) !=
@@ -71,12 +78,11 @@ bool OnlyBadCopies(const ChunkFacts& facts, bool healing_failed) {
 RepairManager::RepairManager(const Deps& deps)
     : deps_(deps),
       queue_(deps_.options.repair_queue_capacity),
-      limits_(static_cast<uint32_t>(deps_.options.max_repairs_per_server),
+      limits_(ServerCopySlots(deps_.options, 1),
               MaxRepairs()),
       writers_limits_(1, MaxRepairs()),
       peers_({deps_.options, deps_.time, deps_.servers, deps_.commander}),
       scanner_(deps_.meta, deps_.servers, [this](ChunkId chunk) { Evaluate(chunk, false); }),
-      stats_(deps_.options.repair_queue_capacity),
       looking_on_(deps_.time.clock(), deps_.timers, [this] { return LookOn(); }) {}
 
 void RepairManager::Forget(ChunkId chunk) {
@@ -118,14 +124,19 @@ void RepairManager::ResumeInterrupted(ChunkId after) {
 
 void RepairManager::StartScan() { scanner_.Scan(ServerId{}); }
 
-uint32_t RepairManager::MaxRepairs() const {
-  constexpr size_t kLeast = 16;
-  return static_cast<uint32_t>(std::min<size_t>(deps_.options.max_repairs.value_or(std::max(kLeast, deps_.servers.all().size())), 1 << 20));
+uint32_t RepairManager::MaxRepairs() const { return ClusterCopySlots(deps_.options, deps_.servers); }
+
+void RepairManager::SetLimits() {
+  const uint32_t slots = MaxRepairs();
+  limits_.SetClusterLimit(slots);
+  writers_limits_.SetClusterLimit(slots);
+  if (!deps_.options.max_repairs) limits_.SetMostRunning(slots + kMostSmallCopies);
+  for (const auto& [id, server] : deps_.servers.all()) limits_.SetServerLimit(id, ServerCopySlots(deps_.options, WorkingDisks(server)));
 }
 
 void RepairManager::Tick() {
-  limits_.SetClusterLimit(MaxRepairs());
-  writers_limits_.SetClusterLimit(MaxRepairs());
+  SetLimits();
+  MeasureCopies();
   AbandonHungCopies();
   stats_.MeasureSpeed(deps_.time.now(), limits_.running() > 0);
   const bool held = !hold_.over();
@@ -139,7 +150,7 @@ void RepairManager::Tick() {
                 [&](const auto& entry) { return entry.second <= deps_.time.now(); });  // of files that are gone
   if (scans_.TakeDue(deps_.time.now())) StartScan();
   if (scanner_.scanning_all()) scans_.OnScanning(deps_.time.now(), CountersOf(deps_.meta).chunks);
-  if (queue_.size() > 0) ScanSoon();  // the queue is bounded, so there may be more
+  if (queue_.waiting() > deps_.options.repair_queue_capacity / 2) ScanSoon();  // they leave RefillQueue no room
   looking_on_.Run();
   Pump();
 }
@@ -151,8 +162,25 @@ bool RepairManager::LookOn() {
   const std::vector<ChunkId> waited = queue_.Waited(deps_.time.now(), RepairScanner::kStep);
   for (ChunkId chunk : waited) Evaluate(chunk, false);
   scanner_.RunScans();
+  const bool refilling = RefillQueue();
   if (!pumping_ && queue_.size() > queue_.waiting()) PumpAt(deps_.time.now());
-  return scanner_.scanning() || waited.size() == RepairScanner::kStep;
+  if (deps_.time.overloaded()) return scanner_.urgent();  // the rest advances by one step a tick
+  return scanner_.scanning() || refilling || waited.size() == RepairScanner::kStep;
+}
+
+bool RepairManager::RefillQueue() {
+  if (queue_.TakeOverflow()) refill_ = stats_.Begin();
+  for (size_t i = 0; i < RepairScanner::kStep; ++i) {
+    if (!refill_ || queue_.size() > deps_.options.repair_queue_capacity / 2) return false;
+    if (!queue_.Contains(refill_->chunk)) Evaluate(refill_->chunk, false);
+    refill_ = stats_.Next(*refill_);
+  }
+  return true;
+}
+
+bool RepairManager::CountChanges() {
+  while (hold_.over() && scanner_.looking() && !deps_.timers.RoundIsSpent()) scanner_.RunLooks();
+  return !scanner_.looking();
 }
 
 ChunkFacts RepairManager::FactsOf(ChunkId chunk, const proto::ChunkRecord& record) const {
@@ -187,12 +215,16 @@ ChunkFacts RepairManager::FactsOf(ChunkId chunk, const proto::ChunkRecord& recor
       member.leaving = member.removed || server->mode == proto::SERVER_DRAINING;
       if (server->in_maintenance())
         member.away_until_ns = deps_.time.now() + server->maintenance_until_wall_ns - deps_.time.wall();
+      member.loading = server->loading.until_ns > std::max(member.away_until_ns, deps_.time.now());
+      if (member.loading) member.away_until_ns = server->loading.until_ns;
     }
     if (server == nullptr || !server->up) {
       member.condition = ReplicaCondition::kDown;
       member.down_since_ns = server == nullptr ? 0 : server->down_since_ns;
     } else if (difference != nullptr) {
       member.condition = difference->condition;
+      // After a failed attempt elsewhere, its own server gets a turn.
+      member.lost_disk = member.condition == ReplicaCondition::kMissing && HasLostDisk(*server) && (tried == attempts_.end() || member.failed_last);
     } else if (!server->reported) {
       // Just back: what it has is known when its report is complete, which is not waited for without end.
       member.condition = ReplicaCondition::kDown;
@@ -397,6 +429,10 @@ void RepairManager::OnSealed(ChunkId chunk) {
   Evaluate(chunk, true);
 }
 
+bool RepairManager::IsShed(ChunkId chunk) const {
+  return deps_.time.overloaded() && queue_.Rank(chunk) >= (limits_.running() < kOverloadedRepairs ? RepairQueue::kWishes : RepairQueue::kSafe);
+}
+
 void RepairManager::Pump() {
   if (pumping_ || !hold_.over()) return;
   pumping_ = true;
@@ -404,15 +440,16 @@ void RepairManager::Pump() {
   const size_t running = busy_.size();
   for (size_t tried = 0; tried < kTriesPerPump && limits_.HasRoom();) {
     const std::vector<ChunkId> due = queue_.Due(deps_.time.now(), kDuePerPump, has_room);
-    if (due.empty()) break;
+    if (due.empty() || IsShed(due.front())) break;
     tried += std::max(due.size(), RepairScanner::kStep);
     for (ChunkId chunk : due) {
-      if (limits_.HasRoom()) Evaluate(chunk, true);
+      if (limits_.HasRoom() && !IsShed(chunk)) Evaluate(chunk, true);
     }
+    if (deps_.timers.RoundIsSpent()) break;
   }
   // Batches finish faster than background slices find work, so look at as many chunks as were started.
   const size_t now_running = busy_.size();
-  for (size_t looked = RepairScanner::kStep; running + looked <= now_running && LookOn();) looked += RepairScanner::kStep;
+  for (size_t looked = RepairScanner::kStep; running + looked <= now_running && !deps_.timers.RoundIsSpent() && LookOn();) looked += RepairScanner::kStep;
   if (now_running > running) PumpAt(deps_.time.now() + kNanosPerMilli);
   pumping_ = false;
 }

@@ -18,6 +18,7 @@
 #include "common/ids.h"
 #include "common/replication/types.h"
 #include "master/repair/copy_peers.h"
+#include "master/repair/copy_speed.h"
 #include "master/repair/outage_hold.h"
 #include "master/repair/repair_planner.h"
 #include "master/repair/repair_scanner.h"
@@ -103,10 +104,13 @@ class RepairManager {
   void OnSealed(ChunkId chunk);
   bool Lowering(ChunkId chunk) const { return lower_since_.contains(chunk); }
 
-  // Moves one copy of a healthy sealed chunk, copy first (rebalancing), at no more than bytes_per_second unless it would take minutes
-  // then. `done` is called once, later, when kStarted.
+  struct MovePace {
+    uint64_t bytes_per_second = 0;  // of a large chunk, unless it would take minutes then; 0: its chunkservers pace it
+    double small_share = 1;         // of the target's slots, which small chunks may fill
+  };
+  // Moves one copy of a healthy sealed chunk, copy first (rebalancing). `done` is called once, later, when kStarted.
   enum class MoveStart : uint8_t { kStarted, kNotNow, kNoPlace };
-  MoveStart Move(ChunkId chunk, ServerId from, ServerId to, const std::string& reason, uint64_t bytes_per_second,
+  MoveStart Move(ChunkId chunk, ServerId from, ServerId to, const std::string& reason, const MovePace& pace,
                  std::function<void(bool)> done);
   // Queues the chunks after this one whose procedure an earlier term left unfinished, a page at a time.
   void ResumeInterrupted(ChunkId after);
@@ -115,6 +119,10 @@ class RepairManager {
   bool scanning() const { return scanner_.scanning() || comparing(); }
   // Some replicas count as current only because the records say so.
   bool comparing() const;
+  uint64_t ChunksToScan() const { return scanner_.ChunksLeft(); }
+  // Evaluates some of the chunks that changed, out of turn. True if the counters now include all of them.
+  bool CountChanges();
+  CopySpeed copy_speed() const;
 
   // The writer of an open chunk asks for members back that it had left out (ChunkTroubleOp): the configuration procedure takes
   // them in while it goes on. `expected`: how many members may be at the base soon; the writer waits, so only for a moment for more than
@@ -161,6 +169,7 @@ class RepairManager {
     uint64_t call = 0;  // of the commander
     uint64_t bytes = 0;
     Places places;
+    bool rate_limited = false;  // by its plan, so it says nothing about the disks
   };
   enum class Waiter : uint8_t {
     kNobody,
@@ -171,6 +180,12 @@ class RepairManager {
   RepairPlan PlanOf(const ChunkFacts& facts) const;
   // A little of everything that is to be looked at; false when nothing is left.
   bool LookOn();
+  // Takes back some chunks that the queue has dropped; false when none is left, or there is no room yet.
+  bool RefillQueue();
+  void SetLimits();
+  void MeasureCopies();
+  // An overloaded master lets this chunk wait, and with it all less urgent ones.
+  bool IsShed(ChunkId chunk) const;
   // How long a chunk waits for something that nobody will tell of: longer when many do.
   uint32_t MaxRepairs() const;
   int64_t WaitNanos(int64_t least_ns) const;
@@ -220,6 +235,8 @@ class RepairManager {
   std::unordered_map<ChunkId, int64_t> lower_since_;  // open with a dropped member
   std::unordered_map<InodeId, int64_t> reserved_until_;
   RepairStats stats_;
+  std::optional<RepairStats::Position> refill_;  // the next chunk for RefillQueue
+  CopySpeedMeter speed_;
   bool pumping_ = false;
   bool pump_armed_ = false;
   OutageHold hold_;

@@ -273,7 +273,26 @@ class Planner {
     return plan_;
   }
 
+  // All servers share the replicas of a lost disk, which would take its own server ten times as long. Not at the price of a copyset
+  // or of the chunk's spread.
+  bool ReplaceLostDisk() {
+    const PlacementServer* own = Server(syncable_->server);
+    if (own == nullptr || chunk_.scatter_width > 0 || plan_.valid_copies + 1 != chunk_.members.size()) return false;
+    std::vector<const PlacementServer*> others;
+    for (ServerId id : plan_.sources) {
+      if (const PlacementServer* server = Server(id)) others.push_back(server);
+    }
+    const RepairPlan before = plan_;
+    if (Exchange(*syncable_, ToString(own->server) + " has lost a disk") && plan_.action == RepairAction::kReplace) {
+      const PlacementServer& target = *Server(plan_.target);
+      if (target.up && target.reachable && Shared(target, others) <= Shared(*own, others)) return true;
+    }
+    plan_ = before;
+    return false;
+  }
+
   RepairPlan SyncMember() {
+    if (syncable_->lost_disk && ReplaceLostDisk()) return plan_;
     if (syncable_->leaving) {
       const std::string reason = ToString(syncable_->server) + " is " + ConditionName(syncable_->condition) +
                                  (syncable_->removed ? " and was removed" : " and is being drained");
@@ -301,6 +320,7 @@ class Planner {
     const MemberFacts& first = *down_.front();
     const bool graceful = plan_.valid_copies >= chunk_.write_quorum;
     if (const int64_t due_ns = DueTime(first); graceful && now_ns_ < due_ns) {
+      if (first.loading) return Wait(ToString(first.server) + " is loading its disks", due_ns);
       return Wait(first.away_until_ns > now_ns_
                       ? ToString(first.server) + " is in maintenance for another " + Seconds(due_ns - now_ns_)
                       : away(first) + ", it is replaced after " + Seconds(options_.grace_ns),
@@ -430,7 +450,7 @@ RepairPlan PlanRepair(const ChunkFacts& chunk, const std::vector<PlacementServer
 uint32_t RepairQueue::RankOf(const RepairPlan& plan, const ChunkFacts& chunk) {
   const uint32_t below = plan.valid_copies < chunk.write_quorum ? 0 : 1;
   // What lacks nothing comes after everything that does; the first to be left to the next scan is what nothing can be done for.
-  const uint32_t group = plan.stuck ? kWaits + 10'000 : plan.action == RepairAction::kWait ? kWaits : plan.wish ? 10'000 : 0;
+  const uint32_t group = plan.stuck ? kWaits + 10'000 : plan.action == RepairAction::kWait ? kWaits : plan.wish ? kWishes : 0;
   const uint32_t losses_to_go = plan.valid_copies - std::min(plan.valid_copies, std::max(1U, chunk.data_fragments) - 1);
   return group + std::min<uint32_t>(losses_to_go, 1000) * 2 + below;
 }
@@ -443,6 +463,7 @@ void RepairQueue::Add(ChunkId chunk, uint32_t rank, int64_t not_before_ns, bool 
     Remove(chunk);
   }
   if (entries_.size() >= capacity_) {
+    overflowed_ = true;
     auto last = std::prev(by_rank_.end());
     if (last->first.first <= rank) return;
     Remove(last->second);

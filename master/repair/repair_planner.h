@@ -15,6 +15,7 @@
 #include <set>
 #include <string>
 #include <unordered_map>
+#include <utility>
 #include <vector>
 
 #include "common/ids.h"
@@ -42,6 +43,8 @@ struct MemberFacts {
   int64_t away_until_ns = 0;
   bool removed = false;
   bool failed_last = false;  // the last copy of this chunk was for it, and came to nothing
+  bool lost_disk = false;    // kMissing, and its server has a failed or missing disk
+  bool loading = false;      // away_until_ns is that of a server that reads its disks
 };
 
 struct ChunkFacts {
@@ -107,14 +110,16 @@ struct RepairOptions {
 RepairPlan PlanRepair(const ChunkFacts& chunk, const std::vector<PlacementServer>& servers,
                       const RepairOptions& options, uint64_t seed, int64_t now_ns);
 
-// Chunks waiting for repair, most endangered first. Bounded: when full, the least endangered ones are left to
-// the next scan.
+// Chunks waiting for repair, most endangered first. Bounded: when full, the least endangered ones are
+// dropped.
 //
 // What cannot be started stands in nobody's way, however urgent it is and however much of it there is: a chunk that waits for a server to
 // return, for room or for a time is not tried but looked at again (Waited), and one whose server is busy comes when that has a place (Park).
 class RepairQueue {
  public:
   static constexpr uint32_t kWaits = 20'000;  // ranks from here on: not to be tried
+  static constexpr uint32_t kWishes = 10'000;  // from here on: no copy is missing
+  static constexpr uint32_t kSafe = 5;         // from here on: two copies and a quorum, or more copies
 
   explicit RepairQueue(size_t capacity) : capacity_(capacity) {}
 
@@ -124,6 +129,10 @@ class RepairQueue {
   void Remove(ChunkId chunk);
   bool Contains(ChunkId chunk) const { return entries_.contains(chunk); }
   bool Waits(ChunkId chunk) const;
+  // kWaits if it is not queued.
+  uint32_t Rank(ChunkId chunk) const { return Contains(chunk) ? entries_.at(chunk).rank : kWaits; }
+  // Whether a chunk was dropped for lack of room since the last call.
+  bool TakeOverflow() { return std::exchange(overflowed_, false); }
   // The chunk takes `weight` places (RepairLimits) at `server`, which has not got them: Due passes it over until has_room says otherwise.
   void Park(ChunkId chunk, ServerId server, uint32_t weight);
   // The most urgent chunks whose time has come; they stay queued until Remove or Add.
@@ -151,6 +160,7 @@ class RepairQueue {
   bool TakeFromReady(const Entry& entry);
 
   const size_t capacity_;
+  bool overflowed_ = false;
   int64_t next_order_ = 0;
   int64_t first_order_ = 0;
   std::unordered_map<ChunkId, Entry> entries_;
@@ -174,8 +184,15 @@ class RepairLimits {
   RepairLimits(uint32_t per_server, uint32_t cluster)
       : per_server_(per_server * kFull), cluster_(cluster * kFull) {}
   void SetClusterLimit(uint32_t repairs) { cluster_ = repairs * kFull; }
-  bool HasRoom() const { return taken_ < cluster_; }
-  bool HasRoom(ServerId server, uint32_t weight) const { return Taken(server) + weight <= per_server_; }
+  void SetServerLimit(ServerId server, uint32_t repairs) { own_limits_[server] = repairs * kFull; }
+  // Of copies, however small.
+  void SetMostRunning(uint32_t copies) { most_running_ = copies; }
+  uint32_t Limit(ServerId server) const {
+    const auto it = own_limits_.find(server);
+    return it == own_limits_.end() ? per_server_ : it->second;
+  }
+  bool HasRoom() const { return taken_ < cluster_ && running_ < most_running_; }
+  bool HasRoom(ServerId server, uint32_t weight) const { return Taken(server) + weight <= Limit(server); }
   // The first of them that has no room; zero: all have.
   ServerId Full(const std::vector<ServerId>& servers, uint32_t weight) const;
   uint32_t Taken(ServerId server) const {
@@ -190,6 +207,8 @@ class RepairLimits {
  private:
   const uint32_t per_server_;
   uint32_t cluster_;
+  uint32_t most_running_ = UINT32_MAX;
+  std::unordered_map<ServerId, uint32_t> own_limits_;
   uint32_t taken_ = 0;
   uint32_t running_ = 0;
   std::unordered_map<ServerId, uint32_t> by_server_;

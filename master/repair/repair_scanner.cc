@@ -1,9 +1,11 @@
 #include "master/repair/repair_scanner.h"
 
+#include <algorithm>
 #include <vector>
 
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/cold.h"
+#include "master/state/queries.h"
 
 namespace cairn::master {
 namespace {
@@ -55,10 +57,23 @@ void RepairScanner::RunScan(std::deque<Scanning>* scans) {
   scans->pop_front();
   if (page.size() == kStep) {
     scan.cursor = page.back();
+    scan.seen += kStep;
     scans->push_back(scan);
   } else if (scan.again) {
     scans->push_back({scan.server, ChunkId{}});
   }
+}
+
+uint64_t RepairScanner::ChunksLeft() const {
+  uint64_t left = 0;
+  for (const auto* scans : {&down_scans_, &server_scans_, &whole_scan_}) {
+    for (const Scanning& scan : *scans) {
+      const ServerInfo* server = servers_.Find(scan.server);
+      const uint64_t all = server != nullptr ? server->chunks() : CountersOf(meta_).chunks;
+      left += all - std::min(all, scan.seen) + (scan.again ? all : 0);
+    }
+  }
+  return left;
 }
 
 void RepairScanner::RunScans() {

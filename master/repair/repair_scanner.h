@@ -33,6 +33,11 @@ class RepairScanner {
   bool scanning() const {
     return !down_scans_.empty() || !server_scans_.empty() || scanning_all() || !looks_.empty();
   }
+  bool looking() const { return !looks_.empty(); }
+  // What is queued is likely to lack a copy.
+  bool urgent() const { return looking() || !down_scans_.empty(); }
+  // About how many chunks the scans have still to evaluate.
+  uint64_t ChunksLeft() const;
   bool scanning_all() const { return !whole_scan_.empty(); }
   // A pass over all chunks is queued and has not begun.
   bool all_ahead() const { return scanning_all() && !whole_scan_.front().cursor; }
@@ -42,6 +47,7 @@ class RepairScanner {
     ServerId server;  // zero: all chunks
     ChunkId cursor;
     bool again = false;  // something changed behind the cursor
+    uint64_t seen = 0;
   };
 
   void RunScan(std::deque<Scanning>* scans);

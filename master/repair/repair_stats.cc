@@ -15,15 +15,26 @@ void RepairStats::SetHealth(ChunkId chunk, const Health& health) {
     counters_.against_class += (one.violated == PolicyRule::kStorageClass) * by;
     counters_.against_quorum += (one.violated == PolicyRule::kWriteQuorum) * by;
   };
-  if (const auto known = unhealthy_.find(chunk); known != unhealthy_.end()) {
-    count(known->second, uint64_t{0} - 1);
-    unhealthy_.erase(known);
-  }
-  const bool endangered = health.below_quorum || health.below_policy || health.damaged;
-  // A large drain must not hide those that are in danger.
-  if (!endangered && (!health.misplaced || unhealthy_.size() >= max_misplaced_)) return;
-  unhealthy_[chunk] = health;
+  if (health != Health{} && !unhealthy_[health].Insert(chunk)) return;
   count(health, 1);
+  for (auto it = unhealthy_.begin(); it != unhealthy_.end(); ++it) {
+    if (it->first == health || !it->second.Erase(chunk)) continue;
+    count(it->first, uint64_t{0} - 1);
+    if (it->second.empty()) unhealthy_.erase(it);
+    return;
+  }
+}
+
+std::optional<RepairStats::Position> RepairStats::Begin() const {
+  return unhealthy_.empty() ? std::nullopt : Next({unhealthy_.begin()->first, ChunkId{}});
+}
+
+std::optional<RepairStats::Position> RepairStats::Next(const Position& after) const {
+  for (auto it = unhealthy_.lower_bound(after.health); it != unhealthy_.end(); ++it) {
+    if (const ChunkId chunk = it->second.Next(it->first == after.health ? after.chunk : ChunkId{}))
+      return Position{it->first, chunk};
+  }
+  return std::nullopt;
 }
 
 void RepairStats::MeasureSpeed(int64_t now_ns, bool copying) {

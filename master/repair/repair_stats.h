@@ -4,9 +4,12 @@
 #pragma once
 
 #include <cstdint>
-#include <unordered_map>
+#include <functional>
+#include <map>
+#include <optional>
 
 #include "common/ids.h"
+#include "master/repair/chunk_set.h"
 
 namespace cairn::master {
 
@@ -44,10 +47,17 @@ class RepairStats {
     bool damaged = false;
     bool misplaced = false;
     PolicyRule violated = PolicyRule::kNone;
+
+    auto operator<=>(const Health&) const = default;
+  };
+  struct Position {
+    Health health;
+    ChunkId chunk;
   };
 
-  // Chunks that are only misplaced are not counted while `max_misplaced` chunks are unhealthy.
-  explicit RepairStats(size_t max_misplaced) : max_misplaced_(max_misplaced) {}
+  // Walks the unhealthy chunks: those below their quorum first, then those below their policy.
+  std::optional<Position> Begin() const;
+  std::optional<Position> Next(const Position& after) const;
 
   // Replaces what was counted for the chunk.
   void SetHealth(ChunkId chunk, const Health& health);
@@ -65,8 +75,7 @@ class RepairStats {
   RepairCounters counters() const;
 
  private:
-  const size_t max_misplaced_;
-  std::unordered_map<ChunkId, Health> unhealthy_;
+  std::map<Health, ChunkSet, std::greater<>> unhealthy_;  // no set is empty
   RepairCounters counters_;
   // Speed of copying: bytes and the time in which something ran, halved now and then so that it follows.
   int64_t measured_ns_ = 0;

@@ -11,6 +11,7 @@
 #include "master/chunks/reconfigurations.h"
 #include "master/chunks/reconfigure_op.h"
 #include "master/log/id_allocator.h"
+#include "master/repair/copy_slots.h"
 #include "master/repair/repair_manager.h"
 #include "master/repair/replica_audit.h"
 #include "master/repair/stripes.h"
@@ -73,7 +74,7 @@ RepairManager::Places RepairManager::PlacesFor(const RepairPlan& plan, uint64_t 
   } else {
     // The least busy source; a server that is being emptied should not have to send everything itself.
     const auto cost = [this](ServerId source) {
-      return std::tuple(peers_.Hung(source), peers_.Suspect(source), limits_.Taken(source));
+      return std::tuple(peers_.Hung(source), peers_.Suspect(source), limits_.Taken(source) / (limits_.Limit(source) + 1.0));
     };
     const auto least = [&](ServerId a, ServerId b) { return cost(a) < cost(b); };
     const bool batched = length <= kSmallChunkBytes && plan.bytes_per_second == 0 && deps_.options.repair_bytes_per_second == 0;
@@ -98,6 +99,25 @@ void RepairManager::AbandonHungCopies() {
   }
   for (const auto& [call, server] : calls)
     deps_.commander.Abandon(call, Status(StatusCode::kCancelled, "the disk of " + ToString(server) + " does not respond"));
+}
+
+void RepairManager::MeasureCopies() {
+  CopySpeedMeter::Load load{.small_copies = limits_.running(), .beside_clients = ClientsAreServed(deps_.servers)};
+  std::map<ServerId, size_t> incoming;
+  for (const auto& [chunk, copy] : copies_) {
+    if (copy.bytes <= kSmallChunkBytes) continue;
+    load.small_copies = 0;  // they would seem as slow as the large ones whose slots they wait for
+    if (!copy.rate_limited) ++incoming[copy.places.servers.front()];
+  }
+  for (const auto& [target, copies] : incoming) load.receiving_disks += std::min(copies, WorkingDisks(*deps_.servers.Find(target)));
+  speed_.EndPeriod(deps_.time.now(), load);
+}
+
+CopySpeed RepairManager::copy_speed() const {
+  CopySpeed speed = speed_.speed();
+  speed.disks_per_server = std::max(1U, ServerCopySlots(deps_.options, kMostCopySlots));
+  speed.disks_per_cluster = std::max(1U, MaxRepairs());
+  return speed;
 }
 
 bool RepairManager::Preserve(ChunkId chunk, const proto::ChunkRecord& record) {
@@ -156,7 +176,7 @@ bool RepairManager::Execute(ChunkId chunk, const proto::ChunkRecord& record, con
 }
 
 RepairManager::MoveStart RepairManager::Move(ChunkId chunk, ServerId from, ServerId to,
-                                             const std::string& reason, uint64_t bytes_per_second,
+                                             const std::string& reason, const MovePace& pace,
                                              std::function<void(bool)> done) {
   auto record = ChunkRecordOf(deps_.meta, chunk);
   if (!record || busy_.contains(chunk) || record->pending_epoch() != 0 ||
@@ -169,7 +189,9 @@ RepairManager::MoveStart RepairManager::Move(ChunkId chunk, ServerId from, Serve
   plan.wish = true;
   plan.target = to;
   plan.reason = reason;
-  plan.bytes_per_second = std::max<uint64_t>(bytes_per_second, record->length() / kLongestMoveSeconds + 1);
+  const bool small = record->length() <= kSmallChunkBytes;  // a rate of its own would keep it out of batches
+  if (!small && pace.bytes_per_second != 0)
+    plan.bytes_per_second = std::max<uint64_t>(pace.bytes_per_second, record->length() / kLongestMoveSeconds + 1);
   plan.write_quorum = record->write_quorum();
   for (uint32_t member : record->members()) {
     plan.sources.push_back(ServerId(member));
@@ -179,7 +201,8 @@ RepairManager::MoveStart RepairManager::Move(ChunkId chunk, ServerId from, Serve
   plan.coded = IsCoded(*record);
   plan.position = PositionOf(StoredIdAt(chunk, *record, from));
   plan.valid_copies = static_cast<uint32_t>(plan.sources.size());
-  if (!limits_.HasRoom() || !limits_.HasRoom(to, PlacesFor(plan, record->length()).weight))
+  const Places places = PlacesFor(plan, record->length());
+  if (!limits_.HasRoom() || limits_.Full(places.servers, places.weight) || (small && limits_.Taken(to) > pace.small_share * limits_.Limit(to)))
     return MoveStart::kNoPlace;
   if (!Execute(chunk, *record, plan)) return MoveStart::kNotNow;
   move_done_[chunk] = std::move(done);
@@ -227,9 +250,11 @@ void RepairManager::SyncMember(ChunkId chunk, const proto::ChunkRecord& record, 
       [this, chunk, plan, sealed = FromProto(record.sealed())](const CommandOutcome& outcome) {
         const RunningCopy copy = std::move(copies_.extract(chunk).mapped());
         peers_.OnCopyEnded(plan.target, copy.bytes);
+        if (outcome.status.ok() && !copy.rate_limited)
+          copy.bytes <= kSmallChunkBytes ? speed_.CountSmall() : speed_.CountLarge(outcome.bytes_transferred);
         OnCopied(chunk, sealed, plan, copy.places, outcome);
       });
-  copies_[chunk] = {call, record.length(), places};
+  copies_[chunk] = {call, record.length(), places, own_rate};
 }
 
 void RepairManager::OnCopied(ChunkId chunk, Stamp stamp, const RepairPlan& plan, const Places& places, const CommandOutcome& outcome) {
@@ -323,9 +348,9 @@ void RepairManager::Finish(ChunkId chunk, const Places& places, bool ok, bool ov
   if (auto move = move_done_.find(chunk); move != move_done_.end()) {
     auto done = std::move(move->second);
     move_done_.erase(move);
-    done(ok);
     Look(chunk);
-    PumpAt(deps_.time.now());
+    PumpAt(deps_.time.now());  // first, so that repairs and drains are offered the slot before the next move
+    done(ok);
     return;  // nothing to retry: the chunk lacks nothing
   }
   if (ok) {

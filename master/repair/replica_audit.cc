@@ -37,7 +37,8 @@ constexpr size_t kAuditPage = 500;
 constexpr size_t kMaxAsked = 2000;  // of one server, without an answer yet
 constexpr size_t kMaxLater = 100'000;
 constexpr uint32_t kListPage = 500;
-constexpr size_t kLaterPerTick = 500;
+constexpr size_t kLaterPerTick = 2000;  // more than moves leave behind meanwhile
+constexpr size_t kLeastLaterPerTick = 100;
 constexpr int64_t kSurplusRetryNanos = 5 * kNanosPerSecond;
 constexpr int64_t kSurplusFirstNanos = kNanosPerSecond;
 constexpr int64_t kAskAgainNanos = kNanosPerSecond;
@@ -81,6 +82,14 @@ RangeComparison::Hooks ReplicaAudit::ComparisonHooks() {
 bool ReplicaAudit::Congested(ServerId server) const {
   const auto asked = unknown_.find(server);
   return asked != unknown_.end() && asked->second.size() >= kMaxAsked;
+}
+
+uint64_t ReplicaAudit::ReplicasToCompare() const {
+  uint64_t left = 0;
+  for (const auto& [id, server] : deps_.servers.all()) {
+    if (comparison_.Running(id)) left += server.chunks() - std::min(server.chunks(), comparison_.Compared(id));
+  }
+  return left;
 }
 
 bool ReplicaAudit::AllCopiesKnown(ChunkId chunk) {
@@ -498,6 +507,7 @@ void ReplicaAudit::Tick() {
     }
     postponed_.erase({later.server, chunk});
     if (up) SettleCopy(later);
+    if (i >= kLeastLaterPerTick && deps_.timers.RoundIsSpent()) break;
   }
 }
 

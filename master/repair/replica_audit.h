@@ -141,6 +141,8 @@ class ReplicaAudit {
   bool Audited(ServerId server) const;
   // Servers are in use whose replicas are still being compared, so more differences may turn up.
   bool comparing() const { return comparison_.InBackground(); }
+  // About how many replicas those comparisons have ahead.
+  uint64_t ReplicasToCompare() const;
   // Whether no running comparison can still find a copy of the chunk. Asks those servers now.
   bool AllCopiesKnown(ChunkId chunk);
 

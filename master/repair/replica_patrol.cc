@@ -17,7 +17,7 @@ constexpr int64_t kPassNanos = 600 * kNanosPerSecond;
 void ReplicaPatrol::Tick() {
   const int64_t now = deps_.time.now();
   if (next_pass_ns_ == 0) next_ns_ = next_pass_ns_ = now + kPassNanos;  // every server reports when the master starts
-  if (waits_ || now < next_ns_) return;
+  if (waits_ || now < next_ns_ || deps_.time.overloaded()) return;
   if (cursor_.empty()) next_pass_ns_ = now + kPassNanos;
   waits_ = true;
   proto::FsckReplicasRequest request;

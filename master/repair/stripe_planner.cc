@@ -84,7 +84,8 @@ struct StripePlanner {
       return Choose(RepairAction::kReplace, spare->server, why);
     if (holder.condition != ReplicaCondition::kDown) {
       const bool in_place = takes(Find(holder.server));
-      if ((holder.leaving || holder.failed_last || !in_place) && PlaceElsewhere(why)) return true;
+      if ((holder.leaving || holder.lost_disk || holder.failed_last || !in_place) && PlaceElsewhere(why))
+        return true;
       return in_place && Choose(RepairAction::kSyncMember, holder.server, why);
     }
     const int64_t due_ns = std::max(holder.down_since_ns + options.grace_ns, holder.away_until_ns);

@@ -45,8 +45,9 @@ struct CoreOptions {
   size_t max_requests_per_session = 4'096;
   size_t max_read_leases_per_session = 100'000;
   size_t lease_budget = 2'000'000;         // read leases of all sessions
-  size_t max_repairs_per_server = 4;
-  std::optional<size_t> max_repairs;  // none: as many as there are servers, and at least 16
+  std::optional<size_t> max_repairs_per_server;  // none: by the number of disks (repair/copy_slots.h)
+  std::optional<size_t> max_repairs;             // likewise
+  uint64_t min_chunks_for_health_mark = 10'000;  // a new leader checks fewer within seconds (health/health_mark.h)
   size_t comparison_threads = 0;           // read the records for replica comparisons; 0: the core thread does
   size_t repair_queue_capacity = 100'000;
   size_t max_unknown_replicas = 100;       // of one server in an hour; more are erased only when an operator approves
@@ -56,6 +57,7 @@ struct CoreOptions {
   int delete_ahead_after = 3;            // unlinks in a row before tombstones are prepared for the next ones
   SecurityOptions security;
   uint64_t min_coded_bytes = 1 << 20;  // the simulator's chunks are smaller
+  uint32_t slice_chunks = 256;         // of one file in one step; the simulator's files are smaller
   ServiceRules rules;                    // the simulator breaks one at a time
   // Of the machine: while it is the same, the end of the log cannot have been lost. Empty: not known.
   std::string boot_id;

@@ -218,6 +218,18 @@ StatusMetrics::StatusMetrics(metrics::Registry& registry, EventQueue* inbox, Sta
                                               [inbox] { return Values{One(Number(inbox->size()))}; }));
   gauge("cairn_master_requests_in_work", "Requests of clients under way, those included that wait for others",
         [](const StatusResponse& status) { return Values{One(Number(status.requests_in_work()))}; });
+  gauge("cairn_master_job_progress_ratio", "How much of a background job is done, 0 to 1", [](const StatusResponse& status) {
+    Values values;
+    for (const auto& job : status.jobs()) values.push_back(Of("kind", job.kind().c_str(), job.total() == 0 ? 0 : Number(job.done()) / Number(job.total())));
+    return values;
+  });
+  gauge("cairn_master_job_left_seconds", "The time that a background job still needs; absent while it is not known", [](const StatusResponse& status) {
+    Values values;
+    for (const auto& job : status.jobs()) {
+      if (job.seconds_left() != 0) values.push_back(Of("kind", job.kind().c_str(), Number(job.seconds_left())));
+    }
+    return values;
+  });
   total("cairn_master_repaired_bytes_total", "Sent between chunkservers for repair",
         [](const StatusResponse& status) { return Values{One(Number(status.repaired_bytes()))}; });
   total("cairn_master_repaired_chunks_total", "Chunks brought back to their policy",
@@ -320,6 +332,9 @@ StatusMetrics::StatusMetrics(metrics::Registry& registry, EventQueue* inbox, Sta
         [](const StatusResponse& status) { return Values{One(status.clock_jumped() ? 1 : 0)}; });
   gauge("cairn_master_server_unreachable", "1: it is up, but its advertised address does not work", [](const StatusResponse& status) {
     return OfServers(status, [](const auto& server) { return server.unreachable().empty() ? 0.0 : 1.0; });
+  });
+  gauge("cairn_master_server_loading", "1: it is starting, and still reads its disks", [](const StatusResponse& status) {
+    return OfServers(status, [](const auto& server) { return server.has_loading() ? 1.0 : 0.0; });
   });
   gauge("cairn_master_server_shares_storage", "1: another chunkserver uses one of its file systems", [](const StatusResponse& status) {
     return OfServers(status, [](const auto& server) { return server.shares_storage() ? 1.0 : 0.0; });

@@ -59,7 +59,7 @@ TEST(CoreAdminHealthTest, ALargeDrainDoesNotHideWhatIsInDanger) {
   for (const char* name : {"a", "b", "c", "d", "e"}) h.SealedFile(*client, name);
   ASSERT_TRUE(h.core().server_keeper().SetMode(ServerId(1), proto::SERVER_DRAINING, 0, "", "", 5).ok());
   h.Advance(120'000);
-  EXPECT_LE(h.core().repair().counters().misplaced, 2u);
+  EXPECT_EQ(h.core().repair().counters().misplaced, 5u);
   h.StopServer(2);
   h.StopServer(3);
   h.Advance(120'000);

@@ -33,7 +33,7 @@ class RebalanceScopeTest : public CoreAdminTest {
     return request;
   }
   proto::RebalancePlan Plan(const proto::RebalanceRequest& request) {
-    return PlanRebalance(h_.core().txn(), h_.core().servers(), BalanceScope(request.scope()), 0.5, 0, 0);
+    return PlanRebalance(h_.core().txn(), h_.core().servers(), BalanceScope(request.scope()), 0.5, 0, {});
   }
   void Run(const proto::RebalanceRequest& request) {
     ASSERT_TRUE(h_.core().rebalancer().Change(request, 0).ok());

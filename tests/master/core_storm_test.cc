@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <set>
 
+#include "master/repair/copy_slots.h"
 #include "master/repair/repair_manager.h"
 #include "tests/master/core_fixture.h"
 
@@ -96,7 +97,7 @@ TEST_F(CoreStormTest, WhatHasTheFewestCopiesIsRepairedFirst) {
   }
   EXPECT_GE(to_second, on_second * 9 / 10);
   // Only what had begun before all was known.
-  EXPECT_LE(passed_over, 2 * RepairLimits::kFull / RepairLimits::kAlone * h_.core().options().max_repairs_per_server) << to_second << " copies, " << endangered.size() << " urgent";
+  EXPECT_LE(passed_over, 2 * RepairLimits::kFull / RepairLimits::kAlone * ServerCopySlots(h_.core().options(), 1)) << to_second << " copies, " << endangered.size() << " urgent";
 }
 
 // Two of three members are down and the third has lost its copy. Others are not kept waiting for it.

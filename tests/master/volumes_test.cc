@@ -87,7 +87,7 @@ TEST_F(VolumeTest, ReplacementsAndRebalancingStayOnItsServers) {
   proto::RebalanceScope scope;
   for (uint32_t i = 4; i <= 7; ++i) scope.add_servers(i);
   const auto moves = [&] {
-    return PlanRebalance(h_.core().txn(), h_.core().servers(), BalanceScope(scope), 0.5, 0, 0).moves();
+    return PlanRebalance(h_.core().txn(), h_.core().servers(), BalanceScope(scope), 0.5, 0, {}).moves();
   };
   const auto replacement = [&] {
     return h_.core().parts().chooser.MembersAround(Record(layout.chunk()), {ServerId(4)});

@@ -51,9 +51,15 @@ function chunks(status) {
     ]));
 }
 
+function job({ kind, unit, done, total, seconds_left: left }) {
+  const all = unit === "bytes" ? f.bytes(total) : f.plural(total, "chunk"), share = f.percent(f.n(done), f.n(total));
+  return h("div", {},
+    h("p", { class: "small" }, `${kind}: ${share} of ${all}${f.n(left) ? `, about ${f.about(left)} left` : ""}`),
+    bar(f.n(done) / Math.max(1, f.n(total)), { kind: "", label: share }));
+}
+
 function work(status) {
   const balance = status.rebalance;
-  const planned = f.n(balance.planned_bytes), moved = f.n(balance.moved_bytes);
   return card("Repair and balance", null, h("div", { class: "stack" },
     facts([
       ["Repairs", `${status.repairs_running} running, ${status.repairs_queued} queued`],
@@ -62,7 +68,7 @@ function work(status) {
       ["Moved", `${f.plural(status.moved_chunks, "chunk")}, ${f.bytes(status.moved_bytes)}`],
       ["Balance", h("a", { href: "#/rebalance" }, `${balance.state}${balance.scope && balance.state !== "idle" ? ` (${balance.scope})` : ""}, spread ${balance.spread_percent.toFixed(2)} %`)],
     ]),
-    balance.state !== "idle" && planned > 0 && bar(moved / planned, { kind: "", label: f.percent(moved, planned) })));
+    (status.jobs ?? []).map(job)));
 }
 
 function coldData(cold) {

@@ -84,7 +84,7 @@ function settings(balance, refresh) {
   confirmChange({
     title: "Settings of balancing", label: "Save",
     fields: (its) => [
-      h("label", { class: "field" }, "Rate of all moves together, per second (64MiB; 0: the default, 32MiB)",
+      h("label", { class: "field" }, "Rate of all moves together, per second (64MiB; 0: the disks set the pace)",
         h("input", { name: "rate", value: its.rate, oninput: (event) => { its.rate = event.target.value; } })),
       h("label", { class: "field" }, "Only within this window (22:00-06:00; empty: always)",
         h("input", { name: "window", value: its.window, oninput: (event) => { its.window = event.target.value; } })),
@@ -121,7 +121,8 @@ export default {
             ["Plan", balance.state === "idle" ? null : `${balance.by_hand ? "by hand" : "automatic"}, ${f.bytes(moved)}${planned ? ` of ${f.bytes(planned)}` : ""} moved, ${f.plural(balance.moves_running, "move")} under way`],
             ["Last plan", balance.state === "idle" && f.n(balance.number) ? `${f.plural(balance.moved_chunks, "chunk")}, ${f.bytes(moved)} moved` : null],
             ["Scope", balance.scope || (balance.state === "idle" ? null : "all servers and files")],
-            ["Rate", `${f.n(balance.bytes_per_second) ? f.rate(balance.bytes_per_second) : "no limit"}${running ? `, now ${f.rate(balance.effective_bytes_per_second)}` : ""}`],
+            ["Rate", `${f.n(balance.bytes_per_second) ? f.rate(balance.bytes_per_second) : "paced by the disks"}${running ? `, now ${f.rate(balance.effective_bytes_per_second)}` : ""}`],
+            ["Time left", f.n(balance.progress?.seconds_left) ? f.about(balance.progress.seconds_left) : null],
             ["Yields", balance.yielding],
             ["Automatic", balance.automatic ? `beyond ${balance.automatic_threshold_percent} % of spread` : "off"],
             ["Window", balance.window ? `${balance.window}${balance.in_window ? "" : " (not now)"}` : "always"],
