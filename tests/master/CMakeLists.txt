@@ -20,3 +20,4 @@ target_sources(master_core_test PRIVATE feature_level_test.cc range_comparison_t
 cairn_test(master_courtesy_test
   SOURCES compare_requests_test.cc courtesy_test.cc feed_model_test.cc feed_requests_test.cc large_cluster_test.cc queues_test.cc request_traits_test.cc transaction_test.cc volumes_test.cc
   DEPS cairn_master_fakes cairn_master_core)
+cairn_test(master_jobs_test SOURCES jobs_model_test.cc jobs_test.cc DEPS cairn_jobs_model)
