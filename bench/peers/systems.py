@@ -188,15 +188,7 @@ class MooseFs(System):
         self.spawn("mfsmaster", "-c", self.work / "master.cfg", "-f", "start", log="master.log")
         time.sleep(2)
         for n in (1, 2, 3):
-            data = self.work / f"cs{n}"
-            (data / "disk").mkdir(parents=True)
-            (data / "meta").mkdir()
-            (self.work / f"hdd{n}.cfg").write_text(f"{data}/disk\n")
-            (self.work / f"cs{n}.cfg").write_text(
-                f"WORKING_USER = root\nWORKING_GROUP = root\nDATA_PATH = {data}/meta\n"
-                f"HDD_CONF_FILENAME = {self.work}/hdd{n}.cfg\nMASTER_HOST = {ADDRESS}\n"
-                f"CSSERV_LISTEN_PORT = {9520 + n}\n")
-            self.spawn("mfschunkserver", "-c", self.work / f"cs{n}.cfg", "-f", "start", log=f"cs{n}.log")
+            self.start_chunkserver(n)
         time.sleep(5)
         self.mount()
         run(*self.on_client, "mfssetgoal", "-r", "3", self.mount_point)
@@ -211,6 +203,17 @@ class MooseFs(System):
             except OSError:
                 return False
         wait_for("MooseFS takes a write", writable)
+
+    def start_chunkserver(self, n):
+        data = self.work / f"cs{n}"
+        (data / "disk").mkdir(parents=True)
+        (data / "meta").mkdir()
+        (self.work / f"hdd{n}.cfg").write_text(f"{data}/disk\n")
+        (self.work / f"cs{n}.cfg").write_text(
+            f"WORKING_USER = root\nWORKING_GROUP = root\nDATA_PATH = {data}/meta\n"
+            f"HDD_CONF_FILENAME = {self.work}/hdd{n}.cfg\nMASTER_HOST = {ADDRESS}\n"
+            f"CSSERV_LISTEN_PORT = {9520 + n}\n")
+        self.spawn("mfschunkserver", "-c", self.work / f"cs{n}.cfg", "-f", "start", log=f"cs{n}.log")
 
     def mount(self):
         run(*self.on_client, "mfsmount", self.mount_point, "-H", ADDRESS)
