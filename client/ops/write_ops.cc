@@ -7,6 +7,7 @@
 
 #include "client/files/append_hold.h"
 #include "client/interrupt.h"
+#include "client/write/file_writer.h"
 #include "client/write_origin.h"
 #include "common/mutex.h"
 
@@ -83,6 +84,9 @@ Result<bool> WriteOps::TryWrite(OpenHandle& handle, uint64_t* offset, std::span<
   CAIRN_RETURN_IF_ERROR(piece.AwaitRecalls());
   Status status;
   WriteCredit credit = CreditFor(*file);
+  constexpr uint64_t kLeastPieceBytes = 64 << 10;
+  const bool in_pieces = append ? data.size() > kWholeAppendBytes : *offset % kLeastPieceBytes + data.size() > kLeastPieceBytes;
+  const uint64_t errors = in_pieces ? file->data->LastWriteError().number : 0;
   for (Attempts attempts; lowering_->Again(file, &attempts, *offset, data.size());) {
     if (credit.is_short()) {
       const Acquiring waiting(*file, write.offset, data.size());
@@ -93,6 +97,11 @@ Result<bool> WriteOps::TryWrite(OpenHandle& handle, uint64_t* offset, std::span<
     CAIRN_ASSIGN_OR_RETURN(const FileUse use,
                            gate_->Enter(file, {.kind = LeaseKind::kWrite, .offset = around, .length = data.size()}, handle.caller));
     CAIRN_RETURN_IF_ERROR(CheckLockKept(handle));
+    // Others may have read and replaced its first pieces, so a write that lost bytes is not repeated.
+    if (in_pieces && status.code() == StatusCode::kLeaseLost) {
+      written_->Mark(file);  // so that the lease is given back
+      CAIRN_RETURN_IF_ERROR(OutcomeOfWrite(handle, Status::Ok(), errors));
+    }
     if (unchecked && NeedsPlacement(handle, write, Attached(*file))) return false;
     status = origin == nullptr ? Status::Ok() : CheckHiddenAppend(handle, write, *origin);
     if (status.code() == StatusCode::kLeaseLost) continue;

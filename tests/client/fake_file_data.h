@@ -22,6 +22,7 @@ struct Replicas {
   std::vector<std::string> log;  // guarded by mu: "flush 7", "seal 7", "durable 7", "detach 7", "discard 7"
   std::function<void(uint64_t inode)> before_seal;  // set before use; called without mu
   std::function<void(FileData&)> before_truncate;   // likewise
+  std::function<void(FileData&)> before_write;
   std::function<void(uint64_t inode)> after_read;   // likewise
   std::function<void(FileData&, std::function<void(bool)> done)> flush_then;  // likewise; empty: nothing is confirmed so
   Status flush_error;                               // guarded by mu: given to the next flushes
@@ -101,6 +102,7 @@ class FakeFileData final : public FileData {
     return count;
   }
   Status Write(uint64_t offset, std::span<const std::byte> data, TimeSpec now) override {
+    if (replicas_->before_write) replicas_->before_write(*this);
     std::lock_guard lock(mu_);
     if (mode_ != 2) return Status(StatusCode::kLeaseLost, "detached");
     LoadLocked();

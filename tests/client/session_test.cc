@@ -146,6 +146,23 @@ TEST_F(SessionTest, ALoggedTruncationIsNotRepeatedWhenItsLeaseIsLost) {
   }
 }
 
+TEST_F(SessionTest, ALongWriteIsRepeatedOnlyIfItLostNothingWithItsLease) {
+  const std::vector<std::byte> bytes(1 << 20);
+  for (const bool begun : {false, true}) {
+    int calls = 0;
+    replicas.before_write = [&](FileData& data) {
+      if (++calls > 1) return;
+      if (begun) (void)data.Write(0, std::span(bytes).first(4096), {});
+      data.Detach();
+      master.ForgetSessions();
+    };
+    auto client = Connect();
+    const auto handle = client->Open(root, InodeId(master.AddFile(1, begun ? "a" : "b")), {.write = true});
+    EXPECT_EQ(client->Write(*handle, 0, bytes).ok(), !begun);
+    EXPECT_TRUE(client->Close(*handle).ok()) << "the loss is told once";
+  }
+}
+
 TEST_F(SessionTest, ANewSessionSaysWhatIsOpen) {
   const uint64_t inode = master.AddFile(1, "a");
   auto client = Connect();
