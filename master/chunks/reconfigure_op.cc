@@ -394,6 +394,9 @@ bool ReconfigureOp::Outdated() const {
   const auto record = ChunkRecordOf(deps_.meta, request_.chunk);
   if (!record) return false;
   if (input.accept_loss && source_is_corrupt() && attempts_ < kMaxAttempts) return true;  // the source knows of its bad blocks only now
+  // With that knowledge, an intact copy at a lower stamp may do as the base.
+  const bool awaited_forever = request_.purpose != ReconfigurePurpose::kMove && request_.purpose != ReconfigurePurpose::kLiveWriter;
+  if (awaited_forever && source_is_corrupt() && corrupt_.empty() && input.outside.empty() && attempts_ < kMaxAttempts) return true;
   if (Undecided() && !input.accept_loss) {  // more may be known by now
     if (!input.seal_is_last && input.outside.empty() && deps_.forgotten.SealIsLast(request_.chunk, *record)) return true;
     const auto unasked = [&](const auto& spare) {

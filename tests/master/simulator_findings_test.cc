@@ -49,6 +49,25 @@ class SimulatorFindingsTest : public CoreFixture {
 };
 
 // Seed 74.
+TEST_F(SimulatorFindingsTest, ARecoveryWhoseBaseTurnsOutCorruptTakesTheIntactCopies) {
+  const proto::ChunkLayout layout = a_->Create(kRoot, "f").entry().layout(0);
+  const ChunkId chunk(layout.chunk());
+  h_.Write(layout, 2, 2000);
+  ASSERT_TRUE(h_.replicas(1).Mutate(chunk, Epoch(layout.epoch()), 3, std::nullopt, 3000).ok());
+  h_.server(2).copies_slowly = h_.server(3).copies_slowly = true;
+  a_->Goodbye();
+  h_.Advance(200);
+  ASSERT_GT(h_.replicas(1).Find(chunk)->state.accepted.epoch.value(), layout.epoch()) << "it is the base";
+  h_.replicas(1).all()[chunk].corrupt = true;
+  for (const uint32_t server : {2u, 3u}) {
+    h_.server(server).copies_slowly = false;
+    h_.server(server).AnswerHeld();
+  }
+  h_.Advance(10'000);
+  EXPECT_EQ(Record(chunk.value()).state(), proto::CHUNK_SEALED);
+  EXPECT_EQ(Record(chunk.value()).length(), 2000u);
+}
+
 TEST_F(SimulatorFindingsTest, AnAnswerToAnEarlierRecallDoesNotCountForAStricterOne) {
   const proto::Reply created = a_->Create(kRoot, "f");
   const uint64_t inode = created.entry().attr().inode();
