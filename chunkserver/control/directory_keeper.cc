@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "chunkserver/disks/loading.h"
 #include "common/log.h"
 #include "common/mark_file.h"
 #include "common/threads.h"
@@ -20,8 +21,11 @@ std::string MastersPath(const std::string& disk) { return disk + "/index/MASTERS
 
 DirectoryKeeper::DirectoryKeeper(std::vector<std::string> disks)
     : disks_(std::move(disks)), writers_(disks_.size()) {
-  for (const std::string& disk : disks_) {
-    const auto numbers = MarkFile(MastersPath(disk)).Read(kDirectoryNumbers);
+  std::vector<std::optional<std::vector<uint64_t>>> marks(disks_.size());
+  OnEachDisk(marks.size(), [&](uint32_t disk) {
+    marks[disk] = MarkFile(MastersPath(disks_[disk])).Read(kDirectoryNumbers);
+  });
+  for (const auto& numbers : marks) {
     if (!numbers || numbers->at(0) <= version_ || numbers->at(1) > kMaxDirectoryBytes) continue;
     proto::MasterDirectory stored;
     if (!stored.ParseFromArray(&numbers->at(2), static_cast<int>(numbers->at(1)))) continue;

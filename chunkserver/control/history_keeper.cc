@@ -3,6 +3,7 @@
 #include <array>
 #include <chrono>
 
+#include "chunkserver/disks/loading.h"
 #include "common/log.h"
 #include "common/mark_file.h"
 
@@ -18,8 +19,11 @@ std::string HistoryPath(const std::string& directory) { return directory + "/ind
 }  // namespace
 
 HistoryKeeper::HistoryKeeper(const std::vector<std::string>& directories) {
-  for (const std::string& directory : directories) {
-    const auto numbers = MarkFile(HistoryPath(directory)).Read(kHistoryNumbers);
+  std::vector<std::optional<std::vector<uint64_t>>> marks(directories.size());
+  OnEachDisk(marks.size(), [&](uint32_t disk) {
+    marks[disk] = MarkFile(HistoryPath(directories[disk])).Read(kHistoryNumbers);
+  });
+  for (const auto& numbers : marks) {
     if (!numbers || numbers->at(0) <= version_) continue;
     version_ = numbers->at(0);
     mark_.set_run(numbers->at(1));

@@ -4,6 +4,7 @@
 #include <memory>
 #include <utility>
 
+#include "chunkserver/disks/loading.h"
 #include "common/log.h"
 #include "common/mark_file.h"
 #include "common/threads.h"
@@ -23,15 +24,15 @@ void WriteSecurityMark(const std::string& path, const KnownSecurity& known) {
 
 }  // namespace
 
-SecurityKeeper::SecurityKeeper(const std::vector<std::string>& directories) {
-  for (const std::string& directory : directories) {
-    Mark& mark = marks_.emplace_back();
-    mark.path = directory + "/index/SECURITY";
+SecurityKeeper::SecurityKeeper(const std::vector<std::string>& directories) : marks_(directories.size()) {
+  OnEachDisk(marks_.size(), [&](uint32_t disk) {
+    Mark& mark = marks_[disk];
+    mark.path = directories[disk] + "/index/SECURITY";
     if (const auto numbers = MarkFile(mark.path).Read(2)) {
       mark.known.enforced = numbers->at(0) != 0;
       if (numbers->at(1) != kNoIssuer) mark.known.issuer_uid = static_cast<uint32_t>(numbers->at(1));
     }
-  }
+  });
 }
 
 SecurityKeeper::~SecurityKeeper() {
