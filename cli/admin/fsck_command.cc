@@ -80,8 +80,16 @@ void Tell(Context& context, const proto::FsckProblem& problem, Pass* pass) {
 Result<Pass> RunPass(Context& context, AdminClient& admin, proto::FsckRequest request, int restarts = 0) {
   Pass pass;
   do {
-    const auto answer = admin.Fsck(request);
-    // A check lives in the memory of one leader; the next one does not know its cursor.
+    if (context.err_is_terminal) *context.err << "checking metadata: " << pass.inodes << " inodes, " << pass.chunks << " chunks" << std::flush;
+    auto answer = admin.Fsck(request);
+    if (context.err_is_terminal) *context.err << EraseLine << std::flush;
+    // The next leader can go on from the cursor, but does not know the repairs that were planned.
+    if (answer.code() == StatusCode::kInvalidArgument && !request.cursor().empty() && (request.mode() == proto::FSCK_CHECK || pass.problems == 0)) {
+      proto::FsckRequest resuming = request;
+      resuming.set_resume(true);
+      answer = admin.Fsck(resuming);
+      if (answer.ok()) *context.err << "cairn: the master changed or restarted; the check goes on where it was" << std::endl;
+    }
     if (answer.code() == StatusCode::kInvalidArgument && !request.cursor().empty() && restarts < kMaxRestarts) {
       *context.err << "cairn: the master changed or restarted, so the check starts again" << std::endl;
       request.clear_cursor();
@@ -111,7 +119,9 @@ Status CompareReplicas(Context& context, AdminClient& admin, uint64_t inode, Pas
   proto::FsckReplicasRequest request;
   request.set_inode(inode);
   do {
+    if (context.err_is_terminal) *context.err << "checking replicas: " << pass->replicas << std::flush;
     const auto page = admin.FsckReplicas(request);
+    if (context.err_is_terminal) *context.err << EraseLine << std::flush;
     if (page.code() == StatusCode::kNotSupported) {
       pass->not_checked.emplace_back("this master is too old to compare the replicas of chunkservers");
       return Status::Ok();

@@ -18,6 +18,7 @@ namespace {
 
 constexpr uint32_t kMaxItems = 10'000;
 constexpr uint32_t kDefaultItems = 1000;
+constexpr uint32_t kCountedPerChecked = 32;  // about the same time
 constexpr size_t kMaxChecks = 4;
 // Nothing that was changed since a check began leaves the disk before its snapshot.
 constexpr int64_t kExpiryNanos = 300 * kNanosPerSecond;
@@ -38,7 +39,8 @@ void MetadataChecks::Expire() {
 }
 
 Status MetadataChecks::Find(const proto::FsckRequest& request, uint64_t* id, std::string* inner) {
-  if (request.cursor().empty()) {
+  const bool resumes = request.resume() && request.cursor().size() > sizeof(*id);
+  if (request.cursor().empty() || resumes) {
     if (checks_.size() >= kMaxChecks) return {StatusCode::kResourceExhausted, "other checks are running"};
     if (request.mode() != proto::FSCK_CHECK && request.inode() != 0 && InodeId(request.inode()) != kRootInode)
       return {StatusCode::kInvalidArgument, "only a check of everything can repair: what a part is missing may be elsewhere"};
@@ -48,6 +50,7 @@ Status MetadataChecks::Find(const proto::FsckRequest& request, uint64_t* id, std
     Check& check = checks_[*id];
     check.reader = deps_.store.Snapshot();
     check.mode = request.mode();
+    if (resumes) *inner = check.resumption.emplace(request.cursor().substr(sizeof(*id))).old_cursor();
   } else if (request.cursor().size() >= sizeof(*id)) {
     std::memcpy(id, request.cursor().data(), sizeof(*id));
     *inner = request.cursor().substr(sizeof(*id));
@@ -65,7 +68,13 @@ Status MetadataChecks::CheckNext(Check& check, const proto::FsckRequest& request
                                  proto::FsckResponse* response) {
   const InodeId inode(request.inode() == 0 ? kRootInode.value() : request.inode());
   const uint32_t items = request.max_items() == 0 ? kDefaultItems : std::min(request.max_items(), kMaxItems);
-  CAIRN_ASSIGN_OR_RETURN(*response, CheckPage(*check.reader, inode, inner, items));
+  std::string cursor = inner;
+  if (check.resumption && check.resumption->old_cursor() == inner) {
+    CAIRN_ASSIGN_OR_RETURN(cursor, check.resumption->Advance(*check.reader, items * kCountedPerChecked));
+    response->set_cursor(inner);
+    if (cursor.empty()) return Status::Ok();
+  }
+  CAIRN_ASSIGN_OR_RETURN(*response, CheckPage(*check.reader, inode, cursor, items));
   if (check.mode == proto::FSCK_CHECK) return Status::Ok();
   check.plan.Add(*response);
   if (!response->cursor().empty()) return Status::Ok();

@@ -12,6 +12,7 @@
 #include <string>
 #include <vector>
 
+#include "master/state/fsck.h"
 #include "master/state/fsck_plan.h"
 #include "master/store/meta_store.h"
 #include "master/store/meta_txn.h"
@@ -45,6 +46,7 @@ class MetadataChecks {
     std::unique_ptr<MetaReader> reader;
     int64_t used_ns = 0;
     proto::FsckMode mode = proto::FSCK_CHECK;
+    std::optional<FsckResumption> resumption;
     MetadataRepairs plan;
     bool planned = false;  // everything was checked: `repairs` follow
     std::vector<PlannedRepair> repairs;

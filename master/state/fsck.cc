@@ -26,6 +26,17 @@ std::string Encode(const FsckTotals& totals) {
   return keys::Key(totals.inodes, totals.chunks, totals.deleting, totals.policies, totals.trash_inodes,
                    totals.trash_bytes);
 }
+void CountRecord(Family family, std::string_view key, std::string_view value, FsckTotals* totals) {
+  const int size = static_cast<int>(value.size());
+  if (family == Family::kInodes) ++totals->inodes;
+  if (family == Family::kPolicies) ++totals->policies;
+  if (proto::ChunkRecord chunk; family == Family::kChunks && chunk.ParseFromArray(value.data(), size))
+    ++(chunk.state() == proto::CHUNK_DELETING ? totals->deleting : totals->chunks);
+  if (family != Family::kTrash || !key.starts_with(static_cast<char>(keys::TrashList::kInode))) return;
+  ++totals->trash_inodes;
+  if (proto::TrashRecord trash; trash.ParseFromArray(value.data(), size)) totals->trash_bytes += trash.bytes();
+}
+
 FsckTotals DecodeTotals(std::string_view bytes) {
   return {keys::NumberAt(bytes, 0),  keys::NumberAt(bytes, 8),  keys::NumberAt(bytes, 16),
           keys::NumberAt(bytes, 24), keys::NumberAt(bytes, 32), keys::NumberAt(bytes, 40)};
@@ -46,6 +57,29 @@ std::vector<proto::FsckProblem> CheckRecord(const MetaReader& reader, std::strin
   proto::FsckResponse response;
   FsckChecker(reader, kRootInode, {}, &response).Check(family, key, *value);
   return {response.problems().begin(), response.problems().end()};
+}
+
+Result<std::string> FsckResumption::Advance(const MetaReader& reader, uint32_t max_items) {
+  const size_t last_stage = old_cursor_.size() > kTotalsBytes ? static_cast<unsigned char>(old_cursor_[0]) : kStageCount;
+  if (last_stage >= kStageCount) return Status(StatusCode::kInvalidArgument, "this is not a cursor of a metadata check");
+  CAIRN_RETURN_IF_ERROR(CheckNoneRolling(reader));
+  const std::string last_key = old_cursor_.substr(1 + kTotalsBytes);
+  FsckTotals totals = totals_.empty() ? FsckTotals() : DecodeTotals(totals_);
+  for (uint32_t items = 0; stage_ <= last_stage; ++stage_, next_key_.clear()) {
+    const Family family = kStages[stage_];
+    if (family != Family::kInodes && family != Family::kChunks && family != Family::kPolicies && family != Family::kTrash) continue;
+    for (auto it = reader.Scan(family, next_key_, stage_ == last_stage ? last_key + '\0' : ""); it->Valid(); it->Next()) {
+      if (items++ == max_items) {
+        next_key_ = it->key();
+        totals_ = Encode(totals);
+        return std::string();
+      }
+      CountRecord(family, it->key(), it->value(), &totals);
+    }
+  }
+  CAIRN_RETURN_IF_ERROR(reader.status());
+  totals_ = Encode(totals);
+  return old_cursor_.substr(0, 1) + totals_ + last_key;
 }
 
 Result<proto::FsckResponse> CheckPage(const MetaReader& reader, InodeId inode, const std::string& cursor,

@@ -30,6 +30,22 @@ namespace cairn::master {
 Result<proto::FsckResponse> CheckPage(const MetaReader& reader, InodeId inode, const std::string& cursor,
                                       uint32_t max_items);
 
+// Carries a cursor over to a newer snapshot. What lies before it is not checked again, only counted, since the counters are compared last.
+class FsckResumption {
+ public:
+  explicit FsckResumption(std::string cursor) : old_cursor_(std::move(cursor)) {}
+
+  // Counts about `max_items` records. Returns the cursor for `reader`, or an empty string if more is left to count.
+  Result<std::string> Advance(const MetaReader& reader, uint32_t max_items);
+  const std::string& old_cursor() const { return old_cursor_; }
+
+ private:
+  std::string old_cursor_;
+  size_t stage_ = 0;
+  std::string next_key_;
+  std::string totals_;
+};
+
 // FsckProblem.record.
 std::string FsckRecord(Family family, std::string_view key);
 inline Family FsckFamily(std::string_view record) {

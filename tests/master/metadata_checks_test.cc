@@ -39,5 +39,30 @@ TEST(MetadataChecksTest, TheSnapshotOfACheckThatNobodyGoesOnWithIsLetGo) {
   EXPECT_EQ(store.snapshots, before);
 }
 
+TEST(MetadataChecksTest, ACheckResumesAtEveryPlaceAlthoughFilesCameMeanwhile) {
+  Harness h;
+  for (uint32_t i = 1; i <= 3; ++i) h.StartServer(i);
+  auto client = h.NewClient();
+  client->Hello();
+  for (int i = 0; i < 40; ++i) h.SealedFile(*client, std::to_string(i));
+  std::deque<MetadataChecks> leaders;
+  proto::FsckRequest request;
+  request.set_max_items(1);
+  uint64_t inodes = 0;
+  for (int page = 0; page == 0 || !request.cursor().empty(); ++page) {
+    ASSERT_LT(page, 10'000);
+    request.set_resume(page % 7 == 0);
+    if (page == 140) h.SealedFile(*client, "new");
+    if (request.resume()) leaders.emplace_back(MetadataCheckDepsOf(h.core().parts(), h.core().store()));
+    proto::FsckResponse answer;
+    leaders.back().Page(request, [&](proto::FsckResponse response) { answer = std::move(response); });
+    ASSERT_EQ(answer.status().message(), "");
+    ASSERT_EQ(answer.problems_size(), 0) << answer.ShortDebugString();
+    inodes += answer.inodes_checked();
+    request.set_cursor(answer.cursor());
+  }
+  EXPECT_EQ(inodes, 41u) << "none is checked twice";
+}
+
 }  // namespace
 }  // namespace cairn::master
