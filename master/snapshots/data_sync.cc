@@ -12,7 +12,9 @@
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/chunk_refs.h"
 #include "master/state/queries.h"
+#include "master/state/snapshots/history.h"
 #include "master/state/snapshots/snapshot_reader.h"
+#include "master/state/snapshots/snapshots.h"
 
 namespace cairn::master {
 namespace {
@@ -46,6 +48,7 @@ DataSync::Outcome DataSync::Advance() {
   if (awaited && deps_.time.now() - began_ns_ < kSlowSyncNanos) return Outcome::kWaiting;
   for (auto& [id, server] : *servers_) {
     if (server.synced || server.checked) continue;
+    if (const uint64_t previous = PreviousSnapshot()) return CheckChanges(previous);
     if (const Outcome outcome = CheckChunks(id, server); outcome != Outcome::kDurable) return outcome;
   }
   return Outcome::kDurable;
@@ -71,18 +74,51 @@ void DataSync::Ask(ServerId id, Server& server) {
 DataSync::Outcome DataSync::CheckChunks(ServerId id, Server& server) {
   const auto page = ChunksOfServer(deps_.meta, id, server.checked_through, kChunksPerSyncCheck);
   for (const ChunkId chunk : page) {
-    const auto record = LoadChunk(deps_.meta, chunk);
-    if (record && record->state() == proto::CHUNK_SEALED &&
-        FromProto(record->durable()) < FromProto(record->sealed()) &&
-        SyncedCarriers(*record) < record->write_quorum()) {
-      if (const InodeId file = FileInSnapshot(chunk, *record)) return WaitFor(file, *record);
-    }
+    if (const Outcome outcome = CheckChunk(chunk); outcome != Outcome::kDurable) return outcome;
     server.checked_through = chunk;
-    advanced_ns_ = deps_.time.now();
   }
   obstacle_ = "checking the other replicas of the chunks on " + deps_.servers.Describe(id);
   server.checked = page.size() < kChunksPerSyncCheck;
   return server.checked ? Outcome::kDurable : Outcome::kWaiting;
+}
+
+uint64_t DataSync::PreviousSnapshot() const {
+  uint64_t previous = 0;
+  for (const proto::SnapshotRecord& other : SnapshotsOf(deps_.meta, snapshot_.volume())) {
+    if (other.id() < snapshot_.id()) previous = other.state() == proto::SNAPSHOT_READY ? other.id() : 0;
+  }
+  return previous;
+}
+
+// All other slots hold what that snapshot has made durable.
+DataSync::Outcome DataSync::CheckChanges(uint64_t previous) {
+  const std::string prefix = keys::Key(kKeptIndexPrefix, previous);
+  if (!next_change_.starts_with(prefix)) next_change_ = prefix;
+  obstacle_ = "checking the replicas of the chunks that changed";
+  size_t rows = 0;
+  for (auto it = deps_.meta.Scan(Family::kMeta, std::string(next_change_), keys::After(prefix)); it->Valid();
+       it->Next()) {
+    next_change_ = it->key();
+    if (++rows > kChunksPerSyncCheck) return Outcome::kWaiting;
+    const auto kept = KeptKey::OfIndexRow(it->key());
+    if (!kept || kept->family != Family::kInodeChunks) continue;
+    const auto slot = ValueAtSnapshot(deps_.meta, kept->family, kept->key, snapshot_.id());
+    if (!slot) continue;
+    if (const Outcome outcome = CheckChunk(ChunkId(keys::NumberAt(*slot, 0))); outcome != Outcome::kDurable)
+      return outcome;
+  }
+  return Outcome::kDurable;
+}
+
+DataSync::Outcome DataSync::CheckChunk(ChunkId chunk) {
+  const auto record = LoadChunk(deps_.meta, chunk);
+  if (record && record->state() == proto::CHUNK_SEALED &&
+      FromProto(record->durable()) < FromProto(record->sealed()) &&
+      SyncedCarriers(*record) < record->write_quorum()) {
+    if (const InodeId file = FileInSnapshot(chunk, *record)) return WaitFor(file, *record);
+  }
+  advanced_ns_ = deps_.time.now();
+  return Outcome::kDurable;
 }
 
 uint32_t DataSync::SyncedCarriers(const proto::ChunkRecord& record) const {

@@ -2,6 +2,7 @@
 //
 // Every chunkserver is told to sync all its disks. If all do, that is enough, since each seal has W carriers.
 // The chunks of a server that is down, slow or failing are checked one by one for W synced carriers.
+// If the volume has an earlier snapshot, only the chunks that changed since then need that check.
 //
 // Thread-safety: core thread only.
 #pragma once
@@ -42,6 +43,11 @@ class DataSync {
 
   void Ask(ServerId id, Server& server);
   Outcome CheckChunks(ServerId id, Server& server);
+  Outcome CheckChanges(uint64_t previous);
+  // kDurable also if the snapshot does not contain it.
+  Outcome CheckChunk(ChunkId chunk);
+  // 0 unless the snapshot right before this one is ready.
+  uint64_t PreviousSnapshot() const;
   uint32_t SyncedCarriers(const proto::ChunkRecord& record) const;
   // None if the snapshot does not contain the chunk.
   InodeId FileInSnapshot(ChunkId chunk, const proto::ChunkRecord& record) const;
@@ -53,6 +59,7 @@ class DataSync {
   const OperationId waiter_;
   const int64_t began_ns_;
   int64_t advanced_ns_;
+  std::string next_change_;                                               // a row of the history's index
   const std::shared_ptr<Servers> servers_ = std::make_shared<Servers>();  // answers may outlive this
   std::string obstacle_ = "the chunkservers are syncing their disks";
 };
