@@ -25,7 +25,21 @@ void SessionRegistry::InheritTerm(int64_t lease_ns, int64_t now_ns) {
 }
 
 void SessionRegistry::StartGrace(int64_t now_ns) {
-  grace_end_ns_ = std::max(now_ns + options_.lease_ns + options_.drift_ns, inherited_until_ns_);
+  constexpr int64_t kMostGraceTerms = 12;
+  EndGraceAt(std::max(now_ns + options_.lease_ns + options_.drift_ns, inherited_until_ns_));
+  grace_limit_ns_ = std::max(grace_end_ns_, now_ns + kMostGraceTerms * options_.lease_ns);
+}
+
+// In steps, because each one visits all sessions.
+void SessionRegistry::OnArrival(int64_t now_ns) {
+  const bool over = grace_end_ns_ <= std::min(now_ns, heard_ns_);
+  if (missing_ == 0 || over || grace_end_ns_ == grace_limit_ns_ || grace_end_ns_ - now_ns >= options_.lease_ns / 4) return;
+  EndGraceAt(std::min(now_ns + options_.lease_ns / 2, grace_limit_ns_));
+  grace_extended_ = true;
+}
+
+void SessionRegistry::EndGraceAt(int64_t end_ns) {
+  grace_end_ns_ = end_ns;
   for (auto& [id, session] : sessions_) {
     if (session.missing) SetExpiry(session, grace_end_ns_);
   }
@@ -65,6 +79,7 @@ void SessionRegistry::Attach(Session& session, std::shared_ptr<SessionChannel> c
   if (session.missing) {
     session.missing = false;
     --missing_;
+    OnArrival(now_ns);
   }
   Renew(session, now_ns);
 }
@@ -90,6 +105,7 @@ void SessionRegistry::MarkPresent(Session& session, int64_t now_ns) {
     session.missing = false;
     session.returned = true;
     --missing_;
+    OnArrival(now_ns);
   }
   session.held = true;
   // A doomed session is refused until its term is over. If each attempt renewed it, that would be never.

@@ -17,6 +17,7 @@
 #include <set>
 #include <string>
 #include <unordered_map>
+#include <utility>
 #include <vector>
 
 #include "common/ids.h"
@@ -93,6 +94,8 @@ class SessionRegistry {
   int64_t inherited_until_ns() const { return inherited_until_ns_; }
   // Starts the grace period (call after all AddMissing). Without missing sessions there is none.
   void StartGrace(int64_t now_ns);
+  // It lasts while sessions keep arriving, up to twelve terms. True once after it was extended.
+  bool TakeGraceExtended() { return std::exchange(grace_extended_, false); }
   // Nanoseconds of grace left; 0 when new leases may be granted. Ends at once when the last missing session
   // is back or gone.
   int64_t GraceLeft(int64_t now_ns) const;
@@ -140,10 +143,14 @@ class SessionRegistry {
   const Options& options() const { return options_; }
 
  private:
+  void OnArrival(int64_t now_ns);
+  void EndGraceAt(int64_t end_ns);
   void SetExpiry(Session& session, int64_t when_ns);
 
   const Options options_;
   int64_t heard_ns_ = std::numeric_limits<int64_t>::max();
+  bool grace_extended_ = false;
+  int64_t grace_limit_ns_ = 0;
   int64_t grace_end_ns_ = 0;
   int64_t inherited_until_ns_ = 0;
   size_t missing_ = 0;

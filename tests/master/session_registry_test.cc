@@ -28,6 +28,18 @@ TEST(SessionRegistryTest, ASessionExpiresALeaseAndTheDriftAfterItsLastRenewal) {
   EXPECT_EQ(registry.alive(), 0u);
 }
 
+TEST(SessionRegistryTest, GraceLastsWhileSessionsKeepArrivingUpToTwelveTerms) {
+  for (const auto& [arrivals, end] : {std::pair(3, 110), std::pair(25, 550), std::pair(59, 1200)}) {
+    SessionRegistry registry = MakeRegistry();
+    for (int id = 1; id <= 60; ++id) registry.AddMissing(SessionId(id), "c", "h");
+    registry.StartGrace(0);
+    for (int id = 1; id <= arrivals; ++id) registry.Attach(*registry.Find(SessionId(id)), std::make_shared<NullChannel>(), 20 * id);
+    EXPECT_TRUE(registry.InGrace(end - 1)) << arrivals;
+    EXPECT_FALSE(registry.InGrace(end)) << arrivals;
+    EXPECT_EQ(registry.Find(SessionId(60))->expires_ns, end);
+  }
+}
+
 TEST(SessionRegistryTest, WithoutRecordedSessionsThereIsNoGrace) {
   SessionRegistry registry = MakeRegistry();
   registry.StartGrace(0);
