@@ -50,6 +50,9 @@ enum class ServiceRule : uint8_t {
   kSizeFollowsBytes,    // what a vanished writer had appended counts towards the file's size (reconfigure_op.cc)
   // Master: files of several chunks.
   kDeleteAsksAllChunks, // a delete is committed when W members of each chunk have a tombstone (delete_procedure.cc)
+  kDeleteAsksAllPages,  // also of a file that is too large to ask for at once (paged_delete.cc)
+  kCutIsResumed,        // a new master drops the rest of what a delete or truncation cut off (recover_op.cc)
+  kCutEndIsDurable,     // nobody writes where chunks were cut off before their removal is on disk (cut_slicer.cc)
   // Master: repair always finishes.
   kLastCopyIsEnough,    // one copy of a seal that is known to be the last is enough to repair the chunk (repair_manager.cc)
   kFullDisksRecover,    // recovery on full disks takes the lowest safe base, which needs no room (reconfigure_op.cc)

@@ -31,7 +31,7 @@ cairn_library(cairn_master_core
     sessions/courtesy.cc sessions/lock_contests.cc sessions/session_lifecycle.cc sessions/session_sender.cc
     recovery/history_gate.cc recovery/lineage.cc recovery/restore_report.cc recovery/unknown_replicas.cc
     chunks/delete_procedure.cc chunks/forgotten_writes.cc chunks/next_members.cc chunks/reconfigurations.cc
-    chunks/reconfigure_op.cc chunks/recover_op.cc
+    chunks/reconfigure_op.cc chunks/recover_op.cc chunks/cut_slicer.cc chunks/paged_delete.cc
     quota/credit_table.cc quota/quota_check.cc quota/usage_keeper.cc quota/writer_wait.cc
     gc/erasure.cc gc/reclaim_op.cc gc/released_chunks.cc gc/trash_keeper.cc
     repair/chunk_loss.cc repair/copy_peers.cc repair/power_loss.cc repair/repair_manager.cc
@@ -39,12 +39,13 @@ cairn_library(cairn_master_core
     repair/replica_audit.cc repair/replica_check.cc repair/replica_patrol.cc
     repair/content_comparer.cc requests/compare_op.cc
     chunks/form_adoption.cc repair/stripes.cc cold/cold_keeper.cc cold/cooler.cc cold/form_switch.cc cold/warmer.cc
-    rebalance/rebalancer.cc
+    repair/chunk_set.cc repair/copy_speed.cc
+    rebalance/move_finder.cc rebalance/rebalance_preview.cc rebalance/rebalancer.cc health/health_mark.cc
     health/findings.cc health/health_watch.cc health/policy_change.cc health/policy_check.cc health/policy_preview.cc
     control/server_announcer.cc control/server_keeper.cc control/server_membership.cc
     control/server_messages.cc
     requests/chunk_forks.cc requests/object_op.cc requests/transaction_op.cc requests/transaction_request.cc
-    requests/chunk_opener.cc requests/chunk_trouble_op.cc requests/delete_ahead.cc requests/inode_waits.cc
+    requests/chunk_opener.cc requests/chunk_trouble_op.cc requests/delete_ahead.cc requests/inode_waits.cc requests/large_commits.cc
     requests/lease_claims.cc requests/lease_request_op.cc requests/lease_returns.cc requests/lock_op.cc
     requests/mutation_op.cc requests/read_op.cc requests/refusal_log.cc requests/request_factory.cc
     control/server_access.cc sessions/inode_access.cc requests/reply_filter.cc requests/request_needs.cc

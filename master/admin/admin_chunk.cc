@@ -75,7 +75,7 @@ void FillRecord(const ChunkAdmin::Deps& deps, ChunkId chunk, Explanation* explan
   response.set_writer_session(record.writer_session());
   if (InodeExists(shown, inode)) {
     response.set_path(PathOf(shown, inode));
-    response.set_chunks_of_inode(ChunksOfInode(shown, inode, 0, SIZE_MAX).size());
+    response.set_chunks_of_inode(ChunksOfInode(shown, inode, 0, ChunkAdmin::kMostChunksCounted).size());
   }
   if (files.empty()) response.add_reasons("no file shows it any more; it is deleted once a write quorum confirms");
   if (files.size() > 1) {

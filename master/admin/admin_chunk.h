@@ -30,6 +30,9 @@ class Timers;
 
 class ChunkAdmin {
  public:
+  // Of ExplainChunkResponse.chunks_of_inode. The caller counts a larger file off the core thread.
+  static constexpr size_t kMostChunksCounted = 4096;
+
   struct Deps {
     const RoundClock& time;
     Timers& timers;

@@ -6,6 +6,7 @@
 #include "common/check.h"
 #include "common/log.h"
 #include "master/chunks/chunk_history.h"
+#include "master/chunks/paged_delete.h"
 #include "master/chunks/reconfigurations.h"
 #include "master/log/id_allocator.h"
 #include "master/runtime/options.h"
@@ -16,6 +17,7 @@
 #include "master/servers/server_registry.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/cold.h"
+#include "master/state/chunks/cuts.h"
 #include "master/store/meta_store.h"
 
 namespace cairn::master {
@@ -49,6 +51,53 @@ std::shared_ptr<DeleteProcedure> Deletes::Start(const std::vector<ChunkId>& chun
   return procedure;
 }
 
+std::shared_ptr<DeleteProcedure> Deletes::StartFor(const Effects& preview, int64_t timeout_ns, OperationId wake) {
+  auto procedure = Start(preview.chunks_deleting, timeout_ns, wake);
+  if (preview.cuts.empty()) return procedure;
+  auto paged = std::make_unique<PagedDelete>(*this, deps_, preview.cuts, deps_.scheduler.FindOperation<Operation>(wake)->session, timeout_ns,
+                                             [procedure](const Status& outcome) { procedure->OnPagesDecided(outcome); });
+  for (const InodeId inode : preview.cuts) {
+    CAIRN_CHECK(!Paging(inode), "two deletes of one file");
+    paged_[inode] = paged.get();
+  }
+  procedure->state_ = DeleteProcedure::State::kPreparing;
+  procedure->large_files_ = preview.cuts;
+  procedure->paged_ = paged.get();
+  deps_.scheduler.StartOperation(std::move(paged));
+  return procedure;
+}
+
+bool Deletes::Saturated() const {
+  constexpr size_t kMostChunks = 16'384;
+  return running_.size() + paged_.size() * PagedDelete::kPagesInFlight * deps_.options.slice_chunks >= kMostChunks;
+}
+
+bool Deletes::InPagedDelete(ChunkId chunk) const {
+  const auto record = paged_.empty() ? std::nullopt : ChunkRecordOf(deps_.meta, chunk);
+  const auto it = record && !record->shared() ? paged_.find(InodeId(record->inode())) : paged_.end();
+  return it != paged_.end() && it->second->Covers(it->first, record->index());
+}
+
+bool DeleteProcedure::Matches(const Effects& preview) const {
+  std::vector<ChunkId> deleted = preview.chunks_deleting;
+  std::ranges::sort(deleted);
+  return deleted == chunks_ && preview.cuts == large_files_ && (paged_ == nullptr || paged_->Current());
+}
+
+bool DeleteProcedure::all_tombstoned() const { return paged_ != nullptr && paged_->all_tombstoned(); }
+
+void DeleteProcedure::OnPagesDecided(const Status& outcome) {
+  pages_confirmed_ = outcome.ok();
+  if (pages_confirmed_) return OnPrepared();
+  Refuse();
+  refusal_ = outcome;
+}
+
+PagedDelete* DeleteProcedure::TakePaged() {
+  for (const InodeId inode : large_files_) owner_.paged_.erase(inode);
+  return std::exchange(paged_, nullptr);
+}
+
 void DeleteProcedure::SetDeadline(int64_t timeout_ns) {
   deadline_ns_ = deps_.time.now() + timeout_ns;
   deps_.timers.At(deadline_ns_, [weak = weak_from_this()] {
@@ -61,17 +110,17 @@ void DeleteProcedure::TakeOver(int64_t timeout_ns, OperationId wake) {
   SetDeadline(timeout_ns);
 }
 
-bool Deletes::Concerns(ChunkId chunk) { return running_.contains(chunk); }
+bool Deletes::Concerns(ChunkId chunk) { return running_.contains(chunk) || InPagedDelete(chunk); }
 
 bool Deletes::MayStart(ChunkId chunk) {
   auto it = running_.find(chunk);
-  return it == running_.end() || it->second->state_ == DeleteProcedure::State::kRefused;
+  return (it == running_.end() || it->second->state_ == DeleteProcedure::State::kRefused) && !InPagedDelete(chunk);
 }
 
 void Deletes::OnServerUp(ServerId server) {
   std::vector<std::shared_ptr<DeleteProcedure>> all;
   for (const auto& [chunk, procedure] : running_) {
-    if (std::find(all.begin(), all.end(), procedure) == all.end()) all.push_back(procedure);
+    if (chunk == procedure->chunks_.front()) all.push_back(procedure);
   }
   for (const auto& procedure : all) {
     procedure->decision_->OnMemberBack(server);
@@ -79,11 +128,14 @@ void Deletes::OnServerUp(ServerId server) {
   }
 }
 
-void Deletes::AbortStray(ChunkId chunk, ServerId server) {
-  if (Concerns(chunk) || !deps_.servers.IsUp(server)) return;
+void Deletes::AbortStray(ChunkId chunk, ServerId server, Epoch epoch) {
+  // A fresh epoch would lift the tombstones of a delete that counts on them; an earlier one cannot.
+  if ((!epoch && Concerns(chunk)) || !deps_.servers.IsUp(server)) return;
+  const auto record = epoch ? std::nullopt : ChunkRecordOf(deps_.meta, chunk);
+  if (record && !record->shared() && IsCutOff(deps_.meta, InodeId(record->inode()), record->index())) return;
   proto::ChunkCommand command;
   command.set_chunk(StoredIdAt(deps_.meta, chunk, server).value());
-  command.mutable_abort_delete()->set_epoch(deps_.ids.NextEpoch().value());
+  command.mutable_abort_delete()->set_epoch((epoch ? epoch : deps_.ids.NextEpoch()).value());
   deps_.commander.Send(server, std::move(command), deps_.time.now() + deps_.options.command_timeout_ms * kNanosPerMilli,
                        [this, chunk, server](const CommandOutcome& outcome) {
                          deps_.history.Add(chunk, deps_.time.wall(),
@@ -169,6 +221,7 @@ void DeleteProcedure::Perform() {
 
 void DeleteProcedure::OnPrepared() {
   if (decision_->committable()) {
+    if (paged_ != nullptr && !pages_confirmed_) return;
     state_ = State::kReady;
     if (wake_ != 0) deps_.scheduler.Wake(wake_);
     return;
@@ -180,7 +233,7 @@ void DeleteProcedure::OnPrepared() {
       auto self = weak.lock();
       if (self == nullptr) return;
       self->again_armed_ = false;
-      if (self->state_ == State::kPreparing) self->PrepareAgain();
+      if (self->state_ == State::kPreparing && !self->decision_->committable()) self->PrepareAgain();
     });
     return;
   }
@@ -208,13 +261,14 @@ void DeleteProcedure::PrepareAgain() {
 }
 
 void DeleteProcedure::OnDeadline() {
-  if (state_ == State::kPreparing && deps_.time.now() >= deadline_ns_) Refuse();
+  if (state_ == State::kPreparing && !decision_->committable() && deps_.time.now() >= deadline_ns_) Refuse();
 }
 
 void DeleteProcedure::Refuse() {
   if (state_ == State::kRefused || decision_->phase() != replication::QuorumDelete::Phase::kPreparing) return;
   refusal_ = decision_->Refuse(deps_.ids.NextEpoch());
   state_ = State::kRefused;
+  if (paged_ != nullptr) TakePaged()->Abort();
   if (wake_ != 0) {
     for (ChunkId chunk : chunks_) {
       deps_.history.Add(chunk, deps_.time.wall(), "delete refused: " + refusal_.message());
@@ -253,6 +307,7 @@ void DeleteProcedure::RetryAborts() {
 
 void DeleteProcedure::Committed() {
   decision_->OnCommitted();
+  if (paged_ != nullptr) TakePaged()->Committed();
   EndIfDone();
 }
 

@@ -31,7 +31,10 @@ class RoundClock;
 class Scheduler;
 class ServerRegistry;
 class Timers;
+class LeaseBroker;
+class PagedDelete;
 struct CoreOptions;
+struct Effects;
 
 // The deletes under way, at most one per chunk.
 class Deletes {
@@ -47,17 +50,24 @@ class Deletes {
     Commander& commander;
     ChunkHistory& history;
     Reconfigurations& reconfigurations;
+    LeaseBroker& broker;
   };
 
   explicit Deletes(const Deps& deps) : deps_(deps) {}
 
   // Precondition: the chunks exist, and no configuration procedure runs for them.
   std::shared_ptr<DeleteProcedure> Start(const std::vector<ChunkId>& chunks, int64_t timeout_ns, OperationId wake);
+  // For all that a previewed command deletes, large files included (paged_delete.h). Precondition: as above, and none of those is Paging.
+  std::shared_ptr<DeleteProcedure> StartFor(const Effects& preview, int64_t timeout_ns, OperationId wake);
+  // True while the tombstones of a large file are being collected. It must not get new chunks then.
+  bool Paging(InodeId inode) const { return paged_.contains(inode); }
+  // So many tombstones are awaited that deletes in the background should not add to them.
+  bool Saturated() const;
   // A server is up again: procedures that wait for it go on.
   void OnServerUp(ServerId server);
   // Takes back a tombstone found on a replica of a chunk that is still referenced (after a crash of the
   // master).
-  void AbortStray(ChunkId chunk, ServerId server);
+  void AbortStray(ChunkId chunk, ServerId server, Epoch epoch = {});
   // True while tombstones of the chunk are being prepared or taken back.
   bool Concerns(ChunkId chunk);
   // May a new delete of the chunk start? One that is still taking tombstones back gives way: the new one's
@@ -68,7 +78,12 @@ class Deletes {
   void Unregister(DeleteProcedure& procedure);
 
  private:
+  friend class DeleteProcedure;  // ends its entries of paged_
+
+  bool InPagedDelete(ChunkId chunk) const;
+
   const Deps deps_;
+  std::map<InodeId, const PagedDelete*> paged_;
   std::map<ChunkId, std::shared_ptr<DeleteProcedure>> running_;
 };
 
@@ -79,6 +94,10 @@ class DeleteProcedure : public std::enable_shared_from_this<DeleteProcedure> {
   State state() const { return state_; }
   const Status& refusal() const { return refusal_; }
   const std::vector<ChunkId>& chunks() const { return chunks_; }
+  // Whether this is still what the command deletes.
+  bool Matches(const Effects& preview) const;
+  // For LogCommand.all_tombstoned.
+  bool all_tombstoned() const;
   void Committed();
   // Gives up although the time has not come (the world changed meanwhile).
   void Refuse();
@@ -99,10 +118,15 @@ class DeleteProcedure : public std::enable_shared_from_this<DeleteProcedure> {
   void OnDeadline();
   void RetryAborts();
   void EndIfDone();
+  void OnPagesDecided(const Status& outcome);
+  PagedDelete* TakePaged();
 
   Deletes& owner_;
   const Deletes::Deps& deps_;
   std::vector<ChunkId> chunks_;  // sorted
+  std::vector<InodeId> large_files_;
+  PagedDelete* paged_ = nullptr;  // of those; the scheduler owns it, and it lasts until it is told the outcome
+  bool pages_confirmed_ = false;
   OperationId wake_;  // 0: nobody waits yet
   std::optional<replication::QuorumDelete> decision_;
   State state_ = State::kPreparing;

@@ -14,6 +14,7 @@
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/lease_table.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/chunks/cuts.h"
 #include "master/state/chunks/spanning_appends.h"
 #include "master/state/queries.h"
 #include "master/store/meta_store.h"
@@ -49,6 +50,24 @@ void Recoveries::Ensure(InodeId inode) {
   running_[inode] = deps_.scheduler.StartOperation(std::make_unique<RecoverOp>(*this, deps_, inode));
 }
 
+void Recoveries::EnsureCut(InodeId inode) {
+  cuts_.try_emplace(inode, CutSlicer::Deps{deps_.scheduler, deps_.pipeline, deps_.ids, deps_.broker, deps_.options.rules}, inode);
+  Ensure(inode);
+}
+
+void Recoveries::ResumeCuts() {
+  if (!deps_.options.rules.Hold(ServiceRule::kCutIsResumed)) return;
+  for (const InodeId inode : FilesWithCuts(deps_.meta)) EnsureCut(inode);
+}
+
+bool Recoveries::AdvanceCut(InodeId inode, OperationId operation) {
+  if (!Cutting(inode)) return true;
+  if (!cuts_.at(inode).Advance(operation, deps_.time.now())) return false;
+  cuts_.erase(inode);
+  deps_.scheduler.WakeInode(inode);
+  return true;
+}
+
 std::vector<InodeId> Recoveries::Inodes() const {
   std::vector<InodeId> inodes;
   inodes.reserve(running_.size());
@@ -63,7 +82,7 @@ const RecoverOp* Recoveries::Running(InodeId inode) const {
 
 std::optional<uint64_t> Recoveries::EndWithoutRoom(InodeId inode) {
   const RecoverOp* op = Running(inode);
-  if (op == nullptr || op->chunks().empty()) return std::nullopt;
+  if (op == nullptr || op->chunks().empty() || Cutting(inode)) return std::nullopt;
   const auto file = InodeRecordOf(deps_.meta, inode);
   uint64_t end = 0;
   for (ChunkId chunk : op->chunks()) {
@@ -79,6 +98,7 @@ std::optional<uint64_t> Recoveries::EndWithoutRoom(InodeId inode) {
 Progress RecoverOp::Step() {
   if (!locked_) {
     if (deps_.scheduler.inodes().LockedByOther(inode_, id)) {
+      owner_.AdvanceCut(inode_, id);
       deps_.scheduler.inodes().Wait(inode_, id);
       return Progress::kWaiting;
     }
@@ -86,9 +106,10 @@ Progress RecoverOp::Step() {
     locked_ = true;
     started_ns_ = deps_.time.now();
   }
+  if (!owner_.AdvanceCut(inode_, id)) return Progress::kWaiting;
   const auto lease = WriteLeaseOf(deps_.meta, inode_);
   std::vector<ChunkId> open;
-  if (!lease || lease->vanished) open = OpenChunksOf(deps_.meta, inode_);
+  if (!lease || lease->vanished) open = OpenChunksOf(deps_.meta, inode_, 2 * kConcurrentChunks);
   if (!deps_.options.rules.Hold(ServiceRule::kOpenedIsRecovered)) {
     for (ChunkId chunk : std::exchange(open, {})) TakeAsUnopened(deps_, chunk);
   }

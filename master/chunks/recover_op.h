@@ -1,6 +1,6 @@
 // Recovers a file whose writer is gone: every chunk open under its lease goes through the configuration
 // procedure and ends sealed; then the lease ends. The inode is locked meanwhile, so that nobody gets a lease
-// on it or deletes it.
+// on it or deletes it. The same operation first finishes a large delete or truncation (cut_slicer.h).
 //
 // Thread-safety: core thread only.
 #pragma once
@@ -10,6 +10,7 @@
 #include <string>
 #include <unordered_map>
 
+#include "master/chunks/cut_slicer.h"
 #include "master/runtime/operation.h"
 
 namespace cairn::master {
@@ -44,6 +45,10 @@ class Recoveries {
 
   // Starts the recovery of the inode unless it is under way.
   void Ensure(InodeId inode);
+  // The same for a file with a cut; and for all such files, at the start of a term.
+  void EnsureCut(InodeId inode);
+  void ResumeCuts();
+  bool Cutting(InodeId inode) const { return cuts_.contains(inode); }
   // Set if the recovery only waits for room on full disks: where the chunks concerned end in the file. Such a
   // file can still be listed, opened, emptied and deleted, which is how room is made.
   std::optional<uint64_t> EndWithoutRoom(InodeId inode);
@@ -53,11 +58,13 @@ class Recoveries {
   std::vector<InodeId> Inodes() const;
 
   // Called by the operation.
+  bool AdvanceCut(InodeId inode, OperationId operation);  // as CutSlicer::Advance
   void OnFinished(InodeId inode) { running_.erase(inode); }
 
  private:
   const Deps deps_;
   std::unordered_map<InodeId, OperationId> running_;
+  std::unordered_map<InodeId, CutSlicer> cuts_;
 };
 
 class RecoverOp final : public Operation {
@@ -65,6 +72,7 @@ class RecoverOp final : public Operation {
   RecoverOp(Recoveries& owner, const Recoveries::Deps& deps, InodeId inode) : owner_(owner), deps_(deps), inode_(inode) {}
   Progress Step() override;
   std::string WaitReason() const override;
+  bool Deferrable() const override { return locked_; }
   // The chunks whose procedures have started and not ended.
   const std::set<ChunkId>& chunks() const { return running_; }
 

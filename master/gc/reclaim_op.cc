@@ -15,7 +15,6 @@
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/lease_table.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/chunks/chunk_refs.h"
 #include "master/state/queries.h"
 #include "master/state/trash.h"
 #include "master/store/meta_store.h"
@@ -66,7 +65,7 @@ Progress ReclaimOp::Step() {
     return Progress::kFinished;
   };
   const auto record = InodeRecordOf(deps_.meta, inode_);
-  if (!record || record->nlink() > 0 || IsHeld(deps_.meta, inode_)) {
+  if (!record || record->nlink() > 0 || record->cut().deleted() || IsHeld(deps_.meta, inode_)) {
     if (procedure_ != nullptr) procedure_->Refuse();  // takes the tombstones back
     return finish();
   }
@@ -82,11 +81,10 @@ Progress ReclaimOp::Step() {
         proto::LogCommand command;
         command.set_new_epoch(deps_.ids.NextEpoch().value());
         command.mutable_reclaim_inode()->set_inode(inode_.value());
+        command.set_all_tombstoned(procedure_->all_tombstoned());
         // Clones and snapshots may have come or gone meanwhile.
         const auto as_prepared = [this](const ApplyResult& outcome) {
-          std::vector<ChunkId> deleted = outcome.effects.chunks_deleting;
-          std::ranges::sort(deleted);
-          return outcome.ok() && deleted == procedure_->chunks();
+          return outcome.ok() && procedure_->Matches(outcome.effects);
         };
         if (!deps_.pipeline.ApplyIf(command, as_prepared)) {
           procedure_->Refuse();
@@ -98,25 +96,29 @@ Progress ReclaimOp::Step() {
     }
   }
   const bool locked = deps_.scheduler.inodes().LockedByOther(inode_, id);
-  if (locked && !deps_.recoveries.EndWithoutRoom(inode_)) {  // recovered first
+  if (deps_.recoveries.Cutting(inode_) || (locked && !deps_.recoveries.EndWithoutRoom(inode_))) {  // recovered first
     deps_.scheduler.inodes().Wait(inode_, id);
     return Progress::kWaiting;
   }
   if (!deps_.broker.OthersAtMost(inode_, SessionId{}, LeaseMode::kNone, true, id)) return Progress::kWaiting;
   if (!deps_.broker.NobodyHolds({inode_}, id)) return Progress::kWaiting;  // in the grace period, sessions still name their open files
-  const std::vector<ChunkId> chunks = ChunksOnlyOf(deps_.meta, inode_);
-  for (ChunkId chunk : chunks) {
+  if (deps_.deletes.Saturated() || deps_.deletes.Paging(inode_)) {
+    deps_.scheduler.WakeAt(deps_.time.now() + kBusyNanos, id);
+    return Progress::kWaiting;
+  }
+  proto::LogCommand command;
+  command.mutable_reclaim_inode()->set_inode(inode_.value());
+  const Effects preview = deps_.pipeline.Preview(command).effects;
+  for (ChunkId chunk : preview.chunks_deleting) {
     if (!deps_.deletes.MayStart(chunk) || !deps_.reconfigurations.YieldsToDelete(chunk))
       return RetryLater();
   }
-  if (chunks.empty()) {  // a directory, a symbolic link, an empty file: nothing that needs a quorum
-    proto::LogCommand command;
+  if (preview.chunks_deleting.empty() && preview.cuts.empty()) {  // a directory, a symbolic link, an empty file: nothing that needs a quorum
     command.set_new_epoch(deps_.ids.NextEpoch().value());
-    command.mutable_reclaim_inode()->set_inode(inode_.value());
     return deps_.pipeline.Apply(command).ok() ? finish() : RetryLater();
   }
   if (!locked) deps_.scheduler.inodes().Lock(inode_, id);
-  procedure_ = deps_.deletes.Start(chunks, deps_.options.write_timeout_ms * kNanosPerMilli, id);
+  procedure_ = deps_.deletes.StartFor(preview, deps_.options.write_timeout_ms * kNanosPerMilli, id);
   if (procedure_->state() != DeleteProcedure::State::kPreparing) deps_.scheduler.Wake(id);
   return Progress::kWaiting;
 }

@@ -69,6 +69,7 @@ class ReclaimOp final : public Operation {
   ReclaimOp(Reclaims& owner, const Reclaims::Deps& deps, InodeId inode) : owner_(owner), deps_(deps), inode_(inode) {}
   Progress Step() override;
   std::string WaitReason() const override;
+  bool Deferrable() const override { return true; }
 
  private:
   Progress RetryLater();

@@ -25,7 +25,7 @@ constexpr int64_t kEarlyPeriodNanos = 5 * kNanosPerSecond;
 constexpr int64_t kPatienceNanos = 60 * kNanosPerSecond;
 constexpr int64_t kTrashClockSeconds = 30;  // between two records of the wall clock
 constexpr size_t kTrashSweepPage = 512;
-constexpr size_t kPurgePage = 256;
+constexpr size_t kPurgePage = 512;
 constexpr size_t kMaxReclaims = 1024;  // deletes under way
 constexpr size_t kMaxPaused = 8192;    // that lack their quorum: they must not keep the others from being deleted
 constexpr size_t kEarlyFiles = 256;
@@ -69,12 +69,13 @@ void TrashKeeper::Tick() {
 }
 
 void TrashKeeper::PurgeExpired() {
-  while (deps_.reclaims.size() - deps_.reclaims.paused() < kMaxReclaims && deps_.reclaims.paused() < kMaxPaused) {
+  if (deps_.reclaims.size() - deps_.reclaims.paused() < kMaxReclaims && deps_.reclaims.paused() < kMaxPaused) {
     proto::LogCommand command;
     for (InodeId inode : ExpiredTrash(deps_.meta, deps_.time.wall() / kNanosPerSecond, kPurgePage)) {
       command.mutable_trash_purge()->add_inodes(inode.value());
     }
     if (command.trash_purge().inodes_size() == 0 || !deps_.pipeline.Apply(command).ok()) return;
+    if (std::cmp_equal(command.trash_purge().inodes_size(), kPurgePage)) next_ns_ = 0;  // more at the next tick
   }
 }
 

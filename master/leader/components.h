@@ -130,7 +130,8 @@ struct Components {
   SilenceClock silence;
   EventQueue inbox;
   RequestMetrics metrics;
-  Timers timers;
+  RoundBudget budget{[this] { return pipeline.keys_touched(); }};
+  Timers timers{budget};
   Scheduler scheduler;
   FairQueue fair_queue;
 

@@ -80,6 +80,7 @@ void EffectDispatcher::StartRecoveries(const Effects& effects) {
         "its writer (session " + std::to_string(record->writer_session()) + ") is gone: recovery starts");
   }
   for (InodeId inode : to_recover) deps_.recoveries.Ensure(inode);
+  for (InodeId inode : effects.cuts) deps_.recoveries.EnsureCut(inode);
 }
 
 void EffectDispatcher::UpdateChunks(const Effects& effects) {
@@ -179,6 +180,7 @@ void EffectDispatcher::LoadState() {
     deps_.pipeline.KeepLeading();
     if (page.size() < kEffectsPage) break;
   }
+  deps_.recoveries.ResumeCuts();
   deps_.credits.Start();
   deps_.repair.ResumeInterrupted(ChunkId{});
   deps_.erasure.Resume();

@@ -1,10 +1,12 @@
 #include "master/leader/leader.h"
 
 #include <algorithm>
+#include <array>
 #include <chrono>
 #include <cstdlib>
 #include <utility>
 
+#include "common/log.h"
 #include "master/control/directory_announcement.h"
 #include "master/leader/components.h"
 #include "master/runtime/conversions.h"
@@ -16,6 +18,7 @@ namespace {
 constexpr size_t kMaxEventsPerRound = 4096;
 constexpr int64_t kServeNanos = 10 * kNanosPerMilli;  // then answers leave, and the leadership is renewed
 constexpr int64_t kPeriodNanos = 200 * kNanosPerMilli;
+constexpr int64_t kOverloadNanos = 250 * kNanosPerMilli;  // that a message waits in the inbox
 constexpr int64_t kCommitRiseNanos = 50'000;
 constexpr int64_t kClockJumpSeconds = 2;  // a leap second is none
 
@@ -35,7 +38,7 @@ Status Leader::Start() {
   parts_->silence.Start(now_ns);
   parts_->seeds.Reset(wall_ns);
   const bool new_cluster = !IsInitialized(parts_->meta);
-  parts_->pipeline.Start();
+  parts_->pipeline.Start(parts_->options.slice_chunks);
   CAIRN_RETURN_IF_ERROR(parts_->access.Start(new_cluster));
   CAIRN_ASSIGN_OR_RETURN(parts_->identity.incarnation,
                          parts_->tail.Start(wall_ns, parts_->pipeline.log_index()));
@@ -61,13 +64,14 @@ Status Leader::Start() {
   parts_->server_access.Start();
   parts_->capability_keys.Start();
   parts_->metrics.Recalled(0);
+  parts_->metrics.OverBudget(0);
   parts_->events.Add(Severity::kInfo, "master.started",
                      "the master started (version " + parts_->options.version + ", " +
                          std::to_string(parts_->servers.all().size()) + " servers and " +
                          std::to_string(parts_->sessions.all().size()) + " sessions on record)");
   parts_->trash_keeper.Start();
   parts_->snapshots.Start();
-  parts_->health.AwaitScan();
+  parts_->health.Start(!parts_->tail.MayHaveBeenLost());
   return parts_->pipeline.Commit();
 }
 
@@ -80,6 +84,8 @@ void Leader::SetDirectory(const proto::MasterDirectory& directory) {
 int64_t Leader::NextWakeup() const {
   if (!events_.empty() || !parts_->inbox.empty() || !parts_->fair_queue.empty() || parts_->pipeline.MayLand())
     return parts_->time.now();
+  if (parts_->scheduler.runnable() || parts_->scheduler.deferred() > 0 || next_tick_ != 0)
+    return parts_->time.now();
   // If the round's own commit made the log durable, nobody else wakes those who waited for that.
   if (parts_->server_messages.has_reports() || parts_->pipeline.HasDurableCalls()) return parts_->time.now();
   return std::min({next_periodic_ns_, parts_->timers.NextTime(), parts_->commander.NextDeadline()});
@@ -91,6 +97,11 @@ Status Leader::RunOnce(int64_t max_wait_ns) {
   parts_->pipeline.BeginRound();
   BeginRound();
   if (parts_->pipeline.status().ok()) RunRound();
+  if (parts_->budget.exceeded()) {
+    parts_->metrics.OverBudget(1);
+    CAIRN_LOG(Warning, "one round touched {} metadata keys and held up all requests for {} ms",
+              parts_->budget.used(), (parts_->time.clock().NowNanos() - parts_->time.now()) / kNanosPerMilli);
+  }
   if (parts_->fair_queue.empty()) return parts_->pipeline.EndRound();
   const int64_t before_ns = parts_->time.clock().NowNanos();
   Status status = parts_->pipeline.EndRound();
@@ -108,6 +119,7 @@ Status Leader::Finish() {
 }
 
 void Leader::BeginRound() {
+  parts_->budget.BeginRound();
   const RoundClock before = parts_->time;
   parts_->time.BeginRound();
   const int64_t pause_ns = parts_->time.now() - before.now();
@@ -127,22 +139,28 @@ void Leader::RunRound() {
     parts_->lifecycle.EndExpiredSessions();
     parts_->lifecycle.LookAtGrace();
     RunOperations();
+  } else if (parts_->scheduler.runnable()) {
+    parts_->id_reserver.EnsureIds();
+    RunOperations();
   }
   ServeEvents();
   if (!parts_->pipeline.status().ok()) return;
   if (!parts_->gate.open()) RunGate();
   parts_->sessions.HeardUntil(parts_->silence.heard_ns());
+  parts_->time.set_overloaded(now_ns - parts_->silence.taken_ns() > kOverloadNanos);
   parts_->server_messages.RunReports();
   parts_->pipeline.RunDurable();
-  parts_->commander.Expire(now_ns);
+  parts_->commander.Expire(parts_->silence.taken_ns());
   parts_->timers.Run(now_ns);
-  if (now_ns >= next_periodic_ns_) {
-    next_periodic_ns_ = now_ns + kPeriodNanos;
-    if (parts_->gate.open()) RunPeriodic();
-  }
+  const bool due = now_ns >= next_periodic_ns_;
+  if (due) next_periodic_ns_ = now_ns + kPeriodNanos;
+  if (due && parts_->gate.open()) RunPeriodic();
+  if (due || next_tick_ != 0) RunTicks();
   RunOperations();
+  RunDeferred();
   parts_->announcer.Run();
   parts_->feeds.OnRound();
+  if (parts_->pipeline.status().ok()) parts_->health.OnRound();
 }
 
 void Leader::ServeEvents() {
@@ -156,12 +174,14 @@ void Leader::ServeEvents() {
     RunOperations();
   };
   const bool shared = parts_->volume_limits.has_volumes() || !parts_->fair_queue.empty();
-  while (!events_.empty()) {
+  // No message overtakes an operation that is runnable.
+  const auto spent = [this] { return parts_->budget.spent() || parts_->scheduler.runnable(); };
+  while (!events_.empty() && !spent()) {
     if (!shared || !parts_->fair_queue.Take(events_.front())) serve(events_.front());
     events_.pop_front();
     if (parts_->time.clock().NowNanos() - now_ns > kServeNanos) break;
   }
-  if (shared) parts_->fair_queue.Run(commit_ns_, serve);
+  if (shared && !parts_->scheduler.runnable()) parts_->fair_queue.Run(commit_ns_, serve, spent);
   parts_->silence.OnServed(now_ns, waiting - events_.size(), arrived);
 }
 
@@ -183,7 +203,23 @@ void Leader::Handle(Event& event) {
 
 void Leader::RunOperations() {
   parts_->handshake.RunTail();
-  while (parts_->scheduler.runnable() && parts_->pipeline.status().ok()) parts_->scheduler.StepOldest();
+  while (parts_->scheduler.runnable() && parts_->pipeline.status().ok()) {
+    if (parts_->budget.spent()) return parts_->scheduler.DeferWhatMayWait();
+    parts_->scheduler.StepOldest();
+  }
+}
+
+// At least one, so that a stream of requests starves none.
+void Leader::RunDeferred() {
+  Scheduler& scheduler = parts_->scheduler;
+  for (size_t left = scheduler.deferred(); left > 0 && !scheduler.runnable(); --left) {
+    parts_->id_reserver.EnsureIds();
+    if (!parts_->pipeline.status().ok()) return;
+    scheduler.ResumeOne();
+    scheduler.StepOldest();
+    RunOperations();
+    if (parts_->budget.spent()) return;
+  }
 }
 
 void Leader::NoteClockStep(int64_t step_ns) {
@@ -201,6 +237,7 @@ void Leader::RunGate() {
     if (!parts_->pipeline.status().ok()) return;
     Handle(event);
     RunOperations();
+    while (parts_->scheduler.runnable() && parts_->pipeline.status().ok()) parts_->scheduler.StepOldest();
   }
   if (parts_->gate.state() == HistoryGate::State::kConflict && !std::exchange(halted_, true)) Halt();
 }
@@ -220,10 +257,15 @@ void Leader::Halt() {
 }
 
 void Leader::RunPeriodic() {
-  parts_->server_messages.ExpireSilent(parts_->silence.heard_ns());
+  parts_->server_messages.ExpireSilent(std::min(parts_->silence.heard_ns(), parts_->silence.taken_ns()));
   parts_->lifecycle.ExpireLeaseRecalls(parts_->silence.heard_ns());
   parts_->lifecycle.EndExpiredSessions();
   parts_->lifecycle.LookAtGrace();
+  if (parts_->sessions.TakeGraceExtended()) {
+    for (const auto& [id, session] : parts_->sessions.all()) {
+      if (!session.in_flight.empty()) parts_->broker.KeepWaiting(id);
+    }
+  }
   parts_->space.Measure();
   for (auto& [server, mark] : parts_->gate.DueMarks(parts_->pipeline.durable_index(), parts_->time.wall())) {
     proto::MasterToChunkserver message;
@@ -237,25 +279,38 @@ void Leader::RunPeriodic() {
   if (std::string why;
       parts_->sessions.courtesy_count() > 0 && !parts_->trash_keeper.ShortOfSpace(&why).empty())
     parts_->courtesy.ReleaseOrphans();
-  parts_->audit.Tick();
-  parts_->patrol.Tick();
-  parts_->adoption.Tick();
-  parts_->form_adoption.Tick();
-  parts_->forgotten.Tick();
-  parts_->erasure.Tick();
-  parts_->server_keeper.Tick();  // sees a drain before the last of it is moved
-  parts_->repair.Tick();
-  parts_->warmer.Tick();
-  parts_->cold_keeper.Tick();
-  parts_->health.Tick();
-  parts_->usage_keeper.Tick();
-  parts_->trash_keeper.Tick();
-  parts_->rebalancer.Tick();
-  parts_->volume_limits.Tick();
-  parts_->volume_gate.Tick();
-  parts_->snapshots.Tick();
-  parts_->feeds.Tick();
-  parts_->events.Tick();
+}
+
+void Leader::RunTicks() {
+  static constexpr auto kTicks = std::to_array<void (*)(Components&)>({
+      [](Components& parts) { parts.audit.Tick(); },
+      [](Components& parts) { parts.patrol.Tick(); },
+      [](Components& parts) { parts.adoption.Tick(); },
+      [](Components& parts) { parts.form_adoption.Tick(); },
+      [](Components& parts) { parts.forgotten.Tick(); },
+      [](Components& parts) { parts.erasure.Tick(); },
+      [](Components& parts) { parts.server_keeper.Tick(); },  // sees a drain before the last of it is moved
+      [](Components& parts) { parts.repair.Tick(); },
+      [](Components& parts) { parts.warmer.Tick(); },
+      [](Components& parts) { parts.cold_keeper.Tick(); },
+      [](Components& parts) { parts.health.Tick(); },
+      [](Components& parts) { parts.usage_keeper.Tick(); },
+      [](Components& parts) { parts.trash_keeper.Tick(); },
+      [](Components& parts) { parts.rebalancer.Tick(); },
+      [](Components& parts) { parts.volume_limits.Tick(); },
+      [](Components& parts) { parts.volume_gate.Tick(); },
+      [](Components& parts) { parts.snapshots.Tick(); },
+      [](Components& parts) { parts.feeds.Tick(); },
+      [](Components& parts) { parts.events.Tick(); },
+  });
+  if (!parts_->gate.open()) {
+    next_tick_ = 0;
+    return;
+  }
+  do {
+    kTicks[next_tick_](*parts_);
+    next_tick_ = (next_tick_ + 1) % kTicks.size();
+  } while (next_tick_ != 0 && !parts_->budget.spent());
 }
 
 }  // namespace cairn::master

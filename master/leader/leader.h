@@ -3,6 +3,8 @@
 //   round:  drain the inbox -> handle each message, step operations -> run timers
 //           -> commit everything that was applied as one batch -> send everything that was said
 //
+// What exceeds the round's budget (round_budget.h) is left to the next one.
+//
 // Destroying a leader drops its uncommitted changes together with their output. A new one over the same log
 // then starts as after a crash of the process; the owner closes the old one's streams.
 //
@@ -55,13 +57,16 @@ class Leader {
   void NoteClockStep(int64_t step_ns);
   void Handle(Event& event);
   void RunOperations();
+  void RunDeferred();
   void RunGate();
   void Halt();
   void RunPeriodic();
+  void RunTicks();
 
   const std::unique_ptr<Components> parts_;
   std::deque<Event> events_;  // taken from the inbox, and not served yet
   int64_t next_periodic_ns_ = 0;
+  size_t next_tick_ = 0;   // not 0: the budget interrupted the ticks
   int64_t commit_ns_ = 0;  // of the latest round that left messages in the fair queue
   bool halted_ = false;
 };

@@ -32,7 +32,8 @@ void CommitPipeline::StopWaking() {
   waker_->wake = nullptr;
 }
 
-void CommitPipeline::Start() {
+void CommitPipeline::Start(uint32_t slice_chunks) {
+  slice_chunks_ = slice_chunks;
   if (!IsInitialized(txn_)) Initialize(time_.TimeNow(), &txn_);
   log_index_ = AppliedIndex(txn_);
   log_.BeginTerm(&txn_);
@@ -43,8 +44,13 @@ void CommitPipeline::Start() {
   txn_.ExpectNoneFrom(Family::kChunks, keys::Key(reserved.chunks_below()));
 }
 
-ApplyResult CommitPipeline::ApplyDeferred(proto::LogCommand& command) {
+void CommitPipeline::FillIn(proto::LogCommand& command) const {
   *command.mutable_now() = time_.TimeNow();
+  command.set_slice_chunks(slice_chunks_);
+}
+
+ApplyResult CommitPipeline::ApplyDeferred(proto::LogCommand& command) {
+  FillIn(command);
   ApplyResult result = machine_.Apply(command, ++log_index_, &txn_);
   if (!txn_.status().ok()) failed_ = txn_.status().WithContext("reading the metadata");
   return result;
@@ -60,7 +66,7 @@ ApplyResult CommitPipeline::Apply(proto::LogCommand& command) {
 
 std::optional<ApplyResult> CommitPipeline::ApplyIf(proto::LogCommand& command,
                                                    const std::function<bool(const ApplyResult&)>& accept) {
-  *command.mutable_now() = time_.TimeNow();
+  FillIn(command);
   txn_.SetSavepoint();
   ApplyResult result = machine_.Apply(command, log_index_ + 1, &txn_);
   if (!txn_.status().ok()) failed_ = txn_.status().WithContext("reading the metadata");
@@ -106,7 +112,7 @@ void CommitPipeline::RefuseAgain(const proto::LogCommand& command, proto::Reply 
 }
 
 ApplyResult CommitPipeline::Preview(proto::LogCommand& command) {
-  *command.mutable_now() = time_.TimeNow();
+  FillIn(command);
   ApplyResult result = machine_.Preview(command, &txn_);
   if (!txn_.status().ok()) failed_ = txn_.status().WithContext("reading the metadata");
   return result;

@@ -59,7 +59,8 @@ class CommitPipeline final : public BatchWriter {
   void StopWaking();
 
   // Begins the term, and initializes an empty store. Call once, before any write.
-  void Start();
+  // `slice_chunks`: for LogCommand.slice_chunks.
+  void Start(uint32_t slice_chunks);
   void TailRecovered() { log_.TailRecovered(&txn_); }
 
   const MetaReader& reader() const override { return txn_; }
@@ -70,7 +71,7 @@ class CommitPipeline final : public BatchWriter {
   void NoteAbsent(Family family, std::string_view key) { txn_.NoteAbsent(family, key); }
 
   // Applies a command to the state machine and acts on its effects (leases, recoveries, deletions, repair).
-  // Fills in the time.
+  // Fills in the time and the slice.
   ApplyResult Apply(proto::LogCommand& command);
   ApplyResult Preview(proto::LogCommand& command);
   // As Apply, but nothing happens (nullopt) unless `accept` agrees to the outcome: one execution where a
@@ -108,6 +109,7 @@ class CommitPipeline final : public BatchWriter {
   bool MayLand() const { return in_flight_index_ && log_.AppendIsDecided(); }
   // As MetaTxn::uncommitted_reads.
   uint64_t uncommitted_reads() const { return txn_.uncommitted_reads(); }
+  uint64_t keys_touched() const { return txn_.keys_touched(); }
   // For work outside rounds that may outlast the window. The next commit reports a failure.
   void KeepLeading() const { (void)log_.ConfirmLeadership(); }
   // Commits unless the term has failed, then releases those answers. An error ends the term.
@@ -142,6 +144,7 @@ class CommitPipeline final : public BatchWriter {
     std::function<void()> wake CAIRN_GUARDED_BY(mu);
   };
 
+  void FillIn(proto::LogCommand& command) const;
   // Sends the open batch if the log can take it without waiting.
   void TakeOff();
   Status CommitOrOverlap();
@@ -154,6 +157,7 @@ class CommitPipeline final : public BatchWriter {
 
   StateMachine machine_;
   MetaTxn txn_;
+  uint32_t slice_chunks_ = 0;
   uint64_t log_index_ = 0;
   const std::shared_ptr<Waker> waker_ = std::make_shared<Waker>();
   std::optional<uint64_t> in_flight_index_;

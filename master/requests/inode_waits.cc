@@ -36,17 +36,29 @@ bool InodeWaits::Available(InodeId inode, Status* failure) {
   }
   const bool blocked =
       deps_.scheduler.inodes().LockedByOther(inode, operation_.id) || WriterVanished(deps_.meta, inode);
-  return Unblocked(inode, blocked, failure);
+  return !AwaitsCut(inode) && Unblocked(inode, blocked, failure);
 }
 
 bool InodeWaits::Recovered(InodeId inode, Status* failure) {
-  return Unblocked(inode, WriterVanished(deps_.meta, inode), failure);
+  return !AwaitsCut(inode) && Unblocked(inode, WriterVanished(deps_.meta, inode), failure);
+}
+
+bool InodeWaits::AwaitsCut(InodeId inode) {
+  if (!deps_.recoveries.Cutting(inode)) return false;
+  limit_.Restart();
+  blocked_since_ns_ = 0;
+  deps_.scheduler.inodes().Wait(inode, operation_.id);
+  return true;
 }
 
 bool InodeWaits::Unblocked(InodeId inode, bool blocked, Status* failure) {
   if (!blocked) {
     if (blocked_by_ == inode) blocked_since_ns_ = 0;  // what it waits for next has a time of its own
     return true;
+  }
+  if (deps_.scheduler.inodes().LastProgressNanos(inode) > blocked_since_ns_) {
+    limit_.Restart();
+    blocked_since_ns_ = 0;
   }
   if (blocked_since_ns_ == 0) {
     blocked_by_ = inode;
@@ -66,6 +78,7 @@ bool InodeWaits::Unblocked(InodeId inode, bool blocked, Status* failure) {
 }
 
 bool InodeWaits::RecordSettled(InodeId inode, uint64_t first, uint32_t count, Status* failure) {
+  if (AwaitsCut(inode)) return false;
   const auto& activations = deps_.reconfigurations.activations();
   const auto it = activations.find(inode);
   if (it != activations.end() && deps_.options.rules.Hold(ServiceRule::kActivationDurable)) {
@@ -74,9 +87,8 @@ bool InodeWaits::RecordSettled(InodeId inode, uint64_t first, uint32_t count, St
   }
   if (deps_.forgotten.None()) return true;
   std::vector<ChunkId> chunks;
-  for (const ChunkAt& at : ChunksOfInode(deps_.meta, inode, first, count)) {
-    if (at.index - first < count) chunks.push_back(at.chunk);
-  }
+  for (const ChunkAt& at : ChunksInRange(deps_.meta, inode, first, std::min(count, kMaxAnnounce)))
+    chunks.push_back(at.chunk);
   return Decided(inode, deps_.forgotten.About(chunks), failure);
 }
 

@@ -49,6 +49,9 @@ class InodeWaits {
   // The same for those who only look at it: what a writer that vanished had acknowledged is known after its
   // recovery.
   bool Recovered(InodeId inode, Status* failure);
+  // True while chunks that were cut off the file are dropped; the request is woken after that. It has no
+  // limit, because it needs no chunkserver. Available, Recovered and RecordSettled include it.
+  bool AwaitsCut(InodeId inode);
   // Whoever is given chunks [first, first + count) of the file to write to has to wait: what a configuration
   // says of one is not on disk yet, so that nobody may be told; or a loss of power may have hidden what its
   // members have. True: it need not.

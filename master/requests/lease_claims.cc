@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "master/chunks/forgotten_writes.h"
+#include "master/chunks/recover_op.h"
 #include "master/log/commit_pipeline.h"
 #include "master/log/id_allocator.h"
 #include "master/requests/delete_ahead.h"
@@ -14,6 +15,7 @@
 #include "master/sessions/lease_table.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
+#include "master/state/snapshots/shown_ids.h"
 #include "master/store/meta_store.h"
 
 namespace cairn::master {
@@ -62,6 +64,8 @@ void LeaseClaims::TakeClaims(Session& session, const proto::Hello& hello, bool a
   std::vector<uint64_t> open(hello.open_inodes().begin(), hello.open_inodes().end());
   // Nobody waited for a session that lapsed: it keeps only what the master still has down for it.
   const bool trusted = after_restart && session.unconfirmed_since == 0;
+  constexpr int kMostLookedUp = 2048;  // a mount may claim 100,000 leases, too many for one round
+  const bool unchecked = hello.claims_size() > kMostLookedUp && !reply->forgot();
   for (const proto::LeaseClaim& claim : hello.claims()) {
     const InodeId inode(claim.inode());
     const Epoch number(claim.number());
@@ -69,6 +73,14 @@ void LeaseClaims::TakeClaims(Session& session, const proto::Hello& hello, bool a
     claimed.push_back(inode);
     const HeldLease* held = deps_.leases.Find(inode, session.id);
     if (held != nullptr && held->number == number && held->mode >= mode) continue;
+    // Nobody else could delete the file without a recall, and all writers are known. A lease on a file that
+    // the session has deleted itself harms nobody.
+    if (trusted && unchecked && mode == LeaseMode::kRead && held == nullptr && !claim.open() &&
+        !IsSnapshotInode(inode) && !deps_.leases.Writer(inode) &&
+        deps_.recoveries.Running(inode) == nullptr) {
+      deps_.broker.SendRecalls(deps_.leases.Grant(inode, session.id, mode, number, deps_.time.now()));
+      continue;
+    }
     bool accepted = false;
     if (trusted && held == nullptr && InodeExists(deps_.meta, inode)) {
       // A claim that contradicts what another session holds under a higher number loses; one with a higher

@@ -14,6 +14,7 @@ class IdAllocator;
 class LeaseBroker;
 class LeaseTable;
 class MetaReader;
+class Recoveries;
 class RoundClock;
 
 class LeaseClaims {
@@ -27,6 +28,7 @@ class LeaseClaims {
     LeaseBroker& broker;
     DeleteAhead& delete_ahead;
     const ForgottenWrites& forgotten;
+    const Recoveries& recoveries;
   };
 
   explicit LeaseClaims(const Deps& deps) : deps_(deps) {}

@@ -57,6 +57,7 @@ Progress LeaseRequestOp::Try() {
   if (!InodeExists(deps_.meta, inode)) {
     return Fail(Status(StatusCode::kStaleHandle, "inode " + ToString(inode) + " is gone"));
   }
+  if (waits_.AwaitsCut(inode)) return Progress::kWaiting;
   const HeldLease* held = deps_.leases.Find(inode, session);
   const bool has_it = held != nullptr && held->mode >= mode && !held->recalled;
   if (!has_it) {
@@ -185,6 +186,7 @@ Progress LeaseRequestOp::GrantWrite(InodeId inode) {
     ApplyResult result = deps_.pipeline.Apply(truncate);
     if (!result.ok()) return Reply(std::move(result.reply));
     truncated_ = true;
+    if (waits_.AwaitsCut(inode)) return Progress::kWaiting;
   }
   // Who has the lease announces by itself: it knows what it has sealed meanwhile.
   if (truncating && size == 0 && count > 0) AnnounceIfPossible(inode);

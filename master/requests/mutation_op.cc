@@ -226,6 +226,9 @@ void MutationOp::TakePrepared(const Effects& effects) {
 }
 
 std::string MutationOp::StartDelete(const Effects& effects) {
+  for (InodeId file : effects.cuts) {
+    if (deps_.deletes.Paging(file)) return "inode " + ToString(file) + " is being deleted";
+  }
   for (ChunkId chunk : effects.chunks_deleting) {
     if (!deps_.deletes.MayStart(chunk)) return "chunk " + ToString(chunk) + " is being deleted";
     if (!deps_.reconfigurations.YieldsToDelete(chunk)) return "chunk " + ToString(chunk) + ": " + deps_.reconfigurations.Running(chunk)->WaitReason();
@@ -234,7 +237,7 @@ std::string MutationOp::StartDelete(const Effects& effects) {
   for (InodeId victim : victims_) {
     if (!deps_.scheduler.inodes().LockedByOther(victim, id)) deps_.scheduler.inodes().Lock(victim, id);  // otherwise its recovery keeps others off
   }
-  procedure_ = deps_.deletes.Start(effects.chunks_deleting, wait_limit_.LeftNanos(deps_.time.now()), id);
+  procedure_ = deps_.deletes.StartFor(effects, wait_limit_.LeftNanos(deps_.time.now()), id);
   if (procedure_->state() != DeleteProcedure::State::kPreparing) deps_.scheduler.Wake(id);
   return {};
 }
@@ -252,6 +255,7 @@ Progress MutationOp::Step() {
 }
 
 Progress MutationOp::Try() {
+  if (truncated_) return ReplyAfterCut();
   if (procedure_ != nullptr && procedure_->state() == DeleteProcedure::State::kRefused) {
     const Status refusal = procedure_->refusal();
     for (InodeId victim : victims_) deps_.refusals.RememberRefusal(victim, refusal);
@@ -266,14 +270,17 @@ Progress MutationOp::Try() {
   }
   if (!FreesSpace()) {
     const Status allowed = deps_.space.MutationsAllowed();
-    if (!allowed.ok()) return Fail(allowed);
+    if (!allowed.ok()) {
+      Abandon();
+      return Fail(allowed);
+    }
   }
   if (!impeded_.empty() && !deps_.sessions.InGrace(deps_.time.now()) && StillImpeded()) return Progress::kWaiting;
   const proto::AnnounceOp& announce = request_.announce();
   if (request_.has_announce()) {
     // The writer asked for a truncation before, and did not wait for the answer (its program was killed). It takes the chunks for gone: given
     // the old ones, it would number its mutations as those that they have already, and replicas would confirm them without storing anything.
-    if (deps_.size_changes.Pending(session, InodeId(announce.inode()))) {
+    if (deps_.size_changes.Pending(session, InodeId(announce.inode())) || deps_.deletes.Paging(InodeId(announce.inode()))) {
       WakeAfter(kBusyNanos);
       return Progress::kWaiting;
     }
@@ -353,7 +360,7 @@ Progress MutationOp::Try() {
 
   const bool removes =
       request_.op_case() == proto::Request::kUnlink || request_.op_case() == proto::Request::kRename;
-  if (removes && procedure_ == nullptr && !preview.effects.chunks_deleting.empty()) {
+  if (removes && procedure_ == nullptr && !(preview.effects.chunks_deleting.empty() && preview.effects.cuts.empty())) {
     if (const std::string why = StartDelete(preview.effects); !why.empty()) {
       if (held_up_since_ns_ == 0) held_up_since_ns_ = deps_.time.now();
       // A configuration may wait for its servers without end; whoever deletes must not.
@@ -374,10 +381,11 @@ Progress MutationOp::Try() {
       deps_.scheduler.Wake(id);
       return Progress::kWaiting;
     }
-    if (Sorted(preview.effects.chunks_deleting) != procedure_->chunks()) {
+    if (!procedure_->Matches(preview.effects)) {
       // The file got another name, was opened or replaced meanwhile: take the tombstones back and look again.
       procedure_->Refuse();
       procedure_.reset();
+      if (!preview.effects.cuts.empty()) wait_limit_.Restart();
       UnlockVictims();
       deps_.scheduler.Wake(id);
       return Progress::kWaiting;
@@ -411,7 +419,7 @@ std::optional<Progress> MutationOp::UnlinkAtOnce(proto::LogCommand& command) {
   const DeleteProcedure* ready = deps_.delete_ahead.Ready(victim);
   if (ready == nullptr || deps_.scheduler.inodes().LockedByOther(victim, id)) return std::nullopt;
   std::optional<ApplyResult> result = deps_.pipeline.ApplyIf(command, [&](const ApplyResult& outcome) {
-    if (!outcome.ok() || outcome.repeated || Sorted(outcome.effects.chunks_deleting) != ready->chunks()) return false;
+    if (!outcome.ok() || outcome.repeated || !ready->Matches(outcome.effects)) return false;
     return deps_.broker.OthersAtMost(parent, session, LeaseMode::kNone, false, id) && deps_.broker.OthersAtMost(victim, session, LeaseMode::kNone, true, id);
   });
   if (!result) return std::nullopt;
@@ -436,6 +444,7 @@ Progress MutationOp::ApplyNow(const Effects& preview, proto::LogCommand command)
   const bool deletes = request_.has_unlink() && procedure_ != nullptr;
   const InodeId parent(request_.unlink().parent());
   const auto dentry = deletes ? LoadDentry(deps_.meta, parent, request_.unlink().name()) : std::nullopt;
+  command.set_all_tombstoned(procedure_ != nullptr && procedure_->all_tombstoned());
   ApplyResult result = deps_.pipeline.Apply(command);
   if (procedure_ != nullptr) {
     if (result.ok()) {
@@ -446,7 +455,17 @@ Progress MutationOp::ApplyNow(const Effects& preview, proto::LogCommand command)
     }
   }
   UnlockVictims();
-  return Applied(preview, result);
+  if (!request_.has_set_attr() || result.effects.cuts.empty()) return Applied(preview, result);
+  truncated_ = std::move(result.reply);
+  return ReplyAfterCut();
+}
+
+// By then the space counts as free, for stat and for quotas.
+Progress MutationOp::ReplyAfterCut() {
+  const InodeId inode(request_.set_attr().inode());
+  if (waits_.AwaitsCut(inode)) return Progress::kWaiting;
+  if (const auto now = Attributes(deps_.meta, inode); now.ok()) truncated_->mutable_entry()->mutable_attr()->set_blocks_512(now->blocks_512());
+  return Reply(*std::move(truncated_));
 }
 
 Progress MutationOp::Applied(const Effects& touched, ApplyResult& result) {

@@ -90,6 +90,7 @@ class MutationOp final : public RequestOp {
   // And for what removes no file.
   std::optional<Progress> ChangeAtOnce(proto::LogCommand& command);
   Progress ApplyNow(const Effects& preview, proto::LogCommand command);
+  Progress ReplyAfterCut();
   // `touched`: whose waiters may go on. Takes the reply out of `result`.
   Progress Applied(const Effects& touched, ApplyResult& result);
 
@@ -100,9 +101,10 @@ class MutationOp final : public RequestOp {
   std::shared_ptr<DeleteProcedure> procedure_;
   // Where others held what was in the way, and whether that file is being deleted.
   std::map<InodeId, bool> impeded_;
-  std::vector<InodeId> victims_;      // locked during the quorum delete
-  std::vector<InodeId> directories_;  // that the change concerns, for as long as the delete is prepared
-  int64_t held_up_since_ns_ = 0;      // the delete cannot begin
+  std::vector<InodeId> victims_;           // locked during the quorum delete
+  std::vector<InodeId> directories_;       // that the change concerns, for as long as the delete is prepared
+  int64_t held_up_since_ns_ = 0;           // the delete cannot begin
+  std::optional<proto::Reply> truncated_;  // the answer, while the chunks are dropped in slices
   bool tried_at_once_ = false;
 };
 

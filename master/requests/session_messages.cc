@@ -66,24 +66,28 @@ void SessionMessages::Handle(const std::shared_ptr<SessionChannel>& channel, pro
     return;
   }
   deps_.courtesy.Confirm(*session);  // a client sends nothing before it has the reply to its Hello
+  if (!large_commits_.Take(channel, message)) Serve(*session, message);
+}
+
+void SessionMessages::Serve(Session& session, proto::ClientMessage& message) {
   switch (message.kind_case()) {
     case proto::ClientMessage::kRequest:
-      OnRequest(*session, *message.mutable_request());
+      OnRequest(session, *message.mutable_request());
       break;
     case proto::ClientMessage::kRenew:
-      OnRenew(*session, message.renew());
+      OnRenew(session, message.renew());
       break;
     case proto::ClientMessage::kRecallReply:
       if (message.recall_reply().has_commit())
-        TrimCommit(deps_.session_access.Of(*session), message.mutable_recall_reply()->mutable_commit());
-      if (!message.recall_reply().done()) deps_.courtesy.OnStillFlushing(*session, message.recall_reply());
-      deps_.lease_returns.OnRecallReply(*session, message.recall_reply());
+        TrimCommit(deps_.session_access.Of(session), message.mutable_recall_reply()->mutable_commit());
+      if (!message.recall_reply().done()) deps_.courtesy.OnStillFlushing(session, message.recall_reply());
+      deps_.lease_returns.OnRecallReply(session, message.recall_reply());
       break;
     case proto::ClientMessage::kGoodbye:
-      deps_.lifecycle.EndSession(*session, SessionEnd::kGoodbye, "it said goodbye");
+      deps_.lifecycle.EndSession(session, SessionEnd::kGoodbye, "it said goodbye");
       break;
     default:
-      channel->Close(Status(StatusCode::kMalformed, "an empty message"));
+      session.channel->Close(Status(StatusCode::kMalformed, "an empty message"));
   }
 }
 

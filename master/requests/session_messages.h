@@ -6,6 +6,7 @@
 
 #include <memory>
 
+#include "master/requests/large_commits.h"
 #include "master/runtime/channels.h"
 #include "master/sessions/session_registry.h"
 
@@ -50,15 +51,18 @@ class SessionMessages {
     VolumeLimits& limits;
   };
 
-  explicit SessionMessages(const Deps& deps) : deps_(deps) {}
+  SessionMessages(const Deps& deps, const LargeCommits::Deps& commits)
+      : deps_(deps), large_commits_(commits, std::bind_front(&SessionMessages::Serve, this)) {}
 
   void Handle(const std::shared_ptr<SessionChannel>& channel, proto::ClientMessage& message);
 
  private:
+  void Serve(Session& session, proto::ClientMessage& message);
   void OnRequest(Session& session, proto::Request& request);
   void OnRenew(Session& session, const proto::Renew& renew);
 
   const Deps deps_;
+  LargeCommits large_commits_;
 };
 
 }  // namespace cairn::master

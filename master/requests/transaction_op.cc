@@ -150,9 +150,9 @@ Progress TransactionOp::Commit() {
   proto::TransactionReply outcome;
   const bool decoded = outcome.ParseFromString(preview.reply.transaction());
   CAIRN_CHECK(decoded, "the state machine's reply to a transaction cannot be decoded");
-  Effects& effects = preview.effects;
-  std::ranges::sort(effects.chunks_deleting);
-  if (procedure_ != nullptr && effects.chunks_deleting != procedure_->chunks()) {
+  const Effects& effects = preview.effects;
+  if (procedure_ != nullptr && !procedure_->Matches(effects)) {
+    if (!effects.cuts.empty()) wait_limit_.Restart();
     Abandon();
     deps_.scheduler.Wake(id);  // for an epoch above that of the abort
     return WaitOrFail(Status::Ok());
@@ -242,13 +242,17 @@ bool TransactionOp::FitsQuotas(proto::LogCommand& command, const Effects& effect
 }
 
 bool TransactionOp::DeleteIsPrepared(const Effects& effects, Status* failure) {
-  if (effects.chunks_deleting.empty()) return true;
+  if (effects.chunks_deleting.empty() && effects.cuts.empty()) return true;
   if (procedure_ != nullptr) return procedure_->state() == DeleteProcedure::State::kReady;
   *failure = StartDelete(effects);
   return false;
 }
 
 Status TransactionOp::StartDelete(const Effects& effects) {
+  if (std::ranges::any_of(effects.cuts, [this](InodeId file) { return deps_.deletes.Paging(file); })) {
+    WakeAfter(kBusyNanos);
+    return Status::Ok();
+  }
   for (const ChunkId chunk : effects.chunks_deleting) {
     if (deps_.deletes.MayStart(chunk) && deps_.reconfigurations.YieldsToDelete(chunk)) continue;
     if (held_up_since_ns_ == 0) held_up_since_ns_ = deps_.time.now();
@@ -263,12 +267,13 @@ Status TransactionOp::StartDelete(const Effects& effects) {
   for (const InodeId victim : victims_) {
     if (!deps_.scheduler.inodes().LockedByOther(victim, id)) deps_.scheduler.inodes().Lock(victim, id);
   }
-  procedure_ = deps_.deletes.Start(effects.chunks_deleting, wait_limit_.LeftNanos(deps_.time.now()), id);
+  procedure_ = deps_.deletes.StartFor(effects, wait_limit_.LeftNanos(deps_.time.now()), id);
   if (procedure_->state() != DeleteProcedure::State::kPreparing) deps_.scheduler.Wake(id);
   return Status::Ok();
 }
 
 Progress TransactionOp::Apply(proto::LogCommand& command) {
+  command.set_all_tombstoned(procedure_ != nullptr && procedure_->all_tombstoned());
   ApplyResult result = deps_.pipeline.Apply(command);
   if (procedure_ != nullptr && result.ok()) std::exchange(procedure_, nullptr)->Committed();
   Abandon();

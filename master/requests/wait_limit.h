@@ -26,6 +26,8 @@ class WaitLimit {
   }
   // For a wait that begins now; always positive.
   int64_t LeftNanos(int64_t now_ns) { return std::max(Deadline(now_ns) - now_ns, kNanosPerMilli); }
+  // What is awaited has made progress.
+  void Restart() { first_ns_.reset(); }
   int64_t limit_ns() const { return limit_ns_; }
 
  private:

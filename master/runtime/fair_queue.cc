@@ -81,7 +81,8 @@ int64_t FairQueue::HandleNext(int64_t now_ns, const std::function<void(Event&)>&
   return done_ns;
 }
 
-void FairQueue::Run(int64_t commit_ns, const std::function<void(Event&)>& handle) {
+void FairQueue::Run(int64_t commit_ns, const std::function<void(Event&)>& handle,
+                    const std::function<bool()>& spent) {
   if (empty()) return;
   const int64_t begin_ns = clock_.NowNanos();
   if (begin_ns >= next_sweep_ns_) {
@@ -100,6 +101,7 @@ void FairQueue::Run(int64_t commit_ns, const std::function<void(Event&)>& handle
   size_t owed = ready_.size();
   for (int64_t now_ns = begin_ns; !empty();) {
     now_ns = HandleNext(now_ns, handle);
+    if (spent && spent()) return;
     if (owed > 0) --owed;
     const bool somebody_waits = tenants_.size() > ready_.size();
     if (now_ns - begin_ns >= (somebody_waits && owed <= 1 ? short_ns : long_ns)) return;

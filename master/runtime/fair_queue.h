@@ -33,7 +33,9 @@ class FairQueue {
   // Takes the event, unless the caller is to handle it at once.
   bool Take(Event& event);
   // Passes one round's events to `handle`. `commit_ns`: what the end of a round costs at present.
-  void Run(int64_t commit_ns, const std::function<void(Event&)>& handle);
+  // It also ends when `spent` says so.
+  void Run(int64_t commit_ns, const std::function<void(Event&)>& handle,
+           const std::function<bool()>& spent = {});
   bool empty() const { return ready_.empty(); }
 
  private:

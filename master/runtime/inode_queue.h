@@ -82,7 +82,17 @@ class InodeQueue {
     return it != locks_.end() && it->second != op;
   }
 
+  // Long work on the inode got further, so its waiters' time starts again. EndProgress must follow.
+  void NoteProgress(InodeId inode, int64_t now_ns) { progress_ns_[inode] = now_ns; }
+  void EndProgress(InodeId inode) { progress_ns_.erase(inode); }
+  // 0: none.
+  int64_t LastProgressNanos(InodeId inode) const {
+    const auto it = progress_ns_.find(inode);
+    return it == progress_ns_.end() ? 0 : it->second;
+  }
+
  private:
+  std::unordered_map<InodeId, int64_t> progress_ns_;
   std::unordered_map<InodeId, std::set<OperationId>> waiting_;
   std::unordered_map<InodeId, std::set<OperationId>> asleep_;  // the waiters not yet woken
   std::unordered_map<OperationId, std::set<InodeId>> waits_of_;

@@ -34,6 +34,8 @@ class Operation {
   virtual std::string WaitReason() const { return {}; }
   // It asks for a write lease, and can wait for the present writer to finish a turn.
   virtual bool TakesTurns() const { return false; }
+  // Messages may be served between its waking and its step.
+  virtual bool Deferrable() const { return false; }
 
   OperationId id = 0;
   SessionId session;  // zero: the master's own

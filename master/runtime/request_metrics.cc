@@ -27,6 +27,10 @@ void RequestMetrics::RoundEnded(int64_t began_ns) {
   rounds_->Record(clock_->NowNanos() - began_ns);
 }
 
+void RequestMetrics::OverBudget(uint64_t rounds) {
+  if (registry_ != nullptr) registry_->GetCounter("cairn_master_rounds_over_budget_total", "Rounds that touched more metadata keys than their limit").Add(rounds);
+}
+
 void RequestMetrics::Recalled(size_t leases) {
   if (registry_ == nullptr) return;
   if (recalls_ == nullptr)

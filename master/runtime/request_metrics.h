@@ -21,6 +21,7 @@ class RequestMetrics {
   // chunkservers.
   void Answered(int op, int64_t taken_up_ns, bool ok);
   void RoundEnded(int64_t began_ns);
+  void OverBudget(uint64_t rounds);
   void Recalled(size_t leases);
   // Writers go on without this server, which had not confirmed what a quorum had, or refused it. 0: so that the server is in the answers.
   void LeftBehind(uint32_t server, uint64_t writers = 1);

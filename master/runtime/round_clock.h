@@ -32,10 +32,15 @@ class RoundClock {
   // The running clock, for measuring how long something takes.
   const Clock& clock() const { return clock_; }
 
+  // Whether messages wait long in the inbox. Background jobs then start nothing that can wait.
+  bool overloaded() const { return overloaded_; }
+  void set_overloaded(bool overloaded) { overloaded_ = overloaded; }
+
  private:
   const Clock& clock_;
   int64_t now_ns_ = 0;
   int64_t wall_ns_ = 0;
+  bool overloaded_ = false;
 };
 
 }  // namespace cairn::master

@@ -19,6 +19,20 @@ void Scheduler::WakeGraceWaiters() {
   for (OperationId waiter : grace_waiters_) Wake(waiter);
 }
 
+void Scheduler::DeferWhatMayWait() {
+  std::erase_if(runnable_, [this](OperationId id) {
+    const auto it = operations_.find(id);
+    if (it == operations_.end() || !it->second->Deferrable()) return false;
+    Defer(id);
+    return true;
+  });
+}
+
+void Scheduler::ResumeOne() {
+  runnable_.insert(is_deferred_.extract(deferred_.front()));
+  deferred_.pop_front();
+}
+
 void Scheduler::StepOldest() {
   const OperationId id = *runnable_.begin();
   runnable_.erase(runnable_.begin());

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <memory>
 #include <set>
@@ -39,6 +40,16 @@ class Scheduler {
   }
   void WakeAt(int64_t when_ns, OperationId operation) { timers_.At(when_ns, Waker(operation)); }
 
+  // Steps it in the next round, behind that round's messages.
+  void Defer(OperationId operation) {
+    if (is_deferred_.insert(operation).second) deferred_.push_back(operation);
+  }
+  // The same for all runnable operations that allow it.
+  void DeferWhatMayWait();
+  size_t deferred() const { return deferred_.size(); }
+  // Wakes the one that has waited longest. Precondition: there is one.
+  void ResumeOne();
+
   // Waits for an inode or for the end of the grace period last until the operation's next step.
   InodeQueue& inodes() { return inodes_; }
   void WakeInode(InodeId inode);
@@ -55,6 +66,8 @@ class Scheduler {
   OperationId next_operation_ = 1;
   std::unordered_map<OperationId, std::unique_ptr<Operation>> operations_;
   std::set<OperationId> runnable_;
+  std::deque<OperationId> deferred_;
+  std::set<OperationId> is_deferred_;
   std::set<OperationId> grace_waiters_;
 };
 

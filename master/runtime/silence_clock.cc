@@ -19,12 +19,12 @@ void SilenceClock::OnRound(int64_t now_ns, int64_t pause_ns) {
 
 void SilenceClock::OnServed(int64_t now_ns, size_t events, uint64_t arrived) {
   events_taken_ += events;
-  int64_t heard_ns = events_taken_ == arrived ? now_ns : heard_ns_;
+  if (events_taken_ == arrived) taken_ns_ = now_ns;
   if (events_taken_ >= backlog_.events) {
-    heard_ns = std::max(heard_ns, backlog_.since_ns);
+    taken_ns_ = std::max(taken_ns_, backlog_.since_ns);
     backlog_ = {.events = arrived, .since_ns = now_ns};
   }
-  if (now_ns < listens_again_ns_) heard_ns = heard_ns_;
+  const int64_t heard_ns = CatchingUp(now_ns) ? heard_ns_ : std::max(heard_ns_, taken_ns_);
   // A master that never gets to the end of its work notices all the same who is gone.
   heard_ns_ = std::max(heard_ns, now_ns - kMaxLeasesBehind * lease_ns_);
 }

@@ -33,6 +33,7 @@ class Slices {
     const int64_t begin_ns = clock_.NowNanos();
     for (int steps = 0; steps < kMaxSteps && clock_.NowNanos() - begin_ns < kSliceNanos; ++steps) {
       if (!step_()) return;
+      if (timers_.RoundIsSpent()) break;
     }
     paused_ = true;
     timers_.At(clock_.NowNanos() + kPauseNanos, [this] {

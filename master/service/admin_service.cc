@@ -44,6 +44,7 @@
 #include "master/state/chunks/cold.h"
 #include "master/state/events.h"
 #include "master/state/queries.h"
+#include "master/state/snapshots/shown_reader.h"
 #include "master/state/state_machine.h"
 #include "master/store/meta_store.h"
 
@@ -95,7 +96,17 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
   grpc::ServerUnaryReactor* ExplainChunk(grpc::CallbackServerContext* context,
                                          const proto::ExplainChunkRequest* request,
                                          proto::ExplainChunkResponse* response) override {
-    return AskFor(context, deps_.chunk_admin, &ChunkAdmin::ExplainChunk, request, response);
+    return Ask(context, [this, request, response](auto finish) {
+      deps_.chunk_admin.ExplainChunk(*request, [this, response, finish](proto::ExplainChunkResponse result) {
+        *response = std::move(result);
+        if (response->chunks_of_inode() < ChunkAdmin::kMostChunksCounted) return FinishAfterCommit(finish);
+        const bool taken = Scan([this, response, finish] {
+          response->set_chunks_of_inode(ChunksOfInode(ShownReader(*deps_.store.Snapshot()), InodeId(response->inode()), 0, SIZE_MAX).size());
+          if (!deps_.inbox.Post([this, finish] { FinishAfterCommit(finish); })) finish(Busy());
+        });
+        if (!taken) finish(Busy());
+      });
+    });
   }
 
   grpc::ServerUnaryReactor* AcceptLoss(grpc::CallbackServerContext* context,
@@ -264,6 +275,14 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
     return Ask(context, [this, context, request, response](auto finish) {
       deps_.server_admin.ExplainServerChunks(*request, response);
       if (response->status().code() != 0) return FinishAfterCommit(finish);
+      // The console and `drain --watch` ask again and again, and a walk over a full server takes minutes.
+      constexpr uint64_t kMostWalked = 1'000'000;
+      if (const ServerInfo* info = deps_.servers.Find(ServerId(request->server())); info != nullptr && info->up && info->chunks() > kMostWalked) {
+        response->set_chunks(info->chunks());
+        for (const proto::DiskInfo& disk : info->disks) response->set_bytes(response->bytes() + disk.used_bytes());
+        deps_.server_admin.FinishServerChunks(info->id, response);
+        return FinishAfterCommit(finish);
+      }
       const bool taken = Scan([this, context, request, response, finish] {
         const auto snapshot = deps_.store.Snapshot();
         const ServerId server(request->server());
@@ -313,7 +332,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
       }
       auto servers = std::make_shared<const ServerRegistry>(deps_.servers);
       const bool taken =
-          Scan([this, request, response, answer, scope, servers, finish, speed = deps_.server_admin.CopySpeed()] {
+          Scan([this, request, response, answer, scope, servers, finish, speed = deps_.rebalancer.copy_speed()] {
             *response->mutable_plan() = PlanRebalance(
                 *deps_.store.Snapshot(), *servers, scope,
                 request->has_threshold_percent() ? request->threshold_percent() : kPlanThresholdPercent,

@@ -122,13 +122,28 @@ void LeaseBroker::OnFlushAdvancing(SessionId holder) {
   std::set<SessionId> waiting;
   for (const RecallOrder& order : deps_.leases.PendingRecalls(holder))
     waiting.merge(WaitingSessions(order.inode));
-  for (const SessionId id : waiting) {
-    const Session* session = deps_.sessions.Find(id);
-    if (session == nullptr || session->channel == nullptr || !session->greeted) continue;
-    proto::MasterMessage message;
-    message.mutable_notice()->set_recall_advancing(true);
-    deps_.outbox.ToSession(session->channel, std::move(message));
-  }
+  for (const SessionId id : waiting) KeepWaiting(id);
+}
+
+void LeaseBroker::OnWorkAdvancing(InodeId inode, SessionId asking) {
+  constexpr int64_t kNoticeNanos = 100 * kNanosPerMilli;
+  const int64_t last_ns = deps_.scheduler.inodes().LastProgressNanos(inode);
+  if (last_ns != 0 && deps_.time.now() - last_ns < kNoticeNanos) return;
+  deps_.scheduler.inodes().NoteProgress(inode, deps_.time.now());
+  std::set<SessionId> waiting = WaitingSessions(inode);
+  waiting.insert(asking);
+  for (const SessionId id : waiting) KeepWaiting(id);
+  // It cannot return its lease before it has its answer.
+  if (const SessionId writer = deps_.leases.Writer(inode); writer && waiting.contains(writer))
+    OnFlushAdvancing(writer);
+}
+
+void LeaseBroker::KeepWaiting(SessionId id) {
+  const Session* session = deps_.sessions.Find(id);
+  if (session == nullptr || session->channel == nullptr || !session->greeted) return;
+  proto::MasterMessage message;
+  message.mutable_notice()->set_recall_advancing(true);
+  deps_.outbox.ToSession(session->channel, std::move(message));
 }
 
 void LeaseBroker::OnWriteLeaseGranted(const LeaseChange& granted) {

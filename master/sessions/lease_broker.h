@@ -67,6 +67,11 @@ class LeaseBroker {
   std::set<SessionId> WaitingSessions(InodeId inode) const;
   // The holder's flush makes progress: extends its recalls, and tells those who wait for them.
   void OnFlushAdvancing(SessionId holder);
+  // A slice of long work on the inode is done: neither `asking` nor those who wait for the inode give up.
+  // InodeQueue::EndProgress must follow.
+  void OnWorkAdvancing(InodeId inode, SessionId asking = {});
+  // The session's calls get their whole timeout again.
+  void KeepWaiting(SessionId id);
 
   // Mirror in the table what a command did to a write lease on record.
   void OnWriteLeaseGranted(const LeaseChange& granted);

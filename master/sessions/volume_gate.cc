@@ -139,6 +139,8 @@ std::vector<InodeId> VolumeGate::WrittenFiles(uint64_t volume) const {
 
 std::string VolumeGate::DescribeHolder(InodeId inode) const {
   const std::string path = EscapeLine(PathOf(deps_.meta, inode));
+  if (const auto file = LoadInode(deps_.meta, inode); file.ok() && file->has_cut())
+    return path + (file->cut().deleted() ? " is being deleted" : " is being truncated");
   for (const HeldLease& lease : deps_.leases.Holders(inode)) {
     const Session* session = deps_.sessions.Find(lease.session);
     if (session == nullptr) continue;

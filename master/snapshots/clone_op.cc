@@ -117,6 +117,7 @@ Progress CloneFileOp::ShareSlice() {
   slice->set_count(kCloneSliceSlots);
   const ApplyResult result = deps_.pipeline.Apply(command);
   if (!result.ok()) return Fail(FromProto(result.reply.status()));
+  if (waits_.AwaitsCut(target_)) return Progress::kWaiting;
   const proto::Attr& target = result.reply.entry().attr();
   if (target.size() == InodeRecordOf(ShownReader(deps_.meta), source_)->size()) {
     // No client can replay the clone, so nobody may write to the target before it is durable.
@@ -128,6 +129,7 @@ Progress CloneFileOp::ShareSlice() {
   if (!std::exchange(locked_, true)) {
     for (const InodeId file : {source_, target_}) deps_.scheduler.inodes().Lock(file, id);
   }
+  for (const InodeId file : {source_, target_}) clone_deps_.broker.OnWorkAdvancing(file, session);
   WakeAfter(kNanosPerMilli);
   return Progress::kWaiting;
 }
@@ -137,6 +139,7 @@ void CloneFileOp::ReleaseFiles() {
   if (!std::exchange(locked_, false)) return;
   for (const InodeId file : {source_, target_}) {
     deps_.scheduler.inodes().Unlock(file, id);
+    deps_.scheduler.inodes().EndProgress(file);
     deps_.scheduler.WakeInode(file);
   }
 }

@@ -1,8 +1,11 @@
 #include "master/snapshots/differences_op.h"
 
 #include "master/runtime/options.h"
+#include "master/runtime/round_clock.h"
+#include "master/runtime/scheduler.h"
 #include "master/servers/server_registry.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/contains.h"
 #include "master/state/queries.h"
 #include "master/state/snapshots/shown_ids.h"
 #include "master/state/snapshots/shown_reader.h"

@@ -5,14 +5,17 @@
 #include <algorithm>
 #include <vector>
 
+#include "master/log/commit_pipeline.h"
 #include "master/log/space_guard.h"
 #include "master/runtime/options.h"
+#include "master/runtime/round_clock.h"
 #include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
 #include "master/snapshots/snapshot_op.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/chunk_families.h"
 #include "master/state/chunks/chunk_refs.h"
+#include "master/state/contains.h"
 #include "master/state/snapshots/snapshot_quota.h"
 #include "master/state/snapshots/snapshots.h"
 #include "master/state/tenants/volumes.h"

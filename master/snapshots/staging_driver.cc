@@ -105,7 +105,8 @@ class StagingDriver::DriveOp final : public Operation {
       const Status status = owner_.Apply(step);
       const StagingRecord staging = LoadStaging(deps_.meta, volume_);
       if (!status.ok() && phase <= StagingRecord::CHECKING) return owner_.End(staging, status);
-      if (staging.phase() != phase || deps_.time.clock().NowNanos() >= end_ns) break;
+      if (staging.phase() != phase || deps_.time.clock().NowNanos() >= end_ns || deps_.timers.RoundIsSpent())
+        break;
     }
     slice_index_ = deps_.pipeline.log_index();
     PauseFor(kStagingPauseNanos);

@@ -85,6 +85,8 @@ Progress TakeSnapshotOp::Flush() {
   const size_t before = writers_.size();
   if (WritersDone()) return Enter(Phase::kPausing);
   if (writers_.size() < before) phase_since_ns_ = deps_.time.now();
+  phase_since_ns_ =
+      std::max(phase_since_ns_, deps_.scheduler.inodes().LastProgressNanos(writers_.back().first));
   // A client that ignores its recall has lost the lease well before this.
   const int64_t patience_ns =
       3 * (take_deps_.options.session_lease_ms + take_deps_.options.write_timeout_ms) * kNanosPerMilli;
@@ -143,7 +145,9 @@ Progress TakeSnapshotOp::Publish() {
 void TakeSnapshotOp::RecallWriters() {
   writers_.clear();
   for (const InodeId file : deps_.gate.WrittenFiles(wanted_.volume())) {
-    if (const auto record = InodeRecordOf(deps_.meta, file); record && record->receiving()) continue;
+    const auto record = InodeRecordOf(deps_.meta, file);
+    // What is left of a deleted file costs the snapshot only space, which is no reason to pause writers.
+    if (record && (record->receiving() || (record->cut().deleted() && phase_ == Phase::kPausing))) continue;
     const HeldLease* held = take_deps_.leases.Find(file, take_deps_.leases.Writer(file));
     writers_.emplace_back(file, held == nullptr ? Epoch() : held->number);
     take_deps_.broker.SendRecalls(

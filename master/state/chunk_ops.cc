@@ -10,6 +10,7 @@
 #include "master/state/chunks/chunk_families.h"
 #include "master/state/chunks/chunk_refs.h"
 #include "master/state/chunks/cold.h"
+#include "master/state/chunks/cuts.h"
 #include "master/state/chunks/spanning_appends.h"
 #include "master/state/pending_shrinks.h"
 #include "master/state/queries.h"
@@ -21,6 +22,8 @@ namespace cairn::master {
 namespace {
 
 using keys::ChunkList;
+
+constexpr size_t kChunksNamedForRecovery = 256;  // the recovery of the file finds the others
 
 bool IsOpen(const proto::ChunkRecord* record) { return record != nullptr && record->writer_lease() != 0; }
 
@@ -219,12 +222,11 @@ Status AnnounceChunks(Context& c, InodeId inode, const proto::InodeRecord& recor
   if (last < first || last > (kMaxFileBytes - 1) / record.chunk_bytes()) {
     return {StatusCode::kFileTooLarge, "a file has at most " + std::to_string(kMaxFileBytes) + " bytes"};
   }
+  if (IsCutOff(record, last)) return {StatusCode::kBusy, "inode " + ToString(inode) + " is still being truncated"};
   CAIRN_ASSIGN_OR_RETURN(const proto::Policy policy, EffectivePolicy(c.txn(), inode));
   std::vector<ChunkAt> present;
   if (inode.value() != c.command().new_inode()) {  // the one that this command makes has none
-    for (const ChunkAt& at : ChunksOfInode(c.txn(), inode, first, count)) {
-      if (at.index <= last) present.push_back(at);
-    }
+    present = ChunksInRange(c.txn(), inode, first, count);
   }
   auto next = present.begin();
   for (uint64_t index = first; index <= last; ++index) {
@@ -341,7 +343,7 @@ void ReleaseWriteLease(Context& c, InodeId inode) {
   if (!lease) return;
   proto::WriteLeaseRecord record = *Load<proto::WriteLeaseRecord>(c.txn(), Family::kWriteLeases, keys::Inode(inode));
   if (record.times_follow()) MarkModified(c, inode);
-  const std::vector<ChunkId> open = OpenChunksOf(c.txn(), inode);
+  const std::vector<ChunkId> open = OpenChunksOf(c.txn(), inode, kChunksNamedForRecovery);
   if (open.empty()) {
     if (!record.spanning_appends().empty()) RemoveIncompleteAppend(c, inode);
     EndWriteLease(c, inode);
@@ -355,7 +357,7 @@ void ReleaseWriteLease(Context& c, InodeId inode) {
 
 void EndVanishedLeaseIfResolved(Context& c, InodeId inode) {
   const std::optional<WriteLease> lease = WriteLeaseOf(c.txn(), inode);
-  if (!lease || !lease->vanished || !OpenChunksOf(c.txn(), inode).empty()) return;
+  if (!lease || !lease->vanished || !OpenChunksOf(c.txn(), inode, 1).empty()) return;
   RemoveIncompleteAppend(c, inode);
   EndWriteLease(c, inode);
 }

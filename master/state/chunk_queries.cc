@@ -130,6 +130,15 @@ std::vector<ChunkAt> ChunksOfInode(const MetaReader& reader, InodeId inode, uint
   return out;
 }
 
+std::vector<ChunkAt> ChunksInRange(const MetaReader& reader, InodeId inode, uint64_t first, uint32_t count) {
+  std::vector<ChunkAt> out;
+  const uint64_t end = first + std::min<uint64_t>(count, UINT64_MAX - first);
+  if (end == first) return out;
+  for (auto it = reader.Scan(Family::kInodeChunks, keys::InodeChunk(inode, first), keys::InodeChunk(inode, end)); it->Valid(); it->Next())
+    out.push_back({keys::NumberAt(it->key(), 8), ChunkId(keys::NumberAt(it->value(), 0))});
+  return out;
+}
+
 std::optional<ChunkId> ChunkAtIndex(const MetaReader& reader, InodeId inode, uint64_t index) {
   const std::optional<std::string> value = reader.Get(Family::kInodeChunks, keys::InodeChunk(inode, index));
   if (!value) return std::nullopt;
@@ -138,7 +147,7 @@ std::optional<ChunkId> ChunkAtIndex(const MetaReader& reader, InodeId inode, uin
 
 std::vector<uint64_t> MissingChunks(const MetaReader& reader, InodeId inode, uint64_t first, uint32_t count) {
   std::vector<uint64_t> missing;
-  const std::vector<ChunkAt> present = ChunksOfInode(reader, inode, first, count);
+  const std::vector<ChunkAt> present = ChunksInRange(reader, inode, first, count);
   auto next = present.begin();
   for (uint32_t i = 0; i < count; ++i) {
     if (next != present.end() && next->index == first + i) {
@@ -174,10 +183,10 @@ std::vector<ListedChunk> OpenChunks(const MetaReader& reader, ListedChunk after,
                   std::string(1, static_cast<char>(ChunkList::kOpen)), limit);
 }
 
-std::vector<ChunkId> OpenChunksOf(const MetaReader& reader, InodeId inode) {
+std::vector<ChunkId> OpenChunksOf(const MetaReader& reader, InodeId inode, size_t limit) {
   std::vector<ChunkId> out;
   const std::string prefix = keys::Key(static_cast<char>(ChunkList::kOpen), inode);
-  for (const ListedChunk& listed : ReadList(reader, ChunkList::kOpen, prefix, prefix, SIZE_MAX))
+  for (const ListedChunk& listed : ReadList(reader, ChunkList::kOpen, prefix, prefix, limit))
     out.push_back(listed.chunk);
   return out;
 }

@@ -48,6 +48,8 @@ struct ChunkAt {
 };
 // Chunks of an inode with index >= first.
 std::vector<ChunkAt> ChunksOfInode(const MetaReader& reader, InodeId inode, uint64_t first, size_t limit);
+// Those in [first, first + count). It does not search on through the deleted keys that a truncation leaves.
+std::vector<ChunkAt> ChunksInRange(const MetaReader& reader, InodeId inode, uint64_t first, uint32_t count);
 std::optional<ChunkId> ChunkAtIndex(const MetaReader& reader, InodeId inode, uint64_t index);
 // Indexes in [first, first + count) without a chunk: what an announce of that range allocates, in order.
 std::vector<uint64_t> MissingChunks(const MetaReader& reader, InodeId inode, uint64_t first, uint32_t count);
@@ -62,7 +64,7 @@ struct ListedChunk {
 };
 // Chunks open under a write lease; of all inodes, or of one.
 std::vector<ListedChunk> OpenChunks(const MetaReader& reader, ListedChunk after, size_t limit);
-std::vector<ChunkId> OpenChunksOf(const MetaReader& reader, InodeId inode);
+std::vector<ChunkId> OpenChunksOf(const MetaReader& reader, InodeId inode, size_t limit = SIZE_MAX);
 // Chunks with a configuration procedure under way; waiting as damaged; being deleted.
 std::vector<ChunkId> ReconfiguringChunks(const MetaReader& reader, ChunkId after, size_t limit);
 std::vector<ChunkId> DamagedChunks(const MetaReader& reader, ChunkId after, size_t limit);

@@ -25,6 +25,7 @@ void ForEachList(Effects& a, Effects& b, Visit visit) {
   visit(a.chunks_damaged, b.chunks_damaged);
   visit(a.chunks_released, b.chunks_released);
   visit(a.sole_owners, b.sole_owners);
+  visit(a.cuts, b.cuts);
   visit(a.placements_needed, b.placements_needed);
   visit(a.orphans, b.orphans);
   visit(a.orphans_released, b.orphans_released);

@@ -8,6 +8,7 @@
 #include "master/state/acl.h"
 #include "master/state/chunk_ops.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/chunks/cuts.h"
 #include "master/state/contains.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
@@ -241,13 +242,14 @@ void DropName(Context& c, InodeId inode, proto::InodeRecord* record, InodeId dir
   // Its holders write back what they have, as for any file that stays.
   if (KeepInTrash(c, inode, *record, directory, name)) return;
   c.effects().last_name_gone.push_back(inode);
-  if (!open || HoldersOf(c.txn(), inode).empty()) {
+  const bool held = open && !HoldersOf(c.txn(), inode).empty();
+  if (!held && !DeleteIfLarge(c, inode, record)) {
     EraseInode(c, inode, *record, /*deleted_by_quorum=*/true);
     return;
   }
   SaveInode(&c.txn(), inode, *record);
   c.txn().Put(Family::kOrphans, keys::Inode(inode), keys::Inode(directory));  // whose policy holds for what is written to it yet
-  c.effects().orphans.push_back(inode);
+  if (held) c.effects().orphans.push_back(inode);
 }
 
 void SetKept(Context& c, InodeId inode, proto::RemoveResult* result) {

@@ -5,6 +5,7 @@
 
 #include "common/escape.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/chunks/cuts.h"
 #include "master/state/permissions.h"
 #include "master/state/records.h"
 #include "master/state/state_machine.h"
@@ -22,10 +23,10 @@ constexpr uint32_t kMaxReadDirEntries = 4096;
 constexpr size_t kMaxShownPathBytes = 64 << 10;
 
 // sparse: count only what exists.
-void AddLayout(const MetaReader& reader, InodeId inode, uint64_t first, uint32_t count, bool sparse,
+void AddLayout(const MetaReader& reader, InodeId inode, const proto::InodeRecord& file, uint64_t first, uint32_t count, bool sparse,
                google::protobuf::RepeatedPtrField<proto::ChunkLayout>* layouts) {
-  for (const ChunkAt& at : ChunksOfInode(reader, inode, first, count)) {
-    if (!sparse && at.index - first >= count) break;
+  for (const ChunkAt& at : sparse ? ChunksOfInode(reader, inode, first, count) : ChunksInRange(reader, inode, first, count)) {
+    if (IsCutOff(file, at.index)) break;
     const std::optional<proto::ChunkRecord> record = LoadChunk(reader, at.chunk);
     if (record && BelongsTo(*record, inode, at.index)) {
       *layouts->Add() = LayoutOf(at.chunk, *record);
@@ -44,7 +45,7 @@ proto::EntryResult EntryOf(const MetaReader& reader, InodeId inode, const proto:
   proto::EntryResult entry;
   *entry.mutable_attr() = ToAttr(inode, record);
   if (record.type() == proto::SYMLINK) entry.set_symlink_target(record.symlink_target());
-  if (with_layout && IsRegular(record)) AddLayout(reader, inode, 0, kInlineChunks, false, entry.mutable_layout());
+  if (with_layout && IsRegular(record)) AddLayout(reader, inode, record, 0, kInlineChunks, false, entry.mutable_layout());
   return entry;
 }
 
@@ -109,8 +110,8 @@ Result<proto::ReadDirResult> ReadDir(const MetaReader& reader, const proto::Read
   const InodeId directory(op.inode());
   CAIRN_ASSIGN_OR_RETURN(const proto::InodeRecord record, LoadDirectory(reader, directory));
   if (!op.opened()) CAIRN_RETURN_IF_ERROR(CheckMode(record, caller, kMayRead));
-  const uint32_t limit =
-      op.max_entries() == 0 ? kMaxReadDirEntries : std::min(op.max_entries(), kMaxReadDirEntries);
+  const uint32_t most = op.want_layout() ? kMaxReadDirEntries / 2 : kMaxReadDirEntries;  // within a round's limit
+  const uint32_t limit = op.max_entries() == 0 ? most : std::min(op.max_entries(), most);
   proto::ReadDirResult result;
   result.set_parent(record.parent());
   auto it = reader.Scan(Family::kDirIndex,
@@ -130,7 +131,7 @@ Result<proto::ReadDirResult> ReadDir(const MetaReader& reader, const proto::Read
     if (!inode.ok()) continue;  // fsck reports it; the listing shows the name
     *entry->mutable_attr() = ToAttr(InodeId(index.inode()), *inode);
     if (op.want_layout() && IsRegular(*inode))
-      AddLayout(reader, InodeId(index.inode()), 0, 1, false, entry->mutable_layout());
+      AddLayout(reader, InodeId(index.inode()), *inode, 0, 1, false, entry->mutable_layout());
   }
   result.set_end(!it->Valid());
   return result;
@@ -189,7 +190,7 @@ Result<proto::LayoutResult> Layout(const MetaReader& reader, const proto::Layout
   proto::LayoutResult result;
   *result.mutable_attr() = ToAttr(inode, record);
   const uint32_t limit = op.count() == 0 ? kMaxAnnounce : std::min(op.count(), kMaxAnnounce);
-  AddLayout(reader, inode, op.first(), limit, op.existing(), result.mutable_chunks());
+  AddLayout(reader, inode, record, op.first(), limit, op.existing(), result.mutable_chunks());
   return result;
 }
 

@@ -67,6 +67,7 @@ struct Effects {
   std::vector<ChunkId> chunks_damaged;
   std::vector<ChunkId> chunks_released;  // lost their last reference: delete by quorum, then DeleteReleased
   std::vector<InodeId> sole_owners;      // no longer share a chunk, and may write to it in place
+  std::vector<InodeId> cuts;             // lose too many chunks to list them here: DropSlice until they are gone
   // Preview only: chunks that the command allocates and for which it carries no placement yet, in the order
   // of placements.
   std::vector<InodeChunk> placements_needed;  // create: inode 0, index 0

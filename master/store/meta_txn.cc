@@ -76,6 +76,23 @@ class GroupIterator final : public MetaIterator {
   bool valid_ = false;
 };
 
+class CountingIterator final : public MetaIterator {
+ public:
+  CountingIterator(std::unique_ptr<MetaIterator> base, uint64_t* count) : base_(std::move(base)), count_(count) { ++*count_; }
+
+  bool Valid() const override { return base_->Valid(); }
+  void Next() override {
+    ++*count_;
+    base_->Next();
+  }
+  std::string_view key() const override { return base_->key(); }
+  std::string_view value() const override { return base_->value(); }
+
+ private:
+  const std::unique_ptr<MetaIterator> base_;
+  uint64_t* const count_;
+};
+
 size_t BytesOf(const std::optional<std::string>& change) { return change ? change->size() : 0; }
 
 // The base with the changes of the transaction on top; where both have a key, the change wins.
@@ -129,6 +146,7 @@ MetaTxn::MetaTxn(std::unique_ptr<MetaReader> base, size_t cache_bytes)
 }
 
 std::optional<std::string> MetaTxn::Get(Family family, std::string_view key) const {
+  ++keys_touched_;
   const Changes& changes = changes_[static_cast<size_t>(family)];
   if (auto it = changes.find(key); it != changes.end()) {
     ++uncommitted_reads_;
@@ -177,6 +195,8 @@ std::unique_ptr<MetaIterator> MetaTxn::ScanBase(Family family, std::string_view 
   if (behind.empty() || upper > behind) return base_->Scan(family, lower, upper);
   std::optional<std::string> group;
   if (!cache_.Find(GroupsOf(family), prefix, &group)) {
+    // Whoever starts inside a file must not pay for the deleted keys elsewhere in it.
+    if (family == Family::kInodeChunks && lower.find_first_not_of('\0', bytes) != std::string_view::npos) return base_->Scan(family, lower, upper);
     group = ReadGroup(*base_->Scan(family, prefix, behind));
     if (base_->status().ok()) cache_.Keep(GroupsOf(family), prefix, group);
   }
@@ -193,7 +213,7 @@ std::unique_ptr<MetaIterator> MetaTxn::Scan(Family family, std::string_view lowe
     ++uncommitted_reads_;
     merged = std::make_unique<MergedIterator>(std::move(merged), first, end);
   }
-  return merged;
+  return std::make_unique<CountingIterator>(std::move(merged), &keys_touched_);
 }
 
 void MetaTxn::SwapChanges(Batch& other) {
@@ -221,6 +241,7 @@ Status MetaTxn::CommitAside(const std::function<Status()>& commit) {
 void MetaTxn::Delete(Family family, std::string_view key) { Change(family, key, std::nullopt); }
 
 void MetaTxn::Change(Family family, std::string_view key, std::optional<std::string> value) {
+  ++keys_touched_;
   if (observer_ != nullptr) observer_->BeforeChange(family, key, value);
   Changes& changes = changes_[static_cast<size_t>(family)];
   auto it = changes.lower_bound(key);

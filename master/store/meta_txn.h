@@ -74,6 +74,8 @@ class MetaTxn final : public MetaReader {
   Status CommitAside(const std::function<Status()>& commit);
   // Grows with every Get or Scan that may have seen a change which is not committed.
   uint64_t uncommitted_reads() const { return uncommitted_reads_; }
+  // Grows with every key that is read, scanned or changed, also if that is rolled back.
+  uint64_t keys_touched() const { return keys_touched_; }
 
   // Forgets all changes and savepoints.
   void Clear();
@@ -112,6 +114,7 @@ class MetaTxn final : public MetaReader {
   std::array<Changes, kFamilyCount> changes_;
   Batch aside_;
   mutable uint64_t uncommitted_reads_ = 0;
+  mutable uint64_t keys_touched_ = 0;
   std::vector<Undo> undo_;
   std::vector<size_t> savepoints_;  // sizes of undo_
   size_t change_count_ = 0;

@@ -282,9 +282,10 @@ void Harness::Settle() {
   // way any more.
   for (int quiet = 0; quiet < 6; ++quiet) {
     const uint64_t before = core_->committed_index();
-    ASSERT_TRUE(core_->RunOnce(0).ok());
+    const Status round = core_->RunOnce(0);
+    ASSERT_TRUE(round.ok()) << round.ToString();
     if (publish_durable) SyncLog();
-    if (core_->committed_index() != before) quiet = 0;
+    if (core_->committed_index() != before || core_->parts().budget.spent() || core_->parts().scheduler.deferred() > 0) quiet = 0;
   }
 }
 

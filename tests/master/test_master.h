@@ -28,7 +28,13 @@ class TestMaster {
   Status Start() { return leader_->Start(); }
   // Replaces the leader by one that writes to `log`: log() itself, or a wrapper of it.
   Status NewTerm(MetadataLog* log) { return leader_.emplace(options_, log, clock_).Start(); }
-  Status RunOnce(int64_t max_wait_ns) { return leader_->RunOnce(max_wait_ns); }
+  // Unlike in production, a round beyond its limit is an error.
+  Status RunOnce(int64_t max_wait_ns) {
+    CAIRN_RETURN_IF_ERROR(leader_->RunOnce(max_wait_ns));
+    if (!parts().budget.exceeded()) return Status::Ok();
+    return {StatusCode::kResourceExhausted,
+            "one round touched " + std::to_string(parts().budget.used()) + " keys"};
+  }
   Status Finish() { return leader_->Finish(); }
   int64_t NextWakeup() const { return leader_->NextWakeup(); }
   bool Post(std::function<void(TestMaster&)> call) {

@@ -65,6 +65,8 @@ TEST_F(ServiceSimulator, EveryPromiseIsKeptAndRarePathsAreReached) {
            "an uncached layout was looked up",
            "several chunks were announced at once",
            "several chunks were deleted at once",
+           "a file was deleted in slices",
+           "a file was truncated in slices",
            "the end of the master's log was lost",
        }) {
     EXPECT_GT(sums.marks[path], 0u) << path;

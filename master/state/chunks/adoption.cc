@@ -6,6 +6,7 @@
 #include "master/state/chunk_ops.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/chunk_refs.h"
+#include "master/state/chunks/cuts.h"
 #include "master/state/keys.h"
 #include "master/state/queries.h"
 #include "master/state/trash.h"
@@ -66,7 +67,8 @@ bool SlotMayAdopt(const MetaReader& reader, ChunkId fork, InodeId inode, uint64_
   const auto closed = ClosedSlotKey(reader, inode, index);
   if (!closed || reader.Get(Family::kMeta, *closed) || LoadChunk(reader, fork)) return false;
   const auto file = InodeRecordOf(reader, inode);
-  if (!file || !IsRegular(*file) || file->chunk_bytes() == 0 || file->receiving()) return false;
+  if (!file || !IsRegular(*file) || file->chunk_bytes() == 0 || file->receiving() || IsCutOff(*file, index))
+    return false;
   if (const auto present = ChunkAtIndex(reader, inode, index)) return *present < fork;
   return index <= file->size() / file->chunk_bytes();  // or it would stand behind zeros that were data
 }

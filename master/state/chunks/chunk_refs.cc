@@ -110,9 +110,10 @@ bool IsFrozen(const MetaReader& reader, const proto::ChunkRecord& record) {
   return record.shared() || KeepingSnapshotOfSlot(reader, InodeId(record.inode()), record.index()) != 0;
 }
 
-std::vector<ChunkId> ChunksOnlyOf(const MetaReader& reader, InodeId inode) {
+std::vector<ChunkId> ChunksOnlyOf(const MetaReader& reader, InodeId inode,
+                                  const std::vector<ChunkAt>& slots) {
   std::vector<ChunkId> chunks;
-  for (const ChunkAt& at : ChunksOfInode(reader, inode, 0, SIZE_MAX)) {
+  for (const ChunkAt& at : slots) {
     const auto record = LoadChunk(reader, at.chunk);
     if (record && BelongsTo(*record, inode, at.index) && !IsFrozen(reader, *record))
       chunks.push_back(at.chunk);

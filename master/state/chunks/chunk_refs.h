@@ -15,6 +15,7 @@
 
 #include "common/ids.h"
 #include "common/status.h"
+#include "master/state/chunk_queries.h"
 #include "master/store/meta_store.h"
 #include "proto/cairn/state.pb.h"
 
@@ -43,8 +44,8 @@ std::vector<ChunkId> ReleasedChunks(const MetaReader& reader, ChunkId after, siz
 
 // Whether a clone or a snapshot shows the chunk's bytes too. It must be forked before a write or a cut.
 bool IsFrozen(const MetaReader& reader, const proto::ChunkRecord& record);
-// The chunks that go when the file does.
-std::vector<ChunkId> ChunksOnlyOf(const MetaReader& reader, InodeId inode);
+// The chunks among its `slots` that go when the file does.
+std::vector<ChunkId> ChunksOnlyOf(const MetaReader& reader, InodeId inode, const std::vector<ChunkAt>& slots);
 
 // Points a live slot at `chunk`, or makes it a hole with ChunkId{}. `chunk` has this index, and either has no
 // writer or was just made for this slot. The old chunk stays for history or its other references, or is

@@ -7,6 +7,7 @@
 #include "master/state/chunk_ops.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/chunk_refs.h"
+#include "master/state/chunks/cuts.h"
 #include "master/state/keys.h"
 #include "master/state/pending_shrinks.h"
 #include "master/state/records.h"
@@ -57,7 +58,9 @@ void ForgetSpanningAppends(Context& c, InodeId inode, uint64_t size) {
 }
 
 uint64_t SizeProvenBy(const MetaReader& reader, InodeId inode, uint64_t chunk_bytes, uint64_t end) {
-  if (end == 0 || chunk_bytes == 0 || end % chunk_bytes != 0) return end;
+  if (end == 0 || chunk_bytes == 0) return end;
+  if (IsCutOff(reader, inode, (end - 1) / chunk_bytes)) return 0;
+  if (end % chunk_bytes != 0) return end;
   const proto::WriteLeaseRecord lease = LeaseWithSpans(reader, inode);
   for (const auto& span : lease.spanning_appends()) {
     if (span.begin() < end && end < span.end()) return span.begin();

@@ -66,6 +66,7 @@ Status ApplyCloneSlots(Context& c, const proto::CloneSlotsCmd& op) {
     empty.set_size(0);
     empty.set_open_for_write(true);
     CAIRN_RETURN_IF_ERROR(ApplySetAttr(c, empty));
+    if (!c.effects().cuts.empty()) return Status::Ok();  // repeated when the target is empty
   }
   CAIRN_ASSIGN_OR_RETURN(const proto::InodeRecord from, LoadInode(ShownReader(c.txn()), source));
   CAIRN_ASSIGN_OR_RETURN(proto::InodeRecord to, LoadInode(c.txn(), target));

@@ -4,6 +4,7 @@
 
 #include "master/state/chunk_ops.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/chunks/cuts.h"
 #include "master/state/namespace_ops.h"
 #include "master/state/ops/ops.h"
 #include "master/state/trash.h"
@@ -62,7 +63,7 @@ Status ApplyCloseOrphans(Context& c, const proto::CloseOrphansOp& op) {
 
 Status ApplyReclaimInode(Context& c, const proto::ReclaimInodeCmd& op) {
   const InodeId inode(op.inode());
-  const Result<proto::InodeRecord> record = LoadInode(c.txn(), inode);
+  Result<proto::InodeRecord> record = LoadInode(c.txn(), inode);
   if (!record.ok()) return Status::Ok();  // reclaimed already
   if (record->nlink() != 0 || !c.txn().Get(Family::kOrphans, keys::Inode(inode))) {
     return {StatusCode::kFailedPrecondition, "inode " + ToString(inode) + " still has a name"};
@@ -70,7 +71,11 @@ Status ApplyReclaimInode(Context& c, const proto::ReclaimInodeCmd& op) {
   if (IsHeld(c.txn(), inode)) {
     return {StatusCode::kBusy, "inode " + ToString(inode) + " is still open in a session, or in the trash"};
   }
-  RemoveInode(c, inode, *record, /*deleted_by_quorum=*/true);
+  if (DeleteIfLarge(c, inode, &*record)) {
+    SaveInode(&c.txn(), inode, *record);
+  } else {
+    RemoveInode(c, inode, *record, /*deleted_by_quorum=*/true);
+  }
   return Status::Ok();
 }
 

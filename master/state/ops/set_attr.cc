@@ -5,6 +5,7 @@
 #include "master/state/chunk_ops.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/chunk_refs.h"
+#include "master/state/chunks/cuts.h"
 #include "master/state/chunks/spanning_appends.h"
 #include "master/state/ops/ops.h"
 #include "master/state/pending_shrinks.h"
@@ -83,11 +84,11 @@ Status ShrinkChunks(Context& c, const proto::SetAttrOp& op, InodeId inode, proto
   const uint64_t chunk_bytes = record->chunk_bytes();
   const uint64_t boundary = op.size() / chunk_bytes;
   const uint64_t rest = op.size() % chunk_bytes;
-  const uint64_t freed =
-      DeleteChunks(c, inode, rest == 0 ? boundary : boundary + 1, /*deleted_by_quorum=*/false);
+  const uint64_t first = rest == 0 ? boundary : boundary + 1;
+  const uint64_t freed = CutIfLarge(c, inode, first, record) ? 0 : DeleteChunks(c, inode, first, /*deleted_by_quorum=*/false);
   CAIRN_CHECK(record->allocated_bytes() >= freed, "the space of a file fell below that of its chunks");
   record->set_allocated_bytes(record->allocated_bytes() - freed);
-  if (rest == 0) return Status::Ok();
+  if (rest == 0 || IsCutOff(*record, boundary)) return Status::Ok();
   const std::optional<ChunkId> chunk = ChunkAtIndex(c.txn(), inode, boundary);
   if (!chunk) return Status::Ok();
   std::optional<proto::ChunkRecord> cut = LoadChunk(c.txn(), *chunk);

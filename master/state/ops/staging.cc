@@ -93,8 +93,7 @@ Result<bool> VisitStagedInode(Context& c, const WantedTree& tree, InodeId inode,
     case StagingRecord::CHECKING:
       return CheckStagedInode(&c.txn(), tree, inode, staging);
     case StagingRecord::DETACHING:
-      DetachInode(c, tree, inode);
-      return true;
+      return DetachInode(c, tree, inode, staging->mutable_inner_cursor());
     case StagingRecord::UPDATING:
       return UpdateInode(c, tree, inode, staging->mutable_inner_cursor());
     default: {

@@ -7,6 +7,7 @@
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/adoption.h"
 #include "master/state/chunks/clones.h"
+#include "master/state/chunks/cuts.h"
 #include "master/state/context.h"
 #include "master/state/effects.h"
 #include "master/state/feed/feed_capture.h"
@@ -116,6 +117,8 @@ Status Dispatch(Context& c) {
       return ApplyCloneSlots(c, command.clone_slots());
     case proto::LogCommand::kDeleteReleased:
       return ApplyDeleteReleased(c, command.delete_released());
+    case proto::LogCommand::kDropSlice:
+      return ApplyDropSlice(c, command.drop_slice());
     case proto::LogCommand::kStaging:
       return ApplyStaging(c, command.staging());
     case proto::LogCommand::kTransaction:

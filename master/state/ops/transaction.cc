@@ -253,6 +253,9 @@ Status ApplyTransaction(Context& c, const std::string& serialized) {
       command.commit().objects() ? PathWalker::Links::kNeverFollow : PathWalker::Links::kFollow);
   proto::LogCommand single = c.command();
   single.clear_transaction();
+  // The steps share one slice.
+  if (const auto steps = static_cast<uint32_t>(command.commit().steps_size()); steps > 0)
+    single.set_slice_chunks((single.slice_chunks() + steps - 1) / steps);
   proto::TransactionReply reply;
   for (int index = 0; index < command.commit().steps_size(); ++index) {
     single.set_new_inode(command.new_inodes(index));

@@ -5,6 +5,7 @@
 
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/chunk_refs.h"
+#include "master/state/chunks/cuts.h"
 #include "master/state/namespace_ops.h"
 #include "master/state/queries.h"
 #include "master/state/snapshots/history.h"
@@ -78,14 +79,21 @@ bool RemoveParked(Context& c, InodeId root, InodeId inode, std::string* cursor) 
 }
 
 // A received file gets a name. Earlier snapshots must not come to hold its chunks.
-void BeginHistory(Context& c, InodeId inode, proto::InodeRecord* record) {
+bool BeginHistory(Context& c, InodeId inode, proto::InodeRecord* record, std::string* cursor) {
   if (const uint64_t newest = NewestSnapshot(c.txn(), record->volume()); newest != 0) {
-    PutKept(&c.txn(), {Family::kInodes, keys::Inode(inode), newest}, std::nullopt);
-    for (const ChunkAt& at : ChunksOfInode(c.txn(), inode, 0, SIZE_MAX))
+    const auto slots =
+        ChunksOfInode(c.txn(), inode, cursor->empty() ? 0 : keys::NumberAt(*cursor, 0), kSlotsSyncedAtOnce);
+    for (const ChunkAt& at : slots)
       PutKept(&c.txn(), {Family::kInodeChunks, keys::InodeChunk(inode, at.index), newest}, std::nullopt);
+    if (slots.size() == kSlotsSyncedAtOnce) {
+      *cursor = keys::Key(slots.back().index + 1);
+      return false;
+    }
+    PutKept(&c.txn(), {Family::kInodes, keys::Inode(inode), newest}, std::nullopt);
   }
   record->clear_receiving();
   SaveInode(&c.txn(), inode, *record);
+  return true;
 }
 
 void SyncXattrs(Context& c, InodeId inode, const XattrMap& wanted, proto::InodeRecord* record) {
@@ -106,22 +114,23 @@ void SyncXattrs(Context& c, InodeId inode, const XattrMap& wanted, proto::InodeR
 
 }  // namespace
 
-void DetachInode(Context& c, const WantedTree& tree, InodeId inode) {
-  if (inode == tree.root()) return;
+bool DetachInode(Context& c, const WantedTree& tree, InodeId inode, std::string* cursor) {
+  if (inode == tree.root()) return true;
   const auto wanted = tree.Find(inode);
   auto record = InodeRecordOf(c.txn(), inode);
   if (record && record->nlink() > 0) {
     const NameSet names = StoredNames(c.txn(), inode, *record);
-    if (wanted && wanted->names == names) return;
+    if (wanted && wanted->names == names) return true;
     for (const auto& name : names) {
       if (!wanted || !wanted->names.contains(name)) DetachName(c, inode, name.first, name.second);
       if (names.size() > 1) c.txn().Delete(Family::kLinks, keys::Link(inode, name.first, name.second));
     }
   } else if (!wanted) {
-    return;
+    return true;
   } else {
     if (record) {
-      if (record->receiving()) BeginHistory(c, inode, &*record);
+      if (record->receiving() && !BeginHistory(c, inode, &*record, cursor)) return false;
+      if (record->has_cut()) ForgetCut(&c.txn(), inode, &*record);  // reclaimed after the volume was closed
       DropFromTrash(c, inode);
       c.txn().Delete(Family::kOrphans, keys::Inode(inode));
       if (IsStagedFile(c.txn(), inode)) UnpinStagedFile(c, inode);
@@ -144,6 +153,7 @@ void DetachInode(Context& c, const WantedTree& tree, InodeId inode) {
   record->set_parent(tree.root().value());
   record->clear_name();
   SaveInode(&c.txn(), inode, *record);
+  return true;
 }
 
 bool UpdateInode(Context& c, const WantedTree& tree, InodeId inode, std::string* cursor) {

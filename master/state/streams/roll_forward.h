@@ -14,7 +14,7 @@
 
 namespace cairn::master {
 
-void DetachInode(Context& c, const WantedTree& tree, InodeId inode);
+bool DetachInode(Context& c, const WantedTree& tree, InodeId inode, std::string* cursor);
 
 // These do a bounded part, and return false to be called again with `cursor`, which begins empty.
 bool UpdateInode(Context& c, const WantedTree& tree, InodeId inode, std::string* cursor);

@@ -104,6 +104,7 @@ NodeClock Cluster::NewClock() {
 
 Masters& Cluster::MakeMasters() {
   master::CoreOptions core = MasterOptions(options.service_rules);
+  if (options.seed / 2 % 2 == 1) core.slice_chunks = 2;
   if (options.focus == Focus::kVolumes ? options.seed % 2 == 1
                                        : options.focus == Focus::kEverything && options.seed % 7 == 0)
     core.lease_budget = 8;

@@ -7,6 +7,7 @@
 #include "client/impl/client_impl.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/cold.h"
+#include "master/state/chunks/cuts.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
 #include "master/state/tenants/usage_records.h"
@@ -58,6 +59,7 @@ void MasterWatch::OnRequest(const proto::Request& request) {
 void MasterWatch::OnOutput(NodeId client, const proto::MasterMessage& message) {
   LookAtSessions();
   CheckCommitted(message);
+  CheckCuts(message.reply());
   if (message.has_recall()) world_.Mark("a lease was recalled");
   if (const auto& removed = message.reply().remove(); removed.has_inode_attr() && !removed.orphaned())
     CheckTombstones(InodeId(removed.inode_attr().inode()));
@@ -88,6 +90,22 @@ void MasterWatch::CheckCommitted(const proto::MasterMessage& message) {
   const auto stored = master::InodeRecordOf(*core->parts().log.store().Latest(), InodeId(shown.inode()));
   if (stored && stored->generation() < shown.generation())
     world_.Fail(fmt::format("inode {} is shown with a change that is not committed", shown.inode()));
+}
+
+// A writer's chunks must not depend on slices that a loss of power could take back.
+void MasterWatch::CheckCuts(const proto::Reply& reply) {
+  master::TestMaster* core = cluster_.masters.core();
+  if (core == nullptr) return;
+  for (const InodeId inode : master::FilesWithCuts(core->txn())) {
+    if (master::InodeRecordOf(core->txn(), inode)->cut().deleted()) continue;
+    world_.Mark("a file was truncated in slices");
+    cut_at_[{core->incarnation(), inode}] = core->log_index();
+  }
+  const auto cut = cut_at_.find({core->incarnation(), InodeId(reply.layout().attr().inode())});
+  if (cut != cut_at_.end() && reply.log_index() > cut->second &&
+      core->parts().pipeline.durable_index() <= cut->second)
+    world_.Fail(fmt::format("inode {} is used before the end of its truncation is on disk",
+                            cut->first.second.value()));
 }
 
 void MasterWatch::LookForever() {
@@ -163,16 +181,20 @@ void MasterWatch::CheckQuota() {
 void MasterWatch::CheckTombstones(InodeId inode) {
   master::TestMaster* core = cluster_.masters.core();
   if (core == nullptr || cluster_.timeline.ServerForgot()) return;
+  const bool sliced =
+      master::InodeRecordOf(core->txn(), inode).value_or(proto::InodeRecord()).cut().tombstoned();
+  if (sliced) world_.Mark("a file was deleted in slices");
   size_t chunks = 0;
   for (const ChunkId chunk : master::AllChunks(core->txn(), {}, SIZE_MAX)) {
     const proto::ChunkRecord record = *master::ChunkRecordOf(core->txn(), chunk);
     // Those that a truncation had cut off go without being asked for.
-    if (record.inode() != inode.value() || record.state() != proto::CHUNK_DELETING ||
-        !record.deleted_by_quorum())
+    const bool dropped = record.state() == proto::CHUNK_DELETING;
+    if (record.inode() != inode.value() ||
+        !(dropped ? record.deleted_by_quorum() : sliced && !record.shared()))
       continue;
     const int64_t since_ns =
         record.deleting_since().seconds() * kNanosPerSecond + record.deleting_since().nanos();
-    if (core->wall() - since_ns >= core->options().delete_grace_ms * kNanosPerMilli) continue;
+    if (dropped && core->wall() - since_ns >= core->options().delete_grace_ms * kNanosPerMilli) continue;
     if (++chunks == 2) world_.Mark("several chunks were deleted at once");
     const auto tombstones =
         std::count_if(record.members().begin(), record.members().end(), [&](uint32_t member) {

@@ -25,6 +25,7 @@ class MasterWatch {
   void CheckCommitted(const proto::MasterMessage& message);
   void LookForever();
   void LookAtSessions();
+  void CheckCuts(const proto::Reply& reply);
   void CheckRecalls();
   bool UsageIsExact() const;
   void CheckSeals(const proto::InodeCommit& commit);
@@ -34,6 +35,8 @@ class MasterWatch {
   // Null while it does not know what it has given out.
   master::TestMaster* SettledLeader(InodeId inode);
 
+  std::map<std::pair<uint64_t, InodeId>, uint64_t>
+      cut_at_;  // by incarnation: a log index at which it was pending
   bool credit_forgotten_ = false;
   Cluster& cluster_;
   World& world_;
