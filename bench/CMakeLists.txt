@@ -13,6 +13,12 @@ cairn_binary(skeleton SOURCES skeleton/main.cc skeleton/servers.cc DEPS PkgConfi
 add_library(call_counter MODULE call_counter.cc)  # for bench/costs
 add_library(slow_disk MODULE slow_disk.cc)  # for bench/disks
 
+# bench/full-size
+cairn_daemon(full_size_master SOURCES full_size/master_main.cc full_size/master_rig.cc DEPS cairn_master_core cairn_meta_store)
+cairn_test_code(full_size_master)
+include(full_size/store.cmake)
+include(full_size/jobs.cmake)
+
 # A moment of each, so that they keep working; their figures mean nothing there.
 foreach(bench parts_bench state_bench store_bench)
   add_test(NAME ${bench}_runs COMMAND ${bench} --benchmark_min_time=0.001)
