@@ -22,6 +22,7 @@ HandleTable::HandleTable(ClientRules rules) : rules_(rules) {}
 
 Handle HandleTable::Add(HandlePtr handle) {
   if (handle->file) handle->attribute_losses_seen = handle->file->attribute_losses;
+  if (handle->file) handle->master_losses_seen = handle->file->master_losses.load();
   MutexLock lock(mu_);
   const uint64_t number = next_handle_++;
   by_number_.emplace(number, std::move(handle));

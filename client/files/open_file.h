@@ -116,6 +116,7 @@ struct OpenFile {
   std::optional<HeldAttributes> held CAIRN_GUARDED_BY(mu);
   UncommittedAttributes uncommitted CAIRN_GUARDED_BY(mu);
   std::atomic<uint64_t> attribute_losses{0};  // how often those were lost; each handle is told once
+  std::atomic<uint64_t> master_losses{0};  // of commands, while it had unsynced data; likewise, by a sync
   std::atomic<bool> write_failure_told{false};  // to some handle, since the last accepted write
   // When the flush for a recall last made progress, which extends the waits at the gate.
   std::chrono::steady_clock::time_point flush_advanced CAIRN_GUARDED_BY(mu){};
@@ -167,6 +168,7 @@ struct OpenHandle {
   Mutex mu;
   uint64_t errors_seen = 0;  // guarded by mu once the handle is in its table; WriteError::number
   uint64_t attribute_losses_seen = 0;  // likewise
+  std::atomic<uint64_t> master_losses_seen{0};
   Status inherited_error;              // likewise; not reported before a handover
 };
 using HandlePtr = std::shared_ptr<OpenHandle>;

@@ -126,6 +126,14 @@ void SessionEvents::OnSessionLost() {
   purger_->PurgeAll();
 }
 
+// The master does not say of which files.
+void SessionEvents::OnCommandsLost() {
+  files_->ForEach([](OpenFile& file) {
+    const MutexLock lock(file.mu);
+    if (file.synced_changes != file.data_changes) ++file.master_losses;
+  });
+}
+
 void SessionEvents::OnCapabilities(const proto::Capabilities& capabilities, bool renewal) {
   capabilities_->Take(capabilities);
   if (renewal) capabilities_->OnRenewed();

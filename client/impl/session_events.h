@@ -41,6 +41,7 @@ class SessionEvents final : public SessionObserver {
   void OnServers(const google::protobuf::RepeatedPtrField<proto::ServerAddress>& servers) override;
   void OnResumed(const proto::HelloReply& reply, bool restarted, bool lost_tail) override;
   void OnSessionLost() override;
+  void OnCommandsLost() override;
   void OnCapabilities(const proto::Capabilities& capabilities, bool renewal) override;
   void OnAccessed(const proto::AccessedOp& accessed) override;
   void OnLockNotice(const proto::Notice& notice) override;

@@ -163,10 +163,20 @@ bool SyncOps::DataDurable(OpenFile& file) {
   return file.synced_changes == file.data_changes && lease.kind != LeaseKind::kNone && lease.tenure == file.data_synced_tenure;
 }
 
+Status SyncOps::CheckedSync(OpenHandle& handle, const std::function<Status()>& sync) {
+  const uint64_t seen = handle.master_losses_seen;
+  Status status = sync();
+  if (!status.ok() && status.code() != StatusCode::kIoError) return status;  // it may be tried again unnoticed
+  const uint64_t losses = handle.file->master_losses;
+  handle.master_losses_seen = losses;
+  if (!status.ok() || losses == seen) return status;
+  return {StatusCode::kIoError, "the master lost power, and perhaps unsynced changes of inode " + ToString(handle.file->inode) + " with it"};
+}
+
 Status SyncOps::Fsync(Handle number, bool data_only) {
   const HandlePtr handle = handles_->Find(number);
   if (!handle) return BadHandle();
-  const Status status = SyncFile(handle->file, handle->caller, data_only);
+  const Status status = CheckedSync(*handle, [&] { return SyncFile(handle->file, handle->caller, data_only); });
   const Status pending = handles_->TakeError(*handle);
   CAIRN_RETURN_IF_ERROR(written_->TakeLoss(handle->file->inode));
   return pending.ok() ? status : pending;

@@ -16,6 +16,7 @@
 #include <array>
 #include <atomic>
 #include <cstdint>
+#include <functional>
 
 #include "client/cache/lease_cache.h"
 #include "client/files/client_rules.h"
@@ -41,6 +42,9 @@ class SyncOps {
   Status Fsync(Handle number, bool data_only);
   Status FsyncInode(InodeId inode);
 
+  // Runs a sync of the handle's file. It fails, once for each handle, if the master may have lost what the
+  // data depends on.
+  static Status CheckedSync(OpenHandle& handle, const std::function<Status()>& sync);
   // Fsync without the handle's pending error.
   Status SyncFile(const FilePtr& file, const Caller& caller, bool data_only);
   // One attempt at it, for a caller that is inside the gate and does not hold order_mu.

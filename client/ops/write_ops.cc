@@ -140,7 +140,7 @@ Status WriteOps::AfterWrite(OpenHandle& handle, Status status, const StatusFlags
                             uint64_t offset, uint64_t length) {
   if (!rules_.Hold(ClientRule::kSyncWriteWaits)) return status;
   if (status.ok() && flags.direct && !flags.sync) status = FlushFile(handle.file, offset, length);
-  if (status.ok() && flags.sync) status = syncs_->SyncFile(handle.file, handle.caller, false);
+  if (status.ok() && flags.sync) status = SyncOps::CheckedSync(handle, [&] { return syncs_->SyncFile(handle.file, handle.caller, false); });
   if (status.ok() && !flags.direct && !flags.sync) return status;
   return OutcomeOfWrite(handle, std::move(status), errors);
 }

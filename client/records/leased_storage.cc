@@ -134,8 +134,10 @@ Status LeasedStorage::SyncChunks() { return UnderSameLease(file_->data->FlushDur
 
 Status LeasedStorage::SyncFile() {
   order_.unlock();  // the commit takes it
-  CAIRN_RETURN_IF_ERROR(parts_.master->TellLostCommands());
-  return UnderSameLease(parts_.syncs->SyncUnderLease(file_, /*data_only=*/true));
+  return SyncOps::CheckedSync(*open_, [this]() -> Status {
+    CAIRN_RETURN_IF_ERROR(parts_.master->TellLostCommands());
+    return UnderSameLease(parts_.syncs->SyncUnderLease(file_, /*data_only=*/true));
+  });
 }
 
 }  // namespace cairn::client

@@ -98,6 +98,8 @@ class SessionObserver {
   virtual void OnResumed(const proto::HelloReply& reply, bool restarted, bool lost_tail) = 0;
   // The master does not know the session any more: every lease is lost, and every file lock.
   virtual void OnSessionLost() = 0;
+  // The master lost changes of this client for good. Comes before any answer of the new master.
+  virtual void OnCommandsLost() {}
   // File locks: decided, lost, or to be given back; and what to claim when the session is resumed.
   virtual void OnLockNotice(const proto::Notice&) {}
   virtual void AddLockClaims(proto::Hello*) {}

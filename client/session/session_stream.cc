@@ -156,6 +156,7 @@ Status Session::Handshake(const std::shared_ptr<MasterStream>& stream, const std
     }
     if (restarted && !kept_.empty()) {
       CAIRN_LOG(Error, "{} changes were not on the master's disk and may be lost; the next sync fails", kept_.size());
+      observer_->OnCommandsLost();
       lost_commands_.fetch_add(static_cast<uint32_t>(kept_.size()));
       kept_.clear();
       kept_bytes_ = 0;
@@ -178,6 +179,7 @@ Status Session::Handshake(const std::shared_ptr<MasterStream>& stream, const std
   if (reply.lost_commands() > 0) {
     CAIRN_LOG(Error, "the master lost power, and {} changes of this client with it; the next sync fails",
               reply.lost_commands());
+    observer_->OnCommandsLost();
     lost_commands_.fetch_add(reply.lost_commands());
   }
   if (restarted) {  // after the loss is counted: from now on the indexes say that nothing is left to be synced

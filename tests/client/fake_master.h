@@ -3,6 +3,7 @@
 // called from any thread.
 #pragma once
 
+#include <atomic>
 #include <condition_variable>
 #include <deque>
 #include <functional>
@@ -50,6 +51,7 @@ class FakeMaster {
   void BreakLocks();    // what a hello claims is lost
   void RefuseLocks();  // all from now on
   void BreakStreams();
+  std::atomic<uint32_t> lost_commands{0};  // told with the next greeting
   void HaveTruncatedEarlier();  // from now on: a LeaseOp is answered as if the file had been written since its truncation
   void BeOlder();  // from the next session on: a master that does not know InodeCommit.add_mode
   // The next request of this kind waits until ReleaseHeld.

@@ -163,6 +163,23 @@ TEST_F(SessionTest, ALongWriteIsRepeatedOnlyIfItLostNothingWithItsLease) {
   }
 }
 
+TEST_F(SessionTest, LostCommandsFailTheNextSyncOfEveryFileWithUnsyncedData) {
+  auto client = Connect();
+  std::vector<Handle> handles;
+  for (const char* name : {"a", "b", "synced"}) {
+    handles.push_back(*client->Open(root, InodeId(master.AddFile(1, name)), {.write = true}));
+    ASSERT_TRUE(client->Write(handles.back(), 0, std::vector<std::byte>(10)).ok());
+  }
+  ASSERT_TRUE(client->Fsync(handles[2], false).ok());
+  master.lost_commands = 1;
+  master.BreakStreams();
+  ASSERT_TRUE(client->GetAttr(root, InodeId(master.AddFile(1, "uncached"))).ok());
+  for (const Handle handle : handles) {
+    EXPECT_EQ(client->Fsync(handle, false).ok(), handle == handles[2]);
+    EXPECT_TRUE(client->Fsync(handle, false).ok());
+  }
+}
+
 TEST_F(SessionTest, ANewSessionSaysWhatIsOpen) {
   const uint64_t inode = master.AddFile(1, "a");
   auto client = Connect();
