@@ -191,11 +191,18 @@ bool SyncSlots(Context& c, SlotSource source, InodeId file, std::string* cursor)
   };
   const uint64_t first = cursor->empty() ? 0 : keys::NumberAt(*cursor, 0);
   std::map<uint64_t, Slot> slots;
-  for (const ChunkAt& at : ChunksOfInode(c.txn(), file, first, kSlotsSyncedAtOnce + 1))
-    slots[at.index].present = at.chunk;
-  if (source.reader != nullptr) {
-    for (const ChunkAt& at : ChunksOfInode(*source.reader, source.inode, first, kSlotsSyncedAtOnce + 1))
-      slots[at.index].wanted = at.chunk;
+  const auto read = [&](const MetaReader& reader, InodeId inode, uint64_t end, ChunkId Slot::* side) {
+    auto it = reader.Scan(Family::kInodeChunks, keys::InodeChunk(inode, first), keys::InodeChunk(inode, end));
+    for (size_t count = 0; it->Valid() && count <= kSlotsSyncedAtOnce; it->Next(), ++count)
+      slots[keys::NumberAt(it->key(), 8)].*side = ChunkId(keys::NumberAt(it->value(), 0));
+  };
+  // In growing ranges: each step would otherwise search through all the keys that a delete has left behind.
+  constexpr uint64_t kAllSlots = kMaxFileBytes / kMinChunkBytes + 1;
+  for (uint64_t width = first == 0 ? kAllSlots : 2 * kSlotsSyncedAtOnce; slots.size() <= kSlotsSyncedAtOnce;
+       width *= 16) {
+    read(c.txn(), file, first + width, &Slot::present);
+    if (source.reader != nullptr) read(*source.reader, source.inode, first + width, &Slot::wanted);
+    if (width >= kAllSlots) break;
   }
   cursor->clear();
   int64_t grown = 0;
