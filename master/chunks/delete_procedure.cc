@@ -301,6 +301,7 @@ void DeleteProcedure::RetryAborts() {
       self->decision_->Retry();
       self->Perform();
     }
+    self->EndIfDone();  // the last server may have gone down after its timeout, and repair waits for the end
     self->RetryAborts();
   });
 }

@@ -49,6 +49,24 @@ class SimulatorFindingsTest : public CoreFixture {
 };
 
 // Seed 74.
+TEST_F(SimulatorFindingsTest, ARefusedDeleteEndsWhenItsServersGoDownAfterTheirTimeout) {
+  const ChunkId chunk(h_.SealedFile(*a_, "f").second.chunk());
+  h_.next_options().command_timeout_ms = 1500;
+  h_.RestartMaster();
+  StartServers();
+  a_ = Resume(*a_);
+  b_ = Resume(*b_);
+  h_.server(2).mute = h_.server(3).mute = true;
+  const uint64_t asked = a_->SendUnlink(kRoot, "f");
+  h_.Advance(11'700);  // between the aborts' timeout and their repeat
+  ASSERT_EQ(CodeOf(a_->Wait(asked)), StatusCode::kNoQuorum);
+  h_.StopServer(2);
+  h_.StopServer(3);
+  ASSERT_TRUE(h_.core().parts().deletes.Concerns(chunk));
+  h_.Advance(2000);
+  EXPECT_FALSE(h_.core().parts().deletes.Concerns(chunk)) << "the chunk would never be repaired";
+}
+
 TEST_F(SimulatorFindingsTest, ARecoveryWhoseBaseTurnsOutCorruptTakesTheIntactCopies) {
   const proto::ChunkLayout layout = a_->Create(kRoot, "f").entry().layout(0);
   const ChunkId chunk(layout.chunk());
