@@ -208,6 +208,9 @@ void Write(fuse_req_t req, fuse_ino_t ino, const char* data, size_t size, off_t 
   const uint64_t end = flags.append ? StalePages::kFileEnd : at + size;
   // Writing pages back never moves the kernel's size.
   const KernelSizes::Extension extension{.offset = at, .end = file->writepage == 0 ? at + size : 0, .through_pages = file->lock_owner == 0};
+  // The guard knows the later parts of a split write by the one before.
+  const bool ordered = fs.options().append_guard && flags.direct && ServedPiece() != nullptr && fs.sizes().IsShared(inode);
+  Status ready = ordered && file->writepage == 0 ? fs.write_order().AwaitTurn(*ServedPiece()) : Status::Ok();
   const bool may_append = fs.sizes().MayBeAppend(inode, extension);
   fs.sizes().BeginExtension(inode, extension, flags.direct ? bytes.first(0) : bytes);  // a direct write may outlive its buffer
   const WriteAnswer answer{req, inode, size,
@@ -215,7 +218,7 @@ void Write(fuse_req_t req, fuse_ino_t ino, const char* data, size_t size, off_t 
                            past_pages ? std::make_shared<StalePages::Write>(fs.stale_pages(), inode, at, end) : nullptr, extension};
   if (past_pages && (file->fh & kPastPages) != 0 && !fs.direct_drops_pages()) fs.sizes().DropPagesBeforeWrite(inode, at, at + size);
   const client::Caller caller = CallerOf(req);
-  Status ready = DropPrivileges(fs, caller, inode, WriteDropsSetId());
+  if (ready.ok()) ready = DropPrivileges(fs, caller, inode, WriteDropsSetId());
   if (ready.ok()) ready = AwaitWriteTurn(fs, caller, inode, flags);
   const WriteOrder::Piece* append = flags.append ? ServedPiece() : nullptr;
   if (ready.ok() && append != nullptr) ready = fs.write_order().CheckAppend(*append);
