@@ -12,6 +12,8 @@ namespace {
 constexpr uint32_t kAnnounceAhead = 4;
 constexpr size_t kAnnounceBatch = 64;
 constexpr uint32_t kAnnounceWorkers = 4;
+// A punched hole queues all its chunks at once. Their timeouts begin when they leave the queue.
+constexpr size_t kMostAwaitedChunks = 1280;
 
 }  // namespace
 
@@ -76,6 +78,7 @@ void Announcer::Enqueue(ChunkRange range) {
 
 void Announcer::StartWorker() {
   if (queue_.empty() || worker_starting_ || workers_ == kAnnounceWorkers) return;
+  if (chunks_.unconfirmed_chunks() > queue_.size() + kMostAwaitedChunks) return;
   ++workers_;
   worker_starting_ = true;
   monitor_.Run([this, attachment = lease_.attachment()] { Work(attachment); });

@@ -1,5 +1,5 @@
 // Has the master open chunks for writing, ahead of a sequential writer. Requests queue here and leave in
-// batches, so scattered writes do not need a thread for each chunk. FileWriter bounds the chunks that wait.
+// batches, so scattered writes do not need a thread for each chunk.
 //
 // Thread-safety: guarded by the file lock (client/io/monitor.h).
 #pragma once
@@ -32,12 +32,13 @@ class Announcer {
   // True when the chunk is open for writing; otherwise it is being asked for, or `refused`: a write will find
   // out why, and for how long.
   bool OpenForCopy(uint64_t index, bool* refused) CAIRN_REQUIRES(FileRole::kLock);
+  // Takes requests from the queue, unless too many open chunks are unconfirmed.
+  void StartWorker() CAIRN_REQUIRES(FileRole::kLock);
   bool busy() const CAIRN_REQUIRES(FileRole::kLock) { return announces_ != 0; }
   void Reset() CAIRN_REQUIRES(FileRole::kLock);
 
  private:
   void Enqueue(ChunkRange range) CAIRN_REQUIRES(FileRole::kLock);
-  void StartWorker() CAIRN_REQUIRES(FileRole::kLock);
   void Work(uint64_t attachment) CAIRN_EXCLUDES(FileRole::kLock);
   std::vector<ChunkRange> TakeBatch() CAIRN_REQUIRES(FileRole::kLock);
   void OnAnnounced(uint64_t shrinks, ChunkRange range, Result<std::vector<ChunkPlace>> places)

@@ -180,6 +180,9 @@ Status FileWriter::OpenChunkToCut(uint64_t size) {
 Result<uint64_t> FileWriter::TruncationSeq(uint64_t size) {
   CAIRN_RETURN_IF_ERROR(lease_.CheckWritable());
   if (size >= shape_.size()) return uint64_t{0};
+  // Opening the chunks of a large hole would outlast the wait below.
+  if (chunks_.unconfirmed_chunks() > kMaxUnconfirmedChunks + kMaxBufferedChunks)
+    CAIRN_RETURN_IF_ERROR(WaitForRoom(0));
   shape_.BeginShrink((size + shape_.chunk_bytes() - 1) / shape_.chunk_bytes());
   const int64_t began_ns = monitor_.Now();
   Status ready;

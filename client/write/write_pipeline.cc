@@ -94,7 +94,9 @@ void WritePipeline::Settle(ChunkState& chunk) {
 bool WritePipeline::OnMutationAnswered(ChunkState& chunk, EndedFlushes* ended) {
   const bool progress = chunk.writer->done_seq() != chunk.last_done_seq;
   const bool news = Advance(chunk);
-  if (progress) flusher_.EndOpenFlushes(ended, /*tick=*/false);
+  if (!progress) return news;
+  announcer_.StartWorker();
+  flusher_.EndOpenFlushes(ended, /*tick=*/false);
   return news;
 }
 
@@ -104,6 +106,7 @@ void WritePipeline::OnTick(EndedFlushes* ended) {
   if (monitor_.shut_down() || !lease_.writing()) return;
   const int64_t now = monitor_.Now();
   buffer_.MeasureRate(now);
+  announcer_.StartWorker();
   window_.PumpBlocked();
   // Data is not held for long, unless it would only queue behind other data.
   if (!chunks_.any_blocked() && writer_.IsIdle(now)) window_.LogAndPumpAll();

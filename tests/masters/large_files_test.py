@@ -2,9 +2,10 @@
 """Thin files with many chunks cause no election and no long round. CAIRN_CHUNKS=160000 gives 10 TB."""
 
 import os
+import subprocess
 from pathlib import Path
 
-from group import Group, main, require, run, wait_until
+from group import Group, main, require, wait_until
 
 CHUNKS = int(os.environ.get("CAIRN_CHUNKS", 1500))
 CHUNK_BYTES = 64 << 20
@@ -43,7 +44,8 @@ def a_truncated_file_grows_again_with_zeros(g: Group) -> None:
 
 
 def a_hole_spans_the_file(g: Group) -> None:
-    run("fallocate", "--punch-hole", "-o", "1", "-l", str(CHUNKS * CHUNK_BYTES), g.directory / "mnt/a")
+    subprocess.run(["fallocate", "--punch-hole", "-o", "1", "-l", str(CHUNKS * CHUNK_BYTES),
+                    g.directory / "mnt/a"], check=True, timeout=180 + CHUNKS / 100)
     require(ends(g.mount("other") / "a") == b"x\0\0", "another mount sees old bytes")
 
 

@@ -388,6 +388,26 @@ TEST_F(WriteProgressTest, ADirectWriteWaitsOnlyForItsOwnChunk) {
   EXPECT_TRUE(FakeCluster::Eventually([&] { return bulk->load(); }));
 }
 
+TEST_F(WriteProgressTest, ALargeHoleOpensChunksNoFasterThanTheServersAnswer) {
+  constexpr uint64_t kChunks = 3000;
+  Open(kSmallChunk);
+  for (uint64_t i = 0; i < kChunks; ++i) Write(i * kSmallChunk, 100);
+  cluster_.master().Apply(*file_->FlushAndSeal({}));
+  file_->Detach();
+  cluster_.OpenForWriting(*file_, kChunks * kSmallChunk);
+  link_.QueueAll();
+  const auto sent = [this, before = cluster_.counters().mutations.load()] {
+    return cluster_.counters().mutations - before;
+  };
+  ASSERT_EQ(file_->Zero(0, kChunks * kSmallChunk, {}).ToString(), "ok");
+  ASSERT_TRUE(FakeCluster::Eventually([&] { return sent() > 1280; }));
+  for (int i = 0; i < 5; ++i) EXPECT_EQ(TryFlush(), StatusCode::kInterrupted);
+  EXPECT_LE(sent(), 1280U + 4 * 64);
+  link_.Drain();
+  EXPECT_EQ(file_->Flush().ToString(), "ok");
+  EXPECT_EQ(sent(), kChunks);
+}
+
 TEST_F(WriteProgressTest, NoCostGrowsWithTheChunksThatWereWritten) {
   constexpr uint64_t kChunks = 3000;
   Open(kSmallChunk);
