@@ -22,6 +22,7 @@ constexpr int64_t kAutomaticPeriodNanos = 60 * kNanosPerSecond;
 constexpr int64_t kFutilePeriodNanos = 3600 * kNanosPerSecond;
 constexpr int64_t kSavePeriodNanos = 5 * kNanosPerSecond;
 constexpr size_t kLooksPerStep = 128;
+constexpr int kMostFamilyRetries = 10;
 constexpr int64_t kSearchPauseNanos = 10 * kNanosPerMilli;  // after a step that found little to move
 
 std::string Percent(double value) {
@@ -287,7 +288,7 @@ void Rebalancer::Run() {
     ++round_;
   }
   StartMoves();
-  if (running_ == 0 && followers_.empty() && !model_->Source()) {
+  if (running_ == 0 && family_moves_.empty() && !model_->Source()) {
     // A chunk that has to leave two servers was busy with its first move when the second came up.
     if (std::exchange(moved_in_pass_, false) && model_->RetryBusy()) return finder_.Rewind();
     const std::string limit = model_->LimitedBy();
@@ -300,24 +301,34 @@ void Rebalancer::Run() {
   }
 }
 
-RepairManager::MoveStart Rebalancer::StartMove(const Move& move, uint64_t bytes) {
-  const auto done = [this, round = round_, move, bytes](bool ok) {
+RepairManager::MoveStart Rebalancer::StartMove(const Move& move) {
+  const auto done = [this, move](bool ok) {
     --running_;
-    // At the end of the round, so that the slots of a whole batch form a batch again. Failures wait for the next tick.
-    if (ok) {
-      StartMovesAt(deps_.time.now());
-      moved_in_pass_ = true;
-      Record().set_moved_chunks(Record().moved_chunks() + 1);
-      Record().set_moved_bytes(Record().moved_bytes() + bytes);
-      dirty_ = true;
-    } else if (round == round_ && model_ && bytes != 0) {
-      model_->Undo(move.from, move.to, bytes);
-    }
+    ok ? EndMove(move, true) : OnMoveFailed(move);
   };
   const std::string reason = "rebalancing: " + ToString(move.from) + " is fuller than " + ToString(move.to);
   const auto started = deps_.repair.Move(move.chunk, move.from, move.to, reason, pace_, done);
   if (started == RepairManager::MoveStart::kStarted) ++running_;
   return started;
+}
+
+void Rebalancer::OnMoveFailed(Move move) {
+  if (move.family == 0 || ++move.failures > kMostFamilyRetries) return EndMove(move, false);
+  deps_.timers.At(deps_.time.now() + move.failures * kRebalancePeriodNanos, [this, move] { followers_.push_back(move); });
+}
+
+void Rebalancer::EndMove(const Move& move, bool moved) {
+  if (move.family != 0 && --family_moves_.at(move.family) == 0) family_moves_.erase(move.family);
+  if (moved) {
+    // At the end of the round, so that the slots of a whole batch form a batch again. Failures wait for the next tick.
+    StartMovesAt(deps_.time.now());
+    moved_in_pass_ = true;
+    Record().set_moved_chunks(Record().moved_chunks() + 1);
+    Record().set_moved_bytes(Record().moved_bytes() + move.bytes);
+    dirty_ = true;
+  } else if (move.round == round_ && model_ && move.bytes != 0) {
+    model_->Undo(move.from, move.to, move.bytes);
+  }
 }
 
 void Rebalancer::StartMovesAt(int64_t when_ns) {
@@ -341,10 +352,16 @@ void Rebalancer::StartMoves() {
 
 // Also after a pause or a cancellation: half a family in each place takes twice the room.
 bool Rebalancer::TryNextFollower() {
-  const Move& move = followers_.front();
+  const Move move = followers_.front();
   const auto record = ChunkRecordOf(deps_.meta, move.chunk);
   const bool due = record && record->state() == proto::CHUNK_SEALED && IsMember(*record, move.from) && !IsMember(*record, move.to);
-  if (due && deps_.servers.IsUp(move.to) && StartMove(move, 0) == RepairManager::MoveStart::kNoPlace) return false;
+  if (due && deps_.servers.IsUp(move.to)) {
+    const auto started = StartMove(move);
+    if (started == RepairManager::MoveStart::kNoPlace) return false;
+    if (started == RepairManager::MoveStart::kNotNow) OnMoveFailed(move);
+  } else {
+    EndMove(move, false);
+  }
   followers_.pop_front();
   return true;
 }
@@ -359,16 +376,20 @@ bool Rebalancer::TryNextChunk(const BalanceScope& scope) {
     return true;
   }
   const auto found = finder_.Examine(chunk, *source, scope, &*model_);
-  if (const auto target = found ? model_->Target(*source, found->chunk) : std::nullopt) {
+  if (found && family_moves_.contains(found->record.lineage().family())) {
+    model_->Stays(*source, MoveObstacle::kBusy);
+  } else if (const auto target = found ? model_->Target(*source, found->chunk) : std::nullopt) {
     const MoveGroup& group = found->group;
     const ServerInfo& taker = *deps_.servers.Find(*target);
     if (!taker.up || taker.mode != proto::SERVER_IN_SERVICE) return false;  // the next tick makes a new model
-    const auto started = StartMove({group.chunks.front(), *source, *target}, group.bytes);
+    const uint64_t family = group.chunks.size() > 1 ? found->record.lineage().family() : 0;
+    const auto started = StartMove({group.chunks.front(), *source, *target, group.bytes, round_, family});
     if (started == RepairManager::MoveStart::kNoPlace) return false;  // the same chunk again when a place is free
     if (started == RepairManager::MoveStart::kNotNow) {
       model_->Stays(*source, MoveObstacle::kBusy);
     } else {
-      for (size_t i = 1; i < group.chunks.size(); ++i) followers_.push_back({group.chunks[i], *source, *target});
+      if (family != 0) family_moves_[family] = group.chunks.size();
+      for (size_t i = 1; i < group.chunks.size(); ++i) followers_.push_back({group.chunks[i], *source, *target, 0, round_, family});
       model_->Move(*source, *target, group.bytes);
       if (limited) governor_.Charge(group.bytes);
     }

@@ -75,8 +75,15 @@ class Rebalancer {
   struct Move {
     ChunkId chunk;
     ServerId from, to;
+    uint64_t bytes = 0;   // of its whole group, with the first move
+    uint64_t round = 0;
+    uint64_t family = 0;  // zero: it moves alone
+    int failures = 0;
   };
-  RepairManager::MoveStart StartMove(const Move& move, uint64_t bytes);
+  RepairManager::MoveStart StartMove(const Move& move);
+  // A member of a family is tried again, because the others do not wait for it.
+  void OnMoveFailed(Move move);
+  void EndMove(const Move& move, bool moved);
   // False when there is no slot for it.
   bool TryNextFollower();
   std::string Hindered();
@@ -90,6 +97,7 @@ class Rebalancer {
   bool armed_ = false;          // a timer will call StartMoves
   JobMeter meter_;
   std::deque<Move> followers_;  // the rest of one MoveGroup
+  std::map<uint64_t, size_t> family_moves_;  // that have not ended; meanwhile the family forms no new group
   RepairManager::MovePace pace_;
   std::string yielding_;
   size_t running_ = 0;
