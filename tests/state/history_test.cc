@@ -10,6 +10,7 @@
 #include "master/state/snapshots/snapshot_reader.h"
 #include "master/state/snapshots/snapshots.h"
 #include "master/state/streams/changes.h"
+#include "master/state/streams/live_changes.h"
 #include "tests/state/state_fixture.h"
 
 namespace cairn::master {
@@ -116,6 +117,33 @@ class HistoryTest : public testing::Test {
 
   FileSystem fs_;
 };
+
+TEST_F(HistoryTest, SlotsThatChangedBackAreComparedInPages) {
+  constexpr uint64_t kSlots = 10'000;
+  const InodeId file = fs_.MustCreate(kRootInode, "image");
+  const uint64_t snapshot = Take();
+  const auto change = [&](uint64_t index, uint64_t before) {
+    PutKept(&fs_.txn(), {Family::kInodeChunks, keys::InodeChunk(file, index), snapshot},
+            keys::Chunk(ChunkId(before)));
+    fs_.txn().Put(Family::kInodeChunks, keys::InodeChunk(file, index), keys::Chunk(ChunkId(1)));
+  };
+  for (uint64_t index = 0; index < kSlots; ++index) change(index, 1);
+  proto::ChangesRequest request;
+  request.set_from(snapshot);
+  const uint64_t before = fs_.txn().keys_touched();
+  EXPECT_FALSE(ListChanges(fs_.txn(), 0, request)->end());
+  EXPECT_LT(fs_.txn().keys_touched() - before, kSlots);
+  EXPECT_TRUE(Changes(snapshot, 0).empty());
+
+  change(kSlots, 2);
+  EXPECT_EQ(Changes(snapshot, 0).at(file).ranges(0).begin(),
+            kSlots * LoadInode(fs_.txn(), file)->chunk_bytes());
+  proto::StagingRecord staging;
+  staging.set_base(snapshot);
+  Result<LiveChanges> page = LiveChanges();
+  while (page.ok() && !page->end) page = NextLiveChanges(fs_.txn(), &staging);
+  EXPECT_EQ(page.code(), StatusCode::kFailedPrecondition);
+}
 
 class HistoryModelTest : public HistoryTest, public testing::WithParamInterface<uint64_t> {
  protected:

@@ -40,10 +40,10 @@ class ChangesPage {
   const InodeComparer& comparer() const { return comparer_; }
 
   // Moves the cursor, and lists the inode if one is given and it differs.
-  Status Step(std::string cursor, InodeId inode = {}) {
+  Status Step(std::string cursor, InodeId inode = {}, uint64_t first_slot = 0) {
     ++steps_;
-    result_.set_cursor(std::move(cursor));
-    auto change = inode ? comparer_.Compare(inode) : std::nullopt;
+    auto [change, next_slot] = inode ? comparer_.Compare(inode, first_slot) : InodeComparer::Outcome();
+    result_.set_cursor(next_slot == 0 ? std::move(cursor) : ComparisonCursor::Text(inode, next_slot));
     if (!change) return Status::Ok();
     const size_t bytes = change->ByteSizeLong();
     if (bytes > kMaxInodeChangeBytes) {
@@ -67,10 +67,11 @@ class ChangesPage {
   size_t bytes_ = 0;
 };
 
-// The cursor is the last inode.
 Status FillFromHistory(const MetaReader& live, const HistorySpan& span, ChangesPage* page) {
-  if (!page->cursor().empty() && page->cursor().size() != sizeof(uint64_t)) return BadChangesCursor();
-  const InodeId after(page->cursor().empty() ? 0 : keys::NumberAt(page->cursor(), 0));
+  if (page->cursor().size() % sizeof(uint64_t) != 0 || page->cursor().size() > 2 * sizeof(uint64_t))
+    return BadChangesCursor();
+  const ComparisonCursor start(page->cursor());
+  const InodeId after = start.after;
   // The page is full before it passes the end of a list that was cut off.
   std::set<InodeId> inodes;
   for (const InodeId inode : ChangedInodes(live, span, after, kInodesPerChangesPage)) inodes.insert(inode);
@@ -78,7 +79,8 @@ Status FillFromHistory(const MetaReader& live, const HistorySpan& span, ChangesP
     inodes.insert(inode);
   for (const InodeId inode : inodes) {
     if (page->full()) return Status::Ok();
-    CAIRN_RETURN_IF_ERROR(page->Step(keys::Inode(inode), inode));
+    CAIRN_RETURN_IF_ERROR(page->Step(keys::Inode(inode), inode, start.FirstSlotOf(inode)));
+    if (ComparisonCursor(page->cursor()).after != inode) return Status::Ok();
   }
   if (inodes.size() < kInodesPerChangesPage) page->End();
   return Status::Ok();
@@ -151,13 +153,6 @@ Result<proto::ChangesResult> ListChanges(const MetaReader& live, uint64_t volume
           : FillFromHistory(live, {volume, request.from(), request.to()}, &page));
   CAIRN_RETURN_IF_ERROR(live.status());
   return page.Take();
-}
-
-bool InodeDiffers(const MetaReader& live, const HistorySpan& span, InodeId inode) {
-  proto::ChangesRequest request;
-  request.set_from(span.from);
-  request.set_to(span.to);
-  return InodeComparer(live, span.volume, request).Compare(inode).has_value();
 }
 
 }  // namespace cairn::master

@@ -15,8 +15,4 @@ namespace cairn::master {
 Result<proto::ChangesResult> ListChanges(const MetaReader& live, uint64_t volume,
                                          const proto::ChangesRequest& request);
 
-// Whether one of ChangedInodes differs in attributes, names, extended attributes or chunks. `span.from` is a
-// snapshot.
-bool InodeDiffers(const MetaReader& live, const HistorySpan& span, InodeId inode);
-
 }  // namespace cairn::master

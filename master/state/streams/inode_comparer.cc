@@ -13,7 +13,6 @@
 namespace cairn::master {
 namespace {
 
-constexpr size_t kSlotsComparedAtOnce = 1024;
 constexpr int kMostChangedRanges = 1024;
 constexpr int kMostChangedPaths = 1000;
 constexpr size_t kMostChangedPathBytes = 8192;
@@ -71,12 +70,15 @@ std::vector<InodeId> InodeComparer::AlteredAfter(InodeId after, size_t limit) co
   return inodes;
 }
 
-std::optional<proto::InodeChange> InodeComparer::Compare(InodeId inode) {
+InodeComparer::Outcome InodeComparer::Compare(InodeId inode, uint64_t first_slot) {
   const Version before = from_.snapshot == 0 ? Version() : Read(from_, inode);
   const Version after = Read(to_, inode);
-  if (!before.exists() && !after.exists()) return std::nullopt;
+  if (!before.exists() && !after.exists()) return {};
   proto::InodeChange change;
-  if (after.exists() && IsRegular(after.record)) CompareContent(inode, before, after, &change);
+  if (after.exists() && IsRegular(after.record)) {
+    if (const uint64_t next = CompareContent(inode, first_slot, before, after, &change))
+      return {.next_slot = next};
+  }
   if (before.exists() && after.exists()) {
     if (with_altered_ && IsRegular(after.record))
       AddAlteredRanges(inode, before.record.chunk_bytes(), &change);
@@ -85,7 +87,7 @@ std::optional<proto::InodeChange> InodeComparer::Compare(InodeId inode) {
         !SameEncoding(SettableAttributes(before.record), SettableAttributes(after.record)));
     if (!change.content_changed() && !change.attributes_changed() && before.names == after.names &&
         SameEncoding(before.record.ctime(), after.record.ctime()))
-      return std::nullopt;
+      return {};
   }
   if (before.exists()) change.set_old_inode(ShownInode(live_, from_.snapshot, inode).value());
   if (after.exists()) {
@@ -101,7 +103,7 @@ std::optional<proto::InodeChange> InodeComparer::Compare(InodeId inode) {
   } else {
     AddNamesAndXattrs(after, change.mutable_image());
   }
-  return change;
+  return {.change = std::move(change)};
 }
 
 InodeComparer::Version InodeComparer::Read(const Side& side, InodeId inode) {
@@ -122,33 +124,33 @@ const proto::InodeRecord& InodeComparer::DirectoryIn(Side& side, InodeId directo
   return known->second;
 }
 
-void InodeComparer::CompareContent(InodeId inode, const Version& before, const Version& after,
-                                   proto::InodeChange* change) {
+uint64_t InodeComparer::CompareContent(InodeId inode, uint64_t first_slot, const Version& before,
+                                       const Version& after, proto::InodeChange* change) {
   const bool resized = before.record.size() != after.record.size();
   if (before.record.chunk_bytes() != after.record.chunk_bytes()) {  // also if the file is new
     change->set_content_changed(resized || after.record.size() != 0);
-    return;
+    return 0;
   }
-  AddDifferingSlots(inode, after.record.chunk_bytes(), change);
+  if (const uint64_t next = AddDifferingSlots(inode, first_slot, after.record.chunk_bytes(), change))
+    return next;
   if (resized && change->ranges().empty()) change->add_ranges();  // none would mean the whole file
   change->set_content_changed(!change->ranges().empty());
+  return 0;
 }
 
-void InodeComparer::AddDifferingSlots(InodeId inode, uint64_t chunk_bytes, proto::InodeChange* change) {
-  for (uint64_t first = 0;;) {
-    const std::vector<uint64_t> slots = ChangedSlots(live_, between_, inode, first, kSlotsComparedAtOnce);
-    reads_ += between_.size() + 2 * slots.size();
-    for (const uint64_t index : slots) {
-      if (ChunkAtIndex(from_.reader, inode, index) == ChunkAtIndex(to_.reader, inode, index)) continue;
-      proto::InodeChange::Range* range = change->add_ranges();
-      const bool last = change->ranges_size() == kMostChangedRanges;
-      range->set_begin(index * chunk_bytes);
-      range->set_end(last ? UINT64_MAX : range->begin() + chunk_bytes);
-      if (last) return;
-    }
-    if (slots.size() < kSlotsComparedAtOnce) return;
-    first = slots.back() + 1;
+uint64_t InodeComparer::AddDifferingSlots(InodeId inode, uint64_t first_slot, uint64_t chunk_bytes,
+                                          proto::InodeChange* change) {
+  const std::vector<uint64_t> slots = ChangedSlots(live_, between_, inode, first_slot, kMostChangedRanges);
+  reads_ += between_.size() + 2 * slots.size();
+  for (const uint64_t index : slots) {
+    const bool rest = std::ssize(slots) == kMostChangedRanges && index == slots.back();
+    if (rest && change->ranges().empty()) return index;
+    if (!rest && ChunkAtIndex(from_.reader, inode, index) == ChunkAtIndex(to_.reader, inode, index)) continue;
+    proto::InodeChange::Range* range = change->add_ranges();
+    range->set_begin(index * chunk_bytes);
+    range->set_end(rest ? UINT64_MAX : range->begin() + chunk_bytes);
   }
+  return 0;
 }
 
 void InodeComparer::AddAlteredRanges(InodeId inode, uint64_t chunk_bytes, proto::InodeChange* change) {

@@ -8,19 +8,39 @@
 #include <string>
 #include <vector>
 
+#include "master/state/keys.h"
 #include "master/state/snapshots/snapshot_reader.h"
 #include "master/state/streams/wanted_tree.h"
 #include "proto/cairn/snapshot_ops.pb.h"
 
 namespace cairn::master {
 
+// The place in a list of changed inodes: the last one that is done, and then perhaps a slot of the next
+// number.
+struct ComparisonCursor {
+  explicit ComparisonCursor(std::string_view text)
+      : after(text.empty() ? 0 : keys::NumberAt(text, 0)),
+        slot(text.size() > 8 ? keys::NumberAt(text, 8) : 0) {}
+  static std::string Text(InodeId compared, uint64_t next_slot) {
+    return next_slot == 0 ? keys::Inode(compared) : keys::Key(compared.value() - 1, next_slot);
+  }
+  uint64_t FirstSlotOf(InodeId inode) const { return inode.value() == after.value() + 1 ? slot : 0; }
+
+  InodeId after;
+  uint64_t slot;
+};
+
 class InodeComparer {
  public:
   // The request's cursor is not used.
   InodeComparer(const MetaReader& live, uint64_t volume, const proto::ChangesRequest& request);
 
-  // Everything but the cursor; nullopt if the inode is the same in both states.
-  std::optional<proto::InodeChange> Compare(InodeId inode);
+  struct Outcome {
+    std::optional<proto::InodeChange>
+        change;              // without its cursor; none if the inode is the same in both states
+    uint64_t next_slot = 0;  // not zero: undecided, but the slots before this one are the same
+  };
+  Outcome Compare(InodeId inode, uint64_t first_slot = 0);
   // Those after `after` that Compare may list although no history has them; unordered, and complete up to the
   // `limit` lowest.
   std::vector<InodeId> AlteredAfter(InodeId after, size_t limit) const;
@@ -44,8 +64,11 @@ class InodeComparer {
 
   Version Read(const Side& side, InodeId inode);
   const proto::InodeRecord& DirectoryIn(Side& side, InodeId directory);
-  void CompareContent(InodeId inode, const Version& before, const Version& after, proto::InodeChange* change);
-  void AddDifferingSlots(InodeId inode, uint64_t chunk_bytes, proto::InodeChange* change);
+  // Both return Outcome::next_slot.
+  uint64_t CompareContent(InodeId inode, uint64_t first_slot, const Version& before, const Version& after,
+                          proto::InodeChange* change);
+  uint64_t AddDifferingSlots(InodeId inode, uint64_t first_slot, uint64_t chunk_bytes,
+                             proto::InodeChange* change);
   void AddAlteredRanges(InodeId inode, uint64_t chunk_bytes, proto::InodeChange* change);
   void AddNamesAndXattrs(const Version& version, proto::InodeImage* image);
   void AddPaths(const Version& before, const Version& after, proto::InodeChange* change);

@@ -5,19 +5,29 @@
 #include "master/state/queries.h"
 #include "master/state/snapshots/snapshots.h"
 #include "master/state/streams/changes.h"
+#include "master/state/streams/inode_comparer.h"
 
 namespace cairn::master {
 namespace {
 
 constexpr size_t kLiveChangesPerPage = 32;
+constexpr size_t kLiveReadsPerPage = 1024;
 
 LiveChanges ChangedSinceBase(const MetaReader& live, proto::StagingRecord* staging) {
   const HistorySpan span{.volume = staging->volume(), .from = staging->base()};
-  const InodeId after(staging->cursor().empty() ? 0 : keys::NumberAt(staging->cursor(), 0));
-  LiveChanges changes{.inodes = ChangedInodes(live, span, after, kLiveChangesPerPage)};
-  changes.end = changes.inodes.size() < kLiveChangesPerPage;
-  if (!changes.end) staging->set_cursor(keys::Inode(changes.inodes.back()));
-  std::erase_if(changes.inodes, [&](InodeId inode) { return !InodeDiffers(live, span, inode); });
+  proto::ChangesRequest request;
+  request.set_from(span.from);
+  InodeComparer comparer(live, span.volume, request);
+  const ComparisonCursor start(staging->cursor());
+  const std::vector<InodeId> candidates = ChangedInodes(live, span, start.after, kLiveChangesPerPage);
+  LiveChanges changes;
+  for (const InodeId inode : candidates) {
+    const auto [change, next_slot] = comparer.Compare(inode, start.FirstSlotOf(inode));
+    staging->set_cursor(ComparisonCursor::Text(inode, next_slot));
+    if (change) changes.inodes.push_back(inode);
+    if (next_slot != 0 || comparer.reads() >= kLiveReadsPerPage) return changes;
+  }
+  changes.end = candidates.size() < kLiveChangesPerPage;
   return changes;
 }
 
