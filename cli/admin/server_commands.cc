@@ -184,6 +184,17 @@ std::string MaintenanceText(uint32_t id, const proto::Impact& impact) {
   return text;
 }
 
+void AnnounceLongCheck(Context& context, AdminClient& admin) {
+  constexpr uint64_t kChunksPerSecond = 50'000;
+  const auto status = admin.ClusterStatus();
+  if (!status.ok()) return;
+  uint64_t chunks = 0;
+  for (const auto& server : status->servers()) chunks = std::max(chunks, server.chunks());
+  if (chunks < 10 * kChunksPerSecond) return;
+  *context.err << fmt::format("checking up to {} chunks for each server concerned: about {} each\n", chunks,
+                              HumanDuration(static_cast<int64_t>(chunks / kChunksPerSecond)));
+}
+
 Status ChangeServer(Context& context, const ServerOptions& options, proto::ServerAction action) {
   CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
   AdminClient admin(context, masters);
@@ -199,6 +210,7 @@ Status ChangeServer(Context& context, const ServerOptions& options, proto::Serve
     CAIRN_ASSIGN_OR_RETURN(const uint64_t seconds, ParseSeconds(options.duration, {.name = "--for", .warn = WarnTo(*context.err)}));
     request.set_seconds(seconds);
   }
+  if (action == proto::SERVER_DRAIN || action == proto::SERVER_MAINTENANCE || action == proto::SERVER_REMOVE) AnnounceLongCheck(context, admin);
   CAIRN_ASSIGN_OR_RETURN(const auto response, admin.ChangeServer(request));
   const bool refused = response.status().code() != 0;
   if (context.json) {
@@ -260,6 +272,7 @@ Status WhatIf(Context& context, const WhatIfOptions& options) {
   AdminClient admin(context, masters);
   CAIRN_RETURN_IF_ERROR(ParseServerSelection(admin, options.lose, request.mutable_servers(), request.mutable_racks(),
                                              request.mutable_zones()));
+  AnnounceLongCheck(context, admin);
   CAIRN_ASSIGN_OR_RETURN(const auto response, admin.WhatIf(request));
   if (context.json) {
     *context.out << JsonText(ToJson(response.impact())) << std::endl;

@@ -49,6 +49,9 @@ void FindWeakMasters(const proto::MasterGroupStatus& group, WeakPoints& found) {
   }
 }
 
+// The check reads the record of every replica.
+bool TooLargeToWalk(const proto::StatusResponse& status) { return status.chunks() > 1'000'000; }
+
 void FindWeakServers(const proto::StatusResponse& status, AdminClient& admin, WeakPoints& found) {
   for (const proto::PolicyStatus& policy : status.policies()) {
     if (policy.writable_domains() > policy.policy().write_quorum()) continue;
@@ -70,7 +73,7 @@ void FindWeakServers(const proto::StatusResponse& status, AdminClient& admin, We
       found.push_back("the loss of the host of " + names + " stops writes; add chunkservers elsewhere");
       continue;
     }
-    if (status.without_names()) continue;
+    if (status.without_names() || TooLargeToWalk(status)) continue;
     const auto answer = admin.WhatIf(request);
     if (!answer.ok()) {
       found.push_back("existing files were not checked: " + answer.status().message());
@@ -95,7 +98,9 @@ void CheckSingleFailures(const proto::StatusResponse& status, AdminClient& admin
   if (!found.empty()) return;
   results.push_back({"failures", CheckState::kOk,
                      std::string("no single server or host stops service") +
-                         (status.without_names() ? "; only an administrator can check existing files" : "")});
+                         (status.without_names()   ? "; only an administrator can check existing files"
+                          : TooLargeToWalk(status) ? "; check existing files with `cairn whatif`"
+                                                   : "")});
 }
 
 }  // namespace cairn::cli

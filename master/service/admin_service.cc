@@ -34,6 +34,7 @@
 #include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
 #include "master/servers/server_selection.h"
+#include "master/service/abandonable_reader.h"
 #include "master/service/admin_needs.h"
 #include "master/service/generated_services.h"
 #include "master/service/metadata_checks.h"
@@ -187,8 +188,8 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
       auto servers = std::make_shared<const ServerRegistry>(deps_.servers);
       const bool taken = Scan([this, context, request, response, servers, finish] {
         if (!context->IsCancelled())
-          *response->mutable_status() = ToProto(master::PreviewPolicy(deps_.store.Snapshot(), *servers, *request, response));
-        FinishViaCore(finish);
+          *response->mutable_status() = ToProto(master::PreviewPolicy(ViewFor(context), *servers, *request, response));
+        if (!calls_.term_ended()) FinishViaCore(finish);
       });
       if (!taken) finish(Busy());
     });
@@ -332,13 +333,14 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
       }
       auto servers = std::make_shared<const ServerRegistry>(deps_.servers);
       const bool taken =
-          Scan([this, request, response, answer, scope, servers, finish, speed = deps_.rebalancer.copy_speed()] {
+          Scan([this, context, request, response, answer, scope, servers, finish, speed = deps_.rebalancer.copy_speed()] {
             *response->mutable_plan() = PlanRebalance(
-                *deps_.store.Snapshot(), *servers, scope,
+                *ViewFor(context), *servers, scope,
                 request->has_threshold_percent() ? request->threshold_percent() : kPlanThresholdPercent,
                 request->has_bytes_per_second() ? request->bytes_per_second()
                                                 : response->state().bytes_per_second(),
                 speed);
+            if (calls_.term_ended()) return;
             if (request->action() == proto::REBALANCE_PLAN) return FinishViaCore(finish);
             const bool posted = deps_.inbox.Post([this, answer, finish] {
               answer();
@@ -482,12 +484,17 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
     }, kind);
   }
 
+  std::unique_ptr<MetaReader> ViewFor(grpc::CallbackServerContext* context) const {
+    return std::make_unique<AbandonableReader>(deps_.store.Snapshot(), [this, context] { return context->IsCancelled() || calls_.term_ended(); });
+  }
+
   void RunImpact(const ImpactJob& job) {
     auto servers = std::make_shared<const ServerRegistry>(deps_.servers);
     const bool taken = Scan([this, job, servers, speed = deps_.server_admin.CopySpeed()] {
       if (job.context->IsCancelled()) return job.finish(grpc::Status::OK);
-      const auto snapshot = deps_.store.Snapshot();
+      const auto snapshot = ViewFor(job.context);
       *job.impact = ComputeImpact(*snapshot, *servers, job.gone, speed);
+      if (calls_.term_ended()) return;
       job.judge(*snapshot, *servers);
       const bool posted = deps_.inbox.Post([this, job, version = servers->records_version()] {
         // Two maintenances that are requested together must not each count on the other's server.
