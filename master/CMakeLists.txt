@@ -29,6 +29,7 @@ cairn_library(cairn_master_core
     servers/hung_servers.cc servers/server_sender.cc
     sessions/file_locks.cc sessions/lease_broker.cc sessions/log_tail.cc
     sessions/courtesy.cc sessions/lock_contests.cc sessions/session_lifecycle.cc sessions/session_sender.cc
+    sessions/session_teardown.cc
     recovery/history_gate.cc recovery/lineage.cc recovery/restore_report.cc recovery/unknown_replicas.cc
     chunks/delete_procedure.cc chunks/forgotten_writes.cc chunks/next_members.cc chunks/reconfigurations.cc
     chunks/reconfigure_op.cc chunks/recover_op.cc chunks/cut_slicer.cc chunks/paged_delete.cc
@@ -46,6 +47,7 @@ cairn_library(cairn_master_core
     control/server_messages.cc
     requests/chunk_forks.cc requests/object_op.cc requests/transaction_op.cc requests/transaction_request.cc
     requests/chunk_opener.cc requests/chunk_trouble_op.cc requests/delete_ahead.cc requests/inode_waits.cc requests/large_commits.cc
+    requests/claim_screen.cc
     requests/lease_claims.cc requests/lease_request_op.cc requests/lease_returns.cc requests/lock_op.cc
     requests/mutation_op.cc requests/read_op.cc requests/refusal_log.cc requests/request_factory.cc
     control/server_access.cc sessions/inode_access.cc requests/reply_filter.cc requests/request_needs.cc

@@ -42,6 +42,7 @@ void ForkAdoption::OnUnknownReplica(ServerId server, const replication::ReplicaI
   replication::ReplicaInfo& known = file.slots[lineage.index][info.chunk][server];
   if (info.accepted >= known.accepted) known = info;
   file.awaits_servers = false;
+  file.next_slot = 0;
 }
 
 // The fork goes on record as if it had replicas from just before its cooling. FormAdoption corrects that.
@@ -65,32 +66,36 @@ void ForkAdoption::Tick() {
     return;
   }
   if (!deps_.forgotten.AllUpAnswered()) return;
-  for (size_t left = std::min(files_.size(), kAdoptionsPerTick); left > 0; --left) {
+  size_t slots_left = kAdoptionsPerTick;
+  for (size_t left = std::min(files_.size(), kAdoptionsPerTick); left > 0 && slots_left > 0; --left) {
     auto next = files_.upper_bound(cursor_);
     if (next == files_.end()) next = files_.begin();
     cursor_ = next->first;
     if (deps_.forgotten.EverybodyAnswered()) next->second.awaits_servers = false;
-    if (!next->second.awaits_servers) Settle(cursor_, next->second);
+    if (!next->second.awaits_servers) Settle(cursor_, next->second, &slots_left);
     if (next->second.slots.empty()) files_.erase(next);
   }
 }
 
-void ForkAdoption::Settle(InodeId inode, File& file) {
-  std::erase_if(file.slots,
-                [&](const auto& slot) { return Choose(inode, slot.first, slot.second) == nullptr; });
-  if (file.slots.empty()) return;
-  deps_.broker.SendRecalls(
-      deps_.leases.RecallOthers(inode, SessionId{}, LeaseMode::kNone, false, deps_.time.now()));
-  if (deps_.leases.OthersHoldMore(inode, SessionId{}, LeaseMode::kNone)) return;
-  const size_t settled = std::erase_if(file.slots, [&](const auto& slot) {
-    deps_.pipeline.KeepLeading();
-    const Holders* chosen = Choose(inode, slot.first, slot.second);
-    return chosen == nullptr || Adopt(*chosen);
-  });
+void ForkAdoption::Settle(InodeId inode, File& file, size_t* slots_left) {
+  for (auto slot = file.slots.lower_bound(file.next_slot); slot != file.slots.end();) {
+    file.next_slot = slot->first;
+    if (*slots_left == 0) return;
+    --*slots_left;
+    const Holders* chosen = Choose(inode, slot->first, slot->second);
+    if (chosen != nullptr) {
+      deps_.broker.SendRecalls(
+          deps_.leases.RecallOthers(inode, SessionId{}, LeaseMode::kNone, false, deps_.time.now()));
+      if (deps_.leases.OthersHoldMore(inode, SessionId{}, LeaseMode::kNone)) return;
+    }
+    const bool adopted = chosen != nullptr && Adopt(*chosen);
+    file.adopted |= adopted;
+    slot = adopted || chosen == nullptr ? file.slots.erase(slot) : std::next(slot);
+  }
+  file.next_slot = 0;
   file.awaits_servers = true;
   deps_.scheduler.WakeInode(inode);
-  if (settled == 0) return;
-  for (const ChunkAt& at : ChunksOfInode(deps_.meta, inode, 0, SIZE_MAX)) deps_.note_if_gone(at.chunk);
+  if (std::exchange(file.adopted, false)) deps_.note_if_gone(inode);
 }
 
 const ForkAdoption::Holders* ForkAdoption::Choose(InodeId inode, uint64_t index, const Forks& forks) const {

@@ -47,7 +47,7 @@ class ForkAdoption {
     Reconfigurations& reconfigurations;
     // The replica audit, which lies above this folder.
     std::function<void(ChunkId, ServerId)> query;
-    std::function<void(ChunkId)> note_if_gone;
+    std::function<void(InodeId)> note_if_gone;
   };
 
   explicit ForkAdoption(Deps deps) : deps_(std::move(deps)) {}
@@ -66,11 +66,14 @@ class ForkAdoption {
   using Forks = std::map<ChunkId, Holders>;
   struct File {
     std::map<uint64_t, Forks> slots;
+    uint64_t next_slot = 0;
+    bool adopted = false;         // something, in this pass over the slots
     bool awaits_servers = false;  // and is served as the backup has it
   };
 
   void OnUnknownFragment(ServerId server, replication::ReplicaInfo info);
-  void Settle(InodeId inode, File& file);
+  // Goes on with the file's slots, and counts `slots_left` down.
+  void Settle(InodeId inode, File& file, size_t* slots_left);
   // The fork that the slot should have, if any.
   const Holders* Choose(InodeId inode, uint64_t index, const Forks& forks) const;
   // False: too few of its servers have answered.

@@ -248,9 +248,7 @@ void FormAdoption::OnAdopted(ChunkId chunk, const proto::ChunkRecord& before) {
 void FormAdoption::CorrectReport() {
   for (size_t left = kFormsPerTick; left > 0 && !misreported_.empty(); --left) {
     const InodeId file = misreported_.extract(misreported_.begin()).value();
-    if (!deps_.report.WithdrawGone(file)) continue;
-    for (const ChunkAt& at : ChunksOfInode(ShownReader(deps_.meta), file, 0, SIZE_MAX))
-      deps_.note_if_gone(at.chunk);
+    if (deps_.report.WithdrawGone(file)) deps_.note_if_gone(file);
   }
 }
 

@@ -54,7 +54,7 @@ class FormAdoption {
     Deletes& deletes;
     // The replica audit, which lies above this folder.
     std::function<void(ChunkId, const proto::ChunkRecord& before)> form_changed;
-    std::function<void(ChunkId)> note_if_gone;
+    std::function<void(InodeId)> note_if_gone;
   };
 
   explicit FormAdoption(Deps deps) : deps_(std::move(deps)) {}

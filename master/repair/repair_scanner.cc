@@ -15,11 +15,13 @@ constexpr size_t kMaxLooks = 100'000;
 }  // namespace
 
 void RepairScanner::Look(ChunkId chunk) {
+  if (looking_.contains(chunk)) return;
   if (looks_.size() >= kMaxLooks) {
-    Scan(ServerId{});
+    overflow_.Insert(chunk);
     return;
   }
-  if (looking_.insert(chunk).second) looks_.push_back(chunk);
+  looking_.insert(chunk);
+  looks_.push_back(chunk);
 }
 
 // One that is under way is never begun anew: with enough chunks it would not come to its end.
@@ -42,6 +44,7 @@ void RepairScanner::RunLooks() {
     const ChunkId chunk = looks_.front();
     looks_.pop_front();
     looking_.erase(chunk);
+    if (const ChunkId waiting = overflow_.Next({}); waiting && overflow_.Erase(waiting)) Look(waiting);
     evaluate_(chunk);
   }
 }

@@ -9,6 +9,7 @@
 #include <unordered_set>
 #include <utility>
 
+#include "master/repair/chunk_set.h"
 #include "master/servers/server_registry.h"
 #include "master/store/meta_store.h"
 
@@ -21,7 +22,7 @@ class RepairScanner {
   RepairScanner(const MetaReader& meta, const ServerRegistry& servers, std::function<void(ChunkId)> evaluate)
       : meta_(meta), servers_(servers), evaluate_(std::move(evaluate)) {}
 
-  // Queues one chunk. If too many are queued, all chunks are scanned instead.
+  // Queues one chunk.
   void Look(ChunkId chunk);
   // Queues the chunks of a server; zero: all chunks.
   void Scan(ServerId server);
@@ -31,7 +32,7 @@ class RepairScanner {
   void RunScans();
 
   bool scanning() const {
-    return !down_scans_.empty() || !server_scans_.empty() || scanning_all() || !looks_.empty();
+    return !down_scans_.empty() || !server_scans_.empty() || scanning_all() || looking();
   }
   bool looking() const { return !looks_.empty(); }
   // What is queued is likely to lack a copy.
@@ -57,6 +58,7 @@ class RepairScanner {
   const std::function<void(ChunkId)> evaluate_;
   std::deque<ChunkId> looks_;
   std::unordered_set<ChunkId> looking_;
+  ChunkSet overflow_;  // empty unless looks_ is full
   // The chunks of these servers, in turns. What one that is down had lacks a copy, so they come first.
   std::deque<Scanning> down_scans_;
   std::deque<Scanning> server_scans_;

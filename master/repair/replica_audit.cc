@@ -28,6 +28,7 @@
 #include "master/state/chunks/cold.h"
 #include "master/state/keys.h"
 #include "master/state/queries.h"
+#include "master/state/snapshots/shown_reader.h"
 #include "master/store/meta_store.h"
 
 namespace cairn::master {
@@ -227,6 +228,16 @@ void ReplicaAudit::Note(ChunkId chunk, ServerId server, ReplicaCondition conditi
   it->second = {condition, std::move(detail)};
   if (deps_.restore_report.active()) NoteIfGoneSinceBackup(chunk);
   deps_.repair.Look(chunk);
+}
+
+void ReplicaAudit::NoteGoneChunksOf(InodeId file, uint64_t first_slot) {
+  while (!deps_.timers.RoundIsSpent()) {
+    const std::vector<ChunkAt> page = ChunksOfInode(ShownReader(deps_.meta), file, first_slot, kAuditPage);
+    for (const ChunkAt& at : page) NoteIfGoneSinceBackup(at.chunk);
+    if (page.size() < kAuditPage) return;
+    first_slot = page.back().index + 1;
+  }
+  deps_.timers.At(deps_.time.now(), [this, file, first_slot] { NoteGoneChunksOf(file, first_slot); });
 }
 
 void ReplicaAudit::NoteIfGoneSinceBackup(ChunkId chunk) {

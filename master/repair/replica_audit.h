@@ -111,10 +111,10 @@ class ReplicaAudit {
   void Missing(ServerId server, ChunkId stored);
   // Asks the replica itself and compares its answer, if there is one.
   void Query(ChunkId chunk, ServerId server);
-  // Tells the restore report if most members lack the chunk.
-  void NoteIfGoneSinceBackup(ChunkId chunk);
   // The same for a listed replica of which no report tells anything: asked until it is answered.
   void Ask(ChunkId chunk, ServerId server);
+  // Tells the restore report of the file's chunks that most of their members lack, a page at a time.
+  void NoteGoneChunksOf(InodeId file, uint64_t first_slot = 0);
   // It may have a copy although it is no member: asked, and the copy is erased once the others are verified.
   void LookForSurplus(ChunkId stored, ServerId server);
   // The same for what a conversion has made or replaced, without asking and without quarantine.
@@ -179,6 +179,7 @@ class ReplicaAudit {
   bool ShouldHave(ServerId server, ChunkId stored);
   // Some of what one server should have; false when nothing is left to look for.
   bool FindMissing();
+  void NoteIfGoneSinceBackup(ChunkId chunk);
   bool IsSurplusErasable(ChunkId chunk, bool newer) const;
 
   const Deps deps_;

@@ -3,6 +3,8 @@
 // Thread-safety: core thread only.
 #pragma once
 
+#include <unordered_set>
+
 #include "master/sessions/inode_access.h"
 
 namespace cairn::master {
@@ -10,7 +12,12 @@ namespace cairn::master {
 // Checks every inode and chunk that the request names, and removes what its sender is not trusted to assert.
 Status CheckRequestNeeds(const InodeAccess& access, proto::Request* request);
 void TrimCommit(const InodeAccess& access, proto::InodeCommit* commit);
+
+inline constexpr int kClaimsCheckedAtOnce = 512;
+using RefusedClaims = std::unordered_set<uint64_t>;  // inodes
 // The claims of a Hello that the session has a right to. The others are added to `reply` as lost.
-proto::Hello PermittedClaims(const InodeAccess& access, const proto::Hello& hello, proto::HelloReply* reply);
+// `screened`, if not null, decides on the read leases of closed files.
+proto::Hello PermittedClaims(const InodeAccess& access, const proto::Hello& hello,
+                             const RefusedClaims* screened, proto::HelloReply* reply);
 
 }  // namespace cairn::master

@@ -83,6 +83,14 @@ Status RefusalToResume(const Session* session, const proto::Hello& hello) {
 
 }  // namespace
 
+SessionHandshake::SessionHandshake(const Deps& deps)
+    : deps_(deps),
+      screen_({deps.time, deps.timers, deps.scheduler, deps.sessions, deps.session_access,
+               [this](const ClaimScreen::Job& job) {
+                 Answer(job.channel, job.hello, 0, &job.refused);
+                 if (job.closed) OnClosed(job.channel.get());
+               }}) {}
+
 void SessionHandshake::OnHello(const std::shared_ptr<SessionChannel>& channel, const proto::Hello& hello) {
   if (hello.wire_version() != wire::kWireVersion) {
     channel->Close(Status(StatusCode::kVersionMismatch,
@@ -102,6 +110,10 @@ void SessionHandshake::OnHello(const std::shared_ptr<SessionChannel>& channel, c
         Status(StatusCode::kMalformed, "there is a session on this stream already: one stream has one"));
     return;
   }
+  if (screen_.Holds(SessionId(hello.session()), channel.get())) {
+    channel->Close({StatusCode::kUnavailable, "an earlier Hello is still being checked; say Hello again"});
+    return;
+  }
   // A peer that Answer will refuse must not touch the session.
   if (hello.session() != 0 && deps_.session_access.Admit(channel->principal(), hello).ok()) {
     // Whom nobody waits for any more has ended, also if that was not noticed yet: others may have been given
@@ -115,6 +127,7 @@ void SessionHandshake::OnHello(const std::shared_ptr<SessionChannel>& channel, c
     if (session != nullptr &&
         deps_.tail.HoldUntilDurable(channel, session, [this, channel, hello] { OnHello(channel, hello); }))
       return;
+    if (session != nullptr && screen_.Hold(channel, *session, hello)) return;
   }
   Answer(channel, hello, 0);
 }
@@ -122,6 +135,7 @@ void SessionHandshake::OnHello(const std::shared_ptr<SessionChannel>& channel, c
 void SessionHandshake::OnClosed(const SessionChannel* channel) {
   if (Session* session = deps_.sessions.FindByChannel(channel)) deps_.lifecycle.OnStreamClosed(*session);
   deps_.tail.Closed(channel);
+  screen_.OnClosed(channel);
 }
 
 void SessionHandshake::RunTail() {
@@ -140,7 +154,7 @@ void SessionHandshake::RunTail() {
 }
 
 void SessionHandshake::Answer(const std::shared_ptr<SessionChannel>& channel, const proto::Hello& hello,
-                              uint32_t lost_commands) {
+                              uint32_t lost_commands, const RefusedClaims* screened) {
   proto::MasterMessage message;
   proto::HelloReply* reply = message.mutable_hello_reply();
   reply->set_cluster_id(deps_.identity.cluster_id);
@@ -230,7 +244,11 @@ void SessionHandshake::Answer(const std::shared_ptr<SessionChannel>& channel, co
                              deps_.options.courtesy_ms > 0 &&
                                  Features::SharedWith(hello.features()).Has(Feature::kCourtesySessions));
   deps_.courtesy.Revalidate(*session, hello, reply);
-  const proto::Hello claimed = PermittedClaims(deps_.session_access.Of(*session), hello, reply);
+  // Claims that are not believed gain nothing: the session keeps only what the lease table has for it.
+  const RefusedClaims none;
+  const bool believed = after_restart && session->unconfirmed_since == 0;
+  if (!believed && hello.claims_size() > kClaimsCheckedAtOnce) screened = &none;
+  const proto::Hello claimed = PermittedClaims(deps_.session_access.Of(*session), hello, screened, reply);
   deps_.claims.TakeClaims(*session, claimed, after_restart, reply);
   deps_.file_locks.Claim(*session, claimed, after_restart, reply);
   if (after_restart) deps_.volumes.OnReturned(*session);

@@ -6,6 +6,7 @@
 
 #include <memory>
 
+#include "master/requests/claim_screen.h"
 #include "master/runtime/channels.h"
 
 namespace cairn::master {
@@ -56,9 +57,10 @@ class SessionHandshake {
     Courtesy& courtesy;
     VolumeLimits& limits;
     SessionVolumes& volumes;
+    Timers& timers;
   };
 
-  explicit SessionHandshake(const Deps& deps) : deps_(deps) {}
+  explicit SessionHandshake(const Deps& deps);
 
   void OnHello(const std::shared_ptr<SessionChannel>& channel, const proto::Hello& hello);
   // The stream has ended; its session lives on until it expires.
@@ -68,9 +70,10 @@ class SessionHandshake {
 
  private:
   void Answer(const std::shared_ptr<SessionChannel>& channel, const proto::Hello& hello,
-              uint32_t lost_commands);
+              uint32_t lost_commands, const RefusedClaims* screened = nullptr);
 
   const Deps deps_;
+  ClaimScreen screen_;
 };
 
 }  // namespace cairn::master

@@ -20,6 +20,7 @@ namespace cairn::master {
 namespace {
 
 constexpr int kMaxRevokedListed = 256;
+constexpr size_t kMostOpenChunksChecked = 2048;
 constexpr int kMaxRevocationEvents = 8;  // per lapse
 
 std::string SessionTitle(const Session& session) {
@@ -230,7 +231,7 @@ bool Courtesy::LacksQuorum(InodeId inode) const {
   }
   if (const auto policy = EffectivePolicy(meta, inode); policy.ok() && up.size() < policy->write_quorum())
     return true;
-  return std::ranges::any_of(OpenChunksOf(meta, inode), [&](ChunkId chunk) {
+  return std::ranges::any_of(OpenChunksOf(meta, inode, kMostOpenChunksChecked), [&](ChunkId chunk) {
     const auto record = ChunkRecordOf(meta, chunk);
     const auto is_up = [&](uint32_t member) { return up.contains(member); };
     return record && std::cmp_less(std::count_if(record->members().begin(), record->members().end(), is_up),

@@ -131,12 +131,14 @@ void NoteOpenRights(BatchWriter& batch, const Session& session, InodeId inode, b
   }
 }
 
-void ForgetOpenRights(BatchWriter& batch, SessionId session) {
+bool ForgetOpenRights(BatchWriter& batch, SessionId session, size_t limit) {
   const std::string prefix = keys::Key(kOpenRightsPrefix, session);
   std::vector<std::string> kept;
-  for (auto it = batch.reader().Scan(Family::kMeta, prefix, keys::After(prefix)); it->Valid(); it->Next())
+  for (auto it = batch.reader().Scan(Family::kMeta, prefix, keys::After(prefix));
+       it->Valid() && kept.size() < limit; it->Next())
     kept.emplace_back(it->key());
   for (const std::string& key : kept) batch.Delete(Family::kMeta, key);
+  return kept.size() < limit;
 }
 
 }  // namespace cairn::master

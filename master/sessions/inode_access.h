@@ -47,6 +47,7 @@ struct InodeAccess {
 // A change of mode or owner recalls the file's leases first. A user who has it open then keeps the rights
 // of that moment, in the metadata, until the file is closed.
 void NoteOpenRights(BatchWriter& batch, const Session& session, InodeId inode, bool still_open);
-void ForgetOpenRights(BatchWriter& batch, SessionId session);
+// False if `limit` was reached.
+bool ForgetOpenRights(BatchWriter& batch, SessionId session, size_t limit = SIZE_MAX);
 
 }  // namespace cairn::master

@@ -104,10 +104,10 @@ std::vector<RecallOrder> LeaseTable::Grant(InodeId inode, SessionId session, Lea
 
   std::vector<RecallOrder> orders;
   const PerSession& mine = by_session_[session];
-  if (mine.reads.size() <= options_.max_read_leases_per_session) return orders;
+  if (mine.reads.size() <= options_.max_read_leases_per_session + mine.recalled.size()) return orders;
   // Recalled ones stay at the front until they come back, so look past them for as many as the bound is
-  // exceeded by.
-  size_t excess = mine.reads.size() - options_.max_read_leases_per_session;
+  // exceeded by. Some more go with them, so that the next grants need not look.
+  size_t excess = mine.reads.size() - options_.max_read_leases_per_session + options_.max_read_leases_per_session / 256;
   for (auto it = mine.reads.begin(); it != mine.reads.end() && excess > 0; ++it, --excess) {
     HeldLease* victim = FindMutable(it->first, session);
     CAIRN_CHECK(victim != nullptr);

@@ -17,6 +17,7 @@
 #include "master/sessions/inode_access.h"
 #include "master/sessions/lease_table.h"
 #include "master/sessions/log_tail.h"
+#include "master/sessions/session_teardown.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/keys.h"
 #include "master/state/state_machine.h"
@@ -167,30 +168,44 @@ void SessionLifecycle::EndSession(Session& session, SessionEnd end, const std::s
   }
   Disconnect(session, Status(StatusCode::kSessionUnknown, "the session ended: " + reason));
   const bool waited_for = session.missing || deps_.tail.HasHeld();
-  if (!session.doomed.empty()) deps_.pipeline.Delete(Family::kMeta, EvictionKey(id));
-  if (session.principal.role == security::Role::kUser) ForgetOpenRights(deps_.pipeline, id);
+  const bool evicted = !session.doomed.empty();
+  const bool sliced =
+      FeatureLevel(deps_.meta) >= kReplicatedFeatureLevel &&
+      deps_.options.rules.Hold(ServiceRule::kLostStaysLost) &&
+      HoldsMoreThan(deps_.meta, id, deps_.timers.RoundIsSpent() ? 0 : deps_.options.slice_chunks);
+  if (sliced) {
+    deps_.courtesy.SetMayLapse(session, false);
+    deps_.pipeline.Put(Family::kMeta, EvictionKey(id), reason.empty() ? "it said goodbye" : reason);
+    deps_.pipeline.NextIndex();
+  } else if (session.principal.role == security::Role::kUser) {
+    ForgetOpenRights(deps_.pipeline, id);
+  }
   deps_.sessions.Remove(id);
-  proto::LogCommand command;
-  command.mutable_close_session()->set_session(id.value());
-  const ApplyResult closed = deps_.pipeline.ApplyDeferred(command);
-  const auto free = [this, id, command, effects = closed.effects] {
+  if (waited_for) deps_.sessions.HoldGrace();
+  const auto free = [this, id, waited_for] {
     for (InodeId inode : deps_.leases.DropSession(id)) deps_.scheduler.WakeInode(inode);
     deps_.file_locks.SessionEnded(id);
-    deps_.pipeline.DispatchEffects(effects, command);
+    if (waited_for) deps_.sessions.ReleaseGrace();
+    if (!deps_.sessions.InGrace(deps_.time.now())) deps_.scheduler.WakeGraceWaiters();
+  };
+  if (sliced) return SessionTeardown{deps_, id, free, [this, id] { Close(id, /*evicted=*/true)(); }}.Start();
+  const auto finish = [free, dispatch = Close(id, evicted)] {
+    free();
+    dispatch();
   };
   // A master that loses power would know the session again, and its client go on with leases that others were
   // given meanwhile. Who said goodbye does not come back.
-  if (end == SessionEnd::kGoodbye || !deps_.options.rules.Hold(ServiceRule::kLostStaysLost)) {
-    free();
-  } else {
-    if (waited_for) deps_.sessions.HoldGrace();
-    deps_.pipeline.WhenDurable(deps_.pipeline.log_index(), [this, waited_for, free] {
-      free();
-      if (waited_for) deps_.sessions.ReleaseGrace();
-      if (!deps_.sessions.InGrace(deps_.time.now())) deps_.scheduler.WakeGraceWaiters();
-    });
-  }
+  if (end == SessionEnd::kGoodbye || !deps_.options.rules.Hold(ServiceRule::kLostStaysLost)) return finish();
+  deps_.pipeline.WhenDurable(deps_.pipeline.log_index(), finish);
   if (!deps_.sessions.InGrace(deps_.time.now())) deps_.scheduler.WakeGraceWaiters();
+}
+
+std::function<void()> SessionLifecycle::Close(SessionId id, bool evicted) {
+  if (evicted) deps_.pipeline.Delete(Family::kMeta, EvictionKey(id));
+  proto::LogCommand command;
+  command.mutable_close_session()->set_session(id.value());
+  const ApplyResult closed = deps_.pipeline.ApplyDeferred(command);
+  return [this, command, effects = closed.effects] { deps_.pipeline.DispatchEffects(effects, command); };
 }
 
 void SessionLifecycle::StopRenewing(Session& session, const std::string& reason) {

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 
 #include "master/sessions/session_registry.h"
@@ -77,6 +78,8 @@ class SessionLifecycle {
   // with a shorter one.
   void InheritTerm();
   void RecordOwnTerm();
+  // Takes the session off the record. Returns the call that acts on the effects.
+  std::function<void()> Close(SessionId id, bool evicted);
   bool MayLapse(const Session& session) const;
   void Lapse(Session& session, const std::string& reason);
 

@@ -132,6 +132,9 @@ class FakeClient final : public SessionChannel, public std::enable_shared_from_t
 
   std::string host() const override { return machine; }
 
+  security::Principal principal() const override { return identity; }
+
+  security::Principal identity;
   std::string machine;  // empty: not known
   std::string client_name = "test";
   uint64_t session = 0;

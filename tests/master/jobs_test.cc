@@ -28,6 +28,17 @@ TEST(ChunkSetTest, BehavesLikeASet) {
   }
 }
 
+TEST(RepairScannerTest, AllChunksOfALargeFileAreLookedAtWithoutAScanOfTheCluster) {
+  Harness harness;
+  std::vector<int> looks(160'000);
+  RepairScanner scanner(harness.core().txn(), harness.core().servers(),
+                        [&](ChunkId chunk) { ++looks[chunk.value() - 1]; });
+  for (uint64_t i = 0; i < 2 * looks.size(); ++i) scanner.Look(ChunkId(i % looks.size() + 1));
+  EXPECT_FALSE(scanner.scanning_all());
+  while (scanner.looking()) scanner.RunLooks();
+  EXPECT_EQ(std::ranges::count(looks, 1), std::ssize(looks));
+}
+
 TEST(JobMeterTest, TheTimeLeftFollowsTheRecentSpeed) {
   JobMeter meter;
   int64_t now_ns = 0;

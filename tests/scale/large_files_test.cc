@@ -1,4 +1,6 @@
 // Files with more chunks than one round may touch. Here a slice has four.
+#include "master/admin/impact.h"
+#include "master/service/abandonable_reader.h"
 #include "master/state/chunks/cuts.h"
 #include "master/state/fsck.h"
 #include "master/state/queries.h"
@@ -266,6 +268,59 @@ TEST_F(LargeFileTest, AFullCacheIsReclaimedWithinOneRoundsLimit) {
   EXPECT_EQ(h_.core().leases().ReadLeases(SessionId(b_->session)).size(), claims.size() - 1);
   ASSERT_EQ(reader->recalls.size(), 1U);
   EXPECT_EQ(reader->recalls[0].inode(), file_) << "it has a writer";
+}
+
+TEST_F(LargeFileTest, VersionsMoveTogetherAlthoughOneOfThemFailsAtFirst) {
+  // Each chunk gets three forks. Only these are long enough to share blocks.
+  for (const char name : {'1', '2', '3'}) {
+    b_->Send(Snapshot(name));
+    h_.Advance(3000);
+    lease_ = a_->Wait(a_->SendLease(file_, proto::LEASE_WRITE)).leases(0).number();
+    proto::Request request;
+    proto::InodeCommit* commit = request.mutable_write_back()->add_commits();
+    for (uint64_t index = 0; index < kChunks; ++index) {
+      const proto::ChunkLayout layout = a_->Wait(a_->SendAnnounce(file_, lease_, index)).layout().chunks(0);
+      h_.Write(layout, 1, kChunkBytes);
+      commit->MergeFrom(h_.SealCommit(file_, lease_, layout, 1, kChunkBytes, proto::LEASE_NONE));
+    }
+    ASSERT_EQ(CodeOf(a_->Call(request)), StatusCode::kOk);
+  }
+  h_.on_register = [](uint32_t index, proto::Register* own) {
+    own->mutable_disks(0)->set_used_bytes(index <= 3 ? kChunks * kChunkBytes : 0);
+  };
+  FailOver();
+  for (uint32_t server = 4; server <= 6; ++server) h_.StartServer(server);
+  h_.Advance(5000);
+  proto::RebalanceRequest apply;
+  apply.set_action(proto::REBALANCE_APPLY);
+  apply.set_threshold_percent(0);
+  ASSERT_TRUE(h_.core().rebalancer().Change(apply, 0).ok());
+  RunUntil([this] {
+    h_.clock().Advance(kNanosPerMilli);
+    FakeReplicas& target = h_.replicas(4);
+    const auto versions = std::ranges::count(target.all(), kChunkBytes,
+                                             [](const auto& each) { return each.second.state.length; });
+    target.full = versions % 3 != 0;
+    return target.refused_syncs > 0;
+  });
+  h_.replicas(4).full = false;
+  h_.Advance(60'000);
+  std::map<uint64_t, std::set<std::set<uint32_t>>> places;
+  for (const ChunkId chunk : AllChunks(meta(), {}, 1000)) {
+    const proto::ChunkRecord record = Record(chunk.value());
+    places[record.lineage().family()].emplace(record.members().begin(), record.members().end());
+  }
+  places.erase(0);
+  ASSERT_EQ(places.size(), kChunks);
+  for (const auto& [family, members] : places) EXPECT_EQ(members.size(), 1U) << family;
+}
+
+TEST_F(LargeFileTest, AnAbandonedWalkEnds) {
+  bool abandoned = false;
+  const AbandonableReader view(h_.core().store().Snapshot(), [&] { return abandoned; });
+  EXPECT_EQ(ComputeImpact(view, h_.core().servers(), {ServerId(1)}, 0).chunks(), kChunks);
+  abandoned = true;
+  EXPECT_EQ(ComputeImpact(view, h_.core().servers(), {ServerId(1)}, 0).chunks(), 0U);
 }
 
 TEST_F(LargeFileTest, ASnapshotNeedsAQuorumOnlyForWhatChangedSinceTheLast) {
