@@ -7,6 +7,18 @@
 #include "proto/cairn/handover.pb.h"
 
 namespace cairn::client {
+namespace {
+
+// Chunks move without a recall of read leases. Each new open of the file would begin at the old place.
+void FollowMoves(const proto::LayoutResult& fresh, std::vector<ChunkPlace>* cached) {
+  for (const proto::ChunkLayout& now : fresh.chunks()) {
+    const auto known = std::ranges::find(*cached, ChunkId(now.chunk()), &ChunkPlace::chunk);
+    if (known != cached->end() && known->sealed.seq == now.sealed().seq() && known->sealed.epoch < Epoch(now.sealed().epoch()))
+      *known = FromProto(now);
+  }
+}
+
+}  // namespace
 
 void LeaseCache::ApplyReply(const proto::Request& request, const proto::Reply& reply, bool sent_again) {
   std::lock_guard lock(mu_);
@@ -59,6 +71,8 @@ void LeaseCache::ApplyReply(const proto::Request& request, const proto::Reply& r
     case proto::Reply::kLayout:
       if (reply.layout().has_attr()) StoreAttrLocked(reply.layout().attr());
       if (request.has_lease()) StoreLayoutLocked(request.lease().inode(), reply.layout().chunks());
+      if (Node* node = HeldLocked(InodeId(request.layout().inode())); node != nullptr && node->lease.kind == LeaseKind::kRead)
+        FollowMoves(reply.layout(), &node->layout);
       break;
     case proto::Reply::kRemove:
       ApplyRemoveLocked(request, reply.remove());

@@ -59,7 +59,8 @@ bool ReadDeadline::Expired(int64_t now_ns) {
 
 std::optional<int64_t> ReadDeadline::NextAttempt(StatusCode code, int64_t now_ns) {
   int64_t end_ns = since_ns_ + limit_ns_;
-  if (std::exchange(refused_, false) || IsRefusal(code)) {
+  const bool refused = std::exchange(refused_, false) || IsRefusal(code);
+  if (refused) {
     refused_since_ns_ = refused_since_ns_.value_or(now_ns);
     end_ns = std::min(end_ns, *refused_since_ns_ + kRefusalNanos);
   } else {
@@ -72,6 +73,7 @@ std::optional<int64_t> ReadDeadline::NextAttempt(StatusCode code, int64_t now_ns
   }
   attempt_ns_ = polled_ns_ = std::min(
       end_ns, now_ns + std::clamp(waited_ns / kWaitedPerPause, kFirstReadRetryNanos, kLastReadRetryNanos));
+  if (refused && !retried_) attempt_ns_ = polled_ns_ = now_ns;  // the chunk has probably moved
   line_moved_ns_ = polled_ns_;
   retried_ = true;
   return polled_ns_;

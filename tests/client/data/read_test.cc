@@ -419,6 +419,12 @@ TEST(ReadDeadline, AHardMountWaitsForAbsentReplicasButNotForDamagedOnes) {
   EXPECT_FALSE(deadline.NextAttempt(StatusCode::kCorrupt, now + ReadDeadline::kRefusalNanos));
 }
 
+TEST(ReadDeadline, AMovedChunkIsLookedUpWithoutAPause) {
+  ReadDeadline deadline(kNoTimeLimitMs, 0);
+  EXPECT_EQ(deadline.NextAttempt(StatusCode::kStaleReplica, 1), 1);
+  EXPECT_GT(deadline.NextAttempt(StatusCode::kStaleReplica, 2), kNanosPerMilli);
+}
+
 TEST(ReadDeadline, TimeInLineCountsFromTheLastDelivery) {
   ReadDeadline deadline(2000, 0);
   int64_t now = 0;
