@@ -284,6 +284,9 @@ Status LocalCluster::StartAndAwait(const std::vector<LocalPart*>& parts) {
   for (LocalPart* part : parts) {
     if (const pid_t pid = Running(*part); pid != 0) {
       if (!Started(*part)) Progress(part->name, fmt::format("already running (pid {})", pid));
+      if (part->kind == PartKind::kMount && !fuse::FindMount(part->mountpoint))
+        *context_.err << "cairn: warning: nothing is mounted at " << EscapeLine(part->mountpoint)
+                      << " although the mount's process runs; `cairn down --only mount` ends it\n";
       continue;
     }
     Progress(part->name, "starting");
@@ -399,7 +402,13 @@ Status LocalCluster::Stop(const LocalPart& part, bool force) {
   if (part.kind == PartKind::kMount) {
     CAIRN_ASSIGN_OR_RETURN(const auto state, fuse::ProbeMount(part.mountpoint, 5'000));
     const auto mounted = fuse::FindMount(part.mountpoint);
-    if (mounted && mounted->type == fuse::kMountType) {
+    // Another cluster may have been mounted there since, even with the ports of this one.
+    const auto serves_it = [&](const LocalPart& master) {
+      const std::string port = master.address.substr(master.address.rfind(':') + 1);
+      return master.kind == PartKind::kMaster && Running(master) != 0 && (mounted->source + "/").find(":" + port + "/") != std::string::npos;
+    };
+    if (mounted && mounted->type == fuse::kMountType &&
+        (was_running || state != fuse::MountState::kAlive || std::ranges::any_of(layout_.parts(), serves_it))) {
       const bool alive = state == fuse::MountState::kAlive;
       Status unmounted = fuse::Unmount(part.mountpoint, {.lazy = !alive});
       if (unmounted.code() == StatusCode::kBusy && force)

@@ -22,6 +22,7 @@
 #include "common/daemon.h"
 #include "common/escape.h"
 #include "common/net/address.h"
+#include "fuse/mountpoint.h"
 
 namespace cairn::cli {
 namespace {
@@ -124,7 +125,7 @@ void TellOutcome(Context& context, LocalCluster& cluster, const UpOptions& optio
   const LocalPart* mount = layout.Find("mount");
   *context.out << fmt::format("Cluster in {} is up; {} {}{}", EscapeLine(layout.directory()), layout.replicated() ? "masters" : "master",
                               fmt::join(layout.AddressesOf(PartKind::kMaster), ","),
-                              mount != nullptr && cluster.Running(*mount) != 0 ? ", mounted at " + EscapeLine(mount->mountpoint) : "")
+                              mount != nullptr && cluster.Running(*mount) != 0 && fuse::FindMount(mount->mountpoint) ? ", mounted at " + EscapeLine(mount->mountpoint) : "")
                << std::endl;
   for (const LocalPart* master : cluster.Select(PartKind::kMaster, "")) {
     if (cluster.Running(*master) != 0) TellConsole(context, layout, *master, !options.console.empty());
