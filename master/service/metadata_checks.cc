@@ -20,6 +20,7 @@ constexpr uint32_t kMaxItems = 10'000;
 constexpr uint32_t kDefaultItems = 1000;
 constexpr uint32_t kCountedPerChecked = 32;  // about the same time
 constexpr size_t kMaxChecks = 4;
+constexpr int64_t kAbandonedNanos = 10 * kNanosPerSecond;
 // Nothing that was changed since a check began leaves the disk before its snapshot.
 constexpr int64_t kExpiryNanos = 300 * kNanosPerSecond;
 constexpr int64_t kExpirePeriodNanos = 60 * kNanosPerSecond;
@@ -41,7 +42,12 @@ void MetadataChecks::Expire() {
 Status MetadataChecks::Find(const proto::FsckRequest& request, uint64_t* id, std::string* inner) {
   const bool resumes = request.resume() && request.cursor().size() > sizeof(*id);
   if (request.cursor().empty() || resumes) {
-    if (checks_.size() >= kMaxChecks) return {StatusCode::kResourceExhausted, "other checks are running"};
+    if (checks_.size() >= kMaxChecks) {
+      const auto idlest = std::ranges::min_element(checks_, {}, [](const auto& entry) { return entry.second.used_ns; });
+      if (deps_.time.clock().NowNanos() - idlest->second.used_ns < kAbandonedNanos)
+        return {StatusCode::kResourceExhausted, "other checks are running; one that was interrupted gives way after 10 s"};
+      checks_.erase(idlest);
+    }
     if (request.mode() != proto::FSCK_CHECK && request.inode() != 0 && InodeId(request.inode()) != kRootInode)
       return {StatusCode::kInvalidArgument, "only a check of everything can repair: what a part is missing may be elsewhere"};
     if (!expiring_ && !deps_.inbox.Post([this] { Expire(); })) return {StatusCode::kResourceExhausted, "too many calls wait; check again"};

@@ -39,6 +39,21 @@ TEST(MetadataChecksTest, TheSnapshotOfACheckThatNobodyGoesOnWithIsLetGo) {
   EXPECT_EQ(store.snapshots, before);
 }
 
+TEST(MetadataChecksTest, InterruptedChecksGiveWay) {
+  Harness h;
+  MetadataChecks checks(MetadataCheckDepsOf(h.core().parts(), h.core().store()));
+  const auto begins = [&checks] {
+    proto::FsckRequest request;
+    request.set_max_items(1);
+    bool ok = false;
+    checks.Page(request, [&](const proto::FsckResponse& response) { ok = response.status().code() == 0; });
+    return ok;
+  };
+  for (int i = 0; i < 5; ++i) EXPECT_EQ(begins(), i < 4);
+  h.Advance(10'000);
+  EXPECT_TRUE(begins());
+}
+
 TEST(MetadataChecksTest, ACheckResumesAtEveryPlaceAlthoughFilesCameMeanwhile) {
   Harness h;
   for (uint32_t i = 1; i <= 3; ++i) h.StartServer(i);
