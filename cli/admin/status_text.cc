@@ -78,8 +78,9 @@ std::string JobLines(const proto::StatusResponse& status) {
   std::string text;
   for (const proto::JobProgress& job : status.jobs()) {
     if (job.kind() == "rebalance") continue;  // it has a line of its own
-    text += fmt::format("{:<10}{}: {} of {} {}{}\n", text.empty() ? "Jobs:" : "", job.kind(), job.done(), job.total(), job.unit(),
-                        TimeLeftText(job.seconds_left()));
+    const std::string amount = job.unit() == "bytes" ? HumanBytes(job.done()) + " of " + HumanBytes(job.total())
+                                                     : fmt::format("{} of {} {}", job.done(), job.total(), job.unit());
+    text += fmt::format("{:<10}{}: {}{}\n", text.empty() ? "Jobs:" : "", job.kind(), amount, TimeLeftText(job.seconds_left()));
   }
   return text;
 }

@@ -22,17 +22,22 @@ void HealthWatch::Start(bool log_is_whole) {
 void HealthWatch::Tick() {
   silent_writers_.Tick();
   if (deps_.repair.settled() && !deps_.repair.scanning()) awaiting_scan_ = false;
+  uint64_t draining_bytes = 0;
   for (const auto& [id, server] : deps_.servers.all()) {
     if (!server.up) continue;
     if (!server.reported && !server.downs_ns.empty()) AwaitScan();  // it may be back with fewer replicas
     WatchAddress(server);
     WatchDisks(server);
+    for (const proto::DiskInfo& disk : server.disks) {
+      if (disk.draining() && !disk.failed() && disk.chunks() > 0) draining_bytes += disk.used_bytes();
+    }
   }
   if (LoadCounters(deps_.meta).policies() > PolicyCensus::kPage) census_.Step(deps_.meta);
   mark_.Tick(!awaiting_scan_);
   const RepairCounters repair = deps_.repair.counters();
   repairs_.Update(deps_.time.now(), repair.below_policy - repair.stuck);
   moves_.Update(deps_.time.now(), repair.misplaced);
+  disk_drains_.Update(deps_.time.now(), draining_bytes);
   scans_.Update(deps_.time.now(), deps_.repair.ChunksToScan());
   comparisons_.Update(deps_.time.now(), deps_.audit.ReplicasToCompare());
 }
@@ -54,8 +59,9 @@ void HealthWatch::FillStatus(proto::StatusResponse* status) const {
   };
   repairs_.AddTo("repair", status);
   moves_.AddTo(std::ranges::any_of(deps_.servers.all(), drains) ? "drain" : "policy", status);
+  disk_drains_.AddTo("disk-drain", status, "bytes");
   scans_.AddTo("scan", status);
-  comparisons_.AddTo("compare", status);
+  comparisons_.AddTo("compare", status, "replicas");
 }
 
 void HealthWatch::WatchAddress(const ServerInfo& server) {

@@ -67,6 +67,7 @@ class HealthWatch {
   HealthMark mark_;
   JobMeter repairs_;
   JobMeter moves_;
+  JobMeter disk_drains_;
   JobMeter scans_;
   JobMeter comparisons_;
   PolicyCensus census_;

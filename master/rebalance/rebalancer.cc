@@ -148,11 +148,12 @@ Status Rebalancer::Change(const proto::RebalanceRequest& request, uint64_t plann
     }
     case proto::REBALANCE_PAUSE:
       if (record.state() == "paused") return Status::Ok();
+      if (record.state() == "idle") record.clear_started();  // there is nothing to resume
       record.set_state("paused");
       break;
     case proto::REBALANCE_RESUME:
       if (record.state() != "paused") return {StatusCode::kFailedPrecondition, "rebalancing is not paused"};
-      record.set_state("running");
+      record.set_state(record.has_started() ? "running" : "idle");
       model_.reset();
       break;
     case proto::REBALANCE_CANCEL:
@@ -194,7 +195,9 @@ void Rebalancer::FillStatus(proto::RebalanceStatus* status) {
     progress->set_unit("bytes");
     progress->set_done(record.moved_bytes());
     progress->set_total(std::max(record.planned_bytes(), record.moved_bytes()));
-    progress->set_seconds_left(meter_.seconds_left());
+    // The first move does not wait for the rate.
+    const uint64_t least = record.bytes_per_second() == 0 ? 0 : (progress->total() - progress->done()) / record.bytes_per_second();
+    progress->set_seconds_left(meter_.seconds_left() == 0 ? 0 : std::max(least, meter_.seconds_left()));
   } else {
     status->set_effective_bytes_per_second(0);
     status->clear_progress();

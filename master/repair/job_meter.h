@@ -40,12 +40,12 @@ class JobMeter {
                : static_cast<uint64_t>(std::ceil(static_cast<double>(latest_.left) / per_second()));
   }
 
-  // Lists a job that counts chunks, unless it is over.
-  void AddTo(const char* kind, proto::StatusResponse* status) const {
+  // Lists the job, unless it is over.
+  void AddTo(const char* kind, proto::StatusResponse* status, const char* unit = "chunks") const {
     if (latest_.left == 0) return;
     proto::JobProgress* job = status->add_jobs();
     job->set_kind(kind);
-    job->set_unit("chunks");
+    job->set_unit(unit);
     job->set_done(total_ - latest_.left);
     job->set_total(total_);
     job->set_seconds_left(seconds_left());

@@ -61,7 +61,7 @@ std::string HungText(const proto::DiskInfo& disk) {
 std::string ScrubWarning(const proto::DiskInfo& disk) {
   if (disk.failed() || !disk.scrub().behind()) return {};
   return fmt::format("its scrub needs another {} h and will miss its period of {} h; raise --scrub-rate or --scrub-period-hours",
-                     disk.scrub().left_s() / 3600, disk.scrub().period_s() / 3600);
+                     (disk.scrub().left_s() + 3599) / 3600, disk.scrub().period_s() / 3600);
 }
 
 std::string UnreachableText(const ServerInfo& server) {

@@ -180,6 +180,37 @@ TEST_F(JobsTest, AnExplicitRateLimitsBatchesAndTheTimeLeftFollowsIt) {
   EXPECT_NEAR(Job("rebalance").seconds_left(), 10, 2);
 }
 
+TEST_F(JobsTest, TheTimeLeftIsNeverShorterThanTheRateAllows) {
+  Start(4, 40, 64 << 10);
+  Rebalance(64);
+  h_.Advance(3000);
+  EXPECT_GT(Job("rebalance").seconds_left(), 25'000U);
+}
+
+TEST_F(JobsTest, PauseAndResumeStartNothing) {
+  Start(4, 10);
+  Rebalance(0);
+  h_.Advance(5000);
+  for (const auto action : {proto::REBALANCE_PAUSE, proto::REBALANCE_RESUME}) {
+    proto::RebalanceRequest request;
+    request.set_action(action);
+    ASSERT_TRUE(h_.core().rebalancer().Change(request, 0).ok());
+  }
+  EXPECT_EQ(Shown().rebalance().state(), "idle");
+}
+
+TEST_F(JobsTest, ADrainingDiskShowsItsTimeLeft) {
+  Start(3, 0);
+  for (uint64_t left = 100; left >= 80; --left) {
+    proto::DiskInfo& disk = h_.core().servers().Find(ServerId(1))->disks[0];
+    disk.set_draining(true);
+    disk.set_used_bytes(left);
+    h_.Advance(1000);
+  }
+  EXPECT_EQ(Job("disk-drain").done(), 20U);
+  EXPECT_NEAR(Job("disk-drain").seconds_left(), 80, 20);
+}
+
 TEST_F(JobsTest, APlanCountsTheTimeOfSmallChunksAndMayBeSampled) {
   Start(4, 800);
   EXPECT_NEAR(Plan(10ULL << 30).eta_seconds(), 60, 2);

@@ -52,7 +52,7 @@ function chunks(status) {
 }
 
 function job({ kind, unit, done, total, seconds_left: left }) {
-  const all = unit === "bytes" ? f.bytes(total) : f.plural(total, "chunk"), share = f.percent(f.n(done), f.n(total));
+  const all = unit === "bytes" ? f.bytes(total) : f.plural(total, unit.slice(0, -1)), share = f.percent(f.n(done), f.n(total));
   return h("div", {},
     h("p", { class: "small" }, `${kind}: ${share} of ${all}${f.n(left) ? `, about ${f.about(left)} left` : ""}`),
     bar(f.n(done) / Math.max(1, f.n(total)), { kind: "", label: share }));
