@@ -128,6 +128,8 @@ void LeaseCache::GrantLocked(const proto::Lease& lease) {
   if (!fresh && node.lease.kind == LeaseKind::kWrite && kind == LeaseKind::kRead &&
       lease.number() <= node.lease.number)
     return;
+  // It was lowered here. A restarted master has forgotten its recall, and offers it until the answer arrives.
+  if (!fresh && node.lease.kind == LeaseKind::kRead && kind == LeaseKind::kWrite && lease.number() == node.lease.number) return;
   if (lease.number() > node.lease.number) {
     node.recalled = node.recalled_whole = false;
     node.written.reset();  // the attributes that come with it are newer
@@ -164,6 +166,8 @@ void LeaseCache::StoreLayoutLocked(uint64_t inode,
   if (node == nullptr) return;
   if (layout.empty() && node->layout_lease == node->lease.number) return;
   node->layout = FromProto(layout);
+  // A reply can cross the seals with which this client lowered its write lease. Its open chunks have their old lengths.
+  if (node->lease.kind != LeaseKind::kWrite) std::erase_if(node->layout, [](const ChunkPlace& place) { return place.chunk && !place.sealed.epoch; });
   node->layout_lease = node->lease.number;
 }
 

@@ -402,6 +402,12 @@ CANARIES = [
            "BrokenLocks(deps_.pipeline, lock.owner.session).Add(",
            'if (!Broken("broken_lock_is_stored")) BrokenLocks(deps_.pipeline, lock.owner.session).Add(',
            "master_courtesy_test", "CourtesyTest.ABrokenLockIsNotReclaimedUntilItIsTakenAgain"),
+    Canary("late_layout_is_dropped", "client/cache/apply_reply.cc",
+           "return place.chunk &&", 'return !Broken("late_layout_is_dropped") && place.chunk &&',
+           "client_test", "StaleAttributes.NorDoesALateLayout*"),
+    Canary("lowered_stays_lowered", "client/cache/apply_reply.cc",
+           "lease.number() == node.lease.number)", 'lease.number() == node.lease.number && !Broken("lowered_stays_lowered"))',
+           "client_test", "StaleAttributes.ALoweredLease*"),
     # Large files and sessions
     Canary("holes_are_paced", "client/write/announcer.cc",
            "+ kMostAwaitedChunks)", '+ kMostAwaitedChunks && !Broken("holes_are_paced"))',

@@ -1,8 +1,9 @@
 """The local cluster's mount, beside another cluster and after its chunks have moved."""
 
+import json
 import os
 
-from cluster import run
+from cluster import run, wait_until
 
 
 def test_down_leaves_the_mount_of_another_cluster(namespaces, binaries, tmp_path):
@@ -29,6 +30,7 @@ def test_a_mount_remembers_where_a_chunk_has_moved(namespaces, binaries, tmp_pat
         (tmp_path / "mnt/d" / name).stat()
     run(*cairn, "up", "--chunkservers", "4")
     run(*cairn, "server", "drain", "cs1", "--wait")
+    assert wait_until(lambda: not int(json.loads(run(*cairn, "status", "--json"))["servers"][0]["chunks"]))
     for name in 5 * names:
         with open(os.open(tmp_path / "mnt/d" / name, os.O_RDONLY | os.O_DIRECT), "rb", buffering=0) as direct:
             assert direct.read(4096) == name.encode() * 4096

@@ -61,6 +61,29 @@ TEST_F(StaleAttributes, NorDoesOneThatComesAfterTheLeaseWasLowered) {
   EXPECT_EQ(cache.Peek(InodeId(2))->attr.mtime, (TimeSpec{9, 0}));
 }
 
+TEST_F(StaleAttributes, ALoweredLeaseIsRaisedOnlyUnderANewNumber) {
+  cache.Lower(InodeId(2), 7);
+  Answer(proto::LEASE_WRITE, 7);
+  EXPECT_EQ(cache.Lease(InodeId(2)).kind, LeaseKind::kRead);
+  Answer(proto::LEASE_WRITE, 8);
+  EXPECT_EQ(cache.Lease(InodeId(2)).kind, LeaseKind::kWrite);
+}
+
+TEST_F(StaleAttributes, NorDoesALateLayoutShortenAChunk) {
+  cache.Lower(InodeId(2), 7);
+  proto::Request request;
+  request.mutable_lease()->set_inode(2);
+  proto::Reply reply;
+  for (const uint64_t sealed : {0U, 5U}) {
+    proto::ChunkLayout* chunk = reply.mutable_layout()->add_chunks();
+    chunk->set_chunk(10 + sealed);
+    chunk->mutable_sealed()->set_epoch(sealed);
+  }
+  cache.ApplyReply(request, reply);
+  ASSERT_EQ(cache.Layout(InodeId(2), 7).size(), 1u);
+  EXPECT_EQ(cache.Layout(InodeId(2), 7)[0].chunk, ChunkId(15));
+}
+
 TEST_F(StaleAttributes, NorDoesItTakeBackTimesThatWereSetUnderTheLease) {
   cache.SetHeld(InodeId(2), {.mtime = TimeSpec{3, 0}, .ctime = TimeSpec{9, 0}});
   cache.Lower(InodeId(2), 7);
