@@ -9,6 +9,7 @@
 #include "common/wire/frame.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
+#include "master/state/snapshots/snapshots.h"
 #include "master/store/rocksdb_store.h"
 #include "proto/cairn/snapshot_ops.pb.h"
 #include "tests/master/fakes.h"
@@ -86,6 +87,17 @@ TEST_F(RestoreTest, AWriterDoesNotGetTheOpenChunksOfTheBackupAgain) {
   claim.set_mode(lease.mode());
   claim.set_number(lease.number());
   EXPECT_EQ(harness.NewClient()->Hello(writer->session, {claim}).rejected_claims_size(), 1);
+}
+
+TEST_F(RestoreTest, ANewSnapshotDoesNotGetTheIdOfAForgottenOne) {
+  Harness harness;
+  const auto next_id = [&harness] {
+    MetaTxn txn(harness.core().store().Latest());
+    return AddSnapshot(&txn, {}).id();
+  };
+  EXPECT_EQ(next_id(), 1u);
+  ASSERT_TRUE(MoveIdsAhead(&harness.core().store()).ok());
+  EXPECT_GT(next_id(), 1ull << 28);
 }
 
 TEST_F(RestoreTest, WhatIsRestoredAgainBeginsAboveTheFirstOne) {

@@ -3,6 +3,7 @@
 #include <string>
 #include <utility>
 
+#include "master/state/chunk_queries.h"
 #include "master/state/records.h"
 #include "master/state/snapshots/alterations.h"
 #include "master/state/snapshots/shown_ids.h"
@@ -102,7 +103,11 @@ std::vector<uint64_t> SnapshotsFromNewest(const MetaReader& reader, uint64_t vol
 
 proto::SnapshotRecord AddSnapshot(MetaTxn* txn, proto::SnapshotRecord record) {
   const auto last = txn->Get(Family::kMeta, kLastSnapshotIdKey);
-  record.set_id(last ? keys::NumberAt(*last, 0) + 1 : 1);
+  // A metadata restore moves inode numbers far ahead, by the clock. Ids follow, a thousand a second, so that
+  // a request for a snapshot that the backup does not know cannot hit a new one.
+  const uint64_t inodes = ReservedIds(*txn).inodes_below();
+  const uint64_t floor = inodes >> 40 == 0 ? 0 : inodes >> 11;
+  record.set_id(std::max(last ? keys::NumberAt(*last, 0) : 0, floor) + 1);
   txn->Put(Family::kMeta, kLastSnapshotIdKey, keys::Key(record.id()));
   txn->Put(Family::kMeta, keys::Key(kSnapshotVolumePrefix, record.id()), keys::Key(record.volume()));
   SaveSnapshot(txn, record);
