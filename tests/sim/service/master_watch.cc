@@ -161,9 +161,12 @@ void MasterWatch::CheckSeals(const proto::InodeCommit& commit) {
 
 void MasterWatch::CheckQuota() {
   if (!UsageIsExact()) return;
-  // A new master does not know the credit of a writer that stays away.
-  for (const auto& [id, session] : cluster_.masters.core()->sessions().all())
-    credit_forgotten_ |= session.unclaimed && session.courtesy;
+  // A new master does not know the credit of a writer that stays away, or lapses before it has returned it.
+  master::Components& parts = cluster_.masters.core()->parts();
+  const bool unknown = std::exchange(credit_was_unknown_, parts.credits.Uncertain({kRootInode}));
+  for (const auto& [id, session] : parts.sessions.all())
+    credit_forgotten_ |=
+        session.courtesy && (session.unclaimed || (unknown && parts.leases.WriteLeaseCount(id) > 0));
   if (credit_forgotten_) return;
   const auto quota = master::LoadQuota(cluster_.masters.core()->txn(), kRootInode);
   if (!quota) return;
