@@ -164,7 +164,7 @@ TEST_F(ServiceSimulator, RolledBackAndClonedMastersDoNoHarm) {
 }
 
 TEST_F(ServiceSimulator, AllKindsOfFaultsMeet) {
-  Sums sums = Run(Focus::kEverything, 25);
+  Sums sums = Run(Focus::kEverything, 60);
   EXPECT_GT(sums.marks["power loss left a part of what was not synced"], 0u);
   for (const char* fault : {"any set of machines lost power at once", "a chunkserver's disk full", "a policy changed"}) EXPECT_GT(sums.faults[fault], 0u) << fault;
 }
