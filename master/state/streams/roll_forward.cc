@@ -198,8 +198,8 @@ bool SyncSlots(Context& c, SlotSource source, InodeId file, std::string* cursor)
   };
   // In growing ranges: each step would otherwise search through all the keys that a delete has left behind.
   constexpr uint64_t kAllSlots = kMaxFileBytes / kMinChunkBytes + 1;
-  for (uint64_t width = 2 * kSlotsSyncedAtOnce; slots.size() <= kSlotsSyncedAtOnce;
-       width = first == 0 ? kAllSlots : 16 * width) {
+  for (uint64_t width = first == 0 ? kAllSlots : 2 * kSlotsSyncedAtOnce; slots.size() <= kSlotsSyncedAtOnce;
+       width *= 16) {
     read(c.txn(), file, first + width, &Slot::present);
     if (source.reader != nullptr) read(*source.reader, source.inode, first + width, &Slot::wanted);
     if (width >= kAllSlots) break;
