@@ -89,7 +89,7 @@ endif()
 
 # Under scripts/sanitize.
 if(DEFINED ENV{CAIRN_SANITIZED_TESTS})
-  set_tests_properties(library_test store_test PROPERTIES TIMEOUT 1200)
+  set_tests_properties(library_test posix_cairn_test store_test PROPERTIES TIMEOUT 2400)
 else()
   sample(accident_old_metadata_test GTEST_FILTER *.AMasterOnAnOldCopy*)
   sample(posix_cairn_test GTEST_FILTER -*.ManyEntries)

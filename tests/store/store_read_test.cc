@@ -202,6 +202,7 @@ TEST_F(StoreReadTest, AChunkThatWasWrittenAtRandomIsReadPieceByPiece) {
   ASSERT_TRUE(store_->Seal(chunk_, stamp, nullptr).ok());
   for (uint64_t i = 0; i < 100; ++i) {
     const uint64_t offset = i * 7919 % (blocks - 2) * kBlockBytes;
+    ASSERT_TRUE(store_->Read(Request(offset, 2 * kBlockBytes), false).ok());  // the kernel may have dropped these pages
     const auto read = TryRead(Request(offset, 2 * kBlockBytes));
     ASSERT_TRUE(read && read->ok()) << i;
     EXPECT_TRUE(std::equal((*read)->data.bytes.begin(), (*read)->data.bytes.end(), expected.begin() + static_cast<ptrdiff_t>(offset)));
