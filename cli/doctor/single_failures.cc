@@ -99,7 +99,7 @@ void CheckSingleFailures(const proto::StatusResponse& status, AdminClient& admin
   results.push_back({"failures", CheckState::kOk,
                      std::string("no single server or host stops service") +
                          (status.without_names()   ? "; only an administrator can check existing files"
-                          : TooLargeToWalk(status) ? "; check existing files with `cairn whatif`"
+                          : TooLargeToWalk(status) ? "; files were not checked: use `cairn whatif`"
                                                    : "")});
 }
 
