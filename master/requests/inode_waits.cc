@@ -77,14 +77,16 @@ bool InodeWaits::Unblocked(InodeId inode, bool blocked, Status* failure) {
   return false;
 }
 
-bool InodeWaits::RecordSettled(InodeId inode, uint64_t first, uint32_t count, Status* failure) {
-  if (AwaitsCut(inode)) return false;
+bool InodeWaits::AwaitsActivation(InodeId inode) {
   const auto& activations = deps_.reconfigurations.activations();
   const auto it = activations.find(inode);
-  if (it != activations.end() && deps_.options.rules.Hold(ServiceRule::kActivationDurable)) {
-    deps_.pipeline.WhenDurable(it->second, deps_.scheduler.Waker(operation_.id));
-    return false;
-  }
+  if (it == activations.end() || !deps_.options.rules.Hold(ServiceRule::kActivationDurable)) return false;
+  deps_.pipeline.WhenDurable(it->second, deps_.scheduler.Waker(operation_.id));
+  return true;
+}
+
+bool InodeWaits::RecordSettled(InodeId inode, uint64_t first, uint32_t count, Status* failure) {
+  if (AwaitsCut(inode) || AwaitsActivation(inode)) return false;
   if (deps_.forgotten.None()) return true;
   std::vector<ChunkId> chunks;
   for (const ChunkAt& at : ChunksInRange(deps_.meta, inode, first, std::min(count, kMaxAnnounce)))
@@ -93,6 +95,10 @@ bool InodeWaits::RecordSettled(InodeId inode, uint64_t first, uint32_t count, St
 }
 
 bool InodeWaits::Decided(InodeId inode, const std::optional<ForgottenWrites::Doubt>& doubt, Status* failure) {
+  // The writer may continue with a layout that it asked for in order to read.
+  if (deps_.reconfigurations.activations().contains(inode) && WriteLeaseOf(deps_.meta, inode) &&
+      AwaitsActivation(inode))
+    return false;
   if (!doubt) return true;
   if (doubt->log_index != 0) {
     deps_.pipeline.WhenDurable(doubt->log_index, deps_.scheduler.Waker(operation_.id));

@@ -61,6 +61,8 @@ class InodeWaits {
   bool Decided(InodeId inode, const std::optional<ForgottenWrites::Doubt>& doubt, Status* failure);
 
  private:
+  bool AwaitsActivation(InodeId inode);
+
   bool Unblocked(InodeId inode, bool blocked, Status* failure);
 
   const Deps& deps_;

@@ -101,6 +101,8 @@ Progress LeaseRequestOp::Try() {
     const Result<proto::LayoutResult> shown = WantedLayout(inode);
     const auto doubt = shown.ok() ? deps_.forgotten.About(inode, shown->chunks()) : std::nullopt;
     if (Status failure; !waits_.Decided(inode, doubt, &failure)) return failure.ok() ? Progress::kWaiting : Fail(failure);
+  } else if (Status failure; mode == LeaseMode::kRead && !waits_.Decided(inode, std::nullopt, &failure)) {
+    return Progress::kWaiting;
   }
   if (mode == LeaseMode::kWrite) return GrantWrite(inode);
   if (!has_it) {
