@@ -97,7 +97,7 @@ const ForgottenWrites::Range* ForgottenWrites::RangeOf(Epoch epoch) const {
 }
 
 bool ForgottenWrites::EndedByRestore(Epoch lease) const {
-  return std::ranges::any_of(epochs_, [&](const Range& range) { return IsRestored(range) && lease.value() < range.first; });
+  return std::ranges::any_of(epochs_, [&](const Range& range) { return IsRestored(range) && lease.value() < range.second; });
 }
 
 void ForgottenWrites::OnJoinedSince(ServerId server) {

@@ -98,7 +98,8 @@ class ForgottenWrites {
   bool None() const;
   // And no record is about to move forward, which a snapshot of it would forbid.
   bool Settled() const;
-  // A restore ends the write leases that its backup knows. Their chunks are then recovered, and fence their writers.
+  // A restore ends all write leases. Chunks that its backup knows as open are recovered, and fence their writers. Those opened
+  // later are sealed on record, so nobody would look for further writes to them.
   bool EndedByRestore(Epoch lease) const;
   bool EverybodyAnswered() const;
   bool AllUpAnswered();

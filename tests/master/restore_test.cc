@@ -89,6 +89,20 @@ TEST_F(RestoreTest, AWriterDoesNotGetTheOpenChunksOfTheBackupAgain) {
   EXPECT_EQ(harness.NewClient()->Hello(writer->session, {claim}).rejected_claims_size(), 1);
 }
 
+TEST_F(RestoreTest, AWriteLeaseFromAfterTheBackupEndsToo) {
+  Harness harness;
+  for (uint32_t i = 1; i <= 3; ++i) harness.StartServer(i);
+  const auto writer = harness.NewClient();
+  writer->Hello();
+  proto::LeaseClaim claim;
+  claim.set_inode(harness.SealedFile(*writer, "f").first);
+  claim.set_mode(proto::LEASE_WRITE);
+  claim.set_number(harness.core().ids().epochs_below().value() + 5);
+  ASSERT_TRUE(MoveIdsAhead(&harness.core().store()).ok());
+  harness.RestartMaster();
+  EXPECT_EQ(harness.NewClient()->Hello(writer->session, {claim}).rejected_claims_size(), 1);
+}
+
 TEST_F(RestoreTest, ANewSnapshotDoesNotGetTheIdOfAForgottenOne) {
   Harness harness;
   const auto next_id = [&harness] {
