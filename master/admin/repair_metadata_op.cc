@@ -64,7 +64,7 @@ void RepairMetadataOp::Apply(PlannedRepair& repair, proto::LogCommand command) {
 }
 
 Progress RepairMetadataOp::Step() {
-  while (next_ < repairs_.size()) {
+  if (next_ < repairs_.size()) {
     PlannedRepair& repair = repairs_[next_];
     proto::LogCommand command;
     *command.mutable_repair_metadata() = repair.command;
@@ -77,7 +77,10 @@ Progress RepairMetadataOp::Step() {
     } else {
       SetOutcome(preview.reply, proto::FSCK_REPAIRED, &repair.problem);
     }
-    ++next_;
+  }
+  if (++next_ < repairs_.size()) {
+    deps_.scheduler.Wake(id);  // one repair is a step
+    return Progress::kWaiting;
   }
   std::vector<proto::FsckProblem> problems;
   problems.reserve(repairs_.size());

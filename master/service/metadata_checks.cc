@@ -11,6 +11,7 @@
 #include "master/runtime/timers.h"
 #include "master/servers/commander.h"
 #include "master/state/fsck.h"
+#include "master/state/ops/repair_ahead.h"
 #include "master/state/state_machine.h"
 
 namespace cairn::master {
@@ -91,7 +92,12 @@ Status MetadataChecks::CheckNext(Check& check, const proto::FsckRequest& request
 }
 
 std::vector<PlannedRepair> MetadataChecks::NextRepairs(Check& check) {
-  const size_t count = std::min(kRepairsPerPage, check.repairs.size() - check.next);
+  size_t count = std::min(kRepairsPerPage, check.repairs.size() - check.next);
+  // What is counted ahead must see the repairs before it, so it begins a page.
+  const auto now = deps_.store.Snapshot();
+  for (size_t i = 1; i < count; ++i) {
+    if (NeedsCountingAhead(*now, check.repairs[check.next + i].command)) count = i;
+  }
   const auto first = std::make_move_iterator(check.repairs.begin() + static_cast<int64_t>(check.next));
   check.next += count;
   return {first, first + static_cast<int64_t>(count)};
@@ -118,9 +124,17 @@ void MetadataChecks::GoOn(uint64_t id, bool done, const std::string& inner, prot
 }
 
 void MetadataChecks::Repair(uint64_t id, std::vector<PlannedRepair> repairs, const std::string& by, Answer answer) {
+  proto::FsckResponse refused;
+  if (MetaTxn trial(deps_.store.Snapshot()); NeedsCountingAhead(trial, repairs.front().command)) {
+    const proto::Reply reply = CountAhead(&trial, &repairs.front().command);
+    if (reply.status().code() != 0) {
+      SetOutcome(reply, proto::FSCK_REPAIRED, &(*refused.add_repairs() = repairs.front().problem));
+      repairs.erase(repairs.begin());
+    }
+  }
   auto shared = std::make_shared<std::vector<PlannedRepair>>(std::move(repairs));
-  auto done = [this, id, answer](std::vector<proto::FsckProblem> problems) {
-    proto::FsckResponse response;
+  auto done = [this, id, answer, refused](std::vector<proto::FsckProblem> problems) {
+    proto::FsckResponse response = refused;
     response.mutable_repairs()->Add(std::make_move_iterator(problems.begin()), std::make_move_iterator(problems.end()));
     {
       std::lock_guard lock(mu_);

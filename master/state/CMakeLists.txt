@@ -5,7 +5,7 @@ cairn_library(cairn_master_state
           trash.cc trash_clock.cc xattrs.cc
           ops/accessed.cc ops/change_form.cc ops/clones.cc ops/configuration.cc ops/create.cc ops/event.cc ops/fork.cc
           ops/lease.cc ops/object_steps.cc ops/policy.cc ops/put.cc ops/queue_steps.cc ops/rebalance.cc ops/remove.cc
-          ops/rename.cc ops/repair_chunks.cc ops/repair_counts.cc ops/repair_history.cc ops/repair_lists.cc
+          ops/rename.cc ops/repair_ahead.cc ops/repair_chunks.cc ops/repair_counts.cc ops/repair_history.cc ops/repair_lists.cc
           ops/repair_metadata.cc ops/repair_names.cc ops/repair_refs.cc ops/server.cc ops/session.cc ops/set_attr.cc
           ops/staging.cc ops/state_machine.cc ops/transaction.cc ops/trash.cc ops/volume.cc ops/write_back.cc
           ops/xattr.cc

@@ -48,14 +48,16 @@ std::string FsckRecord(Family family, std::string_view key) {
   return std::string(1, static_cast<char>(family)) + std::string(key);
 }
 
-std::vector<proto::FsckProblem> CheckRecord(const MetaReader& reader, std::string_view record) {
+std::vector<proto::FsckProblem> CheckRecord(const MetaReader& reader, std::string_view record, bool add_up) {
   const Family family = FsckFamily(record);
   if (std::find(std::begin(kStages), std::end(kStages), family) == std::end(kStages)) return {};
   const std::string key(FsckKey(record));
   const std::optional<std::string> value = reader.Get(family, key);
   if (!value) return {};
   proto::FsckResponse response;
-  FsckChecker(reader, kRootInode, {}, &response).Check(family, key, *value);
+  FsckChecker checker(reader, kRootInode, {}, &response);
+  checker.set_add_up(add_up);
+  checker.Check(family, key, *value);
   return {response.problems().begin(), response.problems().end()};
 }
 

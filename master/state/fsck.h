@@ -53,6 +53,7 @@ inline Family FsckFamily(std::string_view record) {
 }
 inline std::string_view FsckKey(std::string_view record) { return record.substr(std::min<size_t>(1, record.size())); }
 // What is wrong with one record now; counters are not looked at. The key must be one that a check told.
-std::vector<proto::FsckProblem> CheckRecord(const MetaReader& reader, std::string_view record);
+// Without `add_up`, the names and chunks of an inode are not read.
+std::vector<proto::FsckProblem> CheckRecord(const MetaReader& reader, std::string_view record, bool add_up = true);
 
 }  // namespace cairn::master

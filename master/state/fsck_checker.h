@@ -42,6 +42,7 @@ class FsckChecker {
       : reader_(reader), root_(root), response_(response), totals_(totals) {}
 
   const FsckTotals& totals() const { return totals_; }
+  void set_add_up(bool add_up) { add_up_ = add_up; }  // see CheckRecord
   void Check(Family family, std::string_view key, std::string_view value);
   // When everything was seen.
   void CheckCounters();
@@ -86,6 +87,7 @@ class FsckChecker {
   const InodeId root_;
   proto::FsckResponse* const response_;
   FsckTotals totals_;
+  bool add_up_ = true;
   std::string record_;  // being looked at
   std::optional<std::set<ServerId>> servers_;
 };

@@ -30,6 +30,7 @@ void FsckChecker::CheckInode(InodeId inode, const proto::InodeRecord& record) {
                  " does not lead to it");
     }
   }
+  if (!add_up_ && (IsDirectory(record) || record.nlink() > 0)) return;
   if (IsDirectory(record)) {
     CheckDirectory(inode, record);
     if (std::string wrong = UsageProblem(reader_, inode); !wrong.empty()) Report("wrong-usage", inode, {}, std::move(wrong));
@@ -44,7 +45,7 @@ void FsckChecker::CheckInode(InodeId inode, const proto::InodeRecord& record) {
     Report("stray-orphan", inode, {},
            "it has no name and is not in the list of orphans: nothing would reclaim it");
   }
-  if (IsRegular(record)) CheckContent(inode, record);
+  if (IsRegular(record) && add_up_) CheckContent(inode, record);
 }
 
 void FsckChecker::CheckDirectory(InodeId inode, const proto::InodeRecord& record) {

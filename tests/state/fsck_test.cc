@@ -8,6 +8,7 @@
 #include "master/state/chunks/chunk_refs.h"
 #include "master/state/fsck_plan.h"
 #include "master/state/keys.h"
+#include "master/state/ops/repair_ahead.h"
 #include "master/state/records.h"
 #include "master/store/feature_level.h"
 #include "tests/state/state_fixture.h"
@@ -81,7 +82,7 @@ class FsckTest : public testing::Test {
   std::vector<Damage> Damages();
 
   // Passes of check and repair until one repairs nothing; what each kind that was not repaired was told.
-  std::map<std::string, std::string> RepairAll() {
+  std::map<std::string, std::string> RepairAll(uint64_t most_keys = 16384) {
     std::map<std::string, std::string> refused;
     for (int pass = 0; pass < 8; ++pass) {
       MetadataRepairs plan;
@@ -97,7 +98,15 @@ class FsckTest : public testing::Test {
       for (const PlannedRepair& repair : plan.Take(fs_.txn())) {
         proto::LogCommand command = fs_.Command(SessionId(0));
         *command.mutable_repair_metadata() = repair.command;
+        if (NeedsCountingAhead(fs_.txn(), repair.command)) {
+          fs_.Commit();
+          MetaTxn trial(fs_.store().Snapshot());
+          if (CountAhead(&trial, command.mutable_repair_metadata()).status().code() != 0) continue;
+          fs_.MustCreate(dir_, "meanwhile" + std::to_string(done_.size()));
+        }
+        const uint64_t keys_before = fs_.txn().keys_touched();
         const ApplyResult result = fs_.Apply(command);
+        EXPECT_LT(fs_.txn().keys_touched() - keys_before, most_keys) << repair.problem.kind();
         EXPECT_NE(result.reply.status().message(), "") << repair.problem.kind();
         if (result.ok()) {
           repaired = true;
@@ -132,6 +141,18 @@ class FsckTest : public testing::Test {
   InodeId dir_, sub_, file_, written_, orphan_;
   ChunkId chunk_;
 };
+
+TEST_F(FsckTest, ALargeDirectoryIsRepairedWithoutReadingItWhileItGrows) {
+  for (int i = 0; i < 1500; ++i) fs_.MustCreate(dir_, std::to_string(i));
+  EditInode(dir_, [](proto::InodeRecord* record) {
+    record->set_size(7);
+    record->set_nlink(9);
+    record->set_xattrs(3);
+  });
+  EXPECT_TRUE(RepairAll(1000).empty());
+  EXPECT_TRUE(Kinds().empty());
+  EXPECT_EQ(fs_.Attr(dir_).nlink(), 3u);
+}
 
 TEST_F(FsckTest, HealthyMetadataHasNoProblems) {
   EXPECT_TRUE(Kinds().empty());

@@ -4,6 +4,7 @@
 #include <random>
 
 #include "master/state/fsck_plan.h"
+#include "master/state/ops/repair_ahead.h"
 #include "master/state/records.h"
 #include "master/state/tenants/quotas.h"
 #include "master/state/tenants/usage_ledger.h"
@@ -199,6 +200,11 @@ TEST(UsageTest, FsckFindsAndRepairsWrongTotals) {
       EXPECT_EQ(repair.problem.kind(), "wrong-usage");
       proto::LogCommand command = tree.fs.Command(SessionId());
       *command.mutable_repair_metadata() = repair.command;
+      if (NeedsCountingAhead(txn, repair.command)) {
+        tree.fs.Commit();
+        MetaTxn trial(tree.fs.store().Snapshot());
+        if (CountAhead(&trial, command.mutable_repair_metadata()).status().code() != 0) continue;
+      }
       tree.fs.Apply(command);
     }
     tree.ExpectExact();

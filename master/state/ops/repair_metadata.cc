@@ -8,6 +8,7 @@
 #include "master/state/fsck.h"
 #include "master/state/ops/ops.h"
 #include "master/state/ops/repair.h"
+#include "master/state/ops/repair_ahead.h"
 #include "master/state/records.h"
 #include "master/state/streams/staging.h"
 
@@ -52,7 +53,8 @@ constexpr std::array<std::pair<std::string_view, RepairFunction>, 33> kRepairs =
 
 Result<std::string> Repair(Context& c, const proto::RepairMetadataCmd& op) {
   if (op.kind() == "wrong-counter") return RepairCounters(c, op);
-  const auto problems = CheckRecord(c.txn(), op.record());
+  if (op.deltas_size() > 0) return RepairByDifferences(c, op);
+  const auto problems = CheckRecord(c.txn(), op.record(), /*add_up=*/RepairAddsUp(op.kind()));
   if (std::none_of(problems.begin(), problems.end(),
                    [&](const proto::FsckProblem& problem) { return problem.kind() == op.kind(); }))
     return Status(StatusCode::kNotFound, "it is not wrong any more");

@@ -114,7 +114,8 @@ Status RebuildDirectory(Context& c, InodeId inode, InodeId parent, std::string_v
   record.set_volume(VolumeOfEntry(c.txn(), parent, inode).value_or(0));
   record.set_name(std::string(name));
   const std::string prefix = keys::Inode(inode);
-  for (auto it = c.txn().Scan(Family::kDentries, prefix, keys::After(prefix)); it->Valid(); it->Next()) {
+  constexpr uint64_t kMostCounted = 4096;  // in one round; the next check corrects the counts
+  for (auto it = c.txn().Scan(Family::kDentries, prefix, keys::After(prefix)); it->Valid() && record.size() < kMostCounted; it->Next()) {
     proto::DentryRecord dentry;
     if (!dentry.ParseFromArray(it->value().data(), static_cast<int>(it->value().size()))) continue;
     if (const auto child = name.empty() ? InodeRecordOf(c.txn(), InodeId(dentry.inode())) : std::nullopt)
