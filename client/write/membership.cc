@@ -84,7 +84,11 @@ void Membership::ReportDrops(ChunkState& chunk) {
     if (drop.status.code() == StatusCode::kResourceExhausted && goes_on)
       servers_.laggards().LeftOut(drop.server, monitor_.Now());
   }
-  chunk.last_drop = drops.back().status.WithContext(ToString(drops.back().server));
+  for (const MemberProblem& drop : drops) {
+    // A full disk explains more than the fences and timeouts that follow from it.
+    if (chunk.last_drop.code() != StatusCode::kNoSpace)
+      chunk.last_drop = drop.status.WithContext(ToString(drop.server));
+  }
   CAIRN_LOG(Warning, "inode {}: chunk {} goes on without {}", ToString(inode_), ToString(chunk.place.chunk),
             replication::DescribeProblems(drops));
   // Below the quorum the request for a replacement names them.
