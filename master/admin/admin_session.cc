@@ -7,7 +7,9 @@
 #include "common/escape.h"
 #include "master/log/event_log.h"
 #include "master/runtime/conversions.h"
+#include "master/runtime/round_budget.h"
 #include "master/runtime/round_clock.h"
+#include "master/sessions/hold_pages.h"
 #include "master/sessions/lease_table.h"
 #include "master/sessions/session_lifecycle.h"
 #include "master/sessions/session_registry.h"
@@ -42,7 +44,9 @@ proto::EvictSessionResponse SessionAdmin::EvictSession(const proto::EvictSession
   return response;
 }
 
-void SessionAdmin::FillSessions(bool with_leases, proto::SessionsResponse* response) {
+bool SessionAdmin::FillSessions(bool with_leases, proto::SessionsResponse* response) {
+  bool counted = true;
+  size_t keys_read = 0;
   for (const auto& [id, session] : deps_.sessions.all()) {
     proto::SessionStatus* status = response->add_sessions();
     status->set_session(id.value());
@@ -60,10 +64,15 @@ void SessionAdmin::FillSessions(bool with_leases, proto::SessionsResponse* respo
     if (session.courtesy && session.expires_ns > deps_.time.now())
       status->set_courtesy_left_ms(
           static_cast<uint64_t>((session.expires_ns - deps_.time.now()) / kNanosPerMilli));
-    status->set_open_orphans(HoldsOfSession(deps_.meta, id).size());
+    if (counted) {
+      status->set_open_orphans(HoldsAfter(deps_.meta, id, {}).size());
+      keys_read += 1 + status->open_orphans();
+      counted = status->open_orphans() < kHoldsPerPage && keys_read < RoundBudget::kKeys;
+    }
     if (!with_leases) continue;
     for (InodeId inode : writes) status->add_write_lease_inodes(inode.value());
   }
+  return counted;
 }
 
 }  // namespace cairn::master

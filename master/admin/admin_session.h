@@ -27,7 +27,8 @@ class SessionAdmin {
 
   explicit SessionAdmin(const Deps& deps) : deps_(deps) {}
 
-  void FillSessions(bool with_leases, proto::SessionsResponse* response);
+  // False: `open_orphans` are too many for one round, and left to the caller.
+  bool FillSessions(bool with_leases, proto::SessionsResponse* response);
   proto::EvictSessionResponse EvictSession(const proto::EvictSessionRequest& request);
 
  private:

@@ -1,5 +1,6 @@
-// Checks a restricted session's right to the read leases that it claims after a restart of the master. A full
-// cache has too many for one round, so its Hello waits here, and the grace period with it.
+// Does ahead, over several rounds, all that a large Hello needs of the store: a mount may claim 100,000
+// leases, open files and locks. The Hello waits here, and the grace period with it. It is then answered from
+// memory.
 //
 // Thread-safety: core thread only.
 #pragma once
@@ -13,6 +14,8 @@
 
 namespace cairn::master {
 
+class LeaseClaims;
+class LogTail;
 class RoundClock;
 class Scheduler;
 class SessionAccess;
@@ -22,9 +25,14 @@ class ClaimScreen {
  public:
   struct Job {
     std::shared_ptr<SessionChannel> channel;
+    SessionId session;
     proto::Hello hello;
-    RefusedClaims refused;
-    int next_claim = 0;
+    uint32_t lost_commands = 0;
+    proto::Hello permitted;     // its claims that are left
+    proto::HelloReply refused;  // and the others
+    std::function<bool()> drop_holds;
+    int next = 0;  // in each list of `hello`
+    bool holds_grace = false;
     bool closed = false;  // the channel, meanwhile
   };
   struct Deps {
@@ -33,19 +41,24 @@ class ClaimScreen {
     Scheduler& scheduler;
     SessionRegistry& sessions;
     SessionAccess& access;
+    LeaseClaims& claims;
+    const LogTail& tail;
+    const MetaReader& meta;
     std::function<void(const Job&)> done;
   };
 
   explicit ClaimScreen(Deps deps) : deps_(std::move(deps)) {}
 
   // False: the Hello can be answered at once.
-  bool Hold(const std::shared_ptr<SessionChannel>& channel, Session& session, const proto::Hello& hello);
+  bool Hold(const std::shared_ptr<SessionChannel>& channel, Session& session, const proto::Hello& hello,
+            uint32_t lost_commands);
   // A Hello of that session, or on that channel.
   bool Holds(SessionId session, const SessionChannel* channel) const;
   void OnClosed(const SessionChannel* channel);
 
  private:
   void Step();
+  bool Advance(Job& job, Session& session);  // false: nothing was left
 
   const Deps deps_;
   std::deque<Job> jobs_;  // at most one for each session

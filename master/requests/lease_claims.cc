@@ -11,6 +11,7 @@
 #include "master/log/id_allocator.h"
 #include "master/requests/delete_ahead.h"
 #include "master/runtime/round_clock.h"
+#include "master/sessions/hold_pages.h"
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/lease_table.h"
 #include "master/state/chunk_queries.h"
@@ -21,21 +22,21 @@
 namespace cairn::master {
 namespace {
 
-// A restore brings back holds on files that were closed since. They would keep a deleted file until the
-// session ends.
-void DropClosedHolds(const LeaseClaims::Deps& deps, const Session& session, const proto::Hello& hello) {
-  std::set<uint64_t> open(hello.open_inodes().begin(), hello.open_inodes().end());
-  for (const proto::LeaseClaim& claim : hello.claims()) {
-    if (claim.open() || !session.may_lapse) open.insert(claim.inode());
-  }
+LeaseMode ClaimedMode(const proto::LeaseClaim& claim) {
+  return claim.mode() == proto::LEASE_WRITE ? LeaseMode::kWrite : LeaseMode::kRead;
+}
+
+bool Confirms(const HeldLease* held, const proto::LeaseClaim& claim) {
+  return held != nullptr && held->number == Epoch(claim.number()) && held->mode >= ClaimedMode(claim);
+}
+
+void HoldOpenFiles(const LeaseClaims::Deps& deps, const Session& session, const std::vector<uint64_t>& open) {
   proto::LogCommand command;
-  command.set_session(session.id.value());
-  for (const InodeId inode : HoldsOfSession(deps.meta, session.id)) {
-    const auto record = InodeRecordOf(deps.meta, inode);
-    if (record && record->staged_by() == session.id.value()) continue;  // its creation may be repeated
-    if (!open.contains(inode.value())) command.mutable_close_orphans()->add_inodes(inode.value());
+  command.mutable_hold_open()->set_session(session.id.value());
+  for (const uint64_t inode : open) {
+    if (InodeExists(deps.meta, InodeId(inode))) command.mutable_hold_open()->add_inodes(inode);
   }
-  if (command.has_close_orphans()) deps.pipeline.Apply(command);
+  if (command.hold_open().inodes_size() > 0) deps.pipeline.Apply(command);
 }
 
 // A client that gave a write lease back (or lowered it) to the master before, and whose answer was lost,
@@ -44,9 +45,7 @@ void DropClosedHolds(const LeaseClaims::Deps& deps, const Session& session, cons
 // The client repeats its answer when it is asked.
 void RecallUnclaimed(const LeaseClaims::Deps& deps, const Session& session, const proto::Hello& hello) {
   std::map<InodeId, LeaseMode> claimed;
-  for (const proto::LeaseClaim& claim : hello.claims())
-    claimed[InodeId(claim.inode())] =
-        claim.mode() == proto::LEASE_WRITE ? LeaseMode::kWrite : LeaseMode::kRead;
+  for (const proto::LeaseClaim& claim : hello.claims()) claimed[InodeId(claim.inode())] = ClaimedMode(claim);
   for (InodeId inode : deps.leases.WriteLeases(session.id)) {
     const auto found = claimed.find(inode);
     const LeaseMode leave = found == claimed.end() ? LeaseMode::kNone : found->second;
@@ -58,27 +57,65 @@ void RecallUnclaimed(const LeaseClaims::Deps& deps, const Session& session, cons
 
 }  // namespace
 
-void LeaseClaims::TakeClaims(Session& session, const proto::Hello& hello, bool after_restart,
+void LeaseClaims::RejectAndHold(const Session& session, bool trusted, proto::Hello* part,
+                                proto::HelloReply* reply) {
+  const auto may_be_kept = [&](const proto::LeaseClaim& claim) {
+    const InodeId inode(claim.inode());
+    const HeldLease* held = deps_.leases.Find(inode, session.id);
+    if (held != nullptr || !trusted) return Confirms(held, claim);
+    if (claim.mode() == proto::LEASE_WRITE) return !deps_.forgotten.EndedByRestore(Epoch(claim.number()));
+    return !IsSnapshotInode(inode) || InodeExists(deps_.meta, inode);
+  };
+  std::vector<uint64_t> open(part->open_inodes().begin(), part->open_inodes().end());
+  part->clear_open_inodes();
+  for (const proto::LeaseClaim& claim : std::exchange(*part->mutable_claims(), {})) {
+    if (may_be_kept(claim)) {
+      *part->add_claims() = claim;
+      continue;
+    }
+    reply->add_rejected_claims(claim.inode());
+    if (claim.open()) open.push_back(claim.inode());
+  }
+  HoldOpenFiles(deps_, session, open);
+}
+
+std::function<bool()> LeaseClaims::ClosedHoldsDropper(const Session& session, const proto::Hello& hello) {
+  std::set<uint64_t> open(hello.open_inodes().begin(), hello.open_inodes().end());
+  for (const proto::LeaseClaim& claim : hello.claims()) {
+    if (claim.open() || !session.may_lapse) open.insert(claim.inode());
+  }
+  return [this, id = session.id, open = std::move(open), after = InodeId()]() mutable {
+    after = DropHoldsAfter(deps_.pipeline, id, after, [&](InodeId inode) {
+      if (open.contains(inode.value())) return false;
+      const auto record = InodeRecordOf(deps_.meta, inode);
+      return !record || record->staged_by() != id.value();  // a staged file's creation may be repeated
+    });
+    return after != InodeId();
+  };
+}
+
+void LeaseClaims::TakeClaims(Session& session, const proto::Hello& hello, Occasion occasion,
                              proto::HelloReply* reply) {
+  const bool after_restart = occasion.after_restart;
   std::vector<InodeId> claimed;
   std::vector<uint64_t> open(hello.open_inodes().begin(), hello.open_inodes().end());
   // Nobody waited for a session that lapsed: it keeps only what the master still has down for it.
   const bool trusted = after_restart && session.unconfirmed_since == 0;
-  constexpr int kMostLookedUp = 2048;  // a mount may claim 100,000 leases, too many for one round
-  const bool unchecked = hello.claims_size() > kMostLookedUp && !reply->forgot();
   for (const proto::LeaseClaim& claim : hello.claims()) {
     const InodeId inode(claim.inode());
     const Epoch number(claim.number());
-    const LeaseMode mode = claim.mode() == proto::LEASE_WRITE ? LeaseMode::kWrite : LeaseMode::kRead;
+    const LeaseMode mode = ClaimedMode(claim);
     claimed.push_back(inode);
     const HeldLease* held = deps_.leases.Find(inode, session.id);
-    if (held != nullptr && held->number == number && held->mode >= mode) continue;
+    if (Confirms(held, claim)) continue;
     // Nobody else could delete the file without a recall, and all writers are known. A lease on a file that
     // the session has deleted itself harms nobody.
-    if (trusted && unchecked && mode == LeaseMode::kRead && held == nullptr && !claim.open() &&
-        !IsSnapshotInode(inode) && !deps_.leases.Writer(inode) &&
-        deps_.recoveries.Running(inode) == nullptr) {
-      deps_.broker.SendRecalls(deps_.leases.Grant(inode, session.id, mode, number, deps_.time.now()));
+    if (trusted && occasion.screened && mode == LeaseMode::kRead && held == nullptr) {
+      if (reply->forgot() || deps_.leases.Writer(inode) || deps_.recoveries.Running(inode) != nullptr) {
+        (void)deps_.leases.HoldForRecall(inode, session.id, number, deps_.time.now());  // as below
+      } else {
+        deps_.broker.SendRecalls(deps_.leases.Grant(inode, session.id, mode, number, deps_.time.now()));
+      }
       continue;
     }
     bool accepted = false;
@@ -108,7 +145,8 @@ void LeaseClaims::TakeClaims(Session& session, const proto::Hello& hello, bool a
         if (reply->forgot())
           deps_.leases.RecallOne(inode, session.id, LeaseMode::kNone, false,
                                  deps_.time.now());  // sent by Answer
-      } else if (free && number < deps_.ids.epochs_below() && !deps_.forgotten.EndedByRestore(number)) {
+      } else if (free && number < deps_.ids.epochs_below() && !deps_.forgotten.EndedByRestore(number) &&
+                 reply->lost_commands() == 0) {  // one of those may have opened its chunks
         deps_.delete_ahead.GiveWay(inode);
         proto::LogCommand command;
         command.set_new_epoch(number.value());
@@ -130,13 +168,9 @@ void LeaseClaims::TakeClaims(Session& session, const proto::Hello& hello, bool a
     const HeldLease* held = deps_.leases.Find(inode, session.id);
     deps_.broker.LeaseReturned(inode, session.id, held->number, LeaseMode::kNone);
   }
-  if (after_restart && reply->forgot()) DropClosedHolds(deps_, session, hello);
-  proto::LogCommand command;
-  command.mutable_hold_open()->set_session(session.id.value());
-  for (uint64_t inode : open) {
-    if (InodeExists(deps_.meta, InodeId(inode))) command.mutable_hold_open()->add_inodes(inode);
-  }
-  if (command.hold_open().inodes_size() > 0) deps_.pipeline.Apply(command);
+  if (after_restart && reply->forgot() && !occasion.screened)
+    ClosedHoldsDropper(session, hello)();  // one page
+  HoldOpenFiles(deps_, session, open);
 }
 
 }  // namespace cairn::master

@@ -3,6 +3,8 @@
 // Thread-safety: core thread only.
 #pragma once
 
+#include <functional>
+
 #include "master/sessions/session_registry.h"
 
 namespace cairn::master {
@@ -33,8 +35,19 @@ class LeaseClaims {
 
   explicit LeaseClaims(const Deps& deps) : deps_(deps) {}
 
-  // Adds the rejected claims to `reply`. `after_restart`: the session was last heard by an earlier term.
-  void TakeClaims(Session& session, const proto::Hello& hello, bool after_restart, proto::HelloReply* reply);
+  struct Occasion {
+    bool after_restart = false;  // the session was last heard by an earlier term
+    bool screened = false;       // the two steps below are done
+  };
+  // Adds the rejected claims to `reply`.
+  void TakeClaims(Session& session, const proto::Hello& hello, Occasion occasion, proto::HelloReply* reply);
+
+  // For ClaimScreen: the parts of TakeClaims that need the store. This one moves the claims that cannot be
+  // kept from `part` to `reply`, and holds the files that stay open without a lease.
+  void RejectAndHold(const Session& session, bool trusted, proto::Hello* part, proto::HelloReply* reply);
+  // A restore brings back holds on files that were closed since. They would keep a deleted file until the
+  // session ends. Each call of the result looks at some, and says whether more are left.
+  std::function<bool()> ClosedHoldsDropper(const Session& session, const proto::Hello& hello);
 
  private:
   const Deps deps_;

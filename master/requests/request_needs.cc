@@ -260,11 +260,9 @@ void TrimCommit(const InodeAccess& access, proto::InodeCommit* commit) {
   if (commit->add_mode() != 0 && !access.ActsAsOwnerOf(commit->inode())) commit->clear_add_mode();
 }
 
-proto::Hello PermittedClaims(const InodeAccess& access, const proto::Hello& hello,
-                             const RefusedClaims* screened, proto::HelloReply* reply) {
+proto::Hello PermittedClaims(const InodeAccess& access, const proto::Hello& hello, proto::HelloReply* reply) {
   const auto allowed = [&](const proto::LeaseClaim& claim) {
     const bool writes = claim.mode() == proto::LEASE_WRITE;
-    if (screened != nullptr && !writes && !claim.open()) return !screened->contains(claim.inode());
     if (writes && access.leases.Writer(InodeId(claim.inode())) != access.session.id)
       return NeedsOfWriteLease(access, claim.inode(), /*truncates=*/false).ok();
     return access.Check(claim.inode(), Need::kSee).ok();

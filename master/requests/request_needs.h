@@ -3,8 +3,6 @@
 // Thread-safety: core thread only.
 #pragma once
 
-#include <unordered_set>
-
 #include "master/sessions/inode_access.h"
 
 namespace cairn::master {
@@ -13,11 +11,7 @@ namespace cairn::master {
 Status CheckRequestNeeds(const InodeAccess& access, proto::Request* request);
 void TrimCommit(const InodeAccess& access, proto::InodeCommit* commit);
 
-inline constexpr int kClaimsCheckedAtOnce = 512;
-using RefusedClaims = std::unordered_set<uint64_t>;  // inodes
 // The claims of a Hello that the session has a right to. The others are added to `reply` as lost.
-// `screened`, if not null, decides on the read leases of closed files.
-proto::Hello PermittedClaims(const InodeAccess& access, const proto::Hello& hello,
-                             const RefusedClaims* screened, proto::HelloReply* reply);
+proto::Hello PermittedClaims(const InodeAccess& access, const proto::Hello& hello, proto::HelloReply* reply);
 
 }  // namespace cairn::master

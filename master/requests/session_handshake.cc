@@ -85,9 +85,9 @@ Status RefusalToResume(const Session* session, const proto::Hello& hello) {
 
 SessionHandshake::SessionHandshake(const Deps& deps)
     : deps_(deps),
-      screen_({deps.time, deps.timers, deps.scheduler, deps.sessions, deps.session_access,
-               [this](const ClaimScreen::Job& job) {
-                 Answer(job.channel, job.hello, 0, &job.refused);
+      screen_({deps.time, deps.timers, deps.scheduler, deps.sessions, deps.session_access, deps.claims,
+               deps.tail, deps.meta, [this](const ClaimScreen::Job& job) {
+                 Answer(job.channel, job.hello, job.lost_commands, &job);
                  if (job.closed) OnClosed(job.channel.get());
                }}) {}
 
@@ -127,7 +127,7 @@ void SessionHandshake::OnHello(const std::shared_ptr<SessionChannel>& channel, c
     if (session != nullptr &&
         deps_.tail.HoldUntilDurable(channel, session, [this, channel, hello] { OnHello(channel, hello); }))
       return;
-    if (session != nullptr && screen_.Hold(channel, *session, hello)) return;
+    if (session != nullptr && screen_.Hold(channel, *session, hello, 0)) return;
   }
   Answer(channel, hello, 0);
 }
@@ -150,11 +150,15 @@ void SessionHandshake::RunTail() {
   deps_.lifecycle
       .EndExpiredSessions();  // who brought something, and was gone again before it could be answered
   if (!deps_.pipeline.CommitAndSync()) return;
-  for (const LogTail::Held& held : ready) Answer(held.channel, held.hello, held.lost_commands);
+  for (const LogTail::Held& held : ready) {
+    Session* session = deps_.sessions.Find(SessionId(held.hello.session()));
+    if (session == nullptr || !screen_.Hold(held.channel, *session, held.hello, held.lost_commands))
+      Answer(held.channel, held.hello, held.lost_commands);
+  }
 }
 
 void SessionHandshake::Answer(const std::shared_ptr<SessionChannel>& channel, const proto::Hello& hello,
-                              uint32_t lost_commands, const RefusedClaims* screened) {
+                              uint32_t lost_commands, const ClaimScreen::Job* screened) {
   proto::MasterMessage message;
   proto::HelloReply* reply = message.mutable_hello_reply();
   reply->set_cluster_id(deps_.identity.cluster_id);
@@ -179,7 +183,7 @@ void SessionHandshake::Answer(const std::shared_ptr<SessionChannel>& channel, co
   }
   Session* session = nullptr;
   bool after_restart = false;
-  if (hello.session() == 0) {
+  if (hello.session() == 0 && screened == nullptr) {
     if (const Status room = RoomForSession(deps_, channel->host()); !room.ok()) {
       *reply->mutable_status() = ToProto(room);
       send();
@@ -201,8 +205,10 @@ void SessionHandshake::Answer(const std::shared_ptr<SessionChannel>& channel, co
     session = &deps_.sessions.Add(id, open->client_name(), open->host_id(), deps_.time.now());
     deps_.volumes.OnOpened(*session);
     CAIRN_LOG(Info, "session {} opened by {}", id.value(), open->client_name());
+    // A client that lost its session still has its files open.
+    if (screen_.Hold(channel, *session, hello, 0)) return;
   } else {
-    session = deps_.sessions.Find(SessionId(hello.session()));
+    session = deps_.sessions.Find(screened != nullptr ? screened->session : SessionId(hello.session()));
     if (session == nullptr || !session->doomed.empty()) {
       *reply->mutable_status() = ToProto(RefusalToResume(session, hello));
       send();
@@ -244,12 +250,15 @@ void SessionHandshake::Answer(const std::shared_ptr<SessionChannel>& channel, co
                              deps_.options.courtesy_ms > 0 &&
                                  Features::SharedWith(hello.features()).Has(Feature::kCourtesySessions));
   deps_.courtesy.Revalidate(*session, hello, reply);
-  // Claims that are not believed gain nothing: the session keeps only what the lease table has for it.
-  const RefusedClaims none;
-  const bool believed = after_restart && session->unconfirmed_since == 0;
-  if (!believed && hello.claims_size() > kClaimsCheckedAtOnce) screened = &none;
-  const proto::Hello claimed = PermittedClaims(deps_.session_access.Of(*session), hello, screened, reply);
-  deps_.claims.TakeClaims(*session, claimed, after_restart, reply);
+  proto::Hello permitted;
+  if (screened != nullptr) {
+    reply->MergeFrom(screened->refused);
+  } else {
+    permitted = PermittedClaims(deps_.session_access.Of(*session), hello, reply);
+  }
+  const proto::Hello& claimed = screened != nullptr ? screened->permitted : permitted;
+  deps_.claims.TakeClaims(*session, claimed,
+                          {.after_restart = after_restart, .screened = screened != nullptr}, reply);
   deps_.file_locks.Claim(*session, claimed, after_restart, reply);
   if (after_restart) deps_.volumes.OnReturned(*session);
   const int64_t grace_left = deps_.sessions.GraceLeft(deps_.time.now());

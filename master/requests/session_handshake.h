@@ -70,7 +70,7 @@ class SessionHandshake {
 
  private:
   void Answer(const std::shared_ptr<SessionChannel>& channel, const proto::Hello& hello,
-              uint32_t lost_commands, const RefusedClaims* screened = nullptr);
+              uint32_t lost_commands, const ClaimScreen::Job* screened = nullptr);
 
   const Deps deps_;
   ClaimScreen screen_;

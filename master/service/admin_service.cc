@@ -89,8 +89,11 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
                                      const proto::SessionsRequest* request,
                                      proto::SessionsResponse* response) override {
     return Ask(context, [this, request, response](auto finish) {
-      deps_.session_admin.FillSessions(request->with_leases(), response);
-      FinishAfterCommit(finish);
+      if (deps_.session_admin.FillSessions(request->with_leases(), response)) return FinishAfterCommit(finish);
+      FinishAfterCounting(finish, [response](const MetaReader& reader) {
+        for (proto::SessionStatus& session : *response->mutable_sessions())
+          session.set_open_orphans(HoldsOfSession(reader, SessionId(session.session())).size());
+      });
     });
   }
 
@@ -101,11 +104,9 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
       deps_.chunk_admin.ExplainChunk(*request, [this, response, finish](proto::ExplainChunkResponse result) {
         *response = std::move(result);
         if (response->chunks_of_inode() < ChunkAdmin::kMostChunksCounted) return FinishAfterCommit(finish);
-        const bool taken = Scan([this, response, finish] {
-          response->set_chunks_of_inode(ChunksOfInode(ShownReader(*deps_.store.Snapshot()), InodeId(response->inode()), 0, SIZE_MAX).size());
-          if (!deps_.inbox.Post([this, finish] { FinishAfterCommit(finish); })) finish(Busy());
+        FinishAfterCounting(finish, [response](const MetaReader& reader) {
+          response->set_chunks_of_inode(ChunksOfInode(ShownReader(reader), InodeId(response->inode()), 0, SIZE_MAX).size());
         });
-        if (!taken) finish(Busy());
       });
     });
   }
@@ -439,6 +440,15 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
   }
 
  private:
+  // `count` runs on the worker: it reads too much for a round.
+  void FinishAfterCounting(Finisher finish, std::function<void(const MetaReader&)> count) {
+    const bool taken = Scan([this, finish, count = std::move(count)] {
+      count(*deps_.store.Snapshot());
+      if (!deps_.inbox.Post([this, finish] { FinishAfterCommit(finish); })) finish(Busy());
+    });
+    if (!taken) finish(Busy());
+  }
+
   // For requests whose action says whether they change anything.
   template <typename Handler, typename Request, typename Response>
   grpc::ServerUnaryReactor* AskAction(grpc::CallbackServerContext* context, Handler& handler, const Request* request, Response* response) {

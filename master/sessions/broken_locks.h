@@ -5,9 +5,9 @@
 #pragma once
 
 #include <algorithm>
+#include <set>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "master/log/commit_pipeline.h"
 #include "master/state/keys.h"
@@ -27,6 +27,14 @@ class BrokenLocks {
     pipeline_.Put(Family::kMeta, KeyOf(lock.inode()), list.SerializeAsString());
   }
 
+  std::set<uint64_t> Inodes() const {
+    std::set<uint64_t> inodes;
+    for (auto it = pipeline_.reader().Scan(Family::kMeta, prefix_, keys::After(prefix_)); it->Valid();
+         it->Next())
+      inodes.insert(keys::NumberAt(it->key(), prefix_.size()));
+    return inodes;
+  }
+
   bool Contains(const proto::FileLock& claim) const {
     const proto::FileLockList list = Of(claim.inode());
     return std::any_of(list.locks().begin(), list.locks().end(), [&](const proto::FileLock& lock) {
@@ -42,11 +50,7 @@ class BrokenLocks {
   }
 
   void ForgetAll() {
-    std::vector<std::string> found;
-    const std::string end = keys::After(prefix_);
-    for (auto it = pipeline_.reader().Scan(Family::kMeta, prefix_, end); it->Valid(); it->Next())
-      found.emplace_back(it->key());
-    for (const std::string& key : found) pipeline_.Delete(Family::kMeta, key);
+    for (const uint64_t inode : Inodes()) pipeline_.Delete(Family::kMeta, KeyOf(inode));
   }
 
  private:

@@ -10,6 +10,7 @@
 #include "master/runtime/options.h"
 #include "master/servers/server_registry.h"
 #include "master/sessions/file_locks.h"
+#include "master/sessions/hold_pages.h"
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/lock_contests.h"
 #include "master/state/chunk_queries.h"
@@ -32,15 +33,40 @@ proto::SessionRecord StoredSession(const MetaReader& meta, SessionId id) {
       .value_or(proto::SessionRecord());
 }
 
-// The client still has their content, and stages it again if it returns.
-void DropStagedPuts(CommitPipeline& pipeline, SessionId id) {
-  proto::LogCommand command;
-  command.set_session(id.value());
-  for (const InodeId inode : HoldsOfSession(pipeline.reader(), id)) {
-    const auto record = InodeRecordOf(pipeline.reader(), inode);
-    if (record && record->staged_by() != 0) command.mutable_close_orphans()->add_inodes(inode.value());
+using HoldPage = std::function<InodeId(const Session& session, InodeId after)>;
+
+// Runs `page` on all holds of a session, over several rounds if need be. Stops when the session is back.
+void WhileLapsed(const Courtesy::Deps& deps, SessionId id, InodeId after, const HoldPage& page) {
+  const Session* session = deps.sessions.Find(id);
+  if (session == nullptr || !session->courtesy) return;
+  while (!deps.timers.RoundIsSpent()) {
+    after = page(*session, after);
+    if (!after) return;
   }
-  if (command.has_close_orphans()) pipeline.Apply(command);
+  deps.timers.At(deps.time.now(), [&deps, id, after, page] { WhileLapsed(deps, id, after, page); });
+}
+
+// The client still has their content, and stages it again if it returns.
+InodeId DropStagedPuts(CommitPipeline& pipeline, const Session& session, InodeId after) {
+  return DropHoldsAfter(pipeline, session.id, after, [&](InodeId inode) {
+    const auto record = InodeRecordOf(pipeline.reader(), inode);
+    return record && record->staged_by() != 0;
+  });
+}
+
+InodeId DropDeletedFiles(const Courtesy::Deps& deps, const Session& session, InodeId after) {
+  int dropped = 0;
+  after = DropHoldsAfter(deps.pipeline, session.id, after, [&](InodeId inode) {
+    const bool deleted = deps.pipeline.reader().Get(Family::kOrphans, keys::Inode(inode)).has_value();
+    if (deleted) ++dropped;
+    return deleted;
+  });
+  if (dropped > 0) {
+    deps.events.Add(Severity::kWarning, "session.revoked",
+                    SessionTitle(session) + " is silent and space is short: it loses " +
+                        std::to_string(dropped) + " deleted files that it had open");
+  }
+  return after;
 }
 
 }  // namespace
@@ -89,7 +115,7 @@ void Courtesy::Lapse(Session& session, const std::string& reason) {
     record.set_unconfirmed_since(session.unconfirmed_since);
   });
   deps_.file_locks.SessionLapsed(session);
-  DropStagedPuts(deps_.pipeline, session.id);
+  WhileLapsed(deps_, session.id, {}, std::bind_front(&DropStagedPuts, std::ref(deps_.pipeline)));
   RevokeRecalled(session);
 }
 
@@ -251,22 +277,11 @@ void Courtesy::Tick() {
 }
 
 void Courtesy::ReleaseOrphans() {
-  const MetaReader& meta = deps_.pipeline.reader();
-  for (const auto& [id, session] : deps_.sessions.all()) {
-    if (!session.courtesy) continue;
-    proto::LogCommand command;
-    command.set_session(id.value());
-    for (const InodeId inode : HoldsOfSession(meta, id)) {
-      if (meta.Get(Family::kOrphans, keys::Inode(inode)))
-        command.mutable_close_orphans()->add_inodes(inode.value());
-    }
-    if (!command.has_close_orphans() || !ServersAreSteady()) continue;
-    deps_.events.Add(Severity::kWarning, "session.revoked",
-                     SessionTitle(session) + " is silent and space is short: it loses " +
-                         std::to_string(command.close_orphans().inodes_size()) +
-                         " deleted files that it had open");
-    deps_.pipeline.Apply(command);
-  }
+  if (!ServersAreSteady() || releasing_.use_count() > 1) return;
+  const HoldPage page = [this, walk = releasing_](const Session& session, InodeId after) {
+    return DropDeletedFiles(deps_, session, after);
+  };
+  for (const auto& [id, session] : deps_.sessions.all()) WhileLapsed(deps_, id, {}, page);
 }
 
 }  // namespace cairn::master

@@ -16,6 +16,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <memory>
 #include <set>
 #include <string>
 
@@ -88,7 +89,8 @@ class Courtesy {
   void FreeWhenDurable(SessionId id, InodeId inode, uint64_t index, std::function<void()> free);
 
   const Deps deps_;
-  uint64_t start_index_ = 0;  // of the log when this term began
+  const std::shared_ptr<bool> releasing_ = std::make_shared<bool>();  // shared with ReleaseOrphans' walks
+  uint64_t start_index_ = 0;                                          // of the log when this term began
   // Revocations that wait for the disk, with what completes them.
   std::map<SessionId, std::map<InodeId, std::function<void()>>> revoking_;
   std::set<SessionId> recalled_;  // a timer will look at them in this round

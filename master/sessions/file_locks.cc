@@ -237,12 +237,17 @@ void FileLocks::Claim(const Session& claimant, const proto::Hello& hello, bool a
   const bool lapsed = claimant.unconfirmed_since != 0;
   const auto revoked = revoked_from_.extract(session);
   deps_.contests.Unwatch(session);
+  constexpr int kMostLookedUp = 2048;  // in one round; a lock on a file that is gone harms nobody
+  const bool many = hello.locks_size() + hello.delegated_locks_size() > kMostLookedUp;
+  const auto exists = [&](InodeId inode) { return many || InodeExists(deps_.meta, inode); };
+  const BrokenLocks broken(deps_.pipeline, session);
+  const std::set<uint64_t> with_broken = hello.locks().empty() ? std::set<uint64_t>() : broken.Inodes();
   std::set<uint64_t> delegated;
   for (const uint64_t number : hello.delegated_locks()) {
     const InodeId inode(number);
     const auto it = delegations_.find(inode);
     bool kept = it != delegations_.end() && it->second.session == session;
-    if (!kept && after_restart && !lapsed && it == delegations_.end() && InodeExists(deps_.meta, inode)) {
+    if (!kept && after_restart && !lapsed && it == delegations_.end() && exists(inode)) {
       kept = table_.HeldOn(inode).empty() && table_.WaitersOn(inode).empty();
       if (kept) {
         delegations_[inode] = {.session = session};
@@ -268,8 +273,8 @@ void FileLocks::Claim(const Session& claimant, const proto::Hello& hello, bool a
     if (after_restart || (!revoked.empty() && revoked.mapped().contains(lock.inode))) {
       const bool contested = lapsed && (DecidedBy(lock.inode) || deps_.contests.Contested(lock, claimant.unconfirmed_since));
       std::vector<LockDecision> decided;
-      kept = !contested && !BrokenLocks(deps_.pipeline, session).Contains(claim) &&
-             InodeExists(deps_.meta, lock.inode) && table_.Set(lock, &decided) == LockOutcome::kGranted;
+      kept = !contested && !(with_broken.contains(claim.inode()) && broken.Contains(claim)) &&
+             exists(lock.inode) && table_.Set(lock, &decided) == LockOutcome::kGranted;
       Tell(decided);
     } else {
       kept = table_.Covers(lock);

@@ -88,5 +88,33 @@ TEST_F(LargeSessionTest, ATenantsFullCacheIsCheckedInSlicesWithinTheGracePeriod)
   EXPECT_EQ(h_.core().leases().ReadLeases(SessionId(hello.session())), std::vector{InodeId(file)});
 }
 
+TEST_F(LargeSessionTest, ThousandsOfOpenFilesAndLocksReturnInSlices) {
+  proto::ClientMessage message;
+  proto::Hello& hello = *message.mutable_hello();
+  hello.set_wire_version(wire::kWireVersion);
+  const std::vector<uint64_t> files = OpenFiles(9000);
+  hello.mutable_open_inodes()->Add(files.begin(), files.end());
+  const auto greet = [&] {
+    const auto client = h_.NewClient();
+    h_.core().inbox().Push(SessionMessageEvent{client, std::make_shared<proto::ClientMessage>(message)});
+    for (int i = 0; i < 100 && !client->hello; ++i) h_.Advance(1);
+    return client->hello.value_or(proto::HelloReply());
+  };
+  const SessionId session(greet().session());
+  EXPECT_EQ(HoldsOfSession(h_.core().txn(), session).size(), files.size());
+
+  hello.set_session(session.value());
+  for (uint64_t i = 0; i < 2 * files.size(); ++i) {
+    proto::FileLock& lock = *hello.add_locks();
+    lock.set_inode(files[i / 2]);
+    lock.set_owner(i);
+    lock.set_type(proto::LOCK_SHARED);
+  }
+  h_.RestartMaster();
+  const proto::HelloReply resumed = greet();
+  EXPECT_EQ(resumed.session(), session.value());
+  EXPECT_EQ(resumed.lost_locks_size(), 0);
+}
+
 }  // namespace
 }  // namespace cairn::master
