@@ -203,7 +203,7 @@ CANARIES = [
            "if (session->courtesy) {", 'if (session->courtesy && !Broken("lapsed_is_not_served")) {',
            "master_courtesy_test", "CourtesyTest.ASessionThatLapsesWhileItsHelloIsHeldIsNotServed"),
     Canary("closed_holds_are_dropped", "master/requests/lease_claims.cc",
-           "if (after_restart && reply->forgot())", 'if (after_restart && reply->forgot() && !Broken("closed_holds_are_dropped"))',
+           "&& !occasion.screened)", '&& !occasion.screened && !Broken("closed_holds_are_dropped"))',
            "master_courtesy_test", "CourtesyTest.AMasterThatForgotKeepsOnlyFilesThatAreStillOpen"),
     Canary("kept_scans_follow_commits", "master/store/meta_txn.cc",
            "cache_.Forget(GroupsOf(family), prefix);",
