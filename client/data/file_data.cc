@@ -142,6 +142,10 @@ class FileDataHandle final : public FileData {
     if (!file_->pipeline.Clean()) file_->pipeline.failures().NoteDataLost();
     Reset();
   }
+  void SetChunkBytes(uint64_t bytes) override {
+    const FileLock lock(file_->monitor);
+    file_->shape.SetChunkBytes(bytes);
+  }
   uint64_t Size() const override {
     const FileLock lock(file_->monitor);
     return file_->shape.size();

@@ -75,6 +75,8 @@ class FileData {
   // Forgets clean data and layouts. Precondition: nothing dirty, or the lease was lost (dirty data is then
   // dropped and every open handle gets an error).
   virtual void Detach() = 0;
+  // Only while it is detached.
+  virtual void SetChunkBytes(uint64_t bytes) {}
   // While a recall waits for the reads of this file, they do not queue behind those of other files.
   virtual void ExpediteReads(bool expedite) {}
 

@@ -172,6 +172,8 @@ bool LeaseGate::AttachEntered(OpenFile& file, const HeldLease& held) {
     LoseHeld(file);
   }
   const auto view = cache_->Peek(file.inode);
+  if (view && !continuous && view->attr.chunk_bytes != 0 && file.chunk_bytes.exchange(view->attr.chunk_bytes) != view->attr.chunk_bytes)
+    file.data->SetChunkBytes(view->attr.chunk_bytes);
   uint64_t size = view ? view->attr.size : 0;
   if (continuous && attached.kind == LeaseKind::kWrite) size = std::max(size, file.data->Size());
   std::vector<ChunkPlace> known = cache_->Layout(file.inode, held.number);

@@ -59,7 +59,7 @@ struct OpenFile {
       : inode(id), chunk_bytes(bytes), data(std::move(file_data)) {}
 
   const InodeId inode;
-  const uint64_t chunk_bytes;
+  std::atomic<uint64_t> chunk_bytes;  // a clone or a restore may change it between two leases
   const std::unique_ptr<FileData> data;
 
   Mutex order_mu;

@@ -23,6 +23,7 @@ class FileShape {
   }
 
   uint64_t chunk_bytes() const { return chunk_bytes_; }
+  void SetChunkBytes(uint64_t bytes) { chunk_bytes_ = FileShape(bytes).chunk_bytes_; }
   uint64_t size() const CAIRN_REQUIRES(FileRole::kLock) { return size_; }
   void set_size(uint64_t size) CAIRN_REQUIRES(FileRole::kLock) { size_ = size; }
   void GrowTo(uint64_t size) CAIRN_REQUIRES(FileRole::kLock) { size_ = std::max(size_, size); }
@@ -41,7 +42,7 @@ class FileShape {
  private:
   static constexpr uint64_t kNoIndex = UINT64_MAX;
 
-  const uint64_t chunk_bytes_;
+  uint64_t chunk_bytes_;
   uint64_t size_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;
   uint64_t shrinking_from_ CAIRN_GUARDED_BY(FileRole::kLock) = kNoIndex;
   uint64_t shrinks_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;
