@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "chunkserver/control/loading_reporter.h"
+#include "chunkserver/disk_reload.h"
 #include "chunkserver/server.h"
 #include "chunkserver/server_metrics.h"
 #include "chunkserver/store/chunk_store.h"
@@ -50,7 +51,8 @@ Example:
 
 A configuration file (--config) holds the same names, one per line, for example
   master = "m1.example:9400"
-  data = ["/srv/disk1", "/srv/disk2"])";
+  data = ["/srv/disk1", "/srv/disk2"]
+SIGHUP reads its disks and their tags again.)";
 
 struct Flags {
   std::vector<std::string> masters;
@@ -239,22 +241,43 @@ void OpenDisk(const Flags& flags, LoadProgress* progress, Disk* disk) {
   disk->open_error = store.status();
   if (!store.ok()) return;
   flags.mounts.Remember(disk->path);
-  ExitWhenMountedOver(disk->path);
+  disk->in_use = std::make_shared<bool>();
+  ExitWhenMountedOver(disk->path, [in_use = std::weak_ptr(disk->in_use)] { return !in_use.expired(); });
   disk->store = *std::move(store);
   progress->chunks += disk->store->Usage().chunks;
   ++progress->opened_disks;
 }
 
+// Not opened yet.
+std::vector<Disk> ConfiguredDisks(const Flags& flags) {
+  std::vector<Disk> disks;
+  for (const std::string& directory : flags.data) {
+    std::error_code error;
+    disks.push_back({.path = std::filesystem::absolute(directory, error).lexically_normal().string(), .storage_class = TagsOf(flags, directory)});
+  }
+  return disks;
+}
+
+// Reads the configuration again, from the directory in which the program was started.
+std::optional<std::vector<Disk>> ConfiguredDisksNow(int argc, char** argv, const std::filesystem::path& started_in) {
+  std::error_code error;
+  const std::filesystem::path here = std::filesystem::current_path(error);
+  std::filesystem::current_path(started_in, error);
+  CLI::App app;
+  DaemonFlags parser(app, "cairn-chunkserver");
+  Flags flags;
+  AddFlags(app, parser, flags);
+  std::optional<std::vector<Disk>> disks;
+  if (!parser.Parse(argc, argv, [&] { return CheckDiskTags(flags); })) disks = ConfiguredDisks(flags);
+  std::filesystem::current_path(here, error);
+  return disks;
+}
+
 // A disk that cannot be read takes only its own chunks away; one that belongs to somebody else ends the
 // start.
 Result<std::vector<Disk>> OpenDisks(const Flags& flags, LoadProgress* progress) {
-  std::vector<Disk> disks(flags.data.size());
-  OnEachDisk(disks.size(), [&](uint32_t i) {
-    std::error_code error;
-    disks[i].path = std::filesystem::absolute(flags.data[i], error).lexically_normal().string();
-    disks[i].storage_class = TagsOf(flags, flags.data[i]);
-    OpenDisk(flags, progress, &disks[i]);
-  });
+  std::vector<Disk> disks = ConfiguredDisks(flags);
+  OnEachDisk(disks.size(), [&](uint32_t i) { OpenDisk(flags, progress, &disks[i]); });
   for (const Disk& disk : disks) {
     if (disk.store) continue;
     const StatusCode code = disk.open_error.code();
@@ -294,6 +317,7 @@ Status FillOptions(const CLI::App& app, const Flags& flags, ServerOptions* optio
   options->data.max_connections = flags.max_connections;
   options->data.max_connections_per_host = flags.max_connections_per_host;
   options->commands.syncs = flags.max_syncs != 0 ? flags.max_syncs : kSyncsPerDisk * flags.data.size();
+  options->commands.syncs_per_added_disk = flags.max_syncs != 0 ? 0 : kSyncsPerDisk;
   options->commands.quick_threads = std::max(options->commands.quick_threads, flags.data.size());
   options->copier.rate_bytes_per_second = flags.sync_bytes_per_second;
   options->scrubber.period_ms = flags.scrub_period_ms;
@@ -348,6 +372,9 @@ int Main(int argc, char** argv) {
   mallopt(M_ARENA_MAX, 4);
 
   flags.mounts.Await(flags.data);
+  flags.daemon.reloads = true;
+  std::error_code unknown;
+  const std::filesystem::path started_in = std::filesystem::current_path(unknown);
   Result<std::unique_ptr<Daemon>> daemon = Daemon::Start(flags.daemon);
   if (!daemon.ok()) {
     PrintMessage(std::cerr, "cairn-chunkserver", daemon.status().message());
@@ -390,7 +417,12 @@ int Main(int argc, char** argv) {
   auto endpoint = metrics::Endpoint::Start(flags.metrics, registry);
   if (!endpoint.ok()) return Fail(flags, endpoint.status(), ExitCodeOf(endpoint.status()));
   if (const Status ready = (*daemon)->Ready(); !ready.ok()) return Fail(flags, ready, kExitFailure);
-  (*daemon)->WaitForShutdown();
+  (*daemon)->WaitForShutdown([&] {
+    auto wanted = ConfiguredDisksNow(argc, argv, started_in);
+    if (!wanted) return (*server)->ChangeDisks({.problems = {"the configuration is not valid; --check-config says why"}});
+    ReloadDisks(**server, *std::move(wanted), std::bind_front(&OpenDisk, std::cref(flags), &progress));
+    CAIRN_LOG(Info, "the disks of the configuration were read again");
+  });
   endpoint->reset();  // who asks for the metrics looks at the server
   (*server)->Stop();
   CAIRN_LOG(Info, "stopped");

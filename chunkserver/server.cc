@@ -81,11 +81,7 @@ class ChunkServer::Impl {
     }
     const size_t read_threads = std::max<size_t>(1, options_.read_threads);
     readers_ = std::make_unique<WorkerPool>("read", read_threads * disks_->count(), 16'384, read_threads);
-    const DamageSink damage = [this](ChunkId chunk, uint64_t offset, uint64_t length,
-                                     const std::string& detail) {
-      ReportDamage(chunk, offset, length, detail);
-    };
-    for (ChunkStore* disk : disks_->stores()) disk->ReportDamageTo(damage);
+    for (const StorePtr& disk : disks_->stores()) disk->ReportDamageTo(damage_);
     std::vector<net::EventLoop*> loops;
     for (const auto& loop : loops_) loops.push_back(loop->loop());
     // Fetches from other chunkservers have a loop of their own, so that they do not wait behind writes of clients. Those for clients
@@ -115,7 +111,7 @@ class ChunkServer::Impl {
         CAIRN_LOG(Warning, "clients of this machine read over the network only: {}", local.status().message());
       }
     }
-    service_ = std::make_unique<DataService>(loops, disks_.get(), identity_.get(), readers_.get(), damage,
+    service_ = std::make_unique<DataService>(loops, disks_.get(), identity_.get(), readers_.get(), damage_,
                                              options_.data);
     CAIRN_RETURN_IF_ERROR(service_->Start(options_.listen));
     address_ =
@@ -126,27 +122,38 @@ class ChunkServer::Impl {
     copier_ = std::make_unique<Copier>(disks_.get(), peers_.get(), clock_, options_.copier);
     options_.commands.on_delete = [this] { delete_ns_.store(clock_->NowNanos(), std::memory_order_relaxed); };
     options_.commands.run_cold = std::bind_front(&ColdJobs::Run, ColdJobs(disks_.get(), copier_.get(), &*fragments_));
-    options_.commands.execute_now = disks_->count() == 1;
     executor_ = std::make_unique<CommandExecutor>(disks_.get(), copier_.get(), options_.commands);
+    refused_ = std::move(refused);
+    StartDiskWork();
+    StartControl();
+    return Status::Ok();
+  }
+
+  void StartDiskWork() {
     const ClientsActive clients = [this] { return QuietNanos() < 5 * CopyPace::kQuietNanos; };  // one may be waiting for a seek
     options_.scrubber.clients = clients;
-    scrubber_ = std::make_unique<Scrubber>(disks_.get(), clock_, damage, options_.scrubber);
+    scrubber_ = std::make_unique<Scrubber>(disks_.get(), clock_, damage_, options_.scrubber);
     scrubber_->Start();
     const std::optional<uint64_t> drain_rate = options_.disk_drain_bytes_per_second;
     drainer_ = std::make_unique<DiskDrainer>(disks_.get(), drain_rate.value_or(0), clock_, drain_rate ? nullptr : clients);
     drainer_->Start();
-    for (ChunkStore* store : disks_->stores()) {  // each its own: one that hangs must not let the others fill up
+    balancer_ = std::make_unique<DiskBalancer>(disks_.get(), drain_rate.value_or(0), clock_, drain_rate ? nullptr : clients);
+    if (disks_->count() > 1) balancer_->Start();
+    for (const auto& [path, store] : disks_->named_stores()) {  // each its own: one that hangs must not let the others fill up
       usage_.emplace_back(disks_.get(), store, clock_);
       reclaimers_.emplace_back(store, options_.reclaim, clock_, [this] { return QuietNanos(); });
     }
     for (const auto& [path, store] : disks_->named_stores()) {
-      monitors_.emplace_back(path, store, options_.monitor, damage, [this] {
+      monitors_.emplace_back(path, store, options_.monitor, damage_, [this] {
         executor_->ReplaceBusyThreads();
         for (uint32_t disk = 0; disk < disks_->count(); ++disk) disks_->queue(disk).RefuseIfHung();
       });
     }
+  }
 
+  void StartControl() {
     ControlStreamOptions control = options_.control;
+    if (disks_->count() > 1) control.balancer = balancer_.get();
     control.data_address = address_;
     auto stream = std::make_shared<ControlStream>(
         disks_.get(), identity_.get(), executor_.get(), clock_, std::move(control),
@@ -156,35 +163,87 @@ class ChunkServer::Impl {
                                    relay_peers_->SetCluster(cluster);
                                    fragment_peers_->SetCluster(cluster);
                                  },
-                                 std::move(refused), [this] { return Load(); },
+                                 refused_, [this] { return Load(); },
                                  options_.data.metrics == nullptr
                                      ? std::function<proto::Traffic()>()
                                      : [metrics = options_.data.metrics] { return metrics->Traffic(); },
                                  std::bind_front(&Forwarder::SetAddress, &forwarder_), std::bind_front(&ColdReads::OnLocated, &*cold_reads_),
-                                 [this] { return QuietNanos() < 2 * kNanosPerSecond; }});
+                                 [this] { return QuietNanos() < 2 * kNanosPerSecond; },
+                                 [this] {
+                                   std::lock_guard lock(mu_);
+                                   return reload_problem_;
+                                 }});
     {
       std::lock_guard lock(mu_);
       control_ = stream;
     }
     stream->Start();
-    return Status::Ok();
   }
 
-  void Stop() {
-    if (std::exchange(stopped_, true)) return;
+  std::shared_ptr<ControlStream> StopControl() {
     std::shared_ptr<ControlStream> control;
     {
       std::lock_guard lock(mu_);
       control.swap(control_);
     }
-    // First the sources of work, then what does the work, the disks last.
     if (control) control->Stop();
-    if (service_) service_->Stop();
+    return control;
+  }
+
+  void StopDiskWork() {
+    if (balancer_) balancer_->Stop();
     reclaimers_.clear();
     monitors_.clear();
     usage_.clear();
     drainer_.reset();
     if (scrubber_) scrubber_->Stop();
+  }
+
+  void ChangeDisks(DiskChanges changes) {
+    if (!changes.added.empty() || !changes.removed.empty() || !changes.tags.empty()) {
+      // What may take long comes first, while the server is registered.
+      if (!changes.added.empty()) (void)disks_->TrackLocations();  // AddDisk reports a failure
+      StopDiskWork();
+      StopControl();
+      ApplyDiskChanges(changes);
+      StartDiskWork();
+      StartControl();
+    }
+    for (const std::string& problem : changes.problems) CAIRN_LOG(Error, "{}", problem);
+    std::lock_guard lock(mu_);
+    reload_problem_ = fmt::format("{}", fmt::join(changes.problems, "; "));
+  }
+
+  void ApplyDiskChanges(DiskChanges& changes) {
+    const auto note = [&](const std::string& path, const char* change, const Status& status) {
+      if (status.ok()) CAIRN_LOG(Info, "disk {} is {}", path, change);
+      if (!status.ok()) changes.problems.push_back("disk " + path + " is not " + change + ": " + status.message());
+      return status.ok();
+    };
+    for (const auto& [disk, tags] : changes.tags) disks_->SetTags(disk, tags);
+    for (Disk& disk : changes.added) {
+      disk.store->ReportDamageTo(damage_);
+      if (local_reads_) local_reads_->Watch(disk.store.get());
+      if (const std::string path = disk.path; !note(path, "added", disks_->AddDisk(std::move(disk)))) continue;
+      readers_->AddThreads(options_.read_threads);
+      executor_->AddThreadsForDisk();
+    }
+    for (const DiskStatus& disk : disks_->States()) {
+      if (std::ranges::count(changes.removed, disk.index) == 0) continue;
+      const Result<bool> held_nothing = disks_->RemoveDisk(disk.index);
+      if (note(disk.path, "removed", held_nothing.status()) && *held_nothing) options_.control.retired_disks.push_back(disk.disk);
+      if (local_reads_) local_reads_->EndAllReaders();
+    }
+    // One that came back may fail and be removed later.
+    for (const DiskStatus& disk : disks_->States()) std::erase(options_.control.retired_disks, disk.disk);
+  }
+
+  void Stop() {
+    if (std::exchange(stopped_, true)) return;
+    // First the sources of work, then what does the work, the disks last.
+    std::shared_ptr<ControlStream> control = StopControl();
+    if (service_) service_->Stop();
+    StopDiskWork();
     local_reads_.reset();  // after all that ask QuietNanos
     if (executor_) executor_->Stop();
     if (readers_) readers_->Stop();
@@ -306,6 +365,11 @@ class ChunkServer::Impl {
   std::unique_ptr<CommandExecutor> executor_;
   std::unique_ptr<Scrubber> scrubber_;
   std::unique_ptr<DiskDrainer> drainer_;
+  std::unique_ptr<DiskBalancer> balancer_;
+  const DamageSink damage_ = [this](ChunkId chunk, uint64_t offset, uint64_t length, const std::string& detail) {
+    ReportDamage(chunk, offset, length, detail);
+  };
+  std::function<void(const Status&)> refused_;
   std::list<Reclaimer> reclaimers_;
   std::list<UsageThread> usage_;
   std::list<DiskMonitor> monitors_;
@@ -316,6 +380,7 @@ class ChunkServer::Impl {
 
   mutable std::mutex mu_;
   std::shared_ptr<ControlStream> control_;  // guarded by mu_
+  std::string reload_problem_;              // guarded by mu_
 };
 
 ChunkServer::ChunkServer(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
@@ -330,6 +395,7 @@ Result<std::unique_ptr<ChunkServer>> ChunkServer::Start(ServerOptions options, s
 }
 
 void ChunkServer::Stop() { impl_->Stop(); }
+void ChunkServer::ChangeDisks(DiskChanges changes) { impl_->ChangeDisks(std::move(changes)); }
 const std::string& ChunkServer::data_address() const { return impl_->data_address(); }
 uint16_t ChunkServer::port() const { return impl_->port(); }
 DiskSet& ChunkServer::disks() { return impl_->disks(); }

@@ -61,6 +61,15 @@ class ChunkServer {
 
   void Stop();
 
+  struct DiskChanges {
+    std::vector<Disk> added;
+    std::vector<uint32_t> removed;
+    std::map<uint32_t, std::string> tags;
+    std::vector<std::string> problems;  // so far; the status shows them until the next call
+  };
+  // By the thread that stops. Clients are served meanwhile. If anything changes, the server registers again.
+  void ChangeDisks(DiskChanges changes);
+
   const std::string& data_address() const;  // as advertised
   uint16_t port() const;
   DiskSet& disks();

@@ -43,23 +43,19 @@ std::vector<std::unique_ptr<metrics::Registry::Handle>> AddServerMetrics(metrics
         [](const DiskStatus& disk) { return static_cast<double>(disk.scrub_outlook.left_s); });
   gauge("cairn_chunkserver_scrub_behind", "1: the running scrub will miss its period",
         [](const DiskStatus& disk) { return disk.scrub_outlook.behind ? 1.0 : 0.0; });
-  const auto scrub = [&](const char* name, const char* help, double (*read)(const ScrubProgress&)) {
-    handles.push_back(registry.AddGauge(name, help, [&server, read] {
-      std::vector<metrics::Sample> samples;
-      for (const ScrubProgress& disk : server.scrubber().Progress()) samples.push_back({{{"path", disk.path}}, read(disk)});
-      return samples;
-    }));
-  };
-  scrub("cairn_chunkserver_scrub_chunks", "Chunks that the present pass of scrubbing has read, or the last one if none runs",
-        [](const ScrubProgress& disk) { return static_cast<double>(disk.record.chunks); });
-  scrub("cairn_chunkserver_scrub_bytes", "Bytes that it has read",
-        [](const ScrubProgress& disk) { return static_cast<double>(disk.record.bytes); });
-  scrub("cairn_chunkserver_scrub_total_bytes", "Bytes that the disk held when it began",
-        [](const ScrubProgress& disk) { return static_cast<double>(disk.record.total_bytes); });
-  scrub("cairn_chunkserver_scrub_bad_blocks", "Blocks that it found damaged",
-        [](const ScrubProgress& disk) { return static_cast<double>(disk.record.bad_blocks); });
-  scrub("cairn_chunkserver_scrub_last_complete_seconds", "Unix time at which a pass last came to its end; 0: none did",
-        [](const ScrubProgress& disk) { return static_cast<double>(disk.record.last_complete_unix_ms) / 1000; });
+  gauge("cairn_chunkserver_scrub_chunks", "Chunks that the present pass of scrubbing has read, or the last one if none runs",
+        [](const DiskStatus& disk) { return static_cast<double>(disk.scrub.chunks); });
+  gauge("cairn_chunkserver_scrub_bytes", "Bytes that it has read",
+        [](const DiskStatus& disk) { return static_cast<double>(disk.scrub.bytes); });
+  gauge("cairn_chunkserver_scrub_total_bytes", "Bytes that the disk held when it began",
+        [](const DiskStatus& disk) { return static_cast<double>(disk.scrub.total_bytes); });
+  gauge("cairn_chunkserver_scrub_bad_blocks", "Blocks that it found damaged",
+        [](const DiskStatus& disk) { return static_cast<double>(disk.scrub.bad_blocks); });
+  gauge("cairn_chunkserver_scrub_last_complete_seconds", "Unix time at which a pass last came to its end; 0: none did",
+        [](const DiskStatus& disk) { return static_cast<double>(disk.scrub.last_complete_unix_ms) / 1000; });
+  handles.push_back(registry.AddGauge("cairn_chunkserver_misplaced_replicas", "Replicas on a disk without their storage class", [&server] {
+    return std::vector<metrics::Sample>{{{}, static_cast<double>(server.disks().classes().misplaced())}};
+  }));
   handles.push_back(registry.AddGauge("cairn_chunkserver_queued_reads", "Reads that need a disk and wait for a thread", [&server] {
     return std::vector<metrics::Sample>{{{}, static_cast<double>(server.queued_reads())}};
   }));

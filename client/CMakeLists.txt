@@ -1,6 +1,7 @@
 # What is the same for every Client, also for test doubles: path resolution, permission checks and interruption of waits.
 cairn_library(cairn_client_base
   SOURCES feed/change_feed.cc interrupt.cc path.cc permission.cc records/record_format.cc records/record_storage.cc records/time_marks.cc thread_credentials.cc transactions/file_version.cc
+          transactions/tree_sync.cc
   DEPS cairn_common)
 
 # The data of one file. Each folder uses only those before it.
@@ -77,7 +78,7 @@ cairn_library(cairn_client_ops
   DEPS cairn_client_files cairn_locks)
 target_sources(cairn_client_ops PRIVATE
   records/leased_storage.cc records/queue_file.cc records/queue_steps.cc records/record_appender.cc records/record_client.cc records/record_follower.cc)
-target_sources(cairn_client_ops PRIVATE objects/objects.cc transactions/transaction_client.cc transactions/tree_sync.cc)
+target_sources(cairn_client_ops PRIVATE objects/objects.cc transactions/transaction_client.cc)
 cairn_library(cairn_client_core
   SOURCES impl/capability_link.cc impl/client_handover.cc impl/client_impl.cc impl/session_events.cc
   DEPS cairn_client_access cairn_client_ops)

@@ -89,6 +89,7 @@ Result<std::unique_ptr<Daemon>> Daemon::Start(const DaemonOptions& options) {
   sigaddset(&mask, SIGINT);
   sigaddset(&mask, SIGUSR1);
   sigaddset(&mask, SIGUSR2);
+  if (options.reloads) sigaddset(&mask, SIGHUP);  // a blocked signal stays pending, ignored or not
   if (pthread_sigmask(SIG_BLOCK, &mask, nullptr) != 0) return ErrnoStatus(errno, "block signals");
   state.signal_fd = signalfd(-1, &mask, SFD_CLOEXEC);
   if (state.signal_fd < 0) return ErrnoStatus(errno, "signalfd");
@@ -139,7 +140,7 @@ namespace {
 void IgnoreOnce(int) {}
 }  // namespace
 
-void Daemon::WaitForShutdown() {
+void Daemon::WaitForShutdown(const std::function<void()>& reload) {
   State& state = *state_;
   pollfd fds[2] = {{state.signal_fd, POLLIN, 0}, {state.wake_fd, POLLIN, 0}};
   bool by_signal = false;
@@ -148,6 +149,10 @@ void Daemon::WaitForShutdown() {
     if ((fds[0].revents & POLLIN) != 0) {
       signalfd_siginfo info{};
       if (read(state.signal_fd, &info, sizeof info) == sizeof info) {
+        if (info.ssi_signo == SIGHUP) {
+          if (reload) reload();
+          continue;
+        }
         // More in the log while somebody looks for something, and back: also where no master can be asked, as in a mount.
         if (info.ssi_signo == SIGUSR1 || info.ssi_signo == SIGUSR2) {
           const std::string level = info.ssi_signo == SIGUSR1 ? "debug" : state.options.log.level;

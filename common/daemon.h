@@ -18,6 +18,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 
@@ -38,6 +39,7 @@ struct DaemonOptions {
   LogOptions log;
   std::string pid_file;  // empty: none
   bool background = false;
+  bool reloads = false;  // on SIGHUP
   uint64_t max_open_files = 65'536;  // soft limit raised up to this or the hard limit, whichever is lower
 };
 
@@ -50,8 +52,8 @@ class Daemon {
 
   // Start-up succeeded. Errors of writing the pid file are returned.
   Status Ready();
-  // Blocks until SIGTERM, SIGINT or RequestShutdown. SIGHUP is ignored; SIGPIPE too.
-  void WaitForShutdown();
+  // Blocks until SIGTERM, SIGINT or RequestShutdown. SIGPIPE is ignored. So is SIGHUP, unless the daemon `reloads`.
+  void WaitForShutdown(const std::function<void()>& reload = nullptr);
   void RequestShutdown();
   bool ShutdownRequested() const;
 

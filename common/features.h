@@ -24,6 +24,8 @@ enum class Feature : uint64_t {
   kCapabilities = 1 << 12,       // the master honours the capabilities in Credentials
   kSecurity = 1 << 16,           // a peer can use TLS and chunk capabilities
   kQuotaCredit = 1 << 17,        // a client asks for credit before it writes below a quota
+  kDiskPlacement = 1 << 18,      // a chunkserver follows classes, balances its disks and remembers restores
+  kLeanCopies = 1 << 19,         // a chunkserver gives digests of blocks, and encodes another's replica
 };
 
 class Features {
@@ -38,7 +40,8 @@ class Features {
         static_cast<uint64_t>(Feature::kQuarantineCommands) | static_cast<uint64_t>(Feature::kSecurity) |
         static_cast<uint64_t>(Feature::kQuotaCredit) | static_cast<uint64_t>(Feature::kMasterDirectory) |
         static_cast<uint64_t>(Feature::kReplicaDigests) | static_cast<uint64_t>(Feature::kSnapshots) |
-        static_cast<uint64_t>(Feature::kCompression));
+        static_cast<uint64_t>(Feature::kCompression) | static_cast<uint64_t>(Feature::kDiskPlacement) |
+        static_cast<uint64_t>(Feature::kLeanCopies));
   }
   // What may be used with a peer that greeted with these bits. Bits of later releases are dropped.
   static constexpr Features SharedWith(uint64_t peer_bits) { return Features(Own().bits_ & peer_bits); }

@@ -28,14 +28,16 @@ bool LeadsToOtherData(const std::string& directory, const struct stat& own) {
   return false;
 }
 
-void WatchMountTable(int table, const std::string& directory, const struct stat& own) {
+void WatchMountTable(int table, const std::string& directory, const struct stat& own,
+                     const std::function<bool()>& in_use) {
   sigset_t all;
   sigfillset(&all);
   pthread_sigmask(SIG_BLOCK, &all, nullptr);
   pollfd changed{.fd = table, .events = POLLPRI, .revents = 0};
-  while (!LeadsToOtherData(directory, own)) {
+  while (in_use() && !LeadsToOtherData(directory, own)) {
     if (poll(&changed, 1, -1) < 0 && errno != EINTR) return;
   }
+  if (!in_use()) return void(close(table));
   CAIRN_LOG(Error,
             "another disk is now mounted at {}; stopping without touching it. Start again to use that disk",
             directory);
@@ -44,11 +46,11 @@ void WatchMountTable(int table, const std::string& directory, const struct stat&
 
 }  // namespace
 
-void ExitWhenMountedOver(const std::string& directory) {
+void ExitWhenMountedOver(const std::string& directory, std::function<bool()> in_use) {
   struct stat own{};
   if (stat(directory.c_str(), &own) != 0) return;
   const int table = open("/proc/self/mountinfo", O_RDONLY | O_CLOEXEC);
-  if (table >= 0) std::thread(WatchMountTable, table, directory, own).detach();
+  if (table >= 0) std::thread(WatchMountTable, table, directory, own, std::move(in_use)).detach();
 }
 
 }  // namespace cairn

@@ -4,12 +4,14 @@
 // Thread-safety: any thread.
 #pragma once
 
+#include <functional>
 #include <string>
 
 namespace cairn {
 
 // Starts a thread that ends the process, without any cleanup, as soon as a change of the mount table makes
 // `directory` lead to another directory that holds data.
-void ExitWhenMountedOver(const std::string& directory);
+// The watch ends once `in_use` returns false.
+void ExitWhenMountedOver(const std::string& directory, std::function<bool()> in_use = [] { return true; });
 
 }  // namespace cairn

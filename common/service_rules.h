@@ -42,6 +42,7 @@ enum class ServiceRule : uint8_t {
   kActivationDurable,        // a configuration is told to nobody before it is on disk (reconfigure_op.cc)
   kForkIsDurable,            // a forked chunk is not changed before the switch to it is on disk (chunk_forks.cc)
   kForksAreAdopted,          // a metadata restore takes up the forks that were made since the backup (fork_adoption.cc)
+  kRestoresAreRemembered,    // but not those that a snapshot restore took back (fork_adoption.cc)
   // Master: what it must not forget of others.
   kFloorAboveAll,       // a disk that may have forgotten promises gets an epoch floor above all that were given (server_messages.cc)
   kHistoryIsWitnessed,  // chunkservers keep how far the metadata had come, which stops a master that is behind (history_gate.cc)

@@ -63,6 +63,13 @@ void WorkerPool::ReplaceBusyThreads() {
   wake_.notify_all();
 }
 
+void WorkerPool::AddThreads(size_t count) {
+  std::lock_guard lock(mu_);
+  if (stopping_) return;
+  max_running_ += count;
+  for (size_t i = 0; i < count; ++i) AddThread();
+}
+
 WorkerPool::~WorkerPool() { Stop(); }
 
 void WorkerPool::Queue(std::function<void()> task, int lane) {

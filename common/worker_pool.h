@@ -39,6 +39,8 @@ class WorkerPool {
   [[nodiscard]] bool RetryThread();
   // The tasks that run now may be stuck on a hung disk: they no longer count against the number of threads.
   void ReplaceBusyThreads();
+  // Not for a pool that starts its threads on demand.
+  void AddThreads(size_t count);
   // Runs what is queued, then ends the threads.
   void Stop();
   size_t queued() const;
@@ -61,7 +63,7 @@ class WorkerPool {
   Lane* NextLane();
 
   const std::string name_;
-  const size_t max_running_;
+  size_t max_running_;  // guarded by mu_
   const size_t max_queued_;
   const size_t threads_of_lane_;
   const bool on_demand_ = false;

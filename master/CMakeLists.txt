@@ -9,7 +9,7 @@ cairn_library(cairn_master_cores
     runtime/conversions.cc
     placement/copysets.cc placement/no_place.cc placement/placement.cc placement/placement_index.cc servers/chunk_placer.cc
     servers/commander.cc servers/disk_roster.cc servers/latency_watch.cc servers/policy_fit.cc
-    servers/server_registry.cc servers/usable_space.cc
+    servers/server_registry.cc servers/spread.cc servers/usable_space.cc
     sessions/lease_table.cc sessions/session_registry.cc
     chunks/chunk_history.cc
     repair/chunk_policy.cc repair/repair_planner.cc repair/stripe_planner.cc servers/cold_placement.cc
@@ -40,7 +40,7 @@ cairn_library(cairn_master_core
     repair/replica_audit.cc repair/replica_check.cc repair/replica_patrol.cc
     repair/content_comparer.cc requests/compare_op.cc
     chunks/form_adoption.cc repair/stripes.cc cold/cold_keeper.cc cold/cooler.cc cold/form_switch.cc cold/warmer.cc
-    repair/chunk_set.cc repair/copy_speed.cc
+    cold/conversion_room.cc repair/repair_classes.cc recovery/restore_witnesses.cc repair/copy_speed.cc
     rebalance/move_finder.cc rebalance/rebalance_preview.cc rebalance/rebalancer.cc health/health_mark.cc
     health/findings.cc health/health_watch.cc health/policy_change.cc health/policy_check.cc health/policy_preview.cc
     control/server_announcer.cc control/server_keeper.cc control/server_membership.cc

@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <deque>
 
-#include "chunkserver/cold/stripe_coding.h"
-#include "chunkserver/cold/stripe_reader.h"
 #include "common/escape.h"
 #include "common/replication/lineage_proto.h"
+#include "common/stripes/stripe_coding.h"
+#include "common/stripes/stripe_reader.h"
 
 namespace cairn::chunkserver {
 namespace {
@@ -79,7 +79,7 @@ class ColdJob {
       case ColdCommand::ENCODE:
         return Encode();
       case ColdCommand::VERIFY:
-        return VerifyStripe(fragments_, layout_, OwnReplica());
+        return VerifyStripe(fragments_, layout_, Replica());
       case ColdCommand::FETCH:
         return Fetch();
 
@@ -102,9 +102,13 @@ class ColdJob {
     return read->data;
   }
 
-  ReplicaSource OwnReplica() {
-    return [this](uint64_t offset) {
-      return ReadOwn(chunk_, StampIn(command_.replica()), offset, kColdStepBytes);
+  ReplicaSource Replica() {
+    return [this](uint64_t offset) -> Result<net::SharedBytes> {
+      const Stamp stamp = StampIn(command_.replica());
+      if (!command_.has_replica_source()) return ReadOwn(chunk_, stamp, offset, kColdStepBytes);
+      CAIRN_RETURN_IF_ERROR(step_(kColdStepBytes));
+      return fragments_.ReadReplica(command_.replica_source(),
+                                    {chunk_, stamp, /*exact=*/true, offset, kColdStepBytes});
     };
   }
 
@@ -123,7 +127,7 @@ class ColdJob {
     const auto write = [&](size_t position, uint64_t offset, ByteSpan bytes) {
       return made[position].Write(offset, bytes);
     };
-    CAIRN_ASSIGN_OR_RETURN(const proto::Stripe stripe, EncodeStripe(layout_, OwnReplica(), write));
+    CAIRN_ASSIGN_OR_RETURN(const proto::Stripe stripe, EncodeStripe(layout_, Replica(), write));
     for (Replacement& fragment : made) CAIRN_RETURN_IF_ERROR(fragment.Install());
     result_.set_data(stripe.SerializeAsString());
     return Status::Ok();
@@ -155,12 +159,12 @@ class ColdJob {
     Replacement fragment(disks_, fragment_, stamp_, FragmentLength(stripe_));
     CAIRN_RETURN_IF_ERROR(fragment.Start(command_));
     CAIRN_RETURN_IF_ERROR(disks_.SyncRoom(fragment_, RowsOf(stripe_) * kCellBytes, CopyUrgency::kBackground));
-    CAIRN_RETURN_IF_ERROR(RebuildFragment(
-        fragments_, layout_, command_.position(), [&](size_t, uint64_t offset, ByteSpan bytes) {
-          CAIRN_RETURN_IF_ERROR(step_(bytes.size()));
-          result_.set_bytes_transferred(result_.bytes_transferred() + bytes.size());
-          return fragment.Write(offset, bytes);
-        }));
+    const auto write = [&](size_t, uint64_t offset, ByteSpan bytes) {
+      CAIRN_RETURN_IF_ERROR(step_(bytes.size()));
+      result_.set_bytes_transferred(result_.bytes_transferred() + bytes.size());
+      return fragment.Write(offset, bytes);
+    };
+    CAIRN_RETURN_IF_ERROR(RebuildFragment(fragments_, layout_, command_.position(), write));
     return fragment.Install();
   }
 

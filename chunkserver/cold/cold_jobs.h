@@ -3,8 +3,8 @@
 // Thread-safety: Run may be called from any thread. It blocks.
 #pragma once
 
-#include "chunkserver/cold/fragment_reader.h"
 #include "chunkserver/transfer/copier.h"
+#include "common/stripes/fragment_reader.h"
 #include "proto/cairn/cluster.pb.h"
 
 namespace cairn::chunkserver {

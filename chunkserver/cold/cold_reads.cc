@@ -1,6 +1,6 @@
 #include "chunkserver/cold/cold_reads.h"
 
-#include "chunkserver/cold/stripe_reader.h"
+#include "common/stripes/stripe_reader.h"
 
 namespace cairn::chunkserver {
 namespace {

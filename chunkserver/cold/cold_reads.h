@@ -9,8 +9,8 @@
 #include <memory>
 #include <optional>
 
-#include "chunkserver/cold/fragment_reader.h"
 #include "chunkserver/disks/disk_set.h"
+#include "common/stripes/fragment_reader.h"
 #include "common/worker_pool.h"
 
 namespace cairn::chunkserver {

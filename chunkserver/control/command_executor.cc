@@ -11,6 +11,7 @@
 #include "chunkserver/control/proto_values.h"
 #include "chunkserver/control/sharing.h"
 #include "chunkserver/service/request_handler.h"
+#include "common/features.h"
 #include "common/replication/lineage_proto.h"
 #include "common/net/address.h"
 #include "common/replication/range_digest.h"
@@ -24,9 +25,11 @@ constexpr uint32_t kMaxDigestedBytes = 1u << 20;  // other commands wait meanwhi
 
 Status AddSources(const google::protobuf::RepeatedPtrField<proto::ServerAddress>& sources, SyncTask* task) {
   if (sources.size() > kMaxSources) return {StatusCode::kInvalidArgument, "a sync names " + std::to_string(sources.size()) + " sources"};
+  task->block_digests = true;
   for (const proto::ServerAddress& source : sources) {
     CAIRN_RETURN_IF_ERROR(net::ParseHostPort(source.address()).status());
     task->sources.push_back({ServerId{source.server()}, source.address()});
+    task->block_digests &= Features::SharedWith(source.features()).Has(Feature::kLeanCopies);
   }
   return Status::Ok();
 }
@@ -100,7 +103,7 @@ Status SyncAllDisks(DiskSet& disks, Epoch since) {
     synced->set_value(failed == results.end() ? Status::Ok() : *failed);
   });
   CAIRN_RETURN_IF_ERROR(outcome.get());
-  for (const ChunkStore* store : disks.stores()) {
+  for (const StorePtr& store : disks.stores()) {
     if (store->amnesic() || (since && store->epoch_floor() > since))
       return {StatusCode::kFailedPrecondition, "a disk may have lost unsynced writes"};
   }
@@ -169,12 +172,17 @@ void CommandExecutor::Stop() {
   large_forks_.Stop();
 }
 
+void CommandExecutor::AddThreadsForDisk() {
+  quick_.AddThreads(1);
+  for (WorkerPool* pool : {&syncs_, &awaited_syncs_}) pool->AddThreads(options_.syncs_per_added_disk);
+}
+
 void CommandExecutor::ReplaceBusyThreads() {
   for (WorkerPool* pool : {&quick_, &flushes_, &syncs_, &awaited_syncs_, &small_forks_, &large_forks_}) pool->ReplaceBusyThreads();
 }
 
 bool CommandExecutor::ExecuteNow(const proto::Command& command, proto::CommandResult* result) const {
-  if (!options_.execute_now) return false;
+  if (disks_->count() > 1) return false;  // one that hangs must not block the caller
   for (const proto::ChunkCommand& chunk : command.chunks()) {
     if (!chunk.has_prepare_delete() && !chunk.has_abort_delete()) return false;
   }

@@ -25,7 +25,7 @@ struct CommandExecutorOptions {
   size_t syncs = 4;                   // at the same time; as many again while somebody waits for those
   size_t max_queued_chunks = 65'536;  // chunk commands taken and not answered
   std::function<void()> on_delete;    // told of each tombstone, by any thread; may be empty
-  bool execute_now = true;            // false: ExecuteNow declines, so that a hung disk cannot block its caller
+  size_t syncs_per_added_disk = 0;
   std::function<proto::ChunkResult(const proto::ChunkCommand&)> run_cold = nullptr;  // empty: ColdCommands are refused
 };
 
@@ -44,6 +44,7 @@ class CommandExecutor {
   void Execute(proto::Command command, Done done);
   // A disk hangs: commands for other disks must not wait for the threads that are stuck on it.
   void ReplaceBusyThreads();
+  void AddThreadsForDisk();
   std::vector<ChunkId> TakeAdvancingSyncs() { return copier_->TakeAdvancing(); }
   void Stop();  // finishes the quick ones, cuts the syncs short
 

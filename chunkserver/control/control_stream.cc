@@ -98,6 +98,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
         callbacks_(std::move(callbacks)),
         history_(disks->WorkingDirectories()),
         directory_(disks->WorkingDirectories()),
+        restores_(disks->WorkingDirectories(), "RESTORES"),
         known_security_(disks->WorkingDirectories()),
         finder_({.addresses = options_.masters,
                  .cluster_id = identity->Get().cluster ? identity->Get().cluster.ToString() : "",
@@ -109,6 +110,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
                  .prober = identity::ProberOf(options_.keyring)}) {}
 
   void Start() {
+    restores_.Set(restores_.Get());  // for disks that are new
     if (options_.probe_peers) prober_.emplace(options_.keyring, clock_);
     thread_ = std::thread([this] {
       pthread_setname_np(pthread_self(), "control");
@@ -255,7 +257,8 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
       if (options_.access != nullptr && message.has_heartbeat_reply()) options_.access->Confirm(message.heartbeat_reply().sent_nanos());
       if (message.has_command()) Execute(*stream, outbox, std::move(*message.mutable_command()));
       if (message.has_stripe() && callbacks_.stripe) callbacks_.stripe(std::move(*message.mutable_stripe()));
-      if (message.has_heartbeat_reply()) TakeDrains(message.heartbeat_reply().draining_disks());
+      if (message.has_heartbeat_reply()) TakeHeartbeatReply(message.heartbeat_reply());
+      for (const uint64_t chunk : message.classes().chunks()) disks_->TakeClass(ChunkId{chunk}, message.classes().storage_class());
       if (message.has_written_in() && !answerer.joinable()) {
         answerer = std::thread([this, outbox, epochs = message.written_in().epochs()] { TellWrittenIn(epochs, outbox.get()); });
       }
@@ -268,6 +271,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
       if (message.has_set_log_level()) TakeLogLevel(message.set_log_level().level());
     }
     const Status why = stream->Why();
+    if (options_.balancer != nullptr) options_.balancer->SetOrder({});
     outbox->Close();
     stream->Cancel();  // a writer that waits for the transport
     writer.join();
@@ -309,6 +313,8 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
     request->set_features(Features::Own().bits());
     request->set_max_feature_level(kMaxFeatureLevel);
     if (const auto mark = history_.Get()) *request->mutable_history() = *mark;
+    if (auto restores = KeptRestores(); !restores.restores().empty()) *request->mutable_restores() = std::move(restores);
+    for (const Uuid& disk : options_.retired_disks) request->add_retired_disks(disk.ToString());
     for (const DiskStatus& disk : disks_->States()) ToProto(disk, request->add_disks());
     return message;
   }
@@ -357,6 +363,18 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
     KnownSecurity known{.enforced = options_.keyring->mode() == security::Mode::kEnforced};
     if (const auto facts = options_.keyring->facts(); facts && known.enforced) known.issuer_uid = facts->issuer_uid;
     known_security_.Set(known);
+  }
+
+  proto::SnapshotRestores KeptRestores() const {
+    proto::SnapshotRestores restores;
+    if (!restores.ParseFromString(restores_.Get())) restores.Clear();
+    return restores;
+  }
+
+  void TakeHeartbeatReply(const proto::HeartbeatReply& reply) {
+    TakeDrains(reply.draining_disks());
+    if (options_.balancer != nullptr) options_.balancer->SetOrder(reply.balance());
+    if (reply.has_restores()) restores_.Set(reply.restores().SerializeAsString());
   }
 
   void TakeDrains(const google::protobuf::RepeatedPtrField<std::string>& disks) {
@@ -458,6 +476,9 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
     if (callbacks_.traffic) *heartbeat->mutable_traffic() = callbacks_.traffic();
     heartbeat->set_wall_nanos(clock_->WallNanos());
     if (prober_) prober_->Report(heartbeat);
+    if (options_.balancer != nullptr) *heartbeat->mutable_disk_moves() = options_.balancer->TakeReport();
+    if (callbacks_.reload_problem) heartbeat->set_reload_problem(callbacks_.reload_problem());
+    if (const auto kept = KeptRestores(); !kept.restores().empty()) heartbeat->set_newest_restore(kept.restores().rbegin()->chunks_below());
     heartbeat->set_missing_disks_taken(missing_disks_taken_);
     for (const ChunkId chunk : executor_->TakeAdvancingSyncs()) heartbeat->add_advancing_syncs(chunk.value());
     for (const DiskStatus& disk : disks_->States()) ToProto(disk, heartbeat->add_disks());
@@ -472,6 +493,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
   const Callbacks callbacks_;
   HistoryKeeper history_;
   DirectoryKeeper directory_;
+  KeptOnDisks restores_;
   SecurityKeeper known_security_;
   discovery::LeaderFinder finder_;
   std::optional<PeerProber> prober_;

@@ -16,6 +16,7 @@
 
 #include "chunkserver/access/access_policy.h"
 #include "chunkserver/control/command_executor.h"
+#include "chunkserver/disks/disk_balancer.h"
 #include "chunkserver/disks/disk_set.h"
 #include "chunkserver/service/server_identity.h"
 #include "common/clock.h"
@@ -39,6 +40,8 @@ struct ControlStreamOptions {
   AccessPolicy* access = nullptr;  // is kept up to date; may be null
   std::shared_ptr<identity::Keyring> keyring;  // null: plaintext
   bool probe_peers = false;                    // see peer_prober.h
+  DiskBalancer* balancer = nullptr;            // gets the master's orders; may be null
+  std::vector<Uuid> retired_disks = {};        // as in proto::Register
 };
 
 class ControlStream {
@@ -53,6 +56,7 @@ class ControlStream {
     std::function<void(ServerId, const std::string& address)> peer;  // where another server is; may be null
     std::function<void(proto::StripeLayout)> stripe = nullptr;       // answers LocateStripe; may be null
     std::function<bool()> serves_clients = nullptr;                  // may be null
+    std::function<std::string()> reload_problem = nullptr;           // may be null
   };
 
   ControlStream(DiskSet* disks, ServerIdentity* identity, CommandExecutor* executor, const Clock* clock,

@@ -36,6 +36,14 @@ void ChunkLocations::Grow() {
   }
 }
 
+void ChunkLocations::EraseAllOn(uint32_t disk) {
+  std::vector<ChunkId> found;
+  for (size_t slot = 0; slot < disks_.size(); ++slot) {
+    if (std::cmp_equal(disks_[slot], disk)) found.push_back(chunks_[slot]);
+  }
+  for (const ChunkId chunk : found) Erase(chunk);
+}
+
 void ChunkLocations::Erase(ChunkId chunk) {
   size_t gap = SlotOf(chunk);
   if (disks_[gap] == kFree) return;

@@ -17,6 +17,7 @@ class ChunkLocations {
   int Find(ChunkId chunk) const { return disks_[SlotOf(chunk)]; }
   void Set(ChunkId chunk, uint32_t disk);
   void Erase(ChunkId chunk);
+  void EraseAllOn(uint32_t disk);
 
  private:
   static constexpr int16_t kFree = -1;

@@ -11,10 +11,11 @@ namespace cairn::chunkserver {
 using replication::ReplicaInfo;
 
 Result<std::unique_ptr<DiskSet>> DiskSet::Make(std::vector<Disk> disks, LoadProgress* progress) {
+  if (disks.size() > kMaxDisks) return Status(StatusCode::kInvalidArgument, "too many data directories");
   std::unique_ptr<DiskSet> set(new DiskSet(std::move(disks)));
   if (set->stores().empty()) {
-    if (set->slots_.empty()) return Status(StatusCode::kInvalidArgument, "no data directory was given");
-    return set->slots_.front().disk.open_error.WithContext("no data directory works");
+    if (set->count() == 0) return Status(StatusCode::kInvalidArgument, "no data directory was given");
+    return set->open_error(0).WithContext("no data directory works");
   }
   CAIRN_RETURN_IF_ERROR(set->CheckIdentities());
   LoadProgress unwatched;
@@ -25,29 +26,24 @@ Result<std::unique_ptr<DiskSet>> DiskSet::Make(std::vector<Disk> disks, LoadProg
 }
 
 Status DiskSet::CheckIdentities() const {
-  const Slot* first = nullptr;
-  for (const Slot& slot : slots_) {
-    if (!slot.disk.store) continue;
-    const DiskIdentity& own = slot.disk.store->identity();
-    if (!own.cluster && !own.server) continue;
-    if (first == nullptr) {
-      first = &slot;
-      continue;
-    }
-    const DiskIdentity& other = first->disk.store->identity();
-    if (own.cluster != other.cluster || own.server != other.server || own.server_uuid != other.server_uuid) {
-      return Status(StatusCode::kWrongCluster, slot.disk.path + " belongs to " + ToString(own.server) +
+  const auto all = named_stores();
+  const auto joined = [](const auto& disk) { return disk.second->identity().cluster || disk.second->identity().server; };
+  const auto first = std::ranges::find_if(all, joined);
+  for (auto disk = first; disk != all.end(); ++disk) {
+    const DiskIdentity& own = disk->second->identity();
+    const DiskIdentity& other = first->second->identity();
+    if (joined(*disk) && (own.cluster != other.cluster || own.server != other.server || own.server_uuid != other.server_uuid)) {
+      return Status(StatusCode::kWrongCluster, disk->first + " belongs to " + ToString(own.server) +
                                                    " of cluster " + own.cluster.ToString() + ", but " +
-                                                   first->disk.path + " to " + ToString(other.server) +
+                                                   first->first + " to " + ToString(other.server) +
                                                    " of cluster " + other.cluster.ToString() +
                                                    ": the directories of one chunkserver belong together");
     }
   }
-  for (size_t i = 0; i < slots_.size(); ++i) {
+  for (size_t i = 0; i < all.size(); ++i) {
     for (size_t j = 0; j < i; ++j) {
-      if (!slots_[i].disk.store || !slots_[j].disk.store) continue;
-      if (slots_[i].disk.store->identity().disk == slots_[j].disk.store->identity().disk) {
-        return Status(StatusCode::kWrongCluster, slots_[i].disk.path + " and " + slots_[j].disk.path +
+      if (all[i].second->identity().disk == all[j].second->identity().disk) {
+        return Status(StatusCode::kWrongCluster, all[i].first + " and " + all[j].first +
                                                      " carry the same disk id: one is a copy of the other");
       }
     }
@@ -56,7 +52,7 @@ Status DiskSet::CheckIdentities() const {
 }
 
 Status DiskSet::LoadChunksOf(uint32_t disk, LoadProgress* progress, std::vector<Superseded>* duplicates) {
-  const ChunkStore* const store = slots_[disk].disk.store.get();
+  const ChunkStore* const store = StoreAt(disk).get();
   if (store == nullptr) return Status::Ok();
   const Status listed = store->ForEach([&](const ReplicaInfo& info) {
     ++progress->listed_chunks;
@@ -68,7 +64,7 @@ Status DiskSet::LoadChunksOf(uint32_t disk, LoadProgress* progress, std::vector<
     return true;
   });
   if (listed.ok() || !store->failed()) return listed;
-  CAIRN_LOG(Error, "{} fails already while it is read, the other disks go on without it: {}", slots_[disk].disk.path, listed.message());
+  CAIRN_LOG(Error, "{} fails already while it is read, the other disks go on without it: {}", path(disk), listed.message());
   return Status::Ok();
 }
 
@@ -76,7 +72,7 @@ Status DiskSet::LoadChunksOf(uint32_t disk, LoadProgress* progress, std::vector<
 void DiskSet::LoadQuarantineOf(uint32_t disk, LoadProgress* progress) {
   constexpr size_t kPage = 4096;
   for (ChunkId after; FailureOf(disk).ok(); ++progress->opening_steps) {
-    const auto page = slots_[disk].disk.store->ListQuarantine(after, kPage);
+    const auto page = StoreAt(disk)->ListQuarantine(after, kPage);
     if (!page.ok() || page->empty()) break;  // an error has failed the disk
     for (const QuarantinedReplica& replica : *page) {
       after = replica.info.chunk;
@@ -84,14 +80,14 @@ void DiskSet::LoadQuarantineOf(uint32_t disk, LoadProgress* progress) {
       std::lock_guard lock(shard.mu);
       const int other = shard.disk_of.Find(after);
       // Of two in quarantine, every start must choose the same.
-      if (other < 0 || (std::cmp_less(disk, other) && slots_[static_cast<size_t>(other)].disk.store->InQuarantine(after)))
+      if (other < 0 || (std::cmp_less(disk, other) && StoreAt(static_cast<size_t>(other))->InQuarantine(after)))
         shard.disk_of.Set(after, disk);
     }
   }
 }
 
 Status DiskSet::LoadChunks(LoadProgress* progress) {
-  if (slots_.size() == 1) return Status::Ok();
+  if (count() == 1) return Status::Ok();
   std::vector<Status> listed(count());
   std::vector<std::vector<Superseded>> duplicates(count());
   OnEachDisk(count(), [&](uint32_t disk) { listed[disk] = LoadChunksOf(disk, progress, &duplicates[disk]); });
@@ -115,20 +111,11 @@ Status DiskSet::DistrustAbsence() {
   if (!identity().cluster) return Status::Ok();  // not joined: nothing was promised
   // A disk without identity beside others that have one is new; or it stands where another one was. One that may have forgotten changes
   // may have forgotten whole replicas: another disk would say of them that it never had any.
-  for (const Slot& slot : slots_) {
-    const ChunkStore* store = slot.disk.store.get();
-    if (store == nullptr || store->failed()) return Distrust(slot.disk.path + " cannot be read");
-    if (!store->identity().cluster) return Distrust(slot.disk.path + " is new");
-    if (store->amnesic()) return Distrust(slot.disk.path + " may have forgotten changes");
-  }
-  return Status::Ok();
-}
-
-Status DiskSet::Distrust(const std::string& why) {
-  CAIRN_LOG(Warning, "{}: chunks that this server held may be missing; its disks begin as after a loss of power", why);
-  for (const Slot& slot : slots_) {
-    if (slot.disk.store && !slot.disk.store->failed() && !slot.disk.store->amnesic())
-      CAIRN_RETURN_IF_ERROR(slot.disk.store->SetAmnesic());
+  for (size_t disk = 0; disk < count(); ++disk) {
+    const StorePtr store = StoreAt(disk);
+    if (store == nullptr || store->failed()) return Distrust(path(disk) + " cannot be read");
+    if (!store->identity().cluster) return Distrust(path(disk) + " is new");
+    if (store->amnesic()) return Distrust(path(disk) + " may have forgotten changes");
   }
   return Status::Ok();
 }
@@ -141,8 +128,8 @@ Status DiskSet::SettleDuplicate(ChunkId chunk, uint32_t disk) {
   auto serving = static_cast<uint32_t>(disk_of.Find(chunk));
   ReplicaInfo kept;
   ReplicaInfo other;
-  if (!slots_[disk].disk.store->Query(chunk, &other).ok()) return Status::Ok();
-  if (slots_[serving].disk.store->failed() || !slots_[serving].disk.store->Query(chunk, &kept).ok()) {
+  if (!StoreAt(disk)->Query(chunk, &other).ok()) return Status::Ok();
+  if (StoreAt(serving)->failed() || !StoreAt(serving)->Query(chunk, &kept).ok()) {
     disk_of.Set(chunk, disk);  // that disk listed it before it failed
     return Status::Ok();
   }
@@ -154,7 +141,7 @@ Status DiskSet::SettleDuplicate(ChunkId chunk, uint32_t disk) {
   }
   superseded_.push_back({chunk, disk});
   // What the server promised while the disk was away binds this copy, too. An amnesic disk gets a floor above all that.
-  ChunkStore& store = *slots_[serving].disk.store;
+  ChunkStore& store = *StoreAt(serving);
   Status bound;
   // What was sealed does not open again; a promise beyond the seal's epoch sees to that by itself.
   if (other.accepted == kept.accepted && other.sealed > kept.sealed && kept.promised <= kept.accepted.epoch) {

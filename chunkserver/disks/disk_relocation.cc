@@ -32,25 +32,23 @@ bool SameState(const ReplicaInfo& a, const ReplicaInfo& b) {
 
 std::vector<ChunkId> DiskSet::ChunksOn(size_t disk, size_t limit, ChunkId after) const {
   std::vector<ChunkId> chunks;
-  const Slot& slot = slots_[disk];
-  if (!slot.disk.store || slot.disk.store->failed()) return chunks;
-  const Status listed = slot.disk.store->ForEachAfter(after, [&](const ReplicaInfo& info) {
+  const Result<StorePtr> store = Working(disk);
+  if (!store.ok()) return chunks;
+  const Status listed = (*store)->ForEachAfter(after, [&](const ReplicaInfo& info) {
     chunks.push_back(info.chunk);
     return chunks.size() < limit;
   });
-  if (!listed.ok()) CAIRN_LOG(Warning, "listing the chunks of {}: {}", slot.disk.path, listed.message());
+  if (!listed.ok()) CAIRN_LOG(Warning, "listing the chunks of {}: {}", path(disk), listed.message());
   return chunks;
 }
 
-Result<uint32_t> DiskSet::DiskBeside(size_t from, uint64_t bytes) const {
+Result<uint32_t> DiskSet::DiskBeside(size_t from, uint64_t bytes, const DiskFilter& allowed) const {
   int best = -1;
   uint64_t best_room = 0;
-  for (uint32_t i = 0; i < slots_.size(); ++i) {
-    if (i == from || !FailureOf(i).ok() || !HangOf(i).ok() || draining(i) ||
-        slots_[i].disk.storage_class != slots_[from].disk.storage_class) {
-      continue;
-    }
-    const StoreUsage usage = slots_[i].disk.store->Usage();
+  for (uint32_t i = 0; i < count(); ++i) {
+    const StorePtr store = StoreAt(i);
+    if (i == from || !store || !TakesChunks(i) || !allowed(i)) continue;
+    const StoreUsage usage = store->Usage();
     const uint64_t room = usage.free_bytes > usage.reserve_bytes ? usage.free_bytes - usage.reserve_bytes : 0;
     if (room > bytes && (best < 0 || room > best_room)) {
       best = static_cast<int>(i);
@@ -58,30 +56,29 @@ Result<uint32_t> DiskSet::DiskBeside(size_t from, uint64_t bytes) const {
     }
   }
   if (best >= 0) return static_cast<uint32_t>(best);
-  const std::string& tags = slots_[from].disk.storage_class;
-  return Status(StatusCode::kNoSpace, "no other disk of this server" + (tags.empty() ? "" : " with the tags '" + tags + "'") +
+  return Status(StatusCode::kNoSpace, "no other disk of this server" + (tags(from).empty() ? "" : " with the tags '" + tags(from) + "'") +
                                           " has " + std::to_string((bytes >> 20) + 1) +
                                           " MiB of room; add a disk, or drain the server");
 }
 
 std::optional<DiskSet::Relative> DiskSet::NearestRelative(ChunkId chunk, ChunkId family,
                                                           const std::function<bool(const Relative&)>& eligible) const {
-  // One that is being written would change during the copy.
   const auto distance = [chunk](const ReplicaInfo& info) {
-    return std::pair(info.sealed < info.accepted.epoch && info.durable != info.accepted,
+    return std::pair(IsBeingWritten(info),
                      std::max(chunk, info.chunk).value() - std::min(chunk, info.chunk).value());
   };
   std::map<uint32_t, uint64_t> rooms;
   uint64_t most_room = 0;
-  for (uint32_t disk = 0; family && disk < slots_.size(); ++disk) {
-    if (!FailureOf(disk).ok() || !HangOf(disk).ok() || draining(disk)) continue;
+  for (uint32_t disk = 0; family && disk < count(); ++disk) {
+    if (!TakesChunks(disk)) continue;
     const StoreUsage usage = ExpectedUsage(disk, 0);
     rooms[disk] = std::max(usage.free_bytes + usage.reclaimable_bytes, usage.reserve_bytes) - usage.reserve_bytes;
     most_room = std::max(most_room, rooms[disk]);
   }
   std::optional<Relative> nearest;
   for (const auto& [disk, room] : rooms) {
-    for (const ReplicaInfo& info : slots_[disk].disk.store->Lenders(family)) {
+    const StorePtr store = StoreAt(disk);
+    for (const ReplicaInfo& info : store ? store->Lenders(family) : std::vector<ReplicaInfo>()) {
       const bool full = room <= info.length / 8 && most_room > info.length;
       if (full || info.chunk == chunk || Locate(info.chunk) != static_cast<int>(disk) || !eligible({disk, info})) continue;
       if (!nearest || distance(info) < distance(nearest->info)) nearest = {disk, info};
@@ -129,30 +126,34 @@ class DiskSet::Moving {
  public:
   Moving(Shard* shard, ChunkId chunk) : shard_(shard), chunk_(chunk) {
     std::lock_guard lock(shard_->mu);
-    shard_->moving.insert(chunk_);
+    alone_ = shard_->moving.insert(chunk_).second;
   }
   ~Moving() {
     std::lock_guard lock(shard_->mu);
-    shard_->moving.erase(chunk_);
+    if (alone_) shard_->moving.erase(chunk_);
   }
+  bool alone() const { return alone_; }
   Moving(const Moving&) = delete;
   Moving& operator=(const Moving&) = delete;
 
  private:
   Shard* const shard_;
   const ChunkId chunk_;
+  bool alone_ = false;
 };
 
 Status DiskSet::EraseOld(ChunkId chunk, size_t disk, const ReplicaInfo& old) {
   // Without one that is served the chunk was erased, and this copy has to follow.
-  if (const int serving = Locate(chunk); serving >= 0 && !slots_[static_cast<size_t>(serving)].disk.store->InQuarantine(chunk)) {
-    CAIRN_RETURN_IF_ERROR(FailureOf(static_cast<uint32_t>(serving)));
-    const ChunkStore& store = *slots_[static_cast<size_t>(serving)].disk.store;
+  const Result<StorePtr> serving = Find(chunk);
+  if (serving.code() != StatusCode::kUnknownChunk) CAIRN_RETURN_IF_ERROR(serving.status());
+  if (serving.ok() && !(*serving)->InQuarantine(chunk)) {
+    const ChunkStore& store = **serving;
     ReplicaInfo now;
     if (store.amnesic() || !store.Query(chunk, &now).ok() || now.corrupt || now.durable < old.accepted)
       return {StatusCode::kBusy, "the copy that is served instead is damaged, or not known to be on disk"};
   }
-  return slots_[disk].disk.store->Erase(chunk, old.promised, /*quarantine=*/false);
+  CAIRN_ASSIGN_OR_RETURN(const StorePtr store, Working(disk));
+  return store->Erase(chunk, old.promised, /*quarantine=*/false);
 }
 
 void DiskSet::EraseSuperseded(size_t limit) {
@@ -162,31 +163,76 @@ void DiskSet::EraseSuperseded(size_t limit) {
     superseded_.pop_front();
     const Moving moving(&ShardOf(chunk), chunk);
     ReplicaInfo old;
-    if (Locate(chunk) == static_cast<int>(disk) || !slots_[disk].disk.store->Query(chunk, &old).ok()) continue;
-    if (!EraseOld(chunk, disk, old).ok() && FailureOf(disk).ok()) superseded_.push_back({chunk, disk});
+    if (Locate(chunk) == static_cast<int>(disk) || !FailureOf(disk).ok() || !StoreAt(disk)->Query(chunk, &old).ok()) continue;
+    if ((!moving.alone() || !EraseOld(chunk, disk, old).ok()) && FailureOf(disk).ok()) superseded_.push_back({chunk, disk});
   }
 }
 
-Status DiskSet::Relocate(ChunkId chunk, size_t from, RateLimiter* limiter) {
+bool DiskSet::HasRoom(uint32_t disk, uint64_t bytes) const {
+  const StorePtr store = StoreAt(disk);
+  StoreUsage usage = store ? store->Usage() : StoreUsage{};
+  usage.free_bytes -= std::min(usage.free_bytes, bytes);
+  return !IsNearlyFull(usage);
+}
+
+Status DiskSet::MoveToClass(ChunkId chunk, const std::string& storage_class, RateLimiter* limiter) {
+  const int from = Locate(chunk);
+  ReplicaInfo info;
+  CAIRN_RETURN_IF_ERROR(CheckResponsive(chunk));
+  if (from < 0 || !Query(chunk, &info).ok() || (HasTag(tags(from), storage_class) && !draining(from))) {
+    classes_.ClearMisplaced(chunk);
+    return {StatusCode::kUnknownChunk, "it is not on a wrong disk any more"};
+  }
+  if (IsBeingWritten(info) || IsIncoming(chunk, from)) return {StatusCode::kBusy, "it is being written"};
+  CAIRN_ASSIGN_OR_RETURN(const uint64_t bytes, AllocatedBytes(chunk));
+  classes_.Expect(chunk, storage_class);  // TakeClass replaces it if the class changes during the move
+  const auto suits = [&](uint32_t disk) { return HasTag(tags(disk), storage_class) && HasRoom(disk, bytes); };
+  CAIRN_RETURN_IF_ERROR(Relocate(chunk, from, limiter, suits));
+  TakeClass(chunk, classes_.Expected(chunk));
+  return Status::Ok();
+}
+
+bool DiskSet::Overflow(ChunkId chunk) {
+  const int from = Locate(chunk);
+  if (from < 0 || !DiskBeside(from, 0, [this](uint32_t disk) { return HasRoom(disk, 0); }).ok()) return false;
+  // A refused first write has left nothing. A promise gives the move something to switch over.
+  if (ReplicaInfo info; Query(chunk, &info).code() == StatusCode::kUnknownChunk) {
+    const StorePtr store = StoreAt(from);
+    if (!store || store->InQuarantine(chunk) || !Fence(chunk, std::max(Epoch(1), store->epoch_floor()), &info).ok()) return false;
+  }
+  RateLimiter unlimited(0, SystemClock::Get());
+  for (const bool any_tags : {false, true}) {
+    const auto suits = [&](uint32_t disk) { return (any_tags || tags(disk) == tags(from)) && HasRoom(disk, 0); };
+    if (Relocate(chunk, from, &unlimited, suits).ok()) return true;
+  }
+  return false;
+}
+
+Status DiskSet::Relocate(ChunkId chunk, size_t from, RateLimiter* limiter, DiskFilter allowed) {
   CAIRN_RETURN_IF_ERROR(HangOf(static_cast<uint32_t>(from)));
   const Moving moving(&ShardOf(chunk), chunk);
+  if (!moving.alone()) return {StatusCode::kBusy, "it is being moved"};
+  if (awaits_master_.load(std::memory_order_acquire)) return {StatusCode::kBusy, "the master has not confirmed the disks yet"};
   if (std::shared_mutex& listing = listing_; listing.try_lock()) {
     listing.unlock();
   } else {
     return {StatusCode::kBusy, "the chunks are being listed"};
   }
-  ChunkStore& old_store = *slots_[from].disk.store;
+  CAIRN_ASSIGN_OR_RETURN(const StorePtr source, Working(from));
+  ChunkStore& old_store = *source;
   ReplicaInfo before;
   CAIRN_RETURN_IF_ERROR(old_store.Query(chunk, &before));
   if (Locate(chunk) != static_cast<int>(from)) return EraseOld(chunk, from, before);
   if (before.tombstone) return {StatusCode::kBusy, "it is being deleted"};
   if (before.corrupt) return {StatusCode::kCorrupt, "it holds a damaged block; it moves when that is repaired"};
   CAIRN_ASSIGN_OR_RETURN(const uint64_t bytes, old_store.AllocatedBytes(chunk));
+  if (!allowed) allowed = [&](uint32_t disk) { return before.length == 0 || tags(disk) == tags(from); };
   const auto relative = NearestRelative(chunk, before.lineage.family, [&](const Relative& each) {
-    return each.disk != from && slots_[each.disk].disk.storage_class == slots_[from].disk.storage_class;
+    return each.disk != from && allowed(each.disk);
   });
-  CAIRN_ASSIGN_OR_RETURN(const uint32_t target, relative ? Result<uint32_t>(relative->disk) : DiskBeside(from, bytes));
-  ChunkStore& new_store = *slots_[target].disk.store;
+  CAIRN_ASSIGN_OR_RETURN(const uint32_t target, relative ? Result<uint32_t>(relative->disk) : DiskBeside(from, bytes, allowed));
+  CAIRN_ASSIGN_OR_RETURN(const StorePtr destination, Working(target));
+  ChunkStore& new_store = *destination;
   if (old_store.amnesic() || new_store.amnesic())
     return {StatusCode::kBusy, "a disk may have forgotten changes, and the master was not told yet"};
   // What is known of the replica must not become more than it was, nor less where it counts: one below its disk's epoch floor is no full
@@ -208,7 +254,7 @@ Status DiskSet::Relocate(ChunkId chunk, size_t from, RateLimiter* limiter) {
   if (!epoch) return {StatusCode::kFailedPrecondition, "it promised nothing and holds nothing"};
   // An old copy there (that disk failed and came back, or a drain was cut short) would show through where this one has holes.
   if (const Status cleared = new_store.Erase(chunk, epoch, /*quarantine=*/false); !cleared.ok() && cleared.code() != StatusCode::kUnknownChunk)
-    return cleared.WithContext("an older copy on " + slots_[target].disk.path + " is in the way");
+    return cleared.WithContext("an older copy on " + path(target) + " is in the way");
   CAIRN_RETURN_IF_ERROR(new_store.SyncStart(chunk, epoch, before.accepted, before.length));
   ReplicaInfo copy;
   const ReplicaInfo lender = relative ? relative->info : ReplicaInfo{};

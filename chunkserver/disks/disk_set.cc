@@ -14,111 +14,14 @@ namespace cairn::chunkserver {
 
 using replication::ReplicaInfo;
 
-DiskSet::DiskSet(std::vector<Disk> disks) {
-  for (Disk& disk : disks) {
-    Slot slot;
-    slot.disk = std::move(disk);
-    if (slot.disk.store) slot.flusher = std::make_unique<GroupFlusher>(slot.disk.store.get());
-    slot.queue = std::make_unique<DiskQueue>([this, index = static_cast<uint32_t>(slots_.size())] { return HangOf(index); });
-    slots_.push_back(std::move(slot));
-  }
+DiskSet::DiskSet(std::vector<Disk> disks) : tracks_locations_(disks.size() > 1) {
+  for (Disk& disk : disks) Append(std::move(disk));
 }
 
-DiskSet::~DiskSet() {
-  for (Slot& slot : slots_) slot.queue->WaitUntilIdle();
-  for (Slot& slot : slots_) slot.flusher.reset();  // whoever waits for a flush looks at chunks of all disks when it ends
-}
-
-DiskIdentity DiskSet::identity() const {
-  for (const Slot& slot : slots_) {
-    if (slot.disk.store && slot.disk.store->identity().cluster) return slot.disk.store->identity();
-  }
-  for (const Slot& slot : slots_) {
-    if (slot.disk.store) return slot.disk.store->identity();
-  }
-  return {};
-}
-
-Status DiskSet::SetIdentity(Uuid cluster, Uuid server_uuid, ServerId server) {
-  for (const Slot& slot : slots_) {
-    if (!slot.disk.store || slot.disk.store->failed()) continue;
-    const DiskIdentity& own = slot.disk.store->identity();
-    if (own.cluster == cluster && own.server == server && own.server_uuid == server_uuid) continue;
-    Status status = slot.disk.store->SetIdentity(cluster, server_uuid, server);
-    if (!status.ok()) return status.WithContext("recording the identity in " + slot.disk.path);
-  }
-  return Status::Ok();
-}
-
-Status DiskSet::SetEpochFloor(Epoch floor) {
-  for (const Slot& slot : slots_) {
-    if (!slot.disk.store || slot.disk.store->failed() || !slot.disk.store->amnesic()) continue;
-    Status status = slot.disk.store->SetEpochFloor(floor);
-    if (!status.ok()) return status.WithContext("recording the epoch floor in " + slot.disk.path);
-    CAIRN_LOG(Warning, "{} may have forgotten changes: its replicas refuse epochs below {}", slot.disk.path,
-              floor.value());
-  }
-  return Status::Ok();
-}
-
-std::vector<DiskStatus> DiskSet::States() const {
-  std::vector<DiskStatus> states;
-  for (uint32_t i = 0; i < slots_.size(); ++i) {
-    const Disk& disk = slots_[i].disk;
-    DiskStatus state{disk.path, disk.file_system_id, disk.storage_class, {}, {}, false, FailureOf(i), false, {}, {}, {}};
-    state.queue = queue(i).depth();
-    if (disk.store) {
-      state.disk = disk.store->identity().disk;
-      state.amnesic = disk.store->amnesic();
-      state.hung_ms = disk.store->hung_ms();
-    }
-    {
-      std::lock_guard lock(usage_mu_);
-      state.usage = slots_[i].usage;
-      state.draining = slots_[i].draining;
-      state.drain_note = slots_[i].drain_note;
-      state.scrub = slots_[i].scrub;
-      state.scrub_outlook = slots_[i].scrub_outlook;
-    }
-    states.push_back(std::move(state));
-  }
-  return states;
-}
-
-void DiskSet::RefreshUsage(const ChunkStore* only) {
-  for (Slot& slot : slots_) {
-    if (!slot.disk.store || (only != nullptr && slot.disk.store.get() != only)) continue;
-    uint64_t counted = 0;
-    {
-      std::lock_guard lock(usage_mu_);
-      counted = slot.placed;
-    }
-    const StoreUsage usage = slot.disk.store->Usage();
-    std::lock_guard lock(usage_mu_);
-    slot.usage = usage;
-    slot.placed -= counted;
-  }
-}
+DiskSet::~DiskSet() { Quiesce(); }  // whoever waits for a flush looks at chunks of all disks when it ends
 
 DiskSet::Shard& DiskSet::ShardOf(ChunkId chunk) const {
   return shards_[std::hash<ChunkId>()(chunk) >> 32 & (kShards - 1)];
-}
-
-Status DiskSet::FailureOf(uint32_t index) const {
-  const Disk& disk = slots_[index].disk;
-  if (!disk.store) return disk.open_error.WithContext(disk.path);
-  if (!disk.store->failed()) return Status::Ok();
-  const Status failure = disk.store->failure();
-  return Status(StatusCode::kIoError, "disk " + disk.path + " has failed: " + failure.message());
-}
-
-// Not kIoError, which tells the master that the replica is gone.
-Status DiskSet::HangOf(uint32_t index) const {
-  const Disk& disk = slots_[index].disk;
-  const uint64_t hung_ms = disk.store && !disk.store->failed() ? disk.store->hung_ms() : 0;
-  if (hung_ms == 0) return Status::Ok();
-  return Status(StatusCode::kUnavailable, "disk " + disk.path + " is hung: a write has not returned for " +
-                                              std::to_string(hung_ms / 1000) + " s; check the device");
 }
 
 Status DiskSet::CheckResponsive(ChunkId chunk) const {
@@ -126,14 +29,14 @@ Status DiskSet::CheckResponsive(ChunkId chunk) const {
   return disk < 0 ? Status::Ok() : HangOf(static_cast<uint32_t>(disk));
 }
 
-Result<ChunkStore*> DiskSet::FindResponsive(ChunkId chunk) const {
-  Result<ChunkStore*> store = Find(chunk);
+Result<StorePtr> DiskSet::FindResponsive(ChunkId chunk) const {
+  Result<StorePtr> store = Find(chunk);
   if (store.ok() && (*store)->hung_ms() != 0) CAIRN_RETURN_IF_ERROR(CheckResponsive(chunk));
   return store;
 }
 
 int DiskSet::Locate(ChunkId chunk) const {
-  if (slots_.size() == 1) return 0;
+  if (count() == 1) return 0;
   Shard& shard = ShardOf(chunk);
   std::lock_guard lock(shard.mu);
   return shard.disk_of.Find(chunk);
@@ -149,73 +52,8 @@ Result<uint32_t> DiskSet::Route(ChunkId chunk, Absent absent) {
   return static_cast<uint32_t>(disk);
 }
 
-uint64_t DiskSet::UsualChunkBytes() const {
-  std::lock_guard lock(usage_mu_);
-  uint64_t bytes = 0, chunks = 0;
-  for (const Slot& slot : slots_) {
-    bytes += slot.usage.used_bytes;
-    chunks += slot.usage.chunks;
-  }
-  return std::max<uint64_t>(kBlockBytes, bytes / std::max<uint64_t>(1, chunks));
-}
-
-StoreUsage DiskSet::ExpectedUsage(uint32_t disk, uint64_t usual_bytes) const {
-  std::lock_guard lock(usage_mu_);
-  StoreUsage usage = slots_[disk].usage;
-  const uint64_t placed_bytes = slots_[disk].placed * usual_bytes;
-  usage.used_bytes += placed_bytes;
-  usage.free_bytes -= std::min(usage.free_bytes, placed_bytes);
-  return usage;
-}
-
-size_t DiskSet::ChunksBeingWritten(uint32_t disk) const {
-  const size_t queued = queue(disk).depth().chunks;
-  std::lock_guard lock(usage_mu_);
-  return queued + slots_[disk].incoming.size();
-}
-
-void DiskSet::NoteIncoming(ChunkId chunk, const ChunkStore* store) {
-  std::lock_guard lock(usage_mu_);
-  for (Slot& slot : slots_) {
-    slot.incoming.erase(chunk);
-    if (store != nullptr && slot.disk.store.get() == store) slot.incoming.insert(chunk);
-  }
-}
-
-Result<uint32_t> DiskSet::DiskForNewChunk() const {
-  const uint64_t usual_bytes = UsualChunkBytes();
-  int best = -1;
-  StoreUsage best_usage;
-  std::pair<bool, size_t> best_rank;
-  Status failure;
-  for (uint32_t i = 0; i < slots_.size(); ++i) {
-    if (failure = FailureOf(i); !failure.ok()) continue;
-    if (failure = HangOf(i); !failure.ok()) continue;
-    const StoreUsage usage = ExpectedUsage(i, usual_bytes);
-    // A draining disk is better than none. Nearly full ones come after busy ones, and are compared by their space alone.
-    const bool nearly_full = usage.free_bytes <= 2 * usage.reserve_bytes + usage.total_bytes / 32;
-    const std::pair<bool, size_t> rank(draining(i), nearly_full ? SIZE_MAX : ChunksBeingWritten(i));
-    bool better = best < 0;
-    if (!better && rank != best_rank) {
-      better = rank < best_rank;
-    } else if (!better) {
-      // Directories on one file system have the same free space: then the chunks are shared out by what each holds.
-      const std::string& file_system = slots_[i].disk.file_system_id;
-      better = !file_system.empty() && file_system == slots_[static_cast<size_t>(best)].disk.file_system_id
-                   ? usage.used_bytes < best_usage.used_bytes
-                   : usage.free_bytes > best_usage.free_bytes;
-    }
-    if (!better) continue;
-    best = static_cast<int>(i);
-    best_usage = usage;
-    best_rank = rank;
-  }
-  if (best < 0) return failure;
-  return static_cast<uint32_t>(best);
-}
-
 Result<uint32_t> DiskSet::LocateOrPlace(ChunkId chunk, bool replace_failed) {
-  if (slots_.size() == 1) return uint32_t{0};
+  if (!tracks_locations_) return uint32_t{0};
   Shard& shard = ShardOf(chunk);
   std::lock_guard lock(shard.mu);
   const int found = shard.disk_of.Find(chunk);
@@ -223,24 +61,44 @@ Result<uint32_t> DiskSet::LocateOrPlace(ChunkId chunk, bool replace_failed) {
   if (shard.moving.contains(chunk)) {
     return Status(StatusCode::kBusy, "chunk " + ToString(chunk) + " was being copied from the disk that failed; try again");
   }
-  CAIRN_ASSIGN_OR_RETURN(const uint32_t disk, DiskForNewChunk());
+  const std::string storage_class = classes_.Expected(chunk);
+  CAIRN_ASSIGN_OR_RETURN(const uint32_t disk, DiskForNewChunk(storage_class));
   shard.disk_of.Set(chunk, disk);
-  std::lock_guard count(usage_mu_);
-  ++slots_[disk].placed;
+  if (!storage_class.empty()) JudgePlace(chunk, disk, storage_class);
   return disk;
 }
 
-Result<ChunkStore*> DiskSet::Find(ChunkId chunk) const {
-  const int disk = Locate(chunk);
-  if (disk < 0) return Status(StatusCode::kUnknownChunk, "chunk " + ToString(chunk) + " is not here");
-  CAIRN_RETURN_IF_ERROR(FailureOf(static_cast<uint32_t>(disk)));
-  return slots_[static_cast<size_t>(disk)].disk.store.get();
+void DiskSet::TakeClass(ChunkId chunk, const std::string& storage_class) {
+  if (count() == 1) return;
+  Shard& shard = ShardOf(chunk);
+  std::lock_guard lock(shard.mu);
+  const int disk = shard.disk_of.Find(chunk);
+  const bool present = disk >= 0 && FailureOf(static_cast<uint32_t>(disk)).ok();
+  if (!present || shard.moving.contains(chunk)) classes_.Expect(chunk, storage_class);
+  if (present) JudgePlace(chunk, static_cast<uint32_t>(disk), storage_class);
 }
 
-Result<ChunkStore*> DiskSet::FindOrPlace(ChunkId chunk, bool replace_failed) {
+void DiskSet::JudgePlace(ChunkId chunk, uint32_t disk, const std::string& storage_class) {
+  // A drain knows no classes, so by itself it moves chunks only to disks with the same tags.
+  bool stuck = draining(disk);
+  for (uint32_t other = 0; stuck && other < count(); ++other) stuck = !TakesChunks(other) || tags(other) != tags(disk);
+  if (stuck || !HasTag(tags(disk), storage_class)) {
+    classes_.SetMisplaced(chunk, storage_class);
+  } else {
+    classes_.ClearMisplaced(chunk);
+  }
+}
+
+Result<StorePtr> DiskSet::Find(ChunkId chunk) const {
+  const int disk = Locate(chunk);
+  if (disk < 0) return Status(StatusCode::kUnknownChunk, "chunk " + ToString(chunk) + " is not here");
+  return Working(static_cast<size_t>(disk));
+}
+
+Result<StorePtr> DiskSet::FindOrPlace(ChunkId chunk, bool replace_failed) {
   if (awaits_master_.load(std::memory_order_acquire)) {
     ReplicaInfo info;
-    const Result<ChunkStore*> present = Find(chunk);
+    const Result<StorePtr> present = Find(chunk);
     if (!present.ok() && present.status().code() != StatusCode::kUnknownChunk) return present;
     if (!present.ok() || !(*present)->Query(chunk, &info).ok()) {
       return Status(StatusCode::kUnavailable,
@@ -249,17 +107,21 @@ Result<ChunkStore*> DiskSet::FindOrPlace(ChunkId chunk, bool replace_failed) {
     }
   }
   CAIRN_ASSIGN_OR_RETURN(const uint32_t disk, LocateOrPlace(chunk, replace_failed));
-  CAIRN_RETURN_IF_ERROR(FailureOf(disk));
   CAIRN_RETURN_IF_ERROR(HangOf(disk));
-  return slots_[disk].disk.store.get();
+  return Working(disk);
 }
 
 Status DiskSet::Mutate(const wire::MutateRequest& request, std::span<const std::byte> data,
                        ReplicaInfo* info) {
+  const Status status = MutateInPlace(request, data, info);
+  return status.code() == StatusCode::kNoSpace && Overflow(request.mutation.chunk) ? MutateInPlace(request, data, info) : status;
+}
+
+Status DiskSet::MutateInPlace(const wire::MutateRequest& request, std::span<const std::byte> data, ReplicaInfo* info) {
   const ChunkId chunk = request.mutation.chunk;
   const auto held = Hold(chunk);
   // Without a begin an absent replica refuses: no disk needs to be chosen for that.
-  Result<ChunkStore*> store = request.mutation.begin ? FindOrPlace(chunk) : FindResponsive(chunk);
+  Result<StorePtr> store = request.mutation.begin ? FindOrPlace(chunk) : FindResponsive(chunk);
   if (!store.ok()) {
     info->chunk = chunk;
     return store.status();
@@ -269,36 +131,36 @@ Status DiskSet::Mutate(const wire::MutateRequest& request, std::span<const std::
 
 Status DiskSet::Begin(ChunkId chunk, Epoch epoch, Stamp base, ReplicaInfo* info) {
   const auto held = Hold(chunk);
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindOrPlace(chunk));
+  CAIRN_ASSIGN_OR_RETURN(const StorePtr store, FindOrPlace(chunk));
   return store->Begin(chunk, epoch, base, info);
 }
 
 Status DiskSet::Fence(ChunkId chunk, Epoch epoch, ReplicaInfo* info) {
   const auto held = Hold(chunk);
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindOrPlace(chunk));
+  CAIRN_ASSIGN_OR_RETURN(const StorePtr store, FindOrPlace(chunk));
   return store->Fence(chunk, epoch, info);
 }
 
 Status DiskSet::Seal(ChunkId chunk, Stamp stamp, ReplicaInfo* info) {
   const auto held = Hold(chunk);
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));
+  CAIRN_ASSIGN_OR_RETURN(const StorePtr store, FindResponsive(chunk));
   return store->Seal(chunk, stamp, info);
 }
 
 void DiskSet::SealAll(std::span<const wire::SealItem> items, std::span<wire::ReplicaItem> results) {
-  if (slots_.size() == 1) {
-    const Status failure = HangOf(0).ok() ? FailureOf(0) : HangOf(0);
-    if (failure.ok()) return slots_[0].disk.store->SealAll(items, results);
-    for (wire::ReplicaItem& result : results) result.status = failure;
+  if (const auto not_tracked_meanwhile = Hold(ChunkId{}); !tracks_locations_) {
+    const Result<StorePtr> store = FindResponsive(ChunkId{});
+    if (store.ok()) return (*store)->SealAll(items, results);
+    for (wire::ReplicaItem& result : results) result.status = store.status();
     return;
   }
   std::set<Shard*> shards;  // each is held once, in one order
   for (const wire::SealItem& item : items) shards.insert(&ShardOf(item.chunk));
   std::vector<std::shared_lock<std::shared_mutex>> held;
   for (Shard* shard : shards) held.emplace_back(shard->switching);
-  std::map<ChunkStore*, std::vector<size_t>> by_store;
+  std::map<StorePtr, std::vector<size_t>> by_store;
   for (size_t i = 0; i < items.size(); ++i) {
-    const Result<ChunkStore*> store = FindResponsive(items[i].chunk);
+    const Result<StorePtr> store = FindResponsive(items[i].chunk);
     if (store.ok()) {
       by_store[*store].push_back(i);
     } else {
@@ -316,26 +178,27 @@ void DiskSet::SealAll(std::span<const wire::SealItem> items, std::span<wire::Rep
 
 Status DiskSet::PrepareDelete(ChunkId chunk, Epoch epoch, ReplicaInfo* info) {
   const auto held = Hold(chunk);
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindOrPlace(chunk));
+  CAIRN_ASSIGN_OR_RETURN(const StorePtr store, FindOrPlace(chunk));
   return store->PrepareDelete(chunk, epoch, info);
 }
 
 Status DiskSet::AbortDelete(ChunkId chunk, Epoch epoch, ReplicaInfo* info) {
   const auto held = Hold(chunk);
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindOrPlace(chunk));
+  CAIRN_ASSIGN_OR_RETURN(const StorePtr store, FindOrPlace(chunk));
   return store->AbortDelete(chunk, epoch, info);
 }
 
 Status DiskSet::Erase(ChunkId chunk, Epoch epoch, bool quarantine) {
   const auto held = Hold(chunk);
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));
+  CAIRN_ASSIGN_OR_RETURN(const StorePtr store, FindResponsive(chunk));
   CAIRN_RETURN_IF_ERROR(store->Erase(chunk, epoch, quarantine));
   const auto gone = [&] {
     ReplicaInfo info;
     return store->Query(chunk, &info).code() == StatusCode::kUnknownChunk && !store->InQuarantine(chunk);
   };
   // Event loops take the shard's lock: the first look brings the index's blocks into memory without it.
-  if (slots_.size() > 1 && gone()) {
+  classes_.ClearMisplaced(chunk);
+  if (tracks_locations_ && gone()) {
     Shard& shard = ShardOf(chunk);
     std::lock_guard lock(shard.mu);
     // Whoever begins it anew meanwhile is served by the disk that is recorded here: only forget what is gone.
@@ -346,16 +209,17 @@ Status DiskSet::Erase(ChunkId chunk, Epoch epoch, bool quarantine) {
 
 Status DiskSet::Unquarantine(ChunkId chunk) {
   const auto held = Hold(chunk);
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));
+  CAIRN_ASSIGN_OR_RETURN(const StorePtr store, FindResponsive(chunk));
   return store->Unquarantine(chunk);
 }
 
 Result<std::vector<QuarantinedReplica>> DiskSet::ListQuarantine(ChunkId after, size_t limit) const {
   std::vector<QuarantinedReplica> list;
-  for (uint32_t i = 0; i < slots_.size(); ++i) {
-    if (!FailureOf(i).ok()) continue;
+  for (uint32_t i = 0; i < count(); ++i) {
+    const Result<StorePtr> store = Working(i);
+    if (!store.ok()) continue;
     CAIRN_RETURN_IF_ERROR(HangOf(i));
-    CAIRN_ASSIGN_OR_RETURN(const auto of_disk, slots_[i].disk.store->ListQuarantine(after, limit));
+    CAIRN_ASSIGN_OR_RETURN(const auto of_disk, (*store)->ListQuarantine(after, limit));
     list.insert(list.end(), of_disk.begin(), of_disk.end());
   }
   std::sort(list.begin(), list.end(), [](const auto& a, const auto& b) { return a.info.chunk < b.info.chunk; });
@@ -366,13 +230,13 @@ Result<std::vector<QuarantinedReplica>> DiskSet::ListQuarantine(ChunkId after, s
 Status DiskSet::Query(ChunkId chunk, ReplicaInfo* info) const {
   const auto held = Hold(chunk);
   info->chunk = chunk;
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, Find(chunk));
+  CAIRN_ASSIGN_OR_RETURN(const StorePtr store, Find(chunk));
   return store->Query(chunk, info);
 }
 
 Result<ReadData> DiskSet::Read(const wire::ReadRequest& request, bool verify) const {
   const auto held = Hold(request.chunk);
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, Find(request.chunk));
+  CAIRN_ASSIGN_OR_RETURN(const StorePtr store, Find(request.chunk));
   return store->Read(request, verify);
 }
 
@@ -380,65 +244,70 @@ StartedRead DiskSet::StartRead(const wire::ReadRequest& request) const {
   // A switch between disks may wait for one, and so may the read-ahead that a miss in the page cache starts.
   const std::shared_lock held(ShardOf(request.chunk).switching, std::try_to_lock);
   if (!held || !CheckResponsive(request.chunk).ok()) return [this, request] { return Read(request, /*verify=*/false); };
-  const Result<ChunkStore*> store = Find(request.chunk);
+  const Result<StorePtr> store = Find(request.chunk);
   if (!store.ok()) return Result<ReadData>(store.status());
-  return (*store)->StartRead(request);
+  StartedRead started = (*store)->StartRead(request);
+  if (started.index() == 0) return started;
+  // In this order, so that the read's pins go before its store can.
+  return [rest = std::pair(*store, std::get<1>(std::move(started)))] { return rest.second(); };
 }
 
 Result<std::vector<wire::Digest>> DiskSet::Digests(const wire::DigestsRequest& request,
                                                    uint64_t* chunk_length) const {
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, Find(request.chunk));
+  CAIRN_ASSIGN_OR_RETURN(const StorePtr store, Find(request.chunk));
   return store->Digests(request, chunk_length);
 }
 
 Result<wire::ExtentsReply> DiskSet::Extents(const wire::ExtentsRequest& request) const {
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, Find(request.chunk));
+  CAIRN_ASSIGN_OR_RETURN(const StorePtr store, Find(request.chunk));
   return store->Extents(request);
 }
 
 Result<uint64_t> DiskSet::AllocatedBytes(ChunkId chunk) const {
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));
+  CAIRN_ASSIGN_OR_RETURN(const StorePtr store, FindResponsive(chunk));
   return store->AllocatedBytes(chunk);
 }
 
 Result<LocalMap> DiskSet::MapLocally(const wire::LocalMapRequest& request, const ChunkStore** disk) const {
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, Find(request.chunk));
-  *disk = store;
-  return store->MapLocally(request);
+  CAIRN_ASSIGN_OR_RETURN(const StorePtr store, Find(request.chunk));
+  *disk = store.get();
+  Result<LocalMap> map = store->MapLocally(request);
+  if (map.ok()) map->pin = std::make_shared<std::pair<StorePtr, std::shared_ptr<const void>>>(store, std::move(map->pin));
+  return map;
 }
 
 Status DiskSet::SyncStart(ChunkId chunk, Epoch epoch, Stamp base, uint64_t length) {
   const auto held = Hold(chunk);
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindOrPlace(chunk, /*replace_failed=*/true));
-  NoteIncoming(chunk, store);  // first: other syncs choose their disks while this one waits for its own
+  CAIRN_ASSIGN_OR_RETURN(const StorePtr store, FindOrPlace(chunk, /*replace_failed=*/true));
+  NoteIncoming(chunk, Locate(chunk));  // first: other syncs choose their disks while this one waits for its own
   const Status started = store->SyncStart(chunk, epoch, base, length);
-  if (!started.ok()) NoteIncoming(chunk, nullptr);
+  if (!started.ok()) NoteIncoming(chunk, -1);
   return started;
 }
 
 Status DiskSet::SyncPrepare(ChunkId chunk, const SyncPlan& plan) {
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));
+  CAIRN_ASSIGN_OR_RETURN(const StorePtr store, FindResponsive(chunk));
   return store->SyncPrepare(chunk, plan);
 }
 
 Result<std::vector<PlacedBlocks>> DiskSet::Placement(ChunkId chunk, Stamp stamp) const {
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));
+  CAIRN_ASSIGN_OR_RETURN(const StorePtr store, FindResponsive(chunk));
   return store->Placement(chunk, stamp);
 }
 
 Result<ReadData> DiskSet::ReadAside(const wire::ReadRequest& request) const {
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(request.chunk));
+  CAIRN_ASSIGN_OR_RETURN(const StorePtr store, FindResponsive(request.chunk));
   return store->ReadAside(request);
 }
 
 Status DiskSet::SyncWrite(ChunkId chunk, uint64_t offset, std::span<const std::byte> data,
                           std::span<const uint32_t> checksums) {
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));
+  CAIRN_ASSIGN_OR_RETURN(const StorePtr store, FindResponsive(chunk));
   return store->SyncWrite(chunk, offset, data, checksums);
 }
 
 Status DiskSet::SyncRoom(ChunkId chunk, uint64_t bytes, CopyUrgency urgency) const {
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));
+  CAIRN_ASSIGN_OR_RETURN(const StorePtr store, FindResponsive(chunk));
   const StoreUsage usage = store->Usage();
   uint64_t available = usage.free_bytes + usage.reclaimable_bytes;
   if (ReplicaInfo info; store->Query(chunk, &info).ok() && info.accepted != Stamp{}) {
@@ -453,89 +322,55 @@ Status DiskSet::SyncRoom(ChunkId chunk, uint64_t bytes, CopyUrgency urgency) con
 }
 
 Status DiskSet::SyncFinish(ChunkId chunk, Stamp base, ReplicaInfo* info) {
-  NoteIncoming(chunk, nullptr);
+  NoteIncoming(chunk, -1);
   const auto held = Hold(chunk);
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));
+  CAIRN_ASSIGN_OR_RETURN(const StorePtr store, FindResponsive(chunk));
   return store->SyncFinish(chunk, base, info);
 }
 
 Status DiskSet::SyncInstall(ChunkId chunk, Stamp base) {
-  NoteIncoming(chunk, nullptr);
+  NoteIncoming(chunk, -1);
   const auto held = Hold(chunk);
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));
+  CAIRN_ASSIGN_OR_RETURN(const StorePtr store, FindResponsive(chunk));
   return store->SyncInstall(chunk, base);
 }
 
 void DiskSet::SyncAbandon(ChunkId chunk) {
-  NoteIncoming(chunk, nullptr);
-  const Result<ChunkStore*> store = Find(chunk);
+  NoteIncoming(chunk, -1);
+  const Result<StorePtr> store = Find(chunk);
   if (store.ok()) (*store)->SyncAbandon(chunk);
 }
 
 Status DiskSet::MarkCorrupt(ChunkId chunk, uint64_t offset) {
   const auto held = Hold(chunk);
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));
+  CAIRN_ASSIGN_OR_RETURN(const StorePtr store, FindResponsive(chunk));
   return store->MarkCorrupt(chunk, offset);
 }
 
 Status DiskSet::MarkOutvoted(ChunkId chunk) {
   const auto held = Hold(chunk);
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));
+  CAIRN_ASSIGN_OR_RETURN(const StorePtr store, FindResponsive(chunk));
   return store->MarkOutvoted(chunk);
 }
 
 Status DiskSet::TakeAsItIs(ChunkId chunk) {
   const auto held = Hold(chunk);
-  CAIRN_ASSIGN_OR_RETURN(ChunkStore* const store, FindResponsive(chunk));
+  CAIRN_ASSIGN_OR_RETURN(const StorePtr store, FindResponsive(chunk));
   return store->TakeAsItIs(chunk);
 }
 
 std::shared_lock<std::shared_mutex> DiskSet::Hold(ChunkId chunk) const {
-  if (slots_.size() == 1) return {};
   return std::shared_lock(ShardOf(chunk).switching);
-}
-
-void DiskSet::SetDraining(const std::set<Uuid>& disks) {
-  std::lock_guard lock(usage_mu_);
-  for (Slot& slot : slots_) {
-    slot.draining = slot.disk.store && disks.contains(slot.disk.store->identity().disk);
-    if (!slot.draining) slot.drain_note.clear();
-  }
-}
-
-void DiskSet::NoteDrain(size_t disk, const std::string& note) {
-  std::lock_guard lock(usage_mu_);
-  slots_[disk].drain_note = slots_[disk].draining ? note : std::string();
-}
-
-void DiskSet::NoteScrub(const ChunkStore* disk, const ScrubRecord& record, const ScrubOutlook& outlook) {
-  std::lock_guard lock(usage_mu_);
-  for (Slot& slot : slots_) {
-    if (slot.disk.store.get() != disk) continue;
-    slot.scrub = record;
-    slot.scrub_outlook = outlook;
-  }
-}
-
-bool DiskSet::draining(size_t disk) const {
-  std::lock_guard lock(usage_mu_);
-  return slots_[disk].draining;
-}
-
-bool DiskSet::MayHaveForgottenSince(Epoch since) const {
-  return std::any_of(slots_.begin(), slots_.end(), [since](const Slot& slot) {
-    const ChunkStore* store = slot.disk.store.get();
-    return store == nullptr || store->failed() || store->amnesic() || store->epoch_floor() > since;
-  });
 }
 
 Status DiskSet::ForEach(const std::function<bool(const ReplicaInfo&)>& visit) const {
   const std::shared_lock nothing_moves(listing_);
-  for (uint32_t i = 0; i < slots_.size(); ++i) {
-    if (!FailureOf(i).ok()) continue;
+  for (uint32_t i = 0; i < count(); ++i) {
+    const Result<StorePtr> store = Working(i);
+    if (!store.ok()) continue;
     bool go_on = true;
-    const Status listed = slots_[i].disk.store->ForEach([&](const ReplicaInfo& info) {
-      if (slots_.size() > 1 && Locate(info.chunk) != static_cast<int>(i))
+    const Status listed = (*store)->ForEach([&](const ReplicaInfo& info) {
+      if (count() > 1 && Locate(info.chunk) != static_cast<int>(i))
         return true;  // superseded on another disk
       go_on = visit(info);
       return go_on;
@@ -550,14 +385,15 @@ Status DiskSet::ForEach(const std::function<bool(const ReplicaInfo&)>& visit) co
 Result<std::vector<ReplicaInfo>> DiskSet::List(ChunkId after, size_t limit, ChunkId through) const {
   const std::shared_lock nothing_moves(listing_);
   std::vector<ReplicaInfo> list;
-  for (uint32_t i = 0; i < slots_.size(); ++i) {
-    if (!FailureOf(i).ok()) continue;
+  for (uint32_t i = 0; i < count(); ++i) {
+    const Result<StorePtr> store = Working(i);
+    if (!store.ok()) continue;
     CAIRN_RETURN_IF_ERROR(HangOf(i));
     size_t left = limit;
     if (left == 0) break;
-    CAIRN_RETURN_IF_ERROR(slots_[i].disk.store->ForEachAfter(after, [&](const ReplicaInfo& info) {
+    CAIRN_RETURN_IF_ERROR((*store)->ForEachAfter(after, [&](const ReplicaInfo& info) {
       if (info.chunk > through) return false;
-      if (slots_.size() > 1 && Locate(info.chunk) != static_cast<int>(i)) return true;  // superseded on another disk
+      if (count() > 1 && Locate(info.chunk) != static_cast<int>(i)) return true;  // superseded on another disk
       list.push_back(info);
       return --left != 0;
     }));
@@ -572,74 +408,15 @@ void DiskSet::Flush(std::span<const ChunkId> chunks, FlushDone done) {
   for (size_t i = 0; i < chunks.size(); ++i) {
     const int disk = Locate(chunks[i]);
     // Of a chunk that is unknown, or whose disk could not be opened, every other answer says so.
-    if (disk >= 0 && slots_[static_cast<size_t>(disk)].flusher) by_disk[static_cast<uint32_t>(disk)].push_back(i);
+    if (disk >= 0 && open_error(static_cast<size_t>(disk)).ok()) by_disk[static_cast<uint32_t>(disk)].push_back(i);
   }
-  FlushDisks(std::move(by_disk), chunks.size(), std::move(done));
-}
-
-void DiskSet::FlushAll(FlushDone done) {
-  std::map<uint32_t, std::vector<size_t>> by_disk;
-  for (uint32_t i = 0; i < slots_.size(); ++i) {
-    if (FailureOf(i).ok()) by_disk[i] = {i};
-  }
-  FlushDisks(std::move(by_disk), slots_.size(), std::move(done));
-}
-
-void DiskSet::FlushDisks(std::map<uint32_t, std::vector<size_t>> by_disk, size_t results, FlushDone done) {
-  struct Join {
-    std::mutex mu;
-    size_t left;
-    std::vector<Status> results;
-    FlushDone done;
-  };
-  auto join = std::make_shared<Join>();
-  join->results.resize(results);
-  std::erase_if(by_disk, [&](const auto& item) {
-    const Status hang = HangOf(item.first);
-    for (size_t i : item.second) join->results[i] = hang;
-    return !hang.ok();
-  });
-  join->left = by_disk.size();
-  join->done = std::move(done);
-  if (by_disk.empty()) return join->done(join->results);
-  for (auto& [disk, places] : by_disk) {
-    slots_[disk].flusher->Flush([join, places = std::move(places)](const Status& status) {
-      {
-        std::lock_guard lock(join->mu);
-        for (size_t i : places) join->results[i] = status;
-        if (--join->left > 0) return;
-      }
-      join->done(join->results);
-    });
-  }
+  FlushDisks(by_disk, chunks.size(), std::move(done));
 }
 
 std::vector<Status> DiskSet::FlushAndWait(std::span<const ChunkId> chunks) {
   std::promise<std::vector<Status>> promise;
   Flush(chunks, [&](std::span<const Status> results) { promise.set_value({results.begin(), results.end()}); });
   return promise.get_future().get();
-}
-
-std::vector<std::pair<std::string, ChunkStore*>> DiskSet::named_stores() const {
-  std::vector<std::pair<std::string, ChunkStore*>> result;
-  for (const Slot& slot : slots_) {
-    if (slot.disk.store) result.emplace_back(slot.disk.path, slot.disk.store.get());
-  }
-  return result;
-}
-
-std::vector<std::string> DiskSet::WorkingDirectories() const {
-  std::vector<std::string> directories;
-  for (uint32_t i = 0; i < slots_.size(); ++i) {
-    if (FailureOf(i).ok()) directories.push_back(slots_[i].disk.path);
-  }
-  return directories;
-}
-
-std::vector<ChunkStore*> DiskSet::stores() const {
-  std::vector<ChunkStore*> result;
-  for (const auto& [path, store] : named_stores()) result.push_back(store);
-  return result;
 }
 
 }  // namespace cairn::chunkserver

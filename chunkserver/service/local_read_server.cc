@@ -20,10 +20,7 @@ Result<std::unique_ptr<LocalReadServer>> LocalReadServer::Start(const DiskSet* d
   CAIRN_ASSIGN_OR_RETURN(net::Socket listener, net::ListenLocally(answer.name, kMaxConnections));
   std::unique_ptr<LocalReadServer> server(new LocalReadServer(disks, std::move(listener)));
   server->answer_ = answer;
-  for (ChunkStore* disk : disks->stores()) {
-    disk->WarnBeforeGivingBack(
-        [raw = server.get(), disk](std::span<const uint32_t> segments) { raw->EndReadersOf(disk, segments); });
-  }
+  for (const StorePtr& disk : disks->stores()) server->Watch(disk.get());
   server->thread_ = std::thread([raw = server.get()] { raw->Run(); });
   return server;
 }
@@ -39,7 +36,16 @@ LocalReadServer::~LocalReadServer() {
     std::lock_guard lock(mu_);
     connections_.clear();
   }
-  for (ChunkStore* disk : disks_->stores()) disk->WarnBeforeGivingBack({});
+  for (const StorePtr& disk : disks_->stores()) disk->WarnBeforeGivingBack({});
+}
+
+void LocalReadServer::Watch(ChunkStore* disk) {
+  disk->WarnBeforeGivingBack([this, disk](std::span<const uint32_t> segments) { EndReadersOf(disk, segments); });
+}
+
+void LocalReadServer::EndAllReaders() {
+  std::lock_guard lock(mu_);
+  for (Connection& connection : connections_) shutdown(connection.socket.fd(), SHUT_RDWR);
 }
 
 size_t LocalReadServer::connections() const {

@@ -36,6 +36,10 @@ class LocalReadServer {
   // For those who ask over the data plane.
   const wire::LocalReply& answer() const { return answer_; }
   size_t connections() const;
+  // Before a disk is added.
+  void Watch(ChunkStore* disk);
+  // After one was removed: readers may have its files open.
+  void EndAllReaders();
 
  private:
   static constexpr size_t kMaxSegments = 16'384;  // told to one client, before it has to connect anew

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "chunkserver/cold/cold_reads.h"
+#include "chunkserver/transfer/block_digests.h"
 #include "common/checksum.h"
 
 namespace cairn::chunkserver {
@@ -171,7 +172,7 @@ wire::BatchReply RequestHandler::Query(const wire::QueryRequest& request) const 
 
 wire::DigestsReply RequestHandler::Digests(const wire::DigestsRequest& request) const {
   wire::DigestsReply reply;
-  Result<std::vector<wire::Digest>> digests = disks_->Digests(request, &reply.chunk_length);
+  Result<std::vector<wire::Digest>> digests = request.of_blocks ? BlockDigests(*disks_, request) : disks_->Digests(request, &reply.chunk_length);
   if (!digests.ok()) {
     reply.status = digests.status();
     return reply;

@@ -10,6 +10,7 @@
 #include <optional>
 #include <utility>
 
+#include "chunkserver/transfer/block_digests.h"
 #include "chunkserver/transfer/block_salvage.h"
 #include "common/checksum.h"
 #include "common/wire/messages.h"
@@ -285,7 +286,34 @@ class Copier::Run {
         if (!same) AddRange(first + i, &pieces);
       }
     }
-    return pieces;
+    return lender_.chunk && task_.block_digests ? NarrowToBlocks(pieces) : pieces;
+  }
+
+  // After a failure the remaining pieces stay whole, and fetching them deals with it.
+  std::deque<Piece> NarrowToBlocks(const std::deque<Piece>& pieces) {
+    std::deque<Piece> narrow;
+    Result<wire::DigestsReply> theirs = wire::DigestsReply{};
+    outcome_.bytes_differing = 0;
+    for (const Piece& piece : pieces) {
+      std::vector<Digest> own;
+      if (std::optional<Turn> turn; theirs.ok() && WaitForTurn(&turn)) {
+        wire::DigestsRequest request = RangesAround(piece);
+        request.of_blocks = true;
+        theirs = Decode(Await(Ask(wire::MessageType::kDigests, wire::Encode(request), source_)));
+        if (auto lent = BlockDigests(*copier_->disks_, {lender_.chunk, Stamp{}, request.offset, request.length}); lent.ok()) own = *std::move(lent);
+      }
+      for (const auto [offset, length] : DifferingBlocks({piece.offset, piece.length}, own, theirs.ok() ? theirs->digests : std::vector<Digest>())) {
+        narrow.push_back({offset, length});
+        outcome_.bytes_differing += length;
+      }
+    }
+    return narrow;
+  }
+
+  wire::DigestsRequest RangesAround(const Piece& piece) const {
+    const uint64_t begin = piece.offset / kDigestRangeBytes * kDigestRangeBytes;
+    const uint64_t end = (piece.offset + piece.length + kDigestRangeBytes - 1) / kDigestRangeBytes * kDigestRangeBytes;
+    return {Wanted().chunk, Wanted().stamp, begin, end - begin};
   }
 
   Status CopyDifferences() {
@@ -455,8 +483,7 @@ class Copier::Run {
 
   // A source verifies its blocks for digests, not for reads. It then marks and reports the damage.
   void HaveSourceCheck(const Piece& piece, size_t source) {
-    const uint64_t length = (piece.length + kDigestRangeBytes - 1) / kDigestRangeBytes * kDigestRangeBytes;
-    Await(Ask(wire::MessageType::kDigests, wire::Encode(wire::DigestsRequest{Wanted().chunk, Wanted().stamp, piece.offset, length}), source));
+    Await(Ask(wire::MessageType::kDigests, wire::Encode(RangesAround(piece)), source));
   }
 
   wire::Bytes ReadMeta(const Piece& piece) const {
@@ -588,7 +615,6 @@ SyncOutcome Copier::Sync(const SyncTask& task) {
   // Relatives that arrive together would each be stored in full. A copy that a client waits for takes that risk.
   const bool awaited = task.urgency == CopyUrgency::kSomebodyWaits && task.rate_bytes_per_second == 0;
   const ChunkId turn = awaited ? ChunkId{} : task.lineage.family;
-  bool has_turn = false;
   {
     std::unique_lock lock(mu_);
     for (auto earlier = running_.find(task.chunk); earlier != running_.end(); earlier = running_.find(task.chunk)) {
@@ -596,7 +622,7 @@ SyncOutcome Copier::Sync(const SyncTask& task) {
       ended_.wait(lock);
     }
     running_.emplace(task.chunk, &replaced);
-    while (turn && !replaced && !(has_turn = families_.insert(turn).second)) {
+    while (turn && !replaced && !families_.TryTake(turn, task.chunk)) {
       advancing_.insert(task.chunk);
       ended_.wait_for(lock, std::chrono::milliseconds(200));
     }
@@ -610,7 +636,7 @@ SyncOutcome Copier::Sync(const SyncTask& task) {
     if (!borrows || (code != StatusCode::kStaleReplica && code != StatusCode::kCorrupt && code != StatusCode::kUnknownChunk)) break;
   }
   std::lock_guard lock(mu_);
-  if (has_turn) families_.erase(turn);
+  if (turn) families_.Leave(turn, task.chunk);
   running_.erase(task.chunk);
   advancing_.erase(task.chunk);
   ended_.notify_all();

@@ -29,6 +29,7 @@
 
 #include "chunkserver/disks/copy_pace.h"
 #include "chunkserver/disks/disk_set.h"
+#include "chunkserver/transfer/family_turns.h"
 #include "chunkserver/transfer/local_copy.h"
 #include "common/clock.h"
 #include "common/net/data_client.h"
@@ -50,6 +51,7 @@ struct SyncTask {
   CopyUrgency urgency = CopyUrgency::kSomebodyWaits;
   std::optional<LocalSource> fork_of = std::nullopt;  // read from `sources`, or without any from this server
   replication::Lineage lineage = {};
+  bool block_digests = false;  // all sources give them
   std::function<Status(const CopyStep&)> work = nullptr;  // runs in place of the sync, at its pace and alone on the chunk
 };
 
@@ -104,7 +106,7 @@ class Copier {
   // Guarded by mu_; of the Sync that runs, set when somebody waits to take its place.
   std::unordered_map<ChunkId, std::atomic<bool>*> running_;
   std::unordered_set<ChunkId> advancing_;  // guarded by mu_; among running_
-  std::unordered_set<ChunkId> families_;   // guarded by mu_; of which a member is being fetched
+  FamilyTurns families_;                   // guarded by mu_
 };
 
 }  // namespace cairn::chunkserver

@@ -77,7 +77,7 @@ struct Found {
   proto::ServerStatus server;
   proto::DiskStatus disk;
 };
-Result<Found> FindDisk(AdminClient& admin, const std::string& text) {
+Result<Found> FindDisk(AdminClient& admin, const std::string& text, bool prefer_missing = false) {
   CAIRN_ASSIGN_OR_RETURN(const auto status, admin.ClusterStatus());
   const size_t colon = text.find(":/");
   uint32_t only = 0;
@@ -93,6 +93,9 @@ Result<Found> FindDisk(AdminClient& admin, const std::string& text) {
       if (match) found.push_back({server, disk});
     }
   }
+  // A disk and its successor have one path.
+  const auto other_kind = [&](const Found& each) { return (each.disk.state() == "missing") != prefer_missing; };
+  if (colon != std::string::npos && !std::ranges::all_of(found, other_kind)) std::erase_if(found, other_kind);
   if (found.size() == 1) return found.front();
   if (found.empty())
     return Status(StatusCode::kNotFound, "there is no disk '" + text + "' (a disk's uuid, its beginning, or cs2:/srv/disk1)");
@@ -140,7 +143,7 @@ Status WaitForDisk(Context& context, AdminClient& admin, const std::string& uuid
 Status ChangeDisk(Context& context, const DiskOptions& options, proto::DiskAction action) {
   CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
   AdminClient admin(context, masters);
-  CAIRN_ASSIGN_OR_RETURN(const Found found, FindDisk(admin, options.disk));
+  CAIRN_ASSIGN_OR_RETURN(const Found found, FindDisk(admin, options.disk, action == proto::DISK_FORGET));
   proto::ChangeDiskRequest request;
   request.set_disk_uuid(found.disk.disk_uuid());
   request.set_action(action);

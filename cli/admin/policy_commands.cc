@@ -113,6 +113,10 @@ Status WaitUntilChanged(Context& context, const Location& location) {
     for (const proto::PolicyStatus& policy : status.policies()) {
       if (!policy.satisfiable()) text += "\n  cannot be met at " + Printable(policy.path()) + ": " + Printable(policy.problem());
     }
+    for (const proto::ServerStatus& server : status.servers()) {
+      if (server.misplaced_replicas() != 0)
+        text += fmt::format("\n  cs{}: {} of those are replicas that wait for a disk of their class; `cairn status` says if it lacks room", server.server(), server.misplaced_replicas());
+    }
     if (text != last && !context.json) *context.out << text << std::endl;
     last = std::move(text);
     std::this_thread::sleep_for(std::chrono::milliseconds(500));

@@ -10,6 +10,7 @@
 #include "cli/admin/admin.h"
 #include "cli/admin/admin_client.h"
 #include "cli/admin/progress_lines.h"
+#include "cli/admin/quarantine_export.h"
 #include "cli/admin/recovery_commands.h"
 #include "cli/admin/status_text.h"
 #include "cli/core/config.h"
@@ -109,66 +110,14 @@ std::string FileOfSetAside(const proto::QuarantinedReplica& replica) {
              : fmt::format("(was chunk {} of {})", replica.origin_index(), Printable(replica.origin()));
 }
 
-// The replicas of a chunk that have one stamp, and so the same bytes.
-struct ExportedVersion {
-  std::pair<uint64_t, uint64_t> stamp;
-  uint64_t length = 0;
-  std::vector<uint32_t> servers;
-};
-
-Result<proto::QuarantineResponse> ReadSetAside(AdminClient& admin, uint32_t server, uint64_t chunk,
-                                               uint64_t offset) {
-  proto::QuarantineRequest request;
-  request.set_action(proto::QUARANTINE_READ);
-  request.set_server(server);
-  request.set_chunk(chunk);
-  request.set_offset(offset);
-  return admin.Quarantine(request);
-}
-
-Result<ExportedVersion> NewestVersion(Context& context, AdminClient& admin,
-                                      const QuarantineOptions& options) {
-  CAIRN_ASSIGN_OR_RETURN(const std::vector<uint32_t> servers, ChosenServers(admin, options));
-  ExportedVersion newest;
-  for (const uint32_t server : servers) {
-    const auto first = ReadSetAside(admin, server, options.chunk, 0);
-    if (first.code() == StatusCode::kInterrupted || first.code() == StatusCode::kNotPermitted)
-      return first.status();
-    if (!first.ok() && first.code() != StatusCode::kUnknownChunk)
-      *context.err << "cairn: skipped: " << Printable(first.status().message()) << '\n';
-    if (!first.ok() || first->replicas().empty()) continue;
-    const std::pair stamp(first->stamp().epoch(), first->stamp().seq());
-    if (stamp > newest.stamp) newest = {stamp, first->replicas(0).length(), {}};
-    if (stamp == newest.stamp) newest.servers.push_back(server);
-  }
-  if (!newest.servers.empty()) return newest;
-  return Status(StatusCode::kNotFound,
-                fmt::format("no server gave chunk {}; see `cairn quarantine list`", options.chunk));
-}
-
 Status ExportQuarantine(Context& context, const QuarantineOptions& options) {
-  if (IsFragment(ChunkId(options.chunk)))
-    return {
-        StatusCode::kNotSupported,
-        "this is a fragment of an erasure-coded chunk; only metadata that knows its file can bring it back"};
   if (std::error_code error; std::filesystem::exists(std::filesystem::symlink_status(options.file, error)))
     return {StatusCode::kAlreadyExists, Printable(options.file) + " exists: name a new file"};
   CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
   AdminClient admin(context, masters);
-  CAIRN_ASSIGN_OR_RETURN(const ExportedVersion version, NewestVersion(context, admin, options));
-  ProgressLines progress(context);
-  std::string bytes;
-  for (size_t failures = 0; bytes.size() < version.length;) {
-    CAIRN_RETURN_IF_ERROR(
-        progress.Tell("read " + HumanBytes(bytes.size()) + " of " + HumanBytes(version.length)));
-    const auto piece = ReadSetAside(admin, version.servers[failures], options.chunk, bytes.size());
-    if (!piece.ok() && ++failures < version.servers.size()) continue;
-    CAIRN_RETURN_IF_ERROR(piece.status());
-    if (piece->data().empty() || std::pair(piece->stamp().epoch(), piece->stamp().seq()) != version.stamp)
-      return {StatusCode::kBusy, "the chunk changed while it was read: it belongs to a file, so copy that"};
-    bytes += piece->data();
-    failures = 0;
-  }
+  CAIRN_ASSIGN_OR_RETURN(const std::vector<uint32_t> servers, ChosenServers(admin, options));
+  CAIRN_ASSIGN_OR_RETURN(const std::string bytes,
+                         ReadSetAsideChunk(context, admin, servers, ChunkId(options.chunk)));
   CAIRN_RETURN_IF_ERROR(ReplaceFile(options.file, bytes));
   *context.out << (context.json ? JsonText({{"file", options.file}, {"bytes", bytes.size()}})
                                 : "wrote " + HumanBytes(bytes.size()) + " to " + Printable(options.file))
@@ -236,7 +185,8 @@ void RegisterQuarantineCommands(CLI::App& app, Context& context) {
       ->add_flag("--all", options->all, "Also those of no file; they are then held");
   add("approve", "Let the held replicas go into quarantine, to be erased when it ends", ApproveQuarantine)
       ->add_flag("--yes", options->yes, "Do not ask");
-  CLI::App* save = add("export", "Save the newest replica of a chunk in a local file", ExportQuarantine);
+  CLI::App* save = add("export", "Save a chunk in a local file, from its newest replica or its fragments",
+                       ExportQuarantine);
   save->add_option("chunk", options->chunk, "As `list` shows it")->required();
   save->add_option("file", options->file, "A new file")->required();
 }

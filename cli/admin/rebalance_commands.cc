@@ -5,6 +5,7 @@
 
 #include <CLI/CLI.hpp>
 #include <chrono>
+#include <cmath>
 #include <ctime>
 #include <memory>
 #include <nlohmann/json.hpp>
@@ -62,8 +63,9 @@ std::string PlanText(const proto::RebalancePlan& plan) {
   }
   text += fmt::format("{} moves, {}", plan.moves(), HumanBytes(plan.bytes()));
   if (plan.moves() > 0) {
-    text += fmt::format(", about {}; every chunk keeps at least {} copies all the time",
-                        HumanDuration(static_cast<int64_t>(plan.eta_seconds())), plan.fewest_copies());
+    text += ", about " + HumanDuration(static_cast<int64_t>(plan.eta_seconds()));
+    text += plan.examples().empty() ? "; all between the disks of a server"
+                                    : fmt::format("; every chunk keeps at least {} copies all the time", plan.fewest_copies());
   }
   text += "\n";
   if (!plan.limited_by().empty()) text += "It gets no closer: " + plan.limited_by() + "\n";
@@ -234,6 +236,7 @@ Status Fill(Context& context, const RebalanceOptions& options, proto::RebalanceR
     request->set_threshold_percent(kDefaultThreshold);
     CAIRN_RETURN_IF_ERROR(FillScope(context, options, request->mutable_scope()));
   }
+  if (std::isnan(options.threshold)) WarnTo(*context.err)("--threshold is not a number, and is ignored");
   if (options.threshold >= 0) request->set_threshold_percent(options.threshold);
   if (!options.rate.empty()) {
     CAIRN_ASSIGN_OR_RETURN(const uint64_t rate, ParseRate(options.rate, {.name = "rate", .warn = WarnTo(*context.err)}));
@@ -246,7 +249,7 @@ Status Fill(Context& context, const RebalanceOptions& options, proto::RebalanceR
 }  // namespace
 
 void RegisterRebalanceCommands(CLI::App& app, Context& context) {
-  CLI::App* rebalance = app.add_subcommand("rebalance", "Even out how full the chunkservers are");
+  CLI::App* rebalance = app.add_subcommand("rebalance", "Even out how full the chunkservers and their disks are");
   rebalance->require_subcommand(1);
   auto options = std::make_shared<RebalanceOptions>();
   const auto add = [&](const char* name, const char* help, proto::RebalanceAction action) {
@@ -265,13 +268,13 @@ void RegisterRebalanceCommands(CLI::App& app, Context& context) {
     command
         ->add_option(
             "--threshold", options->threshold,
-            "Stop when every server is within so many percent of its capacity of the mean (default 1)")
+            "Stop when every server and disk is within so many percent of its capacity of the mean (default 1)")
         ->transform(WithoutPercentSign)
         ->check(CLI::Range(0.0, 100.0));
     command->add_option("--rate", options->rate, "Bytes per second of all moves together, for example 64MiB");
     command
         ->add_option("--only", options->only,
-                     "Only between these servers: cs3,rack:B,zone:west (at least two of them)")
+                     "Only between these servers: cs3,rack:B,zone:west (one: its disks)")
         ->delimiter(',');
     command->add_option("--path", options->path, "Only files below this directory move");
     command->add_option("--class", options->storage_class,

@@ -11,6 +11,7 @@
 #include "cli/copy/staged_file.h"
 #include "cli/snapshots/snapshot_volume.h"
 #include "cli/snapshots/tree_cloner.h"
+#include "client/transactions/tree_sync.h"
 
 namespace cairn::cli {
 namespace {
@@ -94,7 +95,8 @@ Status BuildClone(const ClusterPath& from, const std::string& temporary, const s
                   Progress& progress) {
   const auto tree = MakeClusterTree(from.client);
   CAIRN_RETURN_IF_ERROR(TreeCloner(*tree, from, temporary, progress).Run());
-  CAIRN_RETURN_IF_ERROR(tree->Sync(temporary));  // the source's chunks may be in memory only
+  // The source's chunks may be in memory only.
+  CAIRN_RETURN_IF_ERROR(client::SyncTree(*from.client, from.caller, temporary));
   CAIRN_RETURN_IF_ERROR(CheckInterrupted());
   const DeferInterrupt defer(DeferInterrupt::kForOneRequest);
   return tree->Rename(temporary, name, IfExists::kFail);

@@ -48,7 +48,9 @@ Status SyncTree(Client& client, const Caller& caller, const std::string& path) {
     if (!tried_disks && done + pending.size() > kEntriesSyncedSingly) {
       tried_disks = true;
       // With a server missing, only a file's own sync counts its write quorum.
-      if (client.Stats().servers_down.empty()) return client.SyncEverything();
+      if (!client.Stats().servers_down.empty()) continue;
+      Status all = client.SyncEverything();
+      if (all.code() != StatusCode::kTimeout && all.code() != StatusCode::kUnavailable) return all;
     }
     const UnsyncedEntry next = pending.back();
     pending.pop_back();

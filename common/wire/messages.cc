@@ -396,6 +396,7 @@ Bytes Encode(const DigestsRequest& m) {
   to.PutStamp(m.want);
   to.Put(m.offset);
   to.Put(m.length);
+  if (m.of_blocks) to.Put(uint8_t{1});
   return to.Take();
 }
 
@@ -406,6 +407,8 @@ Result<DigestsRequest> DecodeDigestsRequest(std::span<const std::byte> meta) {
   m.want = from.GetStamp();
   m.offset = from.Get<uint64_t>();
   m.length = from.Get<uint64_t>();
+  m.of_blocks = meta.size() > 5 * sizeof(uint64_t);
+  if (m.of_blocks && (from.Get<uint8_t>() != 1 || m.length > kMaxTransferBytes)) from.Fail("not a request for digests of blocks");
   if (m.offset % kDigestRangeBytes != 0 || m.length % kDigestRangeBytes != 0) {
     from.Fail("the range is not a multiple of " + std::to_string(kDigestRangeBytes));
   }

@@ -111,7 +111,13 @@ struct BatchReply {
   std::vector<ReplicaItem> items;
 };
 
-struct DigestsRequest { ChunkId chunk; Stamp want; uint64_t offset = 0; uint64_t length = 0; };  // multiples of kDigestRangeBytes
+struct DigestsRequest {
+  ChunkId chunk;
+  Stamp want;
+  uint64_t offset = 0;  // multiples of kDigestRangeBytes
+  uint64_t length = 0;
+  bool of_blocks = false;  // one for each block, of at most kMaxTransferBytes; needs Feature::kLeanCopies
+};
 using Digest = std::array<uint8_t, 16>;  // first 16 bytes of SHA-256 over the range, zero-padded to its full size
 struct DigestsReply {
   Status status;

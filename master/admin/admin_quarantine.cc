@@ -81,8 +81,6 @@ class QuarantineCall : public std::enable_shared_from_this<QuarantineCall> {
   }
 
   void Read() {
-    if (IsFragment(ChunkId(request_.chunk())))
-      return Fail({StatusCode::kNotSupported, "a fragment alone is not a part of its file"});
     proto::ChunkCommand command;
     command.set_chunk(request_.chunk());
     command.mutable_read_aside()->set_offset(request_.offset());

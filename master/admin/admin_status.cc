@@ -108,6 +108,9 @@ void AddServer(const StatusAdmin::Deps& deps, const ServerInfo& server, proto::S
   status->set_last_heartbeat_ms(static_cast<uint64_t>(
       (deps.time.now() - (server.up ? server.heard_ns : server.down_since_ns)) / kNanosPerMilli));
   status->set_load(server.load);
+  if (server.up) status->set_misplaced_replicas(server.disk_moves.misplaced());
+  if (server.up && !server.reload_problem.empty())
+    response->add_warnings(ToString(server.id) + " did not take all of its new configuration: " + EscapeLine(server.reload_problem));
   *status->mutable_traffic() = server.traffic;
   if (server.up) {
     status->set_read_ms(server.latency.RecentMs(LatencyWatch::kRead));

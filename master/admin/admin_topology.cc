@@ -91,10 +91,15 @@ Status CheckDrain(const FoundDisk& disk, proto::ChangeDiskResponse* response) {
   }
   response->set_bytes(disk.info->used_bytes());
   if (others == 0) {
-    return {StatusCode::kFailedPrecondition,
+    const Status alone{StatusCode::kFailedPrecondition,
             name + " has no other working disk" +
                 (disk.info->storage_class().empty() ? std::string() : " with the tags '" + disk.info->storage_class() + "'") +
                 " that its chunks could move to; drain the server instead (cairn server drain " + name + ")"};
+    const uint64_t own = disk.info->draining() ? 0 : FreeAboveReserve(*disk.info);
+    if (!disk.server->mixed || disk.server->free_bytes("") <= own) return alone;
+    response->set_room_bytes(disk.server->free_bytes("") - own);
+    response->add_refusals(alone.message() + ". With --force they move to other servers, or to disks of another class");
+    return Status::Ok();
   }
   if (response->bytes() > response->room_bytes()) {
     response->add_refusals(std::to_string(response->bytes()) + " bytes are on it, and the other " + std::to_string(others) +
@@ -189,7 +194,7 @@ proto::ChangeDiskResponse TopologyAdmin::ChangeDisk(const proto::ChangeDiskReque
     case proto::DISK_FORGET:
       if (!record.missing()) {
         return fail(Status(StatusCode::kFailedPrecondition,
-                           what + " is there: only a missing one is forgotten (leave it out and restart its server)"));
+                           what + " is there: only a missing one is forgotten (leave it out and reload its server)"));
       }
       // Forgotten now, it would be as if the server never had it, and "never had that chunk" would count as a vote.
       if (!record.absence_settled()) {

@@ -33,8 +33,8 @@ struct Harm {
 
 class Walk {
  public:
-  Walk(const MetaReader& reader, const ServerRegistry& servers, const std::set<ServerId>& gone)
-      : reader_(reader), servers_(servers), gone_(gone) {}
+  Walk(const MetaReader& reader, const ServerRegistry& servers, const std::set<ServerId>& gone, const KnownDamage& damage)
+      : reader_(reader), servers_(servers), gone_(gone), damage_(damage) {}
 
   void Run(proto::Impact* impact) {
     impact_ = impact;
@@ -91,8 +91,8 @@ class Walk {
     impact_->set_bytes(impact_->bytes() + bytes);  // of each server's copy
     uint32_t gone_members = 0;
     uint32_t members_up = 0;
-    uint32_t copies = 0;
-    uint32_t copies_up = 0;
+    Survival kept{MembersToRead(*record)};
+    Survival at_hand = kept;
     PlacementRequest request;
     const bool open = record->state() == proto::CHUNK_OPEN;
     for (uint32_t value : record->members()) {
@@ -109,23 +109,24 @@ class Walk {
       const bool carries = open || std::find(record->carriers().begin(), record->carriers().end(), value) !=
                                        record->carriers().end();
       members_up += info->dependable();
-      copies += carries;
-      copies_up += carries && info->dependable();
+      if (!carries || damage_.Has(member, chunk)) continue;
+      ++kept.intact;
+      at_hand.intact += info->dependable() && !damage_.unsure.contains(member);
     }
     const proto::Policy& policy = PolicyOf(*record);
     const uint32_t wanted = IsCoded(*record) ? record->replicas() : policy.replicas();
     impact_->set_chunks(impact_->chunks() + 1);
     impact_->set_bytes_to_copy(impact_->bytes_to_copy() + bytes * gone_members);
-    if (copies < wanted) impact_->set_chunks_below_policy(impact_->chunks_below_policy() + 1);
+    if (kept.intact < wanted) impact_->set_chunks_below_policy(impact_->chunks_below_policy() + 1);
     if (members_up < std::max(record->write_quorum(), MembersToRead(*record))) {
       impact_->set_chunks_unwritable(impact_->chunks_unwritable() + 1);
       unwritable_.Add(FilesOfChunk(reader_, *record));
     }
-    if (copies_up < MembersToRead(*record)) {
+    if (!at_hand.readable()) {
       impact_->set_chunks_unreadable(impact_->chunks_unreadable() + 1);
       unreadable_.Add(FilesOfChunk(reader_, *record));
     }
-    if (copies < MembersToRead(*record)) {
+    if (!kept.readable()) {
       impact_->set_chunks_lost(impact_->chunks_lost() + 1);
       lost_.Add(FilesOfChunk(reader_, *record));
     }
@@ -155,6 +156,7 @@ class Walk {
   const MetaReader& reader_;
   const ServerRegistry& servers_;
   const std::set<ServerId>& gone_;
+  const KnownDamage& damage_;
   proto::Impact* impact_ = nullptr;
   Harm unwritable_, unreadable_, lost_, homeless_;
   std::map<std::string, uint64_t> homeless_reasons_;
@@ -169,9 +171,9 @@ std::string Number(uint64_t count, const std::string& text) { return std::to_str
 }  // namespace
 
 proto::Impact ComputeImpact(const MetaReader& reader, const ServerRegistry& servers,
-                            const std::set<ServerId>& gone, uint64_t bytes_per_second) {
+                            const std::set<ServerId>& gone, uint64_t bytes_per_second, const KnownDamage& damage) {
   proto::Impact impact;
-  Walk(reader, servers, gone).Run(&impact);
+  Walk(reader, servers, gone, damage).Run(&impact);
   impact.set_free_bytes_elsewhere(RoomForCopies(servers, "", gone));
   if (bytes_per_second > 0 && impact.bytes_to_copy() > 0)
     impact.set_eta_seconds(std::max<uint64_t>(1, impact.bytes_to_copy() / bytes_per_second));

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "common/ids.h"
+#include "master/repair/known_damage.h"
 #include "master/servers/server_registry.h"
 #include "master/store/meta_store.h"
 #include "proto/cairn/admin.pb.h"
@@ -18,7 +19,7 @@ namespace cairn::master {
 // `gone`: servers counted as absent; of the others only dependable ones count as up. bytes_per_second: expected speed of
 // copying, 0: not known.
 proto::Impact ComputeImpact(const MetaReader& reader, const ServerRegistry& servers,
-                            const std::set<ServerId>& gone, uint64_t bytes_per_second);
+                            const std::set<ServerId>& gone, uint64_t bytes_per_second, const KnownDamage& damage = {});
 
 // Why the action should not be done without force. Empty: nothing speaks against it.
 std::vector<std::string> Refusals(proto::ServerAction action, ServerId server, bool up,

@@ -19,6 +19,7 @@
 #include "master/state/chunks/adoption.h"
 #include "master/state/chunks/cold.h"
 #include "master/state/queries.h"
+#include "master/state/snapshots/past_restores.h"
 
 namespace cairn::master {
 namespace {
@@ -78,10 +79,18 @@ void ForkAdoption::Tick() {
 }
 
 void ForkAdoption::Settle(InodeId inode, File& file, size_t* slots_left) {
+  const proto::SnapshotRestores restores = deps_.options.rules.Hold(ServiceRule::kRestoresAreRemembered)
+                                               ? PastRestores(deps_.meta)
+                                               : proto::SnapshotRestores();
+  const uint64_t volume = InodeRecordOf(deps_.meta, inode).value_or(proto::InodeRecord()).volume();
+  uint64_t end = 0;
+  deps_.pipeline.Write([&](MetaTxn* txn) { end = FixEndOfAdoption(txn, inode); });
   for (auto slot = file.slots.lower_bound(file.next_slot); slot != file.slots.end();) {
     file.next_slot = slot->first;
     if (*slots_left == 0) return;
     --*slots_left;
+    std::erase_if(slot->second,
+                  [&](const auto& fork) { return !ForkStands(restores, volume, fork.first, end); });
     const Holders* chosen = Choose(inode, slot->first, slot->second);
     if (chosen != nullptr) {
       deps_.broker.SendRecalls(

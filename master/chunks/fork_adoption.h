@@ -3,7 +3,8 @@
 //
 //   1. ForgottenWrites asks every server what it accepted since the backup, and passes on unknown forks.
 //   2. When all servers that are up have answered, each slot takes its newest fork, if a read quorum of
-//      that was seen or no server is missing. Readers and writers of the file wait until then.
+//      that was seen or no server is missing. Readers and writers of the file wait until then. Forks
+//      that a snapshot restore took back do not count.
 //   3. The configuration procedure fences the fork and completes its replicas.
 //
 // Thread-safety: core thread only.

@@ -18,6 +18,7 @@
 #include "master/runtime/timers.h"
 #include "master/servers/cold_placement.h"
 #include "master/servers/server_registry.h"
+#include "master/servers/spread.h"
 #include "master/state/chunks/chunk_files.h"
 #include "master/state/queries.h"
 #include "master/store/feature_level.h"
@@ -88,10 +89,17 @@ ColdKeeper::Need ColdKeeper::NeedOf(ChunkId chunk, const proto::ChunkRecord& rec
                           !CheckColdFits(goal.policy, deps_.servers).ok();
     return homeless && deps_.repair.PlanOf(chunk, record).stuck ? Need::kWarming : Need::kNothing;
   }
+  if (goal.deleted) return Need::kNothing;
   if (!goal.wanted) return record.aged() ? Need::kAgeing : Need::kNothing;
   if (deps_.time.TimeNow().seconds() < goal.due_seconds) return Need::kNothing;
   if (goal.code.data != 0) return Need::kCooling;
   return record.aged() || goal.policy.cold().storage_class().empty() ? Need::kNothing : Need::kAgeing;
+}
+
+Levels ColdKeeper::GivenUp(const proto::ChunkRecord& record, const ColdGoal& goal) const {
+  const std::vector<ServerId> holders(record.members().begin(), record.members().end());
+  return deps_.spread.Exposed(holders, CodeOf(record.stripe()).form()) &
+         deps_.spread.Attainable(Spread::Pool::Of(goal.policy), WarmForm(goal.policy));
 }
 
 bool ColdKeeper::ScanOn() {
@@ -125,6 +133,12 @@ void ColdKeeper::Survey(ChunkId chunk, const proto::ChunkRecord& record) {
     counting_.set_stored_bytes(counting_.stored_bytes() + stored);
     counting_.set_saved_bytes(counting_.saved_bytes() +
                               static_cast<int64_t>(bytes * goal.policy.replicas() - stored));
+    if (const Levels levels = GivenUp(record, goal); levels != 0) {
+      counting_.set_exposed_chunks(counting_.exposed_chunks() + 1);
+      if (counting_.exposure().empty())
+        counting_.set_exposure(fmt::format("one {}, such as in {}", LevelName(levels),
+                                           EscapeInvalidUtf8(PathOfChunk(deps_.meta, record))));
+    }
   } else if (!goal.kept.empty() && deps_.time.TimeNow().seconds() >= goal.due_seconds) {
     counting_.set_kept_chunks(counting_.kept_chunks() + 1);
   }
@@ -188,8 +202,10 @@ void ColdKeeper::StartConversions() {
   std::erase_if(rests_until_ns_, [this](int64_t until_ns) {
     return deps_.time.now() >= until_ns || !ClientsAreServed(deps_.servers);
   });
-  for (size_t tries = 0;
-       tries < kColdTriesPerTick && running_ + rests_until_ns_.size() < limit && !due_.empty(); ++tries)
+  if (limit != 0) room_.Update(deps_.time.now());
+  for (size_t tries = 0; tries < kColdTriesPerTick && running_ + rests_until_ns_.size() < limit &&
+                         !due_.empty() && room_.HasRoom();
+       ++tries)
     Convert(due_.extract(due_.begin()).value());
 }
 
@@ -219,6 +235,7 @@ void ColdKeeper::Convert(ChunkId chunk) {
                                                 : deps_.warmer.Start(chunk, Warmer::Purpose::kPolicy, done);
   if (started.ok()) {
     ++running_;
+    room_.Add(chunk, *record, deps_.time.now());
   } else if (setbacks_.size() < kMaxDueChunks || setbacks_.contains(chunk)) {
     setbacks_[chunk].why = started;
     setbacks_[chunk].retry_ns = deps_.time.now();
@@ -250,11 +267,15 @@ void ColdKeeper::FillStatus(proto::StatusResponse* status) const {
   meter_.AddTo("cooling", status);
   if (passes_owed_ > 0) status->set_scanning(true);
   if (!counted_.problem().empty()) status->add_warnings(counted_.problem());
+  if (counted_.exposed_chunks() != 0)
+    status->add_warnings(
+        fmt::format("unlike replicas, {} coded chunks would be unreadable without {}: add servers elsewhere, "
+                    "or parities to cold_code",
+                    counted_.exposed_chunks(), counted_.exposure()));
 }
 
 std::string ColdKeeper::Explain(ChunkId chunk, const proto::ChunkRecord& record) const {
   const ColdGoal goal = ColdGoalOf(deps_.meta, record, deps_.options.min_coded_bytes);
-  if (!goal.wanted && !IsCoded(record)) return "";
   const ColdCode code = CodeOf(record.stripe());
   std::string text = IsCoded(record) ? fmt::format("coded as {}{}: {} bytes for {} of data", code.Text(),
                                                    code.compressed ? " with zstd" : "",
@@ -264,11 +285,20 @@ std::string ColdKeeper::Explain(ChunkId chunk, const proto::ChunkRecord& record)
   if (deps_.forms.Running(chunk)) return text + "; it is being converted";
   if (need == Need::kCooling || need == Need::kWarming)
     return text + "; it waits to be converted" +
-           (setbacks_.contains(chunk) ? ": " + setbacks_.at(chunk).why.message() : "");
+           (setbacks_.contains(chunk) ? ": " + setbacks_.at(chunk).why.message()
+                                      : ", in its turn and after urgent repairs");
   if (!goal.kept.empty()) return fmt::format("{}; it is not coded because {}", text, goal.kept);
   if (const int64_t left = goal.due_seconds - deps_.time.TimeNow().seconds(); left > 0)
     return fmt::format("{}; it becomes cold in {} h {} min", text, (left + 59) / 3600, (left + 59) / 60 % 60);
-  return text;
+  if (IsCoded(record)) {
+    const Levels levels = GivenUp(record, goal);
+    return levels == 0 ? text
+                       : fmt::format("{}; it does not survive the loss of every {}", text, LevelName(levels));
+  }
+  text += "; it is not coded because ";
+  if (!goal.wanted) return text + "its policy has no cold_after";
+  return text +
+         (goal.code.data == 0 ? "its policy has no cold_code" : "it is being written, deleted or recovered");
 }
 
 }  // namespace cairn::master

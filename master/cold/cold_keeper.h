@@ -9,6 +9,7 @@
 #include <set>
 #include <vector>
 
+#include "master/cold/conversion_room.h"
 #include "master/repair/job_meter.h"
 #include "master/runtime/slices.h"
 #include "master/state/chunks/cold.h"
@@ -18,13 +19,12 @@ namespace cairn::master {
 
 class CommitPipeline;
 class Cooler;
+class Spread;
 struct CoreOptions;
 class EventLog;
 class FormAdoption;
-class FormSwitch;
 class RepairManager;
 class RoundClock;
-class ServerRegistry;
 class Timers;
 class Warmer;
 
@@ -43,6 +43,7 @@ class ColdKeeper {
     const FormSwitch& forms;
     Cooler& cooler;
     Warmer& warmer;
+    const Spread& spread;
   };
 
   explicit ColdKeeper(const Deps& deps);
@@ -50,7 +51,7 @@ class ColdKeeper {
   void Tick();
   void OnPoliciesChanged();
   void FillStatus(proto::StatusResponse* status) const;
-  // For people. Empty if the chunk has replicas and no cold policy.
+  // For people.
   std::string Explain(ChunkId chunk, const proto::ChunkRecord& record) const;
 
  private:
@@ -62,6 +63,8 @@ class ColdKeeper {
   };
 
   Need NeedOf(ChunkId chunk, const proto::ChunkRecord& record, const ColdGoal& goal) const;
+  // The losses that its replicas would survive and its fragments do not.
+  Levels GivenUp(const proto::ChunkRecord& record, const ColdGoal& goal) const;
   bool ScanOn();
   void Survey(ChunkId chunk, const proto::ChunkRecord& record);
   bool FeedOn();
@@ -86,6 +89,7 @@ class ColdKeeper {
   JobMeter meter_;
   std::map<ChunkId, Setback> setbacks_;
   size_t running_ = 0;
+  ConversionRoom room_{deps_.servers, deps_.forms};
   std::vector<int64_t> rests_until_ns_;  // each takes the place of a conversion
   int64_t next_event_ns_ = 0;
 };

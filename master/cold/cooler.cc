@@ -12,6 +12,8 @@
 #include "master/servers/cold_placement.h"
 #include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
+#include "master/servers/spare_room.h"
+#include "master/servers/spread.h"
 #include "master/state/chunks/chunk_files.h"
 
 namespace cairn::master {
@@ -22,6 +24,8 @@ struct Cooler::Job {
   Converted done;
   proto::Stripe stripe;
   std::vector<ServerId> holders;
+  std::string storage_class;
+  ServerId source;
   ServerId encoder;
   ServerId verifier;
   Stamp draft;
@@ -48,6 +52,57 @@ Epoch Cooler::TwoEpochs() {
   }
 }
 
+Status Cooler::ChooseHolders(Job& job, const ColdGoal& goal, uint64_t seed) const {
+  proto::Policy policy = OnColdClass(goal.policy);
+  policy.clear_scatter_width();
+  if (!deps_.options.rules.Hold(ServiceRule::kFragmentsAreApart)) policy.set_failure_domain("server");
+  const Survival form = goal.code.form();
+  const uint64_t bytes = AllocatedBytes(job.record) / form.needed;
+  std::string_view advice;
+  const auto suits = [&](const PlacementServer& server) {
+    if (!server.up || server.spills || server.free_bytes < bytes) return false;
+    if (deps_.room.MayBorrow(server.server, bytes)) return true;
+    advice = "; others would have to purge the trash (cairn trash purge)";
+    return false;
+  };
+  job.storage_class = policy.storage_class();
+  job.holders = PlaceCopies(policy, deps_.servers,
+                            {.replicas = form.intact, .most_per_domain = form.losses()}, suits, seed);
+  if (job.holders.size() < form.intact) {
+    return {StatusCode::kUnavailable,
+            fmt::format("the code {} needs {} {}s that are up and have room, and there are {}{}",
+                        goal.code.Text(), form.intact, policy.failure_domain(), job.holders.size(), advice)};
+  }
+  const Levels exposed =
+      deps_.spread.Exposed(job.holders, form) & deps_.spread.Attainable(Spread::Pool::Of(policy), form);
+  if (exposed == 0) return Status::Ok();
+  return {StatusCode::kUnavailable,
+          fmt::format("one {} would get more than {} fragments, because servers elsewhere are down or full{}",
+                      LevelName(exposed), form.losses(), advice)};
+}
+
+Status Cooler::ChooseEncoder(Job& job, const ColdCode& code) const {
+  constexpr uint64_t kAmpleStripes = 16;
+  const uint64_t bytes = AllocatedBytes(job.record) / code.data * code.fragments();
+  job.encoder = job.source;
+  if (deps_.room.MayFill(job.encoder, kAmpleStripes * bytes)) return Status::Ok();
+  const auto room = [&](ServerId id) {
+    const uint64_t free = deps_.servers.Find(id)->free_bytes("");
+    return deps_.room.MayBorrow(id, bytes) && free >= bytes ? free - std::min(free - 1, deps_.room.Begun(id))
+                                                            : 0;
+  };
+  for (const ServerId holder : job.holders) {
+    const bool able = deps_.servers.Find(holder)->features.Has(Feature::kLeanCopies);
+    if (able && room(holder) > room(job.encoder)) job.encoder = holder;
+  }
+  if (job.encoder == job.verifier) std::swap(job.source, job.verifier);
+  if (room(job.encoder) != 0) return Status::Ok();
+  return {
+      StatusCode::kNoSpace,
+      fmt::format("none of its servers has {} MiB to spare for encoding it; free space or purge the trash",
+                  (bytes >> 20) + 1)};
+}
+
 Status Cooler::Start(ChunkId chunk, const proto::ChunkRecord& record, const ColdGoal& goal, Converted done) {
   CAIRN_RETURN_IF_ERROR(CheckIdle(chunk, record));
   const std::vector<MemberFacts> members = deps_.repair.FactsOf(chunk, record).members;
@@ -55,27 +110,28 @@ Status Cooler::Start(ChunkId chunk, const proto::ChunkRecord& record, const Cold
       std::ranges::count(members, ReplicaCondition::kCurrent, &MemberFacts::condition) != std::ssize(members))
     return {StatusCode::kConflict, "its replicas are repaired first"};
   const auto job = std::make_shared<Job>(Job{.chunk = chunk, .record = record, .done = std::move(done)});
-  proto::Policy policy = OnColdClass(goal.policy);
-  policy.clear_scatter_width();
-  if (!deps_.options.rules.Hold(ServiceRule::kFragmentsAreApart)) policy.set_failure_domain("server");
   const uint64_t seed = deps_.seeds.NextSeed();
-  job->holders = PlaceCopies(policy, deps_.servers, goal.code.fragments(),
-                             AllocatedBytes(record) / goal.code.data, {}, seed);
-  if (job->holders.size() < goal.code.fragments()) {
-    return {
-        StatusCode::kUnavailable,
-        fmt::format("the code {} needs {} {}s that are up and have room, and there are {}", goal.code.Text(),
-                    goal.code.fragments(), policy.failure_domain(), job->holders.size())};
-  }
-  job->encoder = members[seed % members.size()].server;
+  CAIRN_RETURN_IF_ERROR(ChooseHolders(*job, goal, seed));
+  job->source = members[seed % members.size()].server;
   job->verifier = members[(seed % members.size() + 1) % members.size()].server;
+  CAIRN_RETURN_IF_ERROR(ChooseEncoder(*job, goal.code));
   job->draft = {TwoEpochs(), record.sealed().seq()};
   job->stripe.set_data_fragments(goal.code.data);
   job->stripe.set_parity_fragments(goal.code.parity);
   job->stripe.set_compressed(goal.code.compressed);
   job->stripe.set_length(record.length());
   deps_.forms.Begin(chunk);
-  Send(job, job->encoder, Order(*job, proto::ColdCommand::ENCODE, {}), &Cooler::Distribute);
+  for (size_t position = 0; position < job->holders.size(); ++position) {
+    for (const ServerId server : {job->encoder, job->holders[position]})
+      deps_.room.Take(server, AllocatedBytes(record) / goal.code.data);
+    deps_.commander.TellClass(deps_.servers.Find(job->holders[position]), FragmentId(chunk, position),
+                              job->storage_class);
+  }
+  proto::ChunkCommand encode = Order(*job, proto::ColdCommand::ENCODE, {});
+  if (job->encoder != job->source)
+    *encode.mutable_cold()->mutable_replica_source() =
+        StripeLayoutAt(chunk, {}, {job->source}, deps_.servers).sources(0);
+  Send(job, job->encoder, std::move(encode), &Cooler::Distribute);
   return Status::Ok();
 }
 

@@ -1,6 +1,7 @@
 // Turns a chunk's replicas into fragments. It holds nobody up: any change to the chunk discards the work.
 //
-//   1. A carrier encodes its replica into fragments on its own disks, under an odd epoch.
+//   1. A carrier encodes its replica into fragments on its own disks, under an odd epoch. If it is short of
+//      room, another server reads the replica and does that.
 //   2. Each holder fetches its fragment from there, durably.
 //   3. Another carrier decodes what the holders have stored, and compares it with its own replica.
 //   4. The holders begin the next epoch, which marks their fragments as verified.
@@ -18,6 +19,8 @@
 namespace cairn::master {
 
 class Commander;
+class SpareRoom;
+class Spread;
 struct CoreOptions;
 class ForgottenWrites;
 class FormSwitch;
@@ -40,6 +43,8 @@ class Cooler {
     const ForgottenWrites& forgotten;
     const RepairManager& repair;
     FormSwitch& forms;
+    const Spread& spread;
+    SpareRoom& room;
   };
 
   explicit Cooler(const Deps& deps) : deps_(deps) {}
@@ -53,6 +58,8 @@ class Cooler {
   using Step = void (Cooler::*)(const JobPtr&);
 
   Status CheckIdle(ChunkId chunk, const proto::ChunkRecord& record) const;
+  Status ChooseHolders(Job& job, const ColdGoal& goal, uint64_t seed) const;
+  Status ChooseEncoder(Job& job, const ColdCode& code) const;
   Epoch TwoEpochs();
   proto::ChunkCommand Order(const Job& job, proto::ColdCommand::Kind kind,
                             const std::vector<ServerId>& sources) const;

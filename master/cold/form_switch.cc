@@ -54,6 +54,12 @@ void FormSwitch::End(ChunkId chunk, Copies made, std::function<void()> done) {
   deps_.pipeline.WhenDurable(deps_.pipeline.log_index(), std::move(end));
 }
 
+bool FormSwitch::HasLeftovers(ChunkId chunk, const proto::ChunkRecord& before) const {
+  return std::ranges::any_of(before.members(), [&](uint32_t member) {
+    return deps_.audit.AwaitsErasure(StoredIdAt(chunk, before, ServerId(member)), ServerId(member));
+  });
+}
+
 void FormSwitch::OnAdopted(ChunkId chunk, const proto::ChunkRecord& before) {
   Begin(chunk);
   deps_.history.Add(chunk, deps_.time.wall(), "a conversion after the restored backup was adopted");

@@ -50,6 +50,8 @@ class FormSwitch {
   // With or without a switch. `done` may run at once.
   void End(ChunkId chunk, Copies made, std::function<void()> done);
   bool Running(ChunkId chunk) const { return running_.contains(chunk); }
+  // Whether copies of the form `before` are still to be erased.
+  bool HasLeftovers(ChunkId chunk, const proto::ChunkRecord& before) const;
   void OnAdopted(ChunkId chunk, const proto::ChunkRecord& before);
 
  private:

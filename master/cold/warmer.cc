@@ -16,6 +16,7 @@
 #include "master/servers/commander.h"
 #include "master/servers/policy_fit.h"
 #include "master/servers/server_registry.h"
+#include "master/servers/spare_room.h"
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/session_sender.h"
 #include "master/state/chunks/chunk_files.h"
@@ -38,6 +39,7 @@ struct Warmer::Job {
   proto::ChunkRecord record;
   Epoch epoch;
   uint32_t write_quorum = 0;
+  std::string storage_class;
   std::vector<ServerId> members;
   std::vector<ServerId> carriers;
   std::vector<ServerId> unfit;            // also in the attempts just before
@@ -76,8 +78,14 @@ Status Warmer::ChooseMembers(Job& job) const {
   job.write_quorum = deps_.options.rules.Hold(ServiceRule::kWarmingNeedsQuorum) ? warm.write_quorum() : 1;
   const uint64_t room = job.record.stripe().data_bytes() +
                         (job.purpose == Purpose::kPolicy ? kSpareChunks * warm.chunk_bytes() : 0);
+  const auto suits = [&](const PlacementServer& server) {
+    if (job.purpose != Purpose::kPolicy) return server.spills || server.free_bytes >= room;
+    return server.free_bytes >= room && deps_.room.MayFill(server.server, job.record.stripe().data_bytes());
+  };
   const auto place = [&](const proto::Policy& policy, const std::vector<ServerId>& avoid) {
-    job.members = PlaceCopies(policy, deps_.servers, warm.replicas(), room, avoid, deps_.seeds.NextSeed());
+    job.storage_class = policy.storage_class();
+    job.members = PlaceCopies(policy, deps_.servers, {.replicas = warm.replicas(), .exclude = avoid}, suits,
+                              deps_.seeds.NextSeed());
     return job.members.size();
   };
   if (job.purpose != Purpose::kWriter && place(cold, job.unfit) == warm.replicas()) return Status::Ok();
@@ -87,9 +95,8 @@ Status Warmer::ChooseMembers(Job& job) const {
   const auto all = deps_.servers.ForPlacement(warm.storage_class(), ServersOf(warm));
   const auto up = std::ranges::count_if(
       all, [](const PlacementServer& server) { return server.up && server.accepting && server.in_class; });
-  const bool full = std::ranges::any_of(all, [&](const PlacementServer& server) {
-    return server.up && server.in_class && server.free_bytes < room;
-  });
+  const bool full = std::ranges::any_of(
+      all, [&](const PlacementServer& server) { return server.up && server.in_class && !suits(server); });
   return {full && std::cmp_greater_equal(up, needed) ? StatusCode::kNoSpace : StatusCode::kNoQuorum,
           fmt::format(
               "{} of the {} servers required are up and have room for a replica; free space or add servers",
@@ -109,6 +116,8 @@ void Warmer::Send(const JobPtr& job) {
                                job->purpose == Purpose::kPolicy ? proto::COPY_BACKGROUND : proto::COPY_NOW);
   for (const ServerId member : job->members) {
     job->decoding[member] = deps_.commander.ForkAdvances(member);
+    deps_.room.Take(member, job->record.stripe().data_bytes());
+    deps_.commander.TellClass(deps_.servers.Find(member), job->chunk, job->storage_class);
     deps_.commander.Send(member, order, deps_.time.now() + deps_.options.sync_timeout_ms * kNanosPerMilli,
                          std::bind_front(&Warmer::OnAnswer, this, job, member));
     if (salvage) {  // two could salvage different bytes, so repair copies the one

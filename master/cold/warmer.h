@@ -14,6 +14,7 @@ namespace cairn::master {
 
 class Commander;
 class CommitPipeline;
+class SpareRoom;
 struct CoreOptions;
 class EventLog;
 class FormSwitch;
@@ -43,6 +44,7 @@ class Warmer {
     LeaseBroker& broker;
     const Stripes& stripes;
     FormSwitch& forms;
+    SpareRoom& room;
   };
   enum class Purpose : uint8_t { kPolicy, kWriter, kAcceptedLoss };
 

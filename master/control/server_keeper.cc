@@ -56,7 +56,8 @@ Status ServerKeeper::SetDisks(ServerId server, const std::vector<proto::DiskReco
 void ServerKeeper::OnRegistered(ServerId server, const proto::Register& request, proto::RegisterReply* reply) {
   const ServerInfo* info = deps_.servers.Find(server);
   const DiskRecords recorded(info->roster.begin(), info->roster.end());
-  RosterChange change = ReconcileDisks(recorded, request.disks(), deps_.time.TimeNow());
+  RosterChange change = ReconcileDisks(recorded, request.disks(), deps_.time.TimeNow(),
+                                       {request.retired_disks().begin(), request.retired_disks().end()});
   if (change.changed) {
     const Status recorded_now = SetDisks(server, {change.disks.begin(), change.disks.end()});
     if (!recorded_now.ok()) CAIRN_LOG(Error, "the disks of {}: {}", ToString(server), recorded_now.message());
@@ -107,7 +108,7 @@ void ServerKeeper::TellDrainedDisks(const ServerInfo& server) {
       if (!drained_told_.insert(disk.disk_uuid()).second) continue;
       deps_.events.Add(Severity::kInfo, "disk.drained",
                        ToString(server.id) + ": disk " + disk.path() + " (" + disk.disk_uuid() +
-                           ") is empty: stop the server, leave it out, start it, then `cairn disk forget`",
+                           ") is empty: take it out of the server's configuration, and reload the server",
                        {.server = server.id});
     }
   }

@@ -11,7 +11,9 @@
 #include "master/log/event_log.h"
 #include "master/log/id_allocator.h"
 #include "master/log/outbox.h"
+#include "master/rebalance/rebalancer.h"
 #include "master/recovery/lineage.h"
+#include "master/recovery/restore_witnesses.h"
 #include "master/repair/repair_manager.h"
 #include "master/repair/replica_audit.h"
 #include "master/runtime/options.h"
@@ -153,6 +155,7 @@ void ServerMembership::OnRegister(const std::shared_ptr<ServerChannel>& channel,
   }
   deps_.capability_keys.OnRegistered(*deps_.servers.Find(id), reply);
   deps_.server_keeper.OnRegistered(id, request, reply);
+  deps_.witnesses.OnRegistered(request);
   deps_.audit.OnRegistered(id);
   deps_.repair.OnServerUp();
   if (is_new) {
@@ -195,6 +198,8 @@ void ServerMembership::IntroducePeers(const ServerInfo& server) {
 void ServerMembership::OnHeartbeat(ServerInfo& server, const proto::Heartbeat& heartbeat) {
   // Nothing may precede the reply to a registration. The first heartbeat shows that it has arrived.
   if (server.heard_ns == server.registered_ns) IntroducePeers(server);
+  const auto draining = [&] { return std::ranges::count(server.disks, true, &proto::DiskInfo::draining); };
+  const auto drained_before = draining();
   const std::vector<proto::DiskInfo> failed =
       deps_.servers.Heartbeat(server, heartbeat, deps_.time.now(), deps_.time.wall());
   for (const proto::DiskInfo& disk : failed) TellFailedDisk(deps_.events, server.id, disk);
@@ -204,7 +209,15 @@ void ServerMembership::OnHeartbeat(ServerInfo& server, const proto::Heartbeat& h
   message.mutable_heartbeat_reply()->set_sent_nanos(heartbeat.sent_nanos());
   deps_.capability_keys.OnHeartbeat(server, heartbeat);
   deps_.server_keeper.OnHeartbeat(server, heartbeat, message.mutable_heartbeat_reply());
+  deps_.rebalancer.OnHeartbeat(server, message.mutable_heartbeat_reply());
+  if (server.features.Has(Feature::kDiskPlacement))
+    deps_.witnesses.OnHeartbeat(heartbeat, message.mutable_heartbeat_reply());
   deps_.to_servers.SendToServer(server.id, std::move(message));
+  if (server.mixed && draining() != drained_before)
+    deps_.repair.OnServerReported(server.id);  // a class may have left
+  constexpr int kMostStranded = 64;
+  for (int i = 0; i < std::min(heartbeat.disk_moves().stranded_size(), kMostStranded); ++i)
+    deps_.repair.OnStranded(server.id, ChunkId(heartbeat.disk_moves().stranded(i)));
 }
 
 void ServerMembership::Closed(const std::shared_ptr<ServerChannel>& channel, const std::string& reason) {

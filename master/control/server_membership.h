@@ -22,9 +22,11 @@ class ForgottenWrites;
 class IdAllocator;
 class MetaReader;
 class Outbox;
+class Rebalancer;
 class RepairManager;
 class ReplicaAudit;
 class RequestMetrics;
+class RestoreWitnesses;
 class RoundClock;
 class ServerKeeper;
 class ServerSender;
@@ -53,6 +55,8 @@ class ServerMembership {
     ReplicaAudit& audit;
     RepairManager& repair;
     ServerKeeper& server_keeper;
+    Rebalancer& rebalancer;
+    RestoreWitnesses& witnesses;
     // Lets the chunk procedures that wait for this server continue.
     std::function<void(ServerId)> resume_procedures;
   };

@@ -7,6 +7,7 @@
 #include "master/log/event_log.h"
 #include "master/runtime/round_clock.h"
 #include "master/servers/server_registry.h"
+#include "master/servers/spare_room.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/chunk_refs.h"
 #include "master/state/queries.h"
@@ -32,8 +33,6 @@ constexpr size_t kEarlyFiles = 256;
 constexpr size_t kEarlyChunks = 64;  // looked at of a file: one that has no copy of these on a server gives it little
 constexpr size_t kEarlyLooks = 1024;  // at chunks, at once
 constexpr uint64_t kEarlyBytes = 4ull << 30;
-constexpr uint64_t kShortPercent = 5;
-constexpr uint64_t kShortBytes = 20ull << 30;  // of large disks 5 % would be much
 
 }  // namespace
 
@@ -96,10 +95,8 @@ std::set<ServerId> TrashKeeper::ShortOfSpace(std::string* reason) const {
   std::set<ServerId> servers;
   for (const auto& [id, server] : deps_.servers.all()) {
     if (!server.up || server.mode == proto::SERVER_REMOVED || server.disks.empty()) continue;
-    uint64_t total = 0;
-    for (const proto::DiskInfo& disk : server.disks) total += disk.failed() || disk.draining() ? 0 : disk.total_bytes();
     const uint64_t free = server.free_bytes("");
-    if (free >= std::min(total / 100 * kShortPercent, kShortBytes)) continue;
+    if (free >= TrashFloorBytes(server)) continue;
     if (servers.empty()) *reason = ToString(id) + " has " + std::to_string(free >> 20) + " MiB left above its reserve";
     servers.insert(id);
   }

@@ -8,6 +8,7 @@
 #include "master/repair/replica_audit.h"
 #include "master/runtime/round_clock.h"
 #include "master/servers/server_registry.h"
+#include "master/state/chunks/cold.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
 #include "master/store/meta_store.h"
@@ -21,13 +22,16 @@ void HealthWatch::Start(bool log_is_whole) {
 
 void HealthWatch::Tick() {
   silent_writers_.Tick();
-  if (deps_.repair.settled() && !deps_.repair.scanning()) awaiting_scan_ = false;
+  if (!scanned_ns_ && deps_.repair.settled() && !deps_.repair.scanning()) scanned_ns_ = deps_.time.now();
+  if (scanned_ns_ && HeardOfClassesSince(*scanned_ns_)) awaiting_scan_ = false;
+  uint64_t misplaced = 0;
   uint64_t draining_bytes = 0;
   for (const auto& [id, server] : deps_.servers.all()) {
     if (!server.up) continue;
     if (!server.reported && !server.downs_ns.empty()) AwaitScan();  // it may be back with fewer replicas
     WatchAddress(server);
     WatchDisks(server);
+    misplaced += server.disk_moves.misplaced();
     for (const proto::DiskInfo& disk : server.disks) {
       if (disk.draining() && !disk.failed() && disk.chunks() > 0) draining_bytes += disk.used_bytes();
     }
@@ -38,13 +42,40 @@ void HealthWatch::Tick() {
   repairs_.Update(deps_.time.now(), repair.below_policy - repair.stuck);
   moves_.Update(deps_.time.now(), repair.misplaced);
   disk_drains_.Update(deps_.time.now(), draining_bytes);
+  disk_classes_.Update(deps_.time.now(), misplaced);
   scans_.Update(deps_.time.now(), deps_.repair.ChunksToScan());
   comparisons_.Update(deps_.time.now(), deps_.audit.ReplicasToCompare());
 }
 
 void HealthWatch::AwaitScan() {
   awaiting_scan_ = CountersOf(deps_.meta).chunks > 0;
+  scanned_ns_.reset();
   mark_.Doubt();
+}
+
+bool HealthWatch::HeardOfClassesSince(int64_t when_ns) const {
+  return std::ranges::none_of(deps_.servers.all(), [&](const auto& each) {
+    return each.second.up && each.second.mixed && each.second.heard_ns < when_ns + kNanosPerSecond / 10;
+  });
+}
+
+void HealthWatch::AddMisplacedReplicas(proto::StatusResponse* status) const {
+  // Chunks turn cold all the time, and their moves are no fault.
+  const bool routine = deps_.meta.Get(Family::kMeta, kColdUsedKey).has_value();
+  for (const auto& [id, server] : deps_.servers.all()) {
+    if (server.up && server.mixed && awaiting_scan_) status->set_scanning(true);
+    const uint64_t count = server.up ? server.disk_moves.misplaced() : 0;
+    if (count == 0) continue;
+    status->set_chunks_misplaced(status->chunks_misplaced() + count);
+    const std::string text =
+        ToString(id) + " has " + std::to_string(count) + " replicas on disks of another storage class";
+    if (!server.disk_moves.stranded().empty()) {
+      status->add_reasons(text +
+                          ", and no room on the right ones: add a disk, free space or change the policy");
+    } else {
+      *(routine ? status->add_warnings() : status->add_reasons()) = text + "; it is moving them";
+    }
+  }
 }
 
 void HealthWatch::FillStatus(proto::StatusResponse* status) const {
@@ -60,6 +91,8 @@ void HealthWatch::FillStatus(proto::StatusResponse* status) const {
   repairs_.AddTo("repair", status);
   moves_.AddTo(std::ranges::any_of(deps_.servers.all(), drains) ? "drain" : "policy", status);
   disk_drains_.AddTo("disk-drain", status, "bytes");
+  disk_classes_.AddTo("disk-class", status, "replicas");
+  AddMisplacedReplicas(status);
   scans_.AddTo("scan", status);
   comparisons_.AddTo("compare", status, "replicas");
 }

@@ -59,6 +59,9 @@ class HealthWatch {
   std::vector<PolicyUse> Policies();
 
  private:
+  // Servers whose disks differ say in their next heartbeat what a scan has found.
+  bool HeardOfClassesSince(int64_t when_ns) const;
+  void AddMisplacedReplicas(proto::StatusResponse* status) const;
   void WatchAddress(const ServerInfo& server);
   void WatchDisks(const ServerInfo& server);
 
@@ -68,10 +71,12 @@ class HealthWatch {
   JobMeter repairs_;
   JobMeter moves_;
   JobMeter disk_drains_;
+  JobMeter disk_classes_;
   JobMeter scans_;
   JobMeter comparisons_;
   PolicyCensus census_;
   bool awaiting_scan_ = false;
+  std::optional<int64_t> scanned_ns_;  // when that scan ended
   std::set<ServerId> unreachable_;
   std::set<std::pair<ServerId, std::string>> hung_disks_;  // by path
   std::string clock_warning_;

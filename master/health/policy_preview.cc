@@ -11,6 +11,7 @@
 #include "master/servers/cold_placement.h"
 #include "master/servers/commander.h"
 #include "master/servers/policy_fit.h"
+#include "master/servers/spread.h"
 #include "master/servers/usable_space.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/chunk_files.h"
@@ -25,9 +26,9 @@ constexpr size_t kPreviewPage = 2000;
 // Adds up what existing chunks need under the policies that `reader` shows.
 class PolicyChangeCount {
  public:
-  PolicyChangeCount(const MetaReader& reader, const ServerRegistry& servers,
+  PolicyChangeCount(const MetaReader& before, const MetaReader& reader, const ServerRegistry& servers,
                     proto::PreviewPolicyResponse* response)
-      : reader_(reader), servers_(servers), response_(response) {}
+      : before_(before), reader_(reader), servers_(servers), response_(response) {}
 
   void Run(InodeId top) {
     for (ChunkId after;;) {
@@ -50,6 +51,17 @@ class PolicyChangeCount {
     uint64_t copy_bytes = 0;
   };
 
+  // At worst: only the server knows which disk has the copy.
+  bool ChangesDisks(const proto::ChunkRecord& record, ServerId id, const std::string& storage_class) const {
+    const ServerInfo* server = servers_.Find(id);
+    if (server == nullptr || !server->mixed) return false;
+    const auto was = PolicyOfChunk(before_, record);
+    return was.ok() && std::ranges::any_of(server->disks, [&](const proto::DiskInfo& disk) {
+             return HasTag(disk.storage_class(), was->storage_class()) &&
+                    !HasTag(disk.storage_class(), storage_class);
+           });
+  }
+
   void Add(proto::ChunkRecord record) {
     const ColdGoal goal = ColdGoalOf(reader_, record);
     record.set_aged(goal.due_seconds <= SystemClock::Get()->WallNanos() / kNanosPerSecond);
@@ -60,9 +72,12 @@ class PolicyChangeCount {
     facts.storage_class = policy->storage_class();
     facts.allowed = ServersOf(*policy);
     for (const uint32_t member : record.members()) facts.members.push_back({.server = ServerId(member)});
+    std::erase_if(facts.members, [&](const MemberFacts& member) {
+      return ChangesDisks(record, member.server, facts.storage_class);
+    });
     const uint64_t kept = std::min(CompliantMembers(facts, servers_), policy->replicas());
     const uint64_t added = policy->replicas() - kept;
-    const uint64_t dropped = facts.members.size() - kept;
+    const uint64_t dropped = record.members_size() - kept;
     const uint64_t bytes = record.has_allocated_bytes() ? record.allocated_bytes() : record.length();
     response_->set_chunks(response_->chunks() + 1);
     if (added != 0 || dropped != 0 || record.write_quorum() != policy->write_quorum()) {
@@ -80,7 +95,8 @@ class PolicyChangeCount {
   bool AddCold(const proto::ChunkRecord& record, const ColdGoal& goal) {
     if (!goal.wanted && !IsCoded(record)) return false;
     proto::ColdPreview& cold = *response_->mutable_cold();
-    if (!goal.kept.empty()) cold.set_kept_chunks(cold.kept_chunks() + 1);
+    if (!goal.kept.empty() && record.state() != proto::CHUNK_OPEN)
+      cold.set_kept_chunks(cold.kept_chunks() + 1);
     if (goal.code.data == 0 && !IsCoded(record)) return false;
     if (!IsCoded(record) && !response_->problems().empty() && !CheckColdFits(goal.policy, servers_).ok())
       return false;
@@ -128,14 +144,15 @@ class PolicyChangeCount {
     }
   }
 
+  const MetaReader& before_;
   const MetaReader& reader_;
   const ServerRegistry& servers_;
   proto::PreviewPolicyResponse* const response_;
   std::map<std::string, Demand> demands_;  // by policy
 };
 
-void PreviewColdPolicy(const proto::PolicyStatus& use, const ServerRegistry& servers,
-                       proto::PreviewPolicyResponse* response) {
+void PreviewColdPolicy(const MetaReader& reader, InodeId directory, const proto::PolicyStatus& use,
+                       const ServerRegistry& servers, proto::PreviewPolicyResponse* response) {
   const proto::Policy& policy = use.policy();
   if (!policy.has_cold()) return;
   const auto warn = [&](const std::string& text) {
@@ -150,7 +167,21 @@ void PreviewColdPolicy(const proto::PolicyStatus& use, const ServerRegistry& ser
   if (code.data == 0 && policy.cold().storage_class().empty())
     warn("cold_after does nothing without cold_code, cold_compress or cold_class");
   if (code.data == 0) return;
-  if (code.parity + 1 < policy.replicas())
+  const uint64_t volume = InodeRecordOf(reader, directory).value_or(proto::InodeRecord()).volume();
+  if (const auto objection = VolumeObjection(reader, volume, policy, /*in_snapshot=*/true);
+      !objection.empty())
+    warn(fmt::format(
+        "data stays in replicas because {}; an administrator can set the code on the whole volume",
+        objection));
+  const Spread spread(servers);
+  const Levels given_up = spread.Attainable(Spread::Pool::Of(policy), WarmForm(policy)) &
+                          ~spread.Attainable(Spread::Pool::Of(OnColdClass(policy)), code.form());
+  if (given_up != 0 && code.parity != 0)
+    warn(
+        fmt::format("replicas survive the loss of a whole {0}, and {1} does not: that takes {2} servers with "
+                    "at most {3} in each {0}",
+                    LevelName(given_up), code.Text(), code.fragments(), code.parity));
+  if (code.form().losses() < WarmForm(policy).losses())
     warn(fmt::format("at {}, data survives fewer losses than with {} replicas", code.Text(),
                      policy.replicas()));
   if (const Status spare = CheckColdFits(policy, servers, 1); !spare.ok()) warn(spare.message());
@@ -181,6 +212,7 @@ proto::PolicyStatus PolicyStatusOf(const MetaReader& reader, const ServerRegistr
 
 Status PreviewPolicy(std::unique_ptr<MetaReader> snapshot, const ServerRegistry& servers,
                      const proto::PreviewPolicyRequest& request, proto::PreviewPolicyResponse* response) {
+  const MetaReader& before = *snapshot;
   MetaTxn trial(std::move(snapshot));
   proto::LogCommand command;
   command.mutable_set_policy()->set_inode(request.inode());
@@ -193,10 +225,10 @@ Status PreviewPolicy(std::unique_ptr<MetaReader> snapshot, const ServerRegistry&
     if (!status.satisfiable() || !status.writable()) {
       response->add_problems(status.path() + ": " + status.problem());
     }
-    PreviewColdPolicy(status, servers, response);
+    PreviewColdPolicy(trial, use.directory, status, servers, response);
     *response->add_policies() = std::move(status);
   }
-  if (request.count_chunks()) PolicyChangeCount(trial, servers, response).Run(top);
+  if (request.count_chunks()) PolicyChangeCount(before, trial, servers, response).Run(top);
   return trial.status();
 }
 

@@ -63,6 +63,7 @@
 #include "master/recovery/backup_schedule.h"
 #include "master/recovery/history_gate.h"
 #include "master/recovery/restore_report.h"
+#include "master/recovery/restore_witnesses.h"
 #include "master/repair/chunk_loss.h"
 #include "master/repair/content_comparer.h"
 #include "master/repair/power_loss.h"
@@ -96,6 +97,8 @@
 #include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
 #include "master/servers/server_sender.h"
+#include "master/servers/spare_room.h"
+#include "master/servers/spread.h"
 #include "master/sessions/capability_mint.h"
 #include "master/sessions/courtesy.h"
 #include "master/sessions/file_locks.h"
@@ -153,6 +156,8 @@ struct Components {
   // servers/
   ServerRegistry servers;
   ChunkPlacer placer{servers};
+  const Spread spread{servers};
+  SpareRoom spare_room{time, meta, servers};
   ServerSender to_servers;
   CapabilityKeys capability_keys;
   Commander commander;
@@ -175,6 +180,7 @@ struct Components {
   HistoryGate gate;
   RestoreReport restore_report;
   BackupState backups;
+  RestoreWitnesses restore_witnesses{pipeline, events};
 
   // chunks/
   ChunkHistory history;

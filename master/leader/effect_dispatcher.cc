@@ -114,6 +114,7 @@ void EffectDispatcher::UpdateChunks(const Effects& effects) {
       }
       if (record->carriers_size() >= record->members_size() &&
           record->members_size() >= static_cast<int>(record->replicas()) && !deps_.repair.Lowering(chunk)) {
+        deps_.repair.TellClasses(chunk, *record);
         continue;  // all there: nothing to look at
       }
     }

@@ -30,11 +30,12 @@ void Outbox::Output::DiscardMessages() {
 }
 
 void Outbox::Output::Release(uint64_t durable_index) {
+  // A server should know the class of a chunk before its writer arrives.
+  for (auto& [channel, message] : to_servers) channel->Send(std::move(message));
   for (auto& [channel, message] : to_sessions) {
     message.set_durable_index(durable_index);
     channel->Send(std::move(message));
   }
-  for (auto& [channel, message] : to_servers) channel->Send(std::move(message));
   DiscardMessages();
   for (const auto& call : std::exchange(calls, {})) call();
 }

@@ -11,7 +11,9 @@
 namespace cairn::master {
 namespace {
 
-constexpr int kUnreachableCost = 1 << 20;  // above anything that Shared returns
+constexpr int kSpillCost = 1 << 16;  // above anything that Shared returns
+constexpr int kCrowdedCost = 1 << 17;
+constexpr int kUnreachableCost = 1 << 20;
 
 const PlacementServer* PickWeighted(const std::vector<const PlacementServer*>& candidates, uint64_t* random) {
   WeightedChoice<const PlacementServer*> choice;
@@ -80,6 +82,17 @@ int Shared(const PlacementServer& candidate, const std::vector<const PlacementSe
   return cost;
 }
 
+Levels Crowded(const PlacementServer& candidate, const std::vector<const PlacementServer*>& others, uint32_t most) {
+  if (most == 0) return 0;
+  uint32_t in_zone = 0, in_rack = 0, on_host = 0;
+  for (const PlacementServer* other : others) {
+    in_zone += !candidate.zone.empty() && candidate.zone == other->zone;
+    in_rack += !candidate.rack.empty() && candidate.zone == other->zone && candidate.rack == other->rack;
+    on_host += !candidate.host_id.empty() && candidate.host_id == other->host_id;
+  }
+  return (in_zone >= most ? 1 : 0) | (in_rack >= most ? 2 : 0) | (on_host >= most ? 4 : 0);
+}
+
 Result<FailureDomain> ParseFailureDomain(const std::string& text) {
   if (text.empty() || text == "server") return FailureDomain::kServer;
   if (text == "host") return FailureDomain::kHost;
@@ -98,7 +111,7 @@ WeightedChoice<std::vector<ServerId>> WeighCopysets(const PlacementRequest& requ
   };
   std::unordered_map<ServerId, Member> members;
   for (const PlacementServer* server : open) {
-    if (server->reachable) members[server->server].free_mib = server->weight();
+    if (server->reachable && !server->spills) members[server->server].free_mib = server->weight();
   }
   for (const auto& set : sets) {
     for (ServerId member : set) ++members[member].sets;
@@ -165,7 +178,9 @@ Result<std::vector<ServerId>> Place(const PlacementRequest& request,
     for (const PlacementServer* candidate : open) {
       const std::string key = FailureDomainKey(*candidate, request.domain);
       if (std::find(used_domains.begin(), used_domains.end(), key) != used_domains.end()) continue;
-      const int cost = Shared(*candidate, chosen) + (candidate->reachable ? 0 : kUnreachableCost);
+      const int cost = Shared(*candidate, chosen) + (candidate->spills ? kSpillCost : 0) +
+                       static_cast<int>(Crowded(*candidate, chosen, request.most_per_domain)) * kCrowdedCost +
+                       (candidate->reachable ? 0 : kUnreachableCost);
       if (best.empty() || cost < best_cost) {
         best = {candidate};
         best_cost = cost;

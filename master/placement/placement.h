@@ -9,6 +9,7 @@
 #pragma once
 
 #include <algorithm>
+#include <array>
 #include <cstdint>
 #include <span>
 #include <string>
@@ -56,10 +57,11 @@ struct PlacementServer {
   std::string_view closed_as = "out of service";  // why it is not accepting, for messages
   bool disks_failed = false;                      // why it is full, for messages
   bool outside_volume = false;                    // why it is not in the class, for messages
+  bool spills = false;  // its disks of the class are nearly full, so a chunk would land on another: chosen last
 
   // In MiB, so that sums stay far from overflow; every server keeps a chance.
   uint64_t weight() const { return (free_bytes >> 20) + 1; }
-  bool first_choice() const { return up && !full && accepting && reachable; }
+  bool first_choice() const { return up && !full && accepting && reachable && !spills; }
 };
 
 // Two servers with equal keys are in one failure domain. A server without a rack (zone) is a domain of its own: an unset label
@@ -69,6 +71,13 @@ std::string FailureDomainKey(const PlacementServer& server, FailureDomain domain
 // How much a candidate has in common with servers of the same chunk: machine, rack and zone, in this order of weight; less is better.
 int Shared(const PlacementServer& candidate, const std::vector<const PlacementServer*>& others);
 
+// A set of kSpreadLevels, as bits. Of two sets, the higher one has the narrower domain.
+using Levels = uint32_t;
+inline constexpr std::array<std::pair<FailureDomain, std::string_view>, 3> kSpreadLevels{
+    {{FailureDomain::kZone, "zone"}, {FailureDomain::kRack, "rack"}, {FailureDomain::kHost, "host"}}};
+// Where the candidate's domain would have more than `most` copies of a chunk. 0 is no limit.
+Levels Crowded(const PlacementServer& candidate, const std::vector<const PlacementServer*>& others, uint32_t most);
+
 struct PlacementRequest {
   uint32_t replicas = 3;      // N wanted
   uint32_t write_quorum = 2;  // fewer than this is an error
@@ -76,6 +85,7 @@ struct PlacementRequest {
   std::vector<ServerId> keep;     // members that stay; the answer begins with them
   std::vector<ServerId> exclude;  // never chosen
   uint32_t scatter_width = 0;     // 0: any servers; otherwise copysets (copysets.h) where they can be had
+  uint32_t most_per_domain = 0;   // as for Crowded; exceeded only where nothing else is left
 };
 
 // Between W and N servers. kNoSpace when servers are up but full, kNoQuorum when too few are up: the message

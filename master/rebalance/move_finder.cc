@@ -17,13 +17,15 @@ BalanceChunk ChunkOf(ChunkId chunk, uint64_t bytes, const proto::ChunkRecord& re
   for (uint32_t member : record.members()) out.members.emplace_back(member);
   auto domain = ParseFailureDomain(policy.failure_domain());
   if (domain.ok()) out.domain = *domain;
+  out.parities = record.stripe().parity_fragments();
   out.scatter_width = IsCoded(record) ? 0 : policy.scatter_width();
   if (!policy.storage_class().empty() || !policy.servers().empty()) {
     out.may_take.emplace();
     out.in_class.emplace();
     for (const PlacementServer& place : servers.ForPlacement(policy.storage_class(), ServersOf(policy))) {
       if (place.in_class) out.in_class->insert(place.server);
-      if (place.in_class && !place.full && place.free_bytes >= out.bytes) out.may_take->insert(place.server);
+      if (place.in_class && !place.full && !place.spills && place.free_bytes >= out.bytes)
+        out.may_take->insert(place.server);
     }
   }
   return out;

@@ -21,4 +21,15 @@ struct MoveGroup {
 MoveGroup GroupLedBy(const MetaReader& reader, ChunkId chunk, const proto::ChunkRecord& record,
                      const proto::Policy& policy);
 
+// A group on its way. It is on record until its last chunk has followed, so that a new leader completes it.
+struct FamilyMove {
+  uint64_t family;
+  ServerId from;
+  ServerId to;
+  std::vector<ChunkId> chunks;
+};
+void SaveFamilyMove(MetaTxn* txn, const FamilyMove& move);
+void DropFamilyMove(MetaTxn* txn, uint64_t family);
+std::vector<FamilyMove> FamilyMoves(const MetaReader& reader);
+
 }  // namespace cairn::master

@@ -43,7 +43,7 @@ BalanceModel::BalanceModel(const std::vector<BalanceServer>& servers, double thr
     const ServerId id = server.place.server;
     places_[id] = server.place;
     if (!TakesPart(server)) continue;
-    use_[id] = {.capacity = server.capacity_bytes, .before = server.used_bytes, .used = server.used_bytes};
+    use_[id] = {.capacity = server.capacity_bytes, .before = server.used_bytes, .used = server.used_bytes, .disks = server.disks};
     capacity_ += server.capacity_bytes;
     total_ += server.used_bytes;
   }
@@ -80,6 +80,7 @@ MoveObstacle BalanceModel::Apart(const PlacementServer& target, ServerId source,
     if (FailureDomainKey(place->second, chunk.domain) == FailureDomainKey(target, chunk.domain)) return MoveObstacle::kFailureDomain;
     others.push_back(&place->second);
   }
+  if ((Crowded(target, others, chunk.parities) & ~Crowded(places_.at(source), others, chunk.parities)) != 0) return MoveObstacle::kLessSpread;
   return Shared(target, others) <= Shared(places_.at(source), others) ? MoveObstacle::kNone : MoveObstacle::kLessSpread;
 }
 
@@ -188,7 +189,7 @@ bool BalanceModel::SameServers(const std::vector<BalanceServer>& servers) const 
   for (const BalanceServer& server : servers) {
     if (!TakesPart(server)) continue;
     ++taking_part;
-    if (!use_.contains(server.place.server)) return false;
+    if (!use_.contains(server.place.server) || use_.at(server.place.server).disks != server.disks) return false;
   }
   return taking_part == use_.size();
 }

@@ -31,6 +31,7 @@ struct BalanceServer {
   uint64_t capacity_bytes = 0;
   uint64_t used_bytes = 0;
   bool in_scope = true;  // false: neither gives nor takes, but is known where its copies are in the way
+  size_t disks = 0;
 };
 
 struct BalanceChunk {
@@ -43,6 +44,7 @@ struct BalanceChunk {
   // All servers of its storage class, with room or not, of which its copysets are made; nullopt: all.
   std::optional<std::set<ServerId>> in_class = std::nullopt;
   uint32_t scatter_width = 0;  // of its policy; not 0: only to the server that keeps it in a copyset (copysets.h)
+  uint32_t parities = 0;
 };
 
 // Why a copy stays where it is, in the order of the checks.
@@ -58,6 +60,7 @@ class BalanceModel {
     uint64_t used = 0;
     uint64_t moves_out = 0;
     uint64_t moves_in = 0;
+    size_t disks = 0;
   };
 
   BalanceModel(const std::vector<BalanceServer>& servers, double threshold_percent);
@@ -82,7 +85,7 @@ class BalanceModel {
   uint64_t BytesToBalance() const;
   // Fullest minus emptiest, percent of capacity.
   double SpreadPercent() const;
-  // Whether it is about these servers still: one that came up, went down or is drained asks for a new model.
+  // Whether it is about these servers still: one that came up, went down, changed its disks or is drained asks for a new model.
   bool SameServers(const std::vector<BalanceServer>& servers) const;
   const std::map<ServerId, Use>& use() const { return use_; }
   // Why it is not balanced although there is no Source(): the most frequent obstacle on the fullest server. Empty otherwise.

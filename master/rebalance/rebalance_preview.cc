@@ -68,6 +68,29 @@ void AddServerUses(const BalanceModel& model, const ServerRegistry& servers, con
   }
 }
 
+// Returns the most bytes that one server moves between its disks.
+uint64_t AddDiskMoves(const ServerRegistry& servers, const BalanceScope& scope, double threshold_percent,
+                      proto::RebalancePlan* plan) {
+  uint64_t most = 0;
+  for (proto::ServerUse& use : *plan->mutable_servers()) {
+    const ServerInfo& server = *servers.Find(ServerId(use.server()));
+    std::vector<DiskFill> fills = scope.Fills(server);
+    for (int i = 0; i < std::ssize(fills); ++i) fills[i].used_bytes = use.disks(i).used_after();
+    const std::vector<int64_t> given = BytesToGive(fills, threshold_percent);
+    const std::vector<proto::DiskInfo> disks = scope.Disks(server);
+    uint64_t bytes = 0;
+    for (int i = 0; i < std::ssize(fills); ++i) {
+      use.mutable_disks(i)->set_used_after(fills[i].used_bytes - given[i]);
+      if (given[i] <= 0 || disks[i].chunks() == 0) continue;
+      bytes += given[i];
+      plan->set_moves(plan->moves() + given[i] / (disks[i].used_bytes() / disks[i].chunks() + 1) + 1);
+    }
+    plan->set_bytes(plan->bytes() + bytes);
+    most = std::max(most, bytes);
+  }
+  return most;
+}
+
 void AddPlannedMove(const MoveFinder::Candidate& found, ServerId source, ServerId target, uint64_t times,
                     proto::RebalancePlan* plan) {
   const auto copies = static_cast<uint32_t>(found.record.carriers_size());
@@ -121,11 +144,13 @@ proto::RebalancePlan PlanRebalance(const MetaReader& reader, const ServerRegistr
     if (++examined_moves % exact_moves == 0) one_in *= 2;
   }
   AddServerUses(model, servers, scope, &plan);
+  const uint64_t within_server = AddDiskMoves(servers, scope, threshold_percent, &plan);
   plan.set_limited_by(model.LimitedBy());
   if (plan.bytes() == 0) return plan;
   const bool paced = bytes_per_second == 0 && ClientsAreServed(servers);
-  const double seconds = CopySeconds(
-      copies, plan, speed, paced ? speed.busy_disk_bytes_per_second : speed.idle_disk_bytes_per_second);
+  const double disk_speed = paced ? speed.busy_disk_bytes_per_second : speed.idle_disk_bytes_per_second;
+  const double seconds =
+      std::max(CopySeconds(copies, plan, speed, disk_speed), static_cast<double>(within_server) / disk_speed);
   plan.set_eta_seconds(
       std::max(static_cast<uint64_t>(seconds), bytes_per_second == 0 ? 0 : plan.bytes() / bytes_per_second) +
       1);

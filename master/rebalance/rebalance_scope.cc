@@ -35,6 +35,15 @@ std::vector<proto::DiskInfo> BalanceScope::Disks(const ServerInfo& server) const
   return disks;
 }
 
+std::vector<DiskFill> BalanceScope::Fills(const ServerInfo& server) const {
+  std::vector<DiskFill> fills;
+  if (scope_.inode() != 0 || !server.features.Has(Feature::kDiskPlacement)) return fills;
+  for (const proto::DiskInfo& disk : Disks(server))
+    fills.push_back({disk.storage_class(), disk.file_system_id(), disk.used_bytes(), disk.draining() || IsHung(disk) ? 0 : CapacityOf(disk)});
+  if (BalanceGroups(fills).empty()) fills.clear();
+  return fills;
+}
+
 std::vector<BalanceServer> BalanceScope::Servers(const ServerRegistry& servers) const {
   std::set<ServerId> chosen;
   // A rack that became empty meanwhile leaves the others.
@@ -45,6 +54,7 @@ std::vector<BalanceServer> BalanceScope::Servers(const ServerRegistry& servers) 
     for (const proto::DiskInfo& disk : Disks(*servers.Find(place.server))) {
       one.capacity_bytes += CapacityOf(disk);
       one.used_bytes += disk.used_bytes();
+      ++one.disks;
     }
     out.push_back(std::move(one));
   }
@@ -67,6 +77,7 @@ Status BalanceScope::Check(const MetaReader& reader, const ServerRegistry& serve
     if (!server.in_scope) continue;
     ++in_scope;
     if (BalanceModel::TakesPart(server)) {
+      if (!Fills(*servers.Find(server.place.server)).empty()) return Status::Ok();
       ++taking_part;
     } else if (++named <= kMaxNamed) {
       hindered += (hindered.empty() ? ": " : ", ") + ToString(server.place.server) + " " +

@@ -35,6 +35,8 @@ class BalanceScope {
   std::vector<BalanceServer> Servers(const ServerRegistry& servers) const;
   // Those of its disks that count there.
   std::vector<proto::DiskInfo> Disks(const ServerInfo& server) const;
+  // Of those, in their order. Empty unless the server can even some of them out, which it does without regard to files.
+  std::vector<DiskFill> Fills(const ServerInfo& server) const;
   // May this chunk move at all?
   bool Covers(const MetaReader& reader, const proto::ChunkRecord& record, const proto::Policy& policy) const;
   // "between cs1, rack B; files below /scratch; storage class ssd"; empty: the whole cluster.

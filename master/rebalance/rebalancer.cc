@@ -107,6 +107,7 @@ void Rebalancer::Start(bool by_hand, const proto::RebalanceScope& scope, double 
   record.set_moved_bytes(0);
   record.set_planned_bytes(planned_bytes);
   meter_ = {};
+  disks_ = {};
   model_.reset();
   Save();
   const std::string limit = Scope().Text(deps_.meta);
@@ -230,6 +231,8 @@ std::string Rebalancer::Hindered() {
 void Rebalancer::Tick() {
   if (deps_.time.now() < next_ns_) return;
   next_ns_ = deps_.time.now() + kRebalancePeriodNanos;
+  if (deps_.repair.settled() && !std::exchange(resumed_, true)) ResumeFamilies();
+  disks_ = {};
   if (!followers_.empty()) StartMovesAt(deps_.time.now());
   proto::RebalanceRecord& record = Record();
   if (dirty_ && deps_.time.now() >= next_save_ns_) Save();
@@ -241,6 +244,42 @@ void Rebalancer::Tick() {
   Run();
 }
 
+void Rebalancer::ResumeFamilies() {
+  for (const FamilyMove& move : FamilyMoves(deps_.meta)) {
+    family_moves_[move.family] = move.chunks.size();
+    for (const ChunkId chunk : move.chunks) followers_.push_back({chunk, move.from, move.to, 0, round_, move.family});
+  }
+}
+
+size_t Rebalancer::BalancingDisks() {
+  return std::ranges::count_if(disks_.by_server, [this](const auto& each) {
+    return deps_.servers.Find(each.first)->disk_moves.balanced_number() != Record().number();
+  });
+}
+
+void Rebalancer::OnHeartbeat(const ServerInfo& server, proto::HeartbeatReply* reply) {
+  if (const proto::DiskMoves& moves = server.disk_moves; moves.balanced_chunks() != 0) {
+    Record().set_moved_chunks(Record().moved_chunks() + moves.balanced_chunks());
+    Record().set_moved_bytes(Record().moved_bytes() + moves.balanced_bytes());
+    if (Record().bytes_per_second() != 0) governor_.Charge(moves.balanced_bytes());
+    dirty_ = true;
+  }
+  if (!disks_.by_server.contains(server.id) || Record().state() != "running") return;
+  proto::DiskBalanceOrder& order = *reply->mutable_balance();
+  order.set_number(Record().number());
+  order.set_threshold_percent(Record().threshold_percent());
+  order.set_storage_class(Record().scope().storage_class());
+  if (pace_.bytes_per_second != 0) order.set_bytes_per_second(pace_.bytes_per_second / std::max<size_t>(1, BalancingDisks()) + 1);
+}
+
+std::string Rebalancer::LimitedBy() const {
+  std::string limit = model_->LimitedBy();
+  for (const auto& [server, bytes] : disks_.by_server) {
+    if (limit.empty() && bytes != 0) limit = "the chunks on the fuller disks of " + ToString(server) + " are in use, or larger than the difference that is left";
+  }
+  return limit;
+}
+
 void Rebalancer::ConsiderAutomatic() {
   if (Record().automatic_off() || deps_.time.now() < next_automatic_ns_) return;
   next_automatic_ns_ = deps_.time.now() + kAutomaticPeriodNanos;
@@ -248,11 +287,12 @@ void Rebalancer::ConsiderAutomatic() {
   const double threshold = AutomaticThreshold(Record());
   const std::vector<BalanceServer> servers = BalanceScope().Servers(deps_.servers);
   const BalanceModel model(servers, threshold);
-  if (model.Balanced()) return;
+  if (model.Balanced() && DiskWorkOf(BalanceScope(), deps_.servers, threshold).bytes == 0) return;
   // Servers of unequal size whose chunks may go nowhere else stay uneven: once an hour is enough to find that out again.
   if (deps_.time.now() < futile_until_ns_ && futile_ && futile_->SameServers(servers)) return;
   // To half of what starts it, so that it does not start again with the next file.
-  Start(false, {}, threshold / 2, BalanceModel(servers, threshold / 2).BytesToBalance(), "");
+  const uint64_t within_servers = DiskWorkOf(BalanceScope(), deps_.servers, threshold / 2).bytes;
+  Start(false, {}, threshold / 2, BalanceModel(servers, threshold / 2).BytesToBalance() + within_servers, "");
 }
 
 void Rebalancer::YieldToClients() {
@@ -290,11 +330,13 @@ void Rebalancer::Run() {
     finder_.Rewind();
     ++round_;
   }
+  disks_ = DiskWorkOf(Scope(), deps_.servers, Record().threshold_percent());
   StartMoves();
   if (running_ == 0 && family_moves_.empty() && !model_->Source()) {
     // A chunk that has to leave two servers was busy with its first move when the second came up.
     if (std::exchange(moved_in_pass_, false) && model_->RetryBusy()) return finder_.Rewind();
-    const std::string limit = model_->LimitedBy();
+    if (BalancingDisks() != 0) return;
+    const std::string limit = LimitedBy();
     futile_.reset();
     if (!limit.empty() && !Record().by_hand() && Record().moved_chunks() == 0) {
       futile_.emplace(*model_);
@@ -321,7 +363,10 @@ void Rebalancer::OnMoveFailed(Move move) {
 }
 
 void Rebalancer::EndMove(const Move& move, bool moved) {
-  if (move.family != 0 && --family_moves_.at(move.family) == 0) family_moves_.erase(move.family);
+  if (move.family != 0 && --family_moves_.at(move.family) == 0) {
+    family_moves_.erase(move.family);
+    deps_.pipeline.Write([&](MetaTxn* txn) { DropFamilyMove(txn, move.family); });
+  }
   if (moved) {
     // At the end of the round, so that the slots of a whole batch form a batch again. Failures wait for the next tick.
     StartMovesAt(deps_.time.now());
@@ -358,8 +403,8 @@ bool Rebalancer::TryNextFollower() {
   const Move move = followers_.front();
   const auto record = ChunkRecordOf(deps_.meta, move.chunk);
   const bool due = record && record->state() == proto::CHUNK_SEALED && IsMember(*record, move.from) && !IsMember(*record, move.to);
-  if (due && deps_.servers.IsUp(move.to)) {
-    const auto started = StartMove(move);
+  if (due) {
+    const auto started = deps_.servers.IsUp(move.to) ? StartMove(move) : RepairManager::MoveStart::kNotNow;
     if (started == RepairManager::MoveStart::kNoPlace) return false;
     if (started == RepairManager::MoveStart::kNotNow) OnMoveFailed(move);
   } else {
@@ -391,7 +436,10 @@ bool Rebalancer::TryNextChunk(const BalanceScope& scope) {
     if (started == RepairManager::MoveStart::kNotNow) {
       model_->Stays(*source, MoveObstacle::kBusy);
     } else {
-      if (family != 0) family_moves_[family] = group.chunks.size();
+      if (family != 0) {
+        family_moves_[family] = group.chunks.size();
+        deps_.pipeline.Write([&](MetaTxn* txn) { SaveFamilyMove(txn, {family, *source, *target, group.chunks}); });
+      }
       for (size_t i = 1; i < group.chunks.size(); ++i) followers_.push_back({group.chunks[i], *source, *target, 0, round_, family});
       model_->Move(*source, *target, group.bytes);
       if (limited) governor_.Charge(group.bytes);

@@ -1,4 +1,4 @@
-// Evens out how full the servers are, by a plan that an administrator applied or by itself when they drift apart.
+// Evens out how full the servers and their disks are, by a plan that an administrator applied or by itself when they drift apart.
 //
 // What is recorded is the goal (a threshold and a rate), not a list of moves: after a restart of the master the moves are found
 // anew from what is there. A round works on the use that the servers reported when it began plus what it moved since, because
@@ -17,6 +17,7 @@
 
 #include "common/ids.h"
 #include "common/status.h"
+#include "master/rebalance/disk_work.h"
 #include "master/rebalance/move_finder.h"
 #include "master/rebalance/rebalance_planner.h"
 #include "master/rebalance/rebalance_preview.h"
@@ -52,6 +53,8 @@ class Rebalancer {
   explicit Rebalancer(const Deps& deps) : deps_(deps) {}
 
   void Tick();
+  // Counts what the server has moved between its disks, and tells it whether to go on.
+  void OnHeartbeat(const ServerInfo& server, proto::HeartbeatReply* reply);
   // Apply, pause, resume, cancel, set. `planned_bytes`: of the preview, for the progress.
   Status Change(const proto::RebalanceRequest& request, uint64_t planned_bytes);
   void FillStatus(proto::RebalanceStatus* status);
@@ -67,6 +70,10 @@ class Rebalancer {
   void ConsiderAutomatic();
   void Run();
   void YieldToClients();
+  void ResumeFamilies();
+  // The servers that have not finished with their disks.
+  size_t BalancingDisks();
+  std::string LimitedBy() const;
   // Fills the free slots with moves.
   void StartMoves();
   void StartMovesAt(int64_t when_ns);
@@ -91,6 +98,8 @@ class Rebalancer {
   const Deps deps_;
   std::optional<proto::RebalanceRecord> record_;
   std::optional<BalanceModel> model_;
+  DiskWork disks_;  // empty while it is hindered
+  bool resumed_ = false;
   MoveGovernor governor_;
   MoveFinder finder_{deps_.meta, deps_.servers};
   bool moved_in_pass_ = false;  // since finder_ was rewound

@@ -4,6 +4,7 @@
 
 #include "master/chunks/reconfigurations.h"
 #include "master/chunks/reconfigure_op.h"
+#include "master/repair/chunk_policy.h"
 #include "master/repair/repair_manager.h"
 #include "master/repair/stripe_planner.h"
 #include "master/servers/server_registry.h"
@@ -38,12 +39,12 @@ std::optional<ChunkLoss> LossFinder::LossOf(ChunkId chunk, const proto::ChunkRec
   const auto count = [&facts](ReplicaCondition condition) {
     return static_cast<size_t>(std::ranges::count(facts.members, condition, &MemberFacts::condition));
   };
+  const Survival survival = SurvivalOf(facts);
+  const bool lacks_blocks = survival.lacks_blocks(deps_.repair.HealingFailed(chunk));
   if (facts.data_fragments != 0) {
-    if (FragmentSources(facts).size() < facts.data_fragments)
-      return ChunkLoss{LossKind::kNoCopy, TooFewFragments(facts)};
-    if (count(ReplicaCondition::kCurrent) >= facts.data_fragments || !deps_.repair.HealingFailed(chunk))
-      return std::nullopt;
-    return ChunkLoss{LossKind::kBadBlocks, "the same block is bad in too many fragments"};
+    if (survival.gone()) return ChunkLoss{LossKind::kNoCopy, TooFewFragments(facts)};
+    if (!lacks_blocks) return std::nullopt;
+    return ChunkLoss{LossKind::kBadBlocks, "a block is bad in too many of the fragments that can be reached"};
   }
   const size_t up = facts.members.size() - count(ReplicaCondition::kDown);
   if (const ReconfigureOp* procedure = deps_.reconfigurations.Running(chunk)) {
@@ -53,13 +54,13 @@ std::optional<ChunkLoss> LossFinder::LossOf(ChunkId chunk, const proto::ChunkRec
   }
   if (facts.open || facts.recovering) return std::nullopt;
 
-  if (count(ReplicaCondition::kCurrent) + facts.spares.size() > 0) {
+  if (survival.readable()) {
     if (facts.seal_is_last || up >= ReadQuorumOf(record)) return std::nullopt;
     return ChunkLoss{LossKind::kUndecided,
                      "the master's metadata may lack the last writes, and too few members are up to tell"};
   }
-  if (const size_t corrupt = count(ReplicaCondition::kCorrupt); corrupt > 0) {
-    if (corrupt > 1 && !deps_.repair.HealingFailed(chunk)) return std::nullopt;
+  if (!survival.gone()) {
+    if (!lacks_blocks) return std::nullopt;
     return ChunkLoss{LossKind::kBadBlocks, "a block is bad in every copy that can be reached"};
   }
   if (count(ReplicaCondition::kStale) > 0) {

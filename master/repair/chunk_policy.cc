@@ -7,6 +7,17 @@
 
 namespace cairn::master {
 
+Survival SurvivalOf(const ChunkFacts& chunk) {
+  Survival survival{std::max(1U, chunk.data_fragments), static_cast<uint32_t>(chunk.spares.size())};
+  for (const MemberFacts& member : chunk.members) {
+    const auto fragment = std::ranges::find(chunk.fragments, member.server, &ChunkFacts::Fragment::holder);
+    if (fragment != chunk.fragments.end() && fragment->spare) continue;  // the same fragment twice
+    if (member.condition == ReplicaCondition::kCurrent) ++survival.intact;
+    if (member.condition == ReplicaCondition::kCorrupt) ++survival.damaged;
+  }
+  return survival;
+}
+
 uint32_t CompliantMembers(const ChunkFacts& chunk, const ServerRegistry& servers) {
   std::set<std::string> domains;
   for (const MemberFacts& member : chunk.members) {

@@ -9,8 +9,12 @@
 #include "master/repair/repair_planner.h"
 #include "master/repair/repair_stats.h"
 #include "master/servers/server_registry.h"
+#include "master/state/chunks/survival.h"
 
 namespace cairn::master {
+
+// Of the copies on servers that are up.
+Survival SurvivalOf(const ChunkFacts& chunk);
 
 // The number of failure domains in which the chunk has a member of its storage class.
 uint32_t CompliantMembers(const ChunkFacts& chunk, const ServerRegistry& servers);

@@ -21,6 +21,7 @@
 #include "master/runtime/timers.h"
 #include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
+#include "master/servers/spare_room.h"
 #include "master/sessions/lease_broker.h"
 #include "master/sessions/lease_table.h"
 #include "master/state/chunk_queries.h"
@@ -42,10 +43,6 @@ constexpr size_t kTriesPerPump = 256;  // then clients have their turn
 constexpr uint32_t kMostSmallCopies = 2048;  // they cost the master's time, which does not grow with the disks
 constexpr uint32_t kOverloadedRepairs = 4;   // so that lasting overload does not stop repair
 
-bool HasLostDisk(const ServerInfo& server) {
-  return std::ranges::any_of(server.disks, &proto::DiskInfo::failed) || std::ranges::any_of(server.roster, &proto::DiskRecord::missing);
-}
-
 bool Carries(const proto::ChunkRecord& record, ServerId server) {
   return std::find(record.carriers().begin(), record.carriers().end(), server.value()) !=
          record.carriers().end();
@@ -64,13 +61,6 @@ Present CountServers(const ServerRegistry& servers) {
     if (!server.reported) ++present.away;
   }
   return present;
-}
-
-// Of a chunk without a valid copy: the corrupt ones cannot complete one another.
-bool OnlyBadCopies(const ChunkFacts& facts, bool healing_failed) {
-  if (facts.data_fragments != 0) return healing_failed;
-  const auto corrupt = std::ranges::count(facts.members, ReplicaCondition::kCorrupt, &MemberFacts::condition);
-  return facts.spares.empty() && (corrupt == 1 || (corrupt > 1 && healing_failed));
 }
 
 }  // namespace
@@ -187,6 +177,7 @@ ChunkFacts RepairManager::FactsOf(ChunkId chunk, const proto::ChunkRecord& recor
   ChunkFacts facts;
   facts.chunk = chunk;
   facts.family = record.lineage().family();
+  facts.bytes = BytesPerMember(record);
   facts.open = record.state() == proto::CHUNK_OPEN;
   const auto tried = attempts_.find(chunk);
   facts.recovering =
@@ -224,7 +215,7 @@ ChunkFacts RepairManager::FactsOf(ChunkId chunk, const proto::ChunkRecord& recor
     } else if (difference != nullptr) {
       member.condition = difference->condition;
       // After a failed attempt elsewhere, its own server gets a turn.
-      member.lost_disk = member.condition == ReplicaCondition::kMissing && HasLostDisk(*server) && (tried == attempts_.end() || member.failed_last);
+      member.lost_disk = member.condition == ReplicaCondition::kMissing && server->lost_disk() && (tried == attempts_.end() || member.failed_last);
     } else if (!server->reported) {
       // Just back: what it has is known when its report is complete, which is not waited for without end.
       member.condition = ReplicaCondition::kDown;
@@ -283,6 +274,11 @@ RepairPlan RepairManager::PlanOf(const ChunkFacts& facts) const {
     }
   }
   RepairPlan plan = PlanRepair(facts, servers, options, facts.chunk.value(), deps_.time.now());
+  const bool optional = plan.wish && plan.target && std::ranges::none_of(facts.members, &MemberFacts::leaving);
+  if (optional && !deps_.room.MayBorrow(plan.target, facts.bytes)) {
+    for (PlacementServer& server : servers) server.full |= !deps_.room.MayBorrow(server.server, facts.bytes);
+    plan = PlanRepair(facts, servers, options, facts.chunk.value(), deps_.time.now());
+  }
   if (plan.stuck && facts.warm_class && !plan.wish) {
     ChunkFacts warm = facts;
     warm.storage_class = *std::exchange(warm.warm_class, std::nullopt);
@@ -319,6 +315,7 @@ void RepairManager::Evaluate(ChunkId chunk, bool may_start) {
   }
   if (busy_.contains(chunk)) return;
   if (ResumeProcedure(chunk, *record)) return;
+  if (!may_start) TellClasses(chunk, *record);
   const ChunkFacts facts = FactsOf(chunk, *record);
   const RepairPlan plan = PlanOf(facts);
   const bool open = record->state() == proto::CHUNK_OPEN;
@@ -329,7 +326,7 @@ void RepairManager::Evaluate(ChunkId chunk, bool may_start) {
               .below_policy = plan.valid_copies < facts.replicas,
               .stuck = plan.valid_copies < facts.replicas && (plan.stuck || (plan.valid_copies == 0 && HealingFailed(chunk))),
               .damaged = record->state() == proto::CHUNK_DAMAGED || undecided ||
-                         (plan.valid_copies < MembersToRead(*record) && OnlyBadCopies(facts, HealingFailed(chunk))),
+                         SurvivalOf(facts).lacks_blocks(HealingFailed(chunk)),
               .misplaced = plan.wish,
               .violated = plan.wish && (!facts.warm_class || plan.stuck) ? ViolatedRule(facts, deps_.servers) : PolicyRule::kNone});
   if (plan.valid_copies == 0 && !IsCoded(*record)) {

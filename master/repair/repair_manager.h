@@ -31,7 +31,6 @@
 
 namespace cairn::master {
 
-class Stripes;
 class ChunkEvidence;
 class ChunkHistory;
 class Commander;
@@ -49,6 +48,8 @@ class ReplicaAudit;
 class RoundClock;
 class Scheduler;
 class ServerRegistry;
+class SpareRoom;
+class Stripes;
 class Timers;
 struct CommandOutcome;
 struct CoreOptions;
@@ -78,6 +79,7 @@ class RepairManager {
     PowerLossRecovery& power_loss;
     ReplicaAudit& audit;
     const Stripes& stripes;
+    SpareRoom& room;
   };
 
   explicit RepairManager(const Deps& deps);
@@ -112,6 +114,10 @@ class RepairManager {
   enum class MoveStart : uint8_t { kStarted, kNotNow, kNoPlace };
   MoveStart Move(ChunkId chunk, ServerId from, ServerId to, const std::string& reason, const MovePace& pace,
                  std::function<void(bool)> done);
+  // To the members whose disks differ.
+  void TellClasses(ChunkId chunk, const proto::ChunkRecord& record);
+  // The server has no room for this copy on a disk of its class. It moves to one that has.
+  void OnStranded(ServerId server, ChunkId stored);
   // Queues the chunks after this one whose procedure an earlier term left unfinished, a page at a time.
   void ResumeInterrupted(ChunkId after);
   bool settled() const { return hold_.over(); }

@@ -70,6 +70,8 @@ struct ChunkFacts {
     ServerId spare;
   };
   std::vector<Fragment> fragments = {};  // by position
+  Levels attainable = 0;  // where no domain needs to have more fragments than may be lost
+  uint64_t bytes = 0;     // of one copy
 };
 
 enum class RepairAction : uint8_t {

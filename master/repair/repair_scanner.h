@@ -9,7 +9,7 @@
 #include <unordered_set>
 #include <utility>
 
-#include "master/repair/chunk_set.h"
+#include "common/chunk_set.h"
 #include "master/servers/server_registry.h"
 #include "master/store/meta_store.h"
 

@@ -8,8 +8,8 @@
 #include <map>
 #include <optional>
 
+#include "common/chunk_set.h"
 #include "common/ids.h"
-#include "master/repair/chunk_set.h"
 
 namespace cairn::master {
 

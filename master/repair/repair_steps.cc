@@ -23,6 +23,7 @@
 #include "master/servers/cold_placement.h"
 #include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
+#include "master/servers/spare_room.h"
 #include "master/state/chunk_queries.h"
 #include "master/store/meta_store.h"
 
@@ -180,7 +181,7 @@ RepairManager::MoveStart RepairManager::Move(ChunkId chunk, ServerId from, Serve
                                              std::function<void(bool)> done) {
   auto record = ChunkRecordOf(deps_.meta, chunk);
   if (!record || busy_.contains(chunk) || record->pending_epoch() != 0 ||
-      deps_.reconfigurations.AtWork(chunk) ||
+      deps_.reconfigurations.AtWork(chunk) || !deps_.room.MayBorrow(to, BytesPerMember(*record)) ||
       refusing_.Waiting(to, deps_.time.now()) != nullptr || peers_.Hung(to) || PlanOf(chunk, *record).action != RepairAction::kNothing) {
     return MoveStart::kNotNow;
   }
@@ -243,8 +244,15 @@ void RepairManager::SyncMember(ChunkId chunk, const proto::ChunkRecord& record, 
     proto::ChunkCommand fetch = ColdOrder(proto::ColdCommand::FETCH, record, deps_.stripes.Locate(chunk), Epoch(sync->epoch()), sync->urgency());
     fetch.mutable_cold()->set_position(plan.position);
     fetch.mutable_cold()->set_rate_bytes_per_s(sync->rate_bytes_per_s());
+    // Or a block that is bad in the others would pass for an outage.
+    for (auto& source : *fetch.mutable_cold()->mutable_layout()->mutable_sources()) {
+      if (!deps_.servers.IsUp(ServerId(source.server()))) source.Clear();
+    }
     command = std::move(fetch);
   }
+  deps_.room.Take(plan.target, BytesPerMember(record));
+  if (const ServerInfo* target = deps_.servers.Find(plan.target); target->mixed)
+    deps_.commander.TellClass(target, plan.coded ? FragmentId(chunk, plan.position) : chunk, FactsOf(chunk, record).storage_class);
   const uint64_t call = deps_.commander.Send(
       plan.target, std::move(command), deadline_ns,
       [this, chunk, plan, sealed = FromProto(record.sealed())](const CommandOutcome& outcome) {

@@ -42,6 +42,7 @@ constexpr size_t kLaterPerTick = 2000;  // more than moves leave behind meanwhil
 constexpr size_t kLeastLaterPerTick = 100;
 constexpr int64_t kSurplusRetryNanos = 5 * kNanosPerSecond;
 constexpr int64_t kSurplusFirstNanos = kNanosPerSecond;
+constexpr int64_t kDiscardNanos = kNanosPerSecond / 5;  // conversions wait for the room
 constexpr int64_t kAskAgainNanos = kNanosPerSecond;
 
 bool IsCarrier(const proto::ChunkRecord& record, ServerId server) {
@@ -101,6 +102,7 @@ bool ReplicaAudit::AllCopiesKnown(ChunkId chunk) {
 void ReplicaAudit::ForgetAnswers(ServerId server) {
   comparison_.Stop(server);
   differences_.erase(server);
+  differing_.erase(server);
   unknown_.erase(server);
   strays_.ForgetServer(server);
 }
@@ -197,6 +199,9 @@ void ReplicaAudit::Compare(ServerId server, const replication::ReplicaInfo& info
   if (info.corrupt) {
     Note(chunk, server, ReplicaCondition::kCorrupt, "holds a block that failed its checksum");
   } else if (info.accepted == sealed) {
+    // A holder does not know what a decoder found. The repair reads the fragment, and decides.
+    const ReplicaDifference* known = Find(chunk, server);
+    if (IsCoded(*record) && known != nullptr && known->condition == ReplicaCondition::kCorrupt) return;
     Clear(chunk, server);
     if (!IsCarrier(*record, server)) AddCarrier(chunk, sealed, server);
   } else if (info.accepted < sealed || IsCoded(*record)) {
@@ -225,6 +230,7 @@ void ReplicaAudit::Note(ChunkId chunk, ServerId server, ReplicaCondition conditi
   if (inserted || it->second.condition != condition) {
     deps_.history.Add(chunk, deps_.time.wall(), ToString(server) + " is " + ConditionName(condition) + ": " + detail);
   }
+  differing_[server].Insert(chunk);
   it->second = {condition, std::move(detail)};
   if (deps_.restore_report.active()) NoteIfGoneSinceBackup(chunk);
   deps_.repair.Look(chunk);
@@ -266,7 +272,17 @@ const ReplicaDifference* ReplicaAudit::Find(ChunkId chunk, ServerId server) cons
 
 void ReplicaAudit::Clear(ChunkId chunk, ServerId server) {
   auto it = differences_.find(server);
-  if (it != differences_.end()) it->second.erase(chunk);
+  if (it != differences_.end() && it->second.erase(chunk) != 0) differing_[server].Erase(chunk);
+}
+
+KnownDamage ReplicaAudit::Damage() const {
+  KnownDamage damage{.copies = differing_};
+  for (const auto& [id, server] : deps_.servers.all()) {
+    const auto report = reports_.find(id);
+    if (report == reports_.end()) continue;
+    if (report->second.outdated || (server.lost_disk() && (!server.reported || comparison_.Running(id)))) damage.unsure.insert(id);
+  }
+  return damage;
 }
 
 bool ReplicaAudit::AddCarrier(ChunkId chunk, Stamp stamp, ServerId server) {
@@ -285,7 +301,9 @@ bool ReplicaAudit::AddCarrier(ChunkId chunk, Stamp stamp, ServerId server) {
 }
 
 void ReplicaAudit::ForgetChunk(ChunkId chunk) {
-  for (auto& [server, differences] : differences_) differences.erase(chunk);
+  for (auto& [server, differences] : differences_) {
+    if (differences.erase(chunk) != 0) differing_[server].Erase(chunk);
+  }
 }
 
 void ReplicaAudit::OnDamage(ServerId server, const proto::DamageReport& damage) {
@@ -325,7 +343,7 @@ void ReplicaAudit::LookForSurplus(ChunkId stored, ServerId server) {
   if (!record || !IsRecordedCopy(*record, server, stored)) QueryStored(stored, server);
 }
 
-void ReplicaAudit::Discard(ChunkId stored, ServerId server) { Postpone(server, {.chunk = stored}, kSurplusFirstNanos, /*discarded=*/true); }
+void ReplicaAudit::Discard(ChunkId stored, ServerId server) { Postpone(server, {.chunk = stored}, kDiscardNanos, /*discarded=*/true); }
 
 
 
@@ -547,7 +565,8 @@ void ReplicaAudit::SettleSurplus(const Later& copy, const proto::ChunkRecord& re
   deps_.forms.OnCopy(copy.server, copy.info, &record);  // the record may have changed its form
   if (!IsSurplusErasable(WholeChunkOf(copy.info.chunk), newer)) {
     if (converted) deps_.repair.OnCopyOutside(copy.server, copy.info, record);
-    return Postpone(copy.server, copy.info, kSurplusRetryNanos, copy.discarded);
+    const bool soon = copy.discarded && deps_.converting(WholeChunkOf(copy.info.chunk));
+    return Postpone(copy.server, copy.info, soon ? kDiscardNanos : kSurplusRetryNanos, copy.discarded);
   }
   // Its space is wanted (a full disk is being emptied). What is newer than the record should not be; it is not thrown away.
   // A fresh epoch: a copy that was made, or an attempt that was given up, had it promise more than the record's. Whoever makes it a

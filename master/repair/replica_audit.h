@@ -31,6 +31,7 @@
 #include "common/replication/types.h"
 #include "common/status.h"
 #include "master/recovery/unknown_replicas.h"
+#include "master/repair/known_damage.h"
 #include "master/repair/range_comparison.h"
 #include "master/repair/repair_planner.h"
 #include "master/runtime/slices.h"
@@ -119,7 +120,7 @@ class ReplicaAudit {
   void LookForSurplus(ChunkId stored, ServerId server);
   // The same for what a conversion has made or replaced, without asking and without quarantine.
   void Discard(ChunkId stored, ServerId server);
-  
+  bool AwaitsErasure(ChunkId stored, ServerId server) const { return postponed_.contains({server, stored}); }
   // Of a chunk that was dropped as never begun: who was not heard may have bytes, which nobody asks for. Where there is only a promise it
   // stays, since it keeps out what the writer may still send.
   void LookForBytes(ChunkId chunk, ServerId server);
@@ -128,6 +129,7 @@ class ReplicaAudit {
   bool InWork(ChunkId chunk) const;
 
   const ReplicaDifference* Find(ChunkId chunk, ServerId server) const;
+  KnownDamage Damage() const;
   void Clear(ChunkId chunk, ServerId server);
   // Records `server` as one more carrier of the seal; carriers known to differ are left out. False when the
   // record changed.
@@ -184,6 +186,7 @@ class ReplicaAudit {
 
   const Deps deps_;
   std::map<ServerId, std::unordered_map<ChunkId, ReplicaDifference>> differences_;
+  std::map<ServerId, ChunkSet> differing_;  // the same keys, cheap to copy
   std::map<ServerId, Report> reports_;
   std::map<ServerId, std::unordered_set<ChunkId>> unknown_;  // being asked about
   std::deque<Later> later_;  // bounded

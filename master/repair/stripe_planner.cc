@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "master/placement/no_place.h"
+#include "master/servers/spread.h"
 
 namespace cairn::master {
 namespace {
@@ -48,7 +49,35 @@ struct StripePlanner {
       plan.wish |= !why.empty();
       if (!why.empty() && PlaceElsewhere(why)) break;
     }
+    if (!plan.wish) SpreadOut();
     return plan;
+  }
+
+  // Where this position's fragment would be one too many on that server, and need not be.
+  Levels CrowdedAt(ServerId id) const {
+    std::vector<const PlacementServer*> others;
+    for (const MemberFacts& member : chunk.members) {
+      const PlacementServer* other = Find(member.server);
+      if (other != nullptr && member.server != chunk.fragments[plan.position].holder) others.push_back(other);
+    }
+    const PlacementServer* server = Find(id);
+    return server == nullptr
+               ? 0
+               : Crowded(*server, others, chunk.replicas - chunk.data_fragments) & chunk.attainable;
+  }
+
+  void SpreadOut() {
+    for (plan.position = 0; plan.position < chunk.fragments.size(); ++plan.position) {
+      const Levels crowded = CrowdedAt(chunk.fragments[plan.position].holder);
+      if (crowded == 0) continue;
+      plan.wish = true;
+      const std::string why = fmt::format("one {} has more fragments than may be lost", LevelName(crowded));
+      if (!PlaceElsewhere(why)) continue;
+      if (CrowdedAt(plan.target) < crowded) return;
+      plan.target = {};
+      plan.stuck = true;
+      Wait(why + "; the servers elsewhere are down or full", now_ns + options.wish_retry_ns);
+    }
   }
 
   const PlacementServer* Find(ServerId id) const {
@@ -96,7 +125,8 @@ struct StripePlanner {
   }
 
   bool PlaceElsewhere(const std::string& why) {
-    PlacementRequest request{.write_quorum = 0, .domain = chunk.domain};
+    PlacementRequest request{
+        .write_quorum = 0, .domain = chunk.domain, .most_per_domain = chunk.replicas - chunk.data_fragments};
     for (const MemberFacts& member : chunk.members)
       (member.server == chunk.fragments[plan.position].holder ? request.exclude : request.keep)
           .push_back(member.server);

@@ -8,6 +8,7 @@
 #include "master/repair/replica_audit.h"
 #include "master/servers/cold_placement.h"
 #include "master/servers/server_registry.h"
+#include "master/servers/spread.h"
 #include "master/state/contains.h"
 
 namespace cairn::master {
@@ -46,6 +47,8 @@ void Stripes::AddFacts(const proto::ChunkRecord& record, ChunkFacts* facts) cons
       std::min(facts->replicas, facts->data_fragments + std::max(1U, facts->wanted_quorum) - 1);
   facts->wanted_quorum = 0;
   facts->recovering = record.state() != proto::CHUNK_SEALED || deps_.forms.PendingSince(facts->chunk);
+  facts->attainable = deps_.spread.Attainable({facts->storage_class, facts->allowed, facts->domain},
+                                              CodeOf(record.stripe()).form());
   facts->spares.clear();
   for (int position = 0; position < record.holders_size(); ++position) {
     const ServerId spare = SpareOf(facts->chunk, record, position);

@@ -16,6 +16,7 @@ class Deletes;
 class FormAdoption;
 class ReplicaAudit;
 class ServerRegistry;
+class Spread;
 
 class Stripes {
  public:
@@ -26,6 +27,7 @@ class Stripes {
     const FormAdoption& forms;
     Deletes& deletes;
     ReplicaAudit& audit;
+    const Spread& spread;
   };
 
   explicit Stripes(const Deps& deps) : deps_(deps) {}

@@ -152,9 +152,13 @@ Status ChunkForks::Start(const ForkPtr& fork) {
     fork->copying[ServerId(member)] = deps_.commander.ForkAdvances(ServerId(member));
   fork->began_ns = fork->advanced_ns = deps_.time.now();
   const int64_t deadline_ns = deps_.time.now() + deps_.options.sync_timeout_ms * kNanosPerMilli;
-  for (const auto& [server, advances] : fork->copying)
+  const auto policy = EffectivePolicy(meta, InodeId(fork->command.inode()));
+  for (const auto& [server, advances] : fork->copying) {
+    if (policy.ok())
+      deps_.commander.TellClass(deps_.servers.Find(server), ChunkId(order.chunk()), policy->storage_class());
     deps_.commander.Send(server, holders.contains(server) ? order : fetch, deadline_ns,
                          std::bind_front(&ChunkForks::OnAnswer, this, fork, server));
+  }
   return Status::Ok();
 }
 

@@ -44,7 +44,12 @@ Status ChunkOpener::AddPlacements(const Effects& effects, InodeId parent, proto:
     }
     proto::Placement* placement = command->add_placements();
     placement->set_chunk(deps_.ids.NextChunk().value());
-    for (ServerId server : *placed) placement->add_servers(server.value());
+    for (ServerId server : *placed) {
+      placement->add_servers(server.value());
+      if (!policy.storage_class().empty())
+        deps_.commander.TellClass(deps_.servers.Find(server), ChunkId(placement->chunk()),
+                                  policy.storage_class());
+    }
     placement->set_replicas(policy.replicas());
     placement->set_write_quorum(policy.write_quorum());
   }

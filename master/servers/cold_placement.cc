@@ -38,15 +38,14 @@ Status CheckColdChange(const proto::Policy& before, const proto::PolicyResult& a
   return new_code || new_demands ? CheckColdFits(after.effective(), servers) : Status::Ok();
 }
 
-std::vector<ServerId> PlaceCopies(const proto::Policy& policy, const ServerRegistry& servers, uint32_t count,
-                                  uint64_t bytes, const std::vector<ServerId>& avoid, uint64_t seed) {
+std::vector<ServerId> PlaceCopies(const proto::Policy& policy, const ServerRegistry& servers,
+                                  PlacementRequest request,
+                                  const std::function<bool(const PlacementServer&)>& suits, uint64_t seed) {
   std::vector<PlacementServer> candidates = servers.ForPlacement(policy.storage_class(), ServersOf(policy));
-  for (PlacementServer& server : candidates) server.full |= server.free_bytes < bytes;
-  const PlacementRequest request{.replicas = count,
-                                 .write_quorum = 0,
-                                 .domain = FailureDomainOf(policy),
-                                 .exclude = avoid,
-                                 .scatter_width = policy.scatter_width()};
+  for (PlacementServer& server : candidates) server.full |= !suits(server);
+  request.write_quorum = 0;
+  request.domain = FailureDomainOf(policy);
+  request.scatter_width = policy.scatter_width();
   auto placed = Place(request, candidates, seed);
   return placed.ok() ? *std::move(placed) : std::vector<ServerId>();
 }

@@ -19,9 +19,10 @@ Status CheckColdFits(const proto::Policy& policy, const ServerRegistry& servers,
 Status CheckColdChange(const proto::Policy& before, const proto::PolicyResult& after,
                        const ServerRegistry& servers);
 
-// Up to `count` servers with room for `bytes`, in the policy's class and in different failure domains.
-std::vector<ServerId> PlaceCopies(const proto::Policy& policy, const ServerRegistry& servers, uint32_t count,
-                                  uint64_t bytes, const std::vector<ServerId>& avoid, uint64_t seed);
+// Up to `request.replicas` servers that suit, in the policy's class and in different failure domains.
+std::vector<ServerId> PlaceCopies(const proto::Policy& policy, const ServerRegistry& servers,
+                                  PlacementRequest request,
+                                  const std::function<bool(const PlacementServer&)>& suits, uint64_t seed);
 bool InDifferentDomains(const proto::Policy& policy, const ServerRegistry& servers,
                         const std::vector<ServerId>& holders);
 

@@ -2,9 +2,11 @@
 
 #include <algorithm>
 #include <limits>
+#include <utility>
 
 #include "common/check.h"
 #include "common/replication/lineage_proto.h"
+#include "master/servers/server_registry.h"
 
 namespace cairn::master {
 
@@ -35,8 +37,21 @@ uint64_t Commander::Send(ServerId server, proto::ChunkCommand command, int64_t d
   return id;
 }
 
+void Commander::TellClass(const ServerInfo* server, ChunkId stored, const std::string& storage_class) {
+  // Nothing may precede the reply to its registration.
+  if (server == nullptr || !server->mixed || !server->up || (!server->reported && server->heard_ns == server->registered_ns)) return;
+  // Without such a disk any will do, until repair has moved the copy to another server.
+  servers_[server->id].classes[server->in_class(storage_class) ? storage_class : ""].add_chunks(stored.value());
+}
+
 void Commander::Flush() {
   for (auto& [server, state] : servers_) {
+    for (auto& [storage_class, chunks] : std::exchange(state.classes, {})) {
+      proto::MasterToChunkserver message;
+      chunks.set_storage_class(storage_class);
+      *message.mutable_classes() = std::move(chunks);
+      send_(server, std::move(message));
+    }
     std::vector<Waiting> quick;
     std::vector<Waiting> small_syncs;
     std::vector<Waiting> small_forks;

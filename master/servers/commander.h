@@ -27,6 +27,8 @@
 
 namespace cairn::master {
 
+struct ServerInfo;
+
 struct CommandOutcome {
   Status status;
   bool answered = false;  // the server itself answered; false: timeout or down
@@ -66,6 +68,8 @@ class Commander {
   void Abandon(uint64_t call, const Status& status) { Finish(call, CommandOutcome{.status = status}); }
   // A command that changes a replica timed out, and its answer has still not arrived.
   bool Overdue(ServerId server) const;
+  // Names the storage class of a copy, ahead of this round's commands. Does nothing unless the server's disks differ.
+  void TellClass(const ServerInfo* server, ChunkId stored, const std::string& storage_class);
   // Sends what was collected.
   void Flush();
 
@@ -103,6 +107,7 @@ class Commander {
     std::set<uint64_t> overdue;                         // of these batches
     size_t outstanding = 0;
     uint64_t fork_advances = 0;
+    std::map<std::string, proto::ChunkClasses> classes;
   };
 
   void SendBatch(ServerId server, PerServer& state, std::vector<Waiting>* commands);

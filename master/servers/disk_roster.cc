@@ -5,7 +5,8 @@
 
 namespace cairn::master {
 
-RosterChange ReconcileDisks(const DiskRecords& recorded, const DiskInfos& registered, const proto::Time& now) {
+RosterChange ReconcileDisks(const DiskRecords& recorded, const DiskInfos& registered, const proto::Time& now,
+                            const std::set<std::string>& retired) {
   RosterChange change;
   const auto known = [&](const std::string& uuid) {
     return std::any_of(recorded.begin(), recorded.end(),
@@ -33,6 +34,9 @@ RosterChange ReconcileDisks(const DiskRecords& recorded, const DiskInfos& regist
         change.events.emplace_back("disk.works-again", "disk " + here->path() + " (" + record.disk_uuid() +
                                                            ") had failed and works again: what it holds is compared before it counts");
       }
+    } else if (retired.contains(record.disk_uuid())) {
+      change.events.emplace_back("disk.retired", "disk " + record.path() + " (" + record.disk_uuid() + ") is closed and can be taken out");
+      continue;
     } else if (instead != registered.end()) {
       change.events.emplace_back("disk.replaced", "disk " + record.path() + " (" + record.disk_uuid() +
                                                       ") was replaced by an empty one (" + instead->disk_uuid() +

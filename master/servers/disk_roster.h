@@ -3,7 +3,8 @@
 //   recorded, and registered with     -> there (a missing one is back)
 //   registered with, not recorded     -> new
 //   recorded, not registered with     -> replaced, when a new disk stands at the same path and says itself that it may lack something
-//                                        (a server that finds an empty disk distrusts all of them); otherwise missing
+//                                        (a server that finds an empty disk distrusts all of them); retired, when the running server
+//                                        closed it empty; otherwise missing
 //
 // A disk that is there but cannot be read registers as failed at its path, without an identity: it is not missing. One that had failed and
 // works again (its volume was mounted anew) may have forgotten confirmed writes without knowing it, and counts like a missing one.
@@ -14,6 +15,7 @@
 // Thread-safety: pure functions.
 #pragma once
 
+#include <set>
 #include <string>
 #include <vector>
 
@@ -32,6 +34,7 @@ struct RosterChange {
   std::vector<std::pair<std::string, std::string>> events;  // kind, text without the server's name
 };
 
-RosterChange ReconcileDisks(const DiskRecords& recorded, const DiskInfos& registered, const proto::Time& now);
+RosterChange ReconcileDisks(const DiskRecords& recorded, const DiskInfos& registered, const proto::Time& now,
+                            const std::set<std::string>& retired = {});
 
 }  // namespace cairn::master

@@ -13,7 +13,7 @@ std::string ObstacleOf(const ServerInfo& server, const std::string& storage_clas
   if (!server.up) return "down";
   if (!server.unreachable.empty()) return "unreachable";
   if (server.hung(storage_class)) return "with a hung disk";
-  return server.full(storage_class) ? "full" : "";
+  return server.full(storage_class) && !server.spills(storage_class) ? "full" : "";
 }
 
 std::string DescribeShortfall(const proto::Policy& policy, const PolicyFit& fit,

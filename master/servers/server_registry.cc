@@ -23,9 +23,10 @@ bool Usable(const proto::DiskInfo& disk) { return !disk.failed(); }
 
 PlacementServer PlacementOf(const ServerInfo& server, const std::string& storage_class, const ServerSet& allowed) {
   const bool hung = server.hung(storage_class);  // not "full": writers must not get ENOSPC for it
+  const bool spills = !hung && server.spills(storage_class);
   PlacementServer result{.server = server.id,
                          .up = server.up,
-                         .full = !hung && server.full(storage_class),
+                         .full = !hung && !spills && server.full(storage_class),
                          .accepting = !hung && server.mode == proto::SERVER_IN_SERVICE && !server.in_maintenance(),
                          .in_class = server.in_class(storage_class),
                          .free_bytes = server.free_bytes(storage_class),
@@ -34,7 +35,8 @@ PlacementServer PlacementOf(const ServerInfo& server, const std::string& storage
                          .zone = server.zone,
                          .reachable = server.unreachable.empty(),
                          .closed_as = hung ? "hung" : server.in_maintenance() ? "in maintenance" : "being drained",
-                         .disks_failed = std::ranges::all_of(server.disks, [](const proto::DiskInfo& disk) { return disk.failed(); })};
+                         .disks_failed = std::ranges::all_of(server.disks, [](const proto::DiskInfo& disk) { return disk.failed(); }),
+                         .spills = spills};
   if (allowed.Has(server.id)) return result;
   result.in_class = result.accepting = result.full = false;
   result.outside_volume = true;
@@ -73,16 +75,6 @@ std::string FileSystemKey(const ServerInfo& server, const proto::DiskInfo& disk)
   return disk.file_system_id().empty() ? "disk/" + disk.disk_uuid() : server.host_id + "/" + disk.file_system_id();
 }
 
-bool HasTag(const std::string& tags, const std::string& tag) {
-  if (tag.empty()) return true;
-  for (size_t at = 0; at <= tags.size();) {
-    const size_t end = std::min(tags.find(',', at), tags.size());
-    if (std::string_view(tags).substr(at, end - at) == tag) return true;
-    at = end + 1;
-  }
-  return false;
-}
-
 bool TakesNewChunks(const proto::DiskInfo& disk) {
   return Usable(disk) && !IsHung(disk) && !disk.draining() && FreeAboveReserve(disk) > disk.reserve_bytes() / 4;
 }
@@ -104,9 +96,21 @@ bool ServerInfo::full(const std::string& storage_class) const {
 
 bool ServerInfo::in_class(const std::string& storage_class) const {
   // A server that is down tells no disks: what it had cannot be judged.
-  return storage_class.empty() || disks.empty() ||
-         std::any_of(disks.begin(), disks.end(),
-                     [&](const proto::DiskInfo& disk) { return HasTag(disk.storage_class(), storage_class); });
+  if (storage_class.empty() || disks.empty()) return true;
+  // Once the disks of the class have left, what it gets lands on others.
+  const auto stays = [](const proto::DiskInfo& disk) { return Usable(disk) && !disk.draining(); };
+  const bool any_stays = std::ranges::any_of(disks, stays);
+  return std::ranges::any_of(disks, [&](const proto::DiskInfo& disk) {
+    return HasTag(disk.storage_class(), storage_class) && (stays(disk) || !any_stays);
+  });
+}
+
+bool ServerInfo::spills(const std::string& storage_class) const {
+  const auto has_room = [&](const proto::DiskInfo& disk) {
+    return HasTag(disk.storage_class(), storage_class) && TakesNewChunks(disk) &&
+           !NearlyFull(disk.free_bytes(), disk.reserve_bytes(), disk.total_bytes());
+  };
+  return mixed && !storage_class.empty() && std::ranges::none_of(disks, has_room) && in_class(storage_class) && !full("");
 }
 
 bool ServerInfo::hung(const std::string& storage_class) const {
@@ -118,6 +122,10 @@ bool ServerInfo::hung(const std::string& storage_class) const {
 bool ServerInfo::dependable() const {
   return up && unreachable.empty() && !in_maintenance() && std::any_of(disks.begin(), disks.end(), Usable) &&
          std::none_of(disks.begin(), disks.end(), [](const proto::DiskInfo& disk) { return IsHung(disk); });
+}
+
+bool ServerInfo::lost_disk() const {
+  return std::ranges::any_of(disks, &proto::DiskInfo::failed) || std::ranges::any_of(roster, &proto::DiskRecord::missing);
 }
 
 uint64_t ServerInfo::chunks() const {
@@ -239,8 +247,18 @@ std::shared_ptr<ServerChannel> ServerRegistry::Accept(ServerId id, const proto::
   server.boot_id = request.boot_id();
   server.version = request.version();
   server.features = Features::SharedWith(request.features());
+  // The same process with other disks has only reloaded its configuration.
+  const auto same_disk = [](const proto::DiskInfo& a, const proto::DiskInfo& b) {
+    return a.disk_uuid() == b.disk_uuid() && a.storage_class() == b.storage_class();
+  };
+  if (server.incarnation == request.incarnation() && !server.downs_ns.empty() &&
+      !std::equal(server.disks.begin(), server.disks.end(), request.disks().begin(), request.disks().end(), same_disk))
+    server.downs_ns.pop_back();
   server.incarnation = request.incarnation();
   server.disks.assign(request.disks().begin(), request.disks().end());
+  server.mixed = server.features.Has(Feature::kDiskPlacement) &&
+                 std::ranges::adjacent_find(server.disks, std::not_equal_to(), &proto::DiskInfo::storage_class) != server.disks.end();
+  server.disk_moves.Clear();
   server.up = true;
   server.reached = false;
   server.unreachable.clear();
@@ -264,6 +282,8 @@ std::vector<proto::DiskInfo> ServerRegistry::Heartbeat(ServerInfo& server, const
   constexpr int kMaxPeers = 128;
   server.peers.assign(heartbeat.peers().begin(), heartbeat.peers().begin() + std::min(heartbeat.peers_size(), kMaxPeers));
   server.traffic = heartbeat.traffic();
+  server.disk_moves = heartbeat.disk_moves();
+  server.reload_problem = heartbeat.reload_problem();
   server.latency.Update(heartbeat.traffic(), now_ns);
   if (heartbeat.wall_nanos() != 0) server.clock_skew_ns = heartbeat.wall_nanos() - wall_ns;
   std::vector<proto::DiskInfo> failed;

@@ -15,6 +15,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "common/disk_rules.h"
 #include "common/features.h"
 #include "common/ids.h"
 #include "common/status.h"
@@ -37,9 +38,6 @@ inline bool IsHung(const proto::DiskInfo& disk) { return disk.hung_ms() != 0 && 
 std::string HungText(const proto::DiskInfo& disk);
 // Empty unless the disk's scrub will miss its period.
 std::string ScrubWarning(const proto::DiskInfo& disk);
-
-// Whether `tags` ("ssd,fast") contain `tag`; every disk carries the empty one.
-bool HasTag(const std::string& tags, const std::string& tag);
 
 struct ServerInfo {
   ServerId id;
@@ -80,6 +78,9 @@ struct ServerInfo {
     int64_t until_ns = 0;  // repair waits for it until then, as for a maintenance
   } loading;
   std::vector<proto::DiskInfo> disks;
+  bool mixed = false;  // its disks differ in their tags, and it places chunks by the classes that it is told
+  proto::DiskMoves disk_moves;  // at the last heartbeat
+  std::string reload_problem;   // likewise
   std::shared_ptr<ServerChannel> channel;
   // What an administrator decided (recorded).
   proto::ServerMode mode = proto::SERVER_IN_SERVICE;
@@ -97,9 +98,11 @@ struct ServerInfo {
   bool full(const std::string& storage_class) const;            // no disk of it takes new chunks
   uint64_t free_bytes(const std::string& storage_class) const;  // above the reserve, of disks that work
   bool in_class(const std::string& storage_class) const;         // some disk of it carries the tag
+  bool spills(const std::string& storage_class) const;          // as in PlacementServer
   bool hung(const std::string& storage_class) const;            // a disk is hung, and no other takes new chunks
   // Can be counted on while another server is away: up, reachable, not in maintenance, with a disk that works and none that is hung.
   bool dependable() const;
+  bool lost_disk() const;  // one has failed or is missing
   uint64_t chunks() const;
 };
 

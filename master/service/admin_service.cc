@@ -28,6 +28,7 @@
 #include "master/log/event_log.h"
 #include "master/rebalance/rebalancer.h"
 #include "master/recovery/history_gate.h"
+#include "master/repair/replica_audit.h"
 #include "master/repair/replica_check.h"
 #include "master/requests/refusal_log.h"
 #include "master/runtime/event_queue.h"
@@ -500,10 +501,10 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
 
   void RunImpact(const ImpactJob& job) {
     auto servers = std::make_shared<const ServerRegistry>(deps_.servers);
-    const bool taken = Scan([this, job, servers, speed = deps_.server_admin.CopySpeed()] {
+    const bool taken = Scan([this, job, servers, speed = deps_.server_admin.CopySpeed(), damage = deps_.audit.Damage()] {
       if (job.context->IsCancelled()) return job.finish(grpc::Status::OK);
       const auto snapshot = ViewFor(job.context);
-      *job.impact = ComputeImpact(*snapshot, *servers, job.gone, speed);
+      *job.impact = ComputeImpact(*snapshot, *servers, job.gone, speed, damage);
       if (calls_.term_ended()) return;
       job.judge(*snapshot, *servers);
       const bool posted = deps_.inbox.Post([this, job, version = servers->records_version()] {

@@ -16,6 +16,7 @@ inline AdminRoutes AdminRoutesOf(Components& parts, MetaStore& store) {
           .servers = parts.servers,
           .gate = parts.gate,
           .replica_checker = parts.replica_checker,
+          .audit = parts.audit,
           .rebalancer = parts.rebalancer,
           .policy_checker = parts.policy_checker,
           .refusals = parts.refusals,

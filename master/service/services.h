@@ -11,6 +11,7 @@
 #include "master/service/metadata_checks.h"
 
 namespace grpc {
+class ReplicaAudit;
 class Service;
 }
 
@@ -54,6 +55,7 @@ struct AdminRoutes {
   const ServerRegistry& servers;
   const HistoryGate& gate;
   ReplicaChecker& replica_checker;
+  const ReplicaAudit& audit;
   Rebalancer& rebalancer;
   PolicyChecker& policy_checker;
   const RefusalLog& refusals;

@@ -247,7 +247,8 @@ StatusMetrics::StatusMetrics(metrics::Registry& registry, EventQueue* inbox, Sta
   gauge("cairn_master_cold_chunks", "Chunks that are erasure-coded, due to be converted, or kept as replicas", [](const StatusResponse& status) {
     const proto::ColdStatus& cold = status.cold();
     return Values{Of("state", "coded", Number(cold.coded_chunks())), Of("state", "cooling", Number(cold.cooling_chunks())),
-                  Of("state", "warming", Number(cold.warming_chunks())), Of("state", "kept", Number(cold.kept_chunks()))};
+                  Of("state", "warming", Number(cold.warming_chunks())), Of("state", "kept", Number(cold.kept_chunks())),
+                  Of("state", "exposed", Number(cold.exposed_chunks()))};
   });
   gauge("cairn_master_cold_bytes", "The data in coded chunks, their fragments, and the saving against replicas", [](const StatusResponse& status) {
     const proto::ColdStatus& cold = status.cold();

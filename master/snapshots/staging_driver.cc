@@ -13,6 +13,8 @@
 #include "master/sessions/volume_gate.h"
 #include "master/snapshots/snapshot_op.h"
 #include "master/snapshots/snapshot_taker.h"
+#include "master/state/snapshots/past_restores.h"
+#include "master/state/snapshots/snapshots.h"
 
 namespace cairn::master {
 namespace {
@@ -118,6 +120,13 @@ class StagingDriver::DriveOp final : public Operation {
       publishing_ = taken.ok() ? taken->text : taken.status().message();
       if (!taken.ok() || !taken->done) return PauseFor(taken.ok() ? kStagingSliceNanos : kBusyNanos);
     } else {
+      PastRestore restore;
+      restore.set_volume(volume_);
+      restore.set_snapshot(staging.base());
+      restore.set_first_chunk(
+          SnapshotById(deps_.meta, volume_, staging.base()).value_or(proto::SnapshotRecord()).chunks_below());
+      restore.set_chunks_below(deps_.ids.NextChunk().value());
+      deps_.pipeline.Write([&](MetaTxn* txn) { AddPastRestore(txn, restore); });
       deps_.events.Add(Severity::kInfo, "snapshot.restored",
                        VolumePathOf(deps_.meta, volume_) + " was restored to snapshot '" +
                            EncodeName(staging.base_name()) + "'",

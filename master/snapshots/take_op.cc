@@ -103,7 +103,9 @@ Progress TakeSnapshotOp::Pause() {
     return StartOver("after a pause of " + FormatSeconds(limit_ns) + ", " + WaitReason() +
                      "; see `cairn session list`");
   }
-  Result<proto::SnapshotRecord> record = CommitPendingSnapshot(deps_, wanted_);
+  proto::SnapshotRecord wanted = wanted_;
+  wanted.set_chunks_below(take_deps_.ids.chunks_next().value());
+  Result<proto::SnapshotRecord> record = CommitPendingSnapshot(deps_, std::move(wanted));
   if (!record.ok()) return GiveUp(record.status());
   CAIRN_LOG(Info, "{} is pending; writers paused for {} ms", SnapshotTitle(deps_.meta, wanted_),
             (deps_.time.clock().NowNanos() - phase_since_ns_) / kNanosPerMilli);

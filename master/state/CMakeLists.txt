@@ -9,6 +9,7 @@ cairn_library(cairn_master_state
           ops/repair_metadata.cc ops/repair_names.cc ops/repair_refs.cc ops/server.cc ops/session.cc ops/set_attr.cc
           ops/staging.cc ops/state_machine.cc ops/transaction.cc ops/trash.cc ops/volume.cc ops/write_back.cc
           ops/xattr.cc
+          snapshots/past_restores.cc
           chunks/adoption.cc chunks/chunk_families.cc chunks/chunk_files.cc chunks/chunk_refs.cc chunks/cold.cc chunks/cuts.cc
           chunks/fsck_refs.cc chunks/spanning_appends.cc
           feed/feed_capture.cc feed/feed_log.cc feed/feed_places.cc

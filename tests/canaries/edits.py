@@ -53,9 +53,9 @@ CANARIES = [
            'if (Broken("missing_is_no_hole") && reply.status.code() == StatusCode::kUnknownChunk) return Status::Ok();\n'
            "if (!reply.status.ok())",
            "client_data_test", "FileDataRead.AMissingReplicaIsNeverAHole"),
-    Canary("missing_disk_is_amnesia", "chunkserver/disks/disk_opening.cc",
-           "CAIRN_RETURN_IF_ERROR(slot.disk.store->SetAmnesic());",
-           'if (!Broken("missing_disk_is_amnesia")) CAIRN_RETURN_IF_ERROR(slot.disk.store->SetAmnesic());',
+    Canary("missing_disk_is_amnesia", "chunkserver/disks/disk_table.cc",
+           "CAIRN_RETURN_IF_ERROR(store->SetAmnesic());",
+           'if (!Broken("missing_disk_is_amnesia")) CAIRN_RETURN_IF_ERROR(store->SetAmnesic());',
            "chunkserver_test", "MissingDiskTest.WhatItHeldIsNotTakenForAbsent"),
     Canary("policy_is_inherited", "master/state/queries.cc",
            "at = InodeId(above);",
@@ -280,10 +280,10 @@ CANARIES = [
            "  }\n"
            "  // The oldest",
            "store_test", "StoreSpaceTest.DeadPartsOfLiveSegmentsArePunched"),
-    Canary("disk_fails_alone", "chunkserver/disks/disk_set.cc",
-           "CAIRN_RETURN_IF_ERROR(FailureOf(static_cast<uint32_t>(disk)));",
-           'for (uint32_t i = 0; Broken("disk_fails_alone") && i < slots_.size(); ++i) CAIRN_RETURN_IF_ERROR(FailureOf(i));\n'
-           "CAIRN_RETURN_IF_ERROR(FailureOf(static_cast<uint32_t>(disk)));",
+    Canary("disk_fails_alone", "chunkserver/disks/disk_table.cc",
+           "if (!store->failed()) return store;",
+           'for (size_t i = 0; Broken("disk_fails_alone") && i < count(); ++i) if (StoreAt(i)->failed()) store = StoreAt(i);\n'
+           "if (!store->failed()) return store;",
            "chunkserver_test", "DiskSetTest.AFailedDiskTakesOnlyItsOwnChunksAway"),
     Canary("empty_mount_is_refused", "chunkserver/store/disk_files.cc",
            "if (!create_if_missing) {",
@@ -395,7 +395,7 @@ CANARIES = [
            "record->clear_content_tag();",
            'if (!Broken("cut_drops_content_tag")) record->clear_content_tag();',
            "state_test", "Objects.TheContentTag*"),
-    Canary("rebuilt_matches_hash", "chunkserver/cold/stripe_coding.cc",
+    Canary("rebuilt_matches_hash", "common/stripes/stripe_coding.cc",
            "return hash.Finish() ==", 'return Broken("rebuilt_matches_hash") || hash.Finish() ==',
            "stripe_test", "Stripes.ARebuiltFragment*"),
     Canary("broken_lock_is_stored", "master/sessions/file_locks.cc",

@@ -3,6 +3,6 @@ target_compile_definitions(stripe_test PRIVATE CAIRN_CORPUS="${CMAKE_SOURCE_DIR}
                                                CAIRN_SAMPLE="${CMAKE_CURRENT_SOURCE_DIR}/format1.fragments")
 add_library(wrong_encoder MODULE wrong_encoder.cc)
 set_target_properties(wrong_encoder PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
-foreach(name files losses restores)
+foreach(name files losses promises restores)
   cairn_pytest(cold_${name}_test test_cold_${name}.py TIMEOUT 1200 LABELS cluster fuse)
 endforeach()

@@ -1,7 +1,9 @@
 """A cluster whose volume /v cools, and a record of what its files must hold."""
 
+import contextlib
 import os
 import random
+import re
 import subprocess
 
 from cluster import run, wait_until
@@ -67,6 +69,13 @@ class Archive(Site):
                 os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
                 same = file.read() == data == self.read(name)
             assert same, name
+
+    def rot(self, disk, name, offset):
+        """Damages the file's bytes at `offset`, wherever the disk has them."""
+        for path in self.disk(disk).rglob("*.seg"):
+            with contextlib.suppress(FileNotFoundError), open(path, "r+b") as file:
+                for found in re.finditer(re.escape(self.files[name][offset:offset + 32]), file.read()):
+                    os.pwrite(file.fileno(), bytes(32), found.start())
 
     def destroy(self, *servers):
         self.kill(*servers)

@@ -5,8 +5,8 @@
 #include <fstream>
 #include <random>
 
-#include "chunkserver/cold/stripe_coding.h"
-#include "chunkserver/cold/stripe_reader.h"
+#include "common/stripes/stripe_coding.h"
+#include "common/stripes/stripe_reader.h"
 
 namespace cairn::chunkserver {
 namespace {

@@ -1,7 +1,7 @@
 // A fragment's header and frames. The input is a header's message, which gets a valid hash, and the payload.
 
-#include "chunkserver/cold/stripe_format.h"
 #include "common/check.h"
+#include "common/stripes/stripe_format.h"
 
 namespace cairn::chunkserver {
 namespace {

@@ -3,8 +3,8 @@
 
 #include <random>
 
+#include "common/chunk_set.h"
 #include "common/features.h"
-#include "master/repair/chunk_set.h"
 #include "master/state/chunk_queries.h"
 #include "tests/master/fakes.h"
 

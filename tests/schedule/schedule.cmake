@@ -64,9 +64,10 @@ sample(cluster_console_test GTEST_FILTER *.ValuesAreThe*:*.ChangesShow*:AdminTok
 sample(cluster_failover_test CAIRN_FAILOVERS 3)
 sample(cluster_power_cut_test CAIRN_POWER_CUTS 1)
 sample(coreutils_test CAIRN_COREUTILS_CASES 10)
+sample(disks_model_test CAIRN_MODEL_SEEDS 1)
 sample(python_faults_test CAIRN_ROUNDS 2)
 sample(service_sim_test GTEST_FILTER
-  *.EveryPromiseIsKept*:*.AllFeaturesMeet:*.ChunksCool*:*.AllKinds*:*.SeveralMasters*:*.ASeedReplays*:ServiceRegistry.*)
+  *.EveryPromiseIsKept*:*.AllFeaturesMeet:*.ChunksCool*:*.ClonesAnd*:*.AllKinds*:*.SeveralMasters*:*.ASeedReplays*:ServiceRegistry.*)
 sample(snapshots_model_test CAIRN_MODEL_RUNS 4)
 sample(store_accident_test GTEST_FILTER -*/xfs:*/btrfs)
 sample_cases(cold_losses_test "two_destroyed or a_delete or rotten")

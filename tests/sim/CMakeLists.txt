@@ -18,7 +18,7 @@ endforeach()
 # Disks, applications and their checkers. They know nothing of the masters.
 cairn_library(cairn_sim_workloads
   SOURCES service/file_history.cc service/file_user.cc service/model_store.cc service/name_user.cc service/record_user.cc
-          service/register.cc service/replica_watch.cc service/snapshot_user.cc service/transaction_user.cc service/workload.cc
+          service/clone_user.cc service/register.cc service/replica_watch.cc service/snapshot_user.cc service/transaction_user.cc service/workload.cc
   DEPS cairn_sim_os cairn_client cairn_chunkserver)
 cairn_library(cairn_service_sim
   SOURCES service/administrator.cc service/applications.cc service/canaries.cc service/client_faults.cc service/client_node.cc

@@ -81,6 +81,11 @@ TEST_F(ServiceSimulator, AllFeaturesMeet) {
   for (const char* fault : {"a server drained", "the metadata restored from a backup"}) EXPECT_GT(sums.faults[fault], 0u) << fault;
 }
 
+TEST_F(ServiceSimulator, ClonesAndTheTrashKeepTheirBytes) {
+  Sums sums = Run(Focus::kAny, 10, kClones | kSnapshots | kCold);
+  for (const char* path : {"a file was cloned", "a file came back from the trash"}) EXPECT_GT(sums.marks[path], 0u) << path;
+}
+
 TEST_F(ServiceSimulator, ChunksCoolAndWarmAmongFaults) {
   Sums sums = Run(Focus::kConversions, 25);
   for (const char* path : {"a chunk was cooled", "a chunk was warmed", "a coded chunk was read", "a coded chunk was deleted", "a fragment was rebuilt or moved"})

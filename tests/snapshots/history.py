@@ -33,10 +33,13 @@ class History(Secured):
     def disk(self, server):
         return self.directory / "data" / server
 
-    def fill(self, *servers):
+    def fill(self, *servers, name="filler"):
         for server in servers:
-            room = shutil.disk_usage(self.disk(server)).free - 8 * MIB
-            run("fallocate", f"--length={room}", self.disk(server) / "filler")
+            self.leave_free(server, 8 * MIB, name)
+
+    def leave_free(self, server, size, name="filler"):
+        room = shutil.disk_usage(self.disk(server)).free - size
+        run("fallocate", f"--length={room}", self.disk(server) / name)
 
     def take(self, name):
         self.cairn("snapshot", "create", "/v", name)

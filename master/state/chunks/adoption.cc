@@ -9,6 +9,7 @@
 #include "master/state/chunks/cuts.h"
 #include "master/state/keys.h"
 #include "master/state/queries.h"
+#include "master/state/snapshots/past_restores.h"
 #include "master/state/trash.h"
 
 namespace cairn::master {
@@ -48,6 +49,21 @@ void BeginAdoption(MetaTxn* txn, uint64_t inodes_below) {
 }
 
 bool AdoptionIsOpen(const MetaReader& reader) { return reader.Get(Family::kMeta, kAdoptionKey).has_value(); }
+
+uint64_t AdoptionId(const MetaReader& reader) {
+  const auto open = reader.Get(Family::kMeta, kAdoptionKey);
+  return open ? keys::NumberAt(*open, 0) : 0;
+}
+
+uint64_t FixEndOfAdoption(MetaTxn* txn, InodeId inode) {
+  const auto key = ClosedSlotKey(*txn, inode, UINT64_MAX);  // no file has this slot
+  const proto::SnapshotRestores restores = PastRestores(*txn);
+  if (!key || restores.restores().empty()) return UINT64_MAX;
+  if (const auto fixed = txn->Get(Family::kMeta, *key)) return keys::NumberAt(*fixed, 0);
+  const uint64_t end = EndOfFollowedForks(*txn, restores, inode, AdoptionId(*txn));
+  txn->Put(Family::kMeta, *key, keys::Key(end));
+  return end;
+}
 
 void EndAdoption(MetaTxn* txn) {
   BeginAdoption(txn, 0);

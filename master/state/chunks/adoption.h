@@ -12,11 +12,15 @@ namespace cairn::master {
 // Part of a restore. All inodes of the backup are below `inodes_below`.
 void BeginAdoption(MetaTxn* txn, uint64_t inodes_below);
 bool AdoptionIsOpen(const MetaReader& reader);
+// Differs for each restore; 0: no file adopts anything.
+uint64_t AdoptionId(const MetaReader& reader);
 // One slice. Call it until adoption is no longer open.
 void EndAdoption(MetaTxn* txn);
 
 void CloseSlotToAdoption(MetaTxn* txn, InodeId inode, uint64_t index);
 bool SlotMayAdopt(const MetaReader& reader, ChunkId fork, InodeId inode, uint64_t index);
+// EndOfFollowedForks, as it was before the file adopted its first fork.
+uint64_t FixEndOfAdoption(MetaTxn* txn, InodeId inode);
 
 Status ApplyAdoptChunk(Context& c, const proto::AdoptChunkCmd& op);
 

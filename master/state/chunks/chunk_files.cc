@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <set>
 #include <string_view>
 #include <tuple>
 #include <utility>
@@ -54,6 +55,11 @@ InodeId LivePlaceOf(const MetaReader& reader, const ChunkRef& ref) {
   return RootOrVolumeRoot(reader, ref.volume);
 }
 
+bool HasName(const MetaReader& reader, InodeId inode) {
+  const auto file = InodeRecordOf(reader, inode);
+  return file && file->nlink() != 0;
+}
+
 auto StrengthOf(const proto::Policy& policy) {
   static constexpr std::array<std::string_view, 4> kWidths = {"server", "host", "rack", "zone"};
   return std::tuple(policy.replicas(), std::ranges::find(kWidths, policy.failure_domain()) - kWidths.begin(),
@@ -103,6 +109,12 @@ std::string PathOfChunk(const MetaReader& reader, const proto::ChunkRecord& reco
   return files.empty() ? "(no file any more)" : PathOf(ShownReader(reader), files.front());
 }
 
+bool IsNameless(const MetaReader& reader, const proto::ChunkRecord& record) {
+  return std::ranges::none_of(RefsOfRecord(reader, record), [&](const ChunkRef& ref) {
+    return ref.snapshot != 0 || HasName(reader, ref.inode);
+  });
+}
+
 bool ChunkIsBelow(const MetaReader& reader, const proto::ChunkRecord& record, InodeId directory) {
   if (!record.shared()) return IsBelow(reader, InodeId(record.inode()), directory);
   return std::ranges::any_of(RefsOfRecord(reader, record), [&](const ChunkRef& ref) {
@@ -112,27 +124,32 @@ bool ChunkIsBelow(const MetaReader& reader, const proto::ChunkRecord& record, In
 
 Result<proto::Policy> PolicyOfChunk(const MetaReader& reader, const proto::ChunkRecord& record) {
   Result<proto::Policy> policy = WarmPolicyOfChunk(reader, record);
-  if (!policy.ok() || !record.aged() || policy->cold().after_seconds() == 0 || SharesBlocks(reader, record))
-    return policy;
-  return OnColdClass(*std::move(policy));
+  if (!policy.ok() || !record.aged() || SharesBlocks(reader, record)) return policy;
+  if (policy->cold().after_seconds() != 0) return OnColdClass(*std::move(policy));
+  if (IsNameless(reader, record)) policy->clear_storage_class();  // a delete moves nothing back to fast disks
+  return policy;
 }
 
-Result<proto::Policy> WarmPolicyOfChunk(const MetaReader& reader, const proto::ChunkRecord& record) {
+Result<proto::Policy> WarmPolicyOfChunk(const MetaReader& reader, const proto::ChunkRecord& record,
+                                        bool* cold_differs) {
   if (!IsFrozen(reader, record)) return EffectivePolicy(reader, InodeId(record.inode()));
   if (!PoliciesDiffer(reader)) return EffectivePolicy(reader, kRootInode);
   proto::Policy strongest;
-  bool cold_differs = false;
-  const auto consider = [&](proto::Policy& policy) {
-    cold_differs |= strongest.replicas() != 0 &&
-                    policy.cold().SerializeAsString() != strongest.cold().SerializeAsString();
+  std::set<std::string> cold_parts;
+  const auto consider = [&](proto::Policy& policy, bool with_cold) {
+    if (with_cold) cold_parts.insert(policy.cold().SerializeAsString());
     if (StrengthOf(policy) > StrengthOf(strongest)) strongest = std::move(policy);
   };
   for (const ChunkRef& ref : RefsOfRecord(reader, record)) {
     CAIRN_ASSIGN_OR_RETURN(proto::Policy policy, EffectivePolicy(reader, LivePlaceOf(reader, ref)));
-    consider(policy);
-    for (proto::Policy& past : PastPolicies(reader, ref, record.index())) consider(past);
+    // The cold policy of a deleted file may have gone with its directory. The snapshots still have it.
+    consider(policy, HasName(reader, ref.inode));
+    for (proto::Policy& past : PastPolicies(reader, ref, record.index())) consider(past, true);
   }
-  if (cold_differs) strongest.clear_cold();
+  if (!cold_parts.empty()) strongest.clear_cold();
+  if (cold_parts.size() == 1 && !cold_parts.begin()->empty())
+    strongest.mutable_cold()->ParseFromString(*cold_parts.begin());
+  if (cold_differs != nullptr) *cold_differs = cold_parts.size() > 1;
   if (strongest.replicas() != 0) return strongest;
   // Until it is deleted, a released chunk stays on its last volume's servers.
   const auto released = reader.Get(Family::kMeta, keys::Key(kReleasedPrefix, record.shared_id()));

@@ -25,6 +25,8 @@ std::vector<InodeId> FilesOfChunk(const MetaReader& reader, const proto::ChunkRe
 // Of the first of those.
 std::string PathOfChunk(const MetaReader& reader, const proto::ChunkRecord& record);
 
+// Its files, if it has any, are in the trash or only held open.
+bool IsNameless(const MetaReader& reader, const proto::ChunkRecord& record);
 // A deleted file counts as being in the nearest of its former directories that still exists.
 bool ChunkIsBelow(const MetaReader& reader, const proto::ChunkRecord& record, InodeId directory);
 // The strongest policy among its files, where they are and where snapshots show them: by replicas, then
@@ -33,6 +35,7 @@ bool ChunkIsBelow(const MetaReader& reader, const proto::ChunkRecord& record, In
 Result<proto::Policy> PolicyOfChunk(const MetaReader& reader, const proto::ChunkRecord& record);
 // The same, but never with the cold storage class. Either has a cold part only if all those policies agree on
 // it.
-Result<proto::Policy> WarmPolicyOfChunk(const MetaReader& reader, const proto::ChunkRecord& record);
+Result<proto::Policy> WarmPolicyOfChunk(const MetaReader& reader, const proto::ChunkRecord& record,
+                                        bool* cold_differs = nullptr);
 
 }  // namespace cairn::master

@@ -2,9 +2,29 @@
 
 #include "master/state/chunks/chunk_families.h"
 #include "master/state/chunks/chunk_files.h"
+#include "master/state/chunks/chunk_refs.h"
 #include "master/state/queries.h"
+#include "master/state/snapshots/history.h"
+#include "master/state/snapshots/schedules.h"
+#include "master/state/snapshots/snapshots.h"
 
 namespace cairn::master {
+namespace {
+
+std::string_view ObjectionToCoding(const MetaReader& reader, const proto::ChunkRecord& record,
+                                   const proto::Policy& policy) {
+  const Survival coded = CodeOf(policy).form();
+  if (coded.cost() <= WarmForm(policy).cost() && coded.losses() >= WarmForm(policy).losses()) return {};
+  for (const ChunkRef& ref : RefsOfChunk(reader, ChunkId(record.shared_id()), record)) {
+    const bool in_snapshot =
+        ref.snapshot != 0 || KeepingSnapshotOfSlot(reader, ref.inode, record.index()) != 0;
+    if (const auto objection = VolumeObjection(reader, ref.volume, policy, in_snapshot); !objection.empty())
+      return objection;
+  }
+  return {};
+}
+
+}  // namespace
 
 ChunkId StoredIdAt(ChunkId chunk, const proto::ChunkRecord& record, ServerId server) {
   const auto& holders = record.holders();
@@ -59,15 +79,38 @@ proto::Policy OnColdClass(proto::Policy policy) {
   return policy;
 }
 
+std::string_view VolumeObjection(const MetaReader& reader, uint64_t volume, const proto::Policy& policy,
+                                 bool in_snapshot) {
+  const Survival coded = CodeOf(policy).form();
+  const auto top = EffectivePolicy(reader, RootOfVolume(volume));
+  if (!top.ok()) return {};
+  const Survival granted = CodeOf(*top).data != 0 ? CodeOf(*top).form() : WarmForm(policy);
+  if (volume != 0 &&
+      coded.cost() > std::max({WarmForm(policy).cost(), WarmForm(*top).cost(), granted.cost()}))
+    return "its code takes more space than the volume's own policy";
+  if (in_snapshot && coded.losses() < std::min(WarmForm(policy).losses(), granted.losses()) &&
+      VolumeHasHolds(reader, volume))
+    return "its code survives fewer losses than its replicas, and snapshots of the volume are on hold";
+  return {};
+}
+
 bool SharesBlocks(const MetaReader& reader, const proto::ChunkRecord& record) {
   return ChunksOfFamily(reader, record.lineage().family()).size() > 1;
 }
 
 ColdGoal ColdGoalOf(const MetaReader& reader, const proto::ChunkRecord& record, uint64_t min_coded_bytes) {
-  Result<proto::Policy> policy = WarmPolicyOfChunk(reader, record);
+  bool cold_differs = false;
+  Result<proto::Policy> policy = WarmPolicyOfChunk(reader, record, &cold_differs);
   if (!policy.ok()) return {.code = CodeOf(record.stripe())};
   ColdGoal goal{.policy = *std::move(policy)};
   goal.wanted = goal.policy.cold().after_seconds() != 0;
+  const bool changes = !goal.wanted || (IsCoded(record) && CodeOf(goal.policy) != CodeOf(record.stripe()));
+  if (changes && (record.aged() || IsCoded(record)) && IsNameless(reader, record)) {
+    goal.code = CodeOf(record.stripe());
+    goal.deleted = true;
+    return goal;
+  }
+  if (cold_differs) goal.kept = "the files, clones and snapshots that show it differ in their cold policies";
   if (!goal.wanted) return goal;
   if (!record.aged()) {
     // Not mtime, which tar sets back.
@@ -83,9 +126,10 @@ ColdGoal ColdGoalOf(const MetaReader& reader, const proto::ChunkRecord& record, 
     goal.kept = "it has under 1 MiB of data";
   } else if (SharesBlocks(reader, record)) {
     goal.kept = "it shares blocks with other versions in snapshots or clones";
-  } else {
-    goal.code = CodeOf(goal.policy);
+  } else if (CodeOf(goal.policy) != CodeOf(record.stripe())) {
+    goal.kept = ObjectionToCoding(reader, record, goal.policy);
   }
+  if (goal.kept.empty()) goal.code = CodeOf(goal.policy);
   return goal;
 }
 

@@ -10,6 +10,7 @@
 
 #include "common/replication/fragments.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/chunks/survival.h"
 
 namespace cairn::master {
 
@@ -40,6 +41,7 @@ struct ColdCode {
   bool compressed = false;
 
   uint32_t fragments() const { return data + parity; }
+  Survival form() const { return {data, fragments()}; }
   std::string Text() const { return std::to_string(data) + "+" + std::to_string(parity); }
   bool operator==(const ColdCode&) const = default;
 };
@@ -48,6 +50,11 @@ ColdCode CodeOf(const proto::Stripe& stripe);
 ColdCode CodeOf(const proto::Policy& policy);
 Status CheckCode(const proto::Policy& policy);
 proto::Policy OnColdClass(proto::Policy policy);
+inline Survival WarmForm(const proto::Policy& policy) { return {1, policy.replicas()}; }
+// Tenants may set a code, but only administrators a volume's policy, so that bounds what a code does in it.
+// Empty if chunks may be coded.
+std::string_view VolumeObjection(const MetaReader& reader, uint64_t volume, const proto::Policy& policy,
+                                 bool in_snapshot);
 
 // Moving or coding it alone would store those blocks a second time.
 bool SharesBlocks(const MetaReader& reader, const proto::ChunkRecord& record);
@@ -58,6 +65,7 @@ struct ColdGoal {
   int64_t due_seconds = 0;
   ColdCode code;
   std::string_view kept = {};  // why it has no code although its policy has one
+  bool deleted = false;        // it has lost its cold policy with its name, and stays as it is
 };
 ColdGoal ColdGoalOf(const MetaReader& reader, const proto::ChunkRecord& record,
                     uint64_t min_coded_bytes = kMinCodedBytes);

@@ -35,12 +35,14 @@ Applications::Applications(Cluster* cluster, std::string directory)
       files_(&site_, &names_, &cluster->replicas, ChooseFileOptions(*cluster)),
       records_(&site_, ChooseTrimming(*cluster)),
       transactions_(&site_),
-      snapshots_(&site_, &names_, &files_) {
+      snapshots_(&site_, &names_, &files_),
+      clones_(&site_, cluster) {
   Add(&files_, 10);
   Add(&names_, cluster->options.focus == Focus::kFrozenClients ? 0 : cluster->world.Chance(300) ? 10 : 2);
   if (cluster->Has(kRecords)) Add(&records_, cluster->world.Chance(300) ? 30 : 3);
   if (cluster->Has(kTransactions)) Add(&transactions_, 3);
   if (cluster->Has(kSnapshots)) Add(&snapshots_, 3);
+  if (cluster->Has(kClones)) Add(&clones_, 6);
 }
 
 void Applications::Add(Workload* workload, size_t weight) {
@@ -74,14 +76,17 @@ Status Applications::Verify(const App& app) {
 }
 
 void Applications::List(const App& app) const {
-  const auto entries =
-      app.client.ReadDirectory(app.caller, site_.directory, 0, 100, /*with_attributes=*/false);
-  if (!entries.ok()) return;
-  for (const client::DirectoryEntry& entry : *entries) (void)app.client.GetAttr(app.caller, entry.inode);
+  for (const InodeId directory : {site_.directory, clones_.shelf()}) {
+    if (!directory) continue;
+    const auto entries = app.client.ReadDirectory(app.caller, directory, 0, 1000, /*with_attributes=*/false);
+    if (!entries.ok()) return;
+    for (const client::DirectoryEntry& entry : *entries) (void)app.client.GetAttr(app.caller, entry.inode);
+  }
 }
 
 Status Applications::Clear(const App& app) {
   CAIRN_RETURN_IF_ERROR(RemoveSnapshots(app, site_.name));
+  CAIRN_RETURN_IF_ERROR(clones_.Clear(app));
   CAIRN_ASSIGN_OR_RETURN(const auto entries, app.client.ReadDirectory(app.caller, site_.directory, 0, 100,
                                                                       /*with_attributes=*/false));
   for (const client::DirectoryEntry& entry : entries)

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "tests/sim/service/clone_user.h"
 #include "tests/sim/service/cluster.h"
 #include "tests/sim/service/file_user.h"
 #include "tests/sim/service/name_user.h"
@@ -38,6 +39,7 @@ class Applications final : public Workload {
   RecordUser records_;
   TransactionUser transactions_;
   SnapshotUser snapshots_;
+  CloneUser clones_;
   std::vector<Workload*> chosen_;
   std::vector<Workload*> tickets_;  // each as often as its weight
 };

@@ -45,6 +45,7 @@ const std::vector<ServiceCanary>& ServiceCanaries() {
       Canary("activation_durable", ServiceRule::kActivationDurable, Focus::kMasterPower, 300),
       Canary("fork_is_durable", ServiceRule::kForkIsDurable, Focus::kSnapshots, 1000),
       Canary("forks_are_adopted", ServiceRule::kForksAreAdopted, Focus::kRotatedRestore, 300),
+      Canary("restores_are_remembered", ServiceRule::kRestoresAreRemembered, Focus::kRotatedRestore, 300),
       Canary("floor_above_all", ServiceRule::kFloorAboveAll, Focus::kForgetfulServer, 1000),
       Canary("history_is_witnessed", ServiceRule::kHistoryIsWitnessed, Focus::kStaleMaster, 300),
       Canary("unknown_is_kept", ServiceRule::kUnknownIsKept, Focus::kMasterPower, 1000),

@@ -34,6 +34,7 @@ master::CoreOptions MasterOptions(const ServiceRules& rules) {
 
 Mix ChooseMix(World& world, const ServiceOptions& options) {
   Mix drawn = options.seed % 3 == 0 ? Mix{kCold} : 0;
+  if (options.seed % 5 < 2) drawn |= kClones;
   for (Mix each = 1; each < kCold; each *= 2) drawn |= world.Chance(400) ? each : 0;
   const Mix mix = options.mix.value_or(drawn);
   switch (options.focus) {

@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 
-#include "chunkserver/cold/erasure_code.h"
+#include "common/stripes/erasure_code.h"
 #include "master/state/chunks/cold.h"
 
 namespace cairn::sim::service {
@@ -50,7 +50,7 @@ void ColdWatch::CheckErasure(ChunkId stored, const proto::ChunkRecord& record) {
 void ColdWatch::CheckParities(ChunkId chunk, const proto::ChunkRecord& record) {
   static constexpr StoredBlock kHole;
   const size_t block = FragmentHeaderBytes(record.length()) / kBlockBytes;
-  chunkserver::KnownPieces known{};
+  KnownPieces known{};
   for (int position = 0; position < record.holders_size(); ++position) {
     if (record.holders(position) == 0) return;
     const StoredReplica* fragment =
@@ -60,9 +60,9 @@ void ColdWatch::CheckParities(ChunkId chunk, const proto::ChunkRecord& record) {
   }
   const size_t last = record.holders_size() - 1;
   StoredBlock parity;
-  chunkserver::WantedPieces wanted{};
+  WantedPieces wanted{};
   wanted[last] = parity.bytes.data();
-  chunkserver::ComputePieces(record.stripe().data_fragments(), known, wanted, kBlockBytes);
+  ComputePieces(record.stripe().data_fragments(), known, wanted, kBlockBytes);
   if (!std::equal(parity.bytes.begin(), parity.bytes.end(), known[last]))
     world_.Fail("a replica of chunk " + ToString(chunk) + " is erased although a parity is wrong");
 }

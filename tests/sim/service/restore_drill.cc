@@ -38,6 +38,18 @@ class RotatedFile {
     Store(offset, 4096);
   }
 
+  // A second snapshot keeps the forks that the restore takes back.
+  void WriteAndTakeBack() {
+    const std::vector<std::byte> before = bytes_;
+    Rotate();
+    cluster_.Do("a snapshot is restored", [&](const App& app) -> Status {
+      const std::string keeper = fmt::format("rotated-k{:07}", round_);
+      CAIRN_RETURN_IF_ERROR(TakeSnapshot(app, keeper, keeper));
+      return RestoreSnapshot(app, fmt::format("rotated-{:08}", round_));
+    });
+    bytes_ = before;
+  }
+
   void Check() {
     cluster_.Do("a restore keeps the file readable", [&](const App& app) -> Status {
       CAIRN_ASSIGN_OR_RETURN(const client::Handle handle,
@@ -93,6 +105,10 @@ void RunRestoreDrill(Cluster& cluster, Restorer& restorer, const Site& site) {
   restorer.BackUp();
   world.At(world.now() + world.Between(0, 300), [&restorer] { restorer.BackUp(); });
   for (int64_t left = world.Between(1, 4); left > 0; --left) {
+    if (world.Chance(200)) {
+      cluster.RunFor(400);  // past the last backup
+      file.WriteAndTakeBack();
+    }
     TroubleOneServer(cluster);
     cluster.Has(kCold) && world.Chance(600) ? file.Overwrite() : file.Rotate();
     cluster.RunFor(world.Between(3'100, 8'000));

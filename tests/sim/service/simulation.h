@@ -42,8 +42,8 @@ enum class Focus : uint8_t { kNone, kMasterPower, kPartition, kHungClient, kAny,
 inline constexpr Focus kLastFocus = Focus::kConversions;
 
 // The features that meet in a run.
-enum Ingredient : uint32_t { kSnapshots = 1, kQuotas = 2, kRecords = 4, kTransactions = 8, kDrains = 16, kFailover = 32, kRestore = 64, kCold = 128 };
-inline constexpr const char* kIngredientNames[] = {"snapshots", "quotas", "records", "transactions", "drains", "failover", "restore", "cold"};
+enum Ingredient : uint32_t { kSnapshots = 1, kQuotas = 2, kRecords = 4, kTransactions = 8, kDrains = 16, kFailover = 32, kRestore = 64, kCold = 128, kClones = 256 };
+inline constexpr const char* kIngredientNames[] = {"snapshots", "quotas", "records", "transactions", "drains", "failover", "restore", "cold", "clones"};
 using Mix = uint32_t;
 // As `--with` takes it.
 std::string MixName(Mix mix);

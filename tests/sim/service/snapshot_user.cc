@@ -27,6 +27,17 @@ Status TakeSnapshot(const App& app, const std::string& name, const std::string& 
   return AskUntilFinished(app, request).status();
 }
 
+Status RestoreSnapshot(const App& app, const std::string& name) {
+  proto::SnapshotRequest request;
+  request.mutable_list();
+  CAIRN_ASSIGN_OR_RETURN(const proto::SnapshotReply all, AskUntilFinished(app, request));
+  request.mutable_restore()->set_token(name);
+  for (const auto& snapshot : all.list().snapshots()) {
+    if (snapshot.record().name() == name) request.mutable_restore()->set_id(snapshot.record().id());
+  }
+  return AskUntilFinished(app, request).status();
+}
+
 Status RemoveSnapshots(const App& app, const std::string& prefix) {
   proto::SnapshotRequest request;
   request.mutable_list();

@@ -39,6 +39,8 @@ class SnapshotUser final : public Workload {
 };
 
 Status TakeSnapshot(const App& app, const std::string& name, const std::string& guid);
+// The name has 16 bytes, and is the request's token too.
+Status RestoreSnapshot(const App& app, const std::string& name);
 // Removes those whose names begin with `prefix`.
 Status RemoveSnapshots(const App& app, const std::string& prefix);
 

@@ -37,8 +37,8 @@ async function preview(render) {
   render();
 }
 
-const planText = (plan) => (f.n(plan.moves) === 0 ? "Nothing to move: every server is within the threshold."
-  : `${f.plural(plan.moves, "move")} of ${f.bytes(plan.bytes)}${f.n(plan.eta_seconds) ? `, about ${f.about(plan.eta_seconds)}` : ""}; every chunk keeps at least ${plan.fewest_copies} copies all the time.`);
+const planText = (plan) => (f.n(plan.moves) === 0 ? "Nothing to move: every server is within the threshold, and so are its disks."
+  : `${f.plural(plan.moves, "move")} of ${f.bytes(plan.bytes)}${f.n(plan.eta_seconds) ? `, about ${f.about(plan.eta_seconds)}` : ""}; ${f.n(plan.fewest_copies) ? `every chunk keeps at least ${plan.fewest_copies} copies all the time` : "all between the disks of a server"}.`);
 
 function planTable(plan) {
   const share = (used, server) => (f.n(server.capacity_bytes) ? f.n(used) / f.n(server.capacity_bytes) : 0);

@@ -15,7 +15,7 @@
 #include "common/wire/messages.h"
 #include "proto/cairn/cold.pb.h"
 
-namespace cairn::chunkserver {
+namespace cairn {
 
 using ByteSpan = std::span<const std::byte>;
 
@@ -82,4 +82,4 @@ class FrameCodec {
   wire::Bytes blocks_;
 };
 
-}  // namespace cairn::chunkserver
+}  // namespace cairn

@@ -1,4 +1,4 @@
-#include "chunkserver/cold/stripe_format.h"
+#include "common/stripes/stripe_format.h"
 
 #include <algorithm>
 #include <array>
@@ -7,7 +7,7 @@
 
 #include "common/check.h"
 
-namespace cairn::chunkserver {
+namespace cairn {
 namespace {
 
 constexpr std::string_view kFragmentMagic{"CAIRNEC\1", 8};
@@ -175,4 +175,4 @@ bool FrameCodec::Unpack(const StripeIndex& index, uint64_t frame, ByteSpan store
   return true;
 }
 
-}  // namespace cairn::chunkserver
+}  // namespace cairn

@@ -1,4 +1,4 @@
-#include "chunkserver/cold/erasure_code.h"
+#include "common/stripes/erasure_code.h"
 
 #include <isa-l/erasure_code.h>
 
@@ -7,7 +7,7 @@
 
 #include "common/check.h"
 
-namespace cairn::chunkserver {
+namespace cairn {
 
 void ComputePieces(size_t k, const KnownPieces& known, const WantedPieces& wanted, size_t length) {
   const int width = static_cast<int>(k);
@@ -41,4 +41,4 @@ void ComputePieces(size_t k, const KnownPieces& known, const WantedPieces& wante
   ec_encode_data(static_cast<int>(length), width, rows, tables.data(), inputs.data(), outputs.data());
 }
 
-}  // namespace cairn::chunkserver
+}  // namespace cairn

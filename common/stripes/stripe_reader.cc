@@ -1,8 +1,8 @@
-#include "chunkserver/cold/stripe_reader.h"
+#include "common/stripes/stripe_reader.h"
 
 #include <algorithm>
 
-namespace cairn::chunkserver {
+namespace cairn {
 namespace {
 
 constexpr uint64_t kFramesAtOnce = 24;   // their rows fit one read, also with k = 1
@@ -121,4 +121,4 @@ Result<wire::Bytes> ReadFrames(FragmentReader& fragments, const proto::StripeLay
   return bytes;
 }
 
-}  // namespace cairn::chunkserver
+}  // namespace cairn

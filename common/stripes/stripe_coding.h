@@ -5,9 +5,9 @@
 
 #include <functional>
 
-#include "chunkserver/cold/fragment_reader.h"
+#include "common/stripes/fragment_reader.h"
 
-namespace cairn::chunkserver {
+namespace cairn {
 
 inline constexpr uint64_t kColdStepBytes = 1 << 20;
 
@@ -29,4 +29,4 @@ Status VerifyStripe(FragmentReader& fragments, const proto::StripeLayout& layout
 Status RebuildFragment(FragmentReader& fragments, const proto::StripeLayout& layout, size_t position,
                        const FragmentSink& write);
 
-}  // namespace cairn::chunkserver
+}  // namespace cairn

@@ -9,7 +9,7 @@
 
 #include "common/replication/fragments.h"
 
-namespace cairn::chunkserver {
+namespace cairn {
 
 using Positions = std::bitset<kMaxFragments>;
 inline Positions FirstPositions(size_t count) { return (1UL << count) - 1; }
@@ -21,4 +21,4 @@ using WantedPieces = std::array<std::byte*, kMaxFragments>;
 // Fills `wanted` from the first `k` of `known`, which must have that many.
 void ComputePieces(size_t k, const KnownPieces& known, const WantedPieces& wanted, size_t length);
 
-}  // namespace cairn::chunkserver
+}  // namespace cairn

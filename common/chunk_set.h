@@ -10,7 +10,7 @@
 
 #include "common/ids.h"
 
-namespace cairn::master {
+namespace cairn {
 
 class ChunkSet {
  public:
@@ -19,6 +19,7 @@ class ChunkSet {
   bool Erase(ChunkId chunk);
   // The lowest above `after`; zero: none.
   ChunkId Next(ChunkId after) const;
+  bool Contains(ChunkId chunk) const { return Next(ChunkId(chunk.value() - 1)) == chunk; }
   bool empty() const { return pages_.empty(); }
 
  private:
@@ -27,4 +28,4 @@ class ChunkSet {
   std::map<uint64_t, std::vector<uint16_t>> pages_;  // sorted, and never empty
 };
 
-}  // namespace cairn::master
+}  // namespace cairn

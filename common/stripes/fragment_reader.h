@@ -10,13 +10,13 @@
 #include <map>
 #include <utility>
 
-#include "chunkserver/cold/erasure_code.h"
-#include "chunkserver/cold/stripe_format.h"
 #include "common/clock.h"
 #include "common/mutex.h"
 #include "common/net/data_client.h"
+#include "common/stripes/erasure_code.h"
+#include "common/stripes/stripe_format.h"
 
-namespace cairn::chunkserver {
+namespace cairn {
 
 using FragmentPieces = std::array<net::SharedBytes, kMaxFragments>;
 
@@ -43,6 +43,9 @@ class FragmentReader {
   Result<FragmentPieces> ReadAsStored(const proto::StripeLayout& layout, Range range);
   // The first `length` bytes, which all fragments have in common. `layout` needs no stripe.
   Result<wire::Bytes> ReadHeader(const proto::StripeLayout& layout, uint64_t length, Positions excluded);
+  // A verified read of another server's replica, in order to encode it.
+  Result<net::SharedBytes> ReadReplica(const proto::StripeLayout::Source& source,
+                                       const wire::ReadRequest& request) const;
   void ReportDamage(const proto::StripeLayout& layout, size_t position, uint64_t offset) const;
 
  private:
@@ -58,4 +61,4 @@ class FragmentReader {
   std::map<uint32_t, int64_t> late_until_ns_ CAIRN_GUARDED_BY(mu_);  // by server
 };
 
-}  // namespace cairn::chunkserver
+}  // namespace cairn

@@ -1,8 +1,8 @@
-#include "master/repair/chunk_set.h"
+#include "common/chunk_set.h"
 
 #include <algorithm>
 
-namespace cairn::master {
+namespace cairn {
 
 bool ChunkSet::Insert(ChunkId chunk) {
   std::vector<uint16_t>& page = pages_[chunk.value() >> kLowBits];
@@ -36,4 +36,4 @@ ChunkId ChunkSet::Next(ChunkId after) const {
   return {};
 }
 
-}  // namespace cairn::master
+}  // namespace cairn

@@ -4,9 +4,9 @@
 // Thread-safety: all functions may be called from any thread. They block.
 #pragma once
 
-#include "chunkserver/cold/fragment_reader.h"
+#include "common/stripes/fragment_reader.h"
 
-namespace cairn::chunkserver {
+namespace cairn {
 
 // If `layout` has a stripe, the index must describe that one.
 Result<StripeIndex> ReadStripeIndex(FragmentReader& fragments, const proto::StripeLayout& layout);
@@ -18,4 +18,4 @@ Result<wire::Bytes> ReadFrames(FragmentReader& fragments, const proto::StripeLay
 // The smallest sets of up to m positions, from the empty one on: what to do without when a digest fails.
 std::vector<Positions> SuspectSets(const proto::Stripe& stripe);
 
-}  // namespace cairn::chunkserver
+}  // namespace cairn

@@ -1,4 +1,4 @@
-#include "chunkserver/cold/fragment_reader.h"
+#include "common/stripes/fragment_reader.h"
 
 #include <algorithm>
 #include <bit>
@@ -8,7 +8,7 @@
 
 #include "common/wire/read_reply.h"
 
-namespace cairn::chunkserver {
+namespace cairn {
 namespace {
 
 constexpr std::chrono::milliseconds kFragmentPatience{300};
@@ -229,6 +229,24 @@ void FragmentReader::ReportDamage(const proto::StripeLayout& layout, size_t posi
                    ServerId(SourceAt(layout, position).server()), offset);
 }
 
+Result<net::SharedBytes> FragmentReader::ReadReplica(const proto::StripeLayout::Source& source,
+                                                     const wire::ReadRequest& request) const {
+  const auto answers = std::make_shared<FragmentAnswers>();
+  ports_.read({ServerId(source.server()), source.address()}, request,
+              [answers](const Status& transport, ByteSpan meta, net::SharedBytes data) {
+                answers->Add({0, transport.ok() ? wire::DecodeReadReply(meta) : transport, std::move(data)});
+              });
+  for (;;) {
+    const std::optional<FragmentAnswer> answer = answers->Await();
+    if (!answer) continue;
+    CAIRN_RETURN_IF_ERROR(answer->reply.ok() ? answer->reply->status : answer->reply.status());
+    if (answer->reply->checksums == StoredChecksums(request.chunk, request.offset, answer->data.bytes))
+      return answer->data;
+    return Status(StatusCode::kCorrupt,
+                  "the replica on " + ToString(ServerId(source.server())) + " has a bad block");
+  }
+}
+
 Result<FragmentPieces> FragmentReader::Read(const proto::StripeLayout& layout, const Range& range) {
   Round round(*this, layout, range, layout.stripe().data_fragments());
   Status status = round.Run();
@@ -265,4 +283,4 @@ Result<wire::Bytes> FragmentReader::ReadHeader(const proto::StripeLayout& layout
   return round.Merge();
 }
 
-}  // namespace cairn::chunkserver
+}  // namespace cairn

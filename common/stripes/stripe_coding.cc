@@ -1,11 +1,11 @@
-#include "chunkserver/cold/stripe_coding.h"
+#include "common/stripes/stripe_coding.h"
 
 #include <algorithm>
 #include <cstring>
 
-#include "chunkserver/cold/stripe_reader.h"
+#include "common/stripes/stripe_reader.h"
 
-namespace cairn::chunkserver {
+namespace cairn {
 namespace {
 
 constexpr uint64_t kRowsAtOnce = 8;
@@ -209,4 +209,4 @@ Status RebuildFragment(FragmentReader& fragments, const proto::StripeLayout& lay
   return {StatusCode::kCorrupt, "the rebuilt fragment does not match its recorded hash"};
 }
 
-}  // namespace cairn::chunkserver
+}  // namespace cairn

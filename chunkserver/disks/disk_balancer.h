@@ -1,0 +1,74 @@
+// Moves replicas between the disks of this server: to a disk of their storage class, and, while the master's
+// rebalancing runs, from fuller disks to emptier ones with the same tags. Versions that share blocks move
+// together, in the order of their ids, so that each finds its neighbour on the new disk.
+//
+// Thread-safety: Step from one thread at a time, the rest from any.
+#pragma once
+
+#include <map>
+#include <thread>
+
+#include "chunkserver/disks/client_rest.h"
+#include "chunkserver/disks/disk_set.h"
+#include "proto/cairn/cluster.pb.h"
+
+namespace cairn::chunkserver {
+
+class DiskBalancer {
+ public:
+  // The pace is that of DiskDrainer, unless an order has a rate.
+  DiskBalancer(DiskSet* disks, uint64_t bytes_per_second, const Clock* clock, ClientsActive clients = nullptr)
+      : disks_(*disks), clock_(*clock), clients_(std::move(clients)), limiter_(bytes_per_second, clock) {}
+  ~DiskBalancer() { Stop(); }
+  DiskBalancer(const DiskBalancer&) = delete;
+  DiskBalancer& operator=(const DiskBalancer&) = delete;
+
+  void Start();
+  void Stop();
+  // A few moves of each kind. False: there is nothing to do for now.
+  bool Step();
+
+  // An empty order holds the balancing.
+  void SetOrder(const proto::DiskBalanceOrder& order);
+  proto::DiskMoves TakeReport();
+
+ private:
+  // Of one disk under one order.
+  struct Source {
+    uint64_t capacity_bytes = 0;  // the largest seen: the space of a moved replica comes back late
+    ChunkId cursor;
+    int passes = 0;
+    int64_t next_pass_ns = 0;
+    bool worth_another_pass = false;
+  };
+  struct Pair {
+    uint32_t from;
+    uint32_t to;
+    uint64_t most_bytes;  // more would only turn the difference round
+  };
+
+  bool MoveMisplaced(const std::string& storage_class);
+  bool Balance(const proto::DiskBalanceOrder& order);
+  std::optional<Pair> NextPair(const proto::DiskBalanceOrder& order);
+  // Returns the bytes that left the disk.
+  uint64_t MoveFamily(ChunkId chunk, const Pair& pair);
+
+  DiskSet& disks_;
+  const Clock& clock_;
+  const ClientsActive clients_;
+  RateLimiter limiter_;
+
+  // Of the thread that steps.
+  std::map<std::string, ChunkId> class_cursors_;
+  uint64_t order_number_ = 0;
+  std::map<uint32_t, Source> sources_;
+  int64_t paid_ns_ = 0;
+  double owed_bytes_ = 0;  // under the order's rate
+
+  Mutex mu_;
+  proto::DiskBalanceOrder order_ CAIRN_GUARDED_BY(mu_);
+  proto::DiskMoves report_ CAIRN_GUARDED_BY(mu_);
+  std::thread thread_;
+};
+
+}  // namespace cairn::chunkserver
