@@ -226,7 +226,7 @@ Status DiskSet::Relocate(ChunkId chunk, size_t from, RateLimiter* limiter, DiskF
   if (before.tombstone) return {StatusCode::kBusy, "it is being deleted"};
   if (before.corrupt) return {StatusCode::kCorrupt, "it holds a damaged block; it moves when that is repaired"};
   CAIRN_ASSIGN_OR_RETURN(const uint64_t bytes, old_store.AllocatedBytes(chunk));
-  if (!allowed) allowed = [&](uint32_t disk) { return before.length == 0 || tags(disk) == tags(from); };
+  if (!allowed) allowed = [&](uint32_t disk) { return before.accepted == Stamp{} || tags(disk) == tags(from); };
   const auto relative = NearestRelative(chunk, before.lineage.family, [&](const Relative& each) {
     return each.disk != from && allowed(each.disk);
   });

@@ -32,7 +32,7 @@ std::string ColdStatusText(const proto::ColdStatus& cold) {
     text += fmt::format("; {} to code ({})", cold.cooling_chunks(), HumanBytes(cold.cooling_bytes()));
   if (cold.warming_chunks() != 0) text += fmt::format("; {} to turn into replicas", cold.warming_chunks());
   if (cold.kept_chunks() != 0)
-    text += fmt::format("; {} small or shared ones stay replicas", cold.kept_chunks());
+    text += fmt::format("; {} stay replicas (`cairn chunk explain` says why)", cold.kept_chunks());
   return text;
 }
 
@@ -45,7 +45,9 @@ std::string ColdPreviewText(const proto::ColdPreview& cold) {
                     SavingText(cold.saved_bytes_later()));
   }
   if (cold.kept_chunks() != 0)
-    text += fmt::format("{} chunks are too small or share blocks, and stay replicas\n", cold.kept_chunks());
+    text += fmt::format(
+        "{} chunks are too small, share blocks or are barred by their volume, and stay replicas\n",
+        cold.kept_chunks());
   for (const std::string& line : cold.survives()) text += Printable(line) + "\n";
   for (const std::string& line : cold.warnings()) text += "warning: " + Printable(line) + "\n";
   return text;

@@ -47,7 +47,8 @@ void PrintChangedFiles(std::ostream& out, const proto::RestoreChangesResponse& a
   for (const auto& [change, detail] : legend) out << fmt::format("  {}: {}\n", change, detail);
   out << "Not listed: below feature level 7, overwrites are undone where the first snapshot or clone came "
          "after the backup\n"
-         "Repeat any `cairn snapshot restore` and `cairn snapshot hold` made since the backup\n";
+         "Repeat any `cairn snapshot hold` made since the backup; `cairn events` tells of later snapshot "
+         "restores\n";
   if (!all.not_reported().empty()) {
     out << fmt::format("The list may grow: {} did not report yet\n", fmt::join(all.not_reported(), ", "));
   } else if (!all.files().empty()) {

@@ -83,8 +83,13 @@ void ForkAdoption::Settle(InodeId inode, File& file, size_t* slots_left) {
                                                ? PastRestores(deps_.meta)
                                                : proto::SnapshotRestores();
   const uint64_t volume = InodeRecordOf(deps_.meta, inode).value_or(proto::InodeRecord()).volume();
+  const auto has_fork = [&](uint64_t index) {
+    return file.slots.contains(index) && std::ranges::any_of(file.slots.at(index), [&](const auto& fork) {
+             return ForkStands(restores, volume, fork.first, UINT64_MAX);
+           });
+  };
   uint64_t end = 0;
-  deps_.pipeline.Write([&](MetaTxn* txn) { end = FixEndOfAdoption(txn, inode); });
+  deps_.pipeline.Write([&](MetaTxn* txn) { end = FixEndOfAdoption(txn, inode, has_fork); });
   for (auto slot = file.slots.lower_bound(file.next_slot); slot != file.slots.end();) {
     file.next_slot = slot->first;
     if (*slots_left == 0) return;

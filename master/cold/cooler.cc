@@ -60,7 +60,7 @@ Status Cooler::ChooseHolders(Job& job, const ColdGoal& goal, uint64_t seed) cons
   const uint64_t bytes = AllocatedBytes(job.record) / form.needed;
   std::string_view advice;
   const auto suits = [&](const PlacementServer& server) {
-    if (!server.up || server.spills || server.free_bytes < bytes) return false;
+    if (!server.up || server.free_bytes < bytes) return false;
     if (deps_.room.MayBorrow(server.server, bytes)) return true;
     advice = "; others would have to purge the trash (cairn trash purge)";
     return false;

@@ -20,10 +20,11 @@ void RestoreWitnesses::OnRegistered(const proto::Register& request) {
     pipeline_.Write([&](MetaTxn* txn) { added = AddPastRestore(txn, restore); });
     const InodeId root = RootOfVolume(restore.volume());
     if (!added || !InodeExists(pipeline_.reader(), root)) continue;
-    events_.Add(Severity::kWarning, "restore.snapshot",
-                PathOf(pipeline_.reader(), root) +
-                    " was restored to a snapshot after the backup. Names are as in the backup, and files "
-                    "that changed between that snapshot and the backup are as before the snapshot's restore");
+    events_.Add(
+        Severity::kWarning, "restore.snapshot",
+        PathOf(pipeline_.reader(), root) +
+            " was restored to a snapshot after the backup. Names are as in the backup, and files "
+            "that changed between that snapshot and the backup may be as before the snapshot's restore");
   }
 }
 

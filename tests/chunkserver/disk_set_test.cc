@@ -100,7 +100,7 @@ TEST_F(DiskSetTest, ChunksAreNotTakenForSmallerOnADiskThatHasNoneYet) {
 
 // A disk may be busy for seconds, and whoever places a chunk is the event loop.
 TEST_F(DiskSetTest, PlacingAsksNoDiskForItsSpace) {
-  stores_[1]->SetFree(1 << 20);
+  stores_[1]->SetFree(0);
   disks_->RefreshUsage();
   for (MemoryStore* store : stores_) store->on_usage = [] { ADD_FAILURE() << "this may wait"; };
   for (uint64_t i = 1; i <= 20; ++i) ASSERT_TRUE(Write(ChunkId{i}).ok());

@@ -73,15 +73,17 @@ def test_a_code_keeps_to_its_volume_and_its_holds(start):
     explains(site, "d/a", "coded as 2+2")
 
 
-@pytest.mark.parametrize("keeper", ["snapshot", "trash"])
+@pytest.mark.parametrize("keeper", ["older snapshot", "snapshot", "trash"])
 def test_a_deleted_archive_stays_coded(start, keeper):
     site = start(3)
     (site.top / "d").mkdir()
     site.store("d/a")
+    if keeper == "older snapshot":
+        site.take("old")
     site.cairn("policy", "set", "/v/d", "cold_after=1s,cold_code=2+1")
     site.expect(lambda: all(site.coded("d/a")))
     chunk = site.chunks("d/a")[0]["chunk"]
-    site.take("s") if keeper == "snapshot" else site.policy("trash=1d")
+    site.policy("trash=1d") if keeper == "trash" else site.take("s")
     shutil.rmtree(site.top / "d")
     text = site.json("chunk", "explain", chunk)["cold"]
     assert "coded as 2+1" in text and "converted" not in text
@@ -142,16 +144,18 @@ def test_a_coded_chunk_is_exported_from_quarantine(start):
 
 def test_a_metadata_restore_mixes_no_file_across_a_snapshot_restore(start):
     site = start(3)
-    site.store("same", "changed")
+    site.store("same", "changed", "rewritten")
     site.take("good")
-    good = site.files["same"]
+    good = {name: site.files[name] for name in ("same", "rewritten")}
+    site.change("rewritten", 0, b"before the backup")
     site.change("changed", 4 * MIB, b"before the backup")
     site.expect(lambda: all(chunk["state"] == "sealed" for chunk in site.chunks("changed")))
     site.back_up()
     site.change("same", 4 * MIB, b"taken back")
     site.take("bad")
     site.cairn("snapshot", "restore", "/v", "good", "--yes")
-    site.files["same"] = good
+    site.files |= good
+    site.change("rewritten", 0, b"later")
     site.change("same", 0, b"later")
     site.write("changed", 0, b"later")
     site.expect((site.disk("cs1") / "index/RESTORES").exists)

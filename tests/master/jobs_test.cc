@@ -277,6 +277,8 @@ TEST_F(JobsTest, CoolingIsNeverIdleWhileChunksAreDue) {
   disks_ = 4;
   h_.next_options().repair_queue_capacity = 10;
   Start(3, 100, 2 << 20);
+  // Beside so much data, the room that they borrow holds none of them up.
+  h_.core().servers().Find(ServerId(1))->disks[0].set_used_bytes(10ULL << 30);
   for (uint32_t i = 1; i <= 3; ++i) h_.server(i).mute = true;
   proto::Policy policy;
   policy.mutable_cold()->set_after_seconds(1);

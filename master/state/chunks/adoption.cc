@@ -55,12 +55,12 @@ uint64_t AdoptionId(const MetaReader& reader) {
   return open ? keys::NumberAt(*open, 0) : 0;
 }
 
-uint64_t FixEndOfAdoption(MetaTxn* txn, InodeId inode) {
+uint64_t FixEndOfAdoption(MetaTxn* txn, InodeId inode, const SlotTest& has_fork) {
   const auto key = ClosedSlotKey(*txn, inode, UINT64_MAX);  // no file has this slot
   const proto::SnapshotRestores restores = PastRestores(*txn);
   if (!key || restores.restores().empty()) return UINT64_MAX;
   if (const auto fixed = txn->Get(Family::kMeta, *key)) return keys::NumberAt(*fixed, 0);
-  const uint64_t end = EndOfFollowedForks(*txn, restores, inode, AdoptionId(*txn));
+  const uint64_t end = EndOfFollowedForks(*txn, restores, inode, AdoptionId(*txn), has_fork);
   txn->Put(Family::kMeta, *key, keys::Key(end));
   return end;
 }

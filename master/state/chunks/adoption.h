@@ -20,7 +20,7 @@ void EndAdoption(MetaTxn* txn);
 void CloseSlotToAdoption(MetaTxn* txn, InodeId inode, uint64_t index);
 bool SlotMayAdopt(const MetaReader& reader, ChunkId fork, InodeId inode, uint64_t index);
 // EndOfFollowedForks, as it was before the file adopted its first fork.
-uint64_t FixEndOfAdoption(MetaTxn* txn, InodeId inode);
+uint64_t FixEndOfAdoption(MetaTxn* txn, InodeId inode, const std::function<bool(uint64_t)>& has_fork);
 
 Status ApplyAdoptChunk(Context& c, const proto::AdoptChunkCmd& op);
 

@@ -110,9 +110,8 @@ std::string PathOfChunk(const MetaReader& reader, const proto::ChunkRecord& reco
 }
 
 bool IsNameless(const MetaReader& reader, const proto::ChunkRecord& record) {
-  return std::ranges::none_of(RefsOfRecord(reader, record), [&](const ChunkRef& ref) {
-    return ref.snapshot != 0 || HasName(reader, ref.inode);
-  });
+  return std::ranges::none_of(RefsOfRecord(reader, record),
+                              [&](const ChunkRef& ref) { return HasName(reader, ref.inode); });
 }
 
 bool ChunkIsBelow(const MetaReader& reader, const proto::ChunkRecord& record, InodeId directory) {

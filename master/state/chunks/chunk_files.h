@@ -25,7 +25,7 @@ std::vector<InodeId> FilesOfChunk(const MetaReader& reader, const proto::ChunkRe
 // Of the first of those.
 std::string PathOfChunk(const MetaReader& reader, const proto::ChunkRecord& record);
 
-// Its files, if it has any, are in the trash or only held open.
+// Its files, if it has any, are deleted: in the trash, in snapshots or held open.
 bool IsNameless(const MetaReader& reader, const proto::ChunkRecord& record);
 // A deleted file counts as being in the nearest of its former directories that still exists.
 bool ChunkIsBelow(const MetaReader& reader, const proto::ChunkRecord& record, InodeId directory);

@@ -104,8 +104,7 @@ ColdGoal ColdGoalOf(const MetaReader& reader, const proto::ChunkRecord& record, 
   if (!policy.ok()) return {.code = CodeOf(record.stripe())};
   ColdGoal goal{.policy = *std::move(policy)};
   goal.wanted = goal.policy.cold().after_seconds() != 0;
-  const bool changes = !goal.wanted || (IsCoded(record) && CodeOf(goal.policy) != CodeOf(record.stripe()));
-  if (changes && (record.aged() || IsCoded(record)) && IsNameless(reader, record)) {
+  if (!goal.wanted && (record.aged() || IsCoded(record)) && IsNameless(reader, record)) {
     goal.code = CodeOf(record.stripe());
     goal.deleted = true;
     return goal;

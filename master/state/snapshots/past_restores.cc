@@ -15,16 +15,20 @@ constexpr int kMostPastRestores = 80;  // they fit one block on a chunkserver
 constexpr size_t kSlotsCompared = 256;
 
 bool DiffersFromSnapshot(const MetaReader& reader, InodeId inode, const proto::InodeRecord& now,
-                         uint64_t snapshot) {
+                         uint64_t snapshot, const SlotTest& has_fork) {
   if (!SnapshotById(reader, now.volume(), snapshot))
     return false;  // taken after the backup: earlier forks lead to it
   const SnapshotReader past(reader, now.volume(), snapshot);
   const auto then = InodeRecordOf(past, inode);
-  return !then || then->size() != now.size() ||
-         then->mtime().SerializeAsString() != now.mtime().SerializeAsString() ||
-         !std::ranges::equal(ChunksOfInode(past, inode, 0, kSlotsCompared),
-                             ChunksOfInode(reader, inode, 0, kSlotsCompared), {}, &ChunkAt::chunk,
-                             &ChunkAt::chunk);
+  if (!then) return true;
+  std::map<uint64_t, std::pair<ChunkId, ChunkId>> slots;
+  for (const ChunkAt& at : ChunksOfInode(past, inode, 0, kSlotsCompared)) slots[at.index].first = at.chunk;
+  for (const ChunkAt& at : ChunksOfInode(reader, inode, 0, kSlotsCompared)) slots[at.index].second = at.chunk;
+  const bool changed =
+      then->size() != now.size() || then->mtime().SerializeAsString() != now.mtime().SerializeAsString();
+  return (changed && slots.size() >= kSlotsCompared) || std::ranges::any_of(slots, [&](const auto& slot) {
+           return slot.second.first != slot.second.second && !has_fork(slot.first);
+         });
 }
 
 }  // namespace
@@ -59,7 +63,7 @@ bool ForkStands(const proto::SnapshotRestores& restores, uint64_t volume, ChunkI
 }
 
 uint64_t EndOfFollowedForks(const MetaReader& reader, const proto::SnapshotRestores& restores, InodeId file,
-                            uint64_t adoption) {
+                            uint64_t adoption, const SlotTest& has_fork) {
   const proto::InodeRecord now = InodeRecordOf(reader, file).value_or(proto::InodeRecord());
   uint64_t end = UINT64_MAX;
   uint64_t until = end;
@@ -67,7 +71,8 @@ uint64_t EndOfFollowedForks(const MetaReader& reader, const proto::SnapshotResto
     const PastRestore& restore = restores.restores(i);
     if (restore.volume() != now.volume() || restore.chunks_below() >= until) continue;
     until = restore.first_chunk();
-    if (restore.forgotten_by() == adoption && DiffersFromSnapshot(reader, file, now, restore.snapshot()))
+    if (restore.forgotten_by() == adoption &&
+        DiffersFromSnapshot(reader, file, now, restore.snapshot(), has_fork))
       end = until = restore.chunks_below();
   }
   return end;

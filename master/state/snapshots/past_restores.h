@@ -9,6 +9,7 @@
 
 namespace cairn::master {
 
+using SlotTest = std::function<bool(uint64_t index)>;
 using PastRestore = proto::SnapshotRestores::Restore;
 
 proto::SnapshotRestores PastRestores(const MetaReader& reader);
@@ -18,8 +19,9 @@ bool AddPastRestore(MetaTxn* txn, const PastRestore& restore);
 // Whether the fork was part of its volume just before the id `until` was given out.
 bool ForkStands(const proto::SnapshotRestores& restores, uint64_t volume, ChunkId fork, uint64_t until);
 // How far a file of restored metadata can follow its forks. That ends at a forgotten restore to a snapshot in
-// which the file differs from the backup: later forks build on other bytes. `adoption` is as in forgotten_by.
+// which the file differs from the backup in a slot without a fork: later forks build on other bytes.
+// `adoption` is as in forgotten_by.
 uint64_t EndOfFollowedForks(const MetaReader& reader, const proto::SnapshotRestores& restores, InodeId file,
-                            uint64_t adoption);
+                            uint64_t adoption, const SlotTest& has_fork);
 
 }  // namespace cairn::master

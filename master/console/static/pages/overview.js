@@ -79,7 +79,7 @@ function coldData(cold) {
     facts([
       ["Coded", `${f.bytes(done)} in ${f.plural(cold.coded_chunks, "chunk")}, stored in ${f.bytes(cold.stored_bytes)}`],
       ["To convert", `${f.plural(cold.cooling_chunks, "chunk")} to fragments, ${cold.warming_chunks} to replicas`],
-      ["Small or shared", f.plural(cold.kept_chunks, "chunk")],
+      ["Kept as replicas", f.plural(cold.kept_chunks, "chunk")],
     ])));
 }
 
