@@ -11,7 +11,9 @@ export class Series {
   }
 
   async update() {
-    const fresh = await get("history", { after: this.next, server: this.server });
+    const after = this.next;
+    const fresh = await get("history", { after, server: this.server });
+    if (this.next !== after) return;  // another update has brought these samples meanwhile
     const { next, period_ms: period, ...columns } = fresh;
     // A master that started anew counts from one again.
     const restarted = this.next === undefined || next < this.next;

@@ -62,8 +62,8 @@ function work(status) {
   const balance = status.rebalance;
   return card("Repair and balance", null, h("div", { class: "stack" },
     facts([
-      ["Repairs", `${status.repairs_running} running, ${status.repairs_queued} queued`],
-      ["Repaired", `${f.plural(status.repaired_chunks, "chunk")}, ${f.bytes(status.repaired_bytes)} sent`],
+      ["Repairs and moves", `${status.repairs_running} running, ${status.repairs_queued} queued`],
+      ["Repaired", `${f.plural(status.repaired_chunks, "chunk")}, ${f.bytes(f.n(status.repaired_bytes) - f.n(status.moved_bytes))} sent`],
       ["Quorum reads", `${f.plural(status.replicas_outvoted, "replica")} outvoted, ${f.plural(status.chunks_disputed, "chunk")} disputed`],
       ["Moved", `${f.plural(status.moved_chunks, "chunk")}, ${f.bytes(status.moved_bytes)}`],
       ["Balance", h("a", { href: "#/rebalance" }, `${balance.state}${balance.scope && balance.state !== "idle" ? ` (${balance.scope})` : ""}, spread ${balance.spread_percent.toFixed(2)} %`)],

@@ -53,6 +53,20 @@ function planTable(plan) {
     "No servers to balance"));
 }
 
+function useTable(servers) {
+  const row = (name, disks) => {
+    const sum = (key) => disks.reduce((total, disk) => total + f.n(disk[key]), 0);
+    const used = sum("used_bytes"), all = used + sum("free_bytes");
+    return [name, f.bytes(used), h("span", { class: "row" }, bar(all ? used / all : 0), h("span", { class: "nowrap" }, f.percent(used, all, 2)))];
+  };
+  return h("div", { class: "plan" }, table([{ title: "Server" }, { title: "Stored", num: true }, { title: "Used now" }],
+    servers.flatMap(({ server, disks }) => [
+      row(serverLink(server), disks),
+      ...(disks.length < 2 ? [] : disks.map((disk) => row(h("code", { class: "small muted" }, disk.path), [disk]))),
+    ]),
+    "No servers"));
+}
+
 function change(title, text, request, label, refresh, outcome) {
   confirmChange({
     title, text, label,
@@ -138,7 +152,7 @@ export default {
         ? flushCard("Planned", planText(state.plan), planTable(state.plan),
             state.plan.limited_by && h("p", { class: "empty" }, `It gets no closer: ${state.plan.limited_by}`),
             f.n(state.plan.moves) > 0 && h("div", { class: "empty" }, h("button", { class: "primary", type: "button", "data-action": "apply", onclick: () => applyPlan(refresh) }, "Apply this plan…")))
-        : empty("A preview shows each server before and after, and how long it takes"),
+        : running ? flushCard("Servers and disks", null, useTable(status.servers)) : empty("A preview shows each server before and after, and how long it takes"),
     ];
   },
 };
