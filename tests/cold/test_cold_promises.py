@@ -1,4 +1,4 @@
-"""What holds for replicas holds for fragments: racks, known damage, volumes' limits, and the room of others."""
+"""What holds for replicas holds for fragments: racks, damage, volumes' limits, and others' room."""
 
 import shutil
 
@@ -43,7 +43,8 @@ def test_known_damage_counts_for_maintenance_and_losses(start):
     site.expect(lambda: "corrupt" in site.cairn("chunk", "explain", "/v/a"))
     site.require_refusal("could not be read", "server", "maintenance", other, "--for=1h")
     site.kill(other)
-    site.expect(lambda: "/v/a" in attempt(site.binaries / "cairn", "--dir", site.directory, "loss", "list").stdout)
+    cairn = site.binaries / "cairn", "--dir", site.directory
+    site.expect(lambda: "/v/a" in attempt(*cairn, "loss", "list").stdout)
 
 
 def test_a_block_that_is_bad_in_too_many_fragments_stays_a_loss(start):

@@ -87,7 +87,8 @@ class Days:
                 os.kill(self.yard.pid(server), signal.SIGCONT)
             return
         self.yard.kill(*victims)
-        assert not [name for name, data in (self.yard.files | self.kept).items() if self.yard.read(name) != data]
+        files = self.yard.files | self.kept
+        assert not [name for name, data in files.items() if self.yard.read(name) != data]
         for server in victims:
             self.yard.start(server)
         self.yard.expect(lambda: not self.yard.json("status")["scanning"])
