@@ -40,14 +40,26 @@ void CopyBatch::Run(const std::vector<CopyOperand>& sources, bool several) {
     if (!parent.ok()) return reporter_.Report(parent.status());
   }
   for (const CopyOperand& from : sources) {
-    if (Interrupted()) break;
+    if (stopped()) break;
     if (from.is_stream()) {
       CopyStandardInput(from);
     } else {
       reporter_.Report(CopySource(from, several));
     }
   }
+  if (!created_.empty() && !options_.dry_run && !stopped()) {
+    const std::string& first = created_.begin()->first;
+    RemoveAbandoned(*to_.tree, DirectoryPrefix(first), kNamesSearchedForOneFile,
+                    [&](const std::string& name) {
+                      return created_.contains(first.substr(0, first.rfind('/') + 1) + name);
+                    });
+  }
   progress_.Finish();
+}
+
+bool CopyBatch::stopped() const {
+  return Interrupted() ||
+         std::ranges::any_of(copiers_, [](const auto& each) { return each.second.stopped(); });
 }
 
 void CopyBatch::RunToStandardOutput(const std::vector<CopyOperand>& sources) {
@@ -128,10 +140,29 @@ Status CopyBatch::RefuseSecondCopy(const CopyOperand& from, const CopyTask& task
                                           ", which was just copied, by " + from.Name()};
 }
 
+size_t CopyBatch::AddOverwritten(Tree& to) {
+  std::set<std::pair<uint64_t, InodeId>> written;
+  for (const auto& [destination, origin] : copied_) {
+    if (!options_.update && !options_.no_clobber) break;
+    if (const auto file = to.Stat(destination, true); file.ok())
+      written.emplace(file->device, file->attr.inode);
+  }
+  size_t others = 0;
+  for (auto& [tree, copier] : copiers_) {
+    for (const CopiedFile& file : copier.TakePassedOver()) {
+      const auto found = written.empty() ? Result<Info>(Info()) : to.Stat(file.destination, false);
+      const bool overwritten = found.ok() && written.contains({found->device, found->attr.inode});
+      if (!overwritten || !copied_.try_emplace(file.destination, Origin{tree, file.source}).second) ++others;
+    }
+  }
+  return others;
+}
+
 void CopyBatch::Verify() {
   CopyOperands fresh(context_, false);  // new sessions, so that nothing is answered from the copy's cache
   const auto to = fresh.Open(to_.text);
   if (!to.ok()) return context_.Fail(to.status().WithContext("verify"));
+  const size_t left_out = AddOverwritten(*to->tree);
   Progress progress(context_, quiet_, "verified");
   for (const auto& [tree, text] : operand_of_) {
     std::vector<CopiedFile> files;
@@ -145,8 +176,10 @@ void CopyBatch::Verify() {
     }
   }
   progress.Finish();
-  if (context_.exit_code == kExitOk && !quiet_ && !Interrupted())
-    *context_.err << "verified: " << copied_.size() << " files equal their sources\n";
+  if (context_.exit_code != kExitOk || quiet_ || Interrupted()) return;
+  *context_.err << "verified: " << copied_.size() << " files equal their sources\n";
+  if (left_out != 0)
+    *context_.err << "not compared: " << left_out << " skipped files, links and special files\n";
 }
 
 }  // namespace cairn::cli

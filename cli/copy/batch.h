@@ -20,6 +20,8 @@ class CopyBatch {
   void Run(const std::vector<CopyOperand>& sources, bool several);
   void RunToStandardOutput(const std::vector<CopyOperand>& sources);
   void Verify();
+  // By an outage or a signal.
+  bool stopped() const;
 
  private:
   struct Origin {
@@ -28,6 +30,8 @@ class CopyBatch {
   };
 
   Status CopySource(const CopyOperand& from, bool several);
+  // Adds to copied_ what was passed over, but written through another name. Returns the number of the others.
+  size_t AddOverwritten(Tree& to);
   void CopyStandardInput(const CopyOperand& from);
   Status CopyToStandardOutput(const CopyOperand& from);
   Status RefuseSecondCopy(const CopyOperand& from, const CopyTask& task);

@@ -167,6 +167,18 @@ class ClusterTree final : public Tree {
     return status.WithContext(Name(directory));
   }
 
+  Status ForEachName(const std::string& directory, size_t limit, const std::function<void(const std::string&)>& visit) override {
+    CAIRN_ASSIGN_OR_RETURN(const Entry entry, Resolve(directory, true));
+    for (uint64_t cursor = 0, seen = 0; seen < limit;) {
+      const auto page = client_->ReadDirectory(caller_, entry.attr.inode, cursor, 1000, /*with_attributes=*/false);
+      if (!page.ok() || page->empty()) return page.status().WithContext(Name(directory));
+      for (const client::DirectoryEntry& item : *page) visit(item.name);
+      cursor = page->back().cursor;
+      seen += page->size();
+    }
+    return Status::Ok();
+  }
+
   Result<std::string> ReadLink(const std::string& path) override {
     CAIRN_ASSIGN_OR_RETURN(const Entry entry, Resolve(path, false));
     return client_->ReadLink(caller_, entry.attr.inode);
@@ -255,6 +267,10 @@ class ClusterTree final : public Tree {
     CAIRN_ASSIGN_OR_RETURN(const auto parent, Parent(path));
     return client_->Unlink(caller_, parent.parent, parent.name).WithContext("remove " + Name(path));
   }
+  Status RemoveDirectory(const std::string& path) override {
+    CAIRN_ASSIGN_OR_RETURN(const auto parent, Parent(path));
+    return client_->Rmdir(caller_, parent.parent, parent.name).WithContext("remove " + Name(path));
+  }
   Status MakeDirectory(const std::string& path, uint32_t mode) override {
     CAIRN_ASSIGN_OR_RETURN(const auto parent, Parent(path));
     return client_->Mkdir(caller_, parent.parent, parent.name, mode)
@@ -302,6 +318,10 @@ class ClusterTree final : public Tree {
     CAIRN_ASSIGN_OR_RETURN(const Entry entry, Resolve(path, false));
     return client_->SetXattr(caller_, entry.attr.inode, name, value, 0)
         .WithContext("set extended attribute " + name + " of " + Name(path));
+  }
+  Status RemoveXattr(const std::string& path, const std::string& name) override {
+    CAIRN_ASSIGN_OR_RETURN(const Entry entry, Resolve(path, false));
+    return client_->RemoveXattr(caller_, entry.attr.inode, name).WithContext("remove extended attribute " + name + " of " + Name(path));
   }
   std::string Name(const std::string& path) const override { return "cairn:" + path; }
 

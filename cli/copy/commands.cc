@@ -9,6 +9,7 @@
 #include "cli/copy/replica_commands.h"
 #include "cli/copy/streams.h"
 #include "cli/files/files.h"
+#include "cli/rsync/rsync_command.h"
 #include "common/quantity.h"
 
 namespace cairn::cli {
@@ -82,6 +83,7 @@ Result<CopyOptions> OptionsFrom(Context& context, const Arguments& arguments) {
     return Status(StatusCode::kInvalidArgument,
                   "--verify reads both sides again, which is not possible with -");
   CopyOptions options = arguments.options;
+  options.verify = arguments.verify;
   options.recursive |= arguments.archive;
   for (const std::string& list : arguments.preserve)
     CAIRN_RETURN_IF_ERROR(AddPreserved(list, &options.preserve));
@@ -110,6 +112,7 @@ void RunCopy(Context& context, const Arguments& arguments) {
   } else {
     batch.Run(sources, named.size() > 1 || sources.size() > 1);
   }
+  if (batch.stopped() && !Interrupted()) return;
   if (arguments.verify && !options->dry_run && !Interrupted()) batch.Verify();
   if (Interrupted()) return context.FailWith(kExitInterrupted, "cp: interrupted");
   // Else a power cut soon after may leave empty files under their final names.
@@ -182,6 +185,7 @@ void RegisterFileCommands(CLI::App& app, Context& context) {
   RegisterChangeCommands(app, context);
   RegisterAttributeCommands(app, context);
   RegisterCopyCommands(app, context);
+  RegisterRsyncCommand(app, context);
   RegisterLocateCommand(app, context);
 }
 

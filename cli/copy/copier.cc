@@ -58,10 +58,10 @@ bool Copier::Run(const std::string& source, const std::string& destination) {
   work_.NotifyAll();
   for (std::thread& worker : workers) worker.join();
   for (const CopyTask& task : std::exchange(further_names_, {})) {
-    if (!Interrupted()) Record(task, CopyHardLink(task));
+    if (!stopped()) Record(task, CopyHardLink(task));
   }
   for (const FilledDirectory& directory : std::exchange(directories_, {})) {
-    if (!Interrupted() && !options_.dry_run) reporter_.Report(FinishDirectory(directory));
+    if (!stopped() && !options_.dry_run) reporter_.Report(FinishDirectory(directory), from_, to_);
   }
   made_.clear();
   return copied_any_.exchange(false);
@@ -82,13 +82,18 @@ std::vector<CopiedFile> Copier::TakeCopied() {
   return std::exchange(copied_, {});
 }
 
+std::vector<CopiedFile> Copier::TakePassedOver() {
+  MutexLock lock(mu_);
+  return std::exchange(passed_over_, {});
+}
+
 // Without recursion, and with one path for each side that grows and shrinks: see cli/files/walk.h.
 void Copier::Walk(CopyTask task) {
   const size_t root_bytes = task.source.size() - (task.source.ends_with('/') ? 1 : 0);
   const std::string root_name = NamesItsCopy(task.source) ? BaseName(task.source) : "";
   std::vector<Level> levels;
   Visit(task, &levels);
-  while (!levels.empty() && !Interrupted()) {
+  while (!levels.empty() && !stopped()) {
     Level& level = levels.back();
     task.source.resize(level.source_bytes);
     task.destination.resize(level.destination_bytes);
@@ -108,7 +113,7 @@ void Copier::Walk(CopyTask task) {
 
 void Copier::Visit(const CopyTask& task, std::vector<Level>* levels) {
   const client::Attributes& attr = task.info.attr;
-  if (attr.type == FileType::kDirectory) return reporter_.Report(EnterDirectory(task, levels));
+  if (attr.type == FileType::kDirectory) return reporter_.Report(EnterDirectory(task, levels), from_, to_);
   if (options_.resume && attr.type == FileType::kRegular && IsPartName(BaseName(task.source)))
     return reporter_.Warn(from_.Name(task.source) + ": left out, it is a part of an interrupted copy");
   if (options_.preserve.links && attr.nlink > 1 &&
@@ -158,6 +163,8 @@ Status Copier::EnterDirectory(const CopyTask& task, std::vector<Level>* levels) 
       Announce(task);
       CAIRN_RETURN_IF_ERROR(MakeFillable(task, *present, &level));
     }
+    if (!made.ok() && !options_.dry_run)
+      RemoveAbandoned(to_, destination, SIZE_MAX, [&](const std::string& name) { return from_.Stat(JoinPath(task.source, name), false).ok(); });
     made_.insert({present->device, present->attr.inode});
     level.destination_device = present->device;
   }
@@ -198,14 +205,14 @@ void Copier::Worker() {
       queue_.pop_front();
     }
     room_.NotifyOne();
-    if (Interrupted()) continue;
+    if (stopped()) continue;
     const bool large = task.info.attr.size > kSmallFileBytes;
     if (large) {
       MutexLock lock(mu_);
       while (large_copies_ == options_.jobs) large_ended_.Wait(mu_);
       ++large_copies_;
     }
-    const auto outcome = Interrupted() ? Result<CopyOutcome>(CopyOutcome::kSkipped) : files_.Copy(task, nullptr);
+    const auto outcome = stopped() ? Result<CopyOutcome>(CopyOutcome::kSkipped) : files_.Copy(task, nullptr);
     if (large) {
       MutexLock lock(mu_);
       --large_copies_;
@@ -269,16 +276,11 @@ Status Copier::MakeName(const std::string& path, Destination::Action action,
                         const std::function<Status(const std::string&)>& make) {
   if (options_.dry_run) return CheckCreatable(to_, path);
   const DeferInterrupt defer(DeferInterrupt::kForOneRequest);
-  if (action == Destination::kCreate) return make(path);
-  const std::string temporary = TemporaryName(path);
-  Status status = make(temporary);
-  if (status.ok()) status = to_.Rename(temporary, path, IfExists::kReplace);
-  if (!status.ok()) (void)to_.Remove(temporary);  // it may not exist
-  return status.WithContext(to_.Name(path));
+  return action == Destination::kCreate ? make(path) : ReplaceName(to_, path, make);
 }
 
 void Copier::Record(const CopyTask& task, const Result<CopyOutcome>& outcome) {
-  if (!outcome.ok()) return reporter_.Report(outcome.status());
+  if (!outcome.ok()) return reporter_.Report(outcome.status(), from_, to_);
   if (*outcome == CopyOutcome::kSkipped || *outcome == CopyOutcome::kAlreadyEqual) {
     ++skipped_;
   } else {
@@ -286,8 +288,11 @@ void Copier::Record(const CopyTask& task, const Result<CopyOutcome>& outcome) {
   }
   if (*outcome != CopyOutcome::kSkipped) copied_any_ = true;
   MutexLock lock(mu_);
-  if (*outcome == CopyOutcome::kCopied || *outcome == CopyOutcome::kAlreadyEqual)
+  if (*outcome == CopyOutcome::kCopied || *outcome == CopyOutcome::kAlreadyEqual) {
     copied_.push_back({task.source, task.destination});
+  } else if (options_.verify) {
+    passed_over_.push_back({task.source, task.destination});
+  }
   // What -n left alone has nothing of the source, so no further name may lead there.
   const bool foreign = *outcome == CopyOutcome::kSkipped && options_.no_clobber;
   if (options_.preserve.links && task.info.attr.nlink > 1 && !foreign)

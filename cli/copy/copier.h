@@ -34,6 +34,9 @@ class Copier {
   bool RunStream(Reader& reader, const std::string& destination);
   // The files since the last call.
   std::vector<CopiedFile> TakeCopied();
+  // Likewise, with `verify`: what was skipped, and links and special files.
+  std::vector<CopiedFile> TakePassedOver();
+  bool stopped() const { return reporter_.stopped(); }
   uint64_t skipped() const { return skipped_; }
 
  private:
@@ -85,6 +88,7 @@ class Copier {
   int large_copies_ CAIRN_GUARDED_BY(mu_) = 0;
   bool walked_ CAIRN_GUARDED_BY(mu_) = false;
   std::vector<CopiedFile> copied_ CAIRN_GUARDED_BY(mu_);
+  std::vector<CopiedFile> passed_over_ CAIRN_GUARDED_BY(mu_);
   std::map<FileKey, std::string> link_targets_
       CAIRN_GUARDED_BY(mu_);  // the copies of files with several names
 

@@ -55,6 +55,12 @@ Result<CopyOutcome> FileCopier::Copy(const CopyTask& task, Reader* stream) {
   return CopyOutcome::kUnverifiable;
 }
 
+Status FileCopier::Replace(const CopyTask& task) {
+  CAIRN_ASSIGN_OR_RETURN(const auto reader, OpenSource(task));
+  CAIRN_ASSIGN_OR_RETURN(const client::Attributes attr, reader->Stat());
+  return WriteNew({task.source, *reader, attr}, task.destination);
+}
+
 Status FileCopier::Pour(const std::string& source, Reader& reader, Writer& writer) {
   CAIRN_ASSIGN_OR_RETURN(const client::Attributes before, reader.Stat());
   CAIRN_RETURN_IF_ERROR(CopyDense(reader, writer, meters_));

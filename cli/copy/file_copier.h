@@ -32,6 +32,8 @@ class FileCopier {
 
   // Reads `stream` instead of the task's source, unless it is null.
   Result<CopyOutcome> Copy(const CopyTask& task, Reader* stream);
+  // Gives the destination's name a new file, which keeps nothing of what had it.
+  Status Replace(const CopyTask& task);
   // Copies the open file `source` to a pipe or device.
   Status Pour(const std::string& source, Reader& reader, Writer& writer);
 

@@ -11,6 +11,7 @@
 #include <cerrno>
 #include <chrono>
 #include <cstdio>
+#include <filesystem>
 #include <map>
 #include <mutex>
 #include <thread>
@@ -249,6 +250,13 @@ class LocalTree final : public Tree {
     return status;
   }
 
+  Status ForEachName(const std::string& directory, size_t limit, const std::function<void(const std::string&)>& visit) override {
+    std::error_code error;
+    for (std::filesystem::directory_iterator it(directory, error), end; !error && it != end && limit-- > 0; it.increment(error))
+      visit(it->path().filename());
+    return error ? LocalError(error.value(), "read " + directory) : Status::Ok();
+  }
+
   Result<std::string> ReadLink(const std::string& path) override {
     std::string target(4096, '\0');
     const ssize_t n = readlink(path.c_str(), target.data(), target.size());
@@ -322,6 +330,9 @@ class LocalTree final : public Tree {
   Status Remove(const std::string& path) override {
     return unlink(path.c_str()) == 0 ? Status::Ok() : LocalError(errno, "remove " + path);
   }
+  Status RemoveDirectory(const std::string& path) override {
+    return rmdir(path.c_str()) == 0 ? Status::Ok() : LocalError(errno, "remove " + path);
+  }
   Status MakeDirectory(const std::string& path, uint32_t mode) override {
     return mkdir(path.c_str(), mode) == 0 ? Status::Ok() : LocalError(errno, "mkdir " + path);
   }
@@ -372,6 +383,9 @@ class LocalTree final : public Tree {
     return lsetxattr(path.c_str(), name.c_str(), value.data(), value.size(), 0) == 0
                ? Status::Ok()
                : LocalError(errno, "set extended attribute " + name + " of " + path);
+  }
+  Status RemoveXattr(const std::string& path, const std::string& name) override {
+    return lremovexattr(path.c_str(), name.c_str()) == 0 ? Status::Ok() : LocalError(errno, "remove extended attribute " + name + " of " + path);
   }
   std::string Name(const std::string& path) const override { return path; }
 

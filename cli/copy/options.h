@@ -36,6 +36,7 @@ struct CopyOptions {
   bool resume = false;
   bool verbose = false;
   bool dry_run = false;
+  bool verify = false;
   std::vector<std::string> excludes = {};
   uint64_t bytes_per_second = 0;  // 0: no limit
   int jobs = 4;

@@ -8,12 +8,25 @@
 namespace cairn::cli {
 
 void CopyReporter::Report(const Status& status) {
-  if (status.ok() || (status.code() == StatusCode::kInterrupted && Interrupted())) return;
-  progress_.Interject([&] { context_.Fail(status.WithContext("cp")); });
+  if (status.ok() || (status.code() == StatusCode::kInterrupted && stopped())) return;
+  progress_.Interject([&] { context_.Fail(status.WithContext(command_)); });
+}
+
+void CopyReporter::Report(const Status& status, Tree& from, Tree& to) {
+  const auto is_outage = [](const Status& failure) { return ExitCodeOf(failure) == kExitUnavailable; };
+  if (status.ok() || !is_outage(status)) return Report(status);
+  // A source whose servers are down says nothing about the next one.
+  const auto lacks_master = [&](Tree& tree) {
+    return tree.IsCluster() && is_outage(tree.FreeBytes("/").status());
+  };
+  const bool lasting = gave_up_ || (status.code() == StatusCode::kNoQuorum && to.IsCluster()) ||
+                       lacks_master(to) || lacks_master(from);
+  if (!lasting) return Report(status);
+  if (!gave_up_.exchange(true)) Report({status.code(), status.message() + "; nothing more is tried"});
 }
 
 void CopyReporter::Warn(const std::string& message) {
-  progress_.Interject([&] { PrintMessage(*context_.err, "cp", message); });
+  progress_.Interject([&] { PrintMessage(*context_.err, command_, message); });
 }
 
 void CopyReporter::List(const std::string& source, const std::string& destination) {

@@ -6,22 +6,30 @@
 #include <string>
 
 #include "cli/copy/progress.h"
+#include "cli/copy/tree.h"
 #include "cli/core/context.h"
 
 namespace cairn::cli {
 
 class CopyReporter {
  public:
-  CopyReporter(Context& context, Progress& progress) : context_(context), progress_(progress) {}
+  CopyReporter(Context& context, Progress& progress, const char* command = "cp")
+      : context_(context), progress_(progress), command_(command) {}
 
   // Prints a failure and sets the exit code. An interruption is left to the command, which reports it once.
   void Report(const Status& status);
+  // The same, but a failure that each further file would wait for too stops the copy.
+  void Report(const Status& status, Tree& from, Tree& to);
+  // Also by a signal.
+  bool stopped() const { return gave_up_ || Interrupted(); }
   void Warn(const std::string& message);
   void List(const std::string& source, const std::string& destination);
 
  private:
   Context& context_;
   Progress& progress_;
+  const char* const command_;
+  std::atomic<bool> gave_up_{false};
 };
 
 }  // namespace cairn::cli

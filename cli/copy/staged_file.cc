@@ -4,16 +4,36 @@
 #include <unistd.h>
 
 #include <climits>
+#include <filesystem>
+#include <fstream>
 #include <random>
 #include <set>
 
 #include "cli/copy/interruption.h"
 #include "cli/copy/metadata.h"
+#include "cli/files/location.h"
 
 namespace cairn::cli {
 namespace {
 
 constexpr std::string_view kPartSuffix = ".cairn-part";
+constexpr std::string_view kTemporaryMark = ".cairn-cp.";
+constexpr size_t kRandomDigits =
+    16;  // then 8 of the origin, and 6 of the process id; older releases have neither
+
+// Equal for processes that see the same process ids.
+const std::string& OriginOfProcess() {
+  static const std::string origin = [] {
+    std::string boot;
+    std::ifstream("/proc/sys/kernel/random/boot_id") >> boot;
+    std::error_code error;
+    const std::string space = std::filesystem::read_symlink("/proc/self/ns/pid", error);
+    return fmt::format("{:08x}", error || boot.empty()
+                                     ? std::random_device()()
+                                     : static_cast<uint32_t>(std::hash<std::string>()(boot + space)));
+  }();
+  return origin;
+}
 
 std::string HiddenSibling(const std::string& path, std::string_view suffix) {
   const size_t name_at = path.rfind('/') + 1;  // 0 without a slash
@@ -27,7 +47,42 @@ std::string HiddenSibling(const std::string& path, std::string_view suffix) {
 
 std::string TemporaryName(const std::string& path) {
   std::random_device random;
-  return HiddenSibling(path, fmt::format(".cairn-cp.{:08x}{:08x}", random(), random()));
+  return HiddenSibling(path, fmt::format("{}{:08x}{:08x}{}{:06x}", kTemporaryMark, random(), random(),
+                                         OriginOfProcess(), getpid()));
+}
+
+bool IsAbandoned(const std::string& name, const client::Attributes& attr) {
+  const size_t mark = name.rfind(kTemporaryMark);
+  if (mark == std::string::npos || !name.starts_with('.') || attr.type == client::FileType::kDirectory)
+    return false;
+  const std::string digits = name.substr(mark + kTemporaryMark.size());
+  if ((digits.size() != kRandomDigits && digits.size() != kRandomDigits + 14) ||
+      digits.find_first_not_of("0123456789abcdef") != std::string::npos)
+    return false;
+  if (digits.substr(kRandomDigits, 8) != OriginOfProcess())
+    return attr.ctime.seconds < std::time(nullptr) - 86400;
+  return getpgid(std::stoi(digits.substr(kRandomDigits + 8), nullptr, 16)) < 0 && errno == ESRCH;
+}
+
+// Best effort: the copy does not depend on it.
+void RemoveAbandoned(Tree& tree, const std::string& directory, size_t limit,
+                     const std::function<bool(const std::string&)>& copied) {
+  (void)tree.ForEachName(directory, limit, [&](const std::string& name) {
+    const size_t mark = name.rfind(kTemporaryMark);
+    if (mark == std::string::npos || mark < 2 || !copied(name.substr(1, mark - 1))) return;
+    const auto found = tree.Stat(JoinPath(directory, name), false);
+    if (found.ok() && IsAbandoned(name, found->attr)) (void)tree.Remove(JoinPath(directory, name));
+  });
+}
+
+Status ReplaceName(Tree& tree, const std::string& path,
+                   const std::function<Status(const std::string&)>& make) {
+  const DeferInterrupt defer(DeferInterrupt::kForOneRequest);
+  const std::string temporary = TemporaryName(path);
+  Status status = make(temporary);
+  if (status.ok()) status = tree.Rename(temporary, path, IfExists::kReplace);
+  if (!status.ok()) (void)tree.Remove(temporary);  // it may not exist
+  return status.WithContext(tree.Name(path));
 }
 
 bool IsPartName(const std::string& name) {

@@ -16,9 +16,19 @@
 
 namespace cairn::cli {
 
-// An unpredictable name beside `path`.
+// An unpredictable name beside `path`, which tells what process chose it.
 std::string TemporaryName(const std::string& path);
 bool IsPartName(const std::string& name);
+// Whether this is a temporary file whose process has ended, or, if that ran elsewhere, has not touched it for
+// a day.
+bool IsAbandoned(const std::string& name, const client::Attributes& attr);
+inline constexpr size_t kNamesSearchedForOneFile = 2000;
+// Removes those among the directory's first `limit` entries that were to get a name that `copied` accepts.
+void RemoveAbandoned(Tree& tree, const std::string& directory, size_t limit,
+                     const std::function<bool(const std::string&)>& copied);
+// Has `make` create something under a temporary name, which then takes the place of `path`.
+Status ReplaceName(Tree& tree, const std::string& path,
+                   const std::function<Status(const std::string&)>& make);
 
 class StagedFile {
  public:

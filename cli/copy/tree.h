@@ -82,6 +82,8 @@ class Tree {
   virtual Result<Info> Stat(const std::string& path, bool follow) = 0;
   virtual Status ForEach(const std::string& directory,
                          const std::function<Status(const std::string& name, const Info&)>& visit) = 0;
+  // At most about `limit`. It disturbs no writer of the files.
+  virtual Status ForEachName(const std::string& directory, size_t limit, const std::function<void(const std::string&)>& visit) = 0;
   virtual Result<std::string> ReadLink(const std::string& path) = 0;
   virtual Result<std::unique_ptr<Reader>> Open(const std::string& path) = 0;
   // The name must be free. The umask or a default ACL applies to the mode of everything that is created.
@@ -98,6 +100,7 @@ class Tree {
   virtual Status Sync(const std::string& destination) = 0;
   virtual Status Rename(const std::string& from, const std::string& to, IfExists if_exists) = 0;
   virtual Status Remove(const std::string& path) = 0;
+  virtual Status RemoveDirectory(const std::string& path) = 0;
   virtual Status MakeDirectory(const std::string& path, uint32_t mode) = 0;
   virtual Status MakeSymlink(const std::string& path, const std::string& target) = 0;
   virtual Status MakeLink(const std::string& existing, const std::string& path) = 0;
@@ -106,6 +109,7 @@ class Tree {
   virtual Status SetAttributes(const std::string& path, const client::SetAttributes& change) = 0;
   virtual Result<XattrMap> Xattrs(const std::string& path, bool follow) = 0;
   virtual Status SetXattr(const std::string& path, const std::string& name, const std::string& value) = 0;
+  virtual Status RemoveXattr(const std::string& path, const std::string& name) = 0;
   // For messages: "cairn:" + path, or the path.
   virtual std::string Name(const std::string& path) const = 0;
 };

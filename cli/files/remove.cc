@@ -95,9 +95,9 @@ class Remover final : public TreeVisitor {
   }
 
   Status Removed(const std::string& path, size_t depth, const Status& listed, const Status& status) {
-    // Without a master, every further entry would wait for its own timeout.
+    // Without a master or a quorum, every further entry would wait for its own timeout.
     if (status.code() == StatusCode::kInterrupted || status.code() == StatusCode::kUnavailable ||
-        status.code() == StatusCode::kTimeout) {
+        status.code() == StatusCode::kTimeout || status.code() == StatusCode::kNoQuorum) {
       return status.WithContext(path);
     }
     if (status.ok()) {
@@ -154,8 +154,13 @@ void RegisterRemoveCommand(CLI::App& app, Context& context) {
     if (options->operands.arguments.empty() && !options->force) {
       return context.FailWith(kExitUsage, "rm: a path is needed");
     }
-    ForEachPath(context, "rm", options->operands,
-                [&](const ClusterPath& where) { return Remover(context, *options, where).Run(); });
+    bool gave_up = false;
+    ForEachPath(context, "rm", options->operands, [&](const ClusterPath& where) {
+      if (gave_up) return Status::Ok();
+      Status status = Remover(context, *options, where).Run();
+      gave_up = options->recursive && status.code() == StatusCode::kNoQuorum;
+      return gave_up ? Status(status.code(), status.message() + "; nothing more is tried") : status;
+    });
   });
 }
 

@@ -23,6 +23,7 @@
 #include "cli/core/json_file.h"
 #include "cli/core/policy_text.h"
 #include "cli/files/location.h"
+#include "cli/rsync/path_filter.h"
 #include "cli/transactions/script.h"
 #include "client/records/record_format.h"
 #include "client/records/time_marks.h"
@@ -199,6 +200,11 @@ auto ParseFindWords(const std::string& text) {
   return cli::ParseFindExpression(words, {{}, [](const std::string&) { return client::TimeSpec{}; }});
 }
 
+auto ParseRsyncLists(const std::string& text) {
+  if (cli::PathFilter filter; filter.AddLines(text, false).ok()) filter.Excludes(text.substr(0, 100), text.size() % 2 == 0);
+  return cli::PathList::Parse(text, '\n', false);
+}
+
 // New ones at the end: the corpus names them by their place.
 std::optional<Bytes> LogBatch(Bytes input) {
   const auto store = master::NewMemoryStore({});
@@ -266,6 +272,7 @@ constexpr Decoder kDecoders[] = {
     CompressedData,
     Text<&cli::ParseTransactionScript>,
     RecordFile,
+    Text<&ParseRsyncLists>,
 };
 
 void Try(std::span<const std::byte> input) {

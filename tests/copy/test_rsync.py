@@ -1,0 +1,211 @@
+"""`cairn rsync` beside the real one, and how copies end. CAIRN_RSYNC_SEEDS sets the number of trees."""
+
+import json
+import os
+import random
+import shutil
+import stat
+import subprocess
+
+import pytest
+from cluster import attempt, run, wait_until
+from history import MIB, History
+
+NAMES = ["a", "b", "c.o", "d e", "[f]", "é", "\udcff\n"]
+PATTERNS = ["a", "/a", "b/", "*.o", "a/b", "**/a", "/b/**", "a/***", "a**o", "?", "*/", "[ab]/*", r"\[f]",
+            "[![:alpha:]]*", "/*/b", "b/**/a", "+ b", "!"]
+
+
+@pytest.fixture(scope="module")
+def site(namespaces, binaries, tmp_path_factory):
+    folder = tmp_path_factory.mktemp("site")
+    with History.started(folder, binaries, "--master-flag=--write-timeout-ms=3s") as made:
+        yield made
+
+
+class Copies:
+    def __init__(self, site, folder):
+        self.program = site.binaries / "cairn", "--dir", site.directory
+        self.source, self.expected, self.back = folder / "source", folder / "expected", folder / "back"
+        self.remote, self.mounted = f"cairn:/v/{folder.name}", site.top / folder.name
+        self.source.mkdir()
+
+    def make(self, *paths):
+        for path in paths:
+            (self.source / path).parent.mkdir(parents=True, exist_ok=True)
+            (self.source / path).write_text(path)
+
+    def rsync(self, *flags, code=0, command="rsync"):
+        result = attempt(*self.program, command, *flags, f"{self.source}/.", self.remote)
+        assert result.returncode == code, result.stderr
+        return result
+
+    def kill_midway(self, *command):
+        (self.source / "large").write_bytes(os.urandom(MIB))
+        slow = *self.program, *command, "--bwlimit=8", f"{self.source}/.", self.remote
+        with subprocess.Popen(slow) as copy:
+            assert wait_until(lambda: list(self.mounted.glob(".large.cairn-cp.*")))
+            copy.kill()
+
+
+@pytest.fixture
+def copies(site, tmp_path):
+    return Copies(site, tmp_path)
+
+
+def below(top):
+    return sorted(top / parent / name for parent, folders, files in os.walk(top) for name in folders + files)
+
+
+def described(top):
+    entries, first_names = {}, {}
+    for path in below(top):
+        name, info = str(path.relative_to(top)), path.lstat()
+        content = os.readlink(path) if path.is_symlink() else path.read_bytes() if path.is_file() else None
+        xattrs = {key: os.getxattr(path, key) for key in os.listxattr(path, follow_symlinks=False)}
+        entries[name] = (oct(info.st_mode), info.st_uid, info.st_gid, info.st_rdev, info.st_mtime_ns, content,
+                         xattrs, first_names.setdefault(info.st_ino, name))
+    return entries
+
+
+def remake(path, files, dice):
+    if os.path.lexists(path):
+        run("rm", "-r", path)
+    files = [each for each in files if os.path.lexists(each)]
+    dice.choice([path.mkdir, path.mkdir, lambda: None, lambda: path.symlink_to(dice.choice(NAMES)),
+                 lambda: path.write_bytes(dice.randbytes(dice.choice([0, 9, 300_000]))), path.touch,
+                 lambda: os.mknod(path, dice.choice([stat.S_IFIFO, stat.S_IFSOCK]) | 0o640),
+                 lambda: files and os.link(dice.choice(files), path, follow_symlinks=False)])()
+
+
+def alter(path, dice):
+    if path.is_symlink() or not (path.is_file() or path.is_dir()):
+        return os.lchown(path, dice.randrange(3), dice.randrange(3))
+    return dice.choice([
+        lambda: path.chmod(dice.randrange(0o10000)), lambda: os.chown(path, dice.randrange(3), 7),
+        lambda: os.setxattr(path, "user." + dice.choice("xy"), dice.randbytes(3)),
+        lambda: [os.removexattr(path, key) for key in os.listxattr(path)],
+        lambda: run("setfacl", "-m", "u:5:rw" + (",d:g:6:r" if path.is_dir() else ""), path),
+        lambda: path.is_file() and path.write_bytes(dice.randbytes(path.stat().st_size))])()
+
+
+def change_tree(top, dice):
+    for _ in range(40):
+        paths = [top, *below(top)]
+        folders = [path for path in paths if stat.S_ISDIR(path.lstat().st_mode)]
+        remake(dice.choice(folders) / dice.choice(NAMES), sorted(set(paths) - set(folders)), dice)
+        alter(dice.choice([top, *below(top)]), dice)
+    for path in [top, *below(top)]:  # rsync compares whole seconds
+        if path.lstat().st_mtime > 10**9:
+            os.utime(path, ns=(0, dice.randrange(10**18)), follow_symlinks=False)
+
+
+SEEDS = range(int(os.environ.get("CAIRN_RSYNC_SEEDS", "30")))
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_a_changing_tree_goes_in_across_and_out_as_with_rsync(copies, seed):
+    dice = random.Random(seed)
+    for _ in range(3):
+        change_tree(copies.source, dice)
+        for call in (attempt, run):  # it may stumble once over the ACL of a name that changed its type
+            call("rsync", "-aHAX", "--delete", f"{copies.source}/", copies.expected)
+        announced = copies.rsync("--compare", code=6).stdout
+        assert announced and copies.rsync("--delete", "-i").stdout
+        run(*copies.program, "rsync", "--delete", copies.remote + "/", copies.remote + "-second")
+        run(*copies.program, "rsync", "--delete", copies.remote + "-second/", copies.back)
+        assert described(copies.mounted) == described(copies.back) == described(copies.source)
+        assert described(copies.mounted) == described(copies.expected)
+        copies.rsync("--compare", "--checksum")
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_filters_choose_what_those_of_rsync_choose(copies, seed):
+    dice = random.Random(seed)
+    copies.make(*(f"{folder}/{name}" for folder in (".", "a", "b/a", "a/b/b/a") for name in NAMES[2:5]))
+    for _ in range(8):
+        flags = [f"--{dice.choice(['in', 'ex', 'ex'])}clude={each}" for each in dice.sample(PATTERNS, 3)]
+        source = dice.choice([f"{copies.source}/", f"{copies.source}/a"])
+        theirs = run("rsync", "-an", "--out-format=%n", *flags, source, copies.expected).splitlines()
+        ours = run(*copies.program, "rsync", "-n", "--json", *flags, source, copies.remote).splitlines()
+        assert {json.loads(line)["path"] for line in ours} == {n for n in theirs if "created" not in n}, flags
+
+
+@pytest.mark.parametrize("encoding, end", [("utf-8", "\n"), ("utf-8-sig", "\r\n"), ("utf-16", "\r\n")])
+def test_lists_are_read_as_people_save_them(copies, encoding, end):
+    copies.make("a/é", "a/other", "b/x", "b/y.o", "b/deep/z", "c/x")
+    copies.back.write_bytes(end.join(["# chosen", "/a/é", "", "./b/", "c"]).encode(encoding))
+    copies.expected.write_bytes(f"*.o{end}".encode(encoding))
+    copies.rsync("--files-from", copies.back, "--exclude-from", copies.expected)
+    assert set(described(copies.mounted)) == {"a", "a/é", "b", "b/x", "b/deep", "c"}
+    copies.back.write_text("a\n../b\n")
+    assert "line 2" in copies.rsync("--files-from", copies.back, code=2).stderr
+
+
+def test_deletes_are_bounded_and_need_the_whole_source(copies):
+    copies.make("closed/x", "old/1", "old/2", "old/kept.o")
+    copies.rsync()
+    shutil.rmtree(copies.source / "old")
+    os.chown(copies.source / "closed", 5, 5)
+    (copies.source / "closed").chmod(0o700)
+    unread = attempt("setpriv", "--bounding-set=-dac_override,-dac_read_search", *copies.program, "rsync",
+                     "--delete", f"{copies.source}/", copies.remote)
+    assert unread.returncode == 1 and "deletes were left out" in unread.stderr
+    assert attempt(*copies.program, "rsync", "--delete", f"{copies.back}/", copies.remote).returncode == 1
+    copies.rsync()
+    assert len(below(copies.mounted)) == 6
+    copies.rsync("--delete", "--exclude=*.o", "--max-delete=1", code=1)
+    assert len(below(copies.mounted)) == 5
+    copies.rsync("--delete", "--exclude=*.o")
+    assert os.listdir(copies.mounted / "old") == ["kept.o"]
+    run(*copies.program, "rsync", "--delete", copies.remote + "/closed/", copies.remote)
+    assert set(described(copies.mounted)) == {"x", "closed", "closed/x"}
+
+
+def test_only_a_checksum_finds_a_change_that_kept_size_and_time(copies):
+    copies.make("a")
+    copies.rsync()
+    (copies.source / "a").write_text("b")
+    shutil.copystat(copies.mounted / "a", copies.source / "a")
+    assert not copies.rsync("-i").stdout
+    assert copies.rsync("-ic").stdout.split() == ["content", "a"]
+
+
+def test_a_directory_beyond_one_listing_is_compared_too(copies):
+    for number in range(5100):
+        (copies.source / str(number)).mkdir()
+    copies.rsync()
+    for name in os.listdir(copies.mounted)[-2:]:
+        (copies.source / name).rmdir()
+    assert len(copies.rsync("--delete", "-i").stdout.splitlines()) == 3
+
+
+@pytest.mark.parametrize("command", ["rsync", "cp"])
+def test_a_later_run_removes_what_a_killed_one_left(copies, command):
+    change_tree(copies.source, random.Random(1))
+    copies.kill_midway(command, "-a")
+    copies.rsync("-a", command=command)
+    assert described(copies.mounted) == described(copies.source)
+
+
+def test_cp_verifies_what_it_overwrote_and_counts_what_it_skipped(copies):
+    copies.make("default")
+    (copies.source / "site").symlink_to("default")
+    os.utime(copies.source / "default", (1, 1))
+    copies.rsync("-a", command="cp")
+    assert "not compared: 2" in copies.rsync("-au", "--verify", command="cp").stderr
+    (copies.source / "site").unlink()
+    copies.make("site")
+    assert "default differs" in copies.rsync("-au", "--verify", command="cp", code=6).stderr
+
+
+def test_without_a_quorum_commands_give_up_once(site, copies):
+    copies.make(*(f"old/{number}" for number in range(5)))
+    copies.rsync()
+    copies.make(*map(str, range(100)))
+    site.kill("cs2", "cs3")
+    results = [copies.rsync(code=3), copies.rsync("-a", command="cp", code=3),
+               attempt(*copies.program, "rm", "-r", copies.remote + "/old")]
+    site.cairn("up")
+    for result in results:
+        assert result.stderr.count("nothing more is tried") == 1, result.stderr
