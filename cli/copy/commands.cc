@@ -9,7 +9,6 @@
 #include "cli/copy/replica_commands.h"
 #include "cli/copy/streams.h"
 #include "cli/files/files.h"
-#include "cli/rsync/rsync_command.h"
 #include "common/quantity.h"
 
 namespace cairn::cli {
@@ -185,7 +184,6 @@ void RegisterFileCommands(CLI::App& app, Context& context) {
   RegisterChangeCommands(app, context);
   RegisterAttributeCommands(app, context);
   RegisterCopyCommands(app, context);
-  RegisterRsyncCommand(app, context);
   RegisterLocateCommand(app, context);
 }
 

@@ -95,6 +95,7 @@ int RunCommandLine(Context& context, int argc, const char* const* argv) {
   RegisterPolicyCommands(app, context);
   RegisterSnapshotCommands(app, context);
   RegisterMirrorCommands(app, context);
+  RegisterRsyncCommand(app, context);
   RegisterCloneCommand(app, context);
   RegisterTransactionCommands(app, context);
   RegisterRecordCommands(app, context);

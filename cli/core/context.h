@@ -55,6 +55,7 @@ std::string Describe(const Status& status);
 void RegisterLocalCommands(CLI::App& app, Context& context);   // up, down, status, umount
 void RegisterFileCommands(CLI::App& app, Context& context);    // ls, cat, cp, ...
 void RegisterSnapshotCommands(CLI::App& app, Context& context);
+void RegisterRsyncCommand(CLI::App& app, Context& context);
 void RegisterCloneCommand(CLI::App& app, Context& context);
 void RegisterDoctorCommand(CLI::App& app, Context& context);
 void RegisterRecordCommands(CLI::App& app, Context& context);

@@ -122,11 +122,16 @@ Result<PathList> PathList::Parse(std::string_view text, char separator, bool rec
   PathList top;
   const auto add = [&](std::string_view path) -> Status {
     const bool entries = path.ends_with('/') || path.ends_with("/.") || path == ".";
+    if (const size_t dot = path.find("/./");
+        dot != std::string_view::npos && dot > path.find_first_not_of("./"))
+      return {StatusCode::kInvalidArgument,
+              "rsync's '/./' is not supported; make what is before it the source"};
     PathList* at = &top;
     while (!path.empty()) {
       const std::string_view name = TakeUntil(&path, '/');
       if (name == "..") return {StatusCode::kInvalidArgument, "it has a '..'; list paths below the source"};
       if (!name.empty() && name != ".") at = &at->listed[std::string(name)];
+      at->followed |= entries || !path.empty();
     }
     if (entries || recursive) at->contents = recursive ? Contents::kEverything : Contents::kEntries;
     return Status::Ok();

@@ -51,6 +51,7 @@ struct PathList {
   static Result<PathList> Parse(std::string_view text, char separator, bool recursive);
 
   Contents contents = Contents::kListed;
+  bool followed = false;  // a slash comes after it, so a symbolic link stands for its directory
   std::map<std::string, PathList> listed;
 };
 

@@ -1,5 +1,4 @@
-#include "cli/rsync/rsync_command.h"
-
+// rsync, the incremental copy.
 #include <fmt/format.h>
 
 #include <CLI/CLI.hpp>

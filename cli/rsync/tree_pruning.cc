@@ -4,7 +4,19 @@
 
 namespace cairn::cli {
 
+// A source that was unmounted meanwhile lacks everything, and what was renamed has no copy under its new
+// name.
+Status TreeUpdater::CheckSourceUnchanged(const Item& directory) {
+  CAIRN_ASSIGN_OR_RETURN(const Info now, from_.Stat(directory.task.source, true));
+  if (SameFile(now, directory.task.info) && now.attr.mtime == directory.task.info.attr.mtime)
+    return Status::Ok();
+  return {
+      StatusCode::kFailedPrecondition,
+      from_.Name(directory.task.source) + ": changed during the copy, so its deletes wait for the next run"};
+}
+
 Status TreeUpdater::Prune(const Item& directory) {
+  if (options_.deletes && !incomplete_) CAIRN_RETURN_IF_ERROR(CheckSourceUnchanged(directory));
   Item now = directory;
   CAIRN_RETURN_IF_ERROR(Find(now));
   if (!now.present || !directory.present || !SameFile(*now.present, *directory.present))
@@ -29,23 +41,22 @@ Status TreeUpdater::PruneEntry(const Item& directory, const std::string& name, c
   Item item = directory.Child(name);
   item.present = present;
   const Result<Info> source = from_.Stat(
-      item.task.source, item.list->contents != PathList::Contents::kEverything && !item.list->listed.empty());
+      item.task.source, directory.list->contents == PathList::Contents::kListed && item.list->followed);
   if (source.code() != StatusCode::kNotFound) CAIRN_RETURN_IF_ERROR(source.status());
   if (abandoned) return source.ok() ? Status::Ok() : to_.Remove(item.task.destination);
   if (source.ok() && !options_.filter.Excludes(item.path, IsDirectoryInfo(*source))) {
     if (IsDirectoryInfo(*source) || !IsDirectoryInfo(present)) return Status::Ok();
+    if (source->attr.type == client::FileType::kRegular)
+      CAIRN_RETURN_IF_ERROR(from_.Open(item.task.source).status());
     CAIRN_ASSIGN_OR_RETURN(const bool emptied, DeleteContents(item));
     item.task.info = *source;
     return emptied ? UpdateLeaf(item)
                    : Status(StatusCode::kFailedPrecondition,
                             to_.Name(item.task.destination) +
-                                ": is not replaced, because something in it has to stay");
+                                ": is not replaced, because a filter, --max-delete or an error keeps a part");
   }
-  // A source that was moved or unmounted meanwhile lacks everything.
-  CAIRN_ASSIGN_OR_RETURN(const Info above, from_.Stat(directory.task.source, true));
-  if (SameFile(above, directory.task.info)) return Delete(item, present).status();
-  return {StatusCode::kBusy,
-          from_.Name(directory.task.source) + ": was replaced during the copy; copy it again"};
+  CAIRN_RETURN_IF_ERROR(CheckSourceUnchanged(directory));
+  return Delete(item, present).status();
 }
 
 Result<bool> TreeUpdater::DeleteContents(const Item& directory) {

@@ -59,6 +59,7 @@ void TreeUpdater::Fail(const Status& status) {
   // A lack of room, and files that change meanwhile, cast no doubt on which names the source has.
   constexpr std::array kHarmless{kOk, kNoSpace, kQuotaExceeded, kFailedPrecondition};
   if (std::ranges::count(kHarmless, status.code()) == 0) incomplete_ = true;
+  if (status.code() == kNoSpace || status.code() == kQuotaExceeded) lacked_room_ = true;
   reporter_.Report(status, from_, to_);
 }
 
@@ -88,7 +89,9 @@ void TreeUpdater::Run(const CopyTask& top, const std::string& name) {
     for (const Item& directory : to_prune) Spawn([this, &directory, all] { return Prune(directory); });
   });
   if (options_.deletes && incomplete_ && !reporter_.stopped())
-    reporter_.Warn("deletes were left out because of these errors");
+    reporter_.Warn(std::string(deletes_ == 0 ? "" : "further ") +
+                   "deletes were left out because of these errors");
+  if (lacked_room_ && deletes_ != 0) reporter_.Warn("the deletes have made room since: run it again");
   if (deletes_ > options_.most_deletes)
     Fail({StatusCode::kFailedPrecondition,
           "there is more to delete than --max-delete allows; --dry-run without it lists everything"});
@@ -170,9 +173,8 @@ Status TreeUpdater::ForEachSource(const Item& directory,
   }
   for (const auto& [name, list] : directory.list->listed) {
     if (reporter_.stopped()) break;
-    // On the way to a listed path, a symbolic link is followed.
-    const Result<Info> info = from_.Stat(
-        JoinPath(directory.task.source, list.listed.empty() ? name : name + "/"), !list.listed.empty());
+    const Result<Info> info =
+        from_.Stat(JoinPath(directory.task.source, list.followed ? name + "/" : name), list.followed);
     info.ok() ? visit(name, *info) : Fail(info.status());
   }
   return Status::Ok();

@@ -61,6 +61,7 @@ class TreeUpdater {
   // Runs `start`, and waits for all work that holds what it is given.
   static void Await(const std::function<void(const Hold&)>& start);
   // Step 2, in tree_pruning.cc.
+  Status CheckSourceUnchanged(const Item& directory);
   Status Prune(const Item& directory);
   Status PruneEntry(const Item& directory, const std::string& name, const Info& present);
   // False: something in it has to stay.
@@ -77,6 +78,7 @@ class TreeUpdater {
   Info source_top_;  // both are set before other threads run
   std::optional<Info> destination_top_;
   std::atomic<bool> incomplete_{false};
+  std::atomic<bool> lacked_room_{false};
   std::atomic<uint64_t> deletes_{0};
   Mutex mu_;
   std::vector<Item> to_prune_ CAIRN_GUARDED_BY(mu_);

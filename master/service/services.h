@@ -11,7 +11,6 @@
 #include "master/service/metadata_checks.h"
 
 namespace grpc {
-class ReplicaAudit;
 class Service;
 }
 
@@ -36,6 +35,7 @@ class QuotaAdmin;
 class SnapshotService;
 class Rebalancer;
 class RefusalLog;
+class ReplicaAudit;
 class ReplicaChecker;
 class SecurityAdmin;
 class ServerAdmin;

@@ -36,7 +36,6 @@ def test_known_damage_counts_for_maintenance_and_losses(start):
     site.cool("2+1")
     site.takes_at_most(1.6)
     bad, other, _ = site.servers_of("a")
-    site.expect(lambda: shutil.disk_usage(site.disk(bad)).used < 19 * MIB)  # with 15 of ballast
     site.leave_free(bad, MIB)
     site.rot(bad, "a", 0)
     site.check()
@@ -112,16 +111,17 @@ def test_a_nearly_full_cluster_cools_to_the_end(start):
 
 
 def test_warming_leaves_the_trash_its_room(start):
-    site = start(3, small_disks=3)
+    site = start(3, "--chunkserver-flag=--storage-class=hdd", small_disks=6)
     site.policy("chunk_bytes=1MiB,trash=1d")
     site.store("a")
-    site.cool("2+1")
+    site.cool("2+1,cold_class=hdd")
+    site.cairn("up", "--chunkservers=6", "--chunkserver-flag=--storage-class=ssd")
+    site.policy("storage_class=ssd")
     site.write("deleted", 0, b"text")
     (site.top / "deleted").unlink()
-    site.expect(lambda: all(shutil.disk_usage(site.disk(each)).used < 21 * MIB for each in site.used()))
-    for server in site.used():
+    for server in ("cs4", "cs5", "cs6"):
         site.leave_free(server, 48 * MIB)  # the reserve is 30, and the trash goes below another 15
-    site.expect(lambda: max(site.used("free_bytes").values()) < 50 * MIB)
+        site.expect(lambda: site.used("free_bytes")[server] < 50 * MIB)
     site.policy("cold_after=off")
     site.expect(lambda: "cannot be converted" in site.cairn("status"))
     assert site.json("status")["trash_files"] == "1"

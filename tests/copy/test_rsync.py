@@ -162,6 +162,27 @@ def test_deletes_are_bounded_and_need_the_whole_source(copies):
     assert set(described(copies.mounted)) == {"x", "closed", "closed/x"}
 
 
+def test_a_directory_that_changes_meanwhile_gets_no_deletes(copies):
+    copies.make("project/x", "extra")
+    copies.rsync()
+    (copies.source / "extra").unlink()
+    (copies.source / "project/large").write_bytes(os.urandom(MIB))
+    slow = *copies.program, "rsync", "--delete", "--bwlimit=200", f"{copies.source}/", copies.remote
+    with subprocess.Popen(slow) as copy:
+        assert wait_until(lambda: list(copies.mounted.glob("project/.large.*")), pause_s=0.01)
+        (copies.source / "renamed").touch()
+    assert copy.returncode == 1 and (copies.mounted / "extra").exists()
+
+
+def test_a_listed_link_with_a_slash_is_its_directory(copies):
+    copies.make("real/x")
+    (copies.source / "link").symlink_to("real")
+    copies.back.write_text("link/")
+    for _ in range(2):
+        copies.rsync("-r", "--delete", "--files-from", copies.back)
+        assert set(described(copies.mounted)) == {"link", "link/x"}
+
+
 def test_only_a_checksum_finds_a_change_that_kept_size_and_time(copies):
     copies.make("a")
     copies.rsync()
