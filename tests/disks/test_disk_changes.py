@@ -27,6 +27,14 @@ def test_a_fourth_disk_takes_its_share_under_load(build):
     yard.check()
 
 
+def test_an_added_disk_fills_by_itself(build):
+    yard = build(1, "replicas=1", hdd1=100)
+    yard.store("a", size=40 * MIB)
+    yard.plug("cs2-hdd2", 100)
+    yard.reload("cs2")
+    yard.expect(lambda: yard.chunks_on("hdd2") >= 15)
+
+
 def test_disks_are_retired_and_replaced_without_a_restart(build):
     yard = build(2, "replicas=2", hdd1=200, hdd2=200)
     yard.store("a", size=20 * MIB)
