@@ -32,6 +32,10 @@ class Archive(Site):
     def chunks(self, name):
         return self.json("chunk", "explain", "--all", f"/v/{name}")
 
+    def wait_sealed(self, name):
+        """While a file has a writer, the master lists chunks announced ahead, and knows no lengths."""
+        self.expect(lambda: all(chunk["state"] == "sealed" for chunk in self.chunks(name)))
+
     def coded(self, *names):
         return ["fragment" in chunk["members"][0] for name in names for chunk in self.chunks(name)]
 

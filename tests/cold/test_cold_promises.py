@@ -150,7 +150,7 @@ def test_a_metadata_restore_mixes_no_file_across_a_snapshot_restore(start):
     good = {name: site.files[name] for name in ("same", "rewritten")}
     site.change("rewritten", 0, b"before the backup")
     site.change("changed", 4 * MIB, b"before the backup")
-    site.expect(lambda: all(chunk["state"] == "sealed" for chunk in site.chunks("changed")))
+    site.wait_sealed("changed")
     site.back_up()
     site.change("same", 4 * MIB, b"taken back")
     site.take("bad")

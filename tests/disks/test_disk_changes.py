@@ -92,7 +92,7 @@ def test_a_drain_under_ten_snapshots_sends_what_is_stored(namespaces, binaries, 
 def test_versions_stay_together_between_disks_and_servers(build):
     yard = build(1, "replicas=1", hdd1=100)
     scatter_under_snapshots(yard, 4)
-    yard.expect(lambda: all(chunk["state"] == "sealed" for chunk in yard.chunks("image")))
+    yard.wait_sealed("image")
     yard.plug("cs2-hdd2", 100)
     yard.reload("cs2")
     yard.expect(lambda: "cs2-hdd2" in yard.disks())
