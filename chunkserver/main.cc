@@ -364,6 +364,9 @@ int Main(int argc, char** argv) {
     return FillOptions(app, flags, &options);
   };
   if (const auto exit_code = parser.Parse(argc, argv, validate)) return *exit_code;
+  options.flags = parser.Values();
+  // A reload changes these, and the status shows them.
+  std::erase_if(options.flags, [](const FlagValue& flag) { return flag.name == "data" || flag.name == "disk-tags" || flag.name == "storage-class"; });
 
   // Payloads are allocated and freed all the time: keep their memory instead of giving it back to the kernel,
   // whose fresh pages are several times slower.

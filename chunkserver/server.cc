@@ -12,11 +12,14 @@
 #include "chunkserver/cold/cold_jobs.h"
 #include "chunkserver/cold/cold_reads.h"
 #include "chunkserver/control/security_keeper.h"
+#include "chunkserver/disks/disk_work.h"
 #include "chunkserver/service/data_metrics.h"
 #include "chunkserver/service/local_read_server.h"
+#include "chunkserver/tuning.h"
 #include "common/daemon.h"
 #include "common/log.h"
 #include "common/net/data_client.h"
+#include "common/settings/settings.h"
 
 namespace cairn::chunkserver {
 namespace {
@@ -43,24 +46,9 @@ Uuid BootUuid() {
 
 }  // namespace
 
-// Asks a disk for its space. Apart from the heartbeats that report it: a disk that is busy for seconds must not make
-// its server look dead.
-class UsageThread {
- public:
-  UsageThread(DiskSet* disks, const ChunkStore* store, const Clock* clock) : sleeper_(0, clock) {
-    thread_ = std::thread([this, disks, store] {
-      while (sleeper_.Sleep(kNanosPerSecond / 2)) disks->RefreshUsage(store);
-    });
-  }
-  ~UsageThread() {
-    sleeper_.Stop();
-    thread_.join();
-  }
-
- private:
-  RateLimiter sleeper_;
-  std::thread thread_;
-};
+DiskWorkOptions DiskWorkOf(const ServerOptions& options) {
+  return {options.scrubber, options.reclaim, options.monitor, options.disk_drain_bytes_per_second};
+}
 
 class ChunkServer::Impl {
  public:
@@ -122,6 +110,7 @@ class ChunkServer::Impl {
     copier_ = std::make_unique<Copier>(disks_.get(), peers_.get(), clock_, options_.copier);
     options_.commands.on_delete = [this] { delete_ns_.store(clock_->NowNanos(), std::memory_order_relaxed); };
     options_.commands.run_cold = std::bind_front(&ColdJobs::Run, ColdJobs(disks_.get(), copier_.get(), &*fragments_));
+    options_.commands.flags = [this] { return FlagsInForce(options_.flags, Settings()); };
     executor_ = std::make_unique<CommandExecutor>(disks_.get(), copier_.get(), options_.commands);
     refused_ = std::move(refused);
     StartDiskWork();
@@ -130,30 +119,35 @@ class ChunkServer::Impl {
   }
 
   void StartDiskWork() {
-    const ClientsActive clients = [this] { return QuietNanos() < 5 * CopyPace::kQuietNanos; };  // one may be waiting for a seek
-    options_.scrubber.clients = clients;
-    scrubber_ = std::make_unique<Scrubber>(disks_.get(), clock_, damage_, options_.scrubber);
-    scrubber_->Start();
-    const std::optional<uint64_t> drain_rate = options_.disk_drain_bytes_per_second;
-    drainer_ = std::make_unique<DiskDrainer>(disks_.get(), drain_rate.value_or(0), clock_, drain_rate ? nullptr : clients);
-    drainer_->Start();
-    balancer_ = std::make_unique<DiskBalancer>(disks_.get(), drain_rate.value_or(0), clock_, drain_rate ? nullptr : clients);
-    if (disks_->count() > 1) balancer_->Start();
-    for (const auto& [path, store] : disks_->named_stores()) {  // each its own: one that hangs must not let the others fill up
-      usage_.emplace_back(disks_.get(), store, clock_);
-      reclaimers_.emplace_back(store, options_.reclaim, clock_, [this] { return QuietNanos(); });
-    }
-    for (const auto& [path, store] : disks_->named_stores()) {
-      monitors_.emplace_back(path, store, options_.monitor, damage_, [this] {
-        executor_->ReplaceBusyThreads();
-        for (uint32_t disk = 0; disk < disks_->count(); ++disk) disks_->queue(disk).RefuseIfHung();
-      });
-    }
+    const auto on_hang = [this] {
+      executor_->ReplaceBusyThreads();
+      for (uint32_t disk = 0; disk < disks_->count(); ++disk) disks_->queue(disk).RefuseIfHung();
+    };
+    work_.emplace(DiskWork::Ports{disks_.get(), clock_, damage_, [this] { return QuietNanos(); }, on_hang},
+                  DiskWorkOf(WithSettings(options_, Settings())));
+  }
+
+  proto::ClusterSettings Settings() const {
+    std::lock_guard lock(mu_);
+    return settings_;
+  }
+
+  // Every heartbeat's answer repeats them, so a busy tuner loses nothing.
+  void TakeSettings(const proto::ClusterSettings& settings) {
+    if (settings.SerializeAsString() == Settings().SerializeAsString()) return;
+    (void)tuner_.TrySubmit([this, settings] {
+      std::lock_guard changing(change_mu_);
+      const ServerOptions tuned = WithSettings(options_, settings);
+      copier_->SetRate(tuned.copier.rate_bytes_per_second);
+      work_->SetRates(DiskWorkOf(tuned));
+      std::lock_guard lock(mu_);
+      settings_ = settings;
+    });
   }
 
   void StartControl() {
     ControlStreamOptions control = options_.control;
-    if (disks_->count() > 1) control.balancer = balancer_.get();
+    if (disks_->count() > 1) control.balancer = &work_->balancer();
     control.data_address = address_;
     auto stream = std::make_shared<ControlStream>(
         disks_.get(), identity_.get(), executor_.get(), clock_, std::move(control),
@@ -172,7 +166,8 @@ class ChunkServer::Impl {
                                  [this] {
                                    std::lock_guard lock(mu_);
                                    return reload_problem_;
-                                 }});
+                                 },
+                                 std::bind_front(&Impl::TakeSettings, this)});
     {
       std::lock_guard lock(mu_);
       control_ = stream;
@@ -190,20 +185,12 @@ class ChunkServer::Impl {
     return control;
   }
 
-  void StopDiskWork() {
-    if (balancer_) balancer_->Stop();
-    reclaimers_.clear();
-    monitors_.clear();
-    usage_.clear();
-    drainer_.reset();
-    if (scrubber_) scrubber_->Stop();
-  }
-
   void ChangeDisks(DiskChanges changes) {
     if (!changes.added.empty() || !changes.removed.empty() || !changes.tags.empty()) {
       // What may take long comes first, while the server is registered.
       if (!changes.added.empty()) (void)disks_->TrackLocations();  // AddDisk reports a failure
-      StopDiskWork();
+      std::lock_guard changing(change_mu_);
+      work_->Stop();
       StopControl();
       ApplyDiskChanges(changes);
       StartDiskWork();
@@ -243,7 +230,8 @@ class ChunkServer::Impl {
     // First the sources of work, then what does the work, the disks last.
     std::shared_ptr<ControlStream> control = StopControl();
     if (service_) service_->Stop();
-    StopDiskWork();
+    tuner_.Stop();
+    if (work_) work_->Stop();
     local_reads_.reset();  // after all that ask QuietNanos
     if (executor_) executor_->Stop();
     if (readers_) readers_->Stop();
@@ -268,7 +256,7 @@ class ChunkServer::Impl {
   DiskSet& disks() { return *disks_; }
   const identity::Keyring& keyring() const { return *keyring_; }
   AccessPolicy& access() { return access_; }
-  Scrubber& scrubber() { return *scrubber_; }
+  Scrubber& scrubber() { return work_->scrubber(); }
   Forwarder::Stats relay_stats() const { return forwarder_.stats(); }
   const net::CompressionCounters& compression() const { return compression_; }
   size_t queued_reads() const { return readers_->queued(); }
@@ -363,16 +351,13 @@ class ChunkServer::Impl {
   }};
   std::unique_ptr<Copier> copier_;
   std::unique_ptr<CommandExecutor> executor_;
-  std::unique_ptr<Scrubber> scrubber_;
-  std::unique_ptr<DiskDrainer> drainer_;
-  std::unique_ptr<DiskBalancer> balancer_;
+  std::mutex change_mu_;  // held to change the disks or their rates; taken before mu_
+  std::optional<DiskWork> work_;
+  WorkerPool tuner_{"settings", 1, 1};
   const DamageSink damage_ = [this](ChunkId chunk, uint64_t offset, uint64_t length, const std::string& detail) {
     ReportDamage(chunk, offset, length, detail);
   };
   std::function<void(const Status&)> refused_;
-  std::list<Reclaimer> reclaimers_;
-  std::list<UsageThread> usage_;
-  std::list<DiskMonitor> monitors_;
   std::string address_;
   bool stopped_ = false;
   int64_t load_at_ns_ = 0;    // of the control stream's writer
@@ -381,6 +366,7 @@ class ChunkServer::Impl {
   mutable std::mutex mu_;
   std::shared_ptr<ControlStream> control_;  // guarded by mu_
   std::string reload_problem_;              // guarded by mu_
+  proto::ClusterSettings settings_;         // guarded by mu_; those in force
 };
 
 ChunkServer::ChunkServer(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}

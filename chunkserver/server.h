@@ -26,6 +26,7 @@
 #include "chunkserver/disks/reclaimer.h"
 #include "chunkserver/disks/scrubber.h"
 #include "common/clock.h"
+#include "common/flag_value.h"
 #include "common/net/address.h"
 #include "common/net/event_loop.h"
 
@@ -47,6 +48,7 @@ struct ServerOptions {
   DiskMonitorOptions monitor;
   std::optional<uint64_t> disk_drain_bytes_per_second;  // 0: no limit; without one, drains yield to clients
   LoadProgress* load_progress = nullptr;                // is kept up to date during Start; may be null
+  std::vector<FlagValue> flags;                         // only to be shown
 };
 
 class ChunkServer {

@@ -24,7 +24,8 @@ cairn_library(cairn_cli
           admin/join_commands.cc admin/last_removal.cc admin/lock_commands.cc admin/loss_commands.cc
           admin/master_commands.cc admin/measured_failures.cc admin/metadata_commands.cc admin/policy_commands.cc
           admin/policy_plan.cc admin/policy_preview.cc admin/quarantine_commands.cc admin/quarantine_export.cc
-          admin/quota_commands.cc
+          admin/quota_commands.cc admin/activity_text.cc admin/config_commands.cc admin/inspection.cc
+          bench/bench_command.cc bench/scratch.cc bench/workloads.cc core/moment.cc feed/change_text.cc feed/search_command.cc local/mount_profile.cc
           admin/rebalance_commands.cc admin/security_commands.cc admin/server_commands.cc admin/target.cc
           admin/trash_commands.cc admin/verify_masters.cc admin/volume_commands.cc core/app.cc core/command_names.cc
           doctor/doctor_command.cc doctor/machine_checks.cc doctor/single_failures.cc
@@ -33,7 +34,7 @@ cairn_library(cairn_cli
           snapshots/receive_target.cc snapshots/restore_command.cc snapshots/schedule_command.cc
           snapshots/snapshot_commands.cc snapshots/snapshot_volume.cc snapshots/stream_commands.cc
           files/entry_text.cc files/list.cc  # last, since they declare the name `json`
-  DEPS cairn_cli_local cairn_client_snapshots cairn_command_pages cairn_stripes OpenSSL::Crypto nlohmann_json::nlohmann_json)
+  DEPS cairn_cli_local cairn_settings cairn_client_snapshots cairn_command_pages cairn_stripes OpenSSL::Crypto nlohmann_json::nlohmann_json)
 cairn_cold_code(cairn_cli)
 target_link_libraries(cairn_cli PRIVATE cairn_version)
 

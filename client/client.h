@@ -72,6 +72,9 @@ struct ClientOptions {
   // Continues the session, handles and locks of another client (client/handover.h). Connect then waits for no master.
   const proto::ClientHandover* inherited = nullptr;
   const GroupMap* inherited_groups = nullptr;  // for the callers of those handles
+  // Reads prefer chunkservers there. Empty: CAIRN_RACK and CAIRN_ZONE.
+  std::string rack = {};
+  std::string zone = {};
 };
 
 class ChangeFeed;    // client/feed/change_feed.h
@@ -190,6 +193,8 @@ class Client {
   virtual Result<InodeId> ParentOf(const Caller&, InodeId directory) = 0;
   // kStaleHandle unless the inode is `directory` or has a name below it. kNotSupported with a master of the first release.
   virtual Status CheckWithin(InodeId /*inode*/, InodeId /*directory*/) { return {StatusCode::kNotSupported, "this client cannot locate inodes"}; }
+  // One of its paths in the cluster, for people. Always asks the master.
+  virtual Result<std::string> ShownPath(InodeId) { return Status(StatusCode::kNotSupported, "this client cannot locate inodes"); }
   virtual Result<std::string> GetXattr(const Caller&, InodeId inode, const std::string& name) = 0;
   virtual Result<std::vector<std::string>> ListXattr(const Caller&, InodeId inode) = 0;
   virtual Status SetXattr(const Caller&, InodeId inode, const std::string& name, const std::string& value, uint32_t flags) = 0;

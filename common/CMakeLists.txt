@@ -1,6 +1,6 @@
 # What two or more processes need, under names that say what it is.
 cairn_library(cairn_common
-  SOURCES check.cc checksum.cc chunk_set.cc clock.cc config_file.cc disk_rules.cc durable_files.cc escape.cc ids.cc input_text.cc mark_file.cc peer_errors.cc quantity.cc rate_limiter.cc replace_file.cc status.cc terminal.cc worker_pool.cc
+  SOURCES check.cc checksum.cc chunk_set.cc clock.cc config_file.cc disk_rules.cc durable_files.cc escape.cc ids.cc input_text.cc mark_file.cc peer_errors.cc quantity.cc rate_limiter.cc use_table.cc replace_file.cc status.cc terminal.cc worker_pool.cc
   DEPS PkgConfig::isal Threads::Threads)
 
 # Logging and process life of the daemons. spdlog is seen only by log.cc.
@@ -26,6 +26,7 @@ add_subdirectory(replication)
 add_subdirectory(locks)
 add_subdirectory(requests)
 add_subdirectory(security)
+add_subdirectory(settings)
 add_subdirectory(wire)
 add_subdirectory(net)
 add_subdirectory(stripes)

@@ -160,6 +160,7 @@ class DaemonFlags::FileReader : public CLI::ConfigBase {
     }
     option.add_result(values);
     option.run_callback();
+    flags_.lines_[&option] = flags_.location_.substr(0, flags_.location_.rfind(": "));
   }
 
   // How many entries follow one another from the first, with no other key between them.
@@ -240,6 +241,19 @@ void DaemonFlags::AddLogLevel(std::string& level) {
 }
 
 void DaemonFlags::RequireToStart(CLI::Option* option) { required_to_start_.push_back(option->required()); }
+
+std::vector<FlagValue> DaemonFlags::Values() const {
+  std::vector<FlagValue> values;
+  for (const CLI::Option* option : app_.get_options()) {
+    if (!option->get_configurable()) continue;
+    FlagValue& flag =
+        values.emplace_back(FlagValue{KeysOf(*option).front(), option->get_default_str(), "default"});
+    if (option->empty()) continue;
+    flag.value = CLI::detail::join(option->reduced_results());
+    flag.source = lines_.contains(option) ? lines_.at(option) : "command line";
+  }
+  return values;
+}
 
 WarningSink DaemonFlags::warn() const {
   return [this](const std::string& message) { WarnTo(std::cerr, program_)(location_ + message); };

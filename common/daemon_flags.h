@@ -13,10 +13,12 @@
 #include <cstdint>
 #include <functional>
 #include <limits>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "common/flag_value.h"
 #include "common/quantity.h"
 
 namespace CLI {  // NOLINT(readability-identifier-naming)
@@ -68,6 +70,8 @@ class DaemonFlags {
   // the program is done (help, --check-config, an error), and nothing if it should start.
   std::optional<int> Parse(int argc, const char* const* argv, const std::function<Status()>& validate);
   bool check_only() const { return check_only_; }
+  // After Parse.
+  std::vector<FlagValue> Values() const;
 
  private:
   class FileReader;
@@ -80,7 +84,8 @@ class DaemonFlags {
   const std::string program_;
   std::vector<CLI::Option*> required_to_start_;
   bool check_only_ = false;
-  std::string location_;  // "FILE:LINE: ", or empty
+  std::string location_;                             // "FILE:LINE: ", or empty
+  std::map<const CLI::Option*, std::string> lines_;  // "FILE:LINE" of those that the file set
 };
 
 }  // namespace cairn

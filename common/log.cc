@@ -1,11 +1,13 @@
 #include "common/log.h"
 
 #include <fcntl.h>
+#include <spdlog/sinks/ringbuffer_sink.h>
 #include <spdlog/sinks/rotating_file_sink.h>
 #include <spdlog/sinks/stdout_sinks.h>
 #include <spdlog/spdlog.h>
 
 #include <atomic>
+#include <fstream>
 #include <memory>
 #include <mutex>
 
@@ -13,6 +15,9 @@
 
 namespace cairn {
 namespace {
+
+constexpr size_t kRecentLines = 2000;
+constexpr std::streamoff kRecentBytes = 256 << 10;
 
 // Until SetUpLogging ran, and in tests, warnings and errors go to stderr.
 std::atomic<int> g_level{static_cast<int>(LogLevel::kWarning)};
@@ -68,6 +73,7 @@ Status SetUpLogging(const LogOptions& options) {
                                                                     options.rotate_files, false, events);
     }
     auto logger = std::make_shared<spdlog::logger>(EscapeLine(options.program), sink);
+    logger->sinks().push_back(std::make_shared<spdlog::sinks::ringbuffer_sink_mt>(kRecentLines));
     logger->set_level(spdlog::level::debug);  // filtered by g_level before formatting
     logger->set_pattern("%Y-%m-%dT%H:%M:%S.%e%z %n[%P] %l: %v");
     // Debug lines too, if there are any: whoever turned them on is looking at the file now.
@@ -89,5 +95,23 @@ void LogLine(LogLevel level, std::string_view text) {
 }
 
 void FlushLog() { Logger()->flush(); }
+
+std::string RecentLog() {
+  const auto& sinks = Logger()->sinks();
+  std::string text;
+  if (auto* ring = dynamic_cast<spdlog::sinks::ringbuffer_sink_mt*>(sinks.back().get())) {
+    for (const std::string& line : ring->last_formatted()) text += line;
+  }
+  // The file also has earlier runs, unless it was just rotated or removed.
+  if (auto* sink = dynamic_cast<spdlog::sinks::rotating_file_sink_mt*>(sinks.front().get())) {
+    std::ifstream file(sink->filename(), std::ios::binary | std::ios::ate);
+    if (const std::streamoff size = file.tellg(); size > std::ssize(text)) {
+      text.resize(static_cast<size_t>(std::min(size, kRecentBytes + 1)));
+      text.resize(static_cast<size_t>(file.seekg(size - std::ssize(text)).read(text.data(), std::ssize(text)).gcount()));
+    }
+  }
+  if (std::ssize(text) > kRecentBytes) text.erase(0, text.find('\n', text.size() - kRecentBytes) + 1);
+  return text.substr(0, kRecentBytes);
+}
 
 }  // namespace cairn

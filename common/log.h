@@ -36,6 +36,8 @@ void SilenceLog();
 bool LogEnabled(LogLevel level);
 [[gnu::cold]] void LogLine(LogLevel level, std::string_view text);
 void FlushLog();
+// The last 256 KiB of the log file. Without a file, up to 2,000 lines since the start.
+std::string RecentLog();
 
 }  // namespace cairn
 

@@ -7,9 +7,9 @@ namespace cairn {
 
 RateLimiter::Slot RateLimiter::Reserve(uint64_t bytes) {
   const int64_t now_ns = clock_->NowNanos();
-  if (bytes_per_second_ == 0) return {now_ns, now_ns};
-  const double cost_ns =
-      static_cast<double>(bytes) * kNanosPerSecond / static_cast<double>(bytes_per_second_);
+  const uint64_t rate = bytes_per_second_;
+  if (rate == 0) return {now_ns, now_ns};
+  const double cost_ns = static_cast<double>(bytes) * kNanosPerSecond / static_cast<double>(rate);
   const MutexLock lock(mu_);
   const int64_t begin_ns = std::max(paid_until_ns_, now_ns - max_credit_ns_);
   paid_until_ns_ = begin_ns + static_cast<int64_t>(cost_ns);
@@ -17,8 +17,18 @@ RateLimiter::Slot RateLimiter::Reserve(uint64_t bytes) {
 }
 
 bool RateLimiter::Take(uint64_t bytes) {
+  const uint64_t rate = bytes_per_second_;
   const Slot slot = Reserve(bytes);
-  return Sleep(slot.begin_ns - clock_->NowNanos());
+  for (int64_t left_ns = slot.begin_ns - clock_->NowNanos(); left_ns > 0 && rate == bytes_per_second_;
+       left_ns -= kNanosPerSecond) {
+    if (!Sleep(std::min(left_ns, kNanosPerSecond))) break;
+  }
+  return !stopped();
+}
+
+void RateLimiter::SetRate(uint64_t bytes_per_second) {
+  const MutexLock lock(mu_);
+  if (bytes_per_second_.exchange(bytes_per_second) != bytes_per_second) paid_until_ns_ = clock_->NowNanos();
 }
 
 bool RateLimiter::Sleep(int64_t nanos) {

@@ -3,6 +3,7 @@
 // Thread-safety: all methods may be called from any thread.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 
 #include "common/clock.h"
@@ -26,6 +27,8 @@ class RateLimiter {
         paid_until_ns_(clock->NowNanos()) {}
 
   uint64_t bytes_per_second() const { return bytes_per_second_; }
+  // Forgives what was charged at another rate, and ends the waits of Take for it.
+  void SetRate(uint64_t bytes_per_second);
   // Charges `bytes` without waiting.
   Slot Reserve(uint64_t bytes);
   // Charges `bytes`, and waits until their slot begins. False when it was stopped.
@@ -37,7 +40,7 @@ class RateLimiter {
   bool stopped() const;
 
  private:
-  const uint64_t bytes_per_second_;
+  std::atomic<uint64_t> bytes_per_second_;
   const Clock* const clock_;
   const int64_t max_credit_ns_;
   mutable Mutex mu_;

@@ -14,6 +14,7 @@
 
 #include "client/client.h"
 #include "fuse/append_calls.h"
+#include "fuse/call_recorder.h"
 #include "fuse/caller_watch.h"
 #include "fuse/convert.h"
 #include "fuse/copy_ups.h"
@@ -59,6 +60,7 @@ class FileSystem {
         clock_(clock),
         errors_(clock),
         requests_(clock, metrics),
+        calls_(clock),
         shared_mappings_(kernel_cache),
         stale_pages_(kernel_cache),
         sizes_(kernel_cache, clock) {}
@@ -90,6 +92,7 @@ class FileSystem {
   LookupCounts& counts() { return kernel_cache_.counts(); }
   KernelCache& kernel_cache() { return kernel_cache_; }
   RequestsInProgress& requests() { return requests_; }
+  CallRecorder& calls() { return calls_; }
   InterruptedLocks& interrupted_locks() { return *interrupted_locks_; }
   RetriedPaths& retried_paths() { return *retried_paths_; }
   SharedMappings& shared_mappings() { return shared_mappings_; }
@@ -149,6 +152,7 @@ class FileSystem {
   std::atomic<bool> initialized_{false};
   std::atomic<bool> direct_drops_pages_{false};
   RequestsInProgress requests_;
+  CallRecorder calls_;
   std::unique_ptr<InterruptedLocks> interrupted_locks_;
   std::unique_ptr<RetriedPaths> retried_paths_;
   SharedMappings shared_mappings_;

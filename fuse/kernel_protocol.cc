@@ -104,6 +104,7 @@ ssize_t ReadRequest(int fd, void* buffer, size_t size, void* user_data) {
   std::memcpy(&header, buffer, sizeof header);
   serving = header.unique;
   fs.gate().NoteRequest({static_cast<const char*>(buffer), static_cast<size_t>(got)});
+  fs.calls().NoteRequest({static_cast<const char*>(buffer), static_cast<size_t>(got)});
   fuse_write_in write{};
   if (header.opcode == FUSE_WRITE) drops_set_id = Follows(buffer, got, &write) && (write.write_flags & FUSE_WRITE_KILL_SUIDGID) != 0;
   const bool direct_write = (write.flags & O_DIRECT) != 0;
@@ -159,6 +160,8 @@ ssize_t WriteReply(int fd, iovec* parts, int count, void* user_data) {
     large = large || header.len >= kLargeBytes;
     if (header.len < kLargeBytes) static_cast<FileSystem*>(user_data)->device_turns().BackSoon();
   }
+  const std::string_view body = count < 2 ? "" : std::string_view(static_cast<const char*>(parts[1].iov_base), parts[1].iov_len);
+  static_cast<FileSystem*>(user_data)->calls().NoteReply(header.unique, -header.error, body);
   const ssize_t written = replaying || gate.Swallows(header.unique, header.error) ? header.len : writev(fd, parts, count);
   gate.NoteReply(header.unique);
   return written;
@@ -202,6 +205,8 @@ const WriteOrder::Piece* ServedPiece() { return served_piece && !served_piece->w
 void EndWriteTurn(FileSystem& fs) {
   if (const auto piece = std::exchange(served_piece, std::nullopt)) fs.write_order().Done(*piece);
 }
+
+uint64_t ServedRequest() { return serving; }
 
 bool OthersAreAtWork() { return beside_others; }
 

@@ -45,6 +45,9 @@ bool OthersAreAtWork();
 // This thread is going to wait in its request: if others are at work, another one takes over at the device.
 void LetOthersRead();
 
+// The kernel's number of the request that this thread has read and not answered; 0: none.
+uint64_t ServedRequest();
+
 // After INIT: files opened with FOPEN_DIRECT_IO can be mapped like others.
 bool DirectMayBeMapped();
 

@@ -99,6 +99,8 @@ client::ClientOptions ToClientOptions(const MountOptions& mount, const Flags& fl
   options.override_write_timeout = mount.write_timeout_ms != 0;
   options.hard = mount.hard;
   options.compress = mount.compress;
+  options.rack = mount.rack;
+  options.zone = mount.zone;
   if (!ReadOnly(mount)) options.access_times = mount.access_times;
   if (mount.access_times_ms != 0) options.access_times_ms = mount.access_times_ms;
   return options;

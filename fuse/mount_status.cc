@@ -93,6 +93,7 @@ std::string MountStatus::Json() const {
   status["attached"] = session_.Attached();
   status["exit_socket"] = exit_watchers_.name().ToString();
   status["restart_socket"] = restart_socket_.ToString();
+  status["profile_socket"] = profile_.name().ToString();
   status["remounts"] = true;  // the restart socket takes the requests of remount.h
   status["version"] = version_;
   status["hard"] = options_.hard;
@@ -163,12 +164,14 @@ void MountStatus::Main() {
   while (!stopping_) {
     // The previous mount with this device number keeps the socket's name until it has written back.
     if (listener_ < 0) (void)Listen();
-    pollfd files[2] = {{.fd = wake_, .events = POLLIN, .revents = 0},
-                       {.fd = listener_, .events = POLLIN, .revents = 0}};
-    const int ready = poll(files, 2, listener_ < 0 ? 20 : 1'000);
+    pollfd files[3] = {{.fd = wake_, .events = POLLIN, .revents = 0},
+                       {.fd = listener_, .events = POLLIN, .revents = 0},
+                       {.fd = profile_.listener(), .events = POLLIN, .revents = 0}};
+    const int ready = poll(files, 3, listener_ < 0 || profile_.active() ? 20 : 1'000);
     if (stopping_) return;
     if (ready > 0 && (files[1].revents & POLLIN) != 0) Answer();
     exit_watchers_.Accept();
+    profile_.Serve();
     LogWaits();
   }
 }

@@ -13,6 +13,7 @@
 #include "fuse/file_system.h"
 #include "fuse/mount_session.h"
 #include "fuse/options.h"
+#include "fuse/profile_service.h"
 
 namespace cairn::fuse {
 
@@ -44,6 +45,7 @@ class MountStatus {
   int wake_ = -1;
 
   ExitWatchers exit_watchers_;
+  ProfileService profile_{fs_};
   int listener_ = -1;      // of the thread
   int64_t logged_ns_ = 0;  // of the thread
   bool waiting_ = false;   // of the thread

@@ -51,7 +51,7 @@ constexpr auto kSwitches =
                                      "compress", "nocompress", "append_guard", "noappend_guard", "remount"});
 constexpr auto kValueKeys = std::to_array<std::string_view>(
     {"subdir", "names", "uid", "gid", "uidmap", "gidmap", "threads", "kernel_read_ahead_kib", "dirty_limit", "cache",
-     "read_ahead", "atime_delay_ms", "request_timeout_ms", "write_timeout_ms", "identity"});
+     "read_ahead", "atime_delay_ms", "request_timeout_ms", "write_timeout_ms", "identity", "rack", "zone"});
 
 template <size_t N>
 bool Contains(const std::array<std::string_view, N>& list, std::string_view item) {
@@ -108,6 +108,10 @@ Status ParseAssignment(const std::string& key, const std::string& value, MountOp
     if (!value.starts_with('/')) return Invalid("option subdir: '" + value + "' does not begin with /");
     options.subdirectory = value;
     return Status::Ok();
+  }
+  if (key == "rack" || key == "zone") {
+    (key == "rack" ? options.rack : options.zone) = value;
+    return value.empty() ? RefuseOption(key, key) : Status::Ok();
   }
   if (key == "identity") {
     options.identity = value;
@@ -226,7 +230,7 @@ Status ParseOptionList(const std::string& list, MountOptions& options, const War
 Status CheckRemountOption(const MountOptions& running, const std::string& word) {
   const auto has = [&running](const std::string& one) { return std::ranges::count(running.words, one) != 0; };
   const auto fixed = [](const MountOptions& o) {
-    return std::tuple(o.subdirectory.empty() ? "/" : o.subdirectory, o.identity, o.cache_names, o.access_times, o.directory_access_times,
+    return std::tuple(o.subdirectory.empty() ? "/" : o.subdirectory, o.identity, o.rack, o.zone, o.cache_names, o.access_times, o.directory_access_times,
                       o.access_times_ms, o.ids.show_uid, o.ids.show_gid, o.hard, o.compress, o.append_guard, o.threads, o.read_ahead_kib,
                       o.dirty_limit_bytes, o.cache_bytes, o.read_ahead_bytes, o.request_timeout_ms, o.write_timeout_ms);
   };
@@ -277,6 +281,7 @@ const char* OptionHelp() {
   dirty_limit=SIZE           written data kept in memory until replicas confirm (128M)
   cache=SIZE, read_ahead=SIZE, kernel_read_ahead_kib=SIZE
   compress, nocompress       compress file data on the network, for slow links (nocompress)
+  rack=NAME, zone=NAME       where this machine is; reads prefer chunkservers there
   append_guard, noappend_guard   ESTALE for a write that may be an unseen RWF_APPEND over another mount's data (noappend_guard)
   remount                    change ro, nosuid, nodev, noexec and sync of the mount that is there
   soft, hard                 in an outage, fail after the timeouts below, or wait until it ends (soft)

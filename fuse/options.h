@@ -29,6 +29,8 @@ struct MountOptions {
   IdOptions ids;
   bool hard = false;        // calls wait for the cluster without limit
   bool compress = false;    // see ClientOptions::compress
+  std::string rack;
+  std::string zone;
   bool background = false;  // mount even if the master is away
   // Refuse a write with hidden flags if it would overwrite another mount's data had it RWF_APPEND. Plain writes can then fail too.
   bool append_guard = false;

@@ -45,6 +45,7 @@ class RequestGate {
   void NoteInitReply(std::string_view reply);
 
   void SetClosed(bool closed) { closed_ = closed; }
+  bool closed() const { return closed_; }
   // If nothing is under way but lock requests that may wait, prepares for their withdrawal.
   bool BeginWithdrawal();
   bool Quiet() const { return passes_ == 0 && unanswered_ == 0; }

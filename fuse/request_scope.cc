@@ -43,7 +43,16 @@ RequestScope::RequestScope(fuse_req* req, RequestsInProgress::Scope progress)
       request_(progress_.request()),
       inherited_ms_(fs_.kernel_retries().InheritedMs(request_.thread, request_.operation, request_.since_ns)),
       call_(inherited_ms_),
-      interrupt_([this] { return Interrupted(); }, LetOthersRead) {}
+      interrupt_([this] { return Interrupted(); },
+                 [this] {
+                   fs_.calls().NoteWait(ServedRequest(), AwaitedName(call_.awaited()));
+                   LetOthersRead();
+                 }) {}
+
+RequestsInProgress::Scope RequestScope::HandOn() {
+  fs_.calls().NoteWait(ServedRequest(), AwaitedName(client::Awaited::kChunkservers));
+  return std::move(progress_);
+}
 
 RequestScope::~RequestScope() { current_request = outer_; }
 

@@ -31,7 +31,7 @@ class RequestScope {
   RequestScope& operator=(const RequestScope&) = delete;
 
   // The request stays in the status until the result is destroyed. This thread must not wait after that.
-  RequestsInProgress::Scope HandOn() { return std::move(progress_); }
+  RequestsInProgress::Scope HandOn();
   // Call before waiting for anything after the reply, which frees the request.
   void Replied() { req_ = nullptr; }
   // Call before replying with an error.

@@ -56,10 +56,11 @@ cairn_library(cairn_master_core
     requests/credit_op.cc requests/usage_op.cc admin/admin_quotas.cc
     admin/admin_browse.cc admin/admin_chunk.cc admin/admin_locks.cc admin/admin_losses.cc
     admin/admin_metadata.cc admin/admin_quarantine.cc admin/admin_server.cc admin/admin_session.cc
+    admin/admin_activity.cc admin/admin_settings.cc leader/tuning.cc sessions/activity_meter.cc
     admin/admin_status.cc admin/consumer_status.cc admin/admin_topology.cc admin/impact.cc admin/repair_metadata_op.cc admin/admin_trash.cc admin/status_redaction.cc
     runtime/fair_queue.cc requests/volume_limits.cc admin/admin_volumes.cc
     leader/components.cc leader/effect_dispatcher.cc leader/leader.cc
-  DEPS cairn_metrics cairn_master_cores cairn_locks cairn_replication cairn_daemon cairn_meta_txn cairn_master_state
+  DEPS cairn_settings cairn_metrics cairn_master_cores cairn_locks cairn_replication cairn_daemon cairn_meta_txn cairn_master_state
        cairn_admin_token cairn_identity OpenSSL::Crypto)
 target_sources(cairn_master_core PRIVATE repair/range_comparison.cc repair/range_reader.cc sessions/session_volumes.cc)
 target_sources(cairn_master_core PRIVATE

@@ -457,5 +457,6 @@ int main(int argc, char** argv) {
     return Validate(flags);
   };
   if (const auto exit_code = parser.Parse(argc, argv, validate)) return *exit_code;
+  flags.server.flags = parser.Values();
   return Run(flags);
 }

@@ -12,6 +12,7 @@
 #include "chunkserver/control/sharing.h"
 #include "chunkserver/service/request_handler.h"
 #include "common/features.h"
+#include "common/log.h"
 #include "common/replication/lineage_proto.h"
 #include "common/net/address.h"
 #include "common/replication/range_digest.h"
@@ -94,6 +95,13 @@ Status AddDigests(DiskSet& disks, ChunkId chunk, const proto::DigestCommand& com
 }
 
 bool CopiesData(const proto::ChunkCommand& command) { return command.has_sync() || command.has_fork() || command.has_cold(); }
+
+proto::ChunkResult Inspection(proto::ProcessReport report, const proto::InspectCommand& command) {
+  if (command.with_log()) report.set_log(RecentLog());
+  proto::ChunkResult result;
+  result.set_data(report.SerializeAsString());
+  return result;
+}
 
 Status SyncAllDisks(DiskSet& disks, Epoch since) {
   const auto synced = std::make_shared<std::promise<Status>>();
@@ -274,6 +282,7 @@ proto::ChunkResult CommandExecutor::ListQuarantine(const proto::ChunkCommand& co
 proto::ChunkResult CommandExecutor::ExecuteQuick(const proto::ChunkCommand& command,
                                                  bool* wants_flush) const {
   if (command.has_list()) return List(command);
+  if (command.has_inspect()) return Inspection(options_.flags(), command.inspect());
   if (command.has_list_quarantine()) return ListQuarantine(command);
   const ChunkId chunk{command.chunk()};
   replication::ReplicaInfo info;
@@ -337,6 +346,7 @@ proto::ChunkResult CommandExecutor::ExecuteQuick(const proto::ChunkCommand& comm
       case proto::ChunkCommand::kSync:
       case proto::ChunkCommand::kFork:
       case proto::ChunkCommand::kCold:
+      case proto::ChunkCommand::kInspect:
       case proto::ChunkCommand::kSyncAll:
       case proto::ChunkCommand::KIND_NOT_SET:
         status = Status(StatusCode::kNotSupported,

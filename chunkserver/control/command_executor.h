@@ -27,6 +27,7 @@ struct CommandExecutorOptions {
   std::function<void()> on_delete;    // told of each tombstone, by any thread; may be empty
   size_t syncs_per_added_disk = 0;
   std::function<proto::ChunkResult(const proto::ChunkCommand&)> run_cold = nullptr;  // empty: ColdCommands are refused
+  std::function<proto::ProcessReport()> flags = [] { return proto::ProcessReport(); };
 };
 
 class CommandExecutor {

@@ -374,6 +374,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
   void TakeHeartbeatReply(const proto::HeartbeatReply& reply) {
     TakeDrains(reply.draining_disks());
     if (options_.balancer != nullptr) options_.balancer->SetOrder(reply.balance());
+    if (callbacks_.settings) callbacks_.settings(reply.settings());
     if (reply.has_restores()) restores_.Set(reply.restores().SerializeAsString());
   }
 

@@ -57,6 +57,7 @@ class ControlStream {
     std::function<void(proto::StripeLayout)> stripe = nullptr;       // answers LocateStripe; may be null
     std::function<bool()> serves_clients = nullptr;                  // may be null
     std::function<std::string()> reload_problem = nullptr;           // may be null
+    std::function<void(const proto::ClusterSettings&)> settings = nullptr;  // must not block; may be null
   };
 
   ControlStream(DiskSet* disks, ServerIdentity* identity, CommandExecutor* executor, const Clock* clock,

@@ -44,6 +44,8 @@ void ToProto(const DiskStatus& disk, proto::DiskInfo* to) {
   const StoreUsage& usage = disk.usage;
   to->set_free_bytes(std::max(usage.free_bytes, std::min(usage.free_bytes + usage.reclaimable_bytes, 2 * usage.reserve_bytes)));
   to->set_hung_ms(disk.hung_ms);
+  to->set_probe_us(disk.probe_us);
+  to->set_queued_writes(static_cast<uint32_t>(disk.queue.requests));
   to->set_quarantined_chunks(usage.quarantined_chunks);
   to->set_used_bytes(disk.usage.used_bytes);
   to->set_reserve_bytes(disk.usage.reserve_bytes);

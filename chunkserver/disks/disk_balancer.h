@@ -25,6 +25,7 @@ class DiskBalancer {
 
   void Start();
   void Stop();
+  void SetRate(uint64_t bytes_per_second) { limiter_.SetRate(bytes_per_second); }
   // A few moves of each kind. False: there is nothing to do for now.
   bool Step();
 

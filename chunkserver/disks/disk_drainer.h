@@ -25,6 +25,7 @@ class DiskDrainer {
 
   void Start();
   void Stop();
+  void SetRate(uint64_t bytes_per_second) { limiter_.SetRate(bytes_per_second); }
   // One round over the disks that are drained now. Answers how many replicas moved.
   uint64_t DrainOnce();
 

@@ -33,7 +33,10 @@ void DiskMonitor::RunProbes() {
   uint64_t number = 0;
   while (sleeper_.Sleep(options_.hung_after_ms * kNanosPerMilli / 4) && !store_.failed()) {
     probe_ = ++number;
+    const int64_t began_ns = SystemClock::Get()->NowNanos();
     store_.Probe();
+    const auto took_us = static_cast<uint64_t>(SystemClock::Get()->NowNanos() - began_ns) / 1000 + 1;
+    store_.set_probe_us(number == 1 ? took_us : (store_.probe_us() + took_us) / 2);
     probe_ = 0;
   }
 }

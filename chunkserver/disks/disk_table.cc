@@ -164,6 +164,7 @@ std::vector<DiskStatus> DiskTable::States() const {
       state.disk = store->identity().disk;
       state.amnesic = store->amnesic();
       state.hung_ms = store->hung_ms();
+      state.probe_us = store->probe_us();
     }
   }
   return states;

@@ -49,6 +49,7 @@ struct DiskStatus {
   ScrubRecord scrub;
   ScrubOutlook scrub_outlook;
   uint64_t hung_ms = 0;  // 0: it is not hung
+  uint64_t probe_us = 0;
   DiskQueueDepth queue;
   uint32_t index = 0;
 };

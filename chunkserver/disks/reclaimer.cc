@@ -27,13 +27,14 @@ bool ReclaimPatience::MayBegin(int64_t now_ns, int64_t quiet_ns, const StoreUsag
 
 Reclaimer::Reclaimer(ChunkStore* store, const ReclaimOptions& options, const Clock* clock, std::function<int64_t()> quiet_ns)
     : store_(*store), sleeper_(0, clock), clock_(*clock), quiet_ns_(std::move(quiet_ns)), thread_([this, options] { Run(options); }) {
-  if (options.defragment_bytes_per_second != 0) defragmenter_ = std::thread([this, options] { Defragment(options); });
+  defragment_rate_ = options.defragment_bytes_per_second;
+  defragmenter_ = std::thread([this] { Defragment(); });
 }
 
 Reclaimer::~Reclaimer() {
   sleeper_.Stop();
   thread_.join();
-  if (defragmenter_.joinable()) defragmenter_.join();
+  defragmenter_.join();
 }
 
 int64_t DefragmentPauseNanos(const ReclaimOptions& options, uint64_t bytes, int64_t worked_ns, int64_t quiet_ns) {
@@ -42,8 +43,11 @@ int64_t DefragmentPauseNanos(const ReclaimOptions& options, uint64_t bytes, int6
   return std::max(by_rate_ns - worked_ns, counted_ns * (quiet_ns < worked_ns + kNanosPerSecond ? kLongestRest : 1));
 }
 
-void Reclaimer::Defragment(const ReclaimOptions& options) {
+void Reclaimer::Defragment() {
   for (int64_t pause_ns = kNanosPerSecond; sleeper_.Sleep(pause_ns) && !store_.failed();) {
+    const ReclaimOptions options{.defragment_bytes_per_second = defragment_rate_};
+    pause_ns = kNanosPerSecond;
+    if (options.defragment_bytes_per_second == 0) continue;
     const int64_t began_ns = clock_.NowNanos();
     const auto step = store_.Defragment();
     if (!step.ok()) CAIRN_LOG(Warning, "defragmenting: {}", step.status().message());

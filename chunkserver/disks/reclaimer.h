@@ -9,6 +9,7 @@
 // Thread-safety: the Reclaimer has threads of its own; ReclaimPatience is for one thread.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <thread>
@@ -50,9 +51,11 @@ class Reclaimer {
   Reclaimer(ChunkStore* store, const ReclaimOptions& options, const Clock* clock, std::function<int64_t()> quiet_ns);
   ~Reclaimer();
 
+  void SetDefragmentRate(uint64_t bytes_per_second) { defragment_rate_ = bytes_per_second; }
+
  private:
   void Run(const ReclaimOptions& options);
-  void Defragment(const ReclaimOptions& options);
+  void Defragment();
   void Rest(int64_t worked_ns);  // while clients are served
   bool Reclaim();                // whether the disk is short of space and another round may help
 
@@ -61,6 +64,7 @@ class Reclaimer {
   const Clock& clock_;
   const std::function<int64_t()> quiet_ns_;
   int64_t rested_ns_ = 0;  // of this round; of the thread
+  std::atomic<uint64_t> defragment_rate_{0};
   std::thread thread_;
   std::thread defragmenter_;
 };

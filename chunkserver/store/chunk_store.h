@@ -173,6 +173,9 @@ class ChunkStore {
   // While this is not 0, changes do not wait behind one that is stuck: they fail with kUnavailable.
   uint64_t hung_ms() const { return hung_ms_.load(std::memory_order_relaxed); }
   void set_hung_ms(uint64_t hung_ms) { hung_ms_.store(hung_ms, std::memory_order_relaxed); }
+  // What probes have taken lately; 0: none has ended.
+  uint64_t probe_us() const { return probe_us_.load(std::memory_order_relaxed); }
+  void set_probe_us(uint64_t probe_us) { probe_us_.store(probe_us, std::memory_order_relaxed); }
   // Looks for missing and truncated segment files. Returns the replicas marked as corrupt for that reason since the last call.
   virtual Result<std::set<ChunkId>> FindLostReplicas() { return std::set<ChunkId>(); }
 
@@ -290,6 +293,7 @@ class ChunkStore {
 
  private:
   std::atomic<uint64_t> hung_ms_{0};
+  std::atomic<uint64_t> probe_us_{0};
 };
 
 }  // namespace cairn::chunkserver

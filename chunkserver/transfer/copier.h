@@ -85,6 +85,7 @@ class Copier {
   // One outcome per task. Small chunks are read all at once and without digests, and share one data sync.
   std::vector<SyncOutcome> SyncGroup(std::span<const SyncTask> tasks);
   void Stop();
+  void SetRate(uint64_t bytes_per_second) { limiter_.SetRate(bytes_per_second); }
   // The chunks whose running sync got an answer from a source, or read its own replica, since the last call.
   std::vector<ChunkId> TakeAdvancing();
 

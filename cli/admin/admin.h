@@ -26,6 +26,7 @@ void RegisterTrashCommands(CLI::App& app, Context& context);  // trash ..., unde
 void RegisterVolumeCommands(CLI::App& app, Context& context);     // volume ...
 void RegisterRebalanceCommands(CLI::App& app, Context& context);  // rebalance ...
 void RegisterInsightCommands(CLI::App& app, Context& context);    // top, file explain, support-bundle
+void RegisterConfigCommands(CLI::App& app, Context& context);
 void RegisterConsoleCommand(CLI::App& app, Context& context);     // console login
 
 class AdminClient;

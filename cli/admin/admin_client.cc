@@ -282,6 +282,23 @@ Result<proto::BackupResponse> AdminClient::BackupAt(const std::string& address, 
   return impl_->CallChecked(&proto::MasterService::Stub::Backup, request, kLongCallTimeoutMs, {.kind = AdminTarget::kAddress, .address = address});
 }
 
+Result<proto::InspectResponse> AdminClient::InspectMaster(const std::string& address, const proto::InspectRequest& request) {
+  if (address.empty()) return impl_->CallChecked(&proto::MasterService::Stub::Inspect, request);
+  return impl_->CallChecked(&proto::MasterService::Stub::Inspect, request, 10'000, {.kind = AdminTarget::kAddress, .address = address});
+}
+
+Result<proto::InspectResponse> AdminClient::Inspect(const proto::InspectRequest& request) {
+  return impl_->CallChecked(&proto::AdminService::Stub::Inspect, request);
+}
+
+Result<proto::ActivityResponse> AdminClient::Activity() {
+  return impl_->CallChecked(&proto::AdminService::Stub::Activity, proto::ActivityRequest());
+}
+
+Result<proto::SettingsResponse> AdminClient::Settings(const proto::SettingsRequest& request) {
+  return impl_->CallChecked(&proto::AdminService::Stub::Settings, request);
+}
+
 Result<proto::ExplainChunkResponse> AdminClient::ExplainChunk(const proto::ExplainChunkRequest& request) {
   return impl_->CallChecked<proto::ExplainChunkRequest, proto::ExplainChunkResponse>(
       &proto::AdminService::Stub::ExplainChunk, request);

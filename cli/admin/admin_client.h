@@ -66,6 +66,9 @@ class AdminClient {
   Result<proto::VolumesResponse> Volumes(const proto::VolumesRequest& request);
   Result<proto::QuotasResponse> Quotas(const proto::QuotasRequest& request);
   Result<proto::ConsoleLoginResponse> ConsoleLogin();
+  Result<proto::ActivityResponse> Activity();
+  Result<proto::SettingsResponse> Settings(const proto::SettingsRequest& request);
+  Result<proto::InspectResponse> Inspect(const proto::InspectRequest& request);
 
   // For commands, the leader's view if there is a leader; otherwise that of the first master that answers.
   Result<proto::MasterGroupStatus> ListMasters();
@@ -75,6 +78,8 @@ class AdminClient {
   // One attempt at an address from ListMasters.
   Result<proto::DigestResponse> DigestAt(const std::string& address, const proto::DigestRequest& request);
   Result<proto::BackupResponse> BackupAt(const std::string& address, const proto::BackupRequest& request);
+  // An empty address means the leader.
+  Result<proto::InspectResponse> InspectMaster(const std::string& address, const proto::InspectRequest& request);
 
  private:
   struct Impl;

@@ -14,8 +14,10 @@
 #include <ostream>
 #include <thread>
 
+#include "cli/admin/activity_text.h"
 #include "cli/admin/admin.h"
 #include "cli/admin/admin_client.h"
+#include "cli/admin/inspection.h"
 #include "cli/admin/status_text.h"
 #include "cli/admin/target.h"
 #include "cli/core/config.h"
@@ -42,13 +44,18 @@ struct TopOptions {
 struct Sample {
   proto::StatusResponse status;
   proto::SessionsResponse sessions;
+  std::optional<proto::ActivityResponse> activity;  // none from older masters
   std::chrono::steady_clock::time_point at;
 };
 
 Result<Sample> TakeSample(AdminClient& admin) {
   Sample sample;
   CAIRN_ASSIGN_OR_RETURN(sample.status, admin.ClusterStatus());
-  CAIRN_ASSIGN_OR_RETURN(sample.sessions, admin.Sessions({}));
+  auto activity = admin.Activity();
+  if (activity.ok()) sample.activity = *std::move(activity);
+  if (!activity.ok() || !sample.status.without_names()) {
+    CAIRN_ASSIGN_OR_RETURN(sample.sessions, admin.Sessions({}));
+  }
   sample.at = std::chrono::steady_clock::now();
   return sample;
 }
@@ -114,6 +121,7 @@ void PrintTop(Context& context, const Sample& before, const Sample& now) {
            {"read_ms", server.read_ms()},
            {"write_ms", server.write_ms()},
            {"sync_ms", server.sync_ms()}});
+    if (now.activity) json["busiest"] = ActivityJson(*now.activity);
     *context.out << JsonText(json, -1) << std::endl;
     return;
   }
@@ -140,6 +148,10 @@ void PrintTop(Context& context, const Sample& before, const Sample& now) {
   *context.out << "REQUESTS TO THE MASTER PER SECOND\n";
   for (const auto& [rate, name] : operations) *context.out << fmt::format("  {:>10.1f}  {}\n", rate, name);
   if (operations.empty()) *context.out << "        none\n";
+  if (now.activity) {
+    *context.out << ActivityText(*now.activity) << std::flush;
+    return;
+  }
   *context.out << "\nCLIENTS BY REQUESTS TO THE MASTER PER SECOND\n";
   for (const auto& [rate, name] : clients) *context.out << fmt::format("  {:>10.1f}  {}\n", rate, name);
   if (clients.empty()) *context.out << "        none\n";
@@ -242,8 +254,8 @@ std::string Tail(const std::string& path) {
   return {std::istreambuf_iterator<char>(in), std::istreambuf_iterator<char>()};
 }
 
-// State, events, sessions and the tail of the local logs. No file contents, no file names of users beyond
-// what an event tells, no configuration files (they may hold secrets), no environment.
+// State, events, sessions and the end of every server's log. No file contents, no file names of users beyond
+// what an event tells, no environment. Flags name the files of secrets, and hold none.
 Status SupportBundle(Context& context, std::string directory) {
   if (directory.empty()) {
     char stamp[32];
@@ -276,17 +288,32 @@ Status SupportBundle(Context& context, std::string directory) {
   proto::RebalanceRequest plan;
   plan.set_action(proto::REBALANCE_PLAN);
   CAIRN_RETURN_IF_ERROR(add("rebalance-plan.json", admin.Rebalance(plan)));
+  CAIRN_RETURN_IF_ERROR(add("activity.json", admin.Activity()));
+  AdminClient with_token(context, masters);
+  proto::InspectRequest inspect;
+  inspect.set_with_log(true);
+  for (InspectedProcess& process : InspectCluster(with_token, inspect)) {
+    if (process.answer.ok()) {
+      CAIRN_RETURN_IF_ERROR(WriteText(directory + "/" + process.name + ".log", process.answer->report().log()));
+      process.answer->mutable_report()->clear_log();
+      CAIRN_RETURN_IF_ERROR(WriteText(directory + "/" + process.name + "-flags.json", JsonText(ToJson(process.answer->report())) + "\n"));
+    } else {
+      problems += "log and flags of " + process.name + ": " + process.answer.status().message() + "\n";
+    }
+  }
+  // A local cluster also has those of its mount and of stopped servers.
   auto layout = LocalLayout::Load(LocalDirectory(context));
   if (layout.ok()) {
     for (const LocalPart& part : layout->parts()) {
       const std::string log = Tail(layout->directory() + "/log/" + part.name + ".log");
-      if (!log.empty()) CAIRN_RETURN_IF_ERROR(WriteText(directory + "/" + part.name + ".log", log));
+      if (!log.empty() && !std::filesystem::exists(directory + "/" + part.name + ".log", error)) CAIRN_RETURN_IF_ERROR(WriteText(directory + "/" + part.name + ".log", log));
     }
   }
   if (!problems.empty()) CAIRN_RETURN_IF_ERROR(WriteText(directory + "/problems.txt", problems));
   *context.out << "Wrote " << Printable(directory)
-               << " (state, events, sessions, logs; no file contents, no configuration). Read it before "
-               << "you send it: logs name hosts and users." << std::endl;
+               << " (state, events, sessions, flags, logs; no file contents, no secrets). Read it before "
+               << "you send it: it names hosts, users and files." << std::endl;
+  if (!problems.empty()) WarnTo(*context.err, "cairn")("it is incomplete; problems.txt begins: " + problems.substr(0, problems.find('\n')));
   return Status::Ok();
 }
 
@@ -294,7 +321,7 @@ Status SupportBundle(Context& context, std::string directory) {
 
 void RegisterInsightCommands(CLI::App& app, Context& context) {
   auto top_options = std::make_shared<TopOptions>();
-  CLI::App* top = app.add_subcommand("top", "Live load by client, server and operation");
+  CLI::App* top = app.add_subcommand("top", "Live load by client, user, file, server and disk");
   top->add_option("-n,--rounds", top_options->rounds, "Stop after so many (default: at Ctrl-C)")
       ->check(CLI::Range(0, 1'000'000));
   top->add_option("--seconds", top_options->seconds, "Between two looks")

@@ -209,6 +209,7 @@ void RegisterAdminCommands(CLI::App& app, Context& context) {
   RegisterVolumeCommands(app, context);
   RegisterRebalanceCommands(app, context);
   RegisterInsightCommands(app, context);
+  RegisterConfigCommands(app, context);
   RegisterConsoleCommand(app, context);
   RegisterSecurityCommands(app, context);  // last: it adds to other groups
 }

@@ -223,6 +223,7 @@ std::string StatusText(const proto::StatusResponse& status) {
     text += fmt::format("Quotas:   {} set, {} full (cairn quota list)\n", quotas.count(), quotas.full());
   if (const proto::UsageCount& usage = status.quotas().usage(); usage.counting())
     text += fmt::format("Usage:    counting, {} of {} inodes so far\n", usage.counted_inodes(), usage.total_inodes());
+  if (!status.settings().empty()) text += fmt::format("Settings: {}\n", fmt::join(status.settings(), ", "));
   if (status.trash_files() != 0) {
     text += fmt::format("Trash:    {} in {} deleted files, given back early when space runs out\n",
                         HumanBytes(status.trash_bytes()), status.trash_files());

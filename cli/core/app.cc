@@ -102,6 +102,7 @@ int RunCommandLine(Context& context, int argc, const char* const* argv) {
   RegisterFeedCommands(app, context);
   RegisterWatchCommand(app, context);
   RegisterDoctorCommand(app, context);
+  RegisterBenchCommand(app, context);
   RegisterAdminCommands(app, context);
   RegisterJoinCommands(app, context);
   CLI::App* version = app.add_subcommand("version", "Version of this program");

@@ -58,6 +58,8 @@ void RegisterSnapshotCommands(CLI::App& app, Context& context);
 void RegisterRsyncCommand(CLI::App& app, Context& context);
 void RegisterCloneCommand(CLI::App& app, Context& context);
 void RegisterDoctorCommand(CLI::App& app, Context& context);
+void RegisterBenchCommand(CLI::App& app, Context& context);
+void RegisterMountProfile(CLI::App& mount, Context& context);
 void RegisterRecordCommands(CLI::App& app, Context& context);
 void RegisterTransactionCommands(CLI::App& app, Context& context);
 void RegisterFeedCommands(CLI::App& app, Context& context);

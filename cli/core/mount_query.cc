@@ -1,8 +1,18 @@
 #include "cli/core/mount_query.h"
 
+#include <filesystem>
 #include <nlohmann/json.hpp>
 
 namespace cairn::cli {
+
+Result<fuse::MountInfo> CairnMountAbove(const std::string& path) {
+  std::error_code error;
+  std::string absolute = std::filesystem::absolute(path, error).lexically_normal().string();
+  while (absolute.size() > 1 && absolute.ends_with('/')) absolute.pop_back();
+  if (const auto mount = fuse::FindMountAbove(absolute); mount && mount->type == fuse::kMountType)
+    return *mount;
+  return Status(StatusCode::kInvalidArgument, path + " is not on a mount of Cairn");
+}
 
 std::vector<std::string> MountWarnings(const nlohmann::json& status) {
   std::vector<std::string> warnings;

@@ -8,12 +8,15 @@
 #include <vector>
 
 #include "fuse/ask_mount.h"
+#include "fuse/mountpoint.h"
 
 namespace cairn::cli {
 
 using fuse::AskMount;
 using fuse::kMountAnswerMs;
 
+// Does not touch the path, which may be on a mount that hangs.
+Result<fuse::MountInfo> CairnMountAbove(const std::string& path);
 // From the answer to AskMount.
 std::vector<std::string> MountWarnings(const nlohmann::json& status);
 // The masters that it has learned of, separated by commas. Empty with a single master, or without an answer.

@@ -21,6 +21,7 @@ struct FeedOperands {
   std::string path;
   std::optional<std::string> max_size;
   std::optional<std::string> max_age;
+  std::optional<bool> audit;
 };
 
 nlohmann::json FeedStatusJson(const client::FeedStatus& feed) {
@@ -30,20 +31,22 @@ nlohmann::json FeedStatusJson(const client::FeedStatus& feed) {
           {"bytes", feed.bytes},
           {"max_bytes", feed.limits.max_bytes},
           {"max_age_seconds", feed.limits.max_age_seconds},
+          {"audit", feed.limits.audit == true},
           {"oldest_cursor", feed.oldest_cursor},
           {"newest_cursor", feed.newest_cursor}};
 }
 
 std::string FeedStatusLine(const client::FeedStatus& feed) {
   if (!feed.enabled) return Printable(feed.volume) + ": no change feed\n";
-  return fmt::format("{}: {} {} in {}; keeps up to {} for {}\n", Printable(feed.volume), feed.changes,
+  return fmt::format("{}: {} {} in {}; keeps up to {} for {}{}\n", Printable(feed.volume), feed.changes,
                      feed.changes == 1 ? "change" : "changes", HumanBytes(feed.bytes),
                      HumanBytes(feed.limits.max_bytes),
-                     ExactDuration(feed.limits.max_age_seconds * kMillisPerSecond));
+                     ExactDuration(feed.limits.max_age_seconds * kMillisPerSecond),
+                     feed.limits.audit == true ? "; says who made them" : "");
 }
 
 Status RunFeedEnable(Context& context, Sessions& sessions, const FeedOperands& operands) {
-  client::FeedLimits limits;
+  client::FeedLimits limits{.audit = operands.audit};
   if (operands.max_size) {
     CAIRN_ASSIGN_OR_RETURN(limits.max_bytes,
                            ParseSize(*operands.max_size, {.name = "--max-size", .minimum = 1}));
@@ -125,6 +128,10 @@ void RegisterFeedCommands(CLI::App& app, Context& context) {
       ->type_name("SIZE");
   enable->add_option("--max-age", operands->max_age, "Drop changes that are older (7d)")
       ->type_name("DURATION");
+  enable->add_flag_function(
+      "--audit,!--no-audit", [operands](int64_t count) { operands->audit = count > 0; },
+      "Record the identity, host and uid behind each change");
+  RegisterFeedSearch(*group, context);
   CLI::App* disable = add("disable", "Delete a volume's change feed; its cursors expire", &RunFeedDisable);
   disable->add_option("path", operands->path, kSnapshotVolumeHelp)->required();
   CLI::App* status = add("status", "Sizes and limits of change feeds", &RunFeedStatus);

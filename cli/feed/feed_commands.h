@@ -16,5 +16,6 @@ struct FeedTarget {
   std::string path;  // within the cluster
 };
 Result<FeedTarget> OpenFeedTarget(const Context& context, Sessions& sessions, const std::string& argument);
+void RegisterFeedSearch(CLI::App& feed, Context& context);
 
 }  // namespace cairn::cli

@@ -11,6 +11,7 @@
 #include "cli/copy/streams.h"
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
+#include "cli/feed/change_text.h"
 #include "cli/feed/feed_commands.h"
 #include "common/input_text.h"
 #include "common/terminal.h"
@@ -25,28 +26,6 @@ struct WatchOperands {
   std::string since;
   bool no_follow = false;
 };
-
-std::string WatchedChangeJson(const client::Change& change) {
-  nlohmann::json row = {{"kind", client::ChangeKindName(change.kind)},
-                        {"path", change.path},
-                        {"inode", change.inode.value()},
-                        {"type", TypeWord(change.type)},
-                        {"size", change.size},
-                        {"mode", change.mode},
-                        {"uid", change.uid},
-                        {"gid", change.gid},
-                        {"time", {{"seconds", change.time.seconds}, {"nanos", change.time.nanos}}},
-                        {"rescan", change.rescan},
-                        {"cursor", change.cursor}};
-  if (change.kind == client::ChangeKind::kRenamed) row["old_path"] = change.old_path;
-  return JsonText(std::move(row), -1);
-}
-
-std::string WatchedChangeText(const client::Change& change) {
-  return fmt::format("{} {:<10} {}{}{}", IsoTime(change.time), client::ChangeKindName(change.kind),
-                     change.old_path.empty() ? "" : Printable(change.old_path) + " -> ",
-                     Printable(change.path), change.rescan ? " (rescan)" : "");
-}
 
 Status RunWatch(Context& context, const WatchOperands& operands) {
   Sessions sessions(context);
@@ -70,7 +49,7 @@ Status RunWatch(Context& context, const WatchOperands& operands) {
     CAIRN_RETURN_IF_ERROR(next.status());
     away = false;
     if (const std::optional<client::Change>& change = *next) {
-      *context.out << (context.json ? WatchedChangeJson(*change) : WatchedChangeText(*change)) << std::endl;
+      *context.out << (context.json ? FeedChangeJson(*change) : FeedChangeText(*change)) << std::endl;
     } else if (StandardOutputIsClosed()) {
       break;
     }

@@ -71,6 +71,7 @@ void RegisterLocalCommands(CLI::App& app, Context& context) {
   mount_status->add_option("mount", *status_path, "One mount (default: all)");
   mount_status->add_flag("--json", context.json, "For programs");
   mount_status->callback([&context, status_path] { context.Report(RunMountStatus(context, *status_path)); });
+  RegisterMountProfile(*mount, context);
   auto program = std::make_shared<std::string>();
   CLI::App* restart = mount->add_subcommand("restart", "Run a mount's program anew, after an upgrade; open files and locks stay");
   restart->add_option("mount", *status_path, "Where it is mounted")->required();

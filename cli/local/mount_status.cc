@@ -65,15 +65,7 @@ Status RunMountStatus(Context& context, const std::string& path) {
   if (path.empty()) {
     mounts = fuse::AllMounts();
   } else {
-    // The directory itself is not touched: it may be on the mount that hangs.
-    std::error_code error;
-    std::string absolute = std::filesystem::absolute(path, error).lexically_normal().string();
-    while (absolute.size() > 1 && absolute.ends_with('/')) absolute.pop_back();
-    const auto mount = fuse::FindMountAbove(absolute);
-    if (!mount || mount->type != fuse::kMountType) {
-      return {StatusCode::kInvalidArgument, path + " is not on a mount of Cairn"};
-    }
-    mounts.push_back(*mount);
+    CAIRN_ASSIGN_OR_RETURN(mounts.emplace_back(), CairnMountAbove(path));
   }
   nlohmann::json all = nlohmann::json::array();
   bool well = true;

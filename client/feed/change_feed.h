@@ -27,6 +27,14 @@ enum class ChangeKind : uint8_t { kCreated = 1, kRemoved, kRenamed, kModified, k
 // "created", "removed", "renamed", "modified" or "attributes".
 const char* ChangeKindName(ChangeKind kind);
 
+// Who made a change.
+struct Actor {
+  std::string identity;  // empty: it had none
+  std::string address;   // of its machine, as the master saw it
+  std::string client;    // as it names itself
+  std::optional<uint32_t> uid;
+};
+
 struct Change {
   ChangeKind kind = ChangeKind::kCreated;
   std::string path;      // at the time of the change
@@ -40,7 +48,8 @@ struct Change {
   TimeSpec time;  // of the change, by the master's clock
   // The feed does not tell what is below this directory now, for example because it was moved in: list it.
   bool rescan = false;
-  std::string cursor;  // continues after this change
+  std::string cursor;                         // continues after this change
+  std::optional<Actor> actor = std::nullopt;  // with FeedLimits::audit, unless the master itself acted
 };
 
 class Watcher {
@@ -60,6 +69,7 @@ class Watcher {
 struct FeedLimits {
   uint64_t max_bytes = 0;
   uint64_t max_age_seconds = 0;
+  std::optional<bool> audit = std::nullopt;  // changes name their actor
 };
 
 struct FeedStatus {

@@ -64,7 +64,7 @@ FeedStatus FeedStatusOf(const proto::FeedInfo& info) {
   const proto::FeedRecord& record = info.record();
   return {.volume = info.volume(),
           .enabled = info.has_record(),
-          .limits = {record.max_bytes(), record.max_age_seconds()},
+          .limits = {record.max_bytes(), record.max_age_seconds(), record.audit()},
           .changes = record.last() - record.trimmed(),
           .bytes = record.bytes(),
           .oldest_cursor = info.oldest_cursor(),
@@ -80,9 +80,18 @@ Result<FeedStatus> ManageFeed(Client& client, MasterCalls& master, const Caller&
   request.set_action(action);
   request.set_max_bytes(limits.max_bytes);
   request.set_max_age_seconds(limits.max_age_seconds);
+  if (limits.audit) request.set_audit(*limits.audit);
   CAIRN_ASSIGN_OR_RETURN(const proto::FeedReply reply, SendFeedRequest(master, caller, request));
   if (reply.feeds().empty()) return Status(StatusCode::kMalformed, "the master's reply describes no feed");
+  if (limits.audit == true && !reply.feeds(0).record().audit())
+    return Status(StatusCode::kNotSupported,
+                  "the feed is on, but this master cannot record who makes changes: upgrade it");
   return FeedStatusOf(reply.feeds(0));
+}
+
+Actor ActorOfFeed(const proto::FeedActor& actor) {
+  return {actor.identity(), actor.address(), actor.client(),
+          actor.has_uid() ? std::optional(actor.uid()) : std::nullopt};
 }
 
 Change ChangeOfFeed(const proto::FeedChange& change) {
@@ -97,7 +106,8 @@ Change ChangeOfFeed(const proto::FeedChange& change) {
           .gid = change.gid(),
           .time = FromProto(change.time()),
           .rescan = change.rescan(),
-          .cursor = change.cursor()};
+          .cursor = change.cursor(),
+          .actor = change.has_actor() ? std::optional(ActorOfFeed(change.actor())) : std::nullopt};
 }
 
 class FeedWatcher final : public Watcher {

@@ -132,6 +132,7 @@ class ClientImpl final : public Client {
   Result<InodeId> ParentOf(const Caller& caller, InodeId directory) override {
     return lookups_.ParentOf(caller, directory);
   }
+  Result<std::string> ShownPath(InodeId inode) override { return lookups_.ShownPath(inode); }
   Status CheckWithin(InodeId inode, InodeId directory) override {
     return lookups_.CheckWithin(inode, directory);
   }
@@ -187,17 +188,24 @@ class ClientImpl final : public Client {
   Result<size_t> Read(Handle handle, uint64_t offset, std::span<std::byte> buffer,
                       const std::optional<StatusFlags>& now = std::nullopt) override {
     CAIRN_RETURN_IF_ERROR(pacer_.BeforeRead(handle, offset, buffer.size()));
-    return reads_.Read(handle, offset, buffer, now);
+    Result<size_t> read = reads_.Read(handle, offset, buffer, now);
+    if (read.ok()) CountData(handle, *read, 0);
+    return read;
   }
   Result<uint64_t> Write(Handle handle, uint64_t offset, std::span<const std::byte> data,
                          const std::optional<StatusFlags>& now = std::nullopt) override {
     CAIRN_RETURN_IF_ERROR(pacer_.BeforeWrite(handle, data.size()));
-    return writes_.Write(handle, offset, data, now);
+    Result<uint64_t> written = writes_.Write(handle, offset, data, now);
+    if (written.ok()) CountData(handle, 0, data.size());
+    return written;
   }
   Result<uint64_t> CopyRange(Handle from, uint64_t from_offset, Handle to, uint64_t to_offset,
                              uint64_t length) override {
     CAIRN_ASSIGN_OR_RETURN(length, pacer_.BeforeCopy(from, from_offset, to, length));
-    return copies_.CopyRange(from, from_offset, to, to_offset, length);
+    CAIRN_ASSIGN_OR_RETURN(length, copies_.CopyRange(from, from_offset, to, to_offset, length));
+    CountData(from, length, 0);
+    CountData(to, 0, length);
+    return length;
   }
   Result<std::optional<uint64_t>> Seek(Handle number, uint64_t offset, bool data) override {
     return reads_.Seek(number, offset, data);
@@ -210,6 +218,7 @@ class ClientImpl final : public Client {
   void WriteThen(Handle handle, uint64_t offset, std::span<const std::byte> data, Confirmed done) override {
     if (Status paced = pacer_.BeforeWrite(handle, data.size()); !paced.ok())
       return done([paced] { return paced; });
+    CountData(handle, 0, data.size());
     writes_.WriteThen(handle, offset, data, std::move(done));
   }
   void SendHeld(Sender sender) override { writes_.SendHeld(sender); }
@@ -250,6 +259,11 @@ class ClientImpl final : public Client {
   LeaseCache& cache_for_tests() { return cache_; }
 
  private:
+  void CountData(Handle handle, uint64_t read_bytes, uint64_t written_bytes) {
+    if (const HandlePtr open = handles_.Find(handle))
+      session_.meter().Count({open->file->inode.value(), open->caller.uid}, read_bytes, written_bytes);
+  }
+
   friend class ClientHandover;
 
   explicit ClientImpl(ClientParts parts);

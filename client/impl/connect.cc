@@ -1,6 +1,7 @@
 // Client::Connect: the parts of a client in production.
 #include <unistd.h>
 
+#include <cstdlib>
 #include <utility>
 
 #include "client/access/capability_transport.h"
@@ -17,12 +18,19 @@
 #include "client/write/written_tails.h"
 #include "client/impl/client_impl.h"
 #include "common/daemon.h"
+#include "common/escape.h"
 #include "common/identity/keyring.h"
 #include "common/net/data_client.h"
 #include "common/net/event_loop.h"
 
 namespace cairn::client {
 namespace {
+
+// In the form in which the master names those of servers.
+std::string PlaceName(const std::string& given, const char* variable) {
+  const char* inherited = std::getenv(variable);
+  return EscapeInvalidUtf8(given.empty() && inherited != nullptr ? inherited : given);
+}
 
 // What all files of one client share.
 struct DataPath {
@@ -136,6 +144,8 @@ Result<ClientParts> ProductionParts(const ClientOptions& options, const Clock* c
     raw->context.options.read_ahead_bytes = options.read_ahead_bytes;
     SetTimeouts(options, write_timeout_ms, &raw->context.options);
     raw->context.options.host_id = host_id;
+    raw->context.options.rack = PlaceName(options.rack, "CAIRN_RACK");
+    raw->context.options.zone = PlaceName(options.zone, "CAIRN_ZONE");
     raw->context.options.compress = options.compress;
     raw->context.options.rules = rules;
     raw->relay = std::make_shared<RelaySender>(

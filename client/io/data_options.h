@@ -54,6 +54,7 @@ struct FileDataOptions {
       64ull << 20;      // buffered for a member that is behind the quorum before it is dropped
   std::string host_id;  // of this machine: its own chunkserver is the nearest
   std::string zone;
+  std::string rack;
   int64_t master_timeout_ms = 30'000;  // a write waits at least this long while the master is away
   ServiceRules rules;
 };

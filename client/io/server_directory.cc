@@ -39,16 +39,16 @@ std::string ServerDirectory::Describe(ServerId server) const {
   return address.empty() ? ToString(server) : ToString(server) + " (" + address + ")";
 }
 
-replication::ReadCandidate ServerDirectory::AsCandidate(ServerId server, const std::string& host_id, const std::string& zone,
-                                                        int64_t now_ns) const {
+replication::ReadCandidate ServerDirectory::AsCandidate(ServerId server, const FileDataOptions& client, int64_t now_ns) const {
   replication::ReadCandidate candidate{.server = server};
   candidate.suspect = trust_.Distrusted(server, now_ns);
   std::lock_guard lock(mu_);
   const auto found = servers_.find(server);
   if (found == servers_.end()) return candidate;
   const ServerEntry& entry = found->second;
-  candidate.same_host = !entry.host_id.empty() && entry.host_id == host_id;
-  candidate.same_zone = !entry.zone.empty() && entry.zone == zone;
+  candidate.same_host = !entry.host_id.empty() && entry.host_id == client.host_id;
+  candidate.same_zone = !entry.zone.empty() && entry.zone == client.zone;
+  candidate.same_rack = !entry.rack.empty() && entry.rack == client.rack && (client.zone.empty() || entry.zone.empty() || candidate.same_zone);
   candidate.alive = entry.alive;
   candidate.load = entry.load;
   return candidate;

@@ -9,6 +9,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "client/io/data_options.h"
 #include "client/io/hedge_budget.h"
 #include "client/io/laggards.h"
 #include "client/io/server_trust.h"
@@ -39,8 +40,8 @@ class ServerDirectory {
   std::vector<ServerEntry> All() const;
   // "cs3 (10.0.0.3:9410)", or "cs3" when nothing else is known: for messages to people.
   std::string Describe(ServerId server) const;
-  // What speaks for and against reading from it, for a client on that machine and in that zone.
-  replication::ReadCandidate AsCandidate(ServerId server, const std::string& host_id, const std::string& zone, int64_t now_ns) const;
+  // What speaks for and against reading from it, given the client's machine, rack and zone.
+  replication::ReadCandidate AsCandidate(ServerId server, const FileDataOptions& client, int64_t now_ns) const;
   // What this client's own reads found out about them.
   ServerTrust& trust() const { return trust_; }
   // And its writes.

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "client/session/convert.h"
+#include "common/escape.h"
 
 namespace cairn::client {
 namespace {
@@ -76,6 +77,16 @@ Status LookupOps::CheckWithin(InodeId inode, InodeId directory) {
   request.mutable_check_within()->set_inode(inode.value());
   request.mutable_check_within()->set_directory(directory.value());
   return master_->CallAs(Caller(), std::move(request)).status();
+}
+
+Result<std::string> LookupOps::ShownPath(InodeId inode) {
+  proto::Request request;
+  request.mutable_check_within()->set_inode(inode.value());
+  request.mutable_check_within()->set_directory(inode.value());
+  request.mutable_check_within()->set_want_path(true);
+  CAIRN_ASSIGN_OR_RETURN(const proto::Reply reply, master_->CallAs(Caller(), std::move(request)));
+  if (!reply.has_bytes()) return Status(StatusCode::kNotSupported, "this master tells no paths");
+  return DecodeName(reply.bytes().value());
 }
 
 Result<std::vector<DirectoryEntry>> LookupOps::ReadDirectory(const Caller& caller, InodeId inode,

@@ -29,6 +29,7 @@ class LookupOps {
   Result<std::string> ReadLink(const Caller& caller, InodeId inode);
   Result<InodeId> ParentOf(const Caller& caller, InodeId directory);
   Status CheckWithin(InodeId inode, InodeId directory);
+  Result<std::string> ShownPath(InodeId inode);
   Result<std::vector<DirectoryEntry>> ReadDirectory(const Caller& caller, InodeId inode, uint64_t cursor,
                                                     size_t max, bool with_attributes);
 

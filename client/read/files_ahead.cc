@@ -69,7 +69,7 @@ void FilesAhead::AskLocked(const ChunkPlace& place, uint64_t spread) {
   const int64_t now_ns = context_.clock->NowNanos();
   std::vector<replication::ReadCandidate> candidates;
   for (const ServerId server : place.carriers)
-    candidates.push_back(context_.servers->AsCandidate(server, context_.options.host_id, context_.options.zone, now_ns));
+    candidates.push_back(context_.servers->AsCandidate(server, context_.options, now_ns));
   const ServerId server = replication::RankReplicas(std::move(candidates), spread).front();
   const std::optional<ServerEntry> entry = context_.servers->Find(server);
   if (!entry || !entry->alive || context_.servers->trust().Distrusted(server, now_ns)) return;

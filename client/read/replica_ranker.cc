@@ -21,7 +21,7 @@ std::vector<ServerId> ReplicaRanker::Rank(const std::vector<ServerId>& servers, 
   candidates.reserve(servers.size());
   const int64_t now = clock_.NowNanos();
   for (ServerId server : servers) {
-    ReadCandidate candidate = servers_.AsCandidate(server, options_.host_id, options_.zone, now);
+    ReadCandidate candidate = servers_.AsCandidate(server, options_, now);
     const MutexLock lock(mu_);
     const auto suspect = suspect_until_ns_.find(server);
     candidate.suspect |= suspect != suspect_until_ns_.end() && now < suspect->second;

@@ -33,7 +33,10 @@ LeasedStorage::~LeasedStorage() {
 }
 
 // Reads and writes share one limit.
-Status LeasedStorage::Pace(uint64_t bytes) { return parts_.pacer->BeforeWrite(handle_, bytes); }
+Status LeasedStorage::Pace(uint64_t read_bytes, uint64_t written_bytes) {
+  parts_.session->meter().Count({inode().value(), open_->caller.uid}, read_bytes, written_bytes);
+  return parts_.pacer->BeforeWrite(handle_, read_bytes + written_bytes);
+}
 
 Result<std::string> LeasedStorage::Attribute(std::string_view name) {
   Result<std::string> value = parts_.client->GetXattr(open_->caller, inode(), std::string(name));

@@ -42,7 +42,7 @@ class LeasedStorage final : public RecordStorage {
   LeasedStorage& operator=(const LeasedStorage&) = delete;
 
   uint64_t chunk_bytes() const override { return file_->chunk_bytes; }
-  Status Pace(uint64_t bytes) override;
+  Status Pace(uint64_t read_bytes, uint64_t written_bytes) override;
   Result<uint64_t> FirstOffset() override;
   Status NoteTime(const TimeMark& mark) override;
   Status Step(LeaseFor purpose, uint64_t around, const Work& work) override;

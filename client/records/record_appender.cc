@@ -62,7 +62,7 @@ Result<uint64_t> RecordAppender::Measure(std::span<const std::string_view> recor
 Appended RecordAppender::Append(std::span<const std::string_view> records) {
   const Result<uint64_t> bytes = Measure(records);
   if (!bytes.ok() || records.empty()) return {bytes.status(), {}};
-  if (Status paced = storage_->Pace(*bytes + records.size() * RecordFrameBytes(0)); !paced.ok())
+  if (Status paced = storage_->Pace(0, *bytes + records.size() * RecordFrameBytes(0)); !paced.ok())
     return {std::move(paced), {}};
 
   Batch batch{.records = records};

@@ -102,7 +102,7 @@ Result<std::optional<Record>> RecordFollower::Poll() {
       if (fresh) return DescribeDamage();
       const auto fetch = [this](const RecordFileState& file) { return Fetch(file); };
       CAIRN_RETURN_IF_ERROR(storage_->Step(LeaseFor::kReading, offset_, fetch));
-      CAIRN_RETURN_IF_ERROR(storage_->Pace(unread_.size()));
+      CAIRN_RETURN_IF_ERROR(storage_->Pace(unread_.size(), 0));
       fresh = true;
       continue;
     }

@@ -38,7 +38,7 @@ class RecordStorage {
   virtual ~RecordStorage() = default;
   virtual uint64_t chunk_bytes() const = 0;
   // Waits for the volume's bandwidth limit. Call it outside steps.
-  virtual Status Pace(uint64_t bytes) = 0;
+  virtual Status Pace(uint64_t read_bytes, uint64_t written_bytes) = 0;
   // Also outside steps: the offset before which the file is trimmed, and a mark for trimming by age.
   virtual Result<uint64_t> FirstOffset() = 0;
   virtual Status NoteTime(const TimeMark& mark) = 0;

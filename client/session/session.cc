@@ -77,6 +77,7 @@ Status Session::Start() {
 void Session::EnqueueGoodbye() {
   auto message = std::make_shared<proto::ClientMessage>();
   message->mutable_goodbye();
+  meter_.Report(message.get());
   queue_.push_back({std::move(message), nullptr});
 }
 

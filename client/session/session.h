@@ -36,6 +36,7 @@
 #include <thread>
 #include <vector>
 
+#include "client/session/data_meter.h"
 #include "client/session/lease_term.h"
 #include "client/session/recall_answers.h"
 #include "client/session/session_rights.h"
@@ -171,6 +172,7 @@ class Session {
   uint64_t durable_index() const { return durable_index_.load(); }
   int64_t write_timeout_ms() const { return write_timeout_ms_.load(std::memory_order_relaxed); }
   const SessionRights& rights() const { return rights_; }
+  DataMeter& meter() { return meter_; }
   bool bandwidth_limits() const { return bandwidth_limits_.load(std::memory_order_relaxed); }
   bool takes_modes() const { return takes_modes_.load(std::memory_order_relaxed); }
   std::string cluster_id() const;
@@ -258,6 +260,7 @@ class Session {
   std::atomic<uint64_t> durable_index_{0};
   std::atomic<int64_t> write_timeout_ms_{10'000};
   SessionRights rights_;
+  DataMeter meter_;
   std::atomic<bool> bandwidth_limits_{false};
   std::atomic<bool> takes_modes_{false};
   std::atomic<uint64_t> newest_index_{0};  // of the mutations answered

@@ -373,6 +373,7 @@ void Session::EnqueueRenew(SteadyTime now) {
   if (options_.brief_leases) message->mutable_renew()->set_brief_term_ms(static_cast<uint32_t>(term_.brief_ms()));
   leases_used_ = false;
   for (const std::string& address : finder_.Unreached()) message->mutable_renew()->add_unreached_masters(address);
+  meter_.Report(message.get());
   queue_.push_back({std::move(message), nullptr});
   next_renewal_ = now + milliseconds(renewal_ms_);
   renew_now_ = false;

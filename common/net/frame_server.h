@@ -39,6 +39,11 @@ class FrameServer {
 
   // `loops` is not empty; the first one accepts.
   FrameServer(std::vector<EventLoop*> loops, Options options, AcceptFn accept);
+  // On the thread of the first loop. Connections that are open stay.
+  void SetLimits(size_t connections, size_t per_host) {
+    options_.max_connections = connections;
+    options_.max_connections_per_host = per_host;
+  }
   ~FrameServer();
   FrameServer(const FrameServer&) = delete;
   FrameServer& operator=(const FrameServer&) = delete;
@@ -67,7 +72,7 @@ class FrameServer {
   bool TakePlace(const std::string& host);
 
   const std::vector<EventLoop*> loops_;
-  const Options options_;
+  Options options_;  // but see SetLimits
   const AcceptFn accept_;
   const std::shared_ptr<State> state_ = std::make_shared<State>();
   std::vector<std::shared_ptr<Listener>> listeners_;

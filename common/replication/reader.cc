@@ -22,7 +22,7 @@ constexpr uint32_t kLoadStep = 100;
 
 std::vector<ServerId> RankReplicas(std::vector<ReadCandidate> candidates, uint64_t spread) {
   const auto key = [spread](const ReadCandidate& c) {
-    return std::make_tuple(!c.alive, c.suspect, !c.same_host, !c.same_zone, c.load / kLoadStep,
+    return std::make_tuple(!c.alive, c.suspect, !c.same_host, !c.same_rack, !c.same_zone, c.load / kLoadStep,
                            Mix(spread ^ (uint64_t{c.server.value()} << 32)), c.server);
   };
   std::sort(candidates.begin(), candidates.end(),

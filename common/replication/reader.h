@@ -1,6 +1,6 @@
 // Which replica to ask for bytes, and what to do when it does not deliver.
 //
-// RankReplicas orders the carriers: same host, same zone, then least loaded; ties are broken by `spread` so
+// RankReplicas orders the carriers: same host, rack, zone, then least loaded; ties are broken by `spread` so
 // that clients do not all choose the same one. ReplicaReader then walks one read through that order:
 //
 //   ReplicaReader read(RankReplicas(candidates, spread), options);
@@ -32,6 +32,7 @@ struct ReadCandidate {
   bool alive = true;     // the master heard it lately; others are asked last
   uint32_t load = 0;     // 0..1000
   bool suspect = false;  // failed this reader recently: asked after those that did not
+  bool same_rack = false;
 };
 
 // Best first. `spread`: any number that differs between clients and chunks (loads within 100 of each other

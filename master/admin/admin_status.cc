@@ -5,6 +5,7 @@
 
 #include "common/escape.h"
 #include "common/object_names.h"
+#include "common/settings/settings.h"
 #include "master/access/access_records.h"
 #include "master/access/cluster_key.h"
 #include "master/access/seal.h"
@@ -34,6 +35,7 @@
 #include "master/snapshots/snapshot_status.h"
 #include "master/state/events.h"
 #include "master/state/queries.h"
+#include "master/state/stored_settings.h"
 #include "master/state/tenants/quotas.h"
 #include "master/state/trash.h"
 #include "master/store/meta_store.h"
@@ -251,6 +253,10 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
   response->set_sessions(deps_.sessions.alive());
   response->set_read_leases(deps_.leases.read_leases());
   response->set_read_lease_budget(deps_.options.lease_budget);
+  const proto::ClusterSettings settings = StoredSettings(deps_.meta);
+  for (const Setting& setting : AllSettings()) {
+    if (const auto value = SettingValue(settings, setting.name)) response->add_settings(std::string(setting.name) + "=" + setting.Format(*value));
+  }
   response->set_courtesy_sessions(deps_.sessions.courtesy_count());
   for (const auto& [id, session] : deps_.sessions.all())
     response->set_requests_in_work(response->requests_in_work() + session.in_flight.size());

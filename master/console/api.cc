@@ -234,6 +234,7 @@ const std::vector<Api::Route>& Api::Routes() {
          return Ask(calls, &Stub::Sessions, sessions);
        }},
       {"GET", "/api/locks", [](Api&, Calls& calls, const Request&) { return Ask(calls, &Stub::Locks, proto::LocksRequest()); }},
+      {"GET", "/api/activity", [](Api&, Calls& calls, const Request&) { return Ask(calls, &Stub::Activity, proto::ActivityRequest()); }},
       {"GET", "/api/rebalance",
        [](Api&, Calls& calls, const Request&) { return Ask(calls, &Stub::Rebalance, proto::RebalanceRequest()); }},
       {"GET", "/api/events",

@@ -27,6 +27,7 @@
 #include "master/state/chunk_queries.h"
 #include "master/state/keys.h"
 #include "master/state/state_machine.h"
+#include "master/state/stored_settings.h"
 #include "master/store/feature_level.h"
 #include "master/store/meta_store.h"
 #include "master/store/meta_txn.h"
@@ -207,6 +208,7 @@ void ServerMembership::OnHeartbeat(ServerInfo& server, const proto::Heartbeat& h
   proto::MasterToChunkserver message;
   message.mutable_heartbeat_reply()->set_number(heartbeat.number());
   message.mutable_heartbeat_reply()->set_sent_nanos(heartbeat.sent_nanos());
+  *message.mutable_heartbeat_reply()->mutable_settings() = StoredSettings(deps_.meta);
   deps_.capability_keys.OnHeartbeat(server, heartbeat);
   deps_.server_keeper.OnHeartbeat(server, heartbeat, message.mutable_heartbeat_reply());
   deps_.rebalancer.OnHeartbeat(server, message.mutable_heartbeat_reply());

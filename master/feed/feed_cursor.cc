@@ -39,6 +39,10 @@ Result<FeedCursor> FindFeedCursor(const MetaReader& reader, const proto::FeedRec
                                   std::string_view since) {
   if (since.empty()) return CursorAfter(reader, feed, feed.last());
   if (since == "oldest") return CursorAfter(reader, feed, feed.trimmed());
+  if (int64_t seconds = 0; since.size() > 1 && since.front() == '@' &&
+                           std::from_chars(since.data() + 1, since.data() + since.size(), seconds).ptr ==
+                               since.data() + since.size())
+    return CursorAfter(reader, feed, LastEntryBefore(reader, feed, seconds));
   CAIRN_ASSIGN_OR_RETURN(const FeedCursor cursor, FeedCursor::Parse(since));
   if (cursor.history != feed.history())
     return CursorExpired("it is of another volume, or the feed was disabled or the metadata restored since");

@@ -85,6 +85,7 @@ std::optional<proto::FeedChange> FeedView::ShowAncestor(const proto::FeedEntry& 
   change.set_type(proto::DIRECTORY);
   change.set_rescan(!went);
   *change.mutable_time() = stored.time();
+  if (stored.has_actor()) *change.mutable_actor() = stored.actor();
   return change;
 }
 

@@ -104,11 +104,13 @@ Status ManageFeedOp::Enable(const Target& target) {
   }
   if (call_.max_bytes() != 0) feed.set_max_bytes(call_.max_bytes());
   if (call_.max_age_seconds() != 0) feed.set_max_age_seconds(call_.max_age_seconds());
+  if (call_.has_audit()) feed.set_audit(call_.audit());
   if (before && before->SerializeAsString() == feed.SerializeAsString()) return Status::Ok();
   deps_.pipeline.Write([&](MetaTxn* txn) { SaveFeed(txn, feed); });
   AddEvent("feed.enabled", target.volume,
            "keeps up to " + ExactSize(feed.max_bytes()) + " for " +
-               ExactDuration(feed.max_age_seconds() * kMillisPerSecond));
+               ExactDuration(feed.max_age_seconds() * kMillisPerSecond) +
+               (feed.audit() ? ", and says who made each change" : ""));
   return Status::Ok();
 }
 

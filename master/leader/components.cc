@@ -3,8 +3,10 @@
 #include <functional>
 #include <utility>
 
+#include "master/leader/tuning.h"
 #include "master/state/queries.h"
 #include "master/state/snapshots/shown_reader.h"
+#include "master/state/stored_settings.h"
 
 namespace cairn::master {
 namespace {
@@ -41,7 +43,7 @@ Reconfigurations::AuditHooks AuditHooksOf(ReplicaAudit* audit) {
 
 // The references in a Deps struct all differ in type, so the compiler checks their order.
 Components::Components(CoreOptions core_options, MetadataLog& metadata_log, const Clock& clock)
-    : options(std::move(core_options)),
+    : flags(std::move(core_options)),
       log(metadata_log),
       identity{.cluster_id = log.store().cluster().ToString(), .directory = {}},
       time(clock),
@@ -241,7 +243,7 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
                  timers}),
       session_messages(
           {options, time, metrics, scheduler, pipeline, meta, servers, sessions, leases, to_sessions,
-           lifecycle, session_access, lease_returns, requests, handshake, courtesy, volume_limits},
+           lifecycle, session_access, lease_returns, requests, handshake, courtesy, volume_limits, activity},
           {options, time, scheduler, pipeline, sessions, broker, size_changes}),
       snapshots({.base = requests.base,
                  .common = {time, scheduler, pipeline, meta, space, events, sessions, volume_gate},
@@ -283,6 +285,13 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
                reconfigurations, audit,  repair,     health,   credits,    cold_keeper}) {}
 
 Components::~Components() = default;
+
+void Components::Tune() {
+  const int64_t grace_ms = options.repair_grace_ms;
+  ApplySettings(flags, StoredSettings(meta), &options);
+  // Chunks that wait out the longer grace would not be looked at before its end.
+  if (options.repair_grace_ms < grace_ms && identity.incarnation != 0) repair.StartScan();
+}
 
 CommitPipeline::Hooks Components::PipelineHooks() {
   return {

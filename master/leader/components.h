@@ -10,6 +10,7 @@
 #include "master/access/access_state.h"
 #include "master/access/identities.h"
 #include "master/access/join_tokens.h"
+#include "master/admin/admin_activity.h"
 #include "master/admin/admin_chunk.h"
 #include "master/admin/admin_locks.h"
 #include "master/admin/admin_losses.h"
@@ -19,6 +20,7 @@
 #include "master/admin/admin_security.h"
 #include "master/admin/admin_server.h"
 #include "master/admin/admin_session.h"
+#include "master/admin/admin_settings.h"
 #include "master/admin/admin_status.h"
 #include "master/admin/admin_topology.h"
 #include "master/admin/admin_trash.h"
@@ -99,6 +101,7 @@
 #include "master/servers/server_sender.h"
 #include "master/servers/spare_room.h"
 #include "master/servers/spread.h"
+#include "master/sessions/activity_meter.h"
 #include "master/sessions/capability_mint.h"
 #include "master/sessions/courtesy.h"
 #include "master/sessions/file_locks.h"
@@ -123,7 +126,11 @@ struct Components {
   Components(const Components&) = delete;
   Components& operator=(const Components&) = delete;
 
-  const CoreOptions options;
+  // Reads the cluster's settings again.
+  void Tune();
+
+  const CoreOptions flags;
+  CoreOptions options{flags};  // with the settings
   const MetadataLog& log;
 
   // runtime/
@@ -175,6 +182,7 @@ struct Components {
   Courtesy courtesy;
   LogTail tail;
   SessionLifecycle lifecycle;
+  ActivityMeter activity;
 
   // recovery/
   HistoryGate gate;
@@ -268,6 +276,8 @@ struct Components {
   QuotaAdmin quota_admin;
   QuarantineAdmin quarantine_admin;
   MetadataRepairer metadata_repairer;
+  ActivityAdmin activity_admin{{shown, servers, activity}};
+  SettingsAdmin settings_admin{{time, pipeline, events, servers, commander, [this] { Tune(); }}};
 
   // leader/
   EffectDispatcher effects;

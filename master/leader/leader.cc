@@ -39,6 +39,7 @@ Status Leader::Start() {
   parts_->seeds.Reset(wall_ns);
   const bool new_cluster = !IsInitialized(parts_->meta);
   parts_->pipeline.Start(parts_->options.slice_chunks);
+  parts_->Tune();
   CAIRN_RETURN_IF_ERROR(parts_->access.Start(new_cluster));
   CAIRN_ASSIGN_OR_RETURN(parts_->identity.incarnation,
                          parts_->tail.Start(wall_ns, parts_->pipeline.log_index()));
@@ -275,6 +276,7 @@ void Leader::RunPeriodic() {
   parts_->lifecycle.ExpireLockRecalls();
   parts_->capability_keys.Tick();
   parts_->broker.KeepBudget();
+  parts_->activity.Expire(parts_->time.now());
   parts_->courtesy.Tick();
   if (std::string why;
       parts_->sessions.courtesy_count() > 0 && !parts_->trash_keeper.ShortOfSpace(&why).empty())

@@ -120,7 +120,7 @@ void RepairManager::SetLimits() {
   const uint32_t slots = MaxRepairs();
   limits_.SetClusterLimit(slots);
   writers_limits_.SetClusterLimit(slots);
-  if (!deps_.options.max_repairs) limits_.SetMostRunning(slots + kMostSmallCopies);
+  limits_.SetMostRunning(deps_.options.max_repairs ? UINT32_MAX : slots + kMostSmallCopies);
   for (const auto& [id, server] : deps_.servers.all()) limits_.SetServerLimit(id, ServerCopySlots(deps_.options, WorkingDisks(server)));
 }
 

@@ -83,8 +83,13 @@ Progress ReadOp::Try() {
     }
     case proto::Request::kAccess:
       return Fail(CheckAccess(deps_.meta, InodeId(request_.access().inode()), request_.access().mask(), request_.credentials()));
-    case proto::Request::kCheckWithin:
-      return Fail(CheckWithin(deps_.meta, InodeId(request_.check_within().inode()), InodeId(request_.check_within().directory())));
+    case proto::Request::kCheckWithin: {
+      const proto::CheckWithinOp& op = request_.check_within();
+      const Status within = CheckWithin(deps_.meta, InodeId(op.inode()), InodeId(op.directory()));
+      if (!within.ok() || !op.want_path()) return Fail(within);
+      reply.mutable_bytes()->set_value(PathOf(deps_.meta, InodeId(op.inode())));
+      return Reply(std::move(reply));
+    }
     case proto::Request::kBandwidth:
       *reply.mutable_bandwidth() = GrantBandwidth(deps_.meta, request_.bandwidth());
       return Reply(std::move(reply));

@@ -77,6 +77,15 @@ bool SessionAccess::MayAdopt(const Session& session, const Rights& rights) const
   });
 }
 
+void SessionAccess::RecordActor(const Session& session) const {
+  const std::string name = session.principal.anonymous() ? "" : session.rights.name;
+  auto record = SessionRecordOf(deps_.meta, session.id);
+  if (!record || (record->identity_name() == name && record->address() == session.host)) return;
+  record->set_identity_name(name);
+  record->set_address(session.host);
+  deps_.pipeline.Put(Family::kSessions, keys::Session(session.id), record->SerializeAsString());
+}
+
 void SessionAccess::Bind(Session& session, const security::Principal& peer, const proto::Hello& hello,
                          proto::HelloReply* reply) {
   if (!SameIdentity(session.principal, peer)) {

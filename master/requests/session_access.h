@@ -52,6 +52,8 @@ class SessionAccess {
   // Precondition: Admit has just agreed.
   void Bind(Session& session, const security::Principal& peer, const proto::Hello& hello,
             proto::HelloReply* reply);
+  // After Bind: stores what the change feed says of the session.
+  void RecordActor(const Session& session) const;
   // Replaces the request's credentials with those that count, and checks it.
   Status Authorize(const Session& session, proto::Request* request) const;
 

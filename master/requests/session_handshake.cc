@@ -233,6 +233,7 @@ void SessionHandshake::Answer(const std::shared_ptr<SessionChannel>& channel, co
   deps_.sessions.Attach(*session, channel, deps_.time.now());
   session->greeted = hello.session() != 0;
   deps_.sessions.SetHost(*session, channel->host());
+  deps_.session_access.RecordActor(*session);
   session->learns_masters = learns_masters;
   session->asks_for_credit = Features::SharedWith(hello.features()).Has(Feature::kQuotaCredit);
   if (hello.features() == 0)

@@ -20,6 +20,7 @@
 #include "master/runtime/round_clock.h"
 #include "master/runtime/scheduler.h"
 #include "master/servers/server_registry.h"
+#include "master/sessions/activity_meter.h"
 #include "master/sessions/courtesy.h"
 #include "master/sessions/lease_table.h"
 #include "master/sessions/session_lifecycle.h"
@@ -70,6 +71,7 @@ void SessionMessages::Handle(const std::shared_ptr<SessionChannel>& channel, pro
 }
 
 void SessionMessages::Serve(Session& session, proto::ClientMessage& message) {
+  if (message.has_renew() || message.has_goodbye()) deps_.activity.TakeReport(deps_.session_access.Of(session), message, deps_.time.now());
   switch (message.kind_case()) {
     case proto::ClientMessage::kRequest:
       OnRequest(session, *message.mutable_request());
@@ -125,6 +127,7 @@ void SessionMessages::OnRequest(Session& session, proto::Request& request) {
     return refuse(allowed);
   }
   ++session.requests;
+  deps_.activity.CountRequest(session.id, request, deps_.time.now());
   deps_.metrics.CountRequest(static_cast<int>(request.op_case()));
   if (request.has_capabilities()) return deps_.to_sessions.AnswerCapabilities(session, request);
   const uint64_t number = request.number();

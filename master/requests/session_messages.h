@@ -12,6 +12,7 @@
 
 namespace cairn::master {
 
+class ActivityMeter;
 class CommitPipeline;
 class Courtesy;
 class LeaseReturns;
@@ -49,6 +50,7 @@ class SessionMessages {
     SessionHandshake& handshake;
     Courtesy& courtesy;
     VolumeLimits& limits;
+    ActivityMeter& activity;
   };
 
   SessionMessages(const Deps& deps, const LargeCommits::Deps& commits)

@@ -121,6 +121,11 @@ grpc::Status AdminGate::Admit(const grpc::ServerContextBase& call,
   if (auto* status = dynamic_cast<proto::StatusRequest*>(&admitted);
       status != nullptr && level == proto::ADMIN_NONE)
     status->set_without_names(true);
+  if (auto* activity = dynamic_cast<proto::ActivityRequest*>(&admitted);
+      activity != nullptr && level == proto::ADMIN_NONE) {
+    activity->mutable_tenant()->set_role(caller->role());
+    activity->mutable_tenant()->set_id(caller->id());
+  }
   return grpc::Status::OK;
 }
 

@@ -32,7 +32,7 @@ class AdminGate {
       : context_(context), bridge_(bridge), console_secret_(std::move(console_secret)) {}
 
   // Call this before carrying out a request. It rewrites the request, which gRPC owns: the field `operator`
-  // gets the authenticated name, and `without_names` is set for callers who may see none.
+  // gets the authenticated name, and `without_names` or `tenant` is set unless an administrator calls.
   grpc::Status Admit(const grpc::ServerContextBase& call, const google::protobuf::Message& request) const;
   // While security is enforced, admits only other masters.
   grpc::Status AdmitMaster(const grpc::ServerContextBase& call) const;

@@ -35,6 +35,7 @@ NeedTable MakeNeedTable() {
   return {
       Always<proto::StatusRequest>(kAnyIdentity),
       Always<proto::ListMastersRequest>(kAnyIdentity),
+      Always<proto::ActivityRequest>(kAnyIdentity),
 
       Always<proto::BrowseRequest>(kToView),
       Always<proto::EventsRequest>(kToView),
@@ -57,6 +58,9 @@ NeedTable MakeNeedTable() {
       Always<proto::SetServerRequest>(kToOperate),
       Depending<proto::ChangeDiskRequest>([](const auto& r) { return r.preview() ? kToView : kToOperate; }),
       Depending<proto::ChangeServerRequest>([](const auto& r) { return r.preview() ? kToView : kToOperate; }),
+      Depending<proto::InspectRequest>([](const auto& r) { return r.with_log() ? kToOperate : kToView; }),
+      Depending<proto::SettingsRequest>(
+          [](const auto& r) { return r.name().empty() ? kToView : kToOperate; }),
       Depending<proto::QuotasRequest>(
           [](const auto& r) { return r.action() == proto::QuotasRequest::LIST ? kToView : kToOperate; }),
       Depending<proto::RebalanceRequest>([](const auto& r) {

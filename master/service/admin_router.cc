@@ -59,6 +59,9 @@ class AdminRouter final : public proto::AdminService::CallbackService {
   CAIRN_ROUTE(Snapshots)
   CAIRN_ROUTE(Quotas)
   CAIRN_ROUTE(Trash)
+  CAIRN_ROUTE(Activity)
+  CAIRN_ROUTE(Settings)
+  CAIRN_ROUTE(Inspect)
 #undef CAIRN_ROUTE
 
   grpc::ServerUnaryReactor* ConsoleLogin(grpc::CallbackServerContext* call,

@@ -6,6 +6,7 @@
 
 #include "common/escape.h"
 #include "common/worker_pool.h"
+#include "master/admin/admin_activity.h"
 #include "master/admin/admin_browse.h"
 #include "master/admin/admin_chunk.h"
 #include "master/admin/admin_locks.h"
@@ -16,6 +17,7 @@
 #include "master/admin/admin_security.h"
 #include "master/admin/admin_server.h"
 #include "master/admin/admin_session.h"
+#include "master/admin/admin_settings.h"
 #include "master/admin/admin_status.h"
 #include "master/admin/admin_topology.h"
 #include "master/admin/admin_trash.h"
@@ -433,6 +435,21 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
   grpc::ServerUnaryReactor* Quotas(grpc::CallbackServerContext* context, const proto::QuotasRequest* request,
                                    proto::QuotasResponse* response) override {
     return AskAction(context, deps_.quota_admin, request, response);
+  }
+
+  grpc::ServerUnaryReactor* Activity(grpc::CallbackServerContext* context, const proto::ActivityRequest* request,
+                                     proto::ActivityResponse* response) override {
+    return AskAction(context, deps_.activity_admin, request, response);
+  }
+
+  grpc::ServerUnaryReactor* Settings(grpc::CallbackServerContext* context, const proto::SettingsRequest* request,
+                                     proto::SettingsResponse* response) override {
+    return AskAction(context, deps_.settings_admin, request, response);
+  }
+
+  grpc::ServerUnaryReactor* Inspect(grpc::CallbackServerContext* context, const proto::InspectRequest* request,
+                                     proto::InspectResponse* response) override {
+    return AskFor(context, deps_.settings_admin, &SettingsAdmin::Inspect, request, response);
   }
 
   grpc::ServerUnaryReactor* Trash(grpc::CallbackServerContext* context, const proto::TrashRequest* request,

@@ -34,6 +34,8 @@ inline AdminRoutes AdminRoutesOf(Components& parts, MetaStore& store) {
           .quota_admin = parts.quota_admin,
           .snapshots = parts.snapshots,
           .trash_admin = parts.trash_admin,
+          .activity_admin = parts.activity_admin,
+          .settings_admin = parts.settings_admin,
           .events = parts.events,
           .store = store};
 }

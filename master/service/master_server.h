@@ -9,6 +9,7 @@
 #include <string>
 
 #include "common/clock.h"
+#include "common/flag_value.h"
 #include "common/metrics/endpoint.h"
 #include "common/status.h"
 #include "master/console/console.h"
@@ -42,6 +43,7 @@ struct MasterServerOptions {
   BackupOptions backups;
   GroupOptions group;
   std::string admin_token;  // whoever changes the cluster must show it; empty: nobody has to, and there is no console
+  std::vector<FlagValue> flags;  // only to be shown
 };
 
 // The address that others reach: the advertised one, or the listening one with its actual port.

@@ -3,6 +3,7 @@
 
 #include "common/escape.h"
 #include "common/log.h"
+#include "common/settings/settings.h"
 #include "master/leader/components.h"
 #include "master/seed/seed_sender.h"
 #include "master/servers/commander.h"
@@ -11,6 +12,7 @@
 #include "master/service/services.h"
 #include "master/service/serving_term.h"
 #include "master/state/state_machine.h"
+#include "master/state/stored_settings.h"
 #include "master/store/shared_keys.h"
 
 namespace cairn::master {
@@ -76,6 +78,18 @@ class MasterServiceImpl final : public proto::MasterService::Service {
           ReadStore([&](DigestingStore& store) { return BackUp(store, request->directory(), response); });
       if (status.ok()) RecordBackup(*request);
       return status;
+    });
+  }
+
+  grpc::Status Inspect(grpc::ServerContext* call, const proto::InspectRequest* request,
+                       proto::InspectResponse* response) override {
+    return IfAdmitted(call, *request, response, [&] {
+      const auto store = context_.store.Borrow();
+      *response->mutable_report() =
+          FlagsInForce(context_.options.flags,
+                       store == nullptr ? proto::ClusterSettings() : StoredSettings(*store->Latest()));
+      if (request->with_log()) response->mutable_report()->set_log(RecentLog());
+      return Status::Ok();
     });
   }
 

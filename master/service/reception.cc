@@ -61,7 +61,7 @@ Reception::~Reception() {
 Status Reception::Start() {
   CAIRN_RETURN_IF_ERROR(local_issuer_.Start());
   CAIRN_RETURN_IF_ERROR(port_.Start(context_.options.listen));
-  thread_.loop()->Post([this] { LogRefusals(); });
+  thread_.loop()->Post([this] { WatchPort(); });
   return Status::Ok();
 }
 
@@ -167,9 +167,13 @@ void Reception::CloseAfter(int64_t nanos, const std::shared_ptr<net::ControlConn
   });
 }
 
-void Reception::LogRefusals() {
+void Reception::WatchPort() {
   if (const std::string refused = port_.TakeRefused(); !refused.empty()) CAIRN_LOG(Warning, "{}", refused);
-  thread_.loop()->AddTimer(context_.clock.NowNanos() + kNanosPerSecond, [this] { LogRefusals(); });
+  if (const auto term = context_.term.Borrow()) {
+    const auto [sessions, per_host] = term->session_limits();
+    port_.SetLimits(sessions + kOtherConnections, per_host + kOtherConnectionsOfHost);
+  }
+  thread_.loop()->AddTimer(context_.clock.NowNanos() + kNanosPerSecond, [this] { WatchPort(); });
 }
 
 }  // namespace cairn::master

@@ -43,7 +43,8 @@ class Reception {
   std::shared_ptr<net::ControlConnection> Answer(std::unique_ptr<net::Stream> stream, std::string peer,
                                                  std::shared_ptr<void> slot);
   void CloseAfter(int64_t nanos, const std::shared_ptr<net::ControlConnection>& connection);
-  void LogRefusals();
+  // Logs refusals, and follows the cluster's limits on sessions.
+  void WatchPort();
 
   MasterContext& context_;
   Leadership& leadership_;

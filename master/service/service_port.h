@@ -32,6 +32,8 @@ class ServicePort {
   Status Start(const std::string& listen);
   void Stop();  // no new connections
   int port() const { return server_.port(); }
+  // On the loop's thread.
+  void SetLimits(size_t connections, size_t per_host) { server_.SetLimits(connections, per_host); }
   // What was refused since the last call, for people; empty: nothing.
   std::string TakeRefused();
 

@@ -17,6 +17,7 @@ class Service;
 namespace cairn::master {
 
 class AdminGate;
+class ActivityAdmin;
 class ChunkAdmin;
 class CommitPipeline;
 class EventLog;
@@ -41,6 +42,7 @@ class SecurityAdmin;
 class ServerAdmin;
 class ServerRegistry;
 class SessionAdmin;
+class SettingsAdmin;
 class StatusAdmin;
 class TopologyAdmin;
 class TrashAdmin;
@@ -73,6 +75,8 @@ struct AdminRoutes {
   QuotaAdmin& quota_admin;
   SnapshotService& snapshots;
   TrashAdmin& trash_admin;
+  ActivityAdmin& activity_admin;
+  SettingsAdmin& settings_admin;
   EventLog& events;
   MetaStore& store;
 };

@@ -42,6 +42,7 @@ Status ServingTerm::Start(const proto::MasterDirectory& directory) {
   parts.security_admin.SetMasterGroupSource(hooks_.group);
   parts.session_access.SetTokenCheck(std::bind_front(&AdminTokens::Accepts, &context_.tokens));
   CAIRN_RETURN_IF_ERROR(leader_->Start());
+  PublishLimits();
   admin_ = MakeAdminService(AdminRoutesOf(parts, store_), MetadataCheckDepsOf(parts, store_), calls_);
   parts.inbox.SetWaker([this] { WakeCore(); });
   if (const int64_t period_ms = context_.options.address_probe_ms; period_ms > 0)
@@ -117,6 +118,11 @@ void ServingTerm::WakeCore() {
   }
 }
 
+void ServingTerm::PublishLimits() {
+  max_sessions_ = leader_->parts().options.max_sessions;
+  max_sessions_per_host_ = leader_->parts().options.max_sessions_per_host;
+}
+
 void ServingTerm::Round() {
   round_due_ = false;
   if (over_) return;
@@ -134,6 +140,7 @@ void ServingTerm::Round() {
     return hooks_.failed(status);
   }
   leader_->parts().metrics.RoundEnded(leader_->parts().time.now());
+  PublishLimits();
   loop->CancelTimer(next_round_);
   next_round_ = loop->AddTimer(leader_->NextWakeup(), [this] { Round(); });
 }

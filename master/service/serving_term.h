@@ -54,6 +54,8 @@ class ServingTerm {
   bool leads() const { return log_.leads() && !over_; }
   uint64_t epoch() const { return epoch_; }
   HistoryGate::State history() const;
+  // In all, and for each host.
+  std::pair<size_t, size_t> session_limits() const { return {max_sessions_, max_sessions_per_host_}; }
   grpc::Service& admin() const { return *admin_; }
 
   // Takes over the connection of a client or a chunkserver.
@@ -68,6 +70,7 @@ class ServingTerm {
  private:
   void WakeCore();
   void Round();
+  void PublishLimits();
 
   MasterContext& context_;
   MetadataLog& log_;
@@ -76,6 +79,8 @@ class ServingTerm {
   uint64_t epoch_ = 0;
   std::atomic<bool> over_{false};
   std::atomic<bool> round_due_{false};
+  std::atomic<size_t> max_sessions_{0};
+  std::atomic<size_t> max_sessions_per_host_{0};
   OpenCalls calls_;
 
   // Destroyed from the bottom up.

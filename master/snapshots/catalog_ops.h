@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "master/runtime/round_clock.h"
 #include "master/snapshots/snapshot_op.h"
 
 namespace cairn::master {

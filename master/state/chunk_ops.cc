@@ -301,6 +301,7 @@ void GrantWriteLease(Context& c, InodeId inode, SessionId session, Epoch lease) 
   proto::WriteLeaseRecord record;
   record.set_session(session.value());
   record.set_lease(lease.value());
+  if (c.command().has_credentials()) record.set_uid(c.command().credentials().uid());
   Save(&c.txn(), Family::kWriteLeases, keys::Inode(inode), record);
   c.txn().Put(Family::kSessionRefs, keys::Ref(session, keys::SessionRef::kWriteLease, inode), "");
   c.effects().leases_granted.push_back({inode, session, lease});

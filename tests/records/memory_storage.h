@@ -33,7 +33,7 @@ class MemoryRecordStorage final : public RecordStorage {
   explicit MemoryRecordStorage(MemoryRecordFile& file) : file_(file) {}
 
   uint64_t chunk_bytes() const override { return file_.chunk_bytes; }
-  Status Pace(uint64_t) override { return Status::Ok(); }
+  Status Pace(uint64_t, uint64_t) override { return Status::Ok(); }
   Result<uint64_t> FirstOffset() override { return file_.start; }
   Status NoteTime(const TimeMark&) override { return Status::Ok(); }
   Status Step(LeaseFor, uint64_t, const Work& work) override {

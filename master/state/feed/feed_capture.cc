@@ -211,6 +211,34 @@ class FeedCapture {
   std::vector<proto::FeedEntry> entries_;
 };
 
+// Write-back and recovery act for whoever took the file's write lease, which the command may have ended.
+void NameFeedActors(Context& c, std::vector<proto::FeedEntry>& entries) {
+  constexpr size_t kMostClientBytes = 200;
+  const proto::LogCommand& command = c.command();
+  const MetaTxn::Changes earlier_leases = c.txn().ValuesAtSavepoint(Family::kWriteLeases);
+  for (proto::FeedEntry& entry : entries) {
+    SessionId session(command.session());
+    proto::FeedActor actor;
+    if (command.has_write_back() || !session) {
+      const std::string key = keys::Inode(InodeId(entry.change().inode()));
+      const auto earlier = earlier_leases.find(key);
+      const auto lease = ParsedForFeed<proto::WriteLeaseRecord>(
+          earlier != earlier_leases.end() ? earlier->second : c.txn().Get(Family::kWriteLeases, key));
+      if (!session && entry.change().kind() == FeedChange::MODIFIED) session = SessionId(lease.session());
+      if (lease.has_uid()) actor.set_uid(lease.uid());
+    } else if (command.has_credentials()) {
+      actor.set_uid(command.credentials().uid());
+    }
+    if (!session) continue;
+    const auto record =
+        ParsedForFeed<proto::SessionRecord>(c.txn().Get(Family::kSessions, keys::Session(session)));
+    actor.set_identity(record.identity_name());
+    actor.set_address(record.address());
+    actor.set_client(record.client_name().substr(0, kMostClientBytes));
+    *entry.mutable_change()->mutable_actor() = std::move(actor);
+  }
+}
+
 // The records before a repair contradict each other, so they tell neither a path nor a volume.
 void RecordRepairInFeeds(Context& c) {
   if (c.txn().ValuesAtSavepoint(Family::kInodes).empty() &&
@@ -233,8 +261,11 @@ void RecordFeedChanges(Context& c) {
     if (value) volumes.insert(ParsedForFeed<proto::InodeRecord>(value).volume());
   }
   for (const uint64_t volume : volumes) {
-    if (auto feed = FeedOf(c.txn(), volume))
-      AppendToFeed(&c.txn(), *std::move(feed), FeedCapture(c, volume, earlier_inodes).Run());
+    auto feed = FeedOf(c.txn(), volume);
+    if (!feed) continue;
+    std::vector<proto::FeedEntry> entries = FeedCapture(c, volume, earlier_inodes).Run();
+    if (feed->audit()) NameFeedActors(c, entries);
+    AppendToFeed(&c.txn(), *std::move(feed), entries);
   }
 }
 

@@ -68,6 +68,20 @@ uint64_t OldestEntryAgeSeconds(const MetaReader& reader, const proto::FeedRecord
   return static_cast<uint64_t>(now_seconds) - static_cast<uint64_t>(entry->change().time().seconds());
 }
 
+uint64_t LastEntryBefore(const MetaReader& reader, const proto::FeedRecord& feed, int64_t unix_seconds) {
+  uint64_t low = feed.trimmed();
+  for (uint64_t high = feed.last(); low < high;) {
+    const uint64_t middle = high - (high - low) / 2;
+    const auto entry = Load<proto::FeedEntry>(reader, Family::kMeta, FeedEntryKey(feed, middle));
+    if (entry && entry->change().time().seconds() < unix_seconds) {
+      low = middle;
+    } else {
+      high = middle - 1;
+    }
+  }
+  return low;
+}
+
 void SaveFeed(MetaTxn* txn, const proto::FeedRecord& feed) {
   if (!AnyFeedIsStored(*txn)) txn->Put(Family::kMeta, kAnyFeedKey, "");
   Save(txn, Family::kMeta, keys::Key(kLiveFeedPrefix, feed.volume()), feed);
@@ -103,6 +117,7 @@ void RestartFeeds(MetaTxn* txn, uint64_t random) {
     feed.set_history(old.history() ^ random);
     feed.set_max_bytes(old.max_bytes());
     feed.set_max_age_seconds(old.max_age_seconds());
+    feed.set_audit(old.audit());
     SaveFeed(txn, feed);
   }
 }

@@ -26,6 +26,8 @@ std::vector<proto::FeedRecord> LiveFeeds(const MetaReader& reader);
 
 std::string FeedEntryKey(const proto::FeedRecord& feed, uint64_t number);
 uint32_t FeedChecksum(std::string_view stored_entry);
+// By bisection, so it may be off by as much as the masters' clocks went back.
+uint64_t LastEntryBefore(const MetaReader& reader, const proto::FeedRecord& feed, int64_t unix_seconds);
 // 0 if the feed is empty.
 uint64_t OldestEntryAgeSeconds(const MetaReader& reader, const proto::FeedRecord& feed, int64_t now_seconds);
 

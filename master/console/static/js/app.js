@@ -9,6 +9,7 @@ import { askForToken } from "./dialogs.js";
 import { h, show } from "./dom.js";
 import * as f from "./format.js";
 import { card, head, healthKind, securityMode, tag } from "./parts.js";
+import activity from "../pages/activity.js";
 import chunk from "../pages/chunk.js";
 import events from "../pages/events.js";
 import files from "../pages/files.js";
@@ -29,11 +30,11 @@ import volumes from "../pages/volumes.js";
 
 const kRoundMs = 2000;
 const kPages = { overview, topology, masters, servers, server, rebalance, files, chunk, policy, events, sessions,
-                 volumes, quotas, snapshots, trash, identities, s3 };
+                 volumes, quotas, snapshots, trash, identities, s3, activity };
 const kNav = [["overview", "Overview"], ["topology", "Topology"], ["servers", "Servers"], ["masters", "Masters"],
               ["rebalance", "Rebalance"], ["files", "Files"], ["policy", "Policy"], ["volumes", "Volumes"], ["quotas", "Quotas"],
               ["snapshots", "Snapshots"], ["trash", "Trash"], ["identities", "Identities"], ["s3", "S3"],
-              ["events", "Events"], ["sessions", "Sessions"]];
+              ["activity", "Activity"], ["events", "Events"], ["sessions", "Sessions"]];
 const kBelongsTo = { server: "servers", chunk: "files" };
 
 const at = (id) => document.getElementById(id);

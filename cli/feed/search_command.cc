@@ -1,0 +1,105 @@
+// feed search: past changes by path and time.
+#include <fmt/format.h>
+#include <fnmatch.h>
+
+#include <CLI/CLI.hpp>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <ostream>
+#include <set>
+#include <string>
+
+#include "cli/core/format.h"
+#include "cli/core/moment.h"
+#include "cli/feed/change_text.h"
+#include "cli/feed/feed_commands.h"
+#include "common/clock.h"
+#include "common/terminal.h"
+
+namespace cairn::cli {
+namespace {
+
+// The feed is in the order of the changes. Their times may go back, with a clock or in a failover.
+constexpr int64_t kClockSlackSeconds = 3600;
+
+struct FeedSearch {
+  bool Matches(const client::Change& change) const {
+    const auto named = [&](const std::string& one) {
+      return fnmatch(name.c_str(), BaseName(one).c_str(), 0) == 0;
+    };
+    return (kinds.empty() || kinds.contains(client::ChangeKindName(change.kind))) &&
+           (!uid || (change.actor && change.actor->uid == uid)) &&
+           (named(change.path) || (!change.old_path.empty() && named(change.old_path)));
+  }
+
+  std::string path;
+  std::string after = "@0";
+  std::string before = "@4294967295";
+  std::string name = "*";
+  std::set<std::string> kinds;
+  std::optional<uint32_t> uid;
+};
+
+Status RunFeedSearch(Context& context, const FeedSearch& search) {
+  const auto now = [] { return SystemClock::Get()->WallNanos() / kNanosPerSecond; };
+  CAIRN_ASSIGN_OR_RETURN(const int64_t after, ParseMoment(search.after, now()));
+  CAIRN_ASSIGN_OR_RETURN(const int64_t before, ParseMoment(search.before, now()));
+  if (after >= before) return {StatusCode::kInvalidArgument, "--after must be earlier than --before"};
+  Sessions sessions(context);
+  CAIRN_ASSIGN_OR_RETURN(const FeedTarget target, OpenFeedTarget(context, sessions, search.path));
+  const client::InterruptScope interruptible(Interrupted);
+  const std::string since =
+      after <= kClockSlackSeconds ? "oldest" : fmt::format("@{}", after - kClockSlackSeconds);
+  std::unique_ptr<client::Watcher> watcher;
+  uint64_t found = 0, with_actor = 0;
+  for (int restarts = 0; context.out->good() && !(watcher && watcher->caught_up());) {
+    if (!watcher) {
+      CAIRN_ASSIGN_OR_RETURN(watcher, target.feed->Watch(CurrentCaller(), target.path, since));
+    }
+    const auto next = watcher->Next(/*timeout_ms=*/100);
+    if (next.code() == StatusCode::kCursorExpired &&
+        ++restarts < 10) {  // a full feed drops its oldest changes all the time
+      watcher.reset();
+      continue;
+    }
+    CAIRN_RETURN_IF_ERROR(next.status());
+    if (!*next) continue;
+    const client::Change& change = **next;
+    if (change.time.seconds > before + kClockSlackSeconds) break;
+    if (change.time.seconds < after || change.time.seconds >= before || !search.Matches(change)) continue;
+    ++found;
+    with_actor += change.actor.has_value();
+    *context.out << (context.json ? FeedChangeJson(change) : FeedChangeText(change)) << std::endl;
+  }
+  if (found == 0)
+    PrintMessage(*context.err, "cairn",
+                 "no change that the feed keeps matches; `cairn feed status` shows its limits");
+  if (found != 0 && with_actor == 0)
+    PrintMessage(*context.err, "cairn", "who made these was not recorded; see `cairn feed enable --audit`");
+  return Status::Ok();
+}
+
+}  // namespace
+
+void RegisterFeedSearch(CLI::App& feed, Context& context) {
+  auto search = std::make_shared<FeedSearch>();
+  CLI::App* command =
+      feed.add_subcommand("search", "Find past changes at or below a path, and who made them");
+  command->add_option("path", search->path, "It need not exist any more")->required();
+  command
+      ->add_option("--after", search->after,
+                   "From this time on: 2026-12-30, '2026-12-30 14:05', or an age such as 2h")
+      ->type_name("TIME");
+  command->add_option("--before", search->before, "Until this time")->type_name("TIME");
+  command->add_option("--name", search->name, "Only names that match, such as '*.csv'")->type_name("PATTERN");
+  command->add_option("--kind", search->kinds, "Only these, separated by commas")
+      ->delimiter(',')
+      ->allow_extra_args(false)
+      ->check(CLI::IsMember({"created", "removed", "renamed", "modified", "attributes"}));
+  command->add_option("--uid", search->uid, "Only what this user did");
+  command->add_flag("--json", context.json, "One object per line");
+  command->callback([&context, search] { context.Report(RunFeedSearch(context, *search)); });
+}
+
+}  // namespace cairn::cli
