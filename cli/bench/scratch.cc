@@ -74,6 +74,8 @@ Status Scratch::Remove() const {
     }
   };
   const Status status = remove();
+  if (status.ok())
+    (void)where_.client->PurgeTrash(where_.caller, {inode_});  // its parent's policy may keep it
   return status.ok() || IsGone(status)
              ? Status::Ok()
              : status.WithContext(JoinPath(where_.path, name_) + " is left for the next run to remove");

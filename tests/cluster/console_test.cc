@@ -142,7 +142,7 @@ class ConsoleTest : public testing::Test {
 TEST_F(ConsoleTest, EveryPageIsWholeInBothThemesAndOnAPhoneAndAllLinksLeadSomewhere) {
   WriteFiles();
   const std::vector<std::string> pages = {"#/overview", "#/topology", "#/servers", "#/server/1", "#/rebalance", "#/files/projects/atlas",
-                                          "#/files/projects/atlas/run%203.dat", "#/policy/projects", "#/events", "#/sessions", "#/masters"};
+                                          "#/files/projects/atlas/run%203.dat", "#/policy/projects", "#/events", "#/sessions", "#/masters", "#/activity"};
   for (const char* scheme : {"light", "dark"}) {
     browser_->Prefer(scheme);
     for (const auto& [width, height] : {std::pair{1280, 900}, std::pair{360, 740}}) {
@@ -349,6 +349,30 @@ TEST_F(ConsoleTest, AnUnmetPolicyIsShownAndASessionIsEvicted) {
   EXPECT_TRUE(browser_->Wait(Has("#toast", "is evicted")));
   EXPECT_TRUE(browser_->Wait(Has("#page .tag", "ending")));
   ExpectQuiet("an eviction");
+}
+
+TEST_F(ConsoleTest, TwoUpdatesAtOnceDoNotMakeAChartDoubleBack) {
+  Visit("#/overview");
+  browser_->Run(R"(import('/js/history.js').then(async ({ Series }) => {
+    const series = new Series();
+    while (series.columns.t.length < 2) await Promise.all([series.update(), series.update()]);
+    window.times = series.columns.t;
+  }))");
+  ASSERT_TRUE(browser_->Wait("return window.times !== undefined"));
+  EXPECT_EQ(browser_->Run("return times.every((time, i) => i === 0 || time > times[i - 1])"), true);
+}
+
+TEST_F(ConsoleTest, ARunningRebalanceShowsABarForEachServer) {
+  WriteFiles();
+  cluster_->Up({"--chunkservers", "4", "--only", "cs4"});
+  ASSERT_TRUE(cluster_->WaitHealthy(30'000));
+  Visit("#/rebalance");
+  EXPECT_TRUE(WaitUntil(
+      [&] {
+        cluster_->Cairn({"rebalance", "apply", "--threshold=0", "--rate=64KiB/s"});
+        return browser_->Wait("return document.querySelectorAll('#page .plan .bar').length === 4", 5000);
+      },
+      90'000));
 }
 
 TEST_F(ConsoleTest, APlanMovesNothingBeforeItIsApplied) {

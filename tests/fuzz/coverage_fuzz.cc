@@ -21,6 +21,7 @@
 #include "cli/core/find_expression.h"
 #include "cli/core/format.h"
 #include "cli/core/json_file.h"
+#include "cli/core/moment.h"
 #include "cli/core/policy_text.h"
 #include "cli/files/location.h"
 #include "cli/rsync/path_filter.h"
@@ -200,6 +201,8 @@ auto ParseFindWords(const std::string& text) {
   return cli::ParseFindExpression(words, {{}, [](const std::string&) { return client::TimeSpec{}; }});
 }
 
+auto ParsePastMoment(const std::string& text) { return cli::ParseMoment(text, 1'800'000'000); }
+
 auto ParseRsyncLists(const std::string& text) {
   if (cli::PathFilter filter; filter.AddLines(text, false).ok()) filter.Excludes(text.substr(0, 100), text.size() % 2 == 0);
   return cli::PathList::Parse(text, '\n', false);
@@ -273,6 +276,7 @@ constexpr Decoder kDecoders[] = {
     Text<&cli::ParseTransactionScript>,
     RecordFile,
     Text<&ParseRsyncLists>,
+    Text<&ParsePastMoment>,
 };
 
 void Try(std::span<const std::byte> input) {

@@ -19,18 +19,18 @@ from wire import ROOT, pb
 OUTSIDER, MEMBER, VIEW, OPERATE, OWN, MASTER = range(6)
 # "Method", "Method.flag" or "Method.ACTION", by the level that they need.
 GRPC_ROWS = {
-    MEMBER: "Status List",
+    MEMBER: "Status List Activity",
     VIEW: """Browse Events ExplainChunk FsckPolicy FsckReplicas Locks Losses PreviewPolicy ServerChunks
         Sessions WhatIf ConsoleLogin FeatureLevel RestoreChanges ChangeServer.preview ChangeDisk.preview
         Fsck.FSCK_CHECK Fsck.FSCK_PREVIEW Quarantine.QUARANTINE_LIST Quarantine.QUARANTINE_LIST_HELD
         Rebalance.REBALANCE_STATUS Rebalance.REBALANCE_PLAN Security.STATUS Security.LIST_IDENTITIES
-        Volumes.LIST Snapshots.LIST Quotas.LIST Trash.TRASH_LIST Security.LIST_S3_KEYS""",
+        Volumes.LIST Snapshots.LIST Quotas.LIST Trash.TRASH_LIST Security.LIST_S3_KEYS Settings Inspect""",
     OPERATE: """BreakLocks EvictSession LogLevel SetServer Handover Remove Digest Digest.place
         ChangeServer.SERVER_ACTION_UNSPECIFIED ChangeServer.SERVER_DRAIN ChangeServer.SERVER_UNDRAIN
         ChangeServer.SERVER_MAINTENANCE ChangeServer.SERVER_REMOVE ChangeDisk.DISK_ACTION_UNSPECIFIED
         ChangeDisk.DISK_DRAIN ChangeDisk.DISK_UNDRAIN ChangeDisk.DISK_FORGET Quotas.SET Quotas.REMOVE
         Rebalance.REBALANCE_APPLY Rebalance.REBALANCE_PAUSE Rebalance.REBALANCE_RESUME
-        Rebalance.REBALANCE_CANCEL Rebalance.REBALANCE_SET Snapshots.CREATE""",
+        Rebalance.REBALANCE_CANCEL Rebalance.REBALANCE_SET Snapshots.CREATE Inspect.with_log""",
     OWN: """AcceptLoss Backup FeatureLevel.raise RestoreChanges.dismiss Fsck.FSCK_REPAIR
         Quarantine.QUARANTINE_RESTORE Quarantine.QUARANTINE_RESTORE_ALL Quarantine.QUARANTINE_APPROVE
         Security.ENABLE Security.ENFORCE Security.RELAX Security.ROTATE_KEYS Security.CREATE_TOKEN
@@ -45,7 +45,7 @@ HTTP_ROWS = [
     *((OUTSIDER, route, None) for route in ("status", "masters", "history", "session", "parse?size=1K")),
     *((VIEW, route, None) for route in ("sessions", "locks", "rebalance", "events", "chunk?chunk=9", "trash",
                                         "browse?path=/&max=9", "server-chunks?server=1", "volumes", "quotas",
-                                        "snapshots?volume=0",
+                                        "snapshots?volume=0", "activity",
                                         "identities", "s3-keys")),
     (VIEW, "whatif", {"servers": [1]}),
     (VIEW, "server", {"server": 1, "action": "SERVER_DRAIN", "preview": True}),

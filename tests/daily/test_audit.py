@@ -1,0 +1,45 @@
+"""Who deleted it?"""
+
+import json
+import time
+
+from cluster import run
+
+
+def search(site, *arguments):
+    return [json.loads(line) for line in site.cairn("feed", "search", "--json", *arguments).splitlines()
+            if line.startswith("{")]
+
+
+def test_the_feed_names_identity_host_and_uid_and_is_searched(start):
+    site = start(3)
+    site.top.chmod(0o777)
+    site.cairn("feed", "enable", "/v")
+    (site.top / "early").mkdir()
+    site.cairn("feed", "enable", "/v", "--audit")
+    site.cairn("feed", "enable", "/v", "--max-age=1d")
+    mount = site.mount("office", "--identity", site.join("office", "host", "--volume=v"), "-o", "allow_other")
+
+    def act(uid, script):
+        run("env", "-C", mount / "v", "setpriv", f"--reuid={uid}", "sh", "-c", script)
+
+    act(1001, "umask 0; mkdir d; echo a > d/a.csv; echo b > d/b")
+    assert {change["actor"]["uid"] for change in search(site, "/v/d", "--kind=modified")} == {1001}
+    site.take("s")
+    site.kill("master")
+    site.cairn("up", "--only", "master")
+    middle = int(time.time()) + 1
+    site.expect(lambda: time.time() > middle + 0.1)
+    act(1002, "rm -r d")
+    removal, = search(site, "/v/d/a.csv", f"--after=@{middle}")
+    assert str(mount) in removal["actor"].pop("client")
+    assert removal["actor"] == {"identity": "office", "address": "127.0.0.1", "uid": 1002}
+    assert [change["path"] for change in search(site, "/v", "--uid=1002", "--name=*.csv")] == ["/v/d/a.csv"]
+    assert search(site, "/v", "--kind=removed", f"--before=@{middle}") == []
+    assert "actor" not in search(site, "/v/early")[0]
+    assert site.cairn("watch", "/v", f"--since=@{middle}", "--no-follow").count("\n") == 3
+    site.require_refusal("is no time", "feed", "search", "/v", "--after=30.12.")
+    site.cairn("umount", mount)
+    site.back_up()
+    site.restore_metadata()
+    assert site.json("feed", "status")["feeds"][0]["audit"]
