@@ -15,6 +15,7 @@ namespace cairn::master {
 namespace {
 
 constexpr int64_t kStatusIntervalNs = kNanosPerSecond;
+constexpr int64_t kHealthyIntervalNs = 10 * kNanosPerSecond;  // a call that is slow or fails asks at once
 constexpr int64_t kRefreshIntervalNs = 100 * kNanosPerMilli;  // also the backoff between connection attempts
 constexpr int64_t kStatusLateNs = 300 * kNanosPerMilli;
 constexpr int64_t kStatusTimeoutNs = 1500 * kNanosPerMilli;
@@ -136,7 +137,7 @@ Result<EtcdMemberView> EtcdMember::AskStatus() {
 void EtcdMember::CountVoters() {
   const int64_t now_ns = SystemClock::Get()->NowNanos();
   if (now_ns < count_voters_ns_) return;
-  count_voters_ns_ = now_ns + kStatusIntervalNs;
+  count_voters_ns_ = now_ns + kHealthyIntervalNs;
   proto::etcd::MemberListResponse list;
   const Status status = status_channel_->Call({.method = "/etcdserverpb.Cluster/MemberList",
                                                .response = &list,
@@ -157,8 +158,8 @@ void EtcdMember::Run() {
       if (stopping_) return;
       // Both gRPC and etcd log every failed handshake, and a certificate is not repaired in a hurry.
       const bool hurry = refresh_ && view_.reported.status.code() != StatusCode::kAccessDenied;
-      const int64_t wait_ns =
-          view_.asked_ns + (hurry ? kRefreshIntervalNs : kStatusIntervalNs) - clock->NowNanos();
+      const int64_t usual_ns = view_.serves() ? kHealthyIntervalNs : kStatusIntervalNs;
+      const int64_t wait_ns = view_.asked_ns + (hurry ? kRefreshIntervalNs : usual_ns) - clock->NowNanos();
       if (wait_ns > 0) {
         wake_.WaitFor(mu_, std::chrono::nanoseconds(wait_ns));
         continue;

@@ -74,11 +74,27 @@ proto::MasterStatus HostWatch::Look() const {
   return found;
 }
 
+std::string HostWatch::Inputs() const {
+  const EtcdOptions& etcd = context_.options.group.etcd;
+  std::string inputs =
+      fmt::format("{} {} {}", context_.clock.WallNanos() / (30 * kNanosPerSecond),
+                  context_.authority->ca_certificate(), fmt::join(net::UnresolvedHosts(), " "));
+  for (const std::string& path :
+       {etcd.cert_file, etcd.key_file, etcd.ca_file, context_.options.console.certificate_file}) {
+    const auto text = ReadTextFile(path);
+    inputs += text.ok() ? *text : text.status().message();
+  }
+  return inputs;
+}
+
 void HostWatch::Run() {
   pthread_setname_np(pthread_self(), "host-watch");
   std::set<std::string> unlinked, unlinked_before;
+  std::string inputs;
+  proto::MasterStatus looked;
   for (uint64_t look = 1;; ++look) {
-    proto::MasterStatus found = Look();
+    if (const std::string now = Inputs(); std::exchange(inputs, now) != now) looked = Look();
+    proto::MasterStatus found = looked;
     if (look % 5 == 0 || !unlinked.empty())
       unlinked_before = std::exchange(unlinked, EtcdMembersWithBrokenLinks(context_.options.group.etcd));
     if (!unlinked.empty() && unlinked == unlinked_before)

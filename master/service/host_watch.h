@@ -29,6 +29,8 @@ class HostWatch {
 
  private:
   proto::MasterStatus Look() const;
+  // What Look depends on. Reading certificates is cheap, and parsing them is not.
+  std::string Inputs() const;
   void Run();
 
   const MasterContext& context_;
