@@ -103,15 +103,18 @@ bool Erasure::Send(ChunkId chunk, Entry& entry) {
           --mine.running;
           const StatusCode code = outcome.status.code();
           if (outcome.status.ok() || code == StatusCode::kUnknownChunk) {
-            proto::LogCommand done;
-            done.mutable_chunk_erased()->set_chunk(chunk.value());
-            done.mutable_chunk_erased()->set_server(server.value());
-            deps_.pipeline.Apply(done);
+            mine.erased.push_back(server);
           } else if (!outcome.answered || code != StatusCode::kIoError) {  // its disk failed: like a server that is down
             mine.failed = true;
             CAIRN_LOG(Warning, "{} did not erase chunk {}: {}", ToString(server), ToString(chunk), outcome.status.ToString());
           }
           if (mine.running > 0) return;
+          for (const ServerId holder : std::exchange(mine.erased, {})) {
+            proto::LogCommand done;
+            done.mutable_chunk_erased()->set_chunk(chunk.value());
+            done.mutable_chunk_erased()->set_server(holder.value());
+            deps_.pipeline.Apply(done);
+          }
           if (mine.failed) {
             mine.failed = false;
             mine.due_ns = deps_.time.now() + kEraseRetryNanos;

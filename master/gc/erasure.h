@@ -51,6 +51,7 @@ class Erasure {
     int64_t due_ns = 0;  // 0: not durable yet
     uint32_t running = 0;
     bool failed = false;
+    std::vector<ServerId> erased;  // recorded together, so that the chunk's record is written once
   };
   // Commands are sent for the entry; false when nothing is left to do with it now.
   bool Send(ChunkId chunk, Entry& entry);
