@@ -78,6 +78,7 @@ target_link_libraries(cairn_master_core PUBLIC cairn_range_digest cairn_request_
 add_subdirectory(console)
 add_subdirectory(etcd)
 add_subdirectory(seed)
+add_subdirectory(tails)
 
 # With sockets around it.
 cairn_library(cairn_master_serving

@@ -31,6 +31,7 @@
 #include "master/store/cache_size.h"
 #include "master/store/rocksdb_store.h"
 #include "common/net/tls_context.h"
+#include "master/tails/tail_file.h"
 
 namespace {
 
@@ -274,6 +275,7 @@ Status CheckDataDirectory(const Flags& flags) {
     // The token stays when the metadata is restored from a backup, which does not contain it.
     if (entry.path().filename() == "lost+found" || entry.path().filename() == "admin-token" || entry.path() == unfinished) continue;
     if (entry.path().filename().string().starts_with("cluster-key")) continue;
+    if (entry.path().filename() == cairn::master::TailFile::kName) continue;
     if (refilled && entry.path().filename().string().starts_with("meta.")) continue;  // metadata that was moved aside
     return {StatusCode::kWrongCluster, directory + " holds " + entry.path().filename().string() +
                                            ", which is not a master's: give --data an empty directory or a master's own"};
@@ -404,6 +406,8 @@ int Run(Flags& flags) {
     return cairn::kExitOk;
   }
   if (flags.accept_rollback) {
+    if (const Status tail = flags.rollback.supersede_masters ? cairn::master::ApplyTail(store_directory) : Status::Ok(); !tail.ok())
+      CAIRN_LOG(Warning, "the tail is not applied: {}", tail.message());
     const auto kept = cairn::master::AcceptRollback(store_directory, flags.rollback);
     if (!kept.ok()) return Fail(flags, kept.status());
     CAIRN_LOG(Info, "the rollback is accepted, and the metadata as it was is kept in {}; start the master, then see `cairn master changes`", *kept);

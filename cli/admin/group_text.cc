@@ -33,6 +33,13 @@ std::string StandbyLagText(const proto::MasterStatus& master) {
   return fmt::format("{} ({} s)", master.lag_entries(), master.lag_ms() / 1000);
 }
 
+std::string CommitPathLine(const proto::MasterGroupStatus& group) {
+  if (group.commit_path().empty()) return {};
+  if (group.commit_path() == "tails") return "Commits:  to every master's synced tail\n";
+  return "Commits:  to etcd" +
+         (group.commit_path_reason().empty() ? "" : " (" + group.commit_path_reason() + ")") + "\n";
+}
+
 std::string EtcdTable(const proto::EtcdStatus& etcd) {
   GroupRows rows{{"ETCD MEMBER", "ROLE", "DATABASE", "IN USE", "VERSION"}};
   for (const proto::EtcdMemberStatus& member : etcd.members()) {
@@ -55,6 +62,7 @@ std::string MasterGroupText(const proto::MasterGroupStatus& group) {
   if (!group.has_etcd()) return text;
   text += "\n" + EtcdTable(group.etcd());
   text += fmt::format("\nEpoch {}, as {} sees it\n", group.epoch(), group.answered_by());
+  text += CommitPathLine(group);
   for (const std::string& reason : group.reasons()) text += "- " + reason + "\n";
   for (const std::string& warning : group.warnings()) text += "! " + warning + "\n";
   return text;
@@ -76,7 +84,7 @@ std::string MasterGroupSummary(const proto::MasterGroupStatus& group) {
                                  group.etcd().members_size());
   if (up > 0)
     text += fmt::format("; database {} of {}", HumanBytes(bytes), HumanBytes(group.etcd().quota_bytes()));
-  return text + "\n";
+  return text + "\n" + CommitPathLine(group);
 }
 
 }  // namespace cairn::cli

@@ -34,6 +34,7 @@ enum class ControlFrame : uint8_t {
   kEnd = 66,
   kChunkserver = 67,  // empty; only as the first frame: this is a chunkserver's control stream, not a session
   kProbe = 68,        // empty; only as the first frame: asks for one message, a MasterProbe
+  kTail = 69,         // empty; only as the first frame: a leader sends pieces for this master's tail
 };
 
 inline constexpr size_t kControlPartBytes = 256u << 10;

@@ -46,6 +46,7 @@ Result<std::unique_ptr<MessageSocket>> MessageSocket::Connect(const std::string&
   auto connected = std::make_unique<MessageSocket>(std::move(stream), options.silence_ms);
   if (options.chunkserver) connected->SendFrame(ControlFrame::kChunkserver, {});
   if (options.probe) connected->SendFrame(ControlFrame::kProbe, {});
+  if (options.alpn == kAlpnTail) connected->SendFrame(ControlFrame::kTail, {});
   return connected;
 }
 
@@ -61,6 +62,11 @@ void MessageSocket::WritesDone() { stream_->Shutdown(Stream::Direction::kWrite);
 bool MessageSocket::AwaitInput(int64_t timeout_ms) {
   pollfd waiting{.fd = stream_->fd(), .events = POLLIN, .revents = 0};
   return !Unparsed().empty() || stream_->HasBuffered() || poll(&waiting, 1, static_cast<int>(timeout_ms)) > 0;
+}
+
+bool MessageSocket::Closed() const {
+  pollfd ended{.fd = stream_->fd(), .events = POLLRDHUP, .revents = 0};
+  return poll(&ended, 1, 0) > 0;
 }
 
 void MessageSocket::Cancel() { stream_->Shutdown(Stream::Direction::kBoth); }
@@ -102,6 +108,8 @@ std::optional<std::span<const std::byte>> MessageSocket::Read() {
     switch (static_cast<ControlFrame>(header->type)) {
       case ControlFrame::kEnd:
         return broken(DecodeControlEnd(meta));
+      case ControlFrame::kTail:
+        continue;
       case ControlFrame::kPart:
         if (parts_.size() + meta.size() > kMaxMessageBytes) {
           return broken(Status(StatusCode::kMalformed, "a message is too long"));

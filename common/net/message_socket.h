@@ -53,6 +53,8 @@ class MessageSocket {
   std::optional<std::span<const std::byte>> Read();
   // For the reader. False: nothing arrived within `timeout_ms`, not even the end of the stream.
   bool AwaitInput(int64_t timeout_ms);
+  // Whether either side has ended the connection. Any thread.
+  bool Closed() const;
   // Ends Read and Write soon.
   void Cancel();
   // Why the stream ended: as the peer said (ok: without a reason), otherwise kUnavailable, kMalformed or

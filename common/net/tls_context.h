@@ -17,6 +17,7 @@ namespace cairn::net {
 inline constexpr std::string_view kAlpnFrames = "cairn";
 inline constexpr std::string_view kAlpnProbe = "cairn-probe";
 inline constexpr std::string_view kAlpnJoin = "cairn-join";
+inline constexpr std::string_view kAlpnTail = "cairn-tail";
 inline constexpr std::string_view kAlpnGrpc = "h2";
 inline constexpr std::string_view kAlpnHttp = "http/1.1";
 

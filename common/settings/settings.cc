@@ -30,6 +30,7 @@ constexpr auto kSettings = std::to_array<Setting>({
     {"max-sessions-per-host", kCount, 1, 1'000'000},
     {"max-write-leases", kCount, 1, 10'000'000},
     {"lease-budget", kCount, 1'000, 1'000'000'000},
+    {"synced-tails", kSwitch, 0, 1},  // has no flag; see master/replication/witness_list.cc
     {"sync-rate", kRate, 0, kMostRate, kMebibyte},
     {"disk-drain-rate", kRate, 0, kMostRate, kMebibyte},
     {"defragment-rate", kRate, 0, kMostRate, kMebibyte},
@@ -42,6 +43,12 @@ constexpr auto kSettings = std::to_array<Setting>({
 
 Result<uint64_t> Setting::Parse(std::string_view text) const {
   const QuantityOptions options{name, bare_unit, minimum, maximum};
+  if (unit == kSwitch) {
+    if (const std::string word = CanonicalKey(text); word == "on" || word == "off")
+      return uint64_t{word == "on"};
+    return Status(StatusCode::kInvalidArgument,
+                  fmt::format("{}: {} is neither on nor off", name, QuoteInput(text)));
+  }
   if (unit == kCount) return ParseCount(text, options);
   if (unit == kDuration) return ParseMilliseconds(text, options);
   CAIRN_ASSIGN_OR_RETURN(const uint64_t rate, ParseRate(text, options));
@@ -52,6 +59,7 @@ Result<uint64_t> Setting::Parse(std::string_view text) const {
 }
 
 std::string Setting::Format(uint64_t value) const {
+  if (unit == kSwitch) return value != 0 ? "on" : "off";
   if (unit == kCount || value == 0) return std::to_string(value);
   return unit == kRate ? ExactRate(value) : ExactDuration(value);
 }

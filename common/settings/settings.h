@@ -17,7 +17,7 @@
 namespace cairn {
 
 struct Setting {
-  enum class Unit : uint8_t { kCount, kRate, kDuration };
+  enum class Unit : uint8_t { kCount, kRate, kDuration, kSwitch };
 
   // kInvalidArgument, with what it takes.
   Result<uint64_t> Parse(std::string_view text) const;

@@ -34,7 +34,7 @@ Result<std::string> SettingsAdmin::Change(const proto::SettingsRequest& request)
   for (const auto& entry : before.entries()) {
     if (entry.name() != name) *after.add_entries() = entry;
   }
-  std::string outcome = name + " follows each server's own configuration";
+  std::string outcome = name + " follows each server's flag, or its default";
   if (request.has_value()) {
     CAIRN_ASSIGN_OR_RETURN(const uint64_t value, setting->Parse(request.value()));
     auto& entry = *after.add_entries();

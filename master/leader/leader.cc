@@ -11,6 +11,7 @@
 #include "master/leader/components.h"
 #include "master/runtime/conversions.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/stored_settings.h"
 
 namespace cairn::master {
 namespace {
@@ -39,6 +40,7 @@ Status Leader::Start() {
   parts_->seeds.Reset(wall_ns);
   const bool new_cluster = !IsInitialized(parts_->meta);
   parts_->pipeline.Start(parts_->options.slice_chunks);
+  if (new_cluster) parts_->pipeline.Put(Family::kMeta, kTailsByDefaultKey, "");
   parts_->Tune();
   CAIRN_RETURN_IF_ERROR(parts_->access.Start(new_cluster));
   CAIRN_ASSIGN_OR_RETURN(parts_->identity.incarnation,

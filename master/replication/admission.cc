@@ -78,11 +78,16 @@ LogAdmission AdmitToLog(const StoreFacts& store, const LogState& state) {
                   kOtherLogAdvice)};
 }
 
+bool IsAheadOfLog(const proto::LogPosition& store, const proto::LogHead& head) {
+  if (store.log_id() != head.end().log_id()) return false;
+  const bool in_tails = !head.witnesses().empty() && store.ahead_epoch() == head.epoch();
+  return store.sequence() > head.end().sequence() ||
+         (store.ahead_bytes() != 0 && !in_tails && LogOffset(store) > LogOffset(head.end()));
+}
+
 const proto::LogMember* MemberAheadOfLog(const LogState& state) {
-  const proto::LogPosition& end = state.head->end();
   for (const auto& member : state.members) {
-    if (member->applied().log_id() == end.log_id() && member->applied().sequence() > end.sequence())
-      return &member.value;
+    if (IsAheadOfLog(member->applied(), state.head.value)) return &member.value;
   }
   return nullptr;
 }

@@ -42,5 +42,7 @@ LogAdmission AdmitToLog(const StoreFacts& store, const LogState& state);
 
 // A member that has applied more than the log holds, which shows that etcd was restored; or nullptr.
 const proto::LogMember* MemberAheadOfLog(const LogState& state);
+// Whether the store holds changes that neither etcd nor the listed tails have.
+bool IsAheadOfLog(const proto::LogPosition& store, const proto::LogHead& head);
 
 }  // namespace cairn::master

@@ -87,7 +87,13 @@ Status Follower::Take(const KvPair& pair, proto::LogPosition* at, MetaTxn* txn) 
   proto::LogPosition after = PositionAfter(*at, record.epoch(), batch);
   if (after.checksum() != record.checksum() && client_.Holds(LogRule::kChainIsChecked))
     return DifferentBatch(sequence);
-  if (const Status decoded = DecodeBatch(batch, txn); !decoded.ok()) {
+  if (at->ahead_bytes() != 0 && at->ahead_epoch() != record.epoch()) return DifferentBatch(sequence);
+  // Applied again, they would put older values beside the newer ones of a later batch.
+  const size_t held = std::min<size_t>(at->ahead_bytes(), batch.size());
+  SetAhead(&after, at->ahead_bytes() - held, record.epoch());
+  const auto rest =
+      std::string_view(batch).substr(client_.Holds(LogRule::kAppliedBytesAreSkipped) ? held : 0);
+  if (const Status decoded = DecodeBatch(rest, txn); !decoded.ok()) {
     return {StatusCode::kVersionMismatch,
             fmt::format("batch {} cannot be applied: {}; upgrade this master", sequence, decoded.message())};
   }

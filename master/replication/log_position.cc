@@ -8,6 +8,12 @@
 #include "master/state/keys.h"
 
 namespace cairn::master {
+namespace {
+
+// For the key and etcd's own fields, so that a limit in bytes also bounds the number of batches.
+constexpr uint64_t kOverheadBytes = 256;
+
+}  // namespace
 
 Result<proto::LogPosition> ReadLogPosition(const MetaReader& reader) {
   const auto stored = reader.Get(Family::kMeta, kLogPositionKey);
@@ -22,8 +28,6 @@ Result<proto::LogPosition> ReadLogPosition(const MetaReader& reader) {
 }
 
 proto::LogPosition PositionAfter(const proto::LogPosition& before, uint64_t epoch, std::string_view batch) {
-  // For the key and etcd's own fields, so that a limit in bytes also bounds the number of batches.
-  constexpr uint64_t kOverheadBytes = 256;
   proto::LogPosition after = before;
   after.set_sequence(before.sequence() + 1);
   after.set_bytes(before.bytes() + batch.size() + kOverheadBytes);
@@ -31,6 +35,15 @@ proto::LogPosition PositionAfter(const proto::LogPosition& before, uint64_t epoc
   const uint32_t checksum = ExtendCrc32c(before.checksum(), std::as_bytes(std::span(header)));
   after.set_checksum(ExtendCrc32c(checksum, std::as_bytes(std::span(batch))));
   return after;
+}
+
+uint64_t LogOffset(const proto::LogPosition& position) {
+  return position.bytes() - position.sequence() * kOverheadBytes + position.ahead_bytes();
+}
+
+void SetAhead(proto::LogPosition* position, uint64_t bytes, uint64_t epoch) {
+  position->set_ahead_bytes(bytes);
+  position->set_ahead_epoch(bytes == 0 ? 0 : epoch);
 }
 
 uint64_t BatchesBehind(const proto::LogPosition& at, const proto::LogPosition& end) {

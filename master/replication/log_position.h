@@ -33,6 +33,9 @@ inline void SetLogPosition(MetaTxn* txn, const proto::LogPosition& position) {
 // The position after an encoded batch that the leader of `epoch` appended at `before`.
 proto::LogPosition PositionAfter(const proto::LogPosition& before, uint64_t epoch, std::string_view batch);
 
+// The bytes of all batches up to there, with those that a store holds ahead.
+uint64_t LogOffset(const proto::LogPosition& position);
+void SetAhead(proto::LogPosition* position, uint64_t bytes, uint64_t epoch);
 // How many batches up to `end` a store at `at` lacks.
 uint64_t BatchesBehind(const proto::LogPosition& at, const proto::LogPosition& end);
 

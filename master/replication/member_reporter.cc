@@ -6,6 +6,7 @@
 
 #include "common/features.h"
 #include "master/replication/log_position.h"
+#include "master/replication/witness.h"
 
 namespace cairn::master {
 
@@ -98,6 +99,7 @@ std::optional<proto::LogMember> MemberReporter::Draft() const {
   record.set_reason(report_->reason);
   record.set_details(details_);
   record.set_security(security_);
+  if (options.witness != nullptr) *record.mutable_tail() = options.witness->Report();
   *record.mutable_seeding_since() = report_->seeding_since;
   *record.mutable_durable() = durable_;
   return record;

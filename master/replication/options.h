@@ -36,12 +36,29 @@ enum class LogRule : uint8_t {
   kAbsentAreLeftBehind,   // a dead master does not stop trimming
   kHistoryIsCompacted,    // etcd's old revisions are discarded
   kNamesAreUnique,        // a second live master with the same name is refused
+  // Synced tails (docs/design/synced-tails.md).
+  kAllWitnessesConfirm,     // a majority does not commit a piece
+  kNoCommitPastAGap,        // a batch goes to etcd together with the pieces before it
+  kSyncBeforeConfirming,    // a witness confirms only what is on its disk
+  kPiecesStayUntilLogged,   // a full tail refuses, and drops nothing that etcd may lack
+  kSuccessorAppendsTail,    // whoever ends a term appends its tail to the log
+  kSealBeforeReading,       // and confirms nothing from then on
+  kOpenOnChangedHead,       // until the head has changed, so that its transaction can no longer succeed
+  kWitnessStartsSealed,     // which also holds for a transaction of its previous process
+  kOnlyWitnessesSucceed,    // a master that the head does not list ends no term
+  kPiecesOfThisEpoch,       // pieces of other epochs are never appended
+  kDamageIsNoEnd,           // a witness with a damaged tail yields to the others
+  kOldTailsAreDetected,     // and so does one whose tail was put back to an earlier state
+  kAppliedBytesAreSkipped,  // a store that is ahead of etcd does not apply those bytes again
 };
 
 struct LogRules {
   LogRule broken = LogRule::kNone;
   constexpr bool Hold(LogRule rule) const { return broken != rule; }
 };
+
+class TailLinks;
+class Witness;
 
 struct ReplicationOptions {
   std::string prefix = "/cairn/";  // of all keys in etcd
@@ -66,6 +83,9 @@ struct ReplicationOptions {
   std::function<void(int64_t nanos)> sleep;
   // Optional. Runs `work` in another thread, and returns a function that waits for its end.
   std::function<std::function<void()>(std::function<void()> work)> run_aside;
+  // Optional, and only with run_aside, which must then run two works at once. Both outlive the Replicator.
+  Witness* witness = nullptr;
+  TailLinks* tail_links = nullptr;
 
   int64_t window_ns = 2 * kNanosPerSecond;
   int64_t drift_percent = 10;
@@ -76,6 +96,8 @@ struct ReplicationOptions {
   int64_t head_start_ns = 500 * kNanosPerMilli;  // of a preferred candidate
   int64_t report_ns = 500 * kNanosPerMilli;      // between member records, syncs and trims
   int64_t silence_ns = 3 * kNanosPerSecond;      // a master whose record is this old counts as down
+  int64_t witness_ns = 20 * kNanosPerMilli;      // a piece goes to etcd if a witness takes longer
+  int64_t healthy_ns = 5 * kNanosPerSecond;      // before witnesses are listed
 
   size_t part_bytes = size_t{128} << 10;
   size_t page_bytes = size_t{4} << 20;  // read and applied in one step
@@ -97,6 +119,10 @@ struct ReplicationCounters {
   std::atomic<uint64_t> append_bytes{0};
   std::atomic<uint64_t> append_nanos{0};
   std::atomic<uint64_t> split_batches{0};
+  std::atomic<uint64_t> tail_commits{0};
+  std::atomic<uint64_t> tail_nanos{0};
+  std::atomic<uint64_t> tail_fallbacks{0};
+  std::atomic<uint64_t> tails_appended{0};  // by a successor, and not empty
   std::atomic<uint64_t> resends{0};
   std::atomic<uint64_t> found_committed{0};  // resends whose earlier attempt had been executed
   std::atomic<uint64_t> elections_won{0};

@@ -1,5 +1,5 @@
-// The leader's side of the log in etcd. A batch goes to etcd first and then to the local store, so it is
-// durable when Append returns, and the store never holds anything that the next leader lacks.
+// The leader's side of the log. A batch goes to every master's tail or to etcd, and only then to the local
+// store. So it is durable when Append returns, and the store never holds anything that the next leader lacks.
 //
 //   Lead -> BeginTerm -> Append, ConfirmLeadership, ... -> Resign, or an error -> Lead -> ...
 //
@@ -17,15 +17,19 @@
 
 #include "master/log/metadata_log.h"
 #include "master/replication/log_client.h"
+#include "master/replication/tail_sender.h"
 
 namespace cairn::master {
 
 class ReplicatedLog final : public MetadataLog {
  public:
   ReplicatedLog(LogClient* client, MetaStore* store, const Clock* clock)
-      : client_(*client), store_(*store), clock_(*clock) {}
+      : client_(*client), store_(*store), clock_(*clock), tails_(client, clock) {}
 
-  ~ReplicatedLog() override { AwaitFlight(); }
+  ~ReplicatedLog() override {
+    tails_.Finish();
+    AwaitFlight();
+  }
 
   // This master won an election by writing `head`, with a request sent at `sent_ns`.
   void Lead(const proto::LogHead& head, int64_t sent_ns);
@@ -37,13 +41,15 @@ class ReplicatedLog final : public MetadataLog {
   const Status& store_status() const { return store_status_; }
   const proto::LogHead& head() const { return head_; }
   int64_t next_beat_ns() const { return renewed_ns_ + client_.options().beat_ns; }
+  WitnessList& witness_list() { return tails_.list(); }
+  bool UsesTails() const;
 
   const MetaStore& store() const override { return store_; }
   // Never returns kNoSpace: a full etcd or a full disk ends the term.
   Status Append(MetaTxn* batch, uint64_t last_index) override;
-  // Not for a batch of several parts.
+  // Not for a batch of several parts. Only this uses the tails.
   bool BeginAppend(const MetaTxn& batch, const std::function<void()>& decided) override;
-  bool AppendIsDecided() const override { return flight_ == nullptr || flight_->decided; }
+  bool AppendIsDecided() const override;
   Status Sync() override { return Status::Ok(); }
   void RequestSync() override {}
   uint64_t committed_index() const override { return index_; }
@@ -67,13 +73,23 @@ class ReplicatedLog final : public MetadataLog {
     HeadWrite write;
     std::function<void()> await;
     Result<int64_t> sent_ns = Status(StatusCode::kCancelled, "the master stops");
+    int64_t took_ns = 0;
     std::atomic<bool> decided{false};
   };
 
   HeadWrite PrepareWrite(proto::LogHead next, std::optional<KvPair> record) const;
-  // `rest` is the batch from this part on, and loses the part.
-  HeadWrite PreparePart(const proto::LogPosition& end, uint32_t part, std::string_view& rest) const;
+  // `rest` is the batch from this part on, and loses the part. The last part writes `last`, with that end.
+  HeadWrite PreparePart(proto::LogHead last, const proto::LogPosition& end, uint32_t part,
+                        std::string_view& rest) const;
   Status WriteBatch(std::string_view bytes);
+  // Carries the pieces that etcd lacks, if there are any.
+  HeadWrite PrepareHeartbeat(proto::LogHead next) const;
+  // The head for a write that brings etcd up to date, which may therefore change the list.
+  proto::LogHead HeadWithWantedWitnesses() const;
+  std::string AfterUnlogged(const std::string& batch) const;
+  // Also records the store's position. An error ends the term.
+  Status CommitToStore(MetaTxn* batch);
+  bool FlightIsDecided() const { return flight_ == nullptr || flight_->decided; }
   // Retries for `patience_ns`. An error ends the term.
   Status WriteHead(const HeadWrite& write, int64_t patience_ns) {
     return TakeOutcome(write, SendUntilDecided(write.txn, patience_ns));
@@ -92,12 +108,17 @@ class ReplicatedLog final : public MetadataLog {
   LogClient& client_;
   MetaStore& store_;
   const Clock& clock_;
+  TailSender tails_;
 
   Status term_status_{StatusCode::kUnavailable, "this master does not lead"};
   Status store_status_;
   proto::LogHead head_;
   std::shared_ptr<Flight> flight_;
   bool append_begun_ = false;
+  std::string unlogged_;  // committed pieces beyond the head's end; at most one part
+  size_t pieces_since_write_ = 0;
+  uint64_t confirmed_ = 0;  // for LogHead.confirmed
+  uint64_t stored_sequence_ = 0;
   int64_t renewed_ns_ = 0;
   bool tail_may_be_missing_ = false;
   std::atomic<int64_t> window_end_ns_{INT64_MIN};

@@ -30,6 +30,8 @@ struct ReplicationView {
   proto::LogPosition applied;  // of this store
   std::string leader;          // empty if none is known to be alive
   std::string leader_address;
+  bool uses_tails = false;
+  std::string why_no_tails;               // only the leader knows
   std::vector<MemberView> members;        // by name, this master included
   std::vector<std::string> seed_sources;  // addresses, the best first; may be empty for a while
 };

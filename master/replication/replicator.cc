@@ -4,12 +4,14 @@
 
 #include "master/replication/log_trimmer.h"
 #include "master/replication/role_machine.h"
+#include "master/replication/witness.h"
 
 namespace cairn::master {
 
 struct Replicator::Parts {
   Parts(const ReplicationOptions& options, KvService* kv, MetaStore* store, const Clock* time)
       : clock(*time),
+        metadata(*store),
         client(kv, options),
         log(&client, store, time),
         members(&client, time),
@@ -18,13 +20,16 @@ struct Replicator::Parts {
         roles({client, *store, clock, log, members, reporter}) {}
 
   const Clock& clock;
+  const MetaStore& metadata;
   LogClient client;
   ReplicatedLog log;
   MemberTable members;
   MemberReporter reporter;
   LogTrimmer trimmer;
   RoleMachine roles;
-  int64_t next_report_ns = 0;  // owned by the background thread
+  // Owned by the background thread.
+  int64_t next_report_ns = 0;
+  int idle_reports = 0;
 };
 
 Replicator::Replicator(const ReplicationOptions& options, KvService* kv, MetaStore* store, const Clock* clock)
@@ -56,10 +61,23 @@ Status Replicator::Stop() {
 Status Replicator::Maintain() {
   Parts& parts = *parts_;
   const int64_t now_ns = parts.clock.NowNanos();
-  if (!parts.reporter.TakeChanged() && now_ns < parts.next_report_ns) return Status::Ok();
+  const bool changed = parts.reporter.TakeChanged();
+  if (!changed && now_ns < parts.next_report_ns) return Status::Ok();
   parts.next_report_ns = now_ns + parts.client.options().report_ns;
+  // Each report is a write at every member of etcd. While nothing changes, every other one will do.
+  const ReplicationView view = parts.roles.View();
+  const bool idle = !changed && !view.leader.empty() && parts.reporter.published() &&
+                    parts.reporter.status().ok() &&
+                    view.end.sequence() == parts.reporter.durable().sequence();
+  parts.idle_reports = idle ? parts.idle_reports % 2 + 1 : 0;
+  if (parts.idle_reports == 2) return Status::Ok();
   CAIRN_RETURN_IF_ERROR(parts.reporter.Sync());
   if (const Result<LogState> state = parts.members.Refresh(); state.ok()) {
+    // Only beside a leader: until then, a recovery may want what is left of the tail.
+    if (Witness* witness = parts.client.options().witness;
+        witness != nullptr && !parts.reporter.short_of_space() && !view.leader.empty() &&
+        WhyTailsAreOff(*parts.metadata.Latest()).empty())
+      witness->Maintain(state->head.value);
     CAIRN_RETURN_IF_ERROR(parts.reporter.Publish(*state));
     if (parts.log.leads() && state->term->instance() == parts.client.options().instance)
       parts.trimmer.Run(*state, parts.reporter.durable());

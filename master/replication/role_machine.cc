@@ -7,6 +7,8 @@
 
 #include "common/peer_errors.h"
 #include "master/replication/log_position.h"
+#include "master/replication/succession.h"
+#include "master/replication/witness.h"
 
 namespace cairn::master {
 namespace {
@@ -102,8 +104,11 @@ void RoleMachine::StepAsLeader() {
     if (const auto successor = deps_.members.BestStandby(wanted_bytes); successor.ok())
       (void)deps_.log.Resign(*successor, "its disk is nearly full");
   }
+  deps_.log.witness_list().Review(deps_.members.All(), *deps_.store.Latest());
   if (!deps_.log.ConfirmLeadership().ok()) return NoteEndOfTerm();
   view_.end = view_.applied = deps_.log.head().end();
+  view_.uses_tails = deps_.log.UsesTails();
+  view_.why_no_tails = view_.uses_tails ? "" : deps_.log.witness_list().reason();
   next_step_ns_ = std::max(deps_.log.next_beat_ns(), deps_.clock.NowNanos() + kNanosPerMilli);
 }
 
@@ -116,6 +121,9 @@ void RoleMachine::NoteEndOfTerm() {
 
 void RoleMachine::NoteState(const LogState& state) {
   election_.Observe(state);
+  if (Witness* witness = deps_.client.options().witness) witness->Observe(state);
+  view_.uses_tails = !state.head->witnesses().empty();
+  view_.why_no_tails.clear();
   view_.etcd = Status::Ok();
   view_.identity = state.identity.value;
   view_.epoch = state.head->epoch();
@@ -210,6 +218,9 @@ Status RoleMachine::Follow(const LogState& state) {
   if (!reached.ok()) return NoteFollowError(reached.status(), state);
   report_.disk_full = false;
   CAIRN_ASSIGN_OR_RETURN(view_.applied, ReadLogPosition(*deps_.store.Latest()));
+  if (IsAheadOfLog(view_.applied, state.head.value) && deps_.client.Holds(LogRule::kChainIsChecked))
+    return NoteFollowError(
+        {StatusCode::kFailedPrecondition, "this store holds changes that are ahead of etcd's log"}, state);
   if (*reached) {
     divergence_ = Status::Ok();
   } else {
@@ -276,6 +287,13 @@ void RoleMachine::Campaign(const LogState& state) {
     return Become(MasterRole::kRefused,
                   fmt::format("the store of {} holds batch {}, which is ahead of etcd's log; {}",
                               ahead->name(), ahead->applied().sequence(), kEtcdRecoveryAdvice));
+  }
+  if (!state.head->witnesses().empty()) {
+    const Status ended = EndTermFromTail(deps_.client, state, view_.applied);
+    if (ended.code() == StatusCode::kFailedPrecondition) return Become(MasterRole::kStandby, ended.message());
+    if (!ended.ok()) return NoteEtcdError(ended);
+    next_step_ns_ = sent_ns;
+    return;
   }
   const Result<std::optional<proto::LogHead>> head = election_.Campaign(state);
   if (!head.ok()) return NoteEtcdError(head.status());

@@ -9,15 +9,19 @@
 
 #include "master/log/local_log.h"
 #include "master/replication/admission.h"
+#include "master/replication/batch_codec.h"
 #include "master/replication/follower.h"
 #include "master/replication/log_client.h"
 #include "master/replication/log_position.h"
+#include "master/replication/succession.h"
+#include "master/replication/witness.h"
 #include "master/restore.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/state_machine.h"
 #include "master/store/feature_level.h"
 #include "master/store/rocksdb_store.h"
 #include "master/store/shared_keys.h"
+#include "master/tails/tail_file.h"
 
 namespace cairn::master {
 namespace {
@@ -150,6 +154,8 @@ Status CloseLogAtItsEnd(LogClient& client, const LogState& state, StoppedStore& 
   if (applied.code() == StatusCode::kSequenceGap)
     return {StatusCode::kFailedPrecondition, CannotCatchUp(state, own)};
   CAIRN_RETURN_IF_ERROR(applied);
+  if (own.position.ahead_bytes() != 0)
+    return {StatusCode::kFailedPrecondition, "this store is ahead of etcd's log. Use --recover-etcd"};
   // The note tells this store from equal ones if the command has to be repeated.
   MetaTxn txn(own.store->Latest());
   txn.Put(Family::kMeta, kLeftLogKey, own.position.SerializeAsString());
@@ -170,6 +176,35 @@ Status SalvageLog(LogClient& client, const LogState& state, StoppedStore& own) {
   return {StatusCode::kFailedPrecondition, CannotCatchUp(state, own) +
                                                ". If all newer stores are lost or marked out of date, run " +
                                                HowToClear(client) + " and repeat this command"};
+}
+
+// Whatever its state: any pieces that continue the store are changes that followed.
+Status ApplyTail(const std::string& store_directory, StoppedStore& own) {
+  TailFile file(store_directory);
+  const Witness::Pieces pieces = Witness(&file).After(own.position, own.position.ahead_epoch());
+  if (pieces.data.empty()) return Status::Ok();
+  MetaTxn txn(own.store->Latest());
+  CAIRN_RETURN_IF_ERROR(DecodeBatch(pieces.data, &txn));
+  SetAhead(&own.position, own.position.ahead_bytes() + pieces.data.size(), pieces.epoch);
+  SetLogPosition(&txn, own.position);
+  return CommitDurably(own.store.get(), &txn);
+}
+
+// For a leader that did not resign. Returns the state afterwards.
+Result<LogState> AppendTail(const LogClient& reader, KvService* kv, const std::string& store_directory,
+                            const LogState& state, const StoppedStore& own) {
+  const bool follows =
+      state.head->end().log_id() == own.position.log_id() && !IsAheadOfLog(own.position, state.head.value);
+  if (state.head->witnesses().empty() || !follows || MemberAheadOfLog(state) != nullptr) return state;
+  TailFile file(store_directory);
+  Witness witness(&file);
+  ReplicationOptions options = reader.options();
+  options.witness = &witness;
+  LogClient client(kv, options);
+  CAIRN_RETURN_IF_ERROR(EndTermFromTail(client, state, own.position));
+  CAIRN_ASSIGN_OR_RETURN(LogState after, ReadFromAnyMember(client));
+  if (!after.head->resigned()) return ChangedMeanwhile();
+  return after;
 }
 
 // Masters report their positions even to an etcd that has lost the log.
@@ -218,6 +253,12 @@ Status PrepareMigration(MetaStore* store, const std::string& boot_id) {
   return CommitDurably(store, &txn);
 }
 
+Status ApplyTail(const std::string& store_directory) {
+  if (TailFile(store_directory).Id() == 0) return Status::Ok();
+  CAIRN_ASSIGN_OR_RETURN(StoppedStore own, OpenStoppedStore(store_directory));
+  return own.replicated ? ApplyTail(store_directory, own) : Status::Ok();
+}
+
 Result<std::string> DescribeStore(const std::string& store_directory) {
   CAIRN_ASSIGN_OR_RETURN(const StoppedStore own, OpenStoppedStore(store_directory));
   const auto reader = own.store->Latest();
@@ -228,6 +269,11 @@ Result<std::string> DescribeStore(const std::string& store_directory) {
   // logs.
   std::string report = fmt::format("cluster   {}\nepochs    {}\nlog       {}",
                                    own.store->cluster().ToString(), ReservedIds(*reader).epochs_below(), log);
+  TailFile file(store_directory);
+  if (const uint64_t bytes = own.position.ahead_bytes() +
+                             Witness(&file).After(own.position, own.position.ahead_epoch()).data.size();
+      own.replicated && bytes != 0)
+    report += fmt::format("\ntail      {} bytes of later changes", bytes);
   if (own.out_of_date)
     report += "\nwarning   out of date, whatever its numbers: a chunkserver has seen changes that it lacks";
   if (!own.replicated && own.position.log_id() != 0) {
@@ -242,12 +288,13 @@ Result<std::string> DescribeStore(const std::string& store_directory) {
 Result<std::string> LeaveLog(const std::string& store_directory, KvService* kv, const std::string& prefix) {
   CAIRN_ASSIGN_OR_RETURN(StoppedStore own, OpenStoppedStore(store_directory));
   LogClient client(kv, OfflineOptions(prefix));
-  CAIRN_ASSIGN_OR_RETURN(const LogState state, ReadIdleLog(client, own.store->cluster()));
+  CAIRN_ASSIGN_OR_RETURN(LogState state, ReadIdleLog(client, own.store->cluster()));
   if (!own.replicated) {
     if (!state.exists()) return std::string("This is a single master's store already.");
     return Status(StatusCode::kFailedPrecondition,
                   "this store does not follow the log in etcd: run this on a master that does");
   }
+  CAIRN_ASSIGN_OR_RETURN(state, AppendTail(client, kv, store_directory, state, own));
   const bool closed_before =
       own.leaving && state.identity->closed() &&
       state.identity->previous().SerializeAsString() == own.position.SerializeAsString();
@@ -285,6 +332,7 @@ Result<std::string> RecoverLog(const std::string& store_directory, KvService* kv
           "--accept-rollback --supersede-masters` and repeat this command");
     }
     CAIRN_RETURN_IF_ERROR(CheckNoStoreIsNewer(client, state, own.position));
+    CAIRN_RETURN_IF_ERROR(ApplyTail(store_directory, own));
     own.store.reset();
     // Nothing proves that this store is the newest, so it gets the precautions of a restored backup.
     CAIRN_ASSIGN_OR_RETURN(const std::string kept,

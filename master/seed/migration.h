@@ -28,5 +28,7 @@ Result<std::string> DescribeStore(const std::string& store_directory);
 Result<std::string> LeaveLog(const std::string& store_directory, KvService* kv, const std::string& prefix);
 // Refuses while a master leads. May be repeated.
 Result<std::string> RecoverLog(const std::string& store_directory, KvService* kv, const std::string& prefix);
+// Before a rollback is accepted for all masters: adds what this one's tail holds beyond its store.
+Status ApplyTail(const std::string& store_directory);
 
 }  // namespace cairn::master

@@ -33,6 +33,8 @@
 #include "master/service/successor.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
+#include "master/tails/tail_connections.h"
+#include "master/tails/tail_file.h"
 
 namespace cairn::master {
 namespace {
@@ -71,6 +73,10 @@ class ElectedLeadership final : public Leadership {
     if (search_.Probed(context_.clock.NowNanos()))
       alert_until_ns_ = context_.clock.NowNanos() + kNanosPerSecond;
   }
+  void ServeTail(std::unique_ptr<net::Stream> stream) override {
+    const bool master = stream->tls() != nullptr && stream->tls()->principal.role == security::Role::kMaster;
+    tail_service_.Serve(std::move(stream), [this, master] { return master || !Enforced(); });
+  }
   Status Handover(const proto::HandoverRequest& request, proto::HandoverResponse* response) override;
   Status Remove(const proto::RemoveMasterRequest& request, proto::RemoveMasterResponse* response) override;
 
@@ -107,6 +113,7 @@ class ElectedLeadership final : public Leadership {
   std::string name() const;
   bool Pause(int64_t nanos);  // false: the master stops
   bool StoreIsCurrent() const;
+  bool Enforced() const { return context_.authority->mode() == security::Mode::kEnforced; }
   std::string Details() const;
   Result<std::string> BeginHandover(const proto::HandoverRequest& request);
 
@@ -114,7 +121,11 @@ class ElectedLeadership final : public Leadership {
   const GroupOptions& settings_;
   ReplicationOptions options_;  // constant once the threads run
   std::unique_ptr<KvService> etcd_;
-  WorkerPool appender_{"append", /*threads=*/1, /*max_queued=*/1};
+  TailFile tail_file_{settings_.store.directory};
+  Witness witness_{&tail_file_};
+  TailService tail_service_{&witness_};
+  std::optional<TailConnections> tail_links_;
+  WorkerPool appender_{"append", /*threads=*/2, /*max_queued=*/2};
   GroupView group_;
   HostWatch host_{context_};
   const std::string host_id_ = HostIdentity();
@@ -176,6 +187,9 @@ void ElectedLeadership::Announce(const std::string& address, const std::string& 
   options_.name = context_.options.name.empty() ? address : context_.options.name;
   options_.address = address;
   options_.console_url = console_url;
+  options_.witness = &witness_;
+  options_.tail_links = &tail_links_.emplace(TailConnections::Options{
+      options_.name, &tail_service_, context_.authority, [this] { return Enforced(); }});
   {
     MutexLock lock(mu_);
     name_ = options_.name;
@@ -283,11 +297,20 @@ Status ElectedLeadership::RunUpkeep() {
 }
 
 Status ElectedLeadership::RunEtcdWatch() {
+  constexpr int kCalmLooks = 4;  // a standby asks this much more rarely while all is well
+  std::vector<KvMemberStatus> members;
+  int skipped = kCalmLooks;
   do {
     context_.authority->Unlock();
-    auto members = etcd_->Members(kNanosPerSecond);
+    const ReplicationView before = View();
+    const bool calm = before.role == MasterRole::kStandby && !before.leader.empty() &&
+                      std::ranges::all_of(members, &KvMemberStatus::has_leader);
+    if (!calm || ++skipped >= kCalmLooks) {
+      skipped = 0;
+      members = etcd_->Members(kNanosPerSecond);
+    }
     const ReplicationView view = View();
-    group_.Sample(view, std::move(members));
+    group_.Sample(view, members);
     // A standby has no other occasion to learn the names that it will need as the leader.
     for (const MemberView& member : view.members) net::PrefetchAddress(member.record.address());
     if (const auto store = context_.store.Borrow()) {
@@ -498,6 +521,10 @@ std::string ElectedLeadership::Details() const {
 proto::MasterGroupStatus ElectedLeadership::Group() const {
   const ReplicationView view = View();
   proto::MasterGroupStatus group = group_.Describe(view, name());
+  if (!view.leader.empty()) {
+    group.set_commit_path(view.uses_tails ? "tails" : "etcd");
+    group.set_commit_path_reason(EscapeInvalidUtf8(view.why_no_tails));
+  }
   for (const MemberView& member : view.members) {
     const proto::LogMember& record = member.record;
     if (!member.follows() || record.name() == view.leader) continue;

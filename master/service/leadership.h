@@ -8,6 +8,7 @@
 #include <memory>
 #include <string>
 
+#include "common/net/stream.h"
 #include "master/service/master_context.h"
 #include "proto/cairn/masters.pb.h"
 
@@ -33,6 +34,8 @@ class Leadership {
 
   // A peer has sent a probe.
   virtual void NoteProbe(const security::Principal& asker) {}
+  // Takes over a connection on which a leader sends pieces.
+  virtual void ServeTail(std::unique_ptr<net::Stream> stream) { stream.reset(); }
 
   // For the leader. They fill in all of the response but its status.
   virtual Status Handover(const proto::HandoverRequest& request, proto::HandoverResponse* response) = 0;

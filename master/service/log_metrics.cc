@@ -18,6 +18,11 @@ LogMetrics::LogMetrics(metrics::Registry& registry, const Lent<Replicator>& repl
   total("cairn_master_etcd_append_bytes_total", "Size of the appended batches", &Counters::append_bytes);
   total("cairn_master_etcd_append_seconds_total", "Time spent waiting for appends", &Counters::append_nanos,
         1e-9);
+  total("cairn_master_tail_commits_total", "Batches that were answered once every master's tail held them",
+        &Counters::tail_commits);
+  total("cairn_master_tail_fallbacks_total",
+        "Batches that went to etcd because a master did not confirm them", &Counters::tail_fallbacks);
+  total("cairn_master_tail_seconds_total", "Time spent waiting for the tails", &Counters::tail_nanos, 1e-9);
   total("cairn_master_etcd_requests_total",
         "Transactions sent to etcd: appends, heartbeats, polls and reports", &Counters::etcd_requests);
   total("cairn_master_etcd_errors_total", "Requests to etcd that failed or timed out",

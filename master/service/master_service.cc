@@ -85,9 +85,11 @@ class MasterServiceImpl final : public proto::MasterService::Service {
                        proto::InspectResponse* response) override {
     return IfAdmitted(call, *request, response, [&] {
       const auto store = context_.store.Borrow();
+      std::vector<FlagValue> flags = context_.options.flags;
+      if (store != nullptr)
+        flags.push_back({"synced-tails", TailsAreDefault(*store->Latest()) ? "on" : "off", "default"});
       *response->mutable_report() =
-          FlagsInForce(context_.options.flags,
-                       store == nullptr ? proto::ClusterSettings() : StoredSettings(*store->Latest()));
+          FlagsInForce(flags, store == nullptr ? proto::ClusterSettings() : StoredSettings(*store->Latest()));
       if (request->with_log()) response->mutable_report()->set_log(RecentLog());
       return Status::Ok();
     });

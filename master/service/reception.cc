@@ -50,7 +50,10 @@ Reception::Reception(MasterContext& context, Leadership& leadership, std::functi
                  [this](net::Socket socket, const std::string& peer) {
                    if (AdmitGrpc(socket.fd(), peer)) to_grpc_(socket.Release());
                  },
-             .tls = std::bind_front(&Reception::OnTls, this)}) {}
+             .tls = std::bind_front(&Reception::OnTls, this),
+             .tail = InPlaintext([this](auto stream, const auto&, const auto&) {
+               leadership_.ServeTail(std::move(stream));
+             })}) {}
 
 Reception::~Reception() {
   port_.Stop();
@@ -66,8 +69,9 @@ Status Reception::Start() {
 }
 
 void Reception::OnTls(net::Socket socket, const std::string& peer, const std::shared_ptr<void>& slot) {
-  const net::TlsAccept accept{context_.authority->context(),
-                              {net::kAlpnFrames, net::kAlpnProbe, net::kAlpnJoin, net::kAlpnGrpc}};
+  const net::TlsAccept accept{
+      context_.authority->context(),
+      {net::kAlpnFrames, net::kAlpnProbe, net::kAlpnJoin, net::kAlpnTail, net::kAlpnGrpc}};
   if (accept.context == nullptr) return;
   const auto route = [this, peer, slot](std::unique_ptr<net::Stream> stream) {
     const std::string protocol = stream->tls()->alpn;
@@ -75,6 +79,8 @@ void Reception::OnTls(net::Socket socket, const std::string& peer, const std::sh
       Answer(std::move(stream), peer, slot);
     } else if (protocol == net::kAlpnJoin) {
       OnJoin(std::move(stream), peer, slot);
+    } else if (protocol == net::kAlpnTail) {
+      leadership_.ServeTail(std::move(stream));
     } else if (protocol != net::kAlpnGrpc) {
       OnPeer(std::move(stream), peer, slot);
     } else if (AdmitGrpc(stream->fd(), peer)) {

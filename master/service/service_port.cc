@@ -60,6 +60,7 @@ class ServicePort::FirstByte final : public net::FdHandler, public std::enable_s
     if (n <= 0) return socket_.Close();
     if (first[0] == net::kTlsFirstByte) return handlers_->tls(std::move(socket_), peer_, std::move(slot_));
     if (first[0] == kFrameByte) {
+      if (first[kFrameTypeOffset] == static_cast<uint8_t>(net::ControlFrame::kTail)) return handlers_->tail(std::move(socket_), peer_, std::move(slot_));
       const bool probe = first[kFrameTypeOffset] == static_cast<uint8_t>(net::ControlFrame::kProbe);
       return (probe ? handlers_->probe : handlers_->session)(std::move(socket_), peer_, std::move(slot_));
     }

@@ -23,6 +23,7 @@ class ServicePort {
     std::function<void(net::Socket socket, std::string peer, std::shared_ptr<void> slot)> probe;
     std::function<void(net::Socket socket, std::string peer)> grpc;
     std::function<void(net::Socket socket, std::string peer, std::shared_ptr<void> slot)> tls;
+    std::function<void(net::Socket socket, std::string peer, std::shared_ptr<void> slot)> tail;
   };
 
   ServicePort(net::EventLoop* loop, size_t max_connections, size_t max_connections_per_host, Handlers handlers);

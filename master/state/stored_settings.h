@@ -11,6 +11,12 @@
 namespace cairn::master {
 
 inline constexpr std::string_view kSettingsKey = "settings";
+// Written for a new cluster. One that was upgraded keeps its guarantee until an administrator changes it.
+inline constexpr std::string_view kTailsByDefaultKey = "tails_by_default";
+
+inline bool TailsAreDefault(const MetaReader& reader) {
+  return reader.Get(Family::kMeta, kTailsByDefaultKey).has_value();
+}
 
 inline proto::ClusterSettings StoredSettings(const MetaReader& reader) {
   proto::ClusterSettings settings;

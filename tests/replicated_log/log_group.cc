@@ -4,6 +4,7 @@
 
 #include "master/replication/log_position.h"
 #include "master/state/state_machine.h"
+#include "master/state/stored_settings.h"
 #include "master/store/memory_store.h"
 
 namespace cairn::master {
@@ -15,7 +16,9 @@ void SeedFromPeer(LogGroup& group, GroupMaster& master) {
   for (const std::string& address : master.process->View().seed_sources) {
     for (const GroupMaster& source : group.masters) {
       if (source.options.address != address || source.process == nullptr || source.frozen) continue;
+      auto witness = std::move(master.witness);
       master.ReplaceStore(source.store->cluster(), source.Contents());
+      master.witness = std::move(witness);
       master.process =
           std::make_unique<Replicator>(master.options, &master.link, master.store.get(), &master.clock);
       ++master.seeds;
@@ -57,6 +60,14 @@ Status GroupMaster::Put(const std::string& key, const std::string& value) const 
   return log.ConfirmLeadership();
 }
 
+bool GroupMaster::Offer(const std::string& key, const std::string& value) const {
+  MetaTxn txn(store->Latest());
+  txn.Put(Family::kMeta, key, value);
+  MetadataLog& log = process->log();
+  log.BeginAppend(txn, [] {});
+  return log.Append(&txn, log.committed_index() + 1).ok() && log.leads();
+}
+
 void GroupMaster::Edit(const std::function<void(MetaTxn*)>& edit) const {
   MetaTxn txn(store->Latest());
   edit(&txn);
@@ -65,6 +76,7 @@ void GroupMaster::Edit(const std::function<void(MetaTxn*)>& edit) const {
 
 void GroupMaster::Kill() {
   process.reset();
+  witness.reset();
   role = MasterRole::kJoining;
   frozen = false;
 }
@@ -72,6 +84,7 @@ void GroupMaster::Kill() {
 void GroupMaster::CutPower() {
   ReplaceStore(store->cluster(), store->synced);
   options.boot_id += "+";
+  tail.LosePower();
 }
 
 void GroupMaster::ReplaceStore(Uuid cluster, StoreContents contents) {
@@ -87,6 +100,34 @@ void LogGroup::Form(size_t count) {
   RunFor(1500);
 }
 
+void LogGroup::FormWithTails(size_t count) {
+  options.tail_links = this;
+  options.healthy_ns = 500 * kNanosPerMilli;
+  options.run_aside = [](const std::function<void()>& work) {
+    work();
+    return [] {};
+  };
+  Form(count);
+  CAIRN_CHECK(masters[0].Put(std::string(kTailsByDefaultKey)).ok() && AwaitTails());
+}
+
+bool LogGroup::AwaitTails() {
+  const auto uses_tails = [](const GroupMaster& master) {
+    return master.InWindow() && master.process->View().uses_tails;
+  };
+  return RunUntil(20'000, [&] { return std::ranges::any_of(masters, uses_tails); });
+}
+
+std::vector<Result<proto::TailReply>> LogGroup::Call(const std::vector<std::string>& names,
+                                                     const proto::TailRequest& request, int64_t) {
+  std::vector<Result<proto::TailReply>> replies(names.size(), Status(StatusCode::kTimeout, "it is silent"));
+  for (size_t i = 0; i < names.size(); ++i) {
+    const GroupMaster& master = masters[std::stoul(names[i].substr(1))];
+    if (master.witness != nullptr && !master.deaf) replies[i] = master.witness->Accept(request);
+  }
+  return replies;
+}
+
 GroupMaster& LogGroup::Add() {
   const std::string name = "m" + std::to_string(masters.size());
   GroupMaster& master = masters.emplace_back();
@@ -99,12 +140,18 @@ GroupMaster& LogGroup::Add() {
   master.options.sleep = master.link.wait = [this](int64_t nanos) { clock.Advance(nanos); };
   master.clock.real = &clock;
   master.link.target = &etcd;
+  master.tail.id = masters.size();
   master.ReplaceStore(Uuid{1, ++last_id}, {});
   return master;
 }
 
 void LogGroup::Start(GroupMaster& master) {
   master.options.instance = master.options.new_log_id = ++last_id;
+  if (options.tail_links != nullptr) {
+    master.witness = std::make_unique<Witness>(&master.tail, options.rules, kTailBlocks);
+    master.options.witness = master.witness.get();
+    master.options.unfit_to_lead = [&master] { return master.unfit ? "it is unfit" : ""; };
+  }
   master.process =
       std::make_unique<Replicator>(master.options, &master.link, master.store.get(), &master.clock);
 }

@@ -13,7 +13,9 @@
 
 #include "master/replication/log_client.h"
 #include "master/replication/replicator.h"
+#include "master/replication/witness.h"
 #include "tests/replicated_log/model_kv.h"
+#include "tests/replicated_log/model_tail.h"
 
 namespace cairn::master {
 
@@ -50,6 +52,8 @@ struct DriftingClock final : Clock {
 struct GroupMaster {
   // Appends a batch and asks whether its reply may be sent.
   Status Put(const std::string& key, const std::string& value = "value") const;
+  // The same without a heartbeat afterwards, and through the tails if they are in use.
+  bool Offer(const std::string& key, const std::string& value = "value") const;
   bool Has(const std::string& key) const { return store->Latest()->Get(Family::kMeta, key).has_value(); }
   StoreContents Contents() const { return ContentsOf(*store->Latest()); }
   // Changes the store without the log.
@@ -66,17 +70,29 @@ struct GroupMaster {
   DriftingClock clock;
   FaultyKv link;
   std::unique_ptr<FallibleStore> store;
+  ModelTail tail;
+  std::unique_ptr<Witness> witness;
   std::unique_ptr<Replicator> process;
   MasterRole role = MasterRole::kJoining;
   Status exit_status;
   bool frozen = false;
+  bool deaf = false;  // to pieces
+  bool unfit = false;
   bool may_seed = true;
   int seeds = 0;
 };
 
-struct LogGroup {
+struct LogGroup : TailLinks {
+  static constexpr size_t kTailBlocks = 16;
+
   // Starts m0, m1, ... with empty stores, and runs until m0 leads and the others follow.
   void Form(size_t count = 3);
+  // The same, until the head lists them all as witnesses.
+  void FormWithTails(size_t count = 3);
+  bool AwaitTails();
+  Status Reach(const std::string&, const std::string&) override { return Status::Ok(); }
+  std::vector<Result<proto::TailReply>> Call(const std::vector<std::string>& names,
+                                             const proto::TailRequest& request, int64_t timeout_ns) override;
   // A master with an empty store that is not started yet.
   GroupMaster& Add();
   void Start(GroupMaster& master);

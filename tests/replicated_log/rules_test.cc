@@ -5,6 +5,7 @@
 #include <set>
 
 #include "tests/replicated_log/log_group.h"
+#include "tests/replicated_log/tail_scenarios.h"
 
 namespace cairn::master {
 namespace {
@@ -242,7 +243,7 @@ struct RuleScenario {
 };
 
 #define SCENARIO(rule, function) \
-  RuleScenario { LogRule::rule, #function, function }
+  RuleScenario { LogRule::rule, #function "_" #rule, function }
 constexpr RuleScenario kRuleScenarios[] = {
     SCENARIO(kAppendIsFenced, DeposedLeaderCannotAppend),
     SCENARIO(kAmbiguousIsResent, LateAppendIsCommittedOnce),
@@ -267,6 +268,19 @@ constexpr RuleScenario kRuleScenarios[] = {
     SCENARIO(kAbsentAreLeftBehind, LogStaysShortWithStandbyDead),
     SCENARIO(kHistoryIsCompacted, QuotaIsNeverReached),
     SCENARIO(kNamesAreUnique, SecondMasterWithOneNameExits),
+    SCENARIO(kAllWitnessesConfirm, DeafWitnessLacksNothing),
+    SCENARIO(kNoCommitPastAGap, BatchForEtcdBringsEarlierPieces),
+    SCENARIO(kSyncBeforeConfirming, PieceOutlastsPowerCut),
+    SCENARIO(kPiecesStayUntilLogged, FullTailLosesNothing),
+    SCENARIO(kSuccessorAppendsTail, PieceOutlastsPowerCut),
+    SCENARIO(kSealBeforeReading, LateSuccessionLosesNothing),
+    SCENARIO(kOpenOnChangedHead, SecondLookOpensNoWitness),
+    SCENARIO(kWitnessStartsSealed, RestartOpensNoWitness),
+    SCENARIO(kOnlyWitnessesSucceed, NewTailEndsNoTerm),
+    SCENARIO(kPiecesOfThisEpoch, DroppedPieceStaysDropped),
+    SCENARIO(kDamageIsNoEnd, RottenTailEndsNoTerm),
+    SCENARIO(kOldTailsAreDetected, OldTailEndsNoTerm),
+    SCENARIO(kAppliedBytesAreSkipped, FormerLeaderNeverGoesBack),
 };
 #undef SCENARIO
 
@@ -289,7 +303,7 @@ INSTANTIATE_TEST_SUITE_P(All, LogRuleTest, testing::ValuesIn(kRuleScenarios),
 TEST(LogRulesTest, EveryRuleHasAScenario) {
   std::set<LogRule> covered;
   for (const RuleScenario& scenario : kRuleScenarios) covered.insert(scenario.rule);
-  EXPECT_EQ(covered.size(), static_cast<size_t>(LogRule::kNamesAreUnique));
+  EXPECT_EQ(covered.size(), static_cast<size_t>(LogRule::kAppliedBytesAreSkipped));
 }
 
 }  // namespace

@@ -198,7 +198,10 @@ TEST_F(ServiceSimulator, SeveralMastersKeepEveryPromise) {
            "a master made room in a full etcd",
            "a master stopped cleanly",
            "a master succeeded itself",
+           "a piece fell back to etcd",
+           "a piece was committed to the tails",
            "a resent append was found committed",
+           "a successor appended its tail",
            "a store lost batches that it had applied",
            "a term ended in the middle of a round",
            "an ambiguous append was resent",
@@ -218,8 +221,8 @@ TEST_F(ServiceSimulator, SeveralMastersKeepEveryPromise) {
 }
 
 TEST_F(ServiceSimulator, SeveralMastersPassEveryDrill) {
-  const Sums sums = Run(Focus::kMasterDrills, 8);
-  EXPECT_EQ(std::ranges::count_if(sums.faults, [](const auto& fault) { return fault.first.starts_with("drill: "); }), 8);
+  const Sums sums = Run(Focus::kMasterDrills, 9);
+  EXPECT_EQ(std::ranges::count_if(sums.faults, [](const auto& fault) { return fault.first.starts_with("drill: "); }), 9);
 }
 
 TEST_F(ServiceSimulator, AServerComesBackAfterEveryTimerOfTheMasterHasRunOut) {
@@ -243,8 +246,11 @@ TEST_F(ServiceSimulator, ASeedReplaysExactly) {
 }
 
 TEST(ServiceRegistry, ThereIsACanaryForEveryRule) {
-  // These need a second log or a misconfigured master, which only tests/replicated_log has.
-  const std::set<master::LogRule> elsewhere = {master::LogRule::kTrimIsFenced, master::LogRule::kNamesAreUnique};
+  // These need a second log, a misconfigured master, a clock that jumps, a term without a batch or a look into a standby,
+  // which only tests/replicated_log has.
+  const std::set<master::LogRule> elsewhere = {master::LogRule::kTrimIsFenced, master::LogRule::kNamesAreUnique,
+      master::LogRule::kSealBeforeReading, master::LogRule::kOpenOnChangedHead, master::LogRule::kWitnessStartsSealed,
+      master::LogRule::kPiecesOfThisEpoch, master::LogRule::kAppliedBytesAreSkipped};
   const auto log_rule = [](const ServiceCanary& canary) { return canary.options.log_rules.broken; };
   const auto service_rule = [](const ServiceCanary& canary) { return canary.options.service_rules.broken; };
   for (size_t number = 1; number <= RuleCount<master::LogRule>(); ++number) {

@@ -99,6 +99,14 @@ const std::vector<ServiceCanary>& ServiceCanaries() {
       LogCanary("seeding_pins_the_log", master::LogRule::kSeedingPinsTheLog, "wiped standby"),
       LogCanary("absent_are_left_behind", master::LogRule::kAbsentAreLeftBehind, "dead standby"),
       LogCanary("history_is_compacted", master::LogRule::kHistoryIsCompacted, "dead standby"),
+      LogCanary("all_witnesses_confirm", master::LogRule::kAllWitnessesConfirm, "spoilt tail"),
+      LogCanary("no_commit_past_a_gap", master::LogRule::kNoCommitPastAGap, "spoilt tail"),
+      LogCanary("sync_before_confirming", master::LogRule::kSyncBeforeConfirming, "spoilt tail"),
+      LogCanary("pieces_stay_until_logged", master::LogRule::kPiecesStayUntilLogged, "spoilt tail"),
+      LogCanary("successor_appends_tail", master::LogRule::kSuccessorAppendsTail, "spoilt tail"),
+      LogCanary("only_witnesses_succeed", master::LogRule::kOnlyWitnessesSucceed, "spoilt tail"),
+      LogCanary("damage_is_no_end", master::LogRule::kDamageIsNoEnd, "spoilt tail"),
+      LogCanary("old_tails_are_detected", master::LogRule::kOldTailsAreDetected, "spoilt tail"),
   };
   return canaries;
 }

@@ -112,8 +112,10 @@ Masters& Cluster::MakeMasters() {
   if (!Has(kFailover)) return *(single = std::make_unique<MasterNode>(&world, &master_clock, core));
   const int count =
       options.focus != Focus::kMasterDrills && world.Chance(400) ? static_cast<int>(world.Between(2, 5)) : 3;
-  return *(group = std::make_unique<MasterGroup>(
-               &world, &kernel.network(), MasterGroup::Options{count, kDriftPpm, core, options.log_rules}));
+  return *(
+      group = std::make_unique<MasterGroup>(
+          &world, &kernel.network(),
+          MasterGroup::Options{count, kDriftPpm, core, options.log_rules, /*tails=*/options.seed % 7 < 5}));
 }
 
 // Some peers lack a feature, so that sessions also end instead of lapsing, and servers also send full

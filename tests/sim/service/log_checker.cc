@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include "master/replication/log_position.h"
+
 namespace cairn::sim::service {
 
 bool LogChecker::IsCommitted(const proto::LogPosition& position) const {
@@ -28,12 +30,15 @@ void LogChecker::OnTermBegun(const MasterTerm& term, const proto::LogPosition& s
     return world_.Fail(
         fmt::format("acknowledged changes are lost: {}, but the log had {}", begun, elected_at_[term.epoch]));
   if (term.epoch < newest_.epoch) return world_.Mark("a master learned of its election after the next one");
+  if (master::LogOffset(store) < answered_)
+    return world_.Fail("acknowledged changes are lost from the tails: " + begun);
   if (newest_.epoch != 0)
     world_.Mark(term.node == newest_.node ? "a master succeeded itself" : "another master took over");
   newest_ = term;
 }
 
 void LogChecker::OnOutput(const MasterTerm& term, const proto::LogPosition& store) {
+  answered_ = std::max(answered_, master::LogOffset(store));
   if (term.epoch < newest_.epoch) {
     world_.Fail(fmt::format("two leaders: {} sends output in epoch {} after {} began epoch {}",
                             NodeName(term.node), term.epoch, NodeName(newest_.node), newest_.epoch));

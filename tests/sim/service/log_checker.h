@@ -1,8 +1,8 @@
 // Checks the history of a replicated log against what its leaders told their peers:
 //
 //   - the log only grows, and a committed batch never changes;
-//   - a term begins on a store that holds every batch of the earlier terms;
-//   - output follows the commit in etcd, and stops before the next term begins.
+//   - a term begins on a store that holds every answered change of the earlier terms;
+//   - output follows the commit, and stops before the next term begins.
 //
 // Thread-safety: none.
 #pragma once
@@ -23,6 +23,7 @@ class LogChecker {
     checksums_ = {0};
     elected_at_ = {0};
     newest_.epoch = 0;
+    answered_ = 0;
   }
   // After every write to etcd.
   void OnHead(const proto::LogHead& head);
@@ -39,6 +40,7 @@ class LogChecker {
   std::vector<uint32_t> checksums_ = {0};   // by sequence
   std::vector<uint64_t> elected_at_ = {0};  // by epoch: the log's end at the election
   MasterTerm newest_{.node = kFirstMaster};
+  uint64_t answered_ = 0;  // the offset in the log up to which output was sent
 };
 
 }  // namespace cairn::sim::service

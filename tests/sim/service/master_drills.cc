@@ -16,6 +16,7 @@ void MasterDrills::Run(std::string_view name, uint64_t seed) {
       {"dead standby", &MasterDrills::LoseStandby},   {"wiped standby", &MasterDrills::WipeStandby},
       {"lost replies", &MasterDrills::LoseReplies},   {"no quorum", &MasterDrills::LoseQuorum},
       {"frozen leader", &MasterDrills::FreezeLeader}, {"handover", &MasterDrills::HandOver},
+      {"spoilt tail", &MasterDrills::SpoilTail},
   };
   const Drill* drill =
       name.empty() ? &kDrills[seed % std::size(kDrills)] : std::ranges::find(kDrills, name, &Drill::name);
@@ -94,6 +95,26 @@ void MasterDrills::HandOver() {
   group_.leader().HandOver();
   AwaitNewLeader(1'000);
   Require(group_.node() != old_leader, "the leader handed over to itself");
+}
+
+// All masters lose power just after a change, and the one with the worst tail returns first.
+void MasterDrills::SpoilTail() {
+  ReplicatedMaster& first = group_.AnyStandby();
+  run_(2'000);
+  const std::string earlier = first.tail().synced;
+  run_(500);
+  const uint64_t fault = world_.Random(5);
+  if (fault == 0) world_.Cut(group_.node(), first.node(), 2'000);
+  for (int ms = 0; ms < 1'000 && (ms < 100 || group_.leader().Position().ahead_bytes() == 0); ++ms) run_(1);
+  std::ranges::for_each(group_.members(), &ReplicatedMaster::LosePower);
+  master::ModelTail& tail = first.tail();
+  if (fault == 1) tail.Wipe();
+  if (fault == 2) tail.written = earlier;
+  if (fault == 3 && !tail.written.empty()) ++tail.written[tail.last_offset];
+  tail.synced = tail.written;
+  first.Boot();
+  run_(7'000);
+  std::ranges::for_each(group_.members(), &ReplicatedMaster::Boot);
 }
 
 void MasterDrills::LoseReplies() {

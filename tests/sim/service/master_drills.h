@@ -30,6 +30,7 @@ class MasterDrills {
   void CrashLeader();
   void FreezeLeader();
   void HandOver();
+  void SpoilTail();
   void LoseReplies();
   void LoseQuorum();
   void LoseStandby();

@@ -46,9 +46,9 @@ MasterGroup::MasterGroup(World* world, Network* network, const Options& options)
     }
     const int64_t origin_ns = world_.Between(1, 1'000'000) * kNanosPerSecond;
     const NodeClock clock(world, origin_ns, world_.Chance(500) ? options.drift_ppm : -options.drift_ppm);
-    members_.push_back(
-        std::make_unique<ReplicatedMaster>(ReplicatedMaster::Deps{world_, *network, etcd_, checker_, peer},
-                                           kFirstMaster + i, clock, core, replication));
+    members_.push_back(std::make_unique<ReplicatedMaster>(
+        ReplicatedMaster::Deps{world_, *network, etcd_, checker_, peer, options.tails}, kFirstMaster + i,
+        clock, core, replication));
   }
 }
 
@@ -63,6 +63,7 @@ void MasterGroup::ChooseLimits() {
   }
   replication_.keep_for_absent_ns = world_.Between(3, 6) * kNanosPerSecond;
   replication_.compact_ns = 2 * kNanosPerSecond;
+  replication_.healthy_ns = 300 * kNanosPerMilli;
 }
 
 std::vector<NodeId> MasterGroup::nodes() const {
@@ -160,7 +161,7 @@ std::string MasterGroup::WhyNotInStep() {
   for (const auto& member : members_) {
     const auto role = member->node() == node() ? master::MasterRole::kLeader : master::MasterRole::kStandby;
     const uint64_t applied = member->Position().sequence();
-    if (member->role() != role || applied != end.sequence())
+    if (member->role() != role || applied != end.sequence() || member->Position().ahead_bytes() != 0)
       return fmt::format("{} holds batch {} of {}: {}", NodeName(member->node()), applied, end.sequence(),
                          member->Reason());
   }

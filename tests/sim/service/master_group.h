@@ -21,6 +21,7 @@ class MasterGroup final : public Masters {
     int64_t drift_ppm = 0;  // every clock is this much too fast or too slow
     master::CoreOptions core;
     master::LogRules rules;
+    bool tails = false;
   };
 
   MasterGroup(World* world, Network* network, const Options& options);

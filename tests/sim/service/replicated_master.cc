@@ -6,6 +6,7 @@
 
 #include "master/replication/batch_codec.h"
 #include "master/replication/log_position.h"
+#include "master/replication/witness.h"
 
 namespace cairn::sim::service {
 
@@ -15,12 +16,15 @@ struct ReplicatedMaster::Process {
   explicit Process(ReplicatedMaster& machine)
       : fibers(&machine.world_, machine.node_),
         etcd(&machine.world_, &machine.deps_.etcd, machine.node_, &fibers),
-        replicator(machine.options_, &etcd, machine.store_.get(), &machine.clock_) {}
+        witness(&machine.tail_, machine.options_.rules,
+                /*blocks=*/machine.options_.part_bytes > 1024 ? 3 : 8),
+        replicator(machine.OptionsWith(&witness), &etcd, machine.store_.get(), &machine.clock_) {}
 
   bool running() const { return !stopping && !fibers.stopped(); }
 
   FiberExecutor fibers;
   EtcdConnection etcd;
+  master::Witness witness;
   master::Replicator replicator;
   master::Replicator::Stepped step;
   std::unique_ptr<master::TestMaster> core;  // set once the term has started
@@ -41,6 +45,12 @@ ReplicatedMaster::ReplicatedMaster(Deps deps, NodeId node, const NodeClock& cloc
       core_options_(std::move(core)),
       options_(std::move(replication)) {
   options_.name = options_.address = NodeName(node);
+  tail_.id = node;
+  tail_.wait = [this] {
+    process_->fibers.Wait(nullptr,
+                          std::max<int64_t>(stalled_until_ - world_.now(), 0) + world_.Between(0, 1));
+    return !process_->fibers.stopped();
+  };
   options_.sleep = [this](int64_t nanos) { process_->fibers.Wait(nullptr, nanos / kNanosPerMilli); };
   options_.run_aside = [this](const std::function<void()>& work) {
     Process& process = *process_;
@@ -60,7 +70,42 @@ ReplicatedMaster::ReplicatedMaster(Deps deps, NodeId node, const NodeClock& cloc
 
 ReplicatedMaster::~ReplicatedMaster() { StopThreads(); }
 
+master::ReplicationOptions ReplicatedMaster::OptionsWith(master::Witness* witness) {
+  master::ReplicationOptions options = options_;
+  if (!deps_.tails) return options;
+  options.witness = witness;
+  options.tail_links = this;
+  return options;
+}
+
+Status ReplicatedMaster::Reach(const std::string&, const std::string& address) {
+  return deps_.peer(address).up() ? Status::Ok() : Status(StatusCode::kUnavailable, "connection refused");
+}
+
+std::vector<Result<proto::TailReply>> ReplicatedMaster::Call(const std::vector<std::string>& names,
+                                                             const proto::TailRequest& request,
+                                                             int64_t timeout_ns) {
+  const auto replies = std::make_shared<std::vector<Result<proto::TailReply>>>(
+      names.size(), Status(StatusCode::kTimeout, "it is silent"));
+  for (size_t i = 0; i < names.size() && !process_->fibers.stopped(); ++i) {
+    ReplicatedMaster& peer = deps_.peer(names[i]);
+    if (!peer.up() || world_.IsCut(node_, peer.node_)) continue;
+    peer.process_->fibers.Run([this, &peer, request, replies, i] {
+      if (world_.Chance(10)) peer.process_->fibers.Wait(nullptr, world_.Between(1, 100));
+      if (peer.process_->fibers.stopped()) return;
+      const proto::TailReply reply = peer.process_->witness.Accept(request);
+      if (world_.IsCut(peer.node_, node_) || !up()) return;
+      (*replies)[i] = reply;
+      if (std::ranges::all_of(*replies, [](const auto& each) { return each.ok(); }))
+        process_->fibers.Notify(replies.get());
+    });
+  }
+  process_->fibers.Wait(replies.get(), timeout_ns / kNanosPerMilli);
+  return *replies;
+}
+
 void ReplicatedMaster::FormatDisk() {
+  tail_.Wipe();
   store_ = std::make_unique<ForgetfulStore>(Uuid{static_cast<uint64_t>(node_), boot_});
   store_->SetSyncWait([this] {
     process_->fibers.Wait(nullptr,
@@ -97,6 +142,9 @@ void ReplicatedMaster::StopThreads() {
 void ReplicatedMaster::CountRarePaths() const {
   const master::ReplicationCounters& counters = process_->replicator.counters();
   world_.Mark("a batch was split", counters.split_batches);
+  world_.Mark("a piece was committed to the tails", counters.tail_commits);
+  world_.Mark("a piece fell back to etcd", counters.tail_fallbacks);
+  world_.Mark("a successor appended its tail", counters.tails_appended);
   world_.Mark("an ambiguous append was resent", counters.resends);
   world_.Mark("a resent append was found committed", counters.found_committed);
   world_.Mark("an election was lost", counters.elections_lost);
@@ -114,6 +162,8 @@ void ReplicatedMaster::LosePower() {
   const size_t kept = world_.Chance(500) ? 0 : world_.Random(store_->unsynced() + 1);
   if (kept < store_->unsynced()) world_.Mark("a store lost batches that it had applied");
   store_->LosePower(kept);
+  // Two torn tails beside a wiped disk would rightly need an operator.
+  node_ == kFirstMaster ? tail_.Tear() : tail_.LosePower();
   world_.Trace(NodeName(node_) + " loses power and keeps batch " + std::to_string(Position().sequence()));
   ++boot_;
 }

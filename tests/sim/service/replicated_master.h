@@ -10,6 +10,7 @@
 #include <string>
 
 #include "master/replication/replicator.h"
+#include "tests/replicated_log/model_tail.h"
 #include "tests/sim/os/network.h"
 #include "tests/sim/service/etcd_node.h"
 #include "tests/sim/service/log_checker.h"
@@ -17,7 +18,7 @@
 
 namespace cairn::sim::service {
 
-class ReplicatedMaster {
+class ReplicatedMaster final : private master::TailLinks {
  public:
   struct Deps {
     World& world;
@@ -25,17 +26,20 @@ class ReplicatedMaster {
     EtcdNode& etcd;
     LogChecker& checker;
     std::function<ReplicatedMaster&(const std::string& address)> peer;
+    bool tails = false;
   };
 
   ReplicatedMaster(Deps deps, NodeId node, const NodeClock& clock, master::CoreOptions core,
                    master::ReplicationOptions replication);
-  ~ReplicatedMaster();
+  ~ReplicatedMaster() override;
 
   // Does nothing while the process runs.
   void Boot();
   void Crash();
   void LosePower();
   void Wipe();
+  // While it is down.
+  master::ModelTail& tail() { return tail_; }
   // While it is down.
   void Install(const master::MetaStore& contents) { store_->Install(contents); }
   // These two take effect between two rounds. After a clean stop the process is down until Boot.
@@ -68,6 +72,10 @@ class ReplicatedMaster {
  private:
   struct Process;
 
+  Status Reach(const std::string& name, const std::string& address) override;
+  std::vector<Result<proto::TailReply>> Call(const std::vector<std::string>& names,
+                                             const proto::TailRequest& request, int64_t timeout_ns) override;
+  master::ReplicationOptions OptionsWith(master::Witness* witness);
   void FormatDisk();
   void StartThreads();
   void StopThreads();
@@ -87,6 +95,7 @@ class ReplicatedMaster {
   const master::CoreOptions core_options_;
   master::ReplicationOptions options_;
   std::unique_ptr<ForgetfulStore> store_;
+  master::ModelTail tail_;
   std::unique_ptr<Process> process_;
   uint64_t boot_ = 1;
   int64_t stalled_until_ = 0;

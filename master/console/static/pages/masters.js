@@ -60,6 +60,8 @@ export default {
       group.reasons.map((text) => h("p", { class: "note bad" }, text)),
       group.warnings.map((text) => h("p", { class: "note warn" }, text)),
       masters(group),
+      group.commit_path && h("p", { class: "muted" }, group.commit_path === "tails" ? "Changes are committed to every master's synced tail."
+        : `Changes are committed to etcd${group.commit_path_reason ? `: ${group.commit_path_reason}` : ""}.`),
       group.etcd ? etcd(group.etcd) : h("p", { class: "muted" }, "This cluster has a single master, and pauses while that is down. ",
         h("code", {}, "docs/operations/masters.md"), " explains how to add standbys."),
     ];

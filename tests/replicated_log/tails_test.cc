@@ -1,0 +1,142 @@
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <cstdint>
+#include <random>
+#include <string>
+#include <vector>
+
+#include "master/replication/log_position.h"
+#include "tests/replicated_log/log_group.h"
+
+namespace cairn::master {
+namespace {
+
+TEST(TailsTest, ChangesReachEtcdInBulkAndAnIdleLeaderCatchesUpWithIt) {
+  LogGroup group;
+  group.FormWithTails();
+  const int64_t revision = group.etcd.revision();
+  for (int i = 0; i < 10; ++i) ASSERT_TRUE(group[0].Offer(std::to_string(i)));
+  EXPECT_EQ(group.etcd.revision(), revision);
+  group.RunFor(300);
+  EXPECT_TRUE(group.StoresAreEqual());
+}
+
+TEST(TailsTest, AWitnessThatKeepsFailingIsGivenUpAndTriedAgain) {
+  LogGroup group;
+  group.FormWithTails();
+  group[2].deaf = true;
+  for (int i = 0; i < 300; ++i) ASSERT_TRUE(group[0].Offer("key"));
+  group.RunFor(10);
+  EXPECT_LT(group[0].process->counters().tail_fallbacks, 110U);
+  EXPECT_TRUE(group[0].process->View().why_no_tails.ends_with("master m2: it is silent"));
+  EXPECT_TRUE(group.AwaitTails());
+}
+
+TEST(TailsTest, IfEveryTailIsDamagedTheLongestCounts) {
+  LogGroup group;
+  group.FormWithTails();
+  ASSERT_TRUE(group[0].Offer("answered"));
+  for (GroupMaster& master : group.masters) {
+    master.CutPower();
+    master.tail.written.at(master.tail.written.find("answered") +
+                           (&master == &group[2] ? TailDisk::kBlockBytes : 0)) = '!';
+    group.Start(master);
+  }
+  EXPECT_EQ(group.AwaitLeader(), &group[2]);
+  EXPECT_TRUE(group[2].Has("answered"));
+}
+
+TEST(TailsTest, AnyChangedByteIsDamageAndChangesNoPiece) {
+  for (uint32_t seed = 0; seed < 300; ++seed) {
+    std::mt19937 random(seed);
+    TailRecord record{.serial = 8};
+    record.piece.set_data(std::string(1 + random() % 16'000, 'x'));
+    std::string file = EncodeTailRecord(record);
+    const size_t used = file.size();
+    file += EmptyTail(8).substr(used);
+    ASSERT_FALSE(DecodeTail(file, 8).damaged);
+    ASSERT_EQ(DecodeTail(file, 8).records.at(0).piece.data(), record.piece.data());
+    const size_t changed = random() % file.size();
+    ++file[changed];
+    EXPECT_TRUE(DecodeTail(file, 8).damaged);
+    EXPECT_EQ(DecodeTail(file, 8).records.empty(), changed < used);
+  }
+}
+
+// Only the tail of `unlucky` is ever spoilt.
+void StrikeAtRandom(LogGroup& group, const GroupMaster& unlucky, std::mt19937& random) {
+  GroupMaster& victim = group[random() % group.masters.size()];
+  switch (random() % 8) {
+    case 0:
+      return victim.Kill();
+    case 1:
+      std::ranges::for_each(group.masters, &GroupMaster::CutPower);
+      return;
+    case 2:
+      victim.deaf = true;
+      return;
+    case 3:
+      victim.clock.percent += 20;  // it also jumps
+      [[fallthrough]];
+    case 4:
+      victim.link.fault = [&random](const KvTxn& txn) {
+        return static_cast<KvFault>(txn.puts.empty() ? 0 : random() % 5);
+      };
+      return;
+    case 5:
+      if (victim.process != nullptr) (void)victim.process->Resign();
+      return;
+    case 6:
+      victim.tail.error = {StatusCode::kNoSpace, "full"};
+      return;
+    default:
+      victim.CutPower();
+      if (&victim != &unlucky || victim.tail.written.empty()) return;
+      if (random() % 2 == 0) return victim.tail.Wipe();
+      ++victim.tail.written[random() % victim.tail.written.size()];
+  }
+}
+
+void Heal(LogGroup& group, GroupMaster& master) {
+  master.deaf = false;
+  master.tail.error = Status::Ok();
+  master.link.fault = nullptr;
+  master.link.DeliverLate();
+  if (master.process == nullptr) group.Start(master);
+}
+
+TEST(TailsTest, NoAnsweredChangeIsLostUnderRandomFaultsAndWrongClocks) {
+  const char* seeds = std::getenv("CAIRN_MODEL_SEEDS");
+  uint64_t through_tails = 0;
+  for (uint32_t seed = 0; seed < std::stoul(seeds == nullptr ? "30" : seeds); ++seed) {
+    SCOPED_TRACE(seed);
+    std::mt19937 random(seed);
+    LogGroup group;
+    group.options.part_bytes = 256 << seed % 4;
+    group.FormWithTails(3 + seed % 2);
+    std::vector<std::string> answered;
+    for (int step = 0; step < 1000; ++step) {
+      for (const GroupMaster& master : group.masters) {
+        const std::string key = master.options.name + "/" + std::to_string(step);
+        if (!master.InWindow() || !master.Offer(key, std::string(random() % 20 == 0 ? 600 : 5, 'x')))
+          continue;
+        answered.push_back(key);
+        through_tails += ReadLogPosition(*master.store->Latest())->ahead_bytes() != 0;
+      }
+      while (random() % 60 == 0) StrikeAtRandom(group, group[seed % 3], random);
+      if (random() % 6 == 0) Heal(group, group[random() % group.masters.size()]);
+      group.clock.Advance(40 * kNanosPerMilli);
+      group.Step(group[random() % group.masters.size()]);
+    }
+    for (GroupMaster& master : group.masters) Heal(group, master);
+    group.RunFor(4'000);
+    ASSERT_TRUE(group.AwaitTails()) << group[0].process->View().reason;
+    ASSERT_TRUE(group.StoresAreEqual());
+    for (const std::string& key : answered) ASSERT_TRUE(group[0].Has(key)) << key;
+  }
+  EXPECT_GT(through_tails, 1000U);
+}
+
+}  // namespace
+}  // namespace cairn::master
