@@ -12,9 +12,9 @@ namespace cairn::cli {
 namespace {
 
 std::string ActorText(const client::Actor& actor) {
-  return fmt::format("  by {}{} at {} ({})", actor.uid ? fmt::format("uid {}", *actor.uid) : "an unknown uid",
-                     actor.identity.empty() ? "" : " of identity " + actor.identity, actor.address,
-                     actor.client);
+  std::string text = actor.uid ? fmt::format("  by uid {}", *actor.uid) : "  by an unknown uid";
+  if (!actor.identity.empty()) text += " of identity " + actor.identity;
+  return actor.client.empty() ? text : fmt::format("{} at {} ({})", text, actor.address, actor.client);
 }
 
 }  // namespace

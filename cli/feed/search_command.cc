@@ -55,7 +55,7 @@ Status RunFeedSearch(Context& context, const FeedSearch& search) {
   uint64_t found = 0, with_actor = 0;
   for (int restarts = 0; context.out->good() && !(watcher && watcher->caught_up());) {
     if (!watcher) {
-      CAIRN_ASSIGN_OR_RETURN(watcher, target.feed->Watch(CurrentCaller(), target.path, since));
+      CAIRN_ASSIGN_OR_RETURN(watcher, target.feed->Search(CurrentCaller(), target.path, since));
     }
     const auto next = watcher->Next(/*timeout_ms=*/100);
     if (next.code() == StatusCode::kCursorExpired &&

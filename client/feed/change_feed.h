@@ -92,6 +92,13 @@ class ChangeFeed {
   virtual Result<std::unique_ptr<Watcher>> Watch(const Caller& caller, std::string_view path,
                                                  std::string_view since) = 0;
 
+  // As Watch, for looking back. A symbolic link at `path` is not followed, and a rename stays one wherever
+  // the caller may see both names.
+  virtual Result<std::unique_ptr<Watcher>> Search(const Caller& caller, std::string_view path,
+                                                  std::string_view since) {
+    return Watch(caller, path, since);
+  }
+
   // `volume` is the path of a volume's root. For its owner, root and operators. Enabling again only changes
   // the limits; disabling expires all cursors.
   virtual Result<FeedStatus> Enable(const Caller& caller, std::string_view volume,

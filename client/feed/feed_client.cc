@@ -42,10 +42,10 @@ enum class MissingFeedPath : uint8_t { kRefuse, kAccept };
 
 // Resolves symbolic links, as far as the path exists.
 Result<std::string> CanonicalFeedPath(Client& client, const Caller& caller, std::string_view path,
-                                      MissingFeedPath missing) {
+                                      MissingFeedPath missing, bool follow_last = true) {
   std::string tail;
   while (true) {
-    const auto steps = ResolveSteps(client, caller, std::string(path), /*follow_last=*/true);
+    const auto steps = ResolveSteps(client, caller, std::string(path), follow_last || !tail.empty());
     if (steps.ok()) {
       if (IsSnapshotInode(steps->back().entry.attr.inode))
         return Status(StatusCode::kInvalidArgument, steps->back().path + ": snapshots have no change feed");
@@ -112,8 +112,8 @@ Change ChangeOfFeed(const proto::FeedChange& change) {
 
 class FeedWatcher final : public Watcher {
  public:
-  FeedWatcher(MasterCalls& master, Caller caller, std::string path)
-      : master_(master), caller_(std::move(caller)), path_(std::move(path)) {}
+  FeedWatcher(MasterCalls& master, Caller caller, std::string path, bool as_recorded)
+      : master_(master), caller_(std::move(caller)), path_(std::move(path)), as_recorded_(as_recorded) {}
 
   Status Start(std::string_view since) {
     cursor_ = since;
@@ -151,6 +151,7 @@ class FeedWatcher final : public Watcher {
     request.set_action(action);
     request.set_path(path_);
     request.set_since(cursor_);
+    request.set_as_recorded(as_recorded_);
     return request;
   }
 
@@ -179,6 +180,7 @@ class FeedWatcher final : public Watcher {
   MasterCalls& master_;
   const Caller caller_;
   const std::string path_;
+  const bool as_recorded_;
   std::string cursor_;
   std::string newest_at_start_;
   proto::FeedReply page_;
@@ -188,13 +190,15 @@ class FeedWatcher final : public Watcher {
 
 }  // namespace
 
-Result<std::unique_ptr<Watcher>> FeedClient::Watch(const Caller& caller, std::string_view path,
-                                                   std::string_view since) {
+Result<std::unique_ptr<Watcher>> FeedClient::Begin(const Caller& caller, std::string_view path,
+                                                   std::string_view since, Purpose purpose) {
   // What follows a cursor may be the removal of the path.
   const MissingFeedPath missing = since.empty() ? MissingFeedPath::kRefuse : MissingFeedPath::kAccept;
-  CAIRN_ASSIGN_OR_RETURN(std::string canonical, CanonicalFeedPath(client_, caller, path, missing));
+  CAIRN_ASSIGN_OR_RETURN(std::string canonical,
+                         CanonicalFeedPath(client_, caller, path, missing, purpose == Purpose::kWatch));
   const std::string top = canonical.substr(0, canonical.find('/', 1));
-  auto watcher = std::make_unique<FeedWatcher>(master_, caller, std::move(canonical));
+  auto watcher =
+      std::make_unique<FeedWatcher>(master_, caller, std::move(canonical), purpose == Purpose::kSearch);
   const Status started = watcher->Start(since.substr(0, kMaxCursorBytes + 1));  // enough to be refused
   if (started.ok()) return std::unique_ptr<Watcher>(std::move(watcher));
   // The master takes a mistyped or hidden volume for a name in the root volume, and its refusal would

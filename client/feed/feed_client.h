@@ -19,13 +19,24 @@ class FeedClient final : public ChangeFeed {
   FeedClient(Client* client, MasterCalls* master) : client_(*client), master_(*master) {}
 
   Result<std::unique_ptr<Watcher>> Watch(const Caller& caller, std::string_view path,
-                                         std::string_view since) override;
+                                         std::string_view since) override {
+    return Begin(caller, path, since, Purpose::kWatch);
+  }
+  Result<std::unique_ptr<Watcher>> Search(const Caller& caller, std::string_view path,
+                                          std::string_view since) override {
+    return Begin(caller, path, since, Purpose::kSearch);
+  }
   Result<FeedStatus> Enable(const Caller& caller, std::string_view volume, const FeedLimits& limits) override;
   Status Disable(const Caller& caller, std::string_view volume) override;
   Result<FeedStatus> Describe(const Caller& caller, std::string_view path) override;
   Result<std::vector<FeedStatus>> List(const Caller& caller) override;
 
  private:
+  enum class Purpose : uint8_t { kWatch, kSearch };
+
+  Result<std::unique_ptr<Watcher>> Begin(const Caller& caller, std::string_view path, std::string_view since,
+                                         Purpose purpose);
+
   Client& client_;
   MasterCalls& master_;
 };

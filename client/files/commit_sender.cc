@@ -58,6 +58,10 @@ void CommitSender::Complete(const FilePtr& file, PendingCommit* commit) {
   const auto view = cache_->Peek(file->inode);
   MutexLock lock(file->mu);
   if (commit->mtime && file->ignored_mtime == commit->mtime) commit->mtime.reset();
+  if (commit->mtime) {
+    commit->writers = file->writers;
+    file->writers_told = true;
+  }
   commit->held = std::exchange(file->held, std::nullopt);
   if (commit->held && commit->held->add_mode != 0) {
     ++file->rights_under_way;

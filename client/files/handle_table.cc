@@ -86,6 +86,15 @@ void HandleTable::Import(Contents contents) {
   next_handle_ = contents.next_handle;
 }
 
+void NoteWriter(const OpenHandle& handle) {
+  constexpr size_t kMostWriters = 8;
+  OpenFile& file = *handle.file;
+  const MutexLock lock(file.mu);
+  if (std::exchange(file.writers_told, false)) file.writers.clear();
+  if (file.writers.size() < kMostWriters && std::ranges::count(file.writers, handle.caller.uid) == 0)
+    file.writers.push_back(handle.caller.uid);
+}
+
 Status UntoldError(OpenHandle& handle) {
   const WriteError error = handle.file->data->LastWriteError();
   MutexLock lock(handle.mu);

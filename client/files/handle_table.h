@@ -21,6 +21,8 @@ StatusFlags FlagsNow(const OpenHandle& handle, const std::optional<StatusFlags>&
 
 // What HandleTable::TakeError would return, without taking it.
 Status UntoldError(OpenHandle& handle);
+// Call before a write.
+void NoteWriter(const OpenHandle& handle);
 
 class HandleTable {
  public:

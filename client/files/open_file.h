@@ -99,6 +99,10 @@ struct OpenFile {
   bool orphan CAIRN_GUARDED_BY(mu) = false;  // its last name is gone; CloseOrphans at the last close
   bool held_at_master CAIRN_GUARDED_BY(mu) = false;  // the master was told that it is open here
   bool written CAIRN_GUARDED_BY(mu) = false;  // since the last commit that the master answered
+  bool passed_over CAIRN_GUARDED_BY(mu) = false;  // by a periodic commit, because it had just been closed
+  // The uids that wrote. A commit does not clear them, since one of their writes may still be under way.
+  std::vector<uint32_t> writers CAIRN_GUARDED_BY(mu);
+  bool writers_told CAIRN_GUARDED_BY(mu) = false;
   // Whether the replicas' disks have what is in the file. Unknown at first, and again when others may have written: a sync counts for the
   // tenure under which it ended, and for what was written before it began.
   uint64_t data_changes CAIRN_GUARDED_BY(mu) = 1;

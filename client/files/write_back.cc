@@ -176,8 +176,11 @@ WriteBack::Due WriteBack::FindDue(const std::vector<FilePtr>& files, Round round
       closed = file->handles == 0;
       written = file->written;
       // Closed a moment ago: soon it is sealed and told to the master in one go.
-      if (!everything && closed && now - file->idle_since_ns < options_.idle_lease_ms * kNanosPerMilli)
+      if (!everything && closed && now - file->idle_since_ns < options_.idle_lease_ms * kNanosPerMilli) {
+        // That never happens to a log file that is opened for each line.
+        if (open_too && written && std::exchange(file->passed_over, true)) due.commit.push_back(file);
         continue;
+      }
     }
     const FileData::IdleSeals seals = file->data->SealIdle(closed ? 0 : options_.idle_chunk_ms);
     if (closed && seals.closed && !everything) {

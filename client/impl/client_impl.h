@@ -195,6 +195,7 @@ class ClientImpl final : public Client {
   Result<uint64_t> Write(Handle handle, uint64_t offset, std::span<const std::byte> data,
                          const std::optional<StatusFlags>& now = std::nullopt) override {
     CAIRN_RETURN_IF_ERROR(pacer_.BeforeWrite(handle, data.size()));
+    NameWriter(handle);
     Result<uint64_t> written = writes_.Write(handle, offset, data, now);
     if (written.ok()) CountData(handle, 0, data.size());
     return written;
@@ -202,6 +203,7 @@ class ClientImpl final : public Client {
   Result<uint64_t> CopyRange(Handle from, uint64_t from_offset, Handle to, uint64_t to_offset,
                              uint64_t length) override {
     CAIRN_ASSIGN_OR_RETURN(length, pacer_.BeforeCopy(from, from_offset, to, length));
+    NameWriter(to);
     CAIRN_ASSIGN_OR_RETURN(length, copies_.CopyRange(from, from_offset, to, to_offset, length));
     CountData(from, length, 0);
     CountData(to, 0, length);
@@ -211,6 +213,7 @@ class ClientImpl final : public Client {
     return reads_.Seek(number, offset, data);
   }
   Status Zero(Handle handle, uint64_t offset, uint64_t length, bool keep_size) override {
+    NameWriter(handle);
     return writes_.Zero(handle, offset, length, keep_size);
   }
   Status Flush(Handle handle) override { return writes_.Flush(handle); }
@@ -219,6 +222,7 @@ class ClientImpl final : public Client {
     if (Status paced = pacer_.BeforeWrite(handle, data.size()); !paced.ok())
       return done([paced] { return paced; });
     CountData(handle, 0, data.size());
+    NameWriter(handle);
     writes_.WriteThen(handle, offset, data, std::move(done));
   }
   void SendHeld(Sender sender) override { writes_.SendHeld(sender); }
@@ -259,6 +263,9 @@ class ClientImpl final : public Client {
   LeaseCache& cache_for_tests() { return cache_; }
 
  private:
+  void NameWriter(Handle handle) {
+    if (const HandlePtr open = handles_.Find(handle); open && open->flags.write) NoteWriter(*open);
+  }
   void CountData(Handle handle, uint64_t read_bytes, uint64_t written_bytes) {
     if (const HandlePtr open = handles_.Find(handle))
       session_.meter().Count({open->file->inode.value(), open->caller.uid}, read_bytes, written_bytes);

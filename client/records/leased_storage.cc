@@ -34,6 +34,7 @@ LeasedStorage::~LeasedStorage() {
 
 // Reads and writes share one limit.
 Status LeasedStorage::Pace(uint64_t read_bytes, uint64_t written_bytes) {
+  if (written_bytes != 0) NoteWriter(*open_);
   parts_.session->meter().Count({inode().value(), open_->caller.uid}, read_bytes, written_bytes);
   return parts_.pacer->BeforeWrite(handle_, read_bytes + written_bytes);
 }

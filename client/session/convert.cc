@@ -191,6 +191,7 @@ void FillCommit(const PendingCommit& commit, proto::InodeCommit* out) {
     ctime = std::max(ctime.value_or(commit.held->ctime), commit.held->ctime);
   }
   if (mtime) *out->mutable_mtime() = ToProto(*mtime);
+  out->mutable_writers()->Assign(commit.writers.begin(), commit.writers.end());
   if (ctime) *out->mutable_ctime() = ToProto(*ctime);
   for (const SealedChunk& seal : commit.seals) {
     proto::ChunkSeal* item = out->add_seals();

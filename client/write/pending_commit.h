@@ -45,6 +45,7 @@ struct PendingCommit {
   // Not of FileData: rights of `held` are on their way to the master while anybody has this.
   std::shared_ptr<const void> rights_under_way;
   bool empty() const { return !size && !mtime && !held && seals.empty() && durable.empty(); }
+  std::vector<uint32_t> writers = {};  // as in proto::InodeCommit
 };
 // What the seals of a commit add to the space that the master counts, in bytes.
 inline int64_t AllocatedChange(const PendingCommit& commit) {

@@ -61,6 +61,11 @@ std::optional<proto::FeedChange> FeedView::Show(const proto::FeedEntry& entry) c
   const bool renamed = entry.change().kind() == proto::FeedChange::RENAMED;
   const bool sees_new = Sees(entry.change().path(), entry.guards());
   const bool sees_old = renamed && Sees(entry.change().old_path(), entry.old_guards());
+  if (renamed && as_recorded_ && (sees_new || sees_old || ShowAncestor(entry))) {
+    const FeedView everywhere("/", caller_);
+    if (everywhere.PassesAll(entry.guards()) && everywhere.PassesAll(entry.old_guards()))
+      return entry.change();
+  }
   if (!sees_new && !sees_old) return ShowAncestor(entry);
   proto::FeedChange change = entry.change();
   if (sees_new && sees_old) return change;

@@ -27,6 +27,8 @@ class FeedView {
   Result<proto::FeedReply> ReadPage(const MetaReader& reader, const proto::FeedRecord& feed,
                                     std::string_view since) const;
 
+  void ShowRenamesAsRecorded() { as_recorded_ = true; }
+
  private:
   // Whether it is a directory above the watched path that the caller could reach.
   bool LeadsHere(std::string_view path, const FeedGuards& guards) const;
@@ -37,6 +39,7 @@ class FeedView {
 
   const std::string path_;  // empty for "/"
   const proto::Credentials caller_;
+  bool as_recorded_ = false;
 };
 
 }  // namespace cairn::master

@@ -257,6 +257,7 @@ Status CheckRequestNeeds(const InodeAccess& access, proto::Request* request) {
 }
 
 void TrimCommit(const InodeAccess& access, proto::InodeCommit* commit) {
+  if (access.session.rights.pinned) commit->clear_writers();  // the lease names the user
   if (commit->add_mode() != 0 && !access.ActsAsOwnerOf(commit->inode())) commit->clear_add_mode();
 }
 

@@ -48,8 +48,9 @@ Status RoomForSession(const SessionHandshake::Deps& deps, const std::string& hos
   }
   const size_t sessions = deps.sessions.all().size();
   if (sessions >= options.max_sessions) {
-    return Status(StatusCode::kResourceExhausted, "this master has " + std::to_string(options.max_sessions) +
-                                                      " sessions, its limit (--max-sessions)");
+    return Status(StatusCode::kResourceExhausted,
+                  "this master has " + std::to_string(sessions) +
+                      " sessions, its limit (--max-sessions); see `cairn config show max-sessions`");
   }
   if (sessions < options.max_sessions_per_host || host.empty() ||
       deps.sessions.OfHost(host) < options.max_sessions_per_host)

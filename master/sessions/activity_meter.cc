@@ -15,7 +15,8 @@ constexpr int64_t kActivityForgottenNanos = 150 * kNanosPerSecond;  // above the
 }  // namespace
 
 void ActivityMeter::CountRequest(SessionId session, const proto::Request& request, int64_t now_ns) {
-  const uint32_t uid = request.has_credentials() ? request.credentials().uid() : UseTable::kNoUser;
+  const uint32_t uid = request.has_credentials() && !request.has_write_back() ? request.credentials().uid()
+                                                                              : UseTable::kNoUser;
   PeriodOf(session, now_ns).table.Add({TraitsOf(request).targets.subject(), uid}, {.requests = 1});
 }
 

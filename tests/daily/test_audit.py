@@ -43,3 +43,24 @@ def test_the_feed_names_identity_host_and_uid_and_is_searched(start):
     site.back_up()
     site.restore_metadata()
     assert site.json("feed", "status")["feeds"][0]["audit"]
+
+
+def test_renames_links_and_every_writer_of_a_busy_log_are_told_as_they_were(start):
+    site = start(3)
+    site.cairn("feed", "enable", "/v", "--audit")
+    mount = site.mount("shared", "-o", "allow_other")
+    run("env", "-C", mount / "v", "sh", "-c", "mkdir p; touch p/f; mv p q; ln -s q link; umask 0; echo > log")
+
+    def append():
+        for uid in (1001, 1002):
+            run("env", "-C", mount / "v", "setpriv", f"--reuid={uid}", "sh", "-c", "echo >> log")
+        return site.json("feed", "status")["feeds"][0]["changes"]
+
+    for _ in range(2):  # the other file is told once at most
+        before = append()
+        site.expect(lambda: append() > before)
+    assert {change["actor"]["uid"] for change in search(site, "/v/log")} == {0, 1001, 1002}
+    for path in ("/v/p", "/v/p/f"):
+        assert [change["path"] for change in search(site, path, "--kind=renamed,removed")] == ["/v/q"]
+    assert [change["path"] for change in search(site, "/v/link")] == ["/v/link"]
+    site.cairn("umount", mount)

@@ -20,7 +20,7 @@ def test_settings_act_at_once_and_outlast_failovers_and_restarts(start):
     site.cairn("config", "set", "scrub_rate", "5MiB/s")
     site.cairn("config", "set", "max-sessions", "1")
     site.cairn("master", "handover")
-    site.require_refusal("1 sessions", "ls", "/")
+    site.require_refusal("its limit", "ls", "/")
     site.cairn("config", "unset", "max-sessions")
     site.cairn("ls", "/")
     site.kill("cs1")

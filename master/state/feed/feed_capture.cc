@@ -211,32 +211,43 @@ class FeedCapture {
   std::vector<proto::FeedEntry> entries_;
 };
 
-// Write-back and recovery act for whoever took the file's write lease, which the command may have ended.
-void NameFeedActors(Context& c, std::vector<proto::FeedEntry>& entries) {
+// Without the client's word, as in a recovery, writes are those of whoever took the lease.
+std::vector<std::optional<uint32_t>> FeedUids(const proto::LogCommand& command, const FeedChange& change,
+                                              const proto::WriteLeaseRecord& lease) {
+  constexpr int kMostWriters = 8;
+  for (const proto::InodeCommit& commit : command.write_back().commits()) {
+    if (commit.inode() == change.inode() && !commit.writers().empty())
+      return {commit.writers().begin(),
+              commit.writers().begin() + std::min(commit.writers_size(), kMostWriters)};
+  }
+  if (command.has_credentials() && !command.has_write_back()) return {command.credentials().uid()};
+  return {lease.has_uid() ? std::optional(lease.uid()) : std::nullopt};
+}
+
+// A change that several users made is told once for each.
+std::vector<proto::FeedEntry> WithActors(Context& c, const std::vector<proto::FeedEntry>& entries) {
   constexpr size_t kMostClientBytes = 200;
-  const proto::LogCommand& command = c.command();
   const MetaTxn::Changes earlier_leases = c.txn().ValuesAtSavepoint(Family::kWriteLeases);
-  for (proto::FeedEntry& entry : entries) {
-    SessionId session(command.session());
-    proto::FeedActor actor;
-    if (command.has_write_back() || !session) {
-      const std::string key = keys::Inode(InodeId(entry.change().inode()));
-      const auto earlier = earlier_leases.find(key);
-      const auto lease = ParsedForFeed<proto::WriteLeaseRecord>(
-          earlier != earlier_leases.end() ? earlier->second : c.txn().Get(Family::kWriteLeases, key));
-      if (!session && entry.change().kind() == FeedChange::MODIFIED) session = SessionId(lease.session());
-      if (lease.has_uid()) actor.set_uid(lease.uid());
-    } else if (command.has_credentials()) {
-      actor.set_uid(command.credentials().uid());
-    }
-    if (!session) continue;
+  std::vector<proto::FeedEntry> named;
+  for (const proto::FeedEntry& entry : entries) {
+    const std::string key = keys::Inode(InodeId(entry.change().inode()));
+    const auto earlier = earlier_leases.find(key);  // the command may have ended it
+    const auto lease = ParsedForFeed<proto::WriteLeaseRecord>(
+        earlier != earlier_leases.end() ? earlier->second : c.txn().Get(Family::kWriteLeases, key));
+    const SessionId session(c.command().session() != 0 ? c.command().session() : lease.session());
     const auto record =
         ParsedForFeed<proto::SessionRecord>(c.txn().Get(Family::kSessions, keys::Session(session)));
-    actor.set_identity(record.identity_name());
-    actor.set_address(record.address());
-    actor.set_client(record.client_name().substr(0, kMostClientBytes));
-    *entry.mutable_change()->mutable_actor() = std::move(actor);
+    for (const std::optional<uint32_t> uid : FeedUids(c.command(), entry.change(), lease)) {
+      named.push_back(entry);
+      if (!session && !c.command().has_clone_slots()) continue;
+      proto::FeedActor& actor = *named.back().mutable_change()->mutable_actor();
+      if (uid) actor.set_uid(*uid);
+      actor.set_identity(record.identity_name());
+      actor.set_address(record.address());
+      actor.set_client(record.client_name().substr(0, kMostClientBytes));
+    }
   }
+  return named;
 }
 
 // The records before a repair contradict each other, so they tell neither a path nor a volume.
@@ -264,7 +275,7 @@ void RecordFeedChanges(Context& c) {
     auto feed = FeedOf(c.txn(), volume);
     if (!feed) continue;
     std::vector<proto::FeedEntry> entries = FeedCapture(c, volume, earlier_inodes).Run();
-    if (feed->audit()) NameFeedActors(c, entries);
+    if (feed->audit()) entries = WithActors(c, entries);
     AppendToFeed(&c.txn(), *std::move(feed), entries);
   }
 }
