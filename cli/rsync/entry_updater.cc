@@ -63,9 +63,10 @@ Result<bool> EntryUpdater::SameContent(const CopyTask& task, const client::Attri
   if (wanted.type != client::FileType::kRegular) return wanted.rdev == present.rdev;
   if (wanted.size != present.size) return false;
   // Some file systems and tools keep only whole seconds.
-  if (!checksum_)
-    return wanted.mtime == present.mtime ||
-           (wanted.mtime.seconds == present.mtime.seconds && present.mtime.nanos == 0);
+  // Whole seconds may come from a tool or a file system that keeps no more. Then only the content can tell.
+  const bool rounded =
+      wanted.mtime.seconds == present.mtime.seconds && wanted.mtime.nanos != 0 && present.mtime.nanos == 0;
+  if (!checksum_ && !rounded) return wanted.mtime == present.mtime;
   bool identical = false;
   const auto compare = [&]() -> Status {
     CAIRN_ASSIGN_OR_RETURN(const auto source, from_.Open(task.source));

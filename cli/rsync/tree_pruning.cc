@@ -61,6 +61,12 @@ Status TreeUpdater::PruneEntry(const Item& directory, const std::string& name, c
 
 Result<bool> TreeUpdater::DeleteContents(const Item& directory) {
   if (directory.present && SameFile(*directory.present, source_top_)) return false;
+  // No snapshot of / has the volumes, so copying one back would empty them all.
+  if (directory.present && directory.present->attr.volume != 0 &&
+      directory.present->attr.volume == directory.present->attr.inode.value())
+    return Status(StatusCode::kFailedPrecondition,
+                  to_.Name(directory.task.destination) +
+                      ": left alone, it is a volume; exclude it, or see `cairn volume remove`");
   if (directory.path.size() > kLongestRsyncPath)
     return Status(StatusCode::kNameTooLong, directory.path + ": the path is too long");
   CAIRN_RETURN_IF_ERROR(MakeWritable(directory));

@@ -209,6 +209,22 @@ def test_a_later_run_removes_what_a_killed_one_left(copies, command):
     assert described(copies.mounted) == described(copies.source)
 
 
+def test_a_change_within_the_second_of_a_rounded_time_is_copied(copies):
+    for text, nanos in (("old", 0), ("new", 7)):
+        (copies.source / "f").write_text(text)
+        os.utime(copies.source / "f", ns=(0, 10**9 + nanos))
+        copies.rsync()
+        assert run(*copies.program, "cat", copies.remote + "/f") == text
+
+
+def test_a_volume_that_the_source_lacks_is_not_emptied(site, copies):
+    site.cairn("volume", "create", "tenant")
+    site.cairn("mkdir", "/tenant/kept")
+    result = attempt(*copies.program, "rsync", "--delete", "--include=/tenant", "--exclude=/*",
+                     f"{copies.source}/", "cairn:/")
+    assert "it is a volume" in result.stderr and site.cairn("ls", "/tenant") == "kept\n"
+
+
 def test_cp_verifies_what_it_overwrote_and_counts_what_it_skipped(copies):
     copies.make("default")
     (copies.source / "site").symlink_to("default")
