@@ -8,7 +8,7 @@ cairn_test(store_fuzz_test SOURCES store_fuzz_test.cc DEPS cairn_store_testing)
 # Coverage-guided, with clang's libFuzzer: preset `fuzz`, which builds what these need and nothing else. scripts/fuzz does all of it.
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CAIRN_SANITIZE MATCHES "fuzzer-no-link")
   add_executable(cairn-fuzz
-    coverage_fuzz.cc
+    coverage_fuzz.cc ${CMAKE_SOURCE_DIR}/master/replication/tail_format.cc ${CMAKE_SOURCE_DIR}/master/state/keys.cc
     ${CMAKE_SOURCE_DIR}/cli/core/moment.cc ${CMAKE_SOURCE_DIR}/cli/rsync/path_filter.cc ${CMAKE_SOURCE_DIR}/cli/transactions/script.cc ${CMAKE_SOURCE_DIR}/client/transactions/file_version.cc
     ${CMAKE_SOURCE_DIR}/master/seed/seed_page.cc ${CMAKE_SOURCE_DIR}/client/records/record_format.cc ${CMAKE_SOURCE_DIR}/client/records/time_marks.cc
     ${CMAKE_SOURCE_DIR}/chunkserver/store/chunk_entry.cc ${CMAKE_SOURCE_DIR}/chunkserver/store/record.cc
@@ -17,7 +17,7 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CAIRN_SANITIZE MATCHES "fuzzer-no-
     ${CMAKE_SOURCE_DIR}/client/interrupt.cc ${CMAKE_SOURCE_DIR}/client/thread_credentials.cc ${CMAKE_SOURCE_DIR}/master/etcd/etcd_options.cc ${CMAKE_SOURCE_DIR}/master/replication/batch_codec.cc
     ${CMAKE_SOURCE_DIR}/fuse/id_map.cc ${CMAKE_SOURCE_DIR}/fuse/options.cc ${CMAKE_SOURCE_DIR}/fuse/thread_state.cc ${CMAKE_SOURCE_DIR}/fuse/thread_calls.cc)
   set_target_properties(cairn-fuzz PROPERTIES UNITY_BUILD OFF)  # sources of several targets
-  target_link_libraries(cairn-fuzz PRIVATE cairn_flags cairn_net cairn_wire cairn_replication cairn_meta_txn cairn_stream_format cairn_common fmt::fmt OpenSSL::Crypto)
+  target_link_libraries(cairn-fuzz PRIVATE cairn_flags cairn_net cairn_wire cairn_replication cairn_meta_txn cairn_stream_format cairn_proto cairn_common fmt::fmt OpenSSL::Crypto)
   target_link_options(cairn-fuzz PRIVATE -fsanitize=fuzzer)
   cairn_binary(cairn-fuzz-master SOURCES master_fuzz.cc DEPS cairn_master_fakes cairn_master_core GTest::gtest)
   target_link_options(cairn-fuzz-master PRIVATE -fsanitize=fuzzer)

@@ -44,6 +44,8 @@
 #include "fuse/thread_state.h"
 #include "master/etcd/etcd_options.h"
 #include "master/replication/batch_codec.h"
+#include "master/replication/tail_format.h"
+#include "master/state/keys.h"
 #include "master/store/memory_store.h"
 #include "master/seed/seed_page.h"
 #include "tests/fuzz/stream_target.h"
@@ -201,6 +203,14 @@ auto ParseFindWords(const std::string& text) {
   return cli::ParseFindExpression(words, {{}, [](const std::string&) { return client::TimeSpec{}; }});
 }
 
+// One block, with the checksum that lets it in.
+std::optional<Bytes> Tail(Bytes input) {
+  std::string covered(reinterpret_cast<const char*>(input.data()), input.size());
+  covered.resize(4088);
+  master::DecodeTail(master::keys::Key(uint64_t{Crc32c(std::as_bytes(std::span(covered)))}) + covered, 1);
+  return std::nullopt;
+}
+
 auto ParsePastMoment(const std::string& text) { return cli::ParseMoment(text, 1'800'000'000); }
 
 auto ParseRsyncLists(const std::string& text) {
@@ -277,6 +287,7 @@ constexpr Decoder kDecoders[] = {
     RecordFile,
     Text<&ParseRsyncLists>,
     Text<&ParsePastMoment>,
+    Tail,
 };
 
 void Try(std::span<const std::byte> input) {
