@@ -5,6 +5,7 @@
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <chrono>
+#include <cstring>
 #include <ctime>
 #include <filesystem>
 #include <fstream>
@@ -242,7 +243,7 @@ Status WriteText(const std::string& path, const std::string& text) {
   std::ofstream out(path, std::ios::binary);
   out << text;
   out.close();
-  if (!out) return {StatusCode::kIoError, "cannot write " + path};
+  if (!out) return {StatusCode::kIoError, "cannot write " + path + ": " + std::strerror(errno)};
   return Status::Ok();
 }
 
@@ -272,27 +273,34 @@ Status SupportBundle(Context& context, std::string directory) {
   if (mkdir(directory.c_str(), 0700) != 0) return ErrnoStatus(errno, "create " + directory);
   AdminClient admin(masters, context.identity);
   std::string problems;
-  const auto add = [&](const char* name, const auto& answer) -> Status {
+  bool away = false;  // each further question would wait as long
+  const auto add = [&](const char* name, const auto& ask) -> Status {
+    if (Interrupted()) return {StatusCode::kInterrupted, "interrupted; " + directory + " is incomplete"};
+    if (away) return Status::Ok();
+    const auto answer = ask();
+    away = answer.code() == StatusCode::kUnavailable || answer.code() == StatusCode::kTimeout;
     if (answer.ok()) return WriteText(directory + "/" + name, JsonText(ToJson(*answer)) + "\n");
     problems += std::string(name) + ": " + answer.status().ToString() + "\n";
     return Status::Ok();
   };
-  CAIRN_RETURN_IF_ERROR(add("status.json", admin.ClusterStatus()));
-  CAIRN_RETURN_IF_ERROR(add("masters.json", admin.ListMasters()));
+  CAIRN_RETURN_IF_ERROR(add("status.json", [&] { return admin.ClusterStatus(); }));
+  const bool no_leader = std::exchange(away, false);
+  CAIRN_RETURN_IF_ERROR(add("masters.json", [&] { return admin.ListMasters(); }));
+  const bool no_master = std::exchange(away, no_leader);
   proto::EventsRequest events;
   events.set_max_events(10'000);
-  CAIRN_RETURN_IF_ERROR(add("events.json", admin.Events(events)));
+  CAIRN_RETURN_IF_ERROR(add("events.json", [&] { return admin.Events(events); }));
   proto::SessionsRequest sessions;
   sessions.set_with_leases(true);
-  CAIRN_RETURN_IF_ERROR(add("sessions.json", admin.Sessions(sessions)));
+  CAIRN_RETURN_IF_ERROR(add("sessions.json", [&] { return admin.Sessions(sessions); }));
   proto::RebalanceRequest plan;
   plan.set_action(proto::REBALANCE_PLAN);
-  CAIRN_RETURN_IF_ERROR(add("rebalance-plan.json", admin.Rebalance(plan)));
-  CAIRN_RETURN_IF_ERROR(add("activity.json", admin.Activity()));
+  CAIRN_RETURN_IF_ERROR(add("rebalance-plan.json", [&] { return admin.Rebalance(plan); }));
+  CAIRN_RETURN_IF_ERROR(add("activity.json", [&] { return admin.Activity(); }));
   AdminClient with_token(context, masters);
   proto::InspectRequest inspect;
   inspect.set_with_log(true);
-  for (InspectedProcess& process : InspectCluster(with_token, inspect)) {
+  for (InspectedProcess& process : no_master ? std::vector<InspectedProcess>() : InspectCluster(with_token, inspect)) {
     if (process.answer.ok()) {
       CAIRN_RETURN_IF_ERROR(WriteText(directory + "/" + process.name + ".log", process.answer->report().log()));
       process.answer->mutable_report()->clear_log();

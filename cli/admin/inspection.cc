@@ -12,7 +12,8 @@ std::vector<InspectedProcess> InspectCluster(AdminClient& admin, proto::InspectR
   if (!group.ok()) return {{"masters", true, group.status()}};
   for (const proto::MasterStatus& master : group->masters()) {
     // A single master need not advertise an address that works from here.
-    std::string name = group->has_etcd() ? "master-" + master.name() : "master";
+    std::string name = group->has_etcd() ? master.name() : "master";
+    if (!name.starts_with("master")) name.insert(0, "master-");
     std::ranges::replace(name, '/', '_');
     all.push_back({name, true, admin.InspectMaster(group->has_etcd() ? master.address() : "", request)});
   }

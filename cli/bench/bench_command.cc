@@ -130,10 +130,11 @@ Status RunBench(Context& context, const BenchOptions& options) {
   CAIRN_ASSIGN_OR_RETURN(const Scratch scratch, Scratch::Make(where));
   *context.err << fmt::format("Measuring in {} for about {:.0f} s, with {}\n", Printable(where.path),
                               options.seconds, Printable(PolicyText(policy.effective)));
-  Status status = BenchRun(context, options,
-                           {*writer, *reader, where.caller, scratch.inode(), space.available_bytes / 10,
-                            space.files_free / 2})
-                      .Run(cluster);
+  Status status =
+      BenchRun(context, options,
+               {*writer, *reader, where.caller, scratch.inode(), space.available_bytes / 10,
+                space.files_free / 2, !scratch.skips_trash() && policy.effective.trash_seconds > 0U})
+          .Run(cluster);
   context.Report(scratch.Remove());
   return status;
 }

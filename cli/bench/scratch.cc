@@ -35,8 +35,8 @@ Result<Scratch> Scratch::Make(const ClusterPath& where) {
   const auto made = where.client->Mkdir(where.caller, scratch.parent_, scratch.name_, 0700);
   if (!made.ok()) return made.status().WithContext("name a directory that you can write, not " + where.path);
   scratch.inode_ = made->attr.inode;
-  (void)where.client->SetPolicy(where.caller, scratch.inode_,
-                                {.trash_seconds = 0});  // a volume may forbid it
+  scratch.skips_trash_ =
+      where.client->SetPolicy(where.caller, scratch.inode_, {.trash_seconds = 0}).ok();  // only root may
   return scratch;
 }
 
@@ -69,8 +69,10 @@ Status Scratch::Remove() const {
       CAIRN_ASSIGN_OR_RETURN(const auto page,
                              where_.client->ReadDirectory(where_.caller, inode_, 0, kScratchPage, false));
       if (page.empty()) return where_.client->Rmdir(where_.caller, parent_, name_);
-      for (const client::DirectoryEntry& entry : page)
+      for (const client::DirectoryEntry& entry : page) {
         CAIRN_RETURN_IF_ERROR(where_.client->Unlink(where_.caller, inode_, entry.name));
+        if (!skips_trash_) (void)where_.client->PurgeTrash(where_.caller, {entry.inode});
+      }
     }
   };
   const Status status = remove();

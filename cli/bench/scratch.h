@@ -1,4 +1,4 @@
-// The flat directory in which `cairn bench` works. What is deleted there skips the trash.
+// The flat directory in which `cairn bench` works.
 //
 // Thread-safety: one thread.
 #pragma once
@@ -17,6 +17,7 @@ class Scratch {
 
   Status Remove() const;
   InodeId inode() const { return inode_; }
+  bool skips_trash() const { return skips_trash_; }
 
  private:
   Scratch(ClusterPath where, InodeId parent, std::string name)
@@ -28,6 +29,7 @@ class Scratch {
   InodeId parent_;
   std::string name_;
   InodeId inode_;
+  bool skips_trash_ = false;
 };
 
 }  // namespace cairn::cli

@@ -98,7 +98,13 @@ struct BenchFile {
   }
 
   Result<client::Entry> Find() const { return place.reader.Lookup(place.caller, place.directory, name); }
-  Status Remove() const { return place.reader.Unlink(place.caller, place.directory, name); }
+
+  Status Remove() const {
+    CAIRN_ASSIGN_OR_RETURN(const client::Entry file, Find());
+    CAIRN_RETURN_IF_ERROR(place.reader.Unlink(place.caller, place.directory, name));
+    if (place.has_trash) (void)place.reader.PurgeTrash(place.caller, {file.attr.inode});
+    return Status::Ok();
+  }
 
   const BenchPlace& place;
   std::string name;

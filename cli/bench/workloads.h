@@ -18,6 +18,7 @@ struct BenchPlace {
   InodeId directory;
   uint64_t most_bytes = 0;  // stored at a time, without replicas
   uint64_t most_files = 0;
+  bool has_trash = false;
 };
 
 // Bytes or files per second.

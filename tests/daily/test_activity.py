@@ -96,6 +96,9 @@ def test_bench_and_top_point_at_a_slow_disk_and_nothing_is_left(start, binaries)
     site.cairn("quota", "set", "/v", "--bytes=1GiB")
     site.expect(lambda: [disk["server"] for disk in busiest(site)["disks"] if disk["slow"]] == [2])
     site.expect(lambda: "writes" in site.json("bench", "/v", "--seconds=6")["servers"][1]["outlier"])
+    site.top.chmod(0o777)
+    user = site.join("bob", "user", "--volume=v", "--uid=1001", "--gid=1001")
+    assert "4 KiB files" in site.as_identity(user, "bench", "/v", "--seconds=1").stdout
     assert os.listdir(site.top) == [] and site.json("status")["trash_files"] == "0"
 
 
