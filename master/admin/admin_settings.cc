@@ -3,6 +3,7 @@
 #include <cstdint>
 
 #include "common/escape.h"
+#include "common/features.h"
 #include "common/settings/settings.h"
 #include "master/log/batch_writer.h"
 #include "master/log/event_log.h"
@@ -11,6 +12,7 @@
 #include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
 #include "master/state/stored_settings.h"
+#include "master/store/feature_level.h"
 
 namespace cairn::master {
 
@@ -43,6 +45,8 @@ Result<std::string> SettingsAdmin::Change(const proto::SettingsRequest& request)
     entry.set_by(EscapeInvalidUtf8(request.operator_().substr(0, 200)));
     entry.set_unix_seconds(deps_.time.wall() / kNanosPerSecond);
     outcome = name + " is " + setting->Format(value) + " in the whole cluster";
+    if (name == "synced-tails" && value != 0 && FeatureLevel(deps_.batch.reader()) < kScaleFeatureLevel)
+      outcome += ", but has no effect before `cairn feature-level raise`";
   }
   if (SettingValue(before, name) == SettingValue(after, name)) return outcome;
   deps_.batch.Put(Family::kMeta, kSettingsKey, after.SerializeAsString());

@@ -73,11 +73,13 @@ Status Replicator::Maintain() {
   if (parts.idle_reports == 2) return Status::Ok();
   CAIRN_RETURN_IF_ERROR(parts.reporter.Sync());
   if (const Result<LogState> state = parts.members.Refresh(); state.ok()) {
-    // Only beside a leader: until then, a recovery may want what is left of the tail.
-    if (Witness* witness = parts.client.options().witness;
-        witness != nullptr && !parts.reporter.short_of_space() && !view.leader.empty() &&
-        WhyTailsAreOff(*parts.metadata.Latest()).empty())
-      witness->Maintain(state->head.value);
+    if (Witness* witness = parts.client.options().witness) {
+      witness->CheckFile();
+      // Only beside a leader: until then, a recovery may want what is left of the tail.
+      if (!view.leader.empty() && !parts.reporter.short_of_space() &&
+          WhyTailsAreOff(*parts.metadata.Latest()).empty())
+        witness->Renew(state->head.value);
+    }
     CAIRN_RETURN_IF_ERROR(parts.reporter.Publish(*state));
     if (parts.log.leads() && state->term->instance() == parts.client.options().instance)
       parts.trimmer.Run(*state, parts.reporter.durable());

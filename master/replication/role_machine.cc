@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/log.h"
 #include "common/peer_errors.h"
 #include "master/replication/log_position.h"
 #include "master/replication/succession.h"
@@ -107,8 +108,11 @@ void RoleMachine::StepAsLeader() {
   deps_.log.witness_list().Review(deps_.members.All(), *deps_.store.Latest());
   if (!deps_.log.ConfirmLeadership().ok()) return NoteEndOfTerm();
   view_.end = view_.applied = deps_.log.head().end();
-  view_.uses_tails = deps_.log.UsesTails();
+  const bool used_tails = std::exchange(view_.uses_tails, deps_.log.UsesTails());
   view_.why_no_tails = view_.uses_tails ? "" : deps_.log.witness_list().reason();
+  if (!used_tails && view_.uses_tails) CAIRN_LOG(Info, "changes are committed to the masters' tails");
+  if (used_tails && !view_.uses_tails)
+    CAIRN_LOG(Info, "changes are committed to etcd, not to the tails: {}", view_.why_no_tails);
   next_step_ns_ = std::max(deps_.log.next_beat_ns(), deps_.clock.NowNanos() + kNanosPerMilli);
 }
 

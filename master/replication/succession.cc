@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "common/log.h"
 #include "master/replication/log_position.h"
 #include "master/replication/witness.h"
 
@@ -35,6 +36,7 @@ const char* DoubtOfTail(const LogClient& client, const LogState& state, const pr
     return "is damaged";
   uint64_t known_end = std::max(pieces.newest_end, LogOffset(store));
   for (const auto& member : state.members) {
+    if (member->tail().log_id() == store.log_id()) known_end = std::max(known_end, member->tail().offset());
     if (member->applied().log_id() == store.log_id())
       known_end = std::max(known_end, LogOffset(member->applied()));
   }
@@ -47,10 +49,13 @@ Status YieldToWitnesses(const LogClient& client, const LogState& state, const ch
   for (const proto::LogWitness& witness : state.head->witnesses()) {
     if (witness.name() != client.options().name) others.push_back(witness.name());
   }
-  return {StatusCode::kFailedPrecondition,
-          fmt::format("the last changes of {} may be only in the masters' tails, and the tail here {}: start "
-                      "{}; if no tail is left, see --recover-etcd in docs/operations/recovery.md",
-                      state.term->leader(), doubt, fmt::join(others, " or "))};
+  const std::string& own = client.options().name;  // empty in an offline command
+  return {
+      StatusCode::kFailedPrecondition,
+      fmt::format("the last changes of {} may be only in the masters' tails, and that of {} {}: {}; if all "
+                  "say this, see \"No tail is left\" in docs/operations/recovery.md",
+                  state.term->leader(), own.empty() ? "this master" : own, doubt,
+                  own.empty() ? "run this on another" : fmt::format("start {}", fmt::join(others, " or ")))};
 }
 
 }  // namespace
@@ -87,6 +92,9 @@ Status EndTermFromTail(LogClient& client, const LogState& state, const proto::Lo
   }
   txn.puts.push_back({keys.Head(), next.SerializeAsString()});
   CAIRN_ASSIGN_OR_RETURN(const KvReply reply, client.Txn(txn));
+  if (reply.succeeded)
+    CAIRN_LOG(Info, "ended the term of {}, with {} bytes of changes from the tail", state.term->leader(),
+              pieces.data.size());
   if (reply.succeeded && !pieces.data.empty()) ++client.counters().tails_appended;
   return Status::Ok();
 }

@@ -22,7 +22,7 @@ class TailDisk {
   virtual ~TailDisk() = default;
   // Empty if there is no file.
   virtual Result<std::string> ReadAll() = 0;
-  // Makes the file hold exactly these bytes, durably. An existing file keeps its id.
+  // Makes the file hold exactly these bytes, durably.
   virtual Status Format(std::string_view bytes) = 0;
   virtual Status Write(uint64_t offset, std::string_view bytes) = 0;
   virtual Status Sync() = 0;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/log.h"
 #include "master/replication/log_position.h"
 
 namespace cairn::master {
@@ -105,11 +106,15 @@ Witness::Pieces Witness::After(const proto::LogPosition& position, uint64_t epoc
   return found;
 }
 
-void Witness::Maintain(const proto::LogHead& head) {
+void Witness::CheckFile() {
   const uint64_t present = disk_.Id();
+  const MutexLock lock(mu_);
+  if (problem_.empty() && present != id_) problem_ = "its tail was removed, cut or replaced";
+}
+
+void Witness::Renew(const proto::LogHead& head) {
   {
     const MutexLock lock(mu_);
-    if (problem_.empty() && present != id_) problem_ = "its tail was removed or replaced";
     // The head must have been read after the last confirmation.
     if (!std::exchange(problem_seen_, !problem_.empty()) || !head.witnesses().empty() ||
         std::exchange(disk_busy_, true))
@@ -119,6 +124,9 @@ void Witness::Maintain(const proto::LogHead& head) {
   const uint64_t id = disk_.Id();
   const MutexLock lock(mu_);
   disk_busy_ = problem_seen_ = false;
+  if (formatted.ok()) CAIRN_LOG(Info, "this master has made a new tail: {}", problem_);
+  if (!formatted.ok() && problem_ != formatted.message())
+    CAIRN_LOG(Warning, "this master cannot make its tail: {}", formatted.message());
   problem_ = formatted.message();
   contents_ = {.next_serial = blocks_};
   id_ = id;
@@ -130,9 +138,11 @@ proto::TailReport Witness::Report() const {
   report.set_id(id_);
   report.set_problem(problem_);
   report.set_damaged(contents_.damaged);
-  if (contents_.damaged && !contents_.records.empty()) {
+  if (!contents_.records.empty()) {
     report.set_epoch(contents_.records.back().piece.epoch());
     report.set_end(contents_.records.back().end());
+    report.set_offset(contents_.records.back().piece.offset());
+    report.set_log_id(contents_.records.back().piece.log_id());
   }
   return report;
 }

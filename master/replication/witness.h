@@ -40,8 +40,10 @@ class Witness {
   void Seal();
   // With the epoch 0, of the latest epoch that has a piece there.
   Pieces After(const proto::LogPosition& position, uint64_t epoch) const;
-  // Makes a missing or faulty tail anew, once `head` lists no witness. Also notices faults.
-  void Maintain(const proto::LogHead& head);
+  // Makes a missing or faulty tail anew, once `head` lists no witness.
+  void Renew(const proto::LogHead& head);
+  // On the thread that renews.
+  void CheckFile();
 
   proto::TailReport Report() const;
   std::string secret() const;
@@ -59,7 +61,7 @@ class Witness {
   bool disk_busy_ CAIRN_GUARDED_BY(mu_) = false;
   uint64_t id_ CAIRN_GUARDED_BY(mu_) = 0;
   std::string problem_ CAIRN_GUARDED_BY(mu_);
-  bool problem_seen_ CAIRN_GUARDED_BY(mu_) = false;  // by an earlier Maintain
+  bool problem_seen_ CAIRN_GUARDED_BY(mu_) = false;  // by an earlier Renew
   TailContents contents_ CAIRN_GUARDED_BY(mu_);
   std::string secret_ CAIRN_GUARDED_BY(mu_);
   std::optional<std::string> seen_head_ CAIRN_GUARDED_BY(mu_);

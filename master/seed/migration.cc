@@ -273,7 +273,7 @@ Result<std::string> DescribeStore(const std::string& store_directory) {
   if (const uint64_t bytes = own.position.ahead_bytes() +
                              Witness(&file).After(own.position, own.position.ahead_epoch()).data.size();
       own.replicated && bytes != 0)
-    report += fmt::format("\ntail      {} bytes of later changes", bytes);
+    report += fmt::format("\ntail      {} bytes of further changes", bytes);
   if (own.out_of_date)
     report += "\nwarning   out of date, whatever its numbers: a chunkserver has seen changes that it lacks";
   if (!own.replicated && own.position.log_id() != 0) {
@@ -338,8 +338,9 @@ Result<std::string> RecoverLog(const std::string& store_directory, KvService* kv
     CAIRN_ASSIGN_OR_RETURN(const std::string kept,
                            AcceptRollback(store_directory, {.supersede_masters = true}));
     report =
-        fmt::format("Recovered at sequence {}; later changes are given up. The old store is kept in {}.\n",
-                    own.position.sequence(), kept);
+        fmt::format("Recovered at sequence {}{}; later changes are given up. The old store is kept in {}.\n",
+                    own.position.sequence(),
+                    own.position.ahead_bytes() == 0 ? "" : " and with the changes of the tail", kept);
   }
   CAIRN_ASSIGN_OR_RETURN(const bool closed, client.Close(state, cluster, own.position));
   if (!closed) return ChangedMeanwhile();

@@ -42,7 +42,7 @@ class TailConnections final : public TailLinks {
   };
   struct Peer {
     std::string address;
-    Result<std::shared_ptr<Link>> link = Status(StatusCode::kUnavailable, "it is not connected yet");
+    Result<std::shared_ptr<Link>> link = Status(StatusCode::kUnavailable, "its tail is not connected yet");
     int64_t next_dial_ns = 0;
   };
 

@@ -69,11 +69,12 @@ Status TailFile::Sync() { return fdatasync(fd_) == 0 ? Status::Ok() : Failure("s
 
 uint64_t TailFile::Id() {
   struct statx facts{};
-  if (statx(AT_FDCWD, path_.c_str(), AT_SYMLINK_NOFOLLOW, STATX_INO | STATX_BTIME, &facts) != 0) return 0;
+  if (statx(AT_FDCWD, path_.c_str(), AT_SYMLINK_NOFOLLOW, STATX_INO | STATX_SIZE | STATX_BTIME, &facts) != 0)
+    return 0;
   constexpr uint64_t kSpread = 0x9e3779b97f4a7c15;
   const uint64_t born =
       static_cast<uint64_t>(facts.stx_btime.tv_sec) * kNanosPerSecond + facts.stx_btime.tv_nsec;
-  return (facts.stx_ino * kSpread + ((facts.stx_mask & STATX_BTIME) != 0 ? born : 0)) | 1;
+  return (facts.stx_ino * kSpread + facts.stx_size + ((facts.stx_mask & STATX_BTIME) != 0 ? born : 0)) | 1;
 }
 
 }  // namespace cairn::master

@@ -47,6 +47,30 @@ TEST(TailsTest, IfEveryTailIsDamagedTheLongestCounts) {
   EXPECT_TRUE(group[2].Has("answered"));
 }
 
+TEST(TailsTest, ATailThatWasPutBackByMomentsYieldsToOneThatHasReported) {
+  LogGroup group;
+  group.FormWithTails();
+  const std::string old = group[1].tail.written;
+  ASSERT_TRUE(group[0].Offer("a") && group[0].Offer("b"));
+  std::ranges::for_each(group.masters, &GroupMaster::Kill);
+  group[1].tail.written = old;
+  group.Start(group[1]);
+  group.RunFor(1000);
+  group.Start(group[2]);
+  EXPECT_EQ(group.AwaitLeader(), &group[2]);
+}
+
+TEST(TailsTest, ATailThatIsGoneWithItsDirectoryIsNotCountedOn) {
+  LogGroup group;
+  group.options.min_free_bytes = 1;
+  group.FormWithTails();
+  group[1].store->room_bytes = 0;
+  group.RunFor(1500);
+  group[1].tail.Wipe();
+  group.RunFor(3000);
+  EXPECT_EQ(group[0].process->View().why_no_tails, "master m1: its tail was removed, cut or replaced");
+}
+
 TEST(TailsTest, AnyChangedByteIsDamageAndChangesNoPiece) {
   for (uint32_t seed = 0; seed < 300; ++seed) {
     std::mt19937 random(seed);
