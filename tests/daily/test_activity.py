@@ -5,6 +5,7 @@ import json
 import os
 import signal
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
 from cluster import run
 from history import MIB
@@ -76,7 +77,8 @@ def test_a_profile_shows_paths_programs_and_a_call_that_hangs(start):
         assert "the master" in call["waited_us"]
         site.freeze("cs1"), site.freeze("cs2")
         file.write(b"6")
-        with running("sync", site.top / "d/old", close_fds=False):
+        with ThreadPoolExecutor() as threads:
+            threads.submit(os.fsync, file)
             call = next(call for call in map(json.loads, process.stdout) if call["running"])
             for server in ("cs1", "cs2"):
                 os.kill(site.pid(server), signal.SIGCONT)

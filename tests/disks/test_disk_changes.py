@@ -69,6 +69,7 @@ def scatter_under_snapshots(site, days):
         site.take(f"day{day}")
         for block in blocks.sample(range(4096), 41):
             site.change("image", 4096 * block, blocks.randbytes(4096))
+    site.wait_sealed("image")  # a copy that a writer waits for does not wait for its relatives
 
 
 def test_a_drain_under_ten_snapshots_sends_what_is_stored(namespaces, binaries, tmp_path):
@@ -92,7 +93,6 @@ def test_a_drain_under_ten_snapshots_sends_what_is_stored(namespaces, binaries, 
 def test_versions_stay_together_between_disks_and_servers(build):
     yard = build(1, "replicas=1", hdd1=100)
     scatter_under_snapshots(yard, 4)
-    yard.wait_sealed("image")
     yard.plug("cs2-hdd2", 100)
     yard.reload("cs2")
     yard.expect(lambda: "cs2-hdd2" in yard.disks())

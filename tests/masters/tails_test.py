@@ -1,6 +1,6 @@
-#!/usr/bin/env python3
+#!/usr/bin/python3
 """No answered change is lost with synced tails. CAIRN_FAILOVERS sets how many accidents there are,
-and CAIRN_HISTORY_FAILOVERS how many leaders die during one history of calls.
+and CAIRN_HISTORY_FAILOVERS how many leaders die during one history of calls, CAIRN_HISTORY_SECONDS apart.
 
 Each master has a file system of its own, which can lose power, freeze and fill up.
 """
@@ -10,13 +10,19 @@ import fcntl
 import itertools
 import os
 import random
+import re
 import shutil
 import struct
 import subprocess
+import sys
 import threading
 import time
 
 from group import attempt, main, require, run, wait_until
+
+sys.path.append(os.path.join(os.path.dirname(__file__), "../security"))
+from secured import Secured  # noqa: E402
+from wire import FRAMES, Link  # noqa: E402
 
 MASTERS = "master1", "master2", "master3"
 SHUT_DOWN, WITHOUT_FLUSH = 0x8004587D, struct.pack("I", 2)  # of ext4
@@ -48,6 +54,26 @@ def start(group):
         attach(group, master)
     group.up("--mount", mountpoint(group), "--master-flag=--session-lease-ms=3s",
              "--master-flag=--min-free-mib=16")
+
+
+def only_a_master_with_the_secret_sends_pieces(group):
+    await_path(group, "every master's synced tail")
+    secured = Secured(group.directory, group.binaries)
+    secret = re.search(r"[0-9a-f]{64}", group.etcdctl("get", "/cairn/identity", "--print-value-only"))[0]
+
+    def answers(identity, shown):
+        with contextlib.suppress(EOFError, OSError), \
+                Link(group.address("master1"), identity, "cairn-tail") as link:
+            link.send_frame(FRAMES["kTail"])
+            link.send_frame(FRAMES["kMessage"], b"\x0a\x40" + shown.encode())
+            return b"does not see this leader" in link.read_frame()[1]
+
+    for identity in ("plaintext", "no certificate", secured.join("h", "host", "--all-volumes")):
+        require(not answers(identity, secret), f"{identity} reaches the tail")
+    group.cairn("security", "relax")
+    require(wait_until(lambda: answers("plaintext", secret)), "the secret does not suffice without security")
+    require(not answers("plaintext", "0" * 64), "a wrong secret reaches the tail")
+    group.cairn("security", "enforce", "--force")
 
 
 @contextlib.contextmanager
@@ -172,7 +198,7 @@ def one_history_across_failovers(group):
         require(say("start", SEED, *mounts) == ["started"], "the load did not start")
         for _ in range(int(os.environ.get("CAIRN_HISTORY_FAILOVERS", "1"))):
             await_path(group, "every master's synced tail")
-            time.sleep(2)
+            time.sleep(int(os.environ.get("CAIRN_HISTORY_SECONDS", "2")))
             group.kill(group.leader())
             group.cairn("up")
         verdict = say("stop")
@@ -184,7 +210,7 @@ def one_history_across_failovers(group):
 
 def switch_both_ways_and_lose_etcd(group):
     with changes(group) as go_on:
-        for value, path in (("off", "etcd (the setting synced-tails is off)"), ("on", "master's synced tail")):
+        for value, path in (("off", "(the setting synced-tails is off)"), ("on", "master's synced tail")):
             group.cairn("config", "set", "synced-tails", value)
             await_path(group, path)
             go_on()
@@ -201,9 +227,9 @@ def switch_both_ways_and_lose_etcd(group):
 
 def offline(group, master, command):
     tls = group.directory / "etcd-tls"
-    return run(group.binaries / "cairn-master", "--data", group.data(master), "--etcd", group.etcd_endpoints(),
-               "--etcd-cacert", tls / "ca.pem", "--etcd-cert", tls / "cert.pem", "--etcd-key", tls / "key.pem",
-               command)
+    run(group.binaries / "cairn-master", "--data", group.data(master), "--etcd", group.etcd_endpoints(),
+        "--etcd-cacert", tls / "ca.pem", "--etcd-cert", tls / "cert.pem", "--etcd-key", tls / "key.pem",
+        command)
 
 
 def leave_etcd_after_a_crash(group):
@@ -216,5 +242,5 @@ def leave_etcd_after_a_crash(group):
     check(group)
 
 
-main(start, accidents, one_history_across_failovers, switch_both_ways_and_lose_etcd,
-     leave_etcd_after_a_crash)
+main(start, only_a_master_with_the_secret_sends_pieces, accidents, one_history_across_failovers,
+     switch_both_ways_and_lose_etcd, leave_etcd_after_a_crash)

@@ -133,7 +133,8 @@ def start(cluster):
     world = World(cluster)
     missing = cases(pb.Request, "op").keys() ^ rows(world.a).keys()
     require(not missing, f"requests without a row, or rows without a request: {missing}")
-    require(FRAMES.keys() == {"kMessage", "kPart", "kEnd", "kChunkserver", "kProbe"}, "a frame has no test")
+    tested = {"kMessage", "kPart", "kEnd", "kChunkserver", "kProbe", "kTail"}  # the last in tests/masters
+    require(FRAMES.keys() == tested, "a frame has no test")
 
 
 def outsiders_get_no_session(_):
