@@ -9,7 +9,8 @@ namespace cairn::chunkserver {
 ServerOptions WithSettings(ServerOptions options, const proto::ClusterSettings& settings) {
   const auto take = [&]<typename Value>(std::string_view name, Value& option) {
     const auto value = SettingValue(settings, name);
-    if (value) option = static_cast<Value>(*value);
+    const uint64_t number = value.value_or(0);
+    if (value) option = static_cast<Value>(number);
     return value.has_value();
   };
   take("sync-rate", options.copier.rate_bytes_per_second);

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <array>
-#include <cstring>
 #include <fstream>
 #include <utility>
 
@@ -62,7 +61,7 @@ constexpr auto kRecordedKinds = std::to_array<RecordedKind>({
 template <typename Struct>
 Struct LeadingStruct(std::string_view message) {
   Struct value{};
-  if (message.size() >= sizeof value) std::memcpy(&value, message.data(), sizeof value);
+  if (message.size() >= sizeof value) message.copy(reinterpret_cast<char*>(&value), sizeof value);
   return value;
 }
 

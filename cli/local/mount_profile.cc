@@ -17,7 +17,6 @@
 #include <utility>
 #include <vector>
 
-#include "cli/copy/streams.h"
 #include "cli/core/context.h"
 #include "cli/core/flag_units.h"
 #include "cli/core/format.h"
@@ -121,7 +120,7 @@ Status RunMountProfile(Context& context, const ProfileOptions& options) {
   const auto end = std::chrono::steady_clock::now() + std::chrono::duration<double>(options.seconds);
   std::string buffer(64 << 10, '\0');
   bool greeted = false;
-  while (!Interrupted() && context.out->flush().good() && !StandardOutputIsClosed() &&
+  while (!Interrupted() && context.out->flush().good() &&
          (options.seconds == 0 || std::chrono::steady_clock::now() < end)) {
     std::vector<net::Socket> files;
     const auto size = net::ReceiveLocally(socket, std::as_writable_bytes(std::span(buffer)), 0, &files);

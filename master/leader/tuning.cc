@@ -9,7 +9,8 @@ namespace cairn::master {
 void ApplySettings(const CoreOptions& flags, const proto::ClusterSettings& settings, CoreOptions* in_force) {
   const auto take = [&]<typename Value>(std::string_view name, Value CoreOptions::* option) {
     const auto value = SettingValue(settings, name);
-    in_force->*option = value ? static_cast<Value>(*value) : flags.*option;
+    const uint64_t number = value.value_or(0);
+    in_force->*option = value ? static_cast<Value>(number) : flags.*option;
   };
   take("max-repairs", &CoreOptions::max_repairs);
   take("max-repairs-per-server", &CoreOptions::max_repairs_per_server);

@@ -123,6 +123,7 @@ grpc::Status AdminGate::Admit(const grpc::ServerContextBase& call,
     status->set_without_names(true);
   if (auto* activity = dynamic_cast<proto::ActivityRequest*>(&admitted);
       activity != nullptr && level == proto::ADMIN_NONE) {
+    if (anonymous) return AdminTokens::Refusal(call);  // the console then asks for a login
     activity->mutable_tenant()->set_role(caller->role());
     activity->mutable_tenant()->set_id(caller->id());
   }
