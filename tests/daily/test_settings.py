@@ -18,11 +18,12 @@ def test_settings_act_at_once_and_outlast_failovers_and_restarts(start):
     site = start(3, "--masters=3", "--chunkserver-flag=--scrub-rate=3MiB/s")
     assert in_force(site, "scrub-rate") == [("3MiB/s", "command line")]
     site.cairn("config", "set", "scrub_rate", "5MiB/s")
-    site.cairn("config", "set", "max-sessions", "1")
-    site.cairn("master", "handover")
-    site.require_refusal("its limit", "ls", "/")
-    site.cairn("config", "unset", "max-sessions")
-    site.cairn("ls", "/")
+    site.cairn("config", "set", "lease-budget", "5000")
+    site.kill(site.json("master", "list")["leader"])
+    site.cairn("up")
+    site.expect(lambda: site.json("status").get("read_lease_budget") == "5000")
+    site.cairn("config", "unset", "lease-budget")
+    assert site.json("status")["read_lease_budget"] == "2000000"
     site.kill("cs1")
     site.cairn("up", "--chunkservers=4")
     site.expect(lambda: scrub_rates(site) == {5 * MIB})
@@ -48,6 +49,14 @@ def test_settings_act_at_once_and_outlast_failovers_and_restarts(start):
     assert len(list(bundle.glob("master*.log"))) == 3 and "cs4" in (bundle / "problems.txt").read_text()
     assert (bundle / "cs1.log").read_text().count("serves 1 data directory") == 2
     assert not any(secret in file.read_text() for file in bundle.iterdir() for secret in secrets)
+
+
+def test_a_limit_on_sessions_is_raised_without_a_restart(start):
+    site = start(3, "--master-flag=--max-sessions=2")
+    site.cairn("config", "set", "max-sessions", "3")
+    mount = site.mount("second")
+    assert site.cairn("ls", "/") == "v\n"
+    site.cairn("umount", mount)
 
 
 def test_waiting_repairs_follow_new_settings(start):
