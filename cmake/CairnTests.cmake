@@ -80,3 +80,11 @@ function(cairn_pytest name file)
   cairn_add_test(${name} ${ARGN}
     COMMAND ${CMAKE_SOURCE_DIR}/tests/run-pytest ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${CMAKE_CURRENT_SOURCE_DIR}/${file})
 endfunction()
+
+# A library from NAME.cc that a test preloads into a server. scripts/test-programs builds all of them with the servers.
+add_custom_target(preloads)
+function(cairn_preload name)
+  add_library(${name} MODULE ${name}.cc)
+  set_target_properties(${name} PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
+  add_dependencies(preloads ${name})
+endfunction()

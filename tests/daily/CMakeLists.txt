@@ -1,6 +1,5 @@
 cairn_test(daily_parts_test SOURCES parts_test.cc DEPS cairn_cli)
-add_library(slow_sync MODULE slow_sync.cc)
-set_target_properties(slow_sync PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
+cairn_preload(slow_sync)
 foreach(name activity audit settings)
   cairn_pytest(daily_${name}_test test_${name}.py TIMEOUT 900 LABELS cluster fuse)
 endforeach()
