@@ -99,6 +99,8 @@ class CacheListener {
   // This client has removed the inode's last name; called by the thread that did. True: the listener answers for the inode from now on,
   // so the client does not keep its attributes.
   virtual bool KeepRemoved(const Attributes&, const std::string& /*link_target*/) { return false; }
+  // Whether a program works in the directory. Asked only of those that S3 would remove with their last object.
+  virtual bool InUse(InodeId) { return false; }
 };
 
 struct Created {

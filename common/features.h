@@ -66,7 +66,7 @@ inline constexpr uint32_t kSharingFeatureLevel =
     7;                                              // forks that share blocks, holds, snapshot quotas, queues
 inline constexpr uint32_t kObjectFeatureLevel = 8;  // S3 keys, gateways and content tags
 inline constexpr uint32_t kColdFeatureLevel = 9;    // cold policies and erasure-coded chunks
-inline constexpr uint32_t kScaleFeatureLevel = 10;  // deletes and truncations in slices
+inline constexpr uint32_t kScaleFeatureLevel = 10;  // deletes in slices; bucket settings, shared parts
 inline constexpr uint32_t kMaxFeatureLevel = 10;
 
 // The level in a greeting. The first release sends none.

@@ -119,10 +119,11 @@ void ReadDirectory(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, co
   if (kept) listings.Answered(*kept);
 }
 
-void OpenDir(fuse_req_t req, fuse_ino_t, fuse_file_info* file) {
+void OpenDir(fuse_req_t req, fuse_ino_t ino, fuse_file_info* file) {
   // Permissions were checked by the kernel (default_permissions), and by the master when entries are read.
   static std::atomic<uint64_t> opened(SystemClock::Get()->NowNanos());  // above those of a process that this one replaced
   file->fh = ++opened << 1 | ((file->flags & O_NOATIME) != 0 ? kNoAccessTime : 0);
+  FileSystemOf(req).kernel_cache().users().Opened(FileSystemOf(req).ToInode(ino));
   fuse_reply_open(req, file);
 }
 
@@ -134,7 +135,8 @@ void ReadDirPlus(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, fuse
   ReadDirectory(req, ino, size, offset, file, true);
 }
 
-void ReleaseDir(fuse_req_t req, fuse_ino_t, fuse_file_info* file) {
+void ReleaseDir(fuse_req_t req, fuse_ino_t ino, fuse_file_info* file) {
+  FileSystemOf(req).kernel_cache().users().Closed(FileSystemOf(req).ToInode(ino));
   FileSystemOf(req).kernel_cache().listings().HandleWentOn(file->fh);
   fuse_reply_err(req, 0);
 }

@@ -185,4 +185,9 @@ void KernelCache::Import(const proto::KernelHandover& record) {
   names_until_ = Time(Time::duration(record.names_until_ns()));
 }
 
+bool KernelCache::InUse(InodeId directory) {
+  const std::shared_lock lock(mu_);
+  return directory == root_ || users_.Any(directory, device_);
+}
+
 }  // namespace cairn::fuse

@@ -30,6 +30,7 @@
 #include <string_view>
 
 #include "client/client.h"
+#include "fuse/directory_users.h"
 #include "fuse/listings.h"
 #include "fuse/lookup_counts.h"
 #include "fuse/path_cache.h"
@@ -70,6 +71,7 @@ class KernelCache final : public client::CacheListener {
   }
 
   LookupCounts& counts() { return counts_; }
+  DirectoryUsers& users() { return users_; }
   Listings& listings() { return listings_; }
   PathCache& paths() { return paths_; }
   uint64_t Moment() const { return changes_.load(); }
@@ -77,6 +79,7 @@ class KernelCache final : public client::CacheListener {
   bool ChangedSince(InodeId inode, uint64_t moment) const { return changed_[SlotOf(inode)].load() > moment; }
 
   void InvalidateInode(InodeId inode, bool data) override;
+  bool InUse(InodeId directory) override;
   void InvalidateNames(InodeId directory) override;
   // Waits for reads that fill them.
   void InvalidatePages(InodeId inode, uint64_t begin, uint64_t end) override;
@@ -113,6 +116,7 @@ class KernelCache final : public client::CacheListener {
   std::mutex names_mu_;              // one DropNames at a time
   std::atomic<bool> overlay_layer_{false};  // set under names_mu_
   Submounts submounts_;
+  DirectoryUsers users_;
   std::atomic<uint64_t> invalidations_{0};
   LookupCounts counts_;
   Listings listings_{kAnswerTaken};

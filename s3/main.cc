@@ -40,6 +40,7 @@ struct Flags {
   std::string key;
   std::string address_file;
   int64_t upload_expiry_seconds = int64_t{7} * 86'400;
+  int64_t day_seconds = kDaySeconds;
 };
 
 void AddFlags(CLI::App& app, DaemonFlags& parser, Flags& flags) {
@@ -56,8 +57,16 @@ void AddFlags(CLI::App& app, DaemonFlags& parser, Flags& flags) {
   app.add_option("--domain", flags.gateway.domains,
                  "Also take buckets from host names BUCKET.DOMAIN (repeatable)")
       ->delimiter(',');
+  app.add_option("--cors-origin", flags.gateway.cors_origins,
+                 "Let its pages use buckets that have no CORS rules (repeatable; * for all)")
+      ->delimiter(',');
+  app.add_option("--lifecycle-day-seconds", flags.day_seconds,
+                 "For tests only: makes every bucket's objects expire early")
+      ->check(CLI::Range(int64_t{1}, kDaySeconds))
+      ->capture_default_str();
   app.add_option("--umask", flags.umask, "For new buckets and objects, in octal")->capture_default_str();
-  app.add_option("--max-connections", flags.server.max_connections, "Served at once; others wait")
+  app.add_option("--max-connections", flags.gateway.turns,
+                 "Requests of one volume that work at once; those that wait for their client do not count")
       ->check(CLI::Range(1, 10'000))
       ->capture_default_str();
   parser.AddQuantity("--idle-timeout-ms", flags.server.idle_ms, kMillisecondsFlag,
@@ -92,6 +101,10 @@ Status Validate(Flags& flags) {
     domain = AsciiLower(domain);
     if (domain.empty() || domain[0] == '.' || domain.find_first_of(":/* ") != std::string::npos)
       return invalid("--domain is a host name such as s3.example.com, not " + QuoteInput(domain));
+  }
+  for (const std::string& origin : flags.gateway.cors_origins) {
+    if (const Status valid = CheckOrigin(origin); !valid.ok())
+      return invalid("--cors-origin: " + valid.message());
   }
   if (flags.certificate.empty() != flags.key.empty())
     return invalid("--tls-cert and --tls-key need each other");
@@ -133,6 +146,10 @@ Status Serve(Flags& flags) {
     CAIRN_RETURN_IF_ERROR(certificate.Reload());
     flags.server.tls = flags.metrics.tls = [&] { return certificate.context(); };
   }
+  // The other half of the descriptors is for the cluster, and for connections that wait.
+  flags.server.max_connections = std::min<size_t>(flags.server.max_connections, sysconf(_SC_OPEN_MAX) / 2);
+  flags.gateway.max_connections = flags.server.max_connections;
+  flags.gateway.https = https;
   CAIRN_ASSIGN_OR_RETURN(const auto server, Server::Listen(flags.server));
   const std::string endpoint = (https ? "https://" : "http://") + server->address();
   const auto cluster = AwaitCluster(flags.client, endpoint, *daemon);
@@ -152,7 +169,8 @@ Status Serve(Flags& flags) {
             [&] { return certificate.expires_unix_seconds(); })};
   CAIRN_ASSIGN_OR_RETURN(const auto metrics_endpoint, metrics::Endpoint::Start(flags.metrics, registry));
   Gateway gateway(flags.gateway, cluster->get(), &registry);
-  const Upkeep upkeep(cluster->get(), https ? &certificate : nullptr, flags.upload_expiry_seconds);
+  Expiry expiry({flags.day_seconds, flags.gateway.umask}, cluster->get(), &registry);
+  const Upkeep upkeep(cluster->get(), &expiry, https ? &certificate : nullptr, flags.upload_expiry_seconds);
   CAIRN_RETURN_IF_ERROR(daemon->Ready());
   if (!flags.address_file.empty())
     CAIRN_RETURN_IF_ERROR(WriteFileAtomically(flags.address_file, server->address() + "\n"));

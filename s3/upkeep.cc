@@ -33,23 +33,25 @@ std::jthread Repeat(int64_t seconds, std::function<Status()> work) {
 
 }  // namespace
 
-Upkeep::Upkeep(Cluster* cluster, CertificateFiles* certificate, int64_t upload_expiry_seconds)
+Upkeep::Upkeep(Cluster* cluster, Expiry* expiry, CertificateFiles* certificate, int64_t upload_expiry_seconds)
     : cluster_(*cluster),
       certificate_(certificate),
       upload_expiry_seconds_(upload_expiry_seconds),
-      sweeper_(Repeat(std::min(kSweepSeconds, upload_expiry_seconds), [this] { return SweepUploads(); })) {
+      sweeper_(Repeat(std::min(kSweepSeconds, upload_expiry_seconds), [this] { return SweepUploads(); })),
+      expirer_(Repeat(expiry->period_seconds(), [expiry] { return expiry->Run(); })) {
   if (certificate != nullptr)
     renewer_ = Repeat(kCertificateCheckSeconds, [this] { return CheckCertificate(); });
 }
 
 Status Upkeep::SweepUploads() {
   cluster_.CloseIdleSessions();
-  CAIRN_ASSIGN_OR_RETURN(const std::vector<Volume> volumes, cluster_.AllVolumes());
+  CAIRN_ASSIGN_OR_RETURN(const auto volumes, cluster_.AllVolumes());
   const int64_t now = time(nullptr);
   const Uploads::Expiry expiry{now - upload_expiry_seconds_,
                                now - std::min(kAnswerKeptSeconds, upload_expiry_seconds_)};
   Status failure;
-  for (const Volume& volume : volumes) {
+  for (const ServedVolume& served : *volumes) {
+    const Volume& volume = served.volume;
     const Status listed = volume.ForEachChild("", {}, [&](const Entry& bucket) {
       if (!IsDirectory(bucket) || !MayBeBucket(bucket.name())) return true;
       const Status swept = Uploads(volume, bucket.name()).Sweep(bucket, expiry);

@@ -1,10 +1,11 @@
-// The gateway's periodic work: expired uploads, idle sessions and a renewed certificate.
+// The gateway's periodic work: expired objects and uploads, idle sessions and a renewed certificate.
 //
 // Thread-safety: it has its own threads, which end with it.
 #pragma once
 
 #include <thread>
 
+#include "s3/expiry.h"
 #include "s3/http/certificate_files.h"
 #include "s3/store/cluster.h"
 
@@ -13,7 +14,7 @@ namespace cairn::s3 {
 class Upkeep {
  public:
   // `certificate` may be null.
-  Upkeep(Cluster* cluster, CertificateFiles* certificate, int64_t upload_expiry_seconds);
+  Upkeep(Cluster* cluster, Expiry* expiry, CertificateFiles* certificate, int64_t upload_expiry_seconds);
 
  private:
   Status SweepUploads();
@@ -23,6 +24,7 @@ class Upkeep {
   CertificateFiles* const certificate_;
   const int64_t upload_expiry_seconds_;
   std::jthread sweeper_;
+  std::jthread expirer_;
   std::jthread renewer_;
 };
 

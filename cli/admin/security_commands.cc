@@ -103,6 +103,8 @@ std::string SecurityOutput(const Context& context, SecurityRequest::Action actio
       return context.json ? json_of({"tokens"}) : TokenListText(response);
     case SecurityRequest::LIST_IDENTITIES:
       return context.json ? json_of({"identities"}) : IdentityListText(response);
+    case SecurityRequest::LIST_PUBLIC:
+      return context.json ? json_of({"public_volumes"}) : PublicVolumesText(response);
     case SecurityRequest::LIST_S3_KEYS:
       return context.json ? json_of({"keys"}) : S3KeyListText(response);
     case SecurityRequest::CREATE_S3_KEY: {
@@ -125,13 +127,12 @@ Status RunSecurityCommand(Context& context, SecurityRequest::Action action, cons
   request.set_operator_(UserName(getuid()));
   request.set_name(EscapeInvalidUtf8(given.name));
   request.set_force(given.force);
-  if (action == SecurityRequest::CREATE_TOKEN || action == SecurityRequest::CREATE_S3_KEY)
+  if (action == SecurityRequest::CREATE_TOKEN || action == SecurityRequest::CREATE_S3_KEY ||
+      action == SecurityRequest::ALLOW_PUBLIC)
     CAIRN_RETURN_IF_ERROR(FillTokenRequest(given, &request));
-  if (action == SecurityRequest::GRANT_VOLUME) {
-    request.set_volume(EncodeName(given.volume));
-    if (!given.withdraw)
-      request.set_volume_access(given.read_only ? proto::ACCESS_READ : proto::ACCESS_WRITE);
-  }
+  request.set_volume(EncodeName(given.volume));
+  if (action == SecurityRequest::GRANT_VOLUME && !given.withdraw)
+    request.set_volume_access(given.read_only ? proto::ACCESS_READ : proto::ACCESS_WRITE);
   context.json |= given.certificate;  // or the client would escape its line ends
   CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
   CAIRN_ASSIGN_OR_RETURN(const auto response, AdminClient(context, masters).Security(request));
@@ -229,10 +230,18 @@ void RegisterSecurityCommands(CLI::App& app, Context& context) {
       ->add_option("id", given->name, "The token, or its id or name from `cairn token list`")
       ->required();
 
-  CLI::App* keys = app.add_subcommand("s3", "Access over S3")
-                       ->require_subcommand(1)
-                       ->add_subcommand("key", "Access keys")
-                       ->require_subcommand(1);
+  CLI::App* s3 = app.add_subcommand("s3", "Access over S3")->require_subcommand(1);
+  CLI::App* open = s3->add_subcommand("public", "Reading without a key")->require_subcommand(1);
+  CLI::App* allow = add(open, "allow", SecurityRequest::ALLOW_PUBLIC,
+                        "Let a volume's owners use public ACLs and bucket policies");
+  allow->add_option("--host", given->addresses, "The host names that mean this volume (default: all others)")
+      ->delimiter(',')
+      ->allow_extra_args(false);
+  for (CLI::App* command :
+       {allow, add(open, "deny", SecurityRequest::DENY_PUBLIC, "End all public reading in a volume")})
+    command->add_option("volume", given->volume, "Its name, or / for the root volume")->required();
+  add(open, "list", SecurityRequest::LIST_PUBLIC, "The volumes for which it is allowed");
+  CLI::App* keys = s3->add_subcommand("key", "Access keys")->require_subcommand(1);
   AddS3KeyOptions(*add(keys, "create", SecurityRequest::CREATE_S3_KEY, "Print a new key and its secret"),
                   *given);
   add(keys, "list", SecurityRequest::LIST_S3_KEYS, "The keys, without their secrets");

@@ -80,6 +80,14 @@ std::string IdentityListText(const proto::SecurityResponse& response) {
   return AlignSecurityRows(rows);
 }
 
+std::string PublicVolumesText(const proto::SecurityResponse& response) {
+  if (response.public_volumes().empty()) return "public reading is off; see `cairn s3 public allow`\n";
+  std::vector<std::vector<std::string>> rows = {{"VOLUME", "HOST NAMES"}};
+  for (const proto::PublicVolume& volume : response.public_volumes())
+    rows.push_back({volume.volume(), fmt::format("{}", fmt::join(volume.hosts(), ", "))});
+  return AlignSecurityRows(rows);
+}
+
 std::string S3KeyListText(const proto::SecurityResponse& response) {
   if (response.keys().empty()) return "there are no keys; `cairn s3 key create` makes one\n";
   std::vector<std::vector<std::string>> rows = {{"NAME", "ID", "CREATED", "BY", "ACCESS"}};

@@ -14,6 +14,7 @@ std::string SecurityModeLine(const std::string& mode);
 std::string SecurityStatusText(const proto::SecurityStatus& status);
 std::string TokenListText(const proto::SecurityResponse& response);
 std::string S3KeyListText(const proto::SecurityResponse& response);
+std::string PublicVolumesText(const proto::SecurityResponse& response);
 // A new key, as commands for a shell.
 std::string S3KeyExports(const proto::SecurityResponse& response);
 std::string IdentityListText(const proto::SecurityResponse& response);

@@ -242,6 +242,8 @@ std::string StatusText(const proto::StatusResponse& status) {
   text += fmt::format("Sessions: {}{}\n", status.sessions(), silent == 0 ? "" : fmt::format(", and {} silent (courtesy)", silent));
   if (status.has_cold()) text += "Cold:     " + ColdStatusText(status.cold()) + "\n";
   for (const std::string& gateway : status.s3_gateways()) text += "S3 gateway: " + gateway + "\n";
+  for (const auto& volume : status.s3_public_volumes())
+    text += fmt::format("S3 public reading: volume {} at {}\n", volume.volume(), fmt::join(volume.hosts(), ", "));
   if (status.read_leases() > status.read_lease_budget() / 5 * 4)
     text += fmt::format("Read leases: {} of {}; raise the masters' lease-budget to let clients cache more\n", status.read_leases(),
                         status.read_lease_budget());

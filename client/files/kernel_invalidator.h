@@ -38,6 +38,7 @@ class KernelInvalidator {
   // What a mutation changed whose caller had given up, without waiting.
   void InvalidateUnawaited(const proto::Reply& reply);
 
+  bool InUse(InodeId directory) const { return listener_ != nullptr && listener_->InUse(directory); }
   bool idle() const { return unfinished_ == 0; }
 
  private:

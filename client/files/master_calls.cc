@@ -135,6 +135,7 @@ Status MasterCalls::DeclareAppends(InodeId inode, Epoch lease, const std::vector
   commit->set_lease(lease.value());
   commit->set_keep(proto::LEASE_WRITE);
   commit->set_times_follow(true);
+  commit->mutable_overwritten();
   for (const AppendSpan& span : spans) {
     proto::SpanningAppend* append = commit->add_spanning_appends();
     append->set_begin(span.begin);

@@ -122,6 +122,7 @@ void RecallHandler::HandleRecall(const proto::RecallItem& item) {
     kernel_->InvalidateExposure(exposure);
   }
   answer.set_done(true);
+  answer.set_in_use(item.asks_for_use() && kernel_->InUse(inode));
   const bool commits = answer.has_commit();
   // The master records the hold of a commit even if a read lease stays.
   const bool told_open = answer.still_open() && (commits || answer.keep() == proto::LEASE_NONE);

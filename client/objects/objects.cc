@@ -17,8 +17,11 @@ Status Objects::Query(const Caller& caller, const proto::ObjectRequest& request,
   return {StatusCode::kMalformed, "the master's reply cannot be decoded"};
 }
 
-Result<Created> Objects::Stage(const Caller& caller, InodeId directory) {
-  return opens_->CreateStaged(caller, directory);
+Result<Created> Objects::Stage(const Caller& caller, InodeId directory, Staging staging) {
+  proto::CreateOp op;
+  op.set_max_chunk_bytes(staging.max_chunk_bytes);
+  op.set_uncharged(staging.uncharged);
+  return opens_->CreateStaged(caller, directory, op);
 }
 
 Status Objects::Sync(Handle staged) { return syncs_->Fsync(staged, /*data_only=*/true); }

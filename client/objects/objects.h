@@ -20,6 +20,12 @@ class OpenOps;
 class Session;
 class SyncOps;
 
+// As in proto::CreateOp.
+struct Staging {
+  uint64_t max_chunk_bytes = 0;
+  bool uncharged = false;
+};
+
 class Objects {
  public:
   Objects(Session* session, MasterCalls* master, OpenOps* opens, SyncOps* syncs)
@@ -28,7 +34,7 @@ class Objects {
   Status Query(const Caller& caller, const proto::ObjectRequest& request, proto::ObjectReply* reply);
 
   // A file without a name, under the policy and quotas of `directory`.
-  Result<Created> Stage(const Caller& caller, InodeId directory);
+  Result<Created> Stage(const Caller& caller, InodeId directory, Staging staging);
   // Brings it to the disks of a write quorum.
   Status Sync(Handle staged);
   // Closes and deletes one that no commit can have published.

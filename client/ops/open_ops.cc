@@ -97,8 +97,7 @@ Result<Created> OpenOps::SendCreate(const Caller& caller, const proto::CreateOp&
   return created;
 }
 
-Result<Created> OpenOps::CreateStaged(const Caller& caller, InodeId directory) {
-  proto::CreateOp op;
+Result<Created> OpenOps::CreateStaged(const Caller& caller, InodeId directory, proto::CreateOp op) {
   op.set_parent(directory.value());
   op.set_want_write(true);
   op.set_staged(true);

@@ -40,7 +40,7 @@ class OpenOps {
   Status Close(Handle handle);
 
   // A nameless file for a transaction (CreateOp.staged), open for writing.
-  Result<Created> CreateStaged(const Caller& caller, InodeId directory);
+  Result<Created> CreateStaged(const Caller& caller, InodeId directory, proto::CreateOp op = {});
   // It will get no name: Close frees its quota at once instead of with the next write-back.
   void DropAtClose(Handle staged);
 

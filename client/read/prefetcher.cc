@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/read/slow_reader.h"
+
 namespace cairn::client {
 namespace {
 
@@ -24,6 +26,11 @@ Prefetcher::Prefetcher(const FileDataOptions& options, DataCounters& counters, B
 ReadAhead::Range Prefetcher::OnRead(uint64_t offset, uint64_t length) {
   const ReadLock lock(read_monitor_);
   last_read_ns_ = read_monitor_.Now();
+  if (SlowReaderScope::active()) {
+    clean_budget_.Release(cache_.Clear());
+    read_ahead_.Reset();
+    return {};
+  }
   return read_ahead_.OnRead(offset, length, shape_.size());
 }
 

@@ -192,6 +192,8 @@ void FillCommit(const PendingCommit& commit, proto::InodeCommit* out) {
   }
   if (mtime) *out->mutable_mtime() = ToProto(*mtime);
   out->mutable_writers()->Assign(commit.writers.begin(), commit.writers.end());
+  out->mutable_overwritten()->set_begin(commit.overwritten_begin);
+  out->mutable_overwritten()->set_end(commit.overwritten_end);
   if (ctime) *out->mutable_ctime() = ToProto(*ctime);
   for (const SealedChunk& seal : commit.seals) {
     proto::ChunkSeal* item = out->add_seals();

@@ -27,6 +27,12 @@ void CommitTracker::SetMtime(TimeSpec now) {
   mtime_changed_ = true;
 }
 
+void CommitTracker::NoteWrite(uint64_t offset, uint64_t length) {
+  if (offset >= shape_.size()) return;
+  overwritten_begin_ = overwritten_end_ == 0 ? offset : std::min(overwritten_begin_, offset);
+  overwritten_end_ = std::max(overwritten_end_, offset + std::min(length, shape_.size() - offset));
+}
+
 void CommitTracker::DiscardAttributes() {
   reported_size_ = shape_.size();
   mtime_changed_ = false;
@@ -52,6 +58,8 @@ PendingCommit CommitTracker::Take() {
     reported_size_ = size;
   }
   if (std::exchange(mtime_changed_, false)) commit.mtime = mtime_;
+  commit.overwritten_begin = overwritten_begin_;
+  commit.overwritten_end = overwritten_end_;
   return commit;
 }
 

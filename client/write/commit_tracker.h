@@ -31,6 +31,9 @@ class CommitTracker {
     confirmed_size_ = std::max(confirmed_size_, size);
   }
   void SetMtime(TimeSpec now) CAIRN_REQUIRES(FileRole::kLock);
+  // Before the file grows by it.
+  void NoteWrite(uint64_t offset, uint64_t length) CAIRN_REQUIRES(FileRole::kLock);
+  void ForgetOverwrites() CAIRN_REQUIRES(FileRole::kLock) { overwritten_begin_ = overwritten_end_ = 0; }
   TimeSpec mtime() const CAIRN_REQUIRES(FileRole::kLock) { return mtime_; }
   void DiscardAttributes() CAIRN_REQUIRES(FileRole::kLock);
   void AddSeal(SealedChunk seal) CAIRN_REQUIRES(FileRole::kLock) {
@@ -59,6 +62,8 @@ class CommitTracker {
   std::optional<uint64_t> reported_size_ CAIRN_GUARDED_BY(FileRole::kLock);  // what the master knows
   TimeSpec mtime_ CAIRN_GUARDED_BY(FileRole::kLock);
   bool mtime_changed_ CAIRN_GUARDED_BY(FileRole::kLock) = false;
+  uint64_t overwritten_begin_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;
+  uint64_t overwritten_end_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;
   PendingCommit commit_ CAIRN_GUARDED_BY(FileRole::kLock);  // seals
   std::map<ChunkId, Stamp> durable_ CAIRN_GUARDED_BY(FileRole::kLock);
 };

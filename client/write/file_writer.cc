@@ -83,6 +83,7 @@ Status FileWriter::Write(uint64_t offset, std::span<const std::byte> data, TimeS
     } else {
       buffer_.Add(chunk, in_chunk, piece, slot_bytes);
     }
+    commits_.NoteWrite(offset, n);
     shape_.GrowTo(offset + n);
     Touch(now);
     changes_.OnChanged(offset, offset + n);
@@ -105,6 +106,7 @@ Status FileWriter::WriteWhole(uint64_t offset, std::span<const std::byte> data, 
     const uint64_t end = offset + n;
     const FileLock lock(monitor_);
     CAIRN_RETURN_IF_ERROR(BufferAppend(offset, data.first(n), call));
+    commits_.NoteWrite(offset, n);
     shape_.GrowTo(end);
     Touch(now);
     changes_.OnChanged(offset, end);
@@ -348,6 +350,7 @@ Status FileWriter::ZeroRange(uint64_t offset, uint64_t length) {
     if (in_chunk < chunk.length) {
       buffer_.Log(chunk, MutationKind::kZero, in_chunk, std::min(n, chunk.length - in_chunk), {});
     }
+    commits_.NoteWrite(chunk_begin + in_chunk, n);
     changes_.OnChanged(chunk_begin + in_chunk, chunk_begin + in_chunk + n);
     window_.Pump(chunk);
   }
@@ -361,6 +364,7 @@ void FileWriter::Touch(TimeSpec now) {
 }
 
 void FileWriter::NoteCopied(uint64_t offset, uint64_t length, TimeSpec now) {
+  commits_.NoteWrite(offset, length);
   shape_.GrowTo(offset + length);
   Touch(now);
   changes_.OnChanged(offset, offset + length);

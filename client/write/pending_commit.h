@@ -46,6 +46,8 @@ struct PendingCommit {
   std::shared_ptr<const void> rights_under_way;
   bool empty() const { return !size && !mtime && !held && seals.empty() && durable.empty(); }
   std::vector<uint32_t> writers = {};  // as in proto::InodeCommit
+  uint64_t overwritten_begin = 0;      // likewise
+  uint64_t overwritten_end = 0;
 };
 // What the seals of a commit add to the space that the master counts, in bytes.
 inline int64_t AllocatedChange(const PendingCommit& commit) {

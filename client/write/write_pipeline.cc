@@ -56,6 +56,7 @@ WritePipeline::WritePipeline(const Ports& ports)
 
 void WritePipeline::OnAttached(uint64_t size) {
   commits_.SetRecordedSize(size);
+  commits_.ForgetOverwrites();
   if (lease_.writing()) places_.OnWriteLease();
 }
 

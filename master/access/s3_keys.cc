@@ -1,17 +1,20 @@
 #include "master/access/s3_keys.h"
 
 #include <algorithm>
-#include <set>
+#include <map>
 
 #include "common/input_text.h"
 #include "common/security/hmac.h"
 #include "master/access/access_state.h"
 #include "master/access/grants.h"
+#include "master/access/public_volumes.h"
 #include "master/access/seal.h"
 #include "master/state/records.h"
 #include "master/state/snapshots/snapshots.h"
+#include "master/state/streams/mirrors.h"
 #include "master/state/tenants/volumes.h"
 #include "master/state/transactions/objects.h"
+#include "master/store/feature_level.h"
 
 namespace cairn::master {
 namespace {
@@ -31,6 +34,13 @@ bool ServesS3(const security::Principal& peer, const Rights& rights) {
 }
 
 }  // namespace
+
+Status CheckServesS3(const security::Principal& peer, const Rights& rights) {
+  if (ServesS3(peer, rights) || peer.anonymous()) return Status::Ok();
+  return {StatusCode::kAccessDenied,
+          "identity " + rights.name +
+              " may not serve S3: join with a token from `cairn token create --role gateway`"};
+}
 
 std::string S3KeyRecordKey(const std::string& id) { return "security/s3-key/" + id; }
 
@@ -130,26 +140,30 @@ Result<proto::ObjectReply> S3Keys::Reveal(const std::string& id, const security:
   revealed->set_root(RootOfVolume(VolumeOfS3Key(*key)).value());
   revealed->set_volume_path(PathOfVolume(VolumeOfS3Key(*key)));
   *revealed->mutable_user() = key->grant().user();
+  revealed->set_public_volume(meta_.Get(Family::kMeta, PublicVolumeKey(VolumeOfS3Key(*key))).has_value());
+  revealed->set_feature_level(FeatureLevel(meta_));
   revealed->set_read_only(AccessOfS3Key(*key) != proto::ACCESS_WRITE);
   return reply;
 }
 
 Result<proto::ObjectReply> S3Keys::VolumesFor(const security::Principal& peer, const Rights& rights) const {
-  if (!ServesS3(peer, rights) && !peer.anonymous()) {
-    return Status(StatusCode::kAccessDenied,
-                  "identity " + rights.name +
-                      " may not serve S3: join with a token from `cairn token create --role gateway`");
+  CAIRN_RETURN_IF_ERROR(CheckServesS3(peer, rights));
+  std::map<uint64_t, proto::PublicVolume> volumes;
+  for (const proto::PublicVolume& volume : PublicVolumes(meta_)) {
+    if (rights.To(volume.id()) != proto::ACCESS_NONE) volumes[volume.id()] = volume;
   }
-  std::set<uint64_t> volumes;
   for (const proto::S3KeyRecord& key : AllS3Keys(meta_)) {
     if (!volumes.contains(VolumeOfS3Key(key)) && MayReveal(key, peer, rights))
-      volumes.insert(VolumeOfS3Key(key));
+      volumes.try_emplace(VolumeOfS3Key(key));
   }
   proto::ObjectReply reply;
-  for (const uint64_t volume : volumes) {
+  reply.set_feature_level(FeatureLevel(meta_));
+  for (const auto& [volume, published] : volumes) {
     CAIRN_ASSIGN_OR_RETURN(const proto::InodeRecord root, LoadInode(meta_, RootOfVolume(volume)));
     proto::ObjectEntry* entry = reply.add_entries();
     entry->set_name(PathOfVolume(volume));
+    *entry->mutable_public_hosts() = published.hosts();
+    entry->set_writable(rights.To(volume) == proto::ACCESS_WRITE && !IsReadOnlyVolume(meta_, volume));
     *entry->mutable_attr() = ToAttr(RootOfVolume(volume), root);
   }
   return reply;

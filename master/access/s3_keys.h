@@ -19,6 +19,7 @@ namespace cairn::master {
 
 class AccessState;
 
+Status CheckServesS3(const security::Principal& peer, const Rights& rights);
 std::string S3KeyRecordKey(const std::string& id);                  // in Family::kMeta
 std::vector<proto::S3KeyRecord> AllS3Keys(const MetaReader& meta);  // by name
 

@@ -14,6 +14,7 @@
 #include "master/access/grants.h"
 #include "master/access/identities.h"
 #include "master/access/join_tokens.h"
+#include "master/access/public_volumes.h"
 #include "master/access/s3_keys.h"
 #include "master/access/seal.h"
 #include "master/access/token_addresses.h"
@@ -56,6 +57,9 @@ void SecurityAdmin::Answer(const Request& request, std::function<void(Response)>
   } else if (request.action() == Request::LIST_TOKENS) {
     for (const proto::TokenRecord& token : deps_.tokens.Usable())
       *response.add_tokens() = DescribeJoinToken(deps_.meta, token);
+  } else if (request.action() == Request::LIST_PUBLIC) {
+    for (const proto::PublicVolume& volume : PublicVolumes(deps_.meta))
+      *response.add_public_volumes() = volume;
   } else if (request.action() == Request::LIST_S3_KEYS) {
     for (const proto::S3KeyRecord& key : AllS3Keys(deps_.meta))
       *response.add_keys() = S3Keys(deps_.meta, deps_.access).Describe(key);
@@ -142,6 +146,8 @@ Result<std::string> SecurityAdmin::Change(const Request& request, Response* resp
   if (request.action() == Request::ENABLE) return Enable(request, response);
   if (request.action() == Request::CREATE_S3_KEY) return CreateS3Key(request, response);
   if (request.action() == Request::REVOKE_S3_KEY) return RevokeS3Key(request);
+  if (request.action() == Request::ALLOW_PUBLIC) return AllowPublic(request);
+  if (request.action() == Request::DENY_PUBLIC) return DenyPublic(request);
   if (deps_.access.mode() == security::Mode::kOpen) {
     return Status(StatusCode::kFailedPrecondition,
                   "this cluster is open and has no identities: run `cairn security enable` first");
@@ -301,6 +307,23 @@ Result<std::string> SecurityAdmin::RevokeS3Key(const Request& request) {
   deps_.pipeline.Delete(Family::kMeta, S3KeyRecordKey(key.id()));
   std::string outcome = fmt::format("S3 key {} ({}) is revoked", key.name(), key.id());
   deps_.events.Add(Severity::kInfo, "s3.key-revoked", outcome, {.by = request.operator_()});
+  return outcome;
+}
+
+Result<std::string> SecurityAdmin::AllowPublic(const Request& request) {
+  CAIRN_ASSIGN_OR_RETURN(const proto::PublicVolume volume, MakePublicVolume(deps_.meta, request));
+  deps_.pipeline.Put(Family::kMeta, PublicVolumeKey(volume.id()), volume.SerializeAsString());
+  std::string outcome = fmt::format("owners in volume {} may make objects public, at the host names {}",
+                                    volume.volume(), fmt::join(volume.hosts(), ", "));
+  deps_.events.Add(Severity::kInfo, "s3.public-allowed", outcome, {.by = request.operator_()});
+  return outcome;
+}
+
+Result<std::string> SecurityAdmin::DenyPublic(const Request& request) {
+  CAIRN_ASSIGN_OR_RETURN(const uint64_t volume, GrantedVolumeId(deps_.meta, request.volume()));
+  deps_.pipeline.Delete(Family::kMeta, PublicVolumeKey(volume));
+  std::string outcome = "nothing in volume " + request.volume() + " is public";
+  deps_.events.Add(Severity::kInfo, "s3.public-denied", outcome, {.by = request.operator_()});
   return outcome;
 }
 

@@ -66,6 +66,8 @@ class SecurityAdmin {
   Result<std::string> RevokeIdentity(const Request& request, Response* response);
   Result<std::string> CreateS3Key(const Request& request, Response* response);
   Result<std::string> RevokeS3Key(const Request& request);
+  Result<std::string> AllowPublic(const Request& request);
+  Result<std::string> DenyPublic(const Request& request);
 
   const Deps deps_;
   std::function<proto::MasterGroupStatus()> group_ = [] { return proto::MasterGroupStatus(); };

@@ -8,6 +8,7 @@
 #include "common/settings/settings.h"
 #include "master/access/access_records.h"
 #include "master/access/cluster_key.h"
+#include "master/access/public_volumes.h"
 #include "master/access/seal.h"
 #include "master/admin/admin_metadata.h"
 #include "master/admin/admin_volumes.h"
@@ -264,6 +265,7 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
     if (session.channel != nullptr && session.client_name.starts_with(kGatewaySessionPrefix))
       response->add_s3_gateways(EscapeLine(session.client_name.substr(kGatewaySessionPrefix.size())));
   }
+  for (const proto::PublicVolume& volume : PublicVolumes(deps_.meta)) *response->add_s3_public_volumes() = volume;
   response->set_grace_left_ms(static_cast<uint32_t>(deps_.sessions.GraceLeft(deps_.time.now()) / kNanosPerMilli));
   response->set_log_index(deps_.pipeline.log_index());
   response->set_durable_index(deps_.pipeline.durable_index());

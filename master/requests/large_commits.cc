@@ -47,6 +47,7 @@ proto::InodeCommit FirstSliceOf(const proto::InodeCommit& commit, int slice) {
   part.set_times_follow(commit.times_follow() || commit.has_mtime());
   if (commit.has_size() || commit.has_mtime()) part.set_size(0);  // growth then leaves the mtime alone
   *part.mutable_spanning_appends() = commit.spanning_appends();
+  if (commit.has_overwritten()) *part.mutable_overwritten() = commit.overwritten();
   part.mutable_seals()->Add(commit.seals().begin(),
                             commit.seals().begin() + std::min(slice, commit.seals_size()));
   part.mutable_durable()->Add(

@@ -6,6 +6,7 @@
 #include "common/log.h"
 #include "master/chunks/recover_op.h"
 #include "master/log/commit_pipeline.h"
+#include "master/requests/read_only_rules.h"
 #include "master/requests/size_changes.h"
 #include "master/runtime/operation.h"
 #include "master/runtime/options.h"
@@ -48,6 +49,11 @@ void LeaseReturns::OnRecallReply(Session& session, const proto::RecallReply& rep
     return;
   }
   if (keep == LeaseMode::kNone) NoteOpen(session.id, inode, reply.still_open());
+  if (reply.in_use() && CheckInodeWritable(deps_.meta, inode.value()).ok()) {
+    proto::LogCommand command;
+    command.set_claim_directory(inode.value());
+    deps_.pipeline.Apply(command);
+  }
   if (held->mode == LeaseMode::kWrite) {
     TakeBackWriteLease(inode, session.id, number, keep, reply.has_commit() ? &reply.commit() : nullptr);
   } else {

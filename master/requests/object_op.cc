@@ -54,6 +54,8 @@ Result<proto::ObjectReply> ObjectOp::Query() {
   CAIRN_RETURN_IF_ERROR(asking.Check(call_.root(), Need::kRead));
   if (call_.root() != kRootInode.value() && !VolumeById(deps_.meta, call_.root()))
     return Status(StatusCode::kNotFound, "the volume does not exist");
+  if (call_.public_bucket() != 0)
+    CAIRN_RETURN_IF_ERROR(CheckServesS3(asking.session.principal, asking.session.rights));
   if (call_.stat().inode() != 0) CAIRN_RETURN_IF_ERROR(asking.Check(call_.stat().inode(), Need::kRead));
   return QueryObjects(deps_.meta, call_, request_.credentials());
 }
@@ -66,7 +68,7 @@ bool ObjectOp::Settle(proto::ObjectEntry* entry, Status* failure) {
   if (!end && !waits_.Recovered(inode, failure)) return false;
   if (call_.has_stat() && !waits_.Decided(inode, deps_.forgotten.About(inode), failure)) return false;
   if (const auto record = InodeRecordOf(deps_.meta, inode))
-    DescribeObject(inode, *record, request_.credentials(), entry);
+    DescribeObject(inode, *record, ReaderOf(call_, request_.credentials()), entry);
   entry->mutable_attr()->set_size(std::max(entry->attr().size(), end.value_or(0)));
   return true;
 }

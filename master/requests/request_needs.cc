@@ -5,6 +5,7 @@
 
 #include "common/peer_errors.h"
 #include "common/requests/request_traits.h"
+#include "master/access/s3_keys.h"
 #include "master/requests/snapshot_needs.h"
 #include "master/requests/transaction_request.h"
 #include "master/sessions/lease_table.h"
@@ -235,6 +236,8 @@ Status NeedsByOwnRule(const InodeAccess& access, proto::Request* request) {
 Status CheckRequestNeeds(const InodeAccess& access, proto::Request* request) {
   if (Unrestricted(access.session.rights) && !request->has_set_policy() && !request->has_snapshot())
     return Status::Ok();
+  if (request->create().uncharged() || request->create().max_chunk_bytes() != 0)
+    CAIRN_RETURN_IF_ERROR(CheckServesS3(access.session.principal, access.session.rights));
   using Right = RequestTraits::Right;
   const RequestTraits traits = TraitsOf(*request);
   switch (traits.right) {

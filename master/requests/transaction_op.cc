@@ -32,7 +32,7 @@ namespace {
 bool StepNeedsNoSpace(const proto::TransactionStep& step) {
   return IsPrecondition(step) || step.kind() == proto::TransactionStep::UNLINK ||
          step.kind() == proto::TransactionStep::RMDIR || step.kind() == proto::TransactionStep::TRIM ||
-         step.kind() == proto::TransactionStep::PRUNE;
+         step.kind() == proto::TransactionStep::PRUNE || step.kind() == proto::TransactionStep::REFUND;
 }
 
 Status CheckAttributesFit(const MetaReader& meta, const proto::CommitTransaction& commit,
@@ -160,6 +160,7 @@ Progress TransactionOp::Commit() {
   NoteUses(effects, outcome);
   Status failure;
   const bool ready = LeasesAreBack() && FilesAreSettled(&failure) &&
+                     SharedChunksAreDecided(outcome, &failure) &&
                      FitsQuotas(command, effects, outcome, &failure) && DeleteIsPrepared(effects, &failure);
   return ready ? Apply(command) : WaitOrFail(failure);
 }
@@ -211,6 +212,13 @@ bool TransactionOp::FilesAreSettled(Status* failure) {
     if (compared && !waits_.Decided(inode, forgotten_.About(inode), failure)) return false;
   }
   return true;
+}
+
+// Writes that the log has lost would change the object too when they come to light.
+bool TransactionOp::SharedChunksAreDecided(const proto::TransactionReply& outcome, Status* failure) {
+  if (outcome.shared_chunks().empty() || forgotten_.Settled()) return true;
+  const std::vector<ChunkId> chunks(outcome.shared_chunks().begin(), outcome.shared_chunks().end());
+  return waits_.Decided(InodeId(outcome.compared(0)), forgotten_.AboutSharing(chunks), failure);
 }
 
 bool TransactionOp::FitsQuotas(proto::LogCommand& command, const Effects& effects,

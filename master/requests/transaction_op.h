@@ -41,6 +41,7 @@ class TransactionOp final : public RequestOp {
   // Each of these four returns false if the request has to wait, or sets *failure.
   bool LeasesAreBack();
   bool FilesAreSettled(Status* failure);
+  bool SharedChunksAreDecided(const proto::TransactionReply& outcome, Status* failure);
   bool FitsQuotas(proto::LogCommand& command, const Effects& effects, const proto::TransactionReply& outcome,
                   Status* failure);
   bool DeleteIsPrepared(const Effects& effects, Status* failure);

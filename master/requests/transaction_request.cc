@@ -5,6 +5,7 @@
 
 #include "common/peer_errors.h"
 #include "common/transaction_limits.h"
+#include "master/access/s3_keys.h"
 
 namespace cairn::master {
 namespace {
@@ -38,6 +39,11 @@ Status CheckTransactionNeeds(const InodeAccess& access, const proto::Request& re
   CAIRN_ASSIGN_OR_RETURN(const proto::TransactionRequest call, DecodeTransaction(request));
   if (call.has_read_version()) return access.Check(call.read_version().inode(), Need::kRead);
   const auto& steps = call.commit().steps();
+  // These could evade a quota.
+  if (std::ranges::any_of(steps, [](const auto& step) {
+        return step.kind() == proto::TransactionStep::SHARE || step.kind() == proto::TransactionStep::REFUND;
+      }))
+    CAIRN_RETURN_IF_ERROR(CheckServesS3(access.session.principal, access.session.rights));
   return access.Check(call.commit().root(),
                       std::all_of(steps.begin(), steps.end(), IsPrecondition) ? Need::kRead : Need::kChange);
 }

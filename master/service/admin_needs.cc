@@ -84,7 +84,7 @@ NeedTable MakeNeedTable() {
       Depending<proto::SecurityRequest>([](const auto& r) {
         using Request = proto::SecurityRequest;
         return r.action() == Request::STATUS || r.action() == Request::LIST_IDENTITIES ||
-                       r.action() == Request::LIST_S3_KEYS
+                       r.action() == Request::LIST_S3_KEYS || r.action() == Request::LIST_PUBLIC
                    ? kToView
                    : kToOwn;
       }),

@@ -10,6 +10,8 @@
 #include "master/sessions/session_registry.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/chunk_files.h"
+#include "master/state/records.h"
+#include "master/state/transactions/objects.h"
 #include "master/store/meta_store.h"
 
 namespace cairn::master {
@@ -208,6 +210,9 @@ void LeaseBroker::FlushRecalls() {
       item->set_keep(static_cast<proto::LeaseMode>(order.keep));
       item->set_deleting(order.deleting);
       item->set_turn_ms(TurnMillis(order.inode, *lease));
+      if (const auto record =
+              lease->mode == LeaseMode::kRead ? InodeRecordOf(deps_.meta, order.inode) : std::nullopt)
+        item->set_asks_for_use(IsUnclaimedFolder(deps_.meta, order.inode, *record));
     }
     if (message.has_recall()) deps_.outbox.ToSession(holder->channel, std::move(message));
   }

@@ -1,5 +1,7 @@
 #include "master/state/context.h"
 
+#include "common/content_history.h"
+
 namespace cairn::master {
 namespace {
 
@@ -44,6 +46,15 @@ void Context::Touch(proto::InodeRecord* record) const {
   const bool clock_is_later = std::pair(now().seconds(), now().nanos()) > std::pair(next.seconds(), next.nanos());
   *record->mutable_ctime() = clock_is_later ? now() : next;
   record->set_generation(record->generation() + 1);
+}
+
+void Context::TouchKeeping(proto::InodeRecord* record, uint64_t kept_bytes) const {
+  Touch(record);
+  if (IsRegular(*record)) Explain(record->generation(), kept_bytes, UINT64_MAX, record->mutable_history());
+}
+
+void Context::Claim(proto::InodeRecord* record) const {
+  if (IsDirectory(*record) && record->xattrs() > 0 && session() && !of_gateway_) record->set_claimed(true);
 }
 
 void Context::TouchEntries(proto::InodeRecord* directory) const {

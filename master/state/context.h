@@ -42,6 +42,11 @@ class Context {
   // change.
   void Touch(proto::InodeRecord* record) const;
   void TouchEntries(proto::InodeRecord* directory) const;
+  // As Touch, for a change that leaves a file's bytes below `kept_bytes` as they are.
+  void TouchKeeping(proto::InodeRecord* record, uint64_t kept_bytes = UINT64_MAX) const;
+  // Keeps S3 from pruning a directory, unless this is a step of S3 itself.
+  void Claim(proto::InodeRecord* record) const;
+  void set_of_gateway(bool of_gateway) { of_gateway_ = of_gateway; }
   void ChangeCounters(int64_t inodes, int64_t chunks, int64_t deleting, int64_t policies);
 
  private:
@@ -50,6 +55,7 @@ class Context {
   ApplyResult* const result_;
   const bool preview_;
   int next_placement_ = 0;
+  bool of_gateway_ = false;
 };
 
 }  // namespace cairn::master

@@ -63,6 +63,7 @@ void AddEntry(Context& c, Directory* directory, std::string_view name, InodeId i
   record.set_last_entry(record.last_entry() == 0 ? kFirstEntry : record.last_entry() - 1);
   PutEntry(c, directory->inode, name, record.last_entry(), inode, type);
   record.set_size(record.size() + 1);
+  c.Claim(&record);
   CountSubdirectory(directory, type, +1);
 }
 
@@ -222,7 +223,7 @@ void DropName(Context& c, InodeId inode, proto::InodeRecord* record, InodeId dir
               bool open_here) {
   RemoveLink(c, inode, record, directory, name);
   record->set_nlink(record->nlink() - 1);
-  c.Touch(record);
+  c.TouchKeeping(record);
   c.effects().inodes.push_back(inode);
   if (record->nlink() > 0) {
     SaveInode(&c.txn(), inode, *record);

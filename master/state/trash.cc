@@ -78,6 +78,7 @@ bool KeepInTrash(Context& c, InodeId inode, const proto::InodeRecord& record, In
   const std::string above = PathOf(c.txn(), directory);
   // The parts of multipart uploads would keep every large object twice.
   if ((above + "/" + trash.name() + "/").find(std::string("/") + kUploadsDirectory + "/") != std::string::npos) return false;
+  if (IsPartsDirectory(above) || IsPartsDirectory(name)) return false;
   trash.set_path((above == "/" ? "" : above) + "/" + std::string(name));
   trash.set_deleted_by(c.caller().uid());
   *trash.mutable_deleted() = c.now();

@@ -1,5 +1,6 @@
 #include "master/state/xattrs.h"
 
+#include "common/object_names.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
@@ -54,6 +55,10 @@ Status CheckXattrWrite(const proto::InodeRecord& inode, const proto::Credentials
     }
     if (IsDirectory(inode) && (inode.mode() & kSticky) != 0 && !ActsAsOwner(inode, caller)) {
       return {StatusCode::kNotPermitted, "user attributes of a sticky directory belong to its owner"};
+    }
+    if (name.starts_with(kObjectXattrPrefix) && IsSettingAttribute(name.substr(sizeof kObjectXattrPrefix - 1))) {
+      if (ActsAsOwner(inode, caller)) return Status::Ok();
+      return {StatusCode::kNotPermitted, "only the owner changes '" + std::string(name) + "'"};
     }
     return CheckMode(inode, caller, kMayWrite);
   }

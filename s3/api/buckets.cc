@@ -7,7 +7,7 @@
 #include "common/object_names.h"
 #include "s3/api/metadata.h"
 #include "s3/api/operations.h"
-#include "s3/store/uploads.h"
+#include "s3/store/empty_bucket.h"
 #include "s3/wire/text.h"
 
 namespace cairn::s3 {
@@ -61,6 +61,8 @@ Status CreateBucket(Call& call) {
     if (name != "LocationConstraint" && !setting.first_child().empty())
       return Refuse(kNotImplemented, QuoteInput(name) + " of a new bucket is not supported");
   }
+  Fields acl;
+  CAIRN_RETURN_IF_ERROR(AddCannedAcl(call, &acl));
   // Some clients create their bucket before every upload, so that succeeds for all who may write to it.
   const auto usable = [&] {
     const Result<Entry> present = FindObject(call.volume(), call.name());
@@ -69,6 +71,7 @@ Status CreateBucket(Call& call) {
   };
   Steps steps;
   steps.Add(Steps::Step::MKDIR, bucket).set_mode(0770);
+  if (!acl.empty()) steps.ReplaceAttributes(bucket, {}, acl);
   Status made = CheckBucketName(bucket);
   if (made.ok()) made = call.volume().Commit(std::move(steps));
   if (!made.ok() && (made.code() == StatusCode::kMayHaveCommitted || !usable())) {
@@ -78,6 +81,7 @@ Status CreateBucket(Call& call) {
                ? Refuse(kAccessDenied, "the key's user may not write to the top directory of its volume")
                : made;
   }
+  if (made.ok()) call.requester().SettingsChanged(bucket);
   call.exchange().headers()["Location"] = "/" + UriEncode(bucket);
   return call.exchange().Answer(200);
 }
@@ -89,21 +93,13 @@ Status HeadBucket(Call& call) {
 }
 
 Status DeleteBucket(Call& call) {
-  const Volume& volume = call.volume();
   const std::string& name = call.name().bucket;
-  CAIRN_ASSIGN_OR_RETURN(const Entry bucket, FindObject(volume, call.name()));
-  Steps steps;
-  steps.Add(Steps::Step::RMDIR, name);
-  Status removed = volume.Commit(steps);
-  // The user may remove it, and its one entry may be the uploads, which go with it.
-  if (removed.code() == StatusCode::kNotEmpty && bucket.attr().size() == 1) {
-    CAIRN_RETURN_IF_ERROR(volume.client().Access(volume.caller(), InodeId(bucket.attr().inode()), W_OK));
-    CAIRN_RETURN_IF_ERROR(Uploads(volume, name).Sweep(bucket, {}));
-    removed = volume.Commit(steps);
-  }
+  const Status removed = RemoveEmptyBucket(call.volume(), name);
+  call.requester().SettingsChanged(name);
   if (removed.code() == StatusCode::kNotEmpty)
     return Refuse(kBucketNotEmpty,
-                  "the bucket has objects, or links and special files that only a mount shows");
+                  QuoteInput(removed.message()) +
+                      " is an object, or has links or special files that only a mount shows");
   if (removed.code() == StatusCode::kNotFound) return NoSuchBucket(name);
   return removed.ok() ? call.exchange().Answer(204) : removed;
 }

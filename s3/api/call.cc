@@ -26,28 +26,33 @@ Result<Payload> Call::OpenContent(ChecksumKind kept_kind) {
   if (request().body_bytes && !request().headers.contains("content-length"))
     return Refuse(kMissingContentLength, "the request needs a Content-Length");
   CAIRN_ASSIGN_OR_RETURN(const StatedChecksum checksum, ChecksumInHeaders(request()));
-  return Payload::Open(request(), chain_, std::bind_front(&Exchange::ReadBody, &exchange_),
+  return Payload::Open(request(), admission_.chain, std::bind_front(&Exchange::ReadBody, &exchange_),
                        {.max_bytes = kMaxPutBytes, .checksum = checksum, .kept_kind = kept_kind});
 }
 
-Result<pugi::xml_node> Call::ReadXml(std::string_view root) {
-  Payload::Options options{.max_bytes = kMaxXmlBytes, .too_large = kMaxMessageLengthExceeded};
-  if (root != "CompleteMultipartUpload") {  // whose checksum is that of the object
+Result<std::string> Call::ReadText(size_t max_bytes, bool checked) {
+  Payload::Options options{.max_bytes = max_bytes, .too_large = kMaxMessageLengthExceeded};
+  if (checked) {
     CAIRN_ASSIGN_OR_RETURN(options.checksum, ChecksumInHeaders(request()));
   }
   CAIRN_ASSIGN_OR_RETURN(
       Payload payload,
-      Payload::Open(request(), chain_, std::bind_front(&Exchange::ReadBody, &exchange_), options));
+      Payload::Open(request(), admission_.chain, std::bind_front(&Exchange::ReadBody, &exchange_), options));
   std::string text;
   for (std::string piece(kXmlPieceBytes, '\0'); !payload.ended();) {
     CAIRN_ASSIGN_OR_RETURN(const size_t length, payload.Read(piece));
     text.append(piece, 0, length);
     if (text.size() == length) continue;  // small documents always have room
     reserved_bytes_ += length;
-    const uint64_t in_use = xml_bytes_ += length;
+    const uint64_t in_use = share_.document_bytes += length;
     if (in_use > kXmlBudgetBytes)
       return Refuse(kSlowDown, "too many large requests are under way; try again");
   }
+  return text;
+}
+
+Result<pugi::xml_node> Call::ReadXml(std::string_view root) {
+  CAIRN_ASSIGN_OR_RETURN(const std::string text, ReadText(kMaxXmlBytes, root != "CompleteMultipartUpload"));
   if (text.empty()) return pugi::xml_node();
   CAIRN_ASSIGN_OR_RETURN(document_, ParseXml(text, root));
   return document_->document_element();
@@ -65,11 +70,12 @@ Heartbeat Call::KeepAlive() {
   };
 }
 
-Status Receive(Payload& payload, StagedObject* content) {
-  std::string buffer(std::min<uint64_t>(payload.length().value_or(kTransferBytes) + 1, kTransferBytes), '\0');
-  while (!payload.ended()) {
-    CAIRN_ASSIGN_OR_RETURN(const size_t length, payload.Read(buffer));
-    CAIRN_RETURN_IF_ERROR(content->Append({buffer.data(), length}));
+Status Call::Receive(Payload& payload, StagedObject* content) {
+  // The first piece is small, so that a slow client shows itself before it holds much.
+  for (uint64_t most = kSmallTransferBytes; !payload.ended(); most = kTransferBytes) {
+    const std::span<char> piece = buffer_.Next(std::min(payload.length().value_or(most) + 1, most));
+    CAIRN_ASSIGN_OR_RETURN(const size_t length, buffer_.Timed([&] { return payload.Read(piece); }));
+    CAIRN_RETURN_IF_ERROR(content->Append({piece.data(), length}));
   }
   return content->Finish(payload.tag());
 }

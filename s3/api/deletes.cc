@@ -21,7 +21,9 @@ Status DeleteListed(const Call& call, pugi::xml_node object) {
     if (!object.child(element).empty()) single.headers[header] = TextOf(object.child(element));
   }
   CAIRN_ASSIGN_OR_RETURN(const Conditions conditions, ConditionsInRequest(single));
-  return RemoveObject(call.volume(), {call.name().bucket, TextOf(object.child("Key"))}, conditions);
+  const ObjectName name{call.name().bucket, TextOf(object.child("Key"))};
+  return call.requester().Act("DeleteObject", name,
+                              [&](const Volume& volume) { return RemoveObject(volume, name, conditions); });
 }
 
 std::vector<Status> DeleteAll(Call& call, const std::vector<pugi::xml_node>& objects) {

@@ -10,7 +10,7 @@
 namespace cairn::s3 {
 namespace {
 
-constexpr std::string_view kHealthPath = "/.health";  // no bucket has such a name
+constexpr char kHealthName[] = ".health";  // no bucket has such a name
 
 }  // namespace
 
@@ -32,6 +32,8 @@ void Gateway::Serve(Exchange& exchange, const Status& head) {
   const std::string path = EscapeLine(exchange.request().raw_path.substr(0, 2048));
   // Within content of a stated length, only the cut connection can tell of an error.
   if (!outcome.ok() && (exchange.status() == 0 || exchange.chunked())) {
+    if (head.ok() && !trace.cors_applied && !exchange.request().Header("origin").empty())
+      (void)(status >= 500 ? AddCorsHeaders({}, exchange) : GuessCorsHeaders(exchange).ok());
     XmlWriter xml("Error");
     xml.Add("Code", ErrorOf(outcome).code)
         .Add("Message", EscapeLine(MessageOf(outcome)))
@@ -58,39 +60,84 @@ void Gateway::Serve(Exchange& exchange, const Status& head) {
                         path, status, took_ns / kNanosPerMilli, EscapeLine(MessageOf(outcome))));
 }
 
-std::string Gateway::BucketInHost(std::string_view host) const {
-  const std::string name = AsciiLower(host.substr(0, host.find(':')));
-  size_t longest = 0;
-  for (const std::string& domain : options_.domains) {
-    if (name == domain) return "";
-    if (name.ends_with("." + domain)) longest = std::max(longest, domain.size() + 1);
+bool Gateway::AddCorsHeaders(const BucketSettings& settings, Exchange& exchange) const {
+  return ApplyCors(settings.cors.empty() ? default_cors_ : settings.cors, exchange.request(),
+                   &exchange.headers());
+}
+
+Result<bool> Gateway::GuessCorsHeaders(Exchange& exchange) {
+  CAIRN_ASSIGN_OR_RETURN(const std::vector<Volume> volumes, doorkeeper_.PossibleVolumes(exchange.request()));
+  bool exists = false;
+  for (const Volume& volume : volumes) {
+    const auto settings = settings_.Get(volume, doorkeeper_.NameOf(exchange.request()).bucket);
+    if (Is(settings.status(), kServiceUnavailable)) return settings.status();
+    if (settings.ok() && AddCorsHeaders(**settings, exchange)) return true;
+    exists |= settings.ok();
   }
-  return longest == 0 ? "" : name.substr(0, name.size() - longest);
+  return !exists && AddCorsHeaders({}, exchange);
+}
+
+Status Gateway::AnswerPreflight(Exchange& exchange) {
+  if (exchange.request().Header("origin").empty() ||
+      exchange.request().Header("access-control-request-method").empty())
+    return Refuse(kInvalidRequest, "a preflight needs Origin and Access-Control-Request-Method");
+  CAIRN_ASSIGN_OR_RETURN(const bool allowed, GuessCorsHeaders(exchange));
+  return allowed
+             ? exchange.Answer(200)
+             : Refuse(kAccessForbidden, "no CORS rule of the bucket allows this origin, method and headers");
+}
+
+Share& Gateway::ShareOf(const proto::AccessKey& key) {
+  const MutexLock lock(mu_);
+  return shares_.try_emplace({key.root(), key.secret().empty()}, options_.turns).first->second;
 }
 
 Status Gateway::Run(Exchange& exchange, Trace* trace) {
-  Request& request = exchange.request();
-  const bool reads = request.method == "GET" || request.method == "HEAD";
-  const std::string host_bucket = BucketInHost(request.Header("host"));
-  if (reads && host_bucket.empty() && request.path == kHealthPath) {
+  const Request& request = exchange.request();
+  if (Among("GET HEAD", request.method) && doorkeeper_.NameOf(request) == ObjectName{kHealthName, ""}) {
     trace->operation = "Health";
     return cluster_.connected() ? exchange.Answer(200, "ok\n") : exchange.Answer(503, "no master\n");
   }
-  if (request.method == "OPTIONS" || (request.method == "POST" && request.query.empty()))
-    return Refuse(kNotImplemented, "CORS and uploads from forms are not supported");
-  CAIRN_ASSIGN_OR_RETURN(const Claim claim, ReadClaim(request, time(nullptr)));
-  CAIRN_ASSIGN_OR_RETURN(const proto::AccessKey key, cluster_.Key(claim.key_id));
-  trace->key_id = claim.key_id;
-  CAIRN_ASSIGN_OR_RETURN(SignatureChain chain, Verify(claim, key.secret(), host_bucket, &request));
-  const ObjectName name = host_bucket.empty() ? SplitObjectName(request.path.substr(1))
-                                              : ObjectName{host_bucket, request.path.substr(1)};
-  CAIRN_ASSIGN_OR_RETURN(const Route* route, ChooseRoute(request, name));
+  if (request.method == "OPTIONS") {
+    *trace = {.operation = "Preflight", .cors_applied = true};
+    return AnswerPreflight(exchange);
+  }
+  CAIRN_ASSIGN_OR_RETURN(Admission admission, doorkeeper_.Admit(exchange, &trace->key_id));
+  Share& share = ShareOf(admission.key);
+  // No tenant takes more connections than it leaves free.
+  if (share.requests + requests_ >= options_.max_connections) {
+    exchange.CloseAfterwards();
+    return Refuse(kSlowDown, "this volume has too many requests under way at this gateway; try again");
+  }
+  ++requests_;
+  ++share.requests;
+  exchange.channel().SetTenant(&share);
+  Status outcome = RunAdmitted(exchange, admission, share, trace);
+  exchange.channel().SetTenant(nullptr);
+  --share.requests;
+  --requests_;
+  return outcome;
+}
+
+Status Gateway::RunAdmitted(Exchange& exchange, Admission& admission, Share& share, Trace* trace) {
+  const ObjectName& name = admission.name;
+  CAIRN_ASSIGN_OR_RETURN(
+      const Route* route,
+      ChooseRoute(exchange.request(), admission.form ? ObjectName{name.bucket, ""} : name));
   trace->operation = route->name;
-  if (key.read_only() && !reads) return Refuse(kAccessDenied, "the access key is read-only");
-  CAIRN_ASSIGN_OR_RETURN(Volume volume, cluster_.VolumeOf(key, options_.umask));
-  Call call(exchange, std::move(volume), name, std::move(chain), xml_bytes_);
-  CAIRN_RETURN_IF_ERROR(CheckBucketOwner(call, name.bucket, "x-amz-expected-bucket-owner"));
-  return route->run(call);
+  CAIRN_ASSIGN_OR_RETURN(Volume own, cluster_.VolumeOf(admission.key, options_.umask));
+  const Requester requester(std::move(own), admission.key, &settings_);
+  CAIRN_ASSIGN_OR_RETURN(const auto settings, requester.SettingsOf(name.bucket));
+  AddCorsHeaders(*settings, exchange);
+  trace->cors_applied = true;
+  if (admission.key.read_only() && !Among("GET HEAD", route->method))
+    return Refuse(kAccessDenied, "the access key is read-only");
+  return requester.Act(ActionOf(*route), name, [&](const Volume& volume) {
+    if (exchange.status() != 0) return Refuse(kAccessDenied, "the right to read it has ended");
+    Call call(exchange, admission, requester, volume, share);
+    CAIRN_RETURN_IF_ERROR(CheckBucketOwner(call, name.bucket, "x-amz-expected-bucket-owner"));
+    return route->run(call);
+  });
 }
 
 }  // namespace cairn::s3

@@ -13,7 +13,6 @@
 namespace cairn::s3 {
 namespace {
 
-constexpr std::string_view kUserMetadataPrefix = "x-amz-meta-";
 constexpr size_t kMaxMetadataBytes = 8 << 10;
 constexpr size_t kMaxMetadataNameBytes = 240;
 
@@ -88,9 +87,14 @@ Result<std::string> EncodeTags(const Fields& tags, size_t limit) {
   return text;
 }
 
-Fields TagsOf(const Entry& entry) {
-  const Result<Fields> tags = ParseQuery(AttributesOf(entry)[kTagsAttribute]);
-  return tags.ok() ? *tags : Fields();
+Result<Fields> TagsIn(pugi::xml_node root) {
+  if (root.child("TagSet").empty()) return Refuse(kMalformedXML, "the request needs a TagSet");
+  Fields tags;
+  for (const pugi::xml_node tag : root.child("TagSet").children("Tag")) {
+    if (!tags.emplace(TextOf(tag.child("Key")), TextOf(tag.child("Value"))).second)
+      return Refuse(kInvalidTag, "two tags have the same key");
+  }
+  return tags;
 }
 
 std::string ChecksumText(const proto::ContentTag& tag) {

@@ -8,7 +8,6 @@
 
 namespace cairn::s3 {
 
-inline constexpr char kTagsAttribute[] = "tags";  // in the form of a URL's query
 inline constexpr size_t kMaxObjectTags = 10;
 
 // Content-Type and its like, and x-amz-meta-*. Such a header is stored under its own name.
@@ -18,7 +17,8 @@ Result<Fields> AttributesInRequest(const Request& request);
 Result<Conditions> ConditionsInRequest(const Request& request);
 
 Result<std::string> EncodeTags(const Fields& tags, size_t limit);
-Fields TagsOf(const Entry& entry);
+// Of a <Tagging>.
+Result<Fields> TagsIn(pugi::xml_node root);
 
 std::string ChecksumText(const proto::ContentTag& tag);
 inline const char* ChecksumType(bool composite) { return composite ? "COMPOSITE" : "FULL_OBJECT"; }

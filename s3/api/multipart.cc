@@ -90,11 +90,10 @@ Result<proto::ContentTag> TagOfParts(const Request& request, const proto::Upload
 Result<Upload> CompleteOnce(const Call& call, pugi::xml_node list, const Heartbeat& heartbeat) {
   CAIRN_ASSIGN_OR_RETURN(const Conditions conditions, ConditionsInRequest(call.request()));
   CAIRN_ASSIGN_OR_RETURN(Upload upload, UploadOf(call));
-  CAIRN_ASSIGN_OR_RETURN(const auto stored, UploadsOf(call).Parts(upload));
+  CAIRN_ASSIGN_OR_RETURN(const auto stored, UploadsOf(call).ListParts(upload));
   CAIRN_ASSIGN_OR_RETURN(const std::vector<Entry> parts, ChooseParts(list, stored));
   CAIRN_ASSIGN_OR_RETURN(*upload.record.mutable_result(), TagOfParts(call.request(), upload.record, parts));
-  const Status completed =
-      UploadsOf(call).Complete(upload, parts, upload.record.result(), conditions, heartbeat);
+  const Status completed = UploadsOf(call).Complete(upload, parts, conditions, heartbeat);
   if (completed.ok()) return upload;
   return completed;
 }
@@ -129,7 +128,8 @@ Result<ByteRange> CopiedRange(const Request& request, uint64_t size) {
 }  // namespace
 
 Status CreateMultipartUpload(Call& call) {
-  CAIRN_ASSIGN_OR_RETURN(const Fields attributes, AttributesInRequest(call.request()));
+  CAIRN_ASSIGN_OR_RETURN(Fields attributes, AttributesInRequest(call.request()));
+  CAIRN_RETURN_IF_ERROR(AddCannedAcl(call, &attributes));
   CAIRN_ASSIGN_OR_RETURN(const ChecksumKind kind,
                          ParseChecksumName(call.request().Header("x-amz-checksum-algorithm")));
   const std::string_view type = call.request().Header("x-amz-checksum-type");
@@ -152,8 +152,9 @@ Status UploadPart(Call& call) {
   CAIRN_ASSIGN_OR_RETURN(const uint64_t number, ParsePartNumber(call.request().Parameter("partNumber")));
   CAIRN_ASSIGN_OR_RETURN(const Upload upload, UploadOf(call));
   CAIRN_ASSIGN_OR_RETURN(Payload payload, call.OpenContent(upload.record.checksum_kind()));
-  CAIRN_ASSIGN_OR_RETURN(const auto content, UploadsOf(call).StagePart(upload, payload.length().value_or(0)));
-  CAIRN_RETURN_IF_ERROR(Receive(payload, content.get()));
+  CAIRN_ASSIGN_OR_RETURN(const auto content,
+                         UploadsOf(call).StagePart(upload, number, payload.length().value_or(0)));
+  CAIRN_RETURN_IF_ERROR(call.Receive(payload, content.get()));
   CAIRN_RETURN_IF_ERROR(UploadsOf(call).PublishPart(upload, number, content.get()));
   call.exchange().headers()["ETag"] = EtagOf(content->tag());
   AddChecksum(content->tag(), &call.exchange().headers());
@@ -166,9 +167,8 @@ Status UploadPartCopy(Call& call) {
   CAIRN_ASSIGN_OR_RETURN(const auto source, OpenCopySource(call));
   CAIRN_ASSIGN_OR_RETURN(const ByteRange range, CopiedRange(call.request(), SizeOf(source->entry())));
   if (range.length > kMaxPutBytes) return Refuse(kEntityTooLarge, "a part has at most 5 GiB");
-  CAIRN_ASSIGN_OR_RETURN(const auto content, UploadsOf(call).StagePart(upload, range.length));
-  CAIRN_RETURN_IF_ERROR(
-      CopyWithDigests(*source, range, upload.record.checksum_kind(), call.KeepAlive(), content.get()));
+  CAIRN_ASSIGN_OR_RETURN(const auto content, UploadsOf(call).StagePart(upload, number, range.length));
+  CAIRN_RETURN_IF_ERROR(CopyWithDigests(*source, range, upload.record.checksum_kind(), call, content.get()));
   CAIRN_RETURN_IF_ERROR(UploadsOf(call).PublishPart(upload, number, content.get()));
   XmlWriter xml("CopyPartResult");
   xml.Add("ETag", EtagOf(content->tag())).Add("LastModified", IsoDate(time(nullptr)));
@@ -180,7 +180,7 @@ Status ListParts(Call& call) {
   CAIRN_ASSIGN_OR_RETURN(const uint64_t page_size, PageSizeIn(call.request().query, "max-parts"));
   CAIRN_ASSIGN_OR_RETURN(const uint64_t marker, NumberIn(call.request().query, "part-number-marker", 0));
   CAIRN_ASSIGN_OR_RETURN(const Upload upload, UploadOf(call));
-  CAIRN_ASSIGN_OR_RETURN(auto parts, UploadsOf(call).Parts(upload, marker, page_size + 1));
+  CAIRN_ASSIGN_OR_RETURN(auto parts, UploadsOf(call).ListParts(upload, marker, page_size + 1));
   const bool truncated = parts.size() > page_size;
   if (truncated) parts.erase(std::prev(parts.end()));
   XmlWriter xml("ListPartsResult");
@@ -211,7 +211,7 @@ Status CompleteMultipartUpload(Call& call) {
     upload = *before;
   }
   XmlWriter xml("CompleteMultipartUploadResult");
-  xml.Add("Location", call.request().raw_path)
+  xml.Add("Location", call.admission().url)
       .Add("Bucket", call.name().bucket)
       .Add("Key", call.name().key)
       .Add("ETag", EtagOf(upload->record.result()));

@@ -28,13 +28,14 @@ Status GetObject(Call& call);
 Status GetObjectAttributes(Call& call);
 
 // writes.cc
+Result<Target> TargetOf(const Call& call);
 Status PutObject(Call& call);
 Status CopyObject(Call& call);
 // Opens x-amz-copy-source, under its conditions.
 Result<std::unique_ptr<ObjectReader>> OpenCopySource(const Call& call);
 // Copies through the gateway, to compute the digests, and finishes `content`.
-Status CopyWithDigests(const ObjectReader& source, ByteRange range, ChecksumKind kind,
-                       const Heartbeat& heartbeat, StagedObject* content);
+Status CopyWithDigests(const ObjectReader& source, ByteRange range, ChecksumKind kind, Call& call,
+                       StagedObject* content);
 
 // deletes.cc
 Status DeleteObject(Call& call);
@@ -44,8 +45,22 @@ Status DeleteObjects(Call& call);
 Status GetTagging(Call& call);
 Status PutTagging(Call& call);
 Status DeleteTagging(Call& call);
+
+// acls.cc
 Status GetAcl(Call& call);
 Status PutAcl(Call& call);
+// For something new: adds the mark that x-amz-acl asks for.
+Status AddCannedAcl(const Call& call, Fields* attributes);
+
+// settings.cc
+Status GetBucketSetting(Call& call);
+Status PutBucketSetting(Call& call);
+Status DeleteBucketSetting(Call& call);
+// x-amz-expiration, if a lifecycle rule applies.
+void AddExpiration(const Call& call, const AgingObject& object, Fields* headers);
+
+// forms.cc
+Status PostObject(Call& call);
 
 // multipart.cc
 Status CreateMultipartUpload(Call& call);

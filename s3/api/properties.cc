@@ -1,4 +1,4 @@
-// Tags and ACLs, of buckets and objects alike.
+// Tags, of buckets and objects alike.
 
 #include "s3/api/metadata.h"
 #include "s3/api/operations.h"
@@ -37,12 +37,7 @@ Status GetTagging(Call& call) {
 
 Status PutTagging(Call& call) {
   CAIRN_ASSIGN_OR_RETURN(const pugi::xml_node root, call.ReadXml("Tagging"));
-  if (root.child("TagSet").empty()) return Refuse(kMalformedXML, "the request needs a TagSet");
-  Fields tags;
-  for (const pugi::xml_node tag : root.child("TagSet").children("Tag")) {
-    if (!tags.emplace(TextOf(tag.child("Key")), TextOf(tag.child("Value"))).second)
-      return Refuse(kInvalidTag, "two tags have the same key");
-  }
+  CAIRN_ASSIGN_OR_RETURN(const Fields tags, TagsIn(root));
   CAIRN_RETURN_IF_ERROR(StoreTags(call, tags));
   return call.exchange().Answer(call.name().key.empty() ? 204 : 200);
 }
@@ -50,29 +45,6 @@ Status PutTagging(Call& call) {
 Status DeleteTagging(Call& call) {
   CAIRN_RETURN_IF_ERROR(StoreTags(call, {}));
   return call.exchange().Answer(204);
-}
-
-Status GetAcl(Call& call) {
-  CAIRN_ASSIGN_OR_RETURN(const Entry entry, FindObject(call.volume(), call.name()));
-  XmlWriter xml("AccessControlPolicy");
-  AddOwner("Owner", entry.attr().uid(), &xml);
-  xml.Open("AccessControlList").Open("Grant");
-  AddOwner(R"(Grantee xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xsi:type="CanonicalUser")",
-           entry.attr().uid(), &xml);
-  return call.Answer(xml.Add("Permission", "FULL_CONTROL"));
-}
-
-// Accepts only what GetAcl says, which some clients write back after a copy.
-Status PutAcl(Call& call) {
-  CAIRN_ASSIGN_OR_RETURN(const pugi::xml_node root, call.ReadXml("AccessControlPolicy"));
-  CAIRN_ASSIGN_OR_RETURN(const Entry entry, FindObject(call.volume(), call.name()));
-  const pugi::xml_node grant = root.child("AccessControlList").child("Grant");
-  const bool same = grant.next_sibling("Grant").empty() &&
-                    TextOf(grant.child("Permission")) == "FULL_CONTROL" &&
-                    TextOf(grant.child("Grantee").child("ID")) == std::to_string(entry.attr().uid());
-  if (!root.empty() && !same)
-    return Refuse(kNotImplemented, "ACLs are not supported: set file permissions through a mount");
-  return call.exchange().Answer(200);
 }
 
 }  // namespace cairn::s3

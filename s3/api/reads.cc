@@ -8,6 +8,7 @@
 #include "s3/api/metadata.h"
 #include "s3/api/operations.h"
 #include "s3/store/uploads.h"
+#include "s3/wire/media_types.h"
 #include "s3/wire/text.h"
 
 namespace cairn::s3 {
@@ -62,14 +63,25 @@ Result<std::optional<ByteRange>> ChooseRange(const Request& request, const Entry
   return range;
 }
 
-Fields HeadersOfObject(const Request& request, const Entry& entry) {
+Fields HeadersOfObject(const Call& call, const Entry& entry) {
   constexpr std::string_view kOverride = "response-";
   Fields headers = AttributesOf(entry);
-  for (const auto& [name, value] : request.query) {
+  for (const auto& [name, value] : call.request().query) {
     if (name.starts_with(kOverride)) headers[name.substr(kOverride.size())] = value;
   }
   std::erase_if(headers, [](const auto& field) { return !IsStoredHeader(field.first); });
+  const std::string_view guess = entry.content_tag().empty() ? MediaTypeOf(call.name().key) : "";
+  const bool guessed = !guess.empty() && headers.emplace("content-type", guess).second;
   headers.emplace("content-type", IsDirectory(entry) ? "application/x-directory" : "binary/octet-stream");
+  // A page gets an origin of its own, even where a proxy serves it under the console's. Browsers show no PDF
+  // that way.
+  if (guessed || call.requester().anonymous()) {
+    headers["X-Content-Type-Options"] = "nosniff";
+    if (headers["content-type"] != "application/pdf")
+      headers["Content-Security-Policy"] =
+          "sandbox allow-scripts allow-forms allow-popups allow-modals allow-downloads";
+  }
+  AddExpiration(call, {call.name().key, SizeOf(entry), AgesSince(entry), TagsOf(entry)}, &headers);
   headers["ETag"] = EtagOf(TagOf(entry));
   headers["Last-Modified"] = HttpDate(entry.attr().mtime().seconds());
   headers["Accept-Ranges"] = "bytes";
@@ -82,7 +94,7 @@ Fields HeadersOfObject(const Request& request, const Entry& entry) {
 // status.
 Status SendObject(Call& call, const Entry& entry, const ObjectReader* reader) {
   Exchange& exchange = call.exchange();
-  Fields headers = HeadersOfObject(call.request(), entry);
+  Fields headers = HeadersOfObject(call, entry);
   CAIRN_ASSIGN_OR_RETURN(const bool modified, CheckReadConditions(call.request(), "", entry));
   if (!modified) {
     exchange.headers().merge(headers);
@@ -101,7 +113,7 @@ Status SendObject(Call& call, const Entry& entry, const ObjectReader* reader) {
     }
     return exchange.Write(piece);
   };
-  CAIRN_RETURN_IF_ERROR(reader != nullptr && range.length != 0 ? reader->Stream(range, deliver)
+  CAIRN_RETURN_IF_ERROR(reader != nullptr && range.length != 0 ? reader->Stream(range, call.buffer(), deliver)
                                                                : deliver(""));
   return exchange.End();
 }

@@ -14,6 +14,15 @@ using enum Route::Subject;
 // The first that fits.
 constexpr Route kRoutes[] = {
     {"ListBuckets", "GET", kService, "", "prefix max-buckets continuation-token bucket-region", ListBuckets},
+    {"GetBucketCors", "GET", kBucket, "cors", "", GetBucketSetting},
+    {"GetBucketLifecycle", "GET", kBucket, "lifecycle", "", GetBucketSetting},
+    {"GetBucketPolicy", "GET", kBucket, "policy", "", GetBucketSetting},
+    {"PutBucketCors", "PUT", kBucket, "cors", "", PutBucketSetting},
+    {"PutBucketLifecycle", "PUT", kBucket, "lifecycle", "", PutBucketSetting},
+    {"PutBucketPolicy", "PUT", kBucket, "policy", "", PutBucketSetting},
+    {"DeleteBucketCors", "DELETE", kBucket, "cors", "", DeleteBucketSetting},
+    {"DeleteBucketLifecycle", "DELETE", kBucket, "lifecycle", "", DeleteBucketSetting},
+    {"DeleteBucketPolicy", "DELETE", kBucket, "policy", "", DeleteBucketSetting},
     {"GetBucketLocation", "GET", kBucket, "location", "", GetBucketLocation},
     {"GetBucketVersioning", "GET", kBucket, "versioning", "", GetBucketVersioning},
     {"GetBucketTagging", "GET", kBucket, "tagging", "", GetTagging},
@@ -31,6 +40,7 @@ constexpr Route kRoutes[] = {
     {"PutBucketAcl", "PUT", kBucket, "acl", "", PutAcl},
     {"CreateBucket", "PUT", kBucket, "", "", CreateBucket},
     {"DeleteObjects", "POST", kBucket, "delete", "", DeleteObjects},
+    {"PostObject", "POST", kBucket, "", "", PostObject},
     {"DeleteBucketTagging", "DELETE", kBucket, "tagging", "", DeleteTagging},
     {"DeleteBucket", "DELETE", kBucket, "", "", DeleteBucket},
     {"GetObjectTagging", "GET", kObject, "tagging", "versionId", GetTagging},
@@ -52,10 +62,6 @@ constexpr Route kRoutes[] = {
     {"DeleteObject", "DELETE", kObject, "", "versionId", DeleteObject},
 };
 
-bool Among(std::string_view words, std::string_view word) {
-  return std::ranges::count(Split(words, ' '), word) != 0;
-}
-
 bool IsSupportedHeader(const Request& request, std::string_view name, std::string_view value) {
   constexpr std::string_view kPrefix = "x-amz-";
   constexpr std::string_view kKnown =
@@ -65,12 +71,13 @@ bool IsSupportedHeader(const Request& request, std::string_view name, std::strin
       "source-expected-bucket-owner";
   constexpr std::string_view kWithoutEffect =
       "api-version bypass-governance-retention object-ownership optional-object-attributes request-payer "
-      "object-annotation-directive security-token te user-agent";
+      "object-annotation-directive transition-default-minimum-object-size "
+      "confirm-remove-self-bucket-access security-token te user-agent";
   if (name == "content-range" || name == "if-unmodified-since")
     return request.method == "GET" || request.method == "HEAD";
   if (!name.starts_with(kPrefix) || value.empty()) return true;
   name.remove_prefix(kPrefix.size());
-  if (name == "acl") return Among("private bucket-owner-full-control", value);
+  if (name == "acl") return Among("private bucket-owner-full-control public-read authenticated-read", value);
   if (name == "storage-class") return value == "STANDARD";
   if (name == "bucket-object-lock-enabled") return AsciiLower(value) == "false";
   return name.starts_with("meta-") || name.starts_with("checksum-") || name.starts_with("copy-source-if-") ||
@@ -78,6 +85,25 @@ bool IsSupportedHeader(const Request& request, std::string_view name, std::strin
 }
 
 }  // namespace
+
+std::string_view ActionOf(const Route& route) {
+  static constexpr std::pair<std::string_view, std::string_view> kOperationsOfAction[] = {
+      {"GetObject", "HeadObject GetObjectAttributes"},
+      {"PutObject",
+       "PostObject CopyObject CreateMultipartUpload UploadPart UploadPartCopy CompleteMultipartUpload"},
+      {"ListBucket", "ListObjects ListObjectsV2 ListObjectVersions HeadBucket"},
+      {"ListBucketMultipartUploads", "ListMultipartUploads"},
+      {"ListMultipartUploadParts", "ListParts"},
+      {"PutBucketTagging", "DeleteBucketTagging"},
+      {"GetBucketCORS", "GetBucketCors"},
+      {"PutBucketCORS", "PutBucketCors DeleteBucketCors"},
+      {"GetLifecycleConfiguration", "GetBucketLifecycle"},
+      {"PutLifecycleConfiguration", "PutBucketLifecycle DeleteBucketLifecycle"}};
+  for (const auto& [action, operations] : kOperationsOfAction) {
+    if (Among(operations, route.name)) return action;
+  }
+  return route.name;
+}
 
 Result<const Route*> ChooseRoute(const Request& request, const ObjectName& name) {
   Route::Subject subject = kObject;

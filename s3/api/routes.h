@@ -21,5 +21,7 @@ struct Route {
 };
 
 Result<const Route*> ChooseRoute(const Request& request, const ObjectName& name);
+// What a policy calls it, without "s3:".
+std::string_view ActionOf(const Route& route);
 
 }  // namespace cairn::s3

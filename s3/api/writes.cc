@@ -8,13 +8,6 @@
 namespace cairn::s3 {
 namespace {
 
-Result<Target> TargetOf(const Call& call) {
-  Target target{.name = call.name()};
-  CAIRN_ASSIGN_OR_RETURN(target.conditions, ConditionsInRequest(call.request()));
-  CAIRN_ASSIGN_OR_RETURN(target.attributes, AttributesInRequest(call.request()));
-  return target;
-}
-
 Result<ObjectName> CopySourceOf(const Request& request) {
   constexpr std::string_view kVersion = "?versionId=";
   std::string_view source = request.Header("x-amz-copy-source");
@@ -58,38 +51,55 @@ Result<Target> TargetOfCopy(const Call& call, const Entry& source) {
 
 }  // namespace
 
+Result<Target> TargetOf(const Call& call) {
+  Target target{.name = call.name()};
+  CAIRN_ASSIGN_OR_RETURN(target.conditions, ConditionsInRequest(call.request()));
+  CAIRN_ASSIGN_OR_RETURN(target.attributes, AttributesInRequest(call.request()));
+  CAIRN_RETURN_IF_ERROR(AddCannedAcl(call, &target.attributes));
+  return target;
+}
+
 Status PutObject(Call& call) {
   CAIRN_ASSIGN_OR_RETURN(const Target target, TargetOf(call));
   CAIRN_ASSIGN_OR_RETURN(Payload payload, call.OpenContent());
   CAIRN_ASSIGN_OR_RETURN(const auto content,
                          StageObject(call.volume(), target, payload.length().value_or(0)));
-  CAIRN_RETURN_IF_ERROR(Receive(payload, content.get()));
+  CAIRN_RETURN_IF_ERROR(call.Receive(payload, content.get()));
   CAIRN_RETURN_IF_ERROR(PublishObject(call.volume(), target, content.get()));
   call.exchange().headers()["ETag"] = EtagOf(content->tag());
   AddChecksum(content->tag(), &call.exchange().headers());
+  CAIRN_ASSIGN_OR_RETURN(const Fields tags, ParseQuery(ValueOf(target.attributes, kTagsAttribute)));
+  AddExpiration(call, {call.name().key, content->size(), time(nullptr), tags}, &call.exchange().headers());
   return call.exchange().Answer(200);
 }
 
 Result<std::unique_ptr<ObjectReader>> OpenCopySource(const Call& call) {
   CAIRN_ASSIGN_OR_RETURN(const ObjectName name, CopySourceOf(call.request()));
   CAIRN_RETURN_IF_ERROR(CheckBucketOwner(call, name.bucket, "x-amz-source-expected-bucket-owner"));
-  CAIRN_ASSIGN_OR_RETURN(auto source, OpenObject(call.volume(), name));
+  std::unique_ptr<ObjectReader> source;
+  const auto open = [&](const Volume& volume) -> Status {
+    CAIRN_ASSIGN_OR_RETURN(source, OpenObject(volume, name));
+    return Status::Ok();
+  };
+  CAIRN_RETURN_IF_ERROR(call.requester().Act("GetObject", name, open));
   CAIRN_ASSIGN_OR_RETURN(const bool modified,
                          CheckReadConditions(call.request(), "x-amz-copy-source-", source->entry()));
   if (!modified) return Refuse(kPreconditionFailed, "the source was not modified");
   return source;
 }
 
-Status CopyWithDigests(const ObjectReader& source, ByteRange range, ChecksumKind kind,
-                       const Heartbeat& heartbeat, StagedObject* content) {
+Status CopyWithDigests(const ObjectReader& source, ByteRange range, ChecksumKind kind, Call& call,
+                       StagedObject* content) {
+  const Heartbeat heartbeat = call.KeepAlive();
   Digest md5(proto::CHECKSUM_MD5);
   Digest checksum(kind);
-  CAIRN_RETURN_IF_ERROR(source.Stream(range, [&](std::string_view piece) {
+  const auto take = [&](std::string_view piece) {
     md5.Add(piece);
     checksum.Add(piece);
     CAIRN_RETURN_IF_ERROR(content->Append(piece));
     return heartbeat();
-  }));
+  };
+  CAIRN_RETURN_IF_ERROR(source.Stream(range, call.buffer(), take));
   proto::ContentTag tag;
   tag.set_md5(md5.Finish());
   tag.set_checksum_kind(kind);
@@ -108,12 +118,13 @@ Status CopyObject(Call& call) {
   const proto::ContentTag tag = TagOf(source->entry());
   const bool keeps_tag = kind == proto::CHECKSUM_NONE || kind == tag.checksum_kind();
   if (!keeps_tag || source->entry().content_tag().empty()) target.attributes.erase(kPartsAttribute);
-  CAIRN_ASSIGN_OR_RETURN(const auto content, StageObject(call.volume(), target, size));
+  CAIRN_ASSIGN_OR_RETURN(const auto content, StageObject(call.volume(), target, size,
+                                                         StagingLike(call.volume(), source->entry())));
   if (keeps_tag) {
     CAIRN_RETURN_IF_ERROR(content->CloneOrCopy(*source, call.KeepAlive()));
     CAIRN_RETURN_IF_ERROR(content->Finish(tag));
   } else {
-    CAIRN_RETURN_IF_ERROR(CopyWithDigests(*source, {0, size}, kind, call.KeepAlive(), content.get()));
+    CAIRN_RETURN_IF_ERROR(CopyWithDigests(*source, {0, size}, kind, call, content.get()));
   }
   CAIRN_RETURN_IF_ERROR(PublishObject(call.volume(), target, content.get()));
   XmlWriter xml("CopyObjectResult");

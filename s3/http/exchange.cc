@@ -15,7 +15,7 @@ namespace {
 
 namespace beast = boost::beast::http;
 
-constexpr size_t kReceiveBytes = 32 << 10;
+constexpr size_t kReceiveBytes = 16 << 10;
 constexpr std::string_view kContinue = "HTTP/1.1 100 Continue\r\n\r\n";
 
 std::string_view View(boost::beast::string_view text) { return {text.data(), text.size()}; }
@@ -40,7 +40,9 @@ Status Exchange::ReceiveMore() {
   unread_.erase(0, std::exchange(taken_, 0));
   if (unread_.size() >= kMaxHeadBytes) return HeadTooLarge();  // also those of a chunk
   std::array<char, kReceiveBytes> buffer;
-  CAIRN_ASSIGN_OR_RETURN(const size_t length, channel_.Receive(buffer));
+  CAIRN_ASSIGN_OR_RETURN(
+      const size_t length,
+      channel_.Receive(std::span(buffer).first(std::min(kReceiveBytes, kMaxHeadBytes - unread_.size()))));
   unread_.append(buffer.data(), length);
   return length == 0 ? RequestWasCut() : Status::Ok();
 }

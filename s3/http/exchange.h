@@ -8,6 +8,7 @@
 #include <memory>
 #include <string>
 
+#include "s3/load/share.h"
 #include "s3/wire/request.h"
 
 namespace cairn::s3 {
@@ -21,6 +22,9 @@ class Channel {
   // 0: the peer has closed it.
   virtual Result<size_t> Receive(std::span<char> buffer) = 0;
   virtual Status Send(std::string_view first, std::string_view second) = 0;
+  // While a tenant is set, the request has no deadline but must make progress, and works in that tenant's
+  // turns.
+  virtual void SetTenant(Share* /*tenant*/) {}
 };
 
 class Exchange {
@@ -30,6 +34,7 @@ class Exchange {
   ~Exchange();
 
   Status ReadHead();
+  Channel& channel() { return channel_; }
   Request& request() { return request_; }
   // As BodySource. The first call sends 100 Continue if the client waits for that.
   Result<size_t> ReadBody(std::span<char> buffer);

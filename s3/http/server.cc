@@ -1,7 +1,11 @@
 #include "s3/http/server.h"
 
+#include <linux/sockios.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <sys/eventfd.h>
+#include <sys/ioctl.h>
 
 #include <array>
 
@@ -17,7 +21,8 @@ namespace {
 constexpr int64_t kHeadMs = 10'000;
 constexpr int64_t kLingerMs = 30'000;
 constexpr int64_t kDrainMs = 8'000;  // below the ten seconds that container engines grant
-constexpr size_t kMaxQueuedConnections = 4096;
+constexpr size_t kMaxQueuedConnections = 1024;
+constexpr int kMaxUnsentBytes = 128 << 10;  // or each slow reader would hold megabytes of the kernel's memory
 constexpr std::chrono::milliseconds kServerPause{20};
 
 int64_t NowMs() { return SystemClock::Get()->NowNanos() / kNanosPerMilli; }
@@ -71,19 +76,46 @@ class Server::Connection final : public Channel {
     return Status::Ok();
   }
 
+  void SetTenant(Share* tenant) override {
+    if (tenant_ != nullptr) tenant_->EndTurn();
+    tenant_ = tenant;
+    if (tenant_ != nullptr) tenant_->BeginTurn();
+    Limit(kHeadMs);
+  }
+
  private:
   void Limit(int64_t limit_ms) { deadline_ms_ = NowMs() + limit_ms; }
 
+  int UnconfirmedBytes() const {
+    int bytes = 0;
+    (void)ioctl(fd_, SIOCOUTQ, &bytes);
+    return bytes;
+  }
+
+  // A socket becomes writable only when much of its queue has left, so a slow reader is judged by that queue.
+  bool WaitForProgress(int16_t events) {
+    pollfd watched{fd_, events, 0};
+    tenant_->EndTurn();
+    for (int before = UnconfirmedBytes();
+         TEMP_FAILURE_RETRY(poll(&watched, 1, static_cast<int>(server_.options_.idle_ms))) == 0;) {
+      const int now = UnconfirmedBytes();
+      if (events != POLLOUT || now >= std::exchange(before, now)) break;
+    }
+    tenant_->BeginTurn();
+    return watched.revents != 0;
+  }
+
   bool Wait(int16_t events) {
+    if (tenant_ != nullptr) return WaitForProgress(events);
     std::array<pollfd, 2> watched{{{fd_, events, 0}, {server_.stopping_.fd(), POLLIN, 0}}};
-    const auto ready = [&](nfds_t count, int64_t limit_ms) {
-      return limit_ms > 0 && TEMP_FAILURE_RETRY(poll(watched.data(), count, static_cast<int>(limit_ms))) > 0;
+    const auto ready = [&](int64_t limit_ms) {
+      return limit_ms > 0 &&
+             TEMP_FAILURE_RETRY(poll(watched.data(), watched.size(), static_cast<int>(limit_ms))) > 0;
     };
-    if (!deadline_ms_) return ready(1, server_.options_.idle_ms);
     // A client that asks promptly must not lose its connection under the request.
-    if (!ready(2, std::min<int64_t>(1000, *deadline_ms_ - NowMs()))) {
+    if (!ready(std::min<int64_t>(1000, deadline_ms_ - NowMs()))) {
       server_.connections_->WaitsSince(ticket_, NowMs());
-      (void)ready(2, *deadline_ms_ - NowMs());
+      (void)ready(deadline_ms_ - NowMs());
       server_.connections_->WaitsSince(ticket_, -1);
     }
     return watched[0].revents != 0 && watched[1].revents == 0;
@@ -109,7 +141,7 @@ class Server::Connection final : public Channel {
       head = Refuse(kInvalidRequest, "this port serves HTTPS: use https:// in the endpoint");
     if (server_.open_ > server_.options_.max_connections)
       exchange.CloseAfterwards();  // others wait for a thread
-    deadline_ms_.reset();
+    Limit(server_.options_.idle_ms);
     server_.handler_(exchange, head);
     return exchange.reusable();
   }
@@ -129,7 +161,8 @@ class Server::Connection final : public Channel {
   const http::Connections::Ticket ticket_;
   std::unique_ptr<net::Stream> stream_;
   std::unique_ptr<net::TlsHandshake> handshake_;  // keeps the socket of a failed one open until Leave
-  std::optional<int64_t> deadline_ms_;            // none while a request is served
+  int64_t deadline_ms_ = 0;                       // unless it has a tenant
+  Share* tenant_ = nullptr;
 };
 
 Server::Server(const ServerOptions& options)
@@ -187,6 +220,7 @@ void Server::Admit(net::Socket socket) {
     return;
   ++open_;
   net::SetStreamOptions(socket, 0);
+  (void)setsockopt(socket.fd(), IPPROTO_TCP, TCP_NOTSENT_LOWAT, &kMaxUnsentBytes, sizeof kMaxUnsentBytes);
   net::SocketAddress peer{.length = sizeof(sockaddr_storage)};
   if (getpeername(socket.fd(), reinterpret_cast<sockaddr*>(&peer.storage), &peer.length) == 0)
     net::AvoidPacingWithinMachine(socket, peer);

@@ -23,7 +23,7 @@ namespace cairn::s3 {
 
 struct ServerOptions {
   std::string address;
-  size_t max_connections = 256;
+  size_t max_connections = 10'000;
   int64_t idle_ms = 60'000;  // between requests, and without progress in one
   // If set, only HTTPS is served. Asked for each connection.
   std::function<std::shared_ptr<const net::TlsContext>()> tls;

@@ -68,19 +68,28 @@ Result<Volume> Cluster::VolumeOf(const proto::AccessKey& key, uint32_t umask) {
                 {.uid = user.uid(),
                  .gid = user.gid(),
                  .groups = {user.groups().begin(), user.groups().end()},
-                 .umask = umask});
+                 .umask = umask},
+                key.feature_level());
 }
 
-Result<std::vector<Volume>> Cluster::AllVolumes() {
+Result<std::shared_ptr<const std::vector<ServedVolume>>> Cluster::AllVolumes() {
+  const int64_t now_ns = SystemClock::Get()->NowNanos();
+  if (const MutexLock lock(mu_); volumes_ != nullptr && now_ns - volumes_asked_ns_ < kKeyCacheNanos)
+    return volumes_;
   proto::ObjectRequest request;
   request.set_volumes(true);
   proto::ObjectReply reply;
   CAIRN_RETURN_IF_ERROR(control_->objects()->Query({}, request, &reply));
-  std::vector<Volume> volumes;
-  for (const Entry& root : reply.entries())
-    volumes.push_back(Volume(control_, InodeId(root.attr().inode()), root.name(), {.gid = root.attr().gid()})
-                          .AsOwnerOf(root));
-  return volumes;
+  std::vector<ServedVolume> volumes;
+  for (const Entry& top : reply.entries()) {
+    const Volume volume(control_, InodeId(top.attr().inode()), top.name(), {.gid = top.attr().gid()},
+                        reply.feature_level());
+    volumes.push_back({volume.AsOwnerOf(top), top});
+  }
+  const MutexLock lock(mu_);
+  volumes_ = std::make_shared<const std::vector<ServedVolume>>(std::move(volumes));
+  volumes_asked_ns_ = now_ns;
+  return volumes_;
 }
 
 void Cluster::CloseIdleSessions() {

@@ -11,6 +11,11 @@
 
 namespace cairn::s3 {
 
+struct ServedVolume {
+  Volume volume;  // as its owner sees it, through the session for keys
+  Entry top;
+};
+
 class Cluster {
  public:
   // Fails if the cluster has no S3, or this identity may not serve it.
@@ -20,8 +25,8 @@ class Cluster {
   // Cached for a few seconds, which is how long a revocation takes.
   Result<proto::AccessKey> Key(const std::string& id);
   Result<Volume> VolumeOf(const proto::AccessKey& key, uint32_t umask);
-  // Those that have keys, as their owners see them.
-  Result<std::vector<Volume>> AllVolumes();
+  // Those that have keys or are public. Cached like keys.
+  Result<std::shared_ptr<const std::vector<ServedVolume>>> AllVolumes();
   void CloseIdleSessions();
   bool connected() const { return control_->Stats().state == "connected"; }
 
@@ -42,6 +47,8 @@ class Cluster {
   const client::ClientOptions options_;
   const std::shared_ptr<client::Client> control_;
   Mutex mu_;
+  std::shared_ptr<const std::vector<ServedVolume>> volumes_ CAIRN_GUARDED_BY(mu_);
+  int64_t volumes_asked_ns_ CAIRN_GUARDED_BY(mu_) = 0;
   std::map<std::string, CachedKey> keys_ CAIRN_GUARDED_BY(mu_);  // only those that exist
   std::map<uint64_t, std::shared_ptr<Session>> sessions_ CAIRN_GUARDED_BY(mu_);
 };

@@ -1,6 +1,9 @@
 #include "s3/store/content.h"
 
 #include "client/objects/objects.h"
+#include "client/read/slow_reader.h"
+#include "common/content_history.h"
+#include "common/object_names.h"
 #include "proto/cairn/snapshot_ops.pb.h"
 
 namespace cairn::s3 {
@@ -21,7 +24,7 @@ Result<std::unique_ptr<ObjectReader>> ObjectReader::Open(const Volume& volume, c
   if (SizeOf(entry) == 0) return reader;
   CAIRN_ASSIGN_OR_RETURN(reader->handle_,
                          volume.client().Open(volume.caller(), InodeId(entry.attr().inode()), {}));
-  CAIRN_RETURN_IF_ERROR(reader->CheckUnchanged());
+  CAIRN_RETURN_IF_ERROR(reader->CheckUnchanged({0, SizeOf(entry)}));
   return reader;
 }
 
@@ -29,41 +32,50 @@ ObjectReader::~ObjectReader() {
   if (handle_ != client::Handle::kNone) (void)volume_.client().Close(handle_);  // nothing was written
 }
 
-Status ObjectReader::CheckUnchanged() const {
+Status ObjectReader::CheckUnchanged(ByteRange range) const {
   if (handle_ == client::Handle::kNone) return Status::Ok();
   // The cached generation is exact, because this session never writes to a file that has a name.
   CAIRN_ASSIGN_OR_RETURN(const client::Entry now,
                          volume_.client().GetAttr(volume_.caller(), InodeId(entry_.attr().inode())));
   const uint64_t lost_names = entry_.attr().nlink() - std::min(entry_.attr().nlink(), now.attr.nlink);
   if (now.attr.generation == entry_.attr().generation() + lost_names) return Status::Ok();
-  if (entry_.content_tag().empty()) return ChangedWhileRead();
   CAIRN_ASSIGN_OR_RETURN(const Entry fresh, volume_.Refresh(entry_));
-  return fresh.content_tag() == entry_.content_tag() ? Status::Ok() : ChangedWhileRead();
+  const bool same =
+      (!entry_.content_tag().empty() && fresh.content_tag() == entry_.content_tag()) ||
+      KeptBytes({entry_.attr().generation(), entry_.history()}, {fresh.attr().generation(), fresh.history()},
+                range.offset, range.offset + range.length);
+  return same ? Status::Ok() : ChangedWhileRead();
 }
 
-Status ObjectReader::Stream(ByteRange range, const std::function<Status(std::string_view)>& take) const {
-  for (std::string piece; range.length > 0; range.offset += piece.size()) {
-    piece.resize(std::min<uint64_t>(range.length, kTransferBytes));
-    CAIRN_ASSIGN_OR_RETURN(
-        const size_t length,
-        volume_.client().Read(handle_, range.offset, std::as_writable_bytes(std::span(piece))));
+Status ObjectReader::Stream(ByteRange range, TransferBuffer& buffer,
+                            const std::function<Status(std::string_view)>& take) const {
+  for (uint64_t done = 0; done < range.length;) {
+    const std::span<char> piece = buffer.Next(range.length - done);
+    const client::SlowReaderScope pace(buffer.slow());
+    CAIRN_ASSIGN_OR_RETURN(const size_t length, volume_.client().Read(handle_, range.offset + done,
+                                                                      std::as_writable_bytes(piece)));
     if (length != piece.size()) return ChangedWhileRead();
-    range.length -= length;
-    if (range.length == 0) CAIRN_RETURN_IF_ERROR(CheckUnchanged());
-    CAIRN_RETURN_IF_ERROR(take(piece));
+    done += length;
+    if (done == range.length) CAIRN_RETURN_IF_ERROR(CheckUnchanged(range));
+    CAIRN_RETURN_IF_ERROR(buffer.Timed([&] { return take({piece.data(), length}); }));
   }
   return Status::Ok();
 }
 
+client::Staging StagingLike(const Volume& volume, const Entry& source) {
+  const uint64_t chunk_bytes = source.attr().chunk_bytes();
+  return {.max_chunk_bytes = volume.has_settings() && chunk_bytes >= kMinPartChunkBytes ? chunk_bytes : 0};
+}
+
 Result<std::unique_ptr<StagedObject>> StagedObject::Create(const Volume& volume, InodeId directory,
-                                                           uint64_t expected_bytes) {
-  const Result<client::Created> file = volume.client().objects()->Stage(volume.caller(), directory);
+                                                           uint64_t expected_bytes, client::Staging staging) {
+  const Result<client::Created> file = volume.client().objects()->Stage(volume.caller(), directory, staging);
   // The directory was pruned into the trash, or the session was lost, and any file with it.
   if (file.code() == StatusCode::kNotFound || file.code() == StatusCode::kMayHaveCommitted)
     return Status(StatusCode::kStaleHandle, file.status().message());
   CAIRN_RETURN_IF_ERROR(file.status());
   std::unique_ptr<StagedObject> staged(new StagedObject(volume, directory, *file));
-  if (expected_bytes > kTransferBytes)
+  if (expected_bytes > kTransferBytes && !staging.uncharged)
     CAIRN_RETURN_IF_ERROR(volume.client().CheckQuota(file->handle, 0, expected_bytes));
   return staged;
 }
@@ -83,9 +95,9 @@ Status StagedObject::Append(std::string_view bytes) {
       .status();
 }
 
-Status StagedObject::Append(const ObjectReader& source, const Heartbeat& heartbeat) {
-  const uint64_t total = SizeOf(source.entry());
-  for (uint64_t done = 0; done < total;) {
+Status StagedObject::Append(const ObjectReader& source, ByteRange range, const Heartbeat& heartbeat) {
+  const uint64_t total = range.offset + range.length;
+  for (uint64_t done = range.offset; done < total;) {
     CAIRN_ASSIGN_OR_RETURN(const uint64_t copied,
                            volume_.client().CopyRange(source.handle_, done, file_.handle, size_,
                                                       std::min(total - done, kCopyStepBytes)));
@@ -94,36 +106,51 @@ Status StagedObject::Append(const ObjectReader& source, const Heartbeat& heartbe
     size_ += copied;
     CAIRN_RETURN_IF_ERROR(heartbeat());
   }
-  return source.CheckUnchanged();
+  return source.CheckUnchanged(range);
 }
 
-// Under another policy, the chunks would not be on the copy's write quorum when it is answered.
+Status StagedObject::CommitShares(Steps steps, uint64_t end) {
+  CAIRN_RETURN_IF_ERROR(volume_.Commit(std::move(steps)));
+  size_ = end;
+  return Status::Ok();
+}
+
 bool StagedObject::MayShareChunksOf(const ObjectReader& source) const {
-  if (SizeOf(source.entry()) < kMinClonedBytes ||
-      source.entry().attr().chunk_bytes() != file_.entry.attr.chunk_bytes)
-    return false;
-  const auto from = volume_.client().GetPolicy(volume_.caller(), source.directory_);
+  return SizeOf(source.entry()) >= kMinClonedBytes &&
+         source.entry().attr().chunk_bytes() == attr().chunk_bytes && HasPolicyOf(source.directory_);
+}
+
+bool StagedObject::HasPolicyOf(InodeId directory) const {
+  const auto from = volume_.client().GetPolicy(volume_.caller(), directory);
   const auto to = volume_.client().GetPolicy(volume_.caller(), directory_);
   return from.ok() && to.ok() && from->effective == to->effective;
 }
 
 Status StagedObject::CloneOrCopy(const ObjectReader& source, const Heartbeat& heartbeat) {
-  if (!MayShareChunksOf(source)) return Append(source, heartbeat);
+  const ByteRange range{0, SizeOf(source.entry())};
+  if (!MayShareChunksOf(source)) return Append(source, range, heartbeat);
   proto::SnapshotRequest request;
   request.mutable_clone()->set_source(source.entry().attr().inode());
   request.mutable_clone()->set_target(file_.entry.attr.inode.value());
   proto::SnapshotReply reply;
   const Status cloned = volume_.client().SnapshotCall(volume_.caller(), request, &reply);
-  if (cloned.code() == StatusCode::kTooManyLinks) return Append(source, heartbeat);
+  if (cloned.code() == StatusCode::kTooManyLinks) return Append(source, range, heartbeat);
   CAIRN_RETURN_IF_ERROR(cloned);
-  size_ = SizeOf(source.entry());
+  size_ = range.length;
+  CAIRN_ASSIGN_OR_RETURN(const client::Entry clone, volume_.client().GetAttr(volume_.caller(), attr().inode));
+  if (clone.attr.size > size_)  // a mount has appended to the source
+    CAIRN_RETURN_IF_ERROR(
+        volume_.client()
+            .SetAttr(volume_.caller(), attr().inode, {.size = size_, .by_handle = file_.handle})
+            .status());
   CAIRN_RETURN_IF_ERROR(
       volume_.client().Fsync(source.handle_, /*data_only=*/true));  // a mount may only have closed it
-  return source.CheckUnchanged();
+  return source.CheckUnchanged(range);
 }
 
 Status StagedObject::Finish(const proto::ContentTag& tag) {
   tag_ = tag;
+  if (size_ == part_offset_) PlaceAt(0);
   return size_ == 0 ? Status::Ok() : volume_.client().objects()->Sync(file_.handle);
 }
 
@@ -131,7 +158,15 @@ Steps::Step& StagedObject::AddPut(const std::string& path, const Fields& attribu
   Steps::Step& put = steps->Add(Steps::Step::PUT, path, attributes);
   put.set_inode(file_.entry.attr.inode.value());
   put.set_offset(size_);
-  put.set_content_tag(tag_.SerializeAsString());
+  proto::ContentTag stored = tag_;
+  stored.set_part_offset(part_offset_);
+  if (part_offset_ != 0) stored.mutable_part_md5()->swap(*stored.mutable_md5());
+  put.set_content_tag(stored.SerializeAsString());
+  if (std::ranges::any_of(attributes, [](const auto& field) { return DescribesContent(field.first); })) {
+    proto::ObjectAttribute* uploaded = put.add_attributes();
+    uploaded->set_name(kUploadedAttribute);
+    uploaded->set_value("");  // the master fills it in
+  }
   return put;
 }
 

@@ -47,7 +47,7 @@ Status CheckKey(std::string_view key) {
   if (key.empty() || !IsPathText(key)) return Refuse(kInvalidArgument, "a key is UTF-8 text without NUL");
   auto names = Split(key, '/');
   if (key.ends_with('/')) names.pop_back();
-  if (names.front() == kUploadsDirectory)
+  if (names.front() == kUploadsDirectory || std::ranges::any_of(names, IsPartsDirectory))
     return Refuse(kInvalidArgument, "the name .cairn-s3 is reserved for multipart uploads");
   for (const std::string_view name : names) {
     if (name.size() > kMaxComponentBytes)

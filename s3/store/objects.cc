@@ -89,16 +89,6 @@ Status EnsureParents(const Volume& volume, const ObjectName& name, Steps* last) 
   return Status::Ok();
 }
 
-Status CommitAndPrune(const Volume& volume, const ObjectName& name, Steps steps) {
-  std::vector<std::string> parents = ParentsOf(name);
-  do {
-    for (size_t count = 0; count < kDirectoriesPerCommit && !parents.empty(); ++count, parents.pop_back())
-      steps.Add(Step::PRUNE, parents.back());
-    CAIRN_RETURN_IF_ERROR(volume.Commit(std::exchange(steps, {})));
-  } while (!parents.empty());
-  return Status::Ok();
-}
-
 Status PublishOnce(const Volume& volume, const Target& target, StagedObject* content, Steps steps) {
   const std::string path = target.name.Path();
   Place place;
@@ -121,8 +111,18 @@ Status PublishOnce(const Volume& volume, const Target& target, StagedObject* con
 
 }  // namespace
 
+Status CommitAndPrune(const Volume& volume, const ObjectName& name, Steps steps) {
+  std::vector<std::string> parents = ParentsOf(name);
+  do {
+    for (size_t count = 0; count < kDirectoriesPerCommit && !parents.empty(); ++count, parents.pop_back())
+      steps.Add(Step::PRUNE, parents.back());
+    CAIRN_RETURN_IF_ERROR(volume.Commit(std::exchange(steps, {})));
+  } while (!parents.empty());
+  return Status::Ok();
+}
+
 Status NoSuchBucket(const std::string& bucket) {
-  return Refuse(kNoSuchBucket, "the key's volume has no bucket " + QuoteInput(bucket));
+  return Refuse(kNoSuchBucket, "the volume has no bucket " + QuoteInput(bucket));
 }
 
 Result<Entry> FindObject(const Volume& volume, const ObjectName& name) {
@@ -155,11 +155,11 @@ Result<Place> CheckTarget(const Volume& volume, const Target& target) {
 }
 
 Result<std::unique_ptr<StagedObject>> StageObject(const Volume& volume, const Target& target,
-                                                  uint64_t expected_bytes) {
+                                                  uint64_t expected_bytes, client::Staging staging) {
   CAIRN_RETURN_IF_ERROR(CheckSize(target.name, expected_bytes));
   return UntilSettled([&]() -> Result<std::unique_ptr<StagedObject>> {
     CAIRN_ASSIGN_OR_RETURN(const Place place, CheckTarget(volume, target));
-    return StagedObject::Create(volume, place.directory, expected_bytes);
+    return StagedObject::Create(volume, place.directory, expected_bytes, staging);
   });
 }
 

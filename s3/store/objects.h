@@ -32,11 +32,13 @@ struct Target {
 // Refuses what is bound to fail, before any content is sent.
 Result<Place> CheckTarget(const Volume& volume, const Target& target);
 Result<std::unique_ptr<StagedObject>> StageObject(const Volume& volume, const Target& target,
-                                                  uint64_t expected_bytes);
+                                                  uint64_t expected_bytes, client::Staging staging = {});
 // `content` is finished; for a directory it is empty. `also` happens in the same transaction.
 Status PublishObject(const Volume& volume, const Target& target, StagedObject* content,
                      const Steps& also = {});
 
+// Commits `steps`, and removes the implicit directories above `name` that are then empty.
+Status CommitAndPrune(const Volume& volume, const ObjectName& name, Steps steps);
 // Succeeds if there is none.
 Status RemoveObject(const Volume& volume, const ObjectName& name, const Conditions& conditions);
 

@@ -13,14 +13,8 @@ namespace {
 constexpr char kUploadAttribute[] = "upload";
 constexpr std::string_view kOpenPrefix = "open-";
 constexpr std::string_view kDonePrefix = "done-";
-constexpr size_t kUploadIdBytes = 48;
-constexpr size_t kPartsDeletedAtOnce = 64;
 constexpr size_t kMaxPartsAttributeBytes = 64 << 10;
 
-bool IsUploadId(std::string_view id) {
-  return id.size() == kUploadIdBytes && Trim(id, "0123456789abcdef").empty();
-}
-std::string PartName(uint64_t number) { return fmt::format("{:05}", number); }
 Status NoSuchUpload() {
   return Refuse(kNoSuchUpload,
                 "there is no such upload for this key: it was completed or aborted, or has expired");
@@ -38,6 +32,16 @@ std::optional<Upload> UploadIn(const Entry& directory, std::string_view id) {
                      upload.record.ParseFromString(AttributesOf(directory)[kUploadAttribute]) &&
                      !upload.record.key().empty();
   return valid ? std::optional(upload) : std::nullopt;
+}
+
+// Empty if the bucket's policy and quotas are those of the object.
+Result<std::string> PlaceNearObject(const Volume& volume, const ObjectName& name, const std::string& id) {
+  const std::string path = name.Path();
+  CAIRN_ASSIGN_OR_RETURN(const Place place, volume.Find(path, volume.has_settings()));
+  if (!place.ruled) return std::string();
+  size_t length = 0;
+  for (size_t depth = 0; depth < place.depth; ++depth) length = path.find('/', length) + 1;
+  return fmt::format("{}{}{}", path.substr(0, length), kPartsDirectoryPrefix, id);
 }
 
 std::string PartsAttribute(const std::vector<Entry>& parts, const proto::ContentTag& tag) {
@@ -66,11 +70,13 @@ Result<std::string> Uploads::Create(const Target& target, proto::UploadRecord re
   const std::string id = fmt::format("{:016x}{}", SystemClock::Get()->WallNanos(), Uuid::Random().ToString());
   record.set_key(target.name.key);
   Fields attributes = target.attributes;
-  attributes[kUploadAttribute] = record.SerializeAsString();
-  CAIRN_RETURN_IF_ERROR(UntilSettled([&]() -> Status {
+  const Status created = UntilSettled([&]() -> Status {
     CAIRN_ASSIGN_OR_RETURN(const Place place, CheckTarget(volume_, target));
     CAIRN_RETURN_IF_ERROR(volume_.client().Access(volume_.caller(), place.directory, W_OK | X_OK));
     Steps steps;
+    CAIRN_ASSIGN_OR_RETURN(*record.mutable_parts_path(), PlaceNearObject(volume_, target.name, id));
+    if (!record.parts_path().empty()) steps.Add(Steps::Step::MKDIR, record.parts_path()).set_mode(0755);
+    attributes[kUploadAttribute] = record.SerializeAsString();
     steps.Add(Steps::Step::ENSURE_DIRECTORY, OpenPath(id), attributes).set_mode(0755);
     Status made = volume_.Commit(steps);
     if (made.code() != StatusCode::kNotFound) return made;
@@ -81,8 +87,43 @@ Result<std::string> Uploads::Create(const Target& target, proto::UploadRecord re
     top.Add(Steps::Step::ENSURE_DIRECTORY, top_).set_mode(01777);
     CAIRN_RETURN_IF_ERROR(IgnoringAbsence(volume_.AsOwnerOf(*bucket.entry).Commit(top)));
     return {StatusCode::kConflict, made.message()};
-  }));
+  });
+  CAIRN_RETURN_IF_ERROR(created);
+  if (!record.parts_path().empty()) CAIRN_RETURN_IF_ERROR(NotePartsInode(id, record));
   return id;
+}
+
+Status Uploads::NotePartsInode(const std::string& id, proto::UploadRecord record) const {
+  CAIRN_ASSIGN_OR_RETURN(const Place place, volume_.Find(record.parts_path()));
+  record.set_parts_inode(place.entry.value_or(Entry()).attr().inode());
+  Steps steps;
+  steps.ReplaceAttributes(OpenPath(id), {}, {{kUploadAttribute, record.SerializeAsString()}});
+  return volume_.Commit(std::move(steps));
+}
+
+Result<Parts> Uploads::PartsOf(const Upload& upload, const std::string& own_path) const {
+  std::string path = upload.record.parts_path();
+  if (path.empty()) return Parts(volume_, own_path, InodeId(upload.directory.attr().inode()));
+  CAIRN_ASSIGN_OR_RETURN(Place place, volume_.Find(path));
+  if (!place.entry) {  // a mount may have renamed a directory above them
+    const Result<std::string> moved = volume_.client().ShownPath(InodeId(upload.record.parts_inode()));
+    if (moved.code() == StatusCode::kUnavailable || moved.code() == StatusCode::kTimeout)
+      return moved.status();
+    if (moved.ok() && moved->starts_with(volume_.path() + "/"))
+      path = moved->substr(volume_.path().size() + 1);
+    CAIRN_ASSIGN_OR_RETURN(place, volume_.Find(path));
+  }
+  // The record is the user's to edit, and a sweep overrides permissions.
+  if (!place.entry || !IsPartsDirectory(path) || !path.ends_with(upload.id) ||
+      place.entry->attr().uid() != upload.directory.attr().uid())
+    return Status(StatusCode::kNotFound, "the parts are gone");
+  return Parts(volume_, path, InodeId(place.entry->attr().inode()));
+}
+
+Result<Parts> Uploads::OpenParts(const Upload& upload) const {
+  Result<Parts> parts = PartsOf(upload, OpenPath(upload.id));
+  if (parts.code() == StatusCode::kNotFound) return NoSuchUpload();
+  return parts;
 }
 
 Result<Upload> Uploads::FindAt(const std::string& path, const std::string& key, std::string_view id) const {
@@ -114,29 +155,27 @@ Status Uploads::ForEachOpen(const std::function<void(Upload)>& visit) const {
   }));
 }
 
-Result<std::unique_ptr<StagedObject>> Uploads::StagePart(const Upload& upload,
+Result<std::unique_ptr<StagedObject>> Uploads::StagePart(const Upload& upload, uint64_t number,
                                                          uint64_t expected_bytes) const {
-  auto staged = StagedObject::Create(volume_, InodeId(upload.directory.attr().inode()), expected_bytes);
+  CAIRN_ASSIGN_OR_RETURN(const Parts parts, OpenParts(upload));
+  auto staged = parts.Stage(number, expected_bytes);
   if (WasOvertaken(staged.code())) CAIRN_RETURN_IF_ERROR(Find(upload.record.key(), upload.id).status());
   return staged;
 }
 
 Status Uploads::PublishPart(const Upload& upload, uint64_t number, StagedObject* content) const {
+  CAIRN_ASSIGN_OR_RETURN(const Parts parts, OpenParts(upload));
   Steps steps;
-  content->AddPut(OpenPath(upload.id) + "/" + PartName(number), {}, &steps).set_mode(0600);
-  return GoneAsNoSuchUpload(content->Commit(std::move(steps)));
+  steps.Require(Steps::Step::REQUIRE_INODE, OpenPath(upload.id), upload.directory);
+  return GoneAsNoSuchUpload(parts.Publish(number, content, std::move(steps)));
 }
 
-Result<std::map<uint64_t, Entry>> Uploads::Parts(const Upload& upload, uint64_t after, size_t limit) const {
-  proto::ListChildren later;
-  later.set_from(PartName(std::min(after, kMaxParts) + 1));
-  std::map<uint64_t, Entry> parts;
-  CAIRN_RETURN_IF_ERROR(
-      GoneAsNoSuchUpload(volume_.ForEachChild(OpenPath(upload.id), later, [&](const Entry& entry) {
-        if (const auto number = ParseNumber(entry.name()); number && IsFile(entry)) parts[*number] = entry;
-        return parts.size() < limit;
-      })));
-  return parts;
+Result<std::map<uint64_t, Entry>> Uploads::ListParts(const Upload& upload, uint64_t after,
+                                                     size_t limit) const {
+  CAIRN_ASSIGN_OR_RETURN(const Parts parts, OpenParts(upload));
+  auto listed = parts.List(after, limit);
+  CAIRN_RETURN_IF_ERROR(GoneAsNoSuchUpload(listed.status()));
+  return listed;
 }
 
 Steps Uploads::Retire(const Upload& upload) const {
@@ -145,43 +184,37 @@ Steps Uploads::Retire(const Upload& upload) const {
   return steps;
 }
 
-Status Uploads::Complete(const Upload& upload, const std::vector<Entry>& parts, const proto::ContentTag& tag,
-                         const Conditions& conditions, const Heartbeat& heartbeat) const {
+Status Uploads::Complete(Upload& upload, const std::vector<Entry>& parts, const Conditions& conditions,
+                         const Heartbeat& heartbeat) const {
   Target target{{bucket_, upload.record.key()}, conditions, AttributesOf(upload.directory)};
   target.attributes.erase(kUploadAttribute);
-  target.attributes[kPartsAttribute] = PartsAttribute(parts, tag);
+  target.attributes[kPartsAttribute] = PartsAttribute(parts, upload.record.result());
   uint64_t size = 0;
   for (const Entry& part : parts) size += SizeOf(part);
-  CAIRN_ASSIGN_OR_RETURN(const auto content, StageObject(volume_, target, size));
-  for (const Entry& part : parts) {
-    CAIRN_ASSIGN_OR_RETURN(const auto reader,
-                           ObjectReader::Open(volume_, part, InodeId(upload.directory.attr().inode())));
-    CAIRN_RETURN_IF_ERROR(content->Append(*reader, heartbeat));
+  CAIRN_ASSIGN_OR_RETURN(const Parts stored, OpenParts(upload));
+  client::Staging staging = StagingLike(volume_, parts.front());
+  staging.uncharged = volume_.has_settings();
+  CAIRN_ASSIGN_OR_RETURN(const auto content, StageObject(volume_, target, size, staging));
+  CAIRN_RETURN_IF_ERROR(stored.Assemble(parts, heartbeat, content.get()));
+  CAIRN_RETURN_IF_ERROR(content->Finish(upload.record.result()));
+  if (staging.uncharged) {
+    CAIRN_ASSIGN_OR_RETURN(upload.voucher, StagedObject::Create(volume_, stored.directory(), 0));
   }
-  CAIRN_RETURN_IF_ERROR(content->Finish(tag));
-  proto::UploadRecord record = upload.record;
-  *record.mutable_result() = tag;
-  Steps steps = Retire(upload);
+  Steps steps;
+  stored.AddRefund(upload.voucher.get(), &steps);
+  steps.Append(Retire(upload));
   steps.ReplaceAttributes(DonePath(upload.id), AttributesOf(upload.directory),
-                          {{kUploadAttribute, record.SerializeAsString()}});
+                          {{kUploadAttribute, upload.record.SerializeAsString()}});
   return PublishObject(volume_, target, content.get(), steps);
 }
 
 Status Uploads::DeleteParts(const Upload& ended) const {
-  const std::string path = DonePath(ended.id);
-  for (size_t count = kPartsDeletedAtOnce; count == kPartsDeletedAtOnce;) {
-    Steps steps;
-    count = 0;
-    CAIRN_RETURN_IF_ERROR(IgnoringAbsence(volume_.ForEachChild(path, {}, [&](const Entry& part) {
-      if (!IsFile(part) || !ParseNumber(part.name())) return true;
-      steps.Add(Steps::Step::UNLINK, path + "/" + part.name());
-      return ++count < kPartsDeletedAtOnce;
-    })));
-    const Status deleted = count == 0 ? Status::Ok() : volume_.Commit(std::move(steps));
-    CAIRN_RETURN_IF_ERROR(IgnoringAbsence(deleted));
-    if (!deleted.ok()) count = kPartsDeletedAtOnce;  // another gateway is at it too
-  }
-  return Status::Ok();
+  const Result<Parts> parts = PartsOf(ended, DonePath(ended.id));
+  const Status deleted = parts.ok() ? parts->Delete(ended.voucher.get()) : parts.status();
+  if (!deleted.ok() || ended.record.parts_path().empty()) return IgnoringAbsence(deleted);
+  Steps steps;
+  steps.Add(Steps::Step::RMDIR, parts->path());
+  return IgnoringAbsence(volume_.Commit(std::move(steps)));
 }
 
 Status Uploads::Erase(const Upload& ended) const {
@@ -195,6 +228,7 @@ Status Uploads::Abort(const Upload& upload) const {
   CAIRN_RETURN_IF_ERROR(GoneAsNoSuchUpload(volume_.Commit(Retire(upload))));
   const Volume owner = volume_.AsOwnerOf(upload.directory);
   (void)Uploads(owner, bucket_).Erase(upload);  // or the next sweep does
+  if (!upload.record.parts_path().empty()) (void)CommitAndPrune(volume_, {bucket_, upload.record.key()}, {});
   return Status::Ok();
 }
 
@@ -204,14 +238,18 @@ Status Uploads::Sweep(const Entry& bucket, Expiry expiry) const {
   const Status listed = keeper.ForEachChild(top_, {}, [&](const Entry& entry) {
     const bool open = entry.name().starts_with(kOpenPrefix);
     if (!open && !entry.name().starts_with(kDonePrefix)) return true;
-    const Upload upload{entry.name().substr(kOpenPrefix.size()), entry, {}};
+    Upload upload{entry.name().substr(kOpenPrefix.size()), entry, {}};
     if (!IsUploadId(upload.id) || !IsDirectory(entry)) return true;
     const Volume owner = keeper.AsOwnerOf(entry);
     const Uploads own(owner, bucket_);
+    const Result<Place> place = owner.Find(top_ + "/" + entry.name());
+    if (!place.ok() && failure.ok()) failure = place.status();
+    if (!place.ok()) return true;
+    upload = UploadIn(place->entry.value_or(Entry()), upload.id).value_or(upload);
     Status swept;
     if (entry.attr().ctime().seconds() < (open ? expiry.open_unix_seconds : expiry.done_unix_seconds)) {
       swept = open ? own.Abort(upload) : own.Erase(upload);
-    } else if (!open && entry.attr().size() != 0) {
+    } else if (!open && (entry.attr().size() != 0 || !upload.record.parts_path().empty())) {
       swept = own.DeleteParts(upload);
     }
     if (failure.ok() && !Is(swept, kNoSuchUpload)) failure = swept;

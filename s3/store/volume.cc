@@ -4,16 +4,12 @@
 
 #include "client/objects/objects.h"
 #include "common/capabilities.h"
+#include "common/transaction_limits.h"
 #include "s3/wire/digests.h"
+#include "s3/wire/errors.h"
 #include "s3/wire/text.h"
 
 namespace cairn::s3 {
-
-Fields AttributesOf(const Entry& entry) {
-  Fields attributes;
-  for (const auto& attribute : entry.attributes()) attributes[attribute.first] = attribute.second;
-  return attributes;
-}
 
 proto::ContentTag TagOf(const Entry& entry) {
   proto::ContentTag tag;
@@ -45,6 +41,14 @@ Steps::Step& Steps::Add(Step::Kind kind, const std::string& path, const Fields& 
   return step;
 }
 
+bool Steps::HasRoomFor(const std::string& path) const {
+  constexpr size_t kFew = 4;
+  constexpr size_t kMaxNames = 12'000;  // the master walks 16,384
+  size_t names = kFew * std::ranges::count(path, '/');
+  for (const Step& step : commit_.steps()) names += std::ranges::count(step.path(), '/') + 2;
+  return commit_.steps_size() + kFew <= kMaxTransactionSteps && names <= kMaxNames;
+}
+
 void Steps::Require(Step::Kind kind, const std::string& path, const Entry& entry) {
   Step& step = Add(kind, path);
   step.set_inode(entry.attr().inode());
@@ -60,21 +64,29 @@ void Steps::ReplaceAttributes(const std::string& path, const Fields& before, con
 
 Result<proto::ObjectReply> Volume::Query(const std::string& path, proto::ObjectRequest& request) const {
   request.set_root(root_.value());
+  if (view_) request.set_public_bucket(view_->bucket.value());
   request.set_path(path_ + "/" + path);
   proto::ObjectReply reply;
   CAIRN_RETURN_IF_ERROR(client_->objects()->Query(caller_, request, &reply));
   return reply;
 }
 
-Result<Place> Volume::Find(const std::string& path) const {
+Result<Place> Volume::Find(const std::string& path, bool with_rules) const {
   proto::ObjectRequest request;
-  request.mutable_stat();
+  request.mutable_stat()->set_with_rules(with_rules);
   CAIRN_ASSIGN_OR_RETURN(proto::ObjectReply reply, Query(path, request));
   Place place{
       .directory = InodeId(reply.directory()), .depth = reply.directory_depth(), .blocked = reply.blocked()};
   if (!path_.empty() && place.depth > 0) --place.depth;
   if (!reply.entries().empty()) place.entry = std::move(*reply.mutable_entries(0));
-  return place;
+  place.ruled = reply.ruled_depth() > (path_.empty() ? 1U : 2U);
+  if (!view_) return place;
+  const bool shown =
+      place.entry ? !view_->needs_mark ||
+                        IsMarkedReadable(*place.entry, path.substr(0, path.find('/')), view_->anonymous)
+                  : view_->may_list;
+  if (shown) return place;
+  return Refuse(kAccessDenied, "it is not public");
 }
 
 Result<Entry> Volume::Refresh(const Entry& entry) const {
@@ -83,6 +95,12 @@ Result<Entry> Volume::Refresh(const Entry& entry) const {
   CAIRN_ASSIGN_OR_RETURN(const proto::ObjectReply reply, Query("", request));
   if (reply.entries().empty()) return Status(StatusCode::kStaleHandle, "the object is gone");
   return reply.entries(0);
+}
+
+Result<proto::ObjectReply> Volume::ListPage(const std::string& bucket, const proto::ListObjects& op) const {
+  proto::ObjectRequest request;
+  *request.mutable_list() = op;
+  return Query(bucket, request);
 }
 
 Result<std::vector<Entry>> Volume::List(const std::string& bucket, const proto::ListObjects& op) const {
@@ -111,6 +129,7 @@ Status Volume::ForEachChild(const std::string& path, const proto::ListChildren& 
 }
 
 Status Volume::Commit(Steps steps) const {
+  CAIRN_CHECK(!view_, "a public reader came to change something");
   steps.commit_.set_root(root_.value());
   for (Steps::Step& step : *steps.commit_.mutable_steps()) {
     step.set_path(path_ + "/" + step.path());
@@ -125,7 +144,13 @@ Volume Volume::AsOwnerOf(const Entry& entry) const {
                        .groups = caller_.groups,
                        .capabilities = kCapDacOverride};
   owner.groups.push_back(caller_.gid);
-  return {client_, root_, path_, owner};
+  return As(owner);
+}
+
+Volume Volume::Through(const PublicView& view) const {
+  Volume seen = *this;
+  seen.view_ = view;
+  return seen;
 }
 
 }  // namespace cairn::s3

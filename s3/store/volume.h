@@ -3,23 +3,27 @@
 // Thread-safety: a Volume from any thread; Steps is a value.
 #pragma once
 
+#include <algorithm>
 #include <functional>
 #include <memory>
 #include <optional>
 
 #include "client/client.h"
+#include "common/features.h"
 #include "proto/cairn/objects.pb.h"
 #include "proto/cairn/transactions.pb.h"
+#include "s3/store/attributes.h"
 #include "s3/wire/request.h"
 
 namespace cairn::s3 {
 
-using Entry = proto::ObjectEntry;
-
 inline bool IsFile(const Entry& entry) { return entry.attr().type() == proto::REGULAR; }
 inline bool IsDirectory(const Entry& entry) { return entry.attr().type() == proto::DIRECTORY; }
 inline uint64_t SizeOf(const Entry& entry) { return IsFile(entry) ? entry.attr().size() : 0; }
-Fields AttributesOf(const Entry& entry);
+// The later of birth and modification, or `cp -p` would make a file expire at once.
+inline int64_t AgesSince(const Entry& entry) {
+  return std::max(entry.attr().btime().seconds(), entry.attr().mtime().seconds());
+}
 // For a file from a mount, one is made up that changes whenever the file may have.
 proto::ContentTag TagOf(const Entry& entry);
 std::string EtagOf(const proto::ContentTag& tag);  // with its quotes
@@ -30,6 +34,15 @@ struct Place {
   InodeId directory;     // the last one that exists above it
   size_t depth = 0;      // of that directory; 0: the volume's root, 1: a bucket
   bool blocked = false;  // a name on the way is no directory
+  bool ruled = false;    // if asked for: a directory below the bucket has a policy or a quota
+};
+
+// One bucket as others see it: below it, only what everybody may read.
+struct PublicView {
+  InodeId bucket;
+  bool anonymous = true;
+  bool needs_mark = true;  // an object must also have a canned ACL
+  bool may_list = false;   // otherwise a missing object looks like a private one
 };
 
 // One transaction.
@@ -42,6 +55,9 @@ class Steps {
   void Require(Step::Kind kind, const std::string& path, const Entry& entry);
   // Removes those of `before` that `after` lacks.
   void ReplaceAttributes(const std::string& path, const Fields& before, const Fields& after);
+  // Whether a transaction still has room for a few more steps on paths like this.
+  bool HasRoomFor(const std::string& path) const;
+  bool empty() const { return commit_.steps().empty(); }
   void Append(const Steps& more) { commit_.MergeFrom(more.commit_); }
 
  private:
@@ -52,8 +68,13 @@ class Steps {
 class Volume {
  public:
   // `path` leads from the cluster's root to the volume's.
-  Volume(std::shared_ptr<client::Client> client, InodeId root, std::string path, client::Caller caller)
-      : client_(std::move(client)), root_(root), path_(std::move(path)), caller_(std::move(caller)) {}
+  Volume(std::shared_ptr<client::Client> client, InodeId root, std::string path, client::Caller caller,
+         uint32_t feature_level)
+      : client_(std::move(client)),
+        root_(root),
+        path_(std::move(path)),
+        caller_(std::move(caller)),
+        feature_level_(feature_level) {}
 
   client::Client& client() const { return *client_; }
   const client::Caller& caller() const { return caller_; }
@@ -61,9 +82,19 @@ class Volume {
   // groups.
   // Root would not do, because it may be squashed.
   Volume AsOwnerOf(const Entry& entry) const;
+  Volume As(client::Caller caller) const {
+    return {client_, root_, path_, std::move(caller), feature_level_};
+  }
+  // Can change nothing.
+  Volume Through(const PublicView& view) const;
+  InodeId root() const { return root_; }
+  const std::string& path() const { return path_; }
+  // Whether the masters guard the settings of buckets, and share the chunks of parts.
+  bool has_settings() const { return feature_level_ >= kScaleFeatureLevel; }
 
-  Result<Place> Find(const std::string& path) const;
+  Result<Place> Find(const std::string& path, bool with_rules = false) const;
   Result<Entry> Refresh(const Entry& entry) const;
+  Result<proto::ObjectReply> ListPage(const std::string& bucket, const proto::ListObjects& op) const;
   // As many as `op` asks for, unless there are no more.
   Result<std::vector<Entry>> List(const std::string& bucket, const proto::ListObjects& op) const;
   // Until `visit` returns false.
@@ -79,6 +110,8 @@ class Volume {
   InodeId root_;
   std::string path_;
   client::Caller caller_;
+  uint32_t feature_level_;
+  std::optional<PublicView> view_;
 };
 
 // Whether a failure came from a concurrent change, and changed nothing itself.

@@ -44,8 +44,7 @@ Error ErrorOf(const Status& status) {
 
 std::string MessageOf(const Status& status) {
   if (status.code() == StatusCode::kQuotaExceeded)
-    return status.message() +
-           "; a new object needs room beside its parts and beside the one that it replaces";
+    return status.message() + "; a new object needs room beside the one that it replaces";
   if (status.code() == StatusCode::kDamaged)
     return status.message() + "; an administrator can run `cairn loss list`";
   return status.message();

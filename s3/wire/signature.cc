@@ -85,7 +85,8 @@ Result<Claim> ClaimOfUrl(const Request& request, int64_t now) {
                                                             kAuthorizationQueryParametersError, &claim));
   const auto seconds = ParseNumber(request.Parameter("X-Amz-Expires"));
   if (!seconds || *seconds > kMaxUrlSeconds)
-    return Refuse(kAuthorizationQueryParametersError, "X-Amz-Expires must be at most 604800 seconds");
+    return Refuse({kAuthorizationQueryParametersError.code, 403},
+                  "X-Amz-Expires must be at most 604800 seconds");
   if (time > now + kMaxSkewSeconds) return Refuse(kAccessDenied, "the URL is not valid yet");
   if (now >= time + static_cast<int64_t>(*seconds)) return Refuse(kAccessDenied, "the URL has expired");
   return claim;
@@ -131,22 +132,37 @@ Result<std::string> CanonicalRest(const Claim& claim, const Request& request) {
 }
 
 void AddHeadersOfQuery(Request* request) {
-  static constexpr std::array<std::string_view, 6> kOfSignature{"x-amz-algorithm",     "x-amz-credential",
-                                                                "x-amz-date",          "x-amz-expires",
-                                                                "x-amz-signedheaders", "x-amz-signature"};
-  std::erase_if(request->query, [&](const auto& field) {
+  static constexpr char kOfSignature[] =
+      "x-amz-algorithm x-amz-credential x-amz-date x-amz-expires x-amz-signedheaders x-amz-signature";
+  std::erase_if(request->query, [&](const Fields::value_type& field) {
     const std::string name = AsciiLower(field.first);
     const bool header = name.starts_with("x-amz-") || name == "content-type" || name == "content-md5";
-    if (header && std::ranges::count(kOfSignature, name) == 0) request->headers[name] = field.second;
+    if (header && !Among(kOfSignature, name)) request->headers[name] = field.second;
     return header || name == "awsaccesskeyid" || name == "expires" || name == "signature";
   });
 }
 
+// The JavaScript SDK signs a URL before there is any content, and puts the checksum of that into it.
+void DropChecksumOfNothing(Request* request) {
+  const Result<ChecksumKind> named = ParseChecksumName(request->Parameter("x-amz-sdk-checksum-algorithm"));
+  const ChecksumKind kind = named.ok() && *named != proto::CHECKSUM_NONE ? *named : proto::CHECKSUM_CRC32;
+  const auto stated = request->query.find(ChecksumHeader(kind));
+  if (request->body_bytes != 0 && stated != request->query.end() &&
+      stated->second == Base64(DigestOf(kind, "")))
+    request->query.erase(stated);
+}
+
+std::string SigningKey(const Claim& claim, std::string_view secret) {
+  std::string key = "AWS4" + std::string(secret);
+  for (const std::string_view part : Split(claim.scope, '/')) key = Mac(key, part);
+  return key;
+}
+
 bool MatchesVersion2(const Claim& claim, std::string_view secret, std::string_view host_bucket,
                      const Request& request) {
-  static constexpr std::array<std::string_view, 10> kSigned{
-      "acl",      "delete",  "location",  "partNumber", "tagging",
-      "uploadId", "uploads", "versionId", "versioning", "versions"};
+  constexpr std::string_view kSigned =
+      "acl cors delete lifecycle location partNumber policy tagging "
+      "uploadId uploads versionId versioning versions";
   std::string text = fmt::format("{}\n{}\n{}\n{}\n", request.method, request.Header("content-md5"),
                                  request.Header("content-type"), claim.time);
   for (const auto& [name, value] : request.headers) {
@@ -156,7 +172,7 @@ bool MatchesVersion2(const Claim& claim, std::string_view secret, std::string_vi
       fmt::format("{}{}{}", host_bucket.empty() ? "" : "/", host_bucket, request.raw_path);
   std::string query;
   for (const auto& [name, value] : request.query) {
-    if (name.starts_with("response-") || std::ranges::count(kSigned, name) != 0)
+    if (name.starts_with("response-") || Among(kSigned, name))
       query += fmt::format("{}{}{}{}", query.empty() ? "?" : "&", name, value.empty() ? "" : "=", value);
   }
   const auto matches = [&](const std::string& resource) {
@@ -181,6 +197,40 @@ Status SignatureChain::Check(const std::string& text, std::string_view signature
   if (key_.empty()) return WrongSignature();
   last_ = Hex(Mac(key_, text));
   return SameSignature(last_, signature) ? Status::Ok() : WrongSignature();
+}
+
+bool IsSigned(const Request& request) {
+  return request.headers.contains("authorization") || request.query.contains("X-Amz-Algorithm") ||
+         request.query.contains("AWSAccessKeyId");
+}
+
+std::string KeyIdInUrl(const Request& request) {
+  const std::string_view credential = request.Parameter("X-Amz-Credential");
+  return std::string(credential.empty() ? request.Parameter("AWSAccessKeyId")
+                                        : credential.substr(0, credential.find('/')));
+}
+
+Result<Claim> ReadFormClaim(const Fields& fields) {
+  if (!fields.contains("policy"))
+    return Refuse(kAccessDenied, "a form needs a signed policy, before its file");
+  if (fields.contains("awsaccesskeyid") && fields.contains("signature"))
+    return Claim{.form = Claim::Form::kVersion2Url,
+                 .key_id = fields.at("awsaccesskeyid"),
+                 .signature = fields.at("signature")};
+  if (ValueOf(fields, "x-amz-algorithm") != kVersion4 || !fields.contains("x-amz-signature"))
+    return Refuse(kInvalidArgument,
+                  "a form needs x-amz-algorithm and x-amz-signature, or AWSAccessKeyId and signature");
+  Claim claim{.time = std::string(ValueOf(fields, "x-amz-date")), .signature = fields.at("x-amz-signature")};
+  CAIRN_RETURN_IF_ERROR(
+      ReadCredential(ValueOf(fields, "x-amz-credential"), kInvalidArgument, &claim).status());
+  return claim;
+}
+
+Status VerifyForm(const Claim& claim, std::string_view secret, std::string_view policy) {
+  const std::string expected = claim.form == Claim::Form::kVersion2Url
+                                   ? Base64(Mac(secret, policy, EVP_sha1()))
+                                   : Hex(Mac(SigningKey(claim, secret), policy));
+  return SameSignature(expected, claim.signature) ? Status::Ok() : WrongSignature();
 }
 
 Result<Claim> ReadClaim(const Request& request, int64_t now_unix_seconds) {
@@ -215,8 +265,7 @@ Result<SignatureChain> Verify(const Claim& claim, std::string_view secret, std::
     return SignatureChain();
   }
   CAIRN_ASSIGN_OR_RETURN(const std::string rest, CanonicalRest(claim, *request));
-  std::string key = "AWS4" + std::string(secret);
-  for (const std::string_view part : Split(claim.scope, '/')) key = Mac(key, part);
+  const std::string key = SigningKey(claim, secret);
   const auto matches = [&](const std::string& path) {
     const std::string canonical = fmt::format("{}\n{}\n{}", request->method, path, rest);
     return SameSignature(Hex(Mac(key, fmt::format("{}\n{}\n{}\n{}", kVersion4, claim.time, claim.scope,
@@ -224,6 +273,7 @@ Result<SignatureChain> Verify(const Claim& claim, std::string_view secret, std::
                          claim.signature);
   };
   if (!matches(request->raw_path) && !matches(UriEncode(request->path, "/"))) return WrongSignature();
+  DropChecksumOfNothing(request);
   AddHeadersOfQuery(request);
   return SignatureChain(key, claim);
 }

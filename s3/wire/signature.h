@@ -41,6 +41,13 @@ class SignatureChain {
   std::string last_;
 };
 
+bool IsSigned(const Request& request);
+// Unchecked; empty if there is none.
+std::string KeyIdInUrl(const Request& request);
+// A form signs its policy alone. The names of `fields` are in lower case.
+Result<Claim> ReadFormClaim(const Fields& fields);
+Status VerifyForm(const Claim& claim, std::string_view secret, std::string_view policy);
+
 // Refuses anonymous, expired and future requests.
 Result<Claim> ReadClaim(const Request& request, int64_t now_unix_seconds);
 

@@ -33,6 +33,34 @@ std::vector<std::string_view> Split(std::string_view text, char separator) {
   return parts;
 }
 
+bool Among(std::string_view words, std::string_view word) {
+  return std::ranges::count(Split(words, ' '), word) != 0;
+}
+
+bool MatchesPattern(std::string_view pattern, std::string_view text) {
+  size_t place = 0;
+  size_t after_star = 0;
+  size_t resumed = 0;
+  for (size_t at = 0; at < text.size();) {
+    if (pattern.substr(place).starts_with('*')) {
+      after_star = ++place;
+      resumed = at;
+    } else if (pattern.substr(place).starts_with('?')) {
+      ++place;
+      for (++at; at < text.size() && (text[at] & 0xc0) == 0x80;) ++at;
+    } else if (pattern.substr(place).starts_with(text[at])) {
+      ++place;
+      ++at;
+    } else if (after_star != 0) {
+      place = after_star;
+      at = ++resumed;
+    } else {
+      return false;
+    }
+  }
+  return Trim(pattern.substr(place), "*").empty();
+}
+
 std::optional<uint64_t> ParseNumber(std::string_view text, int base) {
   uint64_t number = 0;
   const auto [end, error] = std::from_chars(text.begin(), text.end(), number, base);

@@ -14,6 +14,10 @@ namespace cairn::s3 {
 std::string_view Trim(std::string_view text, std::string_view padding = " \t");
 // Empty text has no parts.
 std::vector<std::string_view> Split(std::string_view text, char separator);
+// `words` are separated by spaces.
+bool Among(std::string_view words, std::string_view word);
+// In the pattern, * stands for any text and ? for one character.
+bool MatchesPattern(std::string_view pattern, std::string_view text);
 // Digits only.
 std::optional<uint64_t> ParseNumber(std::string_view text, int base = 10);
 

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "common/escape.h"
+#include "common/input_text.h"
 #include "s3/wire/errors.h"
 #include "s3/wire/text.h"
 
@@ -51,9 +52,24 @@ std::string TextOf(pugi::xml_node element) {
   return text;
 }
 
+Status CheckChildren(pugi::xml_node element, std::string_view single, std::string_view repeated) {
+  for (const pugi::xml_node child : element.children()) {
+    const bool fits = child.type() != pugi::node_element
+                          ? Trim(child.value(), " \t\r\n").empty()
+                          : Among(repeated, child.name()) ||
+                                (Among(single, child.name()) && child.next_sibling(child.name()).empty());
+    if (!fits)
+      return Refuse(kMalformedXML,
+                    fmt::format("{} is repeated or out of place in <{}>",
+                                QuoteInput(std::string(child.name()) + child.value()), element.name()));
+  }
+  return Status::Ok();
+}
+
 XmlWriter::XmlWriter(std::string_view root) {
-  Open(root == "Error" ? std::string(root)
-                       : fmt::format(R"({} xmlns="http://s3.amazonaws.com/doc/2006-03-01/")", root));
+  Open(Among("Error PostResponse", root)
+           ? std::string(root)
+           : fmt::format(R"({} xmlns="http://s3.amazonaws.com/doc/2006-03-01/")", root));
 }
 
 XmlWriter& XmlWriter::Open(std::string_view name) {

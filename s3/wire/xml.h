@@ -20,6 +20,8 @@ inline constexpr std::string_view kXmlDeclaration = "<?xml version=\"1.0\" encod
 Result<std::unique_ptr<pugi::xml_document>> ParseXml(std::string_view text, std::string_view root);
 // All text of the element, also when comments or CDATA sections divide it.
 std::string TextOf(pugi::xml_node element);
+// MalformedXML if the element has text, or other children than those named, which are separated by spaces.
+Status CheckChildren(pugi::xml_node element, std::string_view single, std::string_view repeated = "");
 
 // Writes as it goes, since a listing needs no tree.
 class XmlWriter {

@@ -328,6 +328,9 @@ class Tour:
         self.run("s3 key create", NAME, "--uid=0", codes=(1, 2))
         self.run("s3 key create", "app", "--uid=0")
         self.run("s3 key list")
+        self.run("s3 public allow", "/", "--host", NAME, codes=(1, 2))
+        self.run("s3 public deny", NAME, codes=(1, 2))
+        self.run("s3 public list")
         self.run("s3 key revoke", NAME, codes=(1,))
         for command in ("token list", "identity list", "security status", "security enable",
                         "security rotate-keys", "security relax", "security enforce"):

@@ -3,8 +3,13 @@
 #include <random>
 #include <set>
 
+#include "common/content_history.h"
+#include "common/features.h"
 #include "master/state/records.h"
+#include "master/state/tenants/quotas.h"
+#include "master/state/tenants/usage_ledger.h"
 #include "master/state/transactions/objects.h"
+#include "master/store/feature_level.h"
 #include "tests/state/state_fixture.h"
 
 namespace cairn::master {
@@ -81,6 +86,44 @@ TEST(Objects, AListingGoesOnPastAnyNumberOfHiddenEntries) {
   EXPECT_EQ(ListInPages(fs, request), std::vector<std::string>{"a-z"});
   request.mutable_list()->set_delimiter("z");
   EXPECT_EQ(ListInPages(fs, request), std::vector<std::string>{"a-z"});
+}
+
+TEST(Objects, AHistoryForgetsNoOverwrite) {
+  proto::ContentHistory then;
+  proto::ContentHistory now;
+  for (uint64_t generation = 1; generation < 10; ++generation)
+    Explain(generation, generation, generation + 1, &now);
+  for (uint64_t at = 0; at <= 10; ++at) EXPECT_EQ(KeptBytes({0, then}, {9, now}, at, at + 1), at % 10 == 0);
+  EXPECT_FALSE(KeptBytes({0, then}, {10, now}, 0, 1));
+}
+
+TEST(Objects, ARefundFollowsThePartsAndEndsWithItsHolder) {
+  FileSystem fs;
+  SetFeatureLevel(&fs.txn(), kMaxFeatureLevel);
+  UsageLedger::Start(&fs.txn());
+  const InodeId parts(fs.Mkdir(kRootInode, "parts").reply.entry().attr().inode());
+  ASSERT_TRUE(SetQuota(&fs.txn(), kRootInode, 1000, {}).ok());
+  for (const auto& [parent, name] : {std::pair(parts, "1"), {parts, "2"}, {kRootInode, "other"}}) {
+    const InodeId file(fs.Create(parent, name).reply.entry().attr().inode());
+    proto::InodeRecord record = *LoadInode(fs.txn(), file);
+    record.set_allocated_bytes(100);
+    SaveInode(&fs.txn(), file, record);
+  }
+  proto::LogCommand command = fs.Command(kSession);
+  command.mutable_create()->set_parent(parts.value());
+  command.mutable_create()->set_staged(true);
+  const InodeId voucher(fs.Apply(command).reply.entry().attr().inode());
+  ApplyResult result;
+  Context context(command, &fs.txn(), &result, /*preview=*/false);
+  for (int round = 0; round < 2; ++round) {
+    ASSERT_TRUE(RefundParts(context, parts, voucher).ok());
+    EXPECT_EQ(QuotaOf(fs.txn(), kRootInode).used_bytes(), 100U);
+    fs.Unlink(parts, "1");
+  }
+  command = fs.Command(kSession);
+  command.mutable_close_orphans()->add_inodes(voucher.value());
+  ASSERT_TRUE(fs.Apply(command).ok());
+  EXPECT_EQ(QuotaOf(fs.txn(), kRootInode).used_bytes(), 200U);
 }
 
 TEST(Objects, TheContentTagOutlivesNothingThatCanChangeTheContent) {

@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <string_view>
 
+#include "master/state/chunk_queries.h"
 #include "master/state/context.h"
 
 namespace cairn::master {
@@ -20,6 +21,8 @@ inline constexpr std::string_view kCrossedChunkPrefix = "chunk-crossed/";  // ch
 // Why `caller` cannot give `target` the content of `source`, which may be in a snapshot.
 Status CheckClone(const MetaReader& reader, InodeId source, InodeId target, const proto::Credentials& caller);
 
+// Returns the number of its references.
+Result<size_t> CheckShareable(const MetaReader& reader, InodeId source, ChunkAt at);
 Status ApplyCloneSlots(Context& c, const proto::CloneSlotsCmd& op);
 Status ApplyDeleteReleased(Context& c, const proto::DeleteReleasedCmd& op);
 

@@ -23,7 +23,8 @@ std::vector<uint32_t> ServersOfVolumeId(const MetaReader& reader, uint64_t volum
   return {policy.servers().begin(), policy.servers().end()};
 }
 
-// Returns the number of its references.
+}  // namespace
+
 Result<size_t> CheckShareable(const MetaReader& reader, InodeId source, ChunkAt at) {
   const auto record = LoadChunk(reader, at.chunk);
   if (!record || !BelongsTo(*record, source, at.index) || record->state() == proto::CHUNK_DELETING)
@@ -38,8 +39,6 @@ Result<size_t> CheckShareable(const MetaReader& reader, InodeId source, ChunkAt 
                 std::to_string(kMaxRefsForClone) +
                     " files share this data already; copy it with `cairn cp`, and clone the copy");
 }
-
-}  // namespace
 
 Status CheckClone(const MetaReader& reader, InodeId source, InodeId target,
                   const proto::Credentials& caller) {

@@ -142,7 +142,7 @@ Status ApplyLink(Context& c, const proto::LinkOp& op) {
   c.TouchEntries(&parent.record);
   AddLink(c, inode, &record, parent.inode, op.new_name());
   record.set_nlink(record.nlink() + 1);
-  c.Touch(&record);
+  c.TouchKeeping(&record);
   c.effects().inodes.push_back(inode);
   Finish(c, inode, record, parent);
   return Status::Ok();

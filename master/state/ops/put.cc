@@ -1,7 +1,10 @@
 // The two halves of a transaction's put: staging a nameless file, and giving it a name.
+#include <algorithm>
+#include <bit>
 #include <string>
 #include <utility>
 
+#include "common/object_names.h"
 #include "master/state/namespace_ops.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
@@ -49,7 +52,13 @@ Result<InodeId> StagePutFile(Context& c, const proto::CreateOp& op) {
   record.set_mode(0600);
   record.clear_access_acl();
   record.set_staged_by(c.session().value());
+  if (const uint64_t most = op.max_chunk_bytes(); most != 0) {
+    if (!std::has_single_bit(most) || most < kMinPartChunkBytes)
+      return Status(StatusCode::kInvalidArgument, "max_chunk_bytes is a power of two from 8 MiB");
+    record.set_chunk_bytes(std::min(record.chunk_bytes(), most));
+  }
   // The ledger charges an orphan to the quotas of the directory that it left.
+  if (op.uncharged()) record.set_nlink(0);
   SaveInode(&c.txn(), inode, record);
   AddHold(c, inode, c.session());
   record.set_nlink(0);
@@ -60,11 +69,18 @@ Result<InodeId> StagePutFile(Context& c, const proto::CreateOp& op) {
   return inode;
 }
 
-Status PublishPutFile(Context& c, InodeId staged, const WalkedPath& place, uint32_t mode) {
+Result<proto::InodeRecord> LoadStagedFile(Context& c, InodeId staged) {
   auto record = InodeRecordOf(c.txn(), staged);
   if (!record || record->nlink() != 0 || record->staged_by() != c.session().value() ||
       !HeldByCaller(c, staged))
-    return {StatusCode::kLeaseLost, "the staged content was dropped while the client was away; try again"};
+    return Status(StatusCode::kLeaseLost,
+                  "the staged content was dropped while the client was away; try again");
+  return *std::move(record);
+}
+
+Status PublishPutFile(Context& c, InodeId staged, const WalkedPath& place, uint32_t mode) {
+  Result<proto::InodeRecord> record = LoadStagedFile(c, staged);
+  CAIRN_RETURN_IF_ERROR(record.status());
   // They could grant capabilities to a file of another owner.
   if (record->xattrs() != 0)
     return {StatusCode::kInvalidArgument, "a staged file cannot have extended attributes"};
@@ -84,6 +100,7 @@ Status PublishPutFile(Context& c, InodeId staged, const WalkedPath& place, uint3
   RemoveHold(c, staged, c.session());
   c.txn().Delete(Family::kOrphans, keys::Inode(staged));
   record->clear_staged_by();
+  record->clear_refund_bytes();
   record->set_uid(model.uid());
   record->set_gid(model.gid());
   record->set_mode(model.mode());

@@ -61,6 +61,7 @@ Status TrimQueue(Context& c, InodeId inode, const proto::TransactionStep& step) 
   record.set_allocated_bytes(record.allocated_bytes() - std::min(freed, record.allocated_bytes()));
   *record.mutable_mtime() = c.now();
   record.clear_content_tag();
+  c.Touch(&record);
   SaveInode(&c.txn(), inode, record);
   // As any change of the content.
   proto::SetAttrOp privileges;

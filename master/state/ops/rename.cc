@@ -204,7 +204,8 @@ class Rename {
   }
 
   void SaveEnd(End* end) {
-    c_.Touch(&end->record);
+    c_.Claim(&end->record);
+    c_.TouchKeeping(&end->record);
     SaveInode(&c_.txn(), end->inode(), end->record);
     c_.effects().inodes.push_back(end->inode());
   }

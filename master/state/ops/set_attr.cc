@@ -1,5 +1,6 @@
 // setattr: chmod, chown, utimes, truncate.
 #include <algorithm>
+#include <tuple>
 
 #include "master/state/acl.h"
 #include "master/state/chunk_ops.h"
@@ -138,6 +139,8 @@ Status ChangeSize(Context& c, const proto::SetAttrOp& op, InodeId inode, proto::
 Status ApplySetAttr(Context& c, const proto::SetAttrOp& op) {
   const InodeId inode(op.inode());
   CAIRN_ASSIGN_OR_RETURN(proto::InodeRecord record, LoadInode(c.txn(), inode));
+  const std::tuple rights(record.uid(), record.gid(), record.mode());
+  const uint64_t size_before = record.size();
   if (op.has_size()) CAIRN_RETURN_IF_ERROR(ChangeSize(c, op, inode, &record));
   if (op.has_atime() || op.has_mtime() || op.atime_now() || op.mtime_now())
     CAIRN_RETURN_IF_ERROR(ChangeTimes(c, op, &record));
@@ -147,7 +150,8 @@ Status ApplySetAttr(Context& c, const proto::SetAttrOp& op) {
   }
   if (op.has_uid() || op.has_gid()) CAIRN_RETURN_IF_ERROR(ChangeOwner(c, op, inode, &record));
   if (op.has_mode()) CAIRN_RETURN_IF_ERROR(ChangeMode(c, op.mode(), &record));
-  c.Touch(&record);
+  if (rights != std::tuple(record.uid(), record.gid(), record.mode())) c.Claim(&record);
+  c.TouchKeeping(&record, op.has_size() && op.size() < size_before ? op.size() : UINT64_MAX);
   SaveInode(&c.txn(), inode, record);
   c.effects().inodes.push_back(inode);
   *c.reply().mutable_entry()->mutable_attr() = ToAttr(inode, record);

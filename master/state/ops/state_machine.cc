@@ -15,6 +15,7 @@
 #include "master/state/snapshots/history_removal.h"
 #include "master/state/snapshots/history_scope.h"
 #include "master/state/tenants/usage_ledger.h"
+#include "master/state/transactions/objects.h"
 #include "master/state/transactions/transactions.h"
 
 namespace cairn::master {
@@ -113,6 +114,8 @@ Status Dispatch(Context& c) {
       return ApplyRepairMetadata(c, command.repair_metadata());
     case proto::LogCommand::kChangeVolume:
       return ApplyChangeVolume(c, command.change_volume());
+    case proto::LogCommand::kClaimDirectory:
+      return ClaimDirectory(c, InodeId(command.claim_directory()));
     case proto::LogCommand::kCloneSlots:
       return ApplyCloneSlots(c, command.clone_slots());
     case proto::LogCommand::kDeleteReleased:

@@ -62,6 +62,9 @@ class StepApplier {
         return SetAttributes();
       case Step::PRUNE:
         return Prune();
+      case Step::SHARE:
+      case Step::REFUND:
+        return UseParts();
       default:
         return Status(StatusCode::kNotSupported, "this master does not know the operation; upgrade it");
     }
@@ -208,15 +211,20 @@ class StepApplier {
     return place.inode;
   }
 
-  // A policy or a quota would go with its directory.
   Result<InodeId> Prune() {
     const Result<WalkedPath> place = walker_.Walk(step_.path(), Last::kItself);
-    if (!place.ok() || !place->parent || place->record.size() != 0 ||
-        !HasDirectoryMark(c_.txn(), place->inode, place->record, kImplicitDirectory) ||
-        OwnPolicy(c_.txn(), place->inode) || Contains(QuotasOver(c_.txn(), place->inode), place->inode))
-      return InodeId();
-    CAIRN_ASSIGN_OR_RETURN(const proto::InodeRecord parent, LoadInode(c_.txn(), place->parent));
-    return CheckRemoveEntry(parent, place->record, c_.caller()).ok() ? Rmdir() : InodeId();
+    return place.ok() && place->parent && MayPrune(c_, *place) ? Rmdir() : InodeId();
+  }
+
+  Result<InodeId> UseParts() {
+    if (FeatureLevel(c_.txn()) < kScaleFeatureLevel)
+      return Status(StatusCode::kNotSupported,
+                    "this needs feature level 10: run `cairn feature-level raise`");
+    CAIRN_ASSIGN_OR_RETURN(const WalkedPath place, Entry(step_.path()));
+    if (!place.inode) return Status(StatusCode::kNotFound, "no entry '" + place.name + "'");
+    CAIRN_RETURN_IF_ERROR(step_.kind() == Step::SHARE ? SharePart(c_, place, step_, &reply_)
+                                                      : RefundParts(c_, place.inode, InodeId(step_.inode())));
+    return InodeId();
   }
 
   Result<InodeId> ChangeQueue() {
@@ -261,6 +269,7 @@ Status ApplyTransaction(Context& c, const std::string& serialized) {
     single.set_new_inode(command.new_inodes(index));
     ApplyResult result;
     Context step(single, &c.txn(), &result, c.preview());
+    step.set_of_gateway(command.commit().objects());
     c.txn().SetSavepoint();
     const Result<InodeId> subject = StepApplier(step, walker, command.commit().steps(index), &reply).Apply();
     if (subject.ok()) RecordFeedChanges(step);

@@ -50,7 +50,7 @@ Status ApplyUndelete(Context& c, const proto::UndeleteOp& op) {
   record.set_nlink(IsDirectory(record) ? 2 : 1);
   record.set_parent(where.value());
   record.set_name(name);
-  c.Touch(&record);
+  c.TouchKeeping(&record);
   SaveInode(&c.txn(), inode, record);
   c.effects().inodes.push_back(inode);
   proto::EntryResult* entry = c.reply().mutable_entry();

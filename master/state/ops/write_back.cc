@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "common/content_history.h"
 #include "master/state/acl.h"
 #include "master/state/chunk_ops.h"
 #include "master/state/chunk_queries.h"
@@ -188,6 +189,8 @@ Status ApplyCommit(Context& c, const proto::InodeCommit& commit) {
     if (!record.access_acl().empty()) record.set_access_acl(AclWithMode(record.access_acl(), record.mode()));
   }
   record.set_generation(record.generation() + 1);
+  if (commit.has_overwritten())
+    Explain(record.generation(), commit.overwritten().begin(), commit.overwritten().end(), record.mutable_history());
   SaveInode(&c.txn(), inode, record);
   c.effects().inodes.push_back(inode);
   NoteTimesFollow(c, inode, commit.times_follow());

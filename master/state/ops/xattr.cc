@@ -27,7 +27,7 @@ Status CheckListSize(Context& c, InodeId inode, const std::string& name) {
 
 void FinishXattrChange(Context& c, InodeId inode, proto::InodeRecord* record) {
   CountXattrBytes(c.txn(), inode, record);
-  c.Touch(record);
+  c.TouchKeeping(record);
   SaveInode(&c.txn(), inode, *record);
   c.effects().inodes.push_back(inode);
   *c.reply().mutable_entry()->mutable_attr() = ToAttr(inode, *record);

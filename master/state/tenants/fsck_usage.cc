@@ -79,7 +79,7 @@ std::string UsageProblem(const MetaReader& reader, InodeId directory) {
   if (totals.has_quota != quota.has_value()) return "its totals disagree on whether it has a quota";
   if (!quota) return "";
   const QuotaAmount used = NamedBelow(reader, *state, directory) + UnlinkedBelow(reader, directory);
-  if (quota->used() == used) return "";
+  if (quota->named + quota->unlinked == used) return "";
   return "its quota counts " + AmountText(quota->used()) + ", there are " + AmountText(used);
 }
 

@@ -47,7 +47,7 @@ std::string Varints(std::initializer_list<uint64_t> values) {
 }
 
 // By field number: the value of each number, and the length of each string or message.
-using InodeFields = std::array<uint64_t, proto::InodeRecord::kEmptiedChunksFieldNumber + 1>;
+using InodeFields = std::array<uint64_t, proto::InodeRecord::kRefundBytesFieldNumber + 1>;
 
 InodeFields FieldsOfInode(std::string_view record) {
   enum WireType : uint8_t { kFixed64 = 1, kDelimited = 2, kFixed32 = 5 };
@@ -101,6 +101,10 @@ InodeCharge ChargeOf(InodeId inode, std::string_view record) {
     const uint64_t slots =
         fields[Record::kSizeFieldNumber] / std::max<uint64_t>(fields[Record::kChunkBytesFieldNumber], 1) + 1;
     usage[Usage::kMetadata] += std::min(emptied, slots) * kMetadataRowBytes;
+  }
+  if (const uint64_t refund = fields[Record::kRefundBytesFieldNumber]; refund != 0) {
+    usage[Usage::kAllocated] = fields[Record::kAllocatedBytesFieldNumber] - refund;  // sums wrap around
+    return charge;
   }
   if (!charge.directory) {
     usage[Usage::kFiles] = 1;

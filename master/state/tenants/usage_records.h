@@ -69,6 +69,8 @@ struct QuotaAmount {
   QuotaAmount operator+(QuotaAmount other) const { return {bytes + other.bytes, inodes + other.inodes}; }
   QuotaAmount operator-(QuotaAmount other) const { return {bytes - other.bytes, inodes - other.inodes}; }
   bool operator==(const QuotaAmount&) const = default;
+  // A refund is negative, and may outlast the files that it is for by a moment.
+  QuotaAmount AtLeastZero() const { return {bytes > INT64_MAX ? 0 : bytes, inodes}; }
 
   uint64_t bytes = 0;
   uint64_t inodes = 0;
@@ -100,7 +102,7 @@ struct DirectoryTotals {
 };
 
 struct QuotaRecord {
-  QuotaAmount used() const { return named + unlinked; }
+  QuotaAmount used() const { return (named + unlinked).AtLeastZero(); }
   // UINT64_MAX where there is no limit.
   QuotaAmount left() const;
 

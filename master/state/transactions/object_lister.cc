@@ -6,6 +6,7 @@
 
 #include "common/escape.h"
 #include "common/object_names.h"
+#include "master/state/chunk_queries.h"
 #include "master/state/keys.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
@@ -43,7 +44,8 @@ class ObjectLister {
   }
 
   static bool Shown(const std::string& key) {
-    return key.size() <= kMaxObjectKeyBytes && key != kUploadsDirectory && IsUtf8(key);
+    return key.size() <= kMaxObjectKeyBytes && key != kUploadsDirectory && !IsPartsDirectory(key) &&
+           IsUtf8(key);
   }
 
   // Those whose names lie before the start of the scan, while their keys do not.
@@ -97,6 +99,7 @@ class ObjectLister {
     if (const Status allowed =
             CheckMode(*record, caller_, only_crossed ? kMayExecute : kMayRead | kMayExecute);
         !allowed.ok()) {
+      if (op_.quietly()) return reply_.set_skipped(directory.key);
       failure_ = allowed.WithContext("directory " + directory.key);
       done_ = true;
       return;
@@ -130,6 +133,7 @@ class ObjectLister {
       if (common >= op_.from()) reply_.add_entries()->set_name(common);
       from_ = keys::After(common);
     } else if (const auto record = InodeRecordOf(reader_, inode)) {
+      if (op_.quietly() && WriteLeaseOf(reader_, inode)) return;
       proto::ObjectEntry* entry = reply_.add_entries();
       entry->set_name(key);
       DescribeObject(inode, *record, caller_, entry);

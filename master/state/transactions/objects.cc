@@ -6,6 +6,7 @@
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
+#include "master/state/tenants/usage_records.h"
 #include "master/state/tenants/volumes.h"
 #include "master/state/transactions/object_lister.h"
 #include "master/state/transactions/path_walker.h"
@@ -17,18 +18,49 @@ namespace {
 constexpr size_t kObjectAttributeBudgetBytes = 256 << 10;
 constexpr size_t kChildrenPerPage = 1000;
 
+// Of no file's owner or group.
+const proto::Credentials& Stranger() {
+  static const proto::Credentials kStranger = [] {
+    proto::Credentials stranger;
+    stranger.set_uid(UINT32_MAX);
+    stranger.set_gid(UINT32_MAX);
+    stranger.set_groups_known(true);
+    return stranger;
+  }();
+  return kStranger;
+}
+
+Result<WalkedPath> WalkToObject(PathWalker& walker, const proto::ObjectRequest& request,
+                                const std::string& path) {
+  const InodeId bucket(request.public_bucket());
+  if (bucket) walker.SearchBelow(bucket, &Stranger());
+  Result<WalkedPath> found = walker.Walk(path, PathWalker::Last::kItself);
+  if (!bucket || walker.passed_boundary() || (found.ok() && found->inode == bucket)) return found;
+  return Status(StatusCode::kAccessDenied, "the public bucket is gone");
+}
+
+uint32_t RuledDepth(const MetaReader& reader, InodeId directory, uint32_t depth) {
+  for (; depth > 0 && !HasOwnRules(reader, directory); --depth)
+    directory = InodeId(InodeRecordOf(reader, directory).value_or(proto::InodeRecord()).parent());
+  return depth;
+}
+
 Result<proto::ObjectReply> StatObjectAt(const MetaReader& reader, const proto::ObjectRequest& request,
                                         const proto::Credentials& caller) {
   proto::ObjectReply reply;
   PathWalker walker(reader, caller, InodeId(request.root()), PathWalker::Links::kNeverFollow);
-  const Result<WalkedPath> found = walker.Walk(request.path(), PathWalker::Last::kItself);
+  const Result<WalkedPath> found = WalkToObject(walker, request, request.path());
   reply.set_directory(walker.last_directory().value());
   reply.set_directory_depth(walker.last_directory_depth());
+  if (request.stat().with_rules())
+    reply.set_ruled_depth(RuledDepth(reader, walker.last_directory(), walker.last_directory_depth()));
   reply.set_blocked(found.code() == StatusCode::kNotDirectory || found.code() == StatusCode::kCrossDevice);
   if (reply.blocked() || found.code() == StatusCode::kNotFound) return reply;
   CAIRN_RETURN_IF_ERROR(found.status());
   if (!found->inode) return reply;
-  DescribeObject(found->inode, found->record, caller, reply.add_entries());
+  DescribeObject(found->inode, found->record,
+                 found->inode.value() == request.public_bucket() ? caller : ReaderOf(request, caller),
+                 reply.add_entries());
   AddObjectAttributes(reader, reply.mutable_entries(0));
   return reply;
 }
@@ -71,6 +103,7 @@ void DescribeObject(InodeId inode, const proto::InodeRecord& record, const proto
                     proto::ObjectEntry* entry) {
   *entry->mutable_attr() = ToAttr(inode, record);
   entry->set_readable(CheckMode(record, caller, kMayRead).ok());
+  *entry->mutable_history() = record.history();
   entry->set_content_tag(entry->readable() ? record.content_tag() : "");
 }
 
@@ -94,6 +127,20 @@ bool HasDirectoryMark(const MetaReader& reader, InodeId inode, const proto::Inod
                     keys::Xattr(inode, std::string(kObjectXattrPrefix) + kDirectoryAttribute)) == mark;
 }
 
+bool IsUnclaimedFolder(const MetaReader& reader, InodeId inode, const proto::InodeRecord& record) {
+  return !record.claimed() && record.xattrs() == 1 &&
+         HasDirectoryMark(reader, inode, record, kImplicitDirectory);
+}
+
+bool HasOwnRules(const MetaReader& reader, InodeId directory) {
+  return OwnPolicy(reader, directory) || LoadQuota(reader, directory);
+}
+
+const proto::Credentials& ReaderOf(const proto::ObjectRequest& request, const proto::Credentials& caller) {
+  return request.public_bucket() == 0 ? caller
+                                      : Stranger();  // NOLINT(bugprone-return-const-ref-from-parameter)
+}
+
 Result<proto::ObjectReply> QueryObjects(const MetaReader& reader, const proto::ObjectRequest& request,
                                         const proto::Credentials& caller) {
   if (const InodeId inode(request.stat().inode()); inode) {
@@ -104,13 +151,14 @@ Result<proto::ObjectReply> QueryObjects(const MetaReader& reader, const proto::O
   }
   if (request.has_stat()) return StatObjectAt(reader, request, caller);
   PathWalker walker(reader, caller, InodeId(request.root()), PathWalker::Links::kNeverFollow);
-  const Result<WalkedPath> top = walker.Walk(request.path() + "/.", PathWalker::Last::kItself);
+  const Result<WalkedPath> top = WalkToObject(walker, request, request.path() + "/.");
   if (top.code() == StatusCode::kNotDirectory || top.code() == StatusCode::kCrossDevice)
     return Status(StatusCode::kNotFound, "the volume has no such directory");
   CAIRN_RETURN_IF_ERROR(top.status());
   CAIRN_RETURN_IF_ERROR(CheckMode(top->record, caller, kMayRead));
-  if (request.has_list()) return ListObjectsBelow(reader, top->inode, request.list(), caller);
-  return ChildrenOf(reader, top->inode, request.children(), caller);
+  if (request.has_list())
+    return ListObjectsBelow(reader, top->inode, request.list(), ReaderOf(request, caller));
+  return ChildrenOf(reader, top->inode, request.children(), ReaderOf(request, caller));
 }
 
 bool IsObjectTransaction(const std::string& serialized) {

@@ -32,6 +32,8 @@ Result<WalkedPath> PathWalker::Walk(std::string_view path, Last last) {
     if (IsDirectory(at.record)) {
       last_directory_ = at.inode;
       last_directory_depth_ = depth;
+      if (passed_boundary_) CAIRN_RETURN_IF_ERROR(CheckMode(at.record, *other_, kMayExecute));
+      passed_boundary_ |= at.inode == boundary_;
     }
     CAIRN_ASSIGN_OR_RETURN(WalkedPath next, Descend(at, names.front()));
     names.pop_front();

@@ -37,6 +37,12 @@ class PathWalker {
 
   // kNotFound only if a directory on the way is missing. kCrossDevice if the path leaves the volume.
   Result<WalkedPath> Walk(std::string_view path, Last last);
+  // The directories below `boundary` must also let `other` search them.
+  void SearchBelow(InodeId boundary, const proto::Credentials* other) {
+    boundary_ = boundary;
+    other_ = other;
+  }
+  bool passed_boundary() const { return passed_boundary_; }
   // The directory that the last walk searched last, and how many names it had passed before.
   InodeId last_directory() const { return last_directory_; }
   uint32_t last_directory_depth() const { return last_directory_depth_; }
@@ -50,6 +56,9 @@ class PathWalker {
   const proto::Credentials& caller_;
   const InodeId root_;
   const Links links_;
+  InodeId boundary_;
+  const proto::Credentials* other_ = nullptr;
+  bool passed_boundary_ = false;
   InodeId last_directory_;
   uint32_t last_directory_depth_ = 0;
   int names_left_ = kMaxWalkedNames;

@@ -19,6 +19,8 @@ Status ApplyTransaction(Context& c, const std::string& serialized);
 
 // Makes the orphan of CreateOp.staged, and answers with its entry.
 Result<InodeId> StagePutFile(Context& c, const proto::CreateOp& op);
+// kLeaseLost unless the command's session still holds it.
+Result<proto::InodeRecord> LoadStagedFile(Context& c, InodeId staged);
 // Gives that file the name `place`, replacing what is there. The command must carry a spare inode number.
 Status PublishPutFile(Context& c, InodeId staged, const WalkedPath& place, uint32_t mode);
 

@@ -1,6 +1,9 @@
 #include "tests/sim/service/clone_user.h"
 
+#include "client/objects/objects.h"
+#include "common/content_history.h"
 #include "master/state/events.h"
+#include "proto/cairn/objects.pb.h"
 #include "proto/cairn/snapshot_ops.pb.h"
 
 namespace cairn::sim::service {
@@ -76,11 +79,34 @@ Status CloneUser::Overwrite(const App& app, Item& item, size_t offset, size_t le
   return written;
 }
 
+Status CloneUser::OverwriteUnderReader(const App& app, Item& item) {
+  const Tick began = site_.timeline.Now();
+  const size_t offset = site_.world.Random(item.bytes.size() - 100);
+  proto::ObjectRequest request;
+  request.set_root(kRootInode.value());
+  request.mutable_stat()->set_inode(item.inode.value());
+  proto::ObjectReply versions;
+  const auto look = [&] {
+    if (proto::ObjectReply reply; app.client.objects()->Query(app.caller, request, &reply).ok())
+      versions.MergeFrom(reply);
+  };
+  look();
+  CAIRN_RETURN_IF_ERROR(Overwrite(app, item, offset, 100));
+  look();
+  if (versions.entries_size() != 2 || site_.timeline.MayHaveLost(began)) return Status::Ok();
+  const auto version = [&](int index) {
+    return ContentVersion{versions.entries(index).attr().generation(), versions.entries(index).history()};
+  };
+  if (KeptBytes(version(0), version(1), offset, offset + 1))
+    site_.Require(item.name, "a gateway would miss an overwrite");
+  return Status::Ok();
+}
+
 Status CloneUser::Change(const App& app, Item& item) {
   if (item.trashed && site_.world.Chance(300))
     return app.client.PurgeTrash(app.caller, {std::exchange(item.inode, {})});
   if (item.trashed) return Undelete(app, item);
-  if (site_.world.Chance(500)) return Overwrite(app, item, site_.world.Random(item.bytes.size() - 100), 100);
+  if (site_.world.Chance(500)) return OverwriteUnderReader(app, item);
   item.trashed = true;
   return app.client.Unlink(app.caller, shelf_, item.name);
 }

@@ -35,6 +35,7 @@ class CloneUser final : public Workload {
   Item* TakeItem();
   Status Make(const App& app, Item& item, const Item* source);
   Status Overwrite(const App& app, Item& item, size_t offset, size_t length);
+  Status OverwriteUnderReader(const App& app, Item& item);
   Status Change(const App& app, Item& item);
   Status Undelete(const App& app, Item& item);
   Status Check(const App& app, const Item& item);

@@ -24,6 +24,9 @@ export default {
     head("S3"),
     flushCard("Gateways", null, table([{ title: "Endpoint", text: true }], status.s3_gateways.map((name) => [name]),
       "No gateway is connected. Start cairn-s3, or run cairn up --s3.")),
+    flushCard("Public reading", null, table([{ title: "Volume", text: true }, { title: "Host names", text: true }],
+      status.s3_public_volumes.map((one) => [one.volume, one.hosts.join(", ")]),
+      "It is off for every volume. Turn it on with cairn s3 public allow.")),
     flushCard("Access keys", null, table(
       [{ title: "Name", text: true }, { title: "Key id", text: true, wide: true }, { title: "Volume", text: true },
         { title: "Uid", num: true }, { title: "Created", text: true, wide: true }, { title: "Action" }],
