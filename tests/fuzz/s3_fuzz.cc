@@ -1,5 +1,12 @@
 // The decoders of an S3 request, from the bytes of a connection on.
 
+#include <functional>
+
+#include "s3/rules/bucket_policy.h"
+#include "s3/rules/cors.h"
+#include "s3/rules/form_policy.h"
+#include "s3/rules/lifecycle.h"
+#include "s3/wire/form.h"
 #include "s3/wire/text.h"
 #include "s3/wire/xml.h"
 #include "tests/s3/text_channel.h"
@@ -25,11 +32,38 @@ void FuzzRequest(std::string_view input) {
     (void)TextOf((*document)->document_element().first_child().first_child());
 }
 
+void FuzzForm(std::string_view input) {
+  TextChannel channel(input, input.size() % 61 + 1);
+  Result<Form> form =
+      Form::Open("multipart/form-data; boundary=b", std::bind_front(&TextChannel::Receive, &channel));
+  if (!form.ok()) return;
+  if (const auto claim = ReadFormClaim(form->fields()); claim.ok())
+    CAIRN_CHECK(!VerifyForm(*claim, "secret", "policy").ok(), "a forged form passed");
+  std::string piece(9, ' ');
+  for (Result<size_t> length = size_t{1}; length.ok() && *length != 0;) length = form->ReadFile(piece);
+}
+
+void FuzzRules(std::string_view input) {
+  (void)CheckFormPolicy(input, {{"bucket", "b"}, {"key", "a/f"}}, 0);
+  if (const auto policy = ParseBucketPolicy(input, "b"); policy.ok())
+    CAIRN_CHECK(Judge(*policy, 7, "PutObject", "b/a/f") != Verdict::kAllowed, "a policy granted writing");
+  Fields headers;
+  if (const auto cors = ParseCors(input); cors.ok())
+    (void)ApplyCors(*cors, {.method = "GET", .headers = {{"origin", "https://a"}}}, &headers);
+  if (const auto given = ParseLifecycle(input); given.ok()) {
+    const auto stored = ParseLifecycle(given->xml);
+    CAIRN_CHECK(stored.ok() && ExpirationOf(*stored, {"a/f", 9}).unix_seconds ==
+                                   ExpirationOf(*given, {"a/f", 9}).unix_seconds,
+                "rules changed when they were stored");
+  }
+}
+
 }  // namespace
 
 }  // namespace cairn::s3
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  cairn::s3::FuzzRequest({reinterpret_cast<const char*>(data), size});
+  for (const auto fuzz : {cairn::s3::FuzzRequest, cairn::s3::FuzzForm, cairn::s3::FuzzRules})
+    fuzz({reinterpret_cast<const char*>(data), size});
   return 0;
 }

@@ -117,6 +117,14 @@ class Gateway:
         signed = Signed(self.address, key or self.site.key, method, target, headers, age_s)
         return self.send(signed.head + body)
 
+    def unsigned(self, method, target, body=None, **headers):
+        """The status, headers and body."""
+        with contextlib.closing(http.client.HTTPConnection(self.address, timeout=120)) as connection:
+            connection.request(method, target.removeprefix(self.url), body,
+                               {name.replace("_", "-"): value for name, value in headers.items()})
+            response = connection.getresponse()
+            return response.status, response.headers, response.read()
+
     def ask(self, *arguments, **options):
         return answer(self.begin(*arguments, **options))
 
@@ -183,6 +191,15 @@ class Site(History):
 
     def new_key(self, *options):
         return self.json("s3", "key", "create", f"key{next(NUMBERS)}", *options)
+
+    def user(self, *options):
+        return self.gateway.client(self.new_key("--volume=v", *options))
+
+    def allow_public(self):
+        self.cairn("s3", "public", "allow", "v")
+        probe = self.bucket()
+        assert wait_until(lambda: outcome(probe.put, "f", ACL="public-read") == "ok")
+        assert wait_until(lambda: self.gateway.unsigned("GET", f"/{probe.name}/f")[0] == 200)
 
     def new_certificate(self):
         """Returns the gateway's flags."""

@@ -35,7 +35,7 @@ def test_aws(shell):
         s3 sync in s3://$B/one; diff -r in $M/one
         s3 mv --recursive s3://$B/one s3://$B/two; diff -r in $M/two; test ! -e $M/one
         cp -r in $M/two/mounted; chown -R 1000 $M/two; s3 sync s3://$B/two out; diff -r out $M/two
-        rm -r $M/two/mounted; s3 rb --force s3://$B; test ! -e $M""")
+        s3 rb --force s3://$B; test ! -e $M""")
 
 
 def test_rclone(shell):
@@ -45,7 +45,7 @@ def test_rclone(shell):
         touch -d 2001-01-01 in/a.txt; rm in/empty; r sync in :s3:$B/one; diff -r in $M/one
         r move :s3:$B/one :s3:$B/two; cp -r in $M/mounted
         for tree in two mounted; do r copy :s3:$B/$tree $tree; diff -r in $tree; done
-        rm -r $M/mounted; r purge :s3:$B; test ! -e $M""")
+        chown -R 1000 $M; r purge :s3:$B; test ! -e $M""")
 
 
 def test_restic(shell):

@@ -31,7 +31,8 @@ REFUSED = [
         "x-amz-object-lock-mode": "COMPLIANCE", "x-amz-checksum-xxhash3": "AA==",
         "x-amz-write-offset-bytes": 3, "x-amz-content-sha256": "STREAMING-OTHER"}.items()),
     *(("NotImplemented", line, b"", {}) for line in (
-        "PUT /f?retention", "PUT /f?partNumber=1", "PUT ?versioning", "DELETE ?lifecycle", "GET ?policy")),
+        "PUT /f?retention", "PUT /f?partNumber=1", "PUT ?versioning", "PUT ?encryption", "GET ?policy",
+        "PUT ?object-lock")),
     *(("InvalidArgument", "PUT /" + key, b"x", {})
       for key in ("/f", "./f", "a/../f", "a//f", "f%00", "%ff", ".cairn-s3/x", "folder/")),
     ("KeyTooLongError", "PUT /" + "x" * 256, b"", {}),
@@ -112,7 +113,7 @@ def test_attributes_from_a_mount_cannot_add_headers(bucket):
     assert "set-cookie" not in bucket.get_object(Key="f", PartNumber=1)["ResponseMetadata"]["HTTPHeaders"]
 
 
-def test_silent_connections_give_way_and_an_upload_does_not(site, bucket):
+def test_silent_connections_hold_nobody_up_and_are_closed(site, bucket):
     gateway = Gateway(site, "--max-connections=4", "--domain=s3.test", "--metrics-address=127.0.0.1:9421")
     upload = gateway.begin("PUT", f"/{bucket.name}/f", b"a", {"content-length": 2})
     silent = [connect(gateway.address) for _ in range(6)]

@@ -68,6 +68,7 @@ sample(disks_model_test CAIRN_MODEL_SEEDS 1)
 sample(python_faults_test CAIRN_ROUNDS 2)
 sample(rsync_test CAIRN_RSYNC_SEEDS 4)
 sample(masters_tails_test CAIRN_FAILOVERS 4)
+sample(s3_mounts_test CAIRN_MODEL_RUNS 1)
 sample(service_sim_test GTEST_FILTER
   *.EveryPromiseIsKept*:*.AllFeaturesMeet:*.ChunksCool*:*.ClonesAnd*:*.AllKinds*:*.SeveralMasters*:*.ASeedReplays*:ServiceRegistry.*)
 sample(snapshots_model_test CAIRN_MODEL_RUNS 4)

@@ -1,0 +1,167 @@
+"""What a mount does to objects and folders, and what S3 must then say."""
+
+import contextlib
+import hashlib
+import http.client
+import json
+import os
+import random
+import subprocess
+
+import pytest
+from cluster import run
+from gateway import MIB, outcome
+
+
+def write_at(offset):
+    def change(path):
+        with open(path, "r+b", 0) as file:
+            os.pwrite(file.fileno(), b"changed", offset)
+    return change
+
+
+def shell(line):
+    return lambda path: run("sh", "-c", line, path)
+
+
+@pytest.mark.parametrize("survives, change", [
+    (True, shell("chmod 600 $0; touch $0; ln $0 $0.2; setfattr -n user.a $0; mv $0 $0.1; echo >> $0.1")),
+    (True, write_at(0)), (True, write_at(15 * MIB)), (True, shell("truncate -s 15M $0")),
+    (False, write_at(MIB - 1)), (False, write_at(15 * MIB - 1)), (False, shell("fallocate -p -o 9M -l 9 $0")),
+    (False, shell("truncate -s 14M $0; truncate -s 16M $0")),
+    (False, shell("truncate -s 16M $0.1; cp $0.1 $0"))])
+def test_a_download_is_cut_only_if_its_bytes_change(site, bucket, survives, change):
+    data = os.urandom(16 * MIB)
+    (bucket.path / "f").write_bytes(data)
+    wanted = {"range": f"bytes={MIB}-{15 * MIB - 1}"}
+    response = http.client.HTTPResponse(site.gateway.begin("GET", f"/{bucket.name}/f", headers=wanted))
+    response.begin()
+    change(bucket.path / "f")
+    with contextlib.nullcontext() if survives else pytest.raises(http.client.IncompleteRead):
+        assert hashlib.md5(response.read()).digest() == hashlib.md5(data[MIB:15 * MIB]).digest()
+
+
+def test_a_folder_stays_if_it_is_somebodys_own_or_in_use(bucket):
+    kept = "acl attribute cwd group mode open renamed written".split()
+    for name in ["listed", "old", *set(kept) - {"renamed"}]:
+        bucket.put(f"{name}/f")
+    shell("""set -e; cd $0; setfacl -m u:5:- acl; setfattr -n user.a attribute; chgrp 5 group; chmod 775 mode
+             mv old renamed; touch written/g; rm written/g; stat listed/f; chmod 755 listed""")(bucket.path)
+    with os.scandir(bucket.path / "open"), \
+            subprocess.Popen("cat", stdin=subprocess.PIPE, cwd=bucket.path / "cwd"):
+        bucket.put("cwd/g")
+        for key in bucket.keys():
+            bucket.delete_object(Key=key)
+    assert sorted(os.listdir(bucket.path)) == kept
+
+
+def test_a_bucket_goes_with_its_empty_folders_or_not_at_all(bucket):
+    for number in range(70):
+        (bucket.path / f"{number}/a").mkdir(parents=True)
+    (bucket.path / "9/a/link").symlink_to("x")
+    run("chown", "-R", "1000", bucket.path)
+    assert outcome(bucket.delete_bucket) == "BucketNotEmpty"
+    assert len(list(bucket.path.glob("*/a"))) == 70
+    (bucket.path / "9/a/link").unlink()
+    bucket.delete_bucket()
+    assert not bucket.path.exists()
+
+
+def test_an_acl_shows_the_permissions_and_can_be_written_back(bucket):
+    def grants():
+        shown = bucket.get_object_acl(Key="f")
+        mode = (bucket.path / "f").stat().st_mode
+        bucket.put_object_acl(Key="f", AccessControlPolicy={key: shown[key] for key in ("Owner", "Grants")})
+        assert (bucket.path / "f").stat().st_mode == mode
+        return [f"{each['Grantee']['ID']} {each['Permission']}" for each in shown["Grants"]]
+
+    bucket.put("f", ACL="private")
+    assert grants() == ["1000 FULL_CONTROL", "gid:1000 READ"]
+    run("setfacl", "-m", "u:7:rw", bucket.path / "f")
+    assert grants() == ["1000 FULL_CONTROL", "7 READ", "7 WRITE", "gid:1000 READ"]
+    bucket.put_object_acl(Key="f", ACL="private")
+    assert grants() == ["1000 FULL_CONTROL"]
+
+
+class Model:
+    """Of one bucket, whose folder `open` is public by its policy."""
+
+    def __init__(self, site, bucket, seed):
+        self.site, self.bucket, self.rng = site, bucket, random.Random(seed)
+        self.files, self.closed = {}, set()
+        self.colleague = bucket.through(site.user("--uid=2000", "--gid=1000"))
+        self.stranger = bucket.through(site.user("--uid=3000"))
+        bucket.put_bucket_policy(Policy=json.dumps({"Statement": {
+            "Effect": "Allow", "Principal": "*", "Action": "s3:GetObject",
+            "Resource": f"arn:aws:s3:::{bucket.name}/open/*"}}))
+
+    def store(self, key, data, described, public=False):
+        mode = self.files.get(key, {"mode": 0o644})["mode"]
+        self.files[key] = {"data": data, "described": described, "public": public, "mode": mode}
+
+    def put(self, key, _):
+        data, acl = self.rng.randbytes(20), self.rng.choice(["private", "public-read"])
+        self.bucket.put(key, data, ACL=acl, Metadata={"md5chksum": data.hex(), "colour": "red"})
+        self.store(key, data, True, acl != "private")
+
+    def copy(self, key, other):
+        self.bucket.copy_object(Key=other, CopySource=f"{self.bucket.name}/{key}")
+        self.store(other, self.files[key]["data"], self.files[key]["described"])
+
+    def delete(self, key, _):
+        self.bucket.delete_object(Key=key)
+        del self.files[key]
+
+    def acl(self, key, _):
+        public = self.rng.random() < 0.5
+        self.bucket.put_object_acl(Key=key, ACL="public-read" if public else "private")
+        self.files[key].update(public=public, mode=0o644 if public else 0o600)
+
+    def edit(self, key, _):
+        before, new = (self.bucket.path / key).stat(), self.rng.randbytes(5)
+        self.site.write(f"{self.bucket.name}/{key}", 0, new)
+        os.utime(self.bucket.path / key, ns=(before.st_atime_ns, before.st_mtime_ns))
+        self.files[key].update(data=new + self.files[key]["data"][5:], described=False)
+
+    def chmod(self, key, _):
+        self.files[key]["mode"] = self.rng.choice([0o600, 0o640, 0o644])
+        (self.bucket.path / key).chmod(self.files[key]["mode"])
+
+    def toggle_folder(self, key, _):
+        folder = os.path.dirname(key)
+        self.closed ^= {folder}
+        (self.bucket.path / folder).chmod(0o700 if folder in self.closed else 0o755)
+
+    def rename(self, key, other):
+        if (self.bucket.path / other).parent.exists():
+            os.rename(self.bucket.path / key, self.bucket.path / other)
+            self.files[other] = self.files.pop(key)
+
+    def check(self, key):
+        status, _, body = self.site.gateway.unsigned("GET", f"/{self.bucket.name}/{key}")
+        if not (file := self.files.get(key)):
+            assert (status, outcome(self.bucket.get, key)) == (403, "NoSuchKey")
+            return
+        got, data = self.bucket.get_object(Key=key), file["data"]
+        assert got["Body"].read() == (self.bucket.path / key).read_bytes() == data
+        assert got["Metadata"] == {"colour": "red"} | ({"md5chksum": data.hex()} if file["described"] else {})
+        assert (hashlib.md5(data).hexdigest() in got["ETag"]) == file["described"]
+        mode = 0 if os.path.dirname(key) in self.closed else file["mode"]
+        public = bool(mode & 0o004) and (file["public"] or key.startswith("open/"))
+        assert (body == data) if public else (status == 403)
+        for user, may in ((self.stranger, public), (self.colleague, mode & 0o040)):
+            assert outcome(user.get, key) == ("ok" if may else "AccessDenied")
+
+
+@pytest.mark.parametrize("seed", range(int(os.environ.get("CAIRN_MODEL_RUNS", 10))))
+def test_random_calls_of_both_agree_with_a_model(site, bucket, seed):
+    site.allow_public()
+    model = Model(site, bucket, seed)
+    for _ in range(120):
+        pair = model.rng.sample(["open/a", "open/b", "d/a", "d/b", "e/a"], 2)
+        steps = "put copy delete acl edit chmod toggle_folder rename" if pair[0] in model.files else "put"
+        step = model.rng.choice(steps.split())
+        print(step, pair)
+        getattr(model, step)(*pair)
+        for key in pair:
+            model.check(key)
