@@ -21,6 +21,7 @@
 #include "common/daemon.h"
 #include "common/daemon_flags.h"
 #include "common/log.h"
+#include "common/memory_limit.h"
 #include "common/metrics/endpoint.h"
 #include "common/mount_guard.h"
 #include "common/mount_watch.h"
@@ -72,7 +73,7 @@ struct Flags {
   uint64_t quarantine_s = StoreOptions{}.quarantine_seconds;
   int64_t hung_disk_s = DiskMonitorOptions{}.hung_after_ms / 1000;
   uint64_t reserve_bytes = 0;
-  uint64_t index_cache_bytes = 32 * kMiB;
+  uint64_t index_cache_bytes = WithinMemory(32 * kMiB, 64);
   uint64_t direct_bytes = StoreOptions{}.direct_bytes;
   uint64_t scrub_bytes_per_second = 0;
   int64_t scrub_period_ms = ScrubberOptions{}.period_ms;
@@ -392,6 +393,8 @@ int Main(int argc, char** argv) {
 
   metrics::Registry registry;
   DataMetrics data_metrics(registry);
+  options.data.pooled_receive_bytes = WithinMemory(options.data.pooled_receive_bytes, 16);
+  options.data.max_answer_bytes = WithinMemory(options.data.max_answer_bytes, 32);
   options.data.metrics = &data_metrics;  // heartbeats tell the master, whoever scrapes or not
   std::atomic<bool> was_refused{false};
   Result<std::unique_ptr<ChunkServer>> server =
@@ -417,6 +420,10 @@ int Main(int argc, char** argv) {
   }
   const auto server_metrics = AddServerMetrics(registry, **server);
   flags.metrics.tls = [&server] { return (*server)->keyring().context(); };
+  flags.metrics.obstacle = [&server] {
+    if (std::ranges::none_of((*server)->disks().States(), [](const DiskStatus& disk) { return disk.failure.ok(); })) return "every disk has failed";
+    return (*server)->registered() ? "" : "not registered at a master";
+  };
   auto endpoint = metrics::Endpoint::Start(flags.metrics, registry);
   if (!endpoint.ok()) return Fail(flags, endpoint.status(), ExitCodeOf(endpoint.status()));
   if (const Status ready = (*daemon)->Ready(); !ready.ok()) return Fail(flags, ready, kExitFailure);

@@ -188,7 +188,11 @@ void Daemon::RequestShutdown() {
   }
 }
 
-bool Daemon::ShutdownRequested() const { return state_->shutdown.load(); }
+bool Daemon::ShutdownRequested() const {
+  sigset_t pending;  // nobody takes the signals before WaitForShutdown
+  sigpending(&pending);
+  return state_->shutdown.load() || sigismember(&pending, SIGTERM) == 1 || sigismember(&pending, SIGINT) == 1;
+}
 
 Status WriteFileAtomically(const std::string& path, const std::string& content) {
   ReplaceFileOptions options;

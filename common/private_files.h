@@ -4,6 +4,7 @@
 #pragma once
 
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <optional>
 #include <string>
@@ -28,6 +29,17 @@ inline void CloseToOthers(const std::string& directory) {
   struct stat info{};
   if (stat(directory.c_str(), &info) == 0 && (info.st_mode & S_IRWXO) != 0)
     (void)chmod(directory.c_str(), info.st_mode & ALLPERMS & ~S_IRWXO);
+}
+
+// Kubernetes opens every file of a volume to the pod's fsGroup, and makes its directories set-gid. A secret
+// that was opened in any other way stays so, and is refused.
+inline void UndoVolumeGroup(const std::string& secret) {
+  struct stat file{};
+  struct stat directory{};
+  if (lstat(secret.c_str(), &file) == 0 && file.st_mode == (S_IFREG | 0660) && file.st_uid == geteuid() &&
+      stat((secret.substr(0, secret.rfind('/') + 1) + ".").c_str(), &directory) == 0 &&
+      (directory.st_mode & S_ISGID) != 0)
+    (void)chmod(secret.c_str(), 0600);
 }
 
 }  // namespace cairn

@@ -13,6 +13,7 @@
 #include <thread>
 
 #include "client/client.h"
+#include "client/memory_options.h"
 #include "common/command_pages.h"
 #include "common/daemon.h"
 #include "common/daemon_flags.h"
@@ -91,6 +92,7 @@ client::ClientOptions ToClientOptions(const MountOptions& mount, const Flags& fl
   gethostname(host, sizeof host - 1);
   options.name =
       flags.name.empty() ? fmt::format("{}:{}:mount:{}", host, getpid(), mount.mountpoint) : flags.name;
+  client::FitToMemory(&options);
   if (mount.dirty_limit_bytes != 0) options.dirty_limit_bytes = mount.dirty_limit_bytes;
   if (mount.cache_bytes != 0) options.cache_bytes = mount.cache_bytes;
   if (mount.read_ahead_bytes != 0) options.read_ahead_bytes = mount.read_ahead_bytes;
@@ -236,6 +238,8 @@ int Serve(const Flags& flags, const MountOptions& options, std::optional<proto::
   const auto client_metrics = AddClientMetrics(registry, fs);
   metrics::EndpointOptions endpoint_options = flags.metrics;
   endpoint_options.tls = [&fs] { return fs.Stats().certificate; };
+  std::atomic<bool> mounted{false};
+  endpoint_options.obstacle = [&] { return !mounted ? "not mounted" : fs.Stats().state != "connected" ? "no master" : ""; };
   const auto endpoint = metrics::Endpoint::Start(endpoint_options, registry);
   if (!endpoint.ok() && !inherited) return Fail(flags, endpoint.status());
   if (!endpoint.ok()) CAIRN_LOG(Warning, "no metrics are served: {}", endpoint.status().message());
@@ -244,6 +248,7 @@ int Serve(const Flags& flags, const MountOptions& options, std::optional<proto::
   auto mount = inherited ? MountSession::Resume(fs, cache, options, ended, *inherited, resume) : MountSession::Mount(fs, cache, options, ended);
   if (!mount.ok() && inherited) GiveBack(*inherited, mount.status().message());
   if (!mount.ok()) return Fail(flags, mount.status());
+  mounted = true;
   CAIRN_LOG(Info, "{} is mounted at {}", options.masters.front(), options.mountpoint);
   fs.append_calls().hidden().CheckMachine();
   std::optional<Restarter> restarter(std::in_place, fs, **mount, program, ArgumentsForRestart(flags, options));

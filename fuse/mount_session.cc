@@ -11,6 +11,7 @@
 #include <fstream>
 
 #include "common/log.h"
+#include "common/memory_limit.h"
 #include "fuse/kernel_protocol.h"
 #include "fuse/mountpoint.h"
 #include "proto/cairn/handover.pb.h"
@@ -124,7 +125,9 @@ void MountSession::StartLoop() {
   sigaction(SIGRTMIN, &action, nullptr);
   loop_ = std::thread([this] {
     fuse_loop_config* config = fuse_loop_cfg_create();
-    fuse_loop_cfg_set_max_threads(config, options_.hard ? kHardThreads : options_.threads);
+    constexpr uint64_t kThreadBytes = 1200 << 10;  // its stack, and a write that waits
+    const auto threads = static_cast<unsigned>(WithinMemory((options_.hard ? kHardThreads : options_.threads) * kThreadBytes, 3) / kThreadBytes);
+    fuse_loop_cfg_set_max_threads(config, threads);
     fuse_loop_cfg_set_idle_threads(config, std::min(options_.threads, kIdleThreads));
     fuse_loop_cfg_set_clone_fd(config, 0);
     const int error = fuse_session_loop_mt(session_, config);

@@ -15,6 +15,7 @@
 #include "common/daemon_flags.h"
 #include "common/escape.h"
 #include "common/log.h"
+#include "common/memory_limit.h"
 #include "common/private_files.h"
 #include "common/mount_guard.h"
 #include "common/mount_watch.h"
@@ -22,13 +23,13 @@
 #include "common/security/certificates.h"
 #include "common/terminal.h"
 #include "common/version/flag.h"
+#include "master/access/cluster_key.h"
 #include "master/etcd/etcd_client.h"
 #include "master/restore.h"
 #include "master/seed/migration.h"
 #include "master/seed/new_authority.h"
 #include "master/seed/seed_receiver.h"
 #include "master/service/master_server.h"
-#include "master/store/cache_size.h"
 #include "master/store/rocksdb_store.h"
 #include "common/net/tls_context.h"
 #include "master/tails/tail_file.h"
@@ -58,7 +59,7 @@ struct Flags {
   std::string ca_key_file;
   std::string admin_token_file;
   std::string metadata_sync = "periodic";
-  uint64_t cache_bytes = cairn::master::DefaultCacheBytes();
+  uint64_t cache_bytes = cairn::WithinMemory(uint64_t{16} << 30, 16);
   uint64_t min_free_bytes = 256 << 20;
   cairn::DaemonOptions daemon;
   cairn::master::MasterServerOptions server;
@@ -336,6 +337,7 @@ int Serve(Flags& flags, const std::string& store_directory, cairn::Daemon& daemo
   cairn::master::RocksdbStoreOptions store_options;
   store_options.directory = store_directory;
   store_options.cache_bytes = flags.cache_bytes;
+  store_options.write_buffer_bytes = cairn::WithinMemory(store_options.write_buffer_bytes, 8);
   auto store = cairn::master::OpenRocksdbStore(store_options);
   if (!store.ok()) return Fail(flags, store.status());
   auto& group = flags.server.group;
@@ -397,6 +399,8 @@ int Run(Flags& flags) {
   if (const Status mounted = flags.mounts.Check(flags.data); !mounted.ok()) return Fail(flags, mounted);
   const std::string store_directory = flags.data + "/meta";
   cairn::CloseToOthers(store_directory);
+  for (const std::string& secret : {flags.token_file(), cairn::master::ClusterKeyPath(flags.server.core.security)})
+    cairn::UndoVolumeGroup(secret);
   if (const Status cleaned = cairn::master::CleanUpSeeding(store_directory); !cleaned.ok()) return Fail(flags, cleaned);
   if (flags.offline()) {
     const auto report = RunOffline(flags, store_directory);

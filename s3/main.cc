@@ -5,6 +5,7 @@
 #include <CLI/CLI.hpp>
 #include <iostream>
 
+#include "client/memory_options.h"
 #include "common/command_pages.h"
 #include "common/config/default_cluster.h"
 #include "common/daemon.h"
@@ -148,6 +149,10 @@ Status Serve(Flags& flags) {
   }
   // The other half of the descriptors is for the cluster, and for connections that wait.
   flags.server.max_connections = std::min<size_t>(flags.server.max_connections, sysconf(_SC_OPEN_MAX) / 2);
+  constexpr size_t kConnectionBytes = 160 << 10;
+  flags.server.max_connections =
+      WithinMemory(flags.server.max_connections * kConnectionBytes, 1) / kConnectionBytes;
+  client::FitToMemory(&flags.client);
   flags.gateway.max_connections = flags.server.max_connections;
   flags.gateway.https = https;
   CAIRN_ASSIGN_OR_RETURN(const auto server, Server::Listen(flags.server));
@@ -167,6 +172,7 @@ Status Serve(Flags& flags) {
             [&] { return (*cluster)->connected(); }),
       gauge("cairn_s3_certificate_expiry_timestamp_seconds", "Of --tls-cert; 0 without one",
             [&] { return certificate.expires_unix_seconds(); })};
+  flags.metrics.obstacle = [&] { return (*cluster)->connected() ? "" : "no master"; };
   CAIRN_ASSIGN_OR_RETURN(const auto metrics_endpoint, metrics::Endpoint::Start(flags.metrics, registry));
   Gateway gateway(flags.gateway, cluster->get(), &registry);
   Expiry expiry({flags.day_seconds, flags.gateway.umask}, cluster->get(), &registry);

@@ -16,6 +16,7 @@
 
 #include "common/ids.h"
 #include "common/lru.h"
+#include "common/memory_limit.h"
 #include "common/mutex.h"
 #include "common/status.h"
 
@@ -65,7 +66,9 @@ class DiskQueue {
   Task TakeNext() CAIRN_REQUIRES(mu_);
   void Retire(const Task& task) CAIRN_REQUIRES(mu_);
   bool NextIsShort() const CAIRN_REQUIRES(mu_);
-  bool Full() const CAIRN_REQUIRES(mu_) { return requests_ >= kMaxRequests || bytes_ >= kMaxBytes; }
+  bool Full() const CAIRN_REQUIRES(mu_) {
+    return requests_ >= kMaxRequests || bytes_ >= WithinMemory(kMaxBytes, 32);
+  }
 
   const std::function<Status()> hang_;
   mutable Mutex mu_;

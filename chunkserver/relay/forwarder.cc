@@ -1,6 +1,7 @@
 #include "chunkserver/relay/forwarder.h"
 
 #include "common/log.h"
+#include "common/memory_limit.h"
 #include "common/wire/relay.h"
 
 namespace cairn::chunkserver {
@@ -22,7 +23,7 @@ bool Forwarder::Forward(ServerId server, Uuid token, const net::SharedBytes& pay
     Target& target = found->second;
     const bool fits = target.pushes < kMaxPushesPerTarget &&
                       target.bytes + payload.size() <= kMaxBytesPerTarget &&
-                      stats_.queued_bytes + payload.size() <= kMaxBytes;
+                      stats_.queued_bytes + payload.size() <= WithinMemory(kMaxBytes, 8);
     if (fits && !target.failed) {
       Start(target, token, payload);
       return true;

@@ -7,6 +7,7 @@
 
 #include "chunkserver/service/data_session.h"
 #include "common/log.h"
+#include "common/memory_limit.h"
 #include "common/net/buffer_pool.h"
 #include "common/net/frame_server.h"
 #include "common/net/tls_connect.h"
@@ -44,7 +45,7 @@ class DataService::Impl : public std::enable_shared_from_this<Impl> {
         stager_(disks, readers, options.peers, damage, SystemClock::Get()),
         staging_(std::make_shared<StagingBudget>(options.staging.bytes)),
         pool_(options.pooled_receive_bytes),
-        inbox_(kWaitingPayloadBytes + disks->count() * DiskQueue::kMaxBytes),
+        inbox_(WithinMemory(kWaitingPayloadBytes + disks->count() * DiskQueue::kMaxBytes, 4)),
         server_(
             {acceptor_.loop()},
             {.max_connections = options.max_connections,

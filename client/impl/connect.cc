@@ -20,6 +20,7 @@
 #include "common/daemon.h"
 #include "common/escape.h"
 #include "common/identity/keyring.h"
+#include "common/memory_limit.h"
 #include "common/net/data_client.h"
 #include "common/net/event_loop.h"
 
@@ -117,6 +118,7 @@ Result<ClientParts> ProductionParts(const ClientOptions& options, const Clock* c
   parts.make_data_path = [raw = path.get(), clock, rules, options = parts.options, host_id = parts.host_id](
                              const std::string& cluster_id, MasterPort* master, int64_t write_timeout_ms) {
     net::DataClientOptions data_options;
+    data_options.pooled_receive_bytes = WithinMemory(data_options.pooled_receive_bytes, 16);
     Uuid::Parse(cluster_id, &data_options.cluster);
     data_options.name = options.name;
     data_options.security = raw->keyring;

@@ -41,6 +41,11 @@ Result<std::unique_ptr<Endpoint>> Endpoint::Start(const EndpointOptions& options
   impl.server.Get("/metrics", [&registry](const httplib::Request&, httplib::Response& response) {
     response.set_content(registry.Text(), "text/plain; version=0.0.4; charset=utf-8");
   });
+  impl.server.Get("/ready", [obstacle = options.obstacle](const httplib::Request&, httplib::Response& response) {
+    const std::string why = obstacle ? obstacle() : "";
+    response.status = why.empty() ? 200 : 503;
+    response.set_content((why.empty() ? "ok" : why) + "\n", "text/plain; charset=utf-8");
+  });
   impl.server.Get("/health", [](const httplib::Request&, httplib::Response& response) {
     response.set_content("ok\n", "text/plain; charset=utf-8");
   });

@@ -1,5 +1,5 @@
 // The HTTP endpoint of a daemon: GET /metrics (Prometheus' text format), GET /health ("ok" while the process
-// serves). Nothing else is answered, nothing can be changed through it.
+// serves), GET /ready. Nothing else is answered, nothing can be changed through it.
 //
 // Thread-safety: Start and the destructor from one thread; requests are served by threads of its own.
 #pragma once
@@ -20,6 +20,8 @@ struct EndpointOptions {
   std::string version;
   // While it gives a context, the port serves HTTPS beside HTTP.
   std::function<std::shared_ptr<const net::TlsContext>()> tls = nullptr;
+  // For GET /ready: why the process cannot do its work now; empty if it can.
+  std::function<std::string()> obstacle = nullptr;
 };
 
 class Endpoint {

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "common/memory_limit.h"
+
 namespace cairn::net {
 
 std::vector<size_t> SlowReaders(std::span<const SendQueueState> queues, int64_t now_ns, const SlowReaderLimits& limits) {
@@ -21,7 +23,7 @@ std::vector<size_t> SlowReaders(std::span<const SendQueueState> queues, int64_t 
   std::sort(candidates.begin(), candidates.end(),
             [&](size_t a, size_t b) { return queues[a].queued_bytes > queues[b].queued_bytes; });
   for (const size_t i : candidates) {
-    if (left <= limits.queued_bytes) break;
+    if (left <= WithinMemory(limits.queued_bytes, 4)) break;
     left -= queues[i].queued_bytes;
     slow.push_back(i);
   }

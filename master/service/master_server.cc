@@ -8,6 +8,7 @@
 #include "common/admin_token.h"
 #include "common/daemon.h"
 #include "common/log.h"
+#include "common/memory_limit.h"
 #include "common/net/address.h"
 #include "common/net/grpc_bridge.h"
 #include "master/console/access.h"
@@ -78,7 +79,7 @@ Status MasterServer::State::StartGrpc() {
       grpc::InsecureServerCredentials());
   builder.RegisterService(admin.get());
   builder.RegisterService(masters.get());
-  builder.SetResourceQuota(grpc::ResourceQuota().SetMaxThreads(kMaxBlockingCalls).Resize(kMaxGrpcBufferBytes));
+  builder.SetResourceQuota(grpc::ResourceQuota().SetMaxThreads(kMaxBlockingCalls).Resize(WithinMemory(kMaxGrpcBufferBytes, 4)));
   builder.SetMaxReceiveMessageSize(kMaxGrpcMessageBytes);
   builder.SetMaxSendMessageSize(kMaxGrpcMessageBytes);
   builder.AddChannelArgument(GRPC_ARG_HTTP2_BDP_PROBE, 0);
@@ -104,6 +105,10 @@ Status MasterServer::State::StartHttp() {
   group_metrics = std::make_unique<GroupMetrics>(context.registry, [this] { return leadership->Group(); });
   metrics::EndpointOptions metrics = context.options.metrics;
   metrics.tls = [this] { return https.Current(); };
+  metrics.obstacle = [this] {
+    const proto::MasterProbe probe = leadership->Probe();
+    return probe.leads() || !probe.leader_address().empty() ? "" : "no master leads";
+  };
   CAIRN_ASSIGN_OR_RETURN(endpoint, metrics::Endpoint::Start(metrics, context.registry));
   console::ConsoleOptions options = context.options.console;
   if (const auto own = net::ParseHostPort(context.options.advertise, 443); own.ok() && options.remote) options.hosts.push_back(own->host);

@@ -8,9 +8,9 @@
 #include <set>
 
 #include "client/files/write_turn.h"
+#include "common/memory_limit.h"
 #include "common/wire/frame.h"
 #include "master/state/tenants/volumes.h"
-#include "master/store/cache_size.h"
 #include "tests/master/core_fixture.h"
 #include "tests/master/scripted_log.h"
 

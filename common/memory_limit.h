@@ -1,4 +1,4 @@
-// The size of the metadata cache when none is configured.
+// Sizes buffers and caches by the memory that the process may use.
 #pragma once
 
 #include <unistd.h>
@@ -9,7 +9,7 @@
 #include <fstream>
 #include <string>
 
-namespace cairn::master {
+namespace cairn {
 
 // The machine's memory, or the lowest limit of this process's control groups. Tests pass another `root`.
 inline uint64_t UsableMemoryBytes(const std::filesystem::path& root = "/") {
@@ -30,8 +30,11 @@ inline uint64_t UsableMemoryBytes(const std::filesystem::path& root = "/") {
   return bytes;
 }
 
-inline uint64_t DefaultCacheBytes() {
-  return std::clamp(UsableMemoryBytes() / 16, uint64_t{64} << 20, uint64_t{16} << 30);
+// `bytes`, but at most one of so many `parts` of what was usable at the start.
+inline uint64_t WithinMemory(uint64_t bytes, uint64_t parts) {
+  constexpr uint64_t kMebibyte = 1 << 20;
+  static const uint64_t kUsableBytes = UsableMemoryBytes();
+  return std::min(bytes, std::max<uint64_t>(2, kUsableBytes / parts / kMebibyte) * kMebibyte);
 }
 
-}  // namespace cairn::master
+}  // namespace cairn
