@@ -29,6 +29,7 @@ add_subdirectory(library)
 add_subdirectory(fuse)
 add_subdirectory(cli)
 add_subdirectory(s3)
+add_subdirectory(csi)
 add_subdirectory(tests)
 add_subdirectory(bench)
 

@@ -41,3 +41,17 @@ add_library(cairn_grpc STATIC ${CMAKE_BINARY_DIR}/generated/proto/cairn/admin.gr
                               ${CMAKE_BINARY_DIR}/generated/proto/cairn/masters.grpc.pb.cc)
 target_link_libraries(cairn_grpc PUBLIC cairn_proto PkgConfig::grpcpp)
 cairn_optimize(cairn_grpc cold)
+
+# Only cairn-csi speaks these. It routes the calls itself, so there are no stubs.
+foreach(name csi registration)
+  set(base ${CMAKE_BINARY_DIR}/generated/proto/kubernetes/${name})
+  add_custom_command(
+    OUTPUT ${base}.pb.cc ${base}.pb.h
+    COMMAND ${CMAKE_COMMAND} -E make_directory ${CMAKE_BINARY_DIR}/generated
+    COMMAND ${CAIRN_PROTOC} -I ${CMAKE_SOURCE_DIR} --cpp_out=${CMAKE_BINARY_DIR}/generated ${CMAKE_SOURCE_DIR}/proto/kubernetes/${name}.proto
+    DEPENDS ${CMAKE_SOURCE_DIR}/proto/kubernetes/${name}.proto)
+  list(APPEND kubernetes_sources ${base}.pb.cc)
+endforeach()
+add_library(cairn_csi_proto STATIC ${kubernetes_sources})
+target_link_libraries(cairn_csi_proto PUBLIC cairn_proto)
+set_target_properties(cairn_csi_proto PROPERTIES UNITY_BUILD OFF)

@@ -9,7 +9,9 @@
 #include <vector>
 
 #include "client/interrupt.h"
+#include "common/escape.h"
 #include "common/input_text.h"
+#include "common/log.h"
 #include "common/object_names.h"
 #include "s3/store/uploads.h"
 #include "s3/wire/errors.h"
@@ -19,6 +21,7 @@ namespace cairn::s3 {
 namespace {
 
 constexpr int64_t kTurnSeconds = 30;
+constexpr int kSkipsLoggedPerRun = 100;
 constexpr size_t kExpiredAtOnce = 32;
 constexpr int kRestsPerListing = 4;  // so a scan takes at most a fifth of the master's time
 
@@ -35,12 +38,12 @@ std::optional<std::string> NextPrefix(const Lifecycle& lifecycle, const std::str
 
 std::string FolderOf(const Entry& object) { return object.name().substr(0, object.name().rfind('/') + 1); }
 
-// They lie in one folder. A conflict if any has changed since it was listed.
+// They lie in one folder. A conflict if any is open, or has changed since it was listed.
 Status DeleteTogether(const Volume& owner, const std::string& bucket, std::span<const Entry> objects) {
   Steps steps;
   for (const Entry& object : objects) {
     steps.Require(Steps::Step::REQUIRE_VERSION, bucket + "/" + object.name(), object);
-    steps.Add(Steps::Step::UNLINK, bucket + "/" + object.name());
+    steps.Add(Steps::Step::UNLINK, bucket + "/" + object.name()).set_unless_open(true);
   }
   return CommitAndPrune(owner, {bucket, objects.front().name()}, std::move(steps));
 }
@@ -83,12 +86,14 @@ Status Expiry::Run() {
       if (!listed.ok()) Skip(volume.path() + "/", listed.message());
     }
   }
-  return std::exchange(failure_, Status::Ok());
+  logged_ = 0;
+  return Status::Ok();
 }
 
 void Expiry::Skip(const std::string& path, const std::string& why) {
   skipped_.Add();
-  failure_ = {StatusCode::kFailedPrecondition, "lifecycle rules were not applied to " + path + ": " + why};
+  if (++logged_ <= kSkipsLoggedPerRun)
+    CAIRN_LOG(Warning, "lifecycle rules were not applied to {}", EscapeLine(path + ": " + why));
 }
 
 Result<bool> Expiry::TakeTurn(const Volume& owner, const std::string& bucket, const std::string& progress) {

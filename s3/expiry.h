@@ -55,7 +55,7 @@ class Expiry {
   metrics::Counter& examined_;
   metrics::Counter& expired_;
   metrics::Counter& skipped_;
-  Status failure_;  // the last of this run
+  int64_t logged_ = 0;  // in this run
 };
 
 }  // namespace cairn::s3

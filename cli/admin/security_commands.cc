@@ -32,6 +32,7 @@ struct SecurityArguments {
   std::vector<std::string> volumes;
   bool all_volumes = false;
   bool read_only = false;
+  bool provisioner = false;
   std::string uid;
   std::string gid;
   std::vector<std::string> groups;
@@ -78,6 +79,7 @@ Status FillTokenRequest(const SecurityArguments& given, SecurityRequest* request
   access->set_level(EscapeInvalidUtf8(given.level));
   access->set_all_volumes(given.all_volumes);
   access->set_read_only(given.read_only);
+  access->set_provisioner(given.provisioner);
   for (std::string_view name : given.volumes) {
     proto::GrantedVolume* volume = access->add_volumes();
     volume->set_read_only(name.ends_with(":ro"));
@@ -180,6 +182,8 @@ void AddTokenOptions(CLI::App& create, SecurityArguments& given) {
   create.add_flag("--all-volumes", given.all_volumes,
                   "Hosts, users and gateways: every volume, also later ones");
   create.add_flag("--read-only", given.read_only, "Hosts, users and gateways: no changes in any volume");
+  create.add_flag("--provisioner", given.provisioner,
+                  "Hosts: may give directories in its volumes quotas and any policy, as Kubernetes needs");
   CLI::Option* uid = create.add_option("--uid", given.uid, "Users: the numeric user id")->check(NeedsValue);
   create.add_option("--gid", given.gid, "Users: the primary group (default: as --uid)")
       ->needs(uid)

@@ -17,6 +17,7 @@ std::string AccessColumn(const proto::AccessInfo& access) {
   for (const auto& volume : access.volumes())
     parts.push_back(volume.name() + (volume.read_only() ? ":ro" : ""));
   std::string text = parts.empty() ? "-" : fmt::format("{}", fmt::join(parts, ", "));
+  if (access.provisioner()) text += " as provisioner";
   if (access.has_user()) text += fmt::format(" as {}:{}", access.user().uid(), access.user().gid());
   return text;
 }

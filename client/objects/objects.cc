@@ -18,10 +18,7 @@ Status Objects::Query(const Caller& caller, const proto::ObjectRequest& request,
 }
 
 Result<Created> Objects::Stage(const Caller& caller, InodeId directory, Staging staging) {
-  proto::CreateOp op;
-  op.set_max_chunk_bytes(staging.max_chunk_bytes);
-  op.set_uncharged(staging.uncharged);
-  return opens_->CreateStaged(caller, directory, op);
+  return opens_->CreateStaged(caller, directory, staging);
 }
 
 Status Objects::Sync(Handle staged) { return syncs_->Fsync(staged, /*data_only=*/true); }

@@ -6,6 +6,7 @@
 #pragma once
 
 #include "client/client.h"
+#include "client/ops/staging.h"
 
 namespace cairn::proto {
 class CommitTransaction;
@@ -19,12 +20,6 @@ class MasterCalls;
 class OpenOps;
 class Session;
 class SyncOps;
-
-// As in proto::CreateOp.
-struct Staging {
-  uint64_t max_chunk_bytes = 0;
-  bool uncharged = false;
-};
 
 class Objects {
  public:

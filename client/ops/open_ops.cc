@@ -97,9 +97,12 @@ Result<Created> OpenOps::SendCreate(const Caller& caller, const proto::CreateOp&
   return created;
 }
 
-Result<Created> OpenOps::CreateStaged(const Caller& caller, InodeId directory, proto::CreateOp op) {
+Result<Created> OpenOps::CreateStaged(const Caller& caller, InodeId directory, Staging staging) {
+  proto::CreateOp op;
+  op.set_max_chunk_bytes(staging.max_chunk_bytes);
+  op.set_uncharged(staging.uncharged);
+  op.set_want_write(staging.want_write);
   op.set_parent(directory.value());
-  op.set_want_write(true);
   op.set_staged(true);
   Result<Created> created = SendCreate(caller, op, {.write = true});
   if (created.ok()) files_->HoldIfOpen(created->entry.attr.inode);

@@ -21,6 +21,7 @@
 #include "client/files/written_file_set.h"
 #include "client/ops/attribute_reader.h"
 #include "client/ops/lookup_ops.h"
+#include "client/ops/staging.h"
 #include "client/ops/write_ops.h"
 #include "client/session/session.h"
 
@@ -40,7 +41,7 @@ class OpenOps {
   Status Close(Handle handle);
 
   // A nameless file for a transaction (CreateOp.staged), open for writing.
-  Result<Created> CreateStaged(const Caller& caller, InodeId directory, proto::CreateOp op = {});
+  Result<Created> CreateStaged(const Caller& caller, InodeId directory, Staging staging = {});
   // It will get no name: Close frees its quota at once instead of with the next write-back.
   void DropAtClose(Handle staged);
 

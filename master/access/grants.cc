@@ -80,11 +80,13 @@ Result<proto::AccessGrant> ResolveGrant(const MetaReader& meta, const proto::Acc
   const bool tenant = role == Role::kHost || role == Role::kUser || role == Role::kGateway;
   if (role == Role::kGateway) CAIRN_RETURN_IF_ERROR(CheckObjectsEnabled(meta));
   if (role != Role::kAdmin && !info.level().empty()) return BadGrant("--level is only for --role admin");
+  if (role != Role::kHost && info.provisioner()) return BadGrant("--provisioner is only for --role host");
   if (role != Role::kUser && info.has_user()) return BadGrant("--uid is only for --role user");
   if (!tenant && (info.all_volumes() || info.read_only() || !info.volumes().empty()))
     return BadGrant("--volume, --all-volumes and --read-only are only for --role host or user, or gateway");
   proto::AccessGrant grant;
   grant.set_role(static_cast<proto::Role>(role));
+  grant.set_provisioner(info.provisioner());
   if (role == Role::kAdmin) CAIRN_RETURN_IF_ERROR(ResolveAdminLevel(info, &grant));
   if (role == Role::kUser) CAIRN_RETURN_IF_ERROR(ResolvePinnedUser(info, &grant));
   if (tenant) CAIRN_RETURN_IF_ERROR(ResolveGrantedVolumes(meta, info, &grant));
@@ -95,6 +97,7 @@ proto::AccessInfo DescribeGrant(const MetaReader& meta, const proto::AccessGrant
   proto::AccessInfo info;
   info.set_role(std::string(security::RoleName(static_cast<security::Role>(grant.role()))));
   info.set_level(std::string(kGrantLevelNames.at(grant.level())));
+  info.set_provisioner(grant.provisioner());
   info.set_all_volumes(grant.all_volumes() != proto::ACCESS_NONE);
   info.set_read_only(grant.all_volumes() == proto::ACCESS_READ);
   if (grant.has_user()) *info.mutable_user() = grant.user();

@@ -62,6 +62,7 @@ Result<Rights> RightsOf(const MetaReader& meta, const security::Principal& princ
                       (principal.local() ? "`cairn volume grant` lets it back" : kHowToJoin));
   const proto::AccessGrant& grant = identity->grant();
   Rights rights{.name = identity->name(), .admin = grant.level(), .all_volumes = grant.all_volumes()};
+  rights.provisioner = grant.provisioner();
   for (const auto& entry : grant.volumes()) rights.volumes[entry.first] = entry.second;
   if (principal.role == security::Role::kUser)
     rights.pinned = principal.local() ? CredentialsOfLocalUser(principal) : grant.user();

@@ -27,6 +27,7 @@ struct Rights {
   proto::VolumeAccess all_volumes = proto::ACCESS_NONE;
   std::map<uint64_t, proto::VolumeAccess> volumes;  // 0 is the root volume
   std::optional<proto::Credentials> pinned;         // a user always acts with these
+  bool provisioner = false;
 };
 
 security::Mode SecurityModeOf(const MetaReader& meta);

@@ -132,6 +132,7 @@ Status NeedsOfSetPolicy(const InodeAccess& access, const proto::SetPolicyOp& op)
   if ((op.policy().replicas() != before.replicas() || op.policy().write_quorum() != before.write_quorum()) &&
       VolumeHasHolds(access.meta, record.volume()))
     return refuse("change the number of copies while snapshots of the volume are on hold");
+  if (rights.provisioner) return Status::Ok();
   // Quotas count one copy, wherever it is stored.
   if (op.policy().replicas() > std::max(limit.replicas(), before.replicas()))
     return refuse("ask for more than the volume's " + std::to_string(limit.replicas()) + " replicas");
@@ -234,10 +235,11 @@ Status NeedsByOwnRule(const InodeAccess& access, proto::Request* request) {
 }  // namespace
 
 Status CheckRequestNeeds(const InodeAccess& access, proto::Request* request) {
-  if (Unrestricted(access.session.rights) && !request->has_set_policy() && !request->has_snapshot())
-    return Status::Ok();
   if (request->create().uncharged() || request->create().max_chunk_bytes() != 0)
     CAIRN_RETURN_IF_ERROR(CheckServesS3(access.session.principal, access.session.rights));
+  if (request->has_transaction()) CAIRN_RETURN_IF_ERROR(CheckQuotaSteps(access, *request));
+  if (Unrestricted(access.session.rights) && !request->has_set_policy() && !request->has_snapshot())
+    return Status::Ok();
   using Right = RequestTraits::Right;
   const RequestTraits traits = TraitsOf(*request);
   switch (traits.right) {

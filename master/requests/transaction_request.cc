@@ -35,15 +35,27 @@ uint64_t TransactionSubject(const proto::Request& request) {
   return call->has_commit() ? call->commit().root() : call->read_version().inode();
 }
 
+Status CheckQuotaSteps(const InodeAccess& access, const proto::Request& request) {
+  using Step = proto::TransactionStep;
+  const Rights& rights = access.session.rights;
+  if (rights.admin == proto::ADMIN_OWN) return Status::Ok();
+  CAIRN_ASSIGN_OR_RETURN(const proto::TransactionRequest call, DecodeTransaction(request));
+  for (const Step& step : call.commit().steps()) {
+    if (step.kind() == Step::SHARE || step.kind() == Step::REFUND)
+      CAIRN_RETURN_IF_ERROR(CheckServesS3(access.session.principal, rights));
+    if (step.kind() == Step::SET_QUOTA && !rights.provisioner && rights.admin < proto::ADMIN_OPERATE)
+      return {
+          StatusCode::kNotPermitted,
+          "identity " + rights.name +
+              " may not set quotas: join with a token from `cairn token create --role host --provisioner`"};
+  }
+  return Status::Ok();
+}
+
 Status CheckTransactionNeeds(const InodeAccess& access, const proto::Request& request) {
   CAIRN_ASSIGN_OR_RETURN(const proto::TransactionRequest call, DecodeTransaction(request));
   if (call.has_read_version()) return access.Check(call.read_version().inode(), Need::kRead);
   const auto& steps = call.commit().steps();
-  // These could evade a quota.
-  if (std::ranges::any_of(steps, [](const auto& step) {
-        return step.kind() == proto::TransactionStep::SHARE || step.kind() == proto::TransactionStep::REFUND;
-      }))
-    CAIRN_RETURN_IF_ERROR(CheckServesS3(access.session.principal, access.session.rights));
   return access.Check(call.commit().root(),
                       std::all_of(steps.begin(), steps.end(), IsPrecondition) ? Need::kRead : Need::kChange);
 }

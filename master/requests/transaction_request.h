@@ -17,6 +17,8 @@ Result<proto::TransactionRequest> DecodeTransaction(const proto::Request& reques
 uint64_t TransactionSubject(const proto::Request& request);
 // Only rights to the volume. The state machine checks the modes along each path.
 Status CheckTransactionNeeds(const InodeAccess& access, const proto::Request& request);
+// Steps that set a quota, or could evade one, need more than access to the volume.
+Status CheckQuotaSteps(const InodeAccess& access, const proto::Request& request);
 
 bool IsPrecondition(const proto::TransactionStep& step);
 

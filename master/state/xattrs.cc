@@ -58,7 +58,7 @@ Status CheckXattrWrite(const proto::InodeRecord& inode, const proto::Credentials
     }
     if (name.starts_with(kObjectXattrPrefix) && IsSettingAttribute(name.substr(sizeof kObjectXattrPrefix - 1))) {
       if (ActsAsOwner(inode, caller)) return Status::Ok();
-      return {StatusCode::kNotPermitted, "only the owner changes '" + std::string(name) + "'"};
+      return {StatusCode::kNotPermitted, "only the owner changes an S3 ACL or a bucket's settings"};
     }
     return CheckMode(inode, caller, kMayWrite);
   }

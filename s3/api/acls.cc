@@ -125,11 +125,18 @@ Status StoreAcl(const Call& call, const Entry& entry, std::string_view mark, uin
 
 Status PutAclOnce(const Call& call, pugi::xml_node root) {
   CAIRN_ASSIGN_OR_RETURN(const Entry entry, FindObject(call.volume(), call.name()));
-  if (root.empty() && !Among("private public-read authenticated-read", call.request().Header("x-amz-acl")))
-    return Status::Ok();
+  const std::string_view canned = call.request().Header("x-amz-acl");
+  if (root.empty() && canned.empty()) return Status::Ok();
+  if (root.empty() && canned == "bucket-owner-full-control")
+    return StoreAcl(call, entry, "", entry.attr().mode());
   CAIRN_ASSIGN_OR_RETURN(Grants wanted, WantedGrants(call.request(), root, entry.attr().uid()));
   CAIRN_ASSIGN_OR_RETURN(Grants present, GrantsOf(call, entry));
   if (!root.empty() && wanted == present) return Status::Ok();  // some clients write it back after a copy
+  // GetAcl also says this of mode 644 in an open bucket, and s3cmd would carry it into a closed one.
+  if (canned != kAuthenticatedRead && wanted.contains(kAllKeys) && !wanted.contains(kAllUsers)) {
+    if (present.contains(kAllUsers)) return StoreAcl(call, entry, "", entry.attr().mode());
+    return Refuse(kNotImplemented, "only the canned ACL authenticated-read can let all keys read");
+  }
   const std::string group = GroupId(entry.attr().gid());
   for (const auto& [who, rights] : wanted) {
     const bool to_all = (who == kAllUsers || who == kAllKeys) && rights == S_IROTH;

@@ -64,7 +64,7 @@ Status Requester::Act(std::string_view action, const ObjectName& name,
   const auto view = Is(own, kAccessDenied) ? GrantOf(*settings, action, name) : std::nullopt;
   if (!view) return own;
   const Status granted = work(volume_.AsOwnerOf(settings->directory).Through(*view));
-  return Is(granted, kAccessDenied) ? own : granted;
+  return Is(granted, kAccessDenied) && !name.key.empty() ? own : granted;
 }
 
 }  // namespace cairn::s3

@@ -124,6 +124,10 @@ Result<const Route*> ChooseRoute(const Request& request, const ObjectName& name)
       return Refuse(kNoSuchVersion, "objects have no version but null");
   }
   for (const auto& [header, value] : request.headers) {
+    if (header == "x-amz-acl" && !IsSupportedHeader(request, header, value))
+      return Refuse(
+          kNotImplemented,
+          "the canned ACLs are private, public-read, authenticated-read and bucket-owner-full-control");
     if (!IsSupportedHeader(request, header, value))
       return Refuse(kNotImplemented,
                     "the header " + QuoteInput(header) + " asks for something that is not supported");

@@ -1,5 +1,6 @@
 // Whole objects, from a request or from another object.
 
+#include "common/object_names.h"
 #include "s3/api/metadata.h"
 #include "s3/api/operations.h"
 #include "s3/store/uploads.h"
@@ -42,6 +43,10 @@ Result<Target> TargetOfCopy(const Call& call, const Entry& source) {
     return field.first == kPartsAttribute ||
            (field.first == kTagsAttribute ? !new_tags : !new_metadata && IsStoredHeader(field.first));
   };
+  if (!target.attributes.contains(kAclAttribute)) {  // a move must not open a closed file
+    const uint32_t readers = source.attr().mode() & 0044;
+    target.mode = 0600 | readers | readers >> 1;
+  }
   std::erase_if(target.attributes, copied);
   for (const auto& field : AttributesOf(source)) {
     if (copied(field)) target.attributes.insert(field);

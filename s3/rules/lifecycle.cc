@@ -38,6 +38,8 @@ Status ReadFilter(pugi::xml_node given, LifecycleRule* rule) {
   if (rule->prefix.size() > 1024 ||
       !prefix.find_child([](pugi::xml_node piece) { return piece.type() == pugi::node_element; }).empty())
     return Refuse(kMalformedXML, "a Prefix is text of at most 1024 bytes");
+  if (rule->prefix.starts_with('/'))
+    return Refuse(kInvalidArgument, "no key begins with /: leave it out of the Prefix");
   for (const pugi::xml_node tag : filter.children("Tag")) {
     CAIRN_RETURN_IF_ERROR(CheckChildren(tag, "Key Value"));
     const std::string key = TextOf(tag.child("Key"));

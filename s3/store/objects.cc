@@ -99,7 +99,7 @@ Status PublishOnce(const Volume& volume, const Target& target, StagedObject* con
   if (target.conditions.any() && !place.entry) steps.Add(Step::REQUIRE_ABSENT, path);
   CAIRN_RETURN_IF_ERROR(EnsureParents(volume, target.name, &steps));
   if (!target.name.directory()) {
-    content->AddPut(path, target.attributes, &steps);
+    content->AddPut(path, target.attributes, &steps).set_mode(target.mode);
     return content->Commit(std::move(steps));
   }
   Fields attributes = target.attributes;

@@ -28,6 +28,7 @@ struct Target {
   ObjectName name;
   Conditions conditions;
   Fields attributes;
+  uint32_t mode = 0666;  // of a new name, before the umask
 };
 // Refuses what is bound to fail, before any content is sent.
 Result<Place> CheckTarget(const Volume& volume, const Target& target);

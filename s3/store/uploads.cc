@@ -193,12 +193,14 @@ Status Uploads::Complete(Upload& upload, const std::vector<Entry>& parts, const 
   for (const Entry& part : parts) size += SizeOf(part);
   CAIRN_ASSIGN_OR_RETURN(const Parts stored, OpenParts(upload));
   client::Staging staging = StagingLike(volume_, parts.front());
+  staging.want_write = false;  // that would need room for a chunk
   staging.uncharged = volume_.has_settings();
   CAIRN_ASSIGN_OR_RETURN(const auto content, StageObject(volume_, target, size, staging));
   CAIRN_RETURN_IF_ERROR(stored.Assemble(parts, heartbeat, content.get()));
   CAIRN_RETURN_IF_ERROR(content->Finish(upload.record.result()));
   if (staging.uncharged) {
-    CAIRN_ASSIGN_OR_RETURN(upload.voucher, StagedObject::Create(volume_, stored.directory(), 0));
+    CAIRN_ASSIGN_OR_RETURN(upload.voucher,
+                           StagedObject::Create(volume_, stored.directory(), 0, {.want_write = false}));
   }
   Steps steps;
   stored.AddRefund(upload.voucher.get(), &steps);

@@ -9,7 +9,7 @@ import tempfile
 import unittest
 
 HERE = pathlib.Path(__file__).resolve()
-SOURCES = "bench chunkserver cli client cmake common fuse library master proto s3 scripts tests".split()
+SOURCES = "bench chunkserver cli client cmake common csi fuse library master proto s3 scripts tests".split()
 PACKAGING = "cmake/CairnPackages.cmake"
 UPGRADES = "docs/operations/upgrades.md"
 OLD_RELEASE = re.compile(r"""\b(?:

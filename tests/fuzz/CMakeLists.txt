@@ -23,6 +23,8 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CAIRN_SANITIZE MATCHES "fuzzer-no-
   target_link_options(cairn-fuzz-master PRIVATE -fsanitize=fuzzer)
   cairn_binary(cairn-fuzz-s3 SOURCES s3_fuzz.cc DEPS cairn_s3_wire)
   target_link_options(cairn-fuzz-s3 PRIVATE -fsanitize=fuzzer)
+  cairn_binary(cairn-fuzz-csi SOURCES csi_fuzz.cc DEPS cairn_csi_ids)
+  target_link_options(cairn-fuzz-csi PRIVATE -fsanitize=fuzzer)
   cairn_binary(cairn-fuzz-stripes SOURCES stripe_fuzz.cc DEPS cairn_stripes)
   target_link_options(cairn-fuzz-stripes PRIVATE -fsanitize=fuzzer)
   cairn_binary(cairn-fuzz-security SOURCES security_fuzz.cc DEPS cairn_identity cairn_master_core)

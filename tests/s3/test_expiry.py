@@ -36,10 +36,12 @@ def test_only_what_is_due_expires_and_the_trash_has_it(site, bucket):
     assert [mirrored.head_object(Key=key)["Metadata"] for key in ("logs.txt", "off/f")] == [{"mtime": "1"}, {}]
     (bucket.path / "logs/mounted").write_text("x")
 
-    for _ in range(2):
-        Gateway(site, "--lifecycle-day-seconds=1")
+    with open(bucket.path / "logs/d/0", "rb"):
+        for _ in range(2):
+            Gateway(site, "--lifecycle-day-seconds=1")
+        assert wait_until(lambda: len(bucket.list_multipart_uploads()["Uploads"]) == 1)
+        assert wait_until(lambda: bucket.keys(Prefix="logs/d/") == ["logs/d/0"])
     root = bucket.through(site.user("--uid=0"))
-    assert wait_until(lambda: len(bucket.list_multipart_uploads()["Uploads"]) == 1)
     assert wait_until(lambda: os.listdir(bucket.path / "logs") == ["closed"])
     assert wait_until(lambda: root.keys() == ["later/f", "logs.txt", "logs/closed/f", "off/f"])
     assert len(mirrored.keys(Prefix="logs/d/")) == len(os.listdir(site.top / "backup/logs/d")) == 40

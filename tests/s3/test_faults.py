@@ -90,8 +90,10 @@ def test_without_room_or_a_quorum_the_old_object_stays(binaries, tmp_path):
         bucket = site.bucket()
         for key in "fg":
             bucket.put(key, b"old")
+        _, whole = bucket.upload("parts", os.urandom(8 * MIB), b"end")
         site.fill("cs1", "cs2", "cs3")
         assert outcome(bucket.put, "f", os.urandom(20 * MIB)) == "InsufficientStorage"
+        bucket.complete_multipart_upload(**whole)
         bucket.delete_object(Key="g")
         for filler in site.directory.glob("data/*/filler"):
             filler.unlink()

@@ -95,8 +95,8 @@ class Model:
             "Effect": "Allow", "Principal": "*", "Action": "s3:GetObject",
             "Resource": f"arn:aws:s3:::{bucket.name}/open/*"}}))
 
-    def store(self, key, data, described, public=False):
-        mode = self.files.get(key, {"mode": 0o644})["mode"]
+    def store(self, key, data, described, public=False, mode=0o644):
+        mode = self.files.get(key, {"mode": mode})["mode"]
         self.files[key] = {"data": data, "described": described, "public": public, "mode": mode}
 
     def put(self, key, _):
@@ -106,7 +106,8 @@ class Model:
 
     def copy(self, key, other):
         self.bucket.copy_object(Key=other, CopySource=f"{self.bucket.name}/{key}")
-        self.store(other, self.files[key]["data"], self.files[key]["described"])
+        source = self.files[key]
+        self.store(other, source["data"], source["described"], mode=source["mode"])
 
     def delete(self, key, _):
         self.bucket.delete_object(Key=key)

@@ -139,6 +139,18 @@ def test_only_an_administrator_and_an_owner_together_publish(site, bucket):
     assert wait_until(lambda: status(host="files.test") == 403)
 
 
+def test_an_acl_does_not_outlive_the_next_or_follow_a_copy_into_a_closed_bucket(site, bucket):
+    site.allow_public()
+    bucket.path.chmod(0o755)
+    bucket.put("f", ACL="public-read")
+    bucket.put_object_acl(Key="f", ACL="bucket-owner-full-control")
+    assert site.gateway.unsigned("GET", f"/{bucket.name}/f")[0] == 403
+    vault, shown = site.bucket(), bucket.get_object_acl(Key="f")
+    vault.put("f")
+    outcome(vault.put_object_acl, Key="f", AccessControlPolicy={"Grants": shown["Grants"]})
+    assert outcome(vault.through(site.user("--uid=3000")).get, "f") == "AccessDenied"
+
+
 def test_a_deny_holds_on_every_way_to_an_object(site, bucket):
     site.allow_public()
     bucket.put("kept/f", b"x")

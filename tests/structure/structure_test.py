@@ -16,6 +16,7 @@ LAYERS = {
     "client": {"common"},
     "fuse": {"common", "client"},
     "s3": {"common", "client"},
+    "csi": {"common", "client", "cli", "fuse"},
     "library": {"common", "client"},
     "cli": {"common", "client", "fuse"},  # fuse: to recognize mount points
 }

@@ -7,6 +7,7 @@
 #include "common/features.h"
 #include "common/object_names.h"
 #include "common/transaction_limits.h"
+#include "master/state/chunk_queries.h"
 #include "master/state/contains.h"
 #include "master/state/effects.h"
 #include "master/state/feed/feed_capture.h"
@@ -14,6 +15,7 @@
 #include "master/state/ops/queue_steps.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
+#include "master/state/tenants/quotas.h"
 #include "master/state/tenants/usage_ledger.h"
 #include "master/state/transactions/objects.h"
 #include "master/state/transactions/transactions.h"
@@ -65,6 +67,8 @@ class StepApplier {
       case Step::SHARE:
       case Step::REFUND:
         return UseParts();
+      case Step::SET_QUOTA:
+        return Limit();
       default:
         return Status(StatusCode::kNotSupported, "this master does not know the operation; upgrade it");
     }
@@ -184,6 +188,9 @@ class StepApplier {
 
   Result<InodeId> Unlink() {
     CAIRN_ASSIGN_OR_RETURN(const WalkedPath place, Entry(step_.path()));
+    // Exact in the preview that follows the recalls.
+    if (step_.unless_open() && !HoldersOf(c_.txn(), place.inode).empty())
+      return Status(StatusCode::kConflict, "it is open");
     auto op = OpAt<proto::UnlinkOp>(place);
     op.set_open_here(HeldByCaller(c_, place.inode));
     CAIRN_RETURN_IF_ERROR(ApplyUnlink(c_, op));
@@ -214,6 +221,13 @@ class StepApplier {
   Result<InodeId> Prune() {
     const Result<WalkedPath> place = walker_.Walk(step_.path(), Last::kItself);
     return place.ok() && place->parent && MayPrune(c_, *place) ? Rmdir() : InodeId();
+  }
+
+  Result<InodeId> Limit() {
+    CAIRN_ASSIGN_OR_RETURN(const WalkedPath place, Entry(step_.path()));
+    if (!place.inode) return Status(StatusCode::kNotFound, "no entry '" + place.name + "'");
+    CAIRN_RETURN_IF_ERROR(SetQuota(&c_.txn(), place.inode, step_.offset(), step_.from_offset()));
+    return place.inode;
   }
 
   Result<InodeId> UseParts() {

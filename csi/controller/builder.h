@@ -1,0 +1,36 @@
+// Gives a new claim or snapshot its policy, quota and content.
+//
+// Thread-safety: any thread, but one at a time for an item.
+#pragma once
+
+#include <future>
+#include <map>
+#include <memory>
+
+#include "common/mutex.h"
+#include "common/worker_pool.h"
+#include "csi/controller/catalog.h"
+
+namespace cairn::csi {
+
+class Builder {
+ public:
+  explicit Builder(const Catalog* catalog) : catalog_(*catalog) {}
+
+  // Takes up an item that is not ready, wherever an earlier attempt stopped, and waits a few seconds for it.
+  // kBusy, with the progress, while it is being cloned.
+  Status Build(StoredItem& stored);
+  void Forget(const Item& item);
+
+ private:
+  Status Prepare(StoredItem& stored) const;
+  Status Clone(const StoredItem& stored) const;
+  Status Progress(const Item& item) const;
+
+  const Catalog& catalog_;
+  Mutex mu_;
+  std::map<InodeId, std::shared_future<Status>> clones_ CAIRN_GUARDED_BY(mu_);
+  WorkerPool workers_{"clone", WorkerPool::OnDemand{4}};
+};
+
+}  // namespace cairn::csi

@@ -1,0 +1,61 @@
+// The claims and snapshots, as directories of the cluster. The driver keeps no other state.
+//
+// Thread-safety: any thread.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "client/client.h"
+#include "csi/rpc/volume_id.h"
+
+namespace cairn::csi {
+
+// What an item was asked to be. Stored as JSON in its attribute user.csi.
+struct Order {
+  bool Repeats(const Order& other) const {
+    return name == other.name && source == other.source && policy == other.policy && inodes == other.inodes;
+  }
+
+  std::string name;
+  std::string source;  // an id; empty: none
+  std::string source_shelf;
+  std::string policy;
+  uint64_t bytes = 0;  // 0: no limit
+  uint64_t inodes = 0;
+  int64_t cut_unix_seconds = 0;  // when the source's state was fixed
+  std::string owner;             // NAMESPACE/NAME, for people
+};
+
+struct StoredItem {
+  Item item;
+  Order order;  // with the present quota; without a name if its creation was cut short
+  bool ready = false;
+};
+
+class Catalog {
+ public:
+  explicit Catalog(client::Client* client) : client_(*client) {}
+
+  client::Client& client() const { return client_; }
+  Result<InodeId> RootOf(const std::string& volume) const;
+  Result<InodeId> Shelf(const std::string& volume, const std::string& shelf, bool create = false) const;
+
+  // By its name if it has no inode. kNotFound if it is gone.
+  Result<StoredItem> Find(Item item) const;
+  // Makes the directory. It is ready once it has `data`.
+  Result<StoredItem> Begin(Item item, const Order& order) const;
+  Status Store(const StoredItem& stored) const;
+  Status Limit(const StoredItem& stored) const;
+  // Succeeds if it is gone. The janitor frees its space.
+  Status Remove(const Item& item) const;
+  // The same for an entry of its directory.
+  Status Discard(const Item& item, const std::string& entry) const;
+
+ private:
+  Result<InodeId> Directory(InodeId parent, const std::string& name, bool create) const;
+
+  client::Client& client_;
+};
+
+}  // namespace cairn::csi

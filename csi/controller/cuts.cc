@@ -1,0 +1,64 @@
+#include "csi/controller/cuts.h"
+
+#include <fmt/format.h>
+
+#include <charconv>
+#include <chrono>
+#include <cstdint>
+#include <string_view>
+#include <thread>
+
+#include "proto/cairn/snapshot_ops.pb.h"
+
+namespace cairn::csi {
+namespace {
+
+constexpr std::string_view kCutPrefix = "csi-cut-";
+
+Result<proto::SnapshotReply> CallVolume(const Catalog& catalog, const std::string& volume,
+                                        proto::SnapshotRequest request) {
+  CAIRN_ASSIGN_OR_RETURN(const InodeId root, catalog.RootOf(volume));
+  request.set_root(root.value());
+  for (proto::SnapshotReply reply;; std::this_thread::sleep_for(std::chrono::milliseconds(50))) {
+    CAIRN_RETURN_IF_ERROR(catalog.client().SnapshotCall({}, request, &reply));
+    if (!reply.unfinished() || request.has_remove()) return reply;
+  }
+}
+
+bool IsSpent(client::Client& client, const std::string& name) {
+  uint64_t number = 0;
+  if (name.starts_with(kCutPrefix))
+    (void)std::from_chars(name.data() + kCutPrefix.size(), name.data() + name.size(), number);
+  const InodeId target(number);
+  if (!target || name != CutName({.inode = target})) return false;
+  const Result<client::Entry> entry = client.GetAttr({}, target);
+  if (entry.ok()) return entry->attr.nlink == 0 || client.Lookup({}, target, kData).ok();
+  return entry.code() == StatusCode::kStaleHandle || entry.code() == StatusCode::kNotFound;
+}
+
+}  // namespace
+
+std::string CutName(const Item& target) {
+  return std::string(kCutPrefix) + std::to_string(target.inode.value());
+}
+
+Status TakeCut(const Catalog& catalog, const std::string& volume, const Item& target) {
+  proto::SnapshotRequest request;
+  request.mutable_create()->set_name(CutName(target));
+  request.mutable_create()->set_guid(fmt::format("{:016x}", target.inode.value()));  // makes a repeat known
+  return CallVolume(catalog, volume, request).status();
+}
+
+Status RemoveSpentCuts(const Catalog& catalog, const std::string& volume) {
+  proto::SnapshotRequest request;
+  request.mutable_list();
+  CAIRN_ASSIGN_OR_RETURN(const proto::SnapshotReply reply, CallVolume(catalog, volume, request));
+  for (const proto::SnapshotInfo& snapshot : reply.list().snapshots()) {
+    if (snapshot.held() || !IsSpent(catalog.client(), snapshot.record().name())) continue;
+    request.mutable_remove()->set_id(snapshot.record().id());
+    CAIRN_RETURN_IF_ERROR(CallVolume(catalog, volume, request).status());
+  }
+  return Status::Ok();
+}
+
+}  // namespace cairn::csi

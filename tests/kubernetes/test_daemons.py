@@ -1,0 +1,80 @@
+"""What daemons need in containers: readiness, a memory limit, and a volume with fsGroup."""
+
+import http.client
+import json
+import os
+import signal
+import subprocess
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+from cluster import run, wait_until
+from history import History
+
+
+@pytest.fixture(scope="module")
+def site(namespaces, binaries, tmp_path_factory):
+    with History.started(tmp_path_factory.mktemp("daemons"), binaries, "--metrics", "--s3") as made:
+        yield made
+
+
+@pytest.fixture
+def memory_group():
+    own = dict(line.split(":", 2)[1:] for line in Path("/proc/self/cgroup").read_text().splitlines())
+    group = Path(f"/sys/fs/cgroup/memory{own.get('memory', '/none')}/cairn-test-{os.urandom(4).hex()}")
+    try:
+        group.mkdir()
+    except OSError:
+        pytest.skip("this needs the memory controller of cgroup v1")
+    yield group
+    group.rmdir()
+
+
+def test_readiness_follows_the_master_which_starts_again_after_fsgroup(site):
+    def statuses(path):
+        seen = []
+        for group in json.loads((site.directory / "run/metrics-targets.json").read_text()):
+            for address in group["targets"]:
+                try:
+                    connection = http.client.HTTPConnection(address)
+                    connection.request("GET", path)
+                    seen.append(connection.getresponse().status)
+                except OSError:
+                    pass
+        return seen
+
+    assert wait_until(lambda: statuses("/ready") == [200] * 6)
+    site.cairn("down", "--only", "master")
+    assert wait_until(lambda: statuses("/ready") == [503] * 5) and statuses("/health") == [200] * 5
+    secrets = [path for name in ("admin-token", "cluster-key") for path in site.directory.rglob(name)]
+    for path in secrets:
+        run("chmod", "g+rw", path)
+        run("chmod", "g+rwxs", path.parent)
+    site.cairn("up")
+    assert wait_until(lambda: statuses("/ready") == [200] * 6)
+    assert [path.stat().st_mode & 0o777 for path in secrets] == [0o600] * 2
+
+
+def test_a_mount_with_stalled_writers_stays_within_its_memory_limit(site, binaries, memory_group):
+    (memory_group / "memory.limit_in_bytes").write_text("192M")
+    point, data = site.scratch / "limited", os.urandom(1 << 20)
+    point.mkdir()
+    with subprocess.Popen(["sh", "-c", f'echo $$ > {memory_group}/cgroup.procs; exec "$0" "$@"',
+                           binaries / "cairn-mount", site.masters(), point, "-f", "-ohard"]) as mount:
+        try:
+            assert wait_until((point / "v").exists)
+            files = [os.open(point / f"v/{number}", os.O_WRONLY | os.O_CREAT) for number in range(200)]
+            servers = [site.pid(f"cs{number}") for number in (1, 2, 3)]
+            with ThreadPoolExecutor(len(files)) as pool:
+                for pid in servers:
+                    os.kill(pid, signal.SIGSTOP)
+                written = pool.map(lambda fd: (os.write(fd, data), os.close(fd))[0], files)
+                time.sleep(3)
+                for pid in servers:
+                    os.kill(pid, signal.SIGCONT)
+                assert set(written) == {len(data)}
+        finally:
+            mount.terminate()
+    assert mount.returncode == 0
