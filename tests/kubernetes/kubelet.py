@@ -56,7 +56,7 @@ class Node:
 
     def apply(self, kind, name, spec):
         path = self.folder / "applied.json"
-        path.write_text(json.dumps({"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, "spec": spec}))
+        path.write_text(json.dumps(dict(apiVersion="v1", kind=kind, metadata={"name": name}, spec=spec)))
         self.kubectl("apply -f", path)
 
     def pod(self, name, uid, script="sleep infinity", **claim):

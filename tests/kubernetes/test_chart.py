@@ -19,7 +19,8 @@ sync log; echo $n > done$UID; sleep infinity"""
 
 def declarations(part, place=""):
     for each in getattr(part, "field", []):
-        yield place, each.name, each.number, each.type, each.type_name, each.label, each.HasField("oneof_index")
+        in_oneof = each.HasField("oneof_index")
+        yield place, each.name, each.number, each.type, each.type_name, each.label, in_oneof
     for each in getattr(part, "value", []):
         yield place, each.name, each.number
     for each in getattr(part, "method", []):

@@ -78,3 +78,10 @@ def test_a_mount_with_stalled_writers_stays_within_its_memory_limit(site, binari
         finally:
             mount.terminate()
     assert mount.returncode == 0
+
+
+def test_a_gateway_that_waits_for_its_master_can_be_stopped(namespaces, binaries):
+    gateway = subprocess.Popen([binaries / "cairn-s3", "--master=127.0.0.1:1", "--listen=127.0.0.1:9429"])
+    assert wait_until(lambda: ":9429" in run("ss", "-ltn"))
+    gateway.terminate()
+    assert gateway.wait(60) == 0

@@ -22,7 +22,8 @@ class Part(Plugin):
         self.start()
 
     def start(self, binaries=None):
-        self.process = subprocess.Popen([(binaries or self.site.binaries) / "cairn-csi", self.part, *self.flags])
+        program = (binaries or self.site.binaries) / "cairn-csi"
+        self.process = subprocess.Popen([program, self.part, *self.flags])
         assert wait_until(lambda: os.path.isdir(self.site.scratch / "state/mount/v") if self.part == "mount"
                           else outcome(self.call, "Probe") == "OK")
 
@@ -62,7 +63,7 @@ def running(namespaces, binaries, tmp_path_factory):
         (site.scratch / "pods").mkdir()
         site.cairn("volume", "create", "other")
         site.join("node", "--volume=v", "--provisioner")
-        site.controller, site.node, site.keeper = (Part(site, each) for each in ("controller", "node", "mount"))
+        site.controller, site.node, site.keeper = (Part(site, p) for p in ("controller", "node", "mount"))
         yield site
         for part in (site.controller, site.node, site.keeper):
             part.process.terminate()
@@ -85,7 +86,8 @@ def test_a_claim_is_shared_limited_expanded_and_freed(site):
     assert outcome(site.publish, volume, "reader").startswith("ALREADY_EXISTS")
     with pytest.raises(OSError, match="quota"):
         (writer / "f").write_bytes(os.urandom(9 * MIB))
-    site.controller.call("ControllerExpandVolume", volume_id=volume, capacity_range={"required_bytes": 16 * MIB})
+    site.controller.call("ControllerExpandVolume", volume_id=volume,
+                         capacity_range={"required_bytes": 16 * MIB})
     (writer / "f").write_bytes(os.urandom(9 * MIB))
     assert (reader / "f").stat().st_gid == 500
     with pytest.raises(OSError, match="Read-only"):

@@ -33,7 +33,7 @@ def test_only_what_is_due_expires_and_the_trash_has_it(site, bucket):
     site.cairn("volume", "create", "copy")
     assert site.mirror().returncode == 0
     mirrored = bucket.through(site.gateway.client(site.new_key("--volume=copy", "--uid=0")))
-    assert [mirrored.head_object(Key=key)["Metadata"] for key in ("logs.txt", "off/f")] == [{"mtime": "1"}, {}]
+    assert [mirrored.head_object(Key=k)["Metadata"] for k in ("logs.txt", "off/f")] == [{"mtime": "1"}, {}]
     (bucket.path / "logs/mounted").write_text("x")
 
     with open(bucket.path / "logs/d/0", "rb"):

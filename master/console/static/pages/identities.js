@@ -19,7 +19,8 @@ const revoke = (one) => confirmChange({
   danger: true,
 });
 
-const roleOf = ({ role, level, user }) => [role, level, user && `uid ${user.uid}`].filter(Boolean).join(", ");
+const roleOf = ({ role, level, user, provisioner }) =>
+  [role, level, provisioner && "provisioner", user && `uid ${user.uid}`].filter(Boolean).join(", ");
 
 function volumesOf(access) {
   const all = access.all_volumes ? [{ name: "all", read_only: access.read_only }] : [];
