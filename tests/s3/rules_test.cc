@@ -16,7 +16,7 @@
 namespace cairn::s3 {
 namespace {
 
-std::string RandomText(std::mt19937& random, std::string_view letters, size_t most) {
+std::string TextOfLetters(std::mt19937& random, std::string_view letters, size_t most) {
   std::string text(random() % most, ' ');
   for (char& c : text) c = letters[random() % letters.size()];
   return text;
@@ -25,8 +25,8 @@ std::string RandomText(std::mt19937& random, std::string_view letters, size_t mo
 TEST(Patterns, MatchAsThoseOfTheShell) {
   for (int seed = 0; seed < 20'000; ++seed) {
     std::mt19937 random(seed);
-    const std::string pattern = RandomText(random, "ab/*?", 7);
-    const std::string text = RandomText(random, "ab/*", 7);
+    const std::string pattern = TextOfLetters(random, "ab/*?", 7);
+    const std::string text = TextOfLetters(random, "ab/*", 7);
     ASSERT_EQ(MatchesPattern(pattern, text), fnmatch(pattern.c_str(), text.c_str(), 0) == 0)
         << pattern << ' ' << text;
   }
@@ -50,7 +50,7 @@ Result<std::string> FileOfForm(std::string_view body, std::mt19937& random) {
 TEST(Forms, YieldTheirFileHoweverTheyArriveAndNeverWhenCut) {
   for (int seed = 0; seed < 2000; ++seed) {
     std::mt19937 random(seed);
-    const std::string file = RandomText(random, "\r\n-", 200);
+    const std::string file = TextOfLetters(random, "\r\n-", 200);
     const std::string body =
         "---b\r\nContent-Disposition: form-data; name=file\r\n\r\n" + file + "\r\n---b--";
     ASSERT_EQ(*FileOfForm(body, random), file);

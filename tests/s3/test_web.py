@@ -109,7 +109,7 @@ def test_a_form_can_do_only_what_its_policy_says(site, bucket, version):
 def test_the_gateways_origins_cover_buckets_without_rules(site, bucket):
     gateway = Gateway(site, "--cors-origin=https://*.test")
     got = [gateway.unsigned("OPTIONS", "/" + bucket.name, origin=page, access_control_request_method="PUT")
-               for page in ("https://a.test", "https://a.test.example")]
+           for page in ("https://a.test", "https://a.test.example")]
     assert [each[1]["Access-Control-Allow-Origin"] for each in got] == ["https://a.test", None]
 
 

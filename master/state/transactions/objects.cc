@@ -137,8 +137,8 @@ bool HasOwnRules(const MetaReader& reader, InodeId directory) {
 }
 
 const proto::Credentials& ReaderOf(const proto::ObjectRequest& request, const proto::Credentials& caller) {
-  return request.public_bucket() == 0 ? caller
-                                      : Stranger();  // NOLINT(bugprone-return-const-ref-from-parameter)
+  // NOLINTNEXTLINE(bugprone-return-const-ref-from-parameter): both belong to the request
+  return request.public_bucket() == 0 ? caller : Stranger();
 }
 
 Result<proto::ObjectReply> QueryObjects(const MetaReader& reader, const proto::ObjectRequest& request,
